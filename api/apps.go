@@ -22,9 +22,9 @@ type UpdateRequest struct {
 
 // A RollbackRequest returns to an earlier revision.
 type RollbackRequest struct {
-	Revision uint64 `json:"revision"` // 0: the one before the current
+	Revision uint64 `json:"revision"` // 0: the previous revision
 
-	Data app.DataChoice `json:"data,omitempty"` // needs Revision 0; empty: the volumes stay as they are
+	Data app.DataChoice `json:"data,omitempty"` // requires Revision 0; if empty, the volumes are unchanged
 }
 
 // A RestartRequest replaces containers.
@@ -40,14 +40,14 @@ type FeatureRequest struct {
 // A ProjectChange changes settings of a project. The zero value changes nothing.
 type ProjectChange struct {
 	Allow    []app.Permission `json:"allow,omitempty"`    // added to app.Project.Allowed
-	Disallow []app.Permission `json:"disallow,omitempty"` // removed from it
+	Disallow []app.Permission `json:"disallow,omitempty"` // removed from app.Project.Allowed
 	// Repository makes Allow and Disallow change the permissions of a repository instead, see app.Project.Repositories.
 	Repository string `json:"repository,omitempty"`
 
 	Egress *app.Egress `json:"egress,omitempty"` // replaces app.Project.Egress; with the rule "any" there is no limit
 
 	AddDomains    []string `json:"add_domains,omitempty"`    // added to app.Project.Domains
-	RemoveDomains []string `json:"remove_domains,omitempty"` // removed from it
+	RemoveDomains []string `json:"remove_domains,omitempty"` // removed from app.Project.Domains
 
 	Quota       *QuotaChange     `json:"quota,omitempty"`
 	SharedQuota *app.SharedQuota `json:"shared_quota,omitempty"` // replaces app.Project.SharedQuota

@@ -4,7 +4,7 @@ import (
 	"lattice/app"
 )
 
-// CellStatus is a cell with its numbers of instances.
+// CellStatus is a cell with instance counts.
 type CellStatus struct {
 	app.Cell
 	Running int `json:"running"` // running instances
@@ -26,8 +26,8 @@ type StraysRequest struct {
 	App string `json:"app"` // name of their app; empty: all strays
 }
 
-// A ForgetPathRequest lets the apps of a project leave the cell on which they have written to a host path.
+// A ForgetPathRequest releases the apps of a project from the cell that has their data in a host path.
 type ForgetPathRequest struct {
-	Path string `json:"path"` // clean and absolute; paths below it are included
+	Path string `json:"path"` // clean and absolute; subdirectories and files are included
 	Cell string `json:"cell"` // the cell that has the data
 }

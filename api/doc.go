@@ -1,11 +1,10 @@
-// Package api defines the brain's HTTP API: the requests and responses that
-// client and server share, and the table that maps errors to HTTP statuses and
-// back. Package client is the Go client, and package server the implementation.
+// Package api defines the brain's HTTP API: the requests and responses that client and server share, and the table that
+// maps errors to HTTP statuses and back. Package client is the Go client, and package server the implementation.
 //
 // Start reading with Operation. The files endpoints_*.go declare every endpoint.
 //
-// openapi.yaml describes the API. `make docs` generates it from these
-// declarations, the Go types and their comments; see api/server/openapi_test.go.
+// openapi.yaml describes the API. `make docs` generates that file from these declarations, the Go types and their
+// comments; see api/server/openapi_test.go.
 package api
 
 import _ "embed"

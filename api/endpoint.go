@@ -17,27 +17,29 @@ import (
 // Prefix begins the path of every endpoint.
 const Prefix = "/api/v1"
 
-// An Operation is the declaration of an endpoint. The server's route, its checks and its audit event, the client's call and the entry
-// in openapi.yaml all follow from it. Nothing may modify it after the package is initialized.
+// An Operation declares an endpoint. The server's route, checks and audit event, the client's call and the entry in
+// openapi.yaml are all derived from this declaration. An Operation must not be modified after package initialization.
 type Operation struct {
 	Role     Role
 	Scope    Scope
-	OwnCheck string // why the handler checks projects itself; ByHandler refuses everybody without it
-	Deploys  bool   // a deploy on the brain may use it; never for what deletes a volume or gives out a credential
+	OwnCheck string // why the handler checks projects itself; if empty, ByHandler refuses everybody
+	Deploys  bool   // open to deploys on the brain; never set if the endpoint deletes a volume or gives out a credential
 	Audit    Audit
 
-	Params   []Param // other query parameters never reach the handler, and a request that changes something is refused for them
-	Consumes string  // the media type of the request; empty: JSON
-	Produces string  // the media type of the response; empty: JSON
-	Status   int     // of a success; 0: 200, or 204 without a body
+	// Params lists the accepted parameters. Other query parameters never reach the handler, and cause a request that
+	// changes something to be refused.
+	Params   []Param
+	Consumes string // the media type of the request; empty: JSON
+	Produces string // the media type of the response; empty: JSON
+	Status   int    // of a success; 0: 200, or 204 without a body
 
-	Summary string // after its first ". " follows the description
+	Summary string // the first sentence is the summary, and the rest is the description
 	Returns string // describes the response
 
 	// The functions declare and dryRunOf set the rest.
-	Tag, ID         string       // generated clients use the ID as a function name, so don't change it
+	Tag, ID         string       // the ID is a function name in generated clients, and must not change
 	Method, Pattern string       // such as /api/v1/apps/:name
-	In, Out         reflect.Type // of the JSON bodies, or of each value of a stream; nil: none
+	In, Out         reflect.Type // the types of the JSON bodies, or of each value in a stream; nil: no body
 	DryRunOut       reflect.Type // nil: there is no dry run
 }
 
@@ -52,25 +54,26 @@ const (
 // A Role says who may use an endpoint. With the zero value, nobody may.
 type Role string
 
-// Editors can do what viewers can, and admins what editors can.
+// Roles. Editors have all the rights of viewers, and admins have all the rights of editors.
 const (
 	Anyone          Role = "public"
 	Viewers         Role = "viewer"
 	Editors         Role = "editor"
 	Admins          Role = "admin"
 	AdminsOrOwnCell Role = "admin-or-cell"
-	OwnCell         Role = "cell" // the cell :id, by its certificate
+	OwnCell         Role = "cell" // the cell :id, identified by certificate
 	JoinTokens      Role = "join"
 )
 
 // An Audit says how the requests to an endpoint become events. GET requests and dry runs never do.
 type Audit int
 
-// Unless an endpoint is Unaudited, a request whose handler fails is an event too, because it may have done a part of its work.
+// Unless an endpoint is Unaudited, a failed request also produces an event, because the handler may have done part of
+// the work.
 const (
 	AuditRequest Audit = iota // the server emits an event with the method and the path
-	OwnEvent                  // the code that makes the change emits a more specific one
-	Unaudited                 // it changes nothing, or is a cell's routine traffic
+	OwnEvent                  // the code that makes the change emits a more specific event
+	Unaudited                 // the request changes nothing, or is a cell's routine traffic
 )
 
 // A Param is a query parameter or a header.
@@ -103,17 +106,17 @@ func (o *Operation) Param(in, name string) (Param, bool) {
 // Route returns the method and the pattern, such as "GET /api/v1/apps/:name".
 func (o *Operation) Route() string { return o.Method + " " + o.Pattern }
 
-// None is the input or output of an endpoint that has no JSON body. Its value is nil.
+// None is the input or output type of an endpoint that has no JSON body. The value is always nil.
 type None *struct{}
 
-// An Endpoint is an Operation with the types of its bodies.
+// An Endpoint is an Operation with the types of the request and response bodies.
 type Endpoint[In, Out any] struct {
 	Target
-	Subjects func(In) Subjects            // what the request's body names; nil: nothing of a project
-	Filter   func(app.Principal, Out) Out // what a user who is limited to projects sees of the response; nil: all of it
+	Subjects func(In) Subjects            // returns the objects named in the body; nil if the body names nothing in a project
+	Filter   func(app.Principal, Out) Out // reduces the response for a user who is limited to projects; nil: no filter
 }
 
-// A Target is an Operation with values for its parameters.
+// A Target is an Operation with parameter values.
 type Target struct {
 	*Operation
 	DryRun bool
@@ -172,13 +175,14 @@ func (e Endpoint[In, Out]) filtered(filter func(app.Principal, Out) Out) Endpoin
 	return e
 }
 
-// At returns e with values for the parameters in its path, in their order.
+// At returns e with the given values for the path parameters, in order.
 func (e Endpoint[In, Out]) At(args ...string) Endpoint[In, Out] {
 	e.args = args
 	return e
 }
 
-// With returns e with a query parameter, unless value is false. A []string repeats the parameter. It panics unless e declares it.
+// With returns e with a query parameter added, unless value is false. A []string repeats the parameter. With panics if
+// e doesn't declare the parameter.
 func (e Endpoint[In, Out]) With(name string, value any) Endpoint[In, Out] {
 	e.query = e.queryWith(name, value)
 	return e
@@ -199,7 +203,8 @@ func (t Target) queryWith(name string, value any) url.Values {
 	return query
 }
 
-// URI returns the escaped path and query of a request. It panics unless each parameter in the path has one value.
+// URI returns the escaped path and query of a request. URI panics if the number of values doesn't match the number of
+// path parameters.
 func (t Target) URI() string {
 	if len(t.args) != strings.Count(t.Pattern, ":") {
 		panic(fmt.Sprintf("%s got %d values for its path", t.Route(), len(t.args)))
@@ -214,8 +219,9 @@ func (t Target) URI() string {
 	return strings.TrimSuffix(strings.Join(parts, "/")+"?"+t.query.Encode(), "?")
 }
 
-// ParseQuery returns the declared parameters of a query, with booleans as "true" or "false". It leaves out others in a GET request.
-// In any other request they are an app.ErrInvalid, as is everything ambiguous, because the caller may rely on them to limit a change.
+// ParseQuery returns the declared parameters of a query, with booleans as "true" or "false". Undeclared parameters are
+// dropped from a GET request. In any other request, undeclared or ambiguous parameters are an app.ErrInvalid, because
+// the caller may be relying on a parameter to limit a change.
 func (o *Operation) ParseQuery(raw string) (url.Values, error) {
 	strict := o.Method != http.MethodGet
 	query, err := url.ParseQuery(raw)

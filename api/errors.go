@@ -14,7 +14,7 @@ import (
 var ErrUntrusted = errors.New("certificate not trusted")
 
 // ErrClock is returned when the server's certificate is signed by the expected CA, but isn't valid by the client's
-// clock. It also matches app.ErrUnavailable, because it passes when the clock is corrected.
+// clock. The error also matches app.ErrUnavailable, because correcting the clock solves the problem.
 var ErrClock = fmt.Errorf("wrong clock: %w", app.ErrUnavailable)
 
 // Errors of the HTTP layer. Each also matches a more general error of
@@ -77,7 +77,7 @@ type ErrorBody struct {
 	Error ErrorDetail `json:"error"`
 }
 
-// An ErrorDetail says what went wrong.
+// An ErrorDetail describes an error.
 type ErrorDetail struct {
 	Code    string `json:"code"`    // for programs, such as not_found
 	Message string `json:"message"` // for people; with several problems, one per line

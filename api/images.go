@@ -17,19 +17,19 @@ type PruneRequest struct {
 	Image         string       `json:"only,omitempty"`        // delete only the image with this name, and only in the brain's registry
 	Digest        string       `json:"digest,omitempty"`      // with Image: delete only the version with this digest
 	BuildCache    bool         `json:"build_cache,omitempty"` // also empty the cells' caches of Dockerfile builds
-	DryRun        bool         `json:"dry_run,omitempty"`     // only report what would be deleted
+	DryRun        bool         `json:"dry_run,omitempty"`     // only report which images would be deleted
 }
 
-// A TagName names one of a project's image tags.
+// A TagName names an image tag of a project.
 type TagName struct {
-	Project string `json:"project"` // whose tag it is
+	Project string `json:"project"` // the project that owns the tag
 	Name    string `json:"name"`    // as in a Compose file, such as postgres:17
 }
 
-// A PullRequest moves a project's tag to the image that its registry has now.
+// A PullRequest moves a project's tag to the registry's current image.
 type PullRequest struct {
 	TagName
-	Layers   bool `json:"layers,omitempty"`    // also download the layers, so that the image can start while its registry is down
+	Layers   bool `json:"layers,omitempty"`    // also download the layers, so that the image can start while the registry is down
 	OrCached bool `json:"or_cached,omitempty"` // if the registry is down, take the last version that the cluster has seen
 }
 

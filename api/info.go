@@ -12,20 +12,21 @@ type Info struct {
 	Cluster   string `json:"cluster"`             // ID of the store
 	SSH       *SSH   `json:"ssh,omitempty"`
 
-	// Protocol says what the brain understands. Version 0.2.0 leaves it out.
+	// Protocol is the protocol number of the brain's version. Version 0.2.0 omits this field.
 	Protocol app.PeerProtocol `json:"protocol,omitempty"`
 
-	// ReservedPorts are those that TCP and UDP routes can't have, with what uses them.
+	// ReservedPorts lists the ports that TCP and UDP routes can't have, with the purpose of each.
 	ReservedPorts map[int]string `json:"reserved_ports,omitempty"`
 
-	// RouterPorts are the HTTP router's ports. Several apps can have TCP routes to them.
+	// RouterPorts are the HTTP router's ports. Several apps can have TCP routes on these ports.
 	RouterPorts []int `json:"router_ports,omitempty"`
 
-	// BackupsOn is the name of the brain on whose own disk the backups of volumes are. Empty: they are somewhere else.
+	// BackupsOn is the name of the brain whose own disk holds the backups of volumes, or empty if backups are stored
+	// elsewhere.
 	BackupsOn string `json:"backups_on,omitempty"`
 }
 
-// SSH describes the SSH port, if it is enabled.
+// SSH describes the SSH port, if enabled.
 type SSH struct {
 	Port        int    `json:"port"`
 	HostKey     string `json:"host_key"`    // as in a known_hosts file, without the host

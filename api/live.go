@@ -6,10 +6,9 @@ import (
 	"lattice/app"
 )
 
-// A LiveState is an event of GET /live: the complete state or what changed
-// since the previous event. The complete state starts with an event with
-// Reset and ends with one with Complete. Each value replaces the previous
-// one with the same name or ID.
+// A LiveState is an event of GET /live, with either the complete state or the changes since the previous event. The
+// complete state spans a series of events, of which the first has Reset and the last has Complete. Each value replaces
+// any earlier value with the same name or ID.
 type LiveState struct {
 	Reset     bool           `json:"reset,omitempty"`     // forget all earlier state
 	Complete  bool           `json:"complete,omitempty"`  // the complete state has been sent
@@ -17,7 +16,7 @@ type LiveState struct {
 	Instances []LiveInstance `json:"instances,omitempty"` // new or changed instances
 	Cells     []CellStatus   `json:"cells,omitempty"`     // new or changed cells
 
-	// Removed has the names and IDs of what no longer exists.
+	// Removed has the names and IDs of the objects that no longer exist.
 	Removed *LiveRemoved `json:"gone,omitempty"`
 
 	// Usage has memory in bytes, CPU in percent of a core and disk in bytes
@@ -31,7 +30,7 @@ type LiveState struct {
 	Trends map[string][]MetricsPoint `json:"trends,omitempty"` // recent points by app name
 }
 
-// LiveRemoved lists what no longer exists.
+// LiveRemoved lists the apps, instances and cells that no longer exist.
 type LiveRemoved struct {
 	Apps      []string `json:"apps,omitempty"`      // names
 	Instances []string `json:"instances,omitempty"` // IDs
@@ -40,8 +39,7 @@ type LiveRemoved struct {
 
 func (r LiveRemoved) HasAny() bool { return len(r.Apps)+len(r.Instances)+len(r.Cells) > 0 }
 
-// A LiveApp is an app without its instances. Of its environment, it has only
-// the names.
+// A LiveApp is an app without instances, and with only the names of the environment variables.
 type LiveApp struct {
 	app.App
 	Env  []string `json:"env,omitempty"` // replaces the field of App
@@ -51,35 +49,34 @@ type LiveApp struct {
 // A LiveInstance is an instance without resource usage. Times are in Unix
 // milliseconds.
 type LiveInstance struct {
-	ID       string           `json:"id"` // Placement.ID, or APP/INDEX if it has none
+	ID       string           `json:"id"` // Placement.ID, or APP/INDEX for an unplaced instance
 	App      string           `json:"app"`
 	Index    int              `json:"index"`
 	Revision uint64           `json:"revision,omitempty"`
 	GUID     string           `json:"guid,omitempty"` // the container's ID
 	Cell     string           `json:"cell,omitempty"`
 	State    app.State        `json:"state"`
-	Since    int64            `json:"since,omitempty"`    // when it entered its state
-	Unready  bool             `json:"unready,omitempty"`  // its readiness check fails
+	Since    int64            `json:"since,omitempty"`    // when the instance entered the current state
+	Unready  bool             `json:"unready,omitempty"`  // the readiness check fails
 	Health   app.HealthStatus `json:"health,omitempty"`   // of a Compose service with a health check
-	Paused   bool             `json:"paused,omitempty"`   // a user or a backup has frozen its processes
-	Resumes  bool             `json:"resumes,omitempty"`  // it is only paused for a moment, as for a backup, and counts as running
-	Sleeping string           `json:"sleeping,omitempty"` // "frozen", "in swap" or "stopped" while it sleeps; Since is when it fell asleep
-	WokenBy  string           `json:"woken_by,omitempty"` // what ended its last sleep, while it is awake
-	Draining bool             `json:"draining,omitempty"` // it gets no new requests
-	Stopping bool             `json:"stopping,omitempty"` // it is being stopped
-	Crashes  int              `json:"crashes,omitempty"`  // in a row
+	Paused   bool             `json:"paused,omitempty"`   // a user or a backup has frozen the processes
+	Resumes  bool             `json:"resumes,omitempty"`  // the instance is only paused briefly, as for a backup, and counts as running
+	Sleeping string           `json:"sleeping,omitempty"` // "frozen", "in swap" or "stopped" during sleep; Since is then when sleep began
+	WokenBy  string           `json:"woken_by,omitempty"` // the cause of the last wake-up; set only while awake
+	Draining bool             `json:"draining,omitempty"` // the instance gets no new requests
+	Stopping bool             `json:"stopping,omitempty"` // the instance is being stopped
+	Crashes  int              `json:"crashes,omitempty"`  // the number of consecutive crashes
 	Reason   string           `json:"reason,omitempty"`
 	Cause    app.Cause        `json:"cause,omitempty"`
-	RetryAt  int64            `json:"retry_at,omitempty"` // when it is restarted after a crash
+	RetryAt  int64            `json:"retry_at,omitempty"` // when a crashed instance restarts
 	Pull     app.PullProgress `json:"pull,omitzero"`
 	MemoryMB int              `json:"memory_mb,omitempty"`
 	DiskMB   int              `json:"disk_mb,omitempty"`
 }
 
-// A MetricsPoint has the metrics of one interval: CPU in percent of a core,
-// memory in bytes, requests per second, their median and 95th percentile
-// latency in milliseconds, failed requests (5xx) per second, and disk space in
-// bytes. For a cell they are about the whole machine, and there are no requests.
+// A MetricsPoint has the metrics of an interval: CPU in percent of a core, memory in bytes, requests per second, their
+// median and 95th percentile latency in milliseconds, failed requests (5xx) per second, and disk space in bytes. A
+// cell's metrics cover the whole machine, and include no requests.
 type MetricsPoint [7]float64
 
 // LatestMetrics has the newest point of every app and cell.
@@ -89,8 +86,7 @@ type LatestMetrics struct {
 	Cells map[string]MetricsPoint `json:"cells"` // by ID
 }
 
-// A MetricsSeries has the points of a range of time, oldest first. At is the
-// time of the last one.
+// A MetricsSeries has the points of a time range, oldest first. At is the time of the last point.
 type MetricsSeries struct {
 	At      time.Time       `json:"at"`
 	Step    int             `json:"step"`              // seconds between points

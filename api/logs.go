@@ -9,8 +9,8 @@ import (
 	"lattice/app"
 )
 
-// LogPositionHeader is the response header with the position of a log stream:
-// lines up to that ID are history, sorted by time; later ones follow by ID.
+// LogPositionHeader is the response header with the position of a log stream. Lines up to that ID are history, sorted
+// by time; later lines follow in ID order.
 const LogPositionHeader = "Lattice-Log-Position"
 
 // maxLogFilterBytes limits a filter as query parameters.
@@ -26,8 +26,8 @@ type LogOptions struct {
 	Lines  int  // latest matching lines of the history; -1: all
 	Follow bool // continue with new lines
 
-	// Position is where the history ends; 0: now. To resume a stream, pass its
-	// position again, or if a line had a higher ID, that ID and no Lines.
+	// Position is where the history ends; 0 means now. To resume a stream, pass the stream's position again. If a line
+	// with a higher ID has arrived, pass that ID and no Lines instead.
 	Position   uint64
 	OnPosition func(uint64) // called with the stream's position before the first line; may be nil
 }

@@ -6,8 +6,7 @@ import (
 	"lattice/app"
 )
 
-// ServerName is the DNS name in the certificate of every brain, independent
-// of its address.
+// ServerName is the DNS name in the certificate of every brain, regardless of the brain's address.
 const ServerName = "brain.lattice.internal"
 
 // A JoinRequest asks to admit a cell to the cluster.
@@ -20,15 +19,13 @@ type JoinRequest struct {
 	RemoteAddr string `json:"-"` // IP address of the cell, set by the server
 }
 
-// A JoinResponse has what a cell needs to take part in the cluster. It is
-// secret.
+// A JoinResponse holds everything that a cell needs to take part in the cluster, including secrets.
 type JoinResponse struct {
 	Certificate string `json:"certificate"` // of the cell (PEM)
 	Membership
 }
 
-// A Membership has what a cell needs to communicate with other members. It
-// is secret.
+// A Membership holds everything that a cell needs to communicate with other members, including secrets.
 type Membership struct {
 	Cluster string   `json:"cluster"` // name of the gossip cluster
 	Domain  string   `json:"domain"`
@@ -63,10 +60,10 @@ type CertificateRenewal struct {
 	Certificate string `json:"certificate,omitempty"` // in the response
 }
 
-// A LateRenewal asks for a new certificate without a valid one. The cell proves with a signature that it has the
-// key of its last certificate.
+// A LateRenewal asks for a new certificate when the cell has no valid certificate. A signature proves that the cell has
+// the key of the last certificate.
 type LateRenewal struct {
-	Certificate string `json:"certificate"` // the last one (PEM)
+	Certificate string `json:"certificate"` // the last certificate (PEM)
 	CSR         string `json:"csr"`         // certificate signing request for a new key (PEM)
 	Signature   []byte `json:"signature"`   // ECDSA with SHA-256, of "lattice late renewal", a newline and the CSR; in base64
 
@@ -76,13 +73,13 @@ type LateRenewal struct {
 // A CellRevocation is the result of revoking a cell.
 type CellRevocation struct {
 	Cell   string   `json:"cell"`
-	Tokens []string `json:"tokens"` // IDs of join tokens that were revoked because the cell could have used them again
+	Tokens []string `json:"tokens"` // IDs of join tokens that were revoked so that the cell can't rejoin
 }
 
 // A GossipKeyRotation is the result of replacing the gossip key.
 type GossipKeyRotation struct {
 	Cells   []string     `json:"cells"`   // cells that use the new key
-	Missing []string     `json:"missing"` // cells that did not confirm in time; they get the key when they return
+	Missing []string     `json:"missing"` // cells that did not confirm in time, and will get the key on their return
 	Took    app.Duration `json:"took"`    // duration of the rotation
 }
 
@@ -96,13 +93,13 @@ type JoinTokenRequest struct {
 	TTL  app.Duration `json:"ttl"`  // 0: DefaultJoinTokenTTL
 	Uses int          `json:"uses"` // number of cells that can join; 0: no limit
 
-	// Brain asks for a token with which one brain can join, and no cell. It is valid for at most 10 minutes.
+	// Brain asks for a token that admits a single brain and no cells. The token is valid for at most 10 minutes.
 	Brain bool `json:"brain,omitempty"`
 }
 
-// A JoinTokenStatus is a join token without its secret.
+// A JoinTokenStatus is a join token without the secret.
 type JoinTokenStatus struct {
-	Owner app.Owner `json:"owner,omitzero"` // it is revoked when this user is no longer an admin
+	Owner app.Owner `json:"owner,omitzero"` // the token is revoked when this user is no longer an admin
 
 	ID        string    `json:"id"`
 	State     string    `json:"state"` // valid, expired, used up or revoked
@@ -110,12 +107,11 @@ type JoinTokenStatus struct {
 	ExpiresAt time.Time `json:"expires_at"`
 	Uses      int       `json:"uses"`            // number of cells that can join; 0: no limit
 	Used      int       `json:"used"`            // number of cells that have joined
-	Cells     []string  `json:"cells"`           // cells that joined with it
-	Brain     bool      `json:"brain,omitempty"` // it is for a brain
+	Cells     []string  `json:"cells"`           // the cells that joined with the token
+	Brain     bool      `json:"brain,omitempty"` // the token is for a brain
 }
 
-// A NewJoinToken is a join token with its secret, which can't be retrieved
-// again.
+// A NewJoinToken is a join token including the secret, which can't be retrieved again.
 type NewJoinToken struct {
 	JoinTokenStatus
 	Token string `json:"token"` // the secret

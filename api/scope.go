@@ -7,31 +7,31 @@ import (
 	"lattice/app"
 )
 
-// A Scope says how the server finds the projects that a request concerns, to which the caller must have access.
-// With the zero value, it refuses everybody.
+// A Scope says how the server finds the projects that a request concerns, to which the caller must have access. The
+// zero value refuses everybody.
 type Scope int
 
-// What a path names in another project is not found, whether it exists or not.
+// Scopes. A path that names an object in another project is not found, whether or not the object exists.
 const (
-	WholeCluster  Scope = iota + 1 // users who are limited to projects can't use it
-	NoProject                      // it concerns nothing that belongs to a project
+	WholeCluster  Scope = iota + 1 // closed to users who are limited to projects
+	NoProject                      // the endpoint concerns nothing that belongs to a project
 	ByName                         // :name is NAME.PROJECT
 	ByProject                      // the path's parameter is a project
 	ByVolume                       // :id is a volume
-	ByVolumeGroup                  // :id is a volume, which takes along those that are used together with it
+	ByVolumeGroup                  // :id is a volume, and the request affects the volume's whole group
 	ByDeploy                       // :id is a deploy
-	ByBody                         // Endpoint.Subjects finds them, which it can also do in addition to the path
+	ByBody                         // Endpoint.Subjects finds the projects; Subjects can also supplement a path's scope
 	ByFilter                       // Endpoint.Filter leaves out other projects
 	ByHandler                      // the handler checks, for the reason in Operation.OwnCheck
 )
 
-// Subjects are what the body of a request names. Empty fields name nothing.
+// Subjects are the objects named in the body of a request. Empty fields name nothing.
 type Subjects struct {
-	NewName string   // the unique name of what the request creates; forbidden without access
+	NewName string   // the unique name of the object to create; forbidden without access
 	WorksIn string   // a project; forbidden without access
 	Project string   // not found without access
-	Names   []string // unique names, such as those of apps; not found without access
-	Volumes []string // IDs; not found without access, or if they don't exist
+	Names   []string // unique names, such as app names; not found without access
+	Volumes []string // IDs; not found if inaccessible or missing
 	Cluster bool     // only for admins
 }
 
@@ -102,7 +102,7 @@ func visibleBackupStatus(who app.Principal, st app.BackupStatus) app.BackupStatu
 	return st
 }
 
-// visibleImages returns the images of a user's projects, and those that their apps use.
+// visibleImages returns the images that belong to a user's projects or are used by their apps.
 func visibleImages(who app.Principal, all []app.StoredImage) (visible []app.StoredImage) {
 	for _, image := range all {
 		image.UsedBy = visibleNames(who, image.UsedBy)

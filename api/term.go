@@ -1,4 +1,4 @@
 package api
 
-// TermHeader is in every response to a cell. It has the leader's app.Term as JSON.
+// TermHeader carries the leader's app.Term, as JSON, in every response to a cell.
 const TermHeader = "Lattice-Term"

@@ -25,8 +25,8 @@ type UserRequest struct {
 	Password string   `json:"password,omitempty"` // empty: only a token
 }
 
-// A UserChange changes the rights of a user, if Rights is set, or else the password. If that is
-// empty, it creates a new token.
+// A UserChange changes the rights of a user if Rights is set, or else the password. If the password is empty too, a new
+// token is created.
 type UserChange struct {
 	Rights   *UserRights `json:"rights,omitempty"`
 	Password string      `json:"password,omitempty"` // the new password
@@ -41,15 +41,15 @@ type UserRights struct {
 // A NewUser is a user with their token, which can't be retrieved again.
 type NewUser struct {
 	UserStatus
-	Token string `json:"token,omitempty"` // empty: it hasn't changed
+	Token string `json:"token,omitempty"` // empty if the token hasn't changed
 
-	Work []app.Work `json:"work,omitempty"` // what the user has set up, and no longer has the rights for
+	Work []app.Work `json:"work,omitempty"` // work that the user set up, and no longer has the rights for
 }
 
-// A RemovedUser says what the removal of a user does.
+// A RemovedUser describes the effects of removing a user.
 type RemovedUser struct {
 	Name string     `json:"name"`
-	Work []app.Work `json:"work"` // what the user has set up
+	Work []app.Work `json:"work"` // the work that the user set up
 }
 
 // A LoginRequest logs in with a token, with name and password, or with the
@@ -70,8 +70,8 @@ type LoginSession struct {
 	Token     string    `json:"token,omitempty"` // the session's bearer token; only in the response to a login
 }
 
-// SessionTokenPrefix is how the token of a LoginSession begins. Browsers can't set headers for a WebSocket, so they
-// offer the token as a subprotocol, after "lattice".
+// SessionTokenPrefix is the prefix of a LoginSession's token. Browsers can't set headers for a WebSocket, and so offer
+// the token as a subprotocol, after "lattice".
 const SessionTokenPrefix = "lats1."
 
 // A LoginLink logs a browser in once, at DASHBOARD/#login=CODE.
@@ -85,7 +85,7 @@ type SSHKey struct {
 	Name        string    `json:"name"`
 	Fingerprint string    `json:"fingerprint"` // SHA256:…
 	Type        string    `json:"type"`        // such as ssh-ed25519
-	User        string    `json:"user"`        // user who added it and on whose behalf it is used
+	User        string    `json:"user"`        // the user who added the key, and on whose behalf the key acts
 	CreatedAt   time.Time `json:"created_at"`
 }
 

@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// AccessRules apply to all HTTP routes of an app, also to those that it gets later. They protect what is in its
-// image, so they are part of its revision. The zero value has none.
+// AccessRules apply to all HTTP routes of an app, including routes added later. The rules protect the content of the
+// app's image, so they are part of the revision. The zero value has no rules.
 type AccessRules struct {
 	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // as in RouteOptions; for routes without their own users
 	RedirectHTTPS bool     `json:"redirect_https,omitempty"`               // redirect HTTP requests to HTTPS
-	// value of the header Strict-Transport-Security in responses; empty: the app's
+	// HSTS is the value of the Strict-Transport-Security response header. If empty, the app's own header is kept.
 	HSTS string `json:"hsts,omitempty"`
 }
 
 // IsZero reports whether there are no rules.
 func (r AccessRules) IsZero() bool { return len(r.BasicAuth) == 0 && !r.RedirectHTTPS && r.HSTS == "" }
 
-// Apply returns the options of a route, which may be nil, with r added. It doesn't modify them.
+// Apply returns a route's options with r added. The options may be nil, and are not modified.
 func (r AccessRules) Apply(options *RouteOptions) *RouteOptions {
 	if r.IsZero() {
 		return options

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// An AlertRule is a kind of trouble that Lattice tells its users about.
+// An AlertRule is a kind of problem that Lattice alerts users to.
 type AlertRule string
 
-// The rules. Consumers must accept others.
+// Alert rules. Consumers must accept unknown rules.
 const (
 	AlertAppDown     AlertRule = "app-down"
 	AlertCrashLoop   AlertRule = "crash-loop"
-	AlertMachineLost AlertRule = "machine-lost" // its cell, its brain, or both
+	AlertMachineLost AlertRule = "machine-lost" // the machine's cell, brain or both are lost
 	AlertDisk        AlertRule = "disk-full"
 	AlertMemory      AlertRule = "memory-full" // of a machine or an app
 	AlertVolume      AlertRule = "volume-full"
@@ -40,35 +40,39 @@ const (
 
 // An Alert is something that needs a person's attention.
 type Alert struct {
-	ID      string    `json:"id"`                // such as app/web; the same whenever the same thing goes wrong
-	Rule    AlertRule `json:"rule"`              // the kind of trouble, such as app-down
-	Subject string    `json:"subject"`           // unique name of the app, task, machine, volume or project
-	Project string    `json:"project,omitempty"` // whose users can see it; empty: only users who aren't limited to projects can
-	Cell    string    `json:"cell,omitempty"`    // the machine that has reported it, if any
+	ID      string    `json:"id"`      // such as app/web; the same whenever the same thing goes wrong
+	Rule    AlertRule `json:"rule"`    // the kind of trouble, such as app-down
+	Subject string    `json:"subject"` // unique name of the app, task, machine, volume or project
+	// Project is the project whose users can see the alert. If empty, only users who aren't limited to projects can.
+	Project string `json:"project,omitempty"`
+	Cell    string `json:"cell,omitempty"` // the machine that reported the problem, if any
 
 	Summary string `json:"summary"`           // such as "web is down"
 	Cause   string `json:"cause"`             // why, without secrets; may have several lines
 	Command string `json:"command,omitempty"` // the ltc command to type
-	Advice  string `json:"advice,omitempty"`  // what Command does, or what else to do
+	Advice  string `json:"advice,omitempty"`  // an explanation of Command, or other steps to take
 
-	Since   time.Time `json:"since,omitzero"`    // when it began; zero: unknown
-	EndedAt time.Time `json:"ended_at,omitzero"` // when it was over; zero: it's open
+	Since   time.Time `json:"since,omitzero"`    // when the problem began; zero if unknown
+	EndedAt time.Time `json:"ended_at,omitzero"` // when the problem ended; zero while the alert is open
 
-	// Expires is set for something that has happened once, at Since. If it's still open at this time, it's closed without a message.
+	// Expires is set for an alert about a single event, which happened at Since. An alert that is still open at this
+	// time is closed without a message.
 	Expires time.Time `json:"expires,omitzero"`
 
-	// PartOf is the ID of the alert about the lost machine that has caused this one. Those who get that alert don't get this one.
+	// PartOf is the ID of the alert about the lost machine that caused this problem. Receivers of the machine's alert
+	// don't get this alert as well.
 	PartOf string `json:"part_of,omitempty"`
 
-	SilencedUntil time.Time `json:"silenced_until,omitzero"` // no message about it is sent before this time
+	SilencedUntil time.Time `json:"silenced_until,omitzero"` // no message about the alert is sent before this time
 }
 
-// An AlertReceiver gets a message when an alert begins, and one when it's over.
+// An AlertReceiver is notified when an alert begins and when it ends.
 type AlertReceiver struct {
-	Name string `json:"name"`             // unique: NAME or NAME.PROJECT; empty in a request: the brain chooses one
-	URL  string `json:"url" secret:"url"` // where messages go; responses leave out its secrets
+	Name string `json:"name"`             // unique: NAME or NAME.PROJECT; chosen by the brain if empty in a request
+	URL  string `json:"url" secret:"url"` // where messages are sent; secrets are omitted in responses
 
-	// Project is the project whose alerts it gets. Empty: all alerts, also those about machines, which is only for admins.
+	// Project is the project whose alerts the receiver gets. If empty, the receiver gets all alerts, including alerts
+	// about machines; only admins can choose that.
 	Project string `json:"project,omitempty"`
 
 	// Heartbeat, if set, is how often the leader requests URL, which then gets no alerts. Only for admins.
@@ -78,17 +82,19 @@ type AlertReceiver struct {
 
 	Kind string `json:"kind,omitempty"` // webhook, email, ntfy, slack, discord, telegram or heartbeat
 
-	// User has added it, unless an admin did. It follows the project's rules for outgoing connections.
+	// User is the user who added the receiver, or empty for an admin. If set, the project's rules for outgoing
+	// connections apply to the receiver.
 	User string `json:"user,omitempty"`
 
-	Owner Owner `json:"owner,omitzero"` // who has added it; it is removed when they lose the rights for that
+	// Owner is the user who added the receiver. The receiver is removed when this user loses the necessary rights.
+	Owner Owner `json:"owner,omitzero"`
 
-	SentAt       time.Time `json:"sent_at,omitzero"`       // when it last took a message from the current leader
-	Problem      string    `json:"problem,omitempty"`      // why the last attempt failed; empty: it didn't
-	FailingSince time.Time `json:"failing_since,omitzero"` // the first of the failures in a row
+	SentAt       time.Time `json:"sent_at,omitzero"`       // when the current leader last delivered a message
+	Problem      string    `json:"problem,omitempty"`      // why the last attempt failed; empty after a success
+	FailingSince time.Time `json:"failing_since,omitzero"` // when the current series of failures began
 }
 
-// Hears reports whether a is meant for r.
+// Hears reports whether the alert a should be sent to r.
 func (r AlertReceiver) Hears(a Alert) bool {
 	switch {
 	case r.Heartbeat > 0:
@@ -103,15 +109,15 @@ func (r AlertReceiver) Hears(a Alert) bool {
 type Silence struct {
 	ID string `json:"id"` // set by the brain; the same for the same Match and Project
 
-	// Match is the ID, rule or subject of an alert, or a pattern for one such as web-*. Empty: all alerts.
+	// Match is the ID, rule or subject of an alert, or a pattern such as web-*. An empty value matches all alerts.
 	Match   string    `json:"match,omitempty"`
 	Project string    `json:"project,omitempty"` // only this project's alerts; empty: all, which is only for admins
-	Until   time.Time `json:"until"`             // when it ends
+	Until   time.Time `json:"until"`             // when the silence ends
 	Reason  string    `json:"reason,omitempty"`  // a note for other users
-	User    string    `json:"user,omitempty"`    // who added it; set by the brain
+	User    string    `json:"user,omitempty"`    // the user who added the silence; set by the brain
 }
 
-// Covers reports whether s is about a, at whatever time.
+// Covers reports whether s matches the alert a, regardless of when s ends.
 func (s Silence) Covers(a Alert) bool {
 	if s.Project != "" && s.Project != a.Project {
 		return false
@@ -146,7 +152,7 @@ func (s Silence) Validate(now time.Time) error {
 	return p.err()
 }
 
-// Validate returns an ErrInvalid if r can't be added. It doesn't check the URL's form.
+// Validate returns an ErrInvalid if r can't be added. The syntax of the URL is not checked.
 func (r AlertReceiver) Validate() error {
 	var p problems
 	if r.Project != "" && !isDNSLabel(r.Project) {

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// ErrNoBackupPassphrase is the ErrConflict for backups in a cluster that has no passphrase for them.
+// ErrNoBackupPassphrase is the ErrConflict returned when the cluster has no backup passphrase.
 var ErrNoBackupPassphrase = Conflict("backups are encrypted, and have no passphrase yet: " +
 	"an admin sets it with 'ltc volumes backups passphrase'")
 
@@ -22,12 +22,12 @@ func CheckBackupPassphrase(text string) error {
 	return nil
 }
 
-// IsProjectName reports whether a project can have a name.
+// IsProjectName reports whether a string is a valid project name.
 func IsProjectName(name string) bool { return isDNSLabel(name) }
 
-// BackupOptions say how a backup gets its data to one moment.
+// BackupOptions control how a backup captures data at a single point in time.
 type BackupOptions struct {
-	Stop     bool     `json:"stop,omitempty"`      // stop the instances that use a volume instead of pausing them
+	Stop     bool     `json:"stop,omitempty"`      // stop, rather than pause, the instances that use a volume
 	MaxPause Duration `json:"max_pause,omitempty"` // how long instances may be paused, up to 24 hours; 0: 10 seconds
 }
 
@@ -41,11 +41,11 @@ func (o BackupOptions) Validate() error {
 
 // A BackupScope is a project or the cluster.
 type BackupScope struct {
-	Project string `json:"project,omitempty"` // its volumes, and the directories that its apps write to
+	Project string `json:"project,omitempty"` // selects a project's volumes and the directories that the project's apps write to
 	Cluster bool   `json:"cluster,omitempty"` // all projects, and the cluster's state
 }
 
-// Validate returns an ErrInvalid unless s is exactly one of the two.
+// Validate returns an ErrInvalid unless s selects either a project or the cluster, but not both.
 func (s BackupScope) Validate() error {
 	if s.Cluster == (s.Project != "") || !s.Cluster && !IsProjectName(s.Project) {
 		return Invalid("name either one project or the cluster")
@@ -74,23 +74,26 @@ type VolumeBackupPlan struct {
 	Cron string `json:"cron"` // as in Schedule, in UTC
 	BackupOptions
 
-	Keep        int `json:"keep,omitempty"`         // how many of the newest backups to keep
-	KeepDaily   int `json:"keep_daily,omitempty"`   // of how many days with a backup to keep the last one, too
-	KeepWeekly  int `json:"keep_weekly,omitempty"`  // the same for weeks
-	KeepMonthly int `json:"keep_monthly,omitempty"` // and for months
+	Keep int `json:"keep,omitempty"` // how many of the newest backups to keep
+	// KeepDaily is the number of days for which the day's last backup is kept as well. Days without a backup don't
+	// count.
+	KeepDaily   int `json:"keep_daily,omitempty"`
+	KeepWeekly  int `json:"keep_weekly,omitempty"`  // like KeepDaily, for weeks
+	KeepMonthly int `json:"keep_monthly,omitempty"` // like KeepDaily, for months
 
 	// Fields below are set by the brain.
 
-	// ProjectOwned says that an editor has set the plan, so that all editors of its project can change it and delete its backups.
-	// Otherwise it's the cluster's, like all plans of version 0.2.0, and only admins can. Either way, it outlasts its user.
+	// ProjectOwned means that an editor set the plan, so all editors of the project can change the plan and delete its
+	// backups. Other plans, including all plans from version 0.2.0, belong to the cluster and are managed only by
+	// admins. In both cases, the plan outlasts the user.
 	ProjectOwned bool `json:"project_owned,omitempty"`
 
 	NextAt       time.Time `json:"next_at,omitzero"`       // when the next backup is due
-	Error        string    `json:"error,omitempty"`        // why the last planned backup failed, until one succeeds
-	FailingSince time.Time `json:"failing_since,omitzero"` // the first of the failures in a row
+	Error        string    `json:"error,omitempty"`        // why the last planned backup failed; cleared by the next success
+	FailingSince time.Time `json:"failing_since,omitzero"` // when the current series of failures began
 }
 
-// WithResult returns p with the result of a backup: its error, or nil.
+// WithResult returns p updated with the result of a backup. failure is nil if the backup succeeded.
 func (p VolumeBackupPlan) WithResult(failure error, now time.Time) VolumeBackupPlan {
 	if failure == nil {
 		p.Error, p.FailingSince = "", time.Time{}
@@ -104,8 +107,8 @@ func (p VolumeBackupPlan) WithResult(failure error, now time.Time) VolumeBackupP
 	return p
 }
 
-// Surplus returns the backups that p no longer keeps. all are the backups that p has made of one source, the newest first. The newest is
-// always kept.
+// Surplus returns the backups that p no longer keeps. all must be p's backups of a single source, newest first. The
+// newest backup is always kept.
 func (p VolumeBackupPlan) Surplus(all []VolumeBackup) (surplus []VolumeBackup) {
 	if max(p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) <= 0 {
 		return nil
@@ -127,15 +130,15 @@ func (p VolumeBackupPlan) Surplus(all []VolumeBackup) (surplus []VolumeBackup) {
 
 // BackupStatus is the state of a cluster's backups.
 type BackupStatus struct {
-	Passphrase   bool               `json:"passphrase"`   // it's set, so backups can be made
+	Passphrase   bool               `json:"passphrase"`   // a passphrase is set, so backups can be made
 	Plans        []BackupPlan       `json:"plans"`        // of the cluster, projects and volumes, in that order
 	Repositories []BackupRepository `json:"repositories"` // by project
 }
 
-// A BackupPlan is a plan with the volume or the scope that it covers.
+// A BackupPlan is a plan together with the volume or scope to back up.
 type BackupPlan struct {
 	BackupScope
-	Volume VolumeKey `json:"volume,omitzero"` // set for the plan of one volume of Project
+	Volume VolumeKey `json:"volume,omitzero"` // set if the plan covers a single volume of Project
 	VolumeBackupPlan
 }
 
@@ -144,10 +147,10 @@ type BackupRepository struct {
 	Project      string    `json:"project,omitempty"`      // empty: the cluster's state
 	CheckedAt    time.Time `json:"checked_at,omitzero"`    // when a check last read data back and found no damage
 	Error        string    `json:"error,omitempty"`        // why the last check or prune failed
-	FailingSince time.Time `json:"failing_since,omitzero"` // the first of the failures in a row
+	FailingSince time.Time `json:"failing_since,omitzero"` // when the current series of failures began
 }
 
-// IsLost reports whether a volume's cell doesn't have it, or doesn't answer.
+// IsLost reports whether the volume is missing from its cell, or the cell doesn't respond.
 func (v VolumeStatus) IsLost() bool {
 	return v.State == VolumeLost || v.CellUnavailable && v.State != VolumeRemoving && v.State != VolumeSpare
 }
@@ -155,14 +158,15 @@ func (v VolumeStatus) IsLost() bool {
 // A LostVolume says how to get a lost volume back.
 type LostVolume struct {
 	Volume  VolumeStatus
-	Backup  VolumeBackup // the newest one
-	Cell    string       // where to restore it
-	Problem string       // why not to; then the fields above may be empty
+	Backup  VolumeBackup // the newest backup
+	Cell    string       // the cell to restore the volume on
+	Problem string       // why the volume shouldn't be restored; if set, the fields above may be empty
 }
 
-// PlanLostVolumes decides where to restore the volumes that are lost. They go to a cell with the name of their old one. Otherwise those
-// that shared a cell do so again, where a volume that is used with them is already, or on the cell with the fewest bytes. If only is
-// set, they all go to that cell. backups are sorted with the newest first.
+// PlanLostVolumes decides where to restore lost volumes. A volume goes to the cell that has the old cell's name, if
+// possible. Otherwise, volumes that shared a cell stay together, either on a cell with another volume of the same apps,
+// or on the cell with the fewest bytes. If only is set, all volumes go to that cell. backups must be sorted newest
+// first.
 func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cell, only string) (all []LostVolume) {
 	load, target := map[string]int64{}, map[string]string{}
 	var usable []string
@@ -210,10 +214,11 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 	return all
 }
 
-// ReplaceBackupPlan returns the plan to store when who asks for next in place of old. A plan without a Cron stands for none.
+// ReplaceBackupPlan returns the plan to store when who asks to replace old with next. An empty Cron means no plan.
 //
-// Only admins can change a plan of the cluster's; others get an ErrForbidden. That includes more frequent backups, which would push
-// the older ones out. Repeating the plan is no error, but doesn't postpone its next backup.
+// Only admins can change a plan that belongs to the cluster; other users get an ErrForbidden. That includes making
+// backups more frequent, which would push older backups out. Setting the same plan again is not an error, but doesn't
+// postpone the next backup.
 func ReplaceBackupPlan(who Principal, old, next VolumeBackupPlan) (VolumeBackupPlan, error) {
 	isOpen := old.Cron == "" || old.ProjectOwned
 	switch {
@@ -235,9 +240,9 @@ func (p VolumeBackupPlan) settings() VolumeBackupPlan {
 	}
 }
 
-// IsProtected reports whether only admins can delete b, because a plan of the cluster's has made it. That is recorded in the backup,
-// so it holds after the plan and the volume are gone. An archive doesn't say whether a plan has made it, and counts as if one had.
-// So does a snapshot that can't be read, which may be a passing fault of the storage.
+// IsProtected reports whether b was made by a plan that belongs to the cluster, so that only admins can delete b. The
+// protection is recorded in the backup, and outlasts the plan and the volume. Archives don't record their origin, and
+// are treated as planned. So are unreadable snapshots, because the storage fault may be temporary.
 func (b VolumeBackup) IsProtected() bool {
 	mayBePlanned := b.Plan != "" || b.Snapshot == "" || b.Problem != ""
 	return mayBePlanned && !b.ProjectOwned

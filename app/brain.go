@@ -14,20 +14,21 @@ const (
 	BrainLearner  BrainRole = "learner"  // has a copy of the state, but no vote
 )
 
-// A Brain is one of the cluster's brains, as the leader sees it.
+// A Brain is the leader's view of a brain in the cluster.
 type Brain struct {
-	Name    string    `json:"name"`              // its name in gossip, which is the ID of its cell if it has one
-	API     string    `json:"api"`               // host:port of its API
+	Name    string    `json:"name"`              // the name in gossip, which is also the cell ID if the brain runs a cell
+	API     string    `json:"api"`               // host:port of the brain's API
 	Role    BrainRole `json:"role"`              // leader, follower or learner
-	Healthy bool      `json:"healthy"`           // it responds and can store changes
-	Problem string    `json:"problem,omitempty"` // why it isn't healthy
-	Lag     uint64    `json:"lag"`               // how many of the leader's changes it hasn't stored yet
+	Healthy bool      `json:"healthy"`           // the brain responds and can store changes
+	Problem string    `json:"problem,omitempty"` // why the brain isn't healthy
+	Lag     uint64    `json:"lag"`               // how many of the leader's changes the brain hasn't stored yet
 	Version string    `json:"version,omitempty"` // of Lattice; empty if unknown
 
-	Protocol PeerProtocol `json:"protocol,omitempty"` // what that version understands; 0: unknown
+	Protocol PeerProtocol `json:"protocol,omitempty"` // the protocol number of that version; 0 if unknown
 }
 
-// SpareBrains returns how many more brains can fail before changes stop. It is negative if they have stopped.
+// SpareBrains returns how many more brains can fail without losing the quorum. The result is negative if the quorum is
+// already lost.
 func SpareBrains(all []Brain) int {
 	voters, healthy := 0, 0
 	for _, b := range all {
@@ -41,7 +42,8 @@ func SpareBrains(all []Brain) int {
 	return healthy - (voters/2 + 1)
 }
 
-// BrainsAtRisk says why one more failure would stop changes. It returns "" if it wouldn't, or if there is only one brain.
+// BrainsAtRisk explains why another brain failure would stop changes. The result is "" if the cluster can tolerate a
+// failure, or has a single brain.
 func BrainsAtRisk(all []Brain) string {
 	if len(all) < 2 || SpareBrains(all) > 0 {
 		return ""
@@ -59,12 +61,12 @@ func BrainsAtRisk(all []Brain) string {
 	return fmt.Sprintf("%d of the %d brains that vote are healthy, so one more failure would stop changes", healthy, len(voters))
 }
 
-// A Term is the time in which one brain leads the cluster without interruption.
+// A Term is a period in which the same brain leads the cluster without interruption.
 type Term struct {
 	Store  string `json:"store"`  // ID of the store
 	Number uint64 `json:"number"` // higher than in the store's earlier terms; 0: no term
 
-	// Supersedes has the IDs of the stores that were given up in forced recoveries. Their brains may return, and even
-	// form a majority, but cells don't follow them.
+	// Supersedes lists the IDs of the stores that were abandoned in forced recoveries. Their brains may return, and
+	// even form a majority, but cells don't follow these brains.
 	Supersedes []string `json:"supersedes,omitempty"`
 }

@@ -19,32 +19,32 @@ const (
 	minQuotaBuildMB      = 256 // the least to which WithinQuota lowers the memory
 	minBuildDiskMB       = 32
 	DefaultBuildTimeout  = 30 * time.Minute
-	MaxProjectBuilds     = 8 // that run at a time, of users other than admins; more wait
+	MaxProjectBuilds     = 8 // concurrent builds by users other than admins; further builds wait
 	MaxBuildArgs         = 256
 	MaxBuildArgBytes     = 32 << 10
 	MaxInlineBytes       = 64 << 10 // of Build.Inline
 
 	BuildContextPrefix = ".lattice-context-" // of directories in the source; see Build.Contexts
 	BuildSecretsDir    = "/run/secrets"      // path of Build.Secrets in the container, by ID
-	// on the loopback interface of a build container, which receives its BuilderConfig and source there
+	// BuildPort is the loopback port on which a build container receives the BuilderConfig and the source.
 	BuildPort       = 9
 	BuildImage      = "lattice/builder"              // bundled image that builds Dockerfiles
 	BuildResultFile = "/build.json"                  // path of the BuildResult in the container
 	BuildProgram    = "/dev/lattice/lattice-builder" // path of the Dockerfile builder in the container
 	HelperProgram   = "/dev/lattice-helper"          // path of the buildpack runner in the container
-	BuildCacheLock  = "lock"                         // file in the build cache that its user holds with flock
+	BuildCacheLock  = "lock"                         // the file in the build cache that is locked with flock while the cache is in use
 	RegistrySocket  = "/run/lattice/registry.sock"
 	BuildHeader     = "X-Lattice-Build" // marks registry requests from a build, which are authorized only by the build's token
 )
 
-// A Build describes how to build an image from source. It runs as a task.
+// A Build describes how to build an image from source. Builds run as tasks.
 type Build struct {
 	Image  string `json:"image"`          // name of the new image: cluster/NAME[:TAG]
 	Source string `json:"from,omitempty"` // where the source came from, for display only
 
 	Dockerfile string            `json:"dockerfile,omitempty"`          // path in the source; empty: Dockerfile
 	Inline     string            `json:"inline,omitempty"`              // content of the Dockerfile, in place of a file in the source
-	Target     string            `json:"target,omitempty"`              // build stage to stop at; empty: the last one
+	Target     string            `json:"target,omitempty"`              // the build stage to stop at; defaults to the last stage
 	Args       map[string]string `json:"args,omitempty" secret:"value"` // build arguments, or the environment of buildpacks
 	NoCache    bool              `json:"no_cache,omitempty"`            // don't use the build cache
 	// names of the project's secrets by the ID that RUN --mount=type=secret uses
@@ -52,37 +52,37 @@ type Build struct {
 
 	Labels map[string]string `json:"labels,omitempty" secret:"value"` // of the new image
 
-	// Contexts are what FROM and COPY --from get by these names: docker-image://IMAGE, or local:NUMBER for the directory
-	// in the source whose name is BuildContextPrefix and that number.
+	// Contexts holds the named build contexts for FROM and COPY --from. A value is docker-image://IMAGE, or
+	// local:NUMBER for the directory in the source whose name is BuildContextPrefix followed by that number.
 	Contexts map[string]string `json:"contexts,omitempty"`
-	// ProjectTags lets the names of base images stand for the project's image tags, where it has them.
+	// ProjectTags resolves the names of base images to the project's image tags, where such tags exist.
 	ProjectTags bool `json:"project_tags,omitempty"`
 
-	// Projects are those whose images and cache the build can use, because its user is limited to them;
-	// empty: all. Set by the brain.
+	// Projects lists the projects that the build's user is limited to, and whose images and cache the build can use. An
+	// empty list means all projects. Set by the brain.
 	Projects []string `json:"projects,omitempty"`
-	// CommonImages lets it also pull the cluster's images that belong to no project. Set by the brain.
+	// CommonImages also lets the build pull cluster images that belong to no project. Set by the brain.
 	CommonImages bool `json:"common_images,omitempty"`
 
 	Builder    string   `json:"builder,omitempty"`    // buildpack builder image; empty: build a Dockerfile
-	Buildpacks []string `json:"buildpacks,omitempty"` // ID[@VERSION] of the builder's buildpacks, in order; empty: detect them
+	Buildpacks []string `json:"buildpacks,omitempty"` // ID[@VERSION] of the builder's buildpacks, in order; detected if empty
 
 	// Services of the project, which buildpacks find in VCAP_SERVICES.
 	Services []ServiceBinding `json:"services,omitempty"`
 
-	// CloudFoundry makes a builder's image as `cf push` needs it: the app is in /home/vcap/app and can write there, it has
-	// HOME, LANG and the like, and its processes run after its profile scripts. The output of any build then has
-	// the usual lines of staging.
+	// CloudFoundry prepares a buildpack image for `cf push`: the app is in /home/vcap/app and can write there,
+	// variables such as HOME and LANG are set, and profile scripts run before the processes. The output of any kind of
+	// build then includes the usual staging lines.
 	CloudFoundry bool `json:"cloudfoundry,omitempty"`
 }
 
-// CacheName returns the name of the cache for a Dockerfile build in a project, or "" for the shared one. Users can read and
-// change the cache in a session, so builds only share it if they may use the images of the same projects.
+// CacheName returns the name of the cache for a Dockerfile build in a project, or "" for the shared cache. Users can
+// read and change the cache in a session, so only builds with access to the images of the same projects share a cache.
 func (b Build) CacheName(project string) string {
 	switch {
 	case len(b.Projects) == 0:
 		return ""
-	case b.CommonImages: // only a deploy has that, and it has one project
+	case b.CommonImages: // set only for deploys, which have a single project
 		return project + "+common"
 	case len(b.Projects) == 1:
 		return project
@@ -91,14 +91,13 @@ func (b Build) CacheName(project string) string {
 	return fmt.Sprintf("%s+%x", project, sum[:16])
 }
 
-// A BuildRequest is a Build with its resources. Zero values mean the
-// defaults.
+// A BuildRequest is a Build with resource limits. Zero values select the defaults.
 type BuildRequest struct {
 	Build
 	Project   string   `json:"project,omitempty"`    // of the task; empty: DefaultProject
 	Platform  string   `json:"platform,omitempty"`   // of the cell that builds, and so of the image; if empty, any cell builds
 	MemoryMB  int      `json:"memory_mb,omitempty"`  // memory limit in MiB; 0: the default
-	DiskMB    int      `json:"disk_mb,omitempty"`    // for the source and the layers it produces
+	DiskMB    int      `json:"disk_mb,omitempty"`    // the disk space for the source and the new layers, in MiB
 	CPUWeight int      `json:"cpu_weight,omitempty"` // 1 to 100; 0: the default
 	Timeout   Duration `json:"timeout,omitzero"`     // 0: DefaultBuildTimeout
 
@@ -106,7 +105,7 @@ type BuildRequest struct {
 	PreferredMemoryMB int `json:"preferred_memory_mb,omitempty"`
 }
 
-// BuilderConfig is what a build container receives before the source.
+// BuilderConfig is the configuration that a build container receives before the source.
 type BuilderConfig struct {
 	Build
 	Token string `json:"token" secret:"value"` // for the registry; valid while the build runs
@@ -128,7 +127,7 @@ type BuildResult struct {
 	Processes map[string]string `json:"processes,omitempty"` // command lines by type, if Build.CloudFoundry is set
 }
 
-// Beginnings of BuildResult.Error.
+// Prefixes of BuildResult.Error.
 const (
 	NoBuildpackDetected = "none of the builder's buildpacks supports this source code"
 	BuildpackFailed     = "a buildpack failed to build"
@@ -159,8 +158,7 @@ func (b Build) DockerfilePath() string {
 	return path.Clean(b.Dockerfile)
 }
 
-// Validate returns an ErrInvalid that describes all problems of b. It
-// doesn't check the syntax of image names.
+// Validate returns an ErrInvalid that describes all problems of b. The syntax of image names is not checked.
 func (b Build) Validate() error {
 	var p problems
 	if !strings.HasPrefix(b.Image, ClusterImagePrefix) || strings.Contains(b.Image, "@") {
@@ -226,7 +224,8 @@ var buildContext = lazyRegexp(`^(docker-image://[[:graph:]]+|local:[0-9]{1,3})$`
 
 var buildSecretID = lazyRegexp(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
-// WithinQuota lowers PreferredMemoryMB, if it is set, to what the quotas of r's project leave. projects have their usage.
+// WithinQuota lowers PreferredMemoryMB, if set, to the memory remaining in the quotas of r's project. projects must
+// include their usage.
 func (r BuildRequest) WithinQuota(projects []Project) BuildRequest {
 	i := slices.IndexFunc(projects, func(p Project) bool { return p.Name == cmp.Or(r.Project, DefaultProject) })
 	if i < 0 {
@@ -248,9 +247,9 @@ func (r BuildRequest) WithinQuota(projects []Project) BuildRequest {
 	return r
 }
 
-// SizedFor returns r with limits that fit on one of the cells, once their tasks have ended: limits that aren't set
-// get the defaults, or less. It returns an ErrInvalid if there are cells that take work, and none has enough room,
-// or if r names a platform that none of them has.
+// SizedFor returns r with limits that fit on some cell once that cell's tasks have ended. Unset limits get the
+// defaults, or less. The error is an ErrInvalid if cells are available but all lack room, or if no available cell has
+// the platform that r names.
 func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error) {
 	ending := map[string]Resources{} // by cell
 	for _, t := range tasks {
@@ -291,7 +290,7 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 	case r.Platform != "":
 		return r, Invalid("no cell of the platform %s can take the build: 'ltc cells' shows the cells and their platforms", quote(r.Platform))
 	}
-	return r, nil // it waits for a cell, and says so
+	return r, nil // the task waits for a cell, and says so
 }
 
 // Task returns the task that runs the build.

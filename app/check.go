@@ -18,23 +18,23 @@ const (
 	CheckHTTP    CheckType = "http"    // GET returns an accepted status code
 	CheckCommand CheckType = "command" // a command run inside the instance exits with 0
 	CheckNone    CheckType = "none"    // passes as long as the process runs
-	CheckImage   CheckType = "image"   // the HEALTHCHECK of the image, or none; only for Spec.Readiness
+	CheckImage   CheckType = "image"   // the image's HEALTHCHECK, if any; only for Spec.Readiness
 )
 
-// A Check is a health check of an instance. Its field in Spec says what it decides.
+// A Check is a health check of an instance. The effect of a check depends on the field of Spec that holds the check.
 type Check struct {
 	Type CheckType `json:"type"`
 	Port int       `json:"port,omitempty"` // 0: the primary port
 
-	// For CheckHTTP. The request looks like one that the router has received by HTTPS.
+	// For CheckHTTP. The request looks as if the router had received it over HTTPS.
 	Path        string `json:"path,omitempty"`     // starts with /
 	Host        string `json:"host,omitempty"`     // defaults to the host of the app's first route to the port
-	HTTPS       bool   `json:"https,omitempty"`    // the instance itself speaks TLS; its certificate isn't verified
+	HTTPS       bool   `json:"https,omitempty"`    // the instance itself speaks TLS; the certificate isn't verified
 	StatusCodes string `json:"statuses,omitempty"` // accepted codes, such as "200-299,401"; empty: 200-399
 
 	// For CheckCommand, set either Command or Exec.
 	Command string   `json:"command,omitempty"` // run with /bin/sh -c
-	Exec    []string `json:"exec,omitempty"`    // a program and its arguments, run without a shell
+	Exec    []string `json:"exec,omitempty"`    // a program with arguments, run without a shell
 
 	Timeout  Duration `json:"timeout"`           // for each attempt
 	Interval Duration `json:"interval,omitzero"` // between attempts; 0: DefaultCheckInterval, or DefaultStartupInterval for App.Startup
@@ -44,14 +44,14 @@ type Check struct {
 	// StartTimeout expires.
 	Failures int `json:"failures,omitempty"`
 
-	// For the readiness check of a Compose service. Until it has passed once, failures within StartPeriod don't count, and
-	// StartInterval replaces Interval; 0: 5 seconds.
+	// StartPeriod applies to the readiness check of a Compose service. Until the check first passes, failures within
+	// this period don't count, and StartInterval (5 seconds if 0) replaces Interval.
 	StartPeriod   Duration `json:"start_period,omitzero"`
 	StartInterval Duration `json:"start_interval,omitzero"` // see StartPeriod
 }
 
-// ReadinessCheck returns the check that decides whether a healthy instance gets requests. Nil: all
-// do.
+// ReadinessCheck returns the check that decides whether a healthy instance gets requests, or nil if all healthy
+// instances do.
 func (s Spec) ReadinessCheck() *Check {
 	switch r := s.Readiness; {
 	case r == nil:
@@ -70,7 +70,7 @@ func (s Spec) ReadinessCheck() *Check {
 	}
 }
 
-// CommandLine returns the command of a CheckCommand as it can be typed into a shell.
+// CommandLine returns the command of a CheckCommand in shell syntax.
 func (c Check) CommandLine() string {
 	if len(c.Exec) > 0 {
 		return human.Command(c.Exec)
@@ -101,10 +101,9 @@ func (c Check) withDefaults() Check {
 	return c
 }
 
-// A Healthcheck is a health check as images and Compose files describe it. Zero values are Docker's
-// defaults.
+// A Healthcheck is a health check in the format of images and Compose files. Zero values select Docker's defaults.
 type Healthcheck struct {
-	Test     []string // NONE; CMD with a program and its arguments; or CMD-SHELL with a string. Defaults to the image's test
+	Test     []string // NONE, CMD with a program and arguments, or CMD-SHELL with a string; defaults to the image's test
 	Interval time.Duration
 	Timeout  time.Duration
 	Retries  int // failures in a row

@@ -23,16 +23,15 @@ const CellSubnetBits = 22
 // TunnelPort is the UDP port at which machines reach each other's containers.
 const TunnelPort = 51820
 
-// A ClusterNetwork is how the addresses of the private network are shared out.
-// The first 16th of the range is for the addresses of apps; each cell has a
-// subnet of the rest for its containers.
+// A ClusterNetwork records how the addresses of the private network are allocated. The first 16th of the range is for
+// the addresses of apps; the rest is divided into a container subnet for each cell.
 type ClusterNetwork struct {
 	Range netip.Prefix           `json:"range"`           // IPv4, /8 to /18
 	Cells map[string]NetworkCell `json:"cells"`           // by ID
-	Nodes map[string]Node        `json:"nodes,omitempty"` // by ID of the cell; "" for a brain without one
+	Nodes map[string]Node        `json:"nodes,omitempty"` // by cell ID; "" for a brain without a cell
 
-	// Domains are those, besides the cluster's, whose names lead containers to the
-	// routers if an app has a route for them.
+	// Domains lists the domains, besides the cluster's, in which hosts with a route resolve to the routers for
+	// containers.
 	Domains []string `json:"domains,omitempty"` // in order
 }
 
@@ -59,7 +58,7 @@ func (n ClusterNetwork) WithDomain(domain string, added bool) (ClusterNetwork, e
 
 // A NetworkCell is a cell in the private network.
 type NetworkCell struct {
-	Subnet netip.Prefix `json:"subnet"` // for its containers
+	Subnet netip.Prefix `json:"subnet"` // the addresses of the cell's containers
 	Tunnel
 
 	// NoHostPorts is set while all routers reach the cell's containers at their
@@ -67,14 +66,12 @@ type NetworkCell struct {
 	NoHostPorts bool `json:"no_host_ports,omitempty"`
 }
 
-// A Tunnel is where a cell can be reached by WireGuard. It is zero for a cell
-// that can't, or that was revoked.
+// A Tunnel is the WireGuard endpoint of a cell. The value is zero if the cell has no such endpoint or was revoked.
 type Tunnel struct {
 	Endpoint  netip.AddrPort `json:"endpoint,omitzero"`
 	PublicKey string         `json:"public_key,omitempty"` // base64
 
-	// Blocked is set if a firewall on the cell drops what comes through the
-	// tunnel for its containers.
+	// Blocked is set if a firewall on the cell drops tunnel traffic for the cell's containers.
 	Blocked bool `json:"blocked,omitempty"`
 }
 
@@ -108,8 +105,8 @@ func (n ClusterNetwork) Addresses() netip.Prefix {
 	return netip.PrefixFrom(n.Range.Addr(), n.Range.Bits()+addressBits)
 }
 
-// WithCells returns n with subnets for cells that have none. They keep them for
-// good. If the range is full, some cells stay without one.
+// WithCells returns n with a subnet permanently assigned to each of the given cells. If the range is full, some cells
+// get no subnet.
 func (n ClusterNetwork) WithCells(ids []string) ClusterNetwork {
 	used := make(map[netip.Prefix]bool, len(n.Cells))
 	for _, c := range n.Cells {
@@ -129,8 +126,8 @@ func (n ClusterNetwork) WithCells(ids []string) ClusterNetwork {
 	return n
 }
 
-// AddressFor returns a free address for an app, or zero if there is none. An
-// app that is created again gets the one it had, unless another has it now.
+// AddressFor returns a free address for an app, or the zero address if all are taken. A recreated app gets the same
+// address as before, unless that address is now in use.
 func (n ClusterNetwork) AddressFor(name string, used func(netip.Addr) bool) netip.Addr {
 	h := fnv.New32a()
 	h.Write([]byte(name))

@@ -10,22 +10,24 @@ import (
 // MaxOriginBytes limits all texts of a ComposeOrigin together.
 const MaxOriginBytes = 64 << 10
 
-// A ComposeOrigin says which Compose service an app was made from, so that 'ltc compose' can describe it without the
-// files. Changing it makes no new containers.
+// A ComposeOrigin records which Compose service an app was made from, so that 'ltc compose' can describe the service
+// without the files. Changing the origin doesn't replace containers.
 type ComposeOrigin struct {
 	Service       string   `json:"service,omitempty"`        // the name in the file, which may have dots and upper-case letters
 	ContainerName string   `json:"container_name,omitempty"` // empty: see App.ContainerName
-	Image         string   `json:"image,omitempty"`          // its name in the files, if it was built and Spec.Image is another
+	Image         string   `json:"image,omitempty"`          // the name of a built image in the files, if different from Spec.Image
 	Files         []string `json:"files,omitempty"`          // absolute paths on the machine of App.AppliedFrom
 
 	Labels map[string]string `json:"labels,omitempty" secret:"value"` // labels for proxies can contain passwords
 
 	DependsOn []ComposeDependency `json:"depends_on,omitempty"` // sorted by name
 
-	// OneOff marks a container of 'compose run'. It runs once, beside the service's own.
+	// OneOff marks a container of 'compose run', which runs once, alongside the service's own containers.
 	OneOff     bool `json:"one_off,omitempty"`
-	AutoRemove bool `json:"auto_remove,omitempty"` // the brain removes the one-off container when it has ended
-	Attached   bool `json:"attached,omitempty"`    // its cell keeps its first output for a sessions.KindAttach, whose end closes its input
+	AutoRemove bool `json:"auto_remove,omitempty"` // the brain removes the one-off container on exit
+	// Attached makes the cell keep the container's first output for a sessions.KindAttach. The container's input is
+	// closed when that session ends.
+	Attached bool `json:"attached,omitempty"`
 }
 
 // A ComposeDependency is an entry in the depends_on of a service.
@@ -33,7 +35,7 @@ type ComposeDependency struct {
 	Service   string `json:"service"`            // the name in the file
 	Condition string `json:"condition"`          // as in the file, such as service_healthy
 	Optional  bool   `json:"optional,omitempty"` // the file says required: false
-	Restart   bool   `json:"restart,omitempty"`  // restarting that service restarts this one
+	Restart   bool   `json:"restart,omitempty"`  // restarting the dependency also restarts this service
 }
 
 func (o ComposeOrigin) String() string {
@@ -43,13 +45,13 @@ func (o ComposeOrigin) String() string {
 	return fmt.Sprintf("%s in %s", o.Service, cmp.Or(strings.Join(o.Files, ", "), "a Compose file"))
 }
 
-// ServiceName returns the name of the app's Compose service, or else its name without the project.
+// ServiceName returns the name of the app's Compose service, or else the app's name without the project.
 func (a *App) ServiceName() string {
 	name, _ := SplitName(a.Name)
 	return cmp.Or(a.Origin.Service, name)
 }
 
-// ContainerName returns what Docker Compose would call the instance with an index, which counts from 0: the file's
+// ContainerName returns Docker Compose's name for the instance with the given zero-based index: the file's
 // container_name, or PROJECT-SERVICE-NUMBER, where the number counts from 1.
 func (a *App) ContainerName(index int) string {
 	if a.Origin.ContainerName != "" && index == 0 {

@@ -18,16 +18,16 @@ type ConfigFile struct {
 	// Digest identifies the content in the cluster's registry, see FilesImage.
 	Digest string `json:"digest,omitempty" secret:"digest"`
 
-	// Source is the file or directory to copy on the user's machine. If it is empty and there is
-	// no Digest, the file contains the text in Content. The client uploads them and sets the
-	// Digest instead; the brain knows only that.
+	// Source is the file or directory to copy from the user's machine. If Source and Digest are both empty, the file
+	// contains the text in Content. The client uploads the data and sends the brain only the Digest.
 	Source  string `json:"source,omitempty"`
 	Content string `json:"content,omitempty" secret:"value"` // text of the file; only in app files
 
 	Mode string `json:"mode,omitempty"` // of files, such as 0440; defaults to the source's mode
 	User string `json:"user,omitempty"` // owner, in the format of Spec.User; empty: the user that the app runs as
 
-	// Writable lets a container change its copy, which is deleted with it. Else it is read-only.
+	// Writable lets a container change its copy, which is deleted with the container. By default, the copy is
+	// read-only.
 	Writable bool `json:"writable,omitempty"`
 }
 
@@ -42,7 +42,7 @@ func ParseConfigFile(text string) (ConfigFile, error) {
 	return ConfigFile{Source: text[:at], Path: path.Clean(to), Mode: mode}, nil
 }
 
-// String returns where the file is in the container, and what differs from the defaults.
+// String returns the file's path in the container, and any settings that differ from the defaults.
 func (f ConfigFile) String() string {
 	text := f.Path
 	if f.Mode != "" {
@@ -57,7 +57,7 @@ func (f ConfigFile) String() string {
 	return text
 }
 
-// FileMode returns Mode as a number, or 0 if there is none.
+// FileMode returns Mode as a number, or 0 if Mode is not set.
 func (f ConfigFile) FileMode() fs.FileMode {
 	mode, err := strconv.ParseUint(f.Mode, 8, 9)
 	if err != nil {
@@ -73,8 +73,8 @@ func FilesImage(digest string) string { return ClusterImagePrefix + FilesRepo + 
 // FilesRepo is the repository of these images in the cluster's registry.
 const FilesRepo = "lattice-files"
 
-// IsFilesRepo reports whether a repository is FilesRepo, or one of those below it that hold the uploads of users who
-// are limited to projects.
+// IsFilesRepo reports whether a repository is FilesRepo or is nested below FilesRepo. The nested repositories hold the
+// uploads of users who are limited to projects.
 func IsFilesRepo(repo string) bool { return strings.HasPrefix(repo+"/", FilesRepo+"/") }
 
 // FileDigests returns the digests of all files that containers of s need.

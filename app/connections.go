@@ -7,17 +7,17 @@ import (
 	"strings"
 )
 
-// ClientName returns the name of an app in Routing.Clients. It always has the project, as a
-// project on its own stands for all of its apps.
+// ClientName returns the name of an app in Routing.Clients. The name always includes the project, because a bare name
+// stands for a whole project.
 func ClientName(full string) string {
 	name, project := SplitName(full)
 	return name + "." + project
 }
 
-// A Client is an element of Routing.Clients. As text it is APP.PROJECT or PROJECT, or for some ports
-// only APP.PROJECT:FIRST[-LAST]/PROTOCOL, such as web.shop:5432/tcp.
+// A Client is an element of Routing.Clients. The text form is APP.PROJECT or PROJECT, or, to allow only some ports,
+// APP.PROJECT:FIRST[-LAST]/PROTOCOL, such as web.shop:5432/tcp.
 type Client struct {
-	Name     string    // as by ClientName; PROJECT: all of its apps
+	Name     string    // a result of ClientName, or PROJECT for all apps in a project
 	Protocol string    // tcp or udp; empty: all protocols and ports
 	Ports    PortRange // zero without Protocol
 }
@@ -66,9 +66,8 @@ func ParseClients(texts []string) []Client {
 	return all
 }
 
-// SetClient sets whether the app with the given unique name, which is in another project, may
-// connect to all ports of a, or to none. If it no longer may, neither may the other apps of a project that
-// was let in as a whole.
+// SetClient grants or revokes access to all ports of a for an app in another project, given by unique name. Revoking
+// also removes an entry that admits the client's whole project.
 func (a *App) SetClient(name string, connected bool) {
 	client := ClientName(name)
 	project := ProjectOf(name)
@@ -80,8 +79,8 @@ func (a *App) SetClient(name string, connected bool) {
 	}
 }
 
-// JoinedNetworks returns the shared networks of the app with the given unique name. networks are
-// its Routing.Networks. Without any, it's in PROJECT_default, as in Docker Compose.
+// JoinedNetworks returns the shared networks of an app, given the app's unique name and Routing.Networks. An app that
+// lists no networks is in PROJECT_default, as in Docker Compose.
 func JoinedNetworks(full string, networks []string) []string {
 	if len(networks) > 0 {
 		return networks
@@ -89,7 +88,7 @@ func JoinedNetworks(full string, networks []string) []string {
 	return []string{ProjectOf(full) + "_default"}
 }
 
-// networkName matches what Docker allows as well.
+// networkName matches the names that Docker allows.
 var networkName = lazyRegexp(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 
 // connections checks who else may connect to an app.

@@ -7,38 +7,42 @@ import (
 	"time"
 )
 
-// The container of a Compose service outlives its process, as in Docker. It exists as long as its Placement does, and each
-// start of its process has its own GUID. The containers of other apps end with their process.
+// As in Docker, the container of a Compose service outlives its process. The container lasts as long as the Placement,
+// and each start of the process gets a new GUID. The containers of other apps end with their process.
 
-// A ContainerStatus is the life of a container that outlives its process. It is zero for all others.
+// A ContainerStatus is the state of a kept container, which outlives its process. The status is zero for all other
+// containers.
 type ContainerStatus struct {
 	CreatedAt time.Time `json:"created_at,omitzero"`
-	StartedAt time.Time `json:"started_at,omitzero"` // of its last process; zero: the last start is under way or has failed, or there was none
-	Command   string    `json:"command,omitempty"`   // of that process, with the image's defaults; at most 1,000 characters
-	Paused    bool      `json:"paused,omitempty"`    // a user has frozen its processes
-	Exits     int       `json:"exits,omitempty"`     // how many of its processes have ended
-	LastExit  *Exit     `json:"last_exit,omitempty"` // also while it runs again; nil: there was none
-	Order     uint64    `json:"order,omitempty"`     // the last one that its cell has taken, see Orders
+	// StartedAt is when the last process started. The time is zero before the first start, during a start, and after a
+	// failed start.
+	StartedAt time.Time `json:"started_at,omitzero"`
+	Command   string    `json:"command,omitempty"`   // the command of the last process, with the image's defaults; at most 1,000 characters
+	Paused    bool      `json:"paused,omitempty"`    // a user has frozen the container's processes
+	Exits     int       `json:"exits,omitempty"`     // how many times the container has exited
+	LastExit  *Exit     `json:"last_exit,omitempty"` // the most recent exit, if any; kept while the container runs again
+	Order     uint64    `json:"order,omitempty"`     // the last order that the cell has accepted, see Orders
 }
 
 // An Exit is the end of a container's process.
 type Exit struct {
-	Code      int       `json:"code"` // 128+n after signal n; LostExitCode if it isn't known
+	Code      int       `json:"code"` // 128+n after signal n; LostExitCode if unknown
 	At        time.Time `json:"at"`
-	OOMKilled bool      `json:"oom_killed,omitempty"` // it exceeded its memory limit
-	GUID      string    `json:"guid"`                 // of the process, as in its log lines
-	LogDone   bool      `json:"log_done,omitempty"`   // its log is complete, which is reported a moment after the exit
-	LogSeq    uint64    `json:"log_seq,omitempty"`    // of the last line, once LogDone is set; 0: there is none
+	OOMKilled bool      `json:"oom_killed,omitempty"` // the process exceeded the memory limit
+	GUID      string    `json:"guid"`                 // identifies the process in log lines
+	LogDone   bool      `json:"log_done,omitempty"`   // the log is complete, which is reported a moment after the exit
+	LogSeq    uint64    `json:"log_seq,omitempty"`    // the number of the last line, once LogDone is set; 0 if the log is empty
 }
 
-// LostExitCode is the exit code of a process that ended together with its machine.
+// LostExitCode is the exit code of a process that ended when the machine went down.
 const LostExitCode = 255
 
 // IsKept reports whether the container outlives its process.
 func (c ContainerStatus) IsKept() bool { return !c.CreatedAt.IsZero() }
 
-// ContainerID returns an ID in Docker's format that stays the same until the container is replaced. It is empty while
-// the instance has no cell. Its short form always has a letter, because libc won't resolve a host name that is a number.
+// ContainerID returns an ID in Docker's format that stays the same until the container is replaced. The ID is empty
+// while the instance has no cell. The short form always contains a letter, because libc won't resolve a numeric host
+// name.
 func (in Instance) ContainerID() string {
 	if in.ID == "" {
 		return ""
@@ -50,7 +54,7 @@ func (in Instance) ContainerID() string {
 	}
 }
 
-// ShortContainerID returns the first 12 digits of ContainerID. They are the default host name of a Compose container.
+// ShortContainerID returns the first 12 digits of ContainerID, which are the default host name of a Compose container.
 func (in Instance) ShortContainerID() string {
 	return fmt.Sprintf("%.*s", shortIDDigits, in.ContainerID())
 }
@@ -70,7 +74,7 @@ func (in Instance) Ran(guid string) bool {
 	return guid != "" && guid == in.GUID || in.IsKept() && IsRunOf(guid, in.ID)
 }
 
-// IsRunOf reports whether guid is one that NewRunGUID returns for a placement.
+// IsRunOf reports whether guid comes from NewRunGUID for the given placement.
 func IsRunOf(guid, placement string) bool {
 	return placement != "" && strings.HasPrefix(guid, placement[:min(len(placement), runPrefix)])
 }
@@ -85,8 +89,8 @@ const (
 	ContainerRemoving   = "removing"
 )
 
-// ContainerActions returns Docker's words for what has happened to a kept container between two reports: start, die, stop, pause,
-// unpause and "health_status: STATE". Of several starts or exits, it returns only the last.
+// ContainerActions returns Docker's names for the changes to a kept container between two reports: start, die, stop,
+// pause, unpause and "health_status: STATE". Only the last of several starts or exits is included.
 func ContainerActions(old, in Instance) (actions []string) {
 	if !in.IsKept() {
 		return nil
@@ -110,16 +114,17 @@ func ContainerActions(old, in Instance) (actions []string) {
 	return actions
 }
 
-// PlacedInstances returns how many instances should have a cell now. A stopped Compose service keeps its cells.
+// PlacedInstances returns how many instances should have a cell now. The instances of a stopped Compose service stay
+// placed.
 func (a App) PlacedInstances() int {
 	a.Stopped = a.Stopped && !a.Compose
 	return a.DesiredInstances()
 }
 
-// NeedsCell reports whether the placement has a process or a container on its cell.
+// NeedsCell reports whether the placement has a process or a container on a cell.
 func (p Placement) NeedsCell() bool { return p.Ended == nil || p.Ended.IsKept() }
 
-// WithoutProcess returns what is left of r while a kept container doesn't run.
+// WithoutProcess returns the part of r that a kept container still uses while stopped.
 func (r Resources) WithoutProcess() Resources {
 	return Resources{DiskMB: r.DiskMB, Containers: r.Containers}
 }
@@ -127,7 +132,7 @@ func (r Resources) WithoutProcess() Resources {
 // IsAnonymous reports whether k is a volume that has only a path for a name, see PathVolume.
 func (k VolumeKey) IsAnonymous() bool { return !k.IsShared() && strings.HasPrefix(k.Name, "path_") }
 
-// Detached returns v under a key that no app has, so that its data stays and the next container gets a new volume.
+// Detached returns v under a key that no app has, so that the data is kept and the next container gets a new volume.
 func (v StoredVolume) Detached() StoredVolume {
 	suffix := "-" + DeriveGUID(v.ID)[:8]
 	withSuffix := func(name string) string { return name[:min(len(name), MaxNameBytes-len(suffix))] + suffix }

@@ -11,15 +11,15 @@ import (
 
 // Limits and defaults for ContainerOptions.
 const (
-	DefaultOpenFiles    = 1 << 16 // that a process may open; it can raise this to DefaultMaxOpenFiles
+	DefaultOpenFiles    = 1 << 16 // the soft limit on open files, which a process can raise to DefaultMaxOpenFiles
 	DefaultMaxOpenFiles = 1 << 19
-	MaxOpenFiles        = 1 << 20 // fs.nr_open, unless the cell's owner changed it
+	MaxOpenFiles        = 1 << 20 // the kernel's default for fs.nr_open
 	MaxDNSServers       = 3       // as in the C library
 	MaxContainerOptions = 100     // of each kind
 	MaxPIDsLimit        = 1 << 15
 )
 
-// HostGateway in ExtraHosts stands for the address at which a container reaches its cell.
+// HostGateway in ExtraHosts stands for the cell's address as seen from a container.
 const HostGateway = "host-gateway"
 
 // Unconfined in AppArmor stands for no profile.
@@ -37,7 +37,7 @@ type ContainerOptions struct {
 	Sysctls  map[string]string `json:"sysctls,omitempty"`   // kernel parameters that each container has for itself
 
 	Hostname   string   `json:"hostname,omitempty"`    // inside the container; empty: APP-INDEX, or a Compose container's short ID
-	DomainName string   `json:"domain_name,omitempty"` // follows the host name in /etc/hosts, where 'hostname -f' finds it
+	DomainName string   `json:"domain_name,omitempty"` // appended to the host name in /etc/hosts, for 'hostname -f'
 	DNSSearch  []string `json:"dns_search,omitempty"`  // domains in which short names are also looked up
 	DNSOptions []string `json:"dns_options,omitempty"` // for /etc/resolv.conf, such as ndots:2
 
@@ -46,20 +46,20 @@ type ContainerOptions struct {
 	DNS       []string `json:"dns,omitempty"`
 	GroupAdd  []string `json:"group_add,omitempty"`  // further groups of the user, by name or number
 	PIDsLimit int      `json:"pids_limit,omitempty"` // processes and threads; 0: MaxPIDs
-	CPULimit  int      `json:"cpu_limit,omitempty"`  // CPU time that it gets at most, in thousandths of a core; 0: no limit
+	CPULimit  int      `json:"cpu_limit,omitempty"`  // the maximum CPU use, in thousandths of a core; 0: no limit
 
-	CPUSet      string `json:"cpu_set,omitempty"`       // the CPUs of its cell that it may use, such as 0-3,8; empty: all
-	OOMScoreAdj int    `json:"oom_score_adj,omitempty"` // 0 to 1000: how much sooner than others it's killed if memory runs out
+	CPUSet      string `json:"cpu_set,omitempty"`       // the CPUs that the container may use, such as 0-3,8; empty: all
+	OOMScoreAdj int    `json:"oom_score_adj,omitempty"` // 0 to 1000; higher values are killed sooner if memory runs out
 
 	// LogRateLimit is how many bytes of output are logged in a second; further lines are dropped and counted. Nil: no limit;
 	// 0: nothing is logged.
 	LogRateLimit *int `json:"log_rate_limit,omitempty"`
 
-	NoNetwork bool `json:"no_network,omitempty"` // the container reaches nothing but itself, and nothing reaches it
+	NoNetwork bool `json:"no_network,omitempty"` // blocks all traffic to and from the container, except loopback
 
-	// Init starts a small process before the app that passes signals on and collects orphaned
-	// processes. Nil means yes, unless the image has one. StdinOpen and TTY need it: the input of the app
-	// never ends, or is a terminal.
+	// Init runs the app under a small init process that forwards signals and reaps orphaned processes. The default is
+	// true, unless the image already has an init. The init process is required for StdinOpen, which keeps the app's
+	// input open, and for TTY, which makes the input a terminal.
 	Init      *bool `json:"init,omitempty"`
 	StdinOpen bool  `json:"stdin_open,omitempty"` // keep standard input open
 	TTY       bool  `json:"tty,omitempty"`        // allocate a terminal
@@ -69,8 +69,8 @@ type ContainerOptions struct {
 	CapAdd  []string `json:"cap_add,omitempty"`
 	CapDrop []string `json:"cap_drop,omitempty"` // capabilities to drop, or ALL
 
-	// AppArmor is Unconfined, or a profile that must be loaded on the cell; empty: Lattice's own, where the cell
-	// has AppArmor. Any other profile may allow more, so it needs a cell that allows privileged apps.
+	// AppArmor is Unconfined, or a profile that must be loaded on the cell. The default is Lattice's own profile, on
+	// cells with AppArmor. Any other profile may allow more, and so requires a cell that allows privileged apps.
 	AppArmor string `json:"apparmor,omitempty"`
 
 	Devices []string `json:"devices,omitempty"` // devices of the cell; see ParseDevice
@@ -79,7 +79,7 @@ type ContainerOptions struct {
 // A Ulimit limits a resource of each process; -1 means unlimited.
 type Ulimit struct {
 	Soft int64 `json:"soft"` // the limit in effect
-	Hard int64 `json:"hard"` // how far a process may raise it
+	Hard int64 `json:"hard"` // the ceiling to which a process may raise the soft limit
 }
 
 func (u Ulimit) String() string { return fmt.Sprintf("%d:%d", u.Soft, u.Hard) }
@@ -103,8 +103,8 @@ func (o ContainerOptions) clone() ContainerOptions {
 	return o
 }
 
-// Capabilities that an app can add. The user namespace limits the first ones to the
-// container. The others open up much more of the kernel to attacks.
+// Capabilities that an app can add. The user namespace limits the harmless capabilities to the container. The others
+// open up much more of the kernel to attacks.
 var (
 	harmlessCapabilities = strings.Fields(`CHOWN DAC_OVERRIDE FOWNER FSETID KILL NET_BIND_SERVICE SETFCAP SETGID SETPCAP SETUID SYS_CHROOT
 		AUDIT_WRITE IPC_LOCK IPC_OWNER SYS_NICE SYS_PTRACE SYS_RESOURCE`)

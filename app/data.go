@@ -12,22 +12,23 @@ type DataKind string
 // Kinds of data.
 const (
 	DataVolume   DataKind = "volume"    // a named or anonymous volume, which may hold a copy of a project's directory or file
-	DataHostPath DataKind = "host-path" // a directory or file of a cell's machine, including those of Compose projects
+	DataHostPath DataKind = "host-path" // a directory or file on a cell's machine, which may be part of a Compose project
 	DataNFS      DataKind = "nfs"       // a directory on an NFS server
 )
 
-// Data is a directory or file that a container mounts, and that outlives the container. It is the one description of every kind
-// of mount: placement, updates, backups, permissions and diagnosis get it from [App.Data], and compare it with [Data.Overlaps].
+// Data is a directory or file that a container mounts, and that outlives the container. This type describes every kind
+// of mount: placement, updates, backups, permissions and diagnosis all list mounts with [App.Data], and compare mounts
+// with [Data.Overlaps].
 type Data struct {
 	Kind   DataKind  `json:"kind"`
 	Volume VolumeKey `json:"volume,omitzero"`  // only for DataVolume
 	Server string    `json:"server,omitempty"` // only for DataNFS: the host in lower case, without the port
 	Path   string    `json:"path"`             // clean and absolute: in the volume, on the machine or on the server
-	Mount  Volume    `json:"mount"`            // how the container mounts it
+	Mount  Volume    `json:"mount"`            // how the container mounts the data
 }
 
-// Data returns everything that the instance with an index mounts, including the volumes that its image declares. Tasks have
-// index 0. The caller owns the result.
+// Data returns everything mounted by the instance with the given index, including the volumes that the image declares.
+// Tasks have index 0. The caller owns the result.
 func (a *App) Data(index int) []Data {
 	var all []Data
 	for _, mount := range a.MountedVolumes() {
@@ -41,7 +42,7 @@ func (a *App) WrittenData(index int) []Data {
 	return slices.DeleteFunc(a.Data(index), func(d Data) bool { return !d.Writable() })
 }
 
-// Data returns what v mounts into an instance of an app. v must be valid, and its source must not be NoVolume.
+// Data returns the data that v mounts into an instance of an app. v must be valid, and v.Source must not be NoVolume.
 func (v Volume) Data(app string, index int) Data {
 	switch {
 	case v.IsNamed():
@@ -63,14 +64,14 @@ func (d Data) Writable() bool {
 	return !d.Mount.ReadOnly && !describesMachine
 }
 
-// Overlaps reports whether d and o have files in common, because they are the same or one is inside the other. Host paths are
-// compared as if they were on one machine.
+// Overlaps reports whether d and o have files in common, that is, whether either equals or contains the other. Host
+// paths are assumed to be on the same machine.
 func (d Data) Overlaps(o Data) bool {
 	sameStorage := d.Kind == o.Kind && d.Volume == o.Volume && d.Server == o.Server
 	return sameStorage && PathsOverlap(d.Path, o.Path)
 }
 
-// PathsOverlap reports whether two clean paths are the same, or one contains the other.
+// PathsOverlap reports whether either of two clean paths equals or contains the other.
 func PathsOverlap(a, b string) bool { return IsWithin(a, b) || IsWithin(b, a) }
 
 // String names d for messages, as in "volume data.shop", "/srv/db" or "nfs://nas/media".

@@ -5,26 +5,27 @@ import (
 	"slices"
 )
 
-// The rules in this file keep an old and a new container off the same data. The deploy engine uses them to order its steps,
-// the scheduler to refuse and delay starts, and the cell as the last check before it mounts anything.
+// The rules in this file keep an old and a new container off the same data. The deploy engine uses the rules to order
+// steps, the scheduler to refuse and delay starts, and the cell as the last check before mounting anything.
 
-// Excludes reports whether the old container of an instance, which mounts d, must end before the new one mounts next.
+// Excludes reports whether the old container of an instance, which mounts d, must end before the new container mounts
+// next.
 //
-// Two paths that are mounted at the same place count as the same data, because one may be a link to the other, a directory
-// that was renamed, or another name of the NFS server.
+// Two paths with the same mount point count as the same data, because the difference may be due to a link, a renamed
+// directory, or another name for the NFS server.
 func (d Data) Excludes(next Data) bool {
 	bothWrite := d.Writable() && next.Writable()
 	if d.Kind != DataVolume && next.Kind != DataVolume {
 		return bothWrite && (d.Overlaps(next) || d.Mount.Path == next.Mount.Path)
 	}
 
-	// A volume keeps its name when it passes from the instance to the project.
+	// A volume's name doesn't change when ownership passes from the instance to the project.
 	bothShare := d.Mount.Shared && next.Mount.Shared
 	return d.Volume.Name == next.Volume.Name && (bothWrite || !bothShare)
 }
 
-// MustHandOver reports whether an instance of a has to stop before its replacement of the revision next starts: both would use
-// the same data, or the same ports of the host. allowOverlap is the app's current Scale.AllowOverlap.
+// MustHandOver reports whether an instance of a has to stop before a replacement with the revision next starts, because
+// both would use the same data or the same host ports. allowOverlap is the app's current Scale.AllowOverlap.
 func (a *App) MustHandOver(next *App, allowOverlap bool) bool {
 	if a.HostNetwork && next.HostNetwork {
 		return true
@@ -37,7 +38,7 @@ func (a *App) MustHandOver(next *App, allowOverlap bool) bool {
 	return slices.ContainsFunc(a.Data(0), func(d Data) bool { return slices.ContainsFunc(needed, d.Excludes) })
 }
 
-// CommonData returns data that two different apps can both write to. found is false if there is none.
+// CommonData returns data that two different apps can both write to. found reports whether there is such data.
 func (a *App) CommonData(other *App) (common Data, found bool) {
 	theirs := other.WrittenData(0)
 	for _, d := range a.WrittenData(0) {
@@ -59,9 +60,9 @@ func (a *App) IsSibling(other *App) bool {
 	return sameSet && a.Name != other.Name && !a.Origin.OneOff && !other.Origin.OneOff
 }
 
-// ConflictingData returns data that a and a sibling both write to, although no file has let them share it. That happens when
-// a service is renamed, so the two must not run at the same time. Apps that both lack DataPeers have no conflict, because
-// their files are unknown.
+// ConflictingData returns data that a and a sibling both write to, although no file allows the sharing. That happens
+// when a service is renamed, and the two apps must then not run at the same time. Apps that both lack DataPeers have no
+// conflict, because their files are unknown.
 func (a *App) ConflictingData(other *App) (common Data, found bool) {
 	filesAreKnown := len(a.DataPeers) > 0 || len(other.DataPeers) > 0
 	if !filesAreKnown || !a.IsSibling(other) || a.MayShareData(other) {
@@ -70,14 +71,15 @@ func (a *App) ConflictingData(other *App) (common Data, found bool) {
 	return a.CommonData(other)
 }
 
-// DataConflictText says that an app can't start while another one writes to its data, and what to do.
+// DataConflictText returns the message, with advice, for an app that can't start while another app writes to the same
+// data.
 func DataConflictText(name, writer string, d Data) string {
 	return fmt.Sprintf("%[1]s can't start while %[2]s writes to %[3]s, because no file says that they share it: "+
 		"run 'ltc stop %[2]s' first; if both may write there at once, deploy them from one file with an ltc that is "+
 		"as new as the brain, or set allow_overlap", name, writer, d)
 }
 
-// MayWrite reports whether the app has a process, or is going to start one without a further command.
+// MayWrite reports whether the app has a process, or will start a process without a further command.
 func (s Status) MayWrite() bool {
 	return slices.ContainsFunc(s.Instances, func(in Instance) bool {
 		staysUnplaced := in.State == Unclaimed && s.App.Stopped
@@ -85,8 +87,8 @@ func (s Status) MayWrite() bool {
 	})
 }
 
-// A StoppingWriter is an instance that has lost its placement, but may still write to data that other cells can reach. The
-// scheduler keeps the record until the instance has ended, so that a new leader knows about it, too.
+// A StoppingWriter is an instance that is no longer placed, but may still write to data that other cells can reach. The
+// scheduler keeps the record until the instance has ended, so that a new leader also knows about the writer.
 type StoppingWriter struct {
 	ID    string `json:"id"` // Placement.ID
 	App   string `json:"app"`

@@ -9,8 +9,8 @@ import (
 	"lattice/app/human"
 )
 
-// A HostPath records that a project has data at a path of one cell's machine. It is stored with the first placement that can
-// write there, and outlasts the app, so that the next version finds the data whatever its name is.
+// A HostPath records that a project has data at a path on a cell's machine. The record is stored with the first
+// placement that can write there, and outlasts the app, so that the next version finds the data even after a rename.
 type HostPath struct {
 	Project string `json:"project"` // whose apps or tasks have written there
 	Path    string `json:"path"`    // clean and absolute
@@ -28,7 +28,7 @@ type HostPathWriter struct {
 	Index int    `json:"index"`
 }
 
-// Key identifies h in the store: its project, a slash, and a hash of its cell and path.
+// Key identifies h in the store. The key consists of the project, a slash, and a hash of the cell and path.
 func (h HostPath) Key() string {
 	sum := sha256.Sum256([]byte(h.Cell + "\x00" + h.Path))
 	return fmt.Sprintf("%s/%x", h.Project, sum[:16])
@@ -44,8 +44,9 @@ func (h HostPath) ForgetCommand() string {
 	return human.Command([]string{"volumes", "forget", h.Path, "--cell", h.Cell, "--project", h.Project})
 }
 
-// BoundPaths returns the host paths that tie the instances of a to the cell where they first ran. The directories of a Compose
-// project aren't among them, because PlacementRules.Cell names their cell. A global app has none: it has data on every cell.
+// BoundPaths returns the host paths that tie each instance of a to the cell where the instance first ran. The
+// directories of a Compose project are excluded, because PlacementRules.Cell names their cell. A global app has data on
+// every cell, and so has no bound paths.
 func (a *App) BoundPaths() []string {
 	if a.Global || !a.UsesHost() {
 		return nil
@@ -60,7 +61,8 @@ func (a *App) BoundPaths() []string {
 	return paths
 }
 
-// HostPaths are the records of one project. Values are shared between goroutines, so they are replaced and never changed.
+// HostPaths are the records of a single project. Values are shared between goroutines, and must be replaced rather than
+// modified.
 type HostPaths []HostPath
 
 // With returns the records with h added or replaced, sorted by path and cell.
@@ -80,7 +82,7 @@ func (all HostPaths) With(h HostPath) HostPaths {
 	return slices.Insert(all, i, h)
 }
 
-// Record returns the records that have to be stored when an instance of a is placed on a cell; none if all has them already.
+// Record returns the new or changed records that have to be stored when an instance of a is placed on a cell.
 func (all HostPaths) Record(a *App, index int, cell Cell, isTask bool) []HostPath {
 	var changed []HostPath
 	writer := HostPathWriter{a.Name, index}
@@ -102,8 +104,8 @@ func (all HostPaths) Record(a *App, index int, cell Cell, isTask bool) []HostPat
 	return changed
 }
 
-// A DataAffinity says where an instance finds its data. It has an entry for each of its host paths that has been written to, and
-// a cell must have one record of each entry. Empty: any cell will do.
+// A DataAffinity lists the locations of an instance's data, with an entry for each host path that has been written to.
+// A cell must match a record in every entry. An empty affinity allows any cell.
 type DataAffinity []HostPaths
 
 // Missing returns data that a cell lacks. lacks is false if the instance can run there.
@@ -116,10 +118,12 @@ func (affinity DataAffinity) Missing(c Cell) (missing HostPath, lacks bool) {
 	return HostPath{}, false
 }
 
-// Affinity returns where an instance of a finds its data. What the instance itself has written always counts. Without that, it
-// follows the project's other instances, as a renamed service or a further replica must, unless its placement rules ask for
-// another machine and those instances go on running. cell returns a cell by its ID, or the zero value if it's unknown. runs reports
-// whether an app exists and isn't stopped.
+// Affinity returns the locations of the data for an instance of a. Data that the instance itself has written always
+// counts. Otherwise the instance follows the project's other instances, as a renamed service or an additional replica
+// must, unless the placement rules ask for another machine and the other instances keep running.
+//
+// cell looks a cell up by ID, and returns the zero value for an unknown cell. runs reports whether an app exists and
+// isn't stopped.
 func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell, runs func(name string) bool) DataAffinity {
 	if len(all) == 0 {
 		return nil
@@ -148,7 +152,8 @@ func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell, runs
 	return affinity
 }
 
-// score says how likely h is the data that an instance expects at a path: 0 if it isn't, and more the more they have in common.
+// score rates how likely h is to be the data that an instance expects at a path. 0 rules h out, and closer matches
+// score higher.
 func (h HostPath) score(a *App, index int, path string, c Cell, runs func(name string) bool) int {
 	const overlaps, sameIndex, samePath, sameInstance = 1, 2, 4, 8
 
@@ -177,7 +182,7 @@ func (h HostPath) score(a *App, index int, path string, c Cell, runs func(name s
 	return score
 }
 
-// MountedBy returns the records of what a mounts, also if it only reads there.
+// MountedBy returns the records of the paths that a mounts, including read-only mounts.
 func (all HostPaths) MountedBy(a *App) HostPaths {
 	if len(all) == 0 || !a.UsesHost() {
 		return nil

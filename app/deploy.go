@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// A Deploy is one run of the deploy engine on the brain, for a commit or for files that were sent to the API.
+// A Deploy is a run of the deploy engine on the brain, for a commit or for files that were sent to the API.
 type Deploy struct {
 	ID      string        `json:"id"`      // unique in the cluster
-	Project string        `json:"project"` // the only one that it can change
+	Project string        `json:"project"` // the only project that the deploy can change
 	Name    string        `json:"name"`    // of the set of apps, and of the app if the source is a Dockerfile or for buildpacks
-	Trigger DeployTrigger `json:"trigger"` // what has started it
-	User    string        `json:"user"`    // whose rights it has
+	Trigger DeployTrigger `json:"trigger"` // how the deploy was started
+	User    string        `json:"user"`    // the user whose rights the deploy has
 
 	UserID string `json:"user_id,omitempty"` // empty before users had IDs
 
@@ -23,16 +23,16 @@ type Deploy struct {
 	Subject    string `json:"subject,omitempty"`    // the first line of the commit's message
 
 	State     DeployState `json:"state"`
-	Error     string      `json:"error,omitempty"`     // why it didn't succeed, and what to do; may have several lines
+	Error     string      `json:"error,omitempty"`     // why the deploy didn't succeed, with advice; may have several lines
 	Temporary bool        `json:"temporary,omitempty"` // the failure may not be the fault of the files, so another attempt makes sense
-	Apps      []string    `json:"apps,omitempty"`      // that it has created, changed or removed, or tried to
-	URLs      []string    `json:"urls,omitempty"`      // of its apps, if it has succeeded
+	Apps      []string    `json:"apps,omitempty"`      // the apps that the deploy created, changed or removed, or tried to
+	URLs      []string    `json:"urls,omitempty"`      // the URLs of the apps, after a successful deploy
 
 	CreatedAt time.Time `json:"created_at"`
-	EndedAt   time.Time `json:"ended_at,omitzero"` // zero while it is queued or running
+	EndedAt   time.Time `json:"ended_at,omitzero"` // zero while the deploy is queued or running
 }
 
-// A DeployTrigger says what has started a Deploy.
+// A DeployTrigger says how a Deploy was started.
 type DeployTrigger string
 
 // Triggers of deploys.
@@ -47,18 +47,19 @@ type DeployState string
 
 // States of deploys.
 const (
-	DeployQueued      DeployState = "queued" // it waits for other deploys
+	DeployQueued      DeployState = "queued" // waiting for other deploys
 	DeployRunning     DeployState = "running"
 	DeploySucceeded   DeployState = "succeeded"
 	DeployFailed      DeployState = "failed"
 	DeployCancelled   DeployState = "cancelled"
-	DeployInterrupted DeployState = "interrupted" // its brain has stopped, or no longer leads
+	DeployInterrupted DeployState = "interrupted" // the brain that ran the deploy has stopped, or no longer leads
 )
 
 // Ended reports whether d is over, successfully or not.
 func (d Deploy) Ended() bool { return d.State != DeployQueued && d.State != DeployRunning }
 
-// Actor returns who has chosen what d deploys, as events name it. On a followed branch, that is whoever can commit to it.
+// Actor returns the name that events use for whoever chose the content of d. For a followed branch, that is anyone who
+// can commit to the branch.
 func (d Deploy) Actor() string {
 	if d.Trigger == TriggerGit {
 		return "repository of " + d.Project
@@ -66,10 +67,10 @@ func (d Deploy) Actor() string {
 	return d.User
 }
 
-// ShortCommit returns the beginning of a commit's hash, as Git shows it.
+// ShortCommit returns a commit hash in Git's abbreviated form.
 func ShortCommit(hash string) string { return hash[:min(len(hash), 7)] }
 
-// A DeployRequest deploys files that are part of the request. It removes no apps.
+// A DeployRequest deploys files that are part of the request, and never removes apps.
 type DeployRequest struct {
 	Project   string            `json:"project"`                            // such as default
 	Name      string            `json:"name,omitempty"`                     // see Deploy.Name; empty: the project's
@@ -77,20 +78,20 @@ type DeployRequest struct {
 	Variables map[string]string `json:"variables,omitempty" secret:"value"` // for ${NAME} in the files
 }
 
-// A DeployOutput is a part of what a Deploy has printed.
+// A DeployOutput is a part of the output of a Deploy.
 type DeployOutput struct {
 	Text   string `json:"text"`   // whole lines
 	Offset int64  `json:"offset"` // where the next part begins, in bytes
-	Deploy Deploy `json:"deploy"` // if it has ended, there is no next part
+	Deploy Deploy `json:"deploy"` // once the deploy has ended, there is no next part
 }
 
-// A DeployPlan says what a Deploy would do.
+// A DeployPlan describes the changes that a Deploy would make.
 type DeployPlan struct {
-	Variables []DeployVariable `json:"variables,omitempty"` // that the Compose files use, sorted by name
+	Variables []DeployVariable `json:"variables,omitempty"` // the variables that the Compose files use, sorted by name
 	Steps     []DeployStep     `json:"steps,omitempty"`     // in order
-	Warnings  []string         `json:"warnings,omitempty"`  // and notes
-	Error     string           `json:"error,omitempty"`     // why it would fail, and what to do
-	Refused   bool             `json:"refused,omitempty"`   // Error is a conflict with what the project has, such as its data
+	Warnings  []string         `json:"warnings,omitempty"`  // warnings and notes
+	Error     string           `json:"error,omitempty"`     // why the deploy would fail, with advice
+	Refused   bool             `json:"refused,omitempty"`   // Error is a conflict with the project's current state, such as existing data
 }
 
 // A DeployVariable is a variable that a Compose file uses.
@@ -98,10 +99,10 @@ type DeployVariable struct {
 	Name     string `json:"name"`
 	Default  string `json:"default,omitempty"`  // as in ${NAME:-default}
 	Required bool   `json:"required,omitempty"` // as in ${NAME:?message}
-	Set      bool   `json:"set,omitempty"`      // the request has a value for it
+	Set      bool   `json:"set,omitempty"`      // the request has a value for the variable
 }
 
-// A DeployStep is what a Deploy would do with one app.
+// A DeployStep is the action that a Deploy would take for an app.
 type DeployStep struct {
 	App     string   `json:"app"`
 	Action  string   `json:"action"`            // create, update, keep or remove
@@ -109,7 +110,7 @@ type DeployStep struct {
 	Changes []Change `json:"changes,omitempty"` // of an update
 }
 
-// hostPermissions returns the permissions that a Deploy has only if they were granted for its repository, also an admin's.
+// hostPermissions returns the permissions that a Deploy, even an admin's, only gets through a grant to the repository.
 func hostPermissions() []Permission {
 	return []Permission{PermissionFolders, PermissionDevices, PermissionHostNetwork, PermissionPrivileged}
 }
@@ -142,8 +143,9 @@ func (p Project) validateRepositories() error {
 	return nil
 }
 
-// CheckRepository returns an ErrForbidden if a Deploy from a repository may not make a an app of p. That includes what the app
-// uses already, because a commit chooses the code that gets it. repository is empty for a DeployRequest.
+// CheckRepository returns an ErrForbidden if a Deploy from a repository may not deploy the app a in p. Access that the
+// app already has is checked too, because a commit chooses the code that gets this access. repository is empty for a
+// DeployRequest.
 func (p Project) CheckRepository(repository string, a App) error {
 	uses := a.permissionsNeeded()
 	for _, what := range slices.Sorted(maps.Keys(uses)) {
@@ -159,11 +161,11 @@ func (p Project) CheckRepository(repository string, a App) error {
 	return nil
 }
 
-// For returns p with the permissions that who has in it, if who is a deploy. These are the project's, and:
+// For returns p with the effective permissions of who. A deploy has the project's permissions, and also:
 //
-//   - what was granted for its repository, although access to the host only counts if its user is an admin;
-//   - if an admin has pushed or sent the files, the routers' ports;
-//   - if an admin has sent them, also the connections for hosts without a route, which a commit never gets unasked.
+//   - the permissions granted to the repository, although host access only counts if the deploy's user is an admin;
+//   - the routers' ports, if an admin pushed or sent the files;
+//   - the connections for hosts without a route, if an admin sent the files; a commit never gets these without a grant.
 func (p Project) For(who Principal) Project {
 	d := who.Deploy
 	if d == nil {
@@ -185,8 +187,8 @@ func (p Project) For(who Principal) Project {
 	return p.WithPermissions(more, nil)
 }
 
-// GrantFindings returns a warning for each permission that the apps of a followed repository use without a grant, as they could
-// in version 0.2.0. They keep what they have, but a commit couldn't add it again.
+// GrantFindings returns a warning for each permission that the apps of a followed repository use without a grant, as
+// version 0.2.0 allowed. The apps keep their access, but a commit couldn't add that access again.
 func (p Project) GrantFindings(repository string, apps []App) []Finding {
 	var all []Finding
 	for _, perm := range []Permission{PermissionPorts, PermissionPassthrough} {
@@ -216,12 +218,12 @@ func (p Project) GrantFindings(repository string, apps []App) []Finding {
 // A DryRun is the predicted effect of a change on an app, assuming that
 // everything succeeds and nothing else changes.
 type DryRun struct {
-	App         App           `json:"app"`              // as it would be stored
+	App         App           `json:"app"`              // the app that would be stored
 	Stop        []Placement   `json:"stop"`             // instances that would stop
 	Start       []Placement   `json:"start"`            // instances that would start; without ID and At
 	Keep        int           `json:"keep"`             // number of instances that would not change
 	Unplaceable []Unplaceable `json:"refused"`          // instances that no cell could run
-	Incomplete  bool          `json:"partly,omitempty"` // there would be more changes, but the simulation hit its time limit
+	Incomplete  bool          `json:"partly,omitempty"` // there would be more changes, but the simulation timed out
 }
 
 // An Unplaceable is an instance or task that fits on no cell now, or an instance
@@ -234,13 +236,13 @@ type Unplaceable struct {
 	Reason string `json:"reason"`
 }
 
-// A Change is one setting in which two apps differ. Its texts never contain secrets.
+// A Change is a setting in which two apps differ. The texts never contain secrets.
 type Change struct {
-	What   string `json:"what"` // the label of a Field, or of a part of it, such as "Env HOME"
+	What   string `json:"what"` // the label of a Field or of part of a Field, such as "Env HOME"
 	From   string `json:"from"` // the old value, as text
 	To     string `json:"to"`   // the new value, as text
 	Effect Effect `json:"effect"`
 }
 
-// An Effect is what a Change does to running instances.
+// An Effect says how a Change affects running instances.
 type Effect string

@@ -6,33 +6,34 @@ import (
 	"strings"
 )
 
-// A Grant lets the apps of one project mount a file or directory of a Compose project from one cell, without --allow-path.
-// The cell issues it to a local user who can write there, and checks it each time it starts a container.
+// A Grant lets a project's apps mount a file or directory of a Compose project on a particular cell, without
+// --allow-path. The cell issues the grant to a local user who can write there, and checks the grant at every container
+// start.
 type Grant struct {
-	Dir  string `json:"project_directory"` // without links; Volume.Source is this directory or in it
+	Dir  string `json:"project_directory"` // the directory that is or contains Volume.Source, with links resolved
 	UID  uint32 `json:"uid"`               // the user of the host that the container's root acts as
-	GID  uint32 `json:"gid"`               // and the group
+	GID  uint32 `json:"gid"`               // the group of the host that the container's root acts as
 	File bool   `json:"file,omitempty"`    // Volume.Source is a regular file
 
-	// Proof is the cell's signature of the other fields, the project, Volume.Source and Volume.ReadOnly. It is no secret:
-	// only those who may enter the project's services can use it.
+	// Proof is the cell's signature of the other fields, the project, Volume.Source and Volume.ReadOnly. The proof is
+	// not a secret, being useful only to users who may enter the project's services.
 	Proof string `json:"proof"`
 }
 
-// A GrantRequest asks the cell on the same machine for a Grant. It is sent as JSON to HostResources.Socket, which answers
-// each with a GrantResponse.
+// A GrantRequest asks the cell on the same machine for a Grant. Each request is sent as JSON to HostResources.Socket,
+// and answered with a GrantResponse.
 type GrantRequest struct {
 	Project  string `json:"project"`
 	Dir      string `json:"dir"`    // as in Grant
 	Inode    uint64 `json:"inode"`  // of Dir; the caller may have other mounts than the cell
-	Source   string `json:"source"` // without links; it need not exist
+	Source   string `json:"source"` // a path with links resolved, which need not exist
 	ReadOnly bool   `json:"read_only,omitempty"`
 }
 
 // A GrantResponse has either a Grant or a Refusal.
 type GrantResponse struct {
 	Grant   Grant  `json:"grant,omitzero"`
-	Refusal string `json:"refusal,omitempty"` // why there is none, as a clause
+	Refusal string `json:"refusal,omitempty"` // why the grant was refused, as a clause
 }
 
 // IsGranted reports whether v is a file or directory of a Compose project on a cell's machine.
@@ -46,7 +47,7 @@ func (p Project) CheckEntry(a App) error {
 	return Mounts{Project: p}.CheckEntry(ProjectPrincipal(p.Name), &a)
 }
 
-// IsWithin reports whether a clean, absolute path is dir or below it.
+// IsWithin reports whether a clean, absolute path is dir or is inside dir.
 func IsWithin(name, dir string) bool {
 	return name == dir || dir == "/" || strings.HasPrefix(name, dir+"/")
 }

@@ -6,26 +6,28 @@ import (
 	"strings"
 )
 
-// A DirectoryUse records where the data of a Compose project's directory or file is: on a cell's machine if it was mounted, or in a
-// volume if it was copied. It outlasts the service, so that a deploy finds the data after 'compose down' and from another checkout.
+// A DirectoryUse records where the data of a Compose project's directory or file is: on a cell's machine if mounted, or
+// in a volume if copied. The record outlasts the service, so that a deploy finds the data after 'compose down' and from
+// another checkout.
 type DirectoryUse struct {
 	Name string `json:"name,omitempty"` // as in Volume.CopyOf; empty for a copy that version 0.2.0 has made
-	File bool   `json:"file,omitempty"` // it is a regular file
+	File bool   `json:"file,omitempty"` // the source is a regular file
 	Set  string `json:"set,omitempty"`  // see App.DirectorySet
 
-	App  string `json:"app,omitempty"`  // the service; empty if it has been deployed without the directory since
+	App  string `json:"app,omitempty"`  // the service; cleared when the service is deployed without the directory
 	Path string `json:"path,omitempty"` // in the containers of App
 
-	Volume string `json:"volume,omitempty"` // the Source of the shared volume with the copy; empty if it was mounted
+	Volume string `json:"volume,omitempty"` // the Source of the shared volume with the copy; empty for a mount
 
-	Cell string `json:"cell,omitempty"`              // on which it was mounted
+	Cell string `json:"cell,omitempty"`              // the cell on which the directory was mounted
 	Dir  string `json:"project_directory,omitempty"` // on that cell's machine
 
-	// MovedFrom is the App.AppliedFrom of the deploy that has moved a mounted file into the volume. It is empty for other copies.
+	// MovedFrom is the App.AppliedFrom of the deploy that moved a mounted file into the volume, or empty for other
+	// copies.
 	MovedFrom string `json:"moved_from,omitempty"`
 }
 
-// SingleFileDir is the directory in which a volume has its file, if it is the copy of a single one.
+// SingleFileDir is the directory that holds the file when a volume is a copy of a single file.
 const SingleFileDir = ".lattice-file"
 
 // maxDirectoryUses is the maximum length of Project.Directories. The oldest records make room for new ones.
@@ -34,10 +36,10 @@ const maxDirectoryUses = 256
 // IsMounted reports whether the data is on a cell's machine, rather than in a volume.
 func (u DirectoryUse) IsMounted() bool { return u.Volume == "" }
 
-// HostPath returns where a mounted directory or file is on its cell's machine.
+// HostPath returns the path of a mounted directory or file on the cell's machine.
 func (u DirectoryUse) HostPath() string { return path.Join(u.Dir, u.Name) }
 
-// Mount returns the mount that u records, without its grant and its options.
+// Mount returns the mount that u records, without a grant or options.
 func (u DirectoryUse) Mount() Volume {
 	if u.IsMounted() {
 		return Volume{Source: u.HostPath(), Path: u.Path}
@@ -45,7 +47,8 @@ func (u DirectoryUse) Mount() Volume {
 	return Volume{Source: u.Volume, Path: u.Path, Shared: true, CopyOf: u.Name}
 }
 
-// DirectorySet tells apart the Compose projects that share the default project. It is empty in all other projects.
+// DirectorySet distinguishes the Compose projects that share the default project. The result is empty in all other
+// projects.
 func (a *App) DirectorySet() string {
 	if ProjectOf(a.Name) == DefaultProject {
 		return a.ApplySet
@@ -53,7 +56,7 @@ func (a *App) DirectorySet() string {
 	return ""
 }
 
-// DirectoryUses returns the copies of a Compose project's directories that a has, and the mounted ones that it can write to.
+// DirectoryUses returns the directories of a Compose project that a has a copy of, or mounts with write access.
 func (a *App) DirectoryUses() (uses []DirectoryUse) {
 	for _, v := range a.Volumes {
 		u := DirectoryUse{Set: a.DirectorySet()}
@@ -77,8 +80,8 @@ func (a *App) DirectoryUses() (uses []DirectoryUse) {
 	return uses
 }
 
-// RecordDirectories returns a project's records after one of its apps has changed from before to after, the newest last. before is
-// the zero App for a new one, and the same as after for one that is removed. It doesn't modify records.
+// RecordDirectories returns a project's records, newest last, after an app has changed from before to after. before is
+// the zero App for a new app, and equals after for a removed app. records is not modified.
 func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUse {
 	had, has := before.DirectoryUses(), after.DirectoryUses()
 

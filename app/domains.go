@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// DefaultRoutes returns the routes that an app has unless it defines its own: one for the primary port, and then one for
-// each port that the app or its instances have. Ports that are published at loopback only aren't open to others here,
-// either. The caller may modify the result.
+// DefaultRoutes returns the routes of an app that defines no routes: first a route for the primary port, then a route
+// for each port of the app or its instances. If a port is published only on loopback, the route is limited to loopback
+// clients too. The caller may modify the result.
 func (s *Status) DefaultRoutes() []Route {
 	ports := slices.Clone(s.App.Ports)
 	for i := range s.Instances {
@@ -49,7 +49,7 @@ func (r Routing) isLoopbackOnly(port, primary int) bool {
 	return found
 }
 
-// HasDefaultRoutes reports whether the app is reached at its DefaultHost.
+// HasDefaultRoutes reports whether the app is reached at DefaultHost.
 func (r Routing) HasDefaultRoutes() bool { return len(r.Routes) == 0 && !r.NoRoutes }
 
 // WithDomains returns p with other Domains.

@@ -9,18 +9,18 @@ import (
 // How long a draining instance may keep running to finish open requests, unless Scale.DrainTimeout says
 // otherwise.
 const (
-	TransferDrainTimeout = 5 * time.Minute  // while it has requests, uploads or downloads
-	StreamDrainTimeout   = 30 * time.Second // while it only has streams, which may never end
-	HandoverDrainTimeout = 10 * time.Second // while its successor can't start, because both use the same volume
+	TransferDrainTimeout = 5 * time.Minute  // while requests, uploads or downloads are open
+	StreamDrainTimeout   = 30 * time.Second // while only streams are open, which may never end
+	HandoverDrainTimeout = 10 * time.Second // while the replacement is waiting for the same volume
 	MaxDrainTimeout      = 24 * time.Hour
 )
 
 // OpenRequests are the open requests and connections of an instance. Each counts once.
 type OpenRequests struct {
-	Requests     int `json:"requests,omitempty"`      // the app hasn't answered yet
+	Requests     int `json:"requests,omitempty"`      // requests that the app hasn't answered yet
 	Uploads      int `json:"uploads,omitempty"`       // like Requests, but the client is still sending
 	Downloads    int `json:"downloads,omitempty"`     // the response is still being sent
-	WebSockets   int `json:"websockets,omitempty"`    // or other tunnels
+	WebSockets   int `json:"websockets,omitempty"`    // WebSocket connections and other tunnels
 	EventStreams int `json:"event_streams,omitempty"` // server-sent events
 	Connections  int `json:"connections,omitempty"`   // of TCP routes, and from other apps
 
@@ -71,8 +71,8 @@ func (o OpenRequests) String() string {
 	return strings.Join(parts, "")
 }
 
-// DrainLimit returns how long an instance that gets no new requests may run on for what it has
-// open. handover says that its successor can't start before it has stopped.
+// DrainLimit returns how long a draining instance may keep running to finish the open requests. handover means that the
+// replacement can't start until this instance has stopped.
 func (s Scale) DrainLimit(open OpenRequests, handover bool) time.Duration {
 	switch {
 	case s.DrainTimeout > 0 && open.Total() > 0:

@@ -18,7 +18,7 @@ type Egress struct {
 	LogRefused bool         `json:"log_refused,omitempty"` // refused TCP and UDP connections are in the apps' logs
 }
 
-// WithEgress returns p with another limit. One that allows everything is the same as none.
+// WithEgress returns p with the egress limit e. Rules that allow everything are stored as no limit.
 func (p Project) WithEgress(e Egress) Project {
 	p.Egress = &e
 	if slices.ContainsFunc(e.Allow, func(r EgressRule) bool { return r.String() == anywhere }) {
@@ -30,22 +30,21 @@ func (p Project) WithEgress(e Egress) Project {
 // anywhere is the destination of EgressRules for all addresses.
 const anywhere = "any"
 
-// An EgressRule allows connections. As text it is TO[:PORTS][/PROTOCOL], see ParseEgressRule.
+// An EgressRule allows outgoing connections. The text form is TO[:PORTS][/PROTOCOL], see ParseEgressRule.
 type EgressRule struct {
 	To       string // an IPv4 address, a network, FIRST-LAST, "any" or "public"
 	Protocol string // tcp, udp or icmp; empty: all
 	Ports    []PortRange
 }
 
-// A PortRange is one or more ports. EgressRules without any are for all ports, others only for TCP
-// and UDP.
+// A PortRange is an inclusive range of ports. An EgressRule without ranges covers all ports; a rule with ranges covers
+// only TCP and UDP.
 type PortRange struct{ First, Last uint16 }
 
-// An AddrRange is one or more IPv4 addresses.
+// An AddrRange is an inclusive range of IPv4 addresses.
 type AddrRange struct{ First, Last netip.Addr }
 
-// publicNetworks is what Cloud Foundry's group of this name has: all but private and link-local
-// addresses.
+// publicNetworks matches Cloud Foundry's group of the same name: all but private and link-local addresses.
 const publicNetworks = "0.0.0.0-9.255.255.255 11.0.0.0-169.253.255.255 " +
 	"169.255.0.0-172.15.255.255 172.32.0.0-192.167.255.255 192.169.0.0-255.255.255.255"
 

@@ -5,19 +5,21 @@ import (
 	"fmt"
 )
 
-// Errors shared by all packages. Test for them with errors.Is.
+// Errors shared by all packages, for use with errors.Is.
 var (
-	ErrNotFound     = errors.New("not found")                      // it does not exist
+	ErrNotFound     = errors.New("not found")                      // the object does not exist
 	ErrExists       = errors.New("already exists")                 // the name is taken
 	ErrInvalid      = errors.New("invalid")                        // the input is not acceptable
 	ErrUnauthorized = errors.New("not authorised")                 // credentials are missing or wrong
 	ErrForbidden    = fmt.Errorf("forbidden: %w", ErrUnauthorized) // the caller is known, but may not do this
-	// somebody else changed it first, or its state doesn't allow the operation
-	ErrConflict         = errors.New("changed by somebody else")
-	ErrUnavailable      = errors.New("unavailable")                   // a required component doesn't respond
-	ErrImageUnavailable = errors.New("image can't be had")            // the image doesn't exist, or its registry refuses or fails to serve it
+	// ErrConflict means that somebody else changed the object first, or that the object's state doesn't allow the
+	// operation.
+	ErrConflict    = errors.New("changed by somebody else")
+	ErrUnavailable = errors.New("unavailable") // a required component doesn't respond
+	// ErrImageUnavailable means that the image doesn't exist, or that the registry refuses or fails to serve it.
+	ErrImageUnavailable = errors.New("image can't be had")
 	ErrDiskFull         = errors.New("the disk of the brain is full") // the change could not be written
-	// no brain can act for the cluster now; the request had no effect, so it is safe to send it again
+	// ErrNoLeader means that no brain can act for the cluster now. The request had no effect, and is safe to retry.
 	ErrNoLeader error = noLeaderError{}
 )
 
@@ -47,7 +49,7 @@ type unauthorizedError string
 func (e unauthorizedError) Error() string        { return string(e) }
 func (e unauthorizedError) Is(target error) bool { return target == ErrUnauthorized }
 
-// Conflict returns an ErrConflict with a message of its own.
+// Conflict returns an ErrConflict whose message is the formatted text only.
 func Conflict(format string, args ...any) error { return conflictError(fmt.Sprintf(format, args...)) }
 
 type conflictError string

@@ -21,12 +21,12 @@ type Event struct {
 	Cell     string    `json:"cell,omitempty"`     //
 	Instance string    `json:"instance,omitempty"` // Placement.ID
 	Index    int       `json:"index"`              // index of the instance, or NoIndex
-	GUID     string    `json:"guid,omitempty"`     // of the container, as in its log lines
-	Actor    string    `json:"actor,omitempty"`    // user or token that caused it; empty: lattice itself
-	Message  string    `json:"message"`            // one sentence in plain English, without secrets
-	Count    int       `json:"count,omitempty"`    // number of similar events this one stands for; 0 and 1: only itself
+	GUID     string    `json:"guid,omitempty"`     // identifies the container in log lines
+	Actor    string    `json:"actor,omitempty"`    // the user or token that caused the event; empty for Lattice itself
+	Message  string    `json:"message"`            // a sentence in plain English, without secrets
+	Count    int       `json:"count,omitempty"`    // the number of similar events merged into this event; 0 means 1
 
-	// Actions are what Docker would call the changes of a Compose service's container, in order; see ContainerActions.
+	// Actions lists the changes to a Compose service's container in order, in Docker's terms; see ContainerActions.
 	Actions  []string `json:"actions,omitempty"`
 	ExitCode int      `json:"exit_code,omitempty"` // of the action "die"
 }
@@ -34,7 +34,7 @@ type Event struct {
 // NoIndex is the Index of an Event that doesn't concern a single instance.
 const NoIndex = -1
 
-// Kinds of events. Consumers must ignore kinds they don't know.
+// Kinds of events. Consumers must ignore unknown kinds.
 const (
 	EventAppCreated = "app.created"
 	EventAppUpdated = "app.updated"
@@ -42,7 +42,7 @@ const (
 	EventAppStopped = "app.stopped"
 	EventAppStarted = "app.started"
 	EventAppRemoved = "app.removed"
-	EventAppWarning = "app.warning" // background work for it keeps failing; Message: which, and why
+	EventAppWarning = "app.warning" // background work for the app keeps failing; Message says which and why
 
 	EventRolloutStarted  = "rollout.started"
 	EventRolloutPaused   = "rollout.paused" // a canary waits for promotion or rollback
@@ -50,7 +50,7 @@ const (
 	EventRolloutDone     = "rollout.done"
 	EventRolloutFailed   = "rollout.failed"
 
-	EventDeploySucceeded = "deploy.succeeded" // App: Deploy.Name in its project
+	EventDeploySucceeded = "deploy.succeeded" // App is Deploy.Name in the deploy's project
 	EventDeployFailed    = "deploy.failed"    // Message: which, and why
 
 	EventFollowAvailable = "follow.available" // a new version of an app's image isn't deployed yet; Message: which, and why
@@ -61,22 +61,22 @@ const (
 
 	EventInstancePlaced      = "instance.placed"  // Message: why on this cell
 	EventInstanceMoved       = "instance.moved"   // rebalanced to another cell; Message: from which, and why
-	EventInstanceRefused     = "instance.refused" // no cell can run it; Message: why
-	EventInstanceDropped     = "instance.dropped" // removed from its cell; Message: why
-	EventInstanceClaimed     = "instance.claimed" // its cell is starting it
+	EventInstanceRefused     = "instance.refused" // no cell can run the instance; Message says why
+	EventInstanceDropped     = "instance.dropped" // removed from the cell; Message says why
+	EventInstanceClaimed     = "instance.claimed" // the cell is starting the instance
 	EventInstancePulling     = "instance.pulling"
 	EventInstanceStarted     = "instance.started"     // container is running but not healthy yet
 	EventInstanceRunning     = "instance.running"     // healthy
 	EventInstanceUnready     = "instance.unready"     // readiness check fails: gets no traffic
 	EventInstanceReady       = "instance.ready"       // gets traffic again
 	EventInstanceCrashed     = "instance.crashed"     // Message: exit code or error
-	EventInstanceCompleted   = "instance.completed"   // its process ended, and App.Restart doesn't start it again; Message: how
-	EventInstanceUnreachable = "instance.unreachable" // healthy according to its cell, but the router can't connect
-	EventInstanceCut         = "instance.cut"         // it was stopped with open requests; Message: which
+	EventInstanceCompleted   = "instance.completed"   // the process ended, and App.Restart allows no restart; Message says how
+	EventInstanceUnreachable = "instance.unreachable" // healthy according to the cell, but the router can't connect
+	EventInstanceCut         = "instance.cut"         // stopped with open requests, which Message lists
 	EventInstancePaused      = "instance.paused"
 	EventInstanceUnpaused    = "instance.unpaused"
 	EventInstanceStopping    = "instance.stopping"
-	EventInstanceKilled      = "instance.killed" // it went on running after the stop signal; Message: for how long, and what helps
+	EventInstanceKilled      = "instance.killed" // kept running after the stop signal; Message has the duration and advice
 	EventInstanceStopped     = "instance.stopped"
 	EventInstanceRestarted   = "instance.restarted" // a user requested a new container
 
@@ -93,32 +93,32 @@ const (
 	EventScheduleFired   = "schedule.fired"   // created Task
 	EventScheduleSkipped = "schedule.skipped" // Message: which run, and why
 
-	EventCellJoined    = "cell.joined" // first joined, or returned after it was gone
+	EventCellJoined    = "cell.joined" // joined for the first time, or returned after being gone
 	EventCellSuspect   = "cell.suspect"
-	EventCellSlow      = "cell.slow"     // suspect, but its machine accepts connections for it
-	EventCellFlapping  = "cell.flapping" // it keeps going missing, and gets more time from now on
+	EventCellSlow      = "cell.slow"     // suspect, but the cell's machine still accepts connections
+	EventCellFlapping  = "cell.flapping" // the cell keeps going missing, and gets more time from now on
 	EventCellDead      = "cell.dead"
 	EventCellBack      = "cell.back" // no longer suspect
 	EventCellDraining  = "cell.draining"
 	EventCellUndrained = "cell.undrained"
 	EventCellRevoked   = "cell.revoked"
-	EventCellRenewed   = "cell.renewed" // it got a new certificate although its last one wasn't valid; Message: from where
+	EventCellRenewed   = "cell.renewed" // a certificate that wasn't valid was renewed; Message says from where
 
 	EventVolumeCreated = "volume.created" // Message: which volume
 	EventVolumeMoved   = "volume.moved"   // now on another cell
 	EventVolumeRemoved = "volume.removed"
 	EventVolumeChanged = "volume.changed" // the settings of a volume, a project or the cluster
 
-	EventVolumeCopies     = "volume.copies"      // other cells keep its copies now; Message: which
+	EventVolumeCopies     = "volume.copies"      // other cells now keep the volume's copies; Message says which
 	EventVolumeFenced     = "volume.fenced"      // a failover begins
 	EventVolumeUnfenced   = "volume.unfenced"    // a failover was cancelled; Message: why
-	EventVolumeFailedOver = "volume.failed_over" // Message: to which copy, and what is lost
-	EventVolumeStranded   = "volume.stranded"    // a cell has data that a failover left behind; Message: how to open it
+	EventVolumeFailedOver = "volume.failed_over" // Message names the new primary and the data lost
+	EventVolumeStranded   = "volume.stranded"    // a cell has data left behind by a failover; Message says how to open the data
 
-	EventVolumeSnapshot   = "volume.snapshot"    // a user has taken or deleted one
+	EventVolumeSnapshot   = "volume.snapshot"    // a user has taken or deleted a snapshot
 	EventVolumeRolledBack = "volume.rolled_back" // to a snapshot
 
-	EventVolumeBackupFailed = "volume.backup_failed" // a planned one; Message: why
+	EventVolumeBackupFailed = "volume.backup_failed" // a planned backup failed; Message says why
 
 	EventSessionOpened = "session.opened" // ssh or exec
 	EventSessionClosed = "session.closed"
@@ -133,9 +133,9 @@ const (
 	EventBrainRemoved = "brain.removed" // Message: which
 
 	EventBrainWarning = "brain.warning" // a setting or record is left out, or background work keeps failing; Message: which, and why
-	EventCellWarning  = "cell.warning"  // the same on a cell, or another problem of its host
+	EventCellWarning  = "cell.warning"  // like EventBrainWarning for a cell, or another problem on the cell's host
 
-	EventAlertOpened = "alert.opened" // only while there are receivers; Message: its summary
+	EventAlertOpened = "alert.opened" // emitted only while there are receivers; Message is the alert's summary
 	EventAlertClosed = "alert.closed"
 
 	EventsLost = "events.lost" // Message: how many, and why
@@ -148,8 +148,8 @@ func RequestEvent(actor, method, target string) Event {
 	return Event{Kind: EventAudit + ".request", Index: NoIndex, Actor: actor, Message: fmt.Sprintf("%s %.300s", method, target)}
 }
 
-// Failed returns a RequestEvent as that of a request that has failed, maybe half way. Don't pass the text of an error as the
-// reason, because it can quote a secret.
+// Failed marks a RequestEvent as failed; the request may have partly taken effect. Don't pass the text of an error as
+// the reason, because errors can quote secrets.
 func (e Event) Failed(reason string) Event {
 	e.Kind = EventAudit + ".failed"
 	e.Message += " failed: " + strings.ToLower(reason)

@@ -5,18 +5,17 @@ import (
 	"time"
 )
 
-// FeatureDockerImages allows apps and tasks to use images from external
-// registries. Without it, only bundled images and images in the cluster's
-// own registry run.
+// FeatureDockerImages allows apps and tasks to use images from external registries. Without this feature, only bundled
+// images and images in the cluster's own registry run.
 const FeatureDockerImages = "docker-images"
 
 // A Feature is a capability that an administrator can disable for all users.
 type Feature struct {
 	Name        string    `json:"name"`
-	Enabled     bool      `json:"enabled"`              // false: an admin has disabled it
-	Description string    `json:"about"`                // what it enables, in one sentence
+	Enabled     bool      `json:"enabled"`              // false if an admin has disabled the feature
+	Description string    `json:"about"`                // a sentence that describes the feature
 	ChangedAt   time.Time `json:"changed_at,omitzero"`  // zero: never changed
-	ChangedBy   string    `json:"changed_by,omitempty"` // user who last changed it
+	ChangedBy   string    `json:"changed_by,omitempty"` // the user who made the last change
 }
 
 // DefaultFeatures returns all features in their default state.

@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// A FloatingState says what a router does about a floating address. The router with the greatest state should hold the
-// address. Gossip carries the numbers, so they must not change.
+// A FloatingState is a router's state with respect to a floating address. The router with the greatest state should
+// hold the address. The numbers are sent in gossip and must not change.
 type FloatingState int
 
-// The states of a router, for one floating address.
+// The states of a router for a floating address.
 const (
-	FloatingUnable    FloatingState = iota // it's starting or stopping, or isn't connected to the address's network
-	FloatingLeaving                        // it holds the address, but can't serve it
-	FloatingReserve                        // its cell is draining, so it only takes the address if no other router can
-	FloatingYielding                       // it holds the address, but its cell is draining
-	FloatingStandby                        // it can take the address
-	FloatingHeldAlone                      // it holds the address, and is or just was cut off from all other nodes
+	FloatingUnable    FloatingState = iota // starting, stopping, or not connected to the address's network
+	FloatingLeaving                        // holds the address, but can't serve traffic
+	FloatingReserve                        // on a draining cell, so takes the address only if no other router can
+	FloatingYielding                       // holds the address, but is on a draining cell
+	FloatingStandby                        // ready to take the address
+	FloatingHeldAlone                      // holds the address, and is or just was cut off from all other nodes
 	FloatingHeld
 )
 
@@ -25,14 +25,15 @@ func (s FloatingState) Holds() bool {
 	return s.HandsOver() || s == FloatingHeldAlone || s == FloatingHeld
 }
 
-// HandsOver reports whether the router has the address, and waits for another one to take it.
+// HandsOver reports whether the router holds the address and is waiting for another router to take over.
 func (s FloatingState) HandsOver() bool { return s == FloatingLeaving || s == FloatingYielding }
 
-// A FloatingAddress is an IP address that one of several routers holds at a time. The lists have names of nodes, in order.
+// A FloatingAddress is an IP address that moves between routers, with a single holder at a time. The lists contain
+// sorted node names.
 type FloatingAddress struct {
 	Address  netip.Addr `json:"address"`
 	Holders  []string   `json:"holders,omitempty"`  // more than one only during a handover, or just after a partition
-	Standbys []string   `json:"standbys,omitempty"` // can take it over
+	Standbys []string   `json:"standbys,omitempty"` // the routers that can take the address over
 	Unable   []string   `json:"unable,omitempty"`   // see FloatingUnable
 }
 

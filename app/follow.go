@@ -15,7 +15,7 @@ import (
 // Values of Follow.Tags besides patterns.
 const (
 	FollowTag = "tag" // the tag that the app has
-	FollowOff = "off" // nothing, even if its project follows tags
+	FollowOff = "off" // no automatic updates, even if the project follows tags
 )
 
 // Limits and defaults for Follow.
@@ -28,7 +28,8 @@ const (
 	followGrace = 10 * time.Minute // of failing checks, before they are a Problem
 )
 
-// Follow says how an app is kept up to date with its image's registry. An app with the zero value has its project's settings.
+// Follow configures automatic updates of an app from the image's registry. The zero value inherits the project's
+// settings.
 type Follow struct {
 	// Tags is "tag" to update when the app's tag moves, a pattern such as 1.x to update to the newest tag that matches, or "off".
 	Tags string `json:"tags,omitempty"`
@@ -39,36 +40,38 @@ type Follow struct {
 	Interval Duration `json:"interval,omitzero"` // between two checks, 5s to 168h; 0: 5m, or 5s for the cluster's registry
 	Notify   bool     `json:"notify,omitempty"`  // only report new versions
 
-	// HostAccess lets new versions from the image's repository run unasked although the app has access to its cell, such as
-	// privileged mode or host paths. Only admins can grant it.
+	// HostAccess lets new versions from the image's repository run without approval even though the app has access to
+	// the cell, such as privileged mode or host paths. Only admins can enable this setting.
 	HostAccess bool `json:"host_access,omitempty"`
 
-	// By is the user with whose rights it runs. The brain sets it to the caller if the settings change, or if it's sent empty.
-	By     string    `json:"by,omitempty"`
-	Since  time.Time `json:"since,omitzero"`    // when By set it up; set by the brain
-	Owner  Owner     `json:"owner,omitzero"`    // identifies By; set by the brain
-	InFile bool      `json:"in_file,omitempty"` // it comes from a file, and ends when it's removed there; set by apply
+	// By is the user with whose rights the updates run. The brain fills in the caller if the settings change or the
+	// field is empty.
+	By    string    `json:"by,omitempty"`
+	Since time.Time `json:"since,omitzero"` // when By set the updates up; set by the brain
+	Owner Owner     `json:"owner,omitzero"` // identifies By; set by the brain
+	// InFile means that the settings come from a file, and are cleared when removed from the file. Set by apply.
+	InFile bool `json:"in_file,omitempty"`
 }
 
-// A FollowStatus is what the brain knows about new versions of an app's image.
+// A FollowStatus is the brain's record of new versions of an app's image.
 type FollowStatus struct {
-	Inherited Follow `json:"inherited,omitzero"` // the project's settings, if they apply to the app
+	Inherited Follow `json:"inherited,omitzero"` // the project's settings, if in effect for the app
 
-	Available ImageVersion `json:"available,omitzero"`  // a new version that isn't deployed; zero: there is none
-	Held      string       `json:"held,omitempty"`      // why not, such as "it waits for the window 02:00-04:00"
-	Error     string       `json:"error,omitempty"`     // why the last check or update failed; empty: it didn't
-	FailingAt time.Time    `json:"failing_at,omitzero"` // the first of the failures in a row
+	Available ImageVersion `json:"available,omitzero"`  // a new version that isn't deployed yet, if any
+	Held      string       `json:"held,omitempty"`      // why Available isn't deployed, such as "it waits for the window 02:00-04:00"
+	Error     string       `json:"error,omitempty"`     // why the last check or update failed; empty after a success
+	FailingAt time.Time    `json:"failing_at,omitzero"` // when the current series of failures began
 
 	Rejected []ImageVersion `json:"rejected,omitempty"` // the last 20 versions that were rolled back, which aren't tried again
 
-	Updating uint64 `json:"updating,omitempty"` // the revision of an automatic update that has yet to be finished; 0: none
+	Updating uint64 `json:"updating,omitempty"` // the revision of an unfinished automatic update, or 0
 }
 
-// An ImageVersion is what a tag stood for at some time.
+// An ImageVersion is the image that a tag pointed to at some time.
 type ImageVersion struct {
-	Image  string    `json:"image"`       // with its tag
+	Image  string    `json:"image"`       // the image name, including the tag
 	Digest string    `json:"digest"`      // sha256:…
-	At     time.Time `json:"at,omitzero"` // when it was found, or rolled back
+	At     time.Time `json:"at,omitzero"` // when the version was found or rolled back
 }
 
 func (v ImageVersion) String() string { return v.Image + " (" + human.ShortDigest(v.Digest) + ")" }
@@ -79,13 +82,13 @@ func (f Follow) IsOn() bool { return f.Tags != "" && f.Tags != FollowOff }
 // HasPattern reports whether f can choose other tags.
 func (f Follow) HasPattern() bool { return f.IsOn() && f.Tags != FollowTag }
 
-// Settings returns f without what Lattice sets itself.
+// Settings returns f without the fields that Lattice sets itself.
 func (f Follow) Settings() Follow {
 	f.InFile = false
 	return f.OwnedLike(Follow{})
 }
 
-// SetBy returns f as it's stored when who replaces before with it.
+// SetBy returns the value to store when who replaces before with f.
 func (f Follow) SetBy(who Principal, before Follow, now time.Time) Follow {
 	switch {
 	case !f.IsOn():
@@ -104,10 +107,10 @@ func (f Follow) OwnedLike(other Follow) Follow {
 	return f
 }
 
-// SetUpBy returns the owner of f, also if version 0.2.0 has stored it.
+// SetUpBy returns the owner of f, even for settings stored by version 0.2.0.
 func (f Follow) SetUpBy() Owner { return cmp.Or(f.Owner, Owner{Name: f.By}) }
 
-// FollowTags returns the value of Follow.Tags for what a user has written, which may also be true or false.
+// FollowTags converts user input, which may also be true or false, to a value of Follow.Tags.
 func FollowTags(text string) string {
 	return cmp.Or(map[string]string{"true": FollowTag, "false": FollowOff}[text], text)
 }
@@ -155,13 +158,15 @@ func (p *problems) follow(f Follow) {
 	}
 }
 
-// HasTag reports whether a's image is named by a tag of a registry. Bundled images and those named by a digest never change.
+// HasTag reports whether a's image is named by a tag in a registry. Bundled images and images named by digest never
+// change.
 func (a *App) HasTag() bool { return a.Digest != "" && !strings.Contains(a.Image, "@") }
 
 // Follows returns the settings that apply to a, as of the brain's last check.
 func (a *App) Follows() Follow { return cmp.Or(a.Follow, a.Following.Inherited) }
 
-// HostAccess returns something that a uses of its cell, such as "privileged containers", or "" if it stays in its containers.
+// HostAccess describes a kind of access that a has to the cell, such as "privileged containers", or returns "" if a has
+// no such access.
 func (a *App) HostAccess() string {
 	uses := a.permissionsNeeded()
 	for _, what := range slices.Sorted(maps.Keys(uses)) {
@@ -172,8 +177,8 @@ func (a *App) HostAccess() string {
 	return ""
 }
 
-// FollowObstacle returns why new versions of a are only reported although f asks for updates, and what to do. It's "" if
-// nothing is in the way.
+// FollowObstacle explains, with advice, why new versions of a are only reported although f asks for updates. The result
+// is "" if nothing prevents updates.
 func (a *App) FollowObstacle(f Follow) string {
 	switch what := a.HostAccess(); {
 	case !f.IsOn() || f.Notify:
@@ -185,12 +190,12 @@ func (a *App) FollowObstacle(f Follow) string {
 	return ""
 }
 
-// HostAccessObstacle is the FollowObstacle of an app that uses something of its cell.
+// HostAccessObstacle returns the FollowObstacle of an app that has access to the cell.
 func (a *App) HostAccessObstacle(what string) string {
 	return fmt.Sprintf("it uses %s; an admin can allow automatic updates with 'ltc update %s --follow-host-access'", what, a.Name)
 }
 
-// RolledBackAt returns when the version with a digest was rolled back, and whether it was.
+// RolledBackAt returns when the version with the given digest was rolled back, or false if there was no such rollback.
 func (s FollowStatus) RolledBackAt(digest string) (time.Time, bool) {
 	if i := slices.IndexFunc(s.Rejected, func(v ImageVersion) bool { return v.Digest == digest }); i >= 0 {
 		return s.Rejected[i].At, true
@@ -198,7 +203,8 @@ func (s FollowStatus) RolledBackAt(digest string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// AfterChange returns s for an app that gets another image. If that is a rollback, the version before it is rejected.
+// AfterChange returns s updated for a change of the app's image. After a rollback, the abandoned version is marked as
+// rejected.
 func (s FollowStatus) AfterChange(before, after *App, rollback bool, now time.Time) FollowStatus {
 	if before.PinnedImage() == after.PinnedImage() {
 		return s
@@ -211,8 +217,8 @@ func (s FollowStatus) AfterChange(before, after *App, rollback bool, now time.Ti
 	return s
 }
 
-// NewVersion describes a new version of a's image that waits for a person, with the arguments of the ltc command that deploys it.
-// ok is false if there is none, or if it will be deployed anyway.
+// NewVersion describes a new version of a's image that needs manual action, and returns the ltc arguments that deploy
+// the version. ok is false if there is no new version, or if the update will happen automatically.
 func (a *App) NewVersion() (message, command string, ok bool) {
 	v, f := a.Following.Available, a.Follows()
 	if v.Digest == "" || !f.IsOn() || a.Following.Held != "" && !strings.HasPrefix(a.Following.Held, HeldForPerson) {

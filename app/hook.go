@@ -11,11 +11,11 @@ import (
 // MaxHooks is how many hooks of each kind an app can have.
 const MaxHooks = 20
 
-// A Hook is a command that runs when a Compose service starts or stops. The cell runs it in the service's container, unless
-// it is one of Spec.PreStart: that gets its own container, where the defaults of Command, User and Dir are the image's.
+// A Hook is a command that runs in a Compose service's container when the service starts or stops. Hooks in
+// Spec.PreStart get a separate container instead, where Command, User and Dir default to the image's values.
 type Hook struct {
 	Image   string            `json:"image,omitempty"`              // only for Spec.PreStart; empty: the app's
-	Command []string          `json:"command"`                      // a program and its arguments
+	Command []string          `json:"command"`                      // a program with arguments
 	User    string            `json:"user,omitempty"`               // in the format of Spec.User; empty: the app's
 	Dir     string            `json:"dir,omitempty"`                // working directory; empty: the app's
 	Env     map[string]string `json:"env,omitempty" secret:"value"` // in addition to the app's

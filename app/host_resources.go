@@ -7,15 +7,16 @@ import (
 	"strings"
 )
 
-// HostResources are what a cell lets apps use of its host.
+// HostResources are the parts of the host that a cell lets apps use.
 type HostResources struct {
-	Paths   []string `json:"paths,omitempty"`   // directories, devices and files, each with what is in it; with :ro only for reading
+	Paths   []string `json:"paths,omitempty"`   // directories with their contents, devices and files; read-only with :ro
 	Devices []string `json:"devices,omitempty"` // names of the Container Device Interface, such as nvidia.com/gpu=0
 	Network bool     `json:"network,omitempty"` // apps may run in the host's network
 
 	Shared []string `json:"shared,omitempty"` // the Paths that have the same files on every cell that declares them shared
 
-	// Socket is the abstract Unix socket on which the cell answers each GrantRequest; empty: it grants nothing.
+	// Socket is the abstract Unix socket on which the cell answers each GrantRequest, or empty if the cell issues no
+	// grants.
 	Socket string `json:"socket,omitempty"`
 }
 
@@ -30,9 +31,8 @@ func (r HostResources) IsShared(name string) bool {
 	return slices.ContainsFunc(r.Shared, func(dir string) bool { return IsWithin(name, dir) })
 }
 
-// AllowedPath returns the entry of r.Paths that lets an app use a path of the host, without
-// its :ro, or "" if there is none. An entry that is only for reading doesn't count if write
-// is set.
+// AllowedPath returns the entry of r.Paths that lets an app use a host path, without the :ro suffix, or "" if no entry
+// does. Read-only entries are ignored if write is set.
 func (r HostResources) AllowedPath(name string, write bool) string {
 	for _, allowed := range r.Paths {
 		dir, readOnly := strings.CutSuffix(allowed, ":ro")
@@ -110,13 +110,12 @@ func isDevicePath(p string) bool {
 	return strings.HasPrefix(p, "/dev/") && path.Clean(p) == p && len(p) <= MaxPathBytes && !strings.ContainsFunc(p, isControl)
 }
 
-// IsHarmless reports whether any app may use the device. Its path is the same on every Linux
-// host, where all users may open it, and it only gives access to the container's own network
-// or mounts.
+// IsHarmless reports whether any app may use the device. A harmless device has the same path on every Linux host, is
+// open to all users, and only gives access to the container's own network or mounts.
 func (d Device) IsHarmless() bool { return d.Path == "/dev/net/tun" || d.Path == "/dev/fuse" }
 
-// UsesHost reports whether the containers use something of their cell that its owner has to
-// allow, apart from privileges.
+// UsesHost reports whether the containers use host resources that the cell's owner has to allow, not counting
+// privileges.
 func (s *Spec) UsesHost() bool {
 	return s.HostNetwork || len(s.Devices) > 0 || slices.ContainsFunc(s.Volumes, Volume.IsHostPath)
 }

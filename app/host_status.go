@@ -13,34 +13,33 @@ type HostStatus struct {
 
 	MemoryFreeMB  int `json:"memory_free_mb,omitempty"`  // MiB that the machine has available
 	MemoryTotalMB int `json:"memory_total_mb,omitempty"` // MiB; 0: both are unknown
-	SwapMB        int `json:"swap_mb,omitempty"`         // MiB of swap that the machine has in total; 0: none
+	SwapMB        int `json:"swap_mb,omitempty"`         // the machine's total swap space, in MiB
 
 	Firewall Firewall `json:"firewall,omitzero"` // other firewalls on the host
 
-	Usage HostUsage `json:"usage,omitzero"` // zero: the cell's version doesn't report it
+	Usage HostUsage `json:"usage,omitzero"` // zero if not reported by the cell's version
 
-	NoRestic bool `json:"no_restic,omitempty"` // it lacks the program restic, which backups need
+	NoRestic bool `json:"no_restic,omitempty"` // the host lacks restic, which backups need
 
-	LayersPort int `json:"layers_port,omitempty"` // port that serves image layers to other cells; 0: none
+	LayersPort int `json:"layers_port,omitempty"` // the port that serves image layers to other cells, or 0
 
-	// ClockSkew is how far the cell's clock is ahead of the brain's; negative if
-	// it is behind. The brain sets it when a report arrives, so its error is at
-	// most the time a report takes.
+	// ClockSkew is how far the cell's clock is ahead of the brain's, or negative for a clock that is behind. The brain
+	// measures the skew when a report arrives, so the error is at most the report's transit time.
 	ClockSkew Duration `json:"ahead"`
 }
 
-// HostUsage is what all processes of a machine use, including those outside of Lattice.
+// HostUsage is the resource usage of all processes on a machine, including processes outside Lattice.
 type HostUsage struct {
-	CPUPercent       float64 `json:"cpu_percent"`        // of one core, since the previous measurement
-	Cores            int     `json:"cores"`              // how many the machine has
+	CPUPercent       float64 `json:"cpu_percent"`        // the CPU use since the previous measurement; 100 is a full core
+	Cores            int     `json:"cores"`              // the number of CPU cores
 	MemoryBytes      int64   `json:"memory_bytes"`       // in use, without caches that the kernel can drop
-	MemoryTotalBytes int64   `json:"memory_total_bytes"` // how much the machine has
+	MemoryTotalBytes int64   `json:"memory_total_bytes"` // the machine's total memory
 }
 
 // Firewall is the state of the firewalls on a machine that aren't Lattice's own.
 type Firewall struct {
-	Names   []string      `json:"names,omitempty"`   // of those that drop packets by default, such as ufw
-	Problem string        `json:"problem,omitempty"` // why Lattice can't add its rules; empty: it has
+	Names   []string      `json:"names,omitempty"`   // the firewalls that drop packets by default, such as ufw
+	Problem string        `json:"problem,omitempty"` // why Lattice can't add firewall rules; empty on success
 	Closed  []ClosedPorts `json:"closed,omitempty"`  // ports that only the user opens
 }
 
@@ -48,13 +47,14 @@ type Firewall struct {
 type ClosedPorts struct {
 	For     string   `json:"for"`     // their purpose, such as "apps"
 	Ports   []string `json:"ports"`   // such as 80/tcp
-	Command string   `json:"command"` // opens them, if root runs it on that machine
+	Command string   `json:"command"` // the command that opens the ports, to be run as root on that machine
 }
 
 // A ConnectionCheck says which test connections of a cell have failed.
 type ConnectionCheck struct {
-	LocalFails    bool     `json:"local_fails,omitempty"`     // between two containers on the cell
-	NamesFail     bool     `json:"names_fail,omitempty"`      // from a container to the name server
-	FromHostFails bool     `json:"from_host_fails,omitempty"` // from the cell to one of its containers
-	Unreached     []string `json:"unreached,omitempty"`       // IDs of cells whose containers it or its containers don't reach
+	LocalFails    bool `json:"local_fails,omitempty"`     // between two containers on the cell
+	NamesFail     bool `json:"names_fail,omitempty"`      // from a container to the name server
+	FromHostFails bool `json:"from_host_fails,omitempty"` // from the cell to a local container
+	// Unreached lists the IDs of the cells whose containers can't be reached from this cell or its containers.
+	Unreached []string `json:"unreached,omitempty"`
 }

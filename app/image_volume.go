@@ -9,19 +9,18 @@ import (
 	"lattice/app/imagetag"
 )
 
-// NoVolume is the Source of a Volume that isn't one: what the app writes at that
-// path is deleted with its container, even if the image declares a volume there.
+// NoVolume, as the Source of a Volume, disables persistence at that path: files written there are deleted with the
+// container, even if the image declares a volume.
 const NoVolume = "none"
 
 // MaxImageVolumes is the maximum length of Spec.ImageVolumes.
 const MaxImageVolumes = 64
 
-// temporaryPaths are directories that can be emptied at any time. An app doesn't have
-// to stay on its cell for them. A Compose service keeps them, as in Docker: BIND has its zones in /var/cache.
+// temporaryPaths are directories that can be emptied at any time, and so don't tie an app to a cell. As in Docker, a
+// Compose service keeps these directories anyway: BIND stores zones in /var/cache.
 var temporaryPaths = []string{"/tmp", "/var/tmp", "/run", "/var/run", "/var/cache"}
 
-// NamedVolumes returns the volumes of a on a cell's disk, with those that its image
-// declares.
+// NamedVolumes returns the volumes of a on a cell's disk, including volumes that the image declares.
 func (a *App) NamedVolumes() []Volume {
 	if len(a.Volumes)+len(a.ImageVolumes) == 0 {
 		return nil
@@ -29,7 +28,7 @@ func (a *App) NamedVolumes() []Volume {
 	return slices.DeleteFunc(slices.Concat(a.Volumes, a.ImplicitVolumes()), func(v Volume) bool { return !v.IsNamed() })
 }
 
-// MountedVolumes returns NamedVolumes and those on NFS servers.
+// MountedVolumes returns NamedVolumes plus a's mounts of host paths and NFS directories.
 func (a *App) MountedVolumes() []Volume {
 	return slices.DeleteFunc(slices.Concat(a.Volumes, a.ImplicitVolumes()), func(v Volume) bool { return v.Source == NoVolume })
 }
@@ -57,8 +56,8 @@ func (a *App) hasTmpfs(at string) bool {
 	})
 }
 
-// PathVolume returns the name of a volume that has none, from its path in the
-// container: path_var_lib_mysql for /var/lib/mysql.
+// PathVolume derives the name of an anonymous volume from the mount path, such as path_var_lib_mysql for
+// /var/lib/mysql.
 func PathVolume(at string) string {
 	exact := true
 	name := "path" + strings.Map(func(r rune) rune {
@@ -86,8 +85,8 @@ func (a *App) HasSameRepository(other *App) bool {
 	return own == theirs
 }
 
-// ImageVolumesAfter returns the ImageVolumes that a needs when it replaces the revision before, so that its files stay at their
-// paths although a new version of the image has dropped or moved a VOLUME.
+// ImageVolumesAfter returns the ImageVolumes that a needs when replacing the revision before, so that existing files
+// stay at their paths even if the new image has dropped or moved a VOLUME.
 func (a *App) ImageVolumesAfter(before *App) []string {
 	paths := a.ImageVolumes
 	for _, old := range before.ImplicitVolumes() {

@@ -17,11 +17,11 @@ import (
 // State is the lifecycle state of an instance or task.
 type State string
 
-// States of an instance, in the order of its life.
+// States of an instance, in lifecycle order.
 const (
 	Unclaimed State = "UNCLAIMED" // not placed on a cell yet
 	Claimed   State = "CLAIMED"   // placed on a cell and starting
-	Running   State = "RUNNING"   // started; whether it gets requests depends on its flags
+	Running   State = "RUNNING"   // started; the flags decide whether the instance gets requests
 	Crashed   State = "CRASHED"   // waiting to be restarted
 )
 
@@ -32,49 +32,50 @@ type HealthStatus string
 const (
 	HealthStarting  HealthStatus = "starting" // the check has neither passed nor failed often enough yet
 	HealthHealthy   HealthStatus = "healthy"
-	HealthUnhealthy HealthStatus = "unhealthy" // it has failed Check.Failures times in a row; it may pass again
+	HealthUnhealthy HealthStatus = "unhealthy" // the check has failed Check.Failures times in a row, but may pass again
 )
 
 // ListenTimeout is how long an Instance is NotListening at most.
 const ListenTimeout = 30 * time.Second
 
-// Cause classifies Instance.Reason. Reason is for people and its wording may
-// change; programs decide by Cause. It may be empty or unknown, since cells and
-// brains of other versions know other causes.
+// Cause classifies Instance.Reason. Reason is for people and may be reworded; programs should use Cause. The cause may
+// be empty or unknown, since cells and brains of other versions know other causes.
 type Cause string
 
-// Causes set by the cell. A process that fails with an exit code has none: why
-// is for its log to say.
+// Causes set by the cell. A process that fails with an exit code has no cause, because only the log can explain the
+// failure.
 const (
 	CauseImage        Cause = "image"         // the image can't be pulled
 	CauseCommand      Cause = "command"       // the start command doesn't exist or can't be executed
-	CauseStarting     Cause = "starting"      // the container runs, but its health check hasn't passed yet
-	CauseAtWork       Cause = "at-work"       // it isn't healthy in time, but gets more time; it has a volume and is visibly at work
-	CauseDataChanged  Cause = "data-changed"  // it isn't started, because a failed update has changed its volumes
+	CauseStarting     Cause = "starting"      // the container runs, but the health check hasn't passed yet
+	CauseAtWork       Cause = "at-work"       // not healthy in time, but gets longer: the instance has a volume and is visibly busy
+	CauseDataChanged  Cause = "data-changed"  // not started, because a failed update has changed the volumes
 	CauseStartTimeout Cause = "start-timeout" // the health check didn't pass within App.StartTimeout
-	CauseUnhealthy    Cause = "unhealthy"     // the health check fails after it had passed
-	CauseUnready      Cause = "unready"       // it runs, but its readiness check fails, so it gets no requests
+	CauseUnhealthy    Cause = "unhealthy"     // the health check fails after having passed
+	CauseUnready      Cause = "unready"       // the readiness check fails, so the running instance gets no requests
 	CauseReadyTimeout Cause = "ready-timeout" // the readiness check has never passed, although there was plenty of time
 	CauseCompleted    Cause = "completed"     // the process ended by itself, with exit code 0
-	CauseMemory       Cause = "memory"        // the instance exceeded its memory limit
-	CauseDisk         Cause = "disk"          // the instance exceeded its disk limit
+	CauseMemory       Cause = "memory"        // the instance exceeded the memory limit
+	CauseDisk         Cause = "disk"          // the instance exceeded the disk limit
 	CauseCellDisk     Cause = "cell-disk"     // the disk of the cell is full
 	CauseKilled       Cause = "killed"        // the instance was stopped, and had to be killed after App.StopGrace
-	CauseStopped      Cause = "stopped"       // a user has stopped the container of a Compose service, or not started it yet
-	CauseLease        Cause = "lease"         // it's frozen, or not started, because its cell has no lease for one of its volumes
-	CauseClosedPort   Cause = "closed-port"   // the instance is healthy, but doesn't listen on one of its ports
+	CauseStopped      Cause = "stopped"       // a user has stopped, or not yet started, the container of a Compose service
+	CauseLease        Cause = "lease"         // frozen or not started, because the cell lacks the lease for a volume
+	CauseClosedPort   Cause = "closed-port"   // the instance is healthy, but doesn't listen on an expected port
 )
 
 // Causes set by the scheduler.
 const (
-	CauseRoom   Cause = "room"   // no cell has room for the instance, or none that its rules allow
-	CauseTurn   Cause = "turn"   // it starts by itself later: too many instances are starting, or its volume is being copied
-	CauseVolume Cause = "volume" // the cell that has its volume can't run it now; or, set by the cell, another instance still uses the volume
+	CauseRoom Cause = "room" // no cell that the placement rules allow has room for the instance
+	CauseTurn Cause = "turn" // will start later: too many instances are starting, or the volume is being copied
+	// CauseVolume means that the cell with the volume can't run the instance now. Cells also set this cause while
+	// another instance still uses the volume.
+	CauseVolume Cause = "volume"
 
-	CauseHostPath Cause = "host-path" // the cell on which it has written to a host path can't run it now
-	CausePeer     Cause = "peer"      // a rollout doesn't stop it while another instance of its app is down
-	CausePlatform Cause = "platform"  // no cell has a platform that its image and its rules allow
-	CauseNetwork  Cause = "network"   // it waits for the instance whose network it uses; also set by the cell
+	CauseHostPath Cause = "host-path" // the cell with the instance's host path can't run it now
+	CausePeer     Cause = "peer"      // a rollout won't stop the instance while another instance of the app is down
+	CausePlatform Cause = "platform"  // no cell has a platform that the image and the placement rules allow
+	CauseNetwork  Cause = "network"   // waiting for the instance that owns the shared network; also set by the cell
 )
 
 // A Placement is the scheduler's decision to run an instance on a cell.
@@ -87,78 +88,81 @@ type Placement struct {
 	Replace  bool      `json:"replace,omitempty"` // the instance must be replaced by a new container
 	At       time.Time `json:"at,omitzero"`
 
-	// Withheld means that its cell isn't told of it yet, because a container on another cell still writes to its data.
+	// Withheld means that the placement isn't sent to the cell yet, because a container on another cell still writes to
+	// the same data.
 	Withheld bool `json:"withheld,omitempty"`
 
-	// Ended is the instance as it was last reported, once it is Completed. It then needs no cell, unless its container is kept.
+	// Ended is the last report of a Completed instance. Such an instance needs no cell, unless the container is kept.
 	Ended *Instance `json:"ended,omitempty"`
 }
 
-// An Instance is the state of one running copy of an app, as its cell
-// reports it. The brain adds the instances that have no cell yet.
+// An Instance is the state of a running copy of an app, as reported by the cell. The brain adds the instances that have
+// no cell yet.
 type Instance struct {
 	ID       string `json:"id,omitempty"` // Placement.ID; empty while Unclaimed
 	App      string `json:"app"`
 	Index    int    `json:"index"`
 	Revision uint64 `json:"revision"`
-	GUID     string `json:"guid,omitempty"` // every start of a process gets a new one
+	GUID     string `json:"guid,omitempty"` // changes with every start of a process
 	Cell     string `json:"cell,omitempty"`
 
 	State    State     `json:"state"`
 	Since    time.Time `json:"since"`              // when State last changed
-	Unready  bool      `json:"unready,omitempty"`  // Running, but its readiness check fails: gets no new requests
-	Draining bool      `json:"draining,omitempty"` // Running, but gets no new requests; stopped when its open requests have finished
+	Unready  bool      `json:"unready,omitempty"`  // Running, but gets no new requests because the readiness check fails
+	Draining bool      `json:"draining,omitempty"` // Running, but gets no new requests; stopped when the open requests have finished
 	Stopping bool      `json:"stopping,omitempty"` // gets no requests and no longer counts as running
 	Stray    bool      `json:"stray,omitempty"`    // running, but unknown to this brain's store
 
-	// NotListening is set for a Running instance of a Compose service until it accepts connections, for ListenTimeout at most.
-	// Until then requests wait for it, and it doesn't replace an instance that listens.
+	// NotListening is set while a Running instance of a Compose service doesn't accept connections yet, for at most
+	// ListenTimeout. Meanwhile requests wait, and the instance doesn't replace a listening instance.
 	NotListening bool `json:"not_listening,omitempty"`
 
-	SharesNetwork bool `json:"-"` // only known on its cell: IP belongs to an instance of another app, see Spec.NetworkOf
+	// SharesNetwork means that IP belongs to an instance of another app; see Spec.NetworkOf. Known only on the cell.
+	SharesNetwork bool `json:"-"`
 
-	// Health is set for a Running instance of a Compose service with a health check. Unless it's healthy, the instance is
-	// Unready, but gets requests while no other one is ready.
+	// Health is set for a Running instance of a Compose service with a health check. An instance that isn't healthy is
+	// Unready, but still gets requests while no other instance is ready.
 	Health HealthStatus `json:"health,omitempty"`
 
-	// PausedFor says why its cell has paused it for a moment, such as "a backup". Requests wait meanwhile, and it isn't checked.
+	// PausedFor is the reason why the cell has briefly paused the instance, such as "a backup". Meanwhile requests
+	// wait, and health checks are suspended.
 	PausedFor string `json:"paused_for,omitempty"`
 
-	Sleep *SleepStatus `json:"sleep,omitempty"` // nil unless it is Running, and its app sleeps when idle
+	Sleep *SleepStatus `json:"sleep,omitempty"` // set only for a Running instance of an app that sleeps when idle
 
 	HookFailure string `json:"hook_failure,omitempty"` // why a hook of Spec.PostStart has failed; the container keeps running
 
-	// OpenRequests are what a Draining instance waits for, until DrainUntil at most.
+	// OpenRequests counts the requests that a Draining instance is waiting for, until DrainUntil at the latest.
 	OpenRequests OpenRequests `json:"open_requests,omitzero"`
-	DrainUntil   time.Time    `json:"drain_until,omitzero"` // while it drains: when it is stopped at the latest
+	DrainUntil   time.Time    `json:"drain_until,omitzero"` // the deadline for stopping a draining instance
 
 	Crashes int           `json:"crashes"`           // in a row; reset after it has run for a while, see lifecycle.CrashReset
-	Reason  string        `json:"reason,omitempty"`  // why it last crashed, or what it is waiting for
-	Cause   Cause         `json:"cause,omitempty"`   // of Reason
+	Reason  string        `json:"reason,omitempty"`  // why the instance last crashed, or is waiting
+	Cause   Cause         `json:"cause,omitempty"`   // classifies Reason
 	RetryAt time.Time     `json:"retry_at,omitzero"` // when a Crashed instance restarts
-	Pull    *PullProgress `json:"pull,omitempty"`    // set while its image is being pulled
+	Pull    *PullProgress `json:"pull,omitempty"`    // set while the image is being pulled
 
-	MemoryMB int `json:"memory_mb,omitempty"` // limits, in MiB; 0: none
+	MemoryMB int `json:"memory_mb,omitempty"` // limits, in MiB; 0: unlimited
 	DiskMB   int `json:"disk_mb,omitempty"`
 
 	IP    string        `json:"ip,omitempty"`    // of the container, in the private network
 	Host  string        `json:"host,omitempty"`  // of the cell, where Ports[i].Host is reachable
 	Ports []PortMapping `json:"ports,omitempty"` // the first is the primary port
 
-	// Listeners are where its processes accept connections, in order, at most MaxListeners. Nil:
-	// not known yet, or the cell's version doesn't report it.
+	// Listeners lists, in order, up to MaxListeners addresses at which the instance accepts connections. Nil: not known
+	// yet, or not reported by the cell's version.
 	Listeners   []Listener   `json:"listeners,omitzero"`
-	ClosedPorts []ClosedPort `json:"closed_ports,omitempty"` // on which it should listen and doesn't
+	ClosedPorts []ClosedPort `json:"closed_ports,omitempty"` // the ports on which the instance should listen but doesn't
 
 	MemoryBytes int64   `json:"memory_bytes,omitempty"` // in use
-	CPUPercent  float64 `json:"cpu_percent,omitempty"`  // of one core
+	CPUPercent  float64 `json:"cpu_percent,omitempty"`  // 100 is a full core
 	DiskBytes   int64   `json:"disk_bytes,omitempty"`   // written by the container; may be minutes old
 
 	ContainerStatus // of a Compose service
 
 	Task *AttemptStatus `json:"task,omitempty"` // set if this is an attempt of the task named App
 
-	// Only known on its cell:
+	// Known only on the instance's cell:
 	DNS     *DNSConfig `json:"-"` // nil: the default; must not be modified
 	Routing *Routing   `json:"-"` // of the app when the instance was created, or of the task; must not be modified
 }
@@ -174,22 +178,19 @@ func (in Instance) Name() string {
 	return in.App + "/" + strconv.Itoa(in.Index)
 }
 
-// An instance is in a crash loop after CrashLoop crashes in a row, until it has been healthy for
-// StableTime.
+// An instance enters a crash loop after CrashLoop consecutive crashes, and recovers by staying healthy for StableTime.
 const (
 	CrashLoop  = 3
 	StableTime = time.Minute
 )
 
-// PullProgress is the progress of an image pull, in bytes. Total is 0 until
-// it is known.
+// PullProgress is the progress of an image pull, in bytes. Total is 0 until the size is known.
 type PullProgress struct {
 	Done  int64 `json:"done"`  // bytes
 	Total int64 `json:"total"` // bytes; 0: not known yet
 }
 
-// A PortMapping is a port of a container. Routers that can't use the private
-// network reach it at a port of its cell.
+// A PortMapping maps a container port to a port on the cell, for routers that can't use the private network.
 type PortMapping struct {
 	Container int `json:"container"` // port in the container
 	Host      int `json:"host"`      // 0: closed, because all routers use the private network
@@ -201,8 +202,8 @@ type CellState string
 // Cell states.
 const (
 	CellAlive   CellState = "ALIVE"
-	CellSuspect CellState = "SUSPECT" // not responding: keeps its routes but gets no new instances
-	CellDead    CellState = "DEAD"    // its instances are replaced on other cells
+	CellSuspect CellState = "SUSPECT" // not responding; routes are kept, but the cell gets no new instances
+	CellDead    CellState = "DEAD"    // the cell's instances are replaced on other cells
 )
 
 // A Cell is a node that runs containers.
@@ -212,29 +213,29 @@ type Cell struct {
 	Labels  map[string]string `json:"labels,omitempty"` // for placement rules
 	Address string            `json:"address"`          // hostname or IP address, without port
 	State   CellState         `json:"state"`
-	// SlowUntil is set while a suspect cell is only slow: its machine still accepts connections for it.
-	// It is considered dead at that time, unless it responds before.
+	// SlowUntil is set while a suspect cell is merely slow, meaning that the cell's machine still accepts connections.
+	// A cell that hasn't responded by this time is considered dead.
 	SlowUntil time.Time `json:"slow_until,omitzero"`
-	// gets no new instances, and its instances are moved to other cells
+	// Draining means that the cell gets no new instances, and existing instances are moved to other cells.
 	Draining         bool          `json:"draining,omitempty"`
 	AllowsPrivileged bool          `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
 	Version          string        `json:"version"`
-	Protocol         PeerProtocol  `json:"protocol,omitempty"` // what that version understands; 0: unknown
-	Platform         string        `json:"platform,omitempty"` // such as linux/arm64; empty if the cell's labels leave no room for it
-	RunsRouter       bool          `json:"router,omitempty"`   // it also runs a router
+	Protocol         PeerProtocol  `json:"protocol,omitempty"` // the protocol number of that version; 0 if unknown
+	Platform         string        `json:"platform,omitempty"` // such as linux/arm64; empty if the cell's labels leave no room in gossip
+	RunsRouter       bool          `json:"router,omitempty"`   // the cell also runs a router
 	Capacity         Resources     `json:"capacity"`
 	Used             Resources     `json:"used"`                   // by placements; set by the brain
 	UnlimitedMB      int           `json:"unlimited_mb,omitempty"` // the part of Used.MemoryMB that instances and tasks without a limit use
 	HostResources    HostResources `json:"host,omitzero"`
-	HostStatus       *HostStatus   `json:"vitals,omitempty"` // from the latest report; nil: none yet
+	HostStatus       *HostStatus   `json:"vitals,omitempty"` // from the latest report, if any
 
-	// Unreachable has the IDs of alive cells that it doesn't reach through the
-	// private network, although no firewall of theirs is known to block it.
+	// Unreachable lists the IDs of live cells that this cell can't reach through the private network, although no
+	// firewall there is known to block the traffic.
 	Unreachable []string `json:"unreachable,omitempty"`
 
-	FloatingAddresses []netip.Addr `json:"floating_addresses,omitempty"` // that its router holds now
+	FloatingAddresses []netip.Addr `json:"floating_addresses,omitempty"` // the addresses that the cell's router holds now
 
-	NoSnapshots string `json:"no_snapshots,omitempty"` // why its volumes can't have snapshots, and what to do
+	NoSnapshots string `json:"no_snapshots,omitempty"` // why the cell doesn't support snapshots, with advice
 }
 
 // Slow reports whether the cell doesn't respond although Lattice is still running there.
@@ -243,7 +244,7 @@ func (c Cell) Slow() bool { return c.State == CellSuspect && !c.SlowUntil.IsZero
 // InstanceCount is the number of running and starting instances on a cell.
 type InstanceCount struct{ Running, Claimed int }
 
-// Resources are the resources of a cell, or those an instance needs.
+// Resources describes the capacity of a cell, or the needs of an instance.
 type Resources struct {
 	MemoryMB   int `json:"memory_mb"`           // MiB
 	DiskMB     int `json:"disk_mb"`             // MiB
@@ -256,21 +257,21 @@ type Status struct {
 	App       App        `json:"app"`
 	Instances []Instance `json:"instances"` // ordered by index; never null
 
-	// Awaited means that no instance can take requests, but one will soon: routers let them wait.
+	// Awaited means that no instance can take requests yet, but an instance soon will, so routers hold the requests.
 	Awaited bool `json:"awaited,omitempty"`
 
 	URLs []string `json:"urls"` // public URLs of the app, such as http://web.lattice.localhost:8080
 
-	PortAddresses []PortAddress `json:"tcp,omitempty"` // public addresses of its PortRoutes
+	PortAddresses []PortAddress `json:"tcp,omitempty"` // the public addresses of the app's PortRoutes
 
-	HostPaths []HostPath `json:"host_paths,omitempty"` // the cells on which its project has written to the host paths that it mounts
+	HostPaths []HostPath `json:"host_paths,omitempty"` // the cells on which the project has written to the app's host paths
 
-	// PortsClosed means that it is a Compose service of which nothing runs, so that others may have its ports.
+	// PortsClosed is set for a Compose service with no running containers, whose ports other apps may take.
 	PortsClosed bool `json:"ports_closed,omitempty"`
 }
 
-// KnownPorts returns the ports of the app, the primary one first. The image's ports are only known
-// while it has an instance on a cell; otherwise the result is empty.
+// KnownPorts returns the ports of the app, starting with the primary port. The image's ports are only known while the
+// app has an instance on a cell; otherwise the result is empty.
 func (s Status) KnownPorts() []int {
 	ports := s.App.Ports
 	for _, in := range s.Instances {
@@ -284,13 +285,15 @@ func (s Status) KnownPorts() []int {
 	return ports
 }
 
-// SameLabels reports whether two cells have the same labels. It is quick if they share the map, as they do in one plan after another.
+// SameLabels reports whether two cells have the same labels. The comparison is fast if the map is shared, as is usual
+// between consecutive plans.
 func (c *Cell) SameLabels(other *Cell) bool {
 	return reflect.ValueOf(c.Labels).UnsafePointer() == reflect.ValueOf(other.Labels).UnsafePointer() || maps.Equal(c.Labels, other.Labels)
 }
 
-// SortInstances puts an app's instances in the order of Status.Instances: by index, and within an index, the one that users mean by it
-// first. That is the newest running instance that isn't on its way out, if there is one. revision is the app's current revision.
+// SortInstances sorts an app's instances in the order of Status.Instances, which is by index. Within an index, the
+// instance that users mean comes first: preferably the newest running instance that isn't being retired. revision is
+// the app's current revision.
 func SortInstances(all []Instance, revision uint64) {
 	rank := func(in *Instance) int {
 		switch {
@@ -312,8 +315,8 @@ func SortInstances(all []Instance, revision uint64) {
 	})
 }
 
-// IsRolledBack reports whether the app has returned from the instance's revision to an earlier one, which is now current.
-// Such an instance stays until its predecessor counts as healthy.
+// IsRolledBack reports whether the app has been rolled back from the instance's revision to the earlier revision
+// current. Such an instance stays until the restored instance counts as healthy.
 func (in Instance) IsRolledBack(current uint64) bool { return in.Revision > current }
 
 // SameRoutes reports whether two instances are equal in the fields that RouteConfig keeps.

@@ -10,20 +10,21 @@ import (
 
 // When does an instance count as up? This file has the answer, so that no reader has to combine State with the flags.
 //
-// Each of these steps includes the ones above it:
+// Each step includes the steps above:
 //
-//	Started    It has passed its health check, or for a Compose service, its process runs. Its State is Running.
-//	Up         It isn't being stopped. Cells count such instances as running.
-//	Ready      Its readiness check passes, if it has one. Waits, rollouts, dependencies, alerts and metrics ask this.
-//	InService  It isn't draining, and the brain knows it. Other apps are sent to such instances.
+//	Started    The health check has passed, or for a Compose service, the process runs. State is Running.
+//	Up         The instance isn't being stopped. Cells count such instances as running.
+//	Ready      The readiness check, if any, passes. Waits, rollouts, dependencies, alerts and metrics ask this.
+//	InService  The instance isn't draining, and is known to the brain. Other apps are sent to such instances.
 //
 // Routers ask Routable, which differs from InService only for Compose services.
 //
-// Sleep and pauses change none of these answers. A request wakes a sleeping instance, and waits for a paused one, so a backup fails
-// no wait or rollout, and raises no alert. The exception is an instance that has lost the lease of a volume: it may never resume, so
-// its cell reports it as Unready.
+// Sleep and pauses don't change these answers. A request wakes a sleeping instance, and waits for a paused instance, so
+// a backup fails no wait or rollout, and raises no alert. The exception is an instance that has lost the lease of a
+// volume. Such an instance may never resume, so the cell reports it as Unready.
 
-// Started reports whether the instance has finished starting, and hasn't ended since. It may be unready, or on its way out.
+// Started reports whether the instance has finished starting, and hasn't ended since. A started instance may be
+// unready, draining or stopping.
 func (in Instance) Started() bool { return in.State == Running }
 
 // Up reports whether the instance has started and isn't being stopped.
@@ -35,15 +36,17 @@ func (in Instance) Ready() bool { return in.Up() && !in.Unready }
 // InService reports whether the instance is ready and meant to stay.
 func (in Instance) InService() bool { return in.Ready() && in.Staying() }
 
-// Routable reports whether routers may send new traffic to the instance. A Compose service is routable whatever its health
-// check says, as in Docker, but for TCP only once it listens. Routers prefer the routable instances that are Ready.
+// Routable reports whether routers may send new traffic to the instance. As in Docker, a Compose service is routable
+// regardless of the health check, but for TCP only once the service listens. Routers prefer the routable instances that
+// are Ready.
 func (in Instance) Routable(transport Transport) bool {
 	passesCheck := !in.Unready || in.Health != ""
 	listens := !in.NotListening || transport == UDP
 	return in.Started() && in.Staying() && passesCheck && listens
 }
 
-// Accepting reports whether the instance is in service and accepts connections, so that it can take over another one's traffic.
+// Accepting reports whether the instance is in service and accepts connections, and so can take over another instance's
+// traffic.
 func (in Instance) Accepting() bool { return in.InService() && !in.NotListening }
 
 // AwaitsReadiness reports whether the instance has started, but its readiness check fails or has yet to pass.
@@ -68,7 +71,8 @@ func (in Instance) OnItsWay() bool {
 	return in.AwaitsReadiness() && in.Health == "" && in.Cause == ""
 }
 
-// Unplaceable reports whether the scheduler has found no cell for the instance. One that waits for its turn isn't unplaceable.
+// Unplaceable reports whether the scheduler has found no cell for the instance. Waiting for a turn to start doesn't
+// count.
 func (in Instance) Unplaceable() bool {
 	return in.State == Unclaimed && in.Reason != "" && in.Cause != CauseTurn
 }
@@ -79,13 +83,14 @@ func (in Instance) Restarting() bool { return in.Crashes > 0 && !in.Started() &&
 // Leaving reports whether the instance is draining or being stopped.
 func (in Instance) Leaving() bool { return in.Draining || in.Stopping }
 
-// Staying reports whether the brain knows the instance and isn't taking it away.
+// Staying reports whether the instance is known to the brain and isn't being retired.
 func (in Instance) Staying() bool { return !in.Leaving() && !in.Stray }
 
-// IsDesired reports whether the instance is staying, and has one of the indexes that a asks for.
+// IsDesired reports whether the instance is staying, and has an index that a asks for.
 func (in Instance) IsDesired(a App) bool { return in.Staying() && in.Index < a.DesiredInstances() }
 
-// CountsFor reports whether the instance's health says something about a. Unlike IsDesired, it includes draining instances.
+// CountsFor reports whether the instance's health says something about a. Unlike IsDesired, CountsFor includes draining
+// instances.
 func (in Instance) CountsFor(a App) bool {
 	return !in.Stopping && !in.Stray && in.Index < a.DesiredInstances()
 }
@@ -109,13 +114,13 @@ func (in Instance) AtRest() bool {
 // Failed reports whether the instance has ended for good, neither with exit code 0 nor because a user has stopped it.
 func (in Instance) Failed() bool { return in.State == Completed && !in.Succeeded() && !in.Halted() }
 
-// Halted reports whether the instance doesn't run because a user has stopped it, or not started it yet.
+// Halted reports whether the instance isn't running because a user has stopped, or not yet started, the container.
 func (in Instance) Halted() bool { return in.State == Completed && in.Cause == CauseStopped }
 
 // Succeeded reports whether the instance is Completed with exit code 0.
 func (in Instance) Succeeded() bool { return in.State == Completed && in.Cause == CauseCompleted }
 
-// KeepsCrashing reports whether the instance is in a crash loop, even if it happens to be running.
+// KeepsCrashing reports whether the instance is in a crash loop, even if currently running.
 func (in Instance) KeepsCrashing(now time.Time) bool {
 	return in.Crashes >= CrashLoop && in.State != Completed && !(in.State == Running && now.Sub(in.Since) >= StableTime)
 }
@@ -123,13 +128,13 @@ func (in Instance) KeepsCrashing(now time.Time) bool {
 // Asleep reports whether the instance is sleeping.
 func (in *Instance) Asleep() bool { return in.Sleep != nil && in.Sleep.State == SleepAsleep }
 
-// KeepsGroupAwake reports whether the other instances of its SleepGroup must stay awake for the instance. Those that have
-// ended, or that a user has paused, don't need them.
+// KeepsGroupAwake reports whether the instance needs the rest of the SleepGroup to stay awake. Instances that have
+// ended, or that a user has paused, don't.
 func (in *Instance) KeepsGroupAwake() bool {
 	return in.State != Completed && !in.Paused && (in.State != Running || in.Sleep == nil || in.Sleep.State == SleepAwake)
 }
 
-// WaitsForRequests reports whether in is stopped when its open requests have ended.
+// WaitsForRequests reports whether the instance is waiting for open requests to end before being stopped.
 func (in Instance) WaitsForRequests() bool {
 	return in.Draining && !in.Stopping && in.OpenRequests.Total() > 0
 }
@@ -139,7 +144,7 @@ func (in Instance) WaitsForRoom() bool {
 	return in.State == Running && (slices.Contains([]Cause{CauseRoom, CausePlatform, CauseVolume, CauseHostPath, CauseNetwork}, in.Cause))
 }
 
-// WaitsForPeer returns an instance that a rollout leaves alone because another one is down.
+// WaitsForPeer returns an instance that a rollout leaves alone because another instance is down.
 func (s Status) WaitsForPeer() (in Instance, waits bool) {
 	i := slices.IndexFunc(s.Instances, func(in Instance) bool { return in.Cause == CausePeer })
 	if i < 0 {
@@ -148,8 +153,8 @@ func (s Status) WaitsForPeer() (in Instance, waits bool) {
 	return s.Instances[i], true
 }
 
-// RunningCount returns how many of the desired instances run or have completed. An instance and its
-// replacement, which have the same index, count once.
+// RunningCount returns how many of the desired instances run or have completed. Old and new instances with the same
+// index count once.
 func (s Status) RunningCount() int {
 	up := map[int]bool{}
 	for _, in := range s.Instances {
@@ -166,7 +171,7 @@ func (s Status) RunningRevision(revision uint64) int {
 	return s.RunningCount()
 }
 
-// ContainerState returns the state as Docker would call it.
+// ContainerState returns Docker's name for the instance's state.
 func (in Instance) ContainerState() string {
 	switch {
 	case in.State == Completed && in.Stopping:
@@ -185,8 +190,8 @@ func (in Instance) ContainerState() string {
 	return ContainerCreated
 }
 
-// StateText returns the state as lists show it, which may also be STRAY, STOPPING, DRAINING, SLEEPING, UNREADY or FAILED, and
-// for a Compose service CREATED, PAUSED or STOPPED.
+// StateText returns the state as shown in lists, which may also be STRAY, STOPPING, DRAINING, SLEEPING, UNREADY or
+// FAILED, and for a Compose service CREATED, PAUSED or STOPPED.
 func (in Instance) StateText() string {
 	switch {
 	case in.Stray:
@@ -211,7 +216,7 @@ func (in Instance) StateText() string {
 	return string(in.State)
 }
 
-// ReasonText says what happened last, or what the instance is waiting for.
+// ReasonText describes the instance's latest event, or why the instance is waiting.
 func (in Instance) ReasonText(now time.Time) string {
 	switch {
 	case in.PausedFor != "" && in.Cause != CauseLease:

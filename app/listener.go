@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// MaxListeners is how many Listeners of an instance its cell reports at most.
+// MaxListeners is the maximum number of Listeners that a cell reports for an instance.
 const MaxListeners = 16
 
 // A Listener is where a process of an instance accepts connections.
@@ -18,7 +18,7 @@ type Listener struct {
 	Process string         `json:"process,omitempty"` // name of the listening process
 }
 
-// String returns where it listens, such as "port 8080" or "127.0.0.1:3000".
+// String returns the listening address, such as "port 8080" or "127.0.0.1:3000".
 func (l Listener) String() string {
 	switch {
 	case l.Socket != "":
@@ -29,7 +29,7 @@ func (l Listener) String() string {
 	return l.Address.String()
 }
 
-// IsPublic reports whether the router and other apps can connect to it.
+// IsPublic reports whether the router and other apps can connect to l.
 func (l Listener) IsPublic() bool { return l.Socket == "" && !l.Address.Addr().IsLoopback() }
 
 // Compare orders listeners by port; Unix sockets come last.
@@ -41,10 +41,10 @@ func (l Listener) Compare(o Listener) int {
 // A ClosedPort is a port of an app on which an instance accepts no connections from outside.
 type ClosedPort struct {
 	Port    int      `json:"port"`
-	Instead Listener `json:"instead,omitzero"` // the one that is probably meant for it; zero: the instance listens nowhere else
+	Instead Listener `json:"instead,omitzero"` // the listener probably meant for this port; zero if there is no other listener
 }
 
-// String says what listens where instead of on the port.
+// String describes the closed port, and which process listens elsewhere instead.
 func (c ClosedPort) String() string {
 	switch in := c.Instead; {
 	case in == Listener{}:
@@ -88,9 +88,9 @@ func findClosedPorts(ports []int, listeners []Listener) []ClosedPort {
 	return closed
 }
 
-// ClosedPorts returns the TCP ports on which an instance with these listeners should listen and
-// doesn't: those that the app declares, and those that its routes point to. An app that neither has
-// such ports nor listens anywhere needs none. primary is the instance's primary port.
+// ClosedPorts returns the TCP ports on which an instance with these listeners should listen but doesn't. The expected
+// ports are the app's declared ports and the targets of routes. The result is empty for an app that has no such ports
+// and no listeners. primary is the instance's primary port.
 func (a App) ClosedPorts(primary int, listeners []Listener) []ClosedPort {
 	ports := slices.Clone(a.Ports)
 	for _, r := range a.PortRoutes {

@@ -7,12 +7,10 @@ import (
 )
 
 const (
-	// MaxLogPieceBytes is the maximum length of a line on its way from a
-	// container to the brain. A longer one travels in pieces, of which all but
-	// the last are marked Partial. The brain joins them.
+	// MaxLogPieceBytes is the maximum length of a line in transit from a container to the brain. A longer line is sent
+	// in pieces, all but the last marked Partial, which the brain joins.
 	MaxLogPieceBytes = 60 << 10
-	// MaxLogLineBytes is the length at which the brain ends a line that goes on,
-	// and marks it Partial.
+	// MaxLogLineBytes is the length at which the brain splits an overlong line, marking the first part Partial.
 	MaxLogLineBytes = 16 << 20
 )
 
@@ -32,7 +30,7 @@ const (
 	SourceCell   = "CELL"   // actions of the cell, such as starting the container
 	SourceHealth = "HEALTH" // health check results
 	SourceRouter = "RTR"    // access log of the router
-	SourceLog    = "LOG"    // notice of dropped lines; it has the last dropped line's Seq
+	SourceLog    = "LOG"    // a notice of dropped lines, with the last dropped line's Seq
 
 	// SourceUnverified replaces the source of log lines whose cell isn't known to have run their app.
 	SourceUnverified = "UNVERIFIED"
@@ -42,7 +40,7 @@ const (
 // Source is the node's name. No app can have this name.
 const DebugLogApp = ".lattice"
 
-// A LogLine is one line of an instance's log.
+// A LogLine is a line of an instance's log.
 type LogLine struct {
 	ID      uint64    `json:"id,omitempty"` // position in the brain's logs: higher for each line that arrives, of any app; 0 on the way there
 	App     string    `json:"app"`
@@ -53,15 +51,14 @@ type LogLine struct {
 	Stream  Stream    `json:"stream"`
 	Source  string    `json:"source"`            // SourceApp, SourceCell, …
 	Text    string    `json:"text"`              // without the trailing newline
-	Partial bool      `json:"partial,omitempty"` // the line continues in the next one
+	Partial bool      `json:"partial,omitempty"` // the text continues in the next line
 }
 
-// IsDropNotice reports whether l stands for dropped lines: those after the
-// previous line up to and including l.Seq.
+// IsDropNotice reports whether l is a notice that the lines after the previous line, up to and including l.Seq, were
+// dropped.
 func (l LogLine) IsDropNotice() bool { return l.Stream == Platform && l.Source == SourceLog }
 
-// A LogFilter selects log lines: those that meet all of its conditions. The zero
-// value selects all.
+// A LogFilter selects the log lines that meet every condition. The zero value selects all lines.
 type LogFilter struct {
 	Since, Until time.Time  // At is Since or later, and before Until; zero: no limit
 	Grep         string     // regular expression in Go's syntax, found anywhere in Text
@@ -96,12 +93,12 @@ func ParseLogField(s string) (LogField, error) {
 	return LogField{}, Invalid("invalid condition %.80q: write it like level=error, level!=debug or status>=500", s)
 }
 
-// String returns f as ParseLogField takes it.
+// String returns f in the syntax of ParseLogField.
 func (f LogField) String() string { return f.Name + f.Op + f.Value }
 
 // A LogQuery selects lines of the brain's logs.
 type LogQuery struct {
 	LogFilter
-	Apps     func(name string) bool // selects apps and tasks; it must not block
-	Position uint64                 // lines up to this ID are history, later ones are new
+	Apps     func(name string) bool // selects apps and tasks; must not block
+	Position uint64                 // lines up to this ID are history; later lines are new
 }

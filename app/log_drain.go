@@ -21,32 +21,31 @@ const (
 type LogDrain struct {
 	Name string `json:"name"` // unique: NAME or NAME.PROJECT
 
-	// Apps are the unique names of the apps and tasks whose lines it forwards, all in its project.
-	// Empty: all of the project.
+	// Apps lists the unique names of the apps and tasks whose lines are forwarded. All must be in the drain's project;
+	// an empty list means the whole project.
 	Apps        []string `json:"apps,omitempty"`
 	AllProjects bool     `json:"all_projects,omitempty"` // all apps and tasks of the cluster; Apps is empty
 
-	// ApplySet names the set of apps whose `ltc apply` made the drain, and removes it when the files
-	// have it no more. Empty: somebody added it.
+	// ApplySet names the set of apps whose `ltc apply` created the drain. A later apply removes the drain if the files
+	// no longer have it. The name is empty for a drain that was added by hand.
 	ApplySet string `json:"set,omitempty"`
 
 	// Restricted is set by the brain unless an admin has set the receiver: the drain then follows the project's rules
 	// for outgoing connections.
 	Restricted bool `json:"restricted,omitempty"`
 
-	Owner Owner `json:"owner,omitzero"` // set by the brain; the drain is removed when this user loses the rights for it
+	Owner Owner `json:"owner,omitzero"` // set by the brain; the drain is removed when this user loses the necessary rights
 
 	LogReceiver
 }
 
 // A LogReceiver is where a LogDrain sends lines.
 type LogReceiver struct {
-	// URL is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or one with
-	// http or https.
+	// URL is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or an http or https address.
 	URL     string            `json:"url" secret:"url"`
-	Format  LogFormat         `json:"format,omitempty"`                 // empty: what the URL suggests
+	Format  LogFormat         `json:"format,omitempty"`                 // inferred from the URL if empty
 	Headers map[string]string `json:"headers,omitempty" secret:"value"` // of HTTP requests
-	// PEM certificates that sign the receiver's; empty: the system's CAs
+	// CA holds the PEM certificates used to verify the receiver. The default is the system's CAs.
 	CA         string `json:"ca,omitempty"`
 	ClientCert string `json:"client_cert,omitempty" secret:"value"` // certificate and key in PEM that the receiver asks for
 	Insecure   bool   `json:"insecure,omitempty"`                   // don't verify the receiver's certificate
@@ -64,24 +63,24 @@ const (
 	LogLoki          LogFormat = "loki"           // Loki's push API
 )
 
-// A LogDrainStatus is a log drain with what it does. Its secrets are hidden.
+// A LogDrainStatus is a log drain with delivery statistics. Secrets are hidden.
 type LogDrainStatus struct {
 	LogDrain
 	Sent      uint64    `json:"sent"`                // lines that the receiver took
-	Dropped   uint64    `json:"dropped"`             // lines that it will never get
-	DroppedAt time.Time `json:"dropped_at,omitzero"` // the last time
+	Dropped   uint64    `json:"dropped"`             // lines that the receiver will never get
+	DroppedAt time.Time `json:"dropped_at,omitzero"` // when lines were last dropped
 	Reason    string    `json:"reason,omitempty"`    // why lines were dropped the last time
-	Problem   string    `json:"problem,omitempty"`   // why lines have to wait now; empty: they don't
+	Problem   string    `json:"problem,omitempty"`   // why lines are being held up; empty if delivery works
 	WaitsFrom time.Time `json:"waits_from,omitzero"` // time of the oldest line that has to wait
 }
 
 // A StoredLogDrain is a log drain in the store.
 type StoredLogDrain struct {
-	LogDrain         // hidden
+	LogDrain         // with secrets hidden
 	Encrypted []byte `json:"sealed"` // the LogReceiver as JSON
 }
 
-// WithDefaults returns d with the format that its URL suggests, and its apps in order.
+// WithDefaults returns d with the apps sorted and the default format inferred from the URL.
 func (d LogDrain) WithDefaults() LogDrain {
 	d.Apps = slices.Clone(d.Apps)
 	slices.Sort(d.Apps)
@@ -117,8 +116,7 @@ func (d LogDrain) Equal(o LogDrain) bool {
 		d.CA == o.CA && d.ClientCert == o.ClientCert && d.Insecure == o.Insecure
 }
 
-// Validate returns an ErrInvalid that shows no secrets if d can't be used. Call it on the result of
-// WithDefaults.
+// Validate returns an ErrInvalid, free of secrets, if d can't be used. Call WithDefaults first.
 func (d LogDrain) Validate() error {
 	var p problems
 	name, project := SplitName(d.Name)

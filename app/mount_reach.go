@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// Mounts decides who reaches the directories that a project's Compose services mount by a Grant. Whoever chooses code that runs
-// next to such a directory can read it, and can change what its owner runs on the machine.
+// Mounts decides who can reach the directories that a project's Compose services mount by a Grant. Whoever chooses code
+// that runs next to such a directory can read the files, and can change code that the directory's owner runs on the
+// machine.
 type Mounts struct {
 	Project Project
 
@@ -15,8 +16,9 @@ type Mounts struct {
 	Specs []*App
 }
 
-// Reach describes a mounted directory that a's containers reach, or returns "". They reach those that they mount, also as a path of
-// the cell, and those of all containers in the same network namespace, whose ports on localhost are open to them. a need not exist.
+// Reach describes a mounted directory that a's containers can reach, or returns "". A container reaches its own mounts,
+// including mounts by host path. It also reaches the mounts of all containers in the same network namespace, through
+// their ports on localhost. a need not exist.
 func (m Mounts) Reach(a *App) string {
 	var mounting []*App
 	for _, spec := range append([]*App{a}, m.Specs...) {
@@ -41,7 +43,8 @@ func (m Mounts) Reach(a *App) string {
 	return ""
 }
 
-// networkOf returns a, its other revisions, and all specs that share a network namespace with those, directly or through others.
+// networkOf returns a, the other revisions of a, and all specs that directly or indirectly share their network
+// namespaces.
 func (m Mounts) networkOf(a *App) []*App {
 	const host = "/host" // no app has this name
 	networks := func(spec *App) []string {
@@ -84,7 +87,8 @@ func grantedDirectoryOf(a *App, mounting []*App) string {
 	return ""
 }
 
-// CheckEntry returns an ErrForbidden if who may not create or change a, or run anything in it, because of its Reach.
+// CheckEntry returns an ErrForbidden if who may not create, change or run commands in a, because a can reach a mounted
+// directory; see Reach.
 func (m Mounts) CheckEntry(who Principal, a *App) error { return m.check(who, m.Reach(a)) }
 
 // CheckInput is CheckEntry for all specs that use something which who wants to change, such as a secret or an image.
@@ -104,7 +108,8 @@ func (m Mounts) CheckInput(who Principal, uses func(*App) bool) error {
 	return nil
 }
 
-// CheckBackup returns an ErrForbidden if b is of a mounted directory, and who may not restore or delete it. It needs no Specs.
+// CheckBackup returns an ErrForbidden if b is a backup of a mounted directory, and who may not restore or delete b.
+// Specs is not used.
 func (m Mounts) CheckBackup(who Principal, b VolumeBackup) error {
 	if b.Directory == "" {
 		return nil
@@ -112,7 +117,8 @@ func (m Mounts) CheckBackup(who Principal, b VolumeBackup) error {
 	return m.check(who, "the backups of the directory "+b.Directory)
 }
 
-// check decides whether who may use what is reached, which is "" for nothing. A commit also needs the permission for its repository.
+// check decides whether who may use the directory described by reached; "" means no directory. A commit also needs the
+// permission to be granted to the repository.
 func (m Mounts) check(who Principal, reached string) error {
 	p, deploy := m.Project, who.DeployRights()
 	switch {

@@ -72,8 +72,8 @@ func lazyRegexp(expr string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
 }
 
-// DefaultHostname returns the host name of an instance whose app sets none and is no Compose service: APP-INDEX, without the
-// project. App names that are too long for a host name are truncated.
+// DefaultHostname returns the default host name of an instance that isn't part of a Compose service: APP-INDEX, without
+// the project. App names that are too long for a host name are truncated.
 func DefaultHostname(appName string, index int) string {
 	name, _ := SplitName(appName)
 	suffix := "-" + strconv.Itoa(index)

@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// A cell gives its containers' connections to other machines of the cluster its own address, and a
-// TCP source port in this range, which it never uses for its own connections to them. That is how a
-// router tells a container from its cell.
+// Connections from containers to other machines in the cluster use the cell's address and a TCP source port in this
+// range. The cell itself never connects to these machines from this range, so a router can tell containers from cells.
 const (
 	FirstContainerPort = 1024
 	LastContainerPort  = 32767
@@ -16,10 +15,10 @@ const (
 // maxNodeEntries is how many addresses, and how many ports, of a Node count.
 const maxNodeEntries = 256
 
-// A Node is where a brain or cell accepts connections that are not for apps. It is zero for one that
-// only listens on loopback, or whose version doesn't report it.
+// A Node lists the addresses and ports at which a brain or cell accepts connections that are not for apps. The value is
+// zero if the node only listens on loopback, or is too old to report addresses.
 type Node struct {
-	Addresses    []netip.Addr `json:"addresses,omitempty"`     // IPv4, of its machine, without loopback; in order
+	Addresses    []netip.Addr `json:"addresses,omitempty"`     // the machine's IPv4 addresses, sorted and without loopback
 	ControlPorts []uint16     `json:"control_ports,omitempty"` // TCP and UDP; in order
 }
 
@@ -46,17 +45,16 @@ func MergeNodes(nodes ...Node) (all Node) {
 	return Node{slices.Compact(all.Addresses), slices.Compact(all.ControlPorts)}
 }
 
-// ContainerSources is how a router recognizes the connections of containers. The zero value
-// recognizes none.
+// ContainerSources lets a router recognize connections from containers. The zero value matches no connections.
 type ContainerSources struct {
 	Range netip.Prefix `json:"range,omitzero"` // of the private network
 
-	// Cells has the private address of each other cell, by the addresses of its machine.
+	// Cells maps the machine addresses of every other cell to that cell's private address.
 	Cells map[netip.Addr]netip.Addr `json:"cells,omitempty"`
 }
 
-// Unmasked returns the source of a connection. For a container on another cell, which has borrowed
-// the address of its machine, that is the cell's address in the private network.
+// Unmasked returns the source of a connection. For a container on another cell, which is masqueraded behind the
+// machine's address, the result is the cell's address in the private network.
 func (s ContainerSources) Unmasked(from netip.AddrPort) netip.AddrPort {
 	if cell, ok := s.Cells[from.Addr().Unmap()]; ok && FirstContainerPort <= from.Port() && from.Port() <= LastContainerPort {
 		return netip.AddrPortFrom(cell, from.Port())
@@ -64,7 +62,7 @@ func (s ContainerSources) Unmasked(from netip.AddrPort) netip.AddrPort {
 	return from
 }
 
-// ContainerSources returns what the router of a node must know.
+// ContainerSources returns the sources by which the given node's router recognizes containers.
 func (n ClusterNetwork) ContainerSources(node string) ContainerSources {
 	s := ContainerSources{Range: n.Range}
 	for id, other := range n.Nodes {

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// An OrderAction is what an Order asks for.
+// An OrderAction is the action that an Order requests.
 type OrderAction string
 
-// Actions of orders. None of them replaces a container.
+// Actions of orders. No action replaces a container.
 const (
-	OrderStart   OrderAction = "start"   // also those that have exited, or wait for their next start
+	OrderStart   OrderAction = "start"   // includes containers that have exited or are waiting to restart
 	OrderStop    OrderAction = "stop"    // until the next start or restart
-	OrderRestart OrderAction = "restart" // stop those that run, and start all
+	OrderRestart OrderAction = "restart" // stop the running containers, then start all containers
 	OrderKill    OrderAction = "kill"    // send a signal; SIGKILL also stops the service
 	OrderPause   OrderAction = "pause"   // freeze their processes
 	OrderUnpause OrderAction = "unpause"
@@ -64,21 +64,22 @@ func (o Order) Stops() bool {
 	return o.Action == OrderStop || o.Action == OrderKill && o.signal() == "SIGKILL"
 }
 
-// Orders are the latest orders of each kind for a Compose service, by their numbers; 0: none. A cell acts on those that are
-// higher than ContainerStatus.Order. So it doesn't matter how often it gets them, and those before a container don't concern it.
+// Orders holds the number of the latest order of each kind for a Compose service, or 0 if there was no such order. A
+// cell acts on numbers higher than ContainerStatus.Order. Repeated delivery is therefore harmless, and orders older
+// than a container have no effect on that container.
 type Orders struct {
-	Last    uint64 `json:"last"`              // of any kind
-	Start   uint64 `json:"start,omitempty"`   // also a restart
-	Restart uint64 `json:"restart,omitempty"` // concerns running containers, too
-	Kill    uint64 `json:"kill,omitempty"`    // with any signal
-	Pause   uint64 `json:"pause,omitempty"`   // 0 after whatever ends a pause
+	Last    uint64 `json:"last"`              // the latest order of any kind
+	Start   uint64 `json:"start,omitempty"`   // the latest start or restart
+	Restart uint64 `json:"restart,omitempty"` // the latest restart, which also affects running containers
+	Kill    uint64 `json:"kill,omitempty"`    // the latest kill, with any signal
+	Pause   uint64 `json:"pause,omitempty"`   // the latest pause; reset to 0 when the pause ends
 
-	Signal  string    `json:"signal,omitempty"`  // of Kill
+	Signal  string    `json:"signal,omitempty"`  // the signal of the latest kill
 	Timeout *Duration `json:"timeout,omitempty"` // of the last stop or restart; nil: Scale.StopGrace
 }
 
-// WithOrder returns a after a valid order. Its number is the time in milliseconds, as far as that increases, so that cells also
-// take the orders of a brain that was restored from a backup.
+// WithOrder returns a after a valid order. Order numbers always increase, and are based on the time in milliseconds, so
+// that cells also accept orders from a brain that was restored from a backup.
 func (a App) WithOrder(o Order, now time.Time) App {
 	all := &a.Orders
 	all.Last = max(all.Last+1, uint64(max(0, now.UnixMilli())))

@@ -5,23 +5,24 @@ import (
 	"time"
 )
 
-// An Owner is how a stored record names its Principal. Its rights are looked up whenever the record acts.
-// The zero value means that an earlier version has stored the record without saying for whom.
+// An Owner identifies the Principal of a stored record. The owner's rights are looked up whenever the record acts. The
+// zero value means that an earlier version stored the record without an owner.
 type Owner struct {
 	ID   string `json:"id,omitempty"`   // of the user; empty in records of version 0.2.0, and if there is no user
 	Name string `json:"name,omitempty"` // of the user; empty: the record has passed to Project
 
-	// Project, if set, limits the record to the rights of an editor of that project: a deploy has made it, or its user has left.
+	// Project, if set, limits the record to the rights of an editor of that project, because a deploy created the
+	// record or the user has left.
 	Project string `json:"project,omitempty"`
 }
 
-// Owner returns what a record stores in order to act for who later.
+// Owner returns the value that a record stores in order to act on behalf of who later.
 func (who Principal) Owner() Owner {
 	return Owner{ID: who.ID, Name: who.Name, Project: who.DeployRights().Project}
 }
 
-// Principal returns the rights that o has now, or the zero value if its user has left. user is whoever has o's name now,
-// or the zero value. since is when the record was stored, or zero if that is unknown.
+// Principal returns the rights that o has now, or the zero value if o's user has left. user is the account that now has
+// o's name, or the zero value. since is when the record was stored, or zero if unknown.
 func (o Owner) Principal(user Account, since time.Time) Principal {
 	if o.Name == "" && o.Project != "" {
 		return ProjectPrincipal(o.Project)
@@ -33,7 +34,7 @@ func (o Owner) Principal(user Account, since time.Time) Principal {
 		return user.Principal
 	}
 
-	// The record doesn't say what has started the deploy, so it gets the rights of the most limited kind.
+	// The record doesn't store the deploy's trigger, so assume the trigger with the fewest rights.
 	who, err := user.ForDeploy(Deploy{Project: o.Project, User: o.Name})
 	if err != nil {
 		return Principal{}
@@ -41,7 +42,7 @@ func (o Owner) Principal(user Account, since time.Time) Principal {
 	return who
 }
 
-// An Account is a user, with what tells them from an earlier user of the same name.
+// An Account is a user, with the details needed to distinguish an earlier user of the same name.
 type Account struct {
 	Principal
 	CreatedAt time.Time // zero for the admin token
@@ -75,24 +76,24 @@ const (
 	WorkProjectUpdates   WorkKind = "project-updates"
 )
 
-// An Outcome is what becomes of Work when its owner no longer has the rights for it.
+// An Outcome is the fate of Work whose owner has lost the necessary rights.
 type Outcome string
 
 // Outcomes.
 const (
-	OutcomeEnds   Outcome = "ends"   // it is deleted or revoked
-	OutcomePauses Outcome = "pauses" // it keeps its settings, but does nothing until somebody takes it over
-	OutcomeStays  Outcome = "stays"  // it passes to its project, and goes on
+	OutcomeEnds   Outcome = "ends"   // the work is deleted or revoked
+	OutcomePauses Outcome = "pauses" // the settings are kept, but nothing runs until somebody takes over
+	OutcomeStays  Outcome = "stays"  // the work passes to the project, and continues
 )
 
-// A WorkRule describes a WorkKind. In its texts, %[1]s is the Name of the Work.
+// A WorkRule describes a WorkKind. In the texts, %[1]s is the Name of the Work.
 type WorkRule struct {
 	Title   string
 	Outcome Outcome
-	Advice  string // how to give it a new owner
+	Advice  string // how to give the work a new owner
 }
 
-// WorkRules has the rule of every WorkKind. Callers must not change it.
+// WorkRules holds the rule for every WorkKind. Callers must not modify the map.
 var WorkRules = map[WorkKind]WorkRule{
 	WorkSSHKey:    {"the SSH key %s", OutcomeEnds, "remove it with 'ltc ssh-key remove %s'"},
 	WorkJoinToken: {"the join token %s", OutcomeEnds, "revoke it with 'ltc token revoke %s' once you no longer need it"},
@@ -111,12 +112,12 @@ var WorkRules = map[WorkKind]WorkRule{
 type Work struct {
 	Kind    WorkKind  `json:"kind"`              // such as ssh-key, log-drain or schedule
 	Name    string    `json:"name"`              // unique within Kind
-	Project string    `json:"project,omitempty"` // empty: it belongs to none
-	Owner   Owner     `json:"owner,omitzero"`    // who has set it up
-	Since   time.Time `json:"since,omitzero"`    // when; zero: unknown
-	Outcome Outcome   `json:"outcome"`           // what becomes of it without its owner's rights: ends, pauses or stays
+	Project string    `json:"project,omitempty"` // empty if the work belongs to no project
+	Owner   Owner     `json:"owner,omitzero"`    // the user who set the work up
+	Since   time.Time `json:"since,omitzero"`    // when the work was set up; zero if unknown
+	Outcome Outcome   `json:"outcome"`           // whether the work ends, pauses or stays without the owner's rights
 
-	NeedsAdmin bool `json:"needs_admin,omitempty"` // it does what only admins may, such as connecting to any address
+	NeedsAdmin bool `json:"needs_admin,omitempty"` // the work needs admin rights, for example to connect to any address
 }
 
 // String names w for people, as in "the log drain papertrail.shop".
@@ -128,7 +129,7 @@ func (w Work) String() string {
 	return fmt.Sprintf(rule.Title, w.Name)
 }
 
-// Advice says how w gets a new owner. It is empty if w needs none.
+// Advice explains how to give w a new owner, or returns "" if w doesn't need a new owner.
 func (w Work) Advice() string {
 	if WorkRules[w.Kind].Advice == "" {
 		return ""
@@ -136,7 +137,8 @@ func (w Work) Advice() string {
 	return fmt.Sprintf(WorkRules[w.Kind].Advice, w.Name)
 }
 
-// MayBeLeftBy reports whether w has no owner, but would end if it belonged to a user whose account changes from before to after.
+// MayBeLeftBy reports whether w has no owner, but would end if owned by a user whose account changes from before to
+// after.
 func (w Work) MayBeLeftBy(before, after Account) bool {
 	if w.Owner != (Owner{}) || WorkRules[w.Kind].Outcome != OutcomeEnds {
 		return false
@@ -146,7 +148,7 @@ func (w Work) MayBeLeftBy(before, after Account) bool {
 	return w.IsCoveredBy(before) && !w.IsCoveredBy(after)
 }
 
-// IsCoveredBy reports whether w may go on, given the account that has its owner's name.
+// IsCoveredBy reports whether w may continue, given the account that has the name of w's owner.
 func (w Work) IsCoveredBy(user Account) bool {
 	who := w.Owner.Principal(user, w.Since)
 	switch {

@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// A Perimeter says which addresses belong to the cluster. They trust connections from its machines, so a
-// machine must not connect to them merely because a user names them.
+// A Perimeter lists the addresses that belong to the cluster. These addresses trust connections from the cluster's
+// machines, so a machine must not connect there merely at a user's request.
 type Perimeter struct {
-	Private  netip.Prefix // the private network; zero: there is none
+	Private  netip.Prefix // the private network, if any
 	Machines []netip.Addr // of brains and cells
-	Ports    []PortRange  // on those machines: where Lattice listens, and the host ports of instances
+	Ports    []PortRange  // the ports of Lattice and the host ports of instances, on Machines
 }
 
 var (
 	thisNetwork = netip.MustParsePrefix("0.0.0.0/8")    // Linux connects to the machine itself
 	nat64       = netip.MustParsePrefix("64:ff9b::/96") // RFC 6052: a gateway connects to the IPv4 address at its end
 
-	// cloudMetadata has the metadata services that aren't link-local: Alibaba's, Azure's, and those for IPv6 of AWS
+	// cloudMetadata has the metadata services that aren't link-local: Alibaba's, Azure's, and the IPv6 services of AWS
 	// and Google.
 	cloudMetadata = []netip.Addr{
 		netip.MustParseAddr("100.100.100.200"), netip.MustParseAddr("168.63.129.16"),
@@ -26,8 +26,8 @@ var (
 )
 
 // Check returns an ErrForbidden unless a machine of the cluster may connect to an address for a restricted user of a
-// project. protocol is tcp or udp. The error depends on nothing but the arguments, so it doesn't reveal whether
-// anything listens there.
+// project. protocol is tcp or udp. The error depends only on the arguments, and so doesn't reveal whether anything
+// listens there.
 func (pm Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
 	ip := canonicalAddr(to.Addr())
 	to = netip.AddrPortFrom(ip, to.Port())
@@ -50,7 +50,7 @@ func (pm Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
 	return nil
 }
 
-// IsLoopback reports whether a connection to ip ends at the loopback interface of the machine that makes it.
+// IsLoopback reports whether a connection to ip ends at the connecting machine's own loopback interface.
 func IsLoopback(ip netip.Addr) bool {
 	ip = canonicalAddr(ip)
 	return ip.IsLoopback() || ip.IsUnspecified() || thisNetwork.Contains(ip)

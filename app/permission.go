@@ -8,21 +8,20 @@ import (
 	"strings"
 )
 
-// A Permission lets editors use something outside of their containers in a project. Admins need
-// none.
+// A Permission lets the editors of a project use something outside their containers. Admins need no permissions.
 type Permission string
 
 // Permissions.
 const (
 	PermissionPorts       Permission = "ports"        // publish ports on the routers
 	PermissionPassthrough Permission = "passthrough"  // get the connections to the HTTP router's ports for hosts without a route
-	PermissionFolders     Permission = "folders"      // mount directories of cells and NFS servers; ltc calls it "directories"
+	PermissionFolders     Permission = "folders"      // mount directories of cells and NFS servers; called "directories" in ltc
 	PermissionDevices     Permission = "devices"      // use devices of cells
 	PermissionHostNetwork Permission = "host-network" // use the network of cells
 	PermissionPrivileged  Permission = "privileged"   // run privileged containers
 )
 
-// String returns the name that people see and type. It differs from the stored one only for PermissionFolders.
+// String returns the name that people see and type, which differs from the stored name only for PermissionFolders.
 func (p Permission) String() string {
 	if p == PermissionFolders {
 		return "directories"
@@ -30,7 +29,8 @@ func (p Permission) String() string {
 	return string(p)
 }
 
-// ParsePermission is the opposite of String, and also accepts stored names. Project.Validate finds unknown ones.
+// ParsePermission is the inverse of String, and also accepts stored names. Project.Validate rejects unknown
+// permissions.
 func ParsePermission(name string) Permission {
 	if name == PermissionFolders.String() {
 		return PermissionFolders
@@ -45,32 +45,35 @@ func Permissions() []Permission {
 	}
 }
 
-// A Project has the settings of a project. The zero value, apart from Name, has the defaults:
-// they apply to every project that was never changed. Settings outlive the project's apps.
+// A Project holds the settings of a project. Apart from Name, zero values are the defaults, which apply to every
+// project that was never changed. Settings outlive the project's apps.
 type Project struct {
 	Name    string       `json:"name"`
-	Allowed []Permission `json:"allowed,omitempty"` // what editors may use, in order
+	Allowed []Permission `json:"allowed,omitempty"` // the permissions of editors, sorted
 	Egress  *Egress      `json:"egress,omitempty"`  // nil: apps may connect to everything outside
 
-	// Repositories has what deploys from a repository may use, in order, by Deploy.Repository. See Project.For.
+	// Repositories holds the sorted permissions of deploys from each repository, keyed by Deploy.Repository. See
+	// Project.For.
 	Repositories map[string][]Permission `json:"repositories,omitempty"`
 
-	// Domains are those in which users who are limited to projects may add routes, in order. Each includes the names below it.
+	// Domains is the sorted list of domains, including their subdomains, in which users who are limited to projects may
+	// add routes.
 	Domains []string `json:"domains,omitempty"`
 
 	Quota           Quota       `json:"quota,omitzero"`
 	SharedQuota     SharedQuota `json:"shared_quota,omitzero"`
 	DefaultMemoryMB int         `json:"default_memory_mb,omitempty"` // MiB, for apps without a limit under a memory quota; 0: 128
 
-	VolumeSettings VolumeSettings `json:"volume_settings,omitzero"` // for all of its volumes
+	VolumeSettings VolumeSettings `json:"volume_settings,omitzero"` // the settings for all volumes in the project
 
-	Follow Follow `json:"follow,omitzero"` // for its apps that have no such settings of their own
+	Follow Follow `json:"follow,omitzero"` // the default for apps that have no such settings of their own
 
-	// SleepAfter and SleepMode are for its apps that don't set their own, see Scale.
+	// SleepAfter and SleepMode are the defaults for apps in the project, see Scale.
 	SleepAfter Duration  `json:"sleep_after,omitzero"`
 	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; empty: freeze
 
-	// Directories says where the directories of its Compose files have their data. The brain sets it as services change.
+	// Directories records where the directories in the project's Compose files have their data. The brain updates the
+	// list as services change.
 	Directories []DirectoryUse `json:"directories,omitempty"`
 
 	Usage QuotaUsage `json:"usage,omitzero"` // only in the list of projects; never stored
@@ -129,8 +132,8 @@ func joinPermissions(all []Permission) string {
 	return strings.Join(names, ", ")
 }
 
-// permissionsNeeded returns what a uses outside of its containers, such as "port 5432", with the
-// permission that it needs.
+// permissionsNeeded maps each resource that a uses outside the containers, such as "port 5432", to the required
+// permission.
 func (a App) permissionsNeeded() map[string]Permission {
 	uses := map[string]Permission{}
 	for _, r := range a.PortRoutes {
@@ -183,15 +186,15 @@ func (r PortRoute) use() string {
 	return "port " + r.Endpoint() + " of the routers"
 }
 
-// CheckPermissions returns an ErrForbidden if an editor may not change an app of p from before to
-// after. What the app uses already needs no permission, except as CheckEntry says. before is the zero App for a new one.
+// CheckPermissions returns an ErrForbidden if an editor may not change an app of p from before to after. Access that
+// the app already has needs no permission, except as described for CheckEntry. before is the zero App for a new app.
 func (p Project) CheckPermissions(before, after App) error {
 	if err := cmp.Or(p.CheckEntry(before), p.CheckEntry(after)); err != nil {
 		return err
 	}
 	had, uses := before.permissionsNeeded(), after.permissionsNeeded()
 	for _, r := range before.PortRoutes {
-		r.ExternalPort = 0 // it keeps its port if the new route doesn't name one
+		r.ExternalPort = 0 // a new route without a port keeps the old port
 		had[r.use()] = PermissionPorts
 	}
 	for _, what := range slices.Sorted(maps.Keys(uses)) {
@@ -204,7 +207,7 @@ func (p Project) CheckPermissions(before, after App) error {
 	return nil
 }
 
-// Check returns an ErrForbidden if editors may not use something for which they need perm.
+// Check returns an ErrForbidden, naming the resource, unless the editors of p have the permission perm.
 func (p Project) Check(perm Permission, what string) error {
 	if slices.Contains(p.Allowed, perm) {
 		return nil

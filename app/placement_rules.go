@@ -18,8 +18,8 @@ type PlacementRules struct {
 	Zones      []string          `json:"zones,omitempty"`        // allowed zones; empty: all
 	Platform   string            `json:"platform,omitempty"`     // of the cell, such as linux/arm64; if empty, any that the image is built for
 	Avoid      []string          `json:"avoid,omitempty"`        // apps that must not run on the same cell
-	OnePerCell bool              `json:"one_per_cell,omitempty"` // at most one instance per cell, except while it is being replaced
-	Cell       string            `json:"cell,omitempty"`         // ID of the only cell that may run it; empty: any
+	OnePerCell bool              `json:"one_per_cell,omitempty"` // at most one instance per cell, except during a replacement
+	Cell       string            `json:"cell,omitempty"`         // the ID of the only cell that may run the app; empty: any
 }
 
 // AnyLabelValue matches any value of a label.
@@ -33,8 +33,8 @@ func (r PlacementRules) HasAny() bool {
 // Matches reports whether a cell has the required labels and zone.
 func (r PlacementRules) Matches(c Cell) bool { return r.UnmetConstraint(c) == "" }
 
-// UnmetConstraint returns the first constraint that c doesn't satisfy, such
-// as "label gpu=true" or "zone z1 or z2", or "" if it satisfies all.
+// UnmetConstraint returns the first constraint that c doesn't satisfy, such as "label gpu=true" or "zone z1 or z2", or
+// "" if c satisfies all constraints.
 func (r PlacementRules) UnmetConstraint(c Cell) string {
 	if r.Cell != "" && r.Cell != c.ID {
 		return "the name " + r.Cell
@@ -60,12 +60,10 @@ func (r PlacementRules) UnmetConstraint(c Cell) string {
 	return UnmetZone + want
 }
 
-// UnmetZone begins the constraint that UnmetConstraint returns for a cell in none of
-// the zones.
+// UnmetZone is the prefix of the constraint that UnmetConstraint returns for a cell outside the allowed zones.
 const UnmetZone = "zone "
 
-// UnmetPrivileged is what App.UnmetConstraint returns for a cell that
-// doesn't allow privileged apps.
+// UnmetPrivileged is the result of App.UnmetConstraint for a cell that doesn't allow privileged apps.
 const UnmetPrivileged = "leave for privileged apps"
 
 // UnmetConstraint returns the first constraint of a that c doesn't satisfy,
@@ -83,8 +81,7 @@ func (a *App) UnmetConstraint(c Cell) string {
 	return a.PlacementRules.UnmetConstraint(c)
 }
 
-// OnlyOnePerCell reports whether a cell can run only one instance of a, except while it is
-// being replaced.
+// OnlyOnePerCell reports whether a cell can run only one instance of a, except during a replacement.
 func (a *App) OnlyOnePerCell() bool { return a.PlacementRules.OnePerCell || a.HostNetwork || a.Global }
 
 // HasConstraints reports whether not every cell with enough room can run a.
@@ -164,7 +161,7 @@ func (p *problems) placementRules(a App) {
 	}
 }
 
-// String describes the rules, or returns "" if there are none.
+// String describes the rules, or returns "" if there are no rules.
 func (r PlacementRules) String() string {
 	var parts []string
 	add := func(what string, words []string) {
@@ -201,12 +198,12 @@ type RebalanceMove struct {
 	App    string `json:"app"`
 	Index  int    `json:"index"`
 	ID     string `json:"id"`   // Placement.ID that ends
-	From   string `json:"from"` // ID of its cell
+	From   string `json:"from"` // ID of the current cell
 	To     string `json:"to"`   // ID of the new cell
-	Reason string `json:"why"`  // why it would move
+	Reason string `json:"why"`  // why the instance would move
 }
 
-// RebalanceStatus is the progress of rebalancing, or what it would do.
+// RebalanceStatus is the progress of rebalancing, or a preview of the moves.
 type RebalanceStatus struct {
 	Running  bool            `json:"running"` // rebalancing is in progress
 	InFlight int             `json:"moving"`  // instances being moved right now

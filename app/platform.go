@@ -11,8 +11,8 @@ var platformSyntax = lazyRegexp(`^[a-z0-9_]{1,16}/[a-z0-9_]{1,16}(/[a-z0-9.]{1,8
 // IsPlatform reports whether s has the form OS/ARCH[/VARIANT].
 func IsPlatform(s string) bool { return platformSyntax().MatchString(s) }
 
-// NormalizePlatform returns the usual spelling of a platform, so that equal platforms are equal strings:
-// linux/aarch64, linux/arm64/v8 and arm64 all become linux/arm64. It returns "" for "".
+// NormalizePlatform returns the canonical spelling of a platform, so that equal platforms are equal strings:
+// linux/aarch64, linux/arm64/v8 and arm64 all become linux/arm64. The empty string is unchanged.
 func NormalizePlatform(s string) string {
 	if s == "" {
 		return ""
@@ -40,8 +40,8 @@ func NormalizePlatform(s string) string {
 // UnmetPlatform begins the constraint that App.UnmetConstraint returns for a cell of the wrong platform.
 const UnmetPlatform = "platform "
 
-// RunsOn reports whether the image and the rules of a allow the platform of a cell. What isn't known is allowed:
-// a cell reports no platform if its labels leave no room in gossip.
+// RunsOn reports whether the image and the rules of a allow the platform of a cell. Unknown platforms are allowed,
+// because a cell reports no platform if the labels leave no room in gossip.
 func (a *App) RunsOn(platform string) bool {
 	wanted := a.PlacementRules.Platform
 	return platform == "" || (wanted == "" || wanted == platform) && a.imageRunsOn(platform)
@@ -53,7 +53,8 @@ func (a *App) imageRunsOn(platform string) bool {
 	return len(a.ImagePlatforms) == 0 || has(platform) || platform == "linux/amd64" && has("linux/386")
 }
 
-// PlatformKey is equal for apps that run on the same platforms for the same reasons. It is empty if they run on all.
+// PlatformKey returns a key that is equal for apps that run on the same platforms for the same reasons. The key is
+// empty for apps that run on all platforms.
 func (a *App) PlatformKey() string {
 	if a.PlacementRules.Platform == "" {
 		return strings.Join(a.ImagePlatforms, " or ")
@@ -61,7 +62,7 @@ func (a *App) PlatformKey() string {
 	return a.PlacementRules.Platform + ";" + strings.Join(a.ImagePlatforms, " or ")
 }
 
-// PlatformNeed says what limits a to some platforms: "its image only runs on linux/arm64".
+// PlatformNeed explains why a is limited to some platforms, as in "its image only runs on linux/arm64".
 func (a *App) PlatformNeed() string {
 	image, wanted := "its image only runs on "+strings.Join(a.ImagePlatforms, " or "), a.PlacementRules.Platform
 	switch {
@@ -73,7 +74,7 @@ func (a *App) PlatformNeed() string {
 	return "it asks for " + wanted + ", but " + image
 }
 
-// CheckPlatform returns an ErrInvalid if some cells are alive, and a can't run on the platform of any of them.
+// CheckPlatform returns an ErrInvalid if some cells are alive, but no live cell has a platform that a can run on.
 func (a *App) CheckPlatform(cells []Cell) error {
 	var have []string
 	for _, c := range cells {

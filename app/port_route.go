@@ -32,30 +32,29 @@ func (t Transport) String() string {
 
 // A PortRoute forwards a port of the routers to a port of an app.
 type PortRoute struct {
-	// ExternalPort is the routers' port. Apps can share a port only if all
-	// its routes have an SNI. 0 lets the brain choose a free port, which it
-	// stores here.
+	// ExternalPort is the routers' port. Apps can share a port only if all routes on the port have an SNI. If 0, the
+	// brain fills in a free port.
 	ExternalPort int `json:"external"`
 
 	Port     int       `json:"port,omitempty"` // 0: the primary port; for UDP, the same as ExternalPort
 	Protocol Transport `json:"protocol,omitempty"`
 
-	// LastExternalPort and LastPort make it a range of ports, each of which is forwarded to the one at the same position. With
-	// PerInstance, LastExternalPort alone limits the ports that the brain chooses from. 0: a single port.
+	// LastExternalPort and LastPort turn the route into a range, in which each external port is forwarded to the app's
+	// port at the same offset. With PerInstance, LastExternalPort alone limits the ports that the brain chooses from. 0
+	// means a single port.
 	LastExternalPort int `json:"last_external,omitempty"`
 	LastPort         int `json:"last_port,omitempty"` // the end of the range that Port begins; 0: a single port
 
-	// PerInstance gives each instance a port of its own, which the brain chooses and stores in ChosenPorts.
+	// PerInstance gives each instance a separate port, which the brain chooses and stores in ChosenPorts.
 	PerInstance bool `json:"per_instance,omitempty"`
 	Index       int  `json:"index,omitempty"` // of the instance; only in ChosenPorts
 
-	// Passthrough is for the ports of the HTTP router. The app gets all connections as they are, except those for
-	// hosts that have a route, and no other app can have the port.
+	// Passthrough applies to the ports of the HTTP router. The app gets all connections unchanged, except connections
+	// for hosts that have a route, and no other app can have the port.
 	Passthrough bool `json:"passthrough,omitempty"`
 
-	// Address limits the route to one address of the routers' machines, such
-	// as 127.0.0.1. Routers that don't have it don't open the port. The zero
-	// value means all addresses.
+	// Address limits the route to a single address of the routers' machines, such as 127.0.0.1. Routers without that
+	// address don't open the port. The zero value means all addresses.
 	Address netip.Addr `json:"address,omitzero"`
 
 	// SNI selects TLS connections by the server name that the client
@@ -81,7 +80,7 @@ type PortAddress struct {
 	Protocol Transport `json:"protocol,omitempty"`
 	SNI      string    `json:"sni,omitempty"`     // server name that clients must request with TLS
 	Port     int       `json:"port,omitempty"`    // of the app; 0: the primary port
-	Problem  string    `json:"problem,omitempty"` // why it is unavailable
+	Problem  string    `json:"problem,omitempty"` // why the address is unavailable
 	Warning  string    `json:"warning,omitempty"` // which clients the app doesn't see with their own address
 }
 
@@ -160,7 +159,7 @@ func portSpanText(first, last int) string {
 // Size returns how many ports of the app r forwards to.
 func (r PortRoute) Size() int { return max(1, r.LastPort-r.Port+1) }
 
-// Covers reports whether port is one of r's external ports.
+// Covers reports whether port is among r's external ports.
 func (r PortRoute) Covers(port int) bool {
 	return r.ExternalPort <= port && port <= max(r.ExternalPort, r.LastExternalPort)
 }
@@ -210,8 +209,7 @@ func (r PortRoute) ConflictsWith(o PortRoute) bool {
 		(r.SNI == "" || r.SNI == o.SNI || o.SNI == "")
 }
 
-// Endpoint returns the external port as people write it, such as 5432, 53/udp or
-// 127.0.0.1:5432.
+// Endpoint returns the external port in the usual notation, such as 5432, 53/udp or 127.0.0.1:5432.
 func (r PortRoute) Endpoint() string { return r.external() + r.protocolSuffix() }
 
 func (r PortRoute) external() string {
@@ -306,7 +304,7 @@ func (p *problems) udpRoute(what string, r PortRoute) {
 	p.targetPort(what, r.Port, nil)
 }
 
-// ErrPortInUse is returned when a PortRoute can't have its port.
+// ErrPortInUse is returned when the port of a PortRoute is taken.
 var ErrPortInUse = fmt.Errorf("port in use: %w", ErrInvalid)
 
 // A PortInUse is a port of a router's machine that another program has.
@@ -314,8 +312,8 @@ type PortInUse struct {
 	Port     int       `json:"port"`
 	Protocol Transport `json:"protocol,omitempty"`
 
-	// Address is where the program has it. 0.0.0.0 means all addresses. The zero value concerns
-	// routes to all addresses, which have too few left.
+	// Address is the address that the program has bound; 0.0.0.0 means all addresses. The zero value only affects
+	// routes to all addresses, and means that too few addresses are left for such a route.
 	Address netip.Addr `json:"address,omitzero"`
 
 	By string `json:"by,omitempty"` // the program; empty: not known

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A Role says what a Principal may do. The empty role may do nothing.
+// A Role determines the rights of a Principal. The empty role has no rights.
 type Role string
 
 // Roles.
@@ -21,23 +21,23 @@ const (
 	RoleCell   Role = "cell"   // a cell, which can only speak for itself
 )
 
-// AdminName is the name and the ID of the admin token's Principal. No user can have it.
+// AdminName is the name and the ID of the admin token's Principal. No user can have this name.
 const AdminName = "admin"
 
-// A Principal is the party on whose behalf something is done: a user, a deploy, a cell, or Lattice itself.
-// The zero value may do nothing. Ask its methods rather than its fields, because they take that into account.
+// A Principal is the party on whose behalf something is done: a user, a deploy, a cell, or Lattice itself. The zero
+// value has no rights. Use the methods rather than the fields, because the methods handle the zero value correctly.
 //
-// Work that acts later doesn't store a Principal, whose rights would go stale. It stores an Owner.
+// Work that acts later stores an Owner instead of a Principal, whose rights would go stale.
 type Principal struct {
-	ID       string   // of the user, and never reused; empty if no user is behind it
+	ID       string   // the user's ID, which is never reused; empty if there is no user
 	Name     string   // of the user or cell
 	Role     Role     // a deploy is always an editor
 	Projects []string // the only projects that an editor or viewer has access to; empty: all
 
-	// CredentialsSince is when the user's password, token or rights last changed. It is zero for the admin token.
+	// CredentialsSince is when the user's password, token or rights last changed, or zero for the admin token.
 	CredentialsSince time.Time
 
-	Deploy *DeployRights // nil unless it is a deploy that the brain runs; see ForDeploy
+	Deploy *DeployRights // set only for a deploy that the brain runs; see ForDeploy
 
 	isSystem bool
 }
@@ -46,9 +46,9 @@ type Principal struct {
 type DeployRights struct {
 	Deploy
 
-	OfAdmin      bool // its user is an admin, see Project.For
-	CommonHosts  bool // it may take host names that belong to no project
-	CommonImages bool // it may read the images that belong to no project
+	OfAdmin      bool // the deploy's user is an admin, see Project.For
+	CommonHosts  bool // the deploy may take host names that belong to no project
+	CommonImages bool // the deploy may read images that belong to no project
 }
 
 // AdminToken returns the principal of a request with the admin token.
@@ -56,19 +56,21 @@ func AdminToken() Principal {
 	return Principal{ID: AdminName, Name: AdminName, Role: RoleAdmin}
 }
 
-// System returns the principal of Lattice itself. It has all rights, so never use it for something that a user has chosen.
+// System returns the principal of Lattice itself. This principal has all rights, and must never be used for an action
+// that a user has chosen.
 func System() Principal {
 	return Principal{Role: RoleAdmin, isSystem: true}
 }
 
-// ProjectPrincipal returns the principal of work that belongs to a project: it may do what each editor of that project may.
+// ProjectPrincipal returns the principal for work that belongs to a project, with the rights common to all editors of
+// that project.
 func ProjectPrincipal(project string) Principal {
 	return Principal{Name: "project " + project, Role: RoleEditor, Projects: []string{project}}
 }
 
-// ForDeploy returns the principal that carries out d for who: an editor of d's project alone. A commit on a followed branch
-// gets neither who's permissions nor who's host names, because who hasn't chosen it. The error is ErrForbidden if who can't
-// deploy to that project.
+// ForDeploy returns the principal that carries out d on behalf of who: an editor of d's project alone. A commit on a
+// followed branch gets neither the user's permissions nor the user's host names, because the user hasn't chosen the
+// commit. The error is ErrForbidden if who can't deploy to that project.
 func (who Principal) ForDeploy(d Deploy) (Principal, error) {
 	if err := who.CheckEdit(d.Project); err != nil {
 		return Principal{}, err
@@ -86,8 +88,8 @@ func (who Principal) ForDeploy(d Deploy) (Principal, error) {
 	return who, nil
 }
 
-// LimitedTo returns who with only the role and the projects that other has, too, for work that who starts and other has chosen.
-// It returns the zero value unless there is a project that both can change.
+// LimitedTo returns who reduced to the role and projects shared with other, for work that who starts and other has
+// chosen. The result is the zero value unless there is a project that both can change.
 func (who Principal) LimitedTo(other Principal) Principal {
 	if !who.CanEdit() || !other.CanEdit() {
 		return Principal{}
@@ -106,7 +108,7 @@ func (who Principal) LimitedTo(other Principal) Principal {
 	return who
 }
 
-// DeployRights returns what who has as a deploy, or the zero value if it is none.
+// DeployRights returns the rights of who as a deploy, or the zero value if who isn't a deploy.
 func (who Principal) DeployRights() DeployRights {
 	if who.Deploy == nil {
 		return DeployRights{}
@@ -121,13 +123,13 @@ func (who Principal) IsAdmin() bool { return who.Role == RoleAdmin }
 // IsSystem reports whether who is Lattice itself.
 func (who Principal) IsSystem() bool { return who.isSystem }
 
-// CanEdit reports whether who may change things in its projects.
+// CanEdit reports whether who has a role that allows changes within projects.
 func (who Principal) CanEdit() bool { return who.IsAdmin() || who.Role == RoleEditor }
 
-// CanView reports whether who may look at its projects.
+// CanView reports whether who has a role that allows viewing projects.
 func (who Principal) CanView() bool { return who.CanEdit() || who.Role == RoleViewer }
 
-// HasAllProjects reports whether who has access to every project, including future ones.
+// HasAllProjects reports whether who has access to all current and future projects.
 func (who Principal) HasAllProjects() bool { return who.CanView() && len(who.Projects) == 0 }
 
 // HasProject reports whether who has access to a project.
@@ -151,22 +153,22 @@ func (who Principal) CheckEdit(project string) error {
 	return nil
 }
 
-// HasRepo reports whether who has access to a repository of the cluster's registry. A project's repositories begin with
-// its name and a slash. Principals that are limited to projects have no others.
+// HasRepo reports whether who has access to a repository in the cluster's registry. A project's repositories begin with
+// the project's name and a slash. Principals that are limited to projects have no other repositories.
 func (who Principal) HasRepo(name string) bool {
 	project, rest, _ := strings.Cut(name, "/")
 	isInProject := rest != "" && path.Clean(name) == name
 	return who.HasAllProjects() || (isInProject && who.HasProject(project))
 }
 
-// MayPull reports whether who can run the images of a repository of the cluster's registry, and build on them.
+// MayPull reports whether who can run, and build on, the images of a repository in the cluster's registry.
 func (who Principal) MayPull(name string) bool {
 	isCommon := !strings.Contains(name, "/") && !IsFilesRepo(name)
 	return who.HasRepo(name) || (isCommon && who.DeployRights().CommonImages)
 }
 
-// CheckSession returns an ErrForbidden if who may not run code in the container of a task, in a session or as the source
-// of a build. A build uses the registry with the rights of whoever started it.
+// CheckSession returns an ErrForbidden if who may not run code in the container of a task, either in a session or as
+// the source of a build. A build accesses the registry with the rights of the user who started the build.
 func (who Principal) CheckSession(t Task) error {
 	if t.Build == nil || who.IsAdmin() {
 		return nil
@@ -180,7 +182,8 @@ func (who Principal) CheckSession(t Task) error {
 	return nil
 }
 
-// NotFound returns the ErrNotFound for an app, task or schedule that who doesn't see, whether it exists or not.
+// NotFound returns the ErrNotFound for an app, task or schedule that who can't see. The error doesn't reveal whether
+// the name exists.
 func (who Principal) NotFound(name string) error {
 	return fmt.Errorf("%.200q %w: %s only has access to %s", name, ErrNotFound, who.Name, who.ProjectsText())
 }
@@ -196,7 +199,7 @@ func (who Principal) ProjectsText() string {
 	return "the projects " + strings.Join(who.Projects, ", ")
 }
 
-// Actor returns who as events name it: "ann", "cell b", "repository of shop", or "" for Lattice itself.
+// Actor returns the name of who in events: "ann", "cell b", "repository of shop", or "" for Lattice itself.
 func (who Principal) Actor() string {
 	switch {
 	case who.Role == RoleCell:

@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// MaxProblems is the largest number of Problems that count in one cell's report, and of one kind on a node.
+// MaxProblems is the maximum number of Problems accepted per cell report, and per kind on a node.
 const MaxProblems = 50
 
-// A Problem is work in the background that keeps failing, such as renewing a certificate or making a
-// planned backup. It goes away by itself when the work succeeds.
+// A Problem is background work that keeps failing, such as renewing a certificate or making a planned backup. The
+// problem clears automatically when the work succeeds.
 type Problem struct {
-	What  string    `json:"what"`           // such as "can't back up the volume db/data/0"; with Cell and Apps, it identifies the problem
+	What  string    `json:"what"`           // such as "can't back up the volume db/data/0"; identifies the problem, with Cell and Apps
 	Error string    `json:"error"`          // why the last attempt failed, without secrets
-	Since time.Time `json:"since"`          // the first of the failures in a row, as far as it is known
-	Cell  string    `json:"cell,omitempty"` // where it fails; empty: on the brain
-	Apps  []string  `json:"apps,omitempty"` // unique names of the apps, or the schedule, that it affects
+	Since time.Time `json:"since"`          // when the current series of failures began, as far as is known
+	Cell  string    `json:"cell,omitempty"` // the cell where the work fails; empty for the brain
+	Apps  []string  `json:"apps,omitempty"` // the unique names of the affected apps or schedule
 
-	// Project is the project whose users can see it. Empty: only users who aren't limited to projects can.
+	// Project is the project whose users can see the problem. If empty, only users who aren't limited to projects can.
 	Project string `json:"project,omitempty"`
 
-	Rule AlertRule `json:"rule,omitempty"` // of the alert that it raises; empty: background-work
+	Rule AlertRule `json:"rule,omitempty"` // the rule of the resulting alert; empty: background-work
 
-	Command string `json:"command,omitempty"` // arguments of an ltc command that helps; empty: none does
-	Advice  string `json:"advice"`            // what Command does, or what to do instead
+	Command string `json:"command,omitempty"` // the arguments of an ltc command that helps, if any
+	Advice  string `json:"advice"`            // an explanation of Command, or other steps to take
 }
 
 // Is reports whether p and other are the same problem, possibly at different times.
@@ -32,7 +32,7 @@ func (p Problem) Is(other Problem) bool {
 	return p.What == other.What && p.Cell == other.Cell && slices.Equal(p.Apps, other.Apps)
 }
 
-// String returns what fails, where and why.
+// String describes the failing work, with the cell and the error.
 func (p Problem) String() string {
 	if p.Cell != "" {
 		return fmt.Sprintf("cell %s %s: %s", p.Cell, p.What, p.Error)
@@ -52,7 +52,7 @@ func (p Problem) Event() Event {
 	return e
 }
 
-// Failure returns why s doesn't get its work done, if its last task failed or its last two runs did nothing.
+// Failure returns a Problem if the last task of s failed, or the last two runs did nothing.
 func (s Schedule) Failure() (p Problem, failing bool) {
 	p = Problem{What: "can't run the schedule " + s.Name, Apps: []string{s.Name}, Project: ProjectOf(s.Name), Rule: AlertTask}
 	idle := 0
@@ -83,7 +83,7 @@ func (r ScheduleRun) failure(schedule string) (why, command, advice string) {
 	return fmt.Sprintf("%s hasn't started: %s", r.Task, r.Reason), "explain " + r.Task, "shows what the task is waiting for"
 }
 
-// Failure returns why v's last planned backup failed, if it did.
+// Failure returns a Problem if v's last planned backup failed.
 func (v VolumeStatus) Failure() (p Problem, failing bool) {
 	if v.Backups == nil || v.Backups.Error == "" {
 		return p, false
@@ -95,7 +95,7 @@ func (v VolumeStatus) Failure() (p Problem, failing bool) {
 	}, true
 }
 
-// Failure returns why d can't send lines, if they have been waiting for a minute.
+// Failure returns a Problem if d has been unable to send lines for a minute.
 func (d LogDrainStatus) Failure(now time.Time) (p Problem, failing bool) {
 	p = Problem{What: "can't forward logs with the drain " + d.Name, Error: d.Problem, Since: d.WaitsFrom, Apps: d.Apps,
 		Command: "log-drains", Advice: "shows its receiver, and how long lines have been waiting"}

@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// DefaultProject is the project of apps that are in no other. It is never part
-// of a name.
+// DefaultProject is the project of apps that name no project, and never appears in unique names.
 const DefaultProject = "default"
 
 // InternalDomain is the end of the full host names of apps in the private network, after APP.PROJECT.
@@ -18,15 +17,14 @@ const InternalDomain = "lattice.internal"
 // AppsDomain is the domain of Cloud Foundry's internal routes, which are aliases here.
 const AppsDomain = "apps.internal"
 
-// IsClusterAlias reports whether an alias is NAME.apps.internal. Only one project can have such a name, and
-// apps of other projects resolve it if they may connect to its app.
+// IsClusterAlias reports whether an alias is NAME.apps.internal. Such a name belongs to a single project, but also
+// resolves for apps in other projects that may connect to the aliased app.
 func IsClusterAlias(alias string) bool {
 	_, parent, _ := strings.Cut(alias, ".")
 	return parent == AppsDomain
 }
 
-// SplitName splits the unique name of an app or task, such as db.shop, into
-// its name inside its project and the project.
+// SplitName splits the unique name of an app or task, such as db.shop, into the short name and the project.
 func SplitName(full string) (name, project string) {
 	name, project, ok := strings.Cut(full, ".")
 	if !ok {
@@ -57,7 +55,7 @@ func (a *App) NetworkOwner() string {
 	return JoinName(a.NetworkOf, ProjectOf(a.Name))
 }
 
-// Dependencies returns the unique names of the apps of its project that a needs until it has ended.
+// Dependencies returns the unique names of the apps in the same project that must keep running until a has ended.
 func (a *App) Dependencies() (names []string) {
 	for _, name := range a.StopBefore {
 		names = append(names, JoinName(name, ProjectOf(a.Name)))
@@ -75,9 +73,9 @@ func isAppName(s string) bool {
 	return isDNSLabel(name) && (!ok || isDNSLabel(project) && project != DefaultProject)
 }
 
-// DefaultHost returns the host name, without a domain, of a's default route to a port: NAME or
-// NAME-PROJECT, and -PORT unless the port is 0, which stands for the primary one. It is a single
-// label, so that a wildcard certificate covers it. What is too long ends with a hash.
+// DefaultHost returns the host name, without a domain, of a's default route to a port: NAME or NAME-PROJECT, followed
+// by -PORT unless port is 0, which means the primary port. The name is a single label, so that a wildcard certificate
+// applies. An overlong name is truncated and ends with a hash.
 func (a App) DefaultHost(port int) string {
 	host := cmp.Or(a.HostLabel, strings.ReplaceAll(a.Name, ".", "-"))
 	if port != 0 {

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// A PeerProtocol numbers what a machine's version of Lattice understands. It is the only way to tell an old peer: never compare
-// versions, or look at the text of an error. Zero means unknown, as for a machine that gossip hasn't seen, and holds nothing up.
+// A PeerProtocol is a number that identifies the capabilities of a machine's version of Lattice. This number is the
+// only way to recognize an old peer: never compare versions, or look at the text of an error. Zero means unknown, as
+// for a machine that gossip hasn't seen, and holds nothing up.
 type PeerProtocol int
 
 // Add a protocol when a feature needs the support of other machines, and let the feature call RequireProtocol.
@@ -33,8 +34,8 @@ func TooOld(subject string) error {
 	return Conflict("%s is from a version of Lattice before 0.2.0: %s", subject, UpgradePath)
 }
 
-// Lagging returns the machines that lack a protocol, such as "brain a" and "cell b". A brain counts even while it is down, because
-// it may lead again. Dead cells don't count.
+// Lagging returns the machines that lack a protocol, such as "brain a" and "cell b". A brain that is down may lead
+// again, and so still counts. Dead cells don't count.
 func Lagging(need PeerProtocol, brains []Brain, cells []Cell) []string {
 	var names []string
 	isListed := map[string]bool{}

@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// A Compose service sees the addresses of its clients. Where that can't be done, they get addresses from the reserved
-// 240.0.0.0/4 instead, and never private ones, which mail servers and others trust.
+// A Compose service normally sees the real addresses of clients. Where that is impossible, clients get addresses from
+// the reserved range 240.0.0.0/4. Private addresses are never used, because mail servers and other programs trust such
+// addresses.
 var (
 	// RemoteClient stands for all clients that have connected to the router of another machine.
 	RemoteClient = netip.AddrFrom4([4]byte{240, 0, 0, 1})
@@ -20,8 +21,8 @@ var (
 // IPv6Warning is the ClientAddressWarning about IPv6Clients.
 var IPv6Warning = "containers have no IPv6, so a client that uses it appears with an address in " + IPv6Clients.String()
 
-// RemoteClientTOS is the type of service in the IP header by which a router asks another machine for RemoteClient. It is DSCP 11,
-// which is for local use.
+// RemoteClientTOS is the IP type of service by which a router asks another machine to use RemoteClient. The value is
+// DSCP 11, which is reserved for local use.
 const RemoteClientTOS = 11 << 2
 
 // A PublishedPort is a port of the routers at which clients reach a port of an instance.
@@ -32,7 +33,8 @@ type PublishedPort struct {
 	Protocol Transport
 }
 
-// OpenPortRoutes returns PortRoutes with ChosenPorts in place of those that are PerInstance. The caller may modify the result.
+// OpenPortRoutes returns PortRoutes with the PerInstance routes replaced by ChosenPorts. The caller may modify the
+// result.
 func (a App) OpenPortRoutes() []PortRoute {
 	fixed := slices.DeleteFunc(slices.Clone(a.PortRoutes), func(r PortRoute) bool { return r.PerInstance })
 	return append(fixed, a.ChosenPorts...)
@@ -55,8 +57,9 @@ func (a App) PublishedPorts(index int) []PublishedPort {
 	return all
 }
 
-// ClientAddressWarning says which clients of r don't arrive with their own address, or returns "". routers are the cells on
-// whose machines routers run, with "" for a brain without a cell. ipv6 says whether clients can reach one with IPv6.
+// ClientAddressWarning says which clients of r don't arrive with their own address, or returns "". routers are the
+// cells on whose machines routers run, with "" for a brain without a cell. ipv6 says whether clients can reach any
+// router over IPv6.
 func (s *Status) ClientAddressWarning(r PortRoute, routers []string, ipv6 bool) string {
 	if _, shared := s.App.RouterPorts[r.ExternalPort]; shared && r.Protocol == TCP && !r.Passthrough {
 		return fmt.Sprintf("at port %d, it only gets the address of a client in X-Forwarded-For, and sees the router's private one",
@@ -80,8 +83,8 @@ func (s *Status) ClientAddressWarning(r PortRoute, routers []string, ipv6 bool) 
 	return ""
 }
 
-// ClosesPorts reports whether an app with these instances leaves the ports of its PortRoutes to others. Only Compose services
-// do, while nothing of them runs or is about to.
+// ClosesPorts reports whether an app with these instances releases the ports in PortRoutes to other apps. Only Compose
+// services do, while no container is running or about to start.
 func (a App) ClosesPorts(instances []Instance) bool {
 	ended := 0
 	for _, in := range instances {

@@ -13,30 +13,30 @@ import (
 // ErrQuota is returned when a change needs more than a quota allows.
 var ErrQuota = fmt.Errorf("quota exceeded: %w", ErrInvalid)
 
-// A Quota limits what a project can use. A nil field has no limit; 0 allows nothing.
+// A Quota limits the resources that a project can use. A nil field has no limit; 0 allows nothing.
 type Quota struct {
 	MemoryMB  *int `json:"memory_mb,omitempty"` // MiB; the sum of the memory limits of Instances
 	Instances *int `json:"instances,omitempty"` // of apps that aren't stopped, and tasks and builds that haven't ended
-	Volumes   *int `json:"volumes,omitempty"`   // named volumes, including those that no app uses
-	VolumeMB  *int `json:"volume_mb,omitempty"` // MiB; the sum of the size limits of Volumes, which must all have one
+	Volumes   *int `json:"volumes,omitempty"`   // named volumes, including unused volumes
+	VolumeMB  *int `json:"volume_mb,omitempty"` // MiB; the sum of the size limits of Volumes, which must all have a limit
 	ImageMB   *int `json:"image_mb,omitempty"`  // MiB; images and uploaded files in the cluster's registry
 }
 
-// A SharedQuota limits the sum of all projects that have one with its name, like the quota of an
+// A SharedQuota limits the total usage of all projects whose shared quota has the same name, like the quota of an
 // organization in Cloud Foundry.
 type SharedQuota struct {
-	Name string `json:"name"` // empty: there is none
+	Name string `json:"name"` // empty if there is no shared quota
 	Quota
 }
 
-// QuotaUsage is what counts against a Quota.
+// QuotaUsage is the resource usage that counts against a Quota.
 type QuotaUsage struct {
 	MemoryMB  int `json:"memory_mb"` // sum of the memory limits, in MiB
 	Instances int `json:"instances"` // including tasks and builds
 	Volumes   int `json:"volumes"`   // named volumes
 
-	// Unlimited is how many of the instances have no memory limit. They count with the project's default
-	// limit, and under a memory quota their number can't grow.
+	// Unlimited is the number of instances without a memory limit. Each is counted at the project's default limit, and
+	// under a memory quota their number can't grow.
 	Unlimited int `json:"unlimited,omitempty"`
 
 	VolumeMB         int `json:"volume_mb,omitempty"`         // sum of the size limits of volumes, in MiB
@@ -67,8 +67,7 @@ func (q Quota) validate() error {
 // HasQuota reports whether any quota applies to p.
 func (p Project) HasQuota() bool { return p.Quota.IsSet() || p.SharedQuota.IsSet() }
 
-// DefaultLimitMB returns the memory limit, in MiB, that apps and tasks of p get if they have none. It's 0
-// if p has no memory quota.
+// DefaultLimitMB returns the default memory limit, in MiB, for the apps and tasks of p, or 0 if p has no memory quota.
 func (p Project) DefaultLimitMB() int {
 	if p.Quota.MemoryMB == nil && p.SharedQuota.MemoryMB == nil {
 		return 0
@@ -76,9 +75,9 @@ func (p Project) DefaultLimitMB() int {
 	return cmp.Or(p.DefaultMemoryMB, DefaultMemoryMB)
 }
 
-// CheckQuotas decides whether the usage of projects, by name, may change from before to after. It returns
-// an ErrQuota if something grows and is then beyond a limit. So a project that is over its quota keeps
-// what it has, and can always shrink.
+// CheckQuotas decides whether the usage of projects, keyed by name, may change from before to after. The error is an
+// ErrQuota if any usage grows and ends up beyond a limit. A project that is over quota can therefore stay the same or
+// shrink.
 func CheckQuotas(projects []Project, before, after map[string]QuotaUsage) error {
 	for _, p := range projects {
 		if before[p.Name] == after[p.Name] {
@@ -104,7 +103,7 @@ func CheckQuotas(projects []Project, before, after map[string]QuotaUsage) error 
 	return nil
 }
 
-// check is CheckQuotas for one quota of owner. raise says how an admin sets one of its limits.
+// check is CheckQuotas for a single quota of owner. raise says how an admin changes a limit.
 func (q Quota) check(owner string, raise func(flag string, to any) string, before, after QuotaUsage) error {
 	for _, r := range []struct {
 		name, unit, flagUnit, remedy string
@@ -133,7 +132,8 @@ func (q Quota) check(owner string, raise func(flag string, to any) string, befor
 	return nil
 }
 
-// CheckImageQuota returns an ErrQuota if p, whose images take used bytes, may not store so many more. No growth is always allowed.
+// CheckImageQuota returns an ErrQuota if p, whose images take used bytes, may not store the additional bytes. A change
+// that adds nothing is always allowed.
 func (p Project) CheckImageQuota(used, more int64) error {
 	if p.Quota.ImageMB == nil || more <= 0 {
 		return nil
@@ -148,16 +148,16 @@ func (p Project) CheckImageQuota(used, more int64) error {
 		"or ask an admin to raise the quota", p.Name, human.Size(used), human.Size(limit), human.Size(more)))
 }
 
-// A Headroom is how much more some projects may have on the cells. It can be negative.
+// A Headroom is the additional capacity that some projects may use on the cells. The amounts can be negative.
 type Headroom struct {
 	Owner               string // of the quota, for messages
 	Projects            []string
 	MemoryMB, Instances int // math.MaxInt: no limit
 }
 
-// Headrooms returns a Headroom for each quota of projects. asked is what they have asked for, and held all
-// that they have on the cells, both by project. That includes the instances that are stopping, draining or being
-// replaced, which no quota refuses. They can take as much again as the quota, so that all apps can be updated at once.
+// Headrooms returns a Headroom for each quota of projects. asked is the requested usage, and held is the total usage on
+// the cells, both keyed by project. held includes instances that are stopping, draining or being replaced, which no
+// quota refuses. The total may reach twice the quota, so that all apps can be updated at once.
 func Headrooms(projects []Project, asked, held map[string]QuotaUsage) (all []Headroom) {
 	add := func(q Quota, owner string, names []string) {
 		var sumAsked, sumHeld QuotaUsage
@@ -194,16 +194,16 @@ type quotaError string
 func (e quotaError) Error() string { return string(e) }
 func (e quotaError) Unwrap() error { return ErrQuota }
 
-// A QuotaCounter adds up what projects use. It counts what they have asked for, whether it runs yet or
-// not, so that nothing the scheduler does on its own makes the usage grow. The extra instances of a
-// rollout or a drain don't count; see Headrooms for their limit.
+// A QuotaCounter adds up the usage of projects. Requested resources count whether or not anything runs yet, so the
+// scheduler's own actions never increase the usage. The extra instances of a rollout or a drain don't count; see
+// Headrooms for their limit.
 type QuotaCounter struct {
 	ClusterSettings VolumeSettings // for the sizes of volumes
 
 	projects map[string]Project
 	usage    map[string]QuotaUsage
 	wanted   map[VolumeKey]int // by the key for index 0: for how many indices the volume is needed
-	wantedMB map[VolumeKey]int // by the same key: the highest size limit that it may get; 0: none
+	wantedMB map[VolumeKey]int // by the same key: the highest size limit that the volume may get; 0: no limit
 	existing []StoredVolume
 }
 
@@ -212,9 +212,9 @@ func NewQuotaCounter(projects map[string]Project) *QuotaCounter {
 	return &QuotaCounter{projects: projects, usage: map[string]QuotaUsage{}, wanted: map[VolumeKey]int{}, wantedMB: map[VolumeKey]int{}}
 }
 
-// AddApp counts an app with the most that it can come to without another change: at its revision, at
-// the revision from, to which its rollout may return, or as its instances are placed now. from is nil
-// if there is no such rollout. placedMB has the memory limit of each placed index, in MiB.
+// AddApp counts the highest usage that an app can reach without another change: at the current revision, at the
+// revision from, to which a rollout may return, or as currently placed. from is nil if there is no such rollout.
+// placedMB has the memory limit of each placed index, in MiB.
 func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
 	project := ProjectOf(a.Name)
 	n := a.Instances            // also while a feature is disabled, because enabling it asks no quota
@@ -255,21 +255,21 @@ func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
 	c.usage[project] = c.usage[project].plus(u)
 }
 
-// AddTask counts a task or build, unless it has ended.
+// AddTask counts a task or build. Completed tasks are ignored.
 func (c *QuotaCounter) AddTask(t *Task) {
 	if _, project := SplitName(t.Name); t.State != Completed {
 		c.usage[project] = c.usage[project].plus(c.demand(&t.App, 1))
 	}
 }
 
-// AddVolume counts a volume that exists, unless it's being removed.
+// AddVolume counts an existing volume. Volumes that are being removed are ignored.
 func (c *QuotaCounter) AddVolume(v StoredVolume) {
 	if !v.Removing {
 		c.existing = append(c.existing, v)
 	}
 }
 
-// demand returns what n instances of spec need, except for their volumes, which it records.
+// demand returns the usage of n instances of spec. Their volumes are recorded in c rather than returned.
 func (c *QuotaCounter) demand(spec *App, n int) QuotaUsage {
 	for _, v := range spec.NamedVolumes() {
 		key, indices := v.Key(spec.Name, 0), n
@@ -292,7 +292,7 @@ func (c *QuotaCounter) sizeMB(v StoredVolume) int {
 	return c.projects[ProjectOf(v.Owner())].VolumePolicy(v, c.ClusterSettings, false).SizeMB
 }
 
-// Usage returns the result by project. It can be called only once.
+// Usage returns the totals by project, and can be called only once.
 func (c *QuotaCounter) Usage() map[string]QuotaUsage {
 	add := func(k VolumeKey, n, mb int) {
 		project, u := ProjectOf(k.Owner()), QuotaUsage{Volumes: n, VolumeMB: n * mb}

@@ -31,9 +31,8 @@ func ClusterRepo(image string) (repo string, own bool) {
 	return strings.CutPrefix(QualifiedImage(image), ClusterRegistryHost+"/")
 }
 
-// LayerPeersHeader is set by a cell that requests a layer from the brain and
-// can also download it from other cells. The brain answers with the
-// addresses of cells that have the layer, as comma-separated HOST:PORT.
+// LayerPeersHeader, in a cell's request for a layer, tells the brain that the cell can also download from other cells.
+// The brain answers with the addresses of cells that have the layer, as comma-separated HOST:PORT.
 const LayerPeersHeader = "X-Lattice-Layers"
 
 // LayersPath is the path under which a cell serves layers to other cells;
@@ -45,13 +44,14 @@ type Registry struct {
 	Host      string `json:"host"`                              // host or host:port, as in image names
 	Username  string `json:"username,omitempty"`                // empty: anonymous
 	Password  string `json:"password,omitempty" secret:"value"` // write-only: never returned by the API
-	PlainHTTP bool   `json:"plain_http,omitempty"`              // use HTTP; loopback addresses fall back to it anyway
+	PlainHTTP bool   `json:"plain_http,omitempty"`              // use HTTP; loopback addresses fall back to HTTP anyway
 	Insecure  bool   `json:"insecure,omitempty"`                // don't verify the registry's certificate
-	CA        string `json:"ca,omitempty"`                      // PEM certificates that sign the registry's; empty: the system's CAs
-	Mirror    string `json:"mirror,omitempty"`                  // URL of a mirror to try first; Username and Password then apply to it
+	CA        string `json:"ca,omitempty"`                      // PEM certificates used to verify the registry; empty: the system's CAs
+	// Mirror is the URL of a mirror to try first. Username and Password then apply to the mirror.
+	Mirror string `json:"mirror,omitempty"`
 }
 
-// NormalizeRegistryHost returns host as it appears in image names.
+// NormalizeRegistryHost returns host in the form used in image names.
 func NormalizeRegistryHost(host string) string {
 	host = strings.ToLower(strings.TrimSpace(host))
 	if host == "index.docker.io" || host == "registry-1.docker.io" {
@@ -82,8 +82,7 @@ func (r Registry) Validate() error {
 	return nil
 }
 
-// PullCredentials are the registry credentials for the image of one app,
-// task or schedule. They are secret.
+// PullCredentials are the secret registry credentials for the image of an app, task or schedule.
 type PullCredentials struct{ Username, Password string }
 
 // String returns the user name only.
@@ -108,27 +107,27 @@ func PullCredentialsFromContext(ctx context.Context) PullCredentials {
 type StoredImage struct {
 	Name      string     `json:"name"`                // as in App.Image, without the digest
 	Digest    string     `json:"digest"`              // sha256:…
-	Tags      []string   `json:"tags,omitempty"`      // tags that point to it
-	Bytes     int64      `json:"bytes"`               // compressed size of its layers, including layers shared with other images
-	UsedAt    time.Time  `json:"used_at,omitzero"`    // when a cell or user last requested it
-	UsedBy    []string   `json:"used_by,omitempty"`   // apps that run it or can be rolled back to it
-	TaggedIn  []string   `json:"tagged_in,omitempty"` // projects whose Compose services get it by a name; see ImageTag
-	CreatedAt time.Time  `json:"created_at,omitzero"` // as its configuration says; zero: unknown
-	Cached    bool       `json:"cached,omitempty"`    // copy of an image in another registry, so it can be pulled again
+	Tags      []string   `json:"tags,omitempty"`      // the tags that point to the image
+	Bytes     int64      `json:"bytes"`               // the compressed size of the layers, including layers shared with other images
+	UsedAt    time.Time  `json:"used_at,omitzero"`    // when a cell or user last requested the image
+	UsedBy    []string   `json:"used_by,omitempty"`   // the apps that run the image or can be rolled back to it
+	TaggedIn  []string   `json:"tagged_in,omitempty"` // the projects that have a tag for the image; see ImageTag
+	CreatedAt time.Time  `json:"created_at,omitzero"` // from the image's configuration; zero if unknown
+	Cached    bool       `json:"cached,omitempty"`    // a copy of an image in another registry, which can be pulled again
 	BuildInfo *BuildInfo `json:"built,omitempty"`     // nil: not built by this cluster
 	Partial   bool       `json:"partial,omitempty"`   // some layers are missing because no cell has requested them
-	Cells     []string   `json:"cells,omitempty"`     // cells that have it, among the images they used last
+	Cells     []string   `json:"cells,omitempty"`     // the cells that have this image among their most recently used
 }
 
-// A PruneResult lists what was deleted by pruning images.
+// A PruneResult lists the images that pruning deleted.
 type PruneResult struct {
 	Images []StoredImage `json:"images"` // deleted, or would be in a dry run
 	Bytes  int64         `json:"bytes"`  // freed on the brain's disk
 	Cells  []string      `json:"cells"`  // cells that will delete their copies soon
 }
 
-// PushSizeHeader may be on a request that starts an upload to the registry. It says how many bytes the
-// whole push will upload, so that one that doesn't fit is refused at once.
+// PushSizeHeader is an optional header of a request that starts an upload to the registry. The value is the size of the
+// whole push in bytes, so that a push that doesn't fit is refused at once.
 const PushSizeHeader = "X-Lattice-Push-Size"
 
 // Limits for the tags of a project.
@@ -137,17 +136,17 @@ const (
 	MaxTagsPerImage = 20  // with the same name; then the oldest that no app uses is forgotten
 )
 
-// An ImageTag says which image a name stands for in the Compose services of a project. Like a tag in Docker's own store, it
-// moves only when the image is pulled or built. The tags of the cluster's registry also move with a push.
+// An ImageTag maps a name to an image for the Compose services of a project. As in Docker's own store, the tag moves
+// only when the image is pulled or built. The tags of the cluster's registry also move with a push.
 type ImageTag struct {
 	Name   string    `json:"name"`             // as in a Compose file, such as postgres:17 or shop-web
-	Image  string    `json:"image"`            // for Spec.Image: Name, or cluster/NAME@DIGEST if it was built
+	Image  string    `json:"image"`            // the value for Spec.Image: Name, or cluster/NAME@DIGEST for a built image
 	Digest string    `json:"digest,omitempty"` // sha256:…; empty for bundled images
-	At     time.Time `json:"at,omitzero"`      // when it was pulled or built; zero: unknown
-	Built  bool      `json:"built,omitempty"`  // by this project
+	At     time.Time `json:"at,omitzero"`      // when the image was pulled or built; zero if unknown
+	Built  bool      `json:"built,omitempty"`  // the image was built by this project
 }
 
-// IsFromCompose reports whether a is a Compose service, even one that was deployed before there was Spec.Compose.
+// IsFromCompose reports whether a is a Compose service, including services deployed before Spec.Compose existed.
 func (a *App) IsFromCompose() bool { return a.Compose || a.AppliedFrom != "" }
 
 // ComposeImage returns the name by which Docker Compose knows the image of a service.

@@ -18,53 +18,56 @@ const (
 	maxRepositoryInterval     = Duration(24 * time.Hour)
 )
 
-// WebhookPath is where every router accepts the webhooks of repositories, for any host name. The project's name follows it.
+// WebhookPath, followed by a project's name, is where every router accepts the webhooks of repositories, for any host
+// name.
 const WebhookPath = "/.well-known/lattice/webhook/"
 
-// A Repository is the branch of a Git repository that a project is deployed from. A project has at most one.
-// In a request, HiddenValue in place of a secret keeps the stored one.
+// A Repository is the branch of a Git repository that a project is deployed from. A project has at most one repository.
+// In a request, HiddenValue in place of a secret keeps the stored secret.
 type Repository struct {
-	Project string `json:"project"` // that is deployed; in a request, the one in the path counts
+	Project string `json:"project"` // the project to deploy; in a request, taken from the path
 
 	// URL is https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH. Credentials in an HTTPS URL are moved to Token.
 	URL string `json:"url"`
 
-	Branch   string   `json:"branch,omitempty"`   // empty: the repository's default branch when it is added
-	Path     string   `json:"path,omitempty"`     // of the directory or file to deploy, in the repository; empty: its root
-	Interval Duration `json:"interval,omitempty"` // between looks for new commits, from 1 second to 24 hours; 0: 1 minute
+	Branch   string   `json:"branch,omitempty"`   // empty: the default branch at the time when the repository is added
+	Path     string   `json:"path,omitempty"`     // the directory or file in the repository to deploy; empty: the root
+	Interval Duration `json:"interval,omitempty"` // the time between checks for new commits, from 1 second to 24 hours; 0: 1 minute
 
 	Variables map[string]string `json:"variables,omitempty" secret:"value"` // for the files, by name
 
 	Token  string `json:"token,omitempty" secret:"value"`   // for HTTPS: an access token, or USER:PASSWORD
 	CA     string `json:"ca,omitempty"`                     // for HTTPS: certificates (PEM) to trust besides the system's
-	SSHKey string `json:"ssh_key,omitempty" secret:"value"` // for SSH: a private key without a passphrase; empty: the cluster makes one
+	SSHKey string `json:"ssh_key,omitempty" secret:"value"` // for SSH: a private key without a passphrase; generated if empty
 
-	// HostKey is the fingerprint of the SSH server's key, as SHA256:…. Empty: the key that it has when the repository is added.
+	// HostKey is the fingerprint of the SSH server's key, as SHA256:…. The default is the key that the server presents
+	// when the repository is added.
 	HostKey string `json:"host_key,omitempty"`
 }
 
-// A RepositoryStatus is a Repository without its secrets, and how far its project has got.
+// A RepositoryStatus is a Repository without secrets, along with the progress of the project's deploys.
 type RepositoryStatus struct {
 	Repository
 
-	User      string `json:"user"`                 // who added it; deploys have this user's rights
+	User      string `json:"user"`                 // the user who added the repository, and whose rights deploys have
 	DeployKey string `json:"deploy_key,omitempty"` // the public key with which the brain logs in over SSH
 
 	Head   string `json:"head,omitempty"`   // the commit that the branch was last seen at; empty: not yet
-	Commit string `json:"commit,omitempty"` // the last one that was tried; empty: none yet
-	Deploy string `json:"deploy,omitempty"` // the ID of its deploy; empty: it didn't get that far
+	Commit string `json:"commit,omitempty"` // the last commit that was tried, if any
+	Deploy string `json:"deploy,omitempty"` // the ID of that commit's deploy; empty if no deploy was started
 	Done   bool   `json:"done"`             // the commit has been deployed or has failed, and isn't tried again
-	Error  string `json:"error,omitempty"`  // why it has failed
+	Error  string `json:"error,omitempty"`  // why the commit failed to deploy
 
 	CheckedAt    time.Time `json:"checked_at,omitzero"`    // when the leader last read the branch; zero: not yet
-	Problem      string    `json:"problem,omitempty"`      // why it can't read the branch or deploy it; it keeps trying
-	ProblemSince time.Time `json:"problem_since,omitzero"` // when that began
+	Problem      string    `json:"problem,omitempty"`      // why the branch can't be read or deployed; the brain keeps trying
+	ProblemSince time.Time `json:"problem_since,omitzero"` // when the problem began
 }
 
-// IsSettled reports whether the brain has nothing to do for now: it is done with the branch's newest commit, or has a problem.
+// IsSettled reports whether the brain has nothing to do for now, because the branch's newest commit has been handled or
+// there is a problem.
 func (s RepositoryStatus) IsSettled() bool { return s.Problem != "" || s.Done && s.Commit == s.Head }
 
-// A RepositoryWebhook is what a Git server needs to announce new commits.
+// A RepositoryWebhook holds the settings that a Git server needs to announce new commits.
 type RepositoryWebhook struct {
 	URL    string `json:"url"`                   // any other host name of a router works, too
 	Secret string `json:"secret" secret:"value"` // signs requests, or is sent in X-Gitlab-Token
@@ -75,7 +78,7 @@ type GitAddress struct {
 	SSH      bool
 	User     string // for SSH
 	HostPort string
-	Path     string // as the server gets it
+	Path     string // as sent to the server
 }
 
 var (
@@ -84,7 +87,8 @@ var (
 	badBranch  = regexp.MustCompile(`^[-/]|[\x00-\x20\x7f~^:?*\[\\]|\.\.`)
 )
 
-// ParseGitAddress parses the URL of a repository. Its errors are ErrInvalid, and don't quote it, as it may have a password.
+// ParseGitAddress parses the URL of a repository. Errors are ErrInvalid, and don't quote the URL, which may contain a
+// password.
 func ParseGitAddress(text string) (GitAddress, error) {
 	bad := Invalid("the URL of a repository must be https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH: " +
 		"only HTTPS and SSH are supported")
@@ -124,7 +128,7 @@ func ParseGitAddress(text string) (GitAddress, error) {
 // Name returns the repository's own name, such as shop for https://example.com/team/shop.git.
 func (a GitAddress) Name() string { return strings.TrimSuffix(path.Base(a.Path), ".git") }
 
-// WithDefaults returns r with its default interval, a clean path, and the credentials of its URL in Token.
+// WithDefaults returns r with the default interval, a clean path, and any credentials moved from URL to Token.
 func (r Repository) WithDefaults() Repository {
 	r.Interval = cmp.Or(r.Interval, DefaultRepositoryInterval)
 	r.Branch = strings.TrimPrefix(r.Branch, "refs/heads/")
@@ -147,7 +151,7 @@ func (r Repository) WithDefaults() Repository {
 	return r
 }
 
-// Validate returns an ErrInvalid unless r, which has its defaults, can be used. It doesn't parse keys and certificates.
+// Validate returns an ErrInvalid unless r can be used. Call WithDefaults first. Keys and certificates are not parsed.
 func (r Repository) Validate() error {
 	a, err := ParseGitAddress(r.URL)
 	switch {

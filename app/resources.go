@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// Resources returns what one instance of a takes on its cell.
+// Resources returns the resources that each instance of a takes on a cell.
 func (a *App) Resources() Resources {
 	return Resources{MemoryMB: a.MemoryMB, DiskMB: a.DiskMB, CPUMilli: a.CPUMilli, Containers: 1}
 }
@@ -18,9 +18,9 @@ func (r *Resources) Add(o Resources, n int) {
 	r.Containers += n * o.Containers
 }
 
-// CountedMemoryMB returns the memory in MiB that an instance without a limit counts with: what it uses, rounded up by
-// at most 1/16, so that small changes don't matter. While it sleeps, that's at least what it used before. It's 0 if the
-// instance has a limit or hasn't been measured.
+// CountedMemoryMB returns the memory, in MiB, charged to an instance without a limit: the actual usage, rounded up by
+// at most 1/16 so that small changes don't matter. A sleeping instance is charged at least as much as when awake. The
+// result is 0 if the instance has a limit or hasn't been measured.
 func (in *Instance) CountedMemoryMB() int {
 	switch {
 	case in.MemoryMB > 0:
@@ -31,8 +31,8 @@ func (in *Instance) CountedMemoryMB() int {
 	return roundedMB(in.MemoryBytes)
 }
 
-// AsleepMemoryMB returns the memory in MiB that a sleeping instance uses now: at least 1, and rounded as by CountedMemoryMB, but
-// not beyond its limit. It's 0 if the instance is awake.
+// AsleepMemoryMB returns the memory, in MiB, that a sleeping instance uses now: at least 1, rounded as in
+// CountedMemoryMB, and capped at the memory limit. The result is 0 if the instance is awake.
 func (in *Instance) AsleepMemoryMB() int {
 	if !in.Asleep() {
 		return 0
@@ -57,7 +57,7 @@ type InstanceUsage struct {
 	DiskBytes   int64
 }
 
-// SwapUsage sets the usage of an instance, and returns what it was.
+// SwapUsage sets the usage of an instance, and returns the previous usage.
 func (in *Instance) SwapUsage(u InstanceUsage) InstanceUsage {
 	old := InstanceUsage{in.MemoryBytes, in.CPUPercent, in.DiskBytes}
 	in.MemoryBytes, in.CPUPercent, in.DiskBytes = u.MemoryBytes, u.CPUPercent, u.DiskBytes

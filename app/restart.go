@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A RestartPolicy says whether an instance is started again when its process has ended. One whose
-// container is lost together with its cell, or that is unhealthy, is always replaced.
+// A RestartPolicy says whether an instance is restarted when the process exits. An instance that is unhealthy, or lost
+// along with a cell, is always replaced.
 type RestartPolicy string
 
 // Restart policies. In files and flags, RestartAlways may also be called "always".
@@ -25,8 +25,8 @@ func (r RestartPolicy) WithLimit(n int) RestartPolicy {
 	return r + RestartPolicy(":"+strconv.Itoa(n))
 }
 
-// StartsAgain reports whether an instance is started again that has ended by itself. failures is how often
-// it has failed in a row, this time included.
+// StartsAgain reports whether an instance that has exited by itself is restarted. failures is the number of consecutive
+// failures, including this exit.
 func (r RestartPolicy) StartsAgain(succeeded bool, failures int) bool {
 	policy, limit, limited := strings.Cut(string(r), ":")
 	most, _ := strconv.Atoi(limit)

@@ -10,8 +10,8 @@ type Strategy string
 
 // Rollout strategies.
 const (
-	Rolling  Strategy = "rolling"  // start new instances before stopping old ones, a few at a time
-	Recreate Strategy = "recreate" // stop all old instances before starting new ones
+	Rolling  Strategy = "rolling"  // start new instances before stopping old instances, a few at a time
+	Recreate Strategy = "recreate" // stop all old instances before starting new instances
 	Canary   Strategy = "canary"   // like Rolling, but pause after the first instance until promoted
 )
 
@@ -27,12 +27,13 @@ func (s Strategy) Caveat(a *App) string {
 // RolloutOptions configure a rollout.
 type RolloutOptions struct {
 	Strategy    Strategy `json:"strategy,omitempty"`      // empty: Rolling
-	MaxInFlight int      `json:"max_in_flight,omitempty"` // instances replaced at the same time; 0: a quarter of them, at least 1
+	MaxInFlight int      `json:"max_in_flight,omitempty"` // instances replaced at the same time; 0: a quarter of all instances, at least 1
 
 	// RenewVolumes gives a Compose service new containers with new anonymous volumes. The old volumes become orphans.
 	RenewVolumes bool `json:"renew_volumes,omitempty"`
 
-	// IgnoreDown replaces healthy instances without waiting for those that are down. It also applies to a rollout that is under way.
+	// IgnoreDown replaces healthy instances without waiting for instances that are down. The option also applies to a
+	// rollout in progress.
 	IgnoreDown bool `json:"ignore_down,omitempty"`
 }
 
@@ -54,17 +55,18 @@ type Rollout struct {
 	From      uint64       `json:"from"` // previous revision
 	To        uint64       `json:"to"`   // new revision
 	State     RolloutState `json:"state"`
-	Reason    string       `json:"reason,omitempty"` // why it failed
+	Reason    string       `json:"reason,omitempty"` // why the rollout failed
 	StartedAt time.Time    `json:"started_at"`
 	EndedAt   time.Time    `json:"ended_at,omitzero"`
 
 	Data RolloutData `json:"data,omitzero"`
 
-	// Down are the indexes of the instances that were down when it began, or when IgnoreDown was set, while others were healthy.
+	// Down lists the indexes of the instances that were down, while others were healthy, when the rollout began or
+	// IgnoreDown was set.
 	Down []int `json:"down,omitempty"`
 
-	// FromInstances is how many instances the app had at the revision From, if a memory quota might not
-	// allow more of them. 0: a failure leaves the number as it is.
+	// FromInstances is the number of instances that the app had at the revision From, recorded if a memory quota might
+	// not allow more at that revision. If 0, a failure leaves the number of instances unchanged.
 	FromInstances int `json:"from_instances,omitempty"`
 }
 
@@ -79,18 +81,19 @@ func (r *Rollout) InstancesAfterFailure(n int) int {
 // Ended reports whether r is finished, successfully or not.
 func (r *Rollout) Ended() bool { return r.State == RolloutDone || r.State == RolloutFailed }
 
-// Ignores reports whether r neither waits for the instance with an index, nor fails because of it. r may be nil.
+// Ignores reports whether the instance with the given index can neither delay nor fail r. r may be nil.
 func (r *Rollout) Ignores(index int) bool {
 	return r != nil && r.IgnoreDown && slices.Contains(r.Down, index)
 }
 
-// FailedWhileDown reports whether r has failed, perhaps only because of instances that were down before it. r may be nil.
+// FailedWhileDown reports whether r has failed, perhaps only because of instances that were already down. r may be nil.
 func (r *Rollout) FailedWhileDown() bool {
 	return r != nil && r.State == RolloutFailed && len(r.Down) > 0
 }
 
-// SwitchesToRecreate reports whether an update with these options, and no new revision, makes r go on with the
-// strategy Recreate. That frees a rollout whose new instances don't fit beside the old ones. r may be nil.
+// SwitchesToRecreate reports whether an update with these options, and no new revision, makes r continue with the
+// strategy Recreate. Switching unblocks a rollout that has no room for old and new instances side by side. r may be
+// nil.
 func (r *Rollout) SwitchesToRecreate(o RolloutOptions) bool {
 	return r != nil && r.State == RolloutRunning && o.Strategy == Recreate
 }
@@ -103,7 +106,7 @@ type Revision struct {
 	At    time.Time `json:"at"`
 	Cause string    `json:"cause"` // "create", "update", "restart", "secret", "service", "quota", "follow"
 
-	Commit string `json:"commit,omitempty"` // the hash of the commit that was deployed; empty: the change didn't come from one
+	Commit string `json:"commit,omitempty"` // the hash of the deployed commit, if the change came from a commit
 }
 
 // A RevisionKey identifies a Revision.
@@ -112,15 +115,14 @@ type RevisionKey struct {
 	Number uint64
 }
 
-// A CellDrain records that a user is draining a cell. Cells without one are
-// scheduled normally.
+// A CellDrain records that a user is draining a cell. Cells without such a record are scheduled normally.
 type CellDrain struct {
 	Cell        string    `json:"cell"`
 	Draining    bool      `json:"draining"`
 	MaxInFlight int       `json:"max_in_flight,omitempty"` // instances moved at the same time; 0: DefaultDrainInFlight
 	At          time.Time `json:"at"`
 
-	// ByAdmin means that the cell can't change or end the drain itself. Version 0.2.0 didn't record it.
+	// ByAdmin means that the cell can't change or end the drain itself. Version 0.2.0 didn't record this field.
 	ByAdmin bool `json:"by_admin,omitempty"`
 }
 
@@ -131,8 +133,8 @@ const DefaultDrainInFlight = 4
 // A DamagedRecord is a record of the store that can't be read.
 type DamagedRecord struct {
 	Kind, Key string // such as apps and web
-	Problem   string // says what is lost and what to do
-	Lost      bool   // it is an app, of which no revision is left either
+	Problem   string // describes the loss, with advice
+	Lost      bool   // the record is an app, and no revision of the app is left either
 }
 
 // Validate returns an ErrInvalid unless o is valid.

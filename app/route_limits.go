@@ -7,15 +7,16 @@ import (
 	"strings"
 )
 
-// Limits for the routes of a project, which every router keeps in memory. They apply to users who are limited to projects.
+// Limits for the routes of a project, which every router keeps in memory. The limits apply to users who are limited to
+// projects.
 const (
-	MaxProjectRoutes     = 2000    // HTTP, TCP and UDP routes, including the default ones
+	MaxProjectRoutes     = 2000    // HTTP, TCP and UDP routes, including default routes
 	MaxProjectRouteBytes = 8 << 20 // of their paths and options, as JSON
 )
 
-// CheckRouteLimits returns an error if who may not change an app's routes from before to after, because of what they
-// cost the routers. before is the zero App for a new one, and others are the remaining apps of its project. A
-// change that adds nothing is always allowed. The error is ErrInvalid for a password hash, and otherwise ErrForbidden.
+// CheckRouteLimits returns an error if who may not change an app's routes from before to after, because of the load on
+// the routers. before is the zero App for a new app, and others are the remaining apps in the project. A change that
+// adds nothing is always allowed. The error is ErrInvalid for a costly password hash, and otherwise ErrForbidden.
 func CheckRouteLimits(who Principal, before, after App, others []App) error {
 	had := costlyPasswords(before)
 	for _, p := range costlyPasswords(after) {
@@ -92,7 +93,7 @@ func costlyPasswords(a App) []costlyPassword {
 	return all
 }
 
-// PasswordFindings reports the password hashes of a that would be refused if they were new.
+// PasswordFindings reports the password hashes of a that are too costly to be accepted as new hashes.
 func PasswordFindings(a App) []Finding {
 	var all []Finding
 	for _, p := range costlyPasswords(a) {

@@ -28,15 +28,14 @@ type LoadBalancing string
 // Load balancer policies.
 const (
 	RoundRobin       LoadBalancing = "round-robin"
-	LeastConnections LoadBalancing = "least-connections" // requests and tunnels count until they end
+	LeastConnections LoadBalancing = "least-connections" // counts open requests and tunnels
 
-	// HashBalance is consistent hashing with bounded load: requests with the
-	// same HashOn value go to the same instance unless it has 25 % more than
-	// its fair share.
+	// HashBalance is consistent hashing with bounded load: requests with the same HashOn value go to the same instance,
+	// unless that instance has 25 % more than a fair share.
 	HashBalance LoadBalancing = "hash"
 )
 
-// DefaultStickyCookie is the name of the cookie for sticky sessions if the user doesn't choose one.
+// DefaultStickyCookie is the default name of the cookie for sticky sessions.
 const DefaultStickyCookie = "lattice-instance"
 
 // RouteOptions configure how the router handles requests of a route. Zero
@@ -47,7 +46,7 @@ type RouteOptions struct {
 	HashOn        string        `json:"hash_on,omitempty"`  // for HashBalance: "header:NAME", "cookie:NAME" or "client-ip"
 	// name of the cookie the router sets for session affinity (sticky sessions); true: DefaultStickyCookie
 	StickyCookie string   `json:"sticky,omitempty"`
-	SlowStart    Duration `json:"slow_start,omitempty"` // time in which a new instance ramps up to its full share of requests
+	SlowStart    Duration `json:"slow_start,omitempty"` // the time in which a new instance ramps up to a full share of requests
 
 	MaxConnections int `json:"max_connections,omitempty"` // concurrent requests and tunnels per instance; 0: no limit
 
@@ -61,7 +60,7 @@ type RouteOptions struct {
 	// for all clients together, such as "100/s", "30/m" or "500/h"; empty: no limit
 	RateLimit       string `json:"rate_limit,omitempty"`
 	RateBurst       int    `json:"rate_burst,omitempty"`        // requests allowed at once; defaults to one second's worth, at least 1
-	ClientRateLimit string `json:"client_rate_limit,omitempty"` // the same per client address
+	ClientRateLimit string `json:"client_rate_limit,omitempty"` // like RateLimit, but for each client address
 	ClientRateBurst int    `json:"client_rate_burst,omitempty"` // requests that a client may send at once; see ClientRateLimit
 
 	RequestHeaders  *HeaderRules `json:"request_headers,omitempty"`
@@ -145,8 +144,8 @@ func cloneOrNil(s []string) []string {
 // isZero reports whether all options have their defaults.
 func (o *RouteOptions) isZero() bool { return reflect.ValueOf(*o).IsZero() }
 
-// ParseRate parses a rate such as "100/s", "30/m" or "500/h" and returns it
-// in requests per second. An empty text is 0. Errors are ErrInvalid.
+// ParseRate converts a rate such as "100/s", "30/m" or "500/h" to requests per second. An empty text is 0. Errors are
+// ErrInvalid.
 func ParseRate(text string) (perSecond float64, err error) {
 	if text == "" {
 		return 0, nil
@@ -233,7 +232,7 @@ func (kv *keyValues) addHeaderRules(key string, h *HeaderRules, shown func(strin
 	kv.addText("remove-"+key, strings.Join(h.Remove, ","))
 }
 
-// RoutesText lists the HTTP routes as they are typed, with the secrets of their options redacted.
+// RoutesText lists the HTTP routes in command-line syntax, with secrets in their options redacted.
 func (a App) RoutesText() string {
 	switch {
 	case a.NoRoutes:

@@ -7,10 +7,8 @@ import (
 	"strings"
 )
 
-// Set sets an option from its command-line form: a key from RouteOptionKeys
-// and a value. An empty value resets the option. Options with several values
-// get one more with each call. Errors are ErrInvalid and never contain
-// passwords.
+// Set sets an option given in command-line form: a key from RouteOptionKeys and a value. An empty value resets the
+// option. For options with several values, each call adds a value. Errors are ErrInvalid and never contain passwords.
 func (o *RouteOptions) Set(key, value string) error {
 	set, ok := o.setters()[key]
 	if !ok {

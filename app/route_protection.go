@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// A protection is the password or the allow list of a route. A deploy only removes those that a deploy has set.
+// A protection is the password or the allow list of a route. A deploy only removes protections that a deploy has set.
 type protection struct {
 	route  Route
 	option string // a key of RouteOptions.Set
@@ -71,7 +71,8 @@ func (a App) accessPassword() protection {
 	return protection{Route{Options: &RouteOptions{BasicAuth: a.Access.BasicAuth}}, passwordOption}
 }
 
-// WithFileProtections returns a, which comes from a file, with FileProtections for all its passwords and allow lists.
+// WithFileProtections returns a, which comes from a file, with all passwords and allow lists recorded in
+// FileProtections.
 func (a App) WithFileProtections() App {
 	a.FileProtections = nil
 	for _, p := range protectionsOf(append(slices.Clone(a.Routes), a.accessPassword().route)...) {
@@ -94,8 +95,9 @@ func (a App) manualProtections() []protection {
 // HasManualProtections reports whether a route of a has a password or an allow list that no file is known to have set.
 func (a App) HasManualProtections() bool { return len(a.manualProtections()) > 0 }
 
-// KeepProtections returns a with the passwords and allow lists that now has, except those that a file has set. a is about to replace
-// now, which has another name if the app is being renamed. The notes tell the user what is kept, and how to remove it.
+// KeepProtections returns a with the passwords and allow lists of now that no file has set. now is the app that a is
+// about to replace, and has another name during a rename. The notes tell the user which protections are kept, and how
+// to remove each.
 func (a App) KeepProtections(now App) (kept App, notes []string) {
 	password := now.accessPassword()
 	if a.Access.BasicAuth == nil && len(password.values()) > 0 && !now.isFromFile(password) {
@@ -129,8 +131,9 @@ func (a App) KeepProtections(now App) (kept App, notes []string) {
 	return a, append(notes, a.protectionNotes()...)
 }
 
-// routesInPlaceOfDefaults returns routes for a, whose file has none, because default routes can't have options. They are those of now
-// at default or protected hosts, without what the file has set.
+// routesInPlaceOfDefaults returns explicit routes for an app whose file defines no routes, because default routes can't
+// have options. The result is the routes of now at default or protected hosts, without the protections that the file
+// has set.
 func (a App) routesInPlaceOfDefaults(now App) (routes []Route) {
 	if a.Name == now.Name {
 		a.HostLabel = now.HostLabel
@@ -179,8 +182,8 @@ func (a App) hostAfterRename(r Route, now App) string {
 // portOf returns the port that a route leads to, or 0 if the image decides.
 func (a App) portOf(r Route) int { return cmp.Or(r.Port, cmp.Or(a.Ports...)) }
 
-// hostsToProtect returns the hosts of a that need p, a protection of now: its own, those that would be a new way to its port, and all
-// new ones if its own is gone.
+// hostsToProtect returns the hosts of a that need p, a protection of now: the protected host, any host that would be a
+// new way to the protected port, and all new hosts if the protected host is gone.
 func (a App) hostsToProtect(p protection, now App) (hosts []string) {
 	own := a.hostAfterRename(p.route, now)
 	isGone := !slices.ContainsFunc(a.Routes, func(r Route) bool { return r.Host == own })
@@ -204,7 +207,8 @@ func (a App) formerRoutes(host string, now App) []Route {
 	return slices.DeleteFunc(slices.Clone(now.Routes), func(r Route) bool { return a.hostAfterRename(r, now) != host })
 }
 
-// protect gives p, a protection of now, to its path at a host of a, and to the new routes below that path. It modifies a.Routes.
+// protect applies p, a protection of now, to the same path at a host of a, and to the new routes below that path.
+// a.Routes is modified.
 func (a *App) protect(host string, p protection, now App) {
 	pathOf := func(r Route) string { return strings.TrimRight(r.Path, "/") }
 	path := pathOf(p.route)

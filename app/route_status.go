@@ -23,29 +23,28 @@ type RouteStatus struct {
 	Connections *PortRouteStats `json:"connections,omitempty"` // of a PortRoute
 }
 
-// A Backend is a port of an instance, as a router sees it.
+// A Backend is a router's view of a port of an instance.
 type Backend struct {
 	App      string    `json:"app"`
 	Index    int       `json:"index"`
-	Instance string    `json:"instance"` // unique per container: its GUID, or the ID of the placement if it has none
+	Instance string    `json:"instance"` // unique per container: the GUID, or else the ID of the placement
 	Port     int       `json:"port"`     // of the container
 	Addr     string    `json:"address"`  // host:port where the router connects
 	Protocol Transport `json:"protocol,omitempty"`
 
-	StopsWhenIdle bool `json:"stops_when_idle,omitempty"` // connecting to it may take as long as a start
+	StopsWhenIdle bool `json:"stops_when_idle,omitempty"` // connecting may take as long as starting the instance
 }
 
 // A BackendStatus is the current state of a Backend in one or more routers.
 type BackendStatus struct {
 	Backend
 	InFlight int  `json:"in_flight"`         // open requests and connections
-	Ejected  bool `json:"ejected,omitempty"` // outlier ejection: gets no requests because connections to it failed
+	Ejected  bool `json:"ejected,omitempty"` // outlier ejection: the backend gets no requests because connections failed
 
-	EjectedBy []string `json:"ejected_by,omitempty"` // cells whose routers have ejected it
+	EjectedBy []string `json:"ejected_by,omitempty"` // the cells whose routers have ejected the backend
 }
 
-// AddPortStats adds the counts of a cell's router if they belong to the same
-// PortRoute.
+// AddPortStats adds the counts from a cell's router to r. Counts for a different PortRoute are ignored.
 func (r *RouteStatus) AddPortStats(cell string, c PortRouteStats) {
 	if r.ExternalPort == 0 || r.ExternalPort != c.ExternalPort || r.Protocol != c.Protocol ||
 		r.Address != c.Address || r.Host != c.SNI || len(r.Apps) != 1 || r.Apps[0] != c.App {
@@ -86,11 +85,11 @@ type RouterStats struct {
 	Reclaimed            uint64 `json:"reclaimed,omitempty"`               // idle connections and UDP flows closed to make room
 
 	Apps       map[string]RequestStats `json:"apps,omitempty"`         // apps that have a route
-	Backends   []BackendStatus         `json:"backends,omitempty"`     // those with open requests or connections, or ejected
+	Backends   []BackendStatus         `json:"backends,omitempty"`     // the backends that are ejected or have open requests or connections
 	PortRoutes []PortRouteStats        `json:"tcp,omitempty"`          // by port
 	PortsInUse []PortInUse             `json:"ports_in_use,omitempty"` // ports that other programs have
 
-	Floating map[string]bool `json:"floating,omitempty"` // whether it holds each of its floating addresses
+	Floating map[string]bool `json:"floating,omitempty"` // whether the router holds each configured floating address
 }
 
 // RequestStats are the request counters of an app.
@@ -100,8 +99,8 @@ type RequestStats struct {
 	TotalSeconds  float64   `json:"took"`    // sum of all durations, in seconds
 }
 
-// PortRouteStats are the connection counters of a PortRoute. The connections of a
-// UDP route are its sessions: the packets from and to the same port of a client.
+// PortRouteStats are the connection counters of a PortRoute. For a UDP route, the packets from and to the same client
+// port count as a connection.
 type PortRouteStats struct {
 	ExternalPort int        `json:"external"` // port of the router
 	Protocol     Transport  `json:"protocol,omitempty"`
@@ -111,7 +110,7 @@ type PortRouteStats struct {
 	Problem      string     `json:"problem,omitempty"` // why the port could not be opened
 	Open         int        `json:"open"`              // connections
 	Total        uint64     `json:"total"`             // connections since the router started
-	Failed       uint64     `json:"failed"`            // no instance accepted them, or the connection limit was reached
+	Failed       uint64     `json:"failed"`            // connections that no instance accepted, or that exceeded the limit
 	Received     uint64     `json:"received"`          // bytes from clients
 	Sent         uint64     `json:"sent"`              // bytes to clients
 }

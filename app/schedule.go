@@ -12,8 +12,7 @@ const (
 	MaxScheduleHistory = 20 // entries
 )
 
-// ConcurrencyPolicy is what a schedule does when its previous task is still
-// running.
+// A ConcurrencyPolicy says how a schedule behaves when the previous task is still running.
 type ConcurrencyPolicy string
 
 // Concurrency policies.
@@ -31,7 +30,7 @@ type Schedule struct {
 	TimeZone    string            `json:"zone,omitempty"`        // time zone of Cron, such as Europe/Berlin; empty: UTC
 	Concurrency ConcurrencyPolicy `json:"concurrency,omitempty"` // empty: AllowConcurrent
 	KeepTasks   int               `json:"keep,omitempty"`        // finished tasks to keep; 0: DefaultKeepTasks
-	Task        Task              `json:"task"`                  // template; its tasks are named NAME-1, NAME-2, …
+	Task        Task              `json:"task"`                  // the template for the tasks, which are named NAME-1, NAME-2, …
 
 	// Fields below are set by the brain.
 
@@ -41,19 +40,20 @@ type Schedule struct {
 	Runs      uint64        `json:"runs"`              // number of tasks created; the latest is NAME-Runs
 	History   []ScheduleRun `json:"history,omitempty"` // recent runs
 
-	// NewerImage says that the tag of its image has moved in the cluster's registry. Its tasks still run the former image.
+	// NewerImage means that the image's tag has moved in the cluster's registry. The schedule's tasks still run the
+	// former image.
 	NewerImage bool `json:"newer_image,omitempty"`
 }
 
-// A ScheduleRun is the outcome of one scheduled time.
+// A ScheduleRun is the outcome of a scheduled run.
 type ScheduleRun struct {
 	At     time.Time `json:"at"`               // scheduled time
-	Task   string    `json:"task,omitempty"`   // name of the created task; empty: none
+	Task   string    `json:"task,omitempty"`   // the name of the created task, if any
 	Missed int       `json:"missed,omitempty"` // scheduled times before At that were missed while the brain was down
-	Note   string    `json:"note,omitempty"`   // why no task was created, or what happened to the previous one
-	State  State     `json:"state,omitempty"`  // of the task; empty: it was deleted before it finished
+	Note   string    `json:"note,omitempty"`   // why no task was created, or how the previous task was handled
+	State  State     `json:"state,omitempty"`  // the task's state; empty if the task was deleted before finishing
 	Failed bool      `json:"failed,omitempty"`
-	Reason string    `json:"reason,omitempty"` // why it failed
+	Reason string    `json:"reason,omitempty"` // why the task failed
 }
 
 // WithDefaults returns the user's part of s with defaults for all unset

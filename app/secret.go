@@ -17,12 +17,11 @@ const (
 // SecretsDir is where containers find their secrets, unless the app says otherwise.
 const SecretsDir = "/run/secrets"
 
-// defaultSecretMode is what Docker uses. Entrypoints of many images read secrets only after they
-// have dropped to another user.
+// defaultSecretMode is the same as in Docker. The entrypoints of many images read secrets only after switching to
+// another user.
 const defaultSecretMode = "0444"
 
-// A SecretFile is a read-only file in each container of an app that has the content of a secret.
-// It is only in memory.
+// A SecretFile is a read-only, in-memory file that holds a secret in each container of an app.
 type SecretFile struct {
 	Secret string `json:"secret"`         // name of a secret of the app's project
 	Path   string `json:"path,omitempty"` // in the container; empty: Secret in SecretsDir; relative: in SecretsDir
@@ -36,7 +35,7 @@ func ParseSecretFile(text string) SecretFile {
 	return SecretFile{Secret: name, Path: at}.withDefaults()
 }
 
-// String returns f in the syntax of ParseSecretFile, with the mode and owner if they are unusual.
+// String returns f in the syntax of ParseSecretFile, followed by any non-default mode and owner.
 func (f SecretFile) String() string {
 	text := f.Secret
 	if f.Path != path.Join(SecretsDir, f.Secret) {
@@ -69,19 +68,18 @@ func secretsWithDefaults(files []SecretFile) []SecretFile {
 	return files
 }
 
-// A Secret describes a secret without its content, which only the containers that use it can
-// read.
+// A Secret is the metadata of a secret. Only the containers that use the secret can read the content.
 type Secret struct {
 	Name      string    `json:"name"` // unique: NAME or NAME.PROJECT
 	ChangedAt time.Time `json:"changed_at"`
 	UsedBy    []string  `json:"used_by"` // apps, tasks and schedules
 }
 
-// A StoredSecret is a version of a secret. The newest one is in force. Older ones are kept as
-// long as a revision refers to them.
+// A StoredSecret is a version of a secret. The newest version is in force. Older versions are kept while referenced by
+// a revision.
 type StoredSecret struct {
 	Name      string    `json:"name"`    // as in Secret
-	Version   string    `json:"version"` // keyed digest of the content, which is no help in guessing it
+	Version   string    `json:"version"` // a keyed digest, which doesn't help in guessing the content
 	Encrypted []byte    `json:"sealed"`
 	At        time.Time `json:"at"`
 }

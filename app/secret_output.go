@@ -5,20 +5,20 @@ import (
 	"strings"
 )
 
-// What a build or a deploy prints can quote build arguments, variables and files, and so can its error and the image that it
-// makes. This file says who reads that output, and where it is.
+// The output of a build or a deploy can quote build arguments, variables and files, and so can the error and the
+// resulting image. This file defines who may read that output, and which values contain it.
 
-// ReadsSecrets reports whether who may see the secrets of its projects, and the output that can hold them.
+// ReadsSecrets reports whether who may see secrets, and output that can contain secrets, in accessible projects.
 func (who Principal) ReadsSecrets() bool { return who.CanEdit() }
 
-// WithheldReason replaces the error of a build or deploy for those who don't read secrets.
+// WithheldReason replaces the error of a build or deploy for users who may not read secrets.
 const WithheldReason = "only editors can see why it has failed"
 
 // buildPrefix begins the name of every build's task.
 const buildPrefix = "build-"
 
-// ReadsLog reports whether who may read the log with a name. A build's lines can arrive after its task is gone, so every name that
-// a build can have counts as one, unless isOrdinary knows it as an app or another kind of task.
+// ReadsLog reports whether who may read the named log. A build's lines can arrive after the task is gone, so every name
+// that a build could have is treated as a build, unless isOrdinary recognizes an app or another kind of task.
 func (who Principal) ReadsLog(name string, isOrdinary func(name string) bool) bool {
 	if !who.Sees(name) {
 		return false
@@ -70,7 +70,8 @@ func (t *Task) WithholdOutput() {
 	}
 }
 
-// withoutBuildError returns the JSON of a BuildResult with WithheldReason as its error, if it has one. It's "" for any other text.
+// withoutBuildError returns the JSON of a BuildResult with any error replaced by WithheldReason, or "" if text is not a
+// BuildResult.
 func withoutBuildError(text string) string {
 	var result BuildResult
 	if json.Unmarshal([]byte(text), &result) != nil {
@@ -85,6 +86,6 @@ func withoutBuildError(text string) string {
 
 // Placeholders for secrets.
 const (
-	RedactedValue = "****"     // the user may not see it
-	HiddenValue   = "(hidden)" // the output leaves it out for all users
+	RedactedValue = "****"     // the user may not see the secret
+	HiddenValue   = "(hidden)" // the output omits the secret for all users
 )

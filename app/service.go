@@ -16,31 +16,32 @@ const (
 	MaxServiceBindings = 100      // length of Spec.Services
 )
 
-// A Service is what apps need to know to use a database or the like. Apps that are bound to it
-// find it in the variable VCAP_SERVICES, as in Cloud Foundry.
+// A Service holds the details that apps need to use a database or the like. Bound apps find the service in the variable
+// VCAP_SERVICES, as in Cloud Foundry.
 type Service struct {
 	Name string `json:"name"` // unique: NAME or NAME.PROJECT
 	ServiceSpec
 	ChangedAt time.Time `json:"changed_at"`
 	UsedBy    []string  `json:"used_by"`           // apps, tasks and schedules
-	Problem   string    `json:"problem,omitempty"` // why the ServiceSpec can't be read; empty: it can
+	Problem   string    `json:"problem,omitempty"` // why the ServiceSpec can't be read; normally empty
 }
 
-// A ServiceSpec is the part of a Service that users set. It is stored and sent to cells as a secret,
-// see ServiceSecret.
+// A ServiceSpec is the part of a Service that users set. The spec is stored and sent to cells as a secret, see
+// ServiceSecret.
 type ServiceSpec struct {
-	Credentials map[string]json.RawMessage `json:"credentials,omitempty"`  // secret: never in lists
-	Tags        []string                   `json:"tags,omitempty"`         // by which libraries find it, such as postgres
-	DisplayName string                     `json:"display_name,omitempty"` // any text that replaces its name in VCAP_SERVICES and for cf
+	Credentials map[string]json.RawMessage `json:"credentials,omitempty"` // secret: never in lists
+	Tags        []string                   `json:"tags,omitempty"`        // tags by which libraries find the service, such as postgres
+	// DisplayName is arbitrary text that replaces the service's name in VCAP_SERVICES and for cf.
+	DisplayName string `json:"display_name,omitempty"`
 
-	App  string `json:"app,omitempty"`  // the app of the same project that is the service, without .PROJECT; empty: none
-	Port int    `json:"port,omitempty"` // of App; 0: the brain sets its primary port
+	App  string `json:"app,omitempty"`  // the app in the same project that provides the service, if any, without .PROJECT
+	Port int    `json:"port,omitempty"` // a port of App; if 0, the brain fills in the primary port
 }
 
 // A ServiceBinding gives an app the credentials of a service.
 type ServiceBinding struct {
 	Service string `json:"service"`        // name of a service of the app's project
-	Name    string `json:"name,omitempty"` // under which the app finds it; defaults to the service's name
+	Name    string `json:"name,omitempty"` // the name under which the app finds the service; defaults to the service's name
 }
 
 func (b ServiceBinding) String() string {
@@ -56,7 +57,7 @@ const servicePrefix = "service:"
 // ServiceSecret returns the name of the secret that has the ServiceSpec of a service.
 func ServiceSecret(service string) string { return servicePrefix + service }
 
-// SecretService is the opposite of ServiceSecret. It returns false for other secrets.
+// SecretService is the inverse of ServiceSecret. ok is false for other secrets.
 func SecretService(secret string) (service string, ok bool) {
 	return strings.CutPrefix(secret, servicePrefix)
 }
@@ -73,12 +74,12 @@ func (s *Spec) UsedSecrets() []string {
 	return all
 }
 
-// Unbind removes the binding to a service, if there is one. It doesn't change the old list.
+// Unbind removes the binding to a service, if any. The old slice is not modified.
 func (s *Spec) Unbind(service string) {
 	s.Services = slices.DeleteFunc(slices.Clone(s.Services), func(b ServiceBinding) bool { return b.Service == service })
 }
 
-// Bind adds a binding, or replaces the one to the same service. It doesn't change the old list.
+// Bind adds a binding, replacing any binding to the same service. The old slice is not modified.
 func (s *Spec) Bind(b ServiceBinding) {
 	if !slices.Contains(s.Services, b) {
 		s.Unbind(b.Service)
@@ -129,7 +130,7 @@ func (p *problems) services(all []ServiceBinding) {
 // GUID identifies s in VCAP_SERVICES.
 func (s Service) GUID() string { return DeriveGUID("service", s.Name) }
 
-// DrainName is the unique name of the log drain that cf adds for the apps that are bound to s. It's removed with s.
+// DrainName returns the unique name of the log drain that cf adds for the apps bound to s. The drain is removed with s.
 func (s Service) DrainName() string { return JoinName("service-"+s.GUID()[:8], ProjectOf(s.Name)) }
 
 // BindingGUID identifies the binding of s to an app with this unique name.
@@ -141,8 +142,8 @@ func (s Service) InstanceName() string {
 	return cmp.Or(s.DisplayName, name)
 }
 
-// AllCredentials returns what bound apps get: Credentials, and if the service is an app, its host
-// name and port unless Credentials has others. The result is never nil.
+// AllCredentials returns the credentials that bound apps get. If the service is an app, the result includes that app's
+// host name and port, unless overridden in Credentials. The result is never nil.
 func (s Service) AllCredentials() map[string]json.RawMessage {
 	all := map[string]json.RawMessage{}
 	if s.App != "" {
@@ -153,8 +154,8 @@ func (s Service) AllCredentials() map[string]json.RawMessage {
 	return all
 }
 
-// VCAPServices returns the value of VCAP_SERVICES for a. get returns a service by its name in the
-// project; its errors are passed on. The error is ErrInvalid if the value is too long for a variable.
+// VCAPServices returns the value of VCAP_SERVICES for a. get looks a service up by name within the project; errors from
+// get are passed on. The error is ErrInvalid if the value is too long for a variable.
 func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, error) {
 	const label = "user-provided"
 	all := map[string][]any{}

@@ -8,7 +8,7 @@ import (
 	"lattice/app/human"
 )
 
-// Limits of Scale.SleepAfter, unless it is 0.
+// Limits for a nonzero Scale.SleepAfter.
 const (
 	MinSleepAfter = time.Second
 	MaxSleepAfter = 30 * 24 * time.Hour
@@ -17,24 +17,24 @@ const (
 // MaxSleepPaths limits Routing.SleepPaths, which routers compare with each request.
 const MaxSleepPaths = 16
 
-// A SleepMode says what happens to an idle app. Empty: what its project says, or else SleepFreeze.
+// A SleepMode says how an idle app sleeps. The empty value selects the project's mode, or else SleepFreeze.
 type SleepMode string
 
 // Sleep modes.
 const (
-	SleepFreeze SleepMode = "freeze" // its processes are frozen, and later moved to swap if the cell has some
-	SleepStop   SleepMode = "stop"   // its container is stopped, and started again at the same address
-	SleepNever  SleepMode = "never"  // it stays awake, whatever its project says
+	SleepFreeze SleepMode = "freeze" // the processes are frozen, and later moved to swap if the cell has swap
+	SleepStop   SleepMode = "stop"   // the container is stopped, and started again at the same address
+	SleepNever  SleepMode = "never"  // the app stays awake, regardless of the project's settings
 )
 
-// A SleepPolicy is when and how an app sleeps, with its project's settings applied. The zero value means never.
+// A SleepPolicy says when and how an app sleeps, with the project's settings applied. The zero value means never.
 type SleepPolicy struct {
-	After Duration `json:"after"`          // without use from outside of its group
+	After Duration `json:"after"`          // the time without use from outside the group before sleeping
 	Stop  bool     `json:"stop,omitempty"` // SleepStop, and not SleepFreeze
 }
 
-// SleepPolicy returns when and how a sleeps. p is its project. An app in its cell's network never does, because its
-// connections can't be told from others, and nor does the container of 'compose run'.
+// SleepPolicy returns when and how a sleeps, given a's project p. Containers of 'compose run' never sleep. Nor do apps
+// in the cell's network, whose connections can't be told from other traffic.
 func (a *App) SleepPolicy(p Project) SleepPolicy {
 	after, mode := cmp.Or(a.SleepAfter, p.SleepAfter), cmp.Or(a.SleepMode, p.SleepMode)
 	if after == 0 || mode == SleepNever || a.HostNetwork || a.Origin.OneOff {
@@ -43,8 +43,8 @@ func (a *App) SleepPolicy(p Project) SleepPolicy {
 	return SleepPolicy{After: after, Stop: mode == SleepStop}
 }
 
-// SleepGroup returns a key that apps have in common if they sleep and wake together, as a project's sleeping apps
-// do. In the default project, each app is on its own.
+// SleepGroup returns a key that is shared by apps that sleep and wake together, as a project's sleeping apps do. In the
+// default project, each app is a separate group.
 func SleepGroup(name string) string {
 	if project := ProjectOf(name); project != DefaultProject {
 		return "." + project
@@ -52,23 +52,24 @@ func SleepGroup(name string) string {
 	return name
 }
 
-// A SleepOrder tells a cell when an instance may sleep. The cell judges the instances of the group that it runs itself.
+// A SleepOrder tells a cell when an instance may sleep. The cell itself decides whether the group's local instances are
+// idle.
 type SleepOrder struct {
 	SleepPolicy
-	Group []string `json:"group"` // unique names of the apps that sleep together, in order, including this one
+	Group []string `json:"group"` // the sorted unique names of the apps that sleep together, including this app
 
 	Elsewhere Elsewhere `json:"elsewhere,omitempty"`
 	Busy      string    `json:"busy,omitempty"` // with ElsewhereBusy: APP/INDEX of an instance that isn't idle
 }
 
-// Elsewhere is the state of a group's instances on other cells. Empty: there are none.
+// Elsewhere is the state of a group's instances on other cells, or empty if there are no such instances.
 type Elsewhere string
 
 // Values of Elsewhere.
 const (
 	ElsewhereIdle    Elsewhere = "idle"    // all are idle or asleep
-	ElsewhereBusy    Elsewhere = "busy"    // one keeps the group awake
-	ElsewhereUnknown Elsewhere = "unknown" // a cell hasn't reported: what sleeps goes on sleeping, and the rest stays awake
+	ElsewhereBusy    Elsewhere = "busy"    // an instance keeps the group awake
+	ElsewhereUnknown Elsewhere = "unknown" // a cell hasn't reported: sleeping instances stay asleep, and the rest stay awake
 )
 
 // A SleepState is how far an instance is from sleeping.
@@ -76,33 +77,33 @@ type SleepState string
 
 // Sleep states.
 const (
-	SleepAwake  SleepState = "awake" // it is starting or in use, or was used less than SleepPolicy.After ago
-	SleepIdle   SleepState = "idle"  // it would sleep, but something else keeps it awake
+	SleepAwake  SleepState = "awake" // starting, in use, or used less than SleepPolicy.After ago
+	SleepIdle   SleepState = "idle"  // ready to sleep, but kept awake by something else
 	SleepAsleep SleepState = "asleep"
 )
 
-// A SleepStatus is what a cell reports about an instance with a SleepOrder. A sleeping instance is Running, and keeps its
-// address and its routes. Reports share the value, so it's replaced and never changed.
+// A SleepStatus is a cell's report about an instance with a SleepOrder. A sleeping instance is Running, with the same
+// address and routes. Reports share the value, which must be replaced rather than modified.
 type SleepStatus struct {
-	SleepPolicy            // in effect on the cell; while it sleeps, Stop says whether it really was stopped
+	SleepPolicy            // in effect on the cell; during sleep, Stop says whether the container really was stopped
 	State       SleepState `json:"state"`
-	Since       time.Time  `json:"since,omitzero"` // when it last fell asleep or woke; zero: it has never slept
+	Since       time.Time  `json:"since,omitzero"` // when the instance last fell asleep or woke; zero before the first sleep
 
 	// WokenBy and UsedBy are nouns such as "a request through a router" or "a connection from api.shop".
-	WokenBy string    `json:"woken_by,omitempty"` // what ended its last sleep
-	UsedBy  string    `json:"used_by,omitempty"`  // its last use; empty: none since it was started, or since Lattice was
+	WokenBy string    `json:"woken_by,omitempty"` // the cause of the last wake-up
+	UsedBy  string    `json:"used_by,omitempty"`  // the last use; empty if unused since the instance or Lattice started
 	UsedAt  time.Time `json:"used_at,omitzero"`   // the time from which After counts; may be as old as the last report
 
-	// KeptAwakeBy is set while it's SleepIdle, or something is open. It is a clause such as "web.shop/0 is in use" or
-	// "a session is open".
+	// KeptAwakeBy is a clause such as "web.shop/0 is in use" or "a session is open", set while the state is SleepIdle
+	// or something is open.
 	KeptAwakeBy string `json:"kept_awake_by,omitempty"`
 
-	Swapped    bool  `json:"swapped,omitempty"`     // it is asleep, and its memory was moved to swap
-	AwakeBytes int64 `json:"awake_bytes,omitempty"` // the largest Instance.MemoryBytes with which it has fallen asleep
+	Swapped    bool  `json:"swapped,omitempty"`     // the sleeping instance's memory was moved to swap
+	AwakeBytes int64 `json:"awake_bytes,omitempty"` // the largest Instance.MemoryBytes measured when falling asleep
 }
 
-// StopsWhenIdle reports whether the instance may be stopped, so that its cell answers no connection until it has started
-// again. That doesn't change when it falls asleep or wakes.
+// StopsWhenIdle reports whether the instance may be stopped for sleep, in which case the cell answers no connection
+// until the instance has restarted. The result is the same whether the instance is asleep or awake.
 func (in *Instance) StopsWhenIdle() bool { return in.Sleep != nil && in.Sleep.Stop }
 
 // sleep checks the settings of an app or a project.
@@ -139,7 +140,8 @@ func (p SleepPolicy) String() string {
 	return fmt.Sprintf("after %s (%s)", p.After, SleepFreeze)
 }
 
-// Depth says how an instance sleeps: "frozen", "in swap" or "stopped". It is empty if s is nil, or the instance is awake.
+// Depth says how an instance sleeps: "frozen", "in swap" or "stopped". The result is empty if s is nil or the instance
+// is awake.
 func (s *SleepStatus) Depth() string {
 	switch {
 	case s == nil || s.State != SleepAsleep:
@@ -152,7 +154,8 @@ func (s *SleepStatus) Depth() string {
 	return "frozen"
 }
 
-// SleepText says how the instance sleeps and since when, or what has woken it. It is empty if it has never slept.
+// SleepText says how and for how long the instance has been sleeping, or why the instance woke. The result is empty
+// before the first sleep.
 func (in Instance) SleepText(now time.Time) string {
 	switch s := in.Sleep; {
 	case in.Asleep():
@@ -163,7 +166,7 @@ func (in Instance) SleepText(now time.Time) string {
 	return ""
 }
 
-// SleepingCount returns how many of the desired instances sleep. RunningCount includes them.
+// SleepingCount returns how many of the desired instances are asleep. RunningCount includes these instances.
 func (s Status) SleepingCount() int {
 	asleep := map[int]bool{}
 	for _, in := range s.Instances {

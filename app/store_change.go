@@ -52,15 +52,15 @@ type StoreState struct {
 	Volumes    []StoredVolume
 	HostPaths  []HostPath
 	Writers    []StoppingWriter
-	Features   []Feature // only those that were changed
-	Projects   []Project // only those that were changed
+	Features   []Feature // only the features that were changed
+	Projects   []Project // only the projects that were changed
 	Secrets    []StoredSecret
 	LogDrains  []StoredLogDrain
 	Network    ClusterNetwork
 
 	VolumeSettings VolumeSettings // of the cluster
 
-	// Damaged are records that can't be read, perhaps because another version wrote them. They are in
-	// none of the lists, but stay in the store.
+	// Damaged lists the records that can't be read, such as records written by another version. Damaged records are
+	// omitted from the other lists, but stay in the store.
 	Damaged []DamagedRecord
 }

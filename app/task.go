@@ -17,93 +17,92 @@ const (
 
 // States of a task, in addition to Claimed and Running. Instances can also be Completed.
 const (
-	Pending   State = "PENDING"   // waiting for a cell or for its next attempt
+	Pending   State = "PENDING"   // waiting for a cell or for the next attempt
 	Completed State = "COMPLETED" // finished, successfully or not
 )
 
-// A Task is a container that runs once to completion, with its outcome.
+// A Task is a container that runs once to completion, together with the outcome.
 //
-// An attempt is never started twice, even if it is unclear whether it
-// started. A failed task gets another attempt only if Retries allows it.
+// An attempt is never started twice, even if the result of the first start is unknown. A failed task gets another
+// attempt only if Retries allows.
 type Task struct {
 	Name string `json:"name"` // unique among apps and tasks
-	App  App    `json:"spec"` // what to run; has the task's name, one instance, no checks and no routes
+	App  App    `json:"spec"` // the workload; has the task's name, a single instance, no checks and no routes
 	TaskOptions
 
 	// Fields below are set by the brain.
 
-	Schedule  string          `json:"schedule,omitempty"` // schedule that created it; empty: a user did
+	Schedule  string          `json:"schedule,omitempty"` // the schedule that created the task; empty if a user did
 	State     State           `json:"state"`
-	Failed    bool            `json:"failed,omitempty"`    // Completed with an exit code other than 0, or without one
-	Cancelled bool            `json:"cancelled,omitempty"` // a user has canceled it
-	Reason    string          `json:"reason,omitempty"`    // why it failed, or what it is waiting for
+	Failed    bool            `json:"failed,omitempty"`    // Completed with a nonzero exit code, or without an exit code
+	Cancelled bool            `json:"cancelled,omitempty"` // a user has canceled the task
+	Reason    string          `json:"reason,omitempty"`    // why the task failed, or is waiting
 	ExitCode  *int            `json:"exit_code,omitempty"` // of the latest attempt; nil: the process did not exit by itself
 	Result    string          `json:"result,omitempty"`    // content of the result file
 	Attempts  []Attempt       `json:"attempts,omitempty"`  // oldest first
 	CreatedAt time.Time       `json:"created_at"`
 	StartedAt time.Time       `json:"started_at,omitzero"` // of the latest attempt
-	EndedAt   time.Time       `json:"ended_at,omitzero"`   // when it was Completed
+	EndedAt   time.Time       `json:"ended_at,omitzero"`   // when the task became Completed
 	RetryAt   time.Time       `json:"retry_at,omitzero"`   // when the next attempt may start; zero: as soon as a cell is available
 	Callback  *CallbackStatus `json:"callback,omitempty"`  // delivery of the webhook; nil: not requested, or not due yet
 
-	// Instance is the latest attempt as its cell reports it. It is never
-	// stored.
+	// Instance is the latest attempt as reported by the cell, and is never stored.
 	Instance *Instance `json:"run,omitempty"`
 }
 
-// TaskOptions are the settings that a task has in addition to its App.
+// TaskOptions are the settings that a task has in addition to an App.
 type TaskOptions struct {
-	Timeout     Duration `json:"timeout,omitzero"`                    // per attempt; 0: none
+	Timeout     Duration `json:"timeout,omitzero"`                    // per attempt; 0: no limit
 	Retries     int      `json:"retries,omitempty"`                   // additional attempts after a failure
 	ResultFile  string   `json:"result_file,omitempty"`               // absolute path in the container, read when the process has exited
 	CallbackURL string   `json:"callback_url,omitempty" secret:"url"` // webhook: receives the Completed task by POST
 	TTL         Duration `json:"ttl,omitzero"`                        // how long to keep the finished task; 0: DefaultTaskTTL
 	Build       *Build   `json:"build,omitempty"`                     // the task builds an image; only the builds API may set this
 
-	Replace ReplacePolicy `json:"replace,omitempty"` // what to do if there is a finished task of this name
+	Replace ReplacePolicy `json:"replace,omitempty"` // how to handle a finished task with the same name
 
-	// Restricted is set by the brain unless an admin has created the task: its callback, and the pulls of a build, then
+	// Restricted is set by the brain unless an admin created the task. The callback, and the pulls of a build, then
 	// follow the project's rules for outgoing connections.
 	Restricted bool `json:"restricted,omitempty"`
 
-	Owner Owner `json:"owner,omitzero"` // set by the brain; the callback ends when this user loses the rights for it
+	Owner Owner `json:"owner,omitzero"` // set by the brain; the callback ends when this user loses the necessary rights
 }
 
-// For returns t as it is stored when who creates it.
+// For returns t with the owner and restrictions of a task created by who.
 func (t Task) For(who Principal) Task {
 	t.Owner = who.Owner()
 	t.Restricted = !who.IsAdmin()
 	return t
 }
 
-// A ReplacePolicy says what becomes of a finished task when another one of the same name is created.
+// A ReplacePolicy says how to handle a finished task when a new task with the same name is created.
 type ReplacePolicy string
 
 // Replace policies.
 const (
-	ReplaceNever    ReplacePolicy = ""         // creating the new one fails, unless the old one has failed
-	ReplaceFinished ReplacePolicy = "finished" // it is deleted first
-	ReplaceChanged  ReplacePolicy = "changed"  // replace a finished task, unless it succeeded and is equal; then return it instead
+	ReplaceNever    ReplacePolicy = ""         // creating the new task fails, unless the old task has failed
+	ReplaceFinished ReplacePolicy = "finished" // the finished task is deleted first
+	ReplaceChanged  ReplacePolicy = "changed"  // replace a finished task, but return an equal, successful task instead
 )
 
-// An Attempt is one run of a task on a cell.
+// An Attempt is a single run of a task on a cell.
 type Attempt struct {
 	ID         string    `json:"id"` // globally unique, like Placement.ID
 	Cell       string    `json:"cell"`
-	At         time.Time `json:"at"` // when it was placed
+	At         time.Time `json:"at"` // when the attempt was placed
 	StartedAt  time.Time `json:"started_at,omitzero"`
 	EndedAt    time.Time `json:"ended_at,omitzero"`
 	Failed     bool      `json:"failed,omitempty"`
 	Reason     string    `json:"reason,omitempty"`
 	ExitCode   *int      `json:"exit_code,omitempty"`
 	GUID       string    `json:"guid,omitempty"`      // of the container
-	LastLogSeq uint64    `json:"log_lines,omitempty"` // Seq of its last log line; 0: unknown or none
+	LastLogSeq uint64    `json:"log_lines,omitempty"` // Seq of the last log line; 0 if unknown or the log is empty
 }
 
 // CallbackStatus is the delivery status of a task's webhook.
 type CallbackStatus struct {
 	Attempts  int       `json:"tries"`             // delivery attempts so far
-	Delivered bool      `json:"done,omitempty"`    // the receiver accepted it
+	Delivered bool      `json:"done,omitempty"`    // the receiver accepted the webhook
 	GaveUp    bool      `json:"gave_up,omitempty"` // failed for good, without further retries
 	Reason    string    `json:"reason,omitempty"`  // why the latest attempt failed
 	NextAt    time.Time `json:"next_at,omitzero"`  // time of the next attempt
@@ -120,14 +119,14 @@ type AttemptStatus struct {
 	Failed     bool      `json:"failed,omitempty"`  // Instance.Reason says why
 	ExitCode   *int      `json:"exit_code,omitempty"`
 	Result     string    `json:"result,omitempty"`    // content of the task's result file
-	LastLogSeq uint64    `json:"log_lines,omitempty"` // Seq of its last log line
+	LastLogSeq uint64    `json:"log_lines,omitempty"` // Seq of the attempt's last log line
 }
 
 // TaskAssignment is the additional part of an Assignment that is an attempt
 // of a task.
 type TaskAssignment struct {
 	TaskOptions
-	AlreadyStarted bool `json:"started,omitempty"` // it already started: a cell that doesn't know it must not start it again
+	AlreadyStarted bool `json:"started,omitempty"` // the attempt must not be started again, even if unknown to the cell
 }
 
 // CurrentAttempt returns the attempt that is in progress, or nil.

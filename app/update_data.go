@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// MaxWorkingStart is how long an instance may take to become healthy if its app WaitsWhileAtWork.
+// MaxWorkingStart is how long an instance may take to become healthy if App.WaitsWhileAtWork is true.
 const MaxWorkingStart = 6 * time.Hour
 
-// WritesData reports whether the instances of a can change files that outlive them.
+// WritesData reports whether the instances of a can change persistent files.
 func (a App) WritesData() bool {
 	return len(a.WrittenData(0)) > 0
 }
@@ -19,9 +19,10 @@ func (a App) WaitsWhileAtWork() bool {
 	return a.WritesData() && (a.StartTimeout == 0 || time.Duration(a.StartTimeout) == DefaultStartTimeout)
 }
 
-// RolloutData is what a Rollout knows about the data in the app's volumes.
+// RolloutData tracks the state of the data in an app's volumes during a Rollout.
 type RolloutData struct {
-	// Snapshot names the snapshots that are taken before the new revision first uses a volume. Empty: none are.
+	// Snapshot names the snapshots that are taken before the new revision first uses a volume. If empty, no snapshots
+	// are taken.
 	Snapshot string `json:"snapshot,omitempty"`
 
 	// Pending are the indexes at which no instance of the app's current revision is known to have started, in order.
@@ -41,24 +42,24 @@ func (a App) GuardsData() bool {
 	return r != nil && r.Data.Guarded && len(r.Data.Pending) > 0 && r.Data.Pending[0] < a.Instances
 }
 
-// RestoresData reports whether the brain would restore the data of a unasked. It only does within an hour of the failure: an
-// instance that starts later may find that other apps have long been using its volumes.
+// RestoresData reports whether the brain would restore the data of a automatically. That only happens within an hour of
+// the failure, because by the time of a later start, other apps may have long been using the volumes.
 func (a App) RestoresData(now time.Time) bool {
 	return a.AutoRestoreData && a.GuardsData() && min(now.Sub(a.Rollout.StartedAt), now.Sub(a.Rollout.EndedAt)) < time.Hour
 }
 
-// An UpdateSnapshot says what a cell does before it first starts an instance, with each of its writable volumes that
-// has snapshots.
+// An UpdateSnapshot tells a cell how to treat an instance's writable, snapshot-enabled volumes before the instance
+// first starts.
 type UpdateSnapshot struct {
 	Name  string `json:"name,omitempty"`  // RolloutData.Snapshot; empty: nothing
-	Take  bool   `json:"take,omitempty"`  // take it, unless it exists
-	Guard bool   `json:"guard,omitempty"` // wait while a volume differs from it
+	Take  bool   `json:"take,omitempty"`  // take the snapshot if missing
+	Guard bool   `json:"guard,omitempty"` // wait while a volume differs from the snapshot
 }
 
-// DataChoice says what a rollback of an app does about its volumes.
+// A DataChoice says how a rollback treats the app's volumes.
 type DataChoice string
 
-// Choices for a rollback. Without one, only the revision changes.
+// Choices for a rollback. By default, only the revision changes.
 const (
 	RestoreData DataChoice = "restore" // roll the volumes back to their snapshots from before the last update, too
 	KeepData    DataChoice = "keep"    // start the instances that wait because a failed update has changed their volumes
@@ -70,7 +71,7 @@ func DataChangedAdvice(name string) string {
 		"'ltc rollback %s --keep-data' starts it on the changed data", name, name)
 }
 
-// FailureText returns why the rollout of an app has failed, and what that means for its data.
+// FailureText explains why the rollout of an app failed, and the consequences for the app's data.
 func (a App) FailureText() string {
 	r := a.Rollout
 	if note := r.Data.Note(); note != "" {
@@ -90,7 +91,7 @@ func (d RolloutData) Note() string {
 	return ""
 }
 
-// WaitsForData returns an instance that doesn't start because a failed update has changed its volumes.
+// WaitsForData returns an instance that doesn't start because a failed update has changed the volumes.
 func (s Status) WaitsForData() (Instance, bool) {
 	for _, in := range s.Instances {
 		if in.Cause == CauseDataChanged && !in.Stopping && s.App.GuardsData() && slices.Contains(s.App.Rollout.Data.Pending, in.Index) {

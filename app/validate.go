@@ -32,10 +32,9 @@ const (
 	MaxCheckFailures = 1000
 )
 
-// Validate checks a as far as possible without knowing the cluster or the
-// image. It returns nil or an ErrInvalid with one problem per line, which
-// never contains values of Env. Call it on the result of WithDefaults. It
-// checks that an image is set, but not its syntax.
+// Validate checks a as far as possible without knowing the cluster or the image. Call WithDefaults first. The error is
+// an ErrInvalid with one problem per line, and never contains values of Env. The image must be set, but the syntax of
+// the reference is not checked.
 func (a App) Validate() error {
 	var p problems
 	p.name(a.Name)
@@ -151,7 +150,7 @@ func (p *problems) name(full string) {
 	}
 }
 
-// process checks what determines the container's main process.
+// process checks the settings that determine the container's main process.
 func (p *problems) process(a App) {
 	if a.Image == "" {
 		p.add("the app needs an image, such as nginx or registry.example.com/team/app:1.2")

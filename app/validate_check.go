@@ -25,7 +25,7 @@ func (p *problems) checks(a App) {
 	}
 }
 
-// check validates c; what names it in messages.
+// check validates c. The parameter what names the check in messages.
 func (p *problems) check(what string, c Check, ports []int) {
 	switch c.Type {
 	case CheckPort, CheckNone:

@@ -16,7 +16,7 @@ const (
 	MaxBasicAuth      = 100         // users per route
 	MaxAllowedIPs     = 1000        // addresses and networks per route
 	MaxErrorPages     = 10          // per route
-	MaxErrorPageBytes = 32 << 10    // size of one page
+	MaxErrorPageBytes = 32 << 10    // per page
 	maxRate           = 10_000_000
 	maxHeaderBytes    = 8 << 10
 	bcryptHashLength  = 60
@@ -25,7 +25,7 @@ const (
 // Limits for the bcrypt cost of routes' passwords. Each step doubles the time of a check.
 const (
 	MaxPasswordCost        = 12 // of new hashes
-	MaxCheckedPasswordCost = 17 // of those that an earlier version accepted; it is also the most that htpasswd makes
+	MaxCheckedPasswordCost = 17 // of hashes that an earlier version accepted; also the maximum of htpasswd
 )
 
 // otherHash matches the hashes besides bcrypt that htpasswd files have, and that take a fixed time to check: MD5 as in
@@ -33,7 +33,7 @@ const (
 var otherHash = lazyRegexp(`^(\$(apr1|1)\$[./\w]{1,8}\$[./\w]{22}|\$5\$[./\w]{1,16}\$[./\w]{43}|\$6\$[./\w]{1,16}\$[./\w]{86}|` +
 	`\{SHA\}[\w+/]{27}=|\{SSHA\}[\w+/=]{28,88})$`)
 
-// PasswordCost returns the cost of a bcrypt hash, or 0 if it is none.
+// PasswordCost returns the cost of a bcrypt hash, or 0 for any other string.
 func PasswordCost(hash string) int {
 	if len(hash) < len("$2y$05") || !strings.HasPrefix(hash, "$2") {
 		return 0

@@ -13,19 +13,18 @@ import (
 const (
 	MaxURLBytes          = 2 << 10
 	MaxCronBytes         = 256
-	MaxScheduleNameBytes = MaxNameBytes - 11 // its tasks are named NAME-1 to NAME-9999999999
+	MaxScheduleNameBytes = MaxNameBytes - 11 // leaves room for the task names NAME-1 to NAME-9999999999
 )
 
-// Validate checks t as far as possible without knowing the cluster or the
-// image. It returns nil or an ErrInvalid with one problem per line. Call it
-// on the result of WithDefaults.
+// Validate checks t as far as possible without knowing the cluster or the image. Call WithDefaults first. The error is
+// an ErrInvalid with one problem per line.
 func (t Task) Validate() error {
 	var p problems
 	p.task(t)
 	return p.err()
 }
 
-// Validate checks s like Task.Validate. It doesn't check Cron and TimeZone.
+// Validate checks s like Task.Validate. Cron and TimeZone are not checked.
 func (s Schedule) Validate() error {
 	var p problems
 	if name, _ := SplitName(s.Name); len(name) > MaxScheduleNameBytes {
@@ -98,8 +97,7 @@ func (p *problems) callback(text string) {
 	}
 }
 
-// TaskName generates a name for an unnamed task: the last part of its
-// image's name and a few random characters.
+// TaskName generates a name for an unnamed task from the last part of the image's name and a few random characters.
 func TaskName(image string) string {
 	image, _, _ = strings.Cut(image, "@")
 	image = image[strings.LastIndexByte(image, '/')+1:]

@@ -15,45 +15,45 @@ import (
 // MaxVolumes is the maximum length of App.Volumes, not counting up to MaxConfigFiles with a Grant.
 const MaxVolumes = 64
 
-// A Volume is a directory whose content survives its containers.
+// A Volume is a directory whose content outlives containers.
 type Volume struct {
-	// Source is a name, nfs://HOST[:PORT]/PATH, an absolute path, or NoVolume. With
-	// a name, each instance index gets its own directory on its cell's disk, and
-	// the instance stays on that cell. An NFS directory is shared by all instances. A
-	// path is on a cell that allows apps to use it.
+	// Source is a name, nfs://HOST[:PORT]/PATH, an absolute path, or NoVolume. With a name, each instance index gets a
+	// separate directory on a cell's disk, and the instance stays on that cell. An NFS directory is shared by all
+	// instances. An absolute path refers to the cell's machine, and must be allowed by the cell.
 	Source string `json:"source"`
 
 	Path     string `json:"path"`                // in the container
-	ReadOnly bool   `json:"read_only,omitempty"` // containers can't write to it
+	ReadOnly bool   `json:"read_only,omitempty"` // containers can't write to the volume
 
-	// Shared makes a named volume belong to the project, as in Compose: all
-	// instances of all apps that name it use the same directory, on one cell.
-	// Source may then be NAME.PROJECT for a volume of another project.
+	// Shared makes a named volume belong to the project, as in Compose: all instances of all apps that name the volume
+	// use the same directory on the same cell. Source may then be NAME.PROJECT for a volume of another project.
 	Shared bool `json:"shared,omitempty"`
 
-	// ComposeName is what Docker would call the volume, such as shop_data, if a Compose file declares it and doesn't call
-	// it external. Only such volumes are deleted by 'compose down --volumes'.
+	// ComposeName is Docker's name, such as shop_data, for a non-external volume that a Compose file declares. Only
+	// such volumes are deleted by 'compose down --volumes'.
 	ComposeName string `json:"compose_name,omitempty"`
 
-	// Files is the digest of the user's files in the cluster's registry, see FilesImage. A new
-	// volume starts with them. If they change, the changed ones are copied, except those that
-	// the app has changed as well. Empty: it starts with what the image has at Path.
+	// Files is the digest of the user's files in the cluster's registry, see FilesImage. A new volume starts with these
+	// files. Later changes are copied too, except to files that the app has also changed. If empty, the volume starts
+	// with the image's content at Path.
 	Files string `json:"files,omitempty" secret:"digest"`
 
-	// Folder is the directory with the files on the user's machine. The client uploads them and
-	// sets Files instead; the brain knows only that.
+	// Folder is the directory with the files on the user's machine. The client uploads the directory and sends the
+	// brain only Files.
 	Folder string `json:"directory,omitempty" former:"folder"`
 
-	// CopyOf is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data.
-	// The brain remembers it in Project.Directories. Empty: none, or version 0.2.0 has deployed the app.
+	// CopyOf is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or
+	// ~/data. The brain records the copy in Project.Directories. Empty for other volumes, and for apps deployed by
+	// version 0.2.0.
 	CopyOf string `json:"copy_of,omitempty"`
 
-	// Subpath is the file or directory in the volume that is mounted, such as logs/web. It must exist. Empty: all of it.
+	// Subpath is an existing file or directory in the volume to mount, such as logs/web. If empty, the whole volume is
+	// mounted.
 	Subpath string `json:"subpath,omitempty"`
 
 	NoCopy bool `json:"no_copy,omitempty"` // an empty volume doesn't get the files that the image has at Path
 
-	Grant Grant `json:"grant,omitzero"` // for a path of the cell; zero: the cell must allow it
+	Grant Grant `json:"grant,omitzero"` // for a host path; without a grant, the cell must allow the path
 }
 
 const nfsScheme = "nfs://"
@@ -142,8 +142,8 @@ func (v Volume) NFS() (host, port, dir string, err error) {
 	return host, port, dir, err
 }
 
-// A VolumeKey identifies a named volume. It belongs to one instance index of an
-// app, to a task (with Index 0), or to a project.
+// A VolumeKey identifies a named volume, which belongs to an instance index of an app, to a task (with Index 0), or to
+// a project.
 type VolumeKey struct {
 	App     string `json:"app"`  // empty for a volume of a project
 	Name    string `json:"name"` // the volume's name
@@ -163,8 +163,7 @@ func (v Volume) Key(app string, index int) VolumeKey {
 	return VolumeKey{Name: name, Project: project}
 }
 
-// Owner returns the app or task that the volume belongs to, or a name in its
-// project.
+// Owner returns the app or task that the volume belongs to, or for a shared volume, a name in the volume's project.
 func (k VolumeKey) Owner() string {
 	if k.IsShared() {
 		return k.String()
@@ -175,8 +174,7 @@ func (k VolumeKey) Owner() string {
 // IsShared reports whether the volume belongs to a project.
 func (k VolumeKey) IsShared() bool { return k.Project != "" }
 
-// String returns APP/NAME/INDEX, or for the volume of a project its full name:
-// NAME.PROJECT, or NAME in the default project.
+// String returns APP/NAME/INDEX, or the full name of a project's volume: NAME.PROJECT, or NAME in the default project.
 func (k VolumeKey) String() string {
 	if k.IsShared() {
 		return JoinName(k.Name, k.Project)
@@ -198,46 +196,48 @@ func (k VolumeKey) Compare(o VolumeKey) int {
 		strings.Compare(k.Name, o.Name), cmp.Compare(k.Index, o.Index))
 }
 
-// A StoredVolume records which cell has a named volume. It is stored before
-// the cell creates the volume and deleted after the cell has deleted it.
+// A StoredVolume records which cell has a named volume. The record is stored before the cell creates the volume, and
+// removed after the cell has deleted the data.
 type StoredVolume struct {
 	ID string `json:"id"` // globally unique
 	VolumeKey
 	Cell      string    `json:"cell"`
 	CreatedAt time.Time `json:"created_at"`
 
-	// Before is the key of the volume before it became one of a project. An
-	// earlier revision of its app still finds it by that.
+	// Before is the key that the volume had before becoming a project volume. Earlier revisions of the app still find
+	// the volume by this key.
 	Before VolumeKey `json:"before,omitzero"`
 
-	// ComposeName is Volume.ComposeName of the first app that mounted it with one. Like Directory, it outlasts the app.
+	// ComposeName is the first non-empty Volume.ComposeName with which the volume was mounted. Like Directory, the name
+	// outlasts the app.
 	ComposeName string `json:"compose_name,omitempty"`
 
-	// Directory means that it has stood in for a user's directory (Volume.Files). What apps wrote there exists nowhere else.
+	// Directory means that the volume has stood in for a user's directory (Volume.Files). The data that apps wrote
+	// there exists nowhere else.
 	Directory bool `json:"directory,omitempty"`
 
 	Settings    VolumeSettings `json:"settings,omitzero"`     // of this volume alone
-	AppSettings VolumeSettings `json:"app_settings,omitzero"` // what App.VolumeSettings say about it; they outlast the apps
+	AppSettings VolumeSettings `json:"app_settings,omitzero"` // the settings from App.VolumeSettings, which outlast the apps
 
-	// DropSnapshots means that a user has asked to turn it back into a plain directory, which isn't done yet. No change of
-	// settings does that by itself.
+	// DropSnapshots means that a user's request to turn the volume back into a plain directory is pending. A change of
+	// settings alone never has that effect.
 	DropSnapshots bool `json:"drop_snapshots,omitempty"`
 
 	VolumeAssignment
-	Handover VolumeHandover `json:"handover,omitzero"` // what the brain remembers of earlier assignments
+	Handover VolumeHandover `json:"handover,omitzero"` // the brain's record of earlier assignments
 
 	Backups *VolumeBackupPlan `json:"backups,omitempty"` // nil: not backed up by itself
 
-	Replaced *ReplacedVolume `json:"replaced,omitempty"` // nil unless a restore has taken its place
+	Replaced *ReplacedVolume `json:"replaced,omitempty"` // set if a restore has replaced the volume
 
 	Provisioned bool `json:"made,omitempty"`     // the cell has reported that the volume exists
-	Removing    bool `json:"removing,omitempty"` // a user deleted it; it no longer belongs to any app
+	Removing    bool `json:"removing,omitempty"` // deleted by a user, and no longer part of any app
 }
 
-// Is reports whether k identifies v, also by its key before.
+// Is reports whether k is the current or the former key of v.
 func (v StoredVolume) Is(k VolumeKey) bool { return v.VolumeKey == k || v.Before == k }
 
-// MountedAs returns v with what it has to remember of being mounted as m.
+// MountedAs returns v with ComposeName and Directory updated to record the mount m.
 func (v StoredVolume) MountedAs(m Volume) StoredVolume {
 	v.ComposeName, v.Directory = cmp.Or(v.ComposeName, m.ComposeName), v.Directory || m.Files != ""
 	return v
@@ -245,13 +245,14 @@ func (v StoredVolume) MountedAs(m Volume) StoredVolume {
 
 // An AssignedVolume is a named volume in an Assignment.
 type AssignedVolume struct {
-	ID        string `json:"id"`
-	Name      string `json:"name"`           // Volume.Source
-	MustExist bool   `json:"made,omitempty"` // fail if the volume is missing instead of creating an empty one, which would hide a loss of data
+	ID   string `json:"id"`
+	Name string `json:"name"` // Volume.Source
+	// MustExist makes a missing volume an error. Creating an empty volume instead would hide a loss of data.
+	MustExist bool `json:"made,omitempty"`
 
-	Epoch uint64 `json:"epoch,omitempty"` // VolumeAssignment.Epoch; the instance waits until its cell has begun it
+	Epoch uint64 `json:"epoch,omitempty"` // VolumeAssignment.Epoch; the instance waits until the cell has begun this epoch
 
-	// Files is Volume.Files of the app that was changed last, of all that have the volume.
+	// Files is Volume.Files of the most recently changed app that has the volume.
 	Files string `json:"files,omitempty"`
 }
 
@@ -261,15 +262,16 @@ type ReportedVolume struct {
 	VolumeKey
 	Bytes int64 `json:"bytes"` // may be minutes old
 
-	Image   *VolumeImage `json:"image,omitempty"`   // nil: it's a plain directory
-	Problem string       `json:"problem,omitempty"` // why it isn't as desired, or can't be written to
+	Image   *VolumeImage `json:"image,omitempty"`   // nil: the volume is a plain directory
+	Problem string       `json:"problem,omitempty"` // why the volume isn't in the desired state, or isn't writable
 
 	CopyProblems map[string]string `json:"copy_problems,omitempty"` // from the primary: why a copy isn't updated, by cell
 
 	// Conflicts are files that both the user and the app have changed. The app's were kept.
 	Conflicts []string `json:"conflicts,omitempty"`
 
-	// Disputed is set by the brain if the cell claims data that it was never given. Only ID and VolumeKey are kept then.
+	// Disputed is set by the brain if the cell claims data that was never assigned there. Only ID and VolumeKey are
+	// kept then.
 	Disputed bool `json:"-"`
 }
 
@@ -279,36 +281,36 @@ type VolumeState string
 // Volume states.
 const (
 	VolumeInUse    VolumeState = "IN USE"   // used by an instance
-	VolumeKept     VolumeState = "KEPT"     // reserved for its app until that has enough running instances again
-	VolumeOrphan   VolumeState = "ORPHAN"   // its app no longer exists
-	VolumeSpare    VolumeState = "SPARE"    // outdated copy: another cell has the current one
-	VolumeLost     VolumeState = "LOST"     // missing on its cell
-	VolumeRemoving VolumeState = "REMOVING" // waiting to be deleted by its cell
+	VolumeKept     VolumeState = "KEPT"     // reserved until the app has enough running instances again
+	VolumeOrphan   VolumeState = "ORPHAN"   // the volume's app no longer exists
+	VolumeSpare    VolumeState = "SPARE"    // an outdated copy; another cell has the current data
+	VolumeLost     VolumeState = "LOST"     // missing from the cell
+	VolumeRemoving VolumeState = "REMOVING" // waiting to be deleted by the cell
 )
 
 // A VolumeStatus is a named volume with its current state.
 type VolumeStatus struct {
 	StoredVolume
-	Apps            []string    `json:"apps,omitempty"` // the apps and tasks that have it, by name
+	Apps            []string    `json:"apps,omitempty"` // the names of the apps and tasks that have the volume
 	State           VolumeState `json:"state"`
 	Bytes           int64       `json:"bytes"`               // 0: unknown
-	CellUnavailable bool        `json:"away,omitempty"`      // its cell doesn't respond
-	Dir             string      `json:"folder,omitempty"`    // on the cell, relative to its data directory
+	CellUnavailable bool        `json:"away,omitempty"`      // the volume's cell doesn't respond
+	Dir             string      `json:"folder,omitempty"`    // the volume's path, relative to the cell's data directory
 	Conflicts       []string    `json:"conflicts,omitempty"` // files that both the user and the app have changed
 
-	Policy     VolumePolicy `json:"policy,omitzero"`       // what all settings that apply to it result in
-	Image      *VolumeImage `json:"image,omitempty"`       // on its cell, without transient snapshots; nil: it's a plain directory
+	Policy     VolumePolicy `json:"policy,omitzero"`       // the result of all applicable settings
+	Image      *VolumeImage `json:"image,omitempty"`       // the state on the cell, without transient snapshots; nil: a plain directory
 	CopyStatus []CopyStatus `json:"copy_status,omitempty"` // for each of Copies
-	Problem    string       `json:"problem,omitempty"`     // why it isn't as its Policy says, or can't be written to
+	Problem    string       `json:"problem,omitempty"`     // why the volume doesn't match Policy, or isn't writable
 
-	LastBackup time.Time `json:"last_backup,omitzero"` // the moment that its newest backup shows; zero: none is known
+	LastBackup time.Time `json:"last_backup,omitzero"` // the time captured by the newest backup; zero if no backup is known
 
 	Group    string             `json:"group,omitempty"`    // the same for volumes that are used together, and so move together
 	Stranded []StrandedSnapshot `json:"stranded,omitempty"` // on all cells that respond
-	Leaving  bool               `json:"leaving,omitempty"`  // its cell is draining, and it's going to be moved
+	Leaving  bool               `json:"leaving,omitempty"`  // the volume is going to be moved off a draining cell
 
-	// Restricted means that its project has editors who are limited to projects. They choose ComposeName, so other
-	// projects must not find the volume by it.
+	// Restricted means that the volume's project has editors who are limited to projects. These editors choose
+	// ComposeName, so other projects must not find the volume by that name.
 	Restricted bool `json:"restricted,omitempty"`
 }
 

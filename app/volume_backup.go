@@ -13,38 +13,41 @@ type VolumeTransfer struct {
 	ID  string    `json:"id"`
 	Key VolumeKey `json:"key"`
 
-	// Pause lets containers keep the volume while it is sent, but they are paused. Otherwise the cell
-	// waits until none uses it.
+	// Pause pauses the containers that use the volume during the transfer. Otherwise the cell waits until the volume is
+	// unused.
 	Pause bool `json:"pause,omitempty"`
 
 	Bytes int64 `json:"bytes,omitempty"` // for sessions.KindMakeRoom: the size of the volume
 }
 
-// A VolumeBackup is a copy of a volume, of a mounted directory or of the cluster's state, outside of the cells. It's a snapshot
-// in a restic repository, or if it was made without restic, a tar archive with this description as JSON beside it.
+// A VolumeBackup is a copy, kept outside the cells, of a volume, a mounted directory or the cluster's state. A backup
+// is a snapshot in a restic repository. Backups made without restic are tar archives, each accompanied by this
+// description as JSON.
 type VolumeBackup struct {
 	Name      string    `json:"name"`                // unique; also an archive's name, without .tar.zst
 	Volume    VolumeKey `json:"volume"`              // zero for a directory and for the cluster's state
-	Directory string    `json:"directory,omitempty"` // the path of a mounted directory on its cell
-	State     bool      `json:"state,omitempty"`     // it has the cluster's state, for 'lattice restore'
-	At        time.Time `json:"at"`                  // when it began; the same for all that were made together
+	Directory string    `json:"directory,omitempty"` // the path of a mounted directory on the cell
+	State     bool      `json:"state,omitempty"`     // the backup holds the cluster's state, for 'lattice restore'
+	At        time.Time `json:"at"`                  // when the backup began; the same for backups made together
 	Cell      string    `json:"cell"`                // where the volume was
-	Bytes     int64     `json:"bytes"`               // of the volume, as it was last measured; 0: unknown
+	Bytes     int64     `json:"bytes"`               // the last measured size of the volume; 0 if unknown
 
 	Snapshot string `json:"snapshot,omitempty"` // restic's ID; empty for an archive
 	Project  string `json:"project,omitempty"`  // whose repository has the snapshot; empty for the cluster's state
-	Plan     string `json:"plan,omitempty"`     // volume, project or cluster: the plan that has made it, and deletes it; empty: a user
+	// Plan names the plan that made the backup and will delete it: volume, project or cluster. Empty for a manual
+	// backup.
+	Plan string `json:"plan,omitempty"`
 
-	// ProjectOwned says that a plan of the project's editors has made it, or for an archive, an editor.
+	// ProjectOwned means that the backup was made by a plan of the project's editors or, for an archive, by an editor.
 	ProjectOwned bool `json:"project_owned,omitempty"`
 
 	ArchiveBytes int64  `json:"archive_bytes,omitempty"` // size of an archive
 	SHA256       string `json:"sha256,omitempty"`        // of an archive, in hexadecimal
 
-	Problem string `json:"problem,omitempty"` // why nothing else is known of it, such as a damaged description
+	Problem string `json:"problem,omitempty"` // why nothing else is known about the backup, such as a damaged description
 }
 
-// Source returns what b is a backup of: a VolumeKey.String, a DirectoryName, or "the cluster's state".
+// Source names the data in b: a VolumeKey.String, a DirectoryName, or "the cluster's state".
 func (b VolumeBackup) Source() string {
 	switch {
 	case b.State:
@@ -58,7 +61,8 @@ func (b VolumeBackup) Source() string {
 // DirectoryName names a directory that apps of a project mount on a cell.
 func DirectoryName(project, cell, dir string) string { return cell + ":" + dir + " of " + project }
 
-// Owner returns a unique name in the project that b belongs to. If it belongs to none, that is a project that nobody has.
+// Owner returns a unique name in the project that b belongs to. For a backup without a project, the name is in a
+// placeholder project that nobody has.
 func (b VolumeBackup) Owner() string {
 	switch {
 	case b.Project != "" && !b.Volume.IsValid():
@@ -69,7 +73,7 @@ func (b VolumeBackup) Owner() string {
 	return b.Volume.Owner()
 }
 
-// Named returns b with a name made of its source and its time.
+// Named returns b with a name derived from the source and the time.
 func (b VolumeBackup) Named() VolumeBackup {
 	switch at := SnapshotName(b.At); {
 	case b.State:
@@ -83,13 +87,13 @@ func (b VolumeBackup) Named() VolumeBackup {
 	return b
 }
 
-// A VolumeProgress is how far a backup, a restore or a move is. Total is 0 if it is unknown.
+// A VolumeProgress is the progress of a backup, a restore or a move. Total is 0 if unknown.
 type VolumeProgress struct {
 	Done  int64 `json:"done"`  // bytes
 	Total int64 `json:"total"` // bytes
 
-	Backup   *VolumeBackup `json:"backup,omitempty"`   // a new one that is complete
-	Warning  string        `json:"warning,omitempty"`  // what a backup leaves out
+	Backup   *VolumeBackup `json:"backup,omitempty"`   // a newly completed backup
+	Warning  string        `json:"warning,omitempty"`  // describes data left out of a backup
 	Cell     string        `json:"cell,omitempty"`     // where a moved or restored volume is now
 	Kept     []string      `json:"kept,omitempty"`     // the new names of the volumes that a restore has replaced
 	Complete bool          `json:"complete,omitempty"` // all that was asked for is done

@@ -5,16 +5,18 @@ import (
 	"time"
 )
 
-// UnknownCell stands for the primary of a volume if the brain has lost its records, and so far only copies have been reported.
+// UnknownCell stands for the primary of a volume if the brain's records are lost, and so far only copies have been
+// reported.
 const UnknownCell = "(unknown)"
 
 // MaxFailoverLag is how far a copy may be behind for a failover to be automatic.
 const MaxFailoverLag = 30 * time.Second
 
-// A VolumeHandover is what the brain has to remember while cells catch up with a VolumeAssignment. Cells don't get it.
+// A VolumeHandover is the state that the brain keeps while cells catch up with a VolumeAssignment. This state is not
+// sent to cells.
 type VolumeHandover struct {
-	// Leased means that the primary has confirmed that, in this epoch, it stops without a lease from one of the witnesses or
-	// FormerWitnesses. Without it, no failover is automatic.
+	// Leased means that the primary has promised, for this epoch, to stop without a lease from a current witness or a
+	// cell in FormerWitnesses. No failover is automatic without this promise.
 	Leased bool `json:"leased,omitempty"`
 
 	// Store is the ID of the store that knows all epochs of the volume. A restored store has another ID, and so believes the cells.
@@ -22,28 +24,29 @@ type VolumeHandover struct {
 
 	LastFence uint64 `json:"last_fence,omitempty"` // the latest VolumeAssignment.Fence that was not 0
 
-	FormerWitnesses []string `json:"former_witnesses,omitempty"` // they count until the primary has confirmed the current ones
-	FormerCopies    []string `json:"former_copies,omitempty"`    // cells that may still have a copy that is no longer needed
-	Announced       []string `json:"announced,omitempty"`        // the stranded snapshots that have had their event
+	// FormerWitnesses still count as witnesses until the primary has confirmed the current list.
+	FormerWitnesses []string `json:"former_witnesses,omitempty"`
+	FormerCopies    []string `json:"former_copies,omitempty"` // cells that may still have a copy that is no longer needed
+	Announced       []string `json:"announced,omitempty"`     // the stranded snapshots that have had their event
 }
 
 // A StrandedSnapshot is data that a failover has left behind.
 type StrandedSnapshot struct {
 	Snapshot
-	Cell string `json:"cell"` // that has it
+	Cell string `json:"cell"` // the cell that has the snapshot
 }
 
-// A VolumeFailover says what a failover does, and what it loses.
+// A VolumeFailover describes a failover and the resulting loss of data.
 type VolumeFailover struct {
 	Volumes  []VolumeKey `json:"volumes"`  // the whole group
 	From     string      `json:"from"`     // the cell that is lost
 	To       string      `json:"to"`       // the cell with the copy
-	Snapshot string      `json:"snapshot"` // with which the volumes go on
+	Snapshot string      `json:"snapshot"` // the snapshot that the volumes continue from
 
 	CurrentAt time.Time `json:"current_at"`       // the copy has everything that was written until then
-	LostAt    time.Time `json:"lost_at,omitzero"` // when the lease of From ended, or else when its next report was due; zero: unknown
+	LostAt    time.Time `json:"lost_at,omitzero"` // when the lease of From ended, or else when the next report was due; zero if unknown
 
-	Stops bool `json:"stops,omitempty"` // the instances on From stopped at LostAt; otherwise they may have gone on writing
+	Stops bool `json:"stops,omitempty"` // the instances on From stopped at LostAt; if false, writes may have continued
 
 	Warnings []string `json:"warnings,omitempty"` // other risks, in whole sentences
 }

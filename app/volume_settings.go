@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// VolumeSettings say how named volumes are protected and limited. The cluster, a project, an app and a single volume can
-// each have them. For every field, the most specific of these that isn't nil applies.
+// VolumeSettings say how named volumes are protected and limited. Settings can be made for the cluster, a project, an
+// app and a single volume. For every field, the most specific value that is set applies.
 type VolumeSettings struct {
-	Snapshots        *bool   `json:"snapshots,omitempty"`         // allow snapshots, and take one before each update
-	SnapshotSchedule *string `json:"snapshot_schedule,omitempty"` // when to take more, as in Schedule, in UTC; empty: never
+	Snapshots        *bool   `json:"snapshots,omitempty"`         // allow snapshots, and take a snapshot before each update
+	SnapshotSchedule *string `json:"snapshot_schedule,omitempty"` // when to take scheduled snapshots, as in Schedule, in UTC; empty: never
 	KeepSnapshots    *int    `json:"keep_snapshots,omitempty"`    // how many automatic snapshots of each kind to keep
 	Copies           *int    `json:"copies,omitempty"`            // on how many other cells to keep a copy, 0 to MaxVolumeCopies
 	AutoFailover     *bool   `json:"auto_failover,omitempty"`     // start on a copy by itself when the volume's cell is lost
-	SizeMB           *int    `json:"size_mb,omitempty"`           // the size limit in MiB; 0: none
+	SizeMB           *int    `json:"size_mb,omitempty"`           // the size limit in MiB; 0: no limit
 }
 
 // Limits and defaults of VolumeSettings.
@@ -24,13 +24,13 @@ const (
 	DefaultKeepSnapshots = 7
 	MaxKeepSnapshots     = 50
 	MinVolumeMB          = 16
-	DefaultVolumeMB      = 1 << 10 // for a project that gets a quota for the sizes of its volumes
+	DefaultVolumeMB      = 1 << 10 // for a project that gets a quota on volume sizes
 )
 
 // AllVolumes is the key in App.VolumeSettings for all of the app's named volumes.
 const AllVolumes = "*"
 
-// Or returns s, with the values of o where s has none.
+// Or returns s with unset fields filled in from o.
 func (s VolumeSettings) Or(o VolumeSettings) VolumeSettings {
 	return VolumeSettings{
 		cmp.Or(s.Snapshots, o.Snapshots), cmp.Or(s.SnapshotSchedule, o.SnapshotSchedule), cmp.Or(s.KeepSnapshots, o.KeepSnapshots),
@@ -38,7 +38,7 @@ func (s VolumeSettings) Or(o VolumeSettings) VolumeSettings {
 	}
 }
 
-// Validate returns an ErrInvalid if a number is out of range. It doesn't parse the schedule.
+// Validate returns an ErrInvalid if a number is out of range. The schedule is not parsed.
 func (s VolumeSettings) Validate() error {
 	switch keep, copies, mb := s.KeepSnapshots, valueOrZero(s.Copies), valueOrZero(s.SizeMB); {
 	case keep != nil && (*keep < 1 || *keep > MaxKeepSnapshots):
@@ -55,7 +55,8 @@ func (s VolumeSettings) Validate() error {
 	return nil
 }
 
-// SettingsFor returns what a says about a volume, if it mounts it. An app has no say about the volumes of other projects.
+// SettingsFor returns a's settings for v, if a mounts v. An app's settings never apply to the volumes of other
+// projects.
 func (a *App) SettingsFor(v StoredVolume) (s VolumeSettings) {
 	if len(a.VolumeSettings) == 0 || ProjectOf(a.Name) != ProjectOf(v.Owner()) {
 		return s
@@ -68,7 +69,7 @@ func (a *App) SettingsFor(v StoredVolume) (s VolumeSettings) {
 	return s
 }
 
-// UnusedVolumeSettings returns the keys of a.VolumeSettings that can't be any of its volumes, in order.
+// UnusedVolumeSettings returns the sorted keys of a.VolumeSettings that can't match any volume of a.
 func (a *App) UnusedVolumeSettings() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.VolumeSettings)), func(name string) bool {
 		return name == AllVolumes || strings.HasPrefix(name, "path_") || // see PathVolume
@@ -99,11 +100,11 @@ func (p *problems) volumeSettings(a App) {
 
 // A VolumeSettingsChange changes the settings of some volumes, of a project or of the cluster: exactly one of these.
 type VolumeSettingsChange struct {
-	Volumes []string `json:"volumes,omitempty"` // their IDs
-	Project string   `json:"project,omitempty"` // its name
-	Cluster bool     `json:"cluster,omitempty"` // only admins can change it
+	Volumes []string `json:"volumes,omitempty"` // the IDs of the volumes
+	Project string   `json:"project,omitempty"` // the name of the project
+	Cluster bool     `json:"cluster,omitempty"` // change the cluster's settings; only for admins
 
-	Set VolumeSettings `json:"set,omitzero"` // the new values; a missing one stays as it is
+	Set VolumeSettings `json:"set,omitzero"` // the new values; omitted settings are unchanged
 
 	// Inherit names the settings to clear: snapshots, snapshot-every, keep-snapshots, copies, failover or size.
 	Inherit []string `json:"inherit,omitempty"`
@@ -144,7 +145,8 @@ func (r VolumeSettingsChange) TurnsSnapshotsOff() bool {
 	return r.Set.Snapshots != nil && !*r.Set.Snapshots
 }
 
-// CheckWayBack returns an ErrInvalid if r turns snapshots off, but the resulting policy still needs them. whose names the volumes.
+// CheckWayBack returns an ErrInvalid if r turns snapshots off, but the resulting policy still needs snapshots. whose
+// names the volumes in the message.
 func (r VolumeSettingsChange) CheckWayBack(whose string, after VolumePolicy) error {
 	if !r.TurnsSnapshotsOff() || !after.Snapshots {
 		return nil
@@ -165,11 +167,11 @@ func (r VolumeSettingsChange) CheckWayBack(whose string, after VolumePolicy) err
 
 // A VolumePolicy is the result of all VolumeSettings that apply to a volume. The zero value is a plain directory.
 type VolumePolicy struct {
-	Snapshots        bool   `json:"snapshots,omitempty"`         // it's a btrfs image, which all other fields imply
-	SnapshotSchedule string `json:"snapshot_schedule,omitempty"` // empty: none
+	Snapshots        bool   `json:"snapshots,omitempty"`         // the volume is a btrfs image; implied by all other fields
+	SnapshotSchedule string `json:"snapshot_schedule,omitempty"` // empty: no scheduled snapshots
 	KeepSnapshots    int    `json:"keep_snapshots,omitempty"`    // how many automatic snapshots of each kind are kept
 	Copies           int    `json:"copies,omitempty"`            // at least 1 with AutoFailover
-	AutoFailover     bool   `json:"auto_failover,omitempty"`     // its instances only run while its cell has a lease
+	AutoFailover     bool   `json:"auto_failover,omitempty"`     // the volume's instances only run while the cell has a lease
 	SizeMB           int    `json:"size_mb,omitempty"`           // MiB; 0: no limit
 }
 
@@ -200,8 +202,8 @@ func valueOrZero[T any](p *T) (value T) {
 	return value
 }
 
-// VolumePolicy combines the settings of a volume, its app, the project p and the cluster. With isImage, it keeps
-// its snapshots whatever they say, unless a user has asked for v.DropSnapshots.
+// VolumePolicy combines the settings of a volume, the volume's app, the project p and the cluster. If isImage is set,
+// snapshots stay enabled regardless of the settings, unless a user has asked for v.DropSnapshots.
 func (p Project) VolumePolicy(v StoredVolume, cluster VolumeSettings, isImage bool) VolumePolicy {
 	var kept VolumeSettings
 	if isImage && !v.DropSnapshots {

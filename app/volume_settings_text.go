@@ -11,12 +11,12 @@ import (
 	"lattice/app/human"
 )
 
-// A VolumeSetting is a field of VolumeSettings as people write it, in flags and in Compose files.
+// A VolumeSetting describes the text form of a field of VolumeSettings, as used in flags and Compose files.
 type VolumeSetting struct {
 	Name string // of the flag
-	Help string // of the flag; a word in backquotes names its value
+	Help string // the flag's help; a word in backquotes names the value
 
-	// Set parses text into its field of s. The text Inherited clears the field.
+	// Set parses text into the corresponding field of s. The text Inherited clears the field.
 	Set func(s *VolumeSettings, text string) error
 	// Text is the opposite of Set.
 	Text func(s VolumeSettings) string
@@ -25,7 +25,7 @@ type VolumeSetting struct {
 // Inherited is the text of a VolumeSetting that is left to less specific settings.
 const Inherited = "inherit"
 
-// VolumeSettingsTable returns all settings, in the order in which they are shown.
+// VolumeSettingsTable returns all settings, in display order.
 func VolumeSettingsTable() []VolumeSetting {
 	return []VolumeSetting{
 		volumeSetting("snapshots", "allow snapshots and take one before each update: `MODE` is on or off",
@@ -69,7 +69,7 @@ func volumeSetting[T any](
 	}}
 }
 
-// eitherWord returns a parser for a choice of two. It also accepts true and false, as YAML has them.
+// eitherWord returns a parser for a choice between two words. YAML's true and false are accepted too.
 func eitherWord(yes, no string) func(string) (bool, error) {
 	return func(text string) (bool, error) {
 		if !slices.Contains([]string{yes, no, "true", "false"}, text) {

@@ -8,7 +8,8 @@ import (
 // OldCopy is the age from which a copy of a volume counts as behind.
 const OldCopy = time.Minute
 
-// Pending says what has yet to happen until v is as its Policy says, such as "is being copied to cell-2". It's empty if nothing has.
+// Pending describes the work that remains before v matches Policy, such as "is being copied to cell-2", or returns ""
+// if no work remains.
 func (v VolumeStatus) Pending() string {
 	switch {
 	case v.DropSnapshots && !v.Policy.Snapshots:
@@ -39,7 +40,7 @@ func (v VolumeStatus) CompleteCopies() []CopyStatus {
 	return slices.DeleteFunc(slices.Clone(v.CopyStatus), func(c CopyStatus) bool { return c.CurrentAt.IsZero() })
 }
 
-// CountSnapshots returns how many snapshots v has on its cell.
+// CountSnapshots returns how many snapshots v has on the primary cell.
 func (v VolumeStatus) CountSnapshots() int {
 	if v.Image == nil {
 		return 0
@@ -47,14 +48,14 @@ func (v VolumeStatus) CountSnapshots() int {
 	return len(v.Image.Snapshots)
 }
 
-// A ReplacedVolume says what a volume was until a restore took its place.
+// A ReplacedVolume records the former identity of a volume that a restore has replaced.
 type ReplacedVolume struct {
-	Volume VolumeKey `json:"volume"` // the name that it had
-	At     time.Time `json:"at"`     // when it was replaced; the same for all volumes of one restore
+	Volume VolumeKey `json:"volume"` // the former name
+	At     time.Time `json:"at"`     // when the volume was replaced; the same for all volumes of a restore
 }
 
-// SetAside returns v under a key that no app has, so that another volume can take its place. It keeps its data, its snapshots and its
-// settings until a user deletes it.
+// SetAside returns v under a key that no app has, freeing the old key for another volume. The data, snapshots and
+// settings are kept until a user deletes v.
 func (v StoredVolume) SetAside(now time.Time) StoredVolume {
 	v.Replaced = &ReplacedVolume{Volume: v.VolumeKey, At: now.UTC()}
 	v.ComposeName = "" // or other projects would find it as an external volume
@@ -62,7 +63,7 @@ func (v StoredVolume) SetAside(now time.Time) StoredVolume {
 	return v.Detached()
 }
 
-// InPlaceOf returns v with the names and the backup plan of the volume that it replaces.
+// InPlaceOf returns v with the names and the backup plan of old, the volume that v replaces.
 func (v StoredVolume) InPlaceOf(old StoredVolume) StoredVolume {
 	v.VolumeKey, v.Before = old.VolumeKey, old.Before
 	v.ComposeName = old.ComposeName

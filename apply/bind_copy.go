@@ -15,7 +15,7 @@ import (
 	"lattice/registry/archive"
 )
 
-// findDirectories sets b.directories and b.records. A directory comes after those around it.
+// findDirectories sets b.directories and b.records. Parent directories come before their subdirectories.
 func (b *binder) findDirectories() {
 	find := func(project, name string, bind manifest.Bind) *directory {
 		for _, d := range b.directories {
@@ -167,8 +167,9 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	return files.Digest, nil
 }
 
-// mayBeOlderThanCopy reports whether a single file with this digest may lack what services wrote while it was mounted from another
-// checkout, as the empty database in a repository does. The cell would take it for an edit, and overwrite the copy.
+// mayBeOlderThanCopy reports whether a single file with this digest, such as the empty database in a repository, may
+// lack data that services wrote while the file was mounted from another checkout. The cell would mistake the file for
+// an edit, and overwrite the copy.
 func (b *binder) mayBeOlderThanCopy(d *directory, digest string) bool {
 	movedFrom := ""
 	for _, r := range b.records[d.project] {
@@ -192,7 +193,8 @@ func (b *binder) mayBeOlderThanCopy(d *directory, digest string) bool {
 	return true
 }
 
-// partsOf returns what the files name of a directory. Inner directories that don't exist are added, so that they can be mounted.
+// partsOf returns the parts of a directory that the files name. Missing subdirectories are added, so that they can be
+// mounted.
 func (b *binder) partsOf(holder *directory) (parts []archive.Part) {
 	var included []*directory
 	for _, d := range b.directories {

@@ -20,14 +20,14 @@ type directory struct {
 	project string
 	name    string // the same in every checkout; see app.Volume.CopyOf
 	file    bool   // it is a regular file
-	linked  bool   // a link leads out of the project's directory to it, so it isn't in the directories that its name says
+	linked  bool   // reached by a link out of the project's directory, and so not inside the parents in name
 	uses    []bindUse
 
 	checkout string // the project's directory that it is mounted or copied from, without links
 	hasData  bool   // see holdsData
 
-	stored   app.VolumeStatus // the volume of its own that it has already; zero: none
-	volume   string           // the Source of that volume, or of the one that it gets; empty: it has none of its own
+	stored   app.VolumeStatus // the directory's own existing volume, if any
+	volume   string           // the Source of the directory's own volume, existing or planned; empty if there is no such volume
 	recorded bool             // the brain knows that stored is its volume
 	mounting
 }
@@ -43,7 +43,7 @@ func (d *directory) isWritten() bool {
 	return slices.ContainsFunc(d.uses, func(u bindUse) bool { return !u.ReadOnly })
 }
 
-// subpathOf returns where another directory is in d, or "" if it isn't in it.
+// subpathOf returns the path of inner relative to d, or "" if inner isn't inside d.
 func (d *directory) subpathOf(inner *directory) string {
 	sub, inside := strings.CutPrefix(inner.name, d.name+"/")
 	if !inside || d.project != inner.project || d.file || (inner.linked && !d.linked) || app.IsWithin(sub, "..") {
@@ -59,14 +59,14 @@ func (d *directory) key(source string) app.VolumeKey {
 	return app.Volume{Source: source, Shared: true}.Key(app.JoinName("app", d.project), 0)
 }
 
-// holdsData reports whether services can write to d, to a directory around it, or to something in it.
+// holdsData reports whether services can write to d, to a parent of d, or to something inside d.
 func (b *binder) holdsData(d *directory) bool {
 	return slices.ContainsFunc(b.directories, func(o *directory) bool {
 		return o.isWritten() && (o == d || o.contains(d) || d.contains(o))
 	})
 }
 
-// holder returns the directory whose volume has the copy of d: d itself, or the nearest one around it. It is nil if there is none.
+// holder returns the directory whose volume has the copy of d: d itself, the nearest parent with a volume, or nil.
 func (b *binder) holder(d *directory) *directory {
 	for _, o := range slices.Backward(b.directories) {
 		if o.volume != "" && (o == d || o.contains(d)) {
@@ -76,7 +76,8 @@ func (b *binder) holder(d *directory) *directory {
 	return nil
 }
 
-// directoryRecords returns where the directories of a project's files have their data, also those of apps that have no records yet.
+// directoryRecords returns where the directories of a project's files have their data, even for apps that have no
+// records yet.
 func (f *Files) directoryRecords(project string, state State) []app.DirectoryUse {
 	var records []app.DirectoryUse
 	for _, p := range state.Projects {
@@ -102,8 +103,8 @@ func findVolume(volumes []app.VolumeStatus, key app.VolumeKey) app.VolumeStatus 
 	return app.VolumeStatus{}
 }
 
-// findCopies gives the directories the volumes that they have already. Version 0.2.0 didn't record whose copy a volume is, so such
-// a volume goes to the directories that services have mounted from it, and otherwise to those whose name it has.
+// findCopies matches directories with their existing volumes. Version 0.2.0 didn't record which directory a volume is a
+// copy of, so such a volume is matched by the services' mounts, or else by name.
 func (b *binder) findCopies() {
 	for _, d := range b.directories {
 		for _, r := range b.records[d.project] {
@@ -151,7 +152,8 @@ func (d *directory) couldBeCalled(name string) bool {
 	return d.name == "." || name == plain || (hasPrefix && len(digest) == 8)
 }
 
-// namesFor returns the sources that the volume of d can have, the best first. The last one has a digest of its whole name.
+// namesFor returns the possible sources for the volume of d, best first. The last source contains a digest of the
+// directory's full name.
 func (b *binder) namesFor(d *directory) (sources []string) {
 	suffix := ""
 	if d.project == app.DefaultProject && b.Compose.Files.Name != "" { // see keepVolumes
@@ -175,7 +177,7 @@ func (b *binder) namesFor(d *directory) (sources []string) {
 func (b *binder) isDeclared(key app.VolumeKey) bool {
 	return slices.ContainsFunc(b.specs, func(s manifest.Spec) bool {
 		return slices.ContainsFunc(s.App.Volumes, func(v app.Volume) bool {
-			v.Shared = true // the brain shares an app's own volume once it mounts a shared one of that name
+			v.Shared = true // the brain shares an app's own volume once the app mounts a shared volume of that name
 			return v.IsNamed() && v.Files == "" && v.Key(s.App.Name, 0) == key
 		})
 	})
@@ -210,7 +212,7 @@ func (b *binder) needsVolume(d *directory, u bindUse) bool {
 		return true
 	case u.Config:
 		return false
-	case d.file && !u.ReadOnly && i >= 0 && live.ConfigFiles[i].Writable: // a new container would lose what this one has written
+	case d.file && !u.ReadOnly && i >= 0 && live.ConfigFiles[i].Writable: // a new container would lose the writes
 		return false
 	}
 	hasCopy := !d.file && d.stored.Directory && (d.recorded || volumeAt(live, u.Path) >= 0)
@@ -265,8 +267,8 @@ func (d *directory) placeOf(part *directory) string {
 	return d.subpathOf(part)
 }
 
-// checkCopy returns an error if a new named volume would take over the copy of d. It tells the user about copies that
-// version 0.2.0 has merged or split: only they can sort out the files.
+// checkCopy returns an error if a new named volume would take over the copy of d. Copies that version 0.2.0 has merged
+// or split are reported, because only the user can sort out the files.
 func (b *binder) checkCopy(d *directory) error {
 	if d.stored.ID == "" || len(d.uses) == 0 {
 		return nil

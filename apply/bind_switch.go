@@ -13,13 +13,13 @@ import (
 	"lattice/app"
 )
 
-// A copySwitch moves what is in the copy of a directory into that directory.
+// A copySwitch moves the content of a directory's copy into that directory.
 type copySwitch struct {
 	stored app.VolumeStatus
 	from   app.Volume // the copy, with the directory's files as they are now
 	to     app.Volume
 	cell   string
-	app    string // one that uses it
+	app    string // an app that uses the copy
 	file   string // if the copy is of a single file: its name in from and to
 }
 
@@ -27,7 +27,7 @@ type copySwitch struct {
 func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 	stored, u := holder.stored, d.uses[0]
 	switch {
-	case holder != d && holder.cell != "": // it moves with that
+	case holder != d && holder.cell != "": // d moves with the holder
 		return nil
 	case holder != d:
 		return &Failure{
@@ -50,7 +50,7 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 	}
 
 	s := copySwitch{stored: stored, from: app.Volume{Source: d.volume, Shared: true}, cell: m.cell, app: u.app.Name}
-	u.ReadOnly = false // even if nobody writes to it any more, it may have data
+	u.ReadOnly = false // the directory may have data even if nobody writes there any more
 	if d.file {
 		s.file, s.from.Subpath = path.Base(d.name), app.SingleFileDir
 		u.Source = filepath.Dir(withoutLinks(u.Source))
@@ -67,7 +67,8 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 	return err
 }
 
-// switchCopies carries out the switches of d. It leaves their apps stopped. It may be interrupted and repeated at any point.
+// switchCopies carries out the switches of d, and leaves their apps stopped. The operation may be interrupted and
+// repeated at any point.
 func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 	switches := d.files.switches // outer directories come first
 	var users []string

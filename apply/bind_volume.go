@@ -30,8 +30,8 @@ const turnedPrefix = "directory "
 
 func isTurned(v app.VolumeStatus) bool { return strings.HasPrefix(v.ComposeName, turnedPrefix) }
 
-// checkTurned returns an error if it isn't clear whether a directory or the volume that it was turned into has the newer data.
-// That is the case if 'up' was interrupted between two services, or one was rolled back.
+// checkTurned returns an error if either a directory or the volume made from that directory could have the newer data.
+// That is the case if 'up' was interrupted between two services, or a service was rolled back.
 func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted bool) error {
 	if wasMounted && !b.leaves(last.Name) {
 		return &Failure{
@@ -44,8 +44,8 @@ func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted boo
 	return nil
 }
 
-// shouldTurn reports whether the mode asks for a volume in the place of a directory that was mounted as last says. An upload would
-// lack the owners of its files, and what the services write until they are replaced.
+// shouldTurn reports whether the mode asks for a volume in place of the mounted directory recorded in last. An upload
+// would lose the owners of the files, and any data that the services write before being replaced.
 func (b *binder) shouldTurn(d *directory, last app.DirectoryUse) bool {
 	if d.file || !d.isWritten() || b.leaves(last.Name) {
 		return false

@@ -22,15 +22,15 @@ type DirectoryMode string
 
 // Directory modes.
 const (
-	AutoDirectories  DirectoryMode = "auto"  // keep what the project has; otherwise mount if a cell on this machine grants it
-	MountDirectories DirectoryMode = "mount" // move what is in the copies to the directories, and mount those
+	AutoDirectories  DirectoryMode = "auto"  // keep the project's current choice; otherwise mount if a cell on this machine agrees
+	MountDirectories DirectoryMode = "mount" // move the data from the copies to the directories, and mount the directories
 	CopyDirectories  DirectoryMode = "copy"  // mount nothing; the mounted directories that services write to are turned into volumes
 
 	VolumeDirectories DirectoryMode = "volume" // like auto, but turn the mounted directories that services write to into volumes
 )
 
-// deferBinds replaces the copies of a spec's binds by empty ones, and returns the app as it was. Reading them may take long, or
-// be impossible, and isn't needed if they are mounted.
+// deferBinds replaces the copies of a spec's binds with empty copies, and returns the original app. Reading the files
+// may be slow or impossible, and is unnecessary for binds that end up mounted.
 func deferBinds(s *manifest.Spec) (app.App, error) {
 	before := s.App
 	nothing, err := archive.PackNothing()
@@ -70,10 +70,10 @@ type binder struct {
 type mounting struct {
 	cell    string
 	volumes map[bool]app.Volume // by ReadOnly, and without Path
-	turned  bool                // it isn't mounted, and the directory's files aren't copied either: it has been turned into a volume
+	turned  bool                // the directory has been turned into a volume, and is neither mounted nor copied
 }
 
-// placeBinds confines the files of f, and completes its apps that have binds. It changes nothing outside of f.
+// placeBinds confines the files of f, and completes the apps that have binds. Nothing outside f is changed.
 func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err error) {
 	if err := confine(f.source.reader, writtenDirectories(state)); err != nil {
 		return err
@@ -143,7 +143,7 @@ func (b *binder) place() (err error) {
 	return b.validate()
 }
 
-// inspect sets what Plan needs to know about this machine.
+// inspect gathers the facts about this machine that Plan needs.
 func (b *binder) inspect() {
 	b.local = localData{directories: b.directories, empty: map[string]bool{}}
 	if b.cell == nil {
@@ -175,13 +175,14 @@ func (b *binder) note(format string, args ...any) {
 	}
 }
 
-// remind is note for what is reported even if nothing changes.
+// remind is like note, for messages that are reported even if nothing changes.
 func (b *binder) remind(format string, args ...any) {
 	b.reminders = append(b.reminders, fmt.Sprintf(format, args...))
 }
 
-// decide returns how a directory is mounted. Those around it have been decided. A project never goes from copies to mounts or back
-// unless the user says so. Whether the result keeps the data is left to Deployment.checkData.
+// decide returns how a directory is mounted. The parent directories have already been decided. A project never goes
+// from copies to mounts or back unless the user says so. Whether the result keeps the data is left to
+// Deployment.checkData.
 func (b *binder) decide(d *directory) (mounting, error) {
 	mode := b.source.Directories
 	if len(d.uses) == 0 || !isBelow(d.Source, d.Dir) {
@@ -227,7 +228,7 @@ func (b *binder) lastMount(d *directory) (app.DirectoryUse, bool) {
 	return app.DirectoryUse{}, false
 }
 
-// staysCopy reports whether the cluster has a copy of d or of a part of it. If so, it says how to mount it.
+// staysCopy reports whether the cluster has a copy of all or part of d. If so, the user is told how to mount d instead.
 func (b *binder) staysCopy(d *directory) bool {
 	holder := b.holder(d)
 	inVolume := (holder != nil && holder.stored.ID != "" && holder.cell == "") || slices.ContainsFunc(b.separateCopies(d), b.isStillCopied)
@@ -254,7 +255,7 @@ func (b *binder) isStillCopied(d *directory) bool {
 	return !mountedSince
 }
 
-// tryMount returns how d is mounted, or the zero value if it has to be copied. mounted is how apps mount it now.
+// tryMount returns how to mount d, or the zero value if d has to be copied. mounted is how apps mount d now.
 func (b *binder) tryMount(d *directory, mounted mounting) (mounting, error) {
 	if b.cell != nil {
 		if err := b.checkLinks(d, mounted); err != nil {
@@ -341,7 +342,7 @@ func (b *binder) checkLink(project string, bind manifest.Bind, mounted mounting)
 	}
 }
 
-// ask returns the grants of the local cell for binds with one source, or why there are none.
+// ask returns the local cell's grants for binds with the same source, or the reason for a refusal.
 func (b *binder) ask(project string, uses []bindUse, mounted mounting) (m mounting, refusal string, err error) {
 	if b.cell == nil || mounted.cell != "" && mounted.cell != b.cell.ID {
 		return m, "this command doesn't run on that cell's machine", nil
@@ -383,7 +384,7 @@ func (b *binder) obstacle(name string) string {
 	return ""
 }
 
-// neighbours returns an app and all that must be on its cell, because they share volumes or a network.
+// neighbours returns an app and all apps that must be on the same cell because of shared volumes or a shared network.
 func (b *binder) neighbours(name string) (found []*app.App) {
 	together := func(x, y *app.App) bool {
 		return x.NetworkOf != "" && app.JoinName(x.NetworkOf, app.ProjectOf(x.Name)) == y.Name ||
@@ -404,7 +405,8 @@ func (b *binder) neighbours(name string) (found []*app.App) {
 	return found
 }
 
-// pin keeps the neighbours of apps with mounts on their cell: one that started first would take their volumes elsewhere.
+// pin keeps the neighbors of apps with mounts on the same cell. Otherwise a neighbor that started first would take the
+// shared volumes elsewhere.
 func (b *binder) pin() {
 	names := map[string][]string{} // by cell
 	for _, s := range b.specs {

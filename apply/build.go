@@ -13,7 +13,7 @@ import (
 	"lattice/app"
 )
 
-// buildOne runs one build, on one cell.
+// buildOne runs a build on a single cell.
 func (e *Engine) buildOne(ctx context.Context, r app.BuildRequest, src *buildSource) (made app.BuildResult, err error) {
 	t, err := e.Brain.CreateBuild(ctx, r)
 	if err != nil {
@@ -104,8 +104,8 @@ func BuildProject(forApp string) string {
 	return ""
 }
 
-// isBuildOf reports whether an app runs an image with this name that was built for it. Those that users built
-// who are limited to projects begin with the project, see RepoFor.
+// isBuildOf reports whether an app runs an image with this name that was built for the app. Images built by users who
+// are limited to projects have the project as a prefix; see RepoFor.
 func isBuildOf(a app.App, name string) bool {
 	if !strings.HasPrefix(name, app.ClusterImagePrefix) {
 		return false
@@ -121,8 +121,8 @@ func untagged(image string) string {
 	return name
 }
 
-// RepoFor returns the repository for an image of a user who is limited to projects. A project's
-// repositories begin with its name; without such a prefix, the image is in the current project.
+// RepoFor returns the repository for an image of a user who is limited to projects. A project's repositories begin with
+// the project's name; without such a prefix, the image is in the current project.
 func RepoFor(name string, projects []string, current string) string {
 	if len(projects) == 0 || slices.ContainsFunc(projects, func(p string) bool { return strings.HasPrefix(name, p+"/") }) {
 		return name

@@ -62,7 +62,8 @@ func subdirectory(g manifest.GitURL, dir string) (string, error) {
 	return sub, nil
 }
 
-// runGit runs git in dir, with g as its remote origin. That is passed in the environment, because it may contain a password.
+// runGit runs git in dir, with g as the remote origin. The URL may contain a password, and so is passed in the
+// environment.
 func runGit(ctx context.Context, g manifest.GitURL, dir string, args ...string) error {
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = dir

@@ -15,7 +15,7 @@ import (
 
 // A BuildTarget says where a new image must run. The zero value means on every cell.
 type BuildTarget struct {
-	Platforms []string  // exactly these: the build fails unless it succeeds for each
+	Platforms []string  // the exact platforms to build for; each must succeed
 	Apps      []app.App // without Platforms: on the cells that these apps may use
 }
 
@@ -60,10 +60,11 @@ func (t BuildTarget) platforms(cells []app.Cell) []string {
 	return slices.Compact(slices.Sorted(slices.Values(needed)))
 }
 
-// Build builds an image from a directory, and passes the output to Progress. If ctx ends, it cancels the build.
+// Build builds an image from a directory, and passes the output to Progress. The build is canceled if ctx ends.
 //
-// Nothing is emulated: in a mixed cluster, a cell of each platform builds its part, and an index joins the parts. A platform
-// that fails is left out with a warning, unless target names it, so that adding a cell doesn't break builds that worked.
+// Nothing is emulated: in a mixed cluster, a cell of each platform builds a part, and an index joins the parts. A
+// failing platform that isn't named in target is left out with a warning, so that adding a cell doesn't break builds
+// that worked.
 //
 // contexts are the directories that r.Contexts calls local:0, local:1 and so on.
 func (e *Engine) Build(

@@ -16,7 +16,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// A serviceBuilder builds the images of Compose services, each once, and after those that it needs as contexts.
+// A serviceBuilder builds the images of Compose services, each once. Images that serve as build contexts are built
+// first.
 type serviceBuilder struct {
 	e       Engine
 	reader  *safefs.Reader   // confined
@@ -36,14 +37,14 @@ func newServiceBuilder(e *Engine, reader *safefs.Reader, secrets []compose.Secre
 	return b
 }
 
-// withoutOutput is a Progress that ignores what builds print.
+// withoutOutput is a Progress that ignores the output of builds.
 type withoutOutput struct{ Progress }
 
 func (withoutOutput) TaskOutput(app.LogLine) error { return nil }
 
 func (b *serviceBuilder) add(s manifest.Spec) { b.due = append(b.due, s) }
 
-// run builds what was added, and moves the tags.
+// run builds the images that were added, and moves the tags.
 func (b *serviceBuilder) run(ctx context.Context) error {
 	for _, s := range b.due {
 		if _, err := b.build(ctx, app.ProjectOf(s.App.Name), s.Build); err != nil {
@@ -56,8 +57,8 @@ func (b *serviceBuilder) run(ctx context.Context) error {
 // contextTag is the tag in the cluster's registry of an image that is only built as the context of another.
 const contextTag = "lattice-context"
 
-// build builds an image unless that has been done, and returns it as cluster/NAME@DIGEST. It only moves the tags of
-// images that are due.
+// build builds an image, at most once, and returns the reference cluster/NAME@DIGEST. Only the tags of images that are
+// due are moved.
 func (b *serviceBuilder) build(ctx context.Context, project string, what *manifest.Build) (image string, err error) {
 	name := api.TagName{Project: project, Name: what.Tags[0]}
 	if image = b.made[name]; image != "" {
@@ -103,7 +104,7 @@ func (b *serviceBuilder) info(format string, args ...any) {
 	}
 }
 
-// buildFromSource completes r with what is on this machine or in Git repositories, and runs it.
+// buildFromSource completes r with the sources on this machine or in Git repositories, and runs the build.
 func (b *serviceBuilder) buildFromSource(
 	ctx context.Context, r app.BuildRequest, what *manifest.Build, target BuildTarget,
 ) (made app.BuildResult, err error) {

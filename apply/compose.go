@@ -9,8 +9,9 @@ import (
 	"lattice/apply/compose"
 )
 
-// Services returns what the cluster has of a project: the Compose services named in only, or else all that p.Has. With
-// orphans, it adds inactive profiles and other files' services. A name that neither the files nor the cluster have is an error.
+// Services returns a project's apps and tasks in the cluster: the Compose services named in only, or else all for which
+// p.Has is true. With orphans, the result includes inactive profiles and other files' services. A name that is neither
+// in the files nor in the cluster is an error.
 func (e *Engine) Services(ctx context.Context, p ComposeProject, only []string, orphans bool,
 ) (apps []app.Status, tasks []app.Task, err error) {
 	if apps, err = e.Brain.Apps(ctx); err == nil {

@@ -23,8 +23,8 @@ type ContainerEvent struct {
 	Type       string            `json:"type"` // always "container"
 }
 
-// Events calls fn with the events of a project's services, or only of the named ones. It begins at since, or now if that is
-// zero, and returns at until, unless that is zero.
+// Events calls fn with the events of the named services, or of all services in the project. The events begin at since,
+// or now if since is zero. Events returns at until, if set.
 func (e *Engine) Events(ctx context.Context, p ComposeProject, services []string, since, until time.Time, fn func(ContainerEvent) error,
 ) error {
 	q, apps := app.EventQuery{Kind: "instance", Projects: []string{p.Name}}, map[string]app.App{}

@@ -22,10 +22,11 @@ import (
 // composeNames are the files that Compose looks for, in this order.
 var composeNames = []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
 
-// overrideNames are the files that Compose looks for beside the first one that it has found, in this order.
+// overrideNames are the files that Compose looks for, in this order, beside the main Compose file.
 var overrideNames = []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
 
-// ComposeFilesIn returns the Compose file that Compose would choose in dir, followed by its override if there is one, or nil.
+// ComposeFilesIn returns the file that Docker Compose would choose in dir, followed by the override file, if any. The
+// result is nil if dir has no Compose file.
 func ComposeFilesIn(dir string) (files []string) {
 	for _, names := range [][]string{composeNames, overrideNames} {
 		i := slices.IndexFunc(names, func(name string) bool { return isFile(filepath.Join(dir, name)) })
@@ -42,20 +43,20 @@ func isFile(path string) bool {
 	return err == nil && !info.IsDir()
 }
 
-// A ComposeProject is what a command of 'compose' acts on.
+// A ComposeProject is the project that a 'compose' command acts on.
 type ComposeProject struct {
-	Name string // the project of its apps
+	Name string // the Lattice project that the apps belong to
 	Dir  string // absolute; empty without files
 
-	// Files are its services as the files describe them, with names that include the project. Nil if only the project's name
-	// was given: then commands act on what the cluster has of it.
+	// Files holds the services described in the files, with names that include the project. If only the project's name
+	// was given, Files is nil, and commands act on the project's services in the cluster.
 	Files *compose.Project
 
 	reader *safefs.Reader // that has read Files
 }
 
-// Has reports whether the files have an app or task in their active profiles. Without files, it reports whether the app is in
-// the project.
+// Has reports whether the files define an app or task in their active profiles. Without files, Has reports whether the
+// name is in the project.
 func (p ComposeProject) Has(name string) bool {
 	if p.Files == nil {
 		return app.ProjectOf(name) == p.Name
@@ -68,8 +69,8 @@ func (p ComposeProject) AppName(service string) string {
 	return app.JoinName(compose.AppName(service), p.Name)
 }
 
-// OpenProject returns the Compose project of src, for commands that create no containers. As in Docker Compose, no file is
-// read if src has a Project but no ComposeFiles, and COMPOSE_PROJECT_NAME is enough if there is none.
+// OpenProject returns the Compose project of src, for commands that create no containers. As in Docker Compose, no file
+// is read if src has a Project but no ComposeFiles, and COMPOSE_PROJECT_NAME is enough if no file is found.
 func OpenProject(ctx context.Context, src Source) (ComposeProject, error) {
 	if src.Project != "" && len(src.ComposeFiles) == 0 {
 		return ComposeProject{Name: src.Project}, nil
@@ -119,7 +120,8 @@ func LoadConfig(ctx context.Context, src Source, o compose.ConfigOptions) (*comp
 	return c, nil
 }
 
-// ResolveImage returns the digest that an image's tag has now, for an app of a project. It's empty for bundled images.
+// ResolveImage returns the current digest of an image's tag, for an app in the given project. The digest is empty for
+// bundled images.
 func (e *Engine) ResolveImage(ctx context.Context, project, image string) (digest string, err error) {
 	name := app.JoinName("image-"+app.NewGUID()[:8], project)
 	probe := app.App{Name: name, Spec: app.Spec{Image: image}, Routing: app.Routing{NoRoutes: true}}
@@ -229,7 +231,7 @@ func (src *Source) readEnvFiles(dir string) (err error) {
 		maps.Copy(env, more)
 	}
 	if maps.Copy(env, src.Env); len(paths) > 0 {
-		env["COMPOSE_DISABLE_ENV_FILE"] = "true" // they replace it
+		env["COMPOSE_DISABLE_ENV_FILE"] = "true" // the named env files replace .env
 	}
 	if src.Env = env; len(src.Profiles) > 0 {
 		env["COMPOSE_PROFILES"] = strings.Join(src.Profiles, ",")

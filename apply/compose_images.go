@@ -18,8 +18,8 @@ import (
 // A Selection chooses the services for 'compose build', 'pull' and 'push'.
 type Selection struct {
 	Services     []string // by their names in the files; empty: all
-	Dependencies bool     // also those that they depend on
-	DryRun       bool     // only say what would be done
+	Dependencies bool     // also select the services' dependencies
+	DryRun       bool     // only report the planned actions
 }
 
 // specs returns the chosen services of a project that has files, dependencies first.
@@ -41,13 +41,13 @@ type BuildOptions struct {
 	Selection
 	Args    map[string]string // in addition to the files' arguments
 	NoCache bool
-	Pull    bool // ask the registries for base images, even if the project has tags for them
+	Pull    bool // ask the registries for base images, ignoring the project's tags
 	Push    bool
 	Quiet   bool
 }
 
-// BuildServices builds the images of services, and of those that they use as contexts, and moves the project's tags. Running
-// services keep their images until the next deployment. p must have files.
+// BuildServices builds the images of the selected services and of any services used as build contexts, and moves the
+// project's tags. Running services keep their images until the next deployment. p must have files.
 func (e *Engine) BuildServices(ctx context.Context, p ComposeProject, o BuildOptions) error {
 	specs := withContexts(o.specs(p), p.Name)
 	if err := e.confineByCluster(ctx, p.reader); err != nil {
@@ -192,8 +192,9 @@ type PushOptions struct {
 	Quiet          bool
 }
 
-// PushServices pushes the images of the services that have both a name for it and a build section, to the registries in their
-// names. ctx may carry app.PullCredentials, which are sent to that registry; then there must be only one. p must have files.
+// PushServices pushes the images of the services that have both an image name and a build section, to the registries in
+// these names. ctx may carry app.PullCredentials for the registry, in which case all images must go to the same
+// registry. p must have files.
 func (e *Engine) PushServices(ctx context.Context, p ComposeProject, o PushOptions) error {
 	info := e.Progress.Info
 	if o.Quiet {
@@ -244,11 +245,11 @@ func registriesOf(images []string) (hosts []string) {
 // RemoveImagesOptions configure Engine.RemoveImages.
 type RemoveImagesOptions struct {
 	All     bool // also the images that the project hasn't built
-	Orphans bool // also what it has built for other services
+	Orphans bool // also the images that the project has built for other services
 }
 
-// RemoveImages removes the tags that a project has for services, or for all that its files have if none are named. Those
-// that an app needs stay. Images that were built are deleted with their last tag.
+// RemoveImages removes a project's tags for the named services, or by default for all services in the files. Tags that
+// an app needs are kept. Built images are deleted with their last tag.
 func (e *Engine) RemoveImages(ctx context.Context, p ComposeProject, services []string, o RemoveImagesOptions) error {
 	own, err := e.Brain.ImageTags(ctx, p.Name)
 	if err != nil {
@@ -289,7 +290,7 @@ func (e *Engine) RemoveImages(ctx context.Context, p ComposeProject, services []
 
 // A ContainerImage is the image of a container, with the fields that 'docker compose images' has.
 type ContainerImage struct {
-	ID            string // its digest
+	ID            string // the image's digest
 	ContainerName string
 	Repository    string // empty if the name stands for another image by now
 	Tag           string

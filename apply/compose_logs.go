@@ -14,19 +14,19 @@ import (
 
 // LogOptions select the output for Engine.Logs.
 type LogOptions struct {
-	Lines        int       // the last of each container; client.AllLines: all
+	Lines        int       // the number of latest lines per container; client.AllLines: all
 	Since, Until time.Time // zero: no limit
 	Index        int       // only the container with this number, from 1; 0: all
 
-	// Follow continues with new lines, also of containers that replace these, until none of them runs.
+	// Follow continues with new lines, including lines from replacement containers, until no container is running.
 	Follow bool
 
 	Line   func(Container, app.LogLine) error
 	Exited func(Container) // with Follow, after the last line of each process that ends; may be nil
 }
 
-// Logs passes on what the current containers of services have printed, one container after the other. The callbacks
-// aren't called concurrently.
+// Logs passes on the output of the services' current containers, container by container. The callbacks aren't called
+// concurrently.
 func (e *Engine) Logs(ctx context.Context, services []app.Status, o LogOptions) error {
 	r := logReader{Engine: e, LogOptions: o, services: services, seen: map[string]uint64{}, exits: map[string]int{}}
 	containers := r.containers()
@@ -130,7 +130,7 @@ func (r *logReader) follow(ctx context.Context) error {
 			})
 		}, func(error) {})
 	}()
-	known := slices.Clone(r.services) // also those that are removed meanwhile
+	known := slices.Clone(r.services) // includes services that are removed meanwhile
 	for tick := time.Tick(tickInterval); ; {
 		select {
 		case l := <-lines:

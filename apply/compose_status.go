@@ -14,13 +14,13 @@ import (
 	"lattice/app"
 )
 
-// A Container is one instance of a Compose service.
+// A Container is an instance of a Compose service.
 type Container struct {
 	Service *app.App // must not be modified
 	app.Instance
 }
 
-// Name returns what Docker would call the container.
+// Name returns Docker's name for the container.
 func (c Container) Name() string { return c.Service.ContainerName(c.Index) }
 
 // ShortName returns the name without the project, which Docker Compose puts before the container's output.
@@ -69,8 +69,8 @@ func (c Container) StatusText(now time.Time) string {
 	return "Created"
 }
 
-// Containers returns the containers of services, ordered by name. While an instance is being replaced, it returns the
-// one that gets the requests.
+// Containers returns the containers of services, ordered by name. While an instance is being replaced, only the
+// container that gets the requests is included.
 func Containers(services []app.Status) (all []Container) {
 	rank := func(a *app.App, in app.Instance) int {
 		switch {
@@ -136,8 +136,8 @@ func SummarizeProjects(apps []app.Status, all bool) []ProjectSummary {
 	return summaries
 }
 
-// Volumes returns the named volumes that a project's files have declared, ordered by their ComposeName. With services, it returns
-// only the ones that they mount.
+// Volumes returns the named volumes that a project's files have declared, ordered by ComposeName. If services are
+// given, only their volumes are included.
 func (e *Engine) Volumes(ctx context.Context, p ComposeProject, services []string) ([]app.VolumeStatus, error) {
 	all, err := e.Brain.Volumes(ctx)
 	if err != nil {

@@ -9,8 +9,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// writtenDirectories returns the directories of machines that containers can write to, or could before a 'compose down'. A link in
-// one of them may be a container's work. Their cells make no difference, because a directory can be on shared storage.
+// writtenDirectories returns the directories of machines that containers can write to, or could before a 'compose
+// down'. A link in such a directory may be a container's work. The cell makes no difference, because a directory can be
+// on shared storage.
 func writtenDirectories(state State) (dirs []string) {
 	for _, p := range state.Projects {
 		for _, use := range p.Directories {
@@ -73,7 +74,7 @@ func (e *Engine) WrittenDirectories(ctx context.Context) (dirs []string, err err
 	return dirs, nil
 }
 
-// checkLinks is confine for what is printed before an Engine has the files: errors and warnings can quote them.
+// checkLinks applies confine before an Engine has the files, because early errors and warnings can quote their content.
 func (src *Source) checkLinks() error {
 	if src.Written == nil || !src.reader.HasFollowedLinks() {
 		return nil
@@ -81,8 +82,8 @@ func (src *Source) checkLinks() error {
 	return confine(src.reader, src.Written())
 }
 
-// remindOfGuests names the apps that aren't in the files, but will reach a directory that those mount. An editor may have put one
-// into a service's network while nothing was mounted.
+// remindOfGuests names the apps that aren't in the files, but will reach a directory that the files mount. An editor
+// may have put such an app into a service's network while nothing was mounted.
 func (b *binder) remindOfGuests() {
 	var mounts app.Mounts
 	for i := range b.specs {

@@ -12,8 +12,8 @@ import (
 	"lattice/app"
 )
 
-// Order gives an order to the containers of a Compose service, and returns its status once they have carried it out. After a start,
-// their processes have run; they need not be healthy, and may have ended again.
+// Order gives an order to the containers of a Compose service, and returns the service's status once the order is
+// carried out. After a start, the processes have run, but need not be healthy, and may have ended again.
 func (e *Engine) Order(ctx context.Context, name string, o app.Order) (app.Status, error) {
 	a, err := e.Brain.Order(ctx, name, o)
 	if errors.Is(err, app.ErrInvalid) && o.Validate() == nil && (o.Starts() || o.Stops()) {
@@ -102,8 +102,8 @@ func isStopped(s app.Status) bool {
 	})
 }
 
-// StopServices stops services, each as soon as those that depend on it have ended. timeout replaces their stop_grace, unless it's nil.
-// It continues after a failure.
+// StopServices stops services in reverse dependency order, continuing after a failure. A non-nil timeout replaces their
+// stop_grace.
 func (e *Engine) StopServices(ctx context.Context, services []app.Status, timeout *app.Duration) error {
 	return inOrder(ctx, services, dependsOnReversed, func(s app.Status) error { return e.stopService(ctx, s, timeout) })
 }
@@ -129,7 +129,7 @@ func (e *Engine) orderAndReport(ctx context.Context, s app.Status, o app.Order, 
 	return nil
 }
 
-// reportContainers says in Docker Compose's words what happens to the containers of a, unless state is empty.
+// reportContainers reports the state of a's containers in Docker Compose's words, unless state is empty.
 func (e *Engine) reportContainers(a app.App, state string) {
 	if e.Brief && (state == "Creating" || state == "Removing" || state == "Killing") {
 		return
@@ -139,8 +139,8 @@ func (e *Engine) reportContainers(a app.App, state string) {
 	}
 }
 
-// RemoveServices stops services as StopServices does, removes them, and waits until their containers are gone. With anonymous, it
-// deletes their anonymous volumes. It never deletes others.
+// RemoveServices stops services as StopServices does, then removes the services and waits until their containers are
+// gone. With anonymous, their anonymous volumes are deleted too. Other volumes are never deleted.
 func (e *Engine) RemoveServices(ctx context.Context, services []app.Status, timeout *app.Duration, anonymous bool) error {
 	var volumes []app.VolumeStatus
 	if anonymous {
@@ -163,7 +163,7 @@ func (e *Engine) RemoveServices(ctx context.Context, services []app.Status, time
 	return errors.Join(errs...)
 }
 
-// removeService removes a stopped service, and the anonymous volumes of its containers as far as they are among volumes.
+// removeService removes a stopped service, and any of the service's anonymous volumes that are listed in volumes.
 func (e *Engine) removeService(ctx context.Context, a app.App, volumes []app.VolumeStatus) error {
 	e.reportContainers(a, "Removing")
 	err := e.Brain.RemoveApp(ctx, a.Name, false)
@@ -194,8 +194,9 @@ func dependsOn(a, b *app.App) bool {
 
 func dependsOnReversed(a, b *app.App) bool { return dependsOn(b, a) }
 
-// inOrder calls do for all services concurrently, but for each only when it has returned for those that it waits for. Waits that
-// would close a cycle are left out. It continues after a failure, until ctx is done.
+// inOrder calls do for all services concurrently, except that the call for a begins only after the call for b has
+// returned if waitsFor(a, b). Waits that would close a cycle are left out. inOrder continues after a failure, until ctx
+// is done.
 func inOrder(ctx context.Context, services []app.Status, waitsFor func(a, b *app.App) bool, do func(app.Status) error) error {
 	done, errs := make([]chan struct{}, len(services)), make([]error, len(services))
 	for i := range done {
@@ -217,7 +218,7 @@ func inOrder(ctx context.Context, services []app.Status, waitsFor func(a, b *app
 	return cmp.Or(ctx.Err(), errors.Join(errs...))
 }
 
-// withoutCycles returns for each of n nodes those that it has an edge to, except for edges that close a cycle.
+// withoutCycles returns the adjacency lists of a graph with n nodes, omitting edges that close a cycle.
 func withoutCycles(n int, edge func(from, to int) bool) [][]int {
 	edges, entered, left := make([][]int, n), make([]bool, n), make([]bool, n)
 	var visit func(i int)

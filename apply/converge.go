@@ -14,13 +14,14 @@ import (
 	"lattice/apply/manifest"
 )
 
-// A convergence carries out the steps of Compose services. Each has a goroutine, which only waits for what its service depends on.
+// A convergence carries out the steps of Compose services. Each step has a goroutine, which only waits for the
+// service's dependencies.
 type convergence struct {
 	*Engine
 	UpOptions
-	services []*service // each comes after those it depends on
+	services []*service // in dependency order
 
-	// applying is set for Engine.Run, which leaves alone what hasn't changed, and then waits for the rest.
+	// applying is set for Engine.Run, which leaves unchanged services alone, and then waits for the rest.
 	applying bool
 
 	restarting bool // containers that run are stopped, and started again
@@ -31,18 +32,19 @@ type convergence struct {
 	giveUp context.CancelFunc // ends the waits for dependencies and for health
 }
 
-// A service is a Step that is being carried out. Its goroutine sets its fields and the step's before it closes ordered. After
-// that, it only sets startErr before it closes started, and Step.Err before it closes done.
+// A service is a Step that is being carried out. The service's goroutine sets the fields, including the step's, before
+// closing ordered. After that, the goroutine only sets startErr before closing started, and Step.Err before closing
+// done.
 type service struct {
 	*Step
 	ordered chan struct{} // the brain knows all that the service has to do, or never will
 	started chan struct{} // its containers have started, or never will
-	done    chan struct{} // if it had an old version, the new one has also replaced that
+	done    chan struct{} // the new version has also replaced the old version, if any
 
 	sent     bool   // the brain has accepted the step
 	start    bool   // containers that don't run are started
 	launched bool   // containers were told to start, so Step.have is outdated
-	rollout  uint64 // the revision that replaces a running one; 0: none
+	rollout  uint64 // the revision that replaces a running revision, or 0
 	startErr error
 }
 
@@ -69,7 +71,8 @@ func newConvergence(e *Engine, d *Deployment, applying bool) *convergence {
 // leaves reports whether only the dependencies of a step are wanted.
 func (c *convergence) leaves(s *Step) bool { return c.DepsOnly && s.named }
 
-// startOnlyChanged limits the starts to services that change, and to one-shot services that those wait for or that have failed.
+// startOnlyChanged limits the starts to changed services, and to one-shot services that have failed or that a changed
+// service waits for.
 func (c *convergence) startOnlyChanged() {
 	needed := map[string]bool{}
 	for _, s := range slices.Backward(c.services) {
@@ -78,7 +81,7 @@ func (c *convergence) startOnlyChanged() {
 		neverRan := len(s.have.Instances) > 0 && !slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool {
 			return in.ContainerState() != app.ContainerCreated
 		})
-		s.start = s.start || neverRan // what it depends on has failed the last time
+		s.start = s.start || neverRan // a dependency failed last time
 		for _, d := range s.dependsOn {
 			needed[d.App] = needed[d.App] || needed[s.App] || s.start
 		}
@@ -93,8 +96,9 @@ func (c *convergence) find(name string) *service {
 	return nil
 }
 
-// haltOutdated stops the services that change and have no old version to keep. Their new containers then wait for their turn,
-// and the brain doesn't go back to the old ones if they fail. It must come before changes of secrets, which start rollouts.
+// haltOutdated stops the services that change and have no old version to keep. Their new containers then wait for their
+// turn, and a failure doesn't make the brain go back to the old containers. haltOutdated must run before changes of
+// secrets, which start rollouts.
 func (c *convergence) haltOutdated(ctx context.Context) error {
 	for _, s := range c.services {
 		outdated := s.recreates() && (c.NoStart || !s.isServing()) || s.changes() && s.isIdle() && !s.isRunning()
@@ -168,8 +172,8 @@ func (c *convergence) results() (begun []*Step, failed []error) {
 	return begun, failed
 }
 
-// converge carries out one step. Others can start as soon as its containers have: they don't wait while the brain watches the
-// new version of an update. patient ends early if another step fails.
+// converge carries out a step. Dependent services can start as soon as the step's containers have started, without
+// waiting while the brain watches the new version of an update. patient ends early if another step fails.
 func (c *convergence) converge(ctx, patient context.Context, s *service) {
 	defer close(s.done)
 	err := c.prepare(ctx, s)
@@ -217,7 +221,7 @@ func (c *convergence) prepare(ctx context.Context, s *service) (err error) {
 	return err
 }
 
-// launch sends what is left of the step, and starts the containers that don't run.
+// launch sends the rest of the step, and starts the containers that don't run.
 func (c *convergence) launch(ctx context.Context, s *service) (err error) {
 	if s.changes() && !s.sent {
 		if err := c.sendService(ctx, s); err != nil {
@@ -329,8 +333,8 @@ func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
 	return nil
 }
 
-// takeOverTask deletes the task that a one-shot service was in earlier versions, after it has ended, and reports whether there
-// was one. Its volumes stay, and the app finds them under the same names.
+// takeOverTask waits for and deletes the task that ran a one-shot service in earlier versions, and reports whether
+// there was such a task. The volumes stay available to the app under the same names.
 func (e *Engine) takeOverTask(ctx context.Context, s *Step) bool {
 	t, err := e.Brain.Task(ctx, s.App)
 	if err != nil || t.App.ApplySet == "" || t.App.ApplySet != s.Want.ApplySet {
@@ -370,7 +374,7 @@ func (c *convergence) awaitDependencies(ctx context.Context, s *service) error {
 
 func (c *convergence) awaitDependency(ctx context.Context, before *service, d manifest.Dependency) error {
 	turn := before.started
-	if d.Restart { // what is restarted must not connect to the old version again
+	if d.Restart { // a restarted service must not connect to the old version again
 		turn = before.done
 	}
 	<-turn // no longer than its start, or than ctx
@@ -428,7 +432,7 @@ func (c *convergence) report(s *service, word string) {
 	}
 }
 
-// reportStart tells the containers that have started from those that ran all along, and from those that scaling has removed.
+// reportStart reports each container as newly started, already running, or removed by scaling.
 func (c *convergence) reportStart(s *service) {
 	for i := 0; i < max(s.Want.Instances, s.have.App.Instances) && !c.applying; i++ {
 		word := "Started"

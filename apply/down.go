@@ -11,18 +11,18 @@ import (
 	"lattice/apply/manifest"
 )
 
-// DownOptions say what Engine.Down removes.
+// DownOptions configure Engine.Down.
 type DownOptions struct {
 	Services []string // empty: all of the active profiles
 	Orphans  bool     // also services that are in no file, and one-off containers
-	Volumes  bool     // also their anonymous volumes, and the named ones that the files declare for them
-	Preview  bool     // only report what would be removed
+	Volumes  bool     // also the services' anonymous volumes, and their named volumes declared in the files
+	Preview  bool     // only report the planned removals
 
 	Timeout *app.Duration // in place of stop_grace_period
 }
 
-// Down is 'compose down'. It stops and removes services, each before those that it depends on. It never deletes an external
-// volume, the copy of a directory, or a volume that another app or task has.
+// Down implements 'compose down', which stops and removes services in reverse dependency order. Down never deletes an
+// external volume, the copy of a directory, or a volume that another app or task has.
 func (e *Engine) Down(ctx context.Context, p ComposeProject, o DownOptions) error {
 	apps, tasks, err := e.Services(ctx, p, nil, true)
 	if err != nil {
@@ -75,7 +75,7 @@ func (p ComposeProject) planDown(apps []app.Status, o DownOptions) (services, or
 	var add func(a *app.App)
 	add = func(a *app.App) {
 		goes[a.Name] = true
-		for _, other := range apps { // as in Docker Compose, those that need it go as well, as far as it has read them
+		for _, other := range apps { // as in Docker Compose, dependent services go as well, if loaded from the files
 			if name := other.App.Name; !goes[name] && (p.Files == nil || considered[name]) && dependsOn(&other.App, a) {
 				add(&other.App)
 			}
@@ -109,7 +109,7 @@ func (p ComposeProject) isOwn(a *app.App) bool {
 	return a.ApplySet == p.Files.Name && (a.AppliedFrom != "" || a.Compose || p.Has(a.Name)) || strings.HasSuffix(a.AppliedFrom, ":"+p.Dir)
 }
 
-// withDependencies returns the apps of some services in the files and of those that they depend on, or of all.
+// withDependencies returns the apps of the named services and their dependencies, or of all services in the files.
 func (p ComposeProject) withDependencies(services []string) map[string]bool {
 	apps := map[string]bool{}
 	if p.Files == nil {
@@ -137,7 +137,7 @@ func (e *Engine) removeWithDrains(ctx context.Context, services []app.Status, ti
 	for _, s := range services {
 		gone.set, gone.specs = s.App.ApplySet, append(gone.specs, manifest.Spec{App: s.App})
 	}
-	_, err := e.putLogDrains(ctx, &gone, false) // with none in the files, it removes theirs
+	_, err := e.putLogDrains(ctx, &gone, false) // with no drains in the files, this removes the existing drains
 	return err
 }
 
@@ -170,8 +170,8 @@ func (e *Engine) removeVolumes(ctx context.Context, p ComposeProject, o DownOpti
 	return errors.Join(errs...)
 }
 
-// judgeVolume reports whether 'down --volumes' deletes a volume, provided that nothing uses it. If the user may expect that but
-// it is kept, why says so. all are the cluster's volumes.
+// judgeVolume reports whether 'down --volumes' deletes a volume that nothing uses. If a volume is kept against the
+// user's likely expectation, why gives the reason. all are the cluster's volumes.
 func (p ComposeProject) judgeVolume(v app.VolumeStatus, all []app.VolumeStatus, services []string) (remove bool, why string) {
 	if v.Removing || v.State == app.VolumeSpare || v.IsAnonymous() {
 		return false, ""

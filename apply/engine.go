@@ -1,10 +1,10 @@
-// Package apply deploys apps from app files and Compose projects. It has no terminal, so the command line and the brain can
-// both use it. A deployment has three stages:
+// Package apply deploys apps from app files and Compose projects. The package needs no terminal, and serves both the
+// command line and the brain. A deployment has three stages:
 //
 //   - [Load] reads the files, without a brain (load.go).
-//   - [Plan] decides what to create, update, run and remove. It is a pure function (plan.go). [Engine.Prepare] gathers what
-//     it needs to know, and builds images.
-//   - [Engine.Run] carries out the steps in order and waits for them (run.go).
+//   - [Plan], a pure function, decides which apps to create, update, run and remove (plan.go). [Engine.Prepare] gathers
+//     the input for Plan, and builds images.
+//   - [Engine.Run] carries out the steps in order and waits for the results (run.go).
 //
 // 'compose up' and 'compose down' are [Engine.Up] and [Engine.Down]. Commands that change a single app use the same
 // uploads, builds and waits.
@@ -21,7 +21,7 @@ import (
 	"lattice/app"
 )
 
-// An Engine deploys to one cluster. It holds no state between calls.
+// An Engine deploys to a cluster, and holds no state between calls.
 type Engine struct {
 	Brain    *client.Client
 	Progress Progress // required; see Silent
@@ -31,13 +31,13 @@ type Engine struct {
 	Ask   func(question string) bool
 	Force bool // go ahead without asking
 
-	// BeforePrune is called when all other steps of Run have succeeded, and apps are about to be removed. It may be nil.
+	// BeforePrune, if not nil, is called when all other steps of Run have succeeded, and apps are about to be removed.
 	BeforePrune func() error
 
 	Timeout time.Duration // of each wait for an app; 0: DefaultTimeout
 	NoWait  bool          // Run and Remove don't wait for apps, only for tasks
 	Program string        // the command that hints name; empty: ltc
-	Brief   bool          // don't announce what happens to a container if it only takes a moment
+	Brief   bool          // don't announce container operations that only take a moment
 }
 
 // DefaultTimeout is long, because a rollout replaces only a few instances at a time.
@@ -46,13 +46,15 @@ const DefaultTimeout = 10 * time.Minute
 func (e *Engine) timeout() time.Duration { return cmp.Or(e.Timeout, DefaultTimeout) }
 func (e *Engine) program() string        { return cmp.Or(e.Program, "ltc") }
 
-// Progress is told what an Engine does. During builds and tasks, Info, Warn, Transfer and TaskOutput are called concurrently.
+// Progress receives an Engine's progress reports. During builds and tasks, Info, Warn, Transfer and TaskOutput are
+// called concurrently.
 type Progress interface {
 	Info(format string, args ...any)
 	Warn(format string, args ...any)
 	Success(name, format string, args ...any) // the app or task called name was started or removed
 
-	// Transfer announces an upload. It returns a function that is told the bytes so far, which may be nil, and one for the end.
+	// Transfer announces an upload. The engine calls update, which may be nil, with the bytes sent so far, and calls
+	// end when the upload is over.
 	Transfer(what string) (update func(done, total int64), end func())
 
 	TaskOutput(l app.LogLine) error // a line that a task or build has printed
@@ -62,7 +64,7 @@ type Progress interface {
 	StepEnded(ctx context.Context, s Step) // the brain has accepted a step, and all waiting is over; see Step.Err
 }
 
-// A Watcher follows one wait for an app. It isn't called concurrently.
+// A Watcher receives updates during a wait for an app. The methods aren't called concurrently.
 type Watcher interface {
 	Update(s app.Status)
 	Log(l app.LogLine)
@@ -71,7 +73,7 @@ type Watcher interface {
 	Clear()             // the wait is over
 }
 
-// Silent is a Progress that ignores everything. Embed it to implement only some of the methods.
+// Silent is a Progress that ignores everything. Embed Silent to implement only some of the methods.
 type Silent struct{}
 
 func (Silent) Info(string, ...any)                          {}
@@ -91,19 +93,19 @@ func (silentWatcher) Warn(string)       {}
 func (silentWatcher) Tick(time.Time)    {}
 func (silentWatcher) Clear()            {}
 
-// A Failure is an error that says what to do about it. Errors of the brain are returned wrapped, but not as a Failure.
+// A Failure is an error with advice for the user. Errors from the brain are returned wrapped, but not as a Failure.
 type Failure struct {
 	Kind    Kind
 	Err     error
-	Details []string // lines that explain it
-	Hint    string   // what to do; may be empty
-	Causes  []error  // if several apps have failed, their errors; Err counts them
+	Details []string // lines that explain the failure
+	Hint    string   // advice for the user; may be empty
+	Causes  []error  // the individual errors if several apps have failed; Err then gives their number
 }
 
 func (f *Failure) Error() string { return f.Err.Error() }
 func (f *Failure) Unwrap() error { return f.Err }
 
-// A Kind says what has gone wrong.
+// A Kind classifies a Failure.
 type Kind int
 
 // Kinds of failures.

@@ -9,8 +9,8 @@ import (
 	"lattice/apply/compose"
 )
 
-// An externalMount is where a Compose service mounts a volume that is external or has a name of its own. Which volume that
-// is depends on those that exist.
+// An externalMount is where a Compose service mounts an external or explicitly named volume. The name is resolved
+// against the existing volumes.
 type externalMount struct {
 	app, path    string
 	source, name string // in the project, and in Docker
@@ -27,8 +27,8 @@ func externalMounts(p compose.Project) (all []externalMount) {
 	return all
 }
 
-// useExternalVolumes lets a mount its external volumes. Those that belong to no Compose project are in the default project,
-// where all find them.
+// useExternalVolumes resolves the external volumes that a mounts. Volumes that belong to no Compose project are in the
+// default project, and are visible to all projects.
 func useExternalVolumes(a *app.App, mounts []externalMount, volumes []app.VolumeStatus) (notes []string) {
 	project := app.ProjectOf(a.Name)
 	for _, m := range mounts {
@@ -50,9 +50,10 @@ func useExternalVolumes(a *app.App, mounts []externalMount, volumes []app.Volume
 	return notes
 }
 
-// externalVolume returns the source of the volume that is called name in Docker, for apps in a
-// project, and whether it exists. A volume of another project counts only with the project in its
-// name, because many have one called data, or if its file has given it that name. The project's own, called source, comes first.
+// externalVolume returns the source, for apps in a project, of the volume that Docker calls name, and whether the
+// volume exists. The project's own volume, called source, takes precedence. Because many projects have a volume called
+// data, another project's volume only matches if name includes that project, or was set explicitly in that project's
+// file.
 func externalVolume(all []app.VolumeStatus, source, name, project string) (of string, exists bool) {
 	has := func(project, name string) bool {
 		return slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return !v.Removing && v.Project == project && v.Name == name })

@@ -103,7 +103,7 @@ func (f *fileEvents) next(ctx context.Context) (paths []string, err error) {
 	}
 }
 
-// forget stops watching a tree that is gone. If it was moved, its changes would be reported under the old names.
+// forget stops watching a tree that is gone. Otherwise, changes in a moved tree would be reported under the old names.
 func (f *fileEvents) forget(top string) {
 	if !f.watched[top] {
 		return

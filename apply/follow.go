@@ -9,8 +9,8 @@ import (
 	"lattice/app/imagetag"
 )
 
-// keepFollowed changes an app of the files so that it doesn't undo what following has done to have, the app so far. It returns a
-// note for the user, or "". tag is what the image in the file stands for.
+// keepFollowed adjusts an app from the files so as not to undo the automatic updates of have, the current app. The
+// result is a note for the user, or "". tag is the tag that the image in the file resolves to.
 func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTag) (note string) {
 	repository, named := imagetag.Split(a.Image)
 	hadRepository, running := imagetag.Split(have.Image)
@@ -22,7 +22,7 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 			a.Follow = a.Follow.OwnedLike(have.Follow)
 		}
 	}
-	a.Follow.HostAccess = a.Follow.HostAccess && a.Follow.IsOn() && repository == hadRepository // it's granted for one repository
+	a.Follow.HostAccess = a.Follow.HostAccess && a.Follow.IsOn() && repository == hadRepository // granted per repository
 	f := cmp.Or(a.Follow, project.Follow)
 	if !f.IsOn() || f.Notify || !have.HasTag() || repository != hadRepository {
 		return ""
@@ -42,8 +42,8 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 	return note
 }
 
-// checkDowngrade returns a note if a has an older tag than the one to which a pattern has led have, the app so far. If the app has
-// data, it's an error, because the older version may not understand that.
+// checkDowngrade returns a note if a has an older tag than have, the current app, has reached by following a pattern.
+// For an app with data, a downgrade is an error, because the older version may not understand the data.
 func checkDowngrade(a, have app.App) (note string, err error) {
 	repository, named := imagetag.Split(a.Image)
 	hadRepository, running := imagetag.Split(have.Image)

@@ -20,8 +20,8 @@ type handover struct {
 	data        app.Data
 }
 
-// planHandovers sets the DataPeers of each step, and finds the apps that have to stop before another one gets their data. It
-// fails if the deployment neither removes nor changes such an app.
+// planHandovers sets the DataPeers of each step, and finds the apps that have to stop before another app gets their
+// data. Planning fails if the deployment neither removes nor changes such an app.
 func (d *Deployment) planHandovers(apps []app.Status, resolved []app.App) error {
 	for i := range d.Steps {
 		if s := &d.Steps[i]; s.isApp() && s.Want.ApplySet != "" {
@@ -55,7 +55,7 @@ func (d *Deployment) planHandovers(apps []app.Status, resolved []app.App) error 
 	return nil
 }
 
-// actionFor returns what the deployment does with an app, or "" if it has no step for it.
+// actionFor returns the action planned for an app, or "" if the app has no step.
 func (d *Deployment) actionFor(name string) Action {
 	if i := slices.IndexFunc(d.Steps, func(s Step) bool { return s.App == name }); i >= 0 {
 		return d.Steps[i].Action
@@ -91,8 +91,9 @@ func (d *Deployment) takesOver(s Step, other app.Status) (data app.Data, found b
 	return data, false
 }
 
-// checkSecondWriter looks at a new app that runs the same image on the same data as an app of another project or set. It fails if
-// the project or its file seems to have been renamed. Otherwise it only adds a note, because two projects may share a checkout.
+// checkSecondWriter looks at a new app that runs the same image on the same data as an app of another project or set.
+// The check fails if the project or the file seems to have been renamed, and otherwise only adds a note, because two
+// projects may share a checkout.
 func (d *Deployment) checkSecondWriter(s Step, other app.Status) error {
 	old := &other.App
 	isForeign := !s.Want.IsSibling(old) && !old.Origin.OneOff
@@ -117,8 +118,8 @@ func (d *Deployment) checkSecondWriter(s Step, other app.Status) error {
 	return nil
 }
 
-// isFromOtherFiles reports whether two services come from different Compose files of a project, rather than from two versions of
-// one. Only the last file of each counts, because they may extend the same base.
+// isFromOtherFiles reports whether two services come from different Compose files of a project, rather than from two
+// versions of the same file. Only the last file of each service counts, because both may extend the same base.
 func isFromOtherFiles(a, b app.App) bool {
 	lacksLast := func(own, others []string) bool {
 		return len(own) > 0 && !slices.ContainsFunc(others, func(file string) bool {
@@ -142,7 +143,8 @@ func hasAllDataOf(a, other app.App) bool {
 // canBeShared reports whether another app can mount the data.
 func canBeShared(data app.Data) bool { return data.Kind != app.DataVolume || data.Volume.IsShared() }
 
-// dataPeers returns app.App.DataPeers for a step. resolved are all apps of the files, also those that the command leaves out.
+// dataPeers returns app.App.DataPeers for a step. resolved are all apps of the files, including apps that the command
+// leaves out.
 func (d *Deployment) dataPeers(s *Step, apps []app.Status, resolved []app.App) []string {
 	if !slices.ContainsFunc(s.Want.WrittenData(0), canBeShared) {
 		return nil

@@ -16,12 +16,12 @@ import (
 	"lattice/apply/manifest"
 )
 
-// ImageOptions say when a deployment pulls and builds images. The zero value does what Docker Compose does: it follows each
-// service's pull_policy, and otherwise only gets the images that the project doesn't have.
+// ImageOptions say when a deployment pulls and builds images. The zero value behaves like Docker Compose: each
+// service's pull_policy applies, and by default only missing images are pulled or built.
 type ImageOptions struct {
 	Pull    string // replaces pull_policy: always, missing, never or build
 	Build   bool   // build all images that have a build section
-	NoBuild bool   // build none
+	NoBuild bool   // build no images
 
 	QuietPull, QuietBuild bool
 }
@@ -84,8 +84,8 @@ func tagOf(s manifest.Spec) api.TagName {
 
 func isClusterImage(name string) bool { return strings.HasPrefix(name, app.ClusterImagePrefix) }
 
-// knownTags returns the tags that the projects of specs have for them. Apps other than Compose services only follow the tags
-// of the cluster's registry. A service that can be built doesn't get what another project has built.
+// knownTags returns the projects' tags for the images of specs. Apps other than Compose services only follow the tags
+// of the cluster's registry. A service that can be built doesn't get an image that another project has built.
 func (e *Engine) knownTags(ctx context.Context, specs []manifest.Spec) (map[api.TagName]app.ImageTag, error) {
 	names, builds, tags := map[string][]string{}, map[api.TagName]bool{}, map[api.TagName]app.ImageTag{}
 	for _, s := range specs {
@@ -188,13 +188,14 @@ func withHookImages(specs []manifest.Spec) []manifest.Spec {
 	return specs
 }
 
-// keepsImage reports whether a service for which the user has no tag can stay with the image that it has: one that was built
-// before projects had tags, or one that a user with more rights has chosen from the cluster's.
+// keepsImage reports whether a service for which the user has no tag can keep the current image: an image built before
+// projects had tags, or a cluster image chosen by a user with more rights.
 func keepsImage(s manifest.Spec, have app.App) bool {
 	return isClusterImage(s.App.Image) && (have.Image == s.App.Image || isBuildOf(have, untagged(s.App.Image)))
 }
 
-// pullDue pulls the images that must be pulled, and updates tags. It's no error if one that can be built can't be pulled.
+// pullDue pulls the images that must be pulled, and updates tags. A failed pull is not an error if the image can be
+// built.
 func (e *Engine) pullDue(
 	ctx context.Context, specs []manifest.Spec, live map[string]app.App, tags map[api.TagName]app.ImageTag, o ImageOptions,
 ) error {
@@ -284,8 +285,8 @@ func withImage(a, have app.App, tags map[api.TagName]app.ImageTag) app.App {
 	return a
 }
 
-// FollowTag returns a with the digest that the tag of its image has in the cluster's registry now, so that an update deploys
-// that. Images of other registries are left alone.
+// FollowTag returns a with the current digest of the image's tag in the cluster's registry, so that an update deploys
+// that digest. Images in other registries are left alone.
 func (e *Engine) FollowTag(ctx context.Context, a app.App) (app.App, error) {
 	if !isClusterImage(a.Image) {
 		return a, nil

@@ -8,10 +8,10 @@ import (
 	"lattice/app"
 )
 
-// The commands in this file act on the containers that a Compose project has. They never create one, so changes in the files
-// have no effect.
+// The commands in this file act on the existing containers of a Compose project. No container is created, so changes in
+// the files have no effect.
 
-// existing returns the apps of a project, also its orphans and one-off containers.
+// existing returns the apps of a project, including orphans and one-off containers.
 func (e *Engine) existing(ctx context.Context, p ComposeProject) ([]app.Status, error) {
 	apps, err := e.Brain.Apps(ctx)
 	if err != nil {
@@ -20,7 +20,8 @@ func (e *Engine) existing(ctx context.Context, p ComposeProject) ([]app.Status, 
 	return slices.DeleteFunc(apps, func(s app.Status) bool { return s.App.ApplySet == "" || app.ProjectOf(s.App.Name) != p.Name }), nil
 }
 
-// chooses reports whether a command that names some services, or none, is meant for a service or one of its one-off containers.
+// chooses reports whether a command for the given services applies to a, which is a service or a one-off container. An
+// empty list selects all services of p.
 func (p ComposeProject) chooses(services []string, a *app.App) bool {
 	name := p.AppName(a.ServiceName())
 	if len(services) == 0 {
@@ -39,7 +40,8 @@ func isLive(s app.Status) bool {
 	return hasContainer(s, app.ContainerRunning, app.ContainerPaused, app.ContainerRestarting)
 }
 
-// StopProject is StopServices for some services of a project, or all. It leaves one-off containers alone.
+// StopProject is like StopServices for the named services of a project, or all services. One-off containers keep
+// running.
 func (e *Engine) StopProject(ctx context.Context, p ComposeProject, services []string, timeout *app.Duration) error {
 	all, err := e.existing(ctx, p)
 	if err != nil {
@@ -53,8 +55,9 @@ func (e *Engine) StopProject(ctx context.Context, p ComposeProject, services []s
 	})
 }
 
-// Kill sends a signal to the running containers of some services, or all, including one-off ones. With orphans, services
-// that the files don't have get it, too. found is false if there were none.
+// Kill sends a signal to the running containers, including one-off containers, of the named services, or of all
+// services. With orphans, services that aren't in the files are signaled too. found reports whether any container was
+// running.
 func (e *Engine) Kill(ctx context.Context, p ComposeProject, services []string, signal string, orphans bool) (found bool, err error) {
 	all, err := e.existing(ctx, p)
 	all = slices.DeleteFunc(all, func(s app.Status) bool {
@@ -68,7 +71,8 @@ func (e *Engine) Kill(ctx context.Context, p ComposeProject, services []string, 
 	})
 }
 
-// Pause freezes the running containers of some services, or all, or lets them go on. It's an error if that is their state already.
+// Pause freezes or resumes the containers of the named services, or of all services. A container that is already in the
+// requested state causes an error.
 func (e *Engine) Pause(ctx context.Context, p ComposeProject, services []string, paused bool) error {
 	all, err := e.existing(ctx, p)
 	if err != nil {
@@ -100,7 +104,7 @@ func (e *Engine) Pause(ctx context.Context, p ComposeProject, services []string,
 
 func unordered(_, _ *app.App) bool { return false }
 
-// Removable returns the services that have no running container, among the named ones or all.
+// Removable returns the services that have no running container. A non-empty services list limits the search.
 func (e *Engine) Removable(ctx context.Context, p ComposeProject, services []string) ([]app.Status, error) {
 	all, err := e.existing(ctx, p)
 	return slices.DeleteFunc(all, func(s app.Status) bool {

@@ -23,55 +23,59 @@ type Source struct {
 	Dir string            // where relative paths start; empty: the process's working directory
 	Env map[string]string // for variables in the files
 
-	// Paths are app files, Compose files and directories of them; "-" is Stdin. Without any, the source is a Compose project.
+	// Paths are app files, Compose files and directories of such files; "-" is Stdin. If Paths is empty, the source is
+	// a Compose project.
 	Paths []string
 	Stdin io.Reader
 
-	// ComposeFiles are the files of that project; later ones override earlier ones, and "-" is Stdin. If empty, they come
-	// from the variable COMPOSE_FILE, or are the usual ones in ProjectDir or Dir, or the nearest directory above it.
+	// ComposeFiles are the files of the Compose project. Later files override earlier files, and "-" is Stdin. The
+	// default is the variable COMPOSE_FILE, or else the standard file names in ProjectDir or Dir, or in the nearest
+	// parent directory.
 	ComposeFiles []string
-	ProjectDir   string   // where relative paths in them start; empty: the directory of the first
+	ProjectDir   string   // the base of relative paths in the files; empty: the directory of the first file
 	Profiles     []string // replace COMPOSE_PROFILES
-	Services     []string // that a command names: they must exist, and their profiles are turned on
-	EnvFiles     []string // have variables that Env lacks, and later ones win; empty: COMPOSE_ENV_FILES, or else .env
+	Services     []string // the services named in a command, which must exist; their profiles are turned on
+	EnvFiles     []string // supply variables that Env lacks; later files win; empty: COMPOSE_ENV_FILES, or else .env
 
 	Project        string // for Compose services; empty: the Compose project's name
-	CurrentProject string // for the apps in app files whose names have none; empty: app.DefaultProject
+	CurrentProject string // for names without a project in app files; empty: app.DefaultProject
 	Set            string // see app.App.ApplySet; empty: the name of the Compose project, file or directory
 	Host           string // the machine that has the files, for app.App.AppliedFrom
 
-	// Directories says what happens to the files and directories that Compose services mount. Empty: they are copied, and no
-	// cell is asked, which would grant what this process may use.
+	// Directories says how to provide the files and directories that Compose services mount. If empty, the files are
+	// copied without asking a cell, which would grant access based on the rights of this process.
 	Directories DirectoryMode
 
 	// LeaveData names the directories and volumes whose data the services may go on without. Plan's error has their names.
 	LeaveData []string
 
-	// Repository is the directory of a checkout, if Load is to say so when the files name something outside of it. That is no
-	// protection: the process must be unable to read anything else.
+	// Repository, if set, is the directory of a checkout, and makes Load report references to files outside that
+	// directory. This check is not a security boundary: the process must be unable to read anything else.
 	Repository string
 
-	Override *compose.Override // changes a service for Engine.RunOneOff; nil: none
+	Override *compose.Override // changes a service for Engine.RunOneOff; may be nil
 
 	SkipUnsupported bool // ignore the parts of Compose files that aren't supported
 
-	// AsCompose is for the commands of 'compose', which people run all day. Engine.Prepare then reports Files.Notes with its own, but
-	// only if a service is created or changed, and asks less about other directories.
+	// AsCompose is set for the 'compose' commands, which people run all day. Engine.Prepare then reports Files.Notes
+	// along with the deployment's notes, but only if a service is created or changed, and asks less about other
+	// directories.
 	AsCompose bool
 
-	// Written returns the result of Engine.WrittenDirectories, or nil if the cluster can't be asked. It's only called for files with
-	// links or named pipes, and may be nil: an Engine checks the links again before it uses the files.
+	// Written returns the result of Engine.WrittenDirectories, or nil if the cluster can't be asked. The function is
+	// only called for files with links or named pipes, and may be nil, because an Engine checks the links again before
+	// using the files.
 	Written func() []string
 
 	reader *safefs.Reader // opens all files; see confine
 }
 
-// Files are apps, secrets and log drains as files describe them.
+// Files holds the apps, secrets and log drains described in a set of files.
 type Files struct {
 	Warnings []string
-	Notes    []string // about what works differently here
+	Notes    []string // notes on features that work differently in Lattice
 
-	Compose ComposeProject // the last Compose project in the files; zero if there is none
+	Compose ComposeProject // the last Compose project in the files, if any
 
 	source      Source
 	set         string // that the apps belong to; empty: unnamed
@@ -255,8 +259,7 @@ func (d *Files) parse(ctx context.Context, dir string, file compose.File) error 
 	return d.addSpecs(specs, dir, sourceFiles(file))
 }
 
-// addProject adds the apps of Compose files. They are in Source.Project, or else in one
-// that is called like the Compose project.
+// addProject adds the apps of Compose files to Source.Project, or else to a project named after the Compose project.
 func (d *Files) addProject(ctx context.Context, dir string, files []compose.File) error {
 	full, err := filepath.Abs(dir)
 	if err != nil {
@@ -306,8 +309,8 @@ func sourceFiles(files ...compose.File) (all []manifest.LocalFile) {
 	return all
 }
 
-// addSpecs adds apps, whose files are in dir. First it names the files outside of dir that they need, or that are
-// among local: who applies somebody else's project must see that it takes ~/.ssh along.
+// addSpecs adds apps whose files are in dir, after warning about any file outside dir that the apps need or that local
+// lists. A user who applies somebody else's project must notice if the project uploads ~/.ssh.
 func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.LocalFile) error {
 	for _, s := range specs {
 		local = append(local, s.LocalFiles()...)

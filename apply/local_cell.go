@@ -57,7 +57,7 @@ func (e *Engine) findLocalCell(ctx context.Context) (*localCell, error) {
 	}
 }
 
-// grant returns the volume that mounts a bind, without its Path, or why there is none.
+// grant returns the volume that mounts a bind, with Path unset, or the reason for a refusal.
 func (c *localCell) grant(reader *safefs.Reader, project string, b manifest.Bind) (v app.Volume, refusal string, err error) {
 	r := app.GrantRequest{Project: project, Dir: withoutLinks(b.Dir), ReadOnly: b.ReadOnly}
 	if r.Source, err = reader.Resolve(b.Source); err != nil {

@@ -23,8 +23,8 @@ func (e *Engine) PreviewLogDrains(ctx context.Context, d *Deployment) (int, erro
 	return e.putLogDrains(ctx, d.files, true)
 }
 
-// putLogDrains sets the log drains that the files describe, and removes those that the set had before. It returns how
-// many change. With dryRun, it only tells the user. Apps run without log drains, so that problems are warnings.
+// putLogDrains sets the log drains that the files describe, removes the set's other drains, and returns the number of
+// changes. With dryRun, the changes are only reported. Problems are warnings, because apps can run without log drains.
 func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (changed int, err error) {
 	all, err := e.Brain.LogDrains(ctx)
 	if err != nil {
@@ -66,7 +66,8 @@ func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (chang
 	return changed, nil
 }
 
-// omitsService reports whether Compose files lack one of these apps. Other files and profiles of the project may have it.
+// omitsService reports whether any of the apps is missing from the Compose files. Other files and profiles of the
+// project may define that app.
 func (d *Files) omitsService(apps []string) bool {
 	isService := func(s manifest.Spec) bool { return s.App.AppliedFrom != "" }
 	return slices.ContainsFunc(d.specs, isService) && slices.ContainsFunc(apps, func(name string) bool {

@@ -15,12 +15,13 @@ import (
 	"lattice/apply/manifest"
 )
 
-// A OneOff is how the container of 'compose run' differs from its service's containers, apart from Source.Override.
+// A OneOff describes how the container of 'compose run' differs from the service's containers, apart from
+// Source.Override.
 type OneOff struct {
 	Name       string // of the container; empty: PROJECT-SERVICE-run-RANDOM
-	AutoRemove bool   // it's removed with its anonymous volumes when it has ended
+	AutoRemove bool   // remove the container, including anonymous volumes, on exit
 	Attached   bool   // the caller opens a session of sessions.KindAttach next
-	UseAliases bool   // others also reach it by the names of the service
+	UseAliases bool   // make the container reachable by the service's names too
 }
 
 // of returns the app for a one-off container of a service.
@@ -45,8 +46,8 @@ func (o OneOff) of(service app.App) app.App {
 	return a
 }
 
-// RunOneOff is 'compose run'. It starts what the service of Source.Override depends on, and then a one-off container. d must have
-// been prepared with that service and with DepsOnly. The result is as for startOneOff.
+// RunOneOff implements 'compose run', which starts the dependencies of the service in Source.Override, and then a
+// one-off container. d must have been prepared with that service and with DepsOnly. The result is as for startOneOff.
 func (e *Engine) RunOneOff(ctx context.Context, d *Deployment, o OneOff) (app.Instance, error) {
 	service := d.step(d.files.source.Override.Service)
 	if err := e.Up(ctx, d); err != nil || d.options.Preview {
@@ -70,8 +71,8 @@ func (e *Engine) RunOneOff(ctx context.Context, d *Deployment, o OneOff) (app.In
 	return in, err
 }
 
-// startOneOff creates a one-off container, and returns its instance once its process has started. One that has ended and was
-// removed already only has an App, and perhaps an ID.
+// startOneOff creates a one-off container, and returns the instance once the process has started. If the container has
+// already ended and been removed, the result only has an App, and perhaps an ID.
 func (e *Engine) startOneOff(ctx context.Context, a app.App) (in app.Instance, err error) {
 	if _, err := e.Brain.CreateApp(ctx, a); err != nil {
 		return in, fmt.Errorf("create %s: %w", a.ContainerName(0), err)
@@ -112,7 +113,7 @@ type silentProgress struct{ Progress }
 
 func (silentProgress) Info(string, ...any) {}
 
-// AwaitOneOff waits until the brain knows that the process of a one-off container has ended. With AutoRemove, it has then
+// AwaitOneOff waits until the brain knows that the process of a one-off container has ended and, with AutoRemove, has
 // removed the container.
 func (e *Engine) AwaitOneOff(ctx context.Context, name string) error {
 	_, err := e.awaitStatus(ctx, name, e.timeout(), func(s app.Status, _ time.Time) (bool, error) {
@@ -158,7 +159,7 @@ func hookApp(service app.App, h app.Hook) app.App {
 	return a
 }
 
-// runHook runs the container of a hook to its end. If it fails, the error has its last lines.
+// runHook runs the container of a hook to completion. On failure, the error includes the last lines of output.
 func (e *Engine) runHook(ctx context.Context, a app.App) error {
 	if _, err := e.startOneOff(ctx, a); err != nil {
 		return err

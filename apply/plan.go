@@ -14,26 +14,26 @@ import (
 	"lattice/apply/manifest"
 )
 
-// An Action is what a Step does.
+// An Action is the kind of change that a Step makes.
 type Action string
 
 // Actions.
 const (
 	Create Action = "create"
-	Update Action = "update" // each of the changes says whether it needs new containers
+	Update Action = "update" // the Effect of each change says whether new containers are needed
 	Keep   Action = "keep"
 	Remove Action = "remove"
 )
 
-// A Step is what to do with one app.
+// A Step is the planned action for an app.
 type Step struct {
 	App     string       `json:"app"`
 	Action  Action       `json:"action"`
 	Changes []app.Change `json:"changes,omitempty"` // of Update
 
-	Want app.App `json:"-"` // the desired app, with the revision it was compared with
+	Want app.App `json:"-"` // the desired app, with the revision used for the comparison
 
-	Stored app.App `json:"-"` // set by Run: the app as the brain has stored it
+	Stored app.App `json:"-"` // set by Run: the app as stored by the brain
 	Err    error   `json:"-"` // set by Run: why the step failed, or the app didn't become healthy
 
 	newSecret  bool // a secret that it uses changes
@@ -42,11 +42,11 @@ type Step struct {
 	// Only for Compose services:
 	have           app.Status // before the step; zero for Create
 	dependsOn      []manifest.Dependency
-	replicas       int  // what 'compose up' scales it to
+	replicas       int  // the number of instances that 'compose up' scales to
 	impliedRestart bool // see manifest.Spec
 	detached       bool // see manifest.Spec
 	oneShot        bool // another service waits until it has completed
-	forced         bool // it gets new containers even if nothing has changed
+	forced         bool // the app gets new containers even if nothing has changed
 	named          bool // the command names it, or no service at all
 }
 
@@ -56,41 +56,41 @@ func (s Step) NewRevision() bool { return s.newSecret || s.Stored.Revision != s.
 // isApp reports whether there is an app after the step.
 func (s Step) isApp() bool { return s.Action != Remove }
 
-// State is what Plan knows about the cluster.
+// State is the cluster state that Plan works from.
 type State struct {
 	Apps     []app.Status
 	Projects []app.Project
 	Volumes  []app.VolumeStatus
 	Cells    []app.Cell // only needed if an app asks for a platform
 
-	RouterPorts   []int          // the brain's router listens on them, and apps can share them
-	ReservedPorts map[int]string // the brain's other ports, with what uses them
+	RouterPorts   []int          // the ports of the brain's router, which apps can share
+	ReservedPorts map[int]string // the brain's other ports, with the purpose of each
 
 	NeedsPermissions bool // the user is no admin; only set if that matters for ports
 
-	Images map[api.TagName]app.ImageTag // what the names in the files stand for; apps without a tag keep their last build
+	Images map[api.TagName]app.ImageTag // the tags for the names in the files; apps without a tag keep their last build
 
-	ChangedSecrets map[string][]string // the files' secrets that have other content, with the apps that use them
+	ChangedSecrets map[string][]string // the secrets whose content differs from the files, with the apps using each
 }
 
-// Options choose what a deployment covers.
+// Options select the scope of a deployment.
 type Options struct {
 	Prune    bool     // remove the set's apps that are in no file
-	Services []string // only these Compose services, and those they depend on; empty: all
-	NoDeps   bool     // leave out what Services depend on
-	Preview  bool     // Prepare changes and builds nothing, Up only reports what it would do, and Run must not be called
+	Services []string // only these Compose services and their dependencies; empty: all
+	NoDeps   bool     // leave out the dependencies of Services
+	Preview  bool     // Prepare changes and builds nothing, Up only reports the plan, and Run must not be called
 
 	Images ImageOptions
 	UpOptions
 }
 
-// A Deployment is a plan, and all that is needed to carry it out.
+// A Deployment is a plan, together with everything needed to carry out the plan.
 type Deployment struct {
-	Steps []Step   // each comes after those it depends on
-	Notes []string // about what works differently than the files say
+	Steps []Step   // in dependency order
+	Notes []string // notes on behavior that differs from the files
 
-	Orphans []string   // the containers of the set whose services are in no file, unless they are removed
-	Unused  []app.Data // what apps have written to, and nothing mounts afterwards
+	Orphans []string   // the remaining containers of the set whose services are in no file
+	Unused  []app.Data // data that apps have written to, and that nothing mounts afterwards
 
 	options Options
 	files   *Files
@@ -99,7 +99,7 @@ type Deployment struct {
 	handovers []handover
 }
 
-// Plan compares files with the state of the cluster. It is a pure function.
+// Plan is a pure function that compares files with the state of the cluster.
 func Plan(f *Files, state State, o Options) (*Deployment, error) {
 	if o.Prune && f.set == "" {
 		return nil, fail(BadInput, errors.New("--prune with standard input needs --set NAME, which says whose apps to remove"))
@@ -173,8 +173,8 @@ func (d *Files) isInDefault(live map[string]app.App) (found bool) {
 	return found
 }
 
-// formerProject returns the project in which an earlier version has deployed the services of this directory, if it is
-// COMPOSE_PROJECT_NAME that now asks for a new one, with empty volumes. Otherwise it returns "".
+// formerProject returns the project in which an earlier version deployed the services of this directory, if
+// COMPOSE_PROJECT_NAME now asks for a new project, which would have empty volumes. Otherwise the result is "".
 func (d *Files) formerProject(live map[string]app.App) (former string) {
 	if d.Compose.Files == nil || !d.Compose.Files.NamedByVariable || d.source.Project != "" {
 		return ""
@@ -215,7 +215,7 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 			want.Instances = have.Instances
 		}
 		s.Action = Keep
-		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // an app without one gets it with its next change
+		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // a missing AppliedFrom is filled in with the app's next change
 		if len(have.FileProtections) == 0 {                           // likewise, so an exported file is no change
 			have.FileProtections = want.FileProtections
 		}
@@ -227,7 +227,8 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 	return s, nil
 }
 
-// resolve returns a copy of an app of the files, completed with what depends on the cluster. have is the app so far.
+// resolve returns a copy of an app from the files, completed with the values that depend on the cluster. have is the
+// current app.
 func (d *Deployment) resolve(a, have app.App, state State) app.App {
 	a = withImage(a.WithDefaults(), have, state.Images)
 	project := app.Project{Name: app.ProjectOf(a.Name)}
@@ -243,7 +244,8 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 			d.Notes = append(d.Notes, note)
 		}
 	}
-	// A Compose file often names the platform of its author's laptop. An app that has it keeps it while its cell is away.
+	// A Compose file often names the platform of the author's laptop. An app already on that platform keeps the rule
+	// while its cell is away.
 	wanted := a.PlacementRules.Platform
 	if a.AppliedFrom != "" && wanted != have.PlacementRules.Platform && a.CheckPlatform(state.Cells) != nil {
 		a.PlacementRules.Platform = ""
@@ -266,8 +268,9 @@ func keepSleep(a *app.App, have app.App) {
 	}
 }
 
-// keepEarlierDefaults lets a Compose service that an earlier version has deployed still find its data. It keeps its host name,
-// after which programs such as RabbitMQ name their files, and the anonymous volumes that it didn't share through volumes_from.
+// keepEarlierDefaults lets a Compose service deployed by an earlier version still find its data. The service keeps the
+// host name, after which programs such as RabbitMQ name their files, and the anonymous volumes that weren't shared
+// through volumes_from.
 func keepEarlierDefaults(a *app.App, have app.App) {
 	if !a.Compose || have.Name == "" {
 		return

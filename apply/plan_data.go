@@ -10,13 +10,13 @@ import (
 	"lattice/app"
 )
 
-// localData is what placeBinds has found out about this machine, and has arranged, for checkData.
+// localData holds the findings and arrangements of placeBinds on this machine, for checkData.
 type localData struct {
 	cell        string // on this machine; empty: none
 	directories []*directory
 
 	empty   map[string]bool // by path without links: the directories of the files and the records that have no data here
-	carried []app.Data      // what a copySwitch or a directoryTurn takes to its new place
+	carried []app.Data      // the data that a copySwitch or a directoryTurn moves to a new place
 }
 
 // A dataLoss is data that services would no longer see, although the files don't remove its mount.
@@ -26,8 +26,8 @@ type dataLoss struct {
 	remedy  string // how to keep the data, as a clause
 }
 
-// checkData is where every deployment is compared with the data that exists. It returns a Failure if a service would get nothing, or
-// an older copy, in the place of its data. Otherwise it sets d.Unused.
+// checkData compares every deployment with the existing data. The result is a Failure if a service would get nothing,
+// or an older copy, in place of its data. Otherwise checkData sets d.Unused.
 func (d *Deployment) checkData(state State) error {
 	var losses []dataLoss
 	for _, dir := range d.files.local.directories {
@@ -155,7 +155,7 @@ func (d *directory) standsFor(r app.DirectoryUse, all []*directory) bool {
 	return !hasOwnData && (recorded.contains(d) || (d.contains(recorded) && !named))
 }
 
-// isBeingWritten reports whether a container that may be running can write to what r records.
+// isBeingWritten reports whether a container that may be running can write to the data that r records.
 func isBeingWritten(r app.DirectoryUse, state State) bool {
 	return slices.ContainsFunc(state.Apps, func(s app.Status) bool {
 		running := !s.App.Stopped || slices.ContainsFunc(s.Instances, app.Instance.Started)
@@ -163,15 +163,16 @@ func isBeingWritten(r app.DirectoryUse, state State) bool {
 	})
 }
 
-// formerData is what a service has had at a path in its containers.
+// formerData is the data that a service previously mounted at a path.
 type formerData struct {
 	app.Data
 	owner     app.App // zero if the service has been removed
 	cell      string  // of a host path; empty: unknown
-	directory string  // the project's directory that it is, or is a copy of; empty: none, or unknown
+	directory string  // the project's directory that was mounted or copied, if any and if known
 }
 
-// dataBefore returns what the app of a step has been writing to: as it is now, before it was removed, or under another name.
+// dataBefore returns the data that the app of a step has been writing to, whether currently, before being removed, or
+// under another name.
 func (d *Deployment) dataBefore(s Step, state State) (all []formerData) {
 	add := func(a app.App) {
 		for _, data := range a.WrittenData(0) {
@@ -205,8 +206,8 @@ func (d *Deployment) dataBefore(s Step, state State) (all []formerData) {
 	return all
 }
 
-// looksRenamed reports whether a new app may be one that the files no longer have. Images that are built are named after their
-// services, so a volume of the same name and path counts as much as the same image.
+// looksRenamed reports whether the new app a may be a new name for old, which the files no longer have. Built images
+// are named after their services, so a volume of the same name and path counts as much as the same image.
 func looksRenamed(old, a app.App) bool {
 	sameVolume := slices.ContainsFunc(old.Volumes, func(v app.Volume) bool {
 		i := volumeAt(a, v.Path)

@@ -13,22 +13,23 @@ import (
 
 // UpOptions are the options that only Engine.Up looks at.
 type UpOptions struct {
-	Scale map[string]int // numbers of instances by service, in place of those in the files
+	Scale map[string]int // instance counts by service, overriding the files
 
 	ForceRecreate bool // Options.Services get new containers, also if nothing has changed
-	RecreateDeps  bool // so do the services that they depend on
+	RecreateDeps  bool // the dependencies of Options.Services get new containers too
 	RenewVolumes  bool // like ForceRecreate; and new containers get new anonymous volumes
 	NoRecreate    bool // existing services are only scaled and started
 
 	NoStart  bool // containers are only created
-	DepsOnly bool // Options.Services are left alone: Up returns when they could start
+	DepsOnly bool // Options.Services are left alone: Up returns when their dependencies are ready
 
-	AwaitHealth bool          // return only when all services run, and are healthy if they have a check
-	WaitTimeout time.Duration // for that, and for each dependency; 0: none
+	AwaitHealth bool          // return only when all services run and pass their health checks, if any
+	WaitTimeout time.Duration // limits AwaitHealth and the wait for each dependency; 0: no limit
 	StopTimeout *app.Duration // for containers that are stopped, in place of stop_grace_period
 }
 
-// selectServices completes the steps of Compose services, leaves out those that the options don't ask for, and finds the orphans.
+// selectServices completes the steps of Compose services, drops the steps that the options don't ask for, and finds the
+// orphans.
 func (d *Deployment) selectServices(apps []app.Status) error {
 	o, wanted := d.options, map[string]bool{}
 	for _, service := range o.Services {
@@ -114,7 +115,7 @@ func (f *Files) describes(name string) bool {
 	return slices.ContainsFunc(f.specs, func(spec manifest.Spec) bool { return spec.App.Name == name })
 }
 
-// isOrphan reports whether an app belongs to the set of the files, but is in none of them.
+// isOrphan reports whether an app belongs to the set of the files, but isn't defined in any file.
 func (f *Files) isOrphan(s app.Status) bool {
 	return !f.describes(s.App.Name) && s.App.Image != "" && f.owns(s.App.Name, s.App.ApplySet) && f.Compose.wouldOrphan(s)
 }
@@ -160,7 +161,7 @@ func (d *Deployment) applyUpOptions(attached bool) {
 	}
 }
 
-// isRedefined reports whether the file changes what Docker would make new containers for, although an app needs none.
+// isRedefined reports whether the file changes a setting that needs new containers in Docker, but not in Lattice.
 func (s *Step) isRedefined() bool {
 	definition := func(a app.App) app.App {
 		part := app.App{Origin: app.ComposeOrigin{ContainerName: a.Origin.ContainerName, Labels: a.Origin.Labels}}
@@ -202,9 +203,9 @@ func (s *Step) isRunning() bool {
 	return slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool { return in.IsDesired(s.have.App) && in.Started() })
 }
 
-// isServing reports whether the service has an old version that is worth keeping until the new one works. A one-shot service
-// never has: going back to it would run an old migration. Nor has an unhealthy one, which otherwise could never be changed if
-// its check is wrong.
+// isServing reports whether the service has an old version that is worth keeping until the new version works. That is
+// never true of a one-shot service, where going back would run an old migration. Nor is it true of an unhealthy
+// service, because a wrong health check could then never be fixed.
 func (s *Step) isServing() bool {
 	return !s.oneShot && slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool {
 		return in.IsDesired(s.have.App) && in.Started() && in.Health != app.HealthUnhealthy && !in.KeepsCrashing(time.Now())

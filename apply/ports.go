@@ -12,7 +12,7 @@ import (
 	"lattice/apply/manifest"
 )
 
-// readPorts adds to s what fitPorts needs.
+// readPorts adds the input for fitPorts to s.
 func (e *Engine) readPorts(ctx context.Context, f *Files, s *State) error {
 	hasRoute := func(is func(app.PortRoute) bool) bool {
 		return slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return slices.ContainsFunc(s.App.PortRoutes, is) })
@@ -114,7 +114,7 @@ func (s State) passthroughRefusal(name string, r app.PortRoute, have app.App) er
 	return s.refusal(name, app.PermissionPassthrough, "it for other hosts")
 }
 
-// ownPorts returns the ports that Lattice uses itself, with what uses them.
+// ownPorts returns the ports that Lattice itself uses, with the purpose of each.
 func (s State) ownPorts(protocol app.Transport) map[int]string {
 	own := map[int]string{}
 	maps.Copy(own, s.ReservedPorts)
@@ -227,7 +227,7 @@ func (e *Engine) releasePorts(ctx context.Context, steps []Step) error {
 // A ComposePort says which port of which container 'compose port' asks for.
 type ComposePort struct {
 	Service  string
-	Number   int // of the container, from 1; 0: the first one that runs
+	Number   int // the container's number, from 1; 0: the first running container
 	Port     int
 	Protocol app.Transport
 }

@@ -15,8 +15,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// Prepare reads the cluster's state and returns the Plan for it. Unless o.Preview is set, it first pulls and builds the images
-// that o.Images asks for, and sets the secrets that those builds need.
+// Prepare reads the cluster's state and returns the resulting Plan. Unless o.Preview is set, Prepare first pulls and
+// builds the images that o.Images asks for, and sets the secrets that the builds need.
 func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment, error) {
 	state, err := e.readState(ctx, f)
 	if err == nil {
@@ -63,8 +63,9 @@ func (e *Engine) checkProtocol(ctx context.Context, steps []Step) error {
 	return nil
 }
 
-// PrepareCreate is for callers that create the apps one by one, and must not change existing ones. Unless dryRun is set,
-// it builds their images, uploads their files and sets their secrets and log drains. The apps belong to no set.
+// PrepareCreate is for callers that create the apps individually, and must not change existing apps. Unless dryRun is
+// set, PrepareCreate builds the apps' images, uploads their files and sets their secrets and log drains. The apps
+// belong to no set.
 func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps []app.App, err error) {
 	for _, s := range f.specs {
 		if i := slices.IndexFunc(s.DependsOn, func(d manifest.Dependency) bool { return d.Condition == manifest.Completed }); i >= 0 {
@@ -124,7 +125,7 @@ func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent)
 	}
 	for _, data := range d.Unused {
 		advice := ""
-		if data.Kind == app.DataVolume { // by its ID, because an anonymous volume gets another name when its service goes
+		if data.Kind == app.DataVolume { // by ID, because an anonymous volume is renamed when the service is removed
 			advice = fmt.Sprintf(" until you run '%s volumes remove %s'", e.program(), findVolume(state.Volumes, data.Volume).ID)
 		}
 		e.Progress.Warn("this leaves %s unused; its data is kept%s", data, advice)
@@ -133,7 +134,7 @@ func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent)
 	return d, nil
 }
 
-// notes returns what the user is told before the steps begin. See Source.AsCompose.
+// notes returns the messages shown before the steps begin. See Source.AsCompose.
 func (d *Deployment) notes() []string {
 	notes := slices.Concat(d.files.reminders, d.files.bindNotes, d.Notes)
 	switch changed := func(s Step) bool { return s.Action != Keep && !(d.options.DepsOnly && s.named) }; {
@@ -141,7 +142,7 @@ func (d *Deployment) notes() []string {
 		return notes
 	case d.options.Preview, slices.ContainsFunc(d.Steps, changed):
 		return slices.Concat(d.files.Notes, notes)
-	case d.options.DepsOnly && slices.ContainsFunc(d.Steps, Step.getsCopies): // what a one-off container writes there isn't seen here
+	case d.options.DepsOnly && slices.ContainsFunc(d.Steps, Step.getsCopies): // a one-off container's writes don't reach this machine
 		return notes
 	}
 	return d.files.reminders
@@ -188,8 +189,9 @@ func (e *Engine) confirmDirectory(f *Files, live map[string]app.App) error {
 	return nil
 }
 
-// succeeds reports whether the Compose files are meant for the project that was applied from a directory, given as HOST:PATH.
-// They are if the name is more than what both directories happen to be called, or if the directory has moved.
+// succeeds reports whether the Compose files are meant for the project that was applied from a directory, given as
+// HOST:PATH. That is the case if the project's name isn't merely the name of both directories, or if the directory has
+// moved.
 func (d *Files) succeeds(other string) bool {
 	path, sameHost := strings.CutPrefix(other, d.source.Host+":")
 	if named := d.Compose.Files.NamedByVariable; named || !sameHost {
@@ -199,8 +201,8 @@ func (d *Files) succeeds(other string) bool {
 	return filepath.Base(path) != filepath.Base(d.Compose.Dir) || errors.Is(err, fs.ErrNotExist)
 }
 
-// otherDirectory returns a project that was applied from another directory than the Compose files are
-// in, and that directory. They are empty if there is none.
+// otherDirectory returns a project that was applied from a different directory than the Compose files are in, and that
+// directory. Both results are empty if there is no such project.
 func (d *Files) otherDirectory(live map[string]app.App) (project, dir string) {
 	for _, s := range d.specs {
 		project := app.ProjectOf(s.App.Name)

@@ -24,7 +24,7 @@ type ServiceContainer struct {
 	Instance app.Instance
 }
 
-// Name returns what Docker would call the container.
+// Name returns Docker's name for the container.
 func (c ServiceContainer) Name() string { return c.App.ContainerName(c.Instance.Index) }
 
 // Runs reports whether the container has a process.
@@ -32,8 +32,8 @@ func (c ServiceContainer) Runs() bool {
 	return c.Instance.HasProcess()
 }
 
-// ServiceContainers returns the containers of some services, or of all. Each service's are ordered by number, and its one-off
-// containers come last. During an update, there is one for each number.
+// ServiceContainers returns the containers of the named services, or of all services. Each service's containers are
+// ordered by number, and one-off containers come last. Each number appears only once, even during an update.
 func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, services ...string) ([]ServiceContainer, error) {
 	apps, err := e.Brain.Apps(ctx)
 	if err != nil {
@@ -46,7 +46,7 @@ func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, servic
 			continue
 		}
 		for i, in := range s.Instances { // in the order of app.SortInstances
-			leaving := in.Stopping && !(in.IsKept() && s.App.Stopped) // one that is only being stopped stays
+			leaving := in.Stopping && !(in.IsKept() && s.App.Stopped) // a container that is only being stopped stays
 			switch c := (ServiceContainer{s.App, in}); {
 			case in.Stray, leaving, in.State == app.Unclaimed, i > 0 && s.Instances[i-1].Index == in.Index:
 			case s.App.Origin.OneOff:
@@ -59,7 +59,8 @@ func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, servic
 	return append(own, oneOffs...), nil
 }
 
-// RunningContainer returns the container of a service with a number, which counts from 1, or for 0 the first one that runs.
+// RunningContainer returns the service's container with the given number, counting from 1, or the first running
+// container if number is 0.
 func (e *Engine) RunningContainer(ctx context.Context, p ComposeProject, service string, number int) (ServiceContainer, error) {
 	all, err := e.ServiceContainers(ctx, p, service)
 	if err != nil {
@@ -122,7 +123,7 @@ func (e *Engine) listProcesses(ctx context.Context, c ServiceContainer) (string,
 	return list, nil
 }
 
-// sessionOutput runs a session without input, and returns both streams of its output together, and its exit code.
+// sessionOutput runs a session without input, and returns the combined output and the exit code.
 func (e *Engine) sessionOutput(ctx context.Context, name string, index int, r sessions.Request) (output string, code int, err error) {
 	link, err := e.Brain.Exec(ctx, name, index, r)
 	if err != nil {

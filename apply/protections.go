@@ -20,9 +20,9 @@ func (d *Deployment) keepProtections(a, have app.App, apps []app.Status) app.App
 	return a
 }
 
-// protectedPredecessor returns the app with manual protections that a new app may be a new name for, or zero. Files don't say what was
-// renamed, so this is any app that has left them and has the same image, or else the same primary port or one of the same hosts.
-// A wrong guess only protects too much.
+// protectedPredecessor returns an app with manual protections that may have been renamed to the new app a, or the zero
+// value. Files don't record renames, so the candidate is any app that has left the files and has the same image, or
+// else the same primary port or a host in common. A wrong guess only protects too much.
 func (d *Deployment) protectedPredecessor(a app.App, apps []app.Status) (found app.App) {
 	repository, _ := imagetag.Split(a.Image)
 	hasHost := func(r app.Route) bool {

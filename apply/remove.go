@@ -12,12 +12,12 @@ import (
 
 // RemoveOptions configure Engine.Remove.
 type RemoveOptions struct {
-	Volumes       bool // also delete the apps' volumes, with all data in them
+	Volumes       bool // also delete the apps' volumes, with all their data
 	IgnoreMissing bool // an app that doesn't exist is no error
 }
 
-// Remove deletes apps and waits until their instances have stopped. It continues after a failure, and returns the apps
-// that the brain has deleted.
+// Remove deletes apps and waits until their instances have stopped, continuing after a failure. The result lists the
+// apps that the brain has deleted.
 func (e *Engine) Remove(ctx context.Context, names []string, o RemoveOptions) (deleted []string, err error) {
 	ctx, stop := context.WithTimeout(ctx, e.timeout())
 	defer stop()

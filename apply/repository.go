@@ -23,8 +23,9 @@ func HasComposeFile(names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(composeNames, name) })
 }
 
-// AppFilesIn returns the app files of a repository's directory: lattice.yaml, or else all YAML files of the first usual directory
-// in which one looks like an app file. All of them, so that a file with a mistake is an error, rather than an app to prune.
+// AppFilesIn returns the app files in a repository's directory: lattice.yaml, or else all YAML files in the first
+// conventional directory where any file looks like an app file. All files are returned so that a malformed file causes
+// an error, rather than an app being pruned.
 func AppFilesIn(dir string) []string {
 	for _, name := range []string{"lattice.yaml", "lattice.yml"} {
 		if path := filepath.Join(dir, name); isFile(path) {
@@ -46,15 +47,16 @@ func AppFilesIn(dir string) []string {
 	return nil
 }
 
-// looksLikeAppFile doesn't parse the file, because it must also recognize one with a syntax error.
+// looksLikeAppFile doesn't parse the file, because files with syntax errors must be recognized too.
 func looksLikeAppFile(path string) bool {
 	file, err := readFile(nil, path)
 	has := func(key string) bool { return regexp.MustCompile(`(?m)^` + key + `:`).Match(file.Content) }
 	return err == nil && (has("name") && has("image") || has("apps") && has(`[ -]+image`))
 }
 
-// checkInRepository returns a Failure if files need something that the checkout at root doesn't have. It only explains: a directory
-// that isn't there would otherwise count as empty. What keeps a process inside a repository is the kernel.
+// checkInRepository returns a Failure if files need something that the checkout at root doesn't have. The check only
+// serves to explain: a missing directory would otherwise count as empty. Confining the process to the repository is the
+// kernel's job.
 func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 	for _, f := range files {
 		if g, isGit := manifest.ParseGitURL(f.Path); isGit {
@@ -78,8 +80,9 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 	return nil
 }
 
-// PrepareSource is Prepare for a directory with a Dockerfile or with source for buildpacks. It builds the directory, and plans to
-// give the image and the variables of env to the app with a full name. An app that exists keeps all its other settings.
+// PrepareSource is like Prepare for a directory with a Dockerfile or with source for buildpacks. The directory is
+// built, and the plan gives the image and the variables in env to the app with the given full name. An existing app
+// keeps all other settings.
 func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[string]string, preview bool) (*Deployment, error) {
 	short, project := app.SplitName(name)
 	a, err := e.appOrDefault(ctx, name)
@@ -114,7 +117,7 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 		maps.Copy(all, env)
 		a.Env = all
 	}
-	if a.Compose { // its containers are started by what Plan knows of them
+	if a.Compose { // starting the containers relies on information from Plan
 		if state, err = e.readState(ctx, &Files{}); err != nil {
 			return nil, err
 		}
@@ -122,7 +125,7 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 	return Plan(&Files{set: cmp.Or(a.ApplySet, short), specs: []manifest.Spec{{App: a}}}, state, Options{Preview: preview})
 }
 
-// appOrDefault returns an app, or if there is none, a new one without an image.
+// appOrDefault returns the named app, or else a new app without an image.
 func (e *Engine) appOrDefault(ctx context.Context, name string) (app.App, error) {
 	s, err := e.Brain.App(ctx, name)
 	if err = ignoreNotFound(err); err != nil || s.App.Image != "" {

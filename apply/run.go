@@ -12,11 +12,10 @@ import (
 	"lattice/app/redact"
 )
 
-// Run carries out the steps of d, sets their results, and waits until the apps run. A step that fails doesn't stop the others,
-// except steps for apps that depend on it; but then nothing is pruned. ran is false if it gave up before the first step, or ctx
-// has ended.
+// Run carries out the steps of d, sets their results, and waits until the apps run. A failed step only blocks the steps
+// of dependent apps, and prevents pruning. ran is false if Run gave up before the first step, or ctx has ended.
 //
-// Unlike Up, it keeps the numbers of instances that the files don't set, and leaves stopped apps alone.
+// Unlike Up, Run keeps instance counts that the files don't set, and leaves stopped apps alone.
 func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 	confirmed := len(d.handovers) > 0 // a predecessor stops long before it is pruned
 	if confirmed {
@@ -67,7 +66,7 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 	return true, outcome(failed, len(d.Steps), "applied")
 }
 
-// setUp does what has to come before the first step.
+// setUp makes the preparations for the first step.
 func (c *convergence) setUp(ctx context.Context, d *Deployment) (err error) {
 	err = c.checkPorts(ctx, slices.DeleteFunc(slices.Clone(d.Steps), func(s Step) bool { return c.NoStart || c.leaves(&s) }))
 	if err == nil {
@@ -98,7 +97,8 @@ func (e *Engine) reportSteps(ctx context.Context, begun []*Step) {
 	e.warnOfConflicts(ctx, begun)
 }
 
-// DryRun asks the brain for the effect of a step, without secrets. Nil means that it has nothing to say.
+// DryRun asks the brain for the effect of a step, without secrets. The result is nil if the brain has no prediction for
+// the step.
 func (e *Engine) DryRun(ctx context.Context, s Step) (r *app.DryRun, err error) {
 	var found app.DryRun
 	if s.secretOnly {
@@ -162,7 +162,7 @@ func (e *Engine) send(ctx context.Context, s *Step, o app.RolloutOptions) (err e
 	return nil
 }
 
-// update sends the app of an Update, and returns it as it's stored.
+// update sends the app of an Update, and returns the stored app.
 func (e *Engine) update(ctx context.Context, s *Step, o app.RolloutOptions) (app.App, error) {
 	now, err := e.Brain.App(ctx, s.App)
 	if err != nil {

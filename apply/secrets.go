@@ -7,7 +7,7 @@ import (
 	"lattice/apply/compose"
 )
 
-// secretContent is what a deployment sets a secret to.
+// secretContent is the content that a deployment gives a secret.
 type secretContent struct {
 	name    string
 	content []byte

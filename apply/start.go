@@ -11,7 +11,8 @@ import (
 	"lattice/apply/manifest"
 )
 
-// Start starts the containers that some services, or all, and their dependencies have. Of the options, it uses AwaitHealth and WaitTimeout.
+// Start starts the existing containers of the named services, or of all services, and of their dependencies. Only the
+// options AwaitHealth and WaitTimeout are used.
 func (e *Engine) Start(ctx context.Context, p ComposeProject, services []string, o UpOptions) error {
 	all, err := e.existing(ctx, p)
 	if err != nil {
@@ -24,8 +25,8 @@ func (e *Engine) Start(ctx context.Context, p ComposeProject, services []string,
 	return e.startExisting(ctx, steps, o, false)
 }
 
-// Restart stops and starts the containers of some services, or all. Unless noDeps is set, it then restarts those that depend on
-// them with restart: true. timeout replaces their stop_grace, unless it's nil.
+// Restart stops and starts the containers of the named services, or of all services. Unless noDeps is set, dependent
+// services with restart: true are restarted afterwards. A non-nil timeout replaces stop_grace.
 func (e *Engine) Restart(ctx context.Context, p ComposeProject, services []string, noDeps bool, timeout *app.Duration) error {
 	all, err := e.existing(ctx, p)
 	if err != nil {
@@ -53,8 +54,8 @@ func (e *Engine) startExisting(ctx context.Context, steps []Step, o UpOptions, r
 	return cmp.Or(ctx.Err(), errors.Join(failed...))
 }
 
-// existingSteps returns a step that changes nothing for each service in the files, or without files for each that exists. Those
-// that have no containers have no Want. The steps have no cycle of dependencies.
+// existingSteps returns a no-op step for each service in the files or, without files, for each existing service.
+// Services without containers have no Want. The steps have no cycle of dependencies.
 func existingSteps(p ComposeProject, all []app.Status) []Step {
 	all = slices.DeleteFunc(slices.Clone(all), func(s app.Status) bool { return s.App.Origin.OneOff || s.App.Instances == 0 })
 	var steps []Step
@@ -88,7 +89,8 @@ func deployedDependency(a, b *app.App) manifest.Dependency {
 	return manifest.Dependency{App: b.Name, Condition: manifest.Started}
 }
 
-// closure returns the steps of the named services, or all, and of those that can be reached from them along follows.
+// closure returns the steps of the named services, or of all services, plus the steps that are transitively reachable
+// through follows.
 func closure(p ComposeProject, steps []Step, services []string, follows func(from, to *Step) bool) []Step {
 	var chosen []Step
 	add := func(wanted func(s *Step) bool) {
@@ -115,8 +117,8 @@ func (s *Step) needs(other *Step) bool {
 
 func (s Step) hasNoContainers() bool { return s.Want.Name == "" }
 
-// planStart returns the steps of Start. As in Docker Compose, a service without containers is only an error if the whole project has
-// none, or if another one waits for its condition.
+// planStart returns the steps of Start. As in Docker Compose, a service without containers is only an error if the
+// whole project has no containers, or if another service waits for it to meet a condition.
 func planStart(p ComposeProject, all []app.Status, services []string) ([]Step, error) {
 	every := existingSteps(p, all)
 	steps := closure(p, every, services, (*Step).needs)

@@ -16,7 +16,7 @@ const (
 	logIdleTimeout   = time.Second      // without new log lines, if their number isn't known
 )
 
-// FollowTask passes a task's output to Progress, and returns the task when it has ended and all its output has arrived.
+// FollowTask passes a task's output to Progress, and returns the finished task once all output has arrived.
 func (e *Engine) FollowTask(ctx context.Context, name string) (app.Task, error) {
 	return (&taskFollower{Engine: e, name: name}).wait(ctx)
 }
@@ -50,7 +50,7 @@ func (f *taskFollower) wait(ctx context.Context) (app.Task, error) {
 	return t, err
 }
 
-// watch returns the finished task, and prints what it is waiting for until then.
+// watch returns the finished task, and meanwhile prints why the task is waiting.
 func (f *taskFollower) watch(ctx context.Context) (t app.Task, err error) {
 	told, outage := "", client.Outage{}
 	err = client.RetryStream(ctx, func(ctx context.Context) error {

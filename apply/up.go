@@ -16,9 +16,9 @@ import (
 // noTimeout is the Engine.Timeout of commands that wait as long as Docker Compose does. Half of the range leaves room for sums.
 const noTimeout = time.Duration(math.MaxInt64 / 2)
 
-// Up is 'compose up --detach'. It creates, updates and scales the services of d, and starts each one that doesn't run as soon as
-// those it depends on meet their conditions. It returns when their processes have started, and running versions have been
-// replaced. If a new version fails, the old one is kept and Up fails.
+// Up implements 'compose up --detach', which creates, updates and scales the services of d, and starts each stopped
+// service as soon as its dependencies meet their conditions. Up returns when the processes have started, and running
+// versions have been replaced. If a new version fails, the old version is kept and Up fails.
 func (e *Engine) Up(ctx context.Context, d *Deployment) error {
 	c, err := e.beginUp(ctx, d, false)
 	if err != nil || d.options.Preview {
@@ -27,7 +27,7 @@ func (e *Engine) Up(ctx context.Context, d *Deployment) error {
 	return c.finishUp(ctx, d)
 }
 
-// beginUp does what comes before the first service.
+// beginUp makes the preparations for the first service.
 func (e *Engine) beginUp(ctx context.Context, d *Deployment, attached bool) (*convergence, error) {
 	patient := *e
 	patient.Timeout = noTimeout // a migration takes as long as it takes
@@ -94,8 +94,8 @@ func (p ComposeProject) isSet(name string) bool {
 	return p.Files != nil && compose.IsTrue(p.Files.Env[name])
 }
 
-// Wait is 'compose wait'. It waits until each container of some services that runs now has exited, tells exited, and returns the
-// exit code of the last one.
+// Wait implements 'compose wait'. Wait blocks until the currently running containers of the named services have exited,
+// calls exited for each, and returns the last exit code.
 func (e *Engine) Wait(ctx context.Context, p ComposeProject, services []string, exited func(app.Instance)) (code int, err error) {
 	all, _, err := e.Services(ctx, p, nil, true)
 	if err != nil {
@@ -135,7 +135,7 @@ func (e *Engine) Wait(ctx context.Context, p ComposeProject, services []string, 
 	return code, err
 }
 
-// awaitExit returns an instance as it is after the next end of its process, or as it was last seen if it is removed.
+// awaitExit returns the state of an instance after the next exit, or the last known state if the instance is removed.
 func (e *Engine) awaitExit(ctx context.Context, was app.Instance) (last app.Instance, err error) {
 	last = was
 	_, err = e.awaitStatus(ctx, was.App, noTimeout, func(s app.Status, _ time.Time) (bool, error) {

@@ -17,24 +17,25 @@ import (
 
 // An Attachment says how 'compose up' follows services in the foreground. Services have their names in the files.
 type Attachment struct {
-	Only         []string // whose output is shown; empty: Options.Services, or all, unless they have 'attach: false'
-	Except       []string // whose output is never shown
+	Only         []string // the services whose output is shown; empty: Options.Services or all, except with 'attach: false'
+	Except       []string // the services whose output is never shown
 	Dependencies bool     // also show the output of the services that Options.Services depend on
 
 	AbortOnExit    bool   // stop the services when the first container exits
-	AbortOnFailure bool   // stop them when the first one exits with another code than 0
+	AbortOnFailure bool   // stop the services when a container exits with a nonzero code
 	ExitCodeFrom   string // return this service's exit code
 
-	// Meanwhile runs once the services have started, until ctx is done. Their end is then no reason to return, because it may start
-	// them again. If it fails, they keep running. It may be nil.
+	// Meanwhile, if not nil, runs from the time the services have started until ctx is done. UpAttached then doesn't
+	// return when the services exit, because Meanwhile may restart a service. If Meanwhile fails, the services keep
+	// running.
 	Meanwhile func(ctx context.Context) error
 
-	Kill <-chan struct{} // once it is closed, services that are stopping are killed; may be nil
+	Kill <-chan struct{} // closing the channel kills the services that are stopping; may be nil
 
-	// Leave is asked when ctx ends. If it reports true, the services keep running. It may be nil.
+	// Leave, if not nil, is called when ctx ends, and reports whether the services should keep running.
 	Leave func() bool
 
-	// Line and Exited are told what the containers print, and then that they have exited. They aren't called concurrently.
+	// Line receives the containers' output, and Exited is then called for each exit. The calls are never concurrent.
 	Line   func(l app.LogLine) error
 	Exited func(in app.Instance, restarting bool)
 }
@@ -56,10 +57,10 @@ func (a Attachment) Shown(d *Deployment) (apps []app.App, err error) {
 	return apps, nil
 }
 
-// UpAttached is Up in the foreground. It returns when Options.Services have exited, or else the
-// services that are shown, with the exit code that a asks for. When ctx ends, it stops them first.
+// UpAttached runs Up in the foreground. The call returns, with the exit code that a asks for, when Options.Services
+// have exited, or by default the services that are shown. When ctx ends, the services are stopped first.
 //
-// A service that fails has ended, unless its file has a restart policy.
+// A failed service counts as ended, unless the file gives the service a restart policy.
 func (e *Engine) UpAttached(ctx context.Context, d *Deployment, a Attachment) (code int, err error) {
 	shown, err := a.Shown(d)
 	if err != nil {
@@ -101,14 +102,14 @@ type foreground struct {
 	latest  map[string]app.Status // by app
 	exits   map[string]int        // by placement: how many of its exits have been told
 	printed map[string]uint64     // by GUID: the sequence number of its last line
-	waiting map[string]time.Time  // by GUID: since when its exit waits for its last lines
+	waiting map[string]time.Time  // by GUID: when the exit began to wait for the last log lines
 
 	code           int
 	aborted, coded bool // code comes from the container that caused the abort, or from ExitCodeFrom
 	abortsStarts   bool // services that haven't started yet never will
 }
 
-// follow starts the services and shows what they do, until they have ended.
+// follow starts the services and shows their activity until the services have ended.
 func (f *foreground) follow(ctx context.Context, d *Deployment) (err error) {
 	streaming, endStreams := context.WithCancel(context.WithoutCancel(ctx))
 	starting, endStarts := context.WithCancel(ctx)
@@ -153,7 +154,7 @@ func (f *foreground) follow(ctx context.Context, d *Deployment) (err error) {
 				err = startErr
 			}
 			if err != nil {
-				f.refresh(streaming) // so that the output of what has failed is complete
+				f.refresh(streaming) // so that the output of failed services is complete
 			}
 		case stopErr := <-stopped:
 			isStopped, err = true, errors.Join(err, stopErr)
@@ -181,7 +182,8 @@ func (f *foreground) follow(ctx context.Context, d *Deployment) (err error) {
 	}
 }
 
-// openLogs starts to send the new log lines of a project to f.lines, until streaming ends. It returns when none can be missed.
+// openLogs starts to send the new log lines of a project to f.lines, until streaming ends, and returns once no line can
+// be missed.
 func (f *foreground) openLogs(ctx, streaming context.Context, all *sync.WaitGroup, project string) error {
 	opened, ended := make(chan struct{}), make(chan error, 1)
 	open := sync.OnceFunc(func() { close(opened) })
@@ -282,11 +284,11 @@ func (f *foreground) tellExits(now time.Time) {
 	}
 }
 
-// decide notes what an exit means for the command. It may be called again for the same one.
+// decide records the effect of an exit on the command, and may be called repeatedly for the same exit.
 func (f *foreground) decide(in app.Instance) {
 	code := in.LastExit.Code
 	aborts := f.AbortOnExit || f.AbortOnFailure && code != 0
-	f.abortsStarts = f.abortsStarts || aborts && !f.find(in.App).oneShot // those that wait for one start or fail by themselves
+	f.abortsStarts = f.abortsStarts || aborts && !f.find(in.App).oneShot // dependents of a one-shot service start or fail by themselves
 	if aborts && !f.aborted {
 		if f.aborted = true; !f.coded {
 			f.code = code
@@ -305,7 +307,8 @@ func (f *foreground) neverRan() bool {
 	})
 }
 
-// hasEnded reports whether no container of the watched services runs, or will. After stop, only those count that it has stopped.
+// hasEnded reports whether no container of the watched services is running or about to run. After stop, only the
+// stopped services count.
 func (f *foreground) hasEnded(stopped bool) bool {
 	return !slices.ContainsFunc(f.watched, func(s *service) bool {
 		if stopped && !s.named {

@@ -19,8 +19,7 @@ import (
 // maxUnasked is how many bytes of files are uploaded without asking.
 const maxUnasked = 100_000_000
 
-// Uploads are files of this machine that apps get a copy of. They are uploaded shortly before
-// an app needs them.
+// Uploads are local files that apps get a copy of. Each file is uploaded shortly before an app needs it.
 type Uploads struct {
 	Warn func(format string, args ...any) // required; told about files that are skipped, such as sockets
 
@@ -34,8 +33,8 @@ type upload struct {
 	name string // for messages
 }
 
-// Pack replaces the sources of an app's config files, and the directories of its volumes, by the digests
-// of their content. Relative paths start at dir.
+// Pack replaces the sources of an app's config files and volume directories with the digests of their content. Relative
+// paths start at dir.
 func (u *Uploads) Pack(a *app.App, dir string) error {
 	a.Volumes = slices.Clone(a.Volumes)
 	for i := range a.Volumes {
@@ -126,7 +125,8 @@ func (u *Uploads) read(path, dir, skip string) (archive.Files, error) {
 	return archive.PackFiles(u.reader, path, skip, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
 }
 
-// Upload uploads the files that apps need and the cluster doesn't have. If that is more than 100 MB, it asks first.
+// Upload uploads the files that apps need and the cluster doesn't have. The user is asked before more than 100 MB are
+// uploaded.
 func (e *Engine) Upload(ctx context.Context, u *Uploads, apps ...app.App) error {
 	if u.reader.HasFollowedLinks() { // the registry refuses files that differ from those that were packed
 		if err := e.confineByCluster(ctx, u.reader); err != nil {

@@ -18,32 +18,35 @@ const (
 	searchedLogLines = 100                    // log lines searched for them
 )
 
-// AwaitReady waits until an app runs as requested, and returns its last status. With the status before the change, changes
-// that have happened since are reported, too; it may be zero.
+// AwaitReady waits until an app runs as requested, and returns the last status. before is the status before the change,
+// or zero; if given, changes since then are reported too.
 //
-// Like the other Await methods, it fails as soon as the app won't get there without help, and never rolls back or removes it.
+// Like the other Await methods, AwaitReady fails as soon as the app can't become ready without help, and never rolls
+// back or removes the app.
 func (e *Engine) AwaitReady(ctx context.Context, name string, before app.Status) (app.Status, error) {
 	return (&waiter{Engine: e, app: name, before: before}).run(ctx)
 }
 
-// AwaitCreated waits for an app that was just created, as the brain returned it, until it is known where its instances listen.
+// AwaitCreated waits until a newly created app is ready and the listeners of the instances are known. a is the app as
+// returned by the brain.
 func (e *Engine) AwaitCreated(ctx context.Context, a app.App) (app.Status, error) {
 	unchecked := a.Check.Type == app.CheckNone || a.Check.Type == app.CheckCommand || len(a.Ports) > 1 // some ports may be closed
 	w := waiter{Engine: e, app: a.Name, createdAt: a.CreatedAt, condition: &readyCondition{newApp: true, listeners: unchecked}}
 	return w.run(ctx)
 }
 
-// AwaitRollout waits until an app has changed to a revision, or its canary waits for a decision.
+// AwaitRollout waits until an app has changed to a revision, or a canary is waiting for a decision.
 func (e *Engine) AwaitRollout(ctx context.Context, name string, revision uint64) (app.Status, error) {
 	return (&waiter{Engine: e, app: name, condition: &rolledOutCondition{revision: revision}}).run(ctx)
 }
 
-// AwaitReplaced waits until the instances with those placement IDs are gone, and the app is ready again.
+// AwaitReplaced waits until the instances with the given placement IDs are gone, and the app is ready again.
 func (e *Engine) AwaitReplaced(ctx context.Context, name string, ids []string) (app.Status, error) {
 	return (&waiter{Engine: e, app: name, condition: &restartedCondition{old: ids}}).run(ctx)
 }
 
-// AwaitStopped waits until a stopped app has no instances. A Compose service keeps them, without processes.
+// AwaitStopped waits until a stopped app has no instances or, for a Compose service, until the instances have no
+// processes.
 func (e *Engine) AwaitStopped(ctx context.Context, name string) (app.Status, error) {
 	return (&waiter{Engine: e, app: name, condition: &stoppedCondition{}}).run(ctx)
 }
@@ -53,7 +56,7 @@ func (e *Engine) AwaitStopped(ctx context.Context, name string) (app.Status, err
 type waiter struct {
 	*Engine
 	app       string
-	createdAt time.Time  // creation time of a new app; ignore what a deleted app of the same name did before
+	createdAt time.Time  // creation time of a new app; earlier activity belongs to a deleted app of the same name
 	before    app.Status // status before the change, so that fast changes are reported; zero: unknown
 	condition condition  // what to wait for; nil: a readyCondition
 
@@ -61,7 +64,7 @@ type waiter struct {
 	quiet bool
 }
 
-// A condition is what a waiter waits for.
+// A condition is the state that a waiter waits for.
 type condition interface {
 	// check reports whether s meets the condition. An error means that it never will
 	// without the user's help.
@@ -74,7 +77,7 @@ type condition interface {
 	// filter for them; nil accepts all.
 	crashedInstance(s app.Status) (in app.Instance, lines func(app.LogLine) bool, ok bool)
 
-	// addAdvice adds to a failure what happens to the app now, and what the user can do.
+	// addAdvice extends a failure with the consequences for the app, and advice for the user.
 	addAdvice(f *Failure, program, name string)
 
 	// interruptedText tells a user who pressed Ctrl-C what happens to the app now.

@@ -52,16 +52,15 @@ func (c *readyCondition) check(s app.Status, now time.Time) (done bool, err erro
 	return len(up) == s.App.DesiredInstances() && (c.newApp || !leftOver) && (!c.listeners || knowsListeners(s, now)), nil
 }
 
-// knowsListeners reports whether all running instances have said where they listen, as far as they
-// will.
+// knowsListeners reports whether all running instances have reported their listeners, or have had enough time to do so.
 func knowsListeners(s app.Status, now time.Time) bool {
 	return !slices.ContainsFunc(s.Instances, func(in app.Instance) bool {
 		return in.Started() && in.Listeners == nil && now.Sub(in.Since) < listenersAfter
 	})
 }
 
-// isCurrent reports whether a should run a revision: the newest one, and also the
-// previous one while a canary waits for a decision.
+// isCurrent reports whether a should run a revision: the newest revision, and also the previous revision while a canary
+// waits for a decision.
 func isCurrent(revision uint64, a app.App) bool {
 	r := a.Rollout
 	return revision == a.Revision || r != nil && r.State == app.RolloutPaused && revision == r.From
@@ -88,8 +87,7 @@ func (c *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool 
 	return now.Sub(since) >= stableAfter
 }
 
-// crashError returns an error if an instance can't start because its image or command
-// is wrong, or because it keeps crashing.
+// crashError returns an error if an instance keeps crashing, or can't start because the image or command is wrong.
 func crashError(s app.Status) error {
 	if err := hookError(s); err != nil {
 		return err
@@ -129,7 +127,7 @@ func hookError(s app.Status) error {
 	return nil
 }
 
-// whatIsMissing says what instances that fit on no cell are waiting for, to follow "no".
+// whatIsMissing names the resource that unplaceable instances are waiting for, as a phrase to follow "no".
 func whatIsMissing(reasons []string) string {
 	if slices.ContainsFunc(reasons, isAboutPlatform) || slices.ContainsFunc(reasons, isAboutOneCell) {
 		return "suitable cell"
@@ -142,8 +140,8 @@ func isAboutPlatform(reason string) bool {
 	return strings.Contains(reason, " linux/") && !strings.Contains(reason, "needs ")
 }
 
-// isAboutOneCell reports whether an instance waits for the only cell that can run it, because that has its host path, or has its volume
-// and is gone. Such a reason has its own advice.
+// isAboutOneCell reports whether an instance is waiting for a particular cell: the cell with the host path, or a
+// missing cell with the volume. Such a reason already includes advice.
 func isAboutOneCell(reason string) bool {
 	return strings.Contains(reason, "its data in /") || strings.Contains(reason, ", which is gone")
 }
@@ -232,8 +230,7 @@ func (c *readyCondition) interruptedText(program, name string) string {
 	return fmt.Sprintf("%[2]s keeps starting. '%[1]s status %[2]s' shows the progress, '%[1]s remove %[2]s' deletes it.", program, name)
 }
 
-// pendingInstances describes the first instances that are not as requested, and what
-// holds them up.
+// pendingInstances describes the first instances that are not in the requested state, with the reasons.
 func pendingInstances(s app.Status, now time.Time) []string {
 	const most = 5
 	var lines []string

@@ -9,7 +9,7 @@ import (
 	"lattice/app"
 )
 
-// A check says whether a status is the one that was waited for. An error means that it never will be.
+// A check reports whether the awaited status has been reached. An error means that the status will never be reached.
 type check func(s app.Status, now time.Time) (done bool, err error)
 
 // A serviceCondition is met when a Compose service passes a check. It fails if the service's instances fit on no cell.
@@ -23,7 +23,7 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 	if done, err = c.met(s, now); done || err != nil {
 		return done, err
 	}
-	if rollingOut(s.App) { // it has its own time limit, but not for finding room
+	if rollingOut(s.App) { // a rollout has a separate time limit, except for finding room
 		if !slices.ContainsFunc(s.Instances, needsHelp) {
 			c.rollout.stalledSince = time.Time{}
 		}
@@ -88,7 +88,8 @@ func ExitCode(in app.Instance) int {
 	return 1
 }
 
-// hasExited reports whether Docker would call a container exited. It would not have started it again without a restart policy.
+// hasExited reports whether Docker would call a container exited. Docker doesn't restart a container without a restart
+// policy.
 func (s *service) hasExited(in app.Instance) bool {
 	return in.State == app.Completed || s.impliedRestart && s.launched && newExits(s.have, in) > 0
 }
@@ -110,8 +111,8 @@ func (s *service) count(now app.Status, test func(in app.Instance, name string) 
 	return n, nil
 }
 
-// hasStarted returns the check that the processes have started, whatever has become of them, and that surplus containers are gone.
-// In a rollout, the first new one is enough.
+// hasStarted returns the check that the processes have started, even if no longer running, and that surplus containers
+// are gone. In a rollout, the first new container is enough.
 func (s *service) hasStarted() check {
 	var order orderCondition
 	return func(now app.Status, at time.Time) (bool, error) {
@@ -142,7 +143,8 @@ func (s *service) isHealthy(now app.Status, _ time.Time) (bool, error) {
 	return n >= now.App.Instances, err
 }
 
-// isUp reports whether a container runs and passes its health check, if it has one. The error says why it won't.
+// isUp reports whether a container runs and passes the health check, if any. An error explains why the container won't
+// come up.
 func (s *service) isUp(in app.Instance, name string) (bool, error) {
 	switch {
 	case s.hasExited(in), !in.Started() && newExits(s.have, in) >= app.CrashLoop:

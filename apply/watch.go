@@ -25,8 +25,8 @@ type watchSession struct {
 	rules   []*watchRule
 }
 
-// Watch applies the rules of develop.watch for the services of d, and keeps their copies of files and directories up to date,
-// until ctx is done. log is told what happens. What fails after a change is only a warning.
+// Watch applies the rules of develop.watch for the services of d, and keeps their copies of files and directories up to
+// date, until ctx is done. Progress is reported to log. A failure after a change is only a warning.
 func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)) error {
 	w := &watchSession{Engine: e, options: d.options, files: d.files, log: log}
 	if err := w.findRules(ctx, d.Steps); err != nil {
@@ -126,7 +126,7 @@ func (w *watchSession) handle(ctx context.Context, changed []string) error {
 	return errors.Join(errs...)
 }
 
-// rebuild builds and updates services, with their copies. If that fails, they keep running as they are.
+// rebuild builds and updates services, with their copies. On failure, the services keep running unchanged.
 func (w *watchSession) rebuild(ctx context.Context, services []string) error {
 	if len(services) == 0 {
 		return nil
@@ -154,7 +154,8 @@ func (w *watchSession) containers(ctx context.Context, service string) ([]Servic
 	return slices.DeleteFunc(all, func(c ServiceContainer) bool { return c.App.Origin.OneOff }), err
 }
 
-// sync copies changed paths to all containers of a rule's service, also to those that have crashed: the change may be the cure.
+// sync copies changed paths to all containers of a rule's service, including crashed containers, which the change may
+// fix.
 func (w *watchSession) sync(ctx context.Context, r *watchRule, paths []string) error {
 	containers, err := w.containers(ctx, r.service)
 	changes, states := r.changes(paths), map[string]string{}

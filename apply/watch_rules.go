@@ -27,10 +27,10 @@ type watchRule struct {
 	reader          *safefs.Reader
 	service         string
 	include, ignore *patternmatcher.PatternMatcher
-	build           *buildSource // what its .dockerignore excludes is ignored, too; may be nil
+	build           *buildSource // files excluded by the build's .dockerignore are ignored too; may be nil
 
-	// copied has the tarball.State of each local file as the volume last got it. It is nil unless the rule is for a volume, which
-	// has the only copy of what the service has written.
+	// copied has the tarball.State of each local file as last copied to the volume. The map is nil unless the rule is
+	// for a volume, which has the only copy of the service's writes.
 	copied map[string]string
 }
 
@@ -77,7 +77,7 @@ func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules [
 	return rules, warnings, nil
 }
 
-// ruleForCopy returns the rule that keeps the copy of a bind up to date, without its Path, or nil if it needs none.
+// ruleForCopy returns the rule that keeps the copy of a bind up to date, with Path unset, or nil if no rule is needed.
 func ruleForCopy(b manifest.Bind, live app.App) *watchRule {
 	r := &watchRule{}
 	switch i := volumeAt(live, b.Path); {
@@ -107,7 +107,8 @@ func ruleForCopy(b manifest.Bind, live app.App) *watchRule {
 	return r
 }
 
-// matches reports whether the rule applies to a local path. enter reports whether it may apply to something below it.
+// matches reports whether the rule applies to a local path. enter reports whether the rule may apply to something below
+// that path.
 func (r *watchRule) matches(name string) (applies, enter bool) {
 	rel, err := filepath.Rel(r.Path, name)
 	switch {
@@ -144,7 +145,7 @@ func (r *watchRule) files() (all []string) {
 	return all
 }
 
-// changes returns what the containers need after local paths have changed, to which the rule applies.
+// changes returns the changes to send to the containers, given the changed local paths that the rule applies to.
 func (r *watchRule) changes(paths []string) (all []tarball.Change) {
 	add := func(name, base string) {
 		rel, _ := filepath.Rel(r.Path, name)

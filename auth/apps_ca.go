@@ -18,9 +18,8 @@ import (
 // maxAppsCertificates is the size of an AppsCA's cache.
 const maxAppsCertificates = 1000
 
-// An AppsCA issues the router's certificates for hosts under the cluster's
-// domain. It is separate from the API's CA, and name constraints limit it to
-// that domain, so that users can safely trust it. It is safe for concurrent
+// An AppsCA issues the router's certificates for hosts under the cluster's domain. Users can safely trust this CA,
+// which is separate from the API's CA and limited to that domain by name constraints. An AppsCA is safe for concurrent
 // use.
 type AppsCA struct {
 	ca     *CA
@@ -30,7 +29,7 @@ type AppsCA struct {
 	byParent map[string]*tls.Certificate // by domain; each includes a wildcard
 }
 
-// OpenAppsCA returns the CA in the store, and creates it if there is none for this domain.
+// OpenAppsCA returns the CA in the store, or creates a CA if the store has no CA for this domain.
 func OpenAppsCA(store table.Store, domain string) (*AppsCA, error) {
 	ca, err := loadCA(store, rowAppsCA)
 	if errors.Is(err, app.ErrNotFound) || err == nil && !slices.Equal(ca.cert.PermittedDNSDomains, []string{domain}) {
@@ -44,15 +43,14 @@ func OpenAppsCA(store table.Store, domain string) (*AppsCA, error) {
 	return &AppsCA{ca: ca, domain: domain, byParent: map[string]*tls.Certificate{}}, nil
 }
 
-// ReadAppsCA returns the CA behind the AppsCA in the store, or app.ErrNotFound if there is none.
+// ReadAppsCA returns the CA behind the AppsCA in the store, or app.ErrNotFound.
 func ReadAppsCA(store table.Store) (*CA, error) { return loadCA(store, rowAppsCA) }
 
 // PEM returns the CA's certificate in PEM.
 func (a *AppsCA) PEM() []byte { return a.ca.PEM() }
 
-// Sign issues a certificate for the key and names in the request of a router,
-// and returns it in PEM, followed by the CA's. It returns app.ErrInvalid if a
-// name is not under the domain.
+// Sign issues a certificate for the key and names in a router's request. The result is in PEM, followed by the CA's
+// certificate. The error is app.ErrInvalid if a name is not under the domain.
 func (a *AppsCA) Sign(csr []byte, life time.Duration) ([]byte, error) {
 	request, err := parseRequest(csr)
 	if err != nil {
@@ -73,9 +71,8 @@ func (a *AppsCA) Sign(csr []byte, life time.Duration) ([]byte, error) {
 	return append(encodePEM(pemCertificate, der), a.PEM()...), nil
 }
 
-// Certificate returns a certificate for name, or for the domain if name is not
-// under it. Certificates are cached and renewed after two thirds of their
-// lifetime.
+// Certificate returns a certificate for name, or for the domain if name is outside the domain. Certificates are cached
+// and renewed after two thirds of their lifetime.
 func (a *AppsCA) Certificate(name string) (*tls.Certificate, error) {
 	_, parent, _ := strings.Cut(name, ".")
 	if len(name) > 253 || !strings.HasSuffix("."+parent, "."+a.domain) {

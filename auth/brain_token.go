@@ -9,14 +9,14 @@ import (
 	"lattice/app"
 )
 
-// brainPrefix begins the secret of a token for a brain. It only lets a machine tell what it has been given: the
-// cluster goes by JoinToken.Brain. Its length is a multiple of 4, so that the secret is still base64.
+// brainPrefix begins the secret of a token for a brain. The prefix only lets a machine recognize the kind of token: the
+// cluster goes by JoinToken.Brain. The length is a multiple of 4, so that the secret is still base64.
 const brainPrefix = "forbrain"
 
-// IsBrainToken reports whether a token, complete or just its secret, looks like one for a brain.
+// IsBrainToken reports whether a complete token or a bare secret has the form of a join token for a brain.
 func IsBrainToken(token string) bool { return strings.HasPrefix(secretOf(token), brainPrefix) }
 
-// CreateBrainToken is CreateToken for a token with which one brain can join, and no cell.
+// CreateBrainToken is like CreateToken, but the token admits a single brain and no cells.
 func (s *Secrets) CreateBrainToken(owner app.Owner, ttl time.Duration, uses int) (JoinToken, Secret, error) {
 	if ttl > api.BrainTokenTTL || uses != 0 && uses != 1 {
 		return JoinToken{}, "", app.Invalid("a token for a brain gives access to every secret, so it can be used once and within %.0f minutes: "+

@@ -1,13 +1,12 @@
-// Package auth manages the trust of a cluster: its certificate authorities, its
-// secrets, join tokens, enrolled cells, and users.
+// Package auth manages the trust of a cluster: certificate authorities, secrets, join tokens, enrolled cells, and
+// users.
 //
-// Clients don't need the CA installed. A Token carries the hash of the CA, and
-// a client accepts any server whose certificate chain contains that CA. A cell
-// exchanges its join token for a short-lived certificate and authenticates with
-// that from then on.
+// Clients don't need the CA installed. A Token carries the hash of the CA, and a client accepts any server whose
+// certificate chain contains that CA. A cell exchanges a join token for a short-lived certificate, and authenticates
+// with the certificate from then on.
 //
-// Begin with CA for certificates, with Secrets for tokens and cells, and with
-// Users for people. Types that hold a secret are masked when printed.
+// Begin with CA for certificates, with Secrets for tokens and cells, and with Users for people. Types that hold a
+// secret are masked when printed.
 package auth
 
 import (
@@ -30,8 +29,7 @@ import (
 	"lattice/internal/table"
 )
 
-// ServerName is a DNS name in the certificate of every brain, so that clients
-// can verify it regardless of the address they dial.
+// ServerName is a DNS name in the certificate of every brain, so that clients can verify a brain at any address.
 const ServerName = "brain.lattice.internal"
 
 const (
@@ -43,16 +41,15 @@ const (
 // A Hash is the SHA-256 of a CA certificate in DER.
 type Hash [sha256.Size]byte
 
-// A CA issues certificates for the servers of one cluster. It is safe for
-// concurrent use.
+// A CA issues certificates for the servers of a cluster, and is safe for concurrent use.
 type CA struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	hash Hash
 }
 
-// OpenCA returns the cluster's CA, and creates it if the store has none (P-256, valid from 1970 to at least 2100). A
-// damaged CA is never replaced: every client would need a new token.
+// OpenCA returns the cluster's CA. A missing CA is created (P-256, valid from 1970 to at least 2100). A damaged CA is
+// never replaced, because every client would need a new token.
 func OpenCA(store table.Store) (*CA, error) {
 	ca, err := ReadCA(store)
 	if errors.Is(err, app.ErrNotFound) {
@@ -75,8 +72,8 @@ func (ca *CA) NotAfter() time.Time { return ca.cert.NotAfter }
 // Hash returns the hash of the CA's certificate, which clients pin.
 func (ca *CA) Hash() Hash { return ca.hash }
 
-// Server issues a server certificate for ServerName and the given names and
-// addresses, valid for a year. Its chain includes the CA's certificate.
+// Server issues a server certificate for ServerName and the given names and addresses, valid for a year. The chain
+// includes the CA's certificate.
 func (ca *CA) Server(names []string, ips []net.IP) (tls.Certificate, error) {
 	names = slices.Concat([]string{ServerName}, names)
 	slices.Sort(names)
@@ -121,7 +118,7 @@ func (row storedCA) parse() (*CA, error) {
 	return &CA{cert: pair.Leaf, key: key, hash: sha256.Sum256(pair.Leaf.Raw)}, nil
 }
 
-// loadCA reads a CA. It returns app.ErrNotFound only if there is none yet.
+// loadCA reads a CA. The error is app.ErrNotFound only if the CA doesn't exist yet.
 func loadCA(store table.Store, name string) (*CA, error) {
 	var row storedCA
 	if err := readTrust(store, name, &row); err != nil {

@@ -16,8 +16,8 @@ import (
 	"lattice/app"
 )
 
-// The certificate of a cell identifies it by a URI, lattice://cell/ID/JOIN,
-// where JOIN is the ID of its enrollment. The common name is informational.
+// A certificate identifies a cell by the URI lattice://cell/ID/JOIN, where JOIN is the ID of the enrollment. The common
+// name is informational.
 const (
 	uriScheme = "lattice"
 	uriCell   = "cell"
@@ -29,9 +29,8 @@ const (
 	pemKey         = "PRIVATE KEY"
 )
 
-// NewRequest creates a private key (P-256) and a certificate signing request
-// for it, both in PEM. The cell's ID in it is informational: the brain decides
-// which cell the certificate is for. names are DNS names, for a server
+// NewRequest creates a private key (P-256) and a matching certificate signing request, both in PEM. The cell's ID in
+// the request is informational: the brain decides which cell the certificate is for. names are DNS names, for a server
 // certificate.
 func NewRequest(cell string, names ...string) (csr []byte, key Secret, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -103,8 +102,7 @@ func parseRequest(csr []byte) (*x509.CertificateRequest, error) {
 	return request, nil
 }
 
-// CellOf returns the ID of the cell that a certificate belongs to, or "" if it
-// is not a cell's.
+// CellOf returns the ID of the cell that a certificate belongs to, or "" for any other kind of certificate.
 func CellOf(cert *x509.Certificate) string {
 	id, _, ok := parseCellURI(cert)
 	if !ok {

@@ -11,26 +11,25 @@ import (
 	"lattice/app"
 )
 
-// maxKeptCells is how many enrollments there can be before those that can no longer be renewed are deleted. Time
-// alone deletes none: a clock that is years ahead for a moment would remove every cell from the cluster.
+// maxKeptCells is the number of enrollments above which unrenewable enrollments are deleted. Time alone deletes
+// nothing: a clock that is years ahead for a moment would remove every cell from the cluster.
 const maxKeptCells = 1000
 
-// An enrollment is the membership of a cell in the cluster. It begins when the
-// cell joins. All certificates issued under it refer to it, so that they can be
-// revoked together.
+// An enrollment is the membership of a cell in the cluster, beginning when the cell joins. Certificates name their
+// enrollment, so that all can be revoked together.
 type enrollment struct {
 	Join    string    `json:"join"` // random ID, part of all certificates of this enrollment
 	At      time.Time `json:"at"`
 	Until   time.Time `json:"until"` // when the latest certificate expires
 	Revoked time.Time `json:"revoked_at,omitzero"`
 
-	// Certificates that expired before Superseded can't be renewed late, because the cell has shown a later one.
+	// Certificates that expired before Superseded can't be renewed late, because the cell has presented a newer
+	// certificate.
 	Superseded time.Time `json:"superseded,omitzero"`
 }
 
-// allowed returns the enrollment of the cell. If it has ended, or the cell has
-// none or a newer one than join, the error is app.ErrUnauthorized and gives the
-// reason.
+// allowed returns the enrollment of the cell. If the enrollment is missing, has ended or is newer than join, the error
+// is app.ErrUnauthorized and gives the reason.
 func (st *state) allowed(id, join string, now time.Time) (enrollment, error) {
 	a, err := st.enrolled(id, join)
 	if err == nil && !now.Before(a.Until) {
@@ -67,7 +66,7 @@ func (s *Secrets) Allowed(id string) bool {
 	return err == nil
 }
 
-// Enrolled returns the sorted IDs of the cells that have joined and weren't revoked, including those that have expired.
+// Enrolled returns the sorted IDs of the cells that have joined and weren't revoked, including expired cells.
 func (s *Secrets) Enrolled() (ids []string) {
 	for id, e := range s.state.Load().Cells {
 		if e.Revoked.IsZero() {
@@ -81,12 +80,11 @@ func (s *Secrets) Enrolled() (ids []string) {
 // IsRevoked reports whether a cell was revoked, and hasn't joined again.
 func (s *Secrets) IsRevoked(id string) bool { return !s.state.Load().Cells[id].Revoked.IsZero() }
 
-// CellCount returns how many cells have joined, including those that were revoked or have expired.
+// CellCount returns how many cells have joined, including revoked and expired cells.
 func (s *Secrets) CellCount() int { return len(s.state.Load().Cells) }
 
-// Cell authenticates a cell by its certificate, which must already be verified
-// against the CA. It returns the cell's ID and a context that is canceled when
-// the cell is revoked or its certificate expires, with the reason as its cause.
+// Cell authenticates a cell by a certificate that has already been verified against the CA, and returns the cell's ID.
+// The returned context is canceled, with the reason as the cause, when the cell is revoked or the certificate expires.
 // If the cell isn't allowed, the error is app.ErrUnauthorized.
 func (s *Secrets) Cell(cert *x509.Certificate) (id string, in context.Context, err error) {
 	id, join, ok := parseCellURI(cert)
@@ -97,9 +95,8 @@ func (s *Secrets) Cell(cert *x509.Certificate) (id string, in context.Context, e
 	return id, in, err
 }
 
-// Join enrolls a cell, using up one use of its join token, and returns its
-// certificate in PEM, valid for ttl. It ends an earlier enrollment of the same
-// ID.
+// Join enrolls a cell, consuming a use of the join token, and returns the cell's certificate in PEM, valid for ttl. Any
+// earlier enrollment of the same ID ends.
 func (s *Secrets) Join(ca *CA, token, cell string, csr []byte, ttl time.Duration) ([]byte, error) {
 	return s.joinAs(false, ca, token, cell, csr, ttl)
 }
@@ -160,9 +157,8 @@ func (s *Secrets) Renew(ca *CA, cell string, csr []byte, ttl time.Duration) ([]b
 	return cert, err
 }
 
-// Revoke removes a cell from the cluster: it revokes the cell's certificates
-// and the tokens it joined with, and starts a rotation of the gossip key. It
-// returns the IDs of the tokens that were still valid.
+// Revoke removes a cell from the cluster by revoking the cell's certificates and join tokens, and starting a rotation
+// of the gossip key. The result lists the IDs of the tokens that were still valid.
 func (s *Secrets) Revoke(cell string) (tokens []string, err error) {
 	err = s.update(func(st *state) error {
 		a, known := st.Cells[cell]

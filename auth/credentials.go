@@ -11,23 +11,22 @@ import (
 	"lattice/internal/salvage"
 )
 
-// A CredentialsFile has everything a cell needs to restart without its brain:
-// certificate, key, and the last known state of the cluster. It is a secret.
+// A CredentialsFile has everything a cell needs to restart without a brain: certificate, key, and the last known state
+// of the cluster. The content is secret.
 type CredentialsFile struct {
 	URL         string   `json:"url"`
 	CAHash      string   `json:"ca_hash"` // hexadecimal
 	Cell        string   `json:"cell"`
 	Certificate string   `json:"certificate"`      // PEM
 	Key         string   `json:"key"`              // PEM; not a Secret, which would be written masked
-	Brain       string   `json:"brain,omitempty"`  // its gossip address when URL last worked; empty: the first of Gossip
+	Brain       string   `json:"brain,omitempty"`  // the brain's gossip address when URL last worked; empty: the first of Gossip
 	Brains      []string `json:"brains,omitempty"` // URLs of all brains, if there are several
 	api.Membership
 
 	Superseded []string `json:"superseded,omitempty"` // IDs of the stores that the cell refuses; see app.Term
 }
 
-// Credentials store a cell's certificate and membership. They are safe for
-// concurrent use.
+// Credentials store a cell's certificate and membership, and are safe for concurrent use.
 type Credentials struct {
 	mu   sync.Mutex // held while a change is made and written
 	path string     // of the file; empty: in memory only
@@ -35,8 +34,7 @@ type Credentials struct {
 	cert atomic.Pointer[tls.Certificate]
 }
 
-// OpenCredentials reads the credentials stored at path. If there are none,
-// their URL is empty.
+// OpenCredentials reads the credentials stored at path. If nothing is stored there, the result has an empty URL.
 func OpenCredentials(path string) (*Credentials, error) {
 	c := &Credentials{path: path}
 	err := atomicfile.ReadJSON(path, &c.file)
@@ -74,10 +72,10 @@ func (c *Credentials) Get() CredentialsFile {
 	return c.file
 }
 
-// Certificate returns the cell's certificate, or nil if it has none.
+// Certificate returns the cell's certificate, or nil if the cell has no certificate.
 func (c *Credentials) Certificate() *tls.Certificate { return c.cert.Load() }
 
-// Update applies fn to the credentials, and returns when they are on disk.
+// Update applies fn to the credentials, and returns when the result is on disk.
 func (c *Credentials) Update(fn func(*CredentialsFile)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,9 +106,8 @@ func (c *Credentials) load(j CredentialsFile) error {
 	return nil
 }
 
-// UnusableReason returns why the cell can't rejoin with these credentials, or
-// "" if it can. ca is the hash of the CA in its join token, or "" if it has no
-// token.
+// UnusableReason returns why the cell can't rejoin with these credentials, or "" if the credentials are usable. ca is
+// the hash of the CA in the cell's join token, or "" if there is no token.
 func (c *Credentials) UnusableReason(cell, ca string) string {
 	j, cert := c.Get(), c.Certificate()
 	switch {

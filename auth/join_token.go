@@ -13,14 +13,13 @@ import (
 
 const (
 	keepEndedToken   = 7 * 24 * time.Hour // for this long, an ended token is refused with the reason
-	maxTokens        = 1000               // valid ones
-	maxEndedTokens   = 200                // ended ones
+	maxTokens        = 1000               // valid tokens
+	maxEndedTokens   = 200                // ended tokens
 	maxTokenLife     = 365 * 24 * time.Hour
 	maxCellsPerToken = 1000 // cells that can join with one token
 )
 
-// A JoinToken describes a token that cells join with. Only the hash of its
-// secret is stored.
+// A JoinToken describes a token that cells join with. Only a hash of the secret is stored.
 type JoinToken struct {
 	ID      string    `json:"id"` // first 4 bytes of Hash in hexadecimal
 	Hash    []byte    `json:"hash"`
@@ -28,9 +27,9 @@ type JoinToken struct {
 	Expires time.Time `json:"expires_at"`
 	Uses    int       `json:"uses"` // allowed uses; 0: unlimited
 	Used    int       `json:"used"`
-	Cells   []string  `json:"cells"` // IDs of the cells that joined with it
+	Cells   []string  `json:"cells"` // IDs of the cells that joined with the token
 	Revoked time.Time `json:"revoked_at,omitzero"`
-	Brain   bool      `json:"brain,omitempty"` // a brain joins with it, instead of cells
+	Brain   bool      `json:"brain,omitempty"` // the token admits a brain instead of cells
 	Owner   app.Owner `json:"owner,omitzero"`
 }
 
@@ -115,7 +114,7 @@ func (s *Secrets) createToken(owner app.Owner, ttl time.Duration, uses int, brai
 	return t, Secret(secret), err
 }
 
-// RevokeToken revokes a join token. Cells that joined with it stay enrolled.
+// RevokeToken revokes a join token. Cells that have already joined stay enrolled.
 func (s *Secrets) RevokeToken(id string) error {
 	return s.update(func(st *state) error {
 		i := slices.IndexFunc(st.Tokens, func(t JoinToken) bool { return t.ID == id })

@@ -21,11 +21,12 @@ const keyStepTimeout = 10 * time.Second
 // keyRetryPause is the pause after a step that couldn't be written to disk.
 const keyRetryPause = 5 * time.Second
 
-// A KeyRotator takes the gossip keys through the steps of a rotation, as the cells confirm them. It is safe for concurrent use.
+// A KeyRotator takes the gossip keys through a rotation, advancing as the cells confirm each step. A KeyRotator is safe
+// for concurrent use.
 type KeyRotator struct {
 	Secrets *Secrets
 	SetKeys func(primaryFirst [][]byte) error    // applies the keys to this node
-	Cells   func() ([]app.Cell, <-chan struct{}) // and a channel that is closed when they change
+	Cells   func() ([]app.Cell, <-chan struct{}) // returns the cells, and a channel that is closed at the next change
 	Local   string                               // ID of the cell in this process, which needn't confirm anything
 	Log     *slog.Logger
 
@@ -39,9 +40,8 @@ func (k *KeyRotator) Confirm(cell string, revision uint64) {
 	k.confirmed.Notify()
 }
 
-// Run applies the current gossip keys and takes the steps of a rotation,
-// until ctx is done. If a rotation was interrupted by a restart, it first gives
-// the cells time to reconnect: only cells that are known can be waited for.
+// Run applies the current gossip keys and carries out rotations until ctx is done. If a restart has interrupted a
+// rotation, Run first gives the cells time to reconnect, because only known cells can be waited for.
 func (k *KeyRotator) Run(ctx context.Context) error {
 	if ring := k.Secrets.Keyring(); !ring.Settled() && !backoff.Sleep(ctx, keyStepTimeout) {
 		return nil
@@ -120,9 +120,8 @@ func (k *KeyRotator) progress(revision uint64) (done, missing []string, changed 
 	return done, missing, changed
 }
 
-// RotateGossipKey rotates the gossip key, and returns when the brain uses only the
-// new one. If ctx is done before that, the rotation continues in the
-// background.
+// RotateGossipKey rotates the gossip key, and returns when the brain uses only the new key. If ctx is done before that,
+// the rotation continues in the background.
 func (k *KeyRotator) RotateGossipKey(ctx context.Context) (api.GossipKeyRotation, error) {
 	began := time.Now()
 	if _, err := k.Secrets.Rotate(); err != nil {

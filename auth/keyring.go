@@ -8,10 +8,9 @@ import (
 	"lattice/app"
 )
 
-// A Keyring has the keys that encrypt gossip. A key is rotated in three steps,
-// and each must have reached all nodes before the next one: nodes can decrypt
-// with the new key, they encrypt with it, the old keys are removed. A Keyring
-// is masked when printed.
+// A Keyring has the keys that encrypt gossip. A key is rotated in three steps, each of which must reach all nodes
+// before the next begins: the new key is accepted for decryption, then used for encryption, and finally the old keys
+// are removed. A Keyring is masked when printed.
 type Keyring struct {
 	Revision uint64   `json:"revision"` // incremented by each step
 	Keys     [][]byte `json:"keys"`     // newest first
@@ -21,7 +20,7 @@ type Keyring struct {
 // Settled reports whether no rotation is in progress.
 func (kr Keyring) Settled() bool { return len(kr.Keys) == 1 }
 
-// PrimaryFirst returns all keys, beginning with the one that encrypts.
+// PrimaryFirst returns all keys, beginning with the key used for encryption.
 func (kr Keyring) PrimaryFirst() [][]byte {
 	return slices.Concat(kr.Keys[kr.Primary:kr.Primary+1], kr.Keys[:kr.Primary], kr.Keys[kr.Primary+1:])
 }
@@ -61,7 +60,7 @@ func newKey() []byte {
 	return key
 }
 
-// Keyring returns the current gossip keys. The caller must not modify them.
+// Keyring returns the current gossip keys. The caller must not modify the result.
 func (s *Secrets) Keyring() Keyring { return s.state.Load().Gossip }
 
 // Rotate starts the rotation of the gossip key. Advance takes the other steps.
@@ -73,8 +72,8 @@ func (s *Secrets) Rotate() (Keyring, error) {
 	return s.Keyring(), err
 }
 
-// Advance takes the next step of a rotation. It returns app.ErrConflict if the
-// keyring no longer has the given revision, or no rotation is in progress.
+// Advance takes the next step of a rotation. The error is app.ErrConflict if the keyring no longer has the given
+// revision, or no rotation is in progress.
 func (s *Secrets) Advance(revision uint64) error {
 	return s.update(func(st *state) error {
 		if st.Gossip.Revision != revision || st.Gossip.Settled() {

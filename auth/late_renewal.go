@@ -14,14 +14,14 @@ import (
 	"lattice/app"
 )
 
-// LateRenewalPeriod is how long after its end a cell's certificate can still be renewed.
+// LateRenewalPeriod is how long after expiry a cell's certificate can still be renewed.
 const LateRenewalPeriod = 365 * 24 * time.Hour
 
 // lateRenewalPrefix keeps a signature for a late renewal from meaning anything else.
 const lateRenewalPrefix = "lattice late renewal\n"
 
-// NewLateRenewal creates a private key, and a request to renew last with it. TLS never accepts an expired
-// certificate, so its key is good for this request and for nothing else.
+// NewLateRenewal creates a private key, and a request to renew last for the new key. TLS never accepts an expired
+// certificate, so the old key is only good for signing this request.
 func NewLateRenewal(last *tls.Certificate) (r api.LateRenewal, key Secret, err error) {
 	csr, key, err := NewRequest(CellOf(last.Leaf))
 	if err != nil {
@@ -35,8 +35,8 @@ func NewLateRenewal(last *tls.Certificate) (r api.LateRenewal, key Secret, err e
 	return r, key, nil
 }
 
-// CheckLateRenewal returns app.ErrUnauthorized unless a cell may renew last although it isn't accepted.
-// enabled is the brain's setting.
+// CheckLateRenewal returns app.ErrUnauthorized unless a cell may renew last, a certificate that is not currently valid.
+// enabled is the brain's --renew-expired setting.
 func CheckLateRenewal(last *x509.Certificate, enabled bool, now time.Time) error {
 	why := "the brain runs with --renew-expired=false"
 	if enabled {
@@ -53,9 +53,9 @@ func CheckLateRenewal(last *x509.Certificate, enabled bool, now time.Time) error
 		CellOf(last), when, formatTime(now), why, again)
 }
 
-// RenewLate is Renew for a cell that proves its identity with r, whatever the dates of its certificate. It calls may
-// with that certificate once it is known to be genuine, not revoked and not superseded; an error of may refuses the
-// renewal. Other refusals are app.ErrUnauthorized, or app.ErrInvalid for a bad signing request.
+// RenewLate is like Renew for a cell that authenticates with r, regardless of the certificate's dates. Once the
+// certificate is known to be genuine, not revoked and not superseded, may is called and can refuse the renewal by
+// returning an error. Other refusals are app.ErrUnauthorized, or app.ErrInvalid for a bad signing request.
 func (s *Secrets) RenewLate(ca *CA, cell string, r api.LateRenewal, life time.Duration, may func(*x509.Certificate) error) ([]byte, error) {
 	last, join := ca.signerOf(cell, r)
 	if last == nil {
@@ -98,8 +98,8 @@ func (st *state) renewable(cell, join string, last *x509.Certificate) (enrollmen
 	return a, err
 }
 
-// signerOf returns the certificate in r and the ID of its enrollment, or nil unless this CA issued it to the cell
-// and its key signed r.
+// signerOf returns the certificate in r and the enrollment ID. The result is nil unless this CA issued the certificate
+// to the cell, and r is signed with the certificate's key.
 func (ca *CA) signerOf(cell string, r api.LateRenewal) (_ *x509.Certificate, join string) {
 	block, _ := pem.Decode([]byte(r.Certificate))
 	if block == nil {

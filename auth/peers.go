@@ -18,14 +18,15 @@ import (
 // PeerName is the DNS name in the certificates that brains show each other.
 const PeerName = "peer.lattice.internal"
 
-// A Peer is what a brain needs to talk to the other brains. Their CA is derived from the store's key, which only brains
-// have. So it needs neither a leader nor a correct clock, and a cell's certificate is of no use there.
+// A Peer holds the credentials with which a brain talks to the other brains. Their CA is derived from the store's key,
+// which only brains have. So authentication needs neither a leader nor a correct clock, and a cell's certificate is not
+// accepted.
 type Peer struct {
 	CA, Certificate []byte // PEM
 	Key             Secret // PEM
 }
 
-// NewPeer returns a new certificate for the brain with this name, which is its common name. It never expires.
+// NewPeer returns a new certificate with the brain's name as the common name. The certificate never expires.
 func NewPeer(storeKey *keyfile.Key, name string) (Peer, error) {
 	seed := sha256.Sum256([]byte(storeKey.Digest(nil, "/the CA of the brains"))) // no secret can have this name
 	caKey := ed25519.NewKeyFromSeed(seed[:])

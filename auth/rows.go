@@ -15,7 +15,7 @@ import (
 
 // The kinds of this package's rows in the store.
 const (
-	KindTrust  = "trust"       // what the cluster can't run without: the rows below
+	KindTrust  = "trust"       // the rows below, without which the cluster can't run
 	KindCells  = "cells"       // enrollments, by cell
 	kindTokens = "join-tokens" // by JoinToken.ID
 	kindUsers  = "users"       // accounts, by name
@@ -49,7 +49,7 @@ func errDamaged(row string) error {
 	return app.Invalid("the record %s/%s in the store is damaged: restore a backup with `lattice restore --force FILE`", KindTrust, row)
 }
 
-// ReadAdmin returns the secret of app.RoleAdmin, or app.ErrNotFound if the store has none yet.
+// ReadAdmin returns the secret of app.RoleAdmin, or app.ErrNotFound if no secret is stored yet.
 func ReadAdmin(store table.Store) (Secret, error) {
 	var admin string
 	err := readTrust(store, rowAdmin, &admin)
@@ -59,7 +59,7 @@ func ReadAdmin(store table.Store) (Secret, error) {
 	return Secret(admin), err
 }
 
-// ReadKeyring returns the gossip keys, or app.ErrNotFound if the store has none yet.
+// ReadKeyring returns the gossip keys, or app.ErrNotFound if no keys are stored yet.
 func ReadKeyring(store table.Store) (Keyring, error) {
 	var ring Keyring
 	err := readTrust(store, rowGossip, &ring)
@@ -86,7 +86,7 @@ func loadState(store table.Store) (st state, damaged, err error) {
 		return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	})
 	for _, id := range tokens.Damaged() {
-		st.Tokens = append(st.Tokens, JoinToken{ID: id}) // it has long expired, so the next change deletes it
+		st.Tokens = append(st.Tokens, JoinToken{ID: id}) // the placeholder has long expired, so the next change deletes the row
 		damaged = errors.Join(damaged, fmt.Errorf("the join token %s can't be read: create a new one with `lattice token`", id))
 	}
 	for _, id := range cells.Damaged() {

@@ -22,9 +22,8 @@ const (
 	gossipKeySize = 32 // AES-256
 )
 
-// Secrets stores the admin secret, the gossip keys, the join tokens and the
-// enrolled cells of a cluster. Methods that change it return after the change
-// is durable. It is safe for concurrent use and masked when printed.
+// Secrets stores the admin secret, the gossip keys, the join tokens and the enrolled cells of a cluster. Changes are
+// durable by the time a method returns. Secrets is safe for concurrent use and masked when printed.
 type Secrets struct {
 	store   table.Store
 	damaged error // see Damaged
@@ -37,7 +36,7 @@ type Secrets struct {
 	sessions map[string]*cellSession // by cell ID
 }
 
-// state is what Secrets has in the store. It is copied for each change and never modified in place. The strings are
+// state is the stored content of Secrets, which is copied for each change and never modified in place. The strings are
 // plain, as a Secret would be written masked.
 type state struct {
 	Admin  string
@@ -46,8 +45,8 @@ type state struct {
 	Cells  map[string]enrollment // by ID
 }
 
-// OpenSecrets returns the secrets in the store, and creates them if there are none. A damaged admin token or keyring is
-// an error, and is left unchanged.
+// OpenSecrets returns the secrets in the store, creating any that are missing. A damaged admin token or keyring is an
+// error, and is left unchanged.
 func OpenSecrets(store table.Store) (*Secrets, error) {
 	st, damaged, err := loadState(store)
 	if err != nil {
@@ -65,15 +64,14 @@ func OpenSecrets(store table.Store) (*Secrets, error) {
 	})
 }
 
-// Damaged returns an error if some tokens or cells could not be read. They have no access.
+// Damaged returns an error if some tokens or cells could not be read. The affected tokens and cells have no access.
 func (s *Secrets) Damaged() error { return s.damaged }
 
 // Admin returns the secret of app.RoleAdmin.
 func (s *Secrets) Admin() Secret { return Secret(s.state.Load().Admin) }
 
-// Role returns the role of a token, which can be complete or just its secret.
-// If the token is invalid, the error is app.ErrUnauthorized and gives the
-// reason. Secrets are compared in constant time.
+// Role returns the role of a complete token or a bare secret. If the token is invalid, the error is app.ErrUnauthorized
+// and gives the reason. Secrets are compared in constant time.
 func (s *Secrets) Role(token string) (app.Role, error) {
 	st, secret := s.state.Load(), secretOf(token)
 	if subtle.ConstantTimeCompare([]byte(secret), []byte(st.Admin)) == 1 {
@@ -94,8 +92,8 @@ func secretOf(token string) string {
 	return token
 }
 
-// Changed returns a channel that is closed when the gossip keys, tokens or
-// cells change. Call it before reading them, so that no change is missed.
+// Changed returns a channel that is closed when the gossip keys, tokens or cells change. Get the channel before reading
+// the state, so that no change is missed.
 func (s *Secrets) Changed() <-chan struct{} { return s.changed.Changed() }
 
 // update applies fn to a copy of the state, stores what has changed and then
@@ -128,8 +126,8 @@ func (s *Secrets) apply(next *state) {
 	s.changed.Notify()
 }
 
-// clone returns a copy. Its lists and maps can be modified, but not the
-// elements they share with the original.
+// clone returns a copy whose slices and maps can be modified. The elements are shared with the original, and must not
+// be modified.
 func (st *state) clone() state {
 	c := *st
 	c.Tokens, c.Cells, c.Gossip.Keys = slices.Clone(st.Tokens), maps.Clone(st.Cells), slices.Clone(st.Gossip.Keys)

@@ -9,11 +9,10 @@ import (
 	"time"
 )
 
-// TLSConfig returns the configuration of a server whose current names and
-// addresses names returns. It requires TLS 1.3. The certificate is issued at the first
-// connection, and again when they change and after two thirds of its lifetime.
-// Client certificates are optional and must be issued by this CA; call
-// Secrets.Cell to check whether their cell is still allowed.
+// TLSConfig returns a server configuration that requires TLS 1.3. names returns the server's current names and
+// addresses. The certificate is issued at the first connection, and reissued when the names or addresses change or
+// after two thirds of the lifetime. Client certificates are optional and must be issued by this CA; call Secrets.Cell
+// to check whether their cell is still allowed.
 func (ca *CA) TLSConfig(names func() ([]string, []net.IP)) *tls.Config {
 	s := &serverCertificate{ca: ca, current: names}
 	clients := x509.NewCertPool()
@@ -52,8 +51,8 @@ func (s *serverCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) 
 	return s.cert, nil
 }
 
-// isFresh reports whether a server certificate, which may be nil, needs no renewal. One that isn't valid yet was
-// issued before the clock was corrected.
+// isFresh reports whether a server certificate, which may be nil, needs no renewal. A certificate that isn't valid yet
+// was issued before the clock was corrected.
 func isFresh(cert *tls.Certificate) bool {
 	return cert != nil && time.Until(cert.Leaf.NotAfter) > serverLife/3 && !time.Now().Before(cert.Leaf.NotBefore)
 }

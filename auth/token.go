@@ -19,17 +19,15 @@ const (
 // Decoding is strict, so that each token has exactly one valid spelling.
 var encoding = base64.RawURLEncoding.Strict()
 
-// A Token authenticates both sides: its holder to the brain by the secret, and
-// the brain to its holder by the hash of the CA. As text it is
-// "lat1.HASH.SECRET". The secret is masked when a Token is printed; use Reveal
-// to show it to a user.
+// A Token authenticates both sides: the secret identifies the holder, and the hash of the CA identifies the brain. The
+// text form is "lat1.HASH.SECRET". The secret is masked when a Token is printed; use Reveal to show the whole token to
+// a user.
 type Token struct {
 	CA     Hash
 	Secret Secret
 }
 
-// ParseToken parses a token as returned by Reveal, ignoring surrounding white
-// space. Its errors never contain the token.
+// ParseToken parses a token as returned by Reveal, ignoring surrounding white space. Errors never contain the token.
 func ParseToken(s string) (Token, error) {
 	s = strings.TrimSpace(s)
 	parts := strings.Split(s, ".")
@@ -47,16 +45,16 @@ func ParseToken(s string) (Token, error) {
 	return Token{CA: Hash(hash), Secret: Secret(parts[2])}, nil
 }
 
-// Reveal returns the complete token as text, with its secret.
+// Reveal returns the complete token as text, including the secret.
 func (t Token) Reveal() string { return t.public() + string(t.Secret) }
 
-// ID returns the JoinToken.ID of a join token. It is not a secret.
+// ID returns the JoinToken.ID of a join token. The ID is not a secret.
 func (t Token) ID() string {
 	hash := sha256.Sum256([]byte(t.Secret))
 	return hex.EncodeToString(hash[:4])
 }
 
-// String returns the token with its secret masked.
+// String returns the token with the secret masked.
 func (t Token) String() string { return t.public() + masked }
 
 // GoString is the same as String.
@@ -75,8 +73,7 @@ func (t Token) public() string {
 
 const masked = "****"
 
-// A Secret is a string that is masked when printed. Use string(s) to get its
-// value.
+// A Secret is a string that is masked when printed. Use string(s) to get the value.
 type Secret string
 
 // String returns a mask.

@@ -44,9 +44,8 @@ type User struct {
 	BeforeIDs bool `json:"-"` // version 0.2.0 or earlier has added the user
 }
 
-// Users stores the user accounts of a brain. The admin token is not one of
-// them. Methods that change it return after the change is durable. It is safe
-// for concurrent use.
+// Users stores the user accounts of a brain, which don't include the admin token. Changes are durable by the time a
+// method returns. Users is safe for concurrent use.
 type Users struct {
 	accounts *table.Table[account]
 	hashing  sync.Mutex // one hash at a time: each takes hashMemory KiB
@@ -56,8 +55,8 @@ type Users struct {
 type account struct {
 	User
 	Salt  []byte `json:"salt,omitempty"`
-	Hash  []byte `json:"hash,omitempty"`  // of the password; nil: none
-	Token []byte `json:"token,omitempty"` // SHA-256 of its secret
+	Hash  []byte `json:"hash,omitempty"`  // the password's hash; nil if there is no password
+	Token []byte `json:"token,omitempty"` // SHA-256 of the token's secret
 }
 
 // OpenUsers returns the users in the store.
@@ -69,7 +68,7 @@ func OpenUsers(store table.Store) (*Users, error) {
 	return &Users{accounts: accounts}, nil
 }
 
-// Damaged returns an error if some users could not be read. They have no access.
+// Damaged returns an error if some users could not be read. The affected users have no access.
 func (u *Users) Damaged() (err error) {
 	for _, name := range u.accounts.Damaged() {
 		err = errors.Join(err, fmt.Errorf("the record of user %s can't be read: run 'ltc user add %[1]s' or 'ltc user remove %[1]s'", name))
@@ -146,7 +145,7 @@ func (u *Users) SetPassword(name string, password Secret) (User, error) {
 	return u.updateOne(name, func(a *account) { u.setPassword(a, password) })
 }
 
-// WithRights returns the user as SetRights would store them, or an app.ErrInvalid.
+// WithRights returns the user that SetRights would store, or an app.ErrInvalid.
 func (u User) WithRights(role app.Role, projects []string) (User, error) {
 	u.Role = role
 	u.Projects = normalProjects(projects)
@@ -162,15 +161,15 @@ func (u *Users) SetRights(name string, role app.Role, projects []string) (User, 
 	return u.updateOne(name, func(a *account) { a.Role, a.Projects = role, projects })
 }
 
-// NewToken replaces the token of a user. The new one can't be retrieved later.
+// NewToken replaces the token of a user. The new token can't be retrieved later.
 func (u *Users) NewToken(name string) (User, Secret, error) {
 	secret := newSecret()
 	user, err := u.updateOne(name, func(a *account) { a.Token = digest(secret) })
 	return user, Secret(secret), err
 }
 
-// Login returns the named user if the password is correct, and
-// app.ErrUnauthorized if not. It takes equally long for names that don't exist.
+// Login returns the named user if the password is correct, and app.ErrUnauthorized if not. The check takes equally long
+// for names that don't exist.
 func (u *Users) Login(name, password string) (User, error) {
 	a, _ := u.accounts.Get(name)
 	if len(a.Hash) == 0 {
@@ -186,8 +185,7 @@ func (u *Users) Login(name, password string) (User, error) {
 	return a.user(), nil
 }
 
-// ByToken returns the user with a token, which can be complete or just its
-// secret, or app.ErrUnauthorized if there is none.
+// ByToken returns the owner of a complete token or a bare secret, or app.ErrUnauthorized if the token is unknown.
 func (u *Users) ByToken(token string) (User, error) {
 	hash, found := digest(secretOf(token)), User{}
 	for _, a := range u.accounts.Each {
@@ -223,7 +221,7 @@ func (u *Users) hash(password string, salt []byte) []byte {
 	return argon2.IDKey([]byte(password), salt, hashTime, hashMemory, 1, hashSize)
 }
 
-// updateOne applies fn to one user and updates its time of change.
+// updateOne applies fn to the named user and updates the time of the last change.
 func (u *Users) updateOne(name string, fn func(*account)) (user User, err error) {
 	err = u.accounts.Change(func(changes map[string]*account) error {
 		a, ok := u.accounts.Get(name)

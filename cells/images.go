@@ -7,16 +7,15 @@ import (
 
 // Images manages the images on a cell.
 type Images interface {
-	// DeleteUnusedImages deletes images that the policy selects and that no
-	// container uses, the least recently used first. It returns how many it
-	// deleted.
+	// DeleteUnusedImages deletes images that the policy selects and that no container uses, the least recently used
+	// first, and returns the number of deleted images.
 	DeleteUnusedImages(ctx context.Context, r ImageGCPolicy) (int, error)
 
-	// HasImage reports whether the image is on the cell. The ref is the one
-	// given to Pull.
+	// HasImage reports whether the image is on the cell. ref is the reference that was given to Pull.
 	HasImage(ctx context.Context, ref string) bool
 
-	// EmptyBuildCache deletes the cache of Dockerfile builds. It returns app.ErrConflict while a build uses it.
+	// EmptyBuildCache deletes the cache of Dockerfile builds. The error is app.ErrConflict while a build uses the
+	// cache.
 	EmptyBuildCache() error
 }
 
@@ -24,5 +23,5 @@ type Images interface {
 type ImageGCPolicy struct {
 	InUse     func() []string // refs (as given to Pull) of images that instances use or are about to use; called before each deletion
 	UnusedFor time.Duration   // minimum time since the last use
-	DiskFull  func() bool     // while it returns true, UnusedFor is ignored; may be nil
+	DiskFull  func() bool     // reports whether to ignore UnusedFor for lack of space; may be nil
 }

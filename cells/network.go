@@ -11,48 +11,45 @@ import (
 // A Network connects containers. Reserve and Release manage IP addresses and
 // host ports (IPAM), Attach configures the kernel.
 type Network interface {
-	// Reserve allocates an IP address for a container of the app, and a host
-	// port for each of the container ports. It also keeps other programs from
-	// using these host ports. It connects nothing yet.
+	// Reserve allocates an IP address for a container of the app, and a host port for each of the container ports.
+	// Other programs are kept from using these host ports. Nothing is connected until Attach is called.
 	Reserve(guid, app string, ports []int) (Attachment, error)
 
 	// Attach connects the network namespace of the process with the given PID.
 	Attach(ctx context.Context, l Attachment, pid int) error
 
-	// Release undoes Reserve and Attach. It is no error if there is nothing to
-	// release.
+	// Release undoes Reserve and Attach. Having nothing to release is not an error.
 	Release(ctx context.Context, guid string) error
 
-	// Restore must be called once, before all other methods. It restores the
-	// attachments of containers that survived a restart, repairs their connections,
-	// and deletes everything else that this cell created earlier.
+	// Restore must be called once, before all other methods. Restore takes back the attachments of containers that
+	// survived a restart, repairs their connections, and deletes everything else that this cell created earlier.
 	Restore(ctx context.Context, attachments []Attachment) error
 }
 
 // Gates limit for how long containers can send and receive packets. The kernel enforces that, also without this process.
 type Gates interface {
-	// SetGates lets the packets of the containers with these addresses pass until the given times, and those of all others
-	// without a limit. A container needn't be attached yet. Connections survive if a closed gate opens again in time.
+	// SetGates lets the packets of the containers with these addresses pass until the given times. Other containers are
+	// not limited. A container needn't be attached yet. Connections survive if a closed gate opens again in time.
 	SetGates(until map[netip.Addr]time.Time) error
 
-	// Gates returns for how long each address's gate stays open, if it has one; 0: it's closed. The
-	// result is nil if the host has no gates at all.
+	// Gates returns how much longer each address's gate stays open, or 0 for a closed gate. Addresses without a gate
+	// are omitted. The result is nil if the host has no gates at all.
 	Gates(of []netip.Addr) (map[netip.Addr]time.Duration, error)
 }
 
 // HostAddress is where containers reach their host.
 var HostAddress = netip.AddrFrom4([4]byte{169, 254, 1, 1})
 
-// An Attachment is the IP address and the host ports of an instance. It stays the
-// same for the life of the container.
+// An Attachment is the IP address and the host ports of an instance. Both stay the same for the life of the container.
 type Attachment struct {
-	GUID  string            `json:"guid"`
-	App   string            `json:"app,omitzero"` // its project decides what the container can connect to; empty in old attachments
+	GUID string `json:"guid"`
+	// App is the app, whose project decides where the container can connect; empty in old records.
+	App   string            `json:"app,omitzero"`
 	IP    netip.Addr        `json:"ip"`
 	Ports []app.PortMapping `json:"ports"`
 
 	HostNetwork bool   `json:"host_network,omitempty"` // the container is in the host's network, and IP is the host's
-	NetworkOf   string `json:"network_of,omitempty"`   // GUID of the container whose network it uses, and which has IP
+	NetworkOf   string `json:"network_of,omitempty"`   // the GUID of the container that owns the shared network and IP
 }
 
 // HasNetwork reports whether the container has its own network.
@@ -60,6 +57,6 @@ func (l Attachment) HasNetwork() bool { return !l.HostNetwork && l.NetworkOf == 
 
 // NetNS describes the network namespace of a container.
 type NetNS struct {
-	PID         int // host PID of a process in it
+	PID         int // host PID of a process in the namespace
 	Nameservers []netip.Addr
 }

@@ -7,14 +7,14 @@ import (
 	"lattice/app"
 )
 
-// A PrivateNetwork is what a cell must know to connect apps with each other.
+// A PrivateNetwork is the configuration that a cell needs to connect apps with each other.
 type PrivateNetwork struct {
-	Range    netip.Prefix // of the cluster; holds all subnets and virtual addresses
-	Subnet   netip.Prefix // of this cell's containers
-	Services []Service    // of all apps
+	Range    netip.Prefix // the cluster's range, which holds all subnets and virtual addresses
+	Subnet   netip.Prefix // the subnet of this cell's containers
+	Services []Service    // an entry for every app
 	Peers    []Peer       // the other cells
 
-	// Kept has the addresses that the names of Compose services resolve to, or once did. Former ones come first,
+	// Kept has the addresses that the names of Compose services resolve to, or once did. Former addresses come first,
 	// in the order in which their containers left.
 	Kept []KeptAddress
 
@@ -28,14 +28,12 @@ type PrivateNetwork struct {
 	// Isolated has the networks of apps and tasks that don't reach their whole project, by unique name.
 	Isolated map[string][]string
 
-	// Containers can't connect to ControlPorts, over TCP and UDP, neither on
-	// this host nor on Machines, which are all addresses of all machines of the
-	// cluster. Nor can they connect to the range of host ports there.
+	// Containers can't connect to ControlPorts, over TCP and UDP, neither on this host nor on Machines, which are all
+	// addresses of all machines of the cluster. The range of host ports on these machines is closed to containers, too.
 	ControlPorts []uint16
 	Machines     []netip.Addr
 
-	// Nodes are the addresses that brain and cells advertise. Only they can
-	// connect to host ports.
+	// Nodes are the addresses that brain and cells advertise. Only these addresses can connect to host ports.
 	Nodes []netip.Addr
 
 	// NoHostPorts closes the host ports of containers in Subnet: all routers
@@ -43,9 +41,9 @@ type PrivateNetwork struct {
 	NoHostPorts bool
 }
 
-// MayConnect reports whether the containers of the app or task with a unique name may connect to an
-// address by a protocol, tcp or udp. It is for programs that connect on their behalf, which the
-// firewall takes for the host.
+// MayConnect reports whether the containers of the app or task with the given unique name may connect to an address by
+// a protocol, tcp or udp. Programs that connect on a container's behalf need this check, because the firewall treats
+// their connections as the host's.
 func (n PrivateNetwork) MayConnect(name, protocol string, to netip.AddrPort) bool {
 	ip := to.Addr().Unmap()
 	if n.Range.Contains(ip) {
@@ -73,33 +71,34 @@ func (n PrivateNetwork) admits(s Service, name, protocol string, port uint16) bo
 		slices.ContainsFunc(s.PortClients, func(c app.Client) bool { return c.Name == client && c.Allows(protocol, port) })
 }
 
-// A Service is an app as others reach it.
+// A Service describes how an app is reached over the private network.
 type Service struct {
 	App         string     // unique name: NAME or NAME.PROJECT
 	Address     netip.Addr // virtual; stays while instances come and go
 	Instances   []ServiceInstance
-	Aliases     []string     // further names inside its project
-	Addresses   []netip.Addr // further ones, only for apps of its project
-	Clients     []string     // apps of other projects that may connect to all of its ports, as app.Client.Name
-	PortClients []app.Client // apps that may connect to some of its ports
-	Networks    []string     // whose other apps may also connect to it, and find it by its name and aliases
+	Aliases     []string     // additional names within the app's project
+	Addresses   []netip.Addr // additional addresses, only for apps of the same project
+	Clients     []string     // the apps of other projects that may connect to any port, as app.Client.Name
+	PortClients []app.Client // the apps that may connect to specific ports
+	Networks    []string     // the networks whose apps may also connect to this app and resolve its name and aliases
 
-	Compose *ComposeNames `json:",omitempty"` // nil: it is no Compose service
+	Compose *ComposeNames `json:",omitempty"` // nil unless the app is a Compose service
 }
 
-// ComposeNames are the names that a Compose service has, or knows, beyond what other apps have.
+// ComposeNames are the additional names that a Compose service has or can resolve, compared with other apps.
 type ComposeNames struct {
-	Networks      []string                // all that it is in
+	Networks      []string                // all networks that the service has joined
 	AliasNetworks map[string][]string     // see app.Routing
 	Links         map[string]string       // see app.Routing
-	Containers    map[netip.Addr][]string // names of each container, in lower case; the first is the one for reverse lookups
+	Containers    map[netip.Addr][]string // the names of each container, in lower case; reverse lookups return the first
 
-	Replicas  int  // how many should run
+	Replicas  int  // how many containers should run
 	Down      bool // no container is going to start
 	NoAddress bool // see wire.RouteConfig
 }
 
-// FixedAddress returns the address by which its project knows a Compose service, if the file gives it exactly one, or else zero.
+// FixedAddress returns the fixed address of a Compose service within the project. The result is the zero Addr unless
+// the Compose file assigns exactly one address.
 func (s Service) FixedAddress() netip.Addr {
 	if s.Compose == nil || len(s.Addresses) != 1 {
 		return netip.Addr{}
@@ -107,14 +106,14 @@ func (s Service) FixedAddress() netip.Addr {
 	return s.Addresses[0]
 }
 
-// A KeptAddress belongs to a Compose service even after the container that had it is gone, because clients may have resolved
-// the service's name only once. No other app gets it.
+// A KeptAddress belongs to a Compose service even after the container with that address is gone, because clients may
+// have resolved the service's name only once. No other app gets the address.
 type KeptAddress struct {
 	IP        netip.Addr
 	App       string     // unique name
-	Index     int        // of the replica that had it last
-	ID        string     // of the instance that had it last, which gets it again when it restarts
-	Successor netip.Addr // where new connections of containers go; zero: they aren't redirected
+	Index     int        // the index of the replica that last had the address
+	ID        string     // the instance that last had the address, and gets the address back after a restart
+	Successor netip.Addr // the address to which new connections from containers are redirected; zero for no redirection
 }
 
 // has reports whether ip is the virtual address of s, or the address of an instance.
@@ -122,29 +121,29 @@ func (s Service) has(ip netip.Addr) bool {
 	return s.Address == ip || slices.ContainsFunc(s.Instances, func(in ServiceInstance) bool { return in.IP == ip })
 }
 
-// A ServiceInstance is a running instance. Connections to one that is no longer
-// listed are reset.
+// A ServiceInstance is a running instance. Connections to an instance that is no longer listed are reset.
 type ServiceInstance struct {
 	Index   int
 	IP      netip.Addr
-	Unready bool // gets no new connections through the virtual address, but keeps those that it has
+	Unready bool // gets no new connections through the virtual address; existing connections stay open
 
 	// Only for Compose services:
-	ID       string `json:",omitempty"` // app.Instance.ID
-	Current  bool   `json:",omitempty"` // it has the names of its replica: it isn't leaving, or waiting to replace another one
-	Draining bool   `json:",omitempty"` // it must get no new connections at its own address either
+	ID string `json:",omitempty"` // app.Instance.ID
+	// Current is the instance has the replica's names: it is neither leaving nor waiting to replace another.
+	Current  bool `json:",omitempty"`
+	Draining bool `json:",omitempty"` // new connections must not go to the instance's own address either
 }
 
 // A Peer is another cell.
 type Peer struct {
 	Cell      string
 	Subnet    netip.Prefix
-	Endpoint  netip.AddrPort // of its tunnel
+	Endpoint  netip.AddrPort // the peer's end of the tunnel
 	PublicKey string         // WireGuard, base64
 }
 
-// A RefusedConnection is one that Egress didn't allow. If it is to port 53 of HostAddress, the project sent
-// the name server too many packets.
+// A RefusedConnection is a connection that Egress didn't allow. A destination of port 53 at HostAddress means that the
+// project sent the name server too many packets.
 type RefusedConnection struct {
 	From     netip.Addr
 	To       netip.AddrPort

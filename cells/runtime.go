@@ -18,38 +18,37 @@ var (
 	ErrMaybeStarted  = errors.New("may have run")   // the start failed, but the process may have run for a moment
 )
 
-// Where containers have our programs, see cells/helper and cells/init. No image has files in
-// /dev, so the mounts leave no trace in the writable layer.
+// The paths of our programs inside containers; see cells/helper and cells/init. No image has files in /dev, so the
+// mounts leave no trace in the writable layer.
 const (
 	HelperPath = "/dev/lattice-helper"
 	InitPath   = "/dev/lattice-init"
 )
 
-// A Runtime runs containers on this host. Containers outlive this process:
-// after a restart, List finds them again. Methods may be called concurrently,
-// but only one at a time for the same GUID; Wait and Stop are exempt from that.
+// A Runtime runs containers on this host. Containers outlive this process: after a restart, List finds the containers
+// again. Methods may be called concurrently, but not for the same GUID; Wait and Stop are exempt from that.
 type Runtime interface {
-	// Pull makes sure that the image is on the cell and returns its
-	// configuration, which is empty for images of files. It calls progress,
-	// which may be nil, a few times a second at most. The error is ErrImage if the image or its registry is the cause.
+	// Pull makes sure that the image is on the cell and returns the image's configuration, which is empty for images of
+	// files. progress may be nil, and is called a few times a second at most. The error is ErrImage if the image or the
+	// registry is the cause.
 	Pull(ctx context.Context, ref string, progress func(app.PullProgress)) (Image, error)
 
-	// Start creates the container and returns once its process is running. If
-	// it fails, it cleans up. The error is ErrCommand if the command can't be
-	// executed. Unless the error is also ErrMaybeStarted, the process never
-	// ran.
+	// Start creates the container and returns once the main process is running. A failed Start leaves nothing behind.
+	// The error is ErrCommand if the command can't be executed. Unless the error is also ErrMaybeStarted, the process
+	// never ran.
 	Start(ctx context.Context, s Spec) error
 
-	// Wait blocks until the container's process has ended and returns its exit
-	// status. It returns app.ErrNotFound if there is no such container.
+	// Wait blocks until the container's process has ended and returns the exit status. The error is app.ErrNotFound if
+	// there is no such container.
 	Wait(ctx context.Context, guid string) (Exit, error)
 
-	// Stop sends the signal (such as "SIGTERM"), sends SIGKILL after the grace
-	// period, and returns once the process has ended, and whether SIGKILL was
-	// needed. It is no error if the container has ended or doesn't exist.
+	// Stop sends the signal (such as "SIGTERM"), sends SIGKILL after the grace period, and returns once the process has
+	// ended. killed reports whether SIGKILL was needed. Stopping a container that has ended or doesn't exist is not an
+	// error.
 	Stop(ctx context.Context, guid, signal string, grace time.Duration) (killed bool, err error)
 
-	// Signal sends a signal, such as "SIGHUP", to the container's process. It is no error if that has ended.
+	// Signal sends a signal, such as "SIGHUP", to the container's process. Signaling a process that has ended is not an
+	// error.
 	Signal(ctx context.Context, guid, signal string) error
 
 	// Pause freezes the container's processes until Resume, Stop or Remove; the kernel still accepts connections meanwhile.
@@ -58,18 +57,17 @@ type Runtime interface {
 	Pause(ctx context.Context, guid string) error
 	Resume(ctx context.Context, guid string) error
 
-	// Remove deletes the container with its snapshot, network and FIFOs, and
-	// kills its process if it is still running. It is no error if there is no
-	// such container.
+	// Remove deletes the container with its snapshot, network and FIFOs, killing the process if necessary. A missing
+	// container is not an error.
 	Remove(ctx context.Context, guid string) error
 
-	// ListKept returns the Spec.Kept of all files that are kept, which Remove leaves alone. RemoveKept deletes
-	// them; no container may be using them. It is no error if there are none.
+	// ListKept returns the Spec.Kept names of all kept files, which Remove leaves alone. RemoveKept deletes kept files,
+	// which must not be in use by a container. Missing files are not an error.
 	ListKept(ctx context.Context) ([]string, error)
 	RemoveKept(ctx context.Context, id string) error
 
-	// ExecSync runs a command inside the container and returns its exit code
-	// and the last 4 KiB of its output. The process is killed when ctx ends.
+	// ExecSync runs a command inside the container and returns the exit code and the last 4 KiB of output. The process
+	// is killed when ctx ends.
 	ExecSync(ctx context.Context, guid string, args []string) (code int, output string, err error)
 
 	// Exec starts a command in the container; ctx only applies to the start. It returns app.ErrNotFound if the
@@ -80,29 +78,28 @@ type Runtime interface {
 	// the container is not running.
 	Usage(ctx context.Context, guid string) (Usage, error)
 
-	// DiskIO returns how many bytes the container's processes have read from disks and written to them; 0 if that is unknown.
+	// DiskIO returns how many bytes the container's processes have read from and written to disks, or 0 if unknown.
 	DiskIO(guid string) int64
 
-	// Listeners returns where the container's processes accept connections, in order and at most
-	// app.MaxListeners. It returns app.ErrNotFound if the container is not running.
+	// Listeners returns up to app.MaxListeners sockets on which the container's processes accept connections, sorted.
+	// It returns app.ErrNotFound if the container is not running.
 	Listeners(ctx context.Context, guid string) ([]app.Listener, error)
 
-	// DiskUsage returns the total size in bytes of the files that the container
-	// wrote. It visits every file, which can take long: limit it with ctx.
+	// DiskUsage returns the total size in bytes of the files that the container wrote. Visiting every file can take a
+	// long time, so set a limit with ctx.
 	DiskUsage(ctx context.Context, guid string) (int64, error)
 
-	// ReadFile returns the content of a file in a container whose process has
-	// ended. Only Remove may be called after it. It returns app.ErrNotFound if
-	// the file doesn't exist, and app.ErrInvalid if it isn't a regular file or
-	// is larger than most bytes.
+	// ReadFile returns the content of a file in a container whose process has ended. Only Remove may be called
+	// afterwards. The error is app.ErrNotFound if the file doesn't exist, and app.ErrInvalid if it isn't a regular file
+	// or is larger than most bytes.
 	ReadFile(ctx context.Context, guid, path string, most int64) ([]byte, error)
 
-	// KeepVolume moves what a container wrote to a volume of its image, at path,
-	// into the directory dir, if that is empty. Only Remove may be called after it. It
-	// does nothing if the container doesn't have its own directory at path.
+	// KeepVolume moves the data that a container wrote to the image's volume at path into dir, provided that dir is
+	// empty. Only Remove may be called afterwards. KeepVolume does nothing if the container has no private directory at
+	// path.
 	KeepVolume(ctx context.Context, guid, path, dir string) error
 
-	// List returns all containers of this cell, including stopped ones.
+	// List returns all containers of this cell, running or stopped.
 	List(ctx context.Context) ([]Container, error)
 }
 
@@ -118,7 +115,7 @@ type Image struct {
 	Ports      []int // exposed TCP ports, ascending
 	Volumes    []string
 	StopSignal string // empty: SIGTERM
-	Unpacked   bool   // false: the first Start has to unpack it
+	Unpacked   bool   // if false, the first Start has to unpack the image
 	Size       int64  // bytes, compressed
 }
 
@@ -130,13 +127,13 @@ type Spec struct {
 	Image      string   // Image.Name
 	Args       []string // never empty
 	Env        []string // complete and without duplicate names: from the image, the user and the platform
-	Dir        string   // working directory; created if it is missing
+	Dir        string   // working directory; created if missing
 	User       string   // in the format of USER in a Dockerfile
 	MemoryMB   int      // 0: no limit
 	CPUWeight  int      // 1 to 100
 	MaxPIDs    int
 	Volumes    []string // paths that get an empty directory which is deleted with the container
-	Mounts     []Mount  // directories that outlive the container; their paths are distinct, also from those in Volumes
+	Mounts     []Mount  // the directories that outlive the container; their paths differ from each other and from Volumes
 	Secrets    []SecretFile
 	Files      []File
 	HostMounts []HostMount
@@ -144,14 +141,16 @@ type Spec struct {
 	Attachment Attachment
 	Nameserver netip.Addr // defaults to the host's name servers
 	Build      BuildKind
-	BuildCache string // of a BuildDockerfile, see app.Build.CacheName
+	BuildCache string // for a BuildDockerfile; see app.Build.CacheName
 
-	// Kept names the container's writable layer, Volumes and writable Files if they outlive it, in the format of GUID. The
-	// next container with that name gets them, and must have the same image and mounts. Empty: they're deleted with it.
+	// Kept is the name, in the format of GUID, under which the writable layer, Volumes and writable Files outlive the
+	// container. The next container with the same name inherits these files, and must have the same image and mounts.
+	// If Kept is empty, the files are deleted with the container.
 	Kept string
 
-	// Attachable lets clients attach to the main process. Its input and terminal then need no init. With Attached, one is on its
-	// way: it gets the output from the beginning, the input ends with its own, and Wait waits for it, for some seconds at most.
+	// Attachable lets clients attach to the main process, whose input and terminal then need no init. Attached means
+	// that a client is about to attach. That client gets the output from the beginning, the process's input ends with
+	// the client's input, and Wait waits a few seconds at most for the client.
 	Attachable, Attached bool
 
 	app.ContainerOptions // ExtraHosts has only addresses
@@ -162,12 +161,12 @@ type Mount struct {
 	Dir      string // on the host
 	Path     string // in the container
 	ReadOnly bool
-	Files    string // digest of the user's files to copy to it, see app.AssignedVolume; empty: none
-	Shared   bool   // containers of other apps may use it at the same time
-	NFS      bool   // also used by other machines, so the owners of its files must not be changed
+	Files    string // the digest of the user's files to copy into Dir, if any; see app.AssignedVolume
+	Shared   bool   // containers of other apps may use Dir at the same time
+	NFS      bool   // other machines use Dir too, so file owners must not be changed
 	Subpath  string // see app.Volume
 	NoCopy   bool   // see app.Volume
-	Btrfs    bool   // it's in the image of a volume with snapshots
+	Btrfs    bool   // Dir is in the image of a volume with snapshots
 }
 
 // A SecretFile is a file that must not be written to a disk.
@@ -178,29 +177,31 @@ type SecretFile struct {
 
 // A File is a file or directory of which the container gets a copy.
 type File struct {
-	Image    string      // Image.Name of an image that has nothing but it, see archive.Files
+	Image    string      // the Image.Name of an image with only this file or directory; see archive.Files
 	Path     string      // in the container
-	Mode     fs.FileMode // of files; 0: as in the image
+	Mode     fs.FileMode // the mode of files; 0 keeps the mode in the image
 	User     string      // owner, in the format of Spec.User; empty: the user that the container runs as
 	Writable bool
 }
 
 // A HostMount is a file or directory of the host itself that is mounted into a container.
 type HostMount struct {
-	Dir      string   // on the host
-	Root     string   // Dir or a directory above it; no link leads out of it
-	Writable []string // all directories of the host that apps can change; links in them aren't followed on the way to Root
-	Path     string   // in the container
+	Dir  string // on the host
+	Root string // Dir or an ancestor of Dir; links can't lead out of Root
+	// Writable holds the host directories that apps can change; links in these directories aren't followed on the way
+	// to Root.
+	Writable []string
+	Path     string // in the container
 	ReadOnly bool
-	Grant    app.Grant // replaces Root and Writable, unless it is zero
+	Grant    app.Grant // if set, replaces Root and Writable
 }
 
-// SpareID is a user and group that no host has. In a HostMount with a grant, it stands in for the ID of the container that the
-// owner's displaces.
+// SpareID is a user and group ID that no host uses. In a HostMount with a grant, mapping the owner's ID displaces an ID
+// of the container, and SpareID stands in for the displaced ID.
 const SpareID = 65535
 
-// A BuildKind is the kind of image build that a container runs; empty for none.
-// Builds reach the brain's registry through app.RegistrySocket.
+// A BuildKind is the kind of image build that a container runs, or empty if the container isn't a build. Builds reach
+// the brain's registry through app.RegistrySocket.
 type BuildKind string
 
 // Kinds of image builds.
@@ -214,7 +215,7 @@ const (
 type Exit struct {
 	Code      int  // 128+n if signal n ended the process
 	OOMKilled bool // killed by the kernel for exceeding the memory limit
-	ShimDied  bool // the process that supervised it has died, so Code is not its own
+	ShimDied  bool // the supervising shim died, so Code isn't the process's real exit code
 	At        time.Time
 }
 

@@ -9,7 +9,8 @@ import (
 	"lattice/internal/sockets"
 )
 
-// ProbeTTL is the time to live of the packets of health checks. A Tap ignores them, and a hold lets them pass.
+// ProbeTTL is the time to live that marks the packets of health checks. Such packets are ignored by a Tap and pass
+// through a hold.
 const ProbeTTL = 8
 
 // A Sleeper is the part of a Runtime that a container needs in order to sleep, besides Pause and Resume.
@@ -24,38 +25,40 @@ type Sleeper interface {
 	// IsFrozen reports whether all of the container's processes are frozen.
 	IsFrozen(guid string) bool
 
-	// Reclaim moves the memory of a frozen container to swap, until ctx is done. It returns false if the host has none.
+	// Reclaim moves the memory of a frozen container to swap, until ctx is done. swapped is false if the host has no
+	// swap.
 	Reclaim(ctx context.Context, guid string) (swapped bool, err error)
 
 	NetNS(ctx context.Context, guid string) (NetNS, error)
 }
 
-// Traffic is the part of a Network that tells whether containers are in use, and keeps connections waiting for them.
+// Traffic is the part of a Network that tells whether containers are in use, and keeps connections waiting while a
+// container wakes.
 type Traffic interface {
-	// Tap watches the packets to a connected container. ports are those on which it's known to listen.
+	// Tap watches the packets to a connected container. ports are the ports on which the container is known to listen.
 	Tap(l Attachment, ports []int) (Tap, error)
 
 	// Accepted returns the incoming TCP connections of a container.
 	Accepted(in NetNS) ([]sockets.Connection, error)
 
-	// Hold leaves new TCP connections to an attachment's address unanswered until EndHold, so that clients keep trying. pid is a
-	// process of the container; 0: it has none, and the attachment may be an earlier process's. Meanwhile Release keeps the
-	// attachment and its Tap, and Attach connects a new container to them.
+	// Hold leaves new TCP connections to an attachment's address unanswered until EndHold, so that clients keep trying.
+	// pid is a process of the container, or 0 if there is no process, in which case the attachment may be an earlier
+	// process's. Meanwhile Release keeps the attachment and the Tap, which Attach passes on to a new container.
 	Hold(l Attachment, pid int) error
-	EndHold(guid string) error // no error if there is none
+	EndHold(guid string) error // no error if there is no hold
 }
 
-// A Tap sees the packets that ask something of a container: new TCP connections, and data for the ports of servers.
-// Answers to the container's own connections aren't among them.
+// A Tap sees the packets that carry requests to a container: new TCP connections, and data for the ports of servers.
+// Answers to the container's own connections are not included.
 type Tap interface {
-	// Read waits for packets, and returns the addresses that have sent some since the last call, each once. lost says that
-	// there were too many to see all. After Close the error is os.ErrClosed.
+	// Read waits for packets, and returns the addresses that have sent any since the last call, each once. lost reports
+	// that there were too many packets to see all. After Close the error is os.ErrClosed.
 	Read() (from []netip.Addr, lost bool, err error)
 
 	// Replay sends the container the connection requests that Read has seen since a time, so that their clients needn't
 	// wait for their next attempt.
 	Replay(since time.Time)
 
-	File() *os.File // is readable while Read has something to return; the Tap owns it
+	File() *os.File // readable while Read has something to return; owned by the Tap
 	Close() error
 }

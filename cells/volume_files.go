@@ -13,16 +13,16 @@ import (
 
 // VolumeFiles records which files of the user were copied to a volume.
 type VolumeFiles struct {
-	Digest    string            // Volume.Files; empty: none
-	Files     map[string]string // what each file was, by path; the runtime knows what it means
-	Conflicts []string          `json:"-"` // files that were not copied again because the app has changed them, too
+	Digest    string            // Volume.Files; empty if nothing was copied
+	Files     map[string]string // the state of each file, by path, in a format that the runtime defines
+	Conflicts []string          `json:"-"` // the files that were not copied again because of changes by the app
 }
 
 // maxConflicts limits the conflicts that are reported.
 const maxConflicts = 100
 
-// ReadVolumeFiles returns the record of a volume, given its directory. It is zero if
-// there is none, or if it is damaged: then every file that differs from the user's is kept, and reported as a conflict.
+// ReadVolumeFiles returns the record of the volume in dir. A missing or damaged record yields the zero value: every
+// file that differs from the user's is then kept, and reported as a conflict.
 func ReadVolumeFiles(dir string) (v VolumeFiles, err error) {
 	switch err := atomicfile.ReadJSON(volumeRecord(dir), &v); {
 	case errors.Is(err, atomicfile.ErrDamaged):

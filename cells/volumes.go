@@ -8,8 +8,8 @@ import (
 	"lattice/app"
 )
 
-// VolumeContent returns the directory from which files are moved to a new volume,
-// given the volume's own, whose name ends with .ID.
+// VolumeContent returns the directory from which files are moved into a new volume. The argument is the volume's own
+// directory, whose name ends with .ID.
 func VolumeContent(dir string) string {
 	return besideVolume(dir, ".content-")
 }
@@ -19,48 +19,48 @@ func VolumeContent(dir string) string {
 type Volumes interface {
 	VolumeImages
 
-	// SetDesired takes over CellDesiredState.Volumes, even if it can't save them. Run carries them out until ctx is done.
+	// SetDesired adopts CellDesiredState.Volumes, even if saving fails. Run reconciles the volumes with that state
+	// until ctx is done.
 	SetDesired([]app.DesiredVolume) error
 	Run(ctx context.Context, stop StopUsers, log *slog.Logger)
 
-	// CanSnapshot returns why the cell can't have volumes with snapshots, and what to do, or nil.
+	// CanSnapshot returns nil if the cell supports volumes with snapshots, or else an error with the reason and a
+	// remedy.
 	CanSnapshot() error
 
-	// Ready returns why containers have to wait for a volume, in at least the given epoch, or nil. It only changes with Changed.
+	// Ready returns nil if containers can use a volume in the given epoch or later, or else the reason to wait. Changed
+	// signals every change of the result.
 	Ready(id string, epoch uint64) error
 
-	// Converting reports whether a plain directory is about to get snapshots, and has no problem with that. It only changes with Changed.
+	// Converting reports whether a plain directory is about to be converted to a volume with snapshots, and the
+	// conversion has met no problem. Changed signals every change of the result.
 	Converting(id string) bool
 
-	// Open returns the directory of a named volume. It creates the directory if it
-	// doesn't exist, unless must is set: then it returns app.ErrNotFound.
+	// Open returns the directory of a named volume. A missing directory is created, unless must is set, in which case
+	// the error is app.ErrNotFound.
 	Open(id string, k app.VolumeKey, must bool) (dir string, err error)
 
-	// List returns all named volumes without their sizes; Size returns the size
-	// of one in bytes.
+	// List returns all named volumes without their sizes; Size returns the size of a volume in bytes.
 	List() ([]app.ReportedVolume, error)
 	Size(ctx context.Context, v app.ReportedVolume) (int64, error)
 
-	// Remove deletes a named volume and everything in it. It is no error if
-	// there is no such volume.
+	// Remove deletes a named volume and all its data. A missing volume is not an error.
 	Remove(id string) error
 
-	// Pack writes a volume, which must not change meanwhile, as an archive. It
-	// calls progress with the bytes that were read so far. Unpack makes a volume
-	// from an archive: all of it, durably, or nothing.
+	// Pack writes a volume, which must not change meanwhile, as an archive. progress is called with the number of bytes
+	// read so far. Unpack creates a volume from an archive, atomically and durably.
 	Pack(id string, w io.Writer, progress func(int64)) error
 	Unpack(ctx context.Context, id string, k app.VolumeKey, r io.Reader) error
 
-	// IsSuperseded reports whether a volume with leases still has the live data that a later epoch replaces. That epoch's lease
-	// doesn't cover the containers that use it.
+	// IsSuperseded reports whether a volume with leases still has the live data that a later epoch replaces. That
+	// epoch's lease doesn't cover the containers that use the old data.
 	IsSuperseded(id string) bool
 
-	// MakeRoom returns a diskspace.ErrFull unless a volume of so many bytes fits.
+	// MakeRoom returns a diskspace.ErrFull unless a volume of the given size in bytes fits.
 	MakeRoom(ctx context.Context, bytes int64) error
 
-	// Mount mounts an NFS volume and returns its directory. It stays mounted until
-	// Release was called for every holder. After a restart, RestoreMount
-	// registers the holders of existing mounts again.
+	// Mount mounts an NFS volume and returns the mount point. The volume stays mounted until Release was called for
+	// every holder. After a restart, RestoreMount registers the holders of existing mounts again.
 	Mount(ctx context.Context, v app.Volume, holder string) (dir string, err error)
 	RestoreMount(v app.Volume, holder string)
 	Release(holder string) error

@@ -1,7 +1,6 @@
-// Package cli is the command line: the root command, help, completion, the commands for
-// targets, and the generated reference. The other commands are in the packages below it,
-// one file per command. All of them except those in cli/serve only talk to the API and
-// build on every system.
+// Package cli is the command line: the root command, help, completion, the commands for targets, and the generated
+// reference. The other commands are in subpackages, with a file for each command. All commands outside cli/serve only
+// talk to the API, and build on every system.
 package cli
 
 import (
@@ -21,9 +20,8 @@ import (
 	"lattice/cli/tasks"
 )
 
-// Main runs the command line args, of which args[0] is the program, and returns
-// the exit code. Cancelling ctx interrupts the command; if it wasn't finished, the
-// exit code is 160, or 130 for 'compose'.
+// Main runs the command line args, of which args[0] is the program, and returns the exit code. Canceling ctx interrupts
+// the command; an unfinished command exits with 160, or 130 for 'compose'.
 func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	program := "lattice"
 	if len(args) > 0 {

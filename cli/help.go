@@ -109,7 +109,7 @@ func commandSections(root *cobra.Command, groups []group, detailed bool) (all []
 	return all
 }
 
-// optionSections lists the options of cmd, including the global ones. The last section has those that are in no group.
+// optionSections lists the options of cmd, including global options. The last section has the ungrouped options.
 func optionSections(cmd *cobra.Command) (all []section) {
 	cmd.InitDefaultHelpFlag()
 	cmd.InitDefaultVersionFlag()
@@ -122,7 +122,7 @@ func optionSections(cmd *cobra.Command) (all []section) {
 		})
 	}
 	var groups []group
-	if cmd.HasParent() && apps.IsCompose(cmd.Parent()) { // its own options, then the shared ones
+	if cmd.HasParent() && apps.IsCompose(cmd.Parent()) { // the command's own options, then the shared options
 		own, shared := group{title: "Options"}, group{title: "Options of compose"}
 		for _, f := range flags {
 			if cmd.LocalFlags().Lookup(f.Name) != nil {

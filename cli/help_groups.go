@@ -7,7 +7,7 @@ type group struct {
 	names string // separated by spaces; those that a command or this system doesn't have are skipped
 }
 
-// everydayCommands are what 'ltc --help' lists.
+// everydayCommands are the commands that 'ltc --help' lists.
 var everydayCommands = []group{
 	{title: "Everyday commands", names: "create update list status logs scale exec explain remove apply compose dashboard"},
 	{title: "Getting started", names: "up install target"},
@@ -31,7 +31,7 @@ var topics = []group{
 		"build-droplet launch-droplet list-droplets export-droplet import-droplet remove-droplet submit-lrp"},
 }
 
-// maxUngroupedOptions is how many options a command can have before its help lists them in groups.
+// maxUngroupedOptions is the number of options above which a command's help is split into groups.
 const maxUngroupedOptions = 18
 
 // appOptions groups the options of the commands that describe an app or a task.

@@ -122,8 +122,8 @@ func showTarget(st *cmdutil.Streams, domain bool, as cmdutil.Format) error {
 	return nil
 }
 
-// setTarget connects to the brain and saves it as the target name. The target becomes
-// the current one if use is set or there is none.
+// setTarget connects to the brain and saves a target called name. The target becomes current if use is set or there is
+// no current target.
 func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f targetFlags, use bool) error {
 	ts, err := cmdutil.LoadTargets()
 	if err != nil {
@@ -219,8 +219,7 @@ func verifyTarget(ctx context.Context, t *cmdutil.Target) (info api.Info, who ap
 	return info, who, nil
 }
 
-// readToken returns the token from the flags, the environment or old, in that order. If there is none,
-// it prompts for one.
+// readToken returns the token from the flags, the environment or old, in that order, and otherwise prompts the user.
 func readToken(st *cmdutil.Streams, f targetFlags, old string) (string, error) {
 	token := cmp.Or(os.Getenv("LATTICE_TOKEN"), old)
 	var err error

@@ -19,7 +19,7 @@ const (
 	defaultDiskMB   = 1024
 )
 
-// A cfApp is an app with what Lattice knows of it.
+// A cfApp is an app's record together with the status in Lattice.
 type cfApp struct {
 	appRecord
 	status    *app.Status // nil: it was never started
@@ -295,7 +295,7 @@ func freeName(name string, taken func(string) bool) string {
 	return label
 }
 
-// record stores what change makes of the app's record, which is written now if there was none.
+// record applies change to the app's record, creating the record if necessary, and stores the result.
 func (c *call) record(a *cfApp, change func(*appRecord)) error {
 	before := a.appRecord
 	if _, known := c.apps.get(a.GUID); !known {
@@ -353,7 +353,7 @@ func (c *call) deleteApp() (any, error) {
 	return nil, c.removeApp(a)
 }
 
-// removeApp deletes an app with all that belongs to it, except for its volumes and routes.
+// removeApp deletes an app and all associated resources, except volumes and routes.
 func (c *call) removeApp(a cfApp) error {
 	unlock, err := c.lockProcesses(&a)
 	if err != nil {
@@ -387,7 +387,7 @@ func (c *call) removeApp(a cfApp) error {
 			if _, err := c.lattice.CancelTask(c.r.Context(), t.Name); ignoreNotFound(err) != nil && !errors.Is(err, app.ErrConflict) {
 				return err
 			}
-			if _, err := c.awaitTask(t.Name, holdTime); ignoreNotFound(err) != nil { // it keeps its services in use
+			if _, err := c.awaitTask(t.Name, holdTime); ignoreNotFound(err) != nil { // a running task keeps services in use
 				return err
 			}
 		}
@@ -409,7 +409,7 @@ func (s *Server) forgetApp(guid string) error {
 		s.tasks.deleteWhere(func(t taskRecord) bool { return t.App == guid }))
 }
 
-// forgetOthers deletes what is left of earlier apps with the same name, which were removed with ltc.
+// forgetOthers deletes the remains of earlier apps with the same name, which were removed with ltc.
 func (s *Server) forgetOthers(rec appRecord) error {
 	for _, old := range s.apps.where(func(o appRecord) bool { return o.App == rec.App && o.GUID != rec.GUID }) {
 		if err := s.forgetApp(old.GUID); err != nil {
@@ -419,7 +419,7 @@ func (s *Server) forgetOthers(rec appRecord) error {
 	return nil
 }
 
-// anyImage stands in for the image of an app that has none yet, when the rest of it is checked.
+// anyImage is a placeholder for validating an app that has no image yet.
 const anyImage = "lattice/hello"
 
 // check returns an error for a change that would make the next start fail.

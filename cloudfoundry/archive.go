@@ -15,7 +15,7 @@ import (
 // The content of a ZIP file is streamed, but package zip holds its list of files in memory.
 const (
 	maxIndexBytes = 64 << 20 // for that list: enough for about 150,000 files
-	entryBytes    = 300      // what a file costs in it besides its name and the like
+	entryBytes    = 300      // the overhead per file, in addition to the name and the like
 )
 
 // entrySignature begins each entry of a ZIP file's list.

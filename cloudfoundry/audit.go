@@ -6,8 +6,8 @@ import (
 	"lattice/app"
 )
 
-// change calls the handler of a request that isn't a GET, and emits its event however it ends. Many changes, such as those of
-// spaces and routes, are only in this package's records, and never pass through Lattice's API.
+// change calls the handler of a request that isn't a GET, and emits an event regardless of the outcome. Many changes,
+// such as changes to spaces and routes, are only in this package's records, and never pass through Lattice's API.
 func (c *call) change(to route) (any, error) {
 	if c.query.Has("dry_run") {
 		return nil, app.Invalid("This API has no dry runs, so nothing was changed. Leave out dry_run to make the change.")

@@ -11,7 +11,7 @@ import (
 	"lattice/app"
 )
 
-// A binding gives an app the credentials of a service at its next start. One without an app is a key.
+// A binding gives an app the credentials of a service at the next start. A binding without an app is a service key.
 type binding struct {
 	guid, name string
 	service    cfService

@@ -20,9 +20,9 @@ const (
 // maxBuildpacks is how many an app can name.
 const maxBuildpacks = 20
 
-// A buildpack is what a name in a manifest stands for. At least one field is set.
+// A buildpack is the resolved form of a name in a manifest. At least one field is set.
 type buildpack struct {
-	name string // in Cloud Foundry, such as java_buildpack; empty: it was named by its ID
+	name string // in Cloud Foundry, such as java_buildpack; empty if the buildpack was given by ID
 	id   string // of the Cloud Native Buildpack; empty for binaryBuildpack and aptBuildpack
 }
 
@@ -58,7 +58,8 @@ func withoutLogins(names []string) []string {
 
 var urlLogin = regexp.MustCompile(`://[^/]*@`)
 
-// checkBuildpacks refuses names that no build could use. It warns about the others, and about the variables that configure them.
+// checkBuildpacks refuses names that no build could use, and passes on warnings about the remaining buildpacks and
+// their configuration variables.
 func (c *call) checkBuildpacks(names []string, env map[string]*string) error {
 	var w warnings
 	if _, err := resolveBuildpacks(names, &w); err != nil {
@@ -144,7 +145,7 @@ const (
 		"or push a Dockerfile without naming buildpacks."
 )
 
-// isVendorName reports whether a name without the word "buildpack" is one that a provider of Cloud Foundry uses.
+// isVendorName reports whether a name without the word "buildpack" is used by a provider of Cloud Foundry.
 func isVendorName(name string) bool {
 	return strings.HasPrefix(name, "liberty-for-java") || strings.HasPrefix(name, "sdk-for-nodejs") || strings.HasPrefix(name, "dotnet-core")
 }

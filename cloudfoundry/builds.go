@@ -72,7 +72,7 @@ func findInApps[T any](c *call, what string, of func(cfApp) []T, is func(T) bool
 	return cfApp{}, none, err
 }
 
-// wantedApps returns the app in the path, or those that the query asks for.
+// wantedApps returns the app in the path, or the apps that the query asks for.
 func (c *call) wantedApps() ([]cfApp, error) {
 	if c.r.PathValue("guid") != "" {
 		a, err := c.pathApp()
@@ -95,7 +95,7 @@ type buildResource struct {
 	Error     *string       `json:"error"`
 	Lifecycle lifecycle     `json:"lifecycle"`
 	Package   identifier    `json:"package"`
-	Droplet   *buildDroplet `json:"droplet"` // nil: none yet
+	Droplet   *buildDroplet `json:"droplet"` // nil until there is a droplet
 	CreatedBy buildCreator  `json:"created_by"`
 	MemoryMB  int           `json:"staging_memory_in_mb"`
 	DiskMB    int           `json:"staging_disk_in_mb"`

@@ -9,8 +9,8 @@ import (
 	"lattice/app"
 )
 
-// In Cloud Foundry, one user can choose what only takes effect when another starts, stages or binds an app. So that it doesn't get
-// the second user's rights, such a choice is either checked at once, or stored with its owner.
+// In Cloud Foundry, a user can make a choice that only takes effect when a second user starts, stages or binds an app.
+// Such a choice must not get the second user's rights, and so is either checked at once, or stored with an owner.
 
 // caller returns the rights of the user who makes the request.
 func (c *call) caller() app.Principal { return c.cfg.Account(c.who.Name).Principal }
@@ -38,8 +38,8 @@ func (c *call) checkImage(image string) error {
 	return nil
 }
 
-// stagingContext returns the context for starting a build. A Dockerfile chooses what it pulls, so the build only gets the rights
-// that both the caller and the uploader of its package have.
+// stagingContext returns the context for starting a build. A Dockerfile chooses which images to pull, so the build only
+// gets the rights that both the caller and the package's uploader have.
 func (c *call) stagingContext(b buildRecord, project string) context.Context {
 	source, _ := c.packages.get(b.Package)
 	if source.UploadedBy.ID == "" || source.UploadedBy.ID == c.caller().ID {
@@ -59,7 +59,7 @@ func (c *call) drainRights(s cfService) (app.Principal, error) {
 		return user.Principal, nil
 	}
 
-	// Version 0.2.0 didn't record the user. Such a drain keeps an admin's rights if it has them, but never gains them.
+	// Version 0.2.0 didn't record the user. Such a drain can keep, but never gain, an admin's rights.
 	drains, err := c.lattice.LogDrains(c.r.Context())
 	if slices.ContainsFunc(drains, func(d app.LogDrainStatus) bool { return d.Name == s.DrainName() && !d.Restricted }) {
 		return c.caller(), err

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// decode reads the JSON body into v. An empty body leaves it as it is.
+// decode reads the JSON body into v. An empty body leaves v unchanged.
 func (c *call) decode(v any) error {
 	if len(c.body) == 0 {
 		return nil
@@ -40,7 +40,7 @@ func unmarshal(data []byte, v any) error {
 	return err
 }
 
-// What JSON has for the types of Go, as errors call it.
+// The names that errors use for the JSON equivalents of Go types.
 const (
 	jsonInteger = "an integer"
 	jsonArray   = "an array"
@@ -63,8 +63,8 @@ func jsonKind(t reflect.Type) string {
 	return "a string"
 }
 
-// unquoteNumbers removes the quotes from whole numbers in the places of valid JSON where t has a number. It leaves what doesn't
-// fit t as it is, and also what a type decodes by itself.
+// unquoteNumbers removes the quotes from whole numbers in valid JSON wherever t expects a number. Values that don't fit
+// t, and types with their own decoders, are left unchanged.
 func unquoteNumbers(data json.RawMessage, t reflect.Type) json.RawMessage {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()

@@ -15,7 +15,7 @@ const keptDeployments = 10
 // only knows the latest rollout.
 type deploymentRecord struct {
 	GUID              string
-	Rollout           app.Rollout // as it began
+	Rollout           app.Rollout // the rollout's initial state
 	Droplet, Previous string      // GUIDs
 	Outcome           string      // DEPLOYED, CANCELED or SUPERSEDED; empty: see reason
 	Metadata          metadata
@@ -256,8 +256,8 @@ func (c *call) pathDeployment() (cfApp, deploymentRecord, error) {
 	return findInApps(c, "Deployment", c.deploymentsOf, func(d deploymentRecord) bool { return d.GUID == c.r.PathValue("deployment") })
 }
 
-// showDeployment answers when the rollout has ended or waits for the user. For cf, one that has failed
-// is an error, because it shows the reason in no other way.
+// showDeployment answers when the rollout has ended or waits for the user. A failed rollout is reported to cf as an
+// error, because cf shows the reason in no other way.
 func (c *call) showDeployment() (any, error) {
 	began := time.Now()
 	a, d, err := c.pathDeployment()
@@ -283,7 +283,7 @@ func (c *call) showDeployment() (any, error) {
 	return c.deploymentResource(a, d), err
 }
 
-// finishDeployment does at once what FinishProcesses is about to do, so that the user who waits sees its errors.
+// finishDeployment does the work of FinishProcesses at once, so that the waiting user sees any errors.
 func (c *call) finishDeployment(a cfApp, d deploymentRecord) error {
 	if len(a.processes) == 0 || !c.hasRole(editor) || a.status.App.Revision != d.Rollout.To {
 		return nil

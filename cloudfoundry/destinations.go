@@ -17,8 +17,8 @@ type destination struct {
 	http2 bool
 }
 
-// withRoute returns the routing of an app with a route, or without it if d is nil. Options that
-// only Lattice knows stay as they are.
+// withRoute returns the routing of an app with a route added, or removed if d is nil. Options that only Lattice knows
+// are unchanged.
 func (s *Server) withRoute(a app.App, r routeRecord, d *destination) app.Routing {
 	routing := a.Routing
 	switch {
@@ -72,7 +72,7 @@ func routeOptions(before *app.RouteOptions, r routeRecord, http2 bool) *app.Rout
 	return &o
 }
 
-// ports returns the ports of the app as far as they are known, the primary one first.
+// ports returns the known ports of the app, starting with the primary port.
 func (a cfApp) ports() []int {
 	if a.status != nil && len(a.status.KnownPorts()) > 0 {
 		return a.status.KnownPorts()

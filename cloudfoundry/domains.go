@@ -11,12 +11,12 @@ import (
 	"lattice/app"
 )
 
-// A domainRecord is a domain. Those that always exist, or were added with ltc, needn't be stored.
+// A domainRecord is a domain. Built-in domains, and domains added with ltc, needn't be stored.
 type domainRecord struct {
 	Name      string
 	Internal  bool
 	TCP       bool
-	Org       string // GUID of its owner; empty: it is shared
+	Org       string // GUID of the owner; empty for a shared domain
 	Metadata  metadata
 	CreatedAt time.Time
 }
@@ -60,8 +60,8 @@ func (c *call) visibleDomains() ([]domainRecord, error) {
 	}), err
 }
 
-// splitHost returns the longest domain of a host name, and what is in front of it. domains begins with
-// the domain for names without a dot. Lattice also has routes in domains that nobody has added.
+// splitHost splits a host name into a label and the longest matching domain. domains begins with the domain for names
+// without a dot. Lattice also has routes in domains that nobody has added.
 func splitHost(host string, domains []domainRecord) (label string, domain domainRecord) {
 	if !strings.Contains(host, ".") {
 		return host, domains[0]
@@ -121,7 +121,7 @@ func (c *call) domain(guid string) (domainRecord, error) {
 	return first(all, "Domain", func(d domainRecord) bool { return c.derive("domain", d.Name) == guid })
 }
 
-// showDomain answers with the one in the path, or else with the default domain.
+// showDomain answers with the domain in the path, or else with the default domain.
 func (c *call) showDomain() (any, error) {
 	d, err := c.domain(cmp.Or(c.r.PathValue("domain"), c.derive("domain", c.cfg.Domain)))
 	return c.domainResource(d), err

@@ -14,7 +14,7 @@ import (
 	"lattice/apply/yaml"
 )
 
-// A droplet is an image. It is part of the record of its build.
+// A droplet is an image, and is stored as part of the build's record.
 
 type dropletResource struct {
 	common
@@ -35,7 +35,7 @@ type dropletLifecycle struct {
 }
 
 type dropletBuildpack struct {
-	Name         string  `json:"name"` // as the user wrote it
+	Name         string  `json:"name"` // as written by the user
 	Counterpart  string  `json:"buildpack_name"`
 	DetectOutput *string `json:"detect_output"`
 	Version      *string `json:"version"`
@@ -59,7 +59,7 @@ func (c *call) dropletResource(a cfApp, b buildRecord) dropletResource {
 	if _, digest, built := strings.Cut(b.Image, "@sha256:"); built && a.Lifecycle != "docker" {
 		r.Checksum, r.Stack, r.Buildpacks = &checksum{"sha256", &digest}, new(cmp.Or(a.Stack, defaultStack)), []dropletBuildpack{}
 		for _, name := range b.Buildpacks {
-			p, _ := resolveBuildpack(name, new(warnings)) // without a counterpart, it keeps its name
+			p, _ := resolveBuildpack(name, new(warnings)) // without a counterpart, the name stays the same
 			r.Buildpacks = append(r.Buildpacks, dropletBuildpack{Name: name, Counterpart: cmp.Or(p.id, p.name, name)})
 		}
 	}
@@ -190,7 +190,7 @@ func (c *call) useDroplet(a *cfApp, guid string) error {
 	})
 }
 
-// createDroplet adds one that waits for its file, or a copy of another.
+// createDroplet adds a droplet that waits for an upload, or a copy of another droplet.
 func (c *call) createDroplet() (any, error) {
 	var in struct {
 		ProcessTypes  map[string]string `json:"process_types"`
@@ -275,7 +275,7 @@ func (c *call) uploadDroplet() (any, error) {
 	return c.dropletResource(a, b), c.builds.put(b.GUID, b)
 }
 
-// dropletCommand returns the start command in a droplet file, or "" if it has none.
+// dropletCommand returns the start command in a droplet file, or "" if there is no command.
 func dropletCommand(r io.Reader) (string, error) {
 	invalid := unprocessable("The file is not a droplet: that is a gzipped tar file with a directory named app. " +
 		"For a file from `ltc export-droplet DROPLET`, use `ltc import-droplet DROPLET FILE`.")

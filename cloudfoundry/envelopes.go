@@ -20,7 +20,7 @@ type envelope struct {
 }
 
 type envelopeTags struct {
-	Origin     string `json:"origin"`                // the component of Cloud Foundry that would have sent it
+	Origin     string `json:"origin"`                // the component of Cloud Foundry that would have sent the envelope
 	SourceType string `json:"source_type,omitempty"` // empty for metrics
 	SourceID   string `json:"source_id"`
 	InstanceID string `json:"instance_id"` // the index
@@ -61,7 +61,7 @@ const (
 // A logSource is a process, task or build of an app, or the app as a whole.
 type logSource struct {
 	name   string      // of the app or task in Lattice
-	output string      // source type of what its containers print
+	output string      // the source type of the containers' output
 	status *app.Status // nil: it isn't a process
 	tags   envelopeTags
 }
@@ -158,7 +158,8 @@ func eventLine(e app.Event, of envelopeTags) app.LogLine {
 	return l
 }
 
-// gauges returns the metrics of an instance, grouped as Diego sends them: clients recognize a group by its names.
+// gauges returns the metrics of an instance in the same groups as Diego, because clients recognize a group by the
+// metric names.
 func (s logSource) gauges(in app.Instance, at time.Time, logRate int) []envelope {
 	limit := fromLogRateLimit(s.status.App.LogRateLimit)
 	var all []envelope

@@ -44,7 +44,7 @@ func checkVariables(env map[string]*string) error {
 	return nil
 }
 
-// vcapApplication describes an app to itself. Cells add what they know to the fields that are set here.
+// vcapApplication describes an app to itself. Cells add their own fields to the fields that are set here.
 const vcapApplication = "VCAP_APPLICATION"
 
 // An identity has the fields of VCAP_APPLICATION that cells don't know.
@@ -101,8 +101,8 @@ func (c *call) taskEnvironment(a cfApp) (map[string]string, error) {
 	return env, err
 }
 
-// environment returns the variables for the containers of an app, and which of them come from the
-// running group. With renew they differ from those before, so that all containers are replaced.
+// environment returns the variables for the containers of an app, and the names that come from the running group. With
+// renew, the result always differs from the previous environment, so that all containers are replaced.
 func (c *call) environment(a cfApp, renew bool) (env map[string]string, fromGroup []string, err error) {
 	env = a.variables()
 	group, err := c.groupVariables("running")

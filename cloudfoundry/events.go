@@ -111,7 +111,7 @@ type eventParty struct {
 
 type eventData struct {
 	Reason          string `json:"reason,omitempty"`
-	Index           *int   `json:"index,omitempty"` // nil: it doesn't concern an instance
+	Index           *int   `json:"index,omitempty"` // nil if the event doesn't concern an instance
 	ExitDescription string `json:"exit_description,omitempty"`
 }
 

@@ -140,7 +140,7 @@ func (c *call) feature() (any, error) {
 	return f, setSSH(*in.Enabled)
 }
 
-// apiStart is when what always exists was created.
+// apiStart is the creation time reported for built-in resources.
 var apiStart = time.Unix(0, 0)
 
 func (c *call) noRelation() (any, error) { return to(""), nil }

@@ -9,8 +9,8 @@ import (
 	"lattice/app"
 )
 
-// recordStart records that an app was started as now, with the changes that waited then. Other requests may have changed
-// its record meanwhile, because a start releases its turn while it waits for a registry.
+// recordStart records that an app was started as now, with the changes that were pending then. Other requests may have
+// changed the record meanwhile, because a start releases the turn while waiting for a registry.
 func (c *call) recordStart(a *cfApp, now app.App, fromGroup []string) error {
 	done, isFirst := a.Change, a.status == nil
 	a.status = &app.Status{App: now}
@@ -53,7 +53,7 @@ func (r *appRecord) dropStale() {
 	}
 }
 
-// without returns what is left of c when done has been made.
+// without returns the part of c that remains after the change done has been made.
 func (c appChange) without(done appChange) appChange {
 	left := c
 	fields, made := reflect.ValueOf(&left).Elem(), reflect.ValueOf(done)

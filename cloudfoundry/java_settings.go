@@ -9,13 +9,13 @@ import (
 	"lattice/apply/yaml"
 )
 
-// Cloud Foundry's Java buildpack reads YAML from variables named JBP_CONFIG_COMPONENT, and Paketo's has a variable for each
-// setting. The build reads those that begin with BP_, and the app's launcher the others.
+// Cloud Foundry's Java buildpack reads YAML from variables named JBP_CONFIG_COMPONENT, and Paketo's has a variable for
+// each setting. The build reads the variables that begin with BP_, and the app's launcher reads the others.
 
 // javaOptions is the variable that every JVM reads.
 const javaOptions = "JAVA_TOOL_OPTIONS"
 
-// javaSettings returns Paketo's variables for the JBP_ variables in env. Those that env has already are left out.
+// javaSettings returns Paketo's variables for the JBP_ variables in env. Variables that env already has are left out.
 func javaSettings(env map[string]string, w *warnings) map[string]string {
 	out := map[string]string{}
 	for _, prefix := range []string{"JBP_DEFAULT_", "JBP_CONFIG_"} { // the second wins
@@ -127,7 +127,7 @@ func (a cfApp) launchSettings(env map[string]string) map[string]string {
 	if a.Launcher != launchCNB {
 		return nil
 	}
-	all := javaSettings(env, new(warnings)) // its build has shown them
+	all := javaSettings(env, new(warnings)) // the build has already shown the warnings
 	maps.DeleteFunc(all, func(name, _ string) bool { return strings.HasPrefix(name, "BP_") })
 	return all
 }

@@ -10,18 +10,19 @@ import (
 	"lattice/app"
 )
 
-// Except for droplet files, what a request asks for is done when it's answered. Such jobs aren't stored: their GUIDs begin with
-// the time, and end with a checksum that tells the operation. So they are also known after a restart, and to other brains.
+// Except for droplet files, a request's work is complete by the time of the response. Such jobs aren't stored: their
+// GUIDs begin with the time, and end with a checksum that identifies the operation. So the jobs are also known after a
+// restart, and to other brains.
 
 type jobResource struct {
 	common
 	Operation string      `json:"operation"`
 	State     string      `json:"state"`
 	Errors    []errorBody `json:"errors"`
-	Warnings  []empty     `json:"warnings"` // they are in the answer to the request
+	Warnings  []empty     `json:"warnings"` // warnings are sent in the response to the request instead
 }
 
-// jobOperation returns what Cloud Foundry calls the job for a route's pattern, such as app.delete.
+// jobOperation returns Cloud Foundry's name for the job of a route's pattern, such as app.delete.
 func jobOperation(pattern string) string {
 	method, path, _ := strings.Cut(pattern, " /v3/")
 	parts := strings.Split(path, "/")

@@ -12,11 +12,11 @@ import (
 	"lattice/app/vcap"
 )
 
-// A launcher says how commands run in an image, so that they find what its buildpacks have installed.
+// A launcher says how to run commands in an image so that the software installed by the buildpacks is found.
 type launcher string
 
 const (
-	launchPlain   launcher = ""        // in /bin/sh, as Cloud Foundry runs those of Docker images
+	launchPlain   launcher = ""        // in /bin/sh, as Cloud Foundry does for Docker images
 	launchBash    launcher = "bash"    // in bash, or else in another shell, or else without one
 	launchProfile launcher = "profile" // in bash, after the profile scripts
 	launchCNB     launcher = "cnb"     // the same, with the variables of Cloud Native Buildpacks
@@ -24,7 +24,7 @@ const (
 
 const cnbLauncher = "/cnb/lifecycle/launcher"
 
-// prefix returns what comes before the text of a command.
+// prefix returns the arguments that precede the text of a command.
 func (l launcher) prefix() []string {
 	switch l {
 	case launchCNB:
@@ -54,8 +54,8 @@ var (
 	cnbProcess = regexp.MustCompile(`^/cnb/process/[\w.-]+$`)
 )
 
-// command returns the arguments that run a command for a shell, or nil for "". Simple ones also
-// work in images without a shell.
+// command returns the arguments that run a shell command, or nil for "". Simple commands also work in images without a
+// shell.
 func (l launcher) command(text string) []string {
 	switch {
 	case text == "":
@@ -85,7 +85,7 @@ func commandText(all []string) string {
 	return human.Command(all)
 }
 
-// renewed returns a command with the current prefix, if it has a former one.
+// renewed returns a command with any outdated prefix replaced by the current prefix.
 func (l launcher) renewed(command []string) []string {
 	if n := len(command) - 1; n > 0 && slices.Equal(command[:n], formerPrefixes()[l]) {
 		return l.command(command[n])
@@ -93,8 +93,8 @@ func (l launcher) renewed(command []string) []string {
 	return command
 }
 
-// dockerfile returns one that puts the source into a directory, for the user that apps have in Cloud
-// Foundry. It runs nothing, so that any image will do.
+// dockerfile returns a Dockerfile that copies the source into a directory, for the user that apps have in Cloud
+// Foundry. The Dockerfile runs nothing, so that any image will do.
 func dockerfile(base, dir string, b buildRecord) string {
 	command, _ := json.Marshal(append([]string{}, b.Launcher.command(b.Command)...)) // strings can always be encoded
 	return fmt.Sprintf(`FROM %s

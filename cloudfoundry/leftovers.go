@@ -7,12 +7,13 @@ import (
 	"lattice/app"
 )
 
-// Records find their services and users by name, and ltc removes those without this package's knowledge. The functions here keep a
-// new one of the same name from inheriting anything. They don't take Server.changing, because requests that hold it cause them, too.
-// Records of apps and tasks have the time of creation instead.
+// Records refer to services and users by name, and ltc can remove either without this package's knowledge. The
+// functions here keep a new service or user of the same name from inheriting anything. These functions don't take
+// Server.changing, because requests that hold that lock also trigger them. Records of apps and tasks have the time of
+// creation instead.
 
-// ForgetService deletes the keys, labels and drain of a service that doesn't exist, and the bindings to it that wait for
-// the next start of their apps. name is its unique name.
+// ForgetService deletes the keys, labels and drain of a service that doesn't exist, and any bindings to the service
+// that wait for the next start of their apps. name is the service's unique name.
 func (s *Server) ForgetService(name string) error {
 	short, _ := app.SplitName(name)
 	err := s.services.delete(app.Service{Name: name}.GUID())

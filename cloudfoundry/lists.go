@@ -127,8 +127,8 @@ func (c *call) inSpace(space string) bool {
 	return c.matches("space_guids", space) && c.matches("organization_guids", c.orgOf(space))
 }
 
-// filtered applies the filters that all lists have. One that neither it nor the handler knows is an
-// error: the client would go on with the wrong resources.
+// filtered applies the filters that all lists have. A filter that is unknown both here and to the handler is an error,
+// because the client would go on with the wrong resources.
 func filtered[T listable](c *call, all []T) ([]T, error) {
 	for name := range c.query {
 		keep := func(common) bool { return true }
@@ -220,7 +220,7 @@ func (s selector) matches(labels map[string]*string) bool {
 // included has the resources that an answer refers to, by the plural of their kind.
 type included map[string][]listable
 
-// withIncluded returns a single resource, with those that the query wants to have included.
+// withIncluded returns a single resource, with the related resources that the query asks for.
 func (c *call) withIncluded(r listable) (any, error) {
 	more, err := c.include([]listable{r})
 	if err != nil || more == nil {
@@ -231,8 +231,8 @@ func (c *call) withIncluded(r listable) (any, error) {
 	return json.RawMessage(fmt.Appendf(bytes.TrimSuffix(own, []byte("}")), `,"included":%s}`, others)), cmp.Or(err, err2)
 }
 
-// include returns the resources that own are related to, if the query asks for them, as in include=space.organization or
-// fields[space]. Otherwise it returns nil.
+// include returns the resources related to own that the query asks for, as in include=space.organization or
+// fields[space], or nil if the query has no such parameter.
 func (c *call) include(own []listable) (included, error) {
 	wanted, _ := c.filter("include")
 	for name := range c.query {

@@ -54,7 +54,7 @@ func logRateText(n int) string {
 
 const (
 	rateWindow   = 15 * time.Second // over which log rates are averaged, like Cloud Foundry's interval of container metrics
-	maxRateLines = 5000             // that are read for it; if the window has more, it gets shorter
+	maxRateLines = 5000             // the most lines read to measure a rate; a window with more lines is shortened
 )
 
 // A logMeter adds up the newest output of an app.

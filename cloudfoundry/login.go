@@ -88,7 +88,7 @@ type loginBody struct {
 	} `json:"app"`
 	Links   empty                `json:"links"`
 	Zone    string               `json:"zone_name"`
-	Prompts map[string][2]string `json:"prompts"` // the kind of input and its label, by field
+	Prompts map[string][2]string `json:"prompts"` // the input type and label, by field
 }
 
 // loginPage tells the client what to ask the user for.

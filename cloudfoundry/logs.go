@@ -25,7 +25,7 @@ type logCacheInfo struct {
 
 func (c *call) logCacheInfo() (any, error) { return logCacheInfo{"3.1.1", "0"}, nil }
 
-// A logQuery is what a client asks of log cache.
+// A logQuery is a client's request to log cache.
 type logQuery struct {
 	start, end   int64 // nanoseconds since 1970; the end is excluded
 	limit        int
@@ -94,7 +94,7 @@ func (c *call) readLogs() (any, error) {
 	return answer, nil
 }
 
-// logSourceOf returns the source of what concerns an app as a whole.
+// logSourceOf returns the source for lines that concern an app as a whole.
 func (c *call) logSourceOf(a cfApp) logSource {
 	space := c.projectSpace(a.project())
 	org, _ := c.orgs.get(space.Org)
@@ -125,7 +125,7 @@ func (c *call) logsOf(a cfApp, own logSource) []logSource {
 	return all
 }
 
-// recordEnvelopes returns the lines about what only an app's records know.
+// recordEnvelopes returns log lines for the events that are only in an app's records.
 func (c *call) recordEnvelopes(a cfApp, s logSource) []envelope {
 	line := func(at time.Time, what string) envelope {
 		return s.line(app.LogLine{At: at, Source: sourceAPI, Text: what + " app with guid " + a.GUID})
@@ -163,8 +163,8 @@ func (c *call) lineEnvelopes(s logSource, q logQuery) ([]envelope, error) {
 	return all, err
 }
 
-// shownAfter is the age at which clients show a line, so that they can sort them. They stop reading
-// when a build ends, and would never show its last lines.
+// shownAfter is how long clients hold a line back for sorting. Clients stop reading when a build ends, and would never
+// show the build's last lines.
 const shownAfter = 2 * time.Second
 
 // maxEventLines is how many of a process's newest events are in its log.

@@ -11,8 +11,8 @@ import (
 	"lattice/app"
 )
 
-// diffManifest returns what applying a manifest would change. What a manifest leaves out stays as it
-// is, so that isn't a difference.
+// diffManifest returns the changes that applying a manifest would make. Settings that the manifest omits stay
+// unchanged, and so aren't differences.
 func (c *call) diffManifest() (any, error) {
 	s, err := c.space(c.r.PathValue("guid"))
 	wanted, _, err2 := parseManifest(c.body)
@@ -51,7 +51,7 @@ func orNil(s string) any {
 	return s
 }
 
-// An appState is an app in the terms of a manifest. The zero value is one that doesn't exist.
+// An appState is an app in the terms of a manifest. The zero value is an app that doesn't exist.
 type appState struct {
 	fields           settings
 	routes, services map[string]settings // by URL or name, in lower case
@@ -85,7 +85,7 @@ func (c *call) stateOf(a cfApp, bindings []binding) (appState, error) {
 	return s, err
 }
 
-// processSettings returns what a process has, in the terms of manifestProcess.fields.
+// processSettings returns the settings of a process, in the terms of manifestProcess.fields.
 func processSettings(next app.App) settings {
 	p := showProcessSettings(next)
 	all := setFields(settings{
@@ -160,7 +160,7 @@ func (d *manifestDiff) app(path string, m manifestApp, now appState) {
 	}
 }
 
-// fields returns what p sets, with sizes in MiB.
+// fields returns the values that p sets, with sizes in MiB.
 func (p manifestProcess) fields() settings {
 	size := func(text string) string {
 		if mb, err := megabytes(text); err == nil {
@@ -193,8 +193,8 @@ func (d *manifestDiff) add(path string, value any) {
 func (d *manifestDiff) compare(path string, now, wanted settings) {
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(key string) bool { return reflect.DeepEqual(now[key], wanted[key]) })
 	for _, key := range keys {
-		// cf doesn't find escaped paths. With --redact-env, it needs an object at each path that ends
-		// in env, and doesn't hide the old value of one. So it gets the parent, without that.
+		// cf doesn't find escaped paths. With --redact-env, cf needs an object at each path that ends in env, and
+		// doesn't hide an object's old value. So send the parent, without the old value.
 		if _, nested := wanted[key].(settings); !nested &&
 			(strings.HasSuffix(key, "env") || strings.ContainsAny(key, "/~") || strings.Trim(key, ".") == "") {
 			d.add(path, wanted)

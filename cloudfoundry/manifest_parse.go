@@ -20,8 +20,8 @@ const (
 	maxNamesInWarning   = 10
 )
 
-// parseManifest returns the apps of a manifest, and sentences about what is ignored in it. As in Cloud
-// Foundry, unknown keys are no error: clients pass on whatever a file has.
+// parseManifest returns the apps of a manifest, and warnings about ignored settings. As in Cloud Foundry, unknown keys
+// are not an error: clients pass on whatever a file has.
 func parseManifest(data []byte) (apps []manifestApp, warnings []string, err error) {
 	docs, err := yaml.Documents(data)
 	if err != nil {
@@ -109,7 +109,7 @@ func parseManifestApp(n *yaml.Node) (m manifestApp, ignored []string, err error)
 	switch {
 	case named.Name == "":
 		return m, nil, cmp.Or(err, app.Invalid("line %d: an application has no name", n.Line))
-	case err != nil: // without the line, which isn't the one in the user's file: cf sends its own YAML
+	case err != nil: // omit the line number, which doesn't match the user's file: cf regenerates the YAML
 		_, problem, _ := strings.Cut(err.Error(), ": ")
 		return m, nil, unprocessable("For application '%.100s': %s", named.Name, problem)
 	}

@@ -39,8 +39,8 @@ func (c *call) checkProcesses(a cfApp, m manifestApp) error {
 	return nil
 }
 
-// applyProcesses adds or changes the processes of a manifest that has passed checkProcesses. As in Cloud Foundry, those that the app
-// already has are scaled at once, and new ones wait for its next start.
+// applyProcesses adds or changes the processes of a manifest that has passed checkProcesses. As in Cloud Foundry,
+// existing processes are scaled at once, and new processes wait for the app's next start.
 func (c *call) applyProcesses(a *cfApp, m manifestApp) error {
 	for _, w := range m.otherProcesses() {
 		_, missing := a.processOfType(w.Type)
@@ -61,7 +61,7 @@ func (c *call) applyProcesses(a *cfApp, m manifestApp) error {
 	return nil
 }
 
-// described returns a process as a manifest describes it: without a command that comes from its droplet.
+// described returns a process in the form used in a manifest, which omits a command that comes from the droplet.
 func (a cfApp) described() app.App {
 	next := a.next()
 	if a.Parent != "" && a.Change.Command == nil {

@@ -17,7 +17,7 @@ type common struct {
 	CreatedAt     timestamp     `json:"created_at"`
 	UpdatedAt     timestamp     `json:"updated_at"`
 	Name          string        `json:"name,omitempty"`
-	Relationships relationships `json:"relationships,omitempty"` // a type with relationships to many has a field of its own
+	Relationships relationships `json:"relationships,omitempty"` // types with to-many relationships declare their own field
 	Metadata      metadata      `json:"metadata"`
 	Links         links         `json:"links"`
 }
@@ -96,7 +96,7 @@ type identifier struct {
 
 // A relationship refers to another resource.
 type relationship struct {
-	Data  *identifier `json:"data"` // nil: none
+	Data  *identifier `json:"data"` // nil if there is no related resource
 	Links links       `json:"links,omitempty"`
 }
 
@@ -120,8 +120,8 @@ func (c *call) url(path string) string {
 	return scheme + "://" + c.r.Host + path
 }
 
-// derive returns the GUID of something that has no stored GUID. It is the same for the same parts,
-// and another one in each cluster.
+// derive returns the GUID of something that has no stored GUID. The result is the same for the same parts, but differs
+// between clusters.
 func (s *Server) derive(parts ...string) string {
 	return app.DeriveGUID(append([]string{s.cfg.Cluster}, parts...)...)
 }
@@ -161,7 +161,7 @@ func with[T comparable](list []T, v T, present bool) []T {
 	return list
 }
 
-// first returns the first element that is wanted. Without one, the error is that what wasn't found.
+// first returns the first element for which wanted is true, or else a not-found error for the resource named by what.
 func first[T any](all []T, what string, wanted func(T) bool) (found T, err error) {
 	if i := slices.IndexFunc(all, wanted); i >= 0 {
 		return all[i], nil

@@ -20,8 +20,8 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// packagesOf returns the packages of an app, newest first. One that was made with ltc has what
-// Cloud Foundry's clients expect: a package and a build for its image.
+// packagesOf returns the packages of an app, newest first. An app made with ltc appears to have a package and a build
+// for the image, as Cloud Foundry's clients expect.
 func (c *call) packagesOf(a cfApp) []packageRecord {
 	all := c.packages.where(func(p packageRecord) bool { return p.App == a.GUID })
 	slices.SortFunc(all, func(x, y packageRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
@@ -48,7 +48,7 @@ type bitsData struct {
 type dockerData struct {
 	Image    string  `json:"image"`
 	Username *string `json:"username"`
-	Password *string `json:"password"` // never the real one
+	Password *string `json:"password"` // never the real password
 }
 
 type checksum struct {

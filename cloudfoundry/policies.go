@@ -8,8 +8,8 @@ import (
 	"lattice/app"
 )
 
-// Apps of a space always reach each other. A network policy connects apps of different spaces: it is one of
-// the destination's app.Routing.Clients.
+// Apps of a space always reach each other. A network policy connects apps of different spaces, and is an entry in the
+// destination's app.Routing.Clients.
 
 // policy is a network policy in a request or response.
 type policy struct {
@@ -90,8 +90,8 @@ func newPolicy(from, to cfApp, c app.Client) (p policy) {
 	return p
 }
 
-// policiesBetween returns the policies from one app to another. Between spaces Lattice decides what
-// they are, because ltc changes that too. If the apps are connected, the last one is allPorts.
+// policiesBetween returns the policies from one app to another. Between spaces, Lattice is the source of truth, because
+// ltc can change connections too. If the apps are connected, the last policy is allPorts.
 func policiesBetween(from, to cfApp) []policy {
 	all := slices.DeleteFunc(slices.Clone(to.Policies), func(p policy) bool { return p.Source.ID != from.GUID })
 	if from.project() == to.project() {
@@ -129,7 +129,7 @@ func (c *call) savePolicies(from, to cfApp, all []policy) error {
 	})
 }
 
-// removePolicies removes those from an app, so that a later one of its name doesn't have them.
+// removePolicies removes the policies whose source is from, so that a later app with the same name inherits nothing.
 func (c *call) removePolicies(from cfApp) error {
 	apps, err := c.allApps()
 	for _, to := range apps {

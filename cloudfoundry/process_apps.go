@@ -12,8 +12,9 @@ import (
 	"lattice/internal/procfile"
 )
 
-// The process web is the app itself, and has its GUID. Each other process is a cfApp with a Parent, and gets a Lattice app of its
-// own when it first needs instances. That app runs what web's runs, with the settings in the process's Change.
+// The process web is the app itself, and has the app's GUID. Each other process is a cfApp with a Parent, and gets a
+// separate Lattice app when instances are first needed. That app runs the same code as web, with the settings in the
+// process's Change.
 
 const (
 	webProcess   = "web"
@@ -51,7 +52,7 @@ func (c *call) process(guid string) (a, p cfApp, err error) {
 	return a, p, err
 }
 
-// attach adds a process to its app. status is nil if it has no Lattice app.
+// attach adds a process to a. status is nil if the process has no Lattice app.
 func (a *cfApp) attach(rec appRecord, status *app.Status) {
 	rec.Name, rec.Lifecycle, rec.Launcher = a.Name, a.Lifecycle, a.Launcher
 	if status != nil { // a first start that was cut short has left them
@@ -67,7 +68,7 @@ func (c *call) loadProcesses(a *cfApp) error {
 		switch st, err := c.lattice.App(c.r.Context(), rec.App); {
 		case err == nil && !st.App.CreatedAt.IsZero():
 			a.attach(rec, &st)
-		case ignoreNotFound(err) == nil: // or it was removed, and its instances are stopping
+		case ignoreNotFound(err) == nil: // or the app was removed, and the instances are stopping
 			a.attach(rec, nil)
 		default:
 			return err
@@ -92,8 +93,8 @@ func (a *cfApp) newProcess(kind string) (cfApp, error) {
 	return a.processOfType(kind)
 }
 
-// processAppName returns the name for the Lattice app of a process, such as shop-worker-3fa9c1d2. Its end is random, so that no other
-// app has it, now or later.
+// processAppName returns the name for the Lattice app of a process, such as shop-worker-3fa9c1d2. The suffix is random,
+// so that the name never collides with another app.
 func processAppName(parent, kind, guid string) string {
 	name, project := app.SplitName(parent)
 	kind = toLabel(kind)

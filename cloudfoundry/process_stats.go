@@ -8,8 +8,8 @@ import (
 	"lattice/app"
 )
 
-// instances returns an instance for each index: the one with the wanted revision, or else the one that a rollout
-// hasn't reached yet, or else one that is down.
+// instances returns an instance for each index. The order of preference is the wanted revision, then an instance that a
+// rollout hasn't reached yet, then a placeholder that is down.
 func instances(a cfApp) []app.Instance {
 	all := make([]app.Instance, a.next().Instances)
 	for i := range all {

@@ -13,7 +13,7 @@ import (
 	"lattice/app"
 )
 
-// A processStep is what a process needs in order to match its app.
+// A processStep is the action that brings a process in line with its app.
 type processStep int
 
 const (
@@ -22,7 +22,8 @@ const (
 	startProcess // with web's revision, and with the changes that wait
 )
 
-// stepFor returns what a process besides web needs. As in Cloud Foundry, a deployment reaches it only after it has succeeded for web.
+// stepFor returns the action needed for a process other than web. As in Cloud Foundry, a deployment reaches the process
+// only after succeeding for web.
 func stepFor(a, p cfApp) processStep {
 	running := p.state() == "STARTED"
 	switch {
@@ -43,7 +44,8 @@ func (a cfApp) isChanging() bool {
 	return a.state() == "STARTED" && a.status.App.Rollout != nil && !a.status.App.Rollout.Ended()
 }
 
-// lockProcesses waits until nothing else starts or stops the processes of an app. If it had to wait, it reads the app again.
+// lockProcesses waits until nothing else starts or stops the processes of an app. After any wait, the app is read
+// again.
 func (c *call) lockProcesses(a *cfApp) (unlock func(), err error) {
 	if unlock, ok := c.processTurns.TryAcquire(a.GUID); ok {
 		return unlock, nil
@@ -59,8 +61,8 @@ func (c *call) lockProcesses(a *cfApp) (unlock func(), err error) {
 	return unlock, nil
 }
 
-// changeAll starts or stops web with change, and makes the other processes follow. What can't be done yet, or is cut short by a crash,
-// is left to FinishProcesses.
+// changeAll starts or stops web with change, and makes the other processes follow. Work that can't be done yet, or is
+// cut short by a crash, is left to FinishProcesses.
 func (c *call) changeAll(a *cfApp, change func() error) error {
 	if len(a.processes) == 0 {
 		return change()
@@ -122,8 +124,8 @@ func (c *call) settle(guid string) error {
 // errNoCommand is wrapped by the error for a process that has nothing to run.
 var errNoCommand = app.Invalid("has no command")
 
-// runProcess starts a process with what web runs. If that is new, all old instances stop first, so that two versions never work at the
-// same time. The caller holds lockProcesses.
+// runProcess starts a process with the version that web runs. If that version is new, all old instances stop first, so
+// that two versions never work at the same time. The caller holds lockProcesses.
 func (c *call) runProcess(a, p cfApp) error {
 	b := c.buildWith(a, a.status.App.Image)
 	command := processCommand(p, b)
@@ -186,7 +188,8 @@ func (c *call) addToDrains(a cfApp) {
 	}
 }
 
-// startScaled starts a process that has just got instances, unless it runs already or its app is stopped.
+// startScaled starts a process that has just been given instances, unless the process is already running or the app is
+// stopped.
 func (c *call) startScaled(p cfApp) error {
 	if p.Parent == "" || p.state() == "STARTED" || p.next().Instances == 0 {
 		return nil
@@ -220,9 +223,9 @@ func (c *call) waitOthers(guid string, since time.Time) error {
 // settleInterval is how often FinishProcesses looks at the apps that it waits for.
 const settleInterval = time.Second
 
-// FinishProcesses makes the processes of apps follow web when its rollout has ended, whether it has succeeded or gone back, even if the
-// client hasn't waited for that or another brain has begun it. It only gives existing processes what their app has.
-// FinishProcesses returns when ctx ends.
+// FinishProcesses brings the other processes of an app in line with web once web's rollout has succeeded or been rolled
+// back, even if the client hasn't waited or another brain began the rollout. Only existing processes are updated, and
+// only to match their app. FinishProcesses returns when ctx ends.
 func (s *Server) FinishProcesses(ctx context.Context) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time

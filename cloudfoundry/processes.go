@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// pathProcess returns the process that the path names, by its GUID or by its app and type, and its app.
+// pathProcess returns the app and the process that the path names, either by process GUID or by app and type.
 func (c *call) pathProcess() (a, p cfApp, err error) {
 	kind := c.r.PathValue("type")
 	if kind == "" {
@@ -28,14 +28,14 @@ type healthCheck struct {
 	Data struct {
 		Timeout           *int   `json:"timeout"`            // seconds until the start has failed
 		InvocationTimeout *int   `json:"invocation_timeout"` // seconds for each try
-		Interval          *int   `json:"interval"`           // seconds between two
+		Interval          *int   `json:"interval"`           // seconds between tries
 		Endpoint          string `json:"endpoint,omitempty"` // path for http
 	} `json:"data"`
 }
 
-// applyTo returns a check of Lattice with what h sets.
+// applyTo returns check with the settings of h applied.
 func (h healthCheck) applyTo(check app.Check) app.Check {
-	kind := app.CheckType(h.Type) // Lattice refuses those that it doesn't know
+	kind := app.CheckType(h.Type) // Lattice refuses unknown types
 	if h.Type == "process" {
 		kind = app.CheckNone
 	}
@@ -91,7 +91,7 @@ type processResource struct {
 	Embedded []instanceSummary `json:"process_instances,omitzero"` // only with embed=process_instances
 }
 
-// commandOf returns what a process of an app runs after its next start, or "" if that isn't known.
+// commandOf returns the command that a process will run after the next start, or "" if unknown.
 func (c *call) commandOf(a, p cfApp) string {
 	b := c.buildWith(a, a.next().Image)
 	if p.Parent != "" {
@@ -202,8 +202,7 @@ func (c *appChange) setChecks(now app.App, health, readiness *healthCheck) {
 	}
 }
 
-// scaleRequest changes what an instance may use, at the next start, and the number of instances, at
-// once.
+// scaleRequest changes the limits of each instance at the next start, and the number of instances at once.
 type scaleRequest struct {
 	Instances *int `json:"instances"`
 	MemoryMB  *int `json:"memory_in_mb"`

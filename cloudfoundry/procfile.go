@@ -70,8 +70,8 @@ func (b buildRecord) processTypes() map[string]string {
 	return all
 }
 
-// withBuiltProcesses returns a Procfile's commands together with the ones that buildpacks have defined. It leaves out other
-// names for web, except for task, which `cf run-task` looks for.
+// withBuiltProcesses returns a Procfile's commands together with the commands that buildpacks have defined. Aliases of
+// web are left out, except for task, which `cf run-task` looks for.
 func withBuiltProcesses(listed, built map[string]string) map[string]string {
 	all := map[string]string{}
 	for kind, command := range built {

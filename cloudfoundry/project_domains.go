@@ -10,8 +10,9 @@ import (
 // A ProjectChanger changes the settings of a project with an admin's rights.
 type ProjectChanger func(project string, change api.ProjectChange) error
 
-// GiveDomains gives the projects of spaces the domains that they have in Cloud Foundry's API. It is for the spaces
-// and domains of earlier versions, and changes nothing otherwise. Call it before the server gets requests.
+// GiveDomains gives each space's project the domains that the space has in Cloud Foundry's API. This migrates the
+// spaces and domains of earlier versions, and changes nothing otherwise. Call GiveDomains before the server gets
+// requests.
 func (s *Server) GiveDomains(change ProjectChanger) error {
 	return s.giveDomains(s.spaces.all(), change)
 }
@@ -28,7 +29,7 @@ func (c *call) syncDomains() error {
 	})
 }
 
-// giveDomains passes on what has changed since the last time, so that it doesn't undo what admins do with ltc.
+// giveDomains passes on only the changes since the last call, so as not to undo changes that admins make with ltc.
 func (s *Server) giveDomains(spaces []spaceRecord, change ProjectChanger) error {
 	for _, space := range spaces {
 		wanted := s.domainsOf(space)

@@ -21,7 +21,7 @@ import (
 // app.Project.SharedQuota for all spaces of an organisation.
 type quotaRecord struct {
 	GUID, Name string
-	Org        string         // GUID of the owner of a space quota; empty: it is for organisations
+	Org        string         // GUID of the owner of a space quota; empty for an organization quota
 	Limits     map[string]any // by SECTION.NAME, see quotaLimits
 	CreatedAt  time.Time
 }
@@ -33,7 +33,7 @@ var quotaLimits = map[string][]string{
 	"domains":  {"total_domains"},
 }
 
-// The limits that Lattice enforces. There are no paid services, so it can allow or forbid them, too.
+// The limits that Lattice enforces. There are no paid services, so allowing and forbidding them both work.
 const (
 	memoryLimit    = "apps.total_memory_in_mb"
 	instancesLimit = "apps.total_instances"
@@ -54,7 +54,7 @@ func (q quotaRecord) quota() app.Quota {
 	return app.Quota{MemoryMB: limit(memoryLimit), Instances: limit(instancesLimit)}
 }
 
-// change returns what gives a project the limits of q. Cloud Foundry has none for volumes.
+// change returns the change that gives a project the limits of q. Cloud Foundry has no limits for volumes.
 func (q quotaRecord) change() *api.QuotaChange {
 	limits, none := q.quota(), new(api.NoLimit)
 	return &api.QuotaChange{MemoryMB: cmp.Or(limits.MemoryMB, none), Instances: cmp.Or(limits.Instances, none)}
@@ -169,7 +169,7 @@ func (c *call) showQuota() (any, error) {
 	return c.quotaResource(q), err
 }
 
-// setQuota creates a quota, or changes the one in the path.
+// setQuota creates a quota, or changes the quota in the path.
 func (c *call) setQuota() (any, error) {
 	var in struct {
 		Name                            string
@@ -232,8 +232,7 @@ func parseLimit(key string, data json.RawMessage) (value any, ok bool) {
 	return float64(n), true
 }
 
-// mergeLimits returns the limits of a quota after a change, by section. It refuses those that Lattice
-// can't enforce.
+// mergeLimits returns the limits of a quota after a change, by section. Limits that Lattice can't enforce are refused.
 func (c *call) mergeLimits(before map[string]any, change map[string]limitChange) (map[string]any, error) {
 	limits, skipped := map[string]any{}, false
 	maps.Copy(limits, before)
@@ -327,10 +326,9 @@ func (q quotaRecord) sharedBy(org string) *app.SharedQuota {
 	return &app.SharedQuota{Name: org, Quota: q.quota()}
 }
 
-// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organisations before version 0.2.0,
-// which has skipped this step if Cloud Foundry's API was turned off.
-// It does so once, in order not to undo what admins do with ltc. Call it before the
-// server gets requests.
+// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organizations before version 0.2.0,
+// which skipped this step if Cloud Foundry's API was turned off. The migration runs only once, so as not to undo
+// changes that admins make with ltc. Call ApplyOldQuotas before the server gets requests.
 func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
 	if done, _ := s.upgrades.get("quotas"); done {
 		return nil
@@ -358,8 +356,8 @@ func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
 // can wait much longer, for the user's other ones or for a registry.
 const quotaCheckTime = 2 * time.Second
 
-// checkQuota returns an error if a quota would refuse the memory that a running app is about to get.
-// Clients stop the app before they start it with that, so it would be too late then.
+// checkQuota returns an error if a quota would refuse the memory that a running app is about to get. A refusal at the
+// next start would come too late, because clients stop the app first.
 func (c *call) checkQuota(a cfApp) error {
 	next := a.next()
 	if a.state() != "STARTED" || next.MemoryMB <= a.status.App.MemoryMB {

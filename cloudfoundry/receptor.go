@@ -68,8 +68,8 @@ type receptorProblem struct {
 	Message string `json:"message"`
 }
 
-// ServeReceptor answers a request for Diego's Receptor API. https says whether the client used TLS:
-// without it, only this machine gets an answer.
+// ServeReceptor answers a request for Diego's Receptor API. https says whether the client used TLS; plain HTTP is only
+// accepted from this machine.
 func (s *Server) ServeReceptor(w http.ResponseWriter, r *http.Request, https bool) {
 	switch {
 	case !https && !IsLocal(r):
@@ -81,7 +81,7 @@ func (s *Server) ServeReceptor(w http.ResponseWriter, r *http.Request, https boo
 	}
 }
 
-// IsLocal reports whether a request comes from this machine, and not through a proxy on it.
+// IsLocal reports whether a request comes directly from this machine, and not through a local proxy.
 func IsLocal(r *http.Request) bool {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil || r.Header.Get("X-Forwarded-For")+r.Header.Get("Forwarded") != "" {
@@ -129,7 +129,7 @@ func receptorError(r *http.Request, err error) (status int, name string) {
 	return http.StatusInternalServerError, "UnknownError"
 }
 
-// A diegoRecord is what only clients of Receptor know of an app or task.
+// A diegoRecord holds the properties of an app or task that only Receptor clients use.
 type diegoRecord struct {
 	Name       string
 	Since      time.Time // when the app or task was created
@@ -146,7 +146,7 @@ func (r diegoRecord) check() error {
 	return nil
 }
 
-// diegoOf returns the record of an app or task. Without one it is in the given domain.
+// diegoOf returns the record of an app or task, or else a new record in the given domain.
 func (s *Server) diegoOf(name string, since time.Time, domain string) diegoRecord {
 	if r, ok := s.diego.get(name); ok && r.Since.Equal(since) {
 		return r
@@ -174,7 +174,7 @@ func (c *call) addDiego(r diegoRecord) error {
 	})
 }
 
-// A diegoContainer has what desired LRPs and tasks have in common.
+// A diegoContainer has the fields that desired LRPs and tasks have in common.
 type diegoContainer struct {
 	Domain      string          `json:"domain"`
 	Annotation  string          `json:"annotation"`
@@ -240,7 +240,7 @@ func rootFS(image string) string {
 	return "docker://" + image
 }
 
-// defaultDiegoDomain has what was made with ltc.
+// defaultDiegoDomain is the domain of apps and tasks made with ltc.
 const defaultDiegoDomain = "lattice"
 
 type diegoTask struct {
@@ -353,8 +353,8 @@ func (c *call) showVersion() (any, error) {
 	return diegoVersion{info.Version, info.Version, info.Version}, err
 }
 
-// A freshDomain is one whose desired state a user has declared complete. Nothing depends on that here:
-// it always is.
+// A freshDomain is a domain whose desired state a user has declared complete. Nothing depends on the declaration,
+// because Lattice's desired state is always complete.
 type freshDomain struct {
 	Name, User string
 	Until      time.Time // zero: for ever

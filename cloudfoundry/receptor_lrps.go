@@ -24,7 +24,7 @@ const cfDiegoDomain = "cf-apps"
 type lrp struct {
 	cfApp
 	diego diegoRecord
-	guid  string // its unique name; after cf push, its GUID and its version's GUID
+	guid  string // the app's unique name; after cf push, the GUIDs of the app and the version
 }
 
 func (c *call) lrpsOf(statuses []app.Status) []lrp {
@@ -43,7 +43,7 @@ func (c *call) lrpsOf(statuses []app.Status) []lrp {
 	return all
 }
 
-// wantedLRPs returns those that the path and the query ask for.
+// wantedLRPs returns the LRPs that the path and the query ask for.
 func (c *call) wantedLRPs() ([]lrp, error) {
 	statuses, err := c.lattice.Apps(c.r.Context())
 	return c.lrpsOf(statuses), err
@@ -74,7 +74,7 @@ type lrpPort struct {
 	Container int    `json:"container_port"`
 }
 
-// setRoutes replaces the HTTP and TCP routes of a. Those that stay keep their options.
+// setRoutes replaces the HTTP and TCP routes of a. Routes that stay keep their options.
 func (s *Server) setRoutes(a *app.App, wanted lrpRoutes) {
 	before := a.Routing
 	a.Routes, a.PortRoutes = nil, slices.DeleteFunc(slices.Clone(a.PortRoutes), func(p app.PortRoute) bool { return p.Protocol == app.TCP })

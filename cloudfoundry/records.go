@@ -14,7 +14,7 @@ import (
 	"lattice/internal/table"
 )
 
-// tables has what only Cloud Foundry's clients know, by GUID.
+// tables holds the records that only Cloud Foundry's clients use, by GUID.
 type tables struct {
 	orgs      records[orgRecord]
 	spaces    records[spaceRecord]
@@ -86,7 +86,7 @@ func (s *Server) setOwners() {
 const (
 	maxRowBytes   = 2 << 20
 	maxOwnerBytes = 16 << 20 // of all rows of a space or user
-	minRowBytes   = 1 << 10  // what a row counts at least
+	minRowBytes   = 1 << 10  // the minimum size charged for a row
 )
 
 // A charge is how many bytes a row counts, and for whom.
@@ -108,7 +108,7 @@ type records[T any] struct {
 	charges sync.Map // by GUID; changed under mu, but the owner functions of other tables read it without
 }
 
-// open loads the rows. It leaves out those it can't read.
+// open loads the rows, skipping any that are unreadable.
 func (t *records[T]) open(kind string, s *Server) (err error) {
 	t.kind, t.used = kind, map[string]int{}
 	if t.rows, err = table.Open[T](s.cfg.Records, "records/"+kind); err != nil {
@@ -176,7 +176,7 @@ func (t *records[T]) find(wanted func(T) bool) map[string]T {
 	return found
 }
 
-// update stores what change makes of a row, which is the zero value if there is none.
+// update applies change to a row and stores the result. A missing row starts as the zero value.
 func (t *records[T]) update(guid string, change func(*T) error) (T, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -231,7 +231,7 @@ func (t *records[T]) remove(guids []string) error {
 	return nil
 }
 
-// metadata is what clients attach to a resource.
+// metadata holds the labels and annotations that clients attach to a resource.
 type metadata struct {
 	Labels      map[string]*string `json:"labels"`
 	Annotations map[string]*string `json:"annotations"`
@@ -261,21 +261,21 @@ func mergeMap(into, change map[string]*string) map[string]*string {
 type orgRecord struct {
 	GUID      string
 	Name      string
-	Quota     string // GUID; empty: the default one
+	Quota     string // GUID; empty: the default quota
 	Metadata  metadata
 	CreatedAt time.Time
 }
 
-// A spaceRecord belongs to a project that got its organisation, or its name, from a client.
+// A spaceRecord belongs to a project whose organization or name was set by a client.
 type spaceRecord struct {
 	GUID      string
 	Name      string
 	Org       string // GUID
 	Project   string
-	Quota     string // GUID; empty: none
+	Quota     string // GUID; empty: no quota
 	NoSSH     bool
 	Egress    string   // the limit that security groups have set for the project, see egressText
-	Domains   []string // those that the project was given, see giveDomains
+	Domains   []string // the domains that the project was given, see giveDomains
 	Metadata  metadata
 	CreatedAt time.Time
 }
@@ -285,16 +285,16 @@ type appRecord struct {
 	GUID       string
 	Name       string // as typed, unlike the Lattice app's name
 	App        string // unique name of the Lattice app
-	Started    bool   // the Lattice app exists, unless somebody has removed it
+	Started    bool   // the Lattice app was created, but may have been removed since
 	CreatedAt  time.Time
 	UpdatedAt  time.Time
-	Since      time.Time // when the Lattice app was created; another one of its name has nothing to do with this record
+	Since      time.Time // when the Lattice app was created; another app with the same name is unrelated
 	Pushed     bool      // made by a client, and not with ltc
 	Lifecycle  string    // docker, buildpack or cnb
 	Buildpacks []string
 	Stack      string
-	Droplet    string // GUID of the current one; empty: none
-	Tasks      int    // how many tasks it ever had
+	Droplet    string // GUID of the current droplet, if any
+	Tasks      int    // how many tasks the app has ever had
 	Metadata   metadata
 	Change     appChange // waits for the next start
 
@@ -302,17 +302,17 @@ type appRecord struct {
 	ProcessMetadata metadata
 	NoSSH           bool
 	GroupEnv        []string           // variables of the Lattice app that come from the running environment group
-	Policies        []policy           // that let other apps connect to it
+	Policies        []policy           // the policies that let other apps connect to this app
 	Deployments     []deploymentRecord // the newest last
 	Edits           []edit             // the newest last
 
 	// For processes besides web, see process_apps.go. Their Change keeps all their own settings.
 	Parent    string `json:",omitempty"` // GUID of the app that this is a process of
 	Type      string `json:",omitempty"` // such as worker
-	Follows   uint64 `json:",omitempty"` // the revision of web that it was last started with
-	Unsettled bool   `json:",omitempty"` // of an app: its processes may not have followed web yet
+	Follows   uint64 `json:",omitempty"` // the revision of web that the process was last started with
+	Unsettled bool   `json:",omitempty"` // the app's other processes may not have followed web yet
 
-	ChangedBy app.Owner `json:",omitzero"` // while Unsettled: with whose rights they follow
+	ChangedBy app.Owner `json:",omitzero"` // while Unsettled: the user with whose rights the processes are updated
 
 	BuildMetadata    metadata // of the build that stands for an image from ltc
 	RevisionMetadata map[uint64]metadata
@@ -323,7 +323,7 @@ type appRecord struct {
 // change nothing.
 type appChange struct {
 	Image        *string            `json:",omitempty"`
-	Pull         bool               `json:",omitempty"` // ask the registry again what the image's tag refers to
+	Pull         bool               `json:",omitempty"` // resolve the image's tag at the registry again
 	Username     string             `json:",omitempty"` // for the image's registry
 	Password     []byte             `json:",omitempty"` // encrypted
 	Command      *string            `json:",omitempty"` // for a shell; defaults to the image's command
@@ -400,7 +400,7 @@ func set[T any](to, from *T) {
 	}
 }
 
-// A packageRecord is what an app was pushed from.
+// A packageRecord is the source or image that an app was pushed from.
 type packageRecord struct {
 	GUID      string
 	App       string // GUID
@@ -421,15 +421,15 @@ type buildRecord struct {
 	GUID            string
 	App             string // GUID
 	Package         string // GUID; empty: the droplet was uploaded
-	Droplet         string // GUID; empty: none yet
+	Droplet         string // GUID; empty until there is a droplet
 	Task            string // of Lattice that builds the image; empty: there was nothing to build
-	Image           string // what the droplet is
+	Image           string // the image that serves as the droplet
 	State           string // AWAITING_UPLOAD, STAGING, STAGED or FAILED
-	User            string // who asked for it
+	User            string // the user who requested the build
 	Launcher        launcher
-	Command         string // that the image has, if it is known
+	Command         string // the image's command, if known
 	Buildpacks      []string
-	Access          app.AccessRules `json:",omitzero"` // that its source asks for
+	Access          app.AccessRules `json:",omitzero"` // the rules that the source asks for
 	DropletMetadata metadata
 	Error           string `json:",omitempty"`
 	CreatedAt       time.Time
@@ -438,5 +438,5 @@ type buildRecord struct {
 	Processes map[string]string `json:",omitempty"` // the commands of process types besides web
 
 	Stack            string `json:",omitempty"` // in place of the app's
-	MemoryMB, DiskMB int    `json:",omitempty"` // of Task; until that exists, what the client has asked for
+	MemoryMB, DiskMB int    `json:",omitempty"` // the limits of Task, or the requested limits until Task exists
 }

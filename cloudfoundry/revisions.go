@@ -30,8 +30,8 @@ func (c *call) buildWith(a cfApp, image string) buildRecord {
 	return b
 }
 
-// versionOf returns the version in the VCAP_APPLICATION of a Lattice app, which all processes of a start share. It is "" if there is
-// none, or if the user may not see it.
+// versionOf returns the version in the VCAP_APPLICATION of a Lattice app, which all processes of a start share. The
+// result is "" if the version is missing or hidden from the user.
 func versionOf(a app.App) string {
 	var about struct{ Version string }
 	_ = json.Unmarshal([]byte(a.Env[vcapApplication]), &about)

@@ -29,7 +29,7 @@ type roleRecord struct {
 	Type, User     string
 	Space, Project string    // GUID and name
 	Org            string    // GUID
-	Since          time.Time // when the user was created; a later one of the same name doesn't have the role
+	Since          time.Time // when the user was created; a later user with the same name doesn't have the role
 }
 
 func (s *Server) roleGUID(r roleRecord) string {
@@ -52,7 +52,7 @@ func rightsFor(roles []roleRecord) api.UserRights {
 	return rights
 }
 
-// rolesOf returns the recorded roles of a user, and those that follow from the user's rights.
+// rolesOf returns the recorded roles of a user, and the roles implied by the user's rights.
 func (c *call) rolesOf(u api.UserStatus) ([]roleRecord, error) {
 	all := c.roles.where(func(r roleRecord) bool {
 		hasAccess := r.Project == "" || len(u.Projects) == 0 || slices.Contains(u.Projects, r.Project)
@@ -89,7 +89,7 @@ func (c *call) rolesOf(u api.UserStatus) ([]roleRecord, error) {
 	return all, nil
 }
 
-// setRoles replaces the roles of a user. The rights of those with access to all projects stay.
+// setRoles replaces the roles of a user. A user with access to all projects keeps the same rights.
 func (c *call) setRoles(u api.UserStatus, roles []roleRecord) error {
 	rights := rightsFor(roles)
 	if rights.Projects == nil {
@@ -121,7 +121,7 @@ func (s *Server) forgetRoles(user string) error {
 	return s.roles.deleteWhere(func(r roleRecord) bool { return r.User == user })
 }
 
-// dropRoles takes away those roles of all users that are wanted.
+// dropRoles removes from all users the roles for which wanted is true.
 func (c *call) dropRoles(wanted func(roleRecord) bool) error {
 	users, err := c.allUsers()
 	if err != nil {

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// apiVersion is the version of the cloud controller whose answers we give. Clients use it to decide
-// which requests they can make.
+// apiVersion is the version of the cloud controller that this package emulates. Clients choose their requests by this
+// version.
 const apiVersion = "3.211.0"
 
-// A rootBody tells clients where the parts of the platform are. Those that Lattice doesn't have are null.
+// A rootBody tells clients where the parts of the platform are. Parts that Lattice doesn't have are null.
 type rootBody struct {
 	Links map[string]*rootLink `json:"links"`
 }

@@ -6,11 +6,11 @@ type route struct {
 	status  int    // of the answer if there is no error
 	access  access
 
-	// handle returns what is sent as JSON; nil: nothing. A stream is sent as it is.
+	// handle returns the value to send as JSON, or nil for no body. A stream is sent unchanged.
 	handle func(*call) (any, error)
 }
 
-// access is the role that a path needs at least. Handlers find only what is in the user's projects.
+// access is the minimum role that a path needs. Handlers only find resources in the user's projects.
 type access int
 
 const (

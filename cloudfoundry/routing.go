@@ -12,8 +12,8 @@ import (
 	"lattice/app"
 )
 
-// A routeRecord is a route, which also exists while it points to no app. In Lattice it is an HTTP route,
-// a TCP route or an alias of each app that it points to.
+// A routeRecord is a route, which can exist without a destination. In Lattice, the route is an HTTP route, a TCP route
+// or an alias of each destination app.
 type routeRecord struct {
 	Host, Domain, Path string
 	Port               int // of a TCP route
@@ -48,7 +48,7 @@ type cfRoute struct {
 	destinations []destination
 }
 
-// httpRoutes returns a copy of the routes of an app, also if it has only the default one.
+// httpRoutes returns a copy of the routes of an app, or the default route if that applies.
 func httpRoutes(a app.App) []app.Route {
 	if len(a.Routes) > 0 || a.NoRoutes {
 		return slices.Clone(a.Routes)
@@ -101,7 +101,7 @@ func (c *call) routesOf(apps []cfApp) ([]cfRoute, error) {
 	return all, nil
 }
 
-// allRoutes returns the routes in all spaces that the user has access to, also those without apps.
+// allRoutes returns the routes in all spaces that the user has access to, including routes without apps.
 func (c *call) allRoutes() ([]cfRoute, error) {
 	apps, err := c.allApps()
 	all, err2 := c.routesOf(withProcesses(apps))
@@ -262,8 +262,8 @@ func (c *call) createRoute() (any, error) {
 	return c.routeResource(cfRoute{routeRecord: r}), c.routes.put(c.routeGUID(r), r)
 }
 
-// claimRoute returns a route that a space already has, or one that it may have. It stores nothing. The
-// error is app.ErrInvalid if the route belongs to somebody else.
+// claimRoute returns a route that a space already has or may take, without storing anything. The error is
+// app.ErrInvalid if the route belongs to somebody else.
 func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r routeRecord, exists bool, err error) {
 	r = routeRecord{Host: strings.ToLower(in.Host), Domain: d.Name, Path: strings.TrimRight(in.Path, "/"),
 		Port: in.Port, Internal: d.Internal, Space: s.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}
@@ -300,7 +300,7 @@ func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r rou
 	return r, false, err
 }
 
-// saveRoute stores a route, unless another space has reserved it: apps of ltc can have it anyway.
+// saveRoute stores a route that no other space has reserved. Apps made with ltc can use a reserved route anyway.
 func (s *Server) saveRoute(r routeRecord) error {
 	if stored, ok := s.routes.get(s.routeGUID(r)); ok && (stored.Space != r.Space || reflect.DeepEqual(stored, r)) {
 		return nil

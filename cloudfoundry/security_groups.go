@@ -30,7 +30,7 @@ type groupScope struct {
 
 func (s groupScope) has(space string) bool { return s.Global || slices.Contains(s.Spaces, space) }
 
-// scope returns the one that a path names.
+// scope returns the scope, staging or running, that a path names.
 func (g *securityGroup) scope(path string) *groupScope {
 	if strings.Contains(path, "/staging_") {
 		return &g.Staging
@@ -83,7 +83,7 @@ func (r securityRule) egress() ([]app.EgressRule, error) {
 	return all, nil
 }
 
-// egressFor returns what groups allow in a space.
+// egressFor returns the connections that groups allow in a space.
 func egressFor(groups []securityGroup, space string) app.Egress {
 	var e app.Egress
 	for _, g := range groups {
@@ -97,8 +97,9 @@ func egressFor(groups []securityGroup, space string) app.Egress {
 	return e
 }
 
-// Egress returns what the security groups allow a project, which need not exist, or nil if that is everything. It is for
-// projects without a limit in their settings, such as those that ltc has created since a group last changed.
+// Egress returns the limit that the security groups impose on a project, which need not exist, or nil if everything is
+// allowed. The result applies to projects without a limit in their settings, such as projects that ltc has created
+// since a group last changed.
 func (s *Server) Egress(project string) *app.Egress {
 	if _, changed := s.groups.get(s.derive("security group")); !changed { // allowAll applies everywhere
 		return nil
@@ -241,7 +242,7 @@ func (c *call) showGroup() (any, error) {
 	return c.groupResource(g), err
 }
 
-// setGroup creates a group, or changes the one in the path.
+// setGroup creates a group, or changes the group in the path.
 func (c *call) setGroup() (any, error) {
 	var in struct {
 		Name          string

@@ -44,12 +44,12 @@ type Config struct {
 	Records table.Store
 	Key     Key    // encrypts passwords in Records
 	Cluster string // ID of the cluster
-	Dir     string // directory for uploads until they are in Sources; need not exist
+	Dir     string // temporary directory for uploads on their way to Sources; need not exist
 	Sources Sources
 
 	Domain   string // of the cluster
 	Builder  string // image with the buildpacks, or buildpacks.AutoBuilder
-	RunImage string // image below files that run as they are
+	RunImage string // the base image for files that run without a build
 
 	SSH       *api.SSH          // nil: there is no SSH port
 	MaxUpload int64             // maximum size of an app's source, in bytes
@@ -64,7 +64,7 @@ type Key interface {
 	Decrypt(encrypted []byte, name string) ([]byte, error)
 }
 
-// New returns the server of both APIs. It fails if the records can't be read.
+// New returns the server of both APIs, or an error if the records can't be read.
 func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, turns: ratelimit.Slots[string]{PerKey: 1}, largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies}}
 	s.reads.PerKey = maxReads
@@ -96,8 +96,8 @@ type Server struct {
 	// of a list gets lost. See call.release.
 	changing sync.Mutex
 
-	// By user. A request takes its user's turn before it waits for changing, so that others never wait
-	// for more than one request of each user.
+	// By user. A request takes the user's turn before waiting for changing, so that others never wait for more than one
+	// request of each user.
 	turns, largeBodies, reads ratelimit.Slots[string]
 
 	processTurns ratelimit.Slots[string] // by the GUID of an app, see lockProcesses
@@ -134,7 +134,7 @@ func isOurs(r *http.Request) bool {
 	}
 }
 
-// A call is a request with what its handler needs.
+// A call is a request together with the state that the handler needs.
 type call struct {
 	*Server
 	r         *http.Request
@@ -189,7 +189,7 @@ func (c *call) handle(to route, token string) (any, error) {
 	conn := http.NewResponseController(c.w)
 	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // fails only if the client has gone
 	if to.access == upload {
-		// If cf gets an answer while it is still sending, it prints "closed pipe" instead of why the upload was refused.
+		// If the answer arrives during the upload, cf prints "closed pipe" instead of why the upload was refused.
 		defer func() { _, _ = io.CopyN(io.Discard, body, limit) }() // the answer is the same
 		return c.change(to)
 	}
@@ -210,8 +210,8 @@ func (c *call) handle(to route, token string) (any, error) {
 	return c.change(to)
 }
 
-// acquireLargeBody takes one of the user's slots for large bodies. Uploads wait for one, so that many apps can be
-// pushed at once, but not with HTTP/2, where what the client sends meanwhile would be held in memory.
+// acquireLargeBody takes a slot from the user's allowance of large bodies. Uploads wait for a slot, so that many apps
+// can be pushed at once, except with HTTP/2, where the data sent meanwhile would be held in memory.
 func (c *call) acquireLargeBody(kind access) (release func(), err error) {
 	if kind == upload && c.r.ProtoMajor == 1 {
 		return c.largeBodies.Acquire(c.r.Context(), c.who.Name)
@@ -224,7 +224,7 @@ func (c *call) acquireLargeBody(kind access) (release func(), err error) {
 	return release, nil
 }
 
-// release lets other requests go on. Handlers call it before they wait for a registry or a container.
+// release lets other requests proceed. Handlers call release before waiting for a registry or a container.
 func (c *call) release() {
 	if c.endTurn != nil {
 		c.endTurn()
@@ -351,7 +351,7 @@ func isNotFound(err error) bool {
 	return errors.As(err, &e) && e.status == http.StatusNotFound || errors.Is(err, app.ErrNotFound)
 }
 
-// ignoreNotFound is for the deletion of what may be gone already.
+// ignoreNotFound drops a not-found error, for deleting resources that may already be gone.
 func ignoreNotFound(err error) error {
 	if isNotFound(err) {
 		return nil

@@ -13,10 +13,10 @@ import (
 
 // A service instance is a service of Lattice, and always user-provided.
 
-// A serviceRecord is what only clients know of a service.
+// A serviceRecord holds the properties of a service that only Cloud Foundry's clients use.
 type serviceRecord struct {
 	Project   string
-	Drain     []byte // encrypted URL to which bound apps send their logs; nil: none
+	Drain     []byte // encrypted URL to which bound apps send their logs, if any
 	Keys      []serviceKey
 	Metadata  metadata
 	CreatedAt time.Time
@@ -35,7 +35,7 @@ type serviceKey struct {
 type cfService struct {
 	app.Service // without credentials
 	serviceRecord
-	implicit bool // it is an app, which becomes a service when it is bound
+	implicit bool // an app that becomes a service when bound
 }
 
 func (s cfService) project() string { return app.ProjectOf(s.Name) }
@@ -112,7 +112,7 @@ type serviceResource struct {
 	common
 	Type          string           `json:"type"`
 	Tags          []string         `json:"tags"`
-	Drain         *string          `json:"syslog_drain_url"` // without its secrets
+	Drain         *string          `json:"syslog_drain_url"` // without secrets
 	RouteService  *string          `json:"route_service_url"`
 	LastOperation serviceOperation `json:"last_operation"`
 }
@@ -320,8 +320,8 @@ func (c *call) deleteService() (any, error) {
 	return nil, c.removeService(s)
 }
 
-// removeService deletes a service with its bindings. Apps that still run with it get new containers
-// first, because they couldn't start again without it.
+// removeService deletes a service and its bindings. Apps that still use the service get new containers first, because
+// the old containers couldn't restart without the service.
 func (c *call) removeService(s cfService) error {
 	apps, err := c.allApps()
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 // maxInfoBytes is how much is read of a file with a start command.
 const maxInfoBytes = 32 << 10
 
-// buildpackIDs returns what the names of Cloud Foundry's buildpacks are in the builder.
+// buildpackIDs maps the names of Cloud Foundry's buildpacks to their IDs in the builder.
 func buildpackIDs() map[string]string {
 	return map[string]string{
 		"java_buildpack": "paketo-buildpacks/java", "nodejs_buildpack": "paketo-buildpacks/nodejs",
@@ -161,7 +161,7 @@ func copyFile(out *tar.Writer, f *zip.File, name string) error {
 	return err
 }
 
-// follow returns a build as it is when it has ended, or after hold at most.
+// follow waits up to hold for a build to end, and returns the build's latest state.
 func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
 	if b.State != "STAGING" {
 		return b, nil
@@ -172,7 +172,7 @@ func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
 	} else if err != nil || t.State != app.Completed {
 		return b, err
 	}
-	if t.Failed && !c.readsSecrets() { // the record must not get what this user sees of the error
+	if t.Failed && !c.readsSecrets() { // don't store this user's redacted view of the error
 		b.State, b.Error = "FAILED", app.WithheldReason
 		return b, nil
 	}
@@ -191,7 +191,7 @@ func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
 // readsSecrets reports whether the user may see the output of staging.
 func (c *call) readsSecrets() bool { return app.Principal{Role: app.Role(c.who.Role)}.ReadsSecrets() }
 
-// buildError returns why a build has failed, as the user may see it, or "" if it hasn't.
+// buildError returns why a build failed, redacted for the user, or "" if the build hasn't failed.
 func (c *call) buildError(b buildRecord) string {
 	if b.Error != "" && !c.readsSecrets() {
 		return stagingError(app.WithheldReason)

@@ -13,7 +13,7 @@ import (
 	"lattice/apply/yaml"
 )
 
-// A buildKind is what turns a package into an image.
+// A buildKind is a way to turn a package into an image.
 type buildKind int
 
 const (
@@ -30,14 +30,14 @@ type stagingPlan struct {
 	warnings warnings
 
 	// The rest is only for withBuildpacks.
-	ids   []string          // of the buildpacks that the builder must have; empty: it detects them
+	ids   []string          // the buildpacks that the builder must have; detected if empty
 	order []string          // for app.Build.Buildpacks; the IDs, and special forms
 	env   map[string]string // of the build
 	files map[string]string // that are added to the source, or replace a file, by path
 }
 
-// planStaging translates what a source, the names of its buildpacks and the variables of its build ask of Cloud Foundry's buildpacks.
-// The warnings are also there after an error.
+// planStaging translates the settings for Cloud Foundry's buildpacks that are found in a source, the buildpack names
+// and the build's variables. The plan includes the warnings even after an error.
 func planStaging(source *archive, names []string, env map[string]string) (p stagingPlan, err error) {
 	packs, err := resolveBuildpacks(names, new(warnings)) // they were shown when the names were set
 	if err != nil {
@@ -68,7 +68,7 @@ func planStaging(source *archive, names []string, env map[string]string) (p stag
 		p.files["Procfile"] = plainProcfile(p.commands)
 	}
 	if len(named) > 0 && !slices.Contains(named, "") && !slices.Contains(p.ids, buildpackIDs()[staticBuildpack]) {
-		p.site.root = "" // the app needs its dot files, and no web server would serve them
+		p.site.root = "" // the app needs the dot files, which no web server would serve
 	}
 	if p.site.root == "." && hasProfile(source) {
 		p.warnings.add(".profile and .profile.d don't run, because they would be served with the site. " +
@@ -98,7 +98,7 @@ func (p *stagingPlan) setDefault(name, value string) {
 	}
 }
 
-// uses reports whether the buildpack with a name was chosen, or none was and the source has one of the files.
+// uses reports whether the named buildpack was chosen or, if no buildpack was, whether the source has any of the files.
 func (p *stagingPlan) uses(name string, source *archive, files ...string) bool {
 	return slices.Contains(p.ids, buildpackIDs()[name]) || len(p.ids) == 0 && hasAny(source, files)
 }
@@ -107,7 +107,8 @@ func hasAny(source *archive, files []string) bool {
 	return slices.ContainsFunc(files, func(name string) bool { return hasFile(source, name) })
 }
 
-// projectFiles returns the files of which a Paketo buildpack needs one to install its language, by Cloud Foundry's name.
+// projectFiles returns, by Cloud Foundry's buildpack name, the files that each make a Paketo buildpack install the
+// language.
 func projectFiles() map[string][]string {
 	return map[string][]string{
 		"nodejs_buildpack": {"package.json"}, "ruby_buildpack": {"Gemfile"}, "go_buildpack": {"go.mod"}, "php_buildpack": {"composer.json"},
@@ -116,8 +117,9 @@ func projectFiles() map[string][]string {
 	}
 }
 
-// chooseBuildpacks sets the kind and the buildpacks. In Cloud Foundry, all but the last one only supply their language, whatever
-// the source is. Paketo's fail without a project in it, so these are optional.
+// chooseBuildpacks sets the kind and the buildpacks. In Cloud Foundry, all but the last buildpack only supply their
+// language, whatever the source is. Paketo's buildpacks fail if the source has no project in their language, and so are
+// made optional.
 func (p *stagingPlan) chooseBuildpacks(source *archive, packs []buildpack) error {
 	apt, err := p.translateApt(source, slices.Contains(packs, buildpack{name: aptBuildpack}))
 	if err != nil {
@@ -150,7 +152,7 @@ func (p *stagingPlan) chooseBuildpacks(source *archive, packs []buildpack) error
 	return nil
 }
 
-// aptLine matches what can be a line of an Aptfile.
+// aptLine matches a valid line of an Aptfile.
 var aptLine = regexp.MustCompile(`^[^[:cntrl:]]+$`)
 
 // translateApt adds an Aptfile for the source's apt.yml, and reports whether there are packages to install.
@@ -204,7 +206,7 @@ func (p *stagingPlan) translateApt(source *archive, named bool) (bool, error) {
 // languageVersion matches a version such as 3.12, 3.12.x or 3.12.4, with its parts that are numbers as a group.
 var languageVersion = regexp.MustCompile(`^(\d+(?:\.\d+){0,2})(?:\.[x*+])*$`)
 
-// versionConstraint returns a version as Paketo's buildpacks take it, or "" if it isn't one.
+// versionConstraint converts a version to the syntax of Paketo's buildpacks, or returns "" for an invalid version.
 func versionConstraint(version string) string {
 	m := languageVersion.FindStringSubmatch(strings.TrimSpace(version))
 	switch {
@@ -235,7 +237,7 @@ func (p *stagingPlan) configureGo(source *archive) {
 	}
 	p.setDefault("BP_GO_BUILD_IMPORT_PATH", p.env["GOPACKAGENAME"])
 	module := p.env["GOPACKAGENAME"]
-	data, _ := readSmallFile(source, "go.mod") // the build reports what is wrong with it
+	data, _ := readSmallFile(source, "go.mod") // the build reports any problem with the file
 	if m := goModule.FindSubmatch(data); m != nil {
 		module = string(m[1])
 	}

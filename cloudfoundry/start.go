@@ -36,8 +36,7 @@ func (c *call) run(restart bool) (any, error) {
 	return c.appResource(a), nil
 }
 
-// start makes the changes that wait, and starts the app. One that runs is changed only if restart
-// is set.
+// start applies the pending changes, and starts the app. A running app is changed only if restart is set.
 func (c *call) start(a *cfApp, how app.RolloutOptions, restart bool) error {
 	if a.state() == "STARTED" && !restart {
 		return nil
@@ -49,7 +48,7 @@ func (c *call) start(a *cfApp, how app.RolloutOptions, restart bool) error {
 	next.User = c.buildWith(*a, next.Image).containerUser(next.User)
 	fromGroup := a.GroupEnv
 	var err error
-	if a.Pushed || restart { // else what was made with ltc stays as its files describe it
+	if a.Pushed || restart { // otherwise an app made with ltc keeps the settings from the files
 		if next.Env, fromGroup, err = c.environment(*a, restart); err != nil {
 			return err
 		}

@@ -69,7 +69,7 @@ func buildPlatform(builder string, platforms []string) string {
 	return ""
 }
 
-// startBuild starts the task of b. It closes source, a gzipped tar file, which it sends in the background.
+// startBuild starts the task of b. source, a gzipped tar file, is sent in the background and always closed.
 func (c *call) startBuild(b *buildRecord, a cfApp, build app.Build, source io.ReadCloser) error {
 	r, err := c.stagingRequest(*b, a, build)
 	var t app.Task
@@ -129,8 +129,8 @@ func (c *call) stagingRequest(b buildRecord, a cfApp, build app.Build) (r app.Bu
 	return r, nil
 }
 
-// sendSource sends the source of a build as soon as its container runs, and closes it. Why it
-// failed is in the build's log.
+// sendSource sends and closes the source of a build as soon as the container runs. The reason for a failure is in the
+// build's log.
 func (s *Server) sendSource(as *client.Client, task string, source io.ReadCloser) {
 	defer source.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), app.DefaultBuildTimeout)
@@ -155,6 +155,6 @@ func stagingError(reason string) string {
 	return "StagingError - " + reason
 }
 
-// lastLinesTime is how long cf is given to read the last lines of a build. It asks for them four times a second, until it
-// learns that the build has ended.
+// lastLinesTime is how long cf is given to read the last lines of a build. cf polls four times a second, and stops on
+// learning that the build has ended.
 const lastLinesTime = 600 * time.Millisecond

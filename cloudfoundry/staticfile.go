@@ -16,12 +16,14 @@ import (
 	"lattice/apply/yaml"
 )
 
-// Cloud Foundry's staticfile buildpack reads Staticfile and Staticfile.auth, and Paketo's web server reads neither. So the
-// router applies what they restrict, what must not be served is left out of the build, and the rest becomes nginx's configuration.
+// Cloud Foundry's staticfile buildpack reads Staticfile and Staticfile.auth, and Paketo's web server reads neither. So
+// the router applies their restrictions, files that must not be served are left out of the build, and the rest becomes
+// nginx's configuration.
 
 const passwordFile = "Staticfile.auth"
 
-// A staticSite is what the source of an app says about how its files are served. The zero value is no such site.
+// A staticSite holds the settings for serving static files that are found in an app's source. The zero value means that
+// the app is not a static site.
 type staticSite struct {
 	access   app.AccessRules
 	root     string // clean path of the directory that is served; empty: Paketo isn't told to serve one
@@ -116,7 +118,7 @@ func (p *stagingPlan) serveSite() {
 	}
 }
 
-// directive returns what an option is in nginx.conf, or "" if it is off or applied in another way.
+// directive returns the nginx.conf directive for an option, or "" if the option is off or applied in another way.
 func (s staticSite) directive(key string) (directive string, known bool) {
 	value := s.options[key]
 	codes, isPage := strings.CutPrefix(key, "status_codes.")
@@ -135,7 +137,7 @@ func (s staticSite) directive(key string) (directive string, known bool) {
 	}, key)
 }
 
-// readYAMLFile returns the fields of a small file, or none if it is missing or has no mapping.
+// readYAMLFile returns the fields of a small file, or nil if the file is missing or has no mapping.
 func readYAMLFile(source *archive, name string) (fields []yaml.Field, err error) {
 	data, err := readSmallFile(source, name)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // keptTasks is how many tasks of an app are remembered.
 const keptTasks = 100
 
-// A taskRecord is a task that runs what an app consists of.
+// A taskRecord is a task that runs an app's code.
 type taskRecord struct {
 	GUID      string
 	App       string // GUID
@@ -189,7 +189,7 @@ func (c *call) listTasks() (any, error) {
 		for _, t := range c.tasksOf(a) {
 			i := slices.IndexFunc(running, func(r app.Task) bool { return r.Name == t.Task })
 			if i < 0 || !c.matches("sequence_ids", strconv.Itoa(t.Number)) {
-				continue // Lattice has deleted it, a while after its end
+				continue // Lattice deletes finished tasks after a while
 			}
 			if state, _ := taskState(running[i]); c.matches("states", state) {
 				all = append(all, c.taskResource(t, running[i]))

@@ -4,7 +4,7 @@ import (
 	"net/http"
 )
 
-// What Lattice doesn't have, with what to use in its place.
+// Messages for the features that Lattice lacks, with alternatives.
 const (
 	noBrokers = "Service brokers are not supported. " +
 		"Push the database as an app and bind to it by its name, or use `cf create-user-provided-service`."
@@ -20,8 +20,8 @@ const (
 	noPasswords   = "Changing passwords with cf is not supported. An admin can use `ltc user passwd NAME`."
 )
 
-// unsupported returns a handler that refuses each request. cf shows the text only with some status
-// codes, of which Cloud Foundry uses this one for what it doesn't support.
+// unsupported returns a handler that refuses each request. cf shows the text only for some status codes, including the
+// code that Cloud Foundry uses for unsupported features.
 func unsupported(text string) func(*call) (any, error) {
 	return func(*call) (any, error) {
 		if text == noSegments { // cf would say that the segment already exists, and succeed
@@ -31,7 +31,7 @@ func unsupported(text string) func(*call) (any, error) {
 	}
 }
 
-// unsupportedRoutes returns the paths of what Lattice doesn't have. Its lists are empty.
+// unsupportedRoutes returns the paths of the features that Lattice lacks. Their lists are empty.
 func unsupportedRoutes() []route {
 	var all []route
 	for _, path := range []string{"service_brokers", "service_offerings", "service_route_bindings",

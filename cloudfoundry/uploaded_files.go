@@ -13,12 +13,12 @@ import (
 // Packages and droplets arrive as files in Config.Dir. The brain never unpacks them: their
 // content is streamed to a build's container.
 
-// Sources keeps the ZIP files of packages, by their GUID, so that every brain can build them.
+// Sources stores the ZIP files of packages by GUID, so that every brain can build any package.
 type Sources interface {
 	SaveSource(ctx context.Context, name, file string) error
-	OpenSource(ctx context.Context, name string) (*os.File, error) // fs.ErrNotExist if there is none
+	OpenSource(ctx context.Context, name string) (*os.File, error) // fs.ErrNotExist if the file is missing
 	CopySource(ctx context.Context, from, to string) error
-	DeleteSource(ctx context.Context, name string) error // no error if there is none
+	DeleteSource(ctx context.Context, name string) error // a missing file is not an error
 	SourceSize(name string) int64
 }
 

@@ -13,13 +13,13 @@ import (
 // keptDeletions is how many deleted apps of each space are remembered for their usage events.
 const keptDeletions = 500
 
-// A usageApp is what usage events say of their app.
+// A usageApp is the description of an app in usage events.
 type usageApp struct {
 	GUID, Name string
 	App        string // unique name of the Lattice app
 	Space, Org string // GUIDs
 	SpaceName  string
-	From, To   time.Time // when it existed; a zero To: it still does
+	From, To   time.Time // the app's lifetime; To is zero while the app exists
 
 	Process, Type string `json:",omitempty"` // GUID and type of the process, unless that is web
 }

@@ -166,7 +166,8 @@ func (c *call) createLoginUser() (any, error) {
 	return c.scimUser(u.Name), c.forgetRoles(u.Name)
 }
 
-// noProject is the project of users without a role, because those without any project have all.
+// noProject returns the placeholder project of users without a role, because an empty list of projects would give
+// access to all.
 func (s *Server) noProject() string { return "none-" + s.derive("no project")[:8] }
 
 // deleteLoginUser also succeeds if the user is gone: cf deletes users at both APIs.

@@ -7,20 +7,20 @@ import (
 )
 
 const (
-	// refuteGrace is how long a node that gossip declares dead has to refute that. A node that was
-	// itself disconnected or stalled declares the others dead when it returns. They refute it within
-	// milliseconds, and their instances must not be moved because of it.
+	// refuteGrace is how long a node that gossip declares dead has to refute that. A node that was itself disconnected
+	// or stalled declares the others dead on returning. The others refute that within milliseconds, and their instances
+	// must not be moved meanwhile.
 	refuteGrace = 500 * time.Millisecond
-	// slowGrace replaces it while the node's kernel accepts connections for it.
+	// slowGrace replaces refuteGrace while the node's kernel accepts connections.
 	slowGrace = time.Minute
 	// answerLife is how long a machine counts as running after its last answer.
 	answerLife = 3 * time.Second
 
-	// A node flaps from its second return within flapWindow on. Each return then doubles its grace for
+	// A node flaps from the second return within flapWindow on. Each return then doubles the node's grace period for
 	// that kind of absence, at most maxDoublings times.
 	flapWindow   = 15 * time.Minute
 	maxDoublings = 2
-	silentGrace  = 15 * time.Second // the first one of a flapping node whose machine doesn't answer at all
+	silentGrace  = 15 * time.Second // the initial grace period of a flapping node whose machine doesn't answer at all
 )
 
 // An answer is how a machine reacted to a connection to its gossip port.
@@ -32,7 +32,7 @@ const (
 	accepted               // Lattice runs, however slowly
 )
 
-// An absence is what is known about a node that gossip suspects or has given up on.
+// An absence is the state of a node that gossip suspects or has given up on.
 type absence struct {
 	gone time.Time // when gossip gave up; zero: it's only suspect
 	left bool      // the node said goodbye
@@ -43,8 +43,8 @@ type absence struct {
 	confirmed bool   // the node didn't refute its death in time
 	cause     answer // how its machine answered then
 
-	dead bool // its grace is over
-	lost bool // it is dead, and its machine has stopped answering
+	dead bool // the grace period is over
+	lost bool // the cell is dead, and the machine has stopped answering
 
 	doubtful bool // meanwhile, this node has been without a majority of the brains
 }
@@ -113,7 +113,7 @@ func (f flaps) add(a *absence, now time.Time) (e app.Event, more bool) {
 		return e, false
 	}
 	before := f.grace(is, now)
-	f[is] = append(f[is][max(0, len(f[is])-maxDoublings-1):], now) // earlier ones make no difference
+	f[is] = append(f[is][max(0, len(f[is])-maxDoublings-1):], now) // earlier returns make no difference
 	e = app.Event{Kind: app.EventCellFlapping, Message: "it keeps becoming unreachable, so it gets more time: check its network and power. "}
 	if is == accepted {
 		e.Message = "it keeps stalling, so it gets more time: check its load, memory and disk. "

@@ -1,13 +1,11 @@
-// Package cluster manages membership and failure detection. It wraps
-// memberlist: nodes find each other by gossip, detect a failed node within two
-// to three seconds, and share their Meta. What a failure means for apps is
-// decided elsewhere.
+// Package cluster manages membership and failure detection. It wraps memberlist: nodes find each other by gossip,
+// detect a failed node within two to three seconds, and share their Meta. The consequences for apps are decided
+// elsewhere.
 //
-// Gossip is encrypted with a key that all nodes share, which also authenticates
-// them. A node that lost contact, or restarted at another address, rejoins by
-// itself. All types are safe for concurrent use.
+// Gossip is encrypted with a key that all nodes share, which also authenticates the nodes. A node that lost contact, or
+// restarted at another address, rejoins by itself. All types are safe for concurrent use.
 //
-// Begin with New, Join and Members. The brain tells slow cells from dead ones with a Presence.
+// Begin with New, Join and Members. The brain tells slow cells from dead cells with a Presence.
 package cluster
 
 import (
@@ -46,24 +44,25 @@ const (
 
 // A Config configures a node.
 type Config struct {
-	Name      string   // unique in the cluster
-	Bind      string   // "ip:port" for UDP and TCP; without an IP, all interfaces; port 0: any free port
-	Advertise string   // IP or "ip:port" at which other nodes reach this one; defaults to Bind's IP or the host's private one
+	Name string // unique in the cluster
+	Bind string // "ip:port" for UDP and TCP; without an IP, all interfaces; port 0: any free port
+	// Advertise is the IP or "ip:port" at which other nodes reach this node; defaults to Bind's IP or the host's
+	// private IP.
+	Advertise string
 	Keys      [][]byte // gossip keys, see SetKeys
 	Label     string   // identifies the cluster; packets with another label are dropped
 	Meta      Meta
 	Log       *slog.Logger
 
-	// PeersFile stores the addresses of other nodes, so that this one can
-	// rejoin the cluster after a restart, even if the node it first joined
-	// through is gone. Empty: they are not stored.
+	// PeersFile stores the addresses of other nodes, so that this node can rejoin the cluster after a restart, even if
+	// the node it first joined through is gone. If PeersFile is empty, no addresses are stored.
 	PeersFile string
 
-	// ProbeInterval is how long a node may stall before it is suspect; 0: 500 ms.
+	// ProbeInterval is how long a node may stall before becoming suspect. Zero means 500 ms.
 	ProbeInterval time.Duration
 
-	// Holder returns the IP address of the node that keeps this one's name if two have it, or "" if that is unknown.
-	// If it is nil, this node always keeps running.
+	// Holder returns the IP address of the node that may keep the name when another node has the same name as this
+	// node, or "" if unknown. If Holder is nil, this node always keeps running.
 	Holder func(context.Context) string
 
 	Net netstack.Network // the zero value is the kernel's
@@ -83,15 +82,15 @@ type Cluster struct {
 	holder    func(context.Context) string
 
 	probeInterval time.Duration
-	mayBeTwin     atomic.Bool // Join reached nobody, so another node may have this one's name
+	mayBeTwin     atomic.Bool // Join reached nobody, so another node may have this node's name
 
 	meta    *atomic.Pointer[[]byte] // this node's, encoded
-	metaMu  notify.Mutex            // held while meta is being sent, so that an older one can't overtake it
+	metaMu  notify.Mutex            // held while meta is being sent, to keep updates in order
 	current Meta                    // guarded by metaMu
 
 	keysMu sync.Mutex // held while the keys change
 
-	closeMu notify.Mutex  // held while leaving or closing: memberlist panics if it leaves after it was closed
+	closeMu notify.Mutex  // held while leaving or closing: memberlist panics on leaving after a close
 	closed  chan struct{} // closed by Close; guarded by closeMu
 }
 
@@ -126,19 +125,19 @@ func New(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Addr returns the "ip:port" at which other nodes reach this one. Changed announces a new one.
+// Addr returns the "ip:port" at which other nodes reach this node. Changed announces a new address.
 func (c *Cluster) Addr() string { return c.addr.Load().String() }
 
 // Host returns the IP address of Addr.
 func (c *Cluster) Host() netip.Addr { return c.addr.Load().Addr() }
 
-// Peers returns the "host:port" of up to 32 other nodes, including those that are gone.
+// Peers returns the "host:port" of up to 32 other nodes, including nodes that are gone.
 func (c *Cluster) Peers() []string { return c.table.peers() }
 
-// Run maintains the membership until ctx is done: it looks for lost nodes,
-// rechecks suspects and saves peers. It then leaves the cluster, which takes at
-// most two seconds, and closes the port. It also returns when Close is called,
-// and with a TwinError if it finds a node with the same name that Join couldn't reach, or that has replaced it.
+// Run maintains the membership until ctx is done: it looks for lost nodes, rechecks suspects and saves peers. Run then
+// leaves the cluster, which takes at most two seconds, and closes the port. Run also returns when Close is called. The
+// error is a TwinError if a node with the same name turns up, either because Join couldn't reach that node or because
+// that node has replaced this node.
 func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	var loops sync.WaitGroup
@@ -163,7 +162,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return err
 }
 
-// Close closes the port without leaving: to the other nodes it is a crash.
+// Close closes the port without leaving the cluster, which looks like a crash to the other nodes.
 func (c *Cluster) Close() error {
 	c.closeMu.Lock()
 	defer c.closeMu.Unlock()
@@ -227,9 +226,8 @@ func (c *Cluster) AnnounceTerm(number uint64) error {
 	return c.updateMeta(m, leaveTimeout)
 }
 
-// updateMeta makes m the meta of this node and sends it to the others. It
-// returns when enough of them have it, or after timeout; it reaches the others
-// after that.
+// updateMeta sets and gossips the meta of this node, and returns when enough nodes have m, or after timeout. The
+// remaining nodes get m later.
 func (c *Cluster) updateMeta(m Meta, timeout time.Duration) error {
 	b, err := m.encode()
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"lattice/internal/ratelimit"
 )
 
-// A delegate receives the callbacks of memberlist, mostly while memberlist
-// holds its lock. It only updates the member table.
+// A delegate receives the callbacks of memberlist, mostly while memberlist holds its lock. A delegate only updates the
+// member table.
 type delegate struct {
 	meta  *atomic.Pointer[[]byte]
 	table *memberTable
@@ -58,9 +58,8 @@ func (d *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []b
 	d.table.setAlive(n.Name)
 }
 
-// NotifyConflict records that two addresses use the same name: either a node
-// restarted elsewhere before its failure was detected, or there are two nodes
-// with this name.
+// NotifyConflict records that two addresses use the same name: either a node restarted elsewhere before the failure was
+// detected, or there are two nodes with this name.
 func (d *delegate) NotifyConflict(known, other *memberlist.Node) {
 	d.table.addConflict(known.Name, other.Address())
 }
@@ -80,15 +79,14 @@ func (d *delegate) LocalState(bool) []byte { return nil }
 // MergeRemoteState is not used.
 func (d *delegate) MergeRemoteState([]byte, bool) {}
 
-// A logWriter passes memberlist's log to slog, one line a call. It also detects
-// from it that a probe of a node failed, which memberlist reports in no other
-// way.
+// A logWriter passes memberlist's log to slog, one line a call. The log also reveals that a probe of a node failed,
+// which memberlist reports in no other way.
 type logWriter struct {
 	log     *slog.Logger
 	suspect func(name string)
 
-	// Most warnings are about messages, of which a removed node, or anybody else, can send many. Those
-	// beyond the limit are logged at the debug level. The key is whether they are about an unknown gossip key.
+	// Most warnings are about messages, of which a removed node, or anybody else, can send many. Warnings beyond the
+	// limit are logged at the debug level. The key is whether a warning is about an unknown gossip key.
 	warnings ratelimit.Limiter[bool]
 }
 

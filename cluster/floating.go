@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// SetFloating tells the other nodes what this one does about a floating address. It doesn't wait for them. The error is
+// SetFloating announces this node's state for a floating address, without waiting for the other nodes. The error is
 // app.ErrInvalid if the Meta has no room for another address.
 func (c *Cluster) SetFloating(addr netip.Addr, s app.FloatingState) error {
 	c.metaMu.Lock()
@@ -32,7 +32,7 @@ func (c *Cluster) SetFloating(addr netip.Addr, s app.FloatingState) error {
 	return nil
 }
 
-// IsFloating reports whether addr is one of this node's floating addresses.
+// IsFloating reports whether addr is a floating address of this node.
 func (c *Cluster) IsFloating(addr netip.Addr) bool {
 	_, ok := c.currentMeta().Floating[addr]
 	return ok
@@ -41,7 +41,7 @@ func (c *Cluster) IsFloating(addr netip.Addr) bool {
 // Name returns the name of this node.
 func (c *Cluster) Name() string { return c.name }
 
-// Answers pings another node, and reports whether it answers within 200 ms.
+// Answers pings another node, and reports whether a reply arrives within 200 ms.
 func (c *Cluster) Answers(m Member) bool {
 	to, err := netip.ParseAddrPort(m.Address)
 	if err == nil {
@@ -51,7 +51,7 @@ func (c *Cluster) Answers(m Member) bool {
 	return err == nil
 }
 
-// Rejoin looks for lost nodes now, because there is a sign that a partition has ended. It doesn't wait.
+// Rejoin starts looking for lost nodes, and returns without waiting. Call Rejoin at a sign that a partition has ended.
 func (c *Cluster) Rejoin() { c.table.rejoinNow.Notify() }
 
 // FloatingAddresses returns the floating addresses of members, in order.

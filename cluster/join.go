@@ -17,10 +17,9 @@ import (
 // maxDials is the number of addresses tried in parallel.
 const maxDials = 8
 
-// Join joins the cluster through the nodes at addrs ("host:port"), of which one
-// is enough. Even if it fails, the addresses are tried again whenever this node
-// has no contact with others. It returns app.ErrExists if another node with the
-// same name is alive. It can take up to two seconds longer than ctx allows.
+// Join joins the cluster through the nodes at addrs ("host:port"); reaching any node is enough. Even if Join fails, the
+// addresses are tried again whenever this node has no contact with others. The error is app.ErrExists if another node
+// with the same name is alive. Join can take up to two seconds longer than ctx allows.
 func (c *Cluster) Join(ctx context.Context, addrs []string) error {
 	c.table.addJoinAddrs(addrs)
 	if err := c.joinAny(ctx, addrs); err != nil {
@@ -36,7 +35,7 @@ func (c *Cluster) AddSeeds(addrs []string) {
 	c.table.rejoinNow.Notify()
 }
 
-// checkTwin returns a TwinError if the other nodes know this one's name at another address, where a node answers.
+// checkTwin returns a TwinError if the other nodes know this node's name at another address, where a node answers.
 func (c *Cluster) checkTwin() error {
 	if twin := c.table.takeConflict(); twin != "" && c.ping(c.name, twin) {
 		return TwinError{c.name, twin}
@@ -44,7 +43,7 @@ func (c *Cluster) checkTwin() error {
 	return nil
 }
 
-// A TwinError says that another node has the name of this one. It is app.ErrExists.
+// A TwinError reports that another node has the same name as this node. A TwinError matches app.ErrExists.
 type TwinError struct{ Name, Address string }
 
 func (e TwinError) Error() string {
@@ -53,8 +52,7 @@ func (e TwinError) Error() string {
 
 func (TwinError) Unwrap() error { return app.ErrExists }
 
-// joinAny exchanges member lists with the nodes at addrs. It fails if none
-// answers.
+// joinAny exchanges member lists with the nodes at addrs, and fails if no node answers.
 func (c *Cluster) joinAny(ctx context.Context, addrs []string) error {
 	found, err := resolve(ctx, addrs)
 	found = slices.DeleteFunc(found, func(a string) bool { return a == c.Addr() })

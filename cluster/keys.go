@@ -8,10 +8,9 @@ import (
 	"lattice/app"
 )
 
-// SetKeys replaces the gossip keys of this node. It encrypts with the first and
-// decrypts with all of them. Each must have KeySize bytes. To rotate a key
-// without an interruption, first add the new one on all nodes, then make it the
-// first on all, and only then remove the old one.
+// SetKeys replaces the gossip keys of this node. The first key encrypts, and all keys decrypt. Each key must have
+// KeySize bytes. To rotate a key without an interruption, first add the new key on all nodes, then make it the first on
+// all, and only then remove the old key.
 func (c *Cluster) SetKeys(keys [][]byte) error {
 	if err := checkKeys(keys); err != nil {
 		return err

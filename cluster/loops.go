@@ -35,7 +35,7 @@ func (c *Cluster) rejoinLost(ctx context.Context) error {
 			return err
 		}
 		addrs := c.rejoinTargets()
-		if first { // the first contact may not have named all nodes: memberlist leaves out those that it suspects
+		if first { // the first contact may not have named all nodes: memberlist leaves out suspects
 			addrs = unique(append(addrs, c.table.missingSeeds()...))
 		}
 		if len(addrs) == 0 {
@@ -50,8 +50,8 @@ func (c *Cluster) rejoinLost(ctx context.Context) error {
 	}
 }
 
-// checkLateTwin is checkTwin for the first contact of a node that started without any. It waits while the node has only
-// a loopback address and the others don't, because a twin's answer couldn't reach it.
+// checkLateTwin is checkTwin for the first contact of a node that started without any. The check waits while the node
+// has only a loopback address and the others don't, because a twin's answer couldn't arrive.
 func (c *Cluster) checkLateTwin() error {
 	if !c.mayBeTwin.Load() {
 		return nil
@@ -64,8 +64,8 @@ func (c *Cluster) checkLateTwin() error {
 	return c.checkTwin()
 }
 
-// checkReplaced returns a TwinError if another node took this one's name while it was stalled or cut off. Both see
-// the conflict, so Config.Holder decides which one stays.
+// checkReplaced returns a TwinError if another node took this node's name while this node was stalled or cut off. Both
+// see the conflict, so Config.Holder decides which node stays.
 func (c *Cluster) checkReplaced(ctx context.Context) error {
 	if c.holder == nil || c.mayBeTwin.Load() {
 		return nil
@@ -78,10 +78,9 @@ func (c *Cluster) checkReplaced(ctx context.Context) error {
 	return nil
 }
 
-// rejoinTargets returns the addresses to try now: the addresses of nodes that moved; if
-// this node has lost all others, every known address; otherwise sometimes one
-// of a dead node, chosen so that all nodes together try each dead one about
-// once a round.
+// rejoinTargets returns the addresses to try now: the addresses of nodes that moved; if this node has lost all others,
+// every known address; otherwise sometimes the address of a dead node, chosen so that all nodes together try each dead
+// node about once a round.
 func (c *Cluster) rejoinTargets() []string {
 	died, claimed := c.table.lostAddrs()
 	others := len(c.table.others())
@@ -142,7 +141,7 @@ func (c *Cluster) suspicionLimit(nodes int) time.Duration {
 func (c *Cluster) watchMembers(ctx context.Context) {
 	var saved []string
 	before := map[string]app.CellState{c.name: app.CellAlive}
-	for last := false; ; last = ctx.Err() != nil { // one more round saves what has changed just before the end
+	for last := false; ; last = ctx.Err() != nil { // a final round saves the last changes
 		changed := c.Changed()
 		before = c.logChanges(before)
 		if peers := c.table.peers(); !slices.Equal(peers, saved) {

@@ -21,22 +21,20 @@ type Member struct {
 	slowUntil time.Time // see app.Cell.SlowUntil
 }
 
-// Members returns the present nodes including this one, sorted by name. They
-// are CellAlive or CellSuspect. Suspect means that a probe by this node failed;
-// within seconds, the node is either alive again or dead.
+// Members returns the present nodes, including this node, sorted by name. Each is CellAlive or CellSuspect. Suspect
+// means that a probe by this node failed; within seconds, the node is either alive again or dead.
 func (c *Cluster) Members() []Member { return c.table.members() }
 
 // Gone returns up to 256 nodes that left or died in the last 24 hours, the
 // latest first. All are CellDead.
 func (c *Cluster) Gone() []Member { return c.table.departed() }
 
-// Changed returns a channel that is closed when the result of Members or Gone
-// changes. Call it before them, so that no change is missed.
+// Changed returns a channel that is closed when the result of Members or Gone changes. Call Changed before these
+// methods, so that no change is missed.
 func (c *Cluster) Changed() <-chan struct{} { return c.table.changed.Changed() }
 
-// Cells returns the cells among members, sorted by ID. If two members have the
-// same ID, for example after a cell moved to another node, it prefers an alive
-// one to a suspect one to a dead one, and then the latest.
+// Cells returns the cells among members, sorted by ID. If two members have the same ID, for example after a cell moved
+// to another node, Cells prefers alive to suspect to dead, and then the member whose state changed last.
 func Cells(members []Member) []app.Cell {
 	best := map[string]Member{}
 	for _, m := range members {

@@ -20,9 +20,8 @@ const (
 	maxConflicts = 64
 )
 
-// A memberTable records the present and the gone members. memberlist's
-// callbacks update it while they hold memberlist's lock, so it must never call
-// memberlist.
+// A memberTable records the present and the gone members. memberlist's callbacks update the table while holding
+// memberlist's lock, so the table must never call memberlist.
 type memberTable struct {
 	self  string
 	seeds []string // addresses from an earlier run
@@ -100,9 +99,8 @@ func (t *memberTable) takeConflict() string {
 	return addr
 }
 
-// setSuspect records that a probe of a node failed. It ignores nodes that
-// joined or answered less than a probe interval ago: the probe may have been
-// meant for the node before its restart.
+// setSuspect records that a probe of a node failed. setSuspect ignores nodes that joined or answered less than a probe
+// interval ago: the probe may have been meant for the node before a restart.
 func (t *memberTable) setSuspect(name string) {
 	t.setState(name, app.CellAlive, app.CellSuspect, probeEvery)
 }
@@ -150,8 +148,8 @@ func (t *memberTable) departed() []Member {
 	return slices.SortedFunc(maps.Values(t.gone), func(a, b Member) int { return bySince(b, a) })
 }
 
-// all returns the present and the gone members, in any order. Unlike members and departed together, it
-// can't miss one that returns meanwhile.
+// all returns the present and the gone members, in any order. Unlike members and departed together, this method can't
+// miss a member that returns meanwhile.
 func (r *memberTable) all() []Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,20 +11,19 @@ import (
 	"lattice/app"
 )
 
-// Meta describes a node to the others. It is limited to 512 bytes when encoded,
-// which leaves about 350 for the labels.
+// Meta describes a node to the others. The encoding is limited to 512 bytes, which leaves about 350 for the labels.
 type Meta struct {
-	API              string            // "host:port" of the brain's API; empty if the node is no brain
-	Cell             string            // ID of the cell; empty if the node is no cell
-	Zone             string            // of the cell
-	Labels           map[string]string // of the cell; must not be modified
+	API              string            // "host:port" of the brain's API; empty if the node isn't a brain
+	Cell             string            // ID of the cell; empty if the node isn't a cell
+	Zone             string            // the cell's zone
+	Labels           map[string]string // the cell's labels; must not be modified
 	Version          string
 	Protocol         app.PeerProtocol // as received; a node always announces app.CurrentProtocol
 	Platform         string           // of the cell, such as linux/arm64; left out if there is no room
-	Capacity         app.Resources    // of the cell
+	Capacity         app.Resources    // the cell's capacity
 	AllowsPrivileged bool             // the cell accepts privileged apps
 	Router           bool             // the cell also runs a router
-	PeerPort         int              // at which the cell answers other cells; 0: the default one, or none
+	PeerPort         int              // the port for requests from other cells; 0 means the default port, or no port
 	Term             uint64           // app.Term.Number of the last term in which the node led several brains; left out if there is no room
 
 	Floating map[netip.Addr]app.FloatingState // see SetFloating; must not be modified
@@ -84,7 +83,7 @@ func (m Meta) encode() ([]byte, error) {
 			m.Platform = ""
 			return m.encode()
 		}
-		if m.PeerPort != 0 { // for the same reason; other cells then report that they can't reach this one
+		if m.PeerPort != 0 { // for the same reason; other cells then report this cell as unreachable
 			m.PeerPort = 0
 			return m.encode()
 		}
@@ -113,7 +112,7 @@ func (m Meta) tooLong(over int) error {
 	return app.Invalid("the cell's labels are %d bytes too long for gossip; shorten or remove the longest one, %q", over, worst)
 }
 
-// capacity bounds what a node says that it has, so that sums over all cells can't overflow.
+// capacity bounds a node's claimed capacity, so that sums over all cells can't overflow.
 func capacity(n int) int { return min(max(0, n), math.MaxInt32) }
 
 // protocol returns the protocol of a node whose encoded meta has size bytes. Nodes before app.Protocol3 announce no number,

@@ -15,7 +15,7 @@ import (
 // Move replaces the list.
 type list struct {
 	*memberlist.Memberlist
-	replaced *atomic.Bool // its news no longer count: its timers keep firing after Shutdown
+	replaced *atomic.Bool // ignore the list's events, because the timers keep firing after Shutdown
 	solitary bool         // see endSolitude
 }
 
@@ -36,9 +36,9 @@ func (c *Cluster) openList(host string, solitary bool) error {
 	return nil
 }
 
-// Move changes the IP address at which other nodes reach this one, and in its Meta.API. To the others, it looks
-// like a quick restart: the node leaves and returns. Move blocks for up to a few seconds, and does nothing
-// after Close. After an error, the node is no member until Move succeeds.
+// Move changes the IP address at which other nodes reach this node, including the address in Meta.API. To the others, a
+// move looks like a quick restart: the node leaves and returns. Move blocks for up to a few seconds, and does nothing
+// after Close. After an error, the node isn't a member until Move succeeds.
 func (c *Cluster) Move(ctx context.Context, to netip.Addr) error {
 	c.endSolitude()
 	if err := c.replaceList(to); err != nil {
@@ -57,7 +57,7 @@ func (c *Cluster) replaceList(to netip.Addr) error {
 		return nil
 	}
 	m := c.currentMeta()
-	m.leaving = true // until it has rejoined: the news that it left may reach a node after the news that it is back
+	m.leaving = true // until rejoined, because news of the departure may arrive after news of the return
 	if _, port, err := net.SplitHostPort(m.API); err == nil {
 		m.API = net.JoinHostPort(to.String(), port)
 	}
@@ -82,8 +82,8 @@ func (c *Cluster) replaceList(to netip.Addr) error {
 	return nil
 }
 
-// rejoinAfterMove introduces the new list to the other nodes. Those that it doesn't hear of count as dead, because
-// it would never probe them.
+// rejoinAfterMove introduces the new list to the other nodes. Nodes that the new list doesn't hear of would never be
+// probed, and so count as dead.
 func (c *Cluster) rejoinAfterMove(ctx context.Context) {
 	if err := c.joinAny(ctx, c.table.peers()); err != nil {
 		c.log.Debug("no node answers at the new address yet", "err", err)

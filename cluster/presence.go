@@ -26,22 +26,23 @@ const (
 	knockHold     = 100 * time.Millisecond // a port forwarder with nothing behind it closes a connection within this time
 )
 
-// A Presence decides which cells are dead. Gossip can't tell a slow node from a dead one, so a Presence
-// connects to the gossip port of each missing cell: the kernel accepts for a process that is
-// stalled, refuses for one that was killed, and is silent if the machine is off.
+// A Presence decides which cells are dead. Gossip can't tell a slow node from a dead node, so a Presence connects to
+// the gossip port of each missing cell: the kernel accepts for a process that is stalled, refuses for a process that
+// was killed, and is silent if the machine is off.
 //
 // Set the exported fields, then call Run.
 type Presence struct {
 	Cluster *Cluster
-	// RestartGrace is how long a cell that left counts as suspect: its containers keep running, and it may be restarting.
+	// RestartGrace is how long a cell that left counts as suspect: the containers keep running, and the cell may be
+	// restarting.
 	RestartGrace time.Duration
 	// Needed reports whether MachineRuns still matters for a dead cell.
 	Needed func(cell string) bool
-	// PrivateAddress returns the address of a cell's machine in the private network, or the zero value
-	// if it isn't reached there.
+	// PrivateAddress returns the address of a cell's machine in the private network, or the zero value if the machine
+	// isn't reached through that network.
 	PrivateAddress func(cell string) netip.Addr
 	EmitEvent      func(app.Event)
-	// Brains returns all brains; see SeenDead. It must be quick. Nil: this node is the only one.
+	// Brains returns all brains, and must return quickly; see SeenDead. Nil means that this node is the only brain.
 	Brains func() []app.Brain
 
 	changed notify.Broadcast
@@ -53,14 +54,15 @@ type Presence struct {
 	seenDead map[string]bool // by cell
 }
 
-// Cells returns the cells that aren't dead, sorted by ID. Those that gossip has given up on are suspect until their grace is over.
+// Cells returns the cells that aren't dead, sorted by ID. Cells that gossip has given up on are suspect until their
+// grace period is over.
 func (p *Presence) Cells() []app.Cell {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.cells)
 }
 
-// Cell returns one of Cells, or false if there is none with this ID.
+// Cell returns the cell with the given ID from Cells, and whether the cell was found.
 func (p *Presence) Cell(id string) (app.Cell, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,14 +72,15 @@ func (p *Presence) Cell(id string) (app.Cell, bool) {
 	return app.Cell{}, false
 }
 
-// Staying is Cells without those that have left.
+// Staying is like Cells, but omits cells that have left.
 func (p *Presence) Staying() []app.Cell {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.staying)
 }
 
-// MachineRuns reports whether the containers of a cell probably work: it isn't dead, or its machine has kept answering.
+// MachineRuns reports whether the containers of a cell probably work: either the cell isn't dead, or the machine has
+// kept answering.
 func (p *Presence) MachineRuns(cell string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,14 +88,15 @@ func (p *Presence) MachineRuns(cell string) bool {
 }
 
 // SeenDead reports whether a cell has died, and this node has reached a majority of the brains ever since. Otherwise
-// it may have been this node that was cut off, and the cell may be back in a moment.
+// this node itself may have been cut off, and the cell may be back in a moment.
 func (p *Presence) SeenDead(cell string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.seenDead[cell]
 }
 
-// Changed returns a channel that is closed when the results of the other methods may have changed. Call it before them.
+// Changed returns a channel that is closed when the results of the other methods may have changed. Call Changed before
+// these methods.
 func (p *Presence) Changed() <-chan struct{} { return p.changed.Changed() }
 
 // A watch is the state of Run.
@@ -149,8 +153,9 @@ func (p *Presence) Run(ctx context.Context) error {
 	}
 }
 
-// followBrains reports whether this node is cut off from the majority of the brains. Unless it leads, it also forgets
-// which cells flap: each leader counts for itself, and what a standby saw may have been its own fault.
+// followBrains reports whether this node is cut off from the majority of the brains. A node that doesn't lead also
+// forgets which cells flap: each leader counts for itself, and an absence that a standby saw may have been the
+// standby's own fault.
 func (w *watch) followBrains(members []Member) (cutOff bool) {
 	if w.Brains == nil {
 		return false
@@ -257,7 +262,7 @@ func (w *watch) knock(ctx context.Context, members []Member, now time.Time) (wai
 		if err != nil || !due {
 			continue
 		}
-		// Now it's only about its containers. They are gone if the tunnel is, as after `lattice down`.
+		// Only the containers matter now. These are gone if the tunnel is, as after `lattice down`.
 		if a.dead || a.left {
 			to = netip.AddrPortFrom(cmp.Or(w.PrivateAddress(m.Meta.Cell), to.Addr()), to.Port())
 		}

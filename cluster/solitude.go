@@ -6,11 +6,13 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// memberlist wakes up twelve times a second, even if there is nobody to talk to, and its timers can't be turned on later.
-// So a node begins with a list that has no timers and hears nothing, and replaces it just before its first contact with
-// anybody. Nothing is lost by that: the list only knows this node, and no other node has heard of it.
+// memberlist wakes up twelve times a second, even if there is nobody to talk to, and the timers can't be turned on
+// later. So a node begins with a list that has no timers and hears nothing, and replaces that list just before the
+// first contact with anybody. Nothing is lost by that: the list only knows this node, and no other node has heard of
+// this node.
 
-// endSolitude replaces the first list by one that gossips, unless that has happened. It reports whether a list is listening.
+// endSolitude replaces the first list with a list that gossips, unless that has happened, and reports whether a list is
+// listening.
 func (c *Cluster) endSolitude() bool {
 	if !c.list.Load().solitary {
 		return true

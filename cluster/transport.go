@@ -20,7 +20,7 @@ import (
 	"lattice/internal/ratelimit"
 )
 
-// maxStreamBytes limits what a connection can send. memberlist keeps all of it in memory before it checks the key,
+// maxStreamBytes limits how much a connection can send. memberlist keeps everything in memory before checking the key,
 // and would accept 20 MiB. The state of a node has at most about 600 bytes.
 const maxStreamBytes = 2 << 20
 
@@ -41,7 +41,7 @@ type limitedTransport struct {
 	closed  chan struct{}
 }
 
-// newTransport opens the ports of cfg. If cfg has none, it chooses one and sets it.
+// newTransport opens the ports of cfg. If cfg has no port, a free port is chosen and stored in cfg.
 func newTransport(network netstack.Network, cfg *memberlist.Config) (*limitedTransport, error) {
 	t := &limitedTransport{
 		net: network, log: cfg.Logger,
@@ -82,8 +82,8 @@ func (t *limitedTransport) listen(ip string, port int) (err error) {
 
 func (t *limitedTransport) addr() *net.TCPAddr { return t.tcp.Addr().(*net.TCPAddr) }
 
-// passOn begins to pass incoming connections and packets on, until Shutdown. It calls listening before each, and drops it
-// if that returns false.
+// passOn begins to pass incoming connections and packets on, until Shutdown. Each connection or packet is dropped
+// unless listening returns true.
 func (t *limitedTransport) passOn(listening func() bool) {
 	go t.passStreams(listening)
 	go t.passPackets(listening)
@@ -134,7 +134,8 @@ func (t *limitedTransport) pauseAfter(err error) {
 	time.Sleep(receiveRetryDelay)
 }
 
-// FinalAdvertiseAddr implements memberlist.Transport. ip defaults to the bound address, or else to the host's private one.
+// FinalAdvertiseAddr implements memberlist.Transport. ip defaults to the bound address, or else to the host's private
+// address.
 func (t *limitedTransport) FinalAdvertiseAddr(ip string, port int) (_ net.IP, _ int, err error) {
 	if ip == "" {
 		ip, port = t.addr().IP.String(), t.addr().Port

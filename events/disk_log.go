@@ -20,10 +20,9 @@ const (
 	maxRecord = 256 << 10 // longest line that can be read, in bytes
 )
 
-// A diskLog is a directory of segments: files with one event a line, named by a
-// sequence number that had been reached when they were created. Only the last one
-// is written to, and compaction replaces the others. A diskLog is not safe for
-// concurrent use.
+// A diskLog is a directory of segments: files with an event on each line, each named after the sequence number reached
+// at the time of creation. Only the last segment is written to, and compaction replaces the others. A diskLog is not
+// safe for concurrent use.
 type diskLog struct {
 	dir       string
 	limit     int64    // see Limits.Bytes
@@ -120,7 +119,7 @@ func readSegment(path string, add func(app.Event)) (damaged int, whole int64, er
 	}
 }
 
-// append writes events: all of them, or none if it returns an error.
+// append writes all the events, or writes nothing and returns an error.
 func (d *diskLog) append(es []app.Event) error {
 	if err := d.open(es[0].Seq); err != nil {
 		return err
@@ -148,8 +147,7 @@ func encode(w io.Writer, es []app.Event) error {
 	return nil
 }
 
-// open opens the last segment for writing. If there is none, it creates one for
-// the sequence number next.
+// open opens the last segment for writing, or creates the first segment for the sequence number next.
 func (d *diskLog) open(next uint64) (err error) {
 	if d.file != nil {
 		return nil

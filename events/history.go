@@ -12,12 +12,12 @@ import (
 // bytesPerWeight is how many bytes of a message count like another event.
 const bytesPerWeight = 256
 
-// A history is the events that are kept. Each event has an owner: the user who caused it, or else its
-// project, or else the cluster. An owner at its limit loses its own events. Only if all together are at
-// theirs does one owner displace another, and then it's the one with the most that loses.
+// A history holds the events that are kept. Each event has an owner: the user who caused the event, or else the
+// project, or else the cluster. An owner that reaches the per-owner limit loses its own events. Owners only displace
+// each other when the total limit is reached, and then the owner with the most events loses.
 //
-// An owner loses the oldest event of the kind of which it has the most. So a crash loop doesn't erase a
-// failed rollout, and users can't hide that they removed an app by logging in again and again.
+// The evicted event is the oldest of the owner's most frequent kind. So a crash loop doesn't erase a failed rollout,
+// and users can't hide the removal of an app by logging in again and again.
 type history struct {
 	limits  Limits
 	entries []*entry // by Seq
@@ -31,7 +31,7 @@ type history struct {
 // A position is the place of an event in the history.
 type position struct {
 	seq   uint64
-	count uint64 // of the events up to it, including evicted ones; unlike seq, it has no gaps
+	count uint64 // the number of events so far, including evicted events; unlike seq, has no gaps
 }
 
 type entry struct {

@@ -1,8 +1,7 @@
-// Package events is the brain's event journal. It keeps the latest events of
-// each user and each project in memory, to be queried and followed, and on disk,
-// so that they survive a crash of the brain. Emitting an event never blocks.
+// Package events is the brain's event journal. The journal keeps the latest events of each user and each project in
+// memory, to be queried and followed, and on disk, to survive a crash of the brain. Emitting an event never blocks.
 //
-// Begin with Journal. history.go decides which events are kept, and replication.go copies them to other brains.
+// Begin with Journal. history.go decides which events are kept, and replication.go copies events to other brains.
 package events
 
 import (
@@ -18,12 +17,11 @@ import (
 	"lattice/internal/notify"
 )
 
-// Limits limits the size of a Journal. Beyond them, the oldest events are
-// deleted.
+// Limits bounds the size of a Journal. When a limit is exceeded, the oldest events are deleted.
 type Limits struct {
 	Events int   // of each user and each project; a long event counts like several
 	Total  int   // of all together
-	Bytes  int64 // on disk; beyond this, and twice the size of what is kept, deleted events are removed from it
+	Bytes  int64 // deleted events are purged from disk once the size exceeds both this and twice the kept events
 }
 
 // DefaultLimits are the limits used for zero fields of Limits.
@@ -43,7 +41,7 @@ const (
 	syncInterval = time.Second
 )
 
-// A Journal stores events. It is safe for concurrent use.
+// A Journal stores events, and is safe for concurrent use.
 type Journal struct {
 	log  *slog.Logger
 	disk *diskLog // used by Run only
@@ -58,9 +56,8 @@ type Journal struct {
 	changed notify.Broadcast
 }
 
-// Open opens the journal in the directory dir, and creates it if necessary. An
-// incomplete last line, left by a crash, is removed. Zero fields of l default
-// to DefaultLimits. Nothing is written to disk before Run.
+// Open opens or creates the journal in the directory dir. An incomplete last line, left by a crash, is removed. Zero
+// fields of l default to DefaultLimits. Nothing is written to disk before Run.
 func Open(dir string, l Limits, log *slog.Logger) (*Journal, error) {
 	l = Limits{cmp.Or(l.Events, DefaultLimits.Events), cmp.Or(l.Total, DefaultLimits.Total), cmp.Or(l.Bytes, DefaultLimits.Bytes)}
 	d, err := openDiskLog(dir, l.Bytes)
@@ -82,7 +79,7 @@ func Open(dir string, l Limits, log *slog.Logger) (*Journal, error) {
 	return j, nil
 }
 
-// Emit adds an event. It sets Seq, and At if that is zero. It never blocks.
+// Emit adds an event without blocking. Seq is assigned by the journal, and At defaults to the current time.
 func (j *Journal) Emit(e app.Event) {
 	if e.At.IsZero() {
 		e.At = time.Now()
@@ -140,11 +137,9 @@ func (j *Journal) tail(q app.EventQuery) []app.Event {
 	return found
 }
 
-// Follow calls fn with the events that Tail returns, and then with new events
-// as they are emitted. It returns the error of fn, or nil when ctx is done. A
-// slow fn delays no one else: events that were evicted before it could read
-// them are replaced by one of kind app.EventsLost. The same happens if q.Since
-// refers to an evicted event.
+// Follow calls fn with the events that Tail returns, and then with newly emitted events. The result is the error of fn,
+// or nil when ctx is done. A slow fn delays nobody else: events that were evicted before being read are replaced by an
+// event of kind app.EventsLost. The same happens if q.Since refers to an evicted event.
 func (j *Journal) Follow(ctx context.Context, q app.EventQuery, fn func([]app.Event) error) error {
 	next, pos := j.start(q)
 	for ctx.Err() == nil {
@@ -186,7 +181,7 @@ func (j *Journal) start(q app.EventQuery) (first []app.Event, pos position) {
 	return first, position{j.seq, j.kept.added}
 }
 
-// lostEvent returns an event that replaces all evicted ones up to seq.
+// lostEvent returns an event that replaces all evicted events up to seq.
 func lostEvent(seq uint64) app.Event {
 	return app.Event{Seq: seq, At: time.Now().UTC(), Kind: app.EventsLost, Index: app.NoIndex, Message: "earlier events are not kept any more"}
 }

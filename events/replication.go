@@ -11,7 +11,7 @@ import (
 
 const (
 	maxWaiting = 1000             // events that are emitted during a pause, and kept for Resume
-	maxWait    = 10 * time.Second // Resume drops older ones: another brain has led meanwhile, and seen the same
+	maxWait    = 10 * time.Second // Resume drops older events: another brain has led meanwhile, and seen the same
 )
 
 type waitingEvent struct {
@@ -26,7 +26,7 @@ func (j *Journal) Last() uint64 {
 	return j.seq
 }
 
-// Export calls fn with the events after a sequence number. If follow is set, it goes on with new events, and only
+// Export calls fn with the events after a sequence number. If follow is set, Export continues with new events, and only
 // returns with the error of fn or ctx.
 func (j *Journal) Export(ctx context.Context, after uint64, follow bool, fn func([]app.Event) error) error {
 	for pos := (position{seq: after}); ; {
@@ -59,15 +59,15 @@ func (j *Journal) Import(all []app.Event) {
 	}
 }
 
-// Pause makes emitted events wait for Resume, so that they take no numbers while another brain leads.
+// Pause holds emitted events back until Resume, so that no sequence numbers are used while another brain leads.
 func (j *Journal) Pause() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.paused = true
 }
 
-// NextFloor returns a number for Resume that is beyond all that the last leader can have used. last is what that
-// one has passed to Resume, or 0.
+// NextFloor returns a sequence number for Resume that is beyond any that the previous leader can have used. last is the
+// number that the previous leader passed to Resume, or 0.
 func (j *Journal) NextFloor(last uint64) uint64 { return max(j.Last(), last) + seqGap }
 
 // Resume ends a Pause, and adds the events that were emitted shortly before. New events get numbers above floor.

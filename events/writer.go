@@ -10,9 +10,8 @@ import (
 	"lattice/internal/backoff"
 )
 
-// Run writes events to disk until ctx is done, and then writes the remaining
-// ones. If writing fails it retries, while the journal keeps working in memory.
-// Run can be called only once.
+// Run writes events to disk until ctx is done, and then flushes the remaining events. Failed writes are retried, while
+// the journal keeps working in memory. Run can be called only once.
 func (j *Journal) Run(ctx context.Context) error {
 	w := writer{j: j, pos: j.opened}
 	defer w.close()

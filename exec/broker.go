@@ -1,10 +1,9 @@
-// Package exec is the brain's side of 'ltc exec', 'ltc ssh', file copies and port
-// forwarding. All of them are sessions in a container. The brain can't connect to cells,
-// so a Broker announces a session to its cell, and the cell connects back. The Broker
-// joins the two connections, ends sessions whose user or cell is gone, and emits events.
+// Package exec is the brain's side of 'ltc exec', 'ltc ssh', file copies and port forwarding, all of which are sessions
+// in a container. The brain can't connect to cells, so a Broker announces a session to the cell, and the cell connects
+// back. The Broker joins the two connections, ends sessions whose user or cell is gone, and emits events.
 //
-// Start reading at Broker.Open. Package cells/exec is the other end, exec/sshd serves
-// SSH clients. The connections themselves are set up by package api.
+// Start reading at Broker.Open. Package cells/exec is the other end, and exec/sshd serves SSH clients. The connections
+// themselves are set up by package api.
 package exec
 
 import (
@@ -32,8 +31,8 @@ const (
 
 // Config of a Broker. All fields but Emit are required.
 type Config struct {
-	// Cells returns all cells. CellsChanged returns a channel that is closed when
-	// they change; get it before calling Cells.
+	// Cells returns all cells. CellsChanged returns a channel that is closed at the next change; get the channel before
+	// calling Cells.
 	Cells        func() []app.Cell
 	CellsChanged func() <-chan struct{}
 	Emit         func(app.Event) // may be nil
@@ -104,9 +103,8 @@ func (b *Broker) endOnDeadCells() {
 	}
 }
 
-// Open starts a session and returns once its cell has connected. ctx bounds the start,
-// in the whole session: when in is done, the session ends with its cause as the error.
-// The caller must Close it.
+// Open starts a session and returns once the cell has connected. ctx bounds only the start. The context in bounds the
+// whole session, which ends with that context's cause as the error. The caller must close the session.
 func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error) {
 	if kind := o.Request.Kind; o.Target.AtRest() && kind != sessions.KindRead && kind != sessions.KindWrite {
 		return nil, notRunningError(o.Target)
@@ -229,8 +227,8 @@ func (b *Broker) CheckPending(cell, id string) error {
 	return fmt.Errorf("no session is waiting for this connection: %w", app.ErrNotFound)
 }
 
-// Connect hands the cell's connection to the session and returns when the session is
-// over. It ends when in is done, with its cause as the error.
+// Connect hands the cell's connection to the session and returns when the session is over. When the context in is done,
+// the session ends with that context's cause as the error.
 func (b *Broker) Connect(in context.Context, cell, id string, link sessions.Conn) error {
 	b.mu.Lock()
 	s, ok := b.open[id]

@@ -15,7 +15,7 @@ import (
 	"lattice/internal/backoff"
 )
 
-// UploadSource sends the configuration and the source of a build to the builder in its container.
+// UploadSource sends the configuration and the source of a build to the builder in the build's container.
 func (b *Broker) UploadSource(ctx context.Context, target app.Instance, order app.BuilderConfig, source io.Reader) error {
 	link, err := b.dialBuilder(ctx, target)
 	if err != nil {
@@ -58,8 +58,7 @@ func (b *Broker) dialBuilder(ctx context.Context, target app.Instance) (sessions
 	}
 }
 
-// upload sends all of r. It returns an error if the other side doesn't confirm
-// it.
+// upload sends all of r, and returns an error if the other side doesn't confirm receipt.
 func upload(link sessions.Conn, r io.Reader) error {
 	sent := make(chan error, 1)
 	go func() {

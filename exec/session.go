@@ -13,8 +13,7 @@ import (
 	"lattice/app/sessions"
 )
 
-// A Session is one end of a connection to a program or port in a container. It
-// implements sessions.Conn.
+// A Session is the brain's end of a connection to a program or port in a container. Session implements sessions.Conn.
 type Session struct {
 	broker    *Broker
 	order     sessions.Spec
@@ -81,7 +80,7 @@ func (s *Session) Send(ch sessions.Channel, data []byte) error {
 	return nil
 }
 
-// Close ends the session and kills its program if it is still running.
+// Close ends the session and kills the program, if still running.
 func (s *Session) Close() error {
 	if !s.closing.Swap(true) {
 		s.finish()

@@ -8,9 +8,9 @@ import (
 	"lattice/app"
 )
 
-// FindInstance returns the instance of an app with that index or, for app.NoIndex, the
-// first running one, or else a Compose service's container without a process, which only allows copies. If there
-// is none, the error says what state the app is in.
+// FindInstance returns the app's instance with the given index. For app.NoIndex, the result is the first running
+// instance, or else a Compose service's container without a process, which only allows copies. If no instance
+// qualifies, the error describes the app's state.
 func FindInstance(st app.Status, index int) (app.Instance, error) {
 	name := st.App.Name
 	if index != app.NoIndex && !slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Index == index }) {

@@ -54,7 +54,7 @@ func (a *appLog) lines() uint64 {
 	return e.Before + e.Lines
 }
 
-// lastID returns the ID of the app's last line, or 0 if it never had one.
+// lastID returns the ID of the app's last line, or 0 if there never was a line.
 func (a *appLog) lastID() uint64 {
 	if len(a.extents) == 0 {
 		return a.state.DeletedID
@@ -80,7 +80,7 @@ func (s *Store) grow(a *appLog, bytes int64) {
 	s.stats.Bytes += bytes
 }
 
-// write adds the lines of b to the head, or seals it with them if it gets full.
+// write adds the lines of b to the head, and seals the head when full.
 func (s *Store) write(a *appLog, b *builder) error {
 	blocks, head := a.split()
 	if head.size+int64(len(b.text)+len(b.meta)) >= blockBytes {
@@ -124,7 +124,7 @@ func (s *Store) seal(a *appLog, b *builder) error {
 				}
 			}
 			both.text, both.meta = append(both.text, b.text...), append(both.meta, b.meta...)
-			both.checkpoints = append(both.checkpoints, b.checkpoints...) // the later one counts
+			both.checkpoints = append(both.checkpoints, b.checkpoints...) // the later checkpoint counts
 			both.extend(b.summary)
 			b = both
 		}
@@ -153,7 +153,7 @@ func blockExtent(h header, file uint64, offset int64) extent {
 	return extent{h.summary, segmentFile, file, offset, h.size(), offset + h.filterOffset(), int64(h.filterBytes)}
 }
 
-// read adds the lines of e to b. It may leave out those up to the ID after.
+// read adds the lines of e to b. Lines up to the ID after may be left out.
 func (b *builder) read(path string, e extent, after uint64) error {
 	if e.size == 0 {
 		return errDamaged

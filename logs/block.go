@@ -30,7 +30,7 @@ var errDamaged = errors.New("damaged block")
 // A summary describes consecutive lines of an app. Times are nanoseconds since 1970.
 type summary struct {
 	FirstID, LastID      uint64
-	Before, Lines        uint64 // number of all earlier lines of the app, and of these
+	Before, Lines        uint64 // the number of the app's lines before this block, and in this block
 	MinAt, MaxAt         int64
 	MinSortAt, MaxSortAt int64
 }
@@ -74,8 +74,8 @@ func (h header) put(block []byte) {
 	le.PutUint32(block, crc32.ChecksumIEEE(block[4:h.filterOffset()]))
 }
 
-// parseHeader returns the header at the beginning of p, without verifying its
-// checksum. It returns false if the block isn't within room bytes.
+// parseHeader returns the header at the beginning of p, without verifying the checksum. The result is false if the
+// block isn't within room bytes.
 func parseHeader(p []byte, room int64) (header, bool) {
 	if len(p) < headerBytes || le.Uint32(p[4:]) != blockVersion {
 		return header{}, false
@@ -181,8 +181,7 @@ func (b *builder) decode(p []byte, after uint64) error {
 	return nil
 }
 
-// notice returns a line of the Store itself, which stands for n lines that it
-// no longer has. It has no GUID, and its Seq is n.
+// notice returns a line of the Store itself, which stands for n lost lines. The notice has no GUID, and its Seq is n.
 func notice(name string, n uint64, at int64, text string) app.LogLine {
 	return app.LogLine{App: name, Seq: n, At: fromUnixNano(at), Stream: app.Platform, Source: app.SourceLog, Text: text}
 }

@@ -6,11 +6,10 @@ import (
 	"sync"
 )
 
-// Each compressed block has a Bloom filter of the n-grams of its text, so that a
-// search can skip it without decompressing it. 3-grams serve short words;
-// 5-grams serve numbers and IDs, of which a block has nearly all 3-grams; 8-grams
-// serve short numbers between common words. An n-gram sets one bit, and the case
-// of ASCII letters doesn't count.
+// Each compressed block has a Bloom filter of the n-grams of the text, so that a search can skip the block without
+// decompressing. 3-grams serve short words; 5-grams serve numbers and IDs, of which a block has nearly all 3-grams;
+// 8-grams serve short numbers between common words. An n-gram sets one bit, and the case of ASCII letters doesn't
+// count.
 const (
 	bloomLog  = 18
 	bloomBits = 1 << bloomLog // at most; smaller filters use the low bits of a hash

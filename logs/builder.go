@@ -10,10 +10,9 @@ import (
 
 // A builder holds the lines of a block, uncompressed.
 //
-// The texts are kept apart, each with a newline, so that they can be searched in
-// one piece. meta has a varint for each line: 1 + 2 × its length, plus 1 if it's
-// Partial. A 0 begins a run of lines with consecutive IDs and Seqs that differ
-// in nothing else, and is followed by the fields of the first.
+// The texts are kept apart, each with a newline, for searching as a whole. meta has a varint for each line: 1 + 2 × the
+// length, plus 1 if Partial. A 0 begins a run of lines with consecutive IDs and Seqs that differ in nothing else, and
+// is followed by the fields of the first.
 type builder struct {
 	summary
 	text, meta  []byte
@@ -99,7 +98,7 @@ func appendNumbers(p []byte, numbers ...uint64) []byte {
 
 func appendText(p []byte, s string) []byte { return append(appendNumbers(p, uint64(len(s))), s...) }
 
-// A decoder reads what appendNumbers and appendText wrote. It ends at anything else.
+// A decoder reads the output of appendNumbers and appendText, and stops at anything else.
 type decoder struct{ rest []byte }
 
 func (d *decoder) number() uint64 {
@@ -111,7 +110,7 @@ func (d *decoder) number() uint64 {
 	return v
 }
 
-// text returns the next string. It allocates none if that equals likely.
+// text returns the next string, without allocating if the string equals likely.
 func (d *decoder) text(likely string) string {
 	n := d.number()
 	p := d.rest[:min(n, uint64(len(d.rest)))]

@@ -22,9 +22,9 @@ type cursor struct {
 	checkpoint
 	app       *appLog
 	seq       uint64 // of the last line or piece; 0 if there is none
-	recovered bool   // it was read from disk, and the sender may not know it
+	recovered bool   // read from disk, and possibly unknown to the sender
 	used      time.Time
-	sender    string // the cell that it belongs to, see senders.go; empty: none yet
+	sender    string // the cell that owns the cursor, if any; see senders.go
 
 	unfinished [3]unfinishedLine // by streamIndex
 }
@@ -78,8 +78,8 @@ func (c *cursor) accept(l *app.LogLine, b *builder, now int64) {
 	}
 }
 
-// add adds l to b. A line is sorted by its time, but neither before the previous
-// line of its container nor after its arrival, whatever the cell's clock does.
+// add adds l to b. A line is sorted by time, but neither before the container's previous line nor after the time of
+// arrival, whatever the cell's clock does.
 func (c *cursor) add(l *app.LogLine, b *builder, now int64) {
 	c.SortAt = max(c.SortAt, min(unixNano(l.At), now))
 	b.add(l, c.SortAt)

@@ -8,14 +8,13 @@ import (
 	"lattice/internal/notify"
 )
 
-// Follow calls fn with the lines after q.Position that q selects, in the order
-// of their IDs, and with new ones as they arrive. So it continues a Search with
-// the same q without a gap or a duplicate. The apps need not exist yet. fn may
-// keep the slice. Follow only returns with an error, of the same kinds as Search.
+// Follow calls fn with the lines after q.Position that q selects, in the order of their IDs, and then with each new
+// line. Follow therefore continues a Search with the same q without a gap or a duplicate. The apps need not exist yet.
+// fn may keep the slice. Follow only returns with an error, of the same kinds as Search.
 //
-// A slow fn delays no one else. Lines that were deleted before it got them are
-// replaced by one of app.SourceLog without a GUID. Its Seq is their number, or
-// 0 if they were deleted before the call.
+// A slow fn delays no other reader or writer. Lines that were deleted before reaching fn are replaced by a line with
+// source app.SourceLog and no GUID. That line's Seq is the number of deleted lines, or 0 if the deletion happened
+// before the call.
 func (s *Store) Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLine) error) error {
 	m, err := newMatcher(q.LogFilter)
 	if err != nil {
@@ -87,7 +86,7 @@ func (s *Store) removeFollower(f *follower) {
 	delete(s.followers, f)
 }
 
-// unreadBy moves f to the end, and returns the lines up to there, and notices about deleted ones.
+// unreadBy moves f to the end, and returns the lines up to there, and notices about deleted lines.
 func (s *Store) unreadBy(f *follower, m *matcher) (sc *scan, missed []app.LogLine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +97,7 @@ func (s *Store) unreadBy(f *follower, m *matcher) (sc *scan, missed []app.LogLin
 		}
 		first := len(sc.spans)
 		if sc.add(a, f.position); len(sc.spans) > first && read > sc.spans[first].Before {
-			sc.spans[first].Lines -= read - sc.spans[first].Before // they aren't missing if it's deleted
+			sc.spans[first].Lines -= read - sc.spans[first].Before // lines already read aren't missing if the span is deleted
 		}
 	}
 	f.position, f.reading, f.unread = s.last, f.unread, map[*appLog]uint64{}

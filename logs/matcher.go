@@ -21,9 +21,9 @@ type matcher struct {
 	app.LogFilter
 	since, until int64
 	grep         *regexp.Regexp // nil: any text
-	required     []anyOf        // what every matching text contains; much faster to check
-	literals     []*literal     // all of those
-	folds        bool           // some of those ignore case
+	required     []anyOf        // the literals that every matching text contains; much faster to check
+	literals     []*literal     // all literals in required
+	folds        bool           // some literals ignore case
 }
 
 // anyOf are literals of which a text must contain one.
@@ -180,8 +180,8 @@ func (m *matcher) each(b *builder, wanted func(*entry) bool, fn func(*entry)) er
 	})
 }
 
-// indexOrEnd returns the index of sub in text, or len(text). Unlike bytes.Index, which
-// looks for the first byte of sub, it looks for the one that is rarest in a sample.
+// indexOrEnd returns the index of sub in text, or len(text). Unlike bytes.Index, which looks for the first byte of sub,
+// indexOrEnd looks for the byte that is rarest in a sample.
 func indexOrEnd(text, sub []byte) int {
 	sample := text[:min(len(text), 2048)]
 	if i := bytes.Index(sample, sub); i >= 0 {

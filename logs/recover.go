@@ -77,9 +77,8 @@ func (s *Store) recoverSegment(a *appLog, e extent) error {
 	return nil
 }
 
-// recoverHead reads a head, or removes it unless it continues the segments. Then
-// either they have its lines, or their end was lost, and the cells have to send
-// everything from there again.
+// recoverHead reads a head, or removes a head that doesn't continue the segments. In that case, either the segments
+// have the head's lines, or their end was lost, and the cells have to send everything from there again.
 func (s *Store) recoverHead(a *appLog, head extent) error {
 	data, err := os.ReadFile(a.path(head))
 	if err != nil {

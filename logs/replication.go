@@ -11,18 +11,18 @@ import (
 	"lattice/internal/notify"
 )
 
-// How one Store becomes a copy of another. Lines keep their IDs, so a position in one is valid in the other. Lines that
-// two leaders have both received from a cell are recognized by their GUID and Seq.
+// How a Store becomes a copy of another. Lines keep their IDs, so a position is valid in both stores. Lines that two
+// leaders have both received from a cell are recognized by their GUID and Seq.
 
 const (
 	// exportOverlap is how far before the end of a copy an export begins. A former leader's last lines can have higher
-	// IDs than the next one's first, if their clocks differ.
+	// IDs than the next leader's first, if their clocks differ.
 	exportOverlap = time.Minute
 	// exportPause is the least time between two rounds of an export, so that lines are sent in batches.
 	exportPause = 20 * time.Millisecond
 )
 
-// A Delta is a part of what Export sends and Import takes.
+// A Delta is a batch of changes that Export sends and Import applies.
 type Delta struct {
 	Lines     []app.LogLine
 	Forgotten map[string]uint64 // by app: the position of the last call of Forget
@@ -40,8 +40,8 @@ func (s *Store) Ends() map[string]uint64 {
 	return ends
 }
 
-// Export calls fn with what a Store with these Ends lacks. If follow is set, it goes on with new lines, and only
-// returns with the error of fn, ctx or the disk.
+// Export calls fn with the data that a Store with the given Ends lacks. If follow is set, Export continues with new
+// lines, and only returns with the error of fn, ctx or the disk.
 func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool, fn func(Delta) error) error {
 	everything, err := newMatcher(app.LogFilter{})
 	if err != nil {
@@ -80,8 +80,8 @@ func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool,
 	}
 }
 
-// unexported adds to sc what f hasn't sent, and moves f to the end. It returns notices for deleted lines, and what must
-// be sent after the lines.
+// unexported adds to sc the lines that f hasn't sent, and moves f to the end. The results are notices for deleted
+// lines, and the marks that must be sent after the lines.
 func (s *Store) unexported(f *follower, sc *scan, ends map[string]uint64, overlap uint64) (missed []app.LogLine, marks Delta) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,7 +108,7 @@ func (s *Store) unexported(f *follower, sc *scan, ends map[string]uint64, overla
 	return missed, marks
 }
 
-// Import adds what Export on another Store has sent, except for the lines that s has already.
+// Import adds a Delta from another Store's Export, except for the lines that s has already.
 func (s *Store) Import(d Delta) error {
 	if err := s.appendAll("", d.Lines, (*cursor).copy); err != nil {
 		return err
@@ -128,7 +128,7 @@ func (s *Store) Import(d Delta) error {
 	return nil
 }
 
-// copy adds a line of another Store to b, with its ID if that's still free. It is accept for Import.
+// copy adds a line of another Store to b, keeping the ID if still free. copy is the acceptFunc for Import.
 func (c *cursor) copy(l *app.LogLine, b *builder, now int64) {
 	last := max(c.app.lastID(), b.LastID)
 	b.nextID = max(l.ID, last+1)
@@ -143,7 +143,7 @@ func (c *cursor) copy(l *app.LogLine, b *builder, now int64) {
 }
 
 // Pause makes Append fail with app.ErrNoLeader, and Follow and Wait wait, until Resume is called. Cells then keep their
-// lines while s gets earlier ones from other brains.
+// lines while s gets earlier lines from other brains.
 func (s *Store) Pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 // Retention says how much a Store keeps. The oldest lines are deleted first, a
 // segment at a time. Zero fields take their value from DefaultRetention.
 type Retention struct {
-	Age        time.Duration // since a line arrived; it's deleted up to an eighth of that later
+	Age        time.Duration // the time from a line's arrival to its deletion, which may come up to an eighth later
 	AppBytes   int64         // on disk, for each app
 	TotalBytes int64         // on disk; the largest log of the project with the most is shortened first
 }
@@ -36,8 +36,8 @@ const (
 
 	reserveBytes = 1 << 20 // by which logs may grow on a disk that is nearly full
 
-	// resendAge is the age up to which we rely on cells to send lines again after
-	// a power failure. Older ones must stay on disk while they are compressed.
+	// resendAge is the age up to which we rely on cells to send lines again after a power failure. Older lines must
+	// stay on disk while being compressed.
 	resendAge = 10 * time.Second
 
 	// The cursor of deleted lines is kept until no cell has asked for it for
@@ -48,15 +48,15 @@ const (
 	stateFile = "state.json"
 )
 
-// state is what an app's log remembers of deleted lines.
+// state is an app log's record of deleted lines.
 type state struct {
 	Deleted   uint64 `json:"deleted"`    // number of lines
-	DeletedID uint64 `json:"deleted_id"` // of the last one
-	DeletedAt int64  `json:"deleted_at"` // their latest time, in nanoseconds since 1970
+	DeletedID uint64 `json:"deleted_id"` // the ID of the last deleted line
+	DeletedAt int64  `json:"deleted_at"` // the latest time of a deleted line, in Unix nanoseconds
 	Reason    string `json:"reason"`
 
 	Forgotten      uint64 `json:"forgotten"`       // lines up to this ID are of a former app with this name
-	ForgottenLines uint64 `json:"forgotten_lines"` // their number
+	ForgottenLines uint64 `json:"forgotten_lines"` // the number of forgotten lines
 
 	Cursors []checkpoint `json:"cursors"` // only in the file
 }
@@ -70,9 +70,8 @@ func (r Retention) endsSegment(e extent, now time.Time) bool {
 		now.Sub(arrival(e.file)) > r.Age/segmentsPerLog
 }
 
-// Forget hides the lines that an app has so far from searches. They are not
-// accepted again if a cell resends them. Those who follow the app still get
-// them, and Run deletes them afterwards.
+// Forget hides an app's existing lines from searches. These lines are not accepted again if resent by a cell. Current
+// followers of the app still get the lines, which Run deletes afterwards.
 func (s *Store) Forget(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +117,7 @@ func (s *Store) Run(ctx context.Context) error {
 	return nil
 }
 
-// prune deletes what an app no longer needs: lines, then cursors, then its directory.
+// prune deletes the data that an app no longer needs: lines, then cursors, then the directory.
 func (s *Store) prune(a *appLog, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,8 +161,8 @@ func (s *Store) enforceSizes(a *appLog) {
 	s.keepOutOfReserve()
 }
 
-// keepOutOfReserve lets new lines replace old ones while the disk is nearly full. Refusing them would leave
-// no logs of the very time when they're needed.
+// keepOutOfReserve lets new lines replace old lines while the disk is nearly full. Refusing new lines would leave no
+// logs of the very time when logs are needed.
 func (s *Store) keepOutOfReserve() {
 	if diskspace.Measure(s.dir).Room() > blockBytes {
 		s.fitted = s.stats.Bytes

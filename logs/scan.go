@@ -21,8 +21,8 @@ const (
 	readAhead  = 32      // blocks that a scan reads at once
 	batchBytes = 1 << 20 // of the lines that a reader gets at once, by entrySize
 
-	// maxSortBytes limits the lines that wait for earlier ones. Beyond it, only
-	// the order within each container is exact.
+	// maxSortBytes limits the lines that wait for earlier lines. Beyond this limit, only the order within each
+	// container is exact.
 	maxSortBytes = 128 << 20
 )
 
@@ -62,7 +62,7 @@ type span struct {
 	app     *appLog
 	after   uint64  // ID up to which its lines are left out
 	first   sortKey // no line of it comes before this
-	matched bool    // it was read, and has matching lines
+	matched bool    // the span was read, and has matching lines
 }
 
 // A scan merges the matching lines of spans.
@@ -136,8 +136,7 @@ func (sc *scan) run(ctx context.Context, o order, fn func(*entry) error) error {
 	return nil
 }
 
-// sorted returns the spans in the order in which they are needed, but the spans of
-// one app by their IDs.
+// sorted returns the spans in the order needed, but the spans of each app by their IDs.
 func (sc *scan) sorted(o order) []*span {
 	spans := slices.Clone(sc.spans)
 	if o == newestFirst {
@@ -155,8 +154,7 @@ func (sc *scan) sorted(o order) []*span {
 	return spans
 }
 
-// candidates returns the first n spans that their Bloom filters don't rule out,
-// and those after them.
+// candidates returns the first n spans that their Bloom filters don't rule out, and the remaining spans.
 func (sc *scan) candidates(spans []*span, n int) (found, rest []*span) {
 	var file *os.File // nil if it can't be opened, which load reports
 	defer func() { file.Close() }()
@@ -241,7 +239,7 @@ func (s *Store) extentStartingAt(a *appLog, id uint64) (extent, bool) {
 // lastKey comes after all lines.
 var lastKey = sortKey{math.MaxInt64, math.MaxInt64}
 
-// A mergeHeap has sorted lists, none of them empty, and first the one with the first line.
+// A mergeHeap holds sorted, non-empty lists, ordered by their first lines.
 type mergeHeap struct {
 	order order
 	lists [][]entry

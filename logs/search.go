@@ -9,13 +9,11 @@ import (
 	"lattice/app"
 )
 
-// Search calls fn with the latest n lines up to q.Position that q selects, or
-// with all if n < 0. They are sorted by time, oldest first; a container's lines
-// are always in the order in which it wrote them. fn may keep the slice.
+// Search calls fn with the latest n lines up to q.Position that q selects, or with all if n < 0. The lines are sorted
+// by time, oldest first; a container's lines are always in the order of writing. fn may keep the slice.
 //
-// If the search reaches back to lines that were deleted or are damaged, a line
-// of app.SourceLog without a GUID says so. The error is app.ErrInvalid for a bad
-// q.Grep, or comes from fn, ctx or the disk.
+// If the search reaches back to lines that were deleted or are damaged, a line of app.SourceLog without a GUID says so.
+// The error is app.ErrInvalid for a bad q.Grep, or comes from fn, ctx or the disk.
 func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
 	m, err := newMatcher(q.LogFilter)
 	if err != nil || n == 0 {
@@ -38,7 +36,7 @@ func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app
 	return sc.send(ctx, oldestFirst, from, fn)
 }
 
-// Tail returns the latest n lines of an app, as Search finds them.
+// Tail returns the latest n lines of an app, using Search.
 func (s *Store) Tail(ctx context.Context, name string, n int) (all []app.LogLine, err error) {
 	q := app.LogQuery{Apps: func(a string) bool { return a == name }, Position: s.Last()}
 	err = s.Search(ctx, q, n, func(lines []app.LogLine) error {
@@ -68,8 +66,8 @@ func (s *Store) history(q app.LogQuery, m *matcher) (sc *scan, deleted []app.Log
 
 var errEnough = errors.New("enough lines")
 
-// keepLatest reduces sc to the spans with its latest n lines. It returns the key
-// of the oldest of those, or the zero key if there are fewer.
+// keepLatest reduces sc to the spans with the latest n lines, and returns the key of the oldest such line, or the zero
+// key if there are fewer.
 func (sc *scan) keepLatest(ctx context.Context, n int) (sortKey, error) {
 	from := lastKey
 	err := sc.run(ctx, newestFirst, func(e *entry) error {

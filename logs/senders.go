@@ -7,13 +7,14 @@ import (
 	"lattice/app"
 )
 
-// Cells choose their GUIDs, and can learn those of other cells. If they shared a cursor, one line with a high Seq would make all
-// lines of another cell's container look like duplicates. So a cursor belongs to the first cell that uses it after Open, and the lines
-// of any other cell are stored under GUID@CELL. That loses no line, whichever of them is lying.
+// Cells choose their GUIDs, and can learn the GUIDs of other cells. If cells shared a cursor, a single line with a high
+// Seq would make all lines of another cell's container look like duplicates. So a cursor belongs to the first cell that
+// uses it after Open, and the lines of any other cell are stored under GUID@CELL. That loses no line, whichever cell is
+// lying.
 const senderSeparator = "@"
 
-// AppendFrom is Append for the lines of a cell, which can't move the cursors of other cells. It may change the GUIDs in lines.
-// The error is app.ErrInvalid if no container can have one of the GUIDs.
+// AppendFrom is like Append for the lines of a cell, and keeps that cell from moving the cursors of other cells. The
+// GUIDs in lines may be modified. The error is app.ErrInvalid if any GUID isn't valid for a container.
 func (s *Store) AppendFrom(cell string, lines []app.LogLine) error {
 	for i := range lines {
 		if !isValidGUID(lines[i].GUID) {

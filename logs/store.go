@@ -1,16 +1,15 @@
-// Package logs keeps the log lines of all apps on the brain's disk, to be
-// searched and followed live. Each app has a directory:
+// Package logs keeps the log lines of all apps on the brain's disk, to be searched and followed live. Each app has a
+// directory:
 //
-//	web.log/ID.seg      a segment: compressed blocks of lines, each with a Bloom filter of its text
-//	web.log/ID.head     the newest lines, uncompressed, until they are enough for a block
-//	web.log/state.json  what must be remembered of deleted lines
+//	web.log/ID.seg      a segment: compressed blocks of lines, each with a Bloom filter of the text
+//	web.log/ID.head     the newest lines, uncompressed, until there are enough for a block
+//	web.log/state.json  records about deleted lines
 //
-// ID is the ID of the file's first line. Files are only appended to, and deleted
-// as a whole. Only the headers of blocks are in memory.
+// ID is the ID of the file's first line. Files are only appended to, and deleted as a whole. Only the headers of blocks
+// are in memory.
 //
-// A block also says how far the log of each container was received. So after a
-// crash, cells send exactly those lines again that didn't reach the disk, and
-// no line has to wait for fsync.
+// A block also says how far the log of each container was received. So after a crash, cells resend exactly the lines
+// that didn't reach the disk, and no line has to wait for fsync.
 //
 // Begin with Store.Append, Store.Search and Store.Follow. replication.go copies the lines to other brains.
 package logs
@@ -29,8 +28,7 @@ import (
 	"lattice/app"
 )
 
-// A Store keeps the lines of all apps. It is safe for concurrent use. It holds
-// no files open, and needn't be closed.
+// A Store keeps the lines of all apps. A Store is safe for concurrent use, holds no files open, and needn't be closed.
 type Store struct {
 	dir  string
 	keep Retention
@@ -38,9 +36,8 @@ type Store struct {
 
 	builders sync.Pool
 
-	// mu guards what follows. It's held while one block is written, so that lines
-	// appear in the order of their IDs. Files are read without it, and the space
-	// of deleted ones is freed in the background.
+	// mu guards the fields below, and is held while a block is written, so that lines appear in the order of their IDs.
+	// Files are read without the lock, and the space of deleted files is freed in the background.
 	mu        sync.Mutex
 	opened    time.Time // or resumed
 	apps      map[string]*appLog
@@ -57,7 +54,7 @@ type Store struct {
 type Stats struct {
 	Bytes int64  // on disk
 	Lost  uint64 // notices about lost output of apps since Open
-	Err   error  // why the last write failed; nil: it didn't
+	Err   error  // the error of the last write, if any
 }
 
 const (
@@ -65,9 +62,8 @@ const (
 	maxNameBytes = 200
 )
 
-// Open opens the store in dir, which is created with the first line. It cuts off
-// incomplete writes. Damaged parts of files are logged, and readers get a notice
-// in their place.
+// Open opens the store in dir, which is created with the first line. Incomplete writes are cut off. Damaged parts of
+// files are logged, and readers get a notice in their place.
 func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 	d := DefaultRetention
 	s := &Store{
@@ -93,17 +89,16 @@ func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 	return s, nil
 }
 
-// Append writes lines, in order for each app. It skips duplicates, identified by
-// GUID and Seq. If there is a gap in the Seq of a GUID, it inserts a line with
-// the number of missing lines. After an error, such as a full disk, Cursors says
-// which lines must be sent again.
+// Append writes lines, in order for each app. Duplicates, identified by GUID and Seq, are skipped. If there is a gap in
+// the Seq of a GUID, Append inserts a line with the number of missing lines. After an error, such as a full disk,
+// Cursors says which lines must be sent again.
 //
-// Lines after a gap are ignored if their GUID is unknown, or if nobody has asked
-// for its cursor since Open: the cell assumes that this brain has the earlier
-// lines. It sees from Cursors that they are missing, and sends all in order.
+// Lines after a gap are ignored if their GUID is unknown, or if nobody has asked for that GUID's cursor since Open: the
+// cell assumes that this brain has the earlier lines. The cell then learns from Cursors that lines are missing, and
+// sends all in order.
 func (s *Store) Append(lines []app.LogLine) error { return s.appendNew("", lines) }
 
-// appendNew is Append for the lines of a cell, or with "" for those of the brain itself.
+// appendNew is Append for the lines of a cell, or with "" for the lines of the brain itself.
 func (s *Store) appendNew(cell string, lines []app.LogLine) error {
 	s.mu.Lock()
 	paused := s.resumed != nil
@@ -114,7 +109,7 @@ func (s *Store) appendNew(cell string, lines []app.LogLine) error {
 	return s.appendAll(cell, lines, (*cursor).accept)
 }
 
-// An acceptFunc adds a line to b if its cursor doesn't have it yet. now is in nanoseconds since 1970.
+// An acceptFunc adds a line to b unless the cursor shows the line to be a duplicate. now is in nanoseconds since 1970.
 type acceptFunc func(c *cursor, l *app.LogLine, b *builder, now int64)
 
 func (s *Store) appendAll(cell string, lines []app.LogLine, accept acceptFunc) error {
@@ -151,8 +146,8 @@ func blockLines(lines []app.LogLine) (n int) {
 	return n
 }
 
-// Last returns the position between the lines that exist and those to come. It
-// is never 0, and stays valid when the brain restarts.
+// Last returns the position between existing and future lines. The position is never 0, and stays valid when the brain
+// restarts.
 func (s *Store) Last() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +187,7 @@ func groupByApp(lines []app.LogLine) (groups [][]app.LogLine) {
 	return groups
 }
 
-// appendBlock writes lines of one app, all or none.
+// appendBlock atomically writes lines of a single app.
 func (s *Store) appendBlock(cell string, lines []app.LogLine, accept acceptFunc) error {
 	b := s.newBuilder()
 	defer s.builders.Put(b)

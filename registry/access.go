@@ -13,9 +13,9 @@ import (
 
 // A Caller is the authenticated sender of a request: a user, a build or a cell.
 type Caller struct {
-	app.Principal // a build has its task's name, and the rights of whoever started it
+	app.Principal // a build has the name of its task, and the rights of the user who started the build
 
-	Cell  string     // its ID, if the caller is a cell
+	Cell  string     // the cell's ID, if the caller is a cell
 	Build *app.Build // if the caller is a build
 }
 
@@ -31,8 +31,8 @@ const (
 	uploadResource
 )
 
-// A request is what a client asks for. Access is decided on this alone, and the library gets a path that is made from
-// it, so the two can't disagree about what is meant.
+// A request is the parsed form of a client's request. Both the access decision and the path for the library derive from
+// this value alone, so the two can't disagree.
 type request struct {
 	method string
 	what   resource
@@ -101,8 +101,8 @@ func (q request) isDelete() bool { return q.method == http.MethodDelete && q.wha
 
 func (q request) byDigest() bool { return digest.Digest(q.target).Validate() == nil }
 
-// authorize returns an app.ErrUnauthorized unless the caller has access to the repository of q. Which images it gets
-// from a repository of another registry also depends on its grants.
+// authorize returns an app.ErrUnauthorized unless the caller has access to the repository of q. Which images the caller
+// gets from a repository of another registry also depends on grants.
 func (c Caller) authorize(q request) error {
 	switch {
 	case q.what == apiRoot:
@@ -127,7 +127,7 @@ func (c Caller) authorize(q request) error {
 	return c.errOtherProject(c.Name)
 }
 
-// authorizeBuild lets a build push its own image, and pull what its user could run.
+// authorizeBuild lets a build push its own image, and pull any image that the build's user could run.
 func (c Caller) authorizeBuild(q request) error {
 	switch {
 	case q.what == repoList:

@@ -18,12 +18,14 @@ import (
 	"lattice/internal/atomicfile"
 )
 
-// sourcesRepo has the source code of apps, as images that consist of one blob. So they are copied to other brains and backed up
-// like config files. No client can use it, and its tags are only removed by DeleteSource.
+// sourcesRepo has the source code of apps, as images that consist of a single blob. So sources are copied to other
+// brains and backed up like config files. No client can use this repository, and the tags are only removed by
+// DeleteSource.
 const sourcesRepo = app.FilesRepo + "/sources"
 
-// SaveSource stores a file with source code under a name, which must be a valid tag. It returns when that is durable, and
-// with several brains on two of them. The file must have been synced, and must not be written to anymore.
+// SaveSource stores a file with source code under a name, which must be a valid tag. SaveSource returns when the source
+// is durable, which in a cluster with several brains means stored on two brains. The file must have been synced, and
+// must not be written to anymore.
 func (r *Registry) SaveSource(ctx context.Context, name, file string) error {
 	own := filepath.Join(r.incomingDir(), app.NewGUID())
 	defer os.Remove(own)           // gone already if it was stored
@@ -83,13 +85,14 @@ func (r *Registry) source(name string) (manifest digest.Digest, content blob, er
 	return manifest, image.Parts[0], nil
 }
 
-// SourceSize returns the size of a source in bytes, or 0 if there is none with that name.
+// SourceSize returns the size of a source in bytes, or 0 if the name is unknown.
 func (r *Registry) SourceSize(name string) int64 {
 	_, content, _ := r.source(name)
 	return content.Size
 }
 
-// OpenSource opens a source for reading. The error is fs.ErrNotExist if it's unknown, or no brain has it.
+// OpenSource opens a source for reading. The error is fs.ErrNotExist if the name is unknown or no brain has the
+// content.
 func (r *Registry) OpenSource(ctx context.Context, name string) (*os.File, error) {
 	_, content, err := r.source(name)
 	if err != nil {
@@ -101,7 +104,7 @@ func (r *Registry) OpenSource(ctx context.Context, name string) (*os.File, error
 	return os.Open(r.driver.file(blobPath(content.Digest)))
 }
 
-// CopySource gives a source a second name, which takes no more space. Its errors are those of OpenSource.
+// CopySource gives a source a second name, which takes no more space. The errors are the same as for OpenSource.
 func (r *Registry) CopySource(ctx context.Context, from, to string) error {
 	_, content, err := r.source(from)
 	if err != nil {
@@ -116,7 +119,7 @@ func (r *Registry) CopySource(ctx context.Context, from, to string) error {
 	return r.nameSource(ctx, to, content.Digest)
 }
 
-// DeleteSource deletes a source. It is no error if there is none with that name.
+// DeleteSource deletes a source. An unknown name is not an error.
 func (r *Registry) DeleteSource(ctx context.Context, name string) error {
 	manifest, _, err := r.source(name)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"lattice/app"
 )
 
-// changeAudited stores a manifest or deletes something, and emits an event however that ends. The uploads of layers have none,
-// because they change no image until a manifest names them.
+// changeAudited stores a manifest or deletes something, and emits an event whatever the result. The uploads of layers
+// emit no event, because only a manifest changes an image.
 func (r *Registry) changeAudited(w http.ResponseWriter, req *http.Request, who Caller, q request) {
 	if req.URL.Query().Has("dry_run") {
 		writeError(w, http.StatusBadRequest, "UNSUPPORTED", errors.New("the registry has no dry runs, so nothing was changed"))

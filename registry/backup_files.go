@@ -67,8 +67,9 @@ func BackupFiles(dir string, images bool) ([]string, error) {
 	return all, err
 }
 
-// NamedFiles is BackupFiles for one of several brains, whose disk may be behind the store. It returns the blobs of what st
-// names, and as MissingImages does, which of those images are incomplete. A registry makes the other files again.
+// NamedFiles is like BackupFiles for a member of a group of brains, whose disk may be behind the store. The results are
+// the blobs of the images named in st, and the incomplete images, as in MissingImages. A registry recreates the other
+// files.
 func NamedFiles(dir string, st table.Store, images bool) (files, missing []string, err error) {
 	c, err := openCatalog(st)
 	if err != nil {

@@ -18,12 +18,10 @@ const (
 	maxCommitDelay = 30 * time.Second // then they are committed in any case
 )
 
-// downloadBlob downloads a blob from the first source that has it, updates f on the way,
-// and commits the blob.
+// downloadBlob downloads a blob from the first source that has it, updates f on the way, and commits the blob.
 //
-// It bypasses the upload API of the distribution library and writes to its storage
-// directly. An upload would create many small files and sync each of them, the first
-// before a layer's first byte can arrive.
+// downloadBlob bypasses the upload API of the distribution library and writes to the storage directly. An upload would
+// create many small files and sync each file, the first before a layer's first byte can arrive.
 func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as puller, f *download) error {
 	if _, err := r.repository(ctx, x.localRepo()); err != nil { // validates the name, which becomes a path
 		return err
@@ -83,8 +81,8 @@ func writeDownload(to io.Writer, from io.Reader, f *download) error {
 	}
 }
 
-// waitUntilIdle waits until there are no downloads. Hashing and syncing a layer while others
-// arrive would slow down the cells that wait for those.
+// waitUntilIdle waits until there are no downloads. Hashing and syncing a layer while others arrive would slow down the
+// cells that wait for the other layers.
 func (r *Registry) waitUntilIdle(ctx context.Context, hurrying <-chan struct{}) {
 	r.lastReceived.Store(time.Now().UnixNano())
 	for latest := time.Now().Add(maxCommitDelay); ; {
@@ -102,8 +100,8 @@ func (r *Registry) waitUntilIdle(ctx context.Context, hurrying <-chan struct{}) 
 	}
 }
 
-// commitBlob verifies the digest of a file and makes it a blob of the repository. Clients
-// that were sent the file before have verified it themselves.
+// commitBlob verifies the digest of a file and stores the file as a blob of the repository. Clients that were sent the
+// file before have verified the digest themselves.
 func (r *Registry) commitBlob(ctx context.Context, repo string, from *os.File, want digest.Digest) error {
 	r.committing.Lock()
 	defer r.committing.Unlock()

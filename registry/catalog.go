@@ -33,7 +33,7 @@ const (
 type blob struct {
 	Digest digest.Digest `json:"digest"`
 	Size   int64         `json:"size,omitempty"`  // bytes; 0 if unknown
-	Alias  digest.Digest `json:"alias,omitempty"` // what a manifest calls it, if that is a digest of another algorithm
+	Alias  digest.Digest `json:"alias,omitempty"` // the blob's digest in a manifest that uses another algorithm
 }
 
 // An imageRecord says what a manifest needs, for a brain that doesn't have the manifest yet.
@@ -82,8 +82,8 @@ func (set imageSet) tagsByImage() map[string][]string {
 	return of
 }
 
-// A catalog has the images that were pushed or built, and their tags. It is in the store, so all brains agree on it. The
-// links with which the library finds them on the disk follow it: see disk.PutContent, and links.go.
+// A catalog has the images that were pushed or built, and their tags. The catalog is in the store, so all brains agree.
+// The links with which the library finds images on the disk follow the catalog: see disk.PutContent, and links.go.
 type catalog struct {
 	images  *table.Table[imageRecord]
 	tags    *table.Table[digest.Digest]
@@ -128,9 +128,10 @@ func (c *catalog) delete(l link) error {
 	return c.images.Delete(l.key())
 }
 
-// importDisk adds the names that are only on the disk. That is how images from before there was a catalog get into it, and
-// how a single brain keeps its images if its store was damaged, lost or replaced by an older one. With several brains,
-// such names have been deleted while this one was away, so only those whose rows are damaged are taken.
+// importDisk adds the names that are only on the disk. That is how images from before there was a catalog get into the
+// catalog, and how a single brain keeps images if the store was damaged, lost or replaced by an older store. With
+// several brains, such names have been deleted while this brain was away, so only names whose rows are damaged are
+// taken.
 func (c *catalog) importDisk(d *disk, onDisk imageSet, all bool) error {
 	images, tags := map[string]*imageRecord{}, map[string]*digest.Digest{}
 	for key := range onDisk.Images {
@@ -207,8 +208,8 @@ func (r *Registry) adoptDisk() error {
 
 func hasVote(b app.Brain) bool { return b.Role != app.BrainLearner }
 
-// MissingImages returns the sorted names of the images that st has, and of which a part isn't in dir, the directory of a
-// Storage. That may be in use. The config files of apps are listed as one image.
+// MissingImages returns the sorted names of the images in st that are incomplete in dir, the directory of a Storage
+// that may be in use. The config files of apps are listed as a single image.
 func MissingImages(dir string, st table.Store) ([]string, error) {
 	c, err := openCatalog(st)
 	if err != nil {
@@ -239,8 +240,8 @@ func (d *disk) missingImages(named imageSet) []string {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// ForgetMissingImages deletes the names of those images from st whose manifest isn't in dir, the directory of a Storage
-// that isn't in use. It is for a backup that was made without images.
+// ForgetMissingImages deletes from st the names of the images whose manifest isn't in dir, the directory of a Storage
+// that isn't in use. This is needed for a backup that was made without images.
 func ForgetMissingImages(dir string, st table.Store) error {
 	c, err := openCatalog(st)
 	if err != nil {

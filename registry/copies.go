@@ -22,7 +22,7 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// This file moves blobs between brains. The one that lacks a blob always fetches it, from whichever other brain has it.
+// This file moves blobs between brains. A brain that lacks a blob always pulls, from any other brain with a copy.
 
 // PeerPath is the prefix of the paths that Storage.Handler serves.
 const PeerPath = "/images/"
@@ -36,7 +36,7 @@ const (
 
 var errNoCopy = errors.New("no brain that responds has it")
 
-// Handler returns the handler for the requests of other brains. The caller must let no one else reach it.
+// Handler returns the handler for the requests of other brains. The caller must restrict access to brains.
 func (s *Storage) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+PeerPath+"blobs/{digest}", s.serveCopy)
@@ -70,7 +70,7 @@ func (s *Storage) copyForLeader(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, "the list of blobs is invalid", http.StatusBadRequest)
 		return
 	}
-	s.gcLock.RLock() // a collection either spares them, or has ended before they are looked for
+	s.gcLock.RLock() // a collection either spares the blobs, or has ended before the lookup
 	for _, b := range blobs {
 		s.requested.Store(b.Digest, true)
 	}
@@ -147,7 +147,7 @@ func (s *Storage) fetchAll(ctx context.Context, blobs []blob) error {
 	return *lost.Load()
 }
 
-// fetch copies a blob from another brain, unless this one has it. The error is errNoCopy if none has it.
+// fetch copies a missing blob from another brain. The error is errNoCopy if no brain has the blob.
 func (s *Storage) fetch(ctx context.Context, dgst digest.Digest) error {
 	release, err := s.fetching.Acquire(ctx, dgst)
 	if err != nil {
@@ -178,7 +178,7 @@ type offer struct {
 	cancel context.CancelFunc
 }
 
-// findCopy asks all brains at once, so that one that is down delays nothing, and returns the first offer.
+// findCopy asks all brains at once, so that a brain that is down delays nothing, and returns the first offer.
 func (s *Storage) findCopy(ctx context.Context, brains []app.Brain, dgst digest.Digest) (first offer, found bool) {
 	offers, cancels := make(chan offer), map[string]context.CancelFunc{}
 	for _, b := range brains {
@@ -230,7 +230,7 @@ func (r stallReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-// storeBlob stores a blob durably if it has the digest. It is in no repository yet.
+// storeBlob stores a blob durably if the content matches the digest. The blob is in no repository yet.
 func (s *Storage) storeBlob(content io.Reader, dgst digest.Digest) error {
 	f, err := os.CreateTemp(s.incomingDir(), "")
 	if err != nil {

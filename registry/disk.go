@@ -20,9 +20,9 @@ import (
 	"lattice/internal/ratelimit"
 )
 
-// A disk is the distribution library's driver for files, with three additions. It syncs directories, where the library
-// only syncs files. And it treats a damaged blob as missing, where the library would never store it again. And it
-// changes the catalog before it changes the link of an image or tag.
+// A disk is the distribution library's driver for files, with three additions. Directories are synced, where the
+// library only syncs files. A damaged blob is treated as missing, where the library would never store the blob again.
+// And the catalog is changed before the link of an image or tag.
 type disk struct {
 	driver.StorageDriver
 	dir     string // StorageConfig.Dir
@@ -30,7 +30,7 @@ type disk struct {
 	catalog func() *catalog // returns nil unless this brain leads
 
 	checks ratelimit.Slots[digest.Digest] // one at a time for each blob
-	intact sync.Map                       // by digest.Digest: the blobState in which it had its digest
+	intact sync.Map                       // by digest.Digest: the blobState at the last successful check
 }
 
 // A blobState changes when the file of a blob is written to.
@@ -40,7 +40,7 @@ type blobState struct{ size, modified int64 }
 const damagedDir = "damaged"
 
 // maxEagerCheck is the size in bytes up to which a blob is checked on any use, as manifests are when images are listed.
-// Larger ones are only checked with a context from withBlobChecks.
+// Larger blobs are only checked with a context from withBlobChecks.
 const maxEagerCheck = 256 << 10
 
 type blobChecksKey struct{}
@@ -49,7 +49,7 @@ func withBlobChecks(ctx context.Context) context.Context {
 	return context.WithValue(ctx, blobChecksKey{}, true)
 }
 
-// diskFactory gives the library's handlers our disk: they only take a driver by its name.
+// diskFactory passes our disk to the library's handlers, which only accept a driver by name.
 type diskFactory struct{}
 
 const diskDriver = "lattice"
@@ -136,7 +136,8 @@ func (d *disk) remove(ctx context.Context, name string) error {
 	return atomicfile.SyncDir(filepath.Dir(d.file(name)))
 }
 
-// GetContent tolerates damaged links. Most of them only repeat their directory's name, but the tag of a cached image is lost.
+// GetContent tolerates damaged links. Most links only repeat their directory's name, but the tag of a cached image is
+// lost.
 func (d *disk) GetContent(ctx context.Context, name string) ([]byte, error) {
 	if c := d.catalog(); c != nil {
 		if l, ok := catalogLink(name); ok && l.tag != "" { // a full disk may have an old link
@@ -157,7 +158,7 @@ func (d *disk) GetContent(ctx context.Context, name string) ([]byte, error) {
 	return nil, driver.PathNotFoundError{Path: name}
 }
 
-// Stat checks a blob the first time. The library calls it before it reads or stores one.
+// Stat verifies a blob on first use. The library calls Stat before reading or storing a blob.
 func (d *disk) Stat(ctx context.Context, name string) (driver.FileInfo, error) {
 	info, err := d.StorageDriver.Stat(ctx, name)
 	dgst, ok := digestOfDir(name)

@@ -15,8 +15,8 @@ import (
 	"lattice/internal/tlsbuffer"
 )
 
-// A download is a blob that is being fetched from another registry. All clients that
-// want it share one download: each is sent what has arrived so far, then the rest.
+// A download is a blob that is being fetched from another registry. All clients that want the blob share the download:
+// each is sent the data that has arrived so far, then the rest.
 type download struct {
 	mu      sync.Mutex // guards the fields below
 	changed notify.Broadcast
@@ -33,7 +33,7 @@ type progress struct {
 	size       int64  // of the whole blob; -1 if unknown
 	received   int64  // bytes in the file so far
 	complete   bool   // all bytes have arrived; the digest is checked at commit
-	superseded bool   // the source failed and another one started over in another file
+	superseded bool   // the source failed and another source started over in another file
 	done       bool   // committed or failed
 	err        error  // why it failed, once done
 }
@@ -53,9 +53,8 @@ func (d *download) snapshot() (progress, <-chan struct{}) {
 	return d.progress, d.changed.Changed()
 }
 
-// streamBlob downloads a blob and sends it to the client while it arrives. sent is
-// false if nothing was sent: because the blob is stored by now, or because of err. If
-// the client disconnects, the download continues.
+// streamBlob downloads a blob and streams the data to the client. sent is false if nothing was sent: because the blob
+// is stored by now, or because of err. If the client disconnects, the download continues.
 func (r *Registry) streamBlob(w http.ResponseWriter, req *http.Request, x ref, dgst string, as puller) (sent bool, err error) {
 	if err := digest.Digest(dgst).Validate(); err != nil {
 		return false, app.Invalid("invalid digest %.100q", dgst)
@@ -90,7 +89,7 @@ func (r *Registry) streamBlob(w http.ResponseWriter, req *http.Request, x ref, d
 	return true, nil
 }
 
-// joinDownload returns the running download of a blob, or starts one. It calls release when no more bytes
+// joinDownload returns the running download of a blob, or starts a new download. release is called when no more bytes
 // are to be fetched for the caller.
 func (r *Registry) joinDownload(x ref, dgst string, as puller, release func()) *download {
 	key := x.localRepo() + "@" + dgst

@@ -65,8 +65,8 @@ func joinPullErrors(r ref, mirror, origin error) error {
 var passingTrouble = regexp.MustCompile(`(registry|mirror) \S+ ` +
 	`(refuses connections|did not respond in time|closed the connection|has received too many requests|returned 5\d\d)`)
 
-// MayPass reports whether the text of an error says that a registry is down or busy, rather than that it lacks or denies an image.
-// Only the text gets from a cell to the brain, and through the API.
+// MayPass reports whether the text of an error says that a registry is down or busy, rather than that an image is
+// missing or denied. Only the text gets from a cell to the brain, and through the API.
 func MayPass(text string) bool { return passingTrouble.MatchString(text) }
 
 func describeError(r ref, s source, err error) string {

@@ -15,9 +15,9 @@ import (
 	"lattice/app"
 )
 
-// filesRepo returns the repository that app.FilesRepo stands for in the requests of a user. Cells pull the files of
-// all projects from app.FilesRepo itself. Users who are limited to projects get one for their set of projects instead,
-// so they can't find out what others have uploaded, even if they guess the content.
+// filesRepo returns the repository that app.FilesRepo stands for in the requests of a user. Cells pull the files of all
+// projects from app.FilesRepo itself. Users who are limited to projects get a separate repository for their set of
+// projects instead, and so can't detect the uploads of others, even by guessing the content.
 func filesRepo(of app.Principal) string {
 	if of.Role == app.RoleCell || of.HasAllProjects() {
 		return app.FilesRepo
@@ -25,8 +25,9 @@ func filesRepo(of app.Principal) string {
 	return app.FilesRepo + "/" + digest.FromString(strings.Join(slices.Sorted(slices.Values(of.Projects)), " ")).Encoded()[:32]
 }
 
-// UseFiles makes uploaded files available to cells, and records that an app uses them, so that they are kept. It
-// returns app.ErrInvalid unless the user of ctx has uploaded them, or has an app that uses them.
+// UseFiles makes uploaded files available to cells, and marks the files as used by an app, which prevents their
+// deletion. The error is app.ErrInvalid unless the user of ctx has uploaded the files, or has an app that uses the
+// files.
 func (r *Registry) UseFiles(ctx context.Context, dgst string) error {
 	rights := app.PrincipalFromContext(ctx)
 	r.restoreFiles(ctx, filesRepo(rights), dgst)
@@ -52,8 +53,8 @@ func (r *Registry) restoreFiles(ctx context.Context, repo, dgst string) {
 	}
 }
 
-// shareFilesInUse adds files to a user's repository if an app in one of the user's projects has them, no matter who
-// uploaded them. The caller holds gcLock for reading.
+// shareFilesInUse adds files to a user's repository if an app in any of the user's projects uses the files, regardless
+// of the uploader. The caller holds gcLock for reading.
 func (r *Registry) shareFilesInUse(ctx context.Context, with app.Principal, dgst string) error {
 	to := filesRepo(with)
 	if r.hasManifest(ctx, to, dgst) || !r.hasManifest(ctx, app.FilesRepo, dgst) ||

@@ -24,9 +24,10 @@ const (
 	maxTagListBytes = 16 << 20
 )
 
-// Newest returns the version that an app of a project should have if it follows the tag of its image, or a pattern unless that
-// is empty. It downloads and stores nothing, and never answers from the cache. ctx carries the user's app.Principal. The error is
-// an app.ErrImageUnavailable if the registry fails or has asked for a pause, or if no tag matches.
+// Newest returns the version that an app of a project should have when following pattern, or the image's tag if pattern
+// is empty. Newest downloads and stores nothing, and never answers from the cache. ctx carries the user's
+// app.Principal. The error is an app.ErrImageUnavailable if the registry fails or has asked for a pause, or if no tag
+// matches.
 func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (v app.ImageVersion, err error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -72,8 +73,8 @@ func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (
 	return v, err
 }
 
-// IsRestricted reports whether an image is from another registry that only restricted users have chosen. Connections for it follow
-// the rules of their projects even if an admin's settings cause them.
+// IsRestricted reports whether an image is from another registry that only restricted users have chosen. Connections
+// for such an image follow the rules of these users' projects, even when caused by an admin's settings.
 func (r *Registry) IsRestricted(image string) bool {
 	x, err := parseRef(image)
 	return err != nil || x.host != "" && r.rulesForCells(x.localRepo()) != nil
@@ -153,7 +154,8 @@ func nextPage(header string) string {
 	return ""
 }
 
-// ProjectTag returns what a project has pulled under the name of an image from another registry. It is zero if there is nothing.
+// ProjectTag returns the version that a project has pulled under the name of an image from another registry, or the
+// zero value.
 func (r *Registry) ProjectTag(project, image string) app.ImageVersion {
 	x, _ := parseRef(image) // nothing has an invalid name
 	if t, ok := r.tags.Get(tagKey(project, x.String())); ok && !t.isBuilt() {
@@ -173,8 +175,8 @@ func (r *Registry) PulledTags(project, image string) (tags []string) {
 	return tags
 }
 
-// SetProjectTag records that a project has pulled a version of an image, or without a digest that it hasn't. It does nothing for
-// the cluster's own images.
+// SetProjectTag records that a project has pulled a version of an image. A version without a digest deletes the record.
+// Nothing is recorded for the cluster's own images.
 func (r *Registry) SetProjectTag(project string, v app.ImageVersion) error {
 	x, err := parseRef(v.Image)
 	switch {

@@ -26,14 +26,14 @@ import (
 // PruneOptions select the images to delete.
 type PruneOptions struct {
 	UnusedFor time.Duration // not used for at least this long
-	// also images that were pushed here and have a tag, and those for which a project has one
+	// also tagged images that were pushed here, and images for which a project has a tag
 	IncludePushed bool
 	Name          string // only images of this name, as in app.StoredImage; empty: all
 	Digest        string // only the image with this digest, and its parts; empty: all
 	DryRun        bool
 
 	diskIsFull  bool // also images for which a project has a tag, if they can be downloaded again
-	sparePushes bool // keep what was just pushed by digest: its index or its app may be still to come
+	sparePushes bool // keep images that were just pushed by digest, whose index or app may be still to come
 
 	only func(*imageInfo) bool // nil: all
 }
@@ -58,7 +58,7 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 	var failed error // the store of a full disk may refuse a deletion, but cached images can still make room
 	var deleted []*imageInfo
 	for _, s := range unused {
-		if !rule.DryRun && failed != nil && !s.Cached { // it may be a part of the one that stays
+		if !rule.DryRun && failed != nil && !s.Cached { // s may be a part of the image that couldn't be deleted
 			continue
 		}
 		if !rule.DryRun {
@@ -116,7 +116,7 @@ const maxPushTime = time.Hour
 // A pushedPart is a blob or a manifest that a push has uploaded, or relies on.
 type pushedPart struct {
 	repo     string
-	project  string // for which it counts; empty: none
+	project  string // the project that is charged, if any
 	manifest bool
 	at       time.Time
 }
@@ -124,7 +124,7 @@ type pushedPart struct {
 func (p pushedPart) isRecent() bool { return time.Since(p.at) < maxPushTime }
 
 // sweep deletes abandoned uploads and the blobs that no manifest names, except blobs of pushes that may be in progress,
-// spared ones, and those of images that this brain may not have the manifests of. The caller holds gcLock.
+// spared blobs, and blobs of images that this brain may not have the manifests of. The caller holds gcLock.
 func (s *Storage) sweep(ctx context.Context, spared []digest.Digest, images ...imageSet) error {
 	s.deleteUploads(uploadIdleTime)
 	// The library gives up if a directory is missing, as in a repository without layers, and any user can make one.
@@ -149,7 +149,7 @@ func (s *Storage) sweep(ctx context.Context, spared []digest.Digest, images ...i
 	return storage.MarkAndSweep(ctx, disk, s.store, storage.GCOpts{Quiet: true})
 }
 
-// recentlyPushed returns the blobs that wait for a manifest, and forgets those that have waited too long.
+// recentlyPushed returns the blobs that wait for a manifest, and forgets blobs that have waited too long.
 func (s *Storage) recentlyPushed() (all []digest.Digest) {
 	for d, p := range s.unclaimed.Range {
 		if p.(pushedPart).isRecent() {
@@ -231,13 +231,13 @@ func (s *Storage) deleteImage(ctx context.Context, image *imageInfo) error {
 const (
 	gcInterval = 6 * time.Hour
 
-	// minAge is how long an image is kept after its last use, however full the disk is. It covers the time between
+	// minAge is how long an image is kept after the last use, however full the disk is. This covers the time between
 	// Resolve and the app's being stored.
 	minAge = resolveTimeout + 5*time.Second
 )
 
-// Run deletes images that were unused for Config.MaxAge, every few hours, and copies those from other brains that this
-// one lacks. It closes r when ctx is done.
+// Run deletes images that were unused for Config.MaxAge, every few hours, and copies missing images from other brains.
+// Run closes r when ctx is done.
 func (r *Registry) Run(ctx context.Context) error {
 	var repairs sync.WaitGroup
 	repairs.Go(func() { r.repair(ctx) })
@@ -248,8 +248,8 @@ func (r *Registry) Run(ctx context.Context) error {
 	return r.Close()
 }
 
-// addCleaners lets StorageConfig.Disk delete unused images before they reach Config.MaxAge, the oldest first. Only the
-// leader can tell which those are.
+// addCleaners lets StorageConfig.Disk delete unused images before Config.MaxAge, the oldest first. Only the leader can
+// tell which images are unused.
 func (s *Storage) addCleaners() {
 	add := func(cost diskspace.Cost, ages ...time.Duration) {
 		s.disk.Add(diskspace.Cleaner{Dir: s.dir, Cost: cost, Clean: func(ctx context.Context, enough func() bool) {

@@ -11,12 +11,12 @@ import (
 	"lattice/internal/table"
 )
 
-// A grant says whom another registry has given an image. The cache has one copy for all projects, and users who are
-// limited to projects get it only if theirs has a grant: knowing the digest isn't enough.
+// A grant records to whom another registry has given an image. The cache has a single copy for all projects, and users
+// who are limited to projects get the image only if their project has a grant: knowing the digest isn't enough.
 type grant struct {
 	Projects []string `json:"projects"`         // in order
-	Public   bool     `json:"public,omitempty"` // it was served without a project's login
-	Admin    bool     `json:"admin,omitempty"`  // an admin has asked for it
+	Public   bool     `json:"public,omitempty"` // the image was served without a project's login
+	Admin    bool     `json:"admin,omitempty"`  // an admin has asked for the image
 }
 
 // grantTable has the grants by ImageKey.
@@ -27,8 +27,9 @@ func (t grantTable) isPublic(key string) bool {
 	return g.Public
 }
 
-// isAdminsChoice reports whether p asks for an image of a repository with an admin's rights. It doesn't if only others have brought
-// that repository into the project: an admin who restarts or updates their app hasn't chosen its registry.
+// isAdminsChoice reports whether p asks for an image of a repository with an admin's rights. The result is false if
+// only others have brought that repository into the project: an admin who restarts or updates their app hasn't chosen
+// the registry.
 func (t grantTable) isAdminsChoice(repo string, p puller) bool {
 	if !p.IsAdmin() {
 		return false
@@ -80,8 +81,8 @@ func (t grantTable) retain(keep func(key string) bool) error {
 	return writeRows(t.Table, gone)
 }
 
-// isGranted reports whether p may have a manifest or blob from the cache: it is part of an image for which its project
-// has a grant, or which that project runs. A user with access to all projects may have everything.
+// isGranted reports whether p may have a manifest or blob from the cache: the content must be part of an image for
+// which p's project has a grant, or which that project runs. A user with access to all projects may have everything.
 func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) bool {
 	if p.forCell || p.HasAllProjects() {
 		return true
@@ -103,14 +104,14 @@ func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) b
 	return r.isPartOf(ctx, repo, running, digest.Digest(dgst))
 }
 
-// anyInProject reports whether one of the apps, tasks or schedules is in one of the projects.
+// anyInProject reports whether any of the apps, tasks or schedules is in any of the projects.
 func anyInProject(names []string, projects ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		return slices.Contains(projects, app.ProjectOf(name))
 	})
 }
 
-// isPartOf reports whether wanted is one of the manifests, or something that they refer to at any depth.
+// isPartOf reports whether wanted is among the manifests, or referenced from there at any depth.
 func (r *Registry) isPartOf(ctx context.Context, repo string, manifests []digest.Digest, wanted digest.Digest) bool {
 	if slices.Contains(manifests, wanted) {
 		return true
@@ -134,8 +135,8 @@ func (r *Registry) isPartOf(ctx context.Context, repo string, manifests []digest
 	return false
 }
 
-// rulesFor returns the projects whose rules apply to the connections for an image: one of them must allow each
-// destination. It is nil if there are no rules, because an admin has chosen the registry.
+// rulesFor returns the projects whose rules apply to the connections for an image: each destination must be allowed by
+// some project. The result is nil if there are no rules, because an admin has chosen the registry.
 func (r *Registry) rulesFor(x ref, p puller) []string {
 	switch {
 	case r.cfg.Upstreams.isTrusted(x.host):

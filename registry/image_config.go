@@ -17,14 +17,14 @@ import (
 	"lattice/app"
 )
 
-// An ImageConfig is what the brain needs to know of an image's configuration.
+// An ImageConfig is the part of an image's configuration that the brain needs.
 type ImageConfig struct {
 	Volumes []string   // clean paths that the image declares as volumes; not nil
-	Check   *app.Check // its HEALTHCHECK; nil: none
+	Check   *app.Check // the image's HEALTHCHECK, or nil
 }
 
-// ImageConfig returns the configuration of an image with a digest that Resolve has returned. ctx, owner and as are
-// as there.
+// ImageConfig returns the configuration of an image with a digest that Resolve has returned. ctx, owner and as are as
+// for Resolve.
 func (r *Registry) ImageConfig(ctx context.Context, image, dgst, owner string, as app.PullCredentials) (ImageConfig, error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -73,11 +73,11 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 	return c, nil
 }
 
-// maxManifests is how many manifests of one image are looked at to find the one for a platform.
+// maxManifests is how many manifests of an image are looked at to find a platform's manifest.
 const maxManifests = 50
 
-// imageConfig returns the configuration of an image for our platform, or of any if it has none for
-// that. What has to be downloaded for it is stored for the cells, which need it, too.
+// imageConfig returns the configuration of an image for our platform, or else for any platform. Anything downloaded on
+// the way is stored, because the cells need the same data.
 func (r *Registry) imageConfig(ctx context.Context, x ref, dgst string, as puller) ([]byte, error) {
 	next, other := []digest.Digest{digest.Digest(dgst)}, digest.Digest("")
 	for range maxManifests {

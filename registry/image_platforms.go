@@ -14,7 +14,7 @@ import (
 )
 
 // ImagePlatforms returns the platforms of an image with a digest that Resolve has returned, normalized and in order.
-// It returns nil if the image names none. ctx, owner and as are as for Resolve.
+// The result is nil if the image names no platform. ctx, owner and as are as for Resolve.
 func (r *Registry) ImagePlatforms(ctx context.Context, image, dgst, owner string, as app.PullCredentials) ([]string, error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -29,7 +29,7 @@ func (r *Registry) ImagePlatforms(ctx context.Context, image, dgst, owner string
 	return all, nil
 }
 
-// platforms takes an index's word for the platform of a manifest, as cells do when they choose one.
+// platforms takes an index's word for the platform of a manifest, as cells do.
 func (r *Registry) platforms(ctx context.Context, x ref, dgst string, as puller) ([]string, error) {
 	var all []string
 	next := []digest.Digest{digest.Digest(dgst)}

@@ -20,8 +20,7 @@ import (
 	"lattice/app"
 )
 
-// List returns all stored images by name, the most recently used first. An image of
-// several platforms is one entry.
+// List returns all stored images by name, the most recently used first. A multi-platform image is a single entry.
 func (r *Registry) List(ctx context.Context) ([]app.StoredImage, error) {
 	all, err := r.allImages(ctx)
 	if err != nil {
@@ -58,14 +57,14 @@ type imageInfo struct {
 	repo     string
 	size     int64 // of its own layers
 	children []digest.Digest
-	subject  digest.Digest // what it is attached to, such as the image that it is the signature of
+	subject  digest.Digest // the manifest that this image is attached to, such as the subject of a signature
 
-	parts  []*imageInfo // everything that the image consists of, at any depth: other manifests of an index, and what is attached to them
+	parts  []*imageInfo // all parts of the image, at any depth: the manifests of an index, and their attachments
 	isPart bool         // of another image
 }
 
-// allImages returns the cached images, and those in the catalog. For the latter it doesn't rely on the disk: a new leader
-// may lack some, and must not take their parts for unused.
+// allImages returns the cached images, and the images in the catalog. For the latter the disk isn't reliable: a new
+// leader may lack some, and must not take their parts for unused.
 func (r *Registry) allImages(ctx context.Context) ([]*imageInfo, error) {
 	users, named := r.cfg.InUse(), r.catalog.snapshot()
 	all, err := r.cachedImages(ctx, users, r.blobSize)
@@ -235,8 +234,8 @@ func subjectByTag(tags []string) digest.Digest {
 	return ""
 }
 
-// linkParts finds out what each image of a repository consists of. An image is as large as all its
-// parts together, and they are in use whenever it is.
+// linkParts finds the parts of each image of a repository. An image is as large as all its parts together, and the
+// parts are in use whenever the image is.
 func linkParts(all []*imageInfo) {
 	byDigest, direct := map[string]*imageInfo{}, map[*imageInfo][]*imageInfo{}
 	for _, s := range all {

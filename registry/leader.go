@@ -20,7 +20,7 @@ import (
 )
 
 // This file is the leader's part in keeping images on all brains. Blobs come first: a name gets into the catalog when a
-// second brain has what it stands for. The other brains catch up by themselves, in standby.go.
+// second brain has the named content. The other brains catch up by themselves, in standby.go.
 
 const (
 	// A brain has minCopyTime for a copy, and more for each byte.
@@ -60,7 +60,7 @@ func (r *Registry) replicate(ctx context.Context, blobs []blob) error {
 	}
 	results := make(chan error, len(others))
 	for _, b := range others {
-		go func() { // the slower brain needs them, too, so it goes on after the return
+		go func() { // the slower brain needs the blobs too, so the copy continues after the return
 			ctx, cancel := context.WithTimeout(r.baseCtx, timeout)
 			defer cancel()
 			results <- r.askToCopy(ctx, b, blobs)
@@ -88,8 +88,8 @@ func (r *Registry) replicate(ctx context.Context, blobs []blob) error {
 	return fmt.Errorf("uploads must be on two brains, but the others are %w (see 'ltc brains'): %w", app.ErrUnavailable, err)
 }
 
-// replicateManifest puts a manifest and its parts on this brain and a second one, before the library gives it a name. The
-// caller must call release after that, also if there is an error.
+// replicateManifest puts a manifest and its parts on this brain and a second brain, before the library names the image.
+// The caller must call release after that, also if there is an error.
 func (r *Registry) replicateManifest(ctx context.Context, repo string, data []byte) (release func(), err error) {
 	image, err := r.driver.describeManifest(repo, data)
 	if err != nil || len(r.otherBrains()) == 0 {
@@ -105,8 +105,8 @@ func (r *Registry) replicateManifest(ctx context.Context, repo string, data []by
 	return release, r.replicate(ctx, slices.DeleteFunc(slices.Clone(blobs), func(b blob) bool { return !r.driver.hasFile(b.Digest) }))
 }
 
-// restore fetches those blobs of a repository from other brains that this one has missed or lost. If that fails, they
-// are missing, and whatever needs them says so.
+// restore fetches missing blobs of a repository from other brains. A failure is left for the next use of the blobs to
+// report.
 func (r *Registry) restore(ctx context.Context, repo string, blobs ...blob) {
 	if isCache(repo) || len(r.otherBrains()) == 0 {
 		return
@@ -179,9 +179,9 @@ func (r *Registry) complete(ctx context.Context) error {
 	return err
 }
 
-// CopyTo returns when some brains have everything that was pushed or built, as far as any brain that responds has it. Call
-// it before a brain gets a vote, and with the remaining brains before one is removed. It may include this brain. If ctx
-// ends it, the next call goes on where it was.
+// CopyTo returns when the given brains have every pushed or built image that is available from any responding brain.
+// Call CopyTo before a brain gets a vote, and with the remaining brains before a brain is removed. brains may include
+// this brain. If ctx ends first, the next call resumes the copy.
 func (r *Registry) CopyTo(ctx context.Context, brains ...app.Brain) error {
 	ctx = withBlobChecks(ctx)
 	var blobs []blob
@@ -204,17 +204,17 @@ func (r *Registry) CopyTo(ctx context.Context, brains ...app.Brain) error {
 	return nil
 }
 
-// An imageList is what the leader wants on the disks of the other brains.
+// An imageList lists the images that the leader wants on the disks of the other brains.
 type imageList struct {
-	Version  string               `json:"version"` // changes with the rest
+	Version  string               `json:"version"` // changes whenever the other fields do
 	Own      imageSet             `json:"own"`     // the catalog
 	Pending  []digest.Digest      `json:"pending"` // blobs of pushes that are in progress
 	Needed   []string             `json:"needed"`  // ImageKeys of the cached images that apps run or projects have tags for
-	Cached   imageSet             `json:"cached"`  // what the leader has of those
+	Cached   imageSet             `json:"cached"`  // the images of Needed that the leader has
 	LastUsed map[string]time.Time `json:"lastUsed"`
 }
 
-// serveList sends the imageList. If the parameter "after" is its version, it waits a while for a change.
+// serveList sends the imageList. If the parameter "after" is the current version, serveList waits a while for a change.
 func (r *Registry) serveList(w http.ResponseWriter, req *http.Request) {
 	ctx, params := req.Context(), req.URL.Query()
 	if problem := params.Get("problem"); problem != "" { // so that it shows in ltc doctor
@@ -243,7 +243,7 @@ func (r *Registry) serveList(w http.ResponseWriter, req *http.Request) {
 }
 
 func (r *Registry) list(ctx context.Context) (imageList, error) {
-	// In the order in which a blob passes through them, so that it can't slip between two.
+	// Read these in the order of a blob's life, so that no blob can slip between two lists.
 	list := imageList{Pending: slices.Concat(r.recentlyPushed(), r.heldBlobs()), Cached: newImageSet()}
 	list.Own = r.catalog.snapshot()
 	slices.Sort(list.Pending)

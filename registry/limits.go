@@ -20,7 +20,8 @@ import (
 	"lattice/internal/ratelimit"
 )
 
-// Limits for restricted users, so that one of them can't take what everybody needs. What exceeds the first three waits.
+// Limits for restricted users, so that no such user can exhaust shared resources. Requests beyond the first three
+// limits wait.
 const (
 	maxRequests  = 16 // being served, for each user and build
 	maxLookups   = 8  // of manifests and configurations in other registries, for each project
@@ -30,7 +31,7 @@ const (
 	// maxNameBytes limits a project's part of the catalog, which all brains have in memory. A usual image takes 1 or 2 KiB.
 	maxNameBytes = 16 << 20
 
-	uploadIdleTime = 10 * time.Minute // after which an upload makes room for its owner's next one
+	uploadIdleTime = 10 * time.Minute // after which an upload makes room for the owner's next upload
 )
 
 // acquire waits for one of an owner's slots. The empty owner has no limit. release may be called more than once.
@@ -72,7 +73,7 @@ func (r *Registry) checkRoomForName(who Caller, repo string) error {
 	return fmt.Errorf("there are too many %s: delete some, or ask an admin to run 'ltc images prune'", what)
 }
 
-// startUpload begins the upload of a blob, or mounts it from a repository in which the caller could read it.
+// startUpload begins the upload of a blob, or mounts the blob from a repository where the caller may read that blob.
 func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Caller, q request) {
 	size, _ := strconv.ParseInt(req.Header.Get(app.PushSizeHeader), 10, 64) // 0 if the client doesn't say
 	if err := r.disk.Need(req.Context(), r.dir, size); err != nil {

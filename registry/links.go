@@ -16,14 +16,14 @@ import (
 	"lattice/internal/atomicfile"
 )
 
-// The library finds what a repository has through small files named "link", each of which holds the digest of a blob:
+// The library finds a repository's content through small files named "link", each of which holds the digest of a blob:
 //
 //	REPOSITORY/_layers/ALGORITHM/HEX/link
 //	REPOSITORY/_manifests/revisions/ALGORITHM/HEX/link
 //	REPOSITORY/_manifests/tags/TAG/current/link
 //
-// This file reads and writes them in bulk, so that a disk follows the catalog. It doesn't sync: what a power cut
-// loses is written again at the next start.
+// This file reads and writes links in bulk, so that a disk follows the catalog. Nothing is synced: links lost in a
+// power cut are written again at the next start.
 
 const (
 	layersDir    = "_layers"
@@ -66,8 +66,8 @@ func digestLink(repo, dir string, dgst digest.Digest) string {
 	return path.Join(distributionRoot, "repositories", repo, dir, dgst.Algorithm().String(), dgst.Encoded(), "link")
 }
 
-// catalogLink returns the link of the catalog whose path or root is name. It returns false for all other paths, such as
-// those of cached images.
+// catalogLink returns the link of the catalog whose path or root is name. The result is false for all other paths, such
+// as the paths of cached images.
 func catalogLink(name string) (link, bool) {
 	below, isRepo := strings.CutPrefix(name, distributionRoot+"/repositories/")
 	repo, rest, _ := strings.Cut(below, "/_manifests/") // no part of a repository's name begins with an underscore
@@ -120,8 +120,8 @@ func (d *disk) describe(repo string, dgst digest.Digest) (imageRecord, error) {
 	return d.describeManifest(repo, data)
 }
 
-// describeManifest returns the record of a manifest. It leaves out the parts that the repository doesn't have, because a
-// record gives the repository its parts on every brain: naming a digest must not be enough for that.
+// describeManifest returns the record of a manifest. The record leaves out the parts that the repository doesn't have,
+// because a record gives the repository the listed parts on every brain: naming a digest must not be enough for that.
 func (d *disk) describeManifest(repo string, data []byte) (image imageRecord, err error) {
 	var m struct {
 		manifest

@@ -19,7 +19,8 @@ const (
 
 type pollingKey struct{}
 
-// Polling returns a context for requests that no user waits for. They aren't sent while their registry has asked for a pause.
+// Polling returns a context for requests that no user waits for. Such requests aren't sent while their registry has
+// asked for a pause.
 func Polling(ctx context.Context) context.Context { return context.WithValue(ctx, pollingKey{}, true) }
 
 // pauses has the times until which registries don't want to be asked. The zero value is ready to use.
@@ -58,7 +59,8 @@ func (e pausedError) Error() string {
 	return fmt.Sprintf("has received too many requests, and isn't asked again before %s UTC", e.until.UTC().Format(time.DateTime))
 }
 
-// A pauseGuard notices when a registry asks for a pause, whoever the request was for, and then refuses those of Polling.
+// A pauseGuard notices when a registry asks for a pause, whoever the request was for, and then refuses requests from
+// Polling.
 type pauseGuard struct {
 	http.RoundTripper
 	host   string

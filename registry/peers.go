@@ -26,9 +26,9 @@ type holder struct {
 	since time.Time // when it is able to serve the layer; may be in the future
 }
 
-// redirectToPeers redirects a cell to other cells that have the layer, if there are any,
-// and reports whether it did. Which cells have a layer is kept in memory only; after a
-// restart the brain learns it again as it sends layers.
+// redirectToPeers redirects a cell to other cells that have the layer, if there are any, and reports whether a redirect
+// was sent. Which cells have a layer is kept in memory only; after a restart the brain relearns this while sending
+// layers.
 func (r *Registry) redirectToPeers(w http.ResponseWriter, req *http.Request, asks, name, dgst string) bool {
 	if asks == "" || req.Header.Get(app.LayerPeersHeader) == "" {
 		return false
@@ -46,8 +46,9 @@ func (r *Registry) redirectToPeers(w http.ResponseWriter, req *http.Request, ask
 	return true
 }
 
-// hasVerifiedBlob reports whether a repository has a blob, and waits for one that only remains to be committed. Peers
-// serve any layer by its digest, so without this an image could get a layer of another project's by naming it.
+// hasVerifiedBlob reports whether a repository has a blob, and waits for a blob that only remains to be committed.
+// Peers serve any layer by digest, so without this an image could get a layer of another project's by naming the
+// digest.
 func (r *Registry) hasVerifiedBlob(ctx context.Context, name, dgst string) bool {
 	r.mu.Lock()
 	f := r.downloads[name+"@"+dgst]

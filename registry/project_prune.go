@@ -10,8 +10,9 @@ import (
 	"lattice/app"
 )
 
-// PruneProject is Prune for the images that count for a project. It also gives up the project's unfinished pushes, unless rule
-// names an image. Cached images and files that other projects have stay for those. The result says nothing about other projects.
+// PruneProject is Prune for the images that count for a project. The project's unfinished pushes are discarded, too,
+// unless rule names an image. Cached images and files that other projects have stay available to these projects. The
+// result says nothing about other projects.
 func (r *Registry) PruneProject(ctx context.Context, project string, rule PruneOptions) (app.PruneResult, error) {
 	result := app.PruneResult{Images: []app.StoredImage{}, Cells: []string{}}
 	all, err := r.allImages(ctx)
@@ -50,8 +51,8 @@ func (r *Registry) PruneProject(ctx context.Context, project string, rule PruneO
 
 func (s *imageInfo) key() string { return s.repo + "@" + s.Digest }
 
-// asSeenBy returns the images that count for a project, with their parts. It modifies them: other projects' use of a cached
-// image is no reason for this one to keep it, but their tags for one of its own images are.
+// asSeenBy returns the images that count for a project, with their parts. The images are modified: other projects' use
+// of a cached image is no reason for this project to keep the image, but their tags for an image of this project are.
 func (r *Registry) asSeenBy(project string, all []*imageInfo) []*imageInfo {
 	counted, inUse := r.imagesByProject()[project], r.cfg.InUse()
 	for _, s := range all {

@@ -46,8 +46,9 @@ func (r *Registry) refusePush(w http.ResponseWriter, repo string, err error) {
 	writeError(w, http.StatusInsufficientStorage, "DENIED", errors.New(noRoomText(err))) // clients retry after most other codes
 }
 
-// continueUpload serves a request for an upload that has been started, unless another one is open. That one would
-// still have the upload's file when it has become a blob, and could change what all projects get for this digest.
+// continueUpload serves a request for an upload that has been started, unless another request for the upload is open.
+// That request would still have the upload's file open after the file has become a blob, and could change the content
+// that all projects get for this digest.
 func (r *Registry) continueUpload(w http.ResponseWriter, req *http.Request, who Caller, q request) {
 	release, ok := r.openUploads.TryAcquire(r.uploadDir(q.repo, q.target))
 	if !ok {
@@ -58,8 +59,8 @@ func (r *Registry) continueUpload(w http.ResponseWriter, req *http.Request, who 
 	r.change(w, req, who, q, req.URL.Query())
 }
 
-// change is forward for requests that store or delete something. It keeps the garbage collection away while the library
-// does that, but not while it waits for the client.
+// change is forward for requests that store or delete something. Garbage collection is blocked while the library does
+// that, but not while waiting for the client.
 func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, q request, params url.Values) {
 	if who.Build != nil {
 		r.builtRepos.Store(q.repo, true)
@@ -116,7 +117,7 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 		}
 	}()
 	if content.full != nil {
-		if q.what == uploadResource { // the library has accepted its ID, or it wouldn't have read the body
+		if q.what == uploadResource { // the library has read the body, and so has accepted the upload's ID
 			_ = os.RemoveAll(r.uploadDir(q.repo, q.target)) // otherwise it expires
 		}
 		r.refusePush(w, q.repo, content.full)
@@ -202,7 +203,8 @@ func (r *Registry) recordPush(ctx context.Context, who Caller, project string, q
 	return nil
 }
 
-// keepForPush keeps a blob from being deleted, if it's there and fits the project's quota: a client that finds it won't upload it.
+// keepForPush protects an existing blob from deletion, if the project's quota allows, because a client that finds a
+// blob skips the upload.
 func (r *Registry) keepForPush(ctx context.Context, project, repo, dgst string) {
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()

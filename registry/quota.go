@@ -15,8 +15,9 @@ import (
 	"lattice/app"
 )
 
-// This file counts the images of projects against app.Quota.ImageMB. A blob counts once for each project that has it, so that a
-// project's usage doesn't depend on others, and reveals nothing about them. Cells are never refused, so what runs can restart.
+// This file counts the images of projects against app.Quota.ImageMB. A blob counts once for each project that has the
+// blob, so that a project's usage doesn't depend on others, and reveals nothing about other projects. Cells are never
+// refused, so running instances can restart.
 
 // maxBlobBytes bounds the sizes that manifests declare, so that their sum can't overflow.
 const maxBlobBytes = 1 << 40
@@ -50,8 +51,8 @@ func projectOfRepo(repo string) string {
 	return project
 }
 
-// imagesByProject returns the ImageKeys that count for each project: the images in its repositories, and the cached images and
-// the files that it has a grant for or uses.
+// imagesByProject returns the ImageKeys that count for each project: the images in the project's repositories, and the
+// cached images and the files that the project has a grant for or uses.
 func (r *Registry) imagesByProject() map[string]map[string]bool {
 	all := map[string]map[string]bool{}
 	add := func(project, key string) {
@@ -119,12 +120,13 @@ func (r *Registry) blobsOf(images map[string]bool) blobSizes {
 	return all
 }
 
-// storedBlobs returns the blobs of a project's images, and those that it has pushed for a manifest that is still to come.
+// storedBlobs returns the blobs of a project's images, and the blobs that the project has pushed for a manifest that is
+// still to come.
 func (r *Registry) storedBlobs(project string, images map[string]bool) blobSizes {
 	all := r.blobsOf(images)
 	for key, value := range r.unclaimed.Range {
 		dgst, part := key.(digest.Digest), value.(pushedPart)
-		if part.project == project { // however old it is, because only a sweep frees its space
+		if part.project == project { // regardless of age, because only a sweep frees the space
 			size, _ := r.driver.sizeOf(dgst)
 			all.add(dgst, size)
 		}
@@ -141,8 +143,8 @@ func (r *Registry) AddUsage(projects []app.Project) {
 	}
 }
 
-// payer returns the project for which a push counts, or "" if there is none. Files are uploaded before their app is known, so
-// they count for the one of the user's projects that has the most room.
+// payer returns the project for which a push counts, or "". Files are uploaded before their app is known, so files
+// count for whichever of the user's projects has the most room.
 func (r *Registry) payer(who Caller, repo string) (project string) {
 	switch {
 	case !app.IsFilesRepo(repo):
@@ -164,7 +166,8 @@ func (r *Registry) payer(who Caller, repo string) (project string) {
 	return project
 }
 
-// An account has what a project with a quota is about to store, so that concurrent requests can't each take the same room.
+// An account tracks the data that a project with a quota is about to store, so that concurrent requests can't each take
+// the same room.
 type account struct {
 	mu       sync.Mutex          // guards the fields below; never held while gcLock is being locked
 	reserved map[*blobSizes]bool // admitted, and not recorded yet
@@ -173,7 +176,7 @@ type account struct {
 	used     int64               // bytes as of the last count, plus what was admitted since
 }
 
-// accountOf returns a project with its account, which is nil if it has no quota for images.
+// accountOf returns a project with its account, which is nil without a quota for images.
 func (r *Registry) accountOf(project string) (app.Project, *account) {
 	p := r.cfg.Project(project)
 	if p.Quota.ImageMB == nil {
@@ -202,8 +205,8 @@ func (r *Registry) count(project string, a *account) blobSizes {
 	return all
 }
 
-// reserve counts blobs for a project until release is called, which is never nil. The error is app.ErrQuota if those that the
-// project doesn't have yet don't fit.
+// reserve counts blobs for a project until release is called, which is never nil. The error is app.ErrQuota if the
+// blobs that the project doesn't have yet don't fit.
 func (r *Registry) reserve(project string, blobs blobSizes) (release func(), err error) {
 	p, a := r.accountOf(project)
 	if a == nil {
@@ -299,8 +302,8 @@ func (r *Registry) meterUpload(project, dir string, body io.Reader) (metered io.
 	}}, done
 }
 
-// CountFiles makes files count for the project whose app is about to get them, whoever has uploaded them. It follows UseFiles. The
-// error is app.ErrQuota if they are new to the project and don't fit.
+// CountFiles charges files to the project whose app is about to get them, regardless of the uploader. Call CountFiles
+// after UseFiles. The error is app.ErrQuota if the files are new to the project and don't fit.
 func (r *Registry) CountFiles(ctx context.Context, project, dgst string) error {
 	key := app.FilesRepo + "@" + dgst
 	if _, a := r.accountOf(project); a == nil {
@@ -315,8 +318,8 @@ func (r *Registry) CountFiles(ctx context.Context, project, dgst string) error {
 	return r.grants.add(key, puller{Principal: app.PrincipalFromContext(ctx), project: project}, false)
 }
 
-// freeDeleted frees the space of what a project with a quota has just deleted. It no longer counts, so the project could otherwise
-// fill the disk by pushing and deleting in turn.
+// freeDeleted frees the space of the data that a project with a quota has just deleted. Deleted data no longer counts,
+// so the project could otherwise fill the disk by pushing and deleting in turn.
 func (r *Registry) freeDeleted(ctx context.Context, project string) {
 	if _, a := r.accountOf(project); a != nil {
 		r.collectGarbage(context.WithoutCancel(ctx), PruneOptions{only: func(*imageInfo) bool { return false }})

@@ -54,7 +54,7 @@ func (r ref) name() string {
 	case "":
 		return app.ClusterImagePrefix + r.repo
 	case "docker.io":
-		// Logins and the list of allowed images go by this name, so it must not look like one of another registry.
+		// Logins and the list of allowed images go by this name, which must not look like a name in another registry.
 		if short := strings.TrimPrefix(r.repo, "library/"); !isCache(short) && !strings.HasPrefix(short, app.ClusterImagePrefix) {
 			return short
 		}
@@ -85,7 +85,7 @@ func LocalRepo(image string) (string, error) {
 	return r.localRepo(), err
 }
 
-// isCache reports whether a LocalRepo has images of another registry, not those that were pushed to the cluster.
+// isCache reports whether a LocalRepo has images of another registry, not images that were pushed to the cluster.
 func isCache(repo string) bool { return refOfLocalRepo(repo).host != "" }
 
 // refOfLocalRepo is the reverse of ref.localRepo.

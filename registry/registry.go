@@ -22,7 +22,7 @@ import (
 	"lattice/internal/table"
 )
 
-// Config of a Registry. All fields are required.
+// Config configures a Registry. All fields are required.
 type Config struct {
 	Storage   *Storage
 	Store     Store
@@ -30,22 +30,22 @@ type Config struct {
 	Log       *slog.Logger
 	Emit      func(app.Event) // for the audit log; may be nil
 
-	// Authenticate returns the sender of a request. Its error is shown to the client.
+	// Authenticate returns the sender of a request. Any error is shown to the client.
 	Authenticate func(*http.Request) (Caller, error)
 
-	// CheckTag returns an error if who may not move a tag because of what runs it. Nil allows all.
+	// CheckTag returns an error if who may not move a tag because of the workloads that use the tag. Nil allows all.
 	CheckTag func(who app.Principal, repo, tag string) error
 
 	// CheckDestination returns an error unless the registry may connect to an address for the restricted users of a
-	// project. It isn't asked about registries that an admin has added.
+	// project. The check is skipped for registries that an admin has added.
 	CheckDestination func(project, protocol string, to netip.AddrPort) error
 
 	// Peers returns the addresses where live cells serve layers
 	// to others, in the form of app.LayerPeersHeader.
 	Peers func(cells []string) []string
 
-	// MaxAge is how long an unused image of another registry is kept. It is deleted
-	// earlier if the disk is getting full.
+	// MaxAge is how long an unused image of another registry is kept. Images are deleted earlier if the disk is getting
+	// full.
 	MaxAge time.Duration
 
 	// InUse returns the names of the apps that need an image, by ImageKey.
@@ -57,15 +57,15 @@ type Config struct {
 	Net netstack.Network // the zero value is the kernel's
 }
 
-// A Store keeps the names of images for one term.
+// A Store keeps the names of images during a term.
 type Store interface {
 	table.Store
 
-	// Confirm returns nil if this brain still led when it was called.
+	// Confirm returns nil if this brain still led at the time of the call.
 	Confirm(ctx context.Context) error
 }
 
-// ImageKey identifies an image in Config.InUse. It is "" if the name is invalid.
+// ImageKey identifies an image in Config.InUse. The key is "" if the name is invalid.
 func ImageKey(image, digest string) string {
 	r, err := parseRef(image)
 	if err != nil {
@@ -74,8 +74,8 @@ func ImageKey(image, digest string) string {
 	return r.localRepo() + "@" + digest
 }
 
-// A Registry is an http.Handler for /v2/, the OCI distribution API. It lives for one term of a leader. All methods
-// may be called concurrently.
+// A Registry is an http.Handler for /v2/, the OCI distribution API. A Registry lives for a single term of a leader. All
+// methods may be called concurrently.
 type Registry struct {
 	*Storage
 	cfg Config
@@ -89,10 +89,12 @@ type Registry struct {
 
 	pauses pauses
 
-	held     sync.Map // its keys are *[]blob: see hold
+	held     sync.Map // the keys are *[]blob: see hold
 	accounts sync.Map // *account by project
 
-	builtRepos sync.Map // its keys are the repositories that builds have pushed to in this term, even before buildInfo says so
+	// builtRepos is the keys are the repositories that builds have pushed to in this term, even before buildInfo says
+	// so.
+	builtRepos sync.Map
 
 	lastReceived atomic.Int64   // when the last download completed, in Unix nanoseconds
 	committing   sync.Mutex     // held while a blob is committed: one at a time, to leave disk and CPU to the brain
@@ -106,7 +108,7 @@ type Registry struct {
 	layerHolders map[string][]holder // cells that have a layer, by its digest
 }
 
-// Open opens the registry for a term. Close it before the next one is opened.
+// Open opens the registry for a term. Close each Registry before opening the next.
 func Open(cfg Config) (*Registry, error) {
 	r := &Registry{
 		Storage: cfg.Storage, cfg: cfg,
@@ -129,8 +131,8 @@ func Open(cfg Config) (*Registry, error) {
 	return r, nil
 }
 
-// Close cancels downloads and waits until the completed ones are committed. It leaves the Storage open, and may be called
-// more than once.
+// Close cancels downloads and waits until the completed downloads are committed. Close leaves the Storage open, and may
+// be called more than once.
 func (r *Registry) Close() error {
 	r.stop()
 	r.background.Wait()
@@ -161,7 +163,7 @@ func (r *Registry) hasManifest(ctx context.Context, name, dgst string) bool {
 	return err == nil && ok
 }
 
-// use is hasManifest, and also records that the manifest is used, so that it isn't deleted for its age.
+// use is hasManifest, and also records that the manifest is used, which postpones expiry.
 func (r *Registry) use(ctx context.Context, name, dgst string) bool {
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
@@ -185,7 +187,7 @@ func (r *Registry) storedManifest(ctx context.Context, name, dgst string) (distr
 	return ms.Get(ctx, digest.Digest(dgst))
 }
 
-// storeManifest stores a manifest, records its use and, if x has no digest, points its tag to it.
+// storeManifest stores a manifest, records the use and, if x has no digest, points x's tag to the manifest.
 func (r *Registry) storeManifest(ctx context.Context, x ref, body []byte, kind string) (dgst string, err error) {
 	m, d, err := distribution.UnmarshalManifest(kind, body)
 	if err != nil {
@@ -214,8 +216,7 @@ func (r *Registry) storeManifest(ctx context.Context, x ref, body []byte, kind s
 	return d.Digest.String(), err
 }
 
-// localDigest returns the digest that a tag had when it was last resolved, "" if it never
-// was.
+// localDigest returns the digest that a tag last resolved to, or "" for an unknown tag.
 func (r *Registry) localDigest(ctx context.Context, x ref) string {
 	repo, err := r.repository(ctx, x.localRepo())
 	if err != nil {
@@ -231,11 +232,10 @@ func (r *Registry) localDigest(ctx context.Context, x ref) string {
 // resolveTimeout bounds Resolve. It is shorter than the timeout of API clients.
 const resolveTimeout = 25 * time.Second
 
-// Resolve returns the current digest of an image. If its registry is down, the digest
-// that the tag had last is used. If a login is given, only that login is tried, else those
-// that were set for apps, tasks and schedules in the project of owner, as given to SetLogin. ctx carries
-// the app.Principal of the user, which decide about the cache and about connections. Errors
-// caused by the image or its registry wrap the app's error for unavailable images.
+// Resolve returns the current digest of an image. If the image's registry is down, the digest that the tag had last is
+// used. If a login is given, only that login is tried, else the logins that were set for apps, tasks and schedules in
+// the project of owner, as given to SetLogin. ctx carries the app.Principal of the user, which decides about the cache
+// and about connections. Errors caused by the image or the registry wrap the app's error for unavailable images.
 func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.PullCredentials) (dgst string, err error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -266,8 +266,8 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 	return dgst, nil
 }
 
-// resolveUpstream returns the digest of an image of another registry, with its manifest in the cache, if p may have it.
-// Only it and fetchCurrent give grants.
+// resolveUpstream returns the digest of an image of another registry, with the manifest in the cache, if p may have the
+// image. Only resolveUpstream and fetchCurrent give grants.
 func (r *Registry) resolveUpstream(ctx context.Context, x ref, p puller) (string, error) {
 	repo := x.localRepo()
 	if x.digest != "" && p.Username == "" && r.isGranted(ctx, p, repo, x.digest) && r.use(ctx, repo, x.digest) {
@@ -286,7 +286,7 @@ func (r *Registry) resolveUpstream(ctx context.Context, x ref, p puller) (string
 	return dgst, r.grantImage(ctx, x, dgst, p, public)
 }
 
-// cachedDigest returns the digest that p gets for an image while its registry is down, "" if there is none.
+// cachedDigest returns the digest that p gets for an image while the registry is down, or "".
 func (r *Registry) cachedDigest(ctx context.Context, x ref, p puller) string {
 	repo, dgst := x.localRepo(), x.digest
 	if dgst == "" {

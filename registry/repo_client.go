@@ -31,7 +31,7 @@ const (
 	maxBackoff       = 5 * time.Second
 )
 
-// A repoClient reads or writes one repository of another registry, as one user.
+// A repoClient reads or writes a repository of another registry, as a single user.
 type repoClient struct {
 	ref     ref
 	baseURL string // URL of the repository
@@ -187,7 +187,7 @@ func (c *repoClient) blob(ctx context.Context, digest string) (*blobReader, erro
 	return b, nil
 }
 
-// A blobReader reads a blob and resumes it on a new connection if one fails.
+// A blobReader reads a blob, and resumes on a new connection after a failure.
 type blobReader struct {
 	ctx    context.Context
 	client *repoClient

@@ -13,7 +13,7 @@ import (
 	"lattice/app"
 )
 
-// ServeHTTP serves stored images and downloads the ones of other registries on demand.
+// ServeHTTP serves stored images and downloads the images of other registries on demand.
 func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	who, err := r.cfg.Authenticate(req)
 	q, known := parseRequest(req)
@@ -49,7 +49,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		defer release()
 	}
-	if who.Cell == "" || req.Method != http.MethodHead { // a cell only asks so about what it has already
+	if who.Cell == "" || req.Method != http.MethodHead { // a cell only sends HEAD for content that is already there
 		req = req.WithContext(withBlobChecks(req.Context()))
 	}
 	switch {
@@ -88,7 +88,8 @@ func (r *Registry) authorize(who Caller, q request) error {
 	return r.cfg.Upstreams.checkAllowed(refOfLocalRepo(q.repo))
 }
 
-// forward lets the library serve q, with no other parameters than these: it would also take them from the body.
+// forward lets the library serve q, with no other parameters than these. The library would otherwise also take
+// parameters from the body.
 func (r *Registry) forward(w http.ResponseWriter, req *http.Request, q request, params url.Values) {
 	req = req.Clone(req.Context())
 	req.URL.Path, req.URL.RawPath, req.URL.RawQuery = q.path(), "", params.Encode()
@@ -152,7 +153,7 @@ func (r *Registry) serveBlob(w http.ResponseWriter, req *http.Request, who Calle
 	r.forward(w, req, q, url.Values{})
 }
 
-// mayReadBlob reports whether a caller who has access to a repository may have one of its blobs.
+// mayReadBlob reports whether a caller who has access to a repository may have a blob from there.
 func (r *Registry) mayReadBlob(ctx context.Context, who Caller, repo, dgst string) bool {
 	return !isCache(repo) || r.isGranted(ctx, who.puller(), repo, dgst)
 }

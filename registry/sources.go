@@ -15,8 +15,7 @@ import (
 	"lattice/internal/egress"
 )
 
-// A source is one way to get an image: from its registry or from a mirror, with a login
-// or anonymously.
+// A source is a way to get an image: from the original registry or from a mirror, with a login or anonymously.
 type source struct {
 	app.Registry
 	password string
@@ -50,7 +49,7 @@ func (p puller) mayUseLoginOf(owner string) bool {
 	return p.project == "" || anyInProject([]string{owner}, p.project)
 }
 
-// slotOwner returns the projects whose limits apply to what p does with an image; "": none.
+// slotOwner returns the projects whose limits apply to p's transfers of an image, or "" if there are no limits.
 func (r *Registry) slotOwner(x ref, p puller) string {
 	if p.isRestricted() {
 		return cmp.Or(p.project, app.DefaultProject)
@@ -63,10 +62,9 @@ func (s source) key(x ref) string {
 	return x.name() + "\x00" + s.Mirror + "\x00" + s.Username + "\x00" + s.password + fmt.Sprint(s.private, s.rules)
 }
 
-// sources returns the ways to get an image in the order in which to try them. If a login
-// is given, only that one is used; otherwise the logins of apps with that image come
-// first, then the registry's login. A mirror comes before the registry behind it, which
-// is never sent the mirror's login.
+// sources returns the ways to get an image in order of preference. If a login is given, only that login is used;
+// otherwise the logins of apps with that image come first, then the registry's login. A mirror comes before the
+// original registry, which is never sent the mirror's login.
 func (u *Upstreams) sources(r ref, given puller) []source {
 	known, password := u.settings(r.host)
 	all := u.loginSources(r, given, known)
@@ -126,8 +124,8 @@ func (r *Registry) lookUp(ctx context.Context, x ref, p puller, try func(*repoCl
 	return r.trySources(ctx, x, p, try)
 }
 
-// trySources calls try with a client for each source of the image until one succeeds. Its
-// error is a sentence for users.
+// trySources calls try with a client for each source of the image until a call succeeds. The error is a sentence for
+// users.
 func (r *Registry) trySources(ctx context.Context, x ref, as puller, try func(*repoClient) error) error {
 	all := r.cfg.Upstreams.sources(x, as)
 	rules := r.rulesFor(x, as)
@@ -202,7 +200,7 @@ func (r *Registry) clientFor(ctx context.Context, x ref, s source) (*repoClient,
 	return u, nil
 }
 
-// dialer returns one that connects where any of the projects may, or anywhere if there are none.
+// dialer returns a Dialer that connects where any of the projects may, or anywhere if projects is empty.
 func (r *Registry) dialer(projects []string) egress.Dialer {
 	if len(projects) == 0 {
 		return egress.Dialer{Net: r.cfg.Net}

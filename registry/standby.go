@@ -25,15 +25,15 @@ import (
 // listPause is the least time between two lists, because a push changes the list several times.
 const listPause = 250 * time.Millisecond
 
-// A follower is what a brain remembers from one list of the leader to the next.
+// A follower is the state that a brain keeps between two lists from the leader.
 type follower struct {
 	applied string // the version of the list that was last applied
 	swept   string // the version of the list for which nothing is left to delete
 	problem error  // why the last list wasn't applied
 }
 
-// Run keeps the disk like the leader's while another brain leads, until ctx is done. It copies all that was pushed or
-// built, and the cached images that are needed. It deletes the rest.
+// Run keeps the disk in sync with the leader's while another brain leads, until ctx is done. Run copies everything that
+// was pushed or built, and the cached images that are needed, and deletes the rest.
 func (s *Storage) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		round, cancel := context.WithCancel(ctx)
@@ -57,7 +57,7 @@ func (s *Storage) Run(ctx context.Context) error {
 	return nil
 }
 
-// otherLeader returns the name and address of the leader. They are empty if there is none, or if this brain leads.
+// otherLeader returns the name and address of the leader. Both are empty if there is no leader, or if this brain leads.
 func (s *Storage) otherLeader() (app.Brain, <-chan struct{}) {
 	brains, changed := s.brains()
 	for _, b := range brains {
@@ -73,7 +73,7 @@ func (s *Storage) follow(ctx context.Context, leader app.Brain) {
 	var f follower
 	retry := backoff.Backoff{First: listPause, Longest: 20 * time.Second}
 	for ctx.Err() == nil {
-		s.requested.Clear() // what the leader has asked for so far is in the list, if it's still needed
+		s.requested.Clear() // the list includes any earlier requests of the leader that still matter
 		list, err := s.askForList(ctx, leader, &f)
 		if err != nil {
 			s.log.Debug("no list of images from the leader", "err", err)

@@ -28,22 +28,22 @@ import (
 // StorageConfig configures a Storage.
 type StorageConfig struct {
 	Dir  string            // directory for layers and manifests
-	Disk *diskspace.Keeper // makes room for uploads, downloads and copies, which fail if it can't
+	Disk *diskspace.Keeper // makes room for uploads, downloads and copies, which fail without enough room
 	Log  *slog.Logger
 
-	// Name is this brain's name in what Brains returns.
+	// Name is this brain's name in the result of Brains.
 	Name string
 
-	// Brains returns all brains, and a channel that is closed when they or their leader change. It doesn't block.
-	// If it is nil, there are no other brains.
+	// Brains returns all brains, and a channel that is closed when the brains or their leader change. The function must
+	// not block. Nil means that there are no other brains.
 	Brains func() ([]app.Brain, <-chan struct{})
 
-	// Client sends requests to the Handler of another brain, at its app.Brain.API.
+	// Client sends requests to the Handler of another brain, at that brain's app.Brain.API.
 	Client *http.Client
 }
 
-// A Storage is the images on the disk of one brain. It lives as long as the process, whether or not the brain leads. It is
-// safe for concurrent use.
+// A Storage holds the images on a brain's disk. A Storage lives as long as the process, whether or not the brain leads,
+// and is safe for concurrent use.
 type Storage struct {
 	// These are as in StorageConfig.
 	dir    string
@@ -55,19 +55,20 @@ type Storage struct {
 
 	store   distribution.Namespace
 	driver  *disk
-	handler *handlers.App // it starts goroutines that never end, so all terms share it
+	handler *handlers.App // shared by all terms, because the handler starts goroutines that never end
 
 	term atomic.Pointer[Registry] // nil unless this brain leads; only set with gcLock held
 
 	uploads     uploadTable
-	openUploads ratelimit.Slots[string]        // one for each upload, by its path
+	openUploads ratelimit.Slots[string]        // a slot for each upload, by path
 	fetching    ratelimit.Slots[digest.Digest] // one for each blob that is being copied from another brain
 
 	unclaimed sync.Map // parts of pushes that no manifest has named since: pushedPart by digest.Digest
 	requested sync.Map // by digest.Digest: blobs that the leader has told this brain to copy since it last asked for the list
 
-	// gcLock is held for writing during garbage collection, and for reading while something is stored or found to be
-	// in use. Readers never wait for a transfer, and don't nest: the collection waits for them, and new ones for it.
+	// gcLock is held for writing during garbage collection, and for reading while something is stored or found to be in
+	// use. Readers never wait for a transfer, and don't nest: the collection waits for current readers, and new readers
+	// wait for the collection.
 	gcLock sync.RWMutex
 
 	stateMu       sync.Mutex           // guards the fields below
@@ -75,7 +76,7 @@ type Storage struct {
 	stopFollowing context.CancelFunc   // ends the current round of Run
 }
 
-// OpenStorage opens the images in cfg.Dir, and creates the directory if there is none. Close it.
+// OpenStorage opens the images in cfg.Dir, and creates the directory if necessary. The caller must close the Storage.
 func OpenStorage(cfg StorageConfig) (*Storage, error) {
 	quiet := logrus.StandardLogger() // the distribution library logs to nothing else
 	quiet.SetOutput(io.Discard)
@@ -142,7 +143,7 @@ func (s *Storage) currentCatalog() *catalog {
 	return nil
 }
 
-// otherBrains returns all brains except this one.
+// otherBrains returns all brains except this brain.
 func (s *Storage) otherBrains() (others []app.Brain) {
 	all, _ := s.brains()
 	for _, b := range all {

@@ -18,12 +18,13 @@ import (
 // PullOptions say how to pull an image for a project.
 type PullOptions struct {
 	OrCached  bool     // if the registry is down, take the last version that the cluster has seen, as Resolve does
-	Stay      bool     // take that version whenever there is one
-	Platforms []string // whose layers are downloaded now; otherwise that waits until a cell asks for them
+	Stay      bool     // always use the last version that the cluster has seen, if any
+	Platforms []string // the platforms whose layers are downloaded now; other layers wait for a cell's request
 }
 
 // Pull moves the tag of a project to the image that another registry has under that name now. ctx carries the user's
-// app.Principal and app.PullCredentials. For an image of the cluster's registry, it only checks that it's there.
+// app.Principal and app.PullCredentials. For an image of the cluster's registry, Pull only checks that the image
+// exists.
 func (r *Registry) Pull(ctx context.Context, project, image string, o PullOptions) (app.ImageTag, error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -107,11 +108,11 @@ func (r *Registry) downloadImage(ctx context.Context, x ref, dgst string, p pull
 	return nil
 }
 
-// Push copies the image that a project has under a name to the registry in that name. ctx carries the user's app.Principal and
-// app.PullCredentials.
+// Push copies the image that a project has under a name to the registry in that name. ctx carries the user's
+// app.Principal and app.PullCredentials.
 //
-// What an admin has set up for a registry lets everybody pull. So only admins push with its login, and others only to where
-// the containers of the project could connect, too.
+// An admin's settings for a registry let everybody pull. So only admins push with the stored login, and other users
+// push only to addresses to which the containers of the project could connect, too.
 func (r *Registry) Push(ctx context.Context, project, image string) error {
 	x, err := parseRef(image)
 	if err != nil {

@@ -14,19 +14,19 @@ import (
 	"lattice/internal/table"
 )
 
-// This file gives each project what Docker's own store is for a machine: names that stand for the same image until somebody
-// pulls or builds it again. See app.ImageTag.
+// This file gives each project the equivalent of Docker's local image store: names that stand for the same image until
+// somebody pulls or builds again. See app.ImageTag.
 
 // A projectTag is the image that a name stands for in a project.
 type projectTag struct {
 	Project string    `json:"project"`
 	Name    string    `json:"name"` // as ref.String
-	Repo    string    `json:"repo"` // as ref.localRepo; one of the cluster's own if the image was built
+	Repo    string    `json:"repo"` // as ref.localRepo; a repository of the cluster if the image was built
 	Digest  string    `json:"digest"`
-	At      time.Time `json:"at,omitzero"` // zero: it was taken from an app
+	At      time.Time `json:"at,omitzero"` // zero if the tag was adopted from an app
 
-	By         string `json:"by,omitempty"`         // who has built it, as app.Principal.Actor
-	UserID     string `json:"user_id,omitempty"`    // empty if a deploy has, or version 0.2.0
+	By         string `json:"by,omitempty"`         // who built the image, as app.Principal.Actor
+	UserID     string `json:"user_id,omitempty"`    // empty if built by a deploy or by version 0.2.0
 	Restricted bool   `json:"restricted,omitempty"` // that user isn't an admin
 }
 
@@ -35,18 +35,20 @@ func tagKey(project, name string) string { return project + " " + name }
 func (t projectTag) imageKey() string { return t.Repo + "@" + t.Digest }
 func (t projectTag) isBuilt() bool    { return !isCache(t.Repo) }
 
-// isFor reports whether a user gets the tag. An admin doesn't get what others have built: under a name such as postgres, it
-// would run with all the access to the machine that the admin gives to the real one.
+// isFor reports whether a user gets the tag. An admin doesn't get images that others have built: under a name such as
+// postgres, such an image would run with all the access to the machine that the admin gives to the real image.
 func (t projectTag) isFor(who app.Principal, user string) bool {
 	return !t.isBuilt() || who.HasRepo(t.Repo) && (!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user) || !t.Restricted)
 }
 
-// isOwnBuildOf reports whether a user has built the image themselves, which lets them use its name in their other projects.
+// isOwnBuildOf reports whether a user has built the image themselves, which makes the image's name available in their
+// other projects.
 func (t projectTag) isOwnBuildOf(who app.Principal) bool {
 	if t.UserID != "" {
 		return t.UserID == who.ID
 	}
-	// Version 0.2.0 stored an editor's builds just like those of commits, so only an admin's are known to be their own.
+	// Version 0.2.0 stored an editor's builds just like the builds of commits, so only an admin's are known to be their
+	// own.
 	return t.isBuilt() && !t.Restricted && who.IsAdmin() && t.By != "" && t.By == who.Name
 }
 
@@ -64,7 +66,7 @@ type tagTable struct {
 	mu sync.Mutex // held during update
 }
 
-// update lets fn change the tags, and saves them. If fn fails, the old ones stay in force.
+// update lets fn change the tags, and saves the result. If fn fails, the old tags stay in force.
 func (t *tagTable) update(fn func(all map[string]projectTag) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,7 +87,7 @@ func (t *tagTable) update(fn func(all map[string]projectTag) error) error {
 	return writeRows(t.Table, changes)
 }
 
-// addTag puts t into all, within the limits of its project. inUse is as Config.InUse returns it.
+// addTag puts t into all, within the limits of t's project. inUse is the result of Config.InUse.
 func addTag(all map[string]projectTag, t projectTag, inUse map[string][]string) error {
 	key, total, versions := tagKey(t.Project, t.Name), 0, 0
 	var oldest *projectTag
@@ -133,8 +135,8 @@ func (r *Registry) visibleTags(ctx context.Context, project string) map[string]p
 	return found
 }
 
-// Tags returns the tags with these names that a project has, or without names all that aren't in the cluster's registry.
-// It asks no other registry. ctx carries the user's app.Principal and name.
+// Tags returns the tags with these names that a project has, or without names all that aren't in the cluster's
+// registry. No other registry is contacted. ctx carries the user's app.Principal and name.
 func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([]app.ImageTag, error) {
 	visible, tags := r.visibleTags(ctx, project), []app.ImageTag{}
 	if len(names) == 0 {
@@ -158,8 +160,8 @@ func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([
 	return tags, nil
 }
 
-// ResolveTag is Resolve for a Compose service: it follows the tag of another registry only if the project of owner has never
-// pulled it.
+// ResolveTag is Resolve for a Compose service: it follows the tag of another registry only if the project of owner has
+// never pulled that tag.
 func (r *Registry) ResolveTag(ctx context.Context, image, owner string, as app.PullCredentials) (dgst string, err error) {
 	x, err := parseRef(image)
 	if err != nil || x.host == "" {
@@ -192,7 +194,7 @@ const (
 	moveTag tagMode = true
 )
 
-// setTag stores t, and returns what the project has under its name then.
+// setTag stores t, and returns the tag that the project has under that name then.
 func (r *Registry) setTag(t projectTag, mode tagMode) (projectTag, error) {
 	inUse := r.cfg.InUse()
 	err := r.tags.update(func(all map[string]projectTag) error {
@@ -205,7 +207,7 @@ func (r *Registry) setTag(t projectTag, mode tagMode) (projectTag, error) {
 	return t, err
 }
 
-// AdoptTags gives projects the tags that they lack for the images of their apps. If apps disagree, the first one counts.
+// AdoptTags gives projects any missing tags for the images of their apps. If apps disagree, the first app wins.
 func (r *Registry) AdoptTags(apps []app.App) error {
 	return r.tags.update(func(all map[string]projectTag) error {
 		for _, a := range apps {
@@ -219,7 +221,8 @@ func (r *Registry) AdoptTags(apps []app.App) error {
 	})
 }
 
-// TagBuild lets a name in a project stand for built, which is cluster/NAME@DIGEST. The user of ctx must have access to that.
+// TagBuild lets a name in a project stand for built, which is cluster/NAME@DIGEST. The user of ctx must have access to
+// that image.
 func (r *Registry) TagBuild(ctx context.Context, project, name, built string) error {
 	x, err := parseRef(name)
 	if err != nil {
@@ -248,9 +251,9 @@ func (r *Registry) TagBuild(ctx context.Context, project, name, built string) er
 	return err
 }
 
-// RemoveTag removes a tag of a project, or one of the cluster's registry to which the user of ctx has access. An image of the
-// cluster's own is deleted with its last tag. It returns app.ErrNotFound if there is no such tag, and app.ErrConflict if an
-// app needs it.
+// RemoveTag removes a tag of a project, or a tag in the cluster's registry to which the user of ctx has access. An
+// image of the cluster's own is deleted with its last tag. The error is app.ErrNotFound if there is no such tag, and
+// app.ErrConflict if an app needs the image.
 func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 	x, err := parseRef(name)
 	if err != nil {
@@ -277,7 +280,7 @@ func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 	return r.deleteBuild(ctx, inCluster, t.Digest)
 }
 
-// deleteBuild removes the tag of x if it has that digest, and deletes the image unless something else needs it.
+// deleteBuild removes the tag of x if the tag has that digest, and deletes the image unless still needed.
 func (r *Registry) deleteBuild(ctx context.Context, x ref, dgst string) error {
 	repo, err := r.repository(ctx, x.repo)
 	if err == nil && r.localDigest(ctx, x) == dgst {

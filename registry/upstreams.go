@@ -40,7 +40,7 @@ type storedLogin struct {
 	At       time.Time `json:"at"`
 }
 
-// noImage is a pattern that no image has. It applies while it isn't known which images are allowed.
+// noImage is a pattern that no image matches, and applies while the list of allowed images is unknown.
 const noImage = "cluster/-"
 
 var errAllowedDamaged = errors.New(
@@ -71,8 +71,8 @@ func errUnreadable(hosts, logins []string) (err error) {
 	return err
 }
 
-// Put adds a registry or replaces the one with the same host. If the password is empty,
-// the stored one is kept, provided that user and mirror are the same.
+// Put adds a registry or replaces the registry with the same host. If the password is empty, the stored password is
+// kept, provided that user and mirror are the same.
 func (u *Upstreams) Put(r app.Registry) error {
 	if err := r.Validate(); err != nil {
 		return err
@@ -84,7 +84,7 @@ func (u *Upstreams) Put(r app.Registry) error {
 	})
 }
 
-// withPassword returns r with the stored password if it has none, and that one still applies.
+// withPassword returns r with the stored password if r has no password, and the stored password still applies.
 func (u *Upstreams) withPassword(r app.Registry) app.Registry {
 	if old, _ := u.registries.Get(r.Host); r.Password == "" && old.Username == r.Username && old.Mirror == r.Mirror {
 		r.Password = old.Password
@@ -92,7 +92,7 @@ func (u *Upstreams) withPassword(r app.Registry) app.Registry {
 	return r
 }
 
-// settings returns the settings of a registry, which need not have been added, and apart from them its password.
+// settings returns the settings of a registry, which need not have been added, and separately the password.
 func (u *Upstreams) settings(host string) (r app.Registry, password string) {
 	r, _ = u.registries.Get(host)
 	r.Host, r.Password, password = host, "", r.Password
@@ -109,8 +109,7 @@ func (u *Upstreams) TestConnection(ctx context.Context, r app.Registry) error {
 	return testConnection(ctx, u.withPassword(r))
 }
 
-// Remove deletes the settings of a registry. It returns app.ErrNotFound if there are
-// none.
+// Remove deletes the settings of a registry. The error is app.ErrNotFound if the host has no settings.
 func (u *Upstreams) Remove(host string) error {
 	host = app.NormalizeRegistryHost(host)
 	if _, ok := u.registries.Get(host); !ok && !slices.Contains(u.registries.Damaged(), host) {
@@ -130,7 +129,7 @@ func (u *Upstreams) List() []app.Registry {
 	return all
 }
 
-// Allowed returns the patterns of images that may run. If there are none, all may.
+// Allowed returns the patterns of images that may run. An empty list allows all images.
 func (u *Upstreams) Allowed() []string {
 	if len(u.allowed.Damaged()) > 0 {
 		return []string{noImage}
@@ -150,8 +149,8 @@ func (u *Upstreams) SetAllowed(patterns []string) error {
 	return u.allowed.Put(rowAllowed, slices.Clone(patterns))
 }
 
-// isTrusted reports whether an admin has chosen a registry, or it is Docker Hub, which is where names without a host
-// are looked up. Users can't make the brain connect elsewhere by naming it.
+// isTrusted reports whether an admin has chosen a registry, or the registry is Docker Hub, which is where names without
+// a host are looked up. Users can't make the brain connect elsewhere by naming such a registry.
 func (u *Upstreams) isTrusted(host string) bool {
 	_, added := u.registries.Get(host)
 	return added || host == "docker.io"

@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// CheckAccess applies the access rules except basic auth: allowed networks,
-// the redirect to HTTPS and rate limits. It returns nil if the request is allowed.
-// It also reads what the load balancer needs to know.
+// CheckAccess applies the access rules except basic auth: allowed networks, the redirect to HTTPS and rate limits. It
+// returns nil if the request is allowed. CheckAccess also reads the request's keys for the load balancer.
 func (req *Request) CheckAccess(info RequestInfo) *ErrorResponse {
 	for _, route := range req.guards {
 		if errResp := req.checkRules(route, info); errResp != nil {

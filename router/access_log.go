@@ -2,14 +2,13 @@ package router
 
 import "time"
 
-// An AccessEntry is an entry for the access log: a completed request, or a
-// closed connection of a TCP or UDP route. Its strings are only valid during the call
-// of the function that it is passed to.
+// An AccessEntry is an entry for the access log: a completed request, or a closed connection of a TCP or UDP route. The
+// strings are only valid during the call of the function that receives the entry.
 type AccessEntry struct {
-	App      string // with the route
-	Index    int    // of the instance; -1: none
+	App      string // the app that has the route
+	Index    int    // the instance's index, or -1 if there was no instance
 	Instance string // Backend.Instance
-	Addr     string // of the instance
+	Addr     string // the instance's address
 
 	Method, Host, Target, Proto          string
 	Client                               string // IP address
@@ -18,15 +17,15 @@ type AccessEntry struct {
 	Time      time.Time // when the request arrived
 	Duration  time.Duration
 	Status    int   // 499: the client disconnected before the response
-	BytesSent int64 // size of the response including its header; -1: unknown
+	BytesSent int64 // size of the response including the header; -1: unknown
 
 	// Only for TCP and UDP routes. Their Proto is "TCP" or "UDP", Target is ":PORT" and Status is 0.
 	BytesReceived int64  // from the client
-	Error         string // why the connection failed; empty: it didn't
+	Error         string // why the connection failed; empty on success
 }
 
-// Finish must be called at the end of each request. It updates the statistics, and returns
-// an entry for the access log to be completed, or nil if the request isn't logged.
+// Finish must be called at the end of each request. Finish updates the statistics, and returns an entry for the access
+// log to be completed, or nil if the request isn't logged.
 func (req *Request) Finish() *AccessEntry {
 	req.Done()
 	req.Unhold()

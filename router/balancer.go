@@ -14,8 +14,8 @@ import (
 	"lattice/app"
 )
 
-// A Balancer chooses instances for HTTP requests and TCP connections, and ejects
-// instances that can't be reached (ejection.go). It knows the instances of all routes.
+// A Balancer chooses instances for HTTP requests and TCP connections, and ejects instances that can't be reached
+// (ejection.go). A Balancer tracks the instances of all routes.
 type Balancer struct {
 	log           *slog.Logger
 	onUnreachable func(b *app.Backend, times int)
@@ -70,8 +70,7 @@ func (b *Balancer) upstreamOf(backend *app.Backend) *Upstream {
 	return up
 }
 
-// Release is called with the upstreams of removed routes. It returns those that no other
-// route has.
+// Release is called with the upstreams of removed routes, and returns the upstreams that no other route has.
 func (b *Balancer) Release(ups []*Upstream) (unused []*Upstream) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -90,9 +89,8 @@ func (b *Balancer) Release(ups []*Upstream) (unused []*Upstream) {
 	return unused
 }
 
-// OpenRequests returns the open requests and connections of an instance (Backend.Instance),
-// whether it is in a route or draining. UDP sessions don't count: nothing tells when they are
-// over, so nobody should wait for them.
+// OpenRequests returns the open requests and connections of an instance (Backend.Instance), whether in a route or
+// draining. UDP sessions don't count: nothing tells when a session is over, so waiting would be pointless.
 func (b *Balancer) OpenRequests(instance string) (open app.OpenRequests) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -146,21 +144,21 @@ type BalancePolicy struct {
 	RetryWindow time.Duration // after the request arrived
 }
 
-// An Assignment is how a request or a connection gets an instance, and another one if
-// that can't be reached. pick must be called first, and done at the end.
+// An Assignment selects an instance for a request or connection, and another instance if the first can't be reached.
+// Call Pick first, and Done at the end.
 type Assignment struct {
 	balancer    *Balancer
 	balance     *BalancePolicy // nil: round robin over all instances
 	Arrived     time.Duration  // since Balancer.startedAt
-	waitedUntil time.Duration  // for an instance that stops when idle; 0: it had none
+	waitedUntil time.Duration  // the end of the wait for an instance that stops when idle; 0 if there was no wait
 	turn        uint64         // for round robin
 	hashKey     string         // for consistent hashing
 	sticky      string         // value of the sticky cookie
 
 	Tried    []*Upstream  // initially backed by triedBuf
 	triedBuf [2]*Upstream // saves an allocation
-	Upstream *Upstream    // assigned last; nil: none yet
-	Backend  *app.Backend // of upstream
+	Upstream *Upstream    // the upstream assigned last; nil before the first Pick
+	Backend  *app.Backend // the backend of Upstream
 	counted  bool         // in upstream.inFlight
 	kind     RequestKind  // see SetKind
 }
@@ -171,9 +169,8 @@ func (b *Balancer) NewAssignment(p *BalancePolicy, turn uint64, hashKey string) 
 	return Assignment{balancer: b, balance: p, Arrived: b.Now(), turn: turn, hashKey: hashKey}
 }
 
-// Pick assigns the request to one of the instances that weren't tried before. It returns
-// false if there is none, because of connection limits for example, or if the policy
-// allows no further attempt.
+// Pick assigns the request to an instance that wasn't tried before. It returns false if no instance is available,
+// because of connection limits for example, or if the policy allows no further attempt.
 func (a *Assignment) Pick(from []*Upstream) bool {
 	a.Done()
 	now := a.balancer.Now()
@@ -219,7 +216,7 @@ func (a *Assignment) assign(up *Upstream, now time.Duration) bool {
 	return true
 }
 
-// Done ends the assignment to the current instance, if there is one.
+// Done ends the assignment to the current instance, if any.
 func (a *Assignment) Done() {
 	if a.counted {
 		a.SetKind(OtherRequest)
@@ -231,8 +228,8 @@ func (a *Assignment) Done() {
 // Connected must be called when the current instance has accepted a connection.
 func (a *Assignment) Connected() { a.Upstream.connectSucceeded() }
 
-// Failed must be called when connecting to the current instance has failed with err. It
-// ejects the instance, unless the error was caused by this host.
+// Failed must be called when connecting to the current instance has failed with err. The instance is ejected, unless
+// the error was caused by this host.
 func (a *Assignment) Failed(err error) {
 	b := a.balancer
 	b.connectFailures.Add(1)
@@ -257,9 +254,8 @@ func isDialError(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// IsTimeout reports whether the instance took too long. It returns false for
-// ETIMEDOUT on an established connection, which means that the host is
-// unresponsive.
+// IsTimeout reports whether the instance took too long. The result is false for ETIMEDOUT on an established connection,
+// which means that the host is unresponsive.
 func IsTimeout(err error) bool {
 	var netErr net.Error
 	return errors.As(err, &netErr) && netErr.Timeout() && (isDialError(err) || !errors.Is(err, syscall.ETIMEDOUT))

@@ -15,10 +15,9 @@ const (
 	hashBalanceFactor  = 1.25 // hashing skips instances with more than this times the average load
 )
 
-// choose returns the index of the instance for the next attempt, or -1 if all were tried.
-// Without a policy it uses round robin. If the next instance is ejected or was tried, its
-// requests are spread evenly over the others. Ejected instances are only used if there
-// are no others.
+// choose returns the index of the instance for the next attempt, or -1 if all were tried. The default policy is round
+// robin. If the next instance is ejected or was tried, that instance's requests are spread evenly over the others.
+// Ejected instances are only used if there are no others.
 func (a *Assignment) choose(from []*Upstream, now time.Duration) int {
 	if a.balance != nil {
 		return a.chooseByPolicy(from, now)
@@ -113,9 +112,8 @@ func slowStartWeight(age, slowStart time.Duration) float64 {
 	return slowStartMinWeight + (1-slowStartMinWeight)*max(0, age.Seconds()/slowStart.Seconds())
 }
 
-// roundRobin returns the index of the target whose turn it is. If the weights
-// differ, the turns are spread with the golden ratio, which distributes them as
-// evenly as possible. Like all policies it returns -1 if no target is eligible.
+// roundRobin returns the index of the next target. If the weights differ, the turns are spread with the golden ratio,
+// which distributes turns as evenly as possible. Like all policies, roundRobin returns -1 if no target is eligible.
 func roundRobin(targets []balancerTarget, turn uint64) int {
 	total, even, count := 0.0, true, 0
 	for _, t := range targets {
@@ -165,9 +163,8 @@ func leastConnections(targets []balancerTarget, turn uint64) int {
 // weightedLoad returns the load of the target with one more request.
 func (t balancerTarget) weightedLoad() float64 { return float64(t.inFlight+1) / t.weight }
 
-// boundedHash implements consistent hashing with bounded loads. It returns the
-// first index in order whose target is eligible and not overloaded, or the
-// first eligible one if all are overloaded.
+// boundedHash implements consistent hashing with bounded loads, and returns the first index in order whose target is
+// eligible and not overloaded, or the first eligible target if all are overloaded.
 func boundedHash(targets []balancerTarget, order []int) int {
 	var load int64
 	weights := 0.0

@@ -56,8 +56,8 @@ type basicAuth struct {
 	verified map[string][sha256.Size]byte // hash of the last valid password, by user name
 }
 
-// newBasicAuth parses "USER:HASH" lines. It returns nil if there are none. Users whose hash takes too long to
-// check can't log in.
+// newBasicAuth parses "USER:HASH" lines, and returns nil for an empty list. Users whose hash takes too long to check
+// can't log in.
 func newBasicAuth(lines []string) *basicAuth {
 	if len(lines) == 0 {
 		return nil
@@ -71,8 +71,9 @@ func newBasicAuth(lines []string) *basicAuth {
 	return a
 }
 
-// PasswordCheck returns nil if the request needs no password, or has one that was accepted before. Otherwise it
-// returns a function that checks the password and returns nil if it is valid. That can take long, and doesn't use req or info.
+// PasswordCheck returns nil if the request needs no password, or has a password that was accepted before. Otherwise the
+// result is a function that checks the password and returns nil on success. That function can take long, and doesn't
+// use req or info.
 func (req *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
 	if req.guards == nil && (req.Policy == nil || req.Policy.basicAuth == nil) {
 		return nil
@@ -115,7 +116,7 @@ func (a *basicAuth) isVerified(name, password string) bool {
 	return a.verified[name] == sum
 }
 
-// authenticate checks a password when it is its turn. checked is false if too many others wait.
+// authenticate waits in line and checks a password. checked is false if too many others wait.
 func (a *basicAuth) authenticate(name, password string, project *projectBudget, slots hashingSlots) (valid, checked bool) {
 	defer a.waiting.Add(-1)
 	defer project.waitingForChecks.Add(-1)
@@ -144,8 +145,8 @@ func (a *basicAuth) authenticate(name, password string, project *projectBudget, 
 	return valid && known, checked
 }
 
-// compareHash checks a password when it is the project's turn. Afterwards the project pauses for as long as that took,
-// so it uses half a core at most.
+// compareHash waits for the project's turn and checks a password. Afterwards the project pauses for as long as that
+// took, and so uses half a core at most.
 func (b *projectBudget) compareHash(hash, password string, slots hashingSlots, timeout <-chan time.Time) (valid, checked bool) {
 	if !b.passwordTurn.enter(timeout) {
 		return false, false

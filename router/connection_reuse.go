@@ -2,20 +2,18 @@ package router
 
 import "time"
 
-// A request that can't be sent twice, such as a POST, is lost if the instance closes the
-// connection while it arrives: nothing tells whether the instance has read it. Many servers close
-// connections without notice, when they were idle for a while, or because the process had its
-// number of requests and is replaced. So such a request gets a new connection, until its app has
-// answered so many requests without closing a connection that it most likely never does. From then
-// on it may also get one that was in use a moment ago.
+// A request that can't be sent twice, such as a POST, is lost if the instance closes the connection while the request
+// arrives: nothing tells whether the instance has read the request. Many servers close connections without notice,
+// after being idle for a while, or because the process has reached a request limit and is replaced. So such a request
+// gets a new connection, until the app has answered so many requests without closing a connection that it most likely
+// never does. From then on the request may also get a connection that was in use a moment ago.
 const (
-	steadyRequests   = 100_000                // more than servers give one process before they replace it
+	steadyRequests   = 100_000                // more than servers let a process handle before recycling
 	steadyFactor     = 10                     // times the most requests that were answered between two closed connections
-	UnsafeReuseLimit = 250 * time.Millisecond // how long such a connection may have been idle; no server closes one so soon
+	UnsafeReuseLimit = 250 * time.Millisecond // how long such a connection may have been idle; no server's idle timeout is this short
 )
 
-// ClosedWithoutNotice must be called when the instance has closed a connection that it had
-// promised to keep open.
+// ClosedWithoutNotice must be called when the instance has closed a keep-alive connection without notice.
 func (u *Upstream) ClosedWithoutNotice() {
 	if u.Removed.Load() { // it is stopping
 		return

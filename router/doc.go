@@ -1,19 +1,19 @@
-// Package router is what the proxies for HTTP and TCP in front of the apps share: the
-// route table, the load balancer, the options of routes and the statistics.
+// Package router holds the parts that the proxies for HTTP and TCP in front of the apps share: the route table, the
+// load balancer, the options of routes and the statistics.
 //
 // # Where to begin reading
 //
-//   - What happens to a request: startRequest in http1/client_conn.go.
-//   - Which route it matches: Table.Lookup in table.go.
-//   - Whose access rules it has to pass, however its path is spelled: path_guards.go.
-//   - Which instance it gets: Assignment.Pick in balancer.go, for HTTP and TCP; the
-//     policies (round robin, least connections, hash) are in balancing_policies.go.
-//   - When it is sent to another instance: Request.RetryAfter in request.go.
+//   - How a request is handled: startRequest in http1/client_conn.go.
+//   - Which route a request matches: Table.Lookup in table.go.
+//   - Whose access rules a request has to pass, however the path is spelled: path_guards.go.
+//   - Which instance a request gets: Assignment.Pick in balancer.go, for HTTP and TCP; the policies (round robin, least
+//     connections, hash) are in balancing_policies.go.
+//   - When a request is sent to another instance: Request.RetryAfter in request.go.
 //   - When an instance is ejected (outlier detection), and for how long: ejection.go.
-//   - How the route table is built when apps change: table_builder.go. How it is
-//     put into service: Router.Swap in table_swap.go.
-//   - What the options of a route do: route_policy.go, and from there access
-//     control, rate limits, basic auth, header rules, sticky sessions and timeouts.
+//   - How the route table is built when apps change: table_builder.go. How the table is put into service: Router.Swap
+//     in table_swap.go.
+//   - How the options of a route work: route_policy.go, and from there access control, rate limits, basic auth, header
+//     rules, sticky sessions and timeouts.
 //
 // # The proxies
 //
@@ -22,7 +22,6 @@
 //   - Package l4proxy serves TCP and UDP routes.
 //   - Package connlimit bounds the connections of all three.
 //
-// The router doesn't check the health of instances. It learns about instances from
-// its tables, and about dead ones from connections that fail. Everything exported
-// is safe for concurrent use unless documented otherwise.
+// The router doesn't check the health of instances. Instances come from the route tables, and failed connections reveal
+// dead instances. Everything exported is safe for concurrent use unless documented otherwise.
 package router

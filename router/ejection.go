@@ -2,9 +2,9 @@ package router
 
 import "time"
 
-// An instance is ejected (outlier detection) when a connection to it fails: the load
-// balancer then skips it for baseEjectionTime, and for twice as long after each further
-// failure, up to maxEjectionTime. After that, one request probes whether it is back.
+// An instance is ejected (outlier detection) when a connection fails: the load balancer then skips the instance for
+// baseEjectionTime, and for twice as long after each further failure, up to maxEjectionTime. After that, a single
+// request probes whether the instance is back.
 const (
 	baseEjectionTime = 500 * time.Millisecond
 	maxEjectionTime  = 5 * time.Second

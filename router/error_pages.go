@@ -15,18 +15,16 @@ import (
 // maxErrorPageSize is the maximum size of an error page in bytes.
 const maxErrorPageSize = 256 << 10
 
-// ErrorPages are HTML pages that browsers get for errors of the router, instead
-// of plain text. They are immutable.
+// ErrorPages are HTML pages that browsers get for errors of the router, instead of plain text. The pages are immutable.
 type ErrorPages struct {
 	byCode   map[int]string
 	byClass  [6]string
 	fallback string
 }
 
-// ReadErrorPages reads error pages from a directory: files such as 503.html for
-// one status, 4xx.html and 5xx.html for a class, and error.html for all others.
-// The placeholders {status}, {reason}, {cause} and {request_id} are replaced in
-// them. If there is an error, it says which pages are missing in the result.
+// ReadErrorPages reads error pages from a directory: files such as 503.html for a single status, 4xx.html and 5xx.html
+// for a class, and error.html for all others. The placeholders {status}, {reason}, {cause} and {request_id} are
+// replaced in each page. An error says which pages are missing in the result.
 func ReadErrorPages(directory string) (*ErrorPages, error) {
 	found := map[string]string{}
 	entries, err := os.ReadDir(directory)
@@ -78,8 +76,8 @@ func readErrorPage(path string) (string, error) {
 	return string(b), err
 }
 
-// SetErrorPage sets the error page of a response: the route's page, or else the one configured for the
-// router. There is none if the client doesn't accept HTML.
+// SetErrorPage sets the error page of a response: the route's page, or else the page configured for the router. No page
+// is set if the client doesn't accept HTML.
 func (req *Request) SetErrorPage(errResp *ErrorResponse, accept []string, id string) {
 	if errResp.Cause != "" {
 		errResp.html = req.Router.errorPage(req.route, errResp, accept, id)

@@ -8,10 +8,10 @@ import (
 // An ErrorResponse is a response of the router itself.
 type ErrorResponse struct {
 	Status  int
-	Cause   string // for X-Cf-RouterError; empty: it's no error, but the answer for a sleep path
+	Cause   string // the value of X-Cf-RouterError; empty in the answer for a sleep path, which isn't an error
 	Message string // explains the error to the user
 
-	Awaited bool // an instance is starting: the request can wait for it, see Request.Hold
+	Awaited bool // an instance is starting, so the request can wait; see Request.Hold
 
 	headers [][2]string // additional headers
 	html    string      // error page, sent instead of message; may be empty
@@ -25,8 +25,8 @@ func (e *ErrorResponse) Body() string {
 	return e.Message + "\n"
 }
 
-// StatusClientClosedRequest is logged for requests whose client disconnected before the
-// response, as in nginx and gorouter. It is never sent.
+// StatusClientClosedRequest is logged for requests whose client disconnected before the response, as in nginx and
+// gorouter. This status is never sent.
 const StatusClientClosedRequest = 499
 
 // UpstreamError returns the response for a request that no instance has responded to,

@@ -8,11 +8,11 @@ import (
 	"lattice/app"
 )
 
-// SetContainerSources sets how the router recognizes containers. It applies to new connections.
+// SetContainerSources sets how the router recognizes containers. The change applies to new connections.
 func (r *Router) SetContainerSources(s app.ContainerSources) { r.sources.Store(&s) }
 
-// Peer returns the address at the other end of a client's connection. A container always has one in the
-// private network, on whichever cell it runs, so that it never passes for its machine.
+// Peer returns the address at the other end of a client's connection. For a container on any cell, the result is always
+// in the private network, so that a container is never mistaken for its machine.
 func (r *Router) Peer(conn *net.TCPConn) net.Addr {
 	peer := conn.RemoteAddr()
 	if tcp, ok := peer.(*net.TCPAddr); ok {
@@ -26,10 +26,9 @@ func (r *Router) Peer(conn *net.TCPConn) net.Addr {
 // IsContainer reports whether an address is in the private network.
 func (r *Router) IsContainer(a netip.Addr) bool { return r.sources.Load().Range.Contains(a) }
 
-// IsTrustedProxy reports whether a is the address of a trusted proxy.
-// X-Forwarded-For, -Host, -Proto and Forwarded are only forwarded if they come
-// from one. A network such as 10.0.0.0/8 that happens to include the private one doesn't make the
-// containers of all projects trusted.
+// IsTrustedProxy reports whether a is the address of a trusted proxy. X-Forwarded-For, -Host, -Proto and Forwarded are
+// only forwarded from trusted proxies. A network such as 10.0.0.0/8 that happens to include the private network doesn't
+// make the containers of all projects trusted.
 func (r *Router) IsTrustedProxy(a netip.Addr) bool {
 	for _, n := range r.TrustedProxies {
 		if !n.Contains(a) {
@@ -59,9 +58,8 @@ func (r *Router) ExpectsProxyHeader(peer netip.Addr) bool {
 	return r.ProxyProtocol && r.IsTrustedProxy(peer)
 }
 
-// ClientBehindProxies returns the address of the client: the last one in the
-// X-Forwarded-For headers that is not a trusted proxy. peer is the address that
-// is connected to the router.
+// ClientBehindProxies returns the address of the client: the last address in the X-Forwarded-For headers that is not a
+// trusted proxy. peer is the address that is connected to the router.
 func (r *Router) ClientBehindProxies(peer netip.Addr, fields []string) netip.Addr {
 	for i := len(fields) - 1; i >= 0 && r.IsTrustedProxy(peer); i-- {
 		rest := fields[i]

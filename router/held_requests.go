@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// While the only instance of an app is replaced, and the old one has to stop before the new one can
-// start, requests wait for it instead of getting a 503.
+// While the only instance of an app is replaced, and the old instance has to stop before the new instance can start,
+// requests wait instead of getting a 503.
 const (
 	HoldTimeout  = 30 * time.Second
 	maxHeld      = 1000     // requests of one project
@@ -37,7 +37,7 @@ func (req *Request) Hold(size int) bool {
 	return inProject && inAll
 }
 
-// Unhold is called when the request no longer waits. It does nothing if it isn't held.
+// Unhold is called when the request no longer waits, and does nothing if the request isn't held.
 func (req *Request) Unhold() {
 	if req.heldIn != nil {
 		req.heldIn.held.add(-1, req.heldSize, 1)

@@ -8,14 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A host that loses power or its network connection doesn't close its
-// connections. Without these checks a request in transit to it would wait until
-// the kernel stops retransmitting, which takes a quarter of an hour, and one
-// that it has received already would wait for DefaultResponseTimeout.
+// A host that loses power or the network doesn't close any connections. Without these checks a request in transit to
+// that host would wait until the kernel stops retransmitting, which takes a quarter of an hour, and a request that the
+// host has received already would wait for DefaultResponseTimeout.
 //
-// maxRetransmits is the number of unanswered retransmits after which a host
-// counts as unresponsive. The kernel's intervals start at 0.2 s and double, so
-// that is after about three seconds: long enough for a switch to restart or a
+// maxRetransmits is the number of unanswered retransmits after which a host counts as unresponsive. The kernel's
+// intervals start at 0.2 s and double, so that is after about three seconds: long enough for a switch to restart or a
 // virtual machine to migrate.
 const maxRetransmits = 4
 

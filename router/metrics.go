@@ -51,8 +51,7 @@ type metricsWriter struct {
 	names   []string
 }
 
-// writeFamily writes one metric: its description, and the lines that each
-// writes for each router.
+// writeFamily writes a metric: the description, and the lines that each writes for each router.
 func (m metricsWriter) writeFamily(name, kind, help string, each func(c app.RouterStats, line func(value any, labels ...string))) {
 	fmt.Fprintf(m.w, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, kind)
 	for _, routerName := range m.names {
@@ -65,9 +64,8 @@ func (m metricsWriter) writeFamily(name, kind, help string, each func(c app.Rout
 	}
 }
 
-// writeLine writes one value. labels are pairs of names and values; if the
-// first name is empty its value is a suffix of the metric's name. Names of apps
-// and cells need no escaping.
+// writeLine writes a value. labels are pairs of names and values; if the first name is empty, the first value is a
+// suffix of the metric's name. Names of apps and cells need no escaping.
 func (m metricsWriter) writeLine(name string, value any, labels []string) {
 	m.w.WriteString(name)
 	if len(labels) > 0 && labels[0] == "" {

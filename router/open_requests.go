@@ -6,7 +6,7 @@ import (
 	"lattice/app"
 )
 
-// A RequestKind says what an open request or connection is, for those who wait for its end.
+// A RequestKind classifies an open request or connection, for callers that wait for requests to finish.
 type RequestKind uint8
 
 // Kinds of requests. A request begins as OtherRequest.
@@ -30,7 +30,7 @@ func (u *Upstream) openRequests() app.OpenRequests {
 	return open
 }
 
-// SetKind records what the request has turned out to be.
+// SetKind records the kind of the request, once known.
 func (a *Assignment) SetKind(k RequestKind) {
 	if k == a.kind || !a.counted {
 		return

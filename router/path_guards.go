@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 )
 
-// The router forwards paths byte for byte, and servers disagree about what they mean: nginx merges slashes and
-// decodes %2f before it resolves "..", Tomcat drops ";params", Express ignores case and resolves nothing, and Node's
-// URL parser takes "\" for "/" and the x in "//x/y" for a host. So a request has to pass the access rules of every route
-// that some server could read its path as, in addition to the rules of the route that serves it.
+// The router forwards paths byte for byte, and servers disagree about their meaning: nginx merges slashes and decodes
+// %2f before resolving "..", Tomcat drops ";params", Express ignores case and resolves nothing, and Node's URL parser
+// takes "\" for "/" and the x in "//x/y" for a host. So a request has to pass the access rules of every route that some
+// server could read the path as, in addition to the rules of the serving route.
 
 // maxSegments is how many segments of a path are compared. It bounds the work for each guarded route.
 const maxSegments = 32
@@ -22,8 +22,8 @@ type guardedRoute struct {
 	segments []string // of its Path, as in a pathReading
 }
 
-// otherGuards returns the guarded routes, besides the one that serves it, that a request could be meant for.
-// rawPath is the path as it is forwarded.
+// otherGuards returns the guarded routes, besides the serving route, that a request could be meant for. rawPath is the
+// path as forwarded.
 func (t *Table) otherGuards(host, rawPath string, serving *Route) []*Route {
 	if t.guardedCount == 0 {
 		return nil
@@ -39,7 +39,8 @@ func (t *Table) otherGuards(host, rawPath string, serving *Route) []*Route {
 	return guards
 }
 
-// appendGuards is otherGuards for the routes of one host. done is true if they cover every reading of the path.
+// appendGuards is otherGuards for the routes of a single host. done is true if these routes cover every reading of the
+// path.
 func (h *hostRoutes) appendGuards(guards []*Route, rawPath string, serving *Route) (_ []*Route, done bool) {
 	if h == nil {
 		return guards, false
@@ -123,7 +124,7 @@ func (r *pathReading) mayBeBelow(prefix []string) bool {
 	return len(prefix) == 0 || r.truncated
 }
 
-// decodeFully decodes percent-encoding until none is left, as a chain of proxies would. It takes linear time.
+// decodeFully decodes percent-encoding until no escape is left, as a chain of proxies would, in linear time.
 func decodeFully(path string) string {
 	if strings.IndexByte(path, '%') < 0 {
 		return path
@@ -142,8 +143,8 @@ func decodeFully(path string) string {
 	return string(out)
 }
 
-// decodeUnavoidable decodes only what clients can't send as it is. The result is below a route only if servers that
-// decode nothing agree.
+// decodeUnavoidable decodes only the characters that clients can't send unescaped. The result is below a route only if
+// servers that decode nothing agree.
 func decodeUnavoidable(path string) string {
 	if strings.IndexByte(path, '%') < 0 {
 		return path
@@ -218,7 +219,7 @@ func isPlainHost(host string) bool {
 }
 
 // UpgradeHidesRequests reports whether the value of an Upgrade header asks for a protocol that carries more HTTP
-// requests. They would pass the router unchecked, so the header is not forwarded.
+// requests. Such requests would pass the router unchecked, so the header is not forwarded.
 func UpgradeHidesRequests(upgrade string) bool {
 	for protocol := range strings.FieldsFuncSeq(strings.ToLower(upgrade), func(c rune) bool { return c == ',' || c == ' ' || c == '\t' }) {
 		name, _, _ := strings.Cut(protocol, "/")

@@ -7,8 +7,8 @@ import (
 	"lattice/app"
 )
 
-// A projectBudget has what the routes of one project share, so that they can't take the router's CPU
-// and memory from other projects, however many they are.
+// A projectBudget holds the limits that a project's routes share, so that no number of routes can take the router's CPU
+// and memory from other projects.
 type projectBudget struct {
 	passwordTurn     turnstile    // one password check at a time
 	waitingForChecks atomic.Int64 // requests
@@ -16,7 +16,7 @@ type projectBudget struct {
 	held             heldRequests
 }
 
-// budgetOf returns the budget of an app's project. It lives as long as a route refers to it. r.mu must be held.
+// budgetOf returns the budget of an app's project. A budget lives as long as a route refers to it. r.mu must be held.
 func (r *Router) budgetOf(appName string) *projectBudget {
 	project := app.ProjectOf(appName)
 	b := r.budgets[project].Value()

@@ -11,8 +11,8 @@ import (
 	"lattice/app"
 )
 
-// A Request is the state of a request that both HTTP paths share: its route, the
-// instances it may go to, those that were tried, and the result.
+// A Request is the state of a request that both HTTP paths share: the route, the candidate instances, the instances
+// already tried, and the result.
 type Request struct {
 	Assignment
 	Router *Router
@@ -23,7 +23,7 @@ type Request struct {
 	guards    []*Route       // other routes whose access rules apply, too; see path_guards.go
 	heldIn    *projectBudget // see Hold; nil: it isn't held
 	heldSize  int
-	Policy    *Policy     // of route; nil: it has no options
+	Policy    *Policy     // the route's policy; nil if the route has no options
 	IsHTTPS   bool        // the client uses HTTPS; only set if there is a policy
 	upstreams []*Upstream // instances the request may go to; never empty
 
@@ -36,20 +36,19 @@ func (r *Router) NewRequest(arrived time.Duration) Request {
 	return Request{Router: r, Assignment: Assignment{balancer: r.Balancer, Arrived: arrived}}
 }
 
-// A Target is the part of a request that determines its route.
+// A Target is the part of a request that determines the route.
 type Target struct {
 	Method        string
 	HTTPS         bool       // the client uses TLS
-	Local         netip.Addr // of this machine, to which the client has connected
+	Local         netip.Addr // the address of this machine to which the client connected
 	Host          string     // Host header, with or without a port
 	Path          string     // unescaped
-	RawPath       string     // as the instance gets it
+	RawPath       string     // as sent to the instance
 	WantsInstance bool       // the request has X-Cf-App-Instance
 	Instance      string     // value of X-Cf-App-Instance
 }
 
-// FindRoute looks up the route of the request. It returns an error response if there is no
-// route or no instance.
+// FindRoute looks up the route of the request, and returns an error response if there is no route or no instance.
 func (req *Request) FindRoute(target Target) *ErrorResponse {
 	req.target = target
 	if errResp := req.findRouteIn(req.Router.table.Load()); errResp != nil {
@@ -112,8 +111,8 @@ func findInstance(backends []*app.Backend, want string) int {
 	return -1
 }
 
-// AssignInstance assigns the request to its first instance. It returns the router's own response
-// instead if the request is for a sleep path, or all instances have reached their connection limit.
+// AssignInstance assigns the request to a first instance. It returns the router's own response instead if the request
+// is for a sleep path, or all instances have reached their connection limit.
 func (req *Request) AssignInstance() *ErrorResponse {
 	if t := &req.target; slices.Contains(req.route.sleepPaths, t.Path) && (t.Method == "GET" || t.Method == "HEAD") {
 		return &ErrorResponse{Status: http.StatusOK, Message: "OK"}
@@ -125,9 +124,8 @@ func (req *Request) AssignInstance() *ErrorResponse {
 	return nil
 }
 
-// assignAnother assigns the request to an instance that wasn't tried before, of the
-// newest table. It returns false if there is none or if the request may not be retried
-// any more.
+// assignAnother assigns the request to an instance that wasn't tried before, of the newest table. The result is false
+// if no instance is left or if the request may not be retried any more.
 func (req *Request) assignAnother() bool {
 	if t := req.Router.table.Load(); t != req.table {
 		_ = req.findRouteIn(t) // if the route was removed, keep its old instances
@@ -135,10 +133,9 @@ func (req *Request) assignAnother() bool {
 	return req.Pick(req.upstreams)
 }
 
-// RetryAfter is called when an attempt has failed with err. It assigns the request to
-// another instance if it is safe to send it again, and reports whether it did: either
-// connecting has failed and bodyUnsent returns true, or retryable returns true, although
-// the instance may have received the request.
+// RetryAfter is called when an attempt has failed with err. If resending is safe, RetryAfter assigns the request to
+// another instance, and reports whether that succeeded. Resending is safe if connecting failed and bodyUnsent returns
+// true. If the instance may have received the request, retryable decides.
 func (req *Request) RetryAfter(err error, bodyUnsent, retryable func() bool) bool {
 	req.Router.Log.Debug("attempt failed", "app", req.Backend.App, "instance", req.Backend.Index, "addr", req.Backend.Addr, "err", err)
 	if isDialError(err) {

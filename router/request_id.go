@@ -10,8 +10,7 @@ import (
 // in bytes.
 const MaxRequestID = 128
 
-// AppendRequestID appends 32 random hexadecimal digits. They are not
-// cryptographically secure.
+// AppendRequestID appends 32 random hexadecimal digits, which are not cryptographically secure.
 func AppendRequestID(out []byte) []byte {
 	var b [16]byte
 	binary.NativeEndian.PutUint64(b[:8], rand.Uint64())

@@ -9,9 +9,8 @@ import (
 	"lattice/app"
 )
 
-// A Policy implements the options of a route. Routes without options have none.
-// Its rate limits and verified passwords survive table changes as long as the
-// options stay the same. It is safe for concurrent use.
+// A Policy implements the options of a route. Routes without options have no Policy. Rate limits and verified passwords
+// survive table changes as long as the options stay the same. A Policy is safe for concurrent use.
 type Policy struct {
 	options *app.RouteOptions // never modified
 
@@ -48,8 +47,8 @@ const (
 	hashClientIP
 )
 
-// newPolicy returns the policy for o, or nil if o is nil. The options should have been
-// validated by app.Validate; invalid ones result in the strictest policy.
+// newPolicy returns the policy for o, or nil if o is nil. The options should have been validated by app.Validate;
+// invalid options result in the strictest policy.
 func newPolicy(o *app.RouteOptions) *Policy {
 	if o == nil {
 		return nil
@@ -95,8 +94,7 @@ func parseHashOn(text string) (hashSource, string) {
 	return hashNothing, ""
 }
 
-// reuseIfSame returns old if it has the same options as p, to keep its state,
-// and otherwise p.
+// reuseIfSame returns old if the options are the same as p's, to keep the state, and otherwise p.
 func (p *Policy) reuseIfSame(old *Policy) *Policy {
 	if p != nil && old != nil && reflect.DeepEqual(p.options, old.options) {
 		return old
@@ -104,7 +102,7 @@ func (p *Policy) reuseIfSame(old *Policy) *Policy {
 	return p
 }
 
-// RequestInfo is what policies need to know of a request. Each HTTP path implements it.
+// RequestInfo gives policies access to a request, and is implemented by each HTTP path.
 type RequestInfo interface {
 	HeaderValues(name string) []string
 	ClientIP() netip.Addr // behind trusted proxies

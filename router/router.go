@@ -21,25 +21,25 @@ import (
 type Options struct {
 	Log *slog.Logger // nil: no logging
 
-	// OnUnreachable is called when connecting to an instance has failed times times
-	// in a row, at most once every few seconds per instance. It runs while a request
-	// waits, possibly several times at once, and must not block.
+	// OnUnreachable is called when connecting to an instance has failed times times in a row, at most once every few
+	// seconds per instance. The function runs while a request waits, possibly several times at once, and must not
+	// block.
 	OnUnreachable func(b *app.Backend, times int)
 
-	// OnAccess is called at the end of each request that matched a route. It runs
-	// before the next request of the connection is read and must not block.
+	// OnAccess is called at the end of each request that matched a route. The function runs before the next request of
+	// the connection is read and must not block.
 	OnAccess func(*AccessEntry)
 
-	// TrustedProxies are the networks of proxies in front of the router. Only their
-	// X-Forwarded-For, -Host, -Proto and Forwarded headers are used; the headers of other
-	// clients are discarded. Containers only count as part of networks within the private one.
+	// TrustedProxies are the networks of proxies in front of the router. Only their X-Forwarded-For, -Host, -Proto and
+	// Forwarded headers are used; the headers of other clients are discarded. Containers only count as part of networks
+	// within the private network.
 	TrustedProxies []netip.Prefix
 
-	// ProxyProtocol means that connections begin with a PROXY protocol header: those
-	// from TrustedProxies, or if there are none, all connections that don't come from containers.
+	// ProxyProtocol means that connections begin with a PROXY protocol header. This applies to connections from
+	// TrustedProxies or, if that list is empty, to all connections that don't come from containers.
 	ProxyProtocol bool
 
-	ConnLimits connlimit.Limits // zero: none
+	ConnLimits connlimit.Limits // zero means no limits
 
 	// Ports are where clients reach the router. Redirects point to the HTTPS port; 0 is 443.
 	Ports Ports
@@ -49,11 +49,12 @@ type Options struct {
 	// ErrorPages are shown to browsers for errors of the router. nil: plain text.
 	ErrorPages *ErrorPages
 
-	// ACMEChallenge handles requests under /.well-known/acme-challenge/. If it returns
-	// false the request goes to the app. nil: all of them do.
+	// ACMEChallenge handles requests under /.well-known/acme-challenge/. If ACMEChallenge is nil or returns false, the
+	// request goes to the app.
 	ACMEChallenge func(w http.ResponseWriter, req *http.Request) bool
 
-	// Webhook answers the requests below app.WebhookPath, for any host. nil: they go to the apps.
+	// Webhook answers the requests below app.WebhookPath, for any host. If Webhook is nil, these requests go to the
+	// apps.
 	Webhook http.HandlerFunc
 
 	// OwnHandler answers all requests for OwnHost, which is in lower case, whatever routes there
@@ -65,10 +66,10 @@ type Options struct {
 	Net netstack.Network
 }
 
-// A Router has what the servers in http1 and httpproxy share: the route table, the load
-// balancer and the statistics. Requests read the table without locking.
+// A Router holds the state that the servers in http1 and httpproxy share: the route table, the load balancer and the
+// statistics. Requests read the table without locking.
 type Router struct {
-	Options // not modified once it serves
+	Options // not modified once the router is serving
 	*Balancer
 	Conns *connlimit.Limiter // of clients, at all TCP ports
 

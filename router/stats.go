@@ -18,9 +18,8 @@ type counters struct {
 // CountRequest must be called when a request was received.
 func (r *Router) CountRequest() { r.counters.requests.Add(1) }
 
-// Counts returns the statistics of the router and of the apps and instances in
-// the table. An app's counters start when it gets its first route. They are not
-// read atomically, so they may be inconsistent with each other by a few
+// Counts returns the statistics of the router and of the apps and instances in the table. An app's counters start with
+// the app's first route. The counters are not read atomically, and may be inconsistent with each other by a few
 // requests.
 func (r *Router) Counts() app.RouterStats {
 	c := &r.counters
@@ -54,8 +53,8 @@ func compareBackends(a, b app.BackendStatus) int {
 	return cmp.Or(cmp.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Addr, b.Addr))
 }
 
-// WithoutIdle returns c without the apps that had no requests and the instances
-// that have none and aren't ejected.
+// WithoutIdle returns c without the apps that had no requests and the instances that have no open requests and aren't
+// ejected.
 func WithoutIdle(c app.RouterStats) app.RouterStats {
 	c.Apps = maps.Clone(c.Apps)
 	maps.DeleteFunc(c.Apps, func(_ string, a app.RequestStats) bool { return a.StatusClasses == [6]uint64{} })
@@ -76,7 +75,7 @@ type appStats struct {
 	mostBetweenCloses atomic.Uint64 // the most requests between two such times
 }
 
-// latencyBounds are the upper bounds of latencyBuckets, except the last one.
+// latencyBounds are the upper bounds of latencyBuckets, except the last bucket.
 var latencyBounds = [...]time.Duration{
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
 	50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond,

@@ -13,9 +13,8 @@ import (
 // maxHostLen is the maximum length of a host name in bytes (RFC 1035).
 const maxHostLen = 255
 
-// A Table maps hosts and paths to instances. It is immutable; a TableBuilder
-// creates new ones. A table may only be used by one Router, which stores
-// load-balancing state in its routes.
+// A Table maps hosts and paths to instances, and is immutable; a TableBuilder creates new tables. A table may only be
+// used by a single Router, which stores load-balancing state in the routes.
 type Table struct {
 	seed          maphash.Seed
 	exactHosts    hostShards // by host
@@ -26,7 +25,7 @@ type Table struct {
 	// stopped has the project for each host of a stopped app. Wildcards are in it without their star.
 	stopped map[string]string
 
-	// The difference to the parent table, if a TableBuilder made this one.
+	// The difference to the parent table, if a TableBuilder made this table.
 	id, parent     *tableID
 	added, removed []*Route
 }
@@ -40,14 +39,14 @@ type hostShards []map[string]*hostRoutes
 
 const shardCount = 1 << 10
 
-// A Route is a host and path prefix with the instances that serve it.
+// A Route is a host and path prefix with the instances that serve matching requests.
 type Route struct {
 	Host     string         // lower case; "*.x.y" matches one or more labels before x.y
 	Path     string         // prefix of whole path segments, without a trailing slash; empty: all paths
 	Apps     []string       // names of the apps with this route, sorted
 	Backends []*app.Backend // sorted by app and index; empty: no instance is healthy
 
-	awaited    bool           // without Backends: requests wait for the first one
+	awaited    bool           // without Backends: requests wait for the first backend
 	sleepPaths []string       // of all Apps, see app.Routing
 	Policy     *Policy        // nil: the route has no options
 	nextTurn   *atomic.Uint64 // for round robin; shared with later versions of the route
@@ -60,7 +59,7 @@ func newTable() *Table {
 	return &Table{seed: maphash.MakeSeed(), exactHosts: make(hostShards, shardCount), id: new(tableID)}
 }
 
-// Routes returns all routes, sorted by host and path. The caller must not modify them.
+// Routes returns all routes, sorted by host and path. The caller must not modify the routes.
 func (t *Table) Routes() []*Route {
 	all := make([]*Route, 0, t.routeCount)
 	for _, s := range []hostShards{t.exactHosts, t.wildcardHosts} {
@@ -76,10 +75,9 @@ func (t *Table) Routes() []*Route {
 	return all
 }
 
-// Lookup returns the route for the Host header of a request, with or without a
-// port, and its unescaped path, or nil if there is none. An exact host takes
-// precedence over a wildcard, a longer wildcard over a shorter one, and a
-// longer path over a shorter one. Hosts without a matching path are skipped.
+// Lookup returns the route for the Host header of a request, with or without a port, and the unescaped path, or nil if
+// no route matches. An exact host takes precedence over a wildcard, a longer wildcard over a shorter wildcard, and a
+// longer path over a shorter path. Hosts without a matching path are skipped.
 func (t *Table) Lookup(host, path string) *Route {
 	var buf [maxHostLen]byte
 	h := normalizeHost(&buf, host)
@@ -139,11 +137,11 @@ type hostRoutes struct {
 	paths       map[string]*Route // by Path; may be nil
 	longestPath int               // length of the longest key of paths
 	guarded     []guardedRoute    // replaced, never modified
-	owner       *tableID          // the table it was created for; it must not be modified for others
+	owner       *tableID          // the only table that may modify these routes
 }
 
-// match returns the route with the longest prefix of path. It reads no more of
-// path than longestPath, so that clients can't slow it down with long paths.
+// match returns the route with the longest prefix of path. At most longestPath bytes are examined, so that clients
+// can't slow down lookups with long paths.
 func (h *hostRoutes) match(path string) *Route {
 	if h == nil {
 		return nil

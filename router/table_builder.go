@@ -11,14 +11,13 @@ import (
 	"lattice/app"
 )
 
-// A TableBuilder builds the route table from the apps and their instances. It works
-// incrementally: the time to build a table depends on the changes and not on the number
-// of routes. It is not safe for concurrent use.
+// A TableBuilder builds the route table from the apps and their instances. Building works incrementally: the time to
+// build a table depends on the changes and not on the number of routes. A TableBuilder is not safe for concurrent use.
 //
-// A route has the instances that are healthy, ready and not stopping, at most one per
-// index. Apps without such an instance keep their routes, with no backends, unless they are stopped. If several
-// apps have the same host and path, the route has the instances of all of them, except at
-// ports of the router (table_ports.go) and across projects (table_contest.go).
+// A route has the instances that are healthy, ready and not stopping, at most one per index. Apps without such an
+// instance keep their routes, with no backends, unless stopped. If several apps have the same host and path, the route
+// has the instances of all these apps, except at ports of the router (table_ports.go) and across projects
+// (table_contest.go).
 type TableBuilder struct {
 	domain  string
 	ports   Ports
@@ -27,7 +26,7 @@ type TableBuilder struct {
 	scratch fingerprinter
 
 	table *Table            // last result of Table
-	edit  *tableEdit        // its successor; nil: no changes
+	edit  *tableEdit        // the next table; nil if there are no changes
 	dirty map[routeKey]bool // routes that were changed in edit
 	apps  map[string]*builtApp
 
@@ -44,12 +43,12 @@ type routeKey struct{ host, path string }
 type builtApp struct {
 	fingerprint uint64 // of everything that routes was built from
 	routes      []appRoute
-	defaultHost string // of its primary port; empty: it has no default routes
+	defaultHost string // the host of the primary port; empty if the app has no default routes
 }
 
-// NewTableBuilder returns a TableBuilder without apps. domain is appended to hosts
-// without a dot. ports are the router's ports. local reports whether a cell runs on this host, where the router can
-// connect directly to the addresses of its containers; nil means that none does.
+// NewTableBuilder returns a TableBuilder without apps. domain is appended to hosts without a dot. ports are the
+// router's ports. local reports whether a cell runs on this host, where the router can connect directly to the
+// addresses of the containers; nil means that no cell is local.
 func NewTableBuilder(domain string, ports Ports, local func(cell string) bool) *TableBuilder {
 	if local == nil {
 		local = func(string) bool { return false }
@@ -61,7 +60,7 @@ func NewTableBuilder(domain string, ports Ports, local func(cell string) bool) *
 	}
 }
 
-// Table returns the current table. It is the same as before if nothing has changed.
+// Table returns the current table, which is the same as before if nothing has changed.
 func (b *TableBuilder) Table() *Table {
 	if b.edit == nil {
 		return b.table
@@ -103,7 +102,7 @@ func (b *TableBuilder) Set(s *app.Status) {
 	b.setStopped(s.App.Name, stoppedHosts(s, b.domain))
 }
 
-// Remove removes an app. It does nothing if there is no such app.
+// Remove removes an app. An unknown name is ignored.
 func (b *TableBuilder) Remove(name string) {
 	if built := b.apps[name]; built != nil {
 		before := built.routes
@@ -132,8 +131,8 @@ func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
 	}
 }
 
-// reuseBackends replaces backends by equal ones of old, which the router keeps anyway. It
-// expects both to be sorted by index, and finds fewer if they aren't.
+// reuseBackends replaces backends by equal backends from old, which the router keeps anyway. Both lists should be
+// sorted by index; otherwise fewer matches are found.
 func reuseBackends(backends, old []*app.Backend) {
 	for i, b := range backends {
 		for len(old) > 0 && old[0].Index < b.Index {
@@ -161,8 +160,8 @@ func (b *TableBuilder) beginEdit() {
 	}
 }
 
-// rebuildRoute rebuilds a route from all its apps, after the app with this name
-// has added, changed or removed it.
+// rebuildRoute rebuilds a route from all its apps, after the app with this name has added, changed or removed the
+// route.
 func (b *TableBuilder) rebuildRoute(host, path, name string) {
 	b.beginEdit()
 	b.dirty[routeKey{host, path}] = true

@@ -8,8 +8,8 @@ import (
 	"lattice/app/ownership"
 )
 
-// Projects never share a route. The brain refuses a host that another project has, but it doesn't know the NAME-PORT
-// hosts of ports that only an image declares, and routes of earlier versions may overlap with those.
+// Projects never share a route. The brain refuses a host that another project has, but doesn't know the NAME-PORT hosts
+// of ports that only an image declares, and routes of earlier versions may overlap with these hosts.
 
 // reserveHosts adds a reserved route for each of an app's hosts that looks like a NAME-PORT host, and at which it
 // doesn't serve all paths. Otherwise web.shop could get web-shop-2 while web.shop-2 is stopped.

@@ -10,8 +10,8 @@ import (
 	"lattice/app"
 )
 
-// A tableEdit is a new table that can still be modified. It shares the
-// unmodified parts of the table it is based on (copy-on-write).
+// A tableEdit is a new table that can still be modified, and shares the unmodified parts of the base table
+// (copy-on-write).
 type tableEdit struct {
 	*Table
 	ownShards map[*map[string]*hostRoutes]bool // copied already
@@ -67,7 +67,7 @@ func (e *tableEdit) remove(host, path string) {
 	}
 }
 
-// setGuard updates h.guarded for the route r, which replaces the one with this path. nil removes it.
+// setGuard updates h.guarded for the route r, which replaces the route with this path. A nil r removes the route.
 func (e *tableEdit) setGuard(h *hostRoutes, path string, r *Route) {
 	e.guardedCount -= len(h.guarded)
 	h.guarded = slices.DeleteFunc(slices.Clone(h.guarded), func(g guardedRoute) bool { return g.Path == path })
@@ -77,8 +77,7 @@ func (e *tableEdit) setGuard(h *hostRoutes, path string, r *Route) {
 	e.guardedCount += len(h.guarded)
 }
 
-// shard returns the shard of a host, copied if necessary so that it can be
-// modified, and the key of the host in it.
+// shard returns the shard of a host, copied if necessary to allow changes, and the key of the host in that shard.
 func (e *tableEdit) shard(host string) (*map[string]*hostRoutes, string) {
 	s := e.exactHosts
 	key, wild := strings.CutPrefix(host, "*.")
@@ -118,7 +117,7 @@ type appRoute struct {
 	backends   []*app.Backend
 	since      time.Time // see hostRule
 	awaited    bool      // Status.Awaited
-	reserved   bool      // it serves nothing, see reserveHosts
+	reserved   bool      // the route serves nothing; see reserveHosts
 	sleepPaths []string
 }
 

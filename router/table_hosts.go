@@ -8,10 +8,9 @@ import (
 	"lattice/app"
 )
 
-// AppURLs returns the URLs of an app, one per route and the primary one first.
-// They have the scheme and port of routerURL (http://DOMAIN[:PORT]). The second
-// default route of the primary port is left out, because its URL points to the
-// same place. The result is never nil.
+// AppURLs returns a URL for each route of an app, with the primary URL first. The URLs have the scheme and port of
+// routerURL (http://DOMAIN[:PORT]). The second default route of the primary port is left out, because that route points
+// to the same place. The result is never nil.
 func AppURLs(status app.Status, domain, routerURL string) []string {
 	scheme, port := "http", ""
 	if u, err := url.Parse(routerURL); err == nil && u.Host != "" {
@@ -48,8 +47,7 @@ type hostRule struct {
 	since   time.Time // of a route at a port of the router: when the app first asked for it
 }
 
-// hostRules returns the routes of an app, or the default ones if it doesn't
-// define any. There may be duplicates.
+// hostRules returns the routes of an app, or the default routes if the app doesn't define any. There may be duplicates.
 func hostRules(s *app.Status, domain string) []hostRule {
 	routes := s.App.Routes
 	if s.App.HasDefaultRoutes() {
@@ -65,8 +63,8 @@ func hostRules(s *app.Status, domain string) []hostRule {
 	return rules
 }
 
-// qualifyHost returns the normalized host, with domain appended if it has no
-// dot. It returns "" if the result is too long for a host name.
+// qualifyHost returns the normalized host, with domain appended if host has no dot, or "" if the result is too long for
+// a host name.
 func qualifyHost(host, domain string) string {
 	if !strings.Contains(host, ".") {
 		host += "." + domain

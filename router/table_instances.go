@@ -10,8 +10,7 @@ import (
 	"lattice/app"
 )
 
-// appRoutes returns the routes of an app with its backends, at most one per
-// host and path.
+// appRoutes returns the routes of an app with the backends, without duplicates per host and path.
 func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string) bool) []appRoute {
 	rules, hosts := localhostRules(s, ports), hostRules(s, domain)
 	if !s.App.Stopped { // see table_stopped.go
@@ -62,8 +61,8 @@ func Backends(instances []app.Instance, port int, local func(cell string) bool) 
 	return all
 }
 
-// UDPBackends returns the backends for a UDP port. Instances that this host only reaches at a
-// host port have none, because those are for TCP.
+// UDPBackends returns the backends for a UDP port. Instances that this host only reaches at a host port are omitted,
+// because host ports are for TCP.
 func UDPBackends(instances []app.Instance, port int, local func(cell string) bool) []*app.Backend {
 	hasHostPort := func(p app.PortMapping) bool { return p.Host != 0 }
 	var all []*app.Backend
@@ -79,9 +78,8 @@ func UDPBackends(instances []app.Instance, port int, local func(cell string) boo
 // InstanceID returns Backend.Instance of an instance.
 func InstanceID(in *app.Instance) string { return cmp.Or(in.GUID, in.ID) }
 
-// routableInstances returns the instances that can get requests, sorted by
-// index. If there are several with the same index it prefers the newest
-// revision, then the one that has run longest.
+// routableInstances returns the instances that can get requests, sorted by index. If there are several with the same
+// index, the newest revision wins, then the instance that has run longest.
 //
 // Compose services that aren't healthy get requests if no instance is ready.
 func routableInstances(all []app.Instance, protocol app.Transport) []*app.Instance {
@@ -129,9 +127,8 @@ func PreferTunnels(s *app.Status, reached map[string]netip.Prefix) {
 	}
 }
 
-// newBackend returns the backend for a container port, or for the primary port
-// if port is 0. It returns nil if the instance doesn't have the port. Instances
-// on other hosts are reached at a host port if they have one.
+// newBackend returns the backend for a container port, or for the primary port if port is 0. The result is nil if the
+// instance doesn't have the port. Instances on other hosts are reached at a host port if available.
 func newBackend(in *app.Instance, port int, local func(cell string) bool) *app.Backend {
 	at := 0
 	if port != 0 {

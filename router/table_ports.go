@@ -18,18 +18,19 @@ import (
 
 // Passthrough gives connections to ports of the router to the app that has a route with app.PortRoute.Passthrough.
 type Passthrough interface {
-	// Wants reports whether an app has such a route at the HTTP or HTTPS port. It is called for each connection, and takes no lock.
+	// Wants reports whether an app has such a route at the HTTP or HTTPS port. Wants is called for each connection, and
+	// takes no lock.
 	Wants(https bool) bool
 
-	// Serve forwards a connection until it ends, and closes it. If it is for a host with a route, Serve only returns what was read
-	// from it, including early. peer is the client. Forwarding ends when ctx is done.
+	// Serve forwards a connection to the end, and then closes conn. If the connection is for a host with a route, Serve
+	// only returns the bytes read so far, including early. peer is the client. Forwarding ends when ctx is done.
 	Serve(ctx context.Context, conn *net.TCPConn, peer net.Addr, early []byte, https bool) (read []byte, served bool)
 }
 
-// Ports are the HTTP and HTTPS port of a router; 0: none.
+// Ports are the HTTP and HTTPS ports of a router; 0 means that a port is disabled.
 type Ports struct{ HTTP, HTTPS int }
 
-// Has reports whether port is one of p.
+// Has reports whether port is the HTTP or HTTPS port.
 func (p Ports) Has(port int) bool { return port != 0 && (port == p.HTTP || port == p.HTTPS) }
 
 // localhostRules returns the rules for an app's TCP routes at ports of the router. TLS ends at
@@ -69,8 +70,8 @@ func isPortHost(host string) bool {
 	return strings.Contains(host, ":") && !strings.HasSuffix(host, "]")
 }
 
-// lookupPort returns the route for a request to localhost or an IP address, or nil. local is where it has
-// arrived: a client can name any address, and routes for one of them are not for the others.
+// lookupPort returns the route for a request to localhost or an IP address, or nil. local is where the request has
+// arrived: a client can name any address, and routes for a specific address must not be reachable at other addresses.
 func (t *Table) lookupPort(host, path string, local netip.AddrPort) *Route {
 	port := int(local.Port())
 	var buf [maxHostLen]byte

@@ -7,8 +7,8 @@ import (
 	"lattice/app"
 )
 
-// A stopped app has no routes, as in Cloud Foundry, but it keeps its hosts: its clients still send their cookies and passwords.
-// Neither another project's wildcard nor an app with a port of the router gets those requests.
+// A stopped app has no routes, as in Cloud Foundry, but keeps its hosts, because clients still send their cookies and
+// passwords. Neither another project's wildcard nor an app with a port of the router gets those requests.
 
 // stoppedHosts returns the keys that an app has in Table.stopped.
 func stoppedHosts(s *app.Status, domain string) []string {
@@ -49,8 +49,8 @@ func (b *TableBuilder) stoppedProjects() map[string]string {
 	return projects
 }
 
-// keeperOf returns the project whose stopped app has a normalized host, or "". Wildcards only count if they stand for
-// fewer than the first n bytes of it.
+// keeperOf returns the project whose stopped app has a normalized host, or "". Wildcards only count if the asterisk
+// stands for fewer than the first n bytes of host.
 func (t *Table) keeperOf(host []byte, n int) string {
 	if len(t.stopped) == 0 {
 		return ""

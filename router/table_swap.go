@@ -1,9 +1,8 @@
 package router
 
-// Swap replaces the route table. Open requests are not affected. Routes that
-// are in both tables keep their round-robin position, and their rate limits if
-// their options are unchanged. Connections to instances that are no longer in
-// the table are closed as soon as they are idle.
+// Swap replaces the route table. Open requests are not affected. Routes that are in both tables keep their round-robin
+// position, and their rate limits if their options are unchanged. Connections to instances that are no longer in the
+// table are closed once idle.
 func (r *Router) Swap(t *Table) {
 	r.mu.Lock()
 	unused := r.applyTable(r.table.Load(), t)
@@ -15,8 +14,8 @@ func (r *Router) Swap(t *Table) {
 	}
 }
 
-// applyTable prepares t to replace old: it connects its routes with their upstreams and
-// statistics. It returns the upstreams that t no longer uses. r.mu must be held.
+// applyTable prepares t to replace old, by connecting t's routes with their upstreams and statistics, and returns the
+// upstreams that t no longer uses. r.mu must be held.
 func (r *Router) applyTable(old, t *Table) (unused []*Upstream) {
 	added, removed, carryState := t.diff(old)
 	for _, route := range added {
@@ -44,9 +43,8 @@ func (r *Router) applyTable(old, t *Table) (unused []*Upstream) {
 	return r.Release(before)
 }
 
-// diff returns the routes that changed from old to t. carryState is true if the
-// state of the old routes must be copied to the new ones, which a TableBuilder
-// does itself.
+// diff returns the routes that changed from old to t. carryState is true if the state of the old routes must be copied
+// to the new routes, which a TableBuilder does itself.
 func (t *Table) diff(old *Table) (added, removed []*Route, carryState bool) {
 	switch {
 	case t == old:

@@ -6,7 +6,7 @@ import (
 	"lattice/app"
 )
 
-// Totals are the requests of an app since it got its first route.
+// Totals counts an app's requests since the app first got a route.
 type Totals struct {
 	Requests uint64
 	Errors   uint64 // with status 5xx
@@ -37,8 +37,7 @@ func (t Totals) Add(o Totals) Totals {
 	return t
 }
 
-// Since returns the requests after an earlier count. If the counts have been
-// reset since then it returns t.
+// Since returns the requests after an earlier count. If the counts have been reset since then, the result is t.
 func (t Totals) Since(before Totals) Totals {
 	if t.Requests < before.Requests {
 		return t
@@ -51,9 +50,8 @@ func (t Totals) Since(before Totals) Totals {
 	return t
 }
 
-// Quantile returns the q-quantile of the request durations, for example the
-// median for 0.5. It is interpolated from the histogram. The result is 0 if
-// there were no requests.
+// Quantile returns the q-quantile of the request durations, for example the median for 0.5. The value is interpolated
+// from the histogram. The result is 0 if there were no requests.
 func (t Totals) Quantile(q float64) time.Duration {
 	var all uint64
 	for _, n := range t.buckets {

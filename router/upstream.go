@@ -8,10 +8,9 @@ import (
 	"lattice/app"
 )
 
-// An Upstream is the state of one port of one instance: its open requests, ejection and
-// idle connections. It exists as long as a route uses the instance. Connections belong
-// to an upstream, so that they are never used for another instance with the same
-// address. All times are durations since Balancer.startedAt.
+// An Upstream is the state of a single port of an instance: open requests, ejection and idle connections. An Upstream
+// exists as long as a route uses the instance. Connections belong to an upstream, and so are never used for another
+// instance with the same address. All times are durations since Balancer.startedAt.
 type Upstream struct {
 	backend *app.Backend
 	addedAt time.Duration // for slow start

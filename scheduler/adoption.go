@@ -13,7 +13,7 @@ import (
 
 // An adoption collects the changes that add strays to the store.
 type adoption struct {
-	assignments map[reportKey]wire.Assignment // what cells know about strays
+	assignments map[reportKey]wire.Assignment // the assignments that cells report for strays
 	apps        map[string]app.App            // restored apps by name, at their newest revision
 	tasks       []app.Task
 
@@ -23,7 +23,7 @@ type adoption struct {
 	err        error
 }
 
-// add adopts one stray. exists says that the store already has an app or task of its name.
+// add adopts a stray. exists says that the store already has an app or task of that name.
 func (a *adoption) add(in app.Instance, exists bool) {
 	stray, known := a.assignments[reportKey{in.Cell, in.ID}]
 	spec := stray.App

@@ -10,11 +10,11 @@ import (
 	"lattice/scheduler/volumes"
 )
 
-// maxRevisions is how many revisions of an app are kept, in addition to those in use.
+// maxRevisions is how many revisions of an app are kept, in addition to the revisions in use.
 const maxRevisions = 10
 
-// Create adds an app and returns it as stored. The error is app.ErrExists if the name is
-// taken, unless by an app that has never run properly: it is replaced. a must be valid.
+// Create adds an app and returns the stored version. The error is app.ErrExists if the name is taken, unless by an app
+// that has never run properly; such an app is replaced. a must be valid.
 func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -34,8 +34,8 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 	return a, err
 }
 
-// newApp completes a new app and returns it with the change that adds its first revision. If there
-// is one of its name, which has failed to start, the change removes that. The caller holds s.writeMu.
+// newApp completes a new app and returns the app with the change that adds the first revision. The change also removes
+// any app of the same name that has failed to start. The caller holds s.writeMu.
 func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreChange, error) {
 	failed, _ := s.findApp(a.Name)
 	a.AppStatus = app.AppStatus{Revision: 1, CreatedAt: time.Now().UTC(), Unproven: true, Address: failed.Address,
@@ -78,7 +78,7 @@ func (s *Scheduler) commitApp(a app.App, c app.StoreChange) (app.App, error) {
 	return c.PutApps[0], nil
 }
 
-// withApp returns c with what it takes to write an app.
+// withApp returns c with the writes needed to store an app.
 func (s *Scheduler) withApp(c app.StoreChange, a app.App) app.StoreChange {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,8 +139,8 @@ func (s *Scheduler) Scale(ctx context.Context, name string, instances int) (app.
 	})
 }
 
-// SetClient sets whether an app may connect to another one, of another project. The error is
-// app.ErrNotFound if there is no such app; one that may no longer connect can be gone.
+// SetClient sets whether an app may connect to an app of another project. The error is app.ErrNotFound if there is no
+// such app, except that a client being disconnected need not exist.
 func (s *Scheduler) SetClient(ctx context.Context, name, client string, connected bool) (app.App, error) {
 	return s.changeApp(name, func(a app.App) (app.App, app.StoreChange, error) {
 		a.SetClient(client, connected)
@@ -173,7 +173,7 @@ func scaleTo(instances int) func(app.App) (app.App, app.StoreChange, error) {
 	}
 }
 
-// SetStopped stops all instances of an app, or starts them again. A Compose service keeps its containers.
+// SetStopped stops or starts all instances of an app. A Compose service keeps its containers.
 func (s *Scheduler) SetStopped(ctx context.Context, name string, stopped bool) (app.App, error) {
 	if a, _ := s.findApp(name); a.Compose {
 		return s.Order(ctx, name, app.Order{Action: map[bool]app.OrderAction{true: app.OrderStop, false: app.OrderStart}[stopped]})
@@ -190,9 +190,9 @@ func (s *Scheduler) SetStopped(ctx context.Context, name string, stopped bool) (
 	})
 }
 
-// Update replaces what the user wants of an app. The error is app.ErrConflict if the app is
-// no longer at a.Revision. A changed Spec becomes a new revision, which is rolled out
-// according to o. All other changes take effect at once, also for running instances.
+// Update replaces the desired state of an app. The error is app.ErrConflict if the app is no longer at a.Revision. A
+// changed Spec becomes a new revision, which is rolled out according to o. All other changes take effect at once, also
+// for running instances.
 func (s *Scheduler) Update(ctx context.Context, a app.App, o app.RolloutOptions) (app.App, error) {
 	return s.changeApp(a.Name, s.prepareUpdate(ctx, a, o), func(before, after app.App) {
 		s.emitAppEvent(ctx, app.EventAppUpdated, after.Name, "changed: %s", changedFields(before, after))
@@ -290,7 +290,7 @@ func (s *Scheduler) newRevision(now, a app.App, o app.RolloutOptions, cause stri
 	}, nil
 }
 
-// withCommit records in the new revisions of c which commit they come from, if ctx has one.
+// withCommit records the Git commit of ctx, if any, in the new revisions of c.
 func withCommit(ctx context.Context, c app.StoreChange) app.StoreChange {
 	for i := range c.PutRevisions {
 		c.PutRevisions[i].Commit = app.CommitFromContext(ctx)
@@ -336,8 +336,8 @@ func (s *Scheduler) unneededRevisions(newestFirst []app.Revision, current, from 
 	return keys
 }
 
-// Restart replaces the containers of an app, starting new ones before stopping old ones. An
-// index of 0 or more restarts only that instance.
+// Restart replaces the containers of an app, starting the new containers before stopping the old. An index of 0 or more
+// restarts only that instance.
 func (s *Scheduler) Restart(ctx context.Context, name string, index int) (app.App, error) {
 	return s.changeApp(name, func(now app.App) (app.App, app.StoreChange, error) {
 		if index < 0 {
@@ -405,9 +405,9 @@ func (s *Scheduler) applyRolloutChange(t placement.RolloutChange) app.App {
 	return a
 }
 
-// Remove deletes an app, and its named volumes if volumes is set. Its instances stop after
-// Remove has returned. Its further processes are deleted, too, but never their volumes.
-// The error is app.ErrNotFound if there is no such app.
+// Remove deletes an app, and its named volumes if volumes is set. The instances stop after Remove has returned. The
+// app's additional processes are deleted, too, but never their volumes. The error is app.ErrNotFound if there is no
+// such app.
 func (s *Scheduler) Remove(ctx context.Context, name string, withVolumes bool) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

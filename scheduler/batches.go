@@ -7,14 +7,14 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// One commit can only be so large. What the scheduler decides by itself has no such bound: a thousand cells can return
-// at once, and a million tasks can expire. So it decides a part, commits that, and goes on.
+// The size of a commit is limited. The scheduler's own decisions have no such bound: a thousand cells can return at
+// once, and a million tasks can expire. So the scheduler decides a part, commits that, and goes on.
 
-// maxBatch is how many instances, tasks or other items one commit takes care of. It is near the store's limit.
+// maxBatch is how many instances, tasks or other items a commit may contain. The value is near the store's limit.
 const maxBatch = 9000
 
-// inBatches calls step, which commits up to limit items, until it has nothing left. The limit is lowered
-// while the store refuses the commit for its size.
+// inBatches calls step, which commits up to limit items, until nothing is left. The limit is lowered while the store
+// refuses the commit as too large.
 func inBatches(step func(limit int) (more bool, err error)) error {
 	for limit := maxBatch; ; {
 		more, err := step(limit)
@@ -52,8 +52,8 @@ func take[T any](from *[]T, limit *int) (taken []T) {
 	return taken
 }
 
-// splitPlan returns the first limit changes of d and the rest, and whether the rest has any. Each sort may rely on those
-// before it: an instance may need the room or the volume of one that stops.
+// splitPlan returns the first limit changes of d and the rest, and whether the rest has any. Each kind of change may
+// rely on the earlier kinds: an instance may need the room or the volume of an instance that stops.
 func splitPlan(d placement.Decision, limit int) (first, rest placement.Decision, more bool) {
 	first, rest = d, d
 	first.Stop, first.Start = take(&rest.Stop, &limit), take(&rest.Start, &limit)

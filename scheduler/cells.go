@@ -15,8 +15,9 @@ import (
 	"lattice/internal/changes"
 )
 
-// Report replaces the last report of a cell with what passes cellreport.Check. The error is app.ErrConflict if r only has the usage
-// of instances, and those aren't the ones of the last report. It doesn't keep the slice r.Instances.
+// Report replaces the last report of a cell with the part of r that passes cellreport.Check. The error is
+// app.ErrConflict if r only has the usage of instances, and the instances differ from the last report. The slice
+// r.Instances isn't retained.
 func (s *Scheduler) Report(r wire.CellReport) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,7 +38,7 @@ func (s *Scheduler) Report(r wire.CellReport) error {
 		r.Instances, r.Usage = before.Instances, nil
 	}
 	s.index.imagesChanged = s.index.imagesChanged || !slices.Equal(before.Images, r.Images)
-	if whole || len(s.reportDiffer.unstableSince) > 0 { // those become stable with time alone
+	if whole || len(s.reportDiffer.unstableSince) > 0 { // unstable instances become stable with time alone
 		s.emitLimited(s.reportDiffer.diff(before.Instances, r.Instances, func(id string) bool { return s.isNewInstance(id, heard) }, time.Now()))
 	}
 	r.HostStatus = withClockSkew(r.HostStatus, time.Now())
@@ -130,10 +131,9 @@ func (s *Scheduler) removeStoppedStrays(r wire.CellReport) {
 	}
 }
 
-// Drain excludes a cell from scheduling and moves its instances to other cells, at most
-// maxInFlight at a time; 0 is app.DefaultDrainInFlight. The cell keeps draining until
-// Undrain, even if it leaves and returns. The error is app.ErrNotFound if there is no such
-// cell.
+// Drain excludes a cell from scheduling and moves the cell's instances to other cells, at most maxInFlight at a time; 0
+// is app.DefaultDrainInFlight. The cell keeps draining until Undrain, even after leaving and returning. The error is
+// app.ErrNotFound if there is no such cell.
 func (s *Scheduler) Drain(ctx context.Context, cell string, maxInFlight int) error {
 	if maxInFlight < 0 {
 		return app.Invalid("cannot move %d instances at a time: it must be at least 1", maxInFlight)
@@ -176,8 +176,8 @@ func (s *Scheduler) checkCellExists(cell string) error {
 	return fmt.Errorf("cell %q %w", cell, app.ErrNotFound)
 }
 
-// commitDrain changes the drain of e.Cell. An admin's drain stays as it is for anybody else. That is no error, because a cell that
-// evacuates asks for a drain whenever it stops, and for its end whenever it starts.
+// commitDrain changes the drain of e.Cell. Only an admin can change an admin's drain. Other requests are silently
+// ignored, because a cell that evacuates asks for a drain at every stop, and for the end of the drain at every start.
 func (s *Scheduler) commitDrain(ctx context.Context, c app.StoreChange, e app.Event) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -216,9 +216,9 @@ func (s *Scheduler) Strays() []app.Instance {
 	return strays
 }
 
-// Adopt adds the strays of an app, or all strays if name is empty, to the store. Their apps
-// are restored from what the cells know, and the instances keep running. It returns the
-// adopted instances. Strays whose app exists already are skipped, with app.ErrExists.
+// Adopt adds the strays of an app, or all strays if name is empty, to the store. Their apps are restored from the
+// cells' records, and the instances keep running. Adopt returns the adopted instances. Strays whose app exists already
+// are skipped, with app.ErrExists.
 func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -261,7 +261,7 @@ func (s *Scheduler) selectStrays(name string) ([]app.Instance, error) {
 	return nil, fmt.Errorf("strays of app %q %w", name, app.ErrNotFound)
 }
 
-// StrayAssignments returns what cells know about their strays, by placement ID.
+// StrayAssignments returns the assignments that cells report for their strays, by placement ID.
 func (s *Scheduler) StrayAssignments() map[string]wire.Assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -290,7 +290,7 @@ func (s *Scheduler) assignmentsOf(strays []app.Instance) map[reportKey]wire.Assi
 	return found
 }
 
-// Discard stops the strays of an app, or all strays if name is empty, and returns them.
+// Discard stops the strays of an app, or all strays if name is empty, and returns the affected instances.
 func (s *Scheduler) Discard(_ context.Context, name string) ([]app.Instance, error) {
 	strays, err := s.selectStrays(name)
 	if err != nil {
@@ -308,7 +308,7 @@ func (s *Scheduler) Discard(_ context.Context, name string) ([]app.Instance, err
 	return strays, nil
 }
 
-// IsDraining reports whether a cell was drained, also if it's gone.
+// IsDraining reports whether a cell was drained, even if the cell is gone.
 func (s *Scheduler) IsDraining(cell string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"lattice/internal/changes"
 )
 
-// commit writes c to the store and then applies it, unless it takes a project beyond a quota or
-// another of its limits. The caller holds s.writeMu.
+// commit writes c to the store and then applies the change, unless c takes a project beyond a quota or another limit.
+// The caller holds s.writeMu.
 func (s *Scheduler) commit(c app.StoreChange) error {
 	if c.Empty() {
 		return nil
@@ -21,8 +21,8 @@ func (s *Scheduler) commit(c app.StoreChange) error {
 	return s.write(c)
 }
 
-// write is commit for what no limit may refuse: facts that cells report, and steps that carry out
-// what was admitted earlier.
+// write is commit for changes that no limit may refuse: facts that cells report, and steps that carry out an admitted
+// change.
 func (s *Scheduler) write(c app.StoreChange) error {
 	if c.Empty() {
 		return nil

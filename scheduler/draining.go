@@ -15,14 +15,14 @@ const (
 	drainCheckInterval = 100 * time.Millisecond
 )
 
-// A drainingInstance gets no new requests, and is stopped when it has no open ones.
+// A drainingInstance gets no new requests, and is stopped when no requests are open.
 type drainingInstance struct {
 	since time.Time // when it was removed from the routers
 	open  app.OpenRequests
-	until time.Time // it is stopped then at the latest
+	until time.Time // the deadline for stopping the instance
 }
 
-// busy reports whether the instance may have open requests or get new ones, and still has time.
+// busy reports whether the instance may have open requests or get new requests, and still has time.
 func (d drainingInstance) busy(now time.Time) bool {
 	return now.Sub(d.since) < routerUpdateTime || d.open != app.OpenRequests{} && now.Before(d.until)
 }
@@ -54,8 +54,8 @@ func (s *Scheduler) hasNoSuccessor(p app.Placement) bool {
 	return p.Index < s.apps[p.App].DesiredInstances()
 }
 
-// cutEvents returns an event for each of the placements that is stopped with open requests, because
-// they took too long. It must be called before these placements are deleted.
+// cutEvents returns an event for each of the placements that is stopped with open requests that took too long. Call
+// cutEvents before these placements are deleted.
 func (s *Scheduler) cutEvents(stop []app.Placement) []app.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,8 +13,7 @@ import (
 // dryRunTimeout limits the time of one dry run.
 const dryRunTimeout = 2 * time.Second
 
-// DryRunCreate returns what Create would do, without changing anything. It returns the same
-// errors.
+// DryRunCreate returns the changes that Create would make, or the same error as Create, without changing anything.
 func (s *Scheduler) DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error) {
 	return s.dryRun(func() (app.App, app.StoreChange, error) {
 		if err := s.checkNameFree(a.Name); err != nil && !s.failedToStart(a.Name) {

@@ -121,8 +121,8 @@ func (s *Scheduler) placementEvents(start []app.Placement, cells []app.Cell) []a
 }
 
 const (
-	// maxEventsPerWindow is how many events of one kind are emitted for an app within
-	// eventWindow. The rest is summarized in one event at the end of the window.
+	// maxEventsPerWindow is how many events of each kind are emitted for an app within eventWindow. The rest is
+	// summarized in a single event at the end of the window.
 	maxEventsPerWindow = 50
 	eventWindow        = time.Minute
 
@@ -139,14 +139,14 @@ type eventLimiter struct {
 
 type eventClass struct{ kind, app string }
 
-// eventCount counts the events of one class in its current window.
+// eventCount counts the events of a class in the current window.
 type eventCount struct {
 	since               time.Time
 	emitted, suppressed int
 }
 
-// limit returns the events to emit now: those within the limit, and summaries of suppressed
-// events whose window has ended.
+// limit returns the events to emit now: the events within the limit, and summaries of suppressed events whose window
+// has ended.
 func (c *eventLimiter) limit(es []app.Event, now time.Time) []app.Event {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -221,8 +221,8 @@ type unplaceableEvent struct {
 	at     time.Time
 }
 
-// emitUnplaceable emits one event for each app with unplaceable instances, and another one
-// from time to time while that lasts and something about it changes.
+// emitUnplaceable emits an event for each app with unplaceable instances, and another from time to time while that
+// lasts and the details change.
 func (s *Scheduler) emitUnplaceable(refused []app.Unplaceable, now time.Time) {
 	byApp := map[string][]app.Unplaceable{}
 	for _, r := range refused {

@@ -16,8 +16,8 @@ func (s *Scheduler) Features() []app.Feature {
 	return slices.Clone(s.features)
 }
 
-// SetFeature enables or disables a feature. While it is disabled, the instances of apps that
-// need it are stopped. The error is app.ErrNotFound if there is no such feature.
+// SetFeature enables or disables a feature. While a feature is disabled, the instances of apps that need the feature
+// are stopped. The error is app.ErrNotFound if there is no such feature.
 func (s *Scheduler) SetFeature(ctx context.Context, name string, enabled bool) (app.Feature, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"lattice/app/imagetag"
 )
 
-// FollowingApps returns the apps that follow tags, or that still have a status from when they did, sorted by name. The channel
-// is closed when one of them may have changed, or when there are others.
+// FollowingApps returns the apps that follow tags, or that still have a status from following earlier, sorted by name.
+// The channel is closed when any of these apps, or the set of apps, may have changed.
 func (s *Scheduler) FollowingApps() (all []app.App, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,7 +34,8 @@ func (s *Scheduler) concernsFollower(name string) bool {
 		f.Inherited.IsOn() || f.Available.Digest != "" || f.Error != "" || f.Updating != 0
 }
 
-// withFollow returns a, which replaces before, with the user of ctx as the one who has set up its following, if they have.
+// withFollow returns a, which replaces before, with the user of ctx as the owner of the follow settings if that user
+// has changed these settings.
 func withFollow(ctx context.Context, before, a app.App) (app.App, error) {
 	was, _ := imagetag.Split(before.Image)
 	is, _ := imagetag.Split(a.Image)
@@ -52,8 +53,8 @@ func withFollow(ctx context.Context, before, a app.App) (app.App, error) {
 	return a, nil
 }
 
-// SetFollowStatus stores the result of a check. seen is the app that was checked: the error is
-// app.ErrConflict if it has changed.
+// SetFollowStatus stores the result of a check. seen is the app that was checked: the error is app.ErrConflict if the
+// app has changed since.
 func (s *Scheduler) SetFollowStatus(seen app.App, status app.FollowStatus) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -65,8 +66,8 @@ func (s *Scheduler) SetFollowStatus(seen app.App, status app.FollowStatus) error
 	return s.write(app.StoreChange{PutApps: []app.App{a}})
 }
 
-// UpdateFollowed starts the automatic update of an app to spec, which differs in its image. seen is the app that was checked:
-// the error is app.ErrConflict if it has changed.
+// UpdateFollowed starts the automatic update of an app to spec, which differs in the image. seen is the app that was
+// checked: the error is app.ErrConflict if the app has changed since.
 func (s *Scheduler) UpdateFollowed(ctx context.Context, seen app.App, spec app.Spec) error {
 	_, err := s.changeApp(seen.Name, func(now app.App) (app.App, app.StoreChange, error) {
 		if err := checkUnchanged(seen, now); err != nil {

@@ -8,8 +8,8 @@ import (
 	"lattice/app"
 )
 
-// updateGlobalApps gives each app with Scale.Global as many instances as there are cells that
-// may run it, as far as its project's quota allows. The caller holds s.writeMu.
+// updateGlobalApps gives each app with Scale.Global as many instances as there are cells that may run the app, as far
+// as the project's quota allows. The caller holds s.writeMu.
 func (s *Scheduler) updateGlobalApps(cells []app.Cell) error {
 	s.mu.Lock()
 	if len(s.index.globalApps) > 0 {
@@ -65,8 +65,8 @@ func (s *Scheduler) allowedInstances(c app.StoreChange, a app.App, wanted int) (
 	return n, refusal
 }
 
-// withGlobalInstances gives an app that becomes global the number of instances that it's going to
-// have, so that a quota refuses it if they don't fit.
+// withGlobalInstances gives an app that becomes global the future number of instances, so that a quota can refuse the
+// change.
 func (s *Scheduler) withGlobalInstances(before, a app.App) app.App {
 	if !a.Global || before.Global {
 		return a
@@ -80,9 +80,8 @@ func (s *Scheduler) withGlobalInstances(before, a app.App) app.App {
 	return a
 }
 
-// cellsFor returns how many of the cells, a result of allCells, may run a. The cell of an instance
-// also counts while it is gone or draining, so that the other instances stay where they are. The
-// caller holds s.mu.
+// cellsFor returns how many of the cells, a result of allCells, may run a. The cell of an instance also counts while
+// gone or draining, so that the other instances don't move. The caller holds s.mu.
 func (s *Scheduler) cellsFor(a *app.App, cells []app.Cell) int {
 	own := map[string]bool{}
 	for p := range s.placementsOf(a.Name) {

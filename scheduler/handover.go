@@ -10,8 +10,9 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// A cell keeps the old and the new container of an instance apart by itself. This file has what no cell can know: that a service
-// has taken another one's place, and that a container on another cell still writes to shared storage.
+// A cell keeps the old and the new container of an instance apart by itself. This file handles the cases that no cell
+// can see: that a service has taken another service's place, and that a container on another cell still writes to
+// shared storage.
 
 // checkDataConflicts returns an app.ErrConflict if storing a would start it on data that a sibling still writes to. Apps that
 // already run side by side can still be changed. The caller holds s.writeMu.
@@ -87,8 +88,9 @@ func (s *Scheduler) takeoverSnapshot(a *app.App) string {
 	return ""
 }
 
-// GuardData treats a stopped app as if an update of it had failed, because another app has failed on its volumes. It only starts
-// again if they still equal the snapshot, or once the user has chosen. The error is app.ErrNotFound if there is no such app.
+// GuardData treats a stopped app as if an update had failed, because another app has failed on the same volumes. The
+// app only starts again if the volumes still equal the snapshot, or once the user has chosen. The error is
+// app.ErrNotFound if there is no such app.
 func (s *Scheduler) GuardData(ctx context.Context, name, snapshot, reason string) error {
 	_, err := s.changeApp(name, func(a app.App) (app.App, app.StoreChange, error) {
 		s.mu.Lock()
@@ -116,8 +118,8 @@ func (s *Scheduler) GuardData(ctx context.Context, name, snapshot, reason string
 	return err
 }
 
-// unreportedStartTime is how long a cell may take to report an instance that it was given. Until then, a report without the
-// instance doesn't mean that it has ended.
+// unreportedStartTime is how long a cell may take to report a newly assigned instance. Until then, a report without the
+// instance doesn't mean that the instance has ended.
 const unreportedStartTime = 3 * time.Second
 
 // A stoppingWriter is the stored record with what this term has seen of the instance.
@@ -126,8 +128,8 @@ type stoppingWriter struct {
 	trustedFrom time.Time // only a later report proves that the instance has ended
 }
 
-// withHandovers adds to c the deleted placements that may still write to shared storage, and lets its new placements wait for
-// them. The caller holds s.mu.
+// withHandovers adds to c the deleted placements that may still write to shared storage, and lets c's new placements
+// wait for these writers. The caller holds s.mu.
 func (s *Scheduler) withHandovers(c app.StoreChange) app.StoreChange {
 	for _, id := range c.DeletePlacements {
 		p := s.placements.get(id)
@@ -192,8 +194,8 @@ func (s *Scheduler) applyWriters(c app.StoreChange) {
 	}
 }
 
-// completeHandovers forgets the writers that have ended, and releases the placements that no longer wait for any. cells are
-// those in gossip. The caller holds s.writeMu.
+// completeHandovers forgets the writers that have ended, and releases the placements that no longer wait for any. cells
+// are the cells in gossip. The caller holds s.writeMu.
 func (s *Scheduler) completeHandovers(cells []app.Cell) error {
 	var ended, released app.StoreChange
 
@@ -239,7 +241,7 @@ func (s *Scheduler) handoverReason(p app.Placement) string {
 	cell := ""
 	for _, w := range s.writers {
 		if s.blocks(w.StoppingWriter, p, &spec) {
-			cell = max(cell, w.Cell) // the same one each time
+			cell = max(cell, w.Cell) // the same cell each time
 		}
 	}
 	if cell == "" {
@@ -254,8 +256,8 @@ func (s *Scheduler) blocks(w app.StoppingWriter, p app.Placement, spec *app.App)
 	return w.Cell != p.Cell && w.Blocks(spec, p.Index, retired)
 }
 
-// downIndexes returns the indexes of an app's instances that should be healthy and aren't, in order. It returns none if no
-// instance is healthy, because then there is nothing to protect.
+// downIndexes returns the indexes of an app's instances that should be healthy and aren't, in order. The result is
+// empty if no instance is healthy, because then there is nothing to protect.
 func (s *Scheduler) downIndexes(a app.App) []int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

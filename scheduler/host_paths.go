@@ -33,7 +33,7 @@ func (s *Scheduler) withHostPaths(c app.StoreChange) app.StoreChange {
 // A pathRecorder collects new records of host paths. Its user holds the scheduler's mu.
 type pathRecorder struct {
 	scheduler *Scheduler
-	byProject map[string]app.HostPaths // the stored records with the changed ones
+	byProject map[string]app.HostPaths // the stored records, with the changes applied
 	changed   map[string]app.HostPath  // by key
 }
 
@@ -57,8 +57,8 @@ func (r *pathRecorder) add(a *app.App, index int, cell string, isTask bool) {
 	}
 }
 
-// updateHostPaths stores which paths the cells now declare shared. It also adds the records of placements that have none, because
-// version 0.2.0 made them or they were adopted. The caller holds s.writeMu.
+// updateHostPaths stores which paths the cells now declare shared, and adds the missing records of placements that were
+// adopted or made by version 0.2.0. The caller holds s.writeMu.
 func (s *Scheduler) updateHostPaths() error {
 	var c app.StoreChange
 	r := pathRecorder{scheduler: s}
@@ -121,8 +121,9 @@ func (s *Scheduler) missingPath(a *app.App, index int, c app.Cell) (missing app.
 	return s.hostPaths[app.ProjectOf(a.Name)].Affinity(a, index, known, runs).Missing(c)
 }
 
-// ForgetHostPath deletes the records that a project has data in a directory of a cell, or below it, so that its instances may
-// start on other cells. It touches no file and stops nothing. The error is app.ErrNotFound if there is no such record.
+// ForgetHostPath deletes the records that a project has data in or below a directory of a cell, so that the project's
+// instances may start on other cells. No file is touched, and nothing is stopped. The error is app.ErrNotFound if there
+// is no such record.
 func (s *Scheduler) ForgetHostPath(ctx context.Context, project, path, cell string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

@@ -11,8 +11,9 @@ import (
 	"lattice/app/ownership"
 )
 
-// claimNames returns after with its names, if the user of ctx may change an app from before to after. Every change
-// of an app's routing or ports passes it. before is the zero App for a new one. The caller holds s.writeMu.
+// claimNames returns after with the names assigned, if the user of ctx may change an app from before to after. Every
+// change of an app's routing or ports goes through claimNames. before is the zero App for a new app. The caller holds
+// s.writeMu.
 func (s *Scheduler) claimNames(ctx context.Context, before, after app.App) (app.App, error) {
 	who := app.PrincipalFromContext(ctx)
 	if err := who.CheckEdit(app.ProjectOf(after.Name)); err != nil {

@@ -9,8 +9,8 @@ import (
 	"lattice/app/wire"
 )
 
-// ImageLocations returns the cells that have each image, by app.App.PinnedImage. It is
-// incomplete, as cells report only the images they used last.
+// ImageLocations returns the cells that have each image, by app.App.PinnedImage. The result is incomplete, as cells
+// report only their most recently used images.
 func (s *Scheduler) ImageLocations() map[string][]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,8 +23,8 @@ func (s *Scheduler) ImageLocations() map[string][]string {
 	return at
 }
 
-// PruneImages makes all cells delete images that were unused for at least this long. Cells
-// that are missing do so when they return, unless the brain restarts before.
+// PruneImages makes all cells delete images that were unused for at least this long. Cells that are missing do so on
+// their return, unless the brain restarts before.
 func (s *Scheduler) PruneImages(unused time.Duration, buildCache bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,20 +15,19 @@ import (
 	"lattice/scheduler/cellreport"
 )
 
-// An index finds placements and reported instances by app and by cell, and records what
-// has changed since the last plan, so that the work per change doesn't grow with the
-// cluster. It is guarded by Scheduler.mu.
+// An index finds placements and reported instances by app and by cell, and records the changes since the last plan, so
+// that the work per change doesn't grow with the cluster. The index is guarded by Scheduler.mu.
 type index struct {
 	placementsByApp  map[string]placementSet
 	placementsByCell map[string]placementSet
-	withheld         placementSet // those with Placement.Withheld
+	withheld         placementSet // the placements with Placement.Withheld
 
 	reportedByApp map[string]map[reportKey]*app.Instance
 
 	autoRemoved     map[string]bool      // apps with Origin.AutoRemove
 	globalApps      map[string]bool      // apps with Scale.Global
 	unprovenApps    map[string]bool      // apps with AppStatus.Unproven
-	nextProvenCheck map[string]time.Time // when to check those again, unless they change
+	nextProvenCheck map[string]time.Time // when to check each unproven app again, unless the app changes first
 
 	sleepers           map[string]map[string]app.SleepPolicy // apps that sleep when idle, by app.SleepGroup and name
 	changedSleepGroups map[string]bool                       // see notifySleepGroups
@@ -45,7 +44,7 @@ type index struct {
 	usageByCell   map[string]cellUsage // cache; without cells that have changed
 }
 
-// A placementSet has placements by ID. Sets share them, so they are replaced and never changed.
+// A placementSet has placements by ID. Sets share the placements, which are therefore replaced and never changed.
 type placementSet map[string]*app.Placement
 
 // get returns the placement with this ID, or the zero value.
@@ -179,8 +178,7 @@ func (s *Scheduler) applyReport(before, after wire.CellReport) (matters bool) {
 	return matters
 }
 
-// internStrings makes a reported instance share memory with its last report, or with its placement
-// if was is nil.
+// internStrings makes a reported instance share memory with the last report, or with the placement if was is nil.
 func (s *Scheduler) internStrings(is, was *app.Instance) {
 	if was == nil {
 		p := s.placements.get(is.ID)
@@ -213,7 +211,7 @@ func (s *Scheduler) applyUsage(cell string, instances []app.Instance, usage []ap
 	}
 }
 
-// countedMemory is what a plan knows of the memory of an instance, see placement.Instance.
+// countedMemory is an instance's memory as counted in a plan; see placement.Instance.
 type countedMemory struct{ usedMB, asleepMB int }
 
 func (s *Scheduler) countedMemory(in *app.Instance) countedMemory {
@@ -262,7 +260,7 @@ func samePlanInput(a, b app.Instance) bool {
 		a.Order == b.Order
 }
 
-// reportedInstance returns the instance of a placement as its cell reports it.
+// reportedInstance returns the instance of a placement as reported by the cell.
 func (s *Scheduler) reportedInstance(p app.Placement) (app.Instance, bool) {
 	in := s.index.reportedByApp[p.App][reportKey{p.Cell, p.ID}]
 	if in == nil || in.Stray {
@@ -271,7 +269,7 @@ func (s *Scheduler) reportedInstance(p app.Placement) (app.Instance, bool) {
 	return *in, true
 }
 
-// markAppChanged records that an app, its placements or its instances have changed.
+// markAppChanged records that an app or the app's placements or instances have changed.
 func (s *Scheduler) markAppChanged(name string) {
 	s.index.changedApps[name] = true
 	delete(s.index.nextProvenCheck, name)

@@ -9,7 +9,7 @@ import (
 	"lattice/scheduler/cellreport"
 )
 
-// CheckLogs corrects the log lines of a cell in place, as cellreport.CheckLogs does, and announces those that it doubts.
+// CheckLogs corrects the log lines of a cell in place, as cellreport.CheckLogs does, and announces any doubtful lines.
 func (s *Scheduler) CheckLogs(cell string, lines []app.LogLine) {
 	objections := cellreport.CheckLogs(cell, lines, func(name string) bool { return s.mayHaveRun(cell, name) })
 

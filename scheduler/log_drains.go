@@ -30,14 +30,14 @@ func (s *Scheduler) LogDrains() []app.StoredLogDrain {
 	return all
 }
 
-// PutLogDrain adds a log drain, or replaces the one with its name.
+// PutLogDrain adds a log drain, or replaces the drain with the same name.
 func (s *Scheduler) PutLogDrain(_ context.Context, d app.StoredLogDrain) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	return s.commit(app.StoreChange{PutLogDrains: []app.StoredLogDrain{d}})
 }
 
-// RemoveLogDrain removes a log drain. The error is app.ErrNotFound if there is none with that name.
+// RemoveLogDrain removes a log drain. The error is app.ErrNotFound if no drain has that name.
 func (s *Scheduler) RemoveLogDrain(_ context.Context, name string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -50,8 +50,8 @@ func (s *Scheduler) RemoveLogDrain(_ context.Context, name string) error {
 	return s.commit(app.StoreChange{DeleteLogDrains: []string{name}})
 }
 
-// withServiceDrains returns c with what it means for the log drains of services: they lose the apps that are removed or unbound, so
-// that they never get the lines of a later app of the same name. See app.Service.DrainName.
+// withServiceDrains returns c with the resulting changes to the log drains of services. These drains lose the apps that
+// are removed or unbound, and so never get the lines of a later app of the same name. See app.Service.DrainName.
 func (s *Scheduler) withServiceDrains(c app.StoreChange) app.StoreChange {
 	if len(c.PutApps)+len(c.DeleteApps) == 0 {
 		return c

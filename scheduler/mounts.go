@@ -9,7 +9,8 @@ import (
 	"lattice/app"
 )
 
-// Mounts returns what decides who reaches the mounted directories of a project. The caller must not modify it.
+// Mounts returns the settings and specs that decide who reaches the mounted directories of a project. The caller must
+// not modify the result.
 func (s *Scheduler) Mounts(project string) app.Mounts {
 	m := app.Mounts{Project: s.Project(project)}
 	s.mu.Lock()

@@ -8,8 +8,9 @@ import (
 	"lattice/scheduler/volumes"
 )
 
-// Order starts, stops, restarts, signals or pauses the containers of a Compose service, after it has returned. o must be valid.
-// The error is app.ErrInvalid for other apps, and app.ErrConflict if a cell can't do it now.
+// Order starts, stops, restarts, signals or pauses the containers of a Compose service. The order is carried out
+// asynchronously. o must be valid. The error is app.ErrInvalid for other apps, and app.ErrConflict if a cell can't
+// carry out the order now.
 func (s *Scheduler) Order(ctx context.Context, name string, o app.Order) (app.App, error) {
 	return s.changeApp(name, func(before app.App) (app.App, app.StoreChange, error) {
 		if !before.Compose {
@@ -41,8 +42,8 @@ func (s *Scheduler) Order(ctx context.Context, name string, o app.Order) (app.Ap
 	})
 }
 
-// withoutOldContainers returns what an order that starts nothing takes for containers that an earlier version has made. They
-// can only be stopped, by removing them.
+// withoutOldContainers returns the change that carries out a non-starting order for containers that an earlier version
+// has made. Such containers can only be stopped by removal.
 func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,8 +67,8 @@ func (s *Scheduler) isOldContainer(p app.Placement) bool {
 	return reported && !in.IsKept() && p.Ended == nil
 }
 
-// wake returns the change that lets the ended containers of a start again. Those that can't start where they are, such as on a
-// cell that is gone, are replaced by the next plan. The caller holds s.writeMu.
+// wake returns the change that lets the ended containers of a start again. Containers that can't start in place, such
+// as on a cell that is gone, are replaced by the next plan. The caller holds s.writeMu.
 func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +83,7 @@ func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error
 			c.DeletePlacements = append(c.DeletePlacements, p.ID)
 		case p.Ended == nil:
 		case p.Replace, p.Revision != a.Revision && a.Rollout != nil && a.Rollout.State == app.RolloutRunning:
-			// it's being replaced, and must not take the volumes of its successor
+			// being replaced, and must not take the successor's volumes
 		case !p.NeedsCell():
 			c.DeletePlacements = append(c.DeletePlacements, p.ID)
 		default:
@@ -99,14 +100,14 @@ func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error
 			}
 			p.Ended = nil
 			c.PutPlacements = append(c.PutPlacements, p)
-			volumes.Create(&c, locations, &spec, p.Index, p.Cell) // those that were removed in the meantime
+			volumes.Create(&c, locations, &spec, p.Index, p.Cell) // recreates volumes that were removed in the meantime
 		}
 	}
 	return c, nil
 }
 
-// isOverWithCell reports whether a placement on a lost cell counts as exited, because its restart policy lets no other cell take
-// over. One with a volume waits for its cell instead. The caller holds s.mu.
+// isOverWithCell reports whether a placement on a lost cell counts as exited, because the restart policy lets no other
+// cell take over. A placement with a volume waits for the cell instead. The caller holds s.mu.
 func (s *Scheduler) isOverWithCell(p app.Placement) bool {
 	a := s.apps[p.App]
 	if a.Restart != app.RestartNever || s.knownCells[p.Cell].State != app.CellDead {
@@ -123,14 +124,15 @@ func (s *Scheduler) hasRoomToRun(cell string, need app.Resources) bool {
 			(need.CPUMilli == 0 || has.CPUMilli == 0 || used.reserved.CPUMilli+need.CPUMilli <= has.CPUMilli)
 }
 
-// awaitsStart reports whether a reported instance of a is out of date, because its cell has yet to take the order to start it.
+// awaitsStart reports whether a reported instance of a is out of date, because the cell has yet to take the start
+// order.
 func awaitsStart(a *app.App, in app.Instance) bool {
 	return in.IsKept() && (in.Order < a.Orders.Restart || in.Order < a.Orders.Start && (in.State == app.Completed || in.State == app.Crashed))
 }
 
-// withOrders returns an instance of a Compose service as it is going to be reported, if that's certain. So nobody takes an old
-// exit for the result of a start, or waits for a cell that is gone. reported says whether its cell has reported it.
-// The caller holds s.mu.
+// withOrders returns the state that an instance of a Compose service is going to report, if that's certain. So nobody
+// takes an old exit for the result of a start, or waits for a cell that is gone. reported says whether the cell has
+// reported the instance. The caller holds s.mu.
 func (s *Scheduler) withOrders(a *app.App, in app.Instance, reported bool) app.Instance {
 	switch {
 	case !reported && a.Stopped && s.cellUnavailable(in.Cell):

@@ -33,8 +33,8 @@ func (s *Scheduler) TaskWork() []app.Work {
 	return sortWork(all)
 }
 
-// ReleaseTaskWork passes the task or schedule of w, which is from TaskWork, to its project, without its callback.
-// It does nothing if that has another owner by now.
+// ReleaseTaskWork passes the task or schedule of w, which is from TaskWork, to the project, without the callback.
+// Nothing happens if the owner has changed meanwhile.
 func (s *Scheduler) ReleaseTaskWork(_ context.Context, w app.Work) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

@@ -101,8 +101,8 @@ func (s *Scheduler) asleepMB(in *app.Instance) int {
 	return in.AsleepMemoryMB()
 }
 
-// stoppingResources returns what is still used on a cell by instances and task attempts
-// that are no longer placed there. attempts are the current ones of tasks.
+// stoppingResources returns the resources that are still used on a cell by instances and task attempts that are no
+// longer placed there. attempts are the current attempts of tasks.
 func (s *Scheduler) stoppingResources(cell string, attempts map[string]bool) (taken app.Resources) {
 	for _, in := range s.reports[cell].Instances {
 		if s.isStopping(&in, attempts) {
@@ -114,7 +114,7 @@ func (s *Scheduler) stoppingResources(cell string, attempts map[string]bool) (ta
 	return taken
 }
 
-// isStopping reports whether a reported instance or task attempt is still on its cell, although it's no longer placed.
+// isStopping reports whether a reported instance or task attempt is still on the cell, although no longer placed.
 func (s *Scheduler) isStopping(in *app.Instance, attempts map[string]bool) bool {
 	return s.placements[in.ID] == nil && !attempts[in.ID] && in.State != app.Completed
 }
@@ -208,7 +208,7 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 	}
 	for _, all := range s.unsupervised {
 		for _, in := range all {
-			needed[in.Cell] = true // so that it keeps its tunnel
+			needed[in.Cell] = true // so that the cell keeps the tunnel
 		}
 	}
 	for id, c := range s.knownCells {
@@ -259,10 +259,9 @@ func sameCell(a, b app.Cell) bool {
 		a.Version == b.Version && a.AllowsPrivileged == b.AllowsPrivileged && a.RunsRouter == b.RunsRouter && a.SameLabels(&b)
 }
 
-// allCells adds cells that are in use but missing, and to each what the brain and the cell
-// itself know about it. A missing cell that was there during this term, or that was seen dying
-// before it, is dead. Any other may not have noticed the start yet, so it is suspect until
-// Config.RestartGrace is over. The caller holds s.mu.
+// allCells adds cells that are in use but missing, and completes each cell from the brain's records and the cell's
+// report. A missing cell that was there during this term, or that was seen dying earlier, is dead. Any other may not
+// have noticed the start yet, and so is suspect until Config.RestartGrace is over. The caller holds s.mu.
 func (s *Scheduler) allCells(cells []app.Cell) []app.Cell {
 	return s.completeCells(slices.Clone(cells))
 }

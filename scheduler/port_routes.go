@@ -17,10 +17,10 @@ type portRouteOwner struct {
 	app   string
 }
 
-// assignPorts returns routes with an external port for those that have none: the port of
-// the same route before the change (had), or the first free one in the range. taken returns
-// what uses the port of a route, or "", and shared whether a route can have it nevertheless.
-// The error is app.ErrPortInUse if a requested port is taken, or no port is free.
+// assignPorts returns routes with an external port for each route that lacks a port: the port of the same route before
+// the change (had), or the first free port in the range. taken returns the user of a route's port, or "", and shared
+// whether a route can have the port nevertheless. The error is app.ErrPortInUse if a requested port is taken, or no
+// port is free.
 func assignPorts(
 	routes, had []app.PortRoute, taken func(app.PortRoute) string, shared func(app.PortRoute) bool, from portRange,
 ) ([]app.PortRoute, error) {
@@ -59,8 +59,8 @@ func assignPorts(
 // maxChosenPorts limits the ChosenPorts of an app, and so the time for which choosing them holds up all other changes.
 const maxChosenPorts = app.MaxInstances
 
-// choosePorts returns the ChosenPorts of a. Instances keep those that they have, if they are still free.
-// The error is app.ErrPortInUse, or app.ErrInvalid if there are too many.
+// choosePorts returns the ChosenPorts of a. Instances keep their ports, if still free. The error is app.ErrPortInUse,
+// or app.ErrInvalid if there are too many.
 func choosePorts(a app.App, taken func(app.PortRoute) string, from portRange) ([]app.PortRoute, error) {
 	had := a.ChosenPorts
 	a.ChosenPorts = nil
@@ -112,8 +112,8 @@ func choosePorts(a app.App, taken func(app.PortRoute) string, from portRange) ([
 	return used[fixed:], nil
 }
 
-// needsMorePorts reports whether the ports of an app must be assigned again: it is scaled, or it has left them to others and
-// the change may start it.
+// needsMorePorts reports whether the ports of an app must be assigned again: the app is scaled, or has released the
+// ports and may be started by the change.
 func (s *Scheduler) needsMorePorts(before, after app.App) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,8 +140,8 @@ func (r portRange) firstFree(ok func(port int) bool) int {
 	return 0
 }
 
-// withExternalPorts returns a with external ports for all its TCP and UDP routes, and with its
-// RouterPorts. was is the app before the change. The caller holds s.writeMu.
+// withExternalPorts returns a with external ports for all TCP and UDP routes, and with RouterPorts. was is the app
+// before the change. The caller holds s.writeMu.
 func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 	a.RouterPorts = nil
 	if len(a.PortRoutes) == 0 {
@@ -150,7 +150,7 @@ func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 	}
 	uses := s.portUses(a.Name, was)
 	taken, from := uses.taken, portRange{s.cfg.FirstTCPPort, s.cfg.LastTCPPort}
-	if a.ClosesPorts(nil) { // they are checked when it starts
+	if a.ClosesPorts(nil) { // the ports are checked when the app starts
 		taken = func(app.PortRoute) string { return "" }
 	}
 	shared := func(r app.PortRoute) bool { return uses.atRouter(r) && taken(r) == "" }
@@ -185,7 +185,7 @@ func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 	return a, err
 }
 
-// portUses is what has ports of the routers, from the point of view of one app.
+// portUses lists the users of the routers' ports, from the point of view of an app.
 type portUses struct {
 	project  string
 	own      []app.PortRoute // that it has open
@@ -217,7 +217,7 @@ func (s *Scheduler) portUses(name string, was app.App) portUses {
 	return u
 }
 
-// atRouter reports whether r is a route that the HTTP router serves at one of its own ports.
+// atRouter reports whether r is a route that the HTTP router serves at the HTTP or HTTPS port.
 func (u portUses) atRouter(r app.PortRoute) bool {
 	return r.Protocol == app.TCP && slices.Contains(u.router, r.ExternalPort) &&
 		r.SNI == "" && !r.ProxyProtocol && r.Size() == 1 && !r.PerInstance

@@ -27,7 +27,7 @@ func (s *Scheduler) saveRange() error {
 	return s.commit(app.StoreChange{PutNetwork: &n})
 }
 
-// addAddresses gives an address to each app that has none. The caller holds s.writeMu.
+// addAddresses gives an address to each app without an address. The caller holds s.writeMu.
 func (s *Scheduler) addAddresses(apps []app.App) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,8 +46,8 @@ func (s *Scheduler) addAddresses(apps []app.App) {
 // UpdateNetwork makes a plan soon, because Config.NeedsHostPorts has a new answer.
 func (s *Scheduler) UpdateNetwork() { s.planRequested.Notify() }
 
-// ReportBrain adds a brain without a cell to the private network, so that its router reaches instances and its ports
-// are closed to containers. No cell has the name.
+// ReportBrain adds a brain without a cell to the private network, so that the brain's router reaches instances and the
+// brain's ports are closed to containers. No cell has the name.
 func (s *Scheduler) ReportBrain(name string, r wire.BrainReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +61,7 @@ func (s *Scheduler) ReportBrain(name string, r wire.BrainReport) {
 	}
 }
 
-// SetBrains sets the names of all brains. Those without a cell stay in the private network even while they are down.
+// SetBrains sets the names of all brains. Brains without a cell stay in the private network even while down.
 func (s *Scheduler) SetBrains(names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,8 +88,8 @@ func (s *Scheduler) Perimeter() app.Perimeter {
 	return p
 }
 
-// BrainNetwork returns what the router and the tunnel of a brain without a cell need of the private network. Subnet is
-// zero until it has reported a tunnel. changes.Peer announces changes.
+// BrainNetwork returns the settings of the private network that the router and the tunnel of a brain without a cell
+// need. Subnet is zero until the brain has reported a tunnel. changes.Peer announces changes.
 func (s *Scheduler) BrainNetwork(name string) *wire.CellNetwork {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,8 +98,7 @@ func (s *Scheduler) BrainNetwork(name string) *wire.CellNetwork {
 	}
 }
 
-// currentNodes returns the nodes as they have last reported themselves, without those that are gone. The
-// caller holds s.mu.
+// currentNodes returns the nodes as last reported, without the nodes that are gone. The caller holds s.mu.
 func (s *Scheduler) currentNodes(cells []app.Cell) map[string]app.Node {
 	nodes := map[string]app.Node{}
 	for id, n := range s.network.Nodes {
@@ -123,8 +122,7 @@ func (s *Scheduler) currentNodes(cells []app.Cell) map[string]app.Node {
 	return nodes
 }
 
-// NodeNetwork returns the part of the private network of a node that has joined, or nil if it
-// has none yet.
+// NodeNetwork returns a joined node's part of the private network, or nil if no part is assigned yet.
 func (s *Scheduler) NodeNetwork(name string) *wire.CellNetwork {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,9 +191,8 @@ func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 	return &n
 }
 
-// isKeyOfOther reports whether another cell than the given one has the key, once those in
-// changed have changed. A cell could otherwise cut off another by reporting its key. The
-// caller holds s.mu.
+// isKeyOfOther reports whether any other cell has the key, after applying changed. A cell could otherwise cut off
+// another by reporting the victim's key. The caller holds s.mu.
 func (s *Scheduler) isKeyOfOther(cell, key string, changed map[string]app.NetworkCell) bool {
 	for id, c := range s.network.Cells {
 		if now, ok := changed[id]; ok {
@@ -208,7 +205,7 @@ func (s *Scheduler) isKeyOfOther(cell, key string, changed map[string]app.Networ
 	return false
 }
 
-// CloseTunnel excludes a cell from the private network, until it reports a tunnel again.
+// CloseTunnel excludes a cell from the private network, until the cell reports a tunnel again.
 func (s *Scheduler) CloseTunnel(cell string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -236,15 +233,15 @@ func (s *Scheduler) NetworkPeers() []app.NetworkPeer {
 	return s.peers
 }
 
-// Domains returns the domains, besides the cluster's, whose names lead containers to the routers
-// if an app has a route for them.
+// Domains returns the domains, besides the cluster's, in which hosts with a route resolve to the routers for
+// containers.
 func (s *Scheduler) Domains() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.network.Domains
 }
 
-// SetDomain adds or removes one of Domains. The error is app.ErrInvalid if that's impossible.
+// SetDomain adds or removes an entry of Domains. The error is app.ErrInvalid if that's impossible.
 func (s *Scheduler) SetDomain(_ context.Context, domain string, added bool) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

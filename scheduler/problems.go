@@ -32,7 +32,7 @@ func (s *Scheduler) Problems() []app.Problem {
 	return all
 }
 
-// CellProblems returns what keeps failing on the cells that respond, sorted by cell.
+// CellProblems returns the work that keeps failing on the cells that respond, sorted by cell.
 func (s *Scheduler) CellProblems() []app.Problem {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -79,9 +79,8 @@ func (s *Scheduler) project(name string) app.Project {
 	return p
 }
 
-// ChangeProject stores the settings that change returns for a project, which need not have apps.
-// change must not modify what its argument refers to. The error is app.ErrInvalid if the settings
-// are not valid.
+// ChangeProject stores the settings that change returns for a project, which need not have apps. change must not modify
+// anything that the argument refers to. The error is app.ErrInvalid if the settings are not valid.
 func (s *Scheduler) ChangeProject(_ context.Context, name string, change func(app.Project) app.Project) (app.Project, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

@@ -60,7 +60,8 @@ func (s *Scheduler) headroom(tasks []placement.Task, attempts map[string]bool) [
 			asked.AddApp(&a, s.fallbackOf(&a), nil)
 			for p := range s.placementsOf(name) {
 				if spec := s.specs[app.RevisionKey{App: name, Number: p.Revision}]; spec != nil && p.Ended == nil &&
-					!(a.Compose && s.cellUnavailable(p.Cell)) { // that one stays until its replacement has a cell
+					// A Compose service's placement stays until the replacement has a cell.
+					!(a.Compose && s.cellUnavailable(p.Cell)) {
 					hold(project, spec.MemoryMB)
 				}
 			}
@@ -101,11 +102,11 @@ func (s *Scheduler) projectOf(name string) app.Project {
 	return s.project(app.ProjectOf(name))
 }
 
-// quotaUsage returns what projects would use after c, by name. It's complete only for the wanted ones.
-// The caller holds s.mu.
+// quotaUsage returns the usage of projects after c, by name. The result is complete only for the wanted projects. The
+// caller holds s.mu.
 func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool) map[string]app.QuotaUsage {
 	projects := maps.Clone(s.projects)
-	for _, p := range c.PutProjects { // a change of its quota is never refused, unlike one of its volume settings
+	for _, p := range c.PutProjects { // a change of the quota is never refused, unlike a change of the volume settings
 		before := s.project(p.Name)
 		if reflect.DeepEqual(before.Quota, p.Quota) {
 			before.VolumeSettings = p.VolumeSettings
@@ -172,7 +173,7 @@ func (s *Scheduler) placedMemory(name string, deleted []string) map[int]int {
 	return byIndex
 }
 
-// memoryLimit returns the limit of an app or task in MiB: its own, or else its project's default.
+// memoryLimit returns the limit of an app or task in MiB, falling back to the project's default.
 func (s *Scheduler) memoryLimit(a *app.App) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,8 +201,8 @@ func (s *Scheduler) fitToQuota(before, a app.App, c app.StoreChange) (app.App, a
 	return s.withSafeFallback(before, a), c, err
 }
 
-// withSafeFallback keeps a failure of a's rollout from multiplying a revision that needs more memory.
-// Otherwise the quota would have to count that, and refuse to turn few large instances into many small ones.
+// withSafeFallback keeps a failure of a's rollout from multiplying a revision that needs more memory. Otherwise the
+// quota would have to count that, and refuse to turn few large instances into many small instances.
 func (s *Scheduler) withSafeFallback(before, a app.App) app.App {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,8 +225,8 @@ func (s *Scheduler) withSafeFallback(before, a app.App) app.App {
 	return a
 }
 
-// withVolumeLimit prepares a project that gets a quota for the sizes of its volumes: later volumes get a default limit.
-// Existing ones may hold more than that, so it's an app.ErrInvalid if any has none.
+// withVolumeLimit prepares a project that gets a quota for volume sizes: later volumes get a default limit. Existing
+// volumes may hold more than that, so any existing volume without a limit is an app.ErrInvalid.
 func (s *Scheduler) withVolumeLimit(p app.Project) (app.Project, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

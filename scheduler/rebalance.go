@@ -29,10 +29,9 @@ func (s *Scheduler) RebalanceStatus() app.RebalanceStatus {
 	}
 }
 
-// Rebalance moves instances until cells and zones are balanced as if everything had been
-// placed now. Each new instance starts before the old one stops, and at most maxInFlight
-// move at a time; 0 is app.DefaultRebalanceInFlight. It runs in the background until it is
-// done, StopRebalance is called, or the brain stops.
+// Rebalance moves instances until cells and zones are balanced as if everything had been placed now. Each new instance
+// starts before the old instance stops, and at most maxInFlight move at a time; 0 is app.DefaultRebalanceInFlight.
+// Rebalancing runs in the background until it is done, StopRebalance is called, or the brain stops.
 func (s *Scheduler) Rebalance(ctx context.Context, maxInFlight int) (app.RebalanceStatus, error) {
 	if maxInFlight < 0 {
 		return app.RebalanceStatus{}, app.Invalid("cannot move %d instances at a time: it must be at least 1", maxInFlight)

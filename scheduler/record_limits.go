@@ -11,16 +11,16 @@ import (
 // What each project can keep in the brain's memory and store, with or without a quota.
 const (
 	maxProjectBytes = 128 << 20 // in revisions, tasks, schedules, secrets and log drains
-	minRecordBytes  = 4 << 10   // what each counts at least, for what comes with it
+	minRecordBytes  = 4 << 10   // the minimum size charged for a record, to cover overhead
 
-	maxTasks     = 10_000 // including completed ones
+	maxTasks     = 10_000 // including completed tasks
 	maxSchedules = 1000
 
 	maxInstances = 10_000 // that apps ask for, unless the cells can run more; each app counts as at least one
 )
 
-// checkInstanceLimit returns an app.ErrInvalid if c gives a project far more instances than can run. Each of them
-// would take memory, and time in every plan, while it waits for room. The caller holds s.mu.
+// checkInstanceLimit returns an app.ErrInvalid if c gives a project far more instances than can run. Each instance
+// would take memory, and time in every plan, while waiting for room. The caller holds s.mu.
 func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 	count := func(a app.App) int {
 		if a.Stopped && !a.Compose {
@@ -54,7 +54,7 @@ func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 	return nil
 }
 
-// A recordKey identifies a record. name is the unique name of what it belongs to.
+// A recordKey identifies a record. name is the unique name of the record's owner.
 type recordKey struct{ kind, name, version string }
 
 // A recordGroup is the records of a kind in a project. An empty kind stands for the bytes of all kinds.
@@ -112,8 +112,8 @@ func (r recordCounter) growth(sizes map[recordKey]int) map[recordGroup]int {
 	return more
 }
 
-// recordSizes returns the sizes of the records that c changes, in bytes; 0 for those that it deletes.
-// The revisions of a deleted app must be in c.DeleteRevisions.
+// recordSizes returns the sizes of the records that c changes, in bytes; 0 for deleted records. The revisions of a
+// deleted app must be in c.DeleteRevisions.
 func recordSizes(c app.StoreChange) map[recordKey]int {
 	sizes := map[recordKey]int{}
 	put := func(key recordKey, record any) {

@@ -14,15 +14,15 @@ const (
 	// lateReportTime is how long after its removal an instance may be reported for the first time.
 	lateReportTime = 10 * time.Minute
 
-	// objectionTime is how long objections must last to be a problem, and the least time between their events. An honest cell
-	// can cause brief ones, for example while its address changes.
+	// objectionTime is how long objections must last to be a problem, and the least time between their events. An
+	// honest cell can cause brief objections, for example during a change of address.
 	objectionTime = time.Minute
 )
 
-// reportChecks is what the scheduler remembers to validate the reports of one cell. It's guarded by Scheduler.mu, and outlasts the
+// reportChecks is the state for validating a cell's reports. The state is guarded by Scheduler.mu, and outlasts the
 // cell's death.
 type reportChecks struct {
-	heard   bool                       // it has sent a whole report in this term
+	heard   bool                       // the cell has sent a whole report in this term
 	removed map[string]removedInstance // by ID
 
 	ran        map[string]time.Time // the apps and tasks that it has had in this term, with the time of the last change
@@ -35,7 +35,7 @@ type reportChecks struct {
 	warnedAt   time.Time
 }
 
-// A removedInstance is one that its cell may still have, although its record is gone.
+// A removedInstance is an instance whose record is gone, but that may still be on the cell.
 type removedInstance struct {
 	cellreport.Instance
 	at time.Time
@@ -56,7 +56,7 @@ func (s *Scheduler) expectLateReport(id string, in cellreport.Instance) {
 	c.ran[in.App] = time.Now()
 }
 
-// checkReport returns what the scheduler may use of a report, and announces what it may not. The caller holds s.mu.
+// checkReport returns the usable part of a report, and announces any objections to the rest. The caller holds s.mu.
 func (s *Scheduler) checkReport(claimed wire.CellReport) wire.CellReport {
 	r, objections := cellreport.Check(claimed, s.givenTo(claimed.Cell))
 	c := s.checksOf(r.Cell)
@@ -102,7 +102,7 @@ func (s *Scheduler) recheckInstances(cell string) {
 	s.reports[cell] = after
 }
 
-// CheckRouterReport returns what the brain may use of the report of a cell's router, and announces what it may not.
+// CheckRouterReport returns the usable part of a report from a cell's router, and announces any objections to the rest.
 func (s *Scheduler) CheckRouterReport(claimed wire.RouterReport) wire.RouterReport {
 	r, objections := cellreport.CheckRouter(claimed)
 	if len(objections) > 0 {
@@ -135,7 +135,7 @@ func (c *reportChecks) problem(cell string) (p app.Problem, lasts bool) {
 	return p, len(c.objections) > 0 && time.Since(c.since) >= objectionTime
 }
 
-// givenTo returns what a cell's reports are compared with. The caller holds s.mu while it uses the result.
+// givenTo returns the facts that a cell's reports are compared with. The caller holds s.mu while using the result.
 func (s *Scheduler) givenTo(cell string) cellreport.Given {
 	return cellreport.Given{
 		Address:     s.knownCells[cell].Address,

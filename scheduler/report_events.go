@@ -54,7 +54,7 @@ func (d *reportDiffer) diff(before, after []app.Instance, isNew func(id string) 
 	return es
 }
 
-// withActions adds what has happened to a kept container to the last of its events. In a crash loop, there may be none.
+// withActions adds the actions on a kept container to the last event. In a crash loop, there may be no event.
 func withActions(es []app.Event, old, in app.Instance) []app.Event {
 	actions := app.ContainerActions(old, in)
 	switch {

@@ -29,8 +29,8 @@ func (s *Scheduler) revisionsOf(name string) []app.Revision {
 	return all
 }
 
-// Rollback returns an app to an earlier revision; 0 is the one before the current.
-// Only its Spec changes: routes and the number of instances, for example, stay.
+// Rollback returns an app to an earlier revision; 0 means the previous revision. Only the Spec changes: routes and the
+// number of instances, for example, stay.
 func (s *Scheduler) Rollback(ctx context.Context, name string, revision uint64) (app.App, error) {
 	return s.changeApp(name, func(now app.App) (app.App, app.StoreChange, error) {
 		if revision == 0 && now.GuardsData() { // an even older version would start on the changed data

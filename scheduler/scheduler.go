@@ -27,28 +27,28 @@ type Store interface {
 	Commit(app.StoreChange) error
 }
 
-// Members returns the cells that gossip knows now, and a channel that is closed when they
-// change. Dead cells may be missing.
+// Members returns the cells that gossip knows now, and a channel that is closed when the list changes. Dead cells may
+// be missing.
 type Members func() (cells []app.Cell, changed <-chan struct{})
 
-// Config of a Scheduler. All functions but Members may be nil.
+// Config configures a Scheduler. All functions but Members may be nil.
 type Config struct {
 	Store        Store
 	Members      Members
 	Domain       string            // of the cluster
-	ReservedHost string            // a full host name that no app may have; empty: none
+	ReservedHost string            // an optional full host name that no app may have
 	Placement    placement.Options // how to choose cells
-	Overcommit   bool              // sleeping instances count with the memory that they use now, and not with their waking size
-	// RestartGrace is how long after a start of the brain a missing cell counts as suspect
-	// instead of dead, and how long a task waits for its dead cell to return.
+	Overcommit   bool              // sleeping instances count with their current memory usage, not their size when awake
+	// RestartGrace is how long after a start of the brain a missing cell counts as suspect instead of dead, and how
+	// long a task waits for a dead cell to return.
 	RestartGrace time.Duration
 
-	// MachineRuns reports whether the machine of a cell runs, and with it the containers, even if the cell is dead.
-	// The channel of Members must announce changes. It must be quick. Nil: never.
+	// MachineRuns reports whether a cell's machine and containers are running, even if the cell is dead. The channel of
+	// Members must announce changes. The function must return quickly. Nil means always false.
 	MachineRuns func(cell string) bool
 
-	// SeenDead reports whether a missing cell is known to be dead, so that it needs no RestartGrace. The channel of
-	// Members must announce changes. It must be quick. Nil: none is.
+	// SeenDead reports whether a missing cell is known to be dead, and so needs no RestartGrace. The channel of Members
+	// must announce changes. The function must return quickly. Nil means always false.
 	SeenDead func(cell string) bool
 
 	// Brains returns the brains with their protocols. It must be quick, and must not call the Scheduler.
@@ -58,41 +58,42 @@ type Config struct {
 	// The scheduler owns the slice.
 	Joined []string
 
-	// EditedProjects returns the projects that have editors who are limited to projects, also those without apps.
+	// EditedProjects returns the projects that have editors who are limited to projects, including projects without
+	// apps.
 	EditedProjects func() []string
 
 	RebalanceNewCells bool // move instances to cells that join, one at a time
-	// OpenRequests returns the open requests of an instance that was removed from the routers
-	// at the given time. Nil: always none.
+	// OpenRequests returns the open requests of an instance that was removed from the routers at the given time. Nil
+	// means no open requests.
 	OpenRequests func(in app.Instance, out time.Time) app.OpenRequests
-	// EmitEvent receives all events. It must be quick.
+	// EmitEvent receives all events, and must return quickly.
 	EmitEvent func(app.Event)
 	// TaskDeleted is called after a task has been deleted.
 	TaskDeleted func(task string)
 	Log         *slog.Logger
 
-	// DefaultEgress returns the limit of a project that has none in its settings, or nil. It must be quick, and
-	// must not call the Scheduler.
+	// DefaultEgress returns the egress limit for a project without such a setting, or nil. The function must return
+	// quickly, and must not call the Scheduler.
 	DefaultEgress func(project string) *app.Egress
 
-	// TCP and UDP routes without a port get one from FirstTCPPort to LastTCPPort. ReservedPorts
-	// returns ports that no route can have, with what uses them, and RouterPorts the ports of the
-	// HTTP router, see app.AppStatus.
+	// TCP and UDP routes without a port are assigned a port from FirstTCPPort to LastTCPPort. ReservedPorts returns
+	// ports that no route can have, with the user of each, and RouterPorts the ports of the HTTP router, see
+	// app.AppStatus.
 	FirstTCPPort, LastTCPPort int
 	ReservedPorts             func() map[int]string
 	RouterPorts               func() []int
 	// PortsInUse returns the ports that other programs have on the machines of the routers. By
 	// also names the machine.
 	PortsInUse func() []app.PortInUse
-	// LacksAddress reports whether it is known that no router's machine has an address. Nil: it never is.
+	// LacksAddress reports whether an address is known to be absent from all routers' machines. Nil means always false.
 	LacksAddress func(netip.Addr) bool
 
-	// NetworkRange is the range of the private network for a store that has none. Zero:
-	// apps and cells get no addresses.
+	// NetworkRange is the range of the private network for a store that has no range yet. If zero, apps and cells get
+	// no addresses.
 	NetworkRange netip.Prefix
-	// NeedsHostPorts reports whether a router can't reach the containers of a cell through
-	// the private network. If that isn't certain, a cell that has joined before keeps what it
-	// has. It must be quick. Nil: never.
+	// NeedsHostPorts reports whether a router can't reach the containers of a cell through the private network. If that
+	// isn't certain, a cell that has joined before keeps the previous setting. The function must return quickly. Nil
+	// means that host ports are never needed.
 	NeedsHostPorts func(cell string) (needs, certain bool)
 }
 
@@ -102,9 +103,8 @@ const maxPlanInterval = 10 * time.Second
 // writeRetryDelay is the minimum delay before a failed write is retried.
 const writeRetryDelay = time.Second
 
-// A Scheduler holds the desired and the observed state, and reconciles them. All methods
-// are safe for concurrent use. Callers must not modify what pointers and maps in the
-// results refer to.
+// A Scheduler holds the desired and the observed state, and reconciles the two. All methods are safe for concurrent
+// use. Callers must not modify anything that pointers and maps in the results refer to.
 type Scheduler struct {
 	cfg           Config
 	started       time.Time
@@ -135,7 +135,7 @@ type Scheduler struct {
 	index         index
 	tasks         taskIndex
 	features      []app.Feature          // by name
-	projects      map[string]app.Project // by name, only those that were changed
+	projects      map[string]app.Project // by name, only projects with changed settings
 	imagePrune    *wire.ImagePrune       // last request to delete unused images; nil: none since the start
 	rebalancing   rebalancing
 	volumes       *volumes.State
@@ -150,7 +150,7 @@ type Scheduler struct {
 	reportedAt    map[string]time.Time        // by cell, even if the cell has died since
 	checks        map[string]*reportChecks    // by cell
 	discardStrays map[string]map[string]bool  // strays that cells should stop, by cell and ID
-	knownCells    map[string]app.Cell         // as last seen, including dead ones that are still needed
+	knownCells    map[string]app.Cell         // as last seen, including dead cells that are still needed
 
 	unsupervised map[string][]app.Instance // by app; see unsupervised.go
 
@@ -171,7 +171,7 @@ type instanceKey struct {
 	index int
 }
 
-// New returns a Scheduler with the state of the store. It does nothing before Run.
+// New returns a Scheduler with the state of the store. Nothing happens until Run is called.
 func New(cfg Config) (*Scheduler, error) {
 	desired, err := cfg.Store.Load()
 	if err != nil {
@@ -280,8 +280,8 @@ func (s *Scheduler) Run(ctx context.Context) error {
 // cells, there are at most ten plans a second.
 const planIntervalPerCell = 100 * time.Microsecond
 
-// cellUpdateTime estimates the CPU time that follows from the last plan: each cell that it has
-// changed gets its whole desired state, and answers with reports.
+// cellUpdateTime estimates the CPU time that follows from the last plan: each affected cell gets the whole desired
+// state, and answers with reports.
 func (s *Scheduler) cellUpdateTime() (sum time.Duration) {
 	const perCell, perInstance = 250 * time.Microsecond, 15 * time.Microsecond // from profiles of `make bench-scale`
 	s.mu.Lock()
@@ -319,8 +319,8 @@ func (s *Scheduler) nextDeadline(start time.Time, minDelay time.Duration) <-chan
 	return time.After(wait)
 }
 
-// lockForPlan locks s.writeMu, but first lets a burst of other changes end. Every plan may make all cells fetch
-// their whole desired state, so the larger the cluster, the longer it pays to wait for one that covers them all.
+// lockForPlan locks s.writeMu, but first lets a burst of other changes end. Every plan may make all cells fetch their
+// whole desired state, so the larger the cluster, the longer it pays to wait for a plan that covers all changes.
 func (s *Scheduler) lockForPlan(cells int) {
 	const perCell, longest, tries = 4 * time.Millisecond, 4 * time.Second, 100
 	limit := min(time.Duration(cells)*perCell, longest)
@@ -332,7 +332,7 @@ func (s *Scheduler) lockForPlan(cells int) {
 	s.writeMu.Lock()
 }
 
-// planAndCommit makes one plan and writes its changes. The caller holds s.writeMu.
+// planAndCommit makes a plan and writes the changes. The caller holds s.writeMu.
 func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	s.updateCells(cells)
 	if err := s.updateTasks(cells, time.Now()); err != nil {
@@ -390,7 +390,8 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	return s.startMoves(now)
 }
 
-// commitPlan writes the changes of d. cells are those in gossip, and all also has the missing ones. The caller holds s.writeMu.
+// commitPlan writes the changes of d. cells are the cells in gossip, and all also has the missing cells. The caller
+// holds s.writeMu.
 func (s *Scheduler) commitPlan(d placement.Decision, cells, all []app.Cell) error {
 	c := app.StoreChange{PutNetwork: s.updateNetwork(cells)}
 	placed := s.assignTasks(&c, d.Tasks, time.Now())
@@ -422,8 +423,8 @@ func (s *Scheduler) commitPlan(d placement.Decision, cells, all []app.Cell) erro
 	return nil
 }
 
-// Subscribe returns a feed of changes, which must be closed. A subscription to all apps or
-// cells begins with those that exist.
+// Subscribe returns a feed of changes, which must be closed. A subscription to all apps or cells begins with a change
+// for each existing app or cell.
 func (s *Scheduler) Subscribe(keys ...changes.Key) *changes.Feed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -440,6 +441,6 @@ func (s *Scheduler) Subscribe(keys ...changes.Key) *changes.Feed {
 	return f
 }
 
-// Changed returns a channel that is closed when anything that methods of s return changes.
-// Call it before reading, then wait on it.
+// Changed returns a channel that is closed when anything that methods of s return changes. Call Changed before reading,
+// then wait on the channel.
 func (s *Scheduler) Changed() <-chan struct{} { return s.changed.Changed() }

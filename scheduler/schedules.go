@@ -18,8 +18,8 @@ const (
 	lateThreshold  = time.Minute // a run that is later than this gets a note
 )
 
-// CreateSchedule adds a schedule and returns it as stored. The error is app.ErrExists if the
-// name is taken. sch must be valid, except for Cron and TimeZone, which are checked here.
+// CreateSchedule adds a schedule and returns the stored version. The error is app.ErrExists if the name is taken. sch
+// must be valid, except for Cron and TimeZone, which are checked here.
 func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.Schedule, error) {
 	c, err := cron.Parse(sch.Cron, sch.TimeZone)
 	if err == nil {
@@ -51,7 +51,7 @@ func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.S
 	return sch, nil
 }
 
-// RemoveSchedule deletes a schedule. The tasks it has created stay.
+// RemoveSchedule deletes a schedule. Tasks that were already created stay.
 func (s *Scheduler) RemoveSchedule(_ context.Context, name string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -104,9 +104,8 @@ func (tx *taskTx) runDueSchedules() {
 	}
 }
 
-// runSchedule runs a schedule that is due: it creates a task, or skips the run if the
-// schedule's concurrency policy or a limit forbids it. Missed runs are caught up with a
-// single task.
+// runSchedule runs a schedule that is due by creating a task. The run is skipped if the schedule's concurrency policy
+// or a limit forbids another task. Missed runs are caught up with a single task.
 func (tx *taskTx) runSchedule(sch app.Schedule) {
 	c, err := cron.Parse(sch.Cron, sch.TimeZone)
 	if err != nil { // valid when it was created, but not for this version of Lattice

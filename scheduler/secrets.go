@@ -80,8 +80,8 @@ func usesSecret(a *app.App, name string) bool {
 	return slices.ContainsFunc(a.UsedSecrets(), func(secret string) bool { return a.SecretName(secret) == name })
 }
 
-// describeSecret returns what a secret is for users, its name for them, and the commands that add it
-// and remove it from an app.
+// describeSecret returns the kind and name under which users know a secret, and the commands for adding the secret and
+// for removing the secret from an app.
 func describeSecret(secret string) (kind, name, add, remove string) {
 	if name, ok := app.SecretService(secret); ok {
 		return "service", name, "ltc service create " + name, "ltc service unbind APP " + name
@@ -100,9 +100,9 @@ func (s *Scheduler) NewestSecret(name string) (app.StoredSecret, error) {
 	return versions[len(versions)-1], nil
 }
 
-// SetSecret stores a new version of a secret, and replaces the containers of all apps that use it.
-// It returns these apps. If the newest version is already the same, changed is false and nothing
-// happens. With dryRun, nothing happens in any case.
+// SetSecret stores a new version of a secret, and replaces the containers of all apps that use the secret. apps lists
+// these apps. If the newest version is already the same, changed is false and nothing happens. With dryRun, nothing
+// happens in any case.
 func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bool) (changed bool, apps []string, err error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -147,7 +147,7 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 		a.SecretVersions[secret] = v.Version
 		if s.needsMorePorts(now, a) {
 			_, err := s.withExternalPorts(a, now)
-			a.Stopped = err != nil // it has exited, and another app has its port now
+			a.Stopped = err != nil // the app has exited, and another app has taken the port
 		}
 		a, revision, err := s.newRevision(now, a, app.RolloutOptions{}, kind)
 		if err != nil {
@@ -168,8 +168,9 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 	return true, apps, nil
 }
 
-// RestoreSecret makes an earlier version of a secret the newest again, and reports whether it has. It does nothing unless the
-// secret has changed since the given time, and all apps that use it have that version.
+// RestoreSecret makes an earlier version of a secret the newest again, and reports whether the version was restored.
+// Nothing happens unless the secret has changed since the given time, and all apps that use the secret have that
+// version.
 func (s *Scheduler) RestoreSecret(ctx context.Context, name, version string, since time.Time) (restored bool, err error) {
 	s.mu.Lock()
 	versions := s.secrets[name]
@@ -218,8 +219,8 @@ func (s *Scheduler) outdatedSecrets() []string {
 	return slices.DeleteFunc(old, func(key string) bool { return used[key] })
 }
 
-// RemoveSecret deletes all versions of a secret. The error is app.ErrNotFound if there is no such
-// secret, and app.ErrConflict if something uses it.
+// RemoveSecret deletes all versions of a secret. The error is app.ErrNotFound if there is no such secret, and
+// app.ErrConflict if the secret is in use.
 func (s *Scheduler) RemoveSecret(_ context.Context, name string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -248,8 +249,8 @@ func (s *Scheduler) currentSecrets(a *app.App) map[string]string {
 	return s.newestSecrets(a)
 }
 
-// newestSecrets returns the newest versions of the secrets that a refers to, for
-// Spec.SecretVersions. Those that don't exist are missing. The caller holds s.mu.
+// newestSecrets returns the newest versions of the secrets that a refers to, for Spec.SecretVersions. Secrets that
+// don't exist are omitted. The caller holds s.mu.
 func (s *Scheduler) newestSecrets(a *app.App) map[string]string {
 	var current map[string]string
 	for _, secret := range a.UsedSecrets() {
@@ -284,8 +285,8 @@ func (s *Scheduler) checkSecrets(a *app.App) error {
 	return nil
 }
 
-// SecretOf returns a version of a secret for a cell. The error is app.ErrNotFound unless something on
-// that cell uses it.
+// SecretOf returns a version of a secret for a cell. The error is app.ErrNotFound unless something on that cell uses
+// that version.
 func (s *Scheduler) SecretOf(cell, name, version string) (app.StoredSecret, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

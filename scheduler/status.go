@@ -11,8 +11,8 @@ import (
 	"lattice/app/wire"
 )
 
-// Status returns an app with its instances. A removed app is still returned, with only its
-// name set, until its last instance has stopped; then the error is app.ErrNotFound.
+// Status returns an app with its instances. A removed app is still returned, with only the name set, until the last
+// instance has stopped; then the error is app.ErrNotFound.
 func (s *Scheduler) Status(name string) (app.Status, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,7 +36,7 @@ func (s *Scheduler) Statuses() []app.Status {
 	return sts
 }
 
-// StatusesOf returns the apps with these names, and the names of those that don't exist.
+// StatusesOf returns the apps with the given names, and the names that match no app.
 func (s *Scheduler) StatusesOf(names []string) (sts []app.Status, missing []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,8 +59,8 @@ func (s *Scheduler) status(a app.App, name string) app.Status {
 	}
 }
 
-// isAwaited reports whether none of the instances takes requests, but one is on its way, or is leaving so that its
-// successor can start.
+// isAwaited reports whether no instance takes requests, but an instance is starting, or is leaving so that a successor
+// can start.
 func isAwaited(a app.App, instances []app.Instance) bool {
 	awaited := false
 	for _, in := range instances {
@@ -89,8 +89,8 @@ func (s *Scheduler) CellsWithoutReport() []string {
 	return slices.Sorted(maps.Keys(missing))
 }
 
-// instances returns the instances of an app by index: reported ones, those that were placed
-// but not reported yet, and unplaceable ones. It is never nil. The caller holds s.mu.
+// instances returns the instances of an app by index, whether reported, placed but not reported yet, or unplaceable.
+// The result is never nil. The caller holds s.mu.
 func (s *Scheduler) instances(name string) []app.Instance {
 	return s.instancesIn([]app.Instance{}, name)
 }
@@ -127,7 +127,7 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 			in = s.withOrders(&a, in, ok)
 		}
 		if why := s.unplaceable[instanceKey{p.App, p.Index}]; !ok && why.Reason != "" && s.cellUnavailable(p.Cell) && !in.Halted() {
-			continue // it waits for the cell with its volume; withUnclaimed adds it with the reason
+			continue // waits for the volume's cell; withUnclaimed adds the instance with the reason
 		}
 		if d, ok := s.draining[p.ID]; ok {
 			in.Draining, in.OpenRequests, in.DrainUntil = true, d.open, d.until
@@ -171,8 +171,8 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 	return all
 }
 
-// Cells returns all cells by ID with their reserved resources. Dead cells are included while
-// something is placed on them.
+// Cells returns all cells by ID with their reserved resources. Dead cells are included while any placements remain
+// there.
 func (s *Scheduler) Cells() []app.Cell {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +199,7 @@ func (s *Scheduler) InstanceCounts() map[string]app.InstanceCount {
 	return counts
 }
 
-// Usage returns the sums of what the instances of apps use: for all apps, and for the cells that run any.
+// Usage returns the total resource usage of instances, for every app and for every cell that runs instances.
 func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,7 +223,7 @@ func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
 	return byApp, byCell
 }
 
-// AppStatuses returns the status of every app by name. Unlike Statuses, it doesn't look at instances.
+// AppStatuses returns the status of every app by name. Unlike Statuses, AppStatuses doesn't look at instances.
 func (s *Scheduler) AppStatuses() map[string]app.AppStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -296,8 +296,8 @@ func forCells(a app.App) app.App {
 	return a
 }
 
-// DesiredState returns everything that a cell should run, ordered by app and index. It is
-// empty for an unknown cell. The error is app.ErrConflict if the cell is too old to understand it.
+// DesiredState returns everything that a cell should run, ordered by app and index. The state is empty for an unknown
+// cell. The error is app.ErrConflict if the cell is too old to understand the state.
 func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

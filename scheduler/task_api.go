@@ -12,8 +12,8 @@ import (
 	"lattice/app"
 )
 
-// CreateTask adds a task and returns it as stored. The error is app.ErrExists if an app or
-// task has its name, unless that task has failed or t.Replace allows to replace it. t must be valid.
+// CreateTask adds a task and returns the stored version. The error is app.ErrExists if an app or task has the same
+// name, unless that task has failed or t.Replace allows a replacement. t must be valid.
 func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
 	if err := s.checkTaskNames(ctx, t.Name, t.App); err != nil {
 		return app.Task{}, err
@@ -24,7 +24,7 @@ func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error
 		if t.Replace == app.ReplaceChanged && !old.Failed && old.App.Spec.Equal(t.App.Spec) {
 			return old, nil
 		}
-		if err := s.admit(app.StoreChange{PutTasks: []app.Task{t}}); err != nil { // before the old one is lost
+		if err := s.admit(app.StoreChange{PutTasks: []app.Task{t}}); err != nil { // before the old task is lost
 			return app.Task{}, err
 		}
 		if err := s.DeleteTask(ctx, t.Name); err != nil && !errors.Is(err, app.ErrNotFound) {
@@ -90,8 +90,8 @@ func (s *Scheduler) Tasks() []app.Task {
 	return all
 }
 
-// CancelTask cancels a task. If it is running, it stops after CancelTask has returned. The
-// error is app.ErrConflict if it has already ended.
+// CancelTask cancels a task. A running task stops after CancelTask has returned. The error is app.ErrConflict if the
+// task has already ended.
 func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -116,7 +116,7 @@ func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, erro
 	return t, nil
 }
 
-// DeleteTask deletes a task. If it is running, it stops after DeleteTask has returned.
+// DeleteTask deletes a task. A running task stops after DeleteTask has returned.
 func (s *Scheduler) DeleteTask(ctx context.Context, name string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -136,8 +136,8 @@ func (s *Scheduler) DeleteTask(ctx context.Context, name string) error {
 	return nil
 }
 
-// DueCallbacks returns the completed tasks whose webhook is to be called now, and when the
-// next one is due; zero if there is none.
+// DueCallbacks returns the completed tasks whose webhook is to be called now, and when the next webhook is due, or the
+// zero time if no other is pending.
 func (s *Scheduler) DueCallbacks(now time.Time) (due []app.Task, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,8 +153,8 @@ func (s *Scheduler) DueCallbacks(now time.Time) (due []app.Task, next time.Time)
 	return due, next
 }
 
-// RecordCallback records the result of calling a task's webhook. It does nothing if the task
-// was deleted in the meantime, even if there is a new one of the same name.
+// RecordCallback records the result of calling a task's webhook. Nothing happens if the task was deleted in the
+// meantime, even if there is a new task of the same name.
 func (s *Scheduler) RecordCallback(t app.Task, c app.CallbackStatus) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

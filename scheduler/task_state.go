@@ -20,8 +20,8 @@ type attemptReport struct {
 	cellLost bool         // the cell has been dead for longer than Config.RestartGrace
 }
 
-// advanceTask returns the task after applying a report about its current attempt, and
-// whether it changed. It is pure.
+// advanceTask returns the task after applying a report about the current attempt, and whether the task changed. The
+// function is pure.
 func advanceTask(t app.Task, seen attemptReport, now time.Time) (app.Task, bool) {
 	cur := t.CurrentAttempt()
 	if cur == nil {
@@ -93,7 +93,7 @@ func completeTask(t app.Task, run app.AttemptStatus, reason string, now time.Tim
 	return t
 }
 
-// cancelTask cancels a task for a user or its schedule. Its cell stops a running attempt.
+// cancelTask cancels a task for a user or a schedule. The cell stops a running attempt.
 func cancelTask(t app.Task, reason string, now time.Time) app.Task {
 	t = cloneAttempts(t)
 	t.Cancelled = true

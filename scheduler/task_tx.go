@@ -11,9 +11,8 @@ import (
 	"lattice/app"
 )
 
-// A taskTx collects changes of tasks and schedules that are committed together. Its methods
-// read the state as it will be after the commit. All but commit must be called with s.mu
-// held.
+// A taskTx collects changes of tasks and schedules that are committed together. The methods read the state as it will
+// be after the commit. All but commit must be called with s.mu held.
 type taskTx struct {
 	s          *Scheduler
 	now        time.Time

@@ -215,8 +215,8 @@ func (s *Scheduler) trackDeadCells(cells []app.Cell, now time.Time) {
 	}
 }
 
-// reportedAttempt returns an attempt as its cell reports it. Its State is empty if the cell
-// doesn't. The caller holds s.mu.
+// reportedAttempt returns an attempt as reported by the cell. State is empty if the attempt isn't in the report. The
+// caller holds s.mu.
 func (s *Scheduler) reportedAttempt(a app.Attempt) app.Instance {
 	for _, in := range s.reports[a.Cell].Instances {
 		if in.ID == a.ID && in.Task != nil && !in.Stray {

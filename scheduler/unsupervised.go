@@ -9,9 +9,9 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// Containers outlive the Lattice process of their cell. When a cell is dead but its machine runs, its
-// instances are unsupervised: the plan replaces them, but each keeps its routes, names and
-// connections until another one has taken over.
+// Containers outlive the Lattice process of their cell. When a cell is dead but the machine runs, the cell's instances
+// are unsupervised: the plan replaces these instances, but each keeps its routes, names and connections until a
+// replacement has taken over.
 
 // Routable is StatusesOf for routers and the private network: it includes unsupervised instances.
 func (s *Scheduler) Routable(names []string) (routes []wire.RouteConfig, missing []string) {
@@ -35,8 +35,9 @@ func (s *Scheduler) Routable(names []string) (routes []wire.RouteConfig, missing
 	return routes, missing
 }
 
-// Inherit takes over the routes of the previous term. Until its cell reports, each running instance in them counts as
-// unsupervised, because that cell may be restarting or dead while its containers work. Call it before Run.
+// Inherit takes over the routes of the previous term. Until a cell reports, each of that cell's running instances in
+// the routes counts as unsupervised, because that cell may be restarting or dead while the containers work. Call
+// Inherit before Run.
 func (s *Scheduler) Inherit(routes []wire.RouteConfig) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +91,7 @@ func (s *Scheduler) isSuperseded(in app.Instance) bool {
 	_, onSharedStorage := s.writers[in.ID]
 	hasLocalData := len(a.NamedVolumes()) > 0 || (len(a.BoundPaths()) > 0 && !onSharedStorage)
 	if s.placements[in.ID] == nil && hasLocalData {
-		return true // its data was given up, so what it wrote now would be lost
+		return true // the instance's data was given up, so new writes would be lost
 	}
 	for p := range s.placementsOf(in.App) {
 		if p.Index == in.Index && s.health(s.reportedInstance(p)) == placement.Healthy {

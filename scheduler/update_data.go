@@ -11,9 +11,10 @@ import (
 	"lattice/scheduler/volumes"
 )
 
-// An update must not cost an app its data. Before the new revision first uses a volume, the cell takes a snapshot. If the
-// update fails, the app is back at its old revision, but the cell only starts that on volumes that still equal their snapshots.
-// app.RolloutData has all the state, and cells get it with each assignment, so any restart is safe at any moment.
+// An update must not cost an app its data. Before the new revision first uses a volume, the cell takes a snapshot. If
+// the update fails, the app is back at the old revision, but the cell only starts that on volumes that still equal
+// their snapshots. app.RolloutData has all the state, which cells get with each assignment, so any restart is safe at
+// any moment.
 
 // protectedIndexes returns the indexes of the instances of a, or nil if it writes to no volume with snapshots. The caller holds s.mu.
 func (s *Scheduler) protectedIndexes(a *app.App) (all []int) {
@@ -76,8 +77,8 @@ func (s *Scheduler) dataAfterFailure(a app.App) app.RolloutData {
 	return d
 }
 
-// updateSnapshot returns what the cell of a placement of a has to do before it first starts it. A placement of another
-// revision is about to be stopped, and must not get at the data meanwhile.
+// updateSnapshot returns the snapshot work that the cell of a placement of a has to do before the first start. A
+// placement of another revision is about to be stopped, and must not get at the data meanwhile.
 func updateSnapshot(a app.App, p app.Placement) app.UpdateSnapshot {
 	r := a.Rollout
 	if r == nil && a.Unproven && a.TakeoverSnapshot != "" {
@@ -113,7 +114,8 @@ func (s *Scheduler) recordStarted() error {
 	return s.writeEach(c)
 }
 
-// withoutPending returns a without the chosen indexes in Pending. If there are none, it has the same Rollout.
+// withoutPending returns a without the chosen indexes in Pending. If no index is chosen, the result has the same
+// Rollout.
 func withoutPending(a app.App, chosen func(index int) bool) app.App {
 	if slices.ContainsFunc(a.Rollout.Data.Pending, chosen) {
 		a.Rollout = new(*a.Rollout)
@@ -122,7 +124,8 @@ func withoutPending(a app.App, chosen func(index int) bool) app.App {
 	return a
 }
 
-// KeepData lets the instances of an app start on the data that a failed update has left. The error is app.ErrInvalid if none waits.
+// KeepData lets the instances of an app start on the data that a failed update has left. The error is app.ErrInvalid if
+// no instance is waiting.
 func (s *Scheduler) KeepData(ctx context.Context, name string) (app.App, error) {
 	return s.changeApp(name, func(a app.App) (app.App, app.StoreChange, error) {
 		if !a.GuardsData() {
@@ -135,8 +138,8 @@ func (s *Scheduler) KeepData(ctx context.Context, name string) (app.App, error) 
 	})
 }
 
-// UpdateVolumes returns the name of the snapshots from before the last update of an app, and the volumes that may have one and
-// that RestoreData would roll back. The error is app.ErrInvalid if there is nothing to restore.
+// UpdateVolumes returns the name of the snapshots from before the last update of an app, and the volumes that may have
+// such a snapshot and that RestoreData would roll back. The error is app.ErrInvalid if there is nothing to restore.
 func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.StoredVolume, err error) {
 	st, err := s.Status(name)
 	if err != nil {
@@ -163,8 +166,9 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 	}), nil
 }
 
-// RestoreData rolls held volumes of an app back to the snapshot from before its last update, and the app to the revision that
-// belongs to it. Both happen together or not at all. The error is app.ErrConflict if either has changed in the meantime.
+// RestoreData rolls held volumes of an app back to the snapshot from before the last update, and the app to the
+// matching revision. Both happen together or not at all. The error is app.ErrConflict if either has changed in the
+// meantime.
 func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, held []app.StoredVolume) (app.App, error) {
 	return s.changeApp(name, func(now app.App) (a app.App, c app.StoreChange, err error) {
 		if now.Rollout == nil || now.Rollout.Data.Snapshot != snapshot {
@@ -179,7 +183,7 @@ func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, held
 		defer s.mu.Unlock()
 		d := now.Rollout.Data
 		if !d.Guarded {
-			d.Pending = s.protectedIndexes(&a) // one that has yet to report its snapshot must wait
+			d.Pending = s.protectedIndexes(&a) // an instance that has yet to report its snapshot must wait
 		}
 		d.Guarded, d.Restored = true, true
 		a.Rollout = new(*a.Rollout)
@@ -197,8 +201,8 @@ func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, held
 	})
 }
 
-// NeededSnapshots returns the names of the snapshots that instances would be compared with if an update failed, or have yet to be
-// compared with, each with its app.
+// NeededSnapshots returns the names of the snapshots that instances would be compared with if an update failed, or have
+// yet to be compared with, each mapped to the app's name.
 func (s *Scheduler) NeededSnapshots() map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,7 +215,8 @@ func (s *Scheduler) NeededSnapshots() map[string]string {
 	return needed
 }
 
-// AppsToRestore returns the apps that wait because a failed update has changed their data, and want it restored automatically.
+// AppsToRestore returns the apps that wait because a failed update has changed their data, and that ask for an
+// automatic restore.
 func (s *Scheduler) AppsToRestore() (names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,11 +6,12 @@ import (
 	"lattice/app"
 )
 
-// updateWatch is how long the new version of a Compose service without a health check has to run before it replaces the old one.
-// Nothing else would notice that it fails right after its start.
+// updateWatch is how long the new version of a Compose service without a health check has to run before replacing the
+// old version. Nothing else would notice a failure right after the start.
 const updateWatch = 3 * time.Second
 
-// watchLeft returns how much longer an instance has to run before it counts as healthy in the rollout of a. It is 0 for most.
+// watchLeft returns how much longer an instance has to run before counting as healthy in the rollout of a. The result
+// is 0 for most instances.
 func watchLeft(a *app.App, in app.Instance, now time.Time) time.Duration {
 	r := a.Rollout
 	if !a.Compose || r == nil || r.Ended() || in.Revision != r.To || !in.Started() || a.ReadinessCheck() != nil {

@@ -12,10 +12,9 @@ import (
 	"lattice/internal/keyfile"
 )
 
-// Snapshot writes a consistent copy of the store to w, as a file for Open.
-// Commits can continue in the meantime, but the file grows until Snapshot
-// returns, so w should not be slow. It fails if KeyFile doesn't have the store's key, because
-// a backup of both could not be restored.
+// Snapshot writes a consistent copy of the store to w, as a file for Open. Commits can continue in the meantime, but
+// the file grows until Snapshot returns, so w should not be slow. Snapshot fails if KeyFile doesn't have the store's
+// key, because a backup of both could not be restored.
 func (s *Store) Snapshot(w io.Writer) error {
 	s.backendMu.RLock()
 	f, single := s.backend.(*File)
@@ -30,7 +29,8 @@ func (s *Store) Snapshot(w io.Writer) error {
 	return WriteSnapshot(w, s.key, values)
 }
 
-// WriteSnapshot is Snapshot for the values of a Backend, which are encrypted with key. It uses a temporary file.
+// WriteSnapshot is Snapshot for the values of a Backend, which are encrypted with key. WriteSnapshot uses a temporary
+// file.
 func WriteSnapshot(w io.Writer, key *keyfile.Key, values map[string][]byte) error {
 	if _, err := key.Decrypt(values[kindCluster+"/"+rowID], kindCluster+"/"+rowID); err != nil {
 		return fmt.Errorf("a copy of the store would be useless: %w", err)

@@ -21,8 +21,8 @@ func recoveryAdvice(path string) string {
 		"and the settings of projects then have to be set again"
 }
 
-// discardUnfinished deletes a store that a power cut has interrupted while it was being created: it has no key yet, and
-// no more than the four pages that bbolt begins with.
+// discardUnfinished deletes a store whose creation was interrupted by a power cut. Such a store has no key yet, and no
+// more than the four pages that bbolt begins with.
 func discardUnfinished(path string) error {
 	info, err := os.Stat(path)
 	_, keyErr := os.Stat(filepath.Join(filepath.Dir(path), KeyFile))
@@ -33,8 +33,7 @@ func discardUnfinished(path string) error {
 	return nil
 }
 
-// salvageRecord adds to st what can be known of a damaged record, and returns what that means for
-// the user.
+// salvageRecord adds to st the recoverable part of a damaged record, and returns the consequence for the user.
 func salvageRecord(st *app.StoreState, d *app.DamagedRecord) string {
 	switch d.Kind {
 	case kindApps:
@@ -58,7 +57,7 @@ func salvageRecord(st *app.StoreState, d *app.DamagedRecord) string {
 	return "it is ignored until you set or create it again"
 }
 
-// salvageApp restores an app from its newest revision, if there is one.
+// salvageApp restores an app from the newest revision, if any.
 func salvageApp(st *app.StoreState, d *app.DamagedRecord) string {
 	var newest app.App
 	for _, r := range st.Revisions {

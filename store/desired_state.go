@@ -22,8 +22,8 @@ const (
 	kindVolumes    = "volumes"    // by StoredVolume.ID
 	kindHostPaths  = "host-paths" // by HostPath.Key
 	kindWriters    = "writers"    // by StoppingWriter.ID
-	kindFeatures   = "features"   // by Feature.Name; only changed ones
-	kindProjects   = "projects"   // by Project.Name; only changed ones
+	kindFeatures   = "features"   // by Feature.Name; only changed features
+	kindProjects   = "projects"   // by Project.Name; only changed projects
 	kindSecrets    = "secrets"    // by StoredSecret.Key
 	kindLogDrains  = "log-drains" // by StoredLogDrain.Name
 )
@@ -31,10 +31,9 @@ const (
 // rowVolumeSettings is the row of kindCluster with the cluster's app.VolumeSettings.
 const rowVolumeSettings = "volume-settings"
 
-// Load returns the scheduler's records. Those that can't be read are left out and listed
-// in Damaged; an app is then as in its newest revision. Lists are sorted: apps, tasks
-// schedules and log drains by name, placements and volumes by ID, revisions by app
-// and number, orders by cell, secrets by name and version. The caller owns them.
+// Load returns the scheduler's records. Records that can't be read are left out and listed in Damaged; a damaged app is
+// rebuilt from the newest revision. Lists are sorted: apps, tasks, schedules and log drains by name, placements and
+// volumes by ID, revisions by app and number, orders by cell, secrets by name and version. The caller owns the lists.
 func (s *Store) Load() (app.StoreState, error) {
 	var st app.StoreState
 	err := errors.Join(loadAll(s, kindApps, &st.Apps, &st), loadAll(s, kindPlacements, &st.Placements, &st),
@@ -65,7 +64,7 @@ func (s *Store) loadCluster(st *app.StoreState) error {
 	return err
 }
 
-// loadAll reads the records of a kind, and adds those that can't be read to st.Damaged.
+// loadAll reads the records of a kind, and adds unreadable records to st.Damaged.
 func loadAll[T any](s *Store, kind string, to *[]T, st *app.StoreState) error {
 	rows, err := s.Rows(kind)
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
@@ -79,7 +78,7 @@ func loadAll[T any](s *Store, kind string, to *[]T, st *app.StoreState) error {
 	return err
 }
 
-// Commit applies all of c or nothing, and returns when it is durable. Its errors are Write's.
+// Commit applies all of c or nothing, and returns when the change is durable. The errors are the same as for Write.
 func (s *Store) Commit(c app.StoreChange) error {
 	b := table.Batch{}
 	err := errors.Join(

@@ -36,7 +36,7 @@ var (
 	keyCheck  = []byte("key") // a digest that shows whether a key is the store's
 )
 
-// A File is the Backend of a single brain: one bbolt file, with its key beside it in KeyFile.
+// A File is the Backend of a single brain: a bbolt file, with the key in KeyFile in the same directory.
 type File struct {
 	db  *bbolt.DB
 	key *keyfile.Key
@@ -51,8 +51,8 @@ func Open(path string) (*Store, error) {
 	return New(f, f.key)
 }
 
-// OpenFile opens the file at path, and creates it and its key if necessary. It fails if another process has
-// the file open, if the file has another schema, if it is damaged, or if its key is missing.
+// OpenFile opens the file at path, creating the file and the key if necessary. OpenFile fails if the file is open in
+// another process, has another schema or is damaged, or if the key is missing.
 func OpenFile(path string) (*File, error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("create the store's directory: %w", err)
@@ -168,7 +168,7 @@ func (f *File) Commit(b table.Batch) error {
 // Confirm implements Backend. Nobody else can have the file open.
 func (f *File) Confirm(context.Context) error { return nil }
 
-// Lost implements Backend. It returns nil.
+// Lost implements Backend, and returns nil.
 func (f *File) Lost() <-chan struct{} { return nil }
 
 // Close closes the file.

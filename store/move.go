@@ -9,12 +9,13 @@ import (
 	"lattice/internal/table"
 )
 
-// ErrMoveUncertain is returned when it is unknown which of two backends the next term will have.
+// ErrMoveUncertain is returned when the next term may have either of two backends.
 var ErrMoveUncertain = errors.New("it is unknown whether the store has moved")
 
 // Move copies everything to an empty backend, and goes on with the term there. Writes wait meanwhile. record is called
-// when the copy is complete, and must make sure that later terms use it. If it fails, the store stays where it is,
-// unless the error is ErrMoveUncertain, which ends the term. Move closes the backend that isn't used afterwards.
+// when the copy is complete, and must make sure that later terms use the new backend. If record fails, the store
+// doesn't move, unless the error is ErrMoveUncertain, which ends the term. Move closes the backend that isn't used
+// afterwards.
 func (s *Store) Move(to Backend, record func() error) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

@@ -13,8 +13,9 @@ import (
 // nextKeySuffix is added to KeyFile while the key is being replaced.
 const nextKeySuffix = ".new"
 
-// ReplaceKey encrypts the store at path, which no process may have open, with a new key. change can change the new store
-// before it takes the place of the old one. After an error or a crash, OpenFile finds one of the two, and its key.
+// ReplaceKey encrypts the store at path, which no process may have open, with a new key. change can change the new
+// store before the old store is replaced. After an error or a crash, OpenFile finds either the old or the new store,
+// with the matching key.
 func ReplaceKey(path string, change func(*Store) error) error {
 	old, err := OpenFile(path)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package store persists all small state of a cluster as encrypted values. A Store lives for one term of a leader. It
-// keeps its values in a Backend: one bbolt file for a single brain, and etcd for several. When a write returns without
-// an error, the change is durable. The package caches nothing and is safe for concurrent use.
+// Package store persists all small state of a cluster as encrypted values. A Store lives for a single term of a leader,
+// and keeps values in a Backend: a bbolt file for a single brain, and etcd for several. When a write returns without an
+// error, the change is durable. The package caches nothing and is safe for concurrent use.
 //
 // Begin with Store. The scheduler's records are in desired_state.go; everybody else uses package table.
 package store
@@ -17,31 +17,32 @@ import (
 	"lattice/internal/table"
 )
 
-// Limits of one Write, which all backends accept.
+// Limits of a single Write, which all backends accept.
 const (
 	MaxWrites     = 10_000   // keys
 	MaxWriteBytes = 15 << 20 // of keys and values together
 )
 
-// A Backend keeps bytes for one term. Its methods are safe for concurrent use.
+// A Backend keeps bytes during a term. The methods are safe for concurrent use.
 type Backend interface {
-	// Load returns the values whose keys begin with prefix, which is empty or contains a slash. It includes every
-	// commit that has succeeded, also in earlier terms.
+	// Load returns the values whose keys begin with prefix, which is empty or contains a slash. The result includes
+	// every commit that has succeeded, also in earlier terms.
 	Load(prefix string) (map[string][]byte, error)
 	// Commit applies all of b or nothing, and returns when that is durable. If the error is app.ErrDiskFull, nothing was
 	// written. After any other error, b may or may not have been applied.
 	Commit(b table.Batch) error
-	// Confirm returns nil if no other brain had begun a term when it was called. It writes nothing.
+	// Confirm returns nil if no other brain had begun a term at the time of the call. Confirm writes nothing.
 	Confirm(ctx context.Context) error
-	// Lost returns a channel that is closed when the backend knows that the term is over. It can be nil.
+	// Lost returns a channel that is closed when the backend knows that the term is over. The channel can be nil.
 	Lost() <-chan struct{}
 	// Close ends the term.
 	Close() error
 }
 
-// A Store is the state of a cluster, as its leader has it for one term. It must be closed with Close.
+// A Store gives the leader access to the cluster's state during a term. The caller must call Close.
 type Store struct {
-	// AfterCommit is for tests, and otherwise nil. Its error replaces the success of a commit. Set it before any Write.
+	// AfterCommit is for tests, and otherwise nil. An error from AfterCommit replaces the success of a commit. Set the
+	// field before any Write.
 	AfterCommit func() error
 
 	backendMu sync.RWMutex // with writeMu, held to replace backend; locked after it
@@ -54,7 +55,7 @@ type Store struct {
 
 	term    context.Context // see Term
 	endTerm context.CancelCauseFunc
-	writeMu sync.Mutex // held during a commit, so that none follows one whose result is unknown
+	writeMu sync.Mutex // held during a commit, so that no commit follows a commit with an unknown result
 }
 
 // Rows of kindCluster.
@@ -86,12 +87,13 @@ func New(backend Backend, key *keyfile.Key) (*Store, error) {
 	return s, nil
 }
 
-// Term returns a context that is done when this store can no longer be relied on: another brain may lead, the result
-// of a write is unknown, or it was closed. Its cause says which. Whatever was loaded from the store is then void.
+// Term returns a context that is done when this store can no longer be relied on: another brain may lead, the result of
+// a write is unknown, or the store was closed. The context's cause says which. Whatever was loaded from the store is
+// then void.
 func (s *Store) Term() context.Context { return s.term }
 
-// Confirm returns nil if this brain still led when it was called, so that its memory has every change that was
-// acknowledged before. Otherwise the error is app.ErrNoLeader.
+// Confirm returns nil if this brain still led at the time of the call, so that the brain's memory has every change that
+// was acknowledged before. Otherwise the error is app.ErrNoLeader.
 func (s *Store) Confirm(ctx context.Context) error {
 	s.backendMu.RLock()
 	defer s.backendMu.RUnlock()
@@ -108,8 +110,8 @@ func (s *Store) Confirm(ctx context.Context) error {
 // Key returns the key that encrypts the store.
 func (s *Store) Key() *keyfile.Key { return s.key }
 
-// SecretsKey returns the key for secrets that are encrypted inside their rows, so that they stay encrypted in memory.
-// It is the store's first key: ReplaceKey doesn't change it.
+// SecretsKey returns the key for secrets that are encrypted inside their rows, so that the secrets stay encrypted in
+// memory. This is the store's first key, which ReplaceKey doesn't change.
 func (s *Store) SecretsKey() *keyfile.Key { return s.secretsKey }
 
 // End ends the term, with cause as the reason. The store must still be closed.
@@ -123,13 +125,11 @@ func (s *Store) Close() error {
 	return s.backend.Close()
 }
 
-// ID returns the random ID of the store. Cells use it to check whether the
-// brain is the one that assigned their instances.
+// ID returns the random ID of the store. Cells use the ID to check whether this brain assigned their instances.
 func (s *Store) ID() string { return s.id }
 
-// RenewID changes the ID of the store, which is necessary after restoring a
-// backup: cells then keep instances that are newer than the backup and report
-// them as strays, instead of stopping them.
+// RenewID changes the ID of the store, which is necessary after restoring a backup: cells then keep instances that are
+// newer than the backup running, and report these instances as strays.
 func (s *Store) RenewID() error {
 	id := app.NewGUID()
 	if err := s.Write(table.Batch{kindCluster + "/" + rowID: []byte(id)}); err != nil {

@@ -14,10 +14,11 @@ const (
 	maxSuperseded = 16     // stores; each is named in every response to a cell
 )
 
-// BeginTerm numbers the term of this store. Call it once, after any RenewID and before anything acts on the store.
+// BeginTerm numbers the term of this store. Call BeginTerm once, after any RenewID and before anything acts on the
+// store.
 //
-// A brain must be able to lead with a full disk, so the number may not get saved. To keep it from being used again,
-// it is at least the current Unix time.
+// A brain must be able to lead with a full disk, so the number may not get saved. To prevent reuse, the number is at
+// least the current Unix time.
 func (s *Store) BeginTerm() (app.Term, error) {
 	t, err := s.lastTerm()
 	if err != nil {
@@ -53,7 +54,7 @@ func (s *Store) Supersede() error {
 	return err
 }
 
-// lastTerm returns the zero Term if none is stored or its row is damaged. Cells remember what was superseded.
+// lastTerm returns the zero Term if the row is missing or damaged. Cells remember which stores were superseded.
 func (s *Store) lastTerm() (t app.Term, err error) {
 	rows, err := s.Rows(kindCluster)
 	if json.Unmarshal(rows[rowTerm], &t) != nil {

@@ -1,6 +1,6 @@
-// Package web is the dashboard: files that the brain serves from the binary, and
-// the headers that keep a browser from running anything else. The pages talk to
-// the API of the same origin with a token from its storage. It is safe for concurrent use.
+// Package web is the dashboard: files that the brain serves from the binary, and the headers that keep a browser from
+// running anything else. The pages talk to the API of the same origin with a token from the browser's storage. The
+// package is safe for concurrent use.
 package web
 
 import (
@@ -19,20 +19,20 @@ import (
 //go:embed static
 var files embed.FS
 
-// policy lets pages load only what is served here. Style attributes are set by
-// scripts through the DOM, which it doesn't forbid.
+// policy lets pages load only resources from this server. Scripts set style attributes through the DOM, which the
+// policy allows.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// A file is what is served, made once.
+// A file is a static file, prepared once for serving.
 type file struct {
 	kind, tag string
 	body      []byte
 	small     func() []byte // compresses body at the first call, so that the brain's start doesn't wait for it
 }
 
-// Handler serves the dashboard. What is no file is the page itself, whose script
-// knows what to show for an address.
+// Handler serves the dashboard. A path that isn't a file gets the main page, whose script chooses the view for the
+// address.
 func Handler() http.Handler {
 	all := map[string]file{}
 	err := fs.WalkDir(files, "static", func(name string, d fs.DirEntry, err error) error {

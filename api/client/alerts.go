@@ -17,7 +17,7 @@ func (c *Client) AlertReceivers(ctx context.Context) ([]app.AlertReceiver, error
 	return call(ctx, c, api.ListAlertReceivers, nil)
 }
 
-// AddAlertReceiver adds a receiver, and returns it as AlertReceivers does.
+// AddAlertReceiver adds a receiver. The result has the same form as an entry of AlertReceivers.
 func (c *Client) AddAlertReceiver(ctx context.Context, r app.AlertReceiver) (added app.AlertReceiver, err error) {
 	return call(ctx, c, api.AddAlertReceiver, r)
 }
@@ -27,7 +27,8 @@ func (c *Client) RemoveAlertReceiver(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveAlertReceiver.At(name), nil)
 }
 
-// TestAlertReceiver makes the brain send a receiver a message, and returns an app.ErrConflict if that doesn't take it.
+// TestAlertReceiver makes the brain send a test message to a receiver, and returns an app.ErrConflict if delivery
+// fails.
 func (c *Client) TestAlertReceiver(ctx context.Context, name string) error {
 	return send(ctx, c, api.TestAlertReceiver.At(name), nil)
 }
@@ -37,7 +38,7 @@ func (c *Client) Silences(ctx context.Context) ([]app.Silence, error) {
 	return call(ctx, c, api.ListSilences, nil)
 }
 
-// AddSilence adds a silence, or replaces the one with the same match and project.
+// AddSilence adds a silence, replacing any silence with the same match and project.
 func (c *Client) AddSilence(ctx context.Context, s app.Silence) (added app.Silence, err error) {
 	return call(ctx, c, api.AddSilence, s)
 }

@@ -7,13 +7,12 @@ import (
 	"lattice/app"
 )
 
-// Ping checks that a brain responds. It needs no token.
+// Ping checks that a brain responds. No token is needed.
 func (c *Client) Ping(ctx context.Context) error {
 	return send(ctx, c, api.Ping, nil)
 }
 
-// CreateApp creates an app and returns it as stored. It returns ErrExists if
-// the name is taken.
+// CreateApp creates an app and returns the stored app, or ErrExists if the name is taken.
 func (c *Client) CreateApp(ctx context.Context, a app.App) (app.App, error) {
 	return call(ctx, c, api.CreateApp, a)
 }
@@ -23,20 +22,19 @@ func (c *Client) Apps(ctx context.Context) ([]app.Status, error) {
 	return call(ctx, c, api.ListApps, nil)
 }
 
-// App returns one app, or ErrNotFound.
+// App returns the named app, or ErrNotFound.
 func (c *Client) App(ctx context.Context, name string) (app.Status, error) {
 	return call(ctx, c, api.GetApp.At(name), nil)
 }
 
-// WatchApps streams what Apps returns; see WatchApp.
+// WatchApps streams the results of Apps; see WatchApp.
 func (c *Client) WatchApps(ctx context.Context, fn func([]app.Status) error) error {
 	return stream(ctx, c, api.ListApps.With("watch", true), nil, fn)
 }
 
-// WatchApp calls fn with the app's current state and again after changes.
-// Changes that happen while fn runs are combined into one call. It always
-// returns an error: the one from ctx or fn, ErrNotFound after the app was
-// removed, or ErrUnavailable.
+// WatchApp calls fn with the app's current state, and again after changes. Changes that happen while fn runs are
+// combined into a single call. WatchApp always returns an error: the error from ctx or fn, ErrNotFound after the app
+// was removed, or ErrUnavailable.
 func (c *Client) WatchApp(ctx context.Context, name string, fn func(app.Status) error) error {
 	return stream(ctx, c, api.GetApp.At(name).With("watch", true), nil, fn)
 }
@@ -55,21 +53,19 @@ func (c *Client) SetClient(ctx context.Context, name, client string, connected b
 	return call(ctx, c, e.At(name, client), nil)
 }
 
-// UpdateApp replaces the app's specification and returns it as stored. It
-// returns ErrConflict if the app has changed since a.Revision. With pull,
-// the brain asks the registry again which digest the image's tag refers to.
+// UpdateApp replaces the app's specification and returns the stored app, or ErrConflict if the app has changed since
+// a.Revision. With pull, the brain asks the registry again which digest the image's tag refers to.
 func (c *Client) UpdateApp(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
 	return call(ctx, c, api.UpdateApp.At(a.Name), api.UpdateRequest{App: a, RolloutOptions: o, Pull: pull})
 }
 
-// RemoveApp deletes an app, and its volumes if volumes is true. Its
-// instances may still be stopping when it returns.
+// RemoveApp deletes an app, including the app's volumes if volumes is true. Instances may still be stopping when the
+// call returns.
 func (c *Client) RemoveApp(ctx context.Context, name string, volumes bool) error {
 	return send(ctx, c, api.RemoveApp.At(name).With("volumes", volumes), nil)
 }
 
-// Revisions returns all revisions of the app, newest first. They contain
-// secrets in their environment.
+// Revisions returns all revisions of the app, newest first. Their environments contain secrets.
 func (c *Client) Revisions(ctx context.Context, name string) ([]app.Revision, error) {
 	compared, err := call(ctx, c, api.ListRevisions.At(name), nil)
 	all := make([]app.Revision, len(compared))
@@ -79,13 +75,13 @@ func (c *Client) Revisions(ctx context.Context, name string) ([]app.Revision, er
 	return all, err
 }
 
-// Rollback returns to an earlier revision; 0 is the one before the current.
+// Rollback returns to an earlier revision; 0 means the previous revision.
 func (c *Client) Rollback(ctx context.Context, name string, revision uint64) (app.App, error) {
 	return call(ctx, c, api.RollBackApp.At(name), api.RollbackRequest{Revision: revision})
 }
 
-// Restart replaces the container of one instance, or if index is negative,
-// of all instances, a few at a time.
+// Restart replaces the container of the instance with the given index. A negative index restarts all instances, a few
+// at a time.
 func (c *Client) Restart(ctx context.Context, name string, index int) (app.App, error) {
 	var r api.RestartRequest
 	if index >= 0 {
@@ -94,7 +90,7 @@ func (c *Client) Restart(ctx context.Context, name string, index int) (app.App, 
 	return call(ctx, c, api.RestartApp.At(name), r)
 }
 
-// SetStopped stops all instances but keeps the app, or starts them again.
+// SetStopped stops or starts all instances of an app. A stopped app is not removed.
 func (c *Client) SetStopped(ctx context.Context, name string, stopped bool) (app.App, error) {
 	e := api.StartApp
 	if stopped {
@@ -103,7 +99,8 @@ func (c *Client) SetStopped(ctx context.Context, name string, stopped bool) (app
 	return call(ctx, c, e.At(name), nil)
 }
 
-// Order starts, stops, restarts, signals or pauses the containers of a Compose service. They carry it out after it has returned.
+// Order starts, stops, restarts, signals or pauses the containers of a Compose service, without waiting for the order
+// to take effect.
 func (c *Client) Order(ctx context.Context, name string, o app.Order) (app.App, error) {
 	return call(ctx, c, api.OrderApp.At(name), o)
 }
@@ -113,8 +110,7 @@ func (c *Client) Promote(ctx context.Context, name string) (app.App, error) {
 	return call(ctx, c, api.PromoteApp.At(name), nil)
 }
 
-// DryRunCreate returns the predicted effect of CreateApp without changing
-// anything. It returns the same errors.
+// DryRunCreate returns the predicted effect of CreateApp, or the same errors, without changing anything.
 func (c *Client) DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error) {
 	return call(ctx, c, api.DryRunCreateApp, a)
 }
@@ -134,8 +130,7 @@ func (c *Client) Features(ctx context.Context) ([]app.Feature, error) {
 	return call(ctx, c, api.ListFeatures, nil)
 }
 
-// SetFeature enables or disables a feature. It returns ErrNotFound for an
-// unknown one.
+// SetFeature enables or disables a feature. The error is ErrNotFound for an unknown feature.
 func (c *Client) SetFeature(ctx context.Context, name string, enabled bool) (app.Feature, error) {
 	return call(ctx, c, api.SetFeature.At(name), api.FeatureRequest{Enabled: &enabled})
 }
@@ -150,12 +145,12 @@ func (c *Client) ChangeProject(ctx context.Context, name string, change api.Proj
 	return call(ctx, c, api.ChangeProject.At(name), change)
 }
 
-// ChangeProjectSleep changes when and how the apps of a project sleep, unless they have settings of their own.
+// ChangeProjectSleep changes the default sleep settings for the apps of a project.
 func (c *Client) ChangeProjectSleep(ctx context.Context, name string, change api.SleepChange) (app.Project, error) {
 	return call(ctx, c, api.ChangeProjectSleep.At(name), change)
 }
 
-// SetProjectFollow sets what the apps of a project follow, unless they have settings of their own.
+// SetProjectFollow sets the default automatic-update settings for the apps of a project.
 func (c *Client) SetProjectFollow(ctx context.Context, name string, f app.Follow) (app.Project, error) {
 	return call(ctx, c, api.SetProjectFollow.At(name), f)
 }

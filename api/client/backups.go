@@ -7,13 +7,13 @@ import (
 	"lattice/app"
 )
 
-// BackUp backs up volumes, a project or the cluster. It calls progress now and then, and with each backup that is complete.
+// BackUp backs up volumes, a project or the cluster. progress is called periodically, and with each completed backup.
 func (c *Client) BackUp(ctx context.Context, r api.BackupRequest, progress func(app.VolumeProgress)) error {
 	_, err := copyVolume(ctx, c, api.BackUp, r, progress)
 	return err
 }
 
-// CheckBackups reads all data of the backups in a scope, and returns what is wrong with them.
+// CheckBackups reads all data of the backups in a scope, and returns an error that describes any damage.
 func (c *Client) CheckBackups(ctx context.Context, scope app.BackupScope) error {
 	_, err := copyVolume(ctx, c, api.CheckBackups, scope, func(app.VolumeProgress) {})
 	return err

@@ -13,8 +13,8 @@ func (c *Client) Brains(ctx context.Context) ([]app.Brain, error) {
 	return call(ctx, c, api.ListBrains, nil)
 }
 
-// CheckLeader returns an error only if a brain says that there is no leader. Commands call it before a stream that they
-// would retry forever, which is right only for one that has worked.
+// CheckLeader returns an error only if a brain says that there is no leader. Commands make this check before opening a
+// stream that is retried forever, because endless retries only make sense for a stream that has worked before.
 func (c *Client) CheckLeader(ctx context.Context) error {
 	if _, err := c.Info(ctx); errors.Is(err, app.ErrNoLeader) {
 		return err
@@ -27,7 +27,7 @@ func (c *Client) JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.Bra
 	return call(ctx, c, api.JoinBrain, r)
 }
 
-// RemoveBrain begins to remove a brain, which is done when Brains no longer lists it.
+// RemoveBrain begins to remove a brain. The removal is complete when Brains no longer lists the brain.
 func (c *Client) RemoveBrain(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveBrain.At(name), nil)
 }

@@ -17,9 +17,8 @@ import (
 	"lattice/app/wire"
 )
 
-// WatchDesiredState calls fn with the complete desired state of the cell, at
-// once and after every change, like WatchApp. It returns ErrNotFound if the
-// cell hasn't joined. This and the following methods need the cell's
+// WatchDesiredState calls fn with the complete desired state of the cell, at once and after every change, like
+// WatchApp. The error is ErrNotFound if the cell hasn't joined. This and the following methods need the cell's
 // certificate.
 func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(wire.CellDesiredState) error) error {
 	isTooOld := false
@@ -66,8 +65,8 @@ const maxLogBatch = 4 << 20
 
 var logBatches = sync.Pool{New: func() any { return new([]byte) }}
 
-// SendLogs sends any number of log lines to the brain. After an error, some
-// may have arrived; it is safe to send them again.
+// SendLogs sends any number of log lines to the brain. After an error, some lines may have arrived, but resending is
+// safe.
 func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine) error {
 	reused := logBatches.Get().(*[]byte)
 	batch := *reused
@@ -123,7 +122,7 @@ func (c *Client) WatchPendingSessions(ctx context.Context, cell string, fn func(
 	return stream(ctx, c, api.WatchPendingSessions.At(cell), nil, fn)
 }
 
-// ConnectSession connects the cell to a session that waits for it.
+// ConnectSession connects the cell to a pending session.
 func (c *Client) ConnectSession(ctx context.Context, cell, id string) (sessions.Conn, error) {
 	return c.dialSession(ctx, api.ConnectSession.At(cell, id).Target)
 }

@@ -12,7 +12,7 @@ func (c *Client) Cells(ctx context.Context) ([]api.CellStatus, error) {
 	return call(ctx, c, api.ListCells, nil)
 }
 
-// WatchCells streams what Cells returns; see WatchApp.
+// WatchCells streams the results of Cells; see WatchApp.
 func (c *Client) WatchCells(ctx context.Context, fn func([]api.CellStatus) error) error {
 	return stream(ctx, c, api.ListCells.With("watch", true), nil, fn)
 }
@@ -28,7 +28,7 @@ func (c *Client) Undrain(ctx context.Context, cell string) error {
 	return send(ctx, c, api.UndrainCell.At(cell), nil)
 }
 
-// RebalanceStatus returns what Rebalance would move, or still has to move.
+// RebalanceStatus returns the moves that Rebalance would make, or still has to make.
 func (c *Client) RebalanceStatus(ctx context.Context) (app.RebalanceStatus, error) {
 	return call(ctx, c, api.GetRebalance, nil)
 }
@@ -49,13 +49,13 @@ func (c *Client) Strays(ctx context.Context) ([]app.Instance, error) {
 	return call(ctx, c, api.ListStrays, nil)
 }
 
-// AdoptStrays brings the strays of an app, or all for "", under management
-// and returns them.
+// AdoptStrays brings the strays of an app, or of all apps if name is "", under management and returns the adopted
+// instances.
 func (c *Client) AdoptStrays(ctx context.Context, name string) ([]app.Instance, error) {
 	return call(ctx, c, api.AdoptStrays, api.StraysRequest{App: name})
 }
 
-// DiscardStrays stops the strays of an app, or all for "", and returns them.
+// DiscardStrays stops and returns the strays of an app, or of all apps if name is "".
 func (c *Client) DiscardStrays(ctx context.Context, name string) ([]app.Instance, error) {
 	return call(ctx, c, api.DiscardStrays, api.StraysRequest{App: name})
 }
@@ -65,7 +65,7 @@ func (c *Client) Volumes(ctx context.Context) ([]app.VolumeStatus, error) {
 	return call(ctx, c, api.ListVolumes, nil)
 }
 
-// ForgetHostPath lets the apps of a project start on other cells than the one that has their host path.
+// ForgetHostPath lets the apps of a project start on cells that don't have the data in their host path.
 func (c *Client) ForgetHostPath(ctx context.Context, project string, r api.ForgetPathRequest) error {
 	if err := c.RequireProtocol(ctx, app.Protocol3, "forgetting a host path"); err != nil {
 		return err
@@ -79,18 +79,18 @@ func (c *Client) RemoveVolume(ctx context.Context, id string) error {
 	return send(ctx, c, api.RemoveVolume.At(id), nil)
 }
 
-// Domains returns the domains, besides the cluster's, whose names lead
-// containers to the routers if an app has a route for them.
+// Domains returns the domains, besides the cluster's, in which hosts with a route resolve to the routers for
+// containers.
 func (c *Client) Domains(ctx context.Context) ([]string, error) {
 	return call(ctx, c, api.ListDomains, nil)
 }
 
-// AddDomain adds one of Domains.
+// AddDomain adds a domain to the list that Domains returns.
 func (c *Client) AddDomain(ctx context.Context, name string) error {
 	return send(ctx, c, api.AddDomain.At(name), nil)
 }
 
-// RemoveDomain removes one of Domains.
+// RemoveDomain removes a domain from the list that Domains returns.
 func (c *Client) RemoveDomain(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveDomain.At(name), nil)
 }

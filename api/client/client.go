@@ -1,6 +1,6 @@
-// Package client is the Go client of the brain's HTTP API. The command line,
-// the cells and the proxy of `ltc dashboard` use it. Start reading with Client;
-// its methods are grouped in files by resource. api/openapi.yaml documents the API.
+// Package client is the Go client of the brain's HTTP API, used by the command line, the cells and the proxy of `ltc
+// dashboard`. Start reading with Client, whose methods are grouped in files by resource. api/openapi.yaml documents the
+// API.
 package client
 
 import (
@@ -35,34 +35,33 @@ type Config struct {
 	// URL is https://HOST[:PORT]; https:// is optional.
 	URL string
 
-	// Brains are the addresses of the cluster's other brains, each like URL. The client switches to one of them
-	// within a few seconds if the brain that it uses stops answering or has no leader.
+	// Brains are the addresses of the cluster's other brains, in the same form as URL. The client fails over within a
+	// few seconds if the current brain stops answering or has no leader.
 	Brains []string
 
-	// OnBrains makes the client learn the brains from responses. It is called with the result of Addresses when that
-	// has changed, one call at a time, and must not send requests. Nil: the client only uses URL and Brains.
+	// OnBrains, if set, makes the client learn the brains from responses. The function is called, never concurrently,
+	// whenever the result of Addresses changes, and must not send requests. If nil, the client only uses URL and
+	// Brains.
 	OnBrains func(urls []string)
 
-	// WatchStreams makes the client switch brains while it has only streams open too, which costs a request each second.
-	// Cells do without it, because gossip tells them.
+	// WatchStreams makes the client switch brains even while only streams are open, at the cost of a request each
+	// second. Cells rely on gossip instead.
 	WatchStreams bool
 
 	Token string
 
-	// CA contains PEM certificates, one of which must have signed the
-	// brain's certificate. CAHash is an alternative for clients that don't
-	// have the CA certificate: its SHA-256 (of the DER form) in hex. With
-	// either, the brain can be reached under any address. With neither, the
-	// brain needs a certificate for the URL's host that the system trusts.
+	// CA contains the PEM certificates used to verify the brain's certificate. Clients that don't have the CA
+	// certificate can set CAHash instead, to the SHA-256 of the DER form in hex. With either, the brain can be reached
+	// under any address. With neither, the brain needs a certificate for the URL's host that the system trusts.
 	CA string
 
 	CAHash string
 
-	// Certificate returns the client certificate for each new connection. It
-	// must not return nil. A nil function means no certificate.
+	// Certificate returns the client certificate for each new connection, and must not return nil. A nil function means
+	// no certificate.
 	Certificate func() *tls.Certificate
 
-	Fence *Fence // for a cell's client, and only one; nil: none
+	Fence *Fence // optional, for a cell's client; must not be shared between clients
 
 	// Transport replaces the connection to the brain, for a client in the same process. Nil: TLS,
 	// with the settings above.
@@ -74,16 +73,14 @@ type Config struct {
 	Net netstack.Network // the zero value is the kernel's
 }
 
-// Client is a client of the brain's API. All methods can be called
-// concurrently.
+// Client is a client of the brain's API. All methods can be called concurrently.
 //
-// Errors match the errors in package app, including errors reported by the brain.
-// ErrUnavailable means that the brain didn't respond or the response was cut
-// off, so it is unknown whether the request took effect. Streams don't
-// reconnect automatically.
+// Errors match the errors in package app, including errors reported by the brain. ErrUnavailable means that the brain
+// didn't respond or the response was cut off, so the request may or may not have taken effect. Streams don't reconnect
+// automatically.
 //
-// The client uses HTTP/1.1 instead of HTTP/2, so that each stream has its
-// own connection and a slow or broken stream doesn't affect others.
+// The client uses HTTP/1.1 instead of HTTP/2, so that each stream has a separate connection and a slow or broken stream
+// doesn't affect others.
 type Client struct {
 	net               netstack.Network
 	link              atomic.Pointer[link]
@@ -105,7 +102,7 @@ type Client struct {
 	reported atomic.Value // wire.CellReport.Checksum of the last report
 }
 
-// New returns a client. It doesn't connect yet.
+// New returns a client, without connecting yet.
 func New(cfg Config) (*Client, error) {
 	base, err := baseURL(cfg.URL)
 	if err != nil {

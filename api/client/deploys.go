@@ -12,17 +12,17 @@ func (c *Client) Deploys(ctx context.Context) ([]app.Deploy, error) {
 	return call(ctx, c, api.ListDeploys, nil)
 }
 
-// StartDeploy lets the brain deploy files. It returns before that is done.
+// StartDeploy asks the brain to deploy files, and returns without waiting for the deploy to end.
 func (c *Client) StartDeploy(ctx context.Context, r app.DeployRequest) (app.Deploy, error) {
 	return call(ctx, c, api.StartDeploy, r)
 }
 
-// PlanDeploy says what StartDeploy would do.
+// PlanDeploy returns the changes that StartDeploy would make.
 func (c *Client) PlanDeploy(ctx context.Context, r app.DeployRequest) (app.DeployPlan, error) {
 	return call(ctx, c, api.PlanDeploy, r)
 }
 
-// FollowDeploy passes the output of a deploy to print, in whole lines, and returns the deploy when it has ended.
+// FollowDeploy passes the output of a deploy to print, in whole lines, and returns the finished deploy.
 func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text string)) (app.Deploy, error) {
 	var last app.DeployOutput
 	err := RetryStream(ctx, func(ctx context.Context) error {
@@ -45,7 +45,7 @@ func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text st
 	return last.Deploy, err
 }
 
-// CancelDeploy cancels a deploy that is queued or running. It returns before its changes are reverted.
+// CancelDeploy cancels a queued or running deploy, without waiting for the changes to be reverted.
 func (c *Client) CancelDeploy(ctx context.Context, id string) error {
 	return send(ctx, c, api.CancelDeploy.At(id), nil)
 }

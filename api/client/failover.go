@@ -21,9 +21,10 @@ import (
 const (
 	// headStart is how long a brain has to accept a TCP connection before the others are tried too.
 	headStart = 250 * time.Millisecond
-	// silence is how long a brain may send nothing while a request is open before it's asked whether it is still there.
+	// silence is how long a brain may send nothing during an open request before being probed.
 	silence = time.Second
-	// patience is how much later than another brain it may then answer. Leaving it cuts off requests, which may be changes.
+	// patience is how much later than another brain the current brain may answer the probe. Switching brains cuts off
+	// requests, which may be changes.
 	patience = 2 * time.Second
 	// probeTimeout limits the search for a brain. Brains hold connections for some seconds during an election.
 	probeTimeout = 10 * time.Second
@@ -123,14 +124,14 @@ func (f failover) refused(resp *http.Response) bool {
 	if resp.StatusCode != http.StatusServiceUnavailable {
 		return false
 	}
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // what is cut off is no valid error
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // a truncated body isn't a valid error
 	resp.Body.Close()
 	resp.Body = io.NopCloser(bytes.NewReader(text))
 	var body api.ErrorBody
 	return resp.Header.Get(api.NoLeaderHeader) != "" || json.Unmarshal(text, &body) == nil && body.Error.NoLeader
 }
 
-// watch looks for another brain whenever that of l has been silent for too long, until stop is called. TCP takes much
+// watch looks for another brain whenever l's brain has been silent for too long, until stop is called. TCP takes much
 // longer to notice a pulled cable, and never notices a process that hangs.
 func (f failover) watch(ctx context.Context, l *link) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
@@ -156,7 +157,7 @@ type search struct {
 	cancel  context.CancelFunc
 }
 
-// findBrain reports whether it's worth sending a request again, after it has replaced l if another brain is better.
+// findBrain replaces l if another brain is better, and reports whether a request is worth sending again.
 func (f failover) findBrain(ctx context.Context, l *link) bool {
 	l.mu.Lock()
 	s := l.search
@@ -188,17 +189,17 @@ func (f failover) findBrain(ctx context.Context, l *link) bool {
 	}
 }
 
-// An answer is what a brain says about the leader.
+// An answer is a brain's reply to a probe for the leader.
 type answer struct {
 	base    string
 	header  http.Header // nil: it didn't answer
-	refused bool        // it has no leader
+	refused bool        // the brain has no leader
 }
 
 func (a answer) ok() bool { return a.header != nil && !a.refused }
 
-// choose asks all brains for the leader, and replaces l unless its brain is as good as the others. If none has a leader,
-// one that says so is better than one that is silent.
+// choose asks all brains for the leader, and replaces l unless the current brain is as good as the others. If no brain
+// has a leader, a brain that says so is better than a silent brain.
 func (f failover) choose(ctx context.Context, l *link) (found bool) {
 	all := f.c.Addresses()
 	answers := make(chan answer, len(all))
@@ -262,7 +263,7 @@ func (f failover) ask(ctx context.Context, base string) answer {
 		if resp.StatusCode == http.StatusNoContent || waited(resp) {
 			return answer{base, resp.Header, refused}
 		}
-		if !refused || !backoff.Sleep(ctx, 100*time.Millisecond) { // its term is ending, and the next one may begin soon
+		if !refused || !backoff.Sleep(ctx, 100*time.Millisecond) { // the term is ending, and the next term may begin soon
 			break
 		}
 	}

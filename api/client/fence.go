@@ -12,12 +12,12 @@ import (
 	"lattice/app"
 )
 
-// A Fence keeps a cell from following a brain that no longer leads. As soon as its client hears from a new
-// term, the streams of the old one end. It is safe for concurrent use.
+// A Fence keeps a cell from following a brain that no longer leads. As soon as the client hears from a new term, the
+// streams of the old term end. A Fence is safe for concurrent use.
 //
-// A leader confirms with a majority that it still leads before it answers a GET. So the answer to a later request is
-// from the same term or a later one, whatever its number, which is lower if a machine was reset to a snapshot. Only
-// the brains that a forced recovery has left behind can have a majority of their own, so only those are remembered.
+// Before answering a GET, a leader confirms leadership with a majority. So the answer to a later request is from the
+// same or a later term, even if the term's number is lower because a machine was reset to a snapshot. Only the brains
+// that a forced recovery has left behind can have a majority of their own, so only their stores are remembered.
 type Fence struct {
 	save func(superseded []string)
 
@@ -28,14 +28,14 @@ type Fence struct {
 	end        context.CancelFunc
 }
 
-// NewFence returns a Fence that refuses the stores with the given IDs. It calls save when there are more of them.
+// NewFence returns a Fence that refuses the stores with the given IDs. save is called whenever that list grows.
 func NewFence(superseded []string, save func(superseded []string)) *Fence {
 	f := &Fence{superseded: superseded, save: save}
 	f.current, f.end = context.WithCancel(context.Background())
 	return f
 }
 
-// Term returns the latest term that the client has heard from, or the zero value. It needs a Config.Fence.
+// Term returns the latest term that the client has heard from, or the zero value. Config.Fence must be set.
 func (c *Client) Term() app.Term { return c.fence.latest() }
 
 func (f *Fence) latest() app.Term {
@@ -85,8 +85,8 @@ func (f *Fence) refuses(h http.Header) bool {
 	return len(f.superseded) > 0 && json.Unmarshal([]byte(h.Get(api.TermHeader)), &term) == nil && slices.Contains(f.superseded, term.Store)
 }
 
-// admit decides about a response from a term. known is what f.term was when the request was sent. The context ends
-// when the response becomes outdated.
+// admit decides whether to accept a response from a term. known is the value of f.term when the request was sent. The
+// context ends when the response becomes outdated.
 func (f *Fence) admit(term, known app.Term, confirmed bool) (context.Context, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -102,7 +102,7 @@ func (f *Fence) admit(term, known app.Term, confirmed bool) (context.Context, er
 		return context.Background(), nil
 	case sameTerm(term, f.term):
 	case !sameTerm(known, f.term) && term.Store == f.term.Store && term.Number < f.term.Number:
-		return nil, errOldTerm // it was overtaken on its way
+		return nil, errOldTerm // a response from a newer term arrived first
 	default:
 		f.end()
 		f.term = term

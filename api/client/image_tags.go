@@ -17,17 +17,18 @@ func (c *Client) TagImage(ctx context.Context, r api.TagRequest) error {
 	return send(ctx, c, api.TagImage, r)
 }
 
-// UntagImage removes a project's tag. It returns ErrNotFound if there is none, and ErrConflict if an app needs it.
+// UntagImage removes a project's tag. The error is ErrNotFound if there is no such tag, and ErrConflict if an app needs
+// the tag.
 func (c *Client) UntagImage(ctx context.Context, t api.TagName) error {
 	return send(ctx, c, api.UntagImage, t)
 }
 
-// PullImage moves a project's tag to the image that its registry has now. Only ctx limits how long that may take.
+// PullImage moves a project's tag to the registry's current image. The call has no timeout other than ctx.
 func (c *Client) PullImage(ctx context.Context, r api.PullRequest) (tag app.ImageTag, err error) {
 	return callSlow(ctx, c, api.PullImage, r)
 }
 
-// PushImage copies a project's image to the registry in its name. Only ctx limits how long that may take.
+// PushImage copies a project's image to the registry given in the image's name. The call has no timeout other than ctx.
 func (c *Client) PushImage(ctx context.Context, t api.TagName) error {
 	_, err := callSlow(ctx, c, api.PushImage, t)
 	return err

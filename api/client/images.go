@@ -16,8 +16,7 @@ func (c *Client) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Task,
 	return call(ctx, c, api.CreateBuild, r)
 }
 
-// UploadSource sends the source of a build, a gzipped tar stream. It returns
-// when the build has received it.
+// UploadSource sends the source of a build as a gzipped tar stream, and returns when the build has received the source.
 func (c *Client) UploadSource(ctx context.Context, task string, source io.Reader) error {
 	resp, err := c.do(ctx, api.UploadSource.At(task).Target, source)
 	if err != nil {
@@ -36,7 +35,7 @@ func (c *Client) PruneImages(ctx context.Context, r api.PruneRequest) (app.Prune
 	return call(ctx, c, api.PruneImages, r)
 }
 
-// AllowedImages returns the patterns of images that may run; none: all.
+// AllowedImages returns the patterns of images that may run. An empty list allows all images.
 func (c *Client) AllowedImages(ctx context.Context) ([]string, error) {
 	a, err := call(ctx, c, api.GetAllowedImages, nil)
 	return a.Patterns, err
@@ -63,8 +62,8 @@ func (c *Client) RemoveRegistry(ctx context.Context, host string) error {
 	return send(ctx, c, api.RemoveRegistry.At(host), nil)
 }
 
-// RegistryEndpoint returns the base URL of the brain's image registry and a
-// transport that trusts its certificate.
+// RegistryEndpoint returns the base URL of the brain's image registry and a transport that trusts the brain's
+// certificate.
 func (c *Client) RegistryEndpoint() (base *url.URL, via http.RoundTripper) {
 	base, err := url.Parse(c.URL())
 	if err != nil { // New has parsed it already
@@ -73,7 +72,7 @@ func (c *Client) RegistryEndpoint() (base *url.URL, via http.RoundTripper) {
 	return base, c.http.Transport
 }
 
-// PruneProjectImages deletes unused images of one project, so that they no longer count towards its quota.
+// PruneProjectImages deletes a project's unused images, freeing space in the project's quota.
 func (c *Client) PruneProjectImages(ctx context.Context, project string, r api.PruneRequest) (app.PruneResult, error) {
 	return call(ctx, c, api.PruneProjectImages.At(project), r)
 }

@@ -23,7 +23,8 @@ type link struct {
 	search *search    // nil: no request waits for one
 }
 
-// A response is when a brain last answered, and which leader it named; that is empty if it's the only brain.
+// A response records when a brain last answered, and the leader named in the answer. leader is empty in a cluster with
+// a single brain.
 type response struct {
 	at     time.Time
 	leader string
@@ -45,8 +46,8 @@ func newLink(base string) *link {
 func (c *Client) URL() string { return c.link.Load().base }
 
 // Reconnect closes all connections, so that open requests and streams fail with ErrUnavailable, and sends later
-// requests to url, which is as in Config. Call it when either machine has a new address: TCP takes half a
-// minute or more to notice that. The addresses of other brains are kept.
+// requests to url, which has the form of Config.URL. Call Reconnect when either machine has a new address, which TCP
+// takes half a minute or more to notice. The addresses of other brains are kept.
 func (c *Client) Reconnect(url string) error {
 	base, err := baseURL(url)
 	if err != nil {

@@ -12,8 +12,8 @@ func (c *Client) LogDrains(ctx context.Context) ([]app.LogDrainStatus, error) {
 	return call(ctx, c, api.ListLogDrains, nil)
 }
 
-// PutLogDrain adds a log drain, or replaces the one with its name. It reports whether that changes anything.
-// With dryRun, it does no more than that.
+// PutLogDrain adds a log drain, replacing any drain with the same name, and reports whether anything changed. With
+// dryRun, the change is reported but not made.
 func (c *Client) PutLogDrain(ctx context.Context, d app.LogDrain, dryRun bool) (changed bool, err error) {
 	out, err := call(ctx, c, api.SetLogDrain.At(d.Name).With("dry_run", dryRun), d)
 	return out.Changed, err

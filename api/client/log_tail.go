@@ -11,8 +11,7 @@ import (
 // AllLines requests all stored lines.
 const AllLines = -1
 
-// A LogTail streams the logs of an app. It reconnects when the connection breaks, and
-// emits each line once.
+// A LogTail streams the logs of an app, reconnecting when the connection breaks. Each line is emitted once.
 type LogTail struct {
 	Logs   func(ctx context.Context, app string, o api.LogOptions, each func(app.LogLine) error) error
 	App    string
@@ -21,8 +20,8 @@ type LogTail struct {
 	Emit   func(app.LogLine) error
 	Warn   func(format string, args ...any)
 
-	From time.Time         // lines limits only lines from before; zero: when follow is called
-	All  bool              // all lines were requested, so older ones must be filtered out
+	From time.Time         // the limit in Lines only applies to lines before this time; zero: when Follow is called
+	All  bool              // all lines were requested, so older lines must be filtered out
 	seen map[string]uint64 // by GUID: sequence number of the last line
 }
 
@@ -31,7 +30,7 @@ func (t *LogTail) Last(ctx context.Context) error {
 	return t.Logs(ctx, t.App, api.LogOptions{LogFilter: t.Filter, Lines: t.Lines}, t.accept)
 }
 
-// Follow emits the last lines and then each new one, until ctx ends or the app is gone.
+// Follow emits the last lines and then each new line, until ctx ends or the app is gone.
 func (t *LogTail) Follow(ctx context.Context) error {
 	if t.From.IsZero() {
 		t.From = time.Now()

@@ -9,8 +9,8 @@ import (
 	"lattice/app"
 )
 
-// Logs calls fn with each log line. It returns nil after the last line; when
-// following, it returns only with an error.
+// Logs calls fn with each log line, and returns nil after the last line. When following, Logs returns only with an
+// error.
 func (c *Client) Logs(ctx context.Context, name string, opt api.LogOptions, fn func(app.LogLine) error) error {
 	return c.logs(ctx, api.GetLogs.At(name), opt, fn)
 }
@@ -20,14 +20,13 @@ func (c *Client) LogsOfApps(ctx context.Context, names []string, opt api.LogOpti
 	return c.logs(ctx, api.SearchLogs.With("app", names), opt, fn)
 }
 
-// LogsOfProject is Logs for all apps and tasks of a project, also future ones.
-// project may be a pattern like shop-*.
+// LogsOfProject is like Logs for all current and future apps and tasks of a project. project may be a pattern like
+// shop-*.
 func (c *Client) LogsOfProject(ctx context.Context, project string, opt api.LogOptions, fn func(app.LogLine) error) error {
 	return c.logs(ctx, api.SearchLogs.With("project", project), opt, fn)
 }
 
-// DebugLogs returns the log of lattice itself, of all nodes, like Logs. The
-// Source of a line is its node.
+// DebugLogs is like Logs for Lattice's own log, from all nodes. The Source of each line is the node's name.
 func (c *Client) DebugLogs(ctx context.Context, opt api.LogOptions, fn func(app.LogLine) error) error {
 	return c.logs(ctx, api.GetDebugLogs, opt, fn)
 }
@@ -51,8 +50,8 @@ func (c *Client) logs(ctx context.Context, e api.Endpoint[api.None, app.LogLine]
 	return err
 }
 
-// Events calls fn with each event selected by q, and with new ones if follow
-// is true. It returns like Logs.
+// Events calls fn with each event selected by q, and with new events if follow is true. The return value is as for
+// Logs.
 func (c *Client) Events(ctx context.Context, q app.EventQuery, follow bool, fn func(app.Event) error) error {
 	e := api.GetEvents.With("lines", q.Limit).With("project", q.Projects).With("follow", follow)
 	for name, value := range map[string]string{"app": q.App, "task": q.Task, "cell": q.Cell, "kind": q.Kind} {

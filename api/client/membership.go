@@ -38,8 +38,8 @@ func (c *Client) ConfirmKeyring(ctx context.Context, cell string, revision uint6
 	return send(ctx, c, api.ConfirmKeyring.At(cell), api.KeyringConfirmation{Revision: revision})
 }
 
-// RevokeCell removes a cell from the cluster and revokes its certificate. It
-// returns ErrNotFound if no such cell has joined.
+// RevokeCell removes a cell from the cluster and revokes the cell's certificate. The error is ErrNotFound if no such
+// cell has joined.
 func (c *Client) RevokeCell(ctx context.Context, cell string) (api.CellRevocation, error) {
 	return call(ctx, c, api.RevokeCell.At(cell), nil)
 }
@@ -50,8 +50,7 @@ func (c *Client) RotateGossipKey(ctx context.Context) (api.GossipKeyRotation, er
 	return call(ctx, c, api.RotateGossipKey, nil)
 }
 
-// JoinTokens returns all join tokens, oldest first, including recently
-// expired ones.
+// JoinTokens returns all join tokens, oldest first, including recently expired tokens.
 func (c *Client) JoinTokens(ctx context.Context) ([]api.JoinTokenStatus, error) {
 	return call(ctx, c, api.ListJoinTokens, nil)
 }

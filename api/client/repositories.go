@@ -19,17 +19,18 @@ func (c *Client) Repository(ctx context.Context, project string) (app.Repository
 	return call(ctx, c, api.GetRepository.At(project), nil)
 }
 
-// PutRepository adds or replaces the repository of a project. It doesn't wait for the deploy.
+// PutRepository adds or replaces the repository of a project, without waiting for the deploy.
 func (c *Client) PutRepository(ctx context.Context, r app.Repository) (app.RepositoryStatus, error) {
 	return call(ctx, c, api.SetRepository.At(r.Project), r)
 }
 
-// PlanRepository returns what the deploy after PutRepository would do. It has no timeout, because it waits for a download.
+// PlanRepository returns the changes that the deploy after PutRepository would make. The call waits for a download, and
+// so has no timeout.
 func (c *Client) PlanRepository(ctx context.Context, r app.Repository) (plan app.DeployPlan, err error) {
 	return callSlow(ctx, c, api.DryRunSetRepository.At(r.Project), r)
 }
 
-// SyncRepository makes the brain read the branch now. With force, its newest commit is deployed even if it has been tried.
+// SyncRepository makes the brain read the branch now. With force, the newest commit is deployed even if already tried.
 func (c *Client) SyncRepository(ctx context.Context, project string, force bool) (app.RepositoryStatus, error) {
 	return call(ctx, c, api.SyncRepository.At(project).With("force", force), nil)
 }

@@ -16,8 +16,8 @@ const (
 	longestRetry = 2 * time.Second
 )
 
-// RetryStream calls stream again whenever it breaks, until ctx ends or an error is
-// permanent. It calls lost with each error that it retries after.
+// RetryStream calls stream again whenever the stream breaks, until ctx ends or an error is permanent. lost is called
+// with each error that leads to a retry.
 func RetryStream(ctx context.Context, stream func(context.Context) error, lost func(error)) error {
 	retry := backoff.Backoff{First: firstRetry, Longest: longestRetry}
 	for {

@@ -12,18 +12,17 @@ func (c *Client) Secrets(ctx context.Context) ([]app.Secret, error) {
 	return call(ctx, c, api.ListSecrets, nil)
 }
 
-// SetSecret creates or changes a secret. With dryRun, it only returns what would change.
+// SetSecret creates or changes a secret. With dryRun, the change is returned but not made.
 func (c *Client) SetSecret(ctx context.Context, name string, content []byte, dryRun bool) (api.SecretChange, error) {
 	return call(ctx, c, api.SetSecret.At(name).With("dry_run", dryRun), api.SecretContent{Content: content})
 }
 
-// RemoveSecret deletes a secret. It returns ErrConflict if something uses it.
+// RemoveSecret deletes a secret, or returns ErrConflict if the secret is in use.
 func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveSecret.At(name), nil)
 }
 
-// SecretContent returns a version of a secret that something on the cell uses. It needs the
-// cell's certificate.
+// SecretContent returns a version of a secret that is in use on the cell. The call needs the cell's certificate.
 func (c *Client) SecretContent(ctx context.Context, cell, name, version string) ([]byte, error) {
 	s, err := call(ctx, c, api.GetSecretContent.At(cell, name).With("version", version), nil)
 	return s.Content, err

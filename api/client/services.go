@@ -12,17 +12,17 @@ func (c *Client) Services(ctx context.Context) ([]app.Service, error) {
 	return call(ctx, c, api.ListServices, nil)
 }
 
-// Service returns a service with its credentials. Viewers get ErrForbidden.
+// Service returns a service, including credentials. Viewers get ErrForbidden.
 func (c *Client) Service(ctx context.Context, name string) (app.Service, error) {
 	return call(ctx, c, api.GetService.At(name), nil)
 }
 
-// SetService creates or replaces a service. Apps that are bound to it get new containers.
+// SetService creates or replaces a service. Bound apps get new containers.
 func (c *Client) SetService(ctx context.Context, name string, spec app.ServiceSpec) (api.SecretChange, error) {
 	return call(ctx, c, api.SetService.At(name), spec)
 }
 
-// RemoveService deletes a service. It returns ErrConflict if something is bound to it.
+// RemoveService deletes a service, or returns ErrConflict if the service still has bindings.
 func (c *Client) RemoveService(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveService.At(name), nil)
 }

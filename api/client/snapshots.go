@@ -7,12 +7,13 @@ import (
 	"lattice/app"
 )
 
-// TakeSnapshots takes a snapshot of at least one volume, all at one moment.
+// TakeSnapshots takes simultaneous snapshots of the given volumes. ids must not be empty.
 func (c *Client) TakeSnapshots(ctx context.Context, ids ...string) (app.SnapshotSet, error) {
 	return await(ctx, c, api.TakeSnapshot.At(ids[0]), api.SnapshotRequest{With: ids[1:]})
 }
 
-// RollBackVolumes returns at least one volume to a snapshot, and keeps what that replaces as another one.
+// RollBackVolumes rolls the given volumes back to a snapshot, and keeps the replaced data as another snapshot. ids must
+// not be empty.
 func (c *Client) RollBackVolumes(ctx context.Context, snapshot string, ids ...string) (app.SnapshotSet, error) {
 	return await(ctx, c, api.RollBackVolume.At(ids[0], snapshot), api.SnapshotRequest{With: ids[1:]})
 }
@@ -27,8 +28,8 @@ func (c *Client) RemoveSnapshot(ctx context.Context, id, snapshot string) error 
 	return send(ctx, c, api.RemoveSnapshot.At(id, snapshot), nil)
 }
 
-// RollbackData returns an app to the version before its last update, with a choice about its data. Only ctx limits it,
-// because instances may have to stop first.
+// RollbackData returns an app to the version before the last update, and treats the volumes as data specifies. The call
+// has no timeout other than ctx, because instances may have to stop first.
 func (c *Client) RollbackData(ctx context.Context, name string, data app.DataChoice) (a app.App, err error) {
 	return callSlow(ctx, c, api.RollBackApp.At(name), api.RollbackRequest{Data: data})
 }

@@ -98,8 +98,8 @@ func lastLine(line []byte) error {
 	return body.Error.Err()
 }
 
-// readLine returns the next line without its newline. It is valid until the
-// next call. A final line without newline was cut off and is an error.
+// readLine returns the next line without the newline. The result is valid until the next call. A final line without a
+// newline was cut off, and is an error.
 func readLine(r *bufio.Reader) ([]byte, error) {
 	line, err := r.ReadSlice('\n')
 	if err == bufio.ErrBufferFull {

@@ -39,9 +39,8 @@ func (c *Client) Snapshot(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// DownloadCLI downloads the ltc binary for a platform. It calls open with
-// the size and SHA-256 (hex), and writes to the returned writer; nil cancels
-// the download. The caller must verify the checksum.
+// DownloadCLI downloads the ltc binary for a platform. open is called with the size and SHA-256 (hex), and returns the
+// writer for the binary, or nil to cancel the download. The caller must verify the checksum.
 func (c *Client) DownloadCLI(ctx context.Context, goos, goarch string, open func(size int64, sum string) (io.Writer, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -7,9 +7,8 @@ import (
 	"lattice/app"
 )
 
-// CreateTask creates a task and returns it as stored. Without a name, the
-// brain chooses one. It returns ErrExists if the name is taken. Like all
-// methods for tasks, it returns the environment without its values.
+// CreateTask creates a task and returns the stored task, or ErrExists if the name is taken. The brain names an unnamed
+// task. As in all methods for tasks, the result omits the values of environment variables.
 func (c *Client) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
 	return call(ctx, c, api.CreateTask, t)
 }
@@ -19,18 +18,18 @@ func (c *Client) Tasks(ctx context.Context) ([]app.Task, error) {
 	return call(ctx, c, api.ListTasks, nil)
 }
 
-// Task returns one task, or ErrNotFound.
+// Task returns the named task, or ErrNotFound.
 func (c *Client) Task(ctx context.Context, name string) (app.Task, error) {
 	return call(ctx, c, api.GetTask.At(name), nil)
 }
 
-// WatchTask streams what Task returns; see WatchApp.
+// WatchTask streams the results of Task; see WatchApp.
 func (c *Client) WatchTask(ctx context.Context, name string, fn func(app.Task) error) error {
 	return stream(ctx, c, api.GetTask.At(name).With("watch", true), nil, fn)
 }
 
-// CancelTask stops a task. Its container may still be stopping when it
-// returns. It returns ErrConflict if the task has ended.
+// CancelTask stops a task, or returns ErrConflict if the task has ended. The container may still be stopping when the
+// call returns.
 func (c *Client) CancelTask(ctx context.Context, name string) (app.Task, error) {
 	return call(ctx, c, api.CancelTask.At(name), nil)
 }
@@ -40,8 +39,7 @@ func (c *Client) DeleteTask(ctx context.Context, name string) error {
 	return send(ctx, c, api.DeleteTask.At(name), nil)
 }
 
-// CreateSchedule creates a schedule and returns it as stored. It returns
-// ErrExists if the name is taken.
+// CreateSchedule creates a schedule and returns the stored schedule, or ErrExists if the name is taken.
 func (c *Client) CreateSchedule(ctx context.Context, s app.Schedule) (app.Schedule, error) {
 	return call(ctx, c, api.CreateSchedule, s)
 }
@@ -51,12 +49,12 @@ func (c *Client) Schedules(ctx context.Context) ([]app.Schedule, error) {
 	return call(ctx, c, api.ListSchedules, nil)
 }
 
-// Schedule returns one schedule, or ErrNotFound.
+// Schedule returns the named schedule, or ErrNotFound.
 func (c *Client) Schedule(ctx context.Context, name string) (app.Schedule, error) {
 	return call(ctx, c, api.GetSchedule.At(name), nil)
 }
 
-// RemoveSchedule deletes a schedule, but not the tasks it created.
+// RemoveSchedule deletes a schedule. Tasks that were already created are kept.
 func (c *Client) RemoveSchedule(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveSchedule.At(name), nil)
 }

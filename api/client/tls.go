@@ -103,8 +103,8 @@ func verify(chain, roots []*x509.Certificate, now time.Time) error {
 	return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
 }
 
-// A clockError says that a genuine certificate of the brain isn't valid now. A brain keeps its certificate valid
-// by its own clock, so one of the two clocks is wrong.
+// A clockError says that a genuine certificate of the brain isn't valid now. The certificate is always valid by the
+// brain's clock, so either that clock or the client's is wrong.
 type clockError struct {
 	now  time.Time
 	cert *x509.Certificate

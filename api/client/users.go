@@ -13,7 +13,7 @@ func (c *Client) Users(ctx context.Context) ([]api.UserStatus, error) {
 	return call(ctx, c, api.ListUsers, nil)
 }
 
-// AddUser creates a user. It returns ErrExists if the name is taken.
+// AddUser creates a user, or returns ErrExists if the name is taken.
 func (c *Client) AddUser(ctx context.Context, r api.UserRequest) (api.NewUser, error) {
 	return call(ctx, c, api.AddUser, r)
 }
@@ -28,7 +28,7 @@ func (c *Client) RemoveUser(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveUser.At(name), nil)
 }
 
-// DryRunChangeUser returns what ChangeUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
+// DryRunChangeUser returns the predicted effect of ChangeUser, or errors.ErrUnsupported if the brain is too old.
 func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
 	if err := c.RequireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
 		return api.NewUser{}, err
@@ -36,7 +36,7 @@ func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserCh
 	return call(ctx, c, api.DryRunChangeUser.At(name), r)
 }
 
-// DryRunRemoveUser returns what RemoveUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
+// DryRunRemoveUser returns the predicted effect of RemoveUser, or errors.ErrUnsupported if the brain is too old.
 func (c *Client) DryRunRemoveUser(ctx context.Context, name string) (api.RemovedUser, error) {
 	if err := c.RequireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
 		return api.RemovedUser{}, err
@@ -55,8 +55,7 @@ func (c *Client) LoginLink(ctx context.Context) (api.LoginLink, error) {
 	return call(ctx, c, api.CreateLoginLink, nil)
 }
 
-// Transport returns a transport that trusts the brain's certificate. It
-// doesn't send a token.
+// Transport returns a transport that trusts the brain's certificate and sends no token.
 func (c *Client) Transport() http.RoundTripper { return c.http.Transport }
 
 // SSHKeys returns the public keys for the SSH port.
@@ -69,7 +68,7 @@ func (c *Client) AddSSHKey(ctx context.Context, r api.SSHKeyRequest) (api.SSHKey
 	return call(ctx, c, api.AddSSHKey, r)
 }
 
-// RemoveSSHKey removes a public key. Sessions that it opened end.
+// RemoveSSHKey removes a public key, and ends the sessions opened with that key.
 func (c *Client) RemoveSSHKey(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveSSHKey.At(name), nil)
 }

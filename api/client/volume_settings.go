@@ -12,8 +12,8 @@ func (c *Client) ClusterVolumeSettings(ctx context.Context) (app.VolumeSettings,
 	return call(ctx, c, api.ShowVolumeSettings, nil)
 }
 
-// ChangeVolumeSettings changes the settings of volumes, a project or the cluster. The cells follow after it has returned.
-// The error is app.ErrConflict if that would delete snapshots, unless r allows it.
+// ChangeVolumeSettings changes the settings of volumes, a project or the cluster, without waiting for the cells to
+// apply the change. The error is app.ErrConflict if snapshots would be deleted, unless r.DeleteSnapshots is set.
 func (c *Client) ChangeVolumeSettings(ctx context.Context, r app.VolumeSettingsChange) error {
 	return send(ctx, c, api.ChangeVolumeSettings, r)
 }

@@ -8,7 +8,7 @@ import (
 	"lattice/app"
 )
 
-// BackUpVolume saves a copy of a volume, and calls progress until it is complete.
+// BackUpVolume saves a copy of a volume, and calls progress until the backup is complete.
 func (c *Client) BackUpVolume(
 	ctx context.Context, id string, r api.VolumeBackupRequest, progress func(app.VolumeProgress),
 ) (app.VolumeBackup, error) {
@@ -19,30 +19,32 @@ func (c *Client) BackUpVolume(
 	return *last.Backup, nil
 }
 
-// MoveVolume moves a volume to another cell, and calls progress until it is there.
+// MoveVolume moves a volume to another cell, and calls progress until the move is complete.
 func (c *Client) MoveVolume(ctx context.Context, id string, r api.VolumeMoveRequest, progress func(app.VolumeProgress)) error {
 	_, err := copyVolume(ctx, c, api.MoveVolume.At(id), r, progress)
 	return err
 }
 
-// PlanVolumeFailover returns what a failover of a volume to its copy on a cell would lose. An empty cell is the one with the newest.
+// PlanVolumeFailover returns the data loss that a failover to the copy on a cell would cause. An empty cell selects the
+// newest copy.
 func (c *Client) PlanVolumeFailover(ctx context.Context, id, cell string) (app.VolumeFailover, error) {
 	return call(ctx, c, api.PlanVolumeFailover.At(id).With("to", cell), nil)
 }
 
-// FailOverVolume makes a copy of a volume take over from its lost cell, and returns what was done.
+// FailOverVolume makes a copy of a volume take over from the lost cell, and returns a description of the failover.
 func (c *Client) FailOverVolume(ctx context.Context, id string, r app.VolumeFailoverRequest) (f app.VolumeFailover, err error) {
 	return await(ctx, c, api.FailOverVolume.At(id), r)
 }
 
-// RestoreVolume makes a volume from a backup, calls progress until it is complete, and returns the last progress.
+// RestoreVolume makes a volume from a backup, calls progress until the restore is complete, and returns the final
+// progress.
 func (c *Client) RestoreVolume(
 	ctx context.Context, backup string, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 ) (app.VolumeProgress, error) {
 	return copyVolume(ctx, c, api.RestoreVolume.At(backup), r, progress)
 }
 
-// UndoRestore puts a volume that a restore has replaced back in its place. The result names what that has replaced in turn.
+// UndoRestore puts back a volume that a restore has replaced. The result names the volumes that were set aside in turn.
 func (c *Client) UndoRestore(ctx context.Context, id string, r api.VolumeUndoRequest) (app.VolumeProgress, error) {
 	if err := c.RequireProtocol(ctx, app.Protocol3, "undoing a restore"); err != nil {
 		return app.VolumeProgress{}, err

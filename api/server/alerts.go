@@ -16,20 +16,20 @@ import (
 
 // Alerts manages alerts, their receivers and silences. All methods can be called concurrently, and the caller owns their results.
 type Alerts interface {
-	Alerts() []app.Alert // those that are open, the newest first
+	Alerts() []app.Alert // the open alerts, newest first
 
 	Receivers() []app.AlertReceiver // sorted by name, without secrets
 	AddReceiver(r app.AlertReceiver) (app.AlertReceiver, error)
 	RemoveReceiver(name string) error
 	TestReceiver(ctx context.Context, name string) error
 
-	Silences() []app.Silence // those that haven't ended
+	Silences() []app.Silence // the silences that haven't ended
 	AddSilence(s app.Silence) (app.Silence, error)
 	RemoveSilence(id string) error
 }
 
-// checkAlertsOf returns an ErrForbidden unless the caller may change the receivers and silences of a project, or with "" those of
-// the cluster.
+// checkAlertsOf returns an ErrForbidden unless the caller may change the receivers and silences of a project, or of the
+// cluster if project is "".
 func checkAlertsOf(who app.Principal, project string) error {
 	if project == "" && !who.IsAdmin() {
 		return errClusterNeedsAdmin
@@ -37,7 +37,8 @@ func checkAlertsOf(who app.Principal, project string) error {
 	return checkAccess(who, project)
 }
 
-// ownProject returns the project for a request that names none. For an admin it's "", the whole cluster.
+// ownProject returns the named project, or else the caller's default. The default for an admin is "", the whole
+// cluster.
 func ownProject(who app.Principal, named string) string {
 	switch {
 	case named != "" || who.IsAdmin():

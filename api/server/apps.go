@@ -18,49 +18,45 @@ import (
 // concurrently. Callers must not modify returned values. Arguments are
 // already validated, except for conflicts with other apps.
 type Apps interface {
-	// Create stores a new app. It returns ErrExists if the name is taken.
+	// Create stores a new app, or returns ErrExists if the name is taken.
 	Create(ctx context.Context, a app.App) (app.App, error)
 
 	// Status returns ErrNotFound if there is no such app. Statuses is sorted
 	// by name.
 	Status(name string) (app.Status, error)
 	Statuses() []app.Status
-	// StatusesOf returns the apps with these names, and the names of those
-	// that don't exist.
+	// StatusesOf returns the apps with the given names, and the names that match no app.
 	StatusesOf(names []string) (found []app.Status, missing []string)
 
 	Scale(ctx context.Context, name string, instances int) (app.App, error)
 	// Remove also deletes the app's volumes if volumes is true.
 	Remove(ctx context.Context, name string, volumes bool) error
 
-	// Update replaces the app's specification. It returns ErrConflict if the
-	// app's revision is no longer a.Revision. Changes that need new
-	// containers start a rollout. The image keeps its digest unless the
-	// image changes, pull is true, or a.Digest is where its tag has moved to. Any other a.Digest is ignored.
+	// Update replaces the app's specification, or returns ErrConflict if the app's revision is no longer a.Revision.
+	// Changes that need new containers start a rollout. The digest stays the same unless the image changes, pull is
+	// true, or the tag has moved to a.Digest. Any other a.Digest is ignored.
 	Update(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error)
 
 	// Revisions returns the newest first.
 	Revisions(name string) ([]app.Revision, error)
 
-	// Rollback returns to an earlier revision; 0 is the one before the
-	// current.
+	// Rollback returns to an earlier revision; 0 means the previous revision.
 	Rollback(ctx context.Context, name string, revision uint64) (app.App, error)
 
-	// Restart replaces the container of one instance, or if index is
-	// negative, of all instances, a few at a time.
+	// Restart replaces the container of the instance with the given index. A negative index restarts all instances, a
+	// few at a time.
 	Restart(ctx context.Context, name string, index int) (app.App, error)
 
 	SetStopped(ctx context.Context, name string, stopped bool) (app.App, error)
 
-	// Order acts on the containers of a Compose service without replacing them.
+	// Order acts on the existing containers of a Compose service. No container is replaced.
 	Order(ctx context.Context, name string, o app.Order) (app.App, error)
 
 	// SetClient sets whether another app, of another project, may connect to
 	// the app.
 	SetClient(ctx context.Context, name, client string, connected bool) (app.App, error)
 
-	// Promote continues a paused canary rollout. It returns ErrConflict if
-	// there is none.
+	// Promote continues a paused canary rollout, or returns ErrConflict if no rollout is paused.
 	Promote(ctx context.Context, name string) (app.App, error)
 
 	// SetFeature returns ErrNotFound for an unknown feature. Features is
@@ -68,16 +64,14 @@ type Apps interface {
 	Features() []app.Feature
 	SetFeature(ctx context.Context, name string, enabled bool) (app.Feature, error)
 
-	// DryRunCreate, DryRunUpdate and DryRunScale predict the effect of
-	// Create, Update and Scale without changing anything. They return the
-	// same errors.
+	// DryRunCreate, DryRunUpdate and DryRunScale predict the effects and errors of Create, Update and Scale without
+	// changing anything.
 	DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error)
 	DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptions) (app.DryRun, error)
 	DryRunScale(ctx context.Context, name string, instances int) (app.DryRun, error)
 
-	// Subscribe returns a feed of changes of apps, cells, tasks and
-	// schedules. A subscription to all apps or cells begins with those that
-	// exist.
+	// Subscribe returns a feed of changes to apps, cells, tasks and schedules. A subscription to all apps or cells
+	// begins with the existing apps or cells.
 	Subscribe(keys ...changes.Key) *changes.Feed
 }
 
@@ -97,7 +91,7 @@ func (s *server) dryRunCreateApp(c *gin.Context, a app.App) (app.DryRun, error) 
 	return inTurn(c, &s.limits.dryRuns, func(ctx context.Context) (app.DryRun, error) { return s.cfg.Apps.DryRunCreate(ctx, a) })
 }
 
-// prepareApp gives a new app its defaults, and checks it as far as possible without the scheduler.
+// prepareApp applies the defaults to a new app, and runs all checks that don't need the scheduler.
 func (s *server) prepareApp(c *gin.Context, a *app.App) error {
 	stopped := a.Stopped && a.Compose // its containers are only created
 	*a = withAppDefaults(*a)

@@ -10,10 +10,10 @@ import (
 	"lattice/app"
 )
 
-// An audit collects what the events of a request that changes something will say.
+// An audit collects the content of the events for a request that changes something.
 type audit struct {
 	actor   string // empty: Lattice itself, or at a public endpoint a stranger, who causes no event
-	subject string // what the body names; never a secret
+	subject string // the object named in the body; never a secret
 	refused bool   // the handler wasn't called
 	emitted bool   // a success needs no further event
 	err     error  // why it failed
@@ -21,7 +21,7 @@ type audit struct {
 
 const auditKey = "audit"
 
-// auditOf returns the audit of a request, or one without effect if it isn't audited.
+// auditOf returns the audit of a request, or a no-op audit for an unaudited request.
 func auditOf(c *gin.Context) *audit {
 	if a, ok := c.Value(auditKey).(*audit); ok {
 		return a
@@ -29,8 +29,8 @@ func auditOf(c *gin.Context) *audit {
 	return &audit{emitted: true}
 }
 
-// serveAudited calls the handler of r, and makes sure that there is an event however it ends. A handler that fails, panics or loses
-// its client may have done a part of its work.
+// serveAudited calls the handler of r, and makes sure that there is an event regardless of the outcome. A handler that
+// fails, panics or loses the client may have done part of the work.
 func (s *server) serveAudited(c *gin.Context, r route) {
 	a := &audit{actor: app.ActorFromContext(c.Request.Context()), emitted: r.Audit == api.OwnEvent}
 	if r.Role == api.JoinTokens {
@@ -56,7 +56,7 @@ func (s *server) serveAudited(c *gin.Context, r route) {
 	returned = true
 }
 
-// emitRequest emits the event of an audited request, unless it has one.
+// emitRequest emits the event of an audited request, at most once.
 func (s *server) emitRequest(c *gin.Context) {
 	if a := auditOf(c); !a.emitted {
 		a.emitted = true

@@ -12,14 +12,14 @@ import (
 	"lattice/app"
 )
 
-// Auth authenticates callers. Its errors are ErrUnauthorized and say why.
+// Auth authenticates callers. Errors are ErrUnauthorized and give the reason.
 type Auth interface {
-	// Role returns the role of a token. To prevent timing attacks, it must
-	// take the same time for wrong and right tokens.
+	// Role returns the role of a token. To prevent timing attacks, the check must take the same time for wrong and
+	// right tokens.
 	Role(token string) (app.Role, error)
 
-	// Cell returns the ID of the cell that owns a verified certificate. The
-	// context is cancelled when the cell is revoked; its cause says why.
+	// Cell returns the ID of the cell that owns a verified certificate. The context is canceled, with the reason as the
+	// cause, when the cell is revoked.
 	Cell(cert *x509.Certificate) (id string, in context.Context, err error)
 }
 

@@ -12,14 +12,15 @@ import (
 	"lattice/app"
 )
 
-// Backups makes and restores backups. That takes as long as the data need, and calls progress now and then, but not concurrently.
-// What fails or is interrupted changes nothing.
+// Backups makes and restores backups. These operations have no time limit, and call progress periodically, but never
+// concurrently. A failed or interrupted operation changes nothing.
 type Backups interface {
 	// BackUp calls progress with each backup that is complete.
 	BackUp(ctx context.Context, r api.BackupRequest, progress func(app.VolumeProgress)) error
 	// Archive makes an archive if BackUp can't work, and otherwise returns the zero value.
 	Archive(ctx context.Context, id string) (app.VolumeBackup, error)
-	// Restore and UndoRestore return the cell of the first volume, and the names under which the replaced ones are kept.
+	// Restore and UndoRestore return the cell of the first volume, and the names under which the replaced volumes are
+	// kept.
 	Restore(
 		ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 	) (app.VolumeProgress, error)

@@ -64,7 +64,7 @@ func withBody(c *gin.Context, read func(io.Reader) error) error {
 	return errors.Join(err, ctl.SetReadDeadline(time.Time{}))
 }
 
-// readInput decodes the body of a request into v, unless its endpoint has none.
+// readInput decodes the body of a request into v, if the endpoint takes a body.
 func readInput(c *gin.Context, op *api.Operation, v any) error {
 	switch v := v.(type) {
 	case *api.None:
@@ -86,8 +86,8 @@ func readInput(c *gin.Context, op *api.Operation, v any) error {
 	return readStrict(c, v)
 }
 
-// refuseBody returns an ErrInvalid if a change that takes no body has one, other than an empty JSON object. Its sender may rely on
-// a field such as dry_run, which other endpoints have.
+// refuseBody returns an ErrInvalid if a change that takes no body comes with anything but an empty JSON object. The
+// sender may be relying on a field such as dry_run, which other endpoints have.
 func refuseBody(c *gin.Context, op *api.Operation) error {
 	handlerReads := op.Consumes != "" || op == api.SendWebhook.Operation
 	if handlerReads || op.Method == http.MethodGet || c.Request.ContentLength == 0 {
@@ -107,8 +107,8 @@ func refuseBody(c *gin.Context, op *api.Operation) error {
 	})
 }
 
-// readStrict decodes one JSON value into v. It rejects unknown fields, so
-// that misspelled ones aren't silently ignored.
+// readStrict decodes a single JSON value into v. Unknown fields are rejected, so that misspellings aren't silently
+// ignored.
 func readStrict(c *gin.Context, v any) error {
 	return withBody(c, func(r io.Reader) error {
 		dec := json.NewDecoder(r)
@@ -167,7 +167,7 @@ func decodeError(err error, v any) error {
 	case errors.As(err, &kind) && kind.Field == "":
 		return api.Errorf(api.ErrMalformed, "the request body must be %s, not %s", jsonTypeName(kind.Type), kind.Value)
 	case errors.As(err, &kind):
-		// of what is in a map or list, Field is the whole
+		// For an element of a map or list, Field names the whole collection.
 		return api.Errorf(api.ErrMalformed, "%q must be %s, not %s", jsonPath(kind.Field), jsonTypeName(kind.Type), kind.Value)
 	}
 	if field, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok { // encoding/json has no type for this error

@@ -17,7 +17,7 @@ type Brains interface {
 	// JoinBrain admits a brain, if r has a join token for a brain.
 	JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.BrainJoinResponse, error)
 
-	// RemoveBrain begins to remove a brain. That goes on under any leader.
+	// RemoveBrain begins to remove a brain. The removal continues even if the leader changes.
 	RemoveBrain(ctx context.Context, name string) error
 }
 

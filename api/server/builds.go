@@ -17,19 +17,19 @@ import (
 
 // Builds builds images from source. A build runs as a task.
 type Builds interface {
-	// CreateBuild creates the task, which then waits for its source.
+	// CreateBuild creates the build's task, which then waits for the source.
 	CreateBuild(ctx context.Context, r app.BuildRequest) (app.Task, error)
 
-	// UploadSource sends the source, a gzipped tar stream, to the build as
-	// soon as it is placed on a cell. It returns when the build has received
-	// everything, or ErrConflict if the build has ended.
+	// UploadSource waits until the build is placed on a cell, and then sends the source, a gzipped tar stream. The call
+	// returns when the build has received everything, or with ErrConflict if the build has ended.
 	UploadSource(ctx context.Context, task string, source io.Reader) error
 
 	// MaxSourceBytes is the maximum size of the gzipped source.
 	MaxSourceBytes() int64
 }
 
-// DeploySource, followed by its ID, is the app.Build.Source of a deploy's builds. No directory's name begins with it.
+// DeploySource, followed by a deploy's ID, is the app.Build.Source of that deploy's builds. No directory name has this
+// prefix.
 const DeploySource = "deploy/"
 
 func (s *server) createBuild(c *gin.Context, r app.BuildRequest) (app.Task, error) {

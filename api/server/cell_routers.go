@@ -10,8 +10,7 @@ import (
 	"lattice/app/wire"
 )
 
-// Routes reports the state of the brain's router. Its method can be called
-// concurrently.
+// Routes reports the state of the brain's router. Implementations must be safe for concurrent use.
 type Routes interface {
 	// RouteStatuses is sorted by host and path.
 	RouteStatuses() []app.RouteStatus
@@ -27,12 +26,11 @@ type CellRouters interface {
 	// ReportRouter receives the state of a cell's router.
 	ReportRouter(r wire.RouterReport) error
 
-	// AppsCertificate issues a certificate (PEM) that lets the cell's router
-	// serve HTTPS for the names in the certificate signing request. It
-	// returns ErrInvalid if a name is not under the cluster's domain.
+	// AppsCertificate issues a certificate (PEM) that lets the cell's router serve HTTPS for the names in the
+	// certificate signing request. The error is ErrInvalid if a name is not under the cluster's domain.
 	AppsCertificate(cell string, csr []byte) ([]byte, error)
 
-	// ShareACME carries out a request of the cell's router for the shared ACME certificates. It returns
+	// ShareACME carries out a request from the cell's router for the shared ACME certificates. The error is
 	// ErrForbidden if the cell has no router.
 	ShareACME(ctx context.Context, cell string, r wire.ACMERequest) (wire.ACMEResponse, error)
 }

@@ -17,9 +17,9 @@ import (
 // cellStreamHeader begins a response that ends with its connection.
 const cellStreamHeader = "HTTP/1.1 200 OK\r\nContent-Type: " + api.JSONLines + "\r\nCache-Control: no-store\r\nConnection: close\r\n"
 
-// cellStream is stream for the streams that each cell keeps open. It takes the connection from
-// net/http, whose buffers and stack would more than double its memory. It may return before run
-// does, so run must not use c.
+// cellStream is like stream, for the streams that each cell keeps open. The connection is hijacked from net/http, whose
+// buffers and stack would more than double the memory per stream. cellStream may return before run does, so run must
+// not use c.
 func (s *server) cellStream(c *gin.Context, run streamFunc) {
 	if _, ok := unwrap(c.Writer).(http.Hijacker); !ok { // HTTP/2
 		s.stream(c, run)

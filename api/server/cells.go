@@ -24,35 +24,33 @@ type Cells interface {
 	// DesiredState returns ErrNotFound if no such cell has joined.
 	DesiredState(cell string) (wire.CellDesiredState, error)
 
-	// Report replaces a cell's last report. It must not keep the slice r.Instances.
+	// Report replaces a cell's last report. Implementations must not retain r.Instances.
 	Report(r wire.CellReport) error
 
-	// Drain moves the cell's instances to other cells, at most maxInFlight
-	// at the same time (0: app.DefaultDrainInFlight), and places no new ones
-	// on it until Undrain.
+	// Drain moves the cell's instances to other cells, at most maxInFlight at the same time (0:
+	// app.DefaultDrainInFlight). The cell gets no new instances until Undrain is called.
 	Drain(ctx context.Context, cell string, maxInFlight int) error
 	Undrain(ctx context.Context, cell string) error
 
-	// RebalanceStatus returns what Rebalance would move. Rebalance starts
-	// moving at most maxInFlight instances at the same time (0:
-	// app.DefaultRebalanceInFlight).
+	// RebalanceStatus returns the moves that Rebalance would make. Rebalance starts moving at most maxInFlight
+	// instances at the same time (0: app.DefaultRebalanceInFlight).
 	RebalanceStatus() app.RebalanceStatus
 	Rebalance(ctx context.Context, maxInFlight int) (app.RebalanceStatus, error)
 	StopRebalance(ctx context.Context) error
 
-	// Domains are those, besides the cluster's, whose names lead containers to
-	// the routers if an app has a route for them. SetDomain adds or removes one.
+	// Domains returns the domains, besides the cluster's, in which hosts with a route resolve to the routers for
+	// containers. SetDomain adds or removes a domain.
 	Domains() []string
 	SetDomain(ctx context.Context, domain string, added bool) error
 
-	// Adopt brings strays under management, and Discard stops them. They
-	// process the strays of one app, or all if app is "", and return them.
+	// Adopt brings strays under management, and Discard stops strays. Both act on the named app, or on all apps if app
+	// is "", and return the affected instances.
 	Adopt(ctx context.Context, app string) ([]app.Instance, error)
 	Discard(ctx context.Context, app string) ([]app.Instance, error)
 }
 
-// desiredStateInterval is the least average time between updates of a cell's
-// desired state. It is short because starting instances wait for it.
+// desiredStateInterval is the minimum average time between updates of a cell's desired state. The interval is short
+// because starting instances wait for the update.
 const desiredStateInterval = 5 * time.Millisecond
 
 func (s *server) listDomains(*gin.Context) ([]string, error) {

@@ -14,12 +14,11 @@ import (
 
 // CLIDownloads provides the ltc binaries that the brain offers for download.
 type CLIDownloads interface {
-	// CLIDownload returns ErrNotFound if there is none for that platform.
+	// CLIDownload returns ErrNotFound if there is no binary for the platform.
 	CLIDownload(goos, goarch string) (CLIDownload, error)
 }
 
-// A CLIDownload is the ltc binary for one platform. The caller must close
-// File.
+// A CLIDownload is the ltc binary for a platform. The caller must close File.
 type CLIDownload struct {
 	File   io.ReadSeekCloser
 	Size   int64

@@ -11,13 +11,13 @@ import (
 
 type internalCallerKey struct{}
 
-// WithInternalCaller returns the context for requests that the brain makes for somebody, such as a deploy. They need no token.
-// identify is called for each of them, so that they have the rights that the user has by then.
+// WithInternalCaller returns the context for requests that the brain makes on somebody's behalf, as in a deploy. Such
+// requests need no token. identify is called for each request, so that the user's current rights apply.
 func WithInternalCaller(ctx context.Context, identify func() (app.Principal, error)) context.Context {
 	return context.WithValue(ctx, internalCallerKey{}, identify)
 }
 
-// InternalCallerOf returns the caller of a request, if the brain has made it.
+// InternalCallerOf returns the caller of a request that the brain itself has made.
 func InternalCallerOf(r *http.Request) (who app.Principal, isInternal bool, err error) {
 	identify, isInternal := r.Context().Value(internalCallerKey{}).(func() (app.Principal, error))
 	if isInternal {
@@ -29,7 +29,8 @@ func InternalCallerOf(r *http.Request) (who app.Principal, isInternal bool, err 
 // CheckoutDir is the directory in a deploy's sandbox that has the files, in a directory with the deploy's name.
 const CheckoutDir = "/repository"
 
-// withoutCheckout returns an app for display. If a deploy has applied it, it names that instead of the paths in its sandbox.
+// withoutCheckout returns an app for display. For an app applied by a deploy, the deploy's trigger is shown instead of
+// paths in the sandbox.
 func withoutCheckout(a app.App) app.App {
 	trigger, dir, _ := strings.Cut(a.AppliedFrom, ":"+CheckoutDir+"/")
 	from, ok := map[app.DeployTrigger]string{

@@ -12,14 +12,16 @@ import (
 
 // Deploys runs the deploy engine on the brain, and remembers the last runs. All methods can be called concurrently.
 type Deploys interface {
-	// StartFiles begins a deploy for a user, which goes on in the background. PlanFiles says what it would do.
+	// StartFiles begins a deploy for a user in the background. PlanFiles returns the changes that the deploy would
+	// make.
 	StartFiles(user string, r app.DeployRequest) (app.Deploy, error)
 	PlanFiles(ctx context.Context, user string, r app.DeployRequest) (app.DeployPlan, error)
 
 	Deploys(project string) []app.Deploy // newest first; an empty project stands for all
 	Deploy(id string) (app.Deploy, bool)
 
-	// Output returns what a deploy has printed from an offset on. If there is nothing yet, it waits until ctx ends.
+	// Output returns a deploy's output, starting at offset. If there is no output yet, the call waits, at most until
+	// ctx ends.
 	Output(ctx context.Context, id string, offset int64) (app.DeployOutput, error)
 
 	// Cancel returns ErrConflict if the deploy has ended.

@@ -10,7 +10,7 @@ import (
 
 // Doctor runs health checks on the brain's host and process.
 type Doctor interface {
-	// Diagnose returns the findings. It takes a few seconds at most.
+	// Diagnose returns the findings within a few seconds.
 	Diagnose(ctx context.Context) []app.Finding
 
 	// Problems returns the background work that keeps failing anywhere in the cluster. The caller owns the slice.

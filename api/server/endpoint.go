@@ -12,7 +12,7 @@ import (
 	"lattice/internal/changes"
 )
 
-// A route is an endpoint with its handler. The functions that make one are named after the JSON bodies that the endpoint has.
+// A route pairs an endpoint with a handler. The constructors are named after the JSON bodies that the endpoint has.
 type route struct {
 	api.Target
 	handle func(*server, *gin.Context)
@@ -58,7 +58,7 @@ func boolQuery(c *gin.Context, name string) bool { return c.Request.URL.Query().
 
 func isDryRun(c *gin.Context) bool { return boolQuery(c, "dry_run") }
 
-// withInput returns a route that reads the request's body, checks what it names, and calls respond.
+// withInput returns a route that reads the request's body, checks access to the objects named there, and calls respond.
 func withInput[In, Out any](e api.Endpoint[In, Out], respond func(*server, *gin.Context, In)) route {
 	if (e.Scope == api.ByBody && e.Subjects == nil) || (e.Scope == api.ByFilter && e.Filter == nil) {
 		panic(e.Route() + " lacks the function that its scope needs")
@@ -118,7 +118,8 @@ func raw[In, Out any](e api.Endpoint[In, Out], handle gin.HandlerFunc) route {
 // from many cells.
 const viewInterval = 50 * time.Millisecond
 
-// watchable is outOnly, but with watch=true it sends the result again after each change of these kinds, to :name if the path has one.
+// watchable is like outOnly, but with watch=true the result is sent again after each change of the given kinds. If the
+// path has a :name, only changes to that name count.
 func watchable[Out any](e api.Endpoint[api.None, Out], handle func(*gin.Context) (Out, error), kinds ...changes.Kind) route {
 	return withInput(e, func(s *server, c *gin.Context, _ api.None) {
 		get := func() (any, error) {
@@ -140,7 +141,7 @@ func watchable[Out any](e api.Endpoint[api.None, Out], handle func(*gin.Context)
 	})
 }
 
-// A job is work that can outlast the timeout of a request. It may report its progress before it returns its result.
+// A job is work that can outlast the timeout of a request. A job may report progress before returning a result.
 type job[T any] func(ctx context.Context, progress func(T)) (T, error)
 
 // longRunning is inOut for a handler that only checks the request, and returns a job. The response is a stream.

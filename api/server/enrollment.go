@@ -31,12 +31,12 @@ type Enrollment interface {
 	Membership(cell string) (api.Membership, error)
 	ConfirmKeyring(cell string, revision uint64)
 
-	// Changed returns a channel that is closed at the next change of what
-	// Membership and JoinTokens return. Get the channel before calling them.
+	// Changed returns a channel that is closed when the result of Membership or JoinTokens next changes. Get the
+	// channel before calling these methods.
 	Changed() <-chan struct{}
 
-	// RevokeCell removes a cell from the cluster. RotateGossipKey replaces
-	// the gossip encryption key and returns when all reachable cells use it.
+	// RevokeCell removes a cell from the cluster. RotateGossipKey replaces the gossip encryption key, and returns when
+	// all reachable cells use the new key.
 	RevokeCell(cell string) (api.CellRevocation, error)
 	RotateGossipKey(ctx context.Context) (api.GossipKeyRotation, error)
 

@@ -23,17 +23,16 @@ type Events interface {
 	// Tail returns the events selected by q, oldest first.
 	Tail(q app.EventQuery) []app.Event
 
-	// Follow calls fn with the result of Tail and then with new events until
-	// ctx is done or fn returns an error, which it returns. If fn is too
-	// slow, events are dropped and an event of kind app.EventsLost says so.
+	// Follow calls fn with the result of Tail and then with new events, until ctx is done or fn returns an error, which
+	// is passed on. If fn is too slow, events are dropped and an event of kind app.EventsLost says so.
 	Follow(ctx context.Context, q app.EventQuery, fn func([]app.Event) error) error
 }
 
 // smallBacklog is how many past events a follower can be sent without a readTurn.
 const smallBacklog = 500
 
-// showEvents streams events, one per line, or as server-sent events for
-// browsers, which automatically resume after the last event they received.
+// showEvents streams events as lines of JSON, or as server-sent events for browsers, which automatically resume after
+// the last event received.
 func (s *server) showEvents(c *gin.Context) {
 	q, follow, err := eventQuery(c)
 	if who := callerOf(c); !who.HasAllProjects() {

@@ -10,17 +10,17 @@ import (
 	"lattice/app"
 )
 
-// Tags manages the image tags of projects. Contexts carry the user's rights and name, and a registry login if the request has
-// one. All methods can be called concurrently.
+// Tags manages the image tags of projects. Contexts carry the user's rights and name, and the request's registry login,
+// if any. All methods can be called concurrently.
 type Tags interface {
-	// Tags returns the named tags that a project has, or all if no name is given. It asks no other registry.
+	// Tags returns the named tags of a project, or all tags if no name is given. No external registry is contacted.
 	Tags(ctx context.Context, project string, names []string) ([]app.ImageTag, error)
 
 	Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, error)
 	Push(ctx context.Context, t api.TagName) error // to the registry in the name
 	TagBuild(ctx context.Context, r api.TagRequest) error
 
-	// RemoveTag returns ErrNotFound if there is no such tag, and ErrConflict if an app needs it.
+	// RemoveTag returns ErrNotFound if there is no such tag, and ErrConflict if an app needs the tag.
 	RemoveTag(ctx context.Context, t api.TagName) error
 }
 

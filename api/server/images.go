@@ -12,20 +12,18 @@ import (
 	"lattice/app"
 )
 
-// Images manages the brain's image registry and its access to external
-// registries. All methods can be called concurrently.
+// Images manages the brain's image registry and access to external registries. All methods can be called concurrently.
 type Images interface {
 	Registries() []app.Registry // sorted by host, without passwords
 
-	// PutRegistry adds or replaces the registry with the given host. With
-	// check, it tests the connection first and returns an error for users if
-	// that fails.
+	// PutRegistry adds or replaces the registry with the given host. With check, the connection is tested first, and a
+	// failure is returned as an error for users.
 	PutRegistry(ctx context.Context, r app.Registry, check bool) error
 
 	// RemoveRegistry returns ErrNotFound if there is no such registry.
 	RemoveRegistry(ctx context.Context, host string) error
 
-	// AllowedImages returns the patterns of images that may run; none: all.
+	// AllowedImages returns the patterns of images that may run. An empty list allows all images.
 	AllowedImages() []string
 	SetAllowedImages(ctx context.Context, patterns []string) error
 

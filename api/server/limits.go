@@ -13,8 +13,8 @@ import (
 	"lattice/internal/ratelimit"
 )
 
-// What each editor or viewer can have open at the same time. Admins and cells have no limits.
-// Anonymous requests are limited together with their connections, see NewConnLimiter.
+// Limits on the concurrent requests of each editor or viewer. Admins and cells have no limits. Anonymous requests are
+// limited together with their connections, see NewConnLimiter.
 const (
 	maxRequests    = 512 // including streams and sessions
 	maxLargeBodies = 8
@@ -26,9 +26,9 @@ const (
 	largeBody = 32 << 10 // bytes; a body of unknown length is large, too
 )
 
-// NewConnLimiter returns the limits for the connections of the API's port. The server tells it whose they are.
-// cells returns how many cells are enrolled: after a restart of the brain, they all connect at once, and are
-// anonymous until their handshakes are done.
+// NewConnLimiter returns the limiter for connections to the API's port. The server tells the limiter who owns each
+// connection. cells returns the number of enrolled cells, which all connect at once after a restart of the brain, and
+// are anonymous until their handshakes are done.
 func NewConnLimiter(cells func() int) *ratelimit.ConnLimiter {
 	const perCell = 8
 	return &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024, PerUser: 2 * maxRequests, Extra: func() int { return perCell * cells() }}
@@ -56,8 +56,8 @@ func isLimited(who app.Principal) bool {
 	return who.Role == app.RoleEditor || who.Role == app.RoleViewer
 }
 
-// limit refuses a request, before its body is read, if its user has too many open. It runs after
-// authorize, so every path has these limits.
+// limit refuses a request, before reading the body, if the user has too many open requests. limit runs after authorize,
+// so every path has these limits.
 func (s *server) limit(c *gin.Context) {
 	who := callerOf(c)
 	if !isLimited(who) {
@@ -80,7 +80,7 @@ func (s *server) limit(c *gin.Context) {
 		}
 		defer release()
 	}
-	if c.Request.Method == http.MethodGet && c.Request.TLS != nil { // without TLS it's from package cloudfoundry, which has its own turns
+	if c.Request.Method == http.MethodGet && c.Request.TLS != nil { // package cloudfoundry calls without TLS, and has its own turns
 		turn := &readTurn{slots: &s.limits.reads, user: who.Name}
 		if turn.take(c.Request.Context()) != nil {
 			c.Abort() // the client has gone
@@ -93,9 +93,9 @@ func (s *server) limit(c *gin.Context) {
 	c.Next()
 }
 
-// A readTurn lets a GET request hold a response in memory, which can have many megabytes and stays until the
-// client has read it. Requests that stay open end their turn, and take another one for each large value that they send.
-// Only the handler's goroutine may use it. The nil readTurn never waits.
+// A readTurn lets a GET request hold a response in memory, where many megabytes can remain until the client has
+// finished reading. Requests that stay open end their turn, and take a new turn for each large value sent. Only the
+// handler's goroutine may use a readTurn. The nil readTurn never waits.
 type readTurn struct {
 	slots   *ratelimit.Slots[string]
 	user    string
@@ -125,7 +125,7 @@ func (t *readTurn) end() {
 	}
 }
 
-// waitForSlot takes one of a user's slots as soon as one is free. It only fails if ctx ends.
+// waitForSlot acquires a slot for a user, waiting if necessary, and only fails if ctx ends.
 func waitForSlot(ctx context.Context, slots *ratelimit.Slots[string], who app.Principal) (release func(), err error) {
 	if !isLimited(who) {
 		return func() {}, nil
@@ -143,7 +143,7 @@ func inTurn[T any](c *gin.Context, slots *ratelimit.Slots[string], run func(cont
 	return run(c.Request.Context())
 }
 
-// claimConn counts the connection of a request for its caller instead of its address.
+// claimConn charges the connection of a request to the caller instead of the remote address.
 func claimConn(r *http.Request, who app.Principal) {
 	switch conn := ratelimit.ConnFromContext(r.Context()); {
 	case isLimited(who):

@@ -16,8 +16,8 @@ import (
 type LogDrains interface {
 	LogDrains() []app.LogDrainStatus // sorted by name, without secrets
 
-	// PutLogDrain adds or replaces a log drain, and reports whether that changes anything. With dryRun, it
-	// does no more than that. d is valid, except for its certificates.
+	// PutLogDrain adds or replaces a log drain, and reports whether anything changed. With dryRun, the change is
+	// reported but not made. d is already validated, except for the certificates.
 	PutLogDrain(ctx context.Context, d app.LogDrain, dryRun bool) (changed bool, err error)
 
 	// RemoveLogDrain returns ErrNotFound if there is no such drain.
@@ -45,8 +45,8 @@ func (s *server) removeLogDrain(c *gin.Context) error {
 	return s.cfg.LogDrains.RemoveLogDrain(c.Request.Context(), c.Param("name"))
 }
 
-// checkLogDrain returns an error unless the caller may change the log drain of the request. Only admins can change
-// one that is for all projects, or becomes so.
+// checkLogDrain returns an error unless the caller may change the log drain of the request. Only admins can change a
+// drain that covers, or would cover, all projects.
 func (s *server) checkLogDrain(c *gin.Context, all bool) error {
 	if callerOf(c).IsAdmin() {
 		return nil

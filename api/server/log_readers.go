@@ -4,7 +4,8 @@ import (
 	"lattice/app"
 )
 
-// readableLogs narrows a choice of logs to those that who may read. It returns an ErrForbidden if one that is named isn't among them.
+// readableLogs narrows a selection to the logs that who may read. The error is an ErrForbidden if an explicitly named
+// log isn't readable.
 func (s *server) readableLogs(who app.Principal, named []string, chosen func(string) bool) (func(string) bool, error) {
 	if who.ReadsSecrets() {
 		return chosen, nil
@@ -20,7 +21,8 @@ func (s *server) readableLogs(who app.Principal, named []string, chosen func(str
 	return func(name string) bool { return chosen(name) && reads(name) }, nil
 }
 
-// ordinaryLogs returns which of names are apps, or tasks other than builds. Without names, it returns all of those.
+// ordinaryLogs returns which of names are apps, or tasks other than builds. If names is empty, all such apps and tasks
+// are returned.
 func (s *server) ordinaryLogs(names []string) map[string]bool {
 	ordinary := map[string]bool{}
 	for _, name := range names {

@@ -120,16 +120,16 @@ func (s *server) sessionOf(r *http.Request) (*loginSession, bool) {
 	}
 	now, known := s.cfg.Users.UserByName(sess.caller.Name)
 	if !known || !now.CredentialsSince.Equal(sess.caller.CredentialsSince) {
-		_ = s.loginSessions.delete(token) // if its row stays, it is refused again
+		_ = s.loginSessions.delete(token) // if the row stays, the token is refused again
 		return nil, false
 	}
 	return sess, true
 }
 
-// sessionToken returns the session token that a request has, or "".
+// sessionToken returns the session token of a request, or "".
 //
-// A session must never be in a cookie: browsers send those to every port of a host, and so to apps. The cookies of
-// version 0.2.0 lack the prefix, which is why they are worthless although their rows may still be stored.
+// A session must never be in a cookie: browsers send cookies to every port of a host, and so to apps. The cookies of
+// version 0.2.0 lack the prefix, and are therefore worthless although their rows may still be stored.
 func sessionToken(r *http.Request) string {
 	offered := []string{bearerToken(r.Header.Get("Authorization"))}
 	if offered[0] == "" {
@@ -156,8 +156,9 @@ func checkSameSite(r *http.Request) error {
 	return nil
 }
 
-// sandbox keeps browsers from running a response in the dashboard's origin, where it could read the session's token.
-// Users choose some of what is served there, such as the manifests of images. The dashboard sets its own policy.
+// sandbox keeps browsers from running a response in the dashboard's origin, where a script could read the session's
+// token. Users choose some of the content served there, such as the manifests of images. The dashboard sets a separate
+// policy.
 func sandbox(h http.Header) {
 	h.Set("Content-Security-Policy", "sandbox; default-src 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")

@@ -24,7 +24,7 @@ const (
 	maxLoginLinks      = 20  // for each user
 )
 
-// KindLogins is the kind of the rows in Config.Logins. Deleting them logs everybody out at the next start.
+// KindLogins is the kind of the rows in Config.Logins. Deleting these rows logs everybody out at the next start.
 const KindLogins = "logins"
 
 // loginSessions holds the sessions of logged-in browsers and of cf, which are also in a store, and unused login links,
@@ -33,7 +33,7 @@ type loginSessions struct {
 	now func() time.Time
 	log *slog.Logger
 
-	writeMu sync.Mutex // held while a row is written, so that none comes back after its deletion; locked before mu
+	writeMu sync.Mutex // held while a row is written, so that a deleted row can't come back; locked before mu
 	stored  *table.Table[storedLogin]
 
 	mu    sync.Mutex               // guards open, links, and the times of use in the sessions
@@ -41,7 +41,8 @@ type loginSessions struct {
 	links map[string]loginLink     // by hashOf
 }
 
-// Logins are the sessions that were open when the previous server stopped. They are for one server only.
+// Logins are the sessions that were open when the previous server stopped. A Logins value must not be shared between
+// servers.
 type Logins struct{ stored *table.Table[storedLogin] }
 
 // OpenLogins reads the sessions in a store.
@@ -185,8 +186,8 @@ func (ss *loginSessions) release() {
 	}
 }
 
-// evict ends expired sessions and, if the user is at the limit, the one of theirs that has been idle for longest. It
-// returns the keys of rows that no session has, up to maxLoginSessions.
+// evict ends expired sessions and, if the user is at the limit, the user's longest-idle session. The result is the keys
+// of up to maxLoginSessions rows that have no session.
 func (ss *loginSessions) evict(user string, now time.Time) (unused []string) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()

@@ -19,13 +19,13 @@ import (
 // Logs stores the log lines of every app. All methods can be called
 // concurrently.
 type Logs interface {
-	// AppendFrom stores the lines of a cell, except those it already has. It may modify the slice, but doesn't keep it.
+	// AppendFrom stores the lines from a cell, skipping duplicates. The slice may be modified, but is not retained.
 	AppendFrom(cell string, lines []app.LogLine) error
 
 	// CursorsOf returns the last Seq stored for each known GUID of a cell.
 	CursorsOf(cell string, guids []string) map[string]uint64
 
-	Has(app string) bool // whether there are lines of it
+	Has(app string) bool // reports whether the app has any stored lines
 	Last() uint64        // the position after all lines
 
 	// Search calls fn with the latest n matching lines up to q.Position,
@@ -61,7 +61,7 @@ func (s *server) showDebugLogs(c *gin.Context) {
 	s.streamLogs(c, nil, func(name string) bool { return name == app.DebugLogApp })
 }
 
-// streamLogs streams the lines of apps. Those that the caller has named must exist.
+// streamLogs streams the lines of apps. Explicitly named apps must exist.
 func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bool) {
 	opt, err := logOptions(c)
 	for i := 0; err == nil && i < len(named); i++ {

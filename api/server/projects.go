@@ -15,14 +15,15 @@ import (
 
 // Projects manages the settings of projects. All methods can be called concurrently.
 type Projects interface {
-	Projects() []app.Project         // those with apps or settings, sorted by name and with their usage
+	Projects() []app.Project         // the projects with apps or settings, sorted by name and with their usage
 	Project(name string) app.Project // with the defaults if there are no settings
 
-	// ChangeProject stores what change returns for the settings of a project. It returns
-	// ErrInvalid if they are invalid.
+	// ChangeProject applies change to the settings of a project and stores the result. The error is ErrInvalid if the
+	// new settings are invalid.
 	ChangeProject(ctx context.Context, name string, change func(app.Project) app.Project) (app.Project, error)
 
-	// ForgetHostPath deletes the record that a project has data in a path of a cell. It returns ErrNotFound if there is none.
+	// ForgetHostPath deletes the record that a project has data in a path on a cell, or returns ErrNotFound if there is
+	// no such record.
 	ForgetHostPath(ctx context.Context, project, path, cell string) error
 }
 
@@ -85,7 +86,7 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 				who.Name, image, app.ClusterImagePrefix, project)
 		}
 	}
-	for _, other := range after.PlacementRules.Avoid { // it would tell where that runs
+	for _, other := range after.PlacementRules.Avoid { // the placement would reveal where the other app runs
 		if !slices.Contains(before.PlacementRules.Avoid, other) && !who.Sees(other) {
 			return who.NotFound(other)
 		}
@@ -102,7 +103,7 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 				who.Name, c.Project(), after.Name)
 		}
 	}
-	if after.NetworkOf != "" { // it reaches what only listens on localhost there
+	if after.NetworkOf != "" { // the app can reach the other app's ports on localhost
 		name, _ := app.SplitName(after.NetworkOf)
 		if err := s.checkEntry(c, app.JoinName(name, project)); err != nil {
 			return err
@@ -112,7 +113,7 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	return cmp.Or(err, p.CheckPermissions(before, after))
 }
 
-// imagesOf returns the images of an app and its hooks, which run with the rights of the user who starts it next.
+// imagesOf returns the images of an app and its hooks. Hooks run with the rights of the next user to start the app.
 func imagesOf(a app.App) []string {
 	images := []string{a.Image}
 	for _, h := range a.PreStart {
@@ -121,7 +122,8 @@ func imagesOf(a app.App) []string {
 	return images
 }
 
-// checkEntry returns an error if an app exists, and the caller may not change what runs in it. See app.Project.CheckEntry.
+// checkEntry returns an error if an app exists, and the caller may not change the code that the app runs. See
+// app.Project.CheckEntry.
 func (s *server) checkEntry(c *gin.Context, name string) error {
 	st, err := s.cfg.Apps.Status(name)
 	if err != nil || callerOf(c).IsAdmin() {
@@ -143,7 +145,7 @@ func (s *server) checkSecretUsers(c *gin.Context, name string, content []byte) e
 	return err
 }
 
-// checkNewTask is checkChange for a new task or the one of a new schedule.
+// checkNewTask is checkChange for a new task, or for the task of a new schedule.
 func (s *server) checkNewTask(c *gin.Context, name string, t app.Task) error {
 	t.App.Name = name
 	if err := s.checkChange(c, app.App{}, t.App); err != nil || callerOf(c).IsAdmin() || t.CallbackURL == "" {
@@ -153,8 +155,8 @@ func (s *server) checkNewTask(c *gin.Context, name string, t app.Task) error {
 	return s.cfg.Projects.Project(project).Check(app.PermissionHostNetwork, "a callback, which the brain sends from its own network")
 }
 
-// checkRollback returns an error unless the caller may return an app to a revision; 0 is the one
-// before the current, or the one before its rollout.
+// checkRollback returns an error unless the caller may return an app to a revision; 0 means the previous revision, or
+// the revision that the rollout started from.
 func (s *server) checkRollback(c *gin.Context, name string, revision uint64) error {
 	if callerOf(c).IsAdmin() {
 		return nil

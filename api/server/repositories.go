@@ -10,17 +10,18 @@ import (
 	"lattice/app"
 )
 
-// Repositories manages the Git repositories that projects are deployed from. All methods can be called concurrently, and
-// those that take a project return ErrNotFound if it has none.
+// Repositories manages the Git repositories that projects are deployed from. All methods can be called concurrently.
+// Methods that take a project return ErrNotFound if the project has no repository.
 type Repositories interface {
 	Repositories() []app.RepositoryStatus // sorted by project
 	Repository(project string) (app.RepositoryStatus, error)
 
-	// Put adds or replaces a repository for a user, and Plan says what that would deploy. r has its defaults and is valid.
+	// Put adds or replaces a repository for a user, and Plan previews the resulting deploy. r is valid, with defaults
+	// applied.
 	Put(ctx context.Context, user string, r app.Repository) (app.RepositoryStatus, error)
 	Plan(ctx context.Context, user string, r app.Repository) (app.DeployPlan, error)
 
-	// Sync reads the branch now. With again, its newest commit is deployed even if it has been tried.
+	// Sync reads the branch now. With again, the newest commit is deployed even if already tried.
 	Sync(ctx context.Context, project string, again bool) (app.RepositoryStatus, error)
 	Remove(project string) error
 
@@ -54,7 +55,7 @@ func (s *server) planRepository(c *gin.Context, r app.Repository) (app.DeployPla
 	})
 }
 
-// prepareRepository gives r the project of the path and its defaults, and validates it.
+// prepareRepository sets r's project from the path, applies the defaults, and validates r.
 func prepareRepository(c *gin.Context, r *app.Repository) error {
 	r.Project = c.Param("project")
 	*r = r.WithDefaults()

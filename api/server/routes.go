@@ -10,7 +10,7 @@ import (
 	"lattice/internal/changes"
 )
 
-// routes gives each endpoint of package api its handler. Their order is that of openapi.yaml.
+// routes pairs each endpoint of package api with a handler, in the order used in openapi.yaml.
 func (s *server) routes() []route {
 	return []route{
 		outOnly(api.Ping, s.ping),

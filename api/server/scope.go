@@ -65,7 +65,7 @@ func (s *server) checkSubjects(c *gin.Context, named api.Subjects) error {
 	return cmp.Or(err, s.checkVolumes(who, named.Volumes...), checkNames(who, named.Names...))
 }
 
-// visible returns what the caller may see of an endpoint's response.
+// visible returns the part of an endpoint's response that the caller may see.
 func visible[In, Out any](c *gin.Context, e api.Endpoint[In, Out], out Out) Out {
 	who := callerOf(c)
 	if e.Filter == nil || who.HasAllProjects() {
@@ -128,8 +128,8 @@ func (s *server) checkVolumes(who app.Principal, ids ...string) error {
 	return nil
 }
 
-// seenVolumes returns whether who sees each volume, by its ID. A spare volume has whatever name and ID its cell reports, so it
-// gives no access to another volume with that ID.
+// seenVolumes reports, by ID, whether who can see each volume. A spare volume has whatever name and ID the cell
+// reports, and so gives no access to another volume with that ID.
 func seenVolumes(who app.Principal, all []app.VolumeStatus) map[string]bool {
 	seen := map[string]bool{}
 	for _, v := range all {
@@ -144,7 +144,7 @@ func seenVolumes(who app.Principal, all []app.VolumeStatus) map[string]bool {
 	return seen
 }
 
-// checkVolumeGroup returns an ErrForbidden if a volume is used together with one that who doesn't see.
+// checkVolumeGroup returns an ErrForbidden if a volume is used together with a volume that who can't see.
 func (s *server) checkVolumeGroup(who app.Principal, id string) error {
 	all := s.cfg.Volumes.List()
 	i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.ID == id && v.Group != "" })

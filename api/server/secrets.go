@@ -10,16 +10,16 @@ import (
 	"lattice/app"
 )
 
-// Secrets manages secrets. All methods can be called concurrently. Services are
-// among them, see app.ServiceSecret.
+// Secrets manages secrets, including the secrets that store services; see app.ServiceSecret. All methods can be called
+// concurrently.
 type Secrets interface {
 	Secrets() []app.Secret // sorted by name
 
-	// SetSecret creates or changes a secret, and replaces the containers that use it. With dryRun,
-	// it only returns what it would do. name is valid.
+	// SetSecret creates or changes a secret, and replaces the containers that use the secret. With dryRun, the change
+	// is returned but not made. name is already validated.
 	SetSecret(ctx context.Context, name string, content []byte, dryRun bool) (api.SecretChange, error)
 
-	// RemoveSecret returns ErrNotFound if there is no such secret, and ErrConflict if it is in use.
+	// RemoveSecret returns ErrNotFound if there is no such secret, and ErrConflict if the secret is in use.
 	RemoveSecret(ctx context.Context, name string) error
 
 	// SecretContent returns ErrNotFound unless the cell runs something that uses this version.

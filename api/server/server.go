@@ -1,11 +1,10 @@
-// Package server implements the brain's HTTP API. It authenticates callers,
-// decodes and validates requests, and calls the interfaces in Config, which the
-// brain implements.
+// Package server implements the brain's HTTP API. The server authenticates callers, decodes and validates requests, and
+// calls the interfaces in Config, which the brain implements.
 //
-// Start reading with endpoint.go, which does for each request what its endpoint in package api declares.
-// routes.go gives the endpoints their handlers, which are in one file per resource, such as apps.go, next to
-// the interface they call. stream.go has everything about streamed responses.
-// api/openapi.yaml documents the API, and the tests of package api run this server with a real client.
+// Start reading with endpoint.go, which processes each request according to the endpoint's declaration in package api.
+// routes.go gives the endpoints their handlers. Each resource has a file, such as apps.go, with the handlers and the
+// interface that the handlers call. stream.go has everything about streamed responses. api/openapi.yaml documents the
+// API, and the tests of package api run this server with a real client.
 package server
 
 import (
@@ -32,7 +31,7 @@ type Config struct {
 	Cells      Cells
 	Logs       Logs
 	Enrollment Enrollment
-	Brains     Brains // optional; nil: none are listed
+	Brains     Brains // optional; nil: no brains are listed
 	Auth       Auth
 	Users      Users  // optional; nil: only the admin token gives access
 	Logins     Logins // optional; zero: sessions end with the server
@@ -72,8 +71,7 @@ type Config struct {
 	VolumeFailovers VolumeFailovers
 	Backups         Backups
 
-	// Registry serves /v2/, the brain's image registry. It authenticates
-	// callers itself. Optional.
+	// Registry, if set, serves the brain's image registry at /v2/. The handler authenticates callers itself.
 	Registry http.Handler
 
 	// Done ends all streams, which otherwise last until their clients
@@ -83,7 +81,7 @@ type Config struct {
 
 	// MetricsHistory is optional.
 	MetricsHistory MetricsHistory
-	// WriteMetrics writes what a user with these rights may see, in the Prometheus text format. It is optional.
+	// WriteMetrics, if set, writes the metrics that the given principal may see, in the Prometheus text format.
 	WriteMetrics func(io.Writer, app.Principal)
 
 	// Web serves everything outside /api, without authentication; nil: 404.
@@ -93,9 +91,8 @@ type Config struct {
 	Heartbeat time.Duration
 }
 
-// New returns the HTTP handler of the API. Its http.Server must set
-// ReadHeaderTimeout but neither ReadTimeout nor WriteTimeout, because the
-// handler limits bodies and streams itself.
+// New returns the HTTP handler of the API. The http.Server must set ReadHeaderTimeout but neither ReadTimeout nor
+// WriteTimeout, because the handler limits bodies and streams itself.
 func New(cfg Config) http.Handler {
 	if cfg.Heartbeat == 0 {
 		cfg.Heartbeat = 15 * time.Second

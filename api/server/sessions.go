@@ -19,14 +19,13 @@ import (
 // ExecSessions opens sessions in containers, for exec, ssh, file copy and
 // port forwarding. All methods can be called concurrently.
 type ExecSessions interface {
-	// FindInstance returns the container of an instance, or of any running
-	// instance for app.NoIndex; FindTask returns a task's container. They return
-	// ErrConflict if it isn't running.
+	// FindInstance returns the container of an instance, or of any running instance for app.NoIndex; FindTask returns a
+	// task's container. Both return ErrConflict if the container isn't running.
 	FindInstance(app string, index int) (app.Instance, error)
 	FindTask(name string) (app.Instance, error)
 
-	// Open opens a session and returns the connection to its cell. The
-	// session ends when parent does, and Receive then returns its cause.
+	// Open opens a session and returns the connection to the cell. The session ends when parent does, and Receive then
+	// returns the cause of parent.
 	Open(ctx, parent context.Context, o sessions.Spec) (sessions.Conn, error)
 
 	// Pending returns the sessions that wait for the cell to connect.
@@ -166,8 +165,8 @@ func proxySession(client, cell sessions.Conn) {
 	up.Wait()
 }
 
-// pendingSessionsInterval is the least average time between updates of a
-// cell's pending sessions. It is short because users wait for it.
+// pendingSessionsInterval is the minimum average time between updates of a cell's pending sessions. The interval is
+// short because users wait for the update.
 const pendingSessionsInterval = 2 * time.Millisecond
 
 func (s *server) watchPendingSessions(c *gin.Context) {
@@ -202,8 +201,7 @@ func (s *server) connectSession(c *gin.Context) {
 // called concurrently.
 type SSHKeys interface {
 	SSHKeys() []api.SSHKey
-	// AddSSHKey adds a key in OpenSSH format. It returns ErrExists if the
-	// name or the key exists.
+	// AddSSHKey adds a key in OpenSSH format, or returns ErrExists if the name or the key exists.
 	AddSSHKey(api.SSHKeyRequest) (api.SSHKey, error)
 	RemoveSSHKey(name, user string) error
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// snapshotTimeout is the maximum duration of a snapshot download. Until it
-// ends, the store can't free the disk space of data it replaces.
+// snapshotTimeout is the maximum duration of a snapshot download. During a download, the store can't free the disk
+// space of replaced data.
 const snapshotTimeout = 5 * time.Minute
 
 // Store is the store of the desired state.

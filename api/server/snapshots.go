@@ -10,8 +10,9 @@ import (
 	"lattice/app"
 )
 
-// Snapshots manages the snapshots of volumes, which are named by their IDs. Each method changes all volumes or none. may reports
-// whether the caller may change the volumes of an owner: some that weren't asked for are used together with those that were.
+// Snapshots manages the snapshots of volumes, which are identified by ID. Each method changes all the volumes or
+// changes nothing. may reports whether the caller may change the volumes of an owner; this matters because operations
+// extend to volumes that are used together with the requested volumes.
 type Snapshots interface {
 	TakeSnapshots(ctx context.Context, ids []string, may func(owner string) bool) (app.SnapshotSet, error)
 	RollBackVolumes(ctx context.Context, ids []string, snapshot string, may func(owner string) bool) (app.SnapshotSet, error)
@@ -29,7 +30,7 @@ func (s *server) takeSnapshot(c *gin.Context, r api.SnapshotRequest) (job[app.Sn
 	}, nil
 }
 
-// volumeSet returns the IDs of the volume of the path and of those in the request.
+// volumeSet returns the IDs of the volumes in the path and in the request's body.
 func volumeSet(c *gin.Context, r api.SnapshotRequest) []string {
 	return slices.Compact(slices.Sorted(slices.Values(append(r.With, c.Param("id")))))
 }

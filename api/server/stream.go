@@ -113,8 +113,8 @@ func (s *server) serveStream(connected context.Context, out *stream, run streamF
 	}
 }
 
-// unwrap returns the underlying writer, because the Flush of gin's writer
-// doesn't return errors, and its Hijack panics if it isn't supported.
+// unwrap returns the underlying writer, because gin's Flush doesn't return errors, and gin's Hijack panics where
+// hijacking isn't supported.
 func unwrap(w gin.ResponseWriter) http.ResponseWriter {
 	if u, ok := w.(interface{ Unwrap() http.ResponseWriter }); ok {
 		return u.Unwrap()

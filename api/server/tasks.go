@@ -28,8 +28,8 @@ type Tasks interface {
 	CancelTask(ctx context.Context, name string) (app.Task, error)
 	DeleteTask(ctx context.Context, name string) error
 
-	// CreateSchedule returns ErrExists if the name is taken, and ErrInvalid
-	// if its cron expression is malformed or never matches.
+	// CreateSchedule returns ErrExists if the name is taken, and ErrInvalid if the cron expression is malformed or
+	// never matches.
 	CreateSchedule(ctx context.Context, s app.Schedule) (app.Schedule, error)
 	Schedule(name string) (app.Schedule, error)
 	Schedules() []app.Schedule // sorted by name

@@ -9,9 +9,9 @@ import (
 	"lattice/app"
 )
 
-// Confirmed passes a request on to next once confirm has shown that this brain still led after the request arrived.
-// So a leader that was cut off, and doesn't know it yet, neither answers from outdated memory nor gives orders. If
-// confirm fails, refuse responds instead. What cells only report needs no confirmation.
+// Confirmed passes a request on to next once confirm has shown that this brain still led after the request arrived. So
+// a leader that was unknowingly cut off neither answers from outdated memory nor gives orders. If confirm fails, refuse
+// responds instead. Reports from cells need no confirmation.
 func Confirmed(term app.Term, confirm func(context.Context) error, refuse http.HandlerFunc, next http.Handler) http.Handler {
 	encoded, _ := json.Marshal(term) // our own types can always be encoded
 	header := []string{string(encoded)}

@@ -9,8 +9,7 @@ import (
 	"lattice/app"
 )
 
-// Users manages user accounts. The admin token isn't one of them. All
-// methods can be called concurrently.
+// Users manages user accounts, which don't include the admin token. All methods can be called concurrently.
 type Users interface {
 	Users() []api.UserStatus // sorted by name
 
@@ -23,8 +22,7 @@ type Users interface {
 	RemoveUser(ctx context.Context, name string) error
 	DryRunRemoveUser(name string) (api.RemovedUser, error)
 
-	// Login returns ErrUnauthorized if name or password is wrong. It must
-	// take the same time for unknown names.
+	// Login returns ErrUnauthorized if name or password is wrong. The check must take the same time for unknown names.
 	Login(name, password string) (app.Principal, error)
 
 	// UserByToken returns ErrUnauthorized if no user has the token.
@@ -57,8 +55,8 @@ func (s *server) dryRunRemoveUser(c *gin.Context) (api.RemovedUser, error) {
 	return s.cfg.Users.DryRunRemoveUser(c.Param("name"))
 }
 
-// endAccessIfChanged returns a function that ends a user's requests and streams if the account has changed since.
-// It compares the accounts, because a change can fail after it has stored one.
+// endAccessIfChanged returns a function that ends a user's requests and streams if the account has changed in the
+// meantime. The accounts are compared because a change can fail after the new account was stored.
 func (s *server) endAccessIfChanged(name string) func() {
 	before, existed := s.cfg.Users.UserByName(name)
 	return func() {

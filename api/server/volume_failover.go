@@ -10,10 +10,10 @@ import (
 
 // VolumeFailovers makes the copies of volumes take over from a lost cell. The errors are app.ErrConflict if that can't be done now.
 type VolumeFailovers interface {
-	// PlanFailover returns what FailOver would do now. An empty cell is the one with the newest copy.
+	// PlanFailover returns the result that FailOver would have now. An empty cell selects the newest copy.
 	PlanFailover(id, cell string) (app.VolumeFailover, error)
 
-	// FailOver waits until the lost cell's leases have ended. If it fails, or ctx ends, nothing has changed.
+	// FailOver waits until the lost cell's leases have ended. If the call fails, or ctx ends, nothing has changed.
 	FailOver(ctx context.Context, id string, r app.VolumeFailoverRequest) (app.VolumeFailover, error)
 }
 

@@ -9,8 +9,8 @@ import (
 	"lattice/app"
 )
 
-// VolumeTransfers moves volumes. That takes as long as the data need, calls progress
-// now and then, and leaves everything as it was if it fails or its context ends.
+// VolumeTransfers moves volumes. A move has no time limit, and calls progress periodically. A failed or canceled move
+// changes nothing.
 type VolumeTransfers interface {
 	MoveVolume(ctx context.Context, id, cell string, progress func(app.VolumeProgress)) error
 }

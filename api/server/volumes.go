@@ -14,13 +14,12 @@ type Volumes interface {
 	// List is sorted by app, name and index.
 	List() []app.VolumeStatus
 
-	// RemoveVolume schedules the deletion of a volume. It returns
-	// ErrConflict while an instance uses the volume.
+	// RemoveVolume schedules the deletion of a volume, or returns ErrConflict while an instance uses the volume.
 	RemoveVolume(ctx context.Context, id string) error
 
 	ClusterVolumeSettings() app.VolumeSettings
 
-	// ChangeVolumeSettings returns ErrConflict if it would delete snapshots, unless r allows that.
+	// ChangeVolumeSettings returns ErrConflict if snapshots would be deleted, unless r.DeleteSnapshots is set.
 	ChangeVolumeSettings(ctx context.Context, r app.VolumeSettingsChange) error
 }
 

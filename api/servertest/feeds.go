@@ -7,8 +7,8 @@ import (
 	"lattice/internal/changes"
 )
 
-// Feeds implements Subscribe of server.Apps. To all feeds, what changes is always the app web
-// and the cell c1. The zero value is ready to use.
+// Feeds implements the Subscribe method of server.Apps. Every change is reported to all feeds as a change to the app
+// web and the cell c1. The zero value is ready to use.
 type Feeds struct {
 	publisher changes.Publisher
 	mu        sync.Mutex

@@ -8,8 +8,7 @@ import (
 	"lattice/app"
 )
 
-// Tokens is a server.Auth with fixed tokens. A client certificate belongs to the cell named
-// by its common name.
+// Tokens is a server.Auth with fixed tokens. The common name of a client certificate identifies the cell.
 type Tokens map[string]app.Role
 
 // Role implements server.Auth.

@@ -1,5 +1,4 @@
-// Package wsconn carries the frames of a session over a WebSocket. Client and
-// server share it.
+// Package wsconn carries the frames of a session over a WebSocket, for both the client and the server.
 package wsconn
 
 import (
@@ -127,9 +126,9 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// linger waits until the peer has closed the connection, which it does when it has read the last frame, or has fallen silent.
-// Megabytes may still be on their way to a peer that reads slowly, and the closing handshake only waits for a few seconds.
-// If we were gone by then, its next heartbeat would be answered by a reset, which discards the rest.
+// linger waits until the peer has closed the connection after reading the last frame, or has fallen silent. Megabytes
+// may still be on their way to a peer that reads slowly, and the closing handshake only waits for a few seconds. If we
+// were gone by then, the peer's next heartbeat would be answered by a reset, which discards the rest.
 func (c *Conn) linger() {
 	c.receiveMu.Lock()
 	defer c.receiveMu.Unlock()
@@ -153,12 +152,12 @@ func (c *Conn) stopTimers() {
 	c.idleTimer.Stop()
 }
 
-// Accept upgrades a request to a WebSocket. If it fails, it has
-// sent an error response. Cross-origin requests are refused.
+// Accept upgrades a request to a WebSocket. On failure, an error response has already been sent. Cross-origin requests
+// are refused.
 func Accept(w http.ResponseWriter, r *http.Request, silence time.Duration) (*Conn, error) {
 	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{
 		CompressionMode: websocket.CompressionDisabled,
-		Subprotocols:    []string{"lattice"}, // browsers offer it beside their session's token, and need one to be chosen
+		Subprotocols:    []string{"lattice"}, // browsers offer this beside their token, and need a subprotocol to be chosen
 	})
 	if err != nil {
 		return nil, err

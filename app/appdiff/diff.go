@@ -26,10 +26,11 @@ func SecretChange(name string) app.Change {
 	return app.Change{secretLabel(name), app.HiddenValue, anotherValue, NewContainers}
 }
 
-// Diff returns the settings in which two apps differ, in the order of Fields. It compares values, not their texts, so it
-// is empty exactly if the apps are equal outside of AppStatus. Nil and empty lists and maps are equal.
+// Diff returns the settings in which two apps differ, in the order of Fields. Diff compares values rather than their
+// texts, so the result is empty if and only if the apps are equal apart from AppStatus. Nil and empty lists and maps
+// are equal.
 //
-// To find out what an update would change, pass both apps WithDefaults, and the new one through Inherit.
+// To preview an update, call WithDefaults on both apps, and Inherit on the new app.
 func Diff(from, to app.App) []app.Change {
 	from.Volumes, to.Volumes = app.WithoutCopyOf(from.Volumes), app.WithoutCopyOf(to.Volumes)
 
@@ -47,13 +48,14 @@ func Diff(from, to app.App) []app.Change {
 	return all
 }
 
-// A ComparedRevision is a revision with its changes from the one before it.
+// A ComparedRevision is a revision together with the changes since the previous revision.
 type ComparedRevision struct {
 	app.Revision
 	Changes []app.Change `json:"changes"` // never nil; empty for the oldest
 }
 
-// CompareRevisions compares each of an app's revisions, newest first, with the one before it. The result isn't nil.
+// CompareRevisions compares each of an app's revisions, given newest first, with the previous revision. The result is
+// never nil.
 func CompareRevisions(revisions []app.Revision) []ComparedRevision {
 	all := make([]ComparedRevision, len(revisions))
 	for i, r := range revisions {
@@ -65,7 +67,7 @@ func CompareRevisions(revisions []app.Revision) []ComparedRevision {
 	return all
 }
 
-// Value returns the field in a. It can be set.
+// Value returns the settable value of the field in a.
 func (f Field) Value(a *app.App) reflect.Value {
 	v := reflect.ValueOf(a).Elem()
 	for name := range strings.SplitSeq(f.Name, ".") {
@@ -96,14 +98,14 @@ func equalValues(a, b any) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-// A part is a piece of a field that has its own label in a diff, such as one variable.
+// A part is a piece of a field, such as a variable, that has a separate label in a diff.
 type part struct {
 	label string
-	value any // what is compared
+	value any // the value to compare
 	text  string
 }
 
-// diffParts returns the parts of f that differ. With onlyCommon, it leaves out those that one of the apps lacks.
+// diffParts returns the parts of f that differ. With onlyCommon, only parts that both apps have are compared.
 func (f Field) diffParts(from, to app.App, onlyCommon bool) (all []app.Change) {
 	if f.parts == nil {
 		return nil

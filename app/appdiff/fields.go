@@ -12,37 +12,37 @@ type Field struct {
 	Name string // of the field of App, such as MemoryMB or PlacementRules.Zones
 	Unit Unit
 
-	Label string // in diffs and lists of settings; empty: the row of the enclosing field shows it
+	Label string // shown in diffs and lists of settings; empty if the enclosing field's row shows the value
 	Zero  string // how the zero value is shown; empty: "none", "0" or "false"
 
-	Flag  string // of create and update, without dashes; empty: there is none, or it's written by hand
+	Flag  string // the flag of create and update, without dashes; empty if no flag is generated
 	Short string // the flag's one-letter form
-	Help  string // the flag's help; a word in backquotes names its value
+	Help  string // the flag's help; a word in backquotes names the value
 
-	always  bool                      // Settings shows it even if it has the default value
+	always  bool                      // Settings shows the field even at the default value
 	also    []string                  // further fields of App that the row stands for
 	text    func(app.App) string      // nil: formatted by its type and Unit
-	parts   func(app.App) []part      // splits it into values with their own labels; nil: it is one value
+	parts   func(app.App) []part      // splits the field into separately labeled values; nil for a single value
 	live    func(app.Status) []string // replaces the text in Settings; without lines, it's left out
 	note    string                    // follows "yes" in Settings
-	unshown string                    // what has changed if the value has, but its text hasn't; empty: "details"
+	unshown string                    // names a change that doesn't show in the text; empty: "details"
 	derived bool                      // the brain adds and removes parts because of other fields
 }
 
-// A Unit says how the value of a field is typed and shown, where its type doesn't.
+// A Unit specifies how a field's value is entered and displayed, where the Go type isn't enough.
 type Unit int
 
 // Units of fields.
 const (
 	MiB        Unit = iota + 1 // an int, also written as 512M or 1G
 	Millicores                 // an int, written as cores
-	CommaList                  // a []string, of which a flag takes several with commas between them
+	CommaList                  // a []string, written as a comma-separated list
 	Labels                     // a map, in which a key without a value stands for AnyLabelValue
 	Hosts                      // a map, written as NAME:IP or NAME=IP
 )
 
-// Fields returns the table of an app's settings, in the order in which they are shown. It covers every field of App
-// outside of AppStatus; a test sees to that.
+// Fields returns the table of an app's settings, in display order. A test ensures that the table covers every field of
+// App outside AppStatus.
 func Fields() []Field {
 	const many = "; may be repeated"
 	return []Field{
@@ -182,7 +182,7 @@ func Fields() []Field {
 		{Name: "DataPeers", Label: "Data peers", live: hidden},
 		{Name: "Origin", Label: "Compose service", text: func(a app.App) string { return a.Origin.String() }, unshown: "labels or depends_on"},
 		{Name: "Compose", Label: "Like Docker", note: "its containers behave as with Docker Compose"},
-		{Name: "Env", Label: "Env", parts: envParts, live: hidden}, // callers list it themselves, because they may reveal the values
+		{Name: "Env", Label: "Env", parts: envParts, live: hidden}, // listed by the callers, which may reveal the values
 		{Name: "SecretVersions", Label: "Secret versions", parts: secretParts, live: hidden, derived: true},
 	}
 }

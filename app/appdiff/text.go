@@ -14,14 +14,14 @@ import (
 	"lattice/app/redact"
 )
 
-// A Setting is a field of an app as people read it.
+// A Setting is a field of an app in human-readable form.
 type Setting struct {
 	Label string   `json:"label"` // such as Memory
-	Lines []string `json:"lines"` // at least one
+	Lines []string `json:"lines"` // the value as text; never empty
 }
 
-// Settings returns the app's main settings, and all others that don't have their default value, in the order of Fields.
-// They contain no secrets. The environment isn't among them.
+// Settings returns the app's main settings and all settings with non-default values, in the order of Fields. Secrets
+// and the environment are omitted.
 func Settings(s app.Status) (all []Setting) {
 	add := func(label string, lines []string) {
 		if len(lines) > 0 {
@@ -175,7 +175,7 @@ func liveVolumes(s app.Status) []string {
 	return slices.Compact(lines)
 }
 
-// liveRoutes lists the URLs, each with its port if that isn't the primary one.
+// liveRoutes lists the URLs, adding the port for routes that don't use the primary port.
 func liveRoutes(s app.Status) []string {
 	if len(s.URLs) == 0 {
 		return []string{"none"}
@@ -214,7 +214,7 @@ func portAddressLines(s app.Status, protocol app.Transport) (lines []string) {
 	return lines
 }
 
-// livePorts lists the app's ports. If it uses its image's, a running instance knows them.
+// livePorts lists the app's ports. The ports declared by the image are taken from a running instance.
 func livePorts(s app.Status) []string {
 	ports := s.App.Ports
 	if i := slices.IndexFunc(s.Instances, func(in app.Instance) bool { return len(in.Ports) > 0 }); i >= 0 && len(ports) == 0 {
@@ -225,7 +225,7 @@ func livePorts(s app.Status) []string {
 	return []string{cmp.Or(strings.Join(items(reflect.ValueOf(ports)), ", "), "the image's")}
 }
 
-// liveReadiness describes what decides whether a healthy instance gets requests.
+// liveReadiness describes the check that decides whether a healthy instance gets requests.
 func liveReadiness(s app.Status) []string {
 	switch a, c := s.App, s.App.ReadinessCheck(); {
 	case a.Readiness == nil && c == nil:
@@ -252,7 +252,7 @@ func optionLines(routes []app.Route) []string {
 	return lines
 }
 
-// liveFollow says what an app follows, and what has come of it.
+// liveFollow describes the settings and the status of an app's automatic updates.
 func liveFollow(s app.Status) []string {
 	a, f, state := &s.App, s.App.Follows(), s.App.Following
 	if !f.IsOn() {
@@ -282,7 +282,7 @@ func liveFollow(s app.Status) []string {
 	return lines
 }
 
-// liveSleepAfter returns the app's setting, or else the one that its instances have from its project.
+// liveSleepAfter returns the app's setting, or else the setting that the instances inherit from the project.
 func liveSleepAfter(s app.Status) []string {
 	if s.App.SleepAfter != 0 {
 		return []string{s.App.SleepAfter.String()}

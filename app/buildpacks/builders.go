@@ -10,10 +10,10 @@ import (
 	"lattice/app"
 )
 
-// AutoBuilder, in place of a builder image, asks for the one that ChooseBuilder returns. Clients replace it.
+// AutoBuilder is a placeholder for a builder image, which clients replace with the result of ChooseBuilder.
 const AutoBuilder = "auto"
 
-// A Language is what one of a builder's buildpacks builds.
+// A Language is a kind of source code that a buildpack can build.
 type Language string
 
 // Languages.
@@ -31,7 +31,7 @@ const (
 // languageSigns tells one language from the others.
 type languageSigns struct {
 	Language
-	packs string // the part after the slash in IDs of buildpacks, or its first word; the one for the whole language comes first
+	packs string // buildpack names after the slash, or their first words; the language's main buildpack comes first
 	files string // patterns for paths in the source
 }
 
@@ -51,8 +51,8 @@ func languages() []languageSigns {
 	}
 }
 
-// DetectLanguages returns the languages of a source, the most likely one first. paths have slashes, and are relative to its
-// directory; only those with at most one slash matter.
+// DetectLanguages returns the languages of a source tree, most likely first. paths are slash-separated and relative to
+// the source directory; paths with more than one slash are ignored.
 func DetectLanguages(paths iter.Seq[string]) []Language {
 	all, found := languages(), map[Language]bool{}
 	for name := range paths {
@@ -81,7 +81,7 @@ const (
 	vendorHeroku = "heroku"
 )
 
-// parseBuildpack returns the vendor of a buildpack, and its language if it has one. portable is true if other vendors have a
+// parseBuildpack returns the vendor of a buildpack and the language, if any. portable is true if other vendors have a
 // buildpack of the same name for the same purpose.
 func parseBuildpack(id string) (vendor string, language Language, portable bool) {
 	plain, _, pinned := strings.Cut(id, "@")
@@ -103,8 +103,8 @@ type Builder struct {
 	Platforms []string
 }
 
-// Builders returns those that ChooseBuilder chooses from, the preferred one first. This is what their definitions said in
-// August 2026. Ubuntu 22.04 is first because Cloud Foundry's cflinuxfs4 is made from it, too.
+// Builders returns the candidates for ChooseBuilder, in order of preference. The list reflects the builders'
+// definitions as of August 2026. Ubuntu 22.04 comes first, as the base of Cloud Foundry's cflinuxfs4.
 func Builders() []Builder {
 	amd64, both := []string{"linux/amd64"}, []string{"linux/amd64", "linux/arm64"}
 	and := func(more ...Language) []Language {
@@ -119,7 +119,7 @@ func Builders() []Builder {
 	}
 }
 
-// FindBuilder returns the one of Builders with an image name.
+// FindBuilder returns the entry of Builders with the given image name.
 func FindBuilder(image string) (Builder, bool) {
 	for _, b := range Builders() {
 		if b.Image == image {
@@ -129,13 +129,14 @@ func FindBuilder(image string) (Builder, bool) {
 	return Builder{}, false
 }
 
-// RunsOn reports whether b exists for a platform. The empty one, of a cell that doesn't tell, is allowed.
+// RunsOn reports whether b is available for a platform. An empty platform, from a cell that reports no platform, is
+// accepted.
 func (b Builder) RunsOn(platform string) bool {
 	return platform == "" || slices.Contains(b.Platforms, platform)
 }
 
-// Translate returns the IDs that buildpacks have in b, or false if it lacks one of them. Of a buildpack of b's vendor that is
-// for no language, it assumes that b has it.
+// Translate returns b's IDs for the given buildpacks, or false if any buildpack is missing from b. A buildpack from b's
+// vendor that isn't specific to a language is assumed to be present.
 func (b Builder) Translate(buildpacks []string) (ids []string, ok bool) {
 	translated := false
 	for _, id := range buildpacks {
@@ -158,9 +159,9 @@ func (b Builder) Translate(buildpacks []string) (ids []string, ok bool) {
 	return ids, true
 }
 
-// ChooseBuilder returns the builder for a source, and the IDs that the named buildpacks have in it. Without any, it goes by
-// the detected languages. platforms are those on which it may be built, the preferred one first; none: any.
-// The error is an ErrInvalid that says what is missing.
+// ChooseBuilder returns the builder for a source, and that builder's IDs for the named buildpacks. If no buildpacks are
+// named, the detected languages decide. platforms lists the acceptable platforms in order of preference; an empty list
+// accepts any. The error is an ErrInvalid that names the unmet requirement.
 func ChooseBuilder(buildpacks []string, detected []Language, platforms []string) (Builder, []string, error) {
 	if len(buildpacks) > 0 && !slices.Contains(buildpacks, "*") {
 		detected = nil
@@ -189,8 +190,8 @@ func ChooseBuilder(buildpacks []string, detected []Language, platforms []string)
 	return Builder{}, nil, app.Invalid("none of the usual builders has %.500s for %s", what, where)
 }
 
-// BuildPlatforms returns the platforms of the cells that can build an image and then run it as a, in order, whatever image a
-// has now. It leaves out cells that don't tell.
+// BuildPlatforms returns the sorted platforms of the cells that can build and run a new image for a, regardless of a's
+// current image. Cells that report no platform are skipped.
 func BuildPlatforms(a app.App, cells []app.Cell) []string {
 	var all []string
 	a.ImagePlatforms = nil

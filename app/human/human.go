@@ -23,7 +23,7 @@ func Size(bytes int64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", n), ".0") + "KMGTP"[unit:unit+1]
 }
 
-// Age formats d in its two largest units, such as 3d4h or 12s.
+// Age formats d using the two largest units, such as 3d4h or 12s.
 func Age(d time.Duration) string {
 	d = max(0, d.Round(time.Second))
 	switch {
@@ -62,7 +62,7 @@ func Cores(milli int) string {
 	return strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64) + " cores"
 }
 
-// Command joins and quotes arguments as a shell needs them.
+// Command joins arguments, with quoting for a shell.
 func Command(args []string) string {
 	quoted := make([]string, len(args))
 	for i, a := range args {

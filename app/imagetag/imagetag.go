@@ -52,11 +52,12 @@ func IsPattern(text string) bool {
 	return ok && v.isPattern() && len(text) <= 128 && !strings.ContainsFunc(v.suffix, odd)
 }
 
-// Newest returns the tag with the highest version that matches a pattern, for an app that has the tag current. It's "" if none
-// matches, or if all that do are older than current.
+// Newest returns the tag with the highest version that matches a pattern, for an app that has the tag current. The
+// result is "" if no tag matches, or if all matching tags are older than current.
 //
-// Only tags with the pattern's suffix count, or else with the suffix of current: 1.x doesn't go from 1.2-alpine to 1.3, or to
-// 1.3-rc1. Among tags for the same release, such as 1.3 and 1.3.0, it prefers the one that is written like current.
+// Only tags with the pattern's suffix count, or else with the suffix of current: 1.x doesn't go from 1.2-alpine to 1.3,
+// or to 1.3-rc1. Among tags for the same release, such as 1.3 and 1.3.0, the tag that is written like current is
+// preferred.
 func Newest(pattern, current string, tags []string) (newest string) {
 	p, _ := parseTagVersion(pattern)
 	now, isVersion := parseTagVersion(current)
@@ -94,7 +95,7 @@ func (v tagVersion) compare(o tagVersion) int {
 	return slices.Compare(v.numbers[:n], o.numbers[:n])
 }
 
-// likeness ranks the tags of one release: first those with as many numbers as now, then the more exact ones, then by prefix.
+// likeness ranks tags of the same release: first by having as many numbers as now, then by precision, then by prefix.
 func (v tagVersion) likeness(now tagVersion) int {
 	rank := 2 * len(v.numbers)
 	if len(v.numbers) == len(now.numbers) {
@@ -106,7 +107,7 @@ func (v tagVersion) likeness(now tagVersion) int {
 	return rank
 }
 
-// Split splits an image without a digest into its repository and its tag, which is latest if it has none.
+// Split splits an image reference without a digest into a repository and a tag. The default tag is latest.
 func Split(image string) (repository, tag string) {
 	if i := strings.LastIndexByte(image, ':'); i > strings.LastIndexByte(image, '/') {
 		return image[:i], image[i+1:]

@@ -34,8 +34,8 @@ func Append(dst []byte, l app.LogLine) []byte {
 	return append(appendEscaped(appendAfterSeq(dst, &l), l.Text, false), '\n')
 }
 
-// A Encoder encodes lines as Append does, but faster if they differ
-// only in Seq and Text, as most do. The zero value is ready for use.
+// An Encoder encodes lines like Append, but is faster when consecutive lines differ only in Seq and Text, as most do.
+// The zero value is ready for use.
 type Encoder struct {
 	last                app.LogLine // without Text
 	beforeSeq, afterSeq []byte
@@ -57,7 +57,7 @@ func appendBeforeSeq(dst []byte, l *app.LogLine) []byte {
 	return appendField(append(dst, '\t'), l.GUID)
 }
 
-// appendAfterSeq appends what is between SEQ and TEXT.
+// appendAfterSeq appends the fields between SEQ and TEXT.
 func appendAfterSeq(dst []byte, l *app.LogLine) []byte {
 	dst = append(dst, '\t')
 	if !l.At.IsZero() {
@@ -72,8 +72,8 @@ func appendAfterSeq(dst []byte, l *app.LogLine) []byte {
 	return append(dst, '\t')
 }
 
-// Parse decodes a line written by Append, with or without its
-// newline. The result doesn't reference line. Errors are ErrInvalid.
+// Parse decodes a line written by Append, with or without the newline. The result doesn't reference line. Errors are
+// ErrInvalid.
 func Parse(line []byte) (app.LogLine, error) {
 	l, err := new(Decoder).Decode(string(line))
 	if err != nil {
@@ -82,9 +82,8 @@ func Parse(line []byte) (app.LogLine, error) {
 	return *l, nil
 }
 
-// ReadLines calls fn for every log line in r until r ends or fn returns
-// an error, which it returns unchanged. Lines that are malformed, too long
-// or not terminated by a newline are ErrInvalid.
+// ReadLines calls fn for every log line in r until r ends or fn returns an error, which is returned unchanged. Lines
+// that are malformed, too long or not terminated by a newline are ErrInvalid.
 func ReadLines(r io.Reader, fn func(app.LogLine) error) error {
 	var d Decoder
 	buf := logReadBuffers.Get().(*[MaxLine + 1]byte)
@@ -125,9 +124,8 @@ func appendField(dst []byte, s string) []byte {
 	return append(appendEscaped(dst, s, true), '\t')
 }
 
-// appendEscaped appends s with special characters escaped. Few lines contain
-// any, so it searches for them first, which is faster than copying byte by
-// byte.
+// appendEscaped appends s with special characters escaped. Few lines contain any, so searching first is faster than
+// copying byte by byte.
 func appendEscaped(dst []byte, s string, tab bool) []byte {
 	if strings.IndexByte(s, '\\') < 0 && strings.IndexByte(s, '\r') < 0 && strings.IndexByte(s, '\n') < 0 &&
 		strings.IndexByte(s, 0) < 0 && !(tab && strings.IndexByte(s, '\t') >= 0) {
@@ -152,15 +150,15 @@ func appendEscaped(dst []byte, s string, tab bool) []byte {
 	return dst
 }
 
-// A Decoder decodes lines as Parse does, but faster if they differ
-// only in Seq and Text. The zero value is ready for use.
+// A Decoder decodes lines like Parse, but is faster when consecutive lines differ only in Seq and Text. The zero value
+// is ready for use.
 type Decoder struct {
 	last                app.LogLine
 	beforeSeq, afterSeq string // of last, encoded
 }
 
-// Decode decodes a line. The result is valid until the next call, and its
-// strings may be parts of this or an earlier line.
+// Decode decodes a line. The result is valid until the next call, and may contain substrings of this or an earlier
+// line.
 func (d *Decoder) Decode(line string) (l *app.LogLine, err error) {
 	line = strings.TrimSuffix(line, "\n")
 	rest, same := strings.CutPrefix(line, d.beforeSeq)

@@ -9,11 +9,11 @@ import (
 	"lattice/app"
 )
 
-// Claim returns after with its HostLabel and ProjectHosts, if who may change an app from before to after. before is
-// the zero App for a new one. An app keeps the names that it has, and may share the hosts of its project's other apps.
-// If it gets default routes whose host it can't have, that gets a random suffix.
+// Claim returns after with HostLabel and ProjectHosts set, if who may change an app from before to after. before is the
+// zero App for a new app. An app keeps its existing names, and may share hosts with other apps in the project. If the
+// host for new default routes is unavailable, a random suffix is added.
 //
-// The error is ErrInvalid if a name is taken, and ErrForbidden if only an admin can give it to the app.
+// The error is ErrInvalid if a name is taken, and ErrForbidden if only an admin can assign the name.
 func (n *Names) Claim(who app.Principal, before, after app.App) (app.App, error) {
 	project := app.ProjectOf(after.Name)
 	var had []claim
@@ -81,8 +81,8 @@ func (n *Names) Adopt(a app.App) (_ app.App, lost []string) {
 	return a, lost
 }
 
-// Findings returns a warning for each name of a that would be refused if it were new. who has the rights of the project's
-// most limited editor. What admins commonly add, such as a shared network, is left out.
+// Findings returns a warning for each name of a that would be refused as a new claim. who has the rights of the
+// project's most limited editor. Names that admins commonly add, such as shared networks, are skipped.
 func (n *Names) Findings(who app.Principal, a app.App) []app.Finding {
 	var all []app.Finding
 	project := app.ProjectOf(a.Name)

@@ -29,7 +29,7 @@ const (
 
 func (c claim) isHost() bool { return c.kind == routeHost || c.kind == defaultHost }
 
-// Names knows which project has which name, and decides who may have one. It does no I/O, and never changes.
+// Names records which project has which name, and decides who may claim a name. Names is immutable and does no I/O.
 type Names struct {
 	domain, reserved string
 	projects         []app.Project
@@ -46,8 +46,8 @@ type Names struct {
 	inNetwork   map[[2]string][]string // by network, and name or alias of an app
 }
 
-// NewNames returns the names of a cluster. domain is the cluster's, and reserved a full host name that no app may
-// have, or "". projects must include those that only have users so far. The apps' projects are added.
+// NewNames returns the names of a cluster. domain is the cluster's domain, and reserved is a full host name that no app
+// may have, or "". projects must include projects that only have users so far. The apps' projects are added.
 func NewNames(domain, reserved string, projects []app.Project, apps iter.Seq[app.App]) *Names {
 	n := &Names{
 		domain: domain, reserved: reserved, projects: projects,
@@ -236,8 +236,8 @@ func (n *Names) isGivenAway(host, project string) bool {
 	return owners != nil && !slices.Contains(owners, project)
 }
 
-// isBelowOthersWildcard reports whether another project has a wildcard for name inside of zone. Wider
-// ones don't count, so that *.org keeps nobody from a domain that they were given.
+// isBelowOthersWildcard reports whether another project has a wildcard for name inside zone. Wider wildcards don't
+// count, so that *.org can't lock a project out of an assigned domain.
 func (n *Names) isBelowOthersWildcard(name, zone, project string) bool {
 	for parent := parentDomain(name); len(parent) > len(zone) || parent == zone && n.label(zone) != ""; parent = parentDomain(parent) {
 		if hasOther(n.hosts["*."+parent], project) || hasOther(n.serverNames["*."+parent], project) {
@@ -260,9 +260,10 @@ func (n *Names) othersHaveNamesBelow(parent, project string) bool {
 	return slices.ContainsFunc(n.projects, func(p app.Project) bool { return p.Name != project && slices.ContainsFunc(p.Domains, isBelow) })
 }
 
-// mayJoin reports whether a shared network belongs to one of who's projects. PROJECT_default belongs to PROJECT even
-// before that exists, because its apps will join it without asking. Other networks belong to the longest project name
-// that they begin with, as in PROJECT_NAME, unless a project with a shorter one got there first.
+// mayJoin reports whether a shared network belongs to a project that who has access to. PROJECT_default belongs to
+// PROJECT even before the project exists, because the project's apps will join automatically. Any other network belongs
+// to the project whose name is the longest prefix, as in PROJECT_NAME, unless a project with a shorter name got there
+// first.
 func (n *Names) mayJoin(who app.Principal, network string) bool {
 	if project, ok := strings.CutSuffix(network, "_default"); ok {
 		return who.HasProject(project) && !n.hasRival(who, network)
@@ -281,8 +282,8 @@ func (n *Names) hasRival(who app.Principal, network string) bool {
 	return slices.ContainsFunc(n.networks[network], func(p string) bool { return !who.HasProject(p) && strings.HasPrefix(network, p+"_") })
 }
 
-// LabelOwner returns which of the projects a label directly below the cluster's domain belongs to: the one in
-// NAME-PROJECT or NAME-PROJECT-PORT, or else DefaultProject. If several fit, such as c and b-c in a-b-c, the longest does.
+// LabelOwner returns the project that owns a label directly below the cluster's domain: the PROJECT in NAME-PROJECT or
+// NAME-PROJECT-PORT, or else DefaultProject. If several projects match, such as c and b-c in a-b-c, the longest wins.
 func LabelOwner(label string, projects []string) string {
 	owner := ""
 	base, _ := cutPort(label)
@@ -299,7 +300,7 @@ func hasLabelSuffix(label, project string) bool {
 	return ok && strings.HasSuffix(rest, "-")
 }
 
-// cutPort returns a label without the -PORT at its end, and whether it had one.
+// cutPort returns a label without the -PORT suffix, and reports whether the suffix was present.
 func cutPort(label string) (string, bool) {
 	i := strings.LastIndexByte(label, '-')
 	if _, err := strconv.ParseUint(label[i+1:], 10, 16); err != nil || i < 0 || label[i+1] == '0' {

@@ -17,21 +17,21 @@ type secretKind string
 
 const (
 	secretValue    secretKind = "value"    // the whole string
-	secretPassword secretKind = "password" // what follows the colon of USER:HASH
+	secretPassword secretKind = "password" // the part after the colon in USER:HASH
 	secretURL      secretKind = "url"      // all of a URL but its scheme and host
 	secretOption   secretKind = "option"   // a header's value, in a line of RouteOptions.KeyValues
 	secretDigest   secretKind = "digest"   // a digest of a user's files, which can confirm a guess of their content
 )
 
-// ForViewer returns v as a viewer may see it: with RedactedValue in place of every secret, at any depth.
-// It also withholds the output of builds and deploys, see outputHolder.
-// It doesn't change v, and the result shares with v the parts that have no secrets.
+// ForViewer returns v for display to a viewer, with RedactedValue in place of every secret at any depth. The output of
+// builds and deploys is also withheld; see outputHolder. v is not modified, but the parts without secrets are shared
+// with the result.
 func ForViewer[T any](v T) T {
 	return mapWith(v, secretMapper{secret: func(secretKind, string) string { return app.RedactedValue }, withholdOutput: true})
 }
 
-// HideSecrets is like ForViewer for users who may know the secrets, but haven't asked for them. It uses
-// HiddenValue and keeps digests.
+// HideSecrets is like ForViewer, but for users who may know the secrets and simply haven't asked. Secrets become
+// HiddenValue, and digests are kept.
 func HideSecrets[T any](v T) T {
 	return mapSecrets(v, func(kind secretKind, secret string) string {
 		if kind == secretDigest {

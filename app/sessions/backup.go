@@ -14,15 +14,15 @@ import (
 	"lattice/app"
 )
 
-// Sessions in which a cell runs restic. It reaches the repository only through the session, see BackupLink.
+// Sessions in which a cell runs restic. The cell reaches the repository only through the session; see BackupLink.
 const (
-	// KindBackUp saves each of BackupOrder.Sources as one snapshot of restic. The cell
+	// KindBackUp saves each of BackupOrder.Sources as a restic snapshot. The cell
 	//
-	//  1. copies what it can while the instances run, and calls BackupLink.Await;
-	//  2. with Stop, waits until no container uses the volumes; otherwise it pauses their users, if it has to or Together is set;
-	//  3. with Together, calls BackupLink.Await again, for no longer than MaxPause;
-	//  4. takes its snapshots or copies the rest, resumes the instances, and reports Captured;
-	//  5. runs restic for each source.
+	//   1. copies as much as possible while the instances run, and calls BackupLink.Await;
+	//   2. with Stop, waits until no container uses the volumes; otherwise pauses their users, if necessary or if Together is set;
+	//   3. with Together, calls BackupLink.Await again, for no longer than MaxPause;
+	//   4. takes snapshots or copies the rest, resumes the instances, and reports Captured;
+	//   5. runs restic for each source.
 	//
 	// The brain adds the snapshots to the repository only when the session has ended without an error.
 	KindBackUp Kind = "back-up"
@@ -31,18 +31,19 @@ const (
 	KindRestore Kind = "restore"
 )
 
-// BackupBytesTag begins the only tag that a cell adds to a snapshot. The room that a restore needs follows, in bytes.
+// BackupBytesTag is the prefix of the only tag that a cell adds to a snapshot. The rest of the tag is the space that a
+// restore needs, in bytes.
 const BackupBytesTag = "bytes="
 
-// A BackupOrder tells a cell what to back up or restore.
+// A BackupOrder tells a cell which data to back up or restore.
 type BackupOrder struct {
-	Project  string `json:"project"`                // whose repository it is
+	Project  string `json:"project"`                // the project that owns the repository
 	Password string `json:"password" secret:"true"` // opens that repository, and no other
 
 	Snapshot string `json:"snapshot,omitempty"` // for KindRestore: restic's ID
 	AsImage  bool   `json:"as_image,omitempty"` // for KindRestore: the new volume can have snapshots
 
-	Sources  []BackupSource `json:"sources,omitempty"`   // what to back up, all at one moment
+	Sources  []BackupSource `json:"sources,omitempty"`   // the data to back up, all at the same point in time
 	MaxPause app.Duration   `json:"max_pause,omitempty"` // as in BackupOptions
 	Stop     bool           `json:"stop,omitempty"`      // the brain stops the users of volumes, but not of directories
 	Together bool           `json:"together,omitempty"`  // other cells back up their volumes at the same moment
@@ -52,7 +53,7 @@ type BackupOrder struct {
 type BackupSource struct {
 	ID        string        `json:"id,omitempty"`       // of the volume; empty for a directory
 	Key       app.VolumeKey `json:"key,omitzero"`       // of the volume
-	Directory app.Volume    `json:"directory,omitzero"` // as an app of the project mounts it, with its Grant
+	Directory app.Volume    `json:"directory,omitzero"` // the directory as mounted by an app in the project, including the Grant
 
 	Tags   []string `json:"tags"`             // for restic's --tag
 	Parent string   `json:"parent,omitempty"` // for restic's --parent: the previous snapshot of the source
@@ -60,19 +61,19 @@ type BackupSource struct {
 
 // A BackupReport is a message in a KindBackUp or KindRestore.
 type BackupReport struct {
-	Waiting  bool `json:"waiting,omitempty"`  // from the cell: it's in BackupLink.Await
-	Proceed  bool `json:"proceed,omitempty"`  // from the brain: all cells are
+	Waiting  bool `json:"waiting,omitempty"`  // from the cell: the cell is waiting in BackupLink.Await
+	Proceed  bool `json:"proceed,omitempty"`  // from the brain: all cells are waiting, and may continue
 	Captured bool `json:"captured,omitempty"` // from the cell: instances may use the volumes again
 
 	Warning string `json:"warning,omitempty"` // from the cell: a sentence for the user about files that were left out
 
 	Done  int64 `json:"done,omitempty"`  // from the cell: bytes that restic has read or restored, of all sources
-	Total int64 `json:"total,omitempty"` // of how many bytes; 0: unknown
+	Total int64 `json:"total,omitempty"` // the total number of bytes; 0 if unknown
 }
 
-// A BackupLink is one end of a KindBackUp or KindRestore. It carries BackupReports on ChanStderr, and an HTTP/2 connection
-// from the cell to the repository on ChanStdout and ChanStdin. HTTP/2 has flow control, so both ends keep reading the
-// session while the storage stalls. Its methods may be called concurrently.
+// A BackupLink is an endpoint of a KindBackUp or KindRestore session. The link carries BackupReports on ChanStderr, and
+// an HTTP/2 connection from the cell to the repository on ChanStdout and ChanStdin. HTTP/2 has flow control, so both
+// ends keep reading the session while the storage stalls. A BackupLink is safe for concurrent use.
 type BackupLink struct {
 	session Conn
 	conn    net.Conn
@@ -83,15 +84,16 @@ type BackupLink struct {
 // errSessionComplete ends a BackupLink whose cell has succeeded.
 var errSessionComplete = errors.New("the session is complete")
 
-// CellBackupLink returns the cell's end. From now on, only the link may receive from the session. The context that it returns
-// ends with ctx, or when the session breaks; cancel ctx when the work is done.
+// CellBackupLink returns the cell's end of a link. After the call, only the link may receive from the session. The
+// returned context ends with ctx, or when the session breaks; cancel ctx when the work is done.
 func CellBackupLink(ctx context.Context, session Conn) (*BackupLink, context.Context) {
 	l := newBackupLink(ctx, session, ChanStdout, ChanStdin, nil)
 	return l, l.ctx
 }
 
-// ServeBackupLink is the brain's end. It serves the cell's requests with repository, and passes its reports to report, which must
-// not block. When the session has ended and no request is being served, it returns why the session failed, or nil.
+// ServeBackupLink runs the brain's end of a link. The cell's requests go to repository, and the cell's reports to
+// report, which must not block. ServeBackupLink returns the session's error, if any, once the session has ended and no
+// request is being served.
 func ServeBackupLink(ctx context.Context, session Conn, repository http.Handler, report func(BackupReport)) error {
 	l := newBackupLink(ctx, session, ChanStdin, ChanStdout, report)
 	var serving sync.RWMutex
@@ -160,7 +162,7 @@ func SendBackupReport(session Conn, r BackupReport) error {
 // Report sends a message to the brain.
 func (l *BackupLink) Report(r BackupReport) error { return SendBackupReport(l.session, r) }
 
-// Await waits until all cells that take part in the backup have called it as often as this one, or have failed.
+// Await blocks until every cell in the backup has called Await as often as this cell, or has failed.
 func (l *BackupLink) Await(ctx context.Context) error {
 	if err := l.Report(BackupReport{Waiting: true}); err != nil {
 		return err
@@ -175,7 +177,7 @@ func (l *BackupLink) Await(ctx context.Context) error {
 	}
 }
 
-// Repository returns a handler that passes the requests of restic's REST protocol on to the brain. Call it once.
+// Repository returns a handler that forwards restic's REST requests to the brain. Repository must be called only once.
 func (l *BackupLink) Repository() http.Handler {
 	conns := make(chan net.Conn, 1)
 	conns <- l.conn

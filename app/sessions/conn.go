@@ -8,9 +8,8 @@ import (
 	"sync"
 )
 
-// Conn is one end of a session's connection. It carries frames. Send
-// may be called concurrently with all other methods; Receive must not be
-// called concurrently with itself.
+// A Conn sends and receives the frames of a session. Send may be called concurrently with all other methods; Receive
+// must not be called concurrently with itself.
 type Conn interface {
 	// Receive returns the next frame, skipping heartbeats. The data is valid
 	// until the next call.
@@ -46,7 +45,7 @@ func SendEnd(l Conn, e End) error {
 	return l.Send(ChanEnd, b)
 }
 
-// SendStream sends all of r, and then an empty frame that marks its end.
+// SendStream sends all of r, followed by an empty frame that marks the end.
 func SendStream(l Conn, ch Channel, r io.Reader) error {
 	buf := make([]byte, MaxFrame)
 	for {
@@ -65,8 +64,8 @@ func SendStream(l Conn, ch Channel, r io.Reader) error {
 	}
 }
 
-// ReadStream returns a reader of what the other end sends with SendStream. It
-// drops frames on other channels, but fails if the session ends first.
+// ReadStream returns a reader for the data that the peer sends with SendStream. The reader drops frames on other
+// channels, and fails if the session ends before the stream.
 func ReadStream(l Conn, ch Channel) io.Reader { return &streamReader{conn: l, ch: ch} }
 
 type streamReader struct {
@@ -98,8 +97,7 @@ func (r *streamReader) Read(p []byte) (int, error) {
 	return 0, r.err
 }
 
-// WaitEnd waits until the other end has finished. If it has failed, the
-// error is its reason.
+// WaitEnd waits until the peer has finished. If the peer failed, the error gives the reason.
 func WaitEnd(l Conn) error {
 	for {
 		ch, data, err := l.Receive()
@@ -124,7 +122,7 @@ func endError(data []byte) error {
 	return errors.New(cmp.Or(e.Reason, "the session has failed"))
 }
 
-// ProgressOf returns the progress that a frame reports; 0 if it reports none.
+// ProgressOf returns the progress that a frame reports, or 0 for any other frame.
 func ProgressOf(ch Channel, data []byte) int64 {
 	var c Control
 	if ch != ChanControl || json.Unmarshal(data, &c) != nil {
@@ -133,16 +131,14 @@ func ProgressOf(ch Channel, data []byte) int64 {
 	return c.Progress
 }
 
-// A RefusedError is returned when a session ended before it was
-// opened.
+// A RefusedError is returned when a session ends before opening.
 type RefusedError struct{ End }
 
 // Error implements error.
 func (r *RefusedError) Error() string { return r.Reason }
 
-// WaitOpened waits until a session that carries or accepts
-// connections is open. If the session ends instead, it returns a
-// *RefusedError.
+// WaitOpened waits until a session that carries or accepts connections is open. If the session ends instead, the error
+// is a *RefusedError.
 func WaitOpened(l Conn) (Opened, error) {
 	for {
 		ch, data, err := l.Receive()
@@ -175,8 +171,7 @@ type HalfCloseConn interface {
 	CloseWrite() error
 }
 
-// Proxy copies data between c and an open session of kind KindDial
-// or KindAccept until the session ends. It closes both.
+// Proxy copies data between c and an open KindDial or KindAccept session until the session ends, and then closes both.
 func Proxy(l Conn, c HalfCloseConn) error {
 	var up sync.WaitGroup
 	up.Go(func() {

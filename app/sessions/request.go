@@ -9,13 +9,13 @@ import (
 	"lattice/app"
 )
 
-// Kind is what a session does inside an instance.
+// A Kind is the operation that a session performs inside an instance.
 type Kind string
 
 // Kinds of sessions.
 const (
 	KindExec   Kind = "exec"   // run Command without a shell
-	KindShell  Kind = "shell"  // run ShellLine in a shell, or an interactive shell if it is empty
+	KindShell  Kind = "shell"  // run ShellLine in a shell; without ShellLine, run an interactive shell
 	KindSFTP   Kind = "sftp"   // serve SFTP
 	KindRead   Kind = "read"   // send Path as a tar stream on ChanStdout
 	KindWrite  Kind = "write"  // unpack the tar stream from ChanStdin to Path
@@ -30,11 +30,11 @@ const (
 	KindSendVolume    Kind = "send-volume"    // send Volume on ChanStdout, packed
 	KindReceiveVolume Kind = "receive-volume" // make Volume from ChanStdin
 	KindMeasureVolume Kind = "measure-volume" // report the size of Volume as Control.Progress
-	KindRenameVolume  Kind = "rename-volume"  // name the directory of Volume after its key
+	KindRenameVolume  Kind = "rename-volume"  // rename the directory of Volume to match the volume's key
 	KindMakeRoom      Kind = "make-room"      // end with NoRoomCode unless Volume fits on the disk
 
-	// KindCheckConnections is opened once other cells can connect to the cell's stand-ins for containers. It then reads
-	// their subnets by ID from ChanStdin, and sends a ConnectionCheck on ChanStdout, both as JSON.
+	// KindCheckConnections opens once other cells can connect to the cell's stand-ins for containers. The cell then
+	// reads the other cells' subnets, by ID, from ChanStdin, and sends a ConnectionCheck on ChanStdout, both as JSON.
 	KindCheckConnections Kind = "check-connections"
 )
 
@@ -45,16 +45,16 @@ const (
 	MaxTerminalSize = 2000             // columns or rows
 )
 
-// A Request describes what a session should do.
+// A Request describes the operation that a session should perform.
 type Request struct {
 	Kind       Kind         `json:"kind"`
-	Command    []string     `json:"command,omitempty"` // for KindExec: the program and its arguments
+	Command    []string     `json:"command,omitempty"` // for KindExec: the program and arguments
 	ShellLine  string       `json:"line,omitempty"`    // command line for the shell
 	Path       string       `json:"path,omitempty"`    // absolute, or relative to the app's working directory
 	KeepOwners bool         `json:"owners,omitempty"`  // for KindWrite: keep the tar stream's owners; false: the app's user owns all
-	Changes    bool         `json:"changes,omitempty"` // for KindWrite: the stream has changes to absolute paths, as watch sends them
-	KeepLink   bool         `json:"link,omitempty"`    // for copies: if the source is a symbolic link, copy it instead of its target
-	Detach     bool         `json:"detach,omitempty"`  // for KindExec: end once the command has started, and discard its output
+	Changes    bool         `json:"changes,omitempty"` // for KindWrite: the stream holds changes to absolute paths, as sent by watch
+	KeepLink   bool         `json:"link,omitempty"`    // for copies: don't follow a source that is a symbolic link
+	Detach     bool         `json:"detach,omitempty"`  // for KindExec: end once the command has started, and discard the output
 	Env        []string     `json:"env,omitempty"`     // NAME=value, in addition to the app's own
 	User       string       `json:"user,omitempty"`    // for commands and copies, in the format of Spec.User; empty: the app's
 	Dir        string       `json:"dir,omitempty"`     // for KindExec: working directory; empty: the app's
@@ -79,7 +79,7 @@ type TerminalSize struct {
 	Rows int `json:"rows"` // lines
 }
 
-// A Pending is a session that is waiting for its cell to connect.
+// Pending describes a session that is waiting for the cell to connect.
 type Pending struct {
 	ID      string  `json:"id"` // globally unique and not guessable
 	App     string  `json:"app"`
@@ -91,17 +91,16 @@ type Pending struct {
 
 // A Spec describes a session to open.
 type Spec struct {
-	Actor    string // user who requested it
+	Actor    string // the user who requested the session
 	Target   app.Instance
 	Request  Request
-	NoEvents bool // internal to lattice: emit no events for it
+	NoEvents bool // the session is internal to Lattice, and emits no events
 }
 
 // A Channel identifies a stream within a session's connection.
 type Channel byte
 
-// Channels. An empty frame closes one of the first three; on ChanControl it
-// is a heartbeat.
+// Channels. An empty frame closes ChanStdin, ChanStdout or ChanStderr, and is a heartbeat on ChanControl.
 const (
 	ChanStdin   Channel = 0 // to the instance: standard input, or data of a forwarded connection
 	ChanStdout  Channel = 1 // from the instance: standard output, or data of a forwarded connection
@@ -110,8 +109,7 @@ const (
 	ChanEnd     Channel = 4 // from the instance: End, always the last frame
 )
 
-// MaxFrame is the maximum size of frames we send. We accept up to
-// MaxReceivedFrame from clients that use larger ones.
+// MaxFrame is the maximum size of a sent frame. Frames of up to MaxReceivedFrame bytes are accepted from clients.
 const (
 	MaxFrame         = 32 << 10
 	MaxReceivedFrame = 1 << 20
@@ -134,8 +132,7 @@ type Opened struct {
 	Port int `json:"port,omitempty"` // port a KindListen session listens on
 }
 
-// Accepted announces a connection. It must be accepted soon with a
-// KindAccept session.
+// Accepted announces a connection, which must be accepted soon with a KindAccept session.
 type Accepted struct {
 	ConnID     string `json:"conn"` // for Request.ConnID
 	RemoteAddr string `json:"from"` // ip:port of the client
@@ -223,8 +220,8 @@ func (r Request) validateKind() error {
 	return nil
 }
 
-// Summary describes the session in a word or two without revealing secrets:
-// of a command, it shows only the first word.
+// Summary describes the session in a word or two. To avoid revealing secrets, only the first word of a command is
+// shown.
 func (r Request) Summary() string {
 	first := r.ShellLine
 	switch r.Kind {

@@ -4,11 +4,11 @@ import (
 	"lattice/app"
 )
 
-// KindSnapshots carries out Request.Snapshots. Only the brain opens it. The cell answers with the IDs of some of the
-// volumes, one in each frame on ChanStdout.
+// KindSnapshots carries out Request.Snapshots, and is opened only by the brain. The cell answers with the IDs of some
+// of the volumes, each in a separate frame on ChanStdout.
 const KindSnapshots Kind = "snapshots"
 
-// SnapshotAction is what a SnapshotOrder asks for.
+// A SnapshotAction is the action that a SnapshotOrder requests.
 type SnapshotAction string
 
 // Actions of a SnapshotOrder.
@@ -17,17 +17,18 @@ const (
 	DeleteSnapshot SnapshotAction = "delete"
 	CloneSnapshot  SnapshotAction = "clone"   // make the volume New from the snapshot of the only volume
 	FindSnapshot   SnapshotAction = "find"    // answer with the volumes that have the snapshot
-	FindChanged    SnapshotAction = "changed" // answer with the volumes that differ from all their snapshots of its kind
+	FindChanged    SnapshotAction = "changed" // answer with the volumes that differ from all their snapshots of the given kind
 )
 
-// A SnapshotOrder tells a cell to do something with one snapshot of each of some volumes.
+// A SnapshotOrder tells a cell to perform an action on a snapshot of each listed volume.
 type SnapshotOrder struct {
 	Action   SnapshotAction `json:"action"`
-	Volumes  []string       `json:"volumes"`  // their IDs
-	Snapshot app.Snapshot   `json:"snapshot"` // its name and kind
+	Volumes  []string       `json:"volumes"`  // the IDs of the volumes
+	Snapshot app.Snapshot   `json:"snapshot"` // the snapshot's name and kind
 
-	// Together means that other cells take their snapshots at the same moment. The cell waits for them twice, before and
-	// after it has paused the volumes' users: it sends an empty frame on ChanStdout, and goes on when it gets one on ChanStdin.
+	// Together means that other cells take their snapshots at the same moment. The cells synchronize twice, before and
+	// after pausing the volumes' users: each cell sends an empty frame on ChanStdout, and waits for an empty frame on
+	// ChanStdin.
 	Together bool `json:"together,omitempty"`
 
 	New *app.VolumeTransfer `json:"new,omitempty"` // for CloneSnapshot

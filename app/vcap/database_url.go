@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// DatabaseURL returns DATABASE_URL for a value of VCAP_SERVICES: the first credential named uri that is a URL of
-// PostgreSQL or MySQL, or "" if there is none. As in Cloud Foundry, its scheme is the one that Rails expects.
+// DatabaseURL returns DATABASE_URL for a value of VCAP_SERVICES: the first credential named uri that is a PostgreSQL or
+// MySQL URL, or else "". As in Cloud Foundry, the scheme is rewritten to suit Rails.
 func DatabaseURL(vcapServices string) string {
 	var all map[string][]struct{ Credentials map[string]any }
 	if json.Unmarshal([]byte(vcapServices), &all) != nil {

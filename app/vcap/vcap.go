@@ -4,7 +4,7 @@ package vcap
 const (
 	VCAPUser   = "vcap"
 	VCAPHome   = "/home/vcap"
-	VCAPAppDir = VCAPHome + "/app" // the app's files, its working directory, and its HOME
+	VCAPAppDir = VCAPHome + "/app" // the app's files, working directory and HOME
 	VCAPTmpDir = VCAPHome + "/tmp"
 	VCAPLang   = "en_US.UTF-8"
 )
@@ -15,9 +15,10 @@ func Env() []string {
 }
 
 // ProfileShell returns a command that takes the same arguments as "bash -c", and first sources the profile scripts of
-// buildpacks and of the app in the working directory. Without bash, it uses /bin/sh.
+// buildpacks and of the app in the working directory. The command falls back to /bin/sh if bash is missing.
 //
-// Apps are stored with this command, and recognized by it: see formerPrefixes in package cloudfoundry before you change it.
+// Stored apps contain this command and are recognized by it: see formerPrefixes in package cloudfoundry before making
+// changes.
 func ProfileShell() []string {
 	const script = `s=/bin/bash; [ -x $s ] || s=$(command -v bash) || s=/bin/sh; exec "$s" -c '` +
 		`for f in /layers/*/*/profile.d/* ../profile.d/* .profile.d/* ./.profile; do if [ -f "$f" ]; then . "$f"; fi; done; ` +

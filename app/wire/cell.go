@@ -7,8 +7,7 @@ import (
 	"lattice/app"
 )
 
-// An Assignment is a Placement as the cell receives it, with the complete
-// App.
+// An Assignment is a Placement as sent to the cell, with the complete App.
 type Assignment struct {
 	ID    string  `json:"id"` // Placement.ID
 	Index int     `json:"index"`
@@ -22,16 +21,15 @@ type Assignment struct {
 
 	Ended *app.Instance `json:"ended,omitempty"` // Placement.Ended: the container is kept, but must not be started
 
-	// Suspended says why a kept container must not run for now, such as that its volume is being backed up. Its process is
-	// stopped, and started again when this is empty.
+	// Suspended is the reason why a kept container must not run for now, such as a volume backup. The container's
+	// process is stopped, and started again when the reason is cleared.
 	Suspended string `json:"suspended,omitempty"`
 
-	Sleep *app.SleepOrder `json:"sleep,omitempty"` // nil: it never sleeps
+	Sleep *app.SleepOrder `json:"sleep,omitempty"` // nil: the instance never sleeps
 }
 
-// CellDesiredState is everything that a cell should run. The cell reconciles
-// its containers with it. It is always complete, so losing or repeating one
-// does no harm.
+// CellDesiredState is everything that a cell should run, and the state that the cell reconciles containers against.
+// Each message is complete, so a lost or repeated message does no harm.
 type CellDesiredState struct {
 	StoreID       string       `json:"store"`             // ID of the brain's store; the cell only stops instances assigned by the same store
 	Domain        string       `json:"domain"`            // of the cluster, for VCAP_APPLICATION
@@ -44,14 +42,15 @@ type CellDesiredState struct {
 
 	DeleteVolumes []string `json:"drop_volumes,omitempty"` // IDs of volumes to delete
 
-	Volumes []app.DesiredVolume `json:"volumes,omitempty"` // by ID; what isn't listed stays as it is
+	Volumes []app.DesiredVolume `json:"volumes,omitempty"` // by ID; unlisted volumes are left unchanged
 
-	// StandbyImages are the images of the apps whose volumes have a copy on the cell. It keeps them, so that they start quickly.
+	// StandbyImages are the images of the apps whose volumes have a copy on the cell. The cell keeps these images so
+	// that the apps can start quickly.
 	StandbyImages []string `json:"standby_images,omitempty"`
 
-	Draining bool `json:"draining,omitempty"` // the cell is draining, so its router hands over its floating addresses
+	Draining bool `json:"draining,omitempty"` // the cell is draining, so the cell's router hands over floating addresses
 
-	PruneImages *ImagePrune `json:"prune,omitempty"` // the latest request; nil: none recently
+	PruneImages *ImagePrune `json:"prune,omitempty"` // the latest request; nil: no recent request
 
 	Network *CellNetwork `json:"network,omitempty"` // nil: the cell is in no private network
 
@@ -69,7 +68,7 @@ type CellNetwork struct {
 
 	Egress map[string]app.Egress `json:"egress,omitempty"` // by project; others may connect to everything outside
 
-	Nodes   app.Node             `json:"nodes,omitzero"`   // all of the cluster, merged: closed to containers
+	Nodes   app.Node             `json:"nodes,omitzero"`   // all nodes of the cluster, merged; closed to containers
 	Sources app.ContainerSources `json:"sources,omitzero"` // for the cell's router
 }
 
@@ -82,25 +81,25 @@ type ImagePrune struct {
 	BuildCache bool `json:"build_cache,omitempty"` // also empty the cache of Dockerfile builds
 }
 
-// A CellReport is everything that runs on a cell. Like CellDesiredState it
-// is always complete, so the latest one replaces all others.
+// A CellReport lists everything that runs on a cell. Like CellDesiredState, a report is always complete, so the latest
+// report replaces all earlier reports.
 type CellReport struct {
 	Cell       string          `json:"cell"`
 	Instances  []app.Instance  `json:"instances"`
-	Strays     []Assignment    `json:"strays,omitempty"` // assignments of its strays, so that the brain can adopt them
+	Strays     []Assignment    `json:"strays,omitempty"` // the assignments of stray instances, for the brain to adopt
 	Images     []string        `json:"images,omitempty"` // names of some images that don't need to be pulled
-	HostStatus *app.HostStatus `json:"vitals,omitempty"` // nil: the cell's version doesn't report it
+	HostStatus *app.HostStatus `json:"vitals,omitempty"` // nil: not reported by the cell's version
 
-	Problems []app.Problem `json:"problems,omitempty"` // what keeps failing on the cell; the brain sets their Cell
+	Problems []app.Problem `json:"problems,omitempty"` // persistent failures on the cell; the brain sets their Cell
 
 	Volumes []app.ReportedVolume `json:"volumes"` // on the cell's disk; null: unknown
 
-	Fences []app.VolumeFence `json:"fences,omitempty"` // that it has carried out, as a copy or a witness
-	Leases []app.VolumeLease `json:"leases,omitempty"` // that it enforces, as the primary; a missing one revokes nothing
-	Lapses []app.VolumeLapse `json:"lapses,omitempty"` // as a witness
+	Fences []app.VolumeFence `json:"fences,omitempty"` // the fences that the cell has carried out, as a copy or a witness
+	Leases []app.VolumeLease `json:"leases,omitempty"` // the leases that the cell enforces as the primary; omitting a lease revokes nothing
+	Lapses []app.VolumeLapse `json:"lapses,omitempty"` // the lapses that the cell reports as a witness
 
-	Snapshots   bool   `json:"snapshots,omitempty"`    // it follows CellDesiredState.Volumes
-	NoSnapshots string `json:"no_snapshots,omitempty"` // why it can't, and what to do
+	Snapshots   bool   `json:"snapshots,omitempty"`    // the cell follows CellDesiredState.Volumes
+	NoSnapshots string `json:"no_snapshots,omitempty"` // why snapshots are unavailable, with advice
 
 	HostResources app.HostResources `json:"host,omitzero"`
 
@@ -109,8 +108,8 @@ type CellReport struct {
 	Tunnel app.Tunnel `json:"tunnel,omitzero"`
 	Node   app.Node   `json:"node,omitzero"`
 
-	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
-	// Usage instead of Instances, in the same order. The API's client sets both.
+	// Checksum identifies Instances, ignoring their usage. While the checksum is unchanged, a cell may send Usage
+	// instead of Instances, in the same order. The API client sets both fields.
 	Checksum string    `json:"checksum,omitempty"`
 	Usage    UsageList `json:"usage,omitempty"` // replaces Instances if only their usage has changed
 }

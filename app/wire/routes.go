@@ -12,19 +12,19 @@ import (
 // A RouteUpdate is a change of the route table that the brain sends to the
 // router of a cell. The first update of a stream is Full.
 type RouteUpdate struct {
-	Version     uint64        `json:"version"`          // increases; routers report the version they use
+	Version     uint64        `json:"version"`          // increases with each update; routers report the version in use
 	Full        bool          `json:"whole,omitempty"`  // Apps is the complete table, not just changes
 	Domain      string        `json:"domain,omitempty"` // the cluster's domain; only if Full
 	Apps        []RouteConfig `json:"apps,omitempty"`   // new or changed apps
 	RemovedApps []string      `json:"gone,omitempty"`   // names
 
-	Peers []app.NetworkPeer `json:"peers,omitempty"` // of the private network; all of them, or none if unchanged
+	Peers []app.NetworkPeer `json:"peers,omitempty"` // all peers in the private network; empty if unchanged
 
 	Network *CellNetwork `json:"network,omitempty"` // for brains, along with Peers, and in the copy that a node keeps
 }
 
-// RouteConfig is what routers need to know of an app. Its only secrets are
-// the password hashes for basic authentication.
+// RouteConfig is the part of an app that routers need. The only secrets included are the password hashes for basic
+// authentication.
 type RouteConfig struct {
 	Name      string          `json:"name"`
 	Ports     []int           `json:"ports,omitempty"`
@@ -45,7 +45,7 @@ type RouteConfig struct {
 
 	Compose   bool         `json:"compose,omitempty"`    // Spec.Compose
 	Names     ServiceNames `json:"names,omitzero"`       // only with Compose
-	NoAddress bool         `json:"no_address,omitempty"` // it uses the network of its cell or of another app, or none
+	NoAddress bool         `json:"no_address,omitempty"` // the app uses the cell's network, another app's network, or no network
 
 	PortRoutes []app.PortRoute `json:"port_routes,omitempty"`
 
@@ -59,8 +59,8 @@ type RouteConfig struct {
 	ProjectHosts []string          `json:"project_hosts,omitempty"` // see AppStatus
 }
 
-// A RouteInstance is what routers need to know of an Instance. Every node keeps one for each instance of the cluster,
-// and it has a third of the size.
+// A RouteInstance is the part of an Instance that routers need, at a third of the size. Every node keeps a
+// RouteInstance for each instance in the cluster.
 type RouteInstance struct {
 	ID       string `json:"id,omitempty"`
 	App      string `json:"app"`
@@ -127,7 +127,8 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	return r
 }
 
-// Status is the inverse of NewRouteConfig. Its instances use the memory of buffer, which may be nil, if they fit.
+// Status is the inverse of NewRouteConfig. The instances are stored in buffer if there is enough capacity. buffer may
+// be nil.
 func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 	instances := slices.Grow(buffer[:0], len(r.Instances))
 	for _, in := range r.Instances {
@@ -176,33 +177,34 @@ func (r RouteConfig) WithLocalInstances(cell string, has map[string]app.Instance
 // A RouterReport is the state of a cell's router.
 type RouterReport struct {
 	Cell    string `json:"cell"`
-	Version uint64 `json:"version"` // latest RouteUpdate.Version applied; 0: none since the router started
+	Version uint64 `json:"version"` // the latest RouteUpdate.Version applied since the router started, or 0
 
-	// Draining has the open requests of instances that get no new ones, by container GUID: those
-	// through the cell's router, and those that other apps have sent to instances on the cell.
+	// Draining holds the open requests of draining instances, by container GUID. The counts cover requests through the
+	// cell's router, and requests from other apps to instances on the cell.
 	Draining map[string]app.OpenRequests `json:"draining,omitempty"`
 
 	Stats *app.RouterStats `json:"counts,omitempty"` // nil: unchanged
 
-	// Tunnels has the other cells whose containers this one reaches through the
-	// private network. Its router uses no host ports of these. Nil: not known yet.
+	// Tunnels lists the other cells whose containers this cell reaches through the private network. The router uses no
+	// host ports on these cells. Nil: not known yet.
 	Tunnels []string `json:"tunnels"`
 
 	Brain *BrainReport `json:"brain,omitempty"` // only from a brain
 }
 
-// A BrainReport is what a brain says about itself, as far as the leader has no other way to know it.
+// A BrainReport holds the facts about a brain that the leader can't learn in any other way.
 type BrainReport struct {
-	// These two are only set by a brain without a cell. A cell has them in its CellReport.
-	Tunnel app.Tunnel `json:"tunnel,omitzero"` // zero: it has none
+	// Tunnel and Node are only set by a brain without a cell. Cells send both in their CellReport.
+	Tunnel app.Tunnel `json:"tunnel,omitzero"` // zero if the brain has no tunnel
 	Node   app.Node   `json:"node,omitzero"`
 
-	// These two are only set by a brain that doesn't lead.
-	Problems    []app.Problem `json:"problems,omitempty"`    // work that keeps failing there
-	Unreachable []app.Backend `json:"unreachable,omitempty"` // to which its router has repeatedly failed to connect since the last report
+	// Problems and Unreachable are only set by a brain that doesn't lead.
+	Problems []app.Problem `json:"problems,omitempty"` // work that keeps failing there
+	// Unreachable lists the backends to which the router has repeatedly failed to connect since the last report.
+	Unreachable []app.Backend `json:"unreachable,omitempty"`
 }
 
-// RoutedHosts returns the hosts of r's routes that are in one of the domains.
+// RoutedHosts returns the hosts of r's routes that are in any of the domains.
 func (r RouteConfig) RoutedHosts(domains []string) []string {
 	var hosts []string
 	for _, route := range r.Routes {
@@ -213,14 +215,14 @@ func (r RouteConfig) RoutedHosts(domains []string) []string {
 	return hosts
 }
 
-// ServiceNames is what name servers must know of a Compose service, besides what they know of every app.
+// ServiceNames holds the additional information that name servers need for a Compose service.
 type ServiceNames struct {
-	Origin        app.ComposeOrigin   `json:"origin,omitzero"`          // only the names of the service and its container
+	Origin        app.ComposeOrigin   `json:"origin,omitzero"`          // only the service name and the container name
 	AliasNetworks map[string][]string `json:"alias_networks,omitempty"` // see Routing
 	Links         map[string]string   `json:"links,omitempty"`          // see Routing
 
 	Replicas int  `json:"replicas,omitempty"` // App.DesiredInstances
-	Down     bool `json:"down,omitempty"`     // no container is going to start: it is stopped, or all of them have ended
+	Down     bool `json:"down,omitempty"`     // no container is going to start: the service is stopped, or all containers have ended
 }
 
 // serviceNames returns the names of a Compose service. They are zero for other apps.

@@ -16,14 +16,14 @@ const (
 	MaxReportInterval = 30 * time.Second
 )
 
-// ReportInterval returns how often each of so many cells reports while nothing but usage changes:
-// so that, up to 1,200 cells, the brain gets no more than 40 such reports a second.
+// ReportInterval returns how often each cell reports while only usage changes, given the number of cells. With up to
+// 1,200 cells, the brain gets no more than 40 such reports a second.
 func ReportInterval(cells int) time.Duration {
 	return min(time.Duration(1+cells/400)*MinReportInterval, MaxReportInterval)
 }
 
-// A UsageList is the usage of a cell's instances. It is most of what an idle brain
-// reads, so its text is quick to decode: all fields as 8 bytes, big-endian, in base64.
+// A UsageList is the usage of a cell's instances. These lists are most of an idle brain's input, so the text form is
+// quick to decode: all fields as 8 bytes, big-endian, in base64.
 type UsageList []app.InstanceUsage
 
 const usageBytes = 3 * 8
@@ -34,7 +34,7 @@ func (l UsageList) MarshalText() ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(nil, data), err
 }
 
-// UnmarshalText implements encoding.TextUnmarshaler. Its errors are ErrInvalid.
+// UnmarshalText implements encoding.TextUnmarshaler. Errors are ErrInvalid.
 func (l *UsageList) UnmarshalText(text []byte) error {
 	data, err := base64.StdEncoding.AppendDecode(nil, text)
 	if err != nil || len(data)%usageBytes != 0 {

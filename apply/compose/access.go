@@ -13,9 +13,9 @@ import (
 	"lattice/app"
 )
 
-// What restricts access to or from a service either works or is refused. A note is never enough.
+// A setting that restricts access to or from a service either works or is refused. A note is never enough.
 
-// restrictAccess applies what the file restricts, after the app has its ports and its network.
+// restrictAccess applies the file's restrictions. The app's ports and network must already be set.
 func (c converter) restrictAccess(a *app.App) {
 	c.restrictNetwork(a)
 	c.restrictURL(a)
@@ -43,7 +43,7 @@ func (c converter) restrictNetwork(a *app.App) {
 	}
 }
 
-// networkOptionAdvice returns what to use in place of an option of Docker's bridges, or "" if it restricts nothing.
+// networkOptionAdvice returns the alternative to an option of Docker's bridges, or "" if the option restricts nothing.
 func networkOptionAdvice(name, value string) string {
 	on, _ := strconv.ParseBool(value)
 	switch {
@@ -80,8 +80,8 @@ func hasSeparateServices(p *types.Project) bool {
 var guardLabel = regexp.MustCompile(`(?i)^(traefik|caddy|haproxy|easyhaproxy|nginx|bunkerweb|swag|proxy).*` +
 	`(auth|middlewares|whitelist|allowlist|allow_?ips?|remote_ip|client_ip|import|tls\.options|[._]abort|[._]deny)`)
 
-// restrictURL takes away the URL that services get here, if it would be a way past a restriction. Published ports stay:
-// they are as open as with Docker.
+// restrictURL removes a service's default URL if the URL would bypass a restriction. Published ports stay as open as
+// with Docker.
 func (c converter) restrictURL(a *app.App) {
 	if a.NoRoutes {
 		return
@@ -105,8 +105,8 @@ func (c converter) restrictURL(a *app.App) {
 	}
 }
 
-// onlyAddress returns an address to which a TCP port of the service is limited, or zero if it is published at all of them.
-// It prefers those other than loopback.
+// onlyAddress returns an address to which a TCP port of the service is limited, or zero if the port is published at all
+// addresses. Non-loopback addresses are preferred.
 func (c converter) onlyAddress(port int) (only netip.Addr) {
 	for _, p := range c.service.Ports {
 		if int(p.Target) != port || p.Protocol == "udp" {
@@ -127,7 +127,8 @@ func hasTCPRoute(a *app.App, port int) bool {
 	return slices.ContainsFunc(a.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.Port == port })
 }
 
-// restrictProcess chooses the AppArmor profile, and refuses what else would confine the service more than apps are.
+// restrictProcess chooses the AppArmor profile, and refuses other options that would confine the service more than apps
+// are.
 func (c converter) restrictProcess(a *app.App) {
 	s := c.service
 	for _, option := range s.SecurityOpt {
@@ -137,7 +138,8 @@ func (c converter) restrictProcess(a *app.App) {
 		}
 		switch {
 		case name == "apparmor" && value == app.Unconfined:
-			// The profile only forbids what takes such capabilities anyway, and privileged services get none.
+			// The profile only forbids operations that need such capabilities anyway, and privileged services get no
+			// profile.
 			if a.NeedsPrivilegedCell() && !s.Privileged {
 				a.AppArmor = value
 			}

@@ -9,9 +9,9 @@ import (
 	"github.com/compose-spec/compose-go/v2/tree"
 )
 
-// Every attribute of the Compose Specification is in one of the lists below, which a test compares with
-// its schema: the converter reads it, nothing is lost without it, apps do it differently, or it is refused.
-// Attributes of services begin with a dot. An attribute that isn't converted stands for all below it.
+// The lists below classify every attribute of the Compose Specification as converted, harmless to ignore, handled
+// differently, or refused. A test compares the lists with the specification's schema. Attributes of services begin with
+// a dot. An attribute that isn't converted also stands for all nested attributes.
 
 // converted are the attributes that the converter or the loader reads.
 const converted = `
@@ -60,8 +60,8 @@ const converted = `
 	.extra_hosts .extra_hosts.* .dns .dns_search .dns_opt .cpuset .oom_score_adj
 	.logging .logging.driver .logging.options .logging.options.*`
 
-// harmless are attributes without which a service does the same: those that only Swarm or Windows knows, that only
-// matter for speed, or with several networks.
+// harmless are attributes that can be ignored without changing a service's behavior, because they only apply to Swarm
+// or Windows, only affect speed, or only matter with several networks.
 const harmless = `
 	.deploy.endpoint_mode .deploy.placement .deploy.update_config .deploy.rollback_config .deploy.restart_policy.delay
 	.deploy.restart_policy.window
@@ -73,10 +73,11 @@ const harmless = `
 	networks.*.enable_ipv4 .networks.*.priority .networks.*.gw_priority
 	models`
 
-// A difference is what apps do instead of what an attribute says. It must not give anybody more access: see access.go.
+// A difference describes how apps deviate from an attribute. A difference must not give anybody more access: see
+// access.go.
 type difference struct {
 	attributes string
-	same       string // values that make no difference, besides empty ones; false is one unless true is
+	same       string // non-empty values that make no difference; includes false unless true is listed
 	why        string
 }
 
@@ -113,7 +114,7 @@ var differences = []difference{
 	{"jobs", "", "nothing runs them: 'ltc schedule NAME CRON IMAGE' runs a container at set times, and 'ltc run IMAGE' once"},
 }
 
-// refusals are attributes that change what a service does, with what to do instead.
+// refusals are unsupported attributes that would change a service's behavior, each with an alternative.
 var refusals = []struct{ attributes, advice string }{
 	{".use_api_socket", "there is no Docker here: 'ltc token' creates a token for the API of Lattice"},
 	{".provider", "create what it provides by hand"},
@@ -142,7 +143,7 @@ func pattern(attribute string) tree.Path {
 	return tree.Path(attribute)
 }
 
-// contains reports whether one of the attributes is at path, or above it.
+// contains reports whether any of the attributes is path or a parent of path.
 func contains(attributes string, path tree.Path) bool {
 	parts := path.Parts()
 	for a := range strings.FieldsSeq(attributes) {
@@ -154,8 +155,8 @@ func contains(attributes string, path tree.Path) bool {
 	return false
 }
 
-// judge says what becomes of an attribute that isn't converted: what is different without it, if
-// that matters, or what to do instead if the service can't do without it.
+// judge classifies an attribute that isn't converted. note describes any difference that matters, and refusal gives an
+// alternative if the service can't do without the attribute.
 func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 	if contains(harmless, f.Path) {
 		return "", ""
@@ -188,7 +189,7 @@ func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 	return "", unknownAttribute
 }
 
-// unknownAttribute is the advice for what the lists don't have.
+// unknownAttribute is the advice for attributes that are in no list.
 const unknownAttribute = "not supported"
 
 // serviceOf returns the service that contains the attribute, or "".
@@ -199,7 +200,7 @@ func serviceOf(f loader.UnsupportedAttribute) string {
 	return ""
 }
 
-// nameOf returns the attribute's name within its service, if it has one.
+// nameOf returns the attribute's name, relative to the enclosing service, if any.
 func nameOf(f loader.UnsupportedAttribute) string {
 	parts := f.Path.Parts()
 	if serviceOf(f) != "" {

@@ -34,8 +34,8 @@ func (c converter) image(s *manifest.Spec, a *app.App) {
 	}
 }
 
-// build describes how to build the image of a service. It's stored in the cluster's registry, whatever its name in the file.
-// neededBy are the services that wait for it as a context.
+// build describes how to build the image of a service. The image is stored in the cluster's registry, regardless of the
+// name in the file. neededBy are the services that need the image as a context.
 func (c converter) build(s types.ServiceConfig, neededBy []string) *manifest.Build {
 	b, image := s.Build, s.Image
 	if !strings.HasPrefix(image, app.ClusterImagePrefix) {

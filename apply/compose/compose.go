@@ -1,7 +1,6 @@
-// Package compose converts Compose files to apps. It is the only package that uses
-// compose-go. Parts of a file that aren't supported are reported, never silently ignored.
-// Errors never contain values of environment variables, except where Compose itself prints
-// them in the message for a required variable.
+// Package compose converts Compose files to apps, and is the only package that uses compose-go. Unsupported parts of a
+// file are reported, never silently ignored. Errors never contain values of environment variables, except where Compose
+// itself prints a value in the message for a required variable.
 package compose
 
 import (
@@ -32,7 +31,7 @@ import (
 	"lattice/internal/safefs"
 )
 
-// A File is one of the files of a project. Later files override earlier ones.
+// A File is a Compose file of a project. Later files override earlier files.
 type File struct {
 	Name    string // path, for messages
 	Content []byte
@@ -50,23 +49,22 @@ type Project struct {
 
 	Env map[string]string // the variables for the files, also from .env, such as COMPOSE_REMOVE_ORPHANS
 
-	Secrets []Secret // that services use, except external ones
+	Secrets []Secret // the non-external secrets that services use
 
 	LogDrains []app.LogDrain // with names in the project
 
 	// LocalFiles are the files that were read, or will be, in addition to Spec.LocalFiles.
 	LocalFiles []manifest.LocalFile
 
-	// Unsupported lists what apps can't do and need, Notes what Lattice does differently;
-	// both as "service web: …".
+	// Unsupported lists required features that Lattice lacks, and Notes lists differences in behavior. Entries have the
+	// form "service web: …".
 	Unsupported []string
 	Notes       []string
 
 	Warnings []string // about variables without a value
 
-	// ExternalVolumes are the shared volumes of Specs that may belong to another project, because they are external
-	// or have a name of their own, with their
-	// names in Docker: there, a project's volumes are called PROJECT_NAME.
+	// ExternalVolumes maps the shared volumes of Specs that are external or explicitly named, and so may belong to
+	// another project, to their names in Docker. Docker calls a project's volumes PROJECT_NAME.
 	ExternalVolumes map[string]string
 
 	notes, unsupported []message
@@ -78,7 +76,7 @@ type Project struct {
 // A message is about a service, or about the whole file if service is empty.
 type message struct{ service, text string }
 
-// joinMessages returns the messages as text, those that say the same of several services as one.
+// joinMessages returns the messages as text, merging identical messages about several services.
 func joinMessages(all []message) []string {
 	services, texts := map[string][]string{}, []string{}
 	for _, m := range all {
@@ -104,9 +102,9 @@ func joinMessages(all []message) []string {
 
 const maxNamed = 4 // services in a message
 
-// Load reads files. Relative paths in them start at dir. Variables come from env, then from dir/.env unless
-// COMPOSE_DISABLE_ENV_FILE is true. COMPOSE_PROJECT_NAME names the project. The active profiles are those in COMPOSE_PROFILES
-// and the profiles of the named services. reader opens the files that they name, and may be nil. Errors are app.ErrInvalid.
+// Load reads Compose files, resolving relative paths against dir. Variables come from env, then from dir/.env unless
+// COMPOSE_DISABLE_ENV_FILE is true. COMPOSE_PROJECT_NAME names the project. The profiles in COMPOSE_PROFILES and the
+// profiles of the named services are active. reader opens referenced files, and may be nil. Errors are app.ErrInvalid.
 func Load(
 	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services ...string,
 ) (Project, error) {
@@ -117,8 +115,8 @@ func Load(
 	return p, err
 }
 
-// Describe is Load for commands that create no containers. The project may be empty, and its services lack the variables
-// of env_file that can't be read.
+// Describe is like Load for commands that create no containers. The project may be empty, and the variables of an
+// unreadable env_file are left out.
 func Describe(
 	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services ...string,
 ) (Project, error) {
@@ -162,7 +160,7 @@ func load(
 	return out, envErr, nil
 }
 
-// configDetails checks files, and returns what the loader needs.
+// configDetails checks files, and returns the loader's input.
 func configDetails(reader *safefs.Reader, dir string, files []File, env map[string]string) (types.ConfigDetails, error) {
 	vars, err := WithDotEnv(reader, dir, env)
 	details := types.ConfigDetails{WorkingDir: dir, Environment: vars}
@@ -272,14 +270,14 @@ func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, s
 	return p, nil
 }
 
-// A NoServiceError says that a command names a service which the project doesn't have. It is app.ErrInvalid.
+// A NoServiceError is an app.ErrInvalid returned when a command names a service that the project doesn't have.
 type NoServiceError struct{ Service string }
 
 func (e *NoServiceError) Error() string { return "no such service: " + e.Service }
 func (e *NoServiceError) Unwrap() error { return app.ErrInvalid }
 
-// silenceLoader keeps the loader from logging the errors that it also returns. The logger is global, so it stays silent:
-// the other libraries that use it are silenced, too, or report through a hook.
+// silenceLoader keeps the loader from logging errors that are also returned. The logger is global, and so stays silent:
+// other libraries that use the logger are silenced too, or report through a hook.
 func silenceLoader() { logrus.SetOutput(io.Discard) }
 
 func loaderError(err error) error {
@@ -349,8 +347,9 @@ func setName(project string) string {
 	return strings.TrimRight(name[:min(len(name), app.MaxNameBytes)], "-_")
 }
 
-// ProjectName returns the project for a name that was chosen with -p or COMPOSE_PROJECT_NAME. One that Docker accepts but a host
-// name can't have gets a hash at its end: CI jobs make long names, which differ only there.
+// ProjectName returns the project for a name that was chosen with -p or COMPOSE_PROJECT_NAME. A name that Docker
+// accepts but that isn't valid in a host name gets a hash as a suffix, because CI jobs make long names that differ only
+// at the end.
 func ProjectName(chosen string) string {
 	if len(chosen) <= app.MaxNameBytes && strings.TrimRight(chosen, "-_") == chosen {
 		return chosen

@@ -22,14 +22,14 @@ import (
 
 // ConfigOptions say how 'compose config' reads a project. The zero value resolves and checks everything.
 type ConfigOptions struct {
-	Services     []string // only these, and those they depend on; empty: all that are enabled
+	Services     []string // only these services and their dependencies; empty: all enabled services
 	AllResources bool     // keep volumes, networks, secrets and configs that no service uses
 
 	NoInterpolate, NoNormalize, NoPathResolution, NoConsistency, NoEnvResolution bool
 }
 
-// A Config is a project as Docker Compose understands it, whether or not Lattice supports all of it. Unlike other results of
-// this package, what it prints has the values of variables.
+// A Config is Docker Compose's view of a project, including parts that Lattice doesn't support. Unlike other results of
+// this package, the output of a Config contains the values of variables.
 type Config struct {
 	Warnings []string // about variables without a value
 
@@ -106,8 +106,8 @@ func marshalAs(format string, v any) ([]byte, error) {
 	return yaml.FromJSON(text)
 }
 
-// PinImages adds to each service's image the digest that resolve returns for it. Images that are built stay as they are. With
-// only, everything else is dropped, so that the result overrides the files.
+// PinImages appends the digest returned by resolve to each service's image, except for images that are built. With
+// only, everything else is dropped, so that the result can serve as an override file.
 func (c *Config) PinImages(only bool, resolve func(image string) (digest string, err error)) error {
 	if c.project == nil {
 		return app.Invalid("images can't be pinned without interpolation")
@@ -135,8 +135,8 @@ func (c *Config) PinImages(only bool, resolve func(image string) (digest string,
 	return nil
 }
 
-// List returns the project's "services" (dependencies first), or in order its "volumes", "networks", "models", "profiles",
-// "images" or "environment" (as NAME=VALUE).
+// List returns the project's "services" (dependencies first), or the sorted "volumes", "networks", "models",
+// "profiles", "images" or "environment" (as NAME=VALUE).
 func (c *Config) List(kind string) (all []string) {
 	p := c.project
 	if p == nil {
@@ -167,8 +167,8 @@ func (c *Config) List(kind string) (all []string) {
 	return all
 }
 
-// Hashes returns lines of a service and a SHA-256 of its configuration, for the given services or else for all. A hash changes
-// with everything that needs new containers, but isn't Docker's.
+// Hashes returns a line for each of the given services, or for all services, with the name and a SHA-256 of the
+// configuration. The hash changes with everything that needs new containers, but differs from Docker's.
 func (c *Config) Hashes(services []string) (lines []string, err error) {
 	if c.project == nil {
 		return nil, app.Invalid("services have no hash without interpolation")
@@ -195,13 +195,13 @@ func (c *Config) Hashes(services []string) (lines []string, err error) {
 	return lines, c.envErr
 }
 
-// Attaches reports whether the output of a service is shown unless it is asked for.
+// Attaches reports whether the output of a service is shown by default.
 func (p *Project) Attaches(service string) bool {
 	attach := p.model.Services[service].Attach
 	return attach == nil || *attach
 }
 
-// A Variable is one that the files refer to.
+// A Variable is an interpolation variable that the files refer to.
 type Variable struct {
 	Name          string
 	DefaultValue  string // of ${NAME:-VALUE}
@@ -209,7 +209,7 @@ type Variable struct {
 	Required      bool
 }
 
-// Variables returns the variables in the files, by name. It needs NoInterpolate.
+// Variables returns the variables in the files, by name. c must have been loaded with NoInterpolate.
 func (c *Config) Variables() map[string]Variable {
 	all := map[string]Variable{}
 	for name, v := range template.ExtractVariables(c.raw, template.DefaultPattern) {

@@ -66,7 +66,7 @@ func (c converter) containerOptions(a *app.App) {
 		case "SYS_MODULE":
 			c.addNote("cap_add %s: containers can't load kernel modules: 'modprobe' on the cells does", name)
 			continue
-		case "MKNOD": // Docker's containers have it anyway, and hardly any uses it
+		case "MKNOD": // Docker grants this by default, and hardly any container uses it
 			continue
 		}
 		if !app.CanAddCapability(name) {
@@ -77,7 +77,7 @@ func (c converter) containerOptions(a *app.App) {
 	}
 }
 
-// resolver sets what goes into /etc/resolv.conf and /etc/hosts. Entries may be empty, because their variables are.
+// resolver sets the entries for /etc/resolv.conf and /etc/hosts. An entry may be empty because of an empty variable.
 func (c converter) resolver(a *app.App) {
 	s := c.service
 	servers := slices.DeleteFunc(slices.Clone(s.DNS), func(server string) bool { return server == "" })
@@ -86,7 +86,7 @@ func (c converter) resolver(a *app.App) {
 		a.DNSSearch = append(a.DNSSearch, cmp.Or(strings.TrimSuffix(domain, "."), "."))
 	}
 	for _, names := range slices.Sorted(maps.Keys(s.ExtraHosts)) {
-		for name := range strings.FieldsSeq(names) { // Docker writes them on one line
+		for name := range strings.FieldsSeq(names) { // Docker writes the names on the same line
 			if ips := s.ExtraHosts[names]; len(ips) > 0 {
 				setKey(&a.ExtraHosts, strings.TrimSuffix(name, "."), strings.Join(slices.Sorted(slices.Values(ips)), ","))
 			}
@@ -97,7 +97,7 @@ func (c converter) resolver(a *app.App) {
 // networkMode sets whose network the service uses.
 func (c converter) networkMode(a *app.App) {
 	owner := c.service
-	for range c.project.Services { // a service may name one that uses the network of another
+	for range c.project.Services { // the named service may in turn use another service's network
 		mode, of, _ := strings.Cut(owner.NetworkMode, ":")
 		if mode != "service" && mode != "container" {
 			break
@@ -118,7 +118,7 @@ func (c converter) networkMode(a *app.App) {
 		if owner.Name != c.service.Name {
 			a.NetworkOf = AppName(owner.Name)
 			c.service = owner
-			a.Networks = c.networks() // so that it opens its address to nobody else
+			a.Networks = c.networks() // so that the app's address is open to nobody else
 		}
 	}
 }

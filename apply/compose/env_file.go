@@ -17,9 +17,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// ReadEnvFile reads a file of environment variables as Compose does for env_file. Values may be
-// quoted, and contain variables: these take their values from earlier lines, or else from
-// lookup. A name without a value gets it from lookup, or is left out. Errors never contain values. reader may be nil.
+// ReadEnvFile reads a file of environment variables as Compose does for env_file. Values may be quoted, and may refer
+// to variables from earlier lines, or else from lookup. A name without a value is resolved with lookup, or left out.
+// Errors never contain values. reader may be nil.
 func ReadEnvFile(reader *safefs.Reader, path string, lookup func(string) (string, bool)) (map[string]string, error) {
 	return readEnvFile(reader, path, "", lookup)
 }
@@ -34,7 +34,7 @@ func readEnvFile(reader *safefs.Reader, path, format string, lookup func(string)
 	if format == "raw" {
 		return vars, parseRawEnvFile(f, path, vars, lookup)
 	}
-	// The parser prefers what lookup returns over the lines above, so lookup has to know them.
+	// The parser prefers lookup's results to earlier lines, so lookup has to know the earlier lines.
 	err = dotenv.ParseWithFormat(io.LimitReader(f, maxEnvFileBytes), path, vars, func(name string) (string, bool) {
 		if value, ok := vars[name]; ok {
 			return value, true

@@ -19,7 +19,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// configs adds the service's configs to the app, and returns those that may be mounted like local files among its volumes.
+// configs adds the service's configs to the app, and returns the configs that may be mounted like local files under
+// volumes.
 func (c converter) configs(a *app.App) (binds []manifest.Bind) {
 	for _, ref := range c.service.Configs {
 		config := c.project.Configs[ref.Source]
@@ -47,7 +48,7 @@ func (c converter) configs(a *app.App) (binds []manifest.Bind) {
 	return binds
 }
 
-// ownerAndMode returns the owner of a config or secret, or "" if the file has none, and its mode.
+// ownerAndMode returns the owner and the mode of a config or secret. The owner is "" if not set in the file.
 func ownerAndMode(ref types.FileReferenceConfig) (user, mode string) {
 	if ref.UID+ref.GID != "" {
 		user = cmp.Or(ref.UID, "0") + ":" + cmp.Or(ref.GID, "0")
@@ -58,7 +59,7 @@ func ownerAndMode(ref types.FileReferenceConfig) (user, mode string) {
 	return user, fmt.Sprintf("%04o", int64(*ref.Mode)&0o777)
 }
 
-// addBind adds a local file or directory to the app, and returns it if it may become a mount.
+// addBind adds a local file or directory to the app, and returns a bind if a mount is possible.
 func (c converter) addBind(a *app.App, v types.ServiceVolumeConfig) []manifest.Bind {
 	if !c.bind(a, v) {
 		return nil
@@ -136,9 +137,9 @@ func (c converter) isWritten(source string) bool {
 	return false
 }
 
-// dirVolume returns the name of the volume for a local directory: the directory's name, or
-// db_data for ./db/data. If another volume of the project has that name, a part of a digest follows.
-// It is only a proposal: package apply knows the volumes that exist, and gives different directories different ones.
+// dirVolume returns the name of the volume for a local directory: the directory's name, or db_data for ./db/data. If
+// another volume of the project has that name, a part of a digest follows. The name is only a proposal: package apply
+// knows the existing volumes, and gives different directories different volumes.
 func (c converter) dirVolume(source string) string {
 	name := DirVolumeName(c.project.WorkingDir, source)
 	taken := name == ""
@@ -152,8 +153,8 @@ func (c converter) dirVolume(source string) string {
 	return name
 }
 
-// DirVolumeName returns the name of the volume for a directory: db_data for DIR/db/data, and the last
-// part of the path for directories outside of dir. It is "" if no character of it is valid in a name.
+// DirVolumeName returns the name of the volume for a directory: db_data for DIR/db/data, and the last part of the path
+// for directories outside dir. The result is "" if no character is valid in a name.
 func DirVolumeName(dir, source string) string {
 	if rel, err := filepath.Rel(dir, source); err == nil && filepath.IsLocal(rel) && rel != "." {
 		return volumeName(strings.ReplaceAll(rel, string(filepath.Separator), "_"))

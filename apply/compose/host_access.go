@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// hostAccess sets what the service uses of the machine on which it runs.
+// hostAccess sets the host resources that the service uses.
 func (c converter) hostAccess(a *app.App) {
 	s := c.service
 	for _, d := range s.Devices {

@@ -14,21 +14,22 @@ import (
 	"lattice/internal/safefs"
 )
 
-// loadedFiles records the files that the loader reads for include and extends. The loader doesn't report
-// them, so they are picked up while it interpolates. That doesn't say which file a path is written in, so it
-// is tried in the directories of all files so far: one file too many may be recorded, but none too few.
+// loadedFiles records the files that the loader reads for include and extends. The loader doesn't report these files,
+// so their paths are picked up during interpolation. Interpolation doesn't reveal which file contains a path, so each
+// path is tried in the directories of all files so far. Extra files may be recorded, but no file is missed.
 type loadedFiles struct {
 	dirs    []string // where relative paths may start
-	envDirs []string // further ones for env_file, which nested includes resolve from the current directory
+	envDirs []string // further directories for env_file, which nested includes resolve from the current directory
 	files   []manifest.LocalFile
 
-	// variables are the files with variables that an include names, also through its project_directory. They need not exist.
+	// variables are the env files that an include names, directly or through project_directory. The files need not
+	// exist.
 	variables []string
 
 	refusal error // why the loader was kept from opening one of files
 }
 
-// watch adds the hooks to casts. They stop the loader before it opens a file that reader refuses.
+// watch adds hooks to casts that keep the loader from opening a file that reader refuses.
 func (l *loadedFiles) watch(reader *safefs.Reader, casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
 	for path, record := range map[tree.Path]func(string){
 		"include.[]": l.include, "include.[].path": l.include, "include.[].path.[]": l.include,
@@ -103,7 +104,7 @@ func (l *loadedFiles) verify(reader *safefs.Reader, start time.Time) error {
 	return nil
 }
 
-// candidates returns what a path can stand for that starts at any of dirs.
+// candidates returns the results of resolving a path against each of dirs.
 func candidates(dirs []string, path string) (all []string) {
 	if filepath.IsAbs(path) {
 		return []string{path}

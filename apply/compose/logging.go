@@ -11,8 +11,8 @@ import (
 	"lattice/app"
 )
 
-// logging forwards the service's logs to where its logging driver sends them. Drivers that keep them make no
-// difference: 'ltc logs' always has them.
+// logging forwards the service's logs to the destination of the logging driver. Drivers that store logs locally make no
+// difference, because 'ltc logs' always works.
 func (c converter) logging() {
 	l := c.service.Logging
 	if l == nil {

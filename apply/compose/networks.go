@@ -9,8 +9,8 @@ import (
 	"lattice/app"
 )
 
-// aliases returns the names by which other services know this one, besides its own, and the networks of those that
-// don't count in all of them.
+// aliases returns the additional names by which other services know this service. For aliases that aren't valid in all
+// networks, only lists the networks.
 func (c converter) aliases() (aliases []string, only map[string][]string) {
 	s := c.service
 	add := func(name string) string {
@@ -62,8 +62,8 @@ func (c converter) links() (links map[string]string) {
 	return links
 }
 
-// networks returns the networks of the service by their full names, which services of other
-// projects can refer to. It's empty if there is only the default one of the project.
+// networks returns the networks of the service by their full names, which services of other projects can refer to. The
+// result is empty if the service is only in the project's default network.
 func (c converter) networks() []string {
 	if mode := c.service.NetworkMode; mode == "bridge" || mode == "default" {
 		return []string{c.project.Name + "_docker0"} // Docker's own bridge, but other projects aren't in it

@@ -30,13 +30,13 @@ func (c converter) publish(a *app.App) {
 			a.Ports, a.NoRoutes = appendUnique(a.Ports, r.Port), false
 		}
 	}
-	if c.service.NetworkMode == "host" { // it has the ports of its machine anyway
+	if c.service.NetworkMode == "host" { // the service has the machine's ports anyway
 		a.PortRoutes = nil
 	}
 }
 
-// portRoute returns the route for one port of the service. Without a host port, or with a range of them, each container
-// gets its own.
+// portRoute returns the route for a port of the service. If the host port is missing or is a range, each container gets
+// a separate port.
 func (c converter) portRoute(p types.ServicePortConfig) (r app.PortRoute, ok bool) {
 	if !slices.Contains([]string{"", "tcp", "udp"}, p.Protocol) {
 		c.addUnsupported("ports %d/%s: only TCP and UDP ports can be opened", p.Target, p.Protocol)
@@ -55,7 +55,8 @@ func (c converter) portRoute(p types.ServicePortConfig) (r app.PortRoute, ok boo
 	return r, true
 }
 
-// joinRanges replaces the routes of at least minRange consecutive ports by one. Everything else keeps its order.
+// joinRanges merges the routes of at least minRange consecutive ports into a single route. The order is otherwise
+// preserved.
 func joinRanges(routes []app.PortRoute) []app.PortRoute {
 	shifted := func(r app.PortRoute, by int) app.PortRoute {
 		if r.Port += by; r.ExternalPort != 0 {

@@ -15,15 +15,16 @@ import (
 	"lattice/internal/safefs"
 )
 
-// An Override is what the options of 'compose run' change in a service. Zero values change nothing, except as noted.
+// An Override holds the changes that the options of 'compose run' make to a service. Zero values change nothing, except
+// as noted.
 type Override struct {
 	Service    string
 	Command    []string
-	Entrypoint *string // split into words as by a shell; it also clears the service's command
+	Entrypoint *string // split into words as by a shell; also clears the service's command
 	User, Dir  string
 
-	Env      []string // NAME=VALUE, or NAME for its value in the project's variables
-	EnvFiles []string // have further variables
+	Env      []string // NAME=VALUE, or NAME to take the value from the project's variables
+	EnvFiles []string // files with further variables
 	Labels   []string // NAME=VALUE
 
 	CapAdd, CapDrop []string
@@ -36,7 +37,7 @@ type Override struct {
 	TTY, StdinOpen bool // replace the service's settings
 }
 
-// LoadOverridden is Load with one service changed.
+// LoadOverridden is like Load, with the override o applied to a service.
 func LoadOverridden(
 	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, o Override,
 ) (Project, error) {
@@ -52,7 +53,7 @@ func (l *projectLoader) applyOverride(project *types.Project, o Override) error 
 		if err := s.Entrypoint.DecodeMapstructure(*o.Entrypoint); err != nil {
 			return app.Invalid("--entrypoint: %s", err)
 		}
-		s.Entrypoint, s.Command = append(types.ShellCommand{}, s.Entrypoint...), nil // also if it's empty, it replaces the image's
+		s.Entrypoint, s.Command = append(types.ShellCommand{}, s.Entrypoint...), nil // even an empty entrypoint replaces the image's
 	}
 	if len(o.Command) > 0 {
 		s.Command = o.Command
@@ -101,7 +102,7 @@ func (o Override) setPorts(s *types.ServiceConfig) error {
 	return nil
 }
 
-// addVolumes adds the volumes of o to s. They replace those at the same paths.
+// addVolumes adds the volumes of o to s, replacing any volumes at the same paths.
 func (l *projectLoader) addVolumes(project *types.Project, s *types.ServiceConfig, o Override) error {
 	for _, text := range o.Volumes {
 		v, err := format.ParseVolume(text)
@@ -109,7 +110,7 @@ func (l *projectLoader) addVolumes(project *types.Project, s *types.ServiceConfi
 			return app.Invalid("--volume %s: %s", text, err)
 		}
 		if _, declared := project.Volumes[v.Source]; v.Type == types.VolumeTypeVolume && v.Source != "" && !declared {
-			// As in Docker, it doesn't belong to the project, so 'down --volumes' leaves it alone.
+			// As in Docker, the volume doesn't belong to the project, and so survives 'down --volumes'.
 			setKey((*map[string]types.VolumeConfig)(&project.Volumes), v.Source, types.VolumeConfig{Name: v.Source, External: true})
 		}
 		if v.Type == types.VolumeTypeBind {
@@ -131,8 +132,9 @@ func (o Override) absolute(path string) string {
 	return filepath.Join(o.BaseDir, path)
 }
 
-// dropInherited takes from pre_start hooks what the loader has copied from their services. In Docker Compose, a hook runs as the
-// image's user and in its directory, unless the hook itself says otherwise. It gets the service's variables when it runs.
+// dropInherited removes from pre_start hooks the values that the loader has copied from their services. In Docker
+// Compose, a hook uses the image's user and directory, unless the hook itself says otherwise. The service's variables
+// are added when the hook runs.
 func (l *projectLoader) dropInherited(project *types.Project) {
 	for _, s := range project.Services {
 		for i := range s.PreStart {

@@ -14,7 +14,7 @@ import (
 	"lattice/internal/safefs"
 )
 
-// A Secret is one whose content the files name, and that a service uses.
+// A Secret is a secret that a service uses, and whose source is given in the files.
 type Secret struct {
 	Name string // in the project
 
@@ -42,7 +42,8 @@ func (s Secret) Read() ([]byte, error) {
 	return []byte(*s.value), nil
 }
 
-// secrets adds the service's secrets to the app. It returns those that are directories, which are like the ones among its volumes.
+// secrets adds the service's secrets to the app, and returns the secrets that are directories, which are treated like
+// directories under volumes.
 func (c converter) secrets(a *app.App) (binds []manifest.Bind) {
 	for _, s := range c.service.Secrets {
 		source := c.project.Secrets[s.Source].File

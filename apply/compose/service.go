@@ -137,8 +137,7 @@ func (c converter) instances(a *app.App) bool {
 	return true
 }
 
-// dependsOn returns the services that come first.
-// dependsOn returns the dependencies of the service, and records them in its app for commands that have no files.
+// dependsOn returns the dependencies of the service, and also records them in a for commands that have no files.
 func (c converter) dependsOn(a *app.App) []manifest.Dependency {
 	var all []manifest.Dependency
 	for _, name := range slices.Sorted(maps.Keys(c.service.DependsOn)) {
@@ -153,8 +152,8 @@ func (c converter) dependsOn(a *app.App) []manifest.Dependency {
 	return all
 }
 
-// stopBefore returns the apps that a service depends on. A one-shot service among them has usually ended long before, so
-// what that depends on is included.
+// stopBefore returns the apps that a service depends on. A one-shot dependency has usually ended long before, so its
+// own dependencies are included.
 func stopBefore(s types.ServiceConfig, services types.Services) (apps []string) {
 	seen := map[string]bool{}
 	for queue := slices.Sorted(maps.Keys(s.DependsOn)); len(queue) > 0; queue = queue[1:] {
@@ -211,8 +210,8 @@ func appendUnique(ports []int, port int) []int {
 	return append(ports, port)
 }
 
-// healthCheck sets the app's checks. The file's check, or else the image's, decides whether an
-// instance is healthy. None restarts it.
+// healthCheck sets the app's checks. The file's check, or else the image's, decides whether an instance is healthy. No
+// check restarts the instance.
 func (c converter) healthCheck(a *app.App) {
 	a.Check.Type = app.CheckNone
 	h := c.service.HealthCheck

@@ -11,8 +11,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/tree"
 )
 
-// withShortSyntax returns casts with more of them, which rewrite what the loader would otherwise
-// take for something else, without an error.
+// withShortSyntax returns casts with additional entries, which rewrite values that the loader would otherwise silently
+// misinterpret.
 func (l *projectLoader) withShortSyntax(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
 	casts = maps.Clone(casts)
 	casts["services.*.command"] = shellCommand
@@ -92,7 +92,7 @@ func shortVolume(text string) (any, error) {
 	return text, nil
 }
 
-// isReadOnly reports whether the options of a volume have one that means read-only.
+// isReadOnly reports whether any of a volume's options means read-only.
 func isReadOnly(options string) bool {
 	return slices.ContainsFunc(strings.Split(options, ","), func(o string) bool { return o == "ro" || o == "readonly" || o == "read-only" })
 }

@@ -16,8 +16,8 @@ import (
 // extension is the key under which a Compose file has settings that only Lattice knows. Docker ignores it.
 const extension = "x-lattice"
 
-// volumeSettings gives the app the settings in x-lattice: those of each volume that it mounts, and for all of
-// them those under "volumes" in the service and at the top of the file.
+// volumeSettings gives the app the settings in x-lattice: the settings of each mounted volume, and the defaults for all
+// volumes, which are under "volumes" in the service and at the top of the file.
 func (c converter) volumeSettings(a *app.App) {
 	all := map[string]app.VolumeSettings{}
 	service := c.parseVolumeSettings(extension+".volumes", c.extensionField(c.service.Extensions, "volumes"))

@@ -14,7 +14,7 @@ import (
 	"lattice/apply/manifest"
 )
 
-// volumes adds the service's volumes to the app, and returns those that are local files or directories.
+// volumes adds the service's volumes to the app, and returns the binds of local files and directories.
 func (c converter) volumes(a *app.App) (binds []manifest.Bind) {
 	for _, m := range c.mounts(c.service) {
 		v := m.ServiceVolumeConfig
@@ -62,7 +62,8 @@ type serviceMount struct {
 	owner string
 }
 
-// mounts returns the volumes of a service, after those that it gets through volumes_from. below are the services that ask.
+// mounts returns the volumes of a service, beginning with the volumes inherited through volumes_from. below are the
+// services that are inheriting from s.
 func (c converter) mounts(s types.ServiceConfig, below ...string) []serviceMount {
 	var inherited, own []serviceMount
 	for _, v := range s.Volumes {
@@ -88,8 +89,8 @@ func (c converter) mounts(s types.ServiceConfig, below ...string) []serviceMount
 	return append(inherited, own...)
 }
 
-// anonymousVolume returns a volume without a name. Only one of the project can be shared, so it becomes that if a service has its
-// owner in volumes_from.
+// anonymousVolume returns a volume without a name. If any service lists the owner in volumes_from, the result is a
+// project volume, because only project volumes can be shared.
 func (c converter) anonymousVolume(m serviceMount) app.Volume {
 	at := path.Clean(m.Target)
 	v := app.Volume{Source: app.PathVolume(at), Path: at, ReadOnly: m.ReadOnly, NoCopy: m.Volume != nil && m.Volume.NoCopy}
@@ -188,7 +189,7 @@ func (c converter) projectVolume(name string, config types.VolumeConfig) string 
 	return source
 }
 
-// volumeSource returns the source for a volume of the file, and whether the file gives it a name of its own.
+// volumeSource returns the source for a volume of the file, and whether the file names the volume explicitly.
 func (c converter) volumeSource(name string, config types.VolumeConfig) (source string, named bool) {
 	if config.Name != "" && config.Name != c.project.Name+"_"+name { // the loader adds the project
 		return volumeName(config.Name), true
@@ -206,7 +207,7 @@ func (c converter) isMounted(volume string) bool {
 	return false
 }
 
-// volumeName replaces what a volume can't have in its name here.
+// volumeName replaces the characters that Lattice doesn't allow in volume names.
 func volumeName(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '-' || r == '_' {

@@ -39,8 +39,8 @@ func (c converter) watchRules() (rules []manifest.WatchRule) {
 // hiddenWatchPath begins the placeholder for the path of a rule. Its extension is an index of projectLoader.watchPaths.
 const hiddenWatchPath = ".lattice-watch-"
 
-// hideWatchPaths keeps the loader from resolving the links in the paths of develop.watch, which a service may have made. It gets
-// placeholders instead, to which it adds the directory of their Compose file.
+// hideWatchPaths keeps the loader from resolving the links in the paths of develop.watch, which a service may have
+// made. The loader gets placeholders instead, and adds the directory of their Compose file.
 func (l *projectLoader) hideWatchPaths(o *loader.Options) {
 	prefix := hiddenWatchPath + app.NewGUID() + "." // so that no link can have the name
 	hide := func(text string) (any, error) {

@@ -13,14 +13,14 @@ import (
 // A Build describes how to build the image of a Compose service.
 type Build struct {
 	app.Build
-	Dir  string   // the context: a directory, or what ParseGitURL accepts
-	Tags []string // the names of the image in its project; the first is the service's
+	Dir  string   // the context: a directory, or a URL that ParseGitURL accepts
+	Tags []string // the names of the image in the project; the first is the service's
 
 	Dirs  map[string]string // additional contexts like Dir, by name
 	Needs map[string]*Build // additional contexts that are the images of other services, by name
 }
 
-// OutsideDockerfile returns the path of the Dockerfile if it's a local file that isn't in the context, or else "".
+// OutsideDockerfile returns the path of a local Dockerfile that is outside the context, or else "".
 func (b *Build) OutsideDockerfile() string {
 	file := filepath.FromSlash(b.DockerfilePath())
 	if filepath.IsAbs(file) {
@@ -34,21 +34,21 @@ func (b *Build) OutsideDockerfile() string {
 
 // Pull says when the image of a Compose service is pulled.
 type Pull struct {
-	Named  bool          // the file names the image, so a registry may have it
-	Policy string        // pull_policy, with refresh for all that are times; empty: the file has none
-	After  time.Duration // of refresh
+	Named  bool          // the file names the image, which may therefore be in a registry
+	Policy string        // pull_policy, with refresh for all time-based policies; empty if unset
+	After  time.Duration // the interval for the refresh policy
 }
 
 // A GitURL is a build context in a Git repository.
 type GitURL struct {
 	Remote string // may contain a password
 	Ref    string // a branch, tag or commit; empty: the default branch
-	Dir    string // slash-separated, in the repository; empty: its root
+	Dir    string // a slash-separated path in the repository; empty: the root
 }
 
 var scpLike = regexp.MustCompile(`^git@[\w.-]+:`)
 
-// ParseGitURL parses REMOTE[#[REF][:DIR]]. As for Docker, an HTTP URL is a repository only if its path ends in .git.
+// ParseGitURL parses REMOTE[#[REF][:DIR]]. As in Docker, an HTTP URL is a repository only if the path ends in .git.
 func ParseGitURL(text string) (g GitURL, ok bool) {
 	var fragment string
 	g.Remote, fragment, _ = strings.Cut(text, "#")

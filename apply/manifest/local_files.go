@@ -11,24 +11,24 @@ import (
 	"lattice/internal/safefs"
 )
 
-// A LocalFile is a file or directory of the user's machine that is read or uploaded because a manifest names it.
+// A LocalFile is a file or directory on the user's machine that a manifest causes to be read or uploaded.
 type LocalFile struct {
 	Path   string // absolute, or relative to the manifest's directory
-	Use    string // what happens to it, such as "uploaded as the secret key"
+	Use    string // how the file is used, such as "uploaded as the secret key"
 	Target string // set by Outside: the absolute path without links, if that differs from Path
 }
 
 // A Bind is a local file or directory that a Compose service mounts.
 type Bind struct {
 	Dir      string // the project's directory, absolute
-	Source   string // absolute; it may be outside of Dir, and need not exist
+	Source   string // absolute; may be outside Dir, and need not exist
 	Path     string // in the container
 	ReadOnly bool
-	InHome   string // Source as the file has it, if that begins with ~
-	Config   bool   // the file has it as a config or a secret, not as a volume
+	InHome   string // Source as written in the file, if that begins with ~
+	Config   bool   // declared as a config or a secret, not as a volume
 }
 
-// Name returns the source as a Compose file would have it, such as ./data.
+// Name returns the source in the notation of a Compose file, such as ./data.
 func (b Bind) Name() string {
 	rel, err := filepath.Rel(b.Dir, b.Source)
 	switch {
@@ -58,7 +58,7 @@ func (s Spec) LocalFiles() (all []LocalFile) {
 	return all
 }
 
-// LocalFiles returns the files that are read to build the image of an app, also for the images that it needs.
+// LocalFiles returns the files that are read to build an app's image and any images that the build depends on.
 func (b *Build) LocalFiles(forApp string) (all []LocalFile) {
 	for builds, i := []*Build{b}, 0; i < len(builds); i++ {
 		b := builds[i]
@@ -80,10 +80,10 @@ func (b *Build) LocalFiles(forApp string) (all []LocalFile) {
 	return all
 }
 
-// Outside returns the files that exist and are outside of dir, either by their path or because of
-// symbolic links. Each is returned once for each use, with an absolute path.
+// Outside returns the files that exist and are outside dir, either by their path or because of symbolic links. Each is
+// returned once for each use, with an absolute path.
 //
-// It doesn't look into directories: the links in those are uploaded as links, without what they point to.
+// Directories are not searched, because links inside a directory are uploaded as links, without their targets.
 func Outside(dir string, files []LocalFile) (outside []LocalFile, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func isIn(dir, path string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// String says that f is outside of the project's directory, and what happens to it.
+// String says that f is outside the project's directory, and how f is used.
 func (f LocalFile) String() string {
 	text := fmt.Sprintf("%s is outside the project's directory and is %s", f.Path, f.Use)
 	if f.Target != "" {

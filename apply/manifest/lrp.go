@@ -66,8 +66,8 @@ type lrpVariable struct {
 	Value string `json:"value"`
 }
 
-// ParseLRP converts a DesiredLRPCreateRequest to an app. It returns the fields that have no
-// meaning here, each with a reason. Features that can't be supported are errors.
+// ParseLRP converts a DesiredLRPCreateRequest to an app, and lists the fields that have no meaning in Lattice, each
+// with a reason. Features that can't be supported are errors.
 func ParseLRP(data []byte) (Spec, []string, error) {
 	var l lrp
 	dec := json.NewDecoder(bytes.NewReader(data))
@@ -140,11 +140,11 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 	return unused, err
 }
 
-// CheckHTTPRoutes returns an ErrInvalid if the routes "cf-router" of a desired LRP ask for something that
-// would keep requests from it, such as a route service.
+// CheckHTTPRoutes returns an ErrInvalid if the "cf-router" routes of a desired LRP ask for a feature that would
+// restrict requests, such as a route service.
 func CheckHTTPRoutes(routes json.RawMessage) error {
 	var list []map[string]any
-	_ = json.Unmarshal(routes, &list) // those who read the routes report that
+	_ = json.Unmarshal(routes, &list) // the code that reads the routes reports syntax errors
 	for _, r := range list {
 		for _, name := range []string{"route_service_url", "isolation_segment"} {
 			if value := r[name]; value != nil && value != "" {

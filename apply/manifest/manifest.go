@@ -1,7 +1,6 @@
-// Package manifest reads and writes files that describe apps: our own format, which has the
-// JSON fields of app.App in YAML or JSON, and the one of Diego's Receptor. It needs no
-// brain, and leaves validation to app.App.Validate. Errors never contain values of
-// environment variables.
+// Package manifest reads and writes files that describe apps, in two formats: Lattice's own, which has the JSON fields
+// of app.App in YAML or JSON, and the format of Diego's Receptor. The package needs no brain, and leaves validation to
+// app.App.Validate. Errors never contain values of environment variables.
 package manifest
 
 import (
@@ -16,37 +15,37 @@ import (
 // MaxBytes limits the size of a file.
 const MaxBytes = 1 << 20
 
-// A Spec is an app as a file describes it.
+// A Spec is the description of an app in a file.
 type Spec struct {
 	App app.App // with defaults; Env only contains variables with a value
 
-	// UnsetEnv lists variables without a value. They keep their current value, or are copied from
-	// the environment of the user who applies the file.
+	// UnsetEnv lists variables without a value. These variables keep their current value, or are copied from the
+	// environment of the user who applies the file.
 	UnsetEnv []string
 
-	HasInstances bool   // the file sets the number of instances; otherwise it must not change
-	Build        *Build // how to build the image; nil: it exists
+	HasInstances bool   // the file sets the number of instances; otherwise the number must not change
+	Build        *Build // how to build the image; nil for an existing image
 	Pull         Pull
 	DependsOn    []Dependency
 	Watch        []WatchRule
 	Binds        []Bind // App has a volume or config file with a copy of each
 
-	// ImpliedRestart means that a Compose file has no restart policy for the service. Docker wouldn't start it again after
-	// a failure, so for a command that waits for it, it has ended then.
+	// ImpliedRestart means that a Compose file has no restart policy for the service. Docker wouldn't restart such a
+	// service, so commands that wait treat a failure as the end of the service.
 	ImpliedRestart bool
 
-	Detached bool // 'compose up' doesn't show its output, unless it is asked to
+	Detached bool // 'compose up' hides the service's output by default
 }
 
 // A Dependency is an app of the same files that comes first.
 type Dependency struct {
 	App       string
 	Condition Condition
-	Optional  bool // if it fails to meet the condition, that is only a warning
-	Restart   bool // when it gets new containers or is restarted, the dependent app is restarted
+	Optional  bool // failing to meet the condition is only a warning
+	Restart   bool // restart the dependent app when the dependency is restarted or gets new containers
 }
 
-// A Condition is what an app waits for in another one. The values are Compose's.
+// A Condition is the state that an app waits for a dependency to reach. The values are the same as in Compose.
 type Condition string
 
 // Conditions of a Dependency.
@@ -56,9 +55,8 @@ const (
 	Completed Condition = "service_completed_successfully"
 )
 
-// Parse returns the apps and log drains of a file in our own format: each document is one app, or has
-// lists under "apps" and "log_drains". Unknown fields are errors, and so are fields that only the brain
-// sets.
+// Parse returns the apps and log drains of a file in Lattice's own format: each document is a single app, or has lists
+// under "apps" and "log_drains". Unknown fields are errors, and so are fields that only the brain sets.
 func Parse(data []byte) (apps []Spec, drains []app.LogDrain, err error) {
 	docs, err := documents(data)
 	if err != nil {

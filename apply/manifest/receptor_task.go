@@ -30,8 +30,8 @@ type receptorTask struct {
 // ignoredFields are the unsupported fields of a TaskCreateRequest.
 var ignoredFields = []string{"annotation", "domain", "log_guid", "log_source", "metrics_guid"}
 
-// ParseReceptorTask converts a TaskCreateRequest to a task. It returns the fields that have no
-// meaning here. Features that can't be supported are errors.
+// ParseReceptorTask converts a TaskCreateRequest to a task, and lists the fields that have no meaning in Lattice.
+// Features that can't be supported are errors.
 func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 	var r receptorTask
 	var fields map[string]json.RawMessage

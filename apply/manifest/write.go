@@ -11,8 +11,8 @@ import (
 	"lattice/apply/yaml"
 )
 
-// Write returns apps in the format of Parse, one document each. Default values are omitted.
-// Without showEnv, variables have no values, so that applying the file keeps the current ones.
+// Write returns apps in the format of Parse, each as a separate document. Default values are omitted. Without showEnv,
+// variables have no values, so that applying the file keeps the current values.
 func Write(apps []app.App, showEnv bool) ([]byte, error) {
 	var out bytes.Buffer
 	for i, a := range apps {
@@ -31,7 +31,7 @@ func Write(apps []app.App, showEnv bool) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// WriteJSON is like Write, but returns one JSON document with a list of apps.
+// WriteJSON is like Write, but returns a single JSON document with a list of apps.
 func WriteJSON(apps []app.App, showEnv bool) ([]byte, error) {
 	list := make([]json.RawMessage, len(apps))
 	for i, a := range apps {

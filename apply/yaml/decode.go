@@ -23,8 +23,8 @@ import (
 
 const (
 	maxNodes      = 100_000 // values in a document after expanding aliases
-	maxAliasBytes = 1 << 20 // what aliases may add to a file, in all its documents
-	nodeBytes     = 8       // what a value counts besides its text
+	maxAliasBytes = 1 << 20 // the most that aliases may add to a file, across all documents
+	nodeBytes     = 8       // the overhead counted for each value, in addition to the text
 
 	nullTag  = "!!null"
 	mergeTag = "!!merge"
@@ -33,8 +33,7 @@ const (
 // A Node is a value in a file.
 type Node = yaml.Node
 
-// Documents returns the non-empty documents of a file. It rejects aliases that would expand to
-// too much data.
+// Documents returns the non-empty documents of a file. Aliases that would expand to too much data are rejected.
 func Documents(data []byte) ([]*Node, error) {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	var docs []*Node
@@ -61,8 +60,8 @@ func Documents(data []byte) ([]*Node, error) {
 	}
 }
 
-// CheckAliases returns the error of Documents if the aliases of a file expand to too much data. It's for
-// files that another parser reads, and leaves syntax errors to that.
+// CheckAliases returns the error of Documents if the aliases of a file expand to too much data. The check is meant for
+// files that another parser reads, and leaves syntax errors to that parser.
 func CheckAliases(data []byte) error {
 	if _, err := Documents(data); errors.Is(err, errAliases) {
 		return err
@@ -89,7 +88,7 @@ type size struct {
 func expandedSize(n *Node, anchors map[*Node]size) size {
 	if n.Kind == yaml.AliasNode {
 		s, known := anchors[n.Alias]
-		if !known { // it's inside its own anchor, and so infinite
+		if !known { // the alias is inside the anchored value, and so expands forever
 			s.nodes = maxNodes + 1
 		}
 		return size{s.nodes, s.bytes, s.bytes}
@@ -116,8 +115,8 @@ func resolveAlias(n *Node) *Node {
 // A Field is a field of a mapping.
 type Field struct{ Key, Value *Node }
 
-// Fields returns the fields of a mapping. Merged fields ("<<") come first, so that the
-// mapping's own fields override them.
+// Fields returns the fields of a mapping. Merged fields ("<<") come first, so that the mapping's own fields take
+// precedence.
 func Fields(n *Node) []Field {
 	n = resolveAlias(n)
 	if n.Kind != yaml.MappingNode {
@@ -151,8 +150,8 @@ func HasField(n *Node, name string) bool {
 	return false
 }
 
-// Decode decodes n into the value that into points to. Fields of type Node are left for later.
-// Unknown fields are errors, which list the known ones except those in unlisted.
+// Decode decodes n into the value that into points to. Fields of type Node are left for later. An unknown field causes
+// an error that lists the known fields, omitting the names in unlisted.
 func Decode(n *Node, into any, unlisted ...string) error {
 	return decoder{unlisted: unlisted}.decodeValue(n, reflect.ValueOf(into).Elem(), "")
 }
@@ -163,8 +162,9 @@ func DecodeKnown(n *Node, into any) error {
 	return err
 }
 
-// DecodeLoosely is Decode for files that were written for other programs. It returns unknown fields, as NAME or PARENT.NAME.
-// Numbers and booleans may be in quotes, _ and - are the same in names, and the last of duplicate fields counts.
+// DecodeLoosely is like Decode for files that were written for other programs. Unknown fields are returned as NAME or
+// PARENT.NAME. Numbers and booleans may be in quotes, _ and - are the same in names, and the last of duplicate fields
+// counts.
 func DecodeLoosely(n *Node, into any) (unknown []string, err error) {
 	err = decoder{unknown: &unknown}.decodeValue(n, reflect.ValueOf(into).Elem(), "")
 	return unknown, err
@@ -325,14 +325,14 @@ func typeError(n *Node, what, kind string) error {
 	return app.Invalid("line %d: %.100s must be %s", n.Line, what, kind)
 }
 
-// A JSONField is a field of a struct, or of a struct embedded in it.
+// A JSONField is a field of a struct, possibly promoted from an embedded struct.
 type JSONField struct {
 	Name   string
-	Former string // the name that it had in earlier versions, from the tag "former"; files may still use it
+	Former string // the name in earlier versions, from the tag "former"; still accepted in files
 	Index  []int  // for reflect.Value.FieldByIndex
 }
 
-// JSONFields returns the fields of t as encoding/json sees them.
+// JSONFields returns the fields of t as seen by encoding/json.
 func JSONFields(t reflect.Type) []JSONField {
 	var all []JSONField
 	for _, f := range reflect.VisibleFields(t) {

@@ -14,8 +14,8 @@ import (
 	"lattice/registry"
 )
 
-// RegistryCaller returns who has sent a request to the registry. Cells authenticate with their
-// certificate, users and builds with their token as the password and any user name. task finds a build by its name.
+// RegistryCaller returns who has sent a request to the registry. Cells authenticate with their certificate, users and
+// builds with their token as the password and any user name. task looks a build up by name.
 func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.Task, error)) (registry.Caller, error) {
 	if who, isInternal, err := server.InternalCallerOf(r); isInternal {
 		return registry.Caller{Principal: who}, err
@@ -58,8 +58,7 @@ func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 	return registry.Caller{Principal: who}, err
 }
 
-// BuildToken returns a token with which one attempt of a build can use the
-// registry. It is valid until the build ends.
+// BuildToken returns a registry token for the current attempt of a build. The token is valid until the build ends.
 func (d Directory) BuildToken(t app.Task) string {
 	attempt := ""
 	if last := t.CurrentAttempt(); last != nil {
@@ -77,7 +76,7 @@ func (d Directory) buildByToken(token string, task func(name string) (app.Task, 
 	if err != nil || t.Build == nil || t.State == app.Completed || !hmac.Equal([]byte(token), []byte(d.BuildToken(t))) {
 		return t, app.Unauthorized("this is not the token of a running build")
 	}
-	if t.Owner.ID == "" { // it began before the upgrade
+	if t.Owner.ID == "" { // the build began before the upgrade
 		return t, nil
 	}
 

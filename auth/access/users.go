@@ -14,7 +14,7 @@ import (
 	"lattice/auth"
 )
 
-// A Directory implements server.Auth, and has the accounts for server.Users. It is safe for concurrent use.
+// A Directory implements server.Auth, and holds the accounts for server.Users. A Directory is safe for concurrent use.
 type Directory struct {
 	secrets *auth.Secrets
 	users   *auth.Users
@@ -96,7 +96,8 @@ func (d Directory) fullToken(secret auth.Secret) string {
 	return auth.Token{CA: d.ca.Hash(), Secret: secret}.Reveal()
 }
 
-// PlanChange returns a user with the rights that ChangeUser would give them. The error is app.ErrNotFound or app.ErrInvalid.
+// PlanChange returns a user with the rights that would result from ChangeUser. The error is app.ErrNotFound or
+// app.ErrInvalid.
 func (d Directory) PlanChange(name string, r api.UserChange) (app.Account, api.UserStatus, error) {
 	user, exists := d.users.Find(name)
 	if !exists {

@@ -33,8 +33,8 @@ type Brain interface {
 	WatchDesiredState(ctx context.Context, cell string, fn func(wire.CellDesiredState) error) error
 	// SendReport sends the status of everything that runs on the cell.
 	SendReport(ctx context.Context, r wire.CellReport) error
-	// SecretContent returns a version of a secret that an instance on the cell uses. The error is
-	// app.ErrNotFound if none does, or the secret was deleted.
+	// SecretContent returns a version of a secret that an instance on the cell uses. The error is app.ErrNotFound if no
+	// instance uses that version, or if the secret was deleted.
 	SecretContent(ctx context.Context, cell, name, version string) ([]byte, error)
 }
 
@@ -42,7 +42,7 @@ type Brain interface {
 // others are required.
 type Config struct {
 	ID      string        // cell ID
-	Host    func() string // returns the address where other machines reach the host ports; nil: none
+	Host    func() string // returns the address at which other machines reach the host ports; may be nil
 	Dir     string        // directory for the agent's instance records
 	Runtime cells.Runtime
 	Network cells.Network
@@ -50,14 +50,14 @@ type Config struct {
 	Volumes cells.Volumes
 
 	Leases Leases      // for volumes with automatic failover. Optional.
-	Gates  cells.Gates // enforces them; required with Leases
+	Gates  cells.Gates // enforces the leases; required with Leases
 
-	// Sleeper and Traffic let idle instances sleep. Optional, but not one without the other.
+	// Sleeper and Traffic let idle instances sleep. Optional, but set both or neither.
 	Sleeper cells.Sleeper
 	Traffic cells.Traffic
 
 	SecretDir string       // directory for the secrets of instances, encrypted with SecretKey
-	SecretKey *keyfile.Key // of this cell only
+	SecretKey *keyfile.Key // unique to this cell
 
 	// LogEvent adds a line to the log of an instance. The source is CELL or
 	// HEALTH, the stream is the placement ID. Optional.
@@ -74,16 +74,17 @@ type Config struct {
 	HostStatus func() app.HostStatus
 	// Problems returns the background work that keeps failing. It must return quickly. Optional.
 	Problems func() []app.Problem
-	// HostResources returns what apps may use of the host. It must return quickly.
-	// Optional: nothing.
+	// HostResources returns the resources of the host that apps may use, and must return quickly. Optional; by default,
+	// apps may use no host resources.
 	HostResources func() app.HostResources
-	// DescribeVolumes adds to the volumes of a report what others know about them. It must return quickly. Optional.
+	// DescribeVolumes adds details from other parts of the cell to the volumes of a report, and must return quickly.
+	// Optional.
 	DescribeVolumes func([]app.ReportedVolume)
 	// OnChange is called whenever the result of Instances may have changed, the
 	// first time once all running instances have been restored. It must return
 	// quickly. Optional.
 	OnChange func()
-	// SetDraining is told with each desired state whether the cell is draining. Optional.
+	// SetDraining is called for each desired state, with whether the cell is draining. Optional.
 	SetDraining func(bool)
 
 	// PrivateNetwork connects containers with other apps. Optional.
@@ -104,13 +105,13 @@ type PrivateNetwork interface {
 	// HasHostPorts reports whether the ports of a container are open on the host,
 	// too.
 	HasHostPorts(ip netip.Addr) bool
-	// AppAt returns the unique name of the app whose running instance has an address, as a project sees it, or "".
+	// AppAt returns the unique name of the app whose running instance has the address ip, as seen from project, or "".
 	AppAt(ip netip.Addr, project string) string
-	// Nameserver is for new containers. Zero means the host's name servers.
+	// Nameserver returns the name server for new containers. The zero value means the host's name servers.
 	Nameserver() netip.Addr
-	// Tunnel is how other cells reach this one.
+	// Tunnel describes how other cells reach this cell.
 	Tunnel() app.Tunnel
-	// Node is where the cell accepts connections that are not for apps.
+	// Node describes where the cell accepts connections that are not for apps.
 	Node() app.Node
 }
 
@@ -137,7 +138,7 @@ type Agent struct {
 	records        recordStore
 	prober         *health.Prober
 	reportInterval atomic.Int64 // time.Duration, as the brain asks for
-	connected      atomic.Bool  // it follows a brain's desired state
+	connected      atomic.Bool  // the agent is following a brain's desired state
 
 	life    context.Context // done once Run is ending
 	endLife context.CancelFunc
@@ -175,7 +176,7 @@ type Agent struct {
 	secretFilesMu sync.Mutex // held while files in Config.SecretDir are written or deleted; lock it after mu
 }
 
-// New returns an Agent. It does nothing until Run is called.
+// New returns an Agent, which does nothing until Run is called.
 func New(cfg Config) *Agent {
 	if cfg.PrivateNetwork == nil {
 		cfg.PrivateNetwork = noPrivateNetwork{}
@@ -226,8 +227,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	return nil
 }
 
-// restoreInstances resumes supervising the containers that have a record on
-// disk. It removes all others: a crash left them half created or half deleted.
+// restoreInstances resumes supervising the containers that have a record on disk. All other containers were left half
+// created or half deleted by a crash, and are removed.
 func (a *Agent) restoreInstances(ctx context.Context) error {
 	recs, err := a.records.load()
 	if err != nil {
@@ -396,8 +397,8 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 	a.changed()
 }
 
-// newRecord returns the record of an instance that the agent doesn't know. If that is only because
-// its record is damaged, its container runs on. The caller must hold a.mu.
+// newRecord returns the record of an instance that the agent doesn't know. If that is only because the saved record is
+// damaged, the container keeps running. The caller must hold a.mu.
 func (a *Agent) newRecord(store string, as wire.Assignment) lifecycle.Record {
 	rec := lifecycle.NewRecord(store, as, time.Now())
 	if a.damaged[as.ID] == "" {

@@ -18,7 +18,8 @@ import (
 // snapshotPauseLimit is how long instances are paused for a snapshot at most, whatever the brain and other cells do.
 const snapshotPauseLimit = 10 * time.Second
 
-// OrderSnapshots carries out an order of the brain, and returns its answer. meet waits for the other cells.
+// OrderSnapshots carries out a snapshot order from the brain and returns the answer. meet waits for the other cells
+// that take part.
 func (a *Agent) OrderSnapshots(
 	ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error,
 ) (answer []string, err error) {
@@ -65,7 +66,8 @@ func (a *Agent) differsFrom(id string, chosen func(app.Snapshot) bool) (bool, er
 	return !slices.ContainsFunc(image.Snapshots, func(s app.Snapshot) bool { return chosen(s) && slices.Contains(same, s.Name) }), err
 }
 
-// takeSnapshots takes snapshots of volumes at one moment, of all or none. meet is nil unless other cells take part.
+// takeSnapshots takes simultaneous snapshots of all given volumes, or of no volume on error. meet is nil unless other
+// cells take part.
 func (a *Agent) takeSnapshots(ctx context.Context, ids []string, s app.Snapshot, meet func(context.Context) error) error {
 	taken := false
 	take := func(context.Context) error {
@@ -107,8 +109,9 @@ func (a *Agent) takeSnapshots(ctx context.Context, ids []string, s app.Snapshot,
 	return err
 }
 
-// protectData carries out Assignment.Update before the first start of an instance that has claimed its volumes. It returns
-// false if the instance must not start on their data: then it has waited until its assignment changed, and has to claim them again.
+// protectData carries out Assignment.Update before the first start of an instance that has claimed its volumes.
+// mayStart is false if the instance must not start on that data. In that case protectData has waited until the
+// assignment changed, and the instance has to claim the volumes again.
 func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) {
 	before := in.state()
 	as := *before.Assignment
@@ -138,8 +141,8 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 	return true, nil
 }
 
-// compareWithUpdate looks at the images that an instance can write to. It returns the IDs of those without the snapshot of
-// as.Update, and with a guard the names of those that have changed since.
+// compareWithUpdate looks at the images that an instance can write to. missing has the IDs of the images without the
+// snapshot of as.Update. With a guard, written has the names of the images that have changed since.
 func (a *Agent) compareWithUpdate(as wire.Assignment) (missing, written []string, err error) {
 	named := as.App.NamedVolumes()
 	for _, v := range as.Volumes {

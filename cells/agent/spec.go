@@ -51,7 +51,7 @@ func commandLine(a app.App, img cells.Image) ([]string, error) {
 	return nil, fmt.Errorf("%w: the image has no default command: specify one after '--'", cells.ErrCommand)
 }
 
-// runtimeInfo is what an instance learns about itself from its environment.
+// runtimeInfo holds the facts about an instance that go into the environment.
 type runtimeInfo struct {
 	guid, host, domain string
 	index              int
@@ -62,7 +62,7 @@ type runtimeInfo struct {
 	files              []cells.File
 	hostMounts         []cells.HostMount
 	nameserver         netip.Addr // defaults to the host's name servers
-	private            bool       // other apps reach it at the address of its lease
+	private            bool       // other apps reach the instance at the attachment's address
 	task               bool
 }
 
@@ -125,9 +125,8 @@ func withoutMounts(paths []string, a app.App, files []cells.File) []string {
 	return slices.DeleteFunc(slices.Clone(paths), func(p string) bool { return used[path.Clean("/"+p)] })
 }
 
-// environment merges the variables of the image, defaults of the platform,
-// the user's variables, and the platform's fixed ones; later ones win. The
-// platform's names match Cloud Foundry's. Variables are ordered by their first
+// environment merges the variables of the image, defaults of the platform, the user's variables, and the platform's
+// fixed variables; later values win. The platform's names match Cloud Foundry's. Variables are ordered by their first
 // occurrence.
 func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	if a.Compose {
@@ -149,7 +148,7 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	defaults := []string{defaultPath}
 	if database := vcap.DatabaseURL(p.services); database != "" && fromCF {
 		offered = append(offered, "DATABASE_URL="+database)
-	} else if database != "" { // an app whose image names a database keeps using that one
+	} else if database != "" { // an app whose image names a database keeps using that database
 		defaults = append(defaults, "DATABASE_URL="+database)
 	}
 	var users []string
@@ -189,7 +188,8 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	return mergeEnv(defaults, img.Env, offered, users, insisted), nil
 }
 
-// serviceEnvironment is environment for a Compose service, which only gets what its image and its file say.
+// serviceEnvironment is environment for a Compose service, which only gets the variables of the image and the Compose
+// file.
 func serviceEnvironment(a app.App, img cells.Image, p runtimeInfo) []string {
 	var own []string
 	for _, k := range slices.Sorted(maps.Keys(a.Env)) {

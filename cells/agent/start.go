@@ -215,7 +215,7 @@ func (a *Agent) acquireStartSlot(ctx context.Context, doubtful func() bool) (don
 			return nil, ctx.Err()
 		}
 	}
-	if len(slots) == 1 && doubtful() { // other starts failed while this one was waiting
+	if len(slots) == 1 && doubtful() { // other starts failed while this start was waiting
 		releaseSlots(slots)
 		return a.acquireStartSlot(ctx, doubtful)
 	}

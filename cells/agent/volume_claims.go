@@ -65,7 +65,7 @@ func (c *volumeClaims) setRetired(retired map[string]bool) {
 	}
 }
 
-// tryAcquire records a claim unless another placement has one that blocks it.
+// tryAcquire records a claim unless another placement has a conflicting claim.
 func (c *volumeClaims) tryAcquire(want claim, placement string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,7 +87,8 @@ func (c *volumeClaims) tryAcquire(want claim, placement string) bool {
 	return true
 }
 
-// freeze keeps volumes for those that have them now, and returns their placement IDs. It waits while any of them is frozen.
+// freeze reserves volumes for their current users, and returns the users' placement IDs. freeze waits while any of the
+// volumes is already frozen.
 func (c *volumeClaims) freeze(ctx context.Context, volumes []string) (users map[string]bool, err error) {
 	for {
 		released := c.released.Changed()
@@ -140,8 +141,7 @@ func (c *volumeClaims) unfreeze(volumes []string) {
 	c.released.Notify()
 }
 
-// acquire waits until no other instance has a claim that conflicts. It calls
-// waiting once if it has to wait.
+// acquire waits until no other instance has a claim that conflicts. waiting is called once if there is a wait.
 func (c *volumeClaims) acquire(ctx context.Context, want claim, placement string, waiting func()) error {
 	for waited := false; ; {
 		released := c.released.Changed()
@@ -250,8 +250,8 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 	return mounts, nil
 }
 
-// pullVolumeFiles makes sure that the user's files for a volume are on the cell,
-// if they have to be copied to it, and returns their digest.
+// pullVolumeFiles makes sure that the user's files for a volume are on the cell, if the files have to be copied, and
+// returns their digest.
 func (in *instance) pullVolumeFiles(ctx context.Context, v app.Volume, dir string) (string, error) {
 	as := in.assignment()
 	i := slices.IndexFunc(as.Volumes, func(o app.AssignedVolume) bool { return o.Name == v.Source })
@@ -269,7 +269,7 @@ func (in *instance) pullVolumeFiles(ctx context.Context, v app.Volume, dir strin
 	return files, nil
 }
 
-// assignedVolume returns what the brain has assigned to one of the instance's named volumes.
+// assignedVolume returns the brain's assignment for a named volume of the instance.
 func assignedVolume(as wire.Assignment, v app.Volume) (app.AssignedVolume, app.VolumeKey, error) {
 	key := v.Key(as.App.Name, as.Index)
 	i := slices.IndexFunc(as.Volumes, func(o app.AssignedVolume) bool { return o.Name == v.Source })
@@ -298,8 +298,8 @@ func (in *instance) openVolume(v app.Volume) (dir string, err error) {
 	return dir, err
 }
 
-// keepImageVolumes saves what a container wrote to volumes of its image, if it
-// started before they were assigned. Such a container may have run through several upgrades, and has the only copy of its data.
+// keepImageVolumes saves the data that a container wrote to the image's volumes, if the container started before named
+// volumes were assigned. Such a container may have run through several upgrades, and has the only copy of that data.
 func (in *instance) keepImageVolumes(ctx context.Context, guid string) error {
 	as := in.assignment()
 	for _, v := range as.App.NamedVolumes() {
@@ -346,7 +346,7 @@ func (a *Agent) releaseVolumes(placement string) {
 const (
 	volumeSyncInterval    = 5 * time.Second
 	volumeMeasureInterval = time.Minute
-	asleepMeasureInterval = 15 * time.Minute // while all its instances sleep; users can still copy files into it
+	asleepMeasureInterval = 15 * time.Minute // while all of a volume's instances sleep; users can still copy files in
 )
 
 // syncVolumes deletes the volumes that are no longer wanted, and keeps the list
@@ -373,7 +373,7 @@ func (a *Agent) deleteVolumes() {
 	s.mu.Unlock()
 	for _, id := range drop {
 		if !s.tryAcquire(claim{volume: id}, deletion) {
-			continue // it is deleted once no instance uses it
+			continue // the volume is deleted once no longer in use
 		}
 		if err := a.cfg.Volumes.Remove(id); err != nil {
 			a.cfg.Log.Error("can't delete volume, will retry", "volume", id, "err", err)
@@ -417,7 +417,8 @@ func sameButForSize(a, b app.ReportedVolume) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// sizeIsDue reports whether a volume has to be measured. activeAt is when one of its instances last ran; zero: it has none.
+// sizeIsDue reports whether a volume has to be measured. activeAt is when an instance of the volume last ran, or zero
+// if there are no instances.
 func sizeIsDue(measuredAt, activeAt, now time.Time) bool {
 	if !activeAt.IsZero() && activeAt.Before(measuredAt) {
 		return now.Sub(measuredAt) >= asleepMeasureInterval

@@ -12,8 +12,8 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// SendVolume packs a volume that no container changes meanwhile: it waits until
-// none uses it, or pauses those that do.
+// SendVolume writes an archive of a volume to w. To keep the data from changing, SendVolume waits until no container
+// uses the volume or, with t.Pause, pauses the containers that do.
 func (a *Agent) SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Writer, progress func(int64)) error {
 	done, err := a.UseVolumes(ctx, []string{t.ID})
 	if err != nil {
@@ -28,7 +28,8 @@ func (a *Agent) SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Write
 	return a.WhileUnused(ctx, []string{t.ID}, func() error { return a.cfg.Volumes.Pack(t.ID, w, progress) })
 }
 
-// WhileUnused waits until no container uses any of the volumes, and calls do. None can get them meanwhile.
+// WhileUnused waits until no container uses any of the volumes, and calls do. No container can claim the volumes until
+// do returns.
 func (a *Agent) WhileUnused(ctx context.Context, ids []string, do func() error) error {
 	holder := "transfer " + app.NewGUID() // never a placement ID
 	defer a.volumeClaims.release(holder)
@@ -40,10 +41,10 @@ func (a *Agent) WhileUnused(ctx context.Context, ids []string, do func() error) 
 	return do()
 }
 
-// VolumesChanged makes the agent list and report its volumes soon.
+// VolumesChanged makes the agent list and report the cell's volumes soon.
 func (a *Agent) VolumesChanged() { a.volumeClaims.wake.Notify() }
 
-// ReceiveVolume makes a volume that no instance uses yet.
+// ReceiveVolume creates a volume from an archive. No instance uses the new volume yet.
 func (a *Agent) ReceiveVolume(ctx context.Context, t app.VolumeTransfer, r io.Reader) error {
 	err := a.cfg.Volumes.Unpack(ctx, t.ID, t.Key, r)
 	a.volumeClaims.wake.Notify()
@@ -55,7 +56,7 @@ func (a *Agent) MeasureVolume(ctx context.Context, t app.VolumeTransfer) (int64,
 	return a.cfg.Volumes.Size(ctx, app.ReportedVolume{ID: t.ID, VolumeKey: t.Key})
 }
 
-// RenameVolume names an existing volume after t.Key. No container may use it.
+// RenameVolume renames an existing volume after t.Key. The volume must not be in use by a container.
 func (a *Agent) RenameVolume(t app.VolumeTransfer) error {
 	defer a.VolumesChanged()
 	_, err := a.cfg.Volumes.Open(t.ID, t.Key, true)

@@ -11,8 +11,9 @@ import (
 	"lattice/cells/agent/lifecycle"
 )
 
-// An instance keeps its claim on a volume between two containers, but only uses the volume while it has one. Before a volume's
-// directory is replaced, by a new epoch, a conversion or a new mount, the volume is recalled: its users stop, and wait.
+// An instance keeps its claim on a volume between two containers, but only uses the volume while a container exists.
+// Before a volume's directory is replaced, by a new epoch, a conversion or a new mount, the volume is recalled: the
+// volume's users stop, and wait.
 
 // errVolumeRecalled is why a container is stopped whose volume is recalled.
 var errVolumeRecalled = &causedError{errors.New("stopping for a change to its volume"), app.CauseVolume, lifecycle.FailureRecalled}
@@ -75,8 +76,9 @@ func volumeIDs(volumes []app.AssignedVolume) (ids []string) {
 	return ids
 }
 
-// UseVolumes keeps the directories of volumes from being replaced until done is called. It waits while that is under way. It's for
-// those who read a volume without a container; unlike containers, they aren't interrupted. done may be called more than once.
+// UseVolumes keeps the directories of volumes from being replaced until done is called, and first waits for any
+// replacement in progress. UseVolumes is for callers that read a volume without a container; unlike containers, such
+// readers aren't interrupted. done may be called more than once.
 func (a *Agent) UseVolumes(ctx context.Context, ids []string) (done func(), err error) {
 	holder := "reader " + app.NewGUID() // never a placement ID
 	for {
@@ -92,8 +94,8 @@ func (a *Agent) UseVolumes(ctx context.Context, ids []string) (done func(), err 
 	}
 }
 
-// useVolumes waits until the instance may use all of its volumes. It takes all at once, or it could hold up the recall that it's
-// waiting for. The use ends when its container is removed.
+// useVolumes waits until the instance may use all of its volumes. All volumes are taken at once, because holding some
+// could block the recall that the instance is waiting for. The use ends when the container is removed.
 func (in *instance) useVolumes(ctx context.Context) error {
 	a := in.agent
 	told := ""
@@ -138,8 +140,8 @@ func (in *instance) isImage(v app.Volume) bool {
 	return ok
 }
 
-// watchVolumes returns errVolumeRecalled when the container has to be stopped for one of its volumes, or the error of ctx.
-// Without volumes it returns nil at once.
+// watchVolumes returns errVolumeRecalled when the container has to be stopped for a recalled volume, or the error of
+// ctx. Without volumes, watchVolumes returns nil at once.
 func (in *instance) watchVolumes(ctx context.Context, s *lifecycle.State) error {
 	as := s.Assignment
 	if len(as.Volumes) == 0 {
@@ -215,8 +217,8 @@ func (a *Agent) checkInterruptible(holders []string) error {
 	return nil
 }
 
-// reportedVolumes returns the volumes for a report. Those with snapshots are current, because the brain chooses the base of a
-// failover from the report that confirms its fence.
+// reportedVolumes returns the volumes for a report. The entries of volumes with snapshots are always current, because
+// the brain chooses the base of a failover from the report that confirms the fence.
 func (a *Agent) reportedVolumes() []app.ReportedVolume {
 	if desired, _ := a.cfg.Volumes.Desired(); len(desired) > 0 && !a.listVolumes() {
 		return nil

@@ -28,7 +28,7 @@ import (
 // A source is a volume or a mounted directory during its backup.
 type source struct {
 	sessions.BackupSource
-	image bool        // it can have snapshots
+	image bool        // the source can have snapshots
 	live  *safefs.Dir // nil for an image
 	bytes int64       // roughly what a copy takes
 
@@ -148,7 +148,7 @@ func isTooLarge(err error) bool {
 	return errors.Is(err, diskspace.ErrFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, mirror.ErrTooManyFiles)
 }
 
-// copyAll copies the sources that need it, while they are in use.
+// copyAll copies the sources that need a copy, without pausing their users.
 func (c *capture) copyAll(ctx context.Context) error {
 	if err := c.checkRoom(ctx); err != nil {
 		return err
@@ -160,7 +160,7 @@ func (c *capture) copyAll(ctx context.Context) error {
 			}
 		}
 	}
-	for _, s := range c.sources { // the first ones have changed while the others were copied
+	for _, s := range c.sources { // the first sources have changed while the others were copied
 		if s.mirror != nil && len(c.sources) > 1 {
 			if err := s.mirror.CatchUp(ctx); err != nil {
 				return fmt.Errorf("copy %s: %w", s, err)
@@ -223,8 +223,9 @@ func (c *capture) openGranted(s *source) error {
 	return nil
 }
 
-// isClosed reports whether containers can't read a file or directory that they mount with a grant. They can act as any user and
-// group of the host, except for root and the IDs of other containers. A backup must not show them more.
+// isClosed reports whether containers can't read a file or directory that is mounted with a grant. Containers can act
+// as any user and group of the host, except for root and the IDs of other containers. A backup must not reveal more
+// than the containers can read.
 func isClosed(info fs.FileInfo, g app.Grant) bool {
 	st, need := info.Sys().(*syscall.Stat_t), uint32(unix.S_IROTH)
 	if info.IsDir() {

@@ -56,8 +56,8 @@ func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.Volum
 	})
 }
 
-// watchDisk returns a context that ends when the disk is full, because a backup may be larger than it says. Until stop is called,
-// it also reports by how much the disk has filled up: restic 0.14 doesn't tell how far a restore is.
+// watchDisk returns a context that ends when the disk is full, because a backup may be larger than declared. Until stop
+// is called, watchDisk also reports by how much the disk has filled up: restic 0.14 doesn't tell how far a restore is.
 func (j *job) watchDisk(ctx context.Context, total int64) (watched context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	free, ended := diskspace.Measure(j.cfg.Dir).Free, make(chan struct{})

@@ -15,8 +15,8 @@ import (
 	"lattice/internal/sandbox"
 )
 
-// A view is the file system that restic sees. It puts every volume at the same path, and it keeps a restore from writing
-// anywhere else: restic runs as root, and follows the links that a crafted snapshot makes it create.
+// A view is the file system that restic sees. The view puts every volume at the same path, and keeps a restore from
+// writing anywhere else: restic runs as root, and follows the links restored from a crafted snapshot.
 type view struct {
 	mounts []sandbox.Mount
 	cache  string // the directory for restic's cache

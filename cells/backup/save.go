@@ -24,18 +24,18 @@ import (
 // What a snapshot of restic contains.
 const (
 	dataPath  = "/data"         // the volume's files
-	notesPath = "/lattice.json" // its notes, if it has any
+	notesPath = "/lattice.json" // the volume's notes, if any
 )
 
-// notes are what Lattice knows of a volume beyond its files. A restore with restic alone doesn't need them.
+// notes are Lattice's metadata about a volume. A restore with restic alone doesn't need the notes.
 type notes struct {
 	Files  cells.VolumeFiles `json:"files,omitzero"`
-	Sparse []sparseFile      `json:"sparse,omitempty"` // restic before 0.15 would fill their holes, so we restore them ourselves
+	Sparse []sparseFile      `json:"sparse,omitempty"` // restored by us, because restic before 0.15 would fill their holes
 }
 
 // A sparseFile describes a file with large holes. Names are bytes, because they needn't be valid UTF-8.
 type sparseFile struct {
-	Paths      [][]byte    `json:"paths"` // its hard links, below dataPath
+	Paths      [][]byte    `json:"paths"` // the file's hard links, below dataPath
 	Size       int64       `json:"size"`
 	UID        uint32      `json:"uid"`
 	GID        uint32      `json:"gid"`
@@ -46,14 +46,14 @@ type sparseFile struct {
 	holes int64 // bytes
 }
 
-// Each sparse file takes a run of restic, and an argument of another. Those with the largest holes are chosen.
+// Each sparse file takes a run of restic, and an argument of another. The files with the largest holes are chosen.
 const (
 	minHoles       = 8 << 20 // bytes
 	maxSparsePaths = 200
 	maxAttributes  = 8 << 10 // bytes for each
 )
 
-// maxPath is the length in bytes of the longest path in a volume that restic can open, also when it restores it.
+// maxPath is the length in bytes of the longest path in a volume that restic can open, including during a restore.
 const maxPath = syscall.PathMax - len(targetPath+dataPath+"/\x00")
 
 // save runs restic for each source.

@@ -1,5 +1,6 @@
-// Package backup is a cell's side of backups. It brings volumes and mounted directories to one moment, and runs restic on the
-// result; and it restores a backup as a new volume. The brain has the plans and the repositories, see sessions.KindBackUp.
+// Package backup is a cell's side of backups. A backup captures volumes and mounted directories at the same point in
+// time, and runs restic on the result. A restore creates a new volume from a backup. The brain has the plans and the
+// repositories, see sessions.KindBackUp.
 //
 // Start reading at Worker.BackUp. A Worker is safe for concurrent use.
 package backup
@@ -33,14 +34,17 @@ type Agent interface {
 
 // Config configures a Worker.
 type Config struct {
-	Cell    string
-	Dir     string // is created when it's first needed; on the disk of the volumes, so that copies can be reflinks
+	Cell string
+	// Dir is the working directory, created on first use; on the same disk as the volumes, so that copies can be
+	// reflinks.
+	Dir     string
 	Volumes cells.VolumeImages
 	Agent   Agent
 	Disk    *diskspace.Keeper // may be nil
 	Log     *slog.Logger
 
-	// OpenGranted returns a handle of a mounted directory, if its grant is valid. Nil: the cell mounts none.
+	// OpenGranted returns a handle to a mounted directory if the volume's grant is valid. Nil means that the cell
+	// mounts no granted directories.
 	OpenGranted func(project string, v app.Volume) (*os.File, error)
 }
 
@@ -62,7 +66,7 @@ type Worker struct {
 	cache sync.RWMutex // held for reading while restic may use a cache, and for writing to delete them
 }
 
-// New returns a Worker. It deletes the copies that a killed process has left.
+// New returns a Worker, and deletes any working copies that a killed process left behind.
 func New(cfg Config) *Worker {
 	w := &Worker{cfg: cfg}
 	w.remove(filepath.Join(cfg.Dir, workDir))
@@ -91,7 +95,7 @@ type job struct {
 	order sessions.BackupOrder
 	link  *sessions.BackupLink
 	repo  restic.Repository
-	dir   *safefs.Dir // its own, which only root can enter
+	dir   *safefs.Dir // the job's directory, which only root can enter
 }
 
 // run calls do with a job, and cleans up after it. The context ends when the session breaks.

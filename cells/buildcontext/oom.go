@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// OOMKills returns how many processes in this container were killed because of
-// its memory limit.
+// OOMKills returns how many processes in this container were killed for exceeding the container's memory limit.
 func OOMKills() int64 {
 	for _, file := range []string{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"} {
 		b, err := os.ReadFile(file)

@@ -1,6 +1,5 @@
-// Package buildcontext is used by the programs that build images inside a
-// container. It receives the build order and the build context (the source
-// files) from the brain, and stores the result.
+// Package buildcontext is used by the programs that build images inside a container. The package receives the build
+// order and the build context (the source files) from the brain, and stores the result.
 package buildcontext
 
 import (

@@ -6,7 +6,8 @@ import (
 	"lattice/app"
 )
 
-// printStaging prints lines that people and scripts know from Cloud Foundry, if the build is for one of its clients.
+// printStaging prints lines that people and scripts know from Cloud Foundry, if the build is for a Cloud Foundry
+// client.
 func printStaging(b app.Build, lines ...string) {
 	for i := 0; b.CloudFoundry && i < len(lines); i++ {
 		fmt.Println(lines[i])

@@ -110,8 +110,7 @@ func (n imageNameWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// restoreImageNames replaces BuildKit's names of the cluster's images with
-// those that users know.
+// restoreImageNames replaces BuildKit's names of the cluster's images with the names that users know.
 func restoreImageNames(text string) string {
 	text = strings.ReplaceAll(text, "docker.io/"+app.ClusterImagePrefix, app.ClusterImagePrefix)
 	return strings.ReplaceAll(text, app.ClusterRegistryHost+"/", app.ClusterImagePrefix)

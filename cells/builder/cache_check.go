@@ -12,13 +12,14 @@ import (
 	"lattice/internal/fingerprint"
 )
 
-// BuildKit syncs its records, but not the files that they describe. After a power cut, it would build images from empty
-// files. So the cache is only used if the last build has synced it, and nothing has changed since.
+// BuildKit syncs its records, but not the files that the records describe. After a power cut, BuildKit would build
+// images from empty files. So the cache is only used if the last build ended with a sync, and nothing has changed
+// since.
 
 // fingerprintFile is in the cache's directory, except during a build.
 const fingerprintFile = "fingerprint"
 
-// checkCache empties the cache in dir unless it is as syncCache left it. The caller must have locked it.
+// checkCache empties the cache in dir if anything has changed since syncCache. The caller must hold the cache's lock.
 func checkCache(ctx context.Context, dir string) error {
 	file := filepath.Join(dir, fingerprintFile)
 	want, _ := os.ReadFile(file) // without it, nothing is trusted

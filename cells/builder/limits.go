@@ -59,8 +59,8 @@ func watchDisk(ctx context.Context, dir string, most int64, end context.CancelCa
 	}
 }
 
-// diskUsage returns the disk space used by the files in dir, and how long it
-// took to measure it. Files deleted meanwhile are ignored.
+// diskUsage returns the disk space used by the files in dir, and how long measuring took. Files deleted meanwhile are
+// ignored.
 func diskUsage(ctx context.Context, dir string) (total int64, took time.Duration, err error) {
 	began := time.Now()
 	seen := map[uint64]bool{}

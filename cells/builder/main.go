@@ -1,8 +1,7 @@
-// Command builder builds a Dockerfile with BuildKit. It runs in its own
-// container, which may run nested containers. It waits for an app.BuilderConfig
-// and the build context, builds the image, pushes it to the cluster's registry,
-// and writes an app.BuildResult to a file. Its output is shown to the user who
-// started the build.
+// Command builder builds a Dockerfile with BuildKit. The builder runs in a dedicated container, which may run nested
+// containers. It waits for an app.BuilderConfig and the build context, builds the image, pushes the image to the
+// cluster's registry, and writes an app.BuildResult to a file. The builder's output is shown to the user who started
+// the build.
 //
 // Start reading at run and build.
 package main
@@ -31,7 +30,7 @@ const (
 )
 
 func main() {
-	logrus.SetOutput(io.Discard) // the library logs what its errors say better
+	logrus.SetOutput(io.Discard) // the library's log only repeats the errors
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	os.Exit(buildcontext.WriteResult(run(ctx)))

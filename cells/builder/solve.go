@@ -116,7 +116,8 @@ const inlineDir = "/dockerfile" // has the Dockerfile if it isn't in the source
 func options(b app.BuilderConfig) map[string]string {
 	o := map[string]string{
 		"filename": b.DockerfilePath(),
-		"cmdline":  "", // a "# syntax=" line would download another frontend, but this one supports everything that the stable ones do
+		// A "# syntax=" line would download another frontend, but the built-in frontend has all stable features.
+		"cmdline": "",
 	}
 	if b.Target != "" {
 		o["target"] = b.Target

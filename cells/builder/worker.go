@@ -32,8 +32,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A store is the build cache that is kept between builds, in a single directory. Its databases don't sync their
-// transactions, because checkCache only trusts what syncCache has synced afterwards.
+// A store is the build cache that is kept between builds, in a single directory. The databases don't sync their
+// transactions, because checkCache only trusts data that syncCache has synced afterwards.
 type store struct {
 	opt base.WorkerOpt
 	db  *bbolt.DB

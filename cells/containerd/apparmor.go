@@ -26,11 +26,11 @@ const (
 //go:embed apparmor.profile
 var appArmorProfiles string
 
-// appArmor loads our profiles into the kernel. The kernel forgets them at a reboot, and an administrator can
-// remove them at any time, so each start of a container looks for them.
+// appArmor loads our profiles into the kernel. Profiles are lost at a reboot, and can be removed by an administrator at
+// any time, so each start of a container checks again.
 type appArmor struct {
 	mu      sync.Mutex // guards the fields below
-	current bool       // this process has loaded them, so they aren't from another version
+	current bool       // the profiles were loaded by this process, and so aren't from another version
 	problem error      // why containers run without them
 }
 
@@ -41,16 +41,16 @@ func (r *Runtime) AppArmorProblem() error {
 	return r.appArmor.problem
 }
 
-// addAppArmor sets the profile of the container's processes, including those that are started in it later.
+// addAppArmor sets the profile of the container's processes, including processes started later.
 func (r *Runtime) addAppArmor(ctx context.Context, spec *specs.Spec, wanted string, privileged bool) (err error) {
 	mayMount := slices.Contains(spec.Process.Capabilities.Bounding, "CAP_SYS_ADMIN")
 	spec.Process.ApparmorProfile, err = chooseProfile(wanted, privileged, mayMount, r.appArmor.load(ctx))
 	return err
 }
 
-// chooseProfile returns the profile of a container, or "" for none. wanted is ContainerOptions.AppArmor, and
-// loaded lists the profiles in the kernel. Ours are only an additional defence, so containers also run without
-// them; one that was asked for by name is required.
+// chooseProfile returns the profile of a container, or "" for no profile. wanted is ContainerOptions.AppArmor, and
+// loaded lists the profiles in the kernel. Ours are only an additional defence, so containers also run without them; a
+// profile that was asked for by name is required.
 func chooseProfile(wanted string, privileged, mayMount bool, loaded []string) (string, error) {
 	ours := defaultProfile
 	if mayMount {
@@ -98,7 +98,7 @@ func loadedProfiles() (names []string, err error) {
 	return names, err
 }
 
-// runAppArmorParser compiles our profiles, and does with them what the option says.
+// runAppArmorParser runs apparmor_parser on our profiles with the given option.
 func runAppArmorParser(ctx context.Context, option string) error {
 	parser, err := exec.LookPath("apparmor_parser")
 	if err != nil {

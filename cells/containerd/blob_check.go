@@ -15,12 +15,12 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// containerd checks a blob when it is downloaded, and never downloads it again. This file finds those that were damaged
-// later.
+// containerd checks a blob during the download, and never downloads the blob again. This file finds blobs that were
+// damaged later.
 
 var errDamagedBlob = errors.New("its copy on this cell is damaged")
 
-// checkBlob returns errDamagedBlob unless a stored blob has its digest. It only reads an intact blob once.
+// checkBlob returns errDamagedBlob unless a stored blob matches the digest. An intact blob is only read once.
 func (r *Runtime) checkBlob(ctx context.Context, d digest.Digest) error {
 	if _, ok := r.intactBlobs.Load(d); ok {
 		return nil
@@ -60,8 +60,8 @@ func mayBeDamage(err error) bool {
 	return err != nil && !network && !registry && !platform && !errors.Is(err, context.Canceled)
 }
 
-// dropDamagedBlobs deletes all blobs that are damaged. It looks at all of them because a damaged manifest no longer says
-// which are its own. It reports whether any were deleted after a given time, also for other callers.
+// dropDamagedBlobs deletes all blobs that are damaged. Every blob is checked, because a damaged manifest no longer
+// lists an image's blobs. The result reports whether any blobs were deleted after a given time, also for other callers.
 func (r *Runtime) dropDamagedBlobs(ctx context.Context, since time.Time) (bool, error) {
 	r.scanning.Lock()
 	defer r.scanning.Unlock()

@@ -33,10 +33,9 @@ func init() {
 	})
 }
 
-// blobStore is containerd's content store, except that it starts writing a blob
-// to disk while it is still being downloaded. The original store syncs a blob
-// when it is complete and only unpacks the layer after that, so unpacking and
-// all other downloads would wait for the disk.
+// blobStore is containerd's content store, except that writing a blob to disk starts during the download. The original
+// store syncs a blob once complete and only unpacks the layer after that, so unpacking and all other downloads would
+// wait for the disk.
 type blobStore struct {
 	content.Store
 	root string
@@ -83,7 +82,8 @@ func (w *blobWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Commit discards a download that has the wrong content. The store would resume it, and fail in the same way forever.
+// Commit discards a download that has the wrong content. Otherwise the store would resume that download, and fail in
+// the same way forever.
 func (w *blobWriter) Commit(ctx context.Context, size int64, expected digest.Digest, opts ...content.Opt) error {
 	err := w.Writer.Commit(ctx, size, expected, opts...)
 	if errdefs.IsFailedPrecondition(err) {

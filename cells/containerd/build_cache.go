@@ -14,8 +14,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// Dockerfile builds share one cache, except those of users who are limited to projects: others could have put something into
-// it, or find out what is in it. Each project has a cache for them. Together, these are as large as the shared one.
+// Dockerfile builds share a cache, except for the builds of users who are limited to projects: others could have
+// tampered with a shared cache, or could find out the contents. Each project has a separate cache for such builds.
+// Together, the project caches are as large as the shared cache.
 
 // projectCacheShare is the divisor of Config.BuildCacheMB for the limit of one project's cache.
 const projectCacheShare = 4
@@ -33,7 +34,7 @@ func (r *Runtime) buildCache(project string) (dir string, limitMB int, err error
 		return "", 0, err
 	}
 	dir, limitMB = root.Path(filepath.Base(project)), r.cfg.BuildCacheMB/projectCacheShare
-	// The builder keeps its cache near the limit, but only counts what it has put there itself.
+	// The builder keeps the cache near the limit, but only counts the builder's own files.
 	_, err = trimCache(dir, int64(2*limitMB)<<20)
 	if err := errors.Join(err, r.trimProjectCaches(dir, int64(r.cfg.BuildCacheMB-limitMB)<<20)); err != nil {
 		r.cfg.Log.Warn("can't make room in the build caches of projects", "err", err)
@@ -60,8 +61,8 @@ func (r *Runtime) projectCaches() (dirs []string, err error) {
 	return dirs, err
 }
 
-// trimProjectCaches empties the caches that were used least recently, until those besides keep have at most room bytes.
-// Caches that are in use stay.
+// trimProjectCaches empties the caches that were used least recently, until the caches besides keep have at most room
+// bytes. Caches that are in use stay.
 func (r *Runtime) trimProjectCaches(keep string, room int64) error {
 	dirs, err := r.projectCaches()
 	for _, dir := range slices.DeleteFunc(dirs, func(dir string) bool { return dir == keep }) {
@@ -71,7 +72,8 @@ func (r *Runtime) trimProjectCaches(keep string, room int64) error {
 	return err
 }
 
-// trimCache empties a cache that has more than room bytes, and returns its size afterwards. One that is in use stays, and counts as 0.
+// trimCache empties a cache that has more than room bytes, and returns the remaining size. A cache that is in use
+// stays, and counts as 0.
 func trimCache(dir string, room int64) (size int64, err error) {
 	err = withBuildCache(dir, func(cache *safefs.Dir) error {
 		if size, err = du.Of(context.Background(), cache); err != nil || size > room {
@@ -120,8 +122,8 @@ func withBuildCache(dir string, f func(*safefs.Dir) error) error {
 	return err
 }
 
-// emptyCache deletes everything but the lock, which other builds may be waiting for. It renames each entry
-// first, because builds would trust what a crash has left of it.
+// emptyCache deletes everything but the lock, which other builds may be waiting for. Each entry is renamed first,
+// because builds would trust an entry that a crash left half deleted.
 func emptyCache(cache *safefs.Dir) error {
 	const trash = "trash"
 	entries, err := cache.ReadDir(0)

@@ -39,8 +39,8 @@ const (
 
 var errNoBuilder = errors.New("this lattice binary can't build Dockerfiles: it was built without lattice-builder, use make")
 
-// buildCapabilities are the additional capabilities of a build, which mounts
-// layers and runs nested containers. They only apply within its user namespace.
+// buildCapabilities are the additional capabilities of a build, which mounts layers and runs nested containers. The
+// capabilities only apply within the build's user namespace.
 var buildCapabilities = []string{"CAP_SYS_ADMIN", "CAP_MKNOD", "CAP_NET_RAW", "CAP_NET_ADMIN", "CAP_AUDIT_WRITE", "CAP_SYS_PTRACE"}
 
 // allocateIDs returns the first host user ID of a container.

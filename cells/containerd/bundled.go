@@ -25,7 +25,7 @@ import (
 // and is unpacked on first use.
 const builderName = "lattice-builder"
 
-// etcdName is the program that only a brain needs, and only if it is one of several.
+// etcdName is the program that only a brain needs, and only in a cluster with several brains.
 const etcdName = "lattice-etcd"
 
 // assets contains the compressed programs and their list. Both are created by
@@ -59,22 +59,21 @@ func programs() (all []program, version string, err error) {
 	return all, hex.EncodeToString(sum[:8]), nil
 }
 
-// Unpack unpacks the bundled programs into a subdirectory of dir and returns its
-// path. Each version has its own directory, so that running containers keep the
-// programs they were started with. Existing files are verified and kept;
-// versions that no process uses any more are deleted. lattice-builder is not
-// unpacked, since most cells never build images.
+// Unpack unpacks the bundled programs into a subdirectory of dir and returns the subdirectory's path. Each version has
+// a separate directory, so that running containers keep the programs they were started with. Existing files are
+// verified and kept; versions that no process uses any more are deleted. lattice-builder is not unpacked, since most
+// cells never build images.
 func Unpack(dir string) (bin string, err error) {
 	return unpackVersion(dir, func(p program) bool { return p.name != builderName && p.name != etcdName })
 }
 
-// UnpackNetd unpacks only lattice-netd, and returns its path.
+// UnpackNetd unpacks only lattice-netd and returns the program's path.
 func UnpackNetd(dir string) (string, error) {
 	bin, err := unpackVersion(dir, func(p program) bool { return p.name == netdName })
 	return filepath.Join(bin, netdName), err
 }
 
-// UnpackEtcd unpacks only lattice-etcd, and returns its path.
+// UnpackEtcd unpacks only lattice-etcd and returns the program's path.
 func UnpackEtcd(dir string) (string, error) {
 	bin, err := unpackVersion(dir, func(p program) bool { return p.name == etcdName })
 	return filepath.Join(bin, etcdName), err

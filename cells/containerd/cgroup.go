@@ -41,8 +41,7 @@ func (r *Runtime) cgroupFile(guid, controller, name string) string {
 	return filepath.Join(cgroupMount, controller, cgroupRoot, r.id, guid, name)
 }
 
-// oomKills returns how often the kernel killed a process of the container
-// because it exceeded its memory limit.
+// oomKills returns how often the kernel killed a process of the container for exceeding the memory limit.
 func (r *Runtime) oomKills(guid string) (int64, error) {
 	name := "memory.oom_control"
 	if cgroupV2() {
@@ -111,10 +110,9 @@ func removeCgroupDirs(dir string) error {
 	return errors.Join(errs...)
 }
 
-// prewarmCgroups moves this process to the cgroup that it's in already, again and
-// again for a moment. After a pause, the first move of any process waits 10 to
-// 30 ms for an RCU grace period, and those that follow soon don't. So the wait is
-// over by the time runc moves a new container.
+// prewarmCgroups repeatedly moves this process into its current cgroup for a moment. After a pause, the first move of
+// any process waits 10 to 30 ms for an RCU grace period, and moves that follow soon don't. So the wait is over by the
+// time runc moves a new container.
 func (r *Runtime) prewarmCgroups(ctx context.Context) {
 	if !r.prewarming.TryLock() {
 		return
@@ -128,8 +126,8 @@ func (r *Runtime) prewarmCgroups(ctx context.Context) {
 	}
 }
 
-// cgroupDir returns the directory of a process's cgroup, given its /proc/PID/cgroup.
-// With cgroups v1, it is the one in the pids controller's hierarchy.
+// cgroupDir returns the directory of a process's cgroup, given the content of /proc/PID/cgroup. With cgroups v1, the
+// directory is in the pids controller's hierarchy.
 func cgroupDir(list string, v2 bool) (dir string, ok bool) {
 	byController, path, err := cgroups.ParseCgroupFromReaderUnified(strings.NewReader(list))
 	controller := ""

@@ -135,9 +135,8 @@ func withoutLoopback(conf []byte) (text string, usable bool) {
 	return out.String(), usable
 }
 
-// createVolumes creates a directory for each of s.Volumes. It contains a copy of what the
-// image has at this path; otherwise it is empty and belongs to the container's
-// root.
+// createVolumes creates a directory for each of s.Volumes. Each directory gets a copy of the image's content at that
+// path, or else is empty and belongs to the container's root.
 func (r *Runtime) createVolumes(ctx context.Context, s cells.Spec, img *image, uidBase uint32) ([]volume, error) {
 	if len(s.Volumes) == 0 {
 		return nil, nil
@@ -177,7 +176,7 @@ func createVolume(ctx context.Context, v volume, image *safefs.Dir, uidBase uint
 	return changeOwners(ctx, dir, uidBase, func(id uint32) int { return hostID(uidBase, int(id)) })
 }
 
-// openInImage opens a directory of an image, or returns nil if it has none at that path.
+// openInImage opens a directory of an image, or returns nil if there is no directory at that path.
 func openInImage(image *safefs.Dir, path string) (*safefs.Dir, error) {
 	name, err := image.Resolve(path)
 	var dir *safefs.Dir

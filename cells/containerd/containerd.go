@@ -40,14 +40,14 @@ type Config struct {
 	// containerd in this process.
 	Address string
 
-	// Registry returns the URL and the transport of the brain's registry. All
-	// images are pulled through it; the original registry is named in the query
-	// parameter ns, like with containerd's registry mirrors.
+	// Registry returns the URL and the transport of the brain's registry. All images are pulled through that registry;
+	// the original registry is named in the query parameter ns, as with containerd's registry mirrors.
 	Registry func() (*url.URL, http.RoundTripper)
 
 	Disk *diskspace.Keeper // makes room for pulls; may be nil
 
-	// OpenGranted checks the grant of a volume, and returns a handle of its source. It may be nil if no host mount has a grant.
+	// OpenGranted checks a volume's grant and returns a handle to the volume's source. The field may be nil if no host
+	// mount has a grant.
 	OpenGranted func(project string, v app.Volume) (*os.File, error)
 
 	BuildCacheMB int // size of the cache for Dockerfile builds
@@ -82,7 +82,7 @@ type Runtime struct {
 	unsavedExits   sync.Map     // by GUID: cells.Exit, see saveExit
 	checking       sync.Mutex   // held while an unpacked layer is checked
 	scanning       sync.Mutex   // held while all blobs are checked; guards blobsDropped
-	blobsDropped   time.Time    // when damaged ones were last deleted
+	blobsDropped   time.Time    // when damaged blobs were last deleted
 	intactLayers   sync.Map     // by chain ID, see dropDamagedLayers
 	intactBlobs    sync.Map     // by digest.Digest, see checkBlob
 	awaitingClient sync.Map     // by GUID: *attachment, see attachEarly
@@ -91,12 +91,11 @@ type Runtime struct {
 
 var _ cells.Runtime = (*Runtime)(nil)
 
-// Open starts containerd in this process, restores the containers that are
-// still running, and removes what a crash left half created. It restores the
-// Network with the leases of the remaining containers.
+// Open starts containerd in this process, restores the containers that are still running, and removes anything that a
+// crash left half created. Open also restores the Network with the addresses and ports of the remaining containers.
 //
-// A process can use one Runtime at a time, because containerd keeps its directory
-// for temporary mounts in a global variable.
+// A process can use one Runtime at a time, because containerd keeps the directory for temporary mounts in a global
+// variable.
 func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 	r := &Runtime{
 		cfg:    cfg,
@@ -150,9 +149,8 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 	return r, r.restoreContainers(ctx, exits)
 }
 
-// Close stops containerd, but no containers. Call it when the process ends: the
-// connections to the shims stay open until then, because closing them would
-// stop the containers.
+// Close stops containerd but leaves the containers running. Call Close when the process ends: the connections to the
+// shims stay open until then, because closing the connections would stop the containers.
 func (r *Runtime) Close() error {
 	for guid := range r.pinnedRoots.Range {
 		r.unpinRootfs(guid.(string))

@@ -24,8 +24,8 @@ import (
 // labelDevices has the names of the devices that a container uses, separated by spaces.
 const labelDevices = "lattice/devices"
 
-// Devices returns the names of the host's devices, as drivers describe them in files of the
-// Container Device Interface, and what is wrong with these files.
+// Devices returns the names of the host's devices from the Container Device Interface (CDI) files that drivers install,
+// and any problems with these files.
 func Devices() (names []string, problems []string) {
 	files, err := readDeviceFiles()
 	if err != nil {
@@ -40,8 +40,8 @@ func Devices() (names []string, problems []string) {
 
 func readDeviceFiles() (*cdi.Cache, error) { return cdi.NewCache(cdi.WithAutoRefresh(false)) }
 
-// chooseDevices replaces a number of GPUs by the names of those that the fewest containers use,
-// and parses the other devices.
+// chooseDevices replaces a number of GPUs by the names of the GPUs that the fewest containers use, and parses the other
+// devices.
 func (r *Runtime) chooseDevices(ctx context.Context, texts []string) ([]app.Device, error) {
 	var all []app.Device
 	for _, text := range texts {
@@ -88,7 +88,7 @@ func (r *Runtime) deviceUsers(ctx context.Context) (map[string]int, error) {
 	return users, nil
 }
 
-// addDevices gives the container its devices, and returns the names of those that have one.
+// addDevices adds devices to the container, and returns the names of the named devices.
 func (r *Runtime) addDevices(ctx context.Context, spec *specs.Spec, s cells.Spec, base uint32) (names []string, err error) {
 	if len(s.Devices) == 0 {
 		return nil, nil
@@ -150,8 +150,8 @@ func addDevicePath(spec *specs.Spec, d app.Device) error {
 	return err
 }
 
-// eachHostFile calls visit for a file in /dev, or for all files in a directory there. On the way to it,
-// only links of root are followed, such as those in /dev/serial/by-id: apps can make others in /dev/shm.
+// eachHostFile calls visit for a file in /dev, or for all files in a directory there. On the way, only links owned by
+// root are followed, as in /dev/serial/by-id: apps can make others in /dev/shm.
 func eachHostFile(path string, visit func(rel string, info fs.FileInfo)) error {
 	handle, err := safefs.Follow(path, func(link string, info fs.FileInfo) error {
 		if info.Sys().(*syscall.Stat_t).Uid != 0 {
@@ -219,8 +219,8 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 	return nil
 }
 
-// withoutNeedlessIDMaps removes the ID mappings that the Container Device Interface adds to its
-// mounts: not all file systems support them, and everybody may read a driver's libraries.
+// withoutNeedlessIDMaps removes the ID mappings that the Container Device Interface adds to mounts: not all file
+// systems support ID mappings, and everybody may read a driver's libraries.
 func withoutNeedlessIDMaps(spec *specs.Spec) {
 	for i, m := range spec.Mounts {
 		if st, err := os.Stat(m.Source); len(m.UIDMappings) == 0 && err == nil && st.Mode().Perm()&0o004 != 0 {

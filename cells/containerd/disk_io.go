@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// DiskIO returns how many bytes the container's processes, and the children that they have waited for, have read from
-// disks and written to files on disks. It's 0 if that is unknown. Cgroups only count this if the I/O controller is on.
+// DiskIO returns how many bytes the container's processes and their reaped children have read from disks and written to
+// files on disks. The result is 0 if the number is unknown. Cgroups only count this if the I/O controller is on.
 func (r *Runtime) DiskIO(guid string) (bytes int64) {
 	pids, _ := os.ReadFile(r.cgroupFile(guid, "pids", "cgroup.procs"))
 	for pid := range strings.FieldsSeq(string(pids)) {

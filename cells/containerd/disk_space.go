@@ -57,8 +57,8 @@ func checkingRoom(ctx context.Context, data io.Reader) io.Reader {
 	return data
 }
 
-// A layer's size says little about that of its files, so this replaces containerd's decompression with one
-// that keeps checking for room.
+// A layer's size says little about the unpacked size, so this replaces containerd's decompression with a version that
+// keeps checking for room.
 func init() {
 	diff.RegisterProcessor(func(ctx context.Context, mediaType string) (diff.StreamProcessorInit, bool) {
 		kind, err := imagestore.DiffCompression(ctx, mediaType)

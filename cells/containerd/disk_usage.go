@@ -13,9 +13,8 @@ import (
 	"lattice/internal/du"
 )
 
-// DiskUsage returns the total size in bytes of the files that the container
-// wrote: in its writable layer, its volumes, and the few files that lattice
-// creates. Deleted files that are still open are not counted.
+// DiskUsage returns the total size in bytes of the files that the container wrote: in the writable layer, the volumes,
+// and the few files that lattice creates. Deleted files that are still open are not counted.
 func (r *Runtime) DiskUsage(ctx context.Context, guid string) (int64, error) {
 	key, dirs := r.snapshotOf(r.context(ctx), guid), []string{r.containerDir(guid)}
 	if id, kept := strings.CutPrefix(key, keptPrefix); kept {

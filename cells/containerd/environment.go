@@ -16,9 +16,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// A container's environment has secrets, and containerd keeps its spec in a database on the disk. So the
-// database gets a spec without the environment. The full one goes straight to the container's bundle, which
-// is in the state directory and thus in memory.
+// A container's environment has secrets, and containerd keeps the spec in a database on the disk. So the database gets
+// a spec without the environment. The full spec goes straight to the container's bundle, which is in the state
+// directory and thus in memory.
 
 // withoutEnv returns a shallow copy of spec for containerd's database.
 func withoutEnv(spec *specs.Spec) *specs.Spec {
@@ -29,7 +29,7 @@ func withoutEnv(spec *specs.Spec) *specs.Spec {
 
 type fullSpecKey struct{}
 
-// withFullSpec returns the context for creating a task with spec, instead of the one in the database.
+// withFullSpec returns the context for creating a task with spec, instead of the spec in the database.
 func withFullSpec(ctx context.Context, spec *specs.Spec) context.Context {
 	return context.WithValue(ctx, fullSpecKey{}, spec)
 }

@@ -163,7 +163,7 @@ func (r *Runtime) killLeftoverExec(ctx context.Context, guid, id string) error {
 	return (&execProcess{runtime: r, guid: guid, task: p}).killAndDelete(ctx)
 }
 
-// NetNS returns how to enter the container's network namespace.
+// NetNS describes how to enter the container's network namespace.
 func (r *Runtime) NetNS(ctx context.Context, guid string) (cells.NetNS, error) {
 	task, _, err := r.runningTask(r.context(ctx), guid)
 	if err != nil {
@@ -171,7 +171,7 @@ func (r *Runtime) NetNS(ctx context.Context, guid string) (cells.NetNS, error) {
 	}
 	var conf []byte
 	err = safefs.In(r.containerDir(guid), func(dir *safefs.Dir) error {
-		conf, err = dir.ReadStart("resolv.conf", 64<<10) // the container can make it as large as it likes
+		conf, err = dir.ReadStart("resolv.conf", 64<<10) // the container can make this file arbitrarily large
 		return err
 	})
 	if err != nil {

@@ -45,9 +45,8 @@ func (p *execProcess) makeFIFOs(tty bool) (holders []io.Closer, err error) {
 	return holders, nil
 }
 
-// openStdin waits until the shim has opened the FIFO for reading, which happens
-// some time after the start. If all writers had closed it by then, the shim
-// would wait for a new one forever.
+// openStdin waits until the shim has opened the FIFO for reading, which happens some time after the start. If all
+// writers had closed the FIFO by then, the shim would wait for a new writer forever.
 func (p *execProcess) openStdin(ctx context.Context) error {
 	path := filepath.Join(p.dir, "stdin")
 	tick := time.NewTicker(time.Millisecond)

@@ -125,8 +125,8 @@ func (p *execProcess) Resize(s sessions.TerminalSize) error {
 	return p.task.Resize(ctx, uint32(s.Cols), uint32(s.Rows))
 }
 
-// Signal sends a signal to the process group. The command is its leader,
-// because runc starts it in a new session.
+// Signal sends a signal to the command's process group. The command leads that group, because runc starts each command
+// in a new session.
 func (p *execProcess) Signal(name string) error {
 	sig, err := signal.ParseSignal(name)
 	if err != nil {

@@ -20,14 +20,13 @@ import (
 
 const (
 	maxOutput = 4 << 10
-	// execKillTimeout limits how long a killed exec may take to end, and how
-	// long a finished one may keep its output open, for example because of
-	// child processes.
+	// execKillTimeout limits how long a killed exec may take to end, and how long a finished exec may keep the output
+	// open, for example because of child processes.
 	execKillTimeout = 2 * time.Second
 )
 
-// ExecSync runs a command inside the container with the user, working directory
-// and environment of its main process. None of the command's processes outlives it.
+// ExecSync runs a command inside the container with the user, working directory and environment of the main process. No
+// child process outlives the command.
 func (r *Runtime) ExecSync(ctx context.Context, guid string, args []string) (code int, output string, err error) {
 	ctx = r.context(ctx)
 	task, spec, err := r.runningTask(ctx, guid)
@@ -58,7 +57,7 @@ func (r *Runtime) ExecSync(ctx context.Context, guid string, args []string) (cod
 	return code, out.text(), err
 }
 
-// waitForExec starts p and waits for it to end. It kills p when ctx ends.
+// waitForExec starts p and waits for the exit, killing p when ctx ends.
 func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int, err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), execKillTimeout)
@@ -89,7 +88,7 @@ func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int,
 		return int(e.ExitCode()), nil
 	case <-ctx.Done():
 	}
-	// at the first one, lattice-init kills all that belongs to the command
+	// at the first signal, lattice-init kills all that belongs to the command
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		kctx, cancel := context.WithTimeout(wctx, execKillTimeout/2)
 		if err := p.Kill(kctx, sig); err == nil {

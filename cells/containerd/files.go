@@ -26,8 +26,8 @@ func isFilesImage(name string) bool {
 	return strings.HasPrefix(name, app.QualifiedImage(app.FilesImage("")))
 }
 
-// addFiles gives the container its own copy of each file, so that it can belong
-// to one of the container's users, and stays the same when the app is updated.
+// addFiles gives the container a private copy of each file, so that the file can belong to a user of the container, and
+// stays the same when the app is updated.
 func (r *Runtime) addFiles(ctx context.Context, spec *specs.Spec, s cells.Spec, img *image, base uint32) error {
 	for i, f := range s.Files {
 		name, access, owner := fmt.Sprintf("file-%d", i), "rw", s

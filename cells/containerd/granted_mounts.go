@@ -19,8 +19,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// attachGranted mounts a file or directory of a Compose project at target, which it creates. The container's root is its owner
-// there, who may be the host's root, so spec is changed to keep the container from leaving programs that run with more rights.
+// attachGranted creates target and mounts a file or directory of a Compose project there. In that mount, the
+// container's root acts as the owner, who may be the host's root, so spec is changed to keep the container from leaving
+// programs that run with more rights.
 func (r *Runtime) attachGranted(spec *specs.Spec, s cells.Spec, m cells.HostMount, target string, base uint32) error {
 	source, err := r.cfg.OpenGranted(app.ProjectOf(s.App), app.Volume{Source: m.Dir, ReadOnly: m.ReadOnly, Grant: m.Grant})
 	if err != nil {
@@ -53,7 +54,7 @@ func (r *Runtime) attachGranted(spec *specs.Spec, s cells.Spec, m cells.HostMoun
 	return err
 }
 
-// CanMapOwners reports whether the file system of a handle has ID-mapped mounts.
+// CanMapOwners reports whether the file system of a handle supports ID-mapped mounts.
 func (r *Runtime) CanMapOwners(source *os.File) bool {
 	tree, err := r.cloneMapped(source, idMappings(firstID), idMappings(firstID))
 	if err == nil {
@@ -135,11 +136,13 @@ var modeArguments = map[string]uint{
 	"chmod": 1, "fchmod": 1, "fchmodat": 2, "fchmodat2": 2, "creat": 1, "open": 2, "openat": 3, "mknod": 1, "mknodat": 2,
 }
 
-// forbidPrivilegedFiles keeps a container from setting set-uid and set-gid bits and file capabilities. The kernel can't do that
-// for one mount, so it applies to all its files. It changes nothing the second time.
+// forbidPrivilegedFiles keeps a container from setting set-uid and set-gid bits and file capabilities. The kernel can't
+// do that for a single mount, so the restriction applies to all of the container's files. A second call changes
+// nothing.
 //
-// With attributes, it can still set ACLs, which entrypoints use. A user of the host can abuse that: a file that they have made
-// set-gid, but not executable, keeps the bit when the container gives it to the group disk and makes it executable with an ACL.
+// With attributes, the container can still set ACLs, which entrypoints use. A user of the host can abuse that: a file
+// that the user has made set-gid, but not executable, keeps the bit when the container gives the file to the group disk
+// and makes it executable with an ACL.
 func forbidPrivilegedFiles(spec *specs.Spec, attributes bool) {
 	caps := spec.Process.Capabilities
 	for _, set := range []*[]string{&caps.Bounding, &caps.Permitted, &caps.Effective, &caps.Inheritable, &caps.Ambient} {
@@ -162,7 +165,7 @@ func forbidPrivilegedFiles(spec *specs.Spec, attributes bool) {
 			case name == "openat2", strings.HasPrefix(name, "io_uring"): // a filter can't see their modes; programs do without them
 				missing := uint(unix.ENOSYS)
 				rules = append(rules, specs.LinuxSyscall{Names: []string{name}, Action: specs.ActErrno, ErrnoRet: &missing})
-			case !attributes && strings.Contains(name, "setxattr"): // programs take it for a file system without them
+			case !attributes && strings.Contains(name, "setxattr"): // looks like a file system without attributes
 				unsupported := uint(unix.EOPNOTSUPP)
 				rules = append(rules, specs.LinuxSyscall{Names: []string{name}, Action: specs.ActErrno, ErrnoRet: &unsupported})
 			default:
@@ -184,8 +187,9 @@ func canBecomeRoot(uid uint32, users []user.User, groups []user.Group) bool {
 	})
 }
 
-// idOwner returns the name under which a container gets its range of IDs. One that writes to a granted mount has another
-// range than those of its app that don't, or it could pass them an open file, on which they may set any mode.
+// idOwner returns the name under which a container gets a range of IDs. A container that writes to a granted mount gets
+// a different range from the app's other containers. Otherwise it could pass an open file to a container that may set
+// any mode.
 func idOwner(s cells.Spec) string {
 	if slices.ContainsFunc(s.HostMounts, func(m cells.HostMount) bool { return m.Grant != app.Grant{} && !m.ReadOnly }) {
 		return s.App + " granted"
@@ -193,7 +197,7 @@ func idOwner(s cells.Spec) string {
 	return s.App
 }
 
-// allowIfClear allows a system call if one of its arguments has none of the bits.
+// allowIfClear allows a system call if all the given bits are clear in an argument.
 func allowIfClear(name string, argument uint, bits uint64) specs.LinuxSyscall {
 	return specs.LinuxSyscall{
 		Names: []string{name}, Action: specs.ActAllow, Args: []specs.LinuxSeccompArg{{Index: argument, Value: bits, Op: specs.OpMaskedEqual}},
@@ -205,8 +209,9 @@ const maxSearchedFiles = 200_000
 
 var errTooManyFiles = errors.New("it has too many files, or is nested too deeply")
 
-// protectPrivilegedFiles makes the set-uid and set-gid programs and those with capabilities read-only in tree, which is an
-// attached, private copy of source. Writing to them would take their privileges away, but not through mmap.
+// protectPrivilegedFiles makes the set-uid and set-gid programs and programs with capabilities read-only in tree, which
+// is an attached, private copy of source. Writing to such programs would take their privileges away, but not through
+// mmap.
 func protectPrivilegedFiles(source *os.File, tree int) error {
 	info, err := source.Stat()
 	if err != nil {
@@ -240,7 +245,7 @@ func protectPrivilegedFiles(source *os.File, tree int) error {
 		}
 		return failed
 	})
-	if err != nil && failed == nil { // what a container has done to the directory must not keep it from starting
+	if err != nil && failed == nil { // a container's changes to the directory must not prevent the next start
 		return errors.Join(errTooManyFiles, err)
 	}
 	return failed

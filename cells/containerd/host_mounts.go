@@ -22,10 +22,9 @@ import (
 // directories of the host.
 const nobody = 65534
 
-// addHostMounts adds files and directories of the host, with the same users as on the host except for
-// root. What is mounted is first attached to a private directory, because a container that can
-// write to its surroundings could replace it by a link before runc mounts it. removeHostMounts
-// must be called once runc has mounted it.
+// addHostMounts adds files and directories of the host, with the same users as on the host except for root. Each source
+// is first attached to a private directory, because a container that can write to a parent directory could swap in a
+// link before runc runs. removeHostMounts must be called once runc has made the mounts.
 func (r *Runtime) addHostMounts(spec *specs.Spec, s cells.Spec, user, base uint32) error {
 	for i, m := range s.HostMounts {
 		target := filepath.Join(r.hostMountsDir(), fmt.Sprintf("%s-%d", s.GUID, i))
@@ -67,8 +66,8 @@ func (r *Runtime) removeHostMounts(guid string) error {
 	return err
 }
 
-// detachCopy unmounts a copy of mounts of the host. It first makes it private, or else the disks
-// that the host has mounted in the original would be unmounted too.
+// detachCopy unmounts a copy of mounts of the host. The copy is first made private, or else the disks that the host has
+// mounted in the original would be unmounted too.
 func detachCopy(target string) error {
 	if err := unix.Mount("", target, "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
 		return err
@@ -117,8 +116,7 @@ func attachTree(tree int, target string) error {
 	return os.NewSyscallError("move_mount", unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
-// restrictTree applies the options of a mount to the file systems that are mounted in it, too. runc only
-// changes the top one.
+// restrictTree applies the options of a mount to all submounts, too. runc only changes the top mount.
 func restrictTree(tree int, readOnly, noDevices bool) error {
 	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_NOSUID}
 	if readOnly {
@@ -173,8 +171,8 @@ func openBeneath(m cells.HostMount, owner int) (*os.File, error) {
 	return source, err
 }
 
-// openAllowed returns a handle of a path that the cell's owner has allowed. It follows the owner's links,
-// but none in a writable directory: if one allowed path is inside another, an app can replace it by a link.
+// openAllowed returns a handle of a path that the cell's owner has allowed. The owner's links are followed, except in
+// writable directories: an app can replace an allowed path inside another allowed path with a link.
 func openAllowed(path string, writable []string) (*os.File, error) {
 	return safefs.Follow(path, func(link string, _ fs.FileInfo) error {
 		for _, dir := range writable {
@@ -212,7 +210,7 @@ func createDirs(at *os.File, name string, owner int) error {
 	return nil
 }
 
-// chownIfEmpty gives a new directory to its owner, unless an app has put something else in its place.
+// chownIfEmpty changes the owner of a new directory, unless an app has replaced the directory.
 func chownIfEmpty(root *safefs.Dir, name string, owner int) error {
 	dir, err := root.OpenDir(name)
 	if err != nil {
@@ -231,9 +229,9 @@ func cloneTree(source *os.File) (int, error) {
 	return tree, os.NewSyscallError("open_tree", err)
 }
 
-// cloneForContainer returns a detached copy of the mount in which the users of the container
-// map to the host's users with the same IDs, and its root is nobody. On a file system that
-// can't do that, and for a container without a user namespace, the users stay as they are.
+// cloneForContainer returns a detached copy of the mount in which the users of the container map to the host's users
+// with the same IDs, and the container's root is nobody. On a file system that can't do that, and for a container
+// without a user namespace, the users aren't mapped.
 func (r *Runtime) cloneForContainer(source *os.File, base uint32) (int, error) {
 	info, err := source.Stat()
 	if err != nil {
@@ -258,9 +256,10 @@ func (r *Runtime) cloneForContainer(source *os.File, base uint32) (int, error) {
 
 // hostPathIDs returns the mappings for a mount of top, a file or directory of the host.
 //
-// The kernel lets nobody change or delete a file whose owner or group isn't mapped, whatever its mode says. That protects root's
-// files also in the directories of other users, so the user root is only mapped if it has made top writable for everyone. The
-// container then has the rights of any user over root's files: its capabilities don't apply to an ID that it doesn't have.
+// The kernel lets nobody change or delete a file whose owner or group isn't mapped, regardless of the mode. That
+// protects root's files also in the directories of other users, so the user root is only mapped if root has made top
+// writable for everyone. The container then has the rights of any user over root's files: capabilities don't apply to
+// an ID that the container doesn't have.
 func hostPathIDs(top fs.FileInfo, base uint32) (users, groups []specs.LinuxIDMapping) {
 	users = append([]specs.LinuxIDMapping{
 		{ContainerID: 1, HostID: base + 1, Size: nobody - 1}, {ContainerID: nobody, HostID: base, Size: 1},

@@ -15,9 +15,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// The users of a container are other ones on the host. Its IDs below rangeSize are in a range that
-// only its app has, see idRanges. The host has too few IDs to do the same for all others, which
-// some images use: there, apps share them.
+// A container's users have different IDs on the host. IDs below rangeSize map to a range that is exclusive to the app;
+// see idRanges. The host has too few IDs to do the same for the higher IDs that some images use, so apps share these.
 const (
 	highIDs = 1 << 31           // the host's ID of rangeSize
 	sameIDs = 1<<32 - rangeSize // from here on the host's IDs are the same, such as -2, which some systems call nobody
@@ -74,8 +73,8 @@ func changeOwner(dir *safefs.Dir, name string, info fs.FileInfo, change func(id 
 	return dir.Chmod(name, info.Mode()) // chown has removed these bits
 }
 
-// ownersAttribute is an attribute of a volume's directory with the base of the IDs that own its files:
-// 0 if they are those that containers see. Containers can't change it.
+// ownersAttribute is an attribute of a volume's directory with the base of the IDs that own the files, or 0 if the
+// files have the IDs that containers see. Containers can't change the attribute.
 const ownersAttribute = "trusted.lattice.owners"
 
 // volumeBase returns the base of the IDs that own the files of a volume. Volumes without the
@@ -116,8 +115,8 @@ func setVolumeBase(dir *safefs.Dir, base uint32) error {
 	return os.NewSyscallError("setxattr", err)
 }
 
-// movedID returns the new owner of a file when the IDs in its volume move from one base to another.
-// If an earlier call was interrupted, it may already have been changed.
+// movedID returns the new owner of a file when the IDs in the volume move from one base to another. If an earlier call
+// was interrupted, the owner may already have been changed.
 func movedID(id, from, to uint32) int {
 	switch {
 	case id >= firstID && id < highIDs:

@@ -20,8 +20,8 @@ var (
 	errGUIDExists = errors.New("a container with this GUID already exists")
 )
 
-// idRanges assigns each app its own range of host user IDs for as long as it
-// has containers. All containers of an app share the range.
+// idRanges assigns each app a separate range of host user IDs for as long as the app has containers. All containers of
+// an app share the range.
 type idRanges struct {
 	mu         sync.Mutex // guards the fields below
 	next       uint32     // where to start looking for a free range
@@ -99,9 +99,8 @@ func (r *idRanges) addContainer(app, guid string, base uint32) {
 	r.containers[guid] = app
 }
 
-// release removes a container, and its app's range after the last one. If no
-// containers are left but kept files, it calls empty while no other container can be
-// added.
+// release removes a container, and frees the app's range after the last container. If no containers are left but kept
+// files, release calls empty while no other container can be added.
 func (r *idRanges) release(guid string, empty func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

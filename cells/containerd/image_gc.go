@@ -45,8 +45,8 @@ func (r *Runtime) DeleteUnusedImages(ctx context.Context, rule cells.ImageGCPoli
 	return n, errors.Join(errs...)
 }
 
-// deleteIfUnused deletes an image unless it is in use, was used recently, or is being pulled. A
-// pull that begins meanwhile waits and then downloads it again.
+// deleteIfUnused deletes an image unless the image is in use, was used recently, or is being pulled. A pull that begins
+// meanwhile waits and then downloads the image again.
 func (r *Runtime) deleteIfUnused(ctx context.Context, img imagestore.Image, rule cells.ImageGCPolicy) (gone bool, err error) {
 	unlock, ok := r.images.pulls.TryAcquire(img.Name)
 	if !ok {

@@ -17,8 +17,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// withInit returns the container's command with lattice-init as its parent, unless it doesn't want
-// one or couldn't work with it.
+// withInit returns the container's command with lattice-init as the parent, unless the container declines an init or
+// couldn't work with lattice-init.
 func withInit(s cells.Spec, img *image, u *user.ExecUser, capabilities []string) []string {
 	has := func(name string) bool { return slices.Contains(capabilities, name) }
 	var options []string
@@ -29,7 +29,7 @@ func withInit(s cells.Spec, img *image, u *user.ExecUser, capabilities []string)
 		options = []string{"-stdin"}
 	case s.Init != nil && !*s.Init,
 		s.Init == nil && (slices.ContainsFunc(s.Args, isInit) || img.files.hasInit),
-		u.Uid == 0 && has("CAP_SETUID") && !has("CAP_KILL"): // it could not signal an app that changes its user
+		u.Uid == 0 && has("CAP_SETUID") && !has("CAP_KILL"): // init could not signal an app that switches users
 		return s.Args
 	}
 	return slices.Concat([]string{cells.InitPath}, options, []string{"--"}, s.Args)
@@ -44,8 +44,8 @@ func isInit(arg string) bool {
 	return slices.Contains([]string{"/init", "/sbin/init", "/usr/sbin/init"}, arg)
 }
 
-// findCommand returns the error that runc would return if a process can't execute its command. runc
-// itself only sees lattice-init. pid is a process in the container, and base the host's ID of its root.
+// findCommand returns the error that runc would return if a process can't execute the command. runc itself only sees
+// lattice-init. pid is a process in the container, and base the host's ID of the container's root.
 func findCommand(pid int, p *specs.Process, base uint32) error {
 	name := p.Args[0]
 	dirs := []string{""}

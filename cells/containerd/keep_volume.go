@@ -16,8 +16,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// KeepVolume moves what a container has written to a volume of its image into
-// dir, if that is empty. It ends the container's process first.
+// KeepVolume ends a container's process, and moves the data that the container wrote to a volume declared by the image
+// into dir. Nothing is moved unless dir is empty.
 func (r *Runtime) KeepVolume(ctx context.Context, guid, path, dir string) error {
 	ctx = r.context(ctx)
 	vols, err := r.bindMounts(ctx, guid)
@@ -45,8 +45,8 @@ func (r *Runtime) KeepVolume(ctx context.Context, guid, path, dir string) error 
 	return moveContent(to)
 }
 
-// stageImageVolume moves a container's directory to where moveContent finds it, or copies it if that is on
-// another file system.
+// stageImageVolume moves a container's directory to the staging place of moveContent, or makes a copy if that place is
+// on another file system.
 func stageImageVolume(ctx context.Context, volume *safefs.Dir, path string) error {
 	from, err := safefs.Open(path)
 	if errors.Is(err, fs.ErrNotExist) { // an earlier call has moved it

@@ -17,8 +17,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// What is kept for cells.Spec.Kept is a snapshot that no garbage collection deletes, a directory for the writable files that
-// are mounted, and the range of user IDs that own them. Everything else belongs to one start, and has its GUID.
+// The files of cells.Spec.Kept consist of a snapshot that no garbage collection deletes, a directory for the writable
+// files that are mounted, and the range of user IDs that own these files. Everything else belongs to a single start,
+// and is named by that start's GUID.
 
 const (
 	keptPrefix = "kept-"      // before the ID, in the key of the snapshot and in idRanges
@@ -57,7 +58,7 @@ func keepSnapshot(s cells.Spec) snapshots.Opt {
 	return snapshots.WithLabels(map[string]string{"containerd.io/gc.root": time.Now().UTC().Format(time.RFC3339)})
 }
 
-// allocateKeptIDs is allocateIDs for a container whose files are kept: it gets the IDs that own them.
+// allocateKeptIDs is allocateIDs for a container whose files are kept: the container gets the IDs that own these files.
 func (r *Runtime) allocateKeptIDs(s cells.Spec) (uint32, error) {
 	var owner keptOwner
 	file := filepath.Join(r.keptDir(s.Kept), ownerFile)

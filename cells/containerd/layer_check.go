@@ -19,8 +19,8 @@ import (
 	"lattice/internal/fingerprint"
 )
 
-// containerd syncs its record of an unpacked layer, but not the layer's files, so after a power cut they can be empty.
-// This file syncs them first, and checks them before they are used.
+// containerd syncs the record of an unpacked layer, but not the layer's files, which can be empty after a power cut.
+// This file syncs a layer's files first, and checks the files before use.
 
 // Labels of an unpacked layer. Layers from before 0.2.0 have none, and may never have reached the disk.
 const (
@@ -28,7 +28,7 @@ const (
 	labelFingerprint = "lattice/fingerprint" // of that directory
 )
 
-// A syncingSnapshotter commits a snapshot only when its files are on the disk, and labels it.
+// A syncingSnapshotter labels and commits a snapshot only when the files are on the disk.
 type syncingSnapshotter struct {
 	snapshots.Snapshotter
 	root   string
@@ -64,8 +64,8 @@ func writableDir(m mount.Mount) string {
 	return m.Source
 }
 
-// dropDamagedLayers deletes the unpacked layers of an image that are damaged or have no fingerprint, so that they are
-// unpacked again. Those that containers use have to stay. An intact layer is only checked once, until forgetChecks.
+// dropDamagedLayers deletes the unpacked layers of an image that are damaged or have no fingerprint, to force a new
+// unpack. Layers that containers use have to stay. An intact layer is only checked once, until forgetChecks.
 func (r *Runtime) dropDamagedLayers(ctx context.Context, image string, diffIDs []digest.Digest) error {
 	if r.server == nil {
 		return nil // the files belong to an external containerd
@@ -114,7 +114,7 @@ func (r *Runtime) checkLayer(ctx context.Context, image, name string) error {
 	return err
 }
 
-// dropLayer deletes an unpacked layer and those on top of it, unless one of them is in use.
+// dropLayer deletes an unpacked layer and all layers above, unless any of these is in use.
 func (r *Runtime) dropLayer(ctx context.Context, name string) (dropped bool, err error) {
 	store := r.client.SnapshotService(r.snapshotter)
 	children := map[string][]snapshots.Info{}

@@ -16,15 +16,14 @@ func (r *Runtime) layersDir() string {
 	return filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1.overlayfs", "snapshots")
 }
 
-// mappedLayersDir is where mapLayers mounts it for a container. Only the host's root may enter the
-// directory above: all images belong to the container's root here, and it may see the host's files.
+// mappedLayersDir is where mapLayers mounts layersDir for a container. Only the host's root may enter the directory
+// above: all images belong to the container's root here, and that user may see the host's files.
 func (r *Runtime) mappedLayersDir(guid string) string {
 	return filepath.Join(r.cfg.State, "layers", guid)
 }
 
-// mapLayers mounts layersDir with the IDs of a container's user namespace, if it has one, and
-// returns the path. It is empty if there is nothing to map. removeHostMounts must be called once
-// the root file system is mounted.
+// mapLayers mounts layersDir with the IDs of a container's user namespace, if any, and returns the path. The path is
+// empty if there is nothing to map. removeHostMounts must be called once the root file system is mounted.
 //
 // The shim could do this too, but only after containerd has recorded the container.
 func (r *Runtime) mapLayers(guid string, users userNamespace) (string, error) {

@@ -39,8 +39,7 @@ func (r *Runtime) List(ctx context.Context) ([]cells.Container, error) {
 	return out, nil
 }
 
-// listContainers returns all containers, and the states of those that have a
-// task.
+// listContainers returns all containers, and the states of the containers that have a task.
 func (r *Runtime) listContainers(ctx context.Context) ([]containers.Container, map[string]*task.Process, error) {
 	records, err := r.client.ContainerService().List(ctx)
 	if err != nil {
@@ -69,9 +68,8 @@ func fromLabels(rec containers.Container) (cells.Container, error) {
 	return c, nil
 }
 
-// restoreContainers takes over the containers of an earlier process and removes
-// those that it did not finish creating. exits contains the containers that
-// ended in the meantime.
+// restoreContainers takes over the containers of an earlier process and removes any half-created containers. exits
+// contains the containers that ended in the meantime.
 func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.Exit) error {
 	for guid, e := range exits {
 		r.saveExit(ctx, guid, e)

@@ -16,8 +16,8 @@ import (
 	"lattice/internal/sockets"
 )
 
-// Listeners implements cells.Runtime. It leaves out sockets that no process of the container has,
-// such as port forwarding sockets, and Unix sockets of containers that also have others.
+// Listeners implements cells.Runtime. The result omits sockets that no process of the container owns, such as port
+// forwarding sockets. Unix sockets are listed only if the container has no other listeners.
 func (r *Runtime) Listeners(_ context.Context, guid string) ([]app.Listener, error) {
 	pids, err := r.processes(guid)
 	if err != nil {
@@ -70,7 +70,7 @@ func printable(text string) string {
 	}, text)
 }
 
-// processes returns the PIDs of the container's processes, those with the lowest first.
+// processes returns the PIDs of the container's processes, lowest first.
 func (r *Runtime) processes(guid string) ([]int, error) {
 	var pids []int
 	err := filepath.WalkDir(r.cgroupFile(guid, "pids", ""), func(path string, d fs.DirEntry, err error) error {

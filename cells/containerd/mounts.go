@@ -20,10 +20,9 @@ import (
 	"lattice/internal/tarball"
 )
 
-// addMounts adds the directories that outlive the container. If the file system
-// supports id-mapped mounts, files are stored with the user IDs seen inside the
-// container, so that the next container can use them although its host IDs may
-// differ. Otherwise the files are changed to the host IDs of this container.
+// addMounts adds the directories that outlive the container. If the file system supports id-mapped mounts, files are
+// stored with the user IDs seen inside the container, so that the next container can use the files although its host
+// IDs may differ. Otherwise the files are changed to the host IDs of this container.
 func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec, img *image, u *user.ExecUser, base uint32) error {
 	for i, m := range s.Mounts {
 		out := specs.Mount{Destination: m.Path, Type: "bind", Source: m.Dir, Options: []string{"rbind", "nosuid", "nodev", "rw"}}
@@ -52,10 +51,11 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 	return nil
 }
 
-// forbidBtrfsIoctls denies the ioctls of btrfs, except those that share extents between files. Otherwise any user could create a
-// subvolume, whose files are missing from snapshots and copies without an error.
+// forbidBtrfsIoctls denies the ioctls of btrfs, except the ioctls that share extents between files. Otherwise any user
+// could create a subvolume, whose files are missing from snapshots and copies without an error.
 //
-// A filter can't have exceptions to a rule that allows a call. So it allows every request whose type differs in some bit.
+// A filter can't have exceptions to a rule that allows a call. So the filter allows every request whose type differs in
+// some bit.
 func forbidBtrfsIoctls(filter *specs.LinuxSeccomp) {
 	const btrfsType = 0x94 << 8
 	allow := func(mask, value uint64) {
@@ -75,7 +75,7 @@ func forbidBtrfsIoctls(filter *specs.LinuxSeccomp) {
 	}
 }
 
-// attachSubpath mounts a part of a volume at target, where other containers can't replace it by a link before runc mounts it.
+// attachSubpath mounts a part of a volume at target, where other containers can't swap in a link before runc runs.
 func attachSubpath(m cells.Mount, target string) error {
 	var source *os.File
 	err := safefs.In(m.Dir, func(dir *safefs.Dir) error {
@@ -121,10 +121,9 @@ func (r *Runtime) supportsIDMap(dir string) bool {
 	}) == nil
 }
 
-// prepareVolume copies the image's content into an empty volume, and moves the
-// owners of its files to the ID range that starts with owner. Where the image has
-// nothing, a new volume belongs to the user of the container's process. With files
-// of the user, it has nothing of the image, like a directory mounted by Docker.
+// prepareVolume copies the image's content into an empty volume, and moves the owners of the files to the ID range that
+// starts with owner. Where the image has nothing, a new volume belongs to the user of the container's process. A volume
+// with files of the user gets nothing of the image, like a directory mounted by Docker.
 func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m cells.Mount, u *user.ExecUser, owner uint32) error {
 	lock, _ := r.volumeLocks.LoadOrStore(m.Dir, &sync.Mutex{}) // other containers may use it, too
 	lock.(*sync.Mutex).Lock()
@@ -163,7 +162,7 @@ func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m 
 func (r *Runtime) fillSubpath(ctx context.Context, guid string, img *image, volume *safefs.Dir, m cells.Mount, owner uint32) error {
 	dir, err := volume.OpenDir(m.Subpath)
 	if err != nil {
-		return nil // it's a file, or attachSubpath says what is wrong
+		return nil // the subpath is a file, or attachSubpath reports the problem
 	}
 	defer dir.Close()
 	if empty, err := dir.IsEmpty(); !empty {
@@ -182,7 +181,7 @@ func (r *Runtime) fillSubpath(ctx context.Context, guid string, img *image, volu
 	})
 }
 
-// fillFromImage copies what the image has at path to a volume. It copies everything or nothing.
+// fillFromImage copies the image's content at path to a volume, completely or not at all.
 func fillFromImage(dir, image *safefs.Dir, path string, u *user.ExecUser) error {
 	content, err := openInImage(image, path)
 	if err != nil {
@@ -232,8 +231,8 @@ func giveToUser(dir *safefs.Dir, u *user.ExecUser) error {
 	return dir.Lchown(".", hostID(base, u.Uid), hostID(base, u.Gid))
 }
 
-// moveContent moves what was copied for a volume into its directory, if there is
-// anything. The directory itself must stay, because containers may have mounted it.
+// moveContent moves any staged content into a volume's directory. The directory itself must stay, because containers
+// may have mounted it.
 func moveContent(dir *safefs.Dir) error {
 	staged := cells.VolumeContent(dir.Path("."))
 	from, err := safefs.Open(staged)

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// killOrphanShims ends the shims of this installation that have no task: the
-// spare of an earlier process that died, and those whose first task it was starting.
-// It also removes the sockets that killed shims left behind.
+// killOrphanShims ends the shims of this installation that have no task: the spare of an earlier process that died, and
+// shims whose first task that process was starting. killOrphanShims also removes the sockets that killed shims left
+// behind.
 func (r *Runtime) killOrphanShims() error {
 	if r.server == nil {
 		return nil // an external containerd takes care of its own shims

@@ -75,7 +75,7 @@ func (r *Runtime) Pause(ctx context.Context, guid string) error {
 	}
 }
 
-// Resume undoes Pause. It is no error if the container isn't paused.
+// Resume undoes Pause. Resuming a container that isn't paused is not an error.
 func (r *Runtime) Resume(ctx context.Context, guid string) error {
 	ended := r.hasEnded(guid)
 	if err := r.thaw(ctx, guid); err != nil || !ended {

@@ -1,8 +1,7 @@
 package containerd
 
-// The plugins of containerd that a cell needs. Each registers itself when it is
-// imported. Others (CRI, NRI, metrics, gRPC, transfer, sandboxes…) are left
-// out, so they cost no memory.
+// The plugins of containerd that a cell needs. Each registers itself when imported. Others (CRI, NRI, metrics, gRPC,
+// transfer, sandboxes…) are left out, and so cost no memory.
 import (
 	_ "github.com/containerd/containerd/v2/core/runtime/v2"                  // shims and tasks
 	_ "github.com/containerd/containerd/v2/plugins/diff/walking/plugin"      // unpacks layers

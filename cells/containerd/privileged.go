@@ -9,10 +9,9 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// makePrivileged removes the isolation from the host, like Docker's
-// --privileged: the container uses the host's user IDs, its root has all
-// capabilities of the host's root, and it has access to all devices. It keeps
-// its own processes, network, mounts and limits.
+// makePrivileged removes the isolation from the host, like Docker's --privileged: the container uses the host's user
+// IDs, root has all capabilities of the host's root, and all devices are accessible. The container still has separate
+// processes, network, mounts and limits.
 func makePrivileged(s *specs.Spec) error {
 	all, err := cap.Current()
 	if err != nil {

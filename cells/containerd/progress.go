@@ -34,9 +34,8 @@ func newProgress(report func(app.PullProgress)) *progress {
 	return &progress{report: report}
 }
 
-// add updates the counters. It reports periodically, and once everything is
-// downloaded, because unpacking may take long. The end of the pull is not
-// reported here: it follows from the next state of the instance.
+// add updates the counters. Progress is reported periodically, and once everything is downloaded, because unpacking may
+// take long. The end of the pull is not reported here, but follows from the next state of the instance.
 func (p *progress) add(done, total int64) {
 	if done == 0 && total == 0 {
 		return

@@ -27,9 +27,8 @@ import (
 // bundledPrefix distinguishes bundled images from images pulled from a registry.
 const bundledPrefix = "bundled/"
 
-// Pull makes sure that the image is on the cell and unpacked. An image with a
-// digest is only downloaded if it is missing. For a tag the registry is always
-// asked; if it doesn't respond, the existing image is used.
+// Pull makes sure that the image is on the cell and unpacked. An image with a digest is only downloaded if missing. For
+// a tag the registry is always asked; if the registry doesn't respond, the existing image is used.
 func (r *Runtime) Pull(ctx context.Context, ref string, progress func(app.PullProgress)) (cells.Image, error) {
 	requested := time.Now()
 	name, open, err := r.resolveRef(ref)
@@ -109,7 +108,7 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 			return p.countManifests(store)(r.checkRoom(name, limitManifests(store, separateDownloads(name, h))))
 		}),
 	}
-	if !isFilesImage(name) { // the brain has checked those
+	if !isFilesImage(name) { // the brain has already checked images of files
 		opts = append(opts, client.WithPullLabel(labelUnverified, "true"), client.WithPullUnpack, client.WithPullSnapshotter(r.snapshotter),
 			client.WithUnpackOpts([]client.UnpackOpt{
 				client.WithUnpackLimiter(semaphore.NewWeighted(int64(runtime.NumCPU()))), client.WithUnpackFetchAllContent(),

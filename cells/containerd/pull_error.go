@@ -69,7 +69,7 @@ func pullErrorMessage(ref string, err error) string {
 		return text[strings.Index(text, diskspace.ErrFull.Error()):]
 	case errors.Is(err, syscall.ENOSPC):
 		return "the disk of this cell is full"
-	case errors.As(err, &status): // don't use its text: it contains a URL that may be signed
+	case errors.As(err, &status): // don't use the error's text, which contains a URL that may be signed
 		return fmt.Sprintf("%s responded with %s", host, status.Status)
 	default:
 		return text

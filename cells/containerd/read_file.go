@@ -15,10 +15,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// ReadFile returns a file of a container whose process has ended, as the
-// process saw it: symbolic links are followed, and volumes are included. It
-// first ends everything that is left of the container's task, so that nothing
-// else uses the file system and all output is in the log.
+// ReadFile returns a file of a container whose process has ended, from the process's point of view: symbolic links are
+// followed, and volumes are included. ReadFile first ends everything that is left of the container's task, so that
+// nothing else uses the file system and all output is in the log.
 func (r *Runtime) ReadFile(ctx context.Context, guid, path string, most int64) ([]byte, error) {
 	ctx = r.context(ctx)
 	data, err := r.readFile(ctx, guid, filepath.Clean("/"+path), most)

@@ -26,8 +26,8 @@ const lockWait = 2 * time.Second
 // metadataFile is containerd's main database, relative to Config.Root.
 const metadataFile = "io.containerd.metadata.v1.bolt/meta.db"
 
-// resetIfDamaged deletes all images and containers if one of containerd's databases is damaged. They can all be
-// downloaded or created again; volumes are elsewhere. It must be called before containerd starts.
+// resetIfDamaged deletes all images and containers if any of containerd's databases is damaged. Images and containers
+// can be downloaded or created again; volumes are elsewhere. Call this method before containerd starts.
 func (r *Runtime) resetIfDamaged(ctx context.Context) error {
 	if r.cfg.Address != "" {
 		return nil
@@ -107,8 +107,8 @@ func (r *Runtime) removeUnrecordedTasks(ctx context.Context) error {
 	return nil
 }
 
-// releaseUnfinished frees what an earlier process was pulling or reading when it ended. Its leases would keep
-// half-unpacked layers for a day, and a directory that didn't get its record would fail the next snapshot.
+// releaseUnfinished frees the unfinished pulls and reads of an earlier process. That process's leases would keep
+// half-unpacked layers for a day, and a directory without a record would fail the next snapshot.
 func (r *Runtime) releaseUnfinished(ctx context.Context) error {
 	all, err := r.client.LeasesService().List(ctx)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// Remove deletes everything of a container except its logs and kept files. It continues if a
-// step fails, so that the next call has less to do.
+// Remove deletes everything that belongs to a container except logs and kept files. Remove continues after a failed
+// step, so that the next call has less to do.
 func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	ctx = r.context(ctx)
 	err := r.thaw(ctx, guid)
@@ -54,8 +54,7 @@ func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	return r.collectGarbage(ctx)
 }
 
-// deleteTask ends the container's process, if there is one, and deletes its
-// task.
+// deleteTask ends the container's process, if any, and deletes the task.
 func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
 	defer r.unpinRootfs(guid)
 	if r.shims != nil {
@@ -63,7 +62,8 @@ func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
 			return err
 		}
 	}
-	// containerd gives a bundle this name to delete it. If a kill has left one, it can't, and only logs that.
+	// containerd renames a bundle to this name for deletion. If a kill has left such a directory behind, the rename
+	// fails, and containerd only logs that.
 	if err := safefs.RemoveAll(filepath.Join(r.bundleDir(), "."+guid)); err != nil {
 		return fmt.Errorf("delete task: %w", err)
 	}

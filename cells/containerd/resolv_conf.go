@@ -26,7 +26,7 @@ const (
 // hostResolvers is the host's resolv.conf.
 type hostResolvers struct {
 	whole    string // for containers in the host's network
-	portable string // for those in another one
+	portable string // for containers in another network
 }
 
 func readHostResolvers() (h hostResolvers, err error) {
@@ -42,8 +42,8 @@ func readHostResolvers() (h hostResolvers, err error) {
 // A resolversCopy describes a container's copy of the host's resolv.conf.
 type resolversCopy struct {
 	HostNetwork bool   `json:"host_network"`
-	Search      string `json:"search"`  // the lines with its own search domains and options, or ""
-	Written     string `json:"written"` // the file as we have last written it
+	Search      string `json:"search"`  // the lines with the container's own search domains and options, or ""
+	Written     string `json:"written"` // the content that we last wrote to the file
 }
 
 func (c resolversCopy) text(h hostResolvers) string {
@@ -71,10 +71,10 @@ func resolvConf(dir *safefs.Dir, s cells.Spec) (string, error) {
 		search = "search " + strings.Join(s.DNSSearch, " ") + "\n" // the last such line counts
 	}
 	if len(s.DNSOptions) > 0 {
-		search += "options " + strings.Join(s.DNSOptions, " ") + "\n" // later ones win
+		search += "options " + strings.Join(s.DNSOptions, " ") + "\n" // later options win
 	}
 	switch {
-	case s.Nameserver.IsValid() && !s.Attachment.HostNetwork: // our own server asks those in s.DNS, or the host's
+	case s.Nameserver.IsValid() && !s.Attachment.HostNetwork: // our name server forwards to s.DNS, or to the host's servers
 		return "nameserver " + s.Nameserver.String() + "\noptions ndots:0\n" + search, nil
 	case len(s.DNS) > 0:
 		return "nameserver " + strings.Join(s.DNS, "\nnameserver ") + "\n" + search, nil
@@ -88,8 +88,8 @@ func resolvConf(dir *safefs.Dir, s cells.Spec) (string, error) {
 	return c.Written, c.save(dir)
 }
 
-// FollowResolvers updates the containers' copies of the host's resolv.conf when that changes, until ctx is done.
-// Only containers that don't use the cell's name server have one.
+// FollowResolvers updates the containers' copies of the host's resolv.conf when the original changes, until ctx is
+// done. Only containers that don't use the cell's name server have a copy.
 func (r *Runtime) FollowResolvers(ctx context.Context) error {
 	var last hostResolvers
 	for more := true; more; more = backoff.Tick(ctx, resolversInterval) {

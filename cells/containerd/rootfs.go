@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// detachRootfs removes the root file system of a created container from the host's mounts: the
-// container has its own copy. runc and the shim read the list of mounts a dozen times for each
-// start, so it must stay short.
+// detachRootfs removes the root file system of a created container from the host's mounts: the container has a separate
+// copy. runc and the shim read the list of mounts a dozen times for each start, so the list must stay short.
 func (r *Runtime) detachRootfs(guid string, pid uint32) error {
 	if r.server == nil {
 		return nil // the mount belongs to an external containerd

@@ -22,8 +22,8 @@ func (r *Runtime) secretsDir(guid string) string {
 	return filepath.Join(r.cfg.State, "secrets", guid)
 }
 
-// addSecrets writes the container's secrets to files in memory, and mounts them read-only. base is the
-// host ID of its root user.
+// addSecrets writes the container's secrets to files in memory, and mounts them read-only. base is the host ID of the
+// container's root user.
 func (r *Runtime) addSecrets(ctx context.Context, spec *specs.Spec, s cells.Spec, img *image, base uint32) error {
 	if len(s.Secrets) == 0 {
 		return nil
@@ -55,8 +55,7 @@ func secretMount(file, at string) specs.Mount {
 	return specs.Mount{Destination: at, Type: "bind", Source: file, Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"}}
 }
 
-// mountMemory mounts a tmpfs at dir and opens it. The kernel must not swap it to a disk, if it is new
-// enough to be told so (6.4).
+// mountMemory mounts and opens a tmpfs at dir. Swapping is disabled on kernels that support this (6.4 and later).
 func mountMemory(dir string) (*safefs.Dir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err

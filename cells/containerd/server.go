@@ -124,9 +124,8 @@ func (s *server) shimAddress(id string) (string, error) {
 	return shim.CreateSocketAddress(ctx, s.shimSockets, s.address, id, false)
 }
 
-// openToUsers creates the directory state, and lets all users traverse it: the users
-// of containers must reach their root file system there. Of the directories above,
-// it changes only own, and those that it creates.
+// openToUsers creates the directory state, and lets all users traverse it: the users of containers must reach their
+// root file system there. Of the directories above, only own and newly created directories are changed.
 func openToUsers(state, own string) error {
 	for _, dir := range parents(state) {
 		err := os.Mkdir(dir, 0o711)
@@ -253,8 +252,7 @@ func (s *server) close(log *slog.Logger) error {
 	return errors.Join(errs...)
 }
 
-// client returns a client that calls the plugins directly, without gRPC. It adds the layers that it
-// unpacks to intact.
+// client returns a client that calls the plugins directly, without gRPC. Unpacked layers are added to intact.
 func (s *server) client(intact *sync.Map, opts ...client.Opt) (*client.Client, error) {
 	get := func(t plugin.Type, id string) any {
 		if p := s.plugins.Get(t, id); p != nil {

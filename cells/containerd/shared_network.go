@@ -17,8 +17,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// linkEtcFiles gives a container the files of the one whose network it uses. A VPN client, for example,
-// names another DNS server there while it runs.
+// linkEtcFiles gives a container the /etc files of the container that owns the shared network. A VPN client, for
+// example, names another DNS server there at run time.
 func (r *Runtime) linkEtcFiles(s cells.Spec) error {
 	return safefs.In(filepath.Dir(r.containerDir(s.GUID)), func(containers *safefs.Dir) error {
 		for _, name := range etcFiles {

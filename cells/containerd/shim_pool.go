@@ -21,15 +21,14 @@ import (
 )
 
 const (
-	// sandboxID names the sandbox of all containers. It is only a record: for
-	// containers that have one, containerd uses the shim that it is given instead
-	// of starting one.
+	// sandboxID names the sandbox of all containers. The sandbox is only a record: for containers with a sandbox,
+	// containerd uses the given shim instead of starting a new shim.
 	sandboxID = "lattice"
 
 	taskAPIVersion = 3 // that the shims speak
 
-	// maxShimTasks limits the containers of a shim, and so those that end if it dies.
-	// Shims are made for a pod's few containers; more would save little memory.
+	// maxShimTasks limits the containers of a shim, and so the number that end if the shim dies. Shims are made for a
+	// pod's few containers; more would save little memory.
 	maxShimTasks = 8
 
 	// spareDelay is the time from the last start until the spare shim is replaced.
@@ -37,14 +36,12 @@ const (
 	spareDelay = 100 * time.Millisecond
 )
 
-// A shimPool lets the containers of an app share shims, which saves memory and
-// the time to start a shim. Apps never share one, because a shim that dies takes
-// its containers with it. Shims of an earlier process get no new containers.
-// One spare shim waits for the next app that needs one.
+// A shimPool lets the containers of an app share shims, which saves memory and the time to start a shim. Apps never
+// share a shim, because a shim that dies ends all of its containers. Shims of an earlier process get no new containers.
+// A spare shim waits for the next app.
 //
-// A shim ends when a task was deleted or could not be created, and it has no
-// other. It doesn't count the tasks that it is still creating. So the pool
-// creates a shim's first task alone, and deletes its last one alone.
+// A shim ends when a task was deleted or could not be created, and no other task remains. Tasks that are still being
+// created don't count. So the pool creates a shim's first task alone, and deletes the last task alone.
 type shimPool struct {
 	server  *server
 	program string
@@ -52,7 +49,7 @@ type shimPool struct {
 	log     *os.File // a FIFO with their messages
 
 	mu      sync.Mutex             // guards the fields below, and app, tasks and creating of the shims
-	byApp   map[string]*sharedShim // the one for its next container
+	byApp   map[string]*sharedShim // the shim for each app's next container
 	byTask  map[string]*sharedShim // by GUID
 	spare   *sharedShim            // nil: none
 	refill  *time.Timer            // starts the next spare; nil: none is planned
@@ -212,8 +209,7 @@ func (p *shimPool) lockWhen(ctx context.Context, ready func() bool) error {
 	}
 }
 
-// retireIfUnused retires s if it has no tasks, and reports whether it did. The
-// caller holds p.mu.
+// retireIfUnused retires s if there are no tasks, and reports whether s was retired. The caller holds p.mu.
 func (p *shimPool) retireIfUnused(s *sharedShim) bool {
 	if s.tasks+s.creating > 0 {
 		return false
@@ -232,8 +228,7 @@ func (p *shimPool) retire(s *sharedShim) {
 	}
 }
 
-// shimOf returns the shim of an app. If it has none, it gets the spare or a new one.
-// The caller holds p.mu.
+// shimOf returns the shim of an app. An app without a shim gets the spare or a new shim. The caller holds p.mu.
 func (p *shimPool) shimOf(name string) (s *sharedShim, err error) {
 	if s := p.byApp[name]; s != nil {
 		return s, nil

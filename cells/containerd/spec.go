@@ -35,7 +35,8 @@ var capabilities = []string{
 	"CAP_SETFCAP", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
 }
 
-// dockerEnv is an empty file in the root directory of a Compose container. Programs look for it to learn that they run in one.
+// dockerEnv is an empty file in the root directory of a Compose container. Programs look for this file to detect a
+// container.
 const dockerEnv = ".dockerenv"
 
 // etcFiles are files in /etc that each container gets from its cell.
@@ -89,8 +90,8 @@ func (r *Runtime) ociSpec(
 		forbidBtrfsIoctls(out.Linux.Seccomp)
 	}
 	if !img.has32Bit {
-		// Only filter native system calls. A filter that includes the 32-bit
-		// ones takes runc three times as long to build: 30 ms per start.
+		// Only filter native system calls. A filter that includes the 32-bit calls takes runc three times as long to
+		// build: 30 ms per start.
 		out.Linux.Seccomp.Architectures = nil
 		for i, rule := range out.Linux.Seccomp.Syscalls {
 			if rule.Action == specs.ActAllow {
@@ -173,9 +174,9 @@ func rootCapabilities(o app.ContainerOptions) []string {
 	return all
 }
 
-// boundingSet returns the capabilities of root with NET_RAW, unless the app drops that. The kernel refuses to run a program
-// whose file capabilities aren't all in the set, such as Debian's ping. No process can get the capability that way, because
-// with NoNewPrivileges a program never has more than the one that started it.
+// boundingSet returns the capabilities of root with NET_RAW, unless the app drops that. The kernel refuses to run a
+// program whose file capabilities aren't all in the set, such as Debian's ping. No process can get the capability that
+// way, because with NoNewPrivileges a program never has more than its parent.
 func boundingSet(o app.ContainerOptions, caps []string) []string {
 	if slices.Contains(caps, "CAP_NET_RAW") || slices.Contains(o.CapDrop, "ALL") || slices.Contains(o.CapDrop, "NET_RAW") {
 		return caps

@@ -45,7 +45,7 @@ const (
 // cleanupTimeout limits the cleanup after a failed start.
 const cleanupTimeout = 30 * time.Second
 
-// Start creates the container and returns once its process is running.
+// Start creates the container and returns once the main process is running.
 func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	ctx = r.context(ctx)
 	r.starting.Add(1)
@@ -150,9 +150,8 @@ func hostIDBase(s cells.Spec, ids uint32) uint32 {
 	return ids
 }
 
-// createContainer creates everything that the container's process needs: its
-// files, its record in containerd, which protects the snapshot from garbage
-// collection, and the snapshot.
+// createContainer creates everything that the container's process needs: the files, the record in containerd, which
+// protects the snapshot from garbage collection, and the snapshot.
 func (r *Runtime) createContainer(
 	ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32, users userNamespace,
 ) (_ *specs.Spec, rootfs []mount.Mount, _ error) {
@@ -203,7 +202,7 @@ func (r *Runtime) createContainer(
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe container %s: %w", s.GUID, err)
 	}
-	slices.SortStableFunc(spec.Mounts, func(a, b specs.Mount) int { // otherwise an outer one would hide those in it
+	slices.SortStableFunc(spec.Mounts, func(a, b specs.Mount) int { // otherwise an outer mount would hide inner mounts
 		return cmp.Compare(strings.Count(a.Destination, "/"), strings.Count(b.Destination, "/"))
 	})
 	record, err := r.containerRecord(s, spec, ids)
@@ -259,8 +258,8 @@ func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (c
 	}, errors.Join(err1, err2, err3)
 }
 
-// createSnapshot creates the writable layer unless it was kept, and returns its mounts. The container's
-// users own all files of the image.
+// createSnapshot creates the writable layer unless a kept layer exists, and returns the mounts. The container's users
+// own all files of the image.
 func (r *Runtime) createSnapshot(ctx context.Context, s cells.Spec, img *image, base uint32) ([]mount.Mount, error) {
 	key := snapshotKey(s)
 	if s.Kept != "" {

@@ -22,8 +22,8 @@ const (
 	namespaceInterval = 2 * time.Millisecond // between two looks whether it has set up the namespaces
 )
 
-// createConnectedTask creates the container's process, and attaches it to its network. The
-// process doesn't run the command yet.
+// createConnectedTask creates the container's process, and attaches the network. The process doesn't run the command
+// yet.
 func (r *Runtime) createConnectedTask(ctx context.Context, s cells.Spec, rootfs []mount.Mount) (pid uint32, err error) {
 	if r.cfg.Network == nil || s.NoNetwork || !s.Attachment.HasNetwork() {
 		return r.createTask(ctx, s, rootfs)
@@ -50,11 +50,11 @@ func (r *Runtime) createConnectedTask(ctx context.Context, s cells.Spec, rootfs 
 	return pid, nil
 }
 
-// awaitNamespaces returns the PID of a container that runc is creating, as soon as its namespaces
-// and sysctls are set up. runc saves its state then, and still has to compile the seccomp filter,
-// which takes longer than attaching the network.
+// awaitNamespaces returns the PID of a container that runc is creating, as soon as the namespaces and sysctls are set
+// up. runc saves the state then, and still has to compile the seccomp filter, which takes longer than attaching the
+// network.
 //
-// It returns 0 once created is closed, or if other containers start too: they keep the CPUs busy.
+// The result is 0 once created is closed, or if other containers start too, keeping the CPUs busy.
 func (r *Runtime) awaitNamespaces(guid string, created <-chan struct{}) (pid int) {
 	tick := time.NewTicker(namespaceInterval)
 	defer tick.Stop()

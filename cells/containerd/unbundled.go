@@ -11,9 +11,8 @@ import (
 	"strings"
 )
 
-// Unpack finds the programs if lattice was built without the tag "bundle": next
-// to its own binary, or on PATH. It returns a subdirectory of dir with links to
-// them.
+// Unpack finds the programs if lattice was built without the tag "bundle": next to the lattice binary, or on PATH.
+// Unpack returns a subdirectory of dir with links to the programs.
 func Unpack(dir string) (bin string, err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -51,7 +50,7 @@ func UnpackNetd(string) (string, error) {
 	return findProgram(self, netdName)
 }
 
-// UnpackEtcd fails: without the tag "bundle", lattice is its own lattice-etcd.
+// UnpackEtcd returns errors.ErrUnsupported: without the tag "bundle", the lattice binary itself acts as lattice-etcd.
 func UnpackEtcd(string) (string, error) { return "", errors.ErrUnsupported }
 
 // findProgram returns the path of a program next to lattice or on PATH.

@@ -24,13 +24,13 @@ type userNamespace struct {
 
 // containerUserNamespace creates the user namespace of a container whose root is base on the host.
 //
-// The kernel limits inotify instances and watches, namespaces, pending signals and more for each user, and
-// also counts all that is used in a user namespace for its owner. If that were root, as when runc creates it,
-// one container could use up what the host and all other containers need. So it belongs to base, which only
-// this app has.
+// The kernel limits inotify instances and watches, namespaces, pending signals and more for each user, and also counts
+// all that is used in a user namespace against the namespace's owner. If that were root, as when runc creates the
+// namespace, a single container could use up resources that the host and all other containers need. So the namespace
+// belongs to base, which only this app has.
 //
-// But runc can only set the ulimits in somebody else's namespace with CAP_SYS_RESOURCE. Where root lacks
-// that, the namespace is root's, and each of its users gets a share of root's limits.
+// But runc can only set the ulimits in somebody else's namespace with CAP_SYS_RESOURCE. Where root lacks that, the
+// namespace is root's, and each user inside gets a share of root's limits.
 func (r *Runtime) containerUserNamespace(base uint32) (userNamespace, error) {
 	if mayRaiseLimits() {
 		return r.holdUserNamespace(idMappings(base), idMappings(base), base)
@@ -61,8 +61,8 @@ func shareOfUserLimits() map[string]string {
 
 // holdUserNamespace creates a user namespace that belongs to the user owner.
 //
-// Only a new process can create one. containerd's mount.GetUsernsFD forks this process for
-// that, which stalls it for several milliseconds, so lattice-init does it instead.
+// Only a new process can create a user namespace. containerd's mount.GetUsernsFD forks this process for that, which
+// causes a stall of several milliseconds, so lattice-init is used instead.
 func (r *Runtime) holdUserNamespace(users, groups []specs.LinuxIDMapping, owner uint32) (_ userNamespace, err error) {
 	cmd := exec.Command(filepath.Join(r.cfg.Bin, initName), "-userns", strconv.FormatUint(uint64(owner), 10))
 	hold, err1 := cmd.StdinPipe()
@@ -76,7 +76,7 @@ func (r *Runtime) holdUserNamespace(users, groups []specs.LinuxIDMapping, owner 
 	proc := fmt.Sprintf("/proc/%d/", cmd.Process.Pid)
 	ns := userNamespace{path: proc + "ns/user", close: func() {
 		hold.Close()
-		_ = cmd.Wait() // it has said what went wrong
+		_ = cmd.Wait() // the program has already reported the error
 	}}
 	defer func() {
 		if err != nil {
@@ -98,7 +98,7 @@ func (r *Runtime) holdUserNamespace(users, groups []specs.LinuxIDMapping, owner 
 	return ns, nil
 }
 
-// open returns the namespace as a file, which keeps it alive, too. The caller must close it.
+// open returns the namespace as a file, which also keeps the namespace alive. The caller must close the file.
 func (ns userNamespace) open() (*os.File, error) { return os.Open(ns.path) }
 
 // newUserNamespace returns a user namespace without processes, for id-mapped mounts. The caller must close it.

@@ -13,8 +13,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// addVCAPUser gives the user of an image from `cf push` an entry in /etc/passwd, if the run image has none for its ID.
-// Programs such as whoami, psql and ssh fail without one.
+// addVCAPUser gives the user of an image from `cf push` an entry in /etc/passwd, if the run image has no entry for that
+// ID. Programs such as whoami, psql and ssh fail without an entry.
 func (r *Runtime) addVCAPUser(spec *specs.Spec, s cells.Spec, img *image, u *user.ExecUser, base uint32) error {
 	if !slices.Contains(img.Env, "USER="+vcap.VCAPUser) || !slices.Contains(img.Env, "TMPDIR="+vcap.VCAPTmpDir) {
 		return nil

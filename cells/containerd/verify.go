@@ -24,11 +24,11 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// containerd keeps one copy of each blob, and of each unpacked layer, for all images. It takes an image's word for
-// the digests of both, and skips whatever it already has. So an image could get the content of another project's by
-// naming its digests. This file makes each image prove that it has what it names.
+// containerd keeps a single copy of each blob, and of each unpacked layer, for all images. containerd takes an image's
+// word for the digests of both, and skips whatever is already stored. So an image could get the content of another
+// project's image by naming the right digests. This file makes each image prove possession of the blobs named.
 
-// labelUnverified is on an image from its pull until verify has accepted it. Such an image counts as missing.
+// labelUnverified marks an image from the pull until verify succeeds. Such an image counts as missing.
 const labelUnverified = "lattice/unverified"
 
 const (
@@ -46,7 +46,7 @@ func (r *Runtime) verifiedImage(ctx context.Context, name string) (client.Image,
 	return img, err
 }
 
-// brainResolver is a Resolver that fetches from the brain only, and remembers what it has fetched.
+// brainResolver is a Resolver that fetches from the brain only, and remembers the fetched digests.
 type brainResolver struct {
 	remotes.Resolver
 	fetched sync.Map // by digest.Digest
@@ -64,7 +64,7 @@ func (b *brainResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetche
 	}), nil
 }
 
-// limitManifests wraps containerd's image handlers to refuse what is too large before it is read.
+// limitManifests wraps containerd's image handlers to refuse oversized content before reading.
 func limitManifests(store content.Store, h imagestore.Handler) imagestore.Handler {
 	return imagestore.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		children, err := h.Handle(ctx, d)
@@ -97,8 +97,8 @@ func separateDownloads(image string, h imagestore.Handler) imagestore.Handler {
 	})
 }
 
-// verify checks that the repository of an image that was just pulled has its configuration and layers, and that these
-// layers are the ones that the configuration lists. Then it removes labelUnverified.
+// verify checks that the repository of an image that was just pulled has the image's configuration and layers, and that
+// these layers match the configuration. Then verify removes labelUnverified.
 func (r *Runtime) verify(ctx context.Context, img client.Image, from *brainResolver) error {
 	store := r.client.ContentStore()
 	m, err := imagestore.Manifest(ctx, store, img.Target(), platforms.Default())
@@ -131,8 +131,8 @@ func (r *Runtime) verify(ctx context.Context, img client.Image, from *brainResol
 	return err
 }
 
-// verifyOrigin returns an error unless the repository of an image has a blob. One that the cell had before is only
-// downloaded again if the brain doesn't have it in that repository yet.
+// verifyOrigin returns an error unless the repository of an image has a blob. A blob that the cell had before is only
+// downloaded again if the brain doesn't have the blob in that repository yet.
 func (r *Runtime) verifyOrigin(ctx context.Context, image string, d ocispec.Descriptor, from *brainResolver) error {
 	if err := d.Digest.Validate(); err != nil {
 		return err
@@ -182,7 +182,8 @@ func (r *Runtime) brainHasBlob(ctx context.Context, image string, d digest.Diges
 	return resp.StatusCode == http.StatusOK
 }
 
-// diffID returns the digest of a layer without its compression. containerd has noted it if it has unpacked this very blob.
+// diffID returns the digest of a layer's uncompressed content. containerd has recorded that digest if this very blob
+// was unpacked.
 func diffID(ctx context.Context, store content.Store, d ocispec.Descriptor) (digest.Digest, error) {
 	info, err := store.Info(ctx, d.Digest)
 	if known := info.Labels[labels.LabelUncompressed]; err != nil || known != "" {

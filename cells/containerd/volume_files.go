@@ -21,9 +21,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// copyFiles copies the user's files to a volume: all to a new one, later those
-// that have changed on the user's machine. Files that the app has changed as
-// well are kept, and remembered as conflicts.
+// copyFiles copies the user's files to a volume: all files to a new volume, and later the files that have changed on
+// the user's machine. Files that the app has changed as well are kept, and remembered as conflicts.
 func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount, u *user.ExecUser) error {
 	before, err := cells.ReadVolumeFiles(m.Dir)
 	if err != nil || before.Digest == m.Files {
@@ -57,9 +56,8 @@ const (
 	conflictingFile
 )
 
-// mergeFile decides about one file of the user. Each argument identifies a
-// content, or is "" if there is no file: when it was last copied, on the user's
-// machine now, and in the volume.
+// mergeFile decides about a file of the user. Each argument identifies a content, or is "" if there is no file: at the
+// last copy, on the user's machine now, and in the volume.
 func mergeFile(base, user, volume string) fileAction {
 	switch {
 	case user == volume, user == base:
@@ -70,8 +68,7 @@ func mergeFile(base, user, volume string) fileAction {
 	return conflictingFile
 }
 
-// mergeFiles copies a stream of tarball.WriteContent to a volume. base is what
-// was copied before, by path.
+// mergeFiles copies a stream of tarball.WriteContent to a volume. base describes the files copied before, by path.
 func mergeFiles(
 	ctx context.Context, open func() (io.ReadCloser, error), volume *safefs.Dir, base map[string]string,
 ) (cells.VolumeFiles, error) {
@@ -103,8 +100,8 @@ func mergeFiles(
 // stagingDir is the directory in a volume where new files wait until they are on the disk.
 const stagingDir = ".lattice-new"
 
-// writeFiles copies the wanted files of a stream to a volume. Each appears in one step, because other containers may be
-// using the volume, and only when it is on the disk: one that a power cut has left empty would pass for the app's own.
+// writeFiles copies the wanted files of a stream to a volume. Each file appears atomically, because other containers
+// may be using the volume, and only after a sync: a file that a power cut has left empty would pass for the app's own.
 func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted map[string]bool) error {
 	if err := errors.Join(volume.RemoveAll(stagingDir), volume.Mkdir(stagingDir, 0o700)); err != nil {
 		return err
@@ -119,7 +116,7 @@ func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted m
 		if err := stageFile(volume, next, name, h, content); err != nil {
 			return err
 		}
-		if h.FileInfo().IsDir() { // it has no content to wait for, and its files get its owner
+		if h.FileInfo().IsDir() { // a directory has no content to sync, and passes its owner on to new files
 			return volume.Rename(next, name)
 		}
 		staged = append(staged, name)
@@ -167,8 +164,7 @@ func eachFile(open func() (io.ReadCloser, error), do func(name string, h *tar.He
 
 const folderState = "folder"
 
-// fileState identifies the content of a file, with its type and whether it can
-// be executed.
+// fileState identifies the content of a file, with the type and the executable bit.
 func fileState(mode fs.FileMode, link string, content io.Reader) (string, error) {
 	switch {
 	case mode.IsDir():
@@ -183,8 +179,8 @@ func fileState(mode fs.FileMode, link string, content io.Reader) (string, error)
 	return fmt.Sprintf("%x %t", sum.Sum(nil), mode&0o100 != 0), err
 }
 
-// stateInVolume is fileState for a path in a volume, or "" if there is nothing.
-// What can't be read is different from any file of the user, so it is kept.
+// stateInVolume is fileState for a path in a volume, or "" if there is nothing. An unreadable file differs from any
+// file of the user, and so is kept.
 func stateInVolume(ctx context.Context, volume *safefs.Dir, name string) string {
 	info, err := volume.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -219,8 +215,8 @@ func stateInVolume(ctx context.Context, volume *safefs.Dir, name string) string 
 	return state
 }
 
-// stageFile writes the new content of name to temp. It gets the owner of the file that it will replace, or else that of
-// the directory.
+// stageFile writes the new content of name to temp. temp gets the owner of the file to be replaced, or else of the
+// directory.
 func stageFile(volume *safefs.Dir, temp, name string, h *tar.Header, content io.Reader) error {
 	mode := h.FileInfo().Mode()
 	dir := path.Dir(name)
@@ -253,8 +249,8 @@ func stageFile(volume *safefs.Dir, temp, name string, h *tar.Header, content io.
 	return err
 }
 
-// makeDirs creates a directory that the app has deleted, with its parents. They
-// belong to whom the directory around them belongs to.
+// makeDirs creates a directory that the app has deleted, with any missing parents. Each new directory gets the owner of
+// the parent.
 func makeDirs(volume *safefs.Dir, dir string) error {
 	if _, err := volume.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -10,8 +10,8 @@ import (
 	"lattice/app/sessions"
 )
 
-// A ConnectionChecker sets up stand-ins for containers, and calls use with a function
-// that tries connections from them, also to the cells with the given subnets.
+// A ConnectionChecker sets up stand-ins for containers, and calls use with a function that tests connections from the
+// stand-ins, including connections to the cells with the given subnets.
 type ConnectionChecker interface {
 	CheckConnections(ctx context.Context, use func(try func(map[string]netip.Prefix) app.ConnectionCheck) error) error
 }

@@ -6,7 +6,7 @@ import (
 	"lattice/app/sessions"
 )
 
-// Copies updates the copies that other cells have of this one's volumes.
+// Copies updates the copies of this cell's volumes on other cells.
 type Copies interface {
 	// Sync carries out an sessions.KindSyncVolumes, and returns the snapshot's name.
 	Sync(ctx context.Context, s sessions.VolumeSync, progress func(bytes int64)) (snapshot string, err error)

@@ -140,8 +140,7 @@ func (s *Server) listen(ctx context.Context, link sessions.Conn, w sessions.Pend
 	}
 }
 
-// announceConn announces a connection and keeps it for a while. If there are
-// too many, it closes the connection.
+// announceConn announces a connection and keeps it for a while. If there are too many, the connection is closed.
 func (s *Server) announceConn(link sessions.Conn, guid string, conn net.Conn) error {
 	id := rand.Text()
 	s.mu.Lock()

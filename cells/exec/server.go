@@ -1,9 +1,8 @@
-// Package exec runs sessions inside containers: commands and shells (ltc exec,
-// ltc ssh), file copies, and port forwarding.
+// Package exec runs sessions inside containers: commands and shells (ltc exec, ltc ssh), file copies, and port
+// forwarding.
 //
-// This is the cell's side. The brain sends the list of requested sessions; the
-// cell connects back for each of them and does what was requested in the
-// container. A session ends when its connection is closed by either side.
+// This is the cell's side. The brain sends the list of requested sessions; the cell connects back for each session and
+// carries out the request in the container. A session ends when either side closes the connection.
 //
 // Start reading at Server.Run.
 package exec
@@ -35,14 +34,15 @@ type Brain interface {
 // Runtime runs commands in containers.
 type Runtime interface {
 	Exec(ctx context.Context, guid string, cmd cells.Command) (cells.Process, error)
-	AttachProcess(ctx context.Context, guid string) (cells.Process, error) // to its main process
+	AttachProcess(ctx context.Context, guid string) (cells.Process, error) // attaches to the container's main process
 	NetNS(ctx context.Context, guid string) (cells.NetNS, error)
 	Wait(ctx context.Context, guid string) (cells.Exit, error)
 }
 
 // StoppedContainers gives access to the files of containers that have no process.
 type StoppedContainers interface {
-	// VisitFiles calls use with a running container that has the files of the placement id. ctx limits the wait for that.
+	// VisitFiles calls use with a running container that has the files of the placement id. ctx limits the wait for the
+	// container.
 	VisitFiles(ctx context.Context, id string, use func(guid string)) error
 }
 
@@ -54,7 +54,8 @@ type Network interface {
 
 // Sleepers wakes containers for sessions.
 type Sleepers interface {
-	// KeepAwake returns when the container doesn't sleep, and keeps it awake until done is called. ctx limits the wait.
+	// KeepAwake waits until the container is awake, and keeps the container from sleeping until done is called. ctx
+	// limits the wait.
 	KeepAwake(ctx context.Context, guid string) (done func(), err error)
 
 	// Exec is Runtime.Exec, but waits while Lattice has paused the container.
@@ -84,7 +85,7 @@ const (
 	maxRetryDelay = 3 * time.Second
 )
 
-// A Server handles the sessions of one cell.
+// A Server handles a cell's sessions.
 type Server struct {
 	cfg Config
 
@@ -94,12 +95,12 @@ type Server struct {
 	running      sync.WaitGroup
 }
 
-// New returns a Server. It does nothing until Run is called.
+// New returns a Server, which does nothing until Run is called.
 func New(cfg Config) *Server {
 	return &Server{cfg: cfg, sessions: map[string]bool{}, pendingConns: map[string]pendingConn{}}
 }
 
-// Run handles sessions until ctx is done, and then ends the open ones.
+// Run handles sessions until ctx is done, and then ends the sessions that are still open.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.running.Wait()
 	retry := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}

@@ -8,7 +8,8 @@ import (
 
 // Snapshots takes, deletes and opens snapshots of a cell's volumes.
 type Snapshots interface {
-	// OrderSnapshots carries out an order, and returns its answer. meet waits for the other cells.
+	// OrderSnapshots carries out a snapshot order and returns the answer. meet waits for the other cells that take
+	// part.
 	OrderSnapshots(ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error) (volumes []string, err error)
 }
 

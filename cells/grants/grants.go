@@ -1,10 +1,11 @@
 // Package grants decides which files and directories of Compose projects a cell mounts without --allow-path.
 //
-// ltc asks on a local socket, where the kernel says who is calling (serve_linux.go). The cell tries the path with that user's
-// rights, and signs what it has found: an app.Grant. It keeps no record, so callers can't fill anything up. For each container,
-// Issuer.Open checks the signature and opens the path again, following no link and only below the very directory that was
-// signed. So whatever is swapped in meanwhile, a container gets nothing from outside of the project's directory, and acts as no
-// other user than the one in the grant. What it can do there is restricted in cells/containerd/granted_mounts.go.
+// ltc asks on a local socket, where the kernel says who is calling (serve_linux.go). The cell tries the path with that
+// user's rights, and signs the result as an app.Grant. The cell keeps no record, so callers can't fill anything up. For
+// each container, Issuer.Open checks the signature and opens the path again, following no link and only below the very
+// directory that was signed. So whatever is swapped in meanwhile, a container gets nothing from outside of the
+// project's directory, and acts only as the user named in the grant. The container's access to the directory is
+// restricted in cells/containerd/granted_mounts.go.
 //
 // An Issuer is safe for concurrent use.
 package grants
@@ -71,11 +72,11 @@ func hasHiddenEntryOfHome(source, dir string, isHome func(string) bool) bool {
 // An owner is a user and a group of the host.
 type owner struct{ uid, gid uint32 }
 
-// isPerson reports whether a user ID is one that distributions give to people, and not to services or nobody.
+// isPerson reports whether a user ID is in the range that distributions give to people, and not to services or nobody.
 func isPerson(uid uint32) bool { return uid >= 1000 && uid != 65534 && uid != cells.SpareID }
 
-// chooseOwner returns whom the root of a container acts as: the owner of what is mounted, unless that is a service such as a
-// database, which the container needs as itself. Only root can make it root.
+// chooseOwner returns the user that the root of a container acts as: the owner of the mounted source, unless that is a
+// service such as a database, which the container needs as itself. The result is root only if the caller is root.
 func chooseOwner(caller, project, source owner) owner {
 	for _, o := range []owner{source, project} {
 		if isPerson(o.uid) || o.uid == 0 && caller.uid == 0 {

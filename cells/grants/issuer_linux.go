@@ -19,12 +19,12 @@ import (
 	"lattice/internal/safefs"
 )
 
-// An Issuer issues grants, and opens what they are for.
+// An Issuer issues grants and opens the granted files and directories.
 type Issuer struct {
-	Key *keyfile.Key // of this cell only, and for nothing else
+	Key *keyfile.Key // unique to this cell, and used only for grants
 	Own []string     // Lattice's directories
 
-	// CanMapOwners reports whether the file system of a handle has ID-mapped mounts.
+	// CanMapOwners reports whether the file system of a handle supports ID-mapped mounts.
 	CanMapOwners func(*os.File) bool
 }
 
@@ -88,8 +88,8 @@ func (is *Issuer) proof(project string, v app.Volume, dir *os.File) (string, err
 	return is.Key.Digest(text, "grant"), nil
 }
 
-// Open returns a handle (O_PATH) of the source of a volume whose grant is valid for the project. A missing directory is created,
-// as by Docker. The caller must close it.
+// Open returns a handle (O_PATH) of the source of a volume whose grant is valid for the project. A missing directory is
+// created, as in Docker. The caller must close the handle.
 func (is *Issuer) Open(project string, v app.Volume) (*os.File, error) {
 	g := v.Grant
 	invalid := fmt.Errorf("this cell hasn't granted it to the project, or %s was moved or replaced: run 'ltc compose up' there", g.Dir)
@@ -155,11 +155,12 @@ func elements(dir, source string) []string {
 	return strings.FieldsFunc(strings.TrimPrefix(source, dir), func(r rune) bool { return r == '/' })
 }
 
-// ownerAttribute is an extended attribute with the UID:GID for which a file or directory was mounted. It keeps the next grant the
-// same when a container has changed the owner, as databases do. Only the host's root can see it.
+// ownerAttribute is an extended attribute with the UID:GID for which a file or directory was mounted. The attribute
+// keeps the next grant the same when a container has changed the owner, as databases do. Only the host's root can see
+// the attribute.
 const ownerAttribute = "trusted.lattice.mounted-for"
 
-// A found is a file or directory that a caller has reached. Its name is its absolute path.
+// A found is a file or directory that a caller has reached. The name is the absolute path.
 type found struct {
 	*os.File
 	stat     syscall.Stat_t
@@ -181,7 +182,7 @@ func (f found) owner() owner {
 
 func procPath(f *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(f.Fd())) }
 
-// places reads where the machine has what must not be mounted.
+// places finds the directories of this machine that must not be mounted.
 func (is *Issuer) places() (p places) {
 	resolve := func(all []string, name string) []string {
 		f, err := safefs.Follow(path.Join("/", name), func(string, fs.FileInfo) error { return nil })
@@ -191,7 +192,7 @@ func (is *Issuer) places() (p places) {
 		defer f.Close()
 		return append(all, f.Name())
 	}
-	users, _ := user.ParsePasswdFile("/etc/passwd") // what it lacks is in /home
+	users, _ := user.ParsePasswdFile("/etc/passwd") // homes that aren't listed here are in /home
 	for _, u := range users {
 		p.homes = resolve(p.homes, u.Home)
 	}

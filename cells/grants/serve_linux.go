@@ -19,8 +19,8 @@ const (
 	maxDuration    = 30 * time.Second // of a connection
 )
 
-// Socket returns the address of Serve. It is abstract, so it belongs to the host's network and needs no directory that all
-// users can reach.
+// Socket returns the address that Serve listens on. The socket is abstract, so it belongs to the host's network
+// namespace and needs no directory that all users can reach.
 func (is *Issuer) Socket() string { return "@lattice-grants-" + is.Key.Digest(nil, "socket")[:16] }
 
 // Serve answers the requests of local users until ctx is done.

@@ -11,8 +11,9 @@ import (
 	"lattice/internal/safefs"
 )
 
-// runCopy makes an empty volume an exact and durable copy of a mounted directory. owner is the UID:GID on the machine that is
-// root in that directory. Its files get those IDs in the copy, which suits both a service that runs as root and one that runs as them.
+// runCopy makes an empty volume an exact and durable copy of a mounted directory. owner is the UID:GID on the machine
+// that is root in that directory. The owner's files get these IDs in the copy, which suits both a service that runs as
+// root and a service that runs with these IDs.
 func runCopy(from, to, owner string) error {
 	var uid, gid int
 	if _, err := fmt.Sscanf(owner, "%d:%d", &uid, &gid); err != nil {

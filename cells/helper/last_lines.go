@@ -10,7 +10,7 @@ const (
 	maxBytes = 8 << 10
 )
 
-// lastLines keeps the last part of what is written to it.
+// lastLines is a writer that keeps the end of the output.
 type lastLines struct {
 	mu  sync.Mutex // guards the fields below
 	end []byte

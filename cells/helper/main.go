@@ -1,7 +1,6 @@
-// Command helper provides shells, file copies and SFTP inside containers. It is
-// mounted read-only into every container and needs no files of the image, which
-// may be empty apart from the app. It starts a shell if there is one, copies
-// files as tar streams, and serves SFTP.
+// Command helper provides shells, file copies and SFTP inside containers. The helper is mounted read-only into every
+// container and needs no files of the image, which may be empty apart from the app. It starts a shell if the image has
+// any, copies files as tar streams, and serves SFTP.
 //
 //	lattice-helper shell [LINE]
 //	lattice-helper read PATH | read -link PATH
@@ -14,11 +13,9 @@
 //	lattice-helper idle
 //	lattice-helper buildpacks
 //
-// The last one is different: it is the main process of its container, and builds images with
-// buildpacks.
+// The buildpacks subcommand is different: it runs as a container's main process, and builds images with buildpacks.
 //
-// The helper must stay small, because it runs within the memory limit of the
-// app.
+// The helper must stay small, because it runs within the memory limit of the app.
 package main
 
 import (

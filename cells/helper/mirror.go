@@ -24,7 +24,7 @@ type mirror struct {
 	from, to string
 	uid, gid uint32 // in from; they are root in to
 	aside    string
-	only     string // the name of the one file that is mirrored; empty: all
+	only     string // the name of the only file to mirror; empty for all
 }
 
 // runMirror mirrors from in to. owner is UID:GID. Unless only is empty, all files of other names are left alone.

@@ -16,7 +16,8 @@ import (
 // orderHeader matches the line that begins a group of buildpacks in an order.toml.
 var orderHeader = regexp.MustCompile(`(?m)^[ \t]*\[\[order\]\].*\n`)
 
-// orderFile returns an order.toml for app.Build.Buildpacks. dir has the builder's buildpacks, and its own order is next to it.
+// orderFile returns an order.toml for app.Build.Buildpacks. dir has the builder's buildpacks, and the builder's own
+// order is next to dir.
 func orderFile(dir string, packs []string) (string, error) {
 	group := "[[order]]\n"
 	for _, pack := range packs {
@@ -39,8 +40,8 @@ func orderFile(dir string, packs []string) (string, error) {
 	return orderHeader.ReplaceAllLiteralString(string(own), group), err
 }
 
-// orderEntry returns the table for a buildpack in dir, or "" for an optional one that is missing. The version may be omitted if
-// there is only one.
+// orderEntry returns the table for a buildpack in dir, or "" for an optional buildpack that is missing. The version may
+// be omitted if dir has a single version.
 func orderEntry(dir, pack string) (string, error) {
 	pack, optional := strings.CutSuffix(pack, buildpacks.OptionalBuildpack)
 	id, version, _ := strings.Cut(pack, "@")

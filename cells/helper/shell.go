@@ -129,8 +129,7 @@ func splitWords(line string) ([]string, error) {
 // An account is a line of /etc/passwd.
 type account struct{ name, home, shell string }
 
-// lookupAccount returns the account of a user ID, or an empty one if there is
-// none.
+// lookupAccount returns the account of a user ID, or the zero value for an unknown ID.
 func lookupAccount(uid int) account {
 	f, err := os.Open("/etc/passwd")
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"lattice/app/vcap"
 )
 
-// buildpackVariables returns the variables for buildpacks, to which the lifecycle passes almost none of its own. services
-// is the container's VCAP_SERVICES: credentials come from the cell, so that they are never a part of the order.
+// buildpackVariables returns the variables for buildpacks, to which the lifecycle passes hardly any of its environment.
+// services is the container's VCAP_SERVICES: credentials come from the cell, and so are never a part of the order.
 func buildpackVariables(order app.BuilderConfig, services string) map[string]string {
 	all := map[string]string{}
 	if order.CloudFoundry || len(order.Services) > 0 {

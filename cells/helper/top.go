@@ -16,7 +16,7 @@ import (
 // tick is the unit of times in /proc/PID/stat.
 const tick = 10 * time.Millisecond
 
-// A process is what top shows of one.
+// A process holds the details that top shows.
 type process struct {
 	name     string
 	parent   int

@@ -34,7 +34,8 @@ const (
 	webProcess   = processDir + "web"
 )
 
-// A vcapBuild makes an image in which an app finds what it has in Cloud Foundry. See app.Build.CloudFoundry.
+// A vcapBuild makes an image in which an app finds the same environment as in Cloud Foundry. See
+// app.Build.CloudFoundry.
 type vcapBuild struct {
 	order app.BuilderConfig
 	owner buildcontext.Owner
@@ -60,8 +61,8 @@ func prepareVCAP(order *app.BuilderConfig, owner buildcontext.Owner) (*vcapBuild
 	return &vcapBuild{*order, owner, procfile.Commands(string(text))["web"]}, nil
 }
 
-// moveAndLink moves a directory, and leaves a link in its place. It moves the entries, because overlayfs can't rename a
-// directory of the image.
+// moveAndLink moves a directory, and leaves a link in its place. The entries are moved individually, because overlayfs
+// can't rename a directory of the image.
 func moveAndLink(from, to string) error {
 	entries, err := os.ReadDir(from)
 	if err := errors.Join(err, os.MkdirAll(to, 0o755)); err != nil {
@@ -108,8 +109,8 @@ func (b *vcapBuild) finish(ctx context.Context, digest string) (out app.BuildRes
 	return app.BuildResult{Image: b.order.Image, Digest: sum.String(), Processes: commands}, err
 }
 
-// vcapImage returns img with vcapLayer and the variables of Cloud Foundry. It runs as the owner of the app's files: the run
-// image's own user couldn't write to them.
+// vcapImage returns img with vcapLayer and the variables of Cloud Foundry. The image runs as the owner of the app's
+// files: the run image's own user couldn't write to these files.
 func vcapImage(img v1.Image, owner buildcontext.Owner, metadata []byte, hasWeb bool) (v1.Image, error) {
 	files, err1 := vcapLayer(owner, metadata, hasWeb)
 	kind, err2 := img.MediaType()

@@ -17,7 +17,7 @@ type cnbProcess struct {
 	Type      string   `toml:"type"`
 	Command   words    `toml:"command"`
 	Args      []string `toml:"args"`
-	Direct    bool     `toml:"direct"` // false: bash runs it, after the buildpacks' profile scripts and .profile
+	Direct    bool     `toml:"direct"` // if false, bash runs the command after the buildpacks' profile scripts and .profile
 	Buildpack string   `toml:"buildpack-id"`
 	Dir       string   `toml:"working-dir,omitempty"`
 }
@@ -57,9 +57,9 @@ func (p cnbProcess) text() string {
 }
 
 // adaptProcesses returns the launcher's metadata with processes that start as in Cloud Foundry, and their command lines
-// by type, as far as there is room for them in the build's result. web is the command in the Procfile, if there is one.
+// by type, as far as there is room in the build's result. web is the command in the Procfile, if any.
 //
-// Without profile scripts, the buildpacks' processes stay as they are, so that they work in images without a shell.
+// Without profile scripts, the buildpacks' processes are unchanged, and so work in images without a shell.
 func adaptProcesses(metadata []byte, web string, hasProfile bool) ([]byte, map[string]string, error) {
 	var all map[string]any
 	var known struct{ Processes []cnbProcess }

@@ -26,8 +26,7 @@ const (
 	maxRequested   = 10_000 // layers to remember
 )
 
-// A Client is the transport for the brain's registry. It downloads layers from
-// other cells if possible.
+// A Client is a transport for the brain's registry that downloads layers from other cells where possible.
 type Client struct {
 	Brain http.RoundTripper
 	peers *http.Transport

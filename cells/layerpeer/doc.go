@@ -1,12 +1,10 @@
-// Package layerpeer transfers image layers between cells, so that the brain's
-// network connection is not the bottleneck when many cells pull the same image.
+// Package layerpeer transfers image layers between cells, so that the brain's network connection is not the bottleneck
+// when many cells pull the same image.
 //
-// A cell requests a layer from the brain. The brain responds with the layer, or
-// with the addresses of cells that have it. The cell then downloads it from one
-// of them, and falls back to the brain if that fails. Layers are requested by
-// digest, and containerd verifies it, so a cell doesn't have to trust its
-// peers. Both sides authenticate with their cell certificates (mTLS), and cells
-// that are no longer members of the cluster are rejected.
+// A cell requests a layer from the brain. The brain responds with the layer, or with the addresses of cells that have
+// the layer. The cell then downloads from such a peer, and falls back to the brain if that fails. Layers are requested
+// by digest, and containerd verifies the digest, so a cell doesn't have to trust its peers. Both sides authenticate
+// with their cell certificates (mTLS), and cells that are no longer members of the cluster are rejected.
 //
 // Copies of volumes and leases use the same port, through Server.Handle and Peers.
 //
@@ -20,7 +18,7 @@ import (
 	"fmt"
 )
 
-// PeerTLS contains what cells need to authenticate each other.
+// PeerTLS contains the certificates and checks that cells need to authenticate each other.
 type PeerTLS struct {
 	CA          func() string                       // CA of the cluster, in PEM format
 	Certificate func() *tls.Certificate             // certificate of this cell

@@ -15,11 +15,12 @@ import (
 	"lattice/internal/netstack"
 )
 
-// connectTimeout limits the connection and its handshake. It's generous for busy machines: callers in a hurry have a deadline.
+// connectTimeout limits the connection and handshake. The limit is generous for busy machines: callers in a hurry have
+// a deadline.
 const connectTimeout = 10 * time.Second
 
-// Peers calls the handlers that other cells have added with Server.Handle. It is safe for concurrent use, and requests
-// that run at the same time have connections of their own, so a large one doesn't hold up a small one.
+// Peers calls the handlers that other cells have added with Server.Handle. Peers is safe for concurrent use. Concurrent
+// requests use separate connections, so a large transfer doesn't hold up a small request.
 type Peers struct {
 	net       netstack.Network
 	tls       PeerTLS
@@ -27,15 +28,16 @@ type Peers struct {
 	transport *http.Transport
 }
 
-// NewPeers returns Peers. address returns the "ip:port" of a cell, or false if that isn't in the cluster now.
+// NewPeers returns Peers. address returns the "ip:port" of a cell, or false if the cell isn't currently in the cluster.
 func NewPeers(network netstack.Network, t PeerTLS, address func(cell string) (addr string, ok bool)) *Peers {
 	p := &Peers{net: network, tls: t, address: address}
 	p.transport = &http.Transport{DialTLSContext: p.dial, MaxIdleConnsPerHost: 32, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
 	return p
 }
 
-// Do sends a request to the cell with an ID, and to no other. path may have a query, and body may be nil. Only ctx limits how
-// long it takes. Any status but 2xx is an error with the text of the response. Otherwise the caller must close the body.
+// Do sends a request to the cell with the given ID, and verifies that cell's identity. path may have a query, and body
+// may be nil. Only ctx limits how long the request takes. Any status but 2xx is an error with the text of the response.
+// Otherwise the caller must close the body.
 func (p *Peers) Do(ctx context.Context, cell, method, path string, body io.Reader) (*http.Response, error) {
 	// The transport keeps connections by host name, which allows fewer characters than an ID.
 	req, err := http.NewRequestWithContext(ctx, method, "https://"+hex.EncodeToString([]byte(cell))+path, body)

@@ -26,7 +26,8 @@ type Store interface {
 	OpenLayer(ctx context.Context, digest string) (r io.ReadCloser, size int64, err error)
 }
 
-// A Server is an http.Handler that serves the layers of a store to other cells, and what else is added with Handle.
+// A Server is an http.Handler that serves the layers of a store to other cells, along with any handlers added with
+// Handle.
 type Server struct {
 	store Store
 	tls   PeerTLS
@@ -39,7 +40,8 @@ func NewServer(s Store, t PeerTLS) *Server {
 	return &Server{s, t, make(chan struct{}, maxTransfers), http.NewServeMux()}
 }
 
-// Handle adds a handler for a pattern of http.ServeMux. It gets the ID of the calling cell, which that has proved.
+// Handle registers a handler for an http.ServeMux pattern. The handler receives the authenticated ID of the calling
+// cell.
 func (s *Server) Handle(pattern string, h func(w http.ResponseWriter, req *http.Request, cell string)) {
 	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, req *http.Request) {
 		h(w, req, s.tls.CellID(req.TLS.PeerCertificates[0]))

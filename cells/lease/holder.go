@@ -19,7 +19,7 @@ import (
 	"lattice/internal/notify"
 )
 
-// A holding is what a primary has been granted for one volume.
+// A holding is the set of leases that a primary has been granted for a volume.
 type holding struct {
 	until     map[string]time.Duration // by witness; empty until this process has got a lease
 	inherited time.Duration            // the end of an earlier process's lease, which counts until then
@@ -27,7 +27,8 @@ type holding struct {
 	enforced  bool                     // the kernel has the leases of this process, and so no longer an inherited one
 }
 
-// Remaining returns for how long the users of a volume may still run, which can be 0. limited is false if they need no lease.
+// Remaining returns how much longer the instances that use a volume may run, which can be 0. limited is false if the
+// volume needs no lease.
 func (l *Leases) Remaining(id string) (left time.Duration, limited bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,7 +46,8 @@ func (l *Leases) Remaining(id string) (left time.Duration, limited bool) {
 	return max(0, end-l.cfg.Now()), true
 }
 
-// Inherit takes over the leases of an earlier process in the same boot. read returns what is left of them, by volume.
+// Inherit takes over the leases of an earlier process in the same boot. read returns the remaining time of each lease,
+// by volume.
 func (l *Leases) Inherit(read func() map[string]time.Duration) {
 	before := l.cfg.Now()
 	all := read()
@@ -58,7 +60,8 @@ func (l *Leases) Inherit(read func() map[string]time.Duration) {
 	}
 }
 
-// Run renews and enforces the cell's leases, and saves its state, until ctx is done. It sleeps while no volume concerns it.
+// Run renews and enforces the cell's leases, and saves the state, until ctx is done. Run is idle while the cell is
+// neither primary nor witness of any volume.
 func (l *Leases) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -127,8 +130,9 @@ func (l *Leases) saveAndReport(ctx context.Context, due notify.Signal) {
 	}
 }
 
-// Extend gets long leases, so that instances go on while no process renews them. Call it after Run has returned. It returns an
-// error if a volume has got none; the lease that it has then ends as usual.
+// Extend requests long leases, so that instances keep running while no process renews their leases. Call Extend after
+// Run has returned. If a volume gets no long lease, Extend returns an error, and the volume's current lease expires as
+// usual.
 func (l *Leases) Extend(ctx context.Context) error {
 	reqs := l.requests()
 	if len(reqs) == 0 {
@@ -184,7 +188,7 @@ func (l *Leases) requests() map[string]request {
 	return all
 }
 
-// renewWith sends a request to a witness, and records the leases that it gets. It returns an error unless it gets all.
+// renewWith sends a request to a witness, and records the granted leases. Any missing lease is an error.
 func (l *Leases) renewWith(ctx context.Context, witness string, req request) error {
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.Duration)
 	defer cancel()

@@ -1,14 +1,16 @@
-// Package lease makes sure that a volume's primary has stopped serving it before another cell begins.
+// Package lease makes sure that a volume's primary has stopped serving the volume before another cell begins.
 //
-// With automatic failover, the users of a volume only run while its primary has a lease from one of the volume's witnesses,
-// which are other cells. To fail over, the brain sets a fence. A witness then grants no more leases, and reports the fence once
-// those that it has granted have ended. When all witnesses have, the primary has none, even if nobody can reach it.
+// With automatic failover, the instances that use a volume run only while the primary holds a lease from any of the
+// volume's witnesses, which are other cells. To fail over, the brain sets a fence. A witness then grants no more
+// leases, and reports the fence once the leases already granted have expired. When all witnesses have reported the
+// fence, the primary is known to have no lease, even if the primary is unreachable.
 //
-// No clocks are compared. The primary counts from before it asked, and a witness from when it answers, plus a margin. So a message
-// that is lost, late or doubled can only shorten the lease for the primary, or lengthen it for the witness.
+// No clocks are compared. The primary counts from before sending the request, and a witness from the time of the
+// answer, plus a margin. So a lost, late or duplicated message can only make the lease shorter for the primary, or
+// longer for the witness.
 //
-// A witness doesn't save ordinary leases: after a restart, it assumes that it has just granted one. It does save the long ones
-// that a primary asks for before its process stops, and which the next process gives back.
+// A witness doesn't save ordinary leases, and after a restart assumes that it has just granted a lease. Long leases are
+// saved: a primary requests a long lease before its process stops, and the next process gives that lease back.
 //
 // Start reading at Leases.Run in holder.go, and at Leases.grant in witness.go.
 package lease
@@ -35,7 +37,7 @@ import (
 	"lattice/internal/notify"
 )
 
-// Path is where a cell's port for other cells must pass POST requests to Leases.Serve.
+// Path is the URL path, on the port for other cells, at which POST requests must be passed to Leases.Serve.
 const Path = "/leases"
 
 const (
@@ -43,7 +45,7 @@ const (
 	maxMessageBytes = 4 << 20 // enough for 30,000 volumes
 )
 
-// Peers sends requests to other cells, which prove who they are.
+// Peers sends requests to other cells and verifies their identity.
 type Peers interface {
 	Do(ctx context.Context, cell, method, path string, body io.Reader) (*http.Response, error)
 }
@@ -51,11 +53,12 @@ type Peers interface {
 // Config configures Leases.
 type Config struct {
 	Cell  string // the ID of this cell
-	File  string // for the state; it's only created if there is any
+	File  string // the state file, created only when there is state to save
 	Peers Peers
 
-	// Enforce makes the kernel stop the users of each volume when Leases.Remaining has passed. It returns the IDs of all volumes that
-	// instances on the cell have, each with whether that is possible for all of them.
+	// Enforce makes the kernel stop the instances that use each volume when Leases.Remaining has passed. The result has
+	// the ID of every volume that instances on the cell use, and says whether all of that volume's instances can be
+	// stopped this way.
 	Enforce func() (map[string]bool, error)
 
 	// Settled reports whether the cell's snapshots of a volume no longer change, because of a fence.
@@ -70,20 +73,20 @@ type Config struct {
 	Now      func() time.Duration // nil: the time since the machine booted, including suspends
 }
 
-// A volume is what a cell knows about a volume that needs a lease, is fenced, or has had another primary.
+// A volume is a cell's record of a volume that needs a lease, is fenced, or has had another primary.
 type volume struct {
 	Epoch     uint64   `json:"epoch,omitempty"`
 	Primary   string   `json:"primary"`
 	Witnesses []string `json:"witnesses,omitempty"`
-	Version   uint64   `json:"version,omitempty"` // of Witnesses
+	Version   uint64   `json:"version,omitempty"` // the version of Witnesses
 	Fence     uint64   `json:"fence,omitempty"`
 
-	// Armed means that this cell is the primary, and needs a lease. It's set with the first one, so that turning automatic
-	// failover on stops nothing. The brain doesn't rely on the lease before that.
+	// Armed means that this cell is the primary, and needs a lease. Armed is set when the first lease arrives, so that
+	// turning automatic failover on stops nothing. The brain doesn't rely on the lease before that.
 	Armed bool `json:"armed,omitempty"`
 
-	// Gone means that the brain no longer mentions the volume. That permits nothing: perhaps it doesn't know that this
-	// cell has it. The volume is forgotten when no instance has it.
+	// Gone means that the brain no longer mentions the volume. That permits nothing: the brain may not know that this
+	// cell has the volume. The volume is forgotten once no instance uses it.
 	Gone bool `json:"gone,omitempty"`
 }
 
@@ -91,13 +94,14 @@ func (v volume) lease(id string) app.VolumeLease {
 	return app.VolumeLease{ID: id, Epoch: v.Epoch, Witnesses: v.Witnesses, WitnessVersion: v.Version}
 }
 
-// state is what is saved.
+// state is the saved part of Leases.
 type state struct {
 	Volumes map[string]volume `json:"volumes"`        // by ID
 	Long    map[string]string `json:"long,omitempty"` // the tokens of the long leases that this cell has granted, by volume
 }
 
-// Leases are the leases that a cell holds as a primary, and those that it grants as a witness. It is safe for concurrent use.
+// Leases manages the leases that a cell holds as a primary or grants as a witness. The methods are safe for concurrent
+// use.
 type Leases struct {
 	cfg  Config
 	wake notify.Signal
@@ -115,11 +119,12 @@ type Leases struct {
 	extended map[string]time.Duration // when the leases in state.Long end
 
 	held      map[string]*holding        // by volume
-	confirmed map[string]app.VolumeLease // what the kernel enforces, by volume
+	confirmed map[string]app.VolumeLease // the leases that the kernel enforces, by volume
 	used      map[string]bool            // the last result of Config.Enforce
 }
 
-// Open loads the state of an earlier process. If that is damaged, it assumes the worst until the brain has been heard.
+// Open loads the state of an earlier process. If the state is damaged, Leases assumes the worst until the brain sends a
+// desired state.
 func Open(cfg Config) *Leases {
 	cfg.Duration, cfg.Long = cmp.Or(cfg.Duration, app.LeaseDuration), cmp.Or(cfg.Long, app.LongLeaseDuration)
 	if cfg.Now == nil {
@@ -147,13 +152,14 @@ func Open(cfg Config) *Leases {
 	return l
 }
 
-// endOf returns when a witness may assume that a lease has ended which it grants now. The margin is for clocks that run at different
-// speeds, and for the time that the primary takes to tell its kernel.
+// endOf returns when a witness may assume that a lease granted now has ended. The margin is for clocks that run at
+// different speeds, and for the time that the primary takes to tell the kernel.
 func (l *Leases) endOf(d time.Duration) time.Duration {
 	return l.cfg.Now() + d + d/100 + l.cfg.Duration/renewals
 }
 
-// SetDesired takes the volumes of a desired state. It must be the brain's latest, never a saved one, which could undo a fence.
+// SetDesired updates the volumes from a desired state. Pass only the brain's latest state: a saved state could undo a
+// fence.
 func (l *Leases) SetDesired(desired []app.DesiredVolume) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -207,8 +213,8 @@ func (l *Leases) save() error {
 	return nil
 }
 
-// AddTo sets the Fences, Lapses and Leases of a report, sorted by volume. It promises nothing that a restart could undo.
-// Snapshots that are listed afterwards are final for these fences.
+// AddTo sets the Fences, Lapses and Leases of a report, sorted by volume. The report promises nothing that a restart
+// could undo. Snapshots that are listed afterwards are final for these fences.
 func (l *Leases) AddTo(r *wire.CellReport) {
 	r.Fences, r.Lapses, r.Leases = nil, nil, nil
 	l.mu.Lock()

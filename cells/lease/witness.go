@@ -18,24 +18,25 @@ type wish struct {
 	ID    string `json:"id"`
 	Epoch uint64 `json:"epoch,omitempty"`
 
-	// Return is the token of a long lease that the primary no longer relies on. Each long lease has a new one, so a late
-	// request can't end a later lease.
+	// Return is the token of a long lease that the primary no longer relies on. Each long lease has a new token, so a
+	// late request can't end a later lease.
 	Return string `json:"return,omitempty"`
 }
 
 // A response grants leases.
 type response struct {
-	Duration time.Duration     `json:"duration"` // nanoseconds, from before the request was sent
-	Granted  map[string]string `json:"granted"`  // by volume: the token of its long lease, or "" if it has none
+	Duration time.Duration `json:"duration"` // nanoseconds, from before the request was sent
+	// Granted holds the token of each granted volume's long lease, or "" if there is no long lease.
+	Granted map[string]string `json:"granted"`
 }
 
 // A grant is the end of a lease, for its witness.
 type grant struct {
 	until  time.Duration // of an ordinary one, with the margin
-	endsAt time.Time     // also of a long one: the brain works out from it how much a failover loses
+	endsAt time.Time     // includes long leases; tells the brain how much a failover loses
 }
 
-// Serve answers a request for leases from a cell, which has proved its ID.
+// Serve answers a lease request from an authenticated cell.
 func (l *Leases) Serve(w http.ResponseWriter, r *http.Request, cell string) {
 	var req request
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessageBytes)).Decode(&req); err != nil {
@@ -52,7 +53,7 @@ func (l *Leases) Serve(w http.ResponseWriter, r *http.Request, cell string) {
 	_ = json.NewEncoder(w).Encode(resp) // the primary asks again
 }
 
-// grant grants the leases that a cell is entitled to. Long ones must be saved before it learns of them.
+// grant grants the leases that a cell is entitled to. Long leases must be saved before the cell gets the response.
 func (l *Leases) grant(cell string, req request) response {
 	l.mu.Lock()
 	defer l.mu.Unlock()

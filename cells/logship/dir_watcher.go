@@ -44,9 +44,8 @@ func (w kernelWatcher) Run(ctx context.Context, changed func(path string)) {
 	}
 }
 
-// A dirWatcher detects changes in the subdirectories of root. It always drains the
-// kernel's event queue; if the queue overflows anyway, it reports that anything
-// may have changed.
+// A dirWatcher detects changes in the subdirectories of root. The kernel's event queue is always drained; if the queue
+// overflows anyway, the watcher reports that anything may have changed.
 type dirWatcher struct {
 	root string
 	fs   Watcher

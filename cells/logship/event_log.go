@@ -17,9 +17,8 @@ const (
 	bootIDFile    = "/proc/sys/kernel/random/boot_id"
 )
 
-// An EventLog adds events of the platform to the logs of instances, for example
-// failed health checks. A Shipper delivers them like the app's own output. It
-// is safe for concurrent use.
+// An EventLog adds events of the platform to the logs of instances, for example failed health checks. A Shipper
+// delivers the events like the app's own output. An EventLog is safe for concurrent use.
 type EventLog struct {
 	root string
 	boot string // changes with every boot of the machine
@@ -57,7 +56,7 @@ func (e *EventLog) Event(stream, name string, index int, source, text string) {
 	}
 }
 
-// Close closes all open logs. Later events open them again.
+// Close closes all open logs. A log is reopened when a later event arrives.
 func (e *EventLog) Close() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,10 +10,9 @@ import (
 	"lattice/app"
 )
 
-// A LineWriter splits a stream of bytes into lines and appends them to a log.
-// Lines end with \n or \r\n. Lines longer than app.MaxLogPieceBytes are split between
-// two characters. It is not safe for concurrent use, but different LineWriters
-// of the same Writer are.
+// A LineWriter splits a stream of bytes into lines and appends them to a log. Lines end with \n or \r\n. Lines longer
+// than app.MaxLogPieceBytes are split between two characters. A LineWriter is not safe for concurrent use, but
+// different LineWriters of the same Writer are.
 type LineWriter struct {
 	w       *Writer
 	stream  app.Stream
@@ -26,9 +25,8 @@ func (w *Writer) LineWriter(s app.Stream, source string) *LineWriter {
 	return &LineWriter{w: w, stream: s, source: source}
 }
 
-// Add processes the next bytes of the stream, read at the given time. It writes
-// all complete lines at once. An error means that lines are being held or dropped; the
-// caller must not pass the same bytes again.
+// Add processes the next bytes of the stream, read at the given time, and writes all complete lines at once. An error
+// means that lines are being held or dropped; the caller must not pass the same bytes again.
 func (l *LineWriter) Add(at time.Time, p []byte) error {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
@@ -52,7 +50,7 @@ func (l *LineWriter) Add(at time.Time, p []byte) error {
 	return l.w.flush()
 }
 
-// End writes the last line if it had no newline.
+// End writes any last line that lacks a newline.
 func (l *LineWriter) End(at time.Time) error {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()

@@ -23,12 +23,12 @@ type ID struct {
 	GUID  string // name of the directory; never reused
 }
 
-// Size limits of one log on disk, in bytes.
+// Size limits of a log on disk, in bytes.
 const (
 	DefaultLimit = 256 << 20 // only reached while lines wait for the brain
 	MinLimit     = 1 << 20
 
-	// deliveredBytes is how much a Shipper leaves of what the brain has, in case it loses that.
+	// deliveredBytes is how much of the delivered lines a Shipper keeps, in case the brain loses data.
 	deliveredBytes = 10 << 20
 
 	// On a small disk, these percentages of it take the place of DefaultLimit, DefaultRetention.Bytes and deliveredBytes.
@@ -61,8 +61,8 @@ func readMeta(dir string) (meta, error) {
 	return meta{ID{l.App, l.Index, l.GUID}, limit}, nil
 }
 
-// removeIfUnwritten deletes the log in dir if its meta file never reached the disk, and no process writes to it. Nothing else says
-// whose lines it has. It reports whether the log is gone.
+// removeIfUnwritten deletes the log in dir if the meta file never reached the disk and no process is writing. Without
+// the meta file, the owner of the lines is unknown. The result reports whether the log is gone.
 func removeIfUnwritten(dir string) bool {
 	owner, err := lockDir(dir)
 	if err != nil {
@@ -98,9 +98,8 @@ func (m meta) ensure(dir string) error {
 	}
 }
 
-// lockDir makes the caller the only owner of the log in dir until the returned
-// file is closed or the process ends. It doesn't wait: if the log is locked, it
-// returns app.ErrConflict.
+// lockDir makes the caller the only owner of the log in dir until the returned file is closed or the process ends.
+// lockDir doesn't wait: if the log is locked, the error is app.ErrConflict.
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.Open(dir)
 	if err != nil {

@@ -18,9 +18,8 @@ const (
 	queueRetryPause = 2 * time.Second
 )
 
-// A Queue buffers the access log of a router until the brain has
-// received it. While the brain can't take them, the oldest lines of the project
-// with the most are dropped and counted.
+// A Queue buffers a router's access log lines until the brain has received them. When the queue is full, the oldest
+// lines of the project with the most lines are dropped and counted.
 type Queue struct {
 	wake notify.Signal // lines are queued
 
@@ -34,7 +33,7 @@ func NewQueue() *Queue {
 	return &Queue{wake: notify.NewSignal(), dropped: map[string]uint64{}}
 }
 
-// Append adds lines to the queue. It does not block.
+// Append adds lines to the queue without blocking.
 func (q *Queue) Append(lines []app.LogLine) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -65,10 +64,9 @@ func (q *Queue) busiestProject() (busiest string) {
 	return busiest
 }
 
-// nextBatch returns the oldest n lines. If the brain lacks earlier lines of a
-// GUID, they are preceded by a notice about the dropped lines; without it, the
-// brain rejects lines of an unknown GUID. have is the last sequence number that
-// the brain has for each GUID.
+// nextBatch returns the oldest n lines. If the brain lacks earlier lines of a GUID, that GUID's lines are preceded by a
+// notice about the dropped lines; without the notice, the brain rejects lines of an unknown GUID. have is the last
+// sequence number that the brain has for each GUID.
 func (q *Queue) nextBatch(have map[string]uint64) (lines []app.LogLine, n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -20,8 +20,8 @@ type rateLimit struct {
 	continues map[app.Stream]bool
 }
 
-// LimitRate drops the app's output beyond so many bytes a second, without the line ends. A notice says when that begins,
-// and another one how many lines were dropped. 0 drops all output.
+// LimitRate drops the app's output beyond bytesPerSecond, not counting line endings. A notice in the log marks where
+// dropping begins, and a second notice says how many lines were dropped. A rate of 0 drops all output.
 func (w *Writer) LimitRate(bytesPerSecond int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,7 +40,7 @@ func (r *rateLimit) filter(l app.LogLine, add func(app.LogLine)) {
 		r.countDropped(l.At, add)
 		add(l)
 	case !isRest || keptStart:
-		if isRest { // end the line, or the brain would join the next one to it
+		if isRest { // end the line, or the brain would append the next line
 			l.Text, l.Partial = "", false
 			add(l)
 		}
@@ -65,7 +65,7 @@ func (r *rateLimit) allow(at time.Time, bytes int) bool {
 	return true
 }
 
-// countDropped calls add with a notice if lines were dropped since the last one.
+// countDropped calls add with a notice if lines were dropped since the last notice.
 func (r *rateLimit) countDropped(at time.Time, add func(app.LogLine)) {
 	if r.dropped > 0 {
 		add(rateNotice(at, "%d lines dropped: they were over the log rate limit", r.dropped))

@@ -9,8 +9,8 @@ import (
 // aheadWait is how long a batch waits for lines that are read in the background.
 const aheadWait = 5 * time.Millisecond
 
-// A readAhead reads the next lines of a log with a backlog in the background. Such a log keeps the disk busy, and its Writer keeps
-// its directory locked, so a read can take hundreds of milliseconds. The other logs mustn't wait for that.
+// A readAhead reads the next lines of a log with a backlog in the background. Such a log keeps the disk busy, and the
+// Writer keeps the directory locked, so a read can take hundreds of milliseconds. The other logs mustn't wait for that.
 type readAhead struct {
 	from Reader        // where it began
 	done chan struct{} // closed when the fields below are set
@@ -52,7 +52,8 @@ func (a *readAhead) await(deadline time.Time) bool {
 	}
 }
 
-// take appends the lines to dst and moves r behind them, unless r has moved in the meantime. It may be called once, after await.
+// take appends the lines to dst and moves r past these lines, unless r has moved in the meantime. take may be called
+// once, after await.
 func (a *readAhead) take(r *Reader, dst []app.LogLine) ([]app.LogLine, error) {
 	defer batches.Put(a.lines)
 	if *r != a.from {

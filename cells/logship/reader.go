@@ -18,8 +18,8 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// A Reader reads a log, even while it is being written. It keeps no files open
-// between calls. It is not safe for concurrent use.
+// A Reader reads a log, even while the log is being written, and keeps no files open between calls. A Reader is not
+// safe for concurrent use.
 type Reader struct {
 	dir     string
 	meta    meta
@@ -47,11 +47,9 @@ func (r *Reader) After() uint64 { return r.next - 1 }
 // Seek makes the next Read start after the line with Seq after.
 func (r *Reader) Seek(after uint64) { r.next, r.segment, r.offset = after+1, 0, 0 }
 
-// Read appends the next lines to dst, about limit bytes, and returns the
-// result. At the end of the log it returns dst unchanged, but more lines may
-// follow later. Seq always increases. Missing lines are replaced by a line with
-// source app.SourceLog that says how many they were; it has the Seq of the last
-// missing line.
+// Read appends the next lines to dst, about limit bytes, and returns the result. At the end of the log, Read returns
+// dst unchanged, but more lines may follow later. Seq always increases. Missing lines are replaced by a line with
+// source app.SourceLog that says how many are missing and has the Seq of the last missing line.
 func (r *Reader) Read(dst []app.LogLine, limit int) ([]app.LogLine, error) {
 	have := len(dst)
 	var following uint64 // the next segment, if known
@@ -75,8 +73,8 @@ func (r *Reader) Read(dst []app.LogLine, limit int) ([]app.LogLine, error) {
 		case following > 0:
 			r.segment, r.offset, following = following, 0, 0
 		default:
-			// Read the current segment once more after the next one exists:
-			// only then can't more lines be added to it.
+			// Read the current segment once more after the next segment exists, because only then is the current
+			// segment final.
 			if following, err = r.nextSegment(); err != nil || following == 0 {
 				return dst, err
 			}
@@ -96,7 +94,7 @@ func (r *Reader) findSegment() error {
 	return err
 }
 
-// nextSegment returns the segment after the current one, or 0 if there is none.
+// nextSegment returns the segment after the current segment, or 0 at the end.
 func (r *Reader) nextSegment() (uint64, error) {
 	segs, err := segmentNames(r.dir)
 	for _, s := range segs {

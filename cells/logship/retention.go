@@ -16,9 +16,8 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// Retention limits how long the logs of ended instances stay on disk. They are
-// kept even after they were delivered, because a brain that lost its logs
-// requests them again.
+// Retention limits how long the logs of ended instances stay on disk. Logs are kept even after delivery, because a
+// brain that has lost lines requests them again.
 type Retention struct {
 	Age         time.Duration // maximum time since the last line
 	PerInstance int           // maximum number of logs per app and index
@@ -47,8 +46,8 @@ type endedLog struct {
 // isEventLog reports whether the log contains events of the platform.
 func (e endedLog) isEventLog() bool { return strings.Contains(e.GUID, ".") }
 
-// selectLogs returns the logs to delete, and those to truncate: undelivered
-// logs for which there is not enough space.
+// selectLogs returns the logs to delete, and the logs to truncate: undelivered logs for which there is not enough
+// space.
 func (r Retention) selectLogs(logs []endedLog, now time.Time) (remove, empty []endedLog) {
 	type group struct {
 		app    string
@@ -121,9 +120,8 @@ func removeLog(dir string) error {
 	return diskspace.RemoveAll(dir)
 }
 
-// truncateAfter replaces all lines after the one with Seq after with a single
-// line. It says how many lines were dropped and why. truncateAfter returns the
-// number of dropped lines.
+// truncateAfter replaces all lines after the line with Seq after with a single line that says how many lines were
+// dropped and why. truncateAfter returns the number of dropped lines.
 func truncateAfter(dir string, after uint64, why string) (uint64, error) {
 	owner, err := lockDir(dir)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 // A segment is one file of a log.
 type segment struct {
-	first   uint64 // Seq of the first line, or of the first one that a loss notice stands for
+	first   uint64 // Seq of the first line, or of the first line that a loss notice stands for
 	size    int64  // bytes
 	modTime time.Time
 }
@@ -64,8 +64,7 @@ func segments(dir string) ([]segment, error) {
 	return segs, nil
 }
 
-// LastSeq returns the Seq of the last line in a log that is not being written,
-// or 0 if it is empty.
+// LastSeq returns the Seq of the last line in a log that is not being written, or 0 if the log is empty.
 func LastSeq(dir string) (uint64, error) {
 	segs, err := segments(dir)
 	if err != nil || len(segs) == 0 {
@@ -75,8 +74,8 @@ func LastSeq(dir string) (uint64, error) {
 	return last, err
 }
 
-// findEnd finds the last valid line in a segment. It returns the line's Seq
-// (first-1 if there is no line) and the offset of its end.
+// findEnd finds the last valid line in a segment, and returns the line's Seq (first-1 if there is no line) and end
+// offset.
 func findEnd(dir string, first uint64) (last uint64, size int64, err error) {
 	last = first - 1
 	f, err := os.Open(segmentPath(dir, first))

@@ -12,19 +12,19 @@ import (
 	"lattice/internal/backoff"
 )
 
-// A Sink receives the lines. It is the brain.
+// A Sink receives log lines from a Shipper. The brain is the Sink.
 type Sink interface {
-	// LogCursors returns the Seq of the last line that the sink has of each
-	// GUID. 0 or a missing entry means none.
+	// LogCursors returns the Seq of the last line that the sink has of each GUID. 0 or a missing entry means that the
+	// sink has no lines.
 	LogCursors(ctx context.Context, guids []string) (map[string]uint64, error)
 
-	// SendLogs delivers lines, which are in order for each GUID. If it fails,
-	// the sink may have received none, some or all of them. Encoded with
-	// logcodec.Append, they are smaller than MaxBatch. It must not keep the slice.
+	// SendLogs delivers lines, which are in order for each GUID. After an error, the sink may have received any number
+	// of the lines. Encoded with logcodec.Append, the lines take less than MaxBatch bytes. Implementations must not
+	// retain the slice.
 	SendLogs(ctx context.Context, lines []app.LogLine) error
 }
 
-// MaxBatch limits the size of one SendLogs call, in bytes.
+// MaxBatch limits the size of a SendLogs call, in bytes.
 const MaxBatch = 4 << 20
 
 const (
@@ -37,18 +37,16 @@ const (
 	maxRetryDelay  = 3 * time.Second
 )
 
-// A Shipper delivers all logs under Root to the Sink. Each line is delivered
-// once and in order for each GUID, or a loss notice says how many were dropped.
-// It never blocks a Writer.
+// A Shipper delivers all logs under Root to the Sink. Each line is delivered once and in order for each GUID, or a loss
+// notice says how many were dropped. A Shipper never blocks a Writer.
 //
-// It asks the sink what it has: at the start, after failures, and regularly in
-// between. So a sink that lost its data gets everything that is still on disk.
+// The Shipper asks for the sink's cursors at the start, after failures, and regularly in between. So a sink that has
+// lost data gets everything that is still on disk.
 type Shipper struct {
 	Root string
 	Sink Sink
-	// Live returns the GUIDs (up to the first dot) of logs that may still be
-	// written, or nil if they are not known yet. Other logs are deleted
-	// according to Retention. If Live itself is nil, nothing is deleted.
+	// Live returns the GUIDs (up to the first dot) of logs that may still be written, or nil if the GUIDs are not known
+	// yet. Other logs are deleted according to Retention. If Live itself is nil, nothing is deleted.
 	Live      func() map[string]bool
 	Retention Retention // zero: DefaultRetention
 	Log       *slog.Logger
@@ -57,8 +55,7 @@ type Shipper struct {
 	Watch func() (Watcher, error)
 }
 
-// Run delivers logs until ctx is done. It only returns an error if it can't
-// watch Root.
+// Run delivers logs until ctx is done. Run returns an error only if Root can't be watched.
 func (s *Shipper) Run(ctx context.Context) error {
 	if err := os.MkdirAll(s.Root, 0o700); err != nil {
 		return fmt.Errorf("deliver logs: %w", err)

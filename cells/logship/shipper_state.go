@@ -77,18 +77,16 @@ func (s *shipperState) shipBatch(ctx context.Context, now time.Time) (more bool,
 	return more || len(s.queue) > 0, nil
 }
 
-// invalidateCursors forgets what the sink has, because it may be a different
-// one now.
+// invalidateCursors forgets the sink's positions, because the sink may have been replaced.
 func (s *shipperState) invalidateCursors() {
 	for _, t := range s.logs {
 		t.synced = false
 	}
 }
 
-// syncCursors asks the sink what it has. It covers the logs whose position is
-// unknown and those with a delivery to verify, and moves their readers there.
-// again is true if the sink has less of a log than it received: it has lost its
-// data, so the positions of all other logs are invalid as well.
+// syncCursors asks the sink for the positions of the logs whose position is unknown or whose delivery needs verifying,
+// and moves the readers there. again is true if the sink lacks lines that were delivered. The sink has then lost data,
+// so the positions of all other logs are invalid as well.
 func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bool, err error) {
 	var guids []string
 	for guid, t := range s.logs {
@@ -108,7 +106,7 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 			if has[guid] != t.reader.After() {
 				t.reader.Seek(has[guid])
 			}
-			if has[guid] != t.trimmed && t.ahead == nil { // with a backlog, its Writer limits it until a later scan
+			if has[guid] != t.trimmed && t.ahead == nil { // with a backlog, the Writer limits the log until a later scan
 				t.trimmed = has[guid]
 				if err := trimDelivered(t.reader.dir, has[guid]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					s.Log.Warn("can't delete delivered log lines, will retry", "app", t.reader.ID().App, "err", err)
@@ -140,7 +138,7 @@ func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*
 			continue // syncCursors enqueues it again
 		}
 		if t.ahead != nil && !t.ahead.await(deadline) {
-			continue // it counts as changed when it's done
+			continue // the log counts as changed when the read is done
 		}
 		n, behind := len(batch), t.ahead != nil && t.ahead.full
 		batch = s.readTail(t, batch, share)

@@ -21,9 +21,9 @@ const (
 	flushBytes      = 128 << 10 // larger batches are written in several parts
 )
 
-// A Writer appends to a log. It is safe for concurrent use. If it can't write,
-// it holds up to 2 MiB of lines in memory, and then drops and counts them. As
-// soon as it can write again, it adds a line that says how many were dropped.
+// A Writer appends to a log, and is safe for concurrent use. While writes fail, the Writer holds up to 2 MiB of lines
+// in memory, and beyond that drops and counts lines. As soon as writes succeed again, a line is added that says how
+// many were dropped.
 type Writer struct {
 	dir      string
 	limit    int64 // bytes
@@ -31,22 +31,21 @@ type Writer struct {
 
 	mu         sync.Mutex // guards the fields below and the order of the lines on disk, so it is also held while writing
 	segments   []segment
-	file       *os.File // the last segment; nil: the next write starts a new one
+	file       *os.File // the last segment; nil: the next write starts a new segment
 	seq        uint64   // Seq of the newest line, written or not
 	buf        []byte   // newest lines, not written yet
 	buffered   uint64   // number of lines in buf
 	enc        logcodec.Encoder
-	held       []byte // lines that could not be written; they come before the dropped ones
+	held       []byte // lines that could not be written, which precede the dropped lines
 	heldLines  uint64
-	dropped    uint64 // number of dropped lines before those in buf
+	dropped    uint64 // number of dropped lines before the lines in buf
 	dropReason error  // last reason for dropping lines
 
 	rate *rateLimit // nil: no limit
 }
 
-// Open opens the log of id in the directory dir, and creates it if necessary. The
-// last part of dir must be the GUID. An incomplete last line is cut off. The
-// log never gets larger than limit bytes: 0 means DefaultLimit, and MinLimit is
+// Open opens the log of id in the directory dir, creating the log if necessary. The last part of dir must be the GUID.
+// An incomplete last line is cut off. The log never gets larger than limit bytes: 0 means DefaultLimit, and MinLimit is
 // the minimum. If the log is already open, Open returns app.ErrConflict.
 func Open(dir string, id ID, limit int64) (*Writer, error) {
 	if limit == 0 {
@@ -81,16 +80,15 @@ func (w *Writer) Append(at time.Time, s app.Stream, source, text string) error {
 	return w.flush()
 }
 
-// WriteDropNotice writes the lines that are held and the notice about dropped
-// ones, if there are any. It returns an error if this is not possible yet.
+// WriteDropNotice writes any lines held in memory and any notice about dropped lines. An error means that the log still
+// can't be written.
 func (w *Writer) WriteDropNotice() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.flush()
 }
 
-// Close closes the log. If the disk is full, it deletes the oldest segments to
-// make room for a drop notice.
+// Close closes the log. If the disk is full, Close deletes the oldest segments to make room for a drop notice.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -205,7 +203,7 @@ func (w *Writer) writeHeld() error {
 
 func countLines(p []byte) uint64 { return uint64(bytes.Count(p, []byte("\n"))) }
 
-// writeDropNotice writes the line that replaces the dropped ones.
+// writeDropNotice writes the line that replaces the dropped lines.
 func (w *Writer) writeDropNotice() error {
 	if w.dropped == 0 {
 		return nil

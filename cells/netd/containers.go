@@ -13,7 +13,7 @@ import (
 	"lattice/cells"
 )
 
-// Among Compose services, names resolve to the containers' own addresses, as in Docker, and not to virtual ones.
+// Among Compose services, names resolve to the containers' own addresses, as in Docker, and not to virtual addresses.
 
 // addContainers gives the containers of a Compose service their names.
 func (n names) addContainers(s *cells.Service) {
@@ -68,7 +68,7 @@ func (h holder) containerAddresses(named []cells.ServiceInstance, from asker) (f
 	case len(found) > 0 && (h.container == nil || own >= 0):
 		return found
 	case h.container == nil && !h.Compose.Down:
-		return []netip.Addr{h.Address} // it works once a container runs, and programs such as nginx don't start without one
+		return []netip.Addr{h.Address} // works once a container runs, and programs such as nginx don't start without an address
 	}
 	// Containers that are starting or stopping count, too: servers such as PostgreSQL check that a client's name has its address.
 	found = nil
@@ -78,8 +78,9 @@ func (h holder) containerAddresses(named []cells.ServiceInstance, from asker) (f
 	return found
 }
 
-// order shuffles the addresses of an answer, because most clients use the first one, and old versions of musl see only
-// the first few. The asker's own comes first, so that it can listen there, and unhealthy containers come last.
+// order shuffles the addresses of an answer, because most clients use the first address, and old versions of musl see
+// only the first few. The asker's own address comes first, so that the asker can listen there, and unhealthy containers
+// come last.
 func (n names) order(found []netip.Addr, from asker) {
 	rank := func(ip netip.Addr) int {
 		switch h, ok := n.containers[ip]; {
@@ -120,6 +121,6 @@ func reversed(name string) netip.Addr {
 	if !ok || len(b) != 4 {
 		return netip.Addr{}
 	}
-	ip, _ := netip.ParseAddr(b[3] + "." + b[2] + "." + b[1] + "." + b[0]) // zero if it is none
+	ip, _ := netip.ParseAddr(b[3] + "." + b[2] + "." + b[1] + "." + b[0]) // zero if invalid
 	return ip
 }

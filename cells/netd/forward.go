@@ -29,11 +29,11 @@ type forwarder struct {
 	mu      sync.Mutex // guards what follows
 	file    os.FileInfo
 	servers []upstream // of file
-	domains []string   // its search domains
+	domains []string   // the host's search domains
 }
 
-// forward returns the host's answer to a question, or nil if the asker has too
-// many open ones, or its project asks too often.
+// forward returns the host's answer to a question, or nil if the asker has too many open questions, or the asker's
+// project asks too often.
 func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
 	who := t.quotaOwner(from)
 	if !f.quota.take(who) {
@@ -59,7 +59,7 @@ func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
 	reply.Id, reply.Compress = q.Id, true
 	reply.Answer = slices.DeleteFunc(reply.Answer, func(r dns.RR) bool {
 		switch r := r.(type) {
-		case *dns.AAAA: // containers reach only IPv4 addresses, and not every program tries those, too
+		case *dns.AAAA: // containers reach only IPv4 addresses, and not every program falls back to IPv4
 			return true
 		case *dns.A: // no name of the internet may lead into the cluster's network
 			a, ok := netip.AddrFromSlice(r.A)
@@ -77,8 +77,9 @@ type upstream struct {
 	networks []string // by which it may be asked, in order: udp, tcp or both
 }
 
-// ownServers returns the servers that a container has chosen, limited to the ones it could query itself, since we query them
-// with the rights of the host. chosen is false if it uses the host's, which those without egress can't.
+// ownServers returns the servers that a container has chosen, limited to the servers that the container could query
+// itself, since we query with the rights of the host. chosen is false if the container uses the host's servers, which
+// containers without egress can't.
 func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 	name, project, _ := strings.Cut(t.config.Containers[from], ".")
 	for _, text := range t.config.Servers[from] {
@@ -100,8 +101,7 @@ func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 	return servers, len(t.config.Servers[from]) > 0 || t.config.NoEgress[app.JoinName(name, project)]
 }
 
-// resolvers returns the addresses of the host's resolvers. It reads their file
-// again when it was changed or replaced.
+// resolvers returns the addresses of the host's resolvers. The file is read again after being changed or replaced.
 func (f *forwarder) resolvers(t *table) []upstream {
 	path := t.config.ResolvConf
 	if path == "" {
@@ -129,9 +129,8 @@ func (f *forwarder) resolvers(t *table) []upstream {
 	return f.servers
 }
 
-// ask asks the servers in turn, and again if none answers. Each has a moment
-// before the next one is asked as well. It returns the first useful answer, or
-// else any, or nil.
+// ask asks the servers in turn, and again if there is no answer. Each has a moment before the next server is asked as
+// well. The result is the first useful answer, or else any, or nil.
 func ask(ctx context.Context, servers []upstream, q *dns.Msg) (reply *dns.Msg) {
 	results := make(chan *dns.Msg, 2*len(servers)) // nil: no answer
 	next := time.NewTimer(0)
@@ -162,8 +161,7 @@ func ask(ctx context.Context, servers []upstream, q *dns.Msg) (reply *dns.Msg) {
 	return reply
 }
 
-// askServer asks one server, by TCP if the answer doesn't fit into a packet. It
-// returns nil if there is none.
+// askServer asks a server, by TCP if the answer doesn't fit into a packet. The result is nil if there is no answer.
 func askServer(ctx context.Context, server upstream, q *dns.Msg) *dns.Msg {
 	q = q.Copy()
 	q.Id = dns.Id()

@@ -1,12 +1,10 @@
-// Command lattice-netd is the name server of a cell's containers, and the
-// WireGuard tunnel to the other cells. Lattice starts it through package
-// control. It runs on when lattice ends, as the containers do, and goes on as
-// another version without closing its sockets.
+// Command lattice-netd is the name server of a cell's containers, and the WireGuard tunnel to the other cells. Lattice
+// starts the program through package control. Like the containers, lattice-netd keeps running when lattice exits, and
+// can switch to another version without closing any sockets.
 //
 //	lattice-netd DIR
 //
-// DIR has its socket and the last configuration, with which it starts again
-// after a crash.
+// DIR holds the control socket and the last configuration, which is loaded again after a crash.
 //
 // Start reading at nameServer.ServeDNS and tunnel.apply.
 package main

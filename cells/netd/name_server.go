@@ -25,7 +25,7 @@ const (
 	ttl                 = 5 // seconds; addresses of apps stay, but apps are also deleted
 	udpSize             = 1232
 	newContainerTimeout = 2 * time.Second // for lattice to name a container that has started
-	receiveBuffer       = 2 << 20         // bytes; has room for what the firewall lets one project send at once
+	receiveBuffer       = 2 << 20         // bytes; fits the largest burst that the firewall allows a project
 	drainTimeout        = time.Second
 )
 
@@ -41,7 +41,7 @@ type nameServer struct {
 	shutdown []*dns.Server
 }
 
-// A table is what the name server knows. It never changes.
+// A table is an immutable snapshot of the name server's data.
 type table struct {
 	config *control.Config
 	names  names
@@ -128,9 +128,8 @@ func (s *nameServer) close() {
 	s.udp, s.tcp, s.shutdown, s.listen = nil, nil, nil, netip.AddrPort{}
 }
 
-// A quickConn answers questions about names of the cluster as it reads them. Only
-// others reach the server, which starts a goroutine for each: on a busy machine,
-// waking another thread takes longer than the answer.
+// A quickConn answers questions about names of the cluster while reading. Only other questions reach the server, which
+// starts a goroutine for each: on a busy machine, waking another thread takes longer than the answer.
 type quickConn struct {
 	*net.UDPConn
 	server *nameServer
@@ -170,7 +169,7 @@ func (s *nameServer) quickAnswer(from netip.Addr, packet []byte) []byte {
 	return packed
 }
 
-// ServeDNS answers a question about names of the cluster, or forwards it.
+// ServeDNS answers queries for names in the cluster, and forwards other queries.
 func (s *nameServer) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	overTCP := w.RemoteAddr().Network() == "tcp"
 	from := remoteAddr(w.RemoteAddr())
@@ -189,8 +188,8 @@ func (s *nameServer) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	_ = w.WriteMsg(reply) // the asker will ask again
 }
 
-// tableFor returns the current table. It waits a moment for one that has the
-// asker, if that is a container which has only just started.
+// tableFor returns the current table. If the asker is a container that has only just started, tableFor waits a moment
+// for a table with that container.
 func (s *nameServer) tableFor(from netip.Addr) *table {
 	t := s.table.Load()
 	for began := time.Now(); t.isNew(from) && time.Since(began) < newContainerTimeout; t = s.table.Load() {
@@ -231,9 +230,8 @@ func remoteAddr(a net.Addr) netip.Addr {
 	return ap.Addr().Unmap()
 }
 
-// answer answers a question about a name of the cluster, and those that nobody
-// may forward. It returns false for all others, and nil if the asker is none of
-// the cell's containers.
+// answer answers a question about a name of the cluster, and questions that nobody may forward. ours is false for all
+// others, and reply is nil if the asker isn't a container of this cell.
 func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) {
 	_, known := t.config.Containers[from]
 	who := t.names.containerAsker(t.config, from)

@@ -30,12 +30,12 @@ type projectAddress struct {
 }
 
 // A scope is where an app has a name.
-type scope struct{ project, network string } // at least one of them is empty
+type scope struct{ project, network string } // at most one field is set
 
 // wholeCluster is the scope of the aliases for which app.IsClusterAlias is true.
 var wholeCluster = scope{}
 
-// A holder is an app that has a name, or one of its containers.
+// A holder is an app or a container that has a name.
 type holder struct {
 	*cells.Service
 	container *cells.ServiceInstance // nil: the whole app
@@ -76,7 +76,7 @@ func newNames(c *control.Config) names {
 	return n
 }
 
-// add gives h a name in its project and its networks, unless its app has that name already.
+// add gives h a name in the app's project and networks, unless the app has that name already.
 func (n names) add(name string, h holder) {
 	scopes := []scope{{project: app.ProjectOf(h.App)}}
 	for _, network := range networksOf(h.Service) {
@@ -107,7 +107,7 @@ type asker struct {
 
 	ip       netip.Addr
 	compose  *cells.ComposeNames // nil: it is no Compose service
-	isolated bool                // it is a Compose service that only finds the apps in its networks
+	isolated bool                // the asker is a Compose service that only finds apps in the same networks
 }
 
 // containerAsker returns the asker for the container with an address.
@@ -123,9 +123,8 @@ func (n names) containerAsker(c *control.Config, ip netip.Addr) asker {
 	return a
 }
 
-// lookup returns the addresses of a name in lower case. A name can exist and
-// have none. Apps of other projects exist only for those that may connect to
-// them. A Compose service's links come first, and NAME.NETWORK last.
+// lookup returns the addresses of a name in lower case. A name can exist without addresses. Apps of other projects
+// exist only for askers that may connect. A Compose service's links come first, and NAME.NETWORK last.
 func (n names) lookup(from asker, name string) (found []netip.Addr, exists bool) {
 	if from.compose != nil && from.compose.Links[name] != "" {
 		found, exists = n.lookupApp(from, from.compose.Links[name])
@@ -141,9 +140,9 @@ func (n names) lookup(from asker, name string) (found []netip.Addr, exists bool)
 	return found, exists
 }
 
-// lookupApp looks up a name in the asker's own project, then as APP.PROJECT, then among the names of apps in its shared
-// networks, and last among their aliases. Another project's alias only counts as a single label, or below internalDomain
-// or app.AppsDomain, so it never hides an outside name.
+// lookupApp looks up a name in the asker's own project, then as APP.PROJECT, then among the names of apps in the
+// asker's shared networks, and last among their aliases. Another project's alias only counts as a single label, or
+// below internalDomain or app.AppsDomain, and so never hides an outside name.
 func (n names) lookupApp(from asker, name string) (found []netip.Addr, exists bool) {
 	if full, ok := strings.CutSuffix(name, "."+internalDomain); ok {
 		found, exists = n.lookupFull(from, full, withAliases)
@@ -174,8 +173,8 @@ type aliasRule bool
 
 const withAliases, withoutAliases aliasRule = true, false
 
-// has reports whether an app has the name, regardless of who may connect to it. Others are
-// told that there is none, and never sent to a host of the internet instead.
+// has reports whether an app has the name, regardless of who may connect. Askers without access are told that the name
+// doesn't exist, and never sent to a host of the internet instead.
 func (n names) has(name string) bool {
 	_, exists := n.lookupFull(asker{host: true}, name, withoutAliases)
 	return exists
@@ -215,8 +214,9 @@ func (n names) lookupIn(in scope, from asker, name string, aliases aliasRule) (f
 	return found, len(apps) > 0
 }
 
-// visible returns the holders of a name that the asker may connect to. A name that several apps of a network share resolves to
-// all of them. So does an alias, unless it is the name of another app. Only the services of a Compose project share even that.
+// visible returns the holders of a name that the asker may connect to. A name that several apps of a network share
+// resolves to all these apps. So does an alias, unless the alias is the name of another app. Only the services of a
+// Compose project share even that.
 func (n names) visible(in scope, from asker, name string, aliases aliasRule) []holder {
 	var named, aliased []holder
 	for _, h := range n.scopes[in][name] {

@@ -104,7 +104,7 @@ func (q *quota) countDrop(o owner) {
 	q.dropped[o.container]++
 }
 
-// drops returns the counts of dropped questions, and forgets those of containers that c doesn't have.
+// drops returns the counts of dropped questions, and forgets the counts of containers that c doesn't have.
 func (q *quota) drops(c *control.Config) map[netip.Addr]uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()

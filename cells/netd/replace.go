@@ -13,10 +13,9 @@ import (
 	"lattice/cells/netd/control"
 )
 
-// replace goes on as another program in the same process, with the same sockets
-// and TUN device. So questions wait for an answer instead of being lost, and
-// the tunnel's interface stays. It doesn't return: if it fails, lattice starts
-// the program again.
+// replace executes another program in the same process, with the same sockets and TUN device. So questions wait for an
+// answer instead of being lost, and the tunnel's interface stays. replace doesn't return: after a failure, lattice
+// starts the program again.
 func (d *daemon) replace(program string) {
 	open := map[string]syscall.Conn{"control": d.control}
 	if d.names.udp != nil {

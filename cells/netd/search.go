@@ -11,7 +11,7 @@ import (
 
 const (
 	maxSearchDomains = 6               // as in older C libraries
-	searchTimeout    = 2 * time.Second // an app that waits for another one's name must not hang while the host is offline
+	searchTimeout    = 2 * time.Second // an app that waits for another app's name must not hang while the host is offline
 )
 
 // searchNames returns the names that programs on the host would try after reply has said that the name in q doesn't
@@ -38,7 +38,7 @@ func (f *forwarder) searchNames(t *table, from netip.Addr, q, reply *dns.Msg, ou
 	return names
 }
 
-// searchDomains returns the usable ones of a resolv.conf's search domains, without dots at their ends.
+// searchDomains returns the usable search domains of a resolv.conf, without dots at their ends.
 func searchDomains(listed []string) (domains []string) {
 	for _, domain := range listed {
 		if domain = strings.Trim(domain, "."); domain != "" && len(domains) < maxSearchDomains {
@@ -48,7 +48,7 @@ func searchDomains(listed []string) (domains []string) {
 	return domains
 }
 
-// search answers q with an alias for the first of names that exists. It returns nil if none does, or the host's
+// search answers q with an alias for the first of names that exists. The result is nil if no name exists, or the host's
 // resolvers don't tell in time.
 func (f *forwarder) search(t *table, from netip.Addr, q *dns.Msg, names []string) *dns.Msg {
 	timeout := time.After(searchTimeout)

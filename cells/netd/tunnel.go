@@ -27,8 +27,8 @@ const (
 	unreachableMetric = 9999
 )
 
-// A tunnel connects the cell with the others. Its interface exists while there
-// are peers. The kernel's WireGuard is used if there is one, else wireguard-go.
+// A tunnel connects the cell with the others. The interface exists while there are peers. The kernel's WireGuard is
+// used if available, else wireguard-go.
 type tunnel struct {
 	inherited *os.File // TUN device of the previous version, until the first use
 	tun       *os.File // of wireguard-go; nil: the kernel's WireGuard, or no tunnel
@@ -99,7 +99,7 @@ func (t *tunnel) isGone() bool {
 	return errors.As(err, &netlink.LinkNotFoundError{})
 }
 
-// close removes the interface, and with it all routes through it.
+// close removes the interface, which also removes the interface's routes.
 func (t *tunnel) close() {
 	if t.config == nil {
 		return
@@ -227,10 +227,9 @@ func (t *tunnel) unreachable() *netlink.Route {
 	return &netlink.Route{Dst: toIPNet(t.config.Range), Type: unix.RTN_UNREACHABLE, Priority: unreachableMetric}
 }
 
-// fitMTU sets the largest MTU that fits through the links to all peers, as far
-// as the kernel knows them. What it has learnt of narrow links further along is
-// kept until a link or peer changes, although the kernel forgets it: each time
-// it is relearned, TCP stalls.
+// fitMTU sets the largest MTU that fits through the links to all peers, as far as the kernel knows. A path MTU that the
+// kernel has discovered is kept until a link or peer changes, even after the kernel forgets the value, because TCP
+// stalls at each rediscovery.
 func (t *tunnel) fitMTU() error {
 	mtu, linkMTU := maxMTU-overhead6, maxMTU
 	for _, p := range t.peers {

@@ -19,10 +19,8 @@ import (
 	"lattice/internal/sockets"
 )
 
-// Attach implements cells.Network. It creates eth0 in the namespace with the
-// attachment's address and a default route, and publishes the attachment's ports. The
-// process may run in a user namespace. If Attach fails, it cleans up and only
-// the attachment remains.
+// Attach implements cells.Network. It creates eth0 in the namespace with the reserved address and a default route, and
+// publishes the reserved ports. The process may run in a user namespace. After an error, only the reservation remains.
 func (n *Network) Attach(ctx context.Context, l cells.Attachment, pid int) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -49,9 +47,8 @@ func (n *Network) Attach(ctx context.Context, l cells.Attachment, pid int) error
 	return nil
 }
 
-// Release implements cells.Network. If it fails, the attachment is kept so that its
-// address is not reused, and Release can be called again. It continues even if
-// ctx ends.
+// Release implements cells.Network. After an error, the address stays reserved to prevent reuse, and Release can be
+// called again. Release continues even if ctx ends.
 func (n *Network) Release(_ context.Context, guid string) error {
 	n.mu.Lock()
 	h := n.allocations[guid]
@@ -131,15 +128,15 @@ func (n *Network) addLink(name string, ip netip.Addr, ns *os.File) error {
 	return nil
 }
 
-// addVeth creates a veth pair. The container's end, eth0, is created directly
-// in its namespace, because moving it there takes longer.
+// addVeth creates a veth pair. The container's end, eth0, is created directly in the container's namespace, because
+// moving an interface takes longer.
 func (n *Network) addVeth(name string, ip netip.Addr, ns *os.File) (netlink.Link, error) {
 	n.mu.Lock()
 	mtu := cmp.Or(n.mtu, n.hostMTU)
 	n.mu.Unlock()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu, macFor(gateway)
-	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // otherwise the kernel creates one per CPU and removes them again, which takes 0.5 ms
+	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // otherwise the kernel creates and removes a queue per CPU, which takes 0.5 ms
 	veth := &netlink.Veth{
 		LinkAttrs:        attrs,
 		PeerName:         "eth0",
@@ -160,13 +157,11 @@ func (n *Network) addVeth(name string, ip netip.Addr, ns *os.File) (netlink.Link
 	return veth, nil
 }
 
-// configureInterfaces sets up eth0 and lo, using a netlink handle in the
-// container's namespace. The neighbor entry of the gateway is permanent, so it
-// also works on hosts that don't answer ARP requests for addresses of lo.
+// configureInterfaces sets up eth0 and lo, using a netlink handle in the container's namespace. The neighbor entry of
+// the gateway is permanent, and so also works on hosts that don't answer ARP requests for addresses of lo.
 //
-// VPN clients such as Gluetun look for the local network in the routes: one without a gateway, whose
-// addresses they leave alone. The private network is that, so it also has such a route, which is never
-// used because of its metric.
+// VPN clients such as Gluetun look for the local network in the routes: a route without a gateway, whose addresses
+// bypass the VPN. So the private network gets such a route, with a metric that keeps the route from being used.
 func (n *Network) configureInterfaces(in *netlink.Handle, ip netip.Addr) error {
 	eth0, err := in.LinkByName("eth0")
 	if err != nil {

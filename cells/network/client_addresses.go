@@ -17,7 +17,7 @@ import (
 )
 
 // The router of this host connects to Compose services from their clients' addresses, as a transparent proxy. The
-// answers are addressed to the clients, so they must be kept on this host, where the router's sockets get them:
+// answers are addressed to the clients, and so must be kept on this host, for the router's sockets:
 //
 //	ip rule add priority 100 from RANGE fwmark 0x2071 lookup TABLE protocol kernel
 //	ip route add local default dev lo table TABLE
@@ -45,7 +45,7 @@ func (n *Network) toRouterChain(private netip.Prefix) ruleChain {
 }
 
 // remoteClientRule is for the chain postrouting. Routers of other machines can't use their clients' addresses, and
-// their own ones are private, so they ask for app.RemoteClient:
+// their own addresses are private, so these routers ask for app.RemoteClient:
 //
 //	iifname != LINKS oifname LINKS ip dscp 11 snat to 240.0.0.1
 func (n *Network) remoteClientRule() []expr.Any {
@@ -67,7 +67,8 @@ func (n *Network) toRouterRoute() *netlink.Route {
 	}
 }
 
-// routeAnswersToRouter adds the route and its rule, unless they are there. It only logs a failure, because all else works without them.
+// routeAnswersToRouter adds the route and the rule if missing. A failure is only logged, because everything else still
+// works.
 func (n *Network) routeAnswersToRouter(private netip.Prefix) {
 	route, rule := n.toRouterRoute(), netlink.NewRule()
 	rule.Family, rule.Priority, rule.Table = unix.AF_INET, toRouterPriority, route.Table
@@ -85,7 +86,8 @@ func (n *Network) routeAnswersToRouter(private netip.Prefix) {
 	}
 }
 
-// deleteAnswerRules deletes the rules for the installation's routing table, except the one for the source network keep.
+// deleteAnswerRules deletes the rules for the installation's routing table, except the rule for the source network
+// keep.
 func (n *Network) deleteAnswerRules(keep string) error {
 	rules, err := retryDump(func() ([]netlink.Rule, error) { return n.links.RuleList(unix.AF_INET) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) {

@@ -28,17 +28,16 @@ const (
 	checkLinks = "-c"
 )
 
-// standIns returns the addresses of the two stand-ins of CheckConnections: the
-// first and the last one of the subnet, which no container gets.
+// standIns returns the addresses of the two stand-ins of CheckConnections: the first and the last address of the
+// subnet, which no container gets.
 func standIns(subnet netip.Prefix) (first, last netip.Addr) {
 	return subnet.Masked().Addr(), containerIP(subnet, capacity(subnet))
 }
 
-// CheckConnections finds out with real packets whether apps can connect. Two
-// network namespaces stand in for containers, and are linked to the host as those
-// are. Once they listen, it calls use with a function that tries the connections
-// on this cell and to the stand-ins of other cells, whose subnets are given by ID.
-// They are removed when use returns.
+// CheckConnections finds out with real packets whether apps can connect. Two network namespaces stand in for
+// containers, and are linked to the host in the same way. Once these stand-ins are listening, CheckConnections calls
+// use with a function that tries the connections on this cell and to the stand-ins of other cells, whose subnets are
+// given by ID. The stand-ins are removed when use returns.
 func (n *Network) CheckConnections(ctx context.Context, use func(try func(map[string]netip.Prefix) app.ConnectionCheck) error) error {
 	n.checkMu.Lock()
 	defer n.checkMu.Unlock()
@@ -120,7 +119,7 @@ func tryConnections(ctx context.Context, client *os.File, own netip.Prefix, othe
 	return c
 }
 
-// DialStandIn connects to the cell with that subnet while it is in CheckConnections.
+// DialStandIn connects to a stand-in on the cell with the given subnet. That cell must be running CheckConnections.
 func DialStandIn(ctx context.Context, subnet netip.Prefix) error {
 	if !validSubnet(subnet) {
 		return fmt.Errorf("%v is not the subnet of a cell", subnet)

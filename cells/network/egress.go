@@ -57,7 +57,8 @@ func (n *Network) egressChains(refuse []expr.Any) []ruleChain {
 	return append(all, first)
 }
 
-// noEgress stands for all of cells.PrivateNetwork.NoEgress in Network.limited. As it is no project, its Egress allows nothing.
+// noEgress stands for all of cells.PrivateNetwork.NoEgress in Network.limited. No project has this name, so the Egress
+// allows nothing.
 const noEgress = "!"
 
 // limitOf returns what stands for the containers of an app in n.limited, if anything does. The caller must hold n.mu.
@@ -111,8 +112,8 @@ func remember() []expr.Any {
 // refusedKey is a key of refusedSet: two addresses, protocol and port.
 type refusedKey [16]byte
 
-// RefusedConnections returns connections that a logged Egress has refused since
-// the last call, and those to the name server whose packets were dropped. Attempts that are repeated are returned once a minute.
+// RefusedConnections returns connections that a logged Egress has refused since the last call, and connections to the
+// name server whose packets were dropped. Attempts that are repeated are returned once a minute.
 func (n *Network) RefusedConnections() ([]cells.RefusedConnection, error) {
 	n.mu.Lock()
 	hasSet := n.private.Range.IsValid()

@@ -17,9 +17,8 @@ import (
 	"lattice/internal/backoff"
 )
 
-// SetForwardBlocked says whether another firewall on the host may drop packets to
-// and from containers. While it does, proxies serve the host ports, which hides
-// the client's address from the container.
+// SetForwardBlocked records whether another firewall on the host may drop packets to and from containers. While blocked
+// is true, proxies serve the host ports, which hides the client's address from the container.
 func (n *Network) SetForwardBlocked(blocked bool) error {
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()
@@ -33,15 +32,15 @@ func (n *Network) SetForwardBlocked(blocked bool) error {
 	return n.rewriteTable()
 }
 
-// ForwardBlocked returns what SetForwardBlocked has set.
+// ForwardBlocked returns the value last passed to SetForwardBlocked.
 func (n *Network) ForwardBlocked() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.blocked
 }
 
-// KeepTable restores the nftables table as soon as another program deletes it or
-// its rules, until ctx is done. It ignores our own changes.
+// KeepTable restores the nftables table as soon as another program deletes the table or its rules, until ctx is done.
+// Changes by this process are ignored.
 func (n *Network) KeepTable(ctx context.Context) error {
 	WatchRules(ctx, n.log, func(table string, port uint32) {
 		if table != "" && (table != n.table.Name || port != 0 && port == n.nftPort.Load()) { // a check reads all sets
@@ -56,8 +55,8 @@ func (n *Network) KeepTable(ctx context.Context) error {
 	return nil
 }
 
-// repairTable rewrites the table if others have changed it, and then ends the
-// connections between apps that it would have refused. The caller holds n.setupMu.
+// repairTable rewrites the table after changes by other programs, and then ends the connections between apps that the
+// table would have refused. The caller holds n.setupMu.
 func (n *Network) repairTable() error {
 	err := n.checkTable()
 	if err == nil {
@@ -80,7 +79,7 @@ func WatchRules(ctx context.Context, log *slog.Logger, changed func(table string
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, unix.ENOBUFS) { // messages were lost, and a new socket skips the old ones
+		if errors.Is(err, unix.ENOBUFS) { // messages were lost, and a new socket skips the old messages
 			continue
 		}
 		log.Warn("can't watch nftables for changes, retrying in a minute", "err", err)
@@ -120,7 +119,7 @@ func watchRules(ctx context.Context, changed func(table string, port uint32)) er
 	}
 }
 
-// tableOf returns the table that a message is about, or "" if it names none.
+// tableOf returns the table that a message is about, or "" if no table is named.
 func tableOf(m netlink.Message) string {
 	const header = 4 // struct nfgenmsg
 	attributes, _ := netlink.UnmarshalAttributes(m.Data[min(header, len(m.Data)):])

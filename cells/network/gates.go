@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Gates cut containers off when their time is up, also if this process is dead by then. They have a table of their own, which
-// only exists while there are any, and which rewriteTable leaves alone. In the syntax of nft:
+// Gates cut containers off when their time is up, also if this process is dead by then. Gates have a separate table,
+// which only exists while there are any, and which rewriteTable leaves alone. In the syntax of nft:
 //
 //	set gated { type ifname; }
 //	set open { type ifname; flags timeout; }
@@ -28,7 +28,8 @@ import (
 //		oifname @gated oifname != @open drop
 //	}
 //
-// All packets to and from a container pass through its link, even local ones, and no other rule can accept what these drop.
+// All packets to and from a container pass through the container's link, even local packets, and no other rule can
+// accept a packet that these rules drop.
 
 // minGateTime is the shortest time for which a gate is opened. The kernel rounds down to its ticks, and 0 would mean forever.
 const minGateTime = 50 * time.Millisecond
@@ -62,7 +63,7 @@ func (n *Network) gateChains() []ruleChain {
 // gateKey returns the element of the sets that stands for a container.
 func (n *Network) gateKey(ip netip.Addr) []byte { return append([]byte(n.linkName(ip)), 0) }
 
-// SetGates implements cells.Gates. It also restores the table if others have changed it.
+// SetGates implements cells.Gates, and also restores the nftables table after changes by other programs.
 func (n *Network) SetGates(until map[netip.Addr]time.Time) error {
 	table := n.gateTable()
 	gated, open := n.gateSets()
@@ -99,7 +100,7 @@ func (n *Network) SetGates(until map[netip.Addr]time.Time) error {
 	return nil
 }
 
-// replaceGateTable adds the deletion of the table to a batch, and if it's needed, a new one with empty sets.
+// replaceGateTable adds the deletion of the table to a batch, and if needed, a new table with empty sets.
 func (n *Network) replaceGateTable(conn *nftables.Conn, needed bool) error {
 	table := n.gateTable()
 	conn.AddTable(table) // so that deleting it can't fail

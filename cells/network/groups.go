@@ -26,7 +26,7 @@ type groups struct {
 // many of them couldn't be written for anybody.
 const maxPortGroups = 200
 
-// A portGroup is a group while it connects to certain ports, where it reaches further addresses.
+// A portGroup stands for a group's connections to certain ports, at which the group may reach additional addresses.
 type portGroup struct {
 	project  string // of the client
 	group    string
@@ -75,7 +75,8 @@ func newGroups(p cells.PrivateNetwork) groups {
 	return g
 }
 
-// add puts an app into a smaller group, unless it only reaches its project, which is given if it does.
+// add puts an app into a smaller group, unless the app reaches only its project. project is passed if the app reaches
+// the whole project.
 func (g groups) add(appName string, clients map[string]bool, networks []string, project ...string) {
 	var more []string
 	if client := app.ClientName(appName); clients[client] {

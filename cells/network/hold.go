@@ -97,7 +97,7 @@ func (n *Network) heldNamespace(guid string) *os.File {
 	return nil
 }
 
-// swapHeldNamespace sets what heldNamespace returns. The caller owns the earlier one.
+// swapHeldNamespace sets the namespace that heldNamespace returns. The caller owns the earlier namespace.
 func (n *Network) swapHeldNamespace(guid string, ns *os.File) (earlier *os.File) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -107,7 +107,8 @@ func (n *Network) swapHeldNamespace(guid string, ns *os.File) (earlier *os.File)
 	return earlier
 }
 
-// moveHeldLink moves the container's end of a link from the namespace of a hold to the one of process pid, which is then on hold.
+// moveHeldLink moves the container's end of a link from the namespace of a hold to the namespace of process pid, which
+// is then on hold.
 func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error {
 	to, err := n.openNamespace(pid)
 	if err != nil {
@@ -138,7 +139,8 @@ func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error
 	if err := n.configureInterfaces(after, l.IP); err != nil {
 		return err
 	}
-	// The host has forgotten its neighbor, and may have asked for it while the link was down. It would only ask again after a second.
+	// The host has forgotten the neighbor entry, and may have sent an ARP request while the link was down. The next
+	// request would only come after a second.
 	link, err := n.links.LinkByName(n.linkName(l.IP))
 	if err == nil {
 		err = n.waitUntilUp(link)

@@ -72,8 +72,8 @@ type allocation struct {
 	attachment cells.Attachment
 	proxies    []*proxy // one per port of the attachment; nil if the port is closed, or was taken by another program
 	attached   bool     // the interface exists and the ports should be published
-	released   bool     // its ports stay closed
-	held       *os.File // the network namespace with its link, while it's on hold; see hold.go
+	released   bool     // the allocation's ports stay closed
+	held       *os.File // the network namespace that has the link during a hold; see hold.go
 }
 
 // markAttached starts the proxies and marks the container as connected. The
@@ -139,10 +139,9 @@ func (n *Network) openHostPorts(h *allocation) {
 	}
 }
 
-// Reserve implements cells.Network. Unless they are closed, it immediately
-// listens on the host ports, so that no other program can use them. It returns app.ErrExists if the GUID
-// already has an attachment, and app.ErrUnavailable if there are no free addresses or
-// ports.
+// Reserve implements cells.Network. Unless host ports are closed, Reserve listens on the ports immediately to keep
+// other programs away. The error is app.ErrExists if the GUID already has an address, and app.ErrUnavailable if there
+// are no free addresses or ports.
 func (n *Network) Reserve(guid, appName string, ports []int) (cells.Attachment, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -168,9 +167,8 @@ func (n *Network) Reserve(guid, appName string, ports []int) (cells.Attachment, 
 	return cloneAttachment(h.attachment), nil
 }
 
-// allocatePort returns a free host port, and if it should be open a proxy that
-// listens on it. Ports that other programs use are tried again last. The caller
-// must hold n.mu.
+// allocatePort returns a free host port, and with open also a proxy that listens there. Ports that other programs use
+// are tried again last. The caller must hold n.mu.
 func (n *Network) allocatePort(open bool) (int, *proxy, error) {
 	for range n.ports.size - len(n.ports.used) {
 		i, ok := n.ports.allocate()
@@ -235,9 +233,8 @@ func cloneAttachment(l cells.Attachment) cells.Attachment {
 	return l
 }
 
-// The first two addresses of a subnet belong to the network and the cell, the
-// last one is for broadcast. Containers get the addresses in between, numbered
-// from 0.
+// The first two addresses of a subnet belong to the network and the cell, the last address is for broadcast. Containers
+// get the addresses in between, numbered from 0.
 const firstAddress = 2
 
 // capacity returns the number of container addresses in a subnet.
@@ -254,10 +251,9 @@ func containerIP(subnet netip.Prefix, i int) netip.Addr {
 	return netip.AddrFrom4(b)
 }
 
-// containerNumber is the inverse of containerIP. It only depends on the last 16
-// bits of the address, as the names of interfaces do. So a container that has
-// kept its address from an earlier subnet reserves the number whose interface
-// would have the same name. The result may be negative or not below capacity.
+// containerNumber is the inverse of containerIP. The result only depends on the last 16 bits of the address, as the
+// names of interfaces do. So a container that has kept an address from an earlier subnet reserves the number whose
+// interface would have the same name. The result may be negative or not below capacity.
 func containerNumber(subnet netip.Prefix, ip netip.Addr) int {
 	return lastBits(ip) - lastBits(subnet.Masked().Addr()) - firstAddress
 }

@@ -10,12 +10,13 @@ import (
 	"lattice/cells"
 )
 
-// spareAddresses is how many former addresses a Compose service collects on a cell before its containers use them again.
-// New ones are better: a former address reaches the old container until the new one has taken over.
+// spareAddresses is how many former addresses a Compose service collects on a cell before reusing them. New addresses
+// are better: a former address reaches the old container until the new container has taken over.
 const spareAddresses = 16
 
-// allocateAddress returns the number of a free address for a container of an app, or false if there is none. A container that
-// restarts keeps its address. Other apps only get a kept one if nothing else is left. The caller must hold n.mu.
+// allocateAddress returns the number of a free address for a container of an app, or false if no address is free. A
+// container that restarts keeps its address. Other apps only get a kept address if nothing else is left. The caller
+// must hold n.mu.
 func (n *Network) allocateAddress(guid, appName string) (int, bool) {
 	kept := map[int]bool{}
 	var own []int

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What one project may send to the name server of a cell, in packets. More would keep it from reading the
-// questions of others.
+// The number of packets that a project may send to a cell's name server. More would crowd out the questions of other
+// projects.
 const (
 	questionsPerSecond = 25_000
 	questionsBurst     = 1000
@@ -36,13 +36,14 @@ func tooManyQuestions() []expr.Any {
 	}
 }
 
-// LimitConnections keeps one project from filling the host's connection tracking table, after which nobody
-// could connect to or from the machine. While its containers have opened as many connections as a quarter of
-// net.netfilter.nf_conntrack_max, new ones are refused. It returns the projects that have reached that limit since
-// the last call, and the limit. It should be called every second, and only reads two numbers while the table has fewer
-// entries than that.
+// LimitConnections keeps a single project from filling the host's connection tracking table, after which nobody could
+// connect to or from the machine. While a project's containers have opened as many connections as a quarter of
+// net.netfilter.nf_conntrack_max, new connections are refused. LimitConnections returns the projects that have reached
+// that limit since the last call, and the limit. Call the method every second; it only reads two numbers while the
+// table has fewer entries than the limit.
 //
-// The kernel could count by itself, with "ct count", but goes through a list of all counted connections for new ones.
+// The kernel could count by itself, with "ct count", but goes through a list of all counted connections for each new
+// connection.
 func (n *Network) LimitConnections() (reached []string, limit int, err error) {
 	size, err := conntrackValue("max")
 	if err != nil {
@@ -63,7 +64,8 @@ func (n *Network) limitConnections(limit int) (reached []string, err error) {
 			c.projects[string(l.IP.AsSlice())] = app.ProjectOf(l.App)
 		}
 		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, c)
-		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // an incomplete count is good enough until the next one
+		// An incomplete count is good enough until the next count.
+		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return nil, fmt.Errorf("count the connections of containers: %w", err)
 		}
 	}
@@ -94,8 +96,8 @@ func conntrackValue(name string) (int, error) {
 	return strconv.Atoi(strings.TrimSpace(string(text)))
 }
 
-// A connectionCounter counts the conntrack entries of each project, and matches those that it has too many of:
-// open connections well beyond the limit, which it got between two counts, and closed ones, which nobody misses.
+// A connectionCounter counts the conntrack entries of each project, and matches the surplus entries: open connections
+// well beyond the limit, opened between two counts, and closed connections, which nobody misses.
 type connectionCounter struct {
 	limit        int
 	projects     map[string]string // by address of the container, a string of four bytes

@@ -71,12 +71,11 @@ func (n *Network) setUpHostEnd(l netlink.Link, ip netip.Addr) error {
 // addressLabel marks the cell's own addresses on lo.
 func (n *Network) addressLabel() string { return "lo:" + n.cfg.Name }
 
-// ensureAddresses assigns the gateway's address and the cell's own one to lo,
-// and removes those from earlier subnets unless routes to containers use them.
+// ensureAddresses assigns the gateway's address and the cell's own address to lo, and removes addresses from earlier
+// subnets unless still used by routes to containers.
 //
-// It also routes the private network to lo, with a metric that lets all other
-// routes win. So packets to addresses that nobody has never leave the host by its
-// default route, and connections of the host to virtual addresses have a source
+// The private network is also routed to lo, with a metric that lets all other routes win. So packets to addresses that
+// nobody has never leave the host by the default route, and connections of the host to virtual addresses have a source
 // address before nftables changes their destination.
 func (n *Network) ensureAddresses() error {
 	n.mu.Lock()
@@ -121,7 +120,7 @@ func (n *Network) ensureAddresses() error {
 	return nil
 }
 
-// addAddress assigns an address to lo. It is no error if it is there.
+// addAddress assigns an address to lo. An existing address is not an error.
 func (n *Network) addAddress(ip netip.Addr, label string) error {
 	err := n.links.AddrAdd(loopback, &netlink.Addr{IPNet: ipNet(ip, 32), Label: label, Scope: unix.RT_SCOPE_HOST})
 	if err != nil && !errors.Is(err, unix.EEXIST) {
@@ -182,9 +181,8 @@ func (n *Network) defaultRouteMTU() int {
 	return defaultMTU
 }
 
-// waitUntilUp waits until the interface carries packets. After it is set up,
-// this takes until the kernel has run a work queue, which can be slow on busy
-// hosts. Querying the link runs it immediately (since Linux 6.8).
+// waitUntilUp waits until the interface carries packets. After the interface is set up, this takes until the kernel has
+// run a work queue, which can be slow on busy hosts. Querying the link runs the queue immediately (since Linux 6.8).
 func (n *Network) waitUntilUp(l netlink.Link) error {
 	for pause := time.Millisecond; ; pause *= 2 {
 		now, err := n.links.LinkByIndex(l.Attrs().Index)
@@ -198,10 +196,9 @@ func (n *Network) waitUntilUp(l netlink.Link) error {
 	}
 }
 
-// deleteVeth deletes a veth pair by its host end. It is no error if there is
-// none: the kernel may also delete it together with the container's namespace.
-// It takes 20 ms in the kernel, so it uses a separate netlink handle and
-// doesn't block others.
+// deleteVeth deletes a veth pair by the host end. A missing pair is not an error, because the kernel may delete the
+// pair along with the container's namespace. Deleting takes 20 ms in the kernel, so a separate netlink handle avoids
+// blocking other calls.
 func (n *Network) deleteVeth(l netlink.Link) error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -267,7 +264,8 @@ func (n *Network) containerRoutes() (map[netip.Addr]netlink.Route, error) {
 	return n.routesThrough(links)
 }
 
-// routesThrough is containerRoutes for those who have the result of ownLinks, which is slow with many containers.
+// routesThrough is containerRoutes for callers that already have the result of ownLinks, which is slow with many
+// containers.
 func (n *Network) routesThrough(links map[string]netlink.Link) (map[netip.Addr]netlink.Route, error) {
 	ours := map[int]bool{}
 	for _, l := range links {
@@ -369,8 +367,8 @@ func disableIPv6(name string) error {
 	return nil
 }
 
-// retryDump calls dump until nothing changed while it was running. On a very
-// busy host it returns the tenth result, although it may be incomplete.
+// retryDump calls dump until no change interrupts the dump. On a very busy host, the tenth result is returned even if
+// incomplete.
 func retryDump[T any](dump func() ([]T, error)) (ts []T, err error) {
 	for range 10 {
 		ts, err = dump()

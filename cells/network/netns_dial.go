@@ -22,8 +22,8 @@ import (
 // dialInTimeout limits how long a connection from inside a container may take.
 const dialInTimeout = 10 * time.Second
 
-// Dial connects to host and port like a program in the container would: from
-// its network and with its resolvers. "localhost" is the container.
+// Dial connects to host and port as a program in the container would, using the container's network and resolvers.
+// "localhost" is the container.
 func (n *Network) Dial(ctx context.Context, in cells.NetNS, host string, port int) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialInTimeout)
 	defer cancel()
@@ -88,7 +88,7 @@ func (n *Network) resolve(ctx context.Context, in cells.NetNS, host string) ([]n
 	r := net.Resolver{PreferGo: true, StrictErrors: true, Dial: func(ctx context.Context, network, addr string) (c net.Conn, err error) {
 		if len(in.Nameservers) > 0 {
 			addr = netip.AddrPortFrom(in.Nameservers[next%len(in.Nameservers)], 53).String()
-			next++ // the resolver tries them one after the other
+			next++ // the resolver tries the servers in turn
 		}
 		err = n.inNetNS(in.PID, func() (err error) {
 			c, err = dialOnThread(ctx, network, addr)

@@ -22,8 +22,8 @@ import (
 	"lattice/cells"
 )
 
-// The default range of host ports. It is above the kernel's range for outgoing
-// connections, so no connection uses these ports by chance.
+// The default range of host ports. The range is above the kernel's range for outgoing connections, so no connection
+// uses these ports by chance.
 const (
 	DefaultFirstPort = 61000
 	DefaultLastPort  = 64999
@@ -31,16 +31,18 @@ const (
 
 // Config configures a Network.
 type Config struct {
-	Name      string       // identifies the installation: 8 lower-case hexadecimal digits
-	Dir       string       // stores the chosen subnet; created if it is missing
-	Subnet    netip.Prefix // IPv4, /16 to /29; zero: the previous one, or else the first free one from a list of private subnets
+	Name string // identifies the installation: 8 lower-case hexadecimal digits
+	Dir  string // stores the chosen subnet; created if missing
+	// Subnet is an IPv4 subnet from /16 to /29; zero means the previous subnet, or else the first free subnet in a list
+	// of private ranges.
+	Subnet    netip.Prefix
 	FirstPort int          // first host port; 0: DefaultFirstPort
 	LastPort  int          // last host port; 0: DefaultLastPort
 	Log       *slog.Logger // nil: slog.DiscardHandler
 }
 
-// A Network connects the containers of an installation. It implements
-// cells.Network. Methods may be called concurrently after Restore has returned.
+// A Network connects the containers of an installation, and implements cells.Network. Methods may be called
+// concurrently after Restore has returned.
 type Network struct {
 	cfg       Config
 	log       *slog.Logger
@@ -88,8 +90,8 @@ var _ cells.Network = (*Network)(nil)
 
 var validName = regexp.MustCompile(`^[0-9a-f]{8}$`)
 
-// Open returns the Network of an installation. It doesn't change the host yet,
-// see Restore. The caller must Close it.
+// Open returns the Network of an installation. The host is unchanged until Restore is called. The caller must call
+// Close.
 func Open(cfg Config) (*Network, error) {
 	if cfg.FirstPort == 0 {
 		cfg.FirstPort = DefaultFirstPort
@@ -153,9 +155,8 @@ func (n *Network) SetMTU(mtu int) {
 	n.mtu = mtu
 }
 
-// Close stops the proxies and closes the sockets. No other method may be
-// running or called after it. Containers stay connected, because the kernel's
-// state is kept.
+// Close stops the proxies and closes the sockets. No other method may be running or called afterwards. Containers stay
+// connected, because the kernel's state is kept.
 func (n *Network) Close() error {
 	n.clearAllocations()
 	n.links.Close()
@@ -181,10 +182,9 @@ func (n *Network) clearAllocations() {
 	}
 }
 
-// Destroy removes everything that the installation created on this host: table,
-// veth pairs, addresses and the saved subnet. Running containers lose their
-// network. It works without Restore; after it, only Close may be called.
-// net.ipv4.ip_forward stays on, since other software may rely on it.
+// Destroy removes everything that the installation created on this host: table, veth pairs, addresses and the saved
+// subnet. Running containers lose their network. Destroy works without Restore; afterwards, only Close may be called.
+// net.ipv4.ip_forward stays on, since other software may rely on forwarding.
 func (n *Network) Destroy(ctx context.Context) error {
 	n.clearAllocations()
 	if s, err := n.loadState(); err == nil && s.IPForwardBefore == "0" {

@@ -43,15 +43,13 @@ type ruleChain struct {
 //		iifname != LINKS oifname LINKS ct state new ct status ! dnat drop
 //	}
 //
-// The set of containers holds each address twice, so a packet's source and
-// destination can be looked up together: they are in it if a container connects
-// to itself, which needs another source address for the response to take the
-// same route back. The drop rule in the last chain prevents other hosts from
-// connecting to containers except through host ports.
+// The set of containers holds each address twice, so a packet's source and destination can be looked up together: the
+// pair is in the set if a container connects to itself, which needs another source address for the response to take the
+// same route back. The drop rule in the last chain prevents other hosts from connecting to containers except through
+// host ports.
 //
-// With a private network, the last two rules only apply to addresses outside of
-// it, and there are also the sourcePortRules, the privateChains and the rules of client_addresses.go.
-// Before all of these, postrouting then has
+// With a private network, the last two rules only apply to addresses outside of that network, and there are also the
+// sourcePortRules, the privateChains and the rules of client_addresses.go. Before all of these, postrouting then has
 //
 //	snat to ip saddr . ip daddr map @fixed
 func (n *Network) chains() []ruleChain {
@@ -140,8 +138,8 @@ func fibLocal() []expr.Any {
 	}
 }
 
-// notLoopback matches packets to all destinations except 127.0.0.0/8. Those
-// can't leave lo, whatever the new address is, so the proxy handles them.
+// notLoopback matches packets to all destinations except 127.0.0.0/8. Loopback packets can't leave lo, whatever the new
+// address is, so the proxy handles them.
 func notLoopback() []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 1},
@@ -194,8 +192,7 @@ func ifname(key expr.MetaKey, op expr.CmpOp, prefix string) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: key, Register: reg1}, &expr.Cmp{Op: op, Register: reg1, Data: data}}
 }
 
-// ctBits matches packets whose connection has any of the bits set (CmpOpNeq) or
-// none of them (CmpOpEq).
+// ctBits matches packets whose connection has any of the bits set (CmpOpNeq) or all of the bits clear (CmpOpEq).
 func ctBits(key expr.CtKey, bits uint32, op expr.CmpOp) []expr.Any {
 	return []expr.Any{
 		&expr.Ct{Key: key, Register: reg1},

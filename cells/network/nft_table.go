@@ -25,9 +25,8 @@ const (
 	batchBytes = 4 << 20 // size of the socket buffers; a table with 4,000 ports needs 400 KiB
 )
 
-// nftBatch calls do with the nftables connection. The connection stays open,
-// because closing it takes 12 ms: the kernel waits until all deleted objects on
-// the host are freed. It is only closed after an error, since it may contain
+// nftBatch calls do with the nftables connection. The connection stays open, because closing takes 12 ms: the kernel
+// waits until all deleted objects on the host are freed. The connection is only closed after an error, which may leave
 // unread data.
 func (n *Network) nftBatch(do func(*nftables.Conn) error) error {
 	n.nftMu.Lock()
@@ -83,8 +82,8 @@ func (n *Network) unpublishPorts(h *allocation) error {
 	return err
 }
 
-// setElements marks the allocation as attached or not, starts the proxies if it
-// is, and adds or removes its elements.
+// setElements marks the allocation as attached or not, starts the proxies if attached, and adds or removes the set
+// elements.
 func (n *Network) setElements(h *allocation, attached bool) error {
 	return n.nftBatch(func(conn *nftables.Conn) error {
 		n.mu.Lock()
@@ -157,17 +156,16 @@ func (n *Network) rewriteTable() error {
 	return nil
 }
 
-// addSet creates a set with room for twice the elements that it gets now, but at
-// least for the usual number of ports. A set with a fixed size is never resized,
-// which would make listings incomplete. If it becomes too small, the table is
-// rewritten.
+// addSet creates a set with room for twice the current number of elements, but at least for the usual number of ports.
+// A set with a fixed size is never resized, which would make listings incomplete. If a set becomes too small, the table
+// is rewritten.
 func (n *Network) addSet(conn *nftables.Conn, name string, count int) error {
 	set := n.set(name)
 	set.Size = uint32(max(2*count, n.ports.size))
 	return conn.AddSet(set, nil)
 }
 
-// deleteTable deletes the table. It is no error if there is none.
+// deleteTable deletes the table. A missing table is not an error.
 func (n *Network) deleteTable() error {
 	err := n.nftBatch(func(conn *nftables.Conn) error {
 		conn.AddTable(n.table)
@@ -292,7 +290,7 @@ func (n *Network) checkSet(conn *nftables.Conn, name string, wanted map[string]s
 	return nil
 }
 
-// Names of sets and maps. Those from groupMap on belong to the private network.
+// Names of sets and maps. The names from groupMap on belong to the private network.
 const (
 	portsMap      = "ports"      // host port → address and port of the container
 	containersSet = "containers" // address of each container, twice
@@ -301,8 +299,8 @@ const (
 	controlSet    = "control"    // ports of lattice
 	nodesSet      = "nodes"      // addresses that may connect to host ports
 	machinesSet   = "machines"   // all addresses of the cluster's machines
-	sourcesMap    = "sources"    // address of a machine → the one from which this host reaches it
-	chosenMap     = "chosen"     // address of a container, and one that a user has chosen for an app of its project → instance
+	sourcesMap    = "sources"    // address of a machine → this host's source address for that machine
+	chosenMap     = "chosen"     // address of a container, and a user-chosen address of an app in the same project → instance
 	fixedMap      = "fixed"      // addresses of two containers of a project → the fixed address from which the first connects
 	formerMap     = "former"     // former address of a Compose service → instance
 	refusedSet    = "refused"    // connections that an Egress refused: from, to, protocol and port

@@ -28,11 +28,9 @@ import (
 // that Restore can set it up before the brain is heard of again.
 const privateFile = "private.json"
 
-// SetPrivateNetwork connects containers with the apps of the cluster, and from
-// then on limits them to those that they may reach. It only changes what is
-// different from the last call; without a difference it does nothing. New
-// containers get addresses from p.Subnet, existing ones keep theirs. After an
-// error, the next call sets up everything.
+// SetPrivateNetwork connects containers with the apps of the cluster, and from then on restricts each container to the
+// permitted apps. Only the differences from the last call are applied. New containers get addresses from p.Subnet;
+// existing containers keep theirs. After an error, the next call sets up everything.
 func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -88,7 +86,7 @@ func validatePrivateNetwork(p cells.PrivateNetwork) error {
 	return nil
 }
 
-// usableServices returns the services of p without those that have impossible addresses.
+// usableServices returns the services of p except for services with impossible addresses.
 func (n *Network) usableServices(p cells.PrivateNetwork) []cells.Service {
 	return slices.DeleteFunc(slices.Clone(p.Services), func(s cells.Service) bool {
 		bad := !p.Range.Contains(s.Address) || slices.ContainsFunc(s.Instances, func(in cells.ServiceInstance) bool { return !in.IP.Is4() })
@@ -113,8 +111,8 @@ func (n *Network) savePrivateNetwork(p cells.PrivateNetwork) {
 	n.unsaved = err != nil
 }
 
-// loadPrivateNetwork returns what SetPrivateNetwork saved. Without a usable file
-// it returns the zero value: the next call will bring everything.
+// loadPrivateNetwork returns the network that SetPrivateNetwork saved. Without a usable file, the result is the zero
+// value: the next call will bring everything.
 func (n *Network) loadPrivateNetwork() cells.PrivateNetwork {
 	var p cells.PrivateNetwork
 	err := atomicfile.ReadJSON(filepath.Join(n.cfg.Dir, privateFile), &p)
@@ -161,8 +159,8 @@ func (n *Network) changeSubnet(subnet netip.Prefix) error {
 	return nil
 }
 
-// updateServices replaces the private network and updates the nftables table,
-// in one batch. It returns the elements that were removed.
+// updateServices replaces the private network and updates the nftables table, in a single batch, and returns the
+// elements that were removed.
 func (n *Network) updateServices(p cells.PrivateNetwork, rewrite bool) (removed elements, err error) {
 	err = n.nftBatch(func(conn *nftables.Conn) error {
 		var added elements

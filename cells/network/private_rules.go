@@ -249,7 +249,7 @@ func dnatToSuccessor() []expr.Any {
 	}
 }
 
-// translatePair changes one address of a connection to what a map has for its source and destination.
+// translatePair rewrites an address of a connection, using a map keyed by source and destination.
 func translatePair(pairs string, kind expr.NATType) []expr.Any {
 	return []expr.Any{
 		ipAddress(sourceOffset, reg32First), ipAddress(destinationOffset, reg32Second),

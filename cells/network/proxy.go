@@ -46,8 +46,7 @@ func listen(port int, log *slog.Logger) (*proxy, error) {
 	return p, nil
 }
 
-// serve starts forwarding connections to the container, from those addresses
-// that are allowed. It may only be called once.
+// serve starts forwarding connections from allowed addresses to the container. serve may only be called once.
 func (p *proxy) serve(to netip.AddrPort, allowed func(from netip.Addr) bool) {
 	p.wg.Go(func() { p.accept(to.String(), allowed) })
 }
@@ -88,9 +87,8 @@ func (p *proxy) accept(to string, allowed func(from netip.Addr) bool) {
 	}
 }
 
-// proxyConn connects the client to the container and copies in both directions
-// until both are done or one fails. If the container refuses the connection,
-// the client gets a reset, as it would without a proxy.
+// proxyConn connects the client to the container and copies in both directions until both are done or either fails. If
+// the container refuses the connection, the client gets a reset, as without a proxy.
 func (p *proxy) proxyConn(client *net.TCPConn, to string) {
 	defer client.Close()
 	d := net.Dialer{Timeout: dialTimeout}
@@ -115,8 +113,8 @@ func (p *proxy) proxyConn(client *net.TCPConn, to string) {
 	back.Wait()
 }
 
-// copyOneWay copies from src to dst, inside the kernel if possible, and then
-// closes dst for writing. If it fails, it ends the whole connection.
+// copyOneWay copies from src to dst, inside the kernel if possible, and then closes dst for writing. A failure ends the
+// whole connection.
 func copyOneWay(dst, src *net.TCPConn, abort func()) {
 	if _, err := io.Copy(dst, src); err != nil {
 		abort()

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A clientConn is a TCP connection as the container that opened it sees it.
+// A clientConn is a TCP connection as seen by the client container.
 type clientConn struct{ client, server netip.AddrPort }
 
-// An openCollector matches what its filter matches, and collects the open TCP connections among that.
+// An openCollector wraps a filter, and collects the open TCP connections that the filter matches.
 type openCollector struct {
 	netlink.CustomConntrackFilter
 	open []clientConn
@@ -36,10 +36,10 @@ func (c *openCollector) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
 	return true
 }
 
-// resetClients ends connections of this cell's containers whose conntrack entries were deleted. A client
-// gets a reset in answer to its next packet, but one that only reads never sends any. So each gets a SYN
-// in its server's name, to which TCP responds with an ACK (RFC 5961). A forged reset would need
-// the sequence number, and not all kernels can destroy sockets.
+// resetClients ends connections of this cell's containers whose conntrack entries were deleted. A client gets a reset
+// in answer to the next packet, but a client that only reads never sends any. So each gets a SYN in the server's name,
+// to which TCP responds with an ACK (RFC 5961). A forged reset would need the sequence number, and not all kernels can
+// destroy sockets.
 func (n *Network) resetClients(conns []clientConn) error {
 	if len(conns) == 0 {
 		return nil

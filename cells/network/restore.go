@@ -11,12 +11,10 @@ import (
 	"lattice/cells"
 )
 
-// Restore implements cells.Network. It chooses the subnet and creates the
-// nftables table. If the address or port of an attachment
-// is already in use, Restore completes all other work and returns
-// app.ErrConflict; the Network can then be used without this attachment. If an
-// interface is gone or another program uses a host port, this is logged and the
-// attachment is kept.
+// Restore implements cells.Network. It chooses the subnet and creates the nftables table. If a container's address or
+// port is already in use, Restore completes all other work and returns app.ErrConflict; the Network can then be used
+// without that container. If an interface is gone or another program uses a host port, this is logged and the
+// reservation is kept.
 func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) error {
 	s, err := n.loadState()
 	if err != nil {
@@ -59,8 +57,7 @@ func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) e
 	return errors.Join(n.rewriteTable(), conflicts)
 }
 
-// restoreAttachments allocates the existing attachments again. The error lists those that
-// failed.
+// restoreAttachments allocates the existing attachments again. The error lists the attachments that failed.
 func (n *Network) restoreAttachments(attachments []cells.Attachment) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -101,10 +98,9 @@ func (n *Network) reserveNumbers(l cells.Attachment) error {
 	return nil
 }
 
-// Repair checks interfaces, routes and the nftables table, and fixes
-// what others changed, for example by flushing the nftables ruleset. It is
-// cheap enough to run every minute. The error lists the containers that lost
-// their interface and must be replaced.
+// Repair checks interfaces, routes and the nftables table, and undoes changes by other programs, such as a flush of the
+// nftables ruleset. Repair is cheap enough to run every minute. The error lists the containers that lost their
+// interface and must be replaced.
 func (n *Network) Repair(ctx context.Context) error {
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()

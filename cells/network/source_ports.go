@@ -15,15 +15,15 @@ import (
 	"lattice/app"
 )
 
-// sourcePortRules are for the chain postrouting. They let routers on other machines tell containers
-// from this host, see app.FirstContainerPort. All are for TCP to @machines outside of the private network:
+// sourcePortRules are for the chain postrouting. The rules let routers on other machines tell containers from this
+// host, see app.FirstContainerPort. All are for TCP to @machines outside of the private network:
 //
 //	ip saddr . ip saddr @containers oifname != LINKS snat to ip daddr map @sources:1024-32767
 //	ip saddr . ip saddr @containers oifname != LINKS drop
 //	oifname != "lo" tcp sport 1024-32767 fib saddr type local snat to :32768-60999
 //
-// The first one would masquerade, but google/nftables can't give that a range of ports. The last one only
-// matters on hosts whose net.ipv4.ip_local_port_range was widened.
+// The first rule would masquerade, but google/nftables can't give that a range of ports. The last rule only matters on
+// hosts whose net.ipv4.ip_local_port_range was widened.
 func (n *Network) sourcePortRules(private netip.Prefix) [][]expr.Any {
 	const lastHostPort = 60999 // the end of the kernel's usual range
 	port := binaryutil.BigEndian.PutUint16

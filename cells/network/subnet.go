@@ -21,7 +21,7 @@ import (
 // stateFile is the file in Config.Dir that contains the savedState.
 const stateFile = "network.json"
 
-// savedState is what must survive a restart.
+// savedState is the state that must survive a restart.
 type savedState struct {
 	Subnet          netip.Prefix `json:"subnet"`
 	IPForwardBefore string       `json:"ip_forward_before"` // value of net.ipv4.ip_forward before the first change
@@ -47,8 +47,8 @@ func (n *Network) saveState(s savedState) error {
 	return nil
 }
 
-// candidateSubnets returns the subnets to choose from. The first ones are
-// rarely used by others; the default subnets of Docker and Podman come late.
+// candidateSubnets returns the subnets to choose from. The first candidates are rarely used by others; the default
+// subnets of Docker and Podman come late.
 func candidateSubnets() []netip.Prefix {
 	ps := []netip.Prefix{netip.MustParsePrefix("172.30.0.0/16"), netip.MustParsePrefix("172.31.0.0/16")}
 	for i := range 12 {
@@ -104,9 +104,8 @@ func overlaps(p netip.Prefix, taken []netip.Prefix) bool {
 	return slices.ContainsFunc(taken, p.Overlaps)
 }
 
-// minRoute is the minimum prefix length of routes that count as conflicts.
-// Shorter ones are default routes, for example the two halves of the address
-// space that VPNs set.
+// minRoute is the minimum prefix length of routes that count as conflicts. Shorter prefixes are default routes, for
+// example the two halves of the address space that VPNs set.
 const minRoute = 8
 
 // hostRoutes returns the destinations of the host's IPv4 routes, including

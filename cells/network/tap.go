@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	maxTapPorts = 200  // among the ephemeral ones; a jump in a filter can't skip more than 255 instructions
+	maxTapPorts = 200  // among the ephemeral ports; a jump in a filter can't skip more than 255 instructions
 	tapBytes    = 128  // of each packet: all of a SYN
-	maxTapReads = 4096 // packets in one Read, so that a flood doesn't keep it from returning
+	maxTapReads = 4096 // packets per Read, so that Read returns even during a flood
 	maxSYNs     = 256  // that are kept for Replay
 
 	tcpFIN = 0x01
@@ -83,7 +83,8 @@ func networkOrder(n uint16) uint16 {
 	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, n))
 }
 
-// tapFilter returns the program that selects the packets of a cells.Tap. It sees them from the IP header on.
+// tapFilter returns the program that selects the packets of a cells.Tap. The program sees packets from the IP header
+// on.
 func tapFilter(ports []int) []bpf.Instruction {
 	ports = slices.DeleteFunc(slices.Clone(ports), func(p int) bool {
 		return p < sockets.FirstEphemeralPort || p > sockets.LastEphemeralPort
@@ -160,8 +161,8 @@ func (t *tap) keepSYN(packet []byte) {
 	}
 }
 
-// finishSYN returns a copy of an IPv4 packet with its TCP checksum, which the kernel leaves to the hardware, or nil unless
-// it is a whole SYN. See RFC 9293, section 3.1.
+// finishSYN returns a copy of an IPv4 packet with the TCP checksum, which the kernel leaves to the hardware, or nil
+// unless the packet is a whole SYN. See RFC 9293, section 3.1.
 func finishSYN(packet []byte) []byte {
 	header := int(packet[0]&0xf) * 4
 	if packet[9] != unix.IPPROTO_TCP || header < 20 || len(packet) < header+20 || int(binary.BigEndian.Uint16(packet[2:])) != len(packet) ||

@@ -22,12 +22,13 @@ import (
 const (
 	blockBytes = 4096
 
-	// emptySubvolume is the inode that stands in a snapshot for a subvolume that was nested in it. Streams leave it out.
+	// emptySubvolume is the inode that stands in for a nested subvolume in a snapshot. Streams omit this inode.
 	emptySubvolume = 2
 )
 
-// treeChecksum returns a checksum of what a stream carries of a directory that doesn't change: names, types, modes, owners and
-// links, and of files and directories also the extended attributes. It doesn't depend on where files have holes.
+// treeChecksum returns a checksum of a directory that doesn't change, covering the data that a stream carries: names,
+// types, modes, owners and links, and of files and directories also the extended attributes. The checksum doesn't
+// depend on where files have holes.
 func treeChecksum(ctx context.Context, dir string) (string, error) {
 	sum, buf := sha256.New(), make([]byte, 256*blockBytes)
 	err := safefs.In(dir, func(d *safefs.Dir) error {

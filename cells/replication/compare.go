@@ -52,7 +52,7 @@ func (l *link) compareRegularly(ctx context.Context, sent <-chan string) {
 	}
 }
 
-// compareGroup compares the head of each volume and one of its other snapshots, and has those volumes repaired that differ.
+// compareGroup compares the head and another snapshot of each volume, and requests a repair of the volumes that differ.
 func (l *link) compareGroup(ctx context.Context, sent <-chan string) error {
 	for _, v := range l.g.volumes {
 		var head string
@@ -83,8 +83,8 @@ func (l *link) compareGroup(ctx context.Context, sent <-chan string) error {
 	return nil
 }
 
-// compare reports whether a snapshot is the same on both cells. If this cell can't read it, that's an error: the copy may be
-// the good one.
+// compare reports whether a snapshot is the same on both cells. A read failure on this cell is an error, because the
+// copy may have the good data.
 func (l *link) compare(ctx context.Context, v app.DesiredVolume, name string) (same bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -20,11 +20,12 @@ import (
 // maxPause limits how long the users of several volumes are frozen for a snapshot.
 const maxPause = 10 * time.Second
 
-// A group is volumes that are copied together, on their primary. It lasts as long as its members and their epochs stay the same.
+// A group is a set of volumes that are copied together, on their primary. A group lasts as long as the members and
+// their epochs stay the same.
 type group struct {
 	r       *Replicator
 	volumes []app.DesiredVolume // only their IDs, keys, epochs and bases stay valid
-	origin  time.Time           // of its ticks, which all links share so that they send the same heads
+	origin  time.Time           // the origin of the ticks, which all links share in order to send the same heads
 	cancel  context.CancelFunc
 	done    chan struct{} // closed when it no longer deletes snapshots
 
@@ -32,14 +33,14 @@ type group struct {
 	head         head
 
 	links     map[string]*link // by cell; guarded by r.mu
-	wantsMore bool             // it has fewer copies than its policy says; the same
+	wantsMore bool             // the group has fewer copies than the policy asks for; guarded by r.mu
 }
 
 // A head is the newest snapshot of a group.
 type head struct {
 	name      string
 	ids       []string  // of the volumes that have it
-	checkedAt time.Time // when none of them had changed since
+	checkedAt time.Time // when the volumes were last found unchanged
 }
 
 // A member is a volume of a group, with its snapshots at some moment.
@@ -100,8 +101,8 @@ func (g *group) nextTick() time.Time {
 	return g.origin.Add((time.Since(g.origin)/g.r.cfg.Interval + 1) * g.r.cfg.Interval)
 }
 
-// members returns the volumes that are images by now. It fails while one of them has yet to begin its epoch, because a round
-// without it would break up the sets that the copies have.
+// members returns the volumes that are images by now, and fails while any volume has yet to begin its epoch, because a
+// round without that volume would break up the sets that the copies have.
 func (g *group) members() (all []member, err error) {
 	for _, v := range g.volumes {
 		image, ok := g.r.cfg.Volumes.Image(v.ID)
@@ -116,8 +117,8 @@ func (g *group) members() (all []member, err error) {
 	return all, nil
 }
 
-// headFor returns a snapshot of the members that has all that was written before o.since, and takes one if necessary. It's kept
-// until the link's next round. held is what the link's copy has.
+// headFor returns a snapshot of the members that has all that was written before o.since, and takes a new snapshot if
+// necessary. The head is kept until the link's next round. held lists the snapshots of the link's copy.
 func (g *group) headFor(ctx context.Context, l *link, members []member, o order, held map[string][]string) (head, error) {
 	g.snapshotting.Lock()
 	defer g.snapshotting.Unlock()
@@ -131,7 +132,7 @@ func (g *group) headFor(ctx context.Context, l *link, members []member, o order,
 		if err != nil {
 			return head{}, err
 		}
-		for _, name := range unchanged { // a restart needs no new one
+		for _, name := range unchanged { // a restart needs no new snapshot
 			if name == g.head.name || g.head.name == "" && slices.Contains(held[ids[0]], name) {
 				h.name = name
 			}
@@ -169,7 +170,7 @@ func (g *group) unchanged(members []member) ([]string, error) {
 	return common, nil
 }
 
-// snapshot takes a snapshot of the volumes at one moment. If it fails, what it leaves behind is never a head.
+// snapshot takes simultaneous snapshots of the volumes. The leftovers of a failure never become a head.
 func (g *group) snapshot(ctx context.Context, ids []string, p purpose) (name string, err error) {
 	take := func(context.Context) error {
 		s, release, err := g.r.cfg.Volumes.Snapshot(ids, app.Snapshot{Kind: app.SnapshotTransient})
@@ -187,11 +188,11 @@ func (g *group) snapshot(ctx context.Context, ids []string, p purpose) (name str
 	return name, err
 }
 
-// prune deletes the transient snapshots that no copy needs, also those that others have left behind.
+// prune deletes the transient snapshots that no copy needs, including leftovers of other operations.
 func (g *group) prune() {
 	g.snapshotting.Lock()
 	defer g.snapshotting.Unlock()
-	members, _ := g.members() // none, if it isn't the time
+	members, _ := g.members() // empty while the group isn't ready
 	for _, m := range members {
 		for _, s := range m.snapshots {
 			if s.Kind != app.SnapshotTransient || g.needs(m, s) {
@@ -205,8 +206,8 @@ func (g *group) prune() {
 	}
 }
 
-// needs reports whether a transient snapshot is still of use. Without it, a copy that is away needs a full stream when it's
-// back, which is better than a full disk here. The caller holds snapshotting.
+// needs reports whether a transient snapshot is still of use. Without the snapshot, a copy that is away needs a full
+// stream on returning, which is better than a full disk here. The caller holds snapshotting.
 func (g *group) needs(m member, s app.Snapshot) bool {
 	hasRoom := diskspace.Measure(g.r.cfg.Dir).Room() > 0
 	g.r.mu.Lock()

@@ -18,13 +18,13 @@ import (
 
 // Numbers of failed rounds in a row.
 const (
-	reportAfter = 2  // the first one often only means that the other cell hasn't heard the news
+	reportAfter = 2  // the first failure often only means that the other cell hasn't heard the news
 	spareAfter  = 12 // a full disk no longer keeps the copy's last snapshot
 )
 
 const windowBytes = 2 << 20 // of zstd
 
-// A link sends a group to one copy. Each has its own goroutine, so a slow copy doesn't hold up another.
+// A link sends a group to a single copy. Each link has a goroutine, so a slow copy doesn't hold up another.
 type link struct {
 	g       *group
 	r       *Replicator
@@ -35,7 +35,7 @@ type link struct {
 	turn    chan struct{}       // has an element during a round; guards the next three
 	damaged map[string][]string // by volume ID: snapshots that the copy has, but must get again
 	heads   retry
-	older   retry // of its own, so that one snapshot that can't be sent doesn't keep the copy from being current
+	older   retry // separate, so that a snapshot that can't be sent doesn't keep the copy from being current
 
 	// Guarded by r.mu:
 	needs    []string        // transient snapshots that the copy has, or may have
@@ -51,7 +51,7 @@ type retry struct {
 	at       time.Time
 }
 
-// do calls send, or returns its last error if it's too early for that.
+// do calls send, or returns the last error if no retry is due yet.
 func (r *retry) do(p purpose, send func() error) error {
 	start := time.Now()
 	if p == regular && start.Before(r.at) {
@@ -69,12 +69,12 @@ func (r *retry) do(p purpose, send func() error) error {
 type purpose int
 
 const (
-	regular purpose = iota // the head, and older snapshots until the next one is due
+	regular purpose = iota // the head, and older snapshots until the next head is due
 	flush                  // the same for Replicator.Flush, even if streams have just failed
 	forMove                // all snapshots
 )
 
-// An order is what a round was asked for.
+// An order holds the parameters of a round.
 type order struct {
 	since   time.Time
 	purpose purpose
@@ -88,7 +88,7 @@ func (g *group) startLink(ctx context.Context, running *sync.WaitGroup, cell str
 		g: g, r: g.r, cell: cell, stopped: make(chan struct{}), turn: make(chan struct{}, 1),
 		damaged: map[string][]string{}, toRepair: map[string]bool{},
 	}
-	for _, v := range g.volumes { // until the theirs answers, it may have any of them
+	for _, v := range g.volumes { // until the copy answers, assume that it has every snapshot
 		image, _ := g.r.cfg.Volumes.Image(v.ID)
 		l.needs = append(l.needs, namesOf(image.Snapshots)...)
 	}
@@ -248,7 +248,7 @@ func (l *link) offer(ctx context.Context, members []member, head string, current
 	return a, err
 }
 
-// learn notes which snapshots the copy depends on, and removes those from its answer that can't be trusted.
+// learn notes which snapshots the copy depends on, and removes untrusted snapshots from the copy's answer.
 func (l *link) learn(members []member, theirs answer) {
 	l.r.mu.Lock()
 	defer l.r.mu.Unlock()
@@ -269,7 +269,7 @@ func (l *link) learn(members []member, theirs answer) {
 	}
 }
 
-// confirm tells the copy that it has a whole set, so that both cells can delete the previous one.
+// confirm tells the copy that a set is complete, so that both cells can delete the previous set.
 func (l *link) confirm(ctx context.Context, h head, currentAt time.Time, p purpose) error {
 	l.r.mu.Lock()
 	l.needs = []string{h.name} // it's on the copy's disk, whether or not the copy hears the rest
@@ -310,7 +310,7 @@ func (l *link) sendOlder(ctx context.Context, theirs answer, enough func() bool)
 	return err
 }
 
-// send sends a snapshot unless the copy has it, and adds it to what the copy has.
+// send sends a snapshot that the copy lacks, and records the snapshot in theirs.
 func (l *link) send(ctx context.Context, v app.DesiredVolume, name string, theirs answer) error {
 	if slices.Contains(theirs.Held[v.ID], name) {
 		return nil

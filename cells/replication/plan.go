@@ -64,7 +64,7 @@ func travels(s app.Snapshot) bool {
 	return s.Kind != app.SnapshotTransient && s.Kind != app.SnapshotStranded
 }
 
-// parentFor returns the snapshot that the stream of s should be relative to, or "" if it has to be a full one. ours are the
+// parentFor returns the snapshot that the stream of s should be relative to, or "" for a full stream. ours are the
 // sender's snapshots, held the receiver's, and base is where the current epoch began.
 func parentFor(s app.Snapshot, ours []app.Snapshot, held []string, base string) string {
 	rank := func(p app.Snapshot) int { // after a rollback, the most recent snapshot isn't the most similar
@@ -86,13 +86,13 @@ func parentFor(s app.Snapshot, ours []app.Snapshot, held []string, base string) 
 }
 
 // toStrand returns the snapshots of a copy that the primary doesn't list although nobody may have deleted them, so that
-// this may be the only copy. It must be carried out before anything is received or deleted.
+// this may be the only copy. These snapshots must be stranded before anything is received or deleted.
 func toStrand(held []app.Snapshot, offered offeredVolume) (names []string) {
 	head := newestHead(held, offered.Epoch)
 	lacks := func(s app.Snapshot) bool { return !slices.Contains(offered.Snapshots, s.Name) }
 	// Until a copy has a head of this epoch, what the primary lacks may have been taken just before a failover.
 	firstContact := head.Name == ""
-	// A primary only deletes a head when it has a newer one, unless its disk has been put back to an earlier state.
+	// A primary only deletes a head after taking a newer head, unless the disk has been put back to an earlier state.
 	wentBack := !firstContact && lacks(head) && head.At.After(offered.Newest)
 	for _, s := range held {
 		if (firstContact || wentBack) && lacks(s) && s.Kind.IsPermanent() {
@@ -105,8 +105,9 @@ func toStrand(held []app.Snapshot, offered offeredVolume) (names []string) {
 	return names
 }
 
-// bypassed returns the head of the previous epoch that a copy has of all volumes if a failover went on from an older one, because
-// this copy was away or a user chose another. Otherwise it returns "". held is in the order of offered.
+// bypassed returns the head of the previous epoch that a copy has of all volumes if a failover went on from an older
+// head, because this copy was away or a user chose another. Otherwise the result is "". held is in the order of
+// offered.
 func bypassed(held [][]app.Snapshot, offered []offeredVolume) string {
 	if len(offered) == 0 || offered[0].Epoch == 0 {
 		return ""
@@ -127,8 +128,9 @@ func bypassed(held [][]app.Snapshot, offered []offeredVolume) string {
 	return name
 }
 
-// leftovers returns, for each volume of a copy, the heads from rounds that have failed at a later volume. They would pile up.
-// What stays is what the primary lists, the newest whole set, and the newest head, from which the next stream goes on.
+// leftovers returns, for each volume of a copy, the heads from rounds that have failed at a later volume, which would
+// otherwise pile up. The snapshots that the primary lists are kept, as are the newest whole set and the newest head,
+// from which the next stream continues.
 func leftovers(held [][]app.Snapshot, offered []offeredVolume) [][]string {
 	names := make([][]string, len(offered))
 	for i, v := range offered {
@@ -150,8 +152,9 @@ type confirmation struct {
 	at   time.Time
 }
 
-// currentAt returns app.VolumeImage.CurrentAt of a copy. Confirmations aren't saved, so after a restart a copy is as old
-// as its newest snapshot. Those of earlier epochs don't count, except for the base: a rollback may have undone them.
+// currentAt returns app.VolumeImage.CurrentAt of a copy. Confirmations aren't saved, so after a restart a copy is as
+// old as its newest snapshot. Snapshots of earlier epochs don't count, except for the base: a rollback may have undone
+// their changes.
 func currentAt(a app.VolumeAssignment, held []app.Snapshot, known confirmation) (at time.Time) {
 	for _, s := range held {
 		switch {

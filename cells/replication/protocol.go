@@ -29,7 +29,7 @@ const (
 	pingInterval    = 3 * time.Second
 )
 
-// A ticket orders the requests of a primary. One that it has given up on may still arrive, after later ones.
+// A ticket orders the requests of a primary. An abandoned request may still arrive, after later requests.
 type ticket struct {
 	Process string `json:"process"` // random, and new with each start
 	Number  uint64 `json:"number"`
@@ -40,7 +40,8 @@ type offer struct {
 	Ticket  ticket          `json:"ticket"`
 	Volumes []offeredVolume `json:"volumes"`
 
-	Head      string    `json:"head,omitempty"`      // which the copy has got of every volume; empty: the round is just beginning
+	// Head is the snapshot that the copy has received of every volume; empty at the start of a round.
+	Head      string    `json:"head,omitempty"`
 	CurrentAt time.Time `json:"current_at,omitzero"` // when there was nothing newer than Head, by the copy's clock
 }
 
@@ -48,8 +49,8 @@ type offeredVolume struct {
 	ID        string    `json:"id"`
 	Epoch     uint64    `json:"epoch"`
 	Base      string    `json:"base,omitempty"`
-	Snapshots []string  `json:"snapshots"`       // all of them
-	Newest    time.Time `json:"newest,omitzero"` // when the newest transient one of this epoch was taken
+	Snapshots []string  `json:"snapshots"`       // the names of all snapshots
+	Newest    time.Time `json:"newest,omitzero"` // when the newest transient snapshot of this epoch was taken
 }
 
 // An answer says what a copy has.
@@ -59,7 +60,7 @@ type answer struct {
 	WantFull map[string]string   `json:"want_full,omitempty"` // by volume ID: the failureKey of a stream that couldn't be applied
 }
 
-// failureKey is the same for all heads, because the next attempt has a new one.
+// failureKey is the same for all heads, because the next attempt has a new head.
 func failureKey(s app.Snapshot) string {
 	if s.Kind == app.SnapshotTransient {
 		return "head"
@@ -70,14 +71,14 @@ func failureKey(s app.Snapshot) string {
 type streamHeader struct {
 	Ticket   ticket       `json:"ticket"`
 	ID       string       `json:"id"`
-	Epoch    uint64       `json:"epoch"` // the sender's
+	Epoch    uint64       `json:"epoch"` // the sender's epoch
 	Snapshot app.Snapshot `json:"snapshot"`
-	Parent   string       `json:"parent,omitempty"` // empty: it's a full stream
+	Parent   string       `json:"parent,omitempty"` // empty for a full stream
 }
 
 type snapshotRef struct {
 	ID    string `json:"id"`
-	Epoch uint64 `json:"epoch"` // the sender's
+	Epoch uint64 `json:"epoch"` // the sender's epoch
 	Name  string `json:"name"`
 }
 
@@ -128,10 +129,10 @@ func (r *Replicator) whileReachable(ctx context.Context, cell string) (_ context
 	return ctx, func() { cancel(nil); pinging.Wait() }
 }
 
-// A request is what a handler gets apart from its message.
+// A request holds a handler's inputs other than the message.
 type request struct {
 	from      string    // the calling cell
-	rest      io.Reader // what follows the message
+	rest      io.Reader // the data that follows the message
 	interrupt func()    // makes reading rest fail
 }
 

@@ -15,7 +15,7 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// A copyState is what a cell knows about a copy apart from its snapshots. Its fields are guarded by Replicator.mu.
+// A copyState is the state of a copy, apart from the snapshots. The fields are guarded by Replicator.mu.
 type copyState struct {
 	latest    *turn
 	confirmed confirmation
@@ -59,7 +59,7 @@ func (r *Replicator) answer(ctx context.Context, req request, o offer) (answer, 
 	return a, err
 }
 
-// accepts returns an error unless a cell may change this one's copy of a volume now.
+// accepts returns an error unless a cell may change this cell's copy of a volume now.
 func (r *Replicator) accepts(from, id string, epoch uint64) error {
 	v, known := r.cfg.Volumes.DesiredFor(id)
 	image, _ := r.cfg.Volumes.Image(id)
@@ -114,11 +114,12 @@ func (r *Replicator) takeTurn(ctx context.Context, t ticket, ids ...string) (_ c
 	return ctx, copies, done, nil
 }
 
-// prepare begins a round. It protects the snapshots that may exist nowhere else, and deletes what failed rounds have left.
+// prepare begins a round. It protects the snapshots that may exist nowhere else, and deletes the leftovers of failed
+// rounds.
 func (r *Replicator) prepare(from string, o offer) error {
 	var held [][]app.Snapshot
 	for _, v := range o.Volumes {
-		if err := r.accepts(from, v.ID, v.Epoch); err != nil { // it may have waited for its turn
+		if err := r.accepts(from, v.ID, v.Epoch); err != nil { // check again, since the request may have waited
 			return err
 		}
 		image, _ := r.cfg.Volumes.Image(v.ID)
@@ -244,7 +245,7 @@ func (r *Replicator) apply(ctx context.Context, req request, h streamHeader, in 
 	return r.cfg.Volumes.Receive(ctx, h.ID, req.from, h.Epoch, h.Snapshot, in)
 }
 
-// A watchedReader tells a stream that was cut from one that is complete but doesn't apply.
+// A watchedReader tells a stream that was cut from a stream that is complete but doesn't apply.
 type watchedReader struct {
 	r     io.Reader
 	bytes int64

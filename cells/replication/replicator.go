@@ -25,7 +25,7 @@ import (
 const (
 	maxFullStreams = 4                // to one cell at a time
 	syncPatience   = 30 * time.Second // for both cells to hear of a new copy
-	syncAttempts   = 3                // at least: one that was cut, one that doesn't apply, and a full one
+	syncAttempts   = 3                // enough for a cut stream, a stream that doesn't apply, and a full stream
 	syncedFor      = 10 * time.Minute // how long the result of Sync is kept
 )
 
@@ -34,38 +34,41 @@ type Peers interface {
 	Do(ctx context.Context, cell, method, path string, body io.Reader) (*http.Response, error)
 }
 
-// A Server answers other cells, whose IDs it passes to the handlers.
+// A Server answers requests from other cells, and passes the caller's cell ID to the handlers.
 type Server interface {
 	Handle(pattern string, h func(w http.ResponseWriter, req *http.Request, cell string))
 }
 
 // Users are the containers that use volumes.
 type Users interface {
-	// WhilePaused calls f while those that use any of the volumes are frozen, for no longer than limit.
+	// WhilePaused calls f while the containers that use any of the volumes are frozen, for no longer than limit.
 	WhilePaused(ctx context.Context, ids []string, why string, limit time.Duration, f func(context.Context) error) error
-	// WhileUnused waits until none uses the volumes, and lets none start while it calls f.
+	// WhileUnused waits until no container uses the volumes, and then calls f. No such container can start until f
+	// returns.
 	WhileUnused(ctx context.Context, ids []string, f func() error) error
 }
 
 // Config configures a Replicator.
 type Config struct {
-	Cell    string // this one's ID
+	Cell    string // this cell's ID
 	Volumes cells.VolumeImages
 	Users   Users
 	Peers   Peers
 	Server  Server
 
 	Dir  string            // on the disk that has the volumes
-	Disk *diskspace.Keeper // makes room there; may be nil
+	Disk *diskspace.Keeper // makes room on that disk; may be nil
 
-	Interval     time.Duration // between rounds; 0: app.CopyInterval
-	CompareAfter time.Duration // until a copy is first compared by checksum, unless it's large; 0: a minute
+	Interval time.Duration // the time between rounds; 0 means app.CopyInterval
+	// CompareAfter is the delay before a copy is first compared by checksum, except for large copies; 0 means a minute.
+	CompareAfter time.Duration
 
 	OnChange func() // called when Describe has news that shouldn't wait; may be nil
 	Log      *slog.Logger
 }
 
-// A Replicator sends the volumes whose primary this cell is, and receives the ones that it keeps a copy of.
+// A Replicator sends the volumes for which this cell is the primary, and receives the volumes of which this cell keeps
+// a copy.
 type Replicator struct {
 	cfg Config
 
@@ -88,7 +91,7 @@ type syncedState struct {
 	until    time.Time
 }
 
-// New returns a Replicator, and adds its handlers to the Server. It sends nothing by itself until Run is called.
+// New returns a Replicator, and adds its handlers to the Server. Replication doesn't start until Run is called.
 func New(cfg Config) *Replicator {
 	cfg.Interval, cfg.CompareAfter = cmp.Or(cfg.Interval, app.CopyInterval), cmp.Or(cfg.CompareAfter, time.Minute)
 	if cfg.OnChange == nil {
@@ -137,8 +140,8 @@ func (r *Replicator) Sync(ctx context.Context, s sessions.VolumeSync, progress f
 	}
 }
 
-// Flush sends the current state of all volumes to all their copies. It is for when Run has returned and no container
-// runs, so it pauses none.
+// Flush sends the current state of all volumes to all their copies. Flush pauses no containers, so call it only after
+// Run has returned and all containers have stopped.
 func (r *Replicator) Flush(ctx context.Context) error {
 	var links []*link
 	r.mu.Lock()
@@ -155,8 +158,8 @@ func (r *Replicator) Flush(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Describe sets Image.CurrentAt of copies, and CopyProblems of the volumes whose primary this cell is. It replaces the
-// images instead of changing them.
+// Describe sets Image.CurrentAt of copies, and CopyProblems of the volumes whose primary this cell is. Each Image is
+// replaced with a new value rather than modified in place.
 func (r *Replicator) Describe(volumes []app.ReportedVolume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

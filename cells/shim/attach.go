@@ -18,16 +18,16 @@ import (
 // client loses nothing, and nobody waits for it.
 const lastOutputBytes = 1 << 20
 
-// An attachPoint lets lattice connect clients to the input and output of a container. To each connection to its socket
-// it passes pipes: one with the standard output from then on, one with standard error, and the container's input if
-// that is open. As in Docker, the container waits for clients that read slowly.
+// An attachPoint lets lattice connect clients to the input and output of a container. Each connection to the socket
+// receives pipes for the standard output and standard error from then on, and the container's input if that is open. As
+// in Docker, the container waits for clients that read slowly.
 type attachPoint struct {
 	path     string
 	listener *net.UnixListener
 	once     bool // the input ends when the first client closes it
 
 	mu      sync.Mutex // guards the fields below
-	stdin   pipe       // nil files: there is none, or it was handed over
+	stdin   pipe       // nil files if there is no input, or the input was handed over
 	outputs [2]output  // standard output and standard error
 }
 
@@ -66,7 +66,7 @@ func (a *attachPoint) serve() {
 			time.Sleep(exitInterval)
 			continue
 		}
-		_ = a.passPipes(conn) // lattice notices that it got none
+		_ = a.passPipes(conn) // lattice notices the missing pipes
 		conn.Close()
 	}
 }
@@ -95,7 +95,7 @@ func (a *attachPoint) passPipes(conn *net.UnixConn) error {
 	return err
 }
 
-// add adds a client, and forgets those that have left.
+// add adds a client, and forgets clients that have left.
 func (o *output) add(client *os.File) {
 	if o.ended {
 		client.Close()
@@ -116,7 +116,7 @@ func (o *output) add(client *os.File) {
 	o.clients = append(o.clients, client)
 }
 
-// control calls use with the descriptor of f, unless it's closed. Unlike Fd, it leaves f non-blocking.
+// control calls use with the descriptor of f, unless f is closed. Unlike Fd, control leaves f non-blocking.
 func control(f *os.File, use func(fd int)) {
 	if raw, err := f.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { use(int(fd)) })

@@ -25,7 +25,8 @@ func (c cleaner) Stop(ctx context.Context, id string) (shim.StopStatus, error) {
 	return c.Shim.Stop(ctx, id)
 }
 
-// isDeleted reports whether runc has forgotten the container of a bundle, and its root file system is unmounted. In doubt, it's false.
+// isDeleted reports whether runc has forgotten the container of a bundle, and the root file system is unmounted. In
+// doubt, the result is false.
 func isDeleted(bundle, namespace, id string) bool {
 	options, err := runc.ReadOptions(bundle)
 	if err != nil || options.GetRoot() == "" || namespace == "" {

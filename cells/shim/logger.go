@@ -21,13 +21,13 @@ import (
 const (
 	readBytes        = 64 << 10
 	pipeBytes        = 256 << 10        // how much output may be waiting for the logger
-	drainTimeout     = 10 * time.Second // for a pipe to end after its container, which may have passed it on
+	drainTimeout     = 10 * time.Second // for a pipe to end after the container, which may have passed the pipe on
 	noticeRetryDelay = time.Second      // between two attempts to write a drop notice
 	maxFinalRetries  = 3                // attempts after the container has ended; containerd may wait only 5 s
 )
 
-// A logger copies the output of a container from two pipes to its log. It never
-// makes the container wait for a full disk, for lattice or for the brain.
+// A logger copies the output of a container from two pipes to the log. A logger never makes the container wait for a
+// full disk, for lattice or for the brain.
 type logger struct {
 	stdout, stderr pipe
 	log            *logship.Writer
@@ -81,7 +81,7 @@ func (p *pipe) open() (err error) {
 	return err
 }
 
-// input returns the container's end of its standard input, or nil if it has none.
+// input returns the container's end of the standard input, or nil if there is no input.
 func (l *logger) input() *os.File {
 	if l.attach == nil {
 		return nil
@@ -89,7 +89,7 @@ func (l *logger) input() *os.File {
 	return l.attach.stdin.r
 }
 
-// start begins to copy. Call it when the container has its ends of the pipes.
+// start begins to copy. Call start when the container has its ends of the pipes.
 func (l *logger) start() {
 	l.input().Close() // fails if there is none
 	for stream, p := range map[app.Stream]pipe{app.Stdout: l.stdout, app.Stderr: l.stderr} {

@@ -1,9 +1,9 @@
-// Command lattice-shim supervises containers, and outlives lattice. It is containerd's
-// shim for runc, with three changes that each save a process:
+// Command lattice-shim supervises containers, and outlives lattice. It is containerd's shim for runc, with three
+// changes that each save a process:
 //
-//   - It writes the output of its containers to their logs itself. See logger.
-//   - It lets a created container run without starting runc once more. See monitor.
-//   - It doesn't run runc to clean up after a container that is gone already. See cleaner.
+//   - The shim itself writes the containers' output to their logs. See logger.
+//   - A created container is started without running runc again. See monitor.
+//   - runc isn't run to clean up after a container that is gone already. See cleaner.
 package main
 
 import (
@@ -16,7 +16,8 @@ import (
 )
 
 func main() {
-	// The cell starts a shim with -namespace NAME -id ID -address PATH. containerd only runs it to clean up, or for its version.
+	// The cell starts a shim with -namespace NAME -id ID -address PATH. containerd only runs the shim to clean up, or
+	// for the version.
 	if len(os.Args) != 7 || os.Args[1] != "-namespace" {
 		shim.RunShim(context.Background(), cleaner{manager.NewShimManager("io.containerd.runc.v2")})
 	} else if err := serve(os.Args[2]); err != nil {

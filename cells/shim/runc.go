@@ -15,15 +15,14 @@ import (
 // filter left to load.
 const startTimeout = 2 * time.Minute
 
-// A monitor runs the shim's runc commands. It gives `runc create` the pipes of the
-// container's logger. It does the work of `runc start` itself; if that fails, it runs
-// this command too, and runc says what is wrong.
+// A monitor runs the shim's runc commands, and gives `runc create` the pipes of the container's logger. The monitor
+// does the work of `runc start` itself; if that fails, the command is run after all, so that runc reports the error.
 type monitor struct {
 	runc.ProcessMonitor
-	logger func(id string) *logger // nil: the container has none
+	logger func(id string) *logger // returns nil if the container has no logger
 }
 
-// StartLocked starts cmd, unless there is no need.
+// StartLocked starts cmd, unless that run of runc can be skipped.
 func (m monitor) StartLocked(cmd *exec.Cmd) (chan runc.Exit, error) {
 	switch c := parseCommand(cmd.Args[1:]); c.verb {
 	case "create":
@@ -41,7 +40,7 @@ func (m monitor) StartLocked(cmd *exec.Cmd) (chan runc.Exit, error) {
 	return m.ProcessMonitor.StartLocked(cmd)
 }
 
-// Wait returns the exit code of cmd, or 0 if it wasn't needed.
+// Wait returns the exit code of cmd, or 0 if cmd was skipped.
 func (m monitor) Wait(cmd *exec.Cmd, exits chan runc.Exit) (int, error) {
 	if exits == nil {
 		return 0, nil
@@ -49,14 +48,14 @@ func (m monitor) Wait(cmd *exec.Cmd, exits chan runc.Exit) (int, error) {
 	return m.ProcessMonitor.Wait(cmd, exits)
 }
 
-// A command is what the shim asks runc to do with a container.
+// A command is a parsed runc command line.
 type command struct {
 	verb, id string
 	root     string // runc's directory
 	bundle   string
 }
 
-// parseCommand parses runc's arguments. It returns the zero value if they have another form than
+// parseCommand parses runc's arguments. The result is the zero value unless the arguments have the form
 //
 //	--root ROOT --log BUNDLE/log.json --log-format json VERB [OPTIONS] ID
 func parseCommand(args []string) command {
@@ -66,9 +65,8 @@ func parseCommand(args []string) command {
 	return command{verb: args[6], id: args[len(args)-1], root: args[1], bundle: filepath.Dir(args[3])}
 }
 
-// startContainer lets a created container run, and reports whether it does. Its
-// process waits until it can write to a FIFO. For runc, a container without that
-// file is running.
+// startContainer lets a created container run, and reports whether that succeeded. The container's process is blocked
+// on a write to a FIFO. For runc, a container without that file is running.
 func startContainer(state, bundle string) bool {
 	pid, err := runc.ReadPidFile(filepath.Join(bundle, "init.pid"))
 	if err != nil {

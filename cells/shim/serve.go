@@ -29,8 +29,8 @@ const (
 	trimDelay = 30 * time.Second // from a request until unused memory is returned
 )
 
-// serve runs the task service until it is shut down. shim.RunShim would do the same, but it also collects garbage every
-// 30 seconds, for ever. With fifty sleeping apps, that is a quarter of the CPU time that Lattice uses.
+// serve runs the task service until shutdown. shim.RunShim would do the same, but also collects garbage every 30
+// seconds, for ever. With fifty sleeping apps, that is a quarter of the CPU time that Lattice uses.
 func serve(namespace string) error {
 	debug.SetGCPercent(gcPercent)
 	signals := make(chan os.Signal, 32)

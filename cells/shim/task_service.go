@@ -56,7 +56,7 @@ func warmUp() {
 	}
 }
 
-// Create creates a container. r.Stdout names its log, see openLogger.
+// Create creates a container. r.Stdout names the container's log; see openLogger.
 func (s *taskService) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
 	l, err := openLogger(r.ID, r.Stdout) // fails if the log is open already
 	if err != nil {
@@ -83,8 +83,7 @@ func (s *taskService) Create(ctx context.Context, r *taskapi.CreateTaskRequest) 
 // procPath returns a path by which this process can open f again.
 func procPath(f *os.File) string { return fmt.Sprint("/proc/self/fd/", f.Fd()) }
 
-// Delete deletes a process. If it is the container's first, Delete returns when all
-// output is in the log.
+// Delete deletes a process. For the container's main process, Delete returns when all output is in the log.
 func (s *taskService) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskapi.DeleteResponse, error) {
 	res, err := s.TTRPCTaskService.Delete(ctx, r)
 	if err == nil && r.ExecID == "" {
@@ -93,8 +92,8 @@ func (s *taskService) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*ta
 	return res, err
 }
 
-// Shutdown ends the shim, unless it has a container or an open log. containerd calls
-// it after each Delete and each failed Create.
+// Shutdown ends the shim, unless a container or an open log remains. containerd calls Shutdown after each Delete and
+// each failed Create.
 func (s *taskService) Shutdown(ctx context.Context, r *taskapi.ShutdownRequest) (*emptypb.Empty, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,9 +103,8 @@ func (s *taskService) Shutdown(ctx context.Context, r *taskapi.ShutdownRequest) 
 	return s.TTRPCTaskService.Shutdown(ctx, r)
 }
 
-// delayExitSignals lets SIGTERM and SIGINT end the shim only after its containers. When a machine
-// shuts down, they all get the signal together, and an app that has lost its output would die of
-// SIGPIPE while it stops.
+// delayExitSignals lets SIGTERM and SIGINT end the shim only after the containers. When a machine shuts down, all
+// processes get the signal together, and an app that has lost its output would die of SIGPIPE while stopping.
 func (s *taskService) delayExitSignals() {
 	received := make(chan os.Signal, 1)
 	signal.Notify(received, unix.SIGTERM, unix.SIGINT)

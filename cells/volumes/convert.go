@@ -22,7 +22,7 @@ import (
 	"lattice/internal/safefs"
 )
 
-// What a volume was before its conversion is kept for a day, as ID.old-TIME or ID.old-TIME.image.
+// A volume's data from before a conversion is kept for a day, as ID.old-TIME or ID.old-TIME.image.
 const (
 	oldInfix      = ".old-"
 	oldTimeFormat = "20060102t150405.000z"
@@ -151,7 +151,7 @@ func (p *pass) convert(ctx context.Context) {
 	}
 }
 
-// beginConversion returns nil if the volume needs none, or can't have one before its other problems are solved.
+// beginConversion returns nil if the volume needs no conversion, or has other problems to solve first.
 func (p *pass) beginConversion(ctx context.Context, g goal) (*conversion, error) {
 	v := p.v
 	have, isImage := v.Image(g.id)
@@ -181,8 +181,8 @@ func (p *pass) beginConversion(ctx context.Context, g goal) (*conversion, error)
 var errStranded = errors.New("it has stranded snapshots, which exist nowhere else: open them as new volumes if you need them, " +
 	"and remove them")
 
-// completeConversions copies the volumes while they are in use, waits for a moment when their users can be stopped, and switches.
-// It reports whether it has stopped them.
+// completeConversions copies the volumes while in use, waits for a moment when their users can be stopped, and
+// switches. stopped reports whether the users were stopped.
 func (p *pass) completeConversions(ctx context.Context, all []*conversion, fail func(goal, error)) (stopped bool) {
 	began := time.Now()
 	for wait := (backoff.Backoff{First: 500 * time.Millisecond, Longest: 30 * time.Second}); ; wait.Sleep(ctx) {
@@ -226,8 +226,8 @@ func (p *pass) completeConversions(ctx context.Context, all []*conversion, fail 
 	}
 }
 
-// switchForm is the last step of a conversion, while no container uses the volume. The volume changes its form at the moment when
-// its plain directory is renamed.
+// switchForm is the last step of a conversion, while no container uses the volume. The volume changes form at the
+// moment when the plain directory is renamed.
 func (v *Volumes) switchForm(ctx context.Context, c *conversion) error {
 	if err := c.finish(ctx); err != nil {
 		return err
@@ -327,7 +327,7 @@ func (v *Volumes) oldForm(id string) string {
 	return filepath.Join(v.dir, id+oldInfix+strings.ReplaceAll(time.Now().UTC().Format(oldTimeFormat), ".", "-"))
 }
 
-// removeOldForms deletes those former forms of volumes for which due returns true.
+// removeOldForms deletes the former forms of volumes for which due returns true.
 func (v *Volumes) removeOldForms(due func(id string, converted time.Time) bool) error {
 	entries, err := v.entries()
 	for _, e := range entries {

@@ -43,8 +43,8 @@ func (v *Volumes) underDesired(id string, f func(app.DesiredVolume) error) error
 	return f(d)
 }
 
-// SetDesired takes over CellDesiredState.Volumes, and saves them if they have changed. They apply even if that fails, and Run tries
-// again.
+// SetDesired adopts CellDesiredState.Volumes, and saves any change. If saving fails, the new state applies anyway, and
+// Run retries the save.
 func (v *Volumes) SetDesired(listed []app.DesiredVolume) error {
 	v.saving.Lock()
 	defer v.saving.Unlock()
@@ -102,7 +102,8 @@ func (v *Volumes) isElsewhere(d app.DesiredVolume) bool {
 	return d.ID != "" && d.Primary != v.Cell && d.Primary != app.UnknownCell
 }
 
-// Ready returns why containers have to wait for a volume, in at least the given epoch, or nil. The answer only changes with Changed.
+// Ready returns nil if containers can use a volume in the given epoch or later, or else the reason to wait. Changed
+// signals every change of the result.
 func (v *Volumes) Ready(id string, epoch uint64) error {
 	d, _ := v.DesiredFor(id)
 	if v.isElsewhere(d) {

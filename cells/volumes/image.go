@@ -25,12 +25,12 @@ import (
 // A volume with snapshots has these files:
 //
 //	APP.NAME.INDEX.ID                    a note, where older versions would otherwise create an empty directory
-//	ID.image/record.json                 says what the image contains; anything else in it is a leftover
+//	ID.image/record.json                 lists the image's content; anything else is a leftover
 //	ID.image/volume.btrfs                the image, mounted at mnt
-//	ID.image/mnt/live/data               what containers mount; live is a subvolume
+//	ID.image/mnt/live/data               mounted by containers; live is a subvolume
 //	ID.image/mnt/snapshots/DIR/NAME/data the same in a snapshot
 //
-// Things are synced before they enter the record, and deleted after they have left it.
+// Things are synced before entering the record, and deleted after leaving the record.
 const (
 	imageSuffix    = ".image"
 	newPrefix      = ".new-"     // of an image that is being filled
@@ -42,17 +42,20 @@ type record struct {
 	Key       app.VolumeKey    `json:"key"`
 	Epoch     uint64           `json:"epoch"`
 	Live      bool             `json:"live"`
-	Snapshots []storedSnapshot `json:"snapshots,omitempty"` // by epoch, then time
+	Snapshots []storedSnapshot `json:"snapshots,omitempty"` // sorted by epoch, then time
 
-	// Written is btrfs.Info.Written of the live data after the last snapshot was taken of it, or it was made from one.
+	// Written is the btrfs.Info.Written of the live data just after the data was last snapshotted, or created from a
+	// snapshot.
 	Written uint64 `json:"written,omitempty"`
 
-	// Switching is set during the last step of a conversion, in either direction. Then the plain directory is the volume if it
-	// exists, and otherwise the image. Nothing may write to either until settle has made that final.
+	// Switching is set during the last step of a conversion, in either direction. During that step, the volume is the
+	// plain directory if that directory exists, and otherwise the image. Nothing may write to either until settle has
+	// made that final.
 	Switching bool `json:"switching,omitempty"`
 }
 
-// A storedSnapshot has a directory of its own, so that a stream is confined to it, and can replace a snapshot of the same name.
+// A storedSnapshot has a separate directory, which confines a stream, and lets a stream replace a snapshot of the same
+// name.
 type storedSnapshot struct {
 	app.Snapshot
 	Dir string `json:"dir"`
@@ -84,24 +87,24 @@ func (r record) hasStranded() bool {
 type image struct {
 	id      string
 	dir     imageDir
-	damaged error // why its record can't be read, in which case nothing touches it; constant
+	damaged error // why the record can't be read, in which case the image is left alone; constant
 
 	// These are written with Volumes.mu held as well, so either lock is enough to read them.
 	rec    record
-	failed bool // it can't be written to until it has been mounted again
-	ruined bool // it's a copy that couldn't be mounted again, so the next stream replaces it
+	failed bool // read-only until mounted again
+	ruined bool // a copy that couldn't be mounted again, to be replaced by the next stream
 
 	synced  bool // rec is known to be on the disk
-	swept   bool // it has no leftovers
+	swept   bool // the image has no leftovers
 	limitMB int  // the limit that is in effect; -1: unknown
 
-	slack     int64     // bytes that it takes of the disk without using them, and that trim can't give back
+	slack     int64     // unused bytes that the image occupies on the disk, and that trim can't free
 	hadRoomAt time.Time // when its disk was last seen not to be full
 
 	pins sync.Map // the keys are *pin; needs no lock
 }
 
-// reported returns the record as others see it. A ruined copy doesn't offer its snapshots, or it would pass for current. The caller
+// reported returns the record to report. A ruined copy offers no snapshots, so as not to pass for current. The caller
 // holds Volumes.mu.
 func (im *image) reported() record {
 	rec := im.rec
@@ -171,7 +174,7 @@ func (v *Volumes) lock(ids ...string) (unlock func()) {
 	return unlock
 }
 
-// image returns the image of a locked volume, or nil if it has none.
+// image returns the image of a locked volume, or nil if there is no image.
 func (v *Volumes) image(id string) (*image, error) {
 	im := v.lookup(id)
 	switch {
@@ -209,7 +212,8 @@ func (v *Volumes) mounted(id string) (*image, error) {
 		}
 		err = btrfs.Mount(im.dir.file(), im.dir.mount())
 	}
-	// The kernel refuses to mount a failed file system that containers still have, and one that is damaged. Any error will do for a copy.
+	// The kernel refuses to mount a failed file system that containers still have, and a damaged file system. Any error
+	// will do for a copy.
 	refused := err != nil && !im.rec.Live ||
 		slices.ContainsFunc([]error{syscall.EINVAL, syscall.EBUSY, syscall.EIO, syscall.ENOSPC, syscall.EROFS},
 			func(e error) bool { return errors.Is(err, e) })
@@ -228,7 +232,7 @@ func (v *Volumes) writable(id string) (*image, error) {
 	return im, err
 }
 
-// update changes what Volumes.mu guards, and tells those who wait for a change.
+// update calls change while holding Volumes.mu, and notifies waiters.
 func (v *Volumes) update(change func()) {
 	v.mu.Lock()
 	change()
@@ -246,7 +250,7 @@ func (v *Volumes) save(im *image, rec record) error {
 	return nil
 }
 
-// sweep deletes the subvolumes of a locked, mounted image that aren't in its record, unless they are pinned.
+// sweep deletes the subvolumes of a locked, mounted image that are neither recorded nor pinned.
 func (v *Volumes) sweep(im *image) error {
 	im.swept = false
 	dirs, err := os.ReadDir(im.dir.snapshots())
@@ -345,7 +349,7 @@ func (v *Volumes) publish(id string, temp imageDir, rec record) error {
 		func() error { return safefs.SyncFS(temp.mount()) },
 		func() error { return atomicfile.WriteJSON(temp.record(), rec) },
 		func() error {
-			if err := os.Rename(string(temp), string(im.dir)); err != nil { // its mount moves with it
+			if err := os.Rename(string(temp), string(im.dir)); err != nil { // the mount moves along
 				return err
 			}
 			defer v.update(func() { v.images[id] = im })
@@ -355,8 +359,8 @@ func (v *Volumes) publish(id string, temp imageDir, rec record) error {
 	)
 }
 
-// writeNote puts a file where a locked image would have its plain directory. Older versions fail on it, instead of starting the app
-// with an empty volume.
+// writeNote puts a file where a locked image would have its plain directory. Older versions fail on this file, instead
+// of starting the app with an empty volume.
 func (v *Volumes) writeNote(im *image) error {
 	path := filepath.Join(v.dir, app.VolumeDir(im.id, im.rec.Key))
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -442,12 +446,13 @@ func (v *Volumes) newTarget(ctx context.Context, id string, asImage bool) (targe
 		dir, err := v.newImage(ctx, true)
 		return target{id, dir.data(), dir}, err
 	}
-	// It ends like the volume's name, so the files beside it are the volume's. No ID can be mistaken for imageSuffix.
+	// The name ends like the volume's name, so the neighboring files are the volume's. No ID can be mistaken for
+	// imageSuffix.
 	t := target{id: id, data: filepath.Join(v.dir, incomingPrefix+app.NewGUID()+"."+id)}
 	return t, os.Mkdir(t.data, 0o755)
 }
 
-// discard deletes what is left of a target, which is nothing if it has become the volume.
+// discard deletes the remains of a target. A target that has become the volume has no remains.
 func (v *Volumes) discard(t target) error {
 	if t.image != "" {
 		return removeTree(string(t.image))
@@ -464,8 +469,8 @@ func removeBeside(dir string) error {
 	return errors.Join(safefs.RemoveAll(cells.VolumeContent(dir)), cells.RemoveVolumeFiles(dir))
 }
 
-// UnmountImages unmounts all images in a cell's directory for volumes, and waits until they are detached from their loop devices.
-// Nothing may use them meanwhile.
+// UnmountImages unmounts all images in a cell's directory for volumes, and waits until the images are detached from
+// their loop devices. Nothing may use the images meanwhile.
 func UnmountImages(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

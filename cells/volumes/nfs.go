@@ -55,8 +55,8 @@ func (v *Volumes) addHolder(m nfsMount, holder string) {
 	v.holders[m][holder] = true
 }
 
-// Mount mounts vol if necessary and returns its directory. It stays mounted until
-// all holders have released it.
+// Mount mounts vol if necessary and returns the mount point. The volume stays mounted until Release has been called for
+// every holder.
 func (v *Volumes) Mount(ctx context.Context, vol app.Volume, holder string) (string, error) {
 	host, port, dir, err := vol.NFS()
 	if err != nil {
@@ -166,8 +166,7 @@ func findProgram(name string) (string, error) {
 	return "", exec.ErrNotFound
 }
 
-// Release removes the holder from all volumes, and unmounts those without a
-// holder.
+// Release removes the holder from all volumes, and unmounts the volumes that have no holder left.
 func (v *Volumes) Release(holder string) error {
 	v.mu.Lock()
 	var idle []nfsMount

@@ -32,7 +32,7 @@ type goal struct {
 	primary   bool // this cell is
 	elsewhere bool // another cell is the primary
 	image     bool
-	limitMB   int  // -1: leave it as it is
+	limitMB   int  // -1: unchanged
 	discard   bool // only here so that a change starts a pass at once
 }
 
@@ -62,8 +62,8 @@ func idsOf(goals []goal) (ids []string) {
 	return ids
 }
 
-// Run makes the volumes what SetDesired says, and keeps their images working, until ctx is done. Each group has a goroutine, so
-// that a long conversion delays no other group's failover.
+// Run reconciles the volumes with the state from SetDesired, and keeps their images working, until ctx is done. Each
+// group has a goroutine, so that a long conversion delays no other group's failover.
 func (v *Volumes) Run(ctx context.Context, stop cells.StopUsers, log *slog.Logger) {
 	type worker struct {
 		goals  []goal
@@ -111,7 +111,8 @@ func (v *Volumes) Run(ctx context.Context, stop cells.StopUsers, log *slog.Logge
 	}
 }
 
-// Reconcile does once what Run keeps doing, and returns the problems that remain. stop may be nil if there are no containers.
+// Reconcile makes a single pass of Run's loop, and returns the problems that remain. stop may be nil if there are no
+// containers.
 func (v *Volumes) Reconcile(ctx context.Context, stop cells.StopUsers) error {
 	var errs []error
 	for _, goals := range v.goals() {
@@ -122,14 +123,14 @@ func (v *Volumes) Reconcile(ctx context.Context, stop cells.StopUsers) error {
 	return errors.Join(errs...)
 }
 
-// A pass brings the volumes of one group closer to their goals. It's run again and again.
+// A pass brings the volumes of a group closer to their goals, and is run repeatedly.
 type pass struct {
 	v     *Volumes
 	goals []goal
 	stop  cells.StopUsers
 	log   *slog.Logger
 
-	problems map[string]error // of the current run, by ID; the first one counts
+	problems map[string]error // of the current run, by ID; the first problem counts
 
 	// After conversions have failed:
 	convertErrs     map[string]error
@@ -145,7 +146,7 @@ func (p *pass) fail(err error, goals ...goal) {
 	}
 }
 
-// report publishes a volume's problem, or with nil that it has none.
+// report publishes a volume's problem. A nil problem clears the report.
 func (p *pass) report(g goal, problem error) {
 	text := ""
 	if problem != nil {
@@ -209,7 +210,7 @@ func (p *pass) stopFormerUsers(ctx context.Context) {
 	}
 }
 
-// beginEpochs carries out the new epochs of the group: of all its volumes, or of none.
+// beginEpochs carries out the new epochs of the group, for all volumes or not at all.
 func (p *pass) beginEpochs(ctx context.Context) {
 	var due, replaced []goal
 	for _, g := range p.goals {
@@ -245,7 +246,7 @@ func (g goal) keepsData() bool { return g.primary && g.base == "" }
 // beginEpochs is called while no container uses live data that is replaced. After an error or a crash, it can be called again.
 func (v *Volumes) beginEpochs(goals []goal) error {
 	defer v.lock(idsOf(goals)...)()
-	// The live data of the whole group is kept under one name if any of it exists nowhere else.
+	// The live data of the whole group is kept under the same name if any of that data exists nowhere else.
 	ending, unique := map[app.SnapshotKind][]*image{}, map[app.SnapshotKind]bool{}
 	var steps []func() error
 	for _, g := range goals {
@@ -279,7 +280,8 @@ func (v *Volumes) beginEpochs(goals []goal) error {
 	return v.inOrder(steps...)
 }
 
-// outlasts reports whether the content of a snapshot is safe in the new epoch: it continues from there, or only a user can delete it.
+// outlasts reports whether the content of a snapshot is safe in the new epoch: either the epoch continues from there,
+// or only a user can delete the snapshot.
 func (g goal) outlasts(s storedSnapshot) bool {
 	return s.Name == g.base || s.Kind == app.SnapshotStranded || g.primary && s.Kind.IsPermanent()
 }
@@ -316,7 +318,7 @@ func (v *Volumes) beginEpoch(im *image, g goal) error {
 	}
 }
 
-// tend does what an image needs while containers may use it.
+// tend does the maintenance of an image that is possible while containers are running.
 func (v *Volumes) tend(g goal) error {
 	defer v.lock(g.id)()
 	im, err := v.image(g.id)
@@ -350,9 +352,9 @@ func (v *Volumes) tend(g goal) error {
 	return checkUsage(im)
 }
 
-// strandUnsent strands the permanent snapshots of a locked copy that the primary may never have got, such as one that was taken
-// just before a failover. A copy with a snapshot of the current epoch has done that in its first round: what the primary lacks
-// since then was deleted by a user.
+// strandUnsent strands the permanent snapshots of a locked copy that the primary may never have got, such as a snapshot
+// that was taken just before a failover. A copy with a snapshot of the current epoch has done that in the first round:
+// anything that the primary lacks since then was deleted by a user.
 func (v *Volumes) strandUnsent(im *image, d app.DesiredVolume) error {
 	if slices.ContainsFunc(im.rec.Snapshots, func(s storedSnapshot) bool { return s.Epoch == d.Epoch }) {
 		return nil

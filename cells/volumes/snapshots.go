@@ -64,7 +64,7 @@ func (r record) describe(dir imageDir) app.VolumeImage {
 	return out
 }
 
-// Changed returns a channel that is closed by the next change of an image or of what is desired.
+// Changed returns a channel that is closed by the next change of an image or of the desired state.
 func (v *Volumes) Changed() <-chan struct{} { return v.changed.Changed() }
 
 // live is writable for an image that isn't a copy.
@@ -101,7 +101,7 @@ func (im *image) markReplayed() (ok bool) {
 	return err == nil
 }
 
-// withWritten returns rec with the current record.Written. If that is unknown, the old one errs on the safe side.
+// withWritten returns rec with the current record.Written. If that is unknown, the old value errs on the safe side.
 func (im *image) withWritten(rec record) record {
 	if live, err := btrfs.Stat(im.dir.live()); err == nil {
 		rec.Written = live.Written
@@ -128,7 +128,7 @@ func (im *image) unchanged() (same []storedSnapshot, err error) {
 	return same, nil
 }
 
-// Snapshot takes a snapshot of each volume under one name.
+// Snapshot takes a snapshot of each volume under the same name.
 func (v *Volumes) Snapshot(ids []string, s app.Snapshot) (app.Snapshot, func(), error) {
 	defer v.lock(ids...)()
 	var images []*image

@@ -17,7 +17,7 @@ import (
 	"lattice/internal/safefs"
 )
 
-// limit sets the size limit of a locked, mounted image: 0 for none, -1 to leave it as it is.
+// limit sets the size limit of a locked, mounted image: 0 for no limit, -1 for no change.
 func (v *Volumes) limit(im *image, mb int) error {
 	subvolume := im.dir.live()
 	if !im.rec.Live { // a copy has to take whatever its primary has
@@ -47,8 +47,9 @@ func checkUsage(im *image) error {
 	return err
 }
 
-// When the disk under an image is full, btrfs turns read-only, with everything that was synced intact. Mounting it again, and even
-// deleting files in it, takes a little room. So a cell with images holds some back in a file, until a user may need it for that.
+// When the disk under an image is full, btrfs turns read-only, with everything that was synced intact. Mounting the
+// image again, and even deleting files there, takes a little room. So a cell with images holds some back in a file,
+// until a user may need the room.
 
 func (v *Volumes) reserveFile() string { return filepath.Join(v.dir, ".reserve") }
 
@@ -73,7 +74,8 @@ func (v *Volumes) releaseReserve() {
 	}
 }
 
-// diskIsFull counts the blocks that are reserved for root, because loop devices write as root and fill those, too.
+// diskIsFull counts the blocks that are reserved for root, because loop devices write as root and fill these blocks,
+// too.
 func (v *Volumes) diskIsFull() bool {
 	disk := diskspace.Measure(v.dir)
 	return disk.Total > 0 && disk.FreeForRoot < reserveSize(disk)/2
@@ -104,8 +106,9 @@ func (v *Volumes) failure() error {
 	return fmt.Errorf("%w, and is being mounted again; if that doesn't help, 'dmesg' on cell %s says why", cells.ErrImageFailed, v.Cell)
 }
 
-// checkSynced is given the result of syncing a locked image. Writes can be lost on a full disk although btrfs stays writable, if its
-// metadata still fits. That counts as a failure too, so that it's reported, and neither snapshots nor copies get the gaps meanwhile.
+// checkSynced is given the result of syncing a locked image. Writes can be lost on a full disk although btrfs stays
+// writable, if the metadata still fits. That counts as a failure too, so that the problem is reported, and neither
+// snapshots nor copies get the gaps meanwhile.
 func (v *Volumes) checkSynced(im *image, err error) error {
 	if err == nil || !v.diskIsFull() {
 		return err
@@ -123,7 +126,7 @@ func (p *pass) recover(ctx context.Context, g goal) error {
 		if !v.diskIsFull() || im.hadRoomAt.IsZero() {
 			im.hadRoomAt = time.Now()
 		}
-		// Syncing any earlier could make it fail for a shortage that it would have outlasted.
+		// Syncing any earlier could fail the image over a shortage that would have passed.
 		if _, err = v.writable(g.id); err == nil && time.Since(im.hadRoomAt) > btrfs.CommitInterval {
 			err = v.checkSynced(im, safefs.SyncFS(im.dir.mount()))
 		}

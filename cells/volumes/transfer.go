@@ -20,9 +20,8 @@ import (
 // maxWindow limits the memory that an archive can make us use, in bytes.
 const maxWindow = 8 << 20
 
-// Pack writes a named volume, which must not change meanwhile, as a tar archive
-// compressed with zstd. It calls progress with the bytes of the archive so far,
-// uncompressed.
+// Pack writes a named volume, which must not change meanwhile, as a tar archive compressed with zstd. progress is
+// called with the number of uncompressed bytes written so far.
 func (v *Volumes) Pack(id string, w io.Writer, progress func(int64)) error {
 	dir, err := v.Dir(id)
 	if err != nil {
@@ -58,13 +57,12 @@ func (m *meter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// MakeRoom returns a diskspace.ErrFull unless a volume of so many bytes fits.
+// MakeRoom returns a diskspace.ErrFull unless a volume of the given size in bytes fits.
 func (v *Volumes) MakeRoom(ctx context.Context, bytes int64) error {
 	return v.Disk.Need(ctx, v.dir, bytes)
 }
 
-// Unpack makes a named volume from an archive of Pack: all of it, durably, or
-// nothing.
+// Unpack creates a named volume, atomically and durably, from an archive written by Pack.
 func (v *Volumes) Unpack(ctx context.Context, id string, k app.VolumeKey, r io.Reader) error {
 	err := v.Create(ctx, id, k, false, func(dir string) error {
 		in := bufio.NewReader(r)
@@ -103,7 +101,7 @@ func writeRecord(w io.Writer, dir string) error {
 func readRecord(r *bufio.Reader, dir string) error {
 	head, err := r.Peek(8)
 	if err != nil || binary.LittleEndian.Uint32(head) != skippableFrame {
-		return nil // there is none; other problems are found when it's unpacked
+		return nil // there is no record; unpacking finds any other problems
 	}
 	size := binary.LittleEndian.Uint32(head[4:])
 	if size > maxRecord {

@@ -1,7 +1,6 @@
-// Package volumes manages storage that outlives containers: named volumes, which are plain
-// directories or btrfs images with snapshots, and mounts of NFS volumes. It doesn't decide which instance
-// may use a volume; that is up to the agent. A Volumes is safe for concurrent
-// use.
+// Package volumes manages storage that outlives containers: named volumes, which are plain directories or btrfs images
+// with snapshots, and mounts of NFS volumes. The agent, not this package, decides which instance may use a volume. A
+// Volumes is safe for concurrent use.
 package volumes
 
 import (
@@ -30,11 +29,11 @@ import (
 // trashPrefix is the name prefix of directories that are being deleted.
 const trashPrefix = ".trash-"
 
-// Volumes manages the volumes of a cell. Set its exported fields before its first use.
+// Volumes manages the volumes of a cell. Set the exported fields before first use.
 type Volumes struct {
 	Cell     string            // the cell's ID
 	Disk     *diskspace.Keeper // makes room for volumes that are received; may be nil
-	Interval time.Duration     // between two looks of Run at each volume; 0: five seconds
+	Interval time.Duration     // the time between Run's checks of each volume; 0 means five seconds
 
 	dir        string // contains the named volumes
 	mounts     string // contains the NFS mounts
@@ -84,7 +83,7 @@ func Open(dir, state string) (*Volumes, error) {
 		}
 	}
 	switch err := atomicfile.ReadJSON(v.desiredFile(), &v.desired); {
-	case errors.Is(err, atomicfile.ErrDamaged): // everything stays as it is until the brain says it again
+	case errors.Is(err, atomicfile.ErrDamaged): // change nothing until the brain sends the desired state again
 		v.desired = nil
 	case err != nil:
 		return nil, fmt.Errorf("read the desired state of volumes: %w", err)
@@ -114,9 +113,8 @@ func (v *Volumes) findPlain(id string) (k app.VolumeKey, found bool, err error) 
 	return k, false, err
 }
 
-// Open returns the directory of a named volume. It creates the volume if
-// necessary, unless must is set. One with another key is renamed: the
-// volume has become one of a project.
+// Open returns the directory of a named volume. A missing volume is created, unless must is set. A volume with a
+// different key is renamed, which happens when the volume has been taken over by a project.
 func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 	if !k.IsValid() || !app.IsVolumeID(id) {
 		return "", app.Invalid("invalid volume %s with ID %q", k, id)
@@ -173,7 +171,8 @@ func (v *Volumes) openImage(id string, k app.VolumeKey) (string, error) {
 	if err == nil {
 		err = v.rename(im, k)
 	}
-	if err == nil && !im.synced { // an earlier process may have been killed before it synced the record that makes it live
+	// An earlier process may have been killed before syncing the record that makes the image live.
+	if err == nil && !im.synced {
 		err = atomicfile.SyncDir(string(im.dir))
 	}
 	if d, ok := v.DesiredFor(id); ok && err == nil {
@@ -211,8 +210,8 @@ func (v *Volumes) Dir(id string) (string, error) {
 // sync writes the list of volumes to the disk, before the brain is told about a change.
 func (v *Volumes) sync() error { return atomicfile.SyncDir(v.dir) }
 
-// List returns the named volumes sorted by app, name and index. Other files in
-// the directory are ignored. It waits for no operation on a volume.
+// List returns the named volumes sorted by app, name and index. Other files in the directory are ignored. List doesn't
+// wait for operations on volumes.
 func (v *Volumes) List() ([]app.ReportedVolume, error) {
 	v.naming.Lock()
 	defer v.naming.Unlock()
@@ -260,8 +259,8 @@ func (v *Volumes) dirOf(r app.ReportedVolume) string {
 	return filepath.Join(v.dir, app.VolumeDir(r.ID, r.VolumeKey))
 }
 
-// Size returns the size of a named volume in bytes, without its snapshots. It visits every file. For a copy, it returns the
-// size of the image.
+// Size returns the size of a named volume in bytes, excluding snapshots, by visiting every file. For a copy, Size
+// returns the size of the image.
 func (v *Volumes) Size(ctx context.Context, r app.ReportedVolume) (int64, error) {
 	if have, ok := v.Image(r.ID); ok && !have.Live {
 		return have.ImageBytes, nil
@@ -276,7 +275,7 @@ func (v *Volumes) Size(ctx context.Context, r app.ReportedVolume) (int64, error)
 	return du.Bytes(ctx, dir)
 }
 
-// Remove deletes a named volume and everything in it, also its snapshots and what it was before a conversion.
+// Remove deletes a named volume with all its data, including snapshots and any data kept from before a conversion.
 func (v *Volumes) Remove(id string) error {
 	defer v.lock(id)()
 	err := v.removeOldForms(func(of string, _ time.Time) bool { return of == id })

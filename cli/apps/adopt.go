@@ -85,8 +85,7 @@ func (a adoptCmd) discard(ctx context.Context, name string, yes bool) error {
 	return a.printResult("discard", "is being stopped", name, gone, err)
 }
 
-// printResult prints what was done with the strays. Finding none is an error only if
-// an app was named.
+// printResult prints the action taken on the strays. Finding no strays is an error only if an app was named.
 func (a adoptCmd) printResult(do, done, name string, strays []app.Instance, err error) error {
 	switch {
 	case errors.Is(err, app.ErrNotFound) && name == "":

@@ -167,7 +167,7 @@ func explainProject(st *cmdutil.Streams, steps []apply.Step) {
 	}
 }
 
-// writeStep prints what a step would do, or with --quiet only the app, if it would do anything.
+// writeStep prints the planned effect of a step. With --quiet, only the name of a changed app is printed.
 func writeStep(st *cmdutil.Streams, s apply.Step) {
 	w := st.Out
 	if st.Quiet {

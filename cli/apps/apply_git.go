@@ -46,7 +46,7 @@ func (g *gitFlags) register(cmd *cobra.Command) {
 	fl.StringVar(&g.hostKey, "host-key", "", "expect the SSH server's key to have this `FINGERPRINT` (default: the key that it has now)")
 }
 
-// check fails if flags for files are mixed with those for repositories.
+// check fails if flags for files are mixed with flags for repositories.
 func (g *gitFlags) check(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("git") {
 		if cmd.Flags().Changed("file") {
@@ -62,7 +62,7 @@ func (g *gitFlags) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// change returns r with what the flags set.
+// change returns r with the flags applied.
 func (g *gitFlags) change(cmd *cobra.Command, st *cmdutil.Streams, r app.Repository) (app.Repository, error) {
 	given := cmd.Flags().Changed
 	for flag, s := range map[string]struct {

@@ -140,14 +140,14 @@ func (c *composeCmd) chooseOutput(cmd *cobra.Command) error {
 	return nil
 }
 
-// IsCompose reports whether cmd is 'compose' or one of its commands. They have Docker's exit codes: 1 for any failure, and 130 after
-// Ctrl-C.
+// IsCompose reports whether cmd is 'compose' or a subcommand. These commands have Docker's exit codes: 1 for any
+// failure, and 130 after Ctrl-C.
 func IsCompose(cmd *cobra.Command) bool {
 	return cmd != nil && (cmd.Name() == "compose" || IsCompose(cmd.Parent()))
 }
 
-// ComposeArgs returns a command line in which the short options before a command of 'compose' are
-// written out, because -f means something else after it.
+// ComposeArgs expands the short options before a 'compose' subcommand to their long forms, because -f means something
+// else after the subcommand.
 func ComposeArgs(args []string) []string {
 	at := slices.Index(args, "compose")
 	if at < 0 || slices.ContainsFunc(args[:at], func(a string) bool { return !strings.HasPrefix(a, "-") }) {
@@ -190,7 +190,8 @@ func (c *composeCmd) source(services ...string) apply.Source {
 	return src
 }
 
-// open returns the project and an engine, for commands that create no containers. services are those that the command names.
+// open returns the project and an engine, for commands that create no containers. services are the services named in
+// the command.
 func (c *composeCmd) open(ctx context.Context, services ...string) (apply.ComposeProject, *apply.Engine, error) {
 	p, err := apply.OpenProject(ctx, c.source(services...))
 	if err != nil {

@@ -138,7 +138,7 @@ func forwardSignals(ctx context.Context, l sessions.Conn, received <-chan os.Sig
 	}
 }
 
-// parseDetachKeys parses keys with commas between them. Each is a character, or ctrl- and a letter or one of @[\]^_.
+// parseDetachKeys parses a comma-separated list of keys. Each is a character, or ctrl- and a letter or one of @[\]^_.
 func parseDetachKeys(text string) (keys []byte, err error) {
 	for key := range strings.SplitSeq(text, ",") {
 		switch char, control := strings.CutPrefix(strings.ToUpper(key), "CTRL-"); {
@@ -153,7 +153,7 @@ func parseDetachKeys(text string) (keys []byte, err error) {
 	return keys, nil
 }
 
-// copyUntil copies r to w, and reports whether it has stopped because it has read keys, which it doesn't copy.
+// copyUntil copies r to w up to, but not including, the sequence keys, and reports whether keys was found.
 func copyUntil(w io.Writer, r io.Reader, keys []byte) bool {
 	var held []byte // may be the beginning of keys
 	for buf := make([]byte, 4096); ; {

@@ -16,7 +16,8 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// configLists are the options of 'config' that print names, each with what it prints. The first one that is given wins.
+// configLists are the options of 'config' that print names, each with a description of the output. The first option
+// that is set wins.
 var configLists = [][2]string{
 	{"services", "the services"}, {"volumes", "the volumes"}, {"networks", "the networks"}, {"models", "the models"},
 	{"profiles", "the profiles"}, {"images", "the images"}, {"environment", "the variables that the files can use, with their values"},
@@ -137,7 +138,7 @@ func (c *composeCmd) version() *cobra.Command {
 	return cmd
 }
 
-// unavailable returns the commands of Docker Compose that Lattice doesn't have. They say what to do instead.
+// unavailable returns stubs that suggest alternatives for the Docker Compose commands that Lattice doesn't have.
 func (c *composeCmd) unavailable() (all []*cobra.Command) {
 	for name, advice := range map[string]string{
 		"commit":  "put the changes in a Dockerfile, and build it with 'ltc compose build'",

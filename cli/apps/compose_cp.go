@@ -99,7 +99,8 @@ func (k *composeCopy) report(c apply.ServiceContainer, args []string, err error)
 	return err
 }
 
-// fromRoot returns a path in a container as Docker reads it: relative ones start at its root. The end stays as it is.
+// fromRoot resolves a path in a container against the root directory, as Docker does. The end of the path is left
+// unchanged.
 func fromRoot(name string) string {
 	if path.IsAbs(name) {
 		return name

@@ -56,7 +56,7 @@ volume that another service still has.`,
 	return cmd
 }
 
-// stopTimeoutFlag adds --timeout to cmd, and returns a function for its value, which is nil if it wasn't given.
+// stopTimeoutFlag adds --timeout to cmd. The returned function yields the value, or nil if the flag wasn't given.
 func stopTimeoutFlag(cmd *cobra.Command) func() *app.Duration {
 	seconds := cmd.Flags().IntP("timeout", "t", 0, "kill containers `SECONDS` after the stop signal (default: their stop_grace_period)")
 	return func() *app.Duration {

@@ -83,7 +83,7 @@ func (c *composeCmd) passExitCode(err error, wanted bool) error {
 	return err
 }
 
-// withValues gives the variables that have no value the one that they have for the project's files, or leaves them out.
+// withValues fills in variables that have no value from the project's environment, and drops any that aren't set there.
 func withValues(env []string, p apply.ComposeProject) (all []string) {
 	for _, v := range env {
 		value, ok := os.LookupEnv(v)

@@ -12,7 +12,7 @@ import (
 	"lattice/apply/compose"
 )
 
-// An action is what a command does with the project, for the services that it names.
+// An action carries out a command on the named services of a project.
 type action func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error
 
 // onServices completes a command that takes names of services.

@@ -102,7 +102,8 @@ type logStyle struct{ NoColor, NoPrefix, Timestamps bool }
 // serviceColors are given to services in turn.
 var serviceColors = []cmdutil.Style{cmdutil.Cyan, cmdutil.Yellow, cmdutil.Green, "35", "34"}
 
-// logPrinter returns a function that prints a line of one of services as Docker Compose does. It isn't safe for concurrent use.
+// logPrinter returns a function that prints a service's log line as Docker Compose does. The function isn't safe for
+// concurrent use.
 func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(apply.Container, app.LogLine) error {
 	width, colors := 0, map[string]cmdutil.Style{}
 	for i := range services {

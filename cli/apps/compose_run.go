@@ -93,7 +93,7 @@ func (r *composeRun) run(cmd *cobra.Command, args []string) (err error) {
 	return err
 }
 
-// completeOverride checks the flags, and adds what they don't set directly.
+// completeOverride checks the flags, and fills in the fields that no flag sets directly.
 func (r *composeRun) completeOverride(cmd *cobra.Command, args []string) (err error) {
 	o, fl := &r.override, cmd.Flags()
 	if err := cmp.Or(cmdutil.MutuallyExclusive(cmd, "service-ports", "publish"), cmdutil.MutuallyExclusive(cmd, "tty", "no-tty")); err != nil {

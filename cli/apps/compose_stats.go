@@ -26,7 +26,8 @@ type statsRow struct {
 	PIDs      string
 }
 
-// newStatsRow returns the usage of a container. Without a limit of its own, it can use cellMB, the MiB that its cell has for apps.
+// newStatsRow returns the usage of a container. A container without a limit can use cellMB, the MiB that the cell has
+// for apps.
 func newStatsRow(in apply.Container, cellMB int, whole bool) statsRow {
 	const unmeasured = "--" // as Docker prints it
 	limit, percent := float64(cellMB)*units.MiB, 0.0

@@ -259,7 +259,8 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 	return err
 }
 
-// echoTime is how long after a signal another one counts as the same: timeout sends each to its child and to its process group.
+// echoTime is the period in which a repeated signal counts as the same signal: timeout(1) signals both the child and
+// the process group.
 const echoTime = 200 * time.Millisecond
 
 // secondInterrupt returns a channel that is closed at the second Ctrl-C, which would otherwise end the process. The third one does.

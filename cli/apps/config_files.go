@@ -58,8 +58,7 @@ func configFilesTable(files []app.ConfigFile) *cmdutil.Table {
 	return &t
 }
 
-// printConfigFile prints the file at a path in the containers of an app, or the names of those in a
-// directory.
+// printConfigFile prints the file at a path in the containers of an app, or lists the files if the path is a directory.
 func printConfigFile(ctx context.Context, st *cmdutil.Streams, b *client.Client, a app.App, wanted string) error {
 	for _, f := range a.ConfigFiles {
 		rest, in := strings.CutPrefix(wanted+"/", strings.TrimSuffix(f.Path, "/")+"/")

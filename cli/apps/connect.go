@@ -30,8 +30,7 @@ func newDisconnect(st *cmdutil.Streams) *cobra.Command {
 	return cmd
 }
 
-// connectCommand returns a command that sets whether an app may connect to the one that a
-// flag names.
+// connectCommand returns a command that sets whether an app may connect to the app named by a flag.
 func connectCommand(st *cmdutil.Streams, flag string, connect bool) *cobra.Command {
 	cmd := &cobra.Command{Args: cmdutil.RangeArgs(1, 1, "APP")}
 	other := cmd.Flags().String(flag, "", "the `APP` in the other project")
@@ -60,7 +59,7 @@ func connectCommand(st *cmdutil.Streams, flag string, connect bool) *cobra.Comma
 	return cmd
 }
 
-// A connection is what lets an app reach one of another project.
+// A connection lets an app reach an app in another project.
 type connection struct {
 	App     string `json:"app"` // "*.PROJECT": all apps of a project
 	To      string `json:"to"`

@@ -174,8 +174,8 @@ func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from sess
 	return err
 }
 
-// topName returns what a path in a container is called in the stream, or "" if only the container knows.
-// A container can send anything, and must not replace other files than the one that was asked for.
+// topName returns the name of a container path in the stream, or "" if only the container knows. A container can send
+// anything, and must not replace files other than the requested file.
 func topName(from string) string {
 	name := path.Base(path.Clean(from))
 	if strings.HasSuffix(from, "/.") || name == "." || name == ".." || name == "/" {

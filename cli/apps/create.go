@@ -132,8 +132,7 @@ func (c createCmd) createAll(ctx context.Context, files fileFlags) (err error) {
 	return err
 }
 
-// run creates an app and waits until it is healthy. With --dry-run it only prints
-// what would happen.
+// run creates an app and waits until the app is healthy. With --dry-run, only the predicted effect is printed.
 func (c createCmd) run(ctx context.Context, a app.App) error {
 	name := a.Name
 	if c.dryRun {

@@ -16,7 +16,7 @@ import (
 	"lattice/internal/backoff"
 )
 
-// followProject sets what the apps of the project follow, unless they have settings of their own.
+// followProject sets the default automatic-update settings for the apps of the project.
 func (u *updateCmd) followProject(cmd *cobra.Command) error {
 	ctx, name := cmd.Context(), u.st.Project
 	if err := cmdutil.OnlyWith(cmd, "project", append([]string{"output"}, cmdutil.FollowFlagNames...)...); err != nil {
@@ -100,7 +100,7 @@ func knowsMatch(a app.App, pattern string) bool {
 	return imagetag.Newest(pattern, own, tags) != ""
 }
 
-// warnIfNotFollowed says so if f can't do for a stored app what it asks for.
+// warnIfNotFollowed warns if a stored app can't get the updates that f asks for.
 func warnIfNotFollowed(st *cmdutil.Streams, a app.App, f app.Follow) {
 	if obstacle := a.FollowObstacle(f); f.IsOn() && !a.HasTag() {
 		st.Warn("%s has nothing to follow: its image %s has no tag in a registry", a.Name, a.Image)

@@ -103,8 +103,8 @@ func splitColons(text string) (parts []string, err error) {
 	}
 }
 
-// startForwards starts all forwards or none. They run until ctx ends. If one fails
-// later, it calls broken. wait waits until all have stopped.
+// startForwards starts all forwards, or stops the others if any fails to start. The forwards run until ctx ends, and a
+// later failure calls broken. wait blocks until all have stopped.
 func startForwards(
 	ctx context.Context, st *cmdutil.Streams, in execTarget, all []forward, broken context.CancelCauseFunc,
 ) (wait func(), err error) {

@@ -156,7 +156,7 @@ func readURL(st *cmdutil.Streams) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// parseHeaders parses headers as curl takes them: "NAME: VALUE", or @FILE with one on each line.
+// parseHeaders parses headers in curl's syntax: "NAME: VALUE", or @FILE with a header on each line.
 func parseHeaders(given []string) (map[string]string, error) {
 	var lines []string
 	for _, text := range given {

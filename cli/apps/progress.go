@@ -45,8 +45,8 @@ func newProgress(s *cmdutil.Screen, program string) *progress {
 	return &progress{program: program, StatusLine: cmdutil.StatusLine{Screen: s}, printed: map[instanceKey]string{}, printedAt: time.Now()}
 }
 
-// Update prints what changed. Instances that run from the beginning are not reported,
-// unless the app is new.
+// Update prints the changes since the last status. Instances that run from the beginning are not reported, unless the
+// app is new.
 func (p *progress) Update(s app.Status) {
 	first := p.latest.App.Name == ""
 	p.showRevisions = p.showRevisions || rollingOut(s.App)
@@ -60,7 +60,7 @@ func (p *progress) Update(s app.Status) {
 			continue // the crash was reported, and the end says whether it runs
 		}
 		if in.State == app.Unclaimed && in.Reason == "" || in.Stopping && p.newApp {
-			continue // it gets a cell at once; what stops belongs to an earlier app of that name
+			continue // a new instance gets a cell at once; stopping instances belong to an earlier app of that name
 		}
 		text := stateText(p.Screen, in, p.showRevisions)
 		of := instanceKey{in.Index, in.ID, in.Stopping}
@@ -73,7 +73,7 @@ func (p *progress) Update(s app.Status) {
 	}
 }
 
-// advise prints what to change if an instance doesn't listen where it should.
+// advise suggests changes if an instance doesn't listen on the expected ports.
 func (p *progress) advise(a app.App, in app.Instance) {
 	for _, next := range explain.ClosedPorts(p.program, a, in) {
 		if text := fmt.Sprintf("  %s  %s", p.Screen.Paint(cmdutil.Bold, next.Command), next.Effect); text != p.advice {
@@ -131,7 +131,7 @@ func (p *progress) println(text string) {
 	p.redraw()
 }
 
-// Tick updates the spinner on a terminal. Elsewhere it prints a summary now and then.
+// Tick updates the spinner on a terminal, and otherwise prints an occasional summary.
 func (p *progress) Tick(now time.Time) {
 	if p.latest.App.Name == "" {
 		return

@@ -164,7 +164,7 @@ func newProjectsDisallow(st *cmdutil.Streams) *cobra.Command {
 	return cmd
 }
 
-// permissionsCommand returns a command that changes what a project is allowed.
+// permissionsCommand returns a command that changes a project's permissions.
 func permissionsCommand(st *cmdutil.Streams, verb string, change func(given []app.Permission) api.ProjectChange) *cobra.Command {
 	var repository string
 	cmd := &cobra.Command{

@@ -16,7 +16,7 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// A projectQuota is the quota of a project with what it uses.
+// A projectQuota is the quota and the usage of a project.
 type projectQuota struct {
 	Name            string          `json:"name"`
 	Quota           app.Quota       `json:"quota"`

@@ -57,8 +57,8 @@ confirmation; without a terminal, --force is needed.`,
 	return cmd
 }
 
-// confirmPatterns replaces patterns in names by the apps that they match. It asks the
-// user first, because a pattern may match more than expected.
+// confirmPatterns replaces patterns in names with the matching apps. The user is asked first, because a pattern may
+// match more than expected.
 func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client, names []string, force bool) ([]string, error) {
 	if !cmdutil.HasPatterns(names) {
 		return names, nil

@@ -49,7 +49,8 @@ func (r reporter) StepBegins(s apply.Step) {
 	changesTable(s.Changes).Write(r.InfoOutput())
 }
 
-// StepEnded prints the result, the URLs of a changed app if it runs, and the ports that it opens to the network.
+// StepEnded prints the result of a step, the URLs of a changed app that is running, and the ports opened to the
+// network.
 func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
 	done := map[apply.Action]string{apply.Create: "created", apply.Update: "updated"}[s.Action]
 	if s.Action == apply.Update && s.NewRevision() {

@@ -210,7 +210,8 @@ func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	return nil
 }
 
-// awaitRepository prints the output of the deploys after the one with the ID shown, until r is settled. It outlasts a failover.
+// awaitRepository prints the output of deploys until r is settled, skipping the deploy with the ID shown. The wait
+// survives a failover.
 func awaitRepository(
 	ctx context.Context, st *cmdutil.Streams, c *client.Client, r app.RepositoryStatus, shown string,
 ) (app.RepositoryStatus, error) {

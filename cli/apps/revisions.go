@@ -42,15 +42,15 @@ make a new revision. 'rollback' returns to an earlier one.`,
 	return cmd
 }
 
-// A pastRevision is a revision with its changes from the previous one.
+// A pastRevision is a revision together with the changes since the previous revision.
 type pastRevision struct {
 	app.Revision
 	State   string       `json:"state"` // current, rolling out, canary or failed; empty: an old revision
 	Changes []app.Change `json:"changes"`
 }
 
-// history compares each revision with the previous one. revisions has the newest first.
-// It hides the values of environment variables.
+// history compares each of revisions, given newest first, with the previous revision. The values of environment
+// variables are hidden.
 func history(revisions []app.Revision, now app.App) []pastRevision {
 	list := make([]pastRevision, len(revisions)) // never null in JSON
 	for i, r := range appdiff.CompareRevisions(revisions) {

@@ -21,8 +21,7 @@ const (
 	sampleImage = "lattice/hello"
 )
 
-// RunSample creates the sample app, unless it exists, and prints its response through
-// the router.
+// RunSample creates the sample app if necessary, and prints the response to a request through the router.
 func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 	b, err := cmdutil.Client()
 	if err != nil {

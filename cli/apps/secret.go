@@ -97,7 +97,7 @@ func readSecret(st *cmdutil.Streams) ([]byte, error) {
 	return content, nil
 }
 
-// setSecret sets a secret, and waits until the apps that use it have it.
+// setSecret sets a secret, and waits until the affected apps have the new content.
 func setSecret(ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, content []byte, wait cmdutil.WaitFlags) error {
 	change, err := c.SetSecret(ctx, name, content, false)
 	if err != nil {
@@ -106,7 +106,7 @@ func setSecret(ctx context.Context, st *cmdutil.Streams, c *client.Client, name 
 	return awaitSecret(ctx, st, c, name, change, wait)
 }
 
-// awaitSecret reports the change of a secret or service, and waits until its apps have it.
+// awaitSecret reports the change of a secret or service, and waits until the affected apps are updated.
 func awaitSecret(
 	ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, change api.SecretChange, wait cmdutil.WaitFlags,
 ) error {

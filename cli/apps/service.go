@@ -75,7 +75,7 @@ func (f *serviceFlags) register(cmd *cobra.Command) {
 	fl.StringSliceVar(&f.Tags, "tag", nil, "`tag` that libraries use to find the service; may be repeated")
 }
 
-// applyTo sets what the user has named.
+// applyTo applies the given flags to s.
 func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader) error {
 	changed := cmd.Flags().Changed
 	if !slices.ContainsFunc([]string{"credentials", "app", "port", "tag"}, changed) {
@@ -109,7 +109,7 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the credentials: %w", err))
 	}
 	s.Credentials = nil
-	if json.Unmarshal(data, &s.Credentials) != nil { // its error would quote them
+	if json.Unmarshal(data, &s.Credentials) != nil { // the error would quote the credentials
 		return cmdutil.Fail(cmdutil.ExitSyntax,
 			fmt.Errorf(`the credentials must be a JSON object of at most %s, such as {"password": "…"}`, human.Size(app.MaxServiceBytes)))
 	}

@@ -26,8 +26,8 @@ const (
 	interruptGrace   = 10 * time.Second       // for the program to exit after Ctrl-C
 )
 
-// A RemoteExitCode is the exit code of a remote program, which becomes ours. Nothing
-// is printed about it.
+// A RemoteExitCode is the exit code of a remote program. The command exits with the same code, without printing an
+// error.
 type RemoteExitCode int
 
 func (e RemoteExitCode) Error() string { return "exit code " + strconv.Itoa(int(e)) }
@@ -87,8 +87,7 @@ func findExecTarget(cmd *cobra.Command, text string, index int) (execTarget, err
 	return in, nil
 }
 
-// firstRunning returns the lowest index that runs. If none does it returns 0, for which
-// the brain returns a better error.
+// firstRunning returns the lowest running index, or else 0, for which the brain returns a better error.
 func firstRunning(st app.Status) int {
 	for _, in := range st.Instances { // by index
 		if in.Up() {

@@ -48,7 +48,7 @@ func (u *updateCmd) changeProjectSleep(cmd *cobra.Command) error {
 	return nil
 }
 
-// warnOfProjectSleep says so if the settings of a's project keep its own from doing what they seem to.
+// warnOfProjectSleep warns if the project's sleep settings keep a's settings from having the expected effect.
 func (u *updateCmd) warnOfProjectSleep(ctx context.Context, a app.App) {
 	all, _ := u.brain.Projects(ctx) // the update doesn't depend on it
 	var p app.Project

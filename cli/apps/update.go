@@ -117,7 +117,7 @@ func updateArgs(cmd *cobra.Command, got []string) error {
 	return nil
 }
 
-// updatesProject reports whether an update has no APP, because it sets one of some flags for all apps of a project.
+// updatesProject reports whether an update has no APP and sets any of the given flags for all apps of a project.
 func updatesProject(cmd *cobra.Command, args, flags []string) bool {
 	return len(args) == 0 && cmd.Flags().Changed("project") && slices.ContainsFunc(flags, cmd.Flags().Changed)
 }

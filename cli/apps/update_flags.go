@@ -210,8 +210,8 @@ func (f *updateFlags) changeFiles(a *app.App, files []app.ConfigFile) error {
 	return nil
 }
 
-// changeRoutes adds and removes single routes. Default routes are written out first. When
-// the last route is removed, the app has none, rather than the default ones.
+// changeRoutes adds and removes single routes. Default routes are written out first. Removing the last route leaves the
+// app without routes, rather than with the defaults.
 func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 	if len(a.Routes) == 0 && !a.NoRoutes {
 		a.Routes = set.Status.DefaultRoutes()

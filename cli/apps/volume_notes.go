@@ -8,7 +8,7 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// noteImageVolumes says which data of a new app outlive its containers although the user didn't ask for it.
+// noteImageVolumes tells the user which data of a new app is persistent only because the image declares a volume.
 func noteImageVolumes(st *cmdutil.Streams, a app.App) {
 	if paths := pathsOf(a.ImplicitVolumes()); len(paths) > 0 {
 		st.Info("note: data in %s is kept in a volume, because the image declares it; if it's only a cache, add --volume none:%s",

@@ -105,7 +105,8 @@ failed; a copy is behind; there was a failover or a rollback. 'ltc alerts' lists
 	return cmdutil.ListCommand(st, cmd, list)
 }
 
-// withReceiver calls use for the receiver with a name in the current project, or else for the one with exactly that name.
+// withReceiver calls use for the named receiver in the current project, or else for the receiver with exactly that
+// name.
 func withReceiver(ctx context.Context, st *cmdutil.Streams, name string, use func(context.Context, string) error) error {
 	if strings.Contains(name, "://") { // it would be repeated in the error
 		return cmdutil.Fail(cmdutil.ExitSyntax, errors.New("name the receiver as 'ltc alert list' does, not by its URL"))
@@ -143,7 +144,7 @@ func receiversTable(all []app.AlertReceiver) *cmdutil.Table {
 	return &t
 }
 
-// addReceiver adds r with the URL in args, or else the one that it asks for.
+// addReceiver adds r with the URL in args, or else asks for the URL.
 func addReceiver(ctx context.Context, st *cmdutil.Streams, c *client.Client, r app.AlertReceiver, args []string) (err error) {
 	switch {
 	case len(args) > 0:

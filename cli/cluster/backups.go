@@ -152,7 +152,7 @@ func backUp(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format, c *cli
 	return nil
 }
 
-// appWithData returns the app with a name, if there is one, and it has volumes or mounted directories.
+// appWithData returns the named app, and reports whether the app exists and has volumes or mounted directories.
 func appWithData(ctx context.Context, c *client.Client, name string) (app.App, bool) {
 	if strings.Contains(name, "/") {
 		return app.App{}, false

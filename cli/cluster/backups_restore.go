@@ -115,7 +115,7 @@ func restoreBackups(
 	return nil
 }
 
-// undoRestore puts back the volumes with these names or IDs. It doesn't ask, because it deletes nothing.
+// undoRestore puts back the volumes with these names or IDs. Nothing is deleted, so no confirmation is needed.
 func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error {
 	c, err := cmdutil.Client()
 	if err != nil {

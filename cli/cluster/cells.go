@@ -70,7 +70,7 @@ func versionText(version string, p app.PeerProtocol) string {
 	return version
 }
 
-// hostAccessText says what apps may use of the cell's host.
+// hostAccessText lists the host resources that apps may use on the cell.
 func hostAccessText(c app.Cell) string {
 	var all []string
 	if c.AllowsPrivileged {

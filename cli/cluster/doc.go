@@ -1,3 +1,2 @@
-// Package cluster contains the commands for cells, volumes, users and tokens, and those
-// that diagnose the cluster.
+// Package cluster contains the commands for cells, volumes, users and tokens, and for diagnosing the cluster.
 package cluster

@@ -184,8 +184,8 @@ func countFindings(fs []app.Finding, state app.FindingState) (n int) {
 	return n
 }
 
-// writeFindings prints findings, the worst ones last, next to the prompt. With quiet it prints only
-// those that are broken or a warning.
+// writeFindings prints findings with the worst last, next to the prompt. With quiet, only failures and warnings are
+// printed.
 func writeFindings(w *cmdutil.Screen, fs []app.Finding, quiet bool) {
 	order := []app.FindingState{app.FindingOK, app.FindingUnknown, app.FindingWarning, app.FindingBroken}
 	rank := func(f app.Finding) int { return slices.Index(order, f.State) }

@@ -13,7 +13,7 @@ import (
 	"lattice/diagnose/doctor"
 )
 
-// readProtection adds to in what protects the cluster's data.
+// readProtection adds information on the copies and backups of the cluster's data to in.
 func readProtection(ctx context.Context, c *client.Client, in *doctor.ClusterInput) (err error) {
 	if in.Volumes, err = c.Volumes(ctx); err != nil {
 		return err

@@ -71,8 +71,8 @@ func (d *drainWaiter) run(ctx context.Context) error {
 	}
 }
 
-// waitForVolumes waits until the volumes with snapshots have left the cell, which can be later than their instances. It warns about
-// those that can't.
+// waitForVolumes waits until the volumes with snapshots have left the cell, which can be later than their instances,
+// and warns about volumes that can't leave.
 func (d *drainWaiter) waitForVolumes(ctx context.Context, deadline time.Time) error {
 	for said := ""; ; {
 		all, err := d.brain.Volumes(ctx)

@@ -192,8 +192,8 @@ func (b *supportBundle) write(name string) error {
 
 func second[T any](_ T, err error) error { return err }
 
-// redact replaces all secrets in data, in plain and in JSON notation. It starts with the
-// longest, because one may be part of another.
+// redact replaces all secrets in data, in plain and in JSON notation. The longest goes first, because a secret may
+// contain another.
 func (b *supportBundle) redact(data []byte) []byte {
 	secrets := slices.SortedFunc(maps.Keys(b.secrets), func(x, y string) int {
 		return cmp.Or(cmp.Compare(len(y), len(x)), strings.Compare(x, y))

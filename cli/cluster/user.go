@@ -76,7 +76,7 @@ With --password-stdin the user can also log in to the dashboard with name and pa
 	return cmd
 }
 
-// rightsFlags choose what a user can do.
+// rightsFlags choose a user's role and projects.
 type rightsFlags struct {
 	role     string
 	projects []string
@@ -87,7 +87,7 @@ func (f *rightsFlags) register(cmd *cobra.Command, byDefault string) {
 	cmd.Flags().StringArrayVar(&f.projects, "project", nil, "limit the user to `PROJECT`; may be repeated; '*' means all projects")
 }
 
-// rights returns what the flags say. Projects is nil if there are none, and empty for all.
+// rights returns the rights given by the flags. Projects is nil if not given, and empty for all projects.
 func (f *rightsFlags) rights() api.UserRights {
 	r := api.UserRights{Role: f.role, Projects: f.projects}
 	if slices.Contains(f.projects, "*") {
@@ -280,7 +280,7 @@ backup plans stay with their project or the cluster. A new user with the same na
 	return cmd
 }
 
-// removeUser returns what the removal does. An old brain can't say that, and no brain can for a damaged record.
+// removeUser returns the effects of the removal, which are unknown if the brain is old or the record is damaged.
 func removeUser(ctx context.Context, c *client.Client, name string, dryRun bool) (api.RemovedUser, error) {
 	removed, err := c.DryRunRemoveUser(ctx, name)
 	isUnknown := errors.Is(err, errors.ErrUnsupported) || errors.Is(err, app.ErrNotFound)

@@ -15,7 +15,7 @@ const volumeArgumentHelp = `
 
 VOLUME is a name or an ID from 'volumes', or an app or a Compose service for all volumes that it uses.`
 
-// currentVolumes returns the volumes without those that are outdated or being deleted.
+// currentVolumes returns the volumes that are neither outdated nor being deleted.
 func currentVolumes(ctx context.Context, c *client.Client) ([]app.VolumeStatus, error) {
 	all, err := c.Volumes(ctx)
 	if err != nil {

@@ -98,7 +98,8 @@ func (s *volumesSet) choose(ctx context.Context, c *client.Client, names []strin
 	return nil
 }
 
-// notAVolume explains that a name isn't a volume, and what to do if it's a mounted directory or an app with one.
+// notAVolume explains that a name isn't a volume, with advice if the name is a mounted directory or an app that mounts
+// a directory.
 func (s *volumesSet) notAVolume(ctx context.Context, c *client.Client, name string, notFound error) error {
 	apps, _ := c.Apps(ctx) // without them there's only the general hint
 	dir, _ := filepath.Abs(name)

@@ -152,7 +152,7 @@ that hadn't reached a copy before a failover.` + volumeArgumentHelp,
 	return cmd
 }
 
-// splitSnapshotArgs returns the snapshot that args end with, as each of the volumes before it has it.
+// splitSnapshotArgs looks up the snapshot named by the last argument in each volume named by the other arguments.
 func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (c *client.Client, found []listedSnapshot, err error) {
 	names, name := args[:len(args)-1], args[len(args)-1]
 	if len(names) == 0 && st.Project == "" {

@@ -42,7 +42,7 @@ The list also shows size limits, snapshots, the age of each copy and the last ba
 	return cmdutil.ListCommand(st, cmd, list)
 }
 
-// volumesTable lists volumes. It leaves out the columns that none of them uses.
+// volumesTable lists volumes, leaving out empty columns.
 func volumesTable(all []app.VolumeStatus) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Volume", "State", "Cell", "Size", "Snapshots", "Copies", "Failover", "Backup", "ID", "Note")
@@ -100,7 +100,7 @@ func copiesField(v app.VolumeStatus, now time.Time) cmdutil.Field {
 	return cmdutil.Styled(strings.Join(all, ", "), style)
 }
 
-// volumeNote says what is wrong with a volume, or else what is happening to it.
+// volumeNote describes a volume's problem, or else the operation in progress.
 func volumeNote(v app.VolumeStatus) cmdutil.Field {
 	problem := v.Problem
 	for _, c := range v.CopyStatus {

@@ -17,11 +17,11 @@ import (
 	"lattice/apply/compose"
 )
 
-// AppFlags are the flags that describe an app, before they are validated. Most come from appdiff.Fields. Those for the
-// environment, health checks and routes don't correspond to one field each, and are written out here.
+// AppFlags are the unvalidated flags that describe an app. Most come from appdiff.Fields. The flags for the
+// environment, health checks and routes don't each correspond to a field, and are written out here.
 type AppFlags struct {
 	values app.App              // of the table's flags that have one value
-	lists  map[string]*[]string // of those that may be repeated, by flag
+	lists  map[string]*[]string // the values of repeatable flags, by flag
 
 	env     []string
 	envFile string

@@ -4,8 +4,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// RangeArgs returns a check that there are min to max arguments; max < 0 means any
-// number. what names them as in the usage line.
+// RangeArgs returns a check that there are min to max arguments; max < 0 means any number. The parameter what names the
+// arguments as in the usage line.
 func RangeArgs(min, max int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, got []string) error {
 		switch {
@@ -36,8 +36,8 @@ func OnlySubcommands(cmd *cobra.Command, got []string) error {
 	return f
 }
 
-// ImageArgs checks that there are n arguments, which what names, and that further ones
-// come after --.
+// ImageArgs checks that there are n arguments, and that any further arguments come after --. The parameter what names
+// the n arguments in errors.
 func ImageArgs(n int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, got []string) error {
 		before := cmd.ArgsLenAtDash()

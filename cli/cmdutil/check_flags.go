@@ -14,8 +14,7 @@ import (
 	"lattice/app"
 )
 
-// checkFlags are the flags of one health check, before they are validated. Flags
-// that were not given are zero.
+// checkFlags are the unvalidated flags of a health check. Flags that were not given are zero.
 type checkFlags struct {
 	prefix   string // prefix of the flag names
 	port     int
@@ -71,7 +70,7 @@ func parseCheckCommand(text string) (command string, exec []string) {
 	return text, nil
 }
 
-// parseCheckURL sets what [PORT[:]]/PATH or http[s]://HOST[:PORT]/PATH says.
+// parseCheckURL parses [PORT[:]]/PATH or http[s]://HOST[:PORT]/PATH into c.
 func parseCheckURL(text string, c *app.Check) (ok bool) {
 	if scheme, rest, isURL := strings.Cut(text, "://"); isURL {
 		if scheme != "http" && scheme != "https" {

@@ -11,7 +11,7 @@ import (
 	"lattice/api/client"
 )
 
-// Client returns a client for the current target. It doesn't connect yet.
+// Client returns a client for the current target, without connecting yet.
 func Client() (*client.Client, error) {
 	t, err := CurrentTarget()
 	if err != nil {
@@ -20,7 +20,7 @@ func Client() (*client.Client, error) {
 	return Dial(t)
 }
 
-// Dial returns a client for t, which switches between the brains of its cluster. It doesn't connect yet.
+// Dial returns a client for t, without connecting yet. The client fails over between the cluster's brains.
 func Dial(t Target) (*client.Client, error) {
 	cfg := client.Config{URL: t.URL, Token: t.Token, CA: t.CA, WatchStreams: true}
 	if t.CA == "" { // its certificate is only valid for t.URL
@@ -42,22 +42,22 @@ func Dial(t Target) (*client.Client, error) {
 	return client.New(cfg)
 }
 
-// brainsPath returns the path of the file that lists the brains of t. They aren't in the target file, because any
-// command may learn of a change, and must not undo what another one writes at the same time.
+// brainsPath returns the path of the file that lists the brains of t. The list is separate from the target file,
+// because any command may learn of a change, and must not undo another command's concurrent write.
 func (t Target) brainsPath() (string, error) {
 	path, err := TargetPath()
 	id := sha256.Sum256([]byte(t.URL + "\n" + t.CA))
 	return filepath.Join(filepath.Dir(path), "brains-"+hex.EncodeToString(id[:8])), err
 }
 
-// Brains returns the URLs at which the brains of t were last seen, beginning with the one that worked last. It returns
-// nil if t.URL is the only one.
+// Brains returns the URLs at which the brains of t were last seen, beginning with the URL that worked last. The result
+// is nil if only t.URL is known.
 func (t Target) Brains() (urls []string) {
 	path, err := t.brainsPath()
 	if err != nil {
 		return nil
 	}
-	text, _ := ReadSmallFile(path) // without it, they are learned again
+	text, _ := ReadSmallFile(path) // without the file, the brains are learned again
 	for _, line := range strings.Fields(text) {
 		if url, err := ParseTargetURL(line); err == nil {
 			urls = append(urls, url)

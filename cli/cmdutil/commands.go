@@ -23,7 +23,7 @@ func WithClient(run func(ctx context.Context, c *client.Client, args []string) e
 	}
 }
 
-// A List describes what a command lists.
+// A List describes the items that a command lists.
 type List[T any] struct {
 	Items string // "users", for errors
 	Fetch func(*client.Client, context.Context) ([]T, error)
@@ -50,9 +50,9 @@ func ListCommand[T any](st *Streams, cmd *cobra.Command, l List[T]) *cobra.Comma
 	return cmd
 }
 
-// RemoveEach returns a RunE function that removes each of its arguments, in the order given,
-// up to the first failure. done is the message for one, with a %s for its name. items names them
-// in a hint for those that don't exist.
+// RemoveEach returns a RunE function that removes the items named in the arguments, in order, stopping at the first
+// failure. done is the message for each removed item, with a %s for the name. items is the plural noun used in the hint
+// when an item doesn't exist.
 func RemoveEach(st *Streams, items string, remove func(
 	*client.Client, context.Context, string,
 ) error, done string) func(*cobra.Command, []string) error {

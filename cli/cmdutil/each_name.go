@@ -8,15 +8,15 @@ import (
 	"lattice/api/client"
 )
 
-// A Batch does the same with several things, and continues after a failure.
+// A Batch performs the same operation on several items, and continues after a failure.
 type Batch struct {
 	St     *Streams
-	Items  string // what they are, such as "apps"
+	Items  string // the plural noun for the items, such as "apps"
 	Done   string // past participle, as in "were not removed"
 	Failed []error
 }
 
-// Each calls step for each of names and returns those for which it succeeded.
+// Each calls step for each of names, and returns the names for which step succeeded.
 func (b *Batch) Each(names []string, step func(name string) error) (fine []string) {
 	for _, name := range names {
 		if err := step(name); err != nil {
@@ -28,8 +28,7 @@ func (b *Batch) Each(names []string, step func(name string) error) (fine []strin
 	return fine
 }
 
-// Outcome returns a single error as it is. It prints several and returns an error
-// that counts them.
+// Outcome returns a single failure unchanged. Several failures are printed, and the returned error gives their number.
 func (b *Batch) Outcome(n int) error {
 	if len(b.Failed) <= 1 {
 		return errors.Join(b.Failed...)
@@ -40,8 +39,7 @@ func (b *Batch) Outcome(n int) error {
 	return Fail(ExitCode(b.Failed[0]), fmt.Errorf("%d of %d %s were not %s", len(b.Failed), n, b.Items, b.Done))
 }
 
-// ForEach calls step for each of names, in which patterns stand for the apps they
-// match. It stops when ctx ends.
+// ForEach calls step for each of names, with patterns expanded to the matching apps, and stops when ctx ends.
 func (st *Streams) ForEach(ctx context.Context, b *client.Client, names []string, done string, step func(name string) error) error {
 	names, err := ExpandPatterns(ctx, b, names)
 	if err != nil {

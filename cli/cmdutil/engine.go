@@ -13,10 +13,10 @@ func (st *Streams) Engine(b *client.Client) *apply.Engine {
 	return &apply.Engine{Brain: b, Progress: Progress{Streams: st}, Force: true, Program: st.Program}
 }
 
-// Progress prints the messages of a deploy engine, its uploads and the output of its tasks. Package apps adds the rest.
+// Progress prints the messages, uploads and task output of a deploy engine. Package apps adds the rest.
 type Progress struct {
 	*Streams
-	TaskStdout bool // what tasks print to standard output goes there, and not to standard error
+	TaskStdout bool // print the standard output of tasks to standard output instead of standard error
 	unprinted
 }
 

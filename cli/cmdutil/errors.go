@@ -34,7 +34,7 @@ type Failure struct {
 	Code    int
 	Err     error
 	Details []string // details, printed below the error
-	Hint    string   // what to do about it; empty: what HintFor returns
+	Hint    string   // advice for the user; empty: the default from HintFor
 }
 
 func (f *Failure) Error() string { return f.Err.Error() }
@@ -43,7 +43,7 @@ func (f *Failure) Unwrap() error { return f.Err }
 // Fail returns err with an exit code.
 func Fail(code int, err error) error { return &Failure{Code: code, Err: err} }
 
-// failureOf returns the Failure in err, or one made from its apply.Failure, or nil.
+// failureOf returns the Failure in err, converting an apply.Failure if necessary, or nil.
 func failureOf(err error) *Failure {
 	if f, ok := errors.AsType[*Failure](err); ok {
 		return f
@@ -81,7 +81,7 @@ func ExitCode(err error) int {
 	return ExitFailed
 }
 
-// HintFor returns what users of the program called name can do about err, or "".
+// HintFor returns advice on err for users of the program called name, or "".
 func HintFor(err error, name string) string {
 	switch f := failureOf(err); {
 	case f != nil && f.Hint != "":
@@ -94,7 +94,7 @@ func HintFor(err error, name string) string {
 		return ""
 	case errors.Is(err, app.ErrUnauthorized):
 		return "pass a valid token: " + name + " target URL --token-file FILE"
-	case errors.Is(err, app.ErrNoLeader): // it says what to do
+	case errors.Is(err, app.ErrNoLeader): // the message already includes advice
 		return ""
 	case errors.Is(err, app.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return "'" + name + " target' shows the current target"
@@ -108,7 +108,7 @@ func HintFor(err error, name string) string {
 	return ""
 }
 
-// PrintError prints err with its details and hint.
+// PrintError prints err with any details and hint.
 func (st *Streams) PrintError(err error) {
 	if f, ok := errors.AsType[*apply.Failure](err); ok {
 		for _, cause := range f.Causes {
@@ -130,7 +130,7 @@ func (st *Streams) PrintError(err error) {
 	}
 }
 
-// Info prints a message that is neither data nor an error. --quiet hides it.
+// Info prints a message that is neither data nor an error, unless --quiet is set.
 func (st *Streams) Info(format string, args ...any) {
 	fmt.Fprintf(st.InfoOutput(), format+"\n", args...)
 }
@@ -163,7 +163,7 @@ func MutuallyExclusive(cmd *cobra.Command, flags ...string) error {
 	return UsageError(cmd, "%s can't be used together", strings.Join(given, " and "))
 }
 
-// OnlyWith returns an error if flag was combined with flags other than those in with.
+// OnlyWith returns an error if flag was combined with a flag that isn't listed in with.
 func OnlyWith(cmd *cobra.Command, flag string, with ...string) error {
 	var err error
 	cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -291,7 +291,7 @@ func editDistance(a, b string) int {
 	return d[len(a)][len(b)]
 }
 
-// AsSyntaxError gives err the exit code of invalid input, unless it already has one.
+// AsSyntaxError gives err the exit code for invalid input, unless err already has an exit code.
 func AsSyntaxError(err error) error {
 	if failureOf(err) != nil {
 		return err

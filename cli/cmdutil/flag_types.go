@@ -38,7 +38,7 @@ func (m *Megabytes) Set(s string) error {
 	return nil
 }
 
-// ParseMegabytes parses a size in MiB, as the flags for memory and disk take it.
+// ParseMegabytes parses a size in the syntax of the memory and disk flags, and returns MiB.
 func ParseMegabytes(s string) (int, error) {
 	var m Megabytes
 	err := m.Set(s)

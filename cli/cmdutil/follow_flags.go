@@ -89,8 +89,8 @@ func (f *FollowFlags) conflict(cmd *cobra.Command) (err error) {
 	return err
 }
 
-// FollowPatternAt returns the index of the argument that was meant as the value in --follow 1.x, or -1. The parser takes it for an
-// argument, because the flag needs no value.
+// FollowPatternAt returns the index of the argument that was meant as the value in --follow 1.x, or -1. The parser
+// treats the pattern as a positional argument, because the flag's value is optional.
 func FollowPatternAt(cmd *cobra.Command, args []string) int {
 	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 		args = args[:dash]

@@ -65,7 +65,7 @@ func WriteInstance(w *Screen, in app.Instance, now time.Time) {
 	t.Write(w)
 }
 
-// StateField returns the state of in, in the colour that says how good it is.
+// StateField returns the state of an instance, colored by severity.
 func StateField(in app.Instance) Field {
 	style := Red
 	switch {

@@ -9,7 +9,7 @@ import (
 	"lattice/app"
 )
 
-// LoginFlags are the registry credentials for one image.
+// LoginFlags are the registry credentials for an image.
 type LoginFlags struct {
 	username string
 	stdin    bool
@@ -30,8 +30,7 @@ func (f *LoginFlags) Check(cmd *cobra.Command) error {
 	return nil
 }
 
-// WithLogin returns a context that carries the credentials. It prompts for the
-// password if necessary.
+// WithLogin returns a context that carries the credentials, prompting for the password if necessary.
 func (f *LoginFlags) WithLogin(ctx context.Context, st *Streams) (context.Context, error) {
 	if !f.Given() {
 		return ctx, nil

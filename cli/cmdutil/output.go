@@ -41,8 +41,8 @@ func (f *Format) Set(s string) error {
 	return errors.New("must be table, json or yaml")
 }
 
-// PrintList prints items in the format of --output, or only their names with --quiet.
-// If there are none, it prints the message none instead of a table, unless that is empty.
+// PrintList prints items in the format of --output, or only their names with --quiet. The message none, if set, is
+// printed in place of an empty table.
 func PrintList[T any](st *Streams, as Format, items []T, name func(T) string, show func([]T) *Table, none string) error {
 	switch {
 	case as != AsTable:

@@ -14,8 +14,8 @@ func isPattern(name string) bool { return strings.ContainsAny(name, "*?[") }
 
 func HasPatterns(names []string) bool { return slices.ContainsFunc(names, isPattern) }
 
-// ExpandPatterns replaces patterns in names by the apps that they match, without
-// duplicates. It is an error if a pattern matches nothing.
+// ExpandPatterns replaces patterns in names with the matching apps, without duplicates. A pattern that matches nothing
+// is an error.
 func ExpandPatterns(ctx context.Context, b *client.Client, names []string) ([]string, error) {
 	if !HasPatterns(names) {
 		return names, nil

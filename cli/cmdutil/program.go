@@ -16,9 +16,8 @@ func ProgramName(path string) string {
 	return "lattice"
 }
 
-// TypedAs returns what the user has to type to run name, which is ltc or lattice: only
-// the name if it is on the PATH, otherwise a path such as bin/ltc. started is how the user
-// typed this command.
+// TypedAs returns the command that the user has to type to run name, which is ltc or lattice: the bare name if found on
+// the PATH, otherwise a path such as bin/ltc. started is how the user typed the current command.
 func TypedAs(started, name string) string {
 	isPath := filepath.Base(started) != started
 	if found, err := exec.LookPath(name); err == nil && (!isPath || isThisProgram(found)) {
@@ -40,6 +39,5 @@ func isThisProgram(path string) bool {
 	return errA == nil && errB == nil && os.SameFile(a, b)
 }
 
-// ClientProgram returns what to type for client commands, in hints of 'lattice up' and
-// the like.
+// ClientProgram returns the program name for client commands, for use in hints of 'lattice up' and the like.
 func ClientProgram() string { return TypedAs(os.Args[0], "ltc") }

@@ -15,9 +15,9 @@ import (
 	"lattice/app"
 )
 
-// CurrentProject returns the project for names without one. It comes from --project,
-// LATTICE_PROJECT or the target, in that order. It is "" if none was chosen; such names are then in
-// app.DefaultProject. It may be a pattern.
+// CurrentProject returns the project for unqualified names, from --project, LATTICE_PROJECT or the target, in that
+// order. The result may be a pattern, and is "" if no project was chosen; unqualified names are then in
+// app.DefaultProject.
 func (st *Streams) CurrentProject() string {
 	if st.Project != "" {
 		return st.Project
@@ -34,7 +34,7 @@ func usualProject() string {
 	return t.Project
 }
 
-// AdviseOn prepares st.Program for advice about some unique names. Those in the default project have no suffix, so
+// AdviseOn prepares st.Program for advice about the given unique names. Names in the default project have no suffix, so
 // without --project, a command that the user copies would act on a namesake in the usual project.
 func (st *Streams) AdviseOn(names ...string) {
 	const flag = " --project " + app.DefaultProject
@@ -48,8 +48,8 @@ func (st *Streams) AdviseOn(names ...string) {
 	}
 }
 
-// FullName returns the unique name of what the user calls typed: an app, a task, a schedule, a log drain or
-// a secret. An instance or volume of it may follow, as in web/0 or db/data.
+// FullName converts a name typed by the user to the unique name of an app, a task, a schedule, a log drain or a secret.
+// The name may be followed by an instance or a volume, as in web/0 or db/data.
 func (st *Streams) FullName(typed string) string {
 	called, rest := typed, ""
 	if i := strings.IndexByte(typed, '/'); i >= 0 {
@@ -76,8 +76,8 @@ func (st *Streams) TypedName(full string) string {
 	return full
 }
 
-// ResolveNames lets cmd and all commands below it accept names as in FullName. Their usage
-// lines and flags say what is a name.
+// ResolveNames lets cmd and all subcommands accept names as in FullName. Their usage lines and flags say which
+// arguments are names.
 func ResolveNames(st *Streams, cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		ResolveNames(st, c)
@@ -117,8 +117,8 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 	}
 }
 
-// similarApps suggests apps that have the name of full in other projects, or else one with nearly that
-// name in the same project. It is "" if there are none.
+// similarApps suggests apps with the same name as full in other projects, or else an app with a similar name in the
+// same project. The result is "" if nothing matches.
 func similarApps(ctx context.Context, full string) string {
 	c, err := Client()
 	if err != nil {
@@ -168,8 +168,8 @@ func isProjectName(kinds []string) bool {
 	})
 }
 
-// ArgKinds returns what argument i of cmd can be according to its usage line, such as APP
-// and TASK. The last argument may be repeated. NAME is a schedule in the commands for schedules.
+// ArgKinds returns the kinds, such as APP and TASK, that the usage line of cmd allows for argument i. The last argument
+// may be repeated. NAME is a schedule in the commands for schedules.
 func ArgKinds(cmd *cobra.Command, i int) []string {
 	words := strings.Fields(strings.ReplaceAll(cmd.Use, " | ", "|"))[1:]
 	if len(words) == 0 || i >= len(words) && !strings.HasSuffix(words[len(words)-1], "…") {
@@ -185,8 +185,8 @@ func ArgKinds(cmd *cobra.Command, i int) []string {
 	return kinds
 }
 
-// InCurrentProject returns the items of the current project, or all if none was chosen, and
-// tells the user which. name returns an item's app, task or schedule.
+// InCurrentProject returns the items in the current project, or all items if no project was chosen, and tells the user
+// which are shown. name returns an item's app, task or schedule.
 func InCurrentProject[T any](st *Streams, items []T, name func(T) string) []T {
 	listed, projects := st.ListFilter(), map[string]bool{}
 	items = slices.DeleteFunc(items, func(item T) bool {
@@ -203,8 +203,8 @@ func InCurrentProject[T any](st *Streams, items []T, name func(T) string) []T {
 	return items
 }
 
-// ListFilter returns a function that reports whether lists contain the app, task or schedule with a
-// unique name. Lists show the current project, or all projects if none was chosen.
+// ListFilter returns a function that reports whether lists include the app, task or schedule with a given unique name.
+// Lists show the current project, or all projects if no project was chosen.
 func (st *Streams) ListFilter() func(name string) bool {
 	current := cmp.Or(st.CurrentProject(), "*")
 	return func(name string) bool {
@@ -214,8 +214,8 @@ func (st *Streams) ListFilter() func(name string) bool {
 	}
 }
 
-// ListedProject returns the project of lists, which may be a pattern, and tells the user. It is ""
-// for all.
+// ListedProject announces and returns the project that lists show. The result may be a pattern, and is "" for all
+// projects.
 func (st *Streams) ListedProject() string {
 	current := st.CurrentProject()
 	if current == "" || current == "*" {

@@ -30,7 +30,7 @@ func (st *Streams) Confirm(question string) bool {
 // maxPassword limits a password on standard input, in bytes.
 const maxPassword = 4 << 10
 
-// ReadPassword prompts for a password, or reads it from standard input.
+// ReadPassword reads a password from a prompt, or from standard input if stdin is true.
 func (st *Streams) ReadPassword(prompt string, stdin bool) (string, error) {
 	if !stdin {
 		return st.PromptPassword(prompt)
@@ -61,8 +61,8 @@ func (st *Streams) PromptPassword(prompt string) (string, error) {
 	return string(b), nil
 }
 
-// PromptNewPassword asks for a new password or the like twice, without echo. what is its name in
-// lower case.
+// PromptNewPassword asks twice for a new password or similar secret, without echo. The parameter what names the secret
+// in lower case.
 func (st *Streams) PromptNewPassword(what string) (string, error) {
 	first, err := st.PromptPassword(strings.ToUpper(what[:1]) + what[1:] + ": ")
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 const routeOptionHelp = "set a route option: `[HOST[/PATH]:]KEY=VALUE`, for all routes if HOST is omitted; an empty VALUE removes it; " +
 	"may be repeated; KEY is one of "
 
-// SetRouteOptions applies --route-option flags to the routes of a. If it has the default
-// routes, defaults returns them written out. same compares two routes.
+// SetRouteOptions applies --route-option flags to the routes of a. If a has the default routes, usual is called to list
+// these routes explicitly. same compares two routes.
 func SetRouteOptions(a *app.App, texts []string, usual func() []app.Route, same func(a, b app.Route) bool) error {
 	if len(texts) == 0 {
 		return nil

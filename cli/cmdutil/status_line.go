@@ -13,7 +13,7 @@ const PollInterval = 100 * time.Millisecond
 type StatusLine struct {
 	Screen  *Screen
 	Frame   int  // of the spinner
-	visible bool // it is visible
+	visible bool // the line is currently drawn
 }
 
 // Println prints text in place of the status line.
@@ -22,7 +22,7 @@ func (l *StatusLine) Println(text string) {
 	io.WriteString(l.Screen, text+"\n")
 }
 
-// Draw shows text with a spinner. Without a terminal it does nothing.
+// Draw shows text with a spinner, if the output is a terminal.
 func (l *StatusLine) Draw(text string) {
 	if !l.Screen.TTY {
 		return

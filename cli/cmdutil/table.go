@@ -10,7 +10,7 @@ import (
 	"lattice/app/human"
 )
 
-// A Field is one cell of a table.
+// A Field is a cell of a table.
 type Field struct {
 	Text  string
 	Style Style

@@ -24,17 +24,17 @@ import (
 // DefaultTarget is the name of the target that 'target URL' and 'up' set at first.
 const DefaultTarget = "default"
 
-// A Target is a brain with the credentials to connect to it. It is secret.
+// A Target is a brain's address together with the secret credentials for connecting.
 type Target struct {
 	URL    string `json:"url"`
 	Token  string `json:"token,omitempty"`
 	CA     string `json:"ca,omitempty"`     // PEM certificates; empty: the system's
 	Domain string `json:"domain,omitempty"` // apps are at NAME.Domain
 
-	Project string `json:"project,omitempty"` // of names without one; see Streams.CurrentProject
+	Project string `json:"project,omitempty"` // the project for unqualified names; see Streams.CurrentProject
 }
 
-// SetProject makes t remember a project. It forgets it if that is the default.
+// SetProject sets the project of t. The default project is stored as "".
 func (t *Target) SetProject(project string) {
 	if t.Project = project; project == app.DefaultProject {
 		t.Project = ""

@@ -14,7 +14,7 @@ import (
 
 // Streams are the input and output of a command. Data goes to out, everything else to err.
 type Streams struct {
-	Program string // of the program: ltc or lattice
+	Program string // the program's name: ltc or lattice
 	In      io.Reader
 	Out     *Screen
 	Err     *Screen
@@ -45,7 +45,7 @@ func NewStreams(name string, in io.Reader, out, err io.Writer) *Streams {
 	return &Streams{Program: name, In: in, Out: newScreen(out), Err: newScreen(err)}
 }
 
-// A Screen is a writer that knows the capabilities of its terminal.
+// A Screen is a writer that knows the capabilities of the underlying terminal.
 type Screen struct {
 	W        io.Writer
 	fd       int
@@ -69,7 +69,7 @@ func newScreen(w io.Writer) *Screen {
 // SetColor turns colours on or off, whatever the terminal can do.
 func (s *Screen) SetColor(on bool) { s.color = on }
 
-// Write stores the first error for Main, so that callers need not check each print. It may be called concurrently.
+// Write stores the first error for Main, so that callers need not check each print. Write is safe for concurrent use.
 func (s *Screen) Write(b []byte) (int, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -107,8 +107,8 @@ func (s *Screen) Paint(as Style, text string) string {
 	return "\x1b[" + string(as) + "m" + text + "\x1b[0m"
 }
 
-// Sanitize removes control characters from untrusted text, so that it can't move the
-// cursor or worse. Colours are kept if they are shown. Text for files isn't changed.
+// Sanitize removes control characters, which could move the cursor or worse, from untrusted text. Colors are kept if
+// enabled. Text for files isn't changed.
 func (s *Screen) Sanitize(text string) string {
 	if !s.TTY || strings.IndexFunc(text, isControl) < 0 {
 		return text

@@ -7,8 +7,7 @@ import (
 // version is set by -ldflags "-X lattice/cli/cmdutil.version=…".
 var version string
 
-// CurrentVersion returns the version of this program: the one set by the linker, or else what
-// the Go tool recorded.
+// CurrentVersion returns the version of this program, as set by the linker or else recorded by the Go tool.
 func CurrentVersion() string {
 	if version != "" {
 		return version

@@ -146,8 +146,8 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 	return cmd
 }
 
-// BuildForApp builds the image of an app from a directory, with the defaults of the
-// build command, and returns its name.
+// BuildForApp builds the image of an app from a directory, with the defaults of the build command, and returns the
+// image's name.
 func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, a app.App, dir, builder string) (string, error) {
 	var f buildFlags
 	f.register(&cobra.Command{})

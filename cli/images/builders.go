@@ -19,9 +19,9 @@ type builder struct {
 	Image string `json:"image"`
 	About string `json:"about,omitempty"`
 	Here  bool   `json:"here"`  // in the cluster's registry
-	Built int    `json:"built"` // number of images in the registry built with it
+	Built int    `json:"built"` // the number of images in the registry built with this builder
 
-	Auto      bool     `json:"auto"`                // it may be chosen when none is named
+	Auto      bool     `json:"auto"`                // the builder may be chosen automatically
 	Platforms []string `json:"platforms,omitempty"` // empty: unknown
 }
 

@@ -60,7 +60,7 @@ func imagesTable(all []app.StoredImage) *cmdutil.Table {
 	return &t
 }
 
-// imageName returns the name of an image with its tag, or else its digest.
+// imageName returns NAME:TAG, or NAME@DIGEST for an untagged image.
 func imageName(i app.StoredImage) string {
 	if len(i.Tags) == 0 {
 		return i.Name + "@" + i.Digest
@@ -159,7 +159,7 @@ when they need room. With --project, editors can remove the images of that proje
 	}
 }
 
-// removeImage deletes one version of an image, or all if ref is just a name, unless one is in use.
+// removeImage deletes a version of an image, or all versions if ref is just a name, unless any is in use.
 func removeImage(ctx context.Context, c *client.Client, project, ref string) error {
 	all, err := c.Images(ctx)
 	if err != nil {

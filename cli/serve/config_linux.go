@@ -41,8 +41,8 @@ func cellSettings(fs *pflag.FlagSet, file string) ([]config.Setting, error) {
 	return c.Settings, err
 }
 
-// newConfigOf returns the command that shows the settings of one role. Invalid
-// settings are listed like the others, followed by what is wrong with them.
+// newConfigOf returns the command that shows the settings of a role. Invalid settings are listed like the others,
+// followed by their errors.
 func newConfigOf(st *cmdutil.Streams, use, what string, flags func(*pflag.FlagSet), read func(
 	*pflag.FlagSet, string,
 ) ([]config.Setting, error)) *cobra.Command {

@@ -23,9 +23,9 @@ const (
 	readyEnv = "LATTICE_READY_FD"
 )
 
-// detach runs the same command in the background, without the flags in drop. It
-// returns once the process is ready or has failed. Its log goes to a file. tokenFile is what
-// was read from --token-file, or empty: that may be a pipe, which can be read only once.
+// detach runs the same command in the background, without the flags in drop, and returns once the process is ready or
+// has failed. The process logs to a file. tokenFile is the content read from --token-file, if any, because that file
+// may be a pipe, which can be read only once.
 func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile config.Secret, drop ...string) error {
 	if err := run.CheckDataDir(c.DataDir); err != nil {
 		return err
@@ -75,8 +75,7 @@ func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile
 	return awaitChild(ctx, st, cmd, r, path, start)
 }
 
-// awaitChild waits until the child is ready and prints its output, or returns why
-// it exited.
+// awaitChild waits until the child is ready and prints the output, or returns why the child exited.
 func awaitChild(ctx context.Context, st *cmdutil.Streams, cmd *exec.Cmd, r io.Reader, path string, start int64) error {
 	said := make(chan string, 1)
 	go func() { b, _ := io.ReadAll(r); said <- string(b) }()
@@ -112,7 +111,7 @@ func newLines(path string, offset int64) []string {
 	return strings.Split(strings.TrimRight(string(b[offset:]), "\n"), "\n")
 }
 
-// notifyParent tells the process that detached this one that it is ready.
+// notifyParent tells the parent of a detached process that startup is complete.
 func notifyParent() {
 	if os.Getenv(readyEnv) == "" {
 		return

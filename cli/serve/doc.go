@@ -1,3 +1,3 @@
-// Package serve contains the commands that run and maintain a node: up, brain, cell,
-// install, backup and the like. They exist only on Linux.
+// Package serve contains the commands that run and maintain a node: up, brain, cell, install, backup and the like.
+// These commands exist only on Linux.
 package serve

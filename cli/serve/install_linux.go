@@ -163,8 +163,8 @@ func (i *installCmd) configure(flags *pflag.FlagSet, file string) (err error) {
 	return err
 }
 
-// dropJoinFlags lets a running cell be installed again with the command that first
-// installed it, though its join token may be used up or gone by now. It reports whether it has dropped them.
+// dropJoinFlags lets a running cell be reinstalled with the original command, even though the join token may be used up
+// or gone by now. The result reports whether the flags were dropped.
 func (i *installCmd) dropJoinFlags(cmd *cobra.Command) bool {
 	if i.flags.dryRun || !install.Active(cmd.Context()) {
 		return false
@@ -194,8 +194,7 @@ func (i *installCmd) evacuation() time.Duration {
 	return 0
 }
 
-// chosenSettings returns the settings that differ from the defaults. Those needed to
-// join are stored elsewhere.
+// chosenSettings returns the settings that differ from the defaults. The settings needed to join are stored elsewhere.
 func chosenSettings(all []config.Setting) []install.Setting {
 	var pairs []install.Setting
 	for _, s := range all {

@@ -127,7 +127,8 @@ The cluster has new keys, and nothing that the stolen machine has gives access t
 	}
 }
 
-// brainsNote returns what to tell somebody who stops one of several brains, or "". Call it before its data is deleted.
+// brainsNote returns a note for a user who stops a brain in a cluster with several brains, or "". Call brainsNote
+// before the brain's data is deleted.
 func brainsNote(c config.Common) string {
 	self, others := brain.OtherBrains(c)
 	if len(others) == 0 {

@@ -81,7 +81,7 @@ type taskFollower struct {
 	remove bool
 }
 
-// run follows the task to its end and returns its result as an error.
+// run follows the task to completion and returns the result as an error.
 func (f *taskFollower) run(ctx context.Context) error {
 	e := f.st.Engine(f.brain)
 	e.Progress = cmdutil.Progress{Streams: f.st, TaskStdout: f.out == cmdutil.AsTable}

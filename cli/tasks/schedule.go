@@ -160,7 +160,7 @@ func scheduleTable(all []app.Schedule) *cmdutil.Table {
 	return &tb
 }
 
-// scheduleImage returns the image of a schedule, and what to do if its tag has moved.
+// scheduleImage returns the image of a schedule, with advice if the tag has moved.
 func scheduleImage(s app.Schedule) string {
 	if s.NewerImage {
 		return s.Task.App.Image + " (the tag has moved: create the schedule again to run the newer image)"

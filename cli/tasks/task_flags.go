@@ -15,7 +15,7 @@ import (
 
 // taskFlags are the flags that describe a task, before they are validated.
 type taskFlags struct {
-	app      cmdutil.AppFlags // those that make sense for a task
+	app      cmdutil.AppFlags // only the flags that make sense for a task
 	login    cmdutil.LoginFlags
 	name     string
 	timeout  time.Duration

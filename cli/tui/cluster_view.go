@@ -19,8 +19,8 @@ const (
 	boxStep    = 6
 )
 
-// Cluster shows the cells as boxes until the user quits or ctx ends. It returns an error
-// if the connection can't be restored.
+// Cluster shows the cells as boxes until the user quits or ctx ends, and returns an error if a lost connection can't be
+// restored.
 func Cluster(ctx context.Context, src Source, in io.Reader, out io.Writer) error {
 	return runView(ctx, src, &clusterView{baseView: baseView{styles: newStyles()}, boxWidth: defaultBox}, in, out)
 }
@@ -139,7 +139,7 @@ func (v *clusterView) dots(c cell) []string {
 	return append(lines, line.String())
 }
 
-// dot draws an instance: the colour is its app, the shape its state.
+// dot draws an instance: the color shows the app, and the shape shows the state.
 func (v *clusterView) dot(in app.Instance) string {
 	switch {
 	case in.State == app.Crashed:
@@ -156,7 +156,7 @@ func (v *clusterView) dot(in app.Instance) string {
 	return v.appStyle(in.App).Render("○")
 }
 
-// stateStyle returns the colour of a cell's border, and its state if it isn't normal.
+// stateStyle returns the color of a cell's border, and the name of any abnormal state.
 func (v *clusterView) stateStyle(c cell) (lipgloss.Style, string) {
 	switch {
 	case c.missing:

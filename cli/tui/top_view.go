@@ -15,8 +15,8 @@ import (
 	"lattice/app"
 )
 
-// Top shows instances by resource usage, highest first, until the user quits or ctx ends.
-// It returns an error if the connection can't be restored. shows chooses the apps.
+// Top shows instances by resource usage, highest first, until the user quits or ctx ends, and returns an error if a
+// lost connection can't be restored. shows chooses the apps.
 func Top(ctx context.Context, src Source, by Order, shows func(app string) bool, in io.Reader, out io.Writer) error {
 	return runView(ctx, src, &topView{baseView: baseView{styles: newStyles()}, order: by, shows: shows}, in, out)
 }

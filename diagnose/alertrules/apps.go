@@ -16,7 +16,7 @@ const maxFailedTasks = 20
 func (d *detector) checkApps() {
 	var failing []Condition // Compose services, which may only miss another one
 	for _, st := range d.Apps {
-		if st.App.Origin.OneOff { // its user has seen how it ended
+		if st.App.Origin.OneOff { // the user has already seen the outcome
 			continue
 		}
 		d.checkRollout(st)
@@ -137,7 +137,8 @@ func (d *detector) checkRollout(st app.Status) {
 	}
 }
 
-// checkTasks adds the tasks that have failed. Those of schedules are problems, and builds fail a deploy or a user's command.
+// checkTasks adds the tasks that have failed. Scheduled tasks are reported as problems instead, and builds fail a
+// deploy or a user's command.
 func (d *detector) checkTasks() {
 	count := map[string]int{}
 	for _, t := range d.Tasks {
@@ -145,7 +146,7 @@ func (d *detector) checkTasks() {
 			continue
 		}
 		c := about("task", t.Name, app.AlertTask, "task "+t.Name+" failed")
-		if t.State != app.Completed { // it may have replaced one that failed
+		if t.State != app.Completed { // the task may have replaced a failed task
 			c.Doubtful = true
 			d.add(c)
 		}

@@ -13,18 +13,18 @@ import (
 	"lattice/diagnose/explain"
 )
 
-// How long the condition of a failover lasts. It's longer than the alert about its machine can take.
+// How long the condition of a failover lasts: longer than the alert about the lost machine can take.
 const (
 	leaderFailoverTime = 70 * time.Second
 	volumeFailoverTime = 2 * time.Minute
 )
 
-// A machine is one whose cell or brain is in trouble, with what that has caused.
+// A machine records a machine whose cell or brain is in trouble, and the consequences.
 type machine struct {
 	name        string
 	cell, brain bool       // which of them are lost
-	away        bool       // it's lost, or its cell doesn't respond
-	open        *app.Alert // nil: it has none
+	away        bool       // the machine is lost, or the cell doesn't respond
+	open        *app.Alert // the machine's open alert, if any
 	fenced      bool       // a volume is about to fail over
 	causes      []string
 	down        map[string][]string // apps by project
@@ -91,7 +91,8 @@ func (d *detector) findMachines() {
 	}
 }
 
-// machineConditions returns a condition for each machine that is away, and one for each project whose apps are down because of it.
+// machineConditions returns a condition for each machine that is away, and for each project whose apps are down as a
+// result.
 func (d *detector) machineConditions() (all []Condition) {
 	for _, m := range d.machines {
 		if !m.away {

@@ -1,7 +1,8 @@
-// Package alertrules decides what in a cluster deserves an alert. It checks nothing itself: it takes the findings of
-// package doctor and the diagnoses of package explain, and folds what a lost machine has caused into one alert.
+// Package alertrules decides which problems in a cluster deserve an alert. The package runs no checks, but takes the
+// findings of package doctor and the diagnoses of package explain, and folds the consequences of a lost machine into a
+// single alert.
 //
-// It is a pure function of its Input. Start reading at Detect.
+// Start reading at Detect, which is a pure function of an Input.
 package alertrules
 
 import (
@@ -19,7 +20,7 @@ import (
 const (
 	briefHold   = 5 * time.Second  // 'ltc run --rm' deletes its task sooner
 	usualHold   = 20 * time.Second // longer than a restart of Lattice or of an app
-	longHold    = time.Minute      // for what is often only slow
+	longHold    = time.Minute      // for conditions that are often just slowness
 	problemHold = 2 * time.Minute  // background work counts as failing for a minute after its last failure
 	stuckHold   = 5 * time.Minute  // for an app that is neither running nor failing
 )
@@ -33,32 +34,33 @@ const (
 // Input is the state of a cluster.
 type Input struct {
 	Now      time.Time
-	Cells    []app.Cell // with those that have joined and are gone, which are dead
+	Cells    []app.Cell // cells that have joined and are gone are included as dead
 	Brains   []app.Brain
 	Apps     []app.Status
 	Tasks    []app.Task // the newest first
 	Volumes  []app.VolumeStatus
 	Deploys  []app.Deploy // the newest first
 	Problems []app.Problem
-	Findings map[string][]app.Finding // by brain: about its machine, and for the leader also the cluster's certificates
+	Findings map[string][]app.Finding // findings about each brain's machine, and for the leader also the cluster's certificates
 	Events   []app.Event              // the latest of the kind app.EventVolumeFailedOver
 
-	Leader       string    // its name
-	FormerLeader string    // that it has taken over from, unless that one has stopped in order
-	LeadsSince   time.Time // the beginning of its term
+	Leader       string    // the leader's name
+	FormerLeader string    // the previous leader, unless that brain shut down cleanly
+	LeadsSince   time.Time // the beginning of the leader's term
 
 	Open []app.Alert // the alerts that are open now
 }
 
-// A Condition is something that is wrong now, and becomes an alert if it lasts. Its Since is zero if it's unknown.
+// A Condition is a current problem that becomes an alert after lasting for Hold. Since is zero if unknown.
 type Condition struct {
 	app.Alert
-	Hold time.Duration // how long it must last
+	Hold time.Duration // how long the problem must last
 
-	// Doubtful means that it's unknown whether this is wrong. An open alert stays open, but none begins.
+	// Doubtful means that the problem may or may not exist. An open alert stays open, but no new alert begins.
 	Doubtful bool
 
-	// Occurrence tells failures with the same ID apart, such as those of two commits. Each is an alert of its own.
+	// Occurrence distinguishes failures with the same ID, such as the failures of two commits. Each gets a separate
+	// alert.
 	Occurrence string
 }
 
@@ -70,7 +72,7 @@ type detector struct {
 	found    []Condition
 }
 
-// Detect returns what is wrong in a cluster, with lost machines first. No two results have the same ID.
+// Detect returns the current problems of a cluster, with lost machines first. No two results have the same ID.
 func Detect(in Input) []Condition {
 	d := &detector{Input: in, facts: explain.Input{Program: program, Now: in.Now, Cells: in.Cells, Brains: in.Brains, Volumes: in.Volumes}}
 	d.findMachines()
@@ -116,8 +118,8 @@ func (c Condition) once(at time.Time) Condition {
 	return c
 }
 
-// explainedBy returns c with the diagnosis of 'ltc explain'. Of its suggestions it takes only the logs: the others change
-// something, and need a decision.
+// explainedBy returns c with the diagnosis of 'ltc explain'. Only a suggestion to read the logs is adopted: the others
+// change something, and need a decision.
 func (c Condition) explainedBy(e explain.Explanation) Condition {
 	c.Cause, c.Command, c.Advice = e.Summary, program+" explain "+c.Subject, "This shows what has happened, and what helps."
 	for _, next := range e.Suggestions {
@@ -197,5 +199,6 @@ func (d *detector) keepUnreported() {
 	}
 }
 
-// IsProblem reports whether the alert with an ID is about background work, which a new leader only knows of after it has failed again.
+// IsProblem reports whether the alert with the given ID is about background work. A new leader only learns of such a
+// problem when the work fails again.
 func IsProblem(id string) bool { return strings.HasPrefix(id, "problem/") }

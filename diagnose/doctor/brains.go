@@ -2,7 +2,7 @@ package doctor
 
 import "lattice/app"
 
-// Brains checks the brains of a cluster, as the leader sees them. There is nothing to say about a single one.
+// Brains checks the leader's view of the brains in a cluster. There are no findings for a single brain.
 func Brains(all []app.Brain) []app.Finding {
 	if len(all) < 2 {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"lattice/app/human"
 )
 
-// ClusterInput is what the API reports about a cluster.
+// ClusterInput is the state of a cluster as reported by the API.
 type ClusterInput struct {
 	Program  string // name of the command line program, for suggestions
 	Now      time.Time
@@ -26,7 +26,7 @@ type ClusterInput struct {
 	Brains  []app.Brain
 	Volumes []app.VolumeStatus
 
-	BackupsOn        string               // the brain whose own disk has the backups; empty: they are somewhere else
+	BackupsOn        string               // the brain whose own disk has the backups; empty if stored elsewhere
 	DirectoryBackups map[string]time.Time // the newest of each mounted directory, by app.DirectoryName
 }
 
@@ -129,7 +129,8 @@ func (in ClusterInput) checkCells() []app.Finding {
 	return fs
 }
 
-// GoneCells returns a warning for each cell that is gone although it wasn't drained. Nothing depends on these cells anymore.
+// GoneCells returns a warning for each cell that disappeared without being drained. Nothing depends on these cells
+// anymore.
 func GoneCells(gone []app.Cell) (fs []app.Finding) {
 	for _, c := range gone {
 		if !c.Draining {
@@ -239,8 +240,8 @@ func (in ClusterInput) checkApps() []app.Finding {
 	return append(fs, ok("apps", "%d of %d are healthy", well, len(in.Apps)))
 }
 
-// AppProblem returns what is wrong with the instances of an app, "" if nothing is, and how many of
-// them are running. An instance that is merely starting is no problem.
+// AppProblem returns a description of the problem with an app's instances, or "" if there is no problem, and the number
+// of running instances. An instance that is merely starting is not a problem.
 func AppProblem(st app.Status, now time.Time) (what string, up int) {
 	running := map[int]bool{}
 	for _, in := range st.Instances {
@@ -254,7 +255,7 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 				what = fmt.Sprintf("instance %d has a closed port: %s", in.Index, in.Reason)
 			}
 		case what != "", in.Cause == app.CauseTurn, in.Cause == app.CausePeer, in.Halted():
-		case st.App.Origin.OneOff: // its user has seen how it ended
+		case st.App.Origin.OneOff: // the user has already seen the outcome
 		case in.State == app.Unclaimed && in.Reason != "":
 			what = fmt.Sprintf("instance %d can't be placed: %s", in.Index, in.Reason)
 		case in.State == app.Completed:
@@ -272,12 +273,12 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 	return what, len(running)
 }
 
-// FailedUpdate says what has happened to an app whose last rollout has failed.
+// FailedUpdate describes the state of an app whose last rollout has failed.
 func FailedUpdate(a app.App) string {
 	return fmt.Sprintf("its last update failed, so it is back at revision %d: %s", a.Revision, a.FailureText())
 }
 
-// AppLimits returns a warning for memory, and one for disk, if an instance of an app uses more than 90 % of its limit.
+// AppLimits returns separate warnings for memory and disk if an instance of an app uses more than 90 % of the limit.
 func AppLimits(program string, st app.Status) (fs []app.Finding) {
 	check := func(rule app.AlertRule, what, flag string, use func(app.Instance) (bytes int64, limitMB int)) {
 		for _, in := range st.Instances {

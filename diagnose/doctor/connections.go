@@ -11,15 +11,16 @@ import (
 // Connections are the results of test connections on all cells that are alive.
 type Connections []CellConnections
 
-// CellConnections are the results of one cell.
+// CellConnections are the test results of a single cell.
 type CellConnections struct {
 	Cell string
-	Err  error // why it didn't take part; nil: it did
+	Err  error // why the cell didn't take part, or nil
 	app.ConnectionCheck
-	FromBrainFails bool // the router of a brain without a cell doesn't reach its containers
+	FromBrainFails bool // the router of a brain without a cell can't reach this cell's containers
 }
 
-// Findings reports the connections that failed. It only says that the network works if all cells have tried it.
+// Findings reports the connections that failed. The network is only reported as working if all cells took part in the
+// test.
 func (all Connections) Findings() (fs []app.Finding) {
 	const check = "private network"
 	const rules = "look for a firewall rule there that drops packets of the interfaces lat-* or lwg-*: nft list ruleset; iptables-legacy-save"
@@ -59,7 +60,7 @@ func (all Connections) Findings() (fs []app.Finding) {
 	return fs
 }
 
-// Firewall reports on the other firewalls of a machine, if it has any. Its Problem is left to the caller.
+// Firewall reports on the other firewalls of a machine, if any. Reporting f.Problem is left to the caller.
 func Firewall(check string, f app.Firewall) (fs []app.Finding) {
 	for _, c := range f.Closed {
 		fs = append(fs, warning(check, "to open them, run there as root: "+c.Command,
@@ -71,7 +72,7 @@ func Firewall(check string, f app.Firewall) (fs []app.Finding) {
 	return fs
 }
 
-// FirewallProblem returns a sentence about a firewall that Lattice couldn't add its rules to, or "".
+// FirewallProblem returns a sentence about a firewall to which Lattice couldn't add rules, or "".
 func FirewallProblem(f app.Firewall) string {
 	if f.Problem == "" {
 		return ""

@@ -1,9 +1,9 @@
-// Package doctor runs the checks of 'ltc doctor': Host looks at this machine,
-// Cluster at what the API reports about a cluster. Each check returns an app.Finding
-// that says what is wrong and how to fix it, or that it couldn't be checked.
+// Package doctor runs the checks of 'ltc doctor': Host examines this machine, and Cluster examines the state that the
+// API reports. Each check returns an app.Finding that describes the problem and the fix, or says that the check
+// couldn't run.
 //
-// Checks change nothing. What can only be tried out, such as an overlay mount, is
-// tried in a separate mount namespace.
+// Checks change nothing. Features that can only be tested by trial, such as overlay mounts, are tried in a separate
+// mount namespace.
 package doctor
 
 import (
@@ -14,14 +14,14 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// A HostConfig describes what lattice uses, or would use, on a host.
+// A HostConfig describes the resources that Lattice uses, or would use, on a host.
 type HostConfig struct {
 	DataDir  string
 	StateDir string
 	Domain   string       // of the apps; empty if this host has no router
-	Listen   []ListenAddr // what the brain or cell listens on
-	Firewall app.Firewall // as the running process last found it
-	PID      int          // of the lattice process that uses DataDir; 0 if none is running
+	Listen   []ListenAddr // the addresses that the brain or cell listens on
+	Firewall app.Firewall // as last seen by the running process
+	PID      int          // the lattice process that uses DataDir; 0 if not running
 }
 
 // A ListenAddr is an address that must be free or in use by lattice itself.
@@ -29,7 +29,7 @@ type ListenAddr struct {
 	Purpose string // such as "the API"
 	Network string // tcp or udp
 	Addr    string // HOST:PORT or :PORT
-	IfTaken string // what happens if the address is taken; empty if lattice can't start then
+	IfTaken string // the consequence if the address is taken; empty if Lattice can't start then
 }
 
 func ok(check, format string, args ...any) app.Finding {
@@ -48,7 +48,7 @@ func broken(check, fix, format string, args ...any) app.Finding {
 	return app.Finding{Check: check, State: app.FindingBroken, Message: fmt.Sprintf(format, args...), Fix: fix}
 }
 
-// raises returns f with the rule of the alert that it calls for, if it's a warning or worse.
+// raises returns f with the given alert rule, if f is a warning or worse.
 func raises(rule app.AlertRule, f app.Finding) app.Finding {
 	if f.State == app.FindingWarning || f.State == app.FindingBroken {
 		f.Rule = rule
@@ -56,7 +56,7 @@ func raises(rule app.AlertRule, f app.Finding) app.Finding {
 	return f
 }
 
-// CertificateWarning is how long before a certificate expires that is a warning.
+// CertificateWarning is the remaining lifetime below which a certificate causes a warning.
 const CertificateWarning = 14 * 24 * time.Hour
 
 // Limits below or above which a check reports a warning or, if critical, a failure.
@@ -105,7 +105,7 @@ func memory(check string, freeMB, totalMB int) app.Finding {
 	return ok(check, "%d of %d MiB are free", freeMB, totalMB)
 }
 
-// Clock checks how far a clock is off from ours; ahead is negative if it is behind.
+// Clock checks a clock's offset from the local clock; ahead is negative for a clock that is behind.
 func Clock(check, whose string, ahead time.Duration) app.Finding {
 	const fix = "synchronize the clock with NTP: apt install chrony, or timedatectl set-ntp true"
 	text := fmt.Sprintf("%s is in sync (offset %v)", whose, ahead.Abs().Round(100*time.Millisecond))

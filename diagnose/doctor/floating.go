@@ -7,8 +7,8 @@ import (
 	"lattice/app"
 )
 
-// FloatingAddress says who holds a floating address, and whether it survives the loss of that router. routers is the
-// number of living routers, with or without the address.
+// FloatingAddress reports which router holds a floating address, and whether the address would survive the loss of that
+// router. routers is the number of living routers, with or without the address.
 func FloatingAddress(a app.FloatingAddress, routers int) app.Finding {
 	f := app.Finding{Check: "floating address " + a.Address.String(), State: app.FindingWarning}
 	holders, unable := strings.Join(a.Holders, " and "), strings.Join(a.Unable, ", ")

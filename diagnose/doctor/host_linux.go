@@ -32,13 +32,13 @@ func Host(ctx context.Context, cfg HostConfig) []app.Finding {
 	return append(fs, checkLeftovers(cfg))
 }
 
-// BrainHost checks only what matters to a running brain: disk, memory, open files and
-// clock.
+// BrainHost runs only the checks that matter to a running brain: disk, memory, open files and clock.
 func BrainHost(dataDir string) []app.Finding {
 	return []app.Finding{checkDisk(dataDir), checkMemory(), checkOpenFiles(), checkClock()}
 }
 
-// Git looks for the program that deploys from Git need on a brain. Its absence is only a warning if it's wanted.
+// Git checks that git is installed on a brain, for deploys from Git. A missing program is only a warning if wanted is
+// true.
 func Git(wanted bool) app.Finding {
 	const check, missing = "git", "isn't installed on the brain, so 'git push' and deploys from a repository don't work"
 	switch _, err := exec.LookPath("git"); {
@@ -64,8 +64,8 @@ func checkUser() app.Finding {
 	return ok("user", "running as root")
 }
 
-// checkKernel compares the version with the oldest one that has all features we use
-// without checking for them.
+// checkKernel compares the kernel's version with the oldest version that has all the features that Lattice takes for
+// granted.
 func checkKernel() app.Finding {
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {

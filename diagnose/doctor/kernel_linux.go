@@ -35,8 +35,7 @@ func checkOverlay(dataDir string) app.Finding {
 	return ok("overlayfs", "works on %s", base)
 }
 
-// existingParent returns dir or, if it doesn't exist, the closest directory above it that
-// does.
+// existingParent returns the closest existing directory at or above dir.
 func existingParent(dir string) string {
 	for dir != filepath.Dir(dir) {
 		if _, err := os.Stat(dir); err == nil {
@@ -98,7 +97,7 @@ func checkUserNamespaces(ctx context.Context) app.Finding {
 	if err := cmd.Start(); err != nil {
 		return broken("user namespaces", fix, "can't start a process in one: %v", err)
 	}
-	_ = cmd.Wait() // it is enough that it started
+	_ = cmd.Wait() // a successful start is enough
 	return ok("user namespaces", "work")
 }
 

@@ -11,11 +11,12 @@ import (
 	"lattice/app/human"
 )
 
-// RecentBackup is the age up to which a backup counts as protection. It leaves a nightly one some time to finish.
+// RecentBackup is the age up to which a backup counts as protection. The value leaves a nightly backup some time to
+// finish.
 const RecentBackup = 36 * time.Hour
 
-// Losses returns a finding for each machine, with what would happen if it died now. None of them is a warning: one machine
-// without copies is a valid choice.
+// Losses returns a finding for each machine, with the consequences of losing that machine now. The findings are never
+// warnings, because a single machine without copies is a valid choice.
 func Losses(in ClusterInput) (fs []app.Finding) {
 	var machines []string
 	for _, c := range in.Cells {
@@ -97,7 +98,8 @@ func splitInstances(st app.Status, machine string) (here []int, elsewhere bool) 
 	return here, elsewhere
 }
 
-// fateOf returns the list of loss that an instance belongs in. If it can start on one of the other cells, it takes room there.
+// fateOf returns the list in loss that an instance belongs in. An instance that can start on another cell takes up room
+// in others.
 func (in ClusterInput) fateOf(loss *app.MachineLoss, st *app.Status, index int, others []app.Cell) *[]string {
 	a := &st.App
 	affinity := app.HostPaths(st.HostPaths).Affinity(a, index, in.cell, func(string) bool { return true })

@@ -14,7 +14,8 @@ import (
 // meterInterval is the shortest time over which a Meter measures.
 const meterInterval = 5 * time.Second
 
-// A Meter measures what all processes of this machine use. Its zero value is ready, and it is safe for concurrent use.
+// A Meter measures the resource usage of all processes on this machine. The zero value is ready to use. A Meter is safe
+// for concurrent use.
 type Meter struct {
 	mu    sync.Mutex // guards what follows
 	at    time.Time
@@ -22,7 +23,7 @@ type Meter struct {
 	usage app.HostUsage
 }
 
-// Measure returns the usage, which may be a few seconds old. It is zero if /proc can't be read.
+// Measure returns the usage, which may be a few seconds old, or the zero value if /proc can't be read.
 func (m *Meter) Measure(now time.Time) app.HostUsage {
 	m.mu.Lock()
 	defer m.mu.Unlock()

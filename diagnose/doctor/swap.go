@@ -9,7 +9,8 @@ import (
 	"lattice/app/human"
 )
 
-// checkSwap returns a warning for each cell on which frozen apps keep their memory because it has no swap. It raises no alert.
+// checkSwap returns a warning for each cell on which frozen apps keep their memory for lack of swap. The warnings raise
+// no alert.
 func (in ClusterInput) checkSwap() (fs []app.Finding) {
 	// The keys are the names of cells.
 	bytes := map[string]int64{}
@@ -40,8 +41,8 @@ func (in ClusterInput) checkSwap() (fs []app.Finding) {
 	return fs
 }
 
-// sleepModeTarget returns the arguments of 'update' that choose where to change the sleep mode of a. That's its project if it can be,
-// because a frozen app wakes with broken connections to one that was stopped.
+// sleepModeTarget returns the arguments of 'update' that choose where to change the sleep mode of a. The project is
+// preferred, because a frozen app wakes with broken connections to an app that was stopped.
 func sleepModeTarget(a app.App) string {
 	if project := app.ProjectOf(a.Name); project != app.DefaultProject && a.SleepMode == "" {
 		return "--project " + project

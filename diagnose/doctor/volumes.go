@@ -17,7 +17,7 @@ func (in ClusterInput) checkVolumes() (fs []app.Finding) {
 	return fs
 }
 
-// Volume returns warnings if a volume isn't as its settings say, is nearly full, or has stranded data.
+// Volume returns warnings if a volume doesn't match the settings, is nearly full, or has stranded data.
 func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding) {
 	if v.State == app.VolumeSpare || v.State == app.VolumeRemoving {
 		return nil
@@ -48,7 +48,8 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 	return fs
 }
 
-// checkVolumePrograms reports the cells that lack what snapshots or backups need. It's only a warning if there are volumes.
+// checkVolumePrograms reports the cells that lack the prerequisites for snapshots or backups. The finding is only a
+// warning if there are volumes.
 func (in ClusterInput) checkVolumePrograms() (fs []app.Finding) {
 	for _, c := range in.Cells {
 		var lacks []string

@@ -12,7 +12,7 @@ import (
 // AnyInstance makes App explain the instance with the most trouble.
 const AnyInstance = -1
 
-// App explains an app by the example of one of its instances.
+// App explains the state of an app, using the instance with the given index as an example.
 func App(f Input, st app.Status, index int) Explanation {
 	in := worstInstance(st, index, f.Now)
 	ac := appContext{Input: f, status: st, instance: in}
@@ -66,7 +66,7 @@ func severity(in app.Instance, now time.Time) int {
 	return 0
 }
 
-// history lists what happened to the app, to the instance and to its cells.
+// history lists the events of the app, the instance and the instance's cells.
 func (ac appContext) history() []Step {
 	a := ac.status.App
 	steps := []Step{{Time: a.CreatedAt, Text: ac.desiredState()}}

@@ -14,7 +14,8 @@ func Brain(f Input, name string) Explanation {
 	return f.withBrain(Explanation{Subject: "brain " + name, Healthy: true, Summary: name + " is healthy", History: []Step{}}, name)
 }
 
-// withBrain adds what is known of the brain on the machine that s is about. A single brain adds nothing to its cell.
+// withBrain adds the state of the brain on the machine that s is about. A cluster's only brain adds nothing to the
+// explanation of a cell.
 func (f Input) withBrain(s Explanation, name string) Explanation {
 	i := slices.IndexFunc(f.Brains, func(b app.Brain) bool { return b.Name == name })
 	if i < 0 || len(f.Brains) == 1 && len(s.Status) > 0 {
@@ -34,7 +35,7 @@ func (f Input) withBrain(s Explanation, name string) Explanation {
 		if s.Status = append(s.Status, problem); s.Healthy {
 			s.Healthy, s.Summary = false, name+" needs attention, because "+problem
 		}
-		// The advice for cells would start it without its brain.
+		// The advice for cells would start the machine without the brain.
 		s.Suggestions = slices.DeleteFunc(s.Suggestions, func(next Suggestion) bool { return strings.HasPrefix(next.Command, "on its machine") })
 		s.Suggestions = append(s.Suggestions,
 			Suggestion{"on its machine: lattice doctor --host", "checks the machine, and whether lattice is running"},

@@ -9,7 +9,7 @@ import (
 	"lattice/app"
 )
 
-// diagnose returns a one-sentence diagnosis of the app and what to do about it.
+// diagnose returns a one-sentence diagnosis of the app, with suggestions.
 func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	a, in := ac.status.App, ac.instance
 	switch r := a.Rollout; {
@@ -341,7 +341,8 @@ func (ac appContext) suggestSmaller() []Suggestion {
 	return next
 }
 
-// suggestRunAgain returns the command for an instance that has ended. A Compose service keeps its container with it.
+// suggestRunAgain returns the command that reruns an instance that has ended. For a Compose service, the command keeps
+// the container.
 func (ac appContext) suggestRunAgain() Suggestion {
 	if a := ac.status.App; a.Compose {
 		return Suggestion{ac.command("start %s", a.Name), "runs it again"}

@@ -1,9 +1,8 @@
-// Package explain works out why an app, a task or a cell is in its current state:
-// what was requested, what happened since, what is blocking it now, and which
-// command to run next. 'ltc explain' prints the result.
+// Package explain works out the reasons for the current state of an app, a task or a cell: the original request, the
+// events since then, the current obstacle, and the command to run next. 'ltc explain' prints the result.
 //
-// It is a pure function of its Input and does no I/O. Start reading at App; the
-// diagnosis itself, a list of cases by state and app.Cause, is in diagnose.go.
+// An explanation is a pure function of an Input, with no I/O. Start reading at App; the diagnosis itself, a list of
+// cases by state and app.Cause, is in diagnose.go.
 package explain
 
 import (
@@ -15,17 +14,17 @@ import (
 	"lattice/app"
 )
 
-// An Explanation answers "why is it in this state?" for one app, task or cell.
+// An Explanation gives the reasons for the state of an app, a task or a cell.
 type Explanation struct {
 	Subject     string       `json:"about"`   // such as "app web", "task import" or "cell cell-1"
 	Healthy     bool         `json:"well"`    // nothing needs to be done
-	Summary     string       `json:"verdict"` // the diagnosis in one sentence
-	History     []Step       `json:"steps"`   // what happened, oldest first
+	Summary     string       `json:"verdict"` // the diagnosis in a sentence
+	History     []Step       `json:"steps"`   // past events, oldest first
 	Status      []string     `json:"now"`     // the current state, a line each
-	Suggestions []Suggestion `json:"next"`    // what to do next; empty if nothing has to be done
+	Suggestions []Suggestion `json:"next"`    // the next steps; empty if nothing has to be done
 }
 
-// A Step is one entry of a history.
+// A Step is an entry in a history.
 type Step struct {
 	Time    time.Time `json:"at"`
 	Text    string    `json:"what"`
@@ -42,14 +41,13 @@ const (
 	Bad  Outcome = "bad"
 )
 
-// A Suggestion is a command to run and what it does.
+// A Suggestion is a command to run, with a description of the effect.
 type Suggestion struct {
 	Command string `json:"type"` // or an instruction, where no command helps
 	Effect  string `json:"why"`
 }
 
-// Input is everything an explanation is based on. Events and logs are optional:
-// without them the history is shorter.
+// Input is everything an explanation is based on. Events and logs are optional, and make the history more complete.
 type Input struct {
 	Program  string // name of the command line program, for suggestions
 	Now      time.Time
@@ -61,7 +59,7 @@ type Input struct {
 	Problems []app.Problem // of the whole cluster
 
 	Project app.Project  // of the app
-	Apps    []app.Status // at least the others of its project, if it sleeps when idle
+	Apps    []app.Status // must include the project's other apps if the app sleeps when idle
 }
 
 const (

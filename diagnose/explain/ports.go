@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// listenersText says where an instance listens, and which ports of its image it leaves closed.
+// listenersText says where an instance listens, and which of the image's ports are closed.
 func listenersText(in app.Instance) string {
 	var places []string
 	open := map[int]bool{}
@@ -54,8 +54,8 @@ var hostVariables = []hostVariable{
 	{"", "HOST=0.0.0.0"},
 }
 
-// ClosedPorts says what to change so that an instance can be reached on ports where it doesn't
-// listen. program is the name of the command line program.
+// ClosedPorts suggests changes that would make an instance reachable on ports that have no listener. program is the
+// name of the command line program.
 func ClosedPorts(program string, a app.App, in app.Instance) []Suggestion {
 	var next []Suggestion
 	for _, c := range in.ClosedPorts {
@@ -88,7 +88,7 @@ func openPort(program string, a app.App, in app.Instance, c app.ClosedPort) []Su
 	return []Suggestion{{program + " update " + a.Name + " " + strings.Join(flags, " "), strings.Join(effects, ", and ")}}
 }
 
-// portFlags returns the flags that change one port of an app wherever it is set.
+// portFlags returns the flags that change every use of a port in an app's settings.
 func portFlags(a app.App, old, now int) (flags []string) {
 	for _, r := range a.Routes {
 		if r.Port == old {

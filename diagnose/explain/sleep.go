@@ -9,7 +9,7 @@ import (
 	"lattice/app"
 )
 
-// withSleep adds whether the app sleeps, what has woken it, and what keeps it awake.
+// withSleep adds whether the app sleeps, and the reasons for waking or staying awake.
 func (ac appContext) withSleep(e Explanation) Explanation {
 	a, s := ac.status.App, ac.instance.Sleep
 	switch {
@@ -65,7 +65,7 @@ func (ac appContext) sleepStatus(s *app.SleepStatus) []string {
 	return lines
 }
 
-// suggestSleep says how to find out, or get rid of, what keeps the instance awake.
+// suggestSleep says how to find or remove the cause that keeps the instance awake.
 func (ac appContext) suggestSleep(s *app.SleepStatus) []Suggestion {
 	a := ac.status.App
 	switch {

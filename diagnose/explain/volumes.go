@@ -18,7 +18,7 @@ func (ac appContext) volumes() []app.VolumeStatus {
 	return all
 }
 
-// volumeProblem names a volume of the app that has a problem, and the problem. It's "" if there is none.
+// volumeProblem names a volume of the app that has a problem, and the problem, or returns "".
 func (ac appContext) volumeProblem() string {
 	for _, v := range ac.Volumes {
 		if v.Problem != "" && slices.Contains(v.Apps, ac.status.App.Name) {
@@ -28,7 +28,7 @@ func (ac appContext) volumeProblem() string {
 	return ""
 }
 
-// suggestVolumes suggests what to do for an instance that can't run where its volumes are.
+// suggestVolumes returns suggestions for an instance that can't run on the cell with its volumes.
 func (ac appContext) suggestVolumes() []Suggestion {
 	var next []Suggestion
 	add := func(s Suggestion) {
@@ -61,7 +61,7 @@ func (ac appContext) suggestVolumes() []Suggestion {
 }
 
 // cellForVolumes returns the cell with the most free memory, if the instance fits there. If the volumes are on
-// different cells, it is one of those, so that fewer have to move.
+// different cells, only these cells are considered, so that fewer volumes have to move.
 func (ac appContext) cellForVolumes(volumes []app.VolumeStatus) (id string, ok bool) {
 	scattered := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.Cell != volumes[0].Cell })
 	most := ac.status.App.MemoryMB - 1

@@ -37,7 +37,7 @@ func (t *testRun) get(ctx context.Context, path string) (string, error) {
 	return body, err
 }
 
-// A load sends requests until it is stopped, and counts the failed ones.
+// A load sends requests until stopped, and counts the failures.
 type load struct {
 	stop func() // ends the requests and waits for the last ones
 

@@ -1,6 +1,5 @@
-// Package selftest tests a running cluster end to end, as 'ltc test' does: it creates
-// its own app from the bundled image, takes it through its life by API and
-// router, and removes it again, also when a step fails.
+// Package selftest tests a running cluster end to end, for 'ltc test'. The test creates an app from the bundled image,
+// exercises the app's lifecycle through the API and the router, and cleans up, even when a step fails.
 //
 // The list of steps is at the top of this file.
 package selftest
@@ -32,12 +31,11 @@ type Config struct {
 	Router string // host:port of the router to test
 	Domain string // of the cluster
 
-	// OnStep is called after each step; err is nil if it passed.
+	// OnStep is called after each step; err is nil if the step passed.
 	OnStep func(name string, took time.Duration, err error)
 }
 
-// A step tests one thing. If one fails the others still run, except after the first,
-// which creates the app.
+// A step tests a single feature. A failure doesn't stop later steps, except in the first step, which creates the app.
 type step struct {
 	name string
 	run  func(context.Context, *testRun) error
@@ -94,7 +92,7 @@ func Run(ctx context.Context, cfg Config) (failed int, err error) {
 	return failed, nil
 }
 
-// A testRun is one run of the test, with the app and the task it made.
+// A testRun is a run of the test, with the app and the task created for the run.
 type testRun struct {
 	Config
 	brain   *client.Client
@@ -116,7 +114,7 @@ func newTestRun(cfg Config) *testRun {
 	}
 }
 
-// cleanUp removes what the steps have made and not removed.
+// cleanUp removes anything that the steps have left behind.
 func (t *testRun) cleanUp(ctx context.Context) error {
 	t.http.CloseIdleConnections()
 	err := t.brain.RemoveApp(ctx, t.name, false)
@@ -129,8 +127,7 @@ func (t *testRun) cleanUp(ctx context.Context) error {
 // pollInterval is the pause between two attempts of waitFor.
 const pollInterval = 50 * time.Millisecond
 
-// waitFor calls try until it returns nil or ctx ends. what names the condition in the
-// error.
+// waitFor calls try until try returns nil or ctx ends. The parameter what names the condition in the error.
 func (t *testRun) waitFor(ctx context.Context, what string, try func() error) error {
 	for {
 		err := try()

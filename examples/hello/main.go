@@ -1,23 +1,23 @@
-// Command hello is the sample app: a small web server that says which instance responds.
-// It makes load balancing, restarts and logs visible.
+// Command hello is the sample app: a small web server that says which instance responds, and so makes load balancing,
+// restarts and logs visible.
 //
 //	/          greeting
 //	/index     the index of the instance
-//	/port      the port it listens on
-//	/env       its environment, NAME=value a line; ?json=true as JSON
+//	/port      the listening port
+//	/env       the environment, NAME=value a line; ?json=true as JSON
 //	/exit      responds and exits with code 1, or ?code=N
 //	/healthz   health check: ok, or 503 between ?set=false and ?set=true
 //	/ready     readiness check, likewise
 //
-// These simulate misbehaving apps:
+// These paths simulate misbehaving apps:
 //
-//	/eat?mb=N   allocates memory and keeps it
+//	/eat?mb=N   allocates and holds memory
 //	/fill?mb=N  writes a file of this size
 //	/fork       starts a fork bomb
 //
-// `hello task` runs it as a task instead: see hello task -h.
+// `hello task` runs as a task instead: see hello task -h.
 //
-// With IGNORE_TERM=1 in its environment it ignores SIGTERM.
+// With IGNORE_TERM=1 in the environment, hello ignores SIGTERM.
 package main
 
 import (

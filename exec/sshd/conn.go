@@ -15,7 +15,7 @@ import (
 	"lattice/internal/backoff"
 )
 
-// A clientConn is the connection of one client, for one app or task.
+// A clientConn is a client's connection to an app or task.
 type clientConn struct {
 	server *Server
 	addr   net.Addr

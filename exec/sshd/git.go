@@ -23,7 +23,7 @@ type GitSession struct {
 	Stdout, Stderr io.Writer
 }
 
-// isGitUser reports whether an SSH user needs no app of that name, because it's what people put into the URL of a remote.
+// isGitUser reports whether an SSH user name is customary in the URL of a Git remote, and so need not name an app.
 func isGitUser(name, loggedIn string) bool {
 	return name == "git" || name == "lattice" || name == loggedIn
 }

@@ -34,11 +34,11 @@ const (
 	rowHostKey = "key"
 )
 
-// A HostKey identifies the server to its clients.
+// A HostKey identifies the server to clients.
 type HostKey struct{ signer ssh.Signer }
 
-// OpenHostKey returns the key in the store, and creates it if there is none. It replaces a damaged one: clients notice
-// that, and it's of no use to anybody.
+// OpenHostKey returns the host key in the store. A new key is created if the row is missing or unreadable, which
+// clients will notice. A readable row with an invalid key is an error.
 func OpenHostKey(store table.Store) (HostKey, error) {
 	rows, err := store.Rows(KindHostKey)
 	key := rows[rowHostKey]
@@ -74,20 +74,20 @@ func (k HostKey) Public() string {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(k.signer.PublicKey())))
 }
 
-// Fingerprint returns the SHA-256 fingerprint, as SSH clients show it.
+// Fingerprint returns the SHA-256 fingerprint, as shown by SSH clients.
 func (k HostKey) Fingerprint() string { return ssh.FingerprintSHA256(k.signer.PublicKey()) }
 
 // A Key is a registered public key.
 type Key struct {
 	Name    string // unique among the keys of User
 	User    string
-	UserID  string // empty if version 0.2.0 or earlier has stored it
+	UserID  string // empty for keys stored by version 0.2.0 or earlier
 	Created time.Time
 
 	public ssh.PublicKey
 }
 
-// Fingerprint returns the SHA-256 fingerprint, as SSH clients show it.
+// Fingerprint returns the SHA-256 fingerprint, as shown by SSH clients.
 func (k Key) Fingerprint() string { return ssh.FingerprintSHA256(k.public) }
 
 // Type returns the kind of the key, such as ssh-ed25519.
@@ -103,7 +103,7 @@ func (k Key) MarshalText() ([]byte, error) {
 	return bytes.TrimSpace(line), nil
 }
 
-// Work returns the key with its owner. Its name is USER:NAME.
+// Work returns the key and its owner as an app.Work named USER:NAME.
 func (k Key) Work() app.Work {
 	return app.Work{Kind: app.WorkSSHKey, Name: k.User + ":" + k.Name, Owner: app.Owner{ID: k.UserID, Name: k.User}, Since: k.Created}
 }
@@ -126,7 +126,7 @@ func OpenAuthorizedKeys(store table.Store) (*AuthorizedKeys, error) {
 	return &AuthorizedKeys{keys}, nil
 }
 
-// Damaged returns an error if some keys could not be read. They give no access.
+// Damaged returns an error if some keys could not be read. The affected keys give no access.
 func (k *AuthorizedKeys) Damaged() (err error) {
 	for _, row := range k.keys.Damaged() {
 		user, name, _ := strings.Cut(row, "/")
@@ -238,7 +238,7 @@ func checkStrength(public ssh.PublicKey) error {
 	return nil
 }
 
-// Remove removes a user's key by its name.
+// Remove removes a user's key by name.
 func (k *AuthorizedKeys) Remove(name, user string) error {
 	row := Key{Name: name, User: user}.row()
 	if _, ok := k.keys.Get(row); !ok {

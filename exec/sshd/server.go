@@ -1,12 +1,10 @@
-// Package sshd is the brain's SSH server, for ssh, scp, sftp, rsync and editors that use
-// them. The SSH user selects the container: APP/INDEX is an instance, APP is any instance
-// of the app or a task. Clients log in with an API token as the password, or with a
-// registered public key. The commands of Git clients go to Config.Git instead, unless the
-// user has an index.
+// Package sshd is the brain's SSH server, for ssh, scp, sftp, rsync and editors that use these tools. The SSH user
+// selects the container: APP/INDEX is an instance, APP is any instance of the app or a task. Clients log in with an API
+// token as the password, or with a registered public key. The commands of Git clients go to Config.Git instead, unless
+// the user has an index.
 //
-// It only translates: each SSH channel becomes a session of package exec, which runs on
-// the cell. Start reading at Server.Serve; conn.go has the channels of a connection,
-// session.go programs, and forward.go port forwarding.
+// The server only translates: each SSH channel becomes a session of package exec, which runs on the cell. Start reading
+// at Server.Serve; conn.go has the channels of a connection, session.go programs, and forward.go port forwarding.
 package sshd
 
 import (
@@ -36,18 +34,18 @@ type User struct {
 	CheckAccess func() error // returns an error once the user has lost access
 }
 
-// Config of a Server. All fields are required.
+// Config configures a Server. All fields are required.
 type Config struct {
 	HostKey HostKey
 	Keys    *AuthorizedKeys
 
-	// UserByToken returns the owner of an API token, UserByKey the owner of a key.
-	// The error is app.ErrUnauthorized if there is none.
+	// UserByToken returns the owner of an API token, and UserByKey the owner of a key. The error is app.ErrUnauthorized
+	// if there is no such user.
 	UserByToken func(token string) (User, error)
 	UserByKey   func(Key) (User, error)
 
-	// FindTarget returns the container of an instance, for app.NoIndex of any, or of
-	// a task. The error is app.ErrNotFound if there is none to which the user has access.
+	// FindTarget returns the container of an instance or a task; app.NoIndex selects any instance. The error is
+	// app.ErrNotFound if the user has access to no such container.
 	FindTarget func(user, name string, index int) (app.Instance, error)
 
 	// Open starts a session that ends when in is done.
@@ -92,7 +90,7 @@ func New(cfg Config) *Server {
 	}
 }
 
-// Serve accepts connections until ctx is done, and then closes all of them.
+// Serve accepts connections until ctx is done, and then closes all connections.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	defer s.open.Wait()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
@@ -113,7 +111,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	}
 }
 
-// serveConn logs a client in and serves it until it disconnects.
+// serveConn authenticates and serves a client until the connection ends.
 func (s *Server) serveConn(ctx context.Context, conn *ratelimit.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })

@@ -38,7 +38,7 @@ type session struct {
 	size sessions.TerminalSize
 }
 
-// serveSession serves a channel until its program exits or the client closes it.
+// serveSession serves a channel until the program exits or the client closes the channel.
 func (c *clientConn) serveSession(ctx context.Context, n ssh.NewChannel) {
 	ch, requests, err := n.Accept()
 	if err != nil {

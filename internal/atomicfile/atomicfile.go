@@ -1,5 +1,4 @@
-// Package atomicfile replaces files atomically: others see the old content or all of
-// the new one.
+// Package atomicfile replaces files atomically: readers see either the old content or all of the new content.
 package atomicfile
 
 import (
@@ -17,8 +16,8 @@ import (
 	"syscall"
 )
 
-// WriteFile replaces the file at path durably, with mode 0600. A full disk is no error
-// if the file already has this content, so a restart that changes nothing needs no space.
+// WriteFile replaces the file at path durably, with mode 0600. A full disk is not an error if the file already has this
+// content, so a restart that changes nothing needs no space.
 func WriteFile(path string, data []byte) error {
 	err := Write(path, 0o600, func(w io.Writer) error {
 		_, err := w.Write(data)
@@ -30,8 +29,8 @@ func WriteFile(path string, data []byte) error {
 	return err
 }
 
-// WriteFileNoSync is WriteFile without waiting for the disk. A crash of the machine may
-// damage the file, one of the process doesn't. A file that already has this content is left alone.
+// WriteFileNoSync is WriteFile without waiting for the disk. A crash of the machine may damage the file; a crash of the
+// process can't. A file that already has this content is left alone.
 func WriteFileNoSync(path string, data []byte) error {
 	if hasContent(path, data) {
 		return nil
@@ -48,8 +47,8 @@ func hasContent(path string, data []byte) bool {
 	return err == nil && bytes.Equal(old, data)
 }
 
-// Write replaces the file at path durably with what content writes. If content returns an
-// error, the old file stays.
+// Write replaces the file at path durably with the data that content writes. If content returns an error, the old file
+// stays.
 func Write(path string, mode fs.FileMode, content func(io.Writer) error) error {
 	if err := MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -80,7 +79,7 @@ func replace(path string, mode fs.FileMode, write func(*os.File) error) (dir str
 	return dir, nil
 }
 
-// SHA256 returns the hexadecimal checksum of a file, which tells whether it must be replaced.
+// SHA256 returns the hexadecimal checksum of a file, for deciding whether the file must be replaced.
 func SHA256(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -92,7 +91,7 @@ func SHA256(path string) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)), err
 }
 
-// MkdirAll is os.MkdirAll, and returns when the directories that it has created are on the disk.
+// MkdirAll is like os.MkdirAll, but returns only when the new directories are on the disk.
 func MkdirAll(dir string, perm fs.FileMode) error {
 	parent := filepath.Dir(dir)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
@@ -123,7 +122,7 @@ func SyncDir(dir string) error {
 	return errors.Join(err, d.Close())
 }
 
-// WriteJSON is WriteFile with v as one line of JSON.
+// WriteJSON is like WriteFile, but writes v as a line of JSON.
 func WriteJSON(path string, v any) error {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -135,8 +134,8 @@ func WriteJSON(path string, v any) error {
 // ErrDamaged is returned by ReadJSON for a file that isn't valid JSON of the right type.
 var ErrDamaged = errors.New("damaged")
 
-// ReadJSON decodes the file at path into v. A missing file is no error, and leaves v as it is. The errors never quote the
-// file, which may contain secrets.
+// ReadJSON decodes the file at path into v. A missing file is not an error, and leaves v unchanged. The errors never
+// quote the file, which may contain secrets.
 func ReadJSON(path string, v any) error {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

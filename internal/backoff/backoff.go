@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Delay returns the delay after this many failures in a row: 0 after none, first after one,
-// then twice as long each time, up to longest.
+// Delay returns the delay after a number of consecutive failures. The delay is 0 without failures, starts at first, and
+// doubles with each further failure, up to longest.
 func Delay(failures int, first, longest time.Duration) time.Duration {
 	if failures <= 0 {
 		return 0
@@ -35,8 +35,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// UntilTick returns the time until the clock shows the next multiple of interval. Waking an idle process costs more than
-// what most of its loops do. Those that wait this long between their rounds wake it together.
+// UntilTick returns the time until the clock shows the next multiple of interval. Waking an idle process costs more
+// than the work that most loops do. Loops that wait this long between rounds share a single wakeup.
 func UntilTick(interval time.Duration) time.Duration {
 	return interval - time.Duration(time.Now().UnixNano())%interval
 }
@@ -44,7 +44,7 @@ func UntilTick(interval time.Duration) time.Duration {
 // Tick sleeps for UntilTick. It returns false if ctx is done first.
 func Tick(ctx context.Context, interval time.Duration) bool { return Sleep(ctx, UntilTick(interval)) }
 
-// A Backoff counts failures in a row, and waits after each of them.
+// A Backoff counts consecutive failures, and waits after each failure.
 type Backoff struct {
 	First, Longest time.Duration // see Delay
 	failures       int
@@ -56,5 +56,5 @@ func (b *Backoff) Sleep(ctx context.Context) bool {
 	return Sleep(ctx, Jitter(Delay(b.failures, b.First, b.Longest)))
 }
 
-// Reset is for after a success.
+// Reset clears the count of failures. Call Reset after a success.
 func (b *Backoff) Reset() { b.failures = 0 }

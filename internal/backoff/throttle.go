@@ -10,11 +10,11 @@ const (
 	throttleBurst  = 50 * time.Millisecond // how far it may be ahead of that
 )
 
-// A Throttle limits a loop that handles changes to a fifth of the time. After a quiet period, a few
-// quick rounds need no pause. It is a leaky bucket, and not safe for concurrent use.
+// A Throttle limits a loop that handles changes to a fifth of the time. After a quiet period, a few quick rounds need
+// no pause. A Throttle is a leaky bucket, and not safe for concurrent use.
 type Throttle struct {
-	Interval time.Duration // the least time from one round to the next, on average
-	Longest  time.Duration // of a pause, however long a round takes; must be positive
+	Interval time.Duration // the minimum average time between rounds
+	Longest  time.Duration // the longest pause, however long a round takes; must be positive
 
 	due time.Time // of the next round, if there were no bursts
 }

@@ -1,5 +1,5 @@
-// Package boltcheck finds out whether a bbolt database is damaged before it is used. bbolt trusts its file: given a bad
-// page it panics, reads unmapped memory, or does either in a goroutine of its own, where nothing can recover.
+// Package boltcheck checks a bbolt database for damage before use. bbolt trusts the file: given a bad page it panics,
+// reads unmapped memory, or does either in a separate goroutine, where nothing can recover.
 package boltcheck
 
 import (
@@ -22,8 +22,9 @@ var ErrDamaged = errors.New("damaged")
 // maxDepth is more than any program nests its buckets. A bucket that contains itself gets there.
 const maxDepth = 100
 
-// File reads the structure of the database at path, without changing it. A missing file is no error. If another process
-// has it open for writing, File waits for up to wait, and returns bbolt's ErrTimeout. Errors never quote the content.
+// File checks the structure of the database at path, without changing the file. A missing file is not an error. If
+// another process has the database open for writing, File waits for up to wait, and returns bbolt's ErrTimeout. Errors
+// never quote the content.
 func File(path string, wait time.Duration) error {
 	info, err := os.Stat(path)
 	switch {

@@ -9,32 +9,31 @@ import (
 // A Kind of change.
 type Kind int
 
-// What has changed. The name of a Key says of which app, cell, task or schedule.
+// The kinds of change. Key.Name identifies the app, cell, task or schedule that changed.
 const (
-	Routes       Kind = iota // what routers need to know of an app and its instances; also an App
+	Routes       Kind = iota // the routing data of an app and its instances; also counts as App
 	App                      // an app or its instances, except for their resource usage
 	Usage                    // the resource usage of an app's instances
-	Cell                     // a cell, or what is reserved or running on it
-	DesiredState             // what a cell should run
+	Cell                     // a cell, or the cell's reservations or instances
+	DesiredState             // a cell's desired state
 	Task
 	Schedule
 	Peer // how a cell is reached in the private network
 )
 
-// A Key says what has changed. In a subscription, an empty Name stands for all names.
+// A Key identifies the subject of a change. In a subscription, an empty Name stands for all names.
 type Key struct {
 	Kind Kind
 	Name string
 }
 
-// A Publisher distributes changes to feeds. It never waits for them. The zero value is
-// ready to use.
+// A Publisher distributes changes to feeds, and never waits for subscribers. The zero value is ready to use.
 type Publisher struct {
 	mu    sync.Mutex
 	feeds map[Key]map[*Feed]bool // by subscription
 }
 
-// Subscribe returns a feed of these changes. It must be closed.
+// Subscribe returns a feed of the changes that match keys. The caller must close the feed.
 func (p *Publisher) Subscribe(keys ...Key) *Feed {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -51,7 +50,7 @@ func (p *Publisher) Subscribe(keys ...Key) *Feed {
 	return f
 }
 
-// Publish adds a change to all feeds that have subscribed to it. It ignores an empty name.
+// Publish adds a change to all subscribed feeds. An empty name is ignored.
 func (p *Publisher) Publish(kind Kind, name string) {
 	if name == "" {
 		return
@@ -67,8 +66,8 @@ func (p *Publisher) Publish(kind Kind, name string) {
 	}
 }
 
-// A Feed collects changes for one subscriber. Several changes of the same thing count as
-// one, so that a slow subscriber misses only intermediate states.
+// A Feed collects changes for a subscriber. Several changes of the same thing are merged, so that a slow subscriber
+// misses only intermediate states.
 type Feed struct {
 	p    *Publisher
 	keys []Key
@@ -96,8 +95,8 @@ func (f *Feed) Add(kind Kind, names iter.Seq[string]) {
 	}
 }
 
-// Next returns the names of what has changed since the last call, and a channel that is
-// closed at the next change. Read the new state after calling Next.
+// Next returns the names of everything that has changed since the last call, and a channel that is closed at the next
+// change. Read the new state after calling Next.
 func (f *Feed) Next() (names map[Kind][]string, changed <-chan struct{}) {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
@@ -112,7 +111,7 @@ func (f *Feed) Next() (names map[Kind][]string, changed <-chan struct{}) {
 	return names, f.changed
 }
 
-// Changed is Next for those who don't need the names.
+// Changed is like Next, for callers that don't need the names.
 func (f *Feed) Changed() <-chan struct{} {
 	_, changed := f.Next()
 	return changed

@@ -1,6 +1,6 @@
-// Package diskspace keeps a program's own data from filling a disk. The last 5 % of each disk are a reserve for
-// others. Share sizes a cache by its disk, and a Keeper deletes what can be spared before it refuses a write.
-// Remove deletes a file without waiting for the disk.
+// Package diskspace keeps a program's own data from filling a disk. The last 5 % of each disk are a reserve for others.
+// Share sizes a cache relative to the disk, and a Keeper deletes expendable data before refusing a write. Remove
+// deletes a file without waiting for the disk.
 package diskspace
 
 import (
@@ -17,15 +17,15 @@ const reservePercent = 5
 // ErrFull is returned when data doesn't fit on a disk.
 var ErrFull = errors.New("not enough disk space")
 
-// Space describes a disk as df does: what only root may use counts as neither free nor used.
+// Space describes a disk as df does: space reserved for root counts as neither free nor used.
 type Space struct {
 	Free, Total int64 // bytes; Total is 0 if the disk can't be measured or has no fixed size
-	FreeForRoot int64 // Free, and what only root may use
+	FreeForRoot int64 // Free plus the space reserved for root
 
 	blocks uint64 // tells disks apart; device numbers would also tell the subvolumes of one btrfs apart
 }
 
-// Measure returns the space on the disk that dir is on, or will be on once it's created.
+// Measure returns the space on the disk that dir is on, or will be on once created.
 func Measure(dir string) Space {
 	for {
 		s, err := measure(dir)
@@ -36,7 +36,7 @@ func Measure(dir string) Space {
 	}
 }
 
-// Room returns how many bytes can be written without touching the reserve. It's negative if part of the
+// Room returns how many bytes can be written without touching the reserve. The result is negative if part of the
 // reserve is in use. A disk of unknown size has room for anything.
 func (s Space) Room() int64 {
 	if s.Total == 0 {

@@ -19,16 +19,16 @@ const (
 	retryInterval = 10 * time.Minute // between cleanups of a disk that stays full, but doesn't get fuller
 )
 
-// A Cost says how much it hurts to lose some data. The cheapest is deleted first.
+// A Cost ranks data by the harm of losing it. The cheapest data is deleted first.
 type Cost int
 
-// Costs. The first two are accepted whenever a disk is above the threshold of the Keeper, the others only to keep
-// the reserve free.
+// The costs. Data of the first two costs is deleted whenever a disk is above the Keeper's threshold; other data only to
+// keep the reserve free.
 const (
-	Copy   Cost = iota // it can be fetched again
-	Unused             // nothing has needed it for a while
-	Cache              // it can be made again, which takes time
-	Recent             // nothing needs it, but something just did
+	Copy   Cost = iota // data that can be fetched again
+	Unused             // data that hasn't been needed for a while
+	Cache              // data that can be rebuilt, which takes time
+	Recent             // data that is unused now, but was needed recently
 )
 
 // A Cleaner deletes data that can be spared.
@@ -36,12 +36,12 @@ type Cleaner struct {
 	Dir  string // where the data is
 	Cost Cost
 
-	// Clean deletes data until enough returns true or nothing is left, and reports its own errors. It must not
-	// wait for anything that a caller of Keeper.Need may hold.
+	// Clean deletes data until enough returns true or nothing is left, and reports its own errors. Clean must not wait
+	// for anything that a caller of Keeper.Need may hold.
 	Clean func(ctx context.Context, enough func() bool)
 }
 
-// A Keeper makes room on disks. It is safe for concurrent use. A nil Keeper only checks for room.
+// A Keeper makes room on disks, and is safe for concurrent use. A nil Keeper only checks for room.
 type Keeper struct {
 	cleanAbove int                       // percent
 	turns      ratelimit.Slots[struct{}] // one cleanup at a time
@@ -67,8 +67,8 @@ func (k *Keeper) Add(c Cleaner) {
 	slices.SortStableFunc(k.cleaners, func(a, b Cleaner) int { return cmp.Compare(a.Cost, b.Cost) })
 }
 
-// Need returns an ErrFull unless n bytes fit on the disk of dir without touching its reserve. It cleans up first
-// if that's necessary and may help. It doesn't set the space aside, so write through a Reader.
+// Need returns an ErrFull unless n bytes fit on the disk of dir without touching the reserve. Need cleans up first if
+// that's necessary and may help. The space isn't set aside, so write through a Reader.
 func (k *Keeper) Need(ctx context.Context, dir string, n int64) error {
 	n = max(n, checkEvery)
 	s := Measure(dir)
@@ -79,13 +79,13 @@ func (k *Keeper) Need(ctx context.Context, dir string, n int64) error {
 	return s.fit(n)
 }
 
-// Reader returns r for a copy to the disk of dir. It calls Need as the copy goes on, and fails when that does.
+// Reader wraps r for copying to the disk of dir. The reader calls Need as the copy proceeds, and fails when Need fails.
 func (k *Keeper) Reader(ctx context.Context, r io.Reader, dir string) io.Reader {
 	return &reader{r: r, check: func(int64) error { return k.Need(ctx, dir, 0) }}
 }
 
-// FairReader is Reader for an owner whose files take held bytes, plus what is read. Once less than a tenth of the
-// disk is free, the rest is for owners who hold less than that.
+// FairReader is like Reader, for an owner whose files take held bytes, plus the bytes read. Once less than a tenth of
+// the disk is free, the rest is for owners who hold less than that.
 func (k *Keeper) FairReader(ctx context.Context, r io.Reader, dir string, held int64) io.Reader {
 	return &reader{r: r, check: func(read int64) error {
 		enough := func(s Space) bool { return s.fair(held+read) == nil }
@@ -117,8 +117,8 @@ type cleanup struct {
 	left Space
 }
 
-// isDue reports whether it's time for the next cleanup. Searching for unused data takes time, so a disk that
-// stays full is only searched again when it has lost another 1 %, has reached its reserve, or after a while.
+// isDue reports whether the next cleanup is due. Searching for unused data takes time, so a disk that stays full is
+// only searched again after losing another 1 %, on reaching the reserve, or after a while.
 func (last cleanup) isDue(s Space, cleanAbove int, now time.Time) bool {
 	return (s.above(cleanAbove) || s.Room() <= 0) &&
 		(now.Sub(last.at) >= retryInterval || s.Free <= last.left.Free-s.Total/100 || s.Room() <= 0 && last.left.Room() > 0)
@@ -155,7 +155,7 @@ func (k *Keeper) clean(ctx context.Context, dir string, most Cost, enough func(S
 			c.Clean(ctx, done)
 		}
 	}
-	if !done() { // cleaners hold up other work, so those who keep asking must not keep them busy
+	if !done() { // cleaners hold up other work, so repeated requests must not keep the cleaners busy
 		k.restUntil = time.Now().Add(time.Since(began))
 	}
 }

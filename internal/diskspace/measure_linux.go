@@ -14,7 +14,7 @@ func measure(dir string) (Space, error) {
 	}
 	size := int64(st.Bsize)
 	s := Space{Free: int64(st.Bavail) * size, Total: int64(st.Blocks-st.Bfree+st.Bavail) * size, blocks: st.Blocks}
-	if s.FreeForRoot = s.Free; st.Type == unix.EXT4_SUPER_MAGIC { // it keeps up to 4096 of its free blocks for itself
+	if s.FreeForRoot = s.Free; st.Type == unix.EXT4_SUPER_MAGIC { // ext4 keeps up to 4096 free blocks for itself
 		s.FreeForRoot = max(s.Free, (int64(st.Bfree)-int64(min(st.Blocks/50, 4096)))*size)
 	}
 	return s, nil

@@ -20,13 +20,14 @@ var unfreed struct {
 	files []fs.File
 }
 
-// Remove is os.Remove for those who mustn't wait for the disk. Unless that is nearly full, the space becomes free a little later.
+// Remove is like os.Remove, but doesn't wait for the disk. Unless the disk is nearly full, the space becomes free a
+// little later.
 func Remove(path string) error {
 	defer Keep(path)()
 	return os.Remove(path)
 }
 
-// RemoveAll is the same for os.RemoveAll.
+// RemoveAll is to os.RemoveAll as Remove is to os.Remove.
 func RemoveAll(path string) error {
 	defer Keep(path)()
 	if info, err := os.Lstat(path); err == nil && info.IsDir() {
@@ -38,7 +39,8 @@ func RemoveAll(path string) error {
 	return os.RemoveAll(path)
 }
 
-// Keep keeps the blocks of a file until release is called, so that deleting or replacing it meanwhile doesn't wait for the disk.
+// Keep keeps the blocks of a file until release is called, so that deleting or replacing the file meanwhile doesn't
+// wait for the disk.
 func Keep(path string) (release func()) {
 	if info, err := os.Lstat(path); err == nil && (info.Mode().IsRegular() || info.IsDir()) && Measure(path).Room() >= scarceRoom {
 		if f, err := os.Open(path); err == nil {
@@ -48,7 +50,7 @@ func Keep(path string) (release func()) {
 	return func() {}
 }
 
-// Close closes a file that was only read. If that has been deleted, it does so in the background.
+// Close closes a file that was only read. A deleted file is closed in the background.
 func Close(f fs.File) {
 	if info, err := f.Stat(); err != nil || !isDeleted(info) || !closeLater(f) {
 		f.Close()

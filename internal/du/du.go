@@ -12,9 +12,9 @@ import (
 
 const blockBytes = 512 // unit of st_blocks
 
-// Bytes adds up the blocks of all files below dir, in bytes; 0 if there is no dir. A file with several
-// names counts partly for each. Deleted files that are still open don't count. It returns
-// safefs.ErrTooDeep if it can't reach all files.
+// Bytes adds up the blocks of all files below dir, in bytes; 0 if there is no dir. A file with several names counts
+// partly for each. Deleted files that are still open don't count. The error is safefs.ErrTooDeep if some files are
+// nested too deeply.
 func Bytes(ctx context.Context, dir string) (total int64, err error) {
 	err = safefs.In(dir, func(d *safefs.Dir) (err error) {
 		total, err = Of(ctx, d)

@@ -1,8 +1,8 @@
 // Package egress makes the connections whose destination a user has chosen: to registries, callbacks and log drains.
-// It checks each address after the name has been resolved and before a packet is sent, so neither a redirect nor a
-// name that changes its address gets past the check. What is allowed is up to the caller, see app.Perimeter.
+// Each address is checked after the name has been resolved and before a packet is sent, so neither a redirect nor a
+// name whose address changes gets past the check. The caller decides which addresses are allowed; see app.Perimeter.
 //
-// TestWhoMayDial, in the root package, keeps other code from opening its own connections.
+// TestWhoMayDial, in the root package, keeps other code from opening connections directly.
 package egress
 
 import (
@@ -25,10 +25,11 @@ const (
 	keepAlive   = 15 * time.Second
 )
 
-// A Dialer connects on behalf of one user. The zero value connects anywhere, as for an admin. It can be used
-// concurrently.
+// A Dialer connects on behalf of a user. The zero value connects anywhere, as for an admin. A Dialer is safe for
+// concurrent use.
 type Dialer struct {
-	// Check returns an error if an address is off limits. protocol is tcp or udp. The Dialer returns that error as it is.
+	// Check returns an error if an address is off limits. protocol is tcp or udp. The Dialer returns that error
+	// unwrapped.
 	Check func(protocol string, to netip.AddrPort) error
 
 	// Control is as in net.Dialer. Optional.
@@ -66,8 +67,8 @@ func (d Dialer) control(network, address string, c syscall.RawConn) error {
 	return nil
 }
 
-// Resolve returns the IPv4 addresses of a host, or else the others. It fails unless all of them are allowed. It is for
-// connections that something else makes.
+// Resolve returns the IPv4 addresses of a host, or else the other addresses, and fails unless every address is allowed.
+// Use Resolve for connections that the Dialer doesn't make itself.
 func (d Dialer) Resolve(ctx context.Context, protocol, host string, port uint16) ([]netip.AddrPort, error) {
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", host)
 	if err != nil { // IPv4 is preferred because egress rules can only name that
@@ -95,7 +96,7 @@ type Transport struct {
 	direct *http.Transport // the other way round
 }
 
-// Transport returns a Transport. configure sets timeouts and TLS, but not how to dial; it may be nil.
+// Transport returns a Transport. configure, which may be nil, can set timeouts and TLS, but not how to dial.
 func (d Dialer) Transport(configure func(*http.Transport)) *Transport {
 	base := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: time.Minute}
 	if configure != nil {
@@ -140,7 +141,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// pin returns a request that tells a proxy a checked address. If it got the name, it might resolve it to another one.
+// pin returns a request that tells a proxy a checked address. Given the name, the proxy might resolve a different
+// address.
 func (t *Transport) pin(req *http.Request) (*http.Request, error) {
 	port, err := net.DefaultResolver.LookupPort(req.Context(), "tcp", cmp.Or(req.URL.Port(), req.URL.Scheme))
 	if err != nil {

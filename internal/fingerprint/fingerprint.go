@@ -1,6 +1,6 @@
-// Package fingerprint tells whether a directory that is used as a cache is still what was written to the disk.
-// It reads no content, so it is fast. It notices files that are missing, added, truncated or written to, but not a disk
-// that returns wrong data. It is safe for concurrent use.
+// Package fingerprint detects whether a cache directory has changed since being written to the disk. Fingerprints are
+// fast because no content is read. They reveal files that are missing, added, truncated or written to, but not a disk
+// that returns wrong data. The functions are safe for concurrent use.
 package fingerprint
 
 import (
@@ -12,7 +12,7 @@ import (
 	"lattice/internal/safefs"
 )
 
-// Of returns the fingerprint of everything below dir. A copy that keeps modification times has the same one.
+// Of returns the fingerprint of everything below dir. A copy that keeps modification times has the same fingerprint.
 // All directories that are nested deeper than safefs.MaxDepth have the same fingerprint.
 func Of(ctx context.Context, dir string) (string, error) {
 	var files, sum uint64

@@ -1,6 +1,7 @@
-// Package git runs the program git on repositories whose content nobody has vouched for. If this process is root, git runs as a
-// user of its own, without a network, and sees only the repository and the system's programs. Otherwise it has the rights of this
-// process. In both cases it gets none of this process's variables and none of the machine's Git configuration.
+// Package git runs the program git on repositories whose content nobody has vouched for. If this process is root, git
+// runs as a dedicated user, without a network, and sees only the repository and the system's programs. Otherwise git
+// has the rights of this process. In both cases git gets neither this process's environment nor the machine's Git
+// configuration.
 package git
 
 import (
@@ -37,7 +38,7 @@ func Installed() error {
 
 // A Repo is a bare repository.
 type Repo struct {
-	Dir string   // absolute. Git may see it at another path, so arguments name files relative to it
+	Dir string   // an absolute path. Git may see the repository at another path, so file arguments must be relative to Dir
 	Env []string // more variables for git
 }
 
@@ -53,7 +54,8 @@ const config = `[core]
 	allow = never
 `
 
-// Init creates an empty repository at dir, whose parents must be trusted. It keeps the content of one that is there.
+// Init creates an empty repository at dir, whose parents must be trusted. The content of an existing repository is
+// kept.
 func Init(_ context.Context, dir string) (Repo, error) {
 	r := Repo{Dir: dir}
 	if err := Installed(); err != nil {
@@ -77,7 +79,7 @@ func Init(_ context.Context, dir string) (Repo, error) {
 		r.WriteFile("info/attributes", []byte("* -export-ignore -export-subst\n"), 0o600)) // an archive is to equal a checkout
 }
 
-// WriteFile replaces a file in the repository's directory with one that belongs to git's user.
+// WriteFile replaces a file in the repository's directory with a file that belongs to git's user.
 func (r Repo) WriteFile(name string, data []byte, perm fs.FileMode) error {
 	syscall.ForkLock.RLock() // a hook can't run while a process that was forked meanwhile has it open
 	defer syscall.ForkLock.RUnlock()
@@ -96,16 +98,17 @@ func (r Repo) WriteFile(name string, data []byte, perm fs.FileMode) error {
 	})
 }
 
-// A Command is one run of git.
+// A Command is a single run of git.
 type Command struct {
 	Args           []string
-	Stdin          io.Reader  // may be nil. Unless it's a file, Run waits for a Read in progress
+	Stdin          io.Reader  // may be nil. Unless Stdin is a file, Run waits for a Read in progress
 	Stdout, Stderr io.Writer  // may be nil
 	Files          []*os.File // the descriptors from 3 on
 }
 
-// Run runs git in the repository until it ends, or kills it and its children when ctx is done. Each process gets at most 1 GiB
-// of memory. The error has the end of what git has complained with, and wraps an *exec.ExitError if git has run.
+// Run runs git in the repository and waits for the exit, killing git and its children when ctx is done. Each process
+// gets at most 1 GiB of memory. The error includes the end of git's error output, and wraps an *exec.ExitError if git
+// has run.
 func (r Repo) Run(ctx context.Context, c Command) error {
 	program, err := exec.LookPath("git")
 	if err != nil {
@@ -135,7 +138,7 @@ func (r Repo) Run(ctx context.Context, c Command) error {
 // maxOutput is how many bytes Output returns.
 const maxOutput = 1 << 20
 
-// Output runs git and returns the first MiB of what it has printed.
+// Output runs git and returns the first MiB of the output.
 func (r Repo) Output(ctx context.Context, args ...string) ([]byte, error) {
 	var out head
 	err := r.Run(ctx, Command{Args: args, Stdout: &out})
@@ -156,7 +159,7 @@ type Commit struct {
 	Warnings []string // sentences about files that an Archive lacks
 }
 
-// Commit describes the commit that rev names. It doesn't need the commit's parents.
+// Commit describes the commit that rev names. The commit's parents need not be present.
 func (r Repo) Commit(ctx context.Context, rev string) (Commit, error) {
 	var out head
 	err := r.Run(ctx, Command{Args: []string{"cat-file", "--batch"}, Stdin: strings.NewReader(rev + "^{commit}\n"), Stdout: &out})
@@ -186,8 +189,8 @@ func (r Repo) Commit(ctx context.Context, rev string) (Commit, error) {
 	return c, nil
 }
 
-// Archive writes the files of a commit, or of COMMIT:DIRECTORY, as a tar archive. A small repository can have a huge one, so w must
-// set a limit.
+// Archive writes the files of a commit, or of COMMIT:DIRECTORY, as a tar archive. A small repository can produce a huge
+// archive, so w must set a limit.
 func (r Repo) Archive(ctx context.Context, tree string, w io.Writer) error {
 	return r.Run(ctx, Command{Args: []string{"-c", "tar.umask=022", "archive", "--format=tar", "--end-of-options", tree}, Stdout: w})
 }

@@ -13,7 +13,7 @@ import (
 	"lattice/internal/sandbox"
 )
 
-// userID is git's user and group. It's just below the IDs of containers, so no other process has it.
+// userID is git's user and group. The ID is just below the IDs of containers, so no other process has this ID.
 const userID = 0x6fffffff
 
 func giveToGit(d *safefs.Dir, name string) error {

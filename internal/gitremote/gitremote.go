@@ -1,6 +1,6 @@
-// Package gitremote reads a branch from a Git server over HTTPS or SSH. It speaks the small part of Git's protocol (version 0)
-// that it takes to list branches and download one commit. That way the program git needs neither a network nor credentials,
-// every connection goes through an egress.Dialer, and polling starts no process.
+// Package gitremote reads a branch from a Git server over HTTPS or SSH. It speaks the small part of Git's protocol
+// (version 0) needed to list branches and download a single commit. That way the program git needs neither a network
+// nor credentials, every connection goes through an egress.Dialer, and polling starts no process.
 //
 // Begin with Remote.
 package gitremote
@@ -27,14 +27,14 @@ const maxRefBytes = 64 << 20
 
 // Errors that a caller may want to give advice for.
 var (
-	ErrRefused  = errors.New("the server refused access") // or has no such repository, which servers don't tell apart
+	ErrRefused  = errors.New("the server refused access") // also if the repository doesn't exist; servers don't tell the two apart
 	ErrNoBranch = errors.New("no such branch")
 	ErrHostKey  = errors.New("the server has an unexpected host key")
 
 	errProtocol = errors.New("the server doesn't answer like a Git server")
 )
 
-// A Remote is a repository on a server, and how to get access to it. Errors never contain its secrets.
+// A Remote is a repository on a server, with the credentials for access. Errors never contain these secrets.
 type Remote struct {
 	Dialer   egress.Dialer
 	SSH      bool // false: HTTPS
@@ -61,15 +61,16 @@ type session struct {
 	refs    *bufio.Reader
 	hostKey string
 	send    func(request []byte) (io.Reader, error) // once, after refs has been read
-	end     func(error) error                       // closes it, and adds what the server has complained about
+	end     func(error) error                       // closes the session, and adds the server's error output
 }
 
-// Head returns the newest commit of a branch, or of the default branch if that is "".
+// Head returns the newest commit of a branch, or of the default branch if the name is empty.
 func (r Remote) Head(ctx context.Context, branch string) (Head, error) {
 	return r.Fetch(ctx, branch, nil)
 }
 
-// Fetch is Head, and also writes a pack with that commit and its files to pack, without its history. pack must set a limit.
+// Fetch is like Head, but also writes a packfile with the commit and its files, without history, to pack. The writer
+// must limit the size.
 func (r Remote) Fetch(ctx context.Context, branch string, pack io.Writer) (h Head, err error) {
 	open := r.openHTTPS
 	if r.SSH {
@@ -93,7 +94,8 @@ func (r Remote) Fetch(ctx context.Context, branch string, pack io.Writer) (h Hea
 	return h, s.end(err)
 }
 
-// A cleanError is an error whose text can be shown, although a server has chosen parts of it, such as the names in its certificate.
+// A cleanError is an error whose text can be shown, although a server has chosen parts of the text, such as the names
+// in a certificate.
 type cleanError struct {
 	text  string
 	cause error
@@ -106,7 +108,7 @@ func (e *cleanError) Unwrap() error { return e.cause }
 func (r Remote) withoutToken(text string) string {
 	user, password := r.credentials()
 	for _, secret := range []string{base64.StdEncoding.EncodeToString([]byte(user + ":" + password)), cmp.Or(password, user)} {
-		if r.Token != "" && len(secret) >= 6 { // shorter ones occur in ordinary words
+		if r.Token != "" && len(secret) >= 6 { // shorter secrets occur in ordinary words
 			text = strings.ReplaceAll(text, secret, "(hidden)")
 		}
 	}

@@ -21,14 +21,14 @@ import (
 
 const keyBytes = 32
 
-// A Key encrypts data with AES-256-GCM. It is safe for concurrent use.
+// A Key encrypts data with AES-256-GCM, and is safe for concurrent use.
 type Key struct {
 	raw  []byte
 	aead cipher.AEAD
 	mac  []byte // key for Digest
 }
 
-// Open reads the key in the file at path, and creates it if there is none.
+// Open reads the key in the file at path, first creating a key if the file doesn't exist.
 func Open(path string) (*Key, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		key := make([]byte, keyBytes)
@@ -40,8 +40,8 @@ func Open(path string) (*Key, error) {
 	return Read(path)
 }
 
-// Read is Open for a key that must exist. If it doesn't, the error is fs.ErrNotExist; if it is damaged,
-// atomicfile.ErrDamaged.
+// Read is like Open, but the key must exist. The error is fs.ErrNotExist for a missing key, and atomicfile.ErrDamaged
+// for a damaged key.
 func Read(path string) (*Key, error) {
 	key, err := os.ReadFile(path)
 	if err == nil && len(key) != keyBytes {
@@ -79,7 +79,7 @@ func New(key []byte) (*Key, error) {
 	return k, err
 }
 
-// Bytes returns the key as it is in its file. It is a secret, and the caller must not change it.
+// Bytes returns the key as stored in the file. The result is secret, and must not be modified.
 func (k *Key) Bytes() []byte { return k.raw }
 
 // Encrypt encrypts data. Decrypt needs the same name, so that nobody can exchange two
@@ -88,8 +88,7 @@ func (k *Key) Encrypt(data []byte, name string) []byte {
 	return k.aead.Seal(nil, nil, data, []byte(name))
 }
 
-// Decrypt returns what Encrypt has encrypted. It fails if the key or the name is another one, or
-// the data was changed.
+// Decrypt reverses Encrypt, and fails if the key or the name differs or the data was changed.
 func (k *Key) Decrypt(encrypted []byte, name string) ([]byte, error) {
 	data, err := k.aead.Open(nil, nil, encrypted, []byte(name))
 	if err != nil {
@@ -98,8 +97,8 @@ func (k *Key) Decrypt(encrypted []byte, name string) ([]byte, error) {
 	return data, nil
 }
 
-// Digest returns 32 hexadecimal digits that are the same for the same data and name. Without the
-// key, they are no help in guessing the data.
+// Digest returns 32 hexadecimal digits that are the same for the same data and name. Without the key, the digest is no
+// help in guessing the data.
 func (k *Key) Digest(data []byte, name string) string {
 	h := hmac.New(sha256.New, k.mac)
 	fmt.Fprintf(h, "%d %s", len(name), name)

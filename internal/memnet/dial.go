@@ -52,7 +52,7 @@ func (n *Network) ephemeral(ip netip.Addr) netip.AddrPort {
 	}
 }
 
-// bind returns the address for a new socket, unless that is among the used ones. The network's mu must be held.
+// bind returns the address for a new socket, unless that address is in used. The network's mu must be held.
 func bind[T any](h *Host, network, address string, used map[netip.AddrPort]*T) (netip.AddrPort, error) {
 	at, err := h.resolve(address)
 	switch {
@@ -74,8 +74,8 @@ func connectError(to netip.AddrPort, code syscall.Errno) error {
 	return opError("dial", to, os.NewSyscallError("connect", code))
 }
 
-// Dial opens a TCP connection, which takes no time. Of the options in d, only Control and ControlContext count in memory.
-// They get a syscall.RawConn that does nothing, since there is no file descriptor.
+// Dial opens a TCP connection, which takes no time. Of the options in d, only Control and ControlContext count in
+// memory. Both get a syscall.RawConn that does nothing, since there is no file descriptor.
 func (h *Host) Dial(ctx context.Context, d net.Dialer, network, address string) (net.Conn, error) {
 	if h.net.kernel {
 		return h.dialKernel(ctx, d, network, address)

@@ -1,8 +1,8 @@
-// Package memnet is a network in memory, for tests. Goroutines that wait for it are durably blocked in the sense of
-// testing/synctest, so virtual time passes. It delays traffic by seeded random amounts, and its hosts can be cut off
-// or blocked in one direction.
+// Package memnet is a network in memory, for tests. Goroutines that wait for the network are durably blocked in the
+// sense of testing/synctest, so virtual time passes. Traffic is delayed by seeded random amounts, and hosts can be cut
+// off or blocked in one direction.
 //
-// As on a loopback interface, all hosts share one space of addresses, and a host can listen at any of them.
+// As on a loopback interface, all hosts share an address space, and a host can listen at any address.
 //
 // Begin with New and Network.AddHost.
 package memnet
@@ -57,7 +57,7 @@ func New(seed uint64, maxDelay time.Duration) *Network {
 }
 
 // NewLoopback returns a network with the same faults that uses the kernel's sockets, so that other processes can reach
-// its hosts. They must have loopback addresses. It adds no delays, and doesn't work in virtual time.
+// the hosts. All hosts must have loopback addresses. Such a network adds no delays, and doesn't work in virtual time.
 func NewLoopback() *Network {
 	n := New(0, 0)
 	n.kernel = true
@@ -86,7 +86,7 @@ func (n *Network) AddHost(ip netip.Addr) *Host {
 // Observer returns the host for the test itself, at 127.0.0.1. Faults and delays don't apply to its traffic.
 func (n *Network) Observer() *Host { return n.observer }
 
-// SetCut cuts the host off from the others, or reconnects it. A cut resets open connections, makes new ones fail with
+// SetCut disconnects or reconnects the host. A cut resets open connections, makes new connections fail with
 // EHOSTUNREACH, and drops packets. The host still reaches itself.
 func (h *Host) SetCut(cut bool) {
 	h.net.mu.Lock()
@@ -104,7 +104,7 @@ func (h *Host) IsCut() bool {
 }
 
 // Block breaks the connections that h opens to others, as a firewall would. Their connections to h still work, and so
-// do packets. Each call replaces the previous one.
+// do packets. Each call replaces the previous list.
 func (h *Host) Block(others ...*Host) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -113,7 +113,8 @@ func (h *Host) Block(others ...*Host) {
 	h.net.resetBroken()
 }
 
-// CloseWhenCut closes c when the host is cut off, or now if it is. It is for connections that weren't opened by Dial.
+// CloseWhenCut closes c when the host is cut off, or now if already cut off. Use CloseWhenCut for connections that
+// weren't opened by Dial.
 func (h *Host) CloseWhenCut(c net.Conn) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -185,8 +186,8 @@ func isClosed(c net.Conn) bool {
 	return false
 }
 
-// Expedite turns delays off for connections to an address, including open ones. A child process stops the virtual clock,
-// so it would wait forever for delayed data.
+// Expedite turns delays off for connections to an address, including open connections. A child process stops the
+// virtual clock, and so would wait forever for delayed data.
 func (n *Network) Expedite(to netip.AddrPort) {
 	n.delayMu.Lock()
 	defer n.delayMu.Unlock()

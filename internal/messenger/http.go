@@ -21,12 +21,12 @@ import (
 
 // A BusyError says that a receiver gets too many messages.
 type BusyError struct {
-	RetryAfter time.Duration // up to an hour; 0 if it didn't say
+	RetryAfter time.Duration // up to an hour; 0 if the receiver didn't say
 }
 
 func (*BusyError) Error() string { return "it answered 429 Too Many Requests" }
 
-// Ping requests an HTTP or HTTPS URL with GET, as services that expect a heartbeat want it.
+// Ping sends a GET request to an HTTP or HTTPS URL, as a heartbeat for a monitoring service.
 func Ping(ctx context.Context, d egress.Dialer, raw string) error {
 	u, err := url.Parse(strings.TrimSpace(raw))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
@@ -65,7 +65,7 @@ func (r Receiver) request(m Message) (*http.Request, error) {
 	case kindDiscord:
 		body = object{"content": codeBlock(whole, 2000), "allowed_mentions": object{"parse": []string{}}}
 		query := to.Query()
-		query.Set("wait", "true") // otherwise, it doesn't report a message that it couldn't save
+		query.Set("wait", "true") // otherwise, Discord doesn't report a failure to save the message
 		to.RawQuery = query.Encode()
 	case kindTelegram: // the text is plain without a parse_mode
 		body = object{"chat_id": to.Query().Get("chat_id"), "text": shorten(whole, 4096), "link_preview_options": object{"is_disabled": true}}
@@ -92,7 +92,7 @@ func codeBlock(text string, limit int) string {
 	return fence + "\n" + shorten(strings.ReplaceAll(text, fence, "'''"), limit-2*len(fence)-2) + "\n" + fence
 }
 
-// do sends a request. It follows no redirect, since most of them turn a POST into a GET that seems to succeed.
+// do sends a request without following redirects, since most redirects turn a POST into a GET that seems to succeed.
 func (r Receiver) do(ctx context.Context, d egress.Dialer, req *http.Request) error {
 	req.Header.Set("User-Agent", "Lattice")
 	if user := r.url.User; user != nil {

@@ -147,8 +147,8 @@ func (r Receiver) converse(c *smtp.Client, m Message) error {
 	return nil
 }
 
-// logIn starts TLS if the server offers it, and sends the password if there is one. Without a password, any certificate
-// will do, as between mail servers (RFC 7435): somebody who could forge one could also remove the offer.
+// logIn starts TLS if offered, and sends the password, if any. Without a password, any certificate will do, as between
+// mail servers (RFC 7435): somebody who could forge a certificate could also remove the offer.
 func (r Receiver) logIn(c *smtp.Client) error {
 	host, user := r.url.Hostname(), r.url.User
 	_, encrypted := c.TLSConnectionState()

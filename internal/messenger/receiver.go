@@ -1,5 +1,6 @@
-// Package messenger delivers a short message to a webhook, by e-mail, or to ntfy, Slack, Discord or Telegram. One URL says
-// where to and how. It is a secret, so no error or String contains its password, path or query.
+// Package messenger delivers a short message to a webhook, by e-mail, or to ntfy, Slack, Discord or Telegram. A URL
+// selects the destination and the format. The URL is a secret, so no error or String contains the password, path or
+// query.
 //
 // Begin reading at Parse and Receiver.Send. Queues and retries are up to the caller.
 package messenger
@@ -39,16 +40,16 @@ const (
 	sendTimeout = 30 * time.Second
 )
 
-// A Message is plain text. It may come from anybody: no receiver takes it for markup, mentions or headers. What is too
-// long for a service loses its middle.
+// A Message is plain text, and may be untrusted: no receiver interprets the text as markup, mentions or headers. Text
+// that is too long for a service is shortened in the middle.
 type Message struct {
-	Title    string // one line
+	Title    string // a single line
 	Text     string // may have several lines
-	Resolved bool   // it's good news
+	Resolved bool   // the message says that a problem is over
 	JSON     any    // an object with more fields for a webhook, besides title and text; may be nil
 }
 
-// A Receiver is a place that messages go to. Get one from Parse.
+// A Receiver is a destination for messages. Use Parse to create a Receiver.
 type Receiver struct {
 	kind string
 	url  url.URL // with the scheme http, https, smtp or smtps
@@ -61,7 +62,8 @@ var (
 	telegramPath = regexp.MustCompile(`/bot[0-9]+:[-_A-Za-z0-9]+/sendMessage$`)
 )
 
-// Parse reads a URL in one of the forms of Help. A scheme such as slack+https or ntfy+http chooses the format for any host.
+// Parse reads a URL in any of the forms listed in Help. A scheme such as slack+https or ntfy+http chooses the format
+// for any host.
 func Parse(raw string) (Receiver, error) {
 	u, err := url.Parse(strings.TrimSpace(raw))
 	switch {
@@ -129,7 +131,7 @@ func kindOf(u *url.URL) (kind, scheme string) {
 // Kind returns webhook, email, ntfy, slack, discord or telegram.
 func (r Receiver) Kind() string { return r.kind }
 
-// String returns the URL without what could be secret.
+// String returns the URL without the parts that could be secret.
 func (r Receiver) String() string {
 	server := r.url.Scheme + "://" + r.url.Host
 	switch {
@@ -141,7 +143,7 @@ func (r Receiver) String() string {
 	return server
 }
 
-// Redact returns a URL without what could be secret, also if it's invalid.
+// Redact returns a URL without the parts that could be secret, even if the URL is invalid.
 func Redact(raw string) string {
 	r, err := Parse(raw)
 	if err != nil {
@@ -150,7 +152,8 @@ func Redact(raw string) string {
 	return r.String()
 }
 
-// Send makes one attempt to deliver m, for at most 30 seconds. The error is a *BusyError if the receiver asks for a pause.
+// Send makes a single attempt to deliver m, for at most 30 seconds. The error is a *BusyError if the receiver asks for
+// a pause.
 func (r Receiver) Send(ctx context.Context, d egress.Dialer, m Message) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
@@ -166,7 +169,7 @@ func (r Receiver) Send(ctx context.Context, d egress.Dialer, m Message) error {
 	return r.do(ctx, d, req)
 }
 
-// quote returns what a server has said as a short line, without the parts of the URL that it may have repeated.
+// quote returns a server's response as a short line, without the parts of the URL that the server may have repeated.
 func (r Receiver) quote(text string) string {
 	password, _ := r.url.User.Password()
 	var secrets []string
@@ -190,7 +193,7 @@ func (r Receiver) quote(text string) string {
 
 func oneLine(text string) string { return strings.Join(strings.Fields(printable.Text(text)), " ") }
 
-// shorten cuts the middle out of a text with more than limit bytes, because its end says what to do. No service counts
+// shorten cuts the middle out of a text with more than limit bytes, because the end has the advice. No service counts
 // more characters than there are bytes.
 func shorten(text string, limit int) string {
 	const gap = " [...] "

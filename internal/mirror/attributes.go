@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// copyAttributes gives a copy the attributes of its source. src and dst are nil unless it is a file or a directory.
+// copyAttributes gives a copy the attributes of the source. src and dst are nil unless the source is a file or a
+// directory.
 func copyAttributes(at place, info fs.FileInfo, src, dst *os.File) error {
 	want := stat(info)
 	old, err := at.to.Lstat(at.name)
@@ -59,8 +60,8 @@ func copyExtended(src, dst *os.File) error {
 	return nil
 }
 
-// Attributes returns the extended attributes of a file with its ACLs, except those that only mean
-// something on one machine or file system.
+// Attributes returns a file's extended attributes, including ACLs, but omits attributes that are specific to a machine
+// or file system.
 func Attributes(f *os.File) (map[string]string, error) {
 	if n, err := unix.Flistxattr(int(f.Fd()), nil); errors.Is(err, unix.ENOTSUP) || err == nil && n == 0 {
 		return nil, nil

@@ -19,8 +19,9 @@ const (
 	chunkSize = 1 << 20 // bytes that are read at a time
 )
 
-// settleTime is how old a change must be before we rely on the next one to alter the file's ctime. The kernel's clock
-// ticks every few milliseconds, some file systems keep whole seconds, and a direct write sets the time before it is done.
+// settleTime is how old a change must be before we rely on the next change to alter the file's ctime. The kernel's
+// clock ticks every few milliseconds, some file systems keep whole seconds, and a direct write sets the time before
+// completing.
 var settleTime = 2 * time.Second
 
 type fileID struct{ device, inode uint64 }
@@ -99,7 +100,7 @@ func watchWrites(f *os.File) bool {
 	}
 	switch uint32(fs.Type) {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfs:
-		// A long write sets the time when it begins. Seeking takes the file's lock, and so waits for its end.
+		// A long write sets the time at the start. Seeking takes the file's lock, and so waits for the write to end.
 		_, _ = f.Seek(0, unix.SEEK_DATA)
 		return unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) == nil
 	}
@@ -175,7 +176,7 @@ func (buf *buffers) eachChunk(ctx context.Context, a, b *os.File, size int64, f 
 // An extent is a range of a file that isn't a hole.
 type extent struct{ start, end int64 }
 
-// advance makes e the first extent that ends after offset. If there is none, it begins at size.
+// advance makes e the first extent that ends after offset. If there is no such extent, e begins at size.
 func (e *extent) advance(f *os.File, offset, size int64) {
 	if e.end > offset {
 		return

@@ -1,10 +1,10 @@
-// Package mirror makes one directory an exact copy of another that is in use: with owners, modes, times, extended
+// Package mirror makes an exact copy of a directory that is in use, including owners, modes, times, extended
 // attributes, hard links, special files and holes. CatchUp copies while the files are changing. Then the caller stops
-// the writers, and Finish copies only what has changed since.
+// the writers, and Finish copies only the files that have changed since.
 //
 // The source may be hostile. The destination must be ours alone, and below a directory that only root can enter,
-// because it gets the source's devices and setuid programs. Nothing is synced: that is up to the caller.
-// A Mirror isn't safe for concurrent use.
+// because the copy includes the source's devices and setuid programs. Nothing is synced: that is up to the caller. A
+// Mirror isn't safe for concurrent use.
 package mirror
 
 import (
@@ -22,8 +22,8 @@ import (
 	"lattice/internal/safefs"
 )
 
-// MaxFiles is how many files a Mirror can keep track of. Each takes about fileBytes of memory, and counts once more for every
-// fileBytes of its name, and of its path if it has several.
+// MaxFiles is how many files a Mirror can keep track of. Each file takes about fileBytes of memory, and counts once
+// more for every fileBytes of the name, and of the path if the file has several hard links.
 const (
 	MaxFiles  = 5_000_000
 	fileBytes = 150
@@ -38,13 +38,13 @@ const (
 	roomStep    = 8 << 20                // bytes between calls of Room
 )
 
-// A Mirror copies one directory. After an error, also from a canceled context, it can be used again.
+// A Mirror copies a directory. A Mirror can be reused after any error, including a canceled context.
 type Mirror struct {
-	// Room, if not nil, is asked before each few megabytes are written. Its error ends the pass.
+	// Room, if not nil, is called every few megabytes, before writing. An error ends the pass.
 	Room func(ctx context.Context, bytes int64) error
 	// Progress, if not nil, is called often with the bytes of content that the current pass has read.
 	Progress func(bytes int64)
-	// Skip, if not nil, is asked about each regular file and directory once it is open. It returns true to leave it out.
+	// Skip, if not nil, is called for each regular file and directory after opening. Returning true omits the entry.
 	Skip func(path string, info fs.FileInfo) bool
 	// Only, if not empty, is the only entry of the source that is copied. The directory's own attributes aren't.
 	Only string
@@ -55,7 +55,7 @@ type Mirror struct {
 	allowed  int64 // bytes that may be written before Room is asked again
 }
 
-// A node is what is known about a file in the destination.
+// A node is the known state of a file in the destination.
 type node struct {
 	stamp    stamp            // of the source when it was copied
 	current  bool             // the copy is right for as long as the source has that stamp
@@ -63,8 +63,8 @@ type node struct {
 	children map[string]*node // not nil for a directory that has been listed
 }
 
-// New returns a Mirror between two directories, which the caller keeps open. What the destination
-// already has is compared, and then kept, changed or deleted.
+// New returns a Mirror between two directories, which the caller keeps open. Existing files in the destination are
+// compared, and then kept, changed or deleted.
 func New(from, to *safefs.Dir) *Mirror { return &Mirror{from: from, to: to} }
 
 // CatchUp copies in passes while the source is in use, until another pass wouldn't leave less for Finish.
@@ -88,8 +88,8 @@ func (m *Mirror) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// Finish makes the copy exact, provided that nothing changes the source meanwhile. It reads the attributes of
-// all files, but the content only of those that may have changed since CatchUp. It also works without CatchUp.
+// Finish makes the copy exact, provided that nothing changes the source meanwhile. Finish reads the attributes of all
+// files, but the content only of files that may have changed since CatchUp. Calling CatchUp first is optional.
 func (m *Mirror) Finish(ctx context.Context) error {
 	_, err := m.run(ctx, true)
 	return err
@@ -215,7 +215,7 @@ func (p *pass) child(ctx context.Context, at place, parent *node) error {
 	}
 	err := p.entry(ctx, at, n)
 	if errors.Is(err, errChanged) {
-		return nil // its copy is deleted, because it wasn't seen
+		return nil // the file wasn't seen, so the copy is deleted
 	}
 	n.seen = p.passes
 	return err
@@ -312,7 +312,7 @@ func (p *pass) subdir(ctx context.Context, at place, n *node, exists bool) error
 	}
 	defer to.Close()
 	err = p.dir(ctx, from, to, n, at.rel, at.depth+1)
-	if errors.Is(err, errChanged) { // what it contains stays until the next pass, because later hard links may refer to it
+	if errors.Is(err, errChanged) { // the content stays until the next pass, because later hard links may need these files
 		return nil
 	}
 	return err

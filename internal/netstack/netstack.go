@@ -1,5 +1,5 @@
-// Package netstack is how a node reaches its network. In production, that is the kernel's. Tests give each node a
-// Stack of its own, from package memnet, so that they can cut it off and run it in virtual time.
+// Package netstack is how a node reaches the network. In production, that is the kernel's. Tests give each node a
+// separate Stack, from package memnet, so that a node can be cut off and run in virtual time.
 package netstack
 
 import (
@@ -9,7 +9,8 @@ import (
 
 // A Stack replaces the kernel's TCP and UDP.
 type Stack interface {
-	// Dial is like d.DialContext. It must call d.Control before it sends anything, and fail if that does.
+	// Dial is like d.DialContext. Implementations must call d.Control before sending anything, and fail if d.Control
+	// fails.
 	Dial(ctx context.Context, d net.Dialer, network, address string) (net.Conn, error)
 
 	// Listen is like net.Listen.
@@ -19,7 +20,7 @@ type Stack interface {
 	ListenPacket(network, address string) (net.PacketConn, error)
 }
 
-// A Network opens the sockets of one node. The zero value uses the kernel.
+// A Network opens the sockets of a node. The zero value uses the kernel.
 type Network struct {
 	Stack Stack
 }

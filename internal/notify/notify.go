@@ -3,14 +3,13 @@ package notify
 
 import "sync"
 
-// A Signal wakes one goroutine, which receives from it. Any number of calls of Notify
-// before that count as one.
+// A Signal wakes a single receiving goroutine. Calls to Notify before the next receive are coalesced.
 type Signal chan struct{}
 
 // NewSignal returns a Signal.
 func NewSignal() Signal { return make(Signal, 1) }
 
-// Notify wakes the receiver, now or as soon as it waits.
+// Notify wakes the receiver, now or at the next receive.
 func (s Signal) Notify() {
 	select {
 	case s <- struct{}{}:
@@ -24,8 +23,8 @@ type Broadcast struct {
 	ch chan struct{} // nil if nobody waits
 }
 
-// Changed returns a channel that is closed by the next call of Notify. To miss no change,
-// call it before reading what may change.
+// Changed returns a channel that is closed by the next call of Notify. To miss no change, call Changed before reading
+// the watched state.
 func (b *Broadcast) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -35,7 +34,7 @@ func (b *Broadcast) Changed() <-chan struct{} {
 	return b.ch
 }
 
-// Notify wakes all who wait.
+// Notify wakes all waiting goroutines.
 func (b *Broadcast) Notify() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -48,7 +47,7 @@ func (b *Broadcast) Notify() {
 // Broadcasts is a Broadcast for each key. The zero value is ready to use.
 type Broadcasts struct {
 	mu    sync.Mutex
-	byKey map[string]chan struct{} // those that somebody waits for
+	byKey map[string]chan struct{} // only keys that have waiters
 }
 
 // Changed is Broadcast.Changed of a key.

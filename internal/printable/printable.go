@@ -1,4 +1,4 @@
-// Package printable removes what could control a terminal from text that others have written.
+// Package printable removes terminal control characters from untrusted text.
 package printable
 
 import (
@@ -16,7 +16,8 @@ func Text(text string) string {
 	}, strings.ToValidUTF8(text, "?"))
 }
 
-// Line returns valid UTF-8 on one line, with a single space for each run of white space or invisible characters.
+// Line returns valid UTF-8 without line breaks, with a single space for each run of white space or invisible
+// characters.
 func Line(text string) string {
 	isGap := func(r rune) bool { return r == ' ' || !unicode.IsGraphic(r) }
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), isGap), " ")

@@ -11,27 +11,26 @@ import (
 	"sync/atomic"
 )
 
-// A parsed HTTP header can take many times its size in memory, so received bytes count, up to a point
-// beyond which servers don't buffer them.
+// A parsed HTTP header can take many times its size in memory, so received bytes count, up to a point beyond which
+// servers stop buffering.
 const (
 	bytesPerLoad = 4 << 10
 	maxByteLoad  = 16
 )
 
-// A ConnLimiter limits the open connections of a server for each client. A connection belongs to its
-// client's address until the server knows its user. With HTTP/2, each open request counts like
-// another connection, and so do every 4 KiB that an anonymous client has sent for an unfinished request.
-// It is safe for concurrent use.
+// A ConnLimiter limits the open connections of a server for each client. A connection belongs to the client's address
+// until the server knows the user. With HTTP/2, each open request counts like another connection, and so do every 4 KiB
+// that an anonymous client has sent for an unfinished request. A ConnLimiter is safe for concurrent use.
 //
-// Anonymous connections make room for new ones. So an anonymous client that holds connections open locks
-// nobody out, not even those who share the address.
+// Anonymous connections are closed to make room for new connections. So an anonymous client that holds connections open
+// locks nobody out, not even clients that share the address.
 type ConnLimiter struct {
 	PerAddress int // anonymous connections of an address
-	Anonymous  int // anonymous connections of all addresses; the address with the most loses one
+	Anonymous  int // anonymous connections in total; beyond that, the busiest address loses a connection
 	PerUser    int // further connections of a user are closed
 
-	// Extra returns how many connections to allow in addition to PerAddress and Anonymous, for trusted clients
-	// that may all connect at once. It must be quick. Nil: none.
+	// Extra returns how many connections to allow in addition to PerAddress and Anonymous, for trusted clients that may
+	// all connect at once. The function must return quickly. Nil allows no extra connections.
 	Extra func() int
 
 	mu        sync.Mutex       // guards what follows, and the connections' fields
@@ -47,9 +46,9 @@ type addressShare struct {
 	load  int
 }
 
-// victim returns the connection to close: the one that counts most, and of those an old one. The oldest
-// quarter is spared, because otherwise no handshake would ever finish while clients, such as the cells after
-// a restart, connect faster than the server can keep up with.
+// victim returns the connection to close: the connection with the highest load, preferring older connections. The
+// oldest quarter is spared, because otherwise no handshake would ever finish while clients, such as the cells after a
+// restart, connect faster than the server can keep up with.
 func (s *addressShare) victim(active *Conn) *Conn {
 	victim := s.conns[len(s.conns)/4]
 	for _, c := range s.conns {
@@ -60,21 +59,21 @@ func (s *addressShare) victim(active *Conn) *Conn {
 	return victim
 }
 
-// A Conn is a connection that counts against the limits of a ConnLimiter until it's closed.
+// A Conn is a connection that counts against the limits of a ConnLimiter until closed.
 type Conn struct {
 	net.Conn
 	limiter *ConnLimiter
 	key     string
 	address netip.Prefix
 
-	known atomic.Bool // it no longer counts for its address
+	known atomic.Bool // no longer counts against the client's address
 
 	user     string // empty: anonymous
-	load     int    // 1, its open HTTP/2 requests, and what received counts; 0: it's closed, or exempt from the limits
+	load     int    // 1, plus open HTTP/2 requests, plus the load of received bytes; 0 if closed or exempt
 	received int    // bytes, while anonymous and since the end of the last request
 }
 
-// Add begins to count a new connection, and returns it for use in its place.
+// Add starts counting a new connection, and returns a wrapper to use in place of conn.
 func (l *ConnLimiter) Add(conn net.Conn) *Conn {
 	remote := conn.RemoteAddr().String()
 	c := &Conn{Conn: conn, limiter: l, key: connKey(remote, conn.LocalAddr()), address: Client(remote), load: 1}
@@ -96,7 +95,7 @@ func (l *ConnLimiter) Add(conn net.Conn) *Conn {
 // Listener returns a listener that calls Add for the connections of ln.
 func (l *ConnLimiter) Listener(ln net.Listener) net.Listener { return listener{ln, l} }
 
-// Handler returns h for a server that uses Listener. Its requests have a context for ConnFromContext.
+// Handler wraps h for a server that uses Listener. The request contexts work with ConnFromContext.
 func (l *ConnLimiter) Handler(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		l.mu.Lock()
@@ -119,14 +118,14 @@ func (l *ConnLimiter) Handler(h http.Handler) http.Handler {
 	})
 }
 
-// ConnFromContext returns the connection of a request, or nil if it didn't come through a Handler.
+// ConnFromContext returns the connection of a request, or nil if the request didn't come through a Handler.
 func ConnFromContext(ctx context.Context) *Conn {
 	c, _ := ctx.Value(contextKey{}).(*Conn)
 	return c
 }
 
-// SetUser counts c for a user, whose name isn't empty. If the user has too many connections, it
-// closes c and returns false. c may be nil.
+// SetUser counts c against a user, whose name must not be empty. If the user has too many connections, SetUser closes c
+// and returns false. c may be nil.
 func (c *Conn) SetUser(name string) (ok bool) {
 	if c == nil {
 		return true
@@ -146,7 +145,7 @@ func (c *Conn) SetUser(name string) (ok bool) {
 	return c.load > 0
 }
 
-// Exempt ends the limits for c, because its client is trusted. c may be nil.
+// Exempt lifts the limits from the connection of a trusted client. c may be nil.
 func (c *Conn) Exempt() {
 	if c == nil {
 		return

@@ -1,5 +1,4 @@
-// Package ratelimit limits what each client may do: how often (Limiter), how much at the same time
-// (Slots), and with how many connections (ConnLimiter).
+// Package ratelimit limits each client's rate (Limiter), concurrent work (Slots) and connections (ConnLimiter).
 package ratelimit
 
 import (
@@ -11,8 +10,9 @@ import (
 // MaxKeys limits the memory of a Limiter.
 const MaxKeys = 50_000
 
-// A Limiter is a token bucket for each key: it allows Burst attempts at once, and then one per interval Every. Beyond
-// MaxKeys keys, it forgets those with the fewest recent attempts, based on a small sample. It is safe for concurrent use.
+// A Limiter is a token bucket for each key, which allows Burst attempts at once, and then another attempt per interval
+// Every. Beyond MaxKeys keys, the keys with the fewest recent attempts are forgotten, based on a small sample. A
+// Limiter is safe for concurrent use.
 type Limiter[K comparable] struct {
 	Burst int
 	Every time.Duration
@@ -21,7 +21,7 @@ type Limiter[K comparable] struct {
 	fullAt map[K]time.Time // when each bucket is full again, as in the generic cell rate algorithm
 }
 
-// Take counts an attempt and returns 0, or returns how long to wait for the next one.
+// Take counts an attempt and returns 0, or returns how long to wait until an attempt is allowed.
 func (l *Limiter[K]) Take(key K, now time.Time) (wait time.Duration) {
 	return l.TakeAtRate(key, now, l.Burst, l.Every)
 }
@@ -47,7 +47,7 @@ func (l *Limiter[K]) TakeAtRate(key K, now time.Time, burst int, every time.Dura
 	return 0
 }
 
-// Return takes back one attempt.
+// Return refunds an attempt.
 func (l *Limiter[K]) Return(key K) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +56,7 @@ func (l *Limiter[K]) Return(key K) {
 	}
 }
 
-// Reset takes back all attempts.
+// Reset forgets all attempts of a key.
 func (l *Limiter[K]) Reset(key K) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,11 +81,11 @@ func (l *Limiter[K]) evict() {
 
 // Client returns the Network of a client with the given address and port.
 func Client(addr string) netip.Prefix {
-	ap, _ := netip.ParseAddrPort(addr) // all invalid ones count as one client
+	ap, _ := netip.ParseAddrPort(addr) // all invalid addresses count as the same client
 	return Network(ap.Addr())
 }
 
-// Network returns the key of a client: its IPv4 address, or the IPv6 /64, which usually belongs to a single host.
+// Network returns the key of a client: the IPv4 address, or the IPv6 /64, which usually belongs to a single host.
 func Network(ip netip.Addr) netip.Prefix {
 	ip = ip.Unmap()
 	p, _ := ip.Prefix(min(ip.BitLen(), 64)) // the length is valid

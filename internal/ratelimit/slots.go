@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// Slots is a semaphore for each key: it limits how much each client does at the same time. It keeps
-// nothing for keys that hold no slot. It is safe for concurrent use.
+// Slots is a semaphore for each key, to limit each client's concurrent work. Keys that hold no slot take no memory.
+// Slots is safe for concurrent use.
 type Slots[K comparable] struct {
 	PerKey int // at least 1
 
@@ -19,7 +19,7 @@ type semaphore struct {
 	users int // callers that hold a slot or wait for one
 }
 
-// TryAcquire takes one of the key's slots, unless all are taken. If ok, release must be called once.
+// TryAcquire takes a slot for the key, unless all are taken. If ok, release must be called once.
 func (s *Slots[K]) TryAcquire(key K) (release func(), ok bool) {
 	sem := s.enter(key)
 	select {
@@ -31,7 +31,7 @@ func (s *Slots[K]) TryAcquire(key K) (release func(), ok bool) {
 	}
 }
 
-// Acquire is TryAcquire, but it waits for a slot. It returns ctx.Err() if ctx is done first.
+// Acquire is like TryAcquire, but waits for a slot. The error is ctx.Err() if ctx is done first.
 func (s *Slots[K]) Acquire(ctx context.Context, key K) (release func(), err error) {
 	sem := s.enter(key)
 	select {

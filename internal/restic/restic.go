@@ -26,7 +26,7 @@ import (
 // ErrMissing means that restic isn't installed.
 var ErrMissing = errors.New("the program restic isn't installed: install the package restic, as with 'sudo apt-get install restic'")
 
-// ErrWrongPassword means that the password opens none of the repository's keys.
+// ErrWrongPassword means that the password doesn't open any of the repository's keys.
 var ErrWrongPassword = errors.New("wrong passphrase")
 
 // Installed returns ErrMissing unless the program exists.
@@ -39,20 +39,21 @@ func Installed() error {
 
 // A Repository says how restic reaches a repository.
 type Repository struct {
-	Handler  http.Handler // serves it at the path /
+	Handler  http.Handler // serves the repository at the path /
 	Password string
 	CacheDir string // empty: no cache
 }
 
-// A Command is one run of restic.
+// A Command is a single run of restic.
 type Command struct {
 	Args   []string
 	Stdin  io.Reader       // may be nil
 	Stdout io.Writer       // may be nil
-	Adjust func(*exec.Cmd) // may change the process before it starts, such as its directory and environment; may be nil
+	Adjust func(*exec.Cmd) // may change the command before the start, such as the directory and environment; may be nil
 }
 
-// Run runs restic until it ends, or kills it when ctx is done. The error has the last lines that restic has complained with.
+// Run runs restic and waits for the exit, killing restic when ctx is done. The error includes the last lines of
+// restic's error output.
 func (r Repository) Run(ctx context.Context, c Command) error {
 	if err := Installed(); err != nil {
 		return err
@@ -76,7 +77,7 @@ func (r Repository) Run(ctx context.Context, c Command) error {
 	if c.Adjust != nil {
 		c.Adjust(cmd)
 	}
-	runtime.LockOSThread() // restic is killed when the thread that started it ends, so no other goroutine may end this one
+	runtime.LockOSThread() // restic is killed when the parent thread ends, so no other goroutine may end this thread
 	defer runtime.UnlockOSThread()
 	if err = cmd.Start(); err == nil {
 		killFirstOnOOM(cmd.Process.Pid)
@@ -93,7 +94,7 @@ func (r Repository) Run(ctx context.Context, c Command) error {
 	return &Error{Command: c.Args[0], Output: strings.ReplaceAll(lastLines(complaints.String()), secret, "***"), Err: err}
 }
 
-// Output runs restic and returns what it has printed.
+// Output runs restic and returns the standard output.
 func (r Repository) Output(ctx context.Context, args ...string) ([]byte, error) {
 	var out bytes.Buffer
 	err := r.Run(ctx, Command{Args: args, Stdout: &out})
@@ -103,7 +104,7 @@ func (r Repository) Output(ctx context.Context, args ...string) ([]byte, error) 
 // An Error is a failure of the program.
 type Error struct {
 	Command string // such as backup
-	Output  string // the end of its standard error
+	Output  string // the end of restic's standard error
 	Err     error  // usually an *exec.ExitError
 }
 
@@ -115,7 +116,8 @@ func (e *Error) Error() string {
 // Unwrap returns e.Err.
 func (e *Error) Unwrap() error { return e.Err }
 
-// serve serves h on the loopback interface, to those who know a secret. stop returns when no request is being served.
+// serve serves h on the loopback interface, to clients that know a secret. stop returns when no request is being
+// served.
 func serve(ctx context.Context, h http.Handler) (url, secret string, stop func(), err error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,14 +1,14 @@
-// Package safefs works on files that somebody less privileged can influence, such as the files in an
-// image, an archive, a volume or a running container.
+// Package safefs works on files that somebody less privileged can influence, such as the files in an image, an archive,
+// a volume or a running container.
 //
-// The caller opens a directory whose path it trusts. Everything below it is reached through file
-// descriptors, so no symbolic link or ".." gets out, even if the files change meanwhile. Only regular
-// files are opened for reading: a named pipe would block, and a device acts on being opened.
+// The caller opens a directory at a trusted path. Everything below that directory is reached through file descriptors,
+// so no symbolic link or ".." gets out, even if the files change meanwhile. Only regular files are opened for reading:
+// a named pipe would block, and a device acts on being opened.
 //
 // A Reader is for paths that a user names, and of which containers can influence a part.
 //
-// TestFilesAreOpenedSafely, in the module's root, keeps functions that take plain paths out of the
-// code that needs this package. A Dir is safe for concurrent use.
+// TestFilesAreOpenedSafely, in the module's root, keeps functions that take plain paths out of the code that needs this
+// package. A Dir is safe for concurrent use.
 package safefs
 
 import (
@@ -23,14 +23,14 @@ import (
 	"time"
 )
 
-// Errors for files that can't be read. They come wrapped in an *fs.PathError.
+// Errors for files that can't be read. Both are wrapped in an *fs.PathError.
 var (
 	ErrNotRegular = errors.New("not a regular file")
 	ErrTooLarge   = errors.New("file is too large")
 )
 
-// A Dir is an open directory. Its methods take relative names, and follow symbolic links only if
-// they are relative and stay inside it.
+// A Dir is an open directory. The methods take relative names, and follow only relative symbolic links that stay inside
+// the directory.
 type Dir struct {
 	operations
 	root *os.Root
@@ -58,7 +58,8 @@ type operations interface {
 // onlyDir makes opening a path fail unless it is a directory. os.Root opens first and checks later.
 const onlyDir = string(filepath.Separator) + "."
 
-// Open opens a directory. The path must be trusted: links in it are followed. The caller must close it.
+// Open opens a directory. The path must be trusted, because links in the path are followed. The caller must close the
+// Dir.
 func Open(path string) (*Dir, error) {
 	if path == "" {
 		return nil, &fs.PathError{Op: "open", Err: fs.ErrNotExist}
@@ -70,7 +71,7 @@ func Open(path string) (*Dir, error) {
 	return &Dir{root, root, path}, nil
 }
 
-// Make is like Open, but first creates the directory and its parents with perm if they are missing.
+// Make is like Open, but first creates the directory and any missing parents with perm.
 func Make(path string, perm fs.FileMode) (*Dir, error) {
 	if err := os.MkdirAll(path, perm); err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func Make(path string, perm fs.FileMode) (*Dir, error) {
 	return Open(path)
 }
 
-// In calls f with the directory at a trusted path, and closes it afterwards.
+// In calls f with the directory at a trusted path, and closes the directory afterwards.
 func In(path string, f func(*Dir) error) error {
 	d, err := Open(path)
 	if err != nil {
@@ -88,13 +89,12 @@ func In(path string, f func(*Dir) error) error {
 	return f(d)
 }
 
-// RemoveAll removes what is at path, with everything in it. The path's parent directory must be trusted.
-// It is no error if nothing is there.
+// RemoveAll removes path and any children. The path's parent directory must be trusted. A missing path is not an error.
 func RemoveAll(path string) error {
 	return os.RemoveAll(path) // it descends by descriptors, and follows no links
 }
 
-// OpenDir opens a directory in d. The caller must close it.
+// OpenDir opens a directory in d. The caller must close the result.
 func (d *Dir) OpenDir(name string) (*Dir, error) {
 	root, err := d.root.OpenRoot(name + onlyDir)
 	if err != nil {
@@ -106,7 +106,7 @@ func (d *Dir) OpenDir(name string) (*Dir, error) {
 // Path returns the path of a file in d, for messages.
 func (d *Dir) Path(name string) string { return filepath.Join(d.path, name) }
 
-// File opens d itself, to list it, sync it or use its attributes. The caller must close it.
+// File opens d itself, for listing, syncing or access to attributes. The caller must close the file.
 func (d *Dir) File() (*os.File, error) { return d.root.Open(".") }
 
 // ReadDir returns the entries of d in no particular order: at most n, or all if n is 0.
@@ -129,8 +129,8 @@ func (d *Dir) IsEmpty() (bool, error) {
 	return err == nil && len(entries) == 0, err
 }
 
-// Open opens a regular file for reading. For anything else, a symbolic link included, it returns
-// ErrNotRegular without opening it.
+// Open opens a regular file for reading. For anything else, a symbolic link included, Open returns ErrNotRegular
+// without opening the file.
 func (d *Dir) Open(name string) (*os.File, error) {
 	f, err := openRegular(d.root, name)
 	if err != nil {
@@ -139,7 +139,7 @@ func (d *Dir) Open(name string) (*os.File, error) {
 	return f, nil
 }
 
-// ReadFile returns the content of a regular file, or ErrTooLarge if it has more than limit bytes.
+// ReadFile returns the content of a regular file, or ErrTooLarge if the file has more than limit bytes.
 func (d *Dir) ReadFile(name string, limit int64) ([]byte, error) {
 	data, err := d.ReadStart(name, limit+1)
 	if err == nil && int64(len(data)) > limit {
@@ -148,7 +148,7 @@ func (d *Dir) ReadFile(name string, limit int64) ([]byte, error) {
 	return data, err
 }
 
-// ReadStart returns the first n bytes of a regular file, or all if it is shorter.
+// ReadStart returns up to n bytes from the start of a regular file.
 func (d *Dir) ReadStart(name string, n int64) ([]byte, error) {
 	f, err := d.Open(name)
 	if err != nil {
@@ -158,8 +158,8 @@ func (d *Dir) ReadStart(name string, n int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, n))
 }
 
-// Create creates a file for writing that only its owner can read. It returns fs.ErrExist if anything
-// has that name, so it never writes through a link.
+// Create creates a file for writing that only the owner can read. The error is fs.ErrExist if anything has that name,
+// so Create never writes through a link.
 func (d *Dir) Create(name string) (*os.File, error) {
 	return d.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 }
@@ -174,8 +174,8 @@ func (d *Dir) WriteFile(name string, content io.Reader) error {
 	return errors.Join(err, f.Close())
 }
 
-// pathError replaces the path in err, which os.Root gives relative to the directory.
-// Overwrite replaces the content of a regular file in place, so that those who have it open or mounted see the change.
+// Overwrite replaces the content of a regular file in place, so that the change is visible wherever the file is open or
+// mounted.
 func (d *Dir) Overwrite(name string, content []byte) error {
 	checked, err := d.Open(name)
 	if err != nil {

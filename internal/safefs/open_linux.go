@@ -39,13 +39,13 @@ type Links uint64
 
 // Ways to treat links, see openat2(2).
 const (
-	Beneath Links = unix.RESOLVE_BENEATH                            // those that stay in the directory: the error is EXDEV
+	Beneath Links = unix.RESOLVE_BENEATH                            // only links that stay in the directory; others give EXDEV
 	InRoot  Links = unix.RESOLVE_IN_ROOT                            // all, as if the directory were the root
-	NoLinks Links = unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS // none: the error is ELOOP
+	NoLinks Links = unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS // no links; any link gives ELOOP
 )
 
-// Handle returns a descriptor (O_PATH) for a file of any type, which can be inspected and mounted, but
-// not read. name is relative to the directory at. The caller must close it. It needs Linux 5.6.
+// Handle returns a descriptor (O_PATH) for a file of any type, which can be inspected and mounted, but not read. name
+// is relative to the directory at. The caller must close the descriptor. Handle needs Linux 5.6.
 func Handle(at *os.File, name string, links Links) (*os.File, error) {
 	dir := int(at.Fd())
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: uint64(links) | unix.RESOLVE_NO_MAGICLINKS}
@@ -59,8 +59,8 @@ func Handle(at *os.File, name string, links Links) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// Follow is like Handle for an absolute path of which only some links can be trusted. trust is called with
-// each link on the way, and refuses it by returning an error. The handle's name is the path without links.
+// Follow is like Handle for an absolute path of which only some links can be trusted. trust is called with each link on
+// the way, and refuses a link by returning an error. The handle's name is the path without links.
 func Follow(path string, trust func(link string, info fs.FileInfo) error) (*os.File, error) {
 	resolved, err := Resolve(path, func(p string) (string, error) {
 		f, info, err := handleWithoutLinks(p)
@@ -179,7 +179,7 @@ func (d *Dir) Lchtimes(name string, accessed, modified unix.Timespec) error {
 	return nil
 }
 
-// Edit opens a regular file for reading and writing. Like Open, it returns ErrNotRegular for anything else.
+// Edit opens a regular file for reading and writing. Like Open, Edit returns ErrNotRegular for anything else.
 func (d *Dir) Edit(name string) (*os.File, error) {
 	checked, err := d.Open(name)
 	if err != nil {

@@ -12,17 +12,19 @@ import (
 	"time"
 )
 
-// A Reader reads the files that a user names, on a machine where containers can write to some directories. It follows links like
-// any program, but never out of such a directory.
+// A Reader reads the files that a user names, on a machine where containers can write to some directories. Links are
+// followed as usual, but never out of such a directory.
 //
-// Which directories those are may only be known after some files have been read. A Reader therefore remembers the links that it has
-// followed, and Confine checks them afterwards. It always opens the very path that it has resolved, through no link.
+// These directories may only be known after some files have been read. A Reader therefore remembers the links that it
+// has followed, and Confine checks the links afterwards. Files are always opened by the resolved path, without
+// following links.
 //
-// The zero value is ready for use, also concurrently. A nil Reader follows all links. So does any Reader on other systems than Linux,
-// where no cell runs.
+// The zero value is ready for use, also concurrently. A nil Reader follows all links. So does any Reader on other
+// systems than Linux, where no cell runs.
 type Reader struct {
-	// Written returns the directories that containers can write to, as for Confine. It's only called when a file turns out to be a
-	// named pipe, because opening one that a container has made would block forever. It may be nil.
+	// Written returns the directories that containers can write to, as for Confine. The function is only called when a
+	// file turns out to be a named pipe, because opening a pipe that a container has made would block forever. Written
+	// may be nil.
 	Written func() []string
 
 	mu       sync.Mutex
@@ -31,10 +33,10 @@ type Reader struct {
 	changed  []string // directories that have changed while other code was reading in them
 }
 
-// A LinkError says that a path leads out of a confined directory through a link in it.
+// A LinkError reports that a path leaves a confined directory through a link in that directory.
 type LinkError struct {
 	Link   string // absolute
-	Target string // what the whole path resolves to
+	Target string // the result of resolving the whole path
 }
 
 func (e LinkError) Error() string {
@@ -50,8 +52,8 @@ func isWithin(name, dir string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// Confine adds directories that containers can write to, by absolute paths without links. If it returns an error, such as a
-// LinkError, what has been read so far may come from outside of them, and must not be used.
+// Confine adds directories that containers can write to, by absolute paths without links. After an error, such as a
+// LinkError, the data read so far may come from outside of these directories, and must not be used.
 func (r *Reader) Confine(dirs ...string) error {
 	if r == nil {
 		return nil
@@ -86,7 +88,8 @@ func (r *Reader) HasFollowedLinks() bool {
 	return len(r.followed) > 0
 }
 
-// Resolve returns the absolute path without links that name stands for. It need not exist. The error may be a LinkError.
+// Resolve returns the absolute path without links that name stands for. The file need not exist. The error may be a
+// LinkError.
 func (r *Reader) Resolve(name string) (string, error) {
 	target, links, err := resolveLinks(name)
 	if err != nil || r == nil {
@@ -110,7 +113,8 @@ func (r *Reader) Resolve(name string) (string, error) {
 
 var errPipe = errors.New("it's a named pipe that a service may have made: replace it with a file, or move it out of the mounted directory")
 
-// Check returns an error if Open would refuse name. It's for a file that a library is about to open by its path; see also Verify.
+// Check returns an error if Open would refuse name. Use Check for a file that a library is about to open by path; see
+// also Verify.
 func (r *Reader) Check(name string) error {
 	if r == nil {
 		return nil
@@ -127,7 +131,7 @@ func (r *Reader) admit(name string) (resolved string, isPipe bool, err error) {
 	}
 
 	var mode fs.FileMode
-	if info, err := os.Lstat(resolved); err == nil { // opening it reports what is wrong
+	if info, err := os.Lstat(resolved); err == nil { // any error is reported on opening
 		mode = info.Mode()
 	}
 	isPipe = mode&fs.ModeNamedPipe != 0
@@ -140,7 +144,7 @@ func (r *Reader) admit(name string) (resolved string, isPipe bool, err error) {
 	return resolved, isPipe, nil
 }
 
-// mayBePlanted reports whether containers can write to the place of a resolved file, or to that of a link which has led to it.
+// mayBePlanted reports whether containers can write to the place of a resolved file, or of a link on the way there.
 func (r *Reader) mayBePlanted(resolved string) bool {
 	var dirs []string
 	if r.Written != nil {
@@ -165,7 +169,8 @@ func (r *Reader) withLinksTo(resolved string) []string {
 	return paths
 }
 
-// Open opens a file for reading. That can be a pipe of the user's, as in --env-file <(command). The caller must close it.
+// Open opens a file for reading. The user's own pipes are allowed, as in --env-file <(command). The caller must close
+// the file.
 func (r *Reader) Open(name string) (*os.File, error) {
 	dir := filepath.Dir(name)
 	isDescriptor := name == "/dev/stdin" || dir == "/dev/fd" || dir == "/proc/self/fd"
@@ -184,7 +189,7 @@ func (r *Reader) Open(name string) (*os.File, error) {
 	return f, nil
 }
 
-// OpenDir opens a directory. The caller must close it.
+// OpenDir opens a directory. The caller must close the Dir.
 func (r *Reader) OpenDir(name string) (*Dir, error) {
 	d, err := Open(name)
 	if err != nil || r == nil {
@@ -196,7 +201,7 @@ func (r *Reader) OpenDir(name string) (*Dir, error) {
 	return d, nil
 }
 
-// checkIs returns an error unless d is what Open finds at name.
+// checkIs returns an error unless d is the directory that Open finds at name.
 func (r *Reader) checkIs(d *Dir, name string) error {
 	f, err := r.Open(name)
 	if err != nil {
@@ -215,7 +220,7 @@ func (r *Reader) checkIs(d *Dir, name string) error {
 	return err
 }
 
-// In calls f with a directory, and closes it afterwards.
+// In calls f with a directory, and closes the directory afterwards.
 func (r *Reader) In(name string, f func(*Dir) error) error {
 	d, err := r.OpenDir(name)
 	if err != nil {
@@ -225,7 +230,7 @@ func (r *Reader) In(name string, f func(*Dir) error) error {
 	return f(d)
 }
 
-// ReadFile returns the content of a file, or ErrTooLarge if it has more than limit bytes.
+// ReadFile returns the content of a file, or ErrTooLarge if the file has more than limit bytes.
 func (r *Reader) ReadFile(name string, limit int64) ([]byte, error) {
 	f, err := r.Open(name)
 	if err != nil {
@@ -243,8 +248,8 @@ func (r *Reader) ReadFile(name string, limit int64) ([]byte, error) {
 // clockTick is more than the times of files can lag behind the clock.
 const clockTick = 20 * time.Millisecond
 
-// Verify is for a file that a library has opened by its path, at since or later. A link may have been there for just that moment,
-// so later calls of Confine also fail if a confined directory on the way has changed meanwhile.
+// Verify checks a file that a library has opened by path, at since or later. A link may have been there for just that
+// moment, so later calls of Confine also fail if a confined directory on the way has changed meanwhile.
 func (r *Reader) Verify(name string, since time.Time) error {
 	resolved, err := r.Resolve(name)
 	if err != nil || r == nil {
@@ -263,8 +268,8 @@ func (r *Reader) Verify(name string, since time.Time) error {
 	return nil
 }
 
-// Inspect says whether a path exists and what it is, following all links. Like InspectLink, List and RealPath, it reads no file's
-// content: use it to choose what to read, and a Reader to read that.
+// Inspect describes the file at a path, following all links. Like InspectLink, List and RealPath, Inspect reads no
+// content. Use these functions to choose files, and a Reader to read the files.
 func Inspect(name string) (fs.FileInfo, error) { return os.Stat(name) }
 
 // InspectLink is like Inspect, but describes a link itself.
@@ -273,5 +278,5 @@ func InspectLink(name string) (fs.FileInfo, error) { return os.Lstat(name) }
 // List returns the entries of a directory, sorted by name. See Inspect.
 func List(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) }
 
-// RealPath returns an existing path without its links. See Inspect.
+// RealPath returns an existing path with all links resolved. See Inspect.
 func RealPath(name string) (string, error) { return filepath.EvalSymlinks(name) }

@@ -64,7 +64,7 @@ func openWithoutLinks(path string, flags int) (*os.File, error) {
 	}
 }
 
-// changeTime returns the ctime of a file, which its owner can't set, or the zero time if it's missing.
+// changeTime returns the ctime of a file, which the owner can't set, or the zero time for a missing file.
 func changeTime(path string) time.Time {
 	var st unix.Stat_t
 	if unix.Lstat(path, &st) != nil {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// resolveLinks resolves as much of a path as exists. It reports no links, because no container can have made one here.
+// resolveLinks resolves as much of a path as exists. No links are reported, because no container can have made a link
+// here.
 func resolveLinks(name string) (resolved string, links []string, err error) {
 	if name, err = filepath.Abs(name); err != nil {
 		return "", nil, err

@@ -10,9 +10,9 @@ import (
 // maxSteps limits the path elements that Resolve looks at, including the elements of link targets.
 const maxSteps = 1000
 
-// Resolve returns the absolute path without symbolic links that name resolves to. target is called with
-// each absolute path on the way, and returns what it links to, or "" if it isn't a link. Its errors are
-// returned, as is syscall.ELOOP for too many links. All paths have slashes.
+// Resolve returns the absolute path without symbolic links that name resolves to. target is called with each absolute
+// path on the way, and returns the link's target, or "" for other files. Errors from target are returned, as is
+// syscall.ELOOP for too many links. All paths have slashes.
 //
 // The files may change afterwards, so the result must be opened in a way that is safe by itself.
 func Resolve(name string, target func(path string) (string, error)) (string, error) {
@@ -49,7 +49,7 @@ func (d *Dir) Resolve(name string) (string, error) {
 	return path.Join(".", resolved), err
 }
 
-// LinkTarget returns what a file links to, or "" if it isn't a symbolic link.
+// LinkTarget returns the target of a symbolic link, or "" for any other file.
 func (d *Dir) LinkTarget(name string) (string, error) {
 	info, err := d.Lstat(name)
 	if err != nil || info.Mode()&fs.ModeSymlink == 0 {

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncFS writes everything on the file system of dir to the disk. That is much faster than syncing thousands of
-// files one by one, but also waits for what others have written there.
+// SyncFS writes everything on the file system of dir to the disk. That is much faster than syncing thousands of files
+// individually, but also waits for the writes of other programs.
 func SyncFS(dir string) error {
 	return In(dir, func(d *Dir) error {
 		f, err := d.File()

@@ -19,20 +19,20 @@ var ErrTooDeep = fmt.Errorf("directories are nested more than %d levels deep", M
 // walkBatch is how many names Walk reads at a time.
 const walkBatch = 1024
 
-// An Entry is a file that Walk has found. Use Dir and Name() to work on it.
+// An Entry is a file that Walk has found. Use Dir and Name() to access the file.
 type Entry struct {
-	fs.FileInfo        // of the entry itself, if it is a link
-	Dir         *Dir   // that contains it; only valid during the visit
+	fs.FileInfo        // for a link, describes the link itself
+	Dir         *Dir   // the parent directory; only valid during the visit
 	Path        string // relative to where the walk began, with slashes
 }
 
-// Walk calls visit for everything below d, for a directory before its content. It doesn't descend into
-// symbolic links, and leaves out files that disappear meanwhile. If visit returns fs.SkipDir, Walk
-// doesn't enter that directory; any other error ends it. Its memory use doesn't depend on the number of files.
+// Walk calls visit for everything below d, visiting parents before children. Walk doesn't descend into symbolic links,
+// and leaves out files that disappear meanwhile. If visit returns fs.SkipDir, Walk doesn't enter that directory; any
+// other error ends the walk. Memory use doesn't depend on the number of files.
 func (d *Dir) Walk(visit func(Entry) error) error { return walker{visit, walkBatch}.walk(d, "", 0) }
 
-// WalkSorted is like Walk, but visits the entries of each directory in lexical order, for which it
-// holds their names in memory.
+// WalkSorted is like Walk, but visits the entries of each directory in lexical order, which requires holding their
+// names in memory.
 func (d *Dir) WalkSorted(visit func(Entry) error) error { return walker{visit, 0}.walk(d, "", 0) }
 
 type walker struct {
@@ -85,7 +85,7 @@ func (w walker) entry(d *Dir, name, rel string, depth int) error {
 	return w.walk(sub, rel, depth+1)
 }
 
-// ignoreGone drops the end of a directory, and the errors for one that was removed.
+// ignoreGone drops the end of a directory, and the errors for a directory that was removed.
 func ignoreGone(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -1,5 +1,5 @@
-// Package salvage reads what is left of a damaged file, so that one bad entry doesn't take all
-// others with it. It knows nothing of Lattice.
+// Package salvage reads the intact parts of a damaged file, so that a bad entry doesn't cause the loss of all others.
+// The package is independent of Lattice.
 package salvage
 
 import (
@@ -14,7 +14,7 @@ import (
 // A List is a JSON array. Entries that can't be decoded are left out.
 type List[T any] struct {
 	All     []T
-	Damaged []int // their indexes
+	Damaged []int // the indexes of the omitted entries
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -38,7 +38,7 @@ func (l *List[T]) UnmarshalJSON(data []byte) error {
 // A Map is a JSON object. Entries that can't be decoded are left out.
 type Map[T any] struct {
 	All     map[string]T
-	Damaged []string // their keys, in no order
+	Damaged []string // the keys of the omitted entries, unsorted
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -59,11 +59,11 @@ func (m *Map[T]) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Suffix is added to the name of a damaged file to name its copy.
+// Suffix is added to the name of a damaged file to name the copy.
 const Suffix = ".damaged"
 
-// Keep keeps a damaged file under another name, before the next change replaces it. An earlier copy
-// stays: it may have more in it.
+// Keep preserves a damaged file under another name, before the next change replaces the file. An earlier copy may hold
+// more data, and is never overwritten.
 func Keep(path string) error {
 	if err := os.Link(path, path+Suffix); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("keep the damaged file: %w", err)
@@ -71,7 +71,8 @@ func Keep(path string) error {
 	return nil
 }
 
-// MoveCommand returns a shell command, in backquotes, that moves a damaged file out of the way. It keeps earlier copies.
+// MoveCommand returns a shell command, in backquotes, that moves a damaged file out of the way without replacing
+// earlier copies.
 func MoveCommand(path string) string {
 	return fmt.Sprintf("`sudo mv %s %s`", quote(path), quote(freeName(path)))
 }

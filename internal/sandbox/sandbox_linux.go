@@ -16,10 +16,10 @@ import (
 type Mount struct {
 	From, To string
 	Writable bool
-	Device   bool // without it, no device in it can be opened
+	Device   bool // allows devices in the mount to be opened
 }
 
-// OnOwnThread calls f on a thread that ends afterwards, so f may change it.
+// OnOwnThread calls f on a thread that ends afterwards, so f may change the thread's state.
 func OnOwnThread(f func() error) error {
 	result := make(chan error)
 	go func() {
@@ -34,7 +34,7 @@ func OnOwnThread(f func() error) error {
 	return <-result
 }
 
-// Program returns what a program needs of the host. Its path must have no symbolic links.
+// Program returns the mounts that a program needs. The program's path must have no symbolic links.
 func Program(program string) []Mount {
 	var all []Mount
 	inside := false
@@ -49,8 +49,9 @@ func Program(program string) []Mount {
 	return all
 }
 
-// Enter gives the calling thread a root directory with nothing but mounts. The thread lets go of all other mounts of the host,
-// so it keeps no volume's image in use. root is any directory that no mount comes from. It needs root, and a call from OnOwnThread.
+// Enter gives the calling thread a root directory with nothing but mounts. The thread lets go of all other mounts of
+// the host, and so keeps no volume's image in use. root is any directory that no mount comes from. Enter needs root
+// privileges, and must be called within OnOwnThread.
 func Enter(root string, mounts []Mount) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return os.NewSyscallError("unshare", err)

@@ -91,9 +91,9 @@ func tcpInfo(attributes []byte) (info unix.TCPInfo) {
 	return info
 }
 
-// notInteractive returns the TCP sockets that aren't in the kernel's ping-pong mode, with only their inode set.
-// That tells who was last when data went both ways within one tick: a socket enters the mode when it
-// answers at once, and leaves it when it has to acknowledge data without an answer. Only the tables show it.
+// notInteractive returns the TCP sockets that aren't in the kernel's ping-pong mode, with only their inode set. That
+// tells who was last when data went both ways within one tick: a socket enters the mode by answering at once, and
+// leaves the mode by acknowledging data without an answer. Only the tables show the mode.
 func notInteractive(dir string) (all []Socket) {
 	for _, name := range []string{"tcp", "tcp6"} {
 		found, _ := readTable(filepath.Join(dir, name), false, func(fields []string) (Socket, bool, error) { // without it, the server was last

@@ -33,8 +33,9 @@ type diagMessage struct {
 	Inode                  uint32
 }
 
-// queryListeners asks the kernel for the TCP or UDP sockets that wait. To print its table for TCP, it goes
-// through the connections of all namespaces, which takes milliseconds even if there are none. For UDP, it starts over for each page.
+// queryListeners asks the kernel for the TCP or UDP sockets that wait. To print the table for TCP, the kernel goes
+// through the connections of all namespaces, which takes milliseconds even without connections. For UDP, the kernel
+// starts over for each page.
 func queryListeners(dir, network string) ([]Socket, error) {
 	fd, err := openDiag(dir)
 	if err != nil {
@@ -119,9 +120,8 @@ func (m diagMessage) address(address [16]byte, port [2]byte) netip.AddrPort {
 	return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(port[:]))
 }
 
-// InNamespace calls do on a thread in a network namespace. If the thread can't be
-// moved back, it ends with its goroutine, so that no other code ever runs in the
-// namespace.
+// InNamespace calls do on a thread in a network namespace. If the thread can't be moved back, the thread ends with the
+// goroutine, so that no other code ever runs in the namespace.
 func InNamespace(ns *os.File, do func() error) error {
 	done := make(chan error, 1)
 	go func() {

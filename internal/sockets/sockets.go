@@ -1,5 +1,5 @@
-// Package sockets finds out where the programs of this machine, or of one of its network
-// namespaces, wait for connections and packets, and what their connections are doing. It knows nothing of Lattice.
+// Package sockets lists the listening sockets and the connections of this machine or of a network namespace. The
+// package is independent of Lattice.
 package sockets
 
 import (
@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// Host is the directory with the tables of this process's network namespace, and
-// /proc/PID/net is the one for another process's namespace.
+// Host is the directory with the tables of this process's network namespace. For another process's namespace, use
+// /proc/PID/net.
 const Host = "/proc/net"
 
 // Networks that Waiting can read.
@@ -27,16 +27,16 @@ const (
 	Unix = "unix"
 )
 
-// A Socket is one that waits for connections or packets.
+// A Socket describes a socket that waits for connections or packets.
 type Socket struct {
 	Network string
 	Address netip.AddrPort // zero for Unix sockets
-	Path    string         // of a Unix socket; an abstract one begins with @
-	Inode   string         // identifies it for Programs
+	Path    string         // the path of a Unix socket; abstract names begin with @
+	Inode   string         // identifies the socket for Programs
 }
 
-// Waiting returns the sockets of a network that wait for connections or packets, according to
-// the tables in dir. An address of an IPv6 socket that stands for an IPv4 one is returned as that.
+// Waiting returns the sockets of a network that wait for connections or packets, according to the tables in dir.
+// IPv4-mapped IPv6 addresses are returned as IPv4 addresses.
 func Waiting(dir, network string) ([]Socket, error) {
 	if network != Unix {
 		if all, err := queryListeners(dir, network); err == nil { // not all kernels can
@@ -65,8 +65,8 @@ func readTables(dir, network string) ([]Socket, error) {
 	return all, nil
 }
 
-// readTable reads a table of /proc/net. With waitingFirst it stops at the first socket that
-// doesn't wait: there may be many of them.
+// readTable reads a table of /proc/net. With waitingFirst, reading stops at the first socket that doesn't wait: there
+// may be many such sockets.
 func readTable(path string, waitingFirst bool, parse func([]string) (Socket, bool, error)) ([]Socket, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -146,14 +146,14 @@ func parseAddress(text string) (netip.AddrPort, error) {
 // A Program is a process that has a socket.
 type Program struct {
 	PID  int
-	Name string // as in ps, at most 15 bytes; the program chooses it
+	Name string // as in ps, at most 15 bytes; chosen by the program
 }
 
 // maxFiles is the maximum number of open files that Programs looks at.
 const maxFiles = 200_000
 
-// Programs returns the processes that have sockets, by inode, as far as this process may know
-// them. pids are those to look at; nil: all.
+// Programs returns the processes that own the given sockets, by inode, as far as permissions allow. pids lists the
+// processes to examine; nil means all.
 func Programs(inodes map[string]bool, pids []int) map[string]Program {
 	if pids == nil {
 		dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid

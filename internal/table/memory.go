@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Memory is a Store that keeps nothing durably. Its zero value is empty, and it is safe for concurrent use.
+// Memory is a Store that keeps nothing durably. The zero value is an empty store. A Memory is safe for concurrent use.
 type Memory struct{ rows sync.Map }
 
 // Rows implements Store.

@@ -1,4 +1,4 @@
-// Package table keeps rows of one kind in memory and in a store. Its owner is the only one who writes them.
+// Package table keeps rows of a single kind in memory and in a store. Only the table's owner writes the rows.
 //
 // Begin with Table.
 package table
@@ -11,8 +11,8 @@ import (
 	"sync"
 )
 
-// A Batch is a set of writes that are applied together or not at all. Its keys are KIND/NAME, where KIND is a
-// word, or several words with slashes between them. A nil value deletes its key.
+// A Batch is a set of writes that are applied together or not at all. The keys are KIND/NAME, where KIND is a word, or
+// several words separated by slashes. A nil value deletes the key.
 type Batch map[string][]byte
 
 // Put adds a write of value, as JSON.
@@ -25,7 +25,7 @@ func (b Batch) Put(kind, name string, value any) error {
 	return nil
 }
 
-// Delete adds a deletion. It replaces an earlier Put of the same row.
+// Delete adds a deletion, replacing an earlier Put of the same row.
 func (b Batch) Delete(kind, name string) { b[kind+"/"+name] = nil }
 
 // DeleteAll adds the deletion of all rows of a kind that are in store.
@@ -41,12 +41,13 @@ func (b Batch) DeleteAll(store Store, kind string) error {
 type Store interface {
 	// Rows returns all rows of a kind by name. The value of a damaged row is nil.
 	Rows(kind string) (map[string][]byte, error)
-	// Write applies b, and returns when it is durable. After an error, either nothing was written, or the store
+	// Write applies b, and returns when the batch is durable. After an error, either nothing was written, or the store
 	// refuses all further writes.
 	Write(b Batch) error
 }
 
-// WriteInParts applies a batch of small rows that may be too many for one write. After an error, some may have been written.
+// WriteInParts applies a batch of small rows that may be too many for a single write. After an error, some rows may
+// have been written.
 func WriteInParts(store Store, b Batch) error {
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(b)), 1000) {
 		part := Batch{}
@@ -60,8 +61,8 @@ func WriteInParts(store Store, b Batch) error {
 	return nil
 }
 
-// A Table is a map that is also in a Store. It is safe for concurrent use, and reads don't wait for writes. Rows are
-// values: callers must not change the maps and lists in them.
+// A Table is a map that is backed by a Store. A Table is safe for concurrent use, and reads don't wait for writes. Rows
+// are values: callers must not change a row's maps and slices.
 type Table[T any] struct {
 	kind  string
 	store Store
@@ -72,7 +73,7 @@ type Table[T any] struct {
 	damaged []string
 }
 
-// Open loads the rows of a kind. Those that can't be read stay in the store, and are listed by Damaged.
+// Open loads the rows of a kind. Rows that can't be read stay in the store, and are listed by Damaged.
 func Open[T any](store Store, kind string) (*Table[T], error) {
 	all, err := store.Rows(kind)
 	if err != nil {
@@ -113,7 +114,8 @@ func (t *Table[T]) All() map[string]T {
 	return maps.Clone(t.rows)
 }
 
-// Each yields all rows by name, in no order, without copying the table. Changes wait for it, so the loop must not use t.
+// Each yields all rows by name, in no order, without copying the table. Changes wait for the iteration, so the loop
+// must not use t.
 func (t *Table[T]) Each(yield func(name string, row T) bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -132,7 +134,7 @@ func (t *Table[T]) Put(name string, row T) error {
 	})
 }
 
-// Delete deletes rows, also damaged ones. It ignores those that don't exist.
+// Delete deletes rows, including damaged rows. Unknown names are ignored.
 func (t *Table[T]) Delete(names ...string) error {
 	return t.Change(func(changes map[string]*T) error {
 		for _, name := range names {
@@ -144,8 +146,8 @@ func (t *Table[T]) Delete(names ...string) error {
 	})
 }
 
-// Change calls decide, and then stores the changes that it has added, all or none. A nil row is deleted. No other
-// change happens in between, so decide can rely on what it reads from t. If it fails, nothing is changed.
+// Change calls decide, and then atomically stores the changes that decide has added. A nil row is deleted. No other
+// change happens in between, so reads from t stay valid within decide. After an error, nothing is changed.
 func (t *Table[T]) Change(decide func(changes map[string]*T) error) error {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()

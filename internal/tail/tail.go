@@ -1,7 +1,7 @@
-// Package tail keeps the end of a program's output, to show it in an error.
+// Package tail keeps the end of a program's output, for use in error messages.
 package tail
 
-// A Buffer is a writer that keeps the last Max bytes. It isn't safe for concurrent use.
+// A Buffer is a writer that keeps the last Max bytes. A Buffer isn't safe for concurrent use.
 type Buffer struct {
 	Max  int
 	data []byte
@@ -14,5 +14,5 @@ func (b *Buffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String returns the bytes that are kept. They may begin in the middle of a character.
+// String returns the bytes that are kept, which may begin in the middle of a character.
 func (b *Buffer) String() string { return string(b.data) }

@@ -16,20 +16,21 @@ import (
 	"lattice/internal/safefs"
 )
 
-// A Change makes a path in a container what a local one is now: a file, a link, a directory without its content, or nothing.
+// A Change makes a path in a container match the current state of a local path: a file, a link, a directory without
+// content, or nothing.
 type Change struct {
 	From string // local
 	To   string // absolute
 
-	// Base is the State that To must have to be replaced or deleted, or Missing. Directories are then only deleted if they are
-	// empty. Empty: any state.
+	// Base is the State that To must have to be replaced or deleted, or Missing. Directories are then only deleted if
+	// empty. An empty Base accepts any state.
 	Base string
 }
 
 // States of files without content.
 const (
 	Missing = "missing"
-	Unknown = "unknown" // it can't be read
+	Unknown = "unknown" // the file can't be read
 )
 
 // State identifies the type and content of a file, without following a link. reader may be nil.
@@ -106,8 +107,9 @@ func writeChange(tw *tar.Writer, reader *safefs.Reader, c Change) error {
 	return writeContent(tw, f, c.From, h.Size)
 }
 
-// ApplyChanges applies a stream of WriteChanges, anywhere that this process may write. Each file appears in one step, and if
-// possible belongs to the owner of the one before, or of its directory. kept is told the paths that differ from their Base.
+// ApplyChanges applies a stream of WriteChanges, anywhere that this process may write. Each file appears atomically,
+// and if possible belongs to the owner of the replaced file, or else of the directory. kept is called with the paths
+// that differ from their Base.
 func ApplyChanges(r io.Reader, kept func(name string)) error {
 	var failed error
 	for tr := tar.NewReader(r); ; {

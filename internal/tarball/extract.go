@@ -23,11 +23,12 @@ type Options struct {
 	KeepOwners bool                   // preserve owners and setuid bits; otherwise files belong to the caller
 	Exact      bool                   // also restore named pipes, extended attributes, holes in files, and dest itself
 	Skipped    func(name, why string) // called for each entry that is skipped; may be nil
-	Only       string                 // the name of the one file or directory that the stream may contain; empty: any
+	// Only is the name of the only file or directory that the stream may contain; empty allows any.
+	Only string
 }
 
-// Extract unpacks a stream of Write to dest like cp: into dest if it is a directory, else with that
-// name. The caller must trust the path. Nothing is written outside of dest, whatever the stream contains.
+// Extract unpacks a stream of Write to dest like cp: into dest if dest is a directory, or else under that name. The
+// caller must trust the path. Nothing is written outside of dest, whatever the stream contains.
 func Extract(r io.Reader, dest string, o Options) error {
 	dir, err := safefs.Open(dest)
 	if err == nil {
@@ -56,11 +57,11 @@ func isFile(path string) bool {
 	return err == nil && !info.IsDir()
 }
 
-// ExtractInto unpacks a stream into dir. With Options.Only, it changes nothing else in there.
+// ExtractInto unpacks a stream into dir. With Options.Only, nothing else in dir is changed.
 func ExtractInto(r io.Reader, dir *safefs.Dir, o Options) error { return ExtractAs(r, dir, o.Only, o) }
 
-// ExtractAs unpacks a stream with one file or directory, which gets the given name in dir. It changes
-// nothing else in dir, not even through links in the stream. If name is empty, it is ExtractInto.
+// ExtractAs unpacks a stream with a single file or directory, which gets the given name in dir. Nothing else in dir is
+// changed, not even through links in the stream. If name is empty, ExtractAs is the same as ExtractInto.
 func ExtractAs(r io.Reader, dir *safefs.Dir, name string, o Options) error {
 	x := extractor{Options: o, root: dir, as: name}
 	if x.Skipped == nil {
@@ -94,17 +95,17 @@ func ExtractAs(r io.Reader, dir *safefs.Dir, name string, o Options) error {
 type extractor struct {
 	Options
 	root *safefs.Dir
-	as   string // the name of the stream's one file or directory; empty: it may have many
+	as   string // the name of the stream's only file or directory; empty if there may be many
 
 	// Set by the first entry if as is set.
-	top     string // its name in the stream
-	entered bool   // it is a directory, and root is that directory now
-	created bool   // it didn't exist before
+	top     string // the top entry's name in the stream
+	entered bool   // the top entry is a directory, which is now root
+	created bool   // the top entry didn't exist before
 
 	directories []directory
 }
 
-// A directory gets its mode and time last: it may be read-only.
+// A directory's mode and time are set last, because the mode may be read-only.
 type directory struct {
 	name string
 	mode fs.FileMode
@@ -128,8 +129,8 @@ func (x *extractor) destination(name string) (string, error) {
 		name)
 }
 
-// begin looks at the first entry of a stream with one file or directory. A directory becomes the root,
-// so that no link in it can reach what is beside it.
+// begin looks at the first entry of a stream with a single file or directory. A directory becomes the root, so that no
+// link inside can reach a sibling.
 func (x *extractor) begin(h *tar.Header) error {
 	top, rest, _ := strings.Cut(path.Clean(h.Name), "/")
 	if x.top = cmp.Or(x.Only, top); top != x.top || !fs.ValidPath(top) || rest == "" && h.Typeflag != tar.TypeDir {
@@ -296,7 +297,7 @@ func (x *extractor) removeExisting(name string) error {
 	return x.root.Remove(name)
 }
 
-// finish sets modes and times of directories, inner ones first.
+// finish sets modes and times of directories, innermost first.
 func (x *extractor) finish() error {
 	for _, f := range slices.Backward(x.directories) {
 		if err := errors.Join(x.root.Chmod(f.name, f.mode), x.root.Chtimes(f.name, f.at, f.at)); err != nil {

@@ -1,6 +1,6 @@
-// Package tarball copies files and directories between a machine and a container as a tar
-// stream. Both ends use it, so copies behave the same in both directions. It preserves modes,
-// times and links, and optionally owners. Devices, pipes and sockets are skipped.
+// Package tarball copies files and directories between a machine and a container as a tar stream. Both ends use this
+// package, so copies behave the same in both directions. Modes, times and links are preserved, and optionally owners.
+// Devices, pipes and sockets are skipped.
 package tarball
 
 import (
@@ -17,14 +17,13 @@ import (
 	"lattice/internal/safefs"
 )
 
-// Write writes the file or directory name as a tar stream, whose entries start with the last
-// element of name. If name ends with "/.", it only writes the directory's content. It calls
-// skipped for each file that is left out.
+// Write writes the file or directory name as a tar stream, whose entries start with the last element of name. If name
+// ends with "/.", only the directory's content is written. skipped is called for each file that is left out.
 func Write(w io.Writer, name string, skipped func(path, why string)) error {
 	return WriteFiltered(w, name, func(string, bool) (bool, bool) { return true, true }, skipped)
 }
 
-// WriteLink is like Write, but if name is a symbolic link, it writes the link instead of its target.
+// WriteLink is like Write, but if name is a symbolic link, WriteLink writes the link instead of the target.
 func WriteLink(w io.Writer, name string, skipped func(path, why string)) error {
 	info, err := os.Lstat(name)
 	if err != nil || info.Mode()&fs.ModeSymlink == 0 {
@@ -37,9 +36,8 @@ func WriteLink(w io.Writer, name string, skipped func(path, why string)) error {
 	return errors.Join(x.entry(file, info.Name()), x.tw.Close())
 }
 
-// WriteFiltered is like Write, but asks wanted about each file and directory by its
-// slash-separated path relative to name. take includes it; enter visits a directory's content,
-// even if the directory itself isn't included.
+// WriteFiltered is like Write, but asks wanted about each file and directory by the slash-separated path relative to
+// name. take includes the entry; enter visits a directory's content, even if the directory itself isn't included.
 func WriteFiltered(w io.Writer, name string, wanted func(rel string, dir bool) (take, enter bool), skipped func(path, why string)) error {
 	top := filepath.Base(filepath.Clean(name))
 	content := name == "." || strings.HasSuffix(filepath.ToSlash(name), "/.")
@@ -55,7 +53,7 @@ func WriteFiltered(w io.Writer, name string, wanted func(rel string, dir bool) (
 // A Tree is a directory for WriteTrees.
 type Tree struct {
 	Dir    string
-	As     string                                        // its slash-separated name in the stream; "." for the top
+	As     string                                        // the slash-separated name in the stream; "." for the top
 	Wanted func(rel string, dir bool) (take, enter bool) // see WriteFiltered
 }
 
@@ -71,17 +69,17 @@ func WriteTrees(w io.Writer, reader *safefs.Reader, trees []Tree, skipped func(p
 	return x.tw.Close()
 }
 
-// WriteContent is like Write, but calls the file or directory "content", and leaves out owners, times
-// and which names are links to the same file. So what is equal makes an equal stream, and can be
-// found by its digest. without is the path of a file or directory in it that is left out, or "".
+// WriteContent is like Write, but calls the file or directory "content", and leaves out owners, times and which names
+// are links to the same file. Equal content therefore gives an equal stream, which can be found by digest. without is
+// the relative path of a file or directory to leave out, or "".
 func WriteContent(w io.Writer, reader *safefs.Reader, name, without string, skipped func(path, why string)) error {
 	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: skipped, contentOnly: true, reader: reader}
 	return x.tree(name, "content", func(rel string, _ bool) (take, enter bool) { return rel != without, rel != without })
 }
 
-// WriteExact writes the content of a directory, so that ExtractInto with Options.Exact makes an
-// equal one. Only sockets and devices are left out. If its files change meanwhile, the copy may be
-// inconsistent, but contains nothing from outside of it.
+// WriteExact writes the content of a directory, so that ExtractInto with Options.Exact makes an identical copy. Only
+// sockets and devices are left out. If files change meanwhile, the copy may be inconsistent, but contains nothing from
+// outside of dir.
 func WriteExact(w io.Writer, dir *safefs.Dir) error {
 	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: func(string, string) {}, exact: true}
 	return x.directory(dir, ".", func(string, bool) (bool, bool) { return true, true })
@@ -245,8 +243,8 @@ func (w writer) entry(file source, name string) error {
 	return writeContent(w.tw, f, file.path, h.Size)
 }
 
-// portableMode removes the write permission of a file's group unless all others have it, too:
-// whether it is set depends on the distribution (umask).
+// portableMode removes the write permission of a file's group unless all others can write, too, because that bit
+// depends on the distribution (umask).
 func portableMode(mode int64) int64 {
 	if mode&0o002 == 0 {
 		mode &^= 0o020
@@ -254,8 +252,8 @@ func portableMode(mode int64) int64 {
 	return mode
 }
 
-// writeContent writes size bytes of the file. It fails if the file has shrunk; if it has
-// grown, the rest is left out.
+// writeContent writes size bytes of the file, and fails if the file has shrunk. If the file has grown, the rest is left
+// out.
 func writeContent(w io.Writer, f *os.File, file string, size int64) error {
 	switch n, err := io.Copy(w, io.LimitReader(f, size)); {
 	case err != nil:

@@ -1,5 +1,5 @@
-// Package tlsbuffer reduces the system calls of HTTPS servers that send large
-// responses: it sends many TLS records at once. Begin with NewListener.
+// Package tlsbuffer reduces the system calls of HTTPS servers that send large responses, by sending many TLS records at
+// once. Begin with NewListener.
 package tlsbuffer
 
 import (
@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// NewListener returns a listener for srv whose connections support Coalesce. TLS
-// must be added on top of it. NewListener sets srv.ConnContext.
+// NewListener returns a listener for srv whose connections support Coalesce. TLS must be added on top of the listener.
+// NewListener sets srv.ConnContext.
 func NewListener(ln net.Listener, srv *http.Server) net.Listener {
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if t, ok := c.(*tls.Conn); ok {
@@ -22,10 +22,9 @@ func NewListener(ln net.Listener, srv *http.Server) net.Listener {
 	return listener{ln}
 }
 
-// Coalesce calls write, which writes a part of the response to r, and sends its
-// output in a single system call. Without it, TLS makes a system call for each
-// record of 16 KiB. For HTTP/2, and for connections that were not accepted by
-// such a listener, it only calls write.
+// Coalesce calls write, which writes a part of the response to r, and sends the output in a single system call. Without
+// Coalesce, TLS makes a system call for each record of 16 KiB. For HTTP/2, and for connections that were not accepted
+// by NewListener, Coalesce only calls write.
 func Coalesce(r *http.Request, write func() error) error {
 	c, ok := r.Context().Value(connKey{}).(*bufferedConn)
 	if !ok || r.ProtoMajor != 1 {

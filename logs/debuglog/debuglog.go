@@ -1,5 +1,4 @@
-// Package debuglog sends the log of a process to the brain, which shows it with
-// 'ltc debug-logs'. Begin with New.
+// Package debuglog sends the log of a process to the brain, for display by 'ltc debug-logs'. Begin with New.
 package debuglog
 
 import (
@@ -22,7 +21,7 @@ const (
 	retryPause = 2 * time.Second
 )
 
-// A Log buffers the log of this process until the brain has received it.
+// A Log buffers the log of this process until the brain has received the lines.
 type Log struct {
 	node string // name of this node
 	guid string
@@ -33,7 +32,7 @@ type Log struct {
 	seq   uint64
 }
 
-// New returns the Log of a node, and a logger that writes to it and to log.
+// New returns the Log of a node, and a logger that writes to both that Log and log.
 func New(node string, log *slog.Logger) (*Log, *slog.Logger) {
 	d := &Log{node: node, guid: "log." + rand.Text()[:12], wake: notify.NewSignal()}
 	return d, slog.New(slog.NewMultiHandler(log.Handler(), handler{d, log.Handler(), func(h slog.Handler) slog.Handler { return h }}))
@@ -71,15 +70,14 @@ func (d *Log) after(seq uint64) []app.LogLine {
 	return lines
 }
 
-// A Sink receives log lines. It is usually the brain.
+// A Sink receives log lines, and is usually the brain.
 type Sink interface {
 	LogCursors(ctx context.Context, guids []string) (map[string]uint64, error)
 	SendLogs(ctx context.Context, lines []app.LogLine) error
 }
 
-// Run sends lines until ctx is done. After an outage the brain gets the lines
-// it has missed. A brain that lost its logs gets all of them, with the
-// next new line.
+// Run sends lines until ctx is done. After an outage the brain gets the missed lines. A brain that lost its logs gets
+// all buffered lines with the next new line.
 func (d *Log) Run(ctx context.Context, to Sink) error {
 	for {
 		select {

@@ -1,6 +1,6 @@
-// Package drain forwards log lines to receivers outside of the cluster: by syslog, OTLP, Loki's push API, or as
-// JSON. Lines wait in the log itself until a receiver has taken them, so that a drain only has to remember its
-// position there.
+// Package drain forwards log lines to receivers outside of the cluster: by syslog, OTLP, Loki's push API, or as JSON.
+// Lines wait in the log itself until a receiver accepts them, so that a drain only has to remember a position in the
+// log.
 //
 // Begin with Drain. A Set runs all drains of a cluster.
 package drain
@@ -31,36 +31,36 @@ const (
 	longestRetry = time.Minute
 	longestWait  = 10 * time.Minute // that a receiver can ask for
 
-	// maxHTTPText is the longest text of a line by HTTP, in bytes. It's a bit less than what Loki takes.
+	// maxHTTPText is the longest text of a line by HTTP, in bytes, a little below Loki's limit.
 	maxHTTPText = 250_000
 )
 
 // A Source is the log of all apps.
 type Source interface {
-	// Follow calls fn with the lines after q.Position, in order, until ctx is done or there is an error. A drop
-	// notice without a GUID stands for as many deleted lines as its Seq says.
+	// Follow calls fn with the lines after q.Position, in order, until ctx is done or there is an error. A drop notice
+	// without a GUID stands for deleted lines, and has their number as Seq.
 	Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLine) error) error
 }
 
-// A State is what a Drain continues from after a restart.
+// A State records a Drain's progress, so that the Drain can continue after a restart.
 type State struct {
 	Position uint64 `json:"position"`         // in the Source
 	Sent     uint64 `json:"sent"`             // lines that the receiver has taken
-	Dropped  uint64 `json:"dropped"`          // lines that it has refused, or that were deleted before they could be sent
+	Dropped  uint64 `json:"dropped"`          // lines that the receiver refused, or that were deleted before being sent
 	Reason   string `json:"reason,omitempty"` // why lines were dropped the last time
 }
 
-// A Drain forwards lines to one receiver, in order. Each line arrives at least once, unless the receiver refuses
-// it or its Source has deleted it: those are counted.
+// A Drain forwards lines to a receiver, in order. Each line arrives at least once, unless refused by the receiver or
+// deleted from the Source. Such lines are counted as dropped.
 type Drain struct {
 	source   Source
 	match    func(app string) bool
 	receiver receiver
-	maxText  int // bytes of a line; longer ones are sent in pieces
+	maxText  int // bytes of a line; longer lines are sent in pieces
 
 	unreported int // refused lines of the last batch, of which the receiver doesn't know yet; only Run uses it
 
-	mu        sync.Mutex // guards what follows; only Run changes it
+	mu        sync.Mutex // guards the fields below, which only Run changes
 	state     State
 	problem   string
 	waitsFrom time.Time
@@ -68,10 +68,10 @@ type Drain struct {
 
 // A receiver gets lines. It isn't safe for concurrent use.
 type receiver interface {
-	// send sends lines. It returns a refusedError if the receiver has taken all but some of them, which it never
-	// will, and another error if they must be sent again.
+	// send sends lines. A refusedError means that the receiver has refused some lines for good, and accepted the rest.
+	// After any other error, the lines must be sent again.
 	send(ctx context.Context, lines []app.LogLine) error
-	// close ends the connection. send opens a new one.
+	// close ends the connection. send opens a new connection.
 	close()
 }
 
@@ -124,7 +124,8 @@ func tlsConfig(r app.LogReceiver) (*tls.Config, error) {
 	return c, nil
 }
 
-// Status returns the state of d, and if lines have to wait, why and the time of the first of them.
+// Status returns the state of d. If lines are waiting, problem is the reason, and waitsFrom is the time of the first
+// waiting line.
 func (d *Drain) Status() (s State, problem string, waitsFrom time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -177,7 +178,7 @@ func batchSize(lines []app.LogLine) int {
 	return len(lines)
 }
 
-// deliver sends lines until the receiver has taken or refused them. It returns false if ctx is done first.
+// deliver sends lines until the receiver has taken or refused them, and returns false if ctx is done first.
 func (d *Drain) deliver(ctx context.Context, lines []app.LogLine) bool {
 	pieces := splitLong(lines, d.maxText)
 	if d.unreported > 0 {
@@ -205,7 +206,7 @@ func (d *Drain) deliver(ctx context.Context, lines []app.LogLine) bool {
 	}
 }
 
-// splitLong returns lines with those that are too long in pieces, of which all but the last are Partial.
+// splitLong returns lines with each overlong line split into pieces, of which all but the last are Partial.
 func splitLong(lines []app.LogLine, most int) []app.LogLine {
 	var all []app.LogLine
 	for _, l := range lines {

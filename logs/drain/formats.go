@@ -83,7 +83,7 @@ func streamName(s app.Stream) string {
 	return map[app.Stream]string{app.Stdout: "stdout", app.Stderr: "stderr"}[s]
 }
 
-// refusedByOTLP finds out what a collector has refused of lines that it took otherwise.
+// refusedByOTLP returns how many lines a collector has refused in an otherwise successful request, and why.
 func refusedByOTLP(status int, response []byte) (int, string) {
 	var r collector.ExportLogsServiceResponse
 	if status/100 != 2 || proto.Unmarshal(response, &r) != nil {
@@ -104,8 +104,8 @@ type lokiStream struct {
 // A lokiLine is a time in nanoseconds, a text, and structured metadata.
 type lokiLine [3]any
 
-// encodeLoki sorts the lines of each stream by time, because Loki refuses old ones after new ones. It only
-// stores one of two equal lines with the same time, so each gets a distinct time.
+// encodeLoki sorts the lines of each stream by time, because Loki refuses old lines after new lines. Loki also merges
+// equal lines with the same time, so each gets a distinct time.
 func encodeLoki(lines []app.LogLine) ([]byte, error) {
 	lines = slices.Clone(lines)
 	slices.SortStableFunc(lines, func(a, b app.LogLine) int { return cmp.Or(strings.Compare(a.App, b.App), a.At.Compare(b.At)) })
@@ -135,7 +135,7 @@ func encodeLoki(lines []app.LogLine) ([]byte, error) {
 // or lines.
 var lokiRefusals = regexp.MustCompile(`total ignored: (\d+) out of|(\d+) errors like: |^(?:entry for stream|Max entry size)`)
 
-// refusedByLoki counts the lines that Loki has refused according to its response. It has stored the others.
+// refusedByLoki counts the lines that Loki has refused according to the response. Loki has stored the others.
 func refusedByLoki(status int, response []byte) (n int, reason string) {
 	if status != http.StatusBadRequest {
 		return 0, ""

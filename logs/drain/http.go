@@ -140,7 +140,8 @@ func (h *httpReceiver) sendHalves(ctx context.Context, lines []app.LogLine) erro
 	return nil
 }
 
-// quote returns the beginning of a response in one line, without the secrets of the request that it may repeat.
+// quote returns the beginning of a response in one line, without the secrets of the request that the response may
+// repeat.
 func (h *httpReceiver) quote(response string) string {
 	secrets := []string{h.url}
 	if u, err := url.Parse(h.url); err == nil {
@@ -165,8 +166,8 @@ func (h *httpReceiver) quote(response string) string {
 	return strings.ToValidUTF8(text[:min(len(text), 200)], "")
 }
 
-// post makes one request, and returns the beginning of the response's body. Its errors don't contain the
-// URL, which can include a secret.
+// post makes a request, and returns the beginning of the response's body. Errors don't contain the URL, which can
+// include a secret.
 func (h *httpReceiver) post(ctx context.Context, body []byte) (*http.Response, []byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.url, bytes.NewReader(body))
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"lattice/logs"
 )
 
-// updateInterval is how often the log drains are compared with those in the store, and their positions saved.
-// After a crash, receivers get the lines of this time twice.
+// updateInterval is how often the log drains are compared with the store, and their positions saved. After a crash,
+// receivers get the lines of this time twice.
 const updateInterval = time.Second
 
 // A Store has the log drains that should run, with their secrets encrypted, and the rules of projects.
@@ -36,7 +36,7 @@ type Store interface {
 // A DialerFunc returns how to connect for a drain, which a restricted user may have added.
 type DialerFunc = func(name string, restricted bool) egress.Dialer
 
-// A Set runs all log drains of a Store. It is safe for concurrent use.
+// A Set runs all log drains of a Store, and is safe for concurrent use.
 type Set struct {
 	store  Store
 	lines  *logs.Store
@@ -50,10 +50,10 @@ type Set struct {
 	states  map[string]State // of the others
 }
 
-// A runningDrain runs until stop returns. If it can't be started, it only has a problem.
+// A runningDrain runs until stop returns. A drain that can't be started only has a problem.
 type runningDrain struct {
 	stored  app.StoredLogDrain
-	rules   app.Project // when it was started: its connection may be against later ones
+	rules   app.Project // the rules at the start; the connection may violate later rules
 	drain   *Drain
 	stop    func()
 	problem string
@@ -72,7 +72,8 @@ func OpenSet(path string, store Store, lines *logs.Store, key *keyfile.Key, dial
 	return d, nil
 }
 
-// ReadStates returns the states in the file of a Set by name, or none with an error such as atomicfile.ErrDamaged.
+// ReadStates returns the states in the file of a Set by name. After an error, such as atomicfile.ErrDamaged, the map is
+// empty.
 func ReadStates(path string) (map[string]State, error) {
 	states := map[string]State{}
 	err := atomicfile.ReadJSON(path, &states)
@@ -85,8 +86,8 @@ func ReadStates(path string) (map[string]State, error) {
 	return states, nil
 }
 
-// Advance lets drains continue from the states that another brain has, if those are later. It has no effect once the
-// logs have been resumed.
+// Advance lets drains continue from the states that another brain has, where these are further ahead. Advance has no
+// effect once the logs have been resumed.
 func (d *Set) Advance(states map[string]State) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +98,7 @@ func (d *Set) Advance(states map[string]State) {
 	}
 }
 
-// Run runs the log drains until ctx is done. They begin when the logs aren't paused.
+// Run runs the log drains until ctx is done. The drains don't start while the logs are paused.
 func (d *Set) Run(ctx context.Context) error {
 	if d.lines.Wait(ctx) != nil {
 		return nil
@@ -122,7 +123,7 @@ func (d *Set) Run(ctx context.Context) error {
 	return nil
 }
 
-// update stops the drains that were changed or removed, and starts those that don't run.
+// update stops the drains that were changed or removed, and starts the drains that don't run.
 func (d *Set) update(ctx context.Context) {
 	d.mu.Lock() // first, or the state of a drain that is added meanwhile would be deleted
 	defer d.mu.Unlock()
@@ -229,8 +230,8 @@ func (d *Set) LogDrains() []app.LogDrainStatus {
 	return all
 }
 
-// PutLogDrain adds or replaces a log drain. A new one begins with the lines that arrive from now on. It reports whether
-// that changes anything. With dryRun, it does no more than that.
+// PutLogDrain adds or replaces a log drain, and reports whether that is a change. A new drain begins with the lines
+// that arrive from now on. With dryRun, nothing is saved.
 func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (changed bool, err error) {
 	if _, err := New(want, d.lines, State{}, d.dialer(want.Name, want.Restricted)); err != nil {
 		return false, err

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// maxSyslogText is the longest text of a syslog message, in bytes. With its header, a message must have
-	// less than 8,000: rsyslog splits longer ones in a way that loses whose they are.
+	// maxSyslogText is the longest text of a syslog message, in bytes. With the header, a message must have less than
+	// 8,000: rsyslog splits longer messages, and the pieces lose their sender.
 	maxSyslogText = 7700
 
 	connectTimeout = 10 * time.Second
@@ -40,8 +40,8 @@ const (
 	// receiver loses some of 200.
 	burstUDP = 100
 
-	// readTime is within which a receiver reads what has arrived at its machine. Syslog has no acknowledgements:
-	// lines of this time are sent again after a connection has broken. maxResent limits them, in bytes of text.
+	// readTime is how long a receiver may take to read data that has arrived. Syslog has no acknowledgements: lines of
+	// this time are sent again after a connection has broken. maxResent limits these lines, in bytes of text.
 	readTime  = 5 * time.Second
 	maxResent = 8 << 20
 )
@@ -54,8 +54,8 @@ type syslogReceiver struct {
 	newline       bool        // messages end with a newline, instead of beginning with their length
 
 	conn   *watchedConn  // nil: not connected
-	recent []sentBatch   // what the receiver may not have read yet
-	again  []app.LogLine // what it may not have read when the last connection broke
+	recent []sentBatch   // the batches that the receiver may not have read yet
+	again  []app.LogLine // the lines that the receiver may not have read when the last connection broke
 }
 
 // A sentBatch is lines that were written to the connection.

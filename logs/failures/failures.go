@@ -1,8 +1,8 @@
-// Package failures finds background work that keeps failing, by watching a node's log. It relies on one
-// convention: a loop logs each failed attempt as a warning or error whose message begins with "can't", with
-// the key "err". Failures that a client causes are worded differently ("login refused"), and don't count.
+// Package failures finds background work that keeps failing, by watching a node's log. The package relies on a
+// convention: a loop logs each failed attempt as a warning or error whose message begins with "can't", with the key
+// "err". Failures that a client causes are worded differently ("login refused"), and don't count.
 //
-// Loops needn't take care not to flood the log, because repeats are left out of it. Begin with Watch.
+// Loops needn't take care not to flood the log, because repeats are suppressed. Begin with Watch.
 package failures
 
 import (
@@ -27,7 +27,7 @@ const (
 	maxErrorBytes  = 500
 )
 
-// A Tracker knows the recent failures of a node. It is safe for concurrent use.
+// A Tracker records the recent failures of a node, and is safe for concurrent use.
 type Tracker struct {
 	mu   sync.Mutex // guards what follows
 	runs map[work]run
@@ -95,7 +95,7 @@ func (t *Tracker) Problems(now time.Time) []app.Problem {
 	return all
 }
 
-// add records a failure, and reports whether its line repeats a recent one.
+// add records a failure, and reports whether the same line was logged recently.
 func (t *Tracker) add(w work, now time.Time, err, line string) (repeated bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

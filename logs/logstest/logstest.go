@@ -32,7 +32,7 @@ func All(t testing.TB, s *logs.Store, name string) []app.LogLine {
 	return lines
 }
 
-// Of returns the query that follows an app from its first line.
+// Of returns the query that follows an app from the first line.
 func Of(name string) app.LogQuery {
 	return app.LogQuery{Apps: func(a string) bool { return a == name }}
 }

@@ -10,8 +10,8 @@ import (
 	"lattice/node/run"
 )
 
-// Access returns what a client needs to connect to the brain of this machine,
-// or a zero Ready if there is no brain.
+// Access returns the addresses and credentials that a client needs to connect to the brain of this machine, or a zero
+// Ready if there is no brain.
 func Access(c config.BrainConfig) (Ready, error) {
 	a, err := state.ReadAccess(c)
 	if a == (state.Access{}) {

@@ -11,7 +11,7 @@ import (
 	"lattice/router/certs/dns01"
 )
 
-// ShareACME implements server.CellRouters. The items are private keys, so only nodes with a router get them.
+// ShareACME implements server.CellRouters. The items are private keys, so only nodes with a router have access.
 func (c routersAPI) ShareACME(ctx context.Context, cell string, r wire.ACMERequest) (wire.ACMEResponse, error) {
 	if !slices.ContainsFunc(c.l.members.Members(), func(m cluster.Member) bool {
 		return m.Name == cell && (m.Meta.Router || m.Meta.API != "")
@@ -31,7 +31,8 @@ func (b *brain) dns01Config(c config.RouterConfig) dns01.Config {
 	}
 }
 
-// dns01Problems says what this brain lacks for the DNS challenge, so that it's known before a failover and a renewal.
+// dns01Problems reports anything that this brain lacks for the DNS challenge, so that the problem is known before a
+// failover and a renewal.
 func (b *brain) dns01Problems() []app.Problem {
 	if b.cfg.Router.ACMEDNS == "" {
 		return nil

@@ -21,7 +21,8 @@ func (l *leader) openAlerts() (err error) {
 	return err
 }
 
-// observe returns what 'ltc doctor' and 'ltc explain' would get from the API, without what takes a connection to find out.
+// observe returns the data that 'ltc doctor' and 'ltc explain' would get from the API, except for facts that need a
+// connection.
 func (l *leader) observe() alertrules.Input {
 	in := alertrules.Input{
 		Now: time.Now(), Cells: l.sched.Cells(), Apps: l.sched.Statuses(), Tasks: l.sched.Tasks(), Volumes: l.sched.Volumes().List(),
@@ -48,7 +49,7 @@ func (l *leader) observe() alertrules.Input {
 // lacking says what a machine is running out of, by the rule of the alert.
 var lacking = map[app.AlertRule]string{app.AlertDisk: "disk space", app.AlertMemory: "memory"}
 
-// hostProblems returns what the machine of a standby is running out of. The leader learns of it in no other way.
+// hostProblems returns the resource shortages of a standby's machine, which the leader has no other way to learn.
 func (b *brain) hostProblems() (all []app.Problem) {
 	for _, f := range doctor.BrainHost(b.cfg.DataDir) {
 		if what := lacking[f.Rule]; what != "" {
@@ -58,8 +59,8 @@ func (b *brain) hostProblems() (all []app.Problem) {
 	return all
 }
 
-// goneCells returns the cells that have joined and weren't revoked, but aren't among those that the scheduler knows. It forgets
-// a dead cell as soon as nothing depends on it.
+// goneCells returns the cells that have joined and weren't revoked, but are unknown to the scheduler. The scheduler
+// forgets a dead cell as soon as nothing depends on that cell.
 func (l *leader) goneCells(known []app.Cell) (gone []app.Cell) {
 	for _, id := range l.secrets.Enrolled() {
 		if !l.isBrain(id) && !slices.ContainsFunc(known, func(c app.Cell) bool { return c.ID == id }) {
@@ -69,8 +70,8 @@ func (l *leader) goneCells(known []app.Cell) (gone []app.Cell) {
 	return gone
 }
 
-// receiverDialer returns the dialer for a receiver of alerts. Unless an admin has added it, each connection follows the rules
-// that its project has at that time.
+// receiverDialer returns the dialer for a receiver of alerts. Unless an admin has added the receiver, each connection
+// follows the project's current rules.
 func (l *leader) receiverDialer(r app.AlertReceiver) egress.Dialer {
 	if r.User == "" {
 		return egress.Dialer{Net: l.cfg.Net}

@@ -66,8 +66,8 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 	return a, nil
 }
 
-// Update resolves the image again if it has changed, if pull is set, if a.Digest is
-// where its tag has moved to, or if the request has a registry login.
+// Update resolves the image again if the image has changed, if pull is set, if a.Digest is where the tag has moved to,
+// or if the request has a registry login.
 func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
 	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
 		return a, err
@@ -175,7 +175,7 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 		undo()
 		return t, err
 	}
-	if t.State != app.Completed { // otherwise it's the former one, see app.ReplaceChanged
+	if t.State != app.Completed { // otherwise t is the former task; see app.ReplaceChanged
 		s.l.logs.Forget(t.Name)
 	}
 	return t, nil

@@ -48,7 +48,8 @@ func (a brainsAPI) JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.B
 			return api.BrainJoinResponse{}, err
 		}
 	}
-	// This forgets the options of a former brain of that name. Otherwise the new one would seem to have removed them.
+	// This forgets the options of a former brain of that name. Otherwise the new brain would seem to have removed these
+	// options.
 	_, err := l.updateSettings(l.node, l.shared.own.ClusterOptions())
 	if err := errors.Join(err, l.saveCredentials()); err != nil {
 		return api.BrainJoinResponse{}, err
@@ -82,8 +83,8 @@ func (l *leader) openRoster() (err error) {
 	return nil
 }
 
-// peerNeeds returns what one of several brains needs of the firewalls of its machine. It doesn't depend on a leader,
-// which can't be elected without it.
+// peerNeeds returns the firewall exceptions for traffic between brains. The result doesn't depend on a leader, because
+// an election needs these exceptions.
 func (b *brain) peerNeeds() (n firewall.Needs) {
 	port := b.quorum.PeerPort()
 	if port == 0 {

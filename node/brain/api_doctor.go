@@ -20,7 +20,7 @@ import (
 // doctorAPI implements server.Doctor.
 type doctorAPI struct{ l *leader }
 
-// Diagnose checks what only the brain can check about itself.
+// Diagnose runs the checks that only the brain can make about itself.
 func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	l := p.l
 	fs := append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)
@@ -49,7 +49,7 @@ func (l *leader) checkCertificates() (fs []app.Finding) {
 	now := time.Now()
 	fs = append(fs, doctor.Certificate("certificate authority", l.ca.NotAfter(), now,
 		"before that date, replace it with 'lattice recover --rotate-keys'; all other machines then have to join again"))
-	if cert, err := l.ca.Server(nil, nil); err != nil { // clients would get a new one, too
+	if cert, err := l.ca.Server(nil, nil); err != nil { // clients would get a new certificate, too
 		fs = append(fs, app.Finding{Check: "certificate of the API", State: app.FindingBroken, Message: err.Error(), Fix: "see the brain's log"})
 	} else {
 		fs = append(fs, doctor.Certificate("certificate of the API", cert.Leaf.NotAfter, now, "restart the brain"))
@@ -80,8 +80,8 @@ func (b *brain) checkRouter(ctx context.Context) app.Finding {
 	return app.Finding{Check: "router", State: app.FindingOK, Message: "responds at " + addr}
 }
 
-// SupportFiles returns diagnostic files about the process. They contain no secrets:
-// settings are masked, and secrets are never logged.
+// SupportFiles returns diagnostic files about the process. The files contain no secrets: settings are masked, and
+// secrets are never logged.
 func (p doctorAPI) SupportFiles(ctx context.Context) (map[string][]byte, error) {
 	var stacks, memory bytes.Buffer
 	if err := pprof.Lookup("goroutine").WriteTo(&stacks, 1); err != nil {

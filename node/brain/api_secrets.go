@@ -42,7 +42,7 @@ func (s secretsAPI) RemoveSecret(ctx context.Context, name string) error {
 	return s.forgetService(name)
 }
 
-// forgetService deletes what Cloud Foundry's API knows of a service that doesn't exist. It does nothing for other secrets.
+// forgetService deletes the Cloud Foundry API's records of a service that doesn't exist. Other secrets are ignored.
 func (s secretsAPI) forgetService(secret string) error {
 	if service, ok := app.SecretService(secret); ok && s.l.cloudFoundry.Load() != nil {
 		return s.l.cloudFoundry.Load().ForgetService(service)

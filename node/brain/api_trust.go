@@ -21,15 +21,15 @@ type cellsAPI struct {
 	l *leader
 }
 
-// Cells adds what the routers report about the private network.
+// Cells returns the cells, along with the routers' reports about the private network.
 func (a cellsAPI) Cells() []app.Cell {
 	cells := a.Scheduler.Cells()
 	a.l.tunnels.AddUnreachable(cells, a.l.sched.NetworkPeers())
 	return cells
 }
 
-// Report ignores the instances of a revoked cell. Its last report can arrive
-// after the revocation and would otherwise be shown forever.
+// Report ignores the instances of a revoked cell. Such a cell's last report can arrive after the revocation and would
+// otherwise be shown forever.
 func (a cellsAPI) Report(r wire.CellReport) error {
 	err := a.Scheduler.Report(r)
 	if err == nil && !a.l.allowed(r.Cell) {
@@ -85,7 +85,8 @@ func (t trustAPI) RenewCertificate(cell string, csr []byte) ([]byte, error) {
 	return t.l.secrets.Renew(t.l.ca, cell, csr, t.l.cfg.CertificateLife)
 }
 
-// RenewExpiredCertificate always renews a brain's certificate. Its disk has the keys of the cluster anyway.
+// RenewExpiredCertificate always renews a brain's certificate, because a brain's disk has the keys of the cluster
+// anyway.
 func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byte, error) {
 	l := t.l
 	var last *x509.Certificate

@@ -11,13 +11,13 @@ import (
 	"lattice/node/leader/owners"
 )
 
-// usersAPI implements server.Users. It adds to the directory what becomes of a user's work.
+// usersAPI implements server.Users, by extending the directory to handle a user's stored work.
 type usersAPI struct {
 	access.Directory
 	l *leader
 }
 
-// AddUser also deletes what an earlier user of that name has left, such as roles in Cloud Foundry's API.
+// AddUser also deletes any leftovers of an earlier user with that name, such as roles in Cloud Foundry's API.
 func (u usersAPI) AddUser(r api.UserRequest) (added api.NewUser, err error) {
 	err = u.l.owners.Change(context.Background(), r.Name, func() (err error) {
 		_, exists := u.Caller(r.Name)

@@ -36,8 +36,8 @@ import (
 	"lattice/registry"
 )
 
-// A brain has what lasts as long as the process, whether it leads or not: ports, gossip, firewall, router, logs and
-// events. What needs the store belongs to a leader.
+// A brain has the parts that last as long as the process, leading or not: ports, gossip, firewall, router, logs and
+// events. Anything that needs the store belongs to a leader.
 type brain struct {
 	cfg       config.BrainConfig
 	opened    time.Time
@@ -89,9 +89,8 @@ const (
 )
 
 const (
-	// restartGrace is how long the instances of a cell are not replaced after
-	// it left in order, as it does during an upgrade, or after the brain
-	// started.
+	// restartGrace is how long the instances of a cell are not replaced after the cell left gracefully, as during an
+	// upgrade, or after the brain started.
 	restartGrace = 30 * time.Second
 	// missingCellTimeout is how long the router waits after the start for cells
 	// that have instances but are not in the cluster.
@@ -181,7 +180,7 @@ func (b *brain) advertisedAPI() string {
 	return net.JoinHostPort(host, strconv.Itoa(run.Port(b.apiLn)))
 }
 
-// addParts adds the parts that run as long as the process to g, each after the ones it needs.
+// addParts adds the parts that run as long as the process to g, in dependency order.
 func (b *brain) addParts(g *run.Group) {
 	g.Add("events", b.journal.Run)
 	g.Add("gossip", b.members.Run)
@@ -220,8 +219,7 @@ func (b *brain) close() {
 	}
 }
 
-// openGossip opens the cluster membership. local configures the cell in this
-// process; it is nil if there is none.
+// openGossip opens the cluster membership. local configures the cell in this process, and is nil without a cell.
 func (b *brain) openGossip(local *config.CellConfig) error {
 	meta := cluster.Meta{Version: b.version}
 	if local != nil {
@@ -241,8 +239,8 @@ func (b *brain) openGossip(local *config.CellConfig) error {
 	return err
 }
 
-// nodeName returns the name of a brain among the nodes, and stores it for later starts. It is the ID of the cell in
-// its process, if it has one.
+// nodeName returns the name of a brain among the nodes, and stores the name for later starts. A brain with a cell uses
+// the cell's ID.
 func nodeName(dataDir, localCell string, log *slog.Logger) (string, error) {
 	names := config.ReadNames(dataDir)
 	if localCell != "" {

@@ -36,8 +36,8 @@ func (b *brain) receptorHost() string {
 	return "receptor." + b.cfg.Domain
 }
 
-// How a standby passes a request for the Receptor API on to the leader. It goes there with a brain's certificate, so
-// the client must have no say in its URL, or it could call what only brains may.
+// How a standby passes a request for the Receptor API on to the leader. The request goes there with a brain's
+// certificate, so the client must have no say in the URL, or the client could call endpoints reserved for brains.
 const (
 	receptorPath   = "/receptor"
 	receptorTarget = "Lattice-Target" // header with the path and query that the client asks for

@@ -21,7 +21,8 @@ const (
 	maxCheckedPeers   = 32               // other cells that each one connects to
 )
 
-// A connectionCheck is the last check of the connections. Cells do one at a time, so requests that overlap share it.
+// A connectionCheck is the last check of the connections. Cells can't run checks concurrently, so requests that overlap
+// share a result.
 type connectionCheck struct {
 	mu     notify.Mutex // held during a check; guards what follows
 	ended  time.Time
@@ -82,7 +83,7 @@ type cellCheck struct {
 	session *exec.Session // lasts until the context of open is done
 }
 
-// open returns once other cells can connect to this one.
+// open returns once other cells can connect to this cell.
 func (c *cellCheck) open(ctx context.Context, broker *exec.Broker) (err error) {
 	setup, cancel := context.WithTimeout(ctx, checkSetupTimeout)
 	defer cancel()

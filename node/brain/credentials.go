@@ -25,8 +25,8 @@ const (
 	maxPEMBytes   = 16 << 10 // of a certificate or a signing request
 )
 
-// openCredentials sets b.credentials. A single brain begins its first term for that, and enrolls itself. One of several
-// has them on disk, so that it starts without a leader.
+// openCredentials sets b.credentials. A single brain begins its first term for that, and enrolls itself. A member of a
+// group has the credentials on disk, and so starts without a leader.
 func (b *brain) openCredentials(ctx context.Context) (err error) {
 	b.link.Enroll = b.enrollAgain
 	b.peers.Mux.HandleFunc("POST "+enrollPath, b.serveEnrollment)

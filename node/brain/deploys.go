@@ -13,7 +13,7 @@ import (
 	"lattice/node/leader/deploys"
 )
 
-// openDeploys loads the deploys that the brain has run for users. serveAPI lets new ones run.
+// openDeploys loads the deploys that the brain has run for users. serveAPI lets new deploys run.
 func (l *leader) openDeploys() (err error) {
 	l.deploys, err = deploys.Open(deploys.Config{
 		Dir: filepath.Join(l.cfg.DataDir, "deploys"), Disk: l.disk, Store: l.store, Apps: appsAPI{l.sched, l},

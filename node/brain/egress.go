@@ -15,8 +15,8 @@ import (
 	"lattice/node/cell"
 )
 
-// perimeter returns the addresses and ports that belong to the cluster now. To what nodes report, it adds the
-// brain's IPv6 addresses, and what is known of nodes that have not reported yet.
+// perimeter returns the addresses and ports that belong to the cluster now. Besides the nodes' reports, the result
+// covers the brain's IPv6 addresses, and the known addresses of nodes that have not reported yet.
 func (l *leader) perimeter() (app.Perimeter, error) {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
@@ -62,8 +62,8 @@ func (l *leader) checkDestination(p app.Project, protocol string, to netip.AddrP
 	return perimeter.Check(p, protocol, to)
 }
 
-// senderDialer returns the dialer for the callback of a task or for a log drain, by its unique name. If a restricted
-// user has set it up, each connection follows the rules that its project has at that time.
+// senderDialer returns the dialer for the callback of a task or for a log drain, by unique name. For a sender set up by
+// a restricted user, each connection follows the project's current rules.
 func (l *leader) senderDialer(name string, restricted bool) egress.Dialer {
 	if !restricted {
 		return egress.Dialer{Net: l.cfg.Net}

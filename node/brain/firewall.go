@@ -50,7 +50,7 @@ func (l *leader) admitCells(next http.Handler) http.Handler {
 	})
 }
 
-// firewallNeeds returns what the brain needs of the firewalls of its machine.
+// firewallNeeds returns the firewall exceptions that the brain needs.
 func (b *brain) firewallNeeds() firewall.Needs {
 	var n firewall.Needs
 	if b.localCell == "" { // otherwise the cell asks for these

@@ -26,18 +26,18 @@ import (
 )
 
 const (
-	// joinTimeout is how long a brain tries to reach the cluster that it joins, and waits for its answer.
+	// joinTimeout is how long a joining brain tries to reach the cluster and waits for an answer.
 	joinTimeout = time.Minute
-	// rejoinTimeout is the same for one that has joined before. The others may be waiting for its vote.
+	// rejoinTimeout is the same for a brain that has joined before. The others may be waiting for that brain's vote.
 	rejoinTimeout = 5 * time.Second
-	// voteTimeout is how long a healthy new brain waits for its vote before it says that it is ready.
+	// voteTimeout is how long a healthy new brain waits for a vote before reporting readiness.
 	voteTimeout = 5 * time.Second
 )
 
 func brainDir(c config.Common) string { return filepath.Join(c.DataDir, "brain") }
 
-// CheckJoin returns an error if the brain can't join as cfg says. It changes nothing, and asks nobody. needed is false
-// if there is nothing to join, or the brain has joined with this token.
+// CheckJoin returns an error if the brain can't join as cfg says. The check changes nothing and contacts no other
+// machine. needed is false if there is nothing to join, or the brain has joined with this token.
 func CheckJoin(cfg config.BrainConfig) (needed bool, err error) {
 	if cfg.Join == "" {
 		return false, nil
@@ -74,8 +74,8 @@ func isOfCluster(c config.Common, token auth.Token) bool {
 	return err == nil && credentials.Get().CAHash == hex.EncodeToString(token.CA[:])
 }
 
-// join makes this machine a brain of the cluster in cfg.Join, unless it is one. It then starts like any of them. The
-// data directory must be locked.
+// join makes this machine a brain of the cluster in cfg.Join, unless already joined. The brain then starts like any
+// other member. The data directory must be locked.
 func join(ctx context.Context, cfg config.BrainConfig, localCell, version string, log *slog.Logger) (joined bool, err error) {
 	if needed, err := CheckJoin(cfg); err != nil || !needed {
 		return false, err
@@ -129,8 +129,8 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 	}, log)
 }
 
-// namesToTry returns the names under which a brain may join. One without a cell is named after its host, and no option
-// changes that, so it is numbered if another brain has that name.
+// namesToTry returns the names under which a brain may join. A brain without a cell is named after the host, and no
+// option changes that, so a number is added if another brain has that name.
 func namesToTry(name string, numbered bool) []string {
 	names := []string{name}
 	for i := 2; numbered && i < 10; i++ {
@@ -139,8 +139,8 @@ func namesToTry(name string, numbered bool) []string {
 	return names
 }
 
-// waitUntilJoined waits until the leader finds a brain that has just joined healthy. It waits a little longer for its
-// cell and its vote, so that `ltc brains` shows the result unless there are many images to copy.
+// waitUntilJoined waits until the leader finds a brain that has just joined healthy, and then a little longer for the
+// brain's cell and vote, so that `ltc brains` shows the result unless there are many images to copy.
 func (b *brain) waitUntilJoined(ctx context.Context) error {
 	var problem error
 	for deadline := time.Now().Add(joinTimeout); time.Now().Before(deadline); {
@@ -220,7 +220,7 @@ func askToJoin(
 	}
 }
 
-// saveJoin writes what the brain needs to start. Until quorum has its files, it hasn't joined.
+// saveJoin writes the files that the brain needs to start. The join only counts once package quorum's files exist.
 func saveJoin(c config.Common, token auth.Token, reply api.BrainJoinResponse, node auth.CredentialsFile, log *slog.Logger) error {
 	dir := brainDir(c)
 	if quorum.Several(dir) {

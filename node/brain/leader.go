@@ -49,7 +49,7 @@ import (
 	"lattice/web"
 )
 
-// A leader is a brain during one term: everything that is loaded from the store, or acts on it. None of it outlives
+// A leader is a brain during a single term: everything that is loaded from or acts on the store. Nothing here outlives
 // the term, so a failover is the same as a restart of these parts on another machine.
 type leader struct {
 	*brain
@@ -58,7 +58,7 @@ type leader struct {
 	term   app.Term
 
 	settings state.Settings
-	cfg      config.BrainConfig // the brain's, with those settings
+	cfg      config.BrainConfig // the brain's configuration, with the cluster's settings applied
 
 	ca        *auth.CA
 	appsCA    *auth.AppsCA
@@ -70,7 +70,7 @@ type leader struct {
 
 	sched        *scheduler.Scheduler
 	cellsChanged notify.Broadcast // sent when cells join, leave or are revoked
-	inDoubt      sync.Map         // time.Time by brain: since when its cell owes a report, because it failed or stopped leading
+	inDoubt      sync.Map         // time.Time by brain: since when the brain's cell has owed a report, after a failure or the end of a term
 	routers      *tracker.Routers
 	tunnels      *tracker.Tunnels
 	routesReady  chan struct{} // closed when the routes are complete
@@ -185,7 +185,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	return l, nil
 }
 
-// addParts adds the parts that run for one term to g, each after the ones it needs.
+// addParts adds the parts that run during a term to g, in dependency order.
 func (l *leader) addParts(g *run.Group) {
 	g.Add("logs and events", func(ctx context.Context) error { return l.standby.Lead(ctx, l.store, l.drains) })
 	g.Add("problems", l.reportProblems)
@@ -213,7 +213,7 @@ func (l *leader) addParts(g *run.Group) {
 	g.Add("announcement", l.announceTerm)
 	g.Add("sessions", l.broker.Run)
 	g.Add("Git repositories", l.pushes.Run)
-	if l.ssh.hostKey != nil { // another brain may have an SSH port even if this one has none
+	if l.ssh.hostKey != nil { // another brain may have an SSH port even if this brain doesn't
 		g.Add("ssh", l.serveSSH)
 	}
 	g.Add("routers", l.trackRouters)

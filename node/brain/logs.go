@@ -16,7 +16,7 @@ import (
 // supportLogLines is how many lines of the debug log a support bundle has.
 const supportLogLines = 10_000
 
-// logsAPI is the store of logs, with the lines of cells checked against what they were given.
+// logsAPI is the store of logs, with the lines of cells checked against their assignments.
 type logsAPI struct {
 	*logs.Store
 	sched *scheduler.Scheduler

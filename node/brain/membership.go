@@ -11,8 +11,8 @@ import (
 	"lattice/cluster"
 )
 
-// allowed reports whether the node is enrolled and not revoked. A brain stays while it renews its certificate after a
-// jump of the clock.
+// allowed reports whether the node is enrolled and not revoked. A brain stays while renewing a certificate after a jump
+// of the clock.
 func (l *leader) allowed(node string) bool { return l.secrets.Allowed(node) || l.isBrain(node) }
 
 // isBrain reports whether a node is one of the cluster's brains.
@@ -53,9 +53,9 @@ func (l *leader) cells() ([]app.Cell, <-chan struct{}) {
 	return slices.DeleteFunc(cells, func(c app.Cell) bool { return !l.allowed(c.ID) }), changed
 }
 
-// cellsForPlans is cells, in which those that are in doubt are suspect. Gossip notices a dead leader later than the other
-// brains do, and never notices a brain that is only cut off from them. An instance with a new volume would wait for it forever.
-// A cell that gossips but misses three reports is left out as dead.
+// cellsForPlans is like cells, but marks cells in doubt as suspect. Gossip notices a dead leader later than the other
+// brains do, and never notices a brain that is only cut off from the other brains. An instance with a new volume would
+// wait for such a cell forever. A cell that gossips but misses three reports is left out as dead.
 func (l *leader) cellsForPlans() (all []app.Cell, changed <-chan struct{}) {
 	cells, changed := l.cells()
 	for _, c := range cells {
@@ -75,7 +75,7 @@ func (l *leader) cellsForPlans() (all []app.Cell, changed <-chan struct{}) {
 
 // doubtFormerLeader puts the brain in doubt that has announced the last term.
 func (l *leader) doubtFormerLeader() {
-	if l.members == nil { // a single brain opens its first term before its gossip
+	if l.members == nil { // a single brain opens the first term before gossip starts
 		return
 	}
 	var former cluster.Member
@@ -91,7 +91,7 @@ func (l *leader) doubtFormerLeader() {
 
 // joinedCells is scheduler.Config.Joined.
 func (l *leader) joinedCells() (ids []string) {
-	if l.members == nil { // a single brain opens its first term before its gossip
+	if l.members == nil { // a single brain opens the first term before gossip starts
 		return nil
 	}
 	for _, m := range l.members.Members() {

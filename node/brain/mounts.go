@@ -26,8 +26,8 @@ func (l *leader) checkSecretUsers(ctx context.Context, name string) error {
 	})
 }
 
-// checkTagUsers is registry.Config.CheckTag. The next 'up' runs what a tag stands for by then. An admin who lets an app follow
-// its tag has chosen to trust those who push it.
+// checkTagUsers is registry.Config.CheckTag. The next 'up' runs whichever image a tag stands for by then. An admin who
+// lets an app follow a tag has chosen to trust everybody who can push that tag.
 func (l *leader) checkTagUsers(who app.Principal, repo, tag string) error {
 	if who.IsAdmin() {
 		return nil

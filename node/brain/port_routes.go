@@ -113,8 +113,8 @@ func (l *leader) clientAddressWarning(s *app.Status, r app.PortRoute) string {
 	return s.ClientAddressWarning(r, routers, l.ingress.L4.HasIPv6())
 }
 
-// machineName returns how users call the brain's machine, without the domain: localhost if only
-// they can use the domain, else its floating address or its own.
+// machineName returns the name by which users reach the brain's machine without the domain: localhost for a local
+// domain, else the floating address, else the machine's own address.
 func (b *brain) machineName() string {
 	if strings.HasSuffix("."+b.cfg.Domain, ".localhost") {
 		return "localhost"

@@ -19,13 +19,13 @@ import (
 // A Recovery is the result of Recover.
 type Recovery struct {
 	Others        []string  // names of the brains that no longer belong to the cluster
-	LastChange    time.Time // of the state that this brain had; zero if it was a single brain
+	LastChange    time.Time // the time of the last change to this brain's state; zero for a single brain
 	Apps          int
 	MissingImages []string // images and files that the state names, but this brain doesn't have
 }
 
-// OtherBrains returns this machine's name among several brains, and the names of the others as it last saw them. Both
-// are empty unless it is one of several.
+// OtherBrains returns this machine's name among several brains, and the last known names of the other brains. Both are
+// empty unless this machine is a brain in a cluster with several brains.
 func OtherBrains(c config.Common) (self string, others []string) {
 	local, err := quorum.Inspect(brainDir(c))
 	if err != nil || local.Removed {
@@ -57,8 +57,8 @@ func CheckRecovery(ctx context.Context, c config.Common, rotateKeys bool) error 
 	return quorum.CheckNoLeader(ctx, brainDir(c), "a recovery", "remove brains that are lost with `ltc brains remove NAME`")
 }
 
-// Recover makes the brain of this machine, which must not be running, the only one of its cluster. With rotateKeys, it
-// also replaces all keys and tokens that other brains have had. It can be repeated after an interruption.
+// Recover makes the brain of this machine, which must not be running, the only brain of the cluster. With rotateKeys,
+// Recover also replaces all keys and tokens that other brains have had. The call can be repeated after an interruption.
 func Recover(ctx context.Context, c config.Common, rotateKeys bool) (r Recovery, err error) {
 	release, err := run.LockDir(c.DataDir)
 	if err != nil {

@@ -60,7 +60,7 @@ func checkIsBrain(c config.Common) error {
 
 var errRemovedBefore = fmt.Errorf("%w earlier", quorum.ErrRemoved)
 
-// IsRemoved reports whether the machine was a brain until it was removed from its cluster.
+// IsRemoved reports whether the machine is a former brain that was removed from the cluster.
 func IsRemoved(c config.Common) bool {
 	local, err := quorum.Inspect(brainDir(c))
 	return err == nil && local.Removed

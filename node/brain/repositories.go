@@ -21,8 +21,8 @@ func (l *leader) openRepositories() (err error) {
 	return err
 }
 
-// webhookHost returns the host in the URL of webhooks. Only the names below the domain need to be in DNS, and those below localhost
-// would make a Git server call itself.
+// webhookHost returns the host in the URL of webhooks. Only the names below the domain need to be in DNS, and names
+// below localhost would make a Git server call itself.
 func (l *leader) webhookHost() string {
 	if !strings.HasSuffix("."+l.cfg.Domain, ".localhost") {
 		return "webhook." + l.cfg.Domain

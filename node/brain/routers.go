@@ -19,8 +19,8 @@ import (
 	"lattice/router"
 )
 
-// trackRouters keeps the trackers up to date with the nodes. All cells must confirm that an instance gets
-// no new connections, because each sends those of its own containers there.
+// trackRouters keeps the trackers up to date with the nodes. All cells must confirm that an instance gets no new
+// connections, because each cell routes the connections of local containers.
 func (l *leader) trackRouters(ctx context.Context) error {
 	for {
 		moved, gossiped, changed := l.presence.Changed(), l.members.Changed(), l.secrets.Changed()
@@ -66,9 +66,8 @@ func (l *leader) openRequests(in app.Instance, out time.Time) app.OpenRequests {
 	return l.routers.OpenRequests(cmp.Or(in.GUID, in.ID), out)
 }
 
-// unreachableThreshold is the number of consecutive failed connections to an
-// instance after which an event is emitted. Before that, it may just have
-// crashed, which its cell reports.
+// unreachableThreshold is the number of consecutive failed connections to an instance after which an event is emitted.
+// Before that, the instance may just have crashed, which the cell reports.
 const unreachableThreshold = 3
 
 // noteUnreachable has the leader emit an event if the router repeatedly fails to connect to
@@ -112,7 +111,7 @@ func (l *leader) emitUnreachable(from string, to *app.Backend) {
 		Message: fmt.Sprintf("%s can't connect to it at %s, %s", from, to.Addr, why)})
 }
 
-// closedPort returns what its cell knows about a port on which an instance doesn't listen.
+// closedPort returns the cell's report on a port on which an instance doesn't listen.
 func (l *leader) closedPort(to *app.Backend) (c app.ClosedPort, closed bool) {
 	st, err := l.sched.Status(to.App)
 	if err != nil {
@@ -128,8 +127,8 @@ func (l *leader) closedPort(to *app.Backend) (c app.ClosedPort, closed bool) {
 	return c, false
 }
 
-// countsByRouter returns the request counts of the routers by node: all of them on the leader, and otherwise only the
-// one in this process. That one has the key "".
+// countsByRouter returns the request counts of the routers by node: all routers on the leader, and otherwise only the
+// router in this process. The local router has the key "".
 func (b *brain) countsByRouter() map[string]app.RouterStats {
 	all := map[string]app.RouterStats{}
 	if l := b.leader.Load(); l != nil {
@@ -215,15 +214,14 @@ type routersAPI struct{ l *leader }
 // The time between two updates to a router.
 const (
 	minUpdateInterval = 5 * time.Millisecond // on average
-	maxUpdateInterval = 5 * time.Second      // after one that took a second, because tens of thousands of instances have changed
+	maxUpdateInterval = 5 * time.Second      // after an update that took a second, because tens of thousands of instances have changed
 )
 
 // routesReadyTimeout is how long routers wait for the reports of all cells, at most.
 const routesReadyTimeout = 20 * time.Second
 
-// FollowRoutes sends the routes and then all changes to the router of a node.
-// It begins when the routes are complete: until then, the table
-// cached by the router is better.
+// FollowRoutes sends the routes and then all changes to the router of a node. The stream begins when the routes are
+// complete: until then, the table cached by the router is better.
 func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(wire.RouteUpdate) error) error {
 	l := c.l
 	select {
@@ -328,7 +326,7 @@ func (l *leader) awaitReports(ctx context.Context) error {
 
 // inheritRoutes gives the scheduler the routes of the previous term, if this brain's router has followed it.
 func (l *leader) inheritRoutes() {
-	if l.routes == nil { // a single brain opens its first term before its router
+	if l.routes == nil { // a single brain opens the first term before the router
 		return
 	}
 	var routes []wire.RouteConfig
@@ -337,8 +335,8 @@ func (l *leader) inheritRoutes() {
 	}
 }
 
-// allReported reports whether all cells have reported their instances. Some time after the start, it ignores cells
-// that are not alive. After a failover it does so at once if this node knows what has become of them.
+// allReported reports whether all cells have reported their instances. Some time after the start, cells that are not
+// alive are ignored. After a failover, such cells are ignored at once if this node knows their fate.
 func (l *leader) allReported(after time.Duration) bool {
 	cells, _ := l.cellsForPlans()
 	return !slices.ContainsFunc(l.sched.CellsWithoutReport(), func(id string) bool {

@@ -1,9 +1,9 @@
-// Package brain runs a brain: it connects the scheduler, the store, the router
-// and the other parts with each other, and implements the interfaces of the API
-// with them. Features belong in other packages.
+// Package brain runs a brain: it connects the scheduler, the store, the router and the other parts with each other, and
+// implements the interfaces of the API on top of these parts. Features belong in other packages.
 //
-// A brain (brain.go) has the parts that last as long as the process. While it leads, it also runs a leader (leader.go),
-// which lasts for one term. Begin with Run and the addParts of both. The files named api_*.go implement the API's interfaces.
+// A brain (brain.go) has the parts that last as long as the process. While leading, a brain also runs a leader
+// (leader.go), which lasts for a single term. Begin with Run and the addParts of both. The files named api_*.go
+// implement the API's interfaces.
 package brain
 
 import (
@@ -30,22 +30,22 @@ import (
 type Ready struct {
 	Roles     string // "brain" or "brain and cell"
 	API       string // URL
-	LocalAPI  string // URL for clients on this machine, which works at any address of it; only set by Access
+	LocalAPI  string // the URL for clients on this machine, whatever the machine's address; only set by Access
 	CA        string // certificate in PEM
 	Token     string // admin token; a secret
 	Domain    string
 	RouterURL string // URL of the domain
 	Note      string // notes about ports for the user, or ""
-	Address   string // at which cells reach the brain
+	Address   string // the address at which cells reach the brain
 	DataDir   string
 	Firewall  app.Firewall
 	Service   bool // started by systemd, so that output goes to the journal
 
-	CloudFoundry bool // the API is also one for the cf command line
+	CloudFoundry bool // the API also serves the cf command line
 }
 
-// Run runs a brain until ctx is done. It calls ready when the API is up. netd
-// connects its router with the private network.
+// Run runs a brain until ctx is done, and calls ready when the API is up. netd connects the brain's router with the
+// private network.
 func Run(
 	ctx context.Context, cfg config.BrainConfig, netd routesync.Netd, fw cell.OpenFirewall,
 	version string, log *slog.Logger, ready func(Ready),
@@ -57,10 +57,9 @@ func Run(
 	return err
 }
 
-// SimulatedCells returns cells that exist without being members of the cluster,
-// and a channel that is closed when they change. It is for benchmarks: one
-// machine can't run a thousand gossiping nodes beside the brain that is
-// measured.
+// SimulatedCells returns cells that exist without being members of the cluster, and a channel that is closed when the
+// list changes. Benchmarks need simulated cells, because a single machine can't run a thousand gossiping nodes beside
+// the brain that is measured.
 type SimulatedCells func() ([]app.Cell, <-chan struct{})
 
 // RunSimulation is Run with additional simulated cells, and without a private
@@ -94,8 +93,7 @@ func runAlone(
 	return b.group(b.link, debug, joined, ready).Run(ctx, run.StopTimeout)
 }
 
-// RunWithCell runs a brain and a cell in one process until ctx is done. It calls
-// ready when apps can be created.
+// RunWithCell runs a brain and a cell in the same process until ctx is done, and calls ready when apps can be created.
 func RunWithCell(
 	ctx context.Context, cfg config.UpConfig, host cell.OpenHost, fw cell.OpenFirewall, version string, log *slog.Logger, ready func(Ready),
 ) error {
@@ -131,7 +129,7 @@ func runWithCell(
 	return b.group(c, debug, joined, ready).Run(c.HandOverOnStop(c.EvacuateOnStop(ctx)), run.StopTimeout)
 }
 
-// A follower is what follows the leader on a brain's machine: a *cell.Cell, or only a *cell.Link.
+// A follower is the part that follows the leader on a brain's machine: a *cell.Cell, or only a *cell.Link.
 type follower interface {
 	OpenRoutes(routesync.Config) (*routesync.Sync, error)
 	Connect(s *auth.Credentials, url string, members *cluster.Cluster) error
@@ -139,7 +137,7 @@ type follower interface {
 }
 
 // connect joins the gossip, and connects n with the leader through this brain's own API port. local configures the
-// cell; it is nil if there is none.
+// cell, and is nil without a cell.
 func (b *brain) connect(ctx context.Context, n follower, local *config.CellConfig) error {
 	b.link.OtherPort = b.quorum.PeerPort
 	if err := b.openCredentials(ctx); err != nil {
@@ -188,8 +186,8 @@ func (b *brain) group(n follower, debug *debuglog.Log, joined bool, ready func(R
 	return g
 }
 
-// waitForCell waits until instances can be placed on the cell of a single brain. One of several doesn't wait, because
-// there may be no leader. It returns false if ctx is done first.
+// waitForCell waits until instances can be placed on the cell of a single brain. A member of a group of brains doesn't
+// wait, because there may be no leader. The result is false if ctx is done first.
 func (b *brain) waitForCell(ctx context.Context) bool {
 	isAlive := func(c app.Cell) bool { return c.ID == b.localCell && c.State == app.CellAlive }
 	for b.localCell != "" && b.quorum.Single() {

@@ -65,7 +65,8 @@ func (e execAPI) Open(ctx, in context.Context, o sessions.Spec) (sessions.Conn, 
 	return s, nil
 }
 
-// specOf returns what a container runs, or the zero value if that is no longer known. It may be an earlier revision of its app.
+// specOf returns the spec that a container runs, or the zero value if that is no longer known. The spec may be an
+// earlier revision of the app.
 func (e execAPI) specOf(in app.Instance) app.App {
 	if in.Task != nil {
 		t, _ := e.l.sched.Task(in.App)
@@ -87,7 +88,7 @@ type sshKeys struct {
 	keys    *sshd.AuthorizedKeys
 }
 
-// openSSHKeys loads the keys of the SSH server. Those that can't be used are left out.
+// openSSHKeys loads the keys of the SSH server. Unusable keys are left out.
 func (l *leader) openSSHKeys() (err error) {
 	if l.ssh.keys, err = sshd.OpenAuthorizedKeys(l.store); err != nil {
 		return err

@@ -29,13 +29,13 @@ import (
 const (
 	// copyPath is where a brain tells the leader its options, and gets a state.Copy.
 	copyPath = "/state/copy"
-	// copyWait is how long the leader waits for a change of the copy before it answers that there is none.
+	// copyWait is how long the leader waits for a change of the copy before answering that nothing has changed.
 	copyWait = 30 * time.Second
 	// copyInterval is the least time between two writes of a brain's copy.
 	copyInterval = 200 * time.Millisecond
 )
 
-// A sharedState is what a brain knows of the store whether it leads or not.
+// A sharedState is the part of the store that every brain knows, leading or not.
 type sharedState struct {
 	own        config.BrainConfig // as given to this process, without the cluster's settings
 	settingsMu sync.Mutex         // held while the settings in the store are updated
@@ -55,10 +55,10 @@ type copyRequest struct {
 func (b *brain) inheritSettings() {
 	own, several := b.cfg, quorum.Several(b.dir)
 	b.shared.own = own
-	b.shared.copy, _ = state.ReadCopy(b.dir)     // the leader replaces one that is missing or damaged
+	b.shared.copy, _ = state.ReadCopy(b.dir)     // the leader replaces a missing or damaged copy
 	last, _ := state.ReadSettings(b.shared.copy) // a copy can always be read
 	settings := last.Merge(b.node, own.ClusterOptions(), func(string) bool { return several })
-	b.cfg, _ = own.WithClusterOptions(settings.Cluster) // the leader reports invalid ones
+	b.cfg, _ = own.WithClusterOptions(settings.Cluster) // the leader reports invalid options
 	for key, value := range own.ClusterOptions() {
 		if inForce, ok := settings.Cluster[key]; !ok || inForce != value {
 			b.log.Warn("this option is ignored, because the cluster has another setting: remove it, or change it to change the cluster's",
@@ -66,7 +66,7 @@ func (b *brain) inheritSettings() {
 		}
 	}
 	if file := b.cfg.Router.ACMERoots; file != own.Router.ACMERoots && file != "" {
-		if _, err := os.Stat(file); err != nil { // a change on another machine must not keep this one down
+		if _, err := os.Stat(file); err != nil { // a change on another machine must not keep this brain down
 			b.log.Error("can't get certificates by ACME: copy the cluster's --acme-ca to this machine and restart it", "err", err)
 			b.cfg.Router.ACMERoots = ""
 		}
@@ -121,14 +121,15 @@ func (l *leader) openState() error {
 	return nil
 }
 
-// stateCopy returns this brain's copy, which is nil if it has none yet, and a channel that is closed when it changes.
+// stateCopy returns this brain's copy, or nil if there is no copy yet, and a channel that is closed when the copy
+// changes.
 func (b *brain) stateCopy() (state.Copy, <-chan struct{}) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
 	return b.shared.copy, b.shared.changed.Changed()
 }
 
-// saveCopy replaces this brain's copy by what read returns. It is used also if it can't be saved.
+// saveCopy replaces this brain's copy with the result of read. The new copy is used even if saving fails.
 func (b *brain) saveCopy(read func() (state.Copy, error)) error {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
@@ -171,7 +172,8 @@ func (l *leader) keepCopy(ctx context.Context) error {
 	}
 }
 
-// serveCopy serves copyPath. If a brain's options change the cluster's settings, it begins a new term with them.
+// serveCopy serves copyPath. If a brain's options change the cluster's settings, a new term begins with the new
+// settings.
 func (b *brain) serveCopy(w http.ResponseWriter, r *http.Request) {
 	var in copyRequest
 	l, err := b.leader.Load(), json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<20)).Decode(&in)
@@ -220,7 +222,7 @@ func (l *leader) applyOptions(brain string, options map[string]string) error {
 	return nil
 }
 
-// followCopy keeps this brain's copy up to date while another one leads, until ctx is done.
+// followCopy keeps this brain's copy up to date while another brain leads, until ctx is done.
 func (b *brain) followCopy(ctx context.Context) error {
 	retry := backoff.Backoff{First: copyInterval, Longest: 5 * time.Second}
 	for ctx.Err() == nil {
@@ -253,7 +255,7 @@ func (b *brain) followCopy(ctx context.Context) error {
 func (b *brain) fetchCopy(ctx context.Context, leader app.Brain) error {
 	ctx, cancel := context.WithTimeout(ctx, copyWait+10*time.Second)
 	defer cancel()
-	saved, _ := state.ReadCopy(b.dir) // so that one that couldn't be saved is fetched again
+	saved, _ := state.ReadCopy(b.dir) // so that a copy that couldn't be saved is fetched again
 	in := copyRequest{Options: b.shared.own.ClusterOptions(), Have: saved.Digest()}
 	body, _ := json.Marshal(in) // strings can always be encoded
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, peer.URL(leader, copyPath), bytes.NewReader(body))

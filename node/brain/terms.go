@@ -33,7 +33,7 @@ func (b *brain) campaign(ctx context.Context) (*leader, error) {
 func (b *brain) leadWhenElected(ctx context.Context) error {
 	retry := backoff.Backoff{First: firstTermRetry, Longest: maxTermRetry}
 	for {
-		l, err := b.leader.Load(), error(nil) // a single brain has opened its first term while it started
+		l, err := b.leader.Load(), error(nil) // a single brain has opened the first term during startup
 		if l == nil {
 			l, err = b.campaign(ctx)
 		}
@@ -68,7 +68,7 @@ func (b *brain) stepDown(ctx context.Context) {
 	}
 }
 
-// lead runs the parts of the term until ctx is done, the term is over or one of them fails. It then closes l.
+// lead runs the parts of the term until ctx is done, the term is over or a part fails, and then closes l.
 func (l *leader) lead(ctx context.Context) error {
 	defer l.close()
 	ctx, end := context.WithCancelCause(ctx)

@@ -38,8 +38,8 @@ func (c *Link) applyAddresses(ctx context.Context) error {
 	}
 }
 
-// followBrain connects to the brain at its new address whenever gossip has one, until ctx is done. Any member
-// can claim to be a brain, but only the real one has a certificate of the cluster's CA.
+// followBrain reconnects whenever gossip has a new address for the brain, until ctx is done. Any member can claim to be
+// a brain, but only a real brain has a certificate of the cluster's CA.
 func (c *Cell) followBrain(ctx context.Context) error {
 	living := map[string]bool{}
 	for failed := false; ; {
@@ -68,9 +68,9 @@ func (c *Cell) followBrain(ctx context.Context) error {
 	}
 }
 
-// livingBrain returns the URL of a brain to switch to if gossip has just lost the first of the known ones, or if it has
-// only brains at unknown addresses. Otherwise it returns "". living has the URLs of the brains in gossip at the last
-// call, and is updated.
+// livingBrain returns the URL of a brain to switch to if gossip has just lost the first known brain, or has only brains
+// at unknown addresses. Otherwise the result is "". living has the URLs of the brains in gossip at the last call, and
+// is updated.
 func livingBrain(known []string, living map[string]bool, members []cluster.Member) (url string) {
 	wasLiving := living[known[0]]
 	clear(living)
@@ -123,8 +123,8 @@ func (c *Cell) connectAt(ctx context.Context, urls []string) error {
 	return c.client.Reconnect(now.URL)
 }
 
-// movedBrain returns where to look for the brain, or nil if it still gossips where it did when j.URL last worked.
-// A URL with a name or another address than the brain's own, such as a proxy's, is kept if it still works.
+// movedBrain returns where to look for the brain, or nil if the brain's gossip address hasn't changed since j.URL last
+// worked. A URL with a name or another address than the brain's own, such as a proxy's, is kept if it still works.
 func movedBrain(j auth.CredentialsFile, members []cluster.Member) (urls []string) {
 	last := cmp.Or(j.Brain, brainOf(j.Membership))
 	for _, m := range members {

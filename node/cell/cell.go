@@ -35,8 +35,7 @@ import (
 	"lattice/node/run"
 )
 
-// A Cell is a cell in this process. Its parts are added to a run.Group, which can
-// also run the parts of a brain.
+// A Cell is a cell in this process. The cell's parts are added to a run.Group, which can also run the parts of a brain.
 type Cell struct {
 	*Link
 	failures *failures.Tracker
@@ -50,9 +49,9 @@ type Cell struct {
 	openHost OpenHost
 	disk     *diskspace.Keeper
 	net      Network        // nil until Open
-	netd     routesync.Netd // nil: the host has none
+	netd     routesync.Netd // nil if the host has no netd
 	devices  hostDevices
-	grants   *grants.Issuer // nil: the host has none
+	grants   *grants.Issuer // nil if the host issues no grants
 	volumes  *volumes.Volumes
 	runtime  Runtime       // nil until Open
 	sleeper  cells.Sleeper // nil: the host has none
@@ -165,8 +164,8 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 	return nil
 }
 
-// openKey replaces a damaged key. The cell's keys only protect what it can get again: secrets from the brain, and grants with
-// the next 'compose up'.
+// openKey replaces a damaged key. The cell's keys only protect data that can be obtained again: secrets from the brain,
+// and grants with the next 'compose up'.
 func openKey(path string, log *slog.Logger) (*keyfile.Key, error) {
 	key, err := keyfile.Open(path)
 	if !errors.Is(err, atomicfile.ErrDamaged) {
@@ -197,7 +196,7 @@ func (c *Cell) accepted(ctx context.Context, guid string) ([]sockets.Connection,
 // networkRepairInterval is the time between two checks of the host's network.
 const networkRepairInterval = time.Minute
 
-// AddParts adds the cell's parts to g, each after the ones it needs. accessLog gets the lines of its router.
+// AddParts adds the cell's parts to g in dependency order. accessLog gets the lines of the cell's router.
 func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 	g.Add("network", c.repairNetwork)
 	g.Add("network rules", c.net.KeepTable)

@@ -2,8 +2,8 @@ package cell
 
 import "context"
 
-// runCopies updates the copies of the cell's volumes until ctx is done. It may have to pause containers, so it only does that
-// while the agent supervises them.
+// runCopies updates the copies of the cell's volumes until ctx is done. Replication may have to pause containers, and
+// so only runs while the agent is supervising.
 func (c *Cell) runCopies(ctx context.Context) error {
 	select {
 	case <-c.agent.Restored():

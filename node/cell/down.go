@@ -106,8 +106,8 @@ func stopProcess(ctx context.Context, cfg config.Common, say func(string, ...any
 	return nil
 }
 
-// removeContainers removes all containers of this installation and its network.
-// It does nothing on a host that was never a cell.
+// removeContainers removes all containers and the network of this installation, and does nothing on a host that was
+// never a cell.
 func removeContainers(ctx context.Context, cfg config.Common, log *slog.Logger, say func(string, ...any)) error {
 	dir := filepath.Join(cfg.DataDir, "cell")
 	if _, err := os.Stat(filepath.Join(dir, "containerd")); errors.Is(err, fs.ErrNotExist) {

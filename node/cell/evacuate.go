@@ -25,8 +25,8 @@ const (
 // evacuation until the restarted cell accepts instances again.
 func evacuatedMarker(c config.Common) string { return filepath.Join(c.DataDir, "cell", "evacuated") }
 
-// EvacuateOnStop returns a context that is done after ctx is done and, if the
-// cell is so configured, its instances have moved to other cells.
+// EvacuateOnStop returns a context that is done after ctx is done and, if the cell is so configured, the instances have
+// moved to other cells.
 func (c *Cell) EvacuateOnStop(ctx context.Context) context.Context {
 	if !c.cfg.EvacuateOnStop {
 		return ctx

@@ -18,10 +18,10 @@ import (
 	"lattice/node/run"
 )
 
-// OpenFirewall is NewFirewall, or nil for a node that must leave the firewalls of its machine alone.
+// OpenFirewall is NewFirewall, or nil for a node that must leave the firewalls of the machine alone.
 type OpenFirewall func(config.Common, *slog.Logger) *firewall.Keeper
 
-// Open calls f, unless that is nil.
+// Open calls f, unless f is nil.
 func (f OpenFirewall) Open(c config.Common, log *slog.Logger) *firewall.Keeper {
 	if f == nil {
 		return nil
@@ -29,14 +29,15 @@ func (f OpenFirewall) Open(c config.Common, log *slog.Logger) *firewall.Keeper {
 	return f(c, log)
 }
 
-// NewFirewall returns what lets Lattice's traffic through the other firewalls of this machine. It is nil if this
-// process may not change them, unless it is a service, for which another one does that.
+// NewFirewall returns a Keeper that lets Lattice's traffic through the other firewalls of this machine. The result is
+// nil if this process may not change firewalls, except in a service, which delegates the changes to another service.
 func NewFirewall(c config.Common, log *slog.Logger) *firewall.Keeper {
-	// A brain in its sandbox also delegates if it may hold a floating address.
+	// A sandboxed brain delegates even if it has the right to hold a floating address.
 	return newFirewall(c, !hasCapability(unix.CAP_NET_ADMIN) || systemd.IsService() && !hasCapability(unix.CAP_SYS_ADMIN), log)
 }
 
-// NewDelegateFirewall is NewFirewall for the service to which a brain delegates. It is nil without the rights for that.
+// NewDelegateFirewall is NewFirewall for the service to which a brain delegates. The result is nil without
+// CAP_NET_ADMIN.
 func NewDelegateFirewall(c config.Common, log *slog.Logger) *firewall.Keeper {
 	if !hasCapability(unix.CAP_NET_ADMIN) {
 		return nil
@@ -70,7 +71,7 @@ func removeFirewallRules(ctx context.Context, c config.Common, log *slog.Logger)
 	return firewall.Remove(ctx, installationID(c), log)
 }
 
-// UseFirewall tells the Keeper, which may be nil, what the cell needs. Call it after Connect.
+// UseFirewall registers the cell's needs with k, which may be nil. Call UseFirewall after Connect.
 func (c *Cell) UseFirewall(k *firewall.Keeper) {
 	c.firewall = k
 	k.Add(func() firewall.Needs {
@@ -90,7 +91,7 @@ func (c *Cell) UseFirewall(k *firewall.Keeper) {
 	})
 }
 
-// NodeNeeds returns the ports of every node: those of gossip, of the tunnel and of its router, which may be nil.
+// NodeNeeds returns the ports that every node needs: for gossip, the tunnel and the router. router may be nil.
 func NodeNeeds(c config.Common, router *ingress.Ingress) firewall.Needs {
 	_, text, _ := net.SplitHostPort(c.Gossip) // validated by config
 	gossip, _ := strconv.Atoi(text)

@@ -25,17 +25,17 @@ import (
 	"lattice/node/routing/routesync"
 )
 
-// A Host runs the containers of a cell and connects them.
+// A Host runs and connects the containers of a cell.
 type Host struct {
 	Runtime Runtime
 	Network Network
 	Netd    routesync.Netd // nil: containers get the host's name servers, and no tunnel
 
-	// Devices returns the names of the host's devices that apps can ask for, and problems with
-	// them. nil: there are none.
+	// Devices returns the names of the host's devices that apps can ask for, and any problems with these devices. Nil
+	// means that the host has no devices.
 	Devices func() (names, problems []string)
 
-	// Sleeper and Traffic let idle instances sleep. If they're nil, none does.
+	// Sleeper and Traffic let idle instances sleep. If both are nil, no instance sleeps.
 	Sleeper cells.Sleeper
 	Traffic cells.Traffic
 
@@ -44,10 +44,10 @@ type Host struct {
 
 	Grants *grants.Issuer // nil: directories of Compose projects are always copied
 
-	// AppArmorProblem returns why containers get no profile although the host has AppArmor. It may be nil.
+	// AppArmorProblem returns why containers get no profile although the host has AppArmor. Optional.
 	AppArmorProblem func() error
 
-	// FollowResolvers gives running containers the changes of the host's resolv.conf until ctx is done. It may be nil.
+	// FollowResolvers gives running containers the changes of the host's resolv.conf until ctx is done. Optional.
 	FollowResolvers func(ctx context.Context) error
 
 	// Uptime and WatchLogs replace the kernel's clock and file notifications, which don't work in virtual time. Both are optional.
@@ -55,8 +55,7 @@ type Host struct {
 	WatchLogs func() (logship.Watcher, error)
 }
 
-// A Runtime runs containers, and commands in them. It stores images and serves
-// their layers.
+// A Runtime runs containers and commands inside containers, stores images, and serves image layers.
 type Runtime interface {
 	cells.Runtime
 	cells.Images
@@ -73,21 +72,19 @@ type Network interface {
 	exec.Network
 	Accepted(in cells.NetNS) ([]sockets.Connection, error) // the incoming connections of a container
 	routesync.Network
-	Repair(ctx context.Context) error    // restores what other programs changed
+	Repair(ctx context.Context) error    // undoes changes by other programs
 	KeepTable(ctx context.Context) error // restores our firewall rules at once, until ctx is done
 	SetForwardBlocked(bool) error        // says whether another firewall drops the packets of containers
 	Close() error                        // containers stay connected
 }
 
-// OpenHost opens a Host and takes over its running containers. registry returns
-// the URL of the brain's registry and a client for it; it can't be called before
-// the cell has joined.
+// OpenHost opens a Host and takes over the running containers. registry returns the URL of the brain's registry and a
+// client, and must not be called before the cell has joined.
 type OpenHost func(
 	ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), disk *diskspace.Keeper, log *slog.Logger,
 ) (Host, error)
 
-// Containerd is the OpenHost that runs containers on this machine, with
-// containerd and its own network.
+// Containerd is the OpenHost that runs containers on this machine, with containerd and Lattice's own network.
 func Containerd(
 	ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), disk *diskspace.Keeper, log *slog.Logger,
 ) (Host, error) {

@@ -54,8 +54,8 @@ func (c *Cell) join(ctx context.Context) (*auth.Credentials, error) {
 	return s, c.joinWithToken(ctx, s, auth.CredentialsFile{URL: "https://" + c.cfg.Join, CAHash: ca, Cell: c.cfg.ID}, token.Secret)
 }
 
-// rejoin gets the current membership from the brain, at the configured address or else where it was last. If the
-// brain can't be reached, the stored one is used.
+// rejoin gets the current membership from the brain, at the configured address or else the last known address. If the
+// brain can't be reached, the stored membership is used.
 func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
 	urls := []string{s.Get().URL}
 	if c.cfg.Join != "" {
@@ -77,8 +77,9 @@ func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
 	return nil
 }
 
-// yieldToTwin returns err, unless it says that another machine has this cell's ID. It then ends the tunnel, whose key
-// the other machine may have too, so that no connections arrive here, and returns an error that says what to do.
+// yieldToTwin returns err, unless err says that another machine has this cell's ID. In that case, yieldToTwin ends the
+// tunnel, whose key the other machine may have too, so that no connections arrive here, and returns an error with
+// advice.
 func yieldToTwin(ctx context.Context, cfg config.Common, err error) error {
 	twin, ok := errors.AsType[cluster.TwinError](err)
 	if !ok {
@@ -189,9 +190,9 @@ func Meta(c config.CellConfig, version string) cluster.Meta {
 	}
 }
 
-// Joined reports whether this node is a cell that has joined a cluster and is
-// still allowed there. If the brain can't be reached, it is assumed to be. token
-// can be empty; a cell hasn't joined the cluster of a token with another CA.
+// Joined reports whether this node is a cell that has joined a cluster and is still allowed there. If the brain can't
+// be reached, the cell is assumed to be allowed. token can be empty; a cell hasn't joined the cluster of a token with
+// another CA.
 func Joined(ctx context.Context, c config.Common, token config.Secret) (bool, error) {
 	s, err := auth.OpenCredentials(CredentialsPath(c))
 	if err != nil {

@@ -54,7 +54,8 @@ func portOf(addr string) int {
 	return port
 }
 
-// peerAddress returns the "ip:port" at which another cell answers. Gossip knows it, so it needs no leader.
+// peerAddress returns the "ip:port" at which another cell answers. The address comes from gossip, so no leader is
+// needed.
 func (c *Cell) peerAddress(id string) (addr string, ok bool) {
 	for _, m := range c.members.Members() {
 		if m.Meta.Cell == id && (!ok || m.State == app.CellAlive) {
@@ -64,8 +65,8 @@ func (c *Cell) peerAddress(id string) (addr string, ok bool) {
 	return addr, ok
 }
 
-// listenLayers opens the port for other cells: for image layers, copies of volumes and leases. It is
-// optional, so that it is only a warning if the default port is in use.
+// listenLayers opens the port for other cells: for image layers, copies of volumes and leases. The port is optional, so
+// a default port that is in use only causes a warning.
 func (c *Cell) listenLayers() (err error) {
 	if c.cfg.Layers == config.Off {
 		return nil

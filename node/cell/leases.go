@@ -31,7 +31,8 @@ func (c *Cell) openLeases() {
 	c.peerServer.Handle("POST "+lease.Path, c.leases.Serve)
 }
 
-// runLeases renews the cell's leases until ctx is done. Then it gets long ones, so that instances outlive a restart of Lattice.
+// runLeases renews the cell's leases until ctx is done, and then gets long leases, so that instances outlive a restart
+// of Lattice.
 func (c *Cell) runLeases(ctx context.Context) error {
 	select {
 	case <-c.agent.Restored():
@@ -78,9 +79,9 @@ func (c *Cell) runAgent(ctx context.Context) error {
 	return err
 }
 
-// HandOverOnStop returns a context that is done after ctx. If the machine or the cell is going down and has volumes with copies,
-// it first stops all apps and updates the copies, so that a failover loses nothing. That must happen while the cell is still
-// in the cluster: when it has left, the others may refuse its snapshots.
+// HandOverOnStop returns a context that is done after ctx. If the machine or the cell is going down and has volumes
+// with copies, all apps are stopped and the copies updated first, so that a failover loses nothing. That must happen
+// while the cell is still in the cluster: afterwards, other cells may refuse the snapshots.
 func (c *Cell) HandOverOnStop(ctx context.Context) context.Context {
 	_ = os.Remove(downMarker(c.cfg.Common)) // of a command that was interrupted
 	later, end := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -107,7 +108,7 @@ func (c *Cell) handOver(ctx context.Context) {
 	c.handover.begun.Store(true)
 	close(c.handover.stopAgent)
 	select {
-	case <-c.handover.agentEnded: // or it would start them again
+	case <-c.handover.agentEnded: // or the agent would restart the apps
 	case <-time.After(lastRoundTimeout):
 	}
 	c.stopApps(ctx)

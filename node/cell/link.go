@@ -16,14 +16,15 @@ import (
 	"lattice/node/run"
 )
 
-// A Link is how a node follows the leader: with a certificate, it gets the membership and the routes from the API. It is
-// part of every Cell, and a brain without a cell has one of its own. It keeps working with what it has while there is
-// no leader.
+// A Link connects a node to the leader, and uses the node's certificate to get the membership and the routes from the
+// API. Every Cell has a Link, and so does a brain without a cell. While there is no leader, a Link keeps working with
+// the last known state.
 type Link struct {
-	// Enroll is set for brains. It returns a certificate (PEM) for a signing request after the leader has refused to renew the last one.
+	// Enroll is set for brains, and returns a certificate (PEM) for a signing request after the leader has refused to
+	// renew the previous certificate.
 	Enroll func(ctx context.Context, csr []byte) ([]byte, error)
 
-	// OtherPort returns a port of a child process that must be closed to containers, too, or 0. It can be nil.
+	// OtherPort returns a port of a child process that must be closed to containers, too, or 0. Optional.
 	OtherPort func() int
 
 	cfg     config.CellConfig // only Common and ID without a cell
@@ -43,10 +44,11 @@ func NewLink(cfg config.CellConfig, version string, log *slog.Logger) *Link {
 	return &Link{cfg: cfg, version: version, log: log, rejected: notify.NewSignal(), reportSoon: func() {}}
 }
 
-// CredentialsPath returns where a node keeps its certificate and its last membership. A single brain has no such file.
+// CredentialsPath returns the path of the file with a node's certificate and last membership. A single brain has no
+// such file.
 func CredentialsPath(c config.Common) string { return dir(c, "join.json") }
 
-// OpenRoutes loads the cached routes, and opens the router of rc if it has one. It adds the node's name, directory,
+// OpenRoutes loads the cached routes, and opens the router of rc, if any. OpenRoutes adds the node's name, directory,
 // tunnel and log to rc.
 func (c *Link) OpenRoutes(rc routesync.Config) (_ *routesync.Sync, err error) {
 	rc.ID, rc.Dir, rc.TunnelName, rc.Log = c.cfg.ID, c.dir("router"), TunnelName(c.cfg.Common), c.log
@@ -82,7 +84,7 @@ func (c *Link) Client() *client.Client { return c.client }
 // Logs returns where the node sends log lines.
 func (c *Link) Logs() logship.Sink { return brainLogs{c.client, c.cfg.ID} }
 
-// AddParts adds the parts of a node without a cell to g. accessLog gets the lines of its router.
+// AddParts adds the parts of a node without a cell to g. accessLog gets the lines of the node's router.
 func (c *Link) AddParts(g *run.Group, accessLog logship.Sink) { c.addParts(g, nil, accessLog) }
 
 func (c *Link) addParts(g *run.Group, instances func() []app.Instance, accessLog logship.Sink) {

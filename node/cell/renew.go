@@ -23,8 +23,8 @@ const (
 	maxMembershipRetry = 3 * time.Second        // longest pause
 )
 
-// renewCertificate renews the cell's certificate after two thirds of its lifetime, and when it isn't valid by
-// this machine's clock or for the brain, until ctx is done.
+// renewCertificate renews the cell's certificate after two thirds of its lifetime, and when the certificate isn't valid
+// by this machine's clock or for the brain, until ctx is done.
 func (c *Link) renewCertificate(ctx context.Context) error {
 	for {
 		cert := c.credentials.Certificate().Leaf
@@ -129,10 +129,9 @@ func (c *Link) followMembership(ctx context.Context, members *cluster.Cluster) e
 	}
 }
 
-// applyMembership applies and stores the gossip keys before it confirms them to
-// the brain.
+// applyMembership applies and stores the gossip keys before sending a confirmation to the brain.
 func (c *Link) applyMembership(ctx context.Context, members *cluster.Cluster, m api.Membership) error {
-	if !c.routes.IsLeader() { // which sets them itself, and may already have newer ones
+	if !c.routes.IsLeader() { // the leader sets the keys itself, and may already have newer keys
 		if err := members.SetKeys(m.Keyring.Keys); err != nil {
 			return err
 		}

@@ -31,9 +31,8 @@ type Ready struct {
 	Service  bool // started by systemd, so that output goes to the journal
 }
 
-// Run runs a cell until ctx is done. It calls ready when it has joined the
-// cluster. A cell that joined before also starts while its brain is
-// unreachable.
+// Run runs a cell until ctx is done, and calls ready once the cell has joined the cluster. A cell that joined before
+// also starts while the brain is unreachable.
 func Run(
 	ctx context.Context, cfg config.CellConfig, host OpenHost, fw OpenFirewall, version string, log *slog.Logger, ready func(Ready),
 ) (err error) {

@@ -9,9 +9,9 @@ import (
 	"lattice/node/host/systemd"
 )
 
-// StopAppsAtShutdown stops all containers if the machine is shutting down; otherwise they keep running. Left to systemd, they
-// would all get SIGTERM at once, when the network and the mounts are gone. Call it after the cell's parts have ended, or the
-// agent would start them again.
+// StopAppsAtShutdown stops all containers if the machine is shutting down; otherwise they keep running. Left to
+// systemd, all containers would get SIGTERM at once, when the network and the mounts are gone. Call this method after
+// the cell's parts have ended, or the agent would restart the containers.
 func (c *Cell) StopAppsAtShutdown(ctx context.Context) {
 	ctx = context.WithoutCancel(ctx)
 	if !systemd.IsShuttingDown(ctx) {

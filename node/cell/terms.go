@@ -10,7 +10,7 @@ import (
 	"lattice/cluster"
 )
 
-// newFence returns a fence for a client of the brain. It keeps the stores that it refuses with the cell's credentials.
+// newFence returns a fence for a client of the brain. The IDs of refused stores are saved with the cell's credentials.
 func newFence(s *auth.Credentials, log *slog.Logger) *client.Fence {
 	return client.NewFence(s.Get().Superseded, func(stores []string) {
 		err := s.Update(func(j *auth.CredentialsFile) {
@@ -23,7 +23,7 @@ func newFence(s *auth.Credentials, log *slog.Logger) *client.Fence {
 }
 
 // followTerms drops the connections of brain whenever gossip announces a later term, until ctx is done. If the old
-// leader was cut off, they would otherwise stay silent until they time out.
+// leader was cut off, the connections would otherwise stay silent until a timeout.
 func followTerms(ctx context.Context, members *cluster.Cluster, brain *client.Client) error {
 	for handled := uint64(0); ; {
 		changed := members.Changed()

@@ -15,8 +15,8 @@ import (
 	"lattice/node/run"
 )
 
-// OpenNetd returns the tunnel for a machine without containers. If this process
-// may not configure the network, a separate service must run it.
+// OpenNetd returns the tunnel for a machine without containers. If this process may not configure the network, a
+// separate service must run the tunnel.
 func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
 	if err := run.CheckDataDir(c.DataDir); err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
 	return p, err
 }
 
-// StopNetd ends the name server and tunnel of this machine, if it runs.
+// StopNetd ends the name server and tunnel of this machine, if running.
 func StopNetd(ctx context.Context, c config.Common) error { return control.Stop(ctx, netdDir(c)) }
 
 func netdDir(c config.Common) string { return filepath.Join(c.StateDir, "netd") }

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/viper"
 )
 
-// clusterOptions returns the options that all brains of a cluster share, by key. Each function copies what its option
-// sets. All other options describe one machine.
+// clusterOptions returns the options that all brains of a cluster share, by key. Each function copies the fields that
+// the option sets. All other options describe a single machine.
 func clusterOptions() map[string]func(to, from *BrainConfig) {
 	return map[string]func(to, from *BrainConfig){
 		"domain":              func(to, from *BrainConfig) { to.Domain = from.Domain },
@@ -58,8 +58,8 @@ func (b BrainConfig) ClusterOptions() map[string]string {
 	return given
 }
 
-// WithClusterOptions returns b as if values, and no other options of the whole cluster, had been set. It ignores keys
-// that this version doesn't know. An option whose value is invalid stays as it is in b, and the error names it.
+// WithClusterOptions returns b as if values, and no other options of the whole cluster, had been set. Unknown keys are
+// ignored. An option with an invalid value keeps the setting from b, and is named in the error.
 func (b BrainConfig) WithClusterOptions(values map[string]string) (BrainConfig, error) {
 	own := b.ClusterOptions()
 	if maps.Equal(own, values) {

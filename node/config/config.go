@@ -1,10 +1,8 @@
-// Package config reads the settings of a brain or a cell from flags, LATTICE_*
-// environment variables, a configuration file and defaults, in this order of
-// precedence. It returns plain structs that are complete and validated, and
-// records where each value came from. Only this package uses viper.
+// Package config reads the settings of a brain or a cell from flags, LATTICE_* environment variables, a configuration
+// file and defaults, in this order of precedence. The results are plain structs that are complete and validated, and
+// record where each value came from. Only this package uses viper.
 //
-// To see which settings exist, begin with option.go and router.go; to see how
-// they are read, with Brain and Cell.
+// To see which settings exist, begin with option.go and router.go; to see how settings are read, with Brain and Cell.
 package config
 
 import (
@@ -18,59 +16,59 @@ import (
 	"lattice/internal/netstack"
 )
 
-// Common is what every role needs.
+// Common holds the settings that all roles share.
 type Common struct {
 	DataDir   string        // absolute path; survives a reboot
 	StateDir  string        // absolute path for sockets and other state that is lost on reboot
-	Advertise string        // IP address at which other nodes reach this one at the start
+	Advertise string        // the initial IP address at which other nodes reach this node
 	Gossip    string        // "ip:port" to gossip on; without an IP, all interfaces
 	ImageAge  time.Duration // unused images are deleted after this time
-	ImageDisk int           // disk usage in percent above which they are deleted earlier
+	ImageDisk int           // disk usage in percent above which unused images are deleted earlier
 	LogLevel  slog.Level
 	LogFormat string // "text" or "json"
 
 	FollowAddress bool // Advertise was detected, and changes with the address of the machine
 
-	ProbeInterval time.Duration // cluster.Config.ProbeInterval; only tests set it
-	AfterCommit   func() error  `json:"-"` // store.Store.AfterCommit; the same
-	CopyInterval  time.Duration // replication.Config.Interval, and volumes.Volumes.Interval; the same
-	LeaseDuration time.Duration // lease.Config.Duration; the same
-	AlertSpeed    int           // alerts.Config.Speed; the same
+	ProbeInterval time.Duration // cluster.Config.ProbeInterval; for tests
+	AfterCommit   func() error  `json:"-"` // store.Store.AfterCommit; for tests
+	CopyInterval  time.Duration // replication.Config.Interval, and volumes.Volumes.Interval; for tests
+	LeaseDuration time.Duration // lease.Config.Duration; for tests
+	AlertSpeed    int           // alerts.Config.Speed; for tests
 
 	Net           netstack.Network `json:"-"` // opens the node's sockets; only tests set it
-	SharesProcess bool             // other nodes run in this process, so this one must not tune its memory; the same
+	SharesProcess bool             // other nodes run in this process, so don't tune the memory; for tests
 
 	Settings []Setting // all values, in the order of the help text
 }
 
-// BrainConfig is what a brain needs.
+// BrainConfig holds the settings of a brain.
 type BrainConfig struct {
 	Common
 	API    string // "ip:port" of the API; without an IP, all interfaces
-	SSH    string // "ip:port" of the SSH server; empty: port 2222 if it is free; SSHOff: none
+	SSH    string // "ip:port" of the SSH server; empty: port 2222 if free; SSHOff: disabled
 	Domain string // apps are served at NAME.Domain
 
 	Router RouterConfig
 
 	Peer            string // "ip:port" for other brains; without an IP, all interfaces
-	Join            string // "host:port" of the API of a brain whose cluster this one joins; empty: none
+	Join            string // the "host:port" of the API of a brain in the cluster to join, if any
 	Token           Secret // join token; optional if the brain has already joined
 	TokenIsFromFile bool
 
-	Network netip.Prefix // range of the private network; zero: choose one at the first start
+	Network netip.Prefix // the range of the private network; if zero, chosen at the first start
 
 	CertificateLife time.Duration // lifetime of cell certificates
-	RenewExpired    bool          // cells can renew a certificate for a year after it has expired
+	RenewExpired    bool          // cells can renew a certificate for a year after expiry
 
-	Pack             bool // fill one cell after the other instead of spreading evenly
+	Pack             bool // fill each cell in turn instead of spreading evenly
 	MaxStarts        int  // instances that may be starting at the same time; 0: no limit
 	MaxStartsPerCell int  // the same limit for each cell
 	Rebalance        bool // move instances to cells that join
-	Overcommit       bool // sleeping instances count with the memory that they use now
+	Overcommit       bool // sleeping instances count with their current memory usage
 
 	CloudFoundry     bool   // also serve Cloud Foundry's API
 	CFBuilder        string // image with the buildpacks for cf push, or buildpacks.AutoBuilder
-	CFRunImage       string // image below files that cf pushes as they are
+	CFRunImage       string // the base image for files that cf pushes without a build
 	Receptor         bool   // serve Diego's Receptor API
 	MaxBuildSourceMB int    // size limit of an uploaded build context, compressed
 
@@ -79,15 +77,15 @@ type BrainConfig struct {
 
 	VolumeBackups string // directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH
 	S3Endpoint    string // URL of the S3 service
-	S3Credentials string // file in the format of ~/.aws/credentials; empty: what AWS's own tools use
+	S3Credentials string // a file in the format of ~/.aws/credentials; defaults to the credentials of AWS's own tools
 
-	SFTPKey, SFTPKnownHosts string // files; empty: those in ~/.ssh
+	SFTPKey, SFTPKnownHosts string // file paths; default to the files in ~/.ssh
 }
 
 // SSHOff is the value of BrainConfig.SSH that disables the SSH server.
 const SSHOff = "off"
 
-// CellConfig is what a cell needs.
+// CellConfig holds the settings of a cell.
 type CellConfig struct {
 	Common
 	ID              string
@@ -108,14 +106,14 @@ type CellConfig struct {
 	AllowHostNetwork bool
 
 	EvacuateOnStop  bool          // move instances to other cells before stopping
-	EvacuateTimeout time.Duration // time limit for that
+	EvacuateTimeout time.Duration // time limit for the evacuation
 
 	Layers string        // "ip:port" that serves image layers to other cells; without an IP, all interfaces; Off: disabled
-	Router *RouterConfig // nil if this cell runs no router, or shares the one of a brain in its process
+	Router *RouterConfig // nil if the cell has no router, or shares the router of a brain in the same process
 
 	BuildCacheMB int // size limit of the Dockerfile build cache
 
-	Containerd string // socket of an external containerd; empty: the built-in one
+	Containerd string // socket of an external containerd; empty for the built-in containerd
 }
 
 // UpConfig configures a process that is both brain and cell. Their Common
@@ -125,20 +123,19 @@ type UpConfig struct {
 	Cell  CellConfig
 }
 
-// A Setting is one value and where it came from.
+// A Setting is a configuration value and its origin.
 type Setting struct {
 	Key         string `json:"key"`            // key in the configuration file; the flag is --Key
 	Value       string `json:"value"`          // masked if secret
-	DefaultText string `json:"auto,omitempty"` // describes what an empty Value means
+	DefaultText string `json:"auto,omitempty"` // describes the meaning of an empty Value
 	Origin      string `json:"origin"`         // "flag --api", "environment LATTICE_API", "file PATH", "default", "detected"
 }
 
 // Explicit reports whether the value was set by the user.
 func (s Setting) Explicit() bool { return s.Origin != originDefault && s.Origin != originDetected }
 
-// Brain reads the configuration of a brain. flags must be parsed and have been
-// set up by AddBrainFlags; file may be empty. The error lists every invalid
-// setting, one a line; each is an app.ErrInvalid.
+// Brain reads the configuration of a brain. flags must be parsed and have been set up by AddBrainFlags; file may be
+// empty. The error has a line for every invalid setting; each is an app.ErrInvalid.
 func Brain(flags *pflag.FlagSet, file string) (BrainConfig, error) {
 	r, err := newReader(roleBrain, flags, file)
 	if err != nil {
@@ -149,8 +146,7 @@ func Brain(flags *pflag.FlagSet, file string) (BrainConfig, error) {
 	return b, errors.Join(r.errs...)
 }
 
-// Cell reads the configuration of a cell. It works like Brain, with flags set
-// up by AddCellFlags.
+// Cell is like Brain, but reads the configuration of a cell, with flags set up by AddCellFlags.
 func Cell(flags *pflag.FlagSet, file string) (CellConfig, error) {
 	r, err := newReader(roleCell, flags, file)
 	if err != nil {
@@ -163,8 +159,8 @@ func Cell(flags *pflag.FlagSet, file string) (CellConfig, error) {
 	return c, errors.Join(r.errs...)
 }
 
-// Up reads the configuration of a process that is both brain and cell. It works
-// like Brain, with flags set up by AddUpFlags.
+// Up is like Brain, but reads the configuration of a process that is both brain and cell, with flags set up by
+// AddUpFlags.
 func Up(flags *pflag.FlagSet, file string) (UpConfig, error) {
 	r, err := newReader(roleUp, flags, file)
 	if err != nil {
@@ -177,8 +173,7 @@ func Up(flags *pflag.FlagSet, file string) (UpConfig, error) {
 	return u, errors.Join(r.errs...)
 }
 
-// A Secret is a string that is masked when printed. Use string(s) to get its
-// value.
+// A Secret is a string that is masked when printed. Use string(s) to get the value.
 type Secret string
 
 const masked = "****"

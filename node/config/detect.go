@@ -8,20 +8,20 @@ import (
 	"lattice/internal/atomicfile"
 )
 
-// Names are those under which a machine has started before. They stay when it gets another host name, because
-// volumes and subnets belong to them.
+// Names are the names under which a machine has started before. Volumes and subnets belong to these names, so the names
+// stay when the host name changes.
 type Names struct {
 	Cell  string `json:"cell,omitempty"`  // ID of the cell in a brain's process
-	Brain string `json:"brain,omitempty"` // among the nodes, of a brain without a cell
+	Brain string `json:"brain,omitempty"` // the node name of a brain without a cell
 }
 
-// ReadNames returns the names in a data directory. Those that are unknown or can't be read are empty.
+// ReadNames returns the names in a data directory. Names that are unknown or can't be read are empty.
 func ReadNames(dataDir string) (n Names) {
 	_ = atomicfile.ReadJSON(filepath.Join(dataDir, "names.json"), &n) // the host name takes their place
 	return n
 }
 
-// Save stores the names in a data directory, unless they are there.
+// Save stores the names in a data directory, unless nothing has changed.
 func (n Names) Save(dataDir string) error {
 	if n == ReadNames(dataDir) {
 		return nil

@@ -30,8 +30,8 @@ const (
 	DefaultLayers = ":7947"
 )
 
-// An option is one setting. Its key is the name of the flag and the key in the
-// configuration file; the environment variable is LATTICE_KEY in upper case.
+// An option is a single setting. The key is the name of the flag and the key in the configuration file; the environment
+// variable is LATTICE_KEY in upper case.
 type option struct {
 	key          string
 	roles        role
@@ -155,8 +155,8 @@ func logOptions() []option {
 	}
 }
 
-// formerKeys maps the keys that settings had in earlier versions to the current ones. They still work as flags, as
-// environment variables and in files.
+// formerKeys maps the keys that settings had in earlier versions to the current keys. The former keys still work as
+// flags, as environment variables and in files.
 var formerKeys = map[string]string{
 	"tls-folder": "tls-dir", "evacuate-on-stop": "drain-on-stop", "evacuate-timeout": "drain-on-stop-timeout",
 }

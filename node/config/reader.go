@@ -218,7 +218,8 @@ func (r *reader) settings() []Setting {
 	return all
 }
 
-// diskShare returns mb, the value of key. If the user hasn't set it, it's at most a percentage of the disk of dir.
+// diskShare returns mb, the value of key. Unless set by the user, the value is capped at a percentage of the disk of
+// dir.
 func (r *reader) diskShare(key string, mb int, dir string, percent float64) int {
 	share := max(1, int(diskspace.Measure(dir).Share(percent, int64(mb)<<20)>>20))
 	if r.origin(key) != originDefault || share >= mb {

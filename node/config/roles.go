@@ -37,9 +37,9 @@ const (
 	maxCertificateLife = 365 * 24 * time.Hour
 )
 
-// stateDir returns the directory of an installation in dir. Its name, eight
-// hexadecimal digits, also names the installation's interfaces and cgroups, and
-// `lattice down` deletes it. If dir has such a name, it is that directory.
+// stateDir returns the directory of an installation in dir. The directory's name, eight hexadecimal digits, also names
+// the installation's interfaces and cgroups, and `lattice down` deletes the directory. If dir has such a name, dir
+// itself is returned.
 func stateDir(dir, dataDir string) string {
 	if name := filepath.Base(dir); len(name) == 8 && strings.Trim(name, "0123456789abcdef") == "" {
 		return dir
@@ -171,7 +171,7 @@ func (r *reader) cell(common Common) CellConfig {
 	if c.ID == "" {
 		before := joinedID(common.DataDir)
 		if r.role == roleUp {
-			before = cmp.Or(ReadNames(common.DataDir).Cell, before) // a cell keeps its ID when it becomes a brain
+			before = cmp.Or(ReadNames(common.DataDir).Cell, before) // a cell that becomes a brain keeps the same ID
 		}
 		c.ID = cmp.Or(before, hostID())
 		r.setDetected("cell-id", c.ID)
@@ -244,8 +244,8 @@ func (r *reader) join(c *CellConfig) {
 	}
 }
 
-// otherBrains reads how a brain joins others, and where they reach it. Cells can have the same file and
-// environment, so a join address in those counts only with a token for a brain.
+// otherBrains reads how a brain joins others, and the address for other brains. Cells can have the same file and
+// environment, so a join address from these sources counts only with a token for a brain.
 func (r *reader) otherBrains(b *BrainConfig) {
 	b.Peer = r.listenAddr("peer", false)
 	before := len(r.errs)
@@ -299,7 +299,7 @@ func (r *reader) tokenFile(path string) Secret {
 
 // readHead returns the first n bytes of a file or pipe.
 func readHead(path string, n int64) ([]byte, error) {
-	f := os.Stdin // it may be a socket, which can't be opened by its name
+	f := os.Stdin // stdin may be a socket, which can't be opened by name
 	if path != "/dev/stdin" {
 		var err error
 		if f, err = os.Open(path); err != nil {
@@ -310,8 +310,8 @@ func readHead(path string, n int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, n))
 }
 
-// advertise returns the address announced to other nodes: the configured one,
-// else the one that gossip is bound to, else the address of the default route. Only the last can change.
+// advertise returns the address announced to other nodes: the configured address, else the address that gossip is bound
+// to, else the address of the default route. Only the last can change.
 func (r *reader) advertise(gossip string) (ip string, follow bool) {
 	if s := r.text("advertise"); s != "" {
 		if ip, err := netip.ParseAddr(s); err != nil || ip.IsUnspecified() {

@@ -11,16 +11,16 @@ import (
 	"lattice/app"
 )
 
-// Off is the value of an address that disables its listener.
+// Off is the address value that disables a listener.
 const Off = "off"
 
-// RouterConfig is what a router needs.
+// RouterConfig holds the settings of a router.
 type RouterConfig struct {
 	HTTP  string // "ip:port"; empty: port 80 if free and permitted, else 8080
 	HTTPS string // "ip:port"; empty: port 443 or 8443, whichever is free; Off: disabled
 
 	Certificates   []CertificateFile // take precedence over all others
-	CertificateDir string            // directory with more certificates; empty: none
+	CertificateDir string            // an optional directory with more certificates
 	ACMEURL        string            // of an ACME directory; empty: no ACME
 	ACMEEmail      string
 	ACMERoots      string // file with the CAs to trust for the ACME directory; defaults to the host's CAs
@@ -29,16 +29,16 @@ type RouterConfig struct {
 	ACMEDNSCredentials string // file; empty on a cell
 	ACMEDNSResolver    string // IP[:PORT]; empty: the machine's
 
-	FloatingAddresses []netip.Addr // held by one at a time of the routers that have them
+	FloatingAddresses []netip.Addr // each is held by a single router at a time, of the routers configured with that address
 
 	TrustedProxies []netip.Prefix // proxies whose X-Forwarded-* headers are trusted
 	ProxyProtocol  bool           // these proxies send a PROXY protocol header
 
-	MaxConnections, MaxClientConnections int // in total, and of one client; 0: what suits the machine
+	MaxConnections, MaxClientConnections int // in total and per client; 0 chooses a limit that suits the machine
 
 	FirstTCPPort, LastTCPPort int // port range for TCP and UDP routes without an explicit port; 0 on a cell
 
-	AccessLog    bool   // log each request to the log of its app
+	AccessLog    bool   // log each request to the app's log
 	AccessFormat string // of the access log; empty: the default format
 	MetricsAddr  string // "ip:port" that serves Prometheus metrics; empty: disabled
 	ErrorPages   string // directory with error pages; empty: plain text
@@ -156,7 +156,7 @@ func (r *reader) acmeDNS(c *RouterConfig) {
 	}
 }
 
-// maxFloatingAddresses is what fits into gossip.
+// maxFloatingAddresses is how many addresses fit into gossip.
 const maxFloatingAddresses = 4
 
 func (r *reader) floatingAddresses(c RouterConfig) (all []netip.Addr) {

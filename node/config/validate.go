@@ -74,7 +74,7 @@ func (r *reader) allowedPaths() []string {
 	return all
 }
 
-// sharedPaths returns the allowed paths that are declared shared. allowedPaths reports those that are invalid.
+// sharedPaths returns the allowed paths that are declared shared. allowedPaths reports invalid paths.
 func (r *reader) sharedPaths() []string {
 	var all []string
 	for _, s := range r.list("allow-path") {

@@ -10,16 +10,14 @@ import (
 	"time"
 )
 
-// unusedGrace is how long a connection without a request stays open after its
-// server began to shut down. Clients keep such connections in reserve, and
-// http.Server waits five seconds for them.
+// unusedGrace is how long a connection without a request stays open after the server began to shut down. Clients keep
+// such connections in reserve, and http.Server waits five seconds for them.
 const unusedGrace = 500 * time.Millisecond
 
-// HTTP returns a part that serves srv on ln. When its context is done it
-// accepts no new connections and waits at most drain for open requests; the
-// remaining ones are canceled and closed, which is logged to srv.ErrorLog.
-// Endless streams should be ended by a function passed to
-// srv.RegisterOnShutdown. HTTP sets srv.BaseContext and srv.ConnState.
+// HTTP returns a part that serves srv on ln. When the context is done, the part accepts no new connections and waits at
+// most drain for open requests; the remaining requests are canceled and closed, which is logged to srv.ErrorLog.
+// Endless streams should be ended by a function passed to srv.RegisterOnShutdown. HTTP sets srv.BaseContext and
+// srv.ConnState.
 //
 // The grace passed to Group.Run must be longer than drain.
 func HTTP(ln net.Listener, srv *http.Server, drain time.Duration) func(context.Context) error {

@@ -12,8 +12,8 @@ import (
 	"lattice/internal/atomicfile"
 )
 
-// LockDir makes this process the only one that uses the data directory dir. The
-// kernel releases the lock when the process ends, even after a crash.
+// LockDir gives this process exclusive use of the data directory dir. The kernel releases the lock when the process
+// ends, even after a crash.
 func LockDir(dir string) (release func(), err error) {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)

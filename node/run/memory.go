@@ -22,11 +22,10 @@ const (
 	maxGarbage    = 24 << 20 // bytes, see gcPercent
 )
 
-// TrimMemory returns unused memory to the kernel: regularly the free heap left
-// by bursts such as unpacking an image, which the Go runtime by itself releases
-// only slowly, and the pages of the executable after the start and while the process is
-// idle. On an idle node this is more than half of its memory. It also makes the
-// garbage collector run earlier when the heap is large, unless GOGC is set.
+// TrimMemory returns unused memory to the kernel: regularly the free heap left by bursts such as unpacking an image,
+// which the Go runtime by itself releases only slowly, and the pages of the executable after the start and while the
+// process is idle. On an idle node this is more than half of the memory. TrimMemory also makes the garbage collector
+// run earlier when the heap is large, unless GOGC is set.
 func TrimMemory(ctx context.Context) error {
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	var allocated uint64
@@ -54,17 +53,15 @@ func TrimMemory(ctx context.Context) error {
 	return nil
 }
 
-// gcPercent lets a heap with so many live bytes grow by maxGarbage until the
-// next collection, but by 15 % at least, and to twice its size at most. If more
-// than that was allocated in the last trimInterval, it may grow as much, up to
-// half its size: that keeps bursts quick, and leaves it less fragmented than doubling.
+// gcPercent lets a heap with so many live bytes grow by maxGarbage until the next collection, but by 15 % at least, and
+// to twice the size at most. If more than that was allocated in the last trimInterval, the heap may grow as much, up to
+// half the size: that keeps bursts quick, and causes less fragmentation than doubling.
 func gcPercent(live, recent uint64) int {
 	return int(min(max(100*max(maxGarbage, min(recent, live/2))/max(live, 1), 15), 100))
 }
 
-// trimExecutable releases the mapped pages of the executable. Those that are
-// still needed are mapped again from the page cache. Without /proc it does
-// nothing.
+// trimExecutable releases the mapped pages of the executable. Pages that are still needed are mapped again from the
+// page cache. Without /proc, nothing happens.
 func trimExecutable() {
 	exe, err := os.Readlink("/proc/self/exe")
 	if err != nil {

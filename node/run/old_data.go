@@ -12,8 +12,8 @@ var oldBrainFiles = []string{
 	"secrets.json", "users.json", "ssh_host_key", "ssh_keys", "registries.json", "images/tags.json", "images/grants.json", "images/built.json",
 }
 
-// CheckDataDir returns an error that names the way to upgrade if dir was last used by a version before 0.2.0. It only reads.
-// A machine that has changed its role may still have the old data of its former role, which is no error.
+// CheckDataDir returns an error that names the way to upgrade if dir was last used by a version before 0.2.0. Nothing
+// is written. A machine that has changed roles may still have the old data of the former role, which is not an error.
 func CheckDataDir(dir string) error {
 	hasOldBrain := HasOldBrain(filepath.Join(dir, "brain"))
 	hasCell := exists(dir, "cell/bin") && exists(dir, "cell/secrets.key")

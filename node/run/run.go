@@ -1,6 +1,5 @@
-// Package run starts the parts of a process in order and stops them in reverse
-// order, each within a time limit, and reports which one hung. Begin with
-// Group.
+// Package run starts the parts of a process in order and stops them in reverse order, each within a time limit, and
+// reports which part hung. Begin with Group.
 package run
 
 import (
@@ -29,18 +28,15 @@ type part struct {
 	early bool          // run returned before it was asked to stop
 }
 
-// Add appends a part. Run starts parts in the order they were added and stops
-// them in reverse, so add a part after those that it needs. f must block, and
-// return nil soon after its context is done.
+// Add appends a part. Run starts parts in the order added, and stops them in reverse, so add a part after its
+// dependencies. f must block, and return nil soon after the context is done.
 func (g *Group) Add(name string, f func(context.Context) error) {
 	g.parts = append(g.parts, &part{name: name, run: f, done: make(chan struct{})})
 }
 
-// Run runs all parts until ctx is done or any part returns. It then stops them
-// one by one, last added first, and waits at most grace for each. It returns an
-// error for each part that failed, returned too early or is still running,
-// prefixed with the name of the part. The error that caused the stop comes
-// first.
+// Run runs all parts until ctx is done or any part returns. Run then stops each part in turn, last added first, and
+// waits at most grace for each. The result has an error for each part that failed, returned too early or is still
+// running, prefixed with the name of the part. The error that caused the stop comes first.
 func (g *Group) Run(ctx context.Context, grace time.Duration) error {
 	ended := make(chan *part, len(g.parts))
 	for _, p := range g.parts {

@@ -3,8 +3,7 @@ package run
 import "time"
 
 const (
-	// StopTimeout is how long each part of lattice may take to stop. It is
-	// longer than DrainTimeout.
+	// StopTimeout is how long each part of lattice may take to stop, and is longer than DrainTimeout.
 	StopTimeout = 20 * time.Second
 	// DrainTimeout is how long open requests may take when a server shuts down.
 	DrainTimeout = 5 * time.Second

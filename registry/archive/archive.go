@@ -1,6 +1,5 @@
-// Package archive pushes image files to a registry and saves images to files, for
-// 'ltc push' and 'ltc save'. It reads what `docker save` writes, and OCI archives. Only
-// layers that the registry lacks are uploaded.
+// Package archive pushes image files to a registry and saves images to files, for 'ltc push' and 'ltc save'. The
+// package reads the output of `docker save`, and OCI archives. Only layers that the registry lacks are uploaded.
 package archive
 
 import (
@@ -28,12 +27,12 @@ import (
 	"lattice/internal/safefs"
 )
 
-// An Image is an image in a file. Close it after use.
+// An Image is an image in a file. Call Close after use.
 type Image struct {
 	image   v1.Image
 	index   v1.ImageIndex // set instead of image if it has several platforms
 	tempDir string        // where the file was unpacked; empty if it was not
-	Name    string        // its name in the file, such as team/web:1; may be empty
+	Name    string        // the image's name in the file, such as team/web:1; may be empty
 }
 
 // Close deletes temporary files.
@@ -44,8 +43,8 @@ func (i *Image) Close() error {
 	return safefs.RemoveAll(i.tempDir)
 }
 
-// Open reads the image in a file. want selects one of several by name, and may be empty
-// if there is only one. It returns app.ErrInvalid if the file is not a valid image.
+// Open reads the image in a file. want selects an image by name, and may be empty if the file has a single image. The
+// error is app.ErrInvalid if the file is not a valid image.
 func Open(path, want string) (*Image, error) {
 	oci, err := hasFile(path, "index.json")
 	if err != nil {
@@ -161,8 +160,7 @@ func localName(called string) string {
 	return called
 }
 
-// openOCI reads an OCI archive. It has to be unpacked, because its files may be in any
-// order.
+// openOCI reads an OCI archive, which has to be unpacked, because the files may be in any order.
 func openOCI(path, want string) (_ *Image, err error) {
 	temp, err := os.MkdirTemp("", "lattice-image-")
 	if err != nil {
@@ -269,7 +267,7 @@ func (i *Image) Push(ctx context.Context, to Remote) (digest string, err error) 
 	return d.String(), err
 }
 
-// options returns the options for one transfer. The caller must call done after it.
+// options returns the options for a transfer. The caller must call done afterwards.
 func (to Remote) options(ctx context.Context) (opts []remote.Option, done func()) {
 	opts = []remote.Option{
 		remote.WithContext(ctx), remote.WithTransport(to.Transport), remote.WithAuth(&authn.Basic{Username: "lattice", Password: to.Token}),

@@ -21,9 +21,8 @@ import (
 	"lattice/internal/tarball"
 )
 
-// Files are a file or a directory of files that containers get a copy of. The registry keeps them
-// as an image: its only layer is a stream of tarball.WriteContent, and its digest depends on
-// nothing but the content.
+// Files are a file or a directory of files that containers get a copy of. The registry keeps Files as an image whose
+// only layer is a stream of tarball.WriteContent, and whose digest depends on nothing but the content.
 type Files struct {
 	Digest string // of the image
 	Bytes  int64  // size of the layer
@@ -36,8 +35,8 @@ type Files struct {
 // emptyConfig is the configuration of images that can't run.
 const emptyConfig = "{}"
 
-// PackFiles reads the file or directory at path, except what is called without in it; "" is for
-// nothing. It calls skipped for each file that can't be copied, such as a socket.
+// PackFiles reads the file or directory at path, except for the entry with the relative path without, if not empty.
+// skipped is called for each file that can't be copied, such as a socket.
 func PackFiles(reader *safefs.Reader, path, without string, skipped func(path, why string)) (Files, error) {
 	f, err := packFiles(func(w io.Writer) error { return tarball.WriteContent(w, reader, path, without, skipped) })
 	f.write = func(w io.Writer) error {
@@ -104,7 +103,7 @@ func (f Files) IsIn(ctx context.Context, to Remote) (bool, error) {
 	return err == nil, err
 }
 
-// Push uploads the files. If they have changed since they were packed, it fails.
+// Push uploads the files, and fails if the files have changed since packing.
 func (f Files) Push(ctx context.Context, to Remote) error {
 	ref, err := filesRef(to, f.Digest)
 	if err != nil {
@@ -165,7 +164,7 @@ func (l filesLayer) DiffID() (v1.Hash, error)            { return l.layer, nil }
 func (l filesLayer) Size() (int64, error)                { return l.Bytes, nil }
 func (l filesLayer) MediaType() (types.MediaType, error) { return types.OCIUncompressedLayer, nil }
 
-// Compressed reads the files again. If they have changed, the registry refuses them.
+// Compressed reads the files again. The registry refuses files that have changed since packing.
 func (l filesLayer) Compressed() (io.ReadCloser, error) {
 	r, w := io.Pipe()
 	go func() { w.CloseWithError(l.write(w)) }()

@@ -14,8 +14,8 @@ import (
 	"lattice/app"
 )
 
-// PushIndex makes a multi-platform image from images that are in the same repository, and returns its digest and
-// its platforms. If several images have the same platform, the first is used.
+// PushIndex makes a multi-platform image from images that are in the same repository, and returns the new image's
+// digest and platforms. If several images have the same platform, the first is used.
 func PushIndex(ctx context.Context, to Remote, digests []string) (digest string, platforms []string, err error) {
 	ref, err := name.ParseReference(to.Host + "/" + to.Repo)
 	if err != nil {

@@ -19,7 +19,7 @@ type Part struct {
 	Without string // see PackFiles
 }
 
-// PackParts is like PackFiles for a directory that consists of parts. No file may be in two of them.
+// PackParts is like PackFiles for a directory that consists of parts. No file may be in two parts.
 func PackParts(reader *safefs.Reader, parts []Part, skipped func(path, why string)) (Files, error) {
 	write := func(w io.Writer, skipped func(path, why string)) error {
 		tw := tar.NewWriter(w)

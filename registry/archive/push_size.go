@@ -14,8 +14,8 @@ import (
 	"lattice/app"
 )
 
-// missingBytes returns the size of the layers that the repository lacks. It leaves out what it can't
-// find out; the push reports the error.
+// missingBytes returns the size of the layers that the repository lacks. Layers that can't be checked are left out; the
+// push reports the error.
 func (i *Image) missingBytes(ctx context.Context, repo name.Repository, to Remote) (sum int64) {
 	to.Progress = nil
 	opts, _ := to.options(ctx)

@@ -153,8 +153,7 @@ func isTLSALPNChallenge(hello *tls.ClientHelloInfo) bool {
 	return len(hello.SupportedProtos) == 1 && slices.Contains(hello.SupportedProtos, acmeTLSProtocol)
 }
 
-// certificate returns the certificate for name. If there is none yet it requests one
-// and waits up to obtainTimeout.
+// certificate returns the certificate for name. A missing certificate is requested, with a wait of up to obtainTimeout.
 func (i *acmeIssuer) certificate(hello *tls.ClientHelloInfo, name string) (*tls.Certificate, error) {
 	if i.has(name) {
 		return i.config.GetCertificate(hello)
@@ -184,9 +183,8 @@ func (i *acmeIssuer) certificate(hello *tls.ClientHelloInfo, name string) (*tls.
 	return i.config.GetCertificate(hello)
 }
 
-// obtain loads a certificate from disk or requests one in the background, so that it
-// continues if the client disconnects. The channel is closed when that has succeeded or
-// failed.
+// obtain loads or requests a certificate in the background, so that the work continues if the client disconnects. The
+// channel is closed when that has succeeded or failed.
 func (i *acmeIssuer) obtain(name string, load func() error) (<-chan struct{}, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

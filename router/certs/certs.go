@@ -1,8 +1,6 @@
-// Package certs provides the TLS certificates of the router. For each
-// connection it uses a certificate from files if there is one, else one from an
-// ACME CA such as Let's Encrypt if the host has a route, and else one from the
-// local CA. Changed files are reloaded without a restart. Routers share what
-// they get from an ACME CA through the leader's Exchange.
+// Package certs provides the TLS certificates of the router. Each connection gets a certificate from files if possible,
+// else from an ACME CA such as Let's Encrypt if the host has a route, and else from the local CA. Changed files are
+// reloaded without a restart. Routers share certificates from an ACME CA through the leader's Exchange.
 //
 // Begin reading at Certs.certificate. Only this package uses certmagic.
 package certs
@@ -30,8 +28,7 @@ const reloadInterval = 2 * time.Second
 
 // Config says where certificates come from. Only LocalCA is required.
 type Config struct {
-	// LocalCA returns a certificate from the local CA for any name. Whether the
-	// client trusts it is up to the client.
+	// LocalCA returns a certificate from the local CA for any name. Clients may or may not trust that CA.
 	LocalCA func(name string) (*tls.Certificate, error)
 
 	Files  []KeyPair // take precedence over all others
@@ -42,8 +39,7 @@ type Config struct {
 	Log *slog.Logger // nil: no logging
 }
 
-// A KeyPair names the PEM files of a certificate, including its intermediates,
-// and of its private key.
+// A KeyPair names the PEM files of a certificate, including intermediates, and of the private key.
 type KeyPair struct{ Cert, Key string }
 
 // ACME configures an ACME CA.
@@ -53,18 +49,19 @@ type ACME struct {
 	Roots     *x509.CertPool         // to verify the directory; defaults to the system's roots
 	Dir       string                 // stores the account, keys and certificates
 	HTTPPort  int                    // where the router handles http-01 challenges
-	HTTPSPort int                    // where it handles tls-alpn-01 challenges
+	HTTPSPort int                    // where the router handles tls-alpn-01 challenges
 	HasRoute  func(host string) bool // certificates are only requested for these hosts; *.x asks for a wildcard route
 	Exchange  ExchangeFunc           // shares certificates and challenges with the other routers
 
-	// DNSDomain returns the cluster's domain. If it is set, the leader proves names by the DNS challenge, see NameFor.
+	// DNSDomain returns the cluster's domain. If DNSDomain is set, the leader proves names by the DNS challenge, see
+	// NameFor.
 	DNSDomain func() string
 }
 
 // ACMEDir is the usual name of ACME.Dir.
 const ACMEDir = "acme"
 
-// Certs provides certificates. It is safe for concurrent use.
+// Certs provides certificates, and is safe for concurrent use.
 type Certs struct {
 	cfg   Config
 	log   *slog.Logger
@@ -72,7 +69,7 @@ type Certs struct {
 	acme  *acmeIssuer // nil: no ACME
 }
 
-// New loads the files. What can't be used is left out, see Problems.
+// New loads the certificate files. Unusable certificates are left out; see Problems.
 func New(cfg Config) *Certs {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -96,7 +93,7 @@ func (c *Certs) Problems() []string {
 	return texts
 }
 
-// Failures returns the hosts that need a certificate from the ACME CA and didn't get one at the last attempt, sorted.
+// Failures returns the hosts that need a certificate from the ACME CA and whose last attempt failed, sorted.
 func (c *Certs) Failures() []Failure {
 	if c.acme == nil {
 		return nil
@@ -162,8 +159,7 @@ func (c *Certs) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	return cert, nil
 }
 
-// Challenge responds to an http-01 challenge of ACME. It returns false if the
-// request isn't one.
+// Challenge responds to an http-01 challenge of ACME, and returns false for any other request.
 func (c *Certs) Challenge(w http.ResponseWriter, req *http.Request) bool {
 	return c.acme != nil && c.acme.issuer.HandleHTTPChallenge(w, req)
 }

@@ -12,12 +12,12 @@ import (
 	"lattice/internal/salvage"
 )
 
-// moveDamaged renames the damaged files in certmagic's directory. It replaces an account or a certificate of which a file is
-// missing, but keeps failing at one that it can't parse.
+// moveDamaged renames the damaged files in certmagic's directory. certmagic replaces an account or a certificate of
+// which a file is missing, but keeps failing on a file that can't be parsed.
 func moveDamaged(dir string, log *slog.Logger) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
 		data, err := os.ReadFile(path)
-		if err != nil || isIntact(path, data) { // certmagic reports what it can't read
+		if err != nil || isIntact(path, data) { // certmagic reports unreadable files
 			return nil
 		}
 		if err := os.Rename(path, path+salvage.Suffix); err != nil {

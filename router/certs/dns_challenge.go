@@ -21,9 +21,10 @@ const (
 	leaderPatience   = 30 * time.Second // outlasts a failover
 )
 
-// NameFor returns the name of the certificate that a host gets with the DNS challenge, or "" if it gets none. That is a
-// wildcard directly below the cluster's domain and for wildcard routes, and otherwise the host, if it has a route. The
-// name of a certificate maps to itself. hasRoute is also asked for wildcards, as in *.example.com.
+// NameFor returns the name of the certificate that a host gets with the DNS challenge, or "" if the host gets no
+// certificate. The name is a wildcard directly below the cluster's domain and for wildcard routes, and otherwise the
+// host itself, if there is a route. The name of a certificate maps to itself. hasRoute is also asked for wildcards, as
+// in *.example.com.
 func NameFor(host, domain string, hasRoute func(host string) bool) string {
 	_, parent, _ := strings.Cut(host, ".")
 	switch wildcard := "*." + parent; {
@@ -36,7 +37,7 @@ func NameFor(host, domain string, hasRoute func(host string) bool) string {
 }
 
 // useDNS makes i prove names by the DNS challenge. certmagic can't renew a wildcard on demand, because it looks for the
-// name that the visitor has asked for. So it renews all that it has loaded in the background.
+// name that the visitor has asked for. So all loaded certificates are renewed in the background.
 func (i *acmeIssuer) useDNS(template certmagic.ACMEIssuer, exchange ExchangeFunc) {
 	template.DNS01Solver = leaderSolver(exchange)
 	i.config.OnDemand = nil
@@ -47,7 +48,7 @@ func (i *acmeIssuer) useDNS(template certmagic.ACMEIssuer, exchange ExchangeFunc
 func (i *acmeIssuer) manage(name string) error {
 	ctx, cancel := context.WithTimeout(i.ctx, dnsObtainTimeout)
 	defer cancel()
-	if err := i.config.ObtainCertAsync(ctx, name); err != nil { // it only returns when it's done
+	if err := i.config.ObtainCertAsync(ctx, name); err != nil { // blocks until done, despite the name
 		return err
 	}
 	cert, err := i.config.CacheManagedCertificate(ctx, name)

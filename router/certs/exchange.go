@@ -18,7 +18,7 @@ import (
 	"lattice/internal/table"
 )
 
-// KindItems is the kind of the shared items' rows in the store. They have private keys.
+// KindItems is the kind of the shared items' rows in the store. These rows contain private keys.
 const KindItems = "acme"
 
 const (
@@ -29,8 +29,8 @@ const (
 	listWait     = 20 * time.Second
 )
 
-// An Exchange keeps the ACME items that routers share in the store, and their locks in memory. The leader has one for
-// each term. It is safe for concurrent use.
+// An Exchange keeps the ACME items that routers share in the store, and their locks in memory. The leader has a new
+// Exchange for each term. The methods are safe for concurrent use.
 type Exchange struct {
 	items   *table.Table[storedItem]
 	changed notify.Broadcast
@@ -50,7 +50,7 @@ type lease struct {
 	until  time.Time
 }
 
-// OpenExchange loads the items. Those that are damaged count as missing, so routers put their copies there.
+// OpenExchange loads the items. Damaged items count as missing, so routers upload their copies.
 func OpenExchange(store table.Store) (*Exchange, error) {
 	items, err := table.Open[storedItem](store, KindItems)
 	return &Exchange{items: items, revision: app.NewGUID(), locks: map[string]lease{}}, err
@@ -112,7 +112,7 @@ func isFileName(name string) bool {
 	return fs.ValidPath(name) && name != "." && !strings.Contains(name, "/")
 }
 
-// announce wakes those who wait in list, unless a change has failed with err.
+// announce wakes the requests that wait in list, unless a change has failed with err.
 func (x *Exchange) announce(err error) error {
 	if err == nil {
 		x.mu.Lock()

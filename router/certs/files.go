@@ -18,7 +18,7 @@ const maxKeyPairs = 10_000
 // fileCerts are the certificates loaded from files. They are immutable.
 type fileCerts struct {
 	byName   map[string]*tls.Certificate
-	byPair   map[KeyPair]*tls.Certificate // those in use
+	byPair   map[KeyPair]*tls.Certificate // the certificates in use
 	stamps   map[string]fileStamp         // of all files and directories that were read
 	problems []problem
 }
@@ -46,9 +46,9 @@ func statFile(path string) fileStamp {
 	return fileStamp{info.ModTime(), info.Size()}
 }
 
-// loadFiles loads all certificates. If there are several for the same name it uses the one that
-// expires last. A file that can't be used doesn't affect the others: the certificate that it had
-// in old stays in use, if there was one. old is nil at the start.
+// loadFiles loads all certificates. If there are several for the same name, the certificate that expires last wins. A
+// file that can't be used doesn't affect the others: that file's certificate in old, if any, stays in use. old is nil
+// at the start.
 func loadFiles(pairs []KeyPair, directory string, old *fileCerts, now time.Time) *fileCerts {
 	f := &fileCerts{byName: map[string]*tls.Certificate{}, byPair: map[KeyPair]*tls.Certificate{}, stamps: map[string]fileStamp{}}
 	if old == nil {
@@ -162,7 +162,7 @@ func ReadRoots(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// FromFiles returns the certificates from files that are in use, the one that expires first at the beginning.
+// FromFiles returns the certificates from files that are in use, sorted by expiry, earliest first.
 func (c *Certs) FromFiles() (all []*x509.Certificate) {
 	used := map[*tls.Certificate]bool{}
 	for _, cert := range c.files.Load().byName {

@@ -28,11 +28,11 @@ const (
 // An ExchangeFunc calls the leader's Exchange.
 type ExchangeFunc func(context.Context, wire.ACMERequest) (wire.ACMEResponse, error)
 
-// A sharedStorage is certmagic's storage: this router's own files, which it keeps the same as the other routers' through
-// the Exchange. While that can't be reached, the router works alone.
+// A sharedStorage is certmagic's storage: this router's own files, kept in sync with the other routers' through the
+// Exchange. While the Exchange can't be reached, the router works alone.
 //
-// An item is a directory, so that a certificate never gets another one's key. A challenge is an item of its own, and
-// only in the Exchange.
+// An item is a directory, so that a certificate never gets the wrong key. A challenge is a separate item, and only in
+// the Exchange.
 type sharedStorage struct {
 	*certmagic.FileStorage
 	exchange ExchangeFunc
@@ -65,7 +65,7 @@ func isAccount(name string) bool {
 	return len(parts) == 4 && parts[0] == "acme" && parts[2] == "users"
 }
 
-// complete reports whether an item has all its files. For a certificate, it also returns the end of its validity.
+// complete reports whether an item has all files. For a certificate, expires is the end of the validity period.
 func (it item) complete(name string) (expires time.Time, ok bool) {
 	byExt := map[string][]byte{}
 	for file, data := range it {
@@ -84,8 +84,8 @@ func (it item) complete(name string) (expires time.Time, ok bool) {
 	return pair.Leaf.NotAfter, true
 }
 
-// compareCopies decides which copy of an item wins: the shared one, unless it's incomplete or a certificate that ends
-// earlier. At most one result is true.
+// compareCopies decides which copy of an item wins: the shared copy, unless that copy is incomplete or a certificate
+// that ends earlier. At most one result is true.
 func compareCopies(name string, own, shared item, now time.Time) (upload, download bool) {
 	ownEnd, ownOK := own.complete(name)
 	sharedEnd, sharedOK := shared.complete(name)
@@ -173,7 +173,7 @@ func (s *sharedStorage) Exists(ctx context.Context, key string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// Store implements certmagic.Storage. It shares an item as soon as that is complete.
+// Store implements certmagic.Storage. An item is shared as soon as all of its files are stored.
 func (s *sharedStorage) Store(ctx context.Context, key string, value []byte) error {
 	if isChallenge(key) { // if this fails, only this router can answer, from certmagic's memory
 		files := item{path.Base(key): value}
@@ -195,7 +195,8 @@ func (s *sharedStorage) Store(ctx context.Context, key string, value []byte) err
 	return err
 }
 
-// Delete implements certmagic.Storage. A shared certificate stays: certmagic only deletes one that it failed to write.
+// Delete implements certmagic.Storage. A shared certificate stays: certmagic only deletes a certificate after a failed
+// write.
 func (s *sharedStorage) Delete(ctx context.Context, key string) error {
 	if isChallenge(key) {
 		_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEDelete, Name: key}) // it expires otherwise
@@ -209,7 +210,7 @@ func (s *sharedStorage) Delete(ctx context.Context, key string) error {
 	return s.FileStorage.Delete(ctx, key)
 }
 
-// Lock implements certmagic.Storage. Without the Exchange, it only locks out this router's other requests: at worst,
+// Lock implements certmagic.Storage. Without the Exchange, Lock only locks out this router's other requests: at worst,
 // two routers get a certificate for the same host.
 func (s *sharedStorage) Lock(ctx context.Context, name string) error {
 	if err := s.FileStorage.Lock(ctx, name); err != nil {
@@ -255,8 +256,8 @@ func (s *sharedStorage) Unlock(ctx context.Context, name string) error {
 	return s.FileStorage.Unlock(ctx, name)
 }
 
-// follow keeps all items the same as the shared ones until ctx is done, so that this router has every certificate
-// before it needs one without a leader.
+// follow keeps all items in sync with the Exchange until ctx is done, so that this router has every certificate in case
+// the leader is lost.
 func (s *sharedStorage) follow(ctx context.Context) {
 	retry, known := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}, ""
 	for ctx.Err() == nil {
@@ -277,7 +278,7 @@ func (s *sharedStorage) follow(ctx context.Context) {
 	}
 }
 
-// syncAll syncs the items whose copies differ. digests describes the shared ones.
+// syncAll syncs the items whose copies differ. digests describes the shared copies.
 func (s *sharedStorage) syncAll(ctx context.Context, digests map[string]string) error {
 	names := map[string]bool{}
 	keys, _ := s.List(ctx, "", true) // there may be no directory yet

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	gracePeriod = 2 * time.Second // in which a new connection doesn't count as idle, so that it can send its first request
+	gracePeriod = 2 * time.Second // in which a new connection doesn't count as idle, leaving time for the first request
 	sampleSize  = 64              // connections that are looked at to make room, so that a flood stays cheap
 	siteBits    = 48              // the IPv6 prefix that one customer commonly gets
 )
 
-// A Limiter counts open connections. It is safe for concurrent use.
+// A Limiter counts open connections, and is safe for concurrent use.
 type Limiter struct {
 	limits Limits
 
-	mu      sync.Mutex // guards the fields below, and those of the slots
+	mu      sync.Mutex // guards the fields below, and the fields of the slots
 	all     []*Slot
 	clients map[netip.Prefix][]*Slot // without proxies
 	sites   map[netip.Prefix]int     // numbers of connections by siteOf, without proxies
@@ -32,26 +32,26 @@ func New(limits Limits) *Limiter {
 	return &Limiter{limits: limits, clients: map[netip.Prefix][]*Slot{}, sites: map[netip.Prefix]int{}}
 }
 
-// Limits returns what New was given.
+// Limits returns the limits that were passed to New.
 func (l *Limiter) Limits() Limits { return l.limits }
 
-// A Slot is the place of one connection in a Limiter. It must be released.
+// A Slot is a connection's place in a Limiter, and must be released.
 type Slot struct {
 	limiter *Limiter
 	client  netip.Addr // zero: a proxy
 	since   time.Time
 	idle    atomic.Bool
 
-	inAll, inClient int // its indexes in the Limiter's lists
+	inAll, inClient int // the slot's indexes in the Limiter's lists
 	removed         bool
 	onEvict         func()
 }
 
-// Admit returns a slot for a new connection, or nil if that must be refused. client is the zero address for a trusted proxy, which
-// only counts towards the total.
+// Admit returns a slot for a new connection, or nil if the connection must be refused. client is the zero address for a
+// trusted proxy, which only counts towards the total.
 //
-// At a limit, an idle connection makes room. If the router is full of connections in use, a site that has more than twice as
-// many as the newcomer's loses one, so that a few clients can't lock out all others.
+// At a limit, an idle connection makes room. If the router is full of connections in use, a site that has more than
+// twice as many as the newcomer's site loses a connection, so that a few clients can't lock out all others.
 func (l *Limiter) Admit(client netip.Addr) *Slot {
 	s := &Slot{limiter: l, client: client.Unmap(), since: time.Now()}
 	var evict func()
@@ -189,7 +189,7 @@ func (s *Slot) Client() netip.Addr { return s.client }
 // SetIdle says whether the connection can be closed without cutting off a request. A new slot isn't idle.
 func (s *Slot) SetIdle(idle bool) { s.idle.Store(idle) }
 
-// OnEvict sets how the connection is closed if it has to make room; each new owner of the connection calls it. If the slot is
+// OnEvict sets how the connection is closed on eviction; each new owner of the connection calls OnEvict. If the slot is
 // already lost, OnEvict calls closeConn at once. closeConn may run in any goroutine, and must not block.
 func (s *Slot) OnEvict(closeConn func()) {
 	s.limiter.mu.Lock()
@@ -202,7 +202,7 @@ func (s *Slot) OnEvict(closeConn func()) {
 	}
 }
 
-// Release frees the slot. It does nothing if s is nil, evicted or already released.
+// Release frees the slot, and does nothing if s is nil, evicted or already released.
 func (s *Slot) Release() {
 	if s == nil {
 		return

@@ -19,7 +19,7 @@ type Stats struct {
 	AtClientLimit, AtTotalLimit Drops
 }
 
-// Drops are the connections that a limit has refused, or cut off while they were in use.
+// Drops are the connections that a limit has refused, or cut off while in use.
 type Drops struct {
 	Count       uint64
 	since, last time.Time  // of the latest series

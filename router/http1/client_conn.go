@@ -26,8 +26,7 @@ const http2Preface = "PRI * HTTP/2.0\r\n\r\n"
 // connections keep no more than that.
 const smallBufferSize = 4 << 10
 
-// A clientConn is an HTTP/1 connection from a client. Its event loop handles one request
-// after another.
+// A clientConn is an HTTP/1 connection from a client. The event loop handles the requests in turn.
 type clientConn struct {
 	router *router.Router
 	server *server
@@ -59,7 +58,7 @@ type clientConn struct {
 	response response
 }
 
-// phase is what a client connection is currently doing.
+// phase is the current activity of a client connection.
 type phase uint8
 
 const (
@@ -162,8 +161,7 @@ func (l *eventLoop) readRequests(c *clientConn) {
 	}
 }
 
-// startRequest starts the request in c.buf. It returns true if more of it must be read
-// first.
+// startRequest starts the request in c.buf, and reports whether more input must be read first.
 func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 	err := c.req.ParseRequest(c.buf, c.scanned)
 	if err == message.ErrIncomplete && len(c.buf) < router.MaxHeaderSize {
@@ -191,7 +189,8 @@ func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 	return false
 }
 
-// routeOrHold finds the route of the request and continues with it, or holds it if the app gets an instance soon.
+// routeOrHold finds the route of the request and continues there, or holds the request if the app gets an instance
+// soon.
 func (l *eventLoop) routeOrHold(c *clientConn) {
 	errResp := c.routeRequest()
 	if errResp != nil && errResp.Awaited && c.proxyReq.Hold(cap(c.buf)) {
@@ -256,7 +255,7 @@ func (c *clientConn) needsNetHTTP() bool {
 	return p != nil && p.AlwaysH2C && c.upgradeHeader() == nil
 }
 
-// handOff passes the connection and its input to net/http, which keeps it.
+// handOff passes the connection and the buffered input to net/http for good.
 func (l *eventLoop) handOff(c *clientConn) {
 	early := slices.Clone(c.buf)
 	slot := c.slot
@@ -339,9 +338,8 @@ func (c *clientConn) keepAlive() bool {
 	return c.req.Minor == 1 || c.req.KeepAlive
 }
 
-// nextRequest removes the current request from the buffer. The loop continues with the
-// next one after it has handled other connections, because a client could send an endless
-// sequence of requests.
+// nextRequest removes the current request from the buffer. The loop continues with the next request after handling
+// other connections, because a client could send an endless sequence of requests.
 func (l *eventLoop) nextRequest(c *clientConn) {
 	rest := c.buf[c.consumed:]
 	if cap(c.buf) != smallBufferSize && len(rest) <= smallBufferSize {

@@ -81,7 +81,7 @@ func (l *eventLoop) abortConn(c *clientConn) {
 	l.closeConn(c)
 }
 
-// evict closes a connection that has lost its slot, unless the loop no longer has it.
+// evict closes a connection that has lost its slot, unless the connection has left the loop.
 func (l *eventLoop) evict(c *clientConn) {
 	if _, open := l.conns[c]; open {
 		l.now = l.router.Now()
@@ -89,7 +89,7 @@ func (l *eventLoop) evict(c *clientConn) {
 	}
 }
 
-// finishRequest releases what the request used, and counts and logs it.
+// finishRequest releases the request's resources, and counts and logs the request.
 func (l *eventLoop) finishRequest(c *clientConn) {
 	l.closeUpstream(c)
 	c.response.unsent, c.body.unsent, c.body.forwarding = nil, nil, false

@@ -12,9 +12,9 @@ const busyRounds = 100
 
 // waitForEvents fills events and returns how many there are, or less than 1 after a signal.
 //
-// A goroutine keeps its processor (the runtime's P) during a system call, until the runtime
-// notices that it blocks: in a quiet process after up to 20 ms. There is a loop for each
-// processor, so no other goroutine would run in that time. Only busy loops keep theirs.
+// A goroutine keeps its processor (the runtime's P) during a system call, until the runtime notices that the call
+// blocks: in a quiet process after up to 20 ms. There is a loop for each processor, so no other goroutine would run in
+// that time. Only busy loops keep theirs.
 func (l *eventLoop) waitForEvents(events []unix.EpollEvent) (n int) {
 	switch l.rounds++; {
 	case len(l.pendingReads) > 0:

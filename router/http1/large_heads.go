@@ -6,7 +6,7 @@ import (
 )
 
 // maxLargeHeads is how many requests of an event loop can have an unfinished head that is larger than smallBufferSize.
-// Anybody can send those, and each takes up to router.MaxHeaderSize until router.ReadHeaderTimeout.
+// Anybody can send such requests, and each takes up to router.MaxHeaderSize until router.ReadHeaderTimeout.
 const maxLargeHeads = 256
 
 // A largeHead is a request whose head has outgrown smallBufferSize.

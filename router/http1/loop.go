@@ -19,19 +19,18 @@ const (
 	splicePipeSize = 256 << 10 // bytes
 )
 
-// An eventLoop serves many client connections on one thread, without a goroutine for
-// each. One thread that waits for many sockets with epoll is cheaper than a goroutine per
-// connection that is parked and woken twice per request, and it serves requests in the
-// order in which they arrive, which keeps the latency of the slowest ones low.
+// An eventLoop serves many client connections on a single thread, without a goroutine for each. A thread that waits for
+// many sockets with epoll is cheaper than a goroutine per connection that is parked and woken twice per request, and
+// serves requests in order of arrival, which keeps tail latency low.
 //
-// All methods except post must be called on the loop's thread. They must not block.
+// All methods except post must be called on the loop's thread, and must not block.
 type eventLoop struct {
 	server     *server
 	router     *router.Router
 	epollFD    int
 	wakeFD     int
 	splicePipe [2]int       // for splicing bodies; empty between two events
-	connCount  atomic.Int64 // including those not yet added to conns
+	connCount  atomic.Int64 // including connections not yet added to conns
 	inUse      atomic.Bool  // checkTimeouts has something to do
 
 	sockets       []*loopSocket // by file descriptor

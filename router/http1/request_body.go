@@ -135,7 +135,7 @@ func (l *eventLoop) readBody(c *clientConn) {
 	l.sendBodyPart(c, in[:n])
 }
 
-// sendBodyPart sends p to the instance, and keeps what doesn't fit into its socket buffer.
+// sendBodyPart sends p to the instance, and keeps any bytes that don't fit into the socket buffer.
 func (l *eventLoop) sendBodyPart(c *clientConn, p []byte) {
 	if c.phase == phaseTunnel {
 		c.response.lastActivity = l.now

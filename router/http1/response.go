@@ -15,7 +15,7 @@ import (
 
 const (
 	responseBufferSize = 16 << 10 // how much of a response is read at once, in bytes
-	maxReadsInARow     = 16       // how often the loop reads from one connection before it handles others
+	maxReadsInARow     = 16       // how often the loop reads from a connection before handling others
 )
 
 // A response is the state of the response to the current request, or of the data that the
@@ -27,7 +27,7 @@ type response struct {
 	reuseClient   bool   // keep the client connection open afterwards
 	reuseUpstream bool   // keep the upstream connection open afterwards
 	received      bool   // everything was received from the instance
-	unsent        []byte // what the client's socket buffer had no room for; encrypted if there is TLS
+	unsent        []byte // the bytes that the client's socket buffer had no room for; encrypted if there is TLS
 
 	bytesSent    int64         // to the client, including unsent
 	lastActivity time.Duration // when something was sent
@@ -85,8 +85,7 @@ func (l *eventLoop) readResponse(c *clientConn) (more bool) {
 	return l.sendResponsePart(c, nil, in)
 }
 
-// spliceResponse forwards a part of the body without copying it. It reports whether to
-// read more.
+// spliceResponse forwards a part of the body without copying, and reports whether to read more.
 func (l *eventLoop) spliceResponse(c *clientConn) (more bool) {
 	received, unsent, errno := l.splice(c.upstream, c.socket, c.response.left)
 	if errno == unix.EAGAIN {
@@ -103,8 +102,7 @@ func (l *eventLoop) spliceResponse(c *clientConn) (more bool) {
 	return l.continueResponse(c)
 }
 
-// handleResponseHead parses the head of the response, given its next bytes. It reports
-// whether to read more.
+// handleResponseHead parses the head of the response, given the next bytes, and reports whether to read more.
 func (l *eventLoop) handleResponseHead(c *clientConn, in []byte) (more bool) {
 	sock, res := c.upstream, &l.scratch.res
 	ownsInput, maybeComplete := sock.partialHead != nil, true
@@ -128,7 +126,8 @@ func (l *eventLoop) handleResponseHead(c *clientConn, in []byte) (more bool) {
 			l.attemptFailed(c, err)
 			return false
 		}
-		if res.Status/100 == 2 && c.body.expectContinue { // it may still read the body, and would wait for it for ever
+		// The instance may still read the body, and would otherwise wait forever.
+		if res.Status/100 == 2 && c.body.expectContinue {
 			res.Status, res.Size = 100, 0 // the real head is parsed again
 		}
 		if res.Status >= 200 || res.Status == 101 {
@@ -177,9 +176,8 @@ func hasEmptyLine(p []byte) bool {
 	return bytes.Contains(p, []byte("\n\r\n")) || bytes.Contains(p, []byte("\n\n"))
 }
 
-// handleInterimResponse forwards a 1xx response. 100 Continue only goes to clients
-// that asked for it, and starts the upload of the body. It returns false if the request
-// has ended.
+// handleInterimResponse forwards a 1xx response. 100 Continue only goes to clients that sent Expect, and starts the
+// upload of the body. The result is false if the request has ended.
 func (l *eventLoop) handleInterimResponse(c *clientConn, res *message.Head) bool {
 	if res.Status == 100 {
 		if c.body.expectContinue {
@@ -253,8 +251,8 @@ func removeChunks(chunks *message.ChunkedParser, p []byte) (n int, data []byte, 
 	return n, data, nil
 }
 
-// endOfStream is called when the instance has closed its sending direction, which ends a
-// response without a length. It reports whether to read more.
+// endOfStream is called when the instance has closed the sending direction, which ends a response without a length. The
+// result says whether to read more.
 func (l *eventLoop) endOfStream(c *clientConn) (more bool) {
 	c.upstream.readable = false
 	c.response.received = true
@@ -278,8 +276,8 @@ func (l *eventLoop) continueResponse(c *clientConn) (more bool) {
 	return false
 }
 
-// writeToClient sends out and body to the client. It stores in c.response.unsent what
-// doesn't fit into the socket buffer. It returns false if the client has disconnected.
+// writeToClient sends out and body to the client, and stores in c.response.unsent any bytes that don't fit into the
+// socket buffer. The result is false if the client has disconnected.
 func (l *eventLoop) writeToClient(c *clientConn, out, body []byte) bool {
 	r := &c.response
 	if len(out) > 0 {

@@ -9,9 +9,8 @@ import (
 	"lattice/router/http1/message"
 )
 
-// abortResponse closes the client connection in the middle of a response, so that the
-// client notices that it is incomplete. A client of HTTP/1.0 without Content-Length would
-// take a normal close for the end of the body, so it gets a TCP reset.
+// abortResponse closes the client connection in the middle of a response, so that the client notices the truncation. A
+// client of HTTP/1.0 without Content-Length would take a normal close for the end of the body, and so gets a TCP reset.
 func (l *eventLoop) abortResponse(c *clientConn) {
 	l.finishRequest(c)
 	if c.req.Minor == 0 && c.response.framing != framingLength {

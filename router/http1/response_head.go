@@ -30,9 +30,8 @@ func (c *clientConn) responseFraming(res *message.Head) bodyFraming {
 	return framingClose
 }
 
-// upstreamReusable reports whether the upstream connection can be reused after the
-// response. It can't after a response with both Content-Length and chunks, because its
-// end is ambiguous.
+// upstreamReusable reports whether the upstream connection can be reused after the response. Reuse is unsafe after a
+// response with both Content-Length and chunks, because the end is ambiguous.
 func upstreamReusable(res *message.Head) bool {
 	if res.Close || res.Chunked && res.ContentLength >= 0 {
 		return false

@@ -24,10 +24,9 @@ import (
 // drainGracePeriod is for requests that are already in transit when draining begins.
 const drainGracePeriod = 300 * time.Millisecond
 
-// Serve handles requests on ln until ctx is done. It then closes ln, waits up to
-// drain for open requests, and closes the remaining connections, including tunnels.
-// It returns an error if requests had to be aborted. p serves what the event loops
-// can't, and may be used for several listeners.
+// Serve handles requests on ln until ctx is done. Serve then closes ln, waits up to drain for open requests, and closes
+// the remaining connections, including tunnels. An error means that requests had to be aborted. p serves the requests
+// that the event loops can't, and may be used for several listeners.
 func Serve(ctx context.Context, ln net.Listener, p *httpproxy.Proxy, drain time.Duration) error {
 	return ServeTLS(ctx, ln, nil, p, drain)
 }
@@ -154,7 +153,8 @@ func (s *server) handleConn(conn net.Conn) {
 	}
 }
 
-// admit returns the slot of a connection that has sent no request yet. If there is none, it resets the connection and returns nil.
+// admit returns the slot of a connection that has sent no request yet. If no slot is available, admit resets the
+// connection and returns nil.
 func (s *server) admit(conn net.Conn, client netip.Addr) *connlimit.Slot {
 	slot := s.router.Conns.Admit(client)
 	if slot == nil {

@@ -62,9 +62,9 @@ func splice(from, to, n int) (int, syscall.Errno) {
 	}
 }
 
-// splice moves up to limit bytes from one socket to another without copying them. unsent is
-// what the receiving socket had no room for. If received is 0, err tells why: EAGAIN if
-// there is nothing to read, and 0 for EOF. Otherwise err comes from the receiving socket.
+// splice moves up to limit bytes between sockets without copying. unsent holds the bytes that the receiving socket had
+// no room for. If received is 0, err tells why: EAGAIN if there is nothing to read, and 0 for EOF. Otherwise err comes
+// from the receiving socket.
 func (l *eventLoop) splice(from, to *loopSocket, limit int64) (received int, unsent []byte, err syscall.Errno) {
 	received, err = splice(from.fd, l.splicePipe[1], int(min(limit, splicePipeSize)))
 	if err == unix.EAGAIN {
@@ -158,7 +158,7 @@ func detachFD(conn *net.TCPConn) (fd int, err error) {
 	if err != nil {
 		return -1, os.NewSyscallError("fcntl", err)
 	}
-	conn.Close() // fails if it has just been evicted, which the next owner of its slot learns
+	conn.Close() // fails after an eviction, which the slot's next owner learns of
 	return fd, nil
 }
 

@@ -16,8 +16,8 @@ import (
 	"lattice/router/http1/message"
 )
 
-// handshake reads the PROXY protocol header and does the TLS handshake, if the listener
-// has them. Then it passes the connection to an event loop, or to net/http for HTTP/2, unless an app gets it as it is.
+// handshake reads the PROXY protocol header and does the TLS handshake, if the listener uses these. The connection then
+// goes to an event loop, or to net/http for HTTP/2, unless an app gets the raw connection.
 func (s *server) handshake(conn *net.TCPConn, slot *connlimit.Slot) {
 	stop := s.limitHandshake(conn)
 	early, peer, err := s.readProxyHeader(conn)
@@ -167,7 +167,7 @@ func (c *tlsConn) takeOutput() []byte {
 	return out
 }
 
-// A tlsTransport is what crypto/tls uses as the underlying connection.
+// A tlsTransport is the underlying connection for crypto/tls.
 type tlsTransport tlsConn
 
 // errWouldBlock is returned if there is nothing to read. It is a temporary net.Error.

@@ -11,9 +11,9 @@ import (
 	"lattice/router/http1/message"
 )
 
-// connectUpstream sends the request to its instance over an idle connection, or a new one. If the
-// instance closes an idle connection at the same time, the request is sent again. One that can't
-// be sent twice goes over a new connection, unless the instance is known to keep them open.
+// connectUpstream sends the request to the instance over an idle or new connection. If the instance closes an idle
+// connection at the same time, the request is sent again. A request that can't be sent twice goes over a new
+// connection, unless the instance is known to keep connections open.
 func (l *eventLoop) connectUpstream(c *clientConn) {
 	sock := l.takeIdleUpstream(c.proxyReq.Upstream)
 	switch {
@@ -45,9 +45,9 @@ func (l *eventLoop) staysOpen(sock *loopSocket) bool {
 	return l.now-sock.idleSince < router.UnsafeReuseLimit && sock.upstream.KeepsConnections()
 }
 
-// replaceSocket closes an idle connection that a new one will replace, so that the instance, which
-// may serve only a few, has no more than before. The side that closes first can't use its port for
-// a minute. Where that happens often, the connection is reset instead, which needs no such pause.
+// replaceSocket closes an idle connection that a new connection will replace, so that the instance, which may serve
+// only a few, has no more than before. The side that closes first can't use the port for a minute. Where that happens
+// often, the connection is reset instead, which needs no such pause.
 func (l *eventLoop) replaceSocket(sock *loopSocket) {
 	if l.now < l.nextPlainClose {
 		_ = unix.SetsockoptLinger(sock.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
@@ -215,9 +215,8 @@ func (l *eventLoop) giveUp(c *clientConn, errResp *router.ErrorResponse) {
 	l.respondError(c, errResp, c.req.HasBody())
 }
 
-// retryable reports whether it is safe to send the request again although the
-// instance may have received it: the response hasn't started, and either the body
-// wasn't sent yet or the request has none and is idempotent.
+// retryable reports whether resending is safe although the instance may have received the request: the response hasn't
+// started, and either the body wasn't sent yet or the request has no body and is idempotent.
 func (c *clientConn) retryable() bool {
 	if c.body.responseStarted {
 		return false
@@ -244,7 +243,7 @@ func (l *eventLoop) takeIdleUpstream(up *router.Upstream) *loopSocket {
 	all := l.idleUpstreams[up]
 	n := len(all)
 	if n == 0 || l.now-all[n-1].idleSince > router.UpstreamIdleTimeout {
-		return nil // closeExpiredUpstreams closes the old ones
+		return nil // closeExpiredUpstreams closes the old connections
 	}
 	sock := all[n-1]
 	all[n-1] = nil
@@ -252,8 +251,8 @@ func (l *eventLoop) takeIdleUpstream(up *router.Upstream) *loopSocket {
 	return sock
 }
 
-// keepIdleUpstream keeps a connection for later requests. It closes the connection if
-// the instance has closed it or sent unexpected data.
+// keepIdleUpstream keeps a connection for later requests, but closes the connection if the instance has hung up or sent
+// unexpected data.
 func (l *eventLoop) keepIdleUpstream(sock *loopSocket) {
 	sock.conn, sock.idleSince = nil, l.now
 	sock.readable = sock.readable && (sock.peerClosed || !nothingToRead(sock.fd))
@@ -289,8 +288,8 @@ func (l *eventLoop) closeIdleUpstreams(up *router.Upstream) {
 	delete(l.idleUpstreams, up)
 }
 
-// closeExpiredUpstreams closes connections that were idle for UpstreamIdleTimeout, and
-// those to instances that are no longer in a route.
+// closeExpiredUpstreams closes connections that were idle for UpstreamIdleTimeout, and connections to instances that
+// are no longer in a route.
 func (l *eventLoop) closeExpiredUpstreams() {
 	for up, all := range l.idleUpstreams {
 		n := 0

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// An attemptBody is the request body for one attempt. As long as the attempt
-// hasn't read it, another one can use the body. It never closes the body.
+// An attemptBody is the request body for a single attempt. Until the first read, another attempt can still use the
+// body. An attemptBody never closes the underlying body.
 type attemptBody struct {
 	body  io.Reader
 	state atomic.Int32
@@ -30,13 +30,13 @@ func (b *attemptBody) Read(p []byte) (int, error) {
 	return b.body.Read(p)
 }
 
-// Close is called by http.Transport when it no longer needs the body.
+// Close is called by http.Transport when the body is no longer needed.
 func (b *attemptBody) Close() error {
 	b.seal()
 	return nil
 }
 
-// seal prevents reading if it hasn't started yet, and reports whether it succeeded.
+// seal prevents reading, unless reading has already started, and reports whether the body is sealed.
 func (b *attemptBody) seal() bool {
 	return b.state.CompareAndSwap(bodyUnread, bodySealed) || b.state.Load() == bodySealed
 }

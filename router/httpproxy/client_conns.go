@@ -17,7 +17,7 @@ type clientConn struct {
 	socket   io.Closer          // below TLS, whose Close can block
 	cancel   context.CancelFunc // ends its requests
 	slotUsed atomic.Bool        // by an open request
-	hijacked atomic.Bool        // it ends with its request, and net/http won't report that
+	hijacked atomic.Bool        // the connection ends with the request, and net/http won't report that
 }
 
 type clientConnKey struct{}
@@ -65,8 +65,8 @@ func (s *Server) connState(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// serveWithinLimits passes a request to the proxy. With HTTP/2, each further open request of a connection needs a slot of its own,
-// because it takes a connection to an instance.
+// serveWithinLimits passes a request to the proxy. With HTTP/2, each further open request of a connection needs a
+// separate slot, because each request takes a connection to an instance.
 func (s *Server) serveWithinLimits(w http.ResponseWriter, req *http.Request) {
 	c := req.Context().Value(clientConnKey{}).(*clientConn)
 	if c.slotUsed.CompareAndSwap(false, true) {

@@ -34,8 +34,8 @@ func (d *dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	return conn, err
 }
 
-// dialOnce is DialContext for connections that serve one request. They end with a reset, because
-// otherwise their ports couldn't be used for a minute, and a busy router would run out of them.
+// dialOnce is DialContext for connections that serve a single request. Such connections end with a reset, because
+// otherwise their ports couldn't be used for a minute, and a busy router would run out of ports.
 func (d *dialer) dialOnce(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := d.DialContext(ctx, network, addr)
 	if tcp, ok := conn.(*net.TCPConn); ok && err == nil {

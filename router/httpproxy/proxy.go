@@ -1,6 +1,5 @@
-// Package httpproxy is the part of the router that uses net/http. It serves HTTP/2 from
-// clients, HTTP/2 to instances, ACME challenges, and callers that need an http.Handler.
-// Begin with Proxy.ServeHTTP.
+// Package httpproxy is the part of the router that uses net/http. The package serves HTTP/2 from clients, HTTP/2 to
+// instances, ACME challenges, and callers that need an http.Handler. Begin with Proxy.ServeHTTP.
 package httpproxy
 
 import (
@@ -14,7 +13,7 @@ import (
 	"lattice/router"
 )
 
-// A Proxy forwards requests with net/http. It is an http.Handler.
+// A Proxy is an http.Handler that forwards requests with net/http.
 type Proxy struct {
 	Router  *router.Router
 	log     *log.Logger // for net/http, which takes no slog.Logger
@@ -36,8 +35,8 @@ type request struct {
 	id     string         // X-Request-Id
 }
 
-// ServeHTTP forwards the request to an instance, and to another one if that can't
-// be reached. Errors of the router itself have the cause in X-Cf-RouterError.
+// ServeHTTP forwards the request to an instance, and to another instance if the first can't be reached. Errors of the
+// router itself have the cause in X-Cf-RouterError.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r := p.Router
 	if r.IsACMEChallenge(req.URL.Path) && r.ACMEChallenge(w, req) {
@@ -87,8 +86,8 @@ func (r *request) assignOrWait() *router.ErrorResponse {
 	return errResp
 }
 
-// assign finds the route and the first instance of the request. It returns an error
-// response if there is none, or if the client has no access.
+// assign finds the route and the first instance of the request, and returns an error response if either is missing, or
+// if the client has no access.
 func (r *request) assign() *router.ErrorResponse {
 	if r.in.Method == http.MethodConnect {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused",
@@ -128,9 +127,8 @@ func (r *request) assign() *router.ErrorResponse {
 // prepareWriter returns a ResponseWriter for full-duplex bodies and upgrades.
 func prepareWriter(w http.ResponseWriter, req *http.Request) http.ResponseWriter {
 	if req.ContentLength != 0 {
-		// Without this the server discards the rest of the body when the app
-		// responds before it has read everything. An error means that w doesn't
-		// need it (HTTP/2) or isn't a net/http server's.
+		// Without this the server discards the rest of the body when the app responds before reading everything. An
+		// error means that w doesn't need the setting (HTTP/2) or isn't a net/http server's.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 	}
 	if req.Header["Upgrade"] != nil {

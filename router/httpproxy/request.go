@@ -62,8 +62,7 @@ func (r *request) rewrite(p *httputil.ProxyRequest) {
 	r.addressToInstance(out)
 }
 
-// rawPath returns the path as it was sent in the request line, or "" if it
-// can't be used as an opaque URL.
+// rawPath returns the path as sent in the request line, or "" if the path can't be used as an opaque URL.
 func rawPath(target string) string {
 	if !strings.HasPrefix(target, "/") || strings.HasPrefix(target, "//") {
 		return ""

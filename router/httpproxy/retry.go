@@ -9,9 +9,8 @@ import (
 	"lattice/router"
 )
 
-// RoundTrip sends the request to its instance and, as long as that fails and a
-// retry is safe, to others. It implements http.RoundTripper for the reverse
-// proxy.
+// RoundTrip sends the request to the assigned instance and, as long as that fails and a retry is safe, to other
+// instances. RoundTrip implements http.RoundTripper for the reverse proxy.
 func (r *request) RoundTrip(out *http.Request) (*http.Response, error) {
 	for {
 		a, mayWait := newAttempt(out), r.Backend.StopsWhenIdle
@@ -109,14 +108,12 @@ func newAttempt(out *http.Request) *attempt {
 	return a
 }
 
-// bodyUnread reports whether nothing of the body was read, so that another
-// attempt can send it. It keeps this attempt from reading it later.
+// bodyUnread reports whether nothing of the body was read, so that another attempt can send the body. This attempt can
+// no longer read the body afterwards.
 func (a *attempt) bodyUnread() bool { return a.body == nil || a.body.seal() }
 
-// retryable reports whether it is safe to send the request again although the
-// instance may have received it: the connection was closed before the response,
-// and either the body wasn't read yet or the request has none and is
-// idempotent.
+// retryable reports whether resending is safe although the instance may have received the request: the connection was
+// closed before the response, and either the body wasn't read yet or the request has no body and is idempotent.
 func (a *attempt) retryable(err error) bool {
 	if a.responseStarted.Load() || router.IsTimeout(err) {
 		return false

@@ -46,8 +46,8 @@ func (s *Server) ServeConn(conn net.Conn, socket io.Closer, slot *connlimit.Slot
 	}
 }
 
-// CloseUnresponsive closes connections to instances whose host no longer responds. It
-// should be called about twice a second.
+// CloseUnresponsive closes connections to instances whose host no longer responds. Call this method about twice a
+// second.
 func (s *Server) CloseUnresponsive() { s.proxy.dialer.closeUnresponsive() }
 
 // Shutdown waits for open requests until ctx is done.
@@ -100,8 +100,8 @@ func requestScheme(req *http.Request) string {
 // maxHTTP2Streams is the maximum number of concurrent requests per HTTP/2 connection.
 const maxHTTP2Streams = 250
 
-// newHTTPServer returns the net/http server for one listener. It has no
-// timeouts for a whole request or response, because both may be streams.
+// newHTTPServer returns the net/http server for a listener. The server has no timeouts for a whole request or response,
+// because both may be streams.
 func (s *Server) newHTTPServer(baseCtx context.Context) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)

@@ -12,7 +12,7 @@ type transportKind int
 const (
 	keepAliveHTTP1 transportKind = iota
 	singleUseHTTP1               // a new connection for each request, see router.UnsafeReuseLimit
-	overHTTP2                    // which tells what it hasn't received when it closes a connection
+	overHTTP2                    // HTTP/2 tells which requests weren't received when a connection closes
 )
 
 // transport returns a transport to an instance. It is created on first use, because most routes of
@@ -28,8 +28,8 @@ func (p *Proxy) transport(u *router.Upstream, kind transportKind) *http.Transpor
 	return at.Load()
 }
 
-// newTransport returns a transport for one instance. It uses HTTP/1.1 or HTTP/2, both
-// without TLS, ignores proxies from the environment and adds no headers.
+// newTransport returns a transport for an instance. The transport uses HTTP/1.1 or HTTP/2, both without TLS, ignores
+// proxies from the environment and adds no headers.
 func newTransport(d *dialer, kind transportKind) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(kind != overHTTP2)

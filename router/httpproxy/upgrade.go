@@ -9,10 +9,9 @@ import (
 	"net/http"
 )
 
-// An upgradeWriter is the ResponseWriter for upgrade requests. When
-// httputil.ReverseProxy hijacks the connection it ignores the returned buffer,
-// and so loses what the client sent before the response. This ResponseWriter
-// returns a connection that replays it.
+// An upgradeWriter is the ResponseWriter for upgrade requests. When httputil.ReverseProxy hijacks the connection it
+// ignores the returned buffer, and so loses any data that the client sent before the response. This ResponseWriter
+// returns a connection that replays that data.
 type upgradeWriter struct{ http.ResponseWriter }
 
 // Unwrap is used by http.ResponseController.
@@ -36,8 +35,7 @@ func (w upgradeWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return ReplayConn(half, early, half.RemoteAddr(), false), rw, nil
 }
 
-// A HalfCloser is a connection that can close its sending direction only, such
-// as TCP and TLS.
+// A HalfCloser is a connection that can close just the sending direction, such as TCP and TLS.
 type HalfCloser interface {
 	net.Conn
 	CloseWrite() error

@@ -9,8 +9,7 @@ import (
 	"lattice/router"
 )
 
-// A connection is what the statistics and the access log know of a client's TCP
-// connection or UDP session.
+// A connection describes a client's TCP connection or UDP session, for the statistics and the access log.
 type connection struct {
 	client    netip.AddrPort
 	startedAt time.Time

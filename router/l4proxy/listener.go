@@ -31,22 +31,21 @@ func listenerOf(r app.PortRoute) listenerKey {
 	return listenerKey{r.ExternalPort, r.LastExternalPort, r.Protocol}
 }
 
-// A routeMatch says which connections of a port belong to a route. Without an
-// address or SNI host name it's all of them.
+// A routeMatch says which connections of a port belong to a route. Without an address or SNI host name, all connections
+// match.
 type routeMatch struct {
 	address netip.Addr
 	sni     string
 }
 
-// A listener listens on an external port. It has a socket for each address, so that
-// other programs can have the same port at another one: a name server on 127.0.0.53,
-// for example, and Lattice's own on 169.254.1.1. Answers to UDP packets also come from
-// the right address by that. It is guarded by Proxy.mu.
+// A listener listens on an external port, with a socket for each address, so that other programs can have the same port
+// at another address: a name server on 127.0.0.53, for example, and Lattice's own on 169.254.1.1. Answers to UDP
+// packets also come from the right address by that. A listener is guarded by Proxy.mu.
 type listener struct {
 	listenerKey
 	routes    map[routeMatch]route
 	addresses map[netip.Addr]bool      // of the routes; the zero address is all of this machine
-	sockets   map[netip.Addr]io.Closer // open ones
+	sockets   map[netip.Addr]io.Closer // the open sockets
 	problems  map[netip.Addr]string    // why the others can't be opened
 }
 
@@ -76,8 +75,7 @@ func (l *listener) exact(to netip.Addr, sni string) (route, bool) {
 	return r, ok
 }
 
-// problem describes why the port of a route isn't open at one of its addresses.
-// It is empty if all are open.
+// problem describes why the port of a route isn't open at some address. The result is empty if all are open.
 func (l *listener) problem(r app.PortRoute) string {
 	for _, addr := range slices.SortedFunc(maps.Keys(l.problems), netip.Addr.Compare) {
 		if r.Address == addr || !r.Address.IsValid() {
@@ -185,8 +183,8 @@ func (p *Proxy) listenConfig(address netip.Addr) *net.ListenConfig {
 	return &net.ListenConfig{Control: setOptions(socketOption{syscall.SOL_IP, syscall.IP_FREEBIND, 1})}
 }
 
-// localAddresses returns the addresses of this machine, without link-local ones. Those
-// are only used with the containers of this host.
+// localAddresses returns the addresses of this machine, without link-local addresses, which are only used with the
+// containers of this host.
 func localAddresses() ([]netip.Addr, error) {
 	all, err := net.InterfaceAddrs()
 	var addresses []netip.Addr

@@ -19,8 +19,8 @@ import (
 	"lattice/router"
 )
 
-// How long a client at a port of the HTTP router has to show that it wants a host with a route. Once it is known to speak
-// HTTP or TLS, it has router.ReadHeaderTimeout.
+// How long a client at a port of the HTTP router has to ask for a host with a route. A client that is known to speak
+// HTTP or TLS has router.ReadHeaderTimeout.
 const (
 	silenceTime = 200 * time.Millisecond // until the app is asked whether it wants to speak first
 	unclearTime = time.Second            // for a few bytes that could become a request
@@ -126,7 +126,8 @@ func awaitData(ctx context.Context, conn *net.TCPConn) bool {
 // allow sets the time for the following reads.
 func (o *opening) allow(d time.Duration) { _ = o.SetReadDeadline(time.Now().Add(d)) }
 
-// host returns the host that a client of the HTTP or HTTPS port asks for, or "" if it speaks another protocol or names none.
+// host returns the host that a client of the HTTP or HTTPS port asks for, or "" if the client speaks another protocol
+// or names no host.
 func (o *opening) host(ctx context.Context, https bool) string {
 	o.allow(unclearTime)
 	if !https {

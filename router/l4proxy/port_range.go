@@ -23,11 +23,11 @@ import (
 
 const (
 	spareFiles    = 2048                  // of the process's limit, which ranges never take
-	readyDeadline = 50 * time.Millisecond // for a socket that was ready, in case the kernel has dropped what it had
+	readyDeadline = 50 * time.Millisecond // for a socket that was ready, in case the kernel has dropped the pending data
 )
 
-// A socketRange has the sockets of a range of ports. There may be thousands, nearly all idle, so each port has a single socket
-// for all addresses, and one goroutine with one buffer serves them all.
+// A socketRange has the sockets of a range of ports. There may be thousands, nearly all idle, so each port has a single
+// socket for all addresses, and all sockets share a goroutine and a buffer.
 type socketRange struct {
 	listenerKey
 	address netip.Addr // zero: all
@@ -41,7 +41,8 @@ type rangeSocket struct {
 	serve func(buffer []byte) // one connection or packet
 }
 
-// openRange opens the ports of a range that aren't open yet. The error is about the first one that fails. p.mu must be held.
+// openRange opens the ports of a range that aren't open yet. The error is about the first port that fails. p.mu must be
+// held.
 func (p *Proxy) openRange(ctx context.Context, wg *sync.WaitGroup, l *listener, address netip.Addr) error {
 	r, _ := l.sockets[address].(*socketRange)
 	if r == nil {

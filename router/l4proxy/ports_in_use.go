@@ -13,8 +13,7 @@ import (
 // isn't missed there by anybody else.
 const namesPort = 53
 
-// PortsInUse returns the ports that routes can't have on this machine, because another program
-// has them.
+// PortsInUse returns the ports that are unavailable to routes because of other programs on this machine.
 func (p *Proxy) PortsInUse() ([]app.PortInUse, error) {
 	local, err := p.addresses()
 	if err != nil {
@@ -45,7 +44,7 @@ func (p *Proxy) PortsInUse() ([]app.PortInUse, error) {
 	return inUse, nil
 }
 
-// ServesApps reports whether a socket of this machine belongs to a route, or is at one of Config.Ports.
+// ServesApps reports whether a socket of this machine belongs to a route, or uses a port in Config.Ports.
 func (p *Proxy) ServesApps(s sockets.Socket) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,8 +102,8 @@ func portsInUse(others []sockets.Socket, local []netip.Addr) []app.PortInUse {
 	return all
 }
 
-// programsOf returns the names of the programs that have sockets, by inode, as far as this process
-// may know them. known has those found earlier.
+// programsOf returns the names of the programs that have sockets, by inode, as far as permissions allow. known has the
+// names found earlier.
 func programsOf(inodes map[string]bool, known map[string]string) map[string]string {
 	found := map[string]string{}
 	missing := false

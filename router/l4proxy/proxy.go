@@ -1,6 +1,5 @@
-// Package l4proxy serves PortRoutes: each has an external port, whose TCP connections
-// or UDP packets it forwards to the instances of an app. Begin with Proxy.proxyConn in
-// tcp.go or Proxy.receive in udp.go.
+// Package l4proxy serves PortRoutes: each has an external port, whose TCP connections or UDP packets are forwarded to
+// the instances of an app. Begin with Proxy.proxyConn in tcp.go or Proxy.receive in udp.go.
 package l4proxy
 
 import (
@@ -27,12 +26,14 @@ const acceptRetryDelay = 100 * time.Millisecond
 
 // Config configures a Proxy. The zero value is ready to use.
 type Config struct {
-	Host  netip.Addr             // the only address to listen on, apart from loopback ones that a route names; zero: all of this machine
-	Ports router.Ports           // of the HTTP router, which serves TCP routes at them
+	// Host is the only address to listen on, besides loopback addresses named by a route; zero means all addresses.
+	Host  netip.Addr
+	Ports router.Ports           // the ports of the HTTP router, which serves any TCP routes there
 	Local func(cell string) bool // see NewTableBuilder
 	Log   *slog.Logger           // nil: no logging
 
-	// Floating has addresses that this machine only has at times. Their ports are always open, so that none is late.
+	// Floating lists addresses that this machine holds only at times. Their ports are always open, and so are ready
+	// when an address arrives.
 	Floating []netip.Addr
 
 	// Peer returns the client's address for PROXY protocol headers, see router.Router.Peer. If Peer is nil, the
@@ -44,21 +45,22 @@ type Config struct {
 	IsContainer func(netip.Addr) bool
 	ServesHost  func(host string) bool
 
-	// Conns limits TCP connections, and LimitedClient says whose they are; see router.Router. UDP sessions have the same limits, but are
-	// counted apart, since anybody can forge their addresses. Nil means no limits, and no trusted proxies.
+	// Conns limits TCP connections, and LimitedClient says which client a connection counts against; see router.Router.
+	// UDP sessions have the same limits, but are counted apart, since anybody can forge their addresses. Nil means no
+	// limits, and no trusted proxies.
 	Conns         *connlimit.Limiter
 	LimitedClient func(peer netip.Addr) netip.Addr
 
 	// OnUnreachable is the same as in Options.
 	OnUnreachable func(b *app.Backend, times int)
 
-	// OnConnectionClosed is called after each client connection. It must not block.
+	// OnConnectionClosed is called after each client connection, and must not block.
 	OnConnectionClosed func(*router.AccessEntry)
 }
 
-// A Proxy serves PortRoutes. It forwards TCP connections by least connections, and
-// UDP packets by a hash of the client, so that a client keeps its instance when the
-// router restarts. Like the HTTP router it ejects instances that refuse connections.
+// A Proxy serves PortRoutes. TCP connections are balanced by least connections, and UDP packets by a hash of the
+// client, so that a client keeps the same instance when the router restarts. Like the HTTP router, a Proxy ejects
+// instances that refuse connections.
 type Proxy struct {
 	*router.Balancer
 	cfg            Config
@@ -74,7 +76,7 @@ type Proxy struct {
 
 	mu        sync.Mutex                // guards the fields below
 	apps      map[string][]route        // by name; only apps with PortRoutes
-	listeners map[listenerKey]*listener // those with a route
+	listeners map[listenerKey]*listener // the listeners that have a route
 	stats     map[routeKey]*routeStats  // of routes that exist or have open connections
 	conns     map[*clientConn]bool      // TCP
 	programs  map[string]string         // see programsOf
@@ -133,8 +135,8 @@ func New(cfg Config) *Proxy {
 	}
 }
 
-// Set adds or updates an app. Its routes have the same instances as the routes in a
-// Table. Open connections to other instances are not closed.
+// Set adds or updates an app. The app's routes have the same instances as the routes in a Table. Open connections to
+// other instances are not closed.
 func (p *Proxy) Set(s *app.Status) {
 	var routes []route
 	for _, r := range s.App.OpenPortRoutes() {
@@ -179,7 +181,7 @@ func (p *Proxy) newRoute(s *app.Status, from app.PortRoute) route {
 	return r
 }
 
-// Remove removes an app. It does nothing if there is no such app.
+// Remove removes an app. An unknown name is ignored.
 func (p *Proxy) Remove(name string) {
 	p.mu.Lock()
 	had := p.apps[name] != nil
@@ -230,8 +232,8 @@ func (p *Proxy) reconcile() {
 	p.updated.Notify()
 }
 
-// addRoute adds a route to the listener of its port. It ignores routes that conflict with
-// others: the brain only allows that at ports of its own router, see AppStatus.RouterPorts.
+// addRoute adds a route to the port's listener. Conflicting routes are ignored: the brain only allows that at ports of
+// the brain's own router, see AppStatus.RouterPorts.
 func (p *Proxy) addRoute(r route) {
 	at := listenerOf(r.PortRoute)
 	l := p.listeners[at]
@@ -255,7 +257,7 @@ func (p *Proxy) addRoute(r route) {
 	p.stats[key].removed = false
 }
 
-// Run serves all routes until ctx is done. Then it closes all connections.
+// Run serves all routes until ctx is done, and then closes all connections.
 func (p *Proxy) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for ctx.Err() == nil {

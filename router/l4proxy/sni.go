@@ -57,8 +57,8 @@ func (o *opening) fill() error {
 // Write discards p.
 func (o *opening) Write(p []byte) (int, error) { return len(p), nil }
 
-// readSNI reads the ClientHello of a TLS connection. It returns the SNI host
-// name in lower case, or "" if there is none, and everything it has read.
+// readSNI reads the ClientHello of a TLS connection, and returns the SNI host name in lower case (or ""), and all bytes
+// read.
 func readSNI(ctx context.Context, conn net.Conn) (name string, clientHello []byte, err error) {
 	if err := conn.SetReadDeadline(time.Now().Add(clientHelloTimeout)); err != nil {
 		return "", nil, err

@@ -43,8 +43,7 @@ func (p *Proxy) RouteStatuses() []app.RouteStatus {
 	return all
 }
 
-// Counts returns the statistics of all routes since they were added, sorted by
-// port.
+// Counts returns the statistics of each route since its creation, sorted by port.
 func (p *Proxy) Counts() []app.PortRouteStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 	"lattice/router"
 )
 
-// A Compose service runs before it listens. For listenTime after its start, connections that it refuses are tried again.
+// A Compose service runs before listening. For listenTime after the start, refused connections are tried again.
 const (
 	listenTime       = 5 * time.Second
 	listenRetryDelay = 20 * time.Millisecond
@@ -62,7 +62,7 @@ func (p *Proxy) accept(ctx context.Context, wg *sync.WaitGroup, ln *net.TCPListe
 	}
 }
 
-// acceptOne accepts a connection and starts to forward it. It returns false if ln is closed.
+// acceptOne accepts a connection and starts forwarding. The result is false if ln is closed.
 func (p *Proxy) acceptOne(ctx context.Context, wg *sync.WaitGroup, ln *net.TCPListener, at listenerKey) bool {
 	conn, err := ln.AcceptTCP()
 	if err != nil {
@@ -271,7 +271,7 @@ again:
 // leastConnectionsPolicy is the policy of all TCP routes.
 var leastConnectionsPolicy = router.BalancePolicy{Algorithm: app.LeastConnections, MaxRetries: -1, RetryWindow: router.DefaultRetryWindow}
 
-// refreshed returns r with the instances that it has now, or as it is if it was removed.
+// refreshed returns r with the current instances, or unchanged if the route was removed.
 func (p *Proxy) refreshed(r route) route {
 	if now, ok := p.currentRoute(r); ok {
 		return now
@@ -279,7 +279,7 @@ func (p *Proxy) refreshed(r route) route {
 	return r
 }
 
-// currentRoute returns a route as it is now. ok is false if it was removed.
+// currentRoute returns the current version of a route. ok is false if the route was removed.
 func (p *Proxy) currentRoute(r route) (now route, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -289,9 +289,8 @@ func (p *Proxy) currentRoute(r route) (now route, ok bool) {
 	return now, now.appName == r.appName
 }
 
-// copyBothWays forwards data in both directions until both are closed. An error
-// closes both. It returns the number of bytes received from the client and sent
-// to it.
+// copyBothWays forwards data in both directions until both are closed. An error closes both. The results are the
+// numbers of bytes received from and sent to the client.
 func (c *clientConn) copyBothWays(idle time.Duration) (received, sent uint64) {
 	if idle > 0 {
 		stop := c.closeWhenIdle(idle)

@@ -42,13 +42,13 @@ type udpSocket struct {
 
 func (s *udpSocket) Close() error { return s.conn.Close() }
 
-// A session forwards the packets of a client's port to an instance, and the answers
-// back. It stays with its instance until that is gone.
+// A session forwards the packets of a client's port to an instance, and the answers back. A session stays with the same
+// instance until that instance is gone.
 type session struct {
 	connection
 	key        sessionKey
-	limitedAs  netip.Prefix // its client; zero: a trusted proxy
-	upstream   *net.UDPConn // its own port, by which the answers are told apart
+	limitedAs  netip.Prefix // the client, for limits; zero for a trusted proxy
+	upstream   *net.UDPConn // a separate port for each session, which tells the answers apart
 	assignment router.Assignment
 
 	received, sent           atomic.Uint64 // bytes from and to the client
@@ -96,7 +96,7 @@ func (p *Proxy) receiveOne(ctx context.Context, wg *sync.WaitGroup, socket *udpS
 			return true
 		}
 	}
-	for range 2 { // if the instance is gone, another one gets the packet
+	for range 2 { // if the instance is gone, another instance gets the packet
 		s := p.session(ctx, wg, key)
 		if s == nil {
 			break
@@ -111,8 +111,8 @@ func (p *Proxy) receiveOne(ctx context.Context, wg *sync.WaitGroup, socket *udpS
 	return true
 }
 
-// session returns the session of a client, and starts one if there is none. It returns nil
-// if no instance can be reached.
+// session returns the session of a client, starting a session if necessary. The result is nil if no instance can be
+// reached.
 func (p *Proxy) session(ctx context.Context, wg *sync.WaitGroup, key sessionKey) *session {
 	p.sessions.mu.Lock()
 	defer p.sessions.mu.Unlock()
@@ -177,8 +177,8 @@ func (s *session) refused(err error) {
 	}
 }
 
-// forward sends a packet of the client to the instance. An error means that the instance
-// has refused an earlier one. Otherwise the packet is sent or, as packets may be, lost.
+// forward sends a packet of the client to the instance. An error means that the instance has refused an earlier packet.
+// Otherwise the packet is sent or, as packets may be, lost.
 func (s *session) forward(packet []byte) error {
 	s.received.Add(uint64(len(packet)))
 	now := int64(time.Since(s.startedAt))
@@ -247,7 +247,8 @@ func (s *session) deadline() time.Time {
 	return s.startedAt.Add(time.Duration(s.lastPacket.Load()) + idle)
 }
 
-// add adds a session. At a limit, another one ends: one of the same client, if that has too many. The caller holds u.mu.
+// add adds a session. At a limit, another session ends, chosen from the same client if that client has too many. The
+// caller holds u.mu.
 func (u *udpSessions) add(s *session) {
 	own := u.byClient[s.limitedAs]
 	switch {
@@ -284,8 +285,7 @@ func (u *udpSessions) remove(s *session) {
 	s.upstream.Close()
 }
 
-// evict ends the session that has been idle the longest of a few random ones. The caller
-// holds u.mu.
+// evict ends the session that has been idle the longest in a small random sample. The caller holds u.mu.
 func (u *udpSessions) evict(among sessionSet) {
 	var oldest *session
 	n := 0

@@ -1,5 +1,5 @@
-// Package tracker keeps the brain's view of all routers: which routes each has acknowledged, which requests it has open,
-// and which cells it reaches through the private network. Its types are safe for concurrent use.
+// Package tracker keeps the brain's view of all routers: which routes each has acknowledged, which requests each has
+// open, and which cells each reaches through the private network. All types are safe for concurrent use.
 package tracker
 
 import (
@@ -12,13 +12,12 @@ import (
 	"lattice/app/wire"
 )
 
-// Routers tracks the routers on cells. An instance must not be stopped
-// while any of them could still send requests to it, so each router
-// acknowledges the version of the route table that it uses.
+// Routers tracks the routers on cells. An instance must not be stopped while any router could still send requests
+// there, so each router acknowledges the version of the route table in use.
 type Routers struct {
 	mu      sync.Mutex             // guards what follows
 	byCell  map[string]*cellRouter // by cell ID
-	version uint64                 // of the last update; starts at the current time, so that it differs from those of other terms
+	version uint64                 // the version of the last update; starts at the current time, to differ from other terms
 }
 
 // A cellRouter is the state of the router on one cell.
@@ -26,7 +25,7 @@ type cellRouter struct {
 	alive     bool                        // the cell is a member of the cluster and not dead
 	stream    uint64                      // ID of its stream of updates; 0 if not connected
 	pending   []pendingAck                // updates that it has not acknowledged
-	currentAt time.Time                   // its table includes all changes up to this time
+	currentAt time.Time                   // the router's table includes all changes up to this time
 	draining  map[string]app.OpenRequests // of instances that have no route any more, by instance
 	recounts  map[string]int              // by instance in draining: reports since all cells have confirmed its removal
 	counts    app.RouterStats
@@ -45,7 +44,8 @@ func NewRouters() *Routers {
 	return &Routers{byCell: map[string]*cellRouter{}, version: uint64(time.Now().UnixNano())}
 }
 
-// SetAlive sets which cells are in the cluster and not dead. For their containers, all of them are routers.
+// SetAlive sets which cells are in the cluster and not dead. Every cell acts as a router for the containers on that
+// cell.
 func (r *Routers) SetAlive(cells []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,8 +68,7 @@ func (r *Routers) getOrAdd(cell string) *cellRouter {
 	return x
 }
 
-// StreamStarted records a new stream of updates to a router, which replaces an
-// earlier one.
+// StreamStarted records a new stream of updates to a router, which replaces any earlier stream.
 func (r *Routers) StreamStarted(cell string) (stream uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,8 +78,7 @@ func (r *Routers) StreamStarted(cell string) (stream uint64) {
 	return x.stream
 }
 
-// StreamEnded records the end of a stream. The last report of the router stays
-// valid while its cell is alive.
+// StreamEnded records the end of a stream. The last report of the router stays valid while the cell is alive.
 func (r *Routers) StreamEnded(cell string, stream uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,8 +90,8 @@ func (r *Routers) StreamEnded(cell string, stream uint64) {
 	}
 }
 
-// UpdateSent records an update that is about to be sent, with the state as of a
-// given time, and returns its version.
+// UpdateSent records an update that is about to be sent, with the state as of a given time, and returns the update's
+// version.
 func (r *Routers) UpdateSent(cell string, stream uint64, at time.Time) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,7 +123,7 @@ func (r *Routers) ApplyReport(report wire.RouterReport) {
 	defer r.mu.Unlock()
 	x := r.byCell[report.Cell]
 	if x == nil {
-		return // it has no table yet and reports again once it does
+		return // the router has no table yet, and reports again after getting a table
 	}
 	// Any other version, however high, is from an earlier stream, which may have come from another brain.
 	if i := slices.IndexFunc(x.pending, func(p pendingAck) bool { return p.version == report.Version }); i >= 0 {
@@ -164,8 +162,8 @@ func (r *Routers) OpenRequests(instance string, out time.Time) (open app.OpenReq
 	return open
 }
 
-// mustRecount is for when all cells have confirmed the removal of an instance. It reports whether this
-// one has yet to count its connections, because others may have opened some until they confirmed.
+// mustRecount is for when all cells have confirmed the removal of an instance. The result says whether this cell has
+// yet to count the connections, because others may have opened some before confirming.
 func (x *cellRouter) mustRecount(instance string) bool {
 	if _, counts := x.draining[instance]; !counts {
 		return false
@@ -186,7 +184,7 @@ func (r *Routers) Counts() map[string]app.RouterStats {
 	return all
 }
 
-// AddCounts adds the counts of all routers to the status of the routes, which it returns.
+// AddCounts adds the counts of all routers to the status of the routes, and returns the updated statuses.
 func (r *Routers) AddCounts(all []app.RouteStatus) []app.RouteStatus {
 	for cell, counts := range r.Counts() {
 		addCounts(all, cell, counts)

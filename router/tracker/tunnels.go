@@ -9,10 +9,8 @@ import (
 	"lattice/app/wire"
 )
 
-// hostPortHold is how long host ports stay as they are while it's unclear
-// whether they are needed: a router that has just appeared may take that long to
-// report which cells it reaches, and what a router has
-// just needed may be needed again.
+// hostPortHold is how long host ports stay unchanged while the need is unclear: a router that has just appeared may
+// take that long to report the reachable cells, and ports that a router has just needed may be needed again.
 const hostPortHold = 10 * time.Second
 
 // Tunnels tracks which cells reach which others through the private
@@ -36,7 +34,7 @@ func NewTunnels(local string, now time.Time) *Tunnels {
 	}
 }
 
-// SetRouters sets which nodes with a router are in the cluster and not dead. The local one always is.
+// SetRouters sets which nodes with a router are in the cluster and not dead. The local node is always included.
 func (t *Tunnels) SetRouters(cells []string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,8 +48,7 @@ func (t *Tunnels) SetRouters(cells []string, now time.Time) {
 	}
 }
 
-// ApplyReport processes the report of a cell, and returns whether it reaches
-// other cells than before.
+// ApplyReport processes the report of a cell, and returns whether the set of reached cells has changed.
 func (t *Tunnels) ApplyReport(r wire.RouterReport) bool {
 	return r.Tunnels != nil && t.SetReached(r.Cell, r.Tunnels)
 }
@@ -73,8 +70,8 @@ func (t *Tunnels) SetReached(from string, cells []string) bool {
 	return true
 }
 
-// NeedsHostPorts reports whether the instances of a cell need host ports. If it
-// isn't certain, those that run keep what they have.
+// NeedsHostPorts reports whether the instances of a cell need host ports. If certain is false, running instances keep
+// their current setting.
 func (t *Tunnels) NeedsHostPorts(cell string, now time.Time) (needs, certain bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

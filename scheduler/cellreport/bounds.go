@@ -12,7 +12,8 @@ import (
 	"lattice/app"
 )
 
-// Default bounds. They are far beyond what real cells report, keep sums from overflowing, and keep records small enough to be stored.
+// Default bounds, which are far beyond any real report, keep sums from overflowing, and keep records small enough to be
+// stored.
 const (
 	maxTextBytes = 4 << 10
 	maxNameBytes = 256
@@ -88,7 +89,8 @@ func bounded[T any](report T, o *Objections) T {
 	return report
 }
 
-// A walker visits all values of a report. To repair them, it copies whatever pointers, slices and maps refer to.
+// A walker visits all values of a report. To repair values, a walker copies whatever pointers, slices and maps refer
+// to.
 type walker struct {
 	repair     bool
 	objections *Objections

@@ -1,8 +1,8 @@
-// Package cellreport validates what a cell reports against what the brain has given it. Its functions are pure.
+// Package cellreport validates a cell's reports against the brain's assignments to that cell. All functions are pure.
 //
-// A report passes two steps. bounds.go limits every value by its type, so it also covers fields that are added later. Check then
-// compares the claims with the brain's records. A report is never refused as a whole, because one damaged record on an honest cell
-// would then hide all its instances.
+// A report passes two steps. bounds.go limits every value by type, and so also covers fields that are added later.
+// Check then compares the claims with the brain's records. A report is never refused as a whole, because a single
+// damaged record on an honest cell would then hide all of the cell's instances.
 package cellreport
 
 import (
@@ -15,23 +15,24 @@ import (
 	"lattice/app/wire"
 )
 
-// Given is what the brain knows about a cell without the report.
+// Given is the brain's own knowledge of a cell, independent of the report.
 type Given struct {
-	Address string       // of its machine, from gossip; empty: not known yet
-	Subnet  netip.Prefix // for its containers; zero: it has none
+	Address string       // the address of the cell's machine, from gossip; empty if not known yet
+	Subnet  netip.Prefix // the subnet for the cell's containers; zero if not assigned
 
-	// FirstReport means that the cell hasn't reported in this term. It may still be stopping instances whose placements an earlier
-	// leader has deleted.
+	// FirstReport means that the cell hasn't reported in this term. The cell may still be stopping instances whose
+	// placements an earlier leader has deleted.
 	FirstReport bool
 
-	// Instance looks up an instance or a task attempt by its ID, whichever cell has got it. name is the reported app or task.
+	// Instance looks up an instance or a task attempt by ID, on any cell. name is the reported app or task.
 	Instance func(id, name string) (Instance, bool)
 
-	// Volume looks up a stored volume by its ID.
+	// Volume looks up a stored volume by ID.
 	Volume func(id string) (Volume, bool)
 }
 
-// Objections say what was left out of a report or corrected, in clauses for an admin. Only the first few are kept.
+// Objections describe the parts of a report that were left out or corrected, in clauses for an admin. Only the first
+// few are kept.
 type Objections []string
 
 const maxObjections = 5
@@ -42,8 +43,8 @@ func (o *Objections) add(format string, args ...any) {
 	}
 }
 
-// Check returns the part of a whole or partial report that the brain may act on. r.Cell must be the authenticated sender.
-// Check modifies nothing that r refers to, and the result has its own slice of instances.
+// Check returns the part of a whole or partial report that the brain may act on. r.Cell must be the authenticated
+// sender. Check modifies nothing that r refers to, and the result has a new slice of instances.
 func Check(r wire.CellReport, given Given) (wire.CellReport, Objections) {
 	var o Objections
 	r = bounded(r, &o)
@@ -56,7 +57,8 @@ func Check(r wire.CellReport, given Given) (wire.CellReport, Objections) {
 	return r, o
 }
 
-// CheckRouter is Check for the report of a cell's router. Every router serves all apps, so it may count requests for any of them.
+// CheckRouter is Check for the report of a cell's router. Every router serves all apps, and so may count requests for
+// any app.
 func CheckRouter(r wire.RouterReport) (wire.RouterReport, Objections) {
 	var o Objections
 	r = bounded(r, &o)
@@ -77,7 +79,8 @@ func (o *Objections) checkProblems(all []app.Problem) []app.Problem {
 	})
 }
 
-// checkTunnel requires the canonical spelling of a key. With another one, a cell could pass off another cell's key as its own.
+// checkTunnel requires the canonical spelling of a key. With another spelling, a cell could pass off another cell's key
+// as its own.
 func (o *Objections) checkTunnel(t app.Tunnel) app.Tunnel {
 	const keyBytes = 32
 	key, _ := base64.StdEncoding.DecodeString(t.PublicKey) // the comparison catches errors

@@ -10,7 +10,7 @@ import (
 	"lattice/app/wire"
 )
 
-// An Instance is an instance or a task attempt as the brain has given it to a cell.
+// An Instance is an instance or a task attempt as assigned to a cell by the brain.
 type Instance struct {
 	Cell     string
 	App      string // or the task
@@ -18,13 +18,13 @@ type Instance struct {
 	Revision uint64 // 0: unknown
 	IsTask   bool
 
-	HasPortRoutes bool // routers may send UDP to its address, even if it reports no ports
+	HasPortRoutes bool // routers may send UDP to the instance's address, even if no ports are reported
 }
 
 var cellStates = []app.State{app.Claimed, app.Running, app.Crashed, app.Completed}
 
-// checkInstances leaves out instances that contradict their placements. Those that the cell was never given become strays: they
-// still keep their volumes busy, but have no part in any app's routes, network, events or quota.
+// checkInstances leaves out instances that contradict their placements. Instances that the cell was never given become
+// strays, which still keep their volumes busy, but have no part in any app's routes, network, events or quota.
 func (o *Objections) checkInstances(r wire.CellReport, given Given) []app.Instance {
 	kept := make([]app.Instance, 0, len(r.Instances))
 	seen := make(map[string]bool, len(r.Instances))
@@ -84,7 +84,8 @@ func (o *Objections) checkAddresses(in *app.Instance, placed Instance, given Giv
 	ip, err := netip.ParseAddr(in.IP)
 	isOnCell := in.IP == in.Host || !given.Subnet.IsValid() || given.Subnet.Contains(ip)
 
-	// A container keeps its address when its cell gets another subnet. Other machines then use its host ports.
+	// A container keeps its address when the cell gets another subnet. Other machines then use the container's host
+	// ports.
 	lacksHostPort := slices.ContainsFunc(in.Ports, func(p app.PortMapping) bool { return p.Host == 0 })
 	isDialed := lacksHostPort || (len(in.Ports) == 0 && placed.HasPortRoutes)
 	if err != nil || (isDialed && !isOnCell) {

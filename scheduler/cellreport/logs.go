@@ -2,11 +2,11 @@ package cellreport
 
 import "lattice/app"
 
-// CheckLogs corrects the log lines of a cell in place. mayHaveRun reports whether the cell may have run an app or task, and is called
-// at most once for each.
+// CheckLogs corrects the log lines of a cell in place. mayHaveRun reports whether the cell may have run an app or task,
+// and is called at most once for each.
 //
-// Doubtful lines are marked rather than left out, because the brain forgets ended instances when it restarts, and an honest cell may
-// have the only copy of their last lines.
+// Doubtful lines are marked rather than left out, because the brain forgets ended instances at a restart, and an honest
+// cell may have the only copy of their last lines.
 func CheckLogs(cell string, lines []app.LogLine, mayHaveRun func(name string) bool) Objections {
 	var o Objections
 	verdicts := map[string]bool{}

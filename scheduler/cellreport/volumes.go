@@ -7,13 +7,13 @@ import (
 	"lattice/app/wire"
 )
 
-// A Volume is what the brain knows about a stored volume.
+// A Volume is the brain's view of a stored volume.
 type Volume struct {
 	app.StoredVolume
-	HasSnapshots bool // according to its settings
+	HasSnapshots bool // according to the volume's settings
 
-	// InDoubt means that cells may know more than the record: it comes from a backup or from their own reports, or its primary
-	// is unknown or says that it doesn't have the volume.
+	// InDoubt means that cells may know more than the record. Either the record comes from a backup or from the cells'
+	// own reports, or the primary is unknown or denies having the volume.
 	InDoubt bool
 }
 
@@ -54,13 +54,14 @@ func (v Volume) isClaimedBy(r app.ReportedVolume) bool {
 	return r.Image.Epoch > v.Epoch || (r.Image.Live && r.Image.Epoch == v.Epoch)
 }
 
-// trusts reports whether a cell may know more about the volume than the brain. Its current cells always may, because a brain can't
-// tell that its whole disk was put back to a time before a failover.
+// trusts reports whether a cell may know more about the volume than the brain. The volume's current cells always may,
+// because a brain can't tell that its whole disk was put back to a time before a failover.
 func (v Volume) trusts(cell string) bool {
 	return v.InDoubt || cell == v.Cell || slices.Contains(v.Copies, cell) || slices.Contains(v.Witnesses, cell)
 }
 
-// MaxFoundVolumes is the number of a cell's stored volumes at which the brain stops recording those that it only knows from the cell.
+// MaxFoundVolumes is the number of a cell's stored volumes at which the brain stops recording volumes known only from
+// the cell's reports.
 const MaxFoundVolumes = 5000
 
 // VolumeCounts are the numbers of stored volumes by their cell, which can be app.UnknownCell.
@@ -75,8 +76,8 @@ func CountVolumes(all map[string]app.StoredVolume) VolumeCounts {
 	return counts
 }
 
-// HasRoom reports whether the brain may record an unknown volume that a cell reports. The record of a copy names no cell, so
-// those of all cells count for another copy.
+// HasRoom reports whether the brain may record an unknown volume that a cell reports. The record of a copy names no
+// cell, so such records from all cells count towards the limit for a new copy.
 func (c VolumeCounts) HasRoom(cell string, v app.ReportedVolume) bool {
 	if v.Image != nil && !v.Image.Live {
 		return c[cell]+c[app.UnknownCell] < MaxFoundVolumes

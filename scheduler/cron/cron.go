@@ -1,7 +1,8 @@
-// Package cron decides when recurring work is due: scheduled tasks, snapshots, and the backups of volumes, projects and the cluster.
+// Package cron decides when recurring work is due: scheduled tasks, snapshots, and the backups of volumes, projects and
+// the cluster.
 //
-// All of these follow one rule for missed runs. A run stays due until it is made, however late. That single run makes up for all the runs
-// that were missed, and the next run is planned for the future.
+// All of these follow the same rule for missed runs. A run stays due until carried out, however late. That single run
+// makes up for all the runs that were missed, and the next run is planned for the future.
 package cron
 
 import (
@@ -17,12 +18,12 @@ import (
 // maxMissed is the maximum number of missed runs that are counted.
 const maxMissed = 1000
 
-// A Schedule computes the times of a cron expression. The library doesn't know its time zone,
-// because it runs what is due between 2:00 and 3:00 twice when clocks go back.
+// A Schedule computes the times of a cron expression. The library isn't told the time zone, because the library would
+// run work that is due between 2:00 and 3:00 twice when clocks go back.
 type Schedule struct {
 	clock     gocron.Schedule // of a clock that is never changed, in UTC
 	zone      *time.Location
-	everyHour bool // it isn't limited to certain hours
+	everyHour bool // not limited to certain hours
 }
 
 // Parse parses a cron expression in a time zone; an empty zone is UTC. Errors are
@@ -57,9 +58,9 @@ func Parse(expr, zone string) (Schedule, error) {
 	return Schedule{clock: parsed, zone: loc, everyHour: spec.Hour&allHours == allHours}, nil
 }
 
-// Next returns the first run after t, in UTC; zero if there is none. A time that clocks skip in
-// spring is due when they skip it, and one that they show twice in autumn only the first time. But
-// what runs every hour goes on: it follows the clock in both.
+// Next returns the first run after t, in UTC, or the zero time if there are no more runs. A time that clocks skip in
+// spring is due at the moment of the change, and a time that occurs twice in autumn is only due the first time.
+// Schedules that run every hour follow the clock through both changes.
 func (c Schedule) Next(t time.Time) time.Time {
 	t = t.In(c.zone)
 	shown := clockTime(t)
@@ -97,7 +98,8 @@ func IsDue(next, now time.Time) bool {
 	return !next.IsZero() && !next.After(now)
 }
 
-// IsDueSince is IsDue for work that records its last run instead of its next. The expression is in UTC, and is never due if it's invalid.
+// IsDueSince is IsDue for work that records the last run instead of the next. The expression is in UTC, and is never
+// due if invalid.
 func IsDueSince(expr string, last, now time.Time) bool {
 	schedule, err := Parse(expr, "")
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 
 const (
 	fullLoad = 1 << 20 // the load of a full cell
-	// startingWeight is the extra weight of an instance while it is starting. It is so
-	// high that instances which start together are spread evenly, however empty some
-	// cells are. Diego does the same, but with a constant regardless of the size.
+	// startingWeight is the extra weight of a starting instance. The weight is so high that instances which start
+	// together are spread evenly, however empty some cells are. Diego does the same, but with a constant regardless of
+	// the size.
 	startingWeight = 32
 )
 

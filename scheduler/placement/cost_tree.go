@@ -5,8 +5,8 @@ import "math"
 // excluded is the cost of a cell that must not be used. It is higher than any other.
 const excluded = math.MaxUint64
 
-// A resourceVector is what a cell has free or an instance needs. It is smaller than
-// app.Resources, as trees have many.
+// A resourceVector holds a cell's free resources or an instance's needs. The type is smaller than app.Resources, as
+// trees have many.
 type resourceVector struct{ memory, disk, cpu, containers int32 }
 
 // covers reports whether r is enough for need.

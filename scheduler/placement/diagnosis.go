@@ -130,9 +130,8 @@ func (d *diagnosis) cause() app.Cause {
 	return app.CauseRoom
 }
 
-// String says what is needed, what the cells have free, and why some are ruled out:
-// "needs 512 MiB memory; the most any of 3 cells has free is 128 MiB memory
-// (cell-2); 1 cell is draining, 1 lacks label gpu=true".
+// String describes the resources needed, the free resources, and why some cells are ruled out: "needs 512 MiB memory;
+// the most any of 3 cells has free is 128 MiB memory (cell-2); 1 cell is draining, 1 lacks label gpu=true".
 func (d *diagnosis) String() string {
 	switch {
 	case d.cells == 0:

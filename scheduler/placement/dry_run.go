@@ -13,9 +13,8 @@ import (
 // maxDryRunPlans limits the plans of one dry run.
 const maxDryRunPlans = 2000
 
-// DryRun returns what would become of an app. It plans again and again, as if all
-// instances were healthy as soon as they are placed, until there is nothing left to do or
-// goOn returns false; the result is then Incomplete.
+// DryRun predicts the placement of an app by planning repeatedly, as if all instances were healthy as soon as placed,
+// until there is nothing left to do or goOn returns false; the result is then Incomplete.
 func DryRun(in Input, a app.App, goOn func() bool) app.DryRun {
 	r := app.DryRun{App: a, Stop: []app.Placement{}, Start: []app.Placement{}, Unplaceable: []app.Unplaceable{}}
 	before := map[string]app.Placement{}

@@ -7,8 +7,8 @@ import (
 	"lattice/app"
 )
 
-// An Explainer says why instances were placed where they are. It looks at the numbers of
-// instances only, so that what it says is true whatever rules Plan applied.
+// An Explainer says why each instance was placed on its cell. Only the numbers of instances are considered, so that the
+// explanation is true whatever rules Plan applied.
 type Explainer struct {
 	candidates []app.Cell
 	zones      map[string]string // by cell
@@ -27,7 +27,7 @@ func NewExplainer(cells []app.Cell) *Explainer {
 	return e
 }
 
-// CountInstance adds an instance that was placed before the next one to be explained.
+// CountInstance adds an instance that was placed before the next instance to be explained.
 func (e *Explainer) CountInstance(name, cell string) { e.counts[[2]string{name, cell}]++ }
 
 // ExplainBriefly returns a reason that is true for any placement of the plan.
@@ -35,7 +35,7 @@ func (e *Explainer) ExplainBriefly() string {
 	return fmt.Sprintf("the best of %d cells", len(e.candidates))
 }
 
-// Explain returns in what way the cell of p was better than the others.
+// Explain returns how the cell of p was better than the others.
 func (e *Explainer) Explain(p app.Placement) string {
 	if len(e.candidates) == 1 {
 		return "the only cell that takes work"

@@ -7,9 +7,9 @@ import (
 	"lattice/app"
 )
 
-// What keeps one project from taking the cells, or the turns to start, from the others.
+// This file keeps a single project from taking all cells, or all turns to start.
 
-// SetHeadroom sets what the next plans may add for projects with a quota. The Planner doesn't modify it.
+// SetHeadroom sets how much the next plans may add for projects with a quota. The Planner doesn't modify the slice.
 func (p *Planner) SetHeadroom(all []app.Headroom) { p.headroom = all }
 
 // copyHeadroom returns a copy of the headroom for one plan to use up, by project.

@@ -18,7 +18,7 @@ func averageUsage(instances []Instance) int {
 	return sum / max(1, n)
 }
 
-// resourcesOf returns what an instance of the app takes on its cell. spec is its revision.
+// resourcesOf returns the resources that an instance of the app takes on the cell. spec is the instance's revision.
 func (a *appState) resourcesOf(inst *Instance, spec *app.App) app.Resources {
 	need := spec.Resources()
 	if inst.Ended != nil {
@@ -28,8 +28,8 @@ func (a *appState) resourcesOf(inst *Instance, spec *app.App) app.Resources {
 	return need
 }
 
-// withExpectedMemory returns the spec with which a new instance is placed: if it has no memory limit, a copy that
-// has the expected usage as its limit. Until the app changes, that's always the same copy.
+// withExpectedMemory returns the spec with which a new instance is placed: if spec has no memory limit, a copy that has
+// the expected usage as the limit. Until the app changes, that's always the same copy.
 func (a *appState) withExpectedMemory(spec *app.App) *app.App {
 	if spec.MemoryMB > 0 || a.expectedMB == 0 {
 		return spec
@@ -57,7 +57,7 @@ func (p *Planner) explainNoRoom(pending pendingInstance, r rejection) rejection 
 	return r
 }
 
-// fitsInPlaceOf reports whether an instance would fit on the cell of an old one if that had stopped.
+// fitsInPlaceOf reports whether an instance would fit on the cell of an old instance if that had stopped.
 func (p *Planner) fitsInPlaceOf(pending pendingInstance, old *Instance) bool {
 	has := pending.app.resourcesOf(old, p.specAt(pending.app, old.Revision))
 	if pending.spec == pending.app.expectedSpec {

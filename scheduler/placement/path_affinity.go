@@ -9,12 +9,13 @@ import (
 	"lattice/app"
 )
 
-// SetHostPaths sets where each project has data in paths of the cells' machines. It keeps the slices, but not the map.
+// SetHostPaths sets where each project has data in paths of the cells' machines. The Planner retains the slices, but
+// not the map.
 func (p *Planner) SetHostPaths(byProject map[string]app.HostPaths) {
 	p.hostPaths = maps.Clone(byProject)
 }
 
-// hostPathsOf returns the records of an app's project, with those that this plan adds.
+// hostPathsOf returns the records of an app's project, including the records that this plan adds.
 func (p *Planner) hostPathsOf(spec *app.App) app.HostPaths {
 	project := app.ProjectOf(spec.Name)
 	if planned, ok := p.newHostPaths[project]; ok {
@@ -100,8 +101,9 @@ func (p *Planner) cellWithPaths(pending pendingInstance, affinity app.DataAffini
 	return nil, waitsForPath(h, ": "+p.capacity.diagnose(pending.spec, holders).String())
 }
 
-// cellNearPaths returns a cell for an instance that no record ties to one, but that is likely to have its files: the cell of
-// its old container if it writes to a host path, or a cell where the project writes what it reads. It may return nil.
+// cellNearPaths returns a cell that is likely to have the files of an instance that no record ties to a cell, or nil.
+// That is the old container's cell if the instance writes to a host path, or a cell where the project writes a path
+// that the instance reads.
 func (p *Planner) cellNearPaths(pending pendingInstance) *cellCapacity {
 	if !pending.spec.UsesHost() {
 		return nil
@@ -119,7 +121,8 @@ func (p *Planner) cellNearPaths(pending pendingInstance) *cellCapacity {
 	return p.bestOf(pending, near)
 }
 
-// bestOf returns the best of a few cells, or nil if the instance fits on none. The cell of its old container comes first.
+// bestOf returns the best of a few cells, or nil if the instance fits nowhere. The cell of the old container comes
+// first.
 func (p *Planner) bestOf(pending pendingInstance, cells []*cellCapacity) *cellCapacity {
 	fitting := slices.DeleteFunc(slices.Clone(cells), func(cell *cellCapacity) bool {
 		return !p.capacity.fits(cell, pending.oldCell, p.predecessorResources(pending, cell))
@@ -139,8 +142,8 @@ func (p *Planner) bestOf(pending pendingInstance, cells []*cellCapacity) *cellCa
 	})
 }
 
-// keepForPath reports whether a placement on a missing cell is kept because only that cell has one of its host paths. It also
-// records why the instance doesn't run.
+// keepForPath reports whether a placement on a missing cell is kept because only that cell has a needed host path.
+// keepForPath also records why the instance doesn't run.
 func (p *Planner) keepForPath(state *appState, inst *Instance) bool {
 	if inst.Index >= state.spec.PlacedInstances() {
 		return false

@@ -9,13 +9,13 @@ import (
 	"lattice/app"
 )
 
-// Input is everything a plan depends on. Plan does not modify it.
+// Input is everything a plan depends on. Plan does not modify the Input.
 type Input struct {
 	Apps        []app.App
 	Revisions   map[app.RevisionKey]*app.App // every revision that Apps and Instances refer to
 	Instances   []Instance
 	Stopping    map[string]app.Resources // by cell: still used by instances that are no longer placed
-	Tasks       []Task                   // those that have not ended
+	Tasks       []Task                   // the tasks that have not ended
 	Cells       []app.Cell
 	Drains      map[string]app.CellDrain // by cell; only draining cells
 	Images      map[string][]string      // by cell: images already there; may be incomplete
@@ -27,7 +27,7 @@ type Input struct {
 
 // Options control how cells are chosen.
 type Options struct {
-	Pack             bool // fill one cell after another (bin packing) instead of spreading the load
+	Pack             bool // fill each cell in turn (bin packing) instead of spreading the load
 	MaxStarts        int  // limit of instances and tasks starting at the same time; 0: no limit
 	MaxStartsPerCell int  // the same limit for each cell; 0: no limit
 }
@@ -35,15 +35,17 @@ type Options struct {
 // An Instance is a placement together with its observed state.
 type Instance struct {
 	app.Placement
-	Health      Health
-	Starting    bool // neither healthy nor failed yet; no longer set once it takes too long
-	UsedMB      int  // memory in use, in MiB, if it has no limit; 0: not measured
-	AsleepMB    int  // MiB that it counts with instead of its limit or UsedMB, if it sleeps and memory is overcommitted
+	Health   Health
+	Starting bool // neither healthy nor failed yet; cleared once the start takes too long
+	UsedMB   int  // memory in use, in MiB, for an instance without a limit; 0 if not measured
+	// AsleepMB is the MiB that count instead of the limit or UsedMB, while the instance sleeps and memory is
+	// overcommitted.
+	AsleepMB    int
 	Crashes     int
-	CrashReason string // of the last crash, or why it isn't ready
-	Kept        bool   // its cell keeps its container while it doesn't run
-	NeverReady  bool   // it runs, but hasn't become ready in time
-	Busy        bool   // it runs, and may have open requests, or get new ones from a router that still lists it
+	CrashReason string // the reason for the last crash, or for not being ready
+	Kept        bool   // the cell keeps the container while the instance isn't running
+	NeverReady  bool   // running, but didn't become ready in time
+	Busy        bool   // running, and may have open requests, or get new requests from a router with an old table
 }
 
 // Health says whether an instance can serve requests.
@@ -56,8 +58,8 @@ const (
 	Healthy
 )
 
-// A Task has a cell or is waiting for one. Tasks are never moved: if the cell is
-// gone, the scheduler decides whether to retry.
+// A Task is placed on a cell or waiting for placement. Tasks are never moved: if the cell is gone, the scheduler
+// decides whether to retry.
 type Task struct {
 	Name     string
 	App      *app.App
@@ -65,16 +67,16 @@ type Task struct {
 	Starting bool   // like Instance.Starting
 	UsedMB   int    // like Instance.UsedMB
 
-	LimitedBuild bool // it counts against app.MaxProjectBuilds
+	LimitedBuild bool // the task counts against app.MaxProjectBuilds
 }
 
 // A Decision lists the changes that give every app its instances and every task
 // a cell.
 type Decision struct {
 	Stop        []app.Placement // no longer wanted, or on a dead cell
-	Drain       []app.Placement // all instances to keep out of the routers; a later plan stops them once they are not Busy
+	Drain       []app.Placement // the instances to keep out of the routers; a later plan stops each once no longer Busy
 	Start       []app.Placement // ID and At are for the caller to set
-	Tasks       []Task          // those that get a cell
+	Tasks       []Task          // the tasks that get a cell
 	Unplaceable []app.Unplaceable
 	Rollouts    []RolloutChange
 }
@@ -86,59 +88,56 @@ type RolloutChange struct {
 	Reason string
 }
 
-// Plan compares the desired apps with the current placements and decides what to
-// change. It is a pure function: the same input, in any order, gives the same output.
+// Plan compares the desired apps with the current placements and decides on the changes. Plan is a pure function: the
+// same input, in any order, gives the same output.
 //
-// Reconciling. Each index of an app gets one up-to-date placement: at the desired
-// revision, on a cell that is neither dead nor draining, and not marked Replace.
-// A placement on a dead or unknown cell is removed at once. An outdated one is kept
-// until its replacement is healthy, then drained, and stopped once it is no longer
-// busy; only a few are replaced at a time. So a healthy instance is never removed
-// before its replacement serves, except with the strategy Recreate.
+// Reconciling. Each index of an app gets one up-to-date placement: at the desired revision, on a cell that is neither
+// dead nor draining, and not marked Replace. A placement on a dead or unknown cell is removed at once. An outdated
+// placement is kept until the replacement is healthy, then drained, and stopped once no longer busy; only a few are
+// replaced at a time. So a healthy instance is never removed before its replacement serves, except with the strategy
+// Recreate.
 //
-// Ended instances. One whose process has ended for good takes no resources and needs no cell. It
+// Ended instances. An instance whose process has ended for good takes no resources and needs no cell. Such an instance
 // counts as healthy if the process succeeded, and is only replaced at a new revision or on request.
 //
-// Compose services. Their containers outlive their processes, so a stopped service keeps its placements, and one that has ended
-// keeps its share of the disk. A placement on a dead cell is only removed when another cell takes over, which none does
-// if the service is stopped or never restarted.
+// Compose services. Their containers outlive their processes, so a stopped service keeps its placements, and an
+// instance that has ended keeps its share of the disk. A placement on a dead cell is only removed when another cell
+// takes over, which doesn't happen if the service is stopped or never restarted.
 //
-// Volume affinity. An instance can only run on the cell that holds its named volumes.
-// If that cell is dead the placement stays, and the instance continues when the cell
-// returns. Two containers of the same instance never write to the same volume, so an
-// outdated instance with a volume is stopped first, as soon as there is room for its
-// replacement. Shared volumes of a project are created on the same cell, if it has room.
+// Volume affinity. An instance can only run on the cell that holds its named volumes. If that cell is dead the
+// placement stays, and the instance continues when the cell returns. Two containers of the same instance never write to
+// the same volume, so an outdated instance with a volume is stopped first, as soon as there is room for the
+// replacement. Shared volumes of a project are created on the same cell, if there is room.
 //
-// Host paths. The same goes for a path of a cell's machine that the instance or its project has written to, except that a
-// shared path is on every cell that declares it. NFS ties an instance to no cell, but it is handed over like a volume.
+// Host paths. The same goes for a path of a cell's machine that the instance or its project has written to, except that
+// a shared path is on every cell that declares the path. NFS ties an instance to no cell, but is handed over like a
+// volume.
 //
-// Order. Instances that are down are replaced first. While one is down, a rollout stops no healthy instance before its
-// replacement serves.
+// Order. Instances that are down are replaced first. While any instance is down, a rollout stops no healthy instance
+// before its replacement serves.
 //
-// Shared networks. An instance that uses the network of another app runs on the cell of the instance there
-// with the same index, and follows it. So that one goes where both can run.
+// Shared networks. An instance that uses the network of another app runs on the cell of that app's instance with the
+// same index, and moves along. So the network's owner is placed where both can run.
 //
-// Choosing a cell. Candidates are alive, have room, and satisfy the app's placement
-// rules. Plan prefers, in this order:
+// Choosing a cell. Candidates are alive, have room, and satisfy the app's placement rules. Plan prefers, in this order:
 //
 //  1. the zone with the fewest instances of the app
 //  2. the cell with the fewest instances of the app
 //  3. the cell with the most preferred labels
-//  4. the least loaded cell: the root mean square of its memory, disk, cpu and
-//     container shares, where a starting instance counts 33 times. A cell that
-//     already has the image may be up to 3 % more loaded.
+//  4. the least loaded cell: the root mean square of the memory, disk, cpu and container shares, where a starting
+//     instance counts 33 times. A cell that already has the image may be up to 3 % more loaded.
 //  5. the zone with the fewest containers
 //  6. the lowest cell ID
 //
-// Memory. An instance without a limit counts with what it uses. A new one is expected to use as much as the
-// others of its app do on average. Usage only decides where new instances go: it never moves or stops any.
-// The same goes for Instance.AsleepMB, so a cell may have more than its capacity once instances wake.
+// Memory. An instance without a limit counts with its measured usage. A new instance is expected to use as much as the
+// app's other instances do on average. Usage only decides where new instances go, and never moves or stops an instance.
+// The same goes for Instance.AsleepMB, so a cell may be over capacity once instances wake.
 //
-// Priority. Missing instances come before replacements. The first instance of each
-// app comes before tasks, and tasks before further instances; larger before smaller.
+// Priority. Missing instances come before replacements. The first instance of each app comes before tasks, and tasks
+// before further instances; larger before smaller.
 //
-// Projects. Nothing is placed beyond a project's headroom. A project that has less than an eighth of the
-// limits for starts in use may exceed them, up to twice as many.
+// Projects. Nothing is placed beyond a project's headroom. A project that has less than an eighth of the limits for
+// starts in use may exceed these limits, up to twice their value.
 //
 // The cost of a placement hardly depends on the number of cells or instances.
 func Plan(in Input) Decision { return newPlannerFor(in).Plan(in.Tasks) }

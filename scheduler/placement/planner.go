@@ -10,9 +10,9 @@ import (
 	"lattice/app"
 )
 
-// A Planner plans incrementally: it keeps its input between plans, and the time a plan
-// takes depends on what has changed since the last one. It decides the same as Plan
-// would for the same input. It is not safe for concurrent use.
+// A Planner plans incrementally: the input is kept between plans, and the time a plan takes depends on the changes
+// since the previous plan. A Planner decides the same as Plan would for the same input, and is not safe for concurrent
+// use.
 type Planner struct {
 	revisions   map[app.RevisionKey]*app.App
 	drains      map[string]app.CellDrain
@@ -58,12 +58,12 @@ type pendingInstance struct {
 	task        *Task
 	spec        *app.App
 	index       int
-	oldCell     *cellCapacity // the cell of the instance it replaces; nil: it replaces none
+	oldCell     *cellCapacity // the cell of the instance being replaced, or nil
 	drainedCell *cellCapacity // oldCell if it is replaced only because that cell is draining
 
-	oldInstance *Instance // the one it replaces, on oldCell
-	predecessor *Instance // holds a volume that this one needs, so it must stop first
-	down        bool      // the one it replaces is known not to work
+	oldInstance *Instance // the instance being replaced, on oldCell
+	predecessor *Instance // holds a volume that the new instance needs, and so must stop first
+	down        bool      // the instance being replaced is known not to work
 }
 
 // An appState is an app with its placements.
@@ -87,8 +87,8 @@ type appState struct {
 	settled        bool // nothing to do and nothing to wait for
 }
 
-// NewPlanner returns a Planner without apps and cells. It does not copy revisions, but
-// reads them in SetApp, SetCells and Plan.
+// NewPlanner returns a Planner without apps and cells. revisions is not copied, and is read in SetApp, SetCells and
+// Plan.
 func NewPlanner(o Options, revisions map[app.RevisionKey]*app.App) *Planner {
 	return &Planner{
 		revisions: revisions, stopping: map[string]app.Resources{}, apps: map[string]*appState{},
@@ -97,8 +97,8 @@ func NewPlanner(o Options, revisions map[app.RevisionKey]*app.App) *Planner {
 	}
 }
 
-// SetApp replaces an app and its placements, which may be in any order. A nil app was
-// removed. The Planner keeps both arguments, so the caller must not modify them.
+// SetApp replaces an app and its placements, which may be in any order. A nil app was removed. The Planner keeps both
+// arguments, which the caller must not modify.
 func (p *Planner) SetApp(name string, a *app.App, placed []Instance) {
 	state := p.apps[name]
 	if state == nil {
@@ -182,7 +182,7 @@ func (p *Planner) specAt(state *appState, revision uint64) *app.App {
 	return state.spec
 }
 
-// SetCells replaces the cells, and the settings of those that are draining.
+// SetCells replaces the cells, and the settings of draining cells.
 func (p *Planner) SetCells(cells []app.Cell, drains map[string]app.CellDrain) {
 	if len(cells) == len(p.capacity.cells) && maps.Equal(drains, p.drains) && !slices.ContainsFunc(cells, p.cellChanged) {
 		return
@@ -215,7 +215,7 @@ func (p *Planner) SetImages(byCell map[string][]string) {
 	p.capacity.cellsByImage = cellsWithImages(p.capacity, byCell)
 }
 
-// SetStopping sets what instances that are no longer placed still use on a cell.
+// SetStopping sets the resources on a cell that are still used by instances without a placement.
 func (p *Planner) SetStopping(cell string, r app.Resources) {
 	if target := p.capacity.byID[cell]; target != nil {
 		p.capacity.reserve(target, p.stopping[cell], -1)
@@ -226,8 +226,7 @@ func (p *Planner) SetStopping(cell string, r app.Resources) {
 	}
 }
 
-// Plan returns what has to change; see the function Plan. tasks are all tasks that have
-// not ended.
+// Plan returns the necessary changes; see the function Plan. tasks are all tasks that have not ended.
 func (p *Planner) Plan(tasks []Task) Decision {
 	p.planState = planState{reasonCache: map[reasonKey]rejection{}, headroomLeft: p.copyHeadroom()}
 	for _, cell := range p.capacity.cells {
@@ -346,7 +345,7 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 	return cell, rejection{}
 }
 
-// selectByAffinity returns the cell that an instance's network or data ties it to, or else the best one.
+// selectByAffinity returns the cell that an instance's network or data requires, or else the best cell.
 func (p *Planner) selectByAffinity(pending pendingInstance, paths app.DataAffinity) (*cellCapacity, rejection) {
 	if pending.spec.NetworkOf != "" {
 		return p.cellWithNetwork(pending)

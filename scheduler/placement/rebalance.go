@@ -14,16 +14,15 @@ import (
 // moved: 2 %.
 const rebalanceThreshold = fullLoad / 50
 
-// PlanRebalance returns which instances should move, most important first. Each move
-// assumes that those before it have been made.
+// PlanRebalance returns which instances should move, most important first. Each move assumes that the earlier moves
+// have been made.
 //
-// First come instances that violate their placement rules or would be spread better over
-// zones and cells if they were placed now. Then, unless Options.Pack is set, instances
-// move from the fullest cells to emptier ones, until no move makes a difference of more
-// than 2 %.
+// First come instances that violate their placement rules or would be spread better over zones and cells if placed now.
+// Then, unless Options.Pack is set, instances move from the fullest cells to emptier cells, until no move makes a
+// difference of more than 2 %.
 //
-// Only healthy instances move, and only of apps that are not changing, have no named
-// volumes and share no network. There are at most maxMoves moves; 0 is no limit.
+// Only healthy instances move, and only of apps that are not changing, have no named volumes and share no network.
+// There are at most maxMoves moves; 0 is no limit.
 func PlanRebalance(in Input, maxMoves int) []app.RebalanceMove {
 	p := newPlannerFor(in)
 	p.reserveTasks(in.Tasks)
@@ -58,8 +57,8 @@ type rebalancer struct {
 	appOf       map[*Instance]*appState
 }
 
-// addMovable adds the instances of an app if they may move: there is exactly one for each
-// index, all are healthy, and the app isn't changing. A Compose service would lose the files in its containers.
+// addMovable adds the instances of an app if moving is allowed: each index has exactly one instance, all are healthy,
+// and the app isn't changing. A Compose service would lose the files in its containers.
 func (r *rebalancer) addMovable(state *appState) {
 	if state.spec == nil || state.spec.Compose ||
 		state.spec.NetworkOf != "" || len(r.guests[state.name]) > 0 || len(state.spec.NamedVolumes()) > 0 ||
@@ -128,7 +127,7 @@ func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapaci
 	return nil, ""
 }
 
-// levelLoad moves instances from the fullest cells to emptier ones.
+// levelLoad moves instances from the fullest cells to emptier cells.
 func (r *rebalancer) levelLoad() {
 	cells := slices.DeleteFunc(slices.Clone(r.capacity.cells), func(cell *cellCapacity) bool { return !cell.schedulable() })
 	byShare := func(inst, y *cellCapacity) int {
@@ -141,7 +140,7 @@ func (r *rebalancer) levelLoad() {
 			return
 		}
 		if !r.moveLargest(from) {
-			cells = cells[:len(cells)-1] // none of its instances can move
+			cells = cells[:len(cells)-1] // no instance of this cell can move
 		}
 	}
 }
@@ -211,7 +210,7 @@ func (r *rebalancer) addMove(state *appState, i int, to *cellCapacity, why strin
 	r.capacity.invalidate() // a cell has more free resources than before
 }
 
-// needOf returns what a movable instance takes on its cell.
+// needOf returns the resources that a movable instance takes.
 func (r *rebalancer) needOf(inst *Instance) app.Resources {
 	return r.appOf[inst].resourcesOf(inst, r.specAt(r.appOf[inst], inst.Revision))
 }

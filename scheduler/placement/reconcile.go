@@ -12,8 +12,8 @@ import (
 // rollout.
 const maxRolloutCrashes = 2
 
-// reconcileApp compares the placements of one app with what is desired: it stops or
-// drains the surplus and collects what is missing or has to be replaced.
+// reconcileApp compares an app's placements with the desired state, stops or drains the surplus, and collects the
+// instances that are missing or have to be replaced.
 func (p *Planner) reconcileApp(state *appState) {
 	state.changing, state.hasOldRevision, state.settled = 0, false, true
 	state.lost = nil
@@ -26,7 +26,7 @@ func (p *Planner) reconcileApp(state *appState) {
 		return
 	}
 	if state.spec.Origin.OneOff && len(state.instances) > 0 && state.spec.Instances > 0 {
-		return // a replacement would run its command again, even if its cell is drained or lost
+		return // a replacement would run the command again, even if the cell is drained or lost
 	}
 	if change, ok := state.rolloutFailure(); ok {
 		state.settled = false
@@ -56,9 +56,9 @@ func (p *Planner) reconcileApp(state *appState) {
 	}
 }
 
-// indices yields each index with its placements on cells that are there, and stops the
-// other placements. An index whose placement is kept because a missing cell holds its
-// volume is yielded without placements. The slice is valid until the next iteration.
+// indices yields each index with the placements on present cells, and stops the other placements. An index whose
+// placement is kept because a missing cell holds the volume is yielded without placements. The slice is valid until the
+// next iteration.
 func (p *Planner) indices(state *appState) iter.Seq2[int, []*Instance] {
 	return func(yield func(int, []*Instance) bool) {
 		for i := 0; i < len(state.instances); {
@@ -92,9 +92,9 @@ func (p *Planner) indices(state *appState) iter.Seq2[int, []*Instance] {
 	}
 }
 
-// keepLost keeps the placement of a Compose service whose cell is gone, because its container has files that it gets back if the
-// cell returns. It reports whether it stays for good; otherwise placeOne stops it when another cell takes over.
-// One whose volume has failed over follows it.
+// keepLost keeps the placement of a Compose service whose cell is gone, because the container's files come back if the
+// cell returns. stays reports whether the placement stays for good; otherwise placeOne stops the placement when another
+// cell takes over. A service whose volume has failed over follows the volume.
 func (a *appState) keepLost(inst *Instance, volumeLeft bool) (stays bool) {
 	if (a.spec.Stopped || a.spec.Restart == app.RestartNever) && inst.Revision == a.spec.Revision && !inst.Replace && !volumeLeft {
 		return true
@@ -106,8 +106,8 @@ func (a *appState) keepLost(inst *Instance, volumeLeft bool) (stays bool) {
 	return false
 }
 
-// keepOnCell reports whether a placement on a missing cell is kept because each cell has an
-// instance of its own. It also records why the instance doesn't run.
+// keepOnCell reports whether a placement on a missing cell is kept because the app is global. keepOnCell also records
+// why the instance doesn't run.
 func (p *Planner) keepOnCell(state *appState, inst *Instance) bool {
 	cell := p.capacity.byID[inst.Cell]
 	if !state.spec.Global || inst.Index >= state.spec.PlacedInstances() || cell == nil || cell.Draining {
@@ -138,14 +138,13 @@ func (p *Planner) targetSpec(state *appState, index int) *app.App {
 	return p.specAt(state, revision)
 }
 
-// recreating reports whether all old instances must stop before new ones start.
+// recreating reports whether all old instances must stop before new instances start.
 func (a *appState) recreating() bool {
 	r := a.spec.Rollout
 	return r != nil && r.Strategy == app.Recreate && r.State == app.RolloutRunning
 }
 
-// reconcileIndex decides which placements of one index to keep, replace and remove.
-// There is at least one.
+// reconcileIndex decides which placements of an index to keep, replace and remove. all must not be empty.
 func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 	spec := p.targetSpec(state, index)
 	old := 0 // all[:old] are outdated
@@ -172,7 +171,7 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 			p.keepUntilReplaced(state, spec, outdated)
 			state.changing += toInt(len(outdated) == 0 && state.countsAsChanging(keep, spec))
 		}
-	case state.recreating() && hasOldRevision: // one of the new revision that is to be replaced waits until they are gone
+	case state.recreating() && hasOldRevision: // a replacement within the new revision waits until the old revision is gone
 		p.remove(state, slices.DeleteFunc(outdated, func(inst *Instance) bool { return inst.Revision == spec.Revision }))
 	default:
 		keep := healthiest(outdated)
@@ -187,7 +186,7 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 				pending.predecessor = keep
 			}
 		}
-		if pending.predecessor == nil { // else it takes the place of the old one, whatever that uses
+		if pending.predecessor == nil { // otherwise the new instance takes the predecessor's place, whatever the predecessor uses
 			pending.spec = state.withExpectedMemory(spec)
 		}
 		state.settled = false
@@ -195,8 +194,8 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 	}
 }
 
-// keepUntilReplaced keeps the best of the outdated placements until the new one is
-// healthy, and counts the index as changing.
+// keepUntilReplaced keeps the best of the outdated placements until the new placement is healthy, and counts the index
+// as changing.
 func (p *Planner) keepUntilReplaced(state *appState, spec *app.App, old []*Instance) {
 	if len(old) == 0 {
 		return
@@ -211,7 +210,7 @@ func (p *Planner) keepUntilReplaced(state *appState, spec *app.App, old []*Insta
 	}
 }
 
-// healthiest returns the placement to keep: the healthiest, and of those the oldest.
+// healthiest returns the placement to keep: the healthiest, and the oldest among equals.
 func healthiest(all []*Instance) *Instance {
 	keep := all[0]
 	for _, inst := range all[1:] {
@@ -231,8 +230,8 @@ func (p *Planner) removeOthers(state *appState, all []*Instance, keep *Instance)
 	}
 }
 
-// remove stops placements. Those that may have open requests are drained first: they
-// leave the routers, and a later plan stops them.
+// remove stops placements. Instances that may have open requests are drained first, by leaving the routers, and stopped
+// by a later plan.
 func (p *Planner) remove(state *appState, all []*Instance) {
 	for _, inst := range all {
 		state.settled = false

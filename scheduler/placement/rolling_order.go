@@ -24,7 +24,7 @@ func (p *Planner) startableReplacements() []pendingInstance {
 	return now
 }
 
-// takeTurn counts a replacement against its limits, and reports whether it is within them.
+// takeTurn counts a replacement against the limits, and reports whether the replacement may proceed.
 func (p *Planner) takeTurn(pending pendingInstance) bool {
 	state := pending.app
 	stopsFirst := pending.predecessor != nil
@@ -61,8 +61,8 @@ func (p *Planner) isTiedToCell(pending pendingInstance) bool {
 	})
 }
 
-// waitsForPeer reports whether a rollout must leave a working instance alone, because it would have to stop first while another
-// instance of the app is down. It also records that reason.
+// waitsForPeer reports whether a rollout must leave a working instance alone, because the instance would have to stop
+// first while another instance of the app is down. waitsForPeer also records that reason.
 func (p *Planner) waitsForPeer(pending pendingInstance) bool {
 	state := pending.app
 	old := pending.predecessor
@@ -85,8 +85,9 @@ func (p *Planner) waitsForPeer(pending pendingInstance) bool {
 	return true
 }
 
-// downIndexes returns the indexes of an app that have no healthy instance, in order, and never nil. It leaves out those that the
-// user has chosen to ignore, and those that the rollout itself is restarting, which count against its limit instead.
+// downIndexes returns the indexes of an app that have no healthy instance, in order, and never nil. The result omits
+// indexes that the user has chosen to ignore, and indexes that the rollout itself is restarting, which count against
+// the rollout's limit instead.
 func (p *Planner) downIndexes(state *appState) []int {
 	rollout := state.spec.Rollout
 	fine := map[int]bool{}

@@ -8,9 +8,8 @@ import (
 	"lattice/app"
 )
 
-// The cost of placing an instance on a cell is one number, compared from its highest
-// bits: the instances of the same app there (for a task: the tasks), then the preferred
-// labels that the cell lacks, then its load.
+// The cost of placing an instance on a cell is a single number, compared from the highest bits: the instances of the
+// same app there (for a task: the tasks), then the preferred labels that the cell lacks, then the load.
 const (
 	loadBits = 40
 	missBits = 4 // of unmet preferences
@@ -23,13 +22,12 @@ func cellCost(count, miss int, load uint64) uint64 {
 	return uint64(min(count, maxCount))<<(loadBits+missBits) | uint64(min(miss, maxMiss))<<loadBits | min(load, maxLoad)
 }
 
-// A cellSelector finds the best cell for each instance, one app at a time: begin, best
-// and assign for each instance, end.
+// A cellSelector finds the best cell for each instance, one app at a time: begin, best and assign for each instance,
+// end.
 //
-// Cells are the leaves of trees ordered by cost, which may be stale. During a plan load
-// only grows and free resources only shrink, so a stale leaf looks at least as good as
-// the cell is. It is enough to refresh the leaf that a search finds, and to search again
-// if that changed it.
+// Cells are the leaves of trees ordered by cost, which may be stale. During a plan load only grows and free resources
+// only shrink, so a stale leaf looks at least as good as the cell is. It is enough to refresh the leaf that a search
+// finds, and to search again if that changed the leaf.
 type cellSelector struct {
 	capacity      *clusterCapacity
 	byConstraints map[string]*candidateCells // shared by apps with the same constraints
@@ -41,7 +39,7 @@ type cellSelector struct {
 	perCell       []int32         // number of its instances on each cell
 	perZone       []int32         // and in each zone
 	conflicts     []int32         // instances on each cell of apps that it must avoid
-	unfitFor      map[int]string  // cells that can't run an app that uses its network: which one
+	unfitFor      map[int]string  // by cell: an app that shares this app's network, and that the cell can't run
 	countedCells  []*cellCapacity // where perCell is not 0; may have duplicates
 	conflictCells []*cellCapacity // where conflicts is not 0; may have duplicates
 	cellsByImage  map[string][]*cellCapacity
@@ -107,7 +105,7 @@ func (c *cellSelector) excludeCellsOf(state *appState) {
 	}
 }
 
-// excludeUnfitFor excludes the cells whose constraints keep out an app that uses the network of this one.
+// excludeUnfitFor excludes the cells whose constraints keep out an app that uses the network of this app.
 func (c *cellSelector) excludeUnfitFor(guest *app.App) {
 	for _, cell := range c.capacity.cells {
 		if guest.UnmetConstraint(cell.Cell) != "" {
@@ -243,9 +241,9 @@ func (c *cellSelector) refresh(cell *cellCapacity) bool {
 	return true
 }
 
-// best returns the cell with the lowest cost in the zones that have the fewest instances
-// of the app and room for another one; nil if there is none. If old is not nil, the new
-// instance replaces one on that cell, which is then not counted.
+// best returns the cell with the lowest cost in the zones that have the fewest instances of the app and room for
+// another instance, or nil. If old is not nil, the new instance replaces an instance on that cell, which is then not
+// counted.
 func (c *cellSelector) best(old *cellCapacity) *cellCapacity {
 	if old != nil && c.perCell[old.index] > 0 {
 		c.perCell[old.index]--

@@ -7,8 +7,8 @@ import (
 	"lattice/app"
 )
 
-// updateGuests records whose network the app uses. The apps that use its own network depend on its cells, so
-// they are reconciled as well.
+// updateGuests records whose network the app uses. The apps that use this app's network depend on this app's cells, and
+// so are reconciled as well.
 func (p *Planner) updateGuests(state *appState, a *app.App) {
 	if state.spec != nil && state.spec.NetworkOf != "" {
 		delete(p.guests[state.spec.NetworkOwner()], state.name)
@@ -25,8 +25,8 @@ func (p *Planner) updateGuests(state *appState, a *app.App) {
 	}
 }
 
-// takeGuests removes instances from p.missing that use the network of others, and returns them: they are
-// placed after those.
+// takeGuests removes and returns the instances in p.missing that use another app's network. These guests are placed
+// after their hosts.
 func (p *Planner) takeGuests() []pendingInstance {
 	var guests []pendingInstance
 	p.missing = slices.DeleteFunc(p.missing, func(pending pendingInstance) bool {
@@ -52,8 +52,8 @@ func (p *Planner) recordHost(pending pendingInstance, cell *cellCapacity) {
 
 func instanceName(name string, index int) string { return fmt.Sprintf("%s/%d", name, index) }
 
-// hostOf returns the cell of the instance whose network an instance of spec uses, or nil. There may be
-// several while it is replaced; isThere reports whether one is on a cell.
+// hostOf returns the cell of the instance whose network an instance of spec uses, or nil. There may be several hosts
+// during a replacement; isThere reports whether any host is on a cell.
 func (p *Planner) hostOf(spec *app.App, index int) (host *cellCapacity, isThere func(cell string) bool) {
 	var all []*Instance
 	if owner := p.apps[spec.NetworkOwner()]; owner != nil {
@@ -81,8 +81,8 @@ func (p *Planner) isLeftBehind(spec *app.App, inst *Instance) bool {
 	return host != nil && host.ID != inst.Cell && !isThere(inst.Cell)
 }
 
-// volumeOfGuest returns a named volume of an instance that uses the network of the pending one, and can
-// therefore only run with it.
+// volumeOfGuest returns a named volume of an instance that uses the network of the pending instance, and can therefore
+// only run on the same cell.
 func (p *Planner) volumeOfGuest(pending pendingInstance) (key app.VolumeKey, bound bool) {
 	if pending.app == nil { // a task
 		return key, false
@@ -100,8 +100,8 @@ func (p *Planner) volumeOfGuest(pending pendingInstance) (key app.VolumeKey, bou
 	return key, false
 }
 
-// cellWithNetwork returns the cell of the instance whose network the pending one uses, or nil and the reason
-// if it can't run there.
+// cellWithNetwork returns the cell of the instance whose network the pending instance uses, or nil and the reason if
+// that cell doesn't fit.
 func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejection) {
 	owner := pending.spec.NetworkOwner()
 	host, _ := p.hostOf(pending.spec, pending.index)

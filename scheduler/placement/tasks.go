@@ -8,8 +8,8 @@ import (
 	"lattice/app"
 )
 
-// reserveTasks reserves the resources of tasks that have a cell, whatever its state, and
-// returns the tasks that are waiting for one, larger before smaller.
+// reserveTasks reserves the resources of tasks that have a cell, whatever the cell's state, and returns the waiting
+// tasks, larger before smaller.
 func (p *Planner) reserveTasks(tasks []Task) []*Task {
 	var waiting []*Task
 	p.builds = map[string]int{}

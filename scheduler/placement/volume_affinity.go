@@ -9,8 +9,8 @@ import (
 	"lattice/app"
 )
 
-// SetVolumeCells sets which cell holds each named volume. Volume affinity keeps an
-// instance on the cell that has its volume.
+// SetVolumeCells sets which cell holds each named volume. Volume affinity keeps an instance on the cell that has the
+// volume.
 func (p *Planner) SetVolumeCells(at map[app.VolumeKey]string) {
 	was := p.volumeCells
 	p.volumeCells = maps.Clone(at)
@@ -36,8 +36,8 @@ func (p *Planner) SetVolumeCells(at map[app.VolumeKey]string) {
 	}
 }
 
-// SetHeldVolumes sets the volumes that no instance may use now, with the reason: "is being moved".
-// Instances that use them are stopped, and wait.
+// SetHeldVolumes sets the volumes that no instance may use now, with the reason: "is being moved". Instances that use
+// these volumes are stopped, and wait.
 func (p *Planner) SetHeldVolumes(why map[app.VolumeKey]string) {
 	if maps.Equal(p.heldVolumes, why) {
 		return
@@ -50,26 +50,27 @@ func (p *Planner) SetHeldVolumes(why map[app.VolumeKey]string) {
 	}
 }
 
-// A VolumeNote is what the reason of a waiting instance has to say about a volume with snapshots.
+// A VolumeNote holds the facts about a volume with snapshots that explain why an instance is waiting.
 type VolumeNote struct {
 	Copied      bool // other cells have copies
 	FailingOver bool
-	Leaving     bool   // a drain is going to move it
-	Stuck       string // why a drain can't move it
+	Leaving     bool   // a drain is going to move the volume
+	Stuck       string // why a drain can't move the volume
 }
 
 func (n VolumeNote) isDrained() bool { return n.Leaving || n.Stuck != "" }
 
-// SetVolumeNotes sets the notes about volumes. It keeps the map.
+// SetVolumeNotes sets the notes about volumes. The Planner retains the map.
 func (p *Planner) SetVolumeNotes(notes map[app.VolumeKey]VolumeNote) { p.volumeNotes = notes }
 
-// SetSnapshotCells sets which cells can have volumes with snapshots. New volumes for which needed is true go to one of
-// them, if any has room for the instance. Plan calls both functions.
+// SetSnapshotCells sets which cells can have volumes with snapshots. New volumes for which needed is true go to such a
+// cell, if any has room for the instance. Plan calls both functions.
 func (p *Planner) SetSnapshotCells(has func(cell string) bool, needed func(spec *app.App, index int) bool) {
 	p.hasSnapshots, p.needsSnapshots = has, needed
 }
 
-// preferSnapshots returns the best cell with snapshots if the instance needs them and best has none, or else best.
+// preferSnapshots returns the best cell with snapshots if the instance needs snapshots and best lacks support, or else
+// best.
 func (p *Planner) preferSnapshots(pending pendingInstance, best *cellCapacity) *cellCapacity {
 	if p.needsSnapshots == nil || len(pending.spec.NamedVolumes()) == 0 || p.hasSnapshots(best.ID) ||
 		!p.needsSnapshots(pending.spec, pending.index) {
@@ -84,9 +85,9 @@ func (p *Planner) preferSnapshots(pending pendingInstance, best *cellCapacity) *
 	return best
 }
 
-// usesHeldVolume reports whether one of the placements of an index uses a held volume. An instance
-// that has ended uses none: if it was removed, it would run again. A kept container would lose its files, so its cell only
-// stops its process.
+// usesHeldVolume reports whether any placement of an index uses a held volume. An instance that has ended doesn't
+// count, because removal would make the instance run again. A kept container would lose its files, so the cell only
+// stops the process.
 func (p *Planner) usesHeldVolume(state *appState, all []*Instance) bool {
 	return len(p.heldVolumes) > 0 && slices.ContainsFunc(all, func(inst *Instance) bool {
 		return inst.Ended == nil && !inst.Kept && slices.ContainsFunc(p.specAt(state, inst.Revision).NamedVolumes(), func(v app.Volume) bool {
@@ -103,8 +104,7 @@ func (p *Planner) isAwayFromVolume(spec *app.App, inst *Instance) bool {
 	})
 }
 
-// volumeCell returns the cell that holds a volume, or will hold it after this plan; "" if
-// there is none.
+// volumeCell returns the cell that holds a volume now or after this plan, or "".
 func (p *Planner) volumeCell(key app.VolumeKey) string {
 	return cmp.Or(p.volumeCells[key], p.newVolumes[key])
 }
@@ -184,7 +184,7 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 		}
 	case target.Draining && p.volumeNotes[volume].isDrained() && pending.app != nil && pending.oldInstance == nil &&
 		pending.spec.UnmetConstraint(target.Cell) == "" && p.capacity.free(target).covers(toVector(pending.spec.Resources())):
-		return target, rejection{} // it was stopped for a move that has failed, and must not stay down until one works
+		return target, rejection{} // stopped for a failed move, and must not stay down until a move works
 	case target.Draining && p.volumeNotes[volume].Leaving:
 		return nil, rejection{app.CauseTurn, fmt.Sprintf("its volume %s is being moved off cell %s, which is draining", volume, cell)}
 	case target.Draining && p.volumeNotes[volume].Stuck != "":
@@ -230,8 +230,8 @@ func (p *Planner) volumeCellGone(volume app.VolumeKey, cell string) rejection {
 	}
 }
 
-// keepForVolume reports whether a placement on a missing cell is kept because the cell
-// holds its volume. It also records why the instance doesn't run.
+// keepForVolume reports whether a placement on a missing cell is kept because the cell holds the instance's volume.
+// keepForVolume also records why the instance doesn't run.
 func (p *Planner) keepForVolume(state *appState, inst *Instance) bool {
 	if inst.Index >= state.spec.PlacedInstances() {
 		return false
@@ -248,16 +248,16 @@ func (p *Planner) keepForVolume(state *appState, inst *Instance) bool {
 	return true
 }
 
-// countsAsChanging reports whether an instance with a volume most likely has just replaced
-// one that had to stop first. It then counts against the limit of changing instances.
+// countsAsChanging reports whether an instance with a volume most likely has just replaced a predecessor that had to
+// stop first. The instance then counts against the limit of changing instances.
 func (a *appState) countsAsChanging(inst *Instance, spec *app.App) bool {
 	r := a.spec.Rollout
 	rollingOut := r != nil && !r.Ended()
 	return (inst.Starting || rollingOut) && !r.Ignores(inst.Index) && spec.MustHandOver(spec, a.spec.AllowOverlap)
 }
 
-// removePredecessor drains or stops the old instance that holds the volume, and reports
-// whether the new one may start now. It must wait until the old one has no open requests.
+// removePredecessor drains or stops the old instance that holds the volume, and reports whether the new instance may
+// start now. The start must wait until the old instance has no open requests.
 func (p *Planner) removePredecessor(pending pendingInstance) bool {
 	pending.app.settled = false
 	if inst := pending.predecessor; inst.Busy {
@@ -276,8 +276,8 @@ func (p *Planner) predecessorResources(pending pendingInstance, cell *cellCapaci
 	return toVector(pending.app.resourcesOf(pending.predecessor, p.specAt(pending.app, pending.predecessor.Revision)))
 }
 
-// additionalResources returns what an instance needs on a cell beyond the resources of the
-// old one that stops there.
+// additionalResources returns how much an instance needs on a cell beyond the resources of the old instance that stops
+// there.
 func (p *Planner) additionalResources(pending pendingInstance, cell *cellCapacity) app.Resources {
 	need, has := pending.spec.Resources(), p.predecessorResources(pending, cell)
 	return app.Resources{

@@ -14,7 +14,8 @@ import (
 // witnessCount is how many cells grant leases for a volume. One is enough to go on, and a failover needs both.
 const witnessCount = 2
 
-// CurrentAt returns until when a cell's copy has all data of the group, by the brain's clock. Zero: it's incomplete.
+// CurrentAt returns the time up to which a cell's copy has all data of the group, by the brain's clock. The zero time
+// means that the copy is incomplete.
 func (g VolumeGroup) CurrentAt(cell string) (oldest time.Time) {
 	for _, v := range g.existing() {
 		image := v.ImageOn(cell)
@@ -77,7 +78,7 @@ func (g VolumeGroup) scatter(a, b string) int {
 	return cmp.Or(cmp.Compare(weight(a), weight(b)), cmp.Compare(a, b))
 }
 
-// A copyCandidate is a cell with what speaks for it.
+// A copyCandidate is a cell with the facts that count in choosing copies.
 type copyCandidate struct {
 	VolumeCell
 	runs, listed, current, hasData, hasRoom bool
@@ -95,14 +96,14 @@ func (g VolumeGroup) copyCandidates() (all []copyCandidate) {
 	return all
 }
 
-// best returns the index of the best candidate. zones are those that have the data already.
+// best returns the index of the best candidate. zones are the zones that have the data already.
 func (g VolumeGroup) best(all []copyCandidate, zones []string) int {
 	order := g.listed(copiesOf)
 	best := slices.MinFunc(all, func(a, b copyCandidate) int {
 		if c := cmp.Or(preferring(a.runs, b.runs), preferring(a.listed, b.listed), preferring(a.current, b.current)); c != 0 {
 			return c
 		}
-		if a.listed { // the older one, so that a first copy isn't begun again and again
+		if a.listed { // the older copy, so that a first copy isn't begun again and again
 			return cmp.Compare(slices.Index(order, a.ID), slices.Index(order, b.ID))
 		}
 		return cmp.Or(preferring(a.hasRoom, b.hasRoom), preferring(a.hasData, b.hasData),
@@ -111,8 +112,9 @@ func (g VolumeGroup) best(all []copyCandidate, zones []string) int {
 	return slices.IndexFunc(all, func(c copyCandidate) bool { return c.ID == best.ID })
 }
 
-// chooseCopies returns the cells that should have a copy. They only change for a reason: a cell is gone, is draining, or can't
-// run the instances while another one can. A copy that is replaced stays until all others are current.
+// chooseCopies returns the cells that should have a copy. The choice only changes for a reason: a cell is gone, is
+// draining, or can't run the instances while another cell can. A copy that is replaced stays until all others are
+// current.
 func (g VolumeGroup) chooseCopies() (chosen []string) {
 	listed, primary := g.listed(copiesOf), g.Cells[g.Primary()]
 	if g.Copies > 0 && primary.Report.Snapshots {
@@ -131,10 +133,11 @@ func (g VolumeGroup) chooseCopies() (chosen []string) {
 		}
 	}
 	chosen = Union(chosen, without([]string{g.MoveTo}, "", g.Primary()))
-	return Union(without(listed, without(listed, chosen...)...), chosen) // the older ones first
+	return Union(without(listed, without(listed, chosen...)...), chosen) // existing copies first
 }
 
-// withCopies returns next, which is v, with other copies. It remembers the former ones until their cells have deleted them.
+// withCopies returns next, which is v, with other copies. Former copies are remembered until their cells have deleted
+// the data.
 func (g VolumeGroup) withCopies(next app.StoredVolume, v Volume, copies []string) app.StoredVolume {
 	former := slices.DeleteFunc(slices.Clone(v.Handover.FormerCopies), func(cell string) bool {
 		return g.Cells[cell].isUp() && v.On[cell] == nil
@@ -147,7 +150,7 @@ func (g VolumeGroup) withCopies(next app.StoredVolume, v Volume, copies []string
 	return next
 }
 
-// MayDiscard reports whether a cell should delete its copy of v, which is one of the group's volumes.
+// MayDiscard reports whether a cell should delete its copy of v, a volume of the group.
 func (g VolumeGroup) MayDiscard(v Volume, cell string) bool {
 	return slices.Contains(v.Handover.FormerCopies, cell) && cell != g.MoveTo && v.Fence == 0 && v.HasBegun() && g.isSettled() &&
 		(g.Copies == 0 || slices.ContainsFunc(v.Copies, g.isCurrent))
@@ -163,8 +166,8 @@ func (v Volume) InheritedSnapshots() (names []string) {
 	return names
 }
 
-// chooseWitnesses returns the cells that should grant leases: none, or witnessCount. The copies come first, because they have to
-// answer in a failover anyway. One that is dead is only dropped for another one.
+// chooseWitnesses returns the cells that should grant leases: witnessCount cells, or nil. The copies come first,
+// because these cells have to answer in a failover anyway. A dead witness is only dropped if there is a replacement.
 func (g VolumeGroup) chooseWitnesses(copies []string) []string {
 	if !g.AutoFailover || len(copies) == 0 {
 		return nil
@@ -193,7 +196,7 @@ func (g VolumeGroup) chooseWitnesses(copies []string) []string {
 	return chosen
 }
 
-// withWitnesses returns v with these witnesses, and with what its primary has confirmed.
+// withWitnesses returns v with these witnesses, and with the primary's confirmations.
 func (g VolumeGroup) withWitnesses(v app.StoredVolume, witnesses []string) app.StoredVolume {
 	h := &v.Handover
 	if len(v.Witnesses) > 0 && slices.ContainsFunc(g.Cells[v.Cell].Report.Leases, func(l app.VolumeLease) bool {
@@ -231,7 +234,7 @@ func (g VolumeGroup) CheckTarget(cell string) error {
 	return nil
 }
 
-// MoveTarget returns the cell to which a drain should move the group: one with a copy, if possible.
+// MoveTarget returns the cell to which a drain should move the group, preferring a cell with a copy.
 func (g VolumeGroup) MoveTarget() (string, error) {
 	all := slices.DeleteFunc(g.copyCandidates(), func(c copyCandidate) bool {
 		return g.CheckTarget(c.ID) != nil || !c.hasRoom || !g.fits(c.ID)

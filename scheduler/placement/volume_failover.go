@@ -11,9 +11,9 @@ import (
 	"lattice/app/wire"
 )
 
-// A failover has two steps, and each is stored before any cell hears of it. The first is a fence: other cells stop taking the
-// primary's snapshots and granting it leases, and report when its last lease has ended. The second is the new epoch, on the
-// newest copy. Between them it can be cancelled at any time, by dropping the fence.
+// A failover has two steps, and each is stored before any cell is told. The first is a fence: other cells stop taking
+// the primary's snapshots and granting leases, and report when the last lease has ended. The second is the new epoch,
+// on the newest copy. Between the steps, the failover can be cancelled at any time, by dropping the fence.
 
 // A snapshotSet is a snapshot that one cell has of all volumes of a group.
 type snapshotSet struct {
@@ -55,13 +55,13 @@ func (g VolumeGroup) hasPrimary() bool {
 	return c.State == app.CellAlive && (!c.isUp() || g.every(func(v Volume) bool { return v.IsOnPrimary() || !v.Provisioned }))
 }
 
-// PlanFailover returns what a failover to a cell would do now. An empty cell is the one with the newest copy, of those that can
-// run the instances. The error says why there can be none.
+// PlanFailover plans an immediate failover to a cell. If to is empty, the target is the cell with the newest copy among
+// the cells that can run the instances. The error says why no failover is possible.
 func (g VolumeGroup) PlanFailover(to string) (app.VolumeFailover, error) {
 	return g.planFailover(to, g.listed(Volume.holders))
 }
 
-// planFailover is PlanFailover to one of the candidates, which it may modify.
+// planFailover is PlanFailover limited to candidates, and may modify that slice.
 func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFailover, error) {
 	f := app.VolumeFailover{From: g.Primary()}
 	if g.hasPrimary() {
@@ -85,7 +85,8 @@ func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFai
 	}
 	if at, _ := g.leaseEnd(); !at.IsZero() {
 		f.LostAt, f.Stops = at, true
-	} else if at = g.Cells[f.From].ReportedAt; !at.IsZero() && !g.Cells[f.From].isUp() { // it may have worked until its next report was due
+		// The cell may have worked until the next report was due.
+	} else if at = g.Cells[f.From].ReportedAt; !at.IsZero() && !g.Cells[f.From].isUp() {
 		f.LostAt = at.Add(min(wire.ReportInterval(len(g.Cells)), g.Now.Sub(at)))
 	}
 	for _, v := range g.Volumes {
@@ -160,7 +161,8 @@ func (g VolumeGroup) checkLease() error {
 	return nil
 }
 
-// AutomaticFailover returns the failover that should happen without a user, or why there is none.
+// AutomaticFailover returns the failover that should happen without a user, or an error that says why no failover is
+// due.
 func (g VolumeGroup) AutomaticFailover() (f app.VolumeFailover, err error) {
 	primary := g.Cells[g.Primary()]
 	switch {
@@ -190,8 +192,8 @@ func (g VolumeGroup) AutomaticFailover() (f app.VolumeFailover, err error) {
 	return f, nil
 }
 
-// Unfenced returns the cells that have yet to report the fence before a failover to a cell: that one, the witnesses and the other
-// copies. Cells that don't answer are left out, except for the witnesses of an automatic one.
+// Unfenced returns the cells that have yet to report the fence before a failover to a cell: the target, the witnesses
+// and the other copies. Cells that don't answer are left out, except for the witnesses of an automatic failover.
 func (g VolumeGroup) Unfenced(to string, automatic bool) (cells []string) {
 	for _, v := range g.existing() {
 		grantors := grantorsOf(v)
@@ -206,13 +208,13 @@ func (g VolumeGroup) Unfenced(to string, automatic bool) (cells []string) {
 	return cells
 }
 
-// FailOver returns the volumes of the group after the next step of f, which must have been planned from g, and whether that is
-// the last one.
+// FailOver returns the volumes of the group after the next step of f, which must have been planned from g, and whether
+// that is the last step.
 func (g VolumeGroup) FailOver(f app.VolumeFailover, automatic bool) (next []app.StoredVolume, done bool) {
 	next, done = g.stored(), len(g.Unfenced(f.To, automatic)) == 0
 	for i, v := range g.Volumes {
 		switch {
-		case done && !v.Provisioned && len(v.On) == 0: // it's created where its users are
+		case done && !v.Provisioned && len(v.On) == 0: // the volume will be created on the cell of the instances
 			next[i] = WithPrimary(next[i], f.To, true, g.Now)
 			next[i].Fence = 0
 		case done:

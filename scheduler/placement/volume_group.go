@@ -9,38 +9,39 @@ import (
 	"lattice/app/wire"
 )
 
-// A VolumeGroup is all that is known about volumes that are used together. Its methods decide where their copies are, who
-// grants their leases, and when they fail over. They are pure functions, and modify nothing.
+// A VolumeGroup is all that is known about volumes that are used together. The methods decide where their copies are,
+// who grants their leases, and when the volumes fail over. All methods are pure functions, and modify nothing.
 type VolumeGroup struct {
-	Volumes []Volume              // not empty, and all on one cell
-	Cells   map[string]VolumeCell // by ID; one that is missing is dead
+	Volumes []Volume              // not empty, and all on the same cell
+	Cells   map[string]VolumeCell // by ID; a missing cell is dead
 	Now     time.Time
 
-	Copies       int  // how many are wanted
-	AutoFailover bool // it's wanted, and all users can be stopped by a lease
+	Copies       int  // the desired number of copies
+	AutoFailover bool // automatic failover is wanted, and a lease can stop all instances that use the group
 
-	MoveTo    string // a cell that needs a copy because the group is being moved there; empty: none
+	MoveTo    string // the cell, if any, that needs a copy because the group is being moved there
 	Requested bool   // a user is waiting for a failover
 
-	// CanRun reports whether the rules of all instances that use the group allow a cell. Nil: they do.
+	// CanRun reports whether the rules of all instances that use the group allow a cell. Nil allows every cell.
 	CanRun func(app.Cell) bool
 
-	// Fits reports whether a cell has the memory and CPU for those instances now. Nil: all have.
+	// Fits reports whether a cell has the memory and CPU for the group's instances now. Nil means that every cell has
+	// room.
 	Fits func(cell string) bool
 }
 
-// A Volume is a stored volume with what the cells report about it.
+// A Volume is a stored volume together with the cells' reports on that volume.
 type Volume struct {
 	app.StoredVolume
 	On map[string]*app.ReportedVolume // by cell
 }
 
-// A VolumeCell is a cell with its last report, which is zero if there is none.
+// A VolumeCell is a cell with its last report, which is zero until the cell has reported.
 type VolumeCell struct {
 	app.Cell
 	Report     wire.CellReport
 	ReportedAt time.Time // also of a dead cell; zero: not in this term
-	Gone       bool      // it has been dead for so long that its copies are replaced
+	Gone       bool      // dead for so long that the cell's copies are replaced
 }
 
 // isUp reports whether the cell is alive and has said which volumes it has.
@@ -62,7 +63,7 @@ func (c VolumeCell) BrainTime(t time.Time) time.Time {
 	return t.Add(-time.Duration(c.Report.HostStatus.ClockSkew))
 }
 
-// ImageOn returns what a cell reports about its image of v, or nil.
+// ImageOn returns a cell's reported image of v, or nil.
 func (v Volume) ImageOn(cell string) *app.VolumeImage {
 	if r := v.On[cell]; r != nil {
 		return r.Image
@@ -70,7 +71,7 @@ func (v Volume) ImageOn(cell string) *app.VolumeImage {
 	return nil
 }
 
-// IsOnPrimary reports whether the primary says that it has the volume, or the snapshot to begin the epoch with.
+// IsOnPrimary reports whether the primary reports having the volume, or the snapshot to begin the epoch with.
 func (v Volume) IsOnPrimary() bool {
 	r := v.On[v.Cell]
 	return r != nil && (r.Image == nil || r.Image.Live || findSnapshot(r.Image, v.Base) != nil)
@@ -121,7 +122,7 @@ func witnessesOf(v Volume) []string { return v.Witnesses }
 // grantorsOf returns the cells from which the primary may get a lease.
 func grantorsOf(v Volume) []string { return Union(v.Witnesses, v.Handover.FormerWitnesses) }
 
-// Union returns a new list with the elements of a, followed by those that are only in b. It's nil if it's empty.
+// Union returns a new list with the elements of a, followed by the elements that are only in b. An empty result is nil.
 func Union[T comparable](a, b []T) (all []T) {
 	for _, s := range slices.Concat(a, b) {
 		if !slices.Contains(all, s) {
@@ -131,7 +132,7 @@ func Union[T comparable](a, b []T) (all []T) {
 	return all
 }
 
-// without returns a new list with what only a has. It's nil if it's empty.
+// without returns a new list with the elements of a that aren't in b. An empty result is nil.
 func without(a []string, b ...string) []string {
 	return Union(nil, slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) }))
 }
@@ -142,8 +143,8 @@ func freshID(last uint64, now time.Time) uint64 { return max(last+1, uint64(max(
 // preferring orders true before false.
 func preferring(a, b bool) int { return cmp.Compare(toInt(b), toInt(a)) }
 
-// Next returns the volumes of the group as they should be stored now, in their order. If that is an automatic failover, it
-// returns that too. All changes must be stored together.
+// Next returns the next state to store for the group's volumes, in the same order. If the step completes an automatic
+// failover, Next also returns that failover. All changes must be stored together.
 func (g VolumeGroup) Next() ([]app.StoredVolume, *app.VolumeFailover) {
 	if g.Requested { // FailOver decides
 		return g.stored(), nil
@@ -199,8 +200,8 @@ func (v Volume) WithEpoch(cell, base string, keepCopy bool, now time.Time) app.S
 	return WithPrimary(next, cell, keepCopy, now)
 }
 
-// WithPrimary returns v with a primary that has confirmed nothing yet. The former one takes its place as a witness, and with
-// keepCopy as a copy.
+// WithPrimary returns v with a primary that has confirmed nothing yet. The former primary takes the new primary's place
+// as a witness, and with keepCopy as a copy.
 func WithPrimary(v app.StoredVolume, cell string, keepCopy bool, now time.Time) app.StoredVolume {
 	former := without([]string{v.Cell}, cell, app.UnknownCell)
 	if slices.Contains(v.Witnesses, cell) {
@@ -219,8 +220,9 @@ func WithPrimary(v app.StoredVolume, cell string, keepCopy bool, now time.Time) 
 	return v
 }
 
-// CatchUp returns v in the newest epoch that any cell reports, and whether that is a change. The store is behind if it was
-// lost or restored from a backup. If only copies know that epoch, the primary is app.UnknownCell until it reports.
+// CatchUp returns v in the newest epoch that any cell reports, and whether that is a change. The store is behind after
+// being lost or restored from a backup. If only copies know that epoch, the primary is app.UnknownCell until the real
+// primary reports.
 func (v Volume) CatchUp(now time.Time) (next app.StoredVolume, changed bool) {
 	epoch, primary := v.Epoch, v.Cell
 	for _, r := range v.On {

@@ -24,8 +24,8 @@ type mirroredCell struct {
 	app.InstanceCount
 }
 
-// checkFeed keeps a mirror of s during the test, and compares it with s at the end. Call it
-// before starting what changes s, so that it ends after that.
+// checkFeed keeps a mirror of s during the test, and compares the two at the end. Call checkFeed before starting
+// anything that changes s, so that the comparison runs last.
 func checkFeed(t *testing.T, s *scheduler.Scheduler) {
 	m := mirror{s: s, apps: map[string]app.Status{}, cells: map[string]mirroredCell{},
 		tasks: map[string]app.Task{}, schedules: map[string]app.Schedule{},

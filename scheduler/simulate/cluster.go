@@ -25,8 +25,8 @@ type Cluster struct {
 	lastID    int
 }
 
-// New returns the cluster of a scenario before its events. Nothing is placed except for what
-// its cells run already.
+// New returns the cluster of a scenario before any events. Nothing is placed except for the instances that the cells
+// already run.
 func New(s Scenario) (*Cluster, error) {
 	w := newCluster(s.Options())
 	return w, w.Add(s)
@@ -53,7 +53,7 @@ func (cl *Cluster) Add(s Scenario) error {
 	return nil
 }
 
-// FromCluster returns a simulation of a real cluster in its current state.
+// FromCluster returns a simulation of a real cluster's current state.
 func FromCluster(cells []app.Cell, apps []app.Status, tasks []app.Task, o placement.Options) *Cluster {
 	w := newCluster(o)
 	for _, c := range cells {
@@ -295,8 +295,8 @@ func (cl *Cluster) loseCell(id string) {
 	cl.tasks = slices.DeleteFunc(cl.tasks, func(t placement.Task) bool { return t.Cell == id })
 }
 
-// upgrade drains one cell after the other, all its instances at once, and returns it. Tasks
-// on the cell are assumed to end in the meantime.
+// upgrade drains and returns each cell in turn, moving all of a cell's instances at once. Tasks on the cell are assumed
+// to end in the meantime.
 func (cl *Cluster) upgrade(st *Stage) {
 	for _, id := range cl.cellIDs() {
 		c := cl.cells[id]
@@ -307,7 +307,7 @@ func (cl *Cluster) upgrade(st *Stage) {
 		if slices.ContainsFunc(slices.Collect(maps.Values(cl.instances)), func(ps []placement.Instance) bool {
 			return slices.ContainsFunc(ps, func(p placement.Instance) bool { return p.Cell == id })
 		}) {
-			st.NotDrained = append(st.NotDrained, id) // it can't be drained, so it isn't upgraded
+			st.NotDrained = append(st.NotDrained, id) // a cell that can't be drained isn't upgraded
 		}
 		c.Draining = false
 		cl.cells[id] = c

@@ -25,7 +25,7 @@ func multiInstanceApp(name string, instances, mb int) AppGroup {
 	return AppGroup{Name: name, Instances: instances, MemoryMB: mb, DiskMB: 1}
 }
 
-// ColdStart places apps with one instance each on empty cells.
+// ColdStart places single-instance apps on empty cells.
 func ColdStart(apps, cells int) Scenario {
 	return Scenario{Cells: []CellGroup{diegoCells("c", cells, 0)}, Apps: []AppGroup{singleInstanceApps("a", apps, 1)}}
 }
@@ -49,8 +49,8 @@ func LargeColdStart(times int) Scenario {
 	return s
 }
 
-// Imbalanced places apps with one instance each on cells that run 50 instances, except for
-// some that are empty, as after a deployment.
+// Imbalanced places single-instance apps on cells that run 50 instances, except for some that are empty, as after a
+// deployment.
 func Imbalanced(apps, cells, empty int) Scenario {
 	return Scenario{Cells: []CellGroup{diegoCells("full", cells-empty, 50), diegoCells("empty", empty, 0)}, Apps: []AppGroup{
 		singleInstanceApps("new", apps, 1),

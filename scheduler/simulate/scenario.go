@@ -1,8 +1,8 @@
-// Package simulate runs the planner on simulated clusters. It answers what would run where,
-// what would still fit if a cell or a zone died, and how a rolling upgrade of all cells would
-// go. Instances are healthy as soon as they are placed; nothing runs and no time passes.
+// Package simulate runs the planner on simulated clusters. A simulation shows where instances would run, which
+// instances would still fit if a cell or a zone died, and how a rolling upgrade of all cells would go. Instances are
+// healthy as soon as placed; nothing runs and no time passes.
 //
-// Begin with Scenario, which describes a cluster and what happens to it, and Cluster.Run.
+// Begin with Scenario, which describes a cluster and a series of events, and Cluster.Run.
 package simulate
 
 import (
@@ -44,7 +44,7 @@ type CellGroup struct {
 	Containers int               `json:"containers,omitempty"` // defaults to 250
 	Platform   string            `json:"platform,omitempty"`   // defaults to linux/amd64
 	Labels     map[string]string `json:"labels,omitempty"`
-	Running    []AppGroup        `json:"running,omitempty"` // what each cell runs already
+	Running    []AppGroup        `json:"running,omitempty"` // the apps that each cell already runs
 }
 
 // An AppGroup describes identical apps.
@@ -69,13 +69,12 @@ type Rules struct {
 	Cell       string            `json:"cell"`
 }
 
-// An Event happens once the cluster has settled after the one before. Exactly one field is
-// set.
+// An Event happens once the cluster has settled after the previous event. Exactly one field is set.
 type Event struct {
 	LoseCell   string     `json:"lose_cell,omitempty"`
 	LoseZone   string     `json:"lose_zone,omitempty"`
 	Return     bool       `json:"return,omitempty"`  // all lost cells come back, empty
-	Upgrade    bool       `json:"upgrade,omitempty"` // each cell is drained, removed and returned, one after the other
+	Upgrade    bool       `json:"upgrade,omitempty"` // each cell in turn is drained, removed and returned
 	Rebalance  bool       `json:"rebalance,omitempty"`
 	AddCells   *CellGroup `json:"add_cells,omitempty"`
 	AddApps    *AppGroup  `json:"add_apps,omitempty"`
@@ -160,7 +159,7 @@ func (s Scenario) Options() placement.Options {
 	return placement.Options{Pack: s.Placement == "pack", MaxStarts: s.MaxStarts, MaxStartsPerCell: s.MaxStartsPerCell}
 }
 
-// expand returns the cells of the group, without what they run.
+// expand returns the cells of the group, without their instances.
 func (c CellGroup) expand() []app.Cell {
 	const mbPerCPU = 4096
 	var all []app.Cell
@@ -181,7 +180,7 @@ func (c CellGroup) expand() []app.Cell {
 	return all
 }
 
-// expand returns the apps of the group. name is used if the group has none.
+// expand returns the apps of the group. name is used if the group has no name.
 func (a AppGroup) expand(name string) []app.App {
 	a.Rules.Platform = app.NormalizePlatform(a.Rules.Platform)
 	var all []app.App

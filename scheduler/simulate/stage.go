@@ -11,7 +11,7 @@ import (
 	"lattice/app"
 )
 
-// A Stage is the state of the cluster once it has settled after an event.
+// A Stage is the settled state of the cluster after an event.
 type Stage struct {
 	Event        string        `json:"event"`
 	PlanningTime time.Duration `json:"took_ns"`
@@ -40,7 +40,7 @@ type Unplaceable struct {
 	Reason string `json:"reason"` // of the first instance
 }
 
-// A CellUsage is the capacity of a cell and how much of it is used.
+// A CellUsage is the capacity and usage of a cell.
 type CellUsage struct {
 	ID       string        `json:"id"`
 	Zone     string        `json:"zone"`
@@ -58,7 +58,7 @@ type UsageSummary struct {
 	Containers ShareStats `json:"containers"`
 }
 
-// ShareStats are statistics of the used shares of one resource; 1 is all of it.
+// ShareStats are statistics of the used shares of a resource; 1 means fully used.
 type ShareStats struct {
 	Min    float64 `json:"min"`
 	Mean   float64 `json:"mean"`
@@ -95,7 +95,7 @@ func (st Stage) Summary() string {
 // Fits reports whether everything has a cell and all cells could be upgraded.
 func (st Stage) Fits() bool { return len(st.Unplaceable) == 0 && len(st.NotDrained) == 0 }
 
-// recordUnplaceable replaces the unplaceable instances and tasks with the ones from the last plan.
+// recordUnplaceable replaces the unplaceable instances and tasks with the results of the last plan.
 func (st *Stage) recordUnplaceable(refused []app.Unplaceable) {
 	st.Unplaceable = []Unplaceable{}
 	st.Waiting = 0

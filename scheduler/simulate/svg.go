@@ -17,8 +17,8 @@ const (
 	svgMargin = 20
 )
 
-// WriteSVG draws each stage as bars, one for each cell, grouped by zone. The height of a bar
-// is the used memory, and the line across it the containers.
+// WriteSVG draws each stage with a bar for each cell, grouped by zone. The height of a bar is the used memory, and the
+// line across the bar shows the containers.
 func WriteSVG(w io.Writer, title string, stages []Stage) error {
 	b := bufio.NewWriter(w)
 	height := 2*svgMargin + svgText

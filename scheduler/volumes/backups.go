@@ -9,7 +9,7 @@ import (
 	"lattice/scheduler/cron"
 )
 
-// NewBackupPlan returns a user's plan as it's stored. Errors are app.ErrInvalid.
+// NewBackupPlan validates a user's plan and returns the form to store. Errors are app.ErrInvalid.
 func NewBackupPlan(p app.VolumeBackupPlan, now time.Time) (app.VolumeBackupPlan, error) {
 	c, err := cron.Parse(p.Cron, "")
 	if err != nil {
@@ -21,8 +21,8 @@ func NewBackupPlan(p app.VolumeBackupPlan, now time.Time) (app.VolumeBackupPlan,
 	return p.WithResult(nil, now), p.Validate()
 }
 
-// AfterPlannedBackup returns a plan whose backup has ended with a result. Until then it stays due, so that the next leader makes a
-// backup that was interrupted.
+// AfterPlannedBackup returns a plan updated with the result of a backup. Until then, the plan stays due, so that the
+// next leader repeats a backup that was interrupted.
 func AfterPlannedBackup(p app.VolumeBackupPlan, failure error, now time.Time) app.VolumeBackupPlan {
 	from := now
 	if p.NextAt.After(now) && p.NextAt.Sub(now) <= dueTogether { // it was made a little early
@@ -84,7 +84,7 @@ func (vc *Controller) ChangeBackupPlans(keys []app.VolumeKey, change func(app.Vo
 	return vc.cfg.Writer.WriteEach(c)
 }
 
-// HasBackupPlans reports whether any volume has a plan of its own.
+// HasBackupPlans reports whether any volume has an individual backup plan.
 func (vc *Controller) HasBackupPlans() bool {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
@@ -96,11 +96,12 @@ func (vc *Controller) HasBackupPlans() bool {
 	return false
 }
 
-// dueTogether is how much earlier than planned a volume is backed up, if that lets it share a moment with another one.
+// dueTogether is how much earlier than planned a volume is backed up, in order to be captured together with another
+// volume.
 const dueTogether = 3 * time.Second
 
-// DueBackups returns the volumes whose own plan is due, in sets to back up at one moment. The volumes in a set have the same
-// project, schedule and options.
+// DueBackups returns the volumes whose own plan is due, in sets to back up at the same moment. The volumes in a set
+// have the same project, schedule and options.
 func (vc *Controller) DueBackups(now time.Time) (sets [][]app.StoredVolume) {
 	type kind struct {
 		project, cron string

@@ -10,8 +10,8 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// Writer is the scheduler's one way to the store. A successful write has reached State.Apply when it returns.
-// All methods are called with Config.WriteMu held, and only CheckQuotas with Config.Mu.
+// Writer is the scheduler's only way to the store. A successful write has reached State.Apply on return. All methods
+// are called with Config.WriteMu held, and only CheckQuotas with Config.Mu.
 type Writer interface {
 	// Commit writes a user's change as a whole, unless a quota or another limit refuses it.
 	Commit(app.StoreChange) error
@@ -23,7 +23,7 @@ type Writer interface {
 	CheckQuotas(app.StoreChange) error
 }
 
-// A Step is a change to one group of volumes, which must be committed as a whole.
+// A Step is a change to a group of volumes, which must be committed as a whole.
 type Step struct {
 	Change app.StoreChange // has only PutVolumes and DeletePlacements
 	Events []app.Event
@@ -42,8 +42,8 @@ type Config struct {
 	Log            *slog.Logger
 }
 
-// A Controller carries out operations on volumes. It is safe for concurrent use. Callers must not modify what pointers, slices
-// and maps inside the returned volumes refer to.
+// A Controller carries out operations on volumes, and is safe for concurrent use. Callers must not modify anything that
+// pointers, slices and maps inside the returned volumes refer to.
 type Controller struct {
 	state *State
 	cfg   Config
@@ -54,8 +54,8 @@ func NewController(state *State, cfg Config) *Controller {
 	return &Controller{state: state, cfg: cfg}
 }
 
-// Reconcile brings the records in line with the cells' reports, takes the next step for copies and failovers, and returns what
-// the planner has to know. The scheduler calls Reconcile before each plan, with WriteMu held.
+// Reconcile brings the records in line with the cells' reports, takes the next step for copies and failovers, and
+// returns notes for the planner. The scheduler calls Reconcile before each plan, with WriteMu held.
 func (vc *Controller) Reconcile() (map[app.VolumeKey]placement.VolumeNote, error) {
 	if err := vc.storeReports(); err != nil {
 		return nil, err

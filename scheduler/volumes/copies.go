@@ -49,7 +49,7 @@ func (s *State) cellsOf(v app.StoredVolume) []string {
 	return slices.DeleteFunc(slices.Compact(cells), func(cell string) bool { return cell == "" || cell == app.UnknownCell })
 }
 
-// desiredVolumesOf returns what a cell has to know about volumes with snapshots, or with "" what all have to.
+// desiredVolumesOf returns the desired volumes with snapshots for a cell, or for all cells if only is empty.
 func (s *State) desiredVolumesOf(only string) map[string]desiredVolumes {
 	all := map[string]desiredVolumes{}
 	var states map[string]placement.VolumeCell
@@ -102,7 +102,7 @@ func (s *State) cellForRules(id string) app.Cell {
 	return c
 }
 
-// desiredVolume returns a volume for one of its cells, or false if that cell should leave it as it is.
+// desiredVolume returns a volume's desired state for a cell, or false if that cell should leave the volume alone.
 func (s *State) desiredVolume(v app.StoredVolume, cell string) (app.DesiredVolume, bool) {
 	d := app.DesiredVolume{
 		ID: v.ID, VolumeKey: v.VolumeKey, VolumeAssignment: v.VolumeAssignment, Primary: v.Cell, Policy: s.groupPolicy(v),
@@ -155,7 +155,8 @@ func (vc *Controller) updateCopies() (map[app.VolumeKey]placement.VolumeNote, er
 	return vc.state.volumeNotes(), nil
 }
 
-// newStep returns the step that turns the volumes of g into next. failover is the one that this completes, or nil.
+// newStep returns the step that turns the volumes of g into next. failover is the failover that the step completes, or
+// nil.
 func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failover *app.VolumeFailover) (step Step) {
 	for i, was := range g.Volumes {
 		v := next[i]
@@ -193,7 +194,7 @@ func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failov
 	return step
 }
 
-// maxAnnounced bounds app.VolumeHandover.Announced. When it's full, snapshots that no cell reports are dropped from it.
+// maxAnnounced bounds app.VolumeHandover.Announced. When that list is full, snapshots that no cell reports are dropped.
 const maxAnnounced = 100
 
 // ownersEvent returns an event about a volume that the users of its project can see.
@@ -222,13 +223,13 @@ func (s *State) strandedSnapshots(id string) (all []app.StrandedSnapshot) {
 	return all
 }
 
-// putVolume adds v to c. If it has left its cell, that also deletes the placements there that use it, so that no route or name
-// points to them again, and the next plan replaces them whatever their restart policy is.
+// putVolume adds v to c. If v has moved, the placements that use v on the old cell are deleted too, so that no route or
+// name points there again, and the next plan starts replacements regardless of the restart policy.
 func (s *State) putVolume(c *app.StoreChange, v app.StoredVolume) {
 	c.PutVolumes = append(c.PutVolumes, v)
 	if was := s.records[v.ID]; was.Cell != v.Cell {
 		for _, p := range s.cluster.PlacementsUsing(was) {
-			// A replacement of one that has ended, or of a one-off, would run its command again.
+			// A replacement of an instance that has ended, or of a one-off, would run the command again.
 			if p.Ended == nil && !s.view().Apps[p.App].Origin.OneOff && !slices.Contains(c.DeletePlacements, p.ID) {
 				c.DeletePlacements = append(c.DeletePlacements, p.ID)
 			}

@@ -8,18 +8,18 @@ import (
 	"lattice/app"
 )
 
-// A NewEpoch says how a volume goes on.
+// A NewEpoch describes the next epoch of a volume.
 type NewEpoch struct {
-	Volume app.StoredVolume // as it was when Base was chosen
-	Cell   string           // its primary from now on
-	Base   string           // the snapshot that it begins with, which Cell must have
+	Volume app.StoredVolume // the volume at the time when Base was chosen
+	Cell   string           // the new primary
+	Base   string           // the snapshot that the epoch begins with, which Cell must have
 
-	// Replacement is the ID of a volume on Cell that takes its place, instead of an epoch. The volume is then deleted.
+	// Replacement is the ID of a volume on Cell that replaces Volume, instead of a new epoch. Volume is then deleted.
 	Replacement string
 }
 
-// BeginEpoch stores new epochs for volumes, all or none, and emits one event. The volumes must be held and free. The error is
-// app.ErrConflict if a volume has moved, has begun another epoch or has started to fail over in the meantime.
+// BeginEpoch atomically stores new epochs for volumes, and emits a single event. The volumes must be held and free. The
+// error is app.ErrConflict if a volume has moved, has begun another epoch or has started to fail over in the meantime.
 func (vc *Controller) BeginEpoch(ctx context.Context, all []NewEpoch, eventKind, message string) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
@@ -75,8 +75,8 @@ func asNewVolume(v app.StoredVolume) app.StoredVolume {
 	return v
 }
 
-// WaitEpoch waits until the primaries of volumes have begun their current epochs. If ctx ends before, the error says why they
-// haven't. They go on trying.
+// WaitEpoch waits until the primaries of volumes have begun their current epochs. If ctx ends first, the error gives
+// the reason for the delay, and the primaries keep trying.
 func (vc *Controller) WaitEpoch(ctx context.Context, ids ...string) error {
 	return vc.await(ctx, func() string {
 		for _, id := range ids {

@@ -9,7 +9,8 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// PlanFailover returns what FailOver would do now. The error is app.ErrConflict if the volume's cell is up, or there is no copy.
+// PlanFailover returns the failover that FailOver would carry out now. The error is app.ErrConflict if the volume's
+// cell is up, or there is no copy.
 func (vc *Controller) PlanFailover(id, cell string) (app.VolumeFailover, error) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
@@ -30,8 +31,9 @@ func (s *State) planFailover(id, cell string) (g placement.VolumeGroup, f app.Vo
 // fenceTimeout is how long FailOver waits for cells. It's longer than the lease of a cell whose Lattice is restarting.
 const fenceTimeout = 3 * time.Minute
 
-// FailOver makes a copy of a volume and of the rest of its group the primary, because their cell is lost. It waits until the old
-// cell's leases have ended, and returns what was done. If it fails, or ctx ends, the volumes stay where they are.
+// FailOver promotes a copy of a volume's whole group to primary, after the loss of the group's cell. FailOver waits
+// until the old cell's leases have ended, and returns a description of the failover. After an error, or if ctx ends,
+// the volumes don't move.
 func (vc *Controller) FailOver(ctx context.Context, id string, r app.VolumeFailoverRequest) (app.VolumeFailover, error) {
 	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()

@@ -11,7 +11,8 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// A group is volumes of one cell that instances use together, directly or through others. It's never changed.
+// A group is a set of volumes on the same cell that instances use together, directly or through others. Groups are
+// immutable.
 type group struct {
 	ids   []string // sorted; the first is the ID of the group
 	users []groupUser
@@ -41,7 +42,7 @@ func (s *State) groups() map[string]*group {
 		byKey[v.VolumeKey], byKey[v.Before] = id, cmp.Or(byKey[v.Before], id)
 		indices[v.App] = append(indices[v.App], v.Index)
 	}
-	type network struct { // instances that share one have to be on one cell, too
+	type network struct { // instances that share a network have to be on the same cell, too
 		cell  string
 		app   string
 		index int
@@ -74,7 +75,7 @@ func (s *State) regroup() {
 	}
 }
 
-// mergeGroups puts two volumes into one group, and returns it.
+// mergeGroups merges the groups of two volumes, and returns the result.
 func mergeGroups(groups map[string]*group, a, b string) *group {
 	g, other := groups[a], groups[b]
 	if g != other {
@@ -110,7 +111,8 @@ func (g *group) usesHostNetwork() bool {
 	return slices.ContainsFunc(g.users, func(u groupUser) bool { return u.spec.HostNetwork })
 }
 
-// groupPolicy returns the policy that is in effect for a volume: its own, with the copies and the failover of its group.
+// groupPolicy returns the policy that is in effect for a volume: the volume's own policy, with the copies and the
+// failover of the group.
 func (s *State) groupPolicy(v app.StoredVolume) app.VolumePolicy {
 	p := s.Policy(v)
 	if g := s.groups()[v.ID]; g != nil && g.copies > 0 {
@@ -120,8 +122,8 @@ func (s *State) groupPolicy(v app.StoredVolume) app.VolumePolicy {
 	return p
 }
 
-// Group returns a volume and the volumes that are used together with it, sorted by ID. A group is on one cell. Group returns nil
-// if the ID is unknown.
+// Group returns a volume and all others of the same group, sorted by ID. The volumes of a group are used together, and
+// are on the same cell. Group returns nil if the ID is unknown.
 func (vc *Controller) Group(id string) []app.StoredVolume {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()

@@ -8,9 +8,9 @@ import (
 	"lattice/app/wire"
 )
 
-// Hold keeps instances from using a volume until release is called. Running instances are stopped, as in a drain, and wait. why
-// says what happens to the volume, such as "is being moved". Holds aren't stored: when the brain restarts, the instances go on.
-// The error is app.ErrConflict if the volume is held already, or used by a task.
+// Hold keeps instances from using a volume until release is called. Running instances are stopped, as in a drain, and
+// wait. why describes the operation, such as "is being moved". Holds aren't stored: when the brain restarts, the
+// instances go on. The error is app.ErrConflict if the volume is held already, or used by a task.
 func (vc *Controller) Hold(id, why string) (release func(), err error) {
 	vc.cfg.WriteMu.Lock() // a plan that is being made may start a task with the volume
 	defer vc.cfg.WriteMu.Unlock()

@@ -10,17 +10,17 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// A Move is a group of volumes on its way to another cell.
+// A Move is a group of volumes being moved to another cell.
 type Move struct {
-	Images, Plain []app.StoredVolume // those with snapshots, and the others
+	Images, Plain []app.StoredVolume // the volumes with and without snapshots
 
 	vc   *Controller
 	cell string
 }
 
-// BeginMove reserves the group of a volume for a move to a cell. Until End is called, the cell gets copies of the group's volumes
-// that have snapshots. Moves aren't stored: in the next term, the volumes stay where they are. The error is app.ErrConflict if the
-// group can't move to the cell now.
+// BeginMove reserves the group of a volume for a move to a cell. Until End is called, the cell gets copies of the
+// group's volumes that have snapshots. Moves aren't stored: in the next term, the volumes don't move. The error is
+// app.ErrConflict if the group can't move to the cell now.
 func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
@@ -118,9 +118,9 @@ func (m *Move) WaitForAppImages(ctx context.Context) error {
 
 // A Drain is a group of volumes with snapshots on a draining cell.
 type Drain struct {
-	ID       string // of one of the volumes
+	ID       string // the ID of a volume in the group
 	From, To string
-	Err      error // why no cell can take it
+	Err      error // why no cell can take the group
 }
 
 // Drains returns the groups that have to leave draining cells, sorted by ID. Groups with a plain directory stay, and so do the

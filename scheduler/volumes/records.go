@@ -12,7 +12,7 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// Find returns the volume with a key, or with an ID. The error is app.ErrNotFound if there is none.
+// Find returns the volume with a key, or with an ID. The error is app.ErrNotFound if no volume matches.
 func (vc *Controller) Find(id string, key app.VolumeKey) (app.StoredVolume, error) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()

@@ -9,10 +9,9 @@ import (
 	"lattice/app"
 )
 
-// RemoveVolume deletes a volume with its data. The cell deletes the data later, but nothing
-// can use the volume once RemoveVolume has returned. The error is app.ErrNotFound if there
-// is no such volume, and app.ErrConflict while an instance uses it. Removing a volume again
-// whose cells are gone drops it from the store.
+// RemoveVolume deletes a volume with its data. The cell deletes the data later, but nothing can use the volume once
+// RemoveVolume has returned. The error is app.ErrNotFound if there is no such volume, and app.ErrConflict while an
+// instance uses the volume. If the volume's cells are gone, a second call drops the record from the store.
 func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()

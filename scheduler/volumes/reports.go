@@ -25,7 +25,7 @@ func (s *State) ApplyReport(before, after wire.CellReport) {
 	}
 }
 
-// ForgetReport drops what a cell that has died said about volumes in its last report.
+// ForgetReport drops the volumes in the last report of a cell that has died.
 func (s *State) ForgetReport(cell string, last wire.CellReport) {
 	s.indexVolumes(last, wire.CellReport{Cell: cell})
 	s.reportsPending = s.reportsPending || len(s.records) > 0

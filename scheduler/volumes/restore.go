@@ -8,15 +8,15 @@ import (
 	"lattice/app"
 )
 
-// RestoresAsImage reports whether a volume should have snapshots, and can on its cell.
+// RestoresAsImage reports whether a volume should have snapshots, and is on a cell that supports snapshots.
 func (vc *Controller) RestoresAsImage(v app.StoredVolume) bool {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
 	return vc.state.Policy(v).Snapshots && vc.state.view().Reports[v.Cell].Snapshots
 }
 
-// Reserve counts a volume against its project's quota until release is called, while a cell
-// receives it. The error is app.ErrQuota if there's no room for it.
+// Reserve counts a volume against the project's quota until release is called, while a cell receives the data. The
+// error is app.ErrQuota if the volume doesn't fit.
 func (vc *Controller) Reserve(v app.StoredVolume) (release func(), err error) {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
@@ -33,8 +33,9 @@ func (vc *Controller) Reserve(v app.StoredVolume) (release func(), err error) {
 	}, nil
 }
 
-// Replace stores a volume that its cell already has, and in the same commit deletes the volume with the ID old, unless old is
-// empty. The error is app.ErrConflict if another volume has the key now, or if the old volume was deleted or renamed.
+// Replace stores a volume that already exists on a cell, and in the same commit deletes the volume with the ID old,
+// unless old is empty. The error is app.ErrConflict if another volume has the key now, or if the old volume was deleted
+// or renamed.
 func (vc *Controller) Replace(ctx context.Context, old string, v app.StoredVolume, format string, args ...any) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
@@ -66,20 +67,20 @@ func (vc *Controller) Replace(ctx context.Context, old string, v app.StoredVolum
 	return nil
 }
 
-// A Restored is a new volume that its cell has.
+// A Restored is a new volume that has been restored on a cell.
 type Restored struct {
 	app.StoredVolume
-	Replaces string // ID of the volume with that key; empty: there was none
-	Backup   string // where it's from
-	OnlyLost bool   // the one that it replaces must be lost
+	Replaces string // the ID of the existing volume with the same key, if any
+	Backup   string // the backup that was restored
+	OnlyLost bool   // the replaced volume must be lost
 
-	DeleteReplaced bool // the user has asked to delete the one that it replaces
+	DeleteReplaced bool // the user has asked to delete the replaced volume
 }
 
-// AddRestored stores restored volumes in place of the current volumes, all or none. A replaced volume is set aside, or deleted on
-// request. A lost volume is only forgotten, because nobody has seen its data since: if it turns up again, it's a spare. The same
-// goes for a deleted volume's copies on cells that don't answer, since such a cell may have been the primary until a failover. The
-// error is app.ErrConflict if a key belongs to another volume now.
+// AddRestored atomically stores restored volumes in place of the current volumes. A replaced volume is set aside, or
+// deleted on request. A lost volume is only forgotten, because nobody has seen the data since. A lost volume that turns
+// up again is a spare. The same goes for a deleted volume's copies on cells that don't answer, since such a cell may
+// have been the primary until a failover. The error is app.ErrConflict if a key belongs to another volume now.
 func (vc *Controller) AddRestored(ctx context.Context, all []Restored) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()

@@ -9,13 +9,14 @@ import (
 	"lattice/app"
 )
 
-// A Swap undoes the restore of one volume.
+// A Swap undoes the restore of a volume.
 type Swap struct {
-	Kept    app.StoredVolume // what the restore has set aside
-	Current app.StoredVolume // what has its name now; zero: nothing
+	Kept    app.StoredVolume // the volume that the restore set aside
+	Current app.StoredVolume // the volume that has the name now, or the zero value
 }
 
-// PlanUndoRestore returns the swaps that bring back the volumes with these IDs. The error says why one of them can't come back.
+// PlanUndoRestore returns the swaps that bring back the volumes with these IDs. The error says why a volume can't come
+// back.
 func (vc *Controller) PlanUndoRestore(ids []string) ([]Swap, error) {
 	return planUndoRestore(vc.List(), ids)
 }
@@ -66,8 +67,8 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 	return swaps, nil
 }
 
-// UndoRestore carries out all swaps or none. Their volumes must be held. The current volumes are set aside in turn, so nothing is
-// deleted. The error is app.ErrConflict if the swaps are out of date.
+// UndoRestore carries out all swaps atomically. Their volumes must be held. The current volumes are set aside in turn,
+// so nothing is deleted. The error is app.ErrConflict if the swaps are out of date.
 func (vc *Controller) UndoRestore(ctx context.Context, planned []Swap) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()

@@ -11,16 +11,17 @@ import (
 	"lattice/app"
 )
 
-// Policy returns what the settings of a volume, its apps, its project and the cluster result in. The zero policy only means that
-// an image should become a plain directory if v.DropSnapshots is set: its cell may not have reported yet.
+// Policy returns the policy that results from the settings of the volume, the apps, the project and the cluster. The
+// zero policy only means that an image should become a plain directory if v.DropSnapshots is set: the cell may not have
+// reported yet.
 func (s *State) Policy(v app.StoredVolume) app.VolumePolicy {
 	return s.projectOf(v.Owner()).VolumePolicy(v, s.clusterSettings, s.ImageOf(v) != nil)
 }
 
-// ImageOf returns what the cell of a volume has reported about its image, or nil.
+// ImageOf returns a volume's image as reported by the primary, or nil.
 func (s *State) ImageOf(v app.StoredVolume) *app.VolumeImage { return s.reportOf(v).Image }
 
-// reportOf returns what the cell of a volume has reported about it, or the zero value.
+// reportOf returns a volume as reported by the primary, or the zero value.
 func (s *State) reportOf(v app.StoredVolume) app.ReportedVolume {
 	if r := s.reported[v.ID][v.Cell]; r != nil {
 		return *r
@@ -42,8 +43,8 @@ func (s *State) applyVolumeSettings(c app.StoreChange) {
 	}
 }
 
-// appSettingsFor returns what apps say about a volume. Where several that share it disagree, the first by name decides. changed
-// replaces the app of its name, unless it's nil.
+// appSettingsFor returns the settings that apps declare for a volume. If apps disagree, the first by name decides.
+// changed, if not nil, replaces the app of the same name.
 func (s *State) appSettingsFor(v app.StoredVolume, changed *app.App) (all app.VolumeSettings) {
 	byApp := map[string]app.VolumeSettings{}
 	for name := range s.view().Apps {
@@ -63,8 +64,8 @@ func (s *State) appSettingsFor(v app.StoredVolume, changed *app.App) (all app.Vo
 	return all
 }
 
-// withAppSettings adds to put the volumes whose AppSettings change when a is written. An app that has never had settings leaves
-// those of earlier apps alone, unless it comes from a Compose file, which says everything.
+// withAppSettings adds to put the volumes whose AppSettings change when a is written. An app that has never had
+// settings leaves the settings of earlier apps alone, unless the app comes from a Compose file, which says everything.
 func (s *State) withAppSettings(put []app.StoredVolume, a *app.App) []app.StoredVolume {
 	before, existed := s.view().Apps[a.Name]
 	if len(a.VolumeSettings)+len(before.VolumeSettings) == 0 && (existed || a.AppliedFrom == "" || a.Origin.OneOff) {
@@ -96,8 +97,8 @@ func (s *State) withAppSettings(put []app.StoredVolume, a *app.App) []app.Stored
 
 type keepDataKey struct{}
 
-// KeepingData returns a context in which apps can't be created or updated so that a volume keeps fewer snapshots or copies.
-// It's for deploys on the brain, where no person confirms that.
+// KeepingData returns a context in which apps can't be created or updated so that a volume keeps fewer snapshots or
+// copies. Use this context for deploys on the brain, where no person confirms such a change.
 func KeepingData(ctx context.Context) context.Context {
 	return context.WithValue(ctx, keepDataKey{}, true)
 }
@@ -131,7 +132,8 @@ func (vc *Controller) CheckKeepsData(ctx context.Context, a app.App) error {
 	return nil
 }
 
-// withFirstSettings returns a volume that isn't stored yet with the settings of the one that it replaces, or else of its apps.
+// withFirstSettings returns a volume that isn't stored yet with the settings of the replaced volume, or else of the
+// apps.
 func (s *State) withFirstSettings(v app.StoredVolume) app.StoredVolume {
 	if _, stored := s.records[v.ID]; stored {
 		return v
@@ -146,8 +148,8 @@ func (s *State) withFirstSettings(v app.StoredVolume) app.StoredVolume {
 	return v
 }
 
-// recordPlainVolumes ends DropSnapshots once it's done, or once the settings ask for snapshots again, so that it can't delete
-// later ones. The caller holds WriteMu.
+// recordPlainVolumes ends DropSnapshots once the conversion is done, or once the settings ask for snapshots again, so
+// that later snapshots can't be deleted. The caller holds WriteMu.
 func (vc *Controller) recordPlainVolumes() error {
 	var c app.StoreChange
 	vc.cfg.Mu.Lock()

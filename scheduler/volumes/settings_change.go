@@ -104,8 +104,8 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 	return c, err
 }
 
-// checkGroupsAllowWayBack returns an app.ErrInvalid if a volume is to become a plain directory, although it's copied along with
-// another one.
+// checkGroupsAllowWayBack returns an app.ErrInvalid if a volume is to become a plain directory while being copied along
+// with another volume.
 func (s *State) checkGroupsAllowWayBack(c app.StoreChange) error {
 	after := maps.Collect(afterChange(s.records, c.PutVolumes, nil))
 	for _, v := range c.PutVolumes {
@@ -138,12 +138,13 @@ func (s *State) checkSettingsOf(v app.StoredVolume, r app.VolumeSettingsChange) 
 	return nil
 }
 
-// mayBeImage reports whether a volume is an image, or may become one or be one without the brain knowing yet.
+// mayBeImage reports whether a volume is an image, or may be or become an image without the brain knowing yet.
 func (s *State) mayBeImage(v app.StoredVolume) bool {
 	return s.groupPolicy(v).Snapshots || s.cellUnavailable(v.Cell)
 }
 
-// snapshotsLost says which snapshots a volume loses if it drops all, or else gets another policy. It's empty if there are none.
+// snapshotsLost says which snapshots a volume loses by dropping all, or else by getting another policy. The result is
+// empty if nothing is lost.
 func (s *State) snapshotsLost(v app.StoredVolume, drop bool, after app.VolumePolicy) string {
 	fewer := after.Snapshots && after.KeepSnapshots < s.Policy(v).KeepSnapshots
 	if v.DropSnapshots || !drop && !fewer {

@@ -11,7 +11,7 @@ type SnapshotVolume struct {
 	app.StoredVolume
 	Policy    app.VolumePolicy
 	Snapshots []app.Snapshot // oldest first; must not be changed
-	Busy      bool           // it's held, or its cell has yet to begin its epoch
+	Busy      bool           // the volume is held, or the cell has yet to begin the volume's epoch
 }
 
 // WithSnapshots returns the volumes of which snapshots can be taken, in order.
@@ -31,7 +31,7 @@ func (vc *Controller) WithSnapshots() (all []SnapshotVolume) {
 	return all
 }
 
-// ReportedSnapshot returns a snapshot of a volume that isn't transient, by the cells that have reported it.
+// ReportedSnapshot returns a non-transient snapshot of a volume, keyed by the cells that report the snapshot.
 func (vc *Controller) ReportedSnapshot(id, name string) map[string]app.Snapshot {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()

@@ -21,7 +21,7 @@ type View struct {
 	HostPaths   map[string]app.HostPaths     // by project
 
 	Cells      map[string]app.Cell        // by ID, as last seen in gossip
-	Reports    map[string]wire.CellReport // by cell; a dead cell has none
+	Reports    map[string]wire.CellReport // by cell; dead cells have no report
 	Drains     map[string]app.CellDrain   // by cell
 	ReportedAt map[string]time.Time       // when each cell last reported, even if the cell has died since
 
@@ -29,13 +29,13 @@ type View struct {
 	RestartGrace time.Duration // how long a missing cell is waited for
 }
 
-// Cluster is what State needs from the scheduler. All methods are called with Config.Mu held.
+// Cluster is State's view of the scheduler. All methods are called with Config.Mu held.
 type Cluster interface {
 	// View returns the scheduler's current state. It copies no maps.
 	View() View
 	// StoreID returns the ID of the store.
 	StoreID() string
-	// Cells returns all cells as the planner sees them, including missing cells that are still in use.
+	// Cells returns all cells as seen by the planner, including missing cells that are still in use.
 	Cells() []app.Cell
 
 	// PlacementsUsing returns the placements on the cell of v that mount v.

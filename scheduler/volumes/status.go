@@ -33,7 +33,8 @@ func (vc *Controller) List() []app.VolumeStatus {
 		apps := usersOf(v, users)
 		st := app.VolumeStatus{StoredVolume: v, Apps: apps, State: vc.state.volumeState(v, len(apps) > 0), Bytes: told[id][v.Cell].Bytes,
 			Conflicts: told[id][v.Cell].Conflicts, CellUnavailable: vc.state.cellUnavailable(v.Cell),
-			Dir: volumeDir(v.ID, cmp.Or(told[id][v.Cell].VolumeKey, v.VolumeKey), told[id][v.Cell].Image)} // a detached one keeps its directory
+			// A detached volume keeps the old directory.
+			Dir: volumeDir(v.ID, cmp.Or(told[id][v.Cell].VolumeKey, v.VolumeKey), told[id][v.Cell].Image)}
 		st.LastBackup = vc.state.lastBackups[v.VolumeKey.String()]
 		st.Restricted = slices.Contains(edited, app.ProjectOf(v.Owner()))
 		if told[id][v.Cell].Image != nil {
@@ -128,7 +129,7 @@ func withoutTransient(image *app.VolumeImage) *app.VolumeImage {
 	return &shown
 }
 
-// copyStatus returns the state of the copies of v, followed by those that no setting asks for.
+// copyStatus returns the state of the copies of v, followed by any copies that no setting asks for.
 func (s *State) copyStatus(v placement.Volume, cells map[string]placement.VolumeCell) (all []app.CopyStatus) {
 	for _, cell := range v.Copies {
 		c := app.CopyStatus{Cell: cell, CurrentAt: cells[cell].BrainTime(s.currentAt[v.ID][cell])}
@@ -203,7 +204,7 @@ func countCopyCells(cells map[string]placement.VolumeCell, primary string) (n in
 	return n
 }
 
-// failoverAdvice returns what a user can do about a volume that its cell can't provide, or "" if it has no copies.
+// failoverAdvice returns advice for a volume that the primary can't provide, or "" if there are no copies.
 func failoverAdvice(v placement.Volume, g placement.VolumeGroup) string {
 	if _, err := g.PlanFailover(""); err != nil && len(v.Copies) == 0 {
 		return ""

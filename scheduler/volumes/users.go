@@ -25,8 +25,8 @@ func (s *State) ForRemovedApp(name string, chosen func(app.VolumeKey) bool) (put
 	return s.withMountsRecorded(put, s.view().Apps[name]), removed
 }
 
-// ToShare returns the volumes of an app that now belong to its project, because the app
-// says that they are shared. For each name, it picks the volume with the lowest index.
+// ToShare returns the volumes of an app that now belong to the project, because the app declares the volumes as shared.
+// For each name, ToShare picks the volume with the lowest index.
 func (s *State) ToShare(a *app.App) (all []app.StoredVolume) {
 	for _, v := range a.Volumes {
 		key := v.Key(a.Name, 0)
@@ -102,8 +102,8 @@ func (s *State) taskWithVolume(v app.StoredVolume) string {
 	return ""
 }
 
-// volumesOf returns the volumes of an app or task, except those being removed. Volumes of its project are among them if no other
-// app has them, and Docker wouldn't keep them.
+// volumesOf returns the volumes of an app or task, except volumes being removed. A volume of the project is included if
+// no other app uses the volume, and Docker wouldn't keep it.
 func (s *State) volumesOf(name string) (all []app.StoredVolume) {
 	project := app.ProjectOf(name)
 	users := s.volumeUsers()
@@ -177,7 +177,7 @@ func (s *State) WrittenBy(revisions ...*app.App) (all []app.StoredVolume) {
 	return all
 }
 
-// ProtectsUpdates reports whether the app a writes to a volume that has snapshots, or gets them when a is written.
+// ProtectsUpdates reports whether the app a writes to a volume that has snapshots, or gets snapshots when a is written.
 func (s *State) ProtectsUpdates(a *app.App) bool {
 	return slices.ContainsFunc(s.WrittenBy(a), func(v app.StoredVolume) bool {
 		next := v
@@ -186,8 +186,8 @@ func (s *State) ProtectsUpdates(a *app.App) bool {
 	})
 }
 
-// Detach returns the anonymous volumes of a Compose service for which the index is chosen, as volumes that no app has. Docker
-// keeps them, too, until a user deletes them.
+// Detach returns the anonymous volumes of a Compose service for which the index is chosen, as volumes that no app has.
+// As in Docker, such volumes are kept until deleted by a user.
 func (s *State) Detach(name string, chosen func(index int) bool) (detached []app.StoredVolume) {
 	if !s.view().Apps[name].Compose {
 		return nil

@@ -29,11 +29,10 @@ const (
 	maxParallel = 8               // for each project
 )
 
-// Tasks provides the tasks that need a webhook. The scheduler implements
-// it.
+// Tasks provides the tasks that need a webhook, and is implemented by the scheduler.
 type Tasks interface {
-	// DueCallbacks returns the tasks whose webhook is due now, and the time when
-	// the next one is due; zero if there is none.
+	// DueCallbacks returns the tasks whose webhook is due now, and the time when the next webhook is due, or the zero
+	// time if no other is pending.
 	DueCallbacks(now time.Time) (due []app.Task, next time.Time)
 	// RecordCallback stores the result of an attempt.
 	RecordCallback(t app.Task, c app.CallbackStatus) error
@@ -41,9 +40,8 @@ type Tasks interface {
 	Changed() <-chan struct{}
 }
 
-// A Sender calls the callback URLs of tasks that have ended, and retries
-// failed calls. The results are stored, so that a brain continues after a
-// restart. If it crashes during a call, that call is made again.
+// A Sender calls the callback URLs of tasks that have ended, and retries failed calls. The results are stored, so that
+// a brain continues after a restart. If the brain crashes during a call, that call is made again.
 type Sender struct {
 	tasks  Tasks
 	log    *slog.Logger

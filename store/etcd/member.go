@@ -1,6 +1,6 @@
-// Package etcd is the store's backend for several brains. Each brain runs one member of etcd in a child process, and
-// the brain whose member is Raft's leader may begin a term. A term begins by writing a random value to the leader's
-// key, and each commit holds only if that value is still there. There are no leases, so an idle cluster writes nothing.
+// Package etcd is the store's backend for several brains. Each brain runs a member of etcd in a child process, and the
+// brain whose member is Raft's leader may begin a term. A term begins by writing a random value to the leader's key,
+// and each commit holds only if that value is still there. There are no leases, so an idle cluster writes nothing.
 //
 // Begin with Member. Package server is the child process. Which brains should be members is left to the caller.
 package etcd
@@ -22,42 +22,44 @@ import (
 	"lattice/store/etcd/server/control"
 )
 
-// hangTimeout is how long the process may leave a call for its status unanswered before it is restarted.
+// hangTimeout is how long the process may leave a status call unanswered before being restarted.
 const hangTimeout = 30 * time.Second
 
-// ErrRemoved is returned by Run when the member has been removed from the cluster. Its data is of no further use.
+// ErrRemoved is returned by Run when the member has been removed from the cluster. The member's data is of no further
+// use.
 var ErrRemoved = errors.New("this brain has been removed from the cluster")
 
 // Types that the child process uses, too.
 type (
-	TLS  = control.TLS  // is what members show each other, and accept
-	Peer = control.Peer // is a member of the cluster, as another one sees it
+	TLS  = control.TLS  // holds the credentials with which members authenticate each other
+	Peer = control.Peer // is a member of the cluster, as seen by another member
 	Copy = control.Copy // is the data of a member that doesn't run
 )
 
 // Config describes a member.
 type Config struct {
-	Dir     string        // for its data and its program; created if necessary
-	Name    string        // unique in the cluster
-	Listen  string        // host:port for the other members
-	Address func() string // returns the host:port at which they reach it; the cluster is told when that changes
+	Dir    string // holds the member's data and program; created if necessary
+	Name   string // unique in the cluster
+	Listen string // host:port for the other members
+	// Address returns the host:port at which other members reach this member; changes are announced to the cluster.
+	Address func() string
 	TLS     TLS
 	Unpack  Unpack // only used in builds with the tag "bundle"
 	Log     *slog.Logger
 
 	// These two only matter while Dir has no data.
 	New  bool     // begin a cluster with this member alone
-	Join []string // or else: the addresses of members of the cluster that AddLearner has added this one to
+	Join []string // without New: the addresses of members of a cluster that has added this member with AddLearner
 }
 
-// Status is what a member knows of the cluster.
+// Status is a member's view of the cluster.
 type Status struct {
-	Leader  string // the name of Raft's leader; empty if this member knows none
-	Peers   []Peer // all members, including this one, sorted by name; empty until it has joined
-	Problem string // why this member doesn't run, in which case Peers is what it last knew; empty if it does
+	Leader  string // the name of Raft's leader; empty if unknown
+	Peers   []Peer // all members, including this member, sorted by name; empty before joining
+	Problem string // the reason why this member isn't running, if any; Peers is then the last known list
 }
 
-// A Member is this brain's member of etcd. Its methods are safe for concurrent use.
+// A Member is this brain's member of etcd. The methods are safe for concurrent use.
 type Member struct {
 	cfg  Config
 	lock *os.File
@@ -73,7 +75,7 @@ type Member struct {
 	willing int   // calls of Campaign, and open terms
 }
 
-// Open locks the member's directory, and checks that its port is free. The caller must call Run or Close.
+// Open locks the member's directory, and checks that the port is free. The caller must call Run or Close.
 func Open(cfg Config) (*Member, error) {
 	if err := atomicfile.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create etcd's directory: %w", err)
@@ -94,8 +96,8 @@ func Open(cfg Config) (*Member, error) {
 // Close unlocks the directory of a member that was never run.
 func (m *Member) Close() error { return m.lock.Close() }
 
-// Run runs the member, and restarts it whenever it ends. When ctx is done, the member hands the leadership over if it
-// can, and Run closes it and returns nil. The only error is ErrRemoved.
+// Run runs the member, restarting the process after every exit. When ctx is done, the member hands the leadership over
+// if possible, and Run closes the Member and returns nil. The only error is ErrRemoved.
 func (m *Member) Run(ctx context.Context) error {
 	defer m.Close()
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Longest: 5 * time.Second}
@@ -121,7 +123,7 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 }
 
-// runOnce runs one process, and returns why it has ended.
+// runOnce runs the process once, and returns the reason for the exit.
 func (m *Member) runOnce(ctx context.Context) (err error) {
 	p, err := startProcess(m.cfg.Unpack, m.lock, m.cfg.Log)
 	if err != nil {
@@ -139,7 +141,7 @@ func (m *Member) runOnce(ctx context.Context) (err error) {
 		if err = p.call(watch, "Watch", control.Watch{Self: m.self(), Known: known}, next); err == nil {
 			known = *next
 			m.update(p, known, nil)
-			backoff.Sleep(ctx, 10*time.Millisecond) // so that a burst of commits isn't followed one by one
+			backoff.Sleep(ctx, 10*time.Millisecond) // coalesces a burst of commits
 		}
 		cancel()
 		if now := m.cfg.Address(); err == nil && now != start.Self.Address { // etcd would keep writing to dead connections for minutes
@@ -182,7 +184,8 @@ func (m *Member) update(p *process, st control.Status, problem error) {
 	m.updated.Notify()
 }
 
-// Status returns what the member knew a moment ago, without blocking. The channel is closed when anything but a lag changes.
+// Status returns the member's most recent status, without blocking. The channel is closed when anything but a lag
+// changes.
 func (m *Member) Status() (Status, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -193,7 +196,7 @@ func (m *Member) Status() (Status, <-chan struct{}) {
 	return st, m.changed.Changed()
 }
 
-// PID returns the ID of the member's process, or 0 if none runs.
+// PID returns the ID of the member's process, or 0 if no process is running.
 func (m *Member) PID() int {
 	p, err := m.running()
 	if err != nil {
@@ -208,7 +211,8 @@ func (m *Member) running() (*process, error) {
 	return m.process, m.problem
 }
 
-// Load returns this member's own copy of the values whose keys begin with prefix. It needs no majority, and may be out of date.
+// Load returns this member's own copy of the values whose keys begin with prefix. Load needs no majority, so the values
+// may be out of date.
 func (m *Member) Load(ctx context.Context, prefix string) (map[string][]byte, error) {
 	p, err := m.running()
 	if err != nil {
@@ -220,19 +224,21 @@ func (m *Member) Load(ctx context.Context, prefix string) (map[string][]byte, er
 // Written returns a channel that is closed soon after this member's copy of the values has changed.
 func (m *Member) Written() <-chan struct{} { return m.written.Changed() }
 
-// AddLearner adds a member without a vote, which can then start with Config.Join. It succeeds if that was done before
-// and the member hasn't started. Like Promote and Remove, it needs a majority, and may take effect despite an error.
+// AddLearner adds a member without a vote, which can then start with Config.Join. Repeating the call succeeds as long
+// as the member hasn't started. Like Promote and Remove, AddLearner needs a majority, and may take effect despite an
+// error.
 func (m *Member) AddLearner(ctx context.Context, name, address string) error {
 	return m.change(ctx, "AddLearner", Peer{Name: name, Address: address}, "add the brain "+name)
 }
 
-// Promote gives a member a vote, unless it has one. It fails while the member is unhealthy or behind.
+// Promote gives a member a vote, and does nothing for a voting member. Promote fails while the member is unhealthy or
+// behind.
 func (m *Member) Promote(ctx context.Context, name string) error {
 	return m.change(ctx, "Promote", name, "give the brain "+name+" a vote")
 }
 
-// Remove removes a member, dead or alive, unless there is none with this name. It fails if the others would have no
-// healthy majority. A leader that removes itself hands over first.
+// Remove removes a member, dead or alive; an unknown name is ignored. Remove fails if the others would have no healthy
+// majority. A leader that removes itself hands over first.
 func (m *Member) Remove(ctx context.Context, name string) error {
 	err := m.change(ctx, "Remove", name, "remove the brain "+name)
 	if name == m.cfg.Name && errors.Is(err, ErrRemoved) {
@@ -241,7 +247,8 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 	return err
 }
 
-// HandOver makes another member Raft's leader if this one is, which ends its term. It fails if no other one can lead.
+// HandOver transfers Raft's leadership if this member is the leader, which ends the term. HandOver fails if no other
+// member can lead.
 func (m *Member) HandOver(ctx context.Context) error {
 	return m.change(ctx, "HandOver", struct{}{}, "hand the leadership over")
 }
@@ -271,8 +278,9 @@ func (m *Member) refresh(ctx context.Context, p *process) error {
 	return nil
 }
 
-// Read returns the data in the directory of a member that doesn't run. It needs no majority, and leaves the data as it
-// is. The copy has every commit that this member has stored, including those whose result the leader never learned.
+// Read returns the data in the directory of a member that doesn't run. Read needs no majority, and leaves the data
+// unchanged. The copy has every commit that this member has stored, including commits whose result the leader never
+// learned.
 func Read(ctx context.Context, dir string, unpack Unpack) (Copy, error) {
 	lock, err := lockDir(dir)
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 // stopTimeout is how long the program gets to end by itself, and to release its lock.
 const stopTimeout = 5 * time.Second
 
-// An Unpack function puts the bundled program lattice-etcd below a directory, and returns its path.
+// An Unpack function puts the bundled program lattice-etcd below a directory, and returns the program's path.
 type Unpack func(dir string) (path string, err error)
 
 // A process is one run of lattice-etcd.
@@ -34,7 +34,7 @@ type process struct {
 	ended chan struct{}
 	err   error // why it has ended; set before ended is closed
 
-	retired bool // it is no longer the member's process; guarded by Member.mu
+	retired bool // no longer the member's process; guarded by Member.mu
 }
 
 // lockDir locks a member's directory until the file is closed, here and in the processes that have inherited it.
@@ -94,7 +94,7 @@ func startProcess(unpack Unpack, lock *os.File, log *slog.Logger) (*process, err
 	return p, nil
 }
 
-// relay logs the program's messages until it ends, and returns the one that explains a crash, if any.
+// relay logs the program's messages until the program ends, and returns the message that explains a crash, if any.
 func relay(messages io.Reader, log *slog.Logger) (reason string) {
 	for lines := bufio.NewReader(messages); ; {
 		line, err := lines.ReadString('\n')

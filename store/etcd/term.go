@@ -15,8 +15,8 @@ import (
 	"lattice/store/etcd/server/control"
 )
 
-// A term ends if a majority doesn't confirm it in time. Raft notices a lost majority sooner, but not if its own process
-// or disk hangs.
+// A term ends unless confirmed by a majority in time. Raft notices a lost majority sooner, but not if the member's own
+// process or disk hangs.
 const (
 	confirmInterval = time.Second
 	confirmTimeout  = 5 * time.Second
@@ -34,7 +34,8 @@ type term struct {
 }
 
 // Campaign waits until this member is Raft's leader, and begins a term. Raft's leadership moves on if, for 5 seconds, a
-// brain has neither an open term nor a call of Campaign. It only fails when ctx is done or the member has been removed.
+// brain has neither an open term nor a call of Campaign. Campaign only fails when ctx is done or the member has been
+// removed.
 func (m *Member) Campaign(ctx context.Context) (store.Backend, error) {
 	defer m.want()()
 	for {
@@ -111,7 +112,8 @@ func (t *term) keepConfirming() (err error) {
 	return err
 }
 
-// Load implements store.Backend. The member's own copy is enough: it has applied the term's beginning and all its commits.
+// Load implements store.Backend. The member's own copy is enough, because the member has applied the term's beginning
+// and all its commits.
 func (t *term) Load(prefix string) (map[string][]byte, error) { return t.process.load(t.ctx, prefix) }
 
 func (p *process) load(ctx context.Context, prefix string) (map[string][]byte, error) {

@@ -1,5 +1,4 @@
-// Package storetest opens stores for tests. It checks the consistency of each
-// store when its test ends.
+// Package storetest opens stores for tests, and checks the consistency of each store when the test ends.
 package storetest
 
 import (
@@ -13,8 +12,8 @@ import (
 	"lattice/store"
 )
 
-// Damage replaces records of the store at path, which must be closed, by something that can't be
-// read. keys are KIND/KEY, where KEY may end with * for all that begin like it.
+// Damage replaces records of the store at path, which must be closed, by something that can't be read. keys are
+// KIND/KEY, where KEY may end with * to match a prefix.
 func Damage(t testing.TB, path string, keys ...string) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, nil)
@@ -54,7 +53,7 @@ func Open(t testing.TB) *store.Store {
 	return OpenAt(t, filepath.Join(t.TempDir(), "brain.db"))
 }
 
-// OpenAt opens the store at path. It is checked and closed when t ends.
+// OpenAt opens the store at path. The store is checked and closed when t ends.
 func OpenAt(t testing.TB, path string) *store.Store {
 	t.Helper()
 	s, err := store.Open(path)

@@ -31,7 +31,8 @@ const (
 	owning           // everything
 )
 
-// An Access is one use of a repository by restic, and the http.Handler that serves it. Close it when restic has ended.
+// An Access is a single use of a repository by restic, and an http.Handler that serves the repository. Call Close when
+// restic has ended.
 type Access struct {
 	Password string // that restic needs
 	Warning  string // for the user; may be empty
@@ -64,9 +65,10 @@ func (s *Store) newAccess(ctx context.Context, r *repository, may rights) *Acces
 	return a
 }
 
-// Append returns an access with which a cell can add up to n snapshots to a project's repository, which is created if it's missing.
-// They become backups with Commit. If a user is waiting, the regular check and prune are put off; otherwise it waits for them.
-// The error is app.ErrDiskFull if the project may store no more in the directory, see diskspace.Keeper.FairReader.
+// Append returns an access with which a cell can add up to n snapshots to a project's repository, which is created if
+// missing. The snapshots become backups with Commit. If a user is waiting, the regular check and prune are put off;
+// otherwise Append waits for both. The error is app.ErrDiskFull if the project may store no more in the directory, see
+// diskspace.Keeper.FairReader.
 func (s *Store) Append(ctx context.Context, project string, n int, userWaits bool) (*Access, error) {
 	r := s.repository(project)
 	var held int64
@@ -123,7 +125,8 @@ func (s *Store) interruptUpkeep(r *repository) {
 
 // enter waits until a repository can be used. The first user deletes the stale locks that a brain has left when it died.
 func (s *Store) enter(ctx context.Context, r *repository, weight int64) (leave func(), err error) {
-	// There is no queue: the cells of one backup wait for each other, so one that waited behind a check would do so for ever.
+	// There is no queue: the cells of a backup wait for each other, so a cell that waited behind a check would do so
+	// for ever.
 	for !r.use.TryAcquire(weight) {
 		if !backoff.Sleep(ctx, 100*time.Millisecond) {
 			return nil, context.Cause(ctx)
@@ -178,7 +181,7 @@ func noRoom(err error) error {
 // Context returns a context that ends as soon as restic can't succeed, because the storage has stalled or is full.
 func (a *Access) Context() context.Context { return a.ctx }
 
-// Explain returns what was wrong with the storage if restic has failed with err because of that, and otherwise err.
+// Explain returns the storage failure that made restic fail with err, if any, and otherwise err.
 func (a *Access) Explain(err error) error {
 	if err == nil {
 		return nil
@@ -191,7 +194,7 @@ func (a *Access) Explain(err error) error {
 	return cmp.Or(context.Cause(a.ctx), err)
 }
 
-// observe takes note of how a request to the storage has ended. restic repeats those that fail.
+// observe takes note of how a request to the storage has ended. restic repeats failed requests.
 func (a *Access) observe(request string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -218,8 +221,9 @@ func (a *Access) output(args ...string) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// Commit adds the snapshots that restic has made to the repository, if they are exactly the expected ones, and returns them in
-// that order. All their data is durable by then, so a crash leaves each either complete or absent.
+// Commit adds the snapshots that restic has made to the repository, if the snapshots match expected exactly, and
+// returns the backups in that order. All their data is durable by then, so a crash leaves each either complete or
+// absent.
 func (a *Access) Commit(expected []app.VolumeBackup) (saved []app.VolumeBackup, err error) {
 	a.mu.Lock()
 	files := maps.Clone(a.snapshots)
@@ -257,7 +261,7 @@ func (a *Access) Commit(expected []app.VolumeBackup) (saved []app.VolumeBackup, 
 // Close ends the access, and deletes its locks.
 func (a *Access) Close() {
 	if errors.Is(context.Cause(a.ctx), app.ErrDiskFull) {
-		_ = a.s.wantPrune(a.repo) // to give back what it has written; the next backup that fails asks again
+		_ = a.s.wantPrune(a.repo) // to free the data already written; the next failed backup asks again
 	}
 	a.abort(nil)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.ctx), 5*time.Second)

@@ -24,7 +24,8 @@ const (
 	maxManifest    = 64 << 10 // bytes
 )
 
-// SaveArchive writes an archive, and returns b with its size and checksum. The error is app.ErrDiskFull as for Append.
+// SaveArchive writes an archive, and returns b with the size and checksum set. The error is app.ErrDiskFull as for
+// Append.
 func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.Reader) (app.VolumeBackup, error) {
 	if dir, ok := s.files.(directory); ok {
 		var held int64
@@ -55,8 +56,8 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 	return b, nil
 }
 
-// OpenArchive returns an archive's description and its content. If that isn't what was saved, reading its end fails. The error
-// is app.ErrNotFound if there is no such backup.
+// OpenArchive returns an archive's description and content. If the content has changed since being saved, the last read
+// fails. The error is app.ErrNotFound if there is no such backup.
 func (s *Store) OpenArchive(ctx context.Context, name string) (app.VolumeBackup, io.ReadCloser, error) {
 	b, err := s.manifest(ctx, name)
 	if err != nil {

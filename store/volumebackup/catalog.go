@@ -74,8 +74,8 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 	return b.Named()
 }
 
-// List returns all backups by what they are of, the newest first. Without a passphrase, those are only the archives. A repository
-// that can't be read is listed as one backup with a Problem, because the others can be used.
+// List returns all backups, sorted by source and then newest first. Without a passphrase, only archives are listed. A
+// repository that can't be read is listed as a single backup with a Problem, because the others can be used.
 func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
 	all, err := s.archives(ctx)
 	var repos []*repository
@@ -111,7 +111,7 @@ func compareBackups(a, b app.VolumeBackup) int {
 	return cmp.Or(a.Volume.Compare(b.Volume), strings.Compare(a.Source(), b.Source()), b.At.Compare(a.At), strings.Compare(a.Name, b.Name))
 }
 
-// ListProject is List for one repository. Snapshots never change, so restic only runs if there are new ones.
+// ListProject is List for a single repository. Snapshots never change, so restic only runs if there are new snapshots.
 func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBackup, error) {
 	r := s.repository(project)
 	if err := r.listing.Acquire(ctx, 1); err != nil {
@@ -166,7 +166,7 @@ func (s *Store) readSmall(ctx context.Context, name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, 16*maxSmallFile))
 }
 
-// describe lets restic decrypt snapshots, which need not be in the repository. It leaves out those that restic can't read.
+// describe lets restic decrypt snapshots, which need not be in the repository. Unreadable snapshots are left out.
 func (s *Store) describe(ctx context.Context, r *repository, files map[string][]byte) (map[string]app.VolumeBackup, error) {
 	if len(files) == 0 {
 		return nil, nil
@@ -199,7 +199,7 @@ func (s *Store) changeKnown(r *repository, change func(map[string]app.VolumeBack
 	r.known = known
 }
 
-// Newest returns the time of the newest backup for each app.VolumeBackup.Source, as far as they were listed.
+// Newest returns the time of the newest backup for each app.VolumeBackup.Source, among the backups listed so far.
 func (s *Store) Newest() map[string]time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()

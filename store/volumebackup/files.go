@@ -13,7 +13,7 @@ import (
 
 // files is a place for files. Names are relative, with slashes. A missing file is an fs.ErrNotExist.
 type files interface {
-	// put writes or replaces a file durably: all of it, or nothing. Its size is -1 if it is unknown.
+	// put writes or replaces a file atomically and durably. size is -1 if unknown.
 	put(ctx context.Context, name string, r io.Reader, size int64) error
 
 	// open returns up to length bytes from offset, and how many that is. A length of 0 means the rest.
@@ -59,7 +59,7 @@ type seekable interface {
 	Stat() (fs.FileInfo, error)
 }
 
-// section implements files.open for an open file. It closes f if it fails.
+// section implements files.open for an open file, and closes f on failure.
 func section(f seekable, offset, length int64) (io.ReadCloser, int64, error) {
 	info, err := f.Stat()
 	if err == nil {
@@ -90,7 +90,8 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 // errStalled means that a server has neither taken nor sent any data for a while.
 var errStalled = errors.New("the server has stalled")
 
-// watched makes the calls of files on a server fail with errStalled if they make no progress for so long. Slow ones may take any time.
+// watched makes the calls of files on a server fail with errStalled after limit without progress. Slow calls may take
+// any time.
 type watched struct {
 	files files
 	limit time.Duration
@@ -113,7 +114,7 @@ func (f watched) watch(ctx context.Context) *watchdog {
 	return w
 }
 
-// progress tells the watchdog of ctx, if it has one, that the server has answered.
+// progress tells the watchdog of ctx, if any, that the server has answered.
 func progress(ctx context.Context) {
 	if w, ok := ctx.Value(watchdogKey{}).(*watchdog); ok {
 		w.timer.Reset(w.limit)

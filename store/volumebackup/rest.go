@@ -42,7 +42,7 @@ func (r refusal) Error() string { return http.StatusText(int(r)) }
 
 func isID(name string) bool { return len(name) == 64 && strings.Trim(name, "0123456789abcdef") == "" }
 
-// parsePath returns the kind of files that a request is about, and the ID of one unless it's about all.
+// parsePath returns the kind of files that a request is about, and the file's ID, which is empty for a listing.
 func parsePath(p string) (kind, id string, ok bool) {
 	kind, id, _ = strings.Cut(strings.TrimPrefix(p, "/"), "/")
 	if slices.Contains([]string{dataFiles, indexFiles, keyFiles, lockFiles, snapshotFiles}, kind) {
@@ -176,7 +176,7 @@ func parseRange(header string) (offset, length int64, ok bool) {
 	return int64(first), int64(last-first) + 1, err == nil && err2 == nil && last >= first
 }
 
-// put writes a file only if its name is its checksum. So no request can change one.
+// put writes a file only if the name is the content's checksum, so no request can change an existing file.
 func (a *Access) put(ctx context.Context, r *http.Request, kind, id string) error {
 	size, large := r.ContentLength, kind == dataFiles || kind == indexFiles
 	switch {
@@ -225,7 +225,8 @@ func (a *Access) putSmall(ctx context.Context, kind, id string, body io.Reader) 
 	return a.s.files.put(ctx, a.file(kind, id), bytes.NewReader(data), int64(len(data)))
 }
 
-// admitFile records a file that restic uploads, and reports whether to store it now. It refuses too many snapshots or locks.
+// admitFile records a file that restic uploads, and reports whether to store the file now. Too many snapshots or locks
+// are refused.
 func (a *Access) admitFile(kind, id string, data []byte) (store bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

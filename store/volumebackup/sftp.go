@@ -36,7 +36,7 @@ const (
 // An sftpServer is files on an SFTP server. Each call has a connection to itself, so that it can be canceled by closing that.
 type sftpServer struct {
 	user, host, port, root string
-	keyFile, knownHosts    string // empty: those in ~/.ssh
+	keyFile, knownHosts    string // default to the files in ~/.ssh
 
 	mu   sync.Mutex
 	idle []*sftpConn
@@ -45,7 +45,7 @@ type sftpServer struct {
 type sftpConn struct {
 	*sftp.Client
 	raw   net.Conn
-	timer *time.Timer // closes it while it's idle
+	timer *time.Timer // closes the connection when idle
 }
 
 func openSFTP(cfg Config) (files, error) {
@@ -85,7 +85,7 @@ func (s *sftpServer) login() (*ssh.ClientConfig, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the known hosts: %v", err)
 	}
-	// A server has keys of several types, and must show one that is known. A wrong key brings out which ones are.
+	// A server has keys of several types, and must show a known key. Checking a wrong key reveals which keys are known.
 	wrong, _ := ssh.NewPublicKey(make(ed25519.PublicKey, ed25519.PublicKeySize))
 	known, ok := errors.AsType[*knownhosts.KeyError](check(net.JoinHostPort(s.host, s.port), &net.TCPAddr{}, wrong))
 	if !ok || len(known.Want) == 0 {
@@ -131,7 +131,8 @@ func (s *sftpServer) connect(ctx context.Context) (*sftpConn, error) {
 	return &sftpConn{Client: client, raw: raw}, nil
 }
 
-// borrow returns a connection that is closed if ctx ends. giveBack takes the result of its use, and returns it.
+// borrow returns a connection that is closed if ctx ends. giveBack releases the connection, and takes and returns the
+// caller's error.
 func (s *sftpServer) borrow(ctx context.Context) (c *sftpConn, giveBack func(error) error, err error) {
 	s.mu.Lock()
 	for c == nil && len(s.idle) > 0 {
@@ -240,7 +241,8 @@ func (c *sftpConn) sync(f *sftp.File) error {
 	return f.Sync()
 }
 
-// syncDir is sync for a directory. It's no error if the server refuses: OpenSSH can do it, but the protocol doesn't promise it.
+// syncDir is sync for a directory. A refusal by the server is not an error: OpenSSH can sync directories, but the
+// protocol doesn't promise that.
 func (c *sftpConn) syncDir(dir string) error {
 	f, err := c.Open(dir)
 	if err == nil {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IsShared reports whether other machines may see the same backups at a Config.Location: it is on a server, or on a kind of
-// file system that can be mounted over a network.
+// IsShared reports whether other machines may see the same backups at a Config.Location: the location is on a server,
+// or on a kind of file system that can be mounted over a network.
 func IsShared(location string) bool {
 	if strings.Contains(location, "://") {
 		return true

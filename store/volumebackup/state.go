@@ -15,7 +15,7 @@ import (
 // stateFile is the only file in a snapshot of the cluster's state.
 const stateFile = "lattice-state.tar"
 
-// SaveState adds what write writes as the backup b of the cluster's state. userWaits is as in Append.
+// SaveState adds the output of write as the backup b of the cluster's state. userWaits is as in Append.
 func (s *Store) SaveState(ctx context.Context, b app.VolumeBackup, userWaits bool, write func(io.Writer) error) (app.VolumeBackup, error) {
 	a, err := s.Append(ctx, "", 1, userWaits)
 	if err != nil {
@@ -30,7 +30,7 @@ func (s *Store) SaveState(ctx context.Context, b app.VolumeBackup, userWaits boo
 	written := make(chan error, 1)
 	go func() {
 		written <- write(w)
-		w.Close() // restic takes any end for the right one, but its snapshot is held back
+		w.Close() // restic treats any end of input as success, but the snapshot is held back
 	}()
 	err = a.run(restic.Command{Args: args, Stdin: r})
 	r.Close()
@@ -44,8 +44,8 @@ func (s *Store) SaveState(ctx context.Context, b app.VolumeBackup, userWaits boo
 	return saved[0], nil
 }
 
-// ReadState calls use with a backup of the cluster's state: the one with a name, or the newest if that is empty. It needs no
-// brain, and writes nothing. If the backup is damaged, reading it fails before its end.
+// ReadState calls use with the named backup of the cluster's state, or with the newest backup if name is empty.
+// ReadState needs no brain, and writes nothing. If the backup is damaged, reading fails before the end.
 func ReadState(ctx context.Context, cfg Config, passphrase, name string, use func(io.Reader) error) error {
 	s, err := Open(cfg, &table.Memory{})
 	if err == nil {

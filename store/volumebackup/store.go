@@ -1,9 +1,9 @@
-// Package volumebackup keeps backups in a directory, in S3 or on an SFTP server. They are restic repositories: one for each
-// project, in projects/NAME, and one for the cluster's state, in cluster. The user's passphrase opens them all. restic reaches
-// a repository through an Access, wherever it runs, so only this package has the storage's credentials.
+// Package volumebackup keeps backups in a directory, in S3 or on an SFTP server. Each project has a restic repository
+// in projects/NAME, and the cluster's state has a repository in cluster. The user's passphrase opens all repositories.
+// restic reaches a repository through an Access on every machine, so only this package has the storage's credentials.
 //
-// The repositories are the truth about which backups exist: a snapshot's tags describe it. Beside them there may be
-// archives, which need neither restic nor a passphrase.
+// The repositories are the source of truth about which backups exist: a snapshot's tags describe the backup. There may
+// also be archives, which need neither restic nor a passphrase.
 //
 // Begin with Store.Append.
 package volumebackup
@@ -44,11 +44,12 @@ type Config struct {
 	StallTimeout time.Duration // how long a server may make no progress; 0: a minute
 
 	Disk     *diskspace.Keeper // makes room for backups in a directory; may be nil
-	CacheDir string            // for restic, while it checks or prunes; empty: no cache
+	CacheDir string            // restic's cache for checks and prunes; empty for no cache
 	Log      *slog.Logger      // may be nil
 }
 
-// A Store keeps backups. It is safe for concurrent use. In its methods, the empty project stands for the cluster's state.
+// A Store keeps backups, and is safe for concurrent use. In all methods, the empty project stands for the cluster's
+// state.
 type Store struct {
 	cfg   Config
 	files files
@@ -58,15 +59,15 @@ type Store struct {
 	records *table.Table[record]
 	setup   ratelimit.Slots[string] // by row: held while its key is made
 
-	mu       sync.Mutex // guards the fields below, and those of repositories
+	mu       sync.Mutex // guards the fields below, and the fields of repositories
 	repos    map[string]*repository
 	archived []app.VolumeBackup // as they were last listed
 }
 
-// A record is what the brain's store has about a repository.
+// A record is a repository's row in the brain's store.
 type record struct {
 	Password string `json:"password"`         // of the key for cells
-	KeyID    string `json:"key_id,omitempty"` // the name of its file
+	KeyID    string `json:"key_id,omitempty"` // the name of that key's file
 	upkeep
 }
 
@@ -90,8 +91,8 @@ type repository struct {
 
 const exclusive = 1 << 20
 
-// Open returns the backups at a location. It doesn't connect to it yet. records keeps the passphrase and the keys, and
-// must be encrypted.
+// Open returns the backups at a location, without connecting yet. records keeps the passphrase and the keys, and must
+// be encrypted.
 func Open(cfg Config, records table.Store) (*Store, error) {
 	s, err := openLocation(cfg)
 	if err == nil {
@@ -130,7 +131,7 @@ func (s *Store) repository(project string) *repository {
 	return s.repos[project]
 }
 
-// repositories returns those that exist at the location.
+// repositories returns the repositories that exist at the location.
 func (s *Store) repositories(ctx context.Context) (all []*repository, err error) {
 	dirs, err := s.files.list(ctx, projectsDir, false)
 	if err != nil {
@@ -167,7 +168,7 @@ func (s *Store) passphrase() string {
 // HasPassphrase reports whether a passphrase is set.
 func (s *Store) HasPassphrase() bool { return s.passphrase() != "" }
 
-// Ready returns an app.ErrConflict that says what is missing before backups can be made.
+// Ready returns nil if backups can be made, or else an app.ErrConflict that names the missing prerequisite.
 func (s *Store) Ready() error {
 	if !s.HasPassphrase() {
 		return app.ErrNoBackupPassphrase
@@ -178,8 +179,8 @@ func (s *Store) Ready() error {
 	return nil
 }
 
-// SetPassphrase sets the passphrase. If the location has repositories already, it must open them; otherwise the error is
-// app.ErrInvalid.
+// SetPassphrase sets the passphrase. If the location has repositories already, the passphrase must open these
+// repositories; otherwise the error is app.ErrInvalid.
 func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
 	if err := app.CheckBackupPassphrase(passphrase); err != nil {
 		return err
@@ -215,8 +216,8 @@ func (s *Store) keyID(r *repository) string {
 	return rec.KeyID
 }
 
-// prepare creates a repository if it's missing, and gives it a key for cells. It can be repeated after a crash at any point.
-// vanished means that this cluster has had another one.
+// prepare creates a repository if necessary, and adds a key for cells. prepare can be repeated after a crash at any
+// point. vanished means that this cluster had an earlier repository there.
 func (s *Store) prepare(ctx context.Context, r *repository) (rec record, vanished bool, err error) {
 	release, err := s.setup.Acquire(ctx, r.dir)
 	if err != nil {
@@ -254,7 +255,8 @@ func (s *Store) prepare(ctx context.Context, r *repository) (rec record, vanishe
 	return rec, vanished, err
 }
 
-// create makes a repository. restic writes its key first and its config last, so an attempt that was interrupted has left only keys.
+// create makes a repository. restic writes the key first and the config last, so an attempt that was interrupted has
+// left only keys.
 func (s *Store) create(ctx context.Context, r *repository) error {
 	release, err := s.setup.Acquire(ctx, passphraseRow)
 	if err != nil {

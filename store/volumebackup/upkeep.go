@@ -34,8 +34,8 @@ var errNoRepository = app.Conflict("there are no backups")
 // upkeep says when a repository is checked and pruned.
 type upkeep struct {
 	CheckAt   time.Time `json:"check_at,omitzero"`
-	CheckedAt time.Time `json:"checked_at,omitzero"` // of the last check that found nothing
-	Checks    int       `json:"checks,omitempty"`    // how many did, which selects the next part
+	CheckedAt time.Time `json:"checked_at,omitzero"` // the time of the last successful check
+	Checks    int       `json:"checks,omitempty"`    // the number of successful checks, which selects the next part
 
 	Garbage    int       `json:"garbage,omitempty"` // how often data has become unused since the last prune began
 	PruneAfter time.Time `json:"prune_after,omitzero"`
@@ -45,13 +45,14 @@ type upkeep struct {
 	FailingSince time.Time `json:"failing_since,omitzero"`
 }
 
-// due reports what to do now. A repository that may be damaged isn't pruned, because its unused data could repair it.
+// due reports which upkeep is due. A repository that may be damaged isn't pruned, because unused data could help with a
+// repair.
 func (u upkeep) due(now time.Time) (check, prune bool) {
 	check = !u.CheckAt.After(now)
 	return check, !check && u.Garbage > 0 && u.CheckError == "" && !u.PruneAfter.After(now)
 }
 
-// failed sets one of the errors of u, or clears it.
+// failed sets or clears an error field of u.
 func (u *upkeep) failed(text *string, err error, now time.Time) {
 	if *text = ""; err != nil {
 		*text = err.Error()
@@ -67,7 +68,7 @@ func (s *Store) wantPrune(r *repository) error {
 	return s.update(r, func(rec *record) { rec.Garbage++ })
 }
 
-// Repositories returns the state of those that this cluster has used, sorted by project.
+// Repositories returns the state of the repositories that this cluster has used, sorted by project.
 func (s *Store) Repositories() (all []app.BackupRepository) {
 	rows := s.records.All()
 	for _, dir := range slices.Sorted(maps.Keys(rows)) {
@@ -94,14 +95,16 @@ func (s *Store) NeedsUpkeep(project string, now time.Time) bool {
 	return ok && (check || prune) && r.users == 0
 }
 
-// MayBeDamaged reports whether the last check of a repository has failed. Then any of its backups may be the last intact one.
+// MayBeDamaged reports whether the last check of a repository has failed. Then any backup in the repository may be the
+// last intact backup.
 func (s *Store) MayBeDamaged(project string) bool {
 	rec, _ := s.records.Get(s.repository(project).dir)
 	return rec.CheckError != ""
 }
 
-// Upkeep checks a part of a repository or prunes it, if that is due at now. What it finds shows in Repositories; it only
-// returns an error if it can't save that. It gives way to users, see Append. Only one call may run for a project.
+// Upkeep checks a part of a repository or prunes the repository, if that is due at now. The findings appear in
+// Repositories, and Upkeep only returns an error if saving the findings fails. Upkeep gives way to users; see Append.
+// Only one call may run for a project.
 func (s *Store) Upkeep(ctx context.Context, project string, now time.Time) error {
 	r := s.repository(project)
 	ctx, cancel := context.WithCancel(ctx)
@@ -143,7 +146,7 @@ func (s *Store) setInterrupt(r *repository, interrupt context.CancelFunc) {
 	r.interrupt = interrupt
 }
 
-// Check reads all data of a repository, and returns what is wrong with it.
+// Check reads all data of a repository, and returns an error that describes any damage.
 func (s *Store) Check(ctx context.Context, project string) error {
 	r := s.repository(project)
 	err := s.alone(ctx, r, func(a *Access) error { return a.check("--read-data") })
@@ -167,7 +170,8 @@ func (s *Store) recordCheck(r *repository, err error) error {
 	})
 }
 
-// alone calls use when no backup or restore uses a repository. It uses the passphrase, and so proves that it still works.
+// alone calls use when no backup or restore uses a repository. The access uses the passphrase, and so proves that the
+// passphrase still works.
 func (s *Store) alone(ctx context.Context, r *repository, use func(*Access) error) error {
 	if err := s.Ready(); err != nil {
 		return err
@@ -199,7 +203,7 @@ func (a *Access) check(read string) error {
 
 func (a *Access) prune() error {
 	args := []string{"prune"}
-	if dir, ok := a.s.files.(directory); ok { // it writes what is still used of a file before it deletes that
+	if dir, ok := a.s.files.(directory); ok { // restic copies the used parts of a file before deleting the file
 		args = append(args, fmt.Sprintf("--max-repack-size=%dk", max(0, diskspace.Measure(string(dir)).Room())>>11))
 	}
 	if _, err := a.output(args...); err != nil {

@@ -27,10 +27,10 @@ import (
 
 // A CA is a running Pebble.
 type CA struct {
-	URL       string         // of its directory
+	URL       string         // the URL of the ACME directory
 	Trust     *x509.CertPool // verifies the URL
-	TrustFile string         // has the same
-	Roots     *x509.CertPool // verifies what it issues
+	TrustFile string         // a file with the certificates of Trust
+	Roots     *x509.CertPool // verifies the issued certificates
 }
 
 // StartCA starts a CA that asks resolver by TCP, and looks for challenges at the two ports.

@@ -26,7 +26,7 @@ import (
 	"lattice/store"
 )
 
-// NewThree starts three brains with a cell each, named local, second and third, and waits until all of them vote. flags
+// NewThree starts three brains with a cell each, named local, second and third, and waits until all three vote. flags
 // are added to the default flags of the first, from which the others inherit the cluster's settings.
 func NewThree(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
@@ -78,7 +78,8 @@ func (c *Cluster) AddBrainWithCell(id string, flags ...string) *Node {
 	return n
 }
 
-// AddCellToBrain restarts the brain of New as `lattice up`, with the cell "local". flags are added to those that it had.
+// AddCellToBrain restarts the brain of New as `lattice up`, with the cell "local". flags are added to the brain's
+// previous flags.
 func (c *Cluster) AddCellToBrain(flags ...string) {
 	c.t.Helper()
 	n, fs := c.Brain, pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -138,7 +139,7 @@ func (c *Cluster) BrainNodes() []*Node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return n.API == "" })
 }
 
-// Leader waits until a brain that is neither stopped nor cut off leads, and returns it.
+// Leader waits until a brain that is neither stopped nor cut off leads, and returns that brain.
 func (c *Cluster) Leader() (leader *Node) {
 	c.t.Helper()
 	c.Wait("a brain leads", func() bool {
@@ -161,7 +162,7 @@ func (c *Cluster) Standbys() []*Node {
 	return slices.DeleteFunc(c.BrainNodes(), func(n *Node) bool { return n == leader })
 }
 
-// WaitVoters waits until exactly n brains vote, and all of those are healthy.
+// WaitVoters waits until exactly n brains vote, and all voters are healthy.
 func (c *Cluster) WaitVoters(n int) {
 	c.t.Helper()
 	c.Wait(strconv.Itoa(n)+" healthy brains vote", func() bool {
@@ -170,13 +171,13 @@ func (c *Cluster) WaitVoters(n int) {
 	})
 }
 
-// ClientOf returns an admin's client that only uses one brain. It also reaches a brain that is cut off.
+// ClientOf returns an admin's client that only uses the given brain, even if that brain is cut off.
 func (c *Cluster) ClientOf(n *Node) *client.Client {
 	c.t.Helper()
 	return c.newClient(client.Config{URL: "https://" + n.API, Token: c.Ready.Token})
 }
 
-// FailAfterWrite makes the next write to the store report an error after it has succeeded, which ends the leader's term.
+// FailAfterWrite makes the next write to the store report an error after succeeding, which ends the leader's term.
 func (c *Cluster) FailAfterWrite() { c.failWrite.Store(true) }
 
 func (c *Cluster) afterCommit() error {
@@ -223,7 +224,7 @@ func (m *machine) waitWhileCut() {
 	}
 }
 
-// relayPeer decrypts the connection, because only its certificate says which machine it comes from.
+// relayPeer decrypts the connection, because only the certificate identifies the calling machine.
 func (n *Node) relayPeer(raw net.Conn, addr string, settings *tls.Config) {
 	defer raw.Close()
 	n.machine.waitWhileCut()

@@ -43,8 +43,8 @@ import (
 	"lattice/test/fakehost"
 )
 
-// Image is an image in the cluster's registry. Its containers run the Program
-// that the first argument names: serve, unless the app has a command.
+// Image is an image in the cluster's registry. The image's containers run the Program that the first argument names:
+// serve, unless the app has a command.
 const Image = "cluster/test"
 
 const domain = "lattice.test"
@@ -59,7 +59,7 @@ const probeInterval = 2 * time.Second
 // A Cluster is a brain with its cells. The embedded client is an admin's.
 type Cluster struct {
 	*client.Client
-	Brain *Node // the first one
+	Brain *Node // the first brain
 	Ready brain.Ready
 
 	t         testing.TB
@@ -92,8 +92,8 @@ func New(t testing.TB, flags ...string) *Cluster {
 	return c
 }
 
-// NewWithCell starts a brain and the cell "local" in one process. flags are added
-// to the default flags of `lattice up`.
+// NewWithCell starts a brain and the cell "local" in the same process. flags are added to the default flags of `lattice
+// up`.
 func NewWithCell(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
 	c, fs := newCluster(t)
@@ -168,7 +168,7 @@ func (c *Cluster) stop() {
 	stopping.Wait()
 }
 
-// parse parses flags, and those that each node needs.
+// parse parses flags, along with the flags that each node needs.
 func (n *Node) parse(fs *pflag.FlagSet, flags ...[]string) *pflag.FlagSet {
 	n.t.Helper()
 	m := n.machine
@@ -185,8 +185,8 @@ func (n *Node) parse(fs *pflag.FlagSet, flags ...[]string) *pflag.FlagSet {
 	return fs
 }
 
-// testOutput is the output of a test. What the nodes' last goroutines log after its end is
-// dropped: Go's panics.
+// testOutput is the output of a test. Anything that the nodes' last goroutines log after the test has ended is dropped,
+// because package testing would panic.
 type testOutput struct {
 	t     testing.TB
 	mu    sync.Mutex // held while writing
@@ -238,7 +238,7 @@ func (c *Cluster) Restore(saved []byte) {
 // waits for data from there, because the clock stands still while the process runs.
 func (c *Cluster) Expedite() { c.network.Expedite(netip.MustParseAddrPort(c.Brain.API)) }
 
-// Passphrase is the one that SetPassphrase sets.
+// Passphrase is the passphrase that SetPassphrase sets.
 const Passphrase = "correct horse battery staple"
 
 // SetPassphrase makes backups of volumes possible.
@@ -250,7 +250,8 @@ func (c *Cluster) SetPassphrase() {
 	}
 }
 
-// ClientWithToken returns a client of the API, which switches between the brains. It is closed when the test ends.
+// ClientWithToken returns a client of the API, which switches between the brains. The client is closed when the test
+// ends.
 func (c *Cluster) ClientWithToken(token string) *client.Client {
 	c.t.Helper()
 	cfg := client.Config{URL: c.Ready.API, Token: token, OnBrains: func([]string) {}}
@@ -298,8 +299,8 @@ func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	return c.AddCellOn("linux/amd64", id, flags...)
 }
 
-// AddCellOn is AddCell for a machine of a platform, such as linux/arm64. If that is empty, the cell
-// doesn't report one.
+// AddCellOn is AddCell for a machine of a platform, such as linux/arm64. If platform is empty, the cell reports no
+// platform.
 func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	c.t.Helper()
 	token, err := c.CreateJoinToken(c.t.Context(), api.JoinTokenRequest{Uses: 10}) // a cell joins again if the response is late
@@ -330,8 +331,8 @@ func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	return n
 }
 
-// SetTunnels says whether the tunnels between machines work. At first they don't,
-// as if a firewall closed their port, and routers use host ports.
+// SetTunnels says whether the tunnels between machines work. At first the tunnels are down, as if a firewall closed
+// their port, and routers use host ports.
 func (c *Cluster) SetTunnels(work bool) {
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
@@ -369,7 +370,7 @@ func read[T any](c *Cluster, call func(context.Context) (T, error)) (v T) {
 	return v
 }
 
-// Cell returns the status of a cell; the zero value if it is unknown.
+// Cell returns the status of a cell, or the zero value for an unknown cell.
 func (c *Cluster) Cell(id string) api.CellStatus {
 	c.t.Helper()
 	for _, x := range read(c, c.Cells) {
@@ -386,8 +387,7 @@ func (c *Cluster) WaitAlive(id string) {
 	c.Wait(id+" is alive", func() bool { return c.Cell(id).State == app.CellAlive })
 }
 
-// Create creates an app that runs Image, and waits until its instances are
-// healthy.
+// Create creates an app that runs Image, and waits until all instances are healthy.
 func (c *Cluster) Create(name string, instances int, spec app.Spec) {
 	c.t.Helper()
 	spec.Image = Image
@@ -403,8 +403,8 @@ func (c *Cluster) Status(name string) app.Status {
 	return read(c, func(ctx context.Context) (app.Status, error) { return c.App(ctx, name) })
 }
 
-// WaitRunning waits until exactly n instances of an app exist, all are healthy,
-// and the brain's router uses them.
+// WaitRunning waits until exactly n instances of an app exist, all are healthy, and the brain's router has routes to
+// each.
 func (c *Cluster) WaitRunning(name string, n int) {
 	c.t.Helper()
 	c.Wait(fmt.Sprintf("%s has %d running instances", name, n), func() bool {

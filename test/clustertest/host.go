@@ -17,7 +17,7 @@ import (
 	"lattice/test/fakehost"
 )
 
-// A Program is what a container runs.
+// A Program is the code that a container runs.
 type Program = fakehost.Program
 
 // A Process is a running Program.

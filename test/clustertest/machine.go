@@ -21,7 +21,7 @@ type machine struct {
 	ip     netip.Addr
 	dir    string // for all its files
 	booted time.Time
-	brain  *Node // nil: it has none; guarded by net.mu
+	brain  *Node // nil without a brain; guarded by net.mu
 }
 
 // A network has the machines of one cluster.

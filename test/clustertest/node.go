@@ -24,8 +24,8 @@ type Node struct {
 	host    *host // nil for a brain without a cell
 
 	Name        string // in gossip
-	API, SSH    string // addresses of its brain; empty: none
-	HTTP, HTTPS string // addresses of its router; empty: none
+	API, SSH    string // the addresses of the node's brain, if any
+	HTTP, HTTPS string // the addresses of the node's router, if any
 	DataDir     string
 	Config      *config.BrainConfig // for the next start; only set by New and AddBrain
 	flags       []string            // that it was started with
@@ -34,15 +34,15 @@ type Node struct {
 	hurries     bool   // see WithShortIntervals
 }
 
-// WithShortIntervals is a flag for New and AddCell. It makes gossip, copies and leases several times as fast. On a busy
-// machine, nodes then become suspect and leases end without a fault.
+// WithShortIntervals is a flag for New and AddCell that makes gossip, copies and leases several times as fast. On a
+// busy machine, nodes then become suspect and leases end without a fault.
 const WithShortIntervals = "--with-short-intervals"
 
 // alertSpeed is how many times faster than usual alerts begin and end.
 const alertSpeed = 10
 
-// WithPeerPort is a flag for a cell. It opens the port for other cells, without which the cell can't keep copies of volumes
-// or grant leases.
+// WithPeerPort is a flag for a cell that opens the port for other cells, without which the cell can't keep copies of
+// volumes or grant leases.
 const WithPeerPort = "--with-peer-port"
 
 // replacePeerPort returns flags with a real flag instead of WithPeerPort.
@@ -71,8 +71,7 @@ func (c *Cluster) configure(n *Node, roles ...*config.Common) {
 	}
 }
 
-// Start starts the node's process, and its machine if it was powered off. It
-// returns when the process is ready.
+// Start starts the node's process, powering the machine on if necessary, and returns when the process is ready.
 func (n *Node) Start() {
 	n.t.Helper()
 	n.machine.SetCut(false)
@@ -113,8 +112,7 @@ func stacks() string {
 // Stop stops the node's process in order. Containers keep running.
 func (n *Node) Stop() { n.stop() }
 
-// PowerOff switches the machine off: its containers are gone, and nobody is
-// told.
+// PowerOff switches the machine off: the containers are gone, and nobody is told.
 func (n *Node) PowerOff() {
 	n.Disconnect()
 	n.stop() // first, or it would restart the containers
@@ -123,15 +121,14 @@ func (n *Node) PowerOff() {
 	}
 }
 
-// Disconnect cuts the machine's network. Its router and containers still reach
-// each other.
+// Disconnect cuts the machine's network. The machine's router and containers still reach each other.
 func (n *Node) Disconnect() { n.machine.SetCut(true) }
 
 // Reconnect restores the machine's network.
 func (n *Node) Reconnect() { n.machine.SetCut(false) }
 
-// Block makes the node's requests to others fail, as a firewall would. Their requests to it still work, and so do the packets
-// of gossip. Each call replaces the previous one, so without arguments it unblocks all.
+// Block makes the node's requests to others fail, as a firewall would. Requests in the other direction still work, and
+// so do the packets of gossip. Each call replaces the previous list, so a call without arguments unblocks all.
 func (n *Node) Block(others ...*Node) {
 	var machines []*memnet.Host
 	for _, other := range others {

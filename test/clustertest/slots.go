@@ -5,8 +5,8 @@ type slots chan struct{}
 
 var virtualSlots, realSlots slots
 
-// Limit sets how many tests run at once in virtual time, where each keeps a CPU busy, and in real time, where they mostly
-// wait. It must be called before the first test.
+// Limit sets how many tests run at once in virtual time, where each keeps a CPU busy, and in real time, where tests
+// mostly wait. Limit must be called before the first test.
 func Limit(inVirtualTime, inRealTime int) {
 	virtualSlots = make(slots, inVirtualTime)
 	realSlots = make(slots, inRealTime)

@@ -40,9 +40,9 @@ func Virtual(t *testing.T, test func(*testing.T)) {
 	VirtualWithSeed(t, seed, test)
 }
 
-// VirtualWithSeed runs test in a testing/synctest bubble, and fails if it leaves goroutines behind. It doesn't call
-// t.Parallel. The clock starts at the real time, which files carry, and only moves while all goroutines wait for
-// channels, timers or Net. So test must not keep real sockets or processes open, or call t.Run.
+// VirtualWithSeed runs test in a testing/synctest bubble, and fails if test leaves goroutines behind. t.Parallel isn't
+// called. The clock starts at the real time, which files carry, and only moves while all goroutines wait for channels,
+// timers or Net. So test must not keep real sockets or processes open, or call t.Run.
 func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
 	defer virtualSlots.take()()
 
@@ -99,7 +99,7 @@ func stacksOf(test string) string {
 	return strings.Join(slices.DeleteFunc(all, func(stack string) bool { return !strings.Contains(stack, label) }), "")
 }
 
-// Goroutines is runtime.NumGoroutine for one test in virtual time.
+// Goroutines is runtime.NumGoroutine for a single test in virtual time.
 func Goroutines(t testing.TB) (total int) {
 	for line := range strings.Lines(stacksOf(t.Name())) {
 		count, _, _ := strings.Cut(line, " @ ")

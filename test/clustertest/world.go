@@ -46,7 +46,7 @@ func worldOf(t testing.TB) *world {
 	return newWorld(t, memnet.NewLoopback())
 }
 
-// Net returns the test's own access to the network of its clusters. It also reaches machines that are cut off.
+// Net returns the test's own access to the network of the clusters, which also reaches machines that are cut off.
 func Net(t testing.TB) netstack.Network { return netstack.Network{Stack: worldOf(t).Observer()} }
 
 // HTTPClient is http.DefaultClient for Net.

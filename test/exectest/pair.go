@@ -1,5 +1,5 @@
-// Package exectest helps to test sessions: connections in memory, and a runtime that runs
-// its "containers" as processes of this machine.
+// Package exectest helps to test sessions: connections in memory, and a runtime that runs "containers" as processes of
+// this machine.
 package exectest
 
 import (

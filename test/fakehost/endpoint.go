@@ -12,8 +12,9 @@ import (
 	"lattice/cells"
 )
 
-// An endpoint does the kernel's work for the address of a container: it accepts connections, also while the container is
-// frozen, and passes them on to the process that listens. Host.mu guards an endpoint, and its methods expect that lock.
+// An endpoint does the kernel's work for the address of a container: it accepts connections, also while the container
+// is frozen, and passes them on to the process that listens. Host.mu guards an endpoint, and the methods expect that
+// lock.
 type endpoint struct {
 	host       *Host
 	attachment cells.Attachment

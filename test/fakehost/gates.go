@@ -26,8 +26,8 @@ func (h *Host) Gates(of []netip.Addr) (map[netip.Addr]time.Duration, error) {
 	return left, nil
 }
 
-// CutOff reports whether the kernel would now drop the container's packets, because the lease of its volume has ended. Programs
-// have to ask: nothing keeps them from answering.
+// CutOff reports whether the kernel would now drop the container's packets, because the lease of a volume has ended.
+// Programs have to ask: nothing keeps a program from answering.
 func (p *Process) CutOff() bool {
 	left, _ := p.host.Gates([]netip.Addr{p.Spec.Attachment.IP})
 	d, gated := left[p.Spec.Attachment.IP]

@@ -1,9 +1,9 @@
 // Package fakehost runs the containers of a cell as goroutines, so that tests need neither root nor real time.
 //
-// A container runs a Program. While the container is frozen, its connections, its signals, its exit and the methods of
-// Process that have an effect all wait. Package runtimetest checks that a Host behaves like containerd.
+// A container runs a Program. While the container is frozen, connections, signals, the exit and the methods of Process
+// that have an effect all wait. Package runtimetest checks that a Host behaves like containerd.
 //
-// A Host is safe for concurrent use. With a network in memory, it works in a bubble of testing/synctest.
+// A Host is safe for concurrent use. With a network in memory, a Host works in a bubble of testing/synctest.
 package fakehost
 
 import (
@@ -24,7 +24,7 @@ import (
 type Config struct {
 	IP       string    // of the machine; without a private network, containers get addresses in its /24
 	Platform string    // whose variant of an image the host pulls; defaults to linux/amd64
-	Programs *Programs // what containers can run
+	Programs *Programs // the programs that containers can run
 
 	// Listen opens a TCP port, at the address of a container or, for a host port, at IP.
 	Listen func(addr string) (net.Listener, error)

@@ -21,7 +21,7 @@ import (
 // A Process is a running Program.
 type Process struct {
 	cells.Spec
-	Platform string          // of its cell, if that reports one
+	Platform string          // the cell's platform, if reported
 	Stopped  <-chan struct{} // closed by the stop signal
 	Killed   <-chan struct{} // closed by SIGKILL
 	Source   []byte          // of a build, after ReceiveBuild
@@ -146,7 +146,7 @@ func (p *Process) ReadFile(path string) (data []byte, ok bool) {
 	return data, ok
 }
 
-// ReceiveBuild does what a builder does first: it waits for its configuration and the source.
+// ReceiveBuild waits for a build's configuration and source, as a real builder does first.
 func (p *Process) ReceiveBuild() (config app.BuilderConfig, err error) {
 	ln, err := p.host.Config.Listen(net.JoinHostPort(p.Attachment.IP.String(), strconv.Itoa(p.host.buildPort)))
 	if err != nil {

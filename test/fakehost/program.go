@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A Program is what a container runs, and returns its exit code. It must return
-// soon after Killed is closed.
+// A Program is the code that a container runs, and returns the exit code. A Program must return soon after Killed is
+// closed.
 type Program func(*Process) int
 
 // Programs is a set of programs that hosts can share. The zero value has serve, exit, sleep and cat.
@@ -30,9 +30,8 @@ func (ps *Programs) find(name string) (Program, bool) {
 	return p, ok
 }
 
-// Serve is the default command. It responds with its GREETING and its index,
-// and does what the path says: /exit/CODE, /print/TEXT, /sleep/DURATION. After
-// the stop signal it finishes open requests.
+// Serve is the default command, which responds with GREETING and the instance's index, and obeys these paths:
+// /exit/CODE, /print/TEXT, /sleep/DURATION. After the stop signal, Serve finishes open requests.
 func Serve(p *Process) int {
 	ended := make(chan int, 1)
 	mux := http.NewServeMux()

@@ -1,4 +1,4 @@
-// Package gittest makes commits with the real git, and serves them over HTTPS with its own server program.
+// Package gittest makes commits with the real git, and serves the repository over HTTPS with Git's own server program.
 package gittest
 
 import (
@@ -30,13 +30,15 @@ type Repo struct {
 	t testing.TB
 }
 
-// New starts a server with an empty repository. /moved redirects to the URL in its path, such as /moved/https/HOST/PATH.
+// New starts a server with an empty repository. /moved redirects to the URL in the rest of the path, such as
+// /moved/https/HOST/PATH.
 func New(t testing.TB) *Repo {
 	t.Helper()
 	return NewOn(t, nil)
 }
 
-// NewOn is New with a listener at 127.0.0.1, which may be in another network namespace. If ln is nil, the server opens its own.
+// NewOn is New with a listener at 127.0.0.1, which may be in another network namespace. If ln is nil, the server opens
+// a listener.
 func NewOn(t testing.TB, ln net.Listener) *Repo {
 	t.Helper()
 	program, err := exec.LookPath("git")
@@ -77,7 +79,7 @@ func NewOn(t testing.TB, ln net.Listener) *Repo {
 	return r
 }
 
-// Git runs git in the working tree, and returns its output.
+// Git runs git in the working tree, and returns the output.
 func (r *Repo) Git(args ...string) string {
 	r.t.Helper()
 	cmd := exec.Command("git", append([]string{"-c", "user.name=Ann", "-c", "user.email=ann@example.com"}, args...)...)

@@ -19,33 +19,33 @@ import (
 	"lattice/api/client"
 )
 
-// A Host is a network namespace with one interface, eth0. It shares files and processes with this machine.
+// A Host is a network namespace with a single interface, eth0. A Host shares files and processes with this machine.
 type Host struct {
-	Name      string // also its cell's ID
+	Name      string // also the cell's ID
 	Namespace string // as in `ip -n`
 	Addr      string
 	Data      string // lattice's data directory
-	Home      string // where ltc keeps its .lattice directory
+	Home      string // the parent of ltc's .lattice directory
 
 	lab  *Lab
 	port string // of the switch
 }
 
-// SetCable plugs in or pulls the host's cable. Without it, eth0 has no carrier.
+// SetCable plugs in or pulls the host's cable. Without the cable, eth0 has no carrier.
 func (h *Host) SetCable(in bool) error {
 	state := map[bool]string{true: "up", false: "down"}[in]
 	return IP(h.lab.namespace("sw"), "link set "+h.port+" "+state)
 }
 
-// Command returns a command that runs in the host's network, with lattice's directories in its environment.
-// Once started, its process is the program itself and not a wrapper.
+// Command returns a command that runs in the host's network, with lattice's directories in the environment. Once
+// started, the process is the program itself and not a wrapper.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.Namespace, name}, args...)...)
 	cmd.Env = append(os.Environ(), "LATTICE_DATA_DIR="+h.Data, "LATTICE_CLI_HOME="+h.Home, "LATTICE_CELL_ID="+h.Name, "NO_COLOR=1")
 	return cmd
 }
 
-// Output runs a command on the host and returns its standard output.
+// Output runs a command on the host and returns the standard output.
 func (h *Host) Output(name string, args ...string) (string, error) {
 	return Output(h.Command(name, args...))
 }
@@ -56,8 +56,8 @@ func (h *Host) Run(name string, args ...string) error {
 	return err
 }
 
-// Start runs a command in the background, waits up to a minute until it has printed ready, and returns its process ID.
-// Closing the lab interrupts it and waits for it.
+// Start runs a command in the background, waits up to a minute until the output contains ready, and returns the process
+// ID. Closing the lab interrupts the command and waits for the exit.
 func (h *Host) Start(ready, name string, args ...string) (pid int, err error) {
 	log, err := os.CreateTemp(h.lab.Dir, h.Name+"-*.log")
 	if err != nil {
@@ -72,7 +72,7 @@ func (h *Host) Start(ready, name string, args ...string) (pid int, err error) {
 	h.lab.Defer(func() error {
 		_ = cmd.Process.Signal(os.Interrupt) // it may have ended already
 		defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
-		_ = cmd.Wait() // it was interrupted, so its status is irrelevant
+		_ = cmd.Wait() // the status of an interrupted command is irrelevant
 		return nil
 	})
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -86,14 +86,15 @@ func (h *Host) Start(ready, name string, args ...string) (pid int, err error) {
 	}
 }
 
-// StartLattice is Start for `lattice up`, `brain` or `cell`. Closing the lab also removes its containers and data.
+// StartLattice is Start for `lattice up`, `brain` or `cell`. Closing the lab also removes Lattice's containers and
+// data.
 func (h *Host) StartLattice(binary string, args ...string) (pid int, err error) {
 	pid, err = h.Start("is ready", binary, args...)
 	h.lab.Defer(func() error { return h.Run(binary, "down", "--delete-data") })
 	return pid, err
 }
 
-// InNetwork calls fn on a thread in the host's network. The sockets that it opens stay there.
+// InNetwork calls fn on a thread in the host's network. The sockets that fn opens stay there.
 func (h *Host) InNetwork(fn func() error) error {
 	done := make(chan error)
 	go func() { // the thread enters the namespace and ends with the goroutine
@@ -130,7 +131,7 @@ func (h *Host) Listen(addr string) (ln net.Listener, err error) {
 	return ln, err
 }
 
-// Target returns how an admin reaches the brain on the host from inside its network.
+// Target returns how an admin reaches the brain on the host from inside the host's network.
 func (h *Host) Target() (client.Config, error) {
 	var config struct {
 		Targets map[string]struct{ URL, Token, CA string }
@@ -143,7 +144,8 @@ func (h *Host) Target() (client.Config, error) {
 	return client.Config{URL: target.URL, Token: target.Token, CA: target.CA}, nil
 }
 
-// Client returns an admin's client for the brain on the host. Clients dial by themselves, so it connects through a relay.
+// Client returns an admin's client for the brain on the host. Clients dial by themselves, so this client connects
+// through a relay.
 func (h *Host) Client() (*client.Client, error) {
 	target, err := h.Target()
 	if err != nil {

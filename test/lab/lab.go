@@ -1,6 +1,6 @@
-// Package lab makes hosts for the end-to-end tests and the benchmarks: network namespaces on one switch, each with
-// an address and directories for lattice. It needs root, ip and nsenter. measure.go has the arithmetic that the
-// benchmarks share.
+// Package lab makes hosts for the end-to-end tests and the benchmarks: network namespaces on a shared switch, each with
+// an address and directories for lattice. The package needs root, ip and nsenter. measure.go has the arithmetic that
+// the benchmarks share.
 //
 // Add, Start and Close must not be called concurrently; everything else may be.
 package lab
@@ -19,13 +19,13 @@ import (
 // Gateway is every host's default route. Nothing answers there.
 const Gateway = "10.99.0.254"
 
-// A Lab is hosts on one switch.
+// A Lab is a set of hosts on a shared switch.
 type Lab struct {
-	Dir string // temporary; Close removes it
+	Dir string // a temporary directory, removed by Close
 	ID  string // unique on this machine, at most 8 characters
 
 	hosts int
-	ends  []func() error // what Close does, last first
+	ends  []func() error // the cleanups that Close runs, last first
 }
 
 // New makes a lab without hosts.
@@ -46,7 +46,7 @@ func New() (*Lab, error) {
 	return l, nil
 }
 
-// Add connects a new host to the switch. addr is in 10.99.0.0/24; if it's empty, the n-th host gets 10.99.0.n.
+// Add connects a new host to the switch. addr is in 10.99.0.0/24; if addr is empty, the n-th host gets 10.99.0.n.
 func (l *Lab) Add(name, addr string) (*Host, error) {
 	l.hosts++
 	if addr == "" {
@@ -66,7 +66,7 @@ func (l *Lab) Add(name, addr string) (*Host, error) {
 	)
 }
 
-// AddAll adds hosts with consecutive addresses and returns them by name.
+// AddAll adds hosts with consecutive addresses and returns the hosts by name.
 func (l *Lab) AddAll(names ...string) (hosts map[string]*Host, err error) {
 	hosts = map[string]*Host{}
 	for _, name := range names {
@@ -77,10 +77,10 @@ func (l *Lab) AddAll(names ...string) (hosts map[string]*Host, err error) {
 	return hosts, nil
 }
 
-// Defer has Close call end, before it undoes anything that was made earlier.
+// Defer has Close call end, before undoing anything that was made earlier.
 func (l *Lab) Defer(end func() error) { l.ends = append(l.ends, end) }
 
-// Close stops what was started, and removes the hosts and the directory. It continues after errors.
+// Close stops everything that was started, and removes the hosts and the directory. Close continues after errors.
 func (l *Lab) Close() (err error) {
 	for _, end := range slices.Backward(l.ends) {
 		err = errors.Join(err, end())
@@ -99,7 +99,7 @@ func (l *Lab) addNamespace(name string) error {
 	return nil
 }
 
-// IP runs commands of ip(8), such as "link set lo up", in a namespace. It stops at the first that fails.
+// IP runs commands of ip(8), such as "link set lo up", in a namespace, and stops at the first that fails.
 func IP(namespace string, commands ...string) error {
 	for _, c := range commands {
 		if err := Run("ip", append([]string{"-n", namespace}, strings.Fields(c)...)...); err != nil {
@@ -109,13 +109,13 @@ func IP(namespace string, commands ...string) error {
 	return nil
 }
 
-// Run runs a command outside the hosts. The error includes what it printed.
+// Run runs a command outside the hosts. The error includes the command's output.
 func Run(name string, args ...string) error {
 	_, err := Output(exec.Command(name, args...))
 	return err
 }
 
-// Output runs cmd and returns its standard output. The error includes all that it printed.
+// Output runs cmd and returns the standard output. The error includes all output.
 func Output(cmd *exec.Cmd) (string, error) {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -20,12 +20,12 @@ const (
 	ExitTimeout  = 124
 )
 
-// A Machine is a Host that runs Lattice and also has its own processes and mounts. Each machine has its own disk at $LAB/srv,
-// where $LAB is the lab's directory. Its processes end with this program, however that ends.
-// Methods that start or stop something must not be called concurrently with other methods of the same machine.
+// A Machine is a Host that runs Lattice and also has separate processes and mounts. Each machine has a separate disk at
+// $LAB/srv, where $LAB is the lab's directory. A machine's processes end with this program, however that ends. Methods
+// that start or stop something must not be called concurrently with other methods of the same machine.
 type Machine struct {
 	*Host
-	Args string // of lattice, as a shell reads them
+	Args string // lattice's arguments, in shell syntax
 
 	power  io.Closer // closing it ends process 1, and so all others; nil: the machine is off
 	boot   *exec.Cmd // the parent of process 1
@@ -33,7 +33,7 @@ type Machine struct {
 	daemon *exec.Cmd // the parent of lattice; nil: lattice doesn't run
 }
 
-// AddMachine adds a machine and switches it on. binary is an absolute path, and the same for all machines of the lab.
+// AddMachine adds and boots a machine. binary is an absolute path, and the same for all machines of the lab.
 func (l *Lab) AddMachine(name, binary, args string) (*Machine, error) {
 	if err := Run("sh", "-ec", `cd "$0"; mkdir -p bin srv; ln -sf "$1" bin/ltc; ln -sf "$1" bin/lattice`, l.Dir, binary); err != nil {
 		return nil, err
@@ -54,8 +54,8 @@ func (m *Machine) Disk() string { return m.Data + "-disk" }
 // Log returns the path of Lattice's log.
 func (m *Machine) Log() string { return m.Data + ".log" }
 
-// Shell returns a command that runs a script in a directory of the machine. The script has ltc on its PATH, and Git uses the
-// SSH key $LAB/key.
+// Shell returns a command that runs a script in a directory of the machine. The script has ltc on the PATH, and Git
+// uses the SSH key $LAB/key.
 func (m *Machine) Shell(dir, script string) *exec.Cmd {
 	return m.enter(dir, "timeout", "--kill-after=10", fmt.Sprint(ShellTimeout.Seconds()), "sh", "-ec", script)
 }
@@ -68,7 +68,8 @@ func (m *Machine) enter(dir string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// bootScript is process 1 of a machine. It first drops its copies of other tests' mounts, which would keep their disks busy.
+// bootScript is process 1 of a machine. The script first drops the inherited copies of other tests' mounts, which would
+// keep their disks busy.
 const bootScript = `
 cut -d' ' -f2 /proc/mounts | grep -E "^(/run/(netns|lattice)|$(dirname "$0")/(lattice|Test))" | sort -r | xargs -r umount -lc || true
 mkdir -p -m 777 "$1"
@@ -126,7 +127,7 @@ func (m *Machine) RunLattice() error {
 	}
 }
 
-// KillLattice sends SIGKILL to Lattice. Its containers keep running.
+// KillLattice sends SIGKILL to Lattice. Containers keep running.
 func (m *Machine) KillLattice() {
 	if m.daemon == nil {
 		return

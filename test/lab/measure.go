@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Quantile returns the smallest value that more than the share q (0 to 1) of the values don't exceed, the largest for
-// q = 1, and zero if there are no values. It doesn't change them.
+// Quantile returns the smallest value that more than the share q (0 to 1) of the values don't exceed, the largest for q
+// = 1, and zero if there are no values. The slice is not modified.
 func Quantile[T cmp.Ordered](values []T, q float64) (v T) {
 	if len(values) == 0 {
 		return v
@@ -27,8 +27,8 @@ func Median[T cmp.Ordered](values []T) T { return Quantile(values, 0.5) }
 // Round rounds to two decimal places.
 func Round(x float64) float64 { return math.Round(100*x) / 100 }
 
-// CPUTime returns the user and system time of processes, including the children they have waited for, in steps of 10 ms.
-// It fails if one of them is gone.
+// CPUTime returns the user and system time of processes, including their reaped children, in steps of 10 ms. CPUTime
+// fails if any process is gone.
 func CPUTime(pids ...int) (sum time.Duration, err error) {
 	for _, pid := range pids {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))

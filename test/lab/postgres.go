@@ -49,10 +49,10 @@ exec answer "$add select string_agg(distinct name, ' ' order by name) from visit
 printf 'Content-Type: text/plain\r\n\r\n%s\n' "$out"`,
 }
 
-// PostgresImage returns an image with this machine's PostgreSQL (postgres, psql, pg_isready, pgbench) and BusyBox. It runs a server
-// at port 5432 that trusts everybody. Its command "guestbook" is a web app at port 80 for such a server with the name db:
-// /cgi-bin/index.cgi lists the names in the table visits, and first adds its query string, if there is one.
-// /cgi-bin/last.cgi returns the highest ID in it.
+// PostgresImage returns an image with this machine's PostgreSQL (postgres, psql, pg_isready, pgbench) and BusyBox. The
+// image runs a server at port 5432 that trusts everybody. The command "guestbook" is a web app at port 80 for such a
+// server with the name db: /cgi-bin/index.cgi lists the names in the table visits, and first adds the query string, if
+// any. /cgi-bin/last.cgi returns the highest ID in that table.
 func PostgresImage() (v1.Image, error) {
 	servers, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
 	if len(servers) == 0 {

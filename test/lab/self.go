@@ -10,7 +10,7 @@ import (
 // isolated is set in the environment of a process that Isolate has started.
 const isolated = "LATTICE_LAB_ISOLATED"
 
-// Isolate starts this program again in a network namespace of its own, so that it can be a host: see AddSelf. It
+// Isolate starts this program again in a new network namespace, so that the program can be a host: see AddSelf. Isolate
 // only returns in that second run, or with an error.
 func Isolate() error {
 	if os.Getenv(isolated) != "" {
@@ -23,7 +23,7 @@ func Isolate() error {
 	return syscall.Exec("/usr/bin/env", append([]string{"env", isolated + "=1", "unshare", "--net", self}, os.Args[1:]...), os.Environ())
 }
 
-// AddSelf connects this process to the switch, as the next host. It must have called Isolate.
+// AddSelf connects this process to the switch, as the next host. The process must have called Isolate.
 func (l *Lab) AddSelf() error {
 	if os.Getenv(isolated) == "" {
 		return errors.New("this process has the machine's network")

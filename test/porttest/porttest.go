@@ -1,7 +1,7 @@
-// Package porttest gives tests ports that stay free until they use them.
+// Package porttest gives tests ports that stay free until used.
 //
-// A port that was found by listening on port 0 doesn't stay free: the kernel may
-// give it to the next listener or outgoing connection, in any process.
+// A port that was found by listening on port 0 doesn't stay free: the kernel may give the port to the next listener or
+// outgoing connection, in any process.
 package porttest
 
 import (
@@ -18,8 +18,8 @@ const (
 	count = 10_000
 )
 
-// Reserve returns a port that is free for TCP and UDP on all IPv4 addresses. Until
-// the test ends, no other call returns it, in this process or another.
+// Reserve returns a port that is free for TCP and UDP on all IPv4 addresses. Until the test ends, no other call returns
+// the same port, in this process or another.
 func Reserve(t testing.TB) int {
 	t.Helper()
 	for range count {
@@ -37,8 +37,8 @@ func Reserve(t testing.TB) int {
 	return 0
 }
 
-// isFree tries to bind the port. Its TCP socket has SO_REUSEADDR and doesn't listen, so it isn't in
-// the way of the test's listener even if something else still refers to it after Close.
+// isFree tries to bind the port. The TCP socket has SO_REUSEADDR and doesn't listen, and so isn't in the way of the
+// test's listener even if something else still refers to the socket after Close.
 func isFree(port int) bool {
 	// A child that is being forked would keep our sockets open for a moment.
 	syscall.ForkLock.RLock()

@@ -1,5 +1,5 @@
-// Package runtimetest has the contract tests of cells.Runtime. Both containerd and the fake host must pass them, so that
-// what tests find out with the fake host also holds for real containers.
+// Package runtimetest has the contract tests of cells.Runtime. Both containerd and the fake host must pass, so that a
+// result obtained with the fake host also holds for real containers.
 package runtimetest
 
 import (
@@ -14,7 +14,7 @@ import (
 	"lattice/cells"
 )
 
-// Program is the path of the program that Subject.Image must have. Its first argument says what it does:
+// Program is the path of the program that Subject.Image must have. The first argument selects the behavior:
 //
 //	exit CODE        exits
 //	run              prints "running", and exits with 7 on SIGTERM
@@ -40,7 +40,7 @@ type Subject struct {
 	AwaitRunning func(t *testing.T, guid string)
 }
 
-// Run runs the contract tests, one after the other.
+// Run runs the contract tests in sequence.
 func Run(t *testing.T, s Subject) {
 	for name, test := range map[string]func(container){
 		"exit":             testExit,

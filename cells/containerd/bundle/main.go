@@ -1,9 +1,7 @@
-// Command bundle packs the programs that are embedded in lattice. It compresses
-// the given files together into DIR/programs.zst, and lists them in
-// DIR/programs.txt, one per line with SHA-256, size and name. Compressed
-// together they are a third smaller than separately, since Go programs have
-// much in common. It needs the zstd command, and does nothing if the files
-// are already packed.
+// Command bundle packs the programs that are embedded in lattice. The given files are compressed together into
+// DIR/programs.zst, and DIR/programs.txt gets a line for each file with the SHA-256, size and name. Compressed
+// together, the programs are a third smaller than separately, since Go programs have much in common. Bundle needs the
+// zstd command, and does nothing if the files are already packed.
 //
 //	bundle DIR FILE...
 package main

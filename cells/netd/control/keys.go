@@ -22,11 +22,10 @@ const (
 	keyCheckInterval = time.Hour
 )
 
-// Keys are the WireGuard keys of a machine. A new one is announced first, and
-// used when the brain has handed it round: then all machines change at the same
-// moment, and connections go on. They are safe for concurrent use.
+// Keys are the WireGuard keys of a machine. A new key is announced first, and used once the brain has distributed it,
+// so that all machines switch at the same moment and connections survive. The methods are safe for concurrent use.
 type Keys struct {
-	file string // of the key in use; the next one is in file.next
+	file string // of the key in use; the next key is in file.next
 
 	mu      sync.Mutex       // guards what follows
 	current *ecdh.PrivateKey // nil until the first use
@@ -51,8 +50,8 @@ func (k *Keys) Announced() (string, error) {
 	return publicText(k.current), nil
 }
 
-// InUse returns the private key to use, in base64. known is the public key by which
-// the other machines know this one.
+// InUse returns the private key to use, in base64. known is the public key by which the other machines know this
+// machine.
 func (k *Keys) InUse(known string) (string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -83,8 +82,7 @@ func (k *Keys) renew(age time.Duration) error {
 	return err
 }
 
-// load reads the keys. A missing or damaged one is created: the other cells learn
-// it from the brain.
+// load reads the keys. A missing or damaged key is created: the other cells learn the new key from the brain.
 func (k *Keys) load() (err error) {
 	if k.current != nil {
 		return nil

@@ -28,14 +28,14 @@ const (
 
 // A Process is lattice-netd on this cell.
 type Process struct {
-	Program string // path of the version that should run; empty: another service starts it
-	Dir     string // for its socket, saved configuration and messages; only root may read it
+	Program string // path of the version that should run; empty if another service starts the program
+	Dir     string // holds the program's socket, saved configuration and messages; must be readable only by root
 	Log     *slog.Logger
 
 	mu sync.Mutex // guards starting and replacing the program
 }
 
-// Run keeps the program running until ctx is done. Then it runs on by itself.
+// Run keeps the program running until ctx is done. After that, the program continues unsupervised.
 func (p *Process) Run(ctx context.Context) error {
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	for ctx.Err() == nil {
@@ -59,9 +59,8 @@ func (p *Process) Run(ctx context.Context) error {
 	return nil
 }
 
-// Apply gives the program a new configuration. It starts the program if
-// necessary. After an error the program keeps trying to put the configuration
-// into effect.
+// Apply gives the program a new configuration, starting the program if necessary. After an error the program keeps
+// trying to put the configuration into effect.
 func (p *Process) Apply(ctx context.Context, c Config) (Status, error) {
 	s, err := p.request(ctx, Request{Config: &c})
 	if err == nil && s.Error != "" {
@@ -103,8 +102,7 @@ func ask(conn *net.UnixConn, r Request) (s Status, err error) {
 	return s, nil
 }
 
-// connect connects to the program. It starts the program if none runs, and
-// replaces another version.
+// connect connects to the program, first starting the program or replacing another version if necessary.
 func (p *Process) connect() (*net.UnixConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,7 +208,7 @@ func (p *Process) start() error {
 	return err
 }
 
-// Stop ends the program that uses dir, if there is one, and removes its tunnel.
+// Stop stops the program that uses dir, if any, and removes the tunnel.
 func Stop(ctx context.Context, dir string) error {
 	conn, err := dial(dir)
 	if err != nil {

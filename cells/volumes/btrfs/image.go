@@ -1,5 +1,5 @@
-// Package btrfs works with btrfs file systems in image files. It uses ioctls where it can, and the host's btrfs-progs to
-// create a file system and for streams. It keeps no state, and knows nothing of volumes.
+// Package btrfs works with btrfs file systems in image files. It uses ioctls where possible, and the host's btrfs-progs
+// to create a file system and for streams. The package keeps no state, and knows nothing of volumes.
 package btrfs
 
 import (
@@ -33,13 +33,14 @@ const (
 	detachTimeout = 30 * time.Second
 )
 
-// CommitInterval is how long the kernel waits at most before it writes out changes.
+// CommitInterval is the longest time that the kernel waits before writing out changes.
 const CommitInterval = 30 * time.Second
 
 // ErrInUse is returned for an image that is still mounted somewhere, or has open files.
 var ErrInUse = errors.New("the image is still in use")
 
-// Check returns why this machine can't use images, and what to do, or nil. It runs, loads and writes nothing.
+// Check returns nil if this machine can use images, or else an error with the reason and a remedy. Check runs no
+// program, loads no module and writes nothing.
 func Check() error {
 	for _, name := range []string{"btrfs", "mkfs.btrfs"} {
 		if _, err := program(name); err != nil {
@@ -68,7 +69,7 @@ func program(name string) (string, error) {
 	return "", fmt.Errorf("the program %s is missing: install the package btrfs-progs", name)
 }
 
-// run runs a program of btrfs-progs. Its error has the end of what the program complained about.
+// run runs a program of btrfs-progs. The error includes the end of the program's error output.
 func run(ctx context.Context, in io.Reader, out io.Writer, name string, args ...string) error {
 	path, err := program(name)
 	if err != nil {
@@ -87,7 +88,7 @@ func run(ctx context.Context, in io.Reader, out io.Writer, name string, args ...
 	}
 }
 
-// Format creates a sparse file of size bytes with an empty file system, and syncs it. The file must not exist.
+// Format creates and syncs a sparse file of size bytes with an empty file system. The file must not exist.
 func Format(ctx context.Context, image string, size int64) error {
 	f, err := os.OpenFile(image, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -102,7 +103,7 @@ func Format(ctx context.Context, image string, size int64) error {
 		if err == nil {
 			return f.Sync()
 		}
-		// mkfs.btrfs looks at every mounted loop device first, and gives up if one of them goes away meanwhile.
+		// mkfs.btrfs looks at every mounted loop device first, and gives up if a device goes away meanwhile.
 		if tries == 20 || !strings.Contains(err.Error(), "cannot check mount status") {
 			return err
 		}
@@ -115,8 +116,8 @@ func Mounted(dir string) bool {
 	return unix.Lstat(dir, &st) == nil && unix.Lstat(filepath.Dir(dir), &parent) == nil && st.Dev != parent.Dev && st.Ino == rootInode
 }
 
-// Mount mounts an image at dir, which it creates, unless something is mounted there. If the image is in use elsewhere, such as by
-// containers in another mount namespace, both share one file system.
+// Mount creates dir and mounts an image there, unless dir is already a mount point. If the image is in use elsewhere,
+// such as by containers in another mount namespace, both mounts share the same file system.
 func Mount(image, dir string) error {
 	if Mounted(dir) {
 		return nil
@@ -136,8 +137,8 @@ func Mount(image, dir string) error {
 	return nil
 }
 
-// Unmount unmounts dir and removes it, which also unmounts it in other mount namespaces. Open files and the mounts of containers
-// stay usable; see AwaitDetached. It's no error if there is no such directory.
+// Unmount unmounts and removes dir, which also detaches the mount in other mount namespaces. Open files and the mounts
+// of containers stay usable; see AwaitDetached. A missing directory is not an error.
 func Unmount(dir string) error {
 	for {
 		err := unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
@@ -154,14 +155,14 @@ func Unmount(dir string) error {
 	return nil
 }
 
-// Failed reports whether the file system of dir has become read-only, which it does when it can't write to its image. That lasts
-// until nothing has it mounted.
+// Failed reports whether the file system of dir has become read-only, which happens when a write to the image fails.
+// That state lasts until the image is unmounted everywhere.
 func Failed(dir string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(dir, &st) == nil && st.Flags&unix.ST_RDONLY != 0
 }
 
-// Trim syncs the file system at dir, and punches holes in its image wherever it has nothing.
+// Trim syncs the file system at dir, and punches holes in the unused parts of the image.
 func Trim(dir string) error {
 	if err := ioctl[byte]("sync", dir, iocSync, nil); err != nil {
 		return err
@@ -169,7 +170,7 @@ func Trim(dir string) error {
 	return ioctl("trim", dir, iocTrim, &[3]uint64{0, math.MaxUint64}) // struct fstrim_range
 }
 
-// Grow enlarges an image that is mounted at dir to size bytes, if it's smaller.
+// Grow enlarges an image that is mounted at dir to size bytes. An image never shrinks.
 func Grow(image, dir string, size int64) error {
 	size = size / blockSize * blockSize
 	var st unix.Statfs_t
@@ -199,7 +200,7 @@ func Grow(image, dir string, size int64) error {
 	return ioctl("enlarge", dir, iocResize, named("max"))
 }
 
-// Send writes a read-only subvolume as a stream. With a parent, it only has the differences.
+// Send writes a read-only subvolume as a stream. With a parent, the stream contains only the differences.
 func Send(ctx context.Context, subvolume, parent string, w io.Writer) error {
 	args := []string{"send", "-q"}
 	if parent != "" {
@@ -222,8 +223,8 @@ func (e *errorWriter) Write(p []byte) (n int, err error) {
 	return n, e.err
 }
 
-// Receive creates the subvolumes of a stream in dir, outside of which it changes nothing. It neither syncs them, nor deletes what
-// is left after an error. r must fail once ctx is done.
+// Receive creates the subvolumes of a stream in dir, and changes nothing outside of dir. Receive neither syncs the
+// subvolumes nor cleans up after an error. r must fail once ctx is done.
 func Receive(ctx context.Context, dir string, r io.Reader) error {
 	in := &errorReader{r: r}
 	if err := run(ctx, in, nil, "btrfs", "receive", "--chroot", dir); in.err == nil || in.err == io.EOF {

@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Two loop devices for one image would be two file systems that overwrite each other. So an image is locked with flock before it's
-// attached. The lock belongs to the open file, which the loop device keeps: it lasts exactly as long as the image is attached,
-// whatever happens to this process, and counts in every namespace.
+// Two loop devices for the same image would be two file systems that overwrite each other. So an image is locked with
+// flock before being attached. The lock belongs to the open file, which the loop device keeps: the lock lasts exactly
+// as long as the image is attached, whatever happens to this process, and counts in every namespace.
 
-// attach returns the loop device of an image, and sets one up if there is none.
+// attach returns the loop device of an image, setting up a device if necessary.
 func attach(image string) (*os.File, error) {
 	f, err := os.OpenFile(image, os.O_RDWR, 0)
 	if err != nil {
@@ -45,7 +45,7 @@ func findDevice(image *os.File) *os.File {
 	}
 	attached, _ := filepath.Glob("/sys/block/loop*/loop/backing_file") // the pattern is valid
 	for _, path := range attached {
-		// Its directory is as another mount namespace sees it.
+		// Compare only the base names, because the directory may be from another mount namespace.
 		if name, _ := os.ReadFile(path); filepath.Base(strings.TrimSpace(string(name))) != filepath.Base(image.Name()) {
 			continue
 		}
@@ -89,8 +89,8 @@ func newDevice(image *os.File) (*os.File, error) {
 	}
 }
 
-// AwaitDetached returns once an image has no loop device, and so isn't mounted anywhere. After 30 seconds it returns ErrInUse. It's
-// no error if there is no such image.
+// AwaitDetached returns once an image has no loop device, and so isn't mounted anywhere. After 30 seconds it returns
+// ErrInUse. A missing image is not an error.
 func AwaitDetached(image string) error {
 	f, err := os.Open(image)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -81,7 +81,8 @@ func Snapshot(from, to string, readOnly bool) error {
 	return ioctl("create a snapshot in", filepath.Dir(to), iocSnapCreateV2, &args)
 }
 
-// Delete deletes a subvolume, with those that a privileged container may have created in it. It's no error if there is none.
+// Delete deletes a subvolume, including any nested subvolumes that a privileged container has created. A missing
+// subvolume is not an error.
 func Delete(path string) error {
 	info, err := Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,7 +97,7 @@ func Delete(path string) error {
 	if errors.Is(err, unix.ENOTEMPTY) {
 		return os.RemoveAll(path) // an empty subvolume can be removed like a directory
 	}
-	if err == nil { // kernels before 6.11 keep its quota group for ever; it fails if there is none
+	if err == nil { // kernels before 6.11 keep the quota group forever; deleting fails if there is no group
 		_ = ioctl("delete a quota group of", filepath.Dir(path), iocQgroupCreate, &[2]uint64{0, info.ID})
 	}
 	return err
@@ -105,9 +106,9 @@ func Delete(path string) error {
 // Info describes a subvolume, as of the last sync.
 type Info struct {
 	ID       uint64
-	Changed  uint64 // the last transaction that changed its content; a snapshot starts with its source's. See Touch
-	Written  uint64 // the last transaction that wrote its tree, for any reason, such as taking a snapshot of it
-	Received bool   // Receive has completed it
+	Changed  uint64 // the last transaction that changed the content; a snapshot inherits the source's value. See Touch
+	Written  uint64 // the last transaction that wrote the subvolume's tree for any reason, such as taking a snapshot
+	Received bool   // Receive has completed the subvolume
 	ReadOnly bool
 }
 
@@ -128,14 +129,15 @@ func Stat(path string) (Info, error) {
 	}, err
 }
 
-// Touch advances Info.Changed of a subvolume with the next sync. The kernel doesn't do that for the changes that it replays from its
-// log after a crash, which are those that were fsynced since the last commit. They only advance Info.Written.
+// Touch advances Info.Changed of a subvolume with the next sync. The kernel doesn't do that for changes replayed from
+// the log after a crash, that is, changes fsynced since the last commit. Such changes only advance Info.Written.
 func Touch(subvolume string) error { return os.Chtimes(subvolume, time.Time{}, time.Now()) }
 
-// SetLimit limits the data and metadata that a subvolume refers to. With 0 bytes, it turns off accounting, which costs time, in the
-// whole file system. What the subvolume already has is counted in the background.
+// SetLimit limits the data and metadata that a subvolume refers to. A limit of 0 turns off accounting, which costs
+// time, in the whole file system. Existing data is counted in the background.
 //
-// It uses a classic quota group, because simple quotas forget what a subvolume has inherited from a snapshot.
+// SetLimit uses a classic quota group, because simple quotas ignore the data that a subvolume has inherited from a
+// snapshot.
 func SetLimit(subvolume string, bytes int64) error {
 	const enable, disable, maxReferenced = 1, 2, 1
 	if bytes == 0 {
@@ -152,8 +154,8 @@ func SetLimit(subvolume string, bytes int64) error {
 	return ioctl("limit", subvolume, iocQgroupLimit, &[6]uint64{0, maxReferenced, uint64(bytes)}) // 0: its own group
 }
 
-// Usage returns the bytes that count towards a subvolume's limit, or 0 if the kernel doesn't say. If the kernel has lost count, it
-// makes it count again.
+// Usage returns the bytes that count towards a subvolume's limit, or 0 if the kernel doesn't say. If the kernel has
+// lost count, Usage starts a rescan.
 func Usage(subvolume string) (int64, error) {
 	info, err := Stat(subvolume)
 	if err != nil {

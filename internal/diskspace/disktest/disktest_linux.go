@@ -13,7 +13,7 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// New returns the root of an empty file system of so many MiB. It skips the test if it may not mount one.
+// New returns the root of an empty file system of mb MiB. The test is skipped if mounting isn't permitted.
 func New(t testing.TB, mb int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -24,8 +24,9 @@ func New(t testing.TB, mb int) string {
 	return dir
 }
 
-// Detach waits until an image that has been unmounted from dir has no loop device. Until then, mounting it gives the old file system,
-// even if that has been shut down. Any process that makes a mount namespace keeps it alive, unless dir is removed.
+// Detach waits until an image that has been unmounted from dir has no loop device. Until then, mounting the image gives
+// the old file system, even after a shutdown. Any process that makes a mount namespace keeps the file system alive,
+// unless dir is removed.
 func Detach(t testing.TB, image, dir string) {
 	t.Helper()
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
@@ -42,7 +43,7 @@ func Detach(t testing.TB, image, dir string) {
 	}
 }
 
-// Fill writes a file to dir that leaves so many bytes free, and returns a function that deletes it.
+// Fill writes a file to dir so that only leave bytes stay free, and returns a function that deletes the file.
 func Fill(t testing.TB, dir string, leave int64) (free func()) {
 	t.Helper()
 	f, err := os.CreateTemp(dir, "ballast")

@@ -9,8 +9,9 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// StallFreeing simulates a disk that takes until the end of the test to free what diskspace.Remove has deleted. unfreed returns
-// the former paths of such files below dir. Those that were deleted in another way, and so have made their caller wait, aren't among them.
+// StallFreeing simulates a disk that takes until the end of the test to free the files that diskspace.Remove has
+// deleted. unfreed returns the former paths of such files below dir. Files that were deleted in another way, and so
+// have made their caller wait, aren't included.
 func StallFreeing(t testing.TB, dir string) (unfreed func() []string) {
 	t.Helper()
 	if diskspace.Measure(dir).Room() < 1<<30 {

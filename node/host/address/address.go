@@ -1,4 +1,4 @@
-// Package address finds the IP address at which other nodes reach this machine, and follows it when it changes.
+// Package address finds the IP address at which other nodes reach this machine, and follows changes of that address.
 //
 // Begin with Follow. choose makes the decision.
 package address
@@ -13,11 +13,11 @@ import (
 	"strings"
 )
 
-// Detect returns the address of the default route's interface, else the first one that doesn't belong to a
+// Detect returns the address of the default route's interface, else the first address that doesn't belong to a
 // loopback, bridge or tunnel of ours, else 127.0.0.1.
 func Detect() netip.Addr { return current(netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil) }
 
-// A network is what a machine's routes and interfaces say about its address.
+// A network holds the candidate addresses from a machine's routes and interfaces.
 type network struct {
 	byDefault netip.Addr   // the source of the default route; zero: there is none
 	toPeers   []netip.Addr // the sources of the routes to other nodes
@@ -59,7 +59,7 @@ func current(last netip.Addr, peers []string) netip.Addr {
 	return choose(last, n)
 }
 
-// source returns the address from which this machine sends packets to another one, or zero if it has no route.
+// source returns the address from which this machine sends packets to another machine, or zero if there is no route.
 func source(to netip.AddrPort) netip.Addr {
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(to)) // sends nothing, but selects the route
 	if err != nil {
@@ -75,10 +75,10 @@ func source(to netip.AddrPort) netip.Addr {
 // TunnelPrefix begins the name of the private network's interface.
 const TunnelPrefix = "lwg-"
 
-// interfaceAddresses returns the addresses at which other machines may reach this one, IPv4 first.
+// interfaceAddresses returns the addresses at which other machines may reach this machine, IPv4 first.
 func interfaceAddresses() []netip.Addr {
 	var all []netip.Addr
-	interfaces, _ := net.Interfaces() // after an error there are none, and the machine keeps its address
+	interfaces, _ := net.Interfaces() // after an error the list is empty, and the address stays the same
 	for _, i := range interfaces {
 		if i.Flags&net.FlagLoopback != 0 || i.Flags&net.FlagUp == 0 || strings.HasPrefix(i.Name, TunnelPrefix) || isBridge(i.Name) {
 			continue
@@ -94,7 +94,8 @@ func interfaceAddresses() []netip.Addr {
 	return all
 }
 
-// isBridge reports whether an interface is a bridge, such as those of container networks: its address is not the host's.
+// isBridge reports whether an interface is a bridge, as used by container networks. A bridge's address is not the
+// host's.
 func isBridge(name string) bool {
 	_, err := os.Stat(filepath.Join("/sys/class/net", name, "bridge"))
 	return err == nil

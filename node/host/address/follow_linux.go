@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	settleTime    = 100 * time.Millisecond // after a change, for those that belong to it, such as the routes of a new address
+	settleTime    = 100 * time.Millisecond // after a change, for related changes such as the routes of a new address
 	checkInterval = 10 * time.Second       // without any news from the kernel
 )
 
 // A Node is a member of the cluster whose address can change.
 type Node interface {
-	Host() netip.Addr // what it advertises now
+	Host() netip.Addr // the address that the node currently advertises
 	Peers() []string  // "ip:port" of other nodes
 	IsFloating(netip.Addr) bool
 	Move(ctx context.Context, to netip.Addr) error
 }
 
-// Follow moves n to the address of this machine whenever that changes, until ctx is done. It notices a change at
-// once, so that the other nodes hear of it before they take this one for dead.
+// Follow moves n to the address of this machine whenever the address changes, until ctx is done. Changes are noticed at
+// once, so that other nodes learn the new address before declaring this node dead.
 func Follow(ctx context.Context, n Node, log *slog.Logger) error {
 	news, err := subscribe()
 	if err != nil {
@@ -57,8 +57,8 @@ func subscribe() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "netlink"), nil
 }
 
-// await waits for a message, at most checkInterval, and discards it together with those that follow at once.
-// What they say doesn't matter, and neither do errors: those mean that there were too many, or that the socket is closed.
+// await waits for a message, at most checkInterval, and discards that message and any that follow at once. The content
+// doesn't matter, and neither do errors, which mean that there were too many messages, or that the socket is closed.
 func await(news *os.File) {
 	var message [1]byte
 	_ = news.SetReadDeadline(time.Now().Add(checkInterval))

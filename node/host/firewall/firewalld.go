@@ -42,8 +42,8 @@ func (z zones) of(from netip.Addr, link string) string {
 	return z.fallback
 }
 
-// richRulePrefix begins the rich rules of an installation. They can't have a comment, so the priority marks them as
-// ours. It is positive, which puts them after the user's ordinary rules.
+// richRulePrefix begins the rich rules of an installation. Rich rules can't have a comment, so the priority identifies
+// ours. The priority is positive, which puts our rules after the user's ordinary rules.
 func richRulePrefix(name string) string {
 	return fmt.Sprintf(`rule priority="%d" `, 20000+crc32.ChecksumIEEE([]byte(name))%10000)
 }

@@ -25,11 +25,11 @@ import (
 // commandTimeout limits each call of another firewall, which may be waiting for a lock.
 const commandTimeout = 30 * time.Second
 
-// A host changes the firewalls of this machine for one installation. It isn't safe for concurrent use.
+// A host changes the firewalls of this machine for an installation, and isn't safe for concurrent use.
 type host struct {
 	name    string
 	log     *slog.Logger
-	ufwDone string // the rules that ufw was last given, and what it has saved since
+	ufwDone string // the rules that ufw was last given, and ufw's saved state afterwards
 
 	// The rest is set in each call of allow.
 	uplink    string                // interface of the default route
@@ -38,8 +38,8 @@ type host struct {
 	firewalld string                // zone of the uplink; empty unless firewalld has our exceptions
 }
 
-// allow gives all firewalls the exceptions for n, and removes the installation's other ones. found is false if the
-// machine has no other filter table. After an error, the rest is still done.
+// allow gives all firewalls the exceptions for n, and removes the installation's other exceptions. found is false if
+// the machine has no other filter table. After an error, the rest is still done.
 func (h *host) allow(ctx context.Context, n Needs) (status app.Firewall, found bool, err error) {
 	tables, err := readTables(ctx)
 	if len(tables) == 0 {
@@ -70,8 +70,8 @@ func (h *host) allow(ctx context.Context, n Needs) (status app.Firewall, found b
 	return status, true, errors.Join(errs...)
 }
 
-// readTables returns the filter tables that aren't Lattice's. It starts no program if there are none. A table that no
-// program can read is only an error if it has a policy that drops packets.
+// readTables returns the filter tables that aren't Lattice's. No program is started if there are no such tables. A
+// table that no program can read is only an error with a policy that drops packets.
 func readTables(ctx context.Context) (tables []*table, err error) {
 	chains, err := new(nftables.Conn).ListChains()
 	if err != nil {
@@ -105,14 +105,14 @@ func readTables(ctx context.Context) (tables []*table, err error) {
 	return tables, errors.Join(errs...)
 }
 
-// A tableInfo is what the list of all chains says about a table of nftables.
+// A tableInfo describes an nftables table, based on the list of all chains.
 type tableInfo struct {
 	family, name string
-	ofIptables   bool // the names of its chains are those of iptables
+	ofIptables   bool // the chains have the names that iptables uses
 	dropPolicy   bool
 }
 
-// filterTables returns the tables that can drop our packets. Of those of iptables, only "filter" is meant to.
+// filterTables returns the tables that can drop our packets. Among the tables of iptables, only "filter" is meant to.
 func filterTables(chains []*nftables.Chain) (tables []tableInfo) {
 	families := map[nftables.TableFamily]string{
 		nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6", nftables.TableFamilyINet: "inet",
@@ -135,7 +135,7 @@ func filterTables(chains []*nftables.Chain) (tables []tableInfo) {
 	return tables
 }
 
-// findLinks looks up the outgoing interfaces for other machines, and returns the members without this one.
+// findLinks looks up the outgoing interfaces for other machines, and returns the members without this machine.
 func (h *host) findLinks(members []netip.Addr) []netip.Addr {
 	route := func(to netip.Addr) (link string, local bool) {
 		routes, err := netlink.RouteGet(to.AsSlice())
@@ -162,8 +162,8 @@ func (h *host) uplinks() []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq([]string{h.uplink}, maps.Values(h.links)))))
 }
 
-// askManagers has ufw and firewalld add the exceptions, if the tables show that they are in charge. If one of them
-// fails, its tables are changed directly, like any other.
+// askManagers has ufw and firewalld add the exceptions, if the tables show that these managers are in charge. If a
+// manager fails, that manager's tables are changed directly, like any other.
 func (h *host) askManagers(ctx context.Context, tables []*table, all []exception) {
 	h.ufw, h.firewalld = false, ""
 	if i := slices.IndexFunc(tables, func(t *table) bool { return t.chain("ufw-user-input") != nil }); i >= 0 && ufwEnabled() {
@@ -268,7 +268,7 @@ func (h *host) openCommands(t *table, c *chain, ports []Port) []string {
 	return iptablesOpen(t, c, ports)
 }
 
-// command runs a program and returns its standard output. The error is exec.ErrNotFound if it is missing.
+// command runs a program and returns the standard output. The error is exec.ErrNotFound if the program is missing.
 func command(ctx context.Context, stdin, program string, args ...string) (string, error) {
 	path := os.Getenv("PATH") + ":/usr/sbin:/sbin" // these are missing after su, and in cron
 	for _, name := range []string{program, "/usr/sbin/" + program, "/sbin/" + program} {

@@ -126,7 +126,7 @@ func (r *rule) addIptablesCondition(option, value string, not bool) {
 	}
 }
 
-// iptablesSyntax is that of iptables-restore.
+// iptablesSyntax is the syntax of iptables-restore.
 type iptablesSyntax struct{}
 
 func (iptablesSyntax) rules(e exception) (rules []string) {

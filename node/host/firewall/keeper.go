@@ -21,7 +21,7 @@ import (
 	"lattice/internal/notify"
 )
 
-// InstalledTable is the nftables table of 'lattice install --firewall'. It has its own rules for the cluster.
+// InstalledTable is the nftables table of 'lattice install --firewall'. That table has separate rules for the cluster.
 const InstalledTable = "lattice_firewall"
 
 const (
@@ -39,20 +39,21 @@ const (
 
 // Config configures a Keeper.
 type Config struct {
-	Name string // of the installation, as in network.Config
-	Dir  string // for runtime state; created if it is missing
+	Name string // the installation's name, as in network.Config
+	Dir  string // holds runtime state; created if missing
 	Log  *slog.Logger
 
-	// Delegate is for a process that may not change firewalls. It leaves its needs in Dir for one that has called
-	// Keeper.ServeDelegate.
+	// Delegate is for a process that may not change firewalls. The Keeper then writes the needs to Dir, for a process
+	// that has called Keeper.ServeDelegate.
 	Delegate bool
 
-	// Restore loads InstalledTable if it is missing. It is called whenever rules may have changed, and may be nil.
+	// Restore loads InstalledTable if the table is missing. Restore is called whenever rules may have changed, and may
+	// be nil.
 	Restore func(context.Context) error
 }
 
-// A Keeper keeps the exceptions that Lattice needs in the firewalls of this machine. They stay when the process ends,
-// as the containers do. All methods may be called concurrently. A nil Keeper does nothing.
+// A Keeper keeps the exceptions that Lattice needs in the firewalls of this machine. The exceptions stay when the
+// process ends, as the containers do. All methods may be called concurrently. A nil Keeper does nothing.
 type Keeper struct {
 	cfg     Config
 	host    host
@@ -79,12 +80,14 @@ func New(cfg Config) *Keeper {
 	return &Keeper{cfg: cfg, host: host{name: cfg.Name, log: cfg.Log}, due: notify.NewSignal()}
 }
 
-// Add adds needs. The function is called about once a second. Add all before Run, which removes what none of them needs.
+// Add registers a source of needs, which is called about once a second. Add all sources before calling Run, which
+// removes the rules that no source needs.
 func (k *Keeper) Add(needs func() Needs) {
 	k.add(func() (Needs, error) { return needs(), nil })
 }
 
-// ServeDelegate adds the needs of a Keeper with Config.Delegate. Until there are any, firewalls stay as they are.
+// ServeDelegate adds the needs of a Keeper with Config.Delegate. Firewalls are left unchanged until that Keeper has
+// written any needs.
 func (k *Keeper) ServeDelegate() {
 	k.add(func() (n Needs, err error) {
 		path := filepath.Join(k.cfg.Dir, needsFile)
@@ -117,7 +120,7 @@ func (k *Keeper) OnChange(f func(app.Firewall)) {
 	k.onChange = f
 }
 
-// Status returns the state of the firewalls. It is zero if none drops packets by default.
+// Status returns the state of the firewalls, or the zero value if no firewall drops packets by default.
 func (k *Keeper) Status() app.Firewall {
 	if k == nil {
 		return app.Firewall{}
@@ -179,7 +182,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	throttle := backoff.Throttle{Longest: pollInterval / 2}
 	for ctx.Err() == nil {
 		began := time.Now()
-		legacy, _ := readLegacyState() // after an error it differs from the next one
+		legacy, _ := readLegacyState() // after an error, the state differs from the next reading
 		r := k.round(ctx)
 		throttle.Sleep(ctx, began)
 		for due := false; !due; {
@@ -204,7 +207,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// isOutdated reports whether another round is needed, that long after the one with the result r.
+// isOutdated reports whether another round is needed, given the result and age of the last round.
 func (k *Keeper) isOutdated(r result, age time.Duration) bool {
 	if k.cfg.Delegate || age > checkInterval || r.Failed && (r.Status.Problem == "" || age > 10*pollInterval) {
 		return true
@@ -316,7 +319,7 @@ func readResult(dir string) (r result) {
 	return r
 }
 
-// ReadStatus returns the last status of the Keeper with that Config.Dir, or zero if there is none.
+// ReadStatus returns the last status of the Keeper with that Config.Dir, or the zero value if no status was saved.
 func ReadStatus(dir string) app.Firewall { return readResult(dir).Status }
 
 // Remove removes the exceptions of the installation with that name from all firewalls, also from a ufw that is disabled.

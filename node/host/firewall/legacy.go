@@ -35,13 +35,14 @@ type legacyInfo struct {
 	Size       uint32
 }
 
-// hasLegacyTable reports whether iptables-legacy has a filter table for the family ip or ip6. Reading one would create it.
+// hasLegacyTable reports whether iptables-legacy has a filter table for the family ip or ip6. Reading the table would
+// load it as a side effect.
 func hasLegacyTable(family string) bool {
 	names, _ := os.ReadFile("/proc/thread-self/net/" + family + "_tables_names") // missing: never used
 	return slices.Contains(strings.Fields(string(names)), "filter")
 }
 
-// legacyState sums up the filter table of iptables-legacy for IPv4. It is zero if there is none.
+// legacyState sums up the filter table of iptables-legacy for IPv4. The zero value means that there is no table.
 type legacyState struct {
 	checksum   uint32 // of the rules
 	dropPolicy bool   // of any chain

@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// Needs are what Lattice needs of the firewalls of a machine.
+// Needs describes the traffic that a machine's firewalls must allow for Lattice.
 type Needs struct {
 	Containers bool         // the machine runs containers
-	Members    []netip.Addr // of the cluster's machines; this one may be among them
-	Cluster    []Port       // are opened for Members
-	Public     []Public     // are left to the user
+	Members    []netip.Addr // the addresses of the cluster's machines, which may include this machine
+	Cluster    []Port       // the ports to open for Members
+	Public     []Public     // the ports that are left for the user to open
 }
 
 // Public ports are for clients outside of the cluster.
@@ -38,7 +38,7 @@ func TCP(port int) Port { return Port{"tcp", uint16(port), uint16(port)} }
 // UDP returns a UDP port. Port 0 is ignored in Needs.
 func UDP(port int) Port { return Port{"udp", uint16(port), uint16(port)} }
 
-// numbers returns the port, or the first and last one with dash between them.
+// numbers returns the port, or the first and last port separated by dash.
 func (p Port) numbers(dash string) string {
 	if p.First == p.Last {
 		return strconv.Itoa(int(p.First))
@@ -91,7 +91,7 @@ func (n Needs) validate() error {
 // A portList has ports of one protocol, separated by commas.
 type portList struct{ protocol, ports string }
 
-// portLists returns ports in lists that are short enough for iptables and ufw. dash is what they write in a range.
+// portLists returns ports in lists that are short enough for iptables and ufw. dash is the separator in a range.
 func portLists(ports []Port, dash string) []portList {
 	const most = 7 // they take 15, and a range counts twice
 	var lists []portList

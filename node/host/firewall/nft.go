@@ -166,7 +166,7 @@ func values(v any) []any {
 	return []any{v}
 }
 
-// nftSyntax is that of nft, for the table with that family and name.
+// nftSyntax is the syntax of nft, for the table with that family and name.
 type nftSyntax string
 
 func (nftSyntax) rules(e exception) (rules []string) {

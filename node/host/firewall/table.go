@@ -22,7 +22,7 @@ type chain struct {
 	rules  []rule
 }
 
-// A verdict is what a rule does with a packet. To reject is to drop.
+// A verdict is a rule's decision about a packet. Rejecting counts as dropping.
 type verdict int
 
 const (
@@ -32,7 +32,7 @@ const (
 	leave // return from the chain
 )
 
-// A rule has conditions, of which the empty ones match everything, and a verdict or a jump.
+// A rule has conditions, and a verdict or a jump. An empty condition matches everything.
 type rule struct {
 	id      string // identifies it for the tool
 	comment string
@@ -64,12 +64,12 @@ func (c interfaces) match(name string) bool {
 
 // A packet opens a connection. It comes from an address that no rule names.
 type packet struct {
-	in, out  string // interfaces; empty: one that no rule names
+	in, out  string // interfaces; empty for an interface that no rule names
 	protocol string
-	port     uint16 // 0: one that no rule names
+	port     uint16 // 0 for a port that no rule names
 
-	// With invited, it also matches rules that accept certain sources, unless those are all members. So a port
-	// counts as open if the user has opened it for somebody.
+	// With invited, the packet also matches rules that accept certain sources, unless the sources are all members. So a
+	// port counts as open if the user has opened the port for somebody.
 	invited bool
 	members []netip.Addr
 }
@@ -104,8 +104,8 @@ func (t *table) chain(name string) *chain {
 	return nil
 }
 
-// walk returns what a chain does with a packet, and the index of the foreign rule that decides it, or their number
-// if none does. visiting has the chains that led here.
+// walk returns a chain's verdict on a packet, and the index of the deciding foreign rule, or the number of foreign
+// rules if no rule decides. visiting has the chains that led here.
 func (t *table) walk(c *chain, p packet, visiting ...*chain) (verdict, int) {
 	rules := c.foreign()
 	for i, r := range rules {
@@ -128,8 +128,8 @@ func (t *table) walk(c *chain, p packet, visiting ...*chain) (verdict, int) {
 	return c.policy, len(rules)
 }
 
-// dropsAt reports whether a chain drops what it has no rule for, and how many of its foreign rules can stay before
-// our exceptions. uplinks are the interfaces through which other machines connect.
+// dropsAt reports whether a chain drops packets by default, and how many of the foreign rules can stay before our
+// exceptions. uplinks are the interfaces through which other machines connect.
 func (t *table) dropsAt(c *chain, uplinks []string) (at int, drops bool) {
 	from := []string{""}
 	if c.hook == input {
@@ -176,8 +176,8 @@ type syntax interface {
 	deleteRule(c *chain, r rule) string
 }
 
-// changes returns the commands that give the table the exceptions of the installation with that name, or none if it
-// has them. places says which chains need them, and after how many of their foreign rules.
+// changes returns the commands that give the table the exceptions of the installation with that name, or nil if the
+// table is up to date. places says which chains need the exceptions, and after how many of their foreign rules.
 func (t *table) changes(s syntax, name string, all []exception, places map[*chain]int) (commands []string) {
 	for _, hook := range []string{input, forward, output} {
 		var rules []string
@@ -191,8 +191,8 @@ func (t *table) changes(s syntax, name string, all []exception, places map[*chai
 	return commands
 }
 
-// changesOfHook is changes for one chain of ours. Tools don't list rules as they were written, so the jump to it has
-// their checksum.
+// changesOfHook is changes for a single chain of ours. Tools don't list rules as written, so the jump to the chain
+// carries a checksum of the rules.
 func (t *table) changesOfHook(s syntax, hook, own string, rules []string, places map[*chain]int) []string {
 	comment := fmt.Sprintf("added by Lattice, %08x", crc32.ChecksumIEEE([]byte(strings.Join(rules, "\n"))))
 	var inserts, deletes []string

@@ -72,7 +72,7 @@ func ufwChanges(added, name string, wanted []string) (calls []string) {
 	return append(calls, stale...)
 }
 
-// setUFW gives ufw these exceptions. It saves them, so they survive its reloads.
+// setUFW gives ufw these exceptions. ufw saves the rules, which therefore survive reloads.
 func (h *host) setUFW(ctx context.Context, all []exception) error {
 	wanted := ufwRules(all)
 	if h.ufwDone == fmt.Sprint(wanted, ufwSaved()) { // ufw takes a quarter of a second to start

@@ -13,12 +13,12 @@ type router struct {
 	state app.FloatingState
 }
 
-// A condition is what a router knows about itself.
+// A condition is a router's own state.
 type condition struct {
 	holds    bool // the kernel has the address
-	able     bool // it has routes and a link to the address's network, and isn't stopping
+	able     bool // the router has routes and a link to the address's network, and isn't stopping
 	draining bool
-	alone    bool // it is, or just was, cut off from all other nodes
+	alone    bool // the router is, or just was, cut off from all other nodes
 }
 
 func (c condition) state() app.FloatingState {
@@ -47,7 +47,7 @@ func choose(self router, others []router) router {
 	})
 }
 
-// An action is what a router does next.
+// An action is a router's next step.
 type action int
 
 const (
@@ -55,11 +55,12 @@ const (
 	claim           // take the address if nobody answers for it
 	takeOver        // take it from a router that asks for that
 	keep
-	offer // keep it, but leave announcing it to the successor
+	offer // keep the address, but leave announcements to the successor
 	release
 )
 
-// decide returns what a router does, given the others that are alive. A holder only lets go once its successor has the address.
+// decide returns a router's next action, given the others that are alive. A holder only lets go once the successor has
+// the address.
 func decide(self router, others []router) action {
 	chosen := choose(self, others)
 	switch {

@@ -1,8 +1,9 @@
-// Package floating keeps a floating address on one living router. The routers tell each other by gossip what they do
-// about the address, and each works out from that who should hold it, so this needs no brain and no majority.
+// Package floating keeps a floating address on a single live router. The routers gossip their state for the address,
+// and each router works out the rightful holder from that, so this needs no brain and no majority.
 //
-// Gossip can be wrong about who is alive, so a router also asks the network (ARP, NDP) before it takes the address. It gives
-// the address a short lifetime and keeps renewing it, so the kernel drops it if the process hangs.
+// Gossip can be wrong about who is alive, so a router also asks the network (ARP, NDP) before taking the address. The
+// holder gives the address a short lifetime and keeps renewing that lifetime, so the kernel drops the address if the
+// process hangs.
 //
 // Begin with Keeper. decide makes the decision.
 package floating
@@ -41,14 +42,14 @@ const (
 	handoverTimeout = 3 * time.Second        // for a successor, when the router stops
 )
 
-// A Keeper takes part in holding floating addresses, for one router. It is safe for concurrent use.
+// A Keeper manages a router's part in holding floating addresses, and is safe for concurrent use.
 type Keeper struct {
 	addresses []*address
 	draining  atomic.Bool
 	serving   atomic.Bool
 }
 
-// New returns a Keeper for any number of addresses. It takes none before SetServing.
+// New returns a Keeper for any number of addresses. No address is taken before SetServing.
 func New(addresses []netip.Addr, log *slog.Logger) *Keeper {
 	k := new(Keeper)
 	for _, ip := range addresses {
@@ -57,13 +58,14 @@ func New(addresses []netip.Addr, log *slog.Logger) *Keeper {
 	return k
 }
 
-// SetServing says whether the router has routes that it may serve.
+// SetServing records whether the router has usable routes.
 func (k *Keeper) SetServing(serving bool) { k.serving.Store(serving) }
 
-// SetDraining says whether the router's cell is draining. It then only holds addresses that no other router can.
+// SetDraining says whether the router's cell is draining. A draining router only holds addresses that no other router
+// can.
 func (k *Keeper) SetDraining(draining bool) { k.draining.Store(draining) }
 
-// Held reports for each address whether this router holds it.
+// Held reports, for each address, whether this router is the holder.
 func (k *Keeper) Held() map[string]bool {
 	all := map[string]bool{}
 	for _, a := range k.addresses {
@@ -73,8 +75,8 @@ func (k *Keeper) Held() map[string]bool {
 }
 
 // Run works until ctx is done, and then hands the addresses over, which takes up to four seconds. If no router can take
-// an address, it stays for its lifetime, so that it survives a quick restart. Run returns an error at once if the
-// process lacks the privileges, or gossip has no room for the addresses.
+// an address, the address stays until its lifetime ends, and so survives a quick restart. Run returns an error at once
+// if the process lacks the privileges, or gossip has no room for the addresses.
 func (k *Keeper) Run(ctx context.Context, members *cluster.Cluster) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -103,10 +105,10 @@ type address struct {
 	others    []router  // as of the last step
 	changed   time.Time // when the holder last had a reason to doubt that all neighbors know it
 	announced time.Time
-	unaware   time.Time // when it last had the address or no link, and so may have missed who took it
+	unaware   time.Time // when the router last had the address or no link, and so may have missed a takeover
 
 	silentSince time.Time // when other nodes stopped answering the holder; zero: they answer
-	cutOff      time.Time // when it last was cut off from them
+	cutOff      time.Time // when the router was last cut off from the others
 }
 
 func (a *address) run(ctx context.Context) error {
@@ -183,8 +185,9 @@ func (a *address) step() error {
 	return errors.Join(err, a.members.SetFloating(a.ip, c.state()))
 }
 
-// isAlone is condition.alone, for a holder. It lasts beyond the end of a partition, until a duplicate has been resolved. It
-// pings because gossip is slow on a node that is cut off, and for a moment takes living nodes for dead when that ends.
+// isAlone is condition.alone, for a holder. The condition lasts beyond the end of a partition, until a duplicate has
+// been resolved. isAlone pings because gossip is slow on a node that is cut off, and for a moment takes living nodes
+// for dead when that ends.
 func (a *address) isAlone(members []cluster.Member) bool {
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Name == a.members.Name() })
 	switch {
@@ -198,8 +201,8 @@ func (a *address) isAlone(members []cluster.Member) bool {
 	return time.Since(a.cutOff) < calmAfter
 }
 
-// living returns the other routers. It pings those that come before this one until one answers, because gossip takes
-// seconds to notice a death, and longer in a large cluster.
+// living returns the other routers. Higher-ranked routers are pinged in turn until the first answer, because gossip
+// takes seconds to notice a death, and longer in a large cluster.
 func (a *address) living(self router, members []cluster.Member) (others []router) {
 	byName := map[string]cluster.Member{}
 	for _, m := range members {
@@ -258,7 +261,7 @@ func (a *address) keep(l link, alone bool) error {
 		a.members.Rejoin() // probably a partition has ended
 		a.changed = time.Now()
 		switch {
-		case slices.ContainsFunc(a.others, func(r router) bool { return r.state.Holds() }): // decide makes that one let go
+		case slices.ContainsFunc(a.others, func(r router) bool { return r.state.Holds() }): // decide makes that router let go
 		case alone: // the neighbors have been using the other one
 			return a.release(l, by.String()+" answers for it, too")
 		default:
@@ -269,7 +272,8 @@ func (a *address) keep(l link, alone bool) error {
 	return errors.Join(err, l.announce(a.ip))
 }
 
-// yield leaves the address to the router that gossip says has it. That can be old news about one that has been stalled.
+// yield leaves the address to the holder according to gossip. That can be old news about a router that has been
+// stalled.
 func (a *address) yield(l link, self router) error {
 	if self.state.HandsOver() {
 		time.Sleep(overlap)

@@ -26,8 +26,8 @@ func checkPrivileges() error {
 	return nil
 }
 
-// findLink returns the interface that is connected to the network of ip, and whether that has the floating address. It
-// removes the address from any other interface, such as one whose cable has been pulled.
+// findLink returns the interface that is connected to the network of ip, and whether that interface has the floating
+// address. The address is removed from any other interface, such as an interface whose cable has been pulled.
 func findLink(ip netip.Addr) (l link, holds bool, err error) {
 	family := netlink.FAMILY_V6
 	if ip.Is4() {
@@ -66,7 +66,7 @@ func connectedLink(ip netip.Addr, family int) (link, error) {
 	for _, r := range routes {
 		found, err := netlink.LinkByIndex(r.LinkIndex)
 		if err != nil {
-			continue // it's gone, or the route has none
+			continue // the interface is gone, or the route has no interface
 		}
 		if l := found.Attrs(); len(l.HardwareAddr) == macSize && l.RawFlags&(unix.IFF_RUNNING|unix.IFF_NOARP) == unix.IFF_RUNNING {
 			return link{l}, nil
@@ -86,8 +86,8 @@ func retryDump[T any](list func() ([]T, error)) (all []T, err error) {
 	return all, err
 }
 
-// add adds ip to the interface, or renews its lifetime. The kernel doesn't choose it as the source of connections,
-// because it has no subnet and is deprecated.
+// add adds ip to the interface, or renews the lifetime. The kernel doesn't choose ip as the source of connections,
+// because the address has no subnet and is deprecated.
 func (l link) add(ip netip.Addr) error {
 	a := single(ip)
 	a.ValidLft, a.PreferedLft, a.Flags = lifetime, 0, unix.IFA_F_NOPREFIXROUTE

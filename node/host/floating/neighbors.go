@@ -30,7 +30,8 @@ const (
 // arpHeader begins each ARP packet for IPv4 over Ethernet.
 var arpHeader = []byte{0, 1, 8, 0, macSize, 4, 0}
 
-// ask returns the MAC address of another machine that answers for ip. It's nil if none does within tries × askTimeout.
+// ask returns the MAC address of another machine that answers for ip, or nil if there is no answer within tries ×
+// askTimeout.
 func (l link) ask(ip netip.Addr, tries int) (net.HardwareAddr, error) {
 	s, err := l.open(ip)
 	if err != nil {
@@ -145,7 +146,7 @@ func ndp(kind, flags byte, target netip.Addr, option byte, mac net.HardwareAddr)
 	return slices.Concat([]byte{kind, 0, 0, 0, flags, 0, 0, 0}, target.AsSlice(), []byte{option, 1}, mac)
 }
 
-// owner returns the MAC address that an ARP or ICMPv6 packet gives for ip, or nil if it gives none.
+// owner returns the MAC address that an ARP or ICMPv6 packet gives for ip, or nil.
 func owner(packet []byte, ip netip.Addr) net.HardwareAddr {
 	if ip.Is4() {
 		if len(packet) < 28 || !bytes.HasPrefix(packet, arpHeader) || !bytes.Equal(packet[14:18], ip.AsSlice()) {

@@ -64,8 +64,7 @@ func installSymlink(path, target string) (changed bool, err error) {
 	return true, os.Symlink(target, path)
 }
 
-// replaceFile atomically replaces the file at path. Processes that use or
-// execute the old one keep it.
+// replaceFile atomically replaces the file at path. Processes that use or execute the old file are unaffected.
 func replaceFile(path string, mode fs.FileMode, from io.Reader) error {
 	return atomicfile.Write(path, mode, func(w io.Writer) error {
 		_, err := io.Copy(w, from)

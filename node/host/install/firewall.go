@@ -12,15 +12,14 @@ import (
 	"lattice/app"
 )
 
-// A Firewall blocks all incoming connections except to the ports that lattice
-// needs and those in Open.
+// A Firewall blocks all incoming connections except to the ports that lattice needs and the ports in Open.
 type Firewall struct {
 	Ports Ports
 	Open  []int          // additional ports open to everyone by TCP and UDP, such as sshd's port
 	Nodes []netip.Prefix // addresses of the other nodes; empty: any
 }
 
-// Ports are the ports that lattice listens on; 0 means none.
+// Ports are the ports that lattice listens on; 0 means that a port is unused.
 type Ports struct {
 	API, Gossip int
 	Peer        int // for other brains, which may join at any time
@@ -38,8 +37,8 @@ func (f Firewall) check() error {
 	return nil
 }
 
-// rules returns the rules as a file for nft. They have their own table, so
-// that they can be reloaded and removed without affecting other tables.
+// rules returns the rules as a file for nft. The rules have a separate table, and so can be reloaded and removed
+// without affecting other tables.
 func (f Firewall) rules(role string) string {
 	p := f.Ports
 	var in, forward []string
@@ -101,8 +100,7 @@ table inet lattice_firewall {
 	return text + "}\n"
 }
 
-// nodeMatches returns an nft match for each address range in Nodes, or one that
-// matches any address.
+// nodeMatches returns an nft match for each address range in Nodes, or a single match for any address.
 func (f Firewall) nodeMatches() []string {
 	if len(f.Nodes) == 0 {
 		return []string{""}
@@ -158,8 +156,8 @@ WantedBy=sysinit.target
 `
 }
 
-// RestoreFirewall loads the rules of the installed firewall again if another program has flushed them. It does nothing
-// if there is none, or if its service was stopped.
+// RestoreFirewall loads the rules of the installed firewall again after a flush by another program. Nothing happens if
+// no firewall is installed, or the firewall's service was stopped.
 func RestoreFirewall(ctx context.Context) error {
 	if _, err := os.Stat(firewallFile); err != nil {
 		return nil

@@ -1,6 +1,5 @@
-// Package install installs lattice as a systemd service, and uninstalls it: the
-// binary, a unit, a configuration file and optionally a firewall. It is
-// idempotent: files that are already correct are left alone. If one changes,
+// Package install installs and uninstalls lattice as a systemd service: the binary, a unit, a configuration file and
+// optionally a firewall. Installing is idempotent: files that are already correct are left alone. If a file changes,
 // the service is restarted, which doesn't stop any app.
 //
 // Begin with Plan.
@@ -27,7 +26,7 @@ const (
 	RoleUp    = "up" // brain and cell
 )
 
-// Paths and names of what is installed.
+// The paths and names of an installation.
 const (
 	Binary     = "/usr/local/bin/lattice"
 	ConfigDir  = "/etc/lattice"
@@ -46,14 +45,14 @@ const (
 	rulesPath    = "/etc/systemd/system/" + rulesUnit
 )
 
-// A Plan describes what to install.
+// A Plan describes an installation.
 type Plan struct {
 	Role        string
 	Binary      string    // path of the binary to install
 	Settings    []Setting // content of the configuration file
 	DataDir     string
 	StopTimeout int       // seconds that systemd waits for the service to stop
-	Join        *Join     // how the node joins; nil if it has joined
+	Join        *Join     // how the node joins; nil if already joined
 	Firewall    *Firewall // nil: don't install a firewall
 }
 
@@ -119,8 +118,8 @@ func (p Plan) dataDirs() []string {
 	return dirs
 }
 
-// Apply installs the plan and returns when the service is ready. It reports
-// progress with say, and returns whether anything had to change.
+// Apply installs the plan and returns when the service is ready. Apply reports progress with say, and returns whether
+// anything had to change.
 func (p Plan) Apply(ctx context.Context, say func(format string, args ...any)) (changed bool, err error) {
 	if p.Firewall != nil {
 		if err := p.Firewall.check(); err != nil {
@@ -180,8 +179,7 @@ func (p Plan) writeFiles(say func(string, ...any)) (wrote []string, err error) {
 	return wrote, err
 }
 
-// startService enables the service and starts it, or restarts it if a file has
-// changed.
+// startService enables and starts the service, or restarts the service if a file has changed.
 func (p Plan) startService(ctx context.Context, changed bool, say func(string, ...any)) (bool, error) {
 	if err := systemctl(ctx, "enable", "--quiet", Unit); err != nil {
 		return false, err
@@ -202,8 +200,8 @@ func (p Plan) startService(ctx context.Context, changed bool, say func(string, .
 	return true, nil
 }
 
-// startBesideBrain starts or upgrades a service that does what a brain has no rights
-// for. A cell does that itself, also one that is added to a brain.
+// startBesideBrain starts or upgrades a service that does the privileged work for a brain. A cell does that work
+// itself, even when added to a brain.
 func (p Plan) startBesideBrain(ctx context.Context, unit string, changed bool) error {
 	if p.Role != RoleBrain {
 		return removeUnit(ctx, unit)
@@ -229,10 +227,10 @@ func (p Plan) startFirewall(ctx context.Context, changed bool, say func(string, 
 	return systemctl(ctx, "restart", firewallUnit)
 }
 
-// Stop stops the service, and Start starts it again. Apps keep running.
+// Stop stops the service until Start is called. Apps keep running.
 func Stop(ctx context.Context) error { return systemctl(ctx, "stop", Unit) }
 
-// Start starts the service, and returns when it is ready.
+// Start starts the service, and returns when the service is ready.
 func Start(ctx context.Context) error {
 	if err := systemctl(ctx, "start", Unit); err != nil {
 		return fmt.Errorf("the service did not start: %w\n%s", err, lastLogs(ctx))
@@ -240,8 +238,8 @@ func Start(ctx context.Context) error {
 	return nil
 }
 
-// RemoveJoin removes the join token and address from the installation, without
-// a restart. A node that has joined no longer needs them.
+// RemoveJoin removes the join token and address from the installation, without a restart. A node that has joined needs
+// neither.
 func (p Plan) RemoveJoin() error {
 	p.Join = nil
 	_, err := File{Path: ConfigFile, Mode: 0o600, Text: p.config()}.writeIfChanged()
@@ -261,8 +259,8 @@ func SaveClientAccess(token, ca string) error {
 	return nil
 }
 
-// Remove stops the service and deletes what Apply installed, except the binary.
-// It doesn't touch the data directory or running apps.
+// Remove stops the service and deletes everything that Apply installed, except the binary. The data directory and
+// running apps are left alone.
 func Remove(ctx context.Context, say func(format string, args ...any)) error {
 	var errs []error
 	for _, unit := range []string{Unit, tunnelUnit, rulesUnit, firewallUnit} {

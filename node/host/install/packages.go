@@ -23,8 +23,8 @@ func (p Plan) MissingPackages() (missing []string) {
 	return missing
 }
 
-// InstallPackages installs the MissingPackages with the system's package manager. Lattice works without them, so the
-// error is only a warning, which says what to do.
+// InstallPackages installs the MissingPackages with the system's package manager. Lattice works without these packages,
+// so the error is only a warning with advice.
 func (p Plan) InstallPackages(ctx context.Context, say func(format string, args ...any)) error {
 	missing := p.MissingPackages()
 	if len(missing) == 0 {
@@ -44,7 +44,7 @@ func (p Plan) InstallPackages(ctx context.Context, say func(format string, args 
 		if m.refresh != "" {
 			runPackageManager(ctx, m.refresh) // if it fails, the old lists may still do
 		}
-		for _, name := range missing { // one at a time, because some systems only have one of them
+		for _, name := range missing { // separately, because some systems don't offer every package
 			if failure := runPackageManager(ctx, m.install+" "+name); failure != "" {
 				reason = failure
 			}
@@ -73,8 +73,8 @@ func purposes(packages []string) string {
 	return strings.Join(all, ", and ")
 }
 
-// runPackageManager runs a command without quoting, and returns its last line if it fails. Once started, it isn't
-// killed, because that would leave packages half installed.
+// runPackageManager runs a command without quoting, and returns the last line of output on failure. Once started, the
+// command isn't killed, because that would leave packages half installed.
 func runPackageManager(ctx context.Context, command string) (failure string) {
 	if ctx.Err() != nil {
 		return context.Cause(ctx).Error()

@@ -1,4 +1,4 @@
-// Package ports finds the ports on which this process listens, so that they can be closed to containers.
+// Package ports finds the ports on which this process listens, so that these ports can be closed to containers.
 package ports
 
 import (
@@ -20,10 +20,9 @@ import (
 // nodeInterval is the time between two looks at the ports of the process and the addresses of its machine.
 const nodeInterval = 3 * time.Second
 
-// Watch calls set at once, and whenever the ports of this process or the addresses of its machine
-// change, until ctx is done. The ports come from the kernel, so no listener can be forgotten: all count,
-// except the router's ports (if in is not nil) and the host ports of containers. other, which can be nil, returns one more
-// port, or 0.
+// Watch calls set at once, and whenever the ports of this process or the addresses of the machine change, until ctx is
+// done. The ports come from the kernel, so no listener can be forgotten: all count, except the router's ports (if in is
+// not nil) and the host ports of containers. other, which can be nil, returns an additional port, or 0.
 func Watch(ctx context.Context, in *ingress.Ingress, other func() int, log *slog.Logger, set func(app.Node)) error {
 	finder := nodeFinder{forApps: func(s sockets.Socket) bool { return in != nil && in.ServesApps(s) }}
 	if in != nil {
@@ -52,7 +51,7 @@ func Watch(ctx context.Context, in *ingress.Ingress, other func() int, log *slog
 // A nodeFinder finds out what the app.Node of this process is.
 type nodeFinder struct {
 	forApps  func(sockets.Socket) bool
-	floating []netip.Addr    // always count, so that they are closed before they arrive
+	floating []netip.Addr    // always included, so that the ports are closed before an address arrives
 	own      map[string]bool // whether a socket belongs to this process, by inode
 }
 

@@ -1,6 +1,5 @@
-// Package systemd notifies systemd that a service is ready, and has it store
-// listening sockets across restarts. While lattice is upgraded, systemd keeps
-// the sockets open, so that clients wait for a moment instead of getting an
+// Package systemd notifies systemd that a service is ready, and has systemd store listening sockets across restarts.
+// While lattice is upgraded, systemd keeps the sockets open, so that clients wait for a moment instead of getting an
 // error. Without systemd, sockets are opened normally and nothing is notified.
 //
 // Begin with Inherit.
@@ -48,8 +47,8 @@ func notify(state string, fds []int) error {
 	return nil
 }
 
-// Sockets holds the listening sockets that systemd stored for the previous
-// process. It is not safe for concurrent use.
+// Sockets holds the listening sockets that systemd stored for the previous process. Sockets is not safe for concurrent
+// use.
 type Sockets struct {
 	Net netstack.Network // opens new sockets; the zero value is the kernel's
 
@@ -61,9 +60,8 @@ type storedSocket struct {
 	ln   net.Listener
 }
 
-// Inherit takes over the stored sockets. It must be called only once: it
-// removes the environment variables that describe them, so that child processes
-// don't see them.
+// Inherit takes over the stored sockets. Call Inherit only once: the environment variables that describe the sockets
+// are removed, so that child processes don't inherit the variables.
 func Inherit() (*Sockets, error) {
 	s := &Sockets{}
 	var errs []error
@@ -78,9 +76,8 @@ func Inherit() (*Sockets, error) {
 	return s, errors.Join(errs...)
 }
 
-// Listen returns the stored listener with this name if it listens on addr, or
-// else opens a new one and has systemd store it. The name must be the same in
-// every process and consist of letters, digits and hyphens.
+// Listen returns the stored listener with this name and address, or else opens a new listener for systemd to store. The
+// name must be the same in every process and consist of letters, digits and hyphens.
 func (s *Sockets) Listen(name, addr string) (net.Listener, error) {
 	for i, k := range s.stored {
 		if k.name == name && listensOn(k.ln, addr) {

@@ -1,7 +1,9 @@
-// Package alerts tells people when something in the cluster goes wrong, and when it's over. Package alertrules says what is
-// wrong now; this one waits until that has lasted, remembers in the store who has been told, and sends the messages.
+// Package alerts tells people when something in the cluster goes wrong, and when the problem is over. Package
+// alertrules finds the current problems; this package waits until a problem has persisted, remembers in the store who
+// has been told, and sends the messages.
 //
-// Without receivers it neither polls nor writes, and looks at the cluster only when somebody asks. Start reading at Set.Run.
+// Without receivers, a Set neither polls nor writes, and looks at the cluster only when somebody asks. Start reading at
+// Set.Run.
 package alerts
 
 import (
@@ -43,7 +45,8 @@ type Config struct {
 	Leader  string          // the name of this brain
 	Cluster string          // names the cluster in messages
 
-	Observe func() alertrules.Input                 // the state of the cluster, without what a Set knows itself
+	// Observe returns the state of the cluster, except for the parts that a Set knows itself.
+	Observe func() alertrules.Input
 	Dialer  func(r app.AlertReceiver) egress.Dialer // for the connections to a receiver
 	Emit    func(app.Event)
 	Log     *slog.Logger
@@ -51,7 +54,7 @@ type Config struct {
 	Speed int // how many times faster than usual alerts begin and end, for tests; 0: as usual
 }
 
-// A Set has the alerts, receivers and silences of a cluster during one term. It is safe for concurrent use.
+// A Set has the alerts, receivers and silences of a cluster during a term, and is safe for concurrent use.
 type Set struct {
 	cfg       Config
 	receivers *table.Table[storedReceiver]
@@ -114,7 +117,8 @@ func (s *Set) checkSoon() {
 	}
 }
 
-// check updates the alerts and starts to send what is due. It returns when to check again, or 0 if there are no receivers.
+// check updates the alerts and starts to send the messages that are due. The result is when to check again, or 0 if
+// there are no receivers.
 func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration {
 	if len(s.receivers.All()) == 0 {
 		s.mu.Lock()
@@ -160,7 +164,7 @@ func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration 
 	return wait
 }
 
-// detect returns what is wrong, and when it was seen.
+// detect returns the current problems, and the time of the observation.
 func (s *Set) detect() ([]alertrules.Condition, time.Time) {
 	in := s.cfg.Observe()
 	s.mu.Lock()
@@ -179,8 +183,8 @@ func (s *Set) emit(a app.Alert) {
 	}
 }
 
-// save writes what has changed, and the name of the leader. Messages don't wait for it to succeed, because the alert may be about
-// the store's disk. The caller holds s.mu.
+// save writes the changed records, and the name of the leader. Messages don't wait for the write to succeed, because
+// the alert may be about the store's disk. The caller holds s.mu.
 func (s *Set) save(leader string) {
 	b := table.Batch{}
 	var err error
@@ -250,7 +254,7 @@ func (s *Set) Silences() (all []app.Silence) {
 	return all
 }
 
-// AddSilence adds a valid silence, or replaces the one with the same match and project.
+// AddSilence adds a valid silence, or replaces the silence with the same match and project.
 func (s *Set) AddSilence(add app.Silence) (app.Silence, error) {
 	add.ID = digest(add.Project + "/" + add.Match)
 	return add, s.silences.Change(func(changes map[string]*app.Silence) error {

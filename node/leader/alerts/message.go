@@ -32,7 +32,7 @@ func (s *Set) message(due []notice) (m messenger.Message) {
 	for i, n := range due {
 		a := n.Alert
 		if !n.over {
-			a.EndedAt = time.Time{} // a late message is followed by another one
+			a.EndedAt = time.Time{} // a late message is followed by another message
 		} else { // it may have become another kind of trouble since the first message
 			a.Summary, a.Rule = cmp.Or(n.FirstSummary, a.Summary), cmp.Or(n.FirstRule, a.Rule)
 		}

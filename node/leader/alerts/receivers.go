@@ -26,7 +26,7 @@ const cantReach = "can't send to the receiver "
 // A storedReceiver is a receiver whose URL is redacted.
 type storedReceiver struct {
 	app.AlertReceiver
-	Encrypted []byte `json:"sealed"` // the URL
+	Encrypted []byte `json:"sealed"` // the encrypted URL
 }
 
 // A link is the state of the deliveries to one receiver.
@@ -47,7 +47,7 @@ func (s *Set) link(name string) *link {
 	return s.links[name]
 }
 
-// record notes the result of an attempt, and when to make the next one.
+// record notes the result of an attempt, and when to make the next attempt.
 func (l *link) record(err error, now time.Time, speed time.Duration) {
 	if err == nil {
 		*l = link{busy: l.busy, sentAt: now.UTC()}
@@ -122,8 +122,8 @@ func (s *Set) Receivers() (all []app.AlertReceiver) {
 	return all
 }
 
-// AddReceiver adds a valid receiver, and returns it as Receivers does. If it has no name and exists already, nothing changes.
-// A name that is taken is an app.ErrConflict.
+// AddReceiver adds a valid receiver, and returns the result in the format of Receivers. Adding an existing receiver
+// again without a name changes nothing. A name that is taken is an app.ErrConflict.
 func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 	r, err := describe(want)
 	if err != nil {
@@ -168,7 +168,7 @@ func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 	return r, err
 }
 
-// describe returns the settings of a new receiver with its kind, and with its URL redacted.
+// describe returns the settings of a new receiver with the kind set and the URL redacted.
 func describe(want app.AlertReceiver) (app.AlertReceiver, error) {
 	r := app.AlertReceiver{Name: want.Name, Project: want.Project, Heartbeat: want.Heartbeat, User: want.User, Owner: want.Owner}
 	if r.Heartbeat > 0 {
@@ -186,7 +186,8 @@ func describe(want app.AlertReceiver) (app.AlertReceiver, error) {
 	return r, nil
 }
 
-// RemoveReceiver removes a receiver, also a damaged one, or returns app.ErrNotFound.
+// RemoveReceiver removes a receiver, even if the record is damaged. The error is app.ErrNotFound if there is no such
+// receiver.
 func (s *Set) RemoveReceiver(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,8 +213,8 @@ func (s *Set) Work() []app.Work {
 	return all
 }
 
-// TestReceiver sends a receiver a message, or a heartbeat, at once. It returns app.ErrNotFound if there is no such receiver,
-// and an app.ErrConflict that says why if that doesn't take it.
+// TestReceiver sends a receiver a message, or a heartbeat, at once. It returns app.ErrNotFound if there is no such
+// receiver, and an app.ErrConflict with the reason if the delivery fails.
 func (s *Set) TestReceiver(ctx context.Context, name string) error {
 	r, ok := s.receivers.Get(name)
 	if !ok {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// clearTime is how long a condition must be gone before its alert is over. It doubles each time the alert comes back
-	// within flapWindow, at most maxDoublings times.
+	// clearTime is how long a condition must be gone before the alert is over. The time doubles each time the alert
+	// comes back within flapWindow, at most maxDoublings times.
 	clearTime    = 15 * time.Second
 	flapWindow   = 15 * time.Minute
 	maxDoublings = 5
@@ -32,11 +32,11 @@ type record struct {
 	Alert      app.Alert `json:"alert"`
 	OpenedAt   time.Time `json:"opened_at"`
 	Occurrence string    `json:"occurrence,omitempty"`
-	Told       []string  `json:"told,omitempty"`  // receivers that know that it has begun
-	Owed       []string  `json:"owed,omitempty"`  // once it's over: receivers that are still due a message
-	Quiet      bool      `json:"quiet,omitempty"` // it has expired or was replaced, so there is no all-clear
+	Told       []string  `json:"told,omitempty"`  // the receivers that have been told of the alert
+	Owed       []string  `json:"owed,omitempty"`  // the receivers that are still due a message after the alert has ended
+	Quiet      bool      `json:"quiet,omitempty"` // the alert has expired or was replaced, so there is no all-clear
 
-	// What its first message has called it.
+	// FirstSummary is the summary in the alert's first message.
 	FirstSummary string        `json:"first_summary,omitempty"`
 	FirstRule    app.AlertRule `json:"first_rule,omitempty"`
 
@@ -52,7 +52,7 @@ type flap struct {
 	last  time.Time
 }
 
-// A tracker turns conditions into alerts, and knows who has heard of them. It does no I/O.
+// A tracker turns conditions into alerts, and knows who has been told. A tracker does no I/O.
 type tracker struct {
 	started time.Time // of the term
 	speed   time.Duration
@@ -70,7 +70,8 @@ func newTracker(started time.Time, speed int) *tracker {
 	}
 }
 
-// load adds the records of an earlier term. Damaged ones are deleted: what is still wrong is then announced again.
+// load adds the records of an earlier term. Damaged records are deleted, and any remaining problem is then announced
+// again.
 func (t *tracker) load(rows map[string][]byte) {
 	for key, data := range rows {
 		if r := new(record); json.Unmarshal(data, r) == nil && r.key() == key {
@@ -101,8 +102,8 @@ func (t *tracker) lasted(c alertrules.Condition, now time.Time) bool {
 	return !c.Doubtful && t.passed(c.Hold, c.Since, now) && t.passed(min(c.Hold, settleTime), t.started, now)
 }
 
-// update opens and closes alerts, and returns those. audience returns the receivers that would be told of an alert now.
-// With catchUp, conditions may have begun before they were watched.
+// update opens and closes alerts, and returns the changed alerts. audience returns the receivers that would be told of
+// an alert now. With catchUp, conditions may have begun before watching started.
 func (t *tracker) update(now time.Time, all []alertrules.Condition, catchUp bool, audience func(app.Alert) []string) (changes []app.Alert) {
 	open, pending := map[string]*record{}, map[string]time.Time{}
 	for _, r := range t.records {

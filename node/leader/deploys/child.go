@@ -26,7 +26,7 @@ import (
 	"lattice/internal/tarball"
 )
 
-// Every program that has a Runner can be its child, also a test, without having to know it.
+// This lets every program with a Runner, including a test, act as the child process without any setup.
 func init() {
 	if len(os.Args) != 1 || os.Args[0] != childName {
 		return
@@ -92,8 +92,8 @@ func childMain() error {
 	return c.tell(resultPath, c.result)
 }
 
-// commit makes the deploy a success that is never reverted. That must come before apps are removed, because they can't be brought back:
-// the revert of a rename would leave neither the old app nor the new one.
+// commit makes the deploy a success that is never reverted. That must come before apps are removed, because removed
+// apps can't be brought back: the revert of a rename would leave neither the old nor the new app.
 func (c *child) commit() error {
 	c.final.Store(true)
 	if err := c.tell(beginPath, []string{}); err != nil {
@@ -187,7 +187,7 @@ func (c *child) rehearse(ctx context.Context, s apply.Step) error {
 		}
 	}
 	r, err := c.DryRun(ctx, s)
-	if errors.Is(err, app.ErrPortInUse) { // another step may give it up, and Run checks that before it changes anything else
+	if errors.Is(err, app.ErrPortInUse) { // another step may free the port, and Run checks that before changing anything else
 		if c.Preview {
 			c.Progress.Warn("%v", err)
 		}

@@ -60,8 +60,8 @@ func requestFor(user string, r app.DeployRequest) (Request, error) {
 	return Request{Project: r.Project, Name: r.Name, User: user, Trigger: app.TriggerAPI, Env: r.Variables, Tar: write}, nil
 }
 
-// copyTar copies the files, directories and links of a tar stream, with the modes and times of a new checkout. It returns
-// an ErrInvalid if they are too many or too large.
+// copyTar copies the files, directories and links of a tar stream, with the modes and times of a new checkout. The
+// error is an ErrInvalid if the files are too many or too large.
 func copyTar(w io.Writer, r io.Reader) error {
 	tr, tw, now := tar.NewReader(r), tar.NewWriter(w), time.Now()
 	var total int64

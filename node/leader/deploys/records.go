@@ -15,7 +15,7 @@ import (
 	"lattice/internal/table"
 )
 
-// Kinds of rows in the store. Each output has a kind of its own, so that it is only loaded when somebody wants it.
+// Kinds of rows in the store. Each output has a separate kind, and so is only loaded on demand.
 const (
 	recordKind = "deploys"
 	outputKind = "deploy-output/"
@@ -28,13 +28,13 @@ const (
 	maxErrorBytes   = 4000
 )
 
-// A record is a deploy in the store. It is queued there until it has ended.
+// A record is a deploy in the store. The stored state stays queued until the deploy has ended.
 type record struct {
 	app.Deploy
-	Before []before `json:"before,omitempty"` // what may have to be reverted
+	Before []before `json:"before,omitempty"` // the earlier state of the apps, for a revert
 }
 
-// find returns a deploy, and if it hasn't ended in this term, its live part.
+// find returns a deploy, and the live part if the deploy is still active in this term.
 func (r *Runner) find(id string) (d app.Deploy, l *live, isLive bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +51,7 @@ func (r *Runner) Deploy(id string) (app.Deploy, bool) {
 	return d, d.ID != ""
 }
 
-// Deploys returns the last deploys of a project, or of all if it is empty, newest first.
+// Deploys returns the last deploys of a project, or of all projects if project is empty, newest first.
 func (r *Runner) Deploys(project string) (all []app.Deploy) {
 	for id, rec := range r.records.All() {
 		if project != "" && rec.Project != project {
@@ -106,7 +106,7 @@ func (r *Runner) storedOutput(id string) (text savedOutput) {
 	return text
 }
 
-// save stores a deploy with its output so far, and deletes the oldest ones.
+// save stores a deploy with the output so far, and deletes the oldest deploys.
 func (r *Runner) save(rec record, out *output) error {
 	old, b := expired(r.Deploys("")), table.Batch{}
 	for _, id := range old {
@@ -131,7 +131,7 @@ func (r *Runner) save(rec record, out *output) error {
 func expired(newestFirst []app.Deploy) (ids []string) {
 	kept, total := map[string]int{}, 0
 	for _, d := range newestFirst {
-		if d.Ended() && (kept[d.Project] >= keptPerProject-1 || total >= keptInAll) { // the one that is saved comes on top
+		if d.Ended() && (kept[d.Project] >= keptPerProject-1 || total >= keptInAll) { // leave room for the deploy that is being saved
 			ids = append(ids, d.ID)
 		} else if d.Ended() {
 			kept[d.Project]++

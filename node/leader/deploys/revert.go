@@ -15,12 +15,12 @@ import (
 // revertTimeout is how long a failed deploy waits for the former versions to be back.
 const revertTimeout = 2 * time.Minute
 
-// A before is an app as it was before a deploy changed it.
+// A before is the state of an app before a deploy.
 type before struct {
 	Name    string   `json:"name"`
-	App     *app.App `json:"app,omitempty"`     // nil: there was none
-	Running bool     `json:"running,omitempty"` // it had an instance that ran
-	Done    bool     `json:"done,omitempty"`    // it had one that had completed, such as a migration
+	App     *app.App `json:"app,omitempty"`     // nil if the app didn't exist
+	Running bool     `json:"running,omitempty"` // the app had a running instance
+	Done    bool     `json:"done,omitempty"`    // the app had a completed instance, such as a migration
 }
 
 // remember returns apps as they are now.
@@ -38,12 +38,12 @@ func (r *Runner) remember(apps []string) (known []before) {
 	return known
 }
 
-// A reversal is what happens to an app after its deploy has failed.
+// A reversal is the plan for reverting an app after a failed deploy.
 type reversal struct {
 	remove   bool   // without its volumes
 	rollBack bool   // to the revision that it had
-	settings bool   // those that need no new containers are restored
-	kept     string // why it stays as the deploy has left it
+	settings bool   // restore the settings that need no new containers
+	kept     string // why the app isn't reverted
 }
 
 // planReversal decides about an app that is now as given. ours says that the deploy has made its current revision.
@@ -68,9 +68,9 @@ func planReversal(b before, now app.App, ours bool) reversal {
 
 func isRollingOut(a app.App) bool { return a.Rollout != nil && a.Rollout.State == app.RolloutRunning }
 
-// revert undoes what a deploy has changed, last app first. It returns the apps that go back to another revision.
+// revert undoes a deploy's changes, last app first, and returns the apps that go back to another revision.
 func (r *Runner) revert(rec record, out *output) (rolling []string) {
-	// It only brings back what was there before, so it must work even if the deploy's user has left.
+	// A revert only restores the earlier state, and must work even if the deploy's user has left.
 	who := app.System()
 	who.Name = rec.Actor()
 	ctx := app.WithPrincipal(r.term, who)
@@ -121,7 +121,7 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 			}
 		}
 	}
-	// An app may have to wait for another one to give back its port.
+	// An app may have to wait for another app to release a port.
 	for _, b := range slices.DeleteFunc(stay, func(b before) bool { return r.restore(ctx, b, plans[b.Name].settings) == nil }) {
 		if err := r.restore(ctx, b, plans[b.Name].settings); err != nil {
 			out.printf("warning: the settings of %s can't be reverted: %v", b.Name, err)
@@ -130,7 +130,8 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 	return rolling
 }
 
-// guardPredecessors keeps the apps whose data a new app has taken over from starting unnoticed on what it has changed there.
+// guardPredecessors keeps the apps whose data a new app has taken over from starting unnoticed on data that the new app
+// has changed.
 func (r *Runner) guardPredecessors(ctx context.Context, next app.Status, all []before, out *output) {
 	for _, b := range all {
 		old, err := r.cfg.Apps.Status(b.Name)
@@ -156,7 +157,8 @@ func (r *Runner) guardPredecessors(ctx context.Context, next app.Status, all []b
 	}
 }
 
-// restore gives an app its former settings if asked to, and starts it if the engine has stopped it and didn't get to start it.
+// restore restores an app's former settings if asked to, and restarts an app that the engine stopped and didn't get to
+// start again.
 func (r *Runner) restore(ctx context.Context, b before, settings bool) error {
 	s, err := r.cfg.Apps.Status(b.Name)
 	if err != nil {

@@ -1,8 +1,10 @@
-// Package deploys runs the deploy engine on the brain: for git push, for a branch that is followed, and for the dashboard.
+// Package deploys runs the deploy engine on the brain: for git push, for a branch that is followed, and for the
+// dashboard.
 //
-// The engine reads whatever a Compose file names, so it runs in a child process that has no root, no variables, no network and no
-// files but the commit's (sandbox.go, child.go). It reaches the API through a socket, on which each request has the rights that
-// the user has in that project. If a deploy fails, the brain reverts what it has changed (revert.go).
+// The engine reads whatever a Compose file names, and so runs in a child process that has no root, no variables, no
+// network and no files but the commit's (sandbox.go, child.go). The child reaches the API through a socket, on which
+// each request has the rights that the user has in that project. If a deploy fails, the brain reverts the deploy's
+// changes (revert.go).
 //
 // Begin with Runner.
 package deploys
@@ -44,7 +46,7 @@ const (
 	planTimeout       = 25 * time.Second // clients of the API wait for 30
 )
 
-// A Request says what to deploy.
+// A Request describes a deploy to run.
 type Request struct {
 	Project string
 	Name    string // see app.Deploy.Name; empty: Project
@@ -56,30 +58,33 @@ type Request struct {
 
 	Warnings []string // about the files, for the output
 
-	// Tar writes the files as a tar stream. It is called when it's the deploy's turn, and must return soon after ctx has ended.
+	// Tar writes the files as a tar stream. Tar is called when the deploy's turn comes, and must return soon after ctx
+	// has ended.
 	Tar  func(ctx context.Context, w io.Writer) error
-	Path string            // of a directory or a file in there; empty: the top
-	Env  map[string]string // for variables in the files. The app of a Dockerfile or of buildpacks gets them as its own.
+	Path string // of a directory or a file in there; empty: the top
+	// Env holds the values for variables in the files; also the environment of an app built from a Dockerfile or with
+	// buildpacks.
+	Env map[string]string
 
 	Prune bool // remove the apps of the set that are in no file, but not their volumes
 }
 
 // Config configures a Runner. All fields are required.
 type Config struct {
-	Dir   string // for the files of running deploys; it is emptied
+	Dir   string // holds the files of running deploys; emptied by Serve
 	Disk  *diskspace.Keeper
 	Store table.Store
 	Apps  server.Apps
 
-	RestoreSecret func(ctx context.Context, name, version string, since time.Time) (bool, error) // as the scheduler's
-	GuardData     func(ctx context.Context, name, snapshot, reason string) error                 // as the scheduler's
+	RestoreSecret func(ctx context.Context, name, version string, since time.Time) (bool, error) // see the scheduler's RestoreSecret
+	GuardData     func(ctx context.Context, name, snapshot, reason string) error                 // see the scheduler's GuardData
 
 	Caller func(user string) (app.Principal, bool) // with the rights that the user has now
 	Emit   func(app.Event)
 	Log    *slog.Logger
 }
 
-// A Runner runs the deploys of one term, one at a time in each project. It is safe for concurrent use.
+// A Runner runs the deploys of a term, sequentially within each project. A Runner is safe for concurrent use.
 type Runner struct {
 	cfg     Config
 	records *table.Table[record] // by ID
@@ -94,7 +99,7 @@ type Runner struct {
 	turns                    turns
 
 	mu      sync.Mutex       // guards running, and additions to wg
-	running map[string]*live // by ID; queued ones too
+	running map[string]*live // by ID, including queued deploys
 	wg      sync.WaitGroup
 }
 
@@ -110,7 +115,7 @@ var (
 	errInterrupted = errors.New("the brain that ran the deploy has stopped, or no longer leads")
 )
 
-// Open loads the deploys of earlier terms. New ones wait for Serve.
+// Open loads the deploys of earlier terms. New deploys wait for Serve.
 func Open(cfg Config) (*Runner, error) {
 	records, err := table.Open[record](cfg.Store, recordKind)
 	if err != nil {
@@ -122,7 +127,8 @@ func Open(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// Serve lets deploys use a handler of the API until ctx ends. First it cleans up after those that the previous term has left.
+// Serve lets deploys use a handler of the API until ctx ends. Serve first cleans up after deploys that the previous
+// term left unfinished.
 func (r *Runner) Serve(ctx context.Context, api http.Handler) {
 	defer context.AfterFunc(ctx, func() { r.endTerm(errInterrupted) })()
 	if err := safefs.RemoveAll(r.cfg.Dir); err != nil {
@@ -142,8 +148,8 @@ func (r *Runner) Serve(ctx context.Context, api http.Handler) {
 	r.wg.Wait()
 }
 
-// recover reverts and ends a deploy of an earlier term. That includes one which is tried again: if its changes stayed, the next attempt
-// would have nothing to do, and succeed without knowing whether they work.
+// recover reverts and ends a deploy of an earlier term. That includes a deploy that is tried again: if the changes
+// stayed, the next attempt would have nothing to do, and succeed without knowing whether the changes work.
 func (r *Runner) recover(rec record) {
 	var out output
 	out.load(r.storedOutput(rec.ID))
@@ -163,7 +169,7 @@ func (r *Runner) recover(rec record) {
 	}
 }
 
-// IsCompose reports whether a repository is a Compose project, given the names of the files at its top.
+// IsCompose reports whether a repository is a Compose project, given the names of the top-level files.
 func IsCompose(names []string) bool { return apply.HasComposeFile(names) }
 
 // Check returns an ErrForbidden unless a user can deploy to a project now.
@@ -204,8 +210,9 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 	return d, err
 }
 
-// Run deploys, and writes the output to out, which may be nil, in whole lines. The error isn't part of the output, and is nil only if
-// the deploy has succeeded. If ctx ends, the deploy is cancelled. One that is refused has no ID, and leaves no record.
+// Run deploys, and writes the output to out, which may be nil, in whole lines. The error isn't part of the output, and
+// is nil only if the deploy has succeeded. If ctx ends, the deploy is cancelled. A refused deploy has no ID, and leaves
+// no record.
 func (r *Runner) Run(ctx context.Context, req Request, out io.Writer) (app.Deploy, error) {
 	d, l, err := r.start(req)
 	if err != nil {
@@ -302,7 +309,7 @@ func (r *Runner) deploy(ctx context.Context, rec record, req Request, l *live) {
 	if err != nil && r.term.Err() == nil {
 		r.awaitRollouts(r.revert(rec, &l.output))
 	}
-	if err != nil && r.term.Err() != nil { // the next term finds it unfinished, and recovers it
+	if err != nil && r.term.Err() != nil { // the next term recovers the unfinished deploy
 		rec.State, rec.Error, rec.Temporary = app.DeployInterrupted, errInterrupted.Error(), true
 		l.end(rec.Deploy)
 		return
@@ -337,7 +344,7 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 	return release, context.Cause(ctx)
 }
 
-// Fail records a deploy that has failed before it could be run.
+// Fail records a deploy that failed before starting.
 func (r *Runner) Fail(req Request, why error) app.Deploy {
 	d, err := r.describe(req)
 	if errors.Is(err, app.ErrInvalid) {
@@ -347,7 +354,8 @@ func (r *Runner) Fail(req Request, why error) app.Deploy {
 	return r.finish(record{Deploy: d}, &output{}, why)
 }
 
-// Plan says what Run would do, without building or changing anything. What is wrong with the files is in the plan, not the error.
+// Plan returns the changes that Run would make, without building or changing anything. Problems with the files are
+// reported in the plan, not the error.
 func (r *Runner) Plan(ctx context.Context, req Request) (app.DeployPlan, error) {
 	d, err := r.describe(req)
 	if err != nil {

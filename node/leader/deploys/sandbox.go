@@ -44,7 +44,8 @@ const (
 	resultPath = "/deploy/result" // the body is a result
 )
 
-// A job is what the child reads from its standard input. When that is closed, it stops. The files come as file descriptor 3.
+// A job is the order that the child reads from standard input. The child stops when that input is closed. The files
+// come as file descriptor 3.
 type job struct {
 	Deploy         app.Deploy
 	Path           string
@@ -52,7 +53,7 @@ type job struct {
 	Prune, Preview bool
 }
 
-// A result is what the child reports at its end.
+// A result is the child's final report.
 type result struct {
 	app.DeployPlan // unless it is a preview, only with Error
 	Temporary      bool
@@ -64,7 +65,8 @@ type childError struct{ result }
 
 func (e *childError) Error() string { return e.result.Error }
 
-// runChild runs the engine in a child process, which calls begin before it changes apps. If begin is nil, it only plans.
+// runChild runs the engine in a child process, which calls begin before changing apps. If begin is nil, the child only
+// plans.
 func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io.Writer, begin func(apps []string) error) (result, error) {
 	root := filepath.Join(r.cfg.Dir, d.ID)
 	defer func() {
@@ -142,7 +144,7 @@ func makeRoot(root string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Join(root, "etc"), 0o700); err != nil {
 		return nil, err
 	}
-	for _, name := range []string{"/etc/localtime", "/etc/timezone"} { // many Compose files mount them, and they are no secret
+	for _, name := range []string{"/etc/localtime", "/etc/timezone"} { // many Compose files mount these files, which aren't secret
 		if content, err := os.ReadFile(name); err == nil {
 			path := filepath.Join(root, name)
 			if err := cmp.Or(os.WriteFile(path, content, 0o644), os.Chmod(path, 0o644)); err != nil { // whatever the umask is
@@ -203,7 +205,7 @@ func runProcess(ctx context.Context, root string, j job, files *os.File, out io.
 	return fmt.Errorf("the deploy engine has failed: %s", cmp.Or(reason, err.Error()))
 }
 
-// firstBytes keeps the beginning of what is written to it.
+// firstBytes is a writer that keeps the beginning of the output.
 type firstBytes []byte
 
 func (b *firstBytes) Write(p []byte) (int, error) {
@@ -252,7 +254,7 @@ func (l *childLink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// close waits for the changes that are under way, refuses further ones, and returns the child's result or nil.
+// close waits for the changes that are under way, refuses further changes, and returns the child's result or nil.
 func (l *childLink) close() *result {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -260,7 +262,7 @@ func (l *childLink) close() *result {
 	return l.result
 }
 
-// confine makes the working directory the root of this process, limits it, and gives up its privileges.
+// confine makes the working directory the root of this process, sets resource limits, and drops privileges.
 func confine() error {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
@@ -282,5 +284,5 @@ func confine() error {
 	if os.Geteuid() == 0 {
 		return cmp.Or(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody))
 	}
-	return nil // it has no capability but the one for chroot, in a user namespace
+	return nil // the process only has the capability for chroot, in a user namespace
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// turns limits the deploys that run at the same time. They start in order of arrival, as far as mayStart lets them.
+// turns limits the deploys that run at the same time. Deploys start in order of arrival, as far as mayStart allows.
 type turns struct {
 	mu      sync.Mutex
 	running []string // their users

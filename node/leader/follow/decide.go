@@ -13,7 +13,8 @@ import (
 // firstStartLimit is how long an update waits for a new app to start.
 const firstStartLimit = 10 * time.Minute
 
-// interval returns the time between two checks of an image. failed says that the last one, or the update after it, has failed.
+// interval returns the time between two checks of an image. failed says that the last check, or the following update,
+// has failed.
 func interval(f app.Follow, image string, failed bool) time.Duration {
 	usual := app.DefaultFollowInterval
 	if strings.HasPrefix(image, app.ClusterImagePrefix) { // it costs no request
@@ -25,14 +26,15 @@ func interval(f app.Follow, image string, failed bool) time.Duration {
 	return time.Duration(f.Interval)
 }
 
-// isNew reports whether a should get a version. After a rollback it waits for the next one, rather than trying those in between.
+// isNew reports whether a should get a version. After a rollback the app waits for the next version, rather than trying
+// the versions in between.
 func isNew(a *app.App, v app.ImageVersion) bool {
 	_, rolledBack := a.Following.RolledBackAt(v.Digest)
 	return !rolledBack && (v.Digest != a.Digest || v.Image != a.Image)
 }
 
-// hold returns why an app doesn't get a new version now, or "" if it does. others are the apps of its project, and deploying
-// says that the brain is deploying there.
+// hold returns why an app doesn't get a new version now, or "" if there is no obstacle. others are the apps of the same
+// project, and deploying says that the brain is deploying there.
 func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time.Time) string {
 	a := &s.App
 	window, err := app.ParseWindow(f.Window)
@@ -55,7 +57,8 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 	case !window.IsOpen(now):
 		return "it waits for the window " + f.Window
 	case a.Unproven && now.Sub(a.CreatedAt) < firstStartLimit && slices.ContainsFunc(s.Instances, starting):
-		return "it waits until the app has started" // a database that is stopped while it creates its files may never start again
+		// A database that is stopped during initialization may never start again.
+		return "it waits until the app has started"
 	case deploying: // which would fail because the app has changed
 		return "it waits for a deploy to end"
 	case isRollingOut(*a), a.Compose && slices.ContainsFunc(others, func(o app.App) bool { return o.Compose && isRollingOut(o) }):
@@ -66,7 +69,8 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 
 func isRollingOut(a app.App) bool { return a.Rollout != nil && !a.Rollout.Ended() }
 
-// migration returns an obstacle if a service waits for the completion of another one with the same image, which prepares its data.
+// migration returns an obstacle if a service waits for the completion of another service with the same image, which
+// prepares the data.
 func migration(a *app.App, others []app.App) string {
 	repository, _ := imagetag.Split(a.Image)
 	for _, d := range a.Origin.DependsOn {
@@ -95,7 +99,7 @@ func failedElsewhere(a *app.App, others []app.App) string {
 	return "it was rolled back in " + slices.Min(names)
 }
 
-// restartsWith reports whether a service's depends_on asks for a restart when another one is updated.
+// restartsWith reports whether a service's depends_on asks for a restart when another service is updated.
 func restartsWith(s app.Status, updated *app.App) bool {
 	return s.App.Compose && !s.App.Origin.OneOff && !s.App.Stopped && s.RunningCount() > 0 &&
 		slices.ContainsFunc(s.App.Origin.DependsOn, func(d app.ComposeDependency) bool { return d.Restart && d.Service == updated.ServiceName() })

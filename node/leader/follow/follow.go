@@ -1,5 +1,6 @@
-// Package follow updates apps when new versions of their images appear. It asks registries and starts rollouts; checks,
-// snapshots and rollbacks are the scheduler's. All that has to survive a failover is in app.FollowStatus.
+// Package follow updates apps when new versions of their images appear. The package asks registries and starts
+// rollouts; checks, snapshots and rollbacks are the scheduler's. All that has to survive a failover is in
+// app.FollowStatus.
 //
 // Begin with Follower.Run. The decisions are in decide.go.
 package follow
@@ -26,16 +27,17 @@ import (
 // passPause is the least time between two passes, however often apps change.
 const passPause = 200 * time.Millisecond
 
-// A Follower keeps apps up to date for one term. All fields are required.
+// A Follower keeps apps up to date during a term. All fields are required.
 type Follower struct {
 	Scheduler *scheduler.Scheduler
 	Images    *images.Images
 	Emit      func(app.Event)
 	Log       *slog.Logger
 
-	Deploys func(project string) []app.Deploy // those that the brain runs, and has run
+	Deploys func(project string) []app.Deploy // returns the brain's running and past deploys
 
-	// Rights returns those that the user who has set f up has now, or an error if they may not change the apps of the project.
+	// Rights returns the current rights of the user who set up f, or an error if that user may not change the project's
+	// apps.
 	Rights func(f app.Follow, project string) (app.Principal, error)
 }
 
@@ -48,21 +50,21 @@ type project struct {
 	answers map[question]*answer
 }
 
-// A question is what a registry is asked. Apps with the same one share the answer.
+// A question is a query to a registry. Apps with the same question share the answer.
 type question struct {
 	image, pattern      string
 	restricted, limited bool // as in app.Principal
-	mayPull             bool // it is an image of the cluster to which the asker has access
+	mayPull             bool // an image of the cluster to which the asker has access
 }
 
 type answer struct {
 	app.ImageVersion // At is when the question was asked
 	err              error
-	failed           map[string]error // why apps couldn't be updated to it, by name; they try again with the next answer
+	failed           map[string]error // why apps couldn't be updated to this version, by name; retried with the next answer
 	used             bool             // in this pass
 }
 
-// Run checks apps until ctx is done. While none follows anything, it sleeps.
+// Run checks apps until ctx is done, and is idle while no app follows a tag.
 func (f *Follower) Run(ctx context.Context) error {
 	var passes sync.WaitGroup
 	defer passes.Wait()
@@ -118,7 +120,7 @@ func (p *project) pass(ctx context.Context, apps []app.App) {
 	}
 }
 
-// step checks an app, and updates it or stores why it doesn't.
+// step checks an app, and either starts an update or stores the reason for waiting.
 func (p *project) step(ctx context.Context, a app.App) error {
 	f, status := a.Follow, a.Following
 	if status.Inherited = (app.Follow{}); f.Tags == "" {
@@ -226,7 +228,8 @@ func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.
 	return found
 }
 
-// withRights returns the context for requests to the registry of an image. An admin's rights don't cover one that others have chosen.
+// withRights returns the context for requests to the registry of an image. An admin's rights don't cover a registry
+// that others have chosen.
 func (p *project) withRights(ctx context.Context, rights app.Principal, image string) context.Context {
 	if p.Images.Registry.IsRestricted(image) {
 		rights.Role = app.RoleEditor
@@ -259,7 +262,8 @@ func (p *project) update(ctx context.Context, a app.App, v app.ImageVersion) err
 	return p.Scheduler.UpdateFollowed(ctx, a, next.Spec)
 }
 
-// finish does what is due after the rollout of an automatic update. After a failover, it may do so twice.
+// finish does the follow-up work after the rollout of an automatic update. After a failover, the work may be done
+// twice.
 func (p *project) finish(ctx context.Context, a *app.App) error {
 	if a.Revision != a.Following.Updating {
 		return nil // it was rolled back, or replaced by another update
@@ -276,8 +280,9 @@ func (p *project) finish(ctx context.Context, a *app.App) error {
 	return nil
 }
 
-// forgetRejectedTags takes the versions of a Compose service that were rolled back out of its project's tags, or they would
-// return after 'compose down' and 'up'. It leaves those that were pulled again, or that another service runs.
+// forgetRejectedTags takes the versions of a Compose service that were rolled back out of the project's tags, or these
+// versions would return after 'compose down' and 'up'. Versions that were pulled again, or that another service runs,
+// stay.
 func (p *project) forgetRejectedTags(a *app.App) error {
 	for _, v := range a.Following.Rejected {
 		t := p.Images.Registry.ProjectTag(p.name, v.Image)

@@ -32,12 +32,13 @@ const (
 	idleSave       = 30 * time.Minute
 )
 
-// An update has what has changed since a measurement. Brains send each other one, and the file is a list of them.
+// An update holds the changes since a measurement. Brains exchange updates, and the file is a list of updates.
 type update struct {
 	At     time.Time // of the last measurement
 	Series map[server.MetricsSubject]*series
 
-	// Final means that its points replace others, and that a series it doesn't have was deleted.
+	// Final means that the update's points replace existing points, and that any series missing from the update was
+	// deleted.
 	Final bool
 }
 
@@ -84,7 +85,7 @@ func (u update) encode() []byte {
 	return data
 }
 
-// readUpdate returns the next update and its size in bytes, or io.EOF if there is none.
+// readUpdate returns the next update and its size in bytes, or io.EOF at the end.
 func readUpdate(r io.Reader) (u update, size int64, err error) {
 	var head struct{ Length, Checksum uint32 }
 	if err := binary.Read(r, binary.BigEndian, &head); err != nil {
@@ -100,7 +101,7 @@ func readUpdate(r io.Reader) (u update, size int64, err error) {
 	return u, 8 + int64(len(data)), nil
 }
 
-// fileState describes the file, which has one update with everything, and then those that were appended.
+// fileState describes the file, which has a full update, followed by appended updates.
 type fileState struct {
 	savedAt     time.Time // the last measurement in it
 	first, size int64     // in bytes; 0: nothing can be appended to it
@@ -131,8 +132,8 @@ func (h *History) load() error {
 	}
 }
 
-// worthSaving reports whether a crash would lose more than flat lines, or those of idleSave. It spares the disk of an idle cluster,
-// which may be an SD card.
+// worthSaving reports whether a crash would lose more than flat lines, or flat lines for as long as idleSave. This
+// spares the disk of an idle cluster, which may be an SD card.
 func (h *History) worthSaving() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -144,8 +145,8 @@ func (h *History) worthSaving() bool {
 	return h.rewrite || h.measuredAt.Sub(h.file.savedAt).Abs() >= idleSave
 }
 
-// save appends what is new to the file, without waiting for the disk. It replaces the file instead when that has doubled, or
-// has something that was deleted.
+// save appends new data to the file, without waiting for the disk. The file is rewritten instead after doubling in
+// size, or after a deletion.
 func (h *History) save() (err error) {
 	h.mu.Lock()
 	if !h.rewrite && h.measuredAt.Equal(h.file.savedAt) {
@@ -180,7 +181,7 @@ func appendTo(name string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// ServeHTTP sends another brain an update. The request's body is the time of the last measurement that it has.
+// ServeHTTP sends another brain an update. The request's body is the time of that brain's last measurement.
 func (h *History) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var t time.Time
 	text, err := io.ReadAll(io.LimitReader(r.Body, 100))
@@ -214,7 +215,7 @@ func (h *History) fetch(ctx context.Context, from app.Brain, since time.Time) (u
 	return u, err
 }
 
-// follow copies what is new from the leader, and everything from a new one.
+// follow copies new data from the leader, and everything from a new leader.
 func (h *History) follow(ctx context.Context, leader app.Brain) error {
 	if leader.Name != h.followed {
 		h.followed, h.copiedAt = leader.Name, time.Time{}

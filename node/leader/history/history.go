@@ -1,8 +1,9 @@
-// Package history keeps the resource usage and traffic of apps and cells for 30 days, and when apps were deployed.
-// The leader measures, the other brains copy from it, and each brain keeps a file. The store isn't used, because
-// these numbers change all the time, and losing the newest of them does little harm.
+// Package history keeps the resource usage and traffic of apps and cells for 30 days, and when apps were deployed. The
+// leader measures, the other brains copy from the leader, and each brain keeps a file. The store isn't used, because
+// these numbers change all the time, and losing the newest values does little harm.
 //
-// Begin with History. measure.go has the leader's part, series.go the resolutions, and copies.go the file and the other brains.
+// Begin with History. measure.go has the leader's part, series.go the resolutions, and copies.go the file and the other
+// brains.
 package history
 
 import (
@@ -24,16 +25,16 @@ const (
 	saveEvery = 3    // intervals
 )
 
-// Config has what a History needs. All fields are required.
+// Config configures a History. All fields are required.
 type Config struct {
 	File   string
-	Name   string                                // of this brain
+	Name   string                                // this brain's name
 	Brains func() ([]app.Brain, <-chan struct{}) // quorum.Quorum.Brains
 	Client *http.Client                          // peer.Ports.Client
 	Log    *slog.Logger
 }
 
-// A History implements server.MetricsHistory. It lasts as long as a brain's process, and is safe for concurrent use.
+// A History implements server.MetricsHistory, lasts as long as a brain's process, and is safe for concurrent use.
 type History struct {
 	cfg Config
 
@@ -45,11 +46,11 @@ type History struct {
 	mu         sync.Mutex // guards what follows
 	series     map[server.MetricsSubject]*series
 	measuredAt time.Time // by any brain
-	leading    bool      // it has measured in this term, so it knows which apps there are
+	leading    bool      // this brain has measured in this term, and so knows which apps exist
 	rewrite    bool      // the file needs more than the newest points
 }
 
-// Open returns a History with what can be read of its file.
+// Open returns a History with the readable part of the history file.
 func Open(cfg Config) *History {
 	h := &History{cfg: cfg, series: map[server.MetricsSubject]*series{}}
 	if err := h.load(); err != nil {
@@ -77,7 +78,8 @@ func (h *History) Run(ctx context.Context) error {
 	return nil
 }
 
-// Series returns the points and deploys of an app or cell during the last span. They are empty if it's unknown.
+// Series returns the points and deploys of an app or cell during the last span. The result is empty for an unknown app
+// or cell.
 func (h *History) Series(of server.MetricsSubject, span time.Duration) api.MetricsSeries {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -124,8 +126,8 @@ func (h *History) Trends(n int) map[string][]api.MetricsPoint {
 	return all
 }
 
-// seriesOf returns the series of an app or cell, which is new unless it has one that was created at that time. It
-// returns nil if there are too many. The caller holds h.mu.
+// seriesOf returns the series of an app or cell, starting a new series unless the creation time matches. The result is
+// nil if there are too many series. The caller holds h.mu.
 func (h *History) seriesOf(of server.MetricsSubject, created time.Time) *series {
 	s := h.series[of]
 	switch {

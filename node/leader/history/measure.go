@@ -12,7 +12,7 @@ import (
 	"lattice/router"
 )
 
-// A Cluster is what the leader measures. The scheduler implements it.
+// A Cluster is the source of the leader's measurements, and is implemented by the scheduler.
 type Cluster interface {
 	Usage() (byApp, byCell map[string]app.InstanceUsage)
 	AppStatuses() map[string]app.AppStatus
@@ -27,8 +27,8 @@ type sample struct {
 	deploys []api.MetricsDeploy
 }
 
-// Lead is a part of a term. It fetches what the other brains have, and then measures until ctx is done. totals returns
-// the request totals by router and app.
+// Lead runs as part of a term. Lead fetches the other brains' history, and then measures until ctx is done. totals
+// returns the request totals by router and app.
 func (h *History) Lead(ctx context.Context, c Cluster, totals func() map[string]map[string]router.Totals) error {
 	defer func() {
 		h.mu.Lock()
@@ -74,7 +74,8 @@ func valuesOf(u app.InstanceUsage) [valueCount]float32 {
 	return [valueCount]float32{cpu: float32(u.CPUPercent), memory: float32(u.MemoryBytes), disk: float32(u.DiskBytes)}
 }
 
-// machineUsage returns what a machine uses. Of an older cell, only the CPU and memory of its instances are known.
+// machineUsage returns a machine's resource usage. Of an older cell, only the CPU and memory of the instances are
+// known.
 func machineUsage(host app.HostStatus, instances app.InstanceUsage) app.InstanceUsage {
 	u := instances
 	if host.Usage.Cores > 0 {
@@ -115,8 +116,8 @@ func requestsSince(now, before map[string]map[string]router.Totals) map[string]r
 	return all
 }
 
-// record adds a measurement, and deletes the series of removed apps. A cell may come back, so its series stays while
-// there is something to see in it.
+// record adds a measurement, and deletes the series of removed apps. A cell may come back, so a cell's series stays
+// while there is something to see.
 func (h *History) record(now time.Time, samples map[server.MetricsSubject]sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -30,7 +30,7 @@ const (
 // A resolution says how fine a part of a series is, and how far back it goes.
 type resolution struct{ step, span time.Duration }
 
-// Each point of a resolution is the mean of points of the one before it.
+// Each point of a resolution is the mean of points of the previous resolution.
 var resolutions = [...]resolution{{interval, time.Hour}, {5 * time.Minute, 24 * time.Hour}, {2 * time.Hour, maxAge}}
 
 // start returns the start of the step that a Unix time is in.
@@ -39,7 +39,7 @@ func (r resolution) start(at int64) int64 { return at - at%int64(r.step.Seconds(
 func (r resolution) points() int { return int(r.span / r.step) }
 
 type point struct {
-	At     uint32 // the start of its step, in Unix time
+	At     uint32 // the start of the point's step, in Unix time
 	Values [valueCount]float32
 }
 
@@ -50,7 +50,7 @@ func (p point) rounded() (out api.MetricsPoint) {
 	return out
 }
 
-// points are sorted by time. A step in which nothing was measured has none.
+// points are sorted by time. A step in which nothing was measured has no point.
 type points []point
 
 // find returns the index of the first point at or after a Unix time, and whether it's at that time.
@@ -65,8 +65,8 @@ func (ps points) between(from, until int64) points {
 	return ps[i:j]
 }
 
-// with adds a point. If there are more than limit then, it drops the one that is the farthest from now. Nothing is dropped
-// for its age alone, so a clock that is wrong for a moment costs a point, and not the month.
+// with adds a point. Beyond limit, the point farthest from now is dropped. Nothing is dropped for age alone, so a clock
+// that is wrong for a moment costs a point, and not the month.
 func (ps points) with(p point, replace bool, limit int, now int64) points {
 	i, found := ps.find(int64(p.At))
 	switch {
@@ -106,9 +106,9 @@ func (ps points) mean() (out [valueCount]float32) {
 	return out
 }
 
-// A series is what is known of one app or cell. It's encoded with gob, in the file and between brains.
+// A series is the history of an app or cell. A series is encoded with gob, in the file and between brains.
 type series struct {
-	Created time.Time // tells an app from an earlier one with its name
+	Created time.Time // distinguishes an app from an earlier app with the same name
 	Points  [len(resolutions)]points
 	Deploys []api.MetricsDeploy // oldest first
 
@@ -127,7 +127,7 @@ func (s *series) add(now time.Time, values [valueCount]float32) {
 	}
 }
 
-// addDeploys adds those that it doesn't have yet.
+// addDeploys adds the deploys that s doesn't have yet.
 func (s *series) addDeploys(now time.Time, all []api.MetricsDeploy) {
 	for _, d := range all {
 		i, found := slices.BinarySearchFunc(s.Deploys, d.At, func(d api.MetricsDeploy, at time.Time) int { return d.At.Compare(at) })
@@ -140,7 +140,7 @@ func (s *series) addDeploys(now time.Time, all []api.MetricsDeploy) {
 	}
 }
 
-// merge adds what another series has. Where both have a point, replace says whether the other one's wins.
+// merge adds the data of another series. Where both have a point, replace says whether other's point wins.
 func (s *series) merge(now time.Time, other *series, replace bool) {
 	for i, r := range resolutions {
 		for _, p := range other.Points[i] {

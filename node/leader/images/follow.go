@@ -17,7 +17,7 @@ func (im *Images) Newest(ctx context.Context, project, image, pattern string) (a
 	return im.Registry.Newest(ctx, project, image, pattern)
 }
 
-// WithVersion returns a with exactly that version of an image, wherever its tag is by now.
+// WithVersion returns the app with exactly that version of an image, wherever the tag points now.
 func (im *Images) WithVersion(ctx context.Context, a app.App, v app.ImageVersion) (_ app.App, err error) {
 	repository, _ := imagetag.Split(v.Image)
 	a.Image = v.Image
@@ -27,8 +27,9 @@ func (im *Images) WithVersion(ctx context.Context, a app.App, v app.ImageVersion
 	return im.WithConfig(ctx, a)
 }
 
-// WithFollowedTag returns a new Compose service with the tag to which its pattern has led the project earlier. After 'compose down'
-// and 'up', the older version in its file would otherwise start on the data of a newer one.
+// WithFollowedTag returns a new Compose service with the tag that the project reached earlier by following the
+// service's pattern. After 'compose down' and 'up', the older version in the Compose file would otherwise start on the
+// data of a newer version.
 func (im *Images) WithFollowedTag(a app.App) app.App {
 	project := app.ProjectOf(a.Name)
 	if f := cmp.Or(a.Follow, im.sched.Project(project).Follow); a.Compose && f.HasPattern() && !f.Notify && !a.Origin.OneOff {

@@ -1,5 +1,5 @@
-// Package images connects apps, tasks and schedules with the registry: it pins their images, keeps their registry logins
-// for as long as they exist, and tells the registry which images are in use and which cells have them.
+// Package images connects apps, tasks and schedules with the registry: it pins their images, keeps their registry
+// logins for as long as needed, and tells the registry which images are in use and which cells have each image.
 package images
 
 import (
@@ -19,7 +19,7 @@ import (
 	"lattice/scheduler"
 )
 
-// Images implements server.Images. It is safe for concurrent use.
+// Images implements server.Images, and is safe for concurrent use.
 type Images struct {
 	Registry *registry.Registry
 
@@ -29,7 +29,7 @@ type Images struct {
 	log       *slog.Logger
 }
 
-// Open opens the registry. It sets cfg.Peers, cfg.InUse and cfg.Project itself.
+// Open opens the registry, and sets cfg.Peers, cfg.InUse and cfg.Project itself.
 func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]func() (io.ReadCloser, error)) (im *Images, err error) {
 	im = &Images{upstreams: cfg.Upstreams, sched: sched, bundled: bundled, log: cfg.Log}
 	cfg.Peers, cfg.InUse = im.layerPeers, im.imagesInUse
@@ -82,14 +82,14 @@ func (im *Images) imagesInUse() map[string][]string {
 	return by
 }
 
-// The owner of a registry login is one of these prefixes and a name.
+// The owner of a registry login is a prefix from this list, followed by a name.
 const (
 	OwnerApp      = "app "
 	OwnerTask     = "task "
 	OwnerSchedule = "schedule "
 )
 
-// UseFiles returns an error if files that an app needs were not uploaded, or don't fit its project's quota.
+// UseFiles returns an error if files that an app needs were not uploaded, or don't fit the project's quota.
 func (im *Images) UseFiles(ctx context.Context, project string, a app.App) error {
 	for _, digest := range a.FileDigests() {
 		if err := im.Registry.UseFiles(ctx, digest); err != nil {
@@ -102,9 +102,9 @@ func (im *Images) UseFiles(ctx context.Context, project string, a app.App) error
 	return nil
 }
 
-// Pin sets the digest and the platforms of an app's image, so that all instances run the
-// same one. It also checks that the app's files are there. If the request has a registry login, it is stored for the owner.
-// undo deletes it again, for use when the app can't be created.
+// Pin sets the digest and the platforms of an app's image, so that all instances run the same image. Pin also checks
+// that the app's files are there. A registry login in the request is stored for the owner. undo deletes that login
+// again, for use when the app can't be created.
 func (im *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, undo func(), err error) {
 	if !im.isBundled(a.Image) {
 		if err := im.checkImageAllowed(a.Image); err != nil {
@@ -158,8 +158,8 @@ func (im *Images) resolve(ctx context.Context, with resolver, owner, image strin
 // dryRunTimeout is how long a dry run waits for a registry.
 const dryRunTimeout = 5 * time.Second
 
-// WithPlatforms adds the digest and the platforms of a's image for a dry run. It adds none if the image can't be read: it may be one
-// that is still to be built.
+// WithPlatforms adds the digest and the platforms of a's image for a dry run. Nothing is added if the image can't be
+// read, because the image may not have been built yet.
 func (im *Images) WithPlatforms(ctx context.Context, a app.App) app.App {
 	if im.isBundled(a.Image) || im.checkImageAllowed(a.Image) != nil {
 		return a
@@ -288,7 +288,7 @@ func (im *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResul
 	return p, nil
 }
 
-// PruneProject deletes unused images of one project from the brain's registry.
+// PruneProject deletes a project's unused images from the brain's registry.
 func (im *Images) PruneProject(ctx context.Context, project string, r api.PruneRequest) (app.PruneResult, error) {
 	if err := app.PrincipalFromContext(ctx).CheckEdit(project); err != nil {
 		return app.PruneResult{}, err

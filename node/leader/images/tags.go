@@ -12,8 +12,8 @@ import (
 	"lattice/registry"
 )
 
-// adoptTags gives tags to the Compose services that were deployed before projects had them, so that they get the same
-// images after 'down' and 'up'. Services with volumes come first: their data depends on the version.
+// adoptTags gives tags to the Compose services that were deployed before projects had tags, so that these services get
+// the same images after 'down' and 'up'. Services with volumes come first: their data depends on the version.
 func (im *Images) adoptTags() error {
 	var apps []app.App
 	for _, s := range im.sched.Statuses() {

@@ -10,7 +10,7 @@ import (
 type appState struct {
 	app            *app.App
 	desired, ready int
-	sleeping       int // of the ready ones
+	sleeping       int // ready instances that are asleep
 	crashes        int
 	usage          app.InstanceUsage
 	largest        int64 // bytes of memory that one instance uses

@@ -39,7 +39,7 @@ func writeCells(w io.Writer, all []app.Cell) {
 	gauge("lattice_cell_memory_reserved_bytes", "Memory that is taken by limits, or used by apps without one.",
 		func(c app.Cell, add sample) { add(mebibytes(c.Used.MemoryMB)) })
 
-	// What a cell has last reported says nothing about it once it's gone.
+	// The last report of a dead cell is out of date.
 	all = only(all, func(c app.Cell) bool { return c.State != app.CellDead && c.HostStatus != nil })
 	gauge = gauges(w, all, labels)
 	gauge("lattice_cell_clock_skew_seconds", "How far the cell's clock is ahead of the leader's.",

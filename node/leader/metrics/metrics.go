@@ -15,13 +15,13 @@ import (
 	"lattice/app"
 )
 
-// A State is what a brain knows. One that doesn't lead only knows Brains.
+// A State is a brain's view of the cluster. On a brain that isn't the leader, only Brains is set.
 type State struct {
 	Brains  []app.Brain
 	Apps    []app.Status
 	Cells   []app.Cell
 	Volumes []app.VolumeStatus
-	Alerts  []app.Alert // the open ones
+	Alerts  []app.Alert // the open alerts
 }
 
 // For returns the part of s that a user may see. Users who are limited to projects see nothing of the machines.
@@ -37,7 +37,7 @@ func (s State) For(r app.Principal) State {
 	}
 }
 
-// Write writes the metrics. A value that is unknown or doesn't apply is left out, but its metric is still described.
+// Write writes the metrics. A value that is unknown or doesn't apply is left out, but the metric is still described.
 func (s State) Write(to io.Writer, now time.Time) error {
 	w := bufio.NewWriter(to)
 	writeBrains(w, s.Brains)

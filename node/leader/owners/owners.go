@@ -1,4 +1,4 @@
-// Package owners keeps stored work in step with the rights of the users who have set it up. app.Work decides what may go on;
+// Package owners keeps stored work in step with the rights of its owners. app.Work decides which work may continue;
 // this package finds the work, and ends the rest.
 //
 // Begin with Keeper.
@@ -23,11 +23,13 @@ const sweepInterval = time.Minute
 type Source struct {
 	List func() []app.Work // need not set Outcome
 
-	// Release ends work, or passes it to its project. It is nil for work that pauses, which checks its owner whenever it acts.
+	// Release ends work, or transfers the work to the project. Release is nil for work that pauses instead, and checks
+	// the owner before each action.
 	Release func(context.Context, app.Work) error
 }
 
-// A Keeper ends the work of users who have left or lost rights. All fields are required. It is safe for concurrent use.
+// A Keeper ends the work of users who have left or lost rights. All fields are required. A Keeper is safe for
+// concurrent use.
 type Keeper struct {
 	Sources []Source
 	Emit    func(app.Event)
@@ -52,8 +54,8 @@ func (k *Keeper) all(yield func(app.Work, Source) bool) {
 	}
 }
 
-// Affected returns the work that a user would lose if their account became after, which is zero for a removal.
-// It includes the work without an owner that may be theirs, which stays.
+// Affected returns the work that a user would lose if their account became after, which is zero for a removal. The
+// result includes ownerless work that may be the user's, although such work stays.
 func (k *Keeper) Affected(name string, after app.Account) []app.Work {
 	before := k.Account(name)
 	affected := []app.Work{}
@@ -69,8 +71,8 @@ func (k *Keeper) Affected(name string, after app.Account) []app.Work {
 	return affected
 }
 
-// Change calls change, which adds, changes or removes a user, and then releases the work that lacks its rights. The user changes
-// first, so that a crash in between leaves nothing that Sweep doesn't find.
+// Change calls change, which adds, changes or removes a user, and then releases the work that the user's rights no
+// longer cover. The user changes first, so that a crash in between leaves nothing that Sweep doesn't find.
 func (k *Keeper) Change(ctx context.Context, name string, change func() error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -84,13 +86,13 @@ func (k *Keeper) Change(ctx context.Context, name string, change func() error) e
 	return nil
 }
 
-// Sweep releases all work that lacks its rights, and logs failures. Call it before any work runs.
+// Sweep releases all work that the owner's rights no longer cover, and logs failures. Call Sweep before any work runs.
 func (k *Keeper) Sweep(ctx context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
 	err := k.release(ctx, func(w app.Work) bool {
-		// An upgrade deletes no keys. They open nothing, and Findings lists them.
+		// An upgrade deletes no keys. Old keys open nothing, and are listed by Findings.
 		isOldKey := w.Kind == app.WorkSSHKey && w.Owner.ID == ""
 		return w.Owner.Name != "" && !isOldKey && !k.IsDamaged(w.Owner.Name)
 	})
@@ -107,7 +109,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// release releases the selected work if it lacks its rights. The caller holds k.mu.
+// release releases the selected work that the owner's rights no longer cover. The caller holds k.mu.
 func (k *Keeper) release(ctx context.Context, selected func(app.Work) bool) error {
 	var failures []error
 	for w, source := range k.all {

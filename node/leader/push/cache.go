@@ -24,7 +24,8 @@ const (
 
 func (s *Server) dir(t target) string { return filepath.Join(s.cfg.Dir, t.name+"."+t.project) }
 
-// deployed returns the last successful deploy of t in one of the projects. It's zero if there is none, or if its apps are gone.
+// deployed returns the last successful deploy of t in any of the projects. The result is zero if there is no such
+// deploy, or if the apps are gone.
 func (s *Server) deployed(t target, projects []string) (last app.Deploy) {
 	for _, project := range projects {
 		all := s.cfg.Deploys.Deploys(project)
@@ -86,7 +87,8 @@ func names(dir, sub string) (all []string) {
 	return all
 }
 
-// tidy removes t's repository if nothing of it is deployed, and otherwise what a killed git has left. The caller must hold t's lock.
+// tidy removes t's repository if nothing from there is deployed, and otherwise the leftovers of a killed git. The
+// caller must hold t's lock.
 func (s *Server) tidy(t target) {
 	var err error
 	if s.deployed(t, t.projects()).Commit == "" {

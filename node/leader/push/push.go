@@ -1,8 +1,9 @@
-// Package push deploys what users send with 'git push'. Git's own receive-pack speaks the protocol, and its pre-receive hook
-// waits for the deploy, so that a failed deploy fails the push.
+// Package push deploys the commits that users send with 'git push'. Git's own receive-pack speaks the protocol, and a
+// pre-receive hook waits for the deploy, so that a failed deploy fails the push.
 //
-// A repository is only a cache, which saves sending the whole history each time. The store says which commit is deployed, and a
-// repository that disagrees is dropped, so a failover needs no copy of it. Start reading at Server.Serve.
+// A repository is only a cache, which saves sending the whole history each time. The store says which commit is
+// deployed, and a repository that disagrees is dropped, so a failover needs no copy of the repository. Start reading at
+// Server.Serve.
 package push
 
 import (
@@ -31,9 +32,9 @@ const (
 	transferTimeout = 15 * time.Minute
 )
 
-// Config of a Server. All fields are required.
+// Config configures a Server. All fields are required.
 type Config struct {
-	Dir     string // for the repositories; it's created by the first push
+	Dir     string // holds the repositories; created by the first push
 	Deploys *deploys.Runner
 	Disk    *diskspace.Keeper
 
@@ -61,11 +62,11 @@ func New(cfg Config) *Server {
 type call struct {
 	sshd.GitSession
 	target
-	allowed []string // those of the target's projects to which the user may deploy; at least one
+	allowed []string // the target's projects to which the user may deploy; never empty
 }
 
-// Serve serves a push or a fetch. If ctx ends during a deploy, the deploy is cancelled. The error is for the user. A push that is
-// refused through Git's protocol, such as for a failed deploy, returns none.
+// Serve serves a push or a fetch. If ctx ends during a deploy, the deploy is cancelled. The error is for the user. A
+// push that is refused through Git's protocol, such as for a failed deploy, returns nil.
 func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
 	t, err := parseTarget(session.Repository)
 	if err != nil {
@@ -112,14 +113,15 @@ func (s *Server) fetch(ctx context.Context, c call) (err error) {
 	return runGit(ctx, repo, git.Command{Args: []string{"upload-pack", "."}, Stdin: c.Stdin, Stdout: c.Stdout})
 }
 
-// emptyRepository returns the repository that stands in for those that this brain doesn't have.
+// emptyRepository returns the repository that stands in for repositories that this brain doesn't have.
 func (s *Server) emptyRepository(ctx context.Context) (git.Repo, error) {
 	s.empty.Lock()
 	defer s.empty.Unlock()
 	return git.Init(ctx, filepath.Join(s.cfg.Dir, ".empty"))
 }
 
-// push serves 'git push'. It holds the lock from before the client learns the branches, so that of two pushes the second sees the first.
+// push serves 'git push'. The lock is taken before the client learns the branches, so that of two pushes the second
+// sees the first.
 func (s *Server) push(ctx context.Context, c call) error {
 	unlock, ok := s.locks.TryAcquire(c.target)
 	if !ok {

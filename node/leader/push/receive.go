@@ -17,8 +17,8 @@ import (
 	"lattice/internal/git"
 )
 
-// hook is the pre-receive hook. On descriptor 3 it sends the directory of the new objects, its input and an empty line. On 4 it gets
-// lines for the user, which begin with >, and then "ok" if the push is accepted.
+// hook is the pre-receive hook. On descriptor 3, the hook sends the directory of the new objects, the hook's input and
+// an empty line. On 4, the hook gets lines for the user, which begin with >, and then "ok" if the push is accepted.
 const hook = `#!/bin/sh
 { echo "$GIT_QUARANTINE_PATH"; cat; echo; } >&3
 while IFS= read -r line; do

@@ -7,7 +7,7 @@ import (
 	"lattice/app"
 )
 
-// A target is what the path of a remote's URL names.
+// A target is the app or project that the path of a remote's URL names.
 type target struct {
 	name    string // see app.Deploy.Name
 	project string // empty if the path doesn't say
@@ -38,8 +38,9 @@ func (t target) projects() []string {
 	return slices.Compact([]string{t.name, app.DefaultProject})
 }
 
-// chooseProject returns the project for a push. allowed are the target's projects that the user may deploy to, and last is the one
-// that has its apps, if any. As with 'ltc apply', a Compose file gets a project of its own, and other apps don't.
+// chooseProject returns the project for a push. allowed are the target's projects that the user may deploy to, and last
+// is the project that has the target's apps, if any. As with 'ltc apply', a Compose file gets a separate project, and
+// other apps don't.
 func (t target) chooseProject(allowed []string, last string, compose, nameIsProject bool) string {
 	switch {
 	case t.project != "":

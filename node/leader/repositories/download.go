@@ -32,7 +32,7 @@ type download struct {
 }
 
 func (s *Set) remote(r record, sec secrets) gitremote.Remote {
-	a, _ := app.ParseGitAddress(r.URL) // it was valid when it was stored
+	a, _ := app.ParseGitAddress(r.URL) // the URL was validated before being stored
 	dialer, _ := s.cfg.User(r.User, r.Project)
 	return gitremote.Remote{
 		Dialer: dialer, SSH: a.SSH, HostPort: a.HostPort, Path: a.Path,

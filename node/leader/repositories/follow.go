@@ -61,7 +61,7 @@ func (s *Set) Run(ctx context.Context) error {
 	}
 }
 
-// wake makes a follower look at its branch as soon as it can.
+// wake makes a follower look at the branch as soon as possible.
 func (s *Set) wake(project string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,7 +15,7 @@ type record struct {
 	app.Repository        // with its secrets hidden
 	Sealed         []byte `json:"sealed"` // secrets, encrypted
 
-	ID        string `json:"id"`      // new when a project gets a repository, and the same until that is removed
+	ID        string `json:"id"`      // assigned when a project gets a repository, and unchanged until the repository is removed
 	Version   string `json:"version"` // new when the newest commit has to be deployed again
 	User      string `json:"user"`
 	Orphaned  bool   `json:"orphaned,omitempty"` // version 0.2.0 has given the name of User to somebody else
@@ -25,7 +25,7 @@ type record struct {
 	progress
 }
 
-// progress says what has become of the last commit. It is stored before each deploy, and after it.
+// progress is the state of the last commit's deploy, and is stored before and after each deploy.
 type progress struct {
 	Commit string `json:"commit,omitempty"`
 	Tries  int    `json:"tries,omitempty"`
@@ -43,7 +43,7 @@ type secrets struct {
 	Webhook   string            `json:"webhook"`
 }
 
-// keep returns the secrets of want, with the ones of had in place of app.HiddenValue.
+// keep returns the secrets of want, with the values of had in place of app.HiddenValue.
 func (had secrets) keep(want app.Repository) (sec secrets, err error) {
 	choose := func(what, given, stored string, isStored bool) string {
 		if given != app.HiddenValue {
@@ -109,13 +109,14 @@ func (p progress) after(d app.Deploy) progress {
 	return p
 }
 
-// pauseAfter returns how long to wait after failures in a row, of which the last took so long. A server that is back is noticed about
-// as soon as a new commit would be, and one that wastes the brain's time gets a third of it at most.
+// pauseAfter returns how long to wait after failures in a row, given how long the last attempt took. A server that is
+// back is noticed about as soon as a new commit would be, and a server that wastes the brain's time gets a third of
+// that time at most.
 func pauseAfter(failures int, interval, took time.Duration) time.Duration {
 	return backoff.Delay(failures, min(interval, 5*time.Second), min(max(interval, 15*time.Second), 5*time.Minute)) + 2*took
 }
 
-// An observation is what the leader has last seen of a branch.
+// An observation is the last state of a branch that the leader has seen.
 type observation struct {
 	version      string // of the record
 	head         string

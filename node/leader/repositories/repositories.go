@@ -1,7 +1,7 @@
-// Package repositories keeps projects at what a branch of a Git repository says. It decides when to deploy which commit, and
-// leaves the download to internal/gitremote and the deploy to a Deployer.
+// Package repositories keeps projects in sync with a branch of a Git repository. The package decides when to deploy
+// which commit, and leaves the download to internal/gitremote and the deploy to a Deployer.
 //
-// Begin with Set. Its loop is in follow.go, and what that decides in record.go.
+// Begin with Set. The loop is in follow.go, and the decisions are in record.go.
 package repositories
 
 import (
@@ -47,14 +47,14 @@ type Deployer interface {
 	Deploys(project string) []app.Deploy
 }
 
-// Config has what a Set needs. All fields are required.
+// Config configures a Set. All fields are required.
 type Config struct {
 	Store    table.Store
 	Key      *keyfile.Key // encrypts secrets
 	Deployer Deployer
-	Dir      string // for downloads; only the Set uses it
+	Dir      string // holds downloads; for the Set's exclusive use
 	Disk     *diskspace.Keeper
-	HookURL  func() string // returns what app.WebhookPath follows; the brain has no address yet in Open
+	HookURL  func() string // returns the base URL for app.WebhookPath, which isn't known yet in Open
 	Log      *slog.Logger
 
 	// User returns how to connect for a user in a project, and a text that no other user of that name will have.
@@ -63,7 +63,7 @@ type Config struct {
 	Account func(name string) app.Account // returns the user who has a name now, or the zero value
 }
 
-// A Set has the repositories of all projects during one term. It is safe for concurrent use.
+// A Set has the repositories of all projects during a term, and is safe for concurrent use.
 type Set struct {
 	cfg       Config
 	records   *table.Table[record] // by project
@@ -74,7 +74,7 @@ type Set struct {
 	followers map[string]*follower
 }
 
-// Open loads the repositories. It starts nothing.
+// Open loads the repositories without starting any work.
 func Open(cfg Config) (*Set, error) {
 	records, err := table.Open[record](cfg.Store, "repositories")
 	if err != nil {
@@ -150,11 +150,11 @@ func (s *Set) Problems(now time.Time) (all []app.Problem) {
 	return all
 }
 
-// Put adds or replaces the repository of a project, for a user, if its branch can be read. want has its defaults and is valid.
-// The newest commit is then deployed, unless it has been with the same settings.
+// Put adds or replaces the repository of a project, for a user, if the branch can be read. want must be valid, with
+// defaults applied. The newest commit is then deployed, unless that commit was already deployed with the same settings.
 func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.RepositoryStatus, error) {
 	old, _ := s.records.Get(want.Project)
-	had, _ := s.unseal(old) // if they are damaged, they can only be replaced
+	had, _ := s.unseal(old) // damaged secrets can only be replaced
 	next, sec, err := s.prepare(ctx, user, want)
 	if err != nil {
 		return app.RepositoryStatus{}, err
@@ -193,7 +193,7 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 	return s.status(next), nil
 }
 
-// prepare completes want with the stored secrets that it keeps, and with what the server says.
+// prepare completes want with the stored secrets that stay the same, and with the server's answer.
 func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r record, sec secrets, err error) {
 	if err := s.cfg.Deployer.Check(user, want.Project); err != nil {
 		return r, sec, err
@@ -203,7 +203,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	if old.URL == want.URL {
 		want.HostKey = cmp.Or(want.HostKey, old.HostKey)
 		if old.work().IsCoveredBy(s.cfg.Account(user)) || app.PrincipalFromContext(ctx).IsAdmin() {
-			had, _ = s.unseal(old) // if they are damaged, keep asks for them
+			had, _ = s.unseal(old) // if the secrets are damaged, keep asks for new values
 		}
 	}
 	if sec, err = had.keep(want); err != nil {
@@ -211,7 +211,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	}
 	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID}
 	if address, _ := app.ParseGitAddress(want.URL); address.SSH {
-		if sec.SSHKey == "" { // derived, so that it's the same after the user has told the server about it, although nothing is stored yet
+		if sec.SSHKey == "" { // derived, so that the key the user registers with the server stays valid although nothing is stored yet
 			_, identity := s.cfg.User(user, want.Project)
 			seed := s.cfg.Key.Digest(fmt.Appendf(nil, "%q %q %q", want.Project, want.URL, identity), "deploy key")
 			if sec.SSHKey, err = gitremote.NewKey([]byte(seed)); err != nil {
@@ -232,7 +232,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	return r, sec, err
 }
 
-// Plan returns what the deploy after Put would do. It changes nothing.
+// Plan returns the plan of the deploy that would follow Put, without changing anything.
 func (s *Set) Plan(ctx context.Context, user string, want app.Repository) (plan app.DeployPlan, err error) {
 	r, sec, err := s.prepare(ctx, user, want)
 	if err != nil {
@@ -251,7 +251,7 @@ func (s *Set) Plan(ctx context.Context, user string, want app.Repository) (plan 
 	return plan, err
 }
 
-// Remove stops following the repository of a project, and cancels its deploy. The apps stay.
+// Remove stops following the repository of a project, and cancels any running deploy. The apps stay.
 func (s *Set) Remove(project string) error {
 	if _, err := s.record(project); err != nil && !slices.Contains(s.records.Damaged(), project) {
 		return err
@@ -270,8 +270,8 @@ func (s *Set) Work() []app.Work {
 	return all
 }
 
-// Sync reads the branch now, and waits a few seconds for the deploy of a new commit to begin. With again, the newest commit
-// is deployed even if it has been tried.
+// Sync reads the branch now, and waits a few seconds for the deploy of a new commit to begin. With again, the newest
+// commit is deployed even after an earlier attempt.
 func (s *Set) Sync(ctx context.Context, project string, again bool) (app.RepositoryStatus, error) {
 	r, err := s.record(project)
 	if err != nil {

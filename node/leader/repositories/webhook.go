@@ -13,7 +13,7 @@ import (
 	"lattice/app"
 )
 
-// Webhook returns what the Git server of a project needs for its webhook.
+// Webhook returns the URL and secret for a webhook on the project's Git server.
 func (s *Set) Webhook(project string) (app.RepositoryWebhook, error) {
 	r, err := s.record(project)
 	if err != nil {
@@ -23,8 +23,8 @@ func (s *Set) Webhook(project string) (app.RepositoryWebhook, error) {
 	return app.RepositoryWebhook{URL: s.cfg.HookURL() + app.WebhookPath + project, Secret: sec.Webhook}, err
 }
 
-// Notify handles a webhook: if it has the secret of the project's repository, the branch is read soon. The body only counts for
-// the signature. The ErrUnauthorized doesn't tell whether the project has a repository.
+// Notify handles a webhook: if the request has the secret of the project's repository, the branch is read soon. The
+// body only counts for the signature. The ErrUnauthorized doesn't tell whether the project has a repository.
 func (s *Set) Notify(project string, h http.Header, body io.Reader) error {
 	r, _ := s.records.Get(project)
 	sec, _ := s.unseal(r)

@@ -20,8 +20,8 @@ const (
 	retryInterval = 30 * time.Second // after a failure
 )
 
-// Run takes the snapshots that are due, deletes those that are too many, and restores the data of apps that want that after a failed
-// update, until ctx is done.
+// Run takes the snapshots that are due, deletes surplus snapshots, and restores the data of apps that ask for a restore
+// after a failed update, until ctx is done.
 func (k *Keeper) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -64,12 +64,13 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// isDue reports whether the schedule of a volume has been due since it was last checked, or else since its last scheduled snapshot.
+// isDue reports whether the schedule of a volume has been due since the last check, or else since the last scheduled
+// snapshot.
 func isDue(v volumes.SnapshotVolume, checked, now time.Time) bool {
 	if v.Policy.SnapshotSchedule == "" || v.Busy {
 		return false
 	}
-	if v.Replaced != nil { // a new snapshot would push out one that the restore has promised to keep
+	if v.Replaced != nil { // a new snapshot would push out a snapshot that the restore has promised to keep
 		return false
 	}
 	if its := ofKind(v.Snapshots, app.SnapshotScheduled); checked.IsZero() && len(its) > 0 {
@@ -80,8 +81,8 @@ func isDue(v volumes.SnapshotVolume, checked, now time.Time) bool {
 	return cron.IsDueSince(v.Policy.SnapshotSchedule, checked, now)
 }
 
-// takeScheduled takes a snapshot of a volume, of the others of its app that have the same schedule, and of their groups, unless
-// none of them has changed.
+// takeScheduled takes a snapshot of a volume, of the app's other volumes that have the same schedule, and of their
+// groups, if any of these volumes has changed.
 func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, checked *sync.Map) error {
 	var ids []string
 	for _, v := range k.volumes.WithSnapshots() {
@@ -112,8 +113,8 @@ func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, 
 	return nil
 }
 
-// surplus returns the names of the automatic snapshots that are too many. Of the scheduled ones, and of those before the updates of each
-// app, the newest keep stay, and so do the needed ones.
+// surplus returns the names of the automatic snapshots to delete. The newest keep scheduled snapshots stay, as do the
+// newest keep pre-update snapshots of each app, and all needed snapshots.
 func surplus(oldestFirst []app.Snapshot, keep int, needed map[string]string) (names []string) {
 	newer, ofKind := map[string]int{}, map[app.SnapshotKind]int{}
 	for _, s := range slices.Backward(oldestFirst) {

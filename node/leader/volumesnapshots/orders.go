@@ -15,7 +15,7 @@ import (
 
 const (
 	orderTimeout  = 5 * time.Minute  // for all orders but clones, whose time depends on the data
-	reportTimeout = 20 * time.Second // for a cell to report what it has done
+	reportTimeout = 20 * time.Second // for a cell to report a change
 )
 
 // order gives an order to the cells of volumes, each for its own, and returns their answers.
@@ -113,8 +113,8 @@ func (b *barrier) wait(ctx context.Context) error {
 	}
 }
 
-// awaitReports waits until the cells of volumes have reported that a snapshot exists, or doesn't, so that the next request
-// sees what this one has done. It gives up after reportTimeout.
+// awaitReports waits until the cells of volumes have reported that a snapshot exists, or doesn't, so that the next
+// request sees this request's effect. awaitReports gives up after reportTimeout.
 func (k *Keeper) awaitReports(ctx context.Context, volumes []app.StoredVolume, name string, exists bool) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()

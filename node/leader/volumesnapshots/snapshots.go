@@ -1,8 +1,9 @@
-// Package volumesnapshots is the brain's side of the snapshots that users see: it takes them on request and on a schedule, deletes
-// those that are too many, rolls volumes back, and opens snapshots as new volumes.
+// Package volumesnapshots is the brain's side of the snapshots that users see: it takes snapshots on request and on a
+// schedule, deletes surplus snapshots, rolls volumes back, and opens snapshots as new volumes.
 //
-// The cells are the truth about snapshots, and the store has none. So nothing here needs to be remembered: an order that is
-// interrupted leaves at most a snapshot too many, and a rollback is one write to the store.
+// The cells are the source of truth about snapshots, which the store doesn't record. So nothing here needs to be
+// remembered: an order that is interrupted leaves at most a surplus snapshot, and a rollback is a single write to the
+// store.
 //
 // Start reading at Keeper.TakeSnapshots. Snapshots before updates are in scheduler/update_data.go.
 package volumesnapshots
@@ -25,7 +26,7 @@ import (
 	"lattice/scheduler/volumes"
 )
 
-// A Keeper implements server.Snapshots. It is safe for concurrent use.
+// A Keeper implements server.Snapshots, and is safe for concurrent use.
 type Keeper struct {
 	sched   *scheduler.Scheduler
 	volumes *volumes.Controller
@@ -37,7 +38,7 @@ type Keeper struct {
 
 	mu     sync.Mutex      // guards the fields below
 	locked map[string]bool // by volume ID
-	named  time.Time       // what the last snapshot was named after
+	named  time.Time       // the time in the last snapshot's name
 }
 
 // New returns a Keeper that reaches cells through broker.
@@ -45,7 +46,8 @@ func New(s *scheduler.Scheduler, broker *exec.Broker, emit func(app.Event), log 
 	return &Keeper{sched: s, volumes: s.Volumes(), broker: broker, emit: emit, log: log, locked: map[string]bool{}}
 }
 
-// lock waits until nothing else is done with the snapshots of any of the volumes. So none is deleted while a volume goes back to it.
+// lock waits until nothing else is done with the snapshots of any of the volumes. So a snapshot can't be deleted during
+// a rollback.
 func (k *Keeper) lock(ctx context.Context, group ...app.StoredVolume) (unlock func(), err error) {
 	for {
 		unlocked := k.unlocked.Changed()
@@ -92,8 +94,8 @@ func (k *Keeper) newName(kind app.SnapshotKind) string {
 	return app.KeptSnapshotName(k.named, kind)
 }
 
-// withGroups returns the volumes with these IDs and the images that are used together with them, in order. The error says why one
-// of ids can't have snapshots now.
+// withGroups returns the volumes with these IDs and the other images of their groups, in order. The error says why a
+// requested volume can't have snapshots now.
 func (k *Keeper) withGroups(ids []string) (all []app.StoredVolume, err error) {
 	images, chosen := k.volumes.WithSnapshots(), map[string]bool{}
 	for _, id := range ids {
@@ -146,8 +148,8 @@ func (k *Keeper) checkLimit(group []app.StoredVolume, kind app.SnapshotKind) err
 	return nil
 }
 
-// TakeSnapshots takes a snapshot of volumes at one moment, and of those that are used together with them if may accepts their owner.
-// If it fails, it deletes those that were taken, as far as their cells answer.
+// TakeSnapshots takes simultaneous snapshots of volumes, including other volumes of the same groups whose owner is
+// accepted by may. After a failure, the snapshots already taken are deleted on all cells that answer.
 func (k *Keeper) TakeSnapshots(ctx context.Context, ids []string, may func(owner string) bool) (app.SnapshotSet, error) {
 	group, err := k.withGroups(ids)
 	if err != nil {
@@ -186,7 +188,7 @@ func (k *Keeper) takeSet(ctx context.Context, group []app.StoredVolume, kind app
 	return s.Name, err
 }
 
-// RemoveSnapshot deletes a snapshot of a volume. Its copies follow.
+// RemoveSnapshot deletes a snapshot of a volume. The volume's copies then delete the snapshot, too.
 func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
 	v, err := k.volumes.Find(id, app.VolumeKey{})
 	if err != nil {
@@ -231,7 +233,8 @@ func (k *Keeper) remove(ctx context.Context, group []app.StoredVolume, name stri
 	return err
 }
 
-// CloneSnapshot makes a new volume from a snapshot, on a cell that has it. It never replaces one.
+// CloneSnapshot makes a new volume from a snapshot, on a cell that has the snapshot. An existing volume is never
+// replaced.
 func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.VolumeKey) (app.SnapshotSet, error) {
 	v, err := k.volumes.Find(id, app.VolumeKey{})
 	if err != nil {
@@ -262,9 +265,9 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 	return setOf(name, []app.StoredVolume{made}), err
 }
 
-// RollBackVolumes returns volumes to a snapshot, along with those that are used together with them and have it, too. Their
-// instances are stopped meanwhile. What it replaces is kept as another snapshot. It changes all of them or none, and fails
-// unless may accepts all their owners.
+// RollBackVolumes returns volumes to a snapshot, along with other volumes of the same groups that have the snapshot.
+// Their instances are stopped meanwhile, and the replaced data is kept as another snapshot. The rollback is all or
+// nothing, and fails unless may accepts every volume's owner.
 func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string, may func(owner string) bool) (app.SnapshotSet, error) {
 	group, err := k.withGroups(ids)
 	if err != nil {
@@ -291,7 +294,8 @@ func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string,
 	})
 }
 
-// RestoreData returns an app to its revision before the last update, and its volumes to their snapshots from then.
+// RestoreData returns an app to the revision before the last update, and the app's volumes to their snapshots from
+// then.
 func (k *Keeper) RestoreData(ctx context.Context, name string, may func(owner string) bool) (a app.App, err error) {
 	snapshot, group, err := k.sched.UpdateVolumes(name)
 	if err != nil {
@@ -309,7 +313,8 @@ func (k *Keeper) KeepData(ctx context.Context, name string) (app.App, error) {
 	return k.sched.KeepData(ctx, name)
 }
 
-// rollBack stops the users of those candidates that have a snapshot, calls commit with them, and waits for their cells.
+// rollBack stops the users of the candidates that have a snapshot, calls commit with these volumes, and waits for their
+// cells.
 func (k *Keeper) rollBack(
 	ctx context.Context, candidates []app.StoredVolume, name string, may func(string) bool, commit func([]app.StoredVolume) error,
 ) (app.SnapshotSet, error) {
@@ -344,7 +349,7 @@ func (k *Keeper) rollBack(
 	return setOf(name, set), nil
 }
 
-// whileHeld calls do when no instance uses the volumes, and lets none until it returns.
+// whileHeld calls do when no instance uses the volumes, and keeps instances away until do returns.
 func (k *Keeper) whileHeld(ctx context.Context, group []app.StoredVolume, do func() error) error {
 	for _, v := range group {
 		release, err := k.volumes.Hold(v.ID, "is being rolled back")

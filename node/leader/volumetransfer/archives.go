@@ -11,7 +11,7 @@ import (
 	"lattice/app"
 )
 
-// Archive saves a volume as an archive if restic or the passphrase is missing. Otherwise it returns the zero value.
+// Archive saves a volume as an archive if restic or the passphrase is missing. Otherwise the result is the zero value.
 func (b *Backups) Archive(ctx context.Context, id string) (app.VolumeBackup, error) {
 	if b.repos.Ready() == nil {
 		return app.VolumeBackup{}, nil

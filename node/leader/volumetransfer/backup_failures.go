@@ -11,7 +11,7 @@ import (
 // id tells a source from all others, also from a later volume with its name.
 func (s *source) id() string { return cmp.Or(s.volumeID, s.Source()) }
 
-// problem describes the failure of s. A volume and its plan report the same problem, so they share one alert.
+// problem describes the failure of s. A volume and its plan report the same problem, and so share an alert.
 func (s *source) problem(since time.Time) app.Problem {
 	p := app.Problem{
 		What: "can't back up " + s.Source(), Error: app.VolumeBackupPlan{}.WithResult(s.err, since).Error, Since: since,
@@ -24,8 +24,8 @@ func (s *source) problem(since time.Time) app.Problem {
 	return p
 }
 
-// recordResults forgets the failures of the sources that were backed up, and of those that are gone. With failures, it stores new ones:
-// the user who has started a backup may be a script that nobody watches.
+// recordResults forgets the failures of the sources that were backed up or are gone. With failures, new failures are
+// stored: the user who has started a backup may be a script that nobody watches.
 func (b *Backups) recordResults(sources []*source, failures bool) {
 	err := b.failed.Change(func(changes map[string]*app.Problem) error {
 		before := b.failed.All()
@@ -62,7 +62,7 @@ func (b *Backups) failedSources(failed map[string]app.Problem) (found []*source)
 	return found
 }
 
-// failedBackups returns the backups that users have started and that have failed, unless a later one has succeeded.
+// failedBackups returns the backups that users have started and that have failed, unless a later backup has succeeded.
 func (b *Backups) failedBackups() (all []app.Problem) {
 	failed := b.failed.All()
 	for _, s := range b.failedSources(failed) {

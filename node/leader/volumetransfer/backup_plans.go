@@ -21,7 +21,7 @@ const (
 	patience       = 2 * time.Minute // with cells after a start, and with a project that holds up the cluster's plan
 )
 
-// PlanVolume sets when a volume is backed up; an empty Cron ends that.
+// PlanVolume sets when a volume is backed up; an empty Cron removes the plan.
 func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error {
 	if err := b.repos.Ready(); err != nil && p.Cron != "" {
 		return err
@@ -29,7 +29,8 @@ func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupP
 	return b.vc.volumes.PlanBackups(ctx, id, p)
 }
 
-// Plan sets when a project or the cluster is backed up; an empty Cron ends that. See app.ReplaceBackupPlan for who may.
+// Plan sets when a project or the cluster is backed up; an empty Cron removes the plan. See app.ReplaceBackupPlan for
+// who may change a plan.
 func (b *Backups) Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) (err error) {
 	if p.Cron != "" {
 		p, err = volumes.NewBackupPlan(p, time.Now())
@@ -53,7 +54,7 @@ func (b *Backups) Plan(ctx context.Context, scope app.BackupScope, p app.VolumeB
 	})
 }
 
-// changePlan changes the plan of a scope, if it has one.
+// changePlan changes the plan of a scope, if any.
 func (b *Backups) changePlan(scope app.BackupScope, change func(app.VolumeBackupPlan) app.VolumeBackupPlan) error {
 	return b.plans.Change(func(changes map[string]*app.BackupPlan) error {
 		if p, ok := b.plans.Get(scope.Flag()); ok {
@@ -99,8 +100,8 @@ func (b *Backups) PlanProblems() (all []app.Problem) {
 	return all
 }
 
-// Problems returns the failed backups that users have started, the repositories that fail their check, and what is wrong with the
-// plans themselves.
+// Problems returns the failed backups that users have started, the repositories that fail their check, and any problems
+// with the plans themselves.
 func (b *Backups) Problems() []app.Problem {
 	all := b.failedBackups()
 	for _, r := range b.repos.Repositories() {
@@ -180,14 +181,14 @@ func (b *Backups) Run(ctx context.Context) error {
 	return nil
 }
 
-// overtakes reports whether the cluster's plan begins another round beside one that hasn't ended. Otherwise one project with a huge
-// sparse file, which takes restic a day, would keep all others from being backed up.
+// overtakes reports whether the cluster's plan begins another round beside a round that hasn't ended. Otherwise a
+// single project with a huge sparse file, which takes restic a day, would keep all others from being backed up.
 func overtakes(p app.VolumeBackupPlan, began, now time.Time) bool {
 	return now.Sub(began) > patience && cron.IsDue(volumes.AfterPlannedBackup(p, nil, began).NextAt, now)
 }
 
-// awaitsCells reports whether a backup that was due when this brain began to lead should wait, because a cell has yet to report. After
-// a power cut, it would otherwise fail and not be made until its next turn.
+// awaitsCells reports whether a backup that was due when this brain began to lead should wait, because a cell has yet
+// to report. After a power cut, the backup would otherwise fail and not be made until the next scheduled time.
 func (b *Backups) awaitsCells(due time.Time, sources []*source) bool {
 	if due.After(b.opened) || time.Since(b.opened) > patience {
 		return false

@@ -13,7 +13,7 @@ import (
 
 // Steps at which the cells of a backup wait for each other.
 const (
-	stepCopied  = iota // they have copied what they can while the instances run
+	stepCopied  = iota // the cells have copied as much as possible while the instances run
 	stepStopped        // with Stop: no instance uses their volumes
 	stepPaused         // the instances are paused
 	steps
@@ -22,7 +22,7 @@ const (
 // A meeting lets cells wait for each other.
 type meeting [steps]sync.WaitGroup
 
-// join adds a cell. All must join before any meets. One that leaves is no longer waited for.
+// join adds a cell. All must join before any meets. A cell that leaves is no longer waited for.
 func (m *meeting) join() (meet func(step int), leave func()) {
 	var arrive [steps]func()
 	for i := range m {
@@ -45,7 +45,7 @@ type share struct {
 	leave   func()
 }
 
-// backUpProject backs up sources of one project at one moment. If a cell fails, the others go on.
+// backUpProject backs up sources of a project at the same moment. If a cell fails, the others go on.
 func (r run) backUpProject(ctx context.Context, sources []*source) error {
 	project := sources[0].Project
 	earlier, _ := r.repos.ListProject(ctx, project) // without them, restic reads all files
@@ -137,7 +137,8 @@ func (sh *share) serve(access *volumebackup.Access) error {
 	return err
 }
 
-// conduct lets a cell proceed when the others are ready, and with Stop holds its volumes. ctx ends when the cell has captured them.
+// conduct lets a cell proceed when the others are ready, and with Stop holds the cell's volumes. ctx ends when the cell
+// has captured the volumes.
 func (sh *share) conduct(ctx context.Context, link sessions.Conn, waiting <-chan struct{}) error {
 	defer sh.leave()
 	await := func(step int) bool {

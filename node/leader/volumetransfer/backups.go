@@ -28,20 +28,20 @@ type BackupConfig struct {
 	Repositories *volumebackup.Store
 	Store        table.Store // for the plans of projects and the cluster, and for failures
 
-	// WriteState writes the cluster's state, and returns the images that it had to leave out.
+	// WriteState writes the cluster's state, and returns the images that had to be left out.
 	WriteState func(context.Context, io.Writer) (missingImages []string, err error)
 
 	Emit func(app.Event)
 	Log  *slog.Logger
 }
 
-// Backups makes and restores backups, and implements server.Backups. It is safe for concurrent use.
+// Backups makes and restores backups, and implements server.Backups. The methods are safe for concurrent use.
 type Backups struct {
 	cfg   BackupConfig
 	vc    Copier
 	repos *volumebackup.Store
 	plans *table.Table[app.BackupPlan] // by app.BackupScope.Flag
-	turns ratelimit.Slots[string]      // by project: it makes one backup at a time
+	turns ratelimit.Slots[string]      // by project, so that a project's backups don't overlap
 
 	failed *table.Table[app.Problem] // backups that users have started, by source.id
 
@@ -71,7 +71,7 @@ func (b *Backups) publish() {
 	b.vc.volumes.SetLastBackups(b.repos.Newest())
 }
 
-// List returns all backups by what they are of, the newest first.
+// List returns all backups, sorted by source and then newest first.
 func (b *Backups) List(ctx context.Context) ([]app.VolumeBackup, error) {
 	defer b.publish()
 	return b.repos.List(ctx)
@@ -90,12 +90,12 @@ func (b *Backups) Remove(ctx context.Context, backup app.VolumeBackup) error {
 func (b *Backups) SetPassphrase(ctx context.Context, passphrase string) error {
 	err := b.repos.SetPassphrase(ctx, passphrase)
 	if err == nil {
-		_, _ = b.List(ctx) // for the times of backups that are there already; those who list them get the error
+		_, _ = b.List(ctx) // loads the times of existing backups; later callers of List get any error
 	}
 	return err
 }
 
-// Check reads all data of the backups in a scope, and returns what is wrong with them.
+// Check reads all data of the backups in a scope, and returns an error that describes any damage.
 func (b *Backups) Check(ctx context.Context, scope app.BackupScope) (err error) {
 	all, err := b.List(ctx)
 	if err = cmp.Or(b.repos.Ready(), err); err != nil {
@@ -148,7 +148,8 @@ type run struct {
 	progress func(app.VolumeProgress) // may be called concurrently
 }
 
-// BackUp makes backups. A project's backups show one moment. It calls progress for each that is complete, also if others fail.
+// BackUp makes backups. A project's backups all capture the same moment. progress is called for each completed backup,
+// even if others fail.
 func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress func(app.VolumeProgress)) error {
 	sources := b.sources(req)
 	if err := b.repos.Ready(); err != nil {
@@ -276,8 +277,8 @@ func fail(sources []*source, err error) {
 	}
 }
 
-// inTurn backs up sources of one repository with save, when no other backup of it is being made. Then it deletes those that their
-// plan no longer keeps.
+// inTurn backs up sources of a repository with save, when no other backup to that repository is running. inTurn then
+// deletes the backups that their plan no longer keeps.
 func (r run) inTurn(ctx context.Context, project string, sources []*source, save func(context.Context, []*source) error) {
 	if r.plan == "cluster" { // see overtakes
 		if _, still := r.inClusterPlan.LoadOrStore(project, nil); still {
@@ -314,7 +315,7 @@ func (r run) deleteSurplus(ctx context.Context, s *source) error {
 	all, err := r.repos.ListProject(ctx, s.Project)
 	all = slices.DeleteFunc(all, func(b app.VolumeBackup) bool {
 		samePlan := b.Plan == r.plan && b.ProjectOwned == s.ProjectOwned
-		return b.Source() != s.Source() || !samePlan || b.At.After(s.At) // if a clock was ahead, the new one is still kept
+		return b.Source() != s.Source() || !samePlan || b.At.After(s.At) // if a clock was ahead, the new backup is still kept
 	})
 	for _, old := range s.retention.Surplus(all) {
 		err = cmp.Or(err, r.repos.Remove(ctx, old, false))

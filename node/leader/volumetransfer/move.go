@@ -1,4 +1,5 @@
-// Package volumetransfer backs up, restores and moves volumes, by copying them between cells and the place where backups are kept.
+// Package volumetransfer backs up, restores and moves volumes, by copying data between cells and the place where
+// backups are kept.
 package volumetransfer
 
 import (
@@ -16,7 +17,7 @@ import (
 	"lattice/scheduler/volumes"
 )
 
-// A Copier implements server.VolumeTransfers. It is safe for concurrent use.
+// A Copier implements server.VolumeTransfers, and is safe for concurrent use.
 type Copier struct {
 	sched   *scheduler.Scheduler
 	volumes *volumes.Controller
@@ -87,8 +88,7 @@ func (vc Copier) receive(ctx context.Context, v app.StoredVolume, content io.Rea
 	return <-ended
 }
 
-// measure returns the size of a volume in bytes. If its cell doesn't say, it is the
-// size that was reported last.
+// measure returns the size of a volume in bytes. If the cell doesn't answer, the last reported size is used.
 func (vc Copier) measure(ctx context.Context, v app.StoredVolume) (bytes int64) {
 	if link, err := vc.open(ctx, v, sessions.KindMeasureVolume, app.VolumeTransfer{}); err == nil {
 		defer link.Close()
@@ -111,7 +111,7 @@ func (vc Copier) makeRoom(ctx context.Context, v app.StoredVolume, bytes int64) 
 	return nil
 }
 
-// open starts a session about v on its cell. It fills in which volume t is about.
+// open starts a session about v on v's cell, and sets t.ID and t.Key.
 func (vc Copier) open(ctx context.Context, v app.StoredVolume, kind sessions.Kind, t app.VolumeTransfer) (*exec.Session, error) {
 	t.ID, t.Key = v.ID, v.VolumeKey
 	return vc.broker.Open(ctx, ctx, sessions.Spec{

@@ -22,12 +22,13 @@ import (
 const (
 	maxCatchUpRounds = 8
 	smallRound       = 1 << 20         // bytes; a round like this is about as quick as any
-	appImageTimeout  = 2 * time.Minute // after it, the instances pull their images themselves, and say what goes wrong
+	appImageTimeout  = 2 * time.Minute // after this time, the instances pull their images themselves, and report any errors
 	epochTimeout     = time.Minute
 )
 
-// MoveVolume moves a volume to another cell, with all that are used together with it. Their instances are stopped, and start there.
-// Volumes with snapshots are copied before that, so only the last changes add to the pause; the others are copied during it.
+// MoveVolume moves a volume to another cell, along with the rest of the volume's group. Their instances are stopped,
+// and start there. Volumes with snapshots are copied before that, so only the last changes add to the pause; the others
+// are copied during the pause.
 func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(app.VolumeProgress)) error {
 	if err := vc.checkCell(cell); err != nil {
 		return err
@@ -84,7 +85,7 @@ func (vc Copier) move(ctx context.Context, m *volumes.Move, cell string, progres
 	return vc.handOver(ctx, m, next, cell, progress)
 }
 
-// catchUp copies the images of a move while they are in use, until a round is no longer much smaller than the one before.
+// catchUp copies the images of a move while in use, until a round is no longer much smaller than the previous round.
 func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, progress func(app.VolumeProgress)) error {
 	var before int64
 	for round := range maxCatchUpRounds {
@@ -104,7 +105,8 @@ func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, prog
 	return nil
 }
 
-// handOver stops the users of a move's volumes, copies what the target lacks, and makes it their cell. next has the plain volumes.
+// handOver stops the users of a move's volumes, copies the remaining data, and makes the target their cell. next has
+// the plain volumes.
 func (vc Copier) handOver(
 	ctx context.Context, m *volumes.Move, next []volumes.NewEpoch, cell string, progress func(app.VolumeProgress),
 ) (err error) {
@@ -157,7 +159,8 @@ func (vc Copier) handOver(
 // errMayBeStored is returned when a write to the store has failed, which doesn't prove that it's not there.
 var errMayBeStored = errors.New("'ltc volumes' shows whether it has moved")
 
-// syncCopy brings the copies of a group on a cell up to date, and returns the snapshot that it has of all of them.
+// syncCopy brings the copies of a group on a cell up to date, and returns the snapshot that the cell has of every
+// volume.
 func (vc Copier) syncCopy(
 	ctx context.Context, group []app.StoredVolume, order sessions.VolumeSync, progress func(app.VolumeProgress),
 ) (snapshot string, sent int64, err error) {
@@ -238,7 +241,7 @@ func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 			default:
 			}
 		}
-		// One that keeps failing must not hold up the others.
+		// A move that keeps failing must not hold up the others.
 		slices.SortStableFunc(due, func(a, b volumes.Drain) int { return tried[a.ID].Compare(tried[b.ID]) })
 		for _, d := range due {
 			if _, busy := moves[d.From]; busy || d.Err != nil {

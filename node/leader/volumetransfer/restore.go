@@ -15,8 +15,8 @@ import (
 	"lattice/scheduler/volumes"
 )
 
-// Restore makes volumes from backups that List has returned. They replace the existing ones all at once, when all are complete.
-// Those are kept unless req says otherwise. It returns the last line of the progress.
+// Restore makes volumes from backups that List has returned. Once all new volumes are complete, they atomically replace
+// the existing volumes, which are kept unless req says otherwise. The result is the last line of the progress.
 func (b *Backups) Restore(
 	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 ) (result app.VolumeProgress, err error) {
@@ -43,7 +43,8 @@ func (b *Backups) Restore(
 	defer func() {
 		for _, v := range all[:received] {
 			if _, stored := b.vc.volumes.Find(v.ID, app.VolumeKey{}); err != nil && stored != nil {
-				_ = b.vc.volumes.RemoveVolume(context.WithoutCancel(ctx), v.ID) // if its cell hasn't reported it yet, it's listed as a spare
+				// A volume that the cell hasn't reported yet is listed as a spare.
+				_ = b.vc.volumes.RemoveVolume(context.WithoutCancel(ctx), v.ID)
 			}
 		}
 	}()
@@ -76,7 +77,7 @@ func (b *Backups) Restore(
 	return app.VolumeProgress{Cell: all[0].Cell, Kept: b.keptNames(replaced)}, nil
 }
 
-// currentData returns the volume that v replaces, unless there is none or it's lost.
+// currentData returns the volume that v replaces, if that volume exists and isn't lost.
 func (b *Backups) currentData(v volumes.Restored) (old app.StoredVolume, exists bool) {
 	for _, old := range b.vc.volumes.List() {
 		if old.ID == v.Replaces && old.State != app.VolumeSpare {
@@ -86,7 +87,8 @@ func (b *Backups) currentData(v volumes.Restored) (old app.StoredVolume, exists 
 	return app.StoredVolume{}, false
 }
 
-// reserve counts v against its project's quota until release is called, and also the volume that it's going to set aside.
+// reserve counts v against the project's quota until release is called, and also the volume that v is going to set
+// aside.
 func (b *Backups) reserve(v volumes.Restored) (release func(), err error) {
 	releaseNew, err := b.vc.volumes.Reserve(v.StoredVolume)
 	old, exists := b.currentData(v)

@@ -11,7 +11,8 @@ import (
 // renameTimeout is how long instances may have to wait for cells to rename the volumes that were set aside.
 const renameTimeout = 5 * time.Second
 
-// UndoRestore puts volumes that a restore has set aside back in their places, all at once. It returns the last line of the progress.
+// UndoRestore puts volumes that a restore has set aside back in their places, all at once. The result is the last line
+// of the progress.
 func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error) {
 	if err := b.vc.sched.RequireProtocol(app.Protocol3, "undoing a restore"); err != nil {
 		return app.VolumeProgress{}, err
@@ -42,8 +43,9 @@ func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProg
 	return app.VolumeProgress{Cell: swaps[0].Kept.Cell, Kept: b.keptNames(both)}, nil
 }
 
-// renameOnCells gives the directories of held volumes the names that the store has now. Cells find volumes by ID, so a failure does no
-// harm. The names are for people, and for a brain that has lost its store and must tell the current volume from the replaced one.
+// renameOnCells gives the directories of held volumes the names that the store has now. Cells find volumes by ID, so a
+// failure does no harm. The names are for people, and for a brain that has lost the store and must tell the current
+// volume from the replaced volume.
 func (b *Backups) renameOnCells(ctx context.Context, ids []string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renameTimeout)
 	defer cancel()
@@ -60,7 +62,7 @@ func (b *Backups) renameOnCells(ctx context.Context, ids []string) {
 	}
 }
 
-// keptNames returns the names of those volumes that are set aside.
+// keptNames returns the names of the given volumes that are set aside.
 func (b *Backups) keptNames(ids []string) (names []string) {
 	for _, id := range ids {
 		if v, err := b.vc.volumes.Find(id, app.VolumeKey{}); err == nil && v.Replaced != nil {

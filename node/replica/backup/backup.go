@@ -1,4 +1,4 @@
-// Package backup writes the brain's directory to an encrypted archive, and restores it.
+// Package backup writes the brain's directory to an encrypted archive, and restores such archives.
 package backup
 
 import (
@@ -28,8 +28,8 @@ import (
 	"lattice/store/volumebackup"
 )
 
-// A backup is a tar archive, usually gzipped. It begins with a JSON file that describes
-// it, followed by the files of the brain's directory.
+// A backup is a tar archive, usually gzipped. The archive begins with a description in JSON, followed by the files of
+// the brain's directory.
 const (
 	backupFormat   = 2 // 1 has the CA and tokens in files of their own
 	backupInfoFile = "lattice-backup.json"
@@ -45,12 +45,13 @@ type Info struct {
 	Domain    string    `json:"domain"`
 	Several   bool      `json:"several,omitempty"` // the cluster had several brains
 
-	MissingImages []string `json:"-"` // that the brain couldn't copy from the other brains in time; only set by Write
+	// MissingImages holds the images that the brain couldn't copy from other brains in time; only set by Write.
+	MissingImages []string `json:"-"`
 }
 
-// Write writes a backup of the cluster to w: a consistent copy of its store, the store's key, config files and events,
-// and if pushed is set also the images that were pushed or built. This machine's brain can be running or not, and be one
-// of several. The backup contains all secrets of the cluster.
+// Write writes a backup of the cluster to w: a consistent copy of the store, the store's key, config files and events,
+// and if pushed is set also the images that were pushed or built. This machine's brain need not be running, and the
+// cluster may have several brains. The backup contains all secrets of the cluster.
 func Write(ctx context.Context, cfg config.BrainConfig, version string, pushed bool, w io.Writer) (Info, error) {
 	z, err := gzip.NewWriterLevel(w, gzip.BestSpeed) // image layers are already compressed
 	if err != nil {
@@ -63,7 +64,8 @@ func Write(ctx context.Context, cfg config.BrainConfig, version string, pushed b
 	return label, z.Close()
 }
 
-// WriteState is Write for the leader itself, whose snapshot copies the store. It doesn't compress, so that restic finds what it has.
+// WriteState is like Write, but runs in the leader and calls snapshot to copy the store. The output is uncompressed, so
+// that restic can deduplicate.
 func WriteState(
 	ctx context.Context, cfg config.BrainConfig, version string, snapshot func(io.Writer) error, w io.Writer,
 ) (missingImages []string, err error) {
@@ -155,8 +157,8 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 	return b.Bytes(), err
 }
 
-// addDir adds the files of the brain's directory, except the store, images, logs, charts and what makes it one of several.
-// It skips temporary files, and files that are deleted in the meantime.
+// addDir adds the files of the brain's directory, except the store, images, logs, charts and the files for membership
+// in a group of brains. addDir skips temporary files, and files that are deleted in the meantime.
 func addDir(t *tar.Writer, dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		name, relErr := filepath.Rel(dir, path)
@@ -189,8 +191,7 @@ func addImages(ctx context.Context, t *tar.Writer, dir string, files []string) (
 	return err
 }
 
-// addLargeFile adds an immutable file without reading it into memory. It skips
-// a file that was deleted.
+// addLargeFile adds an immutable file without reading everything into memory. A deleted file is skipped.
 func addLargeFile(t *tar.Writer, dir, name string) error {
 	f, err := os.Open(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {

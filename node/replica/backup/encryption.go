@@ -15,8 +15,8 @@ import (
 // encryptedHeader is how an encrypted backup begins.
 var encryptedHeader = []byte("age-encryption.org/")
 
-// Encrypt returns a writer that encrypts a backup with a passphrase and writes it to w, in
-// the format of age. It must be closed; that doesn't close w.
+// Encrypt returns a writer that encrypts a backup to w with a passphrase, in the format of age. The caller must close
+// the writer, which doesn't close w.
 func Encrypt(w io.Writer, passphrase string) (io.WriteCloser, error) {
 	recipient, err := age.NewScryptRecipient(passphrase)
 	if err != nil {
@@ -29,7 +29,7 @@ func Encrypt(w io.Writer, passphrase string) (io.WriteCloser, error) {
 	return encrypted, nil
 }
 
-// Decrypt returns the content of a backup for Restore. It calls passphrase only if r is one.
+// Decrypt returns the content of a backup for Restore. passphrase is called only if r is an encrypted backup.
 func Decrypt(r io.Reader, passphrase func() (string, error)) (io.Reader, error) {
 	b := bufio.NewReader(r)
 	if start, _ := b.Peek(len(encryptedHeader)); !bytes.Equal(start, encryptedHeader) {

@@ -16,7 +16,7 @@ import (
 	"lattice/store"
 )
 
-// imageWait is how long a backup waits for its brain to copy the images that it lacks.
+// imageWait is how long a backup waits for the brain to copy missing images.
 const imageWait = time.Minute
 
 // A content is a copy of the store, and the images that go with it.
@@ -26,7 +26,7 @@ type content struct {
 	missing []string // names of images that the store has, and this brain doesn't
 }
 
-// takeContent copies the store and lists the images. One of several brains may be behind the others, so it waits for the
+// takeContent copies the store and lists the images. A brain may be behind the others, so takeContent waits for the
 // images that the copy names.
 func takeContent(ctx context.Context, cfg config.BrainConfig, pushed bool, snapshot func() ([]byte, error)) (c content, err error) {
 	dir := filepath.Join(cfg.DataDir, "brain")

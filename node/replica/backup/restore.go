@@ -39,13 +39,12 @@ const (
 type RestoreResult struct {
 	Info
 	Apps        int    // number of apps
-	PreviousDir string // directory to which the previous brain was moved; empty if there was none
+	PreviousDir string // the directory to which the previous brain, if any, was moved
 }
 
-// Restore replaces the brain of this machine by a backup, which it reads from
-// r. Lattice must not be running. If there is already a brain it returns
-// app.ErrExists, unless replace is set; the existing brain is then moved aside.
-// Nothing changes unless the whole backup is valid. The result is always a single brain.
+// Restore replaces the brain of this machine with a backup read from r. Lattice must not be running. If there is
+// already a brain, the error is app.ErrExists, unless replace is set; the existing brain is then moved aside. Nothing
+// changes unless the whole backup is valid. The result is always a single brain.
 func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error) {
 	if err := run.CheckDataDir(cfg.DataDir); err != nil {
 		return RestoreResult{}, err
@@ -62,7 +61,7 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 		return RestoreResult{}, fmt.Errorf("a brain with data in %s %w", dir, app.ErrExists)
 	}
 	err = quorum.CheckNoLeader(context.Background(), dir, "a restore", "stop Lattice on all brains first")
-	if errors.Is(err, app.ErrInvalid) { // otherwise its files may be what is damaged
+	if errors.Is(err, app.ErrInvalid) { // other errors may only mean that the brain's own files are damaged
 		return RestoreResult{}, err
 	}
 	fresh := filepath.Join(cfg.DataDir, ".restore") // a restore that was interrupted has left one behind
@@ -103,8 +102,8 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 	return done, errors.Join(err, atomicfile.SyncDir(cfg.DataDir))
 }
 
-// replaceDir moves dir to previous, and fresh to dir. Where the file system can, there is no moment without dir: after a
-// power cut in it, the brain would start as a new one.
+// replaceDir moves dir to previous, and fresh to dir. Where the file system can, there is no moment without dir: after
+// a power cut at such a moment, the brain would start from scratch.
 func replaceDir(dir, fresh, previous string) error {
 	if err := os.Rename(fresh, previous); err != nil {
 		return err
@@ -196,10 +195,9 @@ func extractFile(from io.Reader, path string) error {
 	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(path)))
 }
 
-// verifyBackup checks that a brain can start with the extracted files, and
-// returns the number of apps. It also changes the ID of the store, so that
-// cells keep instances that are newer than the backup. If there were several
-// brains, cells then refuse them.
+// verifyBackup checks that a brain can start with the extracted files, and returns the number of apps. The ID of the
+// store is changed, too, so that cells keep instances that are newer than the backup. If there were several brains,
+// cells then refuse the old brains.
 func verifyBackup(dir string, several bool) (apps int, err error) {
 	if _, err := os.Stat(filepath.Join(dir, storeFile)); err != nil {
 		return 0, app.Invalid("it doesn't contain %s", storeFile)

@@ -11,10 +11,11 @@ import (
 // without images, so a full disk keeps nobody from saving or recovering one.
 const smallBackup = 16 << 20
 
-// CheckRoom returns a diskspace.ErrFull if a backup of so many bytes doesn't fit on the disk of dir.
+// CheckRoom returns a diskspace.ErrFull if a backup of the given size in bytes doesn't fit on the disk of dir.
 func CheckRoom(dir string, bytes int64) error { return (&room{dir: dir}).reserve(bytes) }
 
-// LeaveRoom returns w for a backup that is written to dir. It fails with a diskspace.ErrFull when there is no more room.
+// LeaveRoom wraps w for a backup that is written to dir. Writes fail with a diskspace.ErrFull when there is no more
+// room.
 func LeaveRoom(w io.Writer, dir string) io.Writer { return &roomWriter{w, room{dir: dir}} }
 
 // A room counts the bytes of a backup that are written to the disk of dir.

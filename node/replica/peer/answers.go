@@ -16,8 +16,8 @@ import (
 	"lattice/app"
 )
 
-// Handler returns the API's handler h for a term, with what clients need to switch between brains: responses list all
-// brains if there are several, and api.LeaderPath answers.
+// Handler wraps the API's handler h for a term, so that clients can switch between brains: responses list all brains if
+// there are several, and api.LeaderPath answers.
 func (p *Ports) Handler(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if all, _ := p.cfg.Brains(); len(all) > 1 {
@@ -72,7 +72,7 @@ func whyNoLeader(self string, all []app.Brain) string {
 		self, strings.Join(missing, " and "))
 }
 
-// Refuse responds for a leader that has just found out that it no longer leads.
+// Refuse responds on behalf of a brain that has just lost the leadership.
 func (p *Ports) Refuse(w http.ResponseWriter, r *http.Request) { p.refuse(w, r, api.NoLeaderNow) }
 
 // refuse says that there is no leader, in the format that the client expects.

@@ -12,9 +12,9 @@ import (
 // A conn is an accepted connection.
 type conn struct {
 	net.Conn
-	counted       *ratelimit.Conn // the same connection; it counts for its address until it's exempt
-	unread        []byte          // what was read to see who the connection is for
-	local, remote net.Addr        // as the brain saw them that passed it through; nil: it wasn't
+	counted       *ratelimit.Conn // the same connection, which counts against the client's address until exempted
+	unread        []byte          // the bytes that were read to see who the connection is for
+	local, remote net.Addr        // as seen by the brain that passed the connection through; nil for a direct connection
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -47,8 +47,8 @@ func (c *conn) RemoteAddr() net.Addr {
 	return c.Conn.RemoteAddr()
 }
 
-// A quickAckConn acknowledges at once what it has read. OpenSSH holds a small packet back until the one before is acknowledged
-// (Nagle's algorithm), so each delayed acknowledgment would cost a git push 40 ms.
+// A quickAckConn acknowledges received data at once. OpenSSH holds a small packet back until the previous packet is
+// acknowledged (Nagle's algorithm), so each delayed acknowledgment would cost a git push 40 ms.
 type quickAckConn struct {
 	net.Conn
 	raw func() (syscall.RawConn, error)

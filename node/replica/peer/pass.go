@@ -11,8 +11,8 @@ import (
 )
 
 // passProtocol is the ALPN name for passing a connection through. After the handshake, the standby sends a passHeader,
-// and the leader answers with one byte. Both then leave TLS, because what follows is encrypted by the client. The
-// standby begins with one byte, which tells the leader that no more is read through TLS.
+// and the leader answers with one byte. Both then leave TLS, because the rest is encrypted by the client. The standby
+// begins with one byte, which tells the leader that no more is read through TLS.
 const passProtocol = "lattice-pass/1"
 
 // A passHeader describes a connection that is passed through.
@@ -52,8 +52,8 @@ func (p *Ports) tlsConfig(protocols ...string) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// pass joins a client's connection to the leader until either ends it or another brain leads, and closes it. After an
-// error, the connection is untouched.
+// pass joins a client's connection to the leader until either side hangs up or another brain leads, and then closes c.
+// After an error, the connection is untouched.
 func (p *Ports) pass(v *view, c *conn, ssh bool, until time.Time) error {
 	ctx, cancel := context.WithDeadline(v.ctx, until)
 	defer cancel()
@@ -77,7 +77,7 @@ func (p *Ports) pass(v *view, c *conn, ssh bool, until time.Time) error {
 	}
 	_ = leader.SetDeadline(time.Time{})
 	c.unread = nil
-	c.counted.Exempt() // the leader counts it for the client, and closes it if it's one too many
+	c.counted.Exempt() // the leader applies the client's connection limit
 	defer context.AfterFunc(v.ctx, func() { c.Close() })()
 	sent := make(chan struct{})
 	go func() {

@@ -1,6 +1,7 @@
 // Package peer owns a brain's API and SSH ports for as long as the process lives, so that clients can use any brain.
-// The leader serves their connections. The other brains pass them through to it without decrypting them, and say why
-// if there is no leader. Brains also call each other on the API port, with certificates that only brains have.
+// The leader serves their connections. The other brains pass connections through to the leader without decrypting
+// anything, and say why if there is no leader. Brains also call each other on the API port, with certificates that only
+// brains have.
 //
 // Begin with Ports and then Ports.route.
 package peer
@@ -31,7 +32,7 @@ import (
 )
 
 const (
-	// electionWait is how long after the loss of a leader new connections wait for the next one.
+	// electionWait is how long after the loss of a leader new connections wait for the next leader.
 	electionWait = 5 * time.Second
 	// leaderWait is how long a connection waits for a leader that is starting, or that this brain can't reach.
 	leaderWait = 8 * time.Second
@@ -42,19 +43,22 @@ const (
 // Config describes the ports of a brain.
 type Config struct {
 	Name string       // of this brain, as in app.Brain
-	API  net.Listener // Run closes it
-	SSH  net.Listener // the same; nil: none
+	API  net.Listener // closed by Run
+	SSH  net.Listener // closed by Run; nil if there is no SSH port
 
 	// Brains is quorum.Quorum.Brains.
 	Brains func() ([]app.Brain, <-chan struct{})
 
-	// TLS returns the result of auth.Peer.TLSConfig. It is called for each connection between two brains, and never for a single brain.
+	// TLS returns the result of auth.Peer.TLSConfig. The function is called for each connection between two brains, and
+	// never for a single brain.
 	TLS func() (*tls.Config, error)
 
-	// Certificate returns the API's certificate, with which this brain says that there is no leader. So it must work without one.
+	// Certificate returns the API's certificate, with which this brain says that there is no leader. The function must
+	// therefore work without a leader.
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 
-	// Cells returns about how many cells there are, which may all connect at once. It must be quick. Nil: few.
+	// Cells returns about how many cells there are, which may all connect at once. The function must return quickly.
+	// Nil means few cells.
 	Cells func() int
 
 	Net netstack.Network // the zero value is the kernel's
@@ -64,17 +68,17 @@ type Config struct {
 
 	Log *slog.Logger
 
-	// Announced returns the name of the living node that has announced the latest term by gossip, or "", and a channel that is
-	// closed when that may have changed. It may be nil.
+	// Announced returns the name of the living node that has announced the latest term by gossip, or "", and a channel
+	// that is closed when that may have changed. Optional.
 	Announced func() (string, <-chan struct{})
 }
 
-// Ports serves the API and SSH ports of a brain. It is safe for concurrent use.
+// Ports serves the API and SSH ports of a brain, and is safe for concurrent use.
 type Ports struct {
-	// Mux serves the requests of other brains, whether this one leads or not. Handlers can be added at any time.
+	// Mux serves the requests of other brains, whether this brain leads or not. Handlers can be added at any time.
 	Mux *http.ServeMux
 
-	// Client calls the Mux of another brain, at URL. It has no timeout, so requests need a context that ends.
+	// Client calls the Mux of another brain, at URL. The client has no timeout, so requests need a context that ends.
 	Client *http.Client
 
 	cfg      Config
@@ -86,7 +90,7 @@ type Ports struct {
 	open     sync.WaitGroup // one for each connection that isn't handed on yet, or is passed through
 }
 
-// A view is what this brain knows of the leader. It is replaced when another one leads.
+// A view is this brain's knowledge of the leader, and is replaced when the leader changes.
 type view struct {
 	leader app.Brain // zero: none
 	since  time.Time
@@ -94,7 +98,7 @@ type view struct {
 	end    context.CancelFunc
 }
 
-// New returns the ports of a brain. They accept connections once Run is called.
+// New returns the ports of a brain, which accept connections once Run is called.
 func New(cfg Config) *Ports {
 	if cfg.Dial == nil {
 		cfg.Dial = cfg.Net.Dialer(net.Dialer{
@@ -125,8 +129,9 @@ func URL(to app.Brain, path string) string { return "https://" + to.API + path }
 // Caller returns the name of the brain that sent a request to Mux.
 func Caller(r *http.Request) string { return r.TLS.PeerCertificates[0].Subject.CommonName }
 
-// Lead returns the listeners of a term. Closing them leaves the ports open: new connections wait for the next term,
-// here or on another brain. If this brain has no SSH port, sshLn still gets connections that other brains pass through.
+// Lead returns the listeners of a term. Closing the listeners leaves the ports open: new connections wait for the next
+// term, here or on another brain. If this brain has no SSH port, sshLn still gets connections that other brains pass
+// through.
 func (p *Ports) Lead() (apiLn, sshLn net.Listener) {
 	sshAddr := net.Addr(&net.TCPAddr{})
 	if p.cfg.SSH != nil {
@@ -135,7 +140,7 @@ func (p *Ports) Lead() (apiLn, sshLn net.Listener) {
 	return newListener(p.api, p.cfg.API.Addr()), newListener(p.ssh, sshAddr)
 }
 
-// Run serves the ports until ctx is done. It must outlive the last term.
+// Run serves the ports until ctx is done, and must outlive the last term.
 func (p *Ports) Run(ctx context.Context) error {
 	defer p.Client.CloseIdleConnections()
 	defer p.open.Wait()
@@ -184,8 +189,9 @@ func (p *Ports) look(ctx context.Context) (changed, announced <-chan struct{}) {
 	return changed, announced
 }
 
-// leaderByGossip returns the brain with the announced name if the brain self can't know the leader, because its own member of etcd
-// doesn't work, as on a full disk. Its cell, its router and its clients would otherwise be without the leader, too.
+// leaderByGossip returns the brain with the announced name if the brain self can't know the leader, because the local
+// member of etcd doesn't work, as on a full disk. The brain's cell, router and clients would otherwise be without the
+// leader, too.
 func leaderByGossip(self, announced string, all []app.Brain) app.Brain {
 	i := slices.IndexFunc(all, func(b app.Brain) bool { return b.Name == announced })
 	if i < 0 || announced == self || slices.ContainsFunc(all, func(b app.Brain) bool { return b.Name == self && b.Healthy }) {
@@ -284,7 +290,8 @@ func firstRecord(r io.Reader) ([]byte, error) {
 }
 
 // route gives a client's connection to the leader, which is either the term that receives from local, or another brain.
-// It waits for an election, and returns false if there is no leader in time. The client is then still waiting for its first byte.
+// route waits for an election, and returns false if there is no leader in time. The client is then still waiting for
+// the first byte.
 func (p *Ports) route(ctx context.Context, c *conn, local chan net.Conn) bool {
 	began := time.Now()
 	for ctx.Err() == nil && !c.evicted() {

@@ -15,25 +15,25 @@ import (
 )
 
 // Names in the brain's directory. If MemberFile exists, the state is in EtcdDir, and otherwise in StoreFile. So writing
-// or deleting that one file moves the store, at whatever moment the power fails.
+// or deleting that single file moves the store atomically, even if the power fails.
 const (
 	StoreFile  = "brain.db"
 	MemberFile = "member.json"
 	EtcdDir    = "etcd"
 
-	formerEtcdDir = EtcdDir + ".old" // of a brain that has lost its vote, until it has a new copy
+	formerEtcdDir = EtcdDir + ".old" // the data of a brain that has lost the vote, kept until there is a new copy
 
-	// JoinedFile has the ID of the token with which the brain has joined. So the same command starts it again, also when
-	// it has become the only brain, or was removed.
+	// JoinedFile has the ID of the token with which the brain has joined. So the same command restarts the brain, even
+	// after the brain was removed or has become the only brain.
 	JoinedFile = "joined-with"
 )
 
-// A memberFile is what one of several brains knows of the group before etcd runs.
+// A memberFile holds a brain's knowledge of the group before etcd runs.
 type memberFile struct {
 	ID      string           `json:"id"`
 	Name    string           `json:"name"`
-	Brains  []api.BrainEntry `json:"brains"`            // as last seen, including this one
-	Removed bool             `json:"removed,omitempty"` // this machine is no longer a brain; Brains begins with the one that said so
+	Brains  []api.BrainEntry `json:"brains"`            // as last seen, including this brain
+	Removed bool             `json:"removed,omitempty"` // this machine is no longer a brain; the first of Brains reported the removal
 }
 
 func readMemberFile(dir string) (f memberFile, err error) {
@@ -55,20 +55,20 @@ func (f memberFile) write(dir string) error {
 	return atomicfile.WriteJSON(filepath.Join(dir, MemberFile), f)
 }
 
-// Several reports whether the brain in dir is or was one of several, so that it has no StoreFile.
+// Several reports whether the brain in dir is or was part of a group of brains, and so has no StoreFile.
 func Several(dir string) bool { return exists(filepath.Join(dir, MemberFile)) }
 
 // A Local describes the brain in a directory.
 type Local struct {
-	Single  bool             // it has a cluster of its own
-	ID      string           // under which it has joined others; empty if it hasn't
-	Name    string           // the same
-	Removed bool             // it is no longer one of them
+	Single  bool             // the brain is the only brain of its cluster
+	ID      string           // the ID under which the brain joined other brains; empty if not joined
+	Name    string           // the name under which the brain joined
+	Removed bool             // the brain was removed from the group
 	Brains  []api.BrainEntry // as last seen
-	Token   string           // ID of the token with which it has joined; empty if it began the cluster
+	Token   string           // the ID of the join token that the brain used; empty for the cluster's first brain
 }
 
-// Inspect describes the brain in dir. The result is zero if there is none.
+// Inspect describes the brain in dir. The result is zero if dir holds no brain.
 func Inspect(dir string) (Local, error) {
 	f, err := readMemberFile(dir)
 	l := Local{ID: f.ID, Name: f.Name, Removed: f.Removed, Brains: f.Brains}
@@ -79,7 +79,7 @@ func Inspect(dir string) (Local, error) {
 	return l, err
 }
 
-// SaveJoin makes dir the directory of a brain that has been admitted to a cluster. It must not have a store.
+// SaveJoin makes dir the directory of a brain that has been admitted to a cluster. dir must not contain a store.
 func SaveJoin(dir, name, tokenID string, r api.BrainJoinResponse) error {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -93,8 +93,9 @@ func SaveJoin(dir, name, tokenID string, r api.BrainJoinResponse) error {
 	return memberFile{ID: r.ID, Name: name, Brains: r.Brains}.write(dir)
 }
 
-// Retire records that the brain in dir is no longer one of several, and moves its files to a new directory, which it
-// returns. That is empty if there were none. They are kept, because they may have changes that a forced recovery lost.
+// Retire records that the brain in dir has left the group of brains, and moves the brain's files to a new directory,
+// movedTo. movedTo is empty if there were no files. The files are kept because of changes that a forced recovery may
+// have lost.
 func Retire(dir string) (movedTo string, err error) {
 	f, err := readMemberFile(dir)
 	if err != nil {

@@ -31,7 +31,7 @@ type member struct {
 	ended  context.Context // done when its Run has returned, with that error as the cause
 }
 
-// startMember starts etcd. If it has no data yet, it joins others, or begins a new group if there are none.
+// startMember starts etcd. A member without data joins others, or begins a new group if others is empty.
 func (q *Quorum) startMember(others []api.BrainEntry) (*member, error) {
 	key, err := keyfile.Read(filepath.Join(q.cfg.Dir, store.KeyFile))
 	if err != nil {
@@ -61,7 +61,7 @@ func (q *Quorum) startMember(others []api.BrainEntry) (*member, error) {
 	return &member{opened, key, cancel, ended}, nil
 }
 
-// stop returns when the member has stopped. If it leads, another one takes over first.
+// stop returns when the member has stopped. A leader hands over to another member first.
 func (m *member) stop() {
 	if m != nil {
 		m.cancel()
@@ -77,8 +77,8 @@ func (m *member) campaign(ctx context.Context) (store.Backend, error) {
 	return m.Campaign(ctx)
 }
 
-// Run keeps this brain in the group until ctx is done, or it is removed: the error is then ErrRemoved. It must outlive
-// the last term.
+// Run keeps this brain in the group until ctx is done, or the brain is removed: the error is then ErrRemoved. Run must
+// outlive the last term.
 func (q *Quorum) Run(ctx context.Context) error {
 	defer func() {
 		m, _ := q.current()
@@ -120,7 +120,8 @@ func (q *Quorum) fail(err error) {
 	}
 }
 
-// keepMember returns the member of one of several brains, and starts it if necessary. It may have been removed from etcd.
+// keepMember returns this brain's member in a group of brains, starting the member if necessary. The member may have
+// been removed from etcd.
 func (q *Quorum) keepMember() (*member, error) {
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()
@@ -175,7 +176,7 @@ func (q *Quorum) readRecords(ctx context.Context, m *member) (map[string]record,
 	return records, err
 }
 
-// remember saves where the brains are, for the next start. One that is being removed stays while it is in etcd.
+// remember saves where the brains are, for the next start. A brain that is being removed stays while still in etcd.
 func (q *Quorum) remember(m *member, records map[string]record) {
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()
@@ -203,7 +204,7 @@ func (q *Quorum) remember(m *member, records map[string]record) {
 	}
 }
 
-// joinAgain replaces a member that etcd has removed by one without data. It is how a brain loses its vote.
+// joinAgain replaces a member that etcd has removed with a member without data. This is how a brain loses its vote.
 func (q *Quorum) joinAgain(m *member, others []api.BrainEntry) error {
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()

@@ -30,8 +30,9 @@ type step struct {
 	brain  string
 }
 
-// nextStep returns what the leader self does next, so that the peers become the wanted brains, with an odd number of votes.
-// An even number tolerates no more failures than the odd one below it, and two brains could neither fail nor be removed.
+// nextStep returns the next step of the leader self, so that the peers become the wanted brains, with an odd number of
+// votes. An even number tolerates no more failures than the next lower odd number, and two brains could neither fail
+// nor be removed.
 func nextStep(self string, wanted []api.BrainEntry, peers []etcd.Peer) step {
 	voters, learners := split(peers)
 	ready := filter(learners, usable)
@@ -63,7 +64,7 @@ func nextStep(self string, wanted []api.BrainEntry, peers []etcd.Peer) step {
 	return step{}
 }
 
-// checkRemoval returns an error if the brains that are wanted couldn't make changes without the one with this name.
+// checkRemoval returns an error if the brains that are wanted couldn't make changes without the brain with this name.
 func checkRemoval(name string, wanted []api.BrainEntry, peers []etcd.Peer) error {
 	if len(wanted) == 1 {
 		return app.Invalid("%s is the only brain, and a cluster needs one: add another one first", name)

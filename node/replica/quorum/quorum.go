@@ -1,8 +1,8 @@
-// Package quorum decides when this brain leads, and gives it the store for each term. A single brain always leads, and
-// keeps its state in a file. Several brains keep it in etcd.
+// Package quorum decides when this brain leads, and provides the store for each term. A single brain always leads, and
+// keeps the state in a file. Several brains keep the state in etcd.
 //
-// The store says which brains there should be, and the leader changes etcd's members until they match. So a join or a
-// removal is one write, and any later leader completes it.
+// The store says which brains there should be, and the leader changes etcd's members to match. So a join or a removal
+// is a single write, and any later leader completes the change.
 //
 // Begin with Quorum, and then Roster and nextStep.
 package quorum
@@ -30,22 +30,23 @@ import (
 	"lattice/store/etcd"
 )
 
-// ErrRemoved is returned when this machine is no longer a brain of its cluster.
+// ErrRemoved is returned when this machine is no longer a brain of the cluster.
 var ErrRemoved = errors.New("this brain was removed from its cluster")
 
 // Config describes this brain.
 type Config struct {
-	Dir     string        // of the brain
-	Name    string        // in gossip
-	API     func() string // returns the host:port at which other machines reach its API
-	Peer    string        // [ip]:port on which etcd listens for other brains; they reach it at the host of API
+	Dir     string        // the brain's directory
+	Name    string        // the brain's name in gossip
+	API     func() string // returns the host:port at which other machines reach this brain's API
+	Peer    string        // the [ip]:port on which etcd listens; other brains connect to this port at the host of API
 	Client  *http.Client  // calls ServeHTTP of other brains
 	Unpack  etcd.Unpack
 	Version string
 	Log     *slog.Logger
 }
 
-// A Quorum is this brain's part in the group of brains. It lives as long as the process, and is safe for concurrent use.
+// A Quorum is this brain's part in the group of brains. A Quorum lives as long as the process, and is safe for
+// concurrent use.
 type Quorum struct {
 	cfg    Config
 	roster atomic.Pointer[Roster] // nil: this brain doesn't lead
@@ -60,7 +61,7 @@ type Quorum struct {
 	saved    memberFile // zero: this is a single brain
 }
 
-// Open returns the Quorum of the brain in cfg.Dir. It finishes or undoes a move of the store that was interrupted.
+// Open returns the Quorum of the brain in cfg.Dir. An interrupted move of the store is finished or undone.
 func Open(cfg Config) (*Quorum, error) {
 	saved, err := readMemberFile(cfg.Dir)
 	switch {
@@ -75,13 +76,13 @@ func Open(cfg Config) (*Quorum, error) {
 	return &Quorum{cfg: cfg, saved: saved, failed: make(chan error, 1)}, removeUnusedStore(cfg.Dir)
 }
 
-// Single reports whether this is the only brain, so that Campaign doesn't wait. It can change during a term.
+// Single reports whether this is the only brain, so that Campaign doesn't wait. The result can change during a term.
 func (q *Quorum) Single() bool {
 	_, saved := q.current()
 	return saved.ID == ""
 }
 
-// Member returns this brain's member of etcd, or nil if none runs.
+// Member returns this brain's member of etcd, or nil if etcd isn't running.
 func (q *Quorum) Member() *etcd.Member {
 	if m, _ := q.current(); m != nil {
 		return m.Member
@@ -89,7 +90,7 @@ func (q *Quorum) Member() *etcd.Member {
 	return nil
 }
 
-// PeerPort returns the port on which this brain listens for other brains, or 0 if it is the only one.
+// PeerPort returns the port on which this brain listens for other brains, or 0 for a single brain.
 func (q *Quorum) PeerPort() int {
 	if q.Single() {
 		return 0
@@ -99,8 +100,8 @@ func (q *Quorum) PeerPort() int {
 	return port
 }
 
-// Campaign waits until this brain leads, and returns the store for that term. The caller must close it before it
-// campaigns again.
+// Campaign waits until this brain leads, and returns the store for that term. The caller must close the store before
+// campaigning again.
 func (q *Quorum) Campaign(ctx context.Context) (*store.Store, error) {
 	q.switchMu.Lock() // a move that began in the last term may still be running
 	single := q.Single()
@@ -131,8 +132,8 @@ func (q *Quorum) Campaign(ctx context.Context) (*store.Store, error) {
 	}
 }
 
-// Brains returns all brains, sorted by name, as far as this one knows. It doesn't block. The channel is closed when
-// one joins, leaves or moves, or another one leads.
+// Brains returns all known brains, sorted by name, without blocking. The channel is closed when a brain joins, leaves
+// or moves, or the leader changes.
 func (q *Quorum) Brains() ([]app.Brain, <-chan struct{}) {
 	changed := q.brainsChanged.Changed()
 	m, saved := q.current()
@@ -207,7 +208,7 @@ func (q *Quorum) self(id string) api.BrainEntry {
 	return api.BrainEntry{ID: id, Name: q.cfg.Name, API: address, Peer: PeerAddress(address, q.cfg.Peer), Version: q.cfg.Version}
 }
 
-// PeerAddress returns where others reach a brain that has its API at apiAddress, and listens for them on peer.
+// PeerAddress returns the address at which other brains reach a brain: the host of apiAddress with the port of peer.
 func PeerAddress(apiAddress, peer string) string {
 	host, _, _ := net.SplitHostPort(apiAddress)
 	_, port, _ := net.SplitHostPort(peer)

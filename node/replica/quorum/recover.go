@@ -18,8 +18,8 @@ import (
 	"lattice/store/etcd"
 )
 
-// CheckNoLeader returns an error if the brain in dir is one of several, and they have a leader. what is the action that
-// would split them, and advice says what to do instead.
+// CheckNoLeader returns an error if the brain in dir belongs to a group of brains that has a leader. For the message,
+// what names the action that would split the group, and advice gives the alternative.
 func CheckNoLeader(ctx context.Context, dir, what, advice string) error {
 	saved, err := readMemberFile(dir)
 	if err != nil || saved.ID == "" {
@@ -36,14 +36,15 @@ func CheckNoLeader(ctx context.Context, dir, what, advice string) error {
 	return err
 }
 
-// PrepareRestore prepares the store of a backup to replace the brain in dir, if there is one, and all its fellows. It
-// fails if brains that are at work count on this machine, because they would yield to the backup when it answers them.
+// PrepareRestore prepares the store of a backup to replace the brain in dir, if any, and all other brains of that
+// cluster. PrepareRestore fails if running brains still count on this machine, because these brains would yield to the
+// restored brain on first contact.
 func PrepareRestore(ctx context.Context, dir string, backup *store.Store) error {
 	records, err := table.Open[record](backup, kindBrains)
 	if err != nil {
 		return err
 	}
-	saved, _ := readMemberFile(dir) // it may be what is damaged
+	saved, _ := readMemberFile(dir) // the member file itself may be damaged
 	working, err := workingBrains(ctx, backup.Key(), append(current(records.All()), saved.Brains...))
 	if err != nil {
 		return err
@@ -55,14 +56,15 @@ func PrepareRestore(ctx context.Context, dir string, backup *store.Store) error 
 		}
 	}
 	return records.Change(func(changes map[string]*record) error {
-		for _, e := range saved.Brains { // those that joined after the backup must be told, too
+		for _, e := range saved.Brains { // brains that joined after the backup must be told, too
 			changes[e.ID] = &record{e, true}
 		}
 		return nil
 	})
 }
 
-// workingBrains returns the brains of the group that one of some belongs to, the leader first, or nil if none has a leader.
+// workingBrains asks the given brains for their group, and returns the members with the leader first, or nil if no
+// brain has a leader.
 func workingBrains(ctx context.Context, key *keyfile.Key, some []api.BrainEntry) ([]api.BrainEntry, error) {
 	peer, err := auth.NewPeer(key, "recovery")
 	if err != nil {
@@ -78,8 +80,9 @@ func workingBrains(ctx context.Context, key *keyfile.Key, some []api.BrainEntry)
 	return s.Brains, nil
 }
 
-// MakeSingle makes one of several brains a single one, from its own copy of the state, and returns when the last change
-// in that copy was made. The brain must not run. prepare can change the new store; if it fails, nothing has changed.
+// MakeSingle turns a member of a group of brains into a single brain, using the local copy of the state, and returns
+// the time of the last change in that copy. The brain must not be running. prepare can change the new store; if prepare
+// fails, nothing has changed.
 func MakeSingle(ctx context.Context, dir string, unpack etcd.Unpack, prepare func(*store.Store) error) (changed time.Time, err error) {
 	saved, err := readMemberFile(dir)
 	if err != nil {
@@ -104,7 +107,8 @@ func MakeSingle(ctx context.Context, dir string, unpack etcd.Unpack, prepare fun
 	return newest.Changed, removeUnusedStore(dir)
 }
 
-// Snapshot is store.Copy for one of several brains, from its own copy of the state. The brain must not run.
+// Snapshot is like store.Copy for a member of a group of brains, and uses the local copy of the state. The brain must
+// not be running.
 func Snapshot(ctx context.Context, dir string, unpack etcd.Unpack, w io.Writer) error {
 	saved, err := readMemberFile(dir)
 	if err != nil {

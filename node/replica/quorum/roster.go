@@ -29,15 +29,15 @@ const (
 	patience    = 10 * time.Second // before a step that keeps failing is logged
 )
 
-// A record is a row of kindBrains, by the brain's ID. Those of removed brains stay, so that one that returns after any
-// time is told. A single brain has no record of itself, and all that it has count as removed: so a restored backup
-// and a forced recovery need not change any.
+// A record is a row of kindBrains, by the brain's ID. The records of removed brains stay, so that a brain that returns
+// after any time is told. A single brain has no record of itself, and all remaining records count as removed: so a
+// restored backup and a forced recovery need not change any.
 type record struct {
 	api.BrainEntry
 	Removed bool `json:"removed,omitempty"`
 }
 
-// A Roster is the list of brains during one term of this brain. It is safe for concurrent use.
+// A Roster is the list of brains during a term of this brain, and is safe for concurrent use.
 type Roster struct {
 	// CopyImages returns when other brains have all images. Emit records an event. Set both before any call.
 	CopyImages func(ctx context.Context, to ...app.Brain) error
@@ -57,7 +57,7 @@ func (q *Quorum) Roster(s *store.Store) (*Roster, error) {
 	return &Roster{q: q, store: s, records: records, changed: notify.NewSignal()}, err
 }
 
-// Brains is Quorum.Brains, without the delay that it has after a change.
+// Brains is like Quorum.Brains, but reflects changes without delay.
 func (r *Roster) Brains() []app.Brain {
 	all, _ := r.q.Brains()
 	m, saved := r.q.current()
@@ -69,7 +69,7 @@ func (r *Roster) Brains() []app.Brain {
 	return describe(r.q.self(saved.ID), append(r.wanted(), leaving...), status)
 }
 
-// Has reports whether one of several brains has this ID.
+// Has reports whether the group of brains has a member with the given ID.
 func (r *Roster) Has(id string) bool {
 	return slices.ContainsFunc(r.wanted(), func(e api.BrainEntry) bool { return e.ID == id })
 }
@@ -102,8 +102,9 @@ func (r *Roster) peers() []etcd.Peer {
 	return status.Peers
 }
 
-// Add adds a brain, and returns what it needs to start. It calls admit when nothing else speaks against the brain, and
-// adds it only if that succeeds. A brain of the same name and address that has never started is replaced.
+// Add adds a brain, and returns the data that the new brain needs to start. admit is called after all other checks have
+// passed, and the brain is added only if admit succeeds. A brain of the same name and address that has never started is
+// replaced.
 func (r *Roster) Add(ctx context.Context, e api.BrainEntry, admit func() (api.JoinResponse, error)) (api.BrainJoinResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -172,7 +173,7 @@ func checkNewBrain(self string, e api.BrainEntry, wanted []api.BrainEntry, peers
 	return nil
 }
 
-// Remove records that a brain is to be removed, unless the others couldn't go on without it. Run does the rest.
+// Remove records that a brain is to be removed, unless the others couldn't go on without that brain. Run does the rest.
 func (r *Roster) Remove(ctx context.Context, name string) error {
 	if err := r.awaitRemovable(ctx, name); err != nil {
 		return err
@@ -197,8 +198,8 @@ func (r *Roster) Remove(ctx context.Context, name string) error {
 	return nil
 }
 
-// awaitRemovable returns the error of removable. It first waits a while for learners, because after one removal from three,
-// one of the others copies the state again.
+// awaitRemovable returns the error of removable, after waiting a while for learners, because after a removal from three
+// brains, a remaining brain copies the state again.
 func (r *Roster) awaitRemovable(ctx context.Context, name string) error {
 	const limit = 10 * time.Second
 	isCopying := func(e api.BrainEntry) bool {
@@ -214,7 +215,7 @@ func (r *Roster) awaitRemovable(ctx context.Context, name string) error {
 	}
 }
 
-// removable returns the entry of a brain that can be removed. It is zero if its removal has begun.
+// removable returns the entry of a brain that can be removed. The entry is zero if the removal has begun.
 func (r *Roster) removable(name string) (api.BrainEntry, error) {
 	wanted, peers := r.wanted(), r.peers()
 	if r.q.Single() {
@@ -231,7 +232,7 @@ func (r *Roster) removable(name string) (api.BrainEntry, error) {
 	return api.BrainEntry{}, fmt.Errorf("brain %.200q %w", name, app.ErrNotFound)
 }
 
-// standingOf answers a brain's question, and records its address and version if they have changed.
+// standingOf answers a brain's question, and records any change of that brain's address or version.
 func (r *Roster) standingOf(asker api.BrainEntry) (standing, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -245,7 +246,7 @@ func (r *Roster) standingOf(asker api.BrainEntry) (standing, error) {
 	}
 	switch {
 	case asker.ID == "": // a recovery or a restore only wants to know who leads
-	case !known || rec.Name != asker.Name: // this brain may be the one that is out of date, such as a machine that was rolled back
+	case !known || rec.Name != asker.Name: // this brain itself may be out of date, such as after a rollback of the machine
 		r.q.cfg.Log.Warn("the cluster is split in two: stop Lattice on the side that you want to give up", "host", asker.Name,
 			"err", fmt.Errorf("the brain %s at %s is unknown here, so this one may have been reset to an earlier state", asker.Name, asker.API))
 		return s, fmt.Errorf("brain %.200q %w", asker.Name, app.ErrNotFound)
@@ -258,7 +259,7 @@ func (r *Roster) standingOf(asker api.BrainEntry) (standing, error) {
 	return s, nil
 }
 
-// Run changes the members of etcd until they are the brains that there should be, for as long as ctx lasts.
+// Run keeps etcd's members in line with the roster until ctx is done.
 func (r *Roster) Run(ctx context.Context) error {
 	r.q.roster.Store(r)
 	defer r.q.roster.Store(nil)
@@ -293,7 +294,8 @@ func (r *Roster) next() step {
 	return nextStep(r.q.cfg.Name, r.wanted(), r.peers())
 }
 
-// Damaged returns an error if the record of a brain can't be read. No members of etcd change then, or it would be removed.
+// Damaged returns an error if the record of a brain can't be read. etcd's members are then left unchanged, because that
+// brain would otherwise be removed.
 func (r *Roster) Damaged() error {
 	if len(r.records.Damaged()) == 0 {
 		return nil
@@ -308,7 +310,7 @@ func (r *Roster) Damaged() error {
 	return nil
 }
 
-// take takes a step, if that is still the next one.
+// take takes a step, if that is still the next step.
 func (r *Roster) take(ctx context.Context, s step) error {
 	if s.action == promote { // all at once, so that the number of votes is even only for a moment
 		learners := slices.DeleteFunc(r.Brains(), func(b app.Brain) bool { return b.Role != app.BrainLearner || !b.Healthy })

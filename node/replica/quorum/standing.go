@@ -26,15 +26,15 @@ const (
 	passedOn         = "passed-on" // query parameter of a question that must not be passed on again
 )
 
-// A standing is what the leader says about a brain that asks. A brain that was removed can't learn that from etcd,
-// which may no longer run anywhere.
+// A standing is the leader's answer to a brain that asks about its membership. A brain that was removed can't learn
+// that from etcd, which may no longer run anywhere.
 type standing struct {
 	Removed bool             `json:"removed"`
 	Brains  []api.BrainEntry `json:"brains"` // the leader first
 }
 
-// ServeHTTP tells another brain its standing. The caller must have authenticated it. A follower passes the question on,
-// because a brain that was away may not know the leader.
+// ServeHTTP tells another brain its standing. The caller must have authenticated that brain. A follower passes the
+// question on, because a brain that was away may not know the leader.
 func (q *Quorum) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	var asker api.BrainEntry
 	if err := json.NewDecoder(io.LimitReader(req.Body, maxMessage)).Decode(&asker); err != nil {
@@ -56,8 +56,8 @@ func (q *Quorum) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	_ = json.NewEncoder(w).Encode(s) // it asks again
 }
 
-// askWhenInDoubt asks the other brains while this one knows no leader, or isn't recorded as it is now. It also asks
-// those that have left etcd's group, because one may have been made a single brain. It returns when ctx is done.
+// askWhenInDoubt asks the other brains while this brain knows no leader or has an outdated record, until ctx is done.
+// Brains that have left etcd's group are asked too, because such a brain may have been made a single brain.
 func (q *Quorum) askWhenInDoubt(ctx context.Context) {
 	for more := true; more; more = backoff.Sleep(ctx, questionInterval) {
 		replaced := q.replaced.Changed()
@@ -81,7 +81,7 @@ func (q *Quorum) askWhenInDoubt(ctx context.Context) {
 	}
 }
 
-// askOthers asks some brains whether this one still belongs to them, and acts on the answer.
+// askOthers asks some brains whether this brain still belongs to their group, and acts on the answer.
 func (q *Quorum) askOthers(ctx context.Context, m *member, others []api.BrainEntry) {
 	_, saved := q.current()
 	lostVote := m.removed() // before the question, so that the answer is the newer of the two

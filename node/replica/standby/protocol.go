@@ -17,8 +17,8 @@ import (
 	"lattice/logs/drain"
 )
 
-// A brain posts a request to one of these paths, and gets a stream of messages. Both are encoded with gob, because
-// log lines needn't be UTF-8. Events have their own stream, so that they never wait for a backlog of logs.
+// A brain posts a request to either of these paths, and gets a stream of messages. Both are encoded with gob, because
+// log lines needn't be UTF-8. Events have their own stream, and so never wait for a backlog of logs.
 const (
 	logsPath   = "/standby/logs"
 	eventsPath = "/standby/events"
@@ -31,17 +31,17 @@ const drainsInterval = time.Second
 type request struct {
 	LogEnds   map[string]uint64 // see logs.Store.Ends
 	LastEvent uint64
-	Follow    bool // go on with what is new
+	Follow    bool // keep sending new data
 }
 
 type message struct {
 	Logs      logs.Delta
 	Events    []app.Event
 	Drains    map[string]drain.State
-	HasDrains bool // gob doesn't tell an empty map from none
+	HasDrains bool // gob doesn't tell an empty map from a nil map
 
 	End   bool
-	Error string // why the stream ends; empty: it is complete
+	Error string // why the stream ends; empty if the stream is complete
 }
 
 // A sender sends all that a request asks for. send is safe for concurrent use.

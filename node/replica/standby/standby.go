@@ -1,5 +1,6 @@
-// Package standby keeps logs, events and the positions of log drains on all brains. They are too many for the store, so
-// each brain copies the leader's to its own files. A new leader first fetches what the others have and it lacks.
+// Package standby keeps logs, events and the positions of log drains on all brains. This is too much data for the
+// store, so each brain copies the leader's data to local files. A new leader first fetches any missing data from the
+// other brains.
 //
 // Begin with Copier.
 package standby
@@ -38,9 +39,9 @@ const (
 	kindEvents, rowFloor = "events", "floor"
 )
 
-// A Copier copies between this brain's files and the other brains'. Set all its fields, and call Open before it is used.
+// A Copier copies between this brain's files and the other brains'. Set all fields and call Open before use.
 type Copier struct {
-	Name       string // of this brain
+	Name       string // this brain's name
 	Logs       *logs.Store
 	Events     *events.Journal
 	DrainsFile string                                // see drain.OpenSet
@@ -49,14 +50,14 @@ type Copier struct {
 	Log        *slog.Logger
 }
 
-// Open lets other brains copy from this one through mux.
+// Open lets other brains copy from this brain through mux.
 func (c *Copier) Open(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+logsPath, serve(c.sendLogs))
 	mux.HandleFunc("POST "+eventsPath, serve(c.sendEvents))
 	c.pause()
 }
 
-// pause keeps this brain from adding lines and events of its own, unless it is the only one.
+// pause keeps this brain from adding new lines and events, unless there are no other brains.
 func (c *Copier) pause() {
 	if len(c.others()) > 0 {
 		c.Logs.Pause()
@@ -90,7 +91,7 @@ func (c *Copier) Run(ctx context.Context) error {
 	}
 }
 
-// follow starts to copy from a leader, unless there is none or it's this brain.
+// follow starts to copy from a leader, if another brain leads.
 func (c *Copier) follow(ctx context.Context, leader app.Brain, running *sync.WaitGroup) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	if leader.Name == "" || leader.Name == c.Name {
@@ -119,8 +120,8 @@ func (c *Copier) follow(ctx context.Context, leader app.Brain, running *sync.Wai
 	return stop
 }
 
-// Lead is a part of a term. It fetches what the other brains have, and then lets this one add lines and events until
-// ctx is done. The term's other parts needn't wait for it.
+// Lead runs as part of a term. Lead fetches missing data from the other brains, and then lets this brain add lines and
+// events until ctx is done. The term's other parts needn't wait for the fetch.
 func (c *Copier) Lead(ctx context.Context, st table.Store, drains *drain.Set) error {
 	defer c.pause()
 	var fetchingLogs sync.WaitGroup
@@ -151,8 +152,8 @@ func (c *Copier) catchUp(ctx context.Context, path string, drains *drain.Set) {
 	all.Wait()
 }
 
-// reserveNumbers returns the number above which this term's events begin. It's in the store, because a leader can die
-// before another brain has any of its events.
+// reserveNumbers returns the number above which this term's events begin. The number is in the store, because a leader
+// can die before another brain has any of that leader's events.
 func (c *Copier) reserveNumbers(st table.Store) (floor uint64) {
 	floors, err := table.Open[uint64](st, kindEvents)
 	if err == nil {
@@ -171,7 +172,7 @@ func (c *Copier) reserveNumbers(st table.Store) (floor uint64) {
 	return floor
 }
 
-// fetch copies what another brain has at a path and this one lacks. With follow, it only returns with an error.
+// fetch copies missing data from a path of another brain. With follow, fetch only returns with an error.
 func (c *Copier) fetch(ctx context.Context, from app.Brain, path string, follow bool, setDrains func(map[string]drain.State) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

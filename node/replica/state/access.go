@@ -18,7 +18,7 @@ const (
 	HistoryFile = "history"
 )
 
-// Access is what a client needs to connect to a brain.
+// Access holds the addresses and credentials that a client needs to connect to a brain.
 type Access struct {
 	LocalAPI, API     string // URLs for this machine, and for others
 	CA, Token, Domain string
@@ -43,7 +43,7 @@ func ReadAccess(c config.BrainConfig) (Access, error) {
 		return Access{}, err
 	}
 	if settings, _ := ReadSettings(saved); settings.Cluster != nil {
-		c, _ = c.WithClusterOptions(settings.Cluster) // the leader reports invalid ones
+		c, _ = c.WithClusterOptions(settings.Cluster) // the leader reports invalid options
 	}
 	host, port, err := net.SplitHostPort(c.API)
 	if err != nil {

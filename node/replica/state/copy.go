@@ -25,12 +25,12 @@ const (
 	appsCAFile = "apps-ca.crt" // the same
 )
 
-// A Copy has the rows of the store that a brain needs while it doesn't lead, or doesn't run: the CAs, the admin token, the
-// gossip keys, the SSH host key, the enrolled cells and the settings. It maps kinds to names to values, and is a
-// table.Store that refuses writes. It is a secret, and can be out of date.
+// A Copy has the rows of the store that a brain needs while not leading or not running: the CAs, the admin token, the
+// gossip keys, the SSH host key, the enrolled cells and the settings. A Copy maps kinds to names to values, and is a
+// table.Store that refuses writes. The content is secret, and can be out of date.
 type Copy map[string]map[string][]byte
 
-// NewCopy returns a Copy of a store, without its damaged rows.
+// NewCopy returns a Copy of a store, without any damaged rows.
 func NewCopy(from table.Store) (Copy, error) {
 	c := Copy{}
 	for _, kind := range []string{auth.KindTrust, auth.KindCells, sshd.KindHostKey, kindSettings} {
@@ -44,7 +44,7 @@ func NewCopy(from table.Store) (Copy, error) {
 	return c, nil
 }
 
-// ReadCopy returns the Copy in a brain's directory. If there is none, the error is fs.ErrNotExist.
+// ReadCopy returns the Copy in a brain's directory. If the file is missing, the error is fs.ErrNotExist.
 func ReadCopy(dir string) (Copy, error) {
 	path := filepath.Join(dir, CopyFile)
 	data, err := os.ReadFile(path)
@@ -71,10 +71,10 @@ func (c Copy) Digest() string {
 // Rows implements table.Store.
 func (c Copy) Rows(kind string) (map[string][]byte, error) { return maps.Clone(c[kind]), nil }
 
-// Write implements table.Store. It always fails.
+// Write implements table.Store, and always fails.
 func (Copy) Write(table.Batch) error { return errors.New("only the leader can change the store") }
 
-// Save writes c to a brain's directory, and beside it the certificates of its CAs. It leaves alone what is up to date.
+// Save writes c and the certificates of the CAs to a brain's directory. Files that are up to date are left alone.
 func (c Copy) Save(dir string) error {
 	if old, err := ReadCopy(dir); err != nil || !reflect.DeepEqual(old, c) {
 		key, err := keyfile.Read(filepath.Join(dir, store.KeyFile))

@@ -17,9 +17,9 @@ import (
 )
 
 // RenewCredentials locks out somebody who has the disk of a brain. It replaces the store's key, both CAs, the admin
-// token, the gossip key and the SSH host key, ends all logins, join tokens and enrollments, deletes the ACME account and
-// certificates, and excludes all machines from the private network until they have joined again. In the store, all of
-// that happens or none of it. dir is the directory of a single brain, which must not be running.
+// token, the gossip key and the SSH host key, ends all logins, join tokens and enrollments, deletes the ACME account
+// and certificates, and excludes all machines from the private network until they have joined again. The changes to the
+// store are atomic. dir is the directory of a single brain, which must not be running.
 func RenewCredentials(dir string) error {
 	path := filepath.Join(dir, quorum.StoreFile)
 	if _, err := os.Stat(path); err != nil {

@@ -8,7 +8,7 @@ import (
 	"lattice/internal/table"
 )
 
-// The one row with the Settings.
+// The only row with the Settings.
 const (
 	kindSettings = "settings"
 	rowSettings  = "options"
@@ -17,11 +17,11 @@ const (
 // Settings are the options that apply to the whole cluster, whichever brain leads. Both maps have only options that
 // somebody has set, by key; see config.BrainConfig.ClusterOptions.
 type Settings struct {
-	Cluster map[string]string            `json:"cluster"` // in force
-	Brains  map[string]map[string]string `json:"brains"`  // with which each brain last started, by its name
+	Cluster map[string]string            `json:"cluster"` // the options in force
+	Brains  map[string]map[string]string `json:"brains"`  // the options with which each brain last started, by brain name
 }
 
-// ReadSettings returns the settings in a store. They are zero if there are none yet, or they are damaged.
+// ReadSettings returns the settings in a store, or the zero value if the settings are missing or damaged.
 func ReadSettings(store table.Store) (Settings, error) {
 	rows, err := store.Rows(kindSettings)
 	var s Settings
@@ -31,9 +31,10 @@ func ReadSettings(store table.Store) (Settings, error) {
 	return s, err
 }
 
-// Merge returns the settings after a brain has started with options. An option that has changed since its last start
-// changes the cluster's. Removing the value in force restores the default, unless another brain has it, too.
-// A brain that joins others changes nothing. isBrain says which of the names in s.Brains still belong to the cluster.
+// Merge returns the settings after a brain has started with options. An option that has changed since that brain's last
+// start changes the cluster's value. Removing the value in force restores the default, unless another brain sets the
+// same value. A brain that joins others changes nothing. isBrain says which of the names in s.Brains still belong to
+// the cluster.
 func (s Settings) Merge(brain string, options map[string]string, isBrain func(name string) bool) Settings {
 	next := Settings{Cluster: map[string]string{}, Brains: map[string]map[string]string{}}
 	maps.Copy(next.Cluster, s.Cluster)
@@ -68,7 +69,7 @@ func (s Settings) isGiven(key string) bool {
 	return false
 }
 
-// UpdateSettings applies Merge to the settings in a store, and writes them if they have changed. It returns them also
+// UpdateSettings applies Merge to the settings in a store, and writes any change. The merged settings are returned even
 // if only the write has failed. Calls must not overlap.
 func UpdateSettings(store table.Store, brain string, options map[string]string, isBrain func(string) bool) (Settings, error) {
 	old, err := ReadSettings(store)

@@ -115,9 +115,8 @@ func (in *Ingress) NeedsCertificate(name string) bool {
 	return certs.NameFor(name, in.clusterDomain(), in.hasRoute) == name
 }
 
-// listenHTTPS opens the router's HTTPS port. If none is configured it tries 443
-// and then 8443, on the same address as plain HTTP. If both are unavailable
-// there is no HTTPS. note tells the user if it isn't 443.
+// listenHTTPS opens the router's HTTPS port. The default is 443 and then 8443, on the same address as plain HTTP. If
+// both are unavailable there is no HTTPS. note tells the user if the port isn't 443.
 func (in *Ingress) listenHTTPS(sockets *systemd.Sockets, addr string) (ln net.Listener, note string, err error) {
 	if addr == config.Off {
 		return nil, "", nil

@@ -1,6 +1,5 @@
-// Package ingress opens the HTTP and HTTPS ports of a brain or cell, as well as route ports, and
-// serves apps on them. It adds certificates, the access log and metrics to the
-// router. Begin with Ingress.
+// Package ingress opens the HTTP and HTTPS ports of a brain or cell, as well as route ports, and serves apps on these
+// ports. The package adds certificates, the access log and metrics to the router. Begin with Ingress.
 package ingress
 
 import (
@@ -40,8 +39,8 @@ import (
 // route table, which needs the reports of all cells.
 const tableReadyTimeout = 20 * time.Second
 
-// An Ingress is the router of a process with its HTTP, HTTPS and TCP ports,
-// access log and metrics. A brain always has one, a cell optionally.
+// An Ingress is the router of a process with its HTTP, HTTPS and TCP ports, access log and metrics. A brain always has
+// an Ingress; for a cell, an Ingress is optional.
 type Ingress struct {
 	cfg       config.RouterConfig
 	net       netstack.Network
@@ -58,20 +57,20 @@ type Ingress struct {
 
 	httpLn, metricsLn net.Listener // metricsLn may be nil
 
-	// OnUnreachable is passed to router.Options; it can be nil.
+	// OnUnreachable is passed to router.Options, and may be nil.
 	OnUnreachable func(b *app.Backend, times int)
 
 	// OwnHost and OwnHandler are passed to router.Options, too.
 	OwnHost    string
 	OwnHandler func(w http.ResponseWriter, r *http.Request, https bool)
 
-	// ACMEExchange calls the leader. It must be set before the parts run.
+	// ACMEExchange calls the leader, and must be set before the parts run.
 	ACMEExchange certs.ExchangeFunc
 
-	// Webhook passes the webhook of a Git server on to the leader. It must be set before the parts run.
+	// Webhook passes the webhook of a Git server on to the leader, and must be set before the parts run.
 	Webhook http.HandlerFunc
 
-	// MoreMetrics writes further metrics after the routers'; it can be nil.
+	// MoreMetrics writes further metrics after the routers' metrics. Optional.
 	MoreMetrics func(io.Writer)
 
 	// Members is needed by AddParts if there are floating addresses.
@@ -148,7 +147,7 @@ func (in *Ingress) leaveOut(err error) {
 	in.leftOut = append(in.leftOut, strings.Split(err.Error(), "\n")...)
 }
 
-// LeftOut says which settings are left out because they can't be used, and why.
+// LeftOut lists the unusable settings that are being ignored, with the reasons.
 func (in *Ingress) LeftOut() []string {
 	if in.https.certs == nil {
 		return in.leftOut
@@ -170,7 +169,7 @@ func (in *Ingress) NewTable(domain string) *router.TableBuilder {
 	return router.NewTableBuilder(domain, in.RouterPorts(), in.IsLocal)
 }
 
-// IsLocal reports whether a cell is the one in this process.
+// IsLocal reports whether the given cell runs in this process.
 func (in *Ingress) IsLocal(cell string) bool { return cell == in.localCell }
 
 // Listen opens the ports.
@@ -194,8 +193,7 @@ func (in *Ingress) Listen(sockets *systemd.Sockets) (err error) {
 	return nil
 }
 
-// listenHTTP opens the router's HTTP port. If none is configured it tries 80
-// and then 8080. note tells the user if it is 8080.
+// listenHTTP opens the router's HTTP port. The default is 80 and then 8080. note tells the user if the port is 8080.
 func listenHTTP(sockets *systemd.Sockets, addr string) (ln net.Listener, note string, err error) {
 	if addr != "" {
 		if ln, err = sockets.Listen("http", addr); err != nil {
@@ -270,9 +268,8 @@ func (in *Ingress) SetTableReady() {
 // FloatingAddresses returns the addresses that this router may hold.
 func (in *Ingress) FloatingAddresses() []netip.Addr { return in.cfg.FloatingAddresses }
 
-// WaitForTable waits until the route table is complete, but at most
-// tableReadyTimeout. Connections that arrive in the meantime are queued by the
-// kernel; if they were accepted, they would get a 503 for healthy apps.
+// WaitForTable waits until the route table is complete, but at most tableReadyTimeout. Connections that arrive in the
+// meantime are queued by the kernel; accepting these connections early would mean a 503 for healthy apps.
 func (in *Ingress) WaitForTable(ctx context.Context) {
 	select {
 	case <-in.tableReady:

@@ -33,7 +33,7 @@ type appsCertificate struct {
 	current atomic.Pointer[tls.Certificate] // nil if there is none yet
 }
 
-// A certificateFile is the stored certificate with its key. It is a secret.
+// A certificateFile is the stored certificate and key. The content is secret.
 type certificateFile struct {
 	Certificate string `json:"certificate"` // PEM
 	Key         string `json:"key"`         // PEM
@@ -58,8 +58,9 @@ func (c *appsCertificate) load() error {
 	return nil
 }
 
-// dropForeignKeys deletes the certificates that a cell's router got before its cluster had the present CA. That was
-// replaced because keys were stolen, or it's another cluster. Either way, the router must neither use nor share them.
+// dropForeignKeys deletes the certificates that a cell's router got before the cluster had the present CA. Either the
+// old CA was replaced because keys were stolen, or the cell has joined another cluster. In both cases, the router must
+// neither use nor share the old certificates.
 func (rs *Sync) dropForeignKeys(cluster string) error {
 	marker := filepath.Join(rs.dir, "cluster")
 	last, _ := os.ReadFile(marker) // without a marker, the keys stay

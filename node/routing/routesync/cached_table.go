@@ -23,8 +23,7 @@ import (
 // tableFile returns the path of the cached table.
 func (rs *Sync) tableFile() string { return filepath.Join(rs.dir, "table.json") }
 
-// loadTable loads the cached table. Without one, the router starts when it has
-// received the routes from the brain.
+// loadTable loads the cached table. Without a cache, the router starts after receiving the routes from the brain.
 func (rs *Sync) loadTable(log *slog.Logger) error {
 	data, err := os.ReadFile(rs.tableFile())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -12,8 +12,8 @@ import (
 	"lattice/cells"
 )
 
-// composeInstances returns the containers of a Compose service. Each counts from the moment that it has an address,
-// healthy or not. address returns the address of an instance, if it can be reached.
+// composeInstances returns the containers of a Compose service. Each counts from the moment that an address is
+// assigned, healthy or not. address returns the address of an instance, if reachable.
 func composeInstances(a wire.RouteConfig, address func(wire.RouteInstance) (netip.Addr, bool)) []cells.ServiceInstance {
 	started := slices.DeleteFunc(slices.Clone(a.Instances), func(in wire.RouteInstance) bool {
 		_, ok := address(in)
@@ -45,8 +45,9 @@ func isLeaving(in wire.RouteInstance) bool { return in.Instance().Leaving() }
 
 func isHealthy(in wire.RouteInstance) bool { return in.Instance().InService() }
 
-// takesOver reports whether in gets the names of a replica rather than other, which has the same index. A healthy container
-// keeps them until the brain drains it, because only the brain knows when its replacement has proven itself.
+// takesOver reports whether in gets the names of a replica rather than other, which has the same index. A healthy
+// container keeps the names until drained by the brain, because only the brain knows when the replacement has proven
+// itself.
 func takesOver(in, other wire.RouteInstance) bool {
 	if isHealthy(in) != isHealthy(other) {
 		return isHealthy(in)

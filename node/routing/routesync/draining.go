@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// idleAfter is how long a connection from another app must be silent after a response before
-	// it no longer holds up its instance. It is then probably waiting in a pool.
+	// idleAfter is how long a connection from another app must be silent after a response before it no longer holds up
+	// the instance. The connection is then probably waiting in a pool.
 	idleAfter = 5 * time.Second
 	// settleTime is how long other cells may still send new connections to a draining instance.
 	settleTime = time.Second
@@ -27,8 +27,8 @@ type drainingContainer struct {
 
 func (rs *Sync) isDrainingHere(in wire.RouteInstance) bool { return in.Draining && in.Cell == rs.id }
 
-// openByName returns what other apps have open at each draining instance of this cell, by GUID. Instances
-// without anything are included, so that reports stay frequent. It is never nil.
+// openByName returns the connections that other apps have open at each draining instance of this cell, by GUID.
+// Instances without anything are included, so that reports stay frequent. The result is never nil.
 func (rs *Sync) openByName(ctx context.Context) map[string]app.OpenRequests {
 	open, before := map[string]app.OpenRequests{}, rs.draining
 	rs.draining = map[string]*drainingContainer{}
@@ -55,8 +55,8 @@ func (rs *Sync) openByName(ctx context.Context) map[string]app.OpenRequests {
 	return open
 }
 
-// drainingHere returns the cell's draining instances in the private network, and a function that tells addresses
-// of containers from those of machines. Routers count their own requests, and health checks don't matter.
+// drainingHere returns the cell's draining instances in the private network, and a function that tells container
+// addresses from machine addresses. Routers count their own requests, and health checks don't matter.
 func (rs *Sync) drainingHere() (all []wire.RouteInstance, isApp func(netip.Addr) bool) {
 	member := rs.Network.cell()
 	rs.mu.Lock()
@@ -84,9 +84,9 @@ func (rs *Sync) drainingHere() (all []wire.RouteInstance, isApp func(netip.Addr)
 	return all, func(ip netip.Addr) bool { return member.Range.Contains(ip) && !machines[ip] || fixed[ip.String()] }
 }
 
-// classify returns what a connection counts as, at an instance that has been draining for some time. Without
-// knowing the protocol, data that flows one way is taken for a transfer, which ends by itself. If it
-// still flows both ways, the client keeps using the connection, and may never close it.
+// classify returns how to count a connection at an instance that has been draining for some time. Without knowing the
+// protocol, data that flows one way is taken for a transfer, which ends by itself. If data still flows both ways, the
+// client keeps using the connection, and may never hang up.
 func classify(c sockets.Connection, draining time.Duration) app.OpenRequests {
 	sent, received := c.SinceSent < draining-settleTime, c.SinceReceived < draining-settleTime
 	switch {

@@ -9,12 +9,12 @@ import (
 	"lattice/cells"
 )
 
-// maxFormerAddresses is how many addresses of one cell are kept for containers that are gone: half of its subnet.
+// maxFormerAddresses is how many addresses of a cell are kept for containers that are gone: half of the subnet.
 const maxFormerAddresses = 500
 
-// keepAddresses returns the addresses that the names of Compose services have resolved to, and where each leads now. kept is the
-// previous result. Each cell keeps its own list, which is enough: its containers only know what its name server has told them.
-// users has the app of each container's address.
+// keepAddresses returns the addresses that the names of Compose services have resolved to, and where each leads now.
+// kept is the previous result. Each cell keeps a separate list, which is enough: containers only know the answers of
+// their cell's name server. users has the app of each container's address.
 func keepAddresses(kept []cells.KeptAddress, services []cells.Service, users map[netip.Addr]string) []cells.KeptAddress {
 	var current, former []cells.KeptAddress
 	byName, isCurrent := map[string]cells.Service{}, map[netip.Addr]bool{}
@@ -36,9 +36,10 @@ func keepAddresses(kept []cells.KeptAddress, services []cells.Service, users map
 	return append(limitFormer(former), current...)
 }
 
-// successor returns where connections to a former address of s go, or zero if they aren't redirected.
+// successor returns where connections to a former address of s go, or zero if there is no redirection.
 //
-// While a replica is only down, no other one stands in for it: the members of a cluster would take one for the other.
+// While a replica is only down, no other replica stands in, because the members of a clustered app would confuse the
+// two.
 func successor(k cells.KeptAddress, s cells.Service) netip.Addr {
 	var ready []netip.Addr
 	draining := false

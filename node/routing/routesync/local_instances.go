@@ -28,9 +28,9 @@ func (rs *Sync) readInstances() {
 	rs.applyInstances(rs.cellInstances())
 }
 
-// mayBeBehind reports whether r has a running instance of this cell that looked different when it was last read. On a busy
-// machine, news can get here through the brain before followInstances has it. The older state would then override it, and
-// requests that wait for the instance would fail.
+// mayBeBehind reports whether r has a running instance of this cell that looked different when last read. On a busy
+// machine, news can get here through the brain before followInstances sees the change. The older state would then
+// override the news, and requests that wait for the instance would fail.
 func (rs *Sync) mayBeBehind(r wire.RouteUpdate) bool {
 	rs.cellMu.Lock() // the first reading may be under way
 	defer rs.cellMu.Unlock()

@@ -9,9 +9,9 @@ import (
 	"lattice/app/wire"
 )
 
-// Without a leader, nobody takes the instances of a dead machine out of the routes. Each would keep delaying requests until
-// their connection times out. So meanwhile a node goes by gossip. It doesn't with a single brain, whose process is often
-// down while its containers work.
+// Without a leader, nobody takes the instances of a dead machine out of the routes. Each would keep delaying requests
+// until their connection times out. So meanwhile a node goes by gossip. That doesn't apply with a single brain, whose
+// process is often down while the containers work.
 
 // setFollowing says whether the leader's routes are arriving.
 func (rs *Sync) setFollowing(following bool) {
@@ -28,7 +28,7 @@ func (rs *Sync) followGossip(ctx context.Context) error {
 		if !rs.following.Load() && len(rs.client.Addresses()) > 1 {
 			gossiped, present = members.Changed(), map[string]bool{rs.id: true}
 			for _, m := range slices.Concat(members.Members(), members.Gone()) {
-				if m.State != app.CellDead || m.Left { // the containers of one that has left keep running
+				if m.State != app.CellDead || m.Left { // the containers of a cell that has left keep running
 					present[m.Meta.Cell] = true
 				}
 			}
@@ -52,8 +52,8 @@ func (rs *Sync) setPresent(present map[string]bool) {
 	}
 }
 
-// avoidLostCells returns instances in which those on cells that aren't present get no new connections, provided
-// that another one is ready for them.
+// avoidLostCells returns instances, with new connections turned away from cells that aren't present, provided that
+// another instance is ready.
 func avoidLostCells(instances []wire.RouteInstance, present map[string]bool) []wire.RouteInstance {
 	if !slices.ContainsFunc(instances, func(in wire.RouteInstance) bool {
 		return present[in.Cell] && in.Instance().Accepting()

@@ -13,8 +13,8 @@ import (
 	"lattice/cells/netd/control"
 )
 
-// config returns the current state of the private network, with member as the
-// cell's part of it. It also updates the addresses that are kept for Compose services.
+// config returns the current state of the private network, with member as the cell's part. config also updates the
+// addresses that are kept for Compose services.
 func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	routes := p.routes
 	routes.mu.Lock()
@@ -38,7 +38,7 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	processes := processesOf(routes.apps)
 	here := slices.AppendSeq(make([]app.Instance, 0, len(routes.local)), maps.Values(routes.local))
 	users, listed := map[netip.Addr]string{}, map[string]bool{}  // apps by the addresses of their containers; IDs of instances
-	chosen := map[string]string{}                                // virtual addresses by PROJECT and one that the user has chosen
+	chosen := map[string]string{}                                // virtual addresses, by project and user-chosen address
 	for _, name := range slices.Sorted(maps.Keys(routes.apps)) { // so that no difference appears where there is none
 		a := routes.withLocal(routes.apps[name])
 		for _, in := range a.Instances {
@@ -102,7 +102,7 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	}
 }
 
-// networkMembers returns all apps, and what else runs on this cell with fewer rights than its project: tasks,
+// networkMembers returns all apps, and anything else that runs on this cell with fewer rights than the project: tasks,
 // and apps that the routes don't have yet. The caller must hold rs.mu.
 func (rs *Sync) networkMembers() map[string]wire.RouteConfig {
 	more := map[string]wire.RouteConfig{}
@@ -134,7 +134,8 @@ func processesOf(apps map[string]wire.RouteConfig) map[string][]string {
 	return all
 }
 
-// clientsOf returns the clients of an app and of the one that it is a process of, and their own processes, each with the same ports.
+// clientsOf returns the clients of an app and of the app's parent (ProcessOf), plus the clients' own processes, each
+// with the same ports.
 func clientsOf(a wire.RouteConfig, apps map[string]wire.RouteConfig, processes map[string][]string) []string {
 	if len(processes) == 0 {
 		return a.Clients
@@ -161,7 +162,7 @@ func confine(n *cells.PrivateNetwork, members map[string]wire.RouteConfig) {
 	}
 }
 
-// sharedNetworks returns the networks of each app that apps of other projects, or isolated ones, are in, too.
+// sharedNetworks returns each app's networks that also contain isolated apps or apps of other projects.
 func sharedNetworks(apps map[string]wire.RouteConfig) map[string][]string {
 	projects := map[string]string{} // by network; "": there are several, or an isolated app
 	for name, a := range apps {
@@ -185,12 +186,11 @@ func sharedNetworks(apps map[string]wire.RouteConfig) map[string][]string {
 	return shared
 }
 
-// serviceOf returns an app as others reach it. subnets holds the subnets of the other
-// cells. An instance there with another address was started before its cell had
-// the subnet, and a container elsewhere may have the same address.
+// serviceOf describes how an app is reached. subnets holds the subnets of the other cells. An instance there with
+// another address was started before the cell had the subnet, and a container elsewhere may have the same address.
 //
-// If none is healthy, those that are starting count as ready: the members of a database cluster, for
-// example, must find each other before any of them can pass its health check.
+// If no instance is healthy, starting instances count as ready: the members of a database cluster, for example, must
+// find each other before any member can pass a health check.
 func (p *PrivateNetwork) serviceOf(a wire.RouteConfig, subnets map[string]netip.Prefix) cells.Service {
 	s := cells.Service{App: a.Name, Address: a.Address, Aliases: a.Aliases}
 	for _, c := range app.ParseClients(a.Clients) {

@@ -26,7 +26,7 @@ const minNetworkInterval = 5 * time.Millisecond // between two updates of the pr
 
 // Netd is the name server of a cell's containers, and the tunnel to other cells.
 type Netd interface {
-	Run(ctx context.Context) error // keeps it running until ctx is done; then it runs on by itself
+	Run(ctx context.Context) error // supervises the program until ctx is done; the program then keeps running
 	Apply(ctx context.Context, c control.Config) (control.Status, error)
 	Status(ctx context.Context) (control.Status, error)
 }
@@ -35,15 +35,16 @@ type Netd interface {
 type Network interface {
 	SetPrivateNetwork(ctx context.Context, n cells.PrivateNetwork) error
 	SetMTU(mtu int)       // of new containers' links
-	ForwardBlocked() bool // a firewall drops what comes from other hosts for containers
-	// RefusedConnections returns those that PrivateNetwork.Egress refused since the last call.
+	ForwardBlocked() bool // reports whether a firewall drops packets from other hosts to containers
+	// RefusedConnections returns the connections that PrivateNetwork.Egress refused since the last call.
 	RefusedConnections() ([]cells.RefusedConnection, error)
-	// LimitConnections refuses new connections of projects that have limit open ones, and returns those that are new among them.
+	// LimitConnections refuses new connections from projects that are at the limit of open connections, and returns the
+	// projects that have newly reached that limit.
 	LimitConnections() (reached []string, limit int, err error)
 }
 
-// A PrivateNetwork connects the containers of the cell with other apps. It tells
-// the kernel, and lattice-netd, what the brain and the cell know about them.
+// A PrivateNetwork connects the containers of the cell with other apps. It configures the kernel and lattice-netd from
+// the brain's routes and the cell's own state.
 type PrivateNetwork struct {
 	net          Network // nil: there is no cell, see tunnel_only.go
 	netd         Netd    // nil: there is no name server and no tunnel
@@ -78,8 +79,7 @@ func newPrivateNetwork(c Config, routes *Sync) *PrivateNetwork {
 	}
 }
 
-// Join implements agent.PrivateNetwork. Containers that start after it get an
-// address in the private network.
+// Join implements agent.PrivateNetwork. Containers that start afterwards get an address in the private network.
 func (p *PrivateNetwork) Join(ctx context.Context, n *wire.CellNetwork) {
 	p.setCell(n)
 	p.mu.Lock()
@@ -107,7 +107,7 @@ func (p *PrivateNetwork) setCell(n *wire.CellNetwork) {
 	}
 }
 
-// cell returns the cell's part of the private network, or nil if it has none yet.
+// cell returns the cell's part of the private network, or nil if no part is assigned yet.
 func (p *PrivateNetwork) cell() *wire.CellNetwork {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -190,7 +190,7 @@ func (p *PrivateNetwork) Node() app.Node {
 	return p.node
 }
 
-// SetNode sets what Node returns.
+// SetNode sets the value that Node returns.
 func (p *PrivateNetwork) SetNode(n app.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -204,7 +204,7 @@ func (p *PrivateNetwork) BrainMoved() { p.changed.Notify() }
 
 // run applies all changes until ctx is done.
 func (p *PrivateNetwork) run(ctx context.Context) error {
-	var retry <-chan time.Time // changes don't wait for it, because draining instances wait for them
+	var retry <-chan time.Time // changes don't wait for the retry, because draining instances depend on prompt updates
 	throttle := backoff.Throttle{Interval: minNetworkInterval, Longest: time.Second}
 	failures := 0
 	joined := p.members.Changed()
@@ -229,7 +229,7 @@ func (p *PrivateNetwork) run(ctx context.Context) error {
 	}
 }
 
-// tunnelKey returns the public key by which the other cells know this one, or "".
+// tunnelKey returns the public key by which the other cells know this cell, or "".
 func (rs *Sync) tunnelKey() string {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -241,8 +241,8 @@ func (rs *Sync) tunnelKey() string {
 	return ""
 }
 
-// knownPorts returns the control ports that no node reports: the tunnel's, which isn't in its process,
-// and the API's, in case the brain has yet to report it.
+// knownPorts returns the control ports that no node reports: the tunnel's, which isn't in the node's process, and the
+// API's, in case the brain has yet to report.
 func (p *PrivateNetwork) knownPorts(routes *Sync) []uint16 {
 	brain, _ := routes.client.RegistryEndpoint()
 	if port, err := strconv.ParseUint(brain.Port(), 10, 16); err == nil {
@@ -251,15 +251,15 @@ func (p *PrivateNetwork) knownPorts(routes *Sync) []uint16 {
 	return []uint16{app.TunnelPort}
 }
 
-// Nodes returns the addresses of all nodes of the cluster, including this one.
+// Nodes returns the addresses of all nodes of the cluster, including this node.
 func (p *PrivateNetwork) Nodes() []netip.Addr {
 	p.routes.mu.Lock()
 	defer p.routes.mu.Unlock()
 	return p.nodes(p.routes)
 }
 
-// nodes returns the addresses of all nodes of the cluster: those that gossip knows
-// now, and those that may only be out of its reach.
+// nodes returns the addresses of all nodes of the cluster: the current gossip members, and nodes that gossip may just
+// be unable to reach.
 func (p *PrivateNetwork) nodes(routes *Sync) []netip.Addr {
 	var all []netip.Addr
 	for _, m := range p.members.Members() {

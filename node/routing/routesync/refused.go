@@ -62,7 +62,7 @@ func (r *dropReporter) next(counts map[netip.Addr]uint64, now time.Time) map[net
 		if n >= r.told[ip] { // otherwise lattice-netd has restarted
 			n -= r.told[ip]
 		}
-		if n > 0 && r.told != nil { // an earlier process has reported the first ones
+		if n > 0 && r.told != nil { // an earlier process has reported the first drops
 			fresh[ip], r.toldAt = n, now
 		}
 	}

@@ -51,7 +51,7 @@ func (rs *Sync) report(ctx context.Context, full bool) wire.RouterReport {
 			r.Brain.Tunnel, r.Brain.Node = rs.Network.machine()
 		}
 	}
-	r.Draining = rs.openByName(ctx) // after the version, so that it includes everything removed by it
+	r.Draining = rs.openByName(ctx) // after reading the version, to include every instance that this version removed
 	if rs.Ingress == nil {
 		return r
 	}

@@ -41,9 +41,8 @@ const (
 	maxRoutesRetry   = 3 * time.Second        // longest pause
 )
 
-// A Sync keeps a node's router and private network up to date. It follows the
-// leader's routes and caches them on disk, so that both work while there is no
-// leader. For instances on this node's cell it uses the cell's own, more recent state.
+// A Sync keeps a node's router and private network up to date. The leader's routes are cached on disk, so that both
+// work while there is no leader. For instances on this node's cell, a Sync uses the cell's own, more recent state.
 type Sync struct {
 	Ingress          *ingress.Ingress // nil: the node has no router
 	Network          *PrivateNetwork
@@ -78,53 +77,54 @@ type Sync struct {
 	localKnown bool                        // local is valid; until then, the brain's state is used
 	version    uint64                      // of the brain's last update in the table
 	confirmed  uint64                      // the same, and also in the private network
-	peers      []app.NetworkPeer           // the cells of the private network, also this one
+	peers      []app.NetworkPeer           // the cells of the private network, also this cell
 	kept       []cells.KeptAddress         // see keepAddresses; replaced, never modified
 	reached    map[string]netip.Prefix     // subnets of the cells that are reached through it; nil: not known yet
 	present    map[string]bool             // the cells in gossip while there is no leader; otherwise nil
 }
 
-// Config is what a Sync needs of its node.
+// Config describes the node of a Sync.
 type Config struct {
-	ID         string           // of the cell, or the name of a brain without one
-	Ingress    *ingress.Ingress // with its ports, but not opened yet; nil: there is no router
-	Brain      *Brain           // nil: there is none in this process
-	Domain     string           // of the cluster, until the brain sends another one
+	ID         string           // the cell's ID, or the name of a brain without a cell
+	Ingress    *ingress.Ingress // listening, but not opened yet; nil if there is no router
+	Brain      *Brain           // nil if this process has no brain
+	Domain     string           // the cluster's domain, until the brain sends an update
 	Cluster    string           // api.Membership.Cluster; only needed without a Brain
 	Dir        string           // for the cached routes and the router's certificates
-	KeyFile    string           // of the tunnel
-	TunnelName string           // of its network interface
+	KeyFile    string           // the tunnel's key file
+	TunnelName string           // the name of the tunnel's network interface
 	Network    Network          // nil: there is no cell in this process
 	Netd       Netd             // nil: there is no name server and no tunnel
 	Log        *slog.Logger
 
-	// Accepted returns the incoming connections of a container. The error is app.ErrNotFound if it doesn't run.
+	// Accepted returns the incoming connections of a container. The error is app.ErrNotFound if the container isn't
+	// running.
 	Accepted func(ctx context.Context, guid string) ([]sockets.Connection, error)
 }
 
-// A Brain has what the brain in a process adds to its router.
+// A Brain holds the additions that a brain makes to the router in the same process.
 type Brain struct {
 	ACMEDir     string                                      // contains the directory acme
 	Certificate func(host string) (*tls.Certificate, error) // of the apps' CA, which a brain has
 	Counts      func() map[string]app.RouterStats           // for the metrics, by router
-	Report      func() wire.BrainReport                     // returns what the brain adds to the next report
+	Report      func() wire.BrainReport                     // returns the brain's part of the next report
 
-	// IsSingle reports whether this is the only brain. Its leader is then about to send the routes, so the router waits
-	// for them in spite of cached ones.
+	// IsSingle reports whether this is the only brain. The leader is then about to send the routes, so the router waits
+	// even if routes are cached.
 	IsSingle func() bool
 
-	// Leading returns the leader in this process, or nil if there is none. It does the same as the API, but changes
-	// reach the router before the response reaches the user who made them.
+	// Leading returns the leader in this process, or nil. The local leader does the same as the API, but changes reach
+	// the router before the response reaches the user who made the changes.
 	Leading func() Leader
 }
 
-// A Leader sends the routes and gets the reports. *client.Client is one.
+// A Leader sends the routes and gets the reports. *client.Client implements Leader.
 type Leader interface {
 	WatchRoutes(ctx context.Context, node string, fn func(wire.RouteUpdate) error) error
 	SendRouterReport(ctx context.Context, r wire.RouterReport) error
 }
 
-// Open loads the cached routes, and opens the router if there is one. It doesn't need the leader.
+// Open loads the cached routes, and opens the router, if any. Open doesn't need the leader.
 func Open(c Config) (*Sync, error) {
 	log := c.Log.With("part", "router")
 	rs := &Sync{
@@ -165,7 +165,7 @@ func (rs *Sync) leader() Leader {
 	return rs.client
 }
 
-// Reached returns the subnet of another node if the tunnel to it works, or else the zero value.
+// Reached returns the subnet of another node if the tunnel to that node works, or else the zero value.
 func (rs *Sync) Reached(node string) netip.Prefix {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -227,7 +227,7 @@ func (rs *Sync) followRoutes(ctx context.Context) error {
 			return nil
 		})
 		rs.setFollowing(false)
-		if errors.Is(err, app.ErrUnauthorized) { // it was revoked, and its routes will only get worse
+		if errors.Is(err, app.ErrUnauthorized) { // the node was revoked, and the routes will only get worse
 			rs.setServing(false)
 		}
 		if ctx.Err() != nil {
@@ -325,7 +325,8 @@ func (rs *Sync) setApp(a wire.RouteConfig) {
 	rs.Ingress.L4.Set(&s)
 }
 
-// withLocal returns a with what this node knows better about its instances. The caller must hold rs.mu.
+// withLocal returns the app's routes, corrected with this node's more recent knowledge of the instances. The caller
+// must hold rs.mu.
 func (rs *Sync) withLocal(a wire.RouteConfig) wire.RouteConfig {
 	if rs.localKnown {
 		a = a.WithLocalInstances(rs.id, rs.local)
@@ -349,7 +350,7 @@ func (rs *Sync) swapTable() {
 	}
 }
 
-// Received returns the routes as a leader has last sent them to this process, and false if none has.
+// Received returns the last routes that a leader sent to this process, or false if no routes have arrived yet.
 func (rs *Sync) Received() ([]wire.RouteConfig, bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"lattice/cells/netd/control"
 )
 
-// A brain without a cell needs only the tunnel of the private network, so that its router reaches instances at their own
-// addresses. Without it, cells open host ports for that router.
+// A brain without a cell needs only the tunnel of the private network, so that the router reaches instances at their
+// own addresses. Without the tunnel, cells open host ports for that router.
 
 func (p *PrivateNetwork) hasCell() bool { return p.net != nil }
 

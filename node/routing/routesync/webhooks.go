@@ -17,8 +17,8 @@ const (
 	maxWebhooks    = 32               // that a router passes on at a time
 )
 
-// webhookHandler returns a handler that passes the webhooks of Git servers on to the leader. Routers accept them because the
-// API's port is often closed to those servers, and has a certificate that they don't trust.
+// webhookHandler returns a handler that passes the webhooks of Git servers on to the leader. Routers accept webhooks
+// because the API's port is often closed to Git servers, and has a certificate that these servers don't trust.
 func (rs *Sync) webhookHandler() http.HandlerFunc {
 	failures := &ratelimit.Limiter[netip.Prefix]{Burst: 30, Every: time.Second}
 	ofClient, ofAll := &ratelimit.Slots[netip.Prefix]{PerKey: maxWebhooks / 4}, &ratelimit.Slots[struct{}]{PerKey: maxWebhooks}

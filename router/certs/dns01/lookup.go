@@ -26,7 +26,8 @@ const (
 	blindTimeout       = 15 * time.Second // instead, if no name server even knows the zone
 )
 
-// aliasSyntax is for the target of a CNAME record. The owner of any domain with a route chooses it, and it's given to a program.
+// aliasSyntax is for the target of a CNAME record. The owner of any domain with a route chooses the target, which is
+// passed to a program.
 var aliasSyntax = regexp.MustCompile(`^(\w[-\w]*\.)+$`)
 
 // A place is where a record goes. Both names end with a dot.
@@ -61,7 +62,7 @@ func (c Config) locate(ctx context.Context, name string) (place, error) {
 	return place{}, fmt.Errorf("%w: set --acme-dns-resolver to a name server that knows the public zone", err)
 }
 
-// followAliases returns the end of a chain of CNAME records. With an error, it returns how far it got.
+// followAliases returns the end of a chain of CNAME records. With an error, the result is the last name reached.
 func (c Config) followAliases(ctx context.Context, name string) (string, error) {
 	target := func(name string) (string, error) {
 		found, err := c.lookUp(ctx, name, dns.TypeCNAME)

@@ -27,7 +27,7 @@ type provider interface {
 	libdns.RecordDeleter
 }
 
-// Check returns an error if this machine lacks the credentials or the program. It makes no connection.
+// Check returns an error if this machine lacks the credentials or the program. No connection is made.
 func (c Config) Check() error {
 	_, err := c.open()
 	return err

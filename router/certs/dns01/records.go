@@ -1,5 +1,5 @@
-// Package dns01 adds and removes the TXT records of ACME's DNS challenge through a provider of libdns. It runs on the
-// leader, for the routers of all nodes, so that only brains have the provider's credentials.
+// Package dns01 adds and removes the TXT records of ACME's DNS challenge through a provider of libdns. This code runs
+// on the leader, for the routers of all nodes, so that only brains have the provider's credentials.
 //
 // Begin reading at Records.Do.
 package dns01
@@ -39,7 +39,7 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// Records has the records of the challenges that are under way. It is safe for concurrent use.
+// Records has the records of the challenges that are under way, and is safe for concurrent use.
 type Records struct {
 	cfg     Config
 	ctx     context.Context // ends with Run
@@ -60,14 +60,14 @@ type job struct {
 	removed chan struct{}
 }
 
-// New returns Records without any.
+// New returns an empty Records.
 func New(cfg Config) *Records {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Records{cfg: cfg, ctx: ctx, stop: stop, jobs: map[record]*job{}}
 }
 
 // Run stops all work when ctx is done. The records stay, since the CA may be about to look. Routers ask the next leader
-// to remove them.
+// to remove the records.
 func (r *Records) Run(ctx context.Context) error {
 	<-ctx.Done()
 	r.mu.Lock()
@@ -79,9 +79,9 @@ func (r *Records) Run(ctx context.Context) error {
 
 var digestSyntax = regexp.MustCompile(`^[-_A-Za-z0-9]{43}$`)
 
-// Do carries out wire.ACMEPresent or wire.ACMECleanUp, which may both be repeated. It waits two seconds at most. The error is
-// app.ErrInvalid if the record is refused for good, also by the provider. The lack of a route is another error, because the
-// router that asks may have been the first to hear of it.
+// Do carries out wire.ACMEPresent or wire.ACMECleanUp, which may both be repeated. Do waits two seconds at most. The
+// error is app.ErrInvalid if the record is refused for good, also by the provider. The lack of a route is another
+// error, because the router that asks may have been the first to hear of the route.
 func (r *Records) Do(ctx context.Context, req wire.ACMERequest) (resp wire.ACMEResponse, err error) {
 	rec, present := record{req.Name, req.Value}, req.Operation == wire.ACMEPresent
 	j, err := r.job(rec, present)
@@ -109,7 +109,7 @@ func (r *Records) Do(ctx context.Context, req wire.ACMERequest) (resp wire.ACMER
 	return resp, nil
 }
 
-// job returns the job for a record, and starts it if there is none. Unless add is set, a new one only removes the record.
+// job returns the job for a record, starting a job if necessary. Unless add is set, a new job only removes the record.
 func (r *Records) job(rec record, add bool) (*job, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -143,7 +143,7 @@ func (r *Records) job(rec record, add bool) (*job, error) {
 	return j, nil
 }
 
-// keep adds a record, and removes it when it's no longer needed. It returns the error of the removal.
+// keep adds a record, and removes the record when no longer needed. The result is the error of the removal.
 func (r *Records) keep(needed context.Context, rec record, j *job, add bool) error {
 	p, err := r.cfg.open()
 	var at place

@@ -1,10 +1,9 @@
 package message
 
-// A ChunkedParser finds the end of a chunked body. The zero value is ready to
-// parse a new body. It rejects everything that another parser could interpret
-// differently (request smuggling): every line must end with CR LF, sizes must be
-// plain hexadecimal digits, and trailers must look like header fields and must
-// not affect the framing or routing of a message.
+// A ChunkedParser finds the end of a chunked body. The zero value is ready to parse a new body. The parser rejects
+// everything that another parser could interpret differently (request smuggling): every line must end with CR LF, sizes
+// must be plain hexadecimal digits, and trailers must look like header fields and must not affect the framing or
+// routing of a message.
 type ChunkedParser struct {
 	state    chunkState
 	dataLeft int64 // bytes left of the current chunk's data
@@ -38,9 +37,8 @@ const maxChunkOverhead = 64 << 10
 // Done reports whether the body has ended.
 func (c *ChunkedParser) Done() bool { return c.state == bodyEnd }
 
-// Next consumes bytes from the start of p and returns their number. They are all
-// data if isData is true, and all framing otherwise. It consumes nothing if p is
-// empty or the body has ended.
+// Next consumes bytes from the start of p and returns their number. The bytes are all data if isData is true, and all
+// framing otherwise. Nothing is consumed if p is empty or the body has ended.
 func (c *ChunkedParser) Next(p []byte) (n int, isData bool, err error) {
 	if c.state == inData && len(p) > 0 {
 		n = int(min(int64(len(p)), c.dataLeft))

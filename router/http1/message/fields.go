@@ -108,9 +108,8 @@ func (h *Head) parseConnection(v []byte) {
 	}
 }
 
-// IsHopByHop reports whether the Connection header lists the field, so that it
-// must not be forwarded. It is always false for fields that have their own
-// HeaderID: the caller decides what to do with those.
+// IsHopByHop reports whether the Connection header lists the field, which then must not be forwarded. The result is
+// always false for fields that have their own HeaderID: the caller decides how to treat such fields.
 func (h *Head) IsHopByHop(f *Field) bool {
 	for _, name := range h.connectionTokens {
 		if f.ID == Other && bytes.EqualFold(name, f.Name) {

@@ -1,14 +1,11 @@
-// Package message parses HTTP/1.x messages and PROXY protocol headers. It parses
-// bytes that the caller has read and does no I/O itself. Messages of common size
-// are parsed without allocating.
+// Package message parses HTTP/1.x messages and PROXY protocol headers. The package works on bytes that the caller has
+// read and does no I/O itself. Messages of common size are parsed without allocating.
 //
-// Begin reading at Head.ParseRequest; ChunkedParser finds the end of a chunked
-// body.
+// Begin reading at Head.ParseRequest; ChunkedParser finds the end of a chunked body.
 //
-// Requests are parsed strictly, because two servers that disagree about where a
-// request ends can be attacked with request smuggling: messages that RFC 9112
-// allows a server to tolerate are rejected. Responses come from our own apps and
-// are parsed more leniently. Nothing here is safe for concurrent use.
+// Requests are parsed strictly, because two servers that disagree about where a request ends can be attacked with
+// request smuggling: messages that RFC 9112 allows a server to tolerate are rejected. Responses come from our own apps
+// and are parsed more leniently. Nothing here is safe for concurrent use.
 package message
 
 import (
@@ -16,8 +13,7 @@ import (
 	"errors"
 )
 
-// A Head is the first line of a message and its header fields. All slices point
-// into the bytes that were parsed.
+// A Head is the first line and the header fields of a message. All slices point into the bytes that were parsed.
 type Head struct {
 	Method, Target []byte // requests only
 	Status         int    // responses only
@@ -36,13 +32,13 @@ type Head struct {
 	connectionTokens [][]byte // everything else listed in Connection
 }
 
-// A Field is one header field.
+// A Field is a header field.
 type Field struct {
 	Name, Value []byte
 	ID          HeaderID
 }
 
-// A MalformedError says what is wrong with a message, in words meant for its sender.
+// A MalformedError describes an invalid message, in words meant for the sender.
 type MalformedError struct{ Reason string }
 
 func (m *MalformedError) Error() string { return m.Reason }
@@ -58,10 +54,9 @@ var ErrTransferEncoding = errors.New("the only supported Transfer-Encoding is ch
 // ErrVersion is returned for requests that are neither HTTP/1.0 nor HTTP/1.1.
 var ErrVersion = errors.New("only HTTP/1.0 and HTTP/1.1 are supported here")
 
-// ParseRequest parses the head of a request from the start of p. It returns
-// ErrIncomplete if p ends before the head does. scanned is the length of p in the
-// previous call that returned ErrIncomplete, or 0: those bytes are not searched
-// again, so that a head that arrives byte by byte costs no more than any other.
+// ParseRequest parses the head of a request from the start of p. It returns ErrIncomplete if p ends before the head
+// does. scanned is the length of p in the previous call that returned ErrIncomplete, or 0: the bytes up to there are
+// not searched again, so that a head that arrives byte by byte costs no more than any other.
 func (h *Head) ParseRequest(p []byte, scanned int) error {
 	if !bytes.Contains(p[max(0, scanned-3):], []byte("\r\n\r\n")) {
 		return checkIncomplete(p, scanned)

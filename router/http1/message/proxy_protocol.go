@@ -15,11 +15,9 @@ const (
 // proxyV2Signature is the start of every version 2 header.
 const proxyV2Signature = "\r\n\r\n\x00\r\nQUIT\n"
 
-// ParseProxyHeader parses a PROXY protocol header, version 1 or 2, from the start
-// of p. It returns the client's address and the length of the header. The address
-// is invalid if the proxy itself opened the connection (a health check) or if the
-// client didn't use TCP. The error is ErrIncomplete if p ends before the header
-// does.
+// ParseProxyHeader parses a PROXY protocol header, version 1 or 2, from the start of p, and returns the client's
+// address and the length of the header. The address is invalid if the proxy itself opened the connection (a health
+// check) or if the client didn't use TCP. The error is ErrIncomplete if p ends before the header does.
 func ParseProxyHeader(p []byte) (src netip.AddrPort, n int, err error) {
 	switch {
 	case len(p) < len(proxyV2Signature) && bytes.HasPrefix([]byte(proxyV2Signature), p):

@@ -31,7 +31,7 @@ func address(m *membership.Member) string {
 }
 
 // firstMembers returns the members for a start without data. etcd insists on the exact list, so a member that joins
-// asks for it: another one may have been added after it.
+// asks the cluster, which may have added another member since.
 func (s *Server) firstMembers() (types.URLsMap, error) {
 	self := s.cfg.Self.Address
 	if s.cfg.New {
@@ -52,7 +52,7 @@ func (s *Server) firstMembers() (types.URLsMap, error) {
 	}
 	all := types.URLsMap{}
 	for _, m := range members {
-		// It may have voted and acknowledged changes, and must not come back without knowing of them.
+		// The member may have voted and acknowledged changes, and must not come back without that history.
 		if m.Name == s.cfg.Name && len(m.ClientURLs) > 0 {
 			return nil, fmt.Errorf("its data in %s is gone: run `ltc brains remove %s`, and let it join again", s.cfg.Dir, m.Name)
 		}
@@ -64,7 +64,7 @@ func (s *Server) firstMembers() (types.URLsMap, error) {
 	return all, nil
 }
 
-// change calls f with the current members, and the index of the one with this name or -1.
+// change calls f with the current members, and the index of the member with this name or -1.
 func (s *Server) change(name string, f func(ctx context.Context, all []control.Peer, i int) error) error {
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
@@ -78,7 +78,7 @@ func (s *Server) change(name string, f func(ctx context.Context, all []control.P
 	return f(ctx, all, slices.IndexFunc(all, func(p control.Peer) bool { return p.Name == name }))
 }
 
-// AddLearner adds a member without a vote, unless it has already been added and hasn't started.
+// AddLearner adds a member without a vote, unless that member has already been added and hasn't started.
 func (s *Server) AddLearner(p control.Peer, _ *struct{}) error {
 	if _, err := types.NewURLs([]string{"https://" + p.Address}); err != nil || p.Name == "" { // etcd would panic, on all members
 		return fmt.Errorf("a member needs a name and an address with a port, not %q and %q", p.Name, p.Address)
@@ -101,7 +101,8 @@ func (s *Server) AddLearner(p control.Peer, _ *struct{}) error {
 	})
 }
 
-// Promote gives a member a vote, unless it has one. It fails if the member is unhealthy or behind.
+// Promote gives a member a vote, and does nothing for a voting member. Promote fails if the member is unhealthy or
+// behind.
 func (s *Server) Promote(name string, _ *struct{}) error {
 	s.probeAll()
 	return s.change(name, func(ctx context.Context, all []control.Peer, i int) error {
@@ -120,7 +121,8 @@ func (s *Server) Promote(name string, _ *struct{}) error {
 	})
 }
 
-// Remove removes a member, unless there is none with this name. If that is this member, the process may end first.
+// Remove removes a member; an unknown name is ignored. When this member removes itself, the process may end before
+// answering.
 func (s *Server) Remove(name string, _ *struct{}) error {
 	s.probeAll()
 	return s.change(name, func(ctx context.Context, all []control.Peer, i int) error {
@@ -198,7 +200,7 @@ func successor(all []control.Peer, self string) (best control.Peer, ok bool) {
 	return best, ok
 }
 
-// HandOver makes another member Raft's leader, if this one is.
+// HandOver transfers Raft's leadership to another member, if this member is the leader.
 func (s *Server) HandOver(struct{}, *struct{}) error { return s.handOver() }
 
 // handOver tries several times, because a member doesn't campaign until it has applied the last change of the members.
@@ -227,7 +229,8 @@ func (s *Server) tryHandOver() error {
 	return nil
 }
 
-// yieldIfUnfit hands the leadership over if this member's brain hangs or its disk is nearly full, and another one is fit.
+// yieldIfUnfit hands the leadership over if this member's brain hangs or the disk is nearly full, and another member is
+// fit.
 func (s *Server) yieldIfUnfit() {
 	if self := s.report(); !s.leads() || self.Willing && !self.Full {
 		return
@@ -240,8 +243,8 @@ func (s *Server) yieldIfUnfit() {
 	}
 }
 
-// followAddress tells the cluster if this member has a new address. That works although the others can't reach it,
-// because it both sends and receives on connections that it opens itself.
+// followAddress tells the cluster if this member has a new address. That works although the others can't reach the
+// member, because the member both sends and receives on outgoing connections.
 func (s *Server) followAddress() {
 	s.mu.Lock()
 	want := s.address

@@ -26,10 +26,10 @@ import (
 	"lattice/store/etcd/server/control"
 )
 
-// Read returns the data in a member's directory, and changes nothing there. It is called instead of Start.
+// Read returns the data in a member's directory, and changes nothing there. Read is called instead of Start.
 //
-// It includes the end of the log, which this member doesn't know to be committed: a leader acknowledges a change as
-// soon as one follower has stored it. etcd's own way, ForceNewCluster, would drop those entries.
+// The data includes the end of the log, which this member doesn't know to be committed: a leader acknowledges a change
+// as soon as a follower has stored the change. etcd's own way, ForceNewCluster, would drop those entries.
 func (s *Server) Read(dir string, c *control.Copy) error {
 	snapshots, err := wal.ValidSnapshotEntries(s.log, datadir.ToWALDir(dir))
 	if err != nil || len(snapshots) == 0 {
@@ -37,7 +37,7 @@ func (s *Server) Read(dir string, c *control.Copy) error {
 	}
 	last := snapshots[len(snapshots)-1]
 	db, err := readDatabase(datadir.ToBackendFileName(dir))
-	if err == nil && db.index < last.GetIndex() { // it stopped after it had received a snapshot, and before it used it
+	if err == nil && db.index < last.GetIndex() { // the member stopped between receiving and applying a snapshot
 		var path string
 		if path, err = snap.New(s.log, datadir.ToSnapDir(dir)).DBFilePath(last.GetIndex()); err == nil {
 			db, err = readDatabase(path)
@@ -123,7 +123,7 @@ func (db *database) addMember(_, value []byte) error {
 
 // apply does what etcd would do with an entry that Begin, Commit or a change of the members has made.
 func (db *database) apply(e *raftpb.Entry) error {
-	// A follower can apply entries before it logs them, so its log may end with a deposed leader's entries.
+	// A follower can apply entries before logging them, so the log may end with a deposed leader's entries.
 	if e.GetIndex() <= db.index || e.GetTerm() < db.term {
 		return nil
 	}

@@ -1,6 +1,6 @@
-// Package server is the program lattice-etcd: one member of etcd, which serves only the brain that started it and the
-// other members. It is a process of its own because etcd exits when it can't write, and a program of its own so that a
-// single brain doesn't pay for it. Package control has the protocol.
+// Package server is the program lattice-etcd: a member of etcd, which serves only the parent brain and the other
+// members. The member is a separate process because etcd exits when a write fails, and a separate program so that a
+// single brain doesn't pay for etcd. Package control has the protocol.
 //
 // Begin with Main. The exported methods of Server are the calls of that protocol, and run concurrently.
 package server
@@ -48,8 +48,9 @@ import (
 const (
 	tick = 100 * time.Millisecond // between Raft's heartbeats
 
-	// A follower that hears nothing for one to two times this many ticks calls an election. A leader sends nothing while it
-	// syncs its log, which it does up to three times in a row: with 300 ms each, etcd's default of 10 would leave no margin.
+	// A follower that hears nothing for one to two times this many ticks calls an election. A leader sends nothing
+	// while syncing the log, which happens up to three times in a row: with 300 ms each, etcd's default of 10 would
+	// leave no margin.
 	electionTicks = 12
 
 	walSegmentBytes = 16 << 20 // two are allocated at all times
@@ -75,12 +76,12 @@ type Server struct {
 	serial   uint64
 
 	mu        sync.Mutex // guards what follows
-	address   string     // the one that the brain wants others to use
+	address   string     // the address that the brain wants others to use
 	willingAt time.Time  // when the brain last said that it leads or waits to
 	seen      map[types.ID]sighting
 }
 
-// Main runs the program until the brain closes its socket or dies. It doesn't return.
+// Main runs the program until the brain closes the socket or dies. Main doesn't return.
 func Main() {
 	// The brain decides when its member stops, also if systemd or a terminal signals all processes.
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGPIPE)
@@ -135,7 +136,7 @@ func (s *Server) warn(message string, err error) {
 	s.log.Named(control.Program).Warn(message, zap.Error(err))
 }
 
-// Start starts the member. It doesn't wait for a majority.
+// Start starts the member without waiting for a majority.
 func (s *Server) Start(cfg control.Start, _ *struct{}) error {
 	raisePriority()
 	s.cfg, s.address = cfg, cfg.Self.Address
@@ -254,7 +255,7 @@ func peerTLS(t control.TLS) (transport.TLSInfo, error) {
 	}
 	info := transport.TLSInfo{
 		TrustedCAFile: file(t.CA), CertFile: file(t.Certificate), KeyFile: file(t.Key), ServerName: t.ServerName,
-		ClientCertAuth: true, SkipClientSANVerify: true, // certificates name no addresses, since those change
+		ClientCertAuth: true, SkipClientSANVerify: true, // certificates name no addresses, since addresses change
 		MinVersion: tls.VersionTLS13,
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -266,7 +267,7 @@ func peerTLS(t control.TLS) (transport.TLSInfo, error) {
 // raisePriority puts the process ahead of apps for CPU time, disk and memory, as far as it has the right to.
 func raisePriority() {
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-900"), 0)
-	// The brain has made this process the leader of a group, which is how one call reaches all its threads.
+	// The brain has made this process the leader of a group, so that a single call reaches all threads.
 	_ = unix.Setpriority(unix.PRIO_PGRP, 0, -10)
 	const processGroup, bestEffortHighest = 2, 2 << 13 // see ioprio_set(2)
 	_, _, _ = unix.Syscall(unix.SYS_IOPRIO_SET, processGroup, 0, bestEffortHighest)

@@ -28,7 +28,7 @@ const (
 	minFreeBytes = 2 * walSegmentBytes // with less, a disk is nearly full
 )
 
-// A report is what a member tells the others about itself. They may run other versions.
+// A report is a member's status, as sent to the other members, which may run other versions.
 type report struct {
 	ID      types.ID `json:"id"`
 	Applied uint64   `json:"applied"` // index in Raft's log
@@ -36,9 +36,9 @@ type report struct {
 	Full    bool     `json:"full"`
 }
 
-// A sighting is what the probes have shown of a member.
+// A sighting holds the results of probing a member.
 type sighting struct {
-	report             // the last one
+	report             // the last report
 	silent   bool      // the last probe failed
 	lag      uint64    // behind the member that has applied the most
 	progress time.Time // when it last had no lag, or had applied more than before
@@ -81,7 +81,7 @@ func (s *Server) get(address, path string, v any) error {
 	return json.Unmarshal(body, v)
 }
 
-// probeAll asks all members how they are, so that each one knows who is missing, also without a majority.
+// probeAll asks all members for their status, so that each member knows who is missing, also without a majority.
 func (s *Server) probeAll() {
 	// Lag is measured against what was applied before the probe, so that changes in the meantime don't count.
 	ahead := s.etcd.AppliedIndex()
@@ -161,7 +161,7 @@ func (s *Server) status() control.Status {
 	return st
 }
 
-// Watch returns the status once it differs from the one that the brain knows, or after control.WatchTimeout.
+// Watch returns as soon as the status differs from w.Known, or after control.WatchTimeout.
 func (s *Server) Watch(w control.Watch, st *control.Status) error {
 	s.mu.Lock()
 	s.address = w.Self.Address

@@ -30,12 +30,13 @@ var (
 	errFenced    = errors.New("another term has begun")
 )
 
-// Begin begins a term, and thereby ends all others. It fails unless this member is Raft's leader.
+// Begin begins a term, and thereby ends all others. Begin fails unless this member is Raft's leader.
 func (s *Server) Begin(_ struct{}, begun *control.Begun) error {
 	s.noteWilling() // the next Watch would be too late to keep yieldIfUnfit from ending the new term
 	ctx, cancel := s.request()
 	defer cancel()
-	// etcd forwards a follower's writes, so one that only believes that it leads would end the real leader's term.
+	// etcd forwards a follower's writes, so a member that wrongly considers itself the leader would end the real
+	// leader's term.
 	if err := s.etcd.LinearizableReadNotify(ctx); err != nil {
 		return err
 	}
@@ -46,7 +47,8 @@ func (s *Server) Begin(_ struct{}, begun *control.Begun) error {
 	if _, err := s.etcd.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{put(keyLeader, []byte(begun.Term))}}); err != nil {
 		return err
 	}
-	// etcd answers before it has recorded the entry as applied, and a sole voter's read doesn't wait for its own Raft term.
+	// etcd answers before recording the entry as applied, and a sole voter's read doesn't wait for the voter's own Raft
+	// term.
 	select {
 	case <-s.etcd.ApplyWaitCommit():
 	case <-ctx.Done():
@@ -57,7 +59,7 @@ func (s *Server) Begin(_ struct{}, begun *control.Begun) error {
 
 func (s *Server) leads() bool { return s.etcd.Leader() == s.etcd.MemberID() }
 
-// Confirm fails unless the term was still the current one when it was called. Concurrent calls share one round trip.
+// Confirm fails unless the term was still current at the time of the call. Concurrent calls share a round trip.
 func (s *Server) Confirm(term control.Term, _ *struct{}) error {
 	ctx, cancel := s.request()
 	defer cancel()
@@ -70,7 +72,7 @@ func (s *Server) Confirm(term control.Term, _ *struct{}) error {
 
 // Load returns this member's values whose keys begin with prefix, without asking the others.
 func (s *Server) Load(prefix string, values *map[string][]byte) error {
-	// The keys of a kind end before the one that has the next character, 0, in place of the slash.
+	// The keys of a kind end before the key that has the next character, 0, in place of the slash.
 	from, to := "\x00", "\x00" // to etcd, this means all keys
 	if kind, _, ok := strings.Cut(prefix, "/"); ok {
 		from, to = prefix, kind+"0"
@@ -87,7 +89,7 @@ func (s *Server) Load(prefix string, values *map[string][]byte) error {
 	return nil
 }
 
-// Commit applies a change if its term is still the current one. After an error, it may yet be applied.
+// Commit applies a change if the change's term is still current. After an error, the change may yet be applied.
 func (s *Server) Commit(c control.Commit, result *control.Committed) error {
 	if len(c.Puts) > 0 { // deleting must remain possible, since that is how users make room
 		if result.Full = tooFull(s.status().Peers); result.Full != nil {
@@ -136,7 +138,7 @@ func (s *Server) compact(revision int64) {
 	}
 }
 
-// defragment rewrites this member's file if most of it is unused, since all of it is mapped into memory.
+// defragment rewrites this member's file if mostly unused, since the whole file is mapped into memory.
 func (s *Server) defragment() {
 	size, used := s.etcd.Backend().Size(), s.etcd.Backend().SizeInUse()
 	if size-used < max(used, 4*compactBytes) || diskspace.Measure(s.cfg.Dir).Free < used+minFreeBytes {

@@ -1,5 +1,5 @@
-// Command deploy runs a command that deploys, while it requests a page 100 times a second. It prints, as JSON, how long it took until
-// the page had the new text, and how many requests failed. deploy.sh calls it.
+// Command deploy runs a deploy command while requesting a page 100 times a second. It prints, as JSON, how long the
+// page took to show the new text, and how many requests failed. deploy.sh calls this command.
 package main
 
 import (

@@ -27,7 +27,7 @@ const (
 // lattice is three machines that are brain and cell.
 type lattice struct {
 	hosts  []*lab.Host
-	config client.Config // of an admin, at the first one
+	config client.Config // of an admin, at the first host
 
 	writes       atomic.Int64
 	acknowledged sync.Map // names of secrets
@@ -74,8 +74,8 @@ func (c *lattice) call(h *lab.Host, fn func(*client.Client) error) error {
 	return fn(cl)
 }
 
-// settle waits until all machines are healthy, and the app web has an instance on each. It returns the leader and the
-// index of its instance.
+// settle waits until all machines are healthy, and the app web has an instance on each. The results are the leader and
+// the index of the leader's instance.
 func (c *lattice) settle(ctx context.Context) (leader *lab.Host, index int, err error) {
 	err = until(ctx, func(ctx context.Context) error {
 		return c.call(c.hosts[0], func(cl *client.Client) (err error) {
@@ -109,8 +109,8 @@ func (c *lattice) leader(ctx context.Context, cl *client.Client) (*lab.Host, err
 	return c.hosts[slices.IndexFunc(c.hosts, func(h *lab.Host) bool { return h.Name == brains[i].Name })], nil
 }
 
-// spread takes a step toward a running instance of web on each cell. If that is reached, it returns the index of the
-// one on the leader.
+// spread takes a step toward a running instance of web on each cell. If that is reached, spread returns the index of
+// the instance on the leader.
 func (c *lattice) spread(ctx context.Context, cl *client.Client, leader *lab.Host) (index int, err error) {
 	st, err := cl.App(ctx, "web")
 	if errors.Is(err, app.ErrNotFound) {

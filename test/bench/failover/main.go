@@ -1,9 +1,9 @@
-// Command failover pulls the cable of the leader of three machines that are brain and cell, and measures how long it
-// takes until changes work again, the floating address answers, and the leader's instance answers from another
-// machine. At the same moments it cuts off the leader of three Nomad servers and the master of three keepaliveds, all
-// with their default timing, and probes them in the same way. The last line it prints is one JSON object with medians.
+// Command failover pulls the cable of the leader of three machines that are brain and cell, and measures the time until
+// changes work again, the floating address answers, and the leader's instance answers from another machine. At the same
+// moments the command cuts off the leader of three Nomad servers and the master of three keepaliveds, all with their
+// default timing, and probes these in the same way. The last line of output is a JSON object with medians.
 //
-// If another machine than the leader holds the floating address, that one is cut off in a step of its own.
+// If another machine than the leader holds the floating address, that machine is cut off in a separate step.
 package main
 
 import (
@@ -188,8 +188,8 @@ func cut(ctx context.Context, probes []probe) error {
 	return errors.Join(errs...)
 }
 
-// run makes an attempt every attemptInterval, without waiting for earlier ones, which may hang. It ends with the first
-// success of an attempt that began after pull had returned.
+// run makes an attempt every attemptInterval, without waiting for earlier attempts, which may hang. run ends with the
+// first success of an attempt that began after pull had returned.
 func (p probe) run(ctx context.Context, pull func() (time.Time, error)) error {
 	var attempts sync.WaitGroup
 	defer attempts.Wait()

@@ -57,12 +57,12 @@ func startKeepalived(l *lab.Lab) ([]*lab.Host, error) {
 	return hosts, nil
 }
 
-// holderOf waits until the same one of the hosts, and no other, has had an address for two seconds, and returns it.
+// holderOf waits until the same host, and no other, has had an address for two seconds, and returns that host.
 func holderOf(ctx context.Context, address string, hosts []*lab.Host) (holder *lab.Host, err error) {
 	var since time.Time
 	err = until(ctx, func(context.Context) error {
 		holders := slices.DeleteFunc(slices.Clone(hosts), func(h *lab.Host) bool {
-			out, _ := h.Output("ip", "-brief", "address") // without output, it holds none
+			out, _ := h.Output("ip", "-brief", "address") // no output means that the host holds no address
 			return !strings.Contains(out, " "+address+"/")
 		})
 		switch {

@@ -1,16 +1,13 @@
-// Command images measures how long an image of 200 MB in 10 layers takes until it
-// is pulled and unpacked, by lattice and by ctr, on one cell and on three at once;
-// and how much of it leaves the registry for three cells. The last line it prints
-// is one JSON object. The CPU time that a pull costs the cell, and ctr's containerd, is
-// measured too, because other load on the machine affects it least.
+// Command images measures how long an image of 200 MB in 10 layers takes to be pulled and unpacked, by lattice and by
+// ctr, on one cell and on three at once; and how much of the image leaves the registry for three cells. The last line
+// of output is a JSON object. The CPU time that a pull costs the cell, and ctr's containerd, is measured too, because
+// other load on the machine affects CPU time least.
 //
-// Everything runs in network namespaces on one machine: the registry, the brain,
-// and three hosts, each with a cell and a separate containerd for ctr, built from the
-// version that go.mod pins. Each round uses a new image of random bytes, so nothing is
-// cached. Lattice's time is from `create`
-// until all instances have failed because the image has no command, which is the
-// first thing that happens after the pull: it includes the request, the choice of
-// the digest, the placement and the report.
+// Everything runs in network namespaces on a single machine: the registry, the brain, and three hosts, each with a cell
+// and a separate containerd for ctr, built from the version that go.mod pins. Each round uses a new image of random
+// bytes, so nothing is cached. Lattice's time is from `create` until all instances have failed because the image has no
+// command, which is the first thing that happens after the pull. This time includes the request, the choice of the
+// digest, the placement and the report.
 package main
 
 import (
@@ -51,8 +48,9 @@ type result struct {
 
 	PullRatio  float64 `json:"pull_ratio_to_ctr"`
 	ThreeRatio float64 `json:"three_cells_ratio"`
-	CPURatio   float64 `json:"cell_cpu_ratio_to_ctr"` // of the first cell, when it alone pulls
-	Upstream   float64 `json:"upstream_ratio"`        // what left the registry for three cells, of the image
+	CPURatio   float64 `json:"cell_cpu_ratio_to_ctr"` // of the first cell, when pulling alone
+	// Upstream is the data that left the registry for three cells, relative to the image's size.
+	Upstream float64 `json:"upstream_ratio"`
 }
 
 func bench(rounds int) (err error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// A registry serves one image from memory and counts the bytes it sends.
+// A registry serves an image from memory and counts the bytes sent.
 type registry struct {
 	host *lab.Host
 	now  atomic.Pointer[http.Handler]
@@ -51,7 +51,7 @@ func (c counted) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// fresh replaces the image with a new one and resets the counter.
+// fresh replaces the image with a new image and resets the counter.
 func (r *registry) fresh(repo string) (image string, size int64, err error) {
 	h := memory.New(memory.Logger(log.New(io.Discard, "", 0)))
 	img, err := random.Image(layerBytes, layerCount)

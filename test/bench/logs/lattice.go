@@ -69,7 +69,7 @@ func (l *lattice) ship(*result) error {
 	return err
 }
 
-// eachLine calls fn with what an app has printed according to `ltc logs`, while it returns true.
+// eachLine calls fn with each line that an app has printed according to `ltc logs`, while fn returns true.
 func (l *lattice) eachLine(args []string, fn func(text []byte) bool) error {
 	cmd := l.Command(*binary, append([]string{"logs", "--source", "APP"}, args...)...)
 	cmd.Stderr = os.Stderr
@@ -86,7 +86,7 @@ func (l *lattice) eachLine(args []string, fn func(text []byte) bool) error {
 	return cmd.Wait()
 }
 
-// countLost compares all lines with those that were written. Wrong ones count as lost.
+// countLost compares all lines with the lines that were written. Wrong lines count as lost.
 func (l *lattice) countLost(r *result) error {
 	f, err := os.Open(filepath.Join(l.shared, "all"))
 	if err != nil {
@@ -189,8 +189,8 @@ func (l *lattice) delay(name string, rate int) (ms []float64, err error) {
 	return ms, err
 }
 
-// watchStalls measures how late a timer is at most, until stop is called. That much of a delay is the machine's: a virtual one
-// stands still when its host throttles it.
+// watchStalls measures how late a timer is at most, until stop is called. That much of a delay is the machine's: a
+// virtual machine stands still when throttled by the host.
 func watchStalls() (stop func() time.Duration) {
 	const interval = 5 * time.Millisecond
 	result := make(chan time.Duration)

@@ -1,6 +1,6 @@
-// Command logs measures Lattice's logs: lines a second and core beside rsyslog
-// and syslog-ng, the delay until `ltc logs` shows a line, and searches beside
-// ripgrep. `make bench-logs` runs it, as root. The last line of its output is JSON.
+// Command logs measures Lattice's logs: lines a second and core beside rsyslog and syslog-ng, the delay until `ltc
+// logs` shows a line, and searches beside ripgrep. `make bench-logs` runs this command as root. The last line of output
+// is JSON.
 package main
 
 import (

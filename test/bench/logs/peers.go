@@ -10,9 +10,8 @@ import (
 	"lattice/test/lab"
 )
 
-// A peer is a pair of log daemons: one reads the file $INPUT and sends it by TLS,
-// the other writes the lines to $DIR/out. Both use large batches, and parse and
-// add as little as they can.
+// A peer is a pair of log daemons: the sender forwards the file $INPUT by TLS, and the receiver writes the lines to
+// $DIR/out. Both use large batches, and parse and add as little as possible.
 type peer struct {
 	name, command    string // $CONF is the configuration file
 	receiver, sender string

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	dataPort  = ":5001" // takes what it gets, and says when it has everything
+	dataPort  = ":5001" // discards the input, and confirms the end
 	replyPort = ":5002" // sends each byte back
 	exchanges = 2000
 	connects  = 1000 // to each address
@@ -19,7 +19,7 @@ const (
 	maxWait   = 30 * time.Second
 )
 
-// A sample is what one client has measured.
+// A sample holds a client's measurements.
 type sample struct {
 	Mbit      float64
 	ReplyUS   float64

@@ -1,13 +1,10 @@
-// Command network measures throughput and latency between two apps, on one cell
-// and on two, beside two network namespaces that are joined by a cable and two
-// containers on Docker's bridge, in turns on the same machine. It also measures
-// how long a name lookup takes in a container, and connecting to an app's stable
-// address beside connecting to the instance. The last line it prints is one JSON
-// object.
+// Command network measures throughput and latency between two apps, on one cell and on two, beside two network
+// namespaces that are joined by a cable and two containers on Docker's bridge, in turns on the same machine. The
+// command also measures how long a name lookup takes in a container, and connecting to an app's stable address beside
+// connecting to the instance. The last line of output is a JSON object.
 //
-// Everything runs in separate network namespaces: two machines with a cell
-// each, and one with a Docker daemon that has its own directory. The two ends of
-// each measurement share the machine's processors. Start reading at bench.
+// Everything runs in separate network namespaces: two machines with a cell each, and a third with a Docker daemon that
+// has a separate directory. The two ends of each measurement share the machine's processors. Start reading at bench.
 package main
 
 import (

@@ -43,7 +43,7 @@ func (h *host) backend() (string, error) {
 	return addr, err
 }
 
-// start starts all proxies. If one fails to start, its output is in the error.
+// start starts all proxies. If a proxy fails to start, the output is in the error.
 func (h *host) start(all []*contender, backend string, routes int) error {
 	for _, c := range all {
 		addr, err := freeAddr()
@@ -64,8 +64,7 @@ func (h *host) start(all []*contender, backend string, routes int) error {
 	return nil
 }
 
-// run writes the configuration to a file, starts a process with it and waits
-// until it listens on addr.
+// run writes the configuration to a file, starts a process with that file, and waits until the process listens on addr.
 func (h *host) run(name, conf, addr string, args func(file string) []string) (*exec.Cmd, error) {
 	file := filepath.Join(h.dir, name+".conf")
 	if err := os.WriteFile(file, []byte(conf), 0o644); err != nil {
@@ -109,12 +108,12 @@ func (h *host) stop() {
 	}
 }
 
-// end stops the process; one that doesn't go within two seconds is killed.
+// end stops the process, resorting to a kill after two seconds.
 func end(cmd *exec.Cmd) {
 	_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended already
 	late := time.AfterFunc(2*time.Second, func() { _ = cmd.Process.Kill() })
 	defer late.Stop()
-	_ = cmd.Wait() // it was stopped, so its status is irrelevant
+	_ = cmd.Wait() // the status of a stopped process is irrelevant
 }
 
 func freeAddr() (string, error) {

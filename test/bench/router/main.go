@@ -1,11 +1,9 @@
-// Command router compares our router with nginx, HAProxy, Caddy and a plain
-// httputil.ReverseProxy: wrk against each, all to the same backend, in turns on
-// the same machine over loopback. The last line it prints is one JSON object
-// with the figures for 32 connections, small responses, and one route or 100,000.
+// Command router compares our router with nginx, HAProxy, Caddy and a plain httputil.ReverseProxy: wrk against each,
+// all to the same backend, in turns on the same machine over loopback. The last line of output is a JSON object with
+// the figures for 32 connections, small responses, and one route or 100,000.
 //
-// Each proxy adds X-Forwarded-For and keeps its connections to the backend;
-// each may use all cores; none writes an access log. The peers are configured
-// to be fast, not to be like ours: ours adds a request id and more headers.
+// Each proxy adds X-Forwarded-For and keeps backend connections open; each may use all cores; none writes an access
+// log. The peers are configured to be fast, not to be like ours: ours adds a request id and more headers.
 package main
 
 import (

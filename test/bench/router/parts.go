@@ -23,7 +23,7 @@ import (
 	"lattice/router/httpproxy"
 )
 
-// serve runs one of the proxies written in Go until it gets SIGTERM.
+// serve runs a proxy written in Go until SIGTERM.
 func serve(part, listen, backend string, routes int) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
@@ -113,8 +113,8 @@ func handleOptions(target *url.URL, transport http.RoundTripper) http.Handler {
 	})
 }
 
-// routed returns a route table with one app per route and one instance per app, one more
-// for optionsHost, and the builder that made it.
+// routed returns a route table and its builder. The table has a single-instance app for each route, and another for
+// optionsHost.
 func routed(backend string, routes int) (*router.Table, *router.TableBuilder, error) {
 	host, p, err := net.SplitHostPort(backend)
 	if err != nil {

@@ -43,8 +43,7 @@ func contenders(only, base string) []*contender {
 
 func none(string, string, string, int) (string, error) { return "", nil }
 
-// goProxy returns the command line of one of the proxies in Go, which this
-// benchmark is when it's given -part.
+// goProxy returns the command line of a proxy written in Go, which is this benchmark run with -part.
 func goProxy(binary, part string) func(string, string, string, int) []string {
 	return func(_, addr, backend string, routes int) []string {
 		return []string{binary, "-part", part, "-listen", addr, "-backend", backend, "-routes", strconv.Itoa(routes)}
@@ -98,8 +97,8 @@ func nginx(dir, addr, backend string, routes int) (string, error) {
 	return fmt.Sprintf(nginxFrame, filepath.Join(dir, "nginx.pid"), http), nil
 }
 
-// haproxyApps is HAProxy with a backend for each of the 1,000 hosts that wrk asks for. Like
-// Lattice, it can't use the connections to one app for another.
+// haproxyApps is HAProxy with a backend for each of the 1,000 hosts that wrk asks for. Like Lattice, HAProxy then can't
+// share connections between apps.
 const haproxyApps = "haproxy-apps"
 
 func haproxyArgs(file, _, _ string, _ int) []string { return []string{"haproxy", "-db", "-f", file} }

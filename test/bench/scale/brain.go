@@ -41,7 +41,7 @@ type brain struct {
 	ca      string
 }
 
-// startBrain starts a brain that listens on a loopback address, which also names it. It creates dir.
+// startBrain creates dir and starts a brain that listens on, and is named after, a loopback address.
 func startBrain(dir, ip string, flags ...string) (*brain, error) {
 	data := filepath.Join(dir, "data")
 	if err := errors.Join(os.MkdirAll(data, 0o700), config.Names{Brain: "brain-" + strings.ReplaceAll(ip, ".", "-")}.Save(data)); err != nil {
@@ -163,7 +163,7 @@ func (b *brain) stop() {
 	_ = b.proc.Wait()
 }
 
-// rss returns the resident memory in MB, including that of etcd.
+// rss returns the resident memory in MB, including etcd's.
 func (b *brain) rss() float64 {
 	pid, sum := strconv.Itoa(b.proc.Process.Pid), 0.0
 	all, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid

@@ -186,7 +186,7 @@ func (c *cell) follow(ctx context.Context, stream func() error) {
 	}
 }
 
-// applyDesiredState starts new instances and stops those that are no longer desired.
+// applyDesiredState starts new instances and stops instances that are no longer desired.
 func (c *cell) applyDesiredState(w wire.CellDesiredState) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

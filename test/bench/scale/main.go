@@ -1,11 +1,10 @@
-// Command scale measures one brain with a thousand simulated cells. Each cell joins, has its
-// own certificate, follows its desired state and sends reports like a real one, over mTLS. It
-// has no containers or logs, and neither gossips nor follows the routes: a thousand of those
-// would use more of the machine than everything else. The last line of the output is a JSON object.
+// Command scale measures a brain with a thousand simulated cells. Each cell joins, has a certificate, follows the
+// desired state and sends reports like a real cell, over mTLS. A simulated cell has no containers or logs, and neither
+// gossips nor follows the routes: a thousand cells doing so would use more of the machine than everything else. The
+// last line of the output is a JSON object.
 //
-// The brain runs in its own process with its real store, and is measured through the kernel's
-// accounting. All cells share another process. In the end, a new cluster of three brains places the same
-// instances as the first step did.
+// The brain runs in a separate process with a real store, and is measured through the kernel's accounting. All cells
+// share another process. In the end, a new cluster of three brains places the same instances as the first step did.
 package main
 
 import (
@@ -66,7 +65,7 @@ type bench struct {
 // result is the last line of the output.
 type result struct {
 	Cells      int     `json:"cells"`
-	Instances  int     `json:"instances"` // of what follows up to Most
+	Instances  int     `json:"instances"` // applies to the following fields, up to Most
 	JoinS      float64 `json:"join_s"`
 	PlaceS     float64 `json:"place_and_report_s"` // from the first create until all are reported as running
 	RSSMB      float64 `json:"rss_mb"`
@@ -83,9 +82,10 @@ type result struct {
 	MostChurn  float64 `json:"most_churn_cpu_percent"`
 	MostP99    float64 `json:"most_churn_api_p99_ms"`
 
-	ThreePlaceS  float64 `json:"three_brains_place_and_report_s,omitempty"`
-	ThreeSpeed   float64 `json:"three_brains_speed_ratio,omitempty"`  // PlaceS divided by ThreePlaceS
-	ThreeExtraMB float64 `json:"three_brains_extra_rss_mb,omitempty"` // the largest of them with its etcd minus a single one, without cells
+	ThreePlaceS float64 `json:"three_brains_place_and_report_s,omitempty"`
+	ThreeSpeed  float64 `json:"three_brains_speed_ratio,omitempty"` // PlaceS divided by ThreePlaceS
+	// ThreeExtraMB is the largest of three brains, with etcd, minus a single brain; without cells.
+	ThreeExtraMB float64 `json:"three_brains_extra_rss_mb,omitempty"`
 
 	// Our figures divided by the older build's.
 	BaseRSS     float64 `json:"rss_base_ratio,omitempty"`
@@ -125,7 +125,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 	return json.NewEncoder(os.Stdout).Encode(b.result)
 }
 
-// runOne measures a single brain. It returns its memory before there are cells.
+// runOne measures a single brain, and returns the brain's memory before there are cells.
 func (b *bench) runOne(ctx context.Context, dir string) (emptyMB float64, err error) {
 	if b.brain, err = startBrain(dir, "127.0.0.1"); err != nil {
 		return 0, err

@@ -59,8 +59,8 @@ func (b *bench) runThree(ctx context.Context, dir string, oneMB float64) (err er
 	return nil
 }
 
-// awaitLeader waits until all brains vote, and returns the leader. Only that one is told about the simulated cells, so
-// an election fails the benchmark.
+// awaitLeader waits until all brains vote, and returns the leader. Only that brain is told about the simulated cells,
+// so an election fails the benchmark.
 func awaitLeader(ctx context.Context, all []*brain) (*brain, error) {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		brains, err := all[0].client.Brains(ctx)

@@ -1,10 +1,9 @@
-// Command scheduler measures placement.Plan: the scenarios of Diego's auction
-// simulation beside what Diego's own code makes of them, and large clusters from
-// nothing. Everything runs on one core, and processor time is what counts. The
-// last line it prints is one JSON object.
+// Command scheduler measures placement.Plan: the scenarios of Diego's auction simulation beside the results of Diego's
+// own code, and large clusters from nothing. Everything runs on one core, and only processor time counts. The last line
+// of output is a JSON object.
 //
-// Diego's figures were measured once, on a machine of the same kind, with its
-// own simulation; its times are of its scheduling alone, without its debug log.
+// Diego's figures were measured once, on a machine of the same kind, with Diego's own simulation. These times cover
+// scheduling alone, without the debug log.
 package main
 
 import (

@@ -30,7 +30,7 @@ type machine struct {
 	client *client.Client
 }
 
-// A target is an app with one instance, and the way to it through the router.
+// A target is a single-instance app and its address at the router.
 type target struct {
 	name, program string
 	url           string // empty for PostgreSQL
@@ -99,7 +99,7 @@ func (m *machine) create(ctx context.Context, programs []program, n int, flags .
 	})
 }
 
-// setSleepAfter changes when apps sleep. With 0, it returns when they are awake.
+// setSleepAfter changes when apps sleep. With 0, setSleepAfter returns when the apps are awake.
 func (m *machine) setSleepAfter(ctx context.Context, apps []target, after time.Duration) error {
 	return each(ctx, apps, func(ctx context.Context, _ int, t target) error {
 		if err := m.Run(m.binary, "update", t.name, "--sleep-after", after.String()); err != nil || after > 0 {

@@ -1,5 +1,5 @@
-// Command sleep measures what sleeping apps save, and what their visitors pay for it, with real programs behind the router.
-// It turns on a swap file of its own while it needs one. The last line it prints is one JSON object.
+// Command sleep measures the resources that sleeping apps save, and the delay for their visitors, with real programs
+// behind the router. A temporary swap file is enabled while needed. The last line of output is a JSON object.
 package main
 
 import (

@@ -23,7 +23,8 @@ type program struct {
 	args string // of 'ltc create', after the app's name
 }
 
-// programs begins with the three of which one app stays in use. Together they take more memory than three average ones.
+// programs begins with the three of which one app stays in use. Together they take more memory than three average
+// programs.
 var programs = []program{
 	{"node", "cluster/debian -- node /app/server.js"},
 	{"tomcat", "cluster/debian -- /app/tomcat"},
@@ -104,7 +105,7 @@ func savePostgres(dir string) (string, error) {
 	return saveImage(dir, "postgres", img, echoFiles)
 }
 
-// saveImage adds executable files to an image, writes it to dir, and returns its path.
+// saveImage adds executable files to an image, writes the image to dir, and returns the path.
 func saveImage(dir, repository string, img v1.Image, files map[string]string) (string, error) {
 	var packed bytes.Buffer
 	w := tar.NewWriter(&packed)

@@ -81,8 +81,8 @@ func (m *machine) raceWith(ctx context.Context, mode app.SleepMode, apps, reques
 	return len(sum.failed), nil
 }
 
-// race sends an app a GET and a POST at once, again and again. It shortens the pause between them whenever they find the app
-// asleep, and lengthens it otherwise, so they arrive on both sides of the moment when it falls asleep.
+// race sends an app a GET and a POST at once, again and again. The pause between rounds shrinks whenever the app is
+// found asleep, and grows otherwise, so that requests arrive on both sides of the moment of falling asleep.
 func (m *machine) race(ctx context.Context, t target, sum *tally) error {
 	in, err := m.instance(ctx, t)
 	if err != nil {

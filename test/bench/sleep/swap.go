@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	swapPath  = "/var/tmp/lattice-bench.swap" // always the same, so that the next run finds what a killed one has left
+	swapPath  = "/var/tmp/lattice-bench.swap" // fixed, so that the next run finds the leftovers of a killed run
 	swapBytes = 6 << 30
 )
 

@@ -96,7 +96,7 @@ func (m *machine) watchCPU() (func() (map[string]float64, error), error) {
 	return func() (map[string]float64, error) {
 		sums := map[string]float64{}
 		for pid, name := range m.processes() {
-			if used, err := cpuTime(pid); err == nil { // otherwise it has ended, and counts for its parent
+			if used, err := cpuTime(pid); err == nil { // otherwise the process has ended, and counts for the parent
 				sums[name] += milliseconds(used - before[pid])
 			}
 		}

@@ -32,7 +32,7 @@ func (m *machine) thaw(ctx context.Context, apps []target, rounds int) (float64,
 	return worst, nil
 }
 
-// wake returns the worst ratio of a program's time to wake from swap to its cold start. Its files are cached for both.
+// wake returns the worst ratio of a program's time to wake from swap to its cold start. The files are cached for both.
 func (m *machine) wake(ctx context.Context, apps []target, rounds int) (float64, error) {
 	swapped, _, err := m.visitSleepers(ctx, apps, rounds, "in swap", isSwapped)
 	if err != nil {
@@ -56,8 +56,8 @@ func (m *machine) wake(ctx context.Context, apps []target, rounds int) (float64,
 	return worst, nil
 }
 
-// visitSleepers visits one app after another when it has reached a state, and again right after that. It returns the
-// milliseconds of both visits by app and round, and leaves the apps awake.
+// visitSleepers visits each app in turn once the app has reached a state, and again right after that. visitSleepers
+// returns the milliseconds of both visits by app and round, and leaves the apps awake.
 func (m *machine) visitSleepers(ctx context.Context, apps []target, rounds int, state string, reached func(app.Instance) bool) (
 	asleep, awake [][]float64, err error,
 ) {
@@ -67,7 +67,7 @@ func (m *machine) visitSleepers(ctx context.Context, apps []target, rounds int, 
 	asleep, awake = make([][]float64, len(apps)), make([][]float64, len(apps))
 	visited := make([]time.Time, len(apps))
 	for range rounds {
-		for i, t := range apps { // all of them first, so that none is being swapped out during a visit
+		for i, t := range apps { // wait for all apps first, so that no app is being swapped out during a visit
 			again := func(in app.Instance) bool { return reached(in) && in.Sleep.Since.After(visited[i]) }
 			if err := m.await(ctx, t, state, again); err != nil {
 				return nil, nil, err
@@ -76,7 +76,7 @@ func (m *machine) visitSleepers(ctx context.Context, apps []target, rounds int, 
 		for i, t := range apps {
 			visited[i] = time.Now()
 			first, err := m.visit(ctx, t)
-			backoff.Sleep(ctx, 50*time.Millisecond) // for what it does after waking, such as overdue timers
+			backoff.Sleep(ctx, 50*time.Millisecond) // for the app's work after waking, such as overdue timers
 			second, secondErr := m.visit(ctx, t)
 			if err := errors.Join(err, secondErr); err != nil {
 				return nil, nil, err
@@ -87,7 +87,7 @@ func (m *machine) visitSleepers(ctx context.Context, apps []target, rounds int, 
 	return asleep, awake, m.setSleepAfter(ctx, apps, 0)
 }
 
-// coldStart stops an app, and returns the time from starting it to its first answer. Its data is kept.
+// coldStart stops an app, and returns the time from a new start to the first answer. The app's data is kept.
 func (m *machine) coldStart(ctx context.Context, t target) (time.Duration, error) {
 	if _, err := m.client.SetStopped(ctx, t.name, true); err != nil {
 		return 0, err

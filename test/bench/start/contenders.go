@@ -20,7 +20,7 @@ import (
 	"lattice/app"
 )
 
-// lattice is `lattice up`, driven through its API as ltc drives it.
+// lattice is `lattice up`, driven through the API in the same way as by ltc.
 type lattice struct {
 	*lab.Host
 	binary string
@@ -93,7 +93,7 @@ func (l *lattice) crowd() (f crowdFigures, err error) {
 	return f, err
 }
 
-// A scaler is a lattice whose starts are from one instance of an app to 100 healthy ones.
+// A scaler is a lattice whose starts are from one instance of an app to 100 healthy instances.
 type scaler struct{ *lattice }
 
 func (l scaler) start(int) (time.Duration, error) {
@@ -105,9 +105,9 @@ func (l scaler) start(int) (time.Duration, error) {
 	return time.Since(began), errors.Join(err, l.remove("many"))
 }
 
-// perContainer creates apps, lets scale give each its instances, and returns what
-// a container adds in MB: the proportional set size of the shims, and the
-// growth of our own anonymous memory. Pages of the executable come and go with whether the process is idle.
+// perContainer creates apps, lets scale add the instances, and returns the memory that a container adds in MB: the
+// proportional set size of the shims, and the growth of our own anonymous memory. Pages of the executable come and go
+// with whether the process is idle.
 func (l *lattice) perContainer(apps, instances int, scale func(name string) error) (mb float64, err error) {
 	before, err := l.idle("Anonymous:")
 	if err != nil {

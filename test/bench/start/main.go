@@ -1,13 +1,10 @@
-// Command start measures how long an app takes from `create` to its first
-// answer through the router, beside `ctr run` of the same image to its first
-// answer, in turns on the same machine; how long scaling to 100 instances takes;
-// and how much memory lattice takes when idle and for each container.
-// The last line it prints is one JSON object.
+// Command start measures how long an app takes from `create` to the first answer through the router, beside `ctr run`
+// of the same image to the first answer, in turns on the same machine; how long scaling to 100 instances takes; and how
+// much memory lattice takes when idle and for each container. The last line of output is a JSON object.
 //
-// Both run in their own network namespace, with their own directories. ctr,
-// its containerd and its shim are built from the versions that go.mod pins, and use
-// the runc that is bundled with lattice. ctr is given the easier task: its
-// container has the host's network, no user namespace and no limits.
+// Both run in their own network namespace, with their own directories. ctr, containerd and the shim are built from the
+// versions that go.mod pins, and use the runc that is bundled with lattice. ctr is given the easier task: the container
+// has the host's network, no user namespace and no limits.
 //
 // With -base, an older build of lattice takes part, too.
 package main
@@ -137,7 +134,7 @@ type contender interface {
 	start(i int) (time.Duration, error) // until the first 200; leaves nothing running
 }
 
-// cleanupTime is the pause before each start. Without it, a contender would pay for what the one before it still does.
+// cleanupTime is the pause before each start. Otherwise a contender would pay for the previous contender's cleanup.
 const cleanupTime = 500 * time.Millisecond
 
 // race lets all contenders start apps in turn, after one warm-up each.

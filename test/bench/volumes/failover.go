@@ -26,15 +26,16 @@ import (
 	"lattice/test/lab"
 )
 
-// A trio is three machines that are brain and cell. They run PostgreSQL with automatic failover, and on each a web app that
-// connects to it by name.
+// A trio is three machines that are brain and cell. The machines run PostgreSQL with automatic failover, and on each a
+// web app that connects to the database by name.
 type trio struct {
 	hosts  []*lab.Host
-	client *client.Client // of the first one
+	client *client.Client // of the first host
 }
 
-// measureFailovers cuts off the database's machine while a client on another one writes 100 rows a second. It returns the median
-// time until the database answers again, and the longest time of acknowledged writes that it lacks then.
+// measureFailovers cuts off the database's machine while a client on another machine writes 100 rows a second. The
+// results are the median time until the database answers again, and the longest time of acknowledged writes that are
+// lost.
 func measureFailovers(ctx context.Context, binary string, rounds int) (failoverS, lostS float64, err error) {
 	l, err := lab.New()
 	if err != nil {
@@ -137,7 +138,7 @@ func (t *trio) failOver(ctx context.Context) (took, lost time.Duration, err erro
 	if err := errors.Join(err, failed); err != nil {
 		return 0, 0, err
 	}
-	kept := slices.IndexFunc(acknowledged, func(r row) bool { return r.id > last }) // the first one that is lost
+	kept := slices.IndexFunc(acknowledged, func(r row) bool { return r.id > last }) // the first lost row
 	switch {
 	case len(acknowledged) == 0 || kept == 0:
 		return 0, 0, fmt.Errorf("of %d acknowledged rows, none is left", len(acknowledged))
@@ -188,7 +189,7 @@ func firstAnswer(ctx context.Context, h *lab.Host) (last int, at time.Time, err 
 	return last, at, err
 }
 
-// A row is one that PostgreSQL has acknowledged.
+// A row is a write that PostgreSQL has acknowledged.
 type row struct {
 	id int
 	at time.Time
@@ -216,7 +217,7 @@ func writeRows(from *lab.Host, ip string) (stop func() []row, err error) {
 		}
 	})
 	return func() []row {
-		_ = psql.Process.Kill() // it may have lost its connection already
+		_ = psql.Process.Kill() // psql may have lost the connection already
 		writing.Wait()
 		_ = psql.Wait()
 		return rows

@@ -84,7 +84,7 @@ func write(path string, offset, bytes int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// change overwrites 8 KiB of a large file, and appends to ten small ones.
+// change overwrites 8 KiB of a large file, and appends to ten small files.
 func change(dir string, round int) error {
 	errs := []error{write(largeFile(dir, round%largeFiles), int64(round)<<16, 8<<10)}
 	for i := range 10 {
@@ -93,9 +93,10 @@ func change(dir string, round int) error {
 	return errors.Join(errs...)
 }
 
-// syncCPU compares the CPU time for copying a small change: of both Lattice processes with their children, less what they
-// take meanwhile without a change, and of both ends of rsync. Neither includes the kernel's own threads. Both are medians: the
-// first rounds also pay for cleaning up after the first copy, and now and then a round includes a comparison of checksums.
+// syncCPU compares the CPU time for copying a small change: of both Lattice processes with their children, less their
+// usage meanwhile without a change, and of both ends of rsync. Neither includes the kernel's own threads. Both are
+// medians: the first rounds also pay for cleaning up after the first copy, and now and then a round includes a
+// comparison of checksums.
 func (p *pair) syncCPU(ctx context.Context, o options, r *result) error {
 	dir, err := p.dataDir(ctx, "large")
 	if err != nil {

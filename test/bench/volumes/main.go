@@ -1,7 +1,7 @@
-// Command volumes measures what snapshots and copies of volumes cost and how fast they move and fail over, each beside its
-// peer in the same run. The last line it prints is one JSON object.
+// Command volumes measures the cost of snapshots and copies of volumes, and the speed of moves and failovers, each
+// beside a comparable tool in the same run. The last line of output is a JSON object.
 //
-// All cells share this machine's processors and disk, so a copy's work also slows down its primary.
+// All cells share this machine's processors and disk, so a copy's work also slows down the primary.
 package main
 
 import (

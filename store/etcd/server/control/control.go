@@ -1,5 +1,5 @@
-// Package control is the protocol between a brain and lattice-etcd, its member of etcd: net/rpc on an inherited socket.
-// Both are always of the same version. The package lets the brain do without etcd's libraries.
+// Package control is the protocol between a brain and lattice-etcd, the brain's member of etcd: net/rpc on an inherited
+// socket. Both are always of the same version. The package lets the brain do without etcd's libraries.
 package control
 
 import "time"
@@ -10,7 +10,7 @@ const Program = "lattice-etcd"
 // The file descriptors that the program inherits.
 const (
 	SocketFD = 3
-	LockFD   = 4 // the lock of its directory, which it never closes
+	LockFD   = 4 // the lock on the member's directory, which the program never closes
 )
 
 // ExitRemoved is the exit status of a member that has been removed from the cluster.
@@ -25,19 +25,19 @@ type Start struct {
 	Join              []string
 }
 
-// TLS is what members show each other, and accept.
+// TLS holds the credentials with which members authenticate each other.
 type TLS struct {
 	CA, Certificate, Key []byte // PEM
 	ServerName           string // in the certificates of all members
 }
 
-// Self is what the brain tells its member with each call of Server.Watch.
+// Self is the state that the brain passes to the member with each call of Server.Watch.
 type Self struct {
 	Address string // host:port at which the others reach this member
-	Willing bool   // the brain leads, or waits to
+	Willing bool   // the brain leads, or is waiting to lead
 }
 
-// Watch is the argument of Server.Watch, which returns the Status once it differs from Known, or after WatchTimeout.
+// Watch is the argument of Server.Watch, which returns as soon as the Status differs from Known, or after WatchTimeout.
 type Watch struct {
 	Self  Self
 	Known Status
@@ -46,29 +46,29 @@ type Watch struct {
 // WatchTimeout is the longest that Server.Watch waits.
 const WatchTimeout = 500 * time.Millisecond
 
-// Status is what a member knows of the cluster.
+// Status is a member's view of the cluster.
 type Status struct {
 	Serial   uint64 // greater in a later status of the same process
-	Leader   string // the name of Raft's leader; empty if this member knows none
+	Leader   string // the name of Raft's leader; empty if unknown
 	RaftTerm uint64 // of the last change that this member has applied
 	Revision int64  // grows with each commit that this member has applied
-	Peers    []Peer // all members, including this one, sorted by name; empty until it has joined
+	Peers    []Peer // all members, including this member, sorted by name; empty before joining
 }
 
-// A Peer is a member of the cluster, as another one sees it.
+// A Peer is a member of the cluster, as seen by another member.
 type Peer struct {
 	ID      uint64
 	Name    string
 	Address string // host:port
-	Learner bool   // it has no vote
-	Started bool   // it has caught up with the cluster at least once
-	Problem string // why it can't store changes; empty if it can
-	Lag     uint64 // how many entries of Raft's log it is behind; 0 if it has never responded
-	Willing bool   // its brain leads, or waits to
-	Full    bool   // its disk is nearly full
+	Learner bool   // the member has no vote
+	Started bool   // the member has caught up with the cluster at least once
+	Problem string // why the member can't store changes; empty if healthy
+	Lag     uint64 // how many Raft log entries the member is behind; 0 before the first response
+	Willing bool   // the member's brain leads, or is waiting to lead
+	Full    bool   // the member's disk is nearly full
 }
 
-// A Term is the random value of the leader's key during one term.
+// A Term is the random value of the leader's key during a term.
 type Term string
 
 // Begun is the result of Server.Begin.
@@ -92,6 +92,6 @@ type Committed struct {
 // A Copy is the data of a member that doesn't run.
 type Copy struct {
 	Values  map[string][]byte
-	Changed time.Time // of the last commit, by the clock of the leader that made it
+	Changed time.Time // the time of the last commit, by the committing leader's clock
 	Members []string  // their names, sorted
 }

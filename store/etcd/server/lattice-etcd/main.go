@@ -1,4 +1,4 @@
-// Command lattice-etcd is a brain's member of etcd. Only a brain starts it; see package lattice/store/etcd.
+// Command lattice-etcd is a brain's member of etcd. Only a brain starts this command; see package lattice/store/etcd.
 package main
 
 import "lattice/store/etcd/server"
