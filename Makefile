@@ -338,13 +338,14 @@ fmt: $(PRETTIER) ## format the Go code with gofmt and the dashboard with Prettie
 	@$(call prettier,--write)
 
 .PHONY: lint
-lint: ## gofmt, Prettier, go vet and staticcheck
+lint: ## gofmt, Prettier, our style rules, go vet and staticcheck
 	@$(call timed,lint,GOGC=400 $(MAKE) lint-all)
 
 .PHONY: lint-all
 lint-all: $(PRETTIER)
 	@bad=$$($(call gofmt,-l)) && [ -z "$$bad" ] || { echo "$$bad"; echo "run make fmt"; exit 1; }
 	@$(call prettier,--check) || { echo "run make fmt"; exit 1; }
+	@$(GO_TEST) -run '^Test(Style|LinesFitOnAScreen)$$' .
 	@$(GO) vet ./...
 	@$(GO) tool staticcheck ./...
 

@@ -101,6 +101,7 @@ func dials(t *testing.T, name string, code any) (found []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	imported := map[string]string{}
 	for _, i := range f.Imports {
 		pkg, _ := strconv.Unquote(i.Path.Value)
@@ -110,6 +111,7 @@ func dials(t *testing.T, name string, code any) (found []string) {
 			imported[path.Base(pkg)] = pkg
 		}
 	}
+
 	qualified := func(n ast.Node) (pkg, name string) {
 		if sel, ok := n.(*ast.SelectorExpr); ok {
 			if id, ok := sel.X.(*ast.Ident); ok {
@@ -118,6 +120,7 @@ func dials(t *testing.T, name string, code any) (found []string) {
 		}
 		return "", ""
 	}
+
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.StarExpr: // a pointer to something that was made elsewhere
@@ -128,8 +131,9 @@ func dials(t *testing.T, name string, code any) (found []string) {
 				n.Type = nil
 			}
 		}
+
 		pkg, name := qualified(n)
-		if pkg == "net/http" && (name == "Client" || name == "Transport") ||
+		if (pkg == "net/http" && (name == "Client" || name == "Transport")) ||
 			slices.ContainsFunc(strings.Fields(dialing[pkg]), func(p string) bool {
 				matches, _ := path.Match(p, name)
 				return matches

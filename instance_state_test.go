@@ -18,10 +18,12 @@ func TestReadersAskWhetherAnInstanceIsUp(t *testing.T) {
 		if f.test {
 			continue
 		}
+
 		text, err := os.ReadFile(f.name)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for i, line := range strings.Split(string(text), "\n") {
 			for range comparison.FindAllString(line, -1) {
 				found = append(found, fmt.Sprintf("%s:%d", f.name, i+1))

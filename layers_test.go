@@ -49,6 +49,7 @@ func TestDirectoriesImportOnlyThoseBelow(t *testing.T) {
 			t.Errorf("%s: the directory %s is missing from layers", f.name, top(f.pkg))
 			continue
 		}
+
 		for _, imp := range f.imports {
 			ours, isOurs := strings.CutPrefix(imp, module)
 			standard := !isOurs && !strings.Contains(top(imp), ".")
@@ -141,6 +142,7 @@ func TestClientHasNoServer(t *testing.T) {
 				if f.pkg != queue[0] || f.test || !f.builtFor(t, goos) {
 					continue
 				}
+
 				for _, imp := range f.imports {
 					ours, ok := strings.CutPrefix(imp, module)
 					switch {
@@ -169,6 +171,7 @@ func TestEveryPackageSaysWhatItIsFor(t *testing.T) {
 		}
 		docs[f.pkg] = files // even if it is nil
 	}
+
 	for pkg, files := range docs {
 		start := "Package " + path.Base(pkg) + " "
 		switch {
@@ -188,6 +191,7 @@ func TestPromisesNameTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := sources(t)
 	for _, m := range regexp.MustCompile("`([a-z0-9]+)\\.((?:Test|Fuzz)[A-Za-z0-9]+)").FindAllSubmatch(promises, -1) {
 		pkg, name := string(m[1]), string(m[2])
@@ -217,7 +221,8 @@ type source struct {
 func (f source) builtFor(t *testing.T, goos string) bool {
 	t.Helper()
 	ctx := build.Default
-	ctx.GOOS, ctx.CgoEnabled = goos, false
+	ctx.GOOS = goos
+	ctx.CgoEnabled = false
 	ok, err := ctx.MatchFile(f.pkg, path.Base(f.name))
 	if err != nil {
 		t.Fatal(err)
@@ -241,10 +246,12 @@ func sources(t *testing.T) []source {
 		if d.IsDir() || !strings.HasSuffix(name, ".go") {
 			return nil
 		}
+
 		f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ImportsOnly|parser.ParseComments)
 		if err != nil {
 			return err
 		}
+
 		found[name] = read(name, f)
 		return nil
 	})
@@ -283,10 +290,12 @@ func TestOnlyPackageAPISpellsPaths(t *testing.T) {
 		if f.test || f.pkg == "api" {
 			continue
 		}
+
 		text, err := os.ReadFile(f.name)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, m := range spelled.FindAllSubmatch(text, -1) {
 			if string(m[2]) != "/read" { // Cloud Foundry's Log Cache has the same prefix
 				t.Errorf("%s has the path %s: use its endpoint in package api", f.name, m[0][1:])

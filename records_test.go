@@ -159,6 +159,7 @@ func storedKinds(t *testing.T) map[string]string {
 			}
 		}
 	}
+
 	return kinds
 }
 
@@ -179,6 +180,7 @@ func kindIn(node ast.Node) (prefix, expr string) {
 			return "", types.ExprString(n.Args[len(n.Args)-1])
 		}
 	}
+
 	return "", ""
 }
 
@@ -199,6 +201,7 @@ func TestFewPlacesActWithAllRights(t *testing.T) {
 		if f.test || top(f.pkg) == "test" {
 			continue
 		}
+
 		text, err := os.ReadFile(f.name)
 		if err != nil {
 			t.Fatal(err)

@@ -33,6 +33,7 @@ func pathFunctions() map[string]*regexp.Regexp {
 	} {
 		all[pkg] = regexp.MustCompile(`^(` + names + `)$`)
 	}
+
 	return all
 }
 
@@ -107,12 +108,14 @@ func TestFilesAreOpenedSafely(t *testing.T) {
 	for _, list := range trustedPaths() {
 		trusted = append(trusted, strings.Fields(list)...)
 	}
+
 	for _, entry := range trusted {
 		name, _, _ := strings.Cut(strings.TrimSuffix(entry, "/..."), ":")
 		if _, err := os.Stat(name); err != nil {
 			t.Errorf("trustedPaths has %s, which doesn't exist", entry)
 		}
 	}
+
 	functions := pathFunctions()
 	for _, f := range sources(t) {
 		if f.test {
@@ -139,6 +142,7 @@ func TestPathUsesAreFound(t *testing.T) {
 			t.Errorf("%+v is matched by the wrong entries", u)
 		}
 	}
+
 	if want := []string{":syscall", ":files.ReadFile", "walk:filepath.Walk", "walk:unix.Openat"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -168,6 +172,7 @@ func pathUses(t *testing.T, file string, code any, functions map[string]*regexp.
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	imported := map[string]*regexp.Regexp{}
 	for _, i := range f.Imports {
 		pkg := strings.Trim(i.Path.Value, `"`)
@@ -175,15 +180,18 @@ func pathUses(t *testing.T, file string, code any, functions map[string]*regexp.
 		if i.Name != nil {
 			name = i.Name.Name
 		}
-		if imported[name] = functions[pkg]; name == "." && functions[pkg] != nil { // its uses couldn't be told apart
+		imported[name] = functions[pkg]
+		if name == "." && functions[pkg] != nil { // its uses couldn't be told apart
 			uses = append(uses, pathUse{file, positions.Position(i.Pos()).Line, "", pkg})
 		}
 	}
+
 	for _, d := range f.Decls {
 		function := ""
 		if fn, ok := d.(*ast.FuncDecl); ok {
 			function = fn.Name.Name
 		}
+
 		for n := range ast.Preorder(d) {
 			if s, ok := n.(*ast.SelectorExpr); ok {
 				if pkg, ok := s.X.(*ast.Ident); ok && imported[pkg.Name] != nil && imported[pkg.Name].MatchString(s.Sel.Name) {
@@ -192,5 +200,6 @@ func pathUses(t *testing.T, file string, code any, functions map[string]*regexp.
 			}
 		}
 	}
+
 	return uses
 }

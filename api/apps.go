@@ -109,11 +109,13 @@ func (c QuotaChange) Apply(p app.Project) app.Project {
 			*limit = to
 		}
 	}
+
 	set(&p.Quota.MemoryMB, c.MemoryMB)
 	set(&p.Quota.Instances, c.Instances)
 	set(&p.Quota.Volumes, c.Volumes)
 	set(&p.Quota.VolumeMB, c.VolumeMB)
 	set(&p.Quota.ImageMB, c.ImageMB)
+
 	if mb := c.DefaultMemoryMB; mb != nil && *mb == NoLimit {
 		p.DefaultMemoryMB = 0
 	} else if mb != nil {

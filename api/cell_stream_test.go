@@ -29,21 +29,25 @@ func (u oneUpdate) FollowRoutes(ctx context.Context, _ string, fn func(wire.Rout
 func TestCellStreamEnds(t *testing.T) {
 	serve := func(t *testing.T, then func(context.Context)) (*testServer, context.Context) {
 		return start(t, &fakeBackend{}, func(c *server.Config) {
-			c.CellRouters, c.Heartbeat = oneUpdate{then: then}, time.Hour
+			c.CellRouters = oneUpdate{then: then}
+			c.Heartbeat = time.Hour
 		}), contextWithin(t, time.Minute)
 	}
+
 	t.Run("the cell disconnects", func(t *testing.T) {
 		ended := make(chan struct{})
 		b, ctx := serve(t, func(ctx context.Context) { <-ctx.Done(); close(ended) })
 		if err := b.cell.WatchRoutes(ctx, "c", func(wire.RouteUpdate) error { return io.EOF }); err != io.EOF {
 			t.Fatal(err)
 		}
+
 		select {
 		case <-ended:
 		case <-ctx.Done():
 			t.Error("the brain didn't notice")
 		}
 	})
+
 	t.Run("the brain stops", func(t *testing.T) {
 		b, ctx := serve(t, func(ctx context.Context) { <-ctx.Done() })
 		err := b.cell.WatchRoutes(ctx, "c", func(wire.RouteUpdate) error { b.stop(); return nil })
@@ -51,6 +55,7 @@ func TestCellStreamEnds(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+
 	t.Run("the handler panics", func(t *testing.T) {
 		b, ctx := serve(t, func(context.Context) { panic("a bug") })
 		err := b.cell.WatchRoutes(ctx, "c", func(wire.RouteUpdate) error { return nil })

@@ -182,6 +182,7 @@ func TestUpdateConflict(t *testing.T) {
 	if err == nil || err.Error() != `app "web" changed by somebody else` {
 		t.Errorf("got %v", err)
 	}
+
 	resp, _ := b.request(t, "POST", "/api/v1/apps/web/promote", userToken, http.NoBody)
 	if resp.StatusCode != http.StatusConflict {
 		t.Errorf("got %s, want 409", resp.Status)

@@ -26,6 +26,7 @@ func TestClientTrustsOnlyItsCA(t *testing.T) {
 	_, other := certificates(t, api.ServerName)
 	sum := sha256.Sum256(other.Raw)
 	otherPEM := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: other.Raw}))
+
 	for _, tt := range []struct {
 		name     string
 		ca, hash string
@@ -53,6 +54,7 @@ func TestCAHashRejectsForeignCertificates(t *testing.T) {
 	leafOnly, _ := certificates(t, api.ServerName)
 	leafOnly.Certificate = leafOnly.Certificate[:1]
 	hash := func(der []byte) string { s := sha256.Sum256(der); return hex.EncodeToString(s[:]) }
+
 	for _, tt := range []struct {
 		name  string
 		hash  string
@@ -70,13 +72,15 @@ func TestCAHashRejectsForeignCertificates(t *testing.T) {
 		srv.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: tt.chain, PrivateKey: tt.key}}}
 		srv.Config.ErrorLog = nullLog()
 		srv.StartTLS()
+
 		c, err := client.New(client.Config{URL: srv.URL, CAHash: tt.hash})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Ping(t.Context()); tt.ok && err != nil || !tt.ok && !errors.Is(err, api.ErrUntrusted) {
+		if err := c.Ping(t.Context()); (tt.ok && err != nil) || (!tt.ok && !errors.Is(err, api.ErrUntrusted)) {
 			t.Errorf("%s: got %v", tt.name, err)
 		}
+
 		c.Close()
 		srv.Close()
 	}
@@ -102,6 +106,7 @@ func TestNewClientRefusesBadConfig(t *testing.T) {
 			t.Errorf("%+v: got %v, want %q", tt.cfg, err, tt.want)
 		}
 	}
+
 	if _, err := client.New(client.Config{URL: "10.0.0.1:8443/"}); err != nil {
 		t.Error(err)
 	}
@@ -112,6 +117,7 @@ func TestUnreachableBrain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	addr := ln.Addr().String()
 	mute := make(chan net.Conn, 2) // accepted and never answered
 	go func() {
@@ -124,10 +130,12 @@ func TestUnreachableBrain(t *testing.T) {
 			mute <- conn
 		}
 	}()
+
 	c, err := client.New(client.Config{URL: addr, Timeout: 100 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, call := range map[string]func() error{
 		"a call":   func() error { return c.Ping(t.Context()) },
 		"a stream": func() error { return c.WatchDesiredState(t.Context(), "c", nil) },
@@ -136,19 +144,23 @@ func TestUnreachableBrain(t *testing.T) {
 			t.Errorf("%s to who never answers: got %v", name, err)
 		}
 	}
+
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c.Ping(gone); !errors.Is(err, context.Canceled) || errors.Is(err, app.ErrUnavailable) {
 		t.Errorf("a call that nobody waits for: got %v", err)
 	}
+
 	ln.Close()
 	for conn := range mute {
 		conn.Close()
 	}
+
 	if err := c.Ping(t.Context()); !errors.Is(err, app.ErrUnavailable) ||
 		!strings.Contains(err.Error(), "can't reach the brain at https://"+addr+": check that it is running") {
 		t.Errorf("nobody listens: got %v", err)
 	}
+
 	lost, err := client.New(client.Config{URL: "brain.invalid"})
 	if err != nil {
 		t.Fatal(err)
@@ -167,6 +179,7 @@ func startForeignServer(t *testing.T, handle http.HandlerFunc) *client.Client {
 	srv.Config.ErrorLog = nullLog()
 	srv.StartTLS()
 	t.Cleanup(srv.Close)
+
 	c, err := client.New(client.Config{
 		URL: srv.URL, Token: userToken, CA: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})),
 	})
@@ -204,10 +217,11 @@ func TestUnexpectedResponses(t *testing.T) {
 			nil, "decode the response from"},
 	} {
 		_, err := startForeignServer(t, tt.handle).Info(t.Context())
-		if err == nil || tt.want != nil && !errors.Is(err, tt.want) || !strings.Contains(err.Error(), tt.text) {
+		if err == nil || (tt.want != nil && !errors.Is(err, tt.want)) || !strings.Contains(err.Error(), tt.text) {
 			t.Errorf("%s: got %v, want %q", name, err, tt.text)
 		}
 	}
+
 	if elsewhere.Load() {
 		t.Error("the token was sent to where a redirect pointed")
 	}
@@ -230,6 +244,7 @@ func TestTruncatedStream(t *testing.T) {
 			t.Errorf("%s: got %v after %d lines", name, err, seen)
 		}
 	}
+
 	ended := startForeignServer(t, func(http.ResponseWriter, *http.Request) {})
 	err := ended.Logs(t.Context(), "web", api.LogOptions{Follow: true}, nil)
 	if !errors.Is(err, app.ErrUnavailable) {
@@ -248,16 +263,19 @@ func TestLongAndManyLines(t *testing.T) {
 	c.pad = strings.Repeat("x", 3<<20)
 	c.appendLogs = func(l []app.LogLine) { got = append(got, l...); requests++ }
 	b := start(t, c.fakeBackend)
+
 	lines := make([]app.LogLine, count)
 	for i := range lines {
 		lines[i] = app.LogLine{GUID: "g", Seq: uint64(i + 1), Text: strings.Repeat("\\", app.MaxLogPieceBytes)} // twice as long on the wire
 	}
+
 	if err := b.cell.SendLogs(t.Context(), "c", lines); err != nil {
 		t.Fatal(err)
 	}
 	if len(got) != count || got[count-1] != lines[count-1] || requests < 3 || requests > 6 {
 		t.Errorf("got %d lines in %d requests", len(got), requests)
 	}
+
 	err := b.user.WatchApp(contextWithin(t, 20*time.Second), "web", func(s app.Status) error {
 		if s.URLs[0] != c.pad {
 			t.Errorf("got %d bytes, want %d", len(s.URLs[0]), len(c.pad))

@@ -138,13 +138,16 @@ func declare[In, Out any](name, route string, o Operation) Endpoint[In, Out] {
 func register(name, route string, o Operation, in, out reflect.Type) Target {
 	o.Tag, o.ID, _ = strings.Cut(name, ".")
 	method, path, _ := strings.Cut(route, " ")
-	o.Method, o.Pattern = method, Prefix+path
+	o.Method = method
+	o.Pattern = Prefix + path
 
 	if in != reflect.TypeFor[None]() {
-		o.In, o.Consumes = in, JSON
+		o.In = in
+		o.Consumes = JSON
 	}
 	if out != reflect.TypeFor[None]() {
-		o.Out, o.Produces = out, cmp.Or(o.Produces, JSON)
+		o.Out = out
+		o.Produces = cmp.Or(o.Produces, JSON)
 	}
 	if o.Produces == "" {
 		o.Status = cmp.Or(o.Status, http.StatusNoContent)
@@ -213,7 +216,8 @@ func (t Target) URI() string {
 	parts, args := strings.Split(t.Pattern, "/"), t.args
 	for i, part := range parts {
 		if strings.HasPrefix(part, ":") {
-			parts[i], args = url.PathEscape(args[0]), args[1:]
+			parts[i] = url.PathEscape(args[0])
+			args = args[1:]
 		}
 	}
 	return strings.TrimSuffix(strings.Join(parts, "/")+"?"+t.query.Encode(), "?")
@@ -247,5 +251,6 @@ func (o *Operation) ParseQuery(raw string) (url.Values, error) {
 			query.Set(name, strconv.FormatBool(value))
 		}
 	}
+
 	return query, nil
 }

@@ -61,6 +61,7 @@ func TestEvents(t *testing.T) {
 	if q := <-j.asked; !reflect.DeepEqual(q, want) {
 		t.Errorf("the brain was asked for %+v, want %+v", q, want)
 	}
+
 	done := errors.New("enough")
 	if err := b.user.Events(t.Context(), app.EventQuery{}, true, func(app.Event) error { return done }); err != done {
 		t.Errorf("following: got %v", err)
@@ -82,6 +83,7 @@ func TestEventQueries(t *testing.T) {
 			t.Errorf("%q: got %+v, want %+v", path, q, want)
 		}
 	}
+
 	for _, path := range []string{"?lines=-2", "?lines=x", "?since=-1", "?follow=maybe"} {
 		if resp, _ := b.request(t, "GET", "/api/v1/events"+path, userToken, nil); resp.StatusCode != 422 {
 			t.Errorf("%q: got %s, want 422", path, resp.Status)
@@ -103,11 +105,13 @@ func (a actorRecorder) Undrain(ctx context.Context, _ string) error {
 // Each change has its author: in the context of what tells of it itself, in an
 // event of the API of all else. Looks are no changes.
 func TestAudit(t *testing.T) {
-	j, seen := fakeEvents{emitted: make(chan app.Event, 1)}, ""
+	j := fakeEvents{emitted: make(chan app.Event, 1)}
+	seen := ""
 	bk := &fakeBackend{
 		statuses: func() []app.Status { return nil }, report: func(wire.CellReport) error { return nil }, enrollment: &fakeEnrollment{},
 	}
 	b := start(t, bk, func(c *server.Config) { c.Events, c.Cells = j, actorRecorder{bk, &seen} })
+
 	for _, tt := range []struct{ method, path, token, want, actor string }{
 		{"GET", "/api/v1/apps", userToken, "", ""},
 		{"POST", "/api/v1/nothing", userToken, "", ""},
@@ -122,6 +126,7 @@ func TestAudit(t *testing.T) {
 		if strings.HasSuffix(tt.path, "report") {
 			body = strings.NewReader(`{"cell":"c"}`)
 		}
+
 		b.request(t, tt.method, tt.path, tt.token, body)
 		got := ""
 		select {
@@ -143,19 +148,23 @@ func TestEventsSSE(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Header.Set("Accept", "text/event-stream")
 	req.Header.Set("Last-Event-ID", "6")
 	req.Header.Set("Authorization", "Bearer "+userToken)
 	tr := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: b.sign.pool(), ServerName: api.ServerName}}
 	defer tr.CloseIdleConnections()
+
 	resp, err := tr.RoundTrip(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	if q := <-j.asked; q.Since != 6 || q.Limit != -1 || resp.Header.Get("Content-Type") != "text/event-stream" {
 		t.Errorf("got %s for %+v", resp.Header.Get("Content-Type"), q)
 	}
+
 	lines := bufio.NewScanner(resp.Body)
 	for i, want := range []string{
 		`id: 7`, `data: {"seq":7`, ``, `id: 9`, `data: {"seq":9`, ``, `event: end`, `data: {"error":{"code":"unavailable"`, ``,
@@ -166,7 +175,7 @@ func TestEventsSSE(t *testing.T) {
 		if !lines.Scan() {
 			t.Fatalf("line %d is missing: %v", i, lines.Err())
 		}
-		if got := lines.Text(); !strings.HasPrefix(got, want) || want == "" && got != "" {
+		if got := lines.Text(); !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Errorf("line %d: got %q, want %q", i, got, want)
 		}
 	}

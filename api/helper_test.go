@@ -172,9 +172,11 @@ func start(t *testing.T, b *fakeBackend, change ...func(*server.Config)) *testSe
 		Log:  slog.New(slog.NewTextHandler(text, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Done: done,
 	}
+
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	au := newTestCA(t)
 	ln, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
 		Certificates: []tls.Certificate{au.server(t, api.ServerName)}, ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: au.pool(),
@@ -182,6 +184,7 @@ func start(t *testing.T, b *fakeBackend, change ...func(*server.Config)) *testSe
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	hs := &http.Server{Handler: server.New(cfg), ReadHeaderTimeout: 10 * time.Second, ErrorLog: nullLog()}
 	served := make(chan error, 1)
 	go func() { served <- hs.Serve(ln) }()
@@ -199,8 +202,10 @@ func start(t *testing.T, b *fakeBackend, change ...func(*server.Config)) *testSe
 		for _, c := range []*client.Client{br.user, br.join, br.cell} {
 			c.Close()
 		}
+
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
+
 		if err := hs.Shutdown(ctx); err != nil {
 			t.Errorf("the server did not stop: %v", err)
 		}
@@ -217,6 +222,7 @@ func (s *testServer) client(t *testing.T, token string, change ...func(*client.C
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	c, err := client.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -238,10 +244,13 @@ func (s *testServer) request(t *testing.T, method, path, token string, body io.R
 	t.Helper()
 	trust := &tls.Config{RootCAs: s.sign.pool(), ServerName: api.ServerName}
 	if cell, ok := strings.CutPrefix(token, "cell:"); ok {
-		token, trust.Certificates = "", []tls.Certificate{s.sign.client(t, cell)}
+		token = ""
+		trust.Certificates = []tls.Certificate{s.sign.client(t, cell)}
 	}
+
 	tr := &http.Transport{TLSClientConfig: trust}
 	defer tr.CloseIdleConnections()
+
 	req, err := http.NewRequest(method, s.url+path, body)
 	if err != nil {
 		t.Fatal(err)
@@ -249,11 +258,13 @@ func (s *testServer) request(t *testing.T, method, path, token string, body io.R
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	resp, err := tr.RoundTrip(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -301,8 +312,10 @@ func (a testCA) client(t *testing.T, name string) tls.Certificate {
 
 func (a testCA) issue(t *testing.T, about *x509.Certificate) tls.Certificate {
 	t.Helper()
-	about.SerialNumber, about.KeyUsage = big.NewInt(2), x509.KeyUsageDigitalSignature
-	about.NotBefore, about.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	about.SerialNumber = big.NewInt(2)
+	about.KeyUsage = x509.KeyUsageDigitalSignature
+	about.NotBefore = time.Now().Add(-time.Hour)
+	about.NotAfter = time.Now().Add(time.Hour)
 	key := newKey(t)
 	return tls.Certificate{Certificate: [][]byte{sign(t, about, a.ca, key, a.key), a.ca.Raw}, PrivateKey: key}
 }

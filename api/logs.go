@@ -40,18 +40,21 @@ func LogFilterValues(f app.LogFilter) url.Values {
 			v.Set(name, t.UTC().Format(time.RFC3339Nano))
 		}
 	}
+
 	if f.Grep != "" {
 		v.Set("grep", f.Grep)
 	}
 	for _, i := range f.Indexes {
 		v.Add("index", strconv.Itoa(i))
 	}
+
 	for _, s := range f.Sources {
 		v.Add("source", s)
 	}
 	for _, s := range f.Streams {
 		v.Add("stream", string(s))
 	}
+
 	for _, w := range f.Where {
 		v.Add("where", w.String())
 	}
@@ -63,6 +66,7 @@ func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
 	if len(v.Encode()) > maxLogFilterBytes {
 		return f, app.Invalid("the search is longer than %d bytes", maxLogFilterBytes)
 	}
+
 	for name, t := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 		if text := v.Get(name); text != "" {
 			if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
@@ -70,13 +74,17 @@ func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
 			}
 		}
 	}
+
 	if !f.Until.IsZero() && f.Until.Before(f.Since) {
 		return f, app.Invalid("the time range ends before it begins: swap since and until")
 	}
-	f.Grep, f.Sources = v.Get("grep"), v["source"]
+
+	f.Grep = v.Get("grep")
+	f.Sources = v["source"]
 	if err := checkGrep(f.Grep); err != nil {
 		return f, err
 	}
+
 	for _, text := range v["index"] {
 		i, err := strconv.Atoi(text)
 		if err != nil || i < 0 {
@@ -84,6 +92,7 @@ func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
 		}
 		f.Indexes = append(f.Indexes, i)
 	}
+
 	for _, text := range v["stream"] {
 		s, ok := map[string]app.Stream{
 			"stdout": app.Stdout, "out": app.Stdout, "stderr": app.Stderr, "err": app.Stderr, "event": app.Platform,
@@ -93,6 +102,7 @@ func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
 		}
 		f.Streams = append(f.Streams, s)
 	}
+
 	for _, text := range v["where"] {
 		w, err := app.ParseLogField(text)
 		if err != nil {

@@ -20,9 +20,10 @@ func FuzzParseLogFilter(f *testing.F) {
 		if errors.Is(err, app.ErrInvalid) {
 			return
 		}
+
 		sent := api.LogFilterValues(first)
 		again, errAgain := api.ParseLogFilter(sent)
-		if got := api.LogFilterValues(again).Encode(); err != nil || errAgain == nil && got != sent.Encode() {
+		if got := api.LogFilterValues(again).Encode(); err != nil || (errAgain == nil && got != sent.Encode()) {
 			t.Errorf("got %s, want %s; %v", got, sent.Encode(), err)
 		}
 	})

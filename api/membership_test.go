@@ -72,6 +72,7 @@ func TestEnrollmentCalls(t *testing.T) {
 	b := start(t, &fakeBackend{enrollment: tr})
 	ctx := contextWithin(t, 20*time.Second)
 	enough := errors.New("enough")
+
 	for _, tt := range []struct {
 		name     string
 		call     func() (any, error)
@@ -138,6 +139,7 @@ func TestStreamsEndWhenCellRevoked(t *testing.T) {
 		func(cfg *server.Config) {
 			cfg.Auth = revocableAuth{Tokens: servertest.Tokens{userToken: app.RoleAdmin}, in: in}
 		})
+
 	ctx := contextWithin(t, 20*time.Second)
 	err := b.cell.WatchDesiredState(ctx, "c", func(wire.CellDesiredState) error {
 		putOut(app.Unauthorized("the cell c was put out"))

@@ -40,6 +40,7 @@ func TestProgram(t *testing.T) {
 	if err := b.user.DownloadCLI(t.Context(), "plan9", "arm", open); err != nil {
 		t.Fatal(err)
 	}
+
 	want := sha256.Sum256([]byte(text))
 	if got.String() != text || size != int64(len(text)) || sum != hex.EncodeToString(want[:]) {
 		t.Errorf("got %d bytes of %d, sum %s", got.Len(), size, sum)
@@ -47,6 +48,7 @@ func TestProgram(t *testing.T) {
 	if err := b.user.DownloadCLI(t.Context(), "linux", "arm", open); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("got %v, want ErrNotFound", err)
 	}
+
 	full := errors.New("full")
 	if err := b.user.DownloadCLI(t.Context(), "plan9", "arm", func(int64, string) (io.Writer, error) { return nil, full }); err != full {
 		t.Errorf("got %v, want what open returned", err)

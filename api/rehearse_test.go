@@ -18,6 +18,7 @@ func TestDryRun(t *testing.T) {
 		got = append(got, fmt.Sprint(append([]any{what}, args...)...))
 		return nil
 	}}, func(c *server.Config) { c.Events = j })
+
 	web := app.App{Name: "web", Spec: app.Spec{Image: "nginx"}, AppStatus: app.AppStatus{Revision: 3}, Scale: app.Scale{Instances: 2}}
 	for want, call := range map[string]func() (app.DryRun, error){
 		"rehearse createweb": func() (app.DryRun, error) { return b.user.DryRunCreate(t.Context(), web) },
@@ -33,9 +34,11 @@ func TestDryRun(t *testing.T) {
 			t.Errorf("got %+v, %v, and %q; want %q", r, err, got, want)
 		}
 	}
+
 	if _, err := b.user.DryRunCreate(t.Context(), app.App{Name: "WEB"}); err == nil || !strings.Contains(err.Error(), "upper-case") {
 		t.Errorf("an app that is wrong: got %v", err)
 	}
+
 	resp, _ := b.request(t, "POST", "/api/v1/apps?dry_run=perhaps", userToken, strings.NewReader(`{"name":"web","image":"nginx"}`))
 	if resp.StatusCode != 422 {
 		t.Errorf("dry_run=perhaps: got %s", resp.Status)

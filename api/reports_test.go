@@ -20,6 +20,7 @@ func TestUsageReports(t *testing.T) {
 		}
 		return nil
 	}})
+
 	for _, step := range []struct {
 		in   app.Instance
 		want string

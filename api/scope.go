@@ -116,5 +116,6 @@ func visibleImages(who app.Principal, all []app.StoredImage) (visible []app.Stor
 			visible = append(visible, image)
 		}
 	}
+
 	return visible
 }

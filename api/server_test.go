@@ -27,6 +27,7 @@ func TestCallsReachBackend(t *testing.T) {
 	lines := []app.LogLine{{App: "web", GUID: "g", Seq: 1, At: at, Stream: app.Stdout, Source: app.SourceApp, Text: "a\tb\\n"}}
 	work := wire.CellDesiredState{StoreID: "s", Assignments: []wire.Assignment{{ID: "p", App: status.App}}}
 	var got []any
+
 	b := start(t, &fakeBackend{
 		create:   func(a app.App) (app.App, error) { got = append(got, a); a.Revision = 9; return a, nil },
 		status:   func(n string) (app.Status, error) { got = append(got, n); return status, nil },
@@ -42,6 +43,7 @@ func TestCallsReachBackend(t *testing.T) {
 			got = append(got, l)
 		},
 	})
+
 	ctx := contextWithin(t, 20*time.Second)
 	want := app.App{Name: "web", Spec: app.Spec{Image: "nginx", MemoryMB: 0}, Scale: app.Scale{Instances: 0}}
 	filled := want.WithDefaults()
@@ -111,6 +113,7 @@ func TestCreateAppDefaults(t *testing.T) {
 	if resp.StatusCode != http.StatusCreated {
 		t.Fatalf("got %s: %s", resp.Status, text)
 	}
+
 	want := app.App{Name: "web", Spec: app.Spec{Image: "nginx", MemoryMB: app.DefaultMemoryMB, DiskMB: 5},
 		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Routes: []app.Route{{Host: "web"}}}}.WithDefaults()
 	if !reflect.DeepEqual(got, want) {
@@ -176,6 +179,7 @@ func TestInvalidInput(t *testing.T) {
 		case strings.HasPrefix(tt.path, "/cells/"):
 			token = "cell:a"
 		}
+
 		resp, text := b.request(t, tt.method, "/api/v1"+tt.path, token, strings.NewReader(tt.body))
 		var body struct {
 			Error struct{ Code, Message string }
@@ -218,6 +222,7 @@ func TestErrorRoundTrip(t *testing.T) {
 			}
 		}
 	}
+
 	fail = app.Invalid("two things\nare wrong")
 	if _, err := b.user.App(t.Context(), "web"); err.Error() != fail.Error() || !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("got %q, want %q", err, fail)
@@ -232,6 +237,7 @@ func TestInternalErrorsLoggedWithRequestID(t *testing.T) {
 		status: func(string) (app.Status, error) { return app.Status{}, errors.New("disk full") },
 		remove: func(string, bool) error { panic("oh no") },
 	})
+
 	_, failed := b.user.App(t.Context(), "web")
 	panicked := b.user.RemoveApp(t.Context(), "web", false)
 	for err, logged := range map[error]string{failed: `err="disk full"`, panicked: `err="oh no"`} {
@@ -241,6 +247,7 @@ func TestInternalErrorsLoggedWithRequestID(t *testing.T) {
 			t.Errorf("%q is not to be found in the log:\n%s", err, b.log)
 		}
 	}
+
 	if !strings.Contains(failed.Error(), "disk full") || strings.Contains(panicked.Error(), "oh no") {
 		t.Errorf("got %q and %q", failed, panicked)
 	}
@@ -254,6 +261,7 @@ func TestSecretsAreNotLogged(t *testing.T) {
 		}
 		return app.App{}, errors.New("a failure")
 	}})
+
 	a := app.App{Name: "web", Spec: app.Spec{Image: "nginx", Env: map[string]string{"PASSWORD": secret, "B=" + secret: secret}}}
 	for n := range 3 {
 		if n > 0 {
@@ -265,15 +273,18 @@ func TestSecretsAreNotLogged(t *testing.T) {
 			t.Errorf("got the error %v", err)
 		}
 	}
+
 	if _, err := b.client(t, secret).Apps(t.Context()); err == nil || strings.Contains(err.Error(), secret) {
 		t.Errorf("got the error %v", err)
 	}
+
 	text := b.log.String()
 	for _, s := range []string{secret, userToken} {
 		if strings.Contains(text, s) {
 			t.Errorf("%q is in the log:\n%s", s, text)
 		}
 	}
+
 	if strings.Count(text, "level=DEBUG msg=request ") != 4 {
 		t.Errorf("not every request is in the log:\n%s", text)
 	}
@@ -285,10 +296,11 @@ func TestOtherPathsGoToWebHandler(t *testing.T) {
 	})
 	for path, want := range map[string]int{"/": 200, "/apixyz": 200, "/v1/x": 200, "/api": 401, "/api/": 401, "/api/v2": 401} {
 		resp, text := b.request(t, "GET", path, "", nil)
-		if resp.StatusCode != want || want == 200 && text != "page "+path {
+		if resp.StatusCode != want || (want == 200 && text != "page "+path) {
 			t.Errorf("%s: got %s %q, want %d", path, resp.Status, text, want)
 		}
 	}
+
 	bare := start(t, &fakeBackend{})
 	if resp, _ := bare.request(t, "GET", "/", "", nil); resp.StatusCode != 404 {
 		t.Errorf("without a web handler: got %s, want 404", resp.Status)
@@ -304,6 +316,7 @@ func FuzzCreate(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+
 	b := &fakeBackend{create: func(a app.App) (app.App, error) { return a, a.Validate() }}
 	h := server.New(server.Config{
 		Apps: b, Cells: b, Logs: b, Auth: servertest.Tokens{userToken: app.RoleAdmin}, Log: discard(), Done: context.Background(),

@@ -94,10 +94,12 @@ func (s *testServer) browserRequest(t *testing.T, method, path, body string, hea
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
 		req.Header.Set(name, value)
 	}
+
 	resp, err := s.user.Transport().RoundTrip(req)
 	if err != nil {
 		t.Fatal(err)
@@ -121,8 +123,10 @@ func (s *testServer) login(t *testing.T, body string) string {
 
 func TestLoginSessions(t *testing.T) {
 	b, p := startWithUsers(t)
-	admin, viewer := b.login(t, `{"token":"`+userToken+`"}`), b.login(t, `{"name":"vic","password":"the right one"}`)
+	admin := b.login(t, `{"token":"`+userToken+`"}`)
+	viewer := b.login(t, `{"name":"vic","password":"the right one"}`)
 	const scale = "/api/v1/apps/web/instances"
+
 	for _, tt := range []struct {
 		session, method, path, body string
 		want                        int
@@ -137,6 +141,7 @@ func TestLoginSessions(t *testing.T) {
 			t.Errorf("%s %s with %.20s: got %d, want %d", tt.method, tt.path, tt.session, got, tt.want)
 		}
 	}
+
 	if _, err := p.ChangeUser(t.Context(), "vic", api.UserChange{}, false); err != nil {
 		t.Fatal(err)
 	}
@@ -176,6 +181,7 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	session := b.login(t, `{"code":"`+l.Code+`"}`)
 	if got := b.browserRequest(t, "GET", "/api/v1/users", "", session).StatusCode; got != 403 {
 		t.Errorf("a viewer's link opened %d", got)
@@ -192,9 +198,11 @@ func TestLoginRateLimit(t *testing.T) {
 	for range 30 {
 		codes[b.browserRequest(t, "POST", "/api/v1/session", wrong, csrf).StatusCode]++
 	}
+
 	if codes[401] > 15 || codes[401]+codes[429] != 30 {
 		t.Errorf("30 wrong logins at once: %v", codes)
 	}
+
 	resp := b.browserRequest(t, "POST", "/api/v1/session", `{"name":"vic","password":"the right one"}`, csrf)
 	if resp.StatusCode != 429 || resp.Header.Get("Retry-After") == "" {
 		t.Errorf("the right one after that: %s", resp.Status)
@@ -212,6 +220,7 @@ func TestViewersSeeRedactedSecrets(t *testing.T) {
 			t.Errorf("%s as an admin: %s", path, text)
 		}
 	}
+
 	for _, token := range []string{"token-of-vic", userToken} {
 		resp := b.browserRequest(t, "GET", "/api/v1/live", "", "Authorization: Bearer "+token)
 		for lines := bufio.NewScanner(resp.Body); lines.Scan() && !strings.Contains(lines.Text(), `"complete"`); {
@@ -232,6 +241,7 @@ func TestLiveSendsChanges(t *testing.T) {
 	}})
 	resp := b.browserRequest(t, "GET", "/api/v1/live", "", "Authorization: Bearer "+userToken)
 	lines := bufio.NewScanner(resp.Body)
+
 	next := func() (s api.LiveState) {
 		for lines.Scan() {
 			if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
@@ -241,9 +251,11 @@ func TestLiveSendsChanges(t *testing.T) {
 				return s
 			}
 		}
+
 		t.Fatalf("the stream ended: %v", lines.Err())
 		return s
 	}
+
 	if s := next(); !s.Reset || len(s.Apps) != 1 || len(s.Cells) != 1 {
 		t.Errorf("first: %+v", s)
 	}
@@ -253,9 +265,11 @@ func TestLiveSendsChanges(t *testing.T) {
 	if s := next(); !s.Complete {
 		t.Errorf("last of the first: %+v", s)
 	}
+
 	mu.Lock()
 	now = []app.Status{{App: app.App{Name: "web"}, Instances: []app.Instance{{ID: "b", App: "web", Index: 1, State: app.Running}}}}
 	mu.Unlock()
+
 	b.notifyChanged()
 	s := next()
 	if s.Reset || len(s.Apps) != 0 || len(s.Instances) != 1 || s.Instances[0].ID != "b" ||

@@ -42,11 +42,13 @@ func TestWatchSendsEachValueOnce(t *testing.T) {
 	ctx := contextWithin(t, 20*time.Second)
 	var got []uint64
 	enough := errors.New("enough")
+
 	err := b.user.WatchApp(ctx, "web", func(s app.Status) error {
 		got = append(got, s.App.Revision)
 		if len(got) == 4 {
 			return enough
 		}
+
 		for range 3 { // changes of something else: they must not be seen
 			looks := c.looks.Load()
 			c.notifyChanged()
@@ -54,9 +56,11 @@ func TestWatchSendsEachValueOnce(t *testing.T) {
 				runtime.Gosched()
 			}
 		}
+
 		c.next()
 		return nil
 	})
+
 	if want := []uint64{0, 1, 2, 3}; err != enough || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v and %v, want %v", got, err, want)
 	}
@@ -90,11 +94,13 @@ func TestSlowWatcherGetsNewest(t *testing.T) {
 	c.pad = strings.Repeat("x", 1<<20) // so that a few fill all buffers on the way
 	b := start(t, c.fakeBackend)
 	var got []uint64
+
 	err := b.user.WatchApp(contextWithin(t, 60*time.Second), "web", func(s app.Status) error {
 		got = append(got, s.App.Revision)
 		if s.App.Revision >= 1000 {
 			return io.EOF
 		}
+
 		if len(got) == 1 {
 			// While nobody reads, the server looks until it is stuck in a write.
 			for looks := int64(-1); looks != c.looks.Load(); {
@@ -107,6 +113,7 @@ func TestSlowWatcherGetsNewest(t *testing.T) {
 			c.revision.Store(1000)
 			c.notifyChanged()
 		}
+
 		return nil
 	})
 	if err != io.EOF || got[len(got)-1] != 1000 || len(got) > 50 {
@@ -124,6 +131,7 @@ func TestWatchDesiredState(t *testing.T) {
 		defer looks.Add(1)
 		return wire.CellDesiredState{StoreID: "s", Assignments: make([]wire.Assignment, assigned.Load())}, nil
 	}}
+
 	b := start(t, bk)
 	ctx := contextWithin(t, 20*time.Second)
 	var got []string
@@ -132,15 +140,18 @@ func TestWatchDesiredState(t *testing.T) {
 		if len(got) == 3 {
 			return io.EOF
 		}
+
 		seen := looks.Load()
 		bk.notifyChanged() // the same state isn't sent again
 		for looks.Load() == seen {
 			runtime.Gosched()
 		}
+
 		assigned.Add(1)
 		bk.notifyChanged()
 		return nil
 	})
+
 	if want := []string{"0", "1", "2"}; err != io.EOF || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
@@ -157,6 +168,7 @@ func TestWatchEndsWhenAppRemoved(t *testing.T) {
 		}
 		return app.Status{}, nil
 	}}
+
 	b := start(t, bk)
 	err := b.user.WatchApp(contextWithin(t, 20*time.Second), "web", func(app.Status) error {
 		gone.Store(true)
@@ -179,6 +191,7 @@ func TestFollowLogs(t *testing.T) {
 					return err
 				}
 			}
+
 			for {
 				select {
 				case <-ctx.Done():
@@ -192,12 +205,14 @@ func TestFollowLogs(t *testing.T) {
 			}
 		},
 	}
+
 	b := start(t, bk)
 	var last uint64
 	err := b.user.Logs(contextWithin(t, 20*time.Second), "web", api.LogOptions{Lines: 2, Follow: true}, func(l app.LogLine) error {
 		if l.Seq != last+1 {
 			t.Errorf("got %d after %d", l.Seq, last)
 		}
+
 		last = l.Seq
 		switch l.Seq {
 		case 2:
@@ -209,6 +224,7 @@ func TestFollowLogs(t *testing.T) {
 		case 5002:
 			return io.EOF
 		}
+
 		return nil
 	})
 	if err != io.EOF {

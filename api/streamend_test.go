@@ -27,6 +27,7 @@ func TestStreamHeartbeat(t *testing.T) {
 	b := start(t, c.fakeBackend, func(cfg *server.Config) { cfg.Heartbeat = 20 * time.Millisecond })
 	conn := b.rawStream(t, "/api/v1/apps/web?watch=true")
 	r := bufio.NewReader(conn)
+
 	for line, beats := "", 0; beats < 3; {
 		var err error
 		if line, err = r.ReadString('\n'); err != nil {
@@ -36,6 +37,7 @@ func TestStreamHeartbeat(t *testing.T) {
 			beats++
 		}
 	}
+
 	// A client that gives up sooner than the next sign of life does so.
 	deaf := start(t, c.fakeBackend)
 	hasty := deaf.client(t, userToken, func(cfg *client.Config) { cfg.StreamIdleTimeout = 50 * time.Millisecond })
@@ -43,11 +45,13 @@ func TestStreamHeartbeat(t *testing.T) {
 	if !errors.Is(err, app.ErrUnavailable) || !strings.Contains(err.Error(), "no data for 50ms") {
 		t.Errorf("got %v", err)
 	}
+
 	// One that is busy itself doesn't take that for silence.
 	patient := b.client(t, userToken, func(cfg *client.Config) { cfg.StreamIdleTimeout = 2 * time.Second })
 	seen := 0
 	err = patient.WatchApp(contextWithin(t, 20*time.Second), "web", func(app.Status) error {
-		if seen++; seen == 2 {
+		seen++
+		if seen == 2 {
 			return io.EOF
 		}
 		time.Sleep(2500 * time.Millisecond)
@@ -69,6 +73,7 @@ func TestStreamsEndWhenTheServerStops(t *testing.T) {
 	if !errors.Is(err, app.ErrUnavailable) || err.Error() != "the brain is stopping" {
 		t.Errorf("got %v", err)
 	}
+
 	err = b.user.WatchApp(contextWithin(t, 20*time.Second), "web", func(app.Status) error { return nil })
 	if !errors.Is(err, app.ErrUnavailable) {
 		t.Errorf("a stream that begins when the server stops: got %v", err)
@@ -83,6 +88,7 @@ func TestStalledClientDoesNotDelayShutdown(t *testing.T) {
 	for i := range flood {
 		flood[i].Text = strings.Repeat("x", app.MaxLogPieceBytes)
 	}
+
 	b := start(t, &fakeBackend{
 		status: func(string) (app.Status, error) { return app.Status{}, nil },
 		follow: func(_ context.Context, fn func([]app.LogLine) error) error {
@@ -98,9 +104,11 @@ func TestStalledClientDoesNotDelayShutdown(t *testing.T) {
 			}
 		},
 	})
+
 	b.rawStream(t, "/api/v1/apps/web/logs?follow=true")
 	<-entered
 	b.stop()
+
 	select {
 	case <-returned:
 	case <-time.After(20 * time.Second):
@@ -117,6 +125,7 @@ func (s *testServer) rawStream(t *testing.T, path string) *tls.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
+
 	if err := conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
@@ -137,16 +146,19 @@ func TestThousandWatchers(t *testing.T) {
 	}))
 	defer srv.Close()
 	defer stop() // before Close, which waits for the streams
+
 	before := memory()
 	var first, last, all sync.WaitGroup
 	first.Add(watchers)
 	last.Add(watchers)
+
 	for range watchers {
 		conn, err := net.Dial("tcp", srv.Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
+
 		fmt.Fprintf(conn,
 			"GET /api/v1/apps/web?watch=true HTTP/1.1\r\nHost: brain\r\nConnection: close\r\nAuthorization: Bearer %s\r\n\r\n", userToken)
 		all.Go(func() {
@@ -163,21 +175,25 @@ func TestThousandWatchers(t *testing.T) {
 	first.Wait()
 	each := (memory() - before) / watchers
 	looks := c.looks.Load()
+
 	began := time.Now()
 	// On a slow machine, each change may have to wait for all watchers.
 	for i := 1; i < changes && time.Since(began) < 5*time.Second; i++ {
 		c.next()
 	}
+
 	c.revision.Store(changes)
 	c.notifyChanged()
 	last.Wait()
 	took := time.Since(began)
 	looks = c.looks.Load() - looks
 	t.Logf("%d KiB a watcher; %d changes were with all after %v and %d looks", each>>10, changes, took, looks)
+
 	// On a busy machine the changes take longer, and so there are more looks.
 	if most := watchers * (100 + int64(took/(100*time.Millisecond))); each > 96<<10 || looks > most {
 		t.Error("that is too much")
 	}
+
 	stop()
 	all.Wait()
 }
@@ -203,11 +219,13 @@ func TestHTTP2(t *testing.T) {
 	srv.StartTLS()
 	defer srv.Close()
 	defer stop()
+
 	ask := func(method, path, body string) *http.Response {
 		req, err := http.NewRequestWithContext(contextWithin(t, 20*time.Second), method, srv.URL+"/api/v1"+path, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req.Header.Set("Authorization", "Bearer "+userToken)
 		resp, err := srv.Client().Do(req)
 		if err != nil {
@@ -216,9 +234,11 @@ func TestHTTP2(t *testing.T) {
 		t.Cleanup(func() { resp.Body.Close() })
 		return resp
 	}
+
 	if resp := ask("POST", "/apps", `{"name":"web","image":"nginx"}`); resp.ProtoMajor != 2 || resp.StatusCode != http.StatusCreated {
 		t.Fatalf("got %s over %s", resp.Status, resp.Proto)
 	}
+
 	var got []string
 	for lines := bufio.NewScanner(ask("GET", "/apps/web?watch=true", "").Body); lines.Scan(); {
 		switch line := lines.Text(); {

@@ -61,7 +61,9 @@ func (l *taskList) CancelTask(_ context.Context, name string) (app.Task, error) 
 	if t.State == app.Completed {
 		return t, fmt.Errorf("task %q has ended already: %w", name, app.ErrConflict)
 	}
-	t.State, t.Cancelled = app.Completed, true
+
+	t.State = app.Completed
+	t.Cancelled = true
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tasks[slices.IndexFunc(l.tasks, func(x app.Task) bool { return x.Name == name })] = t
@@ -111,7 +113,8 @@ func (l *taskList) RemoveSchedule(_ context.Context, name string) error {
 }
 
 func TestTaskLifecycle(t *testing.T) {
-	ctx, b := t.Context(), start(t, &fakeBackend{})
+	ctx := t.Context()
+	b := start(t, &fakeBackend{})
 	made, err := b.user.CreateTask(ctx, app.Task{
 		App: app.App{Spec: app.Spec{Image: "alpine:3", MemoryMB: 64, Env: map[string]string{"KEY": "secret"}}},
 	})
@@ -124,19 +127,23 @@ func TestTaskLifecycle(t *testing.T) {
 	}); !errors.Is(err, app.ErrExists) {
 		t.Errorf("created twice: %v", err)
 	}
+
 	all, err := b.user.Tasks(ctx)
 	if err != nil || len(all) != 1 {
 		t.Fatalf("tasks: %+v %v", all, err)
 	}
+
 	one, err := b.user.Task(ctx, made.Name)
 	for _, x := range []app.Task{made, all[0], one} {
 		if x.App.Env["KEY"] != app.HiddenValue || err != nil {
 			t.Errorf("a value of the environment is shown: %v %v", x.App.Env, err)
 		}
 	}
+
 	var states []app.State
 	err = b.user.WatchTask(ctx, made.Name, func(x app.Task) error {
-		if states = append(states, x.State); x.State == app.Completed {
+		states = append(states, x.State)
+		if x.State == app.Completed {
 			return context.Canceled
 		}
 		go b.user.CancelTask(ctx, made.Name)
@@ -157,7 +164,8 @@ func TestTaskLifecycle(t *testing.T) {
 }
 
 func TestScheduleLifecycle(t *testing.T) {
-	ctx, b := t.Context(), start(t, &fakeBackend{})
+	ctx := t.Context()
+	b := start(t, &fakeBackend{})
 	made, err := b.user.CreateSchedule(ctx, app.Schedule{
 		Name: "nightly", Cron: "@daily", Task: app.Task{App: app.App{Spec: app.Spec{Image: "alpine", Env: map[string]string{"KEY": "secret"}}}},
 	})

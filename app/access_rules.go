@@ -23,8 +23,10 @@ func (r AccessRules) Apply(options *RouteOptions) *RouteOptions {
 	if r.IsZero() {
 		return options
 	}
+
 	o := *cmp.Or(options, &RouteOptions{})
-	if o.RedirectHTTPS = o.RedirectHTTPS || r.RedirectHTTPS; len(o.BasicAuth) == 0 {
+	o.RedirectHTTPS = o.RedirectHTTPS || r.RedirectHTTPS
+	if len(o.BasicAuth) == 0 {
 		o.BasicAuth = r.BasicAuth
 	}
 	if r.HSTS != "" {
@@ -43,6 +45,7 @@ func (r AccessRules) String() string {
 		name, _, _ := strings.Cut(line, ":")
 		users = append(users, name)
 	}
+
 	if len(users) > 0 {
 		parts = append(parts, "password for "+strings.Join(users, ", "))
 	}

@@ -122,10 +122,12 @@ func (s Silence) Covers(a Alert) bool {
 	if s.Project != "" && s.Project != a.Project {
 		return false
 	}
+
 	names := []string{a.ID, string(a.Rule), a.Subject}
 	if name, project := SplitName(a.Subject); project == s.Project {
 		names = append(names, name)
 	}
+
 	for _, name := range names {
 		if ok, _ := path.Match(s.Match, name); ok || s.Match == name { // Validate refuses malformed patterns
 			return true

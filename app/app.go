@@ -153,8 +153,10 @@ type Spec struct {
 // are equal.
 func (s Spec) Equal(o Spec) bool {
 	s.ImageVolumes, o.ImageVolumes = nil, nil // they follow from Digest
-	s.ImagePlatforms, o.ImagePlatforms = nil, nil
-	s.Volumes, o.Volumes = WithoutCopyOf(s.Volumes), WithoutCopyOf(o.Volumes)
+	s.ImagePlatforms = nil
+	o.ImagePlatforms = nil
+	s.Volumes = WithoutCopyOf(s.Volumes)
+	o.Volumes = WithoutCopyOf(o.Volumes)
 	a, errA := json.Marshal(s)
 	b, errB := json.Marshal(o)
 	return errA == nil && errB == nil && bytes.Equal(a, b)
@@ -330,7 +332,9 @@ func (d Duration) String() string { return time.Duration(d).String() }
 func (a App) Inherit(now App) App {
 	a.SecretVersions = now.SecretVersions
 	if a.Image == now.Image && cmp.Or(a.Digest, now.Digest) == now.Digest {
-		a.Digest, a.ImageVolumes, a.ImageCheck = now.Digest, now.ImageVolumes, now.ImageCheck
+		a.Digest = now.Digest
+		a.ImageVolumes = now.ImageVolumes
+		a.ImageCheck = now.ImageCheck
 		a.ImagePlatforms = now.ImagePlatforms
 	}
 	if a.Follow.Settings() == now.Follow.Settings() {

@@ -33,14 +33,18 @@ func TestPinnedImage(t *testing.T) {
 func TestSpecEqual(t *testing.T) {
 	base := app.Spec{Image: "x", Env: map[string]string{"A": "1", "B": "2"}, Ports: []int{80}}
 	same := base
-	same.Command, same.Volumes, same.Env = []string{}, []app.Volume{}, map[string]string{"B": "2", "A": "1"}
+	same.Command = []string{}
+	same.Volumes = []app.Volume{}
+	same.Env = map[string]string{"B": "2", "A": "1"}
 	if !base.Equal(same) {
 		t.Error("nil and empty lists differ")
 	}
+
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.Spec]()) {
 		if f.Anonymous || f.Name == "ImageVolumes" || f.Name == "ImagePlatforms" { // they follow from Digest
 			continue
 		}
+
 		changed := base
 		v := reflect.ValueOf(&changed).Elem().FieldByIndex(f.Index)
 		other := app.Spec{
@@ -62,6 +66,7 @@ func TestSpecEqual(t *testing.T) {
 				PIDsLimit: 9, LogRateLimit: new(9), CPULimit: 1, Init: new(true), StdinOpen: true, TTY: true, NoNetwork: true,
 			},
 		}
+
 		v.Set(reflect.ValueOf(other).FieldByIndex(f.Index))
 		if base.Equal(changed) {
 			t.Errorf("a change of Spec.%s goes unnoticed: give it a value in this test, and a JSON name", f.Name)

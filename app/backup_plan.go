@@ -47,7 +47,7 @@ type BackupScope struct {
 
 // Validate returns an ErrInvalid unless s selects either a project or the cluster, but not both.
 func (s BackupScope) Validate() error {
-	if s.Cluster == (s.Project != "") || !s.Cluster && !IsProjectName(s.Project) {
+	if s.Cluster == (s.Project != "") || (!s.Cluster && !IsProjectName(s.Project)) {
 		return Invalid("name either one project or the cluster")
 	}
 	return nil
@@ -96,12 +96,14 @@ type VolumeBackupPlan struct {
 // WithResult returns p updated with the result of a backup. failure is nil if the backup succeeded.
 func (p VolumeBackupPlan) WithResult(failure error, now time.Time) VolumeBackupPlan {
 	if failure == nil {
-		p.Error, p.FailingSince = "", time.Time{}
+		p.Error = ""
+		p.FailingSince = time.Time{}
 		return p
 	}
 	if p.Error == "" {
 		p.FailingSince = now.UTC()
 	}
+
 	text := strings.ReplaceAll(failure.Error(), "\n", "; ")
 	p.Error = strings.ToValidUTF8(text[:min(len(text), 2000)], "")
 	return p
@@ -113,18 +115,25 @@ func (p VolumeBackupPlan) Surplus(all []VolumeBackup) (surplus []VolumeBackup) {
 	if max(p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) <= 0 {
 		return nil
 	}
-	left, last := [3]int{p.KeepDaily, p.KeepWeekly, p.KeepMonthly}, [3]string{}
+
+	left := [3]int{p.KeepDaily, p.KeepWeekly, p.KeepMonthly}
+	last := [3]string{}
 	for i, b := range all {
-		at, keep := b.At.UTC(), i < p.Keep
+		at := b.At.UTC()
+		keep := i < p.Keep
 		for rule, period := range [3]string{at.Format(time.DateOnly), fmt.Sprint(at.ISOWeek()), at.Format("2006-01")} {
 			if left[rule] > 0 && period != last[rule] {
-				left[rule], last[rule], keep = left[rule]-1, period, true
+				left[rule] = left[rule] - 1
+				last[rule] = period
+				keep = true
 			}
 		}
+
 		if !keep {
 			surplus = append(surplus, b)
 		}
 	}
+
 	return surplus
 }
 
@@ -152,7 +161,7 @@ type BackupRepository struct {
 
 // IsLost reports whether the volume is missing from its cell, or the cell doesn't respond.
 func (v VolumeStatus) IsLost() bool {
-	return v.State == VolumeLost || v.CellUnavailable && v.State != VolumeRemoving && v.State != VolumeSpare
+	return v.State == VolumeLost || (v.CellUnavailable && v.State != VolumeRemoving && v.State != VolumeSpare)
 }
 
 // A LostVolume says how to get a lost volume back.
@@ -168,7 +177,8 @@ type LostVolume struct {
 // or on the cell with the fewest bytes. If only is set, all volumes go to that cell. backups must be sorted newest
 // first.
 func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cell, only string) (all []LostVolume) {
-	load, target := map[string]int64{}, map[string]string{}
+	load := map[string]int64{}
+	target := map[string]string{}
 	var usable []string
 	for _, c := range cells {
 		if c.State == CellAlive {
@@ -178,10 +188,12 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 			}
 		}
 	}
+
 	for _, v := range volumes {
 		if v.IsLost() || v.State == VolumeRemoving || v.State == VolumeSpare {
 			continue
 		}
+
 		load[v.Cell] += v.Bytes + 1
 		for _, o := range volumes {
 			together := slices.ContainsFunc(o.Apps, func(name string) bool { return slices.Contains(v.Apps, name) })
@@ -190,10 +202,12 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 			}
 		}
 	}
+
 	for _, v := range volumes {
 		if !v.IsLost() {
 			continue
 		}
+
 		l := LostVolume{Volume: v}
 		i := slices.IndexFunc(backups, func(b VolumeBackup) bool { return b.Problem == "" && b.Volume == v.VolumeKey })
 		switch {
@@ -206,11 +220,13 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 		default:
 			emptiest := slices.MinFunc(usable, func(a, b string) int { return cmp.Compare(load[a], load[b]) })
 			target[v.Cell] = cmp.Or(target[v.Cell], emptiest)
-			l.Backup, l.Cell = backups[i], cmp.Or(only, target[v.Cell])
+			l.Backup = backups[i]
+			l.Cell = cmp.Or(only, target[v.Cell])
 			load[l.Cell] += l.Backup.Bytes + 1
 		}
 		all = append(all, l)
 	}
+
 	return all
 }
 
@@ -228,6 +244,7 @@ func ReplaceBackupPlan(who Principal, old, next VolumeBackupPlan) (VolumeBackupP
 	case who.CanEdit() && next.settings() == old.settings():
 		return old, nil
 	}
+
 	return old, Forbidden("only an admin can change or end this backup plan, because an admin or an earlier version of Lattice has set it: " +
 		"ask an admin to do it")
 }

@@ -16,6 +16,7 @@ func TestSurplus(t *testing.T) {
 		at, _ := time.Parse("2006-01-02T15", "2026-"+text)
 		all = append(all, app.VolumeBackup{Name: fmt.Sprint(i), At: at})
 	}
+
 	for plan, want := range map[app.VolumeBackupPlan]string{
 		{}: "", {Keep: 1}: "12345", {Keep: 9}: "", {KeepDaily: 3}: "145", {KeepWeekly: 3}: "135", {Keep: 2, KeepMonthly: 3}: "24",
 	} {
@@ -38,16 +39,22 @@ func TestPlanLostVolumes(t *testing.T) {
 		name, cell, _ := strings.Cut(text, " ")
 		key, _ := app.ParseVolumeKey(name)
 		v := app.VolumeStatus{Apps: []string{key.App}, State: app.VolumeKept, CellUnavailable: strings.HasPrefix(cell, "gone")}
-		switch v.VolumeKey, v.Cell = key, cell; key.App {
+		v.VolumeKey = key
+		v.Cell = cell
+
+		switch key.App {
 		case "same":
 			v.State = app.VolumeLost
 		case "copied":
 			v.CopyStatus = []app.CopyStatus{{Cell: "new-1", CurrentAt: time.Unix(1, 0)}}
 		}
-		if volumes = append(volumes, v); key.App != "never" {
+
+		volumes = append(volumes, v)
+		if key.App != "never" {
 			backups = append(backups, app.VolumeBackup{Name: "new", Volume: key, Bytes: 100}, app.VolumeBackup{Name: "old", Volume: key})
 		}
 	}
+
 	cells := []app.Cell{
 		{ID: "gone-1", State: app.CellDead}, {ID: "leaving", State: app.CellAlive, Draining: true},
 		{ID: "new-1", State: app.CellAlive}, {ID: "new-2", State: app.CellAlive}, {ID: "wiped", State: app.CellAlive},
@@ -56,6 +63,7 @@ func TestPlanLostVolumes(t *testing.T) {
 	for _, l := range app.PlanLostVolumes(volumes, backups, cells, "") {
 		got += fmt.Sprintf("%s %s>%s%s\n", l.Volume.VolumeKey, l.Backup.Name, l.Cell, l.Problem)
 	}
+
 	want := "done/b/0 new>new-2\ndb/a/0 new>new-1\ndb/b/0 new>new-1\nsame/a/0 new>wiped\n" +
 		"never/a/0 >it has no backup\ncopied/a/0 >it has a copy, so fail over to that\n"
 	if got != want {

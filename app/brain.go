@@ -35,7 +35,8 @@ func SpareBrains(all []Brain) int {
 		if b.Role == BrainLearner {
 			continue
 		}
-		if voters++; b.Healthy {
+		voters++
+		if b.Healthy {
 			healthy++
 		}
 	}
@@ -48,6 +49,7 @@ func BrainsAtRisk(all []Brain) string {
 	if len(all) < 2 || SpareBrains(all) > 0 {
 		return ""
 	}
+
 	var voters []string
 	for _, b := range all {
 		if b.Role != BrainLearner {
@@ -57,6 +59,7 @@ func BrainsAtRisk(all []Brain) string {
 	if len(voters) == 1 {
 		return fmt.Sprintf("only %s has a vote, so its failure would stop changes", voters[0])
 	}
+
 	healthy := SpareBrains(all) + len(voters)/2 + 1
 	return fmt.Sprintf("%d of the %d brains that vote are healthy, so one more failure would stop changes", healthy, len(voters))
 }

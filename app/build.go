@@ -87,6 +87,7 @@ func (b Build) CacheName(project string) string {
 	case len(b.Projects) == 1:
 		return project
 	}
+
 	sum := sha256.Sum256([]byte(strings.Join(slices.Sorted(slices.Values(b.Projects)), " ")))
 	return fmt.Sprintf("%s+%x", project, sum[:16])
 }
@@ -164,11 +165,12 @@ func (b Build) Validate() error {
 	if !strings.HasPrefix(b.Image, ClusterImagePrefix) || strings.Contains(b.Image, "@") {
 		p.add("can't build an image named %s: use %sNAME or %[2]sNAME:TAG", quote(b.Image), ClusterImagePrefix)
 	}
+
 	file := b.DockerfilePath()
 	if path.IsAbs(file) || file == ".." || strings.HasPrefix(file, "../") || strings.ContainsFunc(file, isControl) {
 		p.add("the Dockerfile %s must be inside the build directory", quote(b.Dockerfile))
 	}
-	if len(b.Inline) > MaxInlineBytes || b.Inline != "" && (b.Dockerfile != "" || b.Builder != "") {
+	if len(b.Inline) > MaxInlineBytes || (b.Inline != "" && (b.Dockerfile != "" || b.Builder != "")) {
 		p.add("an inline Dockerfile can have %d bytes, and replaces a file and a builder: use one of them", MaxInlineBytes)
 	}
 	if b.Builder != "" && (b.Dockerfile != "" || b.Target != "") {
@@ -183,12 +185,14 @@ func (b Build) Validate() error {
 	if len(b.Args) > MaxBuildArgs || len(b.Buildpacks) > MaxBuildArgs {
 		p.add("too many build arguments or buildpacks: the limit is %d each", MaxBuildArgs)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(b.Args)) {
 		if !isEnvName(name) || len(b.Args[name]) > MaxBuildArgBytes || hasNUL(b.Args[name]) {
 			p.add("invalid build argument %s: use NAME=VALUE with a value of at most %d bytes", quote(name), MaxBuildArgBytes)
 		}
 	}
-	if b.Builder != "" && len(b.Secrets) > 0 || len(b.Secrets) > MaxSecretFiles {
+
+	if (b.Builder != "" && len(b.Secrets) > 0) || len(b.Secrets) > MaxSecretFiles {
 		p.add("only Dockerfiles can use secrets, and at most %d", MaxSecretFiles)
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.Secrets)) {
@@ -196,11 +200,13 @@ func (b Build) Validate() error {
 			p.add("invalid secret %s with the ID %s: use letters, digits, - and _", quote(b.Secrets[id]), quote(id))
 		}
 	}
+
 	for _, text := range append([]string{b.Source, b.Target}, b.Buildpacks...) {
 		if len(text) > MaxPathBytes || strings.ContainsFunc(text, isControl) {
 			p.add("%s is too long or contains control characters", quote(text))
 		}
 	}
+
 	p.buildInputs(b)
 	return p.err()
 }
@@ -210,12 +216,15 @@ func (p *problems) buildInputs(b Build) {
 	for name, value := range b.Labels {
 		size += len(name) + len(value) + 1
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(b.Contexts)) {
-		if size += len(name) + len(b.Contexts[name]); !buildContext().MatchString(b.Contexts[name]) {
+		size += len(name) + len(b.Contexts[name])
+		if !buildContext().MatchString(b.Contexts[name]) {
 			p.add("invalid build context %s: use docker-image://IMAGE or local:NUMBER", quote(name))
 		}
 	}
-	if size > MaxInlineBytes || size > 0 && b.Builder != "" {
+
+	if size > MaxInlineBytes || (size > 0 && b.Builder != "") {
 		p.add("only Dockerfiles can have labels and additional contexts, and at most %d bytes of them", MaxInlineBytes)
 	}
 }
@@ -231,17 +240,21 @@ func (r BuildRequest) WithinQuota(projects []Project) BuildRequest {
 	if i < 0 {
 		return r
 	}
-	own, sharedMB := projects[i], 0
+
+	own := projects[i]
+	sharedMB := 0
 	for _, p := range projects {
 		if p.SharedQuota.Name == own.SharedQuota.Name {
 			sharedMB += p.Usage.MemoryMB
 		}
 	}
+
 	fit := func(limit *int, used int) {
 		if limit != nil {
 			r.PreferredMemoryMB = min(r.PreferredMemoryMB, max(minQuotaBuildMB, *limit-used))
 		}
 	}
+
 	fit(own.Quota.MemoryMB, own.Usage.MemoryMB)
 	fit(own.SharedQuota.MemoryMB, sharedMB)
 	return r
@@ -259,6 +272,7 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 			ending[at.Cell] = sum
 		}
 	}
+
 	wanted := App{Spec: Spec{PlacementRules: PlacementRules{Platform: NormalizePlatform(r.Platform)}}}
 	var best *BuildRequest
 	var lacks []string
@@ -266,9 +280,12 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 		if c.State != CellAlive || c.Draining || !wanted.RunsOn(c.Platform) {
 			continue
 		}
-		free, s := c.Capacity, r
+
+		free := c.Capacity
+		s := r
 		free.Add(c.Used, -1)
 		free.Add(ending[c.ID], 1)
+
 		// These leave some for the apps, whose needs may change before the build is placed.
 		s.MemoryMB = cmp.Or(r.MemoryMB, max(minBuildMemoryMB, min(cmp.Or(r.PreferredMemoryMB, DefaultBuildMemoryMB), free.MemoryMB*7/8)))
 		s.DiskMB = cmp.Or(r.DiskMB, max(minBuildDiskMB, min(DefaultBuildDiskMB, free.DiskMB*7/8)))
@@ -281,6 +298,7 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 			best = &s
 		}
 	}
+
 	switch {
 	case best != nil:
 		return *best, nil
@@ -301,13 +319,18 @@ func (r BuildRequest) Task() Task {
 			MemoryMB: cmp.Or(r.MemoryMB, DefaultBuildMemoryMB), DiskMB: cmp.Or(r.DiskMB, DefaultBuildDiskMB), CPUWeight: r.CPUWeight,
 		}, Scale: Scale{Instances: 1}, Routing: Routing{NoRoutes: true},
 	}
-	a.PlacementRules.Platform, a.Services = r.Platform, r.Services
+
+	a.PlacementRules.Platform = r.Platform
+	a.Services = r.Services
 	if r.Builder != "" {
-		a.Image, a.Command = r.Builder, []string{HelperProgram, "buildpacks"}
+		a.Image = r.Builder
+		a.Command = []string{HelperProgram, "buildpacks"}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(r.Secrets)) {
 		a.Secrets = append(a.Secrets, SecretFile{Secret: r.Secrets[id], Path: path.Join(BuildSecretsDir, id), Mode: "0400"})
 	}
+
 	b := r.Build
 	name := TaskName(buildPrefix + path.Base(strings.TrimPrefix(b.Image, ClusterImagePrefix)))
 	return Task{Name: JoinName(name, r.Project), App: a, TaskOptions: TaskOptions{

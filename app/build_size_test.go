@@ -12,12 +12,16 @@ func TestBuildsAreSizedForTheCells(t *testing.T) {
 	cell := func(id string, memoryMB, diskMB int) app.Cell {
 		return app.Cell{ID: id, State: app.CellAlive, Capacity: app.Resources{MemoryMB: memoryMB, DiskMB: diskMB}}
 	}
-	small, large, busy := cell("small", 800, 1000), cell("large", 8000, 100_000), cell("busy", 2000, 10_000)
+	small := cell("small", 800, 1000)
+	large := cell("large", 8000, 100_000)
+	busy := cell("busy", 2000, 10_000)
 	busy.Used = app.Resources{MemoryMB: 1950, DiskMB: 8192}
 	dead := large
 	dead.State = app.CellDead
 	running := app.BuildRequest{}.Task()
-	running.State, running.Attempts = app.Running, []app.Attempt{{Cell: "busy"}}
+	running.State = app.Running
+	running.Attempts = []app.Attempt{{Cell: "busy"}}
+
 	for _, tt := range []struct {
 		name  string
 		ask   app.BuildRequest

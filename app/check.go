@@ -64,8 +64,11 @@ func (s Spec) ReadinessCheck() *Check {
 		return nil
 	default:
 		c := *s.ImageCheck
-		c.Timeout, c.Interval, c.Failures = cmp.Or(r.Timeout, c.Timeout), cmp.Or(r.Interval, c.Interval), cmp.Or(r.Failures, c.Failures)
-		c.StartPeriod, c.StartInterval = cmp.Or(r.StartPeriod, c.StartPeriod), cmp.Or(r.StartInterval, c.StartInterval)
+		c.Timeout = cmp.Or(r.Timeout, c.Timeout)
+		c.Interval = cmp.Or(r.Interval, c.Interval)
+		c.Failures = cmp.Or(r.Failures, c.Failures)
+		c.StartPeriod = cmp.Or(r.StartPeriod, c.StartPeriod)
+		c.StartInterval = cmp.Or(r.StartInterval, c.StartInterval)
 		return &c
 	}
 }
@@ -118,8 +121,10 @@ const dockerCheckTime = 30 * time.Second
 // Check returns h as a readiness check, within the limits of Validate. shell runs a CMD-SHELL; nil: /bin/sh -c.
 func (h Healthcheck) Check(shell []string) Check {
 	c := Check{Timeout: Duration(min(max(h.Timeout, 0), MaxCheckTimeout)), Failures: min(max(h.Retries, 0), MaxCheckFailures)}
-	c.Interval, c.StartInterval = checkInterval(h.Interval), checkInterval(h.StartInterval)
+	c.Interval = checkInterval(h.Interval)
+	c.StartInterval = checkInterval(h.StartInterval)
 	c.StartPeriod = Duration(min(max(h.StartPeriod, 0), MaxStartTimeout))
+
 	switch {
 	case len(h.Test) == 0:
 		c.Type = CheckImage
@@ -133,6 +138,7 @@ func (h Healthcheck) Check(shell []string) Check {
 	default:
 		return Check{Type: CheckNone, Timeout: Duration(DefaultCheckTimeout)}
 	}
+
 	c.Type = CheckCommand
 	setDefault(&c.Interval, dockerCheckTime)
 	setDefault(&c.Timeout, dockerCheckTime)
@@ -153,6 +159,7 @@ func (c Check) String() string {
 	if c.Port != 0 {
 		port = fmt.Sprintf("port %d", c.Port)
 	}
+
 	var text string
 	switch c.Type {
 	case CheckNone:
@@ -175,6 +182,7 @@ func (c Check) String() string {
 	default:
 		text = "connect to " + port
 	}
+
 	if c.Timeout != 0 {
 		text += ", timeout " + c.Timeout.String()
 	}

@@ -44,6 +44,7 @@ func (n ClusterNetwork) WithDomain(domain string, added bool) (ClusterNetwork, e
 	case !IsHostname(domain) || !strings.Contains(domain, "."):
 		return n, Invalid("invalid domain %s: use a name such as example.com, in lower case", quote(domain))
 	}
+
 	i, found := slices.BinarySearch(n.Domains, domain)
 	switch {
 	case !added && !found:
@@ -112,9 +113,12 @@ func (n ClusterNetwork) WithCells(ids []string) ClusterNetwork {
 	for _, c := range n.Cells {
 		used[c.Subnet] = true
 	}
+
 	all := make(map[string]NetworkCell, len(n.Cells)+len(ids))
 	maps.Copy(all, n.Cells)
-	next, end := uint32(1)<<(CellSubnetBits-n.Range.Bits()-addressBits), uint32(1)<<(CellSubnetBits-n.Range.Bits())
+	next := uint32(1) << (CellSubnetBits - n.Range.Bits() - addressBits)
+	end := uint32(1) << (CellSubnetBits - n.Range.Bits())
+
 	for _, id := range ids {
 		for ; next < end && !all[id].Subnet.IsValid(); next++ {
 			if s := netip.PrefixFrom(addOffset(n.Range.Addr(), next<<(32-CellSubnetBits)), CellSubnetBits); !used[s] {
@@ -122,6 +126,7 @@ func (n ClusterNetwork) WithCells(ids []string) ClusterNetwork {
 			}
 		}
 	}
+
 	n.Cells = all
 	return n
 }

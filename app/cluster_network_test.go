@@ -17,16 +17,19 @@ func TestClusterNetwork(t *testing.T) {
 		if err := app.ValidateNetworkRange(n.Range); err != nil {
 			t.Fatal(err)
 		}
+
 		var ids []string
 		for i := range 20 {
 			ids = append(ids, fmt.Sprint("cell", i))
 		}
+
 		n = n.WithCells(ids[:2])
 		first := n.Cells["cell0"]
 		n = n.WithCells(ids)
 		if n.Cells["cell0"] != first || len(n.Cells) < 15 {
 			t.Errorf("%s: %v, want the first cell to keep %v", r, n.Cells, first)
 		}
+
 		for a, c := range n.Cells {
 			x := c.Subnet
 			if !n.Range.Overlaps(x) || n.Addresses().Overlaps(x) {
@@ -38,9 +41,11 @@ func TestClusterNetwork(t *testing.T) {
 				}
 			}
 		}
+
 		used := map[netip.Addr]bool{}
 		taken := func(a netip.Addr) bool { return used[a] }
 		web := n.AddressFor("web", taken)
+
 		for i := range 1022 { // all of the smallest range
 			a := n.AddressFor(fmt.Sprint("app", i), taken)
 			if !n.Addresses().Contains(a) || used[a] {
@@ -48,10 +53,13 @@ func TestClusterNetwork(t *testing.T) {
 			}
 			used[a] = true
 		}
+
 		if r == "172.16.0.0/18" && n.AddressFor("one too many", taken).IsValid() {
 			t.Error("more addresses than the range has")
 		}
-		if clear(used); n.AddressFor("web", taken) != web {
+
+		clear(used)
+		if n.AddressFor("web", taken) != web {
 			t.Error("an app that is created again gets another address")
 		}
 	}
@@ -69,6 +77,7 @@ func TestDefaultHost(t *testing.T) {
 			t.Errorf("%s is split into %s and %s", full, name, project)
 		}
 	}
+
 	a := app.App{Name: "web.shop", AppStatus: app.AppStatus{HostLabel: "web-shop-1"}}
 	if got := wire.NewRouteConfig((app.Status{App: a})).Status(nil).App.DefaultHost(80); got != "web-shop-1-80" {
 		t.Errorf("routers use the host %s", got)
@@ -83,6 +92,7 @@ func TestRoutedHosts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r := wire.RouteConfig{Routes: []app.Route{
 		{Host: "web"}, {Host: "example.com"}, {Host: "*.a.example.com"}, {Host: "myexample.com"}, {Host: "www.shop.test"}, {Host: "github.com"},
 	}}
@@ -95,6 +105,7 @@ func TestRoutedHosts(t *testing.T) {
 	if _, err = n.WithDomain("shop.test", false); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("removing it again: %v", err)
 	}
+
 	for _, bad := range []string{"com", "Example.com", "*.example.com", ""} {
 		if _, err := n.WithDomain(bad, true); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%q: %v", bad, err)

@@ -65,10 +65,12 @@ func (p *problems) origin(o ComposeOrigin) {
 	for _, d := range o.DependsOn {
 		names = append(names, d.Service, d.Condition)
 	}
+
 	size := len(strings.Join(names, " "))
 	for name, value := range o.Labels {
 		size += len(name) + len(value) + 1
 	}
+
 	if size > MaxOriginBytes {
 		p.add("the service's names, files and labels have %d bytes: the limit is %d", size, MaxOriginBytes)
 	}

@@ -83,11 +83,13 @@ func (s *Spec) FileDigests() []string {
 	for _, f := range s.ConfigFiles {
 		all = append(all, f.Digest)
 	}
+
 	for _, v := range s.Volumes {
 		if v.Files != "" {
 			all = append(all, v.Files)
 		}
 	}
+
 	slices.Sort(all)
 	return slices.Compact(all)
 }
@@ -99,10 +101,12 @@ func (p *problems) configFiles(a App) {
 		p.add("too many config files: %d (maximum %d); a directory counts as one", len(a.ConfigFiles), MaxConfigFiles)
 		return
 	}
+
 	used := a.mountedPaths()
 	for _, s := range a.Secrets {
 		used[s.Path] = true
 	}
+
 	for _, f := range a.ConfigFiles {
 		p.mountPath("a config file", f.Path)
 		if used[f.Path] {

@@ -28,10 +28,12 @@ func ParseClient(text string) (Client, error) {
 	c := Client{Name: name}
 	appName, project, single := strings.Cut(name, ".")
 	valid := isDNSLabel(appName) && (!single || isDNSLabel(project))
+
 	if limited {
 		r, err := ParseEgressRule(anywhere + ":" + ports)
 		if valid = valid && single && err == nil && len(r.Ports) == 1 && r.Protocol != ""; valid {
-			c.Protocol, c.Ports = r.Protocol, r.Ports[0]
+			c.Protocol = r.Protocol
+			c.Ports = r.Ports[0]
 		}
 	}
 	if !valid {
@@ -52,7 +54,7 @@ func (c Client) Project() string { return c.Name[strings.IndexByte(c.Name, '.')+
 
 // Allows reports whether c may connect to a port by a protocol, such as tcp.
 func (c Client) Allows(protocol string, port uint16) bool {
-	return c.Protocol == "" || c.Protocol == protocol && c.Ports.First <= port && port <= c.Ports.Last
+	return c.Protocol == "" || (c.Protocol == protocol && c.Ports.First <= port && port <= c.Ports.Last)
 }
 
 // ParseClients returns the valid elements of Routing.Clients.
@@ -72,7 +74,7 @@ func (a *App) SetClient(name string, connected bool) {
 	client := ClientName(name)
 	project := ProjectOf(name)
 	a.Clients = slices.DeleteFunc(slices.Clone(a.Clients), func(c string) bool {
-		return c == client || strings.HasPrefix(c, client+":") || c == project && !connected
+		return c == client || strings.HasPrefix(c, client+":") || (c == project && !connected)
 	})
 	if connected {
 		a.Clients = append(a.Clients, client)
@@ -98,12 +100,14 @@ func (p *problems) connections(r Routing) {
 			len(r.Aliases), len(r.Clients), len(r.Networks), MaxConnections)
 		return
 	}
+
 	p.links(r)
 	for _, alias := range r.Aliases {
 		if !IsHostname(alias) {
 			p.add("invalid alias %s: use a host name in lower case, such as database", quote(alias))
 		}
 	}
+
 	if len(r.Addresses) > MaxAddresses {
 		p.add("too many addresses: %d (maximum %d)", len(r.Addresses), MaxAddresses)
 	}
@@ -112,11 +116,13 @@ func (p *problems) connections(r Routing) {
 			p.add("invalid address %s: use an IPv4 address that the project needs for nothing else, such as 172.20.0.10", quote(text))
 		}
 	}
+
 	for _, client := range r.Clients {
 		if _, err := ParseClient(client); err != nil {
 			p.add("%v", err)
 		}
 	}
+
 	for _, network := range r.Networks {
 		switch {
 		case !networkName().MatchString(network):
@@ -137,11 +143,13 @@ func (p *problems) links(r Routing) {
 		p.add("too many links and aliases in single networks: %d (maximum %d)", count, MaxConnections)
 		return
 	}
+
 	for _, alias := range slices.Sorted(maps.Keys(r.Links)) {
 		if !IsHostname(alias) || !IsHostname(r.Links[alias]) {
 			p.add("invalid link from %s to %s: use host names in lower case, such as database and db", quote(alias), quote(r.Links[alias]))
 		}
 	}
+
 	for _, alias := range slices.Sorted(maps.Keys(r.AliasNetworks)) {
 		if !IsHostname(alias) || slices.ContainsFunc(r.AliasNetworks[alias], func(n string) bool { return !networkName().MatchString(n) }) {
 			p.add("invalid alias_networks for %s: list networks of the app under one of its aliases", quote(alias))

@@ -11,11 +11,12 @@ func FuzzParseClient(f *testing.F) {
 		"": false, "a.b.c": false, "shop:53/udp": false, "web.shop:53": false, "web.shop:": false, "web.shop:0/tcp": false,
 		"web.shop:80,443/tcp": false, "web.shop:2-1/tcp": false, "web.shop:1/icmp": false,
 	} {
-		if c, err := ParseClient(text); valid != (err == nil) || valid && (c.String() != text || c.Project() != "shop") {
+		if c, err := ParseClient(text); valid != (err == nil) || (valid && (c.String() != text || c.Project() != "shop")) {
 			f.Errorf("%q: got %v, %v", text, c, err)
 		}
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		if c, err := ParseClient(text); err == nil {
 			if again, err := ParseClient(c.String()); err != nil || again != c {
@@ -27,7 +28,8 @@ func FuzzParseClient(f *testing.F) {
 
 func TestDisconnectClosesSinglePorts(t *testing.T) {
 	a := App{Routing: Routing{Clients: []string{"web.shop:53/udp", "web.shop2:53/udp"}}}
-	if a.SetClient("web.shop", false); !slices.Equal(a.Clients, []string{"web.shop2:53/udp"}) {
+	a.SetClient("web.shop", false)
+	if !slices.Equal(a.Clients, []string{"web.shop2:53/udp"}) {
 		t.Errorf("the clients are %v", a.Clients)
 	}
 }

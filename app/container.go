@@ -71,7 +71,7 @@ func NewRunGUID(placement string) string {
 
 // Ran reports whether guid, as in a log line, belongs to a current or earlier process of the instance's container.
 func (in Instance) Ran(guid string) bool {
-	return guid != "" && guid == in.GUID || in.IsKept() && IsRunOf(guid, in.ID)
+	return (guid != "" && guid == in.GUID) || (in.IsKept() && IsRunOf(guid, in.ID))
 }
 
 // IsRunOf reports whether guid comes from NewRunGUID for the given placement.
@@ -95,14 +95,17 @@ func ContainerActions(old, in Instance) (actions []string) {
 	if !in.IsKept() {
 		return nil
 	}
+
 	started := !in.StartedAt.IsZero() && !in.StartedAt.Equal(old.StartedAt)
 	died := in.Exits > old.Exits && in.LastExit != nil
 	restarted := started && died && in.StartedAt.After(in.LastExit.At)
+
 	add := func(happened bool, action string) {
 		if happened {
 			actions = append(actions, action)
 		}
 	}
+
 	add(started && !restarted, "start")
 	add(old.Paused && !in.Paused, "unpause")
 	add(died && in.Halted(), "stop")

@@ -12,12 +12,21 @@ func TestContainerActions(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	created := app.Instance{State: app.Completed, ContainerStatus: app.ContainerStatus{CreatedAt: at(1)}}
 	running := created
-	running.State, running.StartedAt = app.Running, at(2)
-	healthy, paused, exited := running, running, running
-	healthy.Health, paused.Paused = app.HealthHealthy, true
-	exited.State, exited.Exits, exited.LastExit = app.Completed, 1, &app.Exit{At: at(3)}
+	running.State = app.Running
+	running.StartedAt = at(2)
+	healthy := running
+	paused := running
+	exited := running
+	healthy.Health = app.HealthHealthy
+	paused.Paused = true
+	exited.State = app.Completed
+	exited.Exits = 1
+	exited.LastExit = &app.Exit{At: at(3)}
 	stopped, again := exited, exited
-	stopped.Cause, again.State, again.StartedAt = app.CauseStopped, app.Running, at(4)
+	stopped.Cause = app.CauseStopped
+	again.State = app.Running
+	again.StartedAt = at(4)
+
 	for _, c := range []struct {
 		old, in app.Instance
 		want    string

@@ -88,13 +88,22 @@ var ulimitNames = strings.Fields("core cpu data fsize locks memlock msgqueue nof
 
 // clone returns a deep copy with capabilities in their usual form.
 func (o ContainerOptions) clone() ContainerOptions {
-	o.ExtraHosts, o.Ulimits, o.Sysctls = maps.Clone(o.ExtraHosts), maps.Clone(o.Ulimits), maps.Clone(o.Sysctls)
-	o.DNSSearch, o.DNS, o.GroupAdd = slices.Clone(o.DNSSearch), slices.Clone(o.DNS), slices.Clone(o.GroupAdd)
+	o.ExtraHosts = maps.Clone(o.ExtraHosts)
+	o.Ulimits = maps.Clone(o.Ulimits)
+	o.Sysctls = maps.Clone(o.Sysctls)
+	o.DNSSearch = slices.Clone(o.DNSSearch)
+	o.DNS = slices.Clone(o.DNS)
+	o.GroupAdd = slices.Clone(o.GroupAdd)
 	o.DNSOptions = slices.Clone(o.DNSOptions)
 	if o.LogRateLimit != nil {
 		o.LogRateLimit = new(*o.LogRateLimit)
 	}
-	o.Tmpfs, o.CapAdd, o.CapDrop, o.Devices = slices.Clone(o.Tmpfs), slices.Clone(o.CapAdd), slices.Clone(o.CapDrop), slices.Clone(o.Devices)
+
+	o.Tmpfs = slices.Clone(o.Tmpfs)
+	o.CapAdd = slices.Clone(o.CapAdd)
+	o.CapDrop = slices.Clone(o.CapDrop)
+	o.Devices = slices.Clone(o.Devices)
+
 	for _, list := range [][]string{o.CapAdd, o.CapDrop} {
 		for i, name := range list {
 			list[i] = strings.TrimPrefix(strings.ToUpper(name), "CAP_")
@@ -147,6 +156,7 @@ func (p *problems) containerOptions(a App) {
 			MaxContainerOptions)
 		return
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(o.ExtraHosts)) {
 		for _, ip := range strings.SplitN(o.ExtraHosts[name], ",", MaxContainerOptions) {
 			if addr, err := netip.ParseAddr(ip); ip != HostGateway && (err != nil || addr.Zone() != "") {
@@ -157,6 +167,7 @@ func (p *problems) containerOptions(a App) {
 			p.add("invalid extra host %s: use a host name", quote(name))
 		}
 	}
+
 	if o.StopSignal != "" && !stopSignal().MatchString(o.StopSignal) {
 		p.add("unknown stop signal %s: use a signal such as SIGINT", quote(o.StopSignal))
 	}
@@ -172,33 +183,40 @@ func (p *problems) containerOptions(a App) {
 	if len(o.DNS) > MaxDNSServers {
 		p.add("too many DNS servers: %d (maximum %d)", len(o.DNS), MaxDNSServers)
 	}
+
 	for _, server := range o.DNS {
 		if addr, err := netip.ParseAddr(server); err != nil || addr.Zone() != "" {
 			p.add("invalid DNS server %s: use an IP address", quote(server))
 		}
 	}
+
 	for _, domain := range o.DNSSearch {
 		if domain != "." && !IsHostname(strings.ToLower(domain)) {
 			p.add("invalid search domain %s: use a domain such as example.com", quote(domain))
 		}
 	}
+
 	for _, option := range o.DNSOptions {
 		if !dnsOption().MatchString(option) {
 			p.add("invalid DNS option %s: use an option of resolv.conf, such as ndots:2", quote(option))
 		}
 	}
+
 	for _, group := range o.GroupAdd {
 		if !isUserSpec(group) || strings.Contains(group, ":") {
 			p.add("invalid group %s: use a name or a number", quote(group))
 		}
 	}
+
 	p.containerLimits(o)
 	if o.AppArmor != "" && !profileName().MatchString(o.AppArmor) {
 		p.add("invalid AppArmor profile %s: use %s, or the name of a profile on the cells", quote(o.AppArmor), Unconfined)
 	}
+
 	p.tmpfs(a)
 	p.devices(o.Devices)
 	p.ulimits(o.Ulimits)
+
 	for _, name := range slices.Sorted(maps.Keys(o.Sysctls)) {
 		if !IsContainerSysctl(name) {
 			p.add("sysctl %s is not namespaced, so a container can't change it: set it on the cells", quote(name))
@@ -206,12 +224,14 @@ func (p *problems) containerOptions(a App) {
 			p.add("sysctl %s: the value is too long or contains control characters", quote(name))
 		}
 	}
+
 	for _, name := range o.CapAdd {
 		if !CanAddCapability(name) {
 			p.add("capability %s can't be added: use one of %s, or a privileged app",
 				quote(name), strings.Join(slices.Concat(harmlessCapabilities, riskyCapabilities), ", "))
 		}
 	}
+
 	for _, name := range o.CapDrop {
 		if !capabilityName().MatchString(name) {
 			p.add("invalid capability %s: use a name such as CHOWN, or ALL", quote(name))
@@ -223,7 +243,7 @@ func (p *problems) containerLimits(o ContainerOptions) {
 	if o.PIDsLimit < 0 || o.PIDsLimit > MaxPIDsLimit {
 		p.add("pids_limit is %d: it must be 1 to %d, or 0 for %d", o.PIDsLimit, MaxPIDsLimit, MaxPIDs)
 	}
-	if o.CPULimit < 0 || o.CPULimit > MaxCPUMilli || o.CPULimit > 0 && o.CPULimit < 10 {
+	if o.CPULimit < 0 || o.CPULimit > MaxCPUMilli || (o.CPULimit > 0 && o.CPULimit < 10) {
 		p.add("cpu_limit is %d thousandths of a core: it must be 10 to %d, or 0 for no limit", o.CPULimit, MaxCPUMilli)
 	}
 	if !cpuSet().MatchString(o.CPUSet) {
@@ -242,6 +262,7 @@ func (p *problems) tmpfs(a App) {
 	for _, v := range a.Volumes {
 		used[v.Path] = true
 	}
+
 	for _, t := range a.Tmpfs {
 		at, options, _ := strings.Cut(t, ":")
 		if at != "/dev/shm" {
@@ -291,7 +312,7 @@ func (p *problems) ulimits(limits map[string]Ulimit) {
 			p.add("unknown ulimit %s: use one of %s", quote(name), strings.Join(ulimitNames, ", "))
 		case name == "nofile" && (l.Soft < 1 || l.Hard < l.Soft || l.Hard > MaxOpenFiles):
 			p.add("invalid ulimit nofile %s: it must be between 1 and %d", l, MaxOpenFiles)
-		case l.Soft < -1 || l.Hard < -1 || l.Hard != -1 && (l.Soft == -1 || l.Soft > l.Hard):
+		case l.Soft < -1 || l.Hard < -1 || (l.Hard != -1 && (l.Soft == -1 || l.Soft > l.Hard)):
 			p.add("invalid ulimit %s=%s: the soft limit can't be above the hard one, and -1 means unlimited", name, l)
 		}
 	}

@@ -13,6 +13,7 @@ func TestContainerOptions(t *testing.T) {
 			Name: "web", Spec: app.Spec{Image: "x", ContainerOptions: o, Volumes: []app.Volume{{Source: "data", Path: "/data"}}},
 		}.WithDefaults().Validate()
 	}
+
 	good := app.ContainerOptions{
 		ExtraHosts: map[string]string{"host.docker.internal": app.HostGateway, "db": "10.0.0.1", "six": "fd00::1"},
 		StopSignal: "SIGRTMIN+3", ShmMB: 256, Tmpfs: []string{"/run", "/tmp:size=64m,mode=1777,exec,uid=1000660000"}, ReadOnly: true,
@@ -20,9 +21,11 @@ func TestContainerOptions(t *testing.T) {
 		Sysctls: map[string]string{"net.ipv4.conf.all.src_valid_mark": "1", "kernel.shmmax": "9"},
 		CapAdd:  []string{"cap_sys_nice"}, CapDrop: []string{"all"},
 	}
+
 	if err := validate(good); err != nil {
 		t.Error(err)
 	}
+
 	for want, o := range map[string]app.ContainerOptions{
 		"use an IP address or host-gateway":       {ExtraHosts: map[string]string{"db": "nix"}},
 		"invalid extra host":                      {ExtraHosts: map[string]string{"a b\n": "10.0.0.1"}},

@@ -9,7 +9,8 @@ import (
 
 // Of plain hashes, one in 280 starts with 12 decimal digits.
 func TestShortContainerIDIsNeverANumber(t *testing.T) {
-	format, seen := regexp.MustCompile(`^[0-9a-f]{64}$`), map[string]bool{}
+	format := regexp.MustCompile(`^[0-9a-f]{64}$`)
+	seen := map[string]bool{}
 	for i := range 10_000 {
 		in := Instance{ID: strconv.Itoa(i)}
 		id, short := in.ContainerID(), in.ShortContainerID()
@@ -21,6 +22,7 @@ func TestShortContainerIDIsNeverANumber(t *testing.T) {
 		}
 		seen[short] = true
 	}
+
 	if id := (Instance{}).ShortContainerID(); id != "" {
 		t.Errorf("an instance without a cell has the ID %s", id)
 	}

@@ -101,6 +101,7 @@ func (all HostPaths) Record(a *App, index int, cell Cell, isTask bool) []HostPat
 			changed = append(changed, h)
 		}
 	}
+
 	return changed
 }
 
@@ -137,6 +138,7 @@ func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell, runs
 			if !PathsOverlap(h.Path, path) {
 				continue
 			}
+
 			switch score := h.score(a, index, path, cell(h.Cell), runs); {
 			case score > bestScore:
 				best = HostPaths{h}
@@ -145,17 +147,24 @@ func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell, runs
 				best = append(best, h)
 			}
 		}
+
 		if len(best) > 0 {
 			affinity = append(affinity, best)
 		}
 	}
+
 	return affinity
 }
 
 // score rates how likely h is to be the data that an instance expects at a path. 0 rules h out, and closer matches
 // score higher.
 func (h HostPath) score(a *App, index int, path string, c Cell, runs func(name string) bool) int {
-	const overlaps, sameIndex, samePath, sameInstance = 1, 2, 4, 8
+	const (
+		overlaps     = 1
+		sameIndex    = 2
+		samePath     = 4
+		sameInstance = 8
+	)
 
 	isOwn := slices.Contains(h.Writers, HostPathWriter{a.Name, index})
 	hasIndex := slices.ContainsFunc(h.Writers, func(w HostPathWriter) bool { return w.Index == index })

@@ -92,7 +92,8 @@ func TestConflictingData(t *testing.T) {
 	} {
 		old := mounting(t, "db.shop", "/srv/db:/data")
 		next := mounting(t, "postgres.shop", "/srv/db:/data")
-		old.ApplySet, next.ApplySet = "shop", "shop"
+		old.ApplySet = "shop"
+		next.ApplySet = "shop"
 		next.DataPeers = []string{next.Name}
 		tt.change(next)
 
@@ -112,6 +113,7 @@ func TestHostPathAffinity(t *testing.T) {
 		}
 		return c
 	}
+
 	var records app.HostPaths
 	place := func(name, volumes string, index int, id string) {
 		a := mounting(t, name, volumes)
@@ -122,6 +124,7 @@ func TestHostPathAffinity(t *testing.T) {
 			t.Errorf("%s was recorded twice: %v", name, again)
 		}
 	}
+
 	place("db", "/srv/db:/data", 0, "a")
 	place("db", "/srv/db:/data", 1, "b")
 	place("browser", "/srv:/data", 0, "c")

@@ -19,32 +19,41 @@ func (a App) WithDefaults() App {
 	a.Command = slices.Clone(a.Command)
 	a.Args = slices.Clone(a.Args)
 	a.Env = maps.Clone(a.Env)
-	a.Origin.Files, a.Origin.Labels = slices.Clone(a.Origin.Files), maps.Clone(a.Origin.Labels)
+	a.Origin.Files = slices.Clone(a.Origin.Files)
+	a.Origin.Labels = maps.Clone(a.Origin.Labels)
 	a.Origin.DependsOn = slices.Clone(a.Origin.DependsOn)
 	a.Ports = slices.Clone(a.Ports)
-	a.StopBefore, a.SleepPaths = sortedUnique(a.StopBefore), sortedUnique(a.SleepPaths)
+	a.StopBefore = sortedUnique(a.StopBefore)
+	a.SleepPaths = sortedUnique(a.SleepPaths)
 	a.Routes = slices.Clone(a.Routes)
 	a.FileProtections = slices.Clone(a.FileProtections)
 	a.Access.BasicAuth = slices.Clone(a.Access.BasicAuth)
 	a.PortRoutes = slices.Clone(a.PortRoutes)
-	a.Volumes, a.VolumeSettings = normalizeVolumes(a.Volumes), maps.Clone(a.VolumeSettings)
-	a.PreStart, a.PostStart, a.PreStop = cloneHooks(a.PreStart), cloneHooks(a.PostStart), cloneHooks(a.PreStop)
-	a.AliasNetworks, a.Links = maps.Clone(a.AliasNetworks), maps.Clone(a.Links)
+	a.Volumes = normalizeVolumes(a.Volumes)
+	a.VolumeSettings = maps.Clone(a.VolumeSettings)
+	a.PreStart = cloneHooks(a.PreStart)
+	a.PostStart = cloneHooks(a.PostStart)
+	a.PreStop = cloneHooks(a.PreStop)
+	a.AliasNetworks = maps.Clone(a.AliasNetworks)
+	a.Links = maps.Clone(a.Links)
 	a.Services = slices.Clone(a.Services)
 	a.Secrets = secretsWithDefaults(a.Secrets)
 	for i, r := range a.PortRoutes {
 		a.PortRoutes[i] = r.withDefaults()
 	}
+
 	a.ConfigFiles = slices.Clone(a.ConfigFiles)
 	for i, f := range a.ConfigFiles {
 		if strings.HasPrefix(f.Path, "/") {
 			a.ConfigFiles[i].Path = path.Clean(f.Path)
 		}
 	}
+
 	for i, r := range a.Routes {
 		a.Routes[i].Host = strings.ToLower(r.Host)
 		a.Routes[i].Options = r.Options.clone()
 	}
+
 	if a.CPUWeight == 0 {
 		a.CPUWeight = DefaultCPUWeight
 	}
@@ -53,6 +62,7 @@ func (a App) WithDefaults() App {
 	if a.Restart == "always" {
 		a.Restart = RestartAlways
 	}
+
 	setDefault(&a.StartTimeout, DefaultStartTimeout)
 	setDefault(&a.StopGrace, DefaultStopGrace)
 	a.Check = a.Check.withDefaults()

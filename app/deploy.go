@@ -121,7 +121,8 @@ func (p Project) WithRepositoryPermissions(repository string, allow, disallow []
 	maps.Copy(all, p.Repositories)
 	all[repository] = Project{Allowed: all[repository]}.WithPermissions(allow, disallow).Allowed
 	maps.DeleteFunc(all, func(_ string, allowed []Permission) bool { return len(allowed) == 0 })
-	if p.Repositories = all; len(all) == 0 {
+	p.Repositories = all
+	if len(all) == 0 {
 		p.Repositories = nil
 	}
 	return p
@@ -140,6 +141,7 @@ func (p Project) validateRepositories() error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -158,6 +160,7 @@ func (p Project) CheckRepository(repository string, a App) error {
 				"ask an admin to run 'ltc projects allow %s %s --repository %s'", a.Name, what, p.Name, perm, repository)
 		}
 	}
+
 	return nil
 }
 
@@ -212,6 +215,7 @@ func (p Project) GrantFindings(repository string, apps []App) []Finding {
 				p.Name, perm, repository),
 		})
 	}
+
 	return all
 }
 

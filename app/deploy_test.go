@@ -17,15 +17,19 @@ func TestOnlyAGrantGivesARepositoryTheMachine(t *testing.T) {
 	if !errors.Is(err, app.ErrForbidden) || !strings.Contains(err.Error(), "allow shop host-network --repository "+repository) {
 		t.Errorf("without a grant: got %v, want a refusal with the command", err)
 	}
+
 	granted := p.WithRepositoryPermissions(repository, network, nil)
 	if err := errors.Join(granted.Validate(), granted.CheckRepository(repository, a)); err != nil {
 		t.Errorf("with a grant: %v", err)
 	}
+
 	revoked := granted.WithRepositoryPermissions(repository, nil, network)
 	if granted.CheckRepository("other", a) == nil || granted.CheckRepository("", a) == nil || revoked.CheckRepository(repository, a) == nil {
 		t.Error("the grant also holds for another repository, for pasted files, or after it was revoked")
 	}
-	if a.Privileged = true; granted.CheckRepository(repository, a) == nil {
+
+	a.Privileged = true
+	if granted.CheckRepository(repository, a) == nil {
 		t.Error("the grant also gives privileged mode")
 	}
 	if p.WithRepositoryPermissions(repository, []app.Permission{"everything"}, nil).Validate() == nil {

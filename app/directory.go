@@ -60,6 +60,7 @@ func (p *problems) grantAndSubpath(v Volume) {
 	if v.IsGranted() && (!v.IsHostPath() || !path.IsAbs(g.Dir) || !IsWithin(v.Source, g.Dir) || g.Proof == "" || len(g.Proof) > proofBytes) {
 		p.add("volume %s has an invalid grant: run 'ltc compose up' on the machine that has it", quote(v.Source))
 	}
+
 	switch sub := v.Subpath; {
 	case sub == "":
 	case v.IsHostPath():

@@ -61,22 +61,26 @@ func (a *App) DirectoryUses() (uses []DirectoryUse) {
 	for _, v := range a.Volumes {
 		u := DirectoryUse{Set: a.DirectorySet()}
 		if !a.Origin.OneOff {
-			u.App, u.Path = a.Name, v.Path
+			u.App = a.Name
+			u.Path = v.Path
 		}
 
 		switch {
 		case v.IsGranted() && !v.ReadOnly:
 			u.Name = "." + strings.TrimPrefix(v.Source, strings.TrimSuffix(v.Grant.Dir, "/"))
 			u.Cell = a.PlacementRules.Cell
-			u.Dir, u.File = v.Grant.Dir, v.Grant.File
+			u.Dir = v.Grant.Dir
+			u.File = v.Grant.File
 		case v.Files != "" && v.Shared && a.AppliedFrom != "":
-			u.Name, u.Volume = v.CopyOf, v.Source
+			u.Name = v.CopyOf
+			u.Volume = v.Source
 			u.File = path.Dir(v.Subpath) == SingleFileDir
 		default:
 			continue
 		}
 		uses = append(uses, u)
 	}
+
 	return uses
 }
 
@@ -96,7 +100,8 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 			case i >= 0:
 				continue
 			case old.App == after.Name:
-				old.App, old.Path = "", ""
+				old.App = ""
+				old.Path = ""
 			}
 		}
 
@@ -105,6 +110,7 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 			result = append(result, old)
 		}
 	}
+
 	return result[max(0, len(result)-maxDirectoryUses):]
 }
 

@@ -18,6 +18,7 @@ func (s *Status) DefaultRoutes() []Route {
 			}
 		}
 	}
+
 	routes := make([]Route, 0, 1+len(ports))
 	for _, port := range append([]int{0}, ports...) {
 		r := Route{Host: s.App.DefaultHost(port), Port: port}
@@ -56,7 +57,8 @@ func (r Routing) HasDefaultRoutes() bool { return len(r.Routes) == 0 && !r.NoRou
 func (p Project) WithDomains(add, remove []string) Project {
 	all := slices.Concat(p.Domains, add)
 	slices.Sort(all)
-	if p.Domains = slices.DeleteFunc(slices.Compact(all), func(d string) bool { return slices.Contains(remove, d) }); len(p.Domains) == 0 {
+	p.Domains = slices.DeleteFunc(slices.Compact(all), func(d string) bool { return slices.Contains(remove, d) })
+	if len(p.Domains) == 0 {
 		p.Domains = nil
 	}
 	return p

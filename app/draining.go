@@ -65,6 +65,7 @@ func (o OpenRequests) String() string {
 			parts[len(parts)-1] += "s"
 		}
 	}
+
 	if last := len(parts) - 1; last > 0 {
 		return strings.Join(parts[:last], ", ") + " and " + parts[last]
 	}

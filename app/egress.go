@@ -56,6 +56,7 @@ func ParseEgressRule(text string) (EgressRule, error) {
 			"use an address, a network, any, public or dns, with ports and a protocol if needed, such as 10.0.0.0/8:5432/tcp",
 			quote(text), why)
 	}
+
 	r := EgressRule{To: strings.ToLower(text)}
 	if r.To == "dns" {
 		r.To = "any:53"
@@ -63,19 +64,23 @@ func ParseEgressRule(text string) (EgressRule, error) {
 	if i := strings.LastIndexByte(r.To, '/'); i >= 0 && slices.Contains([]string{"tcp", "udp", "icmp"}, r.To[i+1:]) {
 		r.To, r.Protocol = r.To[:i], r.To[i+1:]
 	}
+
 	to, ports, named := strings.Cut(r.To, ":")
 	r.To = to
 	if _, err := r.addresses(); err != nil {
 		return wrong(quote(to) + " is no IPv4 address or network")
 	}
+
 	for part := range strings.SplitSeq(ports, ",") {
 		if !named {
 			break
 		}
+
 		first, last, isRange := strings.Cut(part, "-")
 		if !isRange {
 			last = first
 		}
+
 		a, err1 := strconv.ParseUint(first, 10, 16)
 		b, err2 := strconv.ParseUint(last, 10, 16)
 		if err := cmp.Or(err1, err2); err != nil || a == 0 || a > b || r.Protocol == "icmp" || len(r.Ports) == MaxPorts {
@@ -83,6 +88,7 @@ func ParseEgressRule(text string) (EgressRule, error) {
 		}
 		r.Ports = append(r.Ports, PortRange{uint16(a), uint16(b)})
 	}
+
 	return r, nil
 }
 
@@ -94,6 +100,7 @@ func (r EgressRule) String() string {
 			text += "-" + strconv.Itoa(int(p.Last))
 		}
 	}
+
 	if r.Protocol != "" {
 		text += "/" + r.Protocol
 	}
@@ -130,6 +137,7 @@ func (r EgressRule) addresses() ([]AddrRange, error) {
 		}
 		return all, nil
 	}
+
 	one, err := parseAddrRange(r.To)
 	return []AddrRange{one}, err
 }
@@ -147,10 +155,12 @@ func parseAddrRange(text string) (AddrRange, error) {
 		}
 		return AddrRange{p.Masked().Addr(), netip.AddrFrom4(last)}, nil
 	}
+
 	first, last, isRange := strings.Cut(text, "-")
 	if !isRange {
 		last = first
 	}
+
 	a, err1 := netip.ParseAddr(first)
 	b, err2 := netip.ParseAddr(last)
 	if err := cmp.Or(err1, err2); err != nil || !a.Is4() || !b.Is4() || b.Less(a) {

@@ -33,11 +33,13 @@ func TestEgress(t *testing.T) {
 		if err != nil || r.String() != tt.want {
 			t.Errorf("%s: got %v, %v", tt.rule, r, err)
 		}
+
 		e := app.Egress{Allow: []app.EgressRule{r}}
 		for to, want := range map[string]bool{tt.allowed: true, tt.not: false} {
 			if to == "" {
 				continue
 			}
+
 			protocol, at := to[:3], to[4:]
 			if protocol == "icm" {
 				protocol, at = "icmp", to[5:]
@@ -47,6 +49,7 @@ func TestEgress(t *testing.T) {
 			}
 		}
 	}
+
 	for _, bad := range []string{"", "x", "10.0.0.0/33", "::1", "10.0.0.5:", "10.0.0.5:0",
 		"10.0.0.5:2-1", "10.0.0.5:53/icmp", "10.0.0.9-10.0.0.1", "public:http", "any/sctp", "any:1:2"} {
 		if _, err := app.ParseEgressRule(bad); !errors.Is(err, app.ErrInvalid) {
@@ -59,6 +62,7 @@ func FuzzParseEgressRule(f *testing.F) {
 	for _, text := range []string{"10.0.0.0/8:5432,1-2/tcp", "public", "dns", "1.2.3.4-1.2.3.5/icmp"} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := app.ParseEgressRule(text)
 		if err != nil {

@@ -119,6 +119,7 @@ func (f Follow) String() string {
 	if !f.IsOn() {
 		return f.Tags
 	}
+
 	text := map[bool]string{false: "its tag", true: f.Tags}[f.HasPattern()]
 	if f.Interval != 0 {
 		text += ", every " + f.Interval.String()
@@ -209,7 +210,9 @@ func (s FollowStatus) AfterChange(before, after *App, rollback bool, now time.Ti
 	if before.PinnedImage() == after.PinnedImage() {
 		return s
 	}
-	s.Available, s.Held = ImageVersion{}, ""
+
+	s.Available = ImageVersion{}
+	s.Held = ""
 	s.Rejected = slices.DeleteFunc(slices.Clone(s.Rejected), func(v ImageVersion) bool { return v.Digest == after.Digest })
 	if rollback && before.HasTag() && before.Digest != after.Digest {
 		s.Rejected = append(s.Rejected[max(0, len(s.Rejected)-maxRejected+1):], ImageVersion{before.Image, before.Digest, now})
@@ -220,19 +223,24 @@ func (s FollowStatus) AfterChange(before, after *App, rollback bool, now time.Ti
 // NewVersion describes a new version of a's image that needs manual action, and returns the ltc arguments that deploy
 // the version. ok is false if there is no new version, or if the update will happen automatically.
 func (a *App) NewVersion() (message, command string, ok bool) {
-	v, f := a.Following.Available, a.Follows()
-	if v.Digest == "" || !f.IsOn() || a.Following.Held != "" && !strings.HasPrefix(a.Following.Held, HeldForPerson) {
+	v := a.Following.Available
+	f := a.Follows()
+	if v.Digest == "" || !f.IsOn() || (a.Following.Held != "" && !strings.HasPrefix(a.Following.Held, HeldForPerson)) {
 		return "", "", false
 	}
-	message, command = fmt.Sprintf("%s is available for %s", v, a.Name), "update "+a.Name+" --pull"
+
+	message = fmt.Sprintf("%s is available for %s", v, a.Name)
+	command = "update " + a.Name + " --pull"
 	if a.Following.Held != "" {
 		message += ", but " + a.Following.Held
 	}
+
 	switch {
 	case a.Compose && a.Following.Held != "" && v.Image == a.Image:
 		command = "compose up -d --pull always"
 	case a.Compose && a.Following.Held != "":
-		message, command = message+"; put the new tag into its Compose file", "compose up -d"
+		message = message + "; put the new tag into its Compose file"
+		command = "compose up -d"
 	case v.Image != a.Image:
 		command = fmt.Sprintf("update %s --image %s", a.Name, v.Image)
 	}

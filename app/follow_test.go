@@ -51,6 +51,7 @@ func TestOnlyTheLastRollbacksAreRemembered(t *testing.T) {
 	for n := 1; n <= 21; n++ {
 		s = s.AfterChange(version(n), version(0), true, time.Time{})
 	}
+
 	s = s.AfterChange(version(0), version(7), false, time.Time{}) // a user has asked for it
 	for n, want := range map[int]bool{0: false, 1: false, 2: true, 7: false, 21: true} {
 		if _, got := s.RolledBackAt(version(n).Digest); got != want {

@@ -35,7 +35,8 @@ func (h Hook) Environ() []string {
 func cloneHooks(hooks []Hook) []Hook {
 	hooks = slices.Clone(hooks)
 	for i, h := range hooks {
-		hooks[i].Command, hooks[i].Env = slices.Clone(h.Command), maps.Clone(h.Env)
+		hooks[i].Command = slices.Clone(h.Command)
+		hooks[i].Env = maps.Clone(h.Env)
 	}
 	return hooks
 }
@@ -49,6 +50,7 @@ func (p *problems) hooks(kind string, hooks []Hook, compose bool) {
 	case len(hooks) > 0 && !compose:
 		p.add("only Compose services can have %s hooks: make them part of the command", kind)
 	}
+
 	for i, h := range hooks {
 		size := len(strings.Join(slices.Concat(h.Command, h.Environ()), " "))
 		if err := h.validate(kind); err != nil {
@@ -88,6 +90,7 @@ func ValidateCommandOptions(env []string, user, dir string) error {
 			return Invalid("invalid variable %.40q: use NAME=value", e)
 		}
 	}
+
 	if user != "" && !isUserSpec(user) {
 		return Invalid("user %s must be NAME, NAME:GROUP, UID or UID:GID", quote(user))
 	}

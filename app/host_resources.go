@@ -81,6 +81,7 @@ func ParseDevice(text string) (Device, error) {
 	if deviceName().MatchString(text) {
 		return Device{Name: text}, nil
 	}
+
 	if kind, count, _ := strings.Cut(text, "="); kind == "gpu" {
 		switch n, err := strconv.Atoi(count); {
 		case text == "gpu":
@@ -92,10 +93,12 @@ func ParseDevice(text string) (Device, error) {
 		}
 		return Device{}, Invalid("invalid number of GPUs %s: use gpu=1 or gpu=all", quote(text))
 	}
+
 	parts := strings.Split(text, ":")
 	d := Device{Path: parts[0], Target: parts[0], Access: "rwm"}
 	if last := len(parts) - 1; last > 0 && deviceAccess().MatchString(parts[last]) {
-		d.Access, parts = parts[last], parts[:last]
+		d.Access = parts[last]
+		parts = parts[:last]
 	}
 	if len(parts) == 2 {
 		d.Target = parts[1]
@@ -131,6 +134,7 @@ func (s *Spec) UnmetHostResource(r HostResources) string {
 			return "permission to use " + v.Source
 		}
 	}
+
 	for _, text := range s.Devices {
 		d, err := ParseDevice(text)
 		switch gpus := len(r.GPUs()); {
@@ -145,6 +149,7 @@ func (s *Spec) UnmetHostResource(r HostResources) string {
 			return strconv.Itoa(d.GPUs) + " GPUs"
 		}
 	}
+
 	return ""
 }
 

@@ -23,6 +23,7 @@ func TestParseDevice(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want %+v", text, got, err, want)
 		}
 	}
+
 	for _, text := range []string{
 		"", "ttyUSB0", "/etc/passwd", "/dev/../etc", "/dev/a:/dev/b:/dev/c", "/dev/a:x", "gpu=0", "gpu=-1", "gpu=", "gpu=many",
 	} {
@@ -69,6 +70,7 @@ func TestHostResourcesNeeded(t *testing.T) {
 			t.Errorf("%+v: the cell lacks %q, want %q", c.spec, got, c.lack)
 		}
 	}
+
 	if got := (&app.App{Spec: device("gpu")}).UnmetConstraint(app.Cell{}); got != "a GPU" {
 		t.Errorf("a cell without GPUs lacks %q", got)
 	}

@@ -39,13 +39,14 @@ func (a *App) ImplicitVolumes() (all []Volume) {
 	for _, at := range a.ImageVolumes {
 		mounted := func(v Volume) bool { return v.Path == at }
 		temporary := slices.ContainsFunc(temporaryPaths, func(t string) bool { return at == t || strings.HasPrefix(at, t+"/") })
-		if at == "/" || temporary && !a.Compose ||
+		if at == "/" || (temporary && !a.Compose) ||
 			slices.ContainsFunc(a.Volumes, mounted) || slices.ContainsFunc(all, mounted) || a.hasTmpfs(at) ||
 			slices.ContainsFunc(a.ConfigFiles, func(f ConfigFile) bool { return f.Path == at }) {
 			continue
 		}
 		all = append(all, Volume{Source: PathVolume(at), Path: at})
 	}
+
 	return all
 }
 
@@ -73,6 +74,7 @@ func PathVolume(at string) string {
 	if exact && isDNSLabel(name) {
 		return name
 	}
+
 	h := fnv.New32a()
 	h.Write([]byte(at))
 	return fmt.Sprintf("%s-%08x", strings.TrimRight(name[:min(len(name), MaxNameBytes-9)], "-_"), h.Sum32())

@@ -25,13 +25,16 @@ func TestNamedVolumes(t *testing.T) {
 			}
 			a.Volumes = append(a.Volumes, v)
 		}
+
 		if err := a.WithDefaults().Validate(); err != nil {
 			t.Error(err)
 		}
+
 		var got []string
 		for _, v := range a.NamedVolumes() {
 			got = append(got, v.String())
 		}
+
 		if text := strings.Join(got, " "); text != c.want {
 			t.Errorf("%+v: got %s", c, text)
 		}

@@ -187,6 +187,7 @@ func (in Instance) ContainerState() string {
 	case in.State == Crashed, in.Exits > 0, in.Crashes > 0:
 		return ContainerRestarting
 	}
+
 	return ContainerCreated
 }
 
@@ -213,6 +214,7 @@ func (in Instance) StateText() string {
 	case in.Failed():
 		return "FAILED"
 	}
+
 	return string(in.State)
 }
 
@@ -238,5 +240,6 @@ func (in Instance) ReasonText(now time.Time) string {
 	case in.State == Running, in.State == Claimed && in.Crashes > 0:
 		return "last crash: " + in.Reason
 	}
+
 	return in.Reason
 }

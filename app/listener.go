@@ -71,6 +71,7 @@ func findClosedPorts(ports []int, listeners []Listener) []ClosedPort {
 			closed = append(closed, ClosedPort{Port: port})
 		}
 	}
+
 	for _, fits := range []func(port int, l Listener) bool{
 		func(port int, l Listener) bool { return int(l.Address.Port()) == port },
 		func(_ int, l Listener) bool { return l.IsPublic() },
@@ -85,6 +86,7 @@ func findClosedPorts(ports []int, listeners []Listener) []ClosedPort {
 			}
 		}
 	}
+
 	return closed
 }
 
@@ -98,11 +100,13 @@ func (a App) ClosedPorts(primary int, listeners []Listener) []ClosedPort {
 			ports = slices.DeleteFunc(ports, func(p int) bool { return p == cmp.Or(r.Port, r.ExternalPort) })
 		}
 	}
+
 	for _, r := range a.PortRoutes {
 		if r.Protocol == TCP && r.Size() == 1 {
 			ports = append(ports, cmp.Or(r.Port, primary))
 		}
 	}
+
 	for _, r := range a.Routes {
 		ports = append(ports, cmp.Or(r.Port, primary))
 	}

@@ -52,25 +52,31 @@ func TestClosedPorts(t *testing.T) {
 		"a TCP route": {with(checked(app.CheckNone), func(a *app.App) { a.NoRoutes, a.PortRoutes = true, []app.PortRoute{{ExternalPort: 5432}} }),
 			"", "nothing listens on port 80"},
 		"only UDP": {with(checked(app.CheckNone), func(a *app.App) {
-			a.Ports, a.PortRoutes = []int{53}, []app.PortRoute{{ExternalPort: 53, Protocol: app.UDP}}
+			a.Ports = []int{53}
+			a.PortRoutes = []app.PortRoute{{ExternalPort: 53, Protocol: app.UDP}}
 		}), "", ""},
 	} {
-		primary, listeners := 80, []app.Listener{}
+		primary := 80
+		listeners := []app.Listener{}
 		if len(tt.app.Ports) > 0 {
 			primary = tt.app.Ports[0]
 		}
+
 		for text := range strings.FieldsSeq(tt.listeners) {
 			process, at, _ := strings.Cut(text, "@")
 			l := app.Listener{Process: process, Socket: at}
 			if address, err := netip.ParseAddrPort(at); err == nil {
-				l.Socket, l.Address = "", address
+				l.Socket = ""
+				l.Address = address
 			}
 			listeners = append(listeners, l)
 		}
+
 		var got []string
 		for _, c := range tt.app.ClosedPorts(primary, listeners) {
 			got = append(got, c.String())
 		}
+
 		if text := strings.Join(got, "; "); text != tt.want {
 			t.Errorf("%s: got %q, want %q", name, text, tt.want)
 		}

@@ -90,6 +90,7 @@ func ParseLogField(s string) (LogField, error) {
 			return LogField{s[:i], op, value}, nil
 		}
 	}
+
 	return LogField{}, Invalid("invalid condition %.80q: write it like level=error, level!=debug or status>=500", s)
 }
 

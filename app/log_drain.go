@@ -85,6 +85,7 @@ func (d LogDrain) WithDefaults() LogDrain {
 	d.Apps = slices.Clone(d.Apps)
 	slices.Sort(d.Apps)
 	d.Apps = slices.Compact(d.Apps)
+
 	if u, err := url.Parse(d.URL); err == nil && d.Format == "" {
 		switch path := strings.TrimSuffix(u.Path, "/"); {
 		case strings.HasPrefix(u.Scheme, "syslog"):
@@ -97,6 +98,7 @@ func (d LogDrain) WithDefaults() LogDrain {
 			d.Format = LogJSON
 		}
 	}
+
 	return d
 }
 
@@ -106,7 +108,7 @@ func (d LogDrain) Forwards(name string) bool {
 		return false
 	}
 	project := ProjectOf(d.Name)
-	return d.AllProjects || project == ProjectOf(name) && (len(d.Apps) == 0 || slices.Contains(d.Apps, name))
+	return d.AllProjects || (project == ProjectOf(name) && (len(d.Apps) == 0 || slices.Contains(d.Apps, name)))
 }
 
 // Equal reports whether d and o do the same with the same receiver.
@@ -126,11 +128,13 @@ func (d LogDrain) Validate() error {
 	if d.AllProjects && len(d.Apps) > 0 {
 		p.add("log drain %s can't be both for all projects and for some apps", quote(d.Name))
 	}
+
 	for _, of := range d.Apps {
 		if ProjectOf(of) != project {
 			p.add("%s isn't in the project %s of the log drain: add another one in its project", quote(of), project)
 		}
 	}
+
 	d.LogReceiver.validate(&p)
 	return p.err()
 }
@@ -141,6 +145,7 @@ func (r LogReceiver) validate(p *problems) {
 		p.add("invalid URL of a log drain: use syslog://HOST, syslog-tls://HOST, syslog-udp://HOST or https://HOST/PATH")
 		return
 	}
+
 	formats := []LogFormat{LogJSON, LogOTLP, LogLoki}
 	switch u.Scheme {
 	case "https", "http":
@@ -156,6 +161,7 @@ func (r LogReceiver) validate(p *problems) {
 		p.add("unknown scheme %s of the log drain: use syslog, syslog-tls, syslog-udp or https", quote(u.Scheme))
 		return
 	}
+
 	if !slices.Contains(formats, r.Format) {
 		p.add("%s:// can't be used with the format %s: use %s", u.Scheme, quote(string(r.Format)), joinFormats(formats))
 	}
@@ -168,8 +174,9 @@ func (r LogReceiver) validate(p *problems) {
 	if len(r.Headers) > MaxLogDrainHeaders {
 		p.add("too many headers: %d (maximum %d)", len(r.Headers), MaxLogDrainHeaders)
 	}
+
 	for name, value := range r.Headers {
-		if name == "" || strings.ContainsFunc(name, func(c rune) bool { return !isAlnum(byte(c|0x20)) && c != '-' && c != '_' || c > '~' }) {
+		if name == "" || strings.ContainsFunc(name, func(c rune) bool { return (!isAlnum(byte(c|0x20)) && c != '-' && c != '_') || c > '~' }) {
 			p.add("invalid header name %s: use letters, digits and hyphens", quote(name))
 		} else if len(value) > MaxURLBytes || strings.ContainsFunc(value, isControl) {
 			p.add("header %s: the value is longer than %d bytes or contains control characters", name, MaxURLBytes)
@@ -192,12 +199,14 @@ func (r LogReceiver) SyslogAddress() (network, address string, encrypted bool) {
 	if err != nil {
 		return "", "", false // it isn't valid
 	}
+
 	network, port := "tcp", "514"
 	switch u.Scheme {
 	case "syslog-udp":
 		network = "udp"
 	case "syslog-tls":
-		encrypted, port = true, "6514"
+		encrypted = true
+		port = "6514"
 	}
 	return network, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)), encrypted
 }

@@ -31,8 +31,8 @@ func TestLogDrain(t *testing.T) {
 		}
 		d = d.WithDefaults()
 		err := d.Validate()
-		if tt.problem == "" && err != nil || tt.problem != "" &&
-			(!errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.problem) || strings.Contains(err.Error(), "secret")) {
+		if (tt.problem == "" && err != nil) || (tt.problem != "" &&
+			(!errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.problem) || strings.Contains(err.Error(), "secret"))) {
 			t.Errorf("%q: got %v, want %q", tt.url, err, tt.problem)
 		}
 		if shown := redact.HideSecrets(d); string(d.Format) != tt.format ||
@@ -40,6 +40,7 @@ func TestLogDrain(t *testing.T) {
 			t.Errorf("%q: got %+v", tt.url, shown)
 		}
 	}
+
 	for _, tt := range []struct {
 		drain     app.LogDrain
 		forwarded string

@@ -120,7 +120,8 @@ func (m Mounts) CheckBackup(who Principal, b VolumeBackup) error {
 // check decides whether who may use the directory described by reached; "" means no directory. A commit also needs the
 // permission to be granted to the repository.
 func (m Mounts) check(who Principal, reached string) error {
-	p, deploy := m.Project, who.DeployRights()
+	p := m.Project
+	deploy := who.DeployRights()
 	switch {
 	case reached == "" || who.IsAdmin():
 		return nil

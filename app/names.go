@@ -41,7 +41,7 @@ func isDNSLabel(s string) bool {
 	return true
 }
 
-func isAlnum(c byte) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' }
+func isAlnum(c byte) bool { return ('a' <= c && c <= 'z') || ('0' <= c && c <= '9') }
 
 func isControl(r rune) bool { return r < ' ' || r == 0x7f }
 
@@ -50,7 +50,7 @@ func isControl(r rune) bool { return r < ' ' || r == 0x7f }
 func isEnvName(s string) bool {
 	for i := range len(s) {
 		c := s[i] | 0x20 // lower-case letters only
-		if s[i] != '_' && !('a' <= c && c <= 'z') && !(i > 0 && ('0' <= s[i] && s[i] <= '9' || s[i] == '.' || s[i] == '-')) {
+		if s[i] != '_' && !('a' <= c && c <= 'z') && !(i > 0 && (('0' <= s[i] && s[i] <= '9') || s[i] == '.' || s[i] == '-')) {
 			return false
 		}
 	}

@@ -38,7 +38,8 @@ func (n Node) Normalized() Node {
 // MergeNodes returns the addresses and ports of all nodes, in order.
 func MergeNodes(nodes ...Node) (all Node) {
 	for _, n := range nodes {
-		all.Addresses, all.ControlPorts = append(all.Addresses, n.Addresses...), append(all.ControlPorts, n.ControlPorts...)
+		all.Addresses = append(all.Addresses, n.Addresses...)
+		all.ControlPorts = append(all.ControlPorts, n.ControlPorts...)
 	}
 	slices.SortFunc(all.Addresses, netip.Addr.Compare)
 	slices.Sort(all.ControlPorts)
@@ -79,5 +80,6 @@ func (n ClusterNetwork) ContainerSources(node string) ContainerSources {
 			}
 		}
 	}
+
 	return s
 }

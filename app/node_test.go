@@ -6,7 +6,8 @@ import (
 )
 
 func TestContainerSources(t *testing.T) {
-	ip, prefix := netip.MustParseAddr, netip.MustParsePrefix
+	ip := netip.MustParseAddr
+	prefix := netip.MustParsePrefix
 	docker := ip("172.17.0.1") // which every machine has
 	n := ClusterNetwork{
 		Range: prefix("10.192.0.0/11"),
@@ -17,6 +18,7 @@ func TestContainerSources(t *testing.T) {
 			"b": {Addresses: []netip.Addr{docker, ip("192.0.2.2"), ip("198.51.100.2")}},
 		},
 	}
+
 	for from, want := range map[string]string{
 		"192.0.2.2:1024":           "10.194.4.1",
 		"[::ffff:192.0.2.2]:32767": "10.194.4.1",
@@ -38,10 +40,12 @@ func TestNodeIsBounded(t *testing.T) {
 	if got := n.Normalized(); len(got.Addresses) > 0 {
 		t.Errorf("got %v, want no addresses", got)
 	}
+
 	for i := range 1000 {
 		n.Addresses = append(n.Addresses, netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}))
 		n.ControlPorts = append(n.ControlPorts, uint16(i))
 	}
+
 	if got := n.Normalized(); len(got.Addresses) != maxNodeEntries || len(got.ControlPorts) != maxNodeEntries {
 		t.Errorf("got %d addresses and %d ports", len(got.Addresses), len(got.ControlPorts))
 	}

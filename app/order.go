@@ -32,6 +32,7 @@ func (o Order) Validate() error {
 	default:
 		return Invalid("unknown action %s: use start, stop, restart, kill, pause or unpause", quote(string(o.Action)))
 	}
+
 	switch {
 	case o.Signal != "" && !stopSignal().MatchString(o.signal()) && !otherSignal().MatchString(o.signal()):
 		return Invalid("invalid signal %s: use a signal such as SIGHUP", quote(o.Signal))
@@ -61,7 +62,7 @@ func (o Order) Starts() bool { return o.Action == OrderStart || o.Action == Orde
 
 // Stops reports whether no container runs after o.
 func (o Order) Stops() bool {
-	return o.Action == OrderStop || o.Action == OrderKill && o.signal() == "SIGKILL"
+	return o.Action == OrderStop || (o.Action == OrderKill && o.signal() == "SIGKILL")
 }
 
 // Orders holds the number of the latest order of each kind for a Compose service, or 0 if there was no such order. A
@@ -87,17 +88,23 @@ func (a App) WithOrder(o Order, now time.Time) App {
 	case OrderStart:
 		all.Start = all.Last
 	case OrderRestart:
-		all.Start, all.Restart, all.Pause, all.Timeout = all.Last, all.Last, 0, o.Timeout
+		all.Start = all.Last
+		all.Restart = all.Last
+		all.Pause = 0
+		all.Timeout = o.Timeout
 	case OrderStop:
-		all.Pause, all.Timeout = 0, o.Timeout
+		all.Pause = 0
+		all.Timeout = o.Timeout
 	case OrderKill:
-		all.Kill, all.Signal = all.Last, o.signal()
+		all.Kill = all.Last
+		all.Signal = o.signal()
 		all.Pause = 0 // as in Docker; otherwise the signal would wait
 	case OrderPause:
 		all.Pause = all.Last
 	case OrderUnpause:
 		all.Pause = 0
 	}
-	a.Stopped = o.Stops() || a.Stopped && !o.Starts()
+
+	a.Stopped = o.Stops() || (a.Stopped && !o.Starts())
 	return a
 }

@@ -13,7 +13,8 @@ func TestOrderSignals(t *testing.T) {
 		"": "SIGKILL", "9": "SIGKILL", "kill": "SIGKILL", "hup": "SIGHUP", "SIGusr1": "SIGUSR1", "15": "15", "STOP": "SIGSTOP",
 		"RTMIN+3": "SIGRTMIN+3", "0": "", "65": "", "SIG": "", "SIG15": "", "nosuch": "", "-1": "",
 	} {
-		o, got := app.Order{Action: app.OrderKill, Signal: signal}, app.App{}
+		o := app.Order{Action: app.OrderKill, Signal: signal}
+		got := app.App{}
 		if o.Validate() == nil {
 			got = got.WithOrder(o, time.Now())
 		}

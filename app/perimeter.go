@@ -47,6 +47,7 @@ func (pm Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
 	case isMachine:
 		return p.Check(PermissionHostNetwork, to.String()+", which is on a machine of the cluster")
 	}
+
 	return nil
 }
 

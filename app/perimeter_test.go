@@ -22,6 +22,7 @@ func TestPerimeter(t *testing.T) {
 	web := plain.WithEgress(app.Egress{
 		Allow: []app.EgressRule{{To: "public", Protocol: "tcp", Ports: []app.PortRange{{First: 443, Last: 443}}}},
 	})
+
 	for _, tt := range []struct {
 		project  app.Project
 		to, want string // want is part of the error; empty: allowed
@@ -58,7 +59,7 @@ func TestPerimeter(t *testing.T) {
 		{web, "[fd00::9]:443", "ltc projects egress"},
 	} {
 		err := perimeter.Check(tt.project, "tcp", netip.MustParseAddrPort(tt.to))
-		if tt.want == "" && err != nil || tt.want != "" && (!errors.Is(err, app.ErrForbidden) || !strings.Contains(err.Error(), tt.want)) {
+		if (tt.want == "" && err != nil) || (tt.want != "" && (!errors.Is(err, app.ErrForbidden) || !strings.Contains(err.Error(), tt.want))) {
 			t.Errorf("%+v to %s: got %v, want %q", tt.project, tt.to, err, tt.want)
 		}
 	}
@@ -69,11 +70,13 @@ func FuzzPerimeterSpellings(f *testing.F) {
 	for _, ip := range []string{"127.0.0.1", "0.0.0.0", "169.254.169.254", "10.200.0.5", "192.168.1.2", "203.0.113.1"} {
 		f.Add(netip.MustParseAddr(ip).AsSlice(), uint16(7443))
 	}
+
 	f.Fuzz(func(t *testing.T, bytes []byte, port uint16) {
 		ip, _ := netip.AddrFromSlice(bytes)
 		if !ip.Is4() {
 			t.Skip()
 		}
+
 		allowed := func(ip netip.Addr) bool {
 			return perimeter.Check(app.Project{Name: "shop"}, "tcp", netip.AddrPortFrom(ip, port)) == nil
 		}

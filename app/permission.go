@@ -87,18 +87,22 @@ func (p Project) Validate() error {
 	if p.Egress != nil && len(p.Egress.Allow) > MaxEgressRules {
 		return Invalid("too many rules for outgoing connections: %d (maximum %d)", len(p.Egress.Allow), MaxEgressRules)
 	}
+
 	for _, domain := range p.Domains {
 		if err := ValidateDomain(domain); err != nil {
 			return err
 		}
 	}
+
 	if mb := p.DefaultMemoryMB; mb != 0 && (mb < MinMemoryMB || mb > MaxSizeMB) {
 		return Invalid("invalid default memory limit of %d MiB: use %d to %d", mb, MinMemoryMB, MaxSizeMB)
 	}
+
 	sharesStorage := p.SharedQuota.Volumes != nil || p.SharedQuota.VolumeMB != nil || p.SharedQuota.ImageMB != nil
 	if p.SharedQuota.IsSet() != (p.SharedQuota.Name != "") || sharesStorage {
 		return Invalid("a shared quota needs a name, and a limit for memory or instances")
 	}
+
 	var sleep problems
 	sleep.sleep(p.SleepAfter, p.SleepMode)
 	if err := cmp.Or(p.Quota.validate(), p.SharedQuota.validate(), p.VolumeSettings.Validate(), p.validateRepositories(),
@@ -108,6 +112,7 @@ func (p Project) Validate() error {
 	if p.Follow.HostAccess {
 		return Invalid("host access can't be granted to the images of a whole project: grant it for each app")
 	}
+
 	for _, perm := range p.Allowed {
 		if !slices.Contains(Permissions(), perm) {
 			return Invalid("unknown permission %s: use %s", quote(string(perm)), joinPermissions(Permissions()))
@@ -142,6 +147,7 @@ func (a App) permissionsNeeded() map[string]Permission {
 			uses[r.use()+" for all hosts without a route"] = PermissionPassthrough
 		}
 	}
+
 	if a.Privileged {
 		uses["privileged containers"] = PermissionPrivileged
 	}
@@ -150,12 +156,14 @@ func (a App) permissionsNeeded() map[string]Permission {
 			uses["the capability "+name] = PermissionPrivileged
 		}
 	}
+
 	if a.AppArmor != "" {
 		uses["the AppArmor profile "+a.AppArmor] = PermissionPrivileged
 	}
 	if a.HostNetwork {
 		uses["the network of cells"] = PermissionHostNetwork
 	}
+
 	for _, d := range a.Data(0) {
 		if d.Kind == DataVolume {
 			continue
@@ -170,6 +178,7 @@ func (a App) permissionsNeeded() map[string]Permission {
 			uses[what+" for writing"] = PermissionFolders
 		}
 	}
+
 	for _, text := range a.Devices {
 		if d, err := ParseDevice(text); err != nil || !d.IsHarmless() {
 			uses["the device "+text+" of cells"] = PermissionDevices
@@ -192,11 +201,14 @@ func (p Project) CheckPermissions(before, after App) error {
 	if err := cmp.Or(p.CheckEntry(before), p.CheckEntry(after)); err != nil {
 		return err
 	}
-	had, uses := before.permissionsNeeded(), after.permissionsNeeded()
+
+	had := before.permissionsNeeded()
+	uses := after.permissionsNeeded()
 	for _, r := range before.PortRoutes {
 		r.ExternalPort = 0 // a new route without a port keeps the old port
 		had[r.use()] = PermissionPorts
 	}
+
 	for _, what := range slices.Sorted(maps.Keys(uses)) {
 		if _, ok := had[what]; !ok {
 			if err := p.Check(uses[what], what); err != nil {

@@ -14,6 +14,7 @@ func TestCheckPermissions(t *testing.T) {
 		}
 		return a
 	}
+
 	privileged := app.App{Spec: app.Spec{Privileged: true}}
 	directory := func(readOnly bool) app.App {
 		return app.App{Spec: app.Spec{Volumes: []app.Volume{{Source: "/srv", Path: "/srv", ReadOnly: readOnly}}}}
@@ -27,6 +28,7 @@ func TestCheckPermissions(t *testing.T) {
 	device := func(text string) app.App {
 		return app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{Devices: []string{text}}}}
 	}
+
 	for _, tt := range []struct {
 		name          string
 		before, after app.App
@@ -62,7 +64,7 @@ func TestCheckPermissions(t *testing.T) {
 		{"a risky capability instead of privileged", privileged, capability("NET_ADMIN"), nil, true},
 	} {
 		err := app.Project{Name: "shop", Allowed: tt.allowed}.CheckPermissions(tt.before, tt.after)
-		if (err == nil) != tt.ok || err != nil && !errors.Is(err, app.ErrForbidden) {
+		if (err == nil) != tt.ok || (err != nil && !errors.Is(err, app.ErrForbidden)) {
 			t.Errorf("%s: got %v", tt.name, err)
 		}
 	}

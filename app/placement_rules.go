@@ -44,9 +44,11 @@ func (r PlacementRules) UnmetConstraint(c Cell) string {
 			return "label " + k + "=" + v
 		}
 	}
+
 	if len(r.Zones) == 0 {
 		return ""
 	}
+
 	want := ""
 	for i, z := range r.Zones {
 		if z == c.Zone {
@@ -108,8 +110,10 @@ func hasLabel(c Cell, key, value string) bool {
 // normalized returns a deep copy of r in which equal rules have equal
 // values.
 func (r PlacementRules) normalized() PlacementRules {
-	r.Require, r.Prefer = cloneLabels(r.Require), cloneLabels(r.Prefer)
-	r.Zones, r.Avoid = sortedUnique(r.Zones), sortedUnique(r.Avoid)
+	r.Require = cloneLabels(r.Require)
+	r.Prefer = cloneLabels(r.Prefer)
+	r.Zones = sortedUnique(r.Zones)
+	r.Avoid = sortedUnique(r.Avoid)
 	r.Platform = NormalizePlatform(r.Platform)
 	return r
 }
@@ -134,6 +138,7 @@ func (p *problems) placementRules(a App) {
 	if most := max(len(r.Require), len(r.Prefer), len(r.Zones), len(r.Avoid)); most > MaxPlacementRules {
 		p.add("too many labels, zones or apps in a placement rule: %d (maximum %d)", most, MaxPlacementRules)
 	}
+
 	for _, labels := range []map[string]string{r.Require, r.Prefer} {
 		for _, k := range slices.Sorted(maps.Keys(labels)) {
 			if k == "" || len(k)+len(labels[k]) > 2*MaxNameBytes {
@@ -142,11 +147,13 @@ func (p *problems) placementRules(a App) {
 			}
 		}
 	}
+
 	for _, zone := range r.Zones {
 		if zone == "" || len(zone) > MaxNameBytes {
 			p.add("invalid zone %s in the placement rules: zones have 1 to %d characters", quote(zone), MaxNameBytes)
 		}
 	}
+
 	if len(r.Cell) > MaxHostBytes || strings.ContainsFunc(r.Cell, isControl) {
 		p.add("invalid cell %s in the placement rules: use a name that 'ltc cells' lists", quote(r.Cell))
 	}
@@ -169,6 +176,7 @@ func (r PlacementRules) String() string {
 			parts = append(parts, what+" "+strings.Join(words, ", "))
 		}
 	}
+
 	add("only on cell", strings.Fields(r.Cell))
 	add("requires", labelTexts(r.Require))
 	add("prefers", labelTexts(r.Prefer))

@@ -40,6 +40,7 @@ func TestPlacementRulesValidatedAndNormalized(t *testing.T) {
 	if err := b.Validate(); err != nil {
 		t.Error(err)
 	}
+
 	for _, r := range []app.PlacementRules{
 		{Avoid: []string{"web"}}, {Avoid: []string{"no name"}}, {Zones: []string{""}}, {Require: map[string]string{"": "x"}},
 		{Prefer: map[string]string{"x": strings.Repeat("y", 200)}}, {Zones: strings.Split(strings.Repeat("z ", 40), " ")},

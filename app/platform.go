@@ -17,17 +17,21 @@ func NormalizePlatform(s string) string {
 	if s == "" {
 		return ""
 	}
+
 	system, arch, ok := strings.Cut(strings.ToLower(s), "/")
 	if !ok {
 		system, arch = "linux", system
 	}
+
 	arch, variant, _ := strings.Cut(arch, "/")
 	baseline := []string{""} // variants that every processor of the architecture has
 	switch arch {
 	case "amd64", "x86_64", "x86-64":
-		arch, baseline = "amd64", append(baseline, "v1")
+		arch = "amd64"
+		baseline = append(baseline, "v1")
 	case "arm64", "aarch64":
-		arch, baseline = "arm64", append(baseline, "8", "v8", "v8.0")
+		arch = "arm64"
+		baseline = append(baseline, "8", "v8", "v8.0")
 	case "i386":
 		arch = "386"
 	}
@@ -44,13 +48,13 @@ const UnmetPlatform = "platform "
 // because a cell reports no platform if the labels leave no room in gossip.
 func (a *App) RunsOn(platform string) bool {
 	wanted := a.PlacementRules.Platform
-	return platform == "" || (wanted == "" || wanted == platform) && a.imageRunsOn(platform)
+	return platform == "" || ((wanted == "" || wanted == platform) && a.imageRunsOn(platform))
 }
 
 // imageRunsOn accepts 32-bit images on amd64, but not on arm64, where many processors can't run them.
 func (a *App) imageRunsOn(platform string) bool {
 	has := func(p string) bool { return slices.Contains(a.ImagePlatforms, p) }
-	return len(a.ImagePlatforms) == 0 || has(platform) || platform == "linux/amd64" && has("linux/386")
+	return len(a.ImagePlatforms) == 0 || has(platform) || (platform == "linux/amd64" && has("linux/386"))
 }
 
 // PlatformKey returns a key that is equal for apps that run on the same platforms for the same reasons. The key is
@@ -64,7 +68,8 @@ func (a *App) PlatformKey() string {
 
 // PlatformNeed explains why a is limited to some platforms, as in "its image only runs on linux/arm64".
 func (a *App) PlatformNeed() string {
-	image, wanted := "its image only runs on "+strings.Join(a.ImagePlatforms, " or "), a.PlacementRules.Platform
+	image := "its image only runs on " + strings.Join(a.ImagePlatforms, " or ")
+	wanted := a.PlacementRules.Platform
 	switch {
 	case wanted == "":
 		return image

@@ -93,6 +93,7 @@ func ParsePortRoute(protocol Transport, text string) (PortRoute, error) {
 			"5433:5432, auto:5432 or 127.0.0.1:5432:5432, and options such as ,idle-timeout=1h",
 			protocol, quote(text))
 	}
+
 	ports, options, _ := strings.Cut(text, ",")
 	r := PortRoute{Protocol: protocol}
 	var err error
@@ -103,19 +104,23 @@ func ParsePortRoute(protocol Transport, text string) (PortRoute, error) {
 		}
 		ports = rest
 	}
+
 	external, port, named := strings.Cut(ports, ":")
 	if external != "auto" {
 		if r.ExternalPort, r.LastExternalPort, err = parsePortSpan(external); err != nil {
 			return wrong()
 		}
 	}
+
 	if named {
 		if r.Port, r.LastPort, err = parsePortSpan(port); err != nil || r.Port == 0 {
 			return wrong()
 		}
 	} else if r.LastExternalPort != 0 {
-		r.Port, r.LastPort = r.ExternalPort, r.LastExternalPort
+		r.Port = r.ExternalPort
+		r.LastPort = r.LastExternalPort
 	}
+
 	for option := range strings.SplitSeq(options, ",") {
 		key, value, _ := strings.Cut(option, "=")
 		switch {
@@ -136,6 +141,7 @@ func ParsePortRoute(protocol Transport, text string) (PortRoute, error) {
 			return wrong()
 		}
 	}
+
 	return r.withDefaults(), nil
 }
 
@@ -175,7 +181,8 @@ func (r PortRoute) withDefaults() PortRoute {
 	if r.Protocol == UDP && r.Port == 0 {
 		r.Port = r.ExternalPort
 	}
-	if r.Address = r.Address.Unmap(); r.Address.IsValid() && r.Address.IsUnspecified() {
+	r.Address = r.Address.Unmap()
+	if r.Address.IsValid() && r.Address.IsUnspecified() {
 		r.Address = netip.Addr{}
 	}
 	return r
@@ -245,11 +252,13 @@ func (p *problems) portRoutes(a App) {
 		p.add("too many TCP and UDP routes: %d (maximum %d)", len(a.PortRoutes), MaxRoutes)
 		return
 	}
+
 	for i, r := range a.PortRoutes {
 		what := "the " + r.Protocol.String() + " route " + quote(r.String())
 		if r.ExternalPort < 0 || r.ExternalPort > 65535 {
 			p.add("%s has an invalid port %d: ports are 1 to 65535; use 0 or auto for any free port", what, r.ExternalPort)
 		}
+
 		switch {
 		case r.Protocol != TCP:
 			p.udpRoute(what, r)
@@ -258,6 +267,7 @@ func (p *problems) portRoutes(a App) {
 		default:
 			p.targetPort(what, r.Port, a.Ports)
 		}
+
 		p.portRange(what, r)
 		if r.IdleTimeout < 0 || time.Duration(r.IdleTimeout) > MaxIdleTimeout {
 			p.add("the idle timeout of %s must be from 0s to %s", what, MaxIdleTimeout)
@@ -268,6 +278,7 @@ func (p *problems) portRoutes(a App) {
 		if r.SNI != "" && (!IsHostname(strings.TrimPrefix(r.SNI, "*.")) || len(r.SNI) > MaxHostBytes) {
 			p.add("%s has an invalid sni name: use a lower-case host name such as db.example.com or *.example.com", what)
 		}
+
 		conflicts := func(o PortRoute) bool { return !o.PerInstance && r.ConflictsWith(o) }
 		if r.ExternalPort != 0 && !r.PerInstance && slices.ContainsFunc(a.PortRoutes[:i], conflicts) {
 			p.add("%s uses the same port as another one of the app: choose another port, or give each route its own sni", what)
@@ -326,7 +337,7 @@ func (u PortInUse) Compare(o PortInUse) int {
 
 // Blocks reports whether r can't be added because of u.
 func (u PortInUse) Blocks(r PortRoute) bool {
-	everywhere := u.Address.IsUnspecified() || r.Size() > 1 && !r.Address.IsValid() // a range isn't opened address by address
+	everywhere := u.Address.IsUnspecified() || (r.Size() > 1 && !r.Address.IsValid()) // a range isn't opened address by address
 	return r.Covers(u.Port) && u.Protocol == r.Protocol && (u.Address == r.Address || everywhere)
 }
 

@@ -28,11 +28,13 @@ func TestParsePortRoute(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, written %s", text, got, err, got)
 		}
 	}
+
 	for _, text := range []string{"", "x", "1:", "1:x", "1:0", "1,fast", "1,idle-timeout=x", "1:2:3", "1.2:3", "1.2.3.4", "::1:5432"} {
 		if _, err := app.ParsePortRoute(app.TCP, text); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
+
 	for text, want := range map[string]string{
 		"53": "53:53/udp", "0.0.0.0:53:5353,idle-timeout=1m": "53:5353/udp,idle-timeout=1m0s", "auto:53": "auto:53/udp",
 	} {
@@ -60,14 +62,17 @@ func TestPortRouteConflicts(t *testing.T) {
 		parse := func(text string) app.PortRoute {
 			protocol := app.TCP
 			if rest, ok := strings.CutPrefix(text, "u"); ok {
-				text, protocol = rest, app.UDP
+				text = rest
+				protocol = app.UDP
 			}
+
 			r, err := app.ParsePortRoute(protocol, text)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return r
 		}
+
 		if a, b := parse(c.a), parse(c.b); a.ConflictsWith(b) != c.want || b.ConflictsWith(a) != c.want {
 			t.Errorf("%s and %s: want %v", c.a, c.b, c.want)
 		}
@@ -90,6 +95,7 @@ func TestPortRoutesInvalid(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+
 	a := app.App{Name: "db", Spec: app.Spec{Image: "redis", Ports: []int{80}}, Routing: app.Routing{
 		PortRoutes: []app.PortRoute{{ExternalPort: 1, Protocol: "tcp"}, {ExternalPort: 1, Protocol: app.UDP, Port: 81}},
 	}}.WithDefaults()

@@ -79,7 +79,8 @@ func TestWorkNeedsItsOwnersRights(t *testing.T) {
 	}
 	oldAnn := ann(app.RoleEditor)
 	oldAnn.BeforeIDs = true
-	own, byName := app.Owner{ID: "1", Name: "ann"}, app.Owner{Name: "ann"}
+	own := app.Owner{ID: "1", Name: "ann"}
+	byName := app.Owner{Name: "ann"}
 	ofDeploy := app.Owner{ID: "1", Name: "ann", Project: "shop"}
 
 	for name, tt := range map[string]struct {

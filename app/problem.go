@@ -45,7 +45,8 @@ func (p Problem) Event() Event {
 	e := Event{Kind: EventBrainWarning, Cell: p.Cell, Index: NoIndex, Message: p.String()}
 	switch {
 	case p.Project != "" && len(p.Apps) > 0:
-		e.Kind, e.App = EventAppWarning, p.Apps[0]
+		e.Kind = EventAppWarning
+		e.App = p.Apps[0]
 	case p.Cell != "":
 		e.Kind = EventCellWarning
 	}
@@ -63,13 +64,16 @@ func (s Schedule) Failure() (p Problem, failing bool) {
 			}
 			continue // it may still succeed
 		}
-		if p.Since = r.At; p.Error == "" || r.Failed && !failing {
+
+		p.Since = r.At
+		if p.Error == "" || (r.Failed && !failing) {
 			p.Error, p.Command, p.Advice = r.failure(s.Name)
 		}
 		idle++
 		failing = failing || r.Failed
 	}
-	return p, failing || idle > 1 || idle > 0 && s.NextAt.IsZero() && s.History[len(s.History)-1].Task == ""
+
+	return p, failing || idle > 1 || (idle > 0 && s.NextAt.IsZero() && s.History[len(s.History)-1].Task == "")
 }
 
 // failure says why a run hasn't succeeded, and which command tells more.

@@ -16,6 +16,7 @@ func TestScheduleFailure(t *testing.T) {
 		'w': {Task: "job-4", State: app.Pending, Reason: "no room"},
 		's': {Note: "job-3 has not ended"},
 	}
+
 	for _, c := range []struct {
 		history, want string
 		since         int // index in history
@@ -33,9 +34,10 @@ func TestScheduleFailure(t *testing.T) {
 			r.At = time.Unix(int64(i), 0)
 			s.History = append(s.History, r)
 		}
+
 		p, failing := s.Failure()
 		if failing != (c.want != "") ||
-			failing && (!strings.Contains(p.Error, c.want) || p.Since.Unix() != int64(c.since) || p.Project != "shop") {
+			(failing && (!strings.Contains(p.Error, c.want) || p.Since.Unix() != int64(c.since) || p.Project != "shop")) {
 			t.Errorf("%q: got %+v, %v; want %q since run %d", c.history, p, failing, c.want, c.since)
 		}
 	}

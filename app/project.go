@@ -70,7 +70,7 @@ func (a *App) Dependencies() (names []string) {
 // NAME.PROJECT for another project than the default.
 func isAppName(s string) bool {
 	name, project, ok := strings.Cut(s, ".")
-	return isDNSLabel(name) && (!ok || isDNSLabel(project) && project != DefaultProject)
+	return isDNSLabel(name) && (!ok || (isDNSLabel(project) && project != DefaultProject))
 }
 
 // DefaultHost returns the host name, without a domain, of a's default route to a port: NAME or NAME-PROJECT, followed
@@ -84,6 +84,7 @@ func (a App) DefaultHost(port int) string {
 	if len(host) <= MaxNameBytes {
 		return host
 	}
+
 	h := fnv.New32a()
 	h.Write([]byte(host))
 	return fmt.Sprintf("%s-%08x", strings.TrimRight(host[:MaxNameBytes-9], "-_"), h.Sum32())

@@ -51,6 +51,7 @@ func (a App) PublishedPorts(index int) []PublishedPort {
 			all = append(all, PublishedPort{r.Address, r.ExternalPort + i, cmp.Or(r.Port, cmp.Or(a.Ports...)) + i, r.Protocol})
 		}
 	}
+
 	slices.SortStableFunc(all, func(p, q PublishedPort) int {
 		return cmp.Or(cmp.Compare(p.Port, q.Port), cmp.Compare(p.Protocol, q.Protocol))
 	})
@@ -65,11 +66,13 @@ func (s *Status) ClientAddressWarning(r PortRoute, routers []string, ipv6 bool) 
 		return fmt.Sprintf("at port %d, it only gets the address of a client in X-Forwarded-For, and sees the router's private one",
 			r.ExternalPort)
 	}
+
 	for _, in := range s.Instances {
 		i := slices.IndexFunc(routers, func(cell string) bool { return cell != in.Cell })
-		if in.Cell == "" || i < 0 || r.PerInstance && in.Index != r.Index {
+		if in.Cell == "" || i < 0 || (r.PerInstance && in.Index != r.Index) {
 			continue
 		}
+
 		machine := "the brain's machine"
 		if routers[i] != "" {
 			machine = "cell " + routers[i]
@@ -77,6 +80,7 @@ func (s *Status) ClientAddressWarning(r PortRoute, routers []string, ipv6 bool) 
 		return fmt.Sprintf("it runs on cell %s, so it doesn't see the address of a client that connects to %s, but %v",
 			in.Cell, machine, RemoteClient)
 	}
+
 	if ipv6 && !r.Address.Is4() {
 		return IPv6Warning
 	}

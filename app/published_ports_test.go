@@ -20,7 +20,7 @@ func TestPortRanges(t *testing.T) {
 			t.Errorf("%s: got %v, %v", text, r, err)
 		}
 		err = App{Name: "web", Spec: Spec{Image: "x"}, Routing: Routing{PortRoutes: []PortRoute{r}}}.WithDefaults().Validate()
-		if (err == nil) != (problem == "") || err != nil && !strings.Contains(err.Error(), problem) {
+		if (err == nil) != (problem == "") || (err != nil && !strings.Contains(err.Error(), problem)) {
 			t.Errorf("%s: got %v, want %q", text, err, problem)
 		}
 	}
@@ -32,18 +32,22 @@ func TestPublishedPorts(t *testing.T) {
 	a.ChosenPorts = []PortRoute{
 		{ExternalPort: 20000, Port: 80, PerInstance: true}, {ExternalPort: 20001, Port: 80, PerInstance: true, Index: 1},
 	}
+
 	got := ""
 	for _, p := range a.PublishedPorts(1) {
 		got += fmt.Sprintf("%d:%d ", p.External, p.Port)
 	}
+
 	if want := "20001:80 7000:90 7001:91 "; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func TestPassthroughNeedsItsOwnPermission(t *testing.T) {
-	shared, whole := App{Routing: Routing{PortRoutes: []PortRoute{{ExternalPort: 80}}}}, App{}
+	shared := App{Routing: Routing{PortRoutes: []PortRoute{{ExternalPort: 80}}}}
+	whole := App{}
 	whole.PortRoutes = []PortRoute{{ExternalPort: 80, Passthrough: true}}
+
 	p := Project{Name: "shop", Allowed: []Permission{PermissionPorts}}
 	if err := p.CheckPermissions(shared, whole); !errors.Is(err, ErrForbidden) {
 		t.Errorf("got %v, want it forbidden", err)

@@ -83,23 +83,28 @@ func CheckQuotas(projects []Project, before, after map[string]QuotaUsage) error 
 		if before[p.Name] == after[p.Name] {
 			continue
 		}
+
 		raise := func(flag string, to any) string {
 			return fmt.Sprintf("run 'ltc projects quota %s --%s %v'", p.Name, flag, to)
 		}
 		if err := p.Quota.check("the project "+p.Name, raise, before[p.Name], after[p.Name]); err != nil {
 			return err
 		}
+
 		var sumBefore, sumAfter QuotaUsage
 		for _, o := range projects {
 			if p.SharedQuota.IsSet() && o.SharedQuota.Name == p.SharedQuota.Name {
-				sumBefore, sumAfter = sumBefore.plus(before[o.Name]), sumAfter.plus(after[o.Name])
+				sumBefore = sumBefore.plus(before[o.Name])
+				sumAfter = sumAfter.plus(after[o.Name])
 			}
 		}
+
 		raise = func(string, any) string { return "raise the organization's quota" }
 		if err := p.SharedQuota.check("the organization of the project "+p.Name, raise, sumBefore, sumAfter); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -121,6 +126,7 @@ func (q Quota) check(owner string, raise func(flag string, to any) string, befor
 				raise(r.name, fmt.Sprint(r.after, r.flagUnit))))
 		}
 	}
+
 	if q.MemoryMB != nil && after.Unlimited > before.Unlimited {
 		return quotaError(owner + " has a memory quota, and this could start instances without a memory limit: " +
 			"give the app a limit, and try again when its rollout has ended")
@@ -162,22 +168,27 @@ func Headrooms(projects []Project, asked, held map[string]QuotaUsage) (all []Hea
 	add := func(q Quota, owner string, names []string) {
 		var sumAsked, sumHeld QuotaUsage
 		for _, name := range names {
-			sumAsked, sumHeld = sumAsked.plus(asked[name]), sumHeld.plus(held[name])
+			sumAsked = sumAsked.plus(asked[name])
+			sumHeld = sumHeld.plus(held[name])
 		}
+
 		left := func(limit *int, asked, held int) int {
 			if limit == nil {
 				return math.MaxInt
 			}
 			return 2*min(max(*limit, asked), math.MaxInt/2) - held // asked is more if the quota was lowered
 		}
+
 		all = append(all, Headroom{
 			owner, names, left(q.MemoryMB, sumAsked.MemoryMB, sumHeld.MemoryMB), left(q.Instances, sumAsked.Instances, sumHeld.Instances),
 		})
 	}
+
 	members := map[string][]string{}
 	for _, p := range projects {
 		members[p.SharedQuota.Name] = append(members[p.SharedQuota.Name], p.Name)
 	}
+
 	for _, p := range projects {
 		if p.Quota.IsSet() {
 			add(p.Quota, "the project "+p.Name, []string{p.Name})
@@ -222,6 +233,7 @@ func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
 		c.usage[project] = c.usage[project].plus(QuotaUsage{Instances: c.demand(a, n).Instances})
 		return
 	}
+
 	if a.Stopped {
 		n = 0
 	}
@@ -231,6 +243,7 @@ func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
 		from = new(*from)
 		from.VolumeSettings = a.VolumeSettings // they aren't part of a revision
 	}
+
 	withLeftovers := func(spec *App, n int) QuotaUsage { // an instance of a third revision stays while its replacement fails
 		u := c.demand(spec, n)
 		for index, mb := range placedMB {
@@ -240,24 +253,29 @@ func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
 		}
 		return u
 	}
+
 	u := withLeftovers(a, n)
 	if from != nil {
 		back := withLeftovers(from, a.Rollout.InstancesAfterFailure(n))
-		u.MemoryMB, u.Unlimited = max(u.MemoryMB, back.MemoryMB), max(u.Unlimited, back.Unlimited)
+		u.MemoryMB = max(u.MemoryMB, back.MemoryMB)
+		u.Unlimited = max(u.Unlimited, back.Unlimited)
 	}
+
 	placed := 0
 	for index, mb := range placedMB {
 		if index < n {
 			placed += mb
 		}
 	}
+
 	u.MemoryMB = max(u.MemoryMB, placed)
 	c.usage[project] = c.usage[project].plus(u)
 }
 
 // AddTask counts a task or build. Completed tasks are ignored.
 func (c *QuotaCounter) AddTask(t *Task) {
-	if _, project := SplitName(t.Name); t.State != Completed {
+	_, project := SplitName(t.Name)
+	if t.State != Completed {
 		c.usage[project] = c.usage[project].plus(c.demand(&t.App, 1))
 	}
 }
@@ -272,17 +290,20 @@ func (c *QuotaCounter) AddVolume(v StoredVolume) {
 // demand returns the usage of n instances of spec. Their volumes are recorded in c rather than returned.
 func (c *QuotaCounter) demand(spec *App, n int) QuotaUsage {
 	for _, v := range spec.NamedVolumes() {
-		key, indices := v.Key(spec.Name, 0), n
+		key := v.Key(spec.Name, 0)
+		indices := n
 		if v.Shared {
 			indices = min(n, 1)
 		}
 		c.wanted[key] = max(c.wanted[key], indices)
 		mb := c.sizeMB(StoredVolume{VolumeKey: key, AppSettings: spec.SettingsFor(StoredVolume{VolumeKey: key})})
-		if other, ok := c.wantedMB[key]; !ok || mb == 0 || other != 0 && mb > other {
+		if other, ok := c.wantedMB[key]; !ok || mb == 0 || (other != 0 && mb > other) {
 			c.wantedMB[key] = mb
 		}
 	}
-	if _, project := SplitName(spec.Name); spec.MemoryMB == 0 {
+
+	_, project := SplitName(spec.Name)
+	if spec.MemoryMB == 0 {
 		return QuotaUsage{MemoryMB: n * c.projects[project].DefaultLimitMB(), Instances: n, Unlimited: n}
 	}
 	return QuotaUsage{MemoryMB: n * spec.MemoryMB, Instances: n}
@@ -295,28 +316,34 @@ func (c *QuotaCounter) sizeMB(v StoredVolume) int {
 // Usage returns the totals by project, and can be called only once.
 func (c *QuotaCounter) Usage() map[string]QuotaUsage {
 	add := func(k VolumeKey, n, mb int) {
-		project, u := ProjectOf(k.Owner()), QuotaUsage{Volumes: n, VolumeMB: n * mb}
+		project := ProjectOf(k.Owner())
+		u := QuotaUsage{Volumes: n, VolumeMB: n * mb}
 		if mb == 0 {
 			u.UnlimitedVolumes = n
 		}
 		c.usage[project] = c.usage[project].plus(u)
 	}
+
 	for key, indices := range c.wanted {
 		add(key, indices, c.wantedMB[key])
 	}
+
 	seen := map[VolumeKey]bool{}
 	for _, v := range c.existing {
 		if seen[v.VolumeKey] { // a copy that replaces it
 			continue
 		}
+
 		seen[v.VolumeKey] = true
 		add(v.VolumeKey, 1, c.sizeMB(v))
 		for _, key := range slices.Compact([]VolumeKey{v.VolumeKey, v.Before}) {
 			index := key.Index
-			if key.Index = 0; index < c.wanted[key] { // it needn't be created
+			key.Index = 0
+			if index < c.wanted[key] { // it needn't be created
 				add(key, -1, c.wantedMB[key])
 			}
 		}
 	}
+
 	return c.usage
 }

@@ -18,6 +18,7 @@ func TestCheckQuotas(t *testing.T) {
 	shop := func(mb, instances, volumes int) usage {
 		return usage{"shop": {MemoryMB: mb, Instances: instances, Volumes: volumes}}
 	}
+
 	for _, tt := range []struct {
 		name          string
 		before, after usage
@@ -37,7 +38,7 @@ func TestCheckQuotas(t *testing.T) {
 			"the organization of the project blog uses 4 of its instance quota of 6, and this needs 3 more"},
 	} {
 		err := app.CheckQuotas(projects, tt.before, tt.after)
-		if tt.want == "" && err != nil || tt.want != "" && (!errors.Is(err, app.ErrQuota) || !strings.Contains(err.Error(), tt.want)) {
+		if (tt.want == "" && err != nil) || (tt.want != "" && (!errors.Is(err, app.ErrQuota) || !strings.Contains(err.Error(), tt.want))) {
 			t.Errorf("%s: got %v, want %q", tt.name, err, tt.want)
 		}
 	}
@@ -57,6 +58,7 @@ func TestQuotaCounterVolumes(t *testing.T) {
 	} {
 		c.AddVolume(v)
 	}
+
 	// data and /cache for 3 instances, all, and 2 that nothing uses
 	want := app.QuotaUsage{MemoryMB: 192, Instances: 3, Volumes: 9, UnlimitedVolumes: 9}
 	if got := c.Usage(); got["shop"] != want || got["blog"].Volumes != 1 {

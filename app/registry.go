@@ -72,11 +72,12 @@ func (r Registry) Validate() error {
 	case r.PlainHTTP && (r.Insecure || r.CA != ""):
 		return Invalid("%s is set to plain HTTP, which can't be combined with a CA or --insecure", host)
 	}
+
 	if r.Mirror == "" {
 		return nil
 	}
 	if u, err := url.Parse(r.Mirror); err != nil || u.Host == "" ||
-		u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" {
+		(u.Scheme != "http" && u.Scheme != "https") || u.User != nil || strings.Trim(u.Path, "/") != "" {
 		return Invalid("invalid mirror %.100q for %s: use http://HOST[:PORT] or https://HOST[:PORT]", r.Mirror, host)
 	}
 	return nil

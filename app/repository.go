@@ -65,7 +65,7 @@ type RepositoryStatus struct {
 
 // IsSettled reports whether the brain has nothing to do for now, because the branch's newest commit has been handled or
 // there is a problem.
-func (s RepositoryStatus) IsSettled() bool { return s.Problem != "" || s.Done && s.Commit == s.Head }
+func (s RepositoryStatus) IsSettled() bool { return s.Problem != "" || (s.Done && s.Commit == s.Head) }
 
 // A RepositoryWebhook holds the settings that a Git server needs to announce new commits.
 type RepositoryWebhook struct {
@@ -97,19 +97,22 @@ func ParseGitAddress(text string) (GitAddress, error) {
 		a = GitAddress{SSH: true, User: m[1], HostPort: net.JoinHostPort(strings.Trim(m[2], "[]"), "22"), Path: m[3]}
 	} else {
 		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "https" && u.Scheme != "ssh" || u.Hostname() == "" {
+		if err != nil || (u.Scheme != "https" && u.Scheme != "ssh") || u.Hostname() == "" {
 			return a, bad
 		}
+
 		a = GitAddress{SSH: u.Scheme == "ssh", Path: cmp.Or(u.Path, "/")}
 		port := cmp.Or(u.Port(), map[bool]string{false: "443", true: "22"}[a.SSH])
 		_, hasPassword := u.User.Password()
-		if _, err := strconv.ParseUint(port, 10, 16); err != nil || a.SSH && hasPassword {
+		if _, err := strconv.ParseUint(port, 10, 16); err != nil || (a.SSH && hasPassword) {
 			return a, bad
 		}
 		if strings.ContainsAny(text, "?#") {
 			return a, Invalid("the URL of a repository can't have ? or #: name a branch with --branch, and a directory with --path")
 		}
-		if a.HostPort = net.JoinHostPort(u.Hostname(), port); a.SSH {
+
+		a.HostPort = net.JoinHostPort(u.Hostname(), port)
+		if a.SSH {
 			a.User = u.User.Username()
 			if strings.HasPrefix(a.Path, "/~") {
 				a.Path = a.Path[1:]
@@ -132,9 +135,11 @@ func (a GitAddress) Name() string { return strings.TrimSuffix(path.Base(a.Path),
 func (r Repository) WithDefaults() Repository {
 	r.Interval = cmp.Or(r.Interval, DefaultRepositoryInterval)
 	r.Branch = strings.TrimPrefix(r.Branch, "refs/heads/")
-	if r.Path = path.Clean(strings.TrimLeft(r.Path, "/")); r.Path == "." {
+	r.Path = path.Clean(strings.TrimLeft(r.Path, "/"))
+	if r.Path == "." {
 		r.Path = ""
 	}
+
 	if u, err := url.Parse(r.URL); err == nil && u.Scheme == "https" && u.User != nil {
 		password, ok := u.User.Password()
 		switch {
@@ -145,9 +150,11 @@ func (r Repository) WithDefaults() Repository {
 		case !strings.Contains(r.Token, ":"):
 			r.Token = u.User.Username() + ":" + r.Token
 		}
+
 		u.User = nil
 		r.URL = u.String()
 	}
+
 	return r
 }
 
@@ -172,9 +179,11 @@ func (r Repository) Validate() error {
 	case r.HostKey != "" && !strings.HasPrefix(r.HostKey, "SHA256:"):
 		return Invalid("the host key must be a fingerprint that begins with SHA256:, as 'ssh-keygen -l' prints it")
 	}
+
 	size := len(r.Token) + len(r.CA) + len(r.SSHKey) + len(r.HostKey)
 	for name, value := range r.Variables {
-		if size += len(name) + len(value); name == "" || strings.ContainsAny(name, "=\x00") {
+		size += len(name) + len(value)
+		if name == "" || strings.ContainsAny(name, "=\x00") {
 			return Invalid("%.100q is not the name of a variable", name)
 		}
 	}

@@ -28,7 +28,7 @@ var gitAddresses = map[string]GitAddress{
 func TestParseGitAddress(t *testing.T) {
 	for text, want := range gitAddresses {
 		got, err := ParseGitAddress(text)
-		if (err != nil) != (want == GitAddress{}) || err == nil && got != want || err != nil && strings.Contains(err.Error(), "hush") {
+		if (err != nil) != (want == GitAddress{}) || (err == nil && got != want) || (err != nil && strings.Contains(err.Error(), "hush")) {
 			t.Errorf("%s: got %+v, %v", text, got, err)
 		}
 	}
@@ -52,11 +52,14 @@ func TestRepositorySettings(t *testing.T) {
 			t.Errorf("%v: got %+v", c, r)
 		}
 	}
+
 	for i, r := range []Repository{
 		{Path: "a/../../b"}, {Path: ".."}, {Branch: "-x"}, {Branch: "a b"}, {Interval: 1}, {HostKey: "SHA256:x"},
 		{Variables: map[string]string{"A=B": ""}}, {Token: strings.Repeat("x", 1<<17)},
 	} {
-		if r.Project, r.URL = "shop", "https://example.com/shop"; r.WithDefaults().Validate() == nil {
+		r.Project = "shop"
+		r.URL = "https://example.com/shop"
+		if r.WithDefaults().Validate() == nil {
 			t.Errorf("case %d is valid", i)
 		}
 	}

@@ -60,6 +60,8 @@ type InstanceUsage struct {
 // SwapUsage sets the usage of an instance, and returns the previous usage.
 func (in *Instance) SwapUsage(u InstanceUsage) InstanceUsage {
 	old := InstanceUsage{in.MemoryBytes, in.CPUPercent, in.DiskBytes}
-	in.MemoryBytes, in.CPUPercent, in.DiskBytes = u.MemoryBytes, u.CPUPercent, u.DiskBytes
+	in.MemoryBytes = u.MemoryBytes
+	in.CPUPercent = u.CPUPercent
+	in.DiskBytes = u.DiskBytes
 	return old
 }

@@ -61,6 +61,7 @@ func (p *problems) restart(r RestartPolicy) {
 			return
 		}
 	}
+
 	p.add("unknown restart policy %s: use %s, %s, %s or %s",
 		quote(string(r)), RestartAlways, RestartOnFailure, RestartOnFailure.WithLimit(3), RestartNever)
 }

@@ -24,9 +24,11 @@ func CheckRouteLimits(who Principal, before, after App, others []App) error {
 			return Invalid("%s: the limit is %d; make a new hash with 'htpasswd -nB -C %d USER'", p, MaxPasswordCost, MaxPasswordCost)
 		}
 	}
+
 	if who.HasAllProjects() {
 		return nil
 	}
+
 	project := ProjectOf(after.Name)
 	countBefore, sizeBefore := routeLoad(before)
 	count, size := routeLoad(after)
@@ -35,6 +37,7 @@ func CheckRouteLimits(who Principal, before, after App, others []App) error {
 		c, s := routeLoad(other)
 		count, size = count+c, size+s
 	}
+
 	switch {
 	case moreRoutes && count > MaxProjectRoutes:
 		return Forbidden("the project %s would have %d routes: the limit is %d; remove some, or use --no-routes",
@@ -57,6 +60,7 @@ func routeLoad(a App) (count, size int) {
 		}
 		count += copies * (1 + r.Size()/portsPerRoute)
 	}
+
 	if a.Name != "" && a.HasDefaultRoutes() {
 		count += 1 + max(1, len(a.Ports))
 	}
@@ -90,6 +94,7 @@ func costlyPasswords(a App) []costlyPassword {
 			}
 		}
 	}
+
 	return all
 }
 
@@ -106,5 +111,6 @@ func PasswordFindings(a App) []Finding {
 		}
 		all = append(all, f)
 	}
+
 	return slices.Compact(all)
 }

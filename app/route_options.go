@@ -104,6 +104,7 @@ func (o *RouteOptions) clone() *RouteOptions {
 	if o == nil {
 		return nil
 	}
+
 	c := *o
 	switch o.StickyCookie { // most users don't care about its name
 	case "true", "yes", "on":
@@ -111,12 +112,15 @@ func (o *RouteOptions) clone() *RouteOptions {
 	case "false", "no", "off":
 		c.StickyCookie = ""
 	}
+
 	c.ErrorPages = nil
 	if len(o.ErrorPages) > 0 {
 		c.ErrorPages = maps.Clone(o.ErrorPages)
 	}
-	c.BasicAuth, c.AllowedIPs = cloneOrNil(o.BasicAuth), cloneOrNil(o.AllowedIPs)
-	c.RequestHeaders, c.ResponseHeaders = o.RequestHeaders.clone(), o.ResponseHeaders.clone()
+	c.BasicAuth = cloneOrNil(o.BasicAuth)
+	c.AllowedIPs = cloneOrNil(o.AllowedIPs)
+	c.RequestHeaders = o.RequestHeaders.clone()
+	c.ResponseHeaders = o.ResponseHeaders.clone()
 	if c.RequestHeaders.isEmpty() {
 		c.RequestHeaders = nil
 	}
@@ -150,6 +154,7 @@ func ParseRate(text string) (perSecond float64, err error) {
 	if text == "" {
 		return 0, nil
 	}
+
 	number, unit, _ := strings.Cut(text, "/")
 	per := map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}[unit]
 	n, err := strconv.Atoi(number)
@@ -165,6 +170,7 @@ func (o *RouteOptions) KeyValues() []string {
 	if o == nil {
 		return nil
 	}
+
 	var all keyValues
 	all.addText("protocol", string(o.Protocol))
 	all.addText("balance", string(o.LoadBalancing))
@@ -178,6 +184,7 @@ func (o *RouteOptions) KeyValues() []string {
 	if o.Retries != nil {
 		all.addText("retries", strconv.Itoa(*o.Retries))
 	}
+
 	all.addDuration("retry-time", o.RetryTimeout)
 	all.addText("rate-limit", o.RateLimit)
 	all.addNumber("rate-burst", o.RateBurst)
@@ -188,10 +195,12 @@ func (o *RouteOptions) KeyValues() []string {
 	if o.RedirectHTTPS {
 		all.addText("redirect-https", "true")
 	}
+
 	for _, u := range o.BasicAuth {
 		name, _, _ := strings.Cut(u, ":")
 		all.addText("basic-auth", name+":"+RedactedValue)
 	}
+
 	all.addText("allow", strings.Join(o.AllowedIPs, ","))
 	for _, of := range slices.Sorted(maps.Keys(o.ErrorPages)) {
 		all.addText("error-page", of+":("+strconv.Itoa(len(o.ErrorPages[of]))+" bytes)")
@@ -240,6 +249,7 @@ func (a App) RoutesText() string {
 	case len(a.Routes) == 0:
 		return "the default"
 	}
+
 	texts := make([]string, len(a.Routes))
 	for i, r := range a.Routes {
 		texts[i] = routeText(r)

@@ -114,6 +114,7 @@ func setHeaderField(to **HeaderRules, part func(*HeaderRules) *map[string]string
 			*fields = nil
 			return nil
 		}
+
 		name, text, ok := strings.Cut(value, ":")
 		if !ok {
 			return Invalid("invalid header field %s: use NAME: VALUE", quote(value))
@@ -140,10 +141,12 @@ func (o *RouteOptions) setRetries(value string) error {
 		o.Retries = nil
 		return nil
 	}
+
 	n := 0
 	if err := setNumber(&n)(value); err != nil {
 		return err
 	}
+
 	o.Retries = &n
 	return nil
 }
@@ -154,6 +157,7 @@ func (o *RouteOptions) setErrorPage(value string) error {
 		o.ErrorPages = nil
 		return nil
 	}
+
 	of, page, ok := strings.Cut(value, ":")
 	if !ok {
 		return Invalid("invalid error page %s: use CODE:HTML or CODE:@FILE, where CODE is a status such as 503, or 4xx, 5xx or error",

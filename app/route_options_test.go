@@ -24,29 +24,35 @@ func TestRouteOptionsSet(t *testing.T) {
 			t.Fatalf("%v: %v", kv, err)
 		}
 	}
+
 	a := app.App{Name: "web", Spec: app.Spec{Image: "x"}, Routing: app.Routing{Routes: []app.Route{{Host: "web", Options: &o}}}}.WithDefaults()
 	if err := a.Validate(); err != nil {
 		t.Error(err)
 	}
+
 	text, err := json.Marshal(a.Routes)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var back []app.Route
 	if err := json.Unmarshal(text, &back); err != nil || !reflect.DeepEqual(back, a.Routes) {
 		t.Errorf("got %s back as %+v, %v", text, back, err)
 	}
+
 	want := "protocol=h2c balance=hash hash-on=header:X-User sticky=at slow-start=30s max-connections=5 total-timeout=1m0s retries=0 " +
 		"rate-limit=100/s set-request-header=X-A: **** remove-response-header=Server,X-Powered-By redirect-https=true " +
 		"basic-auth=anna:**** allow=10.0.0.0/8,::1 error-page=503:(10 bytes) error-page=error:(1 bytes)"
 	if got := strings.Join(o.KeyValues(), " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
+
 	for _, key := range app.RouteOptionKeys() {
 		if err := o.Set(key, ""); err != nil {
 			t.Errorf("%s can't be taken away: %v", key, err)
 		}
 	}
+
 	if a := (app.App{Routing: app.Routing{Routes: []app.Route{{Host: "web", Options: &o}}}}).WithDefaults(); a.Routes[0].Options != nil {
 		t.Errorf("something is left: %+v", a.Routes[0].Options)
 	}

@@ -156,6 +156,7 @@ func (a App) routesInPlaceOfDefaults(now App) (routes []Route) {
 		r.Host = a.hostAfterRename(r, now)
 		routes = append(routes, r)
 	}
+
 	if len(routes) == 0 {
 		routes = []Route{{Host: a.DefaultHost(0)}}
 	}
@@ -262,5 +263,6 @@ func (a App) protectionNotes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("%s keeps the %s of %s, which isn't in the file: 'ltc update %[1]s %[4]s' removes it",
 			a.Name, all[0].noun(), strings.Join(routes, ", "), strings.Join(flags, " ")))
 	}
+
 	return notes
 }

@@ -50,6 +50,7 @@ func (r *RouteStatus) AddPortStats(cell string, c PortRouteStats) {
 		r.Address != c.Address || r.Host != c.SNI || len(r.Apps) != 1 || r.Apps[0] != c.App {
 		return
 	}
+
 	switch c.Problem {
 	case NoSuchAddress: // another router may have it
 	case "":
@@ -59,6 +60,7 @@ func (r *RouteStatus) AddPortStats(cell string, c PortRouteStats) {
 	default:
 		r.Problem = strings.TrimPrefix(r.Problem+"; on "+cell+": "+c.Problem, "; ")
 	}
+
 	if sum := r.Connections; sum != nil {
 		sum.Open += c.Open
 		sum.Total += c.Total

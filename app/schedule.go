@@ -68,6 +68,7 @@ func (s Schedule) WithDefaults() Schedule {
 // taskTemplate returns the task with defaults and the schedule's name.
 func (s Schedule) taskTemplate() Task {
 	t := s.Task
-	t.Name, t.App.Name = s.Name, s.Name
+	t.Name = s.Name
+	t.App.Name = s.Name
 	return t.WithDefaults()
 }

@@ -55,7 +55,8 @@ func (f SecretFile) withDefaults() SecretFile {
 	if !strings.HasPrefix(f.Path, "/") {
 		f.Path = SecretsDir + "/" + f.Path
 	}
-	f.Path, f.Mode = path.Clean(f.Path), cmp.Or(f.Mode, defaultSecretMode)
+	f.Path = path.Clean(f.Path)
+	f.Mode = cmp.Or(f.Mode, defaultSecretMode)
 	return f
 }
 
@@ -112,6 +113,7 @@ func (p *problems) secrets(a App) {
 		p.add("too many secrets: %d (maximum %d)", len(a.Secrets), MaxSecretFiles)
 		return
 	}
+
 	used := a.mountedPaths()
 	for _, f := range a.Secrets {
 		if !secretName().MatchString(f.Secret) {
@@ -119,6 +121,7 @@ func (p *problems) secrets(a App) {
 				quote(f.Secret), MaxNameBytes)
 			continue
 		}
+
 		p.mountPath("the secret "+f.Secret, f.Path)
 		if used[f.Path] {
 			p.add("secret %s and something else are mounted at %s: remove one", f.Secret, quote(f.Path))

@@ -44,7 +44,8 @@ func (r *RepositoryStatus) WithholdOutput() {
 func (a *Alert) WithholdOutput() {
 	if a.Rule == AlertDeploy {
 		a.Cause = WithheldReason
-		a.Command, a.Advice = "", ""
+		a.Command = ""
+		a.Advice = ""
 	}
 }
 
@@ -63,7 +64,8 @@ func (t *Task) WithholdOutput() {
 
 	t.Result = withoutBuildError(t.Result)
 	if t.Instance != nil && t.Instance.Task != nil {
-		instance, attempt := *t.Instance, *t.Instance.Task
+		instance := *t.Instance
+		attempt := *t.Instance.Task
 		attempt.Result = withoutBuildError(attempt.Result)
 		instance.Task = &attempt
 		t.Instance = &instance

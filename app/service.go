@@ -100,6 +100,7 @@ func (s Service) Validate() error {
 	if s.App == "" && s.Port != 0 {
 		p.add("a port needs an app: name one, or put the port into the credentials")
 	}
+
 	p.targetPort("the service", s.Port, nil)
 	if strings.ContainsFunc(s.DisplayName+strings.Join(s.Tags, ""), isControl) {
 		p.add("the name or a tag of the service has control characters: remove them")
@@ -115,13 +116,14 @@ func (p *problems) services(all []ServiceBinding) {
 		p.add("too many services: %d (maximum %d)", len(all), MaxServiceBindings)
 		return
 	}
+
 	for i, b := range all {
 		switch {
 		case !isDNSLabel(b.Service):
 			p.add("invalid service name %s: use a-z, 0-9, - and _; the service must be in the app's project", quote(b.Service))
 		case b.Name != "" && !secretName().MatchString(b.Name):
 			p.add("invalid binding name %s: use letters, digits, - and _, at most %d characters", quote(b.Name), MaxNameBytes)
-		case slices.ContainsFunc(all[:i], func(o ServiceBinding) bool { return o.Service == b.Service || b.Name != "" && o.Name == b.Name }):
+		case slices.ContainsFunc(all[:i], func(o ServiceBinding) bool { return o.Service == b.Service || (b.Name != "" && o.Name == b.Name) }):
 			p.add("the service or the name in %s is listed twice: remove one", quote(b.String()))
 		}
 	}
@@ -148,7 +150,9 @@ func (s Service) AllCredentials() map[string]json.RawMessage {
 	all := map[string]json.RawMessage{}
 	if s.App != "" {
 		host := []byte(strconv.Quote(s.App + "." + ProjectOf(s.Name) + "." + InternalDomain))
-		all["host"], all["hostname"], all["port"] = host, host, []byte(strconv.Itoa(s.Port))
+		all["host"] = host
+		all["hostname"] = host
+		all["port"] = []byte(strconv.Itoa(s.Port))
 	}
 	maps.Copy(all, s.Credentials)
 	return all
@@ -165,6 +169,7 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 		if err != nil {
 			return "", err
 		}
+
 		s := Service{Name: JoinName(b.Service, project), ServiceSpec: spec}
 		var binding *string
 		if b.Name != "" {
@@ -176,6 +181,7 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 			"syslog_drain_url": nil, "volume_mounts": []any{},
 		})
 	}
+
 	data, err := json.Marshal(all)
 	if len(data) > maxVCAPBytes {
 		return "", Invalid("the services of %s are too large: %d bytes in total (maximum %d); use a secret for large files",

@@ -36,7 +36,8 @@ type SleepPolicy struct {
 // SleepPolicy returns when and how a sleeps, given a's project p. Containers of 'compose run' never sleep. Nor do apps
 // in the cell's network, whose connections can't be told from other traffic.
 func (a *App) SleepPolicy(p Project) SleepPolicy {
-	after, mode := cmp.Or(a.SleepAfter, p.SleepAfter), cmp.Or(a.SleepMode, p.SleepMode)
+	after := cmp.Or(a.SleepAfter, p.SleepAfter)
+	mode := cmp.Or(a.SleepMode, p.SleepMode)
 	if after == 0 || mode == SleepNever || a.HostNetwork || a.Origin.OneOff {
 		return SleepPolicy{}
 	}

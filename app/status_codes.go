@@ -28,12 +28,14 @@ func ParseStatusCodes(text string) (StatusCodes, error) {
 	if len(text) > maxStatusCodesBytes {
 		return nil, Invalid("status code list %s is too long: %d bytes (maximum %d)", quote(text), len(text), maxStatusCodesBytes)
 	}
+
 	var all StatusCodes
 	for part := range strings.SplitSeq(text, ",") {
 		first, last, isRange := strings.Cut(part, "-")
 		if !isRange {
 			last = first
 		}
+
 		from, ok1 := parseStatusCode(first)
 		to, ok2 := parseStatusCode(last)
 		if !ok1 || !ok2 || from > to {
@@ -42,6 +44,7 @@ func ParseStatusCodes(text string) (StatusCodes, error) {
 		}
 		all = append(all, StatusCodeRange{from, to})
 	}
+
 	return all, nil
 }
 
@@ -66,7 +69,8 @@ func (s StatusCodes) Contains(code int) bool {
 func (s StatusCodes) String() string {
 	parts := make([]string, len(s))
 	for i, r := range s {
-		if parts[i] = strconv.Itoa(r.From); r.To != r.From {
+		parts[i] = strconv.Itoa(r.From)
+		if r.To != r.From {
 			parts[i] = fmt.Sprintf("%d-%d", r.From, r.To)
 		}
 	}

@@ -22,17 +22,20 @@ func TestParseStatusCodes(t *testing.T) {
 		if err != nil || s.String() != c.want {
 			t.Errorf("%q: got %s, %v, want %s", c.text, s, err, c.want)
 		}
+
 		for _, code := range c.in {
 			if !s.Contains(code) {
 				t.Errorf("%q has not %d", c.text, code)
 			}
 		}
+
 		for _, code := range c.out {
 			if s.Contains(code) {
 				t.Errorf("%q has %d", c.text, code)
 			}
 		}
 	}
+
 	for _, text := range []string{"x", "20", "2000", "99", "600", "299-200", "200-", "-200", "200,,201", ",", "+20", "2xx", "200-250-299"} {
 		if s, err := app.ParseStatusCodes(text); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%q: got %v, %v, want ErrInvalid", text, s, err)
@@ -46,6 +49,7 @@ func FuzzParseStatusCodes(f *testing.F) {
 	for _, s := range []string{"", "200", "200-299,401", " 204 ", "599-600", "2-0", "200,"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := app.ParseStatusCodes(text)
 		if err != nil {
@@ -54,6 +58,7 @@ func FuzzParseStatusCodes(f *testing.F) {
 			}
 			return
 		}
+
 		again, err := app.ParseStatusCodes(s.String())
 		if err != nil || again.String() != s.String() {
 			t.Fatalf("%q is %s, which is read as %s, %v", text, s, again, err)

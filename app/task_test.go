@@ -17,7 +17,10 @@ func TestTaskValidate(t *testing.T) {
 		{func(*app.Task) {}, ""},
 		{func(x *app.Task) { x.App.Ports = []int{80} }, ""},
 		{func(x *app.Task) {
-			x.ResultFile, x.CallbackURL, x.Timeout, x.Retries = "/r", "https://u:p@x/y?z", 1, 20
+			x.ResultFile = "/r"
+			x.CallbackURL = "https://u:p@x/y?z"
+			x.Timeout = 1
+			x.Retries = 20
 		}, ""},
 		{func(x *app.Task) { x.Name = "Job" }, `use "job"`},
 		{func(x *app.Task) { x.App.Image = "" }, "needs an image"},
@@ -39,7 +42,8 @@ func TestTaskValidate(t *testing.T) {
 		x := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: "i"}}}
 		tt.change(&x)
 		err := x.WithDefaults().Validate()
-		if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "sesame")) {
+		if (err == nil) != (tt.want == "") ||
+			(err != nil && (!strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "sesame"))) {
 			t.Errorf("got %v, want %q", err, tt.want)
 		}
 	}
@@ -97,7 +101,7 @@ func TestScheduleValidate(t *testing.T) {
 	} {
 		s := app.Schedule{Name: "tick", Task: app.Task{App: app.App{Spec: app.Spec{Image: "i"}}}}
 		tt.change(&s)
-		if err := s.WithDefaults().Validate(); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if err := s.WithDefaults().Validate(); (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("got %v, want %q", err, tt.want)
 		}
 	}

@@ -138,6 +138,7 @@ func (p *problems) name(full string) {
 		p.add("name %s must be NAME, or NAME.PROJECT for an app that isn't in the project %s: use a-z, 0-9, - and _ in both",
 			quote(full), DefaultProject)
 	}
+
 	switch {
 	case name == "":
 		p.add("the app needs a name: use a-z, 0-9, - and _, at most %d characters", MaxNameBytes)
@@ -159,6 +160,7 @@ func (p *problems) process(a App) {
 	for _, arg := range slices.Concat(a.Command, a.Args) {
 		size += len(arg) + 1
 	}
+
 	if size > MaxCommandBytes {
 		p.add("the command is too long: %d bytes (maximum %d)", size, MaxCommandBytes)
 	}
@@ -178,6 +180,7 @@ func (p *problems) process(a App) {
 		p.add("invalid set name %s: use a-z, 0-9, - and _, starting and ending with a letter or digit, at most %d characters",
 			quote(a.ApplySet), MaxNameBytes)
 	}
+
 	p.origin(a.Origin)
 	p.dataPeers(a.DataPeers)
 	p.hooks("pre_start", a.PreStart, a.Compose)
@@ -195,12 +198,14 @@ func (p *problems) resources(a App) {
 	if err := ValidateInstances(a.Instances); err != nil {
 		p.add("%s", err)
 	}
+
 	switch {
 	case a.MemoryMB < 0 || a.MemoryMB > MaxLimitMB:
 		p.add("memory is %d MiB: it must be %d to %d, or 0 for no limit", a.MemoryMB, MinMemoryMB, MaxLimitMB)
 	case a.MemoryMB > 0 && a.MemoryMB < MinMemoryMB:
 		p.add("memory is %d MiB: containers need at least %d to start reliably; use that or more, or 0 for no limit", a.MemoryMB, MinMemoryMB)
 	}
+
 	if a.DiskMB < 0 || a.DiskMB > MaxLimitMB {
 		p.add("disk is %d MiB: it must be 1 to %d, or 0 for no limit", a.DiskMB, MaxLimitMB)
 	}
@@ -217,6 +222,7 @@ func (p *problems) ports(ports []int) {
 		p.add("too many ports: %d (maximum %d)", len(ports), MaxPorts)
 		return
 	}
+
 	for i, port := range ports {
 		if port < 1 || port > 65535 {
 			p.add("invalid port %d: ports are 1 to 65535", port)
@@ -255,6 +261,7 @@ func (p *problems) env(env map[string]string, compose bool) {
 		shown, _, assigned := strings.Cut(name, "=")
 		size := len(name) + len(value) + 2 // NAME=value and a NUL
 		total += size
+
 		switch {
 		case assigned:
 			p.add("variable name %s contains =: send the name and value separately", quote(shown))
@@ -267,6 +274,7 @@ func (p *problems) env(env map[string]string, compose bool) {
 				quote(name), size, MaxEnvVarBytes)
 		}
 	}
+
 	if total > MaxEnvBytes {
 		p.add("the environment is too large: %d bytes (maximum %d); put large values into the image or download them at startup",
 			total, MaxEnvBytes)
@@ -281,12 +289,14 @@ func (p *problems) routes(a App) {
 	if a.NoRoutes && len(a.Routes) > 0 {
 		p.add("the app has routes but also sets no_routes: remove one of the two")
 	}
+
 	seen := make(map[Route]bool, len(a.Routes)) // keys have no options
 	for _, r := range a.Routes {
 		p.host(r.Host)
 		if r.Path != "" {
 			p.path("the path of the route "+quote(r.Host), r.Path, " #?")
 		}
+
 		p.targetPort("the route "+quote(r.Host+r.Path), r.Port, a.Ports)
 		p.routeOptions(r)
 		key := Route{Host: strings.ToLower(r.Host), Path: strings.TrimRight(r.Path, "/")}

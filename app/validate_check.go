@@ -15,6 +15,7 @@ func (p *problems) checks(a App) {
 			p.add("the startup check can't have a number of failures: a starting instance fails when the start timeout expires, so set that instead")
 		}
 	}
+
 	if r := a.Readiness; r != nil && r.Type == CheckImage {
 		p.onlyWithType("the readiness check", *r)
 		timing := *r
@@ -46,6 +47,7 @@ func (p *problems) check(what string, c Check, ports []int) {
 		p.add("%s has an unknown type %s: use %s, %s, %s or %s", what, quote(string(c.Type)), CheckPort, CheckHTTP, CheckCommand, CheckNone)
 		return
 	}
+
 	p.onlyWithType(what, c)
 	p.targetPort(what, c.Port, ports)
 	p.checkTiming(what, c)
@@ -76,6 +78,7 @@ func (p *problems) checkTiming(what string, c Check) {
 			p.add("%s's interval is %s: it must be %s to %s, or 0s for the default", what, d, MinCheckInterval, MaxCheckInterval)
 		}
 	}
+
 	if c.StartPeriod != 0 {
 		p.duration(what+"'s start period", c.StartPeriod, MaxStartTimeout)
 	}
@@ -90,6 +93,7 @@ func (p *problems) checkCommand(what string, c Check) {
 	for _, arg := range c.Exec {
 		size += len(arg) + 1
 	}
+
 	switch {
 	case c.Command != "" && len(c.Exec) > 0:
 		p.add("%s has both command, for a shell, and exec, which runs without one: remove one of them", what)

@@ -20,10 +20,11 @@ func TestRolloutOptionsValidate(t *testing.T) {
 		{RolloutOptions{Strategy: "blue", MaxInFlight: MaxInstances + 1}, "use rolling, recreate or canary|1001 instances"},
 	} {
 		err := tt.o.Validate()
-		if (err == nil) != (tt.want == "") || err != nil && !errors.Is(err, ErrInvalid) {
+		if (err == nil) != (tt.want == "") || (err != nil && !errors.Is(err, ErrInvalid)) {
 			t.Errorf("%v: got %v, want %q", tt.o, err, tt.want)
 			continue
 		}
+
 		for part := range strings.SplitSeq(tt.want, "|") {
 			if err != nil && !strings.Contains(err.Error(), part) {
 				t.Errorf("%v: got %v, want %q in it", tt.o, err, part)

@@ -56,16 +56,19 @@ func (p *problems) optionsOf(what string, o *RouteOptions) {
 	if len(o.BasicAuth) > MaxBasicAuth {
 		p.add("%s has too many basic auth users: %d (maximum %d)", what, len(o.BasicAuth), MaxBasicAuth)
 	}
+
 	for _, u := range o.BasicAuth {
 		name, hash, _ := strings.Cut(u, ":")
-		if name == "" || !isBcrypt(hash) && !otherHash().MatchString(hash) || strings.ContainsFunc(u, isControl) {
+		if name == "" || (!isBcrypt(hash) && !otherHash().MatchString(hash)) || strings.ContainsFunc(u, isControl) {
 			p.add("%s has an invalid user for basic auth: use USER:HASH with a bcrypt hash, as printed by 'htpasswd -nB USER'", what)
 			break
 		}
 	}
+
 	if len(o.ErrorPages) > MaxErrorPages {
 		p.add("%s has too many error pages: %d (maximum %d)", what, len(o.ErrorPages), MaxErrorPages)
 	}
+
 	for of, page := range o.ErrorPages {
 		if !isErrorPageKey(of) {
 			p.add("%s has an error page for the unknown status %s: use a code from 400 to 599, 4xx, 5xx, or error for all", what, quote(of))
@@ -73,9 +76,11 @@ func (p *problems) optionsOf(what string, o *RouteOptions) {
 			p.add("%s has an error page for %s with %d bytes: it must have 1 to %d", what, of, len(page), MaxErrorPageBytes)
 		}
 	}
+
 	if len(o.AllowedIPs) > MaxAllowedIPs {
 		p.add("%s allows too many addresses: %d (maximum %d); use networks such as 10.0.0.0/8 instead", what, len(o.AllowedIPs), MaxAllowedIPs)
 	}
+
 	for _, a := range o.AllowedIPs {
 		if _, err := ParsePrefix(a); err != nil {
 			p.add("%s allows %s", what, err)
@@ -87,7 +92,7 @@ func (p *problems) optionsOf(what string, o *RouteOptions) {
 // isErrorPageKey reports whether of can be a key of RouteOptions.ErrorPages.
 func isErrorPageKey(of string) bool {
 	code, err := strconv.Atoi(of)
-	return of == "4xx" || of == "5xx" || of == "error" || err == nil && code >= 400 && code <= 599 && len(of) == 3
+	return of == "4xx" || of == "5xx" || of == "error" || (err == nil && code >= 400 && code <= 599 && len(of) == 3)
 }
 
 func (p *problems) loadBalancing(what string, o *RouteOptions) {
@@ -97,15 +102,17 @@ func (p *problems) loadBalancing(what string, o *RouteOptions) {
 	if !slices.Contains([]LoadBalancing{"", RoundRobin, LeastConnections, HashBalance}, o.LoadBalancing) {
 		p.add("%s has an unknown load balancing method %s: use round-robin, least-connections or hash", what, quote(string(o.LoadBalancing)))
 	}
+
 	kind, name, _ := strings.Cut(o.HashOn, ":")
 	switch {
 	case o.LoadBalancing == HashBalance && o.HashOn == "":
 		p.add("%s is balanced by hash but has no hash_on: set it to header:NAME, cookie:NAME or client-ip", what)
 	case o.LoadBalancing != HashBalance && o.HashOn != "":
 		p.add("%s has hash_on but isn't balanced by hash: set balance to hash or remove hash_on", what)
-	case o.HashOn != "" && o.HashOn != "client-ip" && (kind != "header" && kind != "cookie" || !isHeaderToken(name)):
+	case o.HashOn != "" && o.HashOn != "client-ip" && ((kind != "header" && kind != "cookie") || !isHeaderToken(name)):
 		p.add("%s has an invalid hash_on %s: use header:NAME, cookie:NAME or client-ip", what, quote(o.HashOn))
 	}
+
 	if o.StickyCookie != "" && (!isHeaderToken(o.StickyCookie) || len(o.StickyCookie) > 100) {
 		p.add("%s has an invalid name %s for its sticky cookie: use letters, digits and -_.", what, quote(o.StickyCookie))
 	}
@@ -123,6 +130,7 @@ func (p *problems) routeLimits(what string, o *RouteOptions) {
 			p.add("%s has a %s of %s: it must be %s to %s", what, t.name, t.value, MinRouteTimeout, MaxRouteTimeout)
 		}
 	}
+
 	for _, n := range []struct {
 		name  string
 		value int
@@ -131,6 +139,7 @@ func (p *problems) routeLimits(what string, o *RouteOptions) {
 			p.add("%s has a %s of %d: it must be 1 to %d, or 0 for the default", what, n.name, n.value, maxRate)
 		}
 	}
+
 	if o.Retries != nil && (*o.Retries < 0 || *o.Retries > 100) {
 		p.add("%s has %d retries: it must be 0 to 100", what, *o.Retries)
 	}
@@ -139,7 +148,8 @@ func (p *problems) routeLimits(what string, o *RouteOptions) {
 			p.add("%s: %s", what, err)
 		}
 	}
-	if o.RateBurst > 0 && o.RateLimit == "" || o.ClientRateBurst > 0 && o.ClientRateLimit == "" {
+
+	if (o.RateBurst > 0 && o.RateLimit == "") || (o.ClientRateBurst > 0 && o.ClientRateLimit == "") {
 		p.add("%s has a burst without a rate: set rate_limit or client_rate_limit too", what)
 	}
 }
@@ -161,6 +171,7 @@ func (p *problems) headerRules(what string, h *HeaderRules) {
 		p.add("%s have too many header rules: %d (maximum %d)", what, n, MaxHeaderRules)
 		return
 	}
+
 	names := slices.Clone(h.Remove)
 	for _, fields := range []map[string]string{h.Set, h.Add} {
 		for name, value := range fields {
@@ -171,6 +182,7 @@ func (p *problems) headerRules(what string, h *HeaderRules) {
 			}
 		}
 	}
+
 	slices.Sort(names)
 	for _, name := range names {
 		switch {
@@ -206,7 +218,7 @@ func isBcrypt(hash string) bool {
 func isHeaderToken(s string) bool {
 	for i := range len(s) {
 		c := s[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("!#$%&'*+-.^_`|~", c) >= 0) {
+		if !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || strings.IndexByte("!#$%&'*+-.^_`|~", c) >= 0) {
 			return false
 		}
 	}

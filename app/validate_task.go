@@ -57,6 +57,7 @@ func (p *problems) task(t Task) {
 	case a.Check.Type != CheckNone, a.Startup != nil, a.Readiness != nil:
 		p.add("a task can't have health checks: remove them")
 	}
+
 	if t.Timeout < 0 || time.Duration(t.Timeout) > MaxTaskTimeout {
 		p.add("invalid timeout %s: it must be at most %s, or 0s for none", t.Timeout, MaxTaskTimeout)
 	}
@@ -88,11 +89,12 @@ func (p *problems) callback(text string) {
 	if text == "" {
 		return
 	}
+
 	u, err := url.Parse(text)
 	switch {
 	case len(text) > MaxURLBytes:
 		p.add("the callback URL is too long: %d bytes (maximum %d)", len(text), MaxURLBytes)
-	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "":
+	case err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Hostname() == "" || u.Fragment != "":
 		p.add("invalid callback URL: use http://HOST/PATH or https://HOST/PATH")
 	}
 }
@@ -103,11 +105,12 @@ func TaskName(image string) string {
 	image = image[strings.LastIndexByte(image, '/')+1:]
 	image, _, _ = strings.Cut(image, ":")
 	clean := strings.Map(func(r rune) rune {
-		if r < 0x80 && isAlnum(byte(r)) || r == '-' || r == '_' {
+		if (r < 0x80 && isAlnum(byte(r))) || r == '-' || r == '_' {
 			return r
 		}
 		return '-'
 	}, strings.ToLower(image))
+
 	clean = strings.Trim(clean[:min(len(clean), 40)], "-_")
 	if clean == "" {
 		clean = "task"

@@ -107,7 +107,8 @@ func TestValidateInvalid(t *testing.T) {
 		{func(a *app.App) { a.Restart = "always:3" }, "unknown restart policy"},
 		{func(a *app.App) { a.Restart = "on-failure:0" }, "from 1 to 1000"},
 		{func(a *app.App) {
-			a.Global, a.Volumes = true, []app.Volume{{Source: "data", Path: "/data", Shared: true}}
+			a.Global = true
+			a.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}}
 		}, "is on one only"},
 		{func(a *app.App) { a.Ports = make([]int, 101) }, "too many ports: 101"},
 		{func(a *app.App) { a.StartTimeout = -1 }, "start timeout is -1ns"},
@@ -119,16 +120,28 @@ func TestValidateInvalid(t *testing.T) {
 		{func(a *app.App) { a.Startup = check(app.Check{Failures: 2}) }, "set that"},
 		{func(a *app.App) { a.Startup = check(app.Check{Interval: 1}) }, "the startup check's interval is 1ns: it must be 100ms to 1h0m0s"},
 		{func(a *app.App) { a.Check.Failures = -1 }, "has -1 as its number of failures"},
-		{func(a *app.App) { a.Check.Type, a.Check.Path, a.Check.StatusCodes = app.CheckHTTP, "/", "2xx" },
+		{func(a *app.App) {
+			a.Check.Type = app.CheckHTTP
+			a.Check.Path = "/"
+			a.Check.StatusCodes = "2xx"
+		},
 			`the check: invalid status codes "2xx"`},
 		{func(a *app.App) { a.Check.StatusCodes = "200" }, "only checks of type http use"},
 		{func(a *app.App) { a.Check.Type = "tcp" }, `unknown type "tcp": use port`},
 		{func(a *app.App) { a.Check.Path = "/x" }, "only checks of type http use"},
 		{func(a *app.App) { a.Check.Command = "x" }, "only checks of type command use"},
 		{func(a *app.App) { a.Check.Type = app.CheckCommand }, "needs a command"},
-		{func(a *app.App) { a.Check.Type, a.Check.Command, a.Check.Exec = app.CheckCommand, "x", []string{"x"} }, "both command"},
+		{func(a *app.App) {
+			a.Check.Type = app.CheckCommand
+			a.Check.Command = "x"
+			a.Check.Exec = []string{"x"}
+		}, "both command"},
 		{func(a *app.App) { a.Check.Type = app.CheckImage }, "use it as the readiness check"},
-		{func(a *app.App) { a.Check.Type, a.Check.Path, a.Check.Host = app.CheckHTTP, "/", "a b" }, "invalid host"},
+		{func(a *app.App) {
+			a.Check.Type = app.CheckHTTP
+			a.Check.Path = "/"
+			a.Check.Host = "a b"
+		}, "invalid host"},
 		{func(a *app.App) { a.Check.Type, a.Check.Path = app.CheckHTTP, "health" }, "must start with /"},
 		{func(a *app.App) { a.Check.Type, a.Check.Path = app.CheckHTTP, "/a b" }, `can't contain any of " #"`},
 		{func(a *app.App) { a.Check.Type, a.Check.Path = app.CheckHTTP, "/a\r\nHost: b" }, "can't contain any of"},
@@ -168,14 +181,18 @@ func TestValidateInvalid(t *testing.T) {
 
 func TestValidateReportsAllProblems(t *testing.T) {
 	a := valid()
-	a.Name, a.MemoryMB, a.Ports = "Web", 1, []int{0}
+	a.Name = "Web"
+	a.MemoryMB = 1
+	a.Ports = []int{0}
 	if got := strings.Split(a.Validate().Error(), "\n"); len(got) != 3 {
 		t.Errorf("got %q, want three lines", got)
 	}
+
 	a.Env = map[string]string{}
 	for i := range 1000 {
 		a.Env[fmt.Sprint(i)] = ""
 	}
+
 	if got := strings.Split(a.Validate().Error(), "\n"); len(got) != 21 || got[20] != "and 983 more things are wrong" {
 		t.Errorf("got %d lines, the last %q", len(got), got[len(got)-1])
 	}
@@ -199,6 +216,7 @@ func TestWithDefaults(t *testing.T) {
 	if !reflect.DeepEqual(out, want) {
 		t.Errorf("got %+v\nwant %+v", out, want)
 	}
+
 	out.Ports[0] = 2
 	if in.Ports[0] != 1 || in.Routes[0].Host != "WEB" {
 		t.Errorf("the original was changed: %+v", in)
@@ -211,6 +229,7 @@ func FuzzValidate(f *testing.F) {
 	f.Add([]byte(`{"name":"web","image":"nginx"}`), "PASSWORD", "s3cr3t-0815")
 	f.Add([]byte(`{"name":"Web","ports":[80,80],"routes":[{"host":"*.A"},{"host":"a","path":"/?"}]}`), "A=b", "s3cr3t-0815")
 	f.Add([]byte(`{"name":"w","check":{"type":"http","path":"x","port":-1,"timeout":"-1s"},"command":[""]}`), "", "s3cr3t-\x000815")
+
 	f.Fuzz(func(t *testing.T, body []byte, name, secret string) {
 		var a app.App
 		if json.Unmarshal(body, &a) != nil {
@@ -219,6 +238,7 @@ func FuzzValidate(f *testing.F) {
 		if a.Env == nil {
 			a.Env = map[string]string{}
 		}
+
 		const mark = "zq9!" // not to be found in any sentence
 		a.Env[name] = mark + secret
 		a = a.WithDefaults()
@@ -231,10 +251,12 @@ func FuzzValidate(f *testing.F) {
 			}
 			return
 		}
+
 		wire, err := json.Marshal(a)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var b app.App
 		if err := json.Unmarshal(wire, &b); err != nil {
 			t.Fatal(err)

@@ -62,10 +62,11 @@ const nfsScheme = "nfs://"
 // separated by commas. Errors are ErrInvalid.
 func ParseVolume(text string) (Volume, error) {
 	at := strings.LastIndex(text, ":/")
-	if at <= 0 || text[:at] == "nfs" && strings.HasPrefix(text, nfsScheme) {
+	if at <= 0 || (text[:at] == "nfs" && strings.HasPrefix(text, nfsScheme)) {
 		return Volume{},
 			Invalid("volume %s has no path in the container: use NAME:/PATH or nfs://HOST/PATH:/PATH, and append :ro for read-only", quote(text))
 	}
+
 	in, options, _ := strings.Cut(text[at+1:], ":")
 	v := Volume{Source: text[:at], Path: path.Clean(in)}
 	for o := range strings.SplitSeq(options, ",") {
@@ -73,6 +74,7 @@ func ParseVolume(text string) (Volume, error) {
 			v.Subpath = sub
 			continue
 		}
+
 		switch o {
 		case "", "rw":
 		case "ro":
@@ -86,6 +88,7 @@ func ParseVolume(text string) (Volume, error) {
 				quote(text), quote(o))
 		}
 	}
+
 	return v, nil
 }
 
@@ -239,7 +242,8 @@ func (v StoredVolume) Is(k VolumeKey) bool { return v.VolumeKey == k || v.Before
 
 // MountedAs returns v with ComposeName and Directory updated to record the mount m.
 func (v StoredVolume) MountedAs(m Volume) StoredVolume {
-	v.ComposeName, v.Directory = cmp.Or(v.ComposeName, m.ComposeName), v.Directory || m.Files != ""
+	v.ComposeName = cmp.Or(v.ComposeName, m.ComposeName)
+	v.Directory = v.Directory || m.Files != ""
 	return v
 }
 
@@ -330,6 +334,7 @@ func ParseVolumeDir(dir string) (id string, k VolumeKey, ok bool) {
 	if n < 3 || n > 5 || !IsVolumeID(parts[n-1]) {
 		return "", k, false
 	}
+
 	if n == 3 {
 		k = VolumeKey{Project: parts[0], Name: parts[1]}
 	} else {
@@ -366,7 +371,9 @@ func (p *problems) volumes(volumes []Volume) {
 		p.add("too many volumes: %d (maximum %d)", len(volumes), most)
 		return
 	}
-	sources, paths := map[string]Volume{}, map[string]bool{}
+
+	sources := map[string]Volume{}
+	paths := map[string]bool{}
 	for _, v := range volumes {
 		p.volume(v)
 		if other, twice := sources[v.Source]; twice && v.IsNamed() && !(v.Shared && other.Shared) {
@@ -375,7 +382,8 @@ func (p *problems) volumes(volumes []Volume) {
 		if paths[v.Path] {
 			p.add("two volumes are mounted at %s: choose another path for one", quote(v.Path))
 		}
-		sources[v.Source], paths[v.Path] = v, true
+		sources[v.Source] = v
+		paths[v.Path] = true
 	}
 }
 
@@ -386,9 +394,10 @@ func (p *problems) volume(v Volume) {
 	if len(v.CopyOf) > MaxPathBytes || strings.ContainsFunc(v.CopyOf, isControl) {
 		p.add("the name of the directory of the volume %s is too long or contains control characters", quote(v.Source))
 	}
-	if v.Folder != "" || v.Files != "" && (!v.IsNamed() || !sha256Digest().MatchString(v.Files)) {
+	if v.Folder != "" || (v.Files != "" && (!v.IsNamed() || !sha256Digest().MatchString(v.Files))) {
 		p.add("the files for volume %s have no digest: upload them first, as 'ltc apply' does", quote(v.Source))
 	}
+
 	switch _, _, _, err := v.NFS(); {
 	case v == Volume{Source: NoVolume, Path: v.Path}:
 	case v.Source == NoVolume:
@@ -407,6 +416,7 @@ func (p *problems) volume(v Volume) {
 	case !v.IsNamed() && err != nil:
 		p.add("%s", err)
 	}
+
 	p.grantAndSubpath(v)
 	p.mountPath("the volume "+quote(v.Source), v.Path)
 }

@@ -75,7 +75,8 @@ func (b VolumeBackup) Owner() string {
 
 // Named returns b with a name derived from the source and the time.
 func (b VolumeBackup) Named() VolumeBackup {
-	switch at := SnapshotName(b.At); {
+	at := SnapshotName(b.At)
+	switch {
 	case b.State:
 		b.Name = "cluster." + at
 	case b.Directory != "":
@@ -106,7 +107,8 @@ func ParseVolumeKey(text string) (VolumeKey, error) {
 	if own {
 		name, index, _ := strings.Cut(rest, "/")
 		n, err := strconv.Atoi(index)
-		if k = (VolumeKey{App: owner, Name: name, Index: n}); err != nil {
+		k = VolumeKey{App: owner, Name: name, Index: n}
+		if err != nil {
 			k.Index = -1
 		}
 	} else {

@@ -57,6 +57,7 @@ func (f VolumeFailover) LossText() string {
 	if f.LostAt.IsZero() {
 		return fmt.Sprintf("everything that was written after %s is lost", since)
 	}
+
 	lost := max(f.LostAt.Sub(f.CurrentAt), 0).Truncate(time.Second) + time.Second
 	text := fmt.Sprintf("everything that was written after %s is lost: up to %v of writes until cell %s went silent", since, lost, f.From)
 	if !f.Stops {

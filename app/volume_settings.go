@@ -40,7 +40,10 @@ func (s VolumeSettings) Or(o VolumeSettings) VolumeSettings {
 
 // Validate returns an ErrInvalid if a number is out of range. The schedule is not parsed.
 func (s VolumeSettings) Validate() error {
-	switch keep, copies, mb := s.KeepSnapshots, valueOrZero(s.Copies), valueOrZero(s.SizeMB); {
+	keep := s.KeepSnapshots
+	copies := valueOrZero(s.Copies)
+	mb := valueOrZero(s.SizeMB)
+	switch {
 	case keep != nil && (*keep < 1 || *keep > MaxKeepSnapshots):
 		return Invalid("can't keep %d snapshots: use 1 to %d", *keep, MaxKeepSnapshots)
 	case copies < 0 || copies > MaxVolumeCopies:
@@ -52,6 +55,7 @@ func (s VolumeSettings) Validate() error {
 	case len(valueOrZero(s.SnapshotSchedule)) > MaxCronBytes:
 		return Invalid("the schedule of snapshots is longer than %d characters", MaxCronBytes)
 	}
+
 	return nil
 }
 
@@ -82,6 +86,7 @@ func (p *problems) volumeSettings(a App) {
 		p.add("too many volume settings: %d (maximum %d)", len(a.VolumeSettings), MaxVolumes)
 		return
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(a.VolumeSettings)) {
 		i := slices.IndexFunc(a.Volumes, func(v Volume) bool { return v.Source == name })
 		switch err := a.VolumeSettings[name].Validate(); {
@@ -151,6 +156,7 @@ func (r VolumeSettingsChange) CheckWayBack(whose string, after VolumePolicy) err
 	if !r.TurnsSnapshotsOff() || !after.Snapshots {
 		return nil
 	}
+
 	flags := ""
 	for _, need := range []struct {
 		is   bool
@@ -162,6 +168,7 @@ func (r VolumeSettingsChange) CheckWayBack(whose string, after VolumePolicy) err
 			flags += need.flag
 		}
 	}
+
 	return Invalid("%s has settings that need snapshots: to turn them off too, add%s", whose, flags)
 }
 
@@ -181,6 +188,7 @@ func ResolveVolumeSettings(levels ...VolumeSettings) VolumePolicy {
 	for _, l := range levels {
 		s = s.Or(l)
 	}
+
 	p := VolumePolicy{
 		SnapshotSchedule: valueOrZero(s.SnapshotSchedule), Copies: valueOrZero(s.Copies),
 		AutoFailover: valueOrZero(s.AutoFailover), SizeMB: valueOrZero(s.SizeMB),
@@ -189,7 +197,8 @@ func ResolveVolumeSettings(levels ...VolumeSettings) VolumePolicy {
 		p.Copies = 1
 	}
 	p.AutoFailover = p.AutoFailover && p.Copies > 0
-	if p.Snapshots = valueOrZero(s.Snapshots) || p != (VolumePolicy{}); p.Snapshots {
+	p.Snapshots = valueOrZero(s.Snapshots) || p != (VolumePolicy{})
+	if p.Snapshots {
 		p.KeepSnapshots = cmp.Or(valueOrZero(s.KeepSnapshots), DefaultKeepSnapshots)
 	}
 	return p

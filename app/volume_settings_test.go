@@ -4,7 +4,8 @@ import "testing"
 
 func TestResolveVolumeSettings(t *testing.T) {
 	image := func(p VolumePolicy) VolumePolicy {
-		p.Snapshots, p.KeepSnapshots = true, DefaultKeepSnapshots
+		p.Snapshots = true
+		p.KeepSnapshots = DefaultKeepSnapshots
 		return p
 	}
 	for name, tt := range map[string]struct {

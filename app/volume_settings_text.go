@@ -61,6 +61,7 @@ func volumeSetting[T any](
 		}
 		return err
 	}
+
 	return VolumeSetting{name, help, set, func(s VolumeSettings) string {
 		if value := *field(&s); value != nil {
 			return format(*value)
@@ -103,6 +104,7 @@ func parseVolumeSize(text string) (int, error) {
 	if text == "none" || text == "0" {
 		return 0, nil
 	}
+
 	number := strings.TrimSuffix(strings.TrimSuffix(strings.ToUpper(text), "B"), "I")
 	for unit, factor := range map[string]float64{"M": 1, "G": 1 << 10, "T": 1 << 20} {
 		digits, hasUnit := strings.CutSuffix(number, unit)
@@ -129,6 +131,7 @@ func (p VolumePolicy) String() string {
 	if !p.Snapshots {
 		return "a plain directory"
 	}
+
 	text := "snapshots"
 	if p.SnapshotSchedule != "" {
 		text += " (" + p.SnapshotSchedule + ")"

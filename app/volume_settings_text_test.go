@@ -12,6 +12,7 @@ func FuzzVolumeSettings(f *testing.F) {
 	for _, text := range []string{"on", "off", "auto", "inherit", "none", "-1", "10G", "1.5gb", "0.001MiB", "17T", "NaNG", "@hourly", ""} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, setting := range app.VolumeSettingsTable() {
 			var s, again app.VolumeSettings

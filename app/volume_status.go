@@ -21,11 +21,13 @@ func (v VolumeStatus) Pending() string {
 	case v.Image == nil:
 		return "is being converted"
 	}
+
 	for _, c := range v.CopyStatus {
 		if c.CurrentAt.IsZero() {
 			return "is being copied to " + c.Cell
 		}
 	}
+
 	if len(v.CopyStatus) < v.Policy.Copies {
 		return "is waiting for a cell that can keep a copy"
 	}
@@ -65,7 +67,8 @@ func (v StoredVolume) SetAside(now time.Time) StoredVolume {
 
 // InPlaceOf returns v with the names and the backup plan of old, the volume that v replaces.
 func (v StoredVolume) InPlaceOf(old StoredVolume) StoredVolume {
-	v.VolumeKey, v.Before = old.VolumeKey, old.Before
+	v.VolumeKey = old.VolumeKey
+	v.Before = old.Before
 	v.ComposeName = old.ComposeName
 	v.Directory = v.Directory || old.Directory
 	v.Backups = old.Backups

@@ -29,6 +29,7 @@ func TestParseVolume(t *testing.T) {
 		if again, err := app.ParseVolume(got.String()); err != nil || again != got {
 			t.Errorf("%s: written as %s, which is read as %+v %v", text, got, again, err)
 		}
+
 		a := app.App{Name: "web", Spec: app.Spec{Image: "x", Volumes: []app.Volume{got}}}.WithDefaults()
 		if err := a.Validate(); err != nil {
 			t.Errorf("%s: %v", text, err)
@@ -70,14 +71,17 @@ func TestVolumesInvalid(t *testing.T) {
 			err = errors.Join(err, parseErr)
 			a.Volumes = append(a.Volumes, v)
 		}
+
 		if err == nil {
-			a.Name, a.Image = "web", "x"
+			a.Name = "web"
+			a.Image = "x"
 			err = a.WithDefaults().Validate()
 		}
 		if !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
+
 	sch := app.Schedule{
 		Name: "s", Task: app.Task{App: app.App{Spec: app.Spec{Image: "x", Volumes: []app.Volume{{Source: "data", Path: "/d"}}}}},
 	}.WithDefaults()
@@ -99,6 +103,7 @@ func TestVolumeDir(t *testing.T) {
 			t.Errorf("%s: got %s %+v %v", dir, id, got, ok)
 		}
 	}
+
 	for _, wrong := range []string{"", "lost+found", "a.b.1", "a.b.x.01234567", "a.b.-1.01234567",
 		"a.b.1.01234567.c", "a.b.01.01234567", "A.b.1.01234567", "..1.01234567", "a.b.1.short", "a.b.99999.01234567"} {
 		if _, _, ok := app.ParseVolumeDir(wrong); ok {
@@ -108,7 +113,9 @@ func TestVolumeDir(t *testing.T) {
 }
 
 func TestVolumeKey(t *testing.T) {
-	own, shared, other := app.Volume{Source: "data"}, app.Volume{Source: "data", Shared: true}, app.Volume{Source: "data.blog", Shared: true}
+	own := app.Volume{Source: "data"}
+	shared := app.Volume{Source: "data", Shared: true}
+	other := app.Volume{Source: "data.blog", Shared: true}
 	for _, c := range []struct {
 		volume app.Volume
 		app    string
@@ -127,6 +134,7 @@ func FuzzParseVolume(f *testing.F) {
 	for _, text := range []string{"data:/data:ro", "nfs://h:1/x:/y", "nfs://[::1]/x:/y", "a:/b:/c", "://:/"} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		v, err := app.ParseVolume(text)
 		if err != nil {
@@ -135,6 +143,7 @@ func FuzzParseVolume(f *testing.F) {
 			}
 			return
 		}
+
 		a := app.App{Name: "web", Spec: app.Spec{Image: "x", Volumes: []app.Volume{v}}}.WithDefaults()
 		if a.Validate() != nil {
 			return

@@ -19,6 +19,7 @@ func ParseWindow(text string) (w Window, err error) {
 	if text == "" {
 		return w, nil
 	}
+
 	words := strings.Split(text, " ")
 	at := slices.IndexFunc(words, func(word string) bool { return strings.Contains(word, ":") })
 	days := "sun-sat"
@@ -29,6 +30,7 @@ func ParseWindow(text string) (w Window, err error) {
 		return Window{}, Invalid("invalid window %s: write [DAYS] HH:MM-HH:MM [ZONE], such as 02:00-04:00 or "+
 			"\"Mon-Fri 22:00-02:00 Europe/Berlin\"", quote(text))
 	}
+
 	zone := strings.Join(words[at+1:], "")
 	if w.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" { // brains may differ in theirs
 		return Window{}, Invalid("unknown time zone %s: use a name such as Europe/Berlin or UTC", quote(zone))
@@ -40,7 +42,8 @@ func (w *Window) setDays(list string) bool {
 	names := []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 	for span := range strings.SplitSeq(list, ",") {
 		ends := strings.SplitN(span, "-", 2)
-		first, last := slices.Index(names, ends[0]), slices.Index(names, ends[len(ends)-1])
+		first := slices.Index(names, ends[0])
+		last := slices.Index(names, ends[len(ends)-1])
 		if first < 0 || last < 0 {
 			return false
 		}
@@ -48,6 +51,7 @@ func (w *Window) setDays(list string) bool {
 			w.days[(first+i)%7] = true
 		}
 	}
+
 	return true
 }
 
@@ -55,7 +59,8 @@ func (w *Window) setHours(span string) bool {
 	first, last, _ := strings.Cut(strings.Replace(span, "-24:00", "-00:00", 1), "-")
 	from, err1 := time.Parse("15:04", first)
 	to, err2 := time.Parse("15:04", last)
-	w.from, w.to = minuteOfDay(from), minuteOfDay(to)
+	w.from = minuteOfDay(from)
+	w.to = minuteOfDay(to)
 	return err1 == nil && err2 == nil
 }
 
@@ -66,10 +71,13 @@ func (w Window) IsOpen(t time.Time) bool {
 	if w.zone == nil {
 		return true
 	}
+
 	t = t.In(w.zone)
-	minute, today, yesterday := minuteOfDay(t), w.days[t.Weekday()], w.days[(t.Weekday()+6)%7]
+	minute := minuteOfDay(t)
+	today := w.days[t.Weekday()]
+	yesterday := w.days[(t.Weekday()+6)%7]
 	if w.from < w.to {
 		return today && w.from <= minute && minute < w.to
 	}
-	return today && minute >= w.from || yesterday && minute < w.to
+	return (today && minute >= w.from) || (yesterday && minute < w.to)
 }

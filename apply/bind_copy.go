@@ -23,6 +23,7 @@ func (b *binder) findDirectories() {
 				return d
 			}
 		}
+
 		d := &directory{Bind: bind, project: project, name: name, file: isFile(bind.Source), checkout: withoutLinks(bind.Dir)}
 		d.linked = isBelow(bind.Source, bind.Dir) && !isBelow(withoutLinks(bind.Source), withoutLinks(bind.Dir))
 		if isMissing(bind.Source) { // such as a database that Git ignores
@@ -153,6 +154,7 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	default:
 		files, err = archive.PackParts(b.source.reader, parts, func(name, why string) { b.note("skipped %s: %s", name, why) })
 	}
+
 	if err == nil && b.mayBeOlderThanCopy(holder, files.Digest) {
 		b.remind("%s may be older than the mounted file that was moved into the volume %s, so the services keep that one; "+
 			"append :ro if they only read it", holder.name, holder.stored.VolumeKey)
@@ -208,9 +210,11 @@ func (b *binder) partsOf(holder *directory) (parts []archive.Part) {
 			if d.name == "." {
 				part.Without = ".git"
 			}
-			parts, included = append(parts, part), append(included, d)
+			parts = append(parts, part)
+			included = append(included, d)
 		}
 	}
+
 	return parts
 }
 

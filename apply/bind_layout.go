@@ -85,6 +85,7 @@ func (f *Files) directoryRecords(project string, state State) []app.DirectoryUse
 			records = slices.Clone(p.Directories)
 		}
 	}
+
 	for _, s := range state.Apps {
 		if app.ProjectOf(s.App.Name) == project {
 			records = append(records, s.App.DirectoryUses()...)
@@ -141,7 +142,8 @@ func (b *binder) adopt(d *directory, source string) bool {
 	if v.ID == "" || (v.ComposeName != "" && !isTurned(v) && b.isDeclared(v.VolumeKey)) {
 		return false
 	}
-	d.stored, d.volume = v, source
+	d.stored = v
+	d.volume = source
 	return true
 }
 
@@ -198,6 +200,7 @@ func (b *binder) nameVolume(d *directory) error {
 			return nil
 		}
 	}
+
 	return fail(BadInput, fmt.Errorf("other volumes have all the names that the copy of %s could get: rename it", d.name))
 }
 
@@ -215,6 +218,7 @@ func (b *binder) needsVolume(d *directory, u bindUse) bool {
 	case d.file && !u.ReadOnly && i >= 0 && live.ConfigFiles[i].Writable: // a new container would lose the writes
 		return false
 	}
+
 	hasCopy := !d.file && d.stored.Directory && (d.recorded || volumeAt(live, u.Path) >= 0)
 	return d.hasData || hasCopy
 }
@@ -243,7 +247,8 @@ func (b *binder) mountsFor(d *directory, u bindUse) (mounts []app.Volume, holder
 		if holder.turned {
 			v.ComposeName = turnedName(holder.Bind)
 		}
-		mounts, holders = append(mounts, v), append(holders, holder)
+		mounts = append(mounts, v)
+		holders = append(holders, holder)
 	}
 
 	add(d, u.Path)

@@ -25,7 +25,8 @@ type copySwitch struct {
 
 // planSwitch adds a copySwitch to the files, for a directory whose copy is in the volume of holder.
 func (b *binder) planSwitch(d, holder *directory, m mounting) error {
-	stored, u := holder.stored, d.uses[0]
+	stored := holder.stored
+	u := d.uses[0]
 	switch {
 	case holder != d && holder.cell != "": // d moves with the holder
 		return nil
@@ -52,7 +53,8 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 	s := copySwitch{stored: stored, from: app.Volume{Source: d.volume, Shared: true}, cell: m.cell, app: u.app.Name}
 	u.ReadOnly = false // the directory may have data even if nobody writes there any more
 	if d.file {
-		s.file, s.from.Subpath = path.Base(d.name), app.SingleFileDir
+		s.file = path.Base(d.name)
+		s.from.Subpath = app.SingleFileDir
 		u.Source = filepath.Dir(withoutLinks(u.Source))
 	}
 	to, refusal, err := b.cell.grant(b.source.reader, d.project, u.Bind)
@@ -60,7 +62,8 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 		return cmp.Or(err, fail(BadInput, fmt.Errorf("can't write to %s: %s", u.Name(), refusal)))
 	}
 
-	s.to, d.turned = to, isTurned(stored)
+	s.to = to
+	d.turned = isTurned(stored)
 	s.from.Files, err = b.packVolume(d)
 	b.switches = append(b.switches, s)
 	b.local.carried = append(b.local.carried, app.Data{Kind: app.DataVolume, Volume: d.key(d.volume), Path: "/"})
@@ -78,16 +81,19 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 		}
 		users = append(users, s.stored.Apps...)
 	}
+
 	for _, t := range d.files.turns {
 		if err := checkSwitch(d, t.users, t.from.Source); err != nil {
 			return err
 		}
 		users = append(users, t.users...)
 	}
+
 	for i, step := range slices.Backward(d.Steps) {
 		if !slices.Contains(users, step.App) {
 			continue
 		}
+
 		e.Progress.Info("Stopping %s", step.App)
 		_, err := e.Brain.SetStopped(ctx, step.App, true)
 		if err == nil {
@@ -97,6 +103,7 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 			return fmt.Errorf("stop %s: %w", step.App, err)
 		}
 	}
+
 	for _, s := range switches {
 		if err := e.moveCopy(ctx, &d.files.uploads, s); err != nil {
 			return &Failure{
@@ -105,6 +112,7 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 			}
 		}
 	}
+
 	for _, t := range d.files.turns {
 		if err := e.turnIntoVolume(ctx, t); err != nil {
 			return &Failure{
@@ -122,6 +130,7 @@ func checkSwitch(d *Deployment, users []string, what string) error {
 		return fail(BadInput, fmt.Errorf("services need new containers to switch their directories: run 'ltc compose up -d --directories %s'",
 			d.files.source.Directories))
 	}
+
 	for _, name := range users {
 		if !slices.ContainsFunc(d.Steps, func(s Step) bool { return s.App == name }) {
 			return &Failure{
@@ -137,7 +146,8 @@ func checkSwitch(d *Deployment, users []string, what string) error {
 // the project would go back to it after 'down'.
 func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) error {
 	e.Progress.Info("Moving the volume %s into %s", s.stored.VolumeKey, s.to.Source)
-	s.from.Path, s.to.Path = "/from", "/to"
+	s.from.Path = "/from"
+	s.to.Path = "/to"
 	name := app.JoinName("switch-"+s.stored.ID[:8], app.ProjectOf(s.app))
 	a := app.App{Name: name, Spec: app.Spec{
 		Image: "lattice/hello", User: "0:0", Volumes: []app.Volume{s.from, s.to}, PlacementRules: app.PlacementRules{Cell: s.cell},
@@ -152,6 +162,7 @@ func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) e
 	if err := e.runHelper(ctx, a); err != nil {
 		return err
 	}
+
 	backup, err := e.Brain.BackUpVolume(ctx, s.stored.ID, api.VolumeBackupRequest{OrArchive: true}, func(app.VolumeProgress) {})
 	if err == nil {
 		err = e.Brain.RemoveVolume(ctx, s.stored.ID)

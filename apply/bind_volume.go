@@ -83,12 +83,14 @@ func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 	if err := b.nameVolume(d); err != nil {
 		return err
 	}
+
 	t := directoryTurn{
 		from: m.volumes[true],
 		to:   app.Volume{Source: d.volume, Path: "/to", Shared: true, NoCopy: true, ComposeName: turnedName(d.Bind)},
 		cell: last.Cell, project: d.project,
 		leftover: findVolume(b.state.Volumes, d.key(d.volume)).ID,
 	}
+
 	t.from.Path = "/from"
 	for _, name := range slices.Sorted(maps.Keys(b.live)) {
 		if slices.ContainsFunc(b.live[name].Volumes, func(v app.Volume) bool { return v.IsGranted() && app.PathsOverlap(v.Source, source) }) {
@@ -111,6 +113,7 @@ func (e *Engine) turnIntoVolume(ctx context.Context, t directoryTurn) error {
 			return err
 		}
 	}
+
 	return e.runHelper(ctx, app.App{Name: app.JoinName("switch-"+app.NewGUID()[:8], t.project), Spec: app.Spec{
 		Image: "lattice/hello", User: "0:0", Volumes: []app.Volume{t.from, t.to}, PlacementRules: app.PlacementRules{Cell: t.cell},
 		Command: []string{helperPath, "copy", t.from.Path, t.to.Path, fmt.Sprintf("%d:%d", t.from.Grant.UID, t.from.Grant.GID)},

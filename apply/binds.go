@@ -34,12 +34,16 @@ const (
 func deferBinds(s *manifest.Spec) (app.App, error) {
 	before := s.App
 	nothing, err := archive.PackNothing()
-	s.App.Volumes, s.App.ConfigFiles = slices.Clone(before.Volumes), slices.Clone(before.ConfigFiles)
+	s.App.Volumes = slices.Clone(before.Volumes)
+	s.App.ConfigFiles = slices.Clone(before.ConfigFiles)
+
 	for _, b := range s.Binds {
 		if i := volumeAt(s.App, b.Path); i >= 0 {
-			s.App.Volumes[i].Folder, s.App.Volumes[i].Files = "", nothing.Digest
+			s.App.Volumes[i].Folder = ""
+			s.App.Volumes[i].Files = nothing.Digest
 		} else if i := configFileAt(s.App, b.Path); i >= 0 {
-			s.App.ConfigFiles[i].Source, s.App.ConfigFiles[i].Digest = "", nothing.Digest
+			s.App.ConfigFiles[i].Source = ""
+			s.App.ConfigFiles[i].Digest = nothing.Digest
 		}
 	}
 	return before, err
@@ -81,6 +85,7 @@ func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err err
 	if len(f.deferred) == 0 {
 		return nil
 	}
+
 	b := binder{Files: f, state: state}
 	if f.source.Directories != "" {
 		if b.cell, err = e.findLocalCell(ctx); err != nil {
@@ -94,7 +99,8 @@ func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err err
 }
 
 func (b *binder) place() (err error) {
-	b.live, b.digests = liveApps(b.state.Apps), map[*directory]string{}
+	b.live = liveApps(b.state.Apps)
+	b.digests = map[*directory]string{}
 	b.uploads.Warn = b.note
 	b.findDirectories()
 	b.findCopies()
@@ -123,6 +129,7 @@ func (b *binder) place() (err error) {
 			}
 		}
 	}
+
 	for i := range b.specs { // in the order of the file, because another order of mounts would be a change
 		s := &b.specs[i]
 		for _, bind := range s.Binds {
@@ -132,6 +139,7 @@ func (b *binder) place() (err error) {
 				}
 			}
 		}
+
 		if err := confine(b.source.reader, directoriesWrittenBy(s.App)); err != nil { // it may have run before the brain kept records
 			return err
 		}
@@ -164,7 +172,8 @@ func (b *binder) inspect() {
 // mountBind replaces the empty copy of a bind.
 func mountBind(a *app.App, bind manifest.Bind, m mounting) {
 	v := m.volumes[bind.ReadOnly]
-	v.Path, a.PlacementRules.Cell = bind.Path, m.cell
+	v.Path = bind.Path
+	a.PlacementRules.Cell = m.cell
 	a.ConfigFiles = slices.DeleteFunc(a.ConfigFiles, func(f app.ConfigFile) bool { return f.Path == bind.Path })
 	a.Volumes = append(slices.DeleteFunc(a.Volumes, func(o app.Volume) bool { return o.Path == bind.Path }), v)
 }
@@ -196,7 +205,8 @@ func (b *binder) decide(d *directory) (mounting, error) {
 	case isTurned(d.stored) && mode != MountDirectories:
 		return mounting{turned: true}, b.checkTurned(d, last, wasMounted)
 	case isTurned(d.stored): // the volume is moved into the directory even if some service still mounts that
-		mounted, wasMounted = mounting{}, false
+		mounted = mounting{}
+		wasMounted = false
 	case holder != nil && holder.turned && mode != MountDirectories:
 		return mounting{}, nil
 	case wasMounted && b.shouldTurn(d, last):
@@ -278,6 +288,7 @@ func (b *binder) tryMount(d *directory, mounted mounting) (mounting, error) {
 	case b.cell != nil:
 		b.note("%s is copied instead of mounted: %s", d.Name(), refusal)
 	}
+
 	return mounting{}, nil
 }
 
@@ -303,10 +314,12 @@ func (b *binder) mountOf(project string, bind manifest.Bind) (m mounting) {
 	if err != nil || !filepath.IsLocal(rel) {
 		rel = bind.Name()
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(b.live)) {
 		for _, v := range b.live[name].Volumes {
 			if v.IsGranted() && app.ProjectOf(name) == project && v.Source == path.Join(v.Grant.Dir, filepath.ToSlash(rel)) {
-				m.cell, m.volumes[v.ReadOnly] = b.live[name].PlacementRules.Cell, v
+				m.cell = b.live[name].PlacementRules.Cell
+				m.volumes[v.ReadOnly] = v
 			}
 		}
 	}
@@ -336,6 +349,7 @@ func (b *binder) checkLink(project string, bind manifest.Bind, mounted mounting)
 	if !suspect {
 		return nil
 	}
+
 	return &Failure{
 		Kind: BadInput, Err: fmt.Errorf("%s resolves to %q through a link that a service may have made", bind.Name(), target),
 		Hint: "remove the link, or write its target into the Compose file if you made it",
@@ -344,12 +358,13 @@ func (b *binder) checkLink(project string, bind manifest.Bind, mounted mounting)
 
 // ask returns the local cell's grants for binds with the same source, or the reason for a refusal.
 func (b *binder) ask(project string, uses []bindUse, mounted mounting) (m mounting, refusal string, err error) {
-	if b.cell == nil || mounted.cell != "" && mounted.cell != b.cell.ID {
+	if b.cell == nil || (mounted.cell != "" && mounted.cell != b.cell.ID) {
 		return m, "this command doesn't run on that cell's machine", nil
 	}
 	if !b.cell.admin {
 		return m, "only admins can mount it", nil
 	}
+
 	m = mounting{cell: b.cell.ID, volumes: map[bool]app.Volume{}}
 	for _, u := range uses {
 		if refusal = b.obstacle(u.app.Name); refusal != "" && mounted.cell == "" {
@@ -367,6 +382,7 @@ func (b *binder) obstacle(name string) string {
 	if b.cell.Draining {
 		return "cell " + b.cell.ID + " is drained"
 	}
+
 	for _, a := range b.neighbours(name) {
 		switch lack := a.PlacementRules.UnmetConstraint(b.cell.Cell); {
 		case a.Global:
@@ -374,6 +390,7 @@ func (b *binder) obstacle(name string) string {
 		case lack != "":
 			return fmt.Sprintf("%s needs a cell with %s", a.Name, lack)
 		}
+
 		for _, v := range b.state.Volumes {
 			used := v.App == a.Name || slices.ContainsFunc(a.Volumes, func(o app.Volume) bool { return o.Shared && v.Is(o.Key(a.Name, 0)) })
 			if used && v.Cell != b.cell.ID && !v.Removing && v.State != app.VolumeSpare {
@@ -381,17 +398,19 @@ func (b *binder) obstacle(name string) string {
 			}
 		}
 	}
+
 	return ""
 }
 
 // neighbours returns an app and all apps that must be on the same cell because of shared volumes or a shared network.
 func (b *binder) neighbours(name string) (found []*app.App) {
 	together := func(x, y *app.App) bool {
-		return x.NetworkOf != "" && app.JoinName(x.NetworkOf, app.ProjectOf(x.Name)) == y.Name ||
+		return (x.NetworkOf != "" && app.JoinName(x.NetworkOf, app.ProjectOf(x.Name)) == y.Name) ||
 			slices.ContainsFunc(x.Volumes, func(v app.Volume) bool {
 				return v.Shared && slices.ContainsFunc(y.Volumes, func(o app.Volume) bool { return o.Key(y.Name, 0) == v.Key(x.Name, 0) })
 			})
 	}
+
 	for n := -1; n < len(found); {
 		n = len(found)
 		for i := range b.specs {
@@ -402,6 +421,7 @@ func (b *binder) neighbours(name string) (found []*app.App) {
 			}
 		}
 	}
+
 	return found
 }
 
@@ -419,8 +439,10 @@ func (b *binder) pin() {
 			a.PlacementRules.Cell = cmp.Or(a.PlacementRules.Cell, cell)
 		}
 	}
+
 	for _, cell := range slices.Sorted(maps.Keys(names)) {
-		if list := strings.Join(names[cell], ", "); len(names[cell]) == 1 {
+		list := strings.Join(names[cell], ", ")
+		if len(names[cell]) == 1 {
 			b.note("%s mounts a part of the project's directory, so it stays on cell %s", list, cell)
 		} else {
 			b.note("%s mount parts of the project's directory, so they stay on cell %s", list, cell)

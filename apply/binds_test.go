@@ -19,6 +19,7 @@ func loadBinds(t *testing.T, mode DirectoryMode, file string) *binder {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := Load(t.Context(), Source{Dir: dir, Directories: mode})
 	if err != nil {
 		t.Fatal(err)
@@ -46,17 +47,22 @@ func TestAProjectKeepsItsMountsOnAnotherMachine(t *testing.T) {
 		b := loadBinds(t, c.mode, `{volumes: {data: }, services: {
 			a: {image: box, volumes: [data:/data]}, b: {image: box}, web: {image: box, volumes: [data:/data, "`+c.volume+`"]}}}`)
 		b.state.Apps = []app.Status{{App: mounted}}
-		err, got := b.place(), ""
+		err := b.place()
+
+		got := ""
 		for _, s := range b.specs {
 			got += s.App.PlacementRules.Cell + " "
 		}
-		if web := b.specs[2].App; err != nil {
+
+		web := b.specs[2].App
+		if err != nil {
 			got, _, _ = strings.Cut(err.Error(), ":")
 		} else if web.HasGrants() && len(web.FileDigests()) == 0 {
 			got += "mounted"
 		} else if len(web.FileDigests()) == 1 && b.uploads.packed[web.FileDigests()[0]].name != "" {
 			got += "copied"
 		}
+
 		if got = strings.Join(strings.Fields(got), " "); got != c.want {
 			t.Errorf("%s with %s: got %q, want %q", c.volume, c.mode, got, c.want)
 		}
@@ -71,12 +77,15 @@ func TestWatchingACopyDeletesOnlyWhatWasCopied(t *testing.T) {
 	if err = errors.Join(err, rulesErr, os.Rename(src, src+"-old")); err != nil || len(rules) != 1 {
 		t.Fatalf("got %d rules and %v", len(rules), err)
 	}
+
 	var got []string
 	for _, c := range rules[0].changes([]string{src}) {
-		if got = append(got, c.To); c.Base == "" || c.Base == tarball.Missing {
+		got = append(got, c.To)
+		if c.Base == "" || c.Base == tarball.Missing {
 			t.Errorf("%s is deleted whatever the service has written to it", c.To)
 		}
 	}
+
 	if text := strings.Join(got, " "); text != "/app/lib/code /app/lib" {
 		t.Errorf("got %q, want the file and then its directory", text)
 	}

@@ -19,15 +19,19 @@ func (e *Engine) buildOne(ctx context.Context, r app.BuildRequest, src *buildSou
 	if err != nil {
 		return made, fmt.Errorf("build %s: %w", r.Image, err)
 	}
+
 	building, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	name, sent := t.Name, make(chan struct{})
+
+	name := t.Name
+	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
 		if err := e.uploadSource(building, name, src); err != nil {
 			stop(err)
 		}
 	}()
+
 	t, err = e.FollowTask(building, name)
 	ended := building.Err() == nil
 	stop(nil)
@@ -52,6 +56,7 @@ func (e *Engine) buildResult(r app.BuildRequest, t app.Task) (made app.BuildResu
 	if !t.Failed && made.Digest != "" {
 		return made, nil
 	}
+
 	return made, &Failure{
 		Kind: BadImage, Err: fmt.Errorf("%s was not built: %s", r.Image, cmp.Or(made.Error, t.Reason)),
 		Hint: fmt.Sprintf("'%s logs %s' shows the whole output", e.program(), t.Name),
@@ -64,6 +69,7 @@ func (e *Engine) uploadSource(ctx context.Context, name string, src *buildSource
 	if err != nil {
 		return fail(BadFile, err)
 	}
+
 	show, end := e.Progress.Transfer("uploading the source")
 	var last time.Time
 	body := src.pack(func(done int64) {
@@ -73,6 +79,7 @@ func (e *Engine) uploadSource(ctx context.Context, name string, src *buildSource
 		}
 	}, func(name, why string) { e.Progress.Warn("skipped %s: %s", name, why) })
 	defer body.Close()
+
 	err = e.Brain.UploadSource(ctx, name, body)
 	end()
 	if errors.Is(err, app.ErrConflict) || ctx.Err() != nil { // the build ended, and reports why
@@ -85,6 +92,7 @@ func (e *Engine) uploadSource(ctx context.Context, name string, src *buildSource
 func (e *Engine) cancelBuild(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+
 	_, err := e.Brain.CancelTask(ctx, name)
 	if err == nil {
 		err = AwaitTaskStopped(ctx, e.Brain, name)

@@ -44,6 +44,7 @@ func (e *Engine) withDescriptor(reader *safefs.Reader, r app.BuildRequest, dir s
 	if r.Builder != buildpacks.AutoBuilder {
 		return r, nil
 	}
+
 	var file struct {
 		IO struct {
 			Buildpacks struct {
@@ -55,6 +56,7 @@ func (e *Engine) withDescriptor(reader *safefs.Reader, r app.BuildRequest, dir s
 			}
 		}
 	}
+
 	text, err := reader.ReadFile(filepath.Join(dir, descriptorName), manifest.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
@@ -62,15 +64,20 @@ func (e *Engine) withDescriptor(reader *safefs.Reader, r app.BuildRequest, dir s
 	if err = cmp.Or(err, toml.Unmarshal(text, &file)); err != nil {
 		return r, fail(BadFile, fmt.Errorf("read %s: %w", descriptorName, err))
 	}
-	said, args := file.IO.Buildpacks, map[string]string{}
+
+	said := file.IO.Buildpacks
+	args := map[string]string{}
 	for _, v := range said.Build.Env {
 		args[v.Name] = v.Value
 	}
+
 	maps.Copy(args, r.Args)
-	r.Builder, r.Args = cmp.Or(said.Builder, r.Builder), args
+	r.Builder = cmp.Or(said.Builder, r.Builder)
+	r.Args = args
 	if len(r.Buildpacks) > 0 {
 		return r, nil
 	}
+
 	for _, pack := range said.Group {
 		if pack.ID == "" {
 			e.Progress.Warn("the buildpacks in %s are ignored, because one has no id: only the builder's own can be used", descriptorName)
@@ -87,16 +94,20 @@ func (e *Engine) withBuilder(r app.BuildRequest, dir string, cells []app.Cell) (
 	if r.Builder != buildpacks.AutoBuilder {
 		return r, nil
 	}
+
 	platforms := strings.Fields(r.Platform)
 	if r.Platform == "" {
 		platforms = buildpacks.BuildPlatforms(app.App{}, cells)
 	}
+
 	b, ids, err := buildpacks.ChooseBuilder(r.Buildpacks, languagesIn(dir), platforms)
 	if err != nil {
 		return r, &Failure{Kind: BadImage, Err: err,
 			Hint: "name a builder in " + descriptorName + " or with --builder IMAGE, or write a Dockerfile"}
 	}
-	r.Builder, r.Buildpacks = b.Image, ids
+
+	r.Builder = b.Image
+	r.Buildpacks = ids
 	e.Progress.Info("Using the builder %s. To choose another, name it in %s.", b.Image, descriptorName)
 	return r, nil
 }

@@ -21,6 +21,7 @@ group = [{id = "me/a", version = "1.2"}, {id = "me/b", version = "latest"}, {id 
 name = "BP_A"
 value = "file"
 `
+
 	auto := app.Build{Builder: buildpacks.AutoBuilder}
 	for _, tt := range []struct {
 		name, file string

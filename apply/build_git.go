@@ -20,9 +20,10 @@ func checkOut(ctx context.Context, g manifest.GitURL, dir string) (string, error
 	if ref == "" {
 		ref = "HEAD"
 	}
-	if strings.HasPrefix(ref, "-") || strings.ContainsAny(ref, "*+") || g.Dir != "" && !filepath.IsLocal(strings.TrimPrefix(g.Dir, "/")) {
+	if strings.HasPrefix(ref, "-") || strings.ContainsAny(ref, "*+") || (g.Dir != "" && !filepath.IsLocal(strings.TrimPrefix(g.Dir, "/"))) {
 		return "", fail(BadInput, fmt.Errorf("%s: write #BRANCH or #BRANCH:DIRECTORY after it", g))
 	}
+
 	git := func(args ...string) error { return runGit(ctx, g, dir, args...) }
 	err := git("init", "--quiet")
 	if err == nil && git("fetch", "--quiet", "--depth=1", "origin", ref) == nil {
@@ -72,6 +73,7 @@ func runGit(ctx context.Context, g manifest.GitURL, dir string, args ...string) 
 			cmd.Env = append(cmd.Env, v)
 		}
 	}
+
 	cmd.Env = append(cmd.Env, "GIT_ALLOW_PROTOCOL=http:https:git:ssh",
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=remote.origin.url", "GIT_CONFIG_VALUE_0="+g.Remote)
 	out, err := cmd.CombinedOutput()

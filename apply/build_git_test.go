@@ -20,12 +20,15 @@ func TestCheckOut(t *testing.T) {
 		save first && git tag v1 && git rev-parse --short HEAD && save second
 		git clone -q --bare . ../app.git && git -C ../app.git update-server-info`)
 	cmd.Dir = dir
+
 	commit, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	srv := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	defer srv.Close()
+
 	for fragment, want := range map[string]string{
 		"": "second", "#v1:app": "first", "#" + strings.TrimSpace(string(commit)): "first",
 		"#nothing": "fetch", "#main:link": "has no directory", "#main:../work": "write #BRANCH", "#--upload-pack=id": "write #BRANCH",

@@ -32,6 +32,7 @@ func (t BuildTarget) platforms(cells []app.Cell) []string {
 	if len(needed) > 0 {
 		return slices.Compact(slices.Sorted(slices.Values(needed)))
 	}
+
 	for _, c := range cells {
 		if c.Platform == "" && c.State == app.CellAlive {
 			return nil
@@ -43,6 +44,7 @@ func (t BuildTarget) platforms(cells []app.Cell) []string {
 	if len(all) < 2 {
 		return nil
 	}
+
 	for _, a := range t.Apps {
 		had := len(needed)
 		for _, c := range cells {
@@ -54,6 +56,7 @@ func (t BuildTarget) platforms(cells []app.Cell) []string {
 			needed = append(needed, all...)
 		}
 	}
+
 	if len(needed) == 0 {
 		needed = all
 	}
@@ -84,6 +87,7 @@ func (e *Engine) buildWith(
 	if r, err = e.withDescriptor(reader, r, dir); err != nil {
 		return made, err
 	}
+
 	src, err := openSource(reader, dir, r.Build)
 	for i := 0; i < len(contexts) && err == nil; i++ {
 		err = src.addContext(contexts[i])
@@ -91,20 +95,24 @@ func (e *Engine) buildWith(
 	if err != nil {
 		return made, err
 	}
+
 	who, err := e.Brain.Session(ctx)
 	if err != nil {
 		return made, err
 	}
+
 	repo := strings.TrimPrefix(r.Image, app.ClusterImagePrefix)
 	r.Image = app.ClusterImagePrefix + RepoFor(repo, who.Projects, cmp.Or(r.Project, app.DefaultProject))
 	cells, err := e.cells(ctx)
 	if err != nil {
 		return made, err
 	}
+
 	platforms := target.platforms(cells)
 	if len(platforms) > 1 {
 		return e.buildEach(ctx, r, src, platforms, len(target.Platforms) > 0)
 	}
+
 	r.Platform = strings.Join(platforms, "")
 	if r, err = e.withBuilder(r, dir, cells); err != nil {
 		return made, err
@@ -131,19 +139,26 @@ func (e *Engine) buildEach(
 		if partErr != nil && (required || ctx.Err() != nil) {
 			return made, partErr
 		}
-		if failed[p], err = partErr, cmp.Or(err, partErr); partErr == nil {
+
+		failed[p] = partErr
+		err = cmp.Or(err, partErr)
+		if partErr == nil {
 			digests = append(digests, result.Digest)
 		}
 	}
 	if len(digests) == 0 {
 		return made, err
 	}
+
 	to := Registry(e.Brain)
-	to.Repo, made.Image = strings.TrimPrefix(r.Image, app.ClusterImagePrefix), r.Image
+	to.Repo = strings.TrimPrefix(r.Image, app.ClusterImagePrefix)
+	made.Image = r.Image
+
 	var built []string
 	if made.Digest, built, err = archive.PushIndex(ctx, to, digests); err != nil {
 		return app.BuildResult{}, fmt.Errorf("build %s: %w", r.Image, err)
 	}
+
 	for _, p := range platforms {
 		if !slices.Contains(built, p) {
 			e.Progress.Warn("%s won't run on %s cells: %v", r.Image, p, cmp.Or(failed[p], errors.New("its base image is for another platform")))

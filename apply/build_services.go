@@ -64,16 +64,21 @@ func (b *serviceBuilder) build(ctx context.Context, project string, what *manife
 	if image = b.made[name]; image != "" {
 		return image, nil
 	}
+
 	var target BuildTarget
 	for _, s := range b.due {
 		if tagOf(s) == name {
 			target.Apps = append(target.Apps, s.App)
 		}
 	}
-	r, tags := app.BuildRequest{Build: what.Build, Project: BuildProject(app.JoinName("build", project))}, what.Tags
+
+	r := app.BuildRequest{Build: what.Build, Project: BuildProject(app.JoinName("build", project))}
+	tags := what.Tags
 	if len(target.Apps) == 0 {
-		r.Image, tags = untagged(r.Image)+":"+contextTag, nil
+		r.Image = untagged(r.Image) + ":" + contextTag
+		tags = nil
 	}
+
 	r.Contexts = map[string]string{}
 	maps.Copy(r.Contexts, what.Contexts)
 	for _, as := range slices.Sorted(maps.Keys(what.Needs)) {
@@ -82,17 +87,20 @@ func (b *serviceBuilder) build(ctx context.Context, project string, what *manife
 		}
 		r.Contexts[as] = "docker-image://" + app.QualifiedImage(image)
 	}
+
 	b.info(" Image %s Building", name.Name)
 	made, err := b.buildFromSource(ctx, r, what, target)
 	if err != nil {
 		return "", err
 	}
+
 	image = untagged(made.Image) + "@" + made.Digest
 	for _, tag := range tags {
 		if err := b.e.Brain.TagImage(ctx, api.TagRequest{TagName: api.TagName{Project: project, Name: tag}, Image: image}); err != nil {
 			return "", fmt.Errorf("tag %s: %w", tag, err)
 		}
 	}
+
 	b.info(" Image %s Built", name.Name)
 	b.made[name] = image
 	return image, nil
@@ -111,20 +119,25 @@ func (b *serviceBuilder) buildFromSource(
 	if b.change != nil {
 		b.change(&r.Build)
 	}
+
 	if file := what.OutsideDockerfile(); file != "" && r.Inline == "" {
 		dockerfile, err := readFile(b.reader, file)
 		if err != nil {
 			return made, err
 		}
-		r.Dockerfile, r.Inline = "", string(dockerfile.Content)
+		r.Dockerfile = ""
+		r.Inline = string(dockerfile.Content)
 	}
+
 	dirs := []string{what.Dir}
 	for i, as := range slices.Sorted(maps.Keys(what.Dirs)) {
 		r.Contexts[as], dirs = "local:"+strconv.Itoa(i), append(dirs, what.Dirs[as])
 	}
+
 	if err := r.Validate(); err != nil {
 		return made, fail(BadInput, fmt.Errorf("build %s: %w", what.Tags[0], err))
 	}
+
 	for i := range dirs {
 		if g, isGit := manifest.ParseGitURL(dirs[i]); isGit {
 			var temp string
@@ -137,6 +150,7 @@ func (b *serviceBuilder) buildFromSource(
 			}
 		}
 	}
+
 	if err := b.setSecrets(ctx, r); err != nil {
 		return made, err
 	}
@@ -150,6 +164,7 @@ func (b *serviceBuilder) setSecrets(ctx context.Context, r app.BuildRequest) err
 		if i < 0 {
 			continue // it's external
 		}
+
 		content, err := readSecretOf(b.secrets[i])
 		if err == nil {
 			_, err = b.e.Brain.SetSecret(ctx, b.secrets[i].Name, content, false)
@@ -158,5 +173,6 @@ func (b *serviceBuilder) setSecrets(ctx context.Context, r app.BuildRequest) err
 			return fmt.Errorf("set the secret %s for a build: %w", b.secrets[i].Name, err)
 		}
 	}
+
 	return nil
 }

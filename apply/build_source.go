@@ -34,6 +34,7 @@ func openSource(reader *safefs.Reader, dir string, b app.Build) (*buildSource, e
 	if _, err := reader.Resolve(dir); err != nil { // before the build is created
 		return nil, fail(BadFile, err)
 	}
+
 	info, err := safefs.Inspect(dir)
 	if err != nil {
 		return nil, fail(BadFile, fmt.Errorf("read the directory to build: %w", err))
@@ -41,6 +42,7 @@ func openSource(reader *safefs.Reader, dir string, b app.Build) (*buildSource, e
 	if !info.IsDir() {
 		return nil, fail(BadFile, fmt.Errorf("%s is a file: pass the directory that contains it", dir))
 	}
+
 	s := &buildSource{reader: reader, dir: dir}
 	var patterns []string
 	if b.Builder != "" {
@@ -55,6 +57,7 @@ func openSource(reader *safefs.Reader, dir string, b app.Build) (*buildSource, e
 		if _, err := reader.Resolve(filepath.Join(dir, filepath.FromSlash(file))); err != nil && b.Inline == "" {
 			return nil, fail(BadFile, err)
 		}
+
 		own := file + ".dockerignore"
 		s.included = []string{file, own, ".dockerignore"}
 		patterns, err = s.readPatterns(ignorefile.ReadAll, own, ".dockerignore")
@@ -86,12 +89,14 @@ func (s *buildSource) readPatterns(read func(io.Reader) ([]string, error), files
 			return nil, err
 		}
 		defer f.Close()
+
 		patterns, err := read(f)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name(), err)
 		}
 		return patterns, nil
 	}
+
 	return nil, nil
 }
 
@@ -104,6 +109,7 @@ func gitPatterns(r io.Reader) (patterns []string, err error) {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
+
 		line, not := strings.CutPrefix(line, "!")
 		line = strings.TrimSuffix(line, "/")
 		if rooted := strings.TrimPrefix(line, "/"); rooted != line || strings.Contains(rooted, "/") {
@@ -116,6 +122,7 @@ func gitPatterns(r io.Reader) (patterns []string, err error) {
 		}
 		patterns = append(patterns, line)
 	}
+
 	return patterns, lines.Err()
 }
 
@@ -125,10 +132,11 @@ func (s *buildSource) include(rel string, dir bool) (take, enter bool) {
 		return true, true
 	}
 	for _, name := range s.included {
-		if rel == name || dir && strings.HasPrefix(name, rel+"/") {
+		if rel == name || (dir && strings.HasPrefix(name, rel+"/")) {
 			return true, true
 		}
 	}
+
 	out, err := s.ignore.MatchesOrParentMatches(rel)
 	if err != nil || !out {
 		return true, true // no error is possible: the patterns are valid
@@ -150,6 +158,7 @@ func (s *buildSource) size() (total int64, err error) {
 			return nil
 		})
 	})
+
 	for i := 0; i < len(s.contexts) && err == nil; i++ {
 		var more int64
 		more, err = s.contexts[i].size()
@@ -165,6 +174,7 @@ func (s *buildSource) pack(told func(done int64), skipped func(name, why string)
 	for i, more := range s.contexts {
 		trees = append(trees, tarball.Tree{Dir: more.dir, As: app.BuildContextPrefix + strconv.Itoa(i), Wanted: more.include})
 	}
+
 	r, w := io.Pipe()
 	go func() {
 		z, err := gzip.NewWriterLevel(w, gzip.BestSpeed)

@@ -20,9 +20,11 @@ func (e *Engine) Services(ctx context.Context, p ComposeProject, only []string, 
 	if err != nil {
 		return nil, nil, fmt.Errorf("list the services: %w", err)
 	}
+
 	found := map[string]bool{}
 	other := func(name, set string) bool {
-		if found[name] = set != ""; set == "" || app.ProjectOf(name) != p.Name {
+		found[name] = set != ""
+		if set == "" || app.ProjectOf(name) != p.Name {
 			return true
 		}
 		if len(only) > 0 {
@@ -30,6 +32,7 @@ func (e *Engine) Services(ctx context.Context, p ComposeProject, only []string, 
 		}
 		return !orphans && !p.Has(name)
 	}
+
 	apps = slices.DeleteFunc(apps, func(s app.Status) bool { return other(s.App.Name, s.App.ApplySet) })
 	tasks = slices.DeleteFunc(tasks, func(t app.Task) bool { return other(t.Name, t.App.ApplySet) })
 	for _, service := range only {

@@ -27,26 +27,34 @@ type ContainerEvent struct {
 // or now if since is zero. Events returns at until, if set.
 func (e *Engine) Events(ctx context.Context, p ComposeProject, services []string, since, until time.Time, fn func(ContainerEvent) error,
 ) error {
-	q, apps := app.EventQuery{Kind: "instance", Projects: []string{p.Name}}, map[string]app.App{}
+	q := app.EventQuery{Kind: "instance", Projects: []string{p.Name}}
+	apps := map[string]app.App{}
 	if !since.IsZero() {
 		q.Limit = -1
 	}
+
 	var outage client.Outage
 	each := func(ev app.Event) error {
-		q.Since, q.Limit, outage = ev.Seq, -1, client.Outage{}
+		q.Since = ev.Seq
+		q.Limit = -1
+		outage = client.Outage{}
+
 		named := func(service string) bool { return p.AppName(service) == ev.App }
-		if ev.At.Before(since) || !until.IsZero() && ev.At.After(until) || len(services) > 0 && !slices.ContainsFunc(services, named) {
+		if ev.At.Before(since) || (!until.IsZero() && ev.At.After(until)) || (len(services) > 0 && !slices.ContainsFunc(services, named)) {
 			return nil
 		}
+
 		if _, known := apps[ev.App]; !known || ev.Kind == app.EventInstancePlaced {
 			s, err := e.Brain.App(ctx, ev.App)
 			if err != nil && !errors.Is(err, app.ErrNotFound) {
 				return err
 			}
-			if s.App.Name = ev.App; s.App.Image != "" || !known {
+			s.App.Name = ev.App
+			if s.App.Image != "" || !known {
 				apps[ev.App] = s.App
 			}
 		}
+
 		for _, translated := range containerEvents(apps[ev.App], ev) {
 			if err := fn(translated); err != nil {
 				return err
@@ -54,23 +62,27 @@ func (e *Engine) Events(ctx context.Context, p ComposeProject, services []string
 		}
 		return nil
 	}
+
 	if !until.IsZero() && !until.After(time.Now()) {
 		return e.Brain.Events(ctx, q, false, each)
 	}
 	if err := e.Brain.CheckLeader(ctx); err != nil {
 		return fmt.Errorf("follow the events: %w", err)
 	}
+
 	following := ctx
 	if !until.IsZero() {
 		var stop context.CancelFunc
 		following, stop = context.WithDeadline(ctx, until)
 		defer stop()
 	}
+
 	err := client.RetryStream(following, func(ctx context.Context) error { return e.Brain.Events(ctx, q, true, each) }, func(err error) {
 		if outage.IsNews(err) {
 			e.Progress.Warn("connection lost, retrying: %v", err)
 		}
 	})
+
 	if following.Err() != nil {
 		return ctx.Err()
 	}
@@ -82,6 +94,7 @@ func containerEvents(a app.App, ev app.Event) (all []ContainerEvent) {
 	if a.Origin.OneOff || ev.Instance == "" {
 		return nil
 	}
+
 	actions := ev.Actions
 	switch ev.Kind {
 	case app.EventInstancePlaced:
@@ -89,14 +102,17 @@ func containerEvents(a app.App, ev app.Event) (all []ContainerEvent) {
 	case app.EventInstanceDropped:
 		actions = []string{"destroy"}
 	}
+
 	for _, action := range actions {
 		attributes := map[string]string{}
 		maps.Copy(attributes, a.Origin.Labels)
-		attributes["name"], attributes["image"] = a.ContainerName(ev.Index), a.ComposeImage()
+		attributes["name"] = a.ContainerName(ev.Index)
+		attributes["image"] = a.ComposeImage()
 		if action == "die" {
 			attributes["exitCode"] = strconv.Itoa(ev.ExitCode)
 		}
 		all = append(all, ContainerEvent{action, attributes, app.Instance{ID: ev.Instance}.ContainerID(), a.ServiceName(), ev.At, "container"})
 	}
+
 	return all
 }

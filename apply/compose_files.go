@@ -91,10 +91,12 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 	if err != nil {
 		return ComposeProject{}, err
 	}
+
 	p, err := compose.Describe(ctx, src.reader, dir, files, src.composeEnv(), src.Services...)
 	if err != nil {
 		return ComposeProject{}, cmp.Or(src.checkLinks(), composeError(files, err))
 	}
+
 	name := cmp.Or(src.Project, p.Name)
 	renameApps(p.Specs, func(short string) string { return app.JoinName(short, name) })
 	if name == app.DefaultProject {
@@ -110,6 +112,7 @@ func LoadConfig(ctx context.Context, src Source, o compose.ConfigOptions) (*comp
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := compose.LoadConfig(ctx, src.reader, dir, files, src.composeEnv(), o)
 	if refusal := src.checkLinks(); refusal != nil {
 		return nil, refusal
@@ -140,7 +143,8 @@ func composeError(files []compose.File, err error) error {
 // composeEnv returns the variables for the loader. In the default project, a Compose project keeps its own name.
 func (src *Source) composeEnv() map[string]string {
 	env := map[string]string{}
-	if maps.Copy(env, src.Env); src.Project != "" && src.Project != app.DefaultProject {
+	maps.Copy(env, src.Env)
+	if src.Project != "" && src.Project != app.DefaultProject {
 		env["COMPOSE_PROJECT_NAME"] = src.Project
 	}
 	return env
@@ -160,6 +164,7 @@ func (d *Files) addComposeFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	mayBeCompose := func(f compose.File) bool {
 		_, broken := yaml.Documents(f.Content) // addProject says where
 		return broken != nil || manifest.IsCompose(f.Content)
@@ -182,6 +187,7 @@ func (src *Source) readComposeFiles() (dir string, files []compose.File, err err
 	if err := src.readEnvFiles(cmp.Or(dir, src.Dir)); err != nil { // they may set COMPOSE_FILE
 		return "", nil, fail(BadFile, err)
 	}
+
 	if list := src.Env["COMPOSE_FILE"]; len(paths) == 0 && list != "" {
 		paths = strings.Split(list, cmp.Or(src.Env["COMPOSE_PATH_SEPARATOR"], string(os.PathListSeparator)))
 	}
@@ -190,15 +196,18 @@ func (src *Source) readComposeFiles() (dir string, files []compose.File, err err
 			return "", nil, fail(BadFile, err)
 		}
 	}
+
 	for _, path := range paths {
 		file, err := src.readFile(path)
 		if err != nil {
 			return "", nil, err
 		}
-		if files = append(files, file); dir == "" && path != "-" {
+		files = append(files, file)
+		if dir == "" && path != "-" {
 			dir = filepath.Dir(file.Name)
 		}
 	}
+
 	if dir, err = filepath.Abs(cmp.Or(dir, src.Dir)); err != nil {
 		return "", nil, fail(BadFile, err)
 	}
@@ -211,12 +220,14 @@ func (src *Source) readEnvFiles(dir string) (err error) {
 	if len(paths) == 0 {
 		paths = strings.FieldsFunc(src.Env["COMPOSE_ENV_FILES"], func(r rune) bool { return r == ',' })
 	}
+
 	env := map[string]string{}
 	if len(paths) == 0 {
 		if env, err = compose.WithDotEnv(src.reader, dir, src.Env); err != nil {
 			return err
 		}
 	}
+
 	for _, path := range paths {
 		more, err := compose.ReadEnvFile(src.reader, absPath(path, src.Dir), func(name string) (string, bool) {
 			if value, ok := src.Env[name]; ok {
@@ -230,10 +241,13 @@ func (src *Source) readEnvFiles(dir string) (err error) {
 		}
 		maps.Copy(env, more)
 	}
-	if maps.Copy(env, src.Env); len(paths) > 0 {
+
+	maps.Copy(env, src.Env)
+	if len(paths) > 0 {
 		env["COMPOSE_DISABLE_ENV_FILE"] = "true" // the named env files replace .env
 	}
-	if src.Env = env; len(src.Profiles) > 0 {
+	src.Env = env
+	if len(src.Profiles) > 0 {
 		env["COMPOSE_PROFILES"] = strings.Join(src.Profiles, ",")
 	}
 	return nil

@@ -76,6 +76,7 @@ services:
   other: {image: other, volumes: ["spare:/spare"]}
 volumes: {data: , spare: }
 `)
+
 	src := Source{Dir: dir, Env: map[string]string{"PORT": "1"}}
 	config, err := LoadConfig(t.Context(), src, compose.ConfigOptions{Services: []string{"web"}})
 	if err != nil {
@@ -84,11 +85,13 @@ volumes: {data: , spare: }
 	if got := slices.Concat(config.List("services"), config.List("volumes")); !slices.Equal(got, []string{"db", "web", "data"}) {
 		t.Errorf("services and volumes: %q", got)
 	}
+
 	for _, format := range []string{"yaml", "json"} {
 		text, err := config.Marshal(format)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		again, err := LoadConfig(t.Context(), Source{Dir: projectTree(t, "compose.yaml", string(text))}, compose.ConfigOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +114,9 @@ func TestProjectNameDoesNotAbandonOldServices(t *testing.T) {
 	dir := projectTree(t, "compose.yaml", "services: {db: {image: db}}", ".env", "COMPOSE_PROJECT_NAME=blue\n")
 	old := app.App{Name: "db.shop", Spec: app.Spec{Image: "db"}, ApplySet: "shop", AppliedFrom: "here:" + dir}
 	current, elsewhere := old, old
-	current.Compose, elsewhere.AppliedFrom = true, "there:"+dir
+	current.Compose = true
+	elsewhere.AppliedFrom = "there:" + dir
+
 	for name, c := range map[string]struct {
 		running app.App
 		project string

@@ -28,9 +28,10 @@ func (sel Selection) specs(p ComposeProject) []manifest.Spec {
 	for _, service := range sel.Services {
 		wanted[p.AppName(service)] = true
 	}
+
 	for _, s := range slices.Backward(p.Files.Specs) {
 		for _, before := range s.DependsOn {
-			wanted[before.App] = wanted[before.App] || sel.Dependencies && wanted[s.App.Name]
+			wanted[before.App] = wanted[before.App] || (sel.Dependencies && wanted[s.App.Name])
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(p.Files.Specs), func(s manifest.Spec) bool { return len(sel.Services) > 0 && !wanted[s.App.Name] })
@@ -56,6 +57,7 @@ func (e *Engine) BuildServices(ctx context.Context, p ComposeProject, o BuildOpt
 	if err := e.checkBuilds(p, specs); err != nil {
 		return err
 	}
+
 	if len(specs) == 0 {
 		e.Progress.Warn("No services to build")
 	}
@@ -66,8 +68,11 @@ func (e *Engine) BuildServices(ctx context.Context, p ComposeProject, o BuildOpt
 		args := map[string]string{}
 		maps.Copy(args, r.Args)
 		maps.Copy(args, o.Args)
-		r.Args, r.NoCache, r.ProjectTags = args, r.NoCache || o.NoCache, r.ProjectTags && !o.Pull
+		r.Args = args
+		r.NoCache = r.NoCache || o.NoCache
+		r.ProjectTags = r.ProjectTags && !o.Pull
 	}
+
 	for _, s := range specs {
 		if o.DryRun {
 			e.Progress.Info("Dry run: the image %s would be built.", tagOf(s).Name)
@@ -75,6 +80,7 @@ func (e *Engine) BuildServices(ctx context.Context, p ComposeProject, o BuildOpt
 			b.add(s)
 		}
 	}
+
 	if err := b.run(ctx); err != nil || !o.Push {
 		return err
 	}
@@ -101,10 +107,12 @@ func (e *Engine) checkBuilds(p ComposeProject, specs []manifest.Spec) error {
 	if len(refused) > 0 {
 		return &Failure{Kind: BadInput, Err: errors.New("some parts are not supported"), Details: refused, Hint: "remove them from the file"}
 	}
+
 	local := slices.Clone(p.Files.LocalFiles)
 	for _, s := range specs {
 		local = append(local, s.Build.LocalFiles(s.App.Name)...)
 	}
+
 	outside, err := manifest.Outside(p.Dir, local)
 	for _, f := range outside {
 		e.Progress.Warn("%s", f)
@@ -136,6 +144,7 @@ func (o PullOptions) skipReason(s manifest.Spec, have app.ImageTag) string {
 	case s.Build != nil && o.IgnoreBuildable:
 		return "Image can be built"
 	}
+
 	return ""
 }
 
@@ -145,14 +154,18 @@ func (e *Engine) PullServices(ctx context.Context, p ComposeProject, o PullOptio
 	if err := checkPolicy("--policy", o.Policy); err != nil {
 		return err
 	}
+
 	specs := withHookImages(o.specs(p))
 	tags, err := e.knownTags(ctx, specs)
 	if err != nil {
 		return err
 	}
+
 	var due []api.PullRequest
 	for _, s := range specs {
-		switch t, why := tagOf(s), o.skipReason(s, tags[tagOf(s)]); {
+		t := tagOf(s)
+		why := o.skipReason(s, tags[tagOf(s)])
+		switch {
 		case why == "" && !o.DryRun:
 			due = append(due, api.PullRequest{TagName: t, Layers: true})
 		case why == "":
@@ -161,6 +174,7 @@ func (e *Engine) PullServices(ctx context.Context, p ComposeProject, o PullOptio
 			e.Progress.Info(" Image %s Skipped: %s", t.Name, why)
 		}
 	}
+
 	var failed []error
 	for _, r := range e.pullAll(ctx, due, o.Quiet) {
 		if r.err == nil {
@@ -200,6 +214,7 @@ func (e *Engine) PushServices(ctx context.Context, p ComposeProject, o PushOptio
 	if o.Quiet {
 		info = Silent{}.Info
 	}
+
 	var names []string
 	for _, s := range o.specs(p) {
 		if s.Build == nil || !s.Pull.Named {
@@ -208,16 +223,19 @@ func (e *Engine) PushServices(ctx context.Context, p ComposeProject, o PushOptio
 		}
 		names = append(names, s.Build.Tags...)
 	}
+
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	if hosts := registriesOf(names); len(hosts) > 1 && app.PullCredentialsFromContext(ctx).Username != "" {
 		return fail(BadInput, fmt.Errorf("the login would be sent to %s: name the services for one of them", strings.Join(hosts, " and ")))
 	}
+
 	var failed []error
 	for _, name := range names {
 		if o.DryRun {
 			e.Progress.Info("Dry run: the image %s would be pushed.", name)
 			continue
 		}
+
 		info(" Image %s Pushing", name)
 		if err := e.Brain.PushImage(ctx, api.TagName{Project: p.Name, Name: name}); err != nil {
 			failed = append(failed, fmt.Errorf("push: %w", err))
@@ -225,6 +243,7 @@ func (e *Engine) PushServices(ctx context.Context, p ComposeProject, o PushOptio
 		}
 		info(" Image %s Pushed", name)
 	}
+
 	return e.unlessIgnored(ctx, failed, o.IgnoreFailures)
 }
 
@@ -232,7 +251,7 @@ func (e *Engine) PushServices(ctx context.Context, p ComposeProject, o PushOptio
 func registriesOf(images []string) (hosts []string) {
 	for _, image := range images {
 		host, _, found := strings.Cut(image, "/")
-		if !found || !strings.ContainsAny(host, ".:") && host != "localhost" {
+		if !found || (!strings.ContainsAny(host, ".:") && host != "localhost") {
 			host = "docker.io"
 		}
 		if !isClusterImage(image) {
@@ -255,25 +274,29 @@ func (e *Engine) RemoveImages(ctx context.Context, p ComposeProject, services []
 	if err != nil {
 		return fmt.Errorf("list the images: %w", err)
 	}
+
 	var names []string
 	for _, t := range own {
 		everything := p.Files == nil && len(services) == 0
 		named := slices.ContainsFunc(services, func(s string) bool { return t.Name == p.Name+"-"+s+":latest" })
-		if t.Built && (o.Orphans && len(services) == 0 || p.Files == nil && named) || everything && (t.Built || o.All && t.Image == t.Name) {
+		if (t.Built && ((o.Orphans && len(services) == 0) || (p.Files == nil && named))) ||
+			(everything && (t.Built || (o.All && t.Image == t.Name))) {
 			names = append(names, t.Name)
 		}
 	}
+
 	if p.Files != nil {
 		tags, err := e.knownTags(ctx, Selection{Services: services}.specs(p))
 		if err != nil {
 			return err
 		}
 		for _, t := range tags {
-			if t.Built || o.All && t.Image == t.Name {
+			if t.Built || (o.All && t.Image == t.Name) {
 				names = append(names, t.Name)
 			}
 		}
 	}
+
 	var failed []error
 	for _, name := range slices.Sorted(slices.Values(names)) {
 		switch err := e.Brain.UntagImage(ctx, api.TagName{Project: p.Name, Name: name}); {
@@ -285,6 +308,7 @@ func (e *Engine) RemoveImages(ctx context.Context, p ComposeProject, services []
 			failed = append(failed, fmt.Errorf("remove the image %s: %w", name, err))
 		}
 	}
+
 	return errors.Join(failed...)
 }
 
@@ -306,16 +330,19 @@ func (e *Engine) ContainerImages(ctx context.Context, p ComposeProject, services
 	if err != nil {
 		return nil, err
 	}
+
 	stored, err := e.Brain.Images(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the images: %w", err)
 	}
+
 	var specs []manifest.Spec
 	for _, s := range apps {
 		if len(services) == 0 || slices.Contains(services, s.App.ServiceName()) {
 			specs = append(specs, manifest.Spec{App: s.App})
 		}
 	}
+
 	tags, err := e.knownTags(ctx, specs)
 	for _, s := range specs {
 		image := describeImage(s.App, tags[tagOf(s)], stored)
@@ -324,6 +351,7 @@ func (e *Engine) ContainerImages(ctx context.Context, p ComposeProject, services
 			all = append(all, image)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b ContainerImage) int { return strings.Compare(a.ContainerName, b.ContainerName) })
 	return all, err
 }
@@ -334,17 +362,21 @@ func describeImage(a app.App, tag app.ImageTag, stored []app.StoredImage) Contai
 	if c.Platform == "" && len(a.ImagePlatforms) > 0 {
 		c.Platform = a.ImagePlatforms[max(0, slices.Index(a.ImagePlatforms, "linux/amd64"))]
 	}
+
 	if tag.Image == "" || tag.Digest == a.Digest {
 		name, _, pinned := strings.Cut(a.ComposeImage(), "@")
-		c.Repository, c.LastTagTime = strings.TrimPrefix(strings.TrimPrefix(name, "docker.io/"), "library/"), tag.At
+		c.Repository = strings.TrimPrefix(strings.TrimPrefix(name, "docker.io/"), "library/")
+		c.LastTagTime = tag.At
 		if i := strings.LastIndexAny(c.Repository, ":/"); i >= 0 && c.Repository[i] == ':' {
 			c.Repository, c.Tag = c.Repository[:i], c.Repository[i+1:]
 		} else if !pinned {
 			c.Tag = "latest"
 		}
 	}
+
 	if i := slices.IndexFunc(stored, func(s app.StoredImage) bool { return s.Digest == a.Digest }); i >= 0 {
-		if c.Size = stored[i].Bytes; !stored[i].CreatedAt.IsZero() {
+		c.Size = stored[i].Bytes
+		if !stored[i].CreatedAt.IsZero() {
 			c.Created = &stored[i].CreatedAt
 		}
 	}

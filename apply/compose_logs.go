@@ -33,12 +33,14 @@ func (e *Engine) Logs(ctx context.Context, services []app.Status, o LogOptions) 
 	if o.Index > 0 && len(containers) == 0 && len(services) > 0 {
 		return fail(BadInput, fmt.Errorf("service %s has no container #%d", services[0].App.ServiceName(), o.Index))
 	}
+
 	for _, c := range containers {
 		r.exits[c.ID] = c.Exits
 		if err := r.history(ctx, c); err != nil && !errors.Is(err, app.ErrNotFound) {
 			return fmt.Errorf("logs of %s: %w", c.Name(), err)
 		}
 	}
+
 	if !o.Follow || len(containers) == 0 {
 		return nil
 	}
@@ -66,14 +68,17 @@ func (r *logReader) filter() app.LogFilter {
 // history passes on the stored lines of c. All containers are read up to the same position, at which follow continues.
 func (r *logReader) history(ctx context.Context, c Container) error {
 	q := api.LogOptions{LogFilter: r.filter(), Lines: r.Lines}
-	if q.Indexes = []int{c.Index}; q.Since.IsZero() && q.Until.IsZero() && c.IsKept() {
+	q.Indexes = []int{c.Index}
+	if q.Since.IsZero() && q.Until.IsZero() && c.IsKept() {
 		q.Since = c.CreatedAt.Add(-time.Minute) // only saves time, so the clock may be a little off
 	}
 	if r.Follow {
-		q.Position, q.OnPosition = r.position, func(p uint64) { r.position = p }
+		q.Position = r.position
+		q.OnPosition = func(p uint64) { r.position = p }
 	} else {
 		r.awaitLastLine(ctx, c)
 	}
+
 	return r.Brain.Logs(ctx, c.App, q, func(l app.LogLine) error {
 		if c.IsKept() && !c.Ran(l.GUID) {
 			return nil
@@ -88,6 +93,7 @@ func (r *logReader) awaitLastLine(ctx context.Context, c Container) {
 	if c.ContainerState() != app.ContainerExited || c.LastExit == nil || time.Since(c.LastExit.At) > lastLinesTimeout {
 		return
 	}
+
 	_, err := r.awaitStatus(ctx, c.App, lastLinesTimeout, func(s app.Status, _ time.Time) (bool, error) {
 		i := slices.IndexFunc(s.Instances, func(in app.Instance) bool { return in.ID == c.ID })
 		return i < 0 || r.hasLastLine(ctx, s.Instances[i]), nil
@@ -103,10 +109,11 @@ func (r *logReader) hasLastLine(ctx context.Context, in app.Instance) bool {
 	if exit == nil || !exit.LogDone || exit.LogSeq == 0 {
 		return exit == nil || exit.LogDone
 	}
+
 	found := false
 	q := api.LogOptions{LogFilter: app.LogFilter{Indexes: []int{in.Index}, Streams: r.filter().Streams}, Lines: 1}
 	err := r.Brain.Logs(ctx, in.App, q, func(l app.LogLine) error {
-		found = l.GUID != exit.GUID && l.At.After(exit.At) || l.GUID == exit.GUID && l.Seq >= exit.LogSeq
+		found = (l.GUID != exit.GUID && l.At.After(exit.At)) || (l.GUID == exit.GUID && l.Seq >= exit.LogSeq)
 		return nil
 	})
 	return found || err != nil
@@ -116,12 +123,17 @@ func (r *logReader) hasLastLine(ctx context.Context, in app.Instance) bool {
 func (r *logReader) follow(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	var names []string
 	for _, s := range r.services {
 		names = append(names, s.App.Name)
 	}
-	lines, statuses, failed := make(chan app.LogLine), make(chan []app.Status), make(chan error, 2)
+
+	lines := make(chan app.LogLine)
+	statuses := make(chan []app.Status)
+	failed := make(chan error, 2)
 	go func(position uint64) { failed <- r.streamLines(ctx, names, position, lines) }(r.position)
+
 	go func() {
 		failed <- client.RetryStream(ctx, func(ctx context.Context) error {
 			return r.Brain.WatchApps(ctx, func(all []app.Status) error {
@@ -130,12 +142,13 @@ func (r *logReader) follow(ctx context.Context) error {
 			})
 		}, func(error) {})
 	}()
+
 	known := slices.Clone(r.services) // includes services that are removed meanwhile
 	for tick := time.Tick(tickInterval); ; {
 		select {
 		case l := <-lines:
 			i := slices.IndexFunc(known, func(s app.Status) bool { return s.App.Name == l.App })
-			if i < 0 || r.Index > 0 && l.Index != r.Index-1 || l.GUID != "" && l.Seq <= r.seen[l.GUID] {
+			if i < 0 || (r.Index > 0 && l.Index != r.Index-1) || (l.GUID != "" && l.Seq <= r.seen[l.GUID]) {
 				continue
 			}
 			r.seen[l.GUID] = l.Seq
@@ -148,6 +161,7 @@ func (r *logReader) follow(ctx context.Context) error {
 		case r.services = <-statuses:
 		case <-tick:
 		}
+
 		if r.reportExits(time.Now()) {
 			return nil
 		}
@@ -180,7 +194,9 @@ func (r *logReader) reportExits(now time.Time) (ended bool) {
 		if c.Exits > r.exits[c.ID] && r.Exited != nil {
 			r.Exited(c)
 		}
-		r.exits[c.ID], ended = c.Exits, ended && c.State == app.Completed
+		r.exits[c.ID] = c.Exits
+		ended = ended && c.State == app.Completed
 	}
-	return ended || !r.Until.IsZero() && now.After(r.Until)
+
+	return ended || (!r.Until.IsZero() && now.After(r.Until))
 }

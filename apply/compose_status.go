@@ -47,7 +47,8 @@ func (c Container) ExitCode() int {
 // StatusText describes the state as Docker does, such as "Up 5 minutes (healthy)" or "Exited (1) 2 hours ago".
 func (c Container) StatusText(now time.Time) string {
 	exit := cmp.Or(c.LastExit, &app.Exit{At: c.Since})
-	up, ago := "Up "+units.HumanDuration(now.Sub(cmp.Or(c.StartedAt, c.Since))), units.HumanDuration(now.Sub(exit.At))+" ago"
+	up := "Up " + units.HumanDuration(now.Sub(cmp.Or(c.StartedAt, c.Since)))
+	ago := units.HumanDuration(now.Sub(exit.At)) + " ago"
 	switch state := c.ContainerState(); {
 	case state == app.ContainerPaused, c.PausedFor != "":
 		return up + " (Paused)"
@@ -66,6 +67,7 @@ func (c Container) StatusText(now time.Time) string {
 	case state == app.ContainerRemoving:
 		return "Removal In Progress"
 	}
+
 	return "Created"
 }
 
@@ -81,21 +83,26 @@ func Containers(services []app.Status) (all []Container) {
 		}
 		return 1
 	}
+
 	for i := range services {
-		a, byIndex := &services[i].App, map[int]app.Instance{}
+		a := &services[i].App
+		byIndex := map[int]app.Instance{}
 		for index := 0; a.Stopped && !a.Compose && index < a.Instances; index++ { // deployed by an earlier version
 			byIndex[index] = app.Instance{App: a.Name, Index: index, State: app.Completed, Since: a.CreatedAt}
 		}
+
 		for _, in := range services[i].Instances {
 			other, taken := byIndex[in.Index]
 			if !in.Stray && (!taken || cmp.Or(cmp.Compare(rank(a, in), rank(a, other)), cmp.Compare(in.Revision, other.Revision)) > 0) {
 				byIndex[in.Index] = in
 			}
 		}
+
 		for _, in := range byIndex {
 			all = append(all, Container{a, in})
 		}
 	}
+
 	slices.SortFunc(all, func(a, b Container) int { return strings.Compare(a.Name(), b.Name()) })
 	return all
 }
@@ -109,15 +116,18 @@ type ProjectSummary struct {
 
 // SummarizeProjects returns the Compose projects among apps, by name. Without all, only containers that are up count.
 func SummarizeProjects(apps []app.Status, all bool) []ProjectSummary {
-	states, files := map[string]map[string]int{}, map[string][]string{}
+	states := map[string]map[string]int{}
+	files := map[string][]string{}
 	for _, c := range Containers(apps) {
-		if c.Service.AppliedFrom == "" || !all && !c.IsUp() {
+		if c.Service.AppliedFrom == "" || (!all && !c.IsUp()) {
 			continue
 		}
+
 		project := app.ProjectOf(c.Service.Name)
 		if states[project] == nil {
 			states[project] = map[string]int{}
 		}
+
 		states[project][c.ContainerState()]++
 		for _, file := range c.Service.Origin.Files {
 			if !slices.Contains(files[project], file) {
@@ -125,6 +135,7 @@ func SummarizeProjects(apps []app.Status, all bool) []ProjectSummary {
 			}
 		}
 	}
+
 	summaries := []ProjectSummary{}
 	for _, project := range slices.Sorted(maps.Keys(states)) {
 		var counts []string
@@ -143,15 +154,17 @@ func (e *Engine) Volumes(ctx context.Context, p ComposeProject, services []strin
 	if err != nil {
 		return nil, fmt.Errorf("list the volumes: %w", err)
 	}
+
 	for i, v := range all {
 		if declared, _ := p.judgeVolume(v, all, nil); declared && v.ComposeName == "" { // the volume is from before 0.2.0
 			all[i].ComposeName = v.Project + "_" + v.Name
 		}
 	}
+
 	all = slices.DeleteFunc(all, func(v app.VolumeStatus) bool {
 		mounted := func(service string) bool { return slices.Contains(v.Apps, p.AppName(service)) }
 		return v.Project != p.Name || v.ComposeName == "" || v.Removing || v.State == app.VolumeSpare ||
-			len(services) > 0 && !slices.ContainsFunc(services, mounted)
+			(len(services) > 0 && !slices.ContainsFunc(services, mounted))
 	})
 	slices.SortFunc(all, func(a, b app.VolumeStatus) int { return strings.Compare(a.ComposeName, b.ComposeName) })
 	return all, nil

@@ -12,16 +12,24 @@ func TestContainersShowOneInstanceForEachNumber(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	kept := app.ContainerStatus{CreatedAt: now.Add(-time.Hour), StartedAt: now.Add(-5 * time.Minute)}
 	old := app.Instance{Revision: 1, State: app.Running, ContainerStatus: kept}
-	starting, draining, exited := old, old, old
-	starting.Revision, starting.Unready, starting.Health = 2, true, app.HealthStarting
+	starting := old
+	draining := old
+	exited := old
+	starting.Revision = 2
+	starting.Unready = true
+	starting.Health = app.HealthStarting
 	draining.Draining = true
-	exited.Index, exited.State, exited.Exits, exited.LastExit = 1, app.Completed, 1, &app.Exit{Code: 3, At: now.Add(-2 * time.Minute)}
+	exited.Index = 1
+	exited.State = app.Completed
+	exited.Exits = 1
+	exited.LastExit = &app.Exit{Code: 3, At: now.Add(-2 * time.Minute)}
 	web := app.App{Name: "web.shop", Spec: app.Spec{Compose: true}}
 	web.Revision = 2
 	failed := app.Instance{Revision: 3, State: app.Running, Health: app.HealthStarting}
 	paused := old
 	paused.Revision = 2
 	paused.PausedFor = "a backup"
+
 	former := app.App{Name: "db.shop", Scale: app.Scale{Instances: 1}, AppStatus: app.AppStatus{Stopped: true, CreatedAt: kept.CreatedAt}}
 	for want, s := range map[string]app.Status{
 		"shop-web-1 Up 5 minutes; ":                                      {App: web, Instances: []app.Instance{starting, old}},

@@ -29,11 +29,13 @@ func readAll(t *testing.T, dir string, state State) error {
 			return err
 		}
 	}
+
 	for _, s := range f.specs {
 		rules, _, err := watchRulesOf(f.source.reader, s, app.App{})
 		for _, r := range rules {
 			err = errors.Join(err, tarball.WriteChanges(io.Discard, f.source.reader, r.changes(r.files())))
 		}
+
 		if err == nil && s.Build != nil {
 			_, err = openSource(f.source.reader, s.Build.Dir, s.Build.Build)
 		}
@@ -41,6 +43,7 @@ func readAll(t *testing.T, dir string, state State) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

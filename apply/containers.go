@@ -24,7 +24,9 @@ func (e *Engine) Order(ctx context.Context, name string, o app.Order) (app.Statu
 	if err != nil {
 		return app.Status{}, err
 	}
-	c, limit := orderCondition{Order: o, number: a.Orders.Last}, e.timeout()+time.Duration(*cmp.Or(o.Timeout, &a.StopGrace))
+
+	c := orderCondition{Order: o, number: a.Orders.Last}
+	limit := e.timeout() + time.Duration(*cmp.Or(o.Timeout, &a.StopGrace))
 	s, err := e.awaitStatus(ctx, name, limit, c.check)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = &Failure{Kind: Failed, Err: fmt.Errorf("%s did not %s within %v", name, o.Action, limit), Details: pendingInstances(s, time.Now())}
@@ -41,6 +43,7 @@ func (e *Engine) orderOldService(ctx context.Context, a app.App, o app.Order) (a
 		}
 		return e.AwaitRollout(ctx, a.Name, a.Revision)
 	}
+
 	if _, err := e.Brain.SetStopped(ctx, a.Name, o.Stops()); err != nil {
 		return app.Status{}, err
 	}
@@ -67,6 +70,7 @@ func (c *orderCondition) check(s app.Status, now time.Time) (done bool, err erro
 	case c.Starts():
 		return c.checkStarted(s, now)
 	}
+
 	return !slices.ContainsFunc(s.Instances, func(in app.Instance) bool {
 		return in.GUID != "" && in.IsKept() && in.Order < c.number && !in.Stray
 	}), nil
@@ -77,12 +81,14 @@ func (c *orderCondition) checkStarted(s app.Status, now time.Time) (done bool, e
 	if err := c.placement.placementError(s, now); err != nil {
 		return false, err
 	}
+
 	started := map[int]bool{}
 	for _, in := range s.Instances {
 		switch {
 		case !in.IsDesired(s.App), in.State == app.Unclaimed:
 		case in.State == app.Claimed && in.Cause == app.CauseNetwork:
-			if c.waitingSince = cmp.Or(c.waitingSince, now); now.Sub(c.waitingSince) > placementGrace {
+			c.waitingSince = cmp.Or(c.waitingSince, now)
+			if now.Sub(c.waitingSince) > placementGrace {
 				return false, fail(Failed, fmt.Errorf("%s can't be started: it is %s", s.App.ContainerName(in.Index), in.Reason))
 			}
 		case in.State == app.Claimed, in.State == app.Completed && !isCurrent(in.Revision, s.App):
@@ -92,6 +98,7 @@ func (c *orderCondition) checkStarted(s app.Status, now time.Time) (done bool, e
 			started[in.Index] = true
 		}
 	}
+
 	return len(started) == s.App.DesiredInstances(), hookError(s)
 }
 
@@ -149,6 +156,7 @@ func (e *Engine) RemoveServices(ctx context.Context, services []app.Status, time
 			return fmt.Errorf("list the volumes: %w", err)
 		}
 	}
+
 	errs := make([]error, len(services)+1)
 	var removing sync.WaitGroup
 	errs[len(services)] = inOrder(ctx, services, dependsOnReversed, func(s app.Status) error {
@@ -173,6 +181,7 @@ func (e *Engine) removeService(ctx context.Context, a app.App, volumes []app.Vol
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return fmt.Errorf("remove %s: %w", a.ServiceName(), err)
 	}
+
 	e.reportContainers(a, "Removed")
 	for _, v := range volumes {
 		mounted := slices.Contains(v.Apps, a.Name) && (v.Index < a.Instances || a.Global) // others belonged to earlier containers
@@ -189,7 +198,7 @@ func (e *Engine) removeService(ctx context.Context, a app.App, volumes []app.Vol
 // dependsOn reports whether the service a depends on b, as deployed.
 func dependsOn(a, b *app.App) bool {
 	name, project := app.SplitName(b.Name)
-	return project == app.ProjectOf(a.Name) && slices.Contains(a.StopBefore, name) || a.NetworkOf != "" && a.NetworkOwner() == b.Name
+	return (project == app.ProjectOf(a.Name) && slices.Contains(a.StopBefore, name)) || (a.NetworkOf != "" && a.NetworkOwner() == b.Name)
 }
 
 func dependsOnReversed(a, b *app.App) bool { return dependsOn(b, a) }
@@ -198,10 +207,12 @@ func dependsOnReversed(a, b *app.App) bool { return dependsOn(b, a) }
 // returned if waitsFor(a, b). Waits that would close a cycle are left out. inOrder continues after a failure, until ctx
 // is done.
 func inOrder(ctx context.Context, services []app.Status, waitsFor func(a, b *app.App) bool, do func(app.Status) error) error {
-	done, errs := make([]chan struct{}, len(services)), make([]error, len(services))
+	done := make([]chan struct{}, len(services))
+	errs := make([]error, len(services))
 	for i := range done {
 		done[i] = make(chan struct{})
 	}
+
 	var all sync.WaitGroup
 	for i, before := range withoutCycles(len(services), func(i, j int) bool { return waitsFor(&services[i].App, &services[j].App) }) {
 		all.Go(func() {
@@ -220,22 +231,28 @@ func inOrder(ctx context.Context, services []app.Status, waitsFor func(a, b *app
 
 // withoutCycles returns the adjacency lists of a graph with n nodes, omitting edges that close a cycle.
 func withoutCycles(n int, edge func(from, to int) bool) [][]int {
-	edges, entered, left := make([][]int, n), make([]bool, n), make([]bool, n)
+	edges := make([][]int, n)
+	entered := make([]bool, n)
+	left := make([]bool, n)
 	var visit func(i int)
+
 	visit = func(i int) {
 		if entered[i] {
 			return
 		}
+
 		entered[i] = true
 		for j := range n {
 			if edge(i, j) {
-				if visit(j); left[j] {
+				visit(j)
+				if left[j] {
 					edges[i] = append(edges[i], j)
 				}
 			}
 		}
 		left[i] = true
 	}
+
 	for i := range n {
 		visit(i)
 	}

@@ -21,6 +21,7 @@ func TestInOrder(t *testing.T) {
 			name, needs, _ := strings.Cut(text, ":")
 			services = append(services, app.Status{App: app.App{Name: name + ".shop", Scale: app.Scale{StopBefore: strings.Split(needs, "")}}})
 		}
+
 		var mu sync.Mutex
 		var got []string
 		err := inOrder(t.Context(), services, dependsOnReversed, func(s app.Status) error {

@@ -61,6 +61,7 @@ func newConvergence(e *Engine, d *Deployment, applying bool) *convergence {
 			})
 		}
 	}
+
 	if applying {
 		c.AwaitHealth = !e.NoWait
 		c.startOnlyChanged()
@@ -77,7 +78,7 @@ func (c *convergence) startOnlyChanged() {
 	needed := map[string]bool{}
 	for _, s := range slices.Backward(c.services) {
 		failed := slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool { return !in.Succeeded() })
-		s.start = s.changes() && !s.have.App.Stopped || s.oneShot && (needed[s.App] || failed || s.changes())
+		s.start = (s.changes() && !s.have.App.Stopped) || (s.oneShot && (needed[s.App] || failed || s.changes()))
 		neverRan := len(s.have.Instances) > 0 && !slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool {
 			return in.ContainerState() != app.ContainerCreated
 		})
@@ -101,7 +102,7 @@ func (c *convergence) find(name string) *service {
 // secrets, which start rollouts.
 func (c *convergence) haltOutdated(ctx context.Context) error {
 	for _, s := range c.services {
-		outdated := s.recreates() && (c.NoStart || !s.isServing()) || s.changes() && s.isIdle() && !s.isRunning()
+		outdated := (s.recreates() && (c.NoStart || !s.isServing())) || (s.changes() && s.isIdle() && !s.isRunning())
 		if !outdated || s.have.App.Stopped || c.leaves(s.Step) {
 			continue
 		}
@@ -110,12 +111,13 @@ func (c *convergence) haltOutdated(ctx context.Context) error {
 		}
 		s.have.App.Stopped = true
 	}
+
 	return nil
 }
 
 // order stops or starts a service, without waiting for it.
 func (c *convergence) order(ctx context.Context, s *service, o app.Order) (err error) {
-	if s.have.App.Compose || s.sent && s.Stored.Compose {
+	if s.have.App.Compose || (s.sent && s.Stored.Compose) {
 		_, err = c.Brain.Order(ctx, s.App, o)
 	} else { // an earlier version has deployed it
 		_, err = c.Brain.SetStopped(ctx, s.App, o.Stops())
@@ -130,6 +132,7 @@ func (c *convergence) order(ctx context.Context, s *service, o app.Order) (err e
 func (c *convergence) run(ctx context.Context) {
 	patient, giveUp := context.WithCancel(ctx)
 	defer giveUp()
+
 	c.giveUp = giveUp
 	var all sync.WaitGroup
 	for _, s := range c.services {
@@ -139,6 +142,7 @@ func (c *convergence) run(ctx context.Context) {
 	if !c.AwaitHealth || c.NoStart || patient.Err() != nil {
 		return
 	}
+
 	for _, s := range c.services {
 		if s.Err == nil && s.start {
 			all.Go(func() { s.Err = c.giveUpAfter(c.awaitWorking(patient, s)) })
@@ -161,7 +165,7 @@ func (c *convergence) giveUpAfter(err error) error {
 // results returns the steps that have nothing left to send, and the errors of all steps.
 func (c *convergence) results() (begun []*Step, failed []error) {
 	for _, s := range c.services {
-		if s.sent || !s.changes() && !c.leaves(s.Step) {
+		if s.sent || (!s.changes() && !c.leaves(s.Step)) {
 			begun = append(begun, s.Step)
 		}
 		same := func(err error) bool { return err.Error() == s.Err.Error() } // several may wait for one service
@@ -196,9 +200,11 @@ func (c *convergence) converge(ctx, patient context.Context, s *service) {
 			c.reportStart(s)
 		}
 	}
+
 	s.startErr = c.giveUpAfter(err)
 	close(s.started)
-	if s.Err = s.startErr; s.rollout != 0 && !c.NoWait && (err == nil || errors.Is(err, errSkipped)) {
+	s.Err = s.startErr
+	if s.rollout != 0 && !c.NoWait && (err == nil || errors.Is(err, errSkipped)) {
 		w := waiter{Engine: c.Engine, app: s.App, quiet: true, condition: &rolledOutCondition{revision: s.rollout}}
 		_, s.Err = w.run(ctx)
 	}
@@ -206,9 +212,10 @@ func (c *convergence) converge(ctx, patient context.Context, s *service) {
 
 // prepare creates the containers that have to wait for their start.
 func (c *convergence) prepare(ctx context.Context, s *service) (err error) {
-	if c.leaves(s.Step) || s.Action != Create && !(s.have.App.Stopped && s.changes()) {
+	if c.leaves(s.Step) || (s.Action != Create && !(s.have.App.Stopped && s.changes())) {
 		return nil
 	}
+
 	s.Want.Stopped = s.Action == Create && (!s.start || len(s.dependsOn) > 0 || len(s.Want.PreStart) > 0)
 	if err := c.sendService(ctx, s); err != nil {
 		return err
@@ -217,6 +224,7 @@ func (c *convergence) prepare(ctx context.Context, s *service) (err error) {
 		s.have.App.Stopped, s.launched = s.Want.Stopped, !s.Want.Stopped
 		return nil
 	}
+
 	s.have, err = c.await(ctx, s, isAtRest)
 	return err
 }
@@ -228,11 +236,13 @@ func (c *convergence) launch(ctx context.Context, s *service) (err error) {
 			return err
 		}
 		if r := s.Stored.Rollout; r != nil && (s.newSecret || s.Stored.Revision != s.have.App.Revision) {
-			s.rollout, s.launched = r.To, true
+			s.rollout = r.To
+			s.launched = true
 			return nil
 		}
 		s.launched = !c.NoStart && s.Want.Instances != s.have.App.Instances
 	}
+
 	if s.start && s.isRunning() && c.followsRecreation(s) {
 		if err := c.StopServices(ctx, []app.Status{s.have}, c.StopTimeout); err != nil {
 			return err
@@ -241,6 +251,7 @@ func (c *convergence) launch(ctx context.Context, s *service) (err error) {
 			return fmt.Errorf("restart %s: %w", s.App, err)
 		}
 	}
+
 	switch {
 	case c.restarting:
 		c.report(s, "Restarting")
@@ -260,16 +271,21 @@ func (c *convergence) launch(ctx context.Context, s *service) (err error) {
 	case !s.launched && s.isRunning():
 		c.report(s, "Running")
 	}
+
 	return nil
 }
 
 // useStopTimeout lets the running containers that a step replaces or removes have StopTimeout, until restore is called.
 func (c *convergence) useStopTimeout(ctx context.Context, s *service) (restore func()) {
-	if c.StopTimeout == nil || s.sent || !s.recreates() && s.Want.Instances >= s.have.App.Instances {
+	if c.StopTimeout == nil || s.sent || (!s.recreates() && s.Want.Instances >= s.have.App.Instances) {
 		return func() {}
 	}
+
 	usual := s.Want.StopGrace
-	s.Action, s.secretOnly, s.Want.StopGrace = Update, false, max(*c.StopTimeout, app.Duration(time.Millisecond)) // 0 is the default
+	s.Action = Update
+	s.secretOnly = false
+	s.Want.StopGrace = max(*c.StopTimeout, app.Duration(time.Millisecond)) // 0 is the default
+
 	return func() {
 		if err := c.changeScale(context.WithoutCancel(ctx), s.App, func(scale *app.Scale) { scale.StopGrace = usual }); err != nil {
 			c.Progress.Warn("%s keeps the timeout as its stop_grace_period until the next 'up': %v", s.App, err)
@@ -283,8 +299,10 @@ func (e *Engine) changeScale(ctx context.Context, name string, change func(*app.
 	if err != nil || now.App.Image == "" { // it was removed
 		return ignoreNotFound(err)
 	}
+
 	want := now.App
-	if change(&want.Scale); len(appdiff.Diff(now.App, want)) > 0 {
+	change(&want.Scale)
+	if len(appdiff.Diff(now.App, want)) > 0 {
 		_, err = e.Brain.UpdateApp(ctx, want, app.RolloutOptions{}, false)
 	}
 	return ignoreNotFound(err)
@@ -300,7 +318,7 @@ func (c *convergence) followsRecreation(s *service) bool {
 
 // sendService creates or updates the app of a service, or replaces its containers.
 func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
-	if s.Action == Create && c.applying || len(s.Changes) > 0 && (c.applying || s.recreates()) {
+	if (s.Action == Create && c.applying) || (len(s.Changes) > 0 && (c.applying || s.recreates())) {
 		c.output.Lock()
 		shown := *s.Step // the foreground of 'up' turns the implied restart policy off and on, which is no change of the files
 		shown.Changes = slices.DeleteFunc(slices.Clone(s.Changes), func(change app.Change) bool {
@@ -309,10 +327,13 @@ func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
 		c.Progress.StepBegins(shown)
 		c.output.Unlock()
 	}
+
 	renew := c.RenewVolumes && s.recreates()
 	if renew {
-		s.Action, s.secretOnly = Update, false
+		s.Action = Update
+		s.secretOnly = false
 	}
+
 	err = c.send(ctx, s.Step, app.RolloutOptions{RenewVolumes: renew})
 	if s.Action == Create && errors.Is(err, app.ErrExists) && c.takeOverTask(ctx, s.Step) {
 		err = c.send(ctx, s.Step, app.RolloutOptions{})
@@ -325,7 +346,9 @@ func (c *convergence) sendService(ctx context.Context, s *service) (err error) {
 	if err != nil {
 		return err
 	}
-	if s.sent = true; s.Action == Create {
+
+	s.sent = true
+	if s.Action == Create {
 		c.report(s, "Created")
 	} else if s.recreates() {
 		c.report(s, "Recreated")
@@ -377,6 +400,7 @@ func (c *convergence) awaitDependency(ctx context.Context, before *service, d ma
 	if d.Restart { // a restarted service must not connect to the old version again
 		turn = before.done
 	}
+
 	<-turn // no longer than its start, or than ctx
 	switch {
 	case before.startErr != nil, d.Restart && before.Err != nil:
@@ -390,6 +414,7 @@ func (c *convergence) awaitDependency(ctx context.Context, before *service, d ma
 		}
 		return err
 	}
+
 	return nil
 }
 
@@ -411,6 +436,7 @@ func (c *convergence) awaitCondition(ctx context.Context, s *service, met check,
 	if done, err := met(s.have, time.Now()); !s.launched && !s.sent && done && err == nil {
 		return nil
 	}
+
 	e := *c.Engine
 	e.Timeout = cmp.Or(c.WaitTimeout, e.Timeout)
 	_, err := e.await(ctx, s, met)

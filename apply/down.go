@@ -28,6 +28,7 @@ func (e *Engine) Down(ctx context.Context, p ComposeProject, o DownOptions) erro
 	if err != nil {
 		return err
 	}
+
 	services, orphans := p.planDown(apps, o)
 	tasks = slices.DeleteFunc(tasks, func(t app.Task) bool { // one-shot services of earlier versions
 		return !p.takesDown(t.Name, o.Services) && !(o.Orphans && !p.Has(t.Name) && !p.disables(t.Name))
@@ -35,11 +36,13 @@ func (e *Engine) Down(ctx context.Context, p ComposeProject, o DownOptions) erro
 	if o.Preview {
 		return e.previewDown(ctx, p, o, slices.Concat(services, orphans))
 	}
+
 	for _, t := range tasks {
 		if err := ignoreNotFound(e.Brain.DeleteTask(ctx, t.Name)); err != nil {
 			return fmt.Errorf("remove %s: %w", t.Name, err)
 		}
 	}
+
 	if err := e.removeWithDrains(ctx, services, o.Timeout, o.Volumes); err != nil {
 		return err
 	}
@@ -55,6 +58,7 @@ func (e *Engine) previewDown(ctx context.Context, p ComposeProject, o DownOption
 		names = append(names, s.App.Name)
 		e.reportContainers(s.App, "Removed")
 	}
+
 	if o.Volumes {
 		err = e.removeVolumes(ctx, p, o, names)
 	}
@@ -81,11 +85,13 @@ func (p ComposeProject) planDown(apps []app.Status, o DownOptions) (services, or
 			}
 		}
 	}
+
 	for _, s := range apps {
 		if p.takesDown(s.App.Name, o.Services) {
 			add(&s.App)
 		}
 	}
+
 	for _, s := range apps {
 		switch a := &s.App; {
 		case !p.isOwn(a):
@@ -97,6 +103,7 @@ func (p ComposeProject) planDown(apps []app.Status, o DownOptions) (services, or
 			orphans = append(orphans, s)
 		}
 	}
+
 	return services, orphans
 }
 
@@ -106,7 +113,7 @@ func (p ComposeProject) isOwn(a *app.App) bool {
 	if p.Files == nil {
 		return a.AppliedFrom != "" || a.Compose
 	}
-	return a.ApplySet == p.Files.Name && (a.AppliedFrom != "" || a.Compose || p.Has(a.Name)) || strings.HasSuffix(a.AppliedFrom, ":"+p.Dir)
+	return (a.ApplySet == p.Files.Name && (a.AppliedFrom != "" || a.Compose || p.Has(a.Name))) || strings.HasSuffix(a.AppliedFrom, ":"+p.Dir)
 }
 
 // withDependencies returns the apps of the named services and their dependencies, or of all services in the files.
@@ -115,8 +122,10 @@ func (p ComposeProject) withDependencies(services []string) map[string]bool {
 	if p.Files == nil {
 		return apps
 	}
+
 	for _, s := range slices.Backward(p.Files.Specs) {
-		if apps[s.App.Name] = apps[s.App.Name] || p.takesDown(s.App.Name, services); apps[s.App.Name] {
+		apps[s.App.Name] = apps[s.App.Name] || p.takesDown(s.App.Name, services)
+		if apps[s.App.Name] {
 			for _, d := range s.DependsOn {
 				apps[d.App] = true
 			}
@@ -133,10 +142,13 @@ func (e *Engine) removeWithDrains(ctx context.Context, services []app.Status, ti
 	if err := e.RemoveServices(ctx, services, timeout, anonymous); err != nil {
 		return err
 	}
+
 	var gone Files
 	for _, s := range services {
-		gone.set, gone.specs = s.App.ApplySet, append(gone.specs, manifest.Spec{App: s.App})
+		gone.set = s.App.ApplySet
+		gone.specs = append(gone.specs, manifest.Spec{App: s.App})
 	}
+
 	_, err := e.putLogDrains(ctx, &gone, false) // with no drains in the files, this removes the existing drains
 	return err
 }
@@ -148,6 +160,7 @@ func (e *Engine) removeVolumes(ctx context.Context, p ComposeProject, o DownOpti
 	if err != nil {
 		return fmt.Errorf("list the volumes: %w", err)
 	}
+
 	var errs []error
 	for _, v := range all {
 		v.Apps = slices.DeleteFunc(v.Apps, func(name string) bool { return slices.Contains(gone, name) })
@@ -167,6 +180,7 @@ func (e *Engine) removeVolumes(ctx context.Context, p ComposeProject, o DownOpti
 			e.Progress.Info(" Volume %s Removed", v.VolumeKey)
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -179,6 +193,7 @@ func (p ComposeProject) judgeVolume(v app.VolumeStatus, all []app.VolumeStatus, 
 	if v.IsSetAside() && app.ProjectOf(v.Owner()) == p.Name {
 		return false, "it holds what a restore has replaced"
 	}
+
 	const isCopy = "it holds the only copy of what was written to a directory"
 	if p.Files == nil {
 		switch {
@@ -191,6 +206,7 @@ func (p ComposeProject) judgeVolume(v app.VolumeStatus, all []app.VolumeStatus, 
 		}
 		return v.ComposeName != "", ""
 	}
+
 	considered := p.withDependencies(services)
 	for _, s := range p.Files.Specs {
 		for _, m := range s.App.Volumes {
@@ -199,6 +215,7 @@ func (p ComposeProject) judgeVolume(v app.VolumeStatus, all []app.VolumeStatus, 
 					m.Source = source
 				}
 			}
+
 			switch {
 			case !considered[s.App.Name] || !m.IsNamed() || !v.Is(m.Key(s.App.Name, v.Index)):
 			case m.Folder != "", m.ComposeName != "" && v.Directory:

@@ -36,17 +36,20 @@ func useExternalVolumes(a *app.App, mounts []externalMount, volumes []app.Volume
 		if m.app != a.Name || i < 0 {
 			continue
 		}
+
 		source, exists := externalVolume(volumes, m.source, m.name, project)
 		if !exists && a.Volumes[i].ComposeName != "" {
 			continue // the project creates it
 		}
 		if source != m.source {
-			a.Volumes[i].Source, a.Volumes[i].ComposeName = source, ""
+			a.Volumes[i].Source = source
+			a.Volumes[i].ComposeName = ""
 		}
 		if !exists {
 			notes = append(notes, fmt.Sprintf("the external volume %s doesn't exist yet: it starts empty", m.name))
 		}
 	}
+
 	return notes
 }
 
@@ -61,11 +64,13 @@ func externalVolume(all []app.VolumeStatus, source, name, project string) (of st
 	if has(project, source) {
 		return source, true
 	}
+
 	for _, v := range all {
 		if !v.Removing && isCalled(v, name) {
 			return v.Name + "." + v.Project, true
 		}
 	}
+
 	if project == app.DefaultProject {
 		return source, false
 	}
@@ -74,5 +79,5 @@ func externalVolume(all []app.VolumeStatus, source, name, project string) (of st
 
 // isCalled reports whether every project knows a volume by a name of Docker's.
 func isCalled(v app.VolumeStatus, name string) bool {
-	return v.IsShared() && (v.Project+"_"+v.Name == name || v.ComposeName == name && !v.Restricted)
+	return v.IsShared() && (v.Project+"_"+v.Name == name || (v.ComposeName == name && !v.Restricted))
 }

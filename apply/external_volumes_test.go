@@ -11,6 +11,7 @@ func TestExternalVolume(t *testing.T) {
 		key := app.VolumeKey{Project: project, Name: name}
 		return app.VolumeStatus{StoredVolume: app.StoredVolume{VolumeKey: key, ComposeName: composeName}, Restricted: restricted}
 	}
+
 	all := []app.VolumeStatus{
 		volume("blog", "data", "blog_data", true), volume("blog", "planted", "planted", true), volume("wiki", "media", "media", false),
 		volume("shop", "own", "", false), volume("wiki", "own", "own", false),
@@ -19,7 +20,7 @@ func TestExternalVolume(t *testing.T) {
 		"blog_data": "data.blog", "media": "media.wiki", "own": "own",
 		"data": "", "planted": "", // a user who is limited to blog must not get the data of shop
 	} {
-		if got, exists := externalVolume(all, name, name, "shop"); exists != (want != "") || exists && got != want {
+		if got, exists := externalVolume(all, name, name, "shop"); exists != (want != "") || (exists && got != want) {
 			t.Errorf("%s: got %s, %v, want %q", name, got, exists, want)
 		}
 	}

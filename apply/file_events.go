@@ -36,6 +36,7 @@ func watchFiles(paths []string, wanted func(dir string) bool) (*fileEvents, erro
 	if err != nil {
 		return nil, fmt.Errorf("watch files: %w", err)
 	}
+
 	f := &fileEvents{Watcher: w, wanted: wanted, watched: map[string]bool{}}
 	for _, name := range paths {
 		dir := filepath.Dir(name) // it may be replaced
@@ -55,18 +56,22 @@ func (f *fileEvents) add(name string, found func(string)) error {
 		if err != nil {
 			return nil // it has just been removed, or belongs to a service
 		}
-		if found(name); !d.IsDir() {
+
+		found(name)
+		if !d.IsDir() {
 			return nil
 		}
 		if f.watched[name] || !f.wanted(name) {
 			return fs.SkipDir
 		}
+
 		switch err := f.Add(name); {
 		case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EMFILE):
 			return fmt.Errorf("watch %s: too many files: ignore some, or raise the limit (fs.inotify.max_user_watches or ulimit -n)", name)
 		case err != nil:
 			return fs.SkipDir
 		}
+
 		f.watched[name] = true
 		return nil
 	})
@@ -93,10 +98,12 @@ func (f *fileEvents) next(ctx context.Context) (paths []string, err error) {
 			if e.Has(fsnotify.Remove | fsnotify.Rename) {
 				f.forget(e.Name)
 			}
-			if changed[e.Name] = true; e.Has(fsnotify.Create | fsnotify.Remove | fsnotify.Rename) {
+			changed[e.Name] = true
+			if e.Has(fsnotify.Create | fsnotify.Remove | fsnotify.Rename) {
 				err = errors.Join(err, f.add(e.Name, func(name string) { changed[name] = true }))
 			}
-			if pause = time.After(changesPause); limit == nil {
+			pause = time.After(changesPause)
+			if limit == nil {
 				limit = time.After(changesLimit)
 			}
 		}

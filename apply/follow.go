@@ -18,10 +18,13 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 	case !inFile && !have.Follow.InFile: // 'ltc update --follow' is not undone
 		a.Follow = have.Follow
 	case inFile:
-		if a.Follow.InFile, a.Follow.HostAccess = true, have.Follow.HostAccess; a.Follow.Settings() == have.Follow.Settings() {
+		a.Follow.InFile = true
+		a.Follow.HostAccess = have.Follow.HostAccess
+		if a.Follow.Settings() == have.Follow.Settings() {
 			a.Follow = a.Follow.OwnedLike(have.Follow)
 		}
 	}
+
 	a.Follow.HostAccess = a.Follow.HostAccess && a.Follow.IsOn() && repository == hadRepository // granted per repository
 	f := cmp.Or(a.Follow, project.Follow)
 	if !f.IsOn() || f.Notify || !have.HasTag() || repository != hadRepository {
@@ -35,9 +38,11 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 		return fmt.Sprintf("%s keeps its version of %s, because the newest one was rolled back: 'ltc update %[1]s --pull' tries that again",
 			a.Name, a.Image)
 	}
+
 	if f.HasPattern() && a.Image != have.Image && imagetag.Newest(f.Tags, named, []string{named, running}) == running {
 		note = fmt.Sprintf("%s follows %s, so it keeps %s rather than going back to %s", a.Name, f.Tags, have.Image, a.Image)
-		a.Image, a.Digest = have.Image, ""
+		a.Image = have.Image
+		a.Digest = ""
 	}
 	return note
 }
@@ -47,15 +52,18 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 func checkDowngrade(a, have app.App) (note string, err error) {
 	repository, named := imagetag.Split(a.Image)
 	hadRepository, running := imagetag.Split(have.Image)
-	f, isVersion := have.Follows(), imagetag.Newest("x", named, []string{named}) != ""
+	f := have.Follows()
+	isVersion := imagetag.Newest("x", named, []string{named}) != ""
 	if !f.HasPattern() || f.Notify || repository != hadRepository || named == running || !isVersion ||
 		imagetag.Newest(f.Tags, named, []string{named, running}) != running {
 		return "", nil
 	}
+
 	writable := func(v app.Volume) bool { return !v.ReadOnly && v.Source != app.NoVolume }
 	if !slices.ContainsFunc(slices.Concat(have.Volumes, have.ImplicitVolumes()), writable) {
 		return fmt.Sprintf("%s no longer follows %s, so it goes back from %s to %s", a.Name, f.Tags, have.Image, a.Image), nil
 	}
+
 	return "", fmt.Errorf("%s would no longer follow %s, and go back to an older version that may not understand the data in its volumes: "+
 		"put %s into the file, or go back first with 'ltc update %[1]s --image %[4]s'", a.Name, f.Tags, have.Image, a.Image)
 }

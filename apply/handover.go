@@ -52,6 +52,7 @@ func (d *Deployment) planHandovers(apps []app.Status, resolved []app.App) error 
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -156,6 +157,7 @@ func (d *Deployment) dataPeers(s *Step, apps []app.Status, resolved []app.App) [
 			peers = append(peers, other.Name)
 		}
 	}
+
 	for _, other := range apps {
 		if _, shares := s.Want.CommonData(&other.App); !shares || !s.Want.IsSibling(&other.App) {
 			continue
@@ -214,6 +216,7 @@ func (c *convergence) stopPredecessors(ctx context.Context, d *Deployment) error
 			s.have = now
 		}
 	}
+
 	return nil
 }
 

@@ -87,12 +87,17 @@ func isClusterImage(name string) bool { return strings.HasPrefix(name, app.Clust
 // knownTags returns the projects' tags for the images of specs. Apps other than Compose services only follow the tags
 // of the cluster's registry. A service that can be built doesn't get an image that another project has built.
 func (e *Engine) knownTags(ctx context.Context, specs []manifest.Spec) (map[api.TagName]app.ImageTag, error) {
-	names, builds, tags := map[string][]string{}, map[api.TagName]bool{}, map[api.TagName]app.ImageTag{}
+	names := map[string][]string{}
+	builds := map[api.TagName]bool{}
+	tags := map[api.TagName]app.ImageTag{}
+
 	for _, s := range specs {
 		if t := tagOf(s); s.App.Compose || isClusterImage(t.Name) {
-			names[t.Project], builds[t] = append(names[t.Project], t.Name), builds[t] || s.Build != nil
+			names[t.Project] = append(names[t.Project], t.Name)
+			builds[t] = builds[t] || s.Build != nil
 		}
 	}
+
 	for project, names := range names {
 		found, err := e.Brain.ImageTags(ctx, project, slices.Compact(slices.Sorted(slices.Values(names)))...)
 		if err != nil {
@@ -104,6 +109,7 @@ func (e *Engine) knownTags(ctx context.Context, specs []manifest.Spec) (map[api.
 			}
 		}
 	}
+
 	return tags, nil
 }
 
@@ -112,6 +118,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	if err := o.Images.validate(); err != nil {
 		return err
 	}
+
 	specs := slices.DeleteFunc(slices.Clone(f.specs), func(s manifest.Spec) bool {
 		return !slices.ContainsFunc(steps, func(step Step) bool { return step.App == s.App.Name })
 	})
@@ -119,6 +126,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	if state.Images, err = e.knownTags(ctx, specs); err != nil || o.Preview {
 		return err
 	}
+
 	live := liveApps(state.Apps)
 	if err := e.tagOldBuilds(ctx, specs, live, state.Images); err != nil {
 		return err
@@ -126,12 +134,14 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	if err := e.pullDue(ctx, specs, live, state.Images, o.Images); err != nil {
 		return err
 	}
+
 	b := newServiceBuilder(e, f.source.reader, f.secrets, o.Images.QuietBuild)
 	for _, s := range specs {
 		if o.Images.mustBuild(s, state.Images[tagOf(s)]) {
 			b.add(s)
 		}
 	}
+
 	if len(b.due) > 0 {
 		if err := b.run(ctx); err != nil {
 			return err
@@ -143,6 +153,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 			return fmt.Errorf("list the apps: %w", err)
 		}
 	}
+
 	for _, s := range specs {
 		if t := tagOf(s); s.App.Compose && state.Images[t].Image == "" && !keepsImage(s, live[s.App.Name]) {
 			return &Failure{Kind: BadImage, Err: fmt.Errorf("no such image: %s", t.Name),
@@ -158,7 +169,8 @@ func (e *Engine) tagOldBuilds(
 	ctx context.Context, specs []manifest.Spec, live map[string]app.App, tags map[api.TagName]app.ImageTag,
 ) error {
 	for _, s := range specs {
-		have, t := live[s.App.Name], tagOf(s)
+		have := live[s.App.Name]
+		t := tagOf(s)
 		if s.Build == nil || have.Compose || tags[t].Image != "" || isClusterImage(t.Name) || !isBuildOf(have, untagged(s.App.Image)) {
 			continue
 		}
@@ -168,6 +180,7 @@ func (e *Engine) tagOldBuilds(
 			return fmt.Errorf("tag %s: %w", t.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -177,7 +190,8 @@ func withHookImages(specs []manifest.Spec) []manifest.Spec {
 	for _, s := range specs {
 		for _, h := range s.App.PreStart {
 			hook := manifest.Spec{App: app.App{Name: s.App.Name, Spec: app.Spec{Image: h.Image, Compose: true}}, Pull: s.Pull}
-			if hook.Pull.Named = true; hook.Pull.Policy == policyBuild {
+			hook.Pull.Named = true
+			if hook.Pull.Policy == policyBuild {
 				hook.Pull.Policy = ""
 			}
 			if h.Image != "" {
@@ -185,6 +199,7 @@ func withHookImages(specs []manifest.Spec) []manifest.Spec {
 			}
 		}
 	}
+
 	return specs
 }
 
@@ -199,20 +214,23 @@ func keepsImage(s manifest.Spec, have app.App) bool {
 func (e *Engine) pullDue(
 	ctx context.Context, specs []manifest.Spec, live map[string]app.App, tags map[api.TagName]app.ImageTag, o ImageOptions,
 ) error {
-	buildable, kept := map[api.TagName]bool{}, map[api.TagName]bool{}
+	buildable := map[api.TagName]bool{}
+	kept := map[api.TagName]bool{}
 	for _, s := range specs {
 		t := tagOf(s)
 		buildable[t] = buildable[t] || s.Build != nil
-		kept[t] = kept[t] || tags[t].Image == "" && keepsImage(s, live[s.App.Name])
+		kept[t] = kept[t] || (tags[t].Image == "" && keepsImage(s, live[s.App.Name]))
 	}
+
 	var due []api.PullRequest
 	for _, s := range specs {
 		t := tagOf(s)
-		if isClusterImage(t.Name) && (buildable[t] || tags[t].Image != "") || kept[t] || !o.mustPull(s, tags[t], time.Now()) {
+		if (isClusterImage(t.Name) && (buildable[t] || tags[t].Image != "")) || kept[t] || !o.mustPull(s, tags[t], time.Now()) {
 			continue
 		}
 		due = append(due, api.PullRequest{TagName: t, OrCached: tags[t].Image == "" && !buildable[t] && o.policy(s) != policyAlways})
 	}
+
 	var failed []error
 	for _, p := range e.pullAll(ctx, due, o.QuietPull) {
 		switch {
@@ -224,6 +242,7 @@ func (e *Engine) pullDue(
 			e.Progress.Info(" Image %s can be built, and was not pulled: %v", p.Name, p.err)
 		}
 	}
+
 	return errors.Join(failed...)
 }
 
@@ -244,6 +263,7 @@ func (e *Engine) pullAll(ctx context.Context, requests []api.PullRequest, quiet 
 			all = append(all, pulled{PullRequest: r})
 		}
 	}
+
 	var g errgroup.Group
 	g.SetLimit(maxPulls)
 	for i := range all {
@@ -256,6 +276,7 @@ func (e *Engine) pullAll(ctx context.Context, requests []api.PullRequest, quiet 
 			return nil
 		})
 	}
+
 	_ = g.Wait() // each has its own error
 	for _, p := range all {
 		if p.err == nil && !quiet {
@@ -275,9 +296,13 @@ func withImage(a, have app.App, tags map[api.TagName]app.ImageTag) app.App {
 		}
 		return a
 	}
-	if a.Image, a.Origin.Image = t.Image, ""; t.Image != name {
+
+	a.Image = t.Image
+	a.Origin.Image = ""
+	if t.Image != name {
 		a.Origin.Image = name
 	}
+
 	// A tag without a time was taken from one of the project's apps, and others may have been running another version.
 	if a.Image == have.Image && (isClusterImage(a.Image) || !t.At.IsZero()) {
 		a.Digest = t.Digest
@@ -291,6 +316,7 @@ func (e *Engine) FollowTag(ctx context.Context, a app.App) (app.App, error) {
 	if !isClusterImage(a.Image) {
 		return a, nil
 	}
+
 	tags, err := e.Brain.ImageTags(ctx, app.ProjectOf(a.Name), a.Image)
 	if err != nil {
 		return a, fmt.Errorf("look up the image: %w", err)

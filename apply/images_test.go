@@ -10,11 +10,14 @@ import (
 
 func TestWhenImagesArePulledAndBuilt(t *testing.T) {
 	now := time.Now()
-	none, fresh, stale := app.ImageTag{}, app.ImageTag{Image: "db", At: now}, app.ImageTag{Image: "db", At: now.Add(-2 * time.Hour)}
+	none := app.ImageTag{}
+	fresh := app.ImageTag{Image: "db", At: now}
+	stale := app.ImageTag{Image: "db", At: now.Add(-2 * time.Hour)}
 	named := func(policy string) manifest.Spec {
 		return manifest.Spec{Pull: manifest.Pull{Named: true, Policy: policy, After: time.Hour}}
 	}
 	both := func(policy string) manifest.Spec { s := named(policy); s.Build = &manifest.Build{}; return s }
+
 	for _, c := range []struct {
 		name        string
 		spec        manifest.Spec

@@ -47,6 +47,7 @@ func (e *Engine) StopProject(ctx context.Context, p ComposeProject, services []s
 	if err != nil {
 		return err
 	}
+
 	return inOrder(ctx, all, dependsOnReversed, func(s app.Status) error { // of all, because the order may run through others
 		if s.App.Origin.OneOff || !p.chooses(services, &s.App) {
 			return nil
@@ -61,11 +62,12 @@ func (e *Engine) StopProject(ctx context.Context, p ComposeProject, services []s
 func (e *Engine) Kill(ctx context.Context, p ComposeProject, services []string, signal string, orphans bool) (found bool, err error) {
 	all, err := e.existing(ctx, p)
 	all = slices.DeleteFunc(all, func(s app.Status) bool {
-		return !isLive(s) || !p.chooses(services, &s.App) && (!orphans || len(services) > 0)
+		return !isLive(s) || (!p.chooses(services, &s.App) && (!orphans || len(services) > 0))
 	})
 	if err != nil || len(all) == 0 {
 		return false, err
 	}
+
 	return true, inOrder(ctx, all, unordered, func(s app.Status) error {
 		return e.orderAndReport(ctx, s, app.Order{Action: app.OrderKill, Signal: signal}, "Killing", "Killed")
 	})
@@ -78,10 +80,16 @@ func (e *Engine) Pause(ctx context.Context, p ComposeProject, services []string,
 	if err != nil {
 		return err
 	}
-	o, from, done := app.Order{Action: app.OrderPause}, app.ContainerRunning, "Paused"
+
+	o := app.Order{Action: app.OrderPause}
+	from := app.ContainerRunning
+	done := "Paused"
 	if !paused {
-		o, from, done = app.Order{Action: app.OrderUnpause}, app.ContainerPaused, "Unpaused"
+		o = app.Order{Action: app.OrderUnpause}
+		from = app.ContainerPaused
+		done = "Unpaused"
 	}
+
 	return inOrder(ctx, all, unordered, func(s app.Status) error {
 		switch {
 		case s.App.Origin.OneOff || !p.chooses(services, &s.App) || !isLive(s):
@@ -91,6 +99,7 @@ func (e *Engine) Pause(ctx context.Context, p ComposeProject, services []string,
 		case !hasContainer(s, from) && hasContainer(s, app.ContainerPaused):
 			return fail(Failed, fmt.Errorf("container %s is already paused", s.App.ContainerName(0)))
 		}
+
 		now, err := e.Order(ctx, s.App.Name, o)
 		if err == nil && (hasContainer(now, app.ContainerPaused) != paused) {
 			err = fail(Failed, fmt.Errorf("can't %s %s: '%s logs %[2]s' shows what it is doing", o.Action, s.App.Name, e.program()))
@@ -114,6 +123,6 @@ func (e *Engine) Removable(ctx context.Context, p ComposeProject, services []str
 		if isLive(s) && hasContainer(s, app.ContainerExited) {
 			e.Progress.Warn("the containers of %s that have exited are kept, because others still run", s.App.ServiceName())
 		}
-		return !isStopped(s) || !s.App.Stopped && !hasContainer(s, app.ContainerExited, app.ContainerCreated)
+		return !isStopped(s) || (!s.App.Stopped && !hasContainer(s, app.ContainerExited, app.ContainerCreated))
 	}), err
 }

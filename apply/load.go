@@ -108,17 +108,20 @@ func loadFiles(ctx context.Context, src Source) (*Files, error) {
 	if err := checkDirectoryMode(src.Directories); err != nil {
 		return d, err
 	}
+
 	d.uploads.Warn = func(format string, args ...any) { d.Warnings = append(d.Warnings, fmt.Sprintf(format, args...)) }
 	if len(src.Paths) == 0 {
 		if err := d.addComposeFiles(ctx); err != nil {
 			return d, err
 		}
 	}
+
 	for _, path := range src.Paths {
 		if err := d.add(ctx, path); err != nil {
 			return d, err
 		}
 	}
+
 	d.set = cmp.Or(src.Set, d.set)
 	if len(d.unsupported) > 0 && !src.SkipUnsupported {
 		return d, &Failure{
@@ -126,6 +129,7 @@ func loadFiles(ctx context.Context, src Source) (*Files, error) {
 			Hint: "remove them from the file, or ignore them with --skip-unsupported",
 		}
 	}
+
 	for _, u := range d.unsupported {
 		d.Warnings = append(d.Warnings, "ignored: "+u)
 	}
@@ -162,11 +166,13 @@ func (d *Files) add(ctx context.Context, path string) error {
 		}
 		return d.parse(ctx, absPath(".", d.source.Dir), file)
 	}
+
 	path = absPath(path, d.source.Dir)
 	info, err := safefs.Inspect(path)
 	if err != nil {
 		return fail(BadFile, err)
 	}
+
 	if !info.IsDir() {
 		d.setDefaultName(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
 		file, err := readFile(d.source.reader, path)
@@ -183,17 +189,20 @@ func (d *Files) addDir(ctx context.Context, path string) error {
 	if err != nil {
 		return fail(BadFile, err)
 	}
+
 	d.setDefaultName(filepath.Base(full))
 	entries, err := safefs.List(path)
 	if err != nil {
 		return fail(BadFile, err)
 	}
+
 	var project []compose.File // Compose files of a directory are merged into one project
 	found := false
 	for _, e := range entries {
 		if e.IsDir() || !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(e.Name())) {
 			continue
 		}
+
 		found = true
 		file, err := readFile(d.source.reader, filepath.Join(path, e.Name()))
 		if err != nil {
@@ -242,10 +251,12 @@ func (d *Files) parse(ctx context.Context, dir string, file compose.File) error 
 	if manifest.IsCompose(file.Content) {
 		return d.addProject(ctx, dir, []compose.File{file})
 	}
+
 	specs, drains, err := manifest.Parse(file.Content)
 	if err != nil {
 		return fail(BadInput, fmt.Errorf("%s: %w", file.Name, err))
 	}
+
 	inProject := func(typed string) string {
 		name, project := app.SplitName(typed)
 		if name == typed {
@@ -253,6 +264,7 @@ func (d *Files) parse(ctx context.Context, dir string, file compose.File) error 
 		}
 		return app.JoinName(name, project)
 	}
+
 	renameApps(specs, inProject)
 	renameLogDrains(drains, inProject)
 	d.logDrains = append(d.logDrains, drains...)
@@ -265,14 +277,18 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 	if err != nil {
 		return fail(BadFile, err)
 	}
+
 	p, err := d.source.loadProject(ctx, full, files)
 	if err != nil {
 		return composeError(files, err)
 	}
+
 	project := cmp.Or(d.source.Project, p.Name)
-	if d.Compose = (ComposeProject{Name: project, Dir: full, Files: &p, reader: d.source.reader}); len(d.specs) == 0 && p.Name != "" {
+	d.Compose = ComposeProject{Name: project, Dir: full, Files: &p, reader: d.source.reader}
+	if len(d.specs) == 0 && p.Name != "" {
 		d.set = p.Name
 	}
+
 	inProject := func(name string) string { return app.JoinName(name, project) }
 	renameApps(p.Specs, inProject)
 	renameSecrets(p.Secrets, inProject)
@@ -281,9 +297,12 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 	if project == app.DefaultProject && p.Name != "" {
 		keepVolumes(p.Specs, p.Name)
 	}
+
 	for i := range p.Specs {
-		p.Specs[i].App.AppliedFrom, p.Specs[i].App.Origin.Files = d.source.Host+":"+full, fileNames(files)
+		p.Specs[i].App.AppliedFrom = d.source.Host + ":" + full
+		p.Specs[i].App.Origin.Files = fileNames(files)
 	}
+
 	d.secrets = append(d.secrets, p.Secrets...)
 	d.logDrains = append(d.logDrains, p.LogDrains...)
 	d.Notes = append(d.Notes, p.Notes...)
@@ -320,15 +339,18 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 			return err
 		}
 	}
+
 	outside, err := manifest.Outside(dir, local)
 	if err != nil {
 		return fail(BadFile, err)
 	}
+
 	for _, f := range outside {
 		if d.source.Repository == "" && f.Path != "/etc/localtime" && f.Path != "/etc/timezone" { // many files mount these two
 			d.Warnings = append(d.Warnings, f.String())
 		}
 	}
+
 	for i := range specs {
 		if len(specs[i].Binds) > 0 {
 			if d.deferred[specs[i].App.Name], err = deferBinds(&specs[i]); err != nil {
@@ -339,6 +361,7 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 			return fmt.Errorf("%s: %w", specs[i].App.Name, err)
 		}
 	}
+
 	d.specs = append(d.specs, specs...)
 	return nil
 }

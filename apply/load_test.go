@@ -35,6 +35,7 @@ func TestLoadIgnoresTheProcess(t *testing.T) {
 		"deploy/web.env":   "MODE=production",
 		"vars.env":         "TAG=file\nCOMPOSE_FILE=deploy/compose.yaml",
 	})
+
 	t.Chdir(writeFiles(t, map[string]string{"vars.env": "TAG=wrong", "deploy/db.yaml": "wrong", "web.env": "MODE=wrong"}))
 	t.Setenv("FROM_PROCESS", "wrong")
 	t.Setenv("COMPOSE_PROFILES", "debug")
@@ -43,10 +44,12 @@ func TestLoadIgnoresTheProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := ""
 	for _, s := range f.specs {
 		got += fmt.Sprintln(s.App.Name, s.App.Image, s.App.Env)
 	}
+
 	if want := "db.shop redis:7 map[]\ntool.shop busybox map[]\nweb.shop nginx map[MODE:production TAG:file]\n"; got != want || len(env) > 0 {
 		t.Errorf("got %q and the variables %v, want %q and none", got, env, want)
 	}
@@ -60,6 +63,7 @@ func TestPlanIsPureAndSettles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	state := State{ReservedPorts: map[int]string{7000: "the API"}}
 	before, _ := json.Marshal(f.specs)
 	d, err := Plan(f, state, Options{})
@@ -69,9 +73,14 @@ func TestPlanIsPureAndSettles(t *testing.T) {
 	if after, _ := json.Marshal(f.specs); string(after) != string(before) {
 		t.Errorf("Plan changed the files from %s to %s", before, after)
 	}
+
 	stored := d.Steps[0].Want
-	stored.Digest, stored.ImageVolumes, stored.ImageCheck = "sha256:1", []string{"/cache"}, &app.Check{Type: app.CheckCommand}
-	stored.Instances, stored.SecretVersions, stored.Revision = 5, map[string]string{"key": "1"}, 3
+	stored.Digest = "sha256:1"
+	stored.ImageVolumes = []string{"/cache"}
+	stored.ImageCheck = &app.Check{Type: app.CheckCommand}
+	stored.Instances = 5
+	stored.SecretVersions = map[string]string{"key": "1"}
+	stored.Revision = 3
 	state.Apps = []app.Status{{App: stored}}
 	if d, err = Plan(f, state, Options{}); err != nil || d.Steps[0].Action != Keep {
 		t.Errorf("got %+v, %v, want to keep the app", d, err)

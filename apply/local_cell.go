@@ -35,14 +35,17 @@ func (e *Engine) findLocalCell(ctx context.Context) (*localCell, error) {
 		if err != nil {
 			return nil, fmt.Errorf("list the cells: %w", err)
 		}
+
 		for _, c := range cells {
 			if !strings.HasPrefix(c.HostResources.Socket, "@lattice-grants-") { // a cell must not make us talk to other programs
 				continue
 			}
+
 			conn, err := net.DialTimeout("unix", c.HostResources.Socket, time.Second)
 			if err != nil {
 				continue
 			}
+
 			user, err := e.Brain.Session(ctx)
 			if err != nil {
 				conn.Close()
@@ -50,6 +53,7 @@ func (e *Engine) findLocalCell(ctx context.Context) (*localCell, error) {
 			}
 			return &localCell{Cell: c.Cell, conn: conn, admin: user.Role == "admin"}, nil
 		}
+
 		silent := func(c api.CellStatus) bool { return c.State == app.CellAlive && c.HostStatus == nil }
 		if !slices.ContainsFunc(cells, silent) || time.Since(start) > firstReportTimeout {
 			return nil, nil
@@ -69,6 +73,7 @@ func (c *localCell) grant(reader *safefs.Reader, project string, b manifest.Bind
 	if r.Inode, err = inodeOf(r.Dir); err != nil {
 		return v, "", fail(BadFile, err)
 	}
+
 	var response app.GrantResponse
 	if err = c.conn.SetDeadline(time.Now().Add(grantTimeout)); err == nil {
 		err = json.NewEncoder(c.conn).Encode(r)

@@ -30,6 +30,7 @@ func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (chang
 	if err != nil {
 		return 0, fmt.Errorf("list the log drains: %w", err)
 	}
+
 	done := map[bool]string{false: "is", true: "would be"}[dryRun]
 	for _, want := range d.logDrains {
 		want.ApplySet = d.set
@@ -42,6 +43,7 @@ func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (chang
 				continue
 			}
 		}
+
 		differs, err := e.Brain.PutLogDrain(ctx, want, dryRun)
 		if err != nil {
 			e.Progress.Warn("logs aren't forwarded by %s: %v", want.Name, err)
@@ -50,6 +52,7 @@ func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (chang
 			e.Progress.Info("The log drain %s %s set.", want.Name, done)
 		}
 	}
+
 	for _, have := range all {
 		kept := slices.ContainsFunc(d.logDrains, func(want app.LogDrain) bool { return want.Name == have.Name })
 		if kept || d.omitsService(have.Apps) || !d.owns(have.Name, have.ApplySet) {
@@ -60,9 +63,11 @@ func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (chang
 				return changed, fmt.Errorf("remove the log drain %s: %w", have.Name, err)
 			}
 		}
+
 		changed++
 		e.Progress.Info("The log drain %s %s removed.", have.Name, done)
 	}
+
 	return changed, nil
 }
 

@@ -32,12 +32,24 @@ func (o OneOff) of(service app.App) app.App {
 	if o.Name == "" {
 		o.Name = project + "-" + a.ServiceName() + suffix
 	}
-	a.Origin.Service, a.Origin.ContainerName = a.ServiceName(), o.Name
-	a.Origin.OneOff, a.Origin.AutoRemove, a.Origin.Attached = true, o.AutoRemove, o.Attached
+	a.Origin.Service = a.ServiceName()
+	a.Origin.ContainerName = o.Name
+	a.Origin.OneOff = true
+	a.Origin.AutoRemove = o.AutoRemove
+	a.Origin.Attached = o.Attached
 	a.Name = app.JoinName(name[:min(len(name), app.MaxNameBytes-len(suffix))]+suffix, project)
-	a.Instances, a.Global, a.Restart, a.AppStatus = 1, false, app.RestartNever, app.AppStatus{}
-	a.Readiness, a.PreStart, a.Follow = &app.Check{Type: app.CheckNone}, nil, app.Follow{}
-	a.Routes, a.Addresses, a.Clients, a.Aliases = nil, nil, nil, nil
+	a.Instances = 1
+	a.Global = false
+	a.Restart = app.RestartNever
+	a.AppStatus = app.AppStatus{}
+	a.Readiness = &app.Check{Type: app.CheckNone}
+	a.PreStart = nil
+	a.Follow = app.Follow{}
+	a.Routes = nil
+	a.Addresses = nil
+	a.Clients = nil
+	a.Aliases = nil
+
 	if o.UseAliases {
 		a.Aliases = slices.DeleteFunc(append(slices.Clone(service.Aliases), name), func(alias string) bool {
 			return strings.EqualFold(alias, service.Origin.ContainerName)
@@ -53,6 +65,7 @@ func (e *Engine) RunOneOff(ctx context.Context, d *Deployment, o OneOff) (app.In
 	if err := e.Up(ctx, d); err != nil || d.options.Preview {
 		return app.Instance{}, err
 	}
+
 	if o.Name != "" {
 		all, err := e.Brain.Apps(ctx)
 		if err != nil {
@@ -62,6 +75,7 @@ func (e *Engine) RunOneOff(ctx context.Context, d *Deployment, o OneOff) (app.In
 			return app.Instance{}, fail(BadInput, fmt.Errorf("the container name %s is already in use: choose another one", o.Name))
 		}
 	}
+
 	a := o.of(service.Want)
 	e.reportContainers(a, "Creating")
 	in, err := e.startOneOff(ctx, a)
@@ -77,12 +91,14 @@ func (e *Engine) startOneOff(ctx context.Context, a app.App) (in app.Instance, e
 	if _, err := e.Brain.CreateApp(ctx, a); err != nil {
 		return in, fmt.Errorf("create %s: %w", a.ContainerName(0), err)
 	}
+
 	in.App = a.Name
 	var placement readyCondition
 	_, err = e.awaitStatus(ctx, a.Name, noTimeout, func(s app.Status, now time.Time) (bool, error) {
 		if len(s.Instances) == 0 {
 			return s.App.Image == "", nil
 		}
+
 		switch in = s.Instances[0]; {
 		case in.HookFailure != "":
 			return false, hookError(s)
@@ -93,6 +109,7 @@ func (e *Engine) startOneOff(ctx context.Context, a app.App) (in app.Instance, e
 		}
 		return false, placement.placementError(s, now)
 	})
+
 	if err = ignoreNotFound(err); err != nil && (a.Origin.AutoRemove || in.State != app.Completed) { // it must not start later
 		err = errors.Join(err, e.removeOneOff(ctx, a))
 	}
@@ -118,7 +135,7 @@ func (silentProgress) Info(string, ...any) {}
 func (e *Engine) AwaitOneOff(ctx context.Context, name string) error {
 	_, err := e.awaitStatus(ctx, name, e.timeout(), func(s app.Status, _ time.Time) (bool, error) {
 		running := slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.State != app.Completed })
-		return s.App.Image == "" || !running && !s.App.Origin.AutoRemove, nil
+		return s.App.Image == "" || (!running && !s.App.Origin.AutoRemove), nil
 	})
 	return ignoreNotFound(err)
 }
@@ -126,7 +143,8 @@ func (e *Engine) AwaitOneOff(ctx context.Context, name string) error {
 // preStart runs the pre_start hooks of a service in order, until one fails.
 func (e *Engine) preStart(ctx context.Context, service app.App) error {
 	for i, h := range service.PreStart {
-		a, err := hookApp(service, h), error(nil)
+		a := hookApp(service, h)
+		err := error(nil)
 		if h.Image != "" { // the project may have built it
 			var tags map[api.TagName]app.ImageTag
 			a.Origin.Image = ""
@@ -140,18 +158,38 @@ func (e *Engine) preStart(ctx context.Context, service app.App) error {
 			return fmt.Errorf("service %q pre_start[%d]: %w", service.ServiceName(), i, err)
 		}
 	}
+
 	return nil
 }
 
 // hookApp returns the one-off container for a pre_start hook. It has the service's volumes, networks and variables.
 func hookApp(service app.App, h app.Hook) app.App {
 	a := OneOff{AutoRemove: true, Attached: true}.of(service)
-	a.Command, a.Args, a.User, a.Dir, a.PostStart, a.PreStop = nil, h.Command, h.User, h.Dir, nil, nil
-	a.TTY, a.StdinOpen, a.ReadOnly, a.NetworkOf, a.Init = false, false, false, "", nil
-	a.Ports, a.PortRoutes, a.NoRoutes, a.Access, a.Hostname = nil, nil, true, app.AccessRules{}, ""
+	a.Command = nil
+	a.Args = h.Command
+	a.User = h.User
+	a.Dir = h.Dir
+	a.PostStart = nil
+	a.PreStop = nil
+	a.TTY = false
+	a.StdinOpen = false
+	a.ReadOnly = false
+	a.NetworkOf = ""
+	a.Init = nil
+	a.Ports = nil
+	a.PortRoutes = nil
+	a.NoRoutes = true
+	a.Access = app.AccessRules{}
+	a.Hostname = ""
+
 	if h.Image != "" {
-		a.Image, a.Digest, a.ImageVolumes, a.ImagePlatforms, a.ImageCheck = h.Image, "", nil, nil, nil
+		a.Image = h.Image
+		a.Digest = ""
+		a.ImageVolumes = nil
+		a.ImagePlatforms = nil
+		a.ImageCheck = nil
 	}
+
 	if a.Env == nil {
 		a.Env = map[string]string{}
 	}
@@ -164,6 +202,7 @@ func (e *Engine) runHook(ctx context.Context, a app.App) error {
 	if _, err := e.startOneOff(ctx, a); err != nil {
 		return err
 	}
+
 	output, code, err := e.sessionOutput(ctx, a.Name, 0, sessions.Request{Kind: sessions.KindAttach})
 	if err != nil {
 		return errors.Join(err, e.removeOneOff(ctx, a))
@@ -171,6 +210,7 @@ func (e *Engine) runHook(ctx context.Context, a app.App) error {
 	if err := e.AwaitOneOff(ctx, a.Name); err != nil || code == 0 {
 		return err
 	}
+
 	const shown = 10
 	lines := strings.FieldsFunc(output, func(r rune) bool { return r == '\n' || r == '\r' })
 	return &Failure{Kind: Failed, Err: fmt.Errorf("exited with code %d", code), Details: lines[max(0, len(lines)-shown):]}

@@ -104,13 +104,16 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 	if o.Prune && f.set == "" {
 		return nil, fail(BadInput, errors.New("--prune with standard input needs --set NAME, which says whose apps to remove"))
 	}
-	d, live := &Deployment{files: f, options: o}, liveApps(state.Apps)
+
+	d := &Deployment{files: f, options: o}
+	live := liveApps(state.Apps)
 	if f.isInDefault(live) {
 		return nil, &Failure{
 			Kind: BadInput, Err: fmt.Errorf("the apps of %s are in the default project", f.set),
 			Hint: "update them with --project default, or create new ones with --project " + f.set,
 		}
 	}
+
 	if former := f.formerProject(live); former != "" {
 		return nil, &Failure{
 			Kind: BadInput, Err: fmt.Errorf("these services run in the project %s, but COMPOSE_PROJECT_NAME is %s", former, f.Compose.Name),
@@ -118,6 +121,7 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 				"or create new ones with --project %s", former, f.Compose.Name),
 		}
 	}
+
 	var problems []string
 	for _, spec := range f.specs {
 		spec.App = d.resolve(spec.App, live[spec.App.Name], state)
@@ -127,6 +131,7 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 			problems = append(problems, err.Error())
 			continue
 		}
+
 		if note != "" {
 			d.Notes = append(d.Notes, note)
 		}
@@ -134,16 +139,19 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 			d.Notes = append(d.Notes, s.App+": from now on it gets only the variables of its image and its file, as with Docker, "+
 				"and no longer PORT, VCAP_* and CF_*: add those that it needs to environment")
 		}
+
 		s.addSecretChanges(state.ChangedSecrets)
 		d.Steps = append(d.Steps, s)
 	}
 	if len(problems) > 0 {
 		return nil, fail(BadInput, errors.New(strings.Join(problems, "\n")))
 	}
+
 	var resolved []app.App
 	for _, s := range d.Steps {
 		resolved = append(resolved, s.Want)
 	}
+
 	if err := d.selectServices(state.Apps); err != nil {
 		return nil, fail(BadInput, err)
 	}
@@ -168,7 +176,7 @@ func (d *Files) isInDefault(live map[string]app.App) (found bool) {
 		}
 		name, _ := app.SplitName(s.App.Name)
 		old, exists := live[name]
-		found = found || exists && s.App.AppliedFrom != "" && old.ApplySet == d.set
+		found = found || (exists && s.App.AppliedFrom != "" && old.ApplySet == d.set)
 	}
 	return found
 }
@@ -179,6 +187,7 @@ func (d *Files) formerProject(live map[string]app.App) (former string) {
 	if d.Compose.Files == nil || !d.Compose.Files.NamedByVariable || d.source.Project != "" {
 		return ""
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(live)) {
 		switch a := live[name]; {
 		case app.ProjectOf(name) == d.Compose.Name:
@@ -202,10 +211,14 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 	if err := resolveUnset(&want, spec.UnsetEnv, have, env); err != nil {
 		return Step{}, err
 	}
+
 	s := Step{App: want.Name, Action: Create, dependsOn: spec.DependsOn, replicas: want.Instances, impliedRestart: spec.ImpliedRestart}
-	want.ApplySet, s.detached = set, spec.Detached
+	want.ApplySet = set
+	s.detached = spec.Detached
+
 	if there {
-		want.ApplySet, want.Revision = have.ApplySet, have.Revision
+		want.ApplySet = have.ApplySet
+		want.Revision = have.Revision
 		want.DataPeers = have.DataPeers // see planHandovers
 		want.AppliedFrom = cmp.Or(want.AppliedFrom, have.AppliedFrom)
 		if want.Clients == nil {
@@ -214,15 +227,18 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 		if !spec.HasInstances {
 			want.Instances = have.Instances
 		}
+
 		s.Action = Keep
 		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // a missing AppliedFrom is filled in with the app's next change
 		if len(have.FileProtections) == 0 {                           // likewise, so an exported file is no change
 			have.FileProtections = want.FileProtections
 		}
-		if s.Changes = appdiff.Diff(have, want.Inherit(have)); len(s.Changes) > 0 {
+		s.Changes = appdiff.Diff(have, want.Inherit(have))
+		if len(s.Changes) > 0 {
 			s.Action = Update
 		}
 	}
+
 	s.Want = want
 	return s, nil
 }
@@ -239,11 +255,13 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 	if note := keepFollowed(&a, have, project, state.Images[api.TagName{Project: project.Name, Name: a.Image}]); note != "" {
 		d.Notes = append(d.Notes, note)
 	}
+
 	for _, note := range useExternalVolumes(&a, d.files.external, state.Volumes) {
 		if !slices.Contains(d.Notes, note) {
 			d.Notes = append(d.Notes, note)
 		}
 	}
+
 	// A Compose file often names the platform of the author's laptop. An app already on that platform keeps the rule
 	// while its cell is away.
 	wanted := a.PlacementRules.Platform
@@ -252,6 +270,7 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 		d.Notes = append(d.Notes, fmt.Sprintf("%s: platform: no cell is %s, and nothing is emulated, "+
 			"so it runs on any cell that its image is built for", a.Name, wanted))
 	}
+
 	d.fitPorts(&a, have, state)
 	keepEarlierDefaults(&a, have)
 	keepSleep(&a, have)
@@ -260,11 +279,14 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 
 // keepSleep keeps files that say nothing about sleep from undoing 'ltc update --sleep-after'. have is the app so far.
 func keepSleep(a *app.App, have app.App) {
-	switch a.SleepInFile = a.SleepAfter != 0 || a.SleepMode != "" || len(a.SleepPaths) > 0; {
+	a.SleepInFile = a.SleepAfter != 0 || a.SleepMode != "" || len(a.SleepPaths) > 0
+	switch {
 	case a.SleepAfter == have.SleepAfter && a.SleepMode == have.SleepMode && slices.Equal(a.SleepPaths, have.SleepPaths):
 		a.SleepInFile = have.SleepInFile // an exported file is no change
 	case !a.SleepInFile && !have.SleepInFile && !a.HostNetwork:
-		a.SleepAfter, a.SleepMode, a.SleepPaths = have.SleepAfter, have.SleepMode, have.SleepPaths
+		a.SleepAfter = have.SleepAfter
+		a.SleepMode = have.SleepMode
+		a.SleepPaths = have.SleepPaths
 	}
 }
 
@@ -275,15 +297,20 @@ func keepEarlierDefaults(a *app.App, have app.App) {
 	if !a.Compose || have.Name == "" {
 		return
 	}
+
 	former := app.DefaultHostname(a.Name, 0)
-	had := have.Hostname == former || !have.Compose && have.Hostname == "" && len(have.NamedVolumes()) > 0
+	had := have.Hostname == former || (!have.Compose && have.Hostname == "" && len(have.NamedVolumes()) > 0)
 	if had && a.Hostname == "" && a.NetworkOf == "" && a.Instances <= 1 {
-		a.Hostname, a.Aliases = former, append(slices.Clone(a.Aliases), former)
+		a.Hostname = former
+		a.Aliases = append(slices.Clone(a.Aliases), former)
 	}
+
 	for i, v := range a.Volumes {
 		k := volumeAt(have, v.Path)
 		if k >= 0 && v.Shared && strings.HasPrefix(v.Source, "path_") && have.Volumes[k].Key(a.Name, 0).IsAnonymous() {
-			a.Volumes[i].Source, a.Volumes[i].Shared, a.Volumes[i].ComposeName = have.Volumes[k].Source, false, ""
+			a.Volumes[i].Source = have.Volumes[k].Source
+			a.Volumes[i].Shared = false
+			a.Volumes[i].ComposeName = ""
 		}
 	}
 }
@@ -294,7 +321,9 @@ func (s *Step) addSecretChanges(changed map[string][]string) {
 		if s.isApp() && slices.Contains(changed[secret], s.App) {
 			name, _ := app.SplitName(secret)
 			s.secretOnly = s.secretOnly || s.Action == Keep
-			s.Action, s.newSecret, s.Changes = Update, true, append(s.Changes, appdiff.SecretChange(name))
+			s.Action = Update
+			s.newSecret = true
+			s.Changes = append(s.Changes, appdiff.SecretChange(name))
 		}
 	}
 }
@@ -332,5 +361,6 @@ func resolveUnset(want *app.App, unset []string, have app.App, env map[string]st
 		}
 		want.Env[name] = value
 	}
+
 	return nil
 }

@@ -136,11 +136,13 @@ func (d *Deployment) lostMounts(dir *directory, state State) (losses []dataLoss)
 			loss.remedy = fmt.Sprintf("first move it into a volume: run '%s stop' and '%[1]s up -d --directories copy' in %s on that machine",
 				command, r.Dir)
 		}
+
 		if dir.cell == "" && dir.stored.ID != "" {
 			loss.remedy += fmt.Sprintf("; before that, 'ltc volumes remove %s' must delete an older copy", dir.stored.VolumeKey)
 		}
 		losses = append(losses, loss)
 	}
+
 	return losses
 }
 
@@ -179,6 +181,7 @@ func (d *Deployment) dataBefore(s Step, state State) (all []formerData) {
 			if a.Name != s.App && data.Volume.App == "" { // it doesn't depend on the service's name
 				continue
 			}
+
 			former := formerData{Data: data, owner: a, cell: a.PlacementRules.Cell}
 			for _, u := range a.DirectoryUses() {
 				if u.Path == data.Mount.Path {
@@ -188,6 +191,7 @@ func (d *Deployment) dataBefore(s Step, state State) (all []formerData) {
 			all = append(all, former)
 		}
 	}
+
 	if s.Action == Update {
 		add(s.have.App)
 		return all
@@ -257,6 +261,7 @@ func (d *Deployment) replacedData(s Step, state State) (losses []dataLoss) {
 		}
 		losses = append(losses, loss)
 	}
+
 	return losses
 }
 
@@ -306,6 +311,7 @@ func (d *Deployment) unusedData(state State) (unused []app.Data) {
 		if s.Action != Remove && !d.replacesContainers(s) {
 			continue
 		}
+
 		changed[s.App] = true
 		for i := range max(1, s.have.App.Instances) {
 			for _, data := range s.have.App.WrittenData(i) {
@@ -315,10 +321,12 @@ func (d *Deployment) unusedData(state State) (unused []app.Data) {
 				after = append(after, dataAfter(s, s.have.App, i)...)
 			}
 		}
+
 		if s.Action == Create {
 			before = slices.Concat(before, d.dataBefore(s, state), d.forgottenVolumes(state))
 		}
 	}
+
 	for _, s := range state.Apps {
 		if !changed[s.App.Name] {
 			after = append(after, s.App.Data(0)...)
@@ -343,6 +351,7 @@ func (d *Deployment) forgottenVolumes(state State) (all []formerData) {
 	if p.Files == nil || len(p.Files.Disabled) > 0 || len(d.options.Services) > 0 || slices.ContainsFunc(d.Steps, exists) {
 		return nil
 	}
+
 	for _, v := range state.Volumes {
 		if v.Project == p.Name && v.ComposeName != "" && !isTurned(v) && len(v.Apps) == 0 {
 			all = append(all, formerData{Data: app.Data{Kind: app.DataVolume, Volume: v.VolumeKey}})

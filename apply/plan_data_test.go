@@ -34,11 +34,13 @@ func (h *history) deploy(services string) string {
 		words := strings.Fields(service)
 		file += fmt.Sprintf("  %s: {image: box, volumes: [%s]}\n", words[0], strings.Join(words[1:], ", "))
 	}
+
 	dir := filepath.Join(h.t.TempDir(), "shop")
 	err := errors.Join(os.MkdirAll(dir+"/src", 0o755), os.WriteFile(dir+"/compose.yaml", []byte(file), 0o644))
 	for _, name := range h.files {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), nil, 0o644))
 	}
+
 	f, loadErr := Load(h.t.Context(), Source{Dir: dir, LeaveData: h.leave})
 	if err = errors.Join(err, loadErr); err != nil {
 		h.t.Fatal(err)
@@ -84,7 +86,8 @@ func (h *history) store(a app.App) {
 func (h *history) has(service string, v app.Volume) {
 	v.Path = "/d"
 	a := app.App{Name: service + ".shop", Spec: app.Spec{Image: "box", Volumes: []app.Volume{v}}}
-	a.ApplySet, a.AppliedFrom = "shop", "a:/srv/shop"
+	a.ApplySet = "shop"
+	a.AppliedFrom = "a:/srv/shop"
 	a.PlacementRules.Cell = "a"
 	h.store(a)
 }

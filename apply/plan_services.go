@@ -31,19 +31,23 @@ type UpOptions struct {
 // selectServices completes the steps of Compose services, drops the steps that the options don't ask for, and finds the
 // orphans.
 func (d *Deployment) selectServices(apps []app.Status) error {
-	o, wanted := d.options, map[string]bool{}
+	o := d.options
+	wanted := map[string]bool{}
 	for _, service := range o.Services {
 		s := d.step(service)
 		if s == nil {
 			return &compose.NoServiceError{Service: service}
 		}
-		s.named, wanted[s.App] = true, true
+		s.named = true
+		wanted[s.App] = true
 	}
+
 	for _, s := range slices.Backward(d.Steps) {
 		for _, before := range s.dependsOn {
-			wanted[before.App] = wanted[before.App] || wanted[s.App] && !o.NoDeps
+			wanted[before.App] = wanted[before.App] || (wanted[s.App] && !o.NoDeps)
 		}
 	}
+
 	d.Steps = slices.DeleteFunc(d.Steps, func(s Step) bool { return len(o.Services) > 0 && !wanted[s.App] })
 	for i := range d.Steps {
 		s := &d.Steps[i]
@@ -53,13 +57,16 @@ func (d *Deployment) selectServices(apps []app.Status) error {
 				return d.App == s.App && d.Condition == manifest.Completed
 			})
 		})
+
 		if k := slices.IndexFunc(apps, func(have app.Status) bool { return have.App.Name == s.App }); k >= 0 && s.Action != Create {
 			s.have = apps[k]
 		}
 	}
+
 	if err := d.setReplicas(); err != nil {
 		return err
 	}
+
 	d.findOrphans(apps)
 	return nil
 }
@@ -86,6 +93,7 @@ func (d *Deployment) setReplicas() error {
 		}
 		s.replicas = n
 	}
+
 	for _, s := range d.Steps {
 		if name := s.Want.Origin.ContainerName; name != "" && s.replicas > 1 {
 			return fmt.Errorf("the service %s can't have %d containers, because it has the container_name %s: remove that to scale it",
@@ -141,14 +149,21 @@ func (d *Deployment) applyUpOptions(attached bool) {
 	if o.NoRecreate {
 		d.secrets = slices.DeleteFunc(d.secrets, func(s secretContent) bool { return s.inUse })
 	}
+
 	for i := range d.Steps {
 		s := &d.Steps[i]
 		if !s.isApp() {
 			continue
 		}
+
 		if s.Action == Update && o.NoRecreate {
-			s.Action, s.Want, s.Changes, s.newSecret, s.secretOnly = Keep, s.have.App.WithDefaults(), nil, false, false
+			s.Action = Keep
+			s.Want = s.have.App.WithDefaults()
+			s.Changes = nil
+			s.newSecret = false
+			s.secretOnly = false
 		}
+
 		scale := s.Want.Scale
 		if !scale.Global {
 			scale.Instances = s.replicas
@@ -157,7 +172,7 @@ func (d *Deployment) applyUpOptions(attached bool) {
 			scale.Restart = app.RestartNever
 		}
 		s.setScale(scale)
-		s.forced = s.Action != Create && (s.named && (o.ForceRecreate || o.RenewVolumes) || !s.named && o.RecreateDeps) || s.isRedefined()
+		s.forced = (s.Action != Create && ((s.named && (o.ForceRecreate || o.RenewVolumes)) || (!s.named && o.RecreateDeps))) || s.isRedefined()
 	}
 }
 
@@ -165,7 +180,11 @@ func (d *Deployment) applyUpOptions(attached bool) {
 func (s *Step) isRedefined() bool {
 	definition := func(a app.App) app.App {
 		part := app.App{Origin: app.ComposeOrigin{ContainerName: a.Origin.ContainerName, Labels: a.Origin.Labels}}
-		part.PortRoutes, part.Networks, part.Aliases, part.Links, part.Addresses = a.PortRoutes, a.Networks, a.Aliases, a.Links, a.Addresses
+		part.PortRoutes = a.PortRoutes
+		part.Networks = a.Networks
+		part.Aliases = a.Aliases
+		part.Links = a.Links
+		part.Addresses = a.Addresses
 		if !s.impliedRestart { // else it depends on whether 'up' runs in the foreground
 			part.Restart = a.Restart
 		}
@@ -180,12 +199,16 @@ func (s *Step) setScale(to app.Scale) {
 		return appdiff.Diff(app.App{Scale: s.have.App.WithDefaults().Scale}, app.App{Scale: s.Want.Scale})
 	}
 	before := changes()
-	if s.Want.Scale = to; s.Action == Create {
+	s.Want.Scale = to
+	if s.Action == Create {
 		return
 	}
+
 	now := changes()
 	s.Changes = append(slices.DeleteFunc(s.Changes, func(c app.Change) bool { return slices.Contains(before, c) }), now...)
-	if s.Action, s.secretOnly = Keep, s.secretOnly && len(now) == 0; len(s.Changes) > 0 {
+	s.Action = Keep
+	s.secretOnly = s.secretOnly && len(now) == 0
+	if len(s.Changes) > 0 {
 		s.Action = Update
 	}
 }

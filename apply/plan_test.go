@@ -16,6 +16,7 @@ func TestPlanApply(t *testing.T) {
 			Name: name, Spec: app.Spec{Image: "x", Env: env}, Scale: app.Scale{Instances: 3}, ApplySet: set, AppStatus: app.AppStatus{Revision: 4},
 		}}
 	}
+
 	spec := func(name string, unset ...string) manifest.Spec {
 		return manifest.Spec{App: app.App{Name: name, Spec: app.Spec{Image: "x"}, Scale: app.Scale{Instances: 1}}.WithDefaults(), UnsetEnv: unset}
 	}
@@ -51,6 +52,7 @@ func TestPlanApply(t *testing.T) {
 		for _, s := range cmp.Or(d, &Deployment{}).Steps {
 			got = append(got, string(s.Action)+" "+s.App+" set="+s.Want.ApplySet+" n="+string(rune('0'+s.Want.Instances)))
 		}
+
 		if err != nil {
 			got = []string{err.Error()}
 		}
@@ -71,6 +73,7 @@ func TestApplyRunsOneShotServicesBeforeChanges(t *testing.T) {
 		for i := range d.Steps {
 			d.Steps[i].Want.Compose = true
 		}
+
 		if c := newConvergence(&Engine{}, d, true); c.services[0].start != want || c.services[1].start != want {
 			t.Errorf("%s: got %v and %v, want %v", web, c.services[0].start, c.services[1].start, want)
 		}
@@ -84,6 +87,7 @@ func TestServicesOfEarlierVersionsStillFindTheirData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	plan := func(have ...app.Status) Step {
 		t.Helper()
 		d, err := Plan(f, State{Apps: have}, Options{})
@@ -92,9 +96,11 @@ func TestServicesOfEarlierVersionsStillFindTheirData(t *testing.T) {
 		}
 		return d.Steps[1]
 	}
+
 	if a := plan().Want; a.Hostname != "" || !a.Volumes[0].Shared {
 		t.Errorf("a new service has the host name %q and the volume %v, want none and a shared one", a.Hostname, a.Volumes[0])
 	}
+
 	own := app.Volume{Source: "path_data", Path: "/data"}
 	upgraded := plan(app.Status{App: app.App{Name: "queue.shop", Spec: app.Spec{Image: "rabbitmq", Volumes: []app.Volume{own}}}}).Want
 	if upgraded.Hostname != "queue-0" || upgraded.Volumes[0] != own {
@@ -106,7 +112,8 @@ func TestServicesOfEarlierVersionsStillFindTheirData(t *testing.T) {
 }
 
 func TestPlanAfterFollowIsRemoved(t *testing.T) {
-	pattern, data := app.Follow{Tags: "17.x", InFile: true}, []app.Volume{{Source: "data", Path: "/data"}}
+	pattern := app.Follow{Tags: "17.x", InFile: true}
+	data := []app.Volume{{Source: "data", Path: "/data"}}
 	for _, tt := range []struct {
 		image   string
 		follow  app.Follow
@@ -129,7 +136,7 @@ func TestPlanAfterFollowIsRemoved(t *testing.T) {
 		} else {
 			got = strings.Join(d.Notes, "\n")
 		}
-		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+		if !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {
 			t.Errorf("%s, following %q: got %q, want %q", tt.image, tt.follow, got, tt.want)
 		}
 	}
@@ -137,7 +144,8 @@ func TestPlanAfterFollowIsRemoved(t *testing.T) {
 
 func TestPlanKeepsSleepThatNoFileHasSet(t *testing.T) {
 	const hour, minute = app.Duration(time.Hour), app.Duration(time.Minute)
-	byHand, byFile := app.Scale{SleepAfter: hour}, app.Scale{SleepAfter: hour, SleepInFile: true}
+	byHand := app.Scale{SleepAfter: hour}
+	byFile := app.Scale{SleepAfter: hour, SleepInFile: true}
 	for name, tt := range map[string]struct {
 		have, file app.Scale
 		want       app.Duration

@@ -20,11 +20,14 @@ func (e *Engine) readPorts(ctx context.Context, f *Files, s *State) error {
 	if !hasRoute(func(app.PortRoute) bool { return true }) {
 		return nil
 	}
+
 	info, err := e.Brain.Info(ctx)
 	if err != nil {
 		return fmt.Errorf("ask for the brain's ports: %w", err)
 	}
-	s.RouterPorts, s.ReservedPorts = info.RouterPorts, info.ReservedPorts
+
+	s.RouterPorts = info.RouterPorts
+	s.ReservedPorts = info.ReservedPorts
 	if hasRoute(func(r app.PortRoute) bool { return r.PerInstance || s.isRouterPort(r) }) {
 		user, err := e.Brain.Session(ctx)
 		if err != nil {
@@ -58,6 +61,7 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state State) {
 	if !a.Compose {
 		return
 	}
+
 	note := func(format string, args ...any) { d.Notes = append(d.Notes, a.Name+": "+fmt.Sprintf(format, args...)) }
 	var routes []app.PortRoute
 	for _, r := range a.PortRoutes {
@@ -85,12 +89,15 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state State) {
 				}
 			}
 		}
+
 		restricted := len(parts) == 0
 		for _, part := range parts {
 			if part.Protocol == app.TCP && part.Size() == 1 && !slices.Contains(a.Ports, part.Port) { // what is left of a range
-				a.Ports, restricted = append(a.Ports, part.Port), true
+				a.Ports = append(a.Ports, part.Port)
+				restricted = true
 			}
 		}
+
 		if restricted && r.Protocol == app.TCP && r.Address.IsValid() {
 			a.NoRoutes = true // its URL would be a way past the address
 		}
@@ -104,6 +111,7 @@ func (s State) passthroughRefusal(name string, r app.PortRoute, have app.App) er
 	if slices.ContainsFunc(have.PortRoutes, func(h app.PortRoute) bool { return h.Passthrough && h.Endpoint() == r.Endpoint() }) {
 		return nil
 	}
+
 	for _, other := range s.Apps {
 		// Earlier versions let services share these ports, and they must still be able to change.
 		if other.App.Name != name && !other.PortsClosed && slices.Contains(have.PortRoutes, r) &&
@@ -122,6 +130,7 @@ func (s State) ownPorts(protocol app.Transport) map[int]string {
 		own[app.TunnelPort] = "the private network"
 		return own
 	}
+
 	for _, port := range s.RouterPorts {
 		own[port] = "the router"
 	}
@@ -135,17 +144,24 @@ func withoutPort(routes []app.PortRoute, port int) (rest []app.PortRoute) {
 			rest = append(rest, r)
 			continue
 		}
+
 		for _, span := range [][2]int{{r.ExternalPort, port - 1}, {port + 1, r.LastExternalPort}} {
-			part, offset := r, r.Port-r.ExternalPort
-			part.ExternalPort, part.Port, part.LastExternalPort, part.LastPort = span[0], span[0]+offset, span[1], span[1]+offset
+			part := r
+			offset := r.Port - r.ExternalPort
+			part.ExternalPort = span[0]
+			part.Port = span[0] + offset
+			part.LastExternalPort = span[1]
+			part.LastPort = span[1] + offset
 			if span[0] == span[1] {
-				part.LastExternalPort, part.LastPort = 0, 0
+				part.LastExternalPort = 0
+				part.LastPort = 0
 			}
 			if span[0] <= span[1] {
 				rest = append(rest, part)
 			}
 		}
 	}
+
 	return rest
 }
 
@@ -156,11 +172,12 @@ func portConflicts(steps []Step, live map[string]app.App, routerPorts []int) []s
 	for _, s := range steps {
 		after[s.App] = s.Want
 	}
+
 	maps.DeleteFunc(after, func(_ string, a app.App) bool { return a.Compose })
 	var problems []string
 	for _, s := range steps {
 		for _, r := range after[s.App].PortRoutes {
-			if r.PerInstance || r.Protocol == app.TCP && slices.Contains(routerPorts, r.ExternalPort) {
+			if r.PerInstance || (r.Protocol == app.TCP && slices.Contains(routerPorts, r.ExternalPort)) {
 				continue
 			}
 			for _, name := range slices.Sorted(maps.Keys(after)) {
@@ -170,6 +187,7 @@ func portConflicts(steps []Step, live map[string]app.App, routerPorts []int) []s
 			}
 		}
 	}
+
 	return problems
 }
 
@@ -203,24 +221,29 @@ func (e *Engine) releasePorts(ctx context.Context, steps []Step) error {
 		if !pruned && (s.Action != Update || !s.Want.Compose) {
 			continue
 		}
+
 		now, err := e.Brain.App(ctx, s.App)
 		if err = ignoreNotFound(err); err != nil { // Up has removed it already
 			return err
 		}
+
 		moves := func(r app.PortRoute) bool {
 			wants := func(s Step) bool { return slices.ContainsFunc(s.Want.PortRoutes, r.ConflictsWith) }
 			return r.ExternalPort != 0 && !wants(s) && slices.ContainsFunc(steps, wants)
 		}
+
 		a := now.App
 		if !slices.ContainsFunc(a.PortRoutes, moves) {
 			continue
 		}
+
 		a.NoRoutes = a.NoRoutes || slices.ContainsFunc(a.PortRoutes, func(r app.PortRoute) bool { return moves(r) && r.Address.IsLoopback() })
 		a.PortRoutes = slices.DeleteFunc(a.PortRoutes, moves)
 		if _, err := e.Brain.UpdateApp(ctx, a, app.RolloutOptions{}, false); err != nil {
 			return fmt.Errorf("close the ports of %s that another service gets: %w", s.App, err)
 		}
 	}
+
 	return nil
 }
 
@@ -238,8 +261,9 @@ func (e *Engine) PublishedPort(ctx context.Context, p ComposeProject, ask Compos
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return app.PublishedPort{}, err
 	}
+
 	for _, in := range s.Instances {
-		if !in.Started() || ask.Number != 0 && in.Index != ask.Number-1 {
+		if !in.Started() || (ask.Number != 0 && in.Index != ask.Number-1) {
 			continue
 		}
 		for _, published := range s.App.PublishedPorts(in.Index) {
@@ -247,9 +271,11 @@ func (e *Engine) PublishedPort(ctx context.Context, p ComposeProject, ask Compos
 				return published, nil
 			}
 		}
+
 		return app.PublishedPort{}, fmt.Errorf("no port %d/%s for container %s: publish it under ports in the Compose file",
 			ask.Port, strings.ToLower(ask.Protocol.String()), s.App.ContainerName(in.Index))
 	}
+
 	if ask.Number != 0 {
 		return app.PublishedPort{}, fmt.Errorf("service %q is not running container #%d", ask.Service, ask.Number)
 	}

@@ -16,16 +16,21 @@ func TestFitPorts(t *testing.T) {
 			if strings.HasSuffix(text, "/udp") {
 				protocol = app.UDP
 			}
+
 			r, err := app.ParsePortRoute(protocol, strings.TrimSuffix(text, "/udp"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if a.PortRoutes = append(a.PortRoutes, r); protocol == app.TCP && r.Size() == 1 {
+
+			a.PortRoutes = append(a.PortRoutes, r)
+			if protocol == app.TCP && r.Size() == 1 {
 				a.Ports = append(a.Ports, r.Port)
 			}
 		}
+
 		return a
 	}
+
 	for _, c := range []struct {
 		name, file, had, others string
 		editor                  bool
@@ -42,13 +47,15 @@ func TestFitPorts(t *testing.T) {
 		{name: "reserved", file: "7443:1 7442-7500:2-60", want: "[7442:2 7444-7500:4-60]", note: "the API uses it"},
 		{name: "tunnel", file: "49152-65535/udp", want: "[49152-51819:49152-51819/udp 51821-65535:51821-65535/udp]", note: "51820"},
 	} {
-		a, d := service("web.shop", c.file), &Deployment{}
+		a := service("web.shop", c.file)
+		d := &Deployment{}
 		d.fitPorts(&a, service("web.shop", c.had), State{
 			RouterPorts: []int{80, 443}, ReservedPorts: map[int]string{7443: "the API"}, NeedsPermissions: c.editor,
 			Projects: []app.Project{{Name: "shop", Allowed: []app.Permission{c.allowed}}},
 			Apps:     []app.Status{{App: service("web.blog", c.others)}},
 		})
-		got, notes := fmt.Sprint(a.PortRoutes), strings.Join(d.Notes, "\n")
+		got := fmt.Sprint(a.PortRoutes)
+		notes := strings.Join(d.Notes, "\n")
 		if a.NoRoutes {
 			got += " and no URL"
 		}

@@ -25,6 +25,7 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	if err != nil {
 		return nil, err
 	}
+
 	first, err := Plan(f, state, o) // before anything changes
 	if err != nil {
 		return nil, err
@@ -32,6 +33,7 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	if err := e.checkProtocol(ctx, first.Steps); err != nil {
 		return nil, err
 	}
+
 	if !o.Preview {
 		if err := e.confirmDirectory(f, liveApps(state.Apps)); err != nil {
 			return nil, err
@@ -40,10 +42,12 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	if err := e.provideImages(ctx, f, first.Steps, &state, o); err != nil {
 		return nil, err
 	}
+
 	secrets, err := e.compareSecrets(ctx, f, &state)
 	if err != nil {
 		return nil, err
 	}
+
 	d, err := e.plan(f, state, o, secrets)
 	if err == nil && !o.Preview {
 		err = e.switchCopies(ctx, d)
@@ -72,6 +76,7 @@ func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps
 			return nil, fail(BadInput, fmt.Errorf("%s waits until %s has completed: use '%s apply'", s.App.Name, s.DependsOn[i].App, e.program()))
 		}
 	}
+
 	state, err := e.readState(ctx, f)
 	if err == nil {
 		err = e.placeBinds(ctx, f, state)
@@ -91,20 +96,24 @@ func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps
 	if err != nil {
 		return nil, err
 	}
+
 	secrets, err := e.compareSecrets(ctx, f, &state)
 	if err != nil {
 		return nil, err
 	}
+
 	state.Apps, state.ChangedSecrets = nil, nil // so that each step creates its app
 	d, err := e.plan(f, state, Options{}, secrets)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, s := range d.Steps {
 		s.Want.ApplySet = ""
 		s.Want.DataPeers = nil
 		apps = append(apps, s.Want)
 	}
+
 	if err = e.checkPorts(ctx, d.Steps); err == nil && !dryRun {
 		err = e.provide(ctx, d)
 	}
@@ -120,9 +129,11 @@ func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, note := range d.notes() {
 		e.Progress.Info("note: %s", note)
 	}
+
 	for _, data := range d.Unused {
 		advice := ""
 		if data.Kind == app.DataVolume { // by ID, because an anonymous volume is renamed when the service is removed
@@ -130,6 +141,7 @@ func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent)
 		}
 		e.Progress.Warn("this leaves %s unused; its data is kept%s", data, advice)
 	}
+
 	d.secrets = secrets
 	return d, nil
 }
@@ -164,11 +176,13 @@ func (e *Engine) readState(ctx context.Context, f *Files) (s State, err error) {
 	if s.Volumes, err = e.Brain.Volumes(ctx); err != nil {
 		return s, fmt.Errorf("list the volumes: %w", err)
 	}
+
 	if slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return s.App.PlacementRules.Platform != "" }) {
 		if s.Cells, err = e.cells(ctx); err != nil {
 			return s, err
 		}
 	}
+
 	err = e.readPorts(ctx, f, &s)
 	return s, err
 }
@@ -177,7 +191,7 @@ func (e *Engine) readState(ctx context.Context, f *Files) (s State, err error) {
 // Source.Project skips the question.
 func (e *Engine) confirmDirectory(f *Files, live map[string]app.App) error {
 	switch project, dir := f.otherDirectory(live); {
-	case dir == "" || e.Force || f.source.Project != "" || f.source.AsCompose && f.succeeds(dir):
+	case dir == "" || e.Force || f.source.Project != "" || (f.source.AsCompose && f.succeeds(dir)):
 	case e.Ask == nil:
 		return &Failure{
 			Kind: BadInput, Err: fmt.Errorf("the project %s was applied from another directory, %s", project, dir),
@@ -186,6 +200,7 @@ func (e *Engine) confirmDirectory(f *Files, live map[string]app.App) error {
 	case !e.Ask(fmt.Sprintf("The project %s was applied from another directory, %s. Change it?", project, dir)):
 		return &Failure{Kind: Failed, Err: errors.New("nothing was changed"), Hint: "--project NAME makes another project"}
 	}
+
 	return nil
 }
 

@@ -39,15 +39,18 @@ func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, servic
 	if err != nil {
 		return nil, fmt.Errorf("list the services: %w", err)
 	}
+
 	var own, oneOffs []ServiceContainer
 	for _, s := range apps {
 		named := slices.ContainsFunc(services, func(name string) bool { return p.AppName(name) == s.App.Name || name == s.App.ServiceName() })
-		if app.ProjectOf(s.App.Name) != p.Name || s.App.Image == "" || len(services) > 0 && !named {
+		if app.ProjectOf(s.App.Name) != p.Name || s.App.Image == "" || (len(services) > 0 && !named) {
 			continue
 		}
+
 		for i, in := range s.Instances { // in the order of app.SortInstances
 			leaving := in.Stopping && !(in.IsKept() && s.App.Stopped) // a container that is only being stopped stays
-			switch c := (ServiceContainer{s.App, in}); {
+			c := ServiceContainer{s.App, in}
+			switch {
 			case in.Stray, leaving, in.State == app.Unclaimed, i > 0 && s.Instances[i-1].Index == in.Index:
 			case s.App.Origin.OneOff:
 				oneOffs = append(oneOffs, c)
@@ -56,6 +59,7 @@ func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, servic
 			}
 		}
 	}
+
 	return append(own, oneOffs...), nil
 }
 
@@ -66,8 +70,9 @@ func (e *Engine) RunningContainer(ctx context.Context, p ComposeProject, service
 	if err != nil {
 		return ServiceContainer{}, err
 	}
+
 	i := slices.IndexFunc(all, func(c ServiceContainer) bool {
-		return c.Runs() && (number == 0 || c.Instance.Index == number-1 && !c.App.Origin.OneOff)
+		return c.Runs() && (number == 0 || (c.Instance.Index == number-1 && !c.App.Origin.OneOff))
 	})
 	switch {
 	case i < 0 && number != 0:
@@ -87,9 +92,12 @@ func (e *Engine) Top(ctx context.Context, p ComposeProject, services []string) (
 	if err != nil {
 		return nil, err
 	}
+
 	slices.SortFunc(all, func(a, b ServiceContainer) int { return strings.Compare(a.Name(), b.Name()) })
-	lists, errs := make([]string, len(all)), make([]error, len(all))
+	lists := make([]string, len(all))
+	errs := make([]error, len(all))
 	var listing sync.WaitGroup
+
 	for i, c := range all {
 		if c.Instance.Paused {
 			e.Progress.Warn("%s is paused, so its processes can't be listed", c.Name())
@@ -131,6 +139,7 @@ func (e *Engine) sessionOutput(ctx context.Context, name string, index int, r se
 	}
 	defer link.Abort()
 	defer context.AfterFunc(ctx, link.Abort)()
+
 	var all []byte
 	for {
 		ch, data, err := link.Receive()

@@ -44,5 +44,6 @@ func (d *Deployment) protectedPredecessor(a app.App, apps []app.Status) (found a
 			found = old
 		}
 	}
+
 	return found
 }

@@ -33,6 +33,7 @@ func routedApp(t *testing.T, routes string) app.App {
 		}
 		a.Routes = append(a.Routes, r)
 	}
+
 	return a.WithDefaults()
 }
 

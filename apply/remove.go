@@ -21,6 +21,7 @@ type RemoveOptions struct {
 func (e *Engine) Remove(ctx context.Context, names []string, o RemoveOptions) (deleted []string, err error) {
 	ctx, stop := context.WithTimeout(ctx, e.timeout())
 	defer stop()
+
 	var failed []error
 	for _, name := range names {
 		e.Progress.Info("Removing %s…", name)
@@ -30,6 +31,7 @@ func (e *Engine) Remove(ctx context.Context, names []string, o RemoveOptions) (d
 			failed = append(failed, fmt.Errorf("remove %s: %w", name, err))
 		}
 	}
+
 	for i := 0; i < len(deleted) && !e.NoWait; i++ {
 		if err := e.awaitGone(ctx, deleted[i]); err != nil {
 			failed = append(failed, err)

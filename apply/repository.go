@@ -32,6 +32,7 @@ func AppFilesIn(dir string) []string {
 			return []string{path}
 		}
 	}
+
 	for _, sub := range []string{".", ".lattice", "lattice", "apps", "deploy"} {
 		var files []string
 		entries, _ := safefs.List(filepath.Join(dir, sub)) // most don't exist
@@ -44,6 +45,7 @@ func AppFilesIn(dir string) []string {
 			return files
 		}
 	}
+
 	return nil
 }
 
@@ -51,7 +53,7 @@ func AppFilesIn(dir string) []string {
 func looksLikeAppFile(path string) bool {
 	file, err := readFile(nil, path)
 	has := func(key string) bool { return regexp.MustCompile(`(?m)^` + key + `:`).Match(file.Content) }
-	return err == nil && (has("name") && has("image") || has("apps") && has(`[ -]+image`))
+	return err == nil && ((has("name") && has("image")) || (has("apps") && has(`[ -]+image`)))
 }
 
 // checkInRepository returns a Failure if files need something that the checkout at root doesn't have. The check only
@@ -65,6 +67,7 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 				Hint: "build it with 'ltc build NAME DIR', and name the image in the file",
 			}
 		}
+
 		path := absPath(f.Path, dir)
 		_, missing := safefs.Inspect(path)
 		_, missingLink := safefs.InspectLink(path)
@@ -77,6 +80,7 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -89,12 +93,14 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 	if err != nil {
 		return nil, err
 	}
+
 	image := app.ClusterImagePrefix + project + "/" + short
 	if !preview {
 		r := app.BuildRequest{Build: app.Build{Image: image, Source: filepath.Base(dir)}, Project: BuildProject(name)}
 		if _, err := safefs.InspectLink(filepath.Join(dir, "Dockerfile")); errors.Is(err, fs.ErrNotExist) {
 			r.Builder = buildpacks.AutoBuilder
 		}
+
 		made, err := e.Build(ctx, r, dir, BuildTarget{Apps: []app.App{a}})
 		if err != nil {
 			return nil, err
@@ -104,13 +110,21 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 		}
 		image = untagged(made.Image) + "@" + made.Digest
 	}
+
 	var state State
 	if a.Image != "" {
 		state.Apps = []app.Status{{App: a}}
 	}
+
 	if a.Image != image {
-		a.Image, a.Digest, a.ImageVolumes, a.ImagePlatforms, a.ImageCheck, a.Origin.Image = image, "", nil, nil, nil, ""
+		a.Image = image
+		a.Digest = ""
+		a.ImageVolumes = nil
+		a.ImagePlatforms = nil
+		a.ImageCheck = nil
+		a.Origin.Image = ""
 	}
+
 	if len(env) > 0 {
 		all := map[string]string{}
 		maps.Copy(all, a.Env)

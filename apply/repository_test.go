@@ -21,10 +21,12 @@ func TestAppFilesIn(t *testing.T) {
 		{map[string]string{"mkdocs.yml": "site_name: x", "apps/all.yaml": "apps:\n  - name: web\n    image: ["}, "apps/all.yaml"},
 		{map[string]string{"pubspec.yaml": "name: x", "values.yaml": "image: x", "docs/web.yaml": web}, ""},
 	} {
-		dir, files := t.TempDir(), fstest.MapFS{}
+		dir := t.TempDir()
+		files := fstest.MapFS{}
 		for name, text := range tt.files {
 			files[name] = &fstest.MapFile{Data: []byte(text)}
 		}
+
 		if err := os.CopyFS(dir, files); err != nil {
 			t.Fatal(err)
 		}

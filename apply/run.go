@@ -30,9 +30,11 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 			c.resumePredecessors(ctx)
 		}
 	}()
+
 	if err := c.setUp(ctx, d); err != nil {
 		return false, err
 	}
+
 	c.run(ctx)
 	begun, failed := c.results()
 	var plain []*Step
@@ -49,14 +51,17 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 			plain = append(plain, s)
 		}
 	}
+
 	for _, s := range plain {
 		if !e.NoWait && ctx.Err() == nil && e.awaitStep(ctx, s) != nil {
 			failed = append(failed, s.Err)
 		}
 	}
+
 	if ctx.Err() != nil {
 		return false, ctx.Err()
 	}
+
 	e.reportSteps(ctx, append(begun, plain...))
 	if len(failed) > 0 && len(d.pruned()) > 0 {
 		e.Progress.Warn("no apps were removed, because some steps failed")
@@ -104,6 +109,7 @@ func (e *Engine) DryRun(ctx context.Context, s Step) (r *app.DryRun, err error) 
 	if s.secretOnly {
 		return nil, nil // the brain would not notice that
 	}
+
 	switch s.Action {
 	case Create:
 		found, err = e.Brain.DryRunCreate(ctx, s.Want)
@@ -115,6 +121,7 @@ func (e *Engine) DryRun(ctx context.Context, s Step) (r *app.DryRun, err error) 
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", s.Action, s.App, err)
 	}
+
 	found.App = redact.HideSecrets(found.App)
 	return &found, nil
 }
@@ -127,10 +134,12 @@ func (e *Engine) provide(ctx context.Context, d *Deployment) error {
 			changed = append(changed, s.Want)
 		}
 	}
+
 	d.files.uploads.Warn = e.Progress.Warn
 	if err := e.Upload(ctx, &d.files.uploads, changed...); err != nil {
 		return err
 	}
+
 	for _, s := range d.secrets {
 		if _, err := e.Brain.SetSecret(ctx, s.name, s.content, false); err != nil {
 			return fmt.Errorf("set the secret %s: %w", s.name, err)
@@ -201,14 +210,17 @@ func (e *Engine) warnOfConflicts(ctx context.Context, begun []*Step) {
 			users[s.App] = true
 		}
 	}
+
 	if len(users) == 0 {
 		return
 	}
+
 	volumes, err := e.Brain.Volumes(ctx)
 	if err != nil {
 		e.Progress.Warn("conflicts in volumes are unknown: %v", err)
 		return
 	}
+
 	for _, v := range volumes {
 		if len(v.Conflicts) > 0 && slices.ContainsFunc(v.Apps, func(name string) bool { return users[name] }) {
 			e.Progress.Warn("volume %s: these files have changed here and in the volume, where they stay as they are: %s; "+
@@ -253,6 +265,7 @@ func (e *Engine) prune(ctx context.Context, names []string, confirmed bool) erro
 			return err
 		}
 	}
+
 	_, err := e.Remove(ctx, names, RemoveOptions{IgnoreMissing: true})
 	return err
 }

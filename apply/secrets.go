@@ -22,14 +22,17 @@ func (e *Engine) compareSecrets(ctx context.Context, f *Files, state *State) (ch
 		if err != nil {
 			return nil, err
 		}
+
 		change, err := e.Brain.SetSecret(ctx, s.Name, content, true)
 		if err != nil {
 			return nil, fmt.Errorf("compare the secret %s: %w", s.Name, err)
 		}
 		if change.Changed {
-			changed, state.ChangedSecrets[s.Name] = append(changed, secretContent{s.Name, content, len(change.Apps) > 0}), change.Apps
+			changed = append(changed, secretContent{s.Name, content, len(change.Apps) > 0})
+			state.ChangedSecrets[s.Name] = change.Apps
 		}
 	}
+
 	return changed, nil
 }
 

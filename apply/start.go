@@ -38,7 +38,8 @@ func (e *Engine) Restart(ctx context.Context, p ComposeProject, services []strin
 // startExisting starts or restarts the apps of steps that change nothing.
 func (e *Engine) startExisting(ctx context.Context, steps []Step, o UpOptions, restart bool) error {
 	if slices.ContainsFunc(steps, func(s Step) bool { return !s.Want.Compose }) { // an earlier version has deployed the project
-		order, apps := app.Order{Action: app.OrderStart}, []app.Status{}
+		order := app.Order{Action: app.OrderStart}
+		apps := []app.Status{}
 		if restart {
 			order = app.Order{Action: app.OrderRestart, Timeout: o.StopTimeout}
 		}
@@ -47,6 +48,7 @@ func (e *Engine) startExisting(ctx context.Context, steps []Step, o UpOptions, r
 		}
 		return inOrder(ctx, apps, dependsOn, func(s app.Status) error { return e.orderAndReport(ctx, s, order, "", "Started") })
 	}
+
 	c := newConvergence(e, &Deployment{Steps: steps, options: Options{UpOptions: o}}, false)
 	c.restarting = restart
 	c.run(ctx)
@@ -69,10 +71,12 @@ func existingSteps(p ComposeProject, all []app.Status) []Step {
 		}
 		return steps
 	}
+
 	for _, spec := range p.Files.Specs {
 		s := Step{App: spec.App.Name, Action: Keep, dependsOn: spec.DependsOn, replicas: spec.App.Instances, impliedRestart: spec.ImpliedRestart}
 		if i := slices.IndexFunc(all, func(have app.Status) bool { return have.App.Name == s.App }); i >= 0 {
-			s.Want, s.have = all[i].App, all[i]
+			s.Want = all[i].App
+			s.have = all[i]
 		}
 		steps = append(steps, s)
 	}
@@ -100,6 +104,7 @@ func closure(p ComposeProject, steps []Step, services []string, follows func(fro
 			}
 		}
 	}
+
 	add(func(s *Step) bool {
 		return len(services) == 0 || slices.ContainsFunc(services, func(name string) bool { return p.AppName(name) == s.App })
 	})
@@ -130,6 +135,7 @@ func planStart(p ComposeProject, all []app.Status, services []string) ([]Step, e
 		}
 		return nil, &Failure{Kind: Failed, Err: missing, Hint: "'compose up' creates and starts the containers"}
 	}
+
 	for i, s := range steps {
 		for _, d := range s.dependsOn {
 			j := slices.IndexFunc(steps, func(o Step) bool { return o.App == d.App })
@@ -143,6 +149,7 @@ func planStart(p ComposeProject, all []app.Status, services []string) ([]Step, e
 			}
 		}
 	}
+
 	return slices.DeleteFunc(steps, Step.hasNoContainers), nil
 }
 

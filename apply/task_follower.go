@@ -33,18 +33,22 @@ type taskFollower struct {
 
 // wait returns the finished task after all its output was passed on.
 func (f *taskFollower) wait(ctx context.Context) (app.Task, error) {
-	f.seen, f.lastLineAt = map[string]uint64{}, time.Now()
+	f.seen = map[string]uint64{}
+	f.lastLineAt = time.Now()
 	lines, stopLines := context.WithCancel(ctx)
 	tailed := make(chan struct{})
+
 	go func() {
 		defer close(tailed)
 		t := client.LogTail{Logs: f.Brain.Logs, App: f.name, Lines: client.AllLines, Emit: f.printLine, Warn: f.Progress.Warn}
 		_ = t.Follow(lines) // watch reports errors
 	}()
+
 	t, err := f.watch(ctx)
 	if err == nil {
 		f.awaitLastLines(ctx, t)
 	}
+
 	stopLines()
 	<-tailed
 	return t, err
@@ -52,10 +56,13 @@ func (f *taskFollower) wait(ctx context.Context) (app.Task, error) {
 
 // watch returns the finished task, and meanwhile prints why the task is waiting.
 func (f *taskFollower) watch(ctx context.Context) (t app.Task, err error) {
-	told, outage := "", client.Outage{}
+	told := ""
+	outage := client.Outage{}
 	err = client.RetryStream(ctx, func(ctx context.Context) error {
 		return f.Brain.WatchTask(ctx, f.name, func(now app.Task) error {
-			if t, outage = now, (client.Outage{}); t.State == app.Completed {
+			t = now
+			outage = client.Outage{}
+			if t.State == app.Completed {
 				return client.ErrDone
 			}
 			if why := pendingReason(t); why != "" && why != told {
@@ -87,14 +94,17 @@ func pendingReason(t app.Task) string {
 	case t.Instance != nil && t.Instance.Pull != nil:
 		return "is waiting for its image"
 	}
+
 	return ""
 }
 
 // printLine prints a log line of the task.
 func (f *taskFollower) printLine(l app.LogLine) error {
 	f.mu.Lock()
-	f.seen[l.GUID], f.lastLineAt = l.Seq, time.Now()
+	f.seen[l.GUID] = l.Seq
+	f.lastLineAt = time.Now()
 	f.mu.Unlock()
+
 	f.newLine.Notify()
 	switch l.Source {
 	case app.SourceLog:
@@ -109,19 +119,24 @@ func (f *taskFollower) printLine(l app.LogLine) error {
 func (f *taskFollower) awaitLastLines(ctx context.Context, t app.Task) {
 	ctx, cancel := context.WithTimeout(ctx, lastLinesTimeout)
 	defer cancel()
+
 	last := t.LastAttempt()
 	if last == nil || last.GUID == "" {
 		return // it never ran
 	}
+
 	for {
 		news := f.newLine.Changed()
 		f.mu.Lock()
-		seen, quiet := f.seen[last.GUID], time.Since(f.lastLineAt)
+		seen := f.seen[last.GUID]
+		quiet := time.Since(f.lastLineAt)
 		f.mu.Unlock()
+
 		known := last.LastLogSeq > 0 || last.ExitCode != nil
-		if known && seen >= last.LastLogSeq || !known && quiet >= logIdleTimeout {
+		if (known && seen >= last.LastLogSeq) || (!known && quiet >= logIdleTimeout) {
 			return
 		}
+
 		select {
 		case <-news:
 		case <-time.After(logIdleTimeout):

@@ -37,12 +37,14 @@ func (e *Engine) beginUp(ctx context.Context, d *Deployment, attached bool) (*co
 		e.Progress.Warn("found orphan containers (%s): their services are in none of the files; --remove-orphans removes them",
 			strings.Join(d.Orphans, ", "))
 	}
+
 	var orphans []app.Status
 	for _, s := range d.Steps {
 		if s.Action == Remove {
 			orphans = append(orphans, s.have)
 		}
 	}
+
 	if d.options.Preview {
 		c.preview(orphans)
 		return c, nil
@@ -55,7 +57,8 @@ func (e *Engine) beginUp(ctx context.Context, d *Deployment, attached bool) (*co
 
 // finishUp carries out the steps, and reports their results.
 func (c *convergence) finishUp(ctx context.Context, d *Deployment) error {
-	if c.run(ctx); ctx.Err() != nil {
+	c.run(ctx)
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	begun, failed := c.results()
@@ -70,6 +73,7 @@ func (c *convergence) preview(orphans []app.Status) {
 	for _, s := range orphans {
 		c.reportContainers(s.App, "Removed")
 	}
+
 	for _, s := range c.services {
 		switch {
 		case c.leaves(s.Step):
@@ -79,6 +83,7 @@ func (c *convergence) preview(orphans []app.Status) {
 		case s.recreates():
 			c.report(s, "Recreated")
 		}
+
 		switch {
 		case s.start && (s.Action == Create || s.recreates() || s.isIdle() || s.Want.Instances > s.have.App.Instances):
 			c.report(s, "Started")
@@ -101,13 +106,16 @@ func (e *Engine) Wait(ctx context.Context, p ComposeProject, services []string, 
 	if err != nil {
 		return 0, err
 	}
+
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	type end struct {
 		app.Instance
 		err error
 	}
-	ends, n := make(chan end), 0
+	ends := make(chan end)
+	n := 0
 	for _, s := range all {
 		for _, in := range s.Instances {
 			if !slices.Contains(services, s.App.ServiceName()) || !in.IsDesired(s.App) || in.State == app.Completed || in.ID == "" {
@@ -123,6 +131,7 @@ func (e *Engine) Wait(ctx context.Context, p ComposeProject, services []string, 
 	if n == 0 {
 		return 0, fail(Failed, fmt.Errorf("no containers of %s are running in the project %s", strings.Join(services, ", "), p.Name))
 	}
+
 	for range n {
 		last := <-ends
 		if err = cmp.Or(err, last.err); err != nil {

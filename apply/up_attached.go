@@ -47,6 +47,7 @@ func (a Attachment) Shown(d *Deployment) (apps []app.App, err error) {
 			return nil, fail(BadInput, fmt.Errorf("%w, among those that are started", &compose.NoServiceError{Service: service}))
 		}
 	}
+
 	for _, s := range d.Steps {
 		name := s.Want.ServiceName()
 		usual := len(a.Only) == 0 && !s.detached && (s.named || a.Dependencies)
@@ -66,10 +67,12 @@ func (e *Engine) UpAttached(ctx context.Context, d *Deployment, a Attachment) (c
 	if err != nil {
 		return 0, err
 	}
+
 	c, err := e.beginUp(ctx, d, true)
 	if err != nil || d.options.Preview {
 		return 0, err
 	}
+
 	f := &foreground{
 		convergence: c, Attachment: a, shown: map[string]bool{}, latest: map[string]app.Status{}, exits: map[string]int{},
 		printed: map[string]uint64{}, lines: make(chan app.LogLine), statuses: make(chan app.Status), failures: make(chan error),
@@ -77,11 +80,13 @@ func (e *Engine) UpAttached(ctx context.Context, d *Deployment, a Attachment) (c
 	for _, shown := range shown {
 		f.shown[shown.Name] = true
 	}
+
 	for _, s := range c.services {
-		if s.named && (len(d.options.Services) > 0 || len(shown) == 0 || f.shown[s.App]) || s.Want.ServiceName() == a.ExitCodeFrom {
+		if (s.named && (len(d.options.Services) > 0 || len(shown) == 0 || f.shown[s.App])) || s.Want.ServiceName() == a.ExitCodeFrom {
 			f.watched = append(f.watched, s)
 		}
 	}
+
 	if err = f.follow(ctx, d); err == nil && f.aborted && f.code == 0 && f.neverRan() {
 		err = fail(Failed, fmt.Errorf("%s has no exit code: another container exited before it had started", a.ExitCodeFrom))
 	}
@@ -117,22 +122,31 @@ func (f *foreground) follow(ctx context.Context, d *Deployment) (err error) {
 	defer all.Wait()
 	defer endStreams()
 	defer endStarts()
+
 	if err := f.openLogs(ctx, streaming, &all, d.files.Compose.Name); err != nil {
 		return err
 	}
-	started, stopped, interrupted := make(chan error, 1), make(chan error, 1), ctx.Done()
+
+	started := make(chan error, 1)
+	stopped := make(chan error, 1)
+	interrupted := ctx.Done()
 	failed := make(chan error, 1)
+
 	all.Go(func() {
 		err := f.finishUp(starting, d)
-		if started <- err; err == nil && f.Meanwhile != nil {
-			if err := f.Meanwhile(starting); starting.Err() == nil {
+		started <- err
+		if err == nil && f.Meanwhile != nil {
+			err := f.Meanwhile(starting)
+			if starting.Err() == nil {
 				failed <- err
 			}
 		}
 	})
+
 	for _, s := range f.watched {
 		all.Go(func() { f.watch(streaming, s) })
 	}
+
 	var isStarted, isStopping, isStopped bool
 	for tick := time.Tick(tickInterval); ; {
 		select {
@@ -150,26 +164,31 @@ func (f *foreground) follow(ctx context.Context, d *Deployment) (err error) {
 		case err := <-failed:
 			return err
 		case startErr := <-started:
-			if isStarted = true; starting.Err() == nil {
+			isStarted = true
+			if starting.Err() == nil {
 				err = startErr
 			}
 			if err != nil {
 				f.refresh(streaming) // so that the output of failed services is complete
 			}
 		case stopErr := <-stopped:
-			isStopped, err = true, errors.Join(err, stopErr)
+			isStopped = true
+			err = errors.Join(err, stopErr)
 		case <-interrupted:
-			if interrupted = nil; f.Leave != nil && f.Leave() {
+			interrupted = nil
+			if f.Leave != nil && f.Leave() {
 				return nil
 			}
 			f.Progress.Info("Gracefully stopping… press Ctrl-C again to force")
 		case <-tick:
 		}
+
 		f.tellExits(time.Now())
-		stops := f.aborted || interrupted == nil && ctx.Err() != nil
+		stops := f.aborted || (interrupted == nil && ctx.Err() != nil)
 		if f.abortsStarts {
 			endStarts()
 		}
+
 		switch {
 		case !isStarted:
 		case stops && !isStopping:
@@ -185,7 +204,8 @@ func (f *foreground) follow(ctx context.Context, d *Deployment) (err error) {
 // openLogs starts to send the new log lines of a project to f.lines, until streaming ends, and returns once no line can
 // be missed.
 func (f *foreground) openLogs(ctx, streaming context.Context, all *sync.WaitGroup, project string) error {
-	opened, ended := make(chan struct{}), make(chan error, 1)
+	opened := make(chan struct{})
+	ended := make(chan error, 1)
 	open := sync.OnceFunc(func() { close(opened) })
 	t := client.LogTail{
 		Warn: f.Progress.Warn, Emit: func(l app.LogLine) error { return client.SendTo(streaming, f.lines, l) },
@@ -195,11 +215,13 @@ func (f *foreground) openLogs(ctx, streaming context.Context, all *sync.WaitGrou
 			return f.Brain.LogsOfProject(ctx, project, o, each)
 		},
 	}
+
 	all.Go(func() {
 		err := fmt.Errorf("follow the logs: %w", t.Follow(streaming))
 		ended <- err
 		client.SendTo(streaming, f.failures, err)
 	})
+
 	select {
 	case <-opened:
 	case err := <-ended:
@@ -207,6 +229,7 @@ func (f *foreground) openLogs(ctx, streaming context.Context, all *sync.WaitGrou
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	f.waiting = map[string]time.Time{}
 	for _, s := range f.watched {
 		for _, in := range s.have.Instances {
@@ -219,6 +242,7 @@ func (f *foreground) openLogs(ctx, streaming context.Context, all *sync.WaitGrou
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -266,12 +290,14 @@ func (f *foreground) tellExits(now time.Time) {
 			}
 		}
 	}
+
 	slices.SortFunc(exited, func(a, b app.Instance) int { return a.LastExit.At.Compare(b.LastExit.At) })
 	waited := f.waiting
 	f.waiting = map[string]time.Time{}
 	for _, in := range exited {
 		f.decide(in)
-		x, since := in.LastExit, cmp.Or(waited[in.LastExit.GUID], now)
+		x := in.LastExit
+		since := cmp.Or(waited[in.LastExit.GUID], now)
 		if f.shown[in.App] && (!x.LogDone || f.printed[x.GUID] < x.LogSeq) {
 			if now.Sub(since) < lastLinesTimeout {
 				f.waiting[x.GUID] = since
@@ -279,6 +305,7 @@ func (f *foreground) tellExits(now time.Time) {
 			}
 			f.Progress.Warn("the last log lines have not arrived yet: '%s logs %s' shows them later", f.program(), in.App)
 		}
+
 		f.exits[in.ID] = in.Exits
 		f.Exited(in, in.State != app.Completed)
 	}
@@ -287,16 +314,20 @@ func (f *foreground) tellExits(now time.Time) {
 // decide records the effect of an exit on the command, and may be called repeatedly for the same exit.
 func (f *foreground) decide(in app.Instance) {
 	code := in.LastExit.Code
-	aborts := f.AbortOnExit || f.AbortOnFailure && code != 0
-	f.abortsStarts = f.abortsStarts || aborts && !f.find(in.App).oneShot // dependents of a one-shot service start or fail by themselves
+	aborts := f.AbortOnExit || (f.AbortOnFailure && code != 0)
+	f.abortsStarts = f.abortsStarts || (aborts && !f.find(in.App).oneShot) // dependents of a one-shot service start or fail by themselves
+
 	if aborts && !f.aborted {
-		if f.aborted = true; !f.coded {
+		f.aborted = true
+		if !f.coded {
 			f.code = code
 		}
 		f.Progress.Info("Aborting on container exit…")
 	}
+
 	if !f.coded && f.find(in.App).Want.ServiceName() == f.ExitCodeFrom {
-		f.code, f.coded = code, true
+		f.code = code
+		f.coded = true
 	}
 }
 
@@ -328,14 +359,17 @@ func (f *foreground) stop(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the services: %w", err)
 	}
+
 	all = slices.DeleteFunc(all, func(now app.Status) bool { s := f.find(now.App.Name); return s == nil || !s.named })
 	stopped := make(chan error, 1)
 	go func() { stopped <- f.StopServices(ctx, all, f.StopTimeout) }()
+
 	select {
 	case err := <-stopped:
 		return err
 	case <-f.Kill:
 	}
+
 	for _, s := range all {
 		f.reportContainers(s.App, "Killing")
 		_, killErr := f.Brain.Order(ctx, s.App.Name, app.Order{Action: app.OrderKill})
@@ -351,6 +385,7 @@ func (c *convergence) restoreRestartPolicies(ctx context.Context) error {
 		if !s.impliedRestart || s.oneShot {
 			continue
 		}
+
 		err := c.changeScale(ctx, s.App, func(scale *app.Scale) {
 			if scale.Restart == app.RestartNever {
 				scale.Restart = app.RestartOnFailure
@@ -360,5 +395,6 @@ func (c *convergence) restoreRestartPolicies(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("%s won't be started again after a failure until the next 'up': %w", s.App, err))
 		}
 	}
+
 	return errors.Join(errs...)
 }

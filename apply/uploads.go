@@ -48,12 +48,14 @@ func (u *Uploads) Pack(a *app.App, dir string) error {
 		}
 		v.Folder = ""
 	}
+
 	a.ConfigFiles = slices.Clone(a.ConfigFiles)
 	for i := range a.ConfigFiles {
 		f := &a.ConfigFiles[i]
 		if f.Digest != "" && f.Source == "" && f.Content == "" { // it was uploaded earlier
 			continue
 		}
+
 		packed, err := archive.PackText(f.Content)
 		if f.Source != "" {
 			packed, err = u.read(f.Source, dir, "")
@@ -61,9 +63,13 @@ func (u *Uploads) Pack(a *app.App, dir string) error {
 		if err != nil {
 			return fail(BadFile, fmt.Errorf("read the config file for %s: %w", f.Path, err))
 		}
+
 		u.add(packed, f.Path)
-		f.Digest, f.Source, f.Content = packed.Digest, "", ""
+		f.Digest = packed.Digest
+		f.Source = ""
+		f.Content = ""
 	}
+
 	return nil
 }
 
@@ -74,6 +80,7 @@ func (u *Uploads) packDir(v app.Volume, dir string) (string, error) {
 	if digest, ok := u.dirs[path]; ok {
 		return digest, nil
 	}
+
 	packed, err := archive.PackNothing()
 	switch info, statErr := safefs.Inspect(path); {
 	case errors.Is(statErr, fs.ErrNotExist):
@@ -91,6 +98,7 @@ func (u *Uploads) packDir(v app.Volume, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	u.add(packed, v.Path)
 	if u.dirs == nil {
 		u.dirs = map[string]string{}
@@ -143,18 +151,22 @@ func (e *Engine) Upload(ctx context.Context, u *Uploads, apps ...app.App) error 
 			if !ours || slices.ContainsFunc(missing, func(m upload) bool { return m.Digest == digest }) {
 				continue
 			}
+
 			there, err := f.IsIn(ctx, to)
 			if err != nil {
 				return fmt.Errorf("look for the files of %s in the cluster: %w", f.name, err)
 			}
 			if !there {
-				missing, total = append(missing, f), total+f.Bytes
+				missing = append(missing, f)
+				total = total + f.Bytes
 			}
 		}
 	}
+
 	if err := e.confirmUpload(missing, total); err != nil {
 		return err
 	}
+
 	for _, f := range missing {
 		var end func()
 		to.Progress, end = e.Progress.Transfer("uploading the files of " + f.name)
@@ -171,10 +183,12 @@ func (e *Engine) confirmUpload(missing []upload, total int64) error {
 	if total <= maxUnasked || e.Force {
 		return nil
 	}
+
 	var names []string
 	for _, f := range missing {
 		names = append(names, fmt.Sprintf("%s (%s)", f.name, human.Size(f.Bytes)))
 	}
+
 	what := fmt.Sprintf("%s of files for %s", human.Size(total), strings.Join(names, ", "))
 	if e.Ask == nil {
 		return &Failure{Kind: BadInput, Err: fmt.Errorf("%s would be uploaded", what), Hint: "allow that with --force"}

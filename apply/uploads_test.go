@@ -15,11 +15,13 @@ func TestLargeUploadsNeedAYes(t *testing.T) {
 		!strings.Contains(f.Hint, "--force") || !strings.Contains(err.Error(), "/code") {
 		t.Errorf("without a terminal: got %v", err)
 	}
+
 	for _, u := range []*Engine{{}, {Force: true}} {
 		if err := u.confirmUpload(large[:1], maxUnasked); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if err := (&Engine{Force: true}).confirmUpload(large, maxUnasked+1); err != nil {
 		t.Errorf("with --force: %v", err)
 	}

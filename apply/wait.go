@@ -220,10 +220,15 @@ func (w *waiter) tailLogs(ctx context.Context, out chan<- app.LogLine, warn func
 		},
 		Warn: func(string, ...any) {}, // watchStatus warns
 	}
+
 	if !w.createdAt.IsZero() {
-		t.Lines, t.From, t.All = client.AllLines, w.createdAt, true
+		t.Lines = client.AllLines
+		t.From = w.createdAt
+		t.All = true
 	}
-	if err := t.Follow(ctx); ctx.Err() == nil {
+
+	err := t.Follow(ctx)
+	if ctx.Err() == nil {
 		warn("no log lines: %v", err)
 	}
 }
@@ -244,6 +249,7 @@ func (w *waiter) watchError(ctx context.Context, s app.Status, err error) error 
 	case s.App.Name == "":
 		return fail(Failed, fmt.Errorf("got no status of %s within %v", w.app, w.timeout()))
 	}
+
 	return w.addCause(ctx, s, w.condition.timeoutError(s, w.timeout(), time.Now()))
 }
 
@@ -266,6 +272,7 @@ func (w *waiter) addCause(ctx context.Context, s app.Status, err error) error {
 func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(app.LogLine) bool) []string {
 	ctx, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
+
 	var words []string
 	t := client.LogTail{
 		Logs: w.Brain.Logs, App: w.app, Filter: app.LogFilter{Indexes: []int{in.Index}}, Lines: searchedLogLines,
@@ -277,12 +284,14 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 		},
 		Warn: func(string, ...any) {},
 	}
+
 	if only != nil {
 		t.Lines = 10_000 // the newest lines may be of the previous container
 	}
 	if err := t.Last(ctx); err != nil || len(words) == 0 {
 		return nil // not worth a separate error
 	}
+
 	words = words[max(0, len(words)-shownLogLines):]
 	return append([]string{fmt.Sprintf("last lines of %s/%d:", w.app, in.Index)}, words...)
 }

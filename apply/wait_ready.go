@@ -39,7 +39,9 @@ func (c *readyCondition) check(s app.Status, now time.Time) (done bool, err erro
 	if err := c.placementError(s, now); err != nil {
 		return false, err
 	}
-	up, leftOver := map[int]bool{}, false
+
+	up := map[int]bool{}
+	leftOver := false
 	for _, in := range s.Instances {
 		switch {
 		case in.Stray:
@@ -63,7 +65,7 @@ func knowsListeners(s app.Status, now time.Time) bool {
 // waits for a decision.
 func isCurrent(revision uint64, a app.App) bool {
 	r := a.Rollout
-	return revision == a.Revision || r != nil && r.State == app.RolloutPaused && revision == r.From
+	return revision == a.Revision || (r != nil && r.State == app.RolloutPaused && revision == r.From)
 }
 
 // stable reports whether in can be trusted to keep running: at once if it passed a
@@ -76,6 +78,7 @@ func (c *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool 
 	if in.KeepsCrashing(now) {
 		return false
 	}
+
 	if c.runningSince == nil {
 		c.runningSince = map[string]time.Time{}
 	}
@@ -92,6 +95,7 @@ func crashError(s app.Status) error {
 	if err := hookError(s); err != nil {
 		return err
 	}
+
 	for _, in := range s.Instances {
 		if (in.Failed() || in.Halted()) && in.IsDesired(s.App) && in.Revision == s.App.Revision {
 			return fail(Failed, fmt.Errorf("%s failed: %s", in.Name(), in.Reason))
@@ -99,8 +103,10 @@ func crashError(s app.Status) error {
 		if !in.IsDesired(s.App) || !in.Restarting() {
 			continue // an instance that is restarting is judged by its last crash
 		}
+
 		who := in.Name()
-		switch reason := cmp.Or(in.Reason, "no reason known"); {
+		reason := cmp.Or(in.Reason, "no reason known")
+		switch {
 		case in.Cause == app.CauseImage:
 			return fail(BadImage, fmt.Errorf("%s can't be started: %s", who, reason))
 		case in.Cause == app.CauseCommand:
@@ -114,6 +120,7 @@ func crashError(s app.Status) error {
 			return fail(Failed, fmt.Errorf("%s crashed %d times: %s", who, in.Crashes, reason))
 		}
 	}
+
 	return nil
 }
 
@@ -168,6 +175,7 @@ func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 	if now.Sub(c.refusedSince) < placementGrace {
 		return nil
 	}
+
 	return &Failure{
 		Kind:    NoRoom,
 		Err:     fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(reasons), n, s.App.DesiredInstances(), s.App.Name),
@@ -192,6 +200,7 @@ func placementHint(reasons []string) string {
 	case strings.Contains(all, " label "), strings.Contains(all, "not in "+app.UnmetZone):
 		return "change --require or --zone, or add a cell that matches"
 	}
+
 	return "ask for less memory, disk or instances, or add a cell"
 }
 
@@ -235,9 +244,10 @@ func pendingInstances(s app.Status, now time.Time) []string {
 	const most = 5
 	var lines []string
 	for _, in := range s.Instances {
-		if in.Stray || in.Succeeded() || in.Ready() && in.IsDesired(s.App) && isCurrent(in.Revision, s.App) {
+		if in.Stray || in.Succeeded() || (in.Ready() && in.IsDesired(s.App) && isCurrent(in.Revision, s.App)) {
 			continue
 		}
+
 		line := in.Name() + " " + in.StateText()
 		if !in.Stopping && !isCurrent(in.Revision, s.App) {
 			line += fmt.Sprintf(" at revision %d", in.Revision)
@@ -253,6 +263,7 @@ func pendingInstances(s app.Status, now time.Time) []string {
 		}
 		lines = append(lines, line)
 	}
+
 	if len(lines) > most {
 		lines = append(lines[:most], fmt.Sprintf("and %d more", len(lines)-most))
 	}
@@ -264,10 +275,12 @@ func CheckRoom(r app.DryRun) error {
 	if len(r.Unplaceable) == 0 {
 		return nil
 	}
+
 	var reasons []string
 	for _, u := range r.Unplaceable {
 		reasons = append(reasons, u.Reason)
 	}
+
 	return &Failure{
 		Kind: NoRoom,
 		Err:  fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(reasons), len(r.Unplaceable), r.App.DesiredInstances(), r.App.Name),

@@ -18,6 +18,7 @@ func TestReadyCondition(t *testing.T) {
 	}
 	refused := app.Instance{Index: 1, State: app.Unclaimed, Reason: "no cell has joined yet", Revision: 1}
 	leaving := with(up(2), func(in *app.Instance) { in.Stopping = true })
+
 	for _, tt := range []struct {
 		name      string
 		want      int // instances
@@ -77,6 +78,7 @@ func TestReadyCondition(t *testing.T) {
 				}},
 				Instances: tt.instances,
 			}
+
 			j := readyCondition{newApp: tt.fresh}
 			now := time.Unix(1_000_000, 0)
 			done, err := j.check(s, now)
@@ -86,6 +88,7 @@ func TestReadyCondition(t *testing.T) {
 				}
 				done, err = j.check(s, now.Add(tt.wait))
 			}
+
 			var code Kind
 			if err != nil {
 				code = err.(*Failure).Kind
@@ -116,11 +119,13 @@ func TestTimeoutErrorListsFirstInstances(t *testing.T) {
 	for i := range 9 {
 		s.Instances = append(s.Instances, app.Instance{App: "web", Index: i, State: app.Claimed, Cell: "c1", Since: now.Add(-time.Minute)})
 	}
+
 	s.Instances[0].State = app.Running
 	f := new(readyCondition).timeoutError(s, time.Minute, now)
 	if got, want := f.Error(), "web is not ready after 1m0s: 1 of 9 instances are running"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+
 	got := strings.Join(f.Details, "|")
 	want := "web/1 CLAIMED on c1 for 1m0s|web/2 CLAIMED on c1 for 1m0s|web/3 CLAIMED on " +
 		"c1 for 1m0s|web/4 CLAIMED on c1 for 1m0s|web/5 CLAIMED on c1 for 1m0s|and 3 more"
@@ -147,7 +152,9 @@ func TestPlacementHint(t *testing.T) {
 func TestServiceWhoseUpdateFitsNowhere(t *testing.T) {
 	for cause, fails := range map[app.Cause]bool{app.CauseRoom: true, app.CauseTurn: false, app.CauseVolume: false} {
 		s := app.Status{Instances: []app.Instance{{State: app.Running, Revision: 1, Cause: cause, Reason: "it waits"}}}
-		s.App.Revision, s.App.Instances, s.App.Rollout = 2, 1, &app.Rollout{From: 1, To: 2, State: app.RolloutRunning}
+		s.App.Revision = 2
+		s.App.Instances = 1
+		s.App.Rollout = &app.Rollout{From: 1, To: 2, State: app.RolloutRunning}
 		c := serviceCondition{met: func(app.Status, time.Time) (bool, error) { return false, nil }}
 		_, first := c.check(s, time.Unix(1, 0))
 		if _, later := c.check(s, time.Unix(1, 0).Add(rolloutStallLimit)); first != nil || (later != nil) != fails {

@@ -60,6 +60,7 @@ func (c *rolledOutCondition) check(s app.Status, now time.Time) (done bool, err 
 	case r.State == app.RolloutRunning:
 		return false, c.stalled(s, now)
 	}
+
 	if c.failedAt.IsZero() {
 		c.failedAt = now
 	}
@@ -79,6 +80,7 @@ func (c *rolledOutCondition) recordContainers(s app.Status) {
 	if c.newContainers == nil {
 		c.newContainers = map[string]bool{}
 	}
+
 	for _, in := range s.Instances {
 		c.newContainers[in.GUID] = in.Revision == c.revision
 		if in.Revision == c.revision && in.Crashes > c.worstCrash.Crashes {
@@ -91,18 +93,21 @@ func (c *rolledOutCondition) recordContainers(s app.Status) {
 // rolloutError returns the error of a new revision that did not start.
 func (c *rolledOutCondition) rolloutError(s app.Status) *Failure {
 	r := s.App.Rollout
-	up, want := s.RunningRevision(s.App.Revision), s.App.DesiredInstances()
+	up := s.RunningRevision(s.App.Revision)
+	want := s.App.DesiredInstances()
 	c.rollbackState = fmt.Sprintf("revision %d is running again with %s", s.App.Revision, human.Instances(want))
 	if up < want {
 		c.rollbackState = fmt.Sprintf("revision %d is not fully back yet: %d of %s running", s.App.Revision, up, human.Instances(want))
 	}
+
 	f := &Failure{Kind: Failed, Err: fmt.Errorf("revision %d of %s failed to start: %s", r.To, s.App.Name, r.Reason)}
 	if r.FailedWhileDown() && !r.IgnoreDown && s.RunningRevision(r.To) == 0 {
 		f.Details = append(f.Details, fmt.Sprintf("instance %d was down before the update: 'ltc update %s --ignore-down' tries again without it",
 			r.Down[0], s.App.Name))
 	}
 	if waits := dataError(s); waits != nil {
-		c.rollbackState, f.Hint = waits.Error(), waits.Hint
+		c.rollbackState = waits.Error()
+		f.Hint = waits.Hint
 	}
 	if note := r.Data.Note(); note != "" {
 		c.rollbackState += "; " + note
@@ -122,13 +127,16 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 			reasons = append(reasons, in.Reason)
 		}
 	}
+
 	moved := s.RunningRevision(c.revision)
 	if len(reasons) == 0 || moved != c.updated || c.stalledSince.IsZero() || slices.ContainsFunc(s.Instances, app.Instance.WaitsForRequests) {
-		c.updated, c.stalledSince = moved, now
+		c.updated = moved
+		c.stalledSince = now
 	}
 	if now.Sub(c.stalledSince) < rolloutStallLimit {
 		return nil
 	}
+
 	return &Failure{
 		Kind: NoRoom,
 		Err: fmt.Errorf("no %s for revision %d of %s: %d of %s updated",
@@ -161,7 +169,7 @@ func (c *rolledOutCondition) crashedInstance(s app.Status) (app.Instance, func(a
 	}
 	return c.worstCrash, func(l app.LogLine) bool {
 		fresh, seen := c.newContainers[l.GUID]
-		return fresh || !seen && l.At.After(began)
+		return fresh || (!seen && l.At.After(began))
 	}, c.worstCrash.Crashes > 0
 }
 
@@ -201,7 +209,7 @@ func (c *stoppedCondition) check(s app.Status, now time.Time) (done bool, err er
 	}
 	s.App.Stopped = false // so that its instances count as desired
 	return isStopped(s) && !slices.ContainsFunc(s.Instances, func(in app.Instance) bool {
-		return in.State == app.Unclaimed || in.Stopping || !in.Stray && !isCurrent(in.Revision, s.App)
+		return in.State == app.Unclaimed || in.Stopping || (!in.Stray && !isCurrent(in.Revision, s.App))
 	}), c.placementError(s, now)
 }
 

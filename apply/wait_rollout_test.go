@@ -16,9 +16,15 @@ func TestRolledOutCondition(t *testing.T) {
 		}
 		return in
 	}
+
 	draining := func(in *app.Instance) { in.Draining = true }
 	noRoom := func(in *app.Instance) { in.Reason, in.Cause = "waits for room to move to: all is full", app.CauseRoom }
-	ill := func(in *app.Instance) { in.State, in.Crashes, in.Reason = app.Crashed, 2, "exited with code 1" }
+	ill := func(in *app.Instance) {
+		in.State = app.Crashed
+		in.Crashes = 2
+		in.Reason = "exited with code 1"
+	}
+
 	unclaimed := app.Instance{Index: 1, State: app.Unclaimed, Reason: "all is full", Revision: 2}
 	for _, tt := range []struct {
 		name      string
@@ -59,6 +65,7 @@ func TestRolledOutCondition(t *testing.T) {
 			if tt.to != 0 {
 				s.App.Rollout.To = tt.to
 			}
+
 			c := rolledOutCondition{revision: 2}
 			now := time.Unix(1_000_000, 0)
 			done, err := c.check(s, now)
@@ -68,9 +75,12 @@ func TestRolledOutCondition(t *testing.T) {
 				}
 				done, err = c.check(s, now.Add(tt.wait))
 			}
-			code, text := Kind(0), ""
+
+			code := Kind(0)
+			text := ""
 			if err != nil {
-				code, text = err.(*Failure).Kind, err.Error()
+				code = err.(*Failure).Kind
+				text = err.Error()
 			}
 			if done != tt.done || code != tt.code || !strings.Contains(text, tt.text) {
 				t.Errorf("got done %v, code %d (%v), want %v, %d %q", done, code, err, tt.done, tt.code, tt.text)
@@ -87,6 +97,7 @@ func TestRolloutProgressResetsStall(t *testing.T) {
 	s.Instances = []app.Instance{{Index: 8, State: app.Running, Revision: 1, Reason: "waits for room to move to: x", Cause: app.CauseRoom}}
 	c := rolledOutCondition{revision: 2}
 	now := time.Unix(1_000_000, 0)
+
 	for i := range 5 {
 		if done, err := c.check(s, now); done || err != nil {
 			t.Fatalf("look %d: got %v, %v, want neither", i, done, err)
@@ -94,6 +105,7 @@ func TestRolloutProgressResetsStall(t *testing.T) {
 		s.Instances = append(s.Instances, app.Instance{Index: i, State: app.Running, Revision: 2})
 		now = now.Add(rolloutStallLimit - time.Second)
 	}
+
 	c.check(s, now)
 	if _, err := c.check(s, now.Add(rolloutStallLimit)); err == nil {
 		t.Error("it stands still for ever")

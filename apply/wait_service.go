@@ -23,6 +23,7 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 	if done, err = c.met(s, now); done || err != nil {
 		return done, err
 	}
+
 	if rollingOut(s.App) { // a rollout has a separate time limit, except for finding room
 		if !slices.ContainsFunc(s.Instances, needsHelp) {
 			c.rollout.stalledSince = time.Time{}
@@ -30,6 +31,7 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 		c.rollout.revision = s.App.Revision
 		return false, c.rollout.stalled(s, now)
 	}
+
 	s.App.Stopped = false // containers that aren't started need a cell, too
 	return false, c.placementError(s, now)
 }
@@ -91,7 +93,7 @@ func ExitCode(in app.Instance) int {
 // hasExited reports whether Docker would call a container exited. Docker doesn't restart a container without a restart
 // policy.
 func (s *service) hasExited(in app.Instance) bool {
-	return in.State == app.Completed || s.impliedRestart && s.launched && newExits(s.have, in) > 0
+	return in.State == app.Completed || (s.impliedRestart && s.launched && newExits(s.have, in) > 0)
 }
 
 // count returns for how many of the service's current containers test is true, or its first error.
@@ -99,6 +101,7 @@ func (s *service) count(now app.Status, test func(in app.Instance, name string) 
 	if r := now.App.Rollout; s.rollout != 0 && (r == nil || r.To != s.rollout || r.State == app.RolloutFailed) {
 		return 0, errSkipped // the wait for the rollout says why
 	}
+
 	for _, in := range currentContainers(now) {
 		passed, err := test(in, now.App.ContainerName(in.Index))
 		if err != nil && s.rollout == 0 { // else the brain decides
@@ -123,6 +126,7 @@ func (s *service) hasStarted() check {
 		if now.App.Stopped {
 			return false, fail(Failed, fmt.Errorf("%s was stopped in the meantime", s.App))
 		}
+
 		done, err := order.checkStarted(now, at)
 		surplus := slices.ContainsFunc(now.Instances, func(in app.Instance) bool { return !in.Stray && in.Index >= now.App.Instances })
 		return done && !surplus, cmp.Or(err, hookError(now))

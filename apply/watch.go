@@ -32,10 +32,12 @@ func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)
 	if err := w.findRules(ctx, d.Steps); err != nil {
 		return err
 	}
+
 	var paths []string
 	for _, r := range w.rules {
 		paths = append(paths, r.Path)
 	}
+
 	events, err := watchFiles(paths, func(dir string) bool {
 		return slices.ContainsFunc(w.rules, func(r *watchRule) bool { _, enter := r.matches(dir); return enter })
 	})
@@ -43,6 +45,7 @@ func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)
 		return fail(BadFile, err)
 	}
 	defer events.Close()
+
 	for _, r := range w.rules {
 		if r.InitialSync && r.Target != "" {
 			if err := w.sync(ctx, r, r.files()); err != nil {
@@ -50,6 +53,7 @@ func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)
 			}
 		}
 	}
+
 	log("Watch enabled")
 	for ctx.Err() == nil {
 		changed, err := events.next(ctx)
@@ -57,6 +61,7 @@ func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)
 			e.Progress.Warn("not all changes were applied: %v", err)
 		}
 	}
+
 	log("Watch disabled")
 	return nil
 }
@@ -66,20 +71,24 @@ func (w *watchSession) findRules(ctx context.Context, steps []Step) error {
 	if err != nil {
 		return fmt.Errorf("list the services: %w", err)
 	}
+
 	live := liveApps(apps)
 	for _, s := range w.files.specs {
 		if !slices.ContainsFunc(steps, func(step Step) bool { return step.App == s.App.Name }) {
 			continue
 		}
+
 		rules, warnings, err := watchRulesOf(w.files.source.reader, s, live[s.App.Name])
 		if err != nil {
 			return err
 		}
+
 		for _, text := range warnings {
 			w.Progress.Warn("%s", text)
 		}
 		w.rules = append(w.rules, rules...)
 	}
+
 	if len(w.rules) == 0 {
 		return &Failure{
 			Kind: BadInput, Err: errors.New("none of the selected services is configured for watch"),
@@ -99,12 +108,15 @@ func (w *watchSession) handle(ctx context.Context, changed []string) error {
 		if len(matched[r]) == 0 {
 			continue
 		}
-		if rules = append(rules, r); r.Rebuild {
+
+		rules = append(rules, r)
+		if r.Rebuild {
 			rebuild[r.service] = true
 		} else if r.Restart {
 			restart[r.service] = true
 		}
 	}
+
 	errs := []error{w.rebuild(ctx, slices.Sorted(maps.Keys(rebuild)))}
 	for _, r := range rules {
 		if r.Target != "" {
@@ -112,12 +124,15 @@ func (w *watchSession) handle(ctx context.Context, changed []string) error {
 			errs = append(errs, w.sync(ctx, r, matched[r]))
 		}
 	}
+
 	if services := slices.Sorted(maps.Keys(restart)); len(services) > 0 {
 		err := w.Restart(ctx, w.files.Compose, services, false, nil)
-		if errs = append(errs, err); err == nil {
+		errs = append(errs, err)
+		if err == nil {
 			w.log(fmt.Sprintf("service(s) %q restarted", services))
 		}
 	}
+
 	for _, r := range rules {
 		if len(r.Exec.Command) > 0 {
 			errs = append(errs, w.exec(ctx, r))
@@ -131,13 +146,17 @@ func (w *watchSession) rebuild(ctx context.Context, services []string) error {
 	if len(services) == 0 {
 		return nil
 	}
+
 	w.log(fmt.Sprintf("Rebuilding service(s) %q after changes were detected...", services))
 	f, err := Load(ctx, w.files.source)
 	if err != nil {
 		return err
 	}
+
 	o := Options{Services: services, NoDeps: true, Images: w.options.Images}
-	o.Images.Build, o.Images.Pull = true, ""
+	o.Images.Build = true
+	o.Images.Pull = ""
+
 	d, err := w.Prepare(ctx, f, o)
 	if err == nil {
 		err = w.Up(ctx, d)
@@ -158,12 +177,14 @@ func (w *watchSession) containers(ctx context.Context, service string) ([]Servic
 // fix.
 func (w *watchSession) sync(ctx context.Context, r *watchRule, paths []string) error {
 	containers, err := w.containers(ctx, r.service)
-	changes, states := r.changes(paths), map[string]string{}
+	changes := r.changes(paths)
+	states := map[string]string{}
 	for _, c := range changes {
 		if r.copied != nil {
 			states[c.From] = tarball.State(r.reader, c.From) // before the copy: a later edit has its own event
 		}
 	}
+
 	for _, c := range containers {
 		said, failed := w.sendChanges(ctx, c, "", changes)
 		if failed != nil { // such as a directory of the image that belongs to root
@@ -176,6 +197,7 @@ func (w *watchSession) sync(ctx context.Context, r *watchRule, paths []string) e
 				c.Name(), strings.ReplaceAll(said, "\n", ", "), w.program(), r.service)
 		}
 	}
+
 	if err == nil && r.copied != nil {
 		maps.Copy(r.copied, states)
 		maps.DeleteFunc(r.copied, func(_, state string) bool { return state == tarball.Missing })
@@ -192,19 +214,23 @@ func (w *watchSession) sendChanges(ctx context.Context, c ServiceContainer, user
 	}
 	defer link.Abort()
 	defer context.AfterFunc(ctx, link.Abort)()
+
 	in, out := io.Pipe()
 	defer in.Close()
+
 	unread := make(chan error, 1)
 	go func() {
 		buffered := bufio.NewWriterSize(out, sessions.MaxFrame)
 		out.CloseWithError(errors.Join(tarball.WriteChanges(buffered, w.files.source.reader, changes), buffered.Flush()))
 	}()
+
 	go func() {
 		if err := sessions.SendStream(link, sessions.ChanStdin, in); err != nil {
 			unread <- err
 			link.Abort()
 		}
 	}()
+
 	var said []byte
 	for {
 		ch, data, err := link.Receive()
@@ -233,14 +259,17 @@ func (w *watchSession) exec(ctx context.Context, r *watchRule) error {
 	for name, value := range r.Exec.Env {
 		request.Env = append(request.Env, name+"="+value)
 	}
+
 	for _, c := range containers {
 		if !c.Runs() {
 			continue
 		}
+
 		output, code, failed := w.sessionOutput(ctx, c.App.Name, c.Instance.Index, request)
 		for line := range strings.Lines(output) {
 			w.log(strings.TrimSuffix(line, "\n"))
 		}
+
 		if failed == nil && code != 0 {
 			failed = fmt.Errorf("exit code %d", code)
 		}
@@ -248,5 +277,6 @@ func (w *watchSession) exec(ctx context.Context, r *watchRule) error {
 			err = errors.Join(err, fmt.Errorf("run %s in %s: %w", r.Exec.Command[0], c.Name(), failed))
 		}
 	}
+
 	return err
 }

@@ -40,6 +40,7 @@ func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules [
 	if s.Build != nil {
 		build, _ = openSource(reader, withoutLinks(s.Build.Dir), s.Build.Build) // the build reports its errors
 	}
+
 	for _, r := range s.Watch {
 		if r.Path, err = reader.Resolve(r.Path); err != nil {
 			return nil, nil, fail(BadInput, err)
@@ -51,6 +52,7 @@ func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules [
 		}
 		rules = append(rules, &watchRule{WatchRule: r, build: build})
 	}
+
 	for _, b := range s.Binds {
 		if r := ruleForCopy(b, live); r != nil {
 			if r.Path, err = reader.Resolve(b.Source); err != nil {
@@ -59,6 +61,7 @@ func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules [
 			rules = append(rules, r)
 		}
 	}
+
 	for _, r := range rules {
 		r.reader = reader
 		r.service = s.App.ServiceName()
@@ -74,6 +77,7 @@ func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules [
 			}
 		}
 	}
+
 	return rules, warnings, nil
 }
 
@@ -90,14 +94,18 @@ func ruleForCopy(b manifest.Bind, live app.App) *watchRule {
 	case i < 0 || live.Volumes[i].Files == "" || b.ReadOnly: // mounted, or synced through the service that writes to it
 		return nil
 	}
-	r.Target, r.copied = b.Path, map[string]string{}
+
+	r.Target = b.Path
+	r.copied = map[string]string{}
 	hidden := slices.Clone(live.Tmpfs)
 	for _, v := range live.MountedVolumes() {
 		hidden = append(hidden, v.Path)
 	}
+
 	for _, f := range live.ConfigFiles {
 		hidden = append(hidden, f.Path)
 	}
+
 	for _, at := range hidden { // such as node_modules
 		if rel, below := strings.CutPrefix(at, b.Path+"/"); below {
 			rel, _, _ = strings.Cut(rel, ":")
@@ -117,6 +125,7 @@ func (r *watchRule) matches(name string) (applies, enter bool) {
 	case rel == ".":
 		return len(r.Include) == 0, true
 	}
+
 	if ignored, _ := r.ignore.MatchesOrParentMatches(rel); ignored { // New has checked the patterns
 		return false, r.ignore.Exclusions()
 	}
@@ -126,6 +135,7 @@ func (r *watchRule) matches(name string) (applies, enter bool) {
 			return false, r.build.ignore.Exclusions()
 		}
 	}
+
 	included, _ := r.include.MatchesOrParentMatches(rel)
 	return included || len(r.Include) == 0, true
 }
@@ -151,23 +161,28 @@ func (r *watchRule) changes(paths []string) (all []tarball.Change) {
 		rel, _ := filepath.Rel(r.Path, name)
 		all = append(all, tarball.Change{From: name, To: path.Join(r.Target, filepath.ToSlash(rel)), Base: base})
 	}
+
 	if r.copied == nil {
 		for _, name := range paths {
 			add(name, "")
 		}
 		return all
 	}
+
 	changed := map[string]bool{}
 	for _, name := range paths {
 		changed[name] = true
 	}
+
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(r.copied))) { // a moved directory has no events for its content
 		if name != r.Path && hasChanged(name, r.Path, changed) && tarball.State(r.reader, name) == tarball.Missing {
 			add(name, r.copied[name])
 		}
 	}
+
 	for _, name := range paths {
-		if base, known := r.copied[name]; name != r.Path && tarball.State(r.reader, name) != tarball.Missing {
+		base, known := r.copied[name]
+		if name != r.Path && tarball.State(r.reader, name) != tarball.Missing {
 			if !known {
 				base = tarball.Missing
 			}
@@ -179,5 +194,5 @@ func (r *watchRule) changes(paths []string) (all []tarball.Change) {
 
 // hasChanged reports whether a path is in changed, or a directory above it up to top.
 func hasChanged(name, top string, changed map[string]bool) bool {
-	return changed[name] || name != top && hasChanged(filepath.Dir(name), top, changed)
+	return changed[name] || (name != top && hasChanged(filepath.Dir(name), top, changed))
 }

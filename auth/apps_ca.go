@@ -32,9 +32,10 @@ type AppsCA struct {
 // OpenAppsCA returns the CA in the store, or creates a CA if the store has no CA for this domain.
 func OpenAppsCA(store table.Store, domain string) (*AppsCA, error) {
 	ca, err := loadCA(store, rowAppsCA)
-	if errors.Is(err, app.ErrNotFound) || err == nil && !slices.Equal(ca.cert.PermittedDNSDomains, []string{domain}) {
+	if errors.Is(err, app.ErrNotFound) || (err == nil && !slices.Equal(ca.cert.PermittedDNSDomains, []string{domain})) {
 		t := certificateTemplate("lattice apps of "+domain, caLife)
-		t.PermittedDNSDomainsCritical, t.PermittedDNSDomains = true, []string{domain}
+		t.PermittedDNSDomainsCritical = true
+		t.PermittedDNSDomains = []string{domain}
 		ca, err = makeCA(store, rowAppsCA, t)
 	}
 	if err != nil {
@@ -56,14 +57,18 @@ func (a *AppsCA) Sign(csr []byte, life time.Duration) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range request.DNSNames {
 		if bare := strings.TrimPrefix(name, "*."); bare != a.domain && !strings.HasSuffix(bare, "."+a.domain) {
 			return nil, app.Invalid("can't issue a certificate for %.300q: it is not under %s", name, a.domain)
 		}
 	}
+
 	t := certificateTemplate(a.domain, life)
 	t.DNSNames = request.DNSNames
-	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	t.KeyUsage = x509.KeyUsageDigitalSignature
+	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+
 	der, err := x509.CreateCertificate(rand.Reader, t, a.ca.cert, request.PublicKey, a.ca.key)
 	if err != nil {
 		return nil, fmt.Errorf("issue a certificate for apps: %w", err)
@@ -81,11 +86,14 @@ func (a *AppsCA) Certificate(name string) (*tls.Certificate, error) {
 	if !strings.Contains(parent, ".") && strings.HasSuffix(name, "."+parent) {
 		parent = name // clients reject wildcards directly under a top-level domain
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	if cert := a.byParent[parent]; isFresh(cert) {
 		return cert, nil
 	}
+
 	cert, err := a.ca.issue(parent, []string{parent, "*." + parent}, nil)
 	if err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ func TestAppsCA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca.PEM())
 	for name, good := range map[string]bool{
@@ -29,10 +30,11 @@ func TestAppsCA(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = cert.Leaf.Verify(x509.VerifyOptions{DNSName: name, Roots: roots})
-		if good && err != nil || !good && cert.Leaf.VerifyHostname(name) == nil {
+		if (good && err != nil) || (!good && cert.Leaf.VerifyHostname(name) == nil) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	for names, good := range map[string]bool{
 		"apps.lab *.apps.lab *.a.apps.lab": true, "*.apps.lab example.com": false, "notapps.lab": false, "*": false,
 	} {
@@ -40,6 +42,7 @@ func TestAppsCA(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		signed, err := ca.Sign(csr, time.Hour)
 		if !good {
 			if !errors.Is(err, app.ErrInvalid) {
@@ -47,6 +50,7 @@ func TestAppsCA(t *testing.T) {
 			}
 			continue
 		}
+
 		cert, err := auth.KeyPair(signed, key)
 		if err == nil {
 			_, err = cert.Leaf.Verify(x509.VerifyOptions{DNSName: "x.a.apps.lab", Roots: roots})
@@ -55,10 +59,12 @@ func TestAppsCA(t *testing.T) {
 			t.Errorf("%q: %v", names, err)
 		}
 	}
+
 	again, err := auth.OpenAppsCA(db, "apps.lab")
 	if err != nil || string(again.PEM()) != string(ca.PEM()) {
 		t.Errorf("the CA is not kept: %v", err)
 	}
+
 	other, err := auth.OpenAppsCA(db, "other.lab")
 	if err != nil || string(other.PEM()) == string(ca.PEM()) {
 		t.Errorf("another domain has the same CA: %v", err)

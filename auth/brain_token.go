@@ -18,7 +18,7 @@ func IsBrainToken(token string) bool { return strings.HasPrefix(secretOf(token),
 
 // CreateBrainToken is like CreateToken, but the token admits a single brain and no cells.
 func (s *Secrets) CreateBrainToken(owner app.Owner, ttl time.Duration, uses int) (JoinToken, Secret, error) {
-	if ttl > api.BrainTokenTTL || uses != 0 && uses != 1 {
+	if ttl > api.BrainTokenTTL || (uses != 0 && uses != 1) {
 		return JoinToken{}, "", app.Invalid("a token for a brain gives access to every secret, so it can be used once and within %.0f minutes: "+
 			"create one for each brain, right before it joins", api.BrainTokenTTL.Minutes())
 	}

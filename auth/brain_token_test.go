@@ -22,6 +22,7 @@ func TestTokensForBrainsAndCellsDontMix(t *testing.T) {
 	if !auth.IsBrainToken(forBrain) || auth.IsBrainToken(forCell) || parsed.ID() != info.ID {
 		t.Error("a machine can't tell which token it has")
 	}
+
 	_, asCell := c.join(forBrain, "b")
 	_, asBrain := c.JoinBrain(c.ca, forCell, "b", csr, life)
 	_, asAdmin := c.JoinBrain(c.ca, string(c.Admin()), "b", csr, life)
@@ -30,12 +31,14 @@ func TestTokensForBrainsAndCellsDontMix(t *testing.T) {
 			t.Errorf("got %v, want a refusal", err)
 		}
 	}
+
 	if _, err := c.JoinBrain(c.ca, forBrain, "b", csr, life); err != nil {
 		t.Errorf("the first use: %v", err)
 	}
 	if _, err := c.JoinBrain(c.ca, forBrain, "b", csr, life); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("the second use: got %v, want a refusal", err)
 	}
+
 	_, _, tooLong := c.CreateBrainToken(app.Owner{}, 11*time.Minute, 1)
 	_, _, tooOften := c.CreateBrainToken(app.Owner{}, time.Minute, 2)
 	if !errors.Is(tooLong, app.ErrInvalid) || !errors.Is(tooOften, app.ErrInvalid) {

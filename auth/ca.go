@@ -86,13 +86,18 @@ func (ca *CA) issue(subject string, names []string, ips []net.IP) (tls.Certifica
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("create a server key: %w", err)
 	}
+
 	t := certificateTemplate(subject, serverLife)
-	t.DNSNames, t.IPAddresses = names, ips
-	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	t.DNSNames = names
+	t.IPAddresses = ips
+	t.KeyUsage = x509.KeyUsageDigitalSignature
+	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+
 	der, err := x509.CreateCertificate(rand.Reader, t, ca.cert, key.Public(), ca.key)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("issue a certificate for %v %v: %w", names, ips, err)
 	}
+
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("parse the issued certificate: %w", err)
@@ -137,22 +142,29 @@ func makeCA(store table.Store, name string, t *x509.Certificate) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// A CA can't be replaced, so it must stay valid if the clock is wrong now and is corrected later.
 	t.NotBefore = time.Unix(0, 0)
 	if end := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC); t.NotAfter.Before(end) {
 		t.NotAfter = end
 	}
-	t.IsCA, t.BasicConstraintsValid, t.MaxPathLenZero = true, true, true
+	t.IsCA = true
+	t.BasicConstraintsValid = true
+	t.MaxPathLenZero = true
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
+
 	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
 		return nil, err
 	}
+
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, err
 	}
-	row, b := storedCA{Certificate: string(encodePEM(pemCertificate, der)), Key: string(encodePEM(pemKey, keyDER))}, table.Batch{}
+
+	row := storedCA{Certificate: string(encodePEM(pemCertificate, der)), Key: string(encodePEM(pemKey, keyDER))}
+	b := table.Batch{}
 	if err = b.Put(KindTrust, name, row); err == nil {
 		err = store.Write(b)
 	}

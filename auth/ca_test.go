@@ -27,10 +27,12 @@ func TestCAIsCreatedOnce(t *testing.T) {
 	if first.Hash() != second.Hash() || !bytes.Equal(first.PEM(), second.PEM()) {
 		t.Error("opened again it is another one")
 	}
+
 	block, _ := pem.Decode(first.PEM())
 	if got := auth.Hash(sha256.Sum256(block.Bytes)); got != first.Hash() {
 		t.Errorf("got hash %x, want the DER's hash, %x", first.Hash(), got)
 	}
+
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +49,7 @@ func TestDamagedRowsAreNeverReplaced(t *testing.T) {
 			if err := db.Write(table.Batch{auth.KindTrust + "/" + row: []byte(content)}); err != nil {
 				t.Fatal(err)
 			}
+
 			_, err1 := auth.OpenCA(db)
 			_, err2 := auth.OpenAppsCA(db, "lab")
 			_, err3 := auth.OpenSecrets(db)
@@ -61,7 +64,8 @@ func TestDamagedRowsAreNeverReplaced(t *testing.T) {
 }
 
 func TestClientPinsCA(t *testing.T) {
-	ours, other := openCA(t, storetest.Open(t)), openCA(t, storetest.Open(t))
+	ours := openCA(t, storetest.Open(t))
+	other := openCA(t, storetest.Open(t))
 	ln, err := tls.Listen("tcp", "127.0.0.1:0", ours.TLSConfig(func() ([]string, []net.IP) {
 		return []string{"box.lan"}, []net.IP{net.IPv4(127, 0, 0, 1)}
 	}))
@@ -69,6 +73,7 @@ func TestClientPinsCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	go func() {
 		for {
 			conn, err := ln.Accept()
@@ -79,6 +84,7 @@ func TestClientPinsCA(t *testing.T) {
 			conn.Close()
 		}
 	}()
+
 	for _, c := range []struct {
 		name, dial string
 		pin        auth.Hash
@@ -96,7 +102,7 @@ func TestClientPinsCA(t *testing.T) {
 		if err == nil {
 			conn.Close()
 		}
-		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+		if (c.want == "" && err != nil) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%s: got error %v, want %q in it", c.name, err, c.want)
 		}
 	}
@@ -116,11 +122,13 @@ func TestServerCertificateRenewsItself(t *testing.T) {
 			}
 			return cert.Leaf.SerialNumber.String()
 		}
+
 		first := serial()
 		time.Sleep(200 * 24 * time.Hour)
 		if serial() != first {
 			t.Error("renewed before two thirds of its life were over")
 		}
+
 		time.Sleep(50 * 24 * time.Hour)
 		if serial() == first {
 			t.Error("not renewed after two thirds of its life")
@@ -140,6 +148,7 @@ func pinned(name string, pin auth.Hash, max uint16) *tls.Config {
 					roots.AddCert(c)
 				}
 			}
+
 			_, err := cs.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, DNSName: name})
 			if errors.As(err, new(x509.UnknownAuthorityError)) {
 				return fmt.Errorf("not the pinned CA: %w", err)

@@ -37,11 +37,13 @@ func NewRequest(cell string, names ...string) (csr []byte, key Secret, err error
 	if err != nil {
 		return nil, "", fmt.Errorf("create the cell's key: %w", err)
 	}
+
 	der, err := x509.CreateCertificateRequest(rand.Reader,
 		&x509.CertificateRequest{Subject: pkix.Name{CommonName: cell}, DNSNames: names}, private)
 	if err != nil {
 		return nil, "", fmt.Errorf("create the certificate request: %w", err)
 	}
+
 	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
 	if err != nil {
 		return nil, "", fmt.Errorf("encode the cell's key: %w", err)
@@ -71,9 +73,12 @@ func (ca *CA) cell(csr []byte, id, join string, life time.Duration) (cert []byte
 	if err != nil {
 		return nil, until, err
 	}
+
 	t := certificateTemplate(id, life)
 	t.URIs = []*url.URL{{Scheme: uriScheme, Host: uriCell, Path: "/" + id + "/" + join}}
-	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	t.KeyUsage = x509.KeyUsageDigitalSignature
+	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+
 	der, err := x509.CreateCertificate(rand.Reader, t, ca.cert, request.PublicKey, ca.key)
 	if err != nil {
 		return nil, until, fmt.Errorf("issue a certificate for the cell %s: %w", id, err)
@@ -88,6 +93,7 @@ func parseRequest(csr []byte) (*x509.CertificateRequest, error) {
 	if block == nil || block.Type != pemRequest {
 		return nil, app.Invalid("the certificate request is not in PEM format")
 	}
+
 	request, err := x509.ParseCertificateRequest(block.Bytes)
 	if err == nil {
 		err = request.CheckSignature()
@@ -95,6 +101,7 @@ func parseRequest(csr []byte) (*x509.CertificateRequest, error) {
 	if err != nil {
 		return nil, app.Invalid("invalid certificate request: %v", err)
 	}
+
 	key, ok := request.PublicKey.(*ecdsa.PublicKey)
 	if !ok || key.Curve != elliptic.P256() {
 		return nil, app.Invalid("the key in the certificate request is not a P-256 key")

@@ -108,13 +108,16 @@ func (s *Secrets) JoinLocal(ca *CA, cell string, csr []byte, ttl time.Duration) 
 	if !errors.Is(err, app.ErrDiskFull) {
 		return cert, err
 	}
+
 	join := newSecret()
 	cert, until, err := ca.cell(csr, cell, join, ttl)
 	if err != nil {
 		return nil, err
 	}
+
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	next := s.state.Load().clone()
 	next.Cells[cell] = enrollment{Join: join, At: time.Now().UTC(), Until: until}
 	s.apply(&next)
@@ -122,11 +125,13 @@ func (s *Secrets) JoinLocal(ca *CA, cell string, csr []byte, ttl time.Duration) 
 }
 
 func (s *Secrets) enroll(ca *CA, cell string, csr []byte, ttl time.Duration, may func(*state, time.Time) error) ([]byte, error) {
-	now, join := time.Now().UTC(), newSecret()
+	now := time.Now().UTC()
+	join := newSecret()
 	cert, until, err := ca.cell(csr, cell, join, ttl)
 	if err != nil {
 		return nil, err
 	}
+
 	err = s.update(func(st *state) error {
 		if err := may(st, now); err != nil {
 			return err
@@ -144,13 +149,15 @@ func (s *Secrets) Renew(ca *CA, cell string, csr []byte, ttl time.Duration) ([]b
 	if err != nil {
 		return nil, err
 	}
+
 	err = s.update(func(st *state) error {
 		now := time.Now().UTC()
 		a, err := st.allowed(cell, join, now)
 		if err != nil {
 			return err
 		}
-		a.Until, a.Superseded = until, now
+		a.Until = until
+		a.Superseded = now
 		st.Cells[cell] = a
 		return nil
 	})
@@ -165,6 +172,7 @@ func (s *Secrets) Revoke(cell string) (tokens []string, err error) {
 		if !known {
 			return fmt.Errorf("cell %q %w", cell, app.ErrNotFound)
 		}
+
 		now := time.Now().UTC()
 		if a.Revoked.IsZero() {
 			a.Revoked = now
@@ -176,6 +184,7 @@ func (s *Secrets) Revoke(cell string) (tokens []string, err error) {
 				tokens = append(tokens, t.ID)
 			}
 		}
+
 		st.Gossip = st.Gossip.withNewKey()
 		return nil
 	})

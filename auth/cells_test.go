@@ -55,10 +55,12 @@ func (c cluster) join(token, cell string) (*x509.Certificate, error) {
 	if err != nil {
 		c.Fatal(err)
 	}
+
 	cert, err := c.Secrets.Join(c.ca, token, cell, csr, life)
 	if err != nil {
 		return nil, err
 	}
+
 	pair, err := auth.KeyPair(cert, key)
 	if err != nil {
 		c.Fatal(err)
@@ -95,6 +97,7 @@ func TestEndedTokensAreRefusedWithReason(t *testing.T) {
 		if err := c.RevokeToken(id); err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(time.Minute)
 		for token, words := range map[string]string{short: "expired on", revoked: "was revoked on", once: "has no uses left", "x": "not known"} {
 			_, err := c.Role(token)
@@ -105,6 +108,7 @@ func TestEndedTokensAreRefusedWithReason(t *testing.T) {
 				t.Errorf("the error quotes the token: %v", err)
 			}
 		}
+
 		if c.Allowed("d") {
 			t.Error("a cell was let in without a token")
 		}
@@ -122,19 +126,23 @@ func TestTokensAreListedWithoutSecretAndPruned(t *testing.T) {
 		c.mustJoin(token, "a")
 		secret := token[strings.LastIndex(token, ".")+1:]
 		file := storedText(t, c.db, "join-tokens")
+
 		raw, err := base64.RawURLEncoding.DecodeString(secret)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, text := range []string{string(file), fmt.Sprintf("%+v", c.Tokens())} {
 			if strings.Contains(text, secret) || strings.Contains(text, hex.EncodeToString(raw)) {
 				t.Errorf("the secret is in %s", text)
 			}
 		}
+
 		got := openSecrets(t, c.db).Tokens() // as the next process reads them
 		if len(got) != 1 || got[0].Used != 2 || !slices.Equal(got[0].Cells, []string{"a"}) || got[0].State(time.Now()) != "valid" {
 			t.Errorf("got %+v", got)
 		}
+
 		time.Sleep(8 * 24 * time.Hour)
 		c.token(time.Hour, 0)
 		if got := c.Tokens(); len(got) != 1 || got[0].Used != 0 {
@@ -167,19 +175,23 @@ func TestCellIsIdentifiedByItsCertificate(t *testing.T) {
 	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: auth.ServerName}); err == nil {
 		t.Error("the certificate of a cell is good for a brain")
 	}
+
 	id, in, err := c.Cell(cert)
 	if id != "c1" || err != nil || in.Err() != nil {
 		t.Errorf("got %q, %v", id, err)
 	}
+
 	server, err := c.ca.Server(nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, _, err = c.Cell(server.Leaf)
 	refused(t, err, "not the certificate of a cell")
 	if id, _, err := openSecrets(t, c.db).Cell(cert); id != "c1" || err != nil {
 		t.Errorf("after a restart: %q, %v", id, err)
 	}
+
 	c.mustJoin(token, "c1") // by somebody else, or by the same one with a new disk
 	_, _, err = c.Cell(cert)
 	refused(t, err, "another machine has joined as cell c1")
@@ -194,16 +206,19 @@ func TestBadCertificateRequestsAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	forged, _ := pem.Decode(good)
 	forged.Bytes[len(forged.Bytes)-1] ^= 1
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, csr := range map[string][]byte{
 		"nothing": nil, "a word": []byte("csr"), "a certificate": c.ca.PEM(), "forged": pem.EncodeToMemory(forged),
 		"cut": good[:len(good)/2], "RSA": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: other}),
@@ -230,24 +245,29 @@ func TestRenewalKeepsACellIn(t *testing.T) {
 		if at := time.Until(auth.RenewAt(first)); at < 19*24*time.Hour || at > 21*24*time.Hour {
 			t.Errorf("to be renewed in %v, want 20 days", at)
 		}
+
 		time.Sleep(20 * 24 * time.Hour)
 		csr, key, err := auth.NewRequest("c1")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		cert, err := c.Renew(c.ca, "c1", csr, life)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		second, err := auth.KeyPair(cert, key)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(20 * 24 * time.Hour)
 		synctest.Wait()
 		if _, _, err := c.Cell(second.Leaf); err != nil || in.Err() != nil {
 			t.Errorf("after the first certificate ran out: %v, stream %v", err, context.Cause(in))
 		}
+
 		time.Sleep(10*24*time.Hour + time.Minute)
 		synctest.Wait()
 		refused(t, context.Cause(in), "expired on")
@@ -267,11 +287,14 @@ func TestRevokedCellIsRefusedUntilItRejoins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, changed := c.Keyring(), c.Changed()
+
+	before := c.Keyring()
+	changed := c.Changed()
 	tokens, err := c.Revoke("c1")
 	if err != nil || !slices.Equal(tokens, []string{id}) {
 		t.Errorf("got tokens %v, %v, want %s", tokens, err, id)
 	}
+
 	<-changed
 	refused(t, context.Cause(in), "was removed")
 	for _, s := range []*auth.Secrets{c.Secrets, openSecrets(t, c.db)} {
@@ -281,10 +304,12 @@ func TestRevokedCellIsRefusedUntilItRejoins(t *testing.T) {
 			t.Error("the wrong one is welcome")
 		}
 	}
+
 	csr, _, err := auth.NewRequest("c1")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = c.Renew(c.ca, "c1", csr, life)
 	refused(t, err, "was removed")
 	_, err = c.join(token, "c1")
@@ -295,10 +320,12 @@ func TestRevokedCellIsRefusedUntilItRejoins(t *testing.T) {
 	if now := c.Keyring(); len(now.Keys) != 2 || bytes.Equal(now.Keys[0], before.Keys[0]) {
 		t.Error("the gossip key is not being changed")
 	}
+
 	c.mustJoin(other, "c1")
 	if !c.Allowed("c1") {
 		t.Error("not welcome after it joined again")
 	}
+
 	_, _, err = c.Cell(cert)
 	refused(t, err, "another machine")
 	if _, err := c.Revoke("c9"); !errors.Is(err, app.ErrNotFound) {
@@ -316,17 +343,20 @@ func TestKeyringRotatesInThreeSteps(t *testing.T) {
 		}
 		return strings.Join(names, " ")
 	}
+
 	name := func(k []byte) string { return hex.EncodeToString(k[:2]) }
 	old := name(c.Keyring().Keys[0])
 	r, err := c.Rotate()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fresh := name(r.Keys[0])
 	for i, want := range []string{old + " " + fresh, fresh + " " + old, fresh} {
 		if got := show(); got != want {
 			t.Errorf("step %d: got keys %s, want %s", i, got, want)
 		}
+
 		r := c.Keyring()
 		if r.Settled() != (i == 2) {
 			t.Errorf("step %d: settled is %v", i, r.Settled())
@@ -338,12 +368,14 @@ func TestKeyringRotatesInThreeSteps(t *testing.T) {
 			t.Errorf("step %d: %v", i, err)
 		}
 	}
+
 	// A second change begins while the first is under way.
 	for range 2 {
 		if _, err := c.Rotate(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if got := c.Keyring().PrimaryFirst()[0]; name(got) != fresh {
 		t.Error("a key seals that nobody has yet")
 	}
@@ -359,18 +391,22 @@ func FuzzJoinRequest(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	db := storetest.Open(f)
 	ca, err := auth.OpenCA(db)
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	s, err := auth.OpenSecrets(db)
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	for _, seed := range [][]byte{good, nil, []byte("-----BEGIN CERTIFICATE REQUEST-----\n"), ca.PEM()} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, csr []byte) {
 		if _, err := s.JoinLocal(ca, "c1", csr, time.Hour); err != nil && !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("got %v", err)
@@ -389,10 +425,12 @@ func TestBrainEnrollsWithAFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := secrets.JoinLocal(c.ca, "brain", csr, life)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pair, err := auth.KeyPair(cert, key)
 	if err != nil {
 		t.Fatal(err)

@@ -79,6 +79,7 @@ func (c *Credentials) Certificate() *tls.Certificate { return c.cert.Load() }
 func (c *Credentials) Update(fn func(*CredentialsFile)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	next := c.file
 	fn(&next)
 	if c.path != "" {
@@ -86,6 +87,7 @@ func (c *Credentials) Update(fn func(*CredentialsFile)) error {
 			return err
 		}
 	}
+
 	c.file = next
 	return c.load(next)
 }
@@ -109,7 +111,8 @@ func (c *Credentials) load(j CredentialsFile) error {
 // UnusableReason returns why the cell can't rejoin with these credentials, or "" if the credentials are usable. ca is
 // the hash of the CA in the cell's join token, or "" if there is no token.
 func (c *Credentials) UnusableReason(cell, ca string) string {
-	j, cert := c.Get(), c.Certificate()
+	j := c.Get()
+	cert := c.Certificate()
 	switch {
 	case cert == nil:
 		return "this cell has not joined a cluster yet"

@@ -59,6 +59,7 @@ func (t JoinToken) checkUsable(now time.Time) error {
 	case "used up":
 		why = fmt.Sprintf("has no uses left (limit %d)", t.Uses)
 	}
+
 	if t.Brain {
 		return app.Unauthorized("the join token %s %s; run `ltc token create --brain` to create a new one", t.ID, why)
 	}
@@ -92,14 +93,18 @@ func (s *Secrets) createToken(owner app.Owner, ttl time.Duration, uses int, brai
 	case uses < 0 || uses > maxCellsPerToken:
 		return JoinToken{}, "", app.Invalid("a join token can't have %d uses: choose 1 to %d, or 0 for unlimited", uses, maxCellsPerToken)
 	}
-	secret, now := newSecret(), time.Now().UTC()
+
+	secret := newSecret()
+	now := time.Now().UTC()
 	if brain {
 		secret = brainPrefix + secret
 	}
+
 	hash := sha256.Sum256([]byte(secret))
 	t := JoinToken{ID: hex.EncodeToString(hash[:4]), Hash: hash[:], Created: now, Expires: now.Add(ttl), Uses: uses, Cells: []string{}}
 	t.Brain = brain
 	t.Owner = owner
+
 	err := s.update(func(st *state) error {
 		if slices.ContainsFunc(st.Tokens, func(o JoinToken) bool { return o.ID == t.ID }) {
 			return app.ErrConflict
@@ -136,7 +141,8 @@ func (st *state) revokeToken(i int, now time.Time) {
 // app.ErrUnauthorized. It always compares all tokens, so that its duration
 // reveals nothing.
 func (st *state) findToken(secret string, now time.Time) (int, error) {
-	hash, found := sha256.Sum256([]byte(secret)), -1
+	hash := sha256.Sum256([]byte(secret))
+	found := -1
 	for i, t := range st.Tokens {
 		if subtle.ConstantTimeCompare(hash[:], t.Hash) == 1 {
 			found = i
@@ -154,6 +160,7 @@ func (st *state) useToken(secret, cell string, now time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	t := &st.Tokens[i]
 	if !slices.Contains(t.Cells, cell) {
 		if len(t.Cells) >= maxCellsPerToken {
@@ -162,6 +169,7 @@ func (st *state) useToken(secret, cell string, now time.Time) error {
 		}
 		t.Cells = append(slices.Clone(t.Cells), cell)
 	}
+
 	t.Used++
 	return nil
 }
@@ -175,6 +183,7 @@ func pruneTokens(all []JoinToken, now time.Time) []JoinToken {
 			ended++
 		}
 	}
+
 	return slices.DeleteFunc(all, func(t JoinToken) bool {
 		old := t.State(now) != "valid" && (ended > maxEndedTokens || now.Sub(t.endedAt()) > keepEndedToken)
 		if old {

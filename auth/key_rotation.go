@@ -46,12 +46,14 @@ func (k *KeyRotator) Run(ctx context.Context) error {
 	if ring := k.Secrets.Keyring(); !ring.Settled() && !backoff.Sleep(ctx, keyStepTimeout) {
 		return nil
 	}
+
 	for {
 		changed := k.Secrets.Changed()
 		ring := k.Secrets.Keyring()
 		if err := k.SetKeys(ring.PrimaryFirst()); err != nil {
 			return err
 		}
+
 		if !ring.Settled() {
 			err := k.finishKeyStep(ctx, ring.Revision, changed)
 			switch {
@@ -63,6 +65,7 @@ func (k *KeyRotator) Run(ctx context.Context) error {
 			}
 			continue
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -77,12 +80,14 @@ func (k *KeyRotator) Run(ctx context.Context) error {
 func (k *KeyRotator) finishKeyStep(ctx context.Context, revision uint64, changed <-chan struct{}) error {
 	limit := time.NewTimer(keyStepTimeout)
 	defer limit.Stop()
+
 	for {
 		confirmed := k.confirmed.Changed()
 		_, missing, moved := k.progress(revision)
 		if len(missing) == 0 {
 			return k.advanceKeys(revision)
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -111,7 +116,7 @@ func (k *KeyRotator) progress(revision uint64) (done, missing []string, changed 
 	cells, changed := k.Cells()
 	done, missing = []string{}, []string{}
 	for _, c := range cells {
-		if have, ok := k.revisions.Load(c.ID); c.ID == k.Local || ok && have.(uint64) >= revision {
+		if have, ok := k.revisions.Load(c.ID); c.ID == k.Local || (ok && have.(uint64) >= revision) {
 			done = append(done, c.ID)
 		} else {
 			missing = append(missing, c.ID)
@@ -127,6 +132,7 @@ func (k *KeyRotator) RotateGossipKey(ctx context.Context) (api.GossipKeyRotation
 	if _, err := k.Secrets.Rotate(); err != nil {
 		return api.GossipKeyRotation{}, err
 	}
+
 	k.Log.Info("rotating the gossip key")
 	for {
 		changed := k.Secrets.Changed()
@@ -134,6 +140,7 @@ func (k *KeyRotator) RotateGossipKey(ctx context.Context) (api.GossipKeyRotation
 			done, missing, _ := k.progress(ring.Revision - 1) // cells need not have removed the old key yet
 			return api.GossipKeyRotation{Cells: done, Missing: missing, Took: app.Duration(time.Since(began).Round(time.Millisecond))}, nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return api.GossipKeyRotation{}, ctx.Err()

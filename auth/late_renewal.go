@@ -27,6 +27,7 @@ func NewLateRenewal(last *tls.Certificate) (r api.LateRenewal, key Secret, err e
 	if err != nil {
 		return r, "", err
 	}
+
 	r = api.LateRenewal{Certificate: string(encodePEM(pemCertificate, last.Leaf.Raw)), CSR: string(csr)}
 	hash := sha256.Sum256([]byte(lateRenewalPrefix + r.CSR))
 	if r.Signature, err = last.PrivateKey.(crypto.Signer).Sign(rand.Reader, hash[:], crypto.SHA256); err != nil {
@@ -45,6 +46,7 @@ func CheckLateRenewal(last *x509.Certificate, enabled bool, now time.Time) error
 		}
 		why = "that is more than a year later"
 	}
+
 	when := "expired on " + formatTime(last.NotAfter)
 	if now.Before(last.NotAfter) {
 		when = fmt.Sprintf("is valid from %s to %s", formatTime(last.NotBefore), formatTime(last.NotAfter))
@@ -67,15 +69,18 @@ func (s *Secrets) RenewLate(ca *CA, cell string, r api.LateRenewal, life time.Du
 	if err := may(last); err != nil {
 		return nil, err
 	}
+
 	cert, until, err := ca.cell([]byte(r.CSR), cell, join, life)
 	if err != nil {
 		return nil, err
 	}
+
 	err = s.update(func(st *state) error {
 		a, err := st.renewable(cell, join, last)
 		if err != nil {
 			return err
 		}
+
 		a.Until, a.Superseded = until, last.NotAfter // last stays renewable, as the response may get lost
 		if until.Before(last.NotAfter) {             // the clock was set back
 			a.Superseded = until
@@ -105,10 +110,12 @@ func (ca *CA) signerOf(cell string, r api.LateRenewal) (_ *x509.Certificate, joi
 	if block == nil {
 		return nil, ""
 	}
+
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil || cert.CheckSignatureFrom(ca.cert) != nil {
 		return nil, ""
 	}
+
 	id, join, ok := parseCellURI(cert)
 	if !ok || id != cell || cert.CheckSignature(x509.ECDSAWithSHA256, []byte(lateRenewalPrefix+r.CSR), r.Signature) != nil {
 		return nil, ""

@@ -39,6 +39,7 @@ func (c cluster) renewLate(cell string, last *tls.Certificate, change func(*api.
 	if change != nil {
 		change(&r)
 	}
+
 	cert, err := c.RenewLate(c.ca, cell, r, life, func(last *x509.Certificate) error { return auth.CheckLateRenewal(last, true, time.Now()) })
 	if err != nil {
 		return nil, err
@@ -55,15 +56,18 @@ func TestExpiredCertificateIsRenewedForAYear(t *testing.T) {
 		_, _, err := c.Cell(first.Leaf)
 		refused(t, err, "expired on")
 		refused(t, auth.CheckLateRenewal(first.Leaf, false, time.Now()), "--renew-expired=false")
+
 		var second *tls.Certificate
 		for range 2 { // the first response is lost
 			if second, err = c.renewLate("c1", first, nil); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if _, _, err := c.Cell(second.Leaf); err != nil {
 			t.Errorf("the new certificate: %v", err)
 		}
+
 		time.Sleep(life + 365*day)
 		_, err = c.renewLate("c1", second, nil)
 		refused(t, err, "more than a year")
@@ -73,7 +77,8 @@ func TestExpiredCertificateIsRenewedForAYear(t *testing.T) {
 func TestLateRenewalNeedsTheCellsLatestKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, other := newCluster(t), newCluster(t)
-		old, foreign := c.certificate(c.JoinLocal), other.certificate(other.JoinLocal)
+		old := c.certificate(c.JoinLocal)
+		foreign := other.certificate(other.JoinLocal)
 		_, token := c.token(time.Hour, 0)
 		c.mustJoin(token, "c2")
 		time.Sleep(20 * day)
@@ -81,10 +86,12 @@ func TestLateRenewalNeedsTheCellsLatestKey(t *testing.T) {
 		time.Sleep(20 * day)
 		last := c.certificate(c.Renew)
 		time.Sleep(100 * day)
+
 		thief, _, err := auth.NewLateRenewal(foreign)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, tt := range []struct {
 			cell   string
 			cert   *tls.Certificate
@@ -101,9 +108,11 @@ func TestLateRenewalNeedsTheCellsLatestKey(t *testing.T) {
 			_, err := c.renewLate(tt.cell, tt.cert, tt.change)
 			refused(t, err, tt.want)
 		}
+
 		if _, err := c.Revoke("c1"); err != nil {
 			t.Fatal(err)
 		}
+
 		_, err = c.renewLate("c1", last, nil)
 		refused(t, err, "was removed")
 		c.certificate(c.JoinLocal)
@@ -120,18 +129,22 @@ func TestClusterSurvivesAWrongClock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(ca.PEM())
 		if _, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: auth.ServerName}); err != nil {
 			t.Errorf("in %d: %v", time.Now().Year(), err)
 		}
 	}
+
 	none := func() ([]string, []net.IP) { return nil, nil }
 	ahead := newCluster(t)
-	cell, server := ahead.certificate(ahead.JoinLocal), ahead.ca.TLSConfig(none)
+	cell := ahead.certificate(ahead.JoinLocal)
+	server := ahead.ca.TLSConfig(none)
 	check(t, ahead.ca, server)
 	var behind *auth.CA
 	db := storetest.Open(t)
+
 	synctest.Test(t, func(t *testing.T) {
 		check(t, ahead.ca, server)
 		behind = openCA(t, db)
@@ -155,10 +168,12 @@ func FuzzLateRenewal(f *testing.F) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		f.Fatal(err)
 	}
+
 	cert, err := s.JoinLocal(ca, "c1", csr, life)
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(string(cert), string(csr), []byte("signature"))
 	f.Add(string(ca.PEM()), "", []byte{})
 	f.Fuzz(func(t *testing.T, cert, csr string, signature []byte) {

@@ -39,18 +39,22 @@ func NewPeer(storeKey *keyfile.Key, name string) (Peer, error) {
 		Subject: pkix.Name{CommonName: name}, DNSNames: []string{PeerName}, NotBefore: from, NotAfter: until,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
+
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return Peer{}, err
 	}
+
 	caDER, err := x509.CreateCertificate(rand.Reader, ca, ca, caKey.Public(), caKey)
 	if err != nil {
 		return Peer{}, fmt.Errorf("create the CA of the brains: %w", err)
 	}
+
 	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, ca, public, caKey)
 	if err != nil {
 		return Peer{}, fmt.Errorf("issue a certificate for the brain %s: %w", name, err)
 	}
+
 	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
 	encode := func(kind string, der []byte) []byte { return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}) }
 	return Peer{CA: encode("CERTIFICATE", caDER), Certificate: encode("CERTIFICATE", leafDER), Key: Secret(encode("PRIVATE KEY", keyDER))}, err
@@ -62,6 +66,7 @@ func (p Peer) TLSConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	brains := x509.NewCertPool()
 	brains.AppendCertsFromPEM(p.CA)
 	return &tls.Config{

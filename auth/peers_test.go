@@ -17,6 +17,7 @@ func peerConfig(t *testing.T, key *keyfile.Key, name string) *tls.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	config, err := peer.TLSConfig()
 	if err != nil {
 		t.Fatal(err)
@@ -32,6 +33,7 @@ func callerName(t *testing.T, client, server *tls.Config) (string, error) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	dialed := make(chan error, 1)
 	go func() {
 		conn, err := tls.Dial("tcp", ln.Addr().String(), client)
@@ -41,10 +43,12 @@ func callerName(t *testing.T, client, server *tls.Config) (string, error) {
 		}
 		dialed <- err
 	}()
+
 	conn, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = conn.(*tls.Conn).Handshake()
 	conn.Close()
 	if err := errors.Join(err, <-dialed); err != nil {
@@ -55,11 +59,14 @@ func callerName(t *testing.T, client, server *tls.Config) (string, error) {
 
 func TestOnlyBrainsOfOneClusterTrustEachOther(t *testing.T) {
 	db := storetest.Open(t)
-	a, b := peerConfig(t, db.Key(), "a"), peerConfig(t, db.Key(), "b")
-	a.Time, b.Time = func() time.Time { return time.Unix(1, 0) }, func() time.Time { return time.Now().AddDate(100, 0, 0) }
+	a := peerConfig(t, db.Key(), "a")
+	b := peerConfig(t, db.Key(), "b")
+	a.Time = func() time.Time { return time.Unix(1, 0) }
+	b.Time = func() time.Time { return time.Now().AddDate(100, 0, 0) }
 	if name, err := callerName(t, a, b); name != "a" {
 		t.Errorf("two brains with wrong clocks: got %q, %v", name, err)
 	}
+
 	b.Time = nil
 	csr, key, err1 := auth.NewRequest("a")
 	cert, err2 := openSecrets(t, db).JoinLocal(openCA(t, db), "a", csr, time.Hour)
@@ -67,12 +74,14 @@ func TestOnlyBrainsOfOneClusterTrustEachOther(t *testing.T) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}
+
 	stranger := peerConfig(t, storetest.Open(t).Key(), "a").Certificates[0]
 	for who, cert := range map[string]*tls.Certificate{"nobody": {}, "a cell": cell, "a brain of another cluster": &stranger} {
 		impostor := &tls.Config{
 			InsecureSkipVerify:   true,
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil },
 		}
+
 		if _, err := callerName(t, impostor, b); err == nil {
 			t.Errorf("%s was let in", who)
 		}

@@ -35,6 +35,7 @@ func readTrust(store table.Store, name string, to any) error {
 	if err != nil {
 		return err
 	}
+
 	data, ok := rows[name]
 	if !ok {
 		return fmt.Errorf("record %s/%s %w", KindTrust, name, app.ErrNotFound)
@@ -76,11 +77,13 @@ func loadState(store table.Store) (st state, damaged, err error) {
 	ring, err2 := ReadKeyring(store)
 	tokens, err3 := table.Open[JoinToken](store, kindTokens)
 	cells, err4 := table.Open[enrollment](store, KindCells)
+
 	for _, err := range []error{err1, err2, err3, err4} {
 		if err != nil && !errors.Is(err, app.ErrNotFound) {
 			return st, nil, err
 		}
 	}
+
 	st = state{Admin: string(admin), Gossip: ring, Cells: cells.All()}
 	st.Tokens = slices.SortedFunc(maps.Values(tokens.All()), func(a, b JoinToken) int {
 		return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
@@ -89,6 +92,7 @@ func loadState(store table.Store) (st state, damaged, err error) {
 		st.Tokens = append(st.Tokens, JoinToken{ID: id}) // the placeholder has long expired, so the next change deletes the row
 		damaged = errors.Join(damaged, fmt.Errorf("the join token %s can't be read: create a new one with `lattice token`", id))
 	}
+
 	for _, id := range cells.Damaged() {
 		damaged = errors.Join(damaged, fmt.Errorf("the record of cell %s can't be read: %s", id, again))
 	}
@@ -106,6 +110,7 @@ func (st *state) changes(next *state) (table.Batch, error) {
 		}
 		return byID
 	}
+
 	return b, errors.Join(
 		addChanges(b, KindTrust, trust(st), trust(next)),
 		addChanges(b, kindTokens, tokens(st), tokens(next)),
@@ -118,6 +123,7 @@ func addChanges[T any](b table.Batch, kind string, old, next map[string]T) error
 			b.Delete(kind, name)
 		}
 	}
+
 	for name, row := range next {
 		if before, had := old[name]; had && reflect.DeepEqual(before, row) {
 			continue

@@ -52,12 +52,16 @@ func OpenSecrets(store table.Store) (*Secrets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster's secrets: %w", err)
 	}
+
 	s := &Secrets{store: store, damaged: damaged, sessions: map[string]*cellSession{}}
-	if s.state.Store(&st); st.Admin != "" && st.Gossip.valid() {
+	s.state.Store(&st)
+	if st.Admin != "" && st.Gossip.valid() {
 		return s, nil
 	}
+
 	return s, s.update(func(st *state) error {
-		if st.Admin = cmp.Or(st.Admin, newSecret()); !st.Gossip.valid() {
+		st.Admin = cmp.Or(st.Admin, newSecret())
+		if !st.Gossip.valid() {
 			st.Gossip = newKeyring()
 		}
 		return nil
@@ -73,7 +77,8 @@ func (s *Secrets) Admin() Secret { return Secret(s.state.Load().Admin) }
 // Role returns the role of a complete token or a bare secret. If the token is invalid, the error is app.ErrUnauthorized
 // and gives the reason. Secrets are compared in constant time.
 func (s *Secrets) Role(token string) (app.Role, error) {
-	st, secret := s.state.Load(), secretOf(token)
+	st := s.state.Load()
+	secret := secretOf(token)
 	if subtle.ConstantTimeCompare([]byte(secret), []byte(st.Admin)) == 1 {
 		return app.RoleAdmin, nil
 	}
@@ -101,10 +106,12 @@ func (s *Secrets) Changed() <-chan struct{} { return s.changed.Changed() }
 func (s *Secrets) update(fn func(*state) error) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	next := s.state.Load().clone()
 	if err := fn(&next); err != nil {
 		return err
 	}
+
 	next.prune(time.Now())
 	b, err := s.state.Load().changes(&next)
 	if err == nil && len(b) > 0 {
@@ -113,6 +120,7 @@ func (s *Secrets) update(fn func(*state) error) error {
 	if err != nil {
 		return fmt.Errorf("save the cluster's secrets: %w", err)
 	}
+
 	s.apply(&next)
 	return nil
 }
@@ -130,7 +138,9 @@ func (s *Secrets) apply(next *state) {
 // be modified.
 func (st *state) clone() state {
 	c := *st
-	c.Tokens, c.Cells, c.Gossip.Keys = slices.Clone(st.Tokens), maps.Clone(st.Cells), slices.Clone(st.Gossip.Keys)
+	c.Tokens = slices.Clone(st.Tokens)
+	c.Cells = maps.Clone(st.Cells)
+	c.Gossip.Keys = slices.Clone(st.Gossip.Keys)
 	return c
 }
 
@@ -178,10 +188,12 @@ type cellSession struct {
 func (s *Secrets) cellContext(id, join string) (context.Context, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	a, err := s.state.Load().allowed(id, join, time.Now())
 	if err != nil {
 		return nil, err
 	}
+
 	v := s.sessions[id]
 	if v == nil {
 		v = &cellSession{join: join, timer: time.AfterFunc(time.Until(a.Until), s.cancelExpired)}
@@ -211,7 +223,8 @@ func (s *Secrets) cancelExpired() {
 // cancelRevoked cancels the contexts of cells that are no longer allowed. The
 // caller must hold s.mu.
 func (s *Secrets) cancelRevoked() {
-	st, now := s.state.Load(), time.Now()
+	st := s.state.Load()
+	now := time.Now()
 	for id, v := range s.sessions {
 		a, err := st.allowed(id, v.join, now)
 		if err == nil {

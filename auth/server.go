@@ -17,6 +17,7 @@ func (ca *CA) TLSConfig(names func() ([]string, []net.IP)) *tls.Config {
 	s := &serverCertificate{ca: ca, current: names}
 	clients := x509.NewCertPool()
 	clients.AddCert(ca.cert)
+
 	return &tls.Config{
 		MinVersion:     tls.VersionTLS13,
 		GetCertificate: s.get,
@@ -40,14 +41,19 @@ func (s *serverCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) 
 	names, ips := s.current()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if isFresh(s.cert) && slices.Equal(names, s.names) && slices.EqualFunc(ips, s.ips, net.IP.Equal) {
 		return s.cert, nil
 	}
+
 	fresh, err := s.ca.Server(names, ips)
 	if err != nil {
 		return nil, err
 	}
-	s.cert, s.names, s.ips = &fresh, names, ips
+
+	s.cert = &fresh
+	s.names = names
+	s.ips = ips
 	return s.cert, nil
 }
 

@@ -34,10 +34,12 @@ func ParseToken(s string) (Token, error) {
 	if len(s) > maxTokenSize || len(parts) != 3 || parts[0] != tokenVersion || strings.ContainsAny(s, "\r\n") { // base64 would skip newlines
 		return Token{}, app.Invalid("this is not a token; tokens look like %s.….… and are printed by the brain", tokenVersion)
 	}
+
 	hash, err := encoding.DecodeString(parts[1])
 	if err != nil || len(hash) != len(Hash{}) {
 		return Token{}, app.Invalid("the middle part of the token is damaged; copy the whole token again")
 	}
+
 	secret, err := encoding.DecodeString(parts[2])
 	if err != nil || len(secret) < minSecretSize {
 		return Token{}, app.Invalid("the last part of the token is damaged; copy the whole token again")

@@ -37,6 +37,7 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	u, err := auth.OpenUsers(db)
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +48,7 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	if err := db.Write(table.Batch{"join-tokens/x": []byte("sesame"), "cells/x": []byte("sesame"), "users/x": []byte("sesame")}); err != nil {
 		t.Fatal(err)
 	}
+
 	s = openSecrets(t, db)
 	if role, err := s.Role(string(token)); err != nil || role != app.RoleJoin {
 		t.Errorf("another token: got %v, %v", role, err)
@@ -54,11 +56,13 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	if u, err = auth.OpenUsers(db); err != nil || len(u.List()) != 1 {
 		t.Fatalf("another user: got %v, %v", u, err)
 	}
+
 	for _, err := range []error{s.Damaged(), u.Damaged()} {
 		if err == nil || strings.Contains(err.Error(), "sesame") {
 			t.Errorf("got %v, want an error without the content", err)
 		}
 	}
+
 	_, err = s.JoinLocal(openCA(t, db), "x", newCSR(t), time.Hour)
 	if err := errors.Join(err, u.Remove("x"), u.Damaged(), openSecrets(t, db).Damaged()); err != nil {
 		t.Errorf("after following the advice: %v", err)
@@ -66,11 +70,13 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 }
 
 func TestRole(t *testing.T) {
-	s, other := openSecrets(t, storetest.Open(t)), openSecrets(t, storetest.Open(t))
+	s := openSecrets(t, storetest.Open(t))
+	other := openSecrets(t, storetest.Open(t))
 	_, join, err := s.CreateToken(app.Owner{}, time.Hour, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		name, token string
 		want        app.Role
@@ -98,6 +104,7 @@ func TestParseToken(t *testing.T) {
 	if err != nil || got != want {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
+
 	for name, bad := range map[string]string{
 		"empty":         "",
 		"a word":        "sesame",
@@ -128,6 +135,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 		b, _ := json.Marshal(v)
 		fmt.Fprintf(&out, "%v %+v %s %q %s\n", v, v, v, v, b)
 	}
+
 	fmt.Fprintf(&out, "%#v %#v %#v %v %#v\n", s, s.Admin(), token, s.Keyring(), s.Keyring())
 	key := s.Keyring().Keys[0]
 	for _, secret := range []string{string(s.Admin()), fmt.Sprint(key), base64.StdEncoding.EncodeToString(key)} {
@@ -144,6 +152,7 @@ func FuzzParseToken(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		token, err := auth.ParseToken(s)
 		if err != nil {

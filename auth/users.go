@@ -105,11 +105,14 @@ func (u *Users) Add(name string, role app.Role, projects []string, password Secr
 	if err := errors.Join(validName(name), validRights(role, projects), validPassword(password)); err != nil {
 		return User{}, "", err
 	}
+
 	now := time.Now().UTC()
-	a, secret := account{User: User{Name: name, Role: role, Projects: projects, Created: now, Changed: now}}, newSecret()
+	a := account{User: User{Name: name, Role: role, Projects: projects, Created: now, Changed: now}}
+	secret := newSecret()
 	a.ID = strings.ReplaceAll(app.NewGUID(), "-", "")
 	a.Token = digest(secret)
 	u.setPassword(&a, password)
+
 	err := u.accounts.Change(func(changes map[string]*account) error {
 		if _, taken := u.accounts.Get(name); taken {
 			return fmt.Errorf("user %s %w", name, app.ErrExists)
@@ -178,6 +181,7 @@ func (u *Users) Login(name, password string) (User, error) {
 	if len(password) > maxPassword {
 		password = password[:maxPassword+1] // too long to be correct
 	}
+
 	right := subtle.ConstantTimeCompare(u.hash(password, a.Salt), a.Hash) == 1
 	if !right || a.Name == "" {
 		return User{}, app.Unauthorized("the name or the password is wrong")
@@ -187,7 +191,8 @@ func (u *Users) Login(name, password string) (User, error) {
 
 // ByToken returns the owner of a complete token or a bare secret, or app.ErrUnauthorized if the token is unknown.
 func (u *Users) ByToken(token string) (User, error) {
-	hash, found := digest(secretOf(token)), User{}
+	hash := digest(secretOf(token))
+	found := User{}
 	for _, a := range u.accounts.Each {
 		if subtle.ConstantTimeCompare(hash, a.Token) == 1 {
 			found = a.user()
@@ -236,7 +241,8 @@ func (u *Users) updateOne(name string, fn func(*account)) (user User, err error)
 		} else {
 			a.Changed = a.Changed.Add(time.Nanosecond)
 		}
-		user, changes[name] = a.user(), &a
+		user = a.user()
+		changes[name] = &a
 		return nil
 	})
 	return user, err
@@ -249,7 +255,7 @@ func digest(secret string) []byte {
 
 func validName(name string) error {
 	odd := func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || strings.ContainsRune("._@+-", r))
+		return !((r >= 'a' && r <= 'z') || (r >= '0' && r <= '9') || strings.ContainsRune("._@+-", r))
 	}
 	switch {
 	case name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, odd):
@@ -276,6 +282,7 @@ func validRights(role app.Role, projects []string) error {
 	case len(projects) > maxProjects:
 		return app.Invalid("a user can be limited to at most %d projects, not %d", maxProjects, len(projects))
 	}
+
 	for _, name := range projects {
 		if err := (app.Project{Name: name}).Validate(); err != nil {
 			return err
@@ -286,7 +293,7 @@ func validRights(role app.Role, projects []string) error {
 
 // validPassword accepts the empty password, which means none.
 func validPassword(password Secret) error {
-	if n := len([]rune(string(password))); password != "" && n < minPassword || len(password) > maxPassword {
+	if n := len([]rune(string(password))); (password != "" && n < minPassword) || len(password) > maxPassword {
 		return app.Invalid("a password needs %d to %d characters, this one has %d", minPassword, maxPassword, n)
 	}
 	return nil

@@ -17,6 +17,7 @@ func TestUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const password = "a password of some length"
 	ann, token, err := u.Add("ann", app.RoleViewer, nil, password)
 	if err != nil {
@@ -25,10 +26,12 @@ func TestUsers(t *testing.T) {
 	if _, _, err := u.Add("bob", app.RoleAdmin, nil, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	again, err := auth.OpenUsers(db)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, u := range []*auth.Users{u, again} {
 		if got, err := u.Login("ann", password); err != nil || got.Role != app.RoleViewer {
 			t.Errorf("login: %+v, %v", got, err)
@@ -37,11 +40,13 @@ func TestUsers(t *testing.T) {
 			t.Errorf("bearer: %+v, %v", got, err)
 		}
 	}
+
 	for _, tt := range [][2]string{{"ann", "another password"}, {"ann", ""}, {"bob", ""}, {"carl", password}, {"", ""}} {
 		if got, err := u.Login(tt[0], tt[1]); !errors.Is(err, app.ErrUnauthorized) {
 			t.Errorf("login of %q with %q: %+v, %v", tt[0], tt[1], got, err)
 		}
 	}
+
 	changed, fresh, err := u.NewToken("ann")
 	if err != nil || !changed.Changed.After(ann.Changed) {
 		t.Errorf("new token: %+v, %v", changed, err)
@@ -49,6 +54,7 @@ func TestUsers(t *testing.T) {
 	if _, err := u.ByToken(string(token)); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("the old token: %v", err)
 	}
+
 	b := storedText(t, db, "users")
 	if bytes.Contains(b, []byte(password)) || bytes.Contains(b, []byte(string(fresh))) {
 		t.Error("the store has a secret")
@@ -69,6 +75,7 @@ func TestInvalidUsersAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tt := range []struct {
 		name     string
 		role     app.Role
@@ -84,6 +91,7 @@ func TestInvalidUsersAreRefused(t *testing.T) {
 			t.Errorf("%+v: %v", tt, err)
 		}
 	}
+
 	if _, _, err := u.Add("ann", app.RoleViewer, nil, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -101,10 +109,12 @@ func TestRightsOfUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ann, token, err := u.Add("ann", app.RoleEditor, []string{"shop", "blog", "shop"}, "")
 	if err != nil || !slices.Equal(ann.Projects, []string{"blog", "shop"}) {
 		t.Errorf("got %+v, %v", ann, err)
 	}
+
 	changed, err := u.SetRights("ann", app.RoleViewer, []string{"shop"})
 	if err != nil || changed.Role != app.RoleViewer || !changed.Changed.After(ann.Changed) {
 		t.Errorf("got %+v, %v", changed, err)

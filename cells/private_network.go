@@ -49,6 +49,7 @@ func (n PrivateNetwork) MayConnect(name, protocol string, to netip.AddrPort) boo
 	if n.Range.Contains(ip) {
 		return slices.ContainsFunc(n.Services, func(s Service) bool { return s.has(ip) && n.admits(s, name, protocol, to.Port()) })
 	}
+
 	var limits app.Project
 	if e, ok := n.Egress[app.ProjectOf(name)]; ok {
 		limits.Egress = &e
@@ -62,11 +63,13 @@ func (n PrivateNetwork) admits(s Service, name, protocol string, port uint16) bo
 	client := app.ClientName(name)
 	project := app.ProjectOf(name)
 	other := app.ProjectOf(s.App)
+
 	networks, isolated := n.Isolated[name]
 	if i := slices.IndexFunc(n.Services, func(own Service) bool { return own.App == name }); i >= 0 && !isolated {
 		networks = n.Services[i].Networks
 	}
-	return !isolated && (project == other || slices.Contains(s.Clients, project)) || slices.Contains(s.Clients, client) ||
+
+	return (!isolated && (project == other || slices.Contains(s.Clients, project))) || slices.Contains(s.Clients, client) ||
 		slices.ContainsFunc(s.Networks, func(network string) bool { return slices.Contains(networks, network) }) ||
 		slices.ContainsFunc(s.PortClients, func(c app.Client) bool { return c.Name == client && c.Allows(protocol, port) })
 }

@@ -44,7 +44,9 @@ func (u user) run(line string) string {
 	u.t.Helper()
 	cmd := exec.CommandContext(u.t.Context(), "sh", "-ec", strings.ReplaceAll(line, "IMAGE", clustertest.Image))
 	var errs strings.Builder
-	cmd.Env, cmd.Stderr = u.env, &errs
+	cmd.Env = u.env
+	cmd.Stderr = &errs
+
 	out, err := cmd.Output()
 	if err != nil {
 		u.t.Fatalf("%s: %v\n%s%s", line, err, out, &errs)
@@ -102,6 +104,7 @@ func TestAdviceHelps(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	u := newUser(t, c)
 	const create = "ltc create NAME IMAGE --no-wait "
+
 	for _, c := range []trouble{
 		{"stopped", create + "; ltc stop NAME", "is stopped", "start", nil},
 		{"none", create + "-i 0", "0 instances", "scale", nil},
@@ -154,6 +157,7 @@ func TestWhatKeepsFailingIsReported(t *testing.T) {
 	backups := filepath.Join(t.TempDir(), "backups")
 	c := clustertest.NewWithCell(t, "--volume-backups", backups)
 	u := newUser(t, c)
+
 	reported := func(command string, want ...string) {
 		t.Helper()
 		out := u.run(command + " || true")
@@ -163,6 +167,7 @@ func TestWhatKeepsFailingIsReported(t *testing.T) {
 			}
 		}
 	}
+
 	c.SetPassphrase()
 	u.run("ltc create db.shop IMAGE -v data:/data; rm -rf " + backups + "; touch " + backups)
 	u.run("ltc volumes backup db.shop --every '@every 1s'; ltc schedule report.shop '@every 1s' IMAGE -- exit 3")

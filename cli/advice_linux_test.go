@@ -24,8 +24,10 @@ import (
 // Messages all over the source tell users which command to run. This test finds those commands, and checks that the
 // command line accepts them as printed. advice_cluster_test.go runs them on a cluster, and checks that they help.
 func TestAdviceIsValid(t *testing.T) {
-	root, count := documentedRoot(), 0
+	root := documentedRoot()
+	count := 0
 	root.InitDefaultHelpCmd()
+
 	for at, text := range messages(t) {
 		for _, line := range adviceIn(root, text) {
 			count++
@@ -72,6 +74,7 @@ func adviceIn(root *cobra.Command, text string) []string {
 			all = append(all, m[1])
 		}
 	}
+
 	for _, m := range bareCommand.FindAllStringSubmatch(quotedCommand.ReplaceAllString(text, ""), -1) {
 		if cmd, _, _ := root.Find(strings.Fields(m[1])[:1]); cmd != nil && cmd != root { // unlike "lattice is running"
 			all = append(all, strings.TrimRight(m[1], ". "))
@@ -88,6 +91,7 @@ func checkCommandLine(root *cobra.Command, line string) error {
 	if err != nil || slices.Contains(words, "--help") {
 		return err
 	}
+
 	cmd.InheritedFlags() // adds them to Flags
 	var args []string
 	for i := 0; i < len(words); i++ {
@@ -100,21 +104,25 @@ func checkCommandLine(root *cobra.Command, line string) error {
 			args = append(args, verb.ReplaceAllString(words[i], "1"))
 			continue
 		}
+
 		flag := cmd.Flags().Lookup(strings.TrimPrefix(name, "--"))
 		if len(name) == 2 {
 			flag = cmd.Flags().ShorthandLookup(name[1:])
 		}
+
 		switch {
 		case flag == nil && verb.MatchString(name):
 			i++
 		case flag == nil:
 			return fmt.Errorf("%s has no flag %s", cmd.CommandPath(), name)
 		case flag.NoOptDefVal == "" && !hasValue:
-			if i++; i == len(words) {
+			i++
+			if i == len(words) {
 				return fmt.Errorf("%s needs a value", name)
 			}
 		}
 	}
+
 	if cmd.Name() == "update" && len(args) == 2 && (args[1] == "1" || args[1] == "…") {
 		args = args[:1]
 	}
@@ -124,6 +132,7 @@ func checkCommandLine(root *cobra.Command, line string) error {
 	if cmd == root && len(args) > 0 {
 		return fmt.Errorf("there is no command %s", args[0])
 	}
+
 	cmd.Flags().Init(cmd.Name(), pflag.ContinueOnError) // forgets where the last line had its --
 	if err := cmd.Flags().Parse(args); err != nil {
 		return err
@@ -133,7 +142,8 @@ func checkCommandLine(root *cobra.Command, line string) error {
 
 // messages returns the texts in Lattice's Go code and in the dashboard, by their position.
 func messages(t *testing.T) map[string]string {
-	all, files := map[string]string{}, token.NewFileSet()
+	all := map[string]string{}
+	files := token.NewFileSet()
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -149,10 +159,12 @@ func messages(t *testing.T) map[string]string {
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
 		}
+
 		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
+
 		ast.Inspect(file, func(n ast.Node) bool {
 			text, more := messageOf(n)
 			if text != "" {
@@ -202,6 +214,7 @@ func messageOf(n ast.Node) (text string, more bool) {
 			return text, false
 		}
 	}
+
 	return "", true
 }
 
@@ -221,6 +234,7 @@ func textOf(e ast.Expr) string {
 			return textOf(e.Args[0])
 		}
 	}
+
 	if programName.MatchString(types.ExprString(e)) {
 		return "ltc"
 	}

@@ -22,6 +22,7 @@ func newAlerts(t testing.TB) *alerts.Set {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	failed := app.Task{Name: "import", State: app.Completed, Failed: true, Reason: "exit code 3", EndedAt: time.Now().Add(-time.Minute)}
 	set, err := alerts.Open(alerts.Config{
 		Store: &table.Memory{}, Term: context.Background(), Key: key, Log: slog.New(slog.DiscardHandler), Speed: 1e9,

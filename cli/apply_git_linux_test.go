@@ -13,16 +13,20 @@ import (
 
 func TestApplyGit(t *testing.T) {
 	t.Parallel()
-	c, repo, dir := clustertest.NewWithCell(t), gittest.New(t), t.TempDir()
+	c := clustertest.NewWithCell(t)
+	repo := gittest.New(t)
+	dir := t.TempDir()
 	u := newUser(t, c)
 	if err := c.PushImage("cluster/shop/web", c.Ready.Token); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, text := range map[string]string{"ca": repo.CA, "compose.yaml": "services: {db: {image: cluster/shop/web}}\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	u.run("ltc compose -p shop -f " + dir + "/compose.yaml up -d")
 	commit := repo.Commit("compose.yaml", "services: {web: {image: cluster/shop/web}}\n")
 
@@ -32,12 +36,14 @@ func TestApplyGit(t *testing.T) {
 	u.says("ltc revisions web.shop", commit[:7])
 	u.says("ltc apply --git "+repo.URL+" --interval 2h", "is at the commit "+commit[:7], "exit 0") // it keeps the token
 	u.says("! ltc apply --git "+repo.URL+"2 --project shop -e B=3", "aren't kept for another URL: to have A, use", "exit 0")
+
 	quiet := func(args, want string) {
 		t.Helper()
 		if got := u.run("ltc -q " + args + " 2>&1"); got != want+"\n" {
 			t.Errorf("%s: got %q, want %q", args, got, want)
 		}
 	}
+
 	for _, args := range []string{"repositories", "repository list", "repository status", "repository sync --force"} {
 		quiet(args, "shop")
 	}
@@ -59,17 +65,20 @@ func TestApplyGit(t *testing.T) {
 func TestRefusedApplyGitFollowsNothing(t *testing.T) {
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
-	repo, dir := gittest.New(t), t.TempDir()
+	repo := gittest.New(t)
+	dir := t.TempDir()
 	u := newUser(t, c)
 	if err := c.PushImage("cluster/shop/web", c.Ready.Token); err != nil {
 		t.Fatal(err)
 	}
+
 	const file = "{volumes: {first: {}}, services: {db: {image: cluster/shop/web, volumes: ['first:/data']}}}"
 	for name, text := range map[string]string{"ca": repo.CA, "compose.yaml": file} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	u.run("ltc compose -p shop -f " + dir + "/compose.yaml up -d")
 	repo.Commit("compose.yaml", strings.ReplaceAll(file, "first", "second"))
 
@@ -86,11 +95,13 @@ func TestFollowWarnsIfNoTagMatches(t *testing.T) {
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	u := newUser(t, c)
+
 	for _, image := range []string{"cluster/db:16.1", "cluster/db:18.0"} {
 		if err := c.PushImage(image, c.Ready.Token); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	u.says("ltc create db cluster/db:16.1 --follow=15.x", "warning:", "matches 15.x", "exit 0")
 	u.says("ltc update db --follow=17.x", "warning:", "matches 17.x", "exit 0")
 	if out := u.run("ltc update db --follow=18.x 2>&1"); strings.Contains(out, "gets no updates") {

@@ -25,11 +25,14 @@ import (
 func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	program := "lattice"
 	if len(args) > 0 {
-		program, args = cmdutil.TypedAs(args[0], cmdutil.ProgramName(args[0])), args[1:]
+		program = cmdutil.TypedAs(args[0], cmdutil.ProgramName(args[0]))
+		args = args[1:]
 	}
+
 	st := cmdutil.NewStreams(program, stdin, stdout, stderr)
 	root := newRoot(st)
 	root.SetArgs(apps.ComposeArgs(args))
+
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil && st.Out.WriteErr != nil {
 		err = cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("write to standard output: %w", st.Out.WriteErr))
@@ -40,13 +43,16 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 	if code := apps.RemoteExitCode(0); errors.As(err, &code) {
 		return int(code)
 	}
+
 	interrupted, failed := cmdutil.ExitSignal, cmdutil.ExitCode(err)
 	if apps.IsCompose(cmd) {
-		interrupted, failed = 128+int(syscall.SIGINT), cmdutil.ExitFailed
+		interrupted = 128 + int(syscall.SIGINT)
+		failed = cmdutil.ExitFailed
 	}
 	if ctx.Err() != nil {
 		return interrupted
 	}
+
 	st.PrintError(err)
 	return failed
 }
@@ -69,6 +75,7 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 			return cmd.Help()
 		},
 	}
+
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetIn(st.In)
 	root.SetOut(st.Out)

@@ -22,6 +22,7 @@ func newTestTarget(t *testing.T) *fakeBrain {
 	for _, name := range []string{"LATTICE_TARGET", "LATTICE_PROJECT", "LATTICE_TOKEN", "LATTICE_CA"} {
 		t.Setenv(name, "")
 	}
+
 	if err := cmdutil.SaveTarget(cmdutil.DefaultTarget, cmdutil.Target{URL: url, Token: testToken, CA: ca}); err != nil {
 		t.Fatal(err)
 	}
@@ -111,6 +112,7 @@ func TestLogsFollow(t *testing.T) {
 	if _, err := b.Create(t.Context(), app.App{Name: "web", Spec: app.Spec{Image: "x"}, Scale: app.Scale{Instances: 2}}); err != nil {
 		t.Fatal(err)
 	}
+
 	r := start(t, "logs", "web", "-i", "1")
 	r.out.await(t, "[APP|1] one\n")
 	b.runStep("web", step{Lines: []app.LogLine{{Index: 1, GUID: "b", Text: "five"}}})
@@ -144,6 +146,7 @@ func TestWriteErrorOfOutputIsReported(t *testing.T) {
 		t.Skip("there is no /dev/full here")
 	}
 	defer full.Close()
+
 	errs := newTestOutput()
 	if got := Main(t.Context(), []string{"ltc", "help"}, nil, full, errs); got != cmdutil.ExitFile {
 		t.Errorf("got exit code %d, want %d", got, cmdutil.ExitFile)
@@ -160,6 +163,7 @@ func TestFastChangesAreReported(t *testing.T) {
 		}
 		return all
 	}
+
 	b.apps["web"] = &app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 1}}, Instances: running(1)}
 	b.plays["scale"] = []step{{Instances: running(2)}}
 	r := start(t, "scale", "web", "2")

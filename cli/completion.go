@@ -40,6 +40,7 @@ cells of the current target. SHELL is bash, zsh, fish or powershell.`,
 			case "powershell":
 				return root.GenPowerShellCompletionWithDesc(st.Out)
 			}
+
 			return cmdutil.UsageError(cmd, "no completion for %q: choose bash, zsh, fish or powershell", args[0])
 		},
 	}
@@ -53,17 +54,21 @@ func completeNames(st *cmdutil.Streams, root *cobra.Command) {
 		if cmd.ValidArgsFunction != nil || len(cmd.ValidArgs) > 0 || cmd.HasSubCommands() {
 			continue
 		}
+
 		cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 			kinds := cmdutil.ArgKinds(cmd, len(args))
 			if slices.Contains(kinds, "FILE") {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
+
 			ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 			defer cancel()
+
 			var names []string
 			for _, kind := range kinds {
 				names = append(names, namesOf(ctx, st, cmd, kind)...)
 			}
+
 			names = slices.DeleteFunc(names, func(name string) bool {
 				return !strings.HasPrefix(name, typed) || slices.Contains(args, name)
 			})
@@ -82,10 +87,12 @@ func namesOf(ctx context.Context, st *cmdutil.Streams, cmd *cobra.Command, kind 
 		}
 		return names
 	}
+
 	c, err := cmdutil.Client()
 	if err != nil {
 		return nil
 	}
+
 	switch kind {
 	case "APP":
 		apps, _ := c.Apps(ctx)
@@ -123,5 +130,6 @@ func namesOf(ctx context.Context, st *cmdutil.Streams, cmd *cobra.Command, kind 
 			names = append(names, c.ID)
 		}
 	}
+
 	return names
 }

@@ -43,23 +43,28 @@ Ctrl-C.`,
 		Example: st.Program + " dashboard\n" + st.Program + " dashboard --print",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().BoolVar(&print, "print", false, "print the link instead of opening a browser")
 	cmd.Flags().BoolVar(&stay, "proxy", false, "connect through this command even if the certificate is trusted")
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "listen on `ADDRESS` when the browser connects through this command")
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		t, err := cmdutil.CurrentTarget()
 		if err != nil {
 			return err
 		}
+
 		c, err := cmdutil.Dial(t)
 		if err != nil {
 			return err
 		}
 		defer c.Close()
+
 		l, err := c.LoginLink(cmd.Context())
 		if err != nil {
 			return fmt.Errorf("get a link to the dashboard: %w", err)
 		}
+
 		show := func(base string) {
 			link := base + "/#login=" + l.Code
 			if print || !openBrowser(link) {
@@ -68,6 +73,7 @@ Ctrl-C.`,
 				fmt.Fprintf(st.Out, "Opened %s in the browser.\n", base)
 			}
 		}
+
 		if !stay && systemTrusts(cmd.Context(), t.URL) {
 			show(t.URL)
 			return nil
@@ -84,16 +90,20 @@ func systemTrusts(ctx context.Context, address string) bool {
 	if err != nil {
 		return false
 	}
+
 	host := u.Host
 	if u.Port() == "" {
 		host = net.JoinHostPort(u.Hostname(), "443")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	conn, err := (&tls.Dialer{}).DialContext(ctx, "tcp", host)
 	if err != nil {
 		return false
 	}
+
 	conn.Close()
 	return true
 }
@@ -109,13 +119,16 @@ func serveDashboard(ctx context.Context, st *cmdutil.Streams, listen, address st
 		return cmdutil.Fail(cmdutil.ExitSyntax,
 			fmt.Errorf("--listen %s can be reached from other machines without encryption: use 127.0.0.1", listen))
 	}
+
 	handler, err := loopbackProxy(address, ln.Addr().String(), c.Transport())
 	if err != nil {
 		ln.Close()
 		return err
 	}
+
 	srv := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(io.Discard, "", 0)}
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
+
 	ready("http://" + ln.Addr().String())
 	st.Info("The browser connects through this command. Press Ctrl-C to stop.")
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
@@ -178,6 +191,7 @@ func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handl
 	if err != nil {
 		return nil, err
 	}
+
 	var aliases sessionAliases
 	proxy := &httputil.ReverseProxy{
 		Transport:     transport,
@@ -200,6 +214,7 @@ func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handl
 			_ = json.NewEncoder(w).Encode(body) // fails only if the browser has disconnected
 		},
 	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Host != own { // DNS rebinding: a foreign name that resolves to this machine
 			http.Error(w, "this is "+own, http.StatusMisdirectedRequest)
@@ -211,13 +226,16 @@ func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handl
 
 // openBrowser opens link and reports whether that worked.
 func openBrowser(link string) bool {
-	name, args := "xdg-open", []string{link}
+	name := "xdg-open"
+	args := []string{link}
 	switch runtime.GOOS {
 	case "darwin":
 		name = "open"
 	case "windows":
-		name, args = "rundll32", []string{"url.dll,FileProtocolHandler", link}
+		name = "rundll32"
+		args = []string{"url.dll,FileProtocolHandler", link}
 	}
+
 	path, err := exec.LookPath(name)
 	if err != nil {
 		return false

@@ -27,12 +27,14 @@ func newDocs(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " docs --markdown docs/reference\n" + st.Program + " docs --man /usr/local/share/man/man1",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().StringVar(&markdown, "markdown", "", "write Markdown files to the directory `DIR`")
 	cmd.Flags().StringVar(&man, "man", "", "write man pages to the directory `DIR`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if markdown == "" && man == "" {
 			return cmdutil.UsageError(cmd, "docs needs --markdown DIR or --man DIR")
 		}
+
 		for dir, write := range map[string]func(string) error{markdown: writeMarkdown, man: writeManPages} {
 			if dir == "" {
 				continue
@@ -84,6 +86,7 @@ func markdownPages() map[string][]byte {
 	fmt.Fprintf(&index,
 		"# Commands\n\n<!-- made by `make docs` -->\n\n%s\n\n`ltc` and `lattice` are the same program, and both names accept all commands.\n",
 		root.Long)
+
 	for _, group := range topics {
 		fmt.Fprintf(&index, "\n## %s\n\n| Command | Alias | Description |\n|---|---|---|\n", group.title)
 		for _, c := range group.commands(root) {
@@ -93,12 +96,14 @@ func markdownPages() map[string][]byte {
 			files[c.Name()+".md"] = b.Bytes()
 		}
 	}
+
 	index.WriteString("\n## All commands\n")
 	appendOptions(&index, root)
 	index.WriteString("\n### Exit codes\n\n| Code | Meaning |\n|---|---|\n")
 	for _, e := range exitMeanings() {
 		fmt.Fprintf(&index, "| %d | %s |\n", e.code, e.meaning)
 	}
+
 	files["README.md"] = index.Bytes()
 	return files
 }

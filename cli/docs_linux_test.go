@@ -21,10 +21,12 @@ func TestReferenceIsUpToDate(t *testing.T) {
 			t.Errorf("%s/%s is out of date: run make docs", dir, name)
 		}
 	}
+
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, f := range files {
 		if want[f.Name()] == nil {
 			t.Errorf("%s/%s is of no command: run make docs", dir, f.Name())
@@ -43,6 +45,7 @@ func TestEveryCommandHasHelp(t *testing.T) {
 		if !cmd.HasParent() || cmd.Hidden {
 			return
 		}
+
 		name := cmd.CommandPath()
 		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") || len(cmd.Short) > 90 {
 			t.Errorf("%s: Short is %q: it must be one line of at most 90 characters without a full stop", name, cmd.Short)
@@ -50,6 +53,7 @@ func TestEveryCommandHasHelp(t *testing.T) {
 		if cmd.Example == "" {
 			t.Errorf("%s has no Example", name)
 		}
+
 		for line := range strings.Lines(cmd.Example) {
 			if first, _, _ := strings.Cut(line, " "); first == "lattice" {
 				t.Errorf("%s: the example %q must begin with the name of the program, st.name", name, line)

@@ -85,10 +85,12 @@ func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca stri
 		logs: logstest.Open(t), plays: map[string][]step{}, changed: make(chan struct{}), stop: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	cert, ca := certificate(t)
+
 	var err error
 	if b.journal, err = events.Open(t.TempDir(), events.Limits{}, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
+
 	execs := newFakeExecs(t, b)
 	tasks := newFakeTasks(t, b, done)
 	copies := &fakeCopies{brain: b}
@@ -105,9 +107,11 @@ func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca stri
 		Registry: registry.New(registry.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError))),
 		Log:      slog.New(slog.DiscardHandler), Events: b.journal, Routes: b, Doctor: b, Brains: singleBrain{}, Alerts: newAlerts(t),
 	}))
+
 	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	srv.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
 	srv.StartTLS()
+
 	done(func() {
 		close(b.stop)
 		b.playing.Wait()
@@ -124,6 +128,7 @@ func certificate(t testing.TB) (tls.Certificate, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	about := &x509.Certificate{
 		SerialNumber: big.NewInt(1), DNSNames: []string{api.ServerName}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
@@ -132,6 +137,7 @@ func certificate(t testing.TB) (tls.Certificate, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return tls.Certificate{
 		Certificate: [][]byte{der}, PrivateKey: key,
 	}, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
@@ -154,13 +160,16 @@ func (b *fakeBrain) load(r io.Reader) error {
 
 		Volumes []app.VolumeStatus `json:"volumes"`
 	}
+
 	dec := json.NewDecoder(r)
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&script); err != nil {
 		return err
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	for _, s := range script.Apps {
 		s.App = s.App.WithDefaults()
 		for i := range s.Instances {
@@ -170,20 +179,25 @@ func (b *fakeBrain) load(r io.Reader) error {
 		}
 		b.apps[s.App.Name] = &s
 	}
-	b.plays, b.program = script.Plays, script.Program
+
+	b.plays = script.Plays
+	b.program = script.Program
 	if script.Cells != nil {
 		b.cells = script.Cells
 	}
 	if script.Strays != nil {
 		b.strays = script.Strays
 	}
+
 	for _, r := range script.Revisions {
 		b.revisions[r.App.Name] = append(b.revisions[r.App.Name], r)
 	}
 	for _, l := range script.Lines {
 		b.addLine(l.App, l)
 	}
-	b.findings, b.volumes = script.Findings, script.Volumes
+
+	b.findings = script.Findings
+	b.volumes = script.Volumes
 	for _, e := range script.Events {
 		b.journal.Emit(e)
 	}
@@ -203,6 +217,7 @@ func (b *fakeBrain) play(moment, name string) {
 	if !ok {
 		steps = b.defaultSteps(moment, name)
 	}
+
 	pace := b.lockstep
 	b.playing.Go(func() {
 		for _, st := range steps {
@@ -227,6 +242,7 @@ func (b *fakeBrain) defaultSteps(moment, name string) []step {
 	case "drain":
 		return b.drainSteps(name)
 	}
+
 	var claimed, running []app.Instance
 	a := b.apps[name].App
 	for i := range a.DesiredInstances() {
@@ -236,6 +252,7 @@ func (b *fakeBrain) defaultSteps(moment, name string) []step {
 		in.State = app.Running
 		running = append(running, in)
 	}
+
 	soon := app.Duration(20 * time.Millisecond)
 	if r := a.Rollout; r != nil && r.State == app.RolloutRunning {
 		return rolloutSteps(b.apps[name].Instances, claimed, running)
@@ -247,9 +264,11 @@ func (b *fakeBrain) runStep(name string, st step) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	defer b.notifyChanged()
+
 	for _, l := range st.Lines {
 		b.addLine(name, l)
 	}
+
 	s, ok := b.apps[name]
 	switch {
 	case !ok:
@@ -258,12 +277,14 @@ func (b *fakeBrain) runStep(name string, st step) {
 		delete(b.apps, name)
 		return
 	}
+
 	now := *s // a value that was handed out is not changed any more
 	b.applyRollout(&now.App, st)
 	now.Instances = slices.Clone(st.Instances)
 	for i := range now.Instances {
 		in := &now.Instances[i]
-		in.App, in.Revision = name, cmp.Or(in.Revision, now.App.Revision)
+		in.App = name
+		in.Revision = cmp.Or(in.Revision, now.App.Revision)
 		if in.Since.IsZero() {
 			in.Since = time.Now()
 		}
@@ -293,17 +314,23 @@ func (b *fakeBrain) Create(ctx context.Context, a app.App) (app.App, error) {
 	if err := pullError(ctx, a.Image); err != nil {
 		return app.App{}, err
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if _, ok := b.apps[a.Name]; ok {
 		return app.App{}, fmt.Errorf("app %q %w", a.Name, app.ErrExists)
 	}
-	a.Revision, a.CreatedAt = 1, time.Now()
+
+	a.Revision = 1
+	a.CreatedAt = time.Now()
 	b.revisions[a.Name] = []app.Revision{{App: a, At: a.CreatedAt, Cause: "create"}}
+
 	s := app.Status{App: a, Instances: []app.Instance{}, URLs: []string{}}
 	if !a.NoRoutes {
 		s.URLs = append(s.URLs, "http://"+a.Name+".lattice.test:8080")
 	}
+
 	for _, r := range a.PortRoutes {
 		host := "lattice.test"
 		if r.Address.IsValid() {
@@ -313,6 +340,7 @@ func (b *fakeBrain) Create(ctx context.Context, a app.App) (app.App, error) {
 			Address: fmt.Sprintf("%s:%d", host, r.ExternalPort), Protocol: r.Protocol, Port: r.Port,
 		})
 	}
+
 	b.apps[a.Name] = &s
 	b.notifyChanged()
 	b.play("create", a.Name)
@@ -344,10 +372,12 @@ func (b *fakeBrain) Statuses() []app.Status {
 func (b *fakeBrain) Scale(_ context.Context, name string, n int) (app.App, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	s, ok := b.apps[name]
 	if !ok {
 		return app.App{}, fmt.Errorf("app %q %w", name, app.ErrNotFound)
 	}
+
 	now := *s
 	now.App.Instances = n
 	b.apps[name] = &now
@@ -373,11 +403,13 @@ func (b *fakeBrain) SetDomain(_ context.Context, domain string, added bool) (err
 func (b *fakeBrain) SetClient(_ context.Context, name, client string, connected bool) (app.App, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	for _, wanted := range []string{name, client} {
 		if b.apps[wanted] == nil && (connected || wanted == name) {
 			return app.App{}, fmt.Errorf("app %q %w", wanted, app.ErrNotFound)
 		}
 	}
+
 	now := *b.apps[name]
 	now.App.SetClient(client, connected)
 	b.apps[name] = &now
@@ -396,44 +428,15 @@ func (b *fakeBrain) SupportFiles(context.Context) (map[string][]byte, error) {
 	}, nil
 }
 
-// fakeDryRun has the instances of a on cell-1, but those beyond the tenth.
-func fakeDryRun(a app.App) app.DryRun {
-	r := app.DryRun{App: a}
-	for i := range a.DesiredInstances() {
-		if i < 10 {
-			r.Start = append(r.Start, app.Placement{Index: i, Cell: "cell-1", Revision: a.Revision})
-		} else {
-			r.Unplaceable = append(r.Unplaceable, app.Unplaceable{Index: i, Reason: "needs more than there is"})
-		}
-	}
-	return r
-}
-
-func (b *fakeBrain) DryRunCreate(_ context.Context, a app.App) (app.DryRun, error) {
-	if _, err := b.Status(a.Name); err == nil {
-		return app.DryRun{}, fmt.Errorf("app %q %w", a.Name, app.ErrExists)
-	}
-	return fakeDryRun(a), nil
-}
-
-func (b *fakeBrain) DryRunUpdate(_ context.Context, a app.App, _ app.RolloutOptions) (app.DryRun, error) {
-	a.Revision++
-	return fakeDryRun(a), nil
-}
-
-func (b *fakeBrain) DryRunScale(_ context.Context, name string, n int) (app.DryRun, error) {
-	s, err := b.Status(name)
-	s.App.Instances = n
-	return fakeDryRun(s.App), err
-}
-
 func (b *fakeBrain) Remove(_ context.Context, name string, _ bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	s, ok := b.apps[name]
 	if !ok || s.App.Image == "" {
 		return fmt.Errorf("app %q %w", name, app.ErrNotFound)
 	}
+
 	b.apps[name] = &app.Status{App: app.App{Name: name}, Instances: s.Instances, URLs: []string{}} // until they are gone
 	b.notifyChanged()
 	b.play("remove", name)
@@ -453,6 +456,7 @@ func (b *fakeBrain) ForgetHostPath(_ context.Context, _, path, _ string) error {
 func (b *fakeBrain) RemoveVolume(_ context.Context, id string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	i := slices.IndexFunc(b.volumes, func(v app.VolumeStatus) bool { return v.ID == id })
 	switch {
 	case i < 0:
@@ -460,6 +464,7 @@ func (b *fakeBrain) RemoveVolume(_ context.Context, id string) error {
 	case b.volumes[i].State == app.VolumeInUse:
 		return app.Invalid("volume %s is in use", b.volumes[i].VolumeKey)
 	}
+
 	b.volumes = slices.Delete(b.volumes, i, i+1)
 	return nil
 }

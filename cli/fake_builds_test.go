@@ -25,6 +25,7 @@ func (f *fakeBuilds) CreateBuild(ctx context.Context, r app.BuildRequest) (app.T
 	t := r.Task()
 	t.App.Command = []string{"say", "[1/2] FROM cluster/box"}
 	t.App.DiskMB = 1
+
 	switch r.Target {
 	case "broken":
 		t.App.Command = append(t.App.Command, "result", `{"error":"the step RUN false failed with exit code 1"}`, "exit", "1")
@@ -40,6 +41,7 @@ func (f *fakeBuilds) UploadSource(_ context.Context, name string, source io.Read
 	if err != nil {
 		return err
 	}
+
 	var names []string
 	for r := tar.NewReader(z); ; {
 		h, err := r.Next()
@@ -51,6 +53,7 @@ func (f *fakeBuilds) UploadSource(_ context.Context, name string, source io.Read
 		}
 		names = append(names, strings.TrimSuffix(h.Name, "/"))
 	}
+
 	slices.Sort(names)
 	if t, err := f.Task(name); err == nil && t.Build.Target == "huge" {
 		return app.Invalid("unpack the source: it has more than 1 MiB: %s", strings.Join(names, " "))

@@ -28,7 +28,9 @@ func (b *fakeBrain) Features() []app.Feature {
 	defer b.mu.Unlock()
 	all := app.DefaultFeatures()
 	if b.noImages {
-		all[0].Enabled, all[0].ChangedAt, all[0].ChangedBy = false, time.Now().Add(-2*time.Hour-time.Minute), "ann"
+		all[0].Enabled = false
+		all[0].ChangedAt = time.Now().Add(-2*time.Hour - time.Minute)
+		all[0].ChangedBy = "ann"
 	}
 	return all
 }
@@ -65,7 +67,8 @@ func (f *fakeImages) RemoveRegistry(_ context.Context, host string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := len(f.known)
-	if f.known = slices.DeleteFunc(f.known, func(k app.Registry) bool { return k.Host == host }); len(f.known) == n {
+	f.known = slices.DeleteFunc(f.known, func(k app.Registry) bool { return k.Host == host })
+	if len(f.known) == n {
 		return fmt.Errorf("registry %s: %w", host, app.ErrNotFound)
 	}
 	return nil

@@ -21,13 +21,17 @@ type fakeLogDrains struct {
 func (f *fakeLogDrains) LogDrains() (all []app.LogDrainStatus) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	for _, d := range f.known {
 		s := app.LogDrainStatus{LogDrain: redact.HideSecrets(d), Sent: 1234}
 		if strings.Contains(d.URL, "//down") {
-			s.Dropped, s.Problem, s.WaitsFrom = 5, "connection refused", time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+			s.Dropped = 5
+			s.Problem = "connection refused"
+			s.WaitsFrom = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 		}
 		all = append(all, s)
 	}
+
 	slices.SortFunc(all, func(a, b app.LogDrainStatus) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
@@ -35,8 +39,9 @@ func (f *fakeLogDrains) LogDrains() (all []app.LogDrainStatus) {
 func (f *fakeLogDrains) PutLogDrain(_ context.Context, d app.LogDrain, dryRun bool) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	i := slices.IndexFunc(f.known, func(k app.LogDrain) bool { return k.Name == d.Name })
-	if i >= 0 && f.known[i].Equal(d) || dryRun {
+	if (i >= 0 && f.known[i].Equal(d)) || dryRun {
 		return i < 0 || !f.known[i].Equal(d), nil
 	}
 	if i >= 0 {

@@ -17,6 +17,7 @@ func rolloutSteps(old, claimed, running []app.Instance) []step {
 	for i := range leaving {
 		leaving[i].Draining = true
 	}
+
 	soon := app.Duration(100 * time.Millisecond) // so that each step is seen
 	return []step{
 		{Instances: slices.Concat(old, claimed)},
@@ -32,6 +33,7 @@ func (b *fakeBrain) drainSteps(cell string) []step {
 		if !slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.Cell == cell }) {
 			continue
 		}
+
 		moved := slices.Clone(s.Instances)
 		for i := range moved {
 			if moved[i].Cell == cell {
@@ -40,6 +42,7 @@ func (b *fakeBrain) drainSteps(cell string) []step {
 		}
 		steps = append(steps, step{After: app.Duration(20 * time.Millisecond), App: name, Instances: moved})
 	}
+
 	return steps
 }
 
@@ -54,8 +57,10 @@ func (b *fakeBrain) applyRollout(a *app.App, st step) {
 	if st.Rollout == "" {
 		return
 	}
+
 	r := *a.Rollout
-	r.State, r.Reason = st.Rollout, st.Reason
+	r.State = st.Rollout
+	r.Reason = st.Reason
 	if r.State == app.RolloutFailed {
 		*a = b.revision(*a, r.From)
 	}
@@ -66,7 +71,10 @@ func (b *fakeBrain) applyRollout(a *app.App, st step) {
 func (b *fakeBrain) revision(now app.App, number uint64) app.App {
 	for _, r := range b.revisions[now.Name] {
 		if then := r.App; then.Revision == number {
-			then.Instances, then.Routes, then.NoRoutes, then.Stopped = now.Instances, now.Routes, now.NoRoutes, now.Stopped
+			then.Instances = now.Instances
+			then.Routes = now.Routes
+			then.NoRoutes = now.NoRoutes
+			then.Stopped = now.Stopped
 			return then
 		}
 	}
@@ -77,14 +85,17 @@ func (b *fakeBrain) revision(now app.App, number uint64) app.App {
 func (b *fakeBrain) change(moment, name string, do func(*app.App) error) (app.App, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	s, ok := b.apps[name]
 	if !ok {
 		return app.App{}, fmt.Errorf("app %q %w", name, app.ErrNotFound)
 	}
+
 	now := *s
 	if err := do(&now.App); err != nil {
 		return app.App{}, err
 	}
+
 	b.apps[name] = &now
 	b.notifyChanged()
 	b.play(moment, name)
@@ -106,6 +117,7 @@ func (b *fakeBrain) Update(_ context.Context, a app.App, o app.RolloutOptions, _
 		if now.Revision != a.Revision {
 			return fmt.Errorf("app %q was %w", a.Name, app.ErrConflict)
 		}
+
 		before := *now
 		*now = a
 		now.AppStatus = before.AppStatus
@@ -133,6 +145,7 @@ func (b *fakeBrain) Rollback(_ context.Context, name string, number uint64) (app
 		if then.Name == "" {
 			return fmt.Errorf("revision %d of app %q %w", number, name, app.ErrNotFound)
 		}
+
 		then.Rollout = &app.Rollout{From: a.Revision, To: number, State: app.RolloutRunning}
 		*a = then
 		return nil
@@ -172,7 +185,8 @@ func (b *fakeBrain) Promote(_ context.Context, name string) (app.App, error) {
 			return app.Invalid("app %q has no canary to promote", name)
 		}
 		r := *a.Rollout
-		r.Strategy, r.State = app.Rolling, app.RolloutRunning
+		r.Strategy = app.Rolling
+		r.State = app.RolloutRunning
 		a.Rollout = &r
 		return nil
 	})
@@ -231,7 +245,8 @@ func (b *fakeBrain) drain(cell string, on bool) (found bool) {
 	b.cells = slices.Clone(b.cells)
 	for i := range b.cells {
 		if cell == "" || b.cells[i].ID == cell {
-			b.cells[i].Draining, found = on, true
+			b.cells[i].Draining = on
+			found = true
 		}
 	}
 	b.notifyChanged()
@@ -247,6 +262,7 @@ func (b *fakeBrain) Strays() []app.Instance {
 func (b *fakeBrain) Adopt(_ context.Context, name string) ([]app.Instance, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	var chosen, others []app.Instance
 	for _, in := range b.strays {
 		if name == "" || in.App == name {
@@ -255,6 +271,7 @@ func (b *fakeBrain) Adopt(_ context.Context, name string) ([]app.Instance, error
 			others = append(others, in)
 		}
 	}
+
 	b.strays = others
 	b.notifyChanged()
 	if len(chosen) == 0 {

@@ -43,14 +43,17 @@ func (f *fakeSecrets) users(name string) []string {
 func (f *fakeSecrets) SetSecret(ctx context.Context, name string, content []byte, dryRun bool) (api.SecretChange, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	old, known := f.known[name]
 	if known && old == string(content) {
 		return api.SecretChange{Apps: []string{}}, nil
 	}
+
 	change := api.SecretChange{Changed: true, Apps: f.users(name)}
 	if dryRun {
 		return change, nil
 	}
+
 	f.known[name] = string(content)
 	for _, user := range change.Apps {
 		if _, err := f.brain.Restart(ctx, user, -1); err != nil { // makes a new revision, too

@@ -29,6 +29,7 @@ func newFakeTasks(t testing.TB, b *fakeBrain, done func(func())) *scheduler.Sche
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cell := app.Cell{ID: "cell-1", State: app.CellAlive, Capacity: app.Resources{MemoryMB: 1024, DiskMB: 1024, Containers: 10}}
 	s, err := scheduler.New(scheduler.Config{
 		Store: st, Domain: "lattice.test", RestartGrace: time.Minute, Log: slog.New(slog.DiscardHandler),
@@ -37,11 +38,13 @@ func newFakeTasks(t testing.TB, b *fakeBrain, done func(func())) *scheduler.Sche
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var parts sync.WaitGroup
 	parts.Go(func() { _ = s.Run(ctx) })
 	p := fakeCell{brain: b, tasks: s, runs: map[string]*app.Instance{}}
 	parts.Go(func() { p.run(ctx) })
+
 	parts.Go(func() {
 		for {
 			changed := s.Changed()
@@ -55,6 +58,7 @@ func newFakeTasks(t testing.TB, b *fakeBrain, done func(func())) *scheduler.Sche
 			}
 		}
 	})
+
 	done(func() {
 		cancel()
 		parts.Wait()
@@ -75,6 +79,7 @@ type fakeCell struct {
 func (c *fakeCell) run(ctx context.Context) {
 	feed := c.tasks.Subscribe(changes.Key{Kind: changes.DesiredState, Name: "cell-1"})
 	defer feed.Close()
+
 	for {
 		changed := feed.Changed()
 		if w, err := c.tasks.DesiredState("cell-1"); err == nil {
@@ -95,6 +100,7 @@ func (c *fakeCell) reconcile(w wire.CellDesiredState) {
 			delete(c.runs, id)
 		}
 	}
+
 	for _, as := range w.Tasks {
 		if c.runs[as.ID] == nil {
 			c.runs[as.ID] = &app.Instance{ID: as.ID, App: as.App.Name, Cell: "cell-1",
@@ -118,8 +124,10 @@ func (c *fakeCell) play(as wire.Assignment) {
 	in := *c.runs[as.ID]
 	run := *in.Task
 	in.Task = &run
+
 	for i, word := range as.App.Command {
-		switch next := append(as.App.Command, "")[i+1]; word {
+		next := append(as.App.Command, "")[i+1]
+		switch word {
 		case "say", "complain":
 			stream := app.Stdout
 			if word == "complain" {
@@ -134,8 +142,11 @@ func (c *fakeCell) play(as wire.Assignment) {
 			run.Result = next
 		case "exit":
 			code, _ := strconv.Atoi(next)
-			in.State, run.EndedAt, run.ExitCode = app.Completed, time.Now().UTC(), &code
-			if run.Failed = code != 0; run.Failed {
+			in.State = app.Completed
+			run.EndedAt = time.Now().UTC()
+			run.ExitCode = &code
+			run.Failed = code != 0
+			if run.Failed {
 				in.Reason = "exited with code " + next
 			}
 		}

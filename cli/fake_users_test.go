@@ -52,10 +52,12 @@ func (u *fakeUsers) AddUser(r api.UserRequest) (api.NewUser, error) {
 func (u *fakeUsers) ChangeUser(_ context.Context, name string, r api.UserChange, _ bool) (api.NewUser, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	i, err := u.find(name)
 	if err != nil {
 		return api.NewUser{}, err
 	}
+
 	if r.Rights != nil {
 		u.all[i].Role = cmp.Or(r.Rights.Role, u.all[i].Role)
 		if r.Rights.Projects != nil {
@@ -63,6 +65,7 @@ func (u *fakeUsers) ChangeUser(_ context.Context, name string, r api.UserChange,
 		}
 		return api.NewUser{UserStatus: u.all[i]}, nil
 	}
+
 	if r.Password != "" {
 		u.all[i].Password = true
 		return api.NewUser{UserStatus: u.all[i]}, nil

@@ -34,6 +34,7 @@ func (c *fakeCopies) BackUp(_ context.Context, r api.BackupRequest, progress fun
 		if err != nil {
 			return err
 		}
+
 		progress(app.VolumeProgress{Done: 1, Total: 2})
 		b := app.VolumeBackup{
 			Name: fmt.Sprintf("%s-%t", app.VolumeDir("00000001", v.VolumeKey), r.Stop), Volume: v.VolumeKey, At: time.Unix(0, 0), Bytes: 1 << 20,
@@ -41,6 +42,7 @@ func (c *fakeCopies) BackUp(_ context.Context, r api.BackupRequest, progress fun
 		c.backups = append(c.backups, b)
 		progress(app.VolumeProgress{Backup: &b})
 	}
+
 	return nil
 }
 

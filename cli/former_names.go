@@ -19,6 +19,7 @@ func addFormerNames(st *cmdutil.Streams, root *cobra.Command) {
 	for _, part := range []string{"port", "url", "command", "timeout", "interval", "failures", "statuses"} {
 		checks["monitor-"+part] = "check-" + part
 	}
+
 	renamed := map[string]map[string]string{
 		"create": checks, "update": checks, "launch-droplet": checks,
 		"logs": {"instance": "index"}, "restart": {"instance": "index"}, "ssh": {"nothing": "no-shell"},
@@ -35,7 +36,8 @@ func addFormerNames(st *cmdutil.Streams, root *cobra.Command) {
 		root.AddCommand(&cobra.Command{Use: "config", Short: "Use 'config-files' instead", Hidden: true})
 	}
 	files := apps.NewConfigFiles(st)
-	files.Use, files.Hidden = strings.TrimPrefix(files.Use, "config-"), true
+	files.Use = strings.TrimPrefix(files.Use, "config-")
+	files.Hidden = true
 	config, _, _ := root.Find([]string{"config"})
 	config.AddCommand(files)
 }

@@ -34,9 +34,11 @@ func newHelp(st *cmdutil.Streams) *cobra.Command {
 		Example:   st.Program + " help create\n" + st.Program + " help network\n" + st.Program + " help all",
 		ValidArgs: []string{"all"},
 	}
+
 	for _, t := range topics {
 		cmd.ValidArgs = append(cmd.ValidArgs, t.topic)
 	}
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		typed := strings.Join(args, " ")
 		if wanted := slices.DeleteFunc(slices.Clone(topics), func(t group) bool { return typed != t.topic && typed != "all" }); len(wanted) > 0 {
@@ -44,6 +46,7 @@ func newHelp(st *cmdutil.Streams) *cobra.Command {
 			writeText(st, "Run '"+st.Program+" help COMMAND' for its options and examples.")
 			return nil
 		}
+
 		about, rest, err := cmd.Root().Find(args)
 		if err != nil || len(rest) > 0 {
 			return cmdutil.UnknownCommand(cmd, typed)
@@ -66,10 +69,12 @@ func writeHelp(st *cmdutil.Streams, cmd *cobra.Command) {
 		writeText(st, fmt.Sprintf("'%[1]s help COMMAND' explains a command, and '%[1]s help all' lists them all.", st.Program))
 		return
 	}
+
 	below := section{title: "Commands"}
 	for _, c := range visibleCommands(cmd) {
 		below.rows = append(below.rows, [2]string{c.Name(), c.Short})
 	}
+
 	writeSections(st, []section{below})
 	writeBlock(st, "Aliases", strings.Join(cmd.Aliases, ", "))
 	writeBlock(st, "Examples", cmd.Example)
@@ -106,6 +111,7 @@ func commandSections(root *cobra.Command, groups []group, detailed bool) (all []
 		}
 		all = append(all, s)
 	}
+
 	return all
 }
 
@@ -121,9 +127,11 @@ func optionSections(cmd *cobra.Command) (all []section) {
 			}
 		})
 	}
+
 	var groups []group
 	if cmd.HasParent() && apps.IsCompose(cmd.Parent()) { // the command's own options, then the shared options
-		own, shared := group{title: "Options"}, group{title: "Options of compose"}
+		own := group{title: "Options"}
+		shared := group{title: "Options of compose"}
 		for _, f := range flags {
 			if cmd.LocalFlags().Lookup(f.Name) != nil {
 				own.names += " " + f.Name
@@ -133,12 +141,14 @@ func optionSections(cmd *cobra.Command) (all []section) {
 		}
 		groups = []group{own, shared}
 	} else if len(flags) > maxUngroupedOptions {
-		if groups = appOptions; cmd.Flags().Lookup("data-dir") != nil {
+		groups = appOptions
+		if cmd.Flags().Lookup("data-dir") != nil {
 			groups = nodeOptions
 		} else if cmd.Flags().Lookup("git") != nil {
 			groups = applyOptions
 		}
 	}
+
 	for _, g := range groups {
 		s := section{title: g.title}
 		for name := range strings.FieldsSeq(g.names) {
@@ -149,6 +159,7 @@ func optionSections(cmd *cobra.Command) (all []section) {
 		}
 		all = append(all, s)
 	}
+
 	rest := section{title: "Options"}
 	for _, f := range flags {
 		rest.rows = append(rest.rows, optionRow(f))
@@ -170,6 +181,7 @@ func optionRow(f *pflag.Flag) [2]string {
 	if f.NoOptDefVal == "" {
 		term += " " + value
 	}
+
 	switch {
 	case f.Name == "help":
 		usage = "show this help"
@@ -219,12 +231,15 @@ func formatRows(rows [][2]string, first, width int) string {
 	for _, row := range rows {
 		term := row[0]
 		if len(term) > first {
-			lines, term = append(lines, term), ""
+			lines = append(lines, term)
+			term = ""
 		}
 		for line := range strings.SplitSeq(wrapText(row[1], max(width-first-2, 20)), "\n") {
-			lines, term = append(lines, fmt.Sprintf("%-*s  %s", first, term, line)), ""
+			lines = append(lines, fmt.Sprintf("%-*s  %s", first, term, line))
+			term = ""
 		}
 	}
+
 	return strings.Join(lines, "\n")
 }
 
@@ -234,16 +249,20 @@ func wrapText(text string, width int) string {
 	open := false // the last line is part of a paragraph
 	for line := range strings.SplitSeq(text, "\n") {
 		if line == "" || strings.HasPrefix(line, " ") {
-			out, open = append(out, line), false
+			out = append(out, line)
+			open = false
 			continue
 		}
+
 		for word := range strings.FieldsSeq(line) {
 			if last := len(out) - 1; open && utf8.RuneCountInString(out[last])+1+utf8.RuneCountInString(word) <= width {
 				out[last] += " " + word
 				continue
 			}
-			out, open = append(out, word), true
+			out = append(out, word)
+			open = true
 		}
 	}
+
 	return strings.Join(out, "\n")
 }

@@ -60,10 +60,12 @@ func TestEveryCommandHasATopic(t *testing.T) {
 		if c, _, _ := root.Find([]string{g.topic}); c != root {
 			t.Errorf("the topic %s hides the help of the command %s", g.topic, c.Name())
 		}
+
 		for _, c := range g.commands(root) {
 			count[c]++
 		}
 	}
+
 	for _, c := range visibleCommands(root) {
 		if count[c] != 1 {
 			t.Errorf("%s is in %d topics of help_groups.go, want 1", c.Name(), count[c])
@@ -78,6 +80,7 @@ func TestEveryOptionHasAGroup(t *testing.T) {
 		if len(sections) == 1 { // it has only a few
 			continue
 		}
+
 		for _, row := range sections[len(sections)-1].rows {
 			t.Errorf("%s: add %s to a group in help_groups.go", cmd.CommandPath(), strings.TrimSpace(row[0]))
 		}
@@ -87,6 +90,7 @@ func TestEveryOptionHasAGroup(t *testing.T) {
 			}
 		}
 	}
+
 	for name, found := range exists {
 		if !found {
 			t.Errorf("help_groups.go lists --%s, which no command has", name)
@@ -111,29 +115,33 @@ func TestFormerNamesStillWork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := documentedRoot()
 	root.InitDefaultHelpCmd()
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "\n  ", " ")) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
+
 		names, flags, _ := strings.Cut(line, ":")
 		path := strings.Fields(names)
 		var cmd *cobra.Command
 		for name := range strings.SplitSeq(path[len(path)-1], "|") {
 			typed := append(slices.Clone(path[:len(path)-1]), name)
 			found, rest, err := root.Find(typed)
-			if err != nil || len(rest) > 0 || cmd != nil && found != cmd {
+			if err != nil || len(rest) > 0 || (cmd != nil && found != cmd) {
 				t.Errorf("ltc %s no longer works", strings.Join(typed, " "))
 			}
 			cmd = found
 		}
+
 		cmd.InheritedFlags() // adds them to Flags
 		for spellings := range strings.FieldsSeq(flags) {
 			short, long, _ := strings.Cut(spellings, "--")
 			short = strings.Trim(short, "-,")
-			byShort, byLong := cmd.Flags().ShorthandLookup(short), cmd.Flags().Lookup(long)
-			if short != "" && byShort == nil || long != "" && byLong == nil || short != "" && long != "" && byShort != byLong {
+			byShort := cmd.Flags().ShorthandLookup(short)
+			byLong := cmd.Flags().Lookup(long)
+			if (short != "" && byShort == nil) || (long != "" && byLong == nil) || (short != "" && long != "" && byShort != byLong) {
 				t.Errorf("%s %s no longer works", cmd.CommandPath(), spellings)
 			}
 		}

@@ -33,6 +33,7 @@ func TestQuiet(t *testing.T) {
 	if err := b.load(strings.NewReader(quietCluster)); err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -41,6 +42,7 @@ func TestQuiet(t *testing.T) {
 		}
 		return path
 	}
+
 	apps := file("apps.yaml", "name: api\nimage: nginx\n")
 	tried := map[string]bool{}
 	root := func() *cobra.Command { return newRoot(cmdutil.NewStreams("ltc", nil, io.Discard, io.Discard)) }
@@ -167,6 +169,7 @@ func TestQuiet(t *testing.T) {
 			tried[cmd.CommandPath()] = true
 		}
 	}
+
 	// Their output is data, or they need files, a terminal, this machine, a Git server or several brains.
 	// TestApplyGit has deploys and repository.
 	others := strings.Fields(
@@ -175,6 +178,7 @@ func TestQuiet(t *testing.T) {
 		simulate ssh ssh-key-add ssh-key-remove support-bundle sync target-add target-remove target-use test tunnel uninstall up
 		user-passwd visualize recover brains-remove deploys repository
 		volumes-backups-passphrase volumes-backups-check volumes-backups-status`)
+
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {
 		_, path, _ := strings.Cut(cmd.CommandPath(), " ")
@@ -182,6 +186,7 @@ func TestQuiet(t *testing.T) {
 		if tried[cmd.CommandPath()] || slices.Contains(others, first) || slices.Contains(others, strings.ReplaceAll(path, " ", "-")) {
 			return
 		}
+
 		for _, c := range cmd.Commands() {
 			missing(c)
 		}

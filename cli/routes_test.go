@@ -19,10 +19,12 @@ func (b *fakeBrain) RouteStatuses() []app.RouteStatus {
 				})
 			}
 		}
+
 		for _, route := range s.App.Routes {
 			r.Options = append(r.Options, strings.Join(route.Options.KeyValues(), ", "))
 		}
 		all = append(all, r)
 	}
+
 	return all
 }

@@ -42,6 +42,7 @@ func TestScripts(t *testing.T) {
 					return err
 				}
 			}
+
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // else each command takes a second
 			env.Setenv("URL", url)
 			env.Setenv("WEBHOOK", startWebhook(env.Defer))

@@ -90,6 +90,7 @@ func (f fakeExecs) play(o sessions.Spec, cell sessions.Conn) (end sessions.End, 
 		}
 		return sessions.End{}, true
 	}
+
 	return sessions.End{Code: sessions.FailedCode, Reason: "not here"}, true
 }
 
@@ -109,6 +110,7 @@ func command(o sessions.Spec, cell sessions.Conn, args []string) (sessions.End, 
 	default:
 		return sessions.End{Code: 127, Reason: args[0] + " is not in the image's PATH"}, true
 	}
+
 	return sessions.End{}, true
 }
 
@@ -116,7 +118,7 @@ func command(o sessions.Spec, cell sessions.Conn, args []string) (sessions.End, 
 func input(cell sessions.Conn) (all []byte) {
 	for {
 		ch, data, err := cell.Receive()
-		if err != nil || ch == sessions.ChanStdin && len(data) == 0 {
+		if err != nil || (ch == sessions.ChanStdin && len(data) == 0) {
 			return all
 		}
 		if ch == sessions.ChanStdin {

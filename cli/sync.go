@@ -35,6 +35,7 @@ lattice-windows-amd64.exe.`,
 		Example: st.Program + " sync\n" + st.Program + " sync --to ./ltc",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().StringVar(&to, "to", "", "write to `FILE` instead of replacing this program")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if to == "" {
@@ -42,12 +43,15 @@ lattice-windows-amd64.exe.`,
 				return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("find this program: %w", err))
 			}
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		d := &download{to: to}
 		defer d.cleanup()
+
 		if err := d.run(cmd.Context(), c); err != nil {
 			return syncError(st, err)
 		}
@@ -55,6 +59,7 @@ lattice-windows-amd64.exe.`,
 			st.Success(to, "%s is up to date.", to)
 			return nil
 		}
+
 		st.Success(to, "Installed the version of the brain as %s (%s).", to, human.Size(d.size))
 		return nil
 	}
@@ -117,14 +122,18 @@ func (d *download) mode() os.FileMode {
 
 // open creates the temporary file, unless the file to replace is already up to date.
 func (d *download) open(size int64, sum string) (io.Writer, error) {
-	d.size, d.sum, d.hash = size, sum, sha256.New()
+	d.size = size
+	d.sum = sum
+	d.hash = sha256.New()
 	if have, err := atomicfile.SHA256(d.to); err == nil && have == sum {
 		return nil, nil
 	}
+
 	f, err := os.CreateTemp(filepath.Dir(d.to), ".lattice-sync-*")
 	if err != nil {
 		return nil, cmdutil.Fail(cmdutil.ExitFile, err)
 	}
+
 	d.file = f
 	return io.MultiWriter(f, d.hash), nil
 }

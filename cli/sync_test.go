@@ -25,10 +25,12 @@ func (closer) Close() error { return nil }
 func (b *fakeBrain) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	p := b.program
 	if p.Text == "" || goos != runtime.GOOS || goarch != runtime.GOARCH {
 		return server.CLIDownload{}, fmt.Errorf("program for %s/%s %w here", goos, goarch, app.ErrNotFound)
 	}
+
 	sum := sha256.Sum256([]byte(p.Text))
 	return server.CLIDownload{
 		File: closer{strings.NewReader(p.Text)}, Size: int64(len(p.Text)), SHA256: cmp.Or(p.Sum, hex.EncodeToString(sum[:])),

@@ -44,10 +44,12 @@ LATTICE_PROJECT and --project take precedence. 'target --project default' forget
 			"ssh brain cat token | " + st.Program + " target https://10.0.0.5:7443 --token-stdin",
 		Args: cmdutil.RangeArgs(0, 1, "only one URL"),
 	}
+
 	cmd.AddCommand(targetCommands(st)...)
 	f.register(cmd)
 	cmd.Flags().BoolVarP(&f.domain, "domain", "d", false, "only print the apps' domain")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			if f.tokenFile != "" || f.tokenStdin || f.caFile != "" {
@@ -58,12 +60,14 @@ LATTICE_PROJECT and --project take precedence. 'target --project default' forget
 			}
 			return showTarget(st, f.domain, *out)
 		}
+
 		if err := cmdutil.MutuallyExclusive(cmd, "token-file", "token-stdin"); err != nil {
 			return err
 		}
 		if f.domain || *out != cmdutil.AsTable {
 			return cmdutil.UsageError(cmd, "--domain and --output show a target, so they can't be used with a URL")
 		}
+
 		ts, err := cmdutil.LoadTargets()
 		if err != nil {
 			return err
@@ -107,15 +111,18 @@ func showTarget(st *cmdutil.Streams, domain bool, as cmdutil.Format) error {
 		fmt.Fprintln(st.Out, t.URL)
 		return nil
 	}
+
 	var tab cmdutil.Table
 	tab.Row("Target:", cmdutil.Styled(t.URL, cmdutil.Bold))
 	if brains := t.Brains(); len(brains) > 0 {
 		tab.Row("Brains:", strings.Join(brains, ", "))
 	}
+
 	tab.Row("Domain:", cmp.Or(t.Domain, "unknown"))
 	if p := st.CurrentProject(); p != "" {
 		tab.Row("Project:", p)
 	}
+
 	tab.Row("Token:", map[bool]string{true: "set", false: "none"}[t.Token != ""])
 	tab.Row("CA:", map[bool]string{true: "pinned", false: "the system's"}[t.CA != ""])
 	tab.Write(st.Out)
@@ -129,6 +136,7 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 	if err != nil {
 		return err
 	}
+
 	t := cmdutil.Target{}
 	if t.URL, err = cmdutil.ParseTargetURL(address); err != nil {
 		return err
@@ -147,10 +155,12 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 	if t.Token, err = readToken(st, f, t.Token); err != nil {
 		return err
 	}
+
 	info, who, err := verifyTarget(cmd.Context(), &t)
 	if err != nil {
 		return err
 	}
+
 	ts.Targets[name] = t
 	if _, ok := ts.Targets[ts.Current]; use || !ok {
 		ts.Current = name
@@ -158,6 +168,7 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 	if err := cmdutil.SaveTargets(ts); err != nil {
 		return err
 	}
+
 	if name == ts.Current {
 		st.Success(name, "Target set to %s. Apps are at NAME.%s.", t.URL, t.Domain)
 	} else {
@@ -167,6 +178,7 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 		st.Info("%s has access to %s. Names without a project are looked up in %s.",
 			who.Name, strings.Join(who.Projects, ", "), cmp.Or(t.Project, app.DefaultProject))
 	}
+
 	warnSkew(st, info.Version)
 	return nil
 }
@@ -177,10 +189,12 @@ func setProject(ctx context.Context, st *cmdutil.Streams) error {
 	if err != nil {
 		return err
 	}
+
 	t, ok := ts.Targets[ts.Current]
 	if !ok {
 		return cmdutil.ErrNoTarget
 	}
+
 	t.SetProject(st.Project)
 	ts.Targets[ts.Current] = t
 	if err := cmdutil.SaveTargets(ts); err != nil {
@@ -190,6 +204,7 @@ func setProject(ctx context.Context, st *cmdutil.Streams) error {
 		st.Success(app.DefaultProject, "No project is remembered any more.")
 		return nil
 	}
+
 	st.Success(t.Project, "Names without a project are now looked up in %s.", t.Project)
 	if c, err := cmdutil.Dial(t); err == nil {
 		all, err := c.Projects(ctx)
@@ -212,6 +227,7 @@ func verifyTarget(ctx context.Context, t *cmdutil.Target) (info api.Info, who ap
 	if err != nil {
 		return info, who, cmdutil.Fail(cmdutil.ExitBadTarget, fmt.Errorf("target %s: %w", t.URL, err))
 	}
+
 	t.Domain = info.Domain
 	if project := cmp.Or(t.Project, app.DefaultProject); len(who.Projects) > 0 && !slices.Contains(who.Projects, project) {
 		t.SetProject(who.Projects[0]) // names of other projects lead nowhere
@@ -234,6 +250,7 @@ func readToken(st *cmdutil.Streams, f targetFlags, old string) (string, error) {
 	if err != nil {
 		return "", cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the token: %w", err))
 	}
+
 	token = strings.TrimSpace(token)
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it must be one word"),

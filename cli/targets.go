@@ -34,17 +34,20 @@ func newTargetList(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " target list",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
 		ts, err := cmdutil.LoadTargets()
 		if err != nil {
 			return err
 		}
+
 		lines := []targetInfo{}
 		for _, name := range slices.Sorted(maps.Keys(ts.Targets)) {
 			t := ts.Targets[name]
 			lines = append(lines, targetInfo{name, name == ts.Current, t.URL, t.Domain, t.Token != "", t.CA != ""})
 		}
+
 		return cmdutil.PrintList(st, *out, lines, func(l targetInfo) string { return l.Name }, targetsTable,
 			"No targets. Add one: "+st.Program+" target add NAME URL --token-file FILE --ca FILE")
 	}
@@ -81,14 +84,17 @@ func newTargetUse(st *cmdutil.Streams) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			t, err := ts.Find(st, args[0])
 			if err != nil {
 				return err
 			}
+
 			ts.Current = args[0]
 			if err := cmdutil.SaveTargets(ts); err != nil {
 				return err
 			}
+
 			st.Success(args[0], "Switched to target %s (%s).", args[0], t.URL)
 			return nil
 		},
@@ -106,6 +112,7 @@ func newTargetAdd(st *cmdutil.Streams) *cobra.Command {
 			st.Program + " target add lab https://10.0.0.5:7443 --ca ca.pem --use   # asks for the token",
 		Args: cmdutil.RangeArgs(2, 2, "NAME and URL"),
 	}
+
 	f.register(cmd)
 	cmd.Flags().BoolVar(&use, "use", false, "switch to it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -132,18 +139,21 @@ func newTargetRemove(st *cmdutil.Streams) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			for _, name := range names {
 				if _, err := ts.Find(st, name); err != nil {
 					return err
 				}
 				delete(ts.Targets, name)
 			}
+
 			if err := cmdutil.SaveTargets(ts); err != nil {
 				return err
 			}
 			for _, name := range names {
 				st.Success(name, "Target %s removed.", name)
 			}
+
 			if _, ok := ts.Targets[ts.Current]; !ok && len(ts.Targets) > 0 {
 				st.Info("No current target. Select one with '%s target use NAME'.", st.Program)
 			}
@@ -164,15 +174,18 @@ it. The brain verifies the token before it is saved.`,
 		Example: st.Program + " login\npass show lattice | " + st.Program + " login --token-stdin",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	f.registerToken(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := cmdutil.MutuallyExclusive(cmd, "token-file", "token-stdin"); err != nil {
 			return err
 		}
+
 		ts, err := cmdutil.LoadTargets()
 		if err != nil {
 			return err
 		}
+
 		t, ok := ts.Targets[ts.Current]
 		if !ok {
 			return cmdutil.ErrNoTarget
@@ -183,10 +196,12 @@ it. The brain verifies the token before it is saved.`,
 		if _, _, err := verifyTarget(cmd.Context(), &t); err != nil {
 			return err
 		}
+
 		ts.Targets[ts.Current] = t
 		if err := cmdutil.SaveTargets(ts); err != nil {
 			return err
 		}
+
 		st.Success(ts.Current, "Logged in to %s.", t.URL)
 		return nil
 	}
@@ -205,15 +220,18 @@ func newLogout(st *cmdutil.Streams) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			t, ok := ts.Targets[ts.Current]
 			if !ok {
 				return cmdutil.ErrNoTarget
 			}
+
 			t.Token = ""
 			ts.Targets[ts.Current] = t
 			if err := cmdutil.SaveTargets(ts); err != nil {
 				return err
 			}
+
 			st.Success(ts.Current, "Logged out of %s.", cmp.Or(t.URL, ts.Current))
 			return nil
 		},

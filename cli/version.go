@@ -18,6 +18,7 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " version",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		v := struct {
@@ -27,8 +28,10 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 		b, err := cmdutil.Client()
 		if err == nil {
 			info, askErr := b.Info(cmd.Context())
-			v.Server, err = info.Version, askErr
+			v.Server = info.Version
+			err = askErr
 		}
+
 		switch {
 		case *out != cmdutil.AsTable:
 			if err := out.Encode(st.Out, v); err != nil {
@@ -42,6 +45,7 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 			t.Row("Server:", cmp.Or(v.Server, "unknown"))
 			t.Write(st.Out)
 		}
+
 		switch {
 		case err == nil:
 			warnSkew(st, v.Server)

@@ -37,7 +37,8 @@ func newVolumeUser(t *testing.T) (user, *clustertest.Node) {
 		t.Skip(err)
 	}
 	c := clustertest.New(t)
-	u, a := newUser(t, c), c.AddCell("a", clustertest.WithPeerPort)
+	u := newUser(t, c)
+	a := c.AddCell("a", clustertest.WithPeerPort)
 	u.run("ltc create db.shop IMAGE -v data:/data")
 	c.Wait("the volume exists", func() bool { return u.volume().Provisioned })
 	return u, a
@@ -63,6 +64,7 @@ func TestVolumesSet(t *testing.T) {
 	if v := u.volume(); v.Image == nil {
 		t.Errorf("the command didn't wait for the conversion: %+v", v)
 	}
+
 	u.says("ltc volumes set --project shop --size 2G", "a limit of 2G.")
 	fewer, err := u.cluster.StartDeploy(t.Context(), app.DeployRequest{Project: "shop", Files: map[string]string{
 		"lattice.yaml": "name: db\nimage: " + clustertest.Image +
@@ -71,6 +73,7 @@ func TestVolumesSet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	u.says("! ltc deploys show "+fewer.ID, "'ltc volumes set db.shop/data/0 --keep-snapshots 2' and deploy again", "exit 0")
 	u.says("ltc volumes set db.shop/data/0 --size 3G --keep-snapshots 2", "a limit of 3G.")
 	u.says("ltc volumes set db.shop", "cluster all size 1G project shop size 2G volume db.shop/data/0 keep-snapshots 2, size 3G exit 0")

@@ -27,12 +27,14 @@ func (v visitor) gets(status int, request string, parts ...string) (guid string)
 	if resp.StatusCode != status {
 		v.p.t.Fatalf("%s: got %d %s, want %d", request, resp.StatusCode, answer, status)
 	}
+
 	all := answer + try(url.QueryUnescape(resp.Header.Get("X-Cf-Warnings"))).or(v.p.t)
 	for _, part := range parts {
 		if text, absent := strings.CutPrefix(part, "!"); strings.Contains(all, text) == absent {
 			v.p.t.Errorf("%s: got %s, want %s", request, all, part)
 		}
 	}
+
 	var r struct{ GUID, ID string }
 	_ = json.Unmarshal([]byte(answer), &r) // not all answers have one
 	return r.GUID + r.ID
@@ -64,11 +66,15 @@ func TestAdministration(t *testing.T) {
 	} {
 		x := tenancy{platform: p, name: part.name}
 		x.org, x.space = p.newSpace(part.name)
-		developer, auditor := p.addUser(part.name+"-developer", "editor", part.name), p.addUser(part.name+"-auditor", "viewer", part.name)
+		developer := p.addUser(part.name+"-developer", "editor", part.name)
+		auditor := p.addUser(part.name+"-auditor", "viewer", part.name)
+
 		t.Run(part.name, func(t *testing.T) {
 			x.t = t
-			x.admin, x.developer = visitor{x.platform, p.Ready.Token}, visitor{x.platform, developer}
-			x.auditor, x.stranger = visitor{x.platform, auditor}, visitor{x.platform, stranger}
+			x.admin = visitor{x.platform, p.Ready.Token}
+			x.developer = visitor{x.platform, developer}
+			x.auditor = visitor{x.platform, auditor}
+			x.stranger = visitor{x.platform, stranger}
 			part.test(x)
 		})
 	}
@@ -100,6 +106,7 @@ func (x tenancy) testLists() {
 	for _, name := range []string{"b", "c", "a"} {
 		x.admin.gets(201, fmt.Sprintf(`POST /v3/spaces {"name":%q,"metadata":{"labels":{"tier":%[1]q}},%s}`, name, x.inOrg()))
 	}
+
 	list := "GET /v3/spaces?organization_guids=" + x.org + "&"
 	for query, want := range map[string]string{
 		"":                                       "lists b c a",
@@ -124,11 +131,13 @@ func (x tenancy) testLists() {
 			x.t.Errorf("%s: got %q, want %q", query, got, want)
 		}
 	}
+
 	x.admin.gets(200, list+"per_page=3", `"total_results":4,"total_pages":2`, `page=2&per_page=3"},"previous":null`)
 	x.admin.gets(200, list+"names=none", `"resources":[]`, `"next":null`, "!included")
 	x.admin.gets(200, list+"names=none&include=organization", `"included":{"organizations":[]}`)
 	x.auditor.gets(200, list+"include=organization", `"included":{"organizations":[{"guid":"`+x.org)
 	x.auditor.gets(200, "GET /v3/spaces/"+x.space+"?fields[organization]=name", `"included":{"organizations":[{"guid":"`+x.org)
+
 	for _, query := range []string{
 		"per_page=0", "per_page=5001", "page=x", "colour=red", "created_ats=today", "created_ats[ne]=2000-01-01T00:00:00Z", "label_selector=,",
 	} {
@@ -143,6 +152,7 @@ func (x tenancy) testSpaces() {
 	x.auditor.gets(200, "GET "+space, `"quota":{"data":null}`, `/actions/apply_manifest","method":"POST"}`)
 	x.auditor.gets(200, "GET "+space+"/relationships/isolation_segment", `{"data":null}`)
 	x.auditor.gets(200, "GET /v3/organizations", `"total_results":1,`)
+
 	for _, path := range []string{org, space} {
 		x.stranger.gets(404, "GET "+path)
 		x.developer.gets(403, "PATCH "+path+` {"name":"mine"}`)
@@ -153,6 +163,7 @@ func (x tenancy) testSpaces() {
 		x.admin.gets(200, "PATCH "+path+` {"metadata":{"labels":{"a":null}}}`)
 		x.developer.gets(200, "GET "+path, `"name":"Renamed"`, `"labels":{"b":"2"}`)
 	}
+
 	x.admin.gets(422, "PATCH "+org+` {"suspended":true}`, "not supported")
 	x.admin.gets(422, `POST /v3/organizations {"name":"renamed"}`, "already exists")
 	x.admin.gets(422, `POST /v3/organizations {"name":" "}`, "can't be blank")
@@ -230,12 +241,14 @@ func (x tenancy) testQuotas() {
 	big := "/v3/organization_quotas/" + x.admin.gets(201, create, `"total_memory_in_mb":512`, `"paid_services_allowed":false`,
 		`"domains":{"total_domains":null}`, `"relationships":{"organizations":{"data":[]}}`, "Routes and services are unlimited")
 	x.admin.gets(422, create, "Organization Quota 'big' already exists")
+
 	for _, limits := range []string{
 		`"apps":{"total_instances":1.5}`, `"apps":{"total_instances":-2}`, `"apps":{"total_instances":"all"}`, `"routes":{"colour":1}`,
 		`"apps":{"total_memory_in_mb":3000000000}`, `"services":{"paid_services_allowed":1}`,
 	} {
 		x.admin.gets(422, "PATCH "+big+" {"+limits+"}", "with whole numbers")
 	}
+
 	x.admin.gets(200, "PATCH "+big+` {"apps":{"total_memory_in_mb":0,"per_app_tasks":-1}}`, "nothing can start")
 	x.admin.gets(200, "PATCH "+big+` {"apps":{"total_memory_in_mb":-1}}`, `"total_memory_in_mb":null`)
 	x.admin.gets(404, "POST "+big+`/relationships/organizations {"data":[{"guid":"none"}]}`)
@@ -339,10 +352,13 @@ func (x tenancy) testJobs() {
 		}
 		return path
 	}
-	applied, again := job("POST "+manifest, "applications: [{name: web}]"), job("POST "+manifest, "applications: [{name: web}]")
+
+	applied := job("POST "+manifest, "applications: [{name: web}]")
+	again := job("POST "+manifest, "applications: [{name: web}]")
 	if applied == again {
 		x.t.Errorf("two jobs have the address %s", again)
 	}
+
 	x.developer.gets(200, "GET "+job("DELETE /v3/spaces/"+x.space+"/routes?unmapped=true", ""), "space.delete_unmapped_routes")
 	for _, unknown := range []string{"x", x.space, applied[len("/v3/jobs/"):len(applied)-1] + "g"} {
 		x.developer.gets(404, "GET /v3/jobs/"+unknown, "Job not found")

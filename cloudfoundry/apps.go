@@ -34,8 +34,12 @@ func (a cfApp) next() app.App {
 	if a.status != nil {
 		next = a.status.App
 	} else if a.Parent != "" {
-		next.Instances, next.NoRoutes, next.Check, next.Readiness = 0, true, app.Check{Type: app.CheckNone}, &app.Check{Type: app.CheckNone}
+		next.Instances = 0
+		next.NoRoutes = true
+		next.Check = app.Check{Type: app.CheckNone}
+		next.Readiness = &app.Check{Type: app.CheckNone}
 	}
+
 	a.Change.applyTo(&next, a.Launcher)
 	return next
 }
@@ -54,7 +58,7 @@ type guidNames struct{ m sync.Map }
 // withRecord returns the app that belongs to a Lattice app. known are all records by Lattice app.
 func (c *call) withRecord(st app.Status, known map[string]appRecord) cfApp {
 	rec, ok := known[st.App.Name]
-	if !ok || !rec.Since.IsZero() && !rec.Since.Equal(st.App.CreatedAt) {
+	if !ok || (!rec.Since.IsZero() && !rec.Since.Equal(st.App.CreatedAt)) {
 		name, _ := app.SplitName(st.App.Name)
 		rec = appRecord{
 			GUID: c.derive("app", st.App.Name, st.App.CreatedAt.String()), Name: name, App: st.App.Name, Started: true,
@@ -62,6 +66,7 @@ func (c *call) withRecord(st app.Status, known map[string]appRecord) cfApp {
 		}
 		c.names.m.Store(rec.GUID, st.App.Name)
 	}
+
 	rec.dropStale()
 	return cfApp{appRecord: rec, status: &st}
 }
@@ -81,6 +86,7 @@ func (c *call) allApps() ([]cfApp, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	known := c.recordsByApp()
 	var all []cfApp
 	ofProcesses := map[string]*app.Status{}
@@ -92,6 +98,7 @@ func (c *call) allApps() ([]cfApp, error) {
 		all = append(all, c.withRecord(st, known))
 		delete(known, st.App.Name)
 	}
+
 	processes := map[string][]appRecord{} // by app
 	for _, rec := range known {
 		if a := (cfApp{appRecord: rec}); a.Parent != "" {
@@ -100,12 +107,14 @@ func (c *call) allApps() ([]cfApp, error) {
 			all = append(all, a)
 		}
 	}
+
 	for i := range all {
 		for _, rec := range processes[all[i].GUID] {
 			all[i].attach(rec, ofProcesses[rec.App])
 			delete(ofProcesses, rec.App)
 		}
 	}
+
 	for _, st := range ofProcesses { // their app is gone, and nothing that runs may be hidden
 		all = append(all, c.withRecord(*st, nil))
 	}
@@ -119,6 +128,7 @@ func (c *call) app(guid string) (cfApp, error) {
 	if known && rec.Started {
 		name = rec.App
 	}
+
 	if name, ok := name.(string); ok {
 		st, err := c.lattice.App(c.r.Context(), name)
 		if err != nil && !errors.Is(err, app.ErrNotFound) {
@@ -132,10 +142,12 @@ func (c *call) app(guid string) (cfApp, error) {
 		}
 		return cfApp{}, notFound("App")
 	}
+
 	all, err := c.allApps()
 	if err != nil {
 		return cfApp{}, err
 	}
+
 	for _, a := range all {
 		if a.GUID == guid {
 			return a, nil
@@ -173,6 +185,7 @@ func (c *call) listApps() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []appResource
 	var sleeping []string
 	for _, a := range apps {
@@ -184,8 +197,10 @@ func (c *call) listApps() (any, error) {
 			}
 		}
 	}
+
 	// 'cf apps' has no column for it, and other commands rely on the states STARTED and RUNNING.
-	if slices.Sort(sleeping); len(sleeping) > 0 && c.isCLI() && !c.query.Has("names") && !c.query.Has("guids") {
+	slices.Sort(sleeping)
+	if len(sleeping) > 0 && c.isCLI() && !c.query.Has("names") && !c.query.Has("guids") {
 		c.warn("Sleeping until the next request: %.1000s", strings.Join(sleeping, ", "))
 	}
 	return pageOf(c, all)
@@ -211,7 +226,8 @@ type lifecycle struct {
 func (a cfApp) lifecycle() lifecycle {
 	l := lifecycle{Type: a.Lifecycle}
 	if a.Lifecycle != "docker" {
-		l.Data.Buildpacks, l.Data.Stack = orEmpty(a.Buildpacks), cmp.Or(a.Stack, defaultStack)
+		l.Data.Buildpacks = orEmpty(a.Buildpacks)
+		l.Data.Stack = cmp.Or(a.Stack, defaultStack)
 	}
 	return l
 }
@@ -228,12 +244,16 @@ type appRequest struct {
 }
 
 func (r appRequest) applyTo(a *appRecord) {
-	a.Name, a.Metadata, a.UpdatedAt = cmp.Or(r.Name, a.Name), a.Metadata.merge(r.Metadata), time.Now()
+	a.Name = cmp.Or(r.Name, a.Name)
+	a.Metadata = a.Metadata.merge(r.Metadata)
+	a.UpdatedAt = time.Now()
 	if r.EnvironmentVariables != nil {
 		a.Change.Env = mergeEnv(a.Change.Env, toText(r.EnvironmentVariables))
 	}
 	if l := r.Lifecycle; l != nil {
-		a.Lifecycle, a.Buildpacks, a.Stack = cmp.Or(l.Type, a.Lifecycle), withoutLogins(l.Data.Buildpacks), l.Data.Stack
+		a.Lifecycle = cmp.Or(l.Type, a.Lifecycle)
+		a.Buildpacks = withoutLogins(l.Data.Buildpacks)
+		a.Stack = l.Data.Stack
 	}
 }
 
@@ -242,6 +262,7 @@ func (c *call) createApp() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	s, err := c.space(in.Relationships.Space.Data.GUID)
 	if err != nil {
 		return nil, err
@@ -249,6 +270,7 @@ func (c *call) createApp() (any, error) {
 	if err := c.checkLifecycle(in.Lifecycle); err != nil {
 		return nil, err
 	}
+
 	a, err := c.newApp(in.Name, s, in.applyTo)
 	if err != nil {
 		return nil, err
@@ -262,6 +284,7 @@ func (c *call) newApp(name string, in spaceRecord, change func(*appRecord)) (cfA
 	if err != nil {
 		return cfApp{}, err
 	}
+
 	taken := map[string]bool{}
 	for _, a := range withProcesses(all) {
 		if a.project() == in.Project {
@@ -272,6 +295,7 @@ func (c *call) newApp(name string, in spaceRecord, change func(*appRecord)) (cfA
 			taken[short] = true
 		}
 	}
+
 	now := time.Now()
 	rec := appRecord{GUID: app.NewGUID(), Name: name, CreatedAt: now, UpdatedAt: now, Lifecycle: "buildpack", Pushed: true}
 	rec.Change.Routing = &app.Routing{NoRoutes: true}
@@ -306,6 +330,7 @@ func (c *call) record(a *cfApp, change func(*appRecord)) error {
 			return err
 		}
 	}
+
 	rec, err := c.apps.update(a.GUID, func(rec *appRecord) error {
 		if rec.GUID == "" {
 			*rec = before
@@ -327,6 +352,7 @@ func (c *call) changeApp() (any, error) {
 	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
+
 	if in.Name != "" && !strings.EqualFold(in.Name, a.Name) {
 		all, err := c.allApps()
 		if err != nil {
@@ -336,6 +362,7 @@ func (c *call) changeApp() (any, error) {
 			return nil, unprocessable("App with the name '%s' already exists.", in.Name)
 		}
 	}
+
 	if err := c.checkLifecycle(in.Lifecycle); err != nil {
 		return nil, err
 	}
@@ -360,13 +387,16 @@ func (c *call) removeApp(a cfApp) error {
 		return err
 	}
 	defer unlock()
+
 	if err := c.removePolicies(a); err != nil {
 		return err
 	}
+
 	bindings, err := c.allBindings()
 	if err != nil {
 		return err
 	}
+
 	for _, p := range slices.Backward(a.all()) { // web last, so that nothing runs without its app if this is cut short
 		if p.status == nil && p.Parent == "" {
 			continue
@@ -377,10 +407,12 @@ func (c *call) removeApp(a cfApp) error {
 			return err
 		}
 	}
+
 	running, err := c.lattice.Tasks(c.r.Context())
 	if err != nil {
 		return err
 	}
+
 	tasks := c.tasksOf(a)
 	for _, t := range running {
 		if t.State != app.Completed && slices.ContainsFunc(tasks, func(own taskRecord) bool { return own.Task == t.Name }) {
@@ -392,6 +424,7 @@ func (c *call) removeApp(a cfApp) error {
 			}
 		}
 	}
+
 	err = c.forgetApp(a.GUID)
 	for _, b := range bindings {
 		if b.app.GUID == a.GUID && b.service.Drain != nil {

@@ -23,17 +23,20 @@ func TestBadManifestChangesNothing(t *testing.T) {
 	} {
 		try(p.cf.Manifests.ApplyManifest(t.Context(), p.space, "applications: [{name: good}, {name: bad, "+field+"}]")).fails(t, want)
 	}
+
 	if apps := try(p.cf.Applications.ListAll(t.Context(), nil)).or(t); len(apps) > 0 {
 		t.Errorf("got the app %s", apps[0].Name)
 	}
 }
 
 func TestDeployments(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	a := p.push(p.space, "web", "instances: 2, env: {V: one}")
 	await := func(d *resource.Deployment, reason string) {
 		p.Wait("the deployment is "+reason, func() bool { return try(p.cf.Deployments.Get(ctx, d.GUID)).or(t).Status.Reason == reason })
 	}
+
 	canary := func() *resource.Deployment {
 		r := resource.NewDeploymentCreate(a.GUID)
 		r.Strategy = "canary"
@@ -41,6 +44,7 @@ func TestDeployments(t *testing.T) {
 		await(d, "PAUSED")
 		return d
 	}
+
 	try(p.cf.Applications.SetEnvironmentVariables(ctx, a.GUID, map[string]*string{"V": new("two")})).or(t)
 	d := canary()
 	check(t, p.cf.Deployments.Continue(ctx, d.GUID))
@@ -60,16 +64,20 @@ func TestDeployments(t *testing.T) {
 }
 
 func TestEnvironmentAndTasks(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	p.Program("/print", func(x *clustertest.Process) int { x.Println(x.Getenv("A") + x.Getenv("B")); return 0 })
 	try(p.cf.EnvVarGroups.UpdateRunning(ctx, &resource.EnvVarGroupUpdate{Var: map[string]string{"A": "group", "B": "group"}})).or(t)
+
 	a := p.push(p.space, "Web", "env: {B: own}")
 	for _, part := range []string{`"application_id":"` + a.GUID, `"name":"Web"`, p.space, `"instance_index":0`} {
 		p.waitEnv("web", "VCAP_APPLICATION", part)
 	}
+
 	if own := try(p.cf.Applications.GetEnvironmentVariables(ctx, a.GUID)).or(t); len(own) != 1 {
 		t.Errorf("got the variables %v, want only B", own)
 	}
+
 	task := try(p.cf.Tasks.Create(ctx, a.GUID, resource.NewTaskCreateWithCommand("/print"))).or(t)
 	p.Wait("the task has succeeded, and its output is in the app's log", func() bool {
 		_, lines := p.send(p.Ready.Token, "GET /api/v1/read/"+a.GUID+"?limit=1000&descending=true", "")
@@ -88,9 +96,11 @@ func TestEnvironmentAndTasks(t *testing.T) {
 }
 
 func TestRoutes(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	org, shop := p.newSpace("shop")
-	a, other := p.push(shop, "web", "env: {V: shop}"), p.push(p.space, "web", "env: {V: second}")
+	a := p.push(shop, "web", "env: {V: shop}")
+	other := p.push(p.space, "web", "env: {V: second}")
 	p.waitEnv("web", "V", "shop")
 	p.waitEnv("web-default", "V", "second")
 	domain := try(p.cf.Organizations.GetDefaultDomain(ctx, org)).or(t).GUID
@@ -117,9 +127,11 @@ func TestRoutes(t *testing.T) {
 }
 
 func TestSecurityGroups(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	_, shop := p.newSpace("shop")
 	try(p.ChangeProject(ctx, "own", api.ProjectChange{Egress: &app.Egress{Allow: []app.EgressRule{{To: "public"}}}})).or(t)
+
 	expect := func(want string) {
 		t.Helper()
 		got := ""
@@ -132,6 +144,7 @@ func TestSecurityGroups(t *testing.T) {
 			t.Errorf("got the limits %s, want %s", got, want)
 		}
 	}
+
 	allowAll := "PATCH /v3/security_groups/" + try(p.cf.SecurityGroups.Single(ctx, nil)).or(t).GUID
 	rule := resource.NewSecurityGroupRuleTCP("10.0.0.0/8,192.0.2.1", false)
 	r := &resource.SecurityGroupCreate{Name: "db", Rules: []*resource.SecurityGroupRule{rule}}
@@ -154,14 +167,17 @@ func TestSecurityGroups(t *testing.T) {
 }
 
 func TestMetadata(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	p.Create("other", 0, app.Spec{})
-	db, a := p.newService(p.space, "db", "{}"), p.push(p.space, "web", "instances: 0, services: [db]")
+	db := p.newService(p.space, "db", "{}")
+	a := p.push(p.space, "web", "instances: 0, services: [db]")
 	_, _, err := p.cf.ServiceCredentialBindings.Create(ctx, resource.NewServiceCredentialBindingCreateKey(db.GUID, "key"))
 	check(t, err)
 	task := try(p.cf.Tasks.Create(ctx, a.GUID, resource.NewTaskCreateWithCommand("/getenv"))).or(t)
 	d := try(p.cf.Deployments.Create(ctx, resource.NewDeploymentCreate(a.GUID))).or(t)
 	r := try(p.cf.Revisions.ListForAppAll(ctx, a.GUID, nil)).or(t)[0]
+
 	for _, m := range []*resource.Metadata{
 		{Labels: map[string]*string{"a": new("1"), "b": new("2")}},
 		{Labels: map[string]*string{"b": nil}, Annotations: map[string]*string{"c": new("3")}},
@@ -176,6 +192,7 @@ func TestMetadata(t *testing.T) {
 			try(p.cf.ServiceCredentialBindings.Update(ctx, b.GUID, &resource.ServiceCredentialBindingUpdate{Metadata: m})).or(t)
 		}
 	}
+
 	for path, want := range map[string]int{
 		"tasks": 1, "deployments": 1, "apps/" + a.GUID + "/revisions": 1, "builds": 2, "service_credential_bindings": 2,
 	} {
@@ -193,6 +210,7 @@ func TestManifestDiff(t *testing.T) {
 		"/up, health-check-interval: 7, env: {A: 1, my_env: old}, services: [db], " +
 		"metadata: {labels: {env: dev}}, routes: [{route: 'https://WWW.lattice.test/', protocol: http2, options: {loadbalancing: round-robin}}]"
 	p.push(p.space, "web", pushed)
+
 	for fields, want := range map[string]string{
 		pushed: "",
 		"memory: 32MB, default-route: true, unknown: 1": "",
@@ -210,6 +228,7 @@ func TestManifestDiff(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", fields, got, want)
 		}
 	}
+
 	_, shop := p.newSpace("shop")
 	for space, want := range map[string]string{
 		p.space: "[{replace /applications/0/env/A 1 2}]",

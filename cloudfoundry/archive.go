@@ -44,12 +44,14 @@ func readArchive(f *os.File) (*archive, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+
 	r := &indexReader{file: f, limited: true}
 	z, err := zip.NewReader(r, info.Size())
 	if err != nil {
 		f.Close()
 		return nil, err
 	}
+
 	r.limited = false
 	return &archive{f, z.File}, nil
 }
@@ -78,7 +80,8 @@ type indexReader struct {
 func (r *indexReader) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := r.file.ReadAt(p, offset)
 	if r.limited {
-		if r.cost += n + entryBytes*bytes.Count(p[:n], entrySignature); r.cost > maxIndexBytes {
+		r.cost += n + entryBytes*bytes.Count(p[:n], entrySignature)
+		if r.cost > maxIndexBytes {
 			return 0, errTooManyFiles
 		}
 	}

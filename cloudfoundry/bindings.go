@@ -34,6 +34,7 @@ func (c *call) allBindings() ([]binding, error) {
 	if err != nil || len(services) == 0 {
 		return nil, err
 	}
+
 	var all []binding
 	byName := map[string]cfService{}
 	for _, s := range services {
@@ -42,6 +43,7 @@ func (c *call) allBindings() ([]binding, error) {
 			all = append(all, binding{guid: k.GUID, name: k.Name, service: s, createdAt: k.CreatedAt, metadata: k.Metadata})
 		}
 	}
+
 	apps, err := c.allApps()
 	for _, a := range apps {
 		for _, b := range a.next().Services {
@@ -64,8 +66,10 @@ func (c *call) bindingResource(b binding) bindingResource {
 	related := relationships{"service_instance": to(b.service.GUID())}
 	more := paths{"details": "service_credential_bindings/" + b.guid + "/details", "service_instance": "service_instances/" + b.service.GUID()}
 	if !b.isKey() {
-		related["app"], more["app"] = to(b.app.GUID), "apps/"+b.app.GUID
+		related["app"] = to(b.app.GUID)
+		more["app"] = "apps/" + b.app.GUID
 	}
+
 	return bindingResource{
 		c.newCommon("service_credential_bindings", b.guid, b.name, b.createdAt, time.Time{}, b.metadata, more, related),
 		nullable(b.name), b.kind(), lastOperation(b.createdAt),
@@ -77,6 +81,7 @@ func (c *call) listBindings() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []bindingResource
 	for _, b := range bindings {
 		if c.matches("type", b.kind()) && c.matches("app_guids", b.app.GUID) && c.matches("app_names", b.app.Name) &&
@@ -126,9 +131,11 @@ func (c *call) createBinding() (any, error) {
 			Service ref `json:"service_instance"`
 		}
 	}
+
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	s, err := c.service(in.Relationships.Service.Data.GUID)
 	switch {
 	case err != nil:
@@ -138,6 +145,7 @@ func (c *call) createBinding() (any, error) {
 	case in.Type == "key":
 		return c.createKey(s, in.Name, in.Metadata)
 	}
+
 	a, err := c.app(in.Relationships.App.Data.GUID)
 	switch {
 	case err != nil:
@@ -147,9 +155,11 @@ func (c *call) createBinding() (any, error) {
 	case slices.ContainsFunc(a.next().Services, func(b app.ServiceBinding) bool { return b.Service == s.shortName() }):
 		return nil, unprocessable("The app is already bound to the service instance")
 	}
+
 	if err := c.bind(&a, s, in.Name); err != nil {
 		return nil, err
 	}
+
 	b := binding{s.BindingGUID(a.App), in.Name, s, a, s.CreatedAt, in.Metadata}
 	return c.bindingResource(b), c.saveBindingMetadata(b)
 }
@@ -171,6 +181,7 @@ func (c *call) saveBindingMetadata(b binding) error {
 		s.Keys[i].Metadata = b.metadata
 		return c.putService(s)
 	}
+
 	return c.record(&b.app, func(rec *appRecord) {
 		all := map[string]metadata{}
 		maps.Copy(all, rec.BindingMetadata)
@@ -189,6 +200,7 @@ func (c *call) createKey(s cfService, name string, m metadata) (any, error) {
 		return nil, unprocessable(
 			"The binding name is invalid. Key binding names must be unique. The service instance already has a key binding with name '%s'.", name)
 	}
+
 	k := serviceKey{app.NewGUID(), name, time.Now(), m}
 	s.Keys = append(slices.Clone(s.Keys), k)
 	return c.bindingResource(binding{guid: k.GUID, name: name, service: s, createdAt: k.CreatedAt, metadata: m}), c.putService(s)
@@ -226,6 +238,7 @@ func (c *call) deleteBinding() (any, error) {
 	if !b.isKey() {
 		return nil, c.setBinding(&b.app, b.service, nil)
 	}
+
 	s := b.service
 	s.Keys = slices.DeleteFunc(slices.Clone(s.Keys), func(k serviceKey) bool { return k.GUID == b.guid })
 	return nil, c.putService(s)

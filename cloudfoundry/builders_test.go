@@ -45,6 +45,7 @@ func newBuilderLab(t *testing.T, flags ...string) builderLab {
 	c := clustertest.New(t, flags...)
 	hub := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	t.Cleanup(hub.Close)
+
 	for _, b := range append(buildpacks.Builders(), buildpacks.Builder{Image: "me/builder", Platforms: []string{"linux/amd64"}}) {
 		var index v1.ImageIndex = empty.Index
 		for _, platform := range b.Platforms {
@@ -54,6 +55,7 @@ func newBuilderLab(t *testing.T, flags ...string) builderLab {
 		}
 		check(t, remote.Push(try(name.ParseReference(hub.Listener.Addr().String()+"/"+b.Image)).or(t), index))
 	}
+
 	check(t, c.PutRegistry(t.Context(), app.Registry{Host: "docker.io", Mirror: hub.URL}, false))
 	cf := login(t, c, "admin", c.Ready.Token)
 	l := builderLab{platform{Cluster: c, t: t, cf: cf, space: try(cf.Spaces.Single(t.Context(), nil)).or(t).GUID}, &sync.Map{}}
@@ -70,7 +72,8 @@ func newBuilderLab(t *testing.T, flags ...string) builderLab {
 // stage builds empty files as a new app, with more fields in its manifest and in the request. It returns all that the
 // client is told, and what the builder got.
 func (l builderLab) stage(name, manifest, request string, files ...string) (said string, got builderRun) {
-	t, ctx := l.t, l.t.Context()
+	t := l.t
+	ctx := l.t.Context()
 	t.Helper()
 	a := try(l.cf.Applications.Create(ctx, resource.NewAppCreate(name, l.space))).or(t)
 	try(l.cf.Manifests.ApplyManifest(ctx, l.space, "applications: [{name: "+name+", "+manifest+"}]")).or(t)
@@ -79,6 +82,7 @@ func (l builderLab) stage(name, manifest, request string, files ...string) (said
 	for _, file := range files {
 		try(z.Create(file)).or(t)
 	}
+
 	check(t, z.Close())
 	pkg := try(l.cf.Packages.Create(ctx, resource.NewPackageCreate(a.GUID))).or(t).GUID
 	try(l.cf.Packages.Upload(ctx, pkg, &bits)).or(t)
@@ -87,11 +91,13 @@ func (l builderLab) stage(name, manifest, request string, files ...string) (said
 	req.Header.Set("Authorization", "bearer "+l.Ready.Token)
 	resp := try(l.Transport().RoundTrip(req)).or(t)
 	defer resp.Body.Close()
+
 	body := string(try(io.ReadAll(resp.Body)).or(t))
 	said = try(url.QueryUnescape(resp.Header.Get("X-Cf-Warnings"))).or(t) + body
 	if resp.StatusCode != http.StatusCreated {
 		return said, got
 	}
+
 	var b struct{ GUID string }
 	check(t, json.Unmarshal([]byte(body), &b))
 	l.Wait("the build has ended", func() bool {
@@ -101,6 +107,7 @@ func (l builderLab) stage(name, manifest, request string, files ...string) (said
 		}
 		return now.State != resource.BuildStateStaging
 	})
+
 	run, _ := l.builds.Load("cluster/default/" + name)
 	got, _ = run.(builderRun)
 	return said, got
@@ -149,7 +156,8 @@ func TestBuilderFollowsLanguageAndCells(t *testing.T) {
 }
 
 func TestBuildersWithoutDockerImages(t *testing.T) {
-	l, ctx := newBuilderLab(t, "--cf-builder", "me/builder"), t.Context()
+	l := newBuilderLab(t, "--cf-builder", "me/builder")
+	ctx := t.Context()
 	l.AddCellOn("linux/amd64", "pc", "--memory-mb", "4096", "--disk-mb", "20000")
 	try(l.SetFeature(ctx, app.FeatureDockerImages, false)).or(t)
 	l.has(l.get("/v3/buildpacks")+l.get("/v3/stacks"), "php in me/builder", "!builder-jammy")

@@ -65,12 +65,14 @@ func (c *call) checkBuildpacks(names []string, env map[string]*string) error {
 	if _, err := resolveBuildpacks(names, &w); err != nil {
 		return err
 	}
+
 	values := map[string]string{}
 	for name, value := range env {
 		if value != nil {
 			values[name] = *value
 		}
 	}
+
 	javaSettings(values, &w)
 	c.warnAll(w)
 	return nil
@@ -92,6 +94,7 @@ func resolveBuildpacks(names []string, w *warnings) ([]buildpack, error) {
 	if len(names) > maxBuildpacks {
 		return nil, unprocessable("An app can have at most %d buildpacks.", maxBuildpacks)
 	}
+
 	var all []buildpack
 	for _, name := range names {
 		if name = strings.TrimSpace(name); name == "" || name == "default" || name == "null" {
@@ -103,6 +106,7 @@ func resolveBuildpacks(names []string, w *warnings) ([]buildpack, error) {
 		}
 		all = with(all, p, true)
 	}
+
 	return all, nil
 }
 
@@ -124,10 +128,11 @@ func resolveBuildpack(name string, w *warnings) (buildpack, error) {
 	if address := scpAddress.ReplaceAllString(name, "ssh://$1/"); strings.Contains(address, "://") {
 		return resolveBuildpackURL(address, w)
 	}
+
 	name = strings.TrimPrefix(strings.TrimPrefix(name, "urn:cnb:builder:"), "urn:cnb:registry:")
 	lower := strings.ToLower(name)
 	p, known := languageBuildpack(lower)
-	isID := strings.Contains(name, "/") || !strings.Contains(name, "_") && !strings.Contains(lower, "buildpack") && !isVendorName(lower)
+	isID := strings.Contains(name, "/") || (!strings.Contains(name, "_") && !strings.Contains(lower, "buildpack") && !isVendorName(lower))
 	switch {
 	case isID && cnbID.MatchString(name):
 		return buildpack{id: name}, nil
@@ -157,16 +162,25 @@ func resolveBuildpackURL(address string, w *warnings) (buildpack, error) {
 	if err != nil { // which would show a password
 		return buildpack{}, unprocessable("The URL of a buildpack is not valid. " + otherBuildpacks)
 	}
-	u.User, u.RawQuery = nil, ""
+
+	u.User = nil
+	u.RawQuery = ""
 	host := strings.TrimPrefix(strings.ToLower(u.Hostname()), "www.")
 	parts := strings.Split(strings.ToLower(path.Clean("/" + u.Path)[1:]), "/")
-	owner, repo, pinned := "", parts[len(parts)-1], !slices.Contains([]string{"", "master", "main"}, u.Fragment)
+	owner := ""
+	repo := parts[len(parts)-1]
+	pinned := !slices.Contains([]string{"", "master", "main"}, u.Fragment)
+
 	switch {
 	case host == "github.com" && len(parts) > 1:
-		owner, repo, pinned = parts[0], strings.TrimSuffix(parts[1], ".git"), pinned || len(parts) > 2
+		owner = parts[0]
+		repo = strings.TrimSuffix(parts[1], ".git")
+		pinned = pinned || len(parts) > 2
 	case host == "buildpacks.cloudfoundry.org":
-		owner, pinned = "cloudfoundry", true
+		owner = "cloudfoundry"
+		pinned = true
 	}
+
 	p, known := languageBuildpack(repo)
 	switch {
 	case owner == "paketo-buildpacks" && cnbID.MatchString(repo):
@@ -178,6 +192,7 @@ func resolveBuildpackURL(address string, w *warnings) (buildpack, error) {
 		return buildpack{}, unprocessable("The buildpack %.200s is not supported: of those with a URL, only Cloud Foundry's own are. "+
 			"Name %s instead if the app doesn't need what this one adds, or push a Dockerfile without naming buildpacks.", u, p.name)
 	}
+
 	if pinned {
 		w.add(pinnedVersion, u, cmp.Or(p.id, p.name))
 	}
@@ -191,7 +206,8 @@ func languageBuildpack(name string) (p buildpack, known bool) {
 	}
 	for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return r < 'a' || r > 'z' }) {
 		p.name = cmp.Or(aliases[word], word) + "_buildpack"
-		if p.id = buildpackIDs()[p.name]; p.id != "" || p.name == binaryBuildpack || p.name == aptBuildpack {
+		p.id = buildpackIDs()[p.name]
+		if p.id != "" || p.name == binaryBuildpack || p.name == aptBuildpack {
 			return p, true
 		}
 	}

@@ -45,6 +45,7 @@ func (s *Server) removeBuilds(guid string, keep int) error {
 	for _, p := range packages[min(keep, len(packages)):] {
 		errs = errors.Join(errs, s.removePackage(p.GUID))
 	}
+
 	builds := s.builds.where(func(b buildRecord) bool { return b.App == guid })
 	slices.SortFunc(builds, func(x, y buildRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
 	for _, b := range builds[min(keep, len(builds)):] {
@@ -65,6 +66,7 @@ func findInApps[T any](c *call, what string, of func(cfApp) []T, is func(T) bool
 			}
 		}
 	}
+
 	var none T
 	if err == nil {
 		err = notFound(what)
@@ -78,13 +80,15 @@ func (c *call) wantedApps() ([]cfApp, error) {
 		a, err := c.pathApp()
 		return []cfApp{a}, err
 	}
+
 	if guids, ok := c.filter("app_guids"); ok && len(guids) == 1 {
 		a, err := c.app(guids[0])
-		if isNotFound(err) || err == nil && !c.inSpace(c.spaceOf(a)) {
+		if isNotFound(err) || (err == nil && !c.inSpace(c.spaceOf(a))) {
 			return nil, nil
 		}
 		return []cfApp{a}, err
 	}
+
 	apps, err := c.allApps()
 	return slices.DeleteFunc(apps, func(a cfApp) bool { return !c.matches("app_guids", a.GUID) || !c.inSpace(c.spaceOf(a)) }), err
 }
@@ -121,6 +125,7 @@ func (c *call) buildResource(a cfApp, b buildRecord) buildResource {
 		CreatedBy: buildCreator{GUID: c.derive("user", b.User), Name: b.User},
 		MemoryMB:  cmp.Or(b.MemoryMB, app.DefaultBuildMemoryMB), DiskMB: cmp.Or(b.DiskMB, app.DefaultBuildDiskMB), LogRate: -1,
 	}
+
 	if b.Droplet != "" {
 		r.Droplet = &buildDroplet{b.Droplet, c.url("/v3/droplets/" + b.Droplet)}
 	}
@@ -132,6 +137,7 @@ func (c *call) listBuilds() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []buildResource
 	for _, a := range apps {
 		for _, b := range c.buildsOf(a) {
@@ -143,6 +149,7 @@ func (c *call) listBuilds() (any, error) {
 			}
 		}
 	}
+
 	return pageOf(c, all)
 }
 
@@ -156,17 +163,24 @@ func (c *call) createBuild() (any, error) {
 		MemoryMB  int       `json:"staging_memory_in_mb"`
 		DiskMB    int       `json:"staging_disk_in_mb"`
 	}
+
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	a, p, err := c.pathPackage(in.Package.GUID)
 	if err != nil {
 		return nil, err
 	}
+
 	b := buildRecord{GUID: app.NewGUID(), App: a.GUID, Package: p.GUID, Droplet: app.NewGUID(),
 		Image: p.Image, User: c.who.Name, State: "STAGED", CreatedAt: time.Now(), Metadata: in.Metadata}
 	if p.Type == "bits" {
-		b.State, b.Droplet, b.Stack, b.MemoryMB, b.DiskMB = "STAGING", "", in.Lifecycle.Data.Stack, in.MemoryMB, in.DiskMB
+		b.State = "STAGING"
+		b.Droplet = ""
+		b.Stack = in.Lifecycle.Data.Stack
+		b.MemoryMB = in.MemoryMB
+		b.DiskMB = in.DiskMB
 		if err := c.checkLifecycle(&in.Lifecycle); err != nil {
 			return nil, err
 		}
@@ -174,6 +188,7 @@ func (c *call) createBuild() (any, error) {
 			return nil, err
 		}
 	}
+
 	if err := c.builds.put(b.GUID, b); err != nil {
 		return nil, err
 	}
@@ -193,6 +208,7 @@ func (c *call) changeBuild() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
+
 	switch {
 	case in.State != "":
 		return nil, unprocessable("Setting the state of a build is not supported. Send only its metadata.")
@@ -210,11 +226,14 @@ func (c *call) showBuild() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	before := b.State
 	if b, err = c.follow(b, holdTime); err != nil {
 		return nil, err
 	}
-	if c.release(); b.State != before && c.isCLI() {
+
+	c.release()
+	if b.State != before && c.isCLI() {
 		backoff.Sleep(c.r.Context(), lastLinesTime)
 	}
 	return c.buildResource(a, b), nil

@@ -46,6 +46,7 @@ func newStagingPlatform(t *testing.T) stagingPlatform {
 	p := stagingPlatform{newPlatform(t, "--cf-builder", clustertest.Image, "--cf-run-image", clustertest.Image), new(sync.Map)}
 	hub := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0)))) // this cluster has no bundled images
 	t.Cleanup(hub.Close)
+
 	check(t, remote.Write(try(name.ParseReference(hub.Listener.Addr().String()+"/"+app.BuildImage)).or(t),
 		try(mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux"})).or(t)))
 	check(t, p.PutRegistry(t.Context(), app.Registry{Host: "docker.io", Mirror: hub.URL}, false))
@@ -59,6 +60,7 @@ func newStagingPlatform(t *testing.T) stagingPlatform {
 				got.files[h.Name] = string(data) + h.Linkname
 			}
 		}
+
 		p.received.Store(b.Image, got)
 		made := app.BuildResult{Image: b.Image, Error: got.files["fail"]}
 		if err == nil && made.Error == "" {
@@ -67,10 +69,12 @@ func newStagingPlatform(t *testing.T) stagingPlatform {
 		if err != nil {
 			made.Error = err.Error()
 		}
+
 		result, _ := json.Marshal(made) // it has only strings
 		proc.WriteFile(app.BuildResultFile, result)
 		return min(1, len(made.Error))
 	}
+
 	p.Program(app.HelperProgram, build)
 	p.Program(app.BuildProgram, build)
 	return p
@@ -80,6 +84,7 @@ func (p stagingPlatform) pushBuilt(image string) (digest string, err error) {
 	if err := p.PushImage(image, p.Ready.Token); err != nil {
 		return "", err
 	}
+
 	all, err := p.Images(p.t.Context())
 	for _, i := range all {
 		if i.Name == image {
@@ -110,6 +115,7 @@ func (p stagingPlatform) upload(guid string, files map[string]string) string {
 		}
 		try(io.WriteString(try(z.CreateHeader(h)).or(p.t), content)).or(p.t)
 	}
+
 	check(p.t, z.Close())
 	made := try(p.cf.Packages.Create(p.t.Context(), resource.NewPackageCreate(guid))).or(p.t)
 	return try(p.cf.Packages.Upload(p.t.Context(), made.GUID, &bits)).or(p.t).GUID
@@ -125,6 +131,7 @@ func (p stagingPlatform) stage(pack string) (b *resource.Build, warnings string)
 	if resp.StatusCode != http.StatusCreated || json.Unmarshal([]byte(text), &b) != nil {
 		p.t.Fatalf("got %d %s", resp.StatusCode, text)
 	}
+
 	p.Wait("the build has ended", func() bool {
 		b = try(p.cf.Builds.Get(p.t.Context(), b.GUID)).or(p.t)
 		return b.State != resource.BuildStateStaging
@@ -159,12 +166,14 @@ func TestStaging(t *testing.T) {
 }
 
 func stagingTranslatesSettings(p stagingPlatform) {
-	t, ctx := p.t, p.t.Context()
+	t := p.t
+	ctx := p.t.Context()
 	resp, _ := p.do(p.Ready.Token, "POST /v3/spaces/"+p.space+"/actions/apply_manifest", "applications: [{name: java, buildpacks: "+
 		"[nodejs_buildpack, 'https://ann:hush@github.com/cloudfoundry/java-buildpack#v4'], env: {JBP_CONFIG_X: 'a: b'}}]")
 	if got := resp.Header.Get("X-Cf-Warnings"); !strings.Contains(got, "v4+is+ignored") || !strings.Contains(got, "JBP_CONFIG_X") {
 		t.Errorf("got the warnings %q", got)
 	}
+
 	guid := p.newApp("java", "instances: 0, env: {JBP_CONFIG_OPEN_JDK_JRE: 'jre: {version: 17.+}', JBP_CONFIG_JAVA_OPTS: 'java_opts: -Xss1m'}")
 	p.answers("GET /v3/apps/"+guid, "", 200, "https://github.com/cloudfoundry/java-buildpack#v4")
 	b, warnings := p.stage(p.upload(guid, map[string]string{
@@ -176,15 +185,18 @@ func stagingTranslatesSettings(p stagingPlatform) {
 		!strings.Contains(warnings, "no package.json") {
 		t.Errorf("the builder got %+v, and the user %q", got, warnings)
 	}
+
 	p.answers("GET /v3/droplets/"+b.Droplet.GUID, "", 200, `"buildpack_name":"paketo-buildpacks/java"`)
 	start := func(droplet string) app.App {
 		try(p.cf.Droplets.SetCurrentAssociationForApp(ctx, guid, droplet)).or(t)
 		try(p.cf.Applications.Restart(ctx, guid)).or(t)
 		return p.Status("java").App
 	}
+
 	if a := start(b.Droplet.GUID); a.Env["JAVA_TOOL_OPTIONS"] != "-Xss1m" {
 		t.Errorf("got the variables %v", a.Env)
 	}
+
 	try(p.cf.Applications.SetEnvironmentVariables(ctx, guid, map[string]*string{"JBP_CONFIG_JAVA_OPTS": nil})).or(t)
 	if a := start(b.Droplet.GUID); a.Env["JAVA_TOOL_OPTIONS"] != "" {
 		t.Errorf("without the setting: got the variables %v", a.Env)
@@ -215,7 +227,9 @@ func stagingRefusals(p stagingPlatform) {
 }
 
 func stagingPackages(p stagingPlatform) {
-	t, ctx, guid := p.t, p.t.Context(), p.newApp("packages", "")
+	t := p.t
+	ctx := p.t.Context()
+	guid := p.newApp("packages", "")
 	of := fmt.Sprintf(`"relationships":{"app":{"data":{"guid":%q}}}}`, guid)
 	p.answers("POST /v3/packages", `{"type":"zip",`+of, 422, "Type must be")
 	p.answers("POST /v3/packages", `{"type":"docker",`+of, 422, "Image required")
@@ -237,6 +251,7 @@ func stagingPackages(p stagingPlatform) {
 	for range 5 {
 		last = p.upload(guid, nil)
 	}
+
 	try(p.cf.Packages.Upload(ctx, last, strings.NewReader(""))).fails(t, "only once")
 	r, w := io.Pipe()
 	sent := make(chan error, 1)
@@ -245,23 +260,30 @@ func stagingPackages(p stagingPlatform) {
 		w.Close()
 		sent <- err
 	}()
+
 	req := try(http.NewRequestWithContext(ctx, http.MethodPost, p.Ready.API+"/v3/packages/"+last+"/upload", r)).or(t)
 	req.Header.Set("Authorization", "bearer "+p.Ready.Token)
 	resp := try(p.Transport().RoundTrip(req)).or(t)
-	if resp.Body.Close(); <-sent != nil || resp.StatusCode != http.StatusUnprocessableEntity {
+	resp.Body.Close()
+	if <-sent != nil || resp.StatusCode != http.StatusUnprocessableEntity {
 		t.Errorf("a large upload that is refused: got %s, want 422 after all of it was read", resp.Status)
 	}
+
 	p.answers("GET /v3/apps/"+guid+"/packages", "", 200, `"total_results":5`)
 	p.answers("GET /v3/packages/"+empty, "", 404, "Package not found")
 }
 
 func stagingDroplets(p stagingPlatform) {
-	t, ctx, guid, other := p.t, p.t.Context(), p.newApp("droplets", ""), p.newApp("copy", "")
+	t := p.t
+	ctx := p.t.Context()
+	guid := p.newApp("droplets", "")
+	other := p.newApp("copy", "")
 	relation := "/v3/apps/" + guid + "/relationships/current_droplet"
 	p.answers("GET "+relation, "", 404, "Droplet not found")
 	pack := p.upload(guid, map[string]string{"Dockerfile": "FROM scratch"})
 	b, _ := p.stage(pack)
-	droplet, assign := "/v3/droplets/"+b.Droplet.GUID, fmt.Sprintf(`{"data":{"guid":%q}}`, b.Droplet.GUID)
+	droplet := "/v3/droplets/" + b.Droplet.GUID
+	assign := fmt.Sprintf(`{"data":{"guid":%q}}`, b.Droplet.GUID)
 	p.answers("PATCH /v3/apps/"+other+"/relationships/current_droplet", assign, 422, "belongs to this app")
 	p.answers("PATCH "+relation, assign, 200, b.Droplet.GUID)
 	p.answers("GET "+relation, "", 200, "/droplets/current")
@@ -284,7 +306,10 @@ func stagingDroplets(p stagingPlatform) {
 }
 
 func stagingDropletFiles(p stagingPlatform) {
-	t, ctx, guid := p.t, p.t.Context(), p.newApp("file", "")
+	t := p.t
+	ctx := p.t.Context()
+	guid := p.newApp("file", "")
+
 	file := func(dir, info string) io.Reader {
 		var data bytes.Buffer
 		gz := gzip.NewWriter(&data)
@@ -294,11 +319,13 @@ func stagingDropletFiles(p stagingPlatform) {
 		check(t, gz.Close())
 		return &data
 	}
+
 	d := try(p.cf.Droplets.Create(ctx, resource.NewDropletCreate(guid))).or(t).GUID
 	upload := func(r io.Reader) result[string] {
 		job, _, err := p.cf.Droplets.Upload(ctx, d, r)
 		return try(job, err)
 	}
+
 	try(p.cf.Droplets.Copy(ctx, d, guid)).fails(t, "not staged")
 	upload(strings.NewReader("text")).fails(t, "not a droplet")
 	upload(file("other", "")).fails(t, "not a droplet")
@@ -313,8 +340,10 @@ func stagingRights(p stagingPlatform) {
 	guid := p.newApp("rights", "")
 	pack := p.upload(guid, map[string]string{"Dockerfile": ""})
 	b, _ := p.stage(pack)
-	developer, auditor := p.addUser("developer", "editor", "default"), p.addUser("auditor", "viewer", "default")
+	developer := p.addUser("developer", "editor", "default")
+	auditor := p.addUser("auditor", "viewer", "default")
 	stranger := p.addUser("stranger", "editor", "elsewhere")
+
 	for _, path := range []string{"/v3/packages/" + pack, "/v3/builds/" + b.GUID, "/v3/droplets/" + b.Droplet.GUID} {
 		for _, c := range []struct {
 			token, method string
@@ -328,6 +357,7 @@ func stagingRights(p stagingPlatform) {
 			}
 		}
 	}
+
 	for token, want := range map[string]int{developer: 200, auditor: 403, stranger: 404} {
 		if status, _ := p.send(token, "GET /v3/packages/"+pack+"/download", ""); status != want {
 			p.t.Errorf("download: got %d, want %d", status, want)

@@ -14,7 +14,8 @@ import (
 )
 
 func TestServiceDrainKeepsItsOwner(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	_, space := p.newSpace("shop")
 	ann := p.addUser("ann", "editor", "shop")
 	try(p.ChangeProject(ctx, "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionHostNetwork}})).or(t)
@@ -36,7 +37,8 @@ func TestServiceDrainKeepsItsOwner(t *testing.T) {
 }
 
 func TestEditorLeavesNothingForAnAdminToStart(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	_, space := p.newSpace("shop")
 	ann := p.addUser("ann", "editor", "shop")
 	a := try(p.cf.Applications.Create(ctx, resource.NewAppCreate("web", space))).or(t)
@@ -53,7 +55,8 @@ func TestEditorLeavesNothingForAnAdminToStart(t *testing.T) {
 }
 
 func TestRestageHasTheRightsOfTheUploader(t *testing.T) {
-	p, ctx := newStagingPlatform(t), t.Context()
+	p := newStagingPlatform(t)
+	ctx := t.Context()
 	_, space := p.newSpace("shop")
 	ann := login(t, p.Cluster, "ann", p.addUser("ann", "editor", "shop"))
 	a := try(p.cf.Applications.Create(ctx, resource.NewAppCreate("web", space))).or(t)

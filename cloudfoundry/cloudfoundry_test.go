@@ -24,6 +24,7 @@ func login(t *testing.T, c *clustertest.Cluster, name, password string) *client.
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cf, err := client.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -74,6 +75,7 @@ func newPlatform(t *testing.T, flags ...string) platform {
 	t.Parallel()
 	c := clustertest.New(t, flags...)
 	c.AddCell("a")
+
 	c.Program("/getenv", func(p *clustertest.Process) int { // answers with the variable that the path names
 		if p.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprint(w, p.Getenv(r.URL.Path[1:]))
@@ -136,16 +138,19 @@ func push(t *testing.T, cf *client.Client, space, manifest, name string) *resour
 	if job.State != resource.JobStateComplete {
 		t.Fatalf("got job %+v", job)
 	}
+
 	a, err := cf.Applications.Single(ctx, &client.AppListOptions{
 		ListOptions: client.NewListOptions(), Names: client.Filter{Values: []string{name}}, SpaceGUIDs: client.Filter{Values: []string{space}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p, err := cf.Packages.Create(ctx, resource.NewDockerPackageCreate(a.GUID, clustertest.Image, "", ""))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := cf.Builds.Create(ctx, resource.NewBuildCreate(p.GUID))
 	if err != nil {
 		t.Fatal(err)
@@ -163,11 +168,13 @@ func TestManifest(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
-	cf, ctx := login(t, c, "admin", c.Ready.Token), t.Context()
+	cf := login(t, c, "admin", c.Ready.Token)
+	ctx := t.Context()
 	space, err := cf.Spaces.Single(ctx, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const manifest = "applications:\n- name: web\n  memory: 64M\n  instances: 2\n  unknown: {to: us}\n" +
 		"  env: {GREETING: %s}\n  routes:\n  - route: www.lattice.test\n  - route: web.lattice.test/\n"
 	a := push(t, cf, space.GUID, strings.Replace(manifest, "%s", "one", 1), "web")
@@ -183,14 +190,17 @@ func TestManifest(t *testing.T) {
 	if _, err := cf.Processes.Scale(ctx, a.GUID, resource.NewProcessScale().WithInstances(3)); err != nil {
 		t.Fatal(err)
 	}
+
 	c.WaitRunning("web", 3)
 	if got := c.Status("web").App.Env["GREETING"]; got != "one" {
 		t.Errorf("before a restart: got %q", got)
 	}
+
 	d, err := cf.Deployments.Create(ctx, resource.NewDeploymentCreate(a.GUID))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("it is deployed", func() bool { return try(cf.Deployments.Get(ctx, d.GUID)).or(t).Status.Reason == "DEPLOYED" })
 	if got := c.Status("web").App.Env["GREETING"]; got != "two" {
 		t.Errorf("after the deployment: got %q", got)
@@ -207,15 +217,19 @@ func TestUsersSeeTheirSpaces(t *testing.T) {
 		api.UserRequest{Name: "ann", Role: "viewer", Projects: []string{"shop"}, Password: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
-	ann, all := login(t, c, "Ann", "correct horse"), login(t, c, "admin", c.Ready.Token)
+
+	ann := login(t, c, "Ann", "correct horse")
+	all := login(t, c, "admin", c.Ready.Token)
 	apps, err := all.Applications.ListAll(t.Context(), nil)
 	if err != nil || len(apps) != 2 {
 		t.Fatalf("got %d apps, %v", len(apps), err)
 	}
+
 	seen, err := ann.Applications.ListAll(t.Context(), nil)
 	if err != nil || len(seen) != 1 {
 		t.Fatalf("ann: got %d apps, %v", len(seen), err)
 	}
+
 	for _, a := range apps {
 		_, err := ann.Applications.Get(t.Context(), a.GUID)
 		if visible := a.GUID == seen[0].GUID; (err == nil) != visible {
@@ -228,6 +242,7 @@ func TestUsersSeeTheirSpaces(t *testing.T) {
 			t.Errorf("%s: a viewer could change its environment", a.Name)
 		}
 	}
+
 	if _, err := ann.Spaces.Create(t.Context(), resource.NewSpaceCreate("mine", "none")); err == nil {
 		t.Error("a viewer could create a space")
 	}
@@ -245,7 +260,8 @@ func TestLifeOfAnApp(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
-	cf, ctx := login(t, c, "admin", c.Ready.Token), t.Context()
+	cf := login(t, c, "admin", c.Ready.Token)
+	ctx := t.Context()
 	space, err := cf.Spaces.Single(ctx, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -262,10 +278,12 @@ func TestLifeOfAnApp(t *testing.T) {
 		!strings.Contains(err.Error(), "Assign a droplet before starting this app.") {
 		t.Errorf("without a droplet: got %v", err)
 	}
+
 	p, err := cf.Packages.Create(ctx, resource.NewDockerPackageCreate(a.GUID, clustertest.Image, "", ""))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := cf.Builds.Create(ctx, resource.NewBuildCreate(p.GUID))
 	if err != nil {
 		t.Fatal(err)

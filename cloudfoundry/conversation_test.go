@@ -34,6 +34,7 @@ func TestConversations(t *testing.T) {
 					p.replay(command, request, text, known)
 				}
 			}
+
 			if known["@token@"] == "" {
 				t.Error("the conversation has no login")
 			}
@@ -58,12 +59,14 @@ func (p platform) replay(command, request, answer string, known map[string]strin
 		if _, job, ok := strings.Cut(resp.Header.Get("Location"), "/v3/jobs/"); ok {
 			known["@job@"] = job
 		}
+
 		var got any
 		_ = json.Unmarshal([]byte(text), &got) // not all answers are JSON
 		if found := maps.Clone(known); strconv.Itoa(status) == wantStatus && hasFields(got, want, found) {
 			maps.Copy(known, found)
 			return true
 		}
+
 		if !logged {
 			logged = true
 			p.t.Logf("%s: %s: got %d %s, want %s", command, request, status, text, answer)
@@ -97,5 +100,6 @@ func hasFields(got, want any, known map[string]string) bool {
 			return known[want] == text
 		}
 	}
+
 	return got == want
 }

@@ -16,6 +16,7 @@ func (c *call) decode(v any) error {
 	if len(c.body) == 0 {
 		return nil
 	}
+
 	var wrong *json.UnmarshalTypeError
 	switch err := unmarshal(c.body, v); {
 	case errors.As(err, &wrong) && wrong.Field != "" && !strings.HasPrefix(c.r.URL.Path, "/v1/"): // to the Receptor, it is invalid JSON
@@ -60,6 +61,7 @@ func jsonKind(t reflect.Type) string {
 	case t.Kind() == reflect.Map, t.Kind() == reflect.Struct:
 		return jsonObject
 	}
+
 	return "a string"
 }
 
@@ -73,6 +75,7 @@ func unquoteNumbers(data json.RawMessage, t reflect.Type) json.RawMessage {
 	case json.Unmarshaler, encoding.TextUnmarshaler:
 		return data
 	}
+
 	var quoted string
 	var list []json.RawMessage
 	var fields map[string]json.RawMessage
@@ -90,6 +93,7 @@ func unquoteNumbers(data json.RawMessage, t reflect.Type) json.RawMessage {
 		unquoteFields(fields, t)
 		data, _ = json.Marshal(fields)
 	}
+
 	return data
 }
 
@@ -101,6 +105,7 @@ func unquoteFields(fields map[string]json.RawMessage, t reflect.Type) {
 		}
 		return
 	}
+
 	known := reflect.VisibleFields(t)
 	for name, value := range fields {
 		for _, f := range known {

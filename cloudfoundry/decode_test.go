@@ -59,8 +59,10 @@ func TestDecode(t *testing.T) {
 		err := decodeBody(body, &v)
 		data, _ := json.Marshal(v)
 		got := string(data)
+
 		if e, ok := err.(*apiError); ok {
-			if got = fmt.Sprint(e.status); e.status == 422 {
+			got = fmt.Sprint(e.status)
+			if e.status == 422 {
 				got += " " + e.detail
 			}
 		}

@@ -39,6 +39,7 @@ func (d deploymentRecord) reason(a cfApp) string {
 	case r == nil || r.From >= d.Rollout.To:
 		return "DEPLOYED"
 	}
+
 	return "SUPERSEDED"
 }
 
@@ -105,24 +106,32 @@ type processRef struct {
 }
 
 func (c *call) deploymentResource(a cfApp, d deploymentRecord) deploymentResource {
-	r, changed := d.Rollout, d.Rollout.StartedAt
+	r := d.Rollout
+	changed := d.Rollout.StartedAt
 	if d.isLatest(a) && a.status.App.Rollout.Ended() {
 		changed = a.status.App.Rollout.EndedAt
 	}
+
 	more := paths{"app": "apps/" + a.GUID}
 	if d.value(a) == "ACTIVE" {
 		more["cancel"] = "deployments/" + d.GUID + "/actions/cancel"
 	}
+
 	out := deploymentResource{
 		common: c.newCommon("deployments", d.GUID, "", r.StartedAt, changed, d.Metadata, more, relationships{"app": to(a.GUID)}),
 		Status: deploymentStatus{Value: d.value(a), Reason: d.reason(a)}, Strategy: r.Strategy,
 		Droplet: optionalGUID{nullable(d.Droplet)}, PreviousDroplet: optionalGUID{nullable(d.Previous)},
 		NewProcesses: []processRef{{&a.GUID, new(webProcess)}},
 	}
-	out.Status.Details.LastHealthy, out.Status.Details.LastChange = timestamp(changed), timestamp(changed)
-	out.Options.MaxInFlight, out.Revision.GUID, out.Revision.Version = max(1, r.MaxInFlight), c.revisionGUID(a, r.To), r.To
+
+	out.Status.Details.LastHealthy = timestamp(changed)
+	out.Status.Details.LastChange = timestamp(changed)
+	out.Options.MaxInFlight = max(1, r.MaxInFlight)
+	out.Revision.GUID = c.revisionGUID(a, r.To)
+	out.Revision.Version = r.To
 	if r.Strategy == app.Canary {
-		out.Status.Canary.Steps.Current, out.Status.Canary.Steps.Total = 1, 1
+		out.Status.Canary.Steps.Current = 1
+		out.Status.Canary.Steps.Total = 1
 	}
 	return out
 }
@@ -132,6 +141,7 @@ func (c *call) listDeployments() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []deploymentResource
 	for _, a := range apps {
 		for _, d := range c.deploymentsOf(a) {
@@ -156,9 +166,11 @@ func (c *call) createDeployment() (any, error) {
 		Metadata      metadata
 		Relationships struct{ App ref }
 	}
+
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	how := app.RolloutOptions{Strategy: cmp.Or(in.Strategy, app.Rolling), MaxInFlight: cmp.Or(in.Options.MaxInFlight, 1)}
 	a, err := c.app(in.Relationships.App.Data.GUID)
 	if err := cmp.Or(err, how.Validate()); err != nil {
@@ -167,15 +179,20 @@ func (c *call) createDeployment() (any, error) {
 	if len(in.Options.Canary.Steps) > 0 {
 		return nil, unprocessable("Steps of a canary are not supported. Leave out --instance-steps: it pauses once, after the first instance.")
 	}
-	before, d := a, deploymentRecord{GUID: app.NewGUID(), Previous: c.dropletOf(a), Metadata: in.Metadata}
+
+	before := a
+	d := deploymentRecord{GUID: app.NewGUID(), Previous: c.dropletOf(a), Metadata: in.Metadata}
 	if in.Revision.GUID != "" {
 		err = c.useRevision(&a, in.Revision.GUID)
 	} else if in.Droplet.GUID != "" && in.Droplet.GUID != d.Previous {
 		err = c.useDroplet(&a, in.Droplet.GUID)
 	}
-	if in.Options.Instances = in.Options.WebInstances; err == nil {
+
+	in.Options.Instances = in.Options.WebInstances
+	if err == nil {
 		err = c.scale(&a, in.Options.scaleRequest)
 	}
+
 	started := false
 	if err == nil {
 		err = c.changeAll(&a, func() error {
@@ -187,15 +204,19 @@ func (c *call) createDeployment() (any, error) {
 	if !started {
 		return nil, err
 	}
+
 	if err != nil { // web's rollout goes on, and showDeployment tries again
 		c.warn("%v", err)
 	}
-	d.Droplet, d.Rollout = c.dropletOf(a), app.Rollout{RolloutOptions: how, To: a.status.App.Revision, StartedAt: a.status.App.CreatedAt}
+	d.Droplet = c.dropletOf(a)
+	d.Rollout = app.Rollout{RolloutOptions: how, To: a.status.App.Revision, StartedAt: a.status.App.CreatedAt}
 	set(&d.Rollout, a.status.App.Rollout)
+
 	return c.deploymentResource(a, d), c.record(&a, func(rec *appRecord) {
 		all := slices.Clone(rec.Deployments[max(0, len(rec.Deployments)+1-keptDeployments):])
 		for i, old := range all {
-			if all[i].Outcome = "SUPERSEDED"; before.status != nil && old.value(before) == "FINALIZED" {
+			all[i].Outcome = "SUPERSEDED"
+			if before.status != nil && old.value(before) == "FINALIZED" {
 				all[i].Outcome = old.reason(before)
 			}
 		}
@@ -212,28 +233,40 @@ func (c *call) useRevision(a *cfApp, guid string) error {
 	} else if err != nil {
 		return err
 	}
+
 	env := map[string]*string{}
 	for name := range a.variables() {
 		env[name] = nil
 	}
+
 	for name, value := range (cfApp{appRecord: appRecord{GroupEnv: a.GroupEnv}, status: &app.Status{App: r.App}}).variables() {
 		env[name] = &value
 	}
-	image, b := r.App.Image, c.buildWith(*a, r.App.Image)
+
+	image := r.App.Image
+	b := c.buildWith(*a, r.App.Image)
 	if r.App.PinnedImage() != a.status.App.PinnedImage() { // its tag may have moved on
 		image = r.App.PinnedImage()
 	}
+
 	from, _ := c.packages.get(b.Package)
 	if err := c.useProcessCommands(*a, r, b); err != nil {
 		return err
 	}
+
 	return c.record(a, func(rec *appRecord) {
 		ch := &rec.Change
-		ch.Image, ch.Pull, ch.Env, ch.Username, ch.Password = &image, image != r.App.Image, env, from.Username, from.Password
+		ch.Image = &image
+		ch.Pull = image != r.App.Image
+		ch.Env = env
+		ch.Username = from.Username
+		ch.Password = from.Password
 		ch.Access = &r.App.Access
-		ch.Command, ch.Exec = nil, &[2][]string{r.App.Command, r.App.Args}
+		ch.Command = nil
+		ch.Exec = &[2][]string{r.App.Command, r.App.Args}
 		if b.Droplet != "" {
-			rec.Droplet, rec.Launcher = b.Droplet, b.Launcher
+			rec.Droplet = b.Droplet
+			rec.Launcher = b.Launcher
 		}
 	})
 }
@@ -273,6 +306,7 @@ func (c *call) showDeployment() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if c.isCLI() && d.Outcome == "" {
 		if r := a.status.App.Rollout; d.isLatest(a) && r.State == app.RolloutFailed {
 			err = rolloutError(a.status.App)
@@ -330,6 +364,7 @@ func (c *call) cancelDeployment() (any, error) {
 	if _, err := c.lattice.Rollback(c.r.Context(), a.App, 0); err != nil {
 		return nil, err
 	}
+
 	d.Outcome = "CANCELED"
 	return empty{}, c.saveDeployment(a, d)
 }

@@ -27,8 +27,10 @@ func (s *Server) withRoute(a app.App, r routeRecord, d *destination) app.Routing
 	case r.Port != 0:
 		same := func(p app.PortRoute) bool { return p.ExternalPort == r.Port && p.Protocol == app.TCP && p.SNI == "" }
 		route, _ := first(a.PortRoutes, "Route", same)
-		if routing.PortRoutes = slices.DeleteFunc(slices.Clone(a.PortRoutes), same); d != nil {
-			route.ExternalPort, route.Port = r.Port, cmp.Or(d.port, route.Port)
+		routing.PortRoutes = slices.DeleteFunc(slices.Clone(a.PortRoutes), same)
+		if d != nil {
+			route.ExternalPort = r.Port
+			route.Port = cmp.Or(d.port, route.Port)
 			routing.PortRoutes = append(routing.PortRoutes, route)
 		}
 	default:
@@ -36,24 +38,31 @@ func (s *Server) withRoute(a app.App, r routeRecord, d *destination) app.Routing
 		if r.Domain == s.cfg.Domain && r.Host != "" && !strings.ContainsAny(r.Host, ".*") {
 			host = r.Host // which follows a change of the cluster's domain
 		}
+
 		all := httpRoutes(a)
 		i := slices.IndexFunc(all, func(o app.Route) bool { return (o.Host == host || o.Host == r.hostname()) && o.Path == r.Path })
 		if i < 0 {
-			i, all = len(all), append(all, app.Route{Host: host, Path: r.Path})
+			i = len(all)
+			all = append(all, app.Route{Host: host, Path: r.Path})
 		}
 		if d == nil {
 			all = slices.Delete(all, i, i+1)
 		} else {
-			all[i].Port, all[i].Options = cmp.Or(d.port, all[i].Port), routeOptions(all[i].Options, r, d.http2)
+			all[i].Port = cmp.Or(d.port, all[i].Port)
+			all[i].Options = routeOptions(all[i].Options, r, d.http2)
 		}
-		routing.Routes, routing.NoRoutes = all, len(all) == 0
+
+		routing.Routes = all
+		routing.NoRoutes = len(all) == 0
 	}
+
 	return routing
 }
 
 func routeOptions(before *app.RouteOptions, r routeRecord, http2 bool) *app.RouteOptions {
 	o := *cmp.Or(before, &app.RouteOptions{})
-	if o.LoadBalancing = app.LoadBalancing(r.Balance); r.Balance == "least-connection" {
+	o.LoadBalancing = app.LoadBalancing(r.Balance)
+	if r.Balance == "least-connection" {
 		o.LoadBalancing = app.LeastConnections
 	}
 	if o.LoadBalancing != app.HashBalance {
@@ -91,6 +100,7 @@ func (a cfApp) portsFor(routing app.Routing) []int {
 			ports = append(ports, port)
 		}
 	}
+
 	for _, r := range routing.Routes {
 		add(r.Port)
 	}
@@ -99,6 +109,7 @@ func (a cfApp) portsFor(routing app.Routing) []int {
 			add(r.Port)
 		}
 	}
+
 	if len(ports) == len(a.ports()) {
 		return a.next().Ports
 	}
@@ -113,8 +124,11 @@ func (c *call) setRouting(a *cfApp, routing app.Routing) error {
 	if a.status == nil {
 		return c.record(a, func(rec *appRecord) { rec.Change.Routing = &routing })
 	}
+
 	next := a.status.App
-	next.Routing, next.Ports = routing, a.portsFor(routing)
+	next.Routing = routing
+	next.Ports = a.portsFor(routing)
+
 	changed, err := c.lattice.UpdateApp(c.r.Context(), next, app.RolloutOptions{}, false)
 	if err == nil {
 		a.status.App = changed
@@ -169,14 +183,15 @@ func (c *call) destinationBody(r cfRoute, d destination) destinationResource {
 		GUID: c.destinationGUID(r, d), Protocol: r.protocol(d), Port: cmp.Or(d.port, cmp.Or(d.app.ports()...), app.DefaultPort),
 		CreatedAt: timestamp(d.app.CreatedAt), UpdatedAt: timestamp(d.app.CreatedAt),
 	}
-	out.App.GUID, out.App.Process.Type = d.app.appGUID(), d.app.processType()
+	out.App.GUID = d.app.appGUID()
+	out.App.Process.Type = d.app.processType()
 	return out
 }
 
 func (c *call) destinationList(r cfRoute) []destinationResource {
 	all := []destinationResource{}
 	for _, d := range r.destinations {
-		if c.r.PathValue("route") == "" || c.matches("app_guids", d.app.appGUID()) && c.matches("guids", c.destinationGUID(r, d)) {
+		if c.r.PathValue("route") == "" || (c.matches("app_guids", d.app.appGUID()) && c.matches("guids", c.destinationGUID(r, d))) {
 			all = append(all, c.destinationBody(r, d))
 		}
 	}
@@ -207,10 +222,12 @@ func (c *call) changeDestinations() (any, error) {
 			Protocol     string
 		}
 	}
+
 	r, err := c.pathRoute()
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
+
 	wanted := map[string]destination{}
 	for _, d := range in.Destinations {
 		a, err := c.app(d.App.GUID)
@@ -224,12 +241,14 @@ func (c *call) changeDestinations() (any, error) {
 		case d.Weight != 0:
 			return nil, unprocessable("Weights are not supported. Each instance gets the same share: scale the apps instead.")
 		}
+
 		p, err := a.processOfType(cmp.Or(d.App.Process.Type, webProcess))
 		if err != nil {
 			return nil, unprocessable("%s has no process of the type %.100q: add it to the Procfile or the manifest.", a.Name, d.App.Process.Type)
 		}
 		wanted[p.GUID] = destination{p, d.Port, d.Protocol == "http2"}
 	}
+
 	if err := c.saveRoute(r.routeRecord); err != nil {
 		return nil, err
 	}
@@ -238,6 +257,7 @@ func (c *call) changeDestinations() (any, error) {
 			return nil, err
 		}
 	}
+
 	for _, d := range r.destinations {
 		if _, stays := wanted[d.app.GUID]; !stays && c.r.Method == http.MethodPatch {
 			if err := c.unmapRoute(r.routeRecord, d.app.GUID); err != nil {

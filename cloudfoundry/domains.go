@@ -39,6 +39,7 @@ func (c *call) allDomains() ([]domainRecord, error) {
 	for _, name := range added {
 		all = append(all, domainRecord{Name: name, CreatedAt: apiStart.Add(3)})
 	}
+
 	all = append(all, c.domains.where(func(d domainRecord) bool { return d.Internal || d.TCP })...)
 	var unique []domainRecord
 	for _, d := range all {
@@ -66,11 +67,14 @@ func splitHost(host string, domains []domainRecord) (label string, domain domain
 	if !strings.Contains(host, ".") {
 		return host, domains[0]
 	}
+
 	for _, d := range domains {
 		if rest, ok := strings.CutSuffix("."+host, "."+d.Name); ok && !d.TCP && len(d.Name) > len(domain.Name) {
-			label, domain = strings.TrimPrefix(rest, "."), d
+			label = strings.TrimPrefix(rest, ".")
+			domain = d
 		}
 	}
+
 	if domain.Name == "" {
 		label, domain.Name, _ = strings.Cut(host, ".")
 	}
@@ -92,9 +96,11 @@ func (c *call) domainResource(d domainRecord) domainResource {
 	guid := c.derive("domain", d.Name)
 	out := domainResource{Internal: d.Internal, Protocols: []string{"http"}, common: c.newCommon("domains", guid, d.Name, d.CreatedAt,
 		time.Time{}, d.Metadata, paths{"route_reservations": "domains/" + guid + "/route_reservations"}, nil)}
-	out.Relationships.Org, out.Relationships.Shared = to(d.Org), toMany(nil)
+	out.Relationships.Org = to(d.Org)
+	out.Relationships.Shared = toMany(nil)
 	if d.TCP {
-		out.RouterGroup, out.Protocols = &identifier{routerGroup}, []string{"tcp"}
+		out.RouterGroup = &identifier{routerGroup}
+		out.Protocols = []string{"tcp"}
 	}
 	return out
 }
@@ -104,6 +110,7 @@ func (c *call) listDomains() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []domainResource
 	for _, d := range domains {
 		if org := c.r.PathValue("guid"); (org == "" || d.Org == "" || d.Org == org) && c.matches("organization_guids", d.Org) {
@@ -137,6 +144,7 @@ func (c *call) createDomain() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
+
 	d := domainRecord{
 		strings.ToLower(in.Name), in.Internal, in.RouterGroup.GUID != "", in.Relationships.Organization.Data.GUID, in.Metadata, time.Now(),
 	}
@@ -154,6 +162,7 @@ func (c *call) createDomain() (any, error) {
 			return nil, err
 		}
 	}
+
 	if err := c.domains.put(c.derive("domain", d.Name), d); err != nil {
 		return nil, err
 	}
@@ -200,6 +209,7 @@ func (c *call) showReservation() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	port, _ := strconv.Atoi(c.query.Get("port")) // 0: none
 	guid := c.routeGUID(routeRecord{Host: strings.ToLower(c.query.Get("host")), Domain: d.Name, Path: c.query.Get("path"), Port: port})
 	_, stored := c.routes.get(guid)

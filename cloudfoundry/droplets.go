@@ -48,6 +48,7 @@ func (c *call) dropletResource(a cfApp, b buildRecord) dropletResource {
 	} else {
 		links["upload"] = "droplets/" + b.Droplet + "/upload"
 	}
+
 	r := dropletResource{
 		common: c.newCommon("droplets", b.Droplet, "", b.CreatedAt, time.Time{}, b.DropletMetadata, links, relationships{"app": to(b.App)}),
 		State:  b.State, Error: nullable(c.buildError(b)), Lifecycle: dropletLifecycle{Type: a.Lifecycle}, Image: b.Image,
@@ -56,8 +57,11 @@ func (c *call) dropletResource(a cfApp, b buildRecord) dropletResource {
 	if b.State == "STAGING" {
 		r.State = "PROCESSING_UPLOAD"
 	}
+
 	if _, digest, built := strings.Cut(b.Image, "@sha256:"); built && a.Lifecycle != "docker" {
-		r.Checksum, r.Stack, r.Buildpacks = &checksum{"sha256", &digest}, new(cmp.Or(a.Stack, defaultStack)), []dropletBuildpack{}
+		r.Checksum = &checksum{"sha256", &digest}
+		r.Stack = new(cmp.Or(a.Stack, defaultStack))
+		r.Buildpacks = []dropletBuildpack{}
 		for _, name := range b.Buildpacks {
 			p, _ := resolveBuildpack(name, new(warnings)) // without a counterpart, the name stays the same
 			r.Buildpacks = append(r.Buildpacks, dropletBuildpack{Name: name, Counterpart: cmp.Or(p.id, p.name, name)})
@@ -71,6 +75,7 @@ func (c *call) listDroplets() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	inPath := c.r.PathValue("package")
 	var all []dropletResource
 	for _, a := range apps {
@@ -84,6 +89,7 @@ func (c *call) listDroplets() (any, error) {
 			}
 		}
 	}
+
 	return pageOf(c, all)
 }
 
@@ -107,6 +113,7 @@ func (c *call) currentDroplet() (cfApp, buildRecord, error) {
 	if err != nil {
 		return a, buildRecord{}, err
 	}
+
 	for _, b := range c.buildsOf(a) {
 		if b.Droplet != "" && b.Droplet == c.dropletOf(a) {
 			return a, b, nil
@@ -132,7 +139,8 @@ func (c *call) showDropletRelation() (any, error) {
 }
 
 func (c *call) dropletRelation(a cfApp, droplet string) relationship {
-	out, path := to(droplet), "/v3/apps/"+a.GUID
+	out := to(droplet)
+	path := "/v3/apps/" + a.GUID
 	out.Links = links{"self": c.link(path + "/relationships/current_droplet"), "related": c.link(path + "/droplets/current")}
 	return out
 }
@@ -142,6 +150,7 @@ func (c *call) setDroplet() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	a, err := c.pathApp()
 	if err == nil {
 		err = c.useDroplet(&a, in.Data.GUID)
@@ -165,22 +174,30 @@ func (c *call) useDroplet(a *cfApp, guid string) error {
 	if _, recorded := c.builds.get(b.GUID); !recorded { // it stands for the image that the app has
 		return nil
 	}
+
 	from, _ := c.packages.get(b.Package)
 	command := startCommand(a.next())
 	current, _ := c.stagedDroplet(*a, c.dropletOf(*a))
 	if err := c.addDropletProcesses(a, b); err != nil {
 		return err
 	}
+
 	access := b.Access
 	if len(access.BasicAuth) == 0 && len(current.Access.BasicAuth) == 0 { // a password that no Staticfile has set stays
 		access.BasicAuth = a.next().Access.BasicAuth
 	}
+
 	return c.record(a, func(rec *appRecord) {
 		if rec.Launcher != b.Launcher {
-			rec.Launcher, rec.Change.Command = b.Launcher, &command
+			rec.Launcher = b.Launcher
+			rec.Change.Command = &command
 		}
-		rec.Droplet, rec.Change.Image, rec.Change.Pull = guid, &b.Image, true
-		rec.Change.Username, rec.Change.Password = from.Username, from.Password
+
+		rec.Droplet = guid
+		rec.Change.Image = &b.Image
+		rec.Change.Pull = true
+		rec.Change.Username = from.Username
+		rec.Change.Password = from.Password
 		if !b.Access.IsZero() || !current.Access.IsZero() { // else they are from a file of ltc
 			rec.Change.Access = &access
 		}
@@ -199,6 +216,7 @@ func (c *call) createDroplet() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	a, err := c.app(in.Relationships.App.Data.GUID)
 	b := buildRecord{State: "AWAITING_UPLOAD", Command: in.ProcessTypes[webProcess], Processes: withoutWeb(in.ProcessTypes)}
 	if err == nil && c.query.Has("source_guid") {
@@ -209,7 +227,14 @@ func (c *call) createDroplet() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.GUID, b.Droplet, b.App, b.Package, b.Task, b.User, b.CreatedAt = app.NewGUID(), app.NewGUID(), a.GUID, "", "", c.who.Name, time.Now()
+
+	b.GUID = app.NewGUID()
+	b.Droplet = app.NewGUID()
+	b.App = a.GUID
+	b.Package = ""
+	b.Task = ""
+	b.User = c.who.Name
+	b.CreatedAt = time.Now()
 	if err := c.builds.put(b.GUID, b); err != nil {
 		return nil, err
 	}
@@ -246,15 +271,18 @@ func (c *call) uploadDroplet() (any, error) {
 	if b.State != "AWAITING_UPLOAD" {
 		return nil, unprocessable("Droplet may be uploaded only once. Create a new droplet to upload bits.")
 	}
+
 	name := app.NewGUID() + ".tgz"
 	if _, err := c.receiveBits(name, a.project()); err != nil {
 		return nil, err
 	}
 	defer c.removeUpload(name)
+
 	f, err := c.openUpload(name)
 	if err != nil {
 		return nil, err
 	}
+
 	command, err := dropletCommand(f)
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)
@@ -263,7 +291,11 @@ func (c *call) uploadDroplet() (any, error) {
 		f.Close()
 		return nil, err
 	}
-	b.State, b.Launcher, b.Command = "STAGING", launchProfile, cmp.Or(b.Command, command)
+
+	b.State = "STAGING"
+	b.Launcher = launchProfile
+	b.Command = cmp.Or(b.Command, command)
+
 	base := stackImage(a.Stack, c.cfg.RunImage)
 	if strings.HasPrefix(a.Stack, "cflinuxfs") { // droplets need the libraries that they were built with
 		base = "cloudfoundry/" + a.Stack
@@ -271,6 +303,7 @@ func (c *call) uploadDroplet() (any, error) {
 	if err := c.startBuild(&b, a, app.Build{Inline: dockerfile(base, "/home/vcap", b)}, f); err != nil {
 		return nil, err
 	}
+
 	c.w.Header().Set("Location", c.url("/v3/jobs/"+b.Droplet))
 	return c.dropletResource(a, b), c.builds.put(b.GUID, b)
 }
@@ -283,10 +316,12 @@ func dropletCommand(r io.Reader) (string, error) {
 	if err != nil {
 		return "", invalid
 	}
+
 	var info struct {
 		Command string `json:"start_command"`
 	}
-	files, hasApp := tar.NewReader(io.LimitReader(gz, app.DefaultBuildDiskMB<<20)), false
+	files := tar.NewReader(io.LimitReader(gz, app.DefaultBuildDiskMB<<20))
+	hasApp := false
 	for {
 		h, err := files.Next()
 		if err == io.EOF && hasApp {
@@ -294,13 +329,16 @@ func dropletCommand(r io.Reader) (string, error) {
 		} else if err != nil {
 			return "", invalid
 		}
+
 		name := path.Clean(h.Name)
-		if hasApp = hasApp || strings.HasPrefix(name, "app/"); name != "staging_info.yml" {
+		hasApp = hasApp || strings.HasPrefix(name, "app/")
+		if name != "staging_info.yml" {
 			continue
 		}
+
 		data, err := io.ReadAll(io.LimitReader(files, maxInfoBytes))
 		docs, yamlErr := yaml.Documents(data)
-		if err != nil || yamlErr != nil || len(docs) > 0 && yaml.DecodeKnown(docs[0], &info) != nil {
+		if err != nil || yamlErr != nil || (len(docs) > 0 && yaml.DecodeKnown(docs[0], &info) != nil) {
 			return "", unprocessable("The file staging_info.yml in the droplet is not valid YAML.")
 		}
 	}

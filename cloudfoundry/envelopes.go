@@ -68,14 +68,19 @@ type logSource struct {
 
 // ofProcess returns the source for a process of the app that s stands for.
 func (s logSource) ofProcess(kind, guid string, st *app.Status) logSource {
-	s.name, s.output, s.status = st.App.Name, "APP/PROC/"+strings.ToUpper(kind), st
-	s.tags.ProcessID, s.tags.ProcessType = guid, kind
+	s.name = st.App.Name
+	s.output = "APP/PROC/" + strings.ToUpper(kind)
+	s.status = st
+	s.tags.ProcessID = guid
+	s.tags.ProcessType = kind
 	return s
 }
 
 func (s logSource) envelope(at time.Time, index int, origin, container string) envelope {
 	e := envelope{Timestamp: at.UnixNano(), SourceID: s.tags.SourceID, InstanceID: strconv.Itoa(max(index, 0)), Tags: s.tags}
-	if e.Tags.Origin, e.Tags.InstanceID = origin, e.InstanceID; s.status != nil {
+	e.Tags.Origin = origin
+	e.Tags.InstanceID = e.InstanceID
+	if s.status != nil {
 		e.Tags.ProcessInstance = container
 	}
 	return e
@@ -83,7 +88,9 @@ func (s logSource) envelope(at time.Time, index int, origin, container string) e
 
 // line returns the envelope of a line.
 func (s logSource) line(l app.LogLine) envelope {
-	origin, kind, text := "rep", l.Source, strings.TrimRight(l.Text, "\r\n")
+	origin := "rep"
+	kind := l.Source
+	text := strings.TrimRight(l.Text, "\r\n")
 	switch l.Source {
 	case app.SourceApp:
 		kind = s.output
@@ -102,8 +109,10 @@ func (s logSource) line(l app.LogLine) envelope {
 	case sourceSSH:
 		origin = "ssh-proxy"
 	}
+
 	e := s.envelope(l.At, l.Index, origin, s.containerOf(l))
-	e.Tags.SourceType, e.Log = kind, &envelopeLog{[]byte(text), "OUT"}
+	e.Tags.SourceType = kind
+	e.Log = &envelopeLog{[]byte(text), "OUT"}
 	if l.Stream == app.Stderr {
 		e.Log.Type = "ERR"
 	}
@@ -116,8 +125,9 @@ func (s logSource) containerOf(l app.LogLine) string {
 	if !isAbout || s.status == nil {
 		return l.GUID
 	}
+
 	for _, in := range s.status.Instances {
-		if in.ID == placement && in.Crashes == 0 || in.Index == l.Index && !in.Draining && !l.At.Before(in.Since) {
+		if (in.ID == placement && in.Crashes == 0) || (in.Index == l.Index && !in.Draining && !l.At.Before(in.Since)) {
 			return in.GUID
 		}
 	}
@@ -143,11 +153,18 @@ func eventLine(e app.Event, of envelopeTags) app.LogLine {
 	l := app.LogLine{At: e.At, Source: sourceAPI}
 	switch isWeb := of.ProcessID == of.AppID; {
 	case e.Kind == app.EventSessionOpened:
-		l.Source, l.Index, l.GUID, l.Text = sourceSSH, e.Index, e.GUID, "Successful remote access by "+e.Actor
+		l.Source = sourceSSH
+		l.Index = e.Index
+		l.GUID = e.GUID
+		l.Text = "Successful remote access by " + e.Actor
 	case e.Kind == app.EventSessionClosed:
-		l.Source, l.Index, l.GUID, l.Text = sourceSSH, e.Index, e.GUID, "Remote access ended for "+e.Actor
+		l.Source = sourceSSH
+		l.Index = e.Index
+		l.GUID = e.GUID
+		l.Text = "Remote access ended for " + e.Actor
 	case e.Kind == app.EventInstanceCrashed:
-		l.GUID, l.Text = e.GUID, fmt.Sprintf("Process has crashed with type: %q (index %d: %s)", of.ProcessType, e.Index, e.Message)
+		l.GUID = e.GUID
+		l.Text = fmt.Sprintf("Process has crashed with type: %q (index %d: %s)", of.ProcessType, e.Index, e.Message)
 	case e.Kind == app.EventAppScaled:
 		l.Text = "Scaling process: " + of.ProcessType
 	case isWeb && (e.Kind == app.EventAppCreated || e.Kind == app.EventAppStarted):
@@ -155,6 +172,7 @@ func eventLine(e app.Event, of envelopeTags) app.LogLine {
 	case isWeb && e.Kind == app.EventAppStopped:
 		l.Text = "Stopping app with guid " + of.AppID
 	}
+
 	return l
 }
 
@@ -175,5 +193,6 @@ func (s logSource) gauges(in app.Instance, at time.Time, logRate int) []envelope
 		e.Gauge = &envelopeGauge{metrics}
 		all = append(all, e)
 	}
+
 	return all
 }

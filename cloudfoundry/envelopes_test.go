@@ -39,6 +39,7 @@ func TestEnvelopesOfLines(t *testing.T) {
 	event := func(kind string) app.LogLine {
 		return eventLine(app.Event{Kind: kind, Index: 1, GUID: "c1", Actor: "ann", Message: "exit 1"}, s.tags)
 	}
+
 	for _, c := range []struct {
 		line app.LogLine
 		want string
@@ -98,6 +99,7 @@ func TestLogRatesInManifests(t *testing.T) {
 			t.Errorf("%s: got %d and %v, want %s", text, n, err, want)
 		}
 	}
+
 	for _, text := range []string{"", "-2", "-10K", "fast"} {
 		if n, err := parseLogRate(text); err == nil {
 			t.Errorf("%q is accepted as %d", text, n)

@@ -26,6 +26,7 @@ func (a cfApp) variables() map[string]string {
 	if env == nil {
 		env = map[string]string{}
 	}
+
 	delete(env, vcapApplication)
 	for _, name := range a.GroupEnv {
 		if a.Change.Env[name] == nil {
@@ -91,11 +92,14 @@ func (c *call) taskEnvironment(a cfApp) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var about identity
 	if err := cmp.Or(json.Unmarshal([]byte(env[vcapApplication]), &about), c.addRoutes(&about, a)); err != nil {
 		return nil, err
 	}
-	about.ProcessID, about.ProcessType = "", ""
+
+	about.ProcessID = ""
+	about.ProcessType = ""
 	data, err := json.Marshal(about)
 	env[vcapApplication] = string(data)
 	return env, err
@@ -109,18 +113,23 @@ func (c *call) environment(a cfApp, renew bool) (env map[string]string, fromGrou
 	if err != nil {
 		return nil, nil, err
 	}
+
 	maps.Copy(group, a.launchSettings(env))
 	for name, value := range group {
 		if _, own := env[name]; !own {
-			env[name], fromGroup = value, append(fromGroup, name)
+			env[name] = value
+			fromGroup = append(fromGroup, name)
 		}
 	}
+
 	var before struct{ Version string }
 	if json.Unmarshal([]byte(a.next().Env[vcapApplication]), &before) != nil || renew {
 		before.Version = app.NewGUID()
 	}
+
 	about := c.identity(a)
-	about.Version, about.ApplicationVersion = before.Version, before.Version
+	about.Version = before.Version
+	about.ApplicationVersion = before.Version
 	data, err := json.Marshal(about)
 	env[vcapApplication] = string(data)
 	return env, fromGroup, err
@@ -136,11 +145,13 @@ func (s *Server) groupVariables(name string) (map[string]string, error) {
 	if name != "running" && name != "staging" {
 		return nil, notFound("Environment variable group")
 	}
+
 	all := map[string]string{}
 	g, ok := s.envGroups.get(name)
 	if !ok {
 		return all, nil
 	}
+
 	data, err := s.cfg.Key.Decrypt(g.Encrypted, name)
 	if err == nil {
 		err = json.Unmarshal(data, &all)
@@ -169,8 +180,11 @@ func (c *call) changeEnvGroup() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
-	change, trial := appChange{Env: toText(in.Var)}, app.App{Name: name, Spec: app.Spec{Image: anyImage, Env: all}}
+
+	change := appChange{Env: toText(in.Var)}
+	trial := app.App{Name: name, Spec: app.Spec{Image: anyImage, Env: all}}
 	change.applyTo(&trial, launchPlain)
+
 	data, err := json.Marshal(trial.Env)
 	if err := cmp.Or(err, checkVariables(change.Env), trial.WithDefaults().Validate()); err != nil {
 		return nil, err
@@ -203,17 +217,20 @@ func (c *call) showEnv() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	next := a.next()
 	services, err := next.VCAPServices(func(name string) (app.ServiceSpec, error) {
 		s, err := c.lattice.Service(c.r.Context(), app.JoinName(name, a.project()))
 		return s.ServiceSpec, err
 	})
+
 	running, err2 := c.groupVariables("running")
 	staging, err3 := c.groupVariables("staging")
 	out := envResource{Variables: a.variables(), Staging: staging, Running: running}
 	out.System.Services = json.RawMessage(services)
 	about := &out.Application.About
-	about.identity, about.Limits = c.identity(a), map[string]int{"mem": next.MemoryMB, "disk": next.DiskMB, "fds": app.DefaultOpenFiles}
+	about.identity = c.identity(a)
+	about.Limits = map[string]int{"mem": next.MemoryMB, "disk": next.DiskMB, "fds": app.DefaultOpenFiles}
 	return out, cmp.Or(err, err2, err3, c.addRoutes(&about.identity, a))
 }
 
@@ -262,5 +279,6 @@ func toText(in map[string]json.RawMessage) map[string]*string {
 			out[name] = nil
 		}
 	}
+
 	return out
 }

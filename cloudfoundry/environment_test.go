@@ -41,8 +41,12 @@ func (p platform) newStoppedApp(name string) (path string) {
 // duringFirstStart starts a new app, and calls edit while Lattice waits for its image. It returns the error of the start.
 func (p platform) duringFirstStart(appName string, edit func(path string)) (path string, err error) {
 	p.t.Helper()
-	images, asked, answer := registry.New(registry.Logger(log.New(io.Discard, "", 0))), make(chan struct{}), make(chan struct{})
-	ask, goOn := sync.OnceFunc(func() { close(asked) }), sync.OnceFunc(func() { close(answer) })
+	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	asked := make(chan struct{})
+	answer := make(chan struct{})
+	ask := sync.OnceFunc(func() { close(asked) })
+	goOn := sync.OnceFunc(func() { close(answer) })
+
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.URL.Path, "/manifests/") && !strings.HasPrefix(r.UserAgent(), "pusher") {
 			ask()
@@ -52,6 +56,7 @@ func (p platform) duringFirstStart(appName string, edit func(path string)) (path
 	}))
 	p.t.Cleanup(slow.Close)
 	defer goOn()
+
 	image := slow.Listener.Addr().String() + "/" + appName + ":1"
 	img := try(mutate.Config(empty.Image, v1.Config{Cmd: []string{"sleep"}})).or(p.t)
 	check(p.t, remote.Write(try(name.ParseReference(image)).or(p.t), img, remote.WithUserAgent("pusher")))
@@ -68,18 +73,21 @@ func (p platform) duringFirstStart(appName string, edit func(path string)) (path
 		_, err := p.cf.Applications.Start(p.t.Context(), guid)
 		started <- err
 	}()
+
 	select {
 	case <-asked:
 	case err := <-started:
 		p.t.Fatalf("the start didn't wait for the registry: %v", err)
 	}
+
 	edit(path)
 	goOn()
 	return path, <-started
 }
 
 func testEditsDuringFirstStart(p platform) {
-	t, ctx := p.t, p.t.Context()
+	t := p.t
+	ctx := p.t.Context()
 	path, err := p.duringFirstStart("edited", func(path string) {
 		p.expect(200, "PATCH "+path+"/environment_variables", `{"var":{"LATE":"yes"}}`)
 		p.expect(202, "POST /v3/spaces/"+p.space+"/actions/apply_manifest", "applications: [{name: edited, instances: 2, default-route: true}]")
@@ -90,7 +98,9 @@ func testEditsDuringFirstStart(p platform) {
 
 	// Nothing of the first start comes back.
 	now := p.Status("edited").App
-	now.Instances, now.MemoryMB, now.Routing = 0, 48, app.Routing{NoRoutes: true}
+	now.Instances = 0
+	now.MemoryMB = 48
+	now.Routing = app.Routing{NoRoutes: true}
 	try(p.UpdateApp(ctx, now, app.RolloutOptions{}, false)).or(t)
 	p.expectText("GET "+path+"/processes/web", "", 200, `"instances":0`)
 	p.expect(200, "POST "+path+"/actions/restart", "")
@@ -126,7 +136,8 @@ func (p platform) expectStatuses(token string, want map[string]int) {
 }
 
 func testVariablesOfApps(p platform) {
-	t, ctx := p.t, p.t.Context()
+	t := p.t
+	ctx := p.t.Context()
 	service := p.expectText("POST /v3/service_instances", fmt.Sprintf(
 		`{"type":"user-provided","name":"db","credentials":{"uri":"mysql://hush@one"},"relationships":{"space":{"data":{"guid":%q}}}}`,
 		p.space), 201, "")
@@ -144,11 +155,13 @@ func testVariablesOfApps(p platform) {
 	p.expectText("PATCH /v3/environment_variable_groups/staging", `{"var":{"G":"1"}}`, 200, `"var":{"G":"1"}`)
 	p.expectText("PATCH /v3/environment_variable_groups/staging", `{"var":{"VCAP_X":"1"}}`, 422, "VCAP_")
 	p.expect(404, "PATCH /v3/environment_variable_groups/other", `{}`)
+
 	for _, part := range []string{
 		`"environment_variables":{"N":"7"}`, `"staging_env_json":{"G":"1"}`, `"running_env_json":{}`, "hush@two", `"uris":["vars.`, `"mem":32`,
 	} {
 		p.expectText("GET "+path+"/env", "", 200, part)
 	}
+
 	auditor, stranger := p.outsiders("vars-")
 	p.expectStatuses(auditor, map[string]int{
 		"GET " + path + "/env": 403, "GET " + path + "/environment_variables": 403, "POST " + path + "/actions/restart": 403,

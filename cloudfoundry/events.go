@@ -45,6 +45,7 @@ func (c *call) auditEvents() ([]eventResource, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []eventResource
 	add := func(a cfApp, e app.Event, kinds ...string) {
 		for _, kind := range kinds {
@@ -53,27 +54,33 @@ func (c *call) auditEvents() ([]eventResource, error) {
 			}
 		}
 	}
+
 	byName, wanted := map[string]cfApp{}, 0 // by the Lattice apps of their processes
 	for _, a := range apps {
 		if !c.matches("target_guids", a.GUID) || !c.inSpace(c.spaceOf(a)) {
 			continue
 		}
+
 		wanted++
 		for _, p := range a.all() {
 			byName[p.App] = a
 		}
+
 		refusals, _ := c.refusals.get(a.GUID)
 		for _, at := range refusals {
 			add(a, app.Event{At: at, Index: app.NoIndex, Message: "ssh is disabled"}, "audit.app.ssh-unauthorized")
 		}
+
 		for _, e := range a.Edits {
 			add(a, app.Event{At: e.At, Actor: e.User, Index: app.NoIndex}, "audit.app.update")
 		}
 	}
+
 	names := []string{""} // all at once
 	if wanted <= 1 {
 		names = slices.Collect(maps.Keys(byName))
 	}
+
 	for _, name := range names {
 		err := c.lattice.Events(c.r.Context(), app.EventQuery{App: name, Limit: maxEvents}, false, func(e app.Event) error {
 			a, ok := byName[e.App]
@@ -89,6 +96,7 @@ func (c *call) auditEvents() ([]eventResource, error) {
 			return nil, err
 		}
 	}
+
 	return all, nil
 }
 
@@ -117,7 +125,8 @@ type eventData struct {
 
 func (c *call) eventResource(a cfApp, e app.Event, kind string) eventResource {
 	guid := c.derive("event", itoa(e.Seq), itoa(uint64(e.At.UnixNano())), kind)
-	target, space := eventParty{a.GUID, "app", a.Name}, c.spaceOf(a)
+	target := eventParty{a.GUID, "app", a.Name}
+	space := c.spaceOf(a)
 	r := eventResource{
 		common: c.newCommon("audit_events", guid, "", e.At, time.Time{}, metadata{}, nil, nil),
 		Type:   kind, Actor: target, Target: target, Data: eventData{Reason: e.Message},
@@ -130,7 +139,8 @@ func (c *call) eventResource(a cfApp, e app.Event, kind string) eventResource {
 		r.Data.Index = &e.Index
 	}
 	if kind == "app.crash" {
-		r.Data.Reason, r.Data.ExitDescription = "CRASHED", e.Message
+		r.Data.Reason = "CRASHED"
+		r.Data.ExitDescription = e.Message
 	}
 	return r
 }

@@ -18,17 +18,21 @@ import (
 )
 
 func TestSSHIsRecorded(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	a := p.push(p.space, "web", "")
 	p.WaitRunning("web", 1)
 	host, _, _ := net.SplitHostPort(p.Brain.HTTP)
+
 	connect := func(password string) (*ssh.Client, error) {
 		return ssh.Dial("tcp", net.JoinHostPort(host, strconv.Itoa(try(p.Info(ctx)).or(t).SSH.Port)), &ssh.ClientConfig{
 			User: "cf:" + a.GUID + "/0", Auth: []ssh.AuthMethod{ssh.Password(password)}, HostKeyCallback: ssh.InsecureIgnoreHostKey(),
 		})
 	}
+
 	conn := try(connect(try(p.cf.SSHCode(ctx)).or(t))).or(t)
 	defer conn.Close()
+
 	check(t, try(conn.NewSession()).or(t).Run("echo hello"))
 	p.Wait("the session is in the log", func() bool {
 		_, lines := p.send(p.Ready.Token, "GET /api/v1/read/"+a.GUID+"?limit=1000&descending=true", "")
@@ -50,9 +54,11 @@ func TestSSHIsRecorded(t *testing.T) {
 }
 
 func TestUsageEvents(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	a := p.push(p.space, "Web", "instances: 0")
 	options := client.NewAppUsageOptions()
+
 	next := func(want ...string) (last *resource.AppUsage) {
 		t.Helper()
 		p.Wait("the next events are "+strings.Join(want, ", "), func() bool {
@@ -64,24 +70,30 @@ func TestUsageEvents(t *testing.T) {
 		options.AfterGUID = last.GUID
 		return try(p.cf.AppUsageEvents.Get(ctx, last.GUID)).or(t)
 	}
+
 	if e := next("STAGING_STARTED", "STAGING_STOPPED", "STARTED"); e.Process.GUID != a.GUID || e.Process.Type != "web" {
 		t.Errorf("got %+v", e)
 	}
+
 	try(p.cf.Applications.Stop(ctx, a.GUID)).or(t)
 	try(p.cf.Applications.Start(ctx, a.GUID)).or(t)
 	next("STOPPED", "STARTED")
 	p.Program("/true", func(*clustertest.Process) int { return 0 })
+
 	task := try(p.cf.Tasks.Create(ctx, a.GUID, resource.NewTaskCreateWithCommand("/true"))).or(t)
 	if e := next("TASK_STARTED", "TASK_STOPPED"); e.Task.GUID != task.GUID || e.Process.GUID != "" {
 		t.Errorf("got %+v", e)
 	}
+
 	try(p.cf.Applications.Delete(ctx, a.GUID)).or(t)
-	last, editor := next("STOPPED"), p.addUser("ann", "editor")
+	last := next("STOPPED")
+	editor := p.addUser("ann", "editor")
 	for _, path := range []string{"", "/" + last.GUID} {
 		if status, text := p.send(editor, "GET /v3/app_usage_events"+path, ""); status != http.StatusForbidden {
 			t.Errorf("as an editor: got %d %s", status, text)
 		}
 	}
+
 	options.AfterGUID = "guessed"
 	try(p.cf.AppUsageEvents.ListAll(ctx, options)).fails(t, "valid app usage event")
 }

@@ -38,12 +38,14 @@ func (c *call) allFlags() ([]flagResource, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	flags := fixedFlags()
 	for _, f := range features {
 		if f.Name == app.FeatureDockerImages {
 			flags[flagDocker] = f.Enabled
 		}
 	}
+
 	var all []flagResource
 	for name, enabled := range flags {
 		all = append(all, flagResource{Name: name, Enabled: enabled, Links: links{"self": c.link("/v3/feature_flags/" + name)}})
@@ -74,6 +76,7 @@ func (c *call) setFlag() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	name := c.r.PathValue("name")
 	now, known := fixedFlags()[name]
 	switch {
@@ -106,6 +109,7 @@ func (c *call) features() (all []featureResource, setSSH func(bool) error, err e
 			return c.spaces.put(s.GUID, s)
 		}, err
 	}
+
 	a, err := c.pathApp()
 	all = []featureResource{
 		{"ssh", "cf ssh works for the app", !a.NoSSH}, {"revisions", "earlier versions are kept", true},
@@ -129,6 +133,7 @@ func (c *call) feature() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
+
 	f, err := first(all, "Feature", func(f featureResource) bool { return f.Name == c.r.PathValue("name") })
 	switch {
 	case err != nil || in.Enabled == nil || f.Enabled == *in.Enabled:
@@ -136,6 +141,7 @@ func (c *call) feature() (any, error) {
 	case f.Name != "ssh":
 		return nil, unprocessable("Changing the feature %s is not supported: apps always have revisions, and services in VCAP_SERVICES.", f.Name)
 	}
+
 	f.Enabled = *in.Enabled
 	return f, setSSH(*in.Enabled)
 }

@@ -34,10 +34,13 @@ func TestCommandsOfVersion010(t *testing.T) {
 	for l, prefix := range formerPrefixes() {
 		a := app.App{Spec: app.Spec{Command: append(prefix, "run it")}}
 		before := a.Command
-		if (appChange{MemoryMB: new(1)}).applyTo(&a, l); !slices.Equal(a.Command, before) || startCommand(a) != "run it" {
+		(appChange{MemoryMB: new(1)}).applyTo(&a, l)
+		if !slices.Equal(a.Command, before) || startCommand(a) != "run it" {
 			t.Errorf("%s, with the same droplet: got %q", l, a.Command)
 		}
-		if (appChange{Image: new("new")}).applyTo(&a, l); !slices.Equal(a.Command, l.command("run it")) {
+
+		(appChange{Image: new("new")}).applyTo(&a, l)
+		if !slices.Equal(a.Command, l.command("run it")) {
 			t.Errorf("%s, with another droplet: got %q", l, a.Command)
 		}
 	}

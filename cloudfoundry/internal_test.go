@@ -35,9 +35,11 @@ func TestUnusedSSHCodesAreLimitedForEachUser(t *testing.T) {
 				t.Fatalf("%s: got %v", user, err)
 			}
 		}
+
 		for range maxSSHCodes {
 			create("ann", true)
 		}
+
 		create("ann", false)
 		create("bob", true)
 		time.Sleep(sshCodeTTL + time.Second)
@@ -59,6 +61,7 @@ func TestQuotasOfTheFirstVersionAreAppliedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	shared := app.SharedQuota{Name: "o", Quota: app.Quota{Instances: new(3)}}
 	first := map[string]app.Project{"shop": {Quota: app.Quota{MemoryMB: new(64)}, SharedQuota: shared}, "bank": {SharedQuota: shared}}
 	for start, want := range []map[string]app.Project{first, {}} {
@@ -87,6 +90,7 @@ func TestSelector(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want it to be %v", text, s, err, want)
 		}
 	}
+
 	for _, text := range []string{"a in (", "!a=b", ",", "a b"} {
 		if _, err := parseSelector(text); err == nil {
 			t.Errorf("%s is accepted", text)
@@ -99,7 +103,8 @@ func TestReceptorNeedsTLSFromOtherMachines(t *testing.T) {
 	s.addReceptorRoutes()
 	for https, want := range map[bool]int{false: http.StatusForbidden, true: http.StatusUnauthorized} {
 		w := httptest.NewRecorder()
-		if s.ServeReceptor(w, httptest.NewRequest("GET", "/v1/cells", nil), https); w.Code != want {
+		s.ServeReceptor(w, httptest.NewRequest("GET", "/v1/cells", nil), https)
+		if w.Code != want {
 			t.Errorf("https %v: got %d, want %d", https, w.Code, want)
 		}
 	}
@@ -125,6 +130,7 @@ func FuzzCommand(f *testing.F) {
 	for _, text := range []string{"", "./app -port=80", "exit 1", "A=1 ./app $PORT", "/bin/echo 'a  b'", "/bin/sh -c x"} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, l := range []launcher{launchPlain, launchBash, launchCNB, launchProfile} {
 			if got := startCommand(app.App{Spec: app.Spec{Command: l.command(text)}}); got != text {
@@ -141,6 +147,7 @@ func FuzzParsers(f *testing.F) {
 	} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		parseSelector(text)
 		sessionOf(text)

@@ -35,6 +35,7 @@ func addJavaSettings(out map[string]string, name, component string, env map[stri
 	for _, doc := range docs {
 		flatten(values, "", doc)
 	}
+
 	if _, scalar := values[""]; err != nil || scalar {
 		w.add("%s is ignored: its value must be a YAML mapping, such as {jre: {version: 17.+}}.", name)
 		return
@@ -42,6 +43,7 @@ func addJavaSettings(out map[string]string, name, component string, env map[stri
 	if isJRE(component) && component != "OPEN_JDK_JRE" && component != "OPENJDK" {
 		w.add("%s applies to the builder's JVM: choosing its vendor has no counterpart in Paketo's Java buildpack.", name)
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		variable, value := javaSetting(component, key, values[key])
 		own, taken := env[variable]

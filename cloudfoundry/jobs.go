@@ -51,6 +51,7 @@ func (s *Server) doneJob(guid string) (operation string, at time.Time) {
 	if len(guid) < jobPrefix {
 		return "", at
 	}
+
 	for _, r := range routes() {
 		if operation := jobOperation(r.pattern); s.jobGUID(guid[:jobPrefix], operation) == guid {
 			seconds, _ := strconv.ParseInt(guid[:8], 16, 64) // setJob wrote it
@@ -72,12 +73,17 @@ func (c *call) showJob() (any, error) {
 		if b, err = c.follow(b, holdTime); err != nil {
 			return nil, err
 		}
-		if job.Operation, at = "droplet.upload", b.CreatedAt; b.State == "FAILED" {
-			job.State, job.Errors = "FAILED", []errorBody{{170001, "CF-StagingError", c.buildError(b)}}
+
+		job.Operation = "droplet.upload"
+		at = b.CreatedAt
+		if b.State == "FAILED" {
+			job.State = "FAILED"
+			job.Errors = []errorBody{{170001, "CF-StagingError", c.buildError(b)}}
 		} else if b.State != "STAGED" {
 			job.State = "PROCESSING"
 		}
 	}
+
 	job.common = c.newCommon("jobs", guid, "", at, time.Time{}, metadata{}, nil, nil)
 	return job, nil
 }

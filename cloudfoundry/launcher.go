@@ -67,6 +67,7 @@ func (l launcher) command(text string) []string {
 			return words
 		}
 	}
+
 	return append(l.prefix(), text)
 }
 

@@ -26,18 +26,21 @@ func (s *Server) ForgetService(name string) error {
 			if rec.GUID == "" {
 				return notFound("App") // it was deleted meanwhile
 			}
-			rec.Change.Bindings, rec.BindingMetadata = withoutKey(rec.Change.Bindings, short), withoutKey(rec.BindingMetadata, short)
+			rec.Change.Bindings = withoutKey(rec.Change.Bindings, short)
+			rec.BindingMetadata = withoutKey(rec.BindingMetadata, short)
 			return nil
 		})
 		err = errors.Join(err, ignoreNotFound(failed))
 	}
+
 	return err
 }
 
 // withoutKey returns a copy of m without a key, or nil if nothing is left.
 func withoutKey[T any](m map[string]T, key string) map[string]T {
 	m = maps.Clone(m)
-	if delete(m, key); len(m) == 0 {
+	delete(m, key)
+	if len(m) == 0 {
 		return nil
 	}
 	return m

@@ -19,14 +19,17 @@ func TestRecordsAreLimitedForEachSpace(t *testing.T) {
 		return p.send(p.Ready.Token, "POST /v3/apps", fmt.Sprintf(`{"name":%q,"metadata":{"annotations":{"a":%q}},
 			"relationships":{"space":{"data":{"guid":%q}}}}`, name, strings.Repeat("x", 1_000_000), space))
 	}
+
 	for i := range 17 {
 		if status, answer := create(fmt.Sprint("a", i), p.space); (status == http.StatusCreated) != (i < 16) {
 			t.Fatalf("app %d: got %d %.200s", i, status, answer)
 		}
 	}
+
 	if status, answer := create("a", other); status != http.StatusCreated {
 		t.Errorf("in another space: got %d %.200s", status, answer)
 	}
+
 	first := try(p.cf.Applications.ListAll(t.Context(), nil)).or(t)[0]
 	try(p.cf.Applications.Delete(t.Context(), first.GUID)).or(t)
 	if status, answer := create("again", first.Relationships.Space.Data.GUID); status != http.StatusCreated {
@@ -35,7 +38,8 @@ func TestRecordsAreLimitedForEachSpace(t *testing.T) {
 }
 
 func TestUploadsWithTooManyFilesAreRefused(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	a := try(p.cf.Applications.Create(ctx, resource.NewAppCreate("web", p.space))).or(t)
 	upload := func(files int) result[*resource.Package] {
 		var bits bytes.Buffer

@@ -40,6 +40,7 @@ func pageOf[T listable](c *call, all []T) (any, error) {
 	if err := cmp.Or(err, err2, err3); err != nil {
 		return nil, err
 	}
+
 	order := orderBy(c.query.Get("order_by"))
 	slices.SortStableFunc(all, func(a, b T) int { return order(a.head(), b.head()) })
 	pages := max(1, (len(all)+size-1)/size)
@@ -52,6 +53,7 @@ func pageOf[T listable](c *call, all []T) (any, error) {
 		with.Set("per_page", strconv.Itoa(size))
 		return new(c.link(c.r.URL.Path + "?" + with.Encode()))
 	}
+
 	first := min((current-1)*size, len(all))
 	answer := page[T]{
 		Pagination: pagination{len(all), pages, linkTo(1), linkTo(pages), linkTo(current + 1), linkTo(current - 1)},
@@ -61,6 +63,7 @@ func pageOf[T listable](c *call, all []T) (any, error) {
 	for _, r := range answer.Resources {
 		shown = append(shown, r)
 	}
+
 	answer.Included, err = c.include(shown)
 	return answer, err
 }
@@ -76,6 +79,7 @@ func orderBy(text string) func(a, b common) int {
 		case "updated_at":
 			by = time.Time(a.UpdatedAt).Compare(time.Time(b.UpdatedAt))
 		}
+
 		by = cmp.Or(by, cmp.Compare(a.Name, b.Name), cmp.Compare(a.GUID, b.GUID))
 		if descending {
 			return -by
@@ -118,7 +122,7 @@ func (c *call) filter(name string) (values []string, ok bool) {
 func (c *call) matches(name string, values ...string) bool {
 	wanted, ok := c.filter(name)
 	return !ok || slices.ContainsFunc(values, func(v string) bool {
-		return slices.ContainsFunc(wanted, func(w string) bool { return w == v || name != "paths" && strings.EqualFold(w, v) })
+		return slices.ContainsFunc(wanted, func(w string) bool { return w == v || (name != "paths" && strings.EqualFold(w, v)) })
 	})
 }
 
@@ -145,7 +149,7 @@ func filtered[T listable](c *call, all []T) ([]T, error) {
 				return nil, err
 			}
 			keep = func(r common) bool {
-				return field == "created_ats" && wanted(time.Time(r.CreatedAt)) || field == "updated_ats" && wanted(time.Time(r.UpdatedAt))
+				return (field == "created_ats" && wanted(time.Time(r.CreatedAt))) || (field == "updated_ats" && wanted(time.Time(r.UpdatedAt)))
 			}
 		case "label_selector":
 			s, err := parseSelector(c.query.Get(name))
@@ -160,6 +164,7 @@ func filtered[T listable](c *call, all []T) ([]T, error) {
 		}
 		all = slices.DeleteFunc(all, func(r T) bool { return !keep(r.head()) })
 	}
+
 	return all, nil
 }
 
@@ -174,6 +179,7 @@ func parseTimeFilter(operator string, values []string) (func(time.Time) bool, er
 		}
 		times = append(times, t)
 	}
+
 	return func(at time.Time) bool {
 		return slices.ContainsFunc(times, func(t time.Time) bool { return slices.Contains(results, cmp.Compare(at.Unix(), t.Unix())) })
 	}, nil
@@ -198,12 +204,15 @@ func parseSelector(text string) (selector, error) {
 		if m == nil || len(s) == 50 {
 			return nil, badQuery("Invalid label_selector value")
 		}
+
 		r := requirement{key: m[1] + m[2], negated: m[1] != "" || m[3] == "!=" || m[5] == "notin"}
 		if m[3]+m[5] != "" {
 			r.values = strings.Split(strings.ReplaceAll(m[4]+m[6], " ", ""), ",")
 		}
-		s, text = append(s, r), text[len(m[0]):]
+		s = append(s, r)
+		text = text[len(m[0]):]
 	}
+
 	return s, nil
 }
 
@@ -243,7 +252,9 @@ func (c *call) include(own []listable) (included, error) {
 	if len(wanted) == 0 {
 		return nil, nil
 	}
-	all, seen := included{}, map[string]listable{}
+
+	all := included{}
+	seen := map[string]listable{}
 	for _, path := range wanted {
 		from := own
 		for kind := range strings.SplitSeq(path, ".") {
@@ -254,6 +265,7 @@ func (c *call) include(own []listable) (included, error) {
 				if other == nil {
 					continue
 				}
+
 				if seen[other.GUID] == nil {
 					found, err := c.related(kind, other.GUID)
 					if isNotFound(err) {
@@ -261,13 +273,17 @@ func (c *call) include(own []listable) (included, error) {
 					} else if err != nil {
 						return nil, err
 					}
-					seen[other.GUID], list = found, append(list, found)
+					seen[other.GUID] = found
+					list = append(list, found)
 				}
 				next = append(next, seen[other.GUID])
 			}
-			all[kind+"s"], from = list, next
+
+			all[kind+"s"] = list
+			from = next
 		}
 	}
+
 	return all, nil
 }
 
@@ -292,5 +308,6 @@ func (c *call) related(kind, guid string) (listable, error) {
 		s, err := c.service(guid)
 		return c.serviceResource(s), err
 	}
+
 	return nil, badQuery("Invalid included resource: '%s'", kind)
 }

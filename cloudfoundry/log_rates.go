@@ -72,7 +72,8 @@ func newLogMeter(now time.Time) *logMeter {
 
 // add counts a line. The oldest comes first.
 func (m *logMeter) add(l app.LogLine) error {
-	if m.lines++; m.lines == 1 {
+	m.lines++
+	if m.lines == 1 {
 		m.oldest = l.At
 	}
 	if _, seen := m.began[l.GUID]; !seen {

@@ -124,11 +124,14 @@ func (c *call) issueToken() (any, error) {
 	if err != nil {
 		return nil, &uaaError{http.StatusBadRequest, "invalid_request", "The body must be a URL-encoded form."}
 	}
+
 	name, password := form.Get("username"), form.Get("password")
 	var session string
 	switch grant := form.Get("grant_type"); grant {
 	case "client_credentials":
-		if name, password = form.Get("client_id"), form.Get("client_secret"); name == "" {
+		name = form.Get("client_id")
+		password = form.Get("client_secret")
+		if name == "" {
 			name, password, _ = c.r.BasicAuth()
 		}
 		fallthrough
@@ -145,6 +148,7 @@ func (c *call) issueToken() (any, error) {
 	if err != nil {
 		return nil, &uaaError{http.StatusUnauthorized, "unauthorized", err.Error()}
 	}
+
 	as, err := c.clientWith(c.r, c.newToken(api.LoginSession{}, session))
 	var who api.LoginSession
 	if err == nil {
@@ -153,6 +157,7 @@ func (c *call) issueToken() (any, error) {
 	if err != nil {
 		return nil, &uaaError{http.StatusUnauthorized, "invalid_token", "The session has ended: log in again."}
 	}
+
 	token := c.newToken(who, session)
 	return tokenBody{
 		AccessToken: token, RefreshToken: token, Type: "bearer", ExpiresIn: int(time.Until(who.ExpiresAt).Seconds()),
@@ -198,14 +203,17 @@ func (c *call) login(name, password string) (session string, err error) {
 	if name == "admin" || strings.HasPrefix(password, tokenPrefix) {
 		in = api.LoginRequest{Token: password}
 	}
+
 	body, err := json.Marshal(in)
 	if err != nil {
 		return "", err
 	}
+
 	req, err := http.NewRequestWithContext(c.r.Context(), api.LogIn.Method, "https://lattice"+api.LogIn.URI(), bytes.NewReader(body))
 	if err != nil {
 		return "", err
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("X-Lattice", "1")
 	resp, err := c.loopback(c.r, "").RoundTrip(req)
@@ -213,6 +221,7 @@ func (c *call) login(name, password string) (session string, err error) {
 		return "", err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
 		var e api.ErrorBody
 		if err := json.NewDecoder(resp.Body).Decode(&e); err != nil {

@@ -75,11 +75,13 @@ func (c *call) readLogs() (any, error) {
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	own := c.logSourceOf(a)
 	var all []envelope
 	if q.logs {
 		all = c.recordEnvelopes(a, own)
 	}
+
 	for _, s := range c.logsOf(a, own) {
 		for _, read := range []func(logSource, logQuery) ([]envelope, error){c.lineEnvelopes, c.eventEnvelopes, c.gaugeEnvelopes} {
 			found, err := read(s, q)
@@ -89,6 +91,7 @@ func (c *call) readLogs() (any, error) {
 			all = append(all, found...)
 		}
 	}
+
 	var answer logBatch
 	answer.Envelopes.Batch = q.choose(all)
 	return answer, nil
@@ -115,10 +118,12 @@ func (c *call) logsOf(a cfApp, own logSource) []logSource {
 			all = append(all, own.ofProcess(p.processType(), p.GUID, p.status))
 		}
 	}
+
 	tasks := c.tasksOf(a)
 	for _, t := range tasks[:min(maxLoggedTasks, len(tasks))] {
 		all = append(all, logSource{name: t.Task, output: "APP/TASK/" + t.Name, tags: own.tags})
 	}
+
 	if builds := c.buildsOf(a); len(builds) > 0 && builds[0].Task != "" && c.readsSecrets() {
 		all = append(all, logSource{name: builds[0].Task, output: sourceStaging, tags: own.tags})
 	}
@@ -134,6 +139,7 @@ func (c *call) recordEnvelopes(a cfApp, s logSource) []envelope {
 	for _, e := range a.Edits {
 		all = append(all, line(e.At, "Updated"))
 	}
+
 	for _, b := range c.buildsOf(a) {
 		all = append(all, line(b.CreatedAt, "Creating build for"))
 	}
@@ -145,15 +151,18 @@ func (c *call) lineEnvelopes(s logSource, q logQuery) ([]envelope, error) {
 	if !q.logs || q.end <= q.start {
 		return nil, nil
 	}
+
 	var shift time.Duration
 	if s.output == sourceStaging {
 		shift = shownAfter
 	}
+
 	filter := app.LogFilter{Since: time.Unix(0, q.start).Add(shift), Until: time.Unix(0, q.end).Add(shift)}
 	most := maxLogRead
 	if q.descending {
 		most = q.limit
 	}
+
 	var all []envelope
 	err := c.lattice.Logs(c.r.Context(), s.name, api.LogOptions{LogFilter: filter, Lines: most}, func(l app.LogLine) error {
 		l.At = l.At.Add(-shift)
@@ -175,6 +184,7 @@ func (c *call) eventEnvelopes(s logSource, q logQuery) ([]envelope, error) {
 	if !q.logs || s.status == nil {
 		return nil, nil
 	}
+
 	var all []envelope
 	query := app.EventQuery{App: s.name, Kind: "session,app," + app.EventInstanceCrashed, Limit: maxEventLines}
 	err := c.lattice.Events(c.r.Context(), query, false, func(e app.Event) error {
@@ -191,6 +201,7 @@ func (c *call) gaugeEnvelopes(s logSource, q logQuery) ([]envelope, error) {
 	if !q.gauges || s.status == nil {
 		return nil, nil
 	}
+
 	meter, err := c.measureLogs(s.status)
 	var all []envelope
 	for _, in := range s.status.Instances {

@@ -55,12 +55,14 @@ func (p platform) answers(token, request, body string, status int, part string) 
 }
 
 func TestLogCache(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	var unready atomic.Bool
 	p.Program("/chat", func(proc *clustertest.Process) int { // prints a line of the length that the path names
 		proc.Println("hello")
 		if proc.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if n := 0; r.URL.Path != "/ready" {
+			n := 0
+			if r.URL.Path != "/ready" {
 				_, _ = fmt.Sscanf(r.URL.Path, "/%d", &n)
 				proc.Println(strings.Repeat("x", n))
 			} else if unready.Load() {
@@ -69,9 +71,11 @@ func TestLogCache(t *testing.T) {
 		})}) != nil {
 			return 1
 		}
+
 		<-proc.Stopped
 		return 0
 	})
+
 	p.Program("/once", func(proc *clustertest.Process) int { proc.Println("from a task"); return 0 })
 	org, space := p.newSpace("shop")
 	a := push(t, p.cf, space, "applications: [{name: Chat, memory: 32M, disk_quota: 32M, default-route: true, command: /chat, "+
@@ -91,6 +95,7 @@ func TestLogCache(t *testing.T) {
 				return m["log_rate"].Value > 0 && m["log_rate_limit"].Value == 1024 && e.Tags["process_instance_id"] == container
 			})
 	})
+
 	p.Get("chat", "/1025")
 	p.waitLogLine(a.GUID, "APP/PROC/WEB", "app instance exceeded log rate limit (1024 bytes/sec)")
 	p.answers(admin, "GET "+path+"/manifest", "", 200, `log-rate-limit-per-second: "1K"`)
@@ -123,11 +128,13 @@ func TestLogCache(t *testing.T) {
 			}
 		}
 	}
+
 	unready.Store(true)
 	p.waitLogLine(a.GUID, "HEALTH", "Container failed the readiness health check")
 	if got := p.logEnvelopes(a.GUID, fmt.Sprint("start_time=", time.Now().Add(time.Hour).UnixNano())); len(got) != 0 {
 		t.Errorf("got %d envelopes from the future", len(got))
 	}
+
 	p.Wait("cf finds where to begin", func() bool {
 		_, text := p.send(admin, "GET /api/v1/read/"+a.GUID+"?descending=true&limit=1", "")
 		return strings.Count(text, `"timestamp"`) == 1
@@ -140,7 +147,9 @@ func TestLogCache(t *testing.T) {
 			return e.Type == "audit.app.process.not-ready"
 		})
 	})
-	auditor, stranger := p.addUser("auditor", "viewer", "shop"), p.addUser("stranger", "editor", "blog")
+
+	auditor := p.addUser("auditor", "viewer", "shop")
+	stranger := p.addUser("stranger", "editor", "blog")
 	p.answers(auditor, "GET /v3/audit_events/"+event.GUID, "", 200, `"target":{"guid":"`+a.GUID+`","type":"app","name":"Talk"}`)
 	p.answers(auditor, "GET /v3/audit_events?types=audit.app.update&target_guids="+a.GUID, "", 200, `"type":"user","name":"admin"`)
 	p.answers(auditor, "GET /v3/audit_events?target_guids=other", "", 200, `"resources":[]`)

@@ -36,13 +36,17 @@ type loopback struct {
 
 func (l loopback) RoundTrip(r *http.Request) (*http.Response, error) {
 	in := r.Clone(r.Context())
-	in.RequestURI, in.RemoteAddr, in.Host = r.URL.RequestURI(), l.remoteAddr, r.URL.Host
+	in.RequestURI = r.URL.RequestURI()
+	in.RemoteAddr = l.remoteAddr
+	in.Host = r.URL.Host
 	if in.Body == nil {
 		in.Body = http.NoBody
 	}
+
 	for name, values := range l.header {
 		in.Header[name] = values
 	}
+
 	body, to := io.Pipe()
 	w := &loopbackWriter{header: http.Header{}, to: to, started: make(chan struct{})}
 	go func() {
@@ -55,12 +59,14 @@ func (l loopback) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.WriteHeader(http.StatusOK)
 		to.Close()
 	}()
+
 	select {
 	case <-w.started:
 	case <-r.Context().Done():
 		body.Close()
 		return nil, r.Context().Err()
 	}
+
 	return &http.Response{
 		Status: http.StatusText(w.status), StatusCode: w.status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header: w.sent, Body: body, ContentLength: -1, Request: r,
@@ -82,7 +88,8 @@ func (w *loopbackWriter) Header() http.Header { return w.header }
 
 func (w *loopbackWriter) WriteHeader(status int) {
 	w.once.Do(func() {
-		w.status, w.sent = status, w.header.Clone()
+		w.status = status
+		w.sent = w.header.Clone()
 		close(w.started)
 	})
 }

@@ -62,22 +62,26 @@ func (c *call) applyManifest() (any, error) {
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	for _, text := range warnings {
 		c.warn("%s", text)
 	}
+
 	var steps []func() error
 	for i, m := range wanted { // all are checked before anything changes
 		if slices.ContainsFunc(wanted[:i], func(o manifestApp) bool { return strings.EqualFold(o.Name, m.Name) }) {
 			return nil, unprocessable("The application '%s' is in the manifest twice.", m.Name)
 		}
+
 		step, err := c.planApp(s, m)
-		if e, ok := errors.AsType[*apiError](err); ok && e.status < 500 || errors.Is(err, app.ErrInvalid) {
+		if e, ok := errors.AsType[*apiError](err); (ok && e.status < 500) || errors.Is(err, app.ErrInvalid) {
 			return nil, unprocessable("For application '%s': %v", m.Name, err)
 		} else if err != nil {
 			return nil, err
 		}
 		steps = append(steps, step)
 	}
+
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, err
@@ -102,13 +106,16 @@ func (m manifestApp) applyTo(rec *appRecord, now app.App) error {
 			return err
 		}
 	}
+
 	if on, ok := m.Features["ssh"]; ok {
 		rec.NoSSH = !on
 	}
 	if m.Env != nil {
 		rec.Change.Env = mergeEnv(rec.Change.Env, m.Env)
 	}
-	rec.Metadata, rec.Stack, rec.Lifecycle = rec.Metadata.merge(m.Metadata), cmp.Or(m.Stack, rec.Stack), cmp.Or(m.Lifecycle, rec.Lifecycle)
+	rec.Metadata = rec.Metadata.merge(m.Metadata)
+	rec.Stack = cmp.Or(m.Stack, rec.Stack)
+	rec.Lifecycle = cmp.Or(m.Lifecycle, rec.Lifecycle)
 	if m.Docker != nil {
 		rec.Lifecycle = "docker"
 	}
@@ -126,6 +133,7 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 	if p.User != "" {
 		ch.User = &p.User
 	}
+
 	for to, text := range map[**int]string{&ch.MemoryMB: p.Memory, &ch.DiskMB: cmp.Or(p.Disk, p.DiskQuota)} {
 		if text == "" {
 			continue
@@ -136,6 +144,7 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 		}
 		*to = &mb
 	}
+
 	if p.LogRate != "" {
 		limit, err := parseLogRate(p.LogRate)
 		if err != nil {
@@ -143,6 +152,7 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 		}
 		ch.LogRate = &limit
 	}
+
 	override(&ch.Instances, p.Instances)
 	ch.setChecks(now, toHealthCheck(p.CheckType, p.CheckEndpoint, p.Timeout, p.CheckTimeout, p.CheckInterval),
 		toHealthCheck(p.ReadinessType, p.ReadinessEndpoint, nil, p.ReadinessTimeout, p.ReadinessInterval))
@@ -168,8 +178,12 @@ func toHealthCheck(kind, endpoint string, start, timeout, interval *int) *health
 	if kind == "" && endpoint != "" {
 		kind = "http"
 	}
+
 	h := &healthCheck{Type: kind}
-	h.Data.Endpoint, h.Data.Timeout, h.Data.InvocationTimeout, h.Data.Interval = endpoint, start, timeout, interval
+	h.Data.Endpoint = endpoint
+	h.Data.Timeout = start
+	h.Data.InvocationTimeout = timeout
+	h.Data.Interval = interval
 	return h
 }
 
@@ -179,12 +193,14 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	a, missing := first(all, "App", func(a cfApp) bool { return a.project() == s.Project && strings.EqualFold(a.Name, m.Name) })
 	if missing != nil {
 		a.appRecord = appRecord{Name: m.Name, App: app.JoinName(toLabel(m.Name), s.Project), Lifecycle: "buildpack", Change: appChange{
 			Routing: &app.Routing{NoRoutes: true},
 		}}
 	}
+
 	trial := a
 	if err := m.applyTo(&trial.appRecord, a.next()); err != nil {
 		return nil, err
@@ -192,6 +208,7 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	if err := c.checkBuildpacks(trial.Buildpacks, m.Env); err != nil {
 		return nil, err
 	}
+
 	routing, routes, err := c.planRoutes(s, a, m)
 	bindings, err2 := c.planBindings(s, m)
 	if err := cmp.Or(trial.check(), err, err2, c.checkQuota(trial), c.checkProcesses(a, m)); err != nil {
@@ -200,12 +217,14 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	if err := c.checkImage(stackImage(m.Stack, "")); err != nil {
 		return nil, err
 	}
+
 	return func() (err error) {
 		if missing != nil {
 			a, err = c.newApp(m.Name, s, func(rec *appRecord) { rec.Change.Routing = &routing })
 		} else if err = c.setRouting(&a, routing); err == nil {
 			err = c.scale(&a, scaleRequest{Instances: trial.Change.Instances})
 		}
+
 		for i := 0; i < len(routes) && err == nil; i++ {
 			err = c.saveRoute(routes[i])
 		}
@@ -215,6 +234,7 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 		if err != nil {
 			return err
 		}
+
 		err = c.edit(&a, func(rec *appRecord) {
 			_ = m.applyTo(rec, a.next()) // it has worked for trial
 			if a.status != nil {
@@ -252,16 +272,19 @@ func (c *call) planBindings(s spaceRecord, m manifestApp) ([]binding, error) {
 	if len(m.Services) == 0 {
 		return nil, nil
 	}
+
 	services, err := c.bindable()
 	if err != nil {
 		return nil, err
 	}
+
 	var all []binding
 	for _, n := range m.Services {
 		wanted, err := parseService(n)
 		if err != nil {
 			return nil, err
 		}
+
 		x, err := first(services, "Service instance '"+wanted.Name+"'", func(x cfService) bool { return x.isNamed(wanted.Name, s.Project) })
 		if err != nil {
 			return nil, unprocessable("%v. There are no service brokers here: create it with `cf create-user-provided-service`, "+
@@ -269,5 +292,6 @@ func (c *call) planBindings(s spaceRecord, m manifestApp) ([]binding, error) {
 		}
 		all = append(all, binding{service: x, name: wanted.Binding})
 	}
+
 	return all, nil
 }

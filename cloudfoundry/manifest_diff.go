@@ -19,11 +19,13 @@ func (c *call) diffManifest() (any, error) {
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	apps, err := c.allApps()
 	bindings, err2 := c.allBindings()
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	diff := manifestDiff{}
 	for i, m := range wanted {
 		var now appState
@@ -35,6 +37,7 @@ func (c *call) diffManifest() (any, error) {
 		}
 		diff.app(fmt.Sprint("/applications/", i), m, now)
 	}
+
 	return struct {
 		Diff manifestDiff `json:"diff"`
 	}{diff}, nil
@@ -66,17 +69,20 @@ func (c *call) stateOf(a cfApp, bindings []binding) (appState, error) {
 		"env": toSettings(a.variables()), "features": settings{"ssh": !a.NoSSH, "revisions": true}, "no-route": len(routes) == 0,
 		"metadata": settings{"labels": toSettings(a.Metadata.Labels), "annotations": toSettings(a.Metadata.Annotations)},
 	}}
-	s.fields["buildpacks"], s.fields["buildpack"] = orEmpty(a.Buildpacks), orNil(strings.Join(a.Buildpacks, ", "))
+	s.fields["buildpacks"] = orEmpty(a.Buildpacks)
+	s.fields["buildpack"] = orNil(strings.Join(a.Buildpacks, ", "))
 	s.processes = map[string]settings{}
 	for _, p := range a.all() {
 		s.processes[p.processType()] = processSettings(p.described())
 	}
+
 	maps.Copy(s.fields, s.processes[webProcess])
 	for _, r := range routes {
 		s.routes[strings.ToLower(r.url())] = settings{
 			"protocol": r.protocol(r.destinations[0]), "options": settings{"loadbalancing": orNil(r.Balance), "hash_header": orNil(r.HashHeader)},
 		}
 	}
+
 	for _, b := range bindings {
 		if b.app.GUID == a.GUID {
 			s.services[strings.ToLower(b.service.InstanceName())] = settings{"binding_name": orNil(b.name)}
@@ -95,7 +101,9 @@ func processSettings(next app.App) settings {
 		"readiness-health-check-type": p.ReadinessType, "readiness-health-check-http-endpoint": p.ReadinessEndpoint,
 		"readiness-health-check-invocation-timeout": p.ReadinessTimeout, "readiness-health-check-interval": p.ReadinessInterval,
 	})
-	all["instances"], all["log-rate-limit-per-second"] = p.Instances, logRateText(fromLogRateLimit(next.LogRateLimit))
+
+	all["instances"] = p.Instances
+	all["log-rate-limit-per-second"] = logRateText(fromLogRateLimit(next.LogRateLimit))
 	return all
 }
 
@@ -126,10 +134,13 @@ func (d *manifestDiff) app(path string, m manifestApp, now appState) {
 	if len(now.routes)+len(m.Routes) == 0 {
 		maps.Copy(wanted, setFields(settings{"default-route": m.DefaultRoute, "random-route": m.RandomRoute}))
 	}
+
 	maps.Copy(wanted, m.fields())
 	d.compare(path, now.fields, wanted)
 	for i, p := range m.Processes {
-		at, kind, fields := fmt.Sprint(path, "/processes/", i), cmp.Or(p.Type, webProcess), p.fields()
+		at := fmt.Sprint(path, "/processes/", i)
+		kind := cmp.Or(p.Type, webProcess)
+		fields := p.fields()
 		if was, ok := now.processes[kind]; ok || p.isWeb() {
 			d.compare(at, was, fields)
 			delete(now.processes, kind) // so that repeating a type can't multiply the answer
@@ -138,8 +149,10 @@ func (d *manifestDiff) app(path string, m manifestApp, now appState) {
 			d.add(at, fields)
 		}
 	}
+
 	for i, r := range m.Routes {
-		at, route := fmt.Sprint(path, "/routes/", i), setFields(settings{"protocol": r.Protocol, "options": toSettings(r.Options)})
+		at := fmt.Sprint(path, "/routes/", i)
+		route := setFields(settings{"protocol": r.Protocol, "options": toSettings(r.Options)})
 		if was, ok := now.routes[strings.ToLower(strings.TrimRight(r.withoutScheme(), "/"))]; ok {
 			d.compare(at, was, route)
 		} else {
@@ -147,6 +160,7 @@ func (d *manifestDiff) app(path string, m manifestApp, now appState) {
 			d.add(at, route)
 		}
 	}
+
 	for i, n := range m.Services {
 		at := fmt.Sprint(path, "/services/", i)
 		s, _ := parseService(n) // applying the manifest reports the error
@@ -168,6 +182,7 @@ func (p manifestProcess) fields() settings {
 		}
 		return text
 	}
+
 	all := setFields(settings{
 		"instances": p.Instances, "memory": size(p.Memory), "disk_quota": size(p.DiskQuota), "disk-quota": size(p.Disk), "timeout": p.Timeout,
 		"user":              p.User,
@@ -176,6 +191,7 @@ func (p manifestProcess) fields() settings {
 		"readiness-health-check-type": p.ReadinessType, "readiness-health-check-http-endpoint": p.ReadinessEndpoint,
 		"readiness-health-check-invocation-timeout": p.ReadinessTimeout, "readiness-health-check-interval": p.ReadinessInterval,
 	})
+
 	if limit, err := parseLogRate(p.LogRate); err == nil {
 		all["log-rate-limit-per-second"] = logRateText(limit)
 	}
@@ -201,8 +217,11 @@ func (d *manifestDiff) compare(path string, now, wanted settings) {
 			return
 		}
 	}
+
 	for _, key := range keys {
-		at, was, value := path+"/"+key, now[key], wanted[key]
+		at := path + "/" + key
+		was := now[key]
+		value := wanted[key]
 		switch fields, nested := value.(settings); {
 		case nested:
 			old, _ := was.(settings)
@@ -222,6 +241,7 @@ func toSettings[T any](m map[string]T) settings {
 	if m == nil {
 		return nil
 	}
+
 	out := settings{}
 	for key, value := range m {
 		out[key] = nil

@@ -27,6 +27,7 @@ func parseManifest(data []byte) (apps []manifestApp, warnings []string, err erro
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, doc := range docs {
 		var file struct {
 			Version      string      `json:"version"`
@@ -41,10 +42,12 @@ func parseManifest(data []byte) (apps []manifestApp, warnings []string, err erro
 		case n > maxManifestApps:
 			return nil, nil, app.Invalid("too many applications in the manifest (%d): split it into files of at most %d", n, maxManifestApps)
 		}
+
 		if outside = withoutTemplates(doc, outside); len(outside) > 0 {
 			warnings = append(warnings, fmt.Sprintf("Settings outside of the list of applications are ignored: %s. "+
 				"Move them into each application, or share them with a YAML anchor.", someNames(outside)))
 		}
+
 		for _, n := range file.Applications {
 			m, ignored, err := parseManifestApp(&n)
 			if err != nil {
@@ -95,13 +98,16 @@ func parseManifestApp(n *yaml.Node) (m manifestApp, ignored []string, err error)
 		Path yaml.Node            `json:"path"` // for the client
 		Type yaml.Node            `json:"type"` // only processes have one
 	}
+
 	unknown, err := yaml.DecodeLoosely(n, &in)
-	if m = in.manifestApp; err == nil {
+	m = in.manifestApp
+	if err == nil {
 		m.Env, err = manifestEnv(in.Env)
 	}
 	if err == nil && slices.ContainsFunc(m.processes(), func(p manifestProcess) bool { return len(p.Command.Content) > 0 }) {
 		err = app.Invalid("line %d: command must be a string", n.Line)
 	}
+
 	var named struct {
 		Name string `json:"name"`
 	}
@@ -113,6 +119,7 @@ func parseManifestApp(n *yaml.Node) (m manifestApp, ignored []string, err error)
 		_, problem, _ := strings.Cut(err.Error(), ": ")
 		return m, nil, unprocessable("For application '%.100s': %s", named.Name, problem)
 	}
+
 	if in.Type.Value != "" {
 		unknown = append(unknown, "type")
 	}
@@ -131,6 +138,7 @@ func manifestEnv(in map[string]yaml.Node) (map[string]*string, error) {
 	if in == nil {
 		return nil, nil
 	}
+
 	env := map[string]*string{}
 	for name, n := range in {
 		switch {
@@ -146,6 +154,7 @@ func manifestEnv(in map[string]yaml.Node) (map[string]*string, error) {
 			env[name] = new(string(data))
 		}
 	}
+
 	return env, nil
 }
 
@@ -153,7 +162,8 @@ func manifestEnv(in map[string]yaml.Node) (map[string]*string, error) {
 func (m *manifestApp) tidyBuild() (ignored []string) {
 	switch {
 	case m.Docker != nil && (m.Buildpack != "" || len(m.Buildpacks) > 0):
-		m.Buildpack, m.Buildpacks = "", nil
+		m.Buildpack = ""
+		m.Buildpacks = nil
 		return []string{"Buildpacks are ignored, because it has a Docker image."}
 	case m.Buildpack != "" && m.Buildpacks != nil:
 		m.Buildpack = ""
@@ -168,6 +178,7 @@ func (p *manifestProcess) tidy() (ignored []string) {
 		p.Memory = fmt.Sprint(app.MinMemoryMB, "M")
 		ignored = append(ignored, fmt.Sprintf("The memory is raised from %dM to %s, which a container needs to start.", mb, p.Memory))
 	}
+
 	for _, check := range []struct {
 		name           string
 		kind, endpoint *string
@@ -180,6 +191,7 @@ func (p *manifestProcess) tidy() (ignored []string) {
 			ignored = append(ignored, fmt.Sprintf("The setting %s-http-endpoint is ignored, because the type isn't http.", check.name))
 		}
 	}
+
 	return ignored
 }
 
@@ -191,13 +203,16 @@ func (m manifestApp) withoutEffect() (ignored []string) {
 			features = append(features, name)
 		}
 	}
+
 	for _, n := range m.Services {
 		var s manifestService
 		more, _ := yaml.DecodeLoosely(&n, &s) // a name has none, and planBindings reports errors
-		if unknown = append(unknown, more...); len(s.Parameters) > 0 {
+		unknown = append(unknown, more...)
+		if len(s.Parameters) > 0 {
 			withParameters = append(withParameters, s.Name)
 		}
 	}
+
 	if features != nil {
 		ignored = append(ignored, "These features can't be changed, and stay as they are: "+someNames(features)+".")
 	}
@@ -217,7 +232,8 @@ var sizeSyntax = regexp.MustCompile(`^(\d{1,15}(?:\.\d+)?) ?(?:([KMGT])I?B?|B)$`
 func parseBytes(text string) (int64, error) {
 	if m := sizeSyntax.FindStringSubmatch(strings.ToUpper(strings.TrimSpace(text))); m != nil {
 		n, _ := strconv.ParseFloat(m[1], 64) // it has matched
-		if n *= float64(int64(1) << (10 * strings.Index("BKMGT", cmp.Or(m[2], "B")))); n < 1<<60 {
+		n *= float64(int64(1) << (10 * strings.Index("BKMGT", cmp.Or(m[2], "B"))))
+		if n < 1<<60 {
 			return int64(n), nil
 		}
 	}

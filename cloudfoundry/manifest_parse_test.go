@@ -16,7 +16,7 @@ func TestManifestSizes(t *testing.T) {
 		"0M": 0, "1K": 1, "99999G": 99999 << 10,
 		"512": -1, "-1G": -1, "G": -1, "1e3M": -1, "NaNM": -1, "1IB": -1, "999999999999999T": -1,
 	} {
-		if got, err := megabytes(text); (err != nil) != (want < 0) || err == nil && got != want {
+		if got, err := megabytes(text); (err != nil) != (want < 0) || (err == nil && got != want) {
 			t.Errorf("%q: got %d, %v, want %d", text, got, err, want)
 		}
 	}
@@ -61,6 +61,7 @@ func TestManifestWarnings(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want %q", fields, got, err, want)
 		}
 	}
+
 	_, got, _ := parseManifest([]byte("applications:\n" + strings.Repeat("- {name: web, colour: red}\n", maxManifestWarnings+5)))
 	if len(got) != maxManifestWarnings+1 || !strings.Contains(got[maxManifestWarnings], "5 more") {
 		t.Errorf("got %q", got)
@@ -95,11 +96,13 @@ func FuzzManifest(f *testing.F) {
 		}
 		f.Add(data)
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		apps, warnings, _ := parseManifest(data)
 		if text := fmt.Sprint(warnings); len(text) > 100<<10 {
 			t.Errorf("got %d bytes of warnings", len(text))
 		}
+
 		for _, m := range apps {
 			m.applyTo(&appRecord{}, app.App{})
 			new(manifestDiff).app("", m, appState{})

@@ -23,6 +23,7 @@ func (c *call) checkProcesses(a cfApp, m manifestApp) error {
 		if slices.ContainsFunc(wanted[:i], func(o manifestProcess) bool { return o.Type == w.Type }) {
 			return unprocessable("Process %q may only be present once", w.Type)
 		}
+
 		p, err := a.processOfType(w.Type)
 		if err != nil {
 			if p, err = a.newProcess(w.Type); err != nil {
@@ -36,6 +37,7 @@ func (c *call) checkProcesses(a cfApp, m manifestApp) error {
 			return unprocessable("Process %q: %v", w.Type, err)
 		}
 	}
+
 	return nil
 }
 
@@ -48,7 +50,8 @@ func (c *call) applyProcesses(a *cfApp, m manifestApp) error {
 		if err == nil {
 			err = c.scale(&p, scaleRequest{Instances: w.Instances})
 		}
-		if w.Instances = nil; err == nil {
+		w.Instances = nil
+		if err == nil {
 			err = c.record(&p, func(rec *appRecord) { _ = w.applyTo(&rec.Change, p.next()) })
 		}
 		if err == nil && missing == nil {
@@ -58,6 +61,7 @@ func (c *call) applyProcesses(a *cfApp, m manifestApp) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -65,7 +69,8 @@ func (c *call) applyProcesses(a *cfApp, m manifestApp) error {
 func (a cfApp) described() app.App {
 	next := a.next()
 	if a.Parent != "" && a.Change.Command == nil {
-		next.Command, next.Args = nil, nil
+		next.Command = nil
+		next.Args = nil
 	}
 	return next
 }

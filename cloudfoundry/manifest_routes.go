@@ -44,11 +44,13 @@ func (p routeParts) routes(defaultHost, defaultDomain, word string) []manifestRo
 	if len(domains) == 0 {
 		domains = []string{defaultDomain}
 	}
+
 	var all []manifestRoute
 	for _, host := range hosts {
 		if host = strings.ToLower(strings.ReplaceAll(host, randomWord, word)); host != "*" && !app.IsHostname(host) {
 			host = toLabel(host)
 		}
+
 		for _, domain := range domains {
 			if !p.NoHostname {
 				domain = host + "." + domain
@@ -58,6 +60,7 @@ func (p routeParts) routes(defaultHost, defaultDomain, word string) []manifestRo
 			}
 		}
 	}
+
 	return all
 }
 
@@ -66,13 +69,15 @@ func (m *manifestApp) tidyRoutes() (ignored []string) {
 	switch {
 	case m.NoRoute && (len(m.Routes) > 0 || m.routeParts.isSet()):
 		ignored = []string{"Its routes are ignored, because it has no-route."}
-		m.Routes, m.routeParts = nil, routeParts{}
+		m.Routes = nil
+		m.routeParts = routeParts{}
 	case len(m.Routes) > 0 && m.routeParts.isSet():
 		ignored = []string{"The settings host, hosts, domain, domains and no-hostname are ignored, because it also has routes."}
 		m.routeParts = routeParts{}
 	case m.NoHostname && len(m.hosts()) > 0:
 		ignored = []string{"Its hosts are ignored, because it has no-hostname."}
 	}
+
 	var options []string
 	for _, r := range m.Routes {
 		for name := range r.Options {
@@ -82,6 +87,7 @@ func (m *manifestApp) tidyRoutes() (ignored []string) {
 			}
 		}
 	}
+
 	if options != nil {
 		ignored = append(ignored, "These route options are not supported, and are ignored: "+someNames(options)+".")
 	}
@@ -102,6 +108,7 @@ func (c *call) planRoutes(s spaceRecord, a cfApp, m manifestApp) (app.Routing, [
 		}
 		return next.Routing, nil, nil
 	}
+
 	word := c.derive("word", s.GUID, strings.ToLower(a.Name))[:8] // the same in each push, so that routes don't pile up
 	if m.routeParts.isSet() {
 		host := toLabel(a.Name)
@@ -113,6 +120,7 @@ func (c *call) planRoutes(s spaceRecord, a cfApp, m manifestApp) (app.Routing, [
 	if len(m.Routes) > app.MaxRoutes {
 		return app.Routing{}, nil, unprocessable("An app can have %d routes.", app.MaxRoutes)
 	}
+
 	var added []routeRecord
 	add := func(wanted manifestRoute) error {
 		wanted.Route = strings.ReplaceAll(wanted.Route, randomWord, word)
@@ -120,16 +128,20 @@ func (c *call) planRoutes(s spaceRecord, a cfApp, m manifestApp) (app.Routing, [
 		if err != nil {
 			return err
 		}
+
 		r, _, err := c.claimRoute(s, d, in)
 		if err != nil {
 			return err
 		}
-		http2 := wanted.Protocol == "http2" || wanted.Protocol == "" && slices.ContainsFunc(before, func(o cfRoute) bool {
+
+		http2 := wanted.Protocol == "http2" || (wanted.Protocol == "" && slices.ContainsFunc(before, func(o cfRoute) bool {
 			return o.url() == r.url() && o.destinations[0].http2
-		})
-		next.Routing, added = c.withRoute(next, r, &destination{http2: http2}), append(added, r)
+		}))
+		next.Routing = c.withRoute(next, r, &destination{http2: http2})
+		added = append(added, r)
 		return nil
 	}
+
 	var forbidden error
 	for _, wanted := range m.Routes {
 		// Cloud Foundry ignores the old keys by now, so manifests still name the domains of platforms that are long gone.
@@ -139,6 +151,7 @@ func (c *call) planRoutes(s spaceRecord, a cfApp, m manifestApp) (app.Routing, [
 			return app.Routing{}, nil, err
 		}
 	}
+
 	if forbidden != nil {
 		c.warn("For application '%.100s': Routes from host and domain that the space can't have are ignored: %v", m.Name, forbidden)
 	}
@@ -157,6 +170,7 @@ func (c *call) freeHost(s spaceRecord, name string, random bool) string {
 			return host
 		}
 	}
+
 	host := app.TaskName(toLabel(name))
 	// outside the project's own hosts
 	if _, _, err := c.claimRoute(s, domainRecord{Name: c.cfg.Domain}, routeRequest{Host: host}); err != nil {
@@ -176,17 +190,21 @@ func (r manifestRoute) withoutScheme() string {
 func (r manifestRoute) parse(domains []domainRecord) (d domainRecord, in routeRequest, err error) {
 	host, path, _ := strings.Cut(r.withoutScheme(), "/")
 	host, port, tcp := strings.Cut(strings.ToLower(host), ":")
-	in.Path, in.Options = "/"+path, r.Options
+	in.Path = "/" + path
+	in.Options = r.Options
+
 	if in.Host, d = splitHost(host, domains); tcp && d.Internal { // which must not become a port of the public routers
 		return d, in, unprocessable("The internal route %.100q can't have a port: clients choose that.", r.Route)
 	} else if tcp {
-		in.Host, d = "", domainRecord{Name: host, TCP: true}
+		in.Host = ""
+		d = domainRecord{Name: host, TCP: true}
 		in.Port, err = strconv.Atoi(port)
 	}
+
 	switch {
 	case err != nil || host == "":
 		err = unprocessable("The route %.100q must be HOST, HOST/PATH or HOST:PORT.", r.Route)
-	case r.Protocol != "" && !(tcp && r.Protocol == "tcp" || !tcp && (r.Protocol == "http1" || r.Protocol == "http2")):
+	case r.Protocol != "" && !((tcp && r.Protocol == "tcp") || (!tcp && (r.Protocol == "http1" || r.Protocol == "http2"))):
 		err = unprocessable("The protocol of the route %.100q must be http1 or http2, or tcp if it has a port.", r.Route)
 	}
 	return d, in, err

@@ -69,17 +69,20 @@ func (c *call) showManifest() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	routes, err := c.routesOf([]cfApp{a})
 	bindings, err2 := c.allBindings()
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	data, err := json.Marshal(struct {
 		Applications []shownApp `json:"applications"`
 	}{[]shownApp{newShownApp(a, routes, bindings)}})
 	if err != nil {
 		return nil, err
 	}
+
 	data, err = yaml.FromJSON(data)
 	return stream{"application/x-yaml", func(w io.Writer) error {
 		_, err := w.Write(data)
@@ -94,22 +97,27 @@ func newShownApp(a cfApp, routes []cfRoute, bindings []binding) shownApp {
 	if a.Lifecycle == "docker" {
 		out.Docker = &shownDocker{next.Image}
 	} else {
-		out.Lifecycle, out.Buildpacks = a.Lifecycle, orEmpty(a.Buildpacks)
+		out.Lifecycle = a.Lifecycle
+		out.Buildpacks = orEmpty(a.Buildpacks)
 	}
+
 	for _, p := range a.processes {
 		shown := showProcessSettings(p.described())
 		shown.Type = p.Type
 		out.Processes = append(out.Processes, shown)
 	}
+
 	if a.NoSSH {
 		out.Features = map[string]bool{"ssh": false}
 	}
 	if len(a.Metadata.Labels)+len(a.Metadata.Annotations) > 0 {
 		out.Metadata = &a.Metadata
 	}
+
 	for _, r := range routes {
 		out.Routes = append(out.Routes, shownRoute{r.url(), r.protocol(r.destinations[0]), balancing{r.Balance, r.HashHeader}})
 	}
+
 	for _, b := range bindings {
 		if b.app.GUID == a.GUID && b.name == "" {
 			out.Services = append(out.Services, b.service.InstanceName())

@@ -44,16 +44,20 @@ func TestSampleManifests(t *testing.T) {
 	for _, name := range []string{"example.com", "example.gov"} {
 		try(p.cf.Domains.Create(t.Context(), resource.NewDomainCreate(name))).or(t)
 	}
+
 	ann := p.addUser("ann", "editor", "agency")
 	files := try(filepath.Glob("testdata/manifests/*.yml")).or(t)
 	if len(files) < 30 {
 		t.Fatalf("got only %d manifests", len(files))
 	}
+
 	for _, file := range files {
-		text, notes := string(try(os.ReadFile(file)).or(t)), map[string]string{}
+		text := string(try(os.ReadFile(file)).or(t))
+		notes := map[string]string{}
 		for _, m := range regexp.MustCompile(`(?m)^# (\w+): (.*)$`).FindAllStringSubmatch(text, -1) {
 			notes[m[1]] = m[2]
 		}
+
 		for name := range strings.FieldsSeq(notes["services"]) {
 			p.newService(space, name, "{}")
 		}
@@ -61,25 +65,29 @@ func TestSampleManifests(t *testing.T) {
 			name, value, _ := strings.Cut(pair, "=")
 			text = strings.ReplaceAll(text, "(("+name+"))", value)
 		}
+
 		pushed := regexp.MustCompile(`(?m)^( *)(- |  )name: .*$`).FindStringSubmatch(text[strings.Index(text, "\napplications:"):])
 		_, name, _ := strings.Cut(pushed[0], "name: ")
 		text = strings.Replace(text, pushed[0], pushed[0]+"\n"+pushed[1]+"  default-route: true", 1) // as cf push does
 		status, answer, warnings := p.applyManifestAs(ann, space, text)
+
 		if refusal := notes["refused"]; refusal != "" || status != http.StatusAccepted {
 			if status != http.StatusUnprocessableEntity || refusal == "" || !strings.Contains(answer, refusal) {
 				t.Errorf("%s: got %d %s", file, status, answer)
 			}
 			continue
 		}
-		if !strings.Contains(warnings, notes["warns"]) || notes["warns"] == "" && strings.Contains(warnings, "These settings") {
+		if !strings.Contains(warnings, notes["warns"]) || (notes["warns"] == "" && strings.Contains(warnings, "These settings")) {
 			t.Errorf("%s: got the warnings %q, want %q", file, warnings, notes["warns"])
 		}
+
 		shown := p.manifestOf(name)
 		for part := range strings.SplitSeq(notes["shows"], " | ") {
 			if !strings.Contains(shown, part) {
 				t.Errorf("%s: %q is missing in\n%s", file, part, shown)
 			}
 		}
+
 		if diff := p.expect(201, "POST /v3/spaces/"+space+"/manifest_diff", shown); diff != "{\"diff\":[]}\n" {
 			t.Errorf("%s: the app differs from its own manifest: %s", file, diff)
 		}
@@ -107,9 +115,11 @@ func TestSampleManifests(t *testing.T) {
 			t.Errorf("%s: got %d %s, want %q", fields, status, answer, want)
 		}
 	}
+
 	if status, answer, _ := p.applyManifestAs(p.Ready.Token, p.space, "applications: [{name: a, host: guests-2015}]"); status != 422 {
 		t.Errorf("the host of another space: got %d %s", status, answer)
 	}
+
 	p.applyManifestAs(ann, space, "applications: [{name: helpdesk, no-route: true}]")
 	if shown := p.manifestOf("helpdesk"); !strings.Contains(shown, "no-route: true") {
 		t.Errorf("after no-route: got %s", shown)

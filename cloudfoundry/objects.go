@@ -39,6 +39,7 @@ func (c *call) newCommon(kind, guid, name string, created, updated time.Time, m 
 	if updated.IsZero() {
 		updated = created
 	}
+
 	all := links{"self": c.link("/v3/" + kind + "/" + guid)}
 	for name, path := range more {
 		l := c.link("/v3/" + path)

@@ -63,6 +63,7 @@ func (c *call) packageResource(p packageRecord) packageResource {
 		}, relationships{"app": to(p.App)}),
 		Type: p.Type, State: p.State, Data: bitsData{Checksum: checksum{"sha256", nullable(p.Checksum)}},
 	}
+
 	if p.Type == "docker" {
 		data := dockerData{Image: p.Image, Username: nullable(p.Username)}
 		if p.Username != "" {
@@ -78,6 +79,7 @@ func (c *call) listPackages() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []packageResource
 	for _, a := range apps {
 		for _, p := range c.packagesOf(a) {
@@ -102,13 +104,16 @@ func (c *call) createPackage() (any, error) {
 			App ref `json:"app"`
 		} `json:"relationships"`
 	}
+
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	a, err := c.app(in.Relationships.App.Data.GUID)
 	if err != nil {
 		return nil, err
 	}
+
 	switch {
 	case c.query.Has("source_guid"):
 		return c.copyPackage(c.query.Get("source_guid"), a)
@@ -117,9 +122,11 @@ func (c *call) createPackage() (any, error) {
 	case in.Type != "docker" && in.Type != "bits":
 		return nil, unprocessable("Type must be one of 'bits, docker'")
 	}
+
 	if err := c.checkImage(in.Data.Image); err != nil {
 		return nil, err
 	}
+
 	p := packageRecord{GUID: app.NewGUID(), App: a.GUID, Type: in.Type, Image: in.Data.Image,
 		Username: in.Data.Username, State: "READY", CreatedAt: time.Now(), Metadata: in.Metadata}
 	if p.Type == "bits" {
@@ -179,7 +186,11 @@ func (c *call) copyPackage(guid string, a cfApp) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.GUID, p.App, p.CreatedAt = app.NewGUID(), a.GUID, time.Now()
+
+	p.GUID = app.NewGUID()
+	p.App = a.GUID
+	p.CreatedAt = time.Now()
+
 	if p.Type == "bits" {
 		if err := c.cfg.Sources.CopySource(c.r.Context(), guid, p.GUID); err != nil {
 			return nil, sourceError(err)
@@ -204,10 +215,12 @@ func (c *call) downloadPackage() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := c.cfg.Sources.OpenSource(c.r.Context(), p.GUID)
 	if err != nil {
 		return nil, sourceError(err)
 	}
+
 	return stream{"application/zip", func(w io.Writer) error {
 		defer f.Close()
 		_, err := io.Copy(w, f)
@@ -237,25 +250,30 @@ func (c *call) uploadPackage() (any, error) {
 	case p.State == "READY":
 		return nil, unprocessable("Bits may be uploaded only once. Create a new package to upload different bits.")
 	}
+
 	uploader := c.caller().Owner()
 	file := sourceFile(p.GUID)
 	sum, err := c.receiveBits(file, a.project())
 	if err != nil {
 		return nil, err
 	}
+
 	if err = c.checkArchive(file); err == nil {
 		err = c.saveSource(c.r.Context(), p.GUID)
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.removeUpload(file))
 	}
-	guid, deleted := p.GUID, false
+
+	guid := p.GUID
+	deleted := false
 	p, err = c.packages.update(guid, func(p *packageRecord) error {
 		if deleted = p.GUID == ""; deleted {
 			return notFound("Package")
 		}
 		p.UploadedBy = uploader
-		p.State, p.Checksum = "READY", sum
+		p.State = "READY"
+		p.Checksum = sum
 		return nil
 	})
 	if deleted {
@@ -271,10 +289,12 @@ func (c *call) checkArchive(file string) error {
 		return err
 	}
 	defer release()
+
 	f, err := c.openUpload(file)
 	if err != nil {
 		return err
 	}
+
 	source, err := readArchive(f)
 	switch {
 	case errors.Is(err, errTooManyFiles):
@@ -291,10 +311,12 @@ func (c *call) receiveBits(file, project string) (string, error) {
 	c.r.Body = io.NopCloser(body)
 	parts, err := c.r.MultipartReader()
 	var part *multipart.Part
+
 	for err == nil {
 		body.N = maxPartHeader // package multipart would hold 10 MiB of it in memory
 		part, err = parts.NextPart()
-		if body.N = math.MaxInt64; err != nil || part.FormName() == "bits" {
+		body.N = math.MaxInt64
+		if err != nil || part.FormName() == "bits" {
 			break
 		}
 		_, err = io.Copy(io.Discard, part)
@@ -302,7 +324,9 @@ func (c *call) receiveBits(file, project string) (string, error) {
 	if err != nil {
 		return "", unprocessable("Upload must include bits")
 	}
-	sum, bits := sha256.New(), c.cfg.Disk.FairReader(c.r.Context(), part, c.cfg.Dir, c.packageBytes(project))
+
+	sum := sha256.New()
+	bits := c.cfg.Disk.FairReader(c.r.Context(), part, c.cfg.Dir, c.packageBytes(project))
 	var failed error
 	err = atomicfile.Write(filepath.Join(c.cfg.Dir, file), 0o600, func(w io.Writer) error {
 		_, failed = io.Copy(io.MultiWriter(w, sum), bits)

@@ -43,19 +43,23 @@ func (c *call) setPolicies(connect bool) (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	for _, p := range in.Policies {
 		from, err := c.app(p.Source.ID)
 		if err != nil {
 			return nil, err
 		}
+
 		to, err := c.app(p.Destination.ID)
 		if err != nil {
 			return nil, err
 		}
+
 		d := p.Destination
-		if d.Protocol != "tcp" && d.Protocol != "udp" || d.Ports.Start < 1 || d.Ports.Start > d.Ports.End || d.Ports.End > 65535 {
+		if (d.Protocol != "tcp" && d.Protocol != "udp") || d.Ports.Start < 1 || d.Ports.Start > d.Ports.End || d.Ports.End > 65535 {
 			return nil, unprocessable("A policy needs the protocol tcp or udp, and ports from 1 to 65535.")
 		}
+
 		all := policiesBetween(from, to)
 		if from.project() == to.project() {
 			c.warn("%s and %s are in the same space, whose apps reach each other on all ports, with or without a policy.", from.Name, to.Name)
@@ -70,6 +74,7 @@ func (c *call) setPolicies(connect bool) (any, error) {
 			return nil, err
 		}
 	}
+
 	return empty{}, nil
 }
 
@@ -85,8 +90,11 @@ func allPorts(from, to cfApp) policy {
 }
 
 func newPolicy(from, to cfApp, c app.Client) (p policy) {
-	p.Source.ID, p.Destination.ID, p.Destination.Protocol = from.GUID, to.GUID, c.Protocol
-	p.Destination.Ports.Start, p.Destination.Ports.End = int(c.Ports.First), int(c.Ports.Last)
+	p.Source.ID = from.GUID
+	p.Destination.ID = to.GUID
+	p.Destination.Protocol = c.Protocol
+	p.Destination.Ports.Start = int(c.Ports.First)
+	p.Destination.Ports.End = int(c.Ports.Last)
 	return p
 }
 
@@ -100,11 +108,13 @@ func policiesBetween(from, to cfApp) []policy {
 	if !isConnected(from, to) {
 		all = nil
 	}
+
 	for _, c := range app.ParseClients(to.next().Clients) {
 		if c.Name == app.ClientName(from.App) && c.Protocol != "" {
 			all = with(all, newPolicy(from, to, c), true)
 		}
 	}
+
 	if isConnected(from, to) {
 		all = append(with(all, allPorts(from, to), false), allPorts(from, to))
 	}
@@ -113,7 +123,8 @@ func policiesBetween(from, to cfApp) []policy {
 
 // savePolicies replaces the policies from one app to another.
 func (c *call) savePolicies(from, to cfApp, all []policy) error {
-	if next := to.next(); from.project() != to.project() {
+	next := to.next()
+	if from.project() != to.project() {
 		name := app.ClientName(from.App)
 		next.Clients = slices.DeleteFunc(slices.Clone(next.Clients), func(c string) bool { return c == name || strings.HasPrefix(c, name+":") })
 		for _, p := range all {
@@ -124,6 +135,7 @@ func (c *call) savePolicies(from, to cfApp, all []policy) error {
 		}
 		all = nil // they need no record
 	}
+
 	return c.record(&to, func(rec *appRecord) {
 		rec.Policies = append(slices.DeleteFunc(slices.Clone(rec.Policies), func(p policy) bool { return p.Source.ID == from.GUID }), all...)
 	})
@@ -153,6 +165,7 @@ func (c *call) listPolicies() (any, error) {
 			}
 		}
 	}
+
 	return struct {
 		Total    int      `json:"total_policies"`
 		Policies []policy `json:"policies"`

@@ -54,9 +54,12 @@ func (c *call) process(guid string) (a, p cfApp, err error) {
 
 // attach adds a process to a. status is nil if the process has no Lattice app.
 func (a *cfApp) attach(rec appRecord, status *app.Status) {
-	rec.Name, rec.Lifecycle, rec.Launcher = a.Name, a.Lifecycle, a.Launcher
+	rec.Name = a.Name
+	rec.Lifecycle = a.Lifecycle
+	rec.Launcher = a.Launcher
 	if status != nil { // a first start that was cut short has left them
-		rec.Change.Instances, rec.Change.Routing = nil, nil
+		rec.Change.Instances = nil
+		rec.Change.Routing = nil
 	}
 	a.processes = append(a.processes, cfApp{appRecord: rec, status: status})
 	slices.SortFunc(a.processes, func(x, y cfApp) int { return cmp.Compare(x.Type, y.Type) })
@@ -74,6 +77,7 @@ func (c *call) loadProcesses(a *cfApp) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -85,7 +89,9 @@ func (a *cfApp) newProcess(kind string) (cfApp, error) {
 	case len(a.all()) >= maxProcesses:
 		return cfApp{}, unprocessable("There is no room for the process %s: an app can have %d. Push it as another app.", kind, maxProcesses)
 	}
-	guid, now := app.NewGUID(), time.Now()
+
+	guid := app.NewGUID()
+	now := time.Now()
 	a.processes = slices.Clone(a.processes)
 	a.attach(appRecord{
 		GUID: guid, Parent: a.GUID, Type: kind, App: processAppName(a.App, kind, guid), Pushed: true, CreatedAt: now, UpdatedAt: now,
@@ -147,10 +153,23 @@ func processApp(web app.App, p cfApp, command []string) app.App {
 	own := p.next()
 	next := own
 	next.Spec = web.Spec
-	next.Image, next.Digest, next.Command, next.Args = web.PinnedImage(), "", command, nil
-	next.User, next.MemoryMB, next.DiskMB, next.LogRateLimit = own.User, own.MemoryMB, own.DiskMB, own.LogRateLimit
-	next.Check, next.Startup, next.Readiness, next.StartTimeout = own.Check, own.Startup, own.Readiness, own.StartTimeout
-	next.Ports, next.Volumes, next.Compose, next.ProcessOf = p.portsFor(own.Routing), own.Volumes, false, web.Name
+	next.Image = web.PinnedImage()
+	next.Digest = ""
+	next.Command = command
+	next.Args = nil
+	next.User = own.User
+	next.MemoryMB = own.MemoryMB
+	next.DiskMB = own.DiskMB
+	next.LogRateLimit = own.LogRateLimit
+	next.Check = own.Check
+	next.Startup = own.Startup
+	next.Readiness = own.Readiness
+	next.StartTimeout = own.StartTimeout
+	next.Ports = p.portsFor(own.Routing)
+	next.Volumes = own.Volumes
+	next.Compose = false
+	next.ProcessOf = web.Name
+
 	var about map[string]json.RawMessage
 	if json.Unmarshal([]byte(web.Env[vcapApplication]), &about) == nil && about != nil {
 		about["process_id"], _ = json.Marshal(p.GUID) // none of these can fail

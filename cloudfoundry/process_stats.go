@@ -15,13 +15,16 @@ func instances(a cfApp) []app.Instance {
 	for i := range all {
 		all[i] = app.Instance{Index: i, Since: a.UpdatedAt}
 	}
+
 	if a.state() == "STOPPED" {
 		return all
 	}
+
 	found := current(*a.status)
 	if r := a.status.App.Rollout; r != nil && r.Strategy != app.Recreate {
 		found = slices.Concat(a.status.Instances, found)
 	}
+
 	for _, in := range found {
 		if in.Index >= 0 && in.Index < len(all) && !in.Leaving() {
 			all[in.Index] = in
@@ -113,10 +116,12 @@ func (c *call) showStats() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	meter, err := c.measureLogs(p.status)
 	if err != nil {
 		return nil, err
 	}
+
 	now := time.Now()
 	all := []instanceStats{}
 	for _, in := range instances(p) {
@@ -124,16 +129,19 @@ func (c *call) showStats() (any, error) {
 		if in.Asleep() { // it stays RUNNING, which cf waits for
 			s.Details = new(in.SleepText(now))
 		}
+
 		if s.State != "DOWN" {
 			s.Routable = in.Routable(app.TCP)
 			s.Uptime = int(now.Sub(in.Since).Seconds())
 			s.containerStats = statsOf(in, now)
-			s.LogRateLimit, s.Usage.LogRate = fromLogRateLimit(p.status.App.LogRateLimit), meter.rate(in)
+			s.LogRateLimit = fromLogRateLimit(p.status.App.LogRateLimit)
+			s.Usage.LogRate = meter.rate(in)
 		} else if in.Cause == app.CauseRoom { // the words that scripts look for
 			s.Details = new("insufficient resources: " + in.Reason)
 		}
 		all = append(all, s)
 	}
+
 	return instanceList[instanceStats]{Resources: all}, nil
 }
 
@@ -142,6 +150,7 @@ func statsOf(in app.Instance, now time.Time) *containerStats {
 	for _, p := range in.Ports {
 		ports = append(ports, instancePort{External: cmp.Or(p.Host, p.Container), Internal: p.Container})
 	}
+
 	return &containerStats{
 		GUID: in.GUID, Host: cmp.Or(in.IP, in.Host), InternalIP: in.IP, Ports: ports,
 		MemoryQuota: int64(in.MemoryMB) << 20, DiskQuota: int64(in.DiskMB) << 20, FilesQuota: app.DefaultOpenFiles,

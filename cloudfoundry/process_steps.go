@@ -36,6 +36,7 @@ func stepFor(a, p cfApp) processStep {
 	case !running || p.Follows != a.status.App.Revision:
 		return startProcess
 	}
+
 	return leaveProcess
 }
 
@@ -50,6 +51,7 @@ func (c *call) lockProcesses(a *cfApp) (unlock func(), err error) {
 	if unlock, ok := c.processTurns.TryAcquire(a.GUID); ok {
 		return unlock, nil
 	}
+
 	c.release() // the other one may be waiting for a registry
 	if unlock, err = c.processTurns.Acquire(c.r.Context(), a.GUID); err != nil {
 		return nil, err
@@ -67,16 +69,19 @@ func (c *call) changeAll(a *cfApp, change func() error) error {
 	if len(a.processes) == 0 {
 		return change()
 	}
+
 	unlock, err := c.lockProcesses(a)
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	before := a.appRecord
 	if err := c.setUnsettled(a.GUID, true, c.caller().Owner()); err != nil {
 		return err
 	}
 	defer c.unsettled.Notify()
+
 	if err := change(); err != nil {
 		return errors.Join(err, ignoreNotFound(c.setUnsettled(a.GUID, before.Unsettled, before.ChangedBy)))
 	}
@@ -87,6 +92,7 @@ func (s *Server) setUnsettled(guid string, unsettled bool, by app.Owner) error {
 	if rec, _ := s.apps.get(guid); rec.Unsettled == unsettled && rec.ChangedBy == by {
 		return nil
 	}
+
 	_, err := s.apps.update(guid, func(rec *appRecord) error {
 		rec.Unsettled = unsettled
 		rec.ChangedBy = by
@@ -106,6 +112,7 @@ func (c *call) settle(guid string) error {
 	} else if err != nil {
 		return err
 	}
+
 	for _, p := range a.processes {
 		switch step := stepFor(a, p); {
 		case step == stopProcess:
@@ -135,6 +142,7 @@ func (c *call) runProcess(a, p cfApp) error {
 	if b.GUID == "" {
 		b.Launcher = a.Launcher
 	}
+
 	next := processApp(a.status.App, p, b.Launcher.command(command))
 	next.User = b.containerUser(next.User)
 	from, _ := c.packages.get(b.Package)
@@ -146,17 +154,21 @@ func (c *call) runProcess(a, p cfApp) error {
 	default:
 		next, err = c.lattice.UpdateApp(ctx, next, app.RolloutOptions{Strategy: app.Recreate}, false)
 	}
+
 	if err == nil && next.Stopped {
 		_, err = c.lattice.SetStopped(ctx, p.App, false)
 	}
 	if err != nil {
 		return fmt.Errorf("the process %s of %s can't start: %w", p.Type, a.Name, err)
 	}
+
 	if p.status == nil {
 		c.addToDrains(a)
 	}
 	return c.record(&p, func(rec *appRecord) {
-		rec.Follows, rec.Change.Instances, rec.Change.Routing = a.status.App.Revision, nil, nil
+		rec.Follows = a.status.App.Revision
+		rec.Change.Instances = nil
+		rec.Change.Routing = nil
 	})
 }
 
@@ -177,12 +189,14 @@ func (c *call) addToDrains(a cfApp) {
 	if len(a.next().Services) == 0 {
 		return
 	}
+
 	bindings, err := c.allBindings()
 	for _, b := range bindings {
 		if b.app.GUID == a.GUID && b.service.Drain != nil {
 			err = errors.Join(err, c.syncDrain(b.service))
 		}
 	}
+
 	if err != nil {
 		c.warn("The log drains of %s don't get the logs of its new process: %v", a.Name, err)
 	}
@@ -194,11 +208,13 @@ func (c *call) startScaled(p cfApp) error {
 	if p.Parent == "" || p.state() == "STARTED" || p.next().Instances == 0 {
 		return nil
 	}
+
 	unlock, err := c.lockProcesses(&cfApp{appRecord: appRecord{GUID: p.Parent}})
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	a, p, err := c.process(p.GUID)
 	if err != nil || a.state() == "STOPPED" {
 		return err
@@ -235,6 +251,7 @@ func (s *Server) FinishProcesses(ctx context.Context) {
 			}
 			again = time.After(settleInterval)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-s.unsettled:
@@ -249,10 +266,12 @@ func (s *Server) finishProcesses(ctx context.Context, guid string) (err error) {
 		return nil
 	}
 	defer unlock()
+
 	rec, _ := s.apps.get(guid)
 	if !rec.Unsettled { // the request that had the turn was refused, or has done it all
 		return nil
 	}
+
 	ctx = server.WithInternalCaller(ctx, func() (app.Principal, error) { return s.rightsIn(app.ProjectOf(rec.App), rec.ChangedBy), nil })
 	r := (&http.Request{URL: &url.URL{}, RemoteAddr: "127.0.0.1:0"}).WithContext(ctx)
 	c := s.newCall(&loopbackWriter{header: http.Header{}}, r)

@@ -13,7 +13,9 @@ func TestStepForProcess(t *testing.T) {
 	during := func(how app.Strategy, state app.RolloutState) *app.Status {
 		return at(app.AppStatus{Revision: 2, Rollout: &app.Rollout{RolloutOptions: app.RolloutOptions{Strategy: how}, State: state}})
 	}
-	running, stopped := at(app.AppStatus{Revision: 1}), at(app.AppStatus{Revision: 1, Stopped: true})
+	running := at(app.AppStatus{Revision: 1})
+	stopped := at(app.AppStatus{Revision: 1, Stopped: true})
+
 	for name, tt := range map[string]struct {
 		web, process *app.Status
 		waiting      int // instances of a process without a Lattice app

@@ -57,10 +57,14 @@ func (h healthCheck) applyTo(check app.Check) app.Check {
 // showCheck is the opposite of applyTo.
 func showCheck(check app.Check, start app.Duration) healthCheck {
 	h := healthCheck{Type: "port"}
-	h.Data.Timeout, h.Data.InvocationTimeout, h.Data.Interval = seconds(start), seconds(check.Timeout), seconds(check.Interval)
+	h.Data.Timeout = seconds(start)
+	h.Data.InvocationTimeout = seconds(check.Timeout)
+	h.Data.Interval = seconds(check.Interval)
+
 	switch check.Type {
 	case app.CheckHTTP:
-		h.Type, h.Data.Endpoint = "http", check.Path
+		h.Type = "http"
+		h.Data.Endpoint = check.Path
 	case app.CheckNone:
 		h.Type = "process"
 	}
@@ -101,10 +105,12 @@ func (c *call) commandOf(a, p cfApp) string {
 }
 
 func (c *call) processResource(a, p cfApp) processResource {
-	next, revision := p.next(), ""
+	next := p.next()
+	revision := ""
 	if a.status != nil && p.status != nil {
 		revision = c.revisionGUID(a, cmp.Or(p.Follows, a.status.App.Revision))
 	}
+
 	r := processResource{
 		common: c.newCommon("processes", p.GUID, "", p.CreatedAt, p.UpdatedAt, p.ProcessMetadata, paths{
 			"scale": "processes/" + p.GUID + "/actions/scale", "app": "apps/" + a.GUID,
@@ -114,6 +120,7 @@ func (c *call) processResource(a, p cfApp) processResource {
 		Instances: next.Instances, MemoryMB: next.MemoryMB, DiskMB: next.DiskMB, LogRate: fromLogRateLimit(next.LogRateLimit),
 		HealthCheck: showCheck(next.Check, next.StartTimeout), Readiness: showCheck(*cmp.Or(next.Readiness, &app.Check{Type: app.CheckNone}), 0),
 	}
+
 	if c.query.Has("embed") && c.matches("embed", "process_instances") {
 		r.Embedded = instanceSummaries(p)
 	}
@@ -125,6 +132,7 @@ func (c *call) listProcesses() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []processResource
 	for _, a := range apps {
 		for _, p := range a.all() {
@@ -168,6 +176,7 @@ func (c *call) changeProcess() (any, error) {
 	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
+
 	err = c.edit(&p, func(rec *appRecord) {
 		if in.Command != nil {
 			rec.Change.Command = cmp.Or(toText(map[string]json.RawMessage{"": in.Command})[""], new(""))
@@ -196,6 +205,7 @@ func (c *appChange) setChecks(now app.App, health, readiness *healthCheck) {
 			c.StartTimeout = &start
 		}
 	}
+
 	if readiness != nil {
 		check := readiness.applyTo(*cmp.Or(c.Readiness, now.Readiness, &app.Check{Type: app.CheckNone}))
 		c.Readiness = &check
@@ -216,6 +226,7 @@ func (c *call) scaleProcess() (any, error) {
 	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
+
 	before := p.next().Instances
 	if err := c.scale(&p, in); err != nil {
 		return nil, err
@@ -225,6 +236,7 @@ func (c *call) scaleProcess() (any, error) {
 			return nil, errors.Join(err, c.scale(&p, scaleRequest{Instances: &before}))
 		}
 	}
+
 	a, p, err := c.process(p.GUID)
 	if err == nil && before == 0 && p.state() == "STARTED" {
 		err = c.waitStarted(p.status.App)
@@ -236,12 +248,15 @@ func (c *call) scaleProcess() (any, error) {
 }
 
 func (c *call) scale(a *cfApp, to scaleRequest) error {
-	if trial := *a; to.MemoryMB != nil {
-		trial.Change.MemoryMB, trial.Change.Instances = to.MemoryMB, to.Instances
+	trial := *a
+	if to.MemoryMB != nil {
+		trial.Change.MemoryMB = to.MemoryMB
+		trial.Change.Instances = to.Instances
 		if err := c.checkQuota(trial); err != nil {
 			return err
 		}
 	}
+
 	if to.Instances != nil && a.status != nil && *to.Instances != a.status.App.Instances {
 		changed, err := c.lattice.Scale(c.r.Context(), a.App, *to.Instances)
 		if err != nil {
@@ -249,12 +264,14 @@ func (c *call) scale(a *cfApp, to scaleRequest) error {
 		}
 		a.status.App = changed
 	}
+
 	if a.status != nil {
 		to.Instances = nil
 	}
 	if to == (scaleRequest{}) {
 		return nil
 	}
+
 	return c.record(a, func(rec *appRecord) {
 		override(&rec.Change.Instances, to.Instances)
 		override(&rec.Change.MemoryMB, to.MemoryMB)
@@ -275,10 +292,12 @@ func (c *call) restartInstance() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	index, err := strconv.Atoi(c.r.PathValue("index"))
 	if err != nil || p.status == nil || index < 0 || index >= p.status.App.Instances {
 		return nil, notFound("Instance")
 	}
+
 	_, err = c.lattice.Restart(c.r.Context(), p.App, index)
 	return nil, err
 }

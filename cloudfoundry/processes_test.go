@@ -29,7 +29,8 @@ func (p platform) pushWithProcesses(t *testing.T, project, more string) (process
 	p.t = t
 	_, space := p.newSpace(project)
 	p.newService(space, "db", `{"password":"hush"}`)
-	a, image := processApp{platform: p, token: p.addUser(project+"-developer", "editor", project)}, "cluster/"+project+"/shop"
+	a := processApp{platform: p, token: p.addUser(project+"-developer", "editor", project)}
+	image := "cluster/" + project + "/shop"
 	check(t, p.PushImage(image, a.token))
 	a.guid = a.guidIn(a.ask("POST /v3/apps", `{"name":"shop","relationships":{"space":{"data":{"guid":"`+space+`"}}}}`, 201))
 	a.ask("POST /v3/spaces/"+space+"/actions/apply_manifest",
@@ -108,6 +109,7 @@ func TestProcesses(t *testing.T) {
 	for _, name := range []string{"/work", "/work-more"} {
 		p.Program(name, func(x *clustertest.Process) int { x.Println("at work"); <-x.Stopped; return 0 })
 	}
+
 	for name, test := range map[string]func(*testing.T, platform){
 		"life": testLifeOfProcesses, "deployments": testDeploymentsOfProcesses, "limits": testLimitsOfProcesses,
 		"removal": testRemovalOfProcesses, "resources": testResourcesOfApps,
@@ -124,6 +126,7 @@ func testLifeOfProcesses(t *testing.T, p platform) {
 		worker.ProcessOf != "shop.life" || a.lattice("admin").App.Name != "" {
 		t.Errorf("got the worker %+v, and admin %q", worker, a.lattice("admin").App.Name)
 	}
+
 	a.ask("GET /v3/apps", "", 200, `"total_results":1`)
 	a.ask("GET /v3/processes?embed=process_instances&space_guids="+space, "", 200, `"total_results":3`, `"process_instances":[]`)
 	guid := a.guidIn(a.ask("GET APP/processes/worker", "", 200, `"command":"/work"`, `"type":"process"`, `"instances":1`))
@@ -137,7 +140,8 @@ func testLifeOfProcesses(t *testing.T, p platform) {
 	a.ask("POST APP/tasks", `{"template":{"process":{"guid":"`+guid+`"}}}`, 202, `"command":"/work"`, `"memory_in_mb":48`)
 	a.ask("POST APP/tasks", `{"template":{"process":{"guid":"other"}}}`, 404, "Process not found")
 
-	auditor, stranger := a.addUser("life-auditor", "viewer", "life"), a.addUser("stranger", "editor", "elsewhere")
+	auditor := a.addUser("life-auditor", "viewer", "life")
+	stranger := a.addUser("stranger", "editor", "elsewhere")
 	for token, want := range map[string][2]int{auditor: {200, 403}, stranger: {404, 404}} {
 		other := processApp{a.platform, a.guid, token}
 		other.ask("GET /v3/processes/"+guid, "", want[0])
@@ -197,12 +201,14 @@ func testDeploymentsOfProcesses(t *testing.T, p platform) {
 	a, _ := p.pushWithProcesses(t, "rolling", "instances: 2, env: {V: one}, processes: [{"+workerFields+"command: /work, instances: 1}]")
 	first := a.waitProcess("worker", 1, "one").Instances[0].GUID
 	a.waitProcess("web", 2, "one")
+
 	canary := func() string {
 		a.ask("PATCH APP/environment_variables", `{"var":{"V":"two"}}`, 200)
 		d := a.deploy(`"strategy":"canary",`)
 		a.waitAnswer("GET "+d, `"reason":"PAUSED"`)
 		return d
 	}
+
 	d := canary()
 	a.ask("POST "+d+"/actions/cancel", "", 200)
 	a.ask("POST "+d+"/actions/continue", "", 422, "Cannot continue")
@@ -324,6 +330,7 @@ func testResourcesOfApps(t *testing.T, p platform) {
 		return fmt.Sprintf(`{%s,"relationships":{"app":{"data":{"guid":%q}},"service_instance":{"data":{"guid":%q}}}}`,
 			fields, a.guid, app.Service{Name: "db.kinds"}.GUID())
 	}
+
 	a.ask("POST "+bindings, bind(`"type":"app","parameters":{"a":1}`), 422, "parameters are not supported")
 	a.ask("POST "+bindings, bind(`"type":"key"`), 422, "blank")
 	for fields, want := range map[string]string{`"type":"app"`: `"name":null`, `"type":"key","name":"k"`: `"name":"k"`} {
@@ -340,6 +347,7 @@ func testResourcesOfApps(t *testing.T, p platform) {
 	a.Program("/end", func(*clustertest.Process) int { return 0 })
 	a.ask("POST APP/tasks", `{"command":"/end","name":"the-end"}`, 202)
 	a.waitAnswer("GET /v3/app_usage_events?per_page=5000", `"current":"TASK_STOPPED","previous":"RUNNING"},"app":{"guid":"`+a.guid)
+
 	for _, e := range try(a.cf.AppUsageEvents.ListAll(t.Context(), nil)).or(t) {
 		if e.Task.Name == "the-end" {
 			a.ask("GET /v3/app_usage_events/"+e.GUID, "", 200, e.GUID)
@@ -348,6 +356,7 @@ func testResourcesOfApps(t *testing.T, p platform) {
 			}
 		}
 	}
+
 	a.ask("GET /v3/app_usage_events?after_guid=x", "", 422, "valid app usage event")
 	a.ask("GET /v3/app_usage_events/x", "", 404)
 }

@@ -16,11 +16,13 @@ func readProcfile(source *archive) (commands map[string]string, needsYAML bool) 
 	if file == nil {
 		return nil, false
 	}
+
 	f, err := file.Open()
 	if err != nil {
 		return nil, false
 	}
 	defer f.Close()
+
 	data, _ := io.ReadAll(io.LimitReader(f, maxInfoBytes)) // the build fails if it is damaged
 	commands = parseProcfile(string(data))
 	return commands, !maps.Equal(commands, procfile.Commands(string(data)))
@@ -35,6 +37,7 @@ func parseProcfile(text string) map[string]string {
 	if err != nil || len(docs) == 0 {
 		return all
 	}
+
 	for _, f := range yaml.Fields(docs[0]) {
 		kind, command := f.Key.Value, strings.TrimSpace(f.Value.Value)
 		if f.Value.Tag == "!!str" && procfile.IsType(kind) && !strings.HasPrefix(all[kind], command) { // a shell finds comments

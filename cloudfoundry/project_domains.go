@@ -36,15 +36,18 @@ func (s *Server) giveDomains(spaces []spaceRecord, change ProjectChanger) error 
 		if slices.Equal(wanted, space.Domains) {
 			continue
 		}
+
 		difference := api.ProjectChange{AddDomains: missing(wanted, space.Domains), RemoveDomains: missing(space.Domains, wanted)}
 		if err := change(space.Project, difference); err != nil {
 			return err
 		}
+
 		space.Domains = wanted
 		if err := s.spaces.put(space.GUID, space); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -55,11 +58,13 @@ func (s *Server) domainsOf(space spaceRecord) []string {
 	if space.GUID != s.derive("space", space.Project) {
 		all = append(all, s.cfg.Domain)
 	}
+
 	for _, d := range s.domains.all() {
 		if !d.Internal && !d.TCP && d.Name != s.cfg.Domain && (d.Org == "" || d.Org == space.Org) {
 			all = append(all, d.Name)
 		}
 	}
+
 	all = slices.DeleteFunc(all, func(name string) bool { return app.ValidateDomain(name) != nil })
 	slices.Sort(all)
 	return all

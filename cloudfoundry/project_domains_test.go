@@ -12,7 +12,8 @@ import (
 )
 
 func TestSpacesGetTheirDomains(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	org, space := p.newSpace("shop")
 	private := resource.NewDomainCreate("shop.example")
 	private.Relationships = &resource.DomainRelationships{Organization: &resource.ToOneRelationship{Data: &resource.Relationship{GUID: org}}}
@@ -29,6 +30,7 @@ func TestSpacesGetTheirDomains(t *testing.T) {
 	if has("bank", "shop.example") || !has("bank", "shared.example") {
 		t.Errorf("got %+v", try(p.Projects(ctx)).or(t))
 	}
+
 	ann := p.addUser("ann", "editor", "shop")
 	for _, tt := range []struct {
 		host, domain string
@@ -43,6 +45,7 @@ func TestSpacesGetTheirDomains(t *testing.T) {
 			t.Errorf("%s in the %s domain: got %d %s", tt.host, tt.domain, status, text)
 		}
 	}
+
 	try(p.cf.Domains.Delete(ctx, domains["private"])).or(t)
 	if has("shop", "shop.example") {
 		t.Error("shop still has the deleted domain")

@@ -25,10 +25,12 @@ func (p platform) expect(status int, request, body string) string {
 }
 
 func TestPoliciesOnlyOpenTheirPorts(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	_, shop := p.newSpace("shop")
 	web, db := p.push(shop, "web", ""), p.push(p.space, "db", "")
 	const path = "/networking/v1/external/policies"
+
 	change := func(action, protocol string, first, last int, clients string) {
 		t.Helper()
 		p.expect(200, "POST "+path+action, fmt.Sprintf(
@@ -39,6 +41,7 @@ func TestPoliciesOnlyOpenTheirPorts(t *testing.T) {
 			t.Errorf("after %s %s %d: the clients are %q, want %q", action, protocol, first, got, clients)
 		}
 	}
+
 	change("", "udp", 5353, 5353, "web.shop:5353/udp")
 	change("", "tcp", 80, 90, "web.shop:5353/udp web.shop:80-90/tcp")
 	change("/delete", "udp", 5353, 5353, "web.shop:80-90/tcp")
@@ -54,21 +57,26 @@ func TestPoliciesOnlyOpenTheirPorts(t *testing.T) {
 }
 
 func TestUsersOfProcessesAndTasks(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	web := p.push(p.space, "web", "processes: [{type: web, user: '1000'}]")
+
 	expect := func(want string) {
 		t.Helper()
 		if got := p.Status("web").App.User; got != want {
 			t.Errorf("the user is %q, want %q", got, want)
 		}
 	}
+
 	expect("1000")
 	p.expect(202, "POST /v3/apps/"+web.GUID+"/tasks", `{"command":"/getenv"}`)
 	p.expect(202, "POST /v3/apps/"+web.GUID+"/tasks", `{"command":"/getenv","user":"3000"}`)
+
 	tasks := try(p.Tasks(ctx)).or(t)
 	if len(tasks) != 2 || min(tasks[0].App.User, tasks[1].App.User)+max(tasks[0].App.User, tasks[1].App.User) != "10003000" {
 		t.Errorf("got the tasks %+v", tasks)
 	}
+
 	for body, want := range map[string]string{`{"user":"2000"}`: "2000", `{"user":null}`: ""} {
 		p.expect(200, "PATCH /v3/processes/"+web.GUID, body)
 		try(p.cf.Applications.Restart(ctx, web.GUID)).or(t)
@@ -77,9 +85,11 @@ func TestUsersOfProcessesAndTasks(t *testing.T) {
 }
 
 func TestDisabledSSHStopsAllSessions(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	web := p.push(p.space, "web", "")
 	ann := p.ClientWithToken(try(p.AddUser(ctx, api.UserRequest{Name: "ann", Role: "editor"})).or(t).Token)
+
 	isRefused := func() bool {
 		conn, err := ann.Exec(ctx, "web", 0, sessions.Request{Kind: sessions.KindExec, Command: []string{"true"}})
 		if err != nil {
@@ -89,6 +99,7 @@ func TestDisabledSSHStopsAllSessions(t *testing.T) {
 		_, data, err := conn.Receive()
 		return strings.Contains(fmt.Sprint(string(data), err), "ssh is disabled")
 	}
+
 	for _, path := range []string{"/v3/apps/" + web.GUID, "/v3/spaces/" + p.space} {
 		for _, enabled := range []bool{false, true} {
 			p.expect(200, "PATCH "+path+"/features/ssh", fmt.Sprintf(`{"enabled":%v}`, enabled))
@@ -100,14 +111,16 @@ func TestDisabledSSHStopsAllSessions(t *testing.T) {
 }
 
 func TestSecurityGroupsThatCannotApply(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	allowAll := "PATCH /v3/security_groups/" + try(p.cf.SecurityGroups.Single(ctx, nil)).or(t).GUID
 	p.expect(422, "POST /v3/security_groups", `{"name":"ping","rules":[{"protocol":"icmp","destination":"0.0.0.0/0","type":8,"code":0}]}`)
 	p.expect(422, allowAll, `{"globally_enabled":{"staging":false}}`)
 	p.expect(200, allowAll, `{"globally_enabled":{"running":false}}`)
 	p.expect(200, allowAll, `{"globally_enabled":{"staging":false}}`)
 	rules := []*resource.SecurityGroupRule{resource.NewSecurityGroupRuleAll("10.0.0.0/8")}
-	g, spaces := try(p.cf.SecurityGroups.Create(ctx, &resource.SecurityGroupCreate{Name: "lan", Rules: rules})).or(t), []string{p.space}
+	g := try(p.cf.SecurityGroups.Create(ctx, &resource.SecurityGroupCreate{Name: "lan", Rules: rules})).or(t)
+	spaces := []string{p.space}
 	try(p.cf.SecurityGroups.BindRunningSecurityGroup(ctx, g.GUID, spaces)).fails(t, "groups for staging")
 	try(p.cf.SecurityGroups.BindStagingSecurityGroup(ctx, g.GUID, spaces)).or(t)
 	try(p.cf.SecurityGroups.BindRunningSecurityGroup(ctx, g.GUID, spaces)).or(t)
@@ -117,7 +130,8 @@ func TestSecurityGroupsThatCannotApply(t *testing.T) {
 
 // This is what a Staticfile.auth becomes.
 func TestPasswordOnAllRoutes(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	users := []string{"sha:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="} // secret
 	for _, kind := range []string{"apr1", "1", "5", "6"} {
 		hash, err := exec.Command("openssl", "passwd", "-"+kind, "secret").Output()
@@ -126,6 +140,7 @@ func TestPasswordOnAllRoutes(t *testing.T) {
 		}
 		users = append(users, kind+":"+strings.TrimSpace(string(hash)))
 	}
+
 	site := p.push(p.space, "site", "")
 	a := p.Status("site").App
 	a.Access = app.AccessRules{BasicAuth: users, HSTS: "max-age=5"}
@@ -133,6 +148,7 @@ func TestPasswordOnAllRoutes(t *testing.T) {
 	try(p.cf.Manifests.ApplyManifest(ctx, p.space, "applications: [{name: site, routes: [{route: later.lattice.test}]}]")).or(t)
 	try(p.cf.Applications.Restart(ctx, site.GUID)).or(t)
 	second := p.AddCell("b", "--router")
+
 	get := func(router, host, user, password string) string {
 		req := try(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+router, nil)).or(t)
 		req.Host = host + ".lattice.test"
@@ -141,6 +157,7 @@ func TestPasswordOnAllRoutes(t *testing.T) {
 		resp.Body.Close()
 		return fmt.Sprint(resp.StatusCode, resp.Header["Strict-Transport-Security"])
 	}
+
 	for _, router := range []string{p.Brain.HTTP, second.HTTP} {
 		for _, host := range []string{"site", "later"} {
 			for _, line := range users {
@@ -152,6 +169,7 @@ func TestPasswordOnAllRoutes(t *testing.T) {
 			}
 		}
 	}
+
 	a = p.Status("site").App
 	a.PortRoutes = []app.PortRoute{{}}
 	try(p.UpdateApp(ctx, a, app.RolloutOptions{}, false)).fails(t, "can't ask for")

@@ -56,7 +56,8 @@ func (q quotaRecord) quota() app.Quota {
 
 // change returns the change that gives a project the limits of q. Cloud Foundry has no limits for volumes.
 func (q quotaRecord) change() *api.QuotaChange {
-	limits, none := q.quota(), new(api.NoLimit)
+	limits := q.quota()
+	none := new(api.NoLimit)
 	return &api.QuotaChange{MemoryMB: cmp.Or(limits.MemoryMB, none), Instances: cmp.Or(limits.Instances, none)}
 }
 
@@ -82,7 +83,7 @@ func (c *call) allQuotas() []quotaRecord {
 	}
 	return slices.DeleteFunc(all, func(q quotaRecord) bool {
 		_, hidden := c.org(q.Org)
-		return c.forSpaces() != (q.Org != "") || q.Org != "" && hidden != nil
+		return c.forSpaces() != (q.Org != "") || (q.Org != "" && hidden != nil)
 	})
 }
 
@@ -94,9 +95,11 @@ func (c *call) quotaUsers(q quotaRecord) []string {
 			all = append(all, o.GUID)
 		}
 	}
+
 	if q.Org == "" {
 		return all
 	}
+
 	spaces, _ := c.allSpaces() // fails only if the login has just ended
 	for _, s := range spaces {
 		if s.Quota == q.GUID {
@@ -139,13 +142,21 @@ type domainLimits struct {
 
 func (c *call) quotaResource(q quotaRecord) quotaResource {
 	var r quotaResource
-	r.Apps.Memory, r.Apps.Instances, r.Services.Paid = q.quota().MemoryMB, q.quota().Instances, q.Limits[paidServices] != false
-	kind, users := "organization_quotas", toMany(c.quotaUsers(q))
+	r.Apps.Memory = q.quota().MemoryMB
+	r.Apps.Instances = q.quota().Instances
+	r.Services.Paid = q.Limits[paidServices] != false
+	kind := "organization_quotas"
+	users := toMany(c.quotaUsers(q))
+
 	if q.Org == "" {
-		r.Domains, r.Relationships.Organizations = &domainLimits{}, users
+		r.Domains = &domainLimits{}
+		r.Relationships.Organizations = users
 	} else {
-		kind, r.Relationships.Organization, r.Relationships.Spaces = "space_quotas", to(q.Org), users
+		kind = "space_quotas"
+		r.Relationships.Organization = to(q.Org)
+		r.Relationships.Spaces = users
 	}
+
 	r.common = c.newCommon(kind, q.GUID, q.Name, q.CreatedAt, time.Time{}, metadata{}, nil, relationships{"organization": to(q.Org)})
 	return r
 }
@@ -179,15 +190,19 @@ func (c *call) setQuota() (any, error) {
 			Organizations, Spaces refs
 		}
 	}
+
 	err := c.decode(&in)
-	q, kind := quotaRecord{GUID: app.NewGUID(), CreatedAt: time.Now()}, "Organization"
+	q := quotaRecord{GUID: app.NewGUID(), CreatedAt: time.Now()}
+	kind := "Organization"
 	if err == nil && c.r.Method == http.MethodPatch {
 		q, err = c.pathQuota()
 	}
 	if err == nil && c.forSpaces() {
-		kind, q.Org = "Space", cmp.Or(q.Org, in.Relationships.Organization.Data.GUID)
+		kind = "Space"
+		q.Org = cmp.Or(q.Org, in.Relationships.Organization.Data.GUID)
 		_, err = c.org(q.Org)
 	}
+
 	q.Name = cmp.Or(in.Name, q.Name)
 	if err := cmp.Or(err, checkName(q.Name)); err != nil {
 		return nil, err
@@ -197,6 +212,7 @@ func (c *call) setQuota() (any, error) {
 	}) {
 		return nil, unprocessable("%s Quota '%s' already exists.", kind, q.Name)
 	}
+
 	users := slices.Concat(c.quotaUsers(q), in.Relationships.Organizations.guids(), in.Relationships.Spaces.guids())
 	change := map[string]limitChange{"apps": in.Apps, "services": in.Services, "routes": in.Routes, "domains": in.Domains}
 	q.Limits, err = c.mergeLimits(q.Limits, change)
@@ -234,8 +250,10 @@ func parseLimit(key string, data json.RawMessage) (value any, ok bool) {
 
 // mergeLimits returns the limits of a quota after a change, by section. Limits that Lattice can't enforce are refused.
 func (c *call) mergeLimits(before map[string]any, change map[string]limitChange) (map[string]any, error) {
-	limits, skipped := map[string]any{}, false
+	limits := map[string]any{}
+	skipped := false
 	maps.Copy(limits, before)
+
 	for section, values := range change {
 		for name, data := range values {
 			key := section + "." + name
@@ -255,6 +273,7 @@ func (c *call) mergeLimits(before map[string]any, change map[string]limitChange)
 			limits[key] = value
 		}
 	}
+
 	if skipped {
 		c.warn("Lattice limits only total memory and app instances. Routes and services are unlimited, although cf defaults to 0 for them.")
 	}
@@ -272,6 +291,7 @@ func (c *call) checkAssignment(q quotaRecord, guids []string) error {
 			}
 			continue
 		}
+
 		if o, err := c.org(guid); err != nil {
 			return err
 		} else if guid == c.derive("org", "") && q.quota().IsSet() {
@@ -279,6 +299,7 @@ func (c *call) checkAssignment(q quotaRecord, guids []string) error {
 				"Use space quotas, or create another organization and quota.", o.Name)
 		}
 	}
+
 	return nil
 }
 
@@ -294,6 +315,7 @@ func (c *call) assignQuota(q quotaRecord, guids []string) error {
 			err = c.shareQuota(s, q)
 		}
 	}
+
 	for _, o := range c.allOrgs() {
 		if err == nil && slices.Contains(guids, o.GUID) {
 			o.Quota = q.GUID
@@ -333,11 +355,13 @@ func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
 	if done, _ := s.upgrades.get("quotas"); done {
 		return nil
 	}
+
 	for _, space := range s.spaces.all() {
 		var c api.ProjectChange
 		if q, _ := s.quotas.get(space.Quota); q.quota().IsSet() {
 			c.Quota = q.change()
 		}
+
 		org, _ := s.orgs.get(space.Org)
 		if q, _ := s.quotas.get(s.quotaOf(org)); q.quota().IsSet() && space.Org != s.derive("org", "") { // see checkAssignment
 			c.SharedQuota = q.sharedBy(space.Org)
@@ -349,6 +373,7 @@ func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
 			s.cfg.Log.Warn("a quota that was assigned with cf is enforced from now on", "project", space.Project)
 		}
 	}
+
 	return s.upgrades.put("quotas", true)
 }
 
@@ -363,12 +388,15 @@ func (c *call) checkQuota(a cfApp) error {
 	if a.state() != "STARTED" || next.MemoryMB <= a.status.App.MemoryMB {
 		return nil
 	}
+
 	projects, err := c.lattice.Projects(c.r.Context())
 	if !slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == a.project() && p.HasQuota() }) {
 		return err
 	}
+
 	ctx, cancel := context.WithDeadline(c.r.Context(), c.turnBegan.Add(quotaCheckTime))
 	defer cancel()
+
 	if _, err := c.lattice.DryRunUpdate(ctx, next, app.RolloutOptions{}); errors.Is(err, app.ErrQuota) {
 		return err
 	}
@@ -423,6 +451,7 @@ func (c *call) showUsage() (any, error) {
 			return nil, err
 		}
 	}
+
 	projects, err := c.lattice.Projects(c.r.Context())
 	usage := usageSummary{Links: c.selfLink()}
 	for _, p := range projects {

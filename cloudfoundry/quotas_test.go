@@ -29,7 +29,8 @@ func (p platform) expectText(request, body string, status int, part string) stri
 }
 
 func TestSpaceQuotas(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	org, space := p.newSpace("shop")
 	create := `{"name":"small","apps":{"total_memory_in_mb":64},%s,"relationships":{"organization":{"data":{"guid":%q}}}}`
 	p.expectText("POST /v3/space_quotas", fmt.Sprintf(create, `"routes":{"total_routes":5}`, org), 422, "can't enforce total_routes")
@@ -39,7 +40,8 @@ func TestSpaceQuotas(t *testing.T) {
 	p.expectText("PATCH "+quota, `{"routes":{"total_routes":0}}`, 422, "can't enforce")
 
 	web := p.push(space, "web", "instances: 2").GUID
-	scale, manifest := "POST /v3/processes/"+web+"/actions/scale", "POST /v3/spaces/"+space+"/actions/apply_manifest"
+	scale := "POST /v3/processes/" + web + "/actions/scale"
+	manifest := "POST /v3/spaces/" + space + "/actions/apply_manifest"
 	p.expectText(scale, `{"instances":3}`, 422, "uses 64 MiB of its memory quota of 64 MiB")
 	p.expectText(scale, `{"memory_in_mb":64}`, 422, "needs 64 MiB more") // before the client stops the app
 	p.expectText(manifest, "applications: [{name: web, memory: 64M}]", 422, "needs 64 MiB more")
@@ -58,7 +60,8 @@ func TestSpaceQuotas(t *testing.T) {
 }
 
 func TestOrganizationQuotas(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	first := try(p.cf.Organizations.Single(ctx, nil)).or(t).GUID
 	org, _ := p.newSpace("shop")
 	assign := "POST /v3/organization_quotas/" +

@@ -88,15 +88,21 @@ func IsLocal(r *http.Request) bool {
 		return false
 	}
 	own, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	return peer.Addr().IsLoopback() || own != nil && own.AddrPort().Addr().Unmap() == peer.Addr().Unmap()
+	return peer.Addr().IsLoopback() || (own != nil && own.AddrPort().Addr().Unmap() == peer.Addr().Unmap())
 }
 
 // receptorError returns the status code and the name that Receptor has for an error.
 func receptorError(r *http.Request, err error) (status int, name string) {
-	missing, exists, invalid, conflict := "DesiredLRPNotFound", "DesiredLRPAlreadyExists", "InvalidLRP", "ResourceConflict"
+	missing := "DesiredLRPNotFound"
+	exists := "DesiredLRPAlreadyExists"
+	invalid := "InvalidLRP"
+	conflict := "ResourceConflict"
+
 	switch {
 	case strings.Contains(r.Pattern, "/tasks"):
-		missing, exists, invalid = "TaskNotFound", "TaskGuidAlreadyExists", "InvalidTask"
+		missing = "TaskNotFound"
+		exists = "TaskGuidAlreadyExists"
+		invalid = "InvalidTask"
 		if r.Method == http.MethodDelete {
 			conflict = "TaskNotDeletable"
 		}
@@ -105,9 +111,11 @@ func receptorError(r *http.Request, err error) (status int, name string) {
 	case strings.Contains(r.Pattern, "/domains"):
 		invalid = "InvalidDomain"
 	}
+
 	if e, ok := errors.AsType[*apiError](err); ok {
 		status = e.status
 	}
+
 	switch {
 	case status == http.StatusUnauthorized, errors.Is(err, app.ErrUnauthorized) && !errors.Is(err, app.ErrForbidden):
 		return http.StatusUnauthorized, "Unauthorized"
@@ -126,6 +134,7 @@ func receptorError(r *http.Request, err error) (status int, name string) {
 	case status == http.StatusUnprocessableEntity, errors.Is(err, app.ErrInvalid), errors.Is(err, app.ErrImageUnavailable):
 		return http.StatusBadRequest, invalid
 	}
+
 	return http.StatusInternalServerError, "UnknownError"
 }
 
@@ -162,13 +171,16 @@ func (c *call) addDiego(r diegoRecord) error {
 	if err := cmp.Or(c.diego.put(r.Name, r), err, err2); err != nil {
 		return err
 	}
+
 	exists := map[string]bool{}
 	for _, st := range apps {
 		exists[st.App.Name] = true
 	}
+
 	for _, t := range tasks {
 		exists[t.Name] = true
 	}
+
 	return c.diego.deleteWhere(func(o diegoRecord) bool {
 		return c.hasProject(app.ProjectOf(o.Name)) && !exists[o.Name] && o.Since.Before(now)
 	})
@@ -209,7 +221,8 @@ type diegoAction struct {
 
 // runAction returns the action for a command, which may be empty, with further arguments.
 func runAction(command, args []string) (a diegoAction) {
-	a.Run.Args, a.Run.Env = orEmpty(args), []diegoVariable{}
+	a.Run.Args = orEmpty(args)
+	a.Run.Env = []diegoVariable{}
 	if len(command) > 0 {
 		a.Run.Path, a.Run.Args = command[0], slices.Concat(command, args)[1:]
 	}
@@ -222,7 +235,8 @@ func newDiegoContainer(a app.App, r diegoRecord) diegoContainer {
 		MemoryMB: a.MemoryMB, DiskMB: a.DiskMB, CPUWeight: a.CPUWeight, Privileged: a.Privileged,
 		LogGUID: a.Name, LogSource: app.SourceApp, MetricsGUID: a.Name,
 	}
-	d.Action.Run.Dir, d.Action.Run.User = a.Dir, a.User
+	d.Action.Run.Dir = a.Dir
+	d.Action.Run.User = a.User
 	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
 		d.Env = append(d.Env, diegoVariable{name, a.Env[name]})
 	}
@@ -234,7 +248,7 @@ func rootFS(image string) string {
 	if i := strings.LastIndexAny(image, ":/"); i >= 0 && image[i] == ':' && !strings.Contains(image, "@") {
 		image = image[:i] + "#" + image[i+1:]
 	}
-	if host, _, ok := strings.Cut(image, "/"); !ok || !strings.ContainsAny(host, ".:") && host != "localhost" {
+	if host, _, ok := strings.Cut(image, "/"); !ok || (!strings.ContainsAny(host, ".:") && host != "localhost") {
 		image = "/" + image
 	}
 	return "docker://" + image
@@ -286,6 +300,7 @@ func (c *call) createDiegoTask() (any, error) {
 	if err := c.decode(&r); err != nil {
 		return nil, err
 	}
+
 	t, _, err := manifest.ParseReceptorTask(c.body)
 	if err := cmp.Or(err, r.check()); err != nil {
 		return nil, app.Invalid("%v", err)
@@ -293,11 +308,14 @@ func (c *call) createDiegoTask() (any, error) {
 	if t.Name == "" {
 		return nil, app.Invalid("task_guid is missing: it becomes the task's name")
 	}
+
 	c.release()
 	if t, err = c.lattice.CreateTask(c.r.Context(), t); err != nil {
 		return nil, err
 	}
-	r.Name, r.Since = t.Name, t.CreatedAt
+
+	r.Name = t.Name
+	r.Since = t.CreatedAt
 	return nil, c.addDiego(r)
 }
 
@@ -383,6 +401,7 @@ func (c *call) markFresh() (any, error) {
 			d.Until = time.Now().Add(time.Duration(seconds) * time.Second)
 		}
 	}
+
 	if err := cmp.Or(checkName(d.Name), c.fresh.deleteWhere(freshDomain.expired)); err != nil {
 		return nil, err
 	}

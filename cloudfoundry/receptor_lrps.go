@@ -31,15 +31,21 @@ func (c *call) lrpsOf(statuses []app.Status) []lrp {
 	known := c.recordsByApp()
 	var all []lrp
 	for _, st := range statuses {
-		a, guid, domain := c.withRecord(st, known), st.App.Name, defaultDiegoDomain
+		a := c.withRecord(st, known)
+		guid := st.App.Name
+		domain := defaultDiegoDomain
 		if a.Pushed {
-			guid, domain = a.GUID+"-"+c.derive("version", a.GUID), cfDiegoDomain
+			guid = a.GUID + "-" + c.derive("version", a.GUID)
+			domain = cfDiegoDomain
 		}
-		l, named := lrp{a, c.diegoOf(a.App, st.App.CreatedAt, domain), guid}, c.r.PathValue("process")
+
+		l := lrp{a, c.diegoOf(a.App, st.App.CreatedAt, domain), guid}
+		named := c.r.PathValue("process")
 		if !st.App.Stopped && c.matches("domain", l.diego.Domain, "") && (named == "" || named == guid || named == a.App) {
 			all = append(all, l)
 		}
 	}
+
 	return all
 }
 
@@ -77,7 +83,9 @@ type lrpPort struct {
 // setRoutes replaces the HTTP and TCP routes of a. Routes that stay keep their options.
 func (s *Server) setRoutes(a *app.App, wanted lrpRoutes) {
 	before := a.Routing
-	a.Routes, a.PortRoutes = nil, slices.DeleteFunc(slices.Clone(a.PortRoutes), func(p app.PortRoute) bool { return p.Protocol == app.TCP })
+	a.Routes = nil
+	a.PortRoutes = slices.DeleteFunc(slices.Clone(a.PortRoutes), func(p app.PortRoute) bool { return p.Protocol == app.TCP })
+
 	for _, hosts := range wanted.HTTP {
 		for _, name := range hosts.Hostnames {
 			host, _, _ := strings.Cut(name, "/")
@@ -87,9 +95,11 @@ func (s *Server) setRoutes(a *app.App, wanted lrpRoutes) {
 			a.Routes = append(a.Routes, app.Route{Host: host, Path: name[len(host):], Port: hosts.Port, Options: old.Options})
 		}
 	}
+
 	for _, p := range wanted.TCP {
 		route, _ := first(before.PortRoutes, "Route", func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.ExternalPort == p.External })
-		route.ExternalPort, route.Port = p.External, p.Container
+		route.ExternalPort = p.External
+		route.Port = p.Container
 		a.PortRoutes = append(a.PortRoutes, route)
 	}
 	a.NoRoutes = len(a.Routes) == 0
@@ -131,11 +141,13 @@ func (c *call) desiredLRP(l lrp) desiredLRP {
 		last := &routes.HTTP[len(routes.HTTP)-1]
 		last.Hostnames = append(last.Hostnames, c.fullHost(r.Host)+r.Path)
 	}
+
 	for _, r := range a.PortRoutes {
 		if r.Protocol == app.TCP {
 			routes.TCP = append(routes.TCP, lrpPort{routerGroup, r.ExternalPort, cmp.Or(r.Port, primary)})
 		}
 	}
+
 	return desiredLRP{
 		diegoContainer: newDiegoContainer(a, l.diego), GUID: l.guid, Instances: a.Instances, Ports: orEmpty(l.ports()), Routes: routes,
 		Monitor: monitor(a.Check, primary), StartTimeout: int(time.Duration(a.StartTimeout).Seconds()), Tag: modificationTag{l.GUID, a.Revision},
@@ -155,6 +167,7 @@ func monitor(check app.Check, primary int) *diegoAction {
 	case check.Command != "":
 		command = launchPlain.command(check.Command)
 	}
+
 	return new(runAction(command, nil))
 }
 
@@ -186,8 +199,10 @@ func (l lrp) instances() []actualLRP {
 	var all []actualLRP
 	for _, in := range instances(cfApp{status: l.status}) {
 		if in.State == "" || in.Since.IsZero() {
-			in.State, in.Since = cmp.Or(in.State, app.Unclaimed), l.status.App.CreatedAt
+			in.State = cmp.Or(in.State, app.Unclaimed)
+			in.Since = l.status.App.CreatedAt
 		}
+
 		actual := actualLRP{
 			Process: l.guid, Instance: in.GUID, Cell: in.Cell, Domain: l.diego.Domain, Index: in.Index, Address: in.IP, Ports: []diegoPort{},
 			State: string(in.State), Crashes: in.Crashes, Since: in.Since.UnixNano(), Tag: modificationTag{in.ID, uint64(in.Crashes)},
@@ -195,14 +210,17 @@ func (l lrp) instances() []actualLRP {
 		for _, p := range in.Ports {
 			actual.Ports = append(actual.Ports, diegoPort{p.Container, p.Container})
 		}
+
 		switch in.State {
 		case app.Unclaimed:
 			actual.PlacementError = in.Reason
 		case app.Crashed, app.Completed:
-			actual.State, actual.CrashReason = string(app.Crashed), in.Reason
+			actual.State = string(app.Crashed)
+			actual.CrashReason = in.Reason
 		}
 		all = append(all, actual)
 	}
+
 	return all
 }
 
@@ -231,22 +249,27 @@ func (c *call) createDesired() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	spec, unused, err := manifest.ParseLRP(c.body)
 	if err := cmp.Or(err, in.check()); err != nil {
 		return nil, err
 	}
+
 	for _, text := range unused {
 		if !strings.HasPrefix(text, "annotation") && !strings.HasPrefix(text, "routes tcp-router") { // they are used here
 			c.warn("%s", text)
 		}
 	}
+
 	c.setRoutes(&spec.App, in.Routes)
 	c.release()
 	a, err := c.lattice.CreateApp(c.r.Context(), spec.App)
 	if err != nil {
 		return nil, err
 	}
-	in.Name, in.Since = a.Name, a.CreatedAt
+
+	in.Name = a.Name
+	in.Since = a.CreatedAt
 	return nil, c.addDiego(in.diegoRecord)
 }
 
@@ -264,6 +287,7 @@ func (c *call) changeDesired() (any, error) {
 	if err := manifest.CheckHTTPRoutes(raw.Routes["cf-router"]); err != nil {
 		return nil, err
 	}
+
 	a := l.status.App
 	set(&a.Instances, in.Instances)
 	set(&l.diego.Annotation, in.Annotation)
@@ -340,6 +364,7 @@ func lrpEvents[T any](kind string, before, after map[string]T) []lrpEvent {
 			all = append(all, lrpEvent{kind + "_changed", map[string]T{kind + "_before": old, kind + "_after": after[key]}})
 		}
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		if _, ok := after[key]; !ok {
 			all = append(all, lrpEvent{kind + "_removed", map[string]T{kind: before[key]}})
@@ -351,24 +376,30 @@ func lrpEvents[T any](kind string, before, after map[string]T) []lrpEvent {
 // streamLRPs sends server-sent events for the changes that follow the header of the answer.
 func (c *call) streamLRPs() (any, error) {
 	return stream{"text/event-stream; charset=utf-8", func(w io.Writer) error {
-		conn, id := http.NewResponseController(c.w), 0
+		conn := http.NewResponseController(c.w)
+		id := 0
 		var oldDesired map[string]desiredLRP
 		var oldActual map[string]actualLRP
+
 		return c.lattice.WatchApps(c.r.Context(), func(statuses []app.Status) error {
-			desired, actual := map[string]desiredLRP{}, map[string]actualLRP{}
+			desired := map[string]desiredLRP{}
+			actual := map[string]actualLRP{}
 			for _, l := range c.lrpsOf(statuses) {
 				desired[l.guid] = c.desiredLRP(l)
 				for i, in := range l.instances() {
 					actual[l.guid+"/"+strconv.Itoa(i)] = in
 				}
 			}
+
 			var events []lrpEvent
 			if oldDesired != nil {
 				events = append(lrpEvents("desired_lrp", oldDesired, desired), lrpEvents("actual_lrp", oldActual, actual)...)
 			}
-			oldDesired, oldActual = desired, actual
+			oldDesired = desired
+			oldActual = actual
 			_ = conn.SetWriteDeadline(time.Now().Add(bodyTimeout)) // fails only if the client has gone
 			defer conn.SetWriteDeadline(time.Time{})
+
 			for _, e := range events {
 				data, err := json.Marshal(e.data)
 				if err != nil {

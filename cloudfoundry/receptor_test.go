@@ -21,11 +21,13 @@ func (p platform) receptor(token, request, body string, header ...string) *http.
 	method, target, _ := strings.Cut(request, " ")
 	ctx, cancel := context.WithTimeout(p.t.Context(), 5*time.Minute)
 	req := try(http.NewRequestWithContext(ctx, method, "http://"+p.Brain.HTTP+target, strings.NewReader(body))).or(p.t)
-	req.Host, req.Close = "receptor.lattice.test", true
+	req.Host = "receptor.lattice.test"
+	req.Close = true
 	req.SetBasicAuth("user", token)
 	for pair := range slices.Chunk(header, 2) {
 		req.Header.Set(pair[0], pair[1])
 	}
+
 	resp := try(http.DefaultClient.Do(req)).or(p.t)
 	p.t.Cleanup(func() { cancel(); resp.Body.Close() })
 	return resp
@@ -40,7 +42,10 @@ func TestReceptorIsOff(t *testing.T) {
 
 func TestReceptor(t *testing.T) {
 	p := newPlatform(t, "--receptor")
-	admin, viewer, stranger := p.Ready.Token, p.addUser("viewer", "viewer"), p.addUser("stranger", "editor", "shop")
+	admin := p.Ready.Token
+	viewer := p.addUser("viewer", "viewer")
+	stranger := p.addUser("stranger", "editor", "shop")
+
 	expect := func(token, request, body string, status int, part string, header ...string) {
 		t.Helper()
 		resp := p.receptor(token, request, body, header...)
@@ -49,6 +54,7 @@ func TestReceptor(t *testing.T) {
 			t.Errorf("%s: got %s %s, want %d %s", request, resp.Status, text, status, part)
 		}
 	}
+
 	events := bufio.NewScanner(p.receptor(admin, "GET /v1/events", "").Body)
 	awaitEvent := func(name string) {
 		t.Helper()
@@ -58,6 +64,7 @@ func TestReceptor(t *testing.T) {
 			}
 		}
 	}
+
 	const lrp = `{"process_guid":"web","domain":"tests","rootfs":"docker:///cluster/test","instances":1,"ports":[8080],
 		"env":[{"name":"A","value":"hush"}],
 		"action":{"run":{"path":"/getenv"}},"routes":{"cf-router":[{"hostnames":["www.lattice.test"],"port":8080}]}}`
@@ -86,11 +93,13 @@ func TestReceptor(t *testing.T) {
 	for _, path := range []string{"desired_lrps", "desired_lrps/web", "actual_lrps", "actual_lrps/web", "actual_lrps/web/index/0"} {
 		expect(viewer, "GET /v1/"+path+"/", "", 200, `"process_guid":"web"`)
 	}
+
 	expect(admin, "PUT /v1/desired_lrps/web/", `{"routes":{"cf-router":[{"hostnames":["www.lattice.test/a"],"port":8080}]}}`, 204, "")
 	expect(viewer, "GET /v1/desired_lrps/web", "", 200, `"routes":{"cf-router":[{"hostnames":["www.lattice.test/a"],"port":8080}]}`)
 	expect(admin, "PUT /v1/desired_lrps/web", `{"annotation":"`+strings.Repeat("x", 11<<10)+`"}`, 400, "InvalidLRP")
 	expect(admin, "POST /v1/desired_lrps/", strings.Replace(lrp, `"tests"`, `""`, 1), 400, "InvalidLRP")
 	expect(admin, "PUT /v1/desired_lrps/none", "{}", 404, "DesiredLRPNotFound")
+
 	for i, c := range []struct {
 		check app.Check
 		want  string
@@ -103,6 +112,7 @@ func TestReceptor(t *testing.T) {
 		p.Create(name, 0, app.Spec{Ports: []int{80}, Check: c.check})
 		expect(viewer, "GET /v1/desired_lrps/"+name, "", 200, c.want)
 	}
+
 	large := app.App{Name: "large", Spec: app.Spec{Image: clustertest.Image, MemoryMB: 1 << 20}, Scale: app.Scale{Instances: 1}}
 	try(p.CreateApp(t.Context(), large)).or(t)
 	expect(viewer, "GET /v1/actual_lrps/large", "", 200, `"state":"UNCLAIMED"`)

@@ -71,6 +71,7 @@ func (s *Server) setOwners() {
 		}
 		return s.apps.chargeOf(guid).owner
 	}
+
 	s.apps.owner = func(r appRecord) string { return app.ProjectOf(r.App) }
 	s.packages.owner = func(r packageRecord) string { return ofApp(r.App) }
 	s.builds.owner = func(r buildRecord) string { return ofApp(r.App) }
@@ -110,10 +111,12 @@ type records[T any] struct {
 
 // open loads the rows, skipping any that are unreadable.
 func (t *records[T]) open(kind string, s *Server) (err error) {
-	t.kind, t.used = kind, map[string]int{}
+	t.kind = kind
+	t.used = map[string]int{}
 	if t.rows, err = table.Open[T](s.cfg.Records, "records/"+kind); err != nil {
 		return fmt.Errorf("read the records of Cloud Foundry's API: %w", err)
 	}
+
 	for _, guid := range t.rows.Damaged() {
 		s.cfg.Log.Error("can't read a record of Cloud Foundry's API", "record", kind+"/"+guid)
 	}
@@ -142,10 +145,13 @@ func (t *records[T]) chargeOf(guid string) charge {
 func (t *records[T]) setCharge(guid string, c charge) {
 	old := t.chargeOf(guid)
 	t.used[c.owner] += c.bytes
-	if t.used[old.owner] -= old.bytes; t.used[old.owner] == 0 {
+	t.used[old.owner] -= old.bytes
+	if t.used[old.owner] == 0 {
 		delete(t.used, old.owner)
 	}
-	if t.charges.Store(guid, c); c.bytes == 0 {
+
+	t.charges.Store(guid, c)
+	if c.bytes == 0 {
 		t.charges.Delete(guid)
 	}
 }
@@ -180,22 +186,26 @@ func (t *records[T]) find(wanted func(T) bool) map[string]T {
 func (t *records[T]) update(guid string, change func(*T) error) (T, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	row, _ := t.rows.Get(guid)
 	if err := change(&row); err != nil {
 		return row, err
 	}
+
 	value, err := json.Marshal(row)
 	c := t.newCharge(row, value)
-	if more := c.bytes - t.chargeOf(guid).bytes; len(value) > maxRowBytes || more > 0 && t.used[c.owner]+more > maxOwnerBytes {
+	if more := c.bytes - t.chargeOf(guid).bytes; len(value) > maxRowBytes || (more > 0 && t.used[c.owner]+more > maxOwnerBytes) {
 		return row, unprocessable("A space can have %d MiB of records of the kind %s, and each can have %d MiB: "+
 			"delete some, or use fewer variables and annotations.", maxOwnerBytes>>20, t.kind, maxRowBytes>>20)
 	}
+
 	if err == nil {
 		err = t.rows.Put(guid, row)
 	}
 	if err != nil {
 		return row, err
 	}
+
 	t.setCharge(guid, c)
 	return row, nil
 }
@@ -247,6 +257,7 @@ func mergeMap(into, change map[string]*string) map[string]*string {
 	if out == nil {
 		out = map[string]*string{}
 	}
+
 	for k, v := range change {
 		if v == nil {
 			delete(out, k)
@@ -367,13 +378,16 @@ func (c appChange) applyTo(a *app.App, l launcher) {
 		a.Readiness = c.Readiness
 	}
 	if c.Exec != nil {
-		a.Command, a.Args = c.Exec[0], c.Exec[1]
+		a.Command = c.Exec[0]
+		a.Args = c.Exec[1]
 	}
 	if c.Command != nil {
-		a.Command, a.Args = l.command(*c.Command), nil
+		a.Command = l.command(*c.Command)
+		a.Args = nil
 	} else if c.Image != nil {
 		a.Command = l.renewed(a.Command)
 	}
+
 	for _, service := range slices.Sorted(maps.Keys(c.Bindings)) {
 		if name := c.Bindings[service]; name == nil {
 			a.Unbind(service)
@@ -381,6 +395,7 @@ func (c appChange) applyTo(a *app.App, l launcher) {
 			a.Bind(app.ServiceBinding{Service: service, Name: *name})
 		}
 	}
+
 	a.Env = maps.Clone(a.Env)
 	for name, value := range c.Env {
 		switch {

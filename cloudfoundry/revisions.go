@@ -48,6 +48,7 @@ func (c *call) pastCommands(a cfApp) (processCommands, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		for _, r := range slices.Backward(revisions) {
 			if version := versionOf(r.App); version != "" {
 				if all[version] == nil {
@@ -57,6 +58,7 @@ func (c *call) pastCommands(a cfApp) (processCommands, error) {
 			}
 		}
 	}
+
 	return all, nil
 }
 
@@ -80,6 +82,7 @@ func (c *call) revisionResource(a cfApp, r app.Revision, past processCommands) r
 	for _, p := range a.processes {
 		processes[p.Type] = revisionProcess{nullable(past[versionOf(r.App)][p.Type])}
 	}
+
 	return revisionResource{
 		common: c.newCommon("revisions", guid, "", r.At, time.Time{}, a.RevisionMetadata[r.App.Revision], paths{
 			"app": "apps/" + a.GUID, "environment_variables": "revisions/" + guid + "/environment_variables",
@@ -94,11 +97,13 @@ func (c *call) listRevisions() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	revisions, err := c.revisionsOf(a)
 	past, err2 := c.pastCommands(a)
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	var all []revisionResource
 	for _, r := range revisions {
 		deployed := slices.ContainsFunc(instances(a), func(in app.Instance) bool { return in.Revision == r.App.Revision })
@@ -139,15 +144,18 @@ func (c *call) changeRevision() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
+
 	revisions, err := c.revisionsOf(a)
 	past, err2 := c.pastCommands(a)
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	kept := map[uint64]metadata{} // without the revisions that Lattice has deleted
 	for _, o := range revisions {
 		kept[o.App.Revision] = a.RevisionMetadata[o.App.Revision]
 	}
+
 	kept[r.App.Revision] = kept[r.App.Revision].merge(in.Metadata)
 	err = c.record(&a, func(rec *appRecord) { rec.RevisionMetadata = kept })
 	return c.revisionResource(a, r, past), err
@@ -160,6 +168,7 @@ type revisionVariables struct {
 
 func (c *call) showRevisionVariables() (any, error) {
 	a, r, err := c.pathRevision()
-	a.status, a.Change = &app.Status{App: r.App}, appChange{}
+	a.status = &app.Status{App: r.App}
+	a.Change = appChange{}
 	return revisionVariables{a.variables(), c.selfLink()}, err
 }

@@ -23,10 +23,12 @@ func (p platform) addUser(name, role string, projects ...string) (token string) 
 
 // TestRightsOnEveryPath tries each path with what exists in the space zebra.
 func TestRightsOnEveryPath(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	org, space := p.newSpace("zebra")
 	db := p.newService(space, "zebra-db", `{"password":"hush"}`)
 	a := p.push(space, "zebra-web", "instances: 0, env: {A: hush}, services: [zebra-db]")
+
 	guids := map[string]string{
 		"space": space, "service": db.GUID, "type": "web", "index": "0", "name": "ssh",
 		"deployment": try(p.cf.Deployments.Create(ctx, resource.NewDeploymentCreate(a.GUID))).or(t).GUID,
@@ -41,44 +43,54 @@ func TestRightsOnEveryPath(t *testing.T) {
 		"quota":      try(p.cf.OrganizationQuotas.Single(ctx, nil)).or(t).GUID,
 		"domain":     try(p.cf.Organizations.GetDefaultDomain(ctx, org)).or(t).GUID,
 	}
+
 	try(p.cf.Applications.SetEnvironmentVariables(ctx, a.GUID, map[string]*string{"WAITS": new("hush")})).or(t)
 	body := fmt.Sprintf(`{"name":"x","package":{"guid":%q},"policies":[{"source":{"id":%q}}],`+
 		`"relationships":{"app":{"data":{"guid":%[2]q}},"space":{"data":{"guid":%q}},"service_instance":{"data":{"guid":%q}}}}`,
 		guids["package"], a.GUID, space, db.GUID)
-	auditor, stranger := p.addUser("auditor", "viewer", "zebra"), p.addUser("stranger", "editor", "shop")
+	auditor := p.addUser("auditor", "viewer", "zebra")
+	stranger := p.addUser("stranger", "editor", "shop")
 	public := []string{"GET /{$}", "GET /v3", "GET /v3/info", "GET /uaa/login",
 		"GET /uaa/info", "POST /uaa/oauth/token", "DELETE /uaa/oauth/token/revoke/{token}"}
 	seen := 0
+
 	for _, pattern := range cloudfoundry.Patterns() {
 		if slices.Contains(public, pattern) {
 			continue
 		}
-		if guids["guid"] = a.GUID; strings.Contains(pattern, "/spaces/") {
+
+		guids["guid"] = a.GUID
+		if strings.Contains(pattern, "/spaces/") {
 			guids["guid"] = space
 		} else if strings.Contains(pattern, "/organizations/") {
 			guids["guid"] = org
 		}
+
 		request := os.Expand(strings.ReplaceAll(pattern, "{", "${"), func(name string) string { return cmp.Or(guids[name], "x") })
-		changes, body := !strings.HasPrefix(pattern, "GET") && pattern != "POST /v3/resource_matches", body
+		changes := !strings.HasPrefix(pattern, "GET") && pattern != "POST /v3/resource_matches"
+		body := body
 		if !changes {
 			body = ""
 		}
+
 		for _, token := range []string{"", "guessed"} {
 			if status, text := p.send(token, request, body); status != http.StatusUnauthorized {
 				t.Errorf("%s with the token %q: got %d %s", pattern, token, status, text)
 			}
 		}
+
 		status, text := p.send(auditor, request, body)
-		if changes && status != http.StatusForbidden && !strings.Contains(text, "not supported") ||
+		if (changes && status != http.StatusForbidden && !strings.Contains(text, "not supported")) ||
 			status >= 500 || strings.Contains(text, "hush") {
 			t.Errorf("%s as an auditor: got %d %s", pattern, status, text)
 		}
 		if strings.Contains(text, "zebra") {
 			seen++
 		}
+
 		status, text = p.send(stranger, request, body)
-		if changes && status != http.StatusForbidden && status != http.StatusNotFound &&
-			!strings.Contains(text, "not supported") || status >= 500 ||
+		if (changes && status != http.StatusForbidden && status != http.StatusNotFound &&
+			!strings.Contains(text, "not supported")) || status >= 500 ||
 			strings.Contains(text, "hush") || strings.Contains(text, "zebra") || strings.Contains(text, `"`+a.GUID) {
 			t.Errorf("%s as a developer of another space: got %d %s", pattern, status, text)
 		}
@@ -89,10 +101,12 @@ func TestRightsOnEveryPath(t *testing.T) {
 }
 
 func TestRoles(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	_, shop := p.newSpace("shop")
 	org, blog := p.newSpace("blog")
 	p.send(p.Ready.Token, "POST /uaa/Users", `{"userName":"Ann","password":"correct horse"}`)
+
 	expect := func(want string) {
 		t.Helper()
 		u := try(p.Users(ctx)).or(t)[0]
@@ -100,6 +114,7 @@ func TestRoles(t *testing.T) {
 			t.Errorf("got the rights %s, want %s", got, want)
 		}
 	}
+
 	add := func(space string, role resource.SpaceRoleType) string {
 		return try(p.cf.Roles.CreateSpaceRoleWithUsername(ctx, space, "ann", role, "")).or(t).GUID
 	}
@@ -128,6 +143,7 @@ func TestLogins(t *testing.T) {
 	}
 	_, text := p.send("", "POST /uaa/oauth/token", "grant_type=password&username=admin&password="+p.Ready.Token)
 	check(t, json.Unmarshal([]byte(text), &answer))
+
 	for _, want := range []int{http.StatusOK, http.StatusUnauthorized} {
 		if status, text := p.send(answer.Token, "GET /v3/organizations", ""); status != want {
 			t.Errorf("got %d %s, want %d", status, text, want)

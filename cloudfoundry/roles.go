@@ -43,11 +43,13 @@ func rightsFor(roles []roleRecord) api.UserRights {
 	if slices.ContainsFunc(roles, func(r roleRecord) bool { return r.Type == roleDeveloper }) {
 		rights.Role = "editor"
 	}
+
 	for _, r := range roles {
 		if r.Project != "" && (r.Type == roleDeveloper || rights.Role == "viewer") {
 			rights.Projects = with(rights.Projects, r.Project, true)
 		}
 	}
+
 	slices.Sort(rights.Projects)
 	return rights
 }
@@ -57,13 +59,14 @@ func (c *call) rolesOf(u api.UserStatus) ([]roleRecord, error) {
 	all := c.roles.where(func(r roleRecord) bool {
 		hasAccess := r.Project == "" || len(u.Projects) == 0 || slices.Contains(u.Projects, r.Project)
 		switch {
-		case r.User != u.Name || !u.CreatedAt.IsZero() && !r.Since.Equal(u.CreatedAt):
+		case r.User != u.Name || (!u.CreatedAt.IsZero() && !r.Since.Equal(u.CreatedAt)):
 			return false
 		case r.Type == roleDeveloper:
 			return hasAccess && u.Role != "viewer"
 		}
 		return hasAccess || u.Role == "editor" // see rightsFor
 	})
+
 	projects := with(u.Projects, c.noProject(), false)
 	if len(u.Projects) == 0 && u.Role != "admin" {
 		spaces, err := c.allSpaces()
@@ -74,8 +77,10 @@ func (c *call) rolesOf(u api.UserStatus) ([]roleRecord, error) {
 			projects = append(projects, s.Project)
 		}
 	}
+
 	for _, project := range projects {
-		s, kind := c.projectSpace(project), roleDeveloper
+		s := c.projectSpace(project)
+		kind := roleDeveloper
 		if u.Role == "viewer" {
 			kind = roleAuditor
 		}
@@ -86,6 +91,7 @@ func (c *call) rolesOf(u api.UserStatus) ([]roleRecord, error) {
 			all = append(all, roleRecord{Type: roleMember, User: u.Name, Org: s.Org, Since: u.CreatedAt})
 		}
 	}
+
 	return all, nil
 }
 
@@ -100,12 +106,14 @@ func (c *call) setRoles(u api.UserStatus, roles []roleRecord) error {
 			return err
 		}
 	}
+
 	kept := map[string]bool{}
 	for _, r := range roles {
 		if len(u.Projects) > 0 && r.Project != "" && !slices.Contains(rights.Projects, r.Project) {
 			c.warn("The role %s of %s in the space %s has no effect: developers only have access to the spaces in which they develop.",
 				r.Type, u.Name, c.projectSpace(r.Project).Name)
 		}
+
 		guid := c.roleGUID(r)
 		kept[guid] = true
 		if old, ok := c.roles.get(guid); !ok || !old.Since.Equal(r.Since) {
@@ -114,6 +122,7 @@ func (c *call) setRoles(u api.UserStatus, roles []roleRecord) error {
 			}
 		}
 	}
+
 	return c.roles.deleteWhere(func(r roleRecord) bool { return r.User == u.Name && !kept[c.roleGUID(r)] })
 }
 
@@ -127,6 +136,7 @@ func (c *call) dropRoles(wanted func(roleRecord) bool) error {
 	if err != nil {
 		return err
 	}
+
 	for _, u := range users {
 		roles, err := c.rolesOf(u)
 		if err == nil && slices.ContainsFunc(roles, wanted) {
@@ -148,6 +158,7 @@ func (c *call) allRoles() ([]roleRecord, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []roleRecord
 	for _, u := range users {
 		roles, err := c.rolesOf(u)
@@ -181,6 +192,7 @@ func (c *call) listRoles() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []roleResource
 	for _, r := range roles {
 		if c.matches("types", r.Type) && c.matches("space_guids", r.Space) &&
@@ -217,12 +229,14 @@ func (c *call) createRole() (any, error) {
 			Space, Organization ref
 		}
 	}
+
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
 	if !slices.Contains(roleTypes, in.Type) {
 		return nil, unprocessable("Type must be one of %s", strings.Join(roleTypes, ", "))
 	}
+
 	named := in.Relationships.User.Data
 	u, err := c.user(named.GUID, named.Username)
 	if isNotFound(err) {
@@ -230,20 +244,26 @@ func (c *call) createRole() (any, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	r, where := roleRecord{Type: in.Type, User: u.Name, Since: u.CreatedAt}, ""
+
+	r := roleRecord{Type: in.Type, User: u.Name, Since: u.CreatedAt}
+	where := ""
 	if strings.HasPrefix(in.Type, "space_") {
 		s, err := c.space(in.Relationships.Space.Data.GUID)
 		if err != nil {
 			return nil, err
 		}
-		r.Space, r.Project, where = s.GUID, s.Project, "space '"+s.Name+"'"
+		r.Space = s.GUID
+		r.Project = s.Project
+		where = "space '" + s.Name + "'"
 	} else {
 		o, err := c.org(in.Relationships.Organization.Data.GUID)
 		if err != nil {
 			return nil, err
 		}
-		r.Org, where = o.GUID, "organization '"+o.Name+"'"
+		r.Org = o.GUID
+		where = "organization '" + o.Name + "'"
 	}
+
 	roles, err := c.rolesOf(u)
 	switch {
 	case err != nil:
@@ -255,6 +275,7 @@ func (c *call) createRole() (any, error) {
 	case u.Role != "admin" && strings.HasSuffix(r.Type, "_manager"):
 		c.warn("Managers can only read here: admins create spaces and assign roles.")
 	}
+
 	return c.roleResource(r), c.setRoles(u, append(roles, r))
 }
 
@@ -267,6 +288,7 @@ func (c *call) deleteRole() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	u, err := c.user("", r.User)
 	switch {
 	case err != nil:
@@ -278,5 +300,6 @@ func (c *call) deleteRole() (any, error) {
 	}):
 		return nil, unprocessable("Cannot delete organization_user role while user has roles in spaces in that organization.")
 	}
+
 	return nil, c.dropRoles(func(o roleRecord) bool { return c.roleGUID(o) == c.roleGUID(r) })
 }

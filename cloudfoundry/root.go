@@ -39,6 +39,7 @@ func (c *call) root() (any, error) {
 			rootMeta{Fingerprint: strings.TrimPrefix(c.cfg.SSH.Fingerprint, "SHA256:"), OAuthClient: "ssh-proxy"},
 		}
 	}
+
 	return rootBody{map[string]*rootLink{
 		"self": at(""), "cloud_controller_v2": nil, "cloud_controller_v3": {c.url("/v3"), rootMeta{Version: apiVersion}},
 		"network_policy_v0": nil, "network_policy_v1": at("/networking/v1/external"),

@@ -62,20 +62,25 @@ func (c *call) routesOf(apps []cfApp) ([]cfRoute, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []cfRoute
 	index := map[string]int{}
 	add := func(r routeRecord, d destination) {
-		r.Space, r.CreatedAt = c.spaceOf(d.app), d.app.CreatedAt
+		r.Space = c.spaceOf(d.app)
+		r.CreatedAt = d.app.CreatedAt
 		guid := c.routeGUID(r)
 		if stored, ok := c.routes.get(guid); ok && stored.Space == r.Space {
-			stored.Balance, stored.HashHeader = r.Balance, r.HashHeader
+			stored.Balance = r.Balance
+			stored.HashHeader = r.HashHeader
 			r = stored
 		}
 		if _, ok := index[guid]; !ok {
-			index[guid], all = len(all), append(all, cfRoute{routeRecord: r})
+			index[guid] = len(all)
+			all = append(all, cfRoute{routeRecord: r})
 		}
 		all[index[guid]].destinations = append(all[index[guid]].destinations, d)
 	}
+
 	for _, a := range apps {
 		next := a.next()
 		for _, r := range httpRoutes(next) {
@@ -87,17 +92,20 @@ func (c *call) routesOf(apps []cfApp) ([]cfRoute, error) {
 			}
 			add(route, destination{a, r.Port, o.Protocol == app.ProtocolH2C})
 		}
+
 		for _, r := range next.PortRoutes {
 			if r.Protocol == app.TCP && r.SNI == "" {
 				add(routeRecord{Domain: c.tcpDomain(), Port: r.ExternalPort}, destination{app: a, port: r.Port})
 			}
 		}
+
 		for _, alias := range next.Aliases {
 			if host, domain := splitHost(alias, domains); domain.Internal {
 				add(routeRecord{Host: host, Domain: domain.Name, Internal: true}, destination{app: a})
 			}
 		}
 	}
+
 	return all, nil
 }
 
@@ -109,10 +117,12 @@ func (c *call) allRoutes() ([]cfRoute, error) {
 	if err := cmp.Or(err, err2, err3); err != nil {
 		return nil, err
 	}
+
 	mapped := map[string]bool{}
 	for _, r := range all {
 		mapped[c.routeGUID(r.routeRecord)] = true
 	}
+
 	for _, r := range c.routes.all() {
 		if !mapped[c.routeGUID(r)] && slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.GUID == r.Space }) {
 			all = append(all, cfRoute{routeRecord: r})
@@ -152,7 +162,8 @@ type balancing struct {
 const hashOnHeader = "header:"
 
 func (c *call) routeResource(r cfRoute) routeResource {
-	guid, domain := c.routeGUID(r.routeRecord), c.derive("domain", r.Domain)
+	guid := c.routeGUID(r.routeRecord)
+	domain := c.derive("domain", r.Domain)
 	out := routeResource{
 		common: c.newCommon("routes", guid, "", r.CreatedAt, time.Time{}, r.Metadata,
 			paths{"space": "spaces/" + r.Space, "destinations": "routes/" + guid + "/destinations", "domain": "domains/" + domain},
@@ -160,6 +171,7 @@ func (c *call) routeResource(r cfRoute) routeResource {
 		Protocol: "http", Host: r.Host, Path: r.Path, Port: nullable(r.Port), URL: r.url(),
 		Destinations: c.destinationList(r), Options: balancing{r.Balance, r.HashHeader},
 	}
+
 	if r.Port != 0 {
 		out.Protocol = "tcp"
 	}
@@ -177,12 +189,14 @@ func (c *call) listRoutes() (any, error) {
 		}
 		c.query.Set("app_guids", guid)
 	}
+
 	var all []routeResource
 	for _, r := range routes {
 		var apps []string
 		for _, d := range r.destinations {
 			apps = append(apps, d.app.appGUID())
 		}
+
 		port := strconv.Itoa(r.Port)
 		if c.matches("app_guids", apps...) && c.matches("hosts", r.Host) &&
 			c.matches("paths", r.Path) && c.matches("ports", port, strings.TrimPrefix(port, "0")) &&
@@ -190,6 +204,7 @@ func (c *call) listRoutes() (any, error) {
 			all = append(all, c.routeResource(r))
 		}
 	}
+
 	return pageOf(c, all)
 }
 
@@ -204,7 +219,8 @@ func (c *call) showRoute() (any, error) {
 // setOptions applies the options of a request, in which null removes one.
 func (r *routeRecord) setOptions(options map[string]*string) error {
 	for name, value := range options {
-		switch value := *cmp.Or(value, new("")); name {
+		value := *cmp.Or(value, new(""))
+		switch name {
 		case "loadbalancing":
 			r.Balance = strings.TrimSuffix(value, "s")
 		case "hash_header":
@@ -213,6 +229,7 @@ func (r *routeRecord) setOptions(options map[string]*string) error {
 			return unprocessable("The only route options are loadbalancing and hash_header. For more, see --route-option in `ltc update --help`.")
 		}
 	}
+
 	switch {
 	case len(options) == 0:
 	case !slices.Contains([]string{"", "round-robin", "least-connection", "hash"}, r.Balance):
@@ -239,20 +256,24 @@ func (c *call) createRoute() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	s, err := c.space(in.Relationships.Space.Data.GUID)
 	d, err2 := c.domain(in.Relationships.Domain.Data.GUID)
 	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
+
 	anyPort := d.TCP && in.Port == 0
 	if anyPort {
 		in.Port = firstTCPPort
 	}
+
 	r, exists, err := c.claimRoute(s, d, in)
 	for anyPort && (exists || errors.Is(err, app.ErrInvalid)) && in.Port < lastTCPPort {
 		in.Port++
 		r, exists, err = c.claimRoute(s, d, in)
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -273,6 +294,7 @@ func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r rou
 		err = r.setOptions(in.Options)
 		return r, true, err
 	}
+
 	others := c.routes.where(func(o routeRecord) bool {
 		return o.Space != s.GUID && o.Port == r.Port && (r.Port != 0 || o.hostname() == r.hostname())
 	})
@@ -288,9 +310,11 @@ func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r rou
 	case d.Internal && r.Path != "":
 		return r, false, unprocessable("Paths are not supported for internal domains.")
 	}
+
 	if err := r.setOptions(in.Options); err != nil {
 		return r, false, err
 	}
+
 	// Lattice knows the apps that the user doesn't see, and what the project may use.
 	trial := app.App{
 		Name: app.JoinName(app.TaskName("route"), s.Project), Spec: app.Spec{Image: anyImage}, Routing: app.Routing{NoRoutes: true},
@@ -317,6 +341,7 @@ func (c *call) changeRoute() (any, error) {
 	if err := r.setOptions(in.Options); err != nil {
 		return nil, err
 	}
+
 	r.Metadata = r.Metadata.merge(in.Metadata)
 	for _, d := range r.destinations {
 		if err := c.mapRoute(r.routeRecord, d); err != nil {
@@ -340,6 +365,7 @@ func (c *call) removeRoutes(wanted func(cfRoute) bool) error {
 	if err != nil {
 		return err
 	}
+
 	for _, r := range all {
 		if !wanted(r) {
 			continue
@@ -349,10 +375,12 @@ func (c *call) removeRoutes(wanted func(cfRoute) bool) error {
 				return err
 			}
 		}
+
 		if err := c.routes.deleteWhere(func(o routeRecord) bool { return o.Space == r.Space && o.url() == r.url() }); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -39,17 +39,26 @@ func destinationsTo(guid, more string) string {
 }
 
 func TestRoutesDomainsAndPolicies(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	org, shop := p.newSpace("shop")
 	_, bank := p.newSpace("bank")
-	web, api, vault := p.push(shop, "web", "instances: 0"), p.push(shop, "api", "instances: 0"), p.push(bank, "vault", "instances: 0")
-	admin, developer := routeUser{p, p.Ready.Token}, routeUser{p, p.addUser("ann", "editor", "shop")}
-	auditor, stranger := routeUser{p, p.addUser("aud", "viewer", "shop")}, routeUser{p, p.addUser("bob", "editor", "bank")}
+	web := p.push(shop, "web", "instances: 0")
+	api := p.push(shop, "api", "instances: 0")
+	vault := p.push(bank, "vault", "instances: 0")
+	admin := routeUser{p, p.Ready.Token}
+	developer := routeUser{p, p.addUser("ann", "editor", "shop")}
+	auditor := routeUser{p, p.addUser("aud", "viewer", "shop")}
+	stranger := routeUser{p, p.addUser("bob", "editor", "bank")}
+
 	domains := map[string]string{}
 	for _, d := range try(p.cf.Domains.ListAll(ctx, nil)).or(t) {
 		domains[d.Name] = d.GUID
 	}
-	cluster, internal, tcp := domains["lattice.test"], domains[app.AppsDomain], domains["tcp.lattice.test"]
+
+	cluster := domains["lattice.test"]
+	internal := domains[app.AppsDomain]
+	tcp := domains["tcp.lattice.test"]
 
 	// The life of an HTTP route.
 	create := newRouteBody(shop, cluster, `"host":"www","path":"/a","options":{"loadbalancing":"least-connection"}`)
@@ -62,6 +71,7 @@ func TestRoutesDomainsAndPolicies(t *testing.T) {
 	developer.gets(422, "do not exist", "POST "+route+"/destinations", destinationsTo(vault.GUID, ""))
 	developer.gets(422, "Weights", "POST "+route+"/destinations", destinationsTo(web.GUID, `,"weight":5`))
 	developer.gets(200, `"port":9000`, "POST "+route+"/destinations", destinationsTo(web.GUID, `,"port":9000`))
+
 	options := func(name string) app.RouteOptions {
 		t.Helper()
 		routes := p.Status(name).App.Routes
@@ -70,9 +80,11 @@ func TestRoutesDomainsAndPolicies(t *testing.T) {
 		}
 		return app.RouteOptions{}
 	}
+
 	if got := options("web.shop"); got.LoadBalancing != app.LeastConnections {
 		t.Errorf("got the options %+v", got)
 	}
+
 	developer.gets(422, "only route options", "PATCH "+route, `{"options":{"colour":"red"}}`)
 	developer.gets(422, "need each other", "PATCH "+route, `{"options":{"hash_header":"X-User"}}`)
 	developer.gets(200, "", "PATCH "+route, `{"options":{"loadbalancing":"hash","hash_header":"X-User"},"metadata":{"labels":{"a":"b"}}}`)
@@ -84,6 +96,7 @@ func TestRoutesDomainsAndPolicies(t *testing.T) {
 	if got := options("web.shop"); got.HashOn != "header:X-User" || got.Protocol != app.ProtocolH2C {
 		t.Errorf("got the options %+v", got)
 	}
+
 	developer.gets(200, "http1", "PATCH "+destination, `{"protocol":"http1"}`)
 	developer.gets(200, `"options":{}`, "PATCH "+route, `{"options":{"loadbalancing":null}}`)
 	auditor.gets(403, "", "DELETE "+destination, "")
@@ -144,12 +157,14 @@ func TestRoutesDomainsAndPolicies(t *testing.T) {
 	private := fmt.Sprintf(`{"name":"Shop.example","relationships":{"organization":{"data":{"guid":%q}}}}`, org)
 	developer.gets(403, "", "POST /v3/domains", private)
 	domain := admin.gets(201, `"organization":{"data":{"guid":"`+org, "POST /v3/domains", private)
+
 	for body, want := range map[string]string{
 		private: "already in use", `{"name":"no domain"}`: "must be a domain",
 		`{"name":"a.example","internal":true,"router_group":{"guid":"x"}}`: "Internal domains cannot",
 	} {
 		admin.gets(422, want, "POST /v3/domains", body)
 	}
+
 	admin.gets(201, `"internal":true`, "POST /v3/domains", `{"name":"mesh.example","internal":true}`)
 	admin.gets(200, `"a":"b"`, "PATCH /v3/domains/"+domain, `{"metadata":{"labels":{"a":"b"}}}`)
 	auditor.gets(200, `"name":"shop.example"`, "GET /v3/organizations/"+org+"/domains?label_selector=a", "")

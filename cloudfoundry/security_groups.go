@@ -49,7 +49,7 @@ type securityRule struct {
 }
 
 func (r securityRule) namesICMPType() bool {
-	return r.Protocol == "icmp" && (r.Type != nil && *r.Type >= 0 || r.Code != nil && *r.Code >= 0)
+	return r.Protocol == "icmp" && ((r.Type != nil && *r.Type >= 0) || (r.Code != nil && *r.Code >= 0))
 }
 
 // egress returns the rules of Lattice for r.
@@ -67,6 +67,7 @@ func (r securityRule) egress() ([]app.EgressRule, error) {
 	if r.Ports != "" && !strings.HasPrefix(suffix, ":") {
 		return nil, unprocessable("ports are not allowed for protocols of type %s", r.Protocol)
 	}
+
 	var all []app.EgressRule
 	for to := range strings.SplitSeq(strings.ReplaceAll(r.Destination, " ", ""), ",") {
 		if to == "0.0.0.0/0" || to == "0.0.0.0-255.255.255.255" {
@@ -80,6 +81,7 @@ func (r securityRule) egress() ([]app.EgressRule, error) {
 		}
 		all = append(all, rule)
 	}
+
 	return all, nil
 }
 
@@ -135,6 +137,7 @@ func (c *call) applyGroups(groups []securityGroup, spaces []spaceRecord) error {
 	if err != nil {
 		return err
 	}
+
 	for _, s := range spaces {
 		now, _ := first(projects, "Project", func(p app.Project) bool { return p.Name == s.Project })
 		egress := egressFor(groups, s.GUID)
@@ -153,6 +156,7 @@ func (c *call) applyGroups(groups []securityGroup, spaces []spaceRecord) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -160,7 +164,8 @@ func (c *call) applyGroups(groups []securityGroup, spaces []spaceRecord) error {
 const allowAll = "allow_all"
 
 func (s *Server) allGroups() []securityGroup {
-	all, guid := s.groups.all(), s.derive("security group")
+	all := s.groups.all()
+	guid := s.derive("security group")
 	if _, changed := s.groups.get(guid); !changed {
 		everywhere := groupScope{Global: true}
 		all = append(all, securityGroup{
@@ -175,6 +180,7 @@ func (c *call) visibleGroups() ([]securityGroup, error) {
 	if c.hasRole(admin) {
 		return c.allGroups(), nil
 	}
+
 	spaces, err := c.allSpaces()
 	hidden := func(guid string) bool {
 		return !slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.GUID == guid })
@@ -219,6 +225,7 @@ func (c *call) listGroups() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []groupResource
 	for _, g := range groups {
 		if (space == "" || g.scope(c.r.Pattern).has(space)) && c.matches("running_space_guids", g.Running.Spaces...) &&
@@ -253,6 +260,7 @@ func (c *call) setGroup() (any, error) {
 			Staging refs `json:"staging_spaces"`
 		}
 	}
+
 	err := c.decode(&in)
 	g := securityGroup{GUID: app.NewGUID(), CreatedAt: time.Now(),
 		Running: groupScope{Spaces: in.Relationships.Running.guids()}, Staging: groupScope{Spaces: in.Relationships.Staging.guids()}}
@@ -266,14 +274,17 @@ func (c *call) setGroup() (any, error) {
 	if slices.ContainsFunc(c.allGroups(), func(o securityGroup) bool { return o.GUID != g.GUID && strings.EqualFold(o.Name, g.Name) }) {
 		return nil, unprocessable("Security group with name '%s' already exists.", g.Name)
 	}
+
 	set(&g.Rules, in.Rules)
 	set(&g.Running.Global, in.Global.Running)
 	set(&g.Staging.Global, in.Global.Staging)
+
 	for _, r := range g.Rules {
 		if _, err := r.egress(); err != nil {
 			return nil, err
 		}
 	}
+
 	if in.Rules != nil && slices.ContainsFunc(g.Rules, securityRule.namesICMPType) {
 		return nil, unprocessable("Rules for single types or codes of icmp are not supported. Use -1 for both, which allows all of them.")
 	}
@@ -289,6 +300,7 @@ func (c *call) saveGroup(g securityGroup) error {
 	if err != nil {
 		return err
 	}
+
 	same := func(o securityGroup) bool { return o.GUID == g.GUID }
 	before, _ := first(c.allGroups(), "Security group", same)
 	groups := append(slices.DeleteFunc(c.allGroups(), same), g)
@@ -302,6 +314,7 @@ func (c *call) saveGroup(g securityGroup) error {
 				"and unbind it in the opposite order.", s.Name)
 		}
 	}
+
 	if before.Staging.Global != g.Staging.Global || !slices.Equal(before.Staging.Spaces, g.Staging.Spaces) {
 		c.warn("Groups for staging have no effect: builds have the same rules as the running apps of their space.")
 	}
@@ -319,6 +332,7 @@ func (c *call) deleteGroup() (any, error) {
 	if g.GUID == c.derive("security group") {
 		return nil, unprocessable("The group %s can't be deleted. Turn it off with `cf unbind-running-security-group %[1]s`.", g.Name)
 	}
+
 	g.Running = groupScope{}
 	if err := c.saveGroup(g); err != nil {
 		return nil, err
@@ -332,6 +346,7 @@ func (c *call) bindGroup() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
+
 	scope := g.scope(c.r.Pattern)
 	for _, guid := range in.guids() {
 		s, err := c.space(guid)
@@ -341,11 +356,14 @@ func (c *call) bindGroup() (any, error) {
 		if err := c.checkFollowsGroups(s); err != nil {
 			return nil, err
 		}
-		if scope.Spaces = with(scope.Spaces, guid, true); s.Egress == "" {
+
+		scope.Spaces = with(scope.Spaces, guid, true)
+		if s.Egress == "" {
 			c.warn("Apps in %s can connect everywhere as long as a group such as %s allows it: see `cf unbind-running-security-group`.",
 				s.Name, allowAll)
 		}
 	}
+
 	return refs{toMany(scope.Spaces).Data, c.selfLink()}, c.saveGroup(g)
 }
 
@@ -373,7 +391,8 @@ func (c *call) unbindGroup() (any, error) {
 // unbindGroups removes a space that is being deleted from all groups.
 func (s *Server) unbindGroups(space spaceRecord) error {
 	for _, g := range s.groups.where(func(g securityGroup) bool { return g.Running.has(space.GUID) || g.Staging.has(space.GUID) }) {
-		g.Running.Spaces, g.Staging.Spaces = with(g.Running.Spaces, space.GUID, false), with(g.Staging.Spaces, space.GUID, false)
+		g.Running.Spaces = with(g.Running.Spaces, space.GUID, false)
+		g.Staging.Spaces = with(g.Staging.Spaces, space.GUID, false)
 		if err := s.groups.put(g.GUID, g); err != nil {
 			return err
 		}

@@ -68,13 +68,16 @@ type Key interface {
 func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, turns: ratelimit.Slots[string]{PerKey: 1}, largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies}}
 	s.reads.PerKey = maxReads
-	s.processTurns.PerKey, s.unsettled = 1, notify.NewSignal()
+	s.processTurns.PerKey = 1
+	s.unsettled = notify.NewSignal()
 	if err := s.load(); err != nil {
 		return nil, err
 	}
+
 	for _, r := range routes() {
 		s.mux.HandleFunc(r.pattern, func(w http.ResponseWriter, req *http.Request) { s.serve(w, req, r) })
 	}
+
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		s.respondError(w, r, &apiError{http.StatusNotFound, 10000, "CF-NotFound", "Unknown request"})
 	})
@@ -109,7 +112,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if isOurs(r) {
 		if path, ok := strings.CutSuffix(r.URL.Path, "/"); ok && path != "" { // Cloud Foundry ignores it
 			r = r.Clone(r.Context())
-			r.URL.Path, r.URL.RawPath = path, strings.TrimSuffix(r.URL.RawPath, "/")
+			r.URL.Path = path
+			r.URL.RawPath = strings.TrimSuffix(r.URL.RawPath, "/")
 		}
 		s.mux.ServeHTTP(w, r)
 		return
@@ -158,7 +162,8 @@ func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
 
 // handle checks the rights of the user with the token, and calls the handler. Call release after the response.
 func (c *call) handle(to route, token string) (any, error) {
-	limit, timeout := int64(maxPublicBody), bodyTimeout
+	limit := int64(maxPublicBody)
+	timeout := bodyTimeout
 	if to.access != public {
 		if err := c.authorize(to.access, token); err != nil {
 			return nil, err
@@ -166,8 +171,10 @@ func (c *call) handle(to route, token string) (any, error) {
 		limit = maxBody
 	}
 	if to.access == upload {
-		limit, timeout = c.cfg.MaxUpload, uploadTimeout
+		limit = c.cfg.MaxUpload
+		timeout = uploadTimeout
 	}
+
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
 		if to.access != public && c.who.Role != "admin" {
 			var err error
@@ -177,6 +184,7 @@ func (c *call) handle(to route, token string) (any, error) {
 		}
 		return to.handle(c)
 	}
+
 	if n := c.r.ContentLength; (n < 0 || n > largeBody) && to.access != public && c.who.Role != "admin" {
 		release, err := c.acquireLargeBody(to.access)
 		if err != nil {
@@ -184,19 +192,23 @@ func (c *call) handle(to route, token string) (any, error) {
 		}
 		defer release()
 	}
+
 	body := c.r.Body
 	c.r.Body = http.MaxBytesReader(c.w, body, limit)
 	conn := http.NewResponseController(c.w)
 	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // fails only if the client has gone
+
 	if to.access == upload {
 		// If the answer arrives during the upload, cf prints "closed pipe" instead of why the upload was refused.
 		defer func() { _, _ = io.CopyN(io.Discard, body, limit) }() // the answer is the same
 		return c.change(to)
 	}
+
 	var err error
 	if c.body, err = io.ReadAll(c.r.Body); err != nil {
 		return nil, parseError(fmt.Errorf("the body is incomplete, or larger than %d KiB", limit>>10))
 	}
+
 	_ = conn.SetReadDeadline(time.Time{})
 	if to.access != public {
 		release, err := c.turns.Acquire(c.r.Context(), c.who.Name)
@@ -250,7 +262,7 @@ func (c *call) authorize(needed access, token string) (err error) {
 
 // hasRole reports whether the user's role is sufficient.
 func (c *call) hasRole(needed access) bool {
-	return c.who.Role == "admin" || needed == viewer || c.who.Role == "editor" && needed != admin
+	return c.who.Role == "admin" || needed == viewer || (c.who.Role == "editor" && needed != admin)
 }
 
 // hasProject reports whether the user has access to a project.
@@ -271,6 +283,7 @@ func (c *call) warn(format string, args ...any) {
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, to route) {
 	c := s.newCall(w, r)
 	defer c.release()
+
 	body, err := c.handle(to, accessToken(r))
 	if err != nil {
 		s.respondError(w, r, err)
@@ -348,7 +361,7 @@ func notFound(what string) error {
 
 func isNotFound(err error) bool {
 	var e *apiError
-	return errors.As(err, &e) && e.status == http.StatusNotFound || errors.Is(err, app.ErrNotFound)
+	return (errors.As(err, &e) && e.status == http.StatusNotFound) || errors.Is(err, app.ErrNotFound)
 }
 
 // ignoreNotFound drops a not-found error, for deleting resources that may already be gone.
@@ -391,6 +404,7 @@ func (s *Server) respondError(w http.ResponseWriter, r *http.Request, err error)
 		s.cfg.Log.Error("request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		out = &apiError{http.StatusInternalServerError, 10001, "UnknownError", err.Error()}
 	}
+
 	if strings.HasPrefix(r.URL.Path, "/networking/") {
 		writeJSON(w, out.status, policyErrorBody{out.detail})
 		return

@@ -70,7 +70,8 @@ func (c *call) bindable() ([]cfService, error) {
 		if a.status != nil &&
 			!slices.ContainsFunc(services, func(s cfService) bool { return s.Name == a.App || s.isNamed(a.Name, a.project()) }) {
 			s := cfService{Service: app.Service{Name: a.App}, serviceRecord: serviceRecord{CreatedAt: a.CreatedAt}, implicit: true}
-			s.App, s.DisplayName = s.shortName(), a.Name
+			s.App = s.shortName()
+			s.DisplayName = a.Name
 			all = append(all, s)
 		}
 	}
@@ -138,10 +139,12 @@ func (c *call) listServices() (any, error) {
 	if c.isCLI() && c.query.Has("names") && !c.query.Has("fields[service_plan]") {
 		get = c.bindable
 	}
+
 	services, err := get()
 	if err != nil {
 		return nil, err
 	}
+
 	var all []serviceResource
 	for _, s := range services {
 		if c.inSpace(c.projectSpace(s.project()).GUID) && c.matches("type", "user-provided") &&
@@ -208,11 +211,13 @@ func (c *call) createService() (any, error) {
 	if in.Type != "user-provided" {
 		return nil, unprocessable(noBrokers)
 	}
+
 	space, err := c.space(in.Relationships.Space.Data.GUID)
 	all, err2 := c.allServices()
 	if err := cmp.Or(err, err2, checkName(in.Name)); err != nil {
 		return nil, err
 	}
+
 	name := freeName(in.Name, func(name string) bool {
 		return slices.ContainsFunc(all, func(s cfService) bool { return s.Name == app.JoinName(name, space.Project) })
 	})
@@ -235,7 +240,9 @@ func (c *call) changeService() (any, error) {
 // saveService stores s, which has its credentials, with the changes of a request.
 func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 	all, err := c.allServices()
-	s.DisplayName, s.Metadata = cmp.Or(in.Name, s.DisplayName), s.Metadata.merge(in.Metadata)
+	s.DisplayName = cmp.Or(in.Name, s.DisplayName)
+	s.Metadata = s.Metadata.merge(in.Metadata)
+
 	switch err := cmp.Or(err, checkName(s.InstanceName())); {
 	case err != nil:
 		return nil, err
@@ -244,12 +251,14 @@ func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 	case slices.ContainsFunc(all, func(o cfService) bool { return o.Name != s.Name && o.isNamed(s.InstanceName(), s.project()) }):
 		return nil, unprocessable("The service instance name is taken: %s.", s.InstanceName())
 	}
+
 	if in.Credentials != nil {
 		s.Credentials = in.Credentials
 	}
 	if in.Tags != nil {
 		s.Tags = in.Tags
 	}
+
 	if in.Drain != nil && *in.Drain == "" {
 		s.Drain = nil
 	} else if in.Drain != nil {
@@ -260,6 +269,7 @@ func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 		s.DrainOwner = c.caller().Owner()
 		s.DrainOfAdmin = c.hasRole(admin)
 	}
+
 	change, err := c.lattice.SetService(c.r.Context(), s.Name, s.ServiceSpec)
 	if err == nil {
 		err = c.putService(s)
@@ -283,6 +293,7 @@ func (c *call) syncDrain(s cfService) error {
 	if err != nil {
 		return err
 	}
+
 	var apps []string
 	for _, b := range bindings {
 		if b.service.Name == s.Name && !b.isKey() {
@@ -327,6 +338,7 @@ func (c *call) removeService(s cfService) error {
 	if err != nil {
 		return err
 	}
+
 	name := s.shortName()
 	var changing []string
 	for _, a := range withProcesses(apps) {
@@ -337,6 +349,7 @@ func (c *call) removeService(s cfService) error {
 				return err
 			}
 		}
+
 		if a.status != nil && slices.Contains(s.UsedBy, a.App) {
 			a.status.App.Unbind(name)
 			if _, err := c.lattice.UpdateApp(c.r.Context(), a.status.App, app.RolloutOptions{}, false); err != nil {
@@ -346,6 +359,7 @@ func (c *call) removeService(s cfService) error {
 			changing = append(changing, a.App)
 		}
 	}
+
 	for _, name := range changing {
 		if err := c.waitFor(name, func(st app.Status) (bool, error) { return st.App.Rollout == nil || st.App.Rollout.Ended(), nil }); err != nil {
 			return err

@@ -19,23 +19,28 @@ func (p platform) newService(space, name, credentials string) *resource.ServiceI
 }
 
 func TestServices(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
-	web, db := p.push(p.space, "web", ""), p.newService(p.space, "My DB", `{"password":"hush-one"}`)
+	p := newPlatform(t)
+	ctx := t.Context()
+	web := p.push(p.space, "web", "")
+	db := p.newService(p.space, "My DB", `{"password":"hush-one"}`)
 	_, b, err := p.cf.ServiceCredentialBindings.Create(ctx, resource.NewServiceCredentialBindingCreateApp(db.GUID, web.GUID))
 	check(t, err)
 	if got := p.Status("web").App.Services; len(got) != 0 {
 		t.Errorf("before a restart: got %v", got)
 	}
+
 	try(p.cf.Applications.Restart(ctx, web.GUID)).or(t)
 	for _, part := range []string{"hush-one", `"name":"My DB"`, db.GUID, b.GUID} {
 		p.waitEnv("web", "VCAP_SERVICES", part)
 	}
+
 	try(p.cf.ServiceInstances.UpdateUserProvided(ctx, db.GUID,
 		resource.NewServiceInstanceUserProvidedUpdate().WithCredentials(json.RawMessage(`{"password":"hush-two"}`)))).or(t)
 	p.waitEnv("web", "VCAP_SERVICES", "hush-two")
 	if got := try(p.cf.ServiceCredentialBindings.GetDetails(ctx, b.GUID)).or(t); got.Credentials["password"] != "hush-two" {
 		t.Errorf("got %+v", got)
 	}
+
 	var stored bytes.Buffer
 	check(t, p.Snapshot(ctx, &stored))
 	_, list := p.send(p.Ready.Token, "GET /api/v1/services", "")
@@ -64,13 +69,15 @@ func TestAppAsService(t *testing.T) {
 func TestServiceLifecycleAndRights(t *testing.T) {
 	p := newPlatform(t)
 	_, space := p.newSpace("shop")
-	developer, auditor := p.addUser("dev", "editor", "shop"), p.addUser("auditor", "viewer", "shop")
+	developer := p.addUser("dev", "editor", "shop")
+	auditor := p.addUser("auditor", "viewer", "shop")
 	stranger := p.addUser("stranger", "editor", "blog")
 	create := func(fields string) string {
 		return `{"type":"user-provided","relationships":{"space":{"data":{"guid":"` + space + `"}}},` + fields + "}"
 	}
 	const post = "POST /v3/service_instances"
 	path := " /v3/service_instances/" + app.Service{Name: "db.shop"}.GUID()
+
 	for _, c := range []struct {
 		token, request, body string
 		status               int
@@ -105,8 +112,10 @@ func TestServiceLifecycleAndRights(t *testing.T) {
 }
 
 func TestNamesInheritNothing(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
-	admin, db := p.Ready.Token, p.newService(p.space, "db", `{}`)
+	p := newPlatform(t)
+	ctx := t.Context()
+	admin := p.Ready.Token
+	db := p.newService(p.space, "db", `{}`)
 	path := "/v3/service_instances/" + db.GUID
 	p.answers(admin, "PATCH "+path, `{"syslog_drain_url":"syslog-udp://192.0.2.1","metadata":{"labels":{"old":"yes"}}}`, 200, "192.0.2.1")
 	_, _, err := p.cf.ServiceCredentialBindings.Create(ctx, resource.NewServiceCredentialBindingCreateKey(db.GUID, "key"))
@@ -116,6 +125,7 @@ func TestNamesInheritNothing(t *testing.T) {
 	waiting := p.push(p.space, "waiting", "instances: 0")
 	_, _, err = p.cf.ServiceCredentialBindings.Create(ctx, resource.NewServiceCredentialBindingCreateApp(db.GUID, waiting.GUID))
 	check(t, err)
+
 	drained := func(want string) {
 		t.Helper()
 		var got []string
@@ -126,6 +136,7 @@ func TestNamesInheritNothing(t *testing.T) {
 			t.Errorf("the drains have the apps %s, want %s", got, want)
 		}
 	}
+
 	drained("[removed unbound waiting]")
 	check(t, p.RemoveApp(ctx, "removed", false))
 	drained("[unbound waiting]")

@@ -24,6 +24,7 @@ func TestSleepIsShown(t *testing.T) {
 			Instances: []app.Instance{{App: name, State: app.Running, Sleep: &app.SleepStatus{State: state, Since: time.Now()}}},
 		}
 	}
+
 	wiki := status("wiki", app.SleepAsleep)
 	answers := map[string]any{
 		"session": api.LoginSession{Name: "admin", Role: "admin"}, "apps": []app.Status{status("web", app.SleepAwake), wiki}, "wiki": wiki,
@@ -39,12 +40,15 @@ func TestSleepIsShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	get := func(agent, target string, into any) (warnings string) {
 		t.Helper()
-		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil), httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil)
+		w := httptest.NewRecorder()
 		r.Header.Set("Authorization", "bearer token")
 		r.Header.Set("User-Agent", agent)
-		if s.ServeHTTP(w, r); w.Code != http.StatusOK || json.Unmarshal(w.Body.Bytes(), into) != nil {
+		s.ServeHTTP(w, r)
+		if w.Code != http.StatusOK || json.Unmarshal(w.Body.Bytes(), into) != nil {
 			t.Fatalf("%s: got %d %s", target, w.Code, w.Body)
 		}
 		return w.Header().Get("X-Cf-Warnings")
@@ -62,6 +66,7 @@ func TestSleepIsShown(t *testing.T) {
 	if len(list.Resources) != 1 || list.Resources[0].State != "STARTED" {
 		t.Fatalf("got the apps %+v, want wiki to be started", list.Resources)
 	}
+
 	get("cf/9.0.0", "/v3/processes/"+list.Resources[0].GUID+"/stats", &list)
 	if in := list.Resources; len(in) != 1 || in[0].State != "RUNNING" || !strings.HasPrefix(in[0].Details, "asleep for") {
 		t.Errorf("'cf app' got the instances %+v, want one that is running and asleep", in)

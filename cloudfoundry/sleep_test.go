@@ -10,10 +10,12 @@ import (
 )
 
 func TestPushKeepsSleepSettings(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	p.push(p.space, "web", "env: {V: one}")
 	a := try(p.App(ctx, "web")).or(t).App
-	a.SleepAfter, a.SleepMode = app.Duration(time.Hour), app.SleepStop
+	a.SleepAfter = app.Duration(time.Hour)
+	a.SleepMode = app.SleepStop
 	try(p.UpdateApp(ctx, a, app.RolloutOptions{}, false)).or(t)
 
 	guid := p.push(p.space, "web", "env: {V: two}").GUID

@@ -19,14 +19,17 @@ func zipWith(t *testing.T, name string) []byte {
 }
 
 func TestSourcesAreCopiedAndImported(t *testing.T) {
-	p, ctx := newPlatform(t), t.Context()
+	p := newPlatform(t)
+	ctx := t.Context()
 	a := try(p.cf.Applications.Create(ctx, resource.NewAppCreate("web", p.space))).or(t)
+
 	want := func(guid string, bits []byte) {
 		t.Helper()
 		if _, got := p.send(p.Ready.Token, "GET /v3/packages/"+guid+"/download", ""); got != string(bits) {
 			t.Errorf("got %q, want %q", got, bits)
 		}
 	}
+
 	bits := zipWith(t, "uploaded")
 	first := try(p.cf.Packages.Create(ctx, resource.NewPackageCreate(a.GUID))).or(t).GUID
 	try(p.cf.Packages.Upload(ctx, first, bytes.NewReader(bits))).or(t)
@@ -34,7 +37,8 @@ func TestSourcesAreCopiedAndImported(t *testing.T) {
 	try(p.cf.Packages.Delete(ctx, first)).or(t)
 	want(second, bits)
 
-	bits, old := zipWith(t, "older"), filepath.Join(p.Brain.DataDir, "brain", "cloudfoundry", second+".zip")
+	bits = zipWith(t, "older")
+	old := filepath.Join(p.Brain.DataDir, "brain", "cloudfoundry", second+".zip")
 	check(t, os.WriteFile(old, bits, 0o600))
 	p.Brain.Stop()
 	p.Brain.Start()

@@ -26,10 +26,12 @@ func (c *call) allOrgs() []orgRecord {
 	if len(c.who.Projects) == 0 {
 		return all
 	}
+
 	own := map[string]bool{}
 	for _, project := range with(c.who.Projects, c.noProject(), false) {
 		own[c.projectSpace(project).Org] = true
 	}
+
 	for _, r := range c.roles.where(func(r roleRecord) bool { return r.User == c.who.Name }) {
 		own[r.Org] = true
 	}
@@ -51,7 +53,8 @@ type orgResource struct {
 }
 
 func (c *call) orgResource(o orgRecord) orgResource {
-	domains, quota := "organizations/"+o.GUID+"/domains", c.quotaOf(o)
+	domains := "organizations/" + o.GUID + "/domains"
+	quota := c.quotaOf(o)
 	return orgResource{common: c.newCommon("organizations", o.GUID, o.Name, o.CreatedAt, time.Time{}, o.Metadata,
 		paths{"domains": domains, "default_domain": domains + "/default", "quota": "organization_quotas/" + quota},
 		relationships{"quota": to(quota)})}
@@ -89,7 +92,8 @@ func (c *call) createOrg() (any, error) {
 }
 
 func (c *call) saveOrg(o orgRecord, in nameRequest) (any, error) {
-	o.Name, o.Metadata = cmp.Or(in.Name, o.Name), o.Metadata.merge(in.Metadata)
+	o.Name = cmp.Or(in.Name, o.Name)
+	o.Metadata = o.Metadata.merge(in.Metadata)
 	switch err := checkName(o.Name); {
 	case err != nil:
 		return nil, err
@@ -115,10 +119,12 @@ func (c *call) deleteOrg() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	spaces, err := c.allSpaces()
 	if err != nil {
 		return nil, err
 	}
+
 	for _, s := range spaces {
 		if s.Org == o.GUID {
 			if err := c.removeSpace(s); err != nil {
@@ -126,11 +132,13 @@ func (c *call) deleteOrg() (any, error) {
 			}
 		}
 	}
+
 	for _, d := range c.domains.where(func(d domainRecord) bool { return d.Org == o.GUID }) {
 		if err := c.removeDomain(d); err != nil {
 			return nil, err
 		}
 	}
+
 	return nil, errors.Join(
 		c.roles.deleteWhere(func(r roleRecord) bool { return r.Org == o.GUID }),
 		c.quotas.deleteWhere(func(q quotaRecord) bool { return q.Org == o.GUID }),
@@ -143,14 +151,18 @@ func (c *call) allSpaces() ([]spaceRecord, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	names := append([]string{app.DefaultProject}, c.who.Projects...)
 	settings := map[string]app.Project{}
 	for _, p := range projects {
-		names, settings[p.Name] = append(names, p.Name), p
+		names = append(names, p.Name)
+		settings[p.Name] = p
 	}
+
 	for _, s := range c.spaces.all() {
 		names = append(names, s.Project)
 	}
+
 	slices.Sort(names)
 	var all []spaceRecord
 	for _, name := range slices.Compact(names) {
@@ -182,6 +194,7 @@ func (c *call) space(guid string) (spaceRecord, error) {
 	if err != nil {
 		return spaceRecord{}, err
 	}
+
 	for _, s := range all {
 		if s.GUID == guid {
 			return s, nil
@@ -204,6 +217,7 @@ func (c *call) listSpaces() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []spaceResource
 	for _, s := range spaces {
 		if c.matches("organization_guids", s.Org) {
@@ -226,24 +240,29 @@ func (c *call) createSpace() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	o, err := c.org(in.Relationships.Organization.Data.GUID)
 	if err != nil {
 		return nil, err
 	}
+
 	spaces, err := c.allSpaces()
 	if err != nil {
 		return nil, err
 	}
+
 	s := spaceRecord{GUID: app.NewGUID(), Name: in.Name, Org: o.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}
 	if err := c.checkSpaceName(s); err != nil {
 		return nil, err
 	}
+
 	taken := func(project string) bool {
-		if org, ok := c.retired.get(project); ok && org != o.GUID || project == c.noProject() {
+		if org, ok := c.retired.get(project); (ok && org != o.GUID) || project == c.noProject() {
 			return true // volumes, images and secrets of a deleted space stay
 		}
 		return slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.Project == project })
 	}
+
 	s.Project = freeName(in.Name, taken)
 	if taken(toLabel(in.Name)) { // by a space of another organisation
 		s.Project = freeName(o.Name+"-"+in.Name, taken)
@@ -278,7 +297,9 @@ func (c *call) changeSpace() (any, error) {
 	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
-	s.Name, s.Metadata = cmp.Or(in.Name, s.Name), s.Metadata.merge(in.Metadata)
+
+	s.Name = cmp.Or(in.Name, s.Name)
+	s.Metadata = s.Metadata.merge(in.Metadata)
 	if err := c.checkSpaceName(s); err != nil {
 		return nil, err
 	}
@@ -299,6 +320,7 @@ func (c *call) removeSpace(s spaceRecord) error {
 	if err != nil {
 		return err
 	}
+
 	for _, a := range apps {
 		if a.project() == s.Project {
 			if err := c.removeApp(a); err != nil {
@@ -306,10 +328,12 @@ func (c *call) removeSpace(s spaceRecord) error {
 			}
 		}
 	}
+
 	services, err := c.allServices()
 	if err != nil {
 		return err
 	}
+
 	for _, x := range services {
 		if x.project() == s.Project {
 			if err := c.removeService(x); err != nil {
@@ -317,6 +341,7 @@ func (c *call) removeSpace(s spaceRecord) error {
 			}
 		}
 	}
+
 	reset := api.ProjectChange{Disallow: app.Permissions(), Egress: &app.Egress{Allow: []app.EgressRule{{To: "any"}}}}
 	none := new(api.NoLimit)
 	reset.Quota = &api.QuotaChange{MemoryMB: none, Instances: none, Volumes: none, VolumeMB: none, ImageMB: none, DefaultMemoryMB: none}
@@ -325,6 +350,7 @@ func (c *call) removeSpace(s spaceRecord) error {
 	if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset); err != nil {
 		return err
 	}
+
 	err = errors.Join(c.removeRoles(s), c.unbindGroups(s), c.retired.put(s.Project, s.Org),
 		c.routes.deleteWhere(func(r routeRecord) bool { return r.Space == s.GUID }))
 	if err != nil {
@@ -336,11 +362,12 @@ func (c *call) removeSpace(s spaceRecord) error {
 // toLabel returns a name of Lattice for one of Cloud Foundry, which can have any characters.
 func toLabel(name string) string {
 	label := strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '-' || r == '_' {
+		if ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') || r == '-' || r == '_' {
 			return r
 		}
 		return '-'
 	}, strings.ToLower(name))
+
 	label = strings.Trim(label, "-_")
 	if most := app.MaxNameBytes - 4; len(label) > most { // room for a number
 		label = strings.Trim(label[:most], "-_")

@@ -37,7 +37,9 @@ type sshCode struct {
 func (s *sshCodes) create(name string, user *client.Client) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, own := time.Now(), 0
+
+	now := time.Now()
+	own := 0
 	for code, c := range s.codes {
 		if now.After(c.ends) {
 			delete(s.codes, code)
@@ -48,6 +50,7 @@ func (s *sshCodes) create(name string, user *client.Client) (string, error) {
 	if own >= maxSSHCodes {
 		return "", &uaaError{http.StatusTooManyRequests, "too_many_requests", "You have too many unused SSH codes: try again in a minute."}
 	}
+
 	if s.codes == nil {
 		s.codes = map[string]sshCode{}
 	}
@@ -77,6 +80,7 @@ func (s *Server) AppBySSHUser(name string, sees func(app string) bool) (string, 
 	if !ok {
 		return name, nil
 	}
+
 	rec, ok := s.apps.get(guid)
 	if !ok {
 		known, ok := s.names.m.Load(guid) // the client has just asked for it
@@ -88,6 +92,7 @@ func (s *Server) AppBySSHUser(name string, sees func(app string) bool) (string, 
 	if !sees(rec.App) {
 		return name, nil
 	}
+
 	owner := rec
 	if rec.Parent != "" {
 		guid = rec.Parent
@@ -106,6 +111,7 @@ func (s *Server) CheckSession(name string) error {
 	if space := s.projectSpace(app.ProjectOf(name)); space.NoSSH {
 		return app.Forbidden("ssh is disabled for space '%s': ask an admin to run 'cf allow-space-ssh %[1]s'", space.Name)
 	}
+
 	for _, rec := range s.apps.where(func(r appRecord) bool { return r.App == name }) {
 		if rec.Parent != "" {
 			rec, _ = s.apps.get(rec.Parent)

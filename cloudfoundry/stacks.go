@@ -17,6 +17,7 @@ func (c *call) checkBase(stack string, build app.Build) error {
 	if strings.ContainsFunc(stack, unicode.IsSpace) { // it becomes a part of a Dockerfile
 		return unprocessable("The stack %.100q is neither in `cf stacks` nor the name of an image.", stack)
 	}
+
 	var what string
 	_, usual := buildpacks.FindBuilder(build.Builder)
 	switch image := stackImage(stack, ""); {
@@ -27,6 +28,7 @@ func (c *call) checkBase(stack string, build app.Build) error {
 	default:
 		what = "the image " + image + " can't be a stack. Use one from `cf stacks`"
 	}
+
 	features, err := c.lattice.Features(c.r.Context())
 	if slices.ContainsFunc(features, func(f app.Feature) bool { return f.Name == app.FeatureDockerImages && !f.Enabled }) {
 		return app.Forbidden("Feature Disabled: %s, so %s, or ask an admin to run `cf enable-feature-flag %[1]s`.", flagDocker, what)
@@ -64,7 +66,9 @@ func buildpackFile(id, builder string, platforms []string) (string, bool) {
 	ids, has := []string{id}, true // what is in an admin's own builder isn't known
 	if builder == buildpacks.AutoBuilder {
 		b, translated, err := buildpacks.ChooseBuilder(ids, nil, platforms)
-		builder, ids, has = b.Image, translated, err == nil
+		builder = b.Image
+		ids = translated
+		has = err == nil
 	} else if b, known := buildpacks.FindBuilder(builder); known {
 		translated, ok := b.Translate(ids)
 		has = ok && translated[0] == id
@@ -79,12 +83,14 @@ func (c *call) buildpacks() (all []buildpackResource, err error) {
 	if inStack, inLifecycle := c.matches("stacks", defaultStack), c.matches("lifecycle", "buildpack"); !inStack || !inLifecycle {
 		return nil, nil
 	}
+
 	add := func(name, file string) {
 		all = append(all, buildpackResource{
 			common: c.newCommon("buildpacks", c.derive("buildpack", name), name, apiStart, apiStart, metadata{}, nil, nil),
 			State:  "READY", Stack: defaultStack, Filename: file, Position: len(all) + 1, Enabled: true, Locked: true, Lifecycle: "buildpack",
 		})
 	}
+
 	add(binaryBuildpack, c.cfg.RunImage)
 	platforms, err := c.buildPlatforms(app.App{})
 	for _, name := range slices.Sorted(maps.Keys(buildpackIDs())) {
@@ -129,9 +135,11 @@ func (c *call) stack() (stackResource, error) {
 	if c.cfg.Builder != buildpacks.AutoBuilder {
 		return r, nil
 	}
+
 	platforms, err := c.buildPlatforms(app.App{})
 	b, _, _ := buildpacks.ChooseBuilder(nil, nil, platforms) // there may be none
-	r.Description, r.BuildImage = "the builder that `cf buildpacks` shows for the app's language", b.Image
+	r.Description = "the builder that `cf buildpacks` shows for the app's language"
+	r.BuildImage = b.Image
 	return r, err
 }
 

@@ -41,31 +41,40 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 	if err != nil {
 		return err
 	}
+
 	maps.Copy(env, a.variables())
-	if b.Buildpacks = a.Buildpacks; from.Data.Buildpacks != nil {
+	b.Buildpacks = a.Buildpacks
+	if from.Data.Buildpacks != nil {
 		b.Buildpacks = withoutLogins(from.Data.Buildpacks)
 	}
+
 	guid := b.Package
 	source, err := c.openArchive(c.r.Context(), guid)
 	if err != nil {
 		return sourceError(err)
 	}
 	defer source.Close()
+
 	stack := cmp.Or(from.Data.Stack, a.Stack)
 	plan, err := planStaging(source, b.Buildpacks, env)
-	if c.warnAll(plan.warnings); err != nil {
+	c.warnAll(plan.warnings)
+	if err != nil {
 		return err
 	}
+
 	b.Access = plan.site.access
 	var build app.Build
 	switch plan.kind {
 	case asItIs:
-		if b.Launcher, b.Command = launchBash, plan.commands[webProcess]; hasProfile(source) {
+		b.Launcher = launchBash
+		b.Command = plan.commands[webProcess]
+		if hasProfile(source) {
 			b.Launcher = launchProfile
 		}
 		build.Inline = dockerfile(stackImage(stack, c.cfg.RunImage), "/home/vcap/app", *b)
 	case withBuildpacks:
-		b.Launcher, b.Command = launchCNB, plan.commands[webProcess]
+		b.Launcher = launchCNB
+		b.Command = plan.commands[webProcess]
 		if build, err = c.cnbBuild(a, stack, plan.order, plan.env, source); err != nil {
 			return err
 		}
@@ -75,10 +84,13 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 				build.Builder, buildpacks.AptAdvice)
 		}
 	}
+
 	if build.Builder != "" || build.Inline != "" {
 		b.Processes = withoutWeb(plan.commands)
 	}
-	leaveOut := func(name string) bool { return plan.site.hides(name) || build.Inline != "" && name == ".dockerignore" }
+	leaveOut := func(name string) bool {
+		return plan.site.hides(name) || (build.Inline != "" && name == ".dockerignore")
+	}
 	r, w := io.Pipe()
 	go func() { // ends when r is closed
 		_, err := w.Write(nil) // waits for the first read, so that a build that waits for a cell takes no memory
@@ -112,6 +124,7 @@ func (s *Server) writeSource(w io.Writer, guid string, leaveOut func(name string
 		return err
 	}
 	defer source.Close()
+
 	gz, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 	out := tar.NewWriter(gz)
 	for _, f := range source.files {
@@ -123,6 +136,7 @@ func (s *Server) writeSource(w io.Writer, guid string, leaveOut func(name string
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(added)) {
 		if err := out.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(added[name]))}); err != nil {
 			return err
@@ -144,19 +158,27 @@ func copyFile(out *tar.Writer, f *zip.File, name string) error {
 		return err
 	}
 	defer content.Close()
+
 	switch {
 	case mode.IsDir():
-		h.Typeflag, h.Size, h.Name, h.Mode = tar.TypeDir, 0, name+"/", h.Mode|0o700
+		h.Typeflag = tar.TypeDir
+		h.Size = 0
+		h.Name = name + "/"
+		h.Mode = h.Mode | 0o700
 	case mode&fs.ModeSymlink != 0:
 		target, err := io.ReadAll(io.LimitReader(content, 4096))
 		if err != nil {
 			return err
 		}
-		h.Typeflag, h.Size, h.Linkname = tar.TypeSymlink, 0, string(target)
+		h.Typeflag = tar.TypeSymlink
+		h.Size = 0
+		h.Linkname = string(target)
 	}
+
 	if err := out.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
 		return err
 	}
+
 	_, err = io.Copy(out, content)
 	return err
 }
@@ -166,6 +188,7 @@ func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
 	if b.State != "STAGING" {
 		return b, nil
 	}
+
 	t, err := c.awaitTask(b.Task, hold)
 	if isNotFound(err) {
 		t = app.Task{Failed: true, Reason: "the build was deleted"}
@@ -173,18 +196,25 @@ func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
 		return b, err
 	}
 	if t.Failed && !c.readsSecrets() { // don't store this user's redacted view of the error
-		b.State, b.Error = "FAILED", app.WithheldReason
+		b.State = "FAILED"
+		b.Error = app.WithheldReason
 		return b, nil
 	}
+
 	return c.updateBuild(b.GUID, func(now *buildRecord) {
 		var result app.BuildResult
 		_ = json.Unmarshal([]byte(t.Result), &result) // there is none if the build was cancelled
 		if t.Failed || result.Digest == "" {
-			now.State, now.Error = "FAILED", stagingError(cmp.Or(result.Error, t.Reason, "the build gave no image"))
+			now.State = "FAILED"
+			now.Error = stagingError(cmp.Or(result.Error, t.Reason, "the build gave no image"))
 			return
 		}
-		now.State, now.Droplet, now.Image = "STAGED", cmp.Or(now.Droplet, app.NewGUID()), b.Image+"@"+result.Digest
-		now.Command, now.Processes = cmp.Or(now.Command, result.Processes[webProcess]), withBuiltProcesses(now.Processes, result.Processes)
+
+		now.State = "STAGED"
+		now.Droplet = cmp.Or(now.Droplet, app.NewGUID())
+		now.Image = b.Image + "@" + result.Digest
+		now.Command = cmp.Or(now.Command, result.Processes[webProcess])
+		now.Processes = withBuiltProcesses(now.Processes, result.Processes)
 	})
 }
 

@@ -9,7 +9,8 @@ func TestAuditorsDoNotSeeTheOutputOfStaging(t *testing.T) {
 	p := newStagingPlatform(t)
 	guid := p.newApp("web", "instances: 1")
 	b, _ := p.stage(p.upload(guid, map[string]string{"Dockerfile": "", "fail": onPurpose}))
-	developer, auditor := p.addUser("developer", "editor", "default"), p.addUser("auditor", "viewer", "default")
+	developer := p.addUser("developer", "editor", "default")
+	auditor := p.addUser("auditor", "viewer", "default")
 
 	for path, output := range map[string]string{"/v3/builds/" + b.GUID: onPurpose, "/v3/builds": onPurpose, "/api/v1/read/" + guid: `"STG"`} {
 		p.Wait("the developer sees the output at "+path, func() bool {

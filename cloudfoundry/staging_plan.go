@@ -43,17 +43,21 @@ func planStaging(source *archive, names []string, env map[string]string) (p stag
 	if err != nil {
 		return p, err
 	}
-	p.env, p.files = map[string]string{}, map[string]string{}
+
+	p.env = map[string]string{}
+	p.files = map[string]string{}
 	maps.Copy(p.env, env)
 	var needsYAML bool
 	p.commands, needsYAML = readProcfile(source)
 	if len(packs) == 0 && hasFile(source, "Dockerfile") {
 		p.kind = withDockerfile
 	}
+
 	var named []string
 	for _, pack := range packs {
 		named = append(named, pack.name)
 	}
+
 	if p.site, err = readStaticSite(source, named, env); err != nil {
 		return p, err
 	}
@@ -64,6 +68,7 @@ func planStaging(source *archive, names []string, env map[string]string) (p stag
 		p.site.root = ""
 		return p, err
 	}
+
 	if needsYAML {
 		p.files["Procfile"] = plainProcfile(p.commands)
 	}
@@ -77,11 +82,13 @@ func planStaging(source *archive, names []string, env map[string]string) (p stag
 	if hasFile(source, "buildpack.yml") {
 		p.warnings.add("buildpack.yml is ignored. Choose versions with Paketo's variables, such as BP_NGINX_VERSION.")
 	}
+
 	for name, value := range javaSettings(env, &p.warnings) {
 		if name != javaOptions { // which is for the app, not for Maven or Gradle
 			p.env[name] = value
 		}
 	}
+
 	if env["OPTIMIZE_MEMORY"] == "true" {
 		p.setDefault("BP_NODE_OPTIMIZE_MEMORY", "true")
 	}
@@ -100,7 +107,7 @@ func (p *stagingPlan) setDefault(name, value string) {
 
 // uses reports whether the named buildpack was chosen or, if no buildpack was, whether the source has any of the files.
 func (p *stagingPlan) uses(name string, source *archive, files ...string) bool {
-	return slices.Contains(p.ids, buildpackIDs()[name]) || len(p.ids) == 0 && hasAny(source, files)
+	return slices.Contains(p.ids, buildpackIDs()[name]) || (len(p.ids) == 0 && hasAny(source, files))
 }
 
 func hasAny(source *archive, files []string) bool {
@@ -134,13 +141,17 @@ func (p *stagingPlan) chooseBuildpacks(source *archive, packs []buildpack) error
 		if pack.id == "" || slices.Contains(p.ids, pack.id) {
 			continue
 		}
+
 		entry := pack.id
 		if files := projectFiles()[pack.name]; i < len(packs)-1 && files != nil && !hasAny(source, files) {
 			entry += buildpacks.OptionalBuildpack
 			p.warnings.add("%s may install nothing, because the app has no %s. Add one if the app needs that language.", pack.name, files[0])
 		}
-		p.ids, p.order = append(p.ids, pack.id), append(p.order, entry)
+
+		p.ids = append(p.ids, pack.id)
+		p.order = append(p.order, entry)
 	}
+
 	switch {
 	case binary && len(p.order) == 0:
 		p.kind = asItIs
@@ -164,10 +175,12 @@ func (p *stagingPlan) translateApt(source *archive, named bool) (bool, error) {
 		}
 		return named, nil
 	}
+
 	fields, err := readYAMLFile(source, "apt.yml")
 	if err != nil {
 		return false, err
 	}
+
 	var lines []string
 	for _, f := range fields {
 		prefix, known := map[string]string{"keys": ":repo:key ", "repos": ":repo:", "packages": ""}[f.Key.Value]
@@ -180,12 +193,14 @@ func (p *stagingPlan) translateApt(source *archive, named bool) (bool, error) {
 		if f.Value.Tag != "!!seq" && !yaml.IsNull(f.Value) {
 			return false, unprocessable("apt.yml: %s must be a list.", f.Key.Value)
 		}
+
 		for _, item := range f.Value.Content {
 			values := map[string]string{}
 			flatten(values, "", item)
 			if values["priority"] != "" {
 				p.warnings.add("apt.yml: the priority of a repository is ignored, because an Aptfile has no counterpart for it.")
 			}
+
 			value := cmp.Or(values["name"], values[""])
 			if !aptLine.MatchString(value) {
 				return false, unprocessable("apt.yml, line %d: an item of %s must be one line of text.", item.Line, f.Key.Value)
@@ -193,6 +208,7 @@ func (p *stagingPlan) translateApt(source *archive, named bool) (bool, error) {
 			lines = append(lines, prefix+value+"\n")
 		}
 	}
+
 	if hasFile(source, "Aptfile") {
 		p.warnings.add("The app's Aptfile is used instead of its apt.yml.")
 		return true, nil
@@ -222,25 +238,30 @@ func (p *stagingPlan) configurePython(source *archive) {
 	if !hasFile(source, "runtime.txt") {
 		return
 	}
+
 	data, _ := readSmallFile(source, "runtime.txt") // without data, there is a warning
 	line, _, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(string(data), "\ufeff")), "\n")
 	version := versionConstraint(strings.TrimPrefix(strings.ToLower(line), "python-"))
-	if p.setDefault("BP_CPYTHON_VERSION", version); version == "" {
+	p.setDefault("BP_CPYTHON_VERSION", version)
+	if version == "" {
 		p.warnings.add("runtime.txt is ignored: it must name a version of Python, such as python-3.12.x.")
 	}
 }
 
 func (p *stagingPlan) configureGo(source *archive) {
 	version := versionConstraint(strings.TrimPrefix(p.env["GOVERSION"], "go"))
-	if p.setDefault("BP_GO_VERSION", version); version == "" && p.env["GOVERSION"] != "" {
+	p.setDefault("BP_GO_VERSION", version)
+	if version == "" && p.env["GOVERSION"] != "" {
 		p.warnings.add("GOVERSION is ignored: it must name a version of Go, such as go1.25.")
 	}
+
 	p.setDefault("BP_GO_BUILD_IMPORT_PATH", p.env["GOPACKAGENAME"])
 	module := p.env["GOPACKAGENAME"]
 	data, _ := readSmallFile(source, "go.mod") // the build reports any problem with the file
 	if m := goModule.FindSubmatch(data); m != nil {
 		module = string(m[1])
 	}
+
 	var targets []string
 	for spec := range strings.FieldsSeq(p.env["GO_INSTALL_PACKAGE_SPEC"]) {
 		if rest, inside := strings.CutPrefix(spec+"/", module+"/"); inside {
@@ -248,6 +269,7 @@ func (p *stagingPlan) configureGo(source *archive) {
 		}
 		targets = append(targets, "./"+path.Clean(spec))
 	}
+
 	p.setDefault("BP_GO_TARGETS", strings.Join(targets, ":"))
 	if symbol, value := p.env["GO_LINKER_SYMBOL"], p.env["GO_LINKER_VALUE"]; symbol != "" && value != "" {
 		p.setDefault("BP_GO_BUILD_LDFLAGS", "-X "+symbol+"="+value)
@@ -271,30 +293,36 @@ func (p *stagingPlan) configurePHP(source *archive) error {
 	if !p.uses("php_buildpack", source, phpOptions, "composer.json", "index.php", "htdocs/index.php") {
 		return nil
 	}
+
 	data, err := readSmallFile(source, phpOptions)
 	if err != nil {
 		return err
 	}
+
 	var options map[string]json.RawMessage
 	if data != nil && json.Unmarshal(data, &options) != nil {
 		return unprocessable("%s must contain a JSON object.", phpOptions)
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(options)) {
 		if !p.setPHPOption(key, options[key]) {
 			p.warnings.add("%s: %.60s is ignored, because Paketo's PHP buildpack has no counterpart for it or its value.", phpOptions, key)
 		}
 	}
+
 	for _, moved := range [][2]string{{"httpd", ".httpd.conf.d"}, {"nginx", ".nginx.conf.d"}, {"php", ".php.ini.d and .php.fpm.d"}} {
 		if source.hasDirectory(".bp-config/" + moved[0]) {
 			p.warnings.add("The files in .bp-config/%s are ignored, including any access rules. Move their settings to %s.", moved[0], moved[1])
 		}
 	}
+
 	if source.hasDirectory(".extensions") {
 		p.warnings.add("The buildpack extensions in .extensions are ignored, because Paketo's PHP buildpack has no counterpart for them.")
 	}
 	if source.hasDirectory("htdocs") {
 		p.setDefault("BP_PHP_WEB_DIR", "htdocs")
 	}
+
 	p.setDefault("BP_PHP_WEB_DIR", ".")
 	p.setDefault("BP_PHP_SERVER", "httpd")
 	p.setDefault("BP_PHP_ENABLE_HTTPS_REDIRECT", "false")
@@ -310,6 +338,7 @@ func (p *stagingPlan) setPHPOption(key string, raw json.RawMessage) bool {
 			return false
 		}
 	}
+
 	value := strings.Join(list, " ")
 	switch key {
 	case "PHP_VERSION", "COMPOSER_VERSION":
@@ -329,6 +358,7 @@ func (p *stagingPlan) setPHPOption(key string, raw json.RawMessage) bool {
 		}
 		return true
 	}
+
 	variable, known := map[string]string{
 		"WEBDIR": "BP_PHP_WEB_DIR", "LIBDIR": "BP_PHP_LIB_DIR", "ADMIN_EMAIL": "BP_PHP_SERVER_ADMIN",
 		"COMPOSER_INSTALL_OPTIONS": "BP_COMPOSER_INSTALL_OPTIONS", "COMPOSER_INSTALL_GLOBAL": "BP_COMPOSER_INSTALL_GLOBAL",

@@ -49,7 +49,9 @@ func FuzzBuildpackNames(f *testing.F) {
 	} {
 		var w warnings
 		p, err := resolveBuildpack(c.name, &w)
-		got, says := strings.TrimPrefix(p.id, "paketo-buildpacks/"), strings.Join(w, " ")
+		got := strings.TrimPrefix(p.id, "paketo-buildpacks/")
+		says := strings.Join(w, " ")
+
 		if err != nil {
 			says = err.Error()
 		} else if got == "" {
@@ -60,6 +62,7 @@ func FuzzBuildpackNames(f *testing.F) {
 		}
 		f.Add(c.name)
 	}
+
 	f.Fuzz(func(t *testing.T, name string) {
 		p, err := resolveBuildpack(name, new(warnings))
 		if err == nil && (p == buildpack{} || strings.ContainsAny(p.id, "*?: ")) {
@@ -78,6 +81,7 @@ func describePlan(p stagingPlan, env textByName) string {
 			parts = append(parts, name+"="+p.env[name])
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.files)) {
 		parts = append(parts, name+": "+strings.ReplaceAll(p.files[name], "\n", "|"))
 	}
@@ -169,7 +173,7 @@ func TestPlanStaging(t *testing.T) {
 	} {
 		p, err := planStaging(archiveOf(t, c.files), strings.Fields(c.names), c.env)
 		name := fmt.Sprint(c.names, c.files, c.env)
-		if text, fails := strings.CutPrefix(c.want, "!"); fails != (err != nil) || fails && !strings.Contains(err.Error(), text) {
+		if text, fails := strings.CutPrefix(c.want, "!"); fails != (err != nil) || (fails && !strings.Contains(err.Error(), text)) {
 			t.Errorf("%s: got the error %v, want %s", name, err, c.want)
 		} else if got := describePlan(p, c.env); !fails && got != c.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, got, c.want)
@@ -192,6 +196,7 @@ func FuzzPlanStaging(f *testing.F) {
 	for _, text := range []string{"packages: [a]", "status_codes: {404: /a}", "&a [jre: {version: 17.+}, *a]", `{"PHP_EXTENSIONS": ["a"]}`} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, name := range []string{"apt.yml", "Staticfile", "runtime.txt", "go.mod", phpOptions} {
 			p, _ := planStaging(archiveOf(t, textByName{name: text}), nil, textByName{"JBP_CONFIG_OPEN_JDK_JRE": text, "GOVERSION": text})

@@ -20,6 +20,7 @@ func (c *call) run(restart bool) (any, error) {
 	if err == nil {
 		err = c.changeAll(&a, func() error { return c.start(&a, app.RolloutOptions{Strategy: app.Recreate}, restart) })
 	}
+
 	began := time.Now()
 	if err == nil {
 		err = c.waitStarted(a.status.App)
@@ -41,10 +42,12 @@ func (c *call) start(a *cfApp, how app.RolloutOptions, restart bool) error {
 	if a.state() == "STARTED" && !restart {
 		return nil
 	}
+
 	next := a.next()
 	if next.Image == "" {
 		return unprocessable("Assign a droplet before starting this app.")
 	}
+
 	next.User = c.buildWith(*a, next.Image).containerUser(next.User)
 	fromGroup := a.GroupEnv
 	var err error
@@ -53,6 +56,7 @@ func (c *call) start(a *cfApp, how app.RolloutOptions, restart bool) error {
 			return err
 		}
 	}
+
 	ctx, err := c.withLogin(a.Change.Username, a.Change.Password)
 	if err != nil {
 		return err
@@ -94,6 +98,7 @@ func (c *call) stopApp() (any, error) {
 			return err
 		})
 	}
+
 	for _, p := range a.all() {
 		if err == nil && p.status != nil { // else a start right after this would keep the containers
 			err = c.waitFor(p.App, func(st app.Status) (bool, error) { return len(st.Instances) == 0, nil })
@@ -115,6 +120,7 @@ func (c *call) waitFor(name string, done func(app.Status) (bool, error)) error {
 	c.release()
 	ctx, cancel := context.WithTimeout(c.r.Context(), holdTime)
 	defer cancel()
+
 	var result error
 	err := c.lattice.WatchApp(ctx, name, func(st app.Status) error {
 		ready, err := done(st)
@@ -124,7 +130,7 @@ func (c *call) waitFor(name string, done func(app.Status) (bool, error)) error {
 		}
 		return nil
 	})
-	if err == errDone || ctx.Err() != nil && c.r.Context().Err() == nil {
+	if err == errDone || (ctx.Err() != nil && c.r.Context().Err() == nil) {
 		return result
 	}
 	return err
@@ -142,10 +148,12 @@ func (c *call) waitStarted(a app.App) error {
 		if in, waits := st.WaitsForData(); waits && !st.App.RestoresData(time.Now()) {
 			return true, startError(in.Reason)
 		}
-		crashed, reason := 0, ""
+
+		crashed := 0
+		reason := ""
 		for _, in := range current(st) {
 			unplaceable := in.Cause == app.CauseRoom || in.Cause == app.CausePlatform
-			if in.Started() || unplaceable && len(st.Instances) == len(current(st)) { // clients show why it waits
+			if in.Started() || (unplaceable && len(st.Instances) == len(current(st))) { // clients show why it waits
 				return true, nil
 			}
 			if in.State == app.Crashed && in.Crashes > 1 {

@@ -23,14 +23,17 @@ func (c *call) cnbBuild(a cfApp, stack string, ids []string, env map[string]stri
 	if build.Builder != buildpacks.AutoBuilder {
 		return build, nil
 	}
+
 	platforms, err := c.buildPlatforms(a.next())
 	if err != nil {
 		return build, err
 	}
+
 	languages := buildpacks.DetectLanguages(func(yield func(string) bool) {
 		for i := 0; i < len(source.files) && yield(path.Clean("/" + source.files[i].Name)[1:]); i++ {
 		}
 	})
+
 	b, ids, err := buildpacks.ChooseBuilder(ids, languages, platforms)
 	if err != nil {
 		return build, unprocessable("%s can't be built: %v. Use names from `cf buildpacks`, or name a builder with `cf push -s IMAGE`.",
@@ -39,7 +42,9 @@ func (c *call) cnbBuild(a cfApp, stack string, ids []string, env map[string]stri
 	if b.Vendor != buildpacks.VendorPaketo {
 		c.warn("%s is built with %s, which ignores the settings of Cloud Foundry's and Paketo's buildpacks.", a.Name, b.Image)
 	}
-	build.Builder, build.Buildpacks = b.Image, ids
+
+	build.Builder = b.Image
+	build.Buildpacks = ids
 	return build, nil
 }
 
@@ -81,26 +86,35 @@ func (c *call) startBuild(b *buildRecord, a cfApp, build app.Build, source io.Re
 		source.Close()
 		return err
 	}
+
 	if got := t.App.MemoryMB; got < r.PreferredMemoryMB && r.PreferredMemoryMB > app.DefaultBuildMemoryMB {
 		c.warn("Staging has %d MiB of memory instead of %d, because no more is left on the cells or in the quota.", got, r.PreferredMemoryMB)
 	}
-	b.Task, b.Image, b.MemoryMB, b.DiskMB = t.Name, r.Image, t.App.MemoryMB, t.App.DiskMB
+	b.Task = t.Name
+	b.Image = r.Image
+	b.MemoryMB = t.App.MemoryMB
+	b.DiskMB = t.App.DiskMB
 	go c.sendSource(c.lattice, t.Name, source)
 	return nil
 }
 
 // stagingRequest completes a build for an app, or refuses it.
 func (c *call) stagingRequest(b buildRecord, a cfApp, build app.Build) (r app.BuildRequest, err error) {
-	next, stack := a.next(), cmp.Or(b.Stack, a.Stack, defaultStack)
+	next := a.next()
+	stack := cmp.Or(b.Stack, a.Stack, defaultStack)
 	platforms, err := c.buildPlatforms(next)
 	if err := cmp.Or(err, c.checkBase(stack, build)); err != nil {
 		return r, err
 	}
+
 	if isDroplet := b.Package == ""; !isDroplet || !strings.HasPrefix(stack, "cflinuxfs") {
 		c.warnOfStack(stack, build)
 	}
 	name, project := app.SplitName(a.App)
-	build.Image, build.Source, build.CloudFoundry = app.ClusterImagePrefix+project+"/"+name, "cf push", true
+	build.Image = app.ClusterImagePrefix + project + "/" + name
+	build.Source = "cf push"
+	build.CloudFoundry = true
+
 	r = app.BuildRequest{
 		Project: project, Platform: buildPlatform(build.Builder, platforms), PreferredMemoryMB: max(app.DefaultBuildMemoryMB, b.MemoryMB),
 	}
@@ -110,21 +124,27 @@ func (c *call) stagingRequest(b buildRecord, a cfApp, build app.Build) (r app.Bu
 	if b.DiskMB > app.DefaultBuildDiskMB {
 		r.DiskMB = b.DiskMB
 	}
+
 	if build.Builder != "" {
 		about := struct {
 			identity
 			Limits map[string]int `json:"limits"`
 		}{c.identity(a), map[string]int{"mem": next.MemoryMB, "disk": next.DiskMB, "fds": app.DefaultOpenFiles}}
-		about.ProcessID, about.ProcessType = "", ""
+		about.ProcessID = ""
+		about.ProcessType = ""
 		if err := c.addRoutes(&about.identity, a); err != nil {
 			return r, err
 		}
+
 		data, _ := json.Marshal(about) // it has only strings and numbers
 		own := build.Args
-		build.Services, build.Args = next.Services, map[string]string{}
+		build.Services = next.Services
+		build.Args = map[string]string{}
 		maps.Copy(build.Args, own)
-		build.Args[vcapApplication], build.Args["CF_STACK"] = string(data), stack
+		build.Args[vcapApplication] = string(data)
+		build.Args["CF_STACK"] = stack
 	}
+
 	r.Build = build
 	return r, nil
 }
@@ -135,6 +155,7 @@ func (s *Server) sendSource(as *client.Client, task string, source io.ReadCloser
 	defer source.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), app.DefaultBuildTimeout)
 	defer cancel()
+
 	if err := as.UploadSource(ctx, task, source); err != nil {
 		s.cfg.Log.Warn("can't send the source of a build", "build", task, "err", err)
 		_, err = as.CancelTask(ctx, task)

@@ -38,27 +38,34 @@ func readStaticSite(source *archive, buildpacks []string, env map[string]string)
 	if site.access.BasicAuth, err = readPasswords(source); err != nil {
 		return site, err
 	}
+
 	ownConfig := hasFile(source, "nginx.conf")
 	if !slices.Contains(buildpacks, staticBuildpack) &&
-		(!hasFile(source, "Staticfile") || ownConfig && slices.Contains(buildpacks, "nginx_buildpack")) {
+		(!hasFile(source, "Staticfile") || (ownConfig && slices.Contains(buildpacks, "nginx_buildpack"))) {
 		return site, nil
 	}
+
 	fields, err := readYAMLFile(source, "Staticfile")
 	if err != nil {
 		return site, err
 	}
+
 	site.options = map[string]string{}
 	for _, f := range fields {
 		delete(site.options, f.Key.Value) // the last one wins
 		flatten(site.options, f.Key.Value, f.Value)
 	}
-	options, on := site.options, site.enabled
+
+	options := site.options
+	on := site.enabled
 	site.root = path.Clean(cmp.Or(env["BP_WEB_SERVER_ROOT"], options["root"], "."))
 	if options["location_include"] != "" || ownConfig || hasFile(source, path.Join(site.root, "nginx.conf")) {
 		return site, unprocessable("A static site can't have location_include in its Staticfile, or an nginx.conf: their rules wouldn't apply. " +
 			"Write them into an nginx.conf for the whole server, and push it with -b nginx_buildpack.")
 	}
-	site.dotFiles, site.access.RedirectHTTPS = on("host_dot_files"), on("force_https") || env["FORCE_HTTPS"] != ""
+
+	site.dotFiles = on("host_dot_files")
+	site.access.RedirectHTTPS = on("force_https") || env["FORCE_HTTPS"] != ""
 	if on("http_strict_transport_security") {
 		site.access.HSTS = "max-age=31536000"
 		if on("http_strict_transport_security_include_subdomains") {
@@ -89,6 +96,7 @@ func (p *stagingPlan) serveSite() {
 	if s.root == "" {
 		return
 	}
+
 	p.setDefault("BP_WEB_SERVER", "nginx")
 	p.env["BP_WEB_SERVER_ROOT"] = s.root
 	if s.enabled("pushstate") {
@@ -97,23 +105,29 @@ func (p *stagingPlan) serveSite() {
 	if s.dotFiles { // with ^~, nginx skips the location in which Paketo denies them
 		p.setDefault("BP_WEB_SERVER_LOCATION_PATH", "^~ /")
 	}
+
 	var config string
 	var included []string
 	for _, key := range slices.Sorted(maps.Keys(s.options)) {
 		directive, known := s.directive(key)
-		if option, _, _ := strings.Cut(key, "."); directive != "" {
-			config, included = config+directive+";\n", with(included, option, true)
+		option, _, _ := strings.Cut(key, ".")
+		if directive != "" {
+			config = config + directive + ";\n"
+			included = with(included, option, true)
 		} else if !known {
 			p.warnings.add("Staticfile: %.60s is ignored, because Paketo's web server has no counterpart for it or its value.", key)
 		}
 	}
+
 	const variable = "BP_WEB_SERVER_INCLUDE_FILE_PATH"
-	switch names := strings.Join(included, ", "); {
+	names := strings.Join(included, ", ")
+	switch {
 	case config == "":
 	case p.env[variable] != "" || p.env["BP_WEB_SERVER"] != "nginx":
 		p.warnings.add("Staticfile: these options are ignored, because %s or BP_WEB_SERVER is set: %s.", variable, names)
 	default:
-		p.env[variable], p.files[siteConfig] = siteConfig, config
+		p.env[variable] = siteConfig
+		p.files[siteConfig] = config
 		p.warnings.add("Staticfile: these options are ignored if the builder's nginx buildpack is older than 0.18: %s.", names)
 	}
 }
@@ -131,6 +145,7 @@ func (s staticSite) directive(key string) (directive string, known bool) {
 		return "error_page " + strings.NewReplacer("4xx", "400 401 403 404 405 406 408 410 411 412 413 414 415 416 421 429",
 			"5xx", "500 501 502 503 504 505 507").Replace(codes) + " " + value, true
 	}
+
 	return "", slices.Contains([]string{
 		"root", "host_dot_files", "pushstate", "force_https", "directory", "ssi", "location_include", "http_strict_transport_security",
 		"http_strict_transport_security_include_subdomains", "http_strict_transport_security_preload",
@@ -143,10 +158,12 @@ func readYAMLFile(source *archive, name string) (fields []yaml.Field, err error)
 	if err != nil {
 		return nil, err
 	}
+
 	docs, err := yaml.Documents(data)
 	if err != nil {
 		return nil, unprocessable("The file %s is not valid YAML: %v", name, err)
 	}
+
 	for _, doc := range docs {
 		fields = append(fields, yaml.Fields(doc)...)
 	}
@@ -158,14 +175,17 @@ func readPasswords(source *archive) (users []string, err error) {
 	if !hasFile(source, passwordFile) {
 		return nil, nil
 	}
+
 	data, err := readSmallFile(source, passwordFile)
 	if err != nil {
 		return nil, err
 	}
+
 	for line := range strings.Lines(string(data)) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
+
 		name, hash, _ := strings.Cut(line, ":")
 		hash, _, _ = strings.Cut(hash, ":") // nginx allows a comment
 		if password, plain := strings.CutPrefix(hash, "{PLAIN}"); plain {
@@ -193,11 +213,13 @@ func readSmallFile(source *archive, name string) ([]byte, error) {
 	if !f.Mode().IsRegular() || f.UncompressedSize64 > maxInfoBytes {
 		return nil, unprocessable("%s must be a file of at most %d KiB, and no link.", name, maxInfoBytes>>10)
 	}
+
 	content, err := f.Open()
 	if err != nil {
 		return nil, sourceError(err)
 	}
 	defer content.Close()
+
 	data, err := io.ReadAll(content) // which fails beyond the size that was checked
 	if err != nil {
 		return nil, sourceError(err)
@@ -209,12 +231,14 @@ func readSmallFile(source *archive, name string) ([]byte, error) {
 func (s staticSite) hides(name string) bool {
 	served, inRoot := strings.CutPrefix(name, s.root+"/")
 	if s.root == "." {
-		served, inRoot = name, true
+		served = name
+		inRoot = true
 	}
+
 	isDotFile := slices.ContainsFunc(strings.Split(served, "/"), func(part string) bool {
 		return strings.HasPrefix(part, ".") && part != ".well-known"
 	})
 	top, _, _ := strings.Cut(served, "/")
 	isPrivate := top == "manifest.yml" || top == ".profile" || top == ".profile.d"
-	return path.Base(name) == passwordFile || inRoot && (isPrivate || isDotFile && !s.dotFiles)
+	return path.Base(name) == passwordFile || (inRoot && (isPrivate || (isDotFile && !s.dotFiles)))
 }

@@ -52,9 +52,12 @@ func FuzzStaticSite(f *testing.F) {
 		for name := range strings.FieldsSeq(everything) {
 			files[name] = ""
 		}
-		if files["Staticfile"] = c.staticfile; c.passwords != "" {
+
+		files["Staticfile"] = c.staticfile
+		if c.passwords != "" {
 			files[passwordFile] = c.passwords
 		}
+
 		site, err := readStaticSite(archiveOf(f, files), nil, nil)
 		got := fmt.Sprint(err)
 		if err == nil {
@@ -65,6 +68,7 @@ func FuzzStaticSite(f *testing.F) {
 		}
 		f.Add(c.staticfile, c.passwords)
 	}
+
 	f.Fuzz(func(t *testing.T, staticfile, passwords string) {
 		site, err := readStaticSite(archiveOf(t, map[string]string{"Staticfile": staticfile, passwordFile: passwords}), nil, nil)
 		if err == nil && (len(site.access.BasicAuth) == 0 || !site.hides(passwordFile)) {
@@ -76,7 +80,8 @@ func FuzzStaticSite(f *testing.F) {
 // keysOf returns the names that the fields of a struct have in a format, including embedded fields.
 func keysOf(typ reflect.Type, format string) (keys []string) {
 	for _, f := range reflect.VisibleFields(typ) {
-		if name, _, _ := strings.Cut(f.Tag.Get(format), ","); !f.Anonymous {
+		name, _, _ := strings.Cut(f.Tag.Get(format), ",")
+		if !f.Anonymous {
 			keys = append(keys, cmp.Or(name, strings.ToLower(f.Name)))
 		}
 	}

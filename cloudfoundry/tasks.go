@@ -52,6 +52,7 @@ func taskState(t app.Task) (state, reason string) {
 	case t.State == app.Pending && t.Reason != "": // else it is about to be placed
 		return "PENDING", ""
 	}
+
 	return "RUNNING", ""
 }
 
@@ -102,6 +103,7 @@ func (c *call) createTask() (any, error) {
 	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
+
 	next := a.next()
 	b := c.buildWith(a, next.Image)
 	if in.Droplet != "" {
@@ -112,9 +114,11 @@ func (c *call) createTask() (any, error) {
 	} else if a.Change.Image == nil {
 		next.Image = next.PinnedImage() // its tag may have moved on
 	}
+
 	if in.Template.Process.GUID == "" {
 		next.LogRateLimit = nil
 	}
+
 	if in.Template.Process.GUID == a.GUID {
 		in.Command = cmp.Or(in.Command, startCommand(next), b.Command)
 	} else if guid := in.Template.Process.GUID; guid != "" {
@@ -122,22 +126,30 @@ func (c *call) createTask() (any, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		own := p.next()
-		in.Command, next.MemoryMB, next.DiskMB, next.User = cmp.Or(in.Command, processCommand(p, b)), own.MemoryMB, own.DiskMB, own.User
+		in.Command = cmp.Or(in.Command, processCommand(p, b))
+		next.MemoryMB = own.MemoryMB
+		next.DiskMB = own.DiskMB
+		next.User = own.User
 		next.LogRateLimit = own.LogRateLimit
 	}
+
 	if in.LogRate != nil {
 		next.LogRateLimit = toLogRateLimit(*in.LogRate)
 	}
+
 	switch {
 	case next.Image == "":
 		return nil, unprocessable("Task must have a droplet. Assign current droplet to app.")
 	case in.Command == "":
 		return nil, unprocessable("Command can't be blank: say what the task runs")
 	}
+
 	if err := c.record(&a, func(rec *appRecord) { rec.Tasks++ }); err != nil {
 		return nil, err
 	}
+
 	t := taskRecord{
 		GUID: app.NewGUID(), App: a.GUID, Number: a.Tasks, Command: in.Command, Droplet: b.Droplet, CreatedAt: time.Now(), Metadata: in.Metadata,
 		MemoryMB: cmp.Or(in.MemoryMB, next.MemoryMB), DiskMB: cmp.Or(in.DiskMB, next.DiskMB), User: cmp.Or(in.User, next.User),
@@ -146,18 +158,27 @@ func (c *call) createTask() (any, error) {
 	short, project := app.SplitName(a.App)
 	t.Task = app.JoinName(app.TaskName(short+"-task"), project)
 	spec := next.Spec
-	spec.User, spec.Ports = b.containerUser(t.User), nil
-	spec.Command, spec.Args = cmp.Or(b.Launcher, a.Launcher).command(in.Command), nil
+	spec.User = b.containerUser(t.User)
+	spec.Ports = nil
+	spec.Command = cmp.Or(b.Launcher, a.Launcher).command(in.Command)
+	spec.Args = nil
 	if spec.Env, err = c.taskEnvironment(a); err != nil {
 		return nil, err
 	}
+
 	from, _ := c.packages.get(b.Package)
 	ctx, err := c.withLogin(from.Username, from.Password)
 	if err != nil {
 		return nil, err
 	}
+
 	c.release()
-	spec.MemoryMB, spec.DiskMB, spec.Check, spec.Startup, spec.Readiness = t.MemoryMB, t.DiskMB, app.Check{Type: app.CheckNone}, nil, nil
+	spec.MemoryMB = t.MemoryMB
+	spec.DiskMB = t.DiskMB
+	spec.Check = app.Check{Type: app.CheckNone}
+	spec.Startup = nil
+	spec.Readiness = nil
+
 	now, err := c.lattice.CreateTask(ctx, app.Task{
 		Name: t.Task, App: app.App{Name: t.Task, Spec: spec}, TaskOptions: app.TaskOptions{TTL: app.Duration(7 * 24 * time.Hour)},
 	})
@@ -167,6 +188,7 @@ func (c *call) createTask() (any, error) {
 	if err := c.tasks.put(t.GUID, t); err != nil {
 		return nil, err
 	}
+
 	for _, old := range c.tasksOf(a)[min(keptTasks, len(c.tasksOf(a))):] {
 		if err := c.tasks.delete(old.GUID); err != nil {
 			return nil, err
@@ -180,10 +202,12 @@ func (c *call) listTasks() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	running, err := c.lattice.Tasks(c.r.Context())
 	if err != nil {
 		return nil, err
 	}
+
 	var all []taskResource
 	for _, a := range apps {
 		for _, t := range c.tasksOf(a) {
@@ -196,6 +220,7 @@ func (c *call) listTasks() (any, error) {
 			}
 		}
 	}
+
 	return pageOf(c, all)
 }
 
@@ -247,6 +272,7 @@ func (c *call) awaitTask(name string, hold time.Duration) (app.Task, error) {
 		c.release()
 		ctx, cancel := context.WithTimeout(c.r.Context(), hold)
 		defer cancel()
+
 		err = c.lattice.WatchTask(ctx, name, func(now app.Task) error {
 			if t = now; t.State == app.Completed {
 				return errDone
@@ -257,5 +283,6 @@ func (c *call) awaitTask(name string, hold time.Duration) (app.Task, error) {
 			err = nil
 		}
 	}
+
 	return t, err
 }

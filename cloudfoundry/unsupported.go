@@ -38,6 +38,7 @@ func unsupportedRoutes() []route {
 		"isolation_segments", "apps/{guid}/sidecars", "processes/{guid}/sidecars"} {
 		all = append(all, route{"GET /v3/" + path, 200, viewer, func(c *call) (any, error) { return pageOf[common](c, nil) }})
 	}
+
 	for text, patterns := range map[string][]string{
 		noBrokers: {"GET /v3/service_plans", "POST /v3/service_brokers"},
 		noSharing: {
@@ -60,5 +61,6 @@ func unsupportedRoutes() []route {
 			all = append(all, route{pattern, 200, viewer, unsupported(text)})
 		}
 	}
+
 	return all
 }

@@ -28,7 +28,8 @@ func (s *Server) usageAppOf(a cfApp) usageApp {
 	space := s.projectSpace(a.project())
 	u := usageApp{GUID: a.appGUID(), Name: a.Name, App: a.App, Space: space.GUID, Org: space.Org, SpaceName: space.Name, From: a.CreatedAt}
 	if a.Parent != "" {
-		u.Process, u.Type = a.GUID, a.Type
+		u.Process = a.GUID
+		u.Type = a.Type
 	}
 	return u
 }
@@ -66,6 +67,7 @@ func buildUsage(a usageApp, b buildRecord, t app.Task) []usageEvent {
 	if t.State != app.Completed {
 		return all
 	}
+
 	all = append(all, usageEvent{at: t.EndedAt, state: "STAGING_STOPPED", previous: "STAGING", app: a})
 	if n := len(b.Buildpacks); n > 0 && !t.Failed && !t.Cancelled {
 		all = append(all, usageEvent{
@@ -82,6 +84,7 @@ func (c *call) taskUsage(apps []cfApp) ([]usageEvent, error) {
 	for _, t := range list {
 		tasks[t.Name] = t
 	}
+
 	var all []usageEvent
 	for _, a := range apps {
 		u := c.usageAppOf(a)
@@ -90,6 +93,7 @@ func (c *call) taskUsage(apps []cfApp) ([]usageEvent, error) {
 				all = append(all, buildUsage(u, b, t)...)
 			}
 		}
+
 		for _, rec := range c.tasksOf(a) {
 			t, ok := tasks[rec.Task]
 			if ok {
@@ -100,6 +104,7 @@ func (c *call) taskUsage(apps []cfApp) ([]usageEvent, error) {
 			}
 		}
 	}
+
 	return all, err
 }
 
@@ -109,6 +114,7 @@ func (c *call) processUsage(apps []cfApp) ([]usageEvent, error) {
 	for _, a := range withProcesses(apps) {
 		known = append(known, c.usageAppOf(a))
 	}
+
 	states := map[string]string{
 		app.EventAppCreated: "STARTED", app.EventAppStarted: "STARTED", app.EventAppStopped: "STOPPED", app.EventAppRemoved: "STOPPED",
 	}
@@ -119,6 +125,7 @@ func (c *call) processUsage(apps []cfApp) ([]usageEvent, error) {
 		if state == "" || state == last[e.App] {
 			return nil
 		}
+
 		u, missing := first(known, "App", func(u usageApp) bool {
 			return u.App == e.App && !e.At.Before(u.From) && (u.To.IsZero() || !e.At.After(u.To))
 		})
@@ -126,6 +133,7 @@ func (c *call) processUsage(apps []cfApp) ([]usageEvent, error) {
 			name, _ := app.SplitName(e.App)
 			u = c.usageAppOf(cfApp{appRecord: appRecord{Name: name, App: e.App}})
 		}
+
 		all = append(all, usageEvent{at: e.At, state: state, previous: last[e.App], app: u})
 		last[e.App] = state
 		return nil
@@ -182,12 +190,15 @@ func (c *call) usageResource(e usageEvent) usageResource {
 	}
 	switch {
 	case e.task.GUID != "":
-		r.Task, r.MemoryMB.Current, r.Instances.Current = usageRef{&e.task.GUID, &e.task.Name}, &e.task.MemoryMB, new(1)
+		r.Task = usageRef{&e.task.GUID, &e.task.Name}
+		r.MemoryMB.Current = &e.task.MemoryMB
+		r.Instances.Current = new(1)
 	case e.buildpack != "":
 		r.Buildpack = usageRef{new(c.derive("buildpack", e.buildpack)), &e.buildpack}
 	case !strings.HasPrefix(e.state, "STAGING"):
 		r.Process = processRef{nullable(e.app.processGUID()), new(cmp.Or(e.app.Type, webProcess))}
 	}
+
 	return r
 }
 
@@ -196,6 +207,7 @@ func (c *call) usageEvents() ([]usageResource, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	processes, err := c.processUsage(apps)
 	tasks, err2 := c.taskUsage(apps)
 	var all []usageResource

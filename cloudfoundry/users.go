@@ -38,6 +38,7 @@ func (c *call) listUsers() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []userResource
 	for _, u := range users {
 		if in := c.r.PathValue("guid"); in != "" { // a space or organisation
@@ -49,10 +50,12 @@ func (c *call) listUsers() (any, error) {
 				continue
 			}
 		}
+
 		if c.matches("usernames", u.Name) && c.matches("origins", "uaa") {
 			all = append(all, c.userResource(u))
 		}
 	}
+
 	return pageOf(c, all)
 }
 
@@ -62,8 +65,9 @@ func (c *call) user(guid, name string) (api.UserStatus, error) {
 	if err != nil {
 		return api.UserStatus{}, err
 	}
+
 	for _, u := range users {
-		if c.derive("user", u.Name) == guid || name != "" && strings.EqualFold(u.Name, name) {
+		if c.derive("user", u.Name) == guid || (name != "" && strings.EqualFold(u.Name, name)) {
 			return u, nil
 		}
 	}
@@ -98,6 +102,7 @@ func (c *call) registerUser() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	u, err := c.user(in.GUID, in.Username)
 	if err != nil {
 		return nil, err
@@ -136,6 +141,7 @@ func (c *call) findLoginUsers() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	found := []scimUser{}
 	for _, u := range users {
 		if strings.Contains(strings.ToLower(c.r.URL.Query().Get("filter")), `"`+u.Name+`"`) {
@@ -153,6 +159,7 @@ func (c *call) createLoginUser() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+
 	// Until the user gets a role, there is nothing to see: the project doesn't exist.
 	u, err := c.lattice.AddUser(c.r.Context(), api.UserRequest{
 		Name: strings.ToLower(in.UserName), Password: in.Password, Role: "viewer", Projects: []string{c.noProject()},

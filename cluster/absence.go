@@ -73,13 +73,14 @@ func (a *absence) judge(f flaps, restartGrace time.Duration, now time.Time) {
 	if !a.confirmed && !a.gone.IsZero() && now.Sub(a.gone) >= refuteGrace {
 		a.confirmed, a.cause = true, a.answerAt(now)
 	}
-	a.dead = a.dead || !a.gone.IsZero() && !now.Before(a.deadline(f, restartGrace, now))
-	a.lost = a.lost || a.dead && a.answerAt(now) == silent
+	a.dead = a.dead || (!a.gone.IsZero() && !now.Before(a.deadline(f, restartGrace, now)))
+	a.lost = a.lost || (a.dead && a.answerAt(now) == silent)
 }
 
 // skip leaves out a time in which this process didn't run, and so couldn't have heard of the node.
 func (a *absence) skip(stall time.Duration) {
-	if a.answered = a.answered.Add(stall); !a.gone.IsZero() {
+	a.answered = a.answered.Add(stall)
+	if !a.gone.IsZero() {
 		a.gone = a.gone.Add(stall)
 	}
 }
@@ -112,6 +113,7 @@ func (f flaps) add(a *absence, now time.Time) (e app.Event, more bool) {
 	if !a.confirmed || a.left || is == refused {
 		return e, false
 	}
+
 	before := f.grace(is, now)
 	f[is] = append(f[is][max(0, len(f[is])-maxDoublings-1):], now) // earlier returns make no difference
 	e = app.Event{Kind: app.EventCellFlapping, Message: "it keeps becoming unreachable, so it gets more time: check its network and power. "}

@@ -13,20 +13,28 @@ func replay(a absence, f flaps, machine func(time.Duration) answer) (dead, lost 
 	for d := time.Duration(0); d < 10*time.Minute && lost < 0; d += judgeInterval {
 		now := a.gone.Add(d)
 		if is := machine(d); is != silent {
-			a.last, a.answered = is, now
+			a.last = is
+			a.answered = now
 		}
-		if a.judge(f, 30*time.Second, now); a.dead && dead < 0 {
+
+		a.judge(f, 30*time.Second, now)
+		if a.dead && dead < 0 {
 			dead = d
 		}
 		if a.lost {
 			lost = d
 		}
 	}
+
 	return dead, lost
 }
 
 func TestWhenANodeIsDead(t *testing.T) {
-	const s, ms, never = time.Second, time.Millisecond, -1
+	const (
+		s     = time.Second
+		ms    = time.Millisecond
+		never = -1
+	)
 	now := time.Now()
 	returned := func(is answer, n int, ago time.Duration) flaps {
 		f := flaps{}
@@ -75,7 +83,8 @@ func TestOwnStallsDontCount(t *testing.T) {
 	now := time.Now()
 	for _, a := range []absence{{gone: now}, {gone: now, left: true}, {gone: now, last: accepted, answered: now}} {
 		a.skip(time.Hour)
-		if a.judge(nil, 30*time.Second, now.Add(time.Hour+judgeInterval)); a.dead {
+		a.judge(nil, 30*time.Second, now.Add(time.Hour+judgeInterval))
+		if a.dead {
 			t.Errorf("%+v is dead before it had a chance to answer", a)
 		}
 	}
@@ -95,7 +104,8 @@ func TestFlapsAreReported(t *testing.T) {
 		{"restarts", silent, true, 5 * time.Second, "- - - - - -"},
 		{"refutes at once", accepted, false, judgeInterval, "- - - - - -"},
 	} {
-		f, now := flaps{}, time.Now()
+		f := flaps{}
+		now := time.Now()
 		var got []string
 		for range 6 {
 			a := &absence{gone: now, left: test.left, last: test.is, answered: now.Add(test.away)}

@@ -101,10 +101,12 @@ func New(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ml, err := memberlistConfig(cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Cluster{
 		log: cfg.Log, name: cfg.Name, keys: ml.Keyring, peersFile: peersFile(cfg.PeersFile), probeInterval: ml.ProbeInterval,
 		meta: new(atomic.Pointer[[]byte]), current: cfg.Meta, closed: make(chan struct{}), config: ml, holder: cfg.Holder,
@@ -112,6 +114,7 @@ func New(cfg Config) (*Cluster, error) {
 	c.table = newMemberTable(cfg.Name, c.peersFile.load(cfg.Log))
 	c.meta.Store(&encoded)
 	ml.Logger = log.New(newLogWriter(cfg.Log, c.table.setSuspect), "", 0)
+
 	if c.transport, err = newTransport(cfg.Net, ml); err == nil {
 		if err = c.openList(ml.AdvertiseAddr, true); err != nil {
 			c.transport.passOn(func() bool { return false }) // or Shutdown might wait for a reader
@@ -121,6 +124,7 @@ func New(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
 	}
+
 	c.transport.passOn(c.endSolitude)
 	return c, nil
 }
@@ -147,15 +151,18 @@ func (c *Cluster) Run(ctx context.Context) error {
 			twin <- err
 		}
 	})
+
 	var err error
 	loops.Go(func() { c.recheckSuspects(ctx) })
 	loops.Go(func() { c.watchMembers(ctx) })
+
 	select {
 	case <-ctx.Done():
 		c.leave()
 	case err = <-twin: // without leaving, which the others would take for the twin's
 	case <-c.closed:
 	}
+
 	stop()
 	err = errors.Join(err, c.Close())
 	loops.Wait()
@@ -166,13 +173,16 @@ func (c *Cluster) Run(ctx context.Context) error {
 func (c *Cluster) Close() error {
 	c.closeMu.Lock()
 	defer c.closeMu.Unlock()
+
 	if c.isClosed() {
 		return nil
 	}
+
 	close(c.closed)
 	err := c.transport.Shutdown() // first, because the list must read until the end
 	c.metaMu.Lock()
 	defer c.metaMu.Unlock()
+
 	if err := errors.Join(err, c.list.Load().Shutdown()); err != nil {
 		return fmt.Errorf("stop gossip: %w", err)
 	}
@@ -233,8 +243,10 @@ func (c *Cluster) updateMeta(m Meta, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
+
 	c.metaMu.Lock()
 	defer c.metaMu.Unlock()
+
 	c.current = m
 	c.meta.Store(&b)
 	if err := c.list.Load().UpdateNode(timeout); err != nil {
@@ -253,17 +265,24 @@ func memberlistConfig(cfg Config) (*memberlist.Config, error) {
 	if err := checkKeys(cfg.Keys); err != nil {
 		return nil, err
 	}
+
 	ring, err := memberlist.NewKeyring(cfg.Keys, cfg.Keys[0])
 	if err != nil {
 		return nil, fmt.Errorf("gossip key: %w", err)
 	}
+
 	ml := memberlist.DefaultLANConfig()
 	if err := setAddresses(ml, cfg.Bind, cfg.Advertise); err != nil {
 		return nil, err
 	}
-	ml.Name, ml.Label, ml.Keyring = cfg.Name, cfg.Label, ring
-	ml.ProbeInterval, ml.ProbeTimeout = cmp.Or(cfg.ProbeInterval, probeEvery), 200*time.Millisecond
-	ml.SuspicionMult, ml.SuspicionMaxTimeoutMult = suspicionMult, suspicionMax
+
+	ml.Name = cfg.Name
+	ml.Label = cfg.Label
+	ml.Keyring = ring
+	ml.ProbeInterval = cmp.Or(cfg.ProbeInterval, probeEvery)
+	ml.ProbeTimeout = 200 * time.Millisecond
+	ml.SuspicionMult = suspicionMult
+	ml.SuspicionMaxTimeoutMult = suspicionMax
 	ml.GossipInterval = 100 * time.Millisecond
 	ml.PushPullInterval = 15 * time.Second
 	ml.TCPTimeout = streamTimeout
@@ -280,7 +299,9 @@ func setAddresses(ml *memberlist.Config, bind, advertise string) error {
 	if host == "" {
 		host = "0.0.0.0"
 	}
-	ml.BindAddr, ml.BindPort, ml.AdvertisePort = host, port, port
+	ml.BindAddr = host
+	ml.BindPort = port
+	ml.AdvertisePort = port
 	if net.ParseIP(host) == nil {
 		return app.Invalid("gossip address %q: %q is not an IP address", bind, host)
 	}
@@ -291,10 +312,12 @@ func setAddresses(ml *memberlist.Config, bind, advertise string) error {
 		ml.AdvertiseAddr = advertise
 		return nil
 	}
+
 	ap, err := netip.ParseAddrPort(advertise)
 	if err != nil {
 		return app.Invalid("advertised gossip address %q: use an IP address or ip:port", advertise)
 	}
+
 	ml.AdvertiseAddr = ap.Addr().String()
 	if ap.Port() != 0 {
 		ml.AdvertisePort = int(ap.Port())

@@ -36,11 +36,13 @@ func start(t *testing.T, cfg cluster.Config) *node {
 	if cfg.Keys == nil {
 		cfg.Keys = keys(1)
 	}
-	cfg.Label, cfg.Log = "test", logFor(t)
+	cfg.Label = "test"
+	cfg.Log = logFor(t)
 	c, err := cluster.New(cfg)
 	if err != nil {
 		t.Fatalf("new %s: %v", cfg.Name, err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -48,6 +50,7 @@ func start(t *testing.T, cfg cluster.Config) *node {
 			t.Errorf("run %s: %v", cfg.Name, err)
 		}
 	})
+
 	n := &node{Cluster: c, name: cfg.Name, stop: func() { cancel(); running.Wait() }}
 	n.ask = func(addrs ...string) error { return c.Join(t.Context(), addrs) }
 	t.Cleanup(func() { c.Close(); n.stop() })
@@ -65,6 +68,7 @@ func together(t *testing.T, n int) []*node {
 			must(t, nodes[i].ask(nodes[0].Addr()))
 		}
 	}
+
 	for _, x := range nodes {
 		x.wait(t, "everybody", func() bool { return len(x.Members()) == n })
 	}
@@ -75,7 +79,8 @@ func together(t *testing.T, n int) []*node {
 // took.
 func (n *node) wait(t *testing.T, what string, ok func() bool) time.Duration {
 	t.Helper()
-	began, limit := time.Now(), time.After(time.Minute)
+	began := time.Now()
+	limit := time.After(time.Minute)
 	for {
 		changed := n.Changed()
 		if ok() {
@@ -110,12 +115,14 @@ func TestMetaReachesAllNodes(t *testing.T) {
 		Capacity: app.Resources{MemoryMB: 16000, DiskMB: 90000, Containers: 250},
 	}
 	must(t, nodes[1].SetMeta(want))
+
 	for _, n := range nodes {
 		n.wait(t, "b's meta", func() bool {
 			m, _ := n.sees("b")
 			return m.Meta.Zone == "z2" && maps.Equal(m.Meta.Labels, want.Labels) && m.Meta.Capacity == want.Capacity
 		})
 	}
+
 	if m, _ := nodes[0].sees("b"); m.Host != "127.0.0.1" || m.Address != nodes[1].Addr() || m.State != app.CellAlive {
 		t.Errorf("got %+v, want it alive at %s", m, nodes[1].Addr())
 	}
@@ -126,6 +133,7 @@ func TestLeaveIsSeen(t *testing.T) {
 	nodes := together(t, 3)
 	began := time.Now()
 	nodes[2].stop()
+
 	for _, n := range nodes[:2] {
 		n.wait(t, "c to be gone", func() bool { _, ok := n.gone("c"); return ok })
 		if m, _ := n.gone("c"); !m.Left || m.State != app.CellDead {
@@ -140,6 +148,7 @@ func TestCrashIsNoticed(t *testing.T) {
 	nodes := together(t, 3)
 	began := time.Now()
 	nodes[2].Close()
+
 	for _, n := range nodes[:2] {
 		n.wait(t, "c to be gone", func() bool { _, ok := n.gone("c"); return ok })
 		if m, _ := n.gone("c"); m.Left {
@@ -175,6 +184,7 @@ func TestNodeRestartsAtAnotherAddress(t *testing.T) {
 	began := time.Now() // no pause: the others still believe in the old one
 	back := start(t, cluster.Config{Name: "c", Meta: cluster.Meta{Cell: "cell-c", Zone: "new"}})
 	must(t, back.ask(nodes[0].Addr()))
+
 	for _, n := range nodes[:2] {
 		n.wait(t, "c at its new address", func() bool {
 			m, _ := n.sees("c")
@@ -195,10 +205,12 @@ func TestLostNodeRejoins(t *testing.T) {
 	c.wait(t, "a and b", func() bool { return len(c.Members()) == 3 })
 	c.stop()
 	a.stop() // the first address is gone
+
 	saved, err := os.ReadFile(file)
 	if err != nil || !strings.Contains(string(saved), strconv.Quote(b.Addr())) {
 		t.Fatalf("saved %s, %v; want %s among them", saved, err, b.Addr())
 	}
+
 	again := start(t, cluster.Config{Name: "c", PeersFile: file})
 	took := again.wait(t, "b", func() bool { _, ok := again.sees("b"); return ok })
 	t.Logf("found the cluster by remembered addresses after %v", took.Round(time.Millisecond))
@@ -206,7 +218,8 @@ func TestLostNodeRejoins(t *testing.T) {
 
 func TestNodeLooksForAllThatItRemembers(t *testing.T) {
 	t.Parallel()
-	a, b := start(t, cluster.Config{Name: "a"}), start(t, cluster.Config{Name: "b"})
+	a := start(t, cluster.Config{Name: "a"})
+	b := start(t, cluster.Config{Name: "b"})
 	file := filepath.Join(t.TempDir(), "peers.json")
 	must(t, os.WriteFile(file, []byte("["+strconv.Quote(b.Addr())+"]"), 0o600))
 	c := start(t, cluster.Config{Name: "c", PeersFile: file})
@@ -219,6 +232,7 @@ func TestJoinRefusals(t *testing.T) {
 	a := start(t, cluster.Config{Name: "a"})
 	closed := start(t, cluster.Config{Name: "closed"})
 	closed.Close()
+
 	twin := start(t, cluster.Config{Name: "a"})
 	for _, c := range []struct {
 		name string
@@ -237,6 +251,7 @@ func TestJoinRefusals(t *testing.T) {
 			t.Errorf("%s: got error %v, want %q in it", c.name, err, c.want)
 		}
 	}
+
 	if err := twin.ask(a.Addr()); !errors.Is(err, app.ErrExists) {
 		t.Errorf("name taken: got %v, want app.ErrExists", err)
 	}
@@ -253,14 +268,17 @@ func TestKeysCanBeChanged(t *testing.T) {
 			must(t, n.SetKeys(keys))
 		}
 	}
+
 	late := start(t, cluster.Config{Name: "late", Keys: keys(2)})
 	must(t, late.ask(nodes[1].Addr()))
 	nodes[0].wait(t, "late", func() bool { _, ok := nodes[0].sees("late"); return ok })
+
 	for _, bad := range [][][]byte{nil, {[]byte("short")}, {key(3), nil}} {
 		if err := nodes[0].SetKeys(bad); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%d keys: got %v, want app.ErrInvalid", len(bad), err)
 		}
 	}
+
 	must(t, nodes[0].SetKeys([][]byte{key(3)})) // without the others: it is out
 	nodes[1].wait(t, "a to be lost", func() bool { _, ok := nodes[1].gone("a"); return ok })
 }
@@ -334,16 +352,19 @@ func TestNodeMovesWithoutBeingTakenForDead(t *testing.T) {
 		n := start(t, cluster.Config{
 			Name: name, Bind: ":0", Advertise: "127.0.0.1", Meta: cluster.Meta{API: "127.0.0.1:7443"}, ProbeInterval: patient,
 		})
-		if nodes = append(nodes, n); name != "a" {
+		nodes = append(nodes, n)
+		if name != "a" {
 			must(t, n.ask(nodes[0].Addr()))
 		}
 	}
+
 	a, b := nodes[0], nodes[1]
 	for _, to := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.1"} {
 		must(t, b.Move(t.Context(), netip.MustParseAddr(to)))
 		if b.Host().String() != to {
 			t.Fatalf("b is at %v, want %s", b.Host(), to)
 		}
+
 		a.wait(t, "b at "+to, func() bool {
 			if m, gone := a.gone("b"); gone && !m.Left {
 				t.Fatalf("b counts as dead on its way to %s", to)
@@ -368,12 +389,15 @@ func TestTwinThatStartedAloneEndsAtItsFirstContact(t *testing.T) {
 	twin, err := cluster.New(cluster.Config{Name: "b", Bind: "127.0.0.1:0", Keys: keys(1), Label: "test", Log: logFor(t)})
 	must(t, err)
 	defer twin.Close()
+
 	if twin.Join(t.Context(), []string{"127.0.0.1:1"}) == nil {
 		t.Fatal("joined at a closed port")
 	}
+
 	twin.AddSeeds([]string{nodes[0].Addr()})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	if err := twin.Run(ctx); !errors.Is(err, app.ErrExists) {
 		t.Errorf("got %v, want app.ErrExists", err)
 	}

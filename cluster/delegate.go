@@ -95,7 +95,8 @@ func newLogWriter(log *slog.Logger, suspect func(name string)) *logWriter {
 }
 
 func (w *logWriter) Write(p []byte) (int, error) {
-	level, text := slog.LevelDebug, strings.TrimSpace(string(p))
+	level := slog.LevelDebug
+	text := strings.TrimSpace(string(p))
 	if head, rest, ok := strings.Cut(text, "] "); ok && strings.HasPrefix(head, "[") {
 		text = strings.TrimPrefix(rest, "memberlist: ")
 		if (head == "[WARN" || head == "[ERR") && !strings.Contains(text, `unacceptable label ""`) { // that is a Presence knocking
@@ -110,6 +111,7 @@ func (w *logWriter) Write(p []byte) (int, error) {
 			w.suspect(name)
 		}
 	}
+
 	w.log.Log(context.Background(), level, "gossip", "reason", text)
 	return len(p), nil
 }

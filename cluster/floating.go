@@ -15,17 +15,21 @@ import (
 func (c *Cluster) SetFloating(addr netip.Addr, s app.FloatingState) error {
 	c.metaMu.Lock()
 	defer c.metaMu.Unlock()
+
 	m := c.current
 	if was, ok := m.Floating[addr]; ok && was == s {
 		return nil
 	}
+
 	m.Floating = map[netip.Addr]app.FloatingState{}
 	maps.Copy(m.Floating, c.current.Floating)
 	m.Floating[addr] = s
+
 	b, err := m.encode()
 	if err != nil {
 		return err
 	}
+
 	c.current = m
 	c.meta.Store(&b)
 	_ = c.list.Load().UpdateNode(time.Millisecond) // the only error is that the news is still on its way

@@ -59,11 +59,13 @@ func (c *Cluster) joinAny(ctx context.Context, addrs []string) error {
 	errs := make([]error, len(found))
 	slots := make(chan struct{}, maxDials)
 	var dials sync.WaitGroup
+
 	for i, a := range found {
 		dials.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			if errs[i] = ctx.Err(); errs[i] == nil {
+			errs[i] = ctx.Err()
+			if errs[i] == nil {
 				c.endSolitude()
 				_, errs[i] = c.list.Load().Join([]string{a})
 			}
@@ -73,6 +75,7 @@ func (c *Cluster) joinAny(ctx context.Context, addrs []string) error {
 	if slices.Contains(errs, nil) {
 		return nil
 	}
+
 	for i, e := range errs {
 		err = errors.Join(err, explainJoinError(found[i], e))
 	}
@@ -89,6 +92,7 @@ func explainJoinError(addr string, err error) error {
 	if _, inner, ok := strings.Cut(text, "failed to join "+addr+": "); ok {
 		text = strings.TrimSpace(inner)
 	}
+
 	for _, sign := range []string{"could decrypt", "EOF", "connection reset"} {
 		if strings.Contains(text, sign) {
 			return fmt.Errorf("%s: rejected this node: it belongs to another cluster or has a different gossip key (%s)", addr, text)
@@ -114,10 +118,12 @@ func (c *Cluster) isSelf(addr netip.AddrPort) bool {
 	if addr.Port() != c.addr.Load().Port() {
 		return false
 	}
+
 	locals, err := net.InterfaceAddrs()
 	if err != nil {
 		return false
 	}
+
 	return slices.ContainsFunc(locals, func(a net.Addr) bool {
 		p, err := netip.ParsePrefix(a.String())
 		return err == nil && p.Addr() == addr.Addr().Unmap()
@@ -133,14 +139,17 @@ func resolve(ctx context.Context, addrs []string) (found []string, err error) {
 			err = errors.Join(err, app.Invalid("%q: %v; use host:port", a, e))
 			continue
 		}
+
 		ips, e := net.DefaultResolver.LookupHost(ctx, host)
 		if e != nil {
 			err = errors.Join(err, e)
 			continue
 		}
+
 		for _, ip := range ips {
 			found = append(found, net.JoinHostPort(ip, strconv.Itoa(port)))
 		}
 	}
+
 	return unique(found), err
 }

@@ -15,16 +15,20 @@ func (c *Cluster) SetKeys(keys [][]byte) error {
 	if err := checkKeys(keys); err != nil {
 		return err
 	}
+
 	c.keysMu.Lock()
 	defer c.keysMu.Unlock()
+
 	for _, k := range keys {
 		if err := c.keys.AddKey(k); err != nil {
 			return fmt.Errorf("install gossip key: %w", err)
 		}
 	}
+
 	if err := c.keys.UseKey(keys[0]); err != nil {
 		return fmt.Errorf("use gossip key: %w", err)
 	}
+
 	// Iterate backwards, because RemoveKey moves the keys after the removed one
 	// in a slice that memberlist may be reading at the same time.
 	for _, old := range slices.Backward(c.keys.GetKeys()) {
@@ -35,6 +39,7 @@ func (c *Cluster) SetKeys(keys [][]byte) error {
 			return fmt.Errorf("remove gossip key: %w", err)
 		}
 	}
+
 	c.table.rejoinNow.Notify() // nodes that were lost for lack of a common key may answer now
 	return nil
 }

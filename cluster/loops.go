@@ -31,9 +31,11 @@ func (c *Cluster) rejoinLost(ctx context.Context) error {
 			pause = rejoinInterval
 		case <-time.After(backoff.Jitter(pause)):
 		}
+
 		if err := cmp.Or(c.checkLateTwin(), c.checkReplaced(ctx)); err != nil {
 			return err
 		}
+
 		addrs := c.rejoinTargets()
 		if first { // the first contact may not have named all nodes: memberlist leaves out suspects
 			addrs = unique(append(addrs, c.table.missingSeeds()...))
@@ -102,6 +104,7 @@ func (c *Cluster) recheckSuspects(ctx context.Context) {
 			return
 		case <-c.table.suspectAdded:
 		}
+
 		for c.pingSuspects(ctx) {
 			if !backoff.Sleep(ctx, probeEvery) {
 				return
@@ -153,6 +156,7 @@ func (c *Cluster) watchMembers(ctx context.Context) {
 		if last {
 			return
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -175,6 +179,7 @@ func (c *Cluster) logChanges(before map[string]app.CellState) map[string]app.Cel
 			c.log.Info("node answers again", "host", m.Name, "addr", m.Address)
 		}
 	}
+
 	for _, m := range c.Gone() {
 		switch {
 		case before[m.Name] == "":

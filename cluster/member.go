@@ -46,6 +46,7 @@ func Cells(members []Member) []app.Cell {
 			best[m.Meta.Cell] = m
 		}
 	}
+
 	cells := make([]app.Cell, 0, len(best))
 	for id, m := range best {
 		cells = append(cells, app.Cell{
@@ -55,6 +56,7 @@ func Cells(members []Member) []app.Cell {
 			FloatingAddresses: m.held(),
 		})
 	}
+
 	slices.SortFunc(cells, func(a, b app.Cell) int { return cmp.Compare(a.ID, b.ID) })
 	return cells
 }

@@ -49,7 +49,9 @@ func newMemberTable(self string, seeds []string) *memberTable {
 func (t *memberTable) setJoined(m Member) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	m.State, m.Since = app.CellAlive, time.Now()
+
+	m.State = app.CellAlive
+	m.Since = time.Now()
 	if old, ok := t.present[m.Name]; ok && old.State == app.CellAlive {
 		m.Since = old.Since
 	}
@@ -65,12 +67,16 @@ func (t *memberTable) setJoined(m Member) {
 func (t *memberTable) setGone(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	m, ok := t.present[name]
 	if !ok || name == t.self {
 		return
 	}
+
 	delete(t.present, name)
-	m.State, m.Since, m.Left = app.CellDead, time.Now(), m.Meta.leaving
+	m.State = app.CellDead
+	m.Since = time.Now()
+	m.Left = m.Meta.leaving
 	t.gone[name] = m
 	if len(t.gone) > maxGone {
 		delete(t.gone, slices.MinFunc(slices.Collect(maps.Values(t.gone)), bySince).Name)
@@ -113,11 +119,14 @@ func (t *memberTable) setAlive(name string) { t.setState(name, app.CellSuspect, 
 func (t *memberTable) setState(name string, from, to app.CellState, after time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	m, ok := t.present[name]
 	if !ok || m.State != from || name == t.self || time.Since(m.Since) < after {
 		return
 	}
-	m.State, m.Since = to, time.Now()
+
+	m.State = to
+	m.Since = time.Now()
 	t.present[name] = m
 	if to == app.CellSuspect {
 		t.suspectAdded.Notify()
@@ -165,9 +174,11 @@ func (t *memberTable) peers() []string {
 			addrs = append(addrs, m.Address)
 		}
 	}
+
 	t.mu.Lock()
 	addrs = slices.Concat(t.joinAddrs, addrs, t.seeds)
 	t.mu.Unlock()
+
 	addrs = unique(addrs)
 	return addrs[:min(len(addrs), maxPeers)]
 }
@@ -191,6 +202,7 @@ func (t *memberTable) others() []Member {
 func (t *memberTable) lostAddrs() (died, claimed []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	for name, m := range t.gone {
 		if addr, ok := t.conflicts[name]; ok {
 			claimed = append(claimed, addr)

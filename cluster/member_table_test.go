@@ -18,6 +18,7 @@ func TestLateProbeFailureIsIgnored(t *testing.T) {
 				t.Errorf("it is %s, want %s", got, want)
 			}
 		}
+
 		r.setJoined(Member{Name: "b"})
 		r.setGone("b")
 		r.setJoined(Member{Name: "b"})

@@ -66,10 +66,12 @@ func (m Meta) encode() ([]byte, error) {
 		Term:             m.Term,
 		Leaving:          true, // always counted, so that a node whose meta fits can also announce that it leaves
 	}
+
 	b, err := json.Marshal(w)
 	if err != nil {
 		return nil, fmt.Errorf("encode meta: %w", err)
 	}
+
 	if over := len(b) - memberlist.MetaMaxSize; over > 0 {
 		if m.Term != 0 { // cells also find a new leader without it, only later
 			m.Term = 0
@@ -89,9 +91,11 @@ func (m Meta) encode() ([]byte, error) {
 		}
 		return nil, m.tooLong(over)
 	}
+
 	if m.leaving {
 		return b, nil
 	}
+
 	w.Leaving = false
 	return json.Marshal(w)
 }
@@ -102,7 +106,7 @@ func (m Meta) tooLong(over int) error {
 	var worst string
 	for k := range m.Labels {
 		size := func(k string) int { return len(k) + len(m.Labels[k]) }
-		if worst == "" || size(k) > size(worst) || size(k) == size(worst) && k < worst {
+		if worst == "" || size(k) > size(worst) || (size(k) == size(worst) && k < worst) {
 			worst = k
 		}
 	}
@@ -134,10 +138,12 @@ func decodeMeta(b []byte) (Meta, error) {
 	if len(b) == 0 {
 		return Meta{}, nil
 	}
+
 	var w wireMeta
 	if err := json.Unmarshal(b, &w); err != nil {
 		return Meta{}, fmt.Errorf("decode meta: %w", err)
 	}
+
 	return Meta{
 		API: w.API, Cell: w.Cell, Zone: w.Zone, Labels: w.Labels, Version: w.Version, Platform: w.Platform,
 		Capacity: app.Resources{

@@ -39,6 +39,7 @@ func TestMetaLength(t *testing.T) {
 			}
 			continue
 		}
+
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got error %v, want %q in it", c.name, err, c.want)
 		}
@@ -50,7 +51,8 @@ func TestMetaGivesUpThePlatformForLabels(t *testing.T) {
 	for n := 400; ; n++ {
 		m := cluster.Meta{Cell: "c", Labels: map[string]string{"note": strings.Repeat("x", n)}}
 		_, without := cluster.EncodeMeta(m)
-		m.Platform, m.Version = "linux/arm64", "1.0.0"
+		m.Platform = "linux/arm64"
+		m.Version = "1.0.0"
 		if _, with := cluster.EncodeMeta(m); (with == nil) != (without == nil) {
 			t.Fatalf("a label of %d bytes: got %v with a platform, and %v without", n, with, without)
 		}

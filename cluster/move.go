@@ -21,16 +21,27 @@ type list struct {
 
 // openList starts a memberlist that advertises host, or memberlist's own choice if that is empty.
 func (c *Cluster) openList(host string, solitary bool) error {
-	cfg, d := *c.config, &delegate{meta: c.meta, table: c.table, log: c.log}
-	cfg.AdvertiseAddr, cfg.Transport = host, borrowedTransport{c.transport}
-	cfg.Delegate, cfg.Events, cfg.Ping, cfg.Conflict = d, d, d, d
+	cfg := *c.config
+	d := &delegate{meta: c.meta, table: c.table, log: c.log}
+	cfg.AdvertiseAddr = host
+	cfg.Transport = borrowedTransport{c.transport}
+	cfg.Delegate = d
+	cfg.Events = d
+	cfg.Ping = d
+	cfg.Conflict = d
+
 	if solitary {
-		cfg.Transport, cfg.GossipInterval, cfg.ProbeInterval, cfg.PushPullInterval = deafTransport{borrowedTransport{c.transport}}, 0, 0, 0
+		cfg.Transport = deafTransport{borrowedTransport{c.transport}}
+		cfg.GossipInterval = 0
+		cfg.ProbeInterval = 0
+		cfg.PushPullInterval = 0
 	}
+
 	ml, err := memberlist.Create(&cfg)
 	if err != nil {
 		return err
 	}
+
 	c.list.Store(&list{ml, &d.muted, solitary})
 	c.addr.Store(new(netip.MustParseAddrPort(ml.LocalNode().Address())))
 	return nil
@@ -53,14 +64,17 @@ func (c *Cluster) Move(ctx context.Context, to netip.Addr) error {
 func (c *Cluster) replaceList(to netip.Addr) error {
 	c.closeMu.Lock()
 	defer c.closeMu.Unlock()
+
 	if c.isClosed() {
 		return nil
 	}
+
 	m := c.currentMeta()
 	m.leaving = true // until rejoined, because news of the departure may arrive after news of the return
 	if _, port, err := net.SplitHostPort(m.API); err == nil {
 		m.API = net.JoinHostPort(to.String(), port)
 	}
+
 	encoded, err := m.encode()
 	if err != nil {
 		return err
@@ -71,13 +85,16 @@ func (c *Cluster) replaceList(to netip.Addr) error {
 			return err
 		}
 	}
+
 	c.metaMu.Lock()
 	defer c.metaMu.Unlock()
+
 	c.current = m
 	c.meta.Store(&encoded)
 	if err := c.openList(to.String(), false); err != nil {
 		return err
 	}
+
 	c.table.changed.Notify() // now that Addr returns the new address
 	return nil
 }

@@ -119,6 +119,7 @@ type reply struct {
 func (p *Presence) Run(ctx context.Context) error {
 	w := &watch{Presence: p, absent: map[string]*absence{}, flaps: map[string]flaps{}, replies: make(chan reply)}
 	defer w.knocks.Wait()
+
 	for now := time.Now(); ; {
 		moved := p.Cluster.Changed()
 		members := p.Cluster.table.all()
@@ -128,11 +129,13 @@ func (p *Presence) Run(ctx context.Context) error {
 		for _, a := range w.absent {
 			a.doubtful = a.doubtful || cutOff
 		}
+
 		w.publish(members, now)
 		var tick <-chan time.Time
 		if w.knock(ctx, members, now) {
 			tick = time.After(judgeInterval)
 		}
+
 		var r reply
 		select {
 		case <-ctx.Done():
@@ -141,6 +144,7 @@ func (p *Presence) Run(ctx context.Context) error {
 		case <-tick:
 		case r = <-w.replies:
 		}
+
 		before := now
 		if now = time.Now(); tick != nil && now.Sub(before) > 3*judgeInterval {
 			for _, a := range w.absent {
@@ -148,7 +152,8 @@ func (p *Presence) Run(ctx context.Context) error {
 			}
 		}
 		if r.is != silent {
-			r.to.last, r.to.answered = r.is, now
+			r.to.last = r.is
+			r.to.answered = now
 		}
 	}
 }
@@ -182,22 +187,26 @@ func (w *watch) update(members []Member, now time.Time) {
 	for _, m := range members {
 		known[m.Name] = true
 		a := w.absent[m.Name]
-		if a != nil && (m.State == app.CellAlive || m.State == app.CellSuspect && !a.gone.IsZero()) {
+		if a != nil && (m.State == app.CellAlive || (m.State == app.CellSuspect && !a.gone.IsZero())) {
 			w.end(m, a, now)
 			a = nil
 		}
 		if m.State == app.CellAlive {
 			continue
 		}
+
 		if a == nil {
 			a = new(absence)
 			w.absent[m.Name] = a
 		}
 		if m.State == app.CellDead && a.gone.IsZero() {
-			a.gone, a.left, w.knocked = now, m.Left, time.Time{}
+			a.gone = now
+			a.left = m.Left
+			w.knocked = time.Time{}
 		}
 		a.judge(w.flaps[m.Name], w.RestartGrace, now)
 	}
+
 	maps.DeleteFunc(w.absent, func(name string, _ *absence) bool { return !known[name] })
 	maps.DeleteFunc(w.flaps, func(name string, _ flaps) bool { return !known[name] })
 }
@@ -231,17 +240,24 @@ func (w *watch) publish(members []Member, now time.Time) {
 		default:
 			m.State = app.CellSuspect
 		}
+
 		machines[m.Meta.Cell] = true
-		if all = append(all, m); !m.Left {
+		all = append(all, m)
+		if !m.Left {
 			staying = append(staying, m)
 		}
 	}
+
 	cells, stay := Cells(all), Cells(staying)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if !reflect.DeepEqual(cells, w.cells) || len(stay) != len(w.staying) || !maps.Equal(machines, w.machines) ||
 		!maps.Equal(seenDead, w.seenDead) {
-		w.cells, w.staying, w.machines, w.seenDead = cells, stay, machines, seenDead
+		w.cells = cells
+		w.staying = stay
+		w.machines = machines
+		w.seenDead = seenDead
 		w.changed.Notify()
 	}
 }
@@ -257,11 +273,13 @@ func (w *watch) knock(ctx context.Context, members []Member, now time.Time) (wai
 		if a == nil || a.lost {
 			continue
 		}
+
 		waiting = true
 		to, err := netip.ParseAddrPort(m.Address)
 		if err != nil || !due {
 			continue
 		}
+
 		// Only the containers matter now. These are gone if the tunnel is, as after `lattice down`.
 		if a.dead || a.left {
 			to = netip.AddrPortFrom(cmp.Or(w.PrivateAddress(m.Meta.Cell), to.Addr()), to.Port())
@@ -274,6 +292,7 @@ func (w *watch) knock(ctx context.Context, members []Member, now time.Time) (wai
 			}
 		})
 	}
+
 	return waiting
 }
 
@@ -287,6 +306,7 @@ func knock(ctx context.Context, network netstack.Network, to netip.AddrPort) ans
 		return silent
 	}
 	defer conn.Close()
+
 	if err = conn.SetReadDeadline(time.Now().Add(knockHold)); err == nil {
 		_, err = conn.Read(make([]byte, 1))
 	}

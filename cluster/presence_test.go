@@ -21,11 +21,13 @@ func TestSlowIsNotDead(t *testing.T) {
 		Cluster: nodes[0].Cluster, Needed: func(string) bool { return true }, EmitEvent: func(app.Event) {},
 		PrivateAddress: func(string) netip.Addr { return netip.Addr{} },
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { must(t, p.Run(ctx)) })
 	defer running.Wait()
 	defer cancel()
+
 	await := func(what string, ok func([]app.Cell) bool) {
 		t.Helper()
 		for limit := time.After(time.Minute); ; {

@@ -19,11 +19,13 @@ func TestDeathsCountOnlyWithAMajority(t *testing.T) {
 		PrivateAddress: func(string) netip.Addr { return netip.Addr{} },
 		Brains:         func() []app.Brain { return []app.Brain{{Name: "a"}, {Name: "b"}, {Name: "c"}} },
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { must(t, p.Run(ctx)) })
 	defer running.Wait()
 	defer cancel()
+
 	awaitCells := func(n int) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); len(p.Cells()) != n; time.Sleep(10 * time.Millisecond) {
@@ -32,12 +34,14 @@ func TestDeathsCountOnlyWithAMajority(t *testing.T) {
 			}
 		}
 	}
+
 	awaitCells(3)
 	must(t, nodes[2].Close())
 	awaitCells(2)
 	if !p.SeenDead("cell-c") || p.SeenDead("cell-b") || p.SeenDead("unknown") {
 		t.Error("only c has died")
 	}
+
 	must(t, nodes[1].Close())
 	awaitCells(1)
 	if p.SeenDead("cell-c") || p.SeenDead("cell-b") {

@@ -17,8 +17,10 @@ func (c *Cluster) endSolitude() bool {
 	if !c.list.Load().solitary {
 		return true
 	}
+
 	c.metaMu.Lock() // or a new meta, or Close, might only reach the old list
 	defer c.metaMu.Unlock()
+
 	old := c.list.Load()
 	if !old.solitary || c.isClosed() {
 		return !old.solitary
@@ -27,6 +29,7 @@ func (c *Cluster) endSolitude() bool {
 		c.log.Error("can't begin to gossip", "err", err)
 		return false
 	}
+
 	_ = old.Shutdown() // can't fail with a borrowed transport
 	return true
 }

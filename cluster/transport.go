@@ -138,11 +138,13 @@ func (t *limitedTransport) pauseAfter(err error) {
 // address.
 func (t *limitedTransport) FinalAdvertiseAddr(ip string, port int) (_ net.IP, _ int, err error) {
 	if ip == "" {
-		ip, port = t.addr().IP.String(), t.addr().Port
+		ip = t.addr().IP.String()
+		port = t.addr().Port
 		if t.addr().IP.IsUnspecified() {
 			ip, err = sockaddr.GetPrivateIP()
 		}
 	}
+
 	addr, invalid := netip.ParseAddr(ip)
 	if err = cmp.Or(err, invalid); err != nil {
 		return nil, 0, fmt.Errorf("find the address to advertise: %w", err)

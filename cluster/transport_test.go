@@ -16,6 +16,7 @@ func TestStrangersAreLimited(t *testing.T) {
 	a, err := cluster.New(cfg)
 	must(t, err)
 	defer a.Close()
+
 	send := func(data []byte) error {
 		conn, err := net.Dial("tcp", a.Addr())
 		must(t, err)
@@ -25,11 +26,17 @@ func TestStrangersAreLimited(t *testing.T) {
 		}
 		return err
 	}
-	const label, encrypted, size = 244, 10, 20 << 20
+
+	const (
+		label     = 244
+		encrypted = 10
+		size      = 20 << 20
+	)
 	huge := binary.BigEndian.AppendUint32([]byte{label, 4, 't', 'e', 's', 't', encrypted}, size)
 	if send(append(huge, make([]byte, size)...)) == nil {
 		t.Error("the node has read 20 MiB from a stranger")
 	}
+
 	for range 100 {
 		must(t, send([]byte{label, 1, 'x'}))
 	}

@@ -39,11 +39,13 @@ func openDiskLog(dir string, limit int64) (*diskLog, error) {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
+
 	d := &diskLog{dir: dir, limit: limit}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, e := range entries { // sorted by name
 		if strings.HasSuffix(e.Name(), suffix) {
 			d.names = append(d.names, e.Name())
@@ -62,9 +64,11 @@ func (d *diskLog) read(add func(app.Event)) (damaged int, err error) {
 				add(e)
 			}
 		})
+
 		switch last := i == len(d.names)-1; {
 		case err != nil && !last: // older events are worth less than new ones
-			bad, err = 1, nil
+			bad = 1
+			err = nil
 		case err == nil && last:
 			err = d.repairTail(name, whole)
 		}
@@ -73,6 +77,7 @@ func (d *diskLog) read(add func(app.Event)) (damaged int, err error) {
 		}
 		damaged += bad
 	}
+
 	return damaged, nil
 }
 
@@ -83,7 +88,8 @@ func (d *diskLog) repairTail(name string, whole int64) error {
 	if _, err := fmt.Sscanf(name, "%d", &seq); err != nil {
 		return fmt.Errorf("%s is not a segment of the event journal: move the file elsewhere", filepath.Join(d.dir, name))
 	}
-	d.size, d.lastSeq = whole, max(d.lastSeq, seq)
+	d.size = whole
+	d.lastSeq = max(d.lastSeq, seq)
 	return os.Truncate(filepath.Join(d.dir, name), whole)
 }
 
@@ -96,6 +102,7 @@ func readSegment(path string, add func(app.Event)) (damaged int, whole int64, er
 		return 0, 0, err
 	}
 	defer f.Close()
+
 	lines := bufio.NewReaderSize(f, maxRecord)
 	for last := uint64(0); ; {
 		line, err := lines.ReadSlice('\n')
@@ -108,12 +115,14 @@ func readSegment(path string, add func(app.Event)) (damaged int, whole int64, er
 		case err != nil:
 			return 0, 0, err
 		}
+
 		whole += int64(len(line))
 		var e app.Event
 		if err := json.Unmarshal(line, &e); err != nil || e.Seq <= last {
 			damaged++
 			continue
 		}
+
 		last = e.Seq
 		add(e)
 	}
@@ -124,6 +133,7 @@ func (d *diskLog) append(es []app.Event) error {
 	if err := d.open(es[0].Seq); err != nil {
 		return err
 	}
+
 	var buf bytes.Buffer
 	if err := encode(&buf, es); err != nil {
 		return err
@@ -131,8 +141,10 @@ func (d *diskLog) append(es []app.Event) error {
 	if _, err := d.file.WriteAt(buf.Bytes(), d.size); err != nil {
 		return errors.Join(err, d.file.Truncate(d.size)) // remove an incomplete line
 	}
+
 	d.size += int64(buf.Len())
-	d.lastSeq, d.dirty = es[len(es)-1].Seq, true
+	d.lastSeq = es[len(es)-1].Seq
+	d.dirty = true
 	return nil
 }
 
@@ -175,12 +187,17 @@ func (d *diskLog) compact(kept []app.Event) error {
 	if err := errors.Join(encode(&buf, kept), d.close()); err != nil {
 		return err
 	}
+
 	name := segmentName(d.lastSeq)
 	if err := atomicfile.WriteFile(filepath.Join(d.dir, name), buf.Bytes()); err != nil {
 		return err
 	}
+
 	old := d.names
-	d.names, d.size, d.compacted = []string{name}, int64(buf.Len()), int64(buf.Len())
+	d.names = []string{name}
+	d.size = int64(buf.Len())
+	d.compacted = int64(buf.Len())
+
 	var err error
 	for _, o := range old {
 		if o != name {
@@ -208,6 +225,7 @@ func (d *diskLog) close() error {
 		return nil
 	}
 	err := errors.Join(d.sync(), d.file.Close())
-	d.file, d.dirty = nil, false
+	d.file = nil
+	d.dirty = false
 	return err
 }

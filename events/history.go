@@ -65,18 +65,23 @@ func (h *history) add(e app.Event) {
 		h.owners = map[owner]*share{}
 	}
 	h.added++
-	o, added := ownerOf(&e), &entry{position{e.Seq, h.added}, &e}
+	o := ownerOf(&e)
+	added := &entry{position{e.Seq, h.added}, &e}
+
 	own := h.owners[o]
 	if own == nil {
 		own = &share{owner: o, kinds: map[string][]*entry{}}
 		h.owners[o] = own
 	}
-	h.entries, own.kinds[e.Kind] = append(h.entries, added), append(own.kinds[e.Kind], added)
+
+	h.entries = append(h.entries, added)
+	own.kinds[e.Kind] = append(own.kinds[e.Kind], added)
 	own.weight += weightOf(&e)
 	h.weight += weightOf(&e)
 	for own.weight > h.limits.Events {
 		h.evict(own)
 	}
+
 	for h.weight > h.limits.Total {
 		largest := own
 		for _, s := range h.owners {
@@ -86,8 +91,10 @@ func (h *history) add(e app.Event) {
 		}
 		h.evict(largest)
 	}
+
 	if h.holes > len(h.entries)/2 {
-		h.entries, h.holes = slices.DeleteFunc(h.entries, func(e *entry) bool { return e.event == nil }), 0
+		h.entries = slices.DeleteFunc(h.entries, func(e *entry) bool { return e.event == nil })
+		h.holes = 0
 	}
 }
 
@@ -95,19 +102,25 @@ func (h *history) add(e app.Event) {
 func (h *history) evict(s *share) {
 	var most []*entry
 	for _, all := range s.kinds {
-		if len(all) > len(most) || len(all) == len(most) && all[0].seq < most[0].seq {
+		if len(all) > len(most) || (len(all) == len(most) && all[0].seq < most[0].seq) {
 			most = all
 		}
 	}
+
 	e := most[0].event
-	if s.kinds[e.Kind] = most[1:]; len(most) == 1 {
+	s.kinds[e.Kind] = most[1:]
+	if len(most) == 1 {
 		delete(s.kinds, e.Kind)
 	}
-	if s.weight -= weightOf(e); s.weight == 0 {
+	s.weight -= weightOf(e)
+	if s.weight == 0 {
 		delete(h.owners, s.owner)
 	}
+
 	h.weight -= weightOf(e)
-	most[0].event, h.holes, h.evicted = nil, h.holes+1, max(h.evicted, e.Seq)
+	most[0].event = nil
+	h.holes = h.holes + 1
+	h.evicted = max(h.evicted, e.Seq)
 }
 
 // after returns up to limit events after from, oldest first, and the position of the last.
@@ -119,7 +132,8 @@ func (h *history) after(from position, limit int) (next []app.Event, last positi
 			break
 		}
 		if e.event != nil {
-			next, last = append(next, *e.event), e.position
+			next = append(next, *e.event)
+			last = e.position
 		}
 	}
 	return next, last

@@ -64,6 +64,7 @@ func Open(dir string, l Limits, log *slog.Logger) (*Journal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the event journal in %s: %w", dir, err)
 	}
+
 	j := &Journal{log: log, disk: d, kept: history{limits: l}}
 	damaged, err := d.read(j.kept.add)
 	if err != nil {
@@ -72,7 +73,10 @@ func Open(dir string, l Limits, log *slog.Logger) (*Journal, error) {
 	if damaged > 0 {
 		log.Warn("skipping damaged lines of the event journal", "lines", damaged)
 	}
-	j.seq, j.floor, j.opened = d.lastSeq, d.lastSeq+seqGap, position{d.lastSeq, j.kept.added}
+
+	j.seq = d.lastSeq
+	j.floor = d.lastSeq + seqGap
+	j.opened = position{d.lastSeq, j.kept.added}
 	if oldest, _ := j.kept.after(position{}, 1); len(oldest) > 0 {
 		j.kept.evicted = max(j.kept.evicted, oldest[0].Seq-1)
 	}
@@ -89,12 +93,15 @@ func (j *Journal) Emit(e app.Event) {
 	if e.App == "" {
 		e.Index = app.NoIndex
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	if j.paused {
 		j.waiting = append(j.waiting[max(0, len(j.waiting)-maxWaiting+1):], waitingEvent{e, time.Now()})
 		return
 	}
+
 	e.Seq = max(j.seq, j.floor) + 1
 	j.add(e)
 }
@@ -133,6 +140,7 @@ func (j *Journal) tail(q app.EventQuery) []app.Event {
 			found = append(found, e)
 		}
 	}
+
 	slices.Reverse(found)
 	return found
 }
@@ -148,6 +156,7 @@ func (j *Journal) Follow(ctx context.Context, q app.EventQuery, fn func([]app.Ev
 				return err
 			}
 		}
+
 		came, missed, changed := j.after(&pos)
 		if len(came) == 0 {
 			next = nil
@@ -157,12 +166,14 @@ func (j *Journal) Follow(ctx context.Context, q app.EventQuery, fn func([]app.Ev
 			}
 			continue
 		}
+
 		next = nil
 		if missed > 0 {
 			next = append(next, lostEvent(came[0].Seq-1))
 		}
 		next = append(next, slices.DeleteFunc(came, func(e app.Event) bool { return !q.Matches(e) })...)
 	}
+
 	return nil
 }
 
@@ -171,6 +182,7 @@ func (j *Journal) Follow(ctx context.Context, q app.EventQuery, fn func([]app.Ev
 func (j *Journal) start(q app.EventQuery) (first []app.Event, pos position) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	first = j.tail(q)
 	if lost := j.kept.evicted; q.Since > 0 && q.Since < lost {
 		if len(first) > 0 { // events older than the evicted ones may be left

@@ -30,9 +30,11 @@ func open(t *testing.T, dir string, l events.Limits) (*events.Journal, func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- j.Run(ctx) }()
+
 	stop := func() {
 		cancel()
 		if ended != nil {
@@ -63,6 +65,7 @@ func TestQueries(t *testing.T) {
 	j.Emit(app.Event{Kind: app.EventInstanceCrashed, App: "db", Cell: "c1", Message: "3"})
 	j.Emit(app.Event{Kind: app.EventCellDead, Cell: "c1", Message: "4"})
 	j.Emit(app.Event{Kind: app.EventTaskFailed, Task: "job", Message: "5"})
+
 	second := j.Tail(all)[1]
 	for _, tt := range []struct {
 		q    app.EventQuery
@@ -86,6 +89,7 @@ func TestQueries(t *testing.T) {
 			t.Errorf("%+v: got %q, want %q", tt.q, got, tt.want)
 		}
 	}
+
 	if last := j.Tail(app.EventQuery{Limit: 1})[0]; last.Index != app.NoIndex || last.At.IsZero() {
 		t.Errorf("got index %d at %s, want %d at a time: it is about no app", last.Index, last.At, app.NoIndex)
 	}
@@ -97,14 +101,18 @@ func TestFollowGivesEachEventOnce(t *testing.T) {
 	for i := range n / 2 {
 		j.Emit(app.Event{Kind: app.EventAppCreated, Message: fmt.Sprint(i)})
 	}
+
 	go func() {
 		for i := range n / 2 {
 			j.Emit(app.Event{Kind: app.EventAppCreated, Message: fmt.Sprint(n/2 + i)})
 		}
 	}()
+
 	ctx, cancel := context.WithTimeout(context.Background(), long)
 	defer cancel()
-	done, got := errors.New("done"), 0
+
+	done := errors.New("done")
+	got := 0
 	err := j.Follow(ctx, all, func(es []app.Event) error {
 		for _, e := range es {
 			if e.Message != fmt.Sprint(got) {
@@ -126,12 +134,14 @@ func TestSlowFollowerLearnsOfLostEvents(t *testing.T) {
 	j, _ := open(t, t.TempDir(), events.Limits{Events: 10})
 	ctx, cancel := context.WithTimeout(context.Background(), long)
 	defer cancel()
+
 	done := errors.New("done")
 	crowd := func() {
 		for range 20 {
 			j.Emit(app.Event{Kind: app.EventAppCreated, Message: "crowd"})
 		}
 	}
+
 	crowd()
 	var told []string
 	err := j.Follow(ctx, app.EventQuery{Limit: 1}, func(es []app.Event) error {
@@ -144,10 +154,12 @@ func TestSlowFollowerLearnsOfLostEvents(t *testing.T) {
 		crowd()
 		return nil
 	})
+
 	want := app.EventAppCreated + " " + app.EventsLost
 	if err != done || !strings.HasPrefix(strings.Join(told, " "), want) || len(told) != 12 {
 		t.Errorf("a slow follower: got %v and then %v, want it to be told %q and what is left", told, err, want)
 	}
+
 	first := j.Tail(all)[0].Seq
 	err = j.Follow(ctx, app.EventQuery{Limit: -1, Since: first - 5}, func(es []app.Event) error {
 		if es[0].Kind != app.EventsLost || len(es) != 11 {
@@ -166,6 +178,7 @@ func TestSurvivesAKillInMidLine(t *testing.T) {
 	for i := range 3 {
 		j.Emit(app.Event{Kind: app.EventAppCreated, App: "web", Message: fmt.Sprint(i)})
 	}
+
 	last := j.Tail(all)[2].Seq
 	stop()
 	files := maxSegments(t, dir)
@@ -173,10 +186,12 @@ func TestSurvivesAKillInMidLine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = f.WriteString("garbage\n" + `{"seq":99999999,"kind":"app.cre`)
 	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{"0 1 2 again", "0 1 2 again again"} {
 		j, stop = open(t, dir, events.Limits{})
 		j.Emit(app.Event{Kind: app.EventAppCreated, Message: "again"})
@@ -187,6 +202,7 @@ func TestSurvivesAKillInMidLine(t *testing.T) {
 		last = got[len(got)-1].Seq
 		stop()
 	}
+
 	if files := maxSegments(t, dir); len(files) != 1 {
 		t.Errorf("got %v, want one segment that is gone on with", files)
 	}
@@ -208,6 +224,7 @@ func TestDiskIsBounded(t *testing.T) {
 	j, stop := open(t, dir, events.Limits{Events: 100, Bytes: limit})
 	ctx, cancel := context.WithTimeout(context.Background(), long)
 	defer cancel()
+
 	for i := range 5000 {
 		text := fmt.Sprint(i, " ", strings.Repeat("x", 100))
 		j.Emit(app.Event{Kind: app.EventAppCreated, App: "web", Message: text})
@@ -217,10 +234,12 @@ func TestDiskIsBounded(t *testing.T) {
 			}
 		}
 	}
+
 	stop()
 	if got := sum(t, dir); got > limit {
 		t.Errorf("got %d bytes on disk, want at most %d", got, limit)
 	}
+
 	kept := j.Tail(all)
 	again, _ := open(t, dir, events.Limits{Events: 100, Bytes: limit})
 	if got := again.Tail(all); len(got) != 100 || !reflect.DeepEqual(got[99], kept[99]) {
@@ -245,6 +264,7 @@ func sum(t *testing.T, dir string) (n int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
 			n += info.Size()
@@ -254,10 +274,12 @@ func sum(t *testing.T, dir string) (n int64) {
 }
 
 func TestFloodsDisplaceOnlyTheirOwner(t *testing.T) {
-	dir, limits := t.TempDir(), events.Limits{Events: 100, Total: 350, Bytes: 16 << 10}
+	dir := t.TempDir()
+	limits := events.Limits{Events: 100, Total: 350, Bytes: 16 << 10}
 	j, stop := open(t, dir, limits)
 	ctx, cancel := context.WithTimeout(context.Background(), long)
 	defer cancel()
+
 	for _, e := range []app.Event{
 		{Kind: app.EventAppCreated, App: "db.bank", Actor: "admin"},
 		{Kind: app.EventInstanceCrashed, App: "db.bank"},
@@ -269,21 +291,25 @@ func TestFloodsDisplaceOnlyTheirOwner(t *testing.T) {
 		e.Message = "kept"
 		j.Emit(e)
 	}
+
 	for !written(t, dir, app.EventRolloutFailed) && ctx.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}
+
 	for i := range 2000 {
 		j.Emit(app.Event{Kind: app.EventAudit + ".request", Actor: "ann", Message: strings.Repeat("x", i)})
 		j.Emit(app.Event{Kind: app.EventAppScaled, App: "web.shop", Actor: "ann"})
 		j.Emit(app.Event{Kind: app.EventInstanceCrashed, App: fmt.Sprint("web", i, ".shop")})
 		j.Emit(app.Event{Kind: app.EventInstanceCrashed, App: fmt.Sprint("web.p", i%3)})
 	}
+
 	check := func(when string, j *events.Journal) {
 		got := j.Tail(all)
 		if n := strings.Count(messages(got), "kept"); n != 6 || len(got) > limits.Total {
 			t.Errorf("%s: got %d events with %d of the first 6, want at most %d with all 6", when, len(got), n, limits.Total)
 		}
 	}
+
 	check("in memory", j)
 	stop()
 	j, _ = open(t, dir, limits)
@@ -302,9 +328,11 @@ func TestSeveralSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	j, stop := open(t, dir, events.Limits{})
 	j.Emit(app.Event{Kind: app.EventAppCreated, Message: "6"})
 	stop()
+
 	j, _ = open(t, dir, events.Limits{})
 	if got, files := messages(j.Tail(all)), maxSegments(t, dir); got != "1 2 3 4 5 6" || len(files) != 1 {
 		t.Errorf("got %q in %v, want 1 to 6 in one segment", got, files)

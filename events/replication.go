@@ -40,6 +40,7 @@ func (j *Journal) Export(ctx context.Context, after uint64, follow bool, fn func
 		if !follow {
 			return nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -74,6 +75,7 @@ func (j *Journal) NextFloor(last uint64) uint64 { return max(j.Last(), last) + s
 func (j *Journal) Resume(floor uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	j.floor = max(j.floor, floor)
 	for _, w := range j.waiting {
 		if time.Since(w.since) < maxWait {
@@ -81,5 +83,7 @@ func (j *Journal) Resume(floor uint64) {
 			j.add(w.Event)
 		}
 	}
-	j.paused, j.waiting = false, nil
+
+	j.paused = false
+	j.waiting = nil
 }

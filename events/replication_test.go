@@ -34,6 +34,7 @@ func TestEventsSurviveFailovers(t *testing.T) {
 		if !reflect.DeepEqual(second.Tail(all), first.Tail(all)) {
 			t.Errorf("got %v, want %v", second.Tail(all), first.Tail(all))
 		}
+
 		first.Emit(app.Event{Message: "last"})
 		first.Pause()
 		second.Emit(app.Event{Message: "elected"})
@@ -43,6 +44,7 @@ func TestEventsSurviveFailovers(t *testing.T) {
 		if got, want := messages(first.Tail(all)), "copied last elected new"; got != want {
 			t.Errorf("the first leader has %q, want %q", got, want)
 		}
+
 		stop()
 		second, _ = open(t, dir, events.Limits{})
 		if got, want := messages(second.Tail(all)), "copied elected new"; got != want {

@@ -15,13 +15,16 @@ import (
 func (j *Journal) Run(ctx context.Context) error {
 	w := writer{j: j, pos: j.opened}
 	defer w.close()
+
 	tick := time.NewTimer(backoff.UntilTick(syncInterval))
 	defer tick.Stop()
+
 	for {
 		var changed <-chan struct{}
 		if !w.failing {
 			changed = w.write()
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -54,9 +57,11 @@ func (w *writer) write() <-chan struct{} {
 			w.setFailing(err)
 			return nil
 		}
+
 		w.pos = pos
 		w.missed += missed
 		w.reportLost()
+
 		if w.j.disk.needsCompaction() {
 			if err := w.j.disk.compact(w.written()); err != nil {
 				w.setFailing(err)

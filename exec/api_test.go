@@ -89,6 +89,7 @@ func newCluster(t *testing.T) *cluster {
 	asCell := c.newClient(t, client.Config{Certificate: func() *tls.Certificate { return &cert }})
 	ctx, stopCell := context.WithCancel(context.Background())
 	ended := make(chan struct{})
+
 	go func() {
 		defer close(ended)
 		_ = cellexec.New(cellexec.Config{
@@ -110,7 +111,8 @@ func newCluster(t *testing.T) *cluster {
 
 func (c *cluster) newClient(t *testing.T, cfg client.Config) *client.Client {
 	t.Helper()
-	cfg.URL, cfg.CA = c.url, c.ca
+	cfg.URL = c.url
+	cfg.CA = c.ca
 	client, err := client.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -125,16 +127,19 @@ func newCertificate(t *testing.T) (tls.Certificate, string, *x509.CertPool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	about := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "c"},
 		DNSNames: []string{api.ServerName}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, about, about, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(text)
@@ -155,6 +160,7 @@ func (c *cluster) exec(t *testing.T, r sessions.Request, in []byte) result {
 		t.Fatal(err)
 	}
 	defer l.Abort()
+
 	go func() {
 		for len(in) > 0 {
 			n := min(len(in), sessions.MaxFrame)
@@ -176,6 +182,7 @@ func readAll(t *testing.T, l sessions.Conn) result {
 		if err != nil {
 			t.Fatalf("broke after %q %q: %v", out.String(), errs.String(), err)
 		}
+
 		switch ch {
 		case sessions.ChanStdout:
 			out.Write(data)
@@ -204,6 +211,7 @@ func TestProgramsThroughTheAPI(t *testing.T) {
 		r.err != "err\n" || r.end != (sessions.End{Code: 7}) {
 		t.Errorf("got %+v", r)
 	}
+
 	big := make([]byte, 8<<20)
 	_, _ = rand.Read(big)
 	if r := c.exec(t, sessions.Request{Kind: sessions.KindExec, Command: []string{"cat"}}, big); r.out != string(big) || r.end.Code != 0 {
@@ -217,6 +225,7 @@ func TestProgramsThroughTheAPI(t *testing.T) {
 		nil); !strings.Contains(r.out, "A=b\n") {
 		t.Errorf("got %+v", r)
 	}
+
 	var all sync.WaitGroup
 	for range 50 {
 		all.Go(func() {
@@ -234,6 +243,7 @@ func TestSignals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for {
 		ch, data, err := l.Receive()
 		if err != nil {
@@ -243,6 +253,7 @@ func TestSignals(t *testing.T) {
 			break
 		}
 	}
+
 	if err := sessions.SendControl(l, sessions.Control{Signal: "INT"}); err != nil {
 		t.Fatal(err)
 	}
@@ -264,6 +275,7 @@ func TestProgramEndsWithItsClient(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			l.Abort()
 			eventually(t, "the program has ended", func() bool { return c.local.Running.Load() == 0 })
 		})
@@ -286,10 +298,12 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	go echo(ln)
 	port := ln.Addr().(*net.TCPAddr).Port
 	data := make([]byte, 1<<20)
 	_, _ = rand.Read(data)
+
 	var all sync.WaitGroup
 	for range 10 {
 		all.Go(func() { c.carried(t, sessions.Request{Kind: sessions.KindDial, Host: "127.0.0.1", Port: port}, data) })
@@ -301,10 +315,12 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Abort()
+
 	o, err := sessions.WaitOpened(l)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all.Go(func() {
 		for range 5 {
 			_, b, err := l.Receive()
@@ -315,6 +331,7 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 			all.Go(func() { c.carried(t, sessions.Request{Kind: sessions.KindAccept, ConnID: m.Accepted.ConnID}, data) })
 		}
 	})
+
 	for range 5 {
 		conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", big.NewInt(int64(o.Port)).String()))
 		if err != nil {
@@ -365,20 +382,24 @@ func (c *cluster) carried(t *testing.T, r sessions.Request, data []byte) {
 		t.Error(err)
 		return
 	}
+
 	near, far, err := tcpPair()
 	if err != nil {
 		t.Error(err)
 		return
 	}
+
 	spliced := make(chan error, 1)
 	go func() { spliced <- sessions.Proxy(l, far) }()
 	go func() {
 		_, _ = near.Write(data)
 		_ = near.CloseWrite()
 	}()
+
 	if got, err := io.ReadAll(near); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%s: %d of %d bytes, %v", r.Kind, len(got), len(data), err)
 	}
+
 	near.Close()
 	if err := <-spliced; err != nil {
 		t.Error(err)
@@ -391,10 +412,12 @@ func tcpPair() (a, b *net.TCPConn, err error) {
 		return nil, nil, err
 	}
 	defer ln.Close()
+
 	x, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		return nil, nil, err
 	}
+
 	y, err := ln.Accept()
 	if err != nil {
 		return nil, nil, err
@@ -407,6 +430,7 @@ func TestInvalidRequests(t *testing.T) {
 	if _, err := c.client.Exec(t.Context(), "none", 0, shell("")); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("unknown app: %v", err)
 	}
+
 	stranger := c.newClient(t, client.Config{Token: "guessed"})
 	if _, err := stranger.Exec(t.Context(), "web", 0, shell("")); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("wrong token: %v", err)
@@ -414,6 +438,7 @@ func TestInvalidRequests(t *testing.T) {
 	if _, err := c.client.Exec(t.Context(), "web", 0, sessions.Request{Kind: "dance"}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("unknown kind: %v", err)
 	}
+
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM([]byte(c.ca))
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, ServerName: api.ServerName}}}
@@ -421,9 +446,11 @@ func TestInvalidRequests(t *testing.T) {
 		header.Set("Authorization", "Bearer "+testToken)
 		return websocket.Dial(t.Context(), c.url+"/api/v1/apps/web/exec", &websocket.DialOptions{HTTPClient: client, HTTPHeader: header})
 	}
+
 	if _, resp, err := dial(http.Header{"Origin": {"https://evil.example"}}); err == nil || resp.StatusCode != http.StatusForbidden {
 		t.Errorf("another site's page: %v %v", resp, err)
 	}
+
 	for name, m := range map[string]struct {
 		kind websocket.MessageType
 		text string
@@ -444,8 +471,10 @@ func TestInvalidRequests(t *testing.T) {
 		if err := conn.Write(t.Context(), m.kind, []byte(m.text)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		_, b, err := conn.Read(t.Context())
-		if got := string(b); m.says == "" && err == nil || m.says != "" && (!strings.HasPrefix(got, "\x04") || !strings.Contains(got, m.says)) {
+		if got := string(b); (m.says == "" && err == nil) ||
+			(m.says != "" && (!strings.HasPrefix(got, "\x04") || !strings.Contains(got, m.says))) {
 			t.Errorf("%s: %q %v", name, got, err)
 		}
 		_ = conn.CloseNow()

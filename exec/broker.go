@@ -89,13 +89,16 @@ func (b *Broker) stop() {
 func (b *Broker) endOnDeadCells() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if len(b.open) == 0 {
 		return
 	}
+
 	alive := map[string]bool{}
 	for _, c := range b.cfg.Cells() {
 		alive[c.ID] = c.State != app.CellDead
 	}
+
 	for _, s := range b.open {
 		if !alive[s.order.Target.Cell] {
 			s.end(fmt.Errorf("cell %s is gone, so the session ended: %w", s.order.Target.Cell, app.ErrUnavailable))
@@ -109,12 +112,15 @@ func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error
 	if kind := o.Request.Kind; o.Target.AtRest() && kind != sessions.KindRead && kind != sessions.KindWrite {
 		return nil, notRunningError(o.Target)
 	}
+
 	s, err := b.register(in, o)
 	if err != nil {
 		return nil, err
 	}
+
 	late := time.NewTimer(connectTimeout)
 	defer late.Stop()
+
 	select {
 	case <-s.connected:
 	case <-s.ctx.Done():
@@ -128,6 +134,7 @@ func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error
 	if err != nil && b.abandon(s, err) {
 		return nil, err
 	}
+
 	s.quiet = o.NoEvents || b.connectedRecently(o, time.Now())
 	b.emit(app.EventSessionOpened, s, o.Request.Summary())
 	return s, nil
@@ -139,9 +146,11 @@ func (b *Broker) connectedRecently(o sessions.Spec, now time.Time) bool {
 	if o.Request.Kind != sessions.KindDial && o.Request.Kind != sessions.KindAccept {
 		return false
 	}
+
 	key := strings.Join([]string{o.Actor, o.Target.GUID, o.Request.Summary()}, " ")
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	maps.DeleteFunc(b.recentConns, func(_ string, at time.Time) bool { return now.Sub(at) > time.Minute })
 	_, ok := b.recentConns[key]
 	if !ok && len(b.recentConns) < maxRecentConns {
@@ -153,6 +162,7 @@ func (b *Broker) connectedRecently(o sessions.Spec, now time.Time) bool {
 func (b *Broker) register(in context.Context, o sessions.Spec) (*Session, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.stopErr != nil {
 		return nil, b.stopErr
 	}
@@ -162,6 +172,7 @@ func (b *Broker) register(in context.Context, o sessions.Spec) (*Session, error)
 	if err := context.Cause(in); err != nil {
 		return nil, err
 	}
+
 	s := &Session{broker: b, order: o, id: rand.Text(), startedAt: time.Now(), connected: make(chan struct{}), closed: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancelCause(context.WithoutCancel(in))
 	s.stopWatching = context.AfterFunc(in, func() { s.end(context.Cause(in)) })
@@ -201,6 +212,7 @@ func (b *Broker) abandon(s *Session, err error) bool {
 func (b *Broker) Pending(cell string) []sessions.Pending {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	wanted := []sessions.Pending{}
 	for _, id := range slices.Sorted(maps.Keys(b.open)) {
 		if s := b.open[id]; s.link == nil && s.order.Target.Cell == cell && s.ctx.Err() == nil {
@@ -241,6 +253,7 @@ func (b *Broker) Connect(in context.Context, cell, id string, link sessions.Conn
 	close(s.connected)
 	b.pendingChanged.Notify(cell)
 	b.mu.Unlock()
+
 	if s.ctx.Err() != nil { // it was ended before link was set
 		link.Abort()
 	}
@@ -254,12 +267,15 @@ func (b *Broker) emit(kind string, s *Session, message string) {
 	e := app.Event{Kind: kind, App: o.Target.App, Cell: o.Target.Cell, Instance: o.Target.ID,
 		Index: o.Target.Index, GUID: o.Target.GUID, Actor: o.Actor, Message: message}
 	if o.Target.Task != nil {
-		e.App, e.Task, e.Index = "", o.Target.App, app.NoIndex
+		e.App = ""
+		e.Task = o.Target.App
+		e.Index = app.NoIndex
 	}
 	if s.quiet {
 		b.cfg.Log.Debug(kind, "app", o.Target.Name(), "cell", o.Target.Cell, "user", o.Actor, "reason", message)
 		return
 	}
+
 	b.cfg.Log.Info(kind, "app", o.Target.Name(), "cell", o.Target.Cell, "user", o.Actor, "reason", message)
 	if b.cfg.Emit != nil {
 		b.cfg.Emit(e)

@@ -64,6 +64,7 @@ func newBroker(t *testing.T) (*exec.Broker, *fakeCells, context.CancelFunc) {
 		defer w.mu.Unlock()
 		w.events = append(w.events, e)
 	}})
+
 	ctx, stop := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	go func() {
@@ -106,11 +107,13 @@ func TestSessionEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
+
 		go func() {
 			cell := connectCell(t, b)
 			time.Sleep(3 * time.Second)
 			_ = sessions.SendEnd(cell, sessions.End{Code: 7})
 		}()
+
 		s, err := b.Open(t.Context(), t.Context(), sessionSpec(execRequest))
 		if err != nil {
 			t.Fatal(err)
@@ -118,6 +121,7 @@ func TestSessionEvents(t *testing.T) {
 		if ch, data, err := s.Receive(); ch != sessions.ChanEnd || string(data) != `{"code":7}` || err != nil {
 			t.Errorf("got %v %s %v", ch, data, err)
 		}
+
 		s.Close()
 		if got := w.eventsOf(app.EventSessionOpened); len(got) != 1 || got[0] != "exec ls" {
 			t.Errorf("opened: %q", got)
@@ -135,17 +139,20 @@ func TestTaskSessionEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
+
 		target, err := exec.FindTask(app.Task{
 			Name: "job", State: app.Running, Instance: &app.Instance{App: "job", Cell: "c", ID: "p", GUID: "g", Task: &app.AttemptStatus{}},
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		go connectCell(t, b)
 		s, err := b.Open(t.Context(), t.Context(), sessions.Spec{Actor: "ann", Target: target, Request: execRequest})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		s.Close()
 		if e := w.events[0]; e.App != "" || e.Task != "job" || e.Index != app.NoIndex || e.Instance != "p" {
 			t.Errorf("event: %+v", e)
@@ -170,6 +177,7 @@ func TestSessionEnds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, w, stop := newBroker(t)
 				defer stop()
+
 				links := make(chan sessions.Conn, 1)
 				go func() { links <- connectCell(t, b) }()
 				in, leave := context.WithCancelCause(context.Background())
@@ -177,11 +185,13 @@ func TestSessionEnds(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				cell := <-links
 				go tt.end(w, stop, func() { leave(errors.New("ann was removed")) }, cell)
 				if _, _, err := s.Receive(); err == nil || !strings.Contains(err.Error(), tt.says) {
 					t.Errorf("got %v, want %q", err, tt.says)
 				}
+
 				s.Close()
 				if _, _, err := cell.Receive(); err == nil {
 					t.Error("the cell's end is still open")
@@ -198,12 +208,14 @@ func TestSessionEndsWhenItsCellIsRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _, stop := newBroker(t)
 		defer stop()
+
 		in, putOut := context.WithCancelCause(context.Background())
 		go connectCellWhile(t, in, b)
 		s, err := b.Open(t.Context(), t.Context(), sessionSpec(execRequest))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		putOut(errors.New("the cell c is not in the cluster any more"))
 		if _, _, err := s.Receive(); err == nil || !strings.Contains(err.Error(), "not in the cluster") {
 			t.Errorf("got %v", err)
@@ -216,6 +228,7 @@ func TestCellDoesNotConnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
+
 		_, err := b.Open(t.Context(), t.Context(), sessionSpec(execRequest))
 		if !errors.Is(err, app.ErrUnavailable) || !strings.Contains(err.Error(), "did not connect") {
 			t.Errorf("got %v", err)
@@ -226,6 +239,7 @@ func TestCellDoesNotConnect(t *testing.T) {
 		if got := w.eventsOf(app.EventSessionOpened); len(got) != 0 {
 			t.Errorf("opened: %q", got)
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		if _, err := b.Open(ctx, ctx, sessionSpec(execRequest)); !errors.Is(err, context.Canceled) {
@@ -244,6 +258,7 @@ func TestOnlyTheCellCanConnectAndOnlyOnce(t *testing.T) {
 		}
 		opened <- s
 	}()
+
 	var id string
 	for id == "" {
 		changed := b.PendingChanged("c")
@@ -253,22 +268,27 @@ func TestOnlyTheCellCanConnectAndOnlyOnce(t *testing.T) {
 		}
 		<-changed
 	}
+
 	if got := b.Pending("other"); len(got) != 0 {
 		t.Errorf("another cell sees %v", got)
 	}
+
 	attend := func(cell string) error {
 		_, l := exectest.Pair()
 		return b.Connect(context.Background(), cell, id, l)
 	}
+
 	if err := attend("other"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("another cell: %v", err)
 	}
+
 	first := make(chan error, 1)
 	go func() { first <- attend("c") }()
 	s := <-opened
 	if err := errors.Join(b.CheckPending("c", id), attend("c")); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("a second time: %v", err)
 	}
+
 	s.Close()
 	if err := <-first; err != nil {
 		t.Error(err)
@@ -279,6 +299,7 @@ func TestConnectionEventsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
+
 		for range 5 {
 			go func() { _ = sessions.SendEnd(connectCell(t, b), sessions.End{}) }()
 			s, err := b.Open(t.Context(), t.Context(), sessionSpec(sessions.Request{Kind: sessions.KindDial, Host: "db", Port: 5432}))
@@ -288,9 +309,11 @@ func TestConnectionEventsAreRateLimited(t *testing.T) {
 			if _, _, err := s.Receive(); err != nil {
 				t.Error(err)
 			}
+
 			s.Close()
 			time.Sleep(20 * time.Second)
 		}
+
 		if got := w.eventsOf(app.EventSessionOpened); len(got) != 2 || got[0] != "dial db:5432" {
 			t.Errorf("opened: %q", got)
 		}
@@ -305,11 +328,13 @@ func TestFindInstance(t *testing.T) {
 		{App: "web", Index: 2, State: app.Claimed, GUID: "starts", Cell: "c"},
 		{Index: 3, State: app.Unclaimed}, {Index: 4, State: app.Running, GUID: "x", Stopping: true},
 	}}
+
 	for index, want := range map[int]string{app.NoIndex: "new", 1: "new", 2: "starts"} {
 		if got, err := exec.FindInstance(st, index); err != nil || got.GUID != want || got.App != "web" {
 			t.Errorf("%d: got %+v %v, want %s", index, got, err, want)
 		}
 	}
+
 	for index, want := range map[int]string{
 		0: "web/0 does not run, it is CRASHED (exited with code 1)", 3: "UNCLAIMED", 4: "RUNNING", 9: "web has instances 0 to 4",
 	} {
@@ -317,6 +342,7 @@ func TestFindInstance(t *testing.T) {
 			t.Errorf("%d: got %v, want %q", index, err, want)
 		}
 	}
+
 	st.Instances = []app.Instance{{App: "web", GUID: "g", State: app.Running, ContainerStatus: app.ContainerStatus{Paused: true}}}
 	if _, err := exec.FindInstance(st, 0); err == nil || !strings.Contains(err.Error(), "is paused") {
 		t.Errorf("paused: %v", err)
@@ -330,13 +356,15 @@ func TestSessionsAreLimitedForEachUser(t *testing.T) {
 	b, _, _ := newBroker(t)
 	open := func(user string) error {
 		spec := sessionSpec(shell("true"))
-		spec.Actor, spec.NoEvents = user, true
+		spec.Actor = user
+		spec.NoEvents = true
 		s, err := b.Open(t.Context(), t.Context(), spec)
 		if err == nil {
 			t.Cleanup(func() { s.Close() })
 		}
 		return err
 	}
+
 	for _, user := range append(slices.Repeat([]string{"ann"}, 256), "bob") {
 		opened := make(chan error, 1)
 		go func() { opened <- open(user) }()
@@ -345,6 +373,7 @@ func TestSessionsAreLimitedForEachUser(t *testing.T) {
 			t.Fatal(user, err)
 		}
 	}
+
 	if err := open("ann"); err == nil || !strings.Contains(err.Error(), "limit for each user") {
 		t.Errorf("one too many: got %v", err)
 	}

@@ -22,6 +22,7 @@ func (b *Broker) UploadSource(ctx context.Context, target app.Instance, order ap
 		return fmt.Errorf("connect to the build %s: %w", target.App, err)
 	}
 	defer link.Abort()
+
 	head, err := json.Marshal(order)
 	if err != nil {
 		return err
@@ -48,6 +49,7 @@ func (b *Broker) dialBuilder(ctx context.Context, target app.Instance) (sessions
 		if _, err = sessions.WaitOpened(link); err == nil {
 			return link, nil
 		}
+
 		link.Abort()
 		if time.Now().After(late) {
 			return nil, err
@@ -68,6 +70,7 @@ func upload(link sessions.Conn, r io.Reader) error {
 		}
 		sent <- err
 	}()
+
 	answer, err := readReply(link)
 	if err != nil || answer != "ok" {
 		link.Abort() // also ends the goroutine that sends
@@ -75,6 +78,7 @@ func upload(link sessions.Conn, r io.Reader) error {
 	if sendErr := <-sent; sendErr != nil && answer == "" {
 		return sendErr // while reading r or sending it
 	}
+
 	switch {
 	case answer == "ok":
 		return nil
@@ -103,5 +107,6 @@ func readReply(link sessions.Conn) (string, error) {
 			}
 		}
 	}
+
 	return strings.TrimSpace(string(said)), nil
 }

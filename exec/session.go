@@ -61,6 +61,7 @@ func (s *Session) Receive() (sessions.Channel, []byte, error) {
 		}
 		s.recordEnd(e)
 	}
+
 	return ch, data, nil
 }
 
@@ -96,6 +97,7 @@ func (s *Session) finish() {
 	s.mu.Lock()
 	last := s.result
 	s.mu.Unlock()
+
 	s.stopWatching()
 	s.timer.Stop()
 	select {
@@ -110,6 +112,7 @@ func (s *Session) finish() {
 	}
 	s.cancel(errors.New("the session is over"))
 	b := s.broker
+
 	b.mu.Lock()
 	delete(b.open, s.id)
 	b.mu.Unlock()

@@ -16,11 +16,13 @@ func FindInstance(st app.Status, index int) (app.Instance, error) {
 	if index != app.NoIndex && !slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Index == index }) {
 		return app.Instance{}, fmt.Errorf("instance %s/%d does not exist: %w", name, index, noSuchInstance(st))
 	}
+
 	why := error(nil)
 	all := slices.Clone(st.Instances)
 	slices.SortStableFunc(all, func(a, b app.Instance) int {
 		return cmp.Or(cmp.Compare(preference(a), preference(b)), cmp.Compare(a.Index, b.Index))
 	})
+
 	for _, in := range all {
 		if index != app.NoIndex && in.Index != index {
 			continue
@@ -34,6 +36,7 @@ func FindInstance(st app.Status, index int) (app.Instance, error) {
 			why = notRunningError(in)
 		}
 	}
+
 	if i := slices.IndexFunc(all, func(in app.Instance) bool { return in.AtRest() && (index == app.NoIndex || in.Index == index) }); i >= 0 {
 		return all[i], nil
 	}

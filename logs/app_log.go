@@ -86,12 +86,14 @@ func (s *Store) write(a *appLog, b *builder) error {
 	if head.size+int64(len(b.text)+len(b.meta)) >= blockBytes {
 		return s.seal(a, b)
 	}
+
 	h, data := b.encode(headFile)
 	head.extend(h.summary)
 	head.file = head.FirstID
 	if err := writeAt(a.path(head), data, head.size); err != nil {
 		return err
 	}
+
 	head.size += h.size()
 	a.extents = append(blocks, head)
 	s.grow(a, h.size())
@@ -106,11 +108,14 @@ func (s *Store) seal(a *appLog, b *builder) error {
 		e.file = head.FirstID
 	}
 	if n := len(blocks) - 1; n >= 0 && !s.keep.endsSegment(blocks[n], time.Now()) {
-		e.file, e.offset = blocks[n].file, blocks[n].offset+blocks[n].size
+		e.file = blocks[n].file
+		e.offset = blocks[n].offset + blocks[n].size
 	}
+
 	if head.Lines > 0 {
 		both := s.newBuilder()
 		defer s.builders.Put(both)
+
 		switch err := both.read(a.path(head), head, 0); {
 		case errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist):
 			s.log.Error("log lines are damaged on disk", "app", a.name, "err", err)
@@ -123,7 +128,8 @@ func (s *Store) seal(a *appLog, b *builder) error {
 					both.checkpoints = append(both.checkpoints, c.checkpoint)
 				}
 			}
-			both.text, both.meta = append(both.text, b.text...), append(both.meta, b.meta...)
+			both.text = append(both.text, b.text...)
+			both.meta = append(both.meta, b.meta...)
 			both.checkpoints = append(both.checkpoints, b.checkpoints...) // the later checkpoint counts
 			both.extend(b.summary)
 			b = both
@@ -137,6 +143,7 @@ func (s *Store) seal(a *appLog, b *builder) error {
 		blocks = append(blocks, blockExtent(h, e.file, e.offset))
 		s.grow(a, h.size())
 	}
+
 	a.extents = blocks
 	s.grow(a, -head.size)
 	switch {
@@ -158,11 +165,13 @@ func (b *builder) read(path string, e extent, after uint64) error {
 	if e.size == 0 {
 		return errDamaged
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer diskspace.Close(f)
+
 	b.buf = slices.Grow(b.buf[:0], int(e.size))[:e.size]
 	if _, err := f.ReadAt(b.buf, e.offset); err == io.EOF {
 		return errDamaged
@@ -183,6 +192,7 @@ func writeAt(path string, data []byte, size int64) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.WriteAt(data, size)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, truncate(path, size))

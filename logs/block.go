@@ -41,9 +41,12 @@ func (s *summary) extend(next summary) {
 	case s.Lines == 0:
 		*s = next
 	case next.Lines > 0:
-		s.LastID, s.Lines = next.LastID, s.Lines+next.Lines
-		s.MinAt, s.MaxAt = min(s.MinAt, next.MinAt), max(s.MaxAt, next.MaxAt)
-		s.MinSortAt, s.MaxSortAt = min(s.MinSortAt, next.MinSortAt), max(s.MaxSortAt, next.MaxSortAt)
+		s.LastID = next.LastID
+		s.Lines = s.Lines + next.Lines
+		s.MinAt = min(s.MinAt, next.MinAt)
+		s.MaxAt = max(s.MaxAt, next.MaxAt)
+		s.MinSortAt = min(s.MinSortAt, next.MinSortAt)
+		s.MaxSortAt = max(s.MaxSortAt, next.MaxSortAt)
 	}
 }
 
@@ -66,6 +69,7 @@ func (h header) put(block []byte) {
 	for _, v := range []uint32{blockVersion, h.checkpointBytes, h.filterBytes, h.payloadBytes, h.textBytes, h.payloadSum} {
 		p = le.AppendUint32(p, v)
 	}
+
 	for _, v := range []uint64{
 		h.FirstID, h.LastID, h.Before, h.Lines, uint64(h.MinAt), uint64(h.MaxAt), uint64(h.MinSortAt), uint64(h.MaxSortAt),
 	} {
@@ -80,7 +84,8 @@ func parseHeader(p []byte, room int64) (header, bool) {
 	if len(p) < headerBytes || le.Uint32(p[4:]) != blockVersion {
 		return header{}, false
 	}
-	u32, u64 := func(i int) uint32 { return le.Uint32(p[8+4*i:]) }, func(i int) uint64 { return le.Uint64(p[28+8*i:]) }
+	u32 := func(i int) uint32 { return le.Uint32(p[8+4*i:]) }
+	u64 := func(i int) uint64 { return le.Uint64(p[28+8*i:]) }
 	h := header{summary{u64(0), u64(1), u64(2), u64(3), int64(u64(4)), int64(u64(5)), int64(u64(6)), int64(u64(7))},
 		u32(0), u32(1), u32(2), u32(3), u32(4)}
 	return h, h.size() <= room
@@ -92,10 +97,12 @@ func readHeader(r io.ReaderAt, offset, size int64) (header, []checkpoint, error)
 	if _, err := r.ReadAt(p, offset); err != nil {
 		return header{}, nil, err
 	}
+
 	h, ok := parseHeader(p, size-offset)
 	if !ok {
 		return h, nil, errDamaged
 	}
+
 	p = make([]byte, h.filterOffset())
 	if _, err := r.ReadAt(p, offset); err != nil {
 		return h, nil, err
@@ -103,6 +110,7 @@ func readHeader(r io.ReaderAt, offset, size int64) (header, []checkpoint, error)
 	if le.Uint32(p) != crc32.ChecksumIEEE(p[4:]) {
 		return h, nil, errDamaged
 	}
+
 	var all []checkpoint
 	for d := (decoder{rest: p[headerBytes:]}); len(d.rest) > 0; {
 		all = append(all, checkpoint{d.text(""), d.number(), [3]uint64{d.number(), d.number(), d.number()}, int64(d.number()), d.number()})
@@ -134,6 +142,7 @@ func (b *builder) encode(kind fileKind) (header, []byte) {
 	for _, c := range b.checkpoints {
 		p = appendNumbers(appendText(p, c.GUID), c.Resume, c.Written[0], c.Written[1], c.Written[2], uint64(c.SortAt), c.LastID)
 	}
+
 	h.checkpointBytes = uint32(len(p) - headerBytes)
 	if kind == headFile {
 		p = append(append(p, b.text...), b.meta...)
@@ -143,8 +152,10 @@ func (b *builder) encode(kind fileKind) (header, []byte) {
 		b.text = slices.Grow(b.text, len(b.meta))
 		p = compress(p, append(b.text, b.meta...))
 	}
+
 	payload := p[h.payloadOffset():]
-	h.payloadBytes, h.payloadSum = uint32(len(payload)), crc32.ChecksumIEEE(payload)
+	h.payloadBytes = uint32(len(payload))
+	h.payloadSum = crc32.ChecksumIEEE(payload)
 	h.put(p)
 	b.buf = p
 	return h, p
@@ -158,13 +169,16 @@ func (b *builder) decode(p []byte, after uint64) error {
 		if !ok {
 			return errDamaged
 		}
+
 		payload := p[h.payloadOffset():h.size()]
-		if p = p[h.size():]; h.LastID <= after {
+		p = p[h.size():]
+		if h.LastID <= after {
 			continue
 		}
 		if crc32.ChecksumIEEE(payload) != h.payloadSum {
 			return errDamaged
 		}
+
 		end := len(b.text) + int(h.textBytes)
 		var err error
 		if h.filterBytes == 0 {
@@ -175,9 +189,11 @@ func (b *builder) decode(p []byte, after uint64) error {
 		if err != nil || end > len(b.text) {
 			return errDamaged
 		}
+
 		b.text, b.meta = b.text[:end], append(b.meta, b.text[end:]...)
 		b.extend(h.summary)
 	}
+
 	return nil
 }
 

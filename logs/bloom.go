@@ -46,24 +46,35 @@ func appendBloom(dst, text []byte) []byte {
 	if foldsToASCII(text) {
 		return append(dst, 0xff)
 	}
+
 	table := bloomTables.Get().(*[bloomBits]byte)
 	defer bloomTables.Put(table)
+
 	clear(table[:])
-	add := func(w uint64) { table[gramHash(w, 3)], table[gramHash(w, 5)], table[gramHash(w, 8)] = 1, 1, 1 }
+	add := func(w uint64) {
+		table[gramHash(w, 3)] = 1
+		table[gramHash(w, 5)] = 1
+		table[gramHash(w, 8)] = 1
+	}
+
 	for ; len(text) >= 11; text = text[4:] {
 		add(le.Uint64(text))
 		add(le.Uint64(text[1:]))
 		add(le.Uint64(text[2:]))
 		add(le.Uint64(text[3:]))
 	}
+
 	for ; len(text) > 0; text = text[1:] {
 		add(wordAt(text))
 	}
+
 	start, set := len(dst), 0
 	for i := 0; i < bloomBits; i += 8 {
 		b := byte(le.Uint64(table[i:]) * 0x0102040810204080 >> 56) // the low bit of each byte
-		dst, set = append(dst, b), set+bits.OnesCount8(b)
+		dst = append(dst, b)
+		set = set + bits.OnesCount8(b)
 	}
+
 	filter := dst[start:]
 	for len(filter) > 8 && 3*set < 8*len(filter)/2 { // halve it while less than a third is set then
 		half := len(filter) / 2

@@ -42,11 +42,15 @@ func (s *Store) newBuilder() *builder {
 
 // add adds a line with the ID nextID, which must be set for the first.
 func (b *builder) add(l *app.LogLine, sortAt int64) {
-	id, r := b.nextID, &b.run
+	id := b.nextID
+	r := &b.run
 	b.nextID++
+
 	if b.Lines > 0 && id == b.LastID+1 && l.Seq == r.Seq+1 && l.At.Equal(r.At) && l.GUID == r.GUID &&
 		l.Stream == r.Stream && l.Source == r.Source && l.Index == r.Index {
-		r.Seq, b.LastID, b.Lines = l.Seq, id, b.Lines+1
+		r.Seq = l.Seq
+		b.LastID = id
+		b.Lines = b.Lines + 1
 	} else {
 		at := unixNano(l.At)
 		b.meta = appendNumbers(b.meta, 0, id, l.Seq, uint64(at), uint64(sortAt-at), uint64(l.Index))
@@ -54,6 +58,7 @@ func (b *builder) add(l *app.LogLine, sortAt int64) {
 		b.extend(summary{id, id, b.Before, 1, at, at, sortAt, sortAt})
 		r.LogLine, r.Text = *l, ""
 	}
+
 	size := 1 + 2*uint64(len(l.Text))
 	if l.Partial {
 		size++
@@ -65,23 +70,33 @@ func (b *builder) add(l *app.LogLine, sortAt int64) {
 // each calls fn with each line, without App and Text, and where its text is in b.text.
 func (b *builder) each(fn func(e *entry, start, end int)) error {
 	var e entry
-	d, start := decoder{rest: b.meta}, 0
+	d := decoder{rest: b.meta}
+	start := 0
 	for len(d.rest) > 0 {
 		size := d.number()
 		if size == 0 {
-			e.ID, e.Seq = d.number(), d.number()
+			e.ID = d.number()
+			e.Seq = d.number()
 			at := int64(d.number())
-			e.At, e.sortAt, e.Index = fromUnixNano(at), at+int64(d.number()), int(d.number())
-			e.GUID, e.Stream, e.Source = d.text(e.GUID), app.Stream(d.text(string(e.Stream))), d.text(e.Source)
+			e.At = fromUnixNano(at)
+			e.sortAt = at + int64(d.number())
+			e.Index = int(d.number())
+			e.GUID = d.text(e.GUID)
+			e.Stream = app.Stream(d.text(string(e.Stream)))
+			e.Source = d.text(e.Source)
 			continue
 		}
+
 		if (size-1)/2 >= uint64(len(b.text)-start) {
 			return errDamaged
 		}
+
 		end := start + int((size-1)/2)
 		e.Partial = size%2 == 0
 		fn(&e, start, end)
-		e.ID, e.Seq, start = e.ID+1, e.Seq+1, end+1
+		e.ID = e.ID + 1
+		e.Seq = e.Seq + 1
+		start = end + 1
 	}
 	if start != len(b.text) {
 		return errDamaged
@@ -114,7 +129,8 @@ func (d *decoder) number() uint64 {
 func (d *decoder) text(likely string) string {
 	n := d.number()
 	p := d.rest[:min(n, uint64(len(d.rest)))]
-	if d.rest = d.rest[len(p):]; string(p) == likely {
+	d.rest = d.rest[len(p):]
+	if string(p) == likely {
 		return likely
 	}
 	return string(p)

@@ -52,6 +52,7 @@ func (c *cursor) accept(l *app.LogLine, b *builder, now int64) {
 	if l.Seq <= c.seq {
 		return
 	}
+
 	if missing := l.Seq - c.seq - 1; missing > 0 && !l.IsDropNotice() {
 		if c.seq == 0 || c.recovered {
 			return
@@ -59,6 +60,7 @@ func (c *cursor) accept(l *app.LogLine, b *builder, now int64) {
 		c.add(&app.LogLine{Index: l.Index, GUID: l.GUID, Seq: l.Seq - 1, At: l.At, Stream: app.Platform, Source: app.SourceLog,
 			Text: fmt.Sprintf("%d lines missing: the cell could not deliver them", missing)}, b, now)
 	}
+
 	c.seq = l.Seq
 	stream := streamIndex(l.Stream)
 	u := &c.unfinished[stream]
@@ -73,7 +75,9 @@ func (c *cursor) accept(l *app.LogLine, b *builder, now int64) {
 		u.text = append(u.text, l.Text...)
 	default:
 		whole := *l
-		whole.Text, u.first, u.text = string(u.text)+l.Text, 0, nil
+		whole.Text = string(u.text) + l.Text
+		u.first = 0
+		u.text = nil
 		c.add(&whole, b, now)
 	}
 }
@@ -83,7 +87,8 @@ func (c *cursor) accept(l *app.LogLine, b *builder, now int64) {
 func (c *cursor) add(l *app.LogLine, b *builder, now int64) {
 	c.SortAt = max(c.SortAt, min(unixNano(l.At), now))
 	b.add(l, c.SortAt)
-	c.Written[streamIndex(l.Stream)], c.LastID = l.Seq, b.LastID
+	c.Written[streamIndex(l.Stream)] = l.Seq
+	c.LastID = b.LastID
 	if l.IsDropNotice() && !strings.Contains(l.GUID, ".") { // otherwise it's about lines of lattice
 		b.lost++
 	}

@@ -23,12 +23,15 @@ func (s *Store) Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLin
 	if err := s.Wait(ctx); err != nil {
 		return err
 	}
+
 	f := &follower{apps: q.Apps, wake: notify.NewSignal(), unread: map[*appLog]uint64{}}
 	gone := s.addFollower(f, q.Position)
 	defer s.removeFollower(f)
+
 	for {
 		sc, missed := s.unreadBy(f, m)
-		if missed, gone = append(gone, missed...), nil; len(missed) > 0 {
+		missed, gone = append(gone, missed...), nil
+		if len(missed) > 0 {
 			if err := fn(missed); err != nil {
 				return err
 			}
@@ -39,6 +42,7 @@ func (s *Store) Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLin
 		if len(f.reading) > 0 && ctx.Err() == nil {
 			continue // which also notes that they are read
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -68,7 +72,9 @@ func (f *follower) notify(a *appLog, before uint64) {
 func (s *Store) addFollower(f *follower, position uint64) (missed []app.LogLine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.followers[f], f.position = true, min(position, s.last)
+
+	s.followers[f] = true
+	f.position = min(position, s.last)
 	for name, a := range s.apps {
 		if rest := a.after(f.position); len(rest) > 0 {
 			f.notify(a, rest[0].Before)
@@ -90,17 +96,22 @@ func (s *Store) removeFollower(f *follower) {
 func (s *Store) unreadBy(f *follower, m *matcher) (sc *scan, missed []app.LogLine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	sc = &scan{store: s, matcher: m, upTo: s.last}
 	for a, read := range f.unread {
 		if a.state.Deleted > read {
 			missed = append(missed, f.missed(a, a.state.Deleted-read))
 		}
 		first := len(sc.spans)
-		if sc.add(a, f.position); len(sc.spans) > first && read > sc.spans[first].Before {
+		sc.add(a, f.position)
+		if len(sc.spans) > first && read > sc.spans[first].Before {
 			sc.spans[first].Lines -= read - sc.spans[first].Before // lines already read aren't missing if the span is deleted
 		}
 	}
-	f.position, f.reading, f.unread = s.last, f.unread, map[*appLog]uint64{}
+
+	f.position = s.last
+	f.reading = f.unread
+	f.unread = map[*appLog]uint64{}
 	return sc, missed
 }
 
@@ -113,6 +124,7 @@ func (f *follower) missed(a *appLog, n uint64) app.LogLine {
 	if n > 0 {
 		text = fmt.Sprint(n, " ", text)
 	}
+
 	l := notice(a.name, n, a.state.DeletedAt, text)
 	l.ID = f.position
 	return l

@@ -41,6 +41,7 @@ func newMatcher(f app.LogFilter) (*matcher, error) {
 	if !f.Until.IsZero() {
 		m.until = unixNano(f.Until)
 	}
+
 	if f.Grep != "" {
 		tree, err := syntax.Parse(f.Grep, syntax.Perl)
 		if err == nil {
@@ -51,18 +52,21 @@ func newMatcher(f app.LogFilter) (*matcher, error) {
 		}
 		m.required = requiredBy(tree)
 	}
+
 	for _, w := range f.Where {
 		text := w.Name
 		if w.Op == "=" {
 			text = w.Value + " " + text
 		}
 		m.required = append(m.required, literals(text, false, func(r rune) bool { // JSON encoders escape some of these
-			return r >= utf8.RuneSelf || !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '_'
+			return r >= utf8.RuneSelf || (!unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '_')
 		})...)
 	}
+
 	m.literals = slices.Concat(m.required...)
 	for i, l := range m.literals {
-		l.index, m.folds = i, m.folds || l.fold
+		l.index = i
+		m.folds = m.folds || l.fold
 	}
 	return m, nil
 }
@@ -73,7 +77,7 @@ func requiredBy(re *syntax.Regexp) (all []anyOf) {
 	case syntax.OpLiteral:
 		fold := re.Flags&syntax.FoldCase != 0
 		return literals(string(re.Rune), fold, func(r rune) bool {
-			return r == utf8.RuneError || fold && r >= utf8.RuneSelf && unicode.SimpleFold(r) != r
+			return r == utf8.RuneError || (fold && r >= utf8.RuneSelf && unicode.SimpleFold(r) != r)
 		})
 	case syntax.OpRepeat:
 		if re.Min > 0 {
@@ -94,6 +98,7 @@ func requiredBy(re *syntax.Regexp) (all []anyOf) {
 		}
 		return []anyOf{one}
 	}
+
 	return all
 }
 
@@ -154,12 +159,14 @@ func (m *matcher) each(b *builder, wanted func(*entry) bool, fn func(*entry)) er
 	if lowered {
 		b.buf = appendLower(b.buf[:0], b.text)
 	}
+
 	next := slices.Repeat([]int{-1}, len(m.literals)) // where each is in the text
 	mayMatch := func(start, end int) bool {
 		return m.hasRequired(func(l *literal) bool {
 			text := b.text
 			if l.fold {
-				if text = b.buf; !lowered {
+				text = b.buf
+				if !lowered {
 					return true
 				}
 			}
@@ -172,6 +179,7 @@ func (m *matcher) each(b *builder, wanted func(*entry) bool, fn func(*entry)) er
 	if !mayMatch(0, len(b.text)) {
 		return nil
 	}
+
 	return b.each(func(e *entry, start, end int) {
 		if wanted(e) && m.matchesMeta(&e.LogLine) && mayMatch(start, end) && m.matchesText(b.text[start:end]) {
 			e.Text = string(b.text[start:end])
@@ -187,22 +195,26 @@ func indexOrEnd(text, sub []byte) int {
 	if i := bytes.Index(sample, sub); i >= 0 {
 		return i
 	}
+
 	rare, least := 0, math.MaxInt
 	for i := range min(len(sub), 64) {
 		if n := bytes.Count(sample, sub[i:i+1]); n < least {
 			rare, least = i, n
 		}
 	}
+
 	last := len(sub) - 1
 	for i := 0; i+last < len(text); i++ {
 		skip := bytes.IndexByte(text[i+rare:len(text)-last+rare], sub[rare])
 		if skip < 0 {
 			break
 		}
-		if i += skip; text[i] == sub[0] && text[i+last] == sub[last] && bytes.HasPrefix(text[i:], sub) {
+		i += skip
+		if text[i] == sub[0] && text[i+last] == sub[last] && bytes.HasPrefix(text[i:], sub) {
 			return i
 		}
 	}
+
 	return len(text)
 }
 
@@ -241,6 +253,7 @@ func jsonField(object []byte, name string) (string, bool) {
 		ok = raw[0] != '"' || json.Unmarshal(raw, &text) == nil
 		return text, ok
 	}
+
 	for i, c := range name {
 		if c == '.' && fields[name[:i]] != nil {
 			if text, ok := jsonField(fields[name[:i]], name[i+1:]); ok {
@@ -259,5 +272,5 @@ func holds(value string, w app.LogField) bool {
 	x, errX := strconv.ParseFloat(value, 64)
 	y, errY := strconv.ParseFloat(w.Value, 64)
 	return errX == nil && errY == nil &&
-		(w.Op == "<" && x < y || w.Op == "<=" && x <= y || w.Op == ">" && x > y || w.Op == ">=" && x >= y)
+		((w.Op == "<" && x < y) || (w.Op == "<=" && x <= y) || (w.Op == ">" && x > y) || (w.Op == ">=" && x >= y))
 }

@@ -22,11 +22,13 @@ func (s *Store) recoverApp(a *appLog) error {
 	if err != nil {
 		return err
 	}
+
 	for _, kind := range []fileKind{segmentFile, headFile} {
 		for _, entry := range entries {
 			name, ok := strings.CutSuffix(entry.Name(), string(kind))
 			id, err := strconv.ParseUint(name, 10, 64)
-			switch e := (extent{kind: kind, file: id}); {
+			e := extent{kind: kind, file: id}
+			switch {
 			case !ok || err != nil:
 				continue
 			case id <= a.state.DeletedID:
@@ -41,6 +43,7 @@ func (s *Store) recoverApp(a *appLog) error {
 			}
 		}
 	}
+
 	s.last = max(s.last, a.state.DeletedID, a.state.Forgotten)
 	for _, e := range a.extents {
 		s.last = max(s.last, e.LastID)
@@ -55,10 +58,12 @@ func (s *Store) recoverSegment(a *appLog, e extent) error {
 		return err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
+
 	for e.offset < info.Size() {
 		h, checkpoints, err := readHeader(f, e.offset, info.Size())
 		if errors.Is(err, errDamaged) {
@@ -66,14 +71,17 @@ func (s *Store) recoverSegment(a *appLog, e extent) error {
 		} else if err != nil {
 			return err
 		}
+
 		if have := a.lines(); h.Before > have {
 			e.summary = summary{h.FirstID - 1, h.FirstID - 1, have, h.Before - have, h.MinAt, h.MinAt, h.MinSortAt, h.MinSortAt}
 			a.extents = append(a.extents, e)
 		}
+
 		a.extents = append(a.extents, blockExtent(h, e.file, e.offset))
 		s.recoverCursors(a, checkpoints)
 		e.offset += h.size()
 	}
+
 	return nil
 }
 
@@ -84,6 +92,7 @@ func (s *Store) recoverHead(a *appLog, head extent) error {
 	if err != nil {
 		return err
 	}
+
 	_, other := a.split()
 	for head.size < int64(len(data)) {
 		h, checkpoints, err := readHeader(bytes.NewReader(data), head.size, int64(len(data)))
@@ -93,10 +102,12 @@ func (s *Store) recoverHead(a *appLog, head extent) error {
 		if head.size == 0 && (other.Lines > 0 || h.Before != a.lines()) {
 			return os.Remove(a.path(head))
 		}
+
 		s.recoverCursors(a, checkpoints)
 		head.extend(h.summary)
 		head.size += h.size()
 	}
+
 	if head.size > 0 {
 		a.extents = append(a.extents, head)
 	}

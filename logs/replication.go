@@ -47,6 +47,7 @@ func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool,
 	if err != nil {
 		return err
 	}
+
 	f := &follower{apps: func(string) bool { return true }, wake: notify.NewSignal(), unread: map[*appLog]uint64{}}
 	s.mu.Lock()
 	s.followers[f] = true
@@ -55,6 +56,7 @@ func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool,
 	}
 	s.mu.Unlock()
 	defer s.removeFollower(f)
+
 	for overlap := uint64(exportOverlap.Microseconds()); ; overlap = 0 {
 		sc := &scan{store: s, matcher: everything}
 		missed, marks := s.unexported(f, sc, ends, overlap)
@@ -70,6 +72,7 @@ func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool,
 		if err != nil || !follow {
 			return err
 		}
+
 		backoff.Sleep(ctx, exportPause)
 		select {
 		case <-ctx.Done():
@@ -85,6 +88,7 @@ func (s *Store) Export(ctx context.Context, ends map[string]uint64, follow bool,
 func (s *Store) unexported(f *follower, sc *scan, ends map[string]uint64, overlap uint64) (missed []app.LogLine, marks Delta) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	marks = Delta{Forgotten: map[string]uint64{}, Resume: map[string]uint64{}}
 	sc.upTo = s.last
 	for a := range f.unread {
@@ -94,17 +98,21 @@ func (s *Store) unexported(f *follower, sc *scan, ends map[string]uint64, overla
 			l.ID = st.DeletedID
 			missed = append(missed, l)
 		}
+
 		sc.add(a, end-min(end, overlap))
 		if a.state.Forgotten > 0 {
 			marks.Forgotten[a.name] = a.state.Forgotten
 		}
+
 		for guid, c := range a.cursors {
 			if c.Resume < slices.Max(c.Written[:]) {
 				marks.Resume[guid] = c.Resume
 			}
 		}
 	}
-	f.position, f.unread = s.last, map[*appLog]uint64{}
+
+	f.position = s.last
+	f.unread = map[*appLog]uint64{}
 	return missed, marks
 }
 
@@ -113,16 +121,20 @@ func (s *Store) Import(d Delta) error {
 	if err := s.appendAll("", d.Lines, (*cursor).copy); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for name, position := range d.Forgotten {
 		if a := s.apps[name]; a != nil && position > a.state.Forgotten {
 			s.forget(a, position)
 		}
 	}
+
 	for guid, seq := range d.Resume {
 		if c := s.cursors[guid]; c != nil {
-			c.seq, c.Resume = min(c.seq, seq), min(c.Resume, seq)
+			c.seq = min(c.seq, seq)
+			c.Resume = min(c.Resume, seq)
 		}
 	}
 	return nil
@@ -137,7 +149,8 @@ func (c *cursor) copy(l *app.LogLine, b *builder, now int64) {
 		b.add(l, min(unixNano(l.At), now))
 	case l.GUID != "" && l.Seq > c.Written[streamIndex(l.Stream)]:
 		c.add(l, b, now)
-		c.seq, c.recovered = max(c.seq, l.Seq), true
+		c.seq = max(c.seq, l.Seq)
+		c.recovered = true
 		c.unfinished = [3]unfinishedLine{}
 	}
 }
@@ -156,13 +169,19 @@ func (s *Store) Pause() {
 func (s *Store) Resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.resumed == nil {
 		return
 	}
+
 	close(s.resumed)
-	s.resumed, s.opened = nil, time.Now()
+	s.resumed = nil
+	s.opened = time.Now()
+
 	for _, c := range s.cursors {
-		c.seq, c.recovered, c.unfinished = c.save().Resume, true, [3]unfinishedLine{}
+		c.seq = c.save().Resume
+		c.recovered = true
+		c.unfinished = [3]unfinishedLine{}
 	}
 }
 
@@ -174,6 +193,7 @@ func (s *Store) Wait(ctx context.Context) error {
 	if resumed == nil {
 		return nil
 	}
+
 	select {
 	case <-resumed:
 		return nil

@@ -30,15 +30,18 @@ func resend(t *testing.T, s *logs.Store, all []app.LogLine) {
 }
 
 func TestCopyHasTheSameLinesAndIDs(t *testing.T) {
-	leader, dir := logstest.Open(t), t.TempDir()
+	leader := logstest.Open(t)
+	dir := t.TempDir()
 	for seq := uint64(1); seq < 40_000; seq += 1000 { // several blocks
 		leader.Append(slices.Concat(lines("a", seq, seq+999), lines("b", seq, seq+999)))
 		if seq%7000 == 1 {
 			copyLogs(t, leader, logstest.OpenDir(t, dir, logs.Retention{}))
 		}
 	}
+
 	copyLogs(t, leader, logstest.OpenDir(t, dir, logs.Retention{}))
-	got, want := logstest.All(t, logstest.OpenDir(t, dir, logs.Retention{}), "web"), logstest.All(t, leader, "web")
+	got := logstest.All(t, logstest.OpenDir(t, dir, logs.Retention{}), "web")
+	want := logstest.All(t, leader, "web")
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the copy has %d lines, which differ from the leader's %d", len(got), len(want))
 	}
@@ -54,6 +57,7 @@ func TestLinesAreOnceAndInOrderAfterFailovers(t *testing.T) {
 	if err := second.Append(lines("a", 4, 5)); !errors.Is(err, app.ErrNoLeader) {
 		t.Errorf("a paused store: got %v, want ErrNoLeader", err)
 	}
+
 	second.Resume()
 	second.Append(lines("a", 6, 7)) // the cell doesn't know of the failover yet
 	resend(t, second, lines("a", 1, 8))
@@ -62,6 +66,7 @@ func TestLinesAreOnceAndInOrderAfterFailovers(t *testing.T) {
 	first.Resume()
 	resend(t, first, lines("a", 1, 9))
 	copyLogs(t, first, second)
+
 	for _, s := range []*logs.Store{first, second} {
 		if got, want := texts(logstest.All(t, s, "web")), texts(lines("a", 1, 9)); got != want {
 			t.Errorf("got %s, want %s", got, want)
@@ -71,7 +76,8 @@ func TestLinesAreOnceAndInOrderAfterFailovers(t *testing.T) {
 
 func TestUnfinishedLineSurvivesAFailover(t *testing.T) {
 	all := lines("a", 1, 3)
-	all[0].Partial, all[1].Stream = true, app.Stderr
+	all[0].Partial = true
+	all[1].Stream = app.Stderr
 	first, second := logstest.Open(t), logstest.Open(t)
 	first.Append(all[:2])
 	copyLogs(t, first, second)
@@ -86,6 +92,7 @@ func TestCopyFollowsLinesAndRemovals(t *testing.T) {
 		leader, standby := logstest.Open(t), logstest.Open(t)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
+
 		go leader.Export(ctx, standby.Ends(), true, standby.Import)
 		expect := func(want string) {
 			t.Helper()
@@ -94,6 +101,7 @@ func TestCopyFollowsLinesAndRemovals(t *testing.T) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}
+
 		leader.Append(lines("a", 1, 2))
 		expect("a1,a2")
 		leader.Forget("web")
@@ -105,14 +113,17 @@ func TestCopyFollowsLinesAndRemovals(t *testing.T) {
 }
 
 func TestCopySaysThatLinesWereDeletedBeforeItGotThem(t *testing.T) {
-	leader, standby := logstest.OpenDir(t, t.TempDir(), logs.Retention{AppBytes: 64 << 10}), logstest.Open(t)
+	leader := logstest.OpenDir(t, t.TempDir(), logs.Retention{AppBytes: 64 << 10})
+	standby := logstest.Open(t)
 	for seq := uint64(1); seq < 50_000; seq += 100 {
 		leader.Append(lines("a", seq, seq+99))
 	}
+
 	leader.Append(lines("a", 50_001, 50_001))
 	copyLogs(t, leader, standby)
 	copyLogs(t, leader, standby)
-	got, kept := logstest.All(t, standby, "web"), logstest.All(t, leader, "web")
+	got := logstest.All(t, standby, "web")
+	kept := logstest.All(t, leader, "web")
 	if !got[0].IsDropNotice() || !reflect.DeepEqual(got[1:], kept[1:]) {
 		t.Errorf("got %d lines that begin with %+v, want one notice and the leader's %d", len(got), got[0], len(kept)-1)
 	}

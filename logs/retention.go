@@ -97,9 +97,11 @@ func (s *Store) forget(a *appLog, position uint64) {
 func (s *Store) Run(ctx context.Context) error {
 	for backoff.Sleep(ctx, pruneInterval) {
 		s.mu.Lock()
-		apps, sealed := slices.Collect(maps.Values(s.apps)), s.sealed
+		apps := slices.Collect(maps.Values(s.apps))
+		sealed := s.sealed
 		s.sealed = nil
 		s.mu.Unlock()
+
 		for _, h := range sealed {
 			if ctx.Err() != nil {
 				return nil // Open removes the others
@@ -110,10 +112,12 @@ func (s *Store) Run(ctx context.Context) error {
 			}
 			s.remove(h.head)
 		}
+
 		for _, a := range apps {
 			s.prune(a, time.Now())
 		}
 	}
+
 	return nil
 }
 
@@ -121,6 +125,7 @@ func (s *Store) Run(ctx context.Context) error {
 func (s *Store) prune(a *appLog, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for len(a.extents) > 0 {
 		last := a.extents[a.oldestFile()-1].LastID
 		if now.Sub(arrival(last)) <= s.keep.Age && (last > a.state.Forgotten || s.isAwaited(a)) {
@@ -128,12 +133,14 @@ func (s *Store) prune(a *appLog, now time.Time) {
 		}
 		s.deleteOldest(a, "they were older than the brain's --log-retention")
 	}
+
 	s.enforceSizes(a)
 	if _, head := a.split(); head.Lines > 0 && now.Sub(arrival(head.FirstID)) > s.keep.Age/segmentsPerLog {
 		if err := s.seal(a, new(builder)); err != nil {
 			s.log.Warn("can't compress log lines, will retry", "app", a.name, "err", err)
 		}
 	}
+
 	for guid, c := range a.cursors {
 		if c.LastID <= a.state.DeletedID && now.Sub(c.used) > cursorAge && now.Sub(s.opened) > cursorGrace {
 			delete(a.cursors, guid)
@@ -141,6 +148,7 @@ func (s *Store) prune(a *appLog, now time.Time) {
 			a.unsaved = a.lines() > 0
 		}
 	}
+
 	if len(a.extents) == 0 && len(a.cursors) == 0 {
 		delete(s.apps, a.name)
 		s.remove(a.dir)
@@ -175,16 +183,20 @@ func (s *Store) keepOutOfReserve() {
 // largestLog returns the largest log of the project that has the most bytes, so that a project
 // can't displace the logs of others by spreading its own over many apps.
 func (s *Store) largestLog() *appLog {
-	bytes, largest, most := map[string]int64{}, map[string]*appLog{}, ""
+	bytes := map[string]int64{}
+	largest := map[string]*appLog{}
+	most := ""
 	for name, a := range s.apps {
 		project := app.ProjectOf(name)
 		if l := largest[project]; l == nil || a.bytes > l.bytes {
 			largest[project] = a
 		}
-		if bytes[project] += a.bytes; bytes[project] > bytes[most] {
+		bytes[project] += a.bytes
+		if bytes[project] > bytes[most] {
 			most = project
 		}
 	}
+
 	return largest[most]
 }
 
@@ -197,12 +209,17 @@ func (a *appLog) oldestFile() (n int) {
 }
 
 func (s *Store) deleteOldest(a *appLog, reason string) {
-	n, path := a.oldestFile(), a.path(a.extents[0])
+	n := a.oldestFile()
+	path := a.path(a.extents[0])
 	for _, e := range a.extents[:n] {
-		a.state.Deleted, a.state.DeletedID, a.state.DeletedAt = e.Before+e.Lines, e.LastID, max(a.state.DeletedAt, e.MaxSortAt)
+		a.state.Deleted = e.Before + e.Lines
+		a.state.DeletedID = e.LastID
+		a.state.DeletedAt = max(a.state.DeletedAt, e.MaxSortAt)
 		s.grow(a, -e.size)
 	}
-	a.extents, a.state.Reason = slices.Delete(a.extents, 0, n), reason
+
+	a.extents = slices.Delete(a.extents, 0, n)
+	a.state.Reason = reason
 	s.saveState(a)
 	s.remove(path) // even if that failed: the disk may be full
 }
@@ -215,13 +232,16 @@ func (s *Store) saveState(a *appLog) {
 			st.Cursors = append(st.Cursors, c.checkpoint)
 		}
 	}
+
 	path := filepath.Join(a.dir, stateFile)
 	defer diskspace.Keep(path)()
+
 	data, err := json.Marshal(st)
 	if err == nil {
 		err = atomicfile.WriteFileNoSync(path, data)
 	}
-	if a.unsaved = err != nil; a.unsaved {
+	a.unsaved = err != nil
+	if a.unsaved {
 		s.log.Warn("can't note which log lines were deleted, will retry", "app", a.name, "err", err)
 	}
 }

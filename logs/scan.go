@@ -90,9 +90,13 @@ func (sc *scan) send(ctx context.Context, o order, from sortKey, fn func([]app.L
 		if o.of(e).compare(from) < 0 {
 			return nil
 		}
+
 		batch = append(batch, e.LogLine)
-		if size += entrySize(e); size >= batchBytes {
-			err, batch, size = fn(batch), nil, 0
+		size += entrySize(e)
+		if size >= batchBytes {
+			err = fn(batch)
+			batch = nil
+			size = 0
 		}
 		return err
 	})
@@ -104,7 +108,9 @@ func (sc *scan) send(ctx context.Context, o order, from sortKey, fn func([]app.L
 
 // run calls fn with each line in order. It reads a span when that may have the next.
 func (sc *scan) run(ctx context.Context, o order, fn func(*entry) error) error {
-	todo, waiting, size := sc.sorted(o), &mergeHeap{order: o}, 0
+	todo := sc.sorted(o)
+	waiting := &mergeHeap{order: o}
+	size := 0
 	for n := 1; len(todo) > 0; n = min(2*n, readAhead) {
 		var next []*span
 		next, todo = sc.candidates(todo, n)
@@ -112,6 +118,7 @@ func (sc *scan) run(ctx context.Context, o order, fn func(*entry) error) error {
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
+
 		for _, entries := range loaded {
 			for i := range entries {
 				size += entrySize(&entries[i])
@@ -120,6 +127,7 @@ func (sc *scan) run(ctx context.Context, o order, fn func(*entry) error) error {
 				heap.Push(waiting, entries)
 			}
 		}
+
 		for waiting.Len() > 0 {
 			e := &waiting.lists[0][0]
 			// By arrival, only one block of each app can wait.
@@ -129,10 +137,12 @@ func (sc *scan) run(ctx context.Context, o order, fn func(*entry) error) error {
 			if err := fn(e); err != nil {
 				return err
 			}
+
 			size -= entrySize(e)
 			waiting.advance()
 		}
 	}
+
 	return nil
 }
 
@@ -142,14 +152,17 @@ func (sc *scan) sorted(o order) []*span {
 	if o == newestFirst {
 		slices.Reverse(spans)
 	}
+
 	for i, s := range slices.Backward(spans) {
-		if s.first = o.key(s.MinSortAt, s.FirstID); o == newestFirst {
+		s.first = o.key(s.MinSortAt, s.FirstID)
+		if o == newestFirst {
 			s.first = o.key(s.MaxSortAt, s.LastID)
 		}
 		if i+1 < len(spans) && spans[i+1].app == s.app {
 			s.first.at = min(s.first.at, spans[i+1].first.at)
 		}
 	}
+
 	slices.SortFunc(spans, func(a, b *span) int { return a.first.compare(b.first) })
 	return spans
 }
@@ -158,6 +171,7 @@ func (sc *scan) sorted(o order) []*span {
 func (sc *scan) candidates(spans []*span, n int) (found, rest []*span) {
 	var file *os.File // nil if it can't be opened, which load reports
 	defer func() { file.Close() }()
+
 	var id uint64
 	for ; len(spans) > 0 && len(found) < n; spans = spans[1:] {
 		s := spans[0]
@@ -173,12 +187,14 @@ func (sc *scan) candidates(spans []*span, n int) (found, rest []*span) {
 		}
 		found = append(found, s)
 	}
+
 	return found, spans
 }
 
 // loadAll returns the matching lines of each span in order, using all cores.
 func (sc *scan) loadAll(spans []*span, o order) ([][]entry, error) {
-	lists, errs := make([][]entry, len(spans)), make([]error, len(spans))
+	lists := make([][]entry, len(spans))
+	errs := make([]error, len(spans))
 	var taken atomic.Int32
 	work := func() {
 		for i := int(taken.Add(1)) - 1; i < len(spans); i = int(taken.Add(1)) - 1 {
@@ -187,10 +203,12 @@ func (sc *scan) loadAll(spans []*span, o order) ([][]entry, error) {
 			slices.SortFunc(lists[i], func(a, b entry) int { return o.of(&a).compare(o.of(&b)) })
 		}
 	}
+
 	var others sync.WaitGroup
 	for range min(len(spans), runtime.GOMAXPROCS(0)) - 1 {
 		others.Go(work)
 	}
+
 	work()
 	others.Wait()
 	return lists, cmp.Or(errs...)
@@ -200,6 +218,7 @@ func (sc *scan) loadAll(spans []*span, o order) ([][]entry, error) {
 func (sc *scan) load(s *span) (entries []entry, err error) {
 	b := sc.store.newBuilder()
 	defer sc.store.builders.Put(b)
+
 	err = b.read(s.app.path(s.extent), s.extent, s.after)
 	if errors.Is(err, fs.ErrNotExist) && s.kind == headFile {
 		if e, ok := sc.store.extentStartingAt(s.app, s.FirstID); ok { // it was sealed meanwhile
@@ -212,6 +231,7 @@ func (sc *scan) load(s *span) (entries []entry, err error) {
 			entries = append(entries, *e)
 		})
 	}
+
 	why := "they are damaged on the brain's disk"
 	switch {
 	case err == nil:
@@ -221,6 +241,7 @@ func (sc *scan) load(s *span) (entries []entry, err error) {
 	case !errors.Is(err, errDamaged):
 		return nil, fmt.Errorf("read the log of %s: %w", s.app.name, err)
 	}
+
 	l := notice(s.app.name, s.Lines, s.MinAt, fmt.Sprintf("%d lines missing: %s", s.Lines, why))
 	l.ID = min(s.LastID, sc.upTo)
 	return []entry{{l, s.MinSortAt}}, nil
@@ -247,7 +268,8 @@ type mergeHeap struct {
 
 // advance removes the first line.
 func (h *mergeHeap) advance() {
-	if h.lists[0] = h.lists[0][1:]; len(h.lists[0]) == 0 {
+	h.lists[0] = h.lists[0][1:]
+	if len(h.lists[0]) == 0 {
 		heap.Pop(h)
 	} else {
 		heap.Fix(h, 0)

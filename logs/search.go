@@ -19,6 +19,7 @@ func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app
 	if err != nil || n == 0 {
 		return err
 	}
+
 	sc, deleted := s.history(q, m)
 	var from sortKey
 	if n > 0 {
@@ -26,6 +27,7 @@ func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app
 			return err
 		}
 	}
+
 	deleted = slices.DeleteFunc(deleted, func(l app.LogLine) bool { return from != sortKey{} && unixNano(l.At) <= from.at })
 	if len(deleted) > 0 && m.matchesSource(app.SourceLog) {
 		slices.SortFunc(deleted, func(a, b app.LogLine) int { return a.At.Compare(b.At) })
@@ -50,6 +52,7 @@ func (s *Store) Tail(ctx context.Context, name string, n int) (all []app.LogLine
 func (s *Store) history(q app.LogQuery, m *matcher) (sc *scan, deleted []app.LogLine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	sc = &scan{store: s, matcher: m, upTo: min(q.Position, s.last)}
 	for name, a := range s.apps {
 		if !q.Apps(name) {
@@ -61,6 +64,7 @@ func (s *Store) history(q app.LogQuery, m *matcher) (sc *scan, deleted []app.Log
 			deleted = append(deleted, notice(name, n, st.DeletedAt, fmt.Sprintf("%d earlier lines were deleted: %s", n, st.Reason)))
 		}
 	}
+
 	return sc, deleted
 }
 
@@ -74,11 +78,13 @@ func (sc *scan) keepLatest(ctx context.Context, n int) (sortKey, error) {
 		if key := oldestFirst.of(e); key.compare(from) < 0 {
 			from = key
 		}
-		if n--; n == 0 {
+		n--
+		if n == 0 {
 			return errEnough
 		}
 		return nil
 	})
+
 	sc.spans = slices.DeleteFunc(sc.spans, func(s *span) bool { return !s.matched })
 	if err == errEnough {
 		return from, nil

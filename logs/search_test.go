@@ -31,39 +31,53 @@ func search(t *testing.T, s *logs.Store, f app.LogFilter, n int) (all []app.LogL
 // The lines of three containers of two apps arrive out of step. Any search finds
 // what going through all lines finds.
 func TestSearchEqualsPlainFiltering(t *testing.T) {
-	r, s := rand.New(rand.NewPCG(3, 4)), logstest.Open(t)
+	r := rand.New(rand.NewPCG(3, 4))
+	s := logstest.Open(t)
 	var all []app.LogLine
 	var unsent [3][]app.LogLine
+
 	for i := range 5000 {
 		g := r.IntN(3)
 		l := app.LogLine{App: fmt.Sprint("app", g%2), Index: g, GUID: fmt.Sprint(g),
 			Seq: uint64(len(unsent[g]) + 1), At: time.Unix(int64(i+1), 0).UTC(),
 			Stream: []app.Stream{app.Stdout, app.Stderr}[r.IntN(2)], Source: []string{"APP", "RTR"}[r.IntN(2)],
 			Text: fmt.Sprintf("%X user=%d %s", r.Uint64(), r.IntN(1000), strings.Repeat(".", r.IntN(200)))}
-		all, unsent[g] = append(all, l), append(unsent[g], l)
+		all = append(all, l)
+		unsent[g] = append(unsent[g], l)
 	}
+
 	for left := len(all); left > 0; {
 		g := r.IntN(3)
 		n := min(len(unsent[g]), r.IntN(100*(g+1)))
 		add(t, s, unsent[g][:n]...)
-		unsent[g], left = unsent[g][n:], left-n
+		unsent[g] = unsent[g][n:]
+		left = left - n
 	}
+
 	piece := func() string { return all[r.IntN(len(all))].Text[r.IntN(8):][:2+r.IntN(10)] }
 	for range 40 {
 		f := app.LogFilter{Grep: []string{"", piece(), piece() + "|" + piece(), "(?i)" + strings.ToLower(piece())}[r.IntN(4)]}
-		from, to, n := 0, len(all), []int{-1, 1, 100, 3000}[r.IntN(4)]
+		from := 0
+		to := len(all)
+		n := []int{-1, 1, 100, 3000}[r.IntN(4)]
+
 		if r.IntN(3) == 0 {
 			from, to = r.IntN(2000), 2000+r.IntN(3000)
-			f.Since, f.Until = all[from].At, all[to].At
+			f.Since = all[from].At
+			f.Until = all[to].At
 		}
 		if r.IntN(4) == 0 {
-			f.Indexes, f.Sources, f.Streams = []int{0, 1}, []string{"rtr"}, []app.Stream{app.Stderr}
+			f.Indexes = []int{0, 1}
+			f.Sources = []string{"rtr"}
+			f.Streams = []app.Stream{app.Stderr}
 		}
+
 		re := regexp.MustCompile(f.Grep)
 		want := slices.DeleteFunc(slices.Clone(all[from:to]), func(l app.LogLine) bool {
-			return f.Indexes != nil && (l.Index == 2 || l.Source != "RTR" || l.Stream != app.Stderr) ||
+			return (f.Indexes != nil && (l.Index == 2 || l.Source != "RTR" || l.Stream != app.Stderr)) ||
 				!re.MatchString(l.Text[:min(26, len(l.Text))])
 		})
+
 		if n >= 0 {
 			want = want[max(0, len(want)-n):]
 		}
@@ -82,12 +96,15 @@ func FuzzGrep(f *testing.F) {
 	} {
 		f.Add(c[0], c[1])
 	}
+
 	f.Fuzz(func(t *testing.T, expr, text string) {
 		re, err := regexp.Compile(expr)
 		if err != nil {
 			return
 		}
-		s, ls := logstest.Open(t), lines("a", 1, 2)
+
+		s := logstest.Open(t)
+		ls := lines("a", 1, 2)
 		ls[0].Text, ls[1].Text = strings.Repeat(" ", 128<<10), text // enough to be compressed
 		add(t, s, ls...)
 		if got := search(t, s, app.LogFilter{Grep: expr, Since: ls[1].At}, -1); (len(got) == 1) != re.MatchString(text) {
@@ -103,19 +120,22 @@ func TestSearchSkipsBlocks(t *testing.T) {
 	add(t, s, noise("web", 1, 200)...)
 	path := files(dir, "*/*.seg")[0]
 	os.Truncate(path, size(path)-1)
-	a, b := search(t, s, app.LogFilter{Grep: "(?i)out of memory|deadlock"}, -1), search(t, s, app.LogFilter{}, -1)
+	a := search(t, s, app.LogFilter{Grep: "(?i)out of memory|deadlock"}, -1)
+	b := search(t, s, app.LogFilter{}, -1)
 	if len(a) != 0 || len(b) != 1 {
 		t.Errorf("got %q with a text and %q without", texts(a), texts(b))
 	}
 }
 
 func TestWhere(t *testing.T) {
-	s, ls := logstest.Open(t), lines("a", 1, 4)
+	s := logstest.Open(t)
+	ls := lines("a", 1, 4)
 	for i, text := range []string{`{"level":"error","http":{"status":502},"path":"\/a\u003cb"}`,
 		` {"level": "info", "http.status": "200", "ok": true, "user": null}`,
 		`level=error`, `{"msg":"level error"}`} {
 		ls[i].Text = text
 	}
+
 	add(t, s, ls...)
 	for condition, want := range map[string]string{
 		"level=error": "1", "level=err": "", "level!=error": "2", "http.status>=200": "12", "http.status>200": "1", "http.status<502": "2",
@@ -133,7 +153,9 @@ func TestWhere(t *testing.T) {
 }
 
 func TestWrongClockKeepsTheOrder(t *testing.T) {
-	s, ls, other := logstest.Open(t), lines("a", 1, 3), line("b", 1)
+	s := logstest.Open(t)
+	ls := lines("a", 1, 3)
+	other := line("b", 1)
 	ls[1].At = time.Now().Add(time.Hour)
 	add(t, s, ls...)
 	other.At = time.Now()
@@ -150,11 +172,14 @@ func TestSlowFollowerIsToldWhatItMissed(t *testing.T) {
 	add(t, s, noise("web", 1, 1)...)
 	var got []app.LogLine
 	calls := uint64(0)
+
 	s.Follow(t.Context(), logstest.Of("web"), func(ls []app.LogLine) error {
-		if got = append(got, ls...); calls < 2 { // first lines that it doesn't know of, then those it's about to read
+		got = append(got, ls...)
+		if calls < 2 { // first lines that it doesn't know of, then those it's about to read
 			add(t, s, noise("web", 2000*calls+1, 2000*calls+2000)...)
 		}
-		if calls++; got[len(got)-1].Seq == 4000 {
+		calls++
+		if got[len(got)-1].Seq == 4000 {
 			return errDone
 		}
 		return nil
@@ -169,18 +194,23 @@ func TestFollowContinuesSearch(t *testing.T) {
 	const writers, each = 3, 600
 	s := logstest.Open(t)
 	read := func() {
-		last, n := map[string]uint64{}, 0
+		last := map[string]uint64{}
+		n := 0
 		check := func(ls []app.LogLine) error {
 			for _, l := range ls {
-				if last[l.GUID]++; l.Seq != last[l.GUID] {
+				last[l.GUID]++
+				if l.Seq != last[l.GUID] {
 					return fmt.Errorf("%s: got line %d, want %d", l.GUID, l.Seq, last[l.GUID])
 				}
 			}
-			if n += len(ls); n == writers*each {
+
+			n += len(ls)
+			if n == writers*each {
 				return errDone
 			}
 			return nil
 		}
+
 		q := app.LogQuery{Apps: everyApp, Position: s.Last()}
 		err := s.Search(t.Context(), q, -1, check)
 		if err == nil {
@@ -190,6 +220,7 @@ func TestFollowContinuesSearch(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	var all sync.WaitGroup
 	for w := range writers {
 		all.Go(func() {

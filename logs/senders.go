@@ -30,7 +30,8 @@ func (s *Store) CursorsOf(cell string, guids []string) map[string]uint64 {
 	defer s.mu.Unlock()
 
 	cell = strings.Clone(cell)
-	seqs, now := make(map[string]uint64, len(guids)), time.Now()
+	seqs := make(map[string]uint64, len(guids))
+	now := time.Now()
 	for _, guid := range guids {
 		c := s.cursors[s.storedGUID(cell, guid)]
 		if c == nil || !isValidGUID(guid) {
@@ -39,7 +40,8 @@ func (s *Store) CursorsOf(cell string, guids []string) map[string]uint64 {
 
 		seqs[guid] = c.seq
 		c.sender = cell
-		c.used, c.recovered = now, false
+		c.used = now
+		c.recovered = false
 	}
 	return seqs
 }

@@ -24,6 +24,7 @@ func TestCellCannotHideLinesOfAnother(t *testing.T) {
 				var err error
 				var written uint64
 				dir := t.TempDir()
+
 				for step := range strings.FieldsSeq("restart " + steps) {
 					switch step {
 					case "restart":

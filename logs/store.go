@@ -75,6 +75,7 @@ func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 	if err != nil && !os.IsNotExist(err) {
 		return nil, fmt.Errorf("open the logs: %w", err)
 	}
+
 	for _, e := range entries {
 		escaped, ok := strings.CutSuffix(e.Name(), appExt)
 		name, err := url.PathUnescape(escaped)
@@ -85,6 +86,7 @@ func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 			return nil, fmt.Errorf("open the log of %s: %w", name, err)
 		}
 	}
+
 	s.fitted = s.stats.Bytes
 	return s, nil
 }
@@ -117,6 +119,7 @@ func (s *Store) appendAll(cell string, lines []app.LogLine, accept acceptFunc) e
 		if name := rest[0].App; len(url.PathEscape(name)) > maxNameBytes {
 			return app.Invalid("log lines of %.40q…: no app has so long a name", name)
 		}
+
 		for len(rest) > 0 {
 			n := blockLines(rest)
 			if err := s.appendBlock(cell, rest[:n], accept); err != nil {
@@ -125,6 +128,7 @@ func (s *Store) appendAll(cell string, lines []app.LogLine, accept acceptFunc) e
 			rest = rest[n:]
 		}
 	}
+
 	return nil
 }
 
@@ -140,6 +144,7 @@ func blockLines(lines []app.LogLine) (n int) {
 	if total < 2*small {
 		return len(lines)
 	}
+
 	for left := total - small; n < len(lines) && left > 0; n++ {
 		left -= size(&lines[n])
 	}
@@ -173,17 +178,21 @@ func (s *Store) Stats() Stats {
 func groupByApp(lines []app.LogLine) (groups [][]app.LogLine) {
 	index := map[string]int{}
 	for len(lines) > 0 {
-		name, n := lines[0].App, 1
+		name := lines[0].App
+		n := 1
 		for n < len(lines) && lines[n].App == name {
 			n++
 		}
+
 		if i, ok := index[name]; ok {
 			groups[i] = append(groups[i], lines[:n]...)
 		} else {
-			index[name], groups = len(groups), append(groups, lines[:n:n])
+			index[name] = len(groups)
+			groups = append(groups, lines[:n:n])
 		}
 		lines = lines[n:]
 	}
+
 	return groups
 }
 
@@ -191,12 +200,17 @@ func groupByApp(lines []app.LogLine) (groups [][]app.LogLine) {
 func (s *Store) appendBlock(cell string, lines []app.LogLine, accept acceptFunc) error {
 	b := s.newBuilder()
 	defer s.builders.Put(b)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a, now := s.app(lines[0].App), time.Now()
-	b.nextID, b.Before = max(s.last+1, uint64(now.UnixMicro())), a.lines()
+
+	a := s.app(lines[0].App)
+	now := time.Now()
+	b.nextID = max(s.last+1, uint64(now.UnixMicro()))
+	b.Before = a.lines()
 	moved := map[string]*cursor{} // copies, until the lines are written
 	var c *cursor
+
 	for i := range lines {
 		l := &lines[i]
 		if c == nil || c.GUID != l.GUID {
@@ -210,6 +224,7 @@ func (s *Store) appendBlock(cell string, lines []app.LogLine, accept acceptFunc)
 		}
 		accept(c, l, b, now.UnixNano())
 	}
+
 	for guid, c := range moved {
 		if c.seq == 0 {
 			delete(moved, guid)
@@ -217,8 +232,10 @@ func (s *Store) appendBlock(cell string, lines []app.LogLine, accept acceptFunc)
 		}
 		b.checkpoints = append(b.checkpoints, c.save())
 	}
+
 	if b.Lines > 0 {
-		if s.stats.Err = s.write(a, b); s.stats.Err != nil {
+		s.stats.Err = s.write(a, b)
+		if s.stats.Err != nil {
 			return s.stats.Err
 		}
 		s.last = max(s.last, b.LastID)
@@ -227,10 +244,13 @@ func (s *Store) appendBlock(cell string, lines []app.LogLine, accept acceptFunc)
 			f.notify(a, b.Before)
 		}
 	}
+
 	for _, c := range moved {
-		c.used, c.sender = now, cell
+		c.used = now
+		c.sender = cell
 		s.putCursor(c)
 	}
+
 	s.enforceSizes(a)
 	return nil
 }

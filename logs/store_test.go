@@ -41,7 +41,10 @@ func texts(ls []app.LogLine) string {
 
 func TestAppend(t *testing.T) {
 	loss := line("a", 9)
-	loss.Stream, loss.Source, loss.Text = app.Platform, app.SourceLog, "lost"
+	loss.Stream = app.Platform
+	loss.Source = app.SourceLog
+	loss.Text = "lost"
+
 	cases := []struct {
 		name    string
 		batches [][]app.LogLine
@@ -73,9 +76,12 @@ func TestAppend(t *testing.T) {
 func TestLongLinesAreWhole(t *testing.T) {
 	piece := func(guid string, seq uint64, s app.Stream, text string, more bool) app.LogLine {
 		l := line(guid, seq)
-		l.Stream, l.Text, l.Partial = s, text, more
+		l.Stream = s
+		l.Text = text
+		l.Partial = more
 		return l
 	}
+
 	h := logstest.Open(t)
 	h.Append([]app.LogLine{
 		piece("a", 1, app.Stdout, "one ", true), piece("a", 2, app.Stderr, "err ", true), piece("b", 1, app.Stdout, "other", false),
@@ -107,6 +113,7 @@ func TestCursors(t *testing.T) {
 	if got := h.Cursors([]string{"a", "b", "c"}); got["a"] != 7 || got["b"] != 0 || got["c"] != 0 {
 		t.Errorf("got %v, want a at 7 only", got)
 	}
+
 	h.Forget("web")
 	h.Append(lines("a", 1, 8))
 	if got := texts(logstest.All(t, h, "web")); got != "a8" {
@@ -127,7 +134,8 @@ func noise(name string, from, to uint64) []app.LogLine {
 	for i := range ls {
 		text := make([]byte, 500)
 		rand.NewChaCha8([32]byte{byte(ls[i].Seq), byte(ls[i].Seq >> 8)}).Read(text)
-		ls[i].App, ls[i].Text = name, hex.EncodeToString(text)
+		ls[i].App = name
+		ls[i].Text = hex.EncodeToString(text)
 	}
 	return ls
 }
@@ -140,8 +148,11 @@ func accountedFor(t *testing.T, ls []app.LogLine, last uint64) (missing uint64) 
 	for _, l := range ls {
 		if l.GUID == "" {
 			seq, missing = seq+l.Seq, missing+l.Seq
-		} else if seq++; l.Seq != seq {
-			t.Fatalf("got line %d, want %d", l.Seq, seq)
+		} else {
+			seq++
+			if l.Seq != seq {
+				t.Fatalf("got line %d, want %d", l.Seq, seq)
+			}
 		}
 	}
 	if seq != last {
@@ -167,14 +178,18 @@ func size(paths ...string) (n int64) {
 // After a power failure, any of the newest files may be short. The cell doesn't
 // notice at once, and then continues from the cursor.
 func TestCrashesLoseAndDoubleNothing(t *testing.T) {
-	r, dir, all := rand.New(rand.NewPCG(1, 2)), t.TempDir(), noise("web", 1, 1500)
+	r := rand.New(rand.NewPCG(1, 2))
+	dir := t.TempDir()
+	all := noise("web", 1, 1500)
 	var s *logs.Store
+
 	for sent := 0; sent < len(all); {
 		if paths := files(dir, []string{"*/*.seg", "*/*.head"}[r.IntN(2)]); len(paths) > 0 && r.IntN(3) > 0 {
 			if err := os.Truncate(paths[len(paths)-1], max(0, size(paths[len(paths)-1])-r.Int64N(9000))); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		s = logstest.OpenDir(t, dir, logs.Retention{})
 		add(t, s, all[sent])
 		sent = int(s.Cursors([]string{"web"})["web"])
@@ -184,14 +199,17 @@ func TestCrashesLoseAndDoubleNothing(t *testing.T) {
 			sent = to
 		}
 	}
+
 	if got := logstest.All(t, s, "web"); accountedFor(t, got, 1500) > 0 || texts(got) != texts(all) {
 		t.Error("the lines differ")
 	}
 }
 
 func TestRestartWithinALongLine(t *testing.T) {
-	dir, all := t.TempDir(), lines("a", 1, 4)
-	all[1].Partial, all[2].Stream = true, app.Stderr
+	dir := t.TempDir()
+	all := lines("a", 1, 4)
+	all[1].Partial = true
+	all[2].Stream = app.Stderr
 	add(t, logstest.OpenDir(t, dir, logs.Retention{}), all[:3]...)
 	s := logstest.OpenDir(t, dir, logs.Retention{})
 	add(t, s, all[s.Cursors([]string{"a"})["a"]:]...)
@@ -202,13 +220,15 @@ func TestRestartWithinALongLine(t *testing.T) {
 
 func TestFailedWriteCanBeRepeated(t *testing.T) {
 	dir := t.TempDir()
-	s, obstacle := logstest.OpenDir(t, dir, logs.Retention{}), filepath.Join(dir, "web.log")
+	s := logstest.OpenDir(t, dir, logs.Retention{})
+	obstacle := filepath.Join(dir, "web.log")
 	if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if s.Append(lines("a", 1, 2)) == nil || s.Stats().Err == nil {
 		t.Error("got no error")
 	}
+
 	os.Remove(obstacle)
 	add(t, s, lines("a", 1, 3)...)
 	if got := texts(logstest.All(t, s, "web")); got != "a1,a2,a3" || s.Stats().Err != nil {
@@ -218,12 +238,14 @@ func TestFailedWriteCanBeRepeated(t *testing.T) {
 
 func TestDamageIsReported(t *testing.T) {
 	for name, offset := range map[string]int64{"header": 30, "payload": 100_000} {
-		dir, keep := t.TempDir(), logs.Retention{AppBytes: 2 << 20}
+		dir := t.TempDir()
+		keep := logs.Retention{AppBytes: 2 << 20}
 		add(t, logstest.OpenDir(t, dir, keep), noise("web", 1, 800)...)
 		path := files(dir, "*/*.seg")[1]
 		data, _ := os.ReadFile(path)
 		data[offset]++
 		os.WriteFile(path, data, 0o600)
+
 		got := logstest.All(t, logstest.OpenDir(t, dir, keep), "web")
 		if n := accountedFor(t, got, 800); n == 0 || n > 300 || !strings.Contains(texts(got), "damaged") {
 			t.Errorf("%s: %d lines are reported missing, want one block's lines", name, n)
@@ -232,7 +254,8 @@ func TestDamageIsReported(t *testing.T) {
 }
 
 func TestNamesStayInTheFolder(t *testing.T) {
-	dir, names := t.TempDir(), []string{"..", "../x", "", "a%2Fb"}
+	dir := t.TempDir()
+	names := []string{"..", "../x", "", "a%2Fb"}
 	for _, name := range names {
 		add(t, logstest.OpenDir(t, dir, logs.Retention{}), noise(name, 1, 1)...)
 		if !logstest.OpenDir(t, dir, logs.Retention{}).Has(name) {
@@ -268,6 +291,7 @@ func TestLargeBatchesNeedNoHead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for last, n := uint64(0), uint64(150); n < 1200; last, n = last+n, n+37 {
 		add(t, s, noise("flood", last+1, last+n)...)
 		if heads := files(dir, "*/*.head"); len(heads) > 0 {
@@ -284,6 +308,7 @@ func TestAppendDoesNotWaitForDeletedFilesToBeFreed(t *testing.T) {
 	for seq := uint64(1); seq < 2500; seq += 100 {
 		add(t, s, noise("loud", seq, seq+99)...)
 	}
+
 	for _, kind := range []string{".seg", ".head", "state.json"} {
 		if !strings.Contains(fmt.Sprint(unfreed()), kind) {
 			t.Errorf("no %s was left to the background: %v", kind, unfreed())
@@ -296,6 +321,7 @@ func TestLogsStopGrowingOnAFullDisk(t *testing.T) {
 	s := logstest.OpenDir(t, dir, logs.Retention{AppBytes: 16 << 20})
 	disktest.Fill(t, dir, 7<<20)
 	add(t, s, noise("loud", 1, 15_000)...)
+
 	got := logstest.All(t, s, "loud")
 	if n := accountedFor(t, got, 15_000); n == 0 || !strings.Contains(got[0].Text, "disk is nearly full") || len(got) < 1000 {
 		t.Errorf("the log has %d lines, and begins with %.100q", len(got), got[0].Text)
@@ -306,7 +332,8 @@ func TestLogsStopGrowingOnAFullDisk(t *testing.T) {
 }
 
 func TestLinesAreCompressed(t *testing.T) {
-	dir, ls := t.TempDir(), lines("a", 1, 2000)
+	dir := t.TempDir()
+	ls := lines("a", 1, 2000)
 	for i := range ls {
 		ls[i].Text += strings.Repeat("GET /index.html 200 ", 25)
 	}
@@ -318,19 +345,23 @@ func TestLinesAreCompressed(t *testing.T) {
 
 func TestOldLinesAreDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, keep := t.TempDir(), logs.Retention{Age: 10 * time.Hour}
+		dir := t.TempDir()
+		keep := logs.Retention{Age: 10 * time.Hour}
 		s := logstest.OpenDir(t, dir, keep)
 		go s.Run(t.Context())
 		add(t, s, noise("gone", 1, 1)...)
 		add(t, s, line("quiet", 1))
+
 		for hour := range uint64(30) {
 			add(t, s, line("a", hour+1))
 			s.Cursors([]string{"quiet"})
 			time.Sleep(time.Hour)
 		}
+
 		time.Sleep(90 * time.Second)
 		s = logstest.OpenDir(t, dir, keep)
 		add(t, s, line("quiet", 1)) // is still known
+
 		want := "22 earlier lines were deleted: they were older than the brain's --log-retention," + texts(lines("a", 22, 30))
 		if got := texts(logstest.All(t, s, "web")); got != want {
 			t.Errorf("got %s, want %s", got, want)
@@ -356,10 +387,12 @@ func TestForgottenLinesWaitForFollowers(t *testing.T) {
 		if s.Has("web") || logstest.OpenDir(t, dir, logs.Retention{}).Has("web") {
 			t.Error("the lines can still be found")
 		}
+
 		time.Sleep(time.Hour)
 		if all := <-got + <-got; all != "a1a2" {
 			t.Errorf("got %s", all)
 		}
+
 		time.Sleep(time.Hour)
 		if left := files(dir, "*/0*"); len(left) > 0 {
 			t.Errorf("%v is left", left)

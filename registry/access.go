@@ -57,16 +57,20 @@ func parseRequest(req *http.Request) (request, bool) {
 		q.what = repoList
 		return q, true
 	}
+
 	m := repoPath.FindStringSubmatch(req.URL.Path)
 	if m == nil {
 		return q, false
 	}
-	q.repo, q.target = m[1], m[3]
+
+	q.repo = m[1]
+	q.target = m[3]
 	for what, segment := range pathSegments {
 		if segment == m[2] {
 			q.what = what
 		}
 	}
+
 	if ns := req.URL.Query().Get("ns"); ns != "" && ns != app.ClusterRegistryHost && q.isPull() { // containerd sends it to mirrors
 		q.repo = ref{host: app.NormalizeRegistryHost(ns), repo: q.repo}.localRepo()
 	}
@@ -124,6 +128,7 @@ func (c Caller) authorize(q request) error {
 	case c.HasAllProjects(), q.what != repoList && !isCache(q.repo) && c.HasRepo(q.repo):
 		return nil
 	}
+
 	return c.errOtherProject(c.Name)
 }
 
@@ -139,6 +144,7 @@ func (c Caller) authorizeBuild(q request) error {
 	case !isCache(q.repo) && !c.MayPull(q.repo):
 		return c.errOtherProject("this build")
 	}
+
 	return nil
 }
 
@@ -157,7 +163,7 @@ func (c Caller) authorizeFiles(q request) error {
 		return app.Unauthorized("%s can't read the files of apps, which may contain passwords", c.Name)
 	case q.isDelete():
 		return app.Unauthorized("the files of apps can't be deleted one by one: 'ltc images prune' deletes those that no app needs")
-	case !c.HasAllProjects() && (q.repo != filesRepo(c.Principal) || q.what != uploadResource && !q.byDigest()):
+	case !c.HasAllProjects() && (q.repo != filesRepo(c.Principal) || (q.what != uploadResource && !q.byDigest())):
 		return app.Unauthorized("%s can only use the files of apps by their digest in %s", c.Name, app.FilesRepo)
 	}
 	return nil

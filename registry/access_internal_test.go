@@ -17,13 +17,15 @@ import (
 )
 
 func TestAuthorize(t *testing.T) {
-	shop, build := app.ProjectPrincipal("shop"), &app.Build{Image: "cluster/shop/web:1"}
+	shop := app.ProjectPrincipal("shop")
+	build := &app.Build{Image: "cluster/shop/web:1"}
 	callers := map[string]Caller{
 		"admin": {Principal: app.AdminToken()}, "cell": {Cell: "a"}, "viewer": {Principal: app.Principal{Role: app.RoleViewer}},
 		"ann":   {Principal: shop},
 		"build": {Principal: app.AdminToken(), Build: build}, "ann's": {Principal: shop, Build: build},
 	}
 	d := "sha256:" + strings.Repeat("0", 64)
+
 	for line, allowed := range map[string]string{
 		"GET /v2/":                                        "admin cell viewer ann build ann's",
 		"GET /v2/_catalog":                                "admin viewer",
@@ -52,7 +54,7 @@ func TestAuthorize(t *testing.T) {
 		q, ok := parseRequest(httptest.NewRequest(method, path, http.NoBody))
 		for name, who := range callers {
 			err := who.authorize(q)
-			if !ok || (err == nil) != slices.Contains(strings.Fields(allowed), name) || err != nil && !errors.Is(err, app.ErrUnauthorized) {
+			if !ok || (err == nil) != slices.Contains(strings.Fields(allowed), name) || (err != nil && !errors.Is(err, app.ErrUnauthorized)) {
 				t.Errorf("%s by %s: got %v, %v", line, name, ok, err)
 			}
 		}
@@ -68,6 +70,7 @@ func FuzzParseRequest(f *testing.F) {
 		f.Add(path, "")
 		f.Add(path, "registry.lan:5000")
 	}
+
 	f.Fuzz(func(t *testing.T, path, ns string) {
 		q, ok := parseRequest(&http.Request{Method: http.MethodGet, URL: &url.URL{Path: "/v2/" + path, RawQuery: "ns=" + url.QueryEscape(ns)}})
 		var m mux.RouteMatch
@@ -85,6 +88,7 @@ func TestDockerHubCannotPoseAsAnotherRegistry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for image, want := range map[string]bool{
 		"cluster/web": true, "registry.lan/web": true, "nginx": true,
 		"docker.io/cluster/web": false, "docker.io/registry.lan/web": false, "docker.io/library/cluster/web": false,

@@ -35,6 +35,7 @@ func (r *Registry) SaveSource(ctx context.Context, name, file string) error {
 			return err
 		}
 		defer f.Close()
+
 		if err := atomicfile.Write(own, 0o600, func(w io.Writer) error {
 			_, err := io.Copy(w, r.disk.Reader(ctx, f, r.dir))
 			return err
@@ -42,11 +43,13 @@ func (r *Registry) SaveSource(ctx context.Context, name, file string) error {
 			return err
 		}
 	}
+
 	dgst, err := digestOfFile(own, digest.Canonical)
 	if err != nil {
 		return err
 	}
 	defer r.hold([]blob{{Digest: dgst}})()
+
 	if err := r.driver.moveBlob(own, blobPath(dgst)); err != nil {
 		return err
 	}
@@ -67,6 +70,7 @@ func (r *Registry) nameSource(ctx context.Context, name string, dgst digest.Dige
 	if err != nil {
 		return err
 	}
+
 	release, err := r.replicateManifest(ctx, sourcesRepo, data)
 	defer release()
 	if err == nil {
@@ -111,10 +115,12 @@ func (r *Registry) CopySource(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer r.hold([]blob{content})()
+
 	f, err := r.OpenSource(ctx, from)
 	if err != nil {
 		return err
 	}
+
 	f.Close()
 	return r.nameSource(ctx, to, content.Digest)
 }
@@ -129,6 +135,7 @@ func (r *Registry) DeleteSource(ctx context.Context, name string) error {
 		return err
 	}
 	defer r.gcLock.Unlock()
+
 	image := &imageInfo{repo: sourcesRepo, StoredImage: app.StoredImage{Digest: manifest.String(), Tags: []string{name}}}
 	if err := r.deleteImage(ctx, image); err != nil {
 		return err

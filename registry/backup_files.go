@@ -36,6 +36,7 @@ func BackupFiles(dir string, images bool) ([]string, error) {
 	if !images {
 		start = filepath.Join(root, app.FilesRepo)
 	}
+
 	files := map[string]bool{}
 	err := filepath.WalkDir(start, func(path string, d fs.DirEntry, err error) error {
 		name, relErr := filepath.Rel(root, path)
@@ -51,6 +52,7 @@ func BackupFiles(dir string, images bool) ([]string, error) {
 		case d.IsDir():
 			return nil
 		}
+
 		files[filepath.Join(reposDir, name)] = true
 		if d.Name() == "link" {
 			addBlob(files, path)
@@ -60,6 +62,7 @@ func BackupFiles(dir string, images bool) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
+
 	all := make([]string, 0, len(files))
 	for f := range files {
 		all = append(all, f)
@@ -75,11 +78,13 @@ func NamedFiles(dir string, st table.Store, images bool) (files, missing []strin
 	if err != nil {
 		return nil, nil, err
 	}
+
 	named := c.snapshot()
 	maps.DeleteFunc(named.Images, func(key string, _ imageRecord) bool {
 		repo, _ := splitImageKey(key)
 		return !images && !app.IsFilesRepo(repo)
 	})
+
 	for _, b := range named.blobs() {
 		files = append(files, blobFile(b.Digest))
 	}

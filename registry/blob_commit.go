@@ -26,7 +26,9 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as pull
 	if _, err := r.repository(ctx, x.localRepo()); err != nil { // validates the name, which becomes a path
 		return err
 	}
-	release, hurrying := f.release, f.hurrying
+
+	release := f.release
+	hurrying := f.hurrying
 	return r.trySources(ctx, x, as, func(u *repoClient) error {
 		b, err := u.blob(ctx, dgst)
 		if err != nil {
@@ -36,6 +38,7 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as pull
 			b.Close()
 			return err
 		}
+
 		to, err := os.CreateTemp(r.incomingDir(), "")
 		if err != nil {
 			b.Close()
@@ -43,17 +46,20 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as pull
 		}
 		defer os.Remove(to.Name()) // gone already if it was committed
 		defer to.Close()
+
 		f := f
 		if now, _ := f.snapshot(); now.path != "" { // clients have received a part that can't be taken back
 			f.update(func() { f.superseded = true })
 			f = &download{}
 		}
+
 		f.update(func() { f.path, f.size = to.Name(), b.size })
 		err = writeDownload(to, r.disk.Reader(ctx, r.meterDownload(x.localRepo(), digest.Digest(dgst), b), r.dir), f)
 		b.Close()
 		if err != nil {
 			return err
 		}
+
 		release()
 		r.waitUntilIdle(ctx, hurrying)
 		return r.commitBlob(ctx, x.localRepo(), to, digest.Digest(dgst))
@@ -90,6 +96,7 @@ func (r *Registry) waitUntilIdle(ctx context.Context, hurrying <-chan struct{}) 
 		if since >= idleTime || time.Now().After(latest) {
 			return
 		}
+
 		select {
 		case <-time.After(idleTime - since):
 		case <-hurrying:
@@ -105,9 +112,11 @@ func (r *Registry) waitUntilIdle(ctx context.Context, hurrying <-chan struct{}) 
 func (r *Registry) commitBlob(ctx context.Context, repo string, from *os.File, want digest.Digest) error {
 	r.committing.Lock()
 	defer r.committing.Unlock()
+
 	if _, err := from.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
+
 	got, err := want.Algorithm().FromReader(from)
 	if err != nil {
 		return err
@@ -118,8 +127,10 @@ func (r *Registry) commitBlob(ctx context.Context, repo string, from *os.File, w
 	if err := from.Sync(); err != nil {
 		return err
 	}
+
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
+
 	if err := r.driver.moveBlob(from.Name(), blobPath(want)); err != nil {
 		return err
 	}

@@ -62,15 +62,19 @@ func TestDownloadedBlobsAreCommitted(t *testing.T) {
 	}{{"after a while", false}, {"at the end", true}} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
-			u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)
+			u := newTestRegistry(t)
+			b := newBrain(t, dir)
+			ctx := contextFor(t, time.Minute)
 			image, _, _ := u.push(t, "team/web:1", 300_000, 3)
 			if err := b.pull(ctx, image); err != nil {
 				t.Fatal(err)
 			}
+
 			u.Close()
 			if list, err := b.List(ctx); err != nil || len(list) != 1 || list[0].Partial {
 				t.Errorf("just pulled: %+v %v", list, err)
 			}
+
 			if tt.end {
 				if err := b.Close(); err != nil {
 					t.Fatal(err)
@@ -78,9 +82,11 @@ func TestDownloadedBlobsAreCommitted(t *testing.T) {
 			} else {
 				waitUntil(ctx, t, "all is kept", func() bool { return len(findFiles(t, filepath.Join(dir, "incoming"), anyFile)) == 0 })
 			}
+
 			if n := len(findFiles(t, dir, isBlob)); n != 5 { // the manifest, the config and three layers
 				t.Errorf("%d blobs are kept", n)
 			}
+
 			again := newBrain(t, dir)
 			if err := again.pull(ctx, image); err != nil {
 				t.Errorf("after a new start: %v", err)
@@ -93,8 +99,11 @@ func TestDownloadedBlobsAreCommitted(t *testing.T) {
 func TestCorruptLayerIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, dir)
+	ctx := contextFor(t, time.Minute)
 	image, _, _ := u.push(t, "team/web:1", 300_000, 1)
+
 	u.setHandler(onlyBlobs(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		rec := httptest.NewRecorder()
 		next.ServeHTTP(rec, r)
@@ -102,13 +111,16 @@ func TestCorruptLayerIsNotCommitted(t *testing.T) {
 		body[len(body)/2] ^= 1
 		_, _ = w.Write(body)
 	}))
+
 	if err := b.pull(ctx, image); err == nil {
 		t.Error("it was taken for what was asked for")
 	}
+
 	waitUntil(ctx, t, "it is deleted", func() bool { return len(findFiles(t, filepath.Join(dir, "incoming"), anyFile)) == 0 })
 	if blobs := findFiles(t, dir, isBlob); len(blobs) != 1 { // the manifest
 		t.Errorf("stored: %v", blobs)
 	}
+
 	u.setHandler(func(w http.ResponseWriter, r *http.Request, next http.Handler) { next.ServeHTTP(w, r) })
 	if err := b.pull(ctx, image); err != nil {
 		t.Errorf("from a registry that is well again: %v", err)
@@ -125,6 +137,7 @@ func TestIncompleteDownloadsAreDeletedAtStart(t *testing.T) {
 	if err := os.WriteFile(left, []byte("half of a layer"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	newBrain(t, dir)
 	if files := findFiles(t, filepath.Dir(left), anyFile); len(files) > 0 {
 		t.Errorf("left behind: %v", files)
@@ -134,15 +147,19 @@ func TestIncompleteDownloadsAreDeletedAtStart(t *testing.T) {
 // An invalid repository name, which could lead out of the directory, is refused.
 func TestInvalidRepositoryName(t *testing.T) {
 	dir := t.TempDir()
-	u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, dir)
+	ctx := contextFor(t, time.Minute)
 	image, _, _ := u.push(t, "team/web:1", 1000, 1)
 	if err := b.pull(ctx, image); err != nil {
 		t.Fatal(err)
 	}
+
 	path, err := registry.LocalRepo(image)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	host, _, _ := strings.Cut(path, "/")
 	u.setHandler(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { _, _ = w.Write([]byte("evil")) })
 	srv := strings.TrimPrefix(b.host, "http://")
@@ -151,6 +168,7 @@ func TestInvalidRepositoryName(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	fmt.Fprintf(conn, "GET /v2/%s/../../evil/blobs/%s HTTP/1.1\r\nHost: x\r\n\r\n", host, digest.FromString("evil"))
 	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
@@ -164,7 +182,9 @@ func TestInvalidRepositoryName(t *testing.T) {
 // An interrupted pull can resume with a range of a stored layer, but only from the
 // repositories that the layer belongs to.
 func TestRangeRequests(t *testing.T) {
-	u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
+	ctx := contextFor(t, time.Minute)
 	image, img, _ := u.push(t, "team/web:1", 600_000, 1)
 	if err := b.pull(ctx, image); err != nil {
 		t.Fatal(err)
@@ -172,39 +192,46 @@ func TestRangeRequests(t *testing.T) {
 	if err := b.Close(); err != nil { // keeps it
 		t.Fatal(err)
 	}
+
 	u.Close()
 	layer, dgst, path := firstLayer(t, image, img)
 	whole, err := layer.Compressed()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want, err := io.ReadAll(whole)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	get := func(repo string, from int) (int, []byte) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+b.host+"/v2/"+repo+"/blobs/"+dgst.String(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
 		res, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer res.Body.Close()
+
 		got, err := io.ReadAll(res.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return res.StatusCode, got
 	}
+
 	for _, from := range []int{0, 1, 200_000, len(want) - 1} {
 		if code, got := get(path, from); code != http.StatusPartialContent || !bytes.Equal(got, want[from:]) {
 			t.Errorf("from %d: %d, %d bytes of %d", from, code, len(got), len(want)-from)
 		}
 	}
+
 	if code, _ := get("other", 0); code != http.StatusNotFound {
 		t.Errorf("another repository has it: %d", code)
 	}

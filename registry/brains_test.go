@@ -70,11 +70,14 @@ func (g *group) addAt(dir string, role app.BrainRole) app.Brain {
 		m.storage.Handler().ServeHTTP(w, r)
 	}))
 	g.t.Cleanup(srv.Close)
+
 	b := app.Brain{Name: fmt.Sprint("b", len(g.machines)), API: srv.Listener.Addr().String(), Role: role, Healthy: true}
 	m.storage = openStorage(g.t, registry.StorageConfig{Dir: m.dir, Name: b.Name, Client: srv.Client(), Brains: g.all})
 	g.machines = append(g.machines, m)
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	g.brains = append(g.brains, b)
 	g.changed.Notify()
 	return b
@@ -91,6 +94,7 @@ func (g *group) elect(n int) *testBrain {
 	if g.leader != nil {
 		must(g.t, g.leader.Close())
 	}
+
 	g.mu.Lock()
 	for i, b := range g.brains {
 		if b.Role == app.BrainLeader {
@@ -100,6 +104,7 @@ func (g *group) elect(n int) *testBrain {
 	g.brains[n].Role = app.BrainLeader
 	g.changed.Notify()
 	g.mu.Unlock()
+
 	g.leader = newLeader(g.t, g.machines[n].dir, g.machines[n].storage, g.store)
 	return g.leader
 }
@@ -163,10 +168,12 @@ func TestPushNeedsASecondBrain(t *testing.T) {
 	first := g.leader.pushNew(t, "web:1")
 	g.machines[1].down.Store(true)
 	g.machines[2].down.Store(true)
+
 	img, err := g.leader.tryPush(t, "web:1")
 	if err == nil || !strings.Contains(err.Error(), "must be on two") || !strings.Contains(err.Error(), "brain b2") {
 		t.Errorf("got %v", err)
 	}
+
 	ref, err := name.ParseReference(g.leader.host + "/web:1")
 	must(t, err)
 	for range 4 { // in the end, the leader has all layers, and only the manifest is sent
@@ -189,6 +196,7 @@ func TestPushWithFullDisks(t *testing.T) {
 		!strings.Contains(err.Error(), diskspace.ErrFull.Error()) {
 		t.Errorf("got %v", err)
 	}
+
 	g.follow(2)
 	must(t, os.Remove(filler))
 	g.waitUntil("the brain has caught up", func() bool {
@@ -203,6 +211,7 @@ func TestPushGoesOnWithoutALearner(t *testing.T) {
 	if !slices.Equal(g.blobs(0), g.blobs(1)) {
 		t.Error("the push didn't wait for the learner")
 	}
+
 	g.machines[1].down.Store(true)
 	g.leader.pushNew(t, "web:2")
 	g.machines[1].down.Store(false)
@@ -225,6 +234,7 @@ func TestReturningBrainForgetsWhatHasChanged(t *testing.T) {
 			g.follow(0)
 			g.waitForSameBlobs(0, 1)
 		}
+
 		b = g.elect(0)
 		b.wantImage(t, "cluster/web:1", dgst)
 		b.wantImage(t, "cluster/gone:1", "")
@@ -255,13 +265,16 @@ func TestLeaderKeepsThePartsOfAnImageThatItLacks(t *testing.T) {
 	dgst, err := index.Digest()
 	must(t, err, os.Remove(filepath.Join(g.machines[1].dir, "storage/docker/registry/v2/blobs/sha256", dgst.Hex[:2], dgst.Hex, "data")))
 	g.machines[0].down.Store(true)
-	b, before := g.elect(1), g.blobs(1)
-	if b.prune(t, registry.PruneOptions{}); !slices.Equal(g.blobs(1), before) {
+	b := g.elect(1)
+	before := g.blobs(1)
+	b.prune(t, registry.PruneOptions{})
+	if !slices.Equal(g.blobs(1), before) {
 		t.Errorf("%d of %d blobs are left", len(g.blobs(1)), len(before))
 	}
 	if all, err := b.List(asAdmin(t)); err != nil || len(all) != 1 || !all[0].Partial {
 		t.Errorf("got %+v, %v, want one partial image", all, err)
 	}
+
 	g.machines[0].down.Store(false)
 	g.background(b.Run)
 	g.waitForSameBlobs(1, 0)
@@ -272,6 +285,7 @@ func TestDamagedCopiesAreReplaced(t *testing.T) {
 	dgst := g.leader.pushNew(t, "web:1")
 	brains, _ := g.all()
 	must(t, g.leader.CopyTo(asAdmin(t), brains...))
+
 	for _, m := range g.machines[:2] {
 		for _, file := range findFiles(t, m.dir, isBlob) {
 			must(t, os.WriteFile(file, []byte("garbage"), 0o600))
@@ -288,6 +302,7 @@ func TestCopyToANewBrain(t *testing.T) {
 	if err := g.leader.CopyTo(asAdmin(t), joined); err == nil {
 		t.Error("no error although the brain is down")
 	}
+
 	g.machines[1].down.Store(false)
 	must(t, g.leader.CopyTo(asAdmin(t), joined))
 	g.machines[0].down.Store(true)
@@ -295,7 +310,8 @@ func TestCopyToANewBrain(t *testing.T) {
 }
 
 func TestNextLeaderHasTheCachedImagesOfApps(t *testing.T) {
-	u, g := newTestRegistry(t), threeBrains(t)
+	u := newTestRegistry(t)
+	g := threeBrains(t)
 	image, _, _ := u.push(t, "team/db:1", 1000, 2)
 	unused, _, _ := u.push(t, "team/unused:1", 1000, 2)
 	tag, err := g.leader.Pull(asAdmin(t), "shop", image, registry.PullOptions{Platforms: []string{"linux/amd64"}})
@@ -307,7 +323,8 @@ func TestNextLeaderHasTheCachedImagesOfApps(t *testing.T) {
 	u.Close()
 	g.elect(1).wantImage(t, image, tag.Digest)
 	g.follow(0)
-	if g.waitForSameBlobs(0, 1); !slices.Equal(g.blobs(0), needed) {
+	g.waitForSameBlobs(0, 1)
+	if !slices.Equal(g.blobs(0), needed) {
 		t.Errorf("the former leader has %.8q, want %.8q", g.blobs(0), needed)
 	}
 }
@@ -326,14 +343,17 @@ func TestNamingALayerGrantsNothing(t *testing.T) {
 	req.Header.Set("Content-Type", kind)
 	resp, err := http.DefaultClient.Do(req)
 	must(t, err)
-	if resp.Body.Close(); resp.StatusCode != http.StatusCreated {
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusCreated {
 		t.Fatalf("push: got %s", resp.Status)
 	}
+
 	b := g.elect(1)
 	for path, want := range map[string]int{"bank/db/blobs/": 200, "shop/web/blobs/": 404, "shop/web/manifests/": 404} {
 		resp, err := http.Get("http://" + b.host + "/v2/" + path + layer.String())
 		must(t, err)
-		if resp.Body.Close(); resp.StatusCode != want {
+		resp.Body.Close()
+		if resp.StatusCode != want {
 			t.Errorf("%s: got %s, want %d", path, resp.Status, want)
 		}
 	}

@@ -66,6 +66,7 @@ func (set imageSet) blobs() []blob {
 			all[b.Digest] = blob{Digest: b.Digest, Size: b.Size}
 		}
 	}
+
 	return slices.SortedFunc(maps.Values(all), func(a, b blob) int {
 		return cmp.Or(cmp.Compare(a.Size, b.Size), cmp.Compare(a.Digest, b.Digest))
 	})
@@ -112,8 +113,9 @@ func (c *catalog) put(d *disk, l link, to digest.Digest) error {
 		}
 		return c.tags.Put(l.key(), to)
 	}
+
 	image, err := d.describe(l.repo, to)
-	if have, exists := c.images.Get(l.key()); err != nil || exists && reflect.DeepEqual(have, image) {
+	if have, exists := c.images.Get(l.key()); err != nil || (exists && reflect.DeepEqual(have, image)) {
 		return err
 	}
 	return c.images.Put(l.key(), image)
@@ -133,11 +135,13 @@ func (c *catalog) delete(l link) error {
 // several brains, such names have been deleted while this brain was away, so only names whose rows are damaged are
 // taken.
 func (c *catalog) importDisk(d *disk, onDisk imageSet, all bool) error {
-	images, tags := map[string]*imageRecord{}, map[string]*digest.Digest{}
+	images := map[string]*imageRecord{}
+	tags := map[string]*digest.Digest{}
 	for key := range onDisk.Images {
-		if _, named := c.images.Get(key); named || !all && !slices.Contains(c.images.Damaged(), key) {
+		if _, named := c.images.Get(key); named || (!all && !slices.Contains(c.images.Damaged(), key)) {
 			continue
 		}
+
 		image, err := d.describe(splitImageKey(key))
 		if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, errNoManifest) {
 			return err
@@ -146,11 +150,13 @@ func (c *catalog) importDisk(d *disk, onDisk imageSet, all bool) error {
 			images[key] = &image
 		}
 	}
+
 	for key, dgst := range onDisk.Tags {
 		if _, named := c.tags.Get(key); !named && d.hasFile(dgst) && (all || slices.Contains(c.tags.Damaged(), key)) {
 			tags[key] = &dgst
 		}
 	}
+
 	if err := writeRows(c.tags, tags); err != nil { // first, because an image without its tag counts as unused
 		return err
 	}
@@ -172,6 +178,7 @@ func writeRows[T any](t *table.Table[T], rows map[string]*T) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -182,10 +189,12 @@ func (r *Registry) adoptDisk() error {
 	if err != nil {
 		return err
 	}
+
 	onDisk, err := r.driver.scan()
 	if err != nil {
 		return fmt.Errorf("list the images in %s: %w", r.dir, err)
 	}
+
 	alone := !slices.ContainsFunc(r.otherBrains(), hasVote)
 	err = r.catalog.importDisk(r.driver, onDisk, alone || len(marker) == 0)
 	if len(marker) == 0 {
@@ -196,6 +205,7 @@ func (r *Registry) adoptDisk() error {
 			return fmt.Errorf("record the images in the store: %w", err)
 		}
 	}
+
 	named := r.catalog.snapshot()
 	if err == nil {
 		err = r.driver.unlink(onDisk, named)
@@ -237,6 +247,7 @@ func (d *disk) missingImages(named imageSet) []string {
 			}
 		}
 	}
+
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
@@ -247,13 +258,18 @@ func ForgetMissingImages(dir string, st table.Store) error {
 	if err != nil {
 		return err
 	}
-	named, d := c.snapshot(), &disk{dir: dir}
-	images, tags := map[string]*imageRecord{}, map[string]*digest.Digest{}
+
+	named := c.snapshot()
+	d := &disk{dir: dir}
+	images := map[string]*imageRecord{}
+	tags := map[string]*digest.Digest{}
+
 	for key := range named.Images {
 		if _, dgst := splitImageKey(key); !d.hasFile(dgst) {
 			images[key] = nil
 		}
 	}
+
 	for key, dgst := range named.Tags {
 		if !d.hasFile(dgst) {
 			tags[key] = nil
@@ -279,6 +295,7 @@ func (d *disk) changeName(ctx context.Context, commit func(*catalog) error, writ
 			return write()
 		}
 	}
+
 	if to, ok := ctx.Value(storeErrorKey{}).(*error); ok {
 		*to = err
 	}

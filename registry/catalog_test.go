@@ -108,12 +108,14 @@ func TestImagesOutliveTheirRecords(t *testing.T) {
 			for _, image := range []string{"shop/web:1", "shop:_manifests", "tags/current:link"} {
 				tags["cluster/"+image] = b.pushNew(t, image)
 			}
+
 			must(t, b.Close())
 			harm(t, dir)
 			b = newBrain(t, dir)
 			if n := b.prune(t, registry.PruneOptions{}); n != 0 {
 				t.Errorf("%d images were deleted", n)
 			}
+
 			for image, dgst := range tags {
 				b.wantImage(t, image, dgst)
 			}
@@ -140,22 +142,27 @@ func TestPushFailsIfTheStoreDoes(t *testing.T) {
 
 func TestMissingImages(t *testing.T) {
 	dir, empty := t.TempDir(), t.TempDir()
-	b, st := newBrain(t, dir), storeOf(t, dir)
+	b := newBrain(t, dir)
+	st := storeOf(t, dir)
 	b.pushNew(t, "web:1")
 	b.pushNew(t, app.FilesRepo+":1")
+
 	check := func(dir string, want ...string) {
 		t.Helper()
 		if got, err := registry.MissingImages(dir, st); err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
 	}
+
 	must(t, b.Close(), registry.ForgetMissingImages(dir, st))
 	check(dir)
 	check(empty, "cluster/web:1", "config files of apps")
+
 	files, missing, err := registry.NamedFiles(empty, st, false)
 	if len(files) != 4 || !slices.Equal(missing, []string{"config files of apps"}) {
 		t.Errorf("a backup without images needs %q and lacks %q, %v", files, missing, err)
 	}
+
 	must(t, registry.ForgetMissingImages(empty, st))
 	check(empty)
 }
@@ -178,7 +185,8 @@ func (b *testBrain) wantSource(t *testing.T, name, want string) {
 }
 
 func TestSources(t *testing.T) {
-	dir, ctx := t.TempDir(), asAdmin(t)
+	dir := t.TempDir()
+	ctx := asAdmin(t)
 	b := newBrain(t, dir)
 	b.saveSource(t, "a", "the code")
 	must(t, b.CopySource(ctx, "a", "b"), b.DeleteSource(ctx, "a"), b.DeleteSource(ctx, "a"))
@@ -187,15 +195,19 @@ func TestSources(t *testing.T) {
 	if _, err := b.OpenSource(ctx, "a"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a deleted source: got %v", err)
 	}
+
 	resp, err := http.Get("http://" + b.host + "/v2/" + app.FilesRepo + "/sources/tags/list")
 	must(t, err)
-	if resp.Body.Close(); resp.StatusCode != http.StatusUnauthorized {
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusUnauthorized {
 		t.Errorf("listing sources: got %s", resp.Status)
 	}
+
 	files, err := registry.BackupFiles(dir, false)
 	if n := len(slices.DeleteFunc(files, func(f string) bool { return !isBlob(f) })); n != 2 {
 		t.Errorf("a backup has %d blobs, %v, want the source and its manifest", n, err)
 	}
+
 	must(t, b.DeleteSource(ctx, "b"))
 	if left := findFiles(t, dir, isBlob); len(left) > 0 {
 		t.Errorf("left on the disk: %q", left)

@@ -41,6 +41,7 @@ func (s *Storage) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+PeerPath+"blobs/{digest}", s.serveCopy)
 	mux.HandleFunc("POST "+PeerPath+"copy", s.copyForLeader)
+
 	mux.HandleFunc("GET "+PeerPath+"list", func(w http.ResponseWriter, req *http.Request) {
 		if r := s.term.Load(); r != nil {
 			r.serveList(w, req)
@@ -70,11 +71,13 @@ func (s *Storage) copyForLeader(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, "the list of blobs is invalid", http.StatusBadRequest)
 		return
 	}
+
 	s.gcLock.RLock() // a collection either spares the blobs, or has ended before the lookup
 	for _, b := range blobs {
 		s.requested.Store(b.Digest, true)
 	}
 	s.gcLock.RUnlock()
+
 	switch err := s.fetchAll(withBlobChecks(req.Context()), blobs); {
 	case errors.Is(err, diskspace.ErrFull):
 		http.Error(w, err.Error(), http.StatusInsufficientStorage)
@@ -114,6 +117,7 @@ func (s *Storage) ask(ctx context.Context, b app.Brain, method, path string, bod
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := s.client.Do(req)
 	if err != nil {
 		return nil, fmt.Errorf("brain %s doesn't respond: %w", b.Name, errors.Unwrap(err)) // without the URL
@@ -141,6 +145,7 @@ func (s *Storage) fetchAll(ctx context.Context, blobs []blob) error {
 			return err
 		})
 	}
+
 	if err := g.Wait(); err != nil || lost.Load() == nil {
 		return err
 	}
@@ -154,9 +159,11 @@ func (s *Storage) fetch(ctx context.Context, dgst digest.Digest) error {
 		return err
 	}
 	defer release()
+
 	if _, err := s.driver.Stat(ctx, blobPath(dgst)); !isPathNotFound(err) {
 		return err
 	}
+
 	err = errNoCopy
 	for brains := s.otherBrains(); ctx.Err() == nil && !errors.Is(err, diskspace.ErrFull); {
 		o, found := s.findCopy(ctx, brains, dgst)
@@ -168,6 +175,7 @@ func (s *Storage) fetch(ctx context.Context, dgst digest.Digest) error {
 		}
 		brains = slices.DeleteFunc(brains, func(b app.Brain) bool { return b.Name == o.brain })
 	}
+
 	return fmt.Errorf("copy %.19s: %w", dgst, cmp.Or(ctx.Err(), err))
 }
 
@@ -180,7 +188,8 @@ type offer struct {
 
 // findCopy asks all brains at once, so that a brain that is down delays nothing, and returns the first offer.
 func (s *Storage) findCopy(ctx context.Context, brains []app.Brain, dgst digest.Digest) (first offer, found bool) {
-	offers, cancels := make(chan offer), map[string]context.CancelFunc{}
+	offers := make(chan offer)
+	cancels := map[string]context.CancelFunc{}
 	for _, b := range brains {
 		ctx, cancel := context.WithCancel(ctx)
 		cancels[b.Name] = cancel
@@ -191,21 +200,26 @@ func (s *Storage) findCopy(ctx context.Context, brains []app.Brain, dgst digest.
 			offers <- offer{b.Name, resp, cancel}
 		}()
 	}
+
 	for range brains {
 		o := <-offers
 		if found || o.resp == nil {
-			if o.cancel(); o.resp != nil {
+			o.cancel()
+			if o.resp != nil {
 				o.resp.Body.Close()
 			}
 			continue
 		}
-		first, found = o, true
+
+		first = o
+		found = true
 		for name, cancel := range cancels {
 			if name != o.brain {
 				cancel()
 			}
 		}
 	}
+
 	return first, found
 }
 
@@ -238,6 +252,7 @@ func (s *Storage) storeBlob(content io.Reader, dgst digest.Digest) error {
 	}
 	defer os.Remove(f.Name()) // gone already if it was stored
 	defer f.Close()
+
 	verifier := dgst.Verifier()
 	if _, err := io.CopyBuffer(io.MultiWriter(f, verifier), content, make([]byte, downloadBuffer)); err != nil {
 		return err
@@ -248,6 +263,7 @@ func (s *Storage) storeBlob(content io.Reader, dgst digest.Digest) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
+
 	s.gcLock.RLock()
 	defer s.gcLock.RUnlock()
 	return s.driver.moveBlob(f.Name(), blobPath(dgst))

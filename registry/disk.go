@@ -147,6 +147,7 @@ func (d *disk) GetContent(ctx context.Context, name string) ([]byte, error) {
 			return nil, driver.PathNotFoundError{Path: name}
 		}
 	}
+
 	content, err := d.StorageDriver.GetContent(ctx, name)
 	if err != nil || path.Base(name) != "link" || digest.Digest(content).Validate() == nil {
 		return content, err
@@ -154,6 +155,7 @@ func (d *disk) GetContent(ctx context.Context, name string) ([]byte, error) {
 	if dgst, ok := digestOfDir(name); ok {
 		return []byte(dgst), nil
 	}
+
 	d.log.Warn("a tag of a cached image is damaged, so its registry will be asked again", "file", d.file(name))
 	return nil, driver.PathNotFoundError{Path: name}
 }
@@ -162,18 +164,21 @@ func (d *disk) GetContent(ctx context.Context, name string) ([]byte, error) {
 func (d *disk) Stat(ctx context.Context, name string) (driver.FileInfo, error) {
 	info, err := d.StorageDriver.Stat(ctx, name)
 	dgst, ok := digestOfDir(name)
-	if err != nil || !ok || !isBlob(name) || info.Size() > maxEagerCheck && ctx.Value(blobChecksKey{}) == nil {
+	if err != nil || !ok || !isBlob(name) || (info.Size() > maxEagerCheck && ctx.Value(blobChecksKey{}) == nil) {
 		return info, err
 	}
+
 	release, err := d.checks.Acquire(ctx, dgst)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
+
 	state := blobState{info.Size(), info.ModTime().UnixNano()}
 	if was, _ := d.intact.Load(dgst); was == state {
 		return info, nil
 	}
+
 	switch got, err := digestOfFile(d.file(name), dgst.Algorithm()); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, driver.PathNotFoundError{Path: name}
@@ -183,10 +188,12 @@ func (d *disk) Stat(ctx context.Context, name string) (driver.FileInfo, error) {
 		d.intact.Store(dgst, state)
 		return info, nil
 	}
+
 	kept := filepath.Join(d.dir, damagedDir, dgst.Encoded())
 	if err := errors.Join(os.MkdirAll(filepath.Dir(kept), 0o700), os.Rename(d.file(name), kept)); err != nil {
 		return nil, err
 	}
+
 	d.log.Warn("a part of an image is damaged and was moved away; push or build the image again unless it is from another registry",
 		"digest", dgst, "file", kept)
 	return nil, driver.PathNotFoundError{Path: name}

@@ -28,6 +28,7 @@ func randomImage(t *testing.T, layerMB, layers int64) (v1.Image, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d, err := img.Digest()
 	if err != nil {
 		t.Fatal(err)
@@ -42,6 +43,7 @@ func TestAFullDiskOnlyCostsImagesThatNothingNeeds(t *testing.T) {
 		pushImage(t, b.host+"/web"+strings.Replace(as, "DIGEST", dgst, 1), img)
 		return dgst
 	}
+
 	revision := push(":latest")
 	b.inUse[registry.ImageKey("cluster/web", revision)] = []string{"web"}
 	unused := push(":latest")
@@ -50,12 +52,14 @@ func TestAFullDiskOnlyCostsImagesThatNothingNeeds(t *testing.T) {
 	if err := b.disk.Need(asAdmin(t), b.dir, 6<<20); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("more room: got %v", err)
 	}
+
 	all, err := b.List(asAdmin(t))
 	for _, i := range all {
 		if !want[i.Digest] || i.Partial {
 			t.Errorf("got %+v; %s is unused", i, unused)
 		}
 	}
+
 	if err != nil || len(all) != len(want) {
 		t.Errorf("got %d images and %v, want %d", len(all), err, len(want))
 	}
@@ -68,21 +72,25 @@ func TestAPushThatDoesNotFitIsRefusedAtOnce(t *testing.T) {
 		if err := tarball.WriteToFile(file, name.MustParseReference("web"), img); err != nil {
 			t.Fatal(err)
 		}
+
 		a, err := archive.Open(file, "")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_, err = a.Push(asAdmin(t), archive.Remote{
 			Host: b.host, Repo: repo, Transport: http.DefaultTransport, Progress: func(done, _ int64) { sent = done },
 		})
 		return sent, err
 	}
+
 	fits, _ := randomImage(t, 12, 1)
 	for _, repo := range []string{"web:1", "web:2"} { // the second time, nothing is missing
 		if _, err := push(fits, repo); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	large, _ := randomImage(t, 9, 1)
 	sent, err := push(large, "web:3")
 	if !errors.Is(err, app.ErrDiskFull) || !strings.Contains(err.Error(), "10 MiB are needed") || sent > 1<<20 {
@@ -120,16 +128,20 @@ func TestUnfinishedUploadsAreDeleted(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(b.dir, "*/docker/registry/v2/repositories/shop/web/_uploads/*/data"))
 		return files
 	}
+
 	b.startUpload(t)
 	old := time.Now().Add(-time.Hour)
 	if err := os.Chtimes(uploads()[0], old, old); err != nil {
 		t.Fatal(err)
 	}
+
 	b.startUpload(t)
 	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{}); err != nil || len(uploads()) != 1 {
 		t.Errorf("got %v and %q, want only the recent upload", err, uploads())
 	}
-	if b = newBrain(t, dir); len(uploads()) != 0 {
+
+	b = newBrain(t, dir)
+	if len(uploads()) != 0 {
 		t.Errorf("after a restart: got %q", uploads())
 	}
 }

@@ -17,6 +17,7 @@ func TestDamagedImagesAreStoredAgain(t *testing.T) {
 		info, err := os.Stat(path)
 		return isBlob(path) && err == nil && info.Size() > 300_000
 	}
+
 	empty := func([]byte) []byte { return nil }
 	garbage := func(b []byte) []byte { return bytes.Repeat([]byte{'x'}, len(b)) }
 	for _, tt := range []struct {
@@ -31,25 +32,31 @@ func TestDamagedImagesAreStoredAgain(t *testing.T) {
 		{"garbage in layers", isLayer, garbage, 2},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			ctx, dir := contextFor(t, time.Minute), t.TempDir()
+			ctx := contextFor(t, time.Minute)
+			dir := t.TempDir()
 			cached, _, _ := newTestRegistry(t).push(t, "web", 400_000, 1)
+
 			pushed, err := random.Image(400_000, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			use := func() {
 				t.Helper()
 				b := newBrain(t, dir)
 				pushImage(t, b.host+"/shop:1", pushed)
+
 				for _, image := range []string{cached, "cluster/shop:1"} {
 					if err := b.pull(ctx, image); err != nil {
 						t.Fatalf("pull %s: %v", image, err)
 					}
 				}
+
 				if err := b.Close(); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			use()
 			for _, file := range findFiles(t, dir, tt.files) {
 				content, err := os.ReadFile(file)
@@ -60,6 +67,7 @@ func TestDamagedImagesAreStoredAgain(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			use()
 			if kept, _ := filepath.Glob(filepath.Join(dir, "damaged", "*")); len(kept) != tt.kept {
 				t.Errorf("%d damaged blobs were kept, want %d", len(kept), tt.kept)

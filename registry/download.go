@@ -59,10 +59,12 @@ func (r *Registry) streamBlob(w http.ResponseWriter, req *http.Request, x ref, d
 	if err := digest.Digest(dgst).Validate(); err != nil {
 		return false, app.Invalid("invalid digest %.100q", dgst)
 	}
+
 	release, err := acquire(req.Context(), &r.transfers, r.slotOwner(x, as))
 	if err != nil {
 		return false, err
 	}
+
 	f := r.joinDownload(x, dgst, as, release)
 	now, news := f.snapshot()
 	for ; now.path == "" && !now.done; now, news = f.snapshot() {
@@ -72,11 +74,13 @@ func (r *Registry) streamBlob(w http.ResponseWriter, req *http.Request, x ref, d
 			return false, req.Context().Err()
 		}
 	}
+
 	file, openErr := os.Open(now.path)
 	if now.path == "" || openErr != nil { // committed or failed in the meantime
 		return false, waitForDownload(req.Context(), f)
 	}
 	defer file.Close()
+
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Docker-Content-Digest", dgst)
@@ -95,13 +99,16 @@ func (r *Registry) joinDownload(x ref, dgst string, as puller, release func()) *
 	key := x.localRepo() + "@" + dgst
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if f := r.downloads[key]; f != nil {
 		release()
 		return f
 	}
+
 	f := &download{progress: progress{size: -1}, release: release, hurrying: make(chan struct{})}
 	f.hurry = sync.OnceFunc(func() { close(f.hurrying) })
 	r.downloads[key] = f
+
 	r.background.Go(func() {
 		defer release()
 		err := r.downloadBlob(r.baseCtx, x, dgst, as, f)
@@ -147,14 +154,16 @@ func sendDownload(w io.Writer, req *http.Request, file io.ReaderAt, f *download)
 			}
 			sent += int64(n)
 		}
+
 		switch {
-		case now.complete || now.size >= 0 && sent == now.size:
+		case now.complete || (now.size >= 0 && sent == now.size):
 			return nil
 		case now.superseded:
 			return io.ErrUnexpectedEOF
 		case now.done:
 			return now.err
 		}
+
 		select {
 		case <-news:
 		case <-req.Context().Done():

@@ -74,6 +74,7 @@ func describeError(r ref, s source, err error) string {
 	if s.Mirror != "" {
 		host = "the mirror " + s.Mirror
 	}
+
 	var dns *net.DNSError
 	var cert *tls.CertificateVerificationError
 	var record tls.RecordHeaderError
@@ -81,6 +82,7 @@ func describeError(r ref, s source, err error) string {
 	var timeout net.Error
 	var refused refusedError
 	var paused pausedError
+
 	switch text := err.Error(); {
 	case errors.Is(err, app.ErrInvalid):
 		return text

@@ -24,8 +24,10 @@ func TestErrorMessages(t *testing.T) {
 	status := func(code int) error {
 		return &transport.Error{StatusCode: code, Errors: []transport.Diagnostic{{Message: "s1gned"}}}
 	}
-	known, user := source{}, source{Registry: app.Registry{Username: "me"}, password: "s3cret"}
+	known := source{}
+	user := source{Registry: app.Registry{Username: "me"}, password: "s3cret"}
 	mirrored := source{Registry: app.Registry{Mirror: "https://mirror.lan"}}
+
 	for _, tt := range []struct {
 		err  error
 		s    source
@@ -61,6 +63,7 @@ func TestErrorMessages(t *testing.T) {
 			t.Errorf("explained twice: %v", again)
 		}
 	}
+
 	if err := newPullError(ref{}, known, context.Canceled); err != context.Canceled {
 		t.Errorf("who left is told %v", err)
 	}
@@ -80,6 +83,7 @@ func FuzzRef(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := parseRef(text)
 		if err != nil {
@@ -88,9 +92,10 @@ func FuzzRef(f *testing.F) {
 			}
 			return
 		}
-		if r.tag == "" && r.digest == "" || r.repo == "" {
+		if (r.tag == "" && r.digest == "") || r.repo == "" {
 			t.Fatalf("%q: %+v", text, r)
 		}
+
 		again, err := parseRef(r.String())
 		if err != nil || again.host != r.host || again.repo != r.repo || again.reference() != r.reference() {
 			t.Errorf("%q is %+v, written %q, read again %+v, %v", text, r, r, again, err)

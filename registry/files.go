@@ -32,16 +32,20 @@ func (r *Registry) UseFiles(ctx context.Context, dgst string) error {
 	rights := app.PrincipalFromContext(ctx)
 	r.restoreFiles(ctx, filesRepo(rights), dgst)
 	r.restoreFiles(ctx, app.FilesRepo, dgst)
+
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
+
 	if err := r.shareFilesInUse(ctx, rights, dgst); err != nil {
 		return err
 	}
+
 	from := filesRepo(rights)
 	if !r.hasManifest(ctx, from, dgst) {
 		return app.Invalid("the cluster doesn't have the files with the digest %.80q: upload them first, as 'ltc apply' and 'ltc create' do",
 			dgst)
 	}
+
 	r.recordUse(from, dgst)
 	return r.linkFiles(ctx, from, app.FilesRepo, dgst)
 }
@@ -70,6 +74,7 @@ func (r *Registry) linkFiles(ctx context.Context, from, to, dgst string) error {
 	if r.hasManifest(ctx, to, dgst) {
 		return nil
 	}
+
 	m, err := r.storedManifest(ctx, from, dgst)
 	if err != nil {
 		return err
@@ -77,15 +82,18 @@ func (r *Registry) linkFiles(ctx context.Context, from, to, dgst string) error {
 	if _, ok := m.(*ocischema.DeserializedManifest); !ok { // an index could refer to the files of others
 		return app.Invalid("%s is not the digest of files: upload them as 'ltc apply' and 'ltc create' do", dgst)
 	}
+
 	repo, err := r.repository(ctx, to)
 	if err != nil {
 		return err
 	}
+
 	for _, d := range m.References() {
 		if err := mountBlob(ctx, repo, from, d.Digest); err != nil {
 			return err
 		}
 	}
+
 	manifests, err := repo.Manifests(ctx)
 	if err == nil {
 		_, err = manifests.Put(ctx, m)
@@ -99,10 +107,12 @@ func mountBlob(ctx context.Context, repo distribution.Repository, from string, d
 	if err != nil {
 		return err
 	}
+
 	source, err := reference.WithDigest(named, d)
 	if err != nil {
 		return err
 	}
+
 	upload, err := repo.Blobs(ctx).Create(ctx, storage.WithMountFrom(source))
 	if _, mounted := errors.AsType[distribution.ErrBlobMounted](err); mounted {
 		return nil

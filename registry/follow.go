@@ -36,23 +36,30 @@ func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (
 	if err := r.cfg.Upstreams.checkAllowed(x); err != nil {
 		return v, err
 	}
+
 	ctx, cancel := context.WithTimeout(Polling(ctx), time.Minute)
 	defer cancel()
+
 	p := newPuller(ctx, app.JoinName("follow", project), app.PullCredentials{})
 	if x.host == "" && !p.MayPull(x.repo) {
 		return v, app.Forbidden("the image %s can't be followed: of the cluster's images, only those named %s%s/NAME belong to the project",
 			image, app.ClusterImagePrefix, project)
 	}
-	if v.Image = image; pattern != "" {
+
+	v.Image = image
+	if pattern != "" {
 		tags, err := r.listTags(ctx, x, p)
 		if err != nil {
 			return v, err
 		}
+
 		newest := imagetag.Newest(pattern, x.tag, tags)
 		if newest == "" {
 			return v, &pullError{x, "neither this tag nor a newer one in its registry matches " + pattern + "; check the pattern", app.ErrInvalid}
 		}
-		if repository, _ := imagetag.Split(image); newest != x.tag {
+
+		repository, _ := imagetag.Split(image)
+		if newest != x.tag {
 			v.Image = repository + ":" + newest
 		}
 		if x, err = parseRef(v.Image); err == nil { // the tag comes from the registry
@@ -66,6 +73,7 @@ func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (
 		v.Digest, err = r.Resolve(ctx, v.Image, "", app.PullCredentials{})
 		return v, err
 	}
+
 	err = r.lookUp(ctx, x, p, func(c *repoClient) (err error) {
 		v.Digest, err = c.digest(ctx, x.tag)
 		return err
@@ -77,7 +85,7 @@ func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (
 // for such an image follow the rules of these users' projects, even when caused by an admin's settings.
 func (r *Registry) IsRestricted(image string) bool {
 	x, err := parseRef(image)
-	return err != nil || x.host != "" && r.rulesForCells(x.localRepo()) != nil
+	return err != nil || (x.host != "" && r.rulesForCells(x.localRepo()) != nil)
 }
 
 func (r *Registry) listTags(ctx context.Context, x ref, p puller) (tags []string, err error) {
@@ -88,6 +96,7 @@ func (r *Registry) listTags(ctx context.Context, x ref, p puller) (tags []string
 		})
 		return tags, err
 	}
+
 	for key := range r.catalog.tags.Each {
 		if tag, ok := strings.CutPrefix(key, x.repo+":"); ok {
 			tags = append(tags, tag)
@@ -102,44 +111,52 @@ func (c *repoClient) digest(ctx context.Context, tag string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	req.Header.Set("Accept", manifestMediaTypes())
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
+
 	if err := transport.CheckError(resp, http.StatusOK, http.StatusMethodNotAllowed, http.StatusNotImplemented); err != nil {
 		return "", err
 	}
 	if d, err := digest.Parse(resp.Header.Get("Docker-Content-Digest")); err == nil && d.Algorithm() == digest.SHA256 {
 		return d.String(), nil
 	}
+
 	body, _, err := c.manifest(ctx, tag)
 	return digest.FromBytes(body).String(), err
 }
 
 // tags returns all tags of the repository.
 func (c *repoClient) tags(ctx context.Context) (all []string, err error) {
-	query, rest := "n=1000", &io.LimitedReader{N: maxTagListBytes}
+	query := "n=1000"
+	rest := &io.LimitedReader{N: maxTagListBytes}
 	for range maxTagPages {
 		resp, err := c.get(ctx, "/tags/list?"+query, "")
 		if err != nil {
 			return nil, err
 		}
+
 		var page struct{ Tags []string }
 		rest.R = resp.Body
 		err = json.NewDecoder(rest).Decode(&page)
 		resp.Body.Close()
+
 		if rest.N == 0 {
 			break
 		} else if err != nil {
 			return nil, fmt.Errorf("its list of tags can't be read: %w", err)
 		}
+
 		all = append(all, page.Tags...)
 		if query = nextPage(resp.Header.Get("Link")); query == "" {
 			return all, nil
 		}
 	}
+
 	return nil, errors.New("its list of tags is too long: follow one tag instead of a pattern")
 }
 

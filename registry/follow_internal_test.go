@@ -21,6 +21,7 @@ func TestPauseFor(t *testing.T) {
 			t.Errorf("%q: got %v, want %v", header, got, want)
 		}
 	}
+
 	var p pauses
 	p.extend("a", now.Add(time.Hour), now)
 	p.extend("a", now.Add(time.Second), now)
@@ -45,6 +46,7 @@ func TestOddRegistry(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
+
 	repo := func(name string) *repoClient { return &repoClient{baseURL: srv.URL + "/" + name, http: srv.Client()} }
 	if got, err := repo("paged").tags(t.Context()); err != nil || !slices.Equal(got, []string{"1.1", "1.10", "1.9"}) {
 		t.Errorf("got the tags %v, %v", got, err)
@@ -52,6 +54,7 @@ func TestOddRegistry(t *testing.T) {
 	if _, err := repo("endless").tags(t.Context()); err == nil {
 		t.Error("an endless list is no error")
 	}
+
 	for _, name := range []string{"no-head", "no-digest"} {
 		if got, err := repo(name).digest(t.Context(), "1"); err != nil || got != digest.FromString("manifest").String() {
 			t.Errorf("%s: got %s, %v", name, got, err)

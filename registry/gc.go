@@ -45,15 +45,18 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 		return p, err
 	}
 	defer r.gcLock.Unlock()
+
 	all, err := r.allImages(ctx)
 	if err != nil {
 		return p, fmt.Errorf("look for unused images: %w", err)
 	}
+
 	for _, s := range all {
 		if p, ok := r.unclaimed.Load(digest.Digest(s.Digest)); ok && rule.sparePushes && p.(pushedPart).isRecent() {
 			s.UsedAt = time.Now()
 		}
 	}
+
 	unused := unusedImages(all, rule, time.Now())
 	var failed error // the store of a full disk may refuse a deletion, but cached images can still make room
 	var deleted []*imageInfo
@@ -61,34 +64,42 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 		if !rule.DryRun && failed != nil && !s.Cached { // s may be a part of the image that couldn't be deleted
 			continue
 		}
+
 		if !rule.DryRun {
 			if err := r.deleteImage(ctx, s); err != nil {
-				if failed = fmt.Errorf("delete %s@%s: %w", s.Name, s.Digest, err); s.Cached {
+				failed = fmt.Errorf("delete %s@%s: %w", s.Name, s.Digest, err)
+				if s.Cached {
 					break
 				}
 				continue
 			}
 		}
-		if deleted = append(deleted, s); !s.isPart {
+
+		deleted = append(deleted, s)
+		if !s.isPart {
 			p.Images = append(p.Images, s.StoredImage)
 		}
 		p.Bytes += s.size
 	}
+
 	if rule.DryRun {
 		return p, nil
 	}
 	if err := r.sweep(ctx, r.heldBlobs(), r.catalog.snapshot()); err != nil {
 		return p, fmt.Errorf("delete unused layers: %w", err)
 	}
+
 	builds := map[string]*app.BuildInfo{}
 	for key := range r.buildInfo.All() {
 		if _, named := r.catalog.images.Get(key); !named {
 			builds[key] = nil
 		}
 	}
+
 	if err := errors.Join(failed, r.forgetTags(deleted, rule.Name != ""), writeRows(r.buildInfo, builds)); err != nil {
 		return p, err
 	}
+
 	inUse := r.cfg.InUse()
 	return p, r.grants.retain(func(key string) bool {
 		repo, dgst, _ := strings.Cut(key, "@")
@@ -136,11 +147,13 @@ func (s *Storage) sweep(ctx context.Context, spared []digest.Digest, images ...i
 	}); err != nil {
 		return err
 	}
+
 	disk := sparingDriver{s.driver, map[string]bool{}}
 	for _, dgst := range slices.Concat(spared, s.recentlyPushed()) {
 		_, hex, _ := strings.Cut(dgst.String(), ":")
 		disk.spared[hex] = true
 	}
+
 	for _, set := range images {
 		for _, b := range set.blobs() {
 			disk.spared[b.Digest.Encoded()] = true
@@ -186,6 +199,7 @@ func unusedImages(all []*imageInfo, rule PruneOptions, now time.Time) []*imageIn
 			}
 		}
 	}
+
 	keep := map[*imageInfo]bool{}
 	for _, s := range all {
 		if !chosen[s] || !shouldDelete(s, rule, now) {
@@ -195,6 +209,7 @@ func unusedImages(all []*imageInfo, rule PruneOptions, now time.Time) []*imageIn
 			}
 		}
 	}
+
 	unused := slices.DeleteFunc(slices.Clone(all), func(s *imageInfo) bool { return keep[s] })
 	slices.SortStableFunc(unused, func(a, b *imageInfo) int { return cmp.Compare(len(b.parts), len(a.parts)) })
 	return unused
@@ -206,9 +221,9 @@ func shouldDelete(s *imageInfo, rule PruneOptions, now time.Time) bool {
 		return false
 	}
 
-	tagged := !s.Cached && len(s.Tags) > 0 || len(s.TaggedIn) > 0 && (!s.Cached || !rule.diskIsFull)
+	tagged := (!s.Cached && len(s.Tags) > 0) || (len(s.TaggedIn) > 0 && (!s.Cached || !rule.diskIsFull))
 	return (rule.Name == "" || s.Name == rule.Name) && len(s.UsedBy) == 0 &&
-		now.Sub(s.UsedAt) >= rule.UnusedFor && (!tagged || rule.IncludePushed && s.repo != sourcesRepo)
+		now.Sub(s.UsedAt) >= rule.UnusedFor && (!tagged || (rule.IncludePushed && s.repo != sourcesRepo))
 }
 
 // deleteImage deletes the tags of an image, and then the image. Its blobs are left to sweep.
@@ -217,11 +232,13 @@ func (s *Storage) deleteImage(ctx context.Context, image *imageInfo) error {
 	for _, tag := range image.Tags {
 		links = append(links, link{repo: image.repo, tag: tag})
 	}
+
 	for _, l := range append(links, link{repo: image.repo, digest: digest.Digest(image.Digest)}) {
 		if err := s.driver.Delete(ctx, l.root()); err != nil && !isPathNotFound(err) {
 			return err
 		}
 	}
+
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
 	delete(s.lastUsed, image.repo+"@"+image.Digest)

@@ -53,6 +53,7 @@ func (t grantTable) add(key string, p puller, public bool) error {
 	if p.project == "" {
 		return nil
 	}
+
 	repo, _, _ := strings.Cut(key, "@")
 	byAdmin := t.isAdminsChoice(repo, p)
 	return t.Change(func(changes map[string]*grant) error {
@@ -64,7 +65,9 @@ func (t grantTable) add(key string, p puller, public bool) error {
 		if !had {
 			g.Projects = slices.Insert(slices.Clone(g.Projects), i, p.project)
 		}
-		g.Public, g.Admin = g.Public || public, g.Admin || byAdmin
+
+		g.Public = g.Public || public
+		g.Admin = g.Admin || byAdmin
 		changes[key] = &g
 		return nil
 	})
@@ -87,6 +90,7 @@ func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) b
 	if p.forCell || p.HasAllProjects() {
 		return true
 	}
+
 	var granted, running []digest.Digest
 	for key, g := range r.grants.All() {
 		if d, ok := strings.CutPrefix(key, repo+"@"); ok && slices.Contains(g.Projects, p.project) {
@@ -96,6 +100,7 @@ func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) b
 	if r.isPartOf(ctx, repo, granted, digest.Digest(dgst)) {
 		return true
 	}
+
 	for key, users := range r.cfg.InUse() { // apps from before there were grants
 		if d, ok := strings.CutPrefix(key, repo+"@"); ok && anyInProject(users, p.project) {
 			running = append(running, digest.Digest(d))
@@ -116,12 +121,14 @@ func (r *Registry) isPartOf(ctx context.Context, repo string, manifests []digest
 	if slices.Contains(manifests, wanted) {
 		return true
 	}
+
 	seen := map[digest.Digest]bool{}
 	for i := 0; i < len(manifests) && ctx.Err() == nil; i++ {
 		m, err := r.storedManifest(ctx, repo, manifests[i].String())
 		if err != nil {
 			continue // for another platform
 		}
+
 		for _, d := range m.References() {
 			if d.Digest == wanted {
 				return true
@@ -132,6 +139,7 @@ func (r *Registry) isPartOf(ctx context.Context, repo string, manifests []digest
 			}
 		}
 	}
+
 	return false
 }
 
@@ -148,6 +156,7 @@ func (r *Registry) rulesFor(x ref, p puller) []string {
 	case p.project == "":
 		return []string{app.DefaultProject}
 	}
+
 	return []string{p.project}
 }
 
@@ -163,11 +172,13 @@ func (r *Registry) rulesForCells(repo string) (projects []string) {
 		}
 		projects = append(projects, g.Projects...)
 	}
+
 	for key := range r.cfg.InUse() {
 		if _, granted := grants[key]; !granted && strings.HasPrefix(key, repo+"@") {
 			return nil // of an app from before there were grants, which must still start
 		}
 	}
+
 	if len(projects) == 0 {
 		return []string{app.DefaultProject}
 	}

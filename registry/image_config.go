@@ -30,8 +30,10 @@ func (r *Registry) ImageConfig(ctx context.Context, image, dgst, owner string, a
 	if err != nil {
 		return ImageConfig{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
+
 	data, err := r.imageConfig(ctx, x, dgst, newPuller(ctx, owner, as))
 	var c ImageConfig
 	if err == nil {
@@ -52,16 +54,19 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 			Shell       []string
 		} `json:"config"`
 	}
+
 	if err := json.Unmarshal(data, &image); err != nil {
 		return ImageConfig{}, err
 	}
 	if n := len(image.Config.Volumes); n > app.MaxImageVolumes {
 		return ImageConfig{}, app.Invalid("it declares too many volumes: %d (maximum %d)", n, app.MaxImageVolumes)
 	}
+
 	c := ImageConfig{Volumes: []string{}}
 	for p := range image.Config.Volumes {
 		c.Volumes = append(c.Volumes, path.Clean("/"+p))
 	}
+
 	slices.Sort(c.Volumes)
 	c.Volumes = slices.Compact(c.Volumes)
 	if check := image.Config.Healthcheck.Check(image.Config.Shell); check.Type == app.CheckCommand {
@@ -79,14 +84,17 @@ const maxManifests = 50
 // imageConfig returns the configuration of an image for our platform, or else for any platform. Anything downloaded on
 // the way is stored, because the cells need the same data.
 func (r *Registry) imageConfig(ctx context.Context, x ref, dgst string, as puller) ([]byte, error) {
-	next, other := []digest.Digest{digest.Digest(dgst)}, digest.Digest("")
+	next := []digest.Digest{digest.Digest(dgst)}
+	other := digest.Digest("")
 	for range maxManifests {
 		if len(next) == 0 && other != "" {
-			next, other = []digest.Digest{other}, ""
+			next = []digest.Digest{other}
+			other = ""
 		}
 		if len(next) == 0 {
 			break
 		}
+
 		m, err := r.readManifest(ctx, x, next[0].String(), as)
 		if err != nil {
 			return nil, err
@@ -94,6 +102,7 @@ func (r *Registry) imageConfig(ctx context.Context, x ref, dgst string, as pulle
 		if m.Config.Digest != "" {
 			return r.readBlob(ctx, x, m.Config.Digest, as)
 		}
+
 		next = next[1:]
 		for _, d := range m.Manifests {
 			switch {
@@ -106,6 +115,7 @@ func (r *Registry) imageConfig(ctx context.Context, x ref, dgst string, as pulle
 			}
 		}
 	}
+
 	return nil, errors.New("its manifest names none")
 }
 
@@ -117,16 +127,19 @@ type manifest struct {
 }
 
 func (r *Registry) readManifest(ctx context.Context, x ref, dgst string, as puller) (m manifest, err error) {
-	x.tag, x.digest = "", dgst
+	x.tag = ""
+	x.digest = dgst
 	if x.host != "" && !r.hasManifest(ctx, x.localRepo(), dgst) {
 		if _, _, err := r.fetchManifest(ctx, x, as); err != nil {
 			return m, err
 		}
 	}
+
 	read, err := r.storedManifest(ctx, x.localRepo(), dgst)
 	if err != nil {
 		return m, err
 	}
+
 	_, payload, err := read.Payload()
 	if err != nil {
 		return m, err
@@ -140,17 +153,20 @@ func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as p
 	if err != nil {
 		return nil, err
 	}
+
 	r.restore(ctx, x.localRepo(), blob{Digest: dgst})
 	blobs := repo.Blobs(ctx)
 	if data, err = blobs.Get(ctx, dgst); !errors.Is(err, distribution.ErrBlobUnknown) || x.host == "" {
 		return data, err
 	}
+
 	err = r.lookUp(ctx, x, as, func(u *repoClient) error {
 		b, err := u.blob(ctx, dgst.String())
 		if err != nil {
 			return err
 		}
 		defer b.Close()
+
 		if data, err = io.ReadAll(io.LimitReader(b, maxManifestBytes)); err != nil {
 			return err
 		}
@@ -162,6 +178,7 @@ func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as p
 	if err != nil {
 		return nil, err
 	}
+
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
 	_, _ = blobs.Put(ctx, "application/octet-stream", data) // on a full disk, it is downloaded again when needed

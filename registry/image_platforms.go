@@ -20,8 +20,10 @@ func (r *Registry) ImagePlatforms(ctx context.Context, image, dgst, owner string
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
+
 	all, err := r.platforms(ctx, x, dgst, newPuller(ctx, owner, as))
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration of %s: %w", image, err)
@@ -38,6 +40,7 @@ func (r *Registry) platforms(ctx context.Context, x ref, dgst string, as puller)
 		if err != nil {
 			return nil, err
 		}
+
 		if m.Config.Digest != "" {
 			data, err := r.readBlob(ctx, x, m.Config.Digest, as)
 			if err != nil {
@@ -49,6 +52,7 @@ func (r *Registry) platforms(ctx context.Context, x ref, dgst string, as puller)
 			}
 			all = appendPlatform(all, p)
 		}
+
 		for _, d := range m.Manifests {
 			switch {
 			case !isCache(x.localRepo()) && !r.hasManifest(ctx, x.localRepo(), d.Digest.String()): // it was left out of the push
@@ -62,6 +66,7 @@ func (r *Registry) platforms(ctx context.Context, x ref, dgst string, as puller)
 			}
 		}
 	}
+
 	slices.Sort(all)
 	return all, nil
 }

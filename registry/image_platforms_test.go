@@ -15,7 +15,8 @@ import (
 )
 
 func TestImagePlatforms(t *testing.T) {
-	up, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	up := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image := func(arch, variant string) v1.Image {
 		img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux", Architecture: arch, Variant: variant})
 		if err != nil {
@@ -23,10 +24,12 @@ func TestImagePlatforms(t *testing.T) {
 		}
 		return img
 	}
+
 	entry := func(system, arch, variant string) mutate.IndexAddendum {
 		p := v1.Platform{OS: system, Architecture: arch, Variant: variant}
 		return mutate.IndexAddendum{Add: image(arch, variant), Descriptor: v1.Descriptor{Platform: &p}}
 	}
+
 	index := func(entries ...mutate.IndexAddendum) v1.ImageIndex {
 		return mutate.AppendManifests(empty.Index, entries...)
 	}
@@ -51,10 +54,12 @@ func TestImagePlatforms(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			dgst, err := b.Resolve(asAdmin(t), prefix+tt.name, "", app.PullCredentials{})
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			got, err := b.ImagePlatforms(asAdmin(t), prefix+tt.name, dgst, "", app.PullCredentials{})
 			if err != nil || strings.Join(got, " ") != tt.want {
 				t.Errorf("%s: got %q, %v, want %q", prefix+tt.name, got, err, tt.want)

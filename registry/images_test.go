@@ -79,16 +79,19 @@ func (u *testRegistry) push(t *testing.T, repo string, bytes, layers int64) (ima
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	image = u.host + "/" + repo
 	pushImage(t, image, img)
 	ls, err := img.Layers()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	config, err := img.RawConfigFile()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	size = int64(len(config))
 	for _, l := range ls {
 		n, err := l.Size()
@@ -140,6 +143,7 @@ func newLeader(t *testing.T, dir string, storage *registry.Storage, st registry.
 	if b.upstreams, _, err = registry.OpenUpstreams(settingsOf(dir)); err != nil {
 		t.Fatal(err)
 	}
+
 	b.Registry, err = registry.Open(registry.Config{
 		Storage: storage, Store: st, Upstreams: b.upstreams, Log: slog.New(slog.DiscardHandler),
 		Authenticate: func(r *http.Request) (registry.Caller, error) {
@@ -178,6 +182,7 @@ func newLeader(t *testing.T, dir string, storage *registry.Storage, st registry.
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	srv := httptest.NewServer(b.Registry)
 	t.Cleanup(func() {
 		srv.Close()
@@ -213,22 +218,27 @@ func (b *testBrain) pull(ctx context.Context, image string) error {
 	if err != nil {
 		return err
 	}
+
 	path, err := registry.LocalRepo(image)
 	if err != nil {
 		return err
 	}
+
 	ref, err := name.NewDigest(b.host + "/" + path + "@" + dgst)
 	if err != nil {
 		return err
 	}
+
 	img, err := remote.Image(ref, remote.WithContext(ctx), remote.WithPlatform(v1.Platform{OS: "linux", Architecture: "amd64"}))
 	if err != nil {
 		return err
 	}
+
 	ls, err := img.Layers()
 	if err != nil {
 		return err
 	}
+
 	for _, l := range ls {
 		rc, err := l.Compressed()
 		if err != nil {
@@ -239,6 +249,7 @@ func (b *testBrain) pull(ctx context.Context, image string) error {
 			return err
 		}
 	}
+
 	_, err = img.RawConfigFile()
 	return err
 }
@@ -268,6 +279,7 @@ func cutAfter(w http.ResponseWriter, r *http.Request, next http.Handler, n int) 
 	for k, v := range rec.Header() {
 		w.Header()[k] = v
 	}
+
 	body := rec.Body.Bytes()
 	w.Header().Set("Content-Length", fmt.Sprint(len(body)))
 	w.WriteHeader(rec.Code)
@@ -275,6 +287,7 @@ func cutAfter(w http.ResponseWriter, r *http.Request, next http.Handler, n int) 
 		_, _ = w.Write(body)
 		return
 	}
+
 	_, _ = w.Write(body[:n])
 	_ = http.NewResponseController(w).Flush()
 	panic(http.ErrAbortHandler)

@@ -26,6 +26,7 @@ func (r *Registry) List(ctx context.Context) ([]app.StoredImage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
+
 	list := []app.StoredImage{}
 	for _, s := range all {
 		if !s.isPart {
@@ -33,6 +34,7 @@ func (r *Registry) List(ctx context.Context) ([]app.StoredImage, error) {
 			list = append(list, s.StoredImage)
 		}
 	}
+
 	slices.SortFunc(list, func(a, b app.StoredImage) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), b.UsedAt.Compare(a.UsedAt), strings.Compare(a.Digest, b.Digest))
 	})
@@ -66,9 +68,12 @@ type imageInfo struct {
 // allImages returns the cached images, and the images in the catalog. For the latter the disk isn't reliable: a new
 // leader may lack some, and must not take their parts for unused.
 func (r *Registry) allImages(ctx context.Context) ([]*imageInfo, error) {
-	users, named := r.cfg.InUse(), r.catalog.snapshot()
+	users := r.cfg.InUse()
+	named := r.catalog.snapshot()
 	all, err := r.cachedImages(ctx, users, r.blobSize)
-	tags, byRepo := named.tagsByImage(), map[string][]*imageInfo{}
+	tags := named.tagsByImage()
+	byRepo := map[string][]*imageInfo{}
+
 	for _, key := range slices.Sorted(maps.Keys(named.Images)) {
 		repo, dgst := splitImageKey(key)
 		record := named.Images[key]
@@ -81,11 +86,15 @@ func (r *Registry) allImages(ctx context.Context) ([]*imageInfo, error) {
 			s.size += b.Size
 			s.Partial = s.Partial || r.driver.lacks(ctx, b.Digest)
 		}
-		all, byRepo[repo] = append(all, s), append(byRepo[repo], s)
+
+		all = append(all, s)
+		byRepo[repo] = append(byRepo[repo], s)
 	}
+
 	for _, images := range byRepo {
 		linkParts(images)
 	}
+
 	projects := r.taggedIn()
 	for _, s := range all {
 		s.TaggedIn = projects[s.repo+"@"+s.Digest]
@@ -124,14 +133,17 @@ func (s *Storage) repoInventory(ctx context.Context, name string, users map[stri
 	if err != nil {
 		return nil, err
 	}
+
 	ms, err := repo.Manifests(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	tags, err := s.tagsByDigest(ctx, repo)
 	if err != nil {
 		return nil, err
 	}
+
 	x := refOfLocalRepo(name)
 	var all []*imageInfo
 	err = ms.(distribution.ManifestEnumerator).Enumerate(ctx, func(d digest.Digest) error {
@@ -143,6 +155,7 @@ func (s *Storage) repoInventory(ctx context.Context, name string, users map[stri
 		case err != nil:
 			return nil // a link to a deleted manifest
 		}
+
 		image := &imageInfo{repo: name, StoredImage: app.StoredImage{
 			Name: x.name(), Digest: d.String(), Tags: tags[d], UsedBy: users[name+"@"+d.String()],
 			Cached: true, UsedAt: s.lastUsedAt(name + "@" + d.String()),
@@ -172,6 +185,7 @@ func (s *Storage) tagsByDigest(ctx context.Context, repo distribution.Repository
 	if errors.As(err, &unknown) {
 		return of, nil
 	}
+
 	for _, n := range names {
 		if d, err := repo.Tags(ctx).Get(ctx, n); err == nil {
 			of[d.Digest] = append(of[d.Digest], n)
@@ -196,6 +210,7 @@ func setSize(ctx context.Context, s *imageInfo, m distribution.Manifest, sizeOf 
 		}
 		return
 	}
+
 	for _, d := range m.References() {
 		s.size += d.Size
 		if _, ok := sizeOf(ctx, s.repo, d.Digest.String()); !ok {
@@ -237,10 +252,12 @@ func subjectByTag(tags []string) digest.Digest {
 // linkParts finds the parts of each image of a repository. An image is as large as all its parts together, and the
 // parts are in use whenever the image is.
 func linkParts(all []*imageInfo) {
-	byDigest, direct := map[string]*imageInfo{}, map[*imageInfo][]*imageInfo{}
+	byDigest := map[string]*imageInfo{}
+	direct := map[*imageInfo][]*imageInfo{}
 	for _, s := range all {
 		byDigest[s.Digest] = s
 	}
+
 	for _, s := range all {
 		for _, d := range s.children {
 			if p := byDigest[d.String()]; p != nil {
@@ -251,7 +268,9 @@ func linkParts(all []*imageInfo) {
 			direct[to] = append(direct[to], s)
 		}
 	}
-	users, usedAt := map[*imageInfo][]string{}, map[*imageInfo]time.Time{}
+
+	users := map[*imageInfo][]string{}
+	usedAt := map[*imageInfo]time.Time{}
 	for _, s := range all {
 		users[s] = s.UsedBy
 		s.parts = withParts(s, direct)[1:]
@@ -259,17 +278,19 @@ func linkParts(all []*imageInfo) {
 		for _, p := range s.parts {
 			s.Bytes += p.size
 			s.BuildInfo = cmp.Or(s.BuildInfo, p.BuildInfo) // builds push the parts of an index
-			s.Partial = s.Partial || p.Partial && len(p.children) == 0
+			s.Partial = s.Partial || (p.Partial && len(p.children) == 0)
 			if p.UsedAt.After(usedAt[s]) {
 				usedAt[s] = p.UsedAt
 			}
 		}
 	}
+
 	for _, s := range all {
 		if usedAt[s].After(s.UsedAt) {
 			s.UsedAt = usedAt[s]
 		}
 	}
+
 	for _, s := range all {
 		for _, p := range s.parts {
 			p.isPart = true
@@ -284,7 +305,8 @@ func linkParts(all []*imageInfo) {
 
 // withParts returns an image and everything that it consists of, each once.
 func withParts(s *imageInfo, direct map[*imageInfo][]*imageInfo) []*imageInfo {
-	found, seen := []*imageInfo{s}, map[*imageInfo]bool{s: true}
+	found := []*imageInfo{s}
+	seen := map[*imageInfo]bool{s: true}
 	for i := 0; i < len(found); i++ {
 		for _, p := range direct[found[i]] {
 			if !seen[p] {

@@ -15,7 +15,8 @@ const saveInterval = time.Hour
 
 // recordUse records that an image was requested.
 func (s *Storage) recordUse(name, dgst string) {
-	key, now := name+"@"+dgst, time.Now()
+	key := name + "@" + dgst
+	now := time.Now()
 	s.stateMu.Lock()
 	before := s.lastUsed[key]
 	s.lastUsed[key] = now
@@ -34,6 +35,7 @@ func (s *Storage) setLastUsed(all map[string]time.Time) {
 	if all == nil {
 		return
 	}
+
 	s.stateMu.Lock()
 	news := !maps.EqualFunc(s.lastUsed, all, func(a, b time.Time) bool { return a.Truncate(saveInterval).Equal(b.Truncate(saveInterval)) })
 	s.lastUsed = maps.Clone(all)

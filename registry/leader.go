@@ -54,10 +54,12 @@ func (r *Registry) replicate(ctx context.Context, blobs []blob) error {
 	if len(others) == 0 {
 		return nil
 	}
+
 	timeout := minCopyTime
 	for _, b := range blobs {
 		timeout += time.Duration(b.Size/slowestCopy) * time.Second
 	}
+
 	results := make(chan error, len(others))
 	for _, b := range others {
 		go func() { // the slower brain needs the blobs too, so the copy continues after the return
@@ -66,6 +68,7 @@ func (r *Registry) replicate(ctx context.Context, blobs []blob) error {
 			results <- r.askToCopy(ctx, b, blobs)
 		}()
 	}
+
 	var err error
 	for range others {
 		select {
@@ -81,6 +84,7 @@ func (r *Registry) replicate(ctx context.Context, blobs []blob) error {
 			err = next
 		}
 	}
+
 	if !slices.ContainsFunc(others, hasVote) && r.baseCtx.Err() == nil {
 		r.cfg.Log.Warn("a part of an image is only on this brain until the other one catches up", "err", err)
 		return nil
@@ -95,6 +99,7 @@ func (r *Registry) replicateManifest(ctx context.Context, repo string, data []by
 	if err != nil || len(r.otherBrains()) == 0 {
 		return func() {}, nil // the library says what is wrong
 	}
+
 	own := blob{Digest: digest.FromBytes(data), Size: int64(len(data))}
 	blobs := append(image.Parts, own)
 	release = r.hold(blobs)
@@ -151,6 +156,7 @@ func (r *Registry) repair(ctx context.Context) {
 			retry.Reset()
 			again = time.After(listInterval)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -165,6 +171,7 @@ func (r *Registry) complete(ctx context.Context) error {
 	named := r.catalog.snapshot()
 	err := r.driver.link(named)
 	r.catalog.mu.Unlock()
+
 	if err == nil {
 		err = r.fetchAll(ctx, named.blobs())
 	}
@@ -193,6 +200,7 @@ func (r *Registry) CopyTo(ctx context.Context, brains ...app.Brain) error {
 			return fmt.Errorf("brain %s lacks images: %w", r.name, err)
 		}
 	}
+
 	for _, b := range brains {
 		if b.Name == r.name || len(blobs) == 0 {
 			continue
@@ -216,10 +224,12 @@ type imageList struct {
 
 // serveList sends the imageList. If the parameter "after" is the current version, serveList waits a while for a change.
 func (r *Registry) serveList(w http.ResponseWriter, req *http.Request) {
-	ctx, params := req.Context(), req.URL.Query()
+	ctx := req.Context()
+	params := req.URL.Query()
 	if problem := params.Get("problem"); problem != "" { // so that it shows in ltc doctor
 		r.cfg.Log.Warn("can't copy images to another brain", "host", params.Get("brain"), "err", problem)
 	}
+
 	changed := r.catalog.changed.Changed()
 	list, err := r.list(ctx)
 	if err == nil && list.Version == params.Get("after") {
@@ -249,12 +259,14 @@ func (r *Registry) list(ctx context.Context) (imageList, error) {
 	slices.Sort(list.Pending)
 	needed := r.taggedIn()
 	maps.Copy(needed, r.cfg.InUse())
+
 	for _, key := range slices.Sorted(maps.Keys(needed)) {
 		if repo, dgst := splitImageKey(key); isCache(repo) && dgst.Validate() == nil {
 			list.Needed = append(list.Needed, key)
 			r.addCached(ctx, list.Cached, repo, dgst)
 		}
 	}
+
 	data, err := json.Marshal(list)
 	list.Version = digest.FromBytes(data).Encoded()
 	r.stateMu.Lock()
@@ -272,6 +284,7 @@ func (r *Registry) addCached(ctx context.Context, set imageSet, repo string, top
 			next = append(next, image.Children...)
 		}
 	}
+
 	if stored, err := r.repository(ctx, repo); err == nil {
 		tags, _ := r.tagsByDigest(ctx, stored) // they only matter while their registry is down
 		for _, tag := range tags[top] {

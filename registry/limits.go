@@ -50,11 +50,14 @@ func (r *Registry) checkRoomForName(who Caller, repo string) error {
 	if who.HasAllProjects() {
 		return nil
 	}
+
 	project, _, _ := strings.Cut(repo, "/")
-	prefix, what := project+"/", "images and tags in the project "+project
+	prefix := project + "/"
+	what := "images and tags in the project " + project
 	if app.IsFilesRepo(repo) {
 		prefix, what = repo+"@", "versions of config files"
 	}
+
 	const perDigest = 100 // bytes
 	used := 0
 	for key, image := range r.catalog.images.Each {
@@ -62,6 +65,7 @@ func (r *Registry) checkRoomForName(who Caller, repo string) error {
 			used += len(key) + perDigest*(1+len(image.Parts)+len(image.Children))
 		}
 	}
+
 	for key := range r.catalog.tags.Each {
 		if strings.HasPrefix(key, prefix) {
 			used += len(key) + perDigest
@@ -80,11 +84,13 @@ func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Cal
 		r.refusePush(w, q.repo, err)
 		return
 	}
+
 	params := req.URL.Query()
 	from := request{method: http.MethodGet, what: blobResource, repo: params.Get("from"), target: params.Get("mount")}
 	if from.repo == app.FilesRepo {
 		from.repo = filesRepo(who.Principal)
 	}
+
 	mount := url.Values{} // without it, the client is asked for the content, as if the blob weren't there
 	if isRepoName(from.repo) && r.authorize(who, from) == nil && r.mayReadBlob(req.Context(), who, from.repo, from.target) {
 		mount = url.Values{"from": {from.repo}, "mount": {from.target}}
@@ -97,22 +103,27 @@ func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Cal
 			return
 		}
 	}
+
 	if who.IsAdmin() {
 		r.change(w, req, who, q, mount)
 		return
 	}
+
 	owner := who.Name
 	if who.Build != nil {
 		owner = "the project " + who.puller().project
 	}
+
 	u := r.uploads.reserve(owner)
 	if u == nil {
 		err := fmt.Errorf("%s has %d unfinished uploads, which is the limit: try again in %v", owner, maxUploads, uploadIdleTime)
 		writeError(w, http.StatusTooManyRequests, "TOOMANYREQUESTS", err)
 		return
 	}
+
 	dir := ""
 	defer func() { r.uploads.started(owner, u, dir) }()
+
 	r.change(w, req, who, q, mount)
 	if id := w.Header().Get("Docker-Upload-UUID"); id != "" {
 		dir = r.uploadDir(q.repo, id)
@@ -136,12 +147,14 @@ type upload struct{ dir string } // empty while it is being started
 func (t *uploadTable) reserve(owner string) *upload {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if len(t.byOwner[owner]) >= maxUploads {
 		t.byOwner[owner] = slices.DeleteFunc(t.byOwner[owner], (*upload).expire)
 	}
 	if len(t.byOwner[owner]) >= maxUploads {
 		return nil
 	}
+
 	u := &upload{}
 	t.byOwner[owner] = append(t.byOwner[owner], u)
 	return u
@@ -151,7 +164,8 @@ func (t *uploadTable) reserve(owner string) *upload {
 func (t *uploadTable) started(owner string, u *upload, dir string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if u.dir = dir; dir == "" {
+	u.dir = dir
+	if dir == "" {
 		t.byOwner[owner] = slices.DeleteFunc(t.byOwner[owner], func(other *upload) bool { return other == u })
 	}
 }
@@ -167,6 +181,7 @@ func (s *Storage) deleteUploads(idle time.Duration) {
 		case filepath.Base(filepath.Dir(dir)) != "_uploads": // no name of a repository begins with an underscore
 			return nil
 		}
+
 		if info, err := os.Stat(filepath.Join(dir, "data")); err == nil && time.Since(info.ModTime()) >= idle {
 			_ = os.RemoveAll(dir) // otherwise it expires
 		}

@@ -71,7 +71,8 @@ func digestLink(repo, dir string, dgst digest.Digest) string {
 func catalogLink(name string) (link, bool) {
 	below, isRepo := strings.CutPrefix(name, distributionRoot+"/repositories/")
 	repo, rest, _ := strings.Cut(below, "/_manifests/") // no part of a repository's name begins with an underscore
-	l, parts := link{repo: repo}, strings.Split(rest, "/")
+	l := link{repo: repo}
+	parts := strings.Split(rest, "/")
 	switch {
 	case !isRepo || isCache(repo) || len(parts) < 2:
 		return l, false
@@ -130,12 +131,14 @@ func (d *disk) describeManifest(repo string, data []byte) (image imageRecord, er
 	if !json.Valid(data) {
 		return image, errNoManifest
 	}
+
 	_ = json.Unmarshal(data, &m) // it skips fields of the wrong type, which the library may not look at
 	for _, child := range m.Manifests {
 		if child.Digest.Validate() == nil {
 			image.Children = append(image.Children, child.Digest)
 		}
 	}
+
 	if m.Subject.Digest.Validate() == nil {
 		image.Subject = m.Subject.Digest
 	}
@@ -144,19 +147,23 @@ func (d *disk) describeManifest(repo string, data []byte) (image imageRecord, er
 		if seen[part.Digest] || part.Digest.Validate() != nil || !d.hasLink(repo, layersDir, part.Digest) {
 			continue
 		}
+
 		seen[part.Digest] = true
 		b := blob{Digest: cmp.Or(d.readLink(digestLink(repo, layersDir, part.Digest)), part.Digest)}
-		if b.Size, _ = d.sizeOf(b.Digest); b.Digest != part.Digest {
+		b.Size, _ = d.sizeOf(b.Digest)
+		if b.Digest != part.Digest {
 			b.Alias = part.Digest
 		}
 		image.Parts = append(image.Parts, b)
 	}
+
 	return image, nil
 }
 
 // scan returns the images and tags on the disk that aren't from other registries. The records are empty.
 func (d *disk) scan() (imageSet, error) {
-	found, root := newImageSet(), filepath.Join(d.dir, reposDir)
+	found := newImageSet()
+	root := filepath.Join(d.dir, reposDir)
 	err := filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
 		below := filepath.ToSlash(strings.TrimPrefix(file, root))
 		name := distributionRoot + "/repositories" + below
@@ -173,9 +180,10 @@ func (d *disk) scan() (imageSet, error) {
 				found.Tags[l.key()] = dgst
 			}
 			return fs.SkipDir
-		case entry.IsDir() && (entry.Name() == layersDir || entry.Name() == "_uploads" || below != "" && isCache(below[1:]+"/x")):
+		case entry.IsDir() && (entry.Name() == layersDir || entry.Name() == "_uploads" || (below != "" && isCache(below[1:]+"/x"))):
 			return fs.SkipDir
 		}
+
 		return nil
 	})
 	return found, err
@@ -191,10 +199,12 @@ func (d *disk) link(set imageSet) error {
 			links[digestLink(repo, layersDir, cmp.Or(b.Alias, b.Digest))] = b.Digest
 		}
 	}
+
 	for key, dgst := range set.Tags {
 		repo, tag, _ := strings.Cut(key, ":")
 		links[link{repo: repo, tag: tag}.path()] = dgst
 	}
+
 	for name, dgst := range links {
 		if err := atomicfile.WriteFileNoSync(d.file(name), []byte(dgst)); err != nil {
 			return err
@@ -207,10 +217,12 @@ func (d *disk) link(set imageSet) error {
 func (d *disk) unlink(onDisk, keep imageSet) error {
 	var errs []error
 	for key := range onDisk.Tags {
-		if repo, tag, _ := strings.Cut(key, ":"); keep.Tags[key] == "" {
+		repo, tag, _ := strings.Cut(key, ":")
+		if keep.Tags[key] == "" {
 			errs = append(errs, os.RemoveAll(d.file(link{repo: repo, tag: tag}.root())))
 		}
 	}
+
 	for key := range onDisk.Images {
 		if _, kept := keep.Images[key]; !kept {
 			repo, dgst := splitImageKey(key)

@@ -17,12 +17,15 @@ func FuzzLinks(f *testing.F) {
 	} {
 		f.Add(seed[0], seed[1], seed[2])
 	}
+
 	f.Fuzz(func(t *testing.T, repo, tag, dgst string) {
-		image, tagged := link{repo: repo, digest: digest.Digest(dgst)}, link{repo: repo, tag: tag}
+		image := link{repo: repo, digest: digest.Digest(dgst)}
+		tagged := link{repo: repo, tag: tag}
 		set := imageSet{map[string]imageRecord{image.key(): {}}, map[string]digest.Digest{tagged.key(): image.digest}}
 		if set.validate() != nil || isCache(repo) {
 			return
 		}
+
 		for _, l := range []link{image, tagged} {
 			for _, name := range []string{l.path(), l.root()} {
 				if got, ok := catalogLink(name); !ok || got != l || !strings.HasPrefix(name, path.Join(distributionRoot, "repositories")+"/") {

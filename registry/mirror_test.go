@@ -16,17 +16,23 @@ import (
 // A mirror is tried first. Images that it lacks come from the registry itself, as does
 // everything while the mirror is down. The registry never gets the mirror's password.
 func TestMirrors(t *testing.T) {
-	u, m, b, ctx := newTestRegistry(t), newTestRegistry(t), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	m := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
+	ctx := contextFor(t, time.Minute)
 	m.setHandler(basicAuth)
+
 	u.setHandler(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if r.Header.Get("Authorization") != "" {
 			t.Error("the registry is sent the mirror's password")
 		}
 		next.ServeHTTP(w, r)
 	})
+
 	if err := b.upstreams.Put(app.Registry{Host: u.host, Mirror: m.URL, Username: "me", Password: "s3cret"}); err != nil {
 		t.Fatal(err)
 	}
+
 	only, _, size := u.push(t, "team/only:1", 300_000, 2)
 	both, img, _ := u.push(t, "team/both:1", 300_000, 2)
 	late, lateImg, _ := u.push(t, "team/late:1", 300_000, 2)
@@ -34,6 +40,7 @@ func TestMirrors(t *testing.T) {
 	pushImage(t, m.host+"/team/both:1", img)
 	pushImage(t, m.host+"/team/late:1", lateImg)
 	m.setHandler(basicAuth)
+
 	pulls := func(image string, fromMirror, fromRegistry int64) {
 		t.Helper()
 		u.blobs.Store(0)
@@ -45,6 +52,7 @@ func TestMirrors(t *testing.T) {
 			t.Errorf("%s: %d bytes came from the mirror and %d from the registry", image, m.blobs.Load(), u.blobs.Load())
 		}
 	}
+
 	pulls(both, 1, 0)
 	pulls(only, 0, 1)
 	m.CloseClientConnections()
@@ -69,7 +77,8 @@ func TestRegistryThatDoesNotAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	ctx, cancel := context.WithTimeout(asAdmin(t), time.Second)
 	defer cancel()
 	_, err = b.Resolve(ctx, silent.Addr().String()+"/web:1", "", app.PullCredentials{})

@@ -43,10 +43,12 @@ func (b *testBrain) do(t *testing.T, who registry.Caller, line, form string) (in
 	t.Helper()
 	method, path, _ := strings.Cut(line, " ")
 	req := httptest.NewRequestWithContext(asAdmin(t), method, path, strings.NewReader(form))
+
 	caller, err := json.Marshal(who)
 	if err != nil {
 		t.Error(err)
 	}
+
 	req.Header.Set("X-Test-Caller", string(caller))
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.Header.Set(app.LayerPeersHeader, "take")
@@ -57,16 +59,19 @@ func (b *testBrain) do(t *testing.T, who registry.Caller, line, form string) (in
 
 func TestPrivateImageStaysInItsProject(t *testing.T) {
 	dir := t.TempDir()
-	u, b := newTestRegistry(t), newBrain(t, dir)
+	u := newTestRegistry(t)
+	b := newBrain(t, dir)
 	image, img, _ := u.push(t, "bank/app:1", 1000, 1)
 	u.setHandler(basicAuth)
 	if _, err := b.upstreams.SetLogin("app web.bank", image, app.PullCredentials{Username: "me", Password: "s3cret"}); err != nil {
 		t.Fatal(err)
 	}
+
 	dgst, err := b.resolveFor(t, "bank", image)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, layer, repo := firstLayer(t, image, img)
 	pinned := strings.TrimSuffix(image, ":1") + "@" + dgst
 	check := func(when string) {
@@ -77,12 +82,14 @@ func TestPrivateImageStaysInItsProject(t *testing.T) {
 					t.Errorf("%s, %s for %s: got %v", when, name, project, err)
 				}
 			}
+
 			for _, path := range []string{"/manifests/1", "/manifests/" + dgst, "/blobs/" + layer.String()} {
 				if code, _ := b.do(t, buildOf(project), "GET /v2/"+repo+path, ""); (code == http.StatusOK) != (project == "bank") {
 					t.Errorf("%s, %s for a build of %s: got %d", when, path, project, code)
 				}
 			}
 		}
+
 		mount := "POST /v2/shop/web/blobs/uploads/?from=" + repo + "&mount=" + layer.String()
 		if code, _ := b.do(t, buildOf("shop"), mount, ""); code != http.StatusAccepted {
 			t.Errorf("%s, a mount: got %d", when, code)
@@ -91,10 +98,12 @@ func TestPrivateImageStaysInItsProject(t *testing.T) {
 			t.Errorf("%s, it passes for an image of the cluster", when)
 		}
 	}
+
 	check("at first")
 	if err := b.Close(); err != nil { // commits the layer
 		t.Fatal(err)
 	}
+
 	b = newBrain(t, dir)
 	check("after a restart")
 	u.Close()
@@ -107,12 +116,14 @@ func TestPrivateImageStaysInItsProject(t *testing.T) {
 }
 
 func TestPublicImageIsSharedWhileItsRegistryIsDown(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image, _, _ := u.push(t, "library/web:1", 1000, 1)
 	want, err := b.resolveFor(t, "bank", image)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	u.Close()
 	if got, err := b.resolveFor(t, "shop", image); got != want {
 		t.Errorf("got %q, %v", got, err)
@@ -120,12 +131,14 @@ func TestPublicImageIsSharedWhileItsRegistryIsDown(t *testing.T) {
 }
 
 func TestBlobMounts(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image, img, _ := u.push(t, "any:1", 1000, 1)
 	_, layer, _ := firstLayer(t, image, img)
 	for _, repo := range []string{"bank/web", "shop/base", app.FilesRepo} {
 		pushImage(t, b.host+"/"+repo+":1", img)
 	}
+
 	for i, tt := range []struct {
 		query, form string
 		want        int
@@ -154,12 +167,15 @@ func TestRegistryPointsElsewhere(t *testing.T) {
 	inner.Config.ConnState = func(net.Conn, http.ConnState) { reached.Store(true) }
 	inner.Start()
 	defer inner.Close()
+
 	target := strings.Replace(inner.URL, "127.0.0.1", "localhost", 1) // the library refuses some literal addresses itself
 	for _, step := range []string{"realm", "/manifests/", "/blobs/"} {
-		u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+		u := newTestRegistry(t)
+		b := newBrain(t, t.TempDir())
 		b.offLimits.Store(inner.Listener.Addr().String(), true)
 		b.offLimits.Store(strings.Replace(inner.Listener.Addr().String(), "127.0.0.1", "[::1]", 1), true)
 		image, img, _ := u.push(t, "shop/web:1", 1000, 1)
+
 		u.setHandler(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 			switch {
 			case step == "realm":
@@ -171,9 +187,11 @@ func TestRegistryPointsElsewhere(t *testing.T) {
 				next.ServeHTTP(w, r)
 			}
 		})
+
 		dgst, err := b.resolveFor(t, "shop", image)
 		text := fmt.Sprint(err)
-		if _, layer, repo := firstLayer(t, image, img); err == nil {
+		_, layer, repo := firstLayer(t, image, img)
+		if err == nil {
 			b.inUse[registry.ImageKey(image, dgst)] = []string{"web.shop"}
 			_, text = b.do(t, registry.Caller{Cell: "a"}, "GET /v2/"+repo+"/blobs/"+layer.String(), "")
 		}
@@ -184,12 +202,15 @@ func TestRegistryPointsElsewhere(t *testing.T) {
 }
 
 func TestRegistriesOfAdminsAreNotOffLimits(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	b.offLimits.Store(u.host, true)
+
 	image, img, _ := u.push(t, "team/web:1", 1000, 1)
 	if _, err := b.Resolve(asAdmin(t), image, "app web", app.PullCredentials{}); err != nil {
 		t.Fatal(err)
 	}
+
 	_, layer, repo := firstLayer(t, image, img)
 	if code, text := b.do(t, registry.Caller{Cell: "a"}, "GET /v2/"+repo+"/blobs/"+layer.String(), ""); code != http.StatusOK {
 		t.Errorf("a layer of an admin's app: got %d %s", code, text)
@@ -197,6 +218,7 @@ func TestRegistriesOfAdminsAreNotOffLimits(t *testing.T) {
 	if _, err := b.resolveFor(t, "shop", image); !strings.Contains(fmt.Sprint(err), "ltc registry add "+u.host) {
 		t.Errorf("an editor: got %v", err)
 	}
+
 	viewer := registry.Caller{Principal: app.Principal{Name: "vic", Role: app.RoleViewer}}
 	if _, text := b.do(t, viewer, "GET /v2/"+repo+"/manifests/2", ""); !strings.Contains(text, "off limits") {
 		t.Errorf("a viewer: got %s", text)
@@ -211,16 +233,19 @@ func TestRegistriesOfAdminsAreNotOffLimits(t *testing.T) {
 
 // A cell isn't sent to its peers for a layer that an image only claims to have.
 func TestNoPeersForForeignLayers(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image, img, _ := u.push(t, "any:1", 600_000, 1)
 	_, layer, _ := firstLayer(t, image, img)
 	pushImage(t, b.host+"/bank/web:1", img)
 	b.do(t, registry.Caller{Cell: "a"}, "GET /v2/bank/web/blobs/"+layer.String(), "")
+
 	for code := 0; code != http.StatusSeeOther; time.Sleep(50 * time.Millisecond) {
 		if code, _ = b.do(t, registry.Caller{Cell: "b"}, "GET /v2/bank/web/blobs/"+layer.String(), ""); code >= http.StatusBadRequest {
 			t.Fatalf("got %d", code)
 		}
 	}
+
 	u.setHandler(onlyBlobs(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { w.Write(make([]byte, 600_000)) }))
 	for _, path := range []string{"shop/web/blobs/" + layer.String(), "any/blobs/" + layer.String() + "?ns=" + u.host} {
 		for range 2 { // the second time, the download has ended
@@ -238,12 +263,14 @@ func TestUnfinishedUploadsAreLimited(t *testing.T) {
 		code, _ := b.do(t, editorOf(project), "POST /v2/"+project+"/web/blobs/uploads/", "")
 		return code
 	}
+
 	n := 0
 	for ; n < 100 && start("shop") == http.StatusAccepted; n++ {
 	}
 	if n != 64 || start("shop") != http.StatusTooManyRequests || start("bank") != http.StatusAccepted {
 		t.Fatalf("%d uploads were started", n)
 	}
+
 	files, _ := filepath.Glob(filepath.Join(dir, "storage/docker/registry/v2/repositories/shop/web/_uploads/*/data"))
 	if err := os.Chtimes(files[0], time.Time{}, time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
@@ -267,9 +294,11 @@ func TestUnfinishedUploadsAreLimited(t *testing.T) {
 
 // A project whose registry hangs has a few connections to it, and holds up nobody else.
 func TestLookupsAreLimited(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image, _, _ := u.push(t, "team/web:1", 1000, 1)
 	hanging := make(chan struct{}, 100)
+
 	u.setHandler(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if strings.Contains(r.URL.Path, "/slow/") {
 			hanging <- struct{}{}
@@ -277,17 +306,20 @@ func TestLookupsAreLimited(t *testing.T) {
 		}
 		next.ServeHTTP(w, r)
 	})
+
 	ctx, cancel := context.WithCancel(app.WithPrincipal(t.Context(), rightsOf("shop")))
 	var lookups sync.WaitGroup
 	for range 20 {
 		lookups.Go(func() { b.Resolve(ctx, u.host+"/slow/web:1", "app web.shop", app.PullCredentials{}) })
 	}
+
 	for range 8 {
 		<-hanging
 	}
 	if _, err := b.resolveFor(t, "bank", image); err != nil || len(hanging) > 0 {
 		t.Errorf("another project: got %v, with %d lookups over the limit", err, len(hanging))
 	}
+
 	cancel()
 	lookups.Wait()
 }
@@ -306,6 +338,7 @@ func TestNamesOfAProjectAreLimited(t *testing.T) {
 		b.ServeHTTP(w, req)
 		return w.Code
 	}
+
 	n := 0
 	for ; n < 6 && put("shop", n) == http.StatusCreated; n++ {
 	}

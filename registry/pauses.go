@@ -72,14 +72,18 @@ func (g pauseGuard) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := g.pauses.check(g.host, time.Now()); err != nil && polling {
 		return nil, err
 	}
+
 	resp, err := g.RoundTripper.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
-	now, after := time.Now(), resp.Header.Get("Retry-After")
-	if resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable && after != "" {
+
+	now := time.Now()
+	after := resp.Header.Get("Retry-After")
+	if resp.StatusCode == http.StatusTooManyRequests || (resp.StatusCode == http.StatusServiceUnavailable && after != "") {
 		end := now.Add(pauseFor(after, now))
-		if g.pauses.extend(g.host, end, now); polling { // as a response, it would be retried at once
+		g.pauses.extend(g.host, end, now)
+		if polling { // as a response, it would be retried at once
 			resp.Body.Close()
 			return nil, pausedError{end}
 		}

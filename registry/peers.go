@@ -36,10 +36,12 @@ func (r *Registry) redirectToPeers(w http.ResponseWriter, req *http.Request, ask
 	if size, ok := r.blobSize(req.Context(), name, dgst); ok && size < minSharedLayer {
 		return false
 	}
+
 	places := r.cfg.Peers(r.holders(dgst, asks))
 	if len(places) == 0 || !r.hasVerifiedBlob(req.Context(), name, dgst) {
 		return false
 	}
+
 	r.recordHolder(dgst, asks, delayAfterRedirect)
 	w.Header().Set(app.LayerPeersHeader, strings.Join(places[:min(maxPeers, len(places))], ","))
 	w.WriteHeader(http.StatusSeeOther)
@@ -53,6 +55,7 @@ func (r *Registry) hasVerifiedBlob(ctx context.Context, name, dgst string) bool 
 	r.mu.Lock()
 	f := r.downloads[name+"@"+dgst]
 	r.mu.Unlock()
+
 	if f != nil {
 		if now, _ := f.snapshot(); now.complete {
 			f.hurry()
@@ -67,8 +70,10 @@ func (r *Registry) recordHolder(dgst, cell string, after time.Duration) {
 	if cell == "" {
 		return
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	all := slices.DeleteFunc(r.layerHolders[dgst], func(h holder) bool { return h.cell == cell })
 	if len(all) >= maxCellsPerLayer {
 		all = slices.Delete(all, 0, 1)
@@ -86,12 +91,14 @@ func (r *Registry) recordHolder(dgst, cell string, after time.Duration) {
 func (r *Registry) holders(dgst, but string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	var cells []string
 	for _, h := range r.layerHolders[dgst] {
 		if h.cell != but && time.Since(h.since) > 0 {
 			cells = append(cells, h.cell)
 		}
 	}
+
 	rand.Shuffle(len(cells), func(i, j int) { cells[i], cells[j] = cells[j], cells[i] })
 	return cells
 }

@@ -54,7 +54,8 @@ func (s *imageInfo) key() string { return s.repo + "@" + s.Digest }
 // asSeenBy returns the images that count for a project, with their parts. The images are modified: other projects' use
 // of a cached image is no reason for this project to keep the image, but their tags for an image of this project are.
 func (r *Registry) asSeenBy(project string, all []*imageInfo) []*imageInfo {
-	counted, inUse := r.imagesByProject()[project], r.cfg.InUse()
+	counted := r.imagesByProject()[project]
+	inUse := r.cfg.InUse()
 	for _, s := range all {
 		if counted[s.key()] {
 			for _, part := range s.parts {
@@ -93,6 +94,7 @@ func (r *Registry) revokeGrants(project string, images map[string]bool) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -108,8 +110,10 @@ func (r *Registry) abandonPushes(project string, age time.Duration) {
 	if a == nil {
 		return
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	for dir := range a.uploads {
 		release, idle := r.openUploads.TryAcquire(dir) // an open file would keep its space
 		if !idle {

@@ -42,35 +42,43 @@ func (s *stored) keep(all map[*stored]bool) {
 func TestPruneKeepsImagesWhole(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(5) {
-		r, b, ctx := rand.New(rand.NewPCG(seed, 0)), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+		r := rand.New(rand.NewPCG(seed, 0))
+		b := newBrain(t, t.TempDir())
+		ctx := contextFor(t, time.Minute)
 		rule := registry.PruneOptions{IncludePushed: seed%2 == 0}
+
 		repo, err := name.NewRepository(b.host + "/team/web")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var all []*stored
 		keep := map[*stored]bool{}
 		for i := range 16 {
 			s := newStored(t, r, all)
 			to := name.Reference(repo.Digest(s.digest.String()))
-			if s.tagged = r.IntN(3) == 0; s.tagged {
+			s.tagged = r.IntN(3) == 0
+			if s.tagged {
 				to = repo.Tag(fmt.Sprint("v", i))
 			}
 			if err := put(to, s.Taggable); err != nil {
 				t.Fatal(err)
 			}
+
 			used := r.IntN(5) == 0
 			if used {
 				b.inUse[registry.ImageKey(app.ClusterImagePrefix+"team/web", s.digest.String())] = []string{"web"}
 			}
-			if used || s.tagged && !rule.IncludePushed {
+			if used || (s.tagged && !rule.IncludePushed) {
 				s.keep(keep)
 			}
 			all = append(all, s)
 		}
+
 		if _, err := b.Prune(ctx, rule); err != nil {
 			t.Fatal(err)
 		}
+
 		for i, s := range all {
 			err := read(repo.Digest(s.digest.String()), len(s.parts) > 0)
 			if keep[s] != (err == nil) {
@@ -83,16 +91,20 @@ func TestPruneKeepsImagesWhole(t *testing.T) {
 // A damaged manifest doesn't keep other images from being deleted, and can be pulled again.
 func TestPruneWithDamagedManifest(t *testing.T) {
 	dir := t.TempDir()
-	u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, dir)
+	ctx := contextFor(t, time.Minute)
 	image, img, _ := u.push(t, "team/web:1", 1000, 1)
 	other, _, _ := u.push(t, "team/other:1", 1000, 1)
 	if err := errors.Join(b.pull(ctx, image), b.pull(ctx, other)); err != nil {
 		t.Fatal(err)
 	}
+
 	digest, err := img.Digest()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, path := range findFiles(t, dir, isBlob) {
 		if strings.Contains(path, digest.Hex) {
 			if err := os.WriteFile(path, nil, 0o600); err != nil { // as after a power failure
@@ -100,11 +112,13 @@ func TestPruneWithDamagedManifest(t *testing.T) {
 			}
 		}
 	}
+
 	for range 2 { // the layers of the damaged image go with the second
 		if _, err := b.Prune(ctx, registry.PruneOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if left := findFiles(t, dir, isBlob); len(left) > 0 {
 		t.Errorf("left on disk: %v", left)
 	}
@@ -127,7 +141,9 @@ func newStored(t *testing.T, r *rand.Rand, others []*stored) *stored {
 		}
 		return &stored{Taggable: img, digest: digest}
 	}
-	s, index := &stored{}, v1.ImageIndex(empty.Index)
+
+	s := &stored{}
+	index := v1.ImageIndex(empty.Index)
 	for range 1 + r.IntN(3) {
 		p := others[max(r.IntN(len(others)), r.IntN(len(others)))] // rather a late one, for deep graphs
 		s.parts = append(s.parts, p)
@@ -135,11 +151,14 @@ func newStored(t *testing.T, r *rand.Rand, others []*stored) *stored {
 			Add: p.Taggable.(mutate.Appendable), Descriptor: v1.Descriptor{Annotations: map[string]string{"n": fmt.Sprint(r.Uint64())}},
 		})
 	}
+
 	digest, err := index.Digest()
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Taggable, s.digest = index, digest
+
+	s.Taggable = index
+	s.digest = digest
 	return s
 }
 
@@ -156,10 +175,12 @@ func read(from name.Reference, index bool) error {
 		_, err := remote.Index(from)
 		return err
 	}
+
 	img, err := remote.Image(from)
 	if err != nil {
 		return err
 	}
+
 	layers, err := img.Layers()
 	for _, l := range layers {
 		rc, openErr := l.Compressed()
@@ -174,11 +195,13 @@ func read(from name.Reference, index bool) error {
 
 // One version can be deleted without the others.
 func TestPruneOneVersion(t *testing.T) {
-	b, r := newBrain(t, t.TempDir()), rand.New(rand.NewPCG(1, 0))
+	b := newBrain(t, t.TempDir())
+	r := rand.New(rand.NewPCG(1, 0))
 	repo, err := name.NewRepository(b.host + "/team/web")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var versions []*stored
 	for _, tag := range []string{"v1", "v2"} {
 		s := newStored(t, r, nil)
@@ -187,10 +210,12 @@ func TestPruneOneVersion(t *testing.T) {
 		}
 		versions = append(versions, s)
 	}
+
 	rule := registry.PruneOptions{IncludePushed: true, Name: app.ClusterImagePrefix + "team/web", Digest: versions[0].digest.String()}
 	if _, err := b.Prune(contextFor(t, time.Minute), rule); err != nil {
 		t.Fatal(err)
 	}
+
 	for i, gone := range []bool{true, false} {
 		if err := read(repo.Tag(fmt.Sprint("v", i+1)), false); (err != nil) != gone {
 			t.Errorf("v%d: got %v, want it to be gone: %v", i+1, err, gone)

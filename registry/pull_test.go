@@ -45,6 +45,7 @@ func TestPullFromFaultyRegistry(t *testing.T) {
 			f(w, r, next)
 		}
 	}
+
 	mirror := newTestRegistry(t) // layers are redirected to it
 	for _, tt := range []struct {
 		name  string
@@ -81,10 +82,13 @@ func TestPullFromFaultyRegistry(t *testing.T) {
 		}, 0.01},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+			u := newTestRegistry(t)
+			b := newBrain(t, t.TempDir())
+			ctx := contextFor(t, time.Minute)
 			image, img, size := u.push(t, "team/web:1", 300_000, 3)
 			pushImage(t, mirror.host+"/mirror/web:1", img)
 			n.Store(0)
+
 			if tt.spoil != nil {
 				spoil := tt.spoil(u)
 				if strings.HasSuffix(tt.name, "start over") {
@@ -96,6 +100,7 @@ func TestPullFromFaultyRegistry(t *testing.T) {
 				}
 				u.setHandler(spoil)
 			}
+
 			if err := b.pull(ctx, image); err != nil {
 				t.Fatal(err)
 			}
@@ -105,6 +110,7 @@ func TestPullFromFaultyRegistry(t *testing.T) {
 			if got := float64(u.blobs.Load()) / float64(size); got > tt.most {
 				t.Errorf("%.2f of the image left the registry, want at most %.2f", got, tt.most)
 			}
+
 			u.CloseClientConnections()
 			u.Close()
 			if err := b.pull(ctx, image); err != nil {
@@ -124,13 +130,15 @@ func TestLogins(t *testing.T) {
 		}
 		_ = json.NewEncoder(w).Encode(map[string]string{"token": "t0ken:" + r.URL.Query().Get("scope")})
 	}
+
 	token := func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if r.URL.Path == "/token" {
 			tokens(w, r)
 			return
 		}
+
 		got := r.Header.Get("Authorization")
-		if !strings.HasPrefix(got, "Bearer t0ken:repository:private/web:pull") && r.URL.Path != "/v2/" || got == "" {
+		if (!strings.HasPrefix(got, "Bearer t0ken:repository:private/web:pull") && r.URL.Path != "/v2/") || got == "" {
 			w.Header().Set("WWW-Authenticate",
 				fmt.Sprintf(`Bearer realm="http://%s/token",service="test",scope="repository:private/web:pull"`, r.Host))
 			w.WriteHeader(http.StatusUnauthorized)
@@ -140,9 +148,12 @@ func TestLogins(t *testing.T) {
 	}
 	for how, auth := range map[string]func(http.ResponseWriter, *http.Request, http.Handler){"basic": basicAuth, "token": token} {
 		t.Run(how, func(t *testing.T) {
-			u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+			u := newTestRegistry(t)
+			b := newBrain(t, t.TempDir())
+			ctx := contextFor(t, time.Minute)
 			image, _, _ := u.push(t, "private/web:1", 10_000, 2)
 			u.setHandler(auth)
+
 			refused := func(ctx context.Context, want string) {
 				t.Helper()
 				err := b.pull(ctx, image)
@@ -150,6 +161,7 @@ func TestLogins(t *testing.T) {
 					t.Errorf("got %v, want %q", err, want)
 				}
 			}
+
 			refused(ctx, "needs a login")
 			refused(app.WithPullCredentials(ctx, app.PullCredentials{Username: "me", Password: "wr0ng"}), "password is wrong")
 			if err := b.upstreams.TestConnection(ctx, app.Registry{Host: u.host, Username: "me", Password: "wr0ng"}); err == nil {
@@ -161,6 +173,7 @@ func TestLogins(t *testing.T) {
 			if _, err := b.Resolve(given, image, "", app.PullCredentialsFromContext(given)); err != nil {
 				t.Fatal(err)
 			}
+
 			undo, err := b.upstreams.SetLogin("app web", image, app.PullCredentialsFromContext(given))
 			if err != nil {
 				t.Fatal(err)
@@ -192,19 +205,25 @@ func TestLogins(t *testing.T) {
 // All image formats can be pulled: an index, Docker's schema 2, layers in zstd. Pruning
 // deletes all of their parts.
 func TestKindsOfImages(t *testing.T) {
-	u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
+	ctx := contextFor(t, time.Minute)
+
 	zstd, err := random.Image(20_000, 2, random.WithSource(newSource()))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := random.Layer(20_000, types.OCILayerZStd)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	oci := mutate.MediaType(mutate.ConfigMediaType(zstd, types.OCIConfigJSON), types.OCIManifestSchema1)
 	if oci, err = mutate.Append(oci, mutate.Addendum{Layer: layer, MediaType: types.OCILayerZStd}); err != nil {
 		t.Fatal(err)
 	}
+
 	pushImage(t, u.host+"/team/zstd:1", oci)
 	pushImage(t, u.host+"/team/docker:1", zstd)
 
@@ -212,10 +231,12 @@ func TestKindsOfImages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other, err := random.Image(20_000, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	index := mutate.AppendManifests(mutate.IndexMediaType(empty.Index, types.OCIImageIndex),
 		mutate.IndexAddendum{Add: here, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: "amd64"}}},
 		mutate.IndexAddendum{Add: other, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: "s390x"}}})
@@ -232,21 +253,25 @@ func TestKindsOfImages(t *testing.T) {
 			t.Errorf("%s: %v", kind, err)
 		}
 	}
+
 	all, err := b.List(ctx)
 	if err != nil || len(all) != 3 {
 		t.Fatalf("list: %+v %v", all, err)
 	}
+
 	for _, i := range all {
 		if !i.Cached || i.Bytes == 0 || len(i.Tags) != 1 || i.UsedAt.IsZero() {
 			t.Errorf("listed: %+v", i)
 		}
 	}
+
 	b.inUse[registry.ImageKey(u.host+"/team/many:1", all[1].Digest)] = []string{"web"}
 	for _, i := range all {
 		if strings.HasSuffix(i.Name, "/many") {
 			b.inUse = map[string][]string{registry.ImageKey(i.Name, i.Digest): {"web"}}
 		}
 	}
+
 	p, err := b.Prune(ctx, registry.PruneOptions{DryRun: true})
 	if err != nil || len(p.Images) != 2 {
 		t.Errorf("dry run: %+v %v", p, err)
@@ -257,6 +282,7 @@ func TestKindsOfImages(t *testing.T) {
 	if all, err = b.List(ctx); err != nil || len(all) != 1 || all[0].UsedBy[0] != "web" {
 		t.Errorf("after prune: %+v %v", all, err)
 	}
+
 	u.Close()
 	if err := b.pull(ctx, u.host+"/team/many:1"); err != nil {
 		t.Errorf("what is in use was pruned: %v", err)
@@ -266,9 +292,12 @@ func TestKindsOfImages(t *testing.T) {
 // Clients that request a layer during its download get what has arrived so far, and the
 // layer is downloaded only once.
 func TestConcurrentPullsShareOneDownload(t *testing.T) {
-	u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
+	ctx := contextFor(t, time.Minute)
 	image, img, size := u.push(t, "team/web:1", 1_000_000, 1)
 	goOn := make(chan struct{})
+
 	u.setHandler(onlyBlobs(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		rec := httptest.NewRecorder()
 		next.ServeHTTP(rec, r)
@@ -279,13 +308,16 @@ func TestConcurrentPullsShareOneDownload(t *testing.T) {
 		<-goOn
 		_, _ = w.Write(rec.Body.Bytes())
 	}))
+
 	if _, err := b.Resolve(ctx, image, "", app.PullCredentials{}); err != nil {
 		t.Fatal(err)
 	}
+
 	_, dgst, path := firstLayer(t, image, img)
 	const many = 5
 	var halves, all sync.WaitGroup
 	halves.Add(many)
+
 	for range many {
 		all.Go(func() {
 			resp, err := http.Get("http://" + b.host + "/v2/" + strings.TrimSuffix(path, ":1") + "/blobs/" + dgst.String())
@@ -295,9 +327,11 @@ func TestConcurrentPullsShareOneDownload(t *testing.T) {
 				return
 			}
 			defer resp.Body.Close()
+
 			if _, err := io.CopyN(io.Discard, resp.Body, 400_000); err != nil {
 				t.Errorf("the first half: %v", err)
 			}
+
 			halves.Done()
 			n, err := io.Copy(io.Discard, resp.Body)
 			if err != nil || n+400_000 != resp.ContentLength {
@@ -318,15 +352,19 @@ func TestConcurrentPullsShareOneDownload(t *testing.T) {
 func TestRegistryDiesDuringPull(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, dir)
+	ctx := contextFor(t, time.Minute)
 	image, _, _ := u.push(t, "team/web:1", 500_000, 1)
 	if _, err := b.Resolve(ctx, image, "", app.PullCredentials{}); err != nil {
 		t.Fatal(err)
 	}
+
 	u.setHandler(onlyBlobs(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		go u.Listener.Close()
 		cutAfter(w, r, next, 200_000)
 	}))
+
 	if err := b.pull(ctx, image); err == nil {
 		t.Error("the image came whole")
 	}
@@ -341,41 +379,50 @@ func TestRegistryDiesDuringPull(t *testing.T) {
 // A cell that requests a layer which another cell has is redirected there, except for
 // small layers.
 func TestCellsAreRedirectedToPeers(t *testing.T) {
-	u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
+	ctx := contextFor(t, time.Minute)
 	image, img, _ := u.push(t, "team/web:1", 600_000, 1)
 	if _, err := b.Resolve(ctx, image, "", app.PullCredentials{}); err != nil {
 		t.Fatal(err)
 	}
+
 	_, dgst, path := firstLayer(t, image, img)
 	config, err := img.ConfigName()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ask := func(cell, dgst string, takes bool) (int, string) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+b.host+"/v2/"+path+"/blobs/"+dgst, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req.Header.Set("X-Test-Cell", cell)
 		if takes {
 			req.Header.Set(app.LayerPeersHeader, "take")
 		}
+
 		resp, err := http.DefaultTransport.RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
+
 		if _, err := io.Copy(io.Discard, resp.Body); err != nil {
 			t.Fatal(err)
 		}
 		return resp.StatusCode, resp.Header.Get(app.LayerPeersHeader)
 	}
+
 	for _, d := range []string{dgst.String(), config.String()} {
 		if code, at := ask("a", d, true); code != 200 || at != "" {
 			t.Errorf("nobody has it: %d %q", code, at)
 		}
 	}
+
 	deadline := time.Now().Add(30 * time.Second)
 	for {
 		code, at := ask("b", dgst.String(), true)
@@ -387,13 +434,14 @@ func TestCellsAreRedirectedToPeers(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
+
 	for what, got := range map[string]func() (int, string){
 		"a itself":         func() (int, string) { return ask("a", dgst.String(), true) },
 		"who can't take":   func() (int, string) { return ask("c", dgst.String(), false) },
 		"a user":           func() (int, string) { return ask("", dgst.String(), true) },
 		"a small one of b": func() (int, string) { return ask("b", config.String(), true) },
 	} {
-		if code, at := got(); what != "a itself" && (code != 200 || at != "") || strings.Contains(at, "a:") {
+		if code, at := got(); (what != "a itself" && (code != 200 || at != "")) || strings.Contains(at, "a:") {
 			t.Errorf("%s: %d %q", what, code, at)
 		}
 	}
@@ -421,6 +469,7 @@ func TestPasswordsAreNotShown(t *testing.T) {
 	if _, err := b.upstreams.SetLogin("app web", "private.lan/web", app.PullCredentials{Username: "you", Password: "s3cret"}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, text := range [][]byte{
 		fmt.Appendf(nil, "%+v", b.upstreams.List()), fmt.Appendf(nil, "%v", app.PullCredentials{Username: "me", Password: "s3cret"}),
 	} {

@@ -73,13 +73,16 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 	if q.what == uploadResource && q.target != "" {
 		content.Reader, uploadDone = r.meterUpload(project, r.uploadDir(q.repo, q.target), content.Reader)
 	}
+
 	if q.method == http.MethodPut && q.what == manifestResource {
 		if err := r.checkRoomForName(who, q.repo); err != nil {
 			writeError(w, http.StatusForbidden, "DENIED", err)
 			return
 		}
+
 		data, err := io.ReadAll(io.LimitReader(content, maxManifestBytes+1))
-		if content.Reader = io.MultiReader(bytes.NewReader(data), content.Reader); err == nil && len(data) <= maxManifestBytes {
+		content.Reader = io.MultiReader(bytes.NewReader(data), content.Reader)
+		if err == nil && len(data) <= maxManifestBytes {
 			releaseQuota, err := r.reserveManifest(project, q.repo, data)
 			defer releaseQuota()
 			if err != nil {
@@ -95,12 +98,14 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 			}
 		}
 	}
+
 	var failed error
 	func() {
 		defer uploadDone()
 		unlock := func() {}
 		lock := sync.OnceFunc(func() { r.gcLock.RLock(); unlock = r.gcLock.RUnlock })
 		defer func() { unlock() }()
+
 		req := req.Clone(withStoreError(req.Context(), &failed))
 		switch q.method {
 		case http.MethodPatch: // only adds to an upload
@@ -111,11 +116,14 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 			req.Body = http.NoBody
 			lock()
 		}
-		if r.forward(resp, req, q, params); resp.status == http.StatusCreated {
+
+		r.forward(resp, req, q, params)
+		if resp.status == http.StatusCreated {
 			dgst := digest.Digest(w.Header().Get("Docker-Content-Digest"))
 			failed = errors.Join(failed, r.recordPush(req.Context(), who, project, q, dgst))
 		}
 	}()
+
 	if content.full != nil {
 		if q.what == uploadResource { // the library has read the body, and so has accepted the upload's ID
 			_ = os.RemoveAll(r.uploadDir(q.repo, q.target)) // otherwise it expires
@@ -123,6 +131,7 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 		r.refusePush(w, q.repo, content.full)
 		return
 	}
+
 	if q.what == uploadResource && resp.status == http.StatusCreated { // now, or the manifest would have to wait for all layers
 		dgst := digest.Digest(w.Header().Get("Docker-Content-Digest"))
 		if size, ok := r.driver.sizeOf(dgst); ok {
@@ -133,6 +142,7 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 		refuseChange(w, failed)
 		return
 	}
+
 	if q.isDelete() && resp.status == http.StatusAccepted {
 		r.freeDeleted(req.Context(), project)
 	}
@@ -142,6 +152,7 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 		w.WriteHeader(http.StatusAccepted)
 		return
 	}
+
 	w.WriteHeader(resp.status)
 	_, _ = resp.body.WriteTo(w) // the client may be gone
 }
@@ -193,6 +204,7 @@ func (r *Registry) recordPush(ctx context.Context, who Caller, project string, q
 			r.unclaimed.Delete(d.Digest)
 		}
 	}
+
 	switch {
 	case who.Build != nil:
 		r.recordBuildInfo(q.repo, dgst.String(), who)

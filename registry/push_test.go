@@ -49,6 +49,7 @@ func (b *testBrain) stall(t *testing.T, method, path string) (finish func(body s
 		from.Close()
 	}()
 	t.Cleanup(func() { to.Close() })
+
 	to.Write(nil)
 	return func(body string) int {
 		io.WriteString(to, body)
@@ -86,16 +87,19 @@ func (c stalledClient) Write(p []byte) (int, error) {
 }
 
 func TestSlowTransfersDoNotHoldUpPruning(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image, img, _ := u.push(t, "team/web:1", 1000, 1)
 	if _, err := b.resolveFor(t, "shop", image); err != nil {
 		t.Fatal(err)
 	}
+
 	_, layer, repo := firstLayer(t, image, img)
 	var waiting, running sync.WaitGroup
 	release := make(chan struct{})
 	defer running.Wait()
 	defer close(release)
+
 	u.setHandler(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if strings.HasSuffix(r.URL.Path, "/slow") || strings.Contains(r.URL.Path, "/blobs/") {
 			waiting.Done()
@@ -103,10 +107,12 @@ func TestSlowTransfersDoNotHoldUpPruning(t *testing.T) {
 		}
 		next.ServeHTTP(w, r)
 	})
+
 	b.upload(t, b.startUpload(t), "first layer")
 	waiting.Add(4)
 	running.Go(func() { b.resolveFor(t, "shop", u.host+"/team/web:slow") })
 	running.Go(func() { b.send(t, http.MethodGet, "/v2/"+repo+"/blobs/"+layer.String(), nil) })
+
 	for _, req := range []*http.Request{
 		httptest.NewRequest(http.MethodGet, "/v2/shop/web/blobs/"+digest.FromString("first layer").String(), nil),
 		httptest.NewRequest(http.MethodPut, "/v2/shop/web/manifests/1", strings.NewReader("invalid")),
@@ -132,12 +138,14 @@ func TestPruneDeletesLayersWithoutImage(t *testing.T) {
 	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{}); err != nil {
 		t.Fatalf("empty registry: %v", err)
 	}
+
 	b.upload(t, b.startUpload(t), "abandoned")
 	// A repository without layers must not stop the cleanup of the others.
 	w := b.send(t, http.MethodPut, "/v2/shop/empty/manifests/1", strings.NewReader(`{"schemaVersion":2,"manifests":[]}`))
 	if w.Code != http.StatusCreated {
 		t.Fatal(w.Body)
 	}
+
 	b = newBrain(t, dir) // which knows of no push that is under way
 	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{UnusedFor: time.Hour}); err != nil {
 		t.Fatal(err)
@@ -149,7 +157,8 @@ func TestPruneDeletesLayersWithoutImage(t *testing.T) {
 
 func TestImagesLeaveRoomOnTheDisk(t *testing.T) {
 	dir := disktest.New(t, 40)
-	u, b := newTestRegistry(t), newBrain(t, dir)
+	u := newTestRegistry(t)
+	b := newBrain(t, dir)
 	image, _, _ := u.push(t, "team/web:1", 3<<20, 1)
 	large := strings.Repeat("x", 3<<20)
 	finish := b.stall(t, http.MethodPut, b.startUpload(t)+"&digest="+digest.FromString(large).String())
@@ -163,10 +172,12 @@ func TestImagesLeaveRoomOnTheDisk(t *testing.T) {
 	if err := b.pull(asAdmin(t), image); err == nil || !strings.Contains(err.Error(), "4 MiB are needed") {
 		t.Errorf("a download: got %v", err)
 	}
+
 	disktest.Fill(t, dir, 1<<20)
 	if w := b.send(t, http.MethodPost, "/v2/shop/web/blobs/uploads/", nil); !strings.Contains(w.Body.String(), "the last 5 %") {
 		t.Errorf("a new upload: got %d %s", w.Code, w.Body)
 	}
+
 	free()
 	if err := b.pull(asAdmin(t), image); err != nil {
 		t.Errorf("with room: %v", err)
@@ -175,26 +186,33 @@ func TestImagesLeaveRoomOnTheDisk(t *testing.T) {
 
 // Cells download layers on behalf of all projects that have the image.
 func TestStalledDownloadsHoldUpNoOtherProject(t *testing.T) {
-	own, public, b := newTestRegistry(t), newTestRegistry(t), newBrain(t, t.TempDir())
+	own := newTestRegistry(t)
+	public := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	slow, _, _ := own.push(t, "team/slow:1", 1000, 1)
 	image, img, _ := public.push(t, "team/web:1", 1000, 1)
+
 	for _, use := range [][2]string{{"bank", slow}, {"bank", image}, {"shop", image}} {
 		if _, err := b.resolveFor(t, use[0], use[1]); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	var waiting, running sync.WaitGroup
 	release := make(chan struct{})
 	defer running.Wait()
 	defer close(release)
+
 	own.setHandler(onlyBlobs(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		waiting.Done()
 		<-release
 		w.WriteHeader(http.StatusNotFound)
 	}))
+
 	cell := registry.Caller{Cell: "a"}
 	slowRepo, _ := registry.LocalRepo(slow)
 	waiting.Add(8)
+
 	for i := range 8 {
 		running.Go(func() {
 			b.do(t, cell, fmt.Sprintf("GET /v2/%s/blobs/%s", slowRepo, digest.FromString(fmt.Sprint(i))), "")
@@ -205,7 +223,8 @@ func TestStalledDownloadsHoldUpNoOtherProject(t *testing.T) {
 	req := httptest.NewRequestWithContext(contextFor(t, 20*time.Second), http.MethodGet, "/v2/"+repo+"/blobs/"+layer.String(), nil)
 	req.Header.Set("X-Test-Cell", "a")
 	w := httptest.NewRecorder()
-	if b.ServeHTTP(w, req); w.Code != http.StatusOK {
+	b.ServeHTTP(w, req)
+	if w.Code != http.StatusOK {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}
 }

@@ -68,11 +68,13 @@ func (r *Registry) imagesByProject() map[string]map[string]bool {
 			add(project, key)
 		}
 	}
+
 	for key, g := range r.grants.Each {
 		for _, project := range g.Projects {
 			add(project, key)
 		}
 	}
+
 	for key, users := range r.cfg.InUse() {
 		if repo, _ := splitImageKey(key); isCache(repo) || app.IsFilesRepo(repo) {
 			for _, name := range users {
@@ -85,7 +87,8 @@ func (r *Registry) imagesByProject() map[string]map[string]bool {
 
 // blobsOf returns the blobs of images, by their ImageKeys. The layers of a cached manifest count before they are downloaded.
 func (r *Registry) blobsOf(images map[string]bool) blobSizes {
-	all, seen := blobSizes{}, map[string]bool{}
+	all := blobSizes{}
+	seen := map[string]bool{}
 	var visit func(key string)
 	visit = func(key string) {
 		repo, dgst := splitImageKey(key)
@@ -125,7 +128,8 @@ func (r *Registry) blobsOf(images map[string]bool) blobSizes {
 func (r *Registry) storedBlobs(project string, images map[string]bool) blobSizes {
 	all := r.blobsOf(images)
 	for key, value := range r.unclaimed.Range {
-		dgst, part := key.(digest.Digest), value.(pushedPart)
+		dgst := key.(digest.Digest)
+		part := value.(pushedPart)
 		if part.project == project { // regardless of age, because only a sweep frees the space
 			size, _ := r.driver.sizeOf(dgst)
 			all.add(dgst, size)
@@ -160,7 +164,8 @@ func (r *Registry) payer(who Caller, repo string) (project string) {
 			return name
 		}
 		if room := int64(*limit)<<20 - r.storedBlobs(name, r.imagesByProject()[name]).total(); room > most {
-			project, most = name, room
+			project = name
+			most = room
 		}
 	}
 	return project
@@ -261,6 +266,7 @@ func (r *Registry) grantImage(ctx context.Context, x ref, dgst string, p puller,
 			return err
 		}
 	}
+
 	return r.grants.add(key, p, public)
 }
 

@@ -85,7 +85,8 @@ func TestPushesCountTowardsTheQuota(t *testing.T) {
 
 func TestProjectPruneKeepsWhatIsNeeded(t *testing.T) {
 	b := newBrain(t, t.TempDir())
-	tagged, used := b.pushNew(t, "shop/web:1"), b.pushNew(t, "shop/web:2")
+	tagged := b.pushNew(t, "shop/web:1")
+	used := b.pushNew(t, "shop/web:2")
 	common := b.pushNew(t, "shop:1")
 	b.inUse[registry.ImageKey("cluster/shop/web", used)] = []string{"web.bank"}
 
@@ -113,7 +114,8 @@ func TestUploadsShareTheQuota(t *testing.T) {
 	}
 
 	b.pruneProject(t, "shop", registry.PruneOptions{})
-	one, two := b.upload(t, b.startUpload(t), content), b.upload(t, b.startUpload(t), content+"y")
+	one := b.upload(t, b.startUpload(t), content)
+	two := b.upload(t, b.startUpload(t), content+"y")
 	if one != http.StatusCreated || two != http.StatusForbidden {
 		t.Errorf("two without a manifest: %d and %d", one, two)
 	}
@@ -126,7 +128,8 @@ func TestUploadsShareTheQuota(t *testing.T) {
 }
 
 func TestPullsCountTowardsTheQuota(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	resolve := func(project, image string) error {
 		_, err := b.resolveFor(t, project, image)
 		return err
@@ -156,7 +159,8 @@ func TestPullsCountTowardsTheQuota(t *testing.T) {
 }
 
 func TestLayerCantBeLargerThanDeclared(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image, img, _ := u.push(t, "web", 1<<20, 1)
 	m, err := img.Manifest()
 	must(t, err)
@@ -198,6 +202,7 @@ func TestOpenUploadCountsWithoutItsDirectory(t *testing.T) {
 
 	body, sender := io.Pipe()
 	defer body.Close()
+
 	go func() {
 		defer sender.Close()
 		io.WriteString(sender, "x")
@@ -209,6 +214,7 @@ func TestOpenUploadCountsWithoutItsDirectory(t *testing.T) {
 		})
 		io.WriteString(sender, strings.Repeat("x", 3<<20))
 	}()
+
 	if got := b.send(t, http.MethodPatch, url, body).Code; got != http.StatusForbidden {
 		t.Errorf("beyond the quota: %d", got)
 	}

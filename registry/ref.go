@@ -23,14 +23,16 @@ func parseRef(text string) (ref, error) {
 	if err != nil {
 		return ref{}, app.Invalid("invalid image name %.200q: %v", text, err)
 	}
+
 	r := ref{host: reference.Domain(named), repo: reference.Path(named)}
 	if r.host == app.ClusterRegistryHost {
 		r.host = ""
 	}
-	if _, ok := dirToHost(hostToDir(r.host)); r.host != "" && !ok || strings.HasPrefix(r.host, "[") {
+	if _, ok := dirToHost(hostToDir(r.host)); (r.host != "" && !ok) || strings.HasPrefix(r.host, "[") {
 		return ref{},
 			app.Invalid("invalid registry %[2]q in the image name %.200[1]q: a registry needs a dot, a port, or must be localhost", text, r.host)
 	}
+
 	if t, ok := named.(reference.Tagged); ok {
 		r.tag = t.Tag()
 	}

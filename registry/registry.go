@@ -114,7 +114,9 @@ func Open(cfg Config) (*Registry, error) {
 		Storage: cfg.Storage, cfg: cfg,
 		clients: map[string]cachedClient{}, downloads: map[string]*download{}, layerHolders: map[string][]holder{},
 	}
-	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey = maxRequests, maxLookups, maxDownloads
+	r.requests.PerKey = maxRequests
+	r.lookups.PerKey = maxLookups
+	r.transfers.PerKey = maxDownloads
 	var errs [4]error
 	r.catalog, errs[0] = openCatalog(cfg.Store)
 	r.grants.Table, errs[1] = openTable[grant](r, kindGrants, "projects must get cached images from their registries again")
@@ -123,6 +125,7 @@ func Open(cfg Config) (*Registry, error) {
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
+
 	r.baseCtx, r.stop = context.WithCancel(context.Background())
 	if err := r.beginTerm(r, r.adoptDisk); err != nil {
 		r.stop()
@@ -155,10 +158,12 @@ func (r *Registry) hasManifest(ctx context.Context, name, dgst string) bool {
 	if err != nil {
 		return false
 	}
+
 	ms, err := repo.Manifests(ctx)
 	if err != nil {
 		return false
 	}
+
 	ok, err := ms.Exists(ctx, digest.Digest(dgst))
 	return err == nil && ok
 }
@@ -196,19 +201,24 @@ func (r *Registry) storeManifest(ctx context.Context, x ref, body []byte, kind s
 	if x.digest != "" && d.Digest.String() != x.digest {
 		return "", fmt.Errorf("the registry returned %s, which is not the requested digest", d.Digest)
 	}
+
 	repo, err := r.repository(ctx, x.localRepo())
 	if err != nil {
 		return "", err
 	}
+
 	ms, err := repo.Manifests(ctx, storage.SkipLayerVerification())
 	if err != nil {
 		return "", err
 	}
+
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
+
 	if _, err := ms.Put(ctx, m); err != nil {
 		return "", err
 	}
+
 	r.recordUse(x.localRepo(), d.Digest.String())
 	if x.digest == "" {
 		err = repo.Tags(ctx).Tag(ctx, x.tag, d)
@@ -244,8 +254,10 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 	if err := r.cfg.Upstreams.checkAllowed(x); err != nil {
 		return "", err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
+
 	switch {
 	case x.host == "" && isCache(x.repo):
 		return "", app.Invalid("image %s is in another registry: name it without %s", image, app.ClusterImagePrefix)
@@ -254,6 +266,7 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 	case x.host != "":
 		return r.resolveUpstream(ctx, x, newPuller(ctx, owner, as))
 	}
+
 	r.restoreImage(ctx, x.repo, x.reference())
 	if dgst = x.digest; dgst == "" {
 		dgst = r.localDigest(ctx, x)
@@ -262,6 +275,7 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 		return "", &pullError{x, "it is not in the cluster's registry; 'ltc images' lists the images there, 'ltc push FILE' adds one",
 			errNotPushed}
 	}
+
 	r.unclaimed.Delete(digest.Digest(dgst)) // its app is here
 	return dgst, nil
 }
@@ -273,6 +287,7 @@ func (r *Registry) resolveUpstream(ctx context.Context, x ref, p puller) (string
 	if x.digest != "" && p.Username == "" && r.isGranted(ctx, p, repo, x.digest) && r.use(ctx, repo, x.digest) {
 		return x.digest, r.grantImage(ctx, x, x.digest, p, false)
 	}
+
 	dgst, public, err := r.fetchManifest(ctx, x, p)
 	if err != nil && !errors.Is(err, context.Canceled) && !isDenied(err) && !isRefused(err) {
 		if dgst = r.cachedDigest(context.WithoutCancel(ctx), x, p); dgst != "" {

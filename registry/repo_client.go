@@ -41,22 +41,27 @@ type repoClient struct {
 
 // newRepoClient connects to the registry and logs in.
 func newRepoClient(ctx context.Context, r ref, s source, dialer egress.Dialer) (*repoClient, error) {
-	host, plain := r.host, s.PlainHTTP
+	host := r.host
+	plain := s.PlainHTTP
 	if s.Mirror != "" {
 		u, err := url.Parse(s.Mirror)
 		if err != nil {
 			return nil, err
 		}
-		host, plain = u.Host, u.Scheme == "http"
+		host = u.Host
+		plain = u.Scheme == "http"
 	}
+
 	var opts []name.Option
 	if plain {
 		opts = append(opts, name.Insecure)
 	}
+
 	reg, err := name.NewRegistry(host, opts...)
 	if err != nil {
 		return nil, app.Invalid("invalid registry %.100q: %v", host, err)
 	}
+
 	raw, err := newTransport(s, dialer)
 	if err != nil {
 		return nil, err
@@ -64,10 +69,12 @@ func newRepoClient(ctx context.Context, r ref, s source, dialer egress.Dialer) (
 	if s.pauses != nil {
 		raw = pauseGuard{raw, host, s.pauses}
 	}
+
 	var auth authn.Authenticator = authn.Anonymous
 	if s.Username != "" {
 		auth = &authn.Basic{Username: s.Username, Password: s.password}
 	}
+
 	allowed := plain || isLoopback(host)
 	retry := transport.NewRetry(tlsGuard{raw, host, allowed},
 		transport.WithRetryBackoff(transport.Backoff{Duration: minBackoff, Factor: 3, Jitter: 0.1, Steps: 3}),
@@ -77,6 +84,7 @@ func newRepoClient(ctx context.Context, r ref, s source, dialer egress.Dialer) (
 	if err != nil {
 		return nil, err
 	}
+
 	base := "https://" + reg.RegistryStr() + "/v2/" + r.repo
 	return &repoClient{ref: r, baseURL: base, http: &http.Client{Transport: rt}, private: s.private}, nil
 }
@@ -113,7 +121,7 @@ func isLoopback(host string) bool {
 		host = h
 	}
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || (ip != nil && ip.IsLoopback())
 }
 
 // newTransport returns a transport with the TLS settings of the registry.
@@ -126,9 +134,14 @@ func newTransport(s source, dialer egress.Dialer) (http.RoundTripper, error) {
 		}
 		secure.RootCAs = pool
 	}
+
 	return dialer.Transport(func(t *http.Transport) {
-		t.TLSClientConfig, t.ResponseHeaderTimeout, t.MaxResponseHeaderBytes = secure, headerTimeout, 64<<10
-		t.IdleConnTimeout, t.MaxIdleConnsPerHost, t.DisableCompression = 30*time.Second, 8, true
+		t.TLSClientConfig = secure
+		t.ResponseHeaderTimeout = headerTimeout
+		t.MaxResponseHeaderBytes = 64 << 10
+		t.IdleConnTimeout = 30 * time.Second
+		t.MaxIdleConnsPerHost = 8
+		t.DisableCompression = true
 	}), nil
 }
 
@@ -147,6 +160,7 @@ func (c *repoClient) manifest(ctx context.Context, target string) (body []byte, 
 		return nil, "", err
 	}
 	defer resp.Body.Close()
+
 	body, err = io.ReadAll(io.LimitReader(resp.Body, maxManifestBytes+1))
 	if err == nil && len(body) > maxManifestBytes {
 		err = fmt.Errorf("its manifest has more than %d bytes", maxManifestBytes)
@@ -160,6 +174,7 @@ func (c *repoClient) get(ctx context.Context, path, bytes string) (*http.Respons
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("Accept", manifestMediaTypes())
 	if strings.HasPrefix(path, "/blobs/") {
 		req.Header.Set("Accept", "*/*")
@@ -167,6 +182,7 @@ func (c *repoClient) get(ctx context.Context, path, bytes string) (*http.Respons
 	if bytes != "" {
 		req.Header.Set("Range", "bytes="+bytes)
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, err
@@ -213,10 +229,13 @@ func (b *blobReader) connect() error {
 		cancel()
 		return err
 	}
+
 	if b.size < 0 {
 		b.size = resp.ContentLength
 	}
-	b.body, b.cancel, b.stallTimer = resp.Body, cancel, time.AfterFunc(stallTimeout, cancel)
+	b.body = resp.Body
+	b.cancel = cancel
+	b.stallTimer = time.AfterFunc(stallTimeout, cancel)
 	if b.offset > 0 && resp.StatusCode == http.StatusOK { // it ignored the range
 		_, err = io.CopyN(io.Discard, b.body, b.offset)
 	}
@@ -242,6 +261,7 @@ func (b *blobReader) Read(p []byte) (int, error) {
 		if n > 0 {
 			b.failures = 0
 		}
+
 		whole := b.size < 0 || b.offset >= b.size
 		switch {
 		case err == nil, errors.Is(err, io.EOF) && whole:
@@ -252,6 +272,7 @@ func (b *blobReader) Read(p []byte) (int, error) {
 			err = b.resume(err)
 			return n, err
 		}
+
 		if err := b.resume(err); err != nil {
 			return 0, err
 		}
@@ -272,6 +293,7 @@ func (b *blobReader) resume(cause error) error {
 		}
 		cause = err
 	}
+
 	return fmt.Errorf("interrupted after %d bytes: %w", b.offset, cause)
 }
 
@@ -286,7 +308,9 @@ func (b *blobReader) Close() error {
 func testConnection(ctx context.Context, r app.Registry) error {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	s, x := source{Registry: r, password: r.Password}, ref{host: r.Host}
+
+	s := source{Registry: r, password: r.Password}
+	x := ref{host: r.Host}
 	u, err := newRepoClient(ctx, x, s, egress.Dialer{}) // only admins add registries
 	if err == nil {
 		err = u.ping(ctx)
@@ -304,6 +328,7 @@ func (c *repoClient) ping(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err

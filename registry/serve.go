@@ -20,6 +20,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if q.repo == app.FilesRepo {
 		q.repo = filesRepo(who.Principal)
 	}
+
 	switch {
 	case err != nil:
 	case known:
@@ -27,6 +28,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	case who.Cell == "" && !who.HasAllProjects():
 		err = who.errOtherProject(who.Name)
 	}
+
 	switch {
 	case err != nil:
 		w.Header().Set("WWW-Authenticate", `Basic realm="lattice"`)
@@ -36,12 +38,14 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeError(w, http.StatusNotFound, "UNSUPPORTED", errors.New("the registry has no such path"))
 		return
 	}
+
 	if movesTag := q.what == manifestResource && !q.isRead() && !q.byDigest(); movesTag && r.cfg.CheckTag != nil {
 		if err := r.cfg.CheckTag(who.Principal, q.repo, q.target); err != nil {
 			writeError(w, http.StatusForbidden, "DENIED", err)
 			return
 		}
 	}
+
 	if who.Cell == "" && !who.IsAdmin() {
 		release, err := r.requests.Acquire(req.Context(), who.Name)
 		if err != nil {
@@ -49,9 +53,11 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		defer release()
 	}
+
 	if who.Cell == "" || req.Method != http.MethodHead { // a cell only sends HEAD for content that is already there
 		req = req.WithContext(withBlobChecks(req.Context()))
 	}
+
 	switch {
 	case q.isPull() && q.what == manifestResource:
 		r.serveManifest(w, req, who, q)
@@ -92,8 +98,11 @@ func (r *Registry) authorize(who Caller, q request) error {
 // parameters from the body.
 func (r *Registry) forward(w http.ResponseWriter, req *http.Request, q request, params url.Values) {
 	req = req.Clone(req.Context())
-	req.URL.Path, req.URL.RawPath, req.URL.RawQuery = q.path(), "", params.Encode()
-	req.Form, req.PostForm = params, url.Values{}
+	req.URL.Path = q.path()
+	req.URL.RawPath = ""
+	req.URL.RawQuery = params.Encode()
+	req.Form = params
+	req.PostForm = url.Values{}
 	r.handler.ServeHTTP(w, req)
 }
 
@@ -102,8 +111,10 @@ func (r *Registry) serveManifest(w http.ResponseWriter, req *http.Request, who C
 	var err error
 	switch x := refOfLocalRepo(q.repo); {
 	case x.host != "":
-		if x.tag = q.target; q.byDigest() {
-			x.tag, x.digest = "", q.target
+		x.tag = q.target
+		if q.byDigest() {
+			x.tag = ""
+			x.digest = q.target
 		}
 		q.target, err = r.resolveUpstream(req.Context(), x, who.puller()) // the tag may move before it is read again
 	case app.IsFilesRepo(q.repo):
@@ -131,15 +142,18 @@ func (r *Registry) serveBlob(w http.ResponseWriter, req *http.Request, who Calle
 		writeError(w, http.StatusNotFound, "BLOB_UNKNOWN", errors.New("the blob is not part of an image that was pulled for this project"))
 		return
 	}
+
 	r.restore(req.Context(), q.repo, blob{Digest: digest.Digest(q.target)})
 	if q.method == http.MethodHead && who.Cell == "" && who.CanEdit() && !isCache(q.repo) {
 		r.keepForPush(req.Context(), r.payer(who, q.repo), q.repo, q.target)
 	}
+
 	if q.method == http.MethodGet {
 		if r.redirectToPeers(w, req, who.Cell, q.repo, q.target) {
 			return
 		}
 		defer r.recordSent(req, who.Cell, q.target)
+
 		if isCache(q.repo) && !r.hasBlob(req.Context(), q.repo, q.target) {
 			sent, err := r.streamBlob(w, req, refOfLocalRepo(q.repo), q.target, who.puller())
 			if err != nil {
@@ -235,16 +249,19 @@ func (r *Registry) hasLostParts(ctx context.Context, repo, target string) bool {
 	if top.Validate() != nil {
 		top = digest.Digest(r.localDigest(ctx, ref{repo: repo, tag: target}))
 	}
+
 	seen := map[digest.Digest]bool{}
 	for queue := []digest.Digest{top}; len(queue) > 0; queue = queue[1:] {
 		m, err := r.storedManifest(ctx, repo, queue[0].String())
 		if err != nil {
 			continue
 		}
+
 		for _, part := range m.References() {
 			if seen[part.Digest] || part.Digest.Validate() != nil {
 				continue
 			}
+
 			seen[part.Digest] = true
 			isManifest := r.driver.hasLink(repo, revisionsDir, part.Digest)
 			if (isManifest || r.driver.hasLink(repo, layersDir, part.Digest)) && r.driver.lacks(ctx, part.Digest) {
@@ -255,5 +272,6 @@ func (r *Registry) hasLostParts(ctx context.Context, repo, target string) bool {
 			}
 		}
 	}
+
 	return false
 }

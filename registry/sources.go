@@ -77,6 +77,7 @@ func (u *Upstreams) sources(r ref, given puller) []source {
 	if known.Mirror == "" {
 		return all
 	}
+
 	for i := range origins {
 		origins[i].Mirror = ""
 	}
@@ -89,10 +90,12 @@ func (u *Upstreams) loginSources(r ref, given puller, known app.Registry) (all [
 		known.Username = username
 		all = append(all, source{Registry: known, password: password, private: true})
 	}
+
 	if given.Username != "" {
 		as(given.Username, given.Password)
 		return all
 	}
+
 	logins := u.logins.All()
 	for _, key := range slices.Sorted(maps.Keys(logins)) {
 		if l := logins[key]; l.Repo == r.name() && given.mayUseLoginOf(l.Owner) {
@@ -130,8 +133,10 @@ func (r *Registry) trySources(ctx context.Context, x ref, as puller, try func(*r
 	all := r.cfg.Upstreams.sources(x, as)
 	rules := r.rulesFor(x, as)
 	for i := range all {
-		all[i].rules, all[i].pauses = rules, &r.pauses
+		all[i].rules = rules
+		all[i].pauses = &r.pauses
 	}
+
 	var mirror, origin error // the first error of each
 	for _, s := range r.failedLast(x, all) {
 		u, err := r.clientFor(ctx, x, s)
@@ -143,9 +148,11 @@ func (r *Registry) trySources(ctx context.Context, x ref, as puller, try func(*r
 				return nil
 			}
 		}
+
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return ctx.Err()
 		}
+
 		r.cacheClient(s.key(x), nil)
 		first := &origin
 		if s.Mirror != "" {
@@ -158,6 +165,7 @@ func (r *Registry) trySources(ctx context.Context, x ref, as puller, try func(*r
 			break
 		}
 	}
+
 	return joinPullErrors(x, mirror, origin)
 }
 
@@ -192,10 +200,12 @@ func (r *Registry) clientFor(ctx context.Context, x ref, s source) (*repoClient,
 		ctx, cancel = context.WithTimeout(ctx, mirrorTimeout)
 		defer cancel()
 	}
+
 	u, err := newRepoClient(ctx, x, s, r.dialer(s.rules))
 	if err != nil {
 		return nil, err
 	}
+
 	r.cacheClient(s.key(x), u)
 	return u, nil
 }
@@ -205,6 +215,7 @@ func (r *Registry) dialer(projects []string) egress.Dialer {
 	if len(projects) == 0 {
 		return egress.Dialer{Net: r.cfg.Net}
 	}
+
 	return egress.Dialer{Net: r.cfg.Net, Check: func(protocol string, to netip.AddrPort) (err error) {
 		for _, project := range projects {
 			if err = r.cfg.CheckDestination(project, protocol, to); err == nil {
@@ -231,7 +242,8 @@ func (u *Upstreams) pushSource(x ref, p puller) source {
 	known, password := u.settings(x.host)
 	s := source{Registry: known, password: password, push: true}
 	if p.Username != "" || p.isRestricted() || known.Mirror != "" {
-		s.Username, s.password = p.Username, p.Password
+		s.Username = p.Username
+		s.password = p.Password
 	}
 	s.Mirror = ""
 	return s

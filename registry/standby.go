@@ -40,11 +40,13 @@ func (s *Storage) Run(ctx context.Context) error {
 		s.stateMu.Lock()
 		s.stopFollowing = cancel
 		s.stateMu.Unlock()
+
 		var following sync.WaitGroup
 		leader, changed := s.otherLeader()
 		if leader.Name != "" {
 			following.Go(func() { s.follow(round, leader) })
 		}
+
 		for now := leader; now == leader && round.Err() == nil; now, changed = s.otherLeader() {
 			select {
 			case <-changed:
@@ -54,6 +56,7 @@ func (s *Storage) Run(ctx context.Context) error {
 		cancel()
 		following.Wait()
 	}
+
 	return nil
 }
 
@@ -86,7 +89,9 @@ func (s *Storage) follow(ctx context.Context, leader app.Brain) {
 			retry.Sleep(ctx)
 			continue
 		}
-		f.applied, f.problem = list.Version, nil
+
+		f.applied = list.Version
+		f.problem = nil
 		retry.Reset()
 		backoff.Sleep(ctx, listPause)
 	}
@@ -105,6 +110,7 @@ func (s *Storage) apply(ctx context.Context, list imageList, f *follower) error 
 	if err := s.copyListed(ctx, list.Own); err != nil && !errors.Is(err, errNoCopy) { // the leader reports that itself
 		return err
 	}
+
 	if s.hasRoomFor(list.Cached) {
 		if err := s.copyListed(ctx, list.Cached); err != nil {
 			s.log.Debug("cached images not copied", "err", err)
@@ -116,15 +122,18 @@ func (s *Storage) apply(ctx context.Context, list imageList, f *follower) error 
 func (s *Storage) askForList(ctx context.Context, leader app.Brain, f *follower) (list imageList, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*listInterval)
 	defer cancel()
+
 	params := url.Values{"after": {f.applied}, "brain": {s.name}}
 	if f.problem != nil {
 		params.Set("problem", f.problem.Error())
 	}
+
 	resp, err := s.ask(ctx, leader, http.MethodGet, "list?"+params.Encode(), nil)
 	if err != nil {
 		return list, err
 	}
 	defer resp.Body.Close()
+
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxPeerMessage)).Decode(&list); err != nil {
 		return list, err
 	}
@@ -154,23 +163,28 @@ func (s *Storage) deleteUnlisted(ctx context.Context, list imageList) (complete 
 		if err := s.driver.unlink(onDisk, list.Own); err != nil {
 			return err
 		}
+
 		needed := map[string][]string{}
 		for _, key := range list.Needed {
 			needed[key] = []string{"the leader"}
 		}
+
 		cached, err := s.cachedImages(ctx, needed, s.statBlob)
 		if err != nil {
 			return err
 		}
+
 		for _, image := range unusedImages(cached, PruneOptions{UnusedFor: math.MinInt64}, time.Now()) { // whatever the clocks say
 			if err := s.deleteImage(ctx, image); err != nil {
 				return err
 			}
 		}
+
 		spared := list.Pending
 		for dgst := range s.requested.Range {
 			spared = append(spared, dgst.(digest.Digest))
 		}
+
 		complete = len(spared) == len(list.Pending)
 		return s.sweep(ctx, spared, list.Own, list.Cached)
 	})
@@ -203,11 +217,12 @@ func (set imageSet) validate() error {
 	for key, image := range set.Images {
 		repo, dgst := splitImageKey(key)
 		if !isRepoName(repo) || dgst.Validate() != nil || slices.ContainsFunc(image.Parts, func(b blob) bool {
-			return b.Digest.Validate() != nil || b.Alias != "" && b.Alias.Validate() != nil
+			return b.Digest.Validate() != nil || (b.Alias != "" && b.Alias.Validate() != nil)
 		}) {
 			return fmt.Errorf("the leader lists the invalid image %.200q", key)
 		}
 	}
+
 	for key, dgst := range set.Tags {
 		repo, tag, _ := strings.Cut(key, ":")
 		if !isRepoName(repo) || tag == "" || reference.TagRegexp.FindString(tag) != tag || dgst.Validate() != nil {

@@ -83,11 +83,14 @@ func OpenStorage(cfg StorageConfig) (*Storage, error) {
 	if cfg.Brains == nil {
 		cfg.Brains = func() ([]app.Brain, <-chan struct{}) { return nil, nil }
 	}
+
 	s := &Storage{
 		dir: cfg.Dir, disk: cfg.Disk, log: cfg.Log, name: cfg.Name, brains: cfg.Brains, client: cfg.Client,
 		uploads: uploadTable{byOwner: map[string][]*upload{}}, stopFollowing: func() {},
 	}
-	s.openUploads.PerKey, s.fetching.PerKey = 1, 1
+
+	s.openUploads.PerKey = 1
+	s.fetching.PerKey = 1
 	s.driver = newDisk(cfg.Dir, cfg.Log, s.currentCatalog)
 	c := &configuration.Configuration{Storage: configuration.Storage{
 		diskDriver: {"disk": s.driver},
@@ -97,13 +100,16 @@ func OpenStorage(cfg StorageConfig) (*Storage, error) {
 			"enabled": true, "age": "24h", "interval": "6h", "dryrun": false,
 		}},
 	}}
+
 	c.Log.AccessLog.Disabled = true
 	c.Validation.Manifests.Indexes.Platforms = "none" // of a multi-platform image, only the cells' platforms are downloaded
 	c.Catalog.MaxEntries = 1000
+
 	var err error
 	if s.store, err = storage.NewRegistry(context.Background(), s.driver, storage.EnableDelete); err != nil {
 		return nil, fmt.Errorf("open the registry in %s: %w", cfg.Dir, err)
 	}
+
 	s.deleteUploads(0)                  // only the process that has started an upload can continue it
 	err = os.RemoveAll(s.incomingDir()) // incomplete downloads of a process that was killed
 	if err == nil {
@@ -112,6 +118,7 @@ func OpenStorage(cfg StorageConfig) (*Storage, error) {
 	if err := errors.Join(err, s.loadLastUsed()); err != nil {
 		return nil, err
 	}
+
 	s.handler = handlers.NewApp(context.Background(), c)
 	s.addCleaners()
 	return s, nil
@@ -126,11 +133,14 @@ func (s *Storage) beginTerm(r *Registry, prepare func() error) error {
 	s.stateMu.Lock()
 	s.stopFollowing()
 	s.stateMu.Unlock()
+
 	s.gcLock.Lock()
 	defer s.gcLock.Unlock()
+
 	if err := prepare(); err != nil {
 		return err
 	}
+
 	s.term.Store(r)
 	return nil
 }

@@ -30,12 +30,15 @@ func (r *Registry) Pull(ctx context.Context, project, image string, o PullOption
 	if err != nil {
 		return app.ImageTag{}, err
 	}
-	owner, as := app.JoinName("pull", project), app.PullCredentialsFromContext(ctx)
+
+	owner := app.JoinName("pull", project)
+	as := app.PullCredentialsFromContext(ctx)
 	p := newPuller(ctx, owner, as)
 	t := projectTag{Project: project, Name: x.String(), Repo: x.localRepo(), At: time.Now().UTC()}
 	if o.Stay && x.host != "" && r.cfg.Upstreams.checkAllowed(x) == nil {
 		t.Digest = r.cachedDigest(ctx, x, p)
 	}
+
 	switch {
 	case t.Digest != "":
 		err = r.grantImage(ctx, x, t.Digest, p, false)
@@ -47,6 +50,7 @@ func (r *Registry) Pull(ctx context.Context, project, image string, o PullOption
 	default:
 		t.Digest, err = r.fetchCurrent(ctx, x, p)
 	}
+
 	if err == nil && x.host != "" && len(o.Platforms) > 0 {
 		err = r.downloadImage(ctx, x, t.Digest, p, o.Platforms)
 	}
@@ -61,8 +65,10 @@ func (r *Registry) fetchCurrent(ctx context.Context, x ref, p puller) (string, e
 	if err := r.cfg.Upstreams.checkAllowed(x); err != nil {
 		return "", err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
+
 	dgst, public, err := r.fetchManifest(ctx, x, p)
 	if err != nil {
 		return "", err
@@ -79,25 +85,30 @@ func (r *Registry) downloadImage(ctx context.Context, x ref, dgst string, p pull
 		a := app.App{Spec: app.Spec{ImagePlatforms: appendPlatform(nil, *d.Platform)}}
 		return len(a.ImagePlatforms) > 0 && slices.ContainsFunc(platforms, a.RunsOn)
 	}
+
 	next := []string{dgst}
 	for i := 0; i < min(len(next), maxManifests); i++ {
 		m, err := r.readManifest(ctx, x, next[i], p)
 		if err != nil {
 			return err
 		}
+
 		for _, d := range m.Manifests {
 			if runs(d) {
 				next = append(next, d.Digest.String())
 			}
 		}
+
 		for _, d := range append(m.Layers, m.Config) {
 			if d.Digest.Validate() != nil || r.hasBlob(ctx, x.localRepo(), d.Digest.String()) {
 				continue
 			}
+
 			release, err := acquire(ctx, &r.transfers, r.slotOwner(x, p))
 			if err != nil {
 				return err
 			}
+
 			f := r.joinDownload(x, d.Digest.String(), p, release)
 			f.hurry()
 			if err := waitForDownload(ctx, f); err != nil {
@@ -105,6 +116,7 @@ func (r *Registry) downloadImage(ctx context.Context, x ref, dgst string, p pull
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -118,6 +130,7 @@ func (r *Registry) Push(ctx context.Context, project, image string) error {
 	if err != nil {
 		return err
 	}
+
 	tags, err := r.Tags(ctx, project, image)
 	if err != nil {
 		return err
@@ -125,20 +138,24 @@ func (r *Registry) Push(ctx context.Context, project, image string) error {
 	if len(tags) == 0 {
 		return app.Invalid("the project has no image %s: 'ltc compose build' builds it", image)
 	}
+
 	from, err := LocalRepo(tags[0].Image)
 	if err != nil || x.host == "" {
 		return err
 	}
+
 	p := newPuller(ctx, app.JoinName("push", project), app.PullCredentialsFromContext(ctx))
 	s := r.cfg.Upstreams.pushSource(x, p)
 	if !p.IsAdmin() {
 		s.rules = []string{project}
 	}
+
 	release, err := acquire(ctx, &r.transfers, r.slotOwner(x, p))
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	to, err := newRepoClient(ctx, x, s, r.dialer(s.rules))
 	if err == nil {
 		err = r.pushManifest(withBlobChecks(ctx), to, from, tags[0].Digest, x.reference(), new(int))
@@ -151,13 +168,16 @@ func (r *Registry) Push(ctx context.Context, project, image string) error {
 
 // pushManifest uploads a manifest of the repository from, after its parts. count is the number of manifests so far.
 func (r *Registry) pushManifest(ctx context.Context, to *repoClient, from, dgst, target string, count *int) error {
-	if *count++; *count > maxManifests {
+	*count++
+	if *count > maxManifests {
 		return app.Invalid("it has more than %d manifests", maxManifests)
 	}
+
 	m, err := r.storedManifest(ctx, from, dgst)
 	if err != nil {
 		return app.Invalid("the cluster lacks its part %s: build it again", dgst)
 	}
+
 	for _, d := range m.References() {
 		if isIndex(m) {
 			err = r.pushManifest(ctx, to, from, d.Digest.String(), d.Digest.String(), count)
@@ -168,6 +188,7 @@ func (r *Registry) pushManifest(ctx context.Context, to *repoClient, from, dgst,
 			return err
 		}
 	}
+
 	kind, body, err := m.Payload()
 	if err == nil {
 		_, err = to.send(ctx, http.MethodPut, to.baseURL+"/manifests/"+target, kind, bytes.NewReader(body), int64(len(body)))
@@ -180,24 +201,29 @@ func (r *Registry) pushBlob(ctx context.Context, to *repoClient, from string, d 
 	if _, err := to.send(ctx, http.MethodHead, to.baseURL+"/blobs/"+d.Digest.String(), "", nil, 0); !isNotFound(err) {
 		return err
 	}
+
 	repo, err := r.repository(ctx, from)
 	if err != nil {
 		return err
 	}
+
 	r.restore(ctx, from, blob{Digest: d.Digest})
 	blob, err := repo.Blobs(ctx).Open(ctx, d.Digest)
 	if err != nil {
 		return app.Invalid("the cluster lacks its part %s: build it again", d.Digest)
 	}
 	defer blob.Close()
+
 	resp, err := to.send(ctx, http.MethodPost, to.baseURL+"/blobs/uploads/", "", nil, 0)
 	if err != nil {
 		return err
 	}
+
 	at, err := resp.Location()
 	if err != nil {
 		return err
 	}
+
 	query := at.Query()
 	query.Set("digest", d.Digest.String())
 	at.RawQuery = query.Encode()
@@ -211,14 +237,17 @@ func (c *repoClient) send(ctx context.Context, method, url, kind string, body io
 	if err != nil {
 		return nil, err
 	}
+
 	if body != nil {
 		req.Header.Set("Content-Type", kind)
-		req.Body, req.ContentLength = io.NopCloser(body), size
+		req.Body = io.NopCloser(body)
+		req.ContentLength = size
 		req.GetBody = func() (io.ReadCloser, error) { // for redirects
 			_, err := body.Seek(0, io.SeekStart)
 			return io.NopCloser(body), err
 		}
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (t projectTag) isBuilt() bool    { return !isCache(t.Repo) }
 // isFor reports whether a user gets the tag. An admin doesn't get images that others have built: under a name such as
 // postgres, such an image would run with all the access to the machine that the admin gives to the real image.
 func (t projectTag) isFor(who app.Principal, user string) bool {
-	return !t.isBuilt() || who.HasRepo(t.Repo) && (!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user) || !t.Restricted)
+	return !t.isBuilt() || (who.HasRepo(t.Repo) && ((!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user)) || !t.Restricted))
 }
 
 // isOwnBuildOf reports whether a user has built the image themselves, which makes the image's name available in their
@@ -70,15 +70,20 @@ type tagTable struct {
 func (t *tagTable) update(fn func(all map[string]projectTag) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	old, next, changes := t.All(), t.All(), map[string]*projectTag{}
+
+	old := t.All()
+	next := t.All()
+	changes := map[string]*projectTag{}
 	if err := fn(next); err != nil {
 		return err
 	}
+
 	for key := range old {
 		if _, kept := next[key]; !kept {
 			changes[key] = nil
 		}
 	}
+
 	for key, tag := range next {
 		if tag != old[key] {
 			changes[key] = &tag
@@ -89,19 +94,27 @@ func (t *tagTable) update(fn func(all map[string]projectTag) error) error {
 
 // addTag puts t into all, within the limits of t's project. inUse is the result of Config.InUse.
 func addTag(all map[string]projectTag, t projectTag, inUse map[string][]string) error {
-	key, total, versions := tagKey(t.Project, t.Name), 0, 0
+	key := tagKey(t.Project, t.Name)
+	total := 0
+	versions := 0
 	var oldest *projectTag
+
 	for k, o := range all {
 		if o.Project != t.Project || k == key {
 			continue
 		}
-		if total++; withoutVersion(o.Name) != withoutVersion(t.Name) {
+
+		total++
+		if withoutVersion(o.Name) != withoutVersion(t.Name) {
 			continue
 		}
-		if versions++; !anyInProject(inUse[o.imageKey()], o.Project) && (oldest == nil || o.At.Before(oldest.At)) {
+
+		versions++
+		if !anyInProject(inUse[o.imageKey()], o.Project) && (oldest == nil || o.At.Before(oldest.At)) {
 			oldest = &o
 		}
 	}
+
 	switch {
 	case versions >= app.MaxTagsPerImage && oldest != nil:
 		delete(all, tagKey(oldest.Project, oldest.Name))
@@ -109,6 +122,7 @@ func addTag(all map[string]projectTag, t projectTag, inUse map[string][]string) 
 		return app.Invalid("the project %s has %d images, which is the limit: 'ltc compose down --rmi all' removes those in its files, and "+
 			"an admin can remove any with 'ltc images remove IMAGE'", t.Project, total)
 	}
+
 	all[key] = t
 	return nil
 }
@@ -124,11 +138,13 @@ func withoutVersion(name string) string {
 // visibleTags returns the tags that the user of ctx has in a project, by name: the project's own, and for other names
 // what the same user has last built in another project.
 func (r *Registry) visibleTags(ctx context.Context, project string) map[string]projectTag {
-	who, user, found := app.PrincipalFromContext(ctx), app.ActorFromContext(ctx), map[string]projectTag{}
+	who := app.PrincipalFromContext(ctx)
+	user := app.ActorFromContext(ctx)
+	found := map[string]projectTag{}
 	for _, t := range r.tags.All() {
 		have, has := found[t.Name]
 		lent := t.isOwnBuildOf(who) && who.HasProject(t.Project)
-		if t.isFor(who, user) && (t.Project == project || lent && (!has || have.Project != project && t.At.After(have.At))) {
+		if t.isFor(who, user) && (t.Project == project || (lent && (!has || (have.Project != project && t.At.After(have.At))))) {
 			found[t.Name] = t
 		}
 	}
@@ -138,15 +154,18 @@ func (r *Registry) visibleTags(ctx context.Context, project string) map[string]p
 // Tags returns the tags with these names that a project has, or without names all that aren't in the cluster's
 // registry. No other registry is contacted. ctx carries the user's app.Principal and name.
 func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([]app.ImageTag, error) {
-	visible, tags := r.visibleTags(ctx, project), []app.ImageTag{}
+	visible := r.visibleTags(ctx, project)
+	tags := []app.ImageTag{}
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(visible))
 	}
+
 	for _, name := range names {
 		x, err := parseRef(name)
 		if err != nil {
 			return nil, err
 		}
+
 		t, ok := visible[x.String()]
 		if x.host == "" && app.PrincipalFromContext(ctx).MayPull(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
 			r.restoreImage(ctx, x.repo, x.reference())
@@ -157,6 +176,7 @@ func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([
 			tags = append(tags, t.describe(name, project))
 		}
 	}
+
 	return tags, nil
 }
 
@@ -167,6 +187,7 @@ func (r *Registry) ResolveTag(ctx context.Context, image, owner string, as app.P
 	if err != nil || x.host == "" {
 		return r.Resolve(ctx, image, owner, as)
 	}
+
 	project := app.ProjectOf(owner)
 	t, known := r.tags.Get(tagKey(project, x.String()))
 	if !known || t.isBuilt() {
@@ -179,6 +200,7 @@ func (r *Registry) ResolveTag(ctx context.Context, image, owner string, as app.P
 		}
 		return t.Digest, nil
 	}
+
 	if dgst, err = r.Resolve(ctx, x.name()+"@"+t.Digest, owner, as); isNotFound(err) {
 		return "", &pullError{x, "neither the cluster nor its registry has the version that the project has pulled; " +
 			"'ltc compose pull' gets the current one, which may be newer", err}
@@ -228,6 +250,7 @@ func (r *Registry) TagBuild(ctx context.Context, project, name, built string) er
 	if err != nil {
 		return err
 	}
+
 	to, err := parseRef(built)
 	who := app.PrincipalFromContext(ctx)
 	switch {
@@ -259,20 +282,26 @@ func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 	if err != nil {
 		return err
 	}
-	who, key := app.PrincipalFromContext(ctx), tagKey(project, x.String())
+
+	who := app.PrincipalFromContext(ctx)
+	key := tagKey(project, x.String())
 	t, found := r.tags.Get(key)
 	inCluster := ref{repo: t.Repo, tag: "latest"} // where builds push
+
 	if x.host == "" && who.HasRepo(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
 		r.restoreImage(ctx, x.repo, x.reference())
-		t, inCluster = projectTag{Repo: x.repo, Digest: r.localDigest(ctx, x)}, x
+		t = projectTag{Repo: x.repo, Digest: r.localDigest(ctx, x)}
+		inCluster = x
 		found = t.Digest != ""
 	}
+
 	switch users := r.cfg.InUse()[t.imageKey()]; {
 	case !found:
 		return fmt.Errorf("image %.200q %w", name, app.ErrNotFound)
-	case anyInProject(users, project) || t.isBuilt() && len(users) > 0:
+	case anyInProject(users, project) || (t.isBuilt() && len(users) > 0):
 		return fmt.Errorf("image %s is still in use: %w", name, app.ErrConflict)
 	}
+
 	err = r.tags.update(func(all map[string]projectTag) error { delete(all, key); return nil })
 	if err != nil || !t.isBuilt() || !who.HasRepo(t.Repo) {
 		return err

@@ -72,14 +72,17 @@ func (b *testBrain) prune(t *testing.T, o registry.PruneOptions) (deleted int) {
 
 func TestTagMovesOnlyWithAPullInItsProject(t *testing.T) {
 	dir := t.TempDir()
-	u, b := newTestRegistry(t), newBrain(t, dir)
+	u := newTestRegistry(t)
+	b := newBrain(t, dir)
 	image := u.host + "/db"
+
 	check := func(when, project, want string) {
 		t.Helper()
 		if got, err := b.ResolveTag(asUser(t, "ann", project), image, "app db."+project, app.PullCredentials{}); err != nil || got != want {
 			t.Fatalf("%s, %s gets %s, %v, want %s", when, project, got, err, want)
 		}
 	}
+
 	first := u.release(t, "db")
 	check("at first", "shop", first)
 	second := u.release(t, "db")
@@ -120,11 +123,14 @@ func TestTagMovesOnlyWithAPullInItsProject(t *testing.T) {
 }
 
 func TestPullDownloadsLayersAndFailsWithItsRegistry(t *testing.T) {
-	u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), asAdmin(t)
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
+	ctx := asAdmin(t)
 	image, img, _ := u.push(t, "db:1", 1000, 2)
 	if _, err := b.Pull(ctx, "shop", image, registry.PullOptions{Platforms: []string{"linux/amd64"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	u.Close()
 	if err := b.pull(ctx, image); err != nil {
 		t.Errorf("a cell can't get the image: %v", err)
@@ -139,8 +145,11 @@ func TestPullDownloadsLayersAndFailsWithItsRegistry(t *testing.T) {
 
 func TestWhoGetsABuiltImage(t *testing.T) {
 	b := newBrain(t, t.TempDir())
-	admin, ann, bob := asUser(t, "root"), asUser(t, "ann", "shop", "blog"), asUser(t, "bob", "shop", "blog")
-	anns, admins := b.build(ann, t, "shop/web", "shop", "postgres:17"), b.build(admin, t, "bank-web", "bank", "app")
+	admin := asUser(t, "root")
+	ann := asUser(t, "ann", "shop", "blog")
+	bob := asUser(t, "bob", "shop", "blog")
+	anns := b.build(ann, t, "shop/web", "shop", "postgres:17")
+	admins := b.build(admin, t, "bank-web", "bank", "app")
 	deployOf := func(user string) context.Context {
 		who, _ := app.PrincipalFromContext(asUser(t, user)).ForDeploy(app.Deploy{Project: "shop", User: user, Trigger: app.TriggerPush})
 		return app.WithPrincipal(t.Context(), who)
@@ -166,8 +175,10 @@ func TestWhoGetsABuiltImage(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
 		}
 	}
+
 	own := b.build(ann, t, "blog/web", "blog", "postgres:17")
-	if b.build(ann, t, "shop/web", "shop", "postgres:17"); b.tag(ann, t, "blog", "postgres:17") != own {
+	b.build(ann, t, "shop/web", "shop", "postgres:17")
+	if b.tag(ann, t, "blog", "postgres:17") != own {
 		t.Error("a build has moved the tag of another project")
 	}
 	if err := b.TagBuild(ann, "shop", "stolen", "cluster/bank-web@"+admins); !errors.Is(err, app.ErrNotFound) {
@@ -179,16 +190,19 @@ func TestWhoGetsABuiltImage(t *testing.T) {
 }
 
 func TestRemoveTag(t *testing.T) {
-	b, ctx := newBrain(t, t.TempDir()), asAdmin(t)
+	b := newBrain(t, t.TempDir())
+	ctx := asAdmin(t)
 	old := b.build(ctx, t, "shop-web", "shop", "app:1")
 	b.build(ctx, t, "shop-web", "shop", "app:2")
 	if b.prune(t, registry.PruneOptions{}) != 0 {
 		t.Error("the cleaner deletes a build that has a tag")
 	}
+
 	b.inUse["shop-web@"+old] = []string{"web.blog"}
 	if err := b.RemoveTag(ctx, "shop", "app:1"); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("while it's in use: got %v", err)
 	}
+
 	clear(b.inUse)
 	for i, name := range []string{"app:1", "app:2"} {
 		err := b.RemoveTag(ctx, "shop", name)
@@ -199,24 +213,29 @@ func TestRemoveTag(t *testing.T) {
 }
 
 func TestTagsAreBounded(t *testing.T) {
-	b, ctx := newBrain(t, t.TempDir()), asAdmin(t)
+	b := newBrain(t, t.TempDir())
+	ctx := asAdmin(t)
 	used := b.build(ctx, t, "shop-web", "shop", "app:used")
 	b.inUse["shop-web@"+used] = []string{"web.shop"}
+
 	image := "cluster/shop-web@" + b.build(ctx, t, "shop-web", "shop", "other")
 	for i := range app.MaxTagsPerImage {
 		if err := b.TagBuild(ctx, "shop", fmt.Sprint("app:", i), image); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for name, kept := range map[string]bool{"app:used": true, "other": true, "app:0": false, "app:1": true} {
 		if (b.tag(ctx, t, "shop", name) != "") != kept {
 			t.Errorf("%s: want kept to be %t", name, kept)
 		}
 	}
+
 	var apps []app.App
 	for i := range app.MaxProjectTags {
 		apps = append(apps, app.App{Name: "web.blog", Spec: app.Spec{Image: fmt.Sprint("image", i), Digest: used}})
 	}
+
 	if err := b.AdoptTags(apps); err != nil {
 		t.Fatal(err)
 	}
@@ -227,13 +246,18 @@ func TestTagsAreBounded(t *testing.T) {
 
 // What an admin has set up so that everybody can pull lets nobody else push.
 func TestWhoMayPush(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	u.setHandler(basicAuth)
 	if err := b.upstreams.Put(app.Registry{Host: u.host, Username: "me", Password: "s3cret", PlainHTTP: true}); err != nil {
 		t.Fatal(err)
 	}
-	admin, ann, image := asUser(t, "root"), asUser(t, "ann", "shop"), u.host+"/team/web:1"
+
+	admin := asUser(t, "root")
+	ann := asUser(t, "ann", "shop")
+	image := u.host + "/team/web:1"
 	withLogin := app.WithPullCredentials(ann, app.PullCredentials{Username: "me", Password: "s3cret"})
+
 	pushes := func(ctx context.Context, want string) {
 		t.Helper()
 		dgst := b.build(ctx, t, "shop/web", "shop", image)
@@ -245,6 +269,7 @@ func TestWhoMayPush(t *testing.T) {
 			t.Fatalf("the registry has %v, %v", tag, err)
 		}
 	}
+
 	pushes(admin, "")
 	pushes(ann, "--registry-username")
 	pushes(withLogin, "")
@@ -254,7 +279,8 @@ func TestWhoMayPush(t *testing.T) {
 }
 
 func TestNamesOfACommitStayInItsProject(t *testing.T) {
-	b, ann := newBrain(t, t.TempDir()), asUser(t, "ann", "shop", "bank")
+	b := newBrain(t, t.TempDir())
+	ann := asUser(t, "ann", "shop", "bank")
 	for _, trigger := range []app.DeployTrigger{app.TriggerGit, app.TriggerPush} {
 		commit, err := app.PrincipalFromContext(ann).ForDeploy(app.Deploy{Project: "shop", User: "ann", Trigger: trigger})
 		if err != nil {
@@ -271,7 +297,8 @@ func TestNamesOfACommitStayInItsProject(t *testing.T) {
 }
 
 func TestAdminDoesNotVouchForAnEditorsRegistry(t *testing.T) {
-	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	u := newTestRegistry(t)
+	b := newBrain(t, t.TempDir())
 	image := u.host + "/db"
 	for _, ctx := range []context.Context{asUser(t, "ann", "shop"), asUser(t, "root")} {
 		u.release(t, "db")

@@ -95,7 +95,9 @@ func (u *Upstreams) withPassword(r app.Registry) app.Registry {
 // settings returns the settings of a registry, which need not have been added, and separately the password.
 func (u *Upstreams) settings(host string) (r app.Registry, password string) {
 	r, _ = u.registries.Get(host)
-	r.Host, r.Password, password = host, "", r.Password
+	r.Host = host
+	password = r.Password
+	r.Password = ""
 	return r, password
 }
 
@@ -186,6 +188,7 @@ func (u *Upstreams) SetLogin(owner, image string, l app.PullCredentials) (undo f
 	if err != nil {
 		return nil, err
 	}
+
 	key := loginKey(owner, r.name())
 	undo = func() error { return u.logins.Delete(key) }
 	err = u.logins.Change(func(changes map[string]*storedLogin) error {

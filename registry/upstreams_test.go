@@ -33,10 +33,12 @@ func openUpstreams(t *testing.T, dir string) *registry.Upstreams {
 
 // Settings survive a restart. A password is only sent to the registry that it was given for.
 func TestPasswordsAreKept(t *testing.T) {
-	dir, ctx := t.TempDir(), contextFor(t, time.Minute)
+	dir := t.TempDir()
+	ctx := contextFor(t, time.Minute)
 	u := newTestRegistry(t)
 	image, _, _ := u.push(t, "private/web:1", 10_000, 1)
 	u.setHandler(basicAuth)
+
 	s := openUpstreams(t, dir)
 	if err := s.Put(app.Registry{Host: u.host, Username: "me", Password: "s3cret"}); err != nil {
 		t.Fatal(err)
@@ -100,6 +102,7 @@ func TestImageLogins(t *testing.T) {
 		rows, err := settingsOf(dir).Rows("registry-logins")
 		return err == nil && strings.Contains(fmt.Sprintf("%s", rows), `"`+owner+`"`)
 	}
+
 	me := app.PullCredentials{Username: "me", Password: "s3cret"}
 	undo, err := s.SetLogin("app web", "r.lan/web:1", me)
 	if err != nil || !has("app web") {
@@ -108,11 +111,13 @@ func TestImageLogins(t *testing.T) {
 	if err := undo(); err != nil || has("app web") {
 		t.Errorf("undone: %v", err)
 	}
+
 	for _, owner := range []string{"app web", "task web", "schedule web"} {
 		if _, err := s.SetLogin(owner, "r.lan/web:1", me); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := s.DeleteLogins("app web"); err != nil || has("app web") || !has("task web") {
 		t.Errorf("forgotten: %v", err)
 	}
@@ -132,6 +137,7 @@ func TestAllowedImages(t *testing.T) {
 	if err := b.upstreams.SetAllowed([]string{"r.lan/team/*", "cluster/**", "nginx"}); err != nil {
 		t.Fatal(err)
 	}
+
 	for image, may := range map[string]bool{
 		"r.lan/team/web:1": true, "r.lan/team/a/b": false, "r.lan/other/web": false,
 		"cluster/a/b/c": true, "nginx:1": true, "docker.io/library/nginx": true,

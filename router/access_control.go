@@ -18,9 +18,11 @@ func (req *Request) CheckAccess(info RequestInfo) *ErrorResponse {
 			return errResp
 		}
 	}
+
 	if req.Policy == nil {
 		return nil
 	}
+
 	req.readBalancerKeys(info)
 	return req.checkRules(req.route, info)
 }
@@ -37,6 +39,7 @@ func (req *Request) checkRules(route *Route, info RequestInfo) *ErrorResponse {
 	if p.redirectHTTPS && !info.IsHTTPS() {
 		return req.Router.httpsRedirect(req.target.Host, info.RequestURI())
 	}
+
 	now := req.Router.Now()
 	if p.rateLimit != nil {
 		if wait := p.rateLimit.take(now); wait > 0 {
@@ -83,6 +86,7 @@ func (r *Router) httpsRedirect(host, target string) *ErrorResponse {
 	if !strings.HasPrefix(target, "/") {
 		target = "/"
 	}
+
 	url := "https://" + host + target
 	return &ErrorResponse{
 		Status: http.StatusPermanentRedirect, Cause: "https_only", Message: "this app requires HTTPS", headers: [][2]string{{"Location", url}},

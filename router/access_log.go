@@ -29,10 +29,12 @@ type AccessEntry struct {
 func (req *Request) Finish() *AccessEntry {
 	req.Done()
 	req.Unhold()
-	r, took := req.Router, req.Router.Now()-req.Arrived
+	r := req.Router
+	took := req.Router.Now() - req.Arrived
 	if !req.Complete {
 		r.counters.aborted.Add(1)
 	}
+
 	switch {
 	case req.Backend != nil:
 		req.Upstream.appStats.record(req.Status, took)
@@ -44,14 +46,20 @@ func (req *Request) Finish() *AccessEntry {
 		r.counters.unrouted.Add(1)
 		return nil
 	}
+
 	if r.OnAccess == nil {
 		return nil
 	}
+
 	a := &AccessEntry{Time: r.startedAt.Add(req.Arrived), Duration: took, Status: req.Status}
 	if b := req.Backend; b != nil {
-		a.App, a.Index, a.Instance, a.Addr = b.App, b.Index, b.Instance, b.Addr
+		a.App = b.App
+		a.Index = b.Index
+		a.Instance = b.Instance
+		a.Addr = b.Addr
 	} else {
-		a.App, a.Index = req.route.Apps[0], -1
+		a.App = req.route.Apps[0]
+		a.Index = -1
 	}
 	return a
 }

@@ -25,12 +25,14 @@ func TestEveryRequestIsLogged(t *testing.T) {
 			t.Errorf("got %+v", *a)
 		}
 	}})
+
 	s := startInstance(t, "", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(201) })
 	r.Swap(router.BuildTable([]app.Status{appStatus("web", addr(s)), appStatus("empty"), appStatus("dead", refusingAddr(t))}, "lab", nil))
 	client := serveWithClient(t, r)
 	for _, host := range []string{"web", "empty", "dead", "nobody"} {
 		get(t, client, "http://"+host+".lab/a?b", "User-Agent", "me", "X-Request-Id", "r1", "X-Forwarded-For", "1.2.3.4")
 	}
+
 	tail := " by me, r1 1.2.3.4"
 	want := []string{"web/0 GET web.lab/a?b HTTP/1.1 201" + tail, "empty/-1 GET empty.lab/a?b HTTP/1.1 503 by me,",
 		"dead/0 GET dead.lab/a?b HTTP/1.1 502" + tail}
@@ -39,6 +41,7 @@ func TestEveryRequestIsLogged(t *testing.T) {
 		defer mu.Unlock()
 		return len(told) == len(want) && r.Counts().Unrouted == 1
 	})
+
 	slices.Sort(told) // they came on different connections
 	slices.Sort(want)
 	for i := range want {
@@ -51,6 +54,7 @@ func TestEveryRequestIsLogged(t *testing.T) {
 	if err := router.WriteMetrics(&text, map[string]app.RouterStats{"": r.Counts()}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, line := range []string{
 		`lattice_router_requests_total{app="web",code="2xx"} 1`,
 		`lattice_router_requests_total{app="empty",code="5xx"} 1`,

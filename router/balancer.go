@@ -74,10 +74,13 @@ func (b *Balancer) upstreamOf(backend *app.Backend) *Upstream {
 func (b *Balancer) Release(ups []*Upstream) (unused []*Upstream) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	for _, up := range ups {
-		if up.refs--; up.refs == 0 {
+		up.refs--
+		if up.refs == 0 {
 			id := up.backend.Instance
-			if b.upstreams[id] = slices.DeleteFunc(b.upstreams[id], func(u *Upstream) bool { return u == up }); len(b.upstreams[id]) == 0 {
+			b.upstreams[id] = slices.DeleteFunc(b.upstreams[id], func(u *Upstream) bool { return u == up })
+			if len(b.upstreams[id]) == 0 {
 				delete(b.upstreams, id)
 			}
 			up.Removed.Store(true)
@@ -85,6 +88,7 @@ func (b *Balancer) Release(ups []*Upstream) (unused []*Upstream) {
 			unused = append(unused, up)
 		}
 	}
+
 	maps.DeleteFunc(b.draining, func(up *Upstream, _ bool) bool { return up.inFlight.Load() == 0 })
 	return unused
 }
@@ -94,11 +98,13 @@ func (b *Balancer) Release(ups []*Upstream) (unused []*Upstream) {
 func (b *Balancer) OpenRequests(instance string) (open app.OpenRequests) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	add := func(up *Upstream) {
 		if up.backend.Instance == instance && up.backend.Protocol != app.UDP {
 			open = open.Add(up.openRequests())
 		}
 	}
+
 	for _, up := range b.upstreams[instance] {
 		add(up)
 	}
@@ -178,6 +184,7 @@ func (a *Assignment) Pick(from []*Upstream) bool {
 	if again && !a.canRetry(now) {
 		return false
 	}
+
 	for {
 		i := a.choose(from, now)
 		if i < 0 {
@@ -187,6 +194,7 @@ func (a *Assignment) Pick(from []*Upstream) bool {
 			break
 		}
 	}
+
 	if again {
 		a.balancer.retries.Add(1)
 	}
@@ -211,7 +219,10 @@ func (a *Assignment) assign(up *Upstream, now time.Duration) bool {
 		up.inFlight.Add(-1)
 		return false
 	}
-	a.Upstream, a.Backend, a.counted = up, up.backend, true
+
+	a.Upstream = up
+	a.Backend = up.backend
+	a.counted = true
 	up.startProbe(now)
 	return true
 }
@@ -238,6 +249,7 @@ func (a *Assignment) Failed(err error) {
 			return
 		}
 	}
+
 	ejected, report := a.Upstream.connectFailed(b.Now())
 	if ejected {
 		b.ejections.Add(1)

@@ -22,10 +22,12 @@ func (a *Assignment) choose(from []*Upstream, now time.Duration) int {
 	if a.balance != nil {
 		return a.chooseByPolicy(from, now)
 	}
+
 	n := uint64(len(from))
 	if i := int(a.turn % n); a.eligible(from[i], now, false) {
 		return i
 	}
+
 	for _, includeEjected := range []bool{false, true} {
 		var count uint64
 		for _, up := range from {
@@ -40,6 +42,7 @@ func (a *Assignment) choose(from []*Upstream, now time.Duration) int {
 			return i
 		}
 	}
+
 	return -1
 }
 
@@ -51,11 +54,13 @@ func (a *Assignment) nthEligible(from []*Upstream, nth uint64, now time.Duration
 		if !a.eligible(up, now, includeEjected) {
 			continue
 		}
-		if last = i; nth == 0 {
+		last = i
+		if nth == 0 {
 			break
 		}
 		nth--
 	}
+
 	return last
 }
 
@@ -74,6 +79,7 @@ func (a *Assignment) chooseByPolicy(from []*Upstream, now time.Duration) int {
 				a.eligible(up, now, includeEjected), up.inFlight.Load(), slowStartWeight(now-up.addedAt, a.balance.slowStart),
 			}
 		}
+
 		if i := a.stickyInstance(from); i >= 0 && targets[i].eligible {
 			return i
 		}
@@ -81,6 +87,7 @@ func (a *Assignment) chooseByPolicy(from []*Upstream, now time.Duration) int {
 			return i
 		}
 	}
+
 	return -1
 }
 
@@ -115,7 +122,9 @@ func slowStartWeight(age, slowStart time.Duration) float64 {
 // roundRobin returns the index of the next target. If the weights differ, the turns are spread with the golden ratio,
 // which distributes turns as evenly as possible. Like all policies, roundRobin returns -1 if no target is eligible.
 func roundRobin(targets []balancerTarget, turn uint64) int {
-	total, even, count := 0.0, true, 0
+	total := 0.0
+	even := true
+	count := 0
 	for _, t := range targets {
 		if t.eligible {
 			count++
@@ -126,10 +135,12 @@ func roundRobin(targets []balancerTarget, turn uint64) int {
 	if count == 0 {
 		return -1
 	}
+
 	at := math.Mod(float64(turn%(1<<40))*(math.Phi-1), 1) * total
 	if even {
 		at = float64(turn % uint64(count))
 	}
+
 	last := -1
 	for i, t := range targets {
 		if !t.eligible {
@@ -141,6 +152,7 @@ func roundRobin(targets []balancerTarget, turn uint64) int {
 		}
 		at -= t.weight
 	}
+
 	return last
 }
 
@@ -154,8 +166,10 @@ func leastConnections(targets []balancerTarget, turn uint64) int {
 			best = min(best, t.weightedLoad())
 		}
 	}
+
 	for i, t := range targets {
-		leastLoaded[i].eligible, leastLoaded[i].weight = t.eligible && t.weightedLoad() == best, 1
+		leastLoaded[i].eligible = t.eligible && t.weightedLoad() == best
+		leastLoaded[i].weight = 1
 	}
 	return roundRobin(leastLoaded, turn)
 }
@@ -174,6 +188,7 @@ func boundedHash(targets []balancerTarget, order []int) int {
 			weights += t.weight
 		}
 	}
+
 	first := -1
 	for _, i := range order {
 		t := targets[i]
@@ -187,6 +202,7 @@ func boundedHash(targets []balancerTarget, order []int) int {
 			first = i
 		}
 	}
+
 	return first
 }
 
@@ -199,8 +215,10 @@ func rendezvousOrder(key string, ups []*Upstream) []int {
 	for i, up := range ups {
 		h := fnv.New64a()
 		h.Write([]byte(key + "\x00" + up.backend.App + "\x00" + strconv.Itoa(up.backend.Index)))
-		score[i], order[i] = mixBits(h.Sum64()), i
+		score[i] = mixBits(h.Sum64())
+		order[i] = i
 	}
+
 	slices.SortFunc(order, func(a, b int) int {
 		if score[a] > score[b] {
 			return -1

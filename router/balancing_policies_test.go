@@ -35,6 +35,7 @@ func TestRoundRobinIsEven(t *testing.T) {
 	if got := fmt.Sprint(countPicks(300, func(turn uint64) int { return roundRobin(all, turn) }, 4)); got != "[100 100 0 100]" {
 		t.Errorf("got %s", got)
 	}
+
 	all[0].weight = 0.25 // it is fresh
 	got := countPicks(9000, func(turn uint64) int { return roundRobin(all, turn) }, 4)
 	for i, want := range []int{1000, 4000, 0, 4000} {
@@ -43,6 +44,7 @@ func TestRoundRobinIsEven(t *testing.T) {
 			break
 		}
 	}
+
 	if got := roundRobin([]balancerTarget{{}, {}}, 5); got != -1 {
 		t.Errorf("no target is eligible: got %d, want -1", got)
 	}
@@ -70,7 +72,9 @@ func TestConsistentHashIsBoundedAndStable(t *testing.T) {
 	for i := range pool {
 		pool[i] = &Upstream{backend: &app.Backend{App: "web", Index: i}}
 	}
-	all, moved := eligibleTargets(make([]int64, 10)...), 0
+
+	all := eligibleTargets(make([]int64, 10)...)
+	moved := 0
 	for k := range 1000 {
 		key := fmt.Sprint("user-", k)
 		i := boundedHash(all, rendezvousOrder(key, pool))
@@ -81,10 +85,12 @@ func TestConsistentHashIsBoundedAndStable(t *testing.T) {
 	if moved < 50 || moved > 150 {
 		t.Errorf("after removing one of ten instances %d of 1000 keys moved, want only that instance's keys", moved)
 	}
+
 	order := rendezvousOrder("hot", pool)
 	for range 1000 { // all for one key
 		all[boundedHash(all, order)].inFlight++
 	}
+
 	for i, c := range all {
 		if c.inFlight > 126 {
 			t.Errorf("instance %d has %d of 1000 requests, want at most a quarter more than 100", i, c.inFlight)
@@ -129,18 +135,22 @@ func TestExtremeRateLimits(t *testing.T) {
 }
 
 func TestClientRateLimiterEvicts(t *testing.T) {
-	l, limit := new(clientBuckets), newRateLimit("1/h", 1)
+	l := new(clientBuckets)
+	limit := newRateLimit("1/h", 1)
 	at := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}) }
 	for i := range 3 * ratelimit.MaxKeys {
 		if wait := l.take(time.Duration(i), newRateLimit("1/h", 1), at(i)); wait > 0 {
 			t.Fatalf("client %d must wait for %v", i, wait)
 		}
 	}
+
 	l.take(3*ratelimit.MaxKeys, limit, at(3*ratelimit.MaxKeys-1))
 	if l.take(3*ratelimit.MaxKeys, limit, at(3*ratelimit.MaxKeys-1)) == 0 {
 		t.Error("the last client has no limit")
 	}
-	a, b := netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2")
+
+	a := netip.MustParseAddr("2001:db8::1")
+	b := netip.MustParseAddr("2001:db8::2")
 	if l.take(time.Hour, limit, a) > 0 || l.take(time.Hour, limit, b) == 0 {
 		t.Error("two addresses of one network are not one client")
 	}

@@ -62,10 +62,12 @@ func newBasicAuth(lines []string) *basicAuth {
 	if len(lines) == 0 {
 		return nil
 	}
+
 	a := &basicAuth{hashes: make(map[string]string), turn: make(turnstile, 1), verified: make(map[string][sha256.Size]byte)}
 	for _, l := range lines {
 		if name, hash, _ := strings.Cut(l, ":"); app.PasswordCost(hash) <= app.MaxCheckedPasswordCost {
-			a.hashes[name], a.dummyHash = hash, hash
+			a.hashes[name] = hash
+			a.dummyHash = hash
 		}
 	}
 	return a
@@ -78,6 +80,7 @@ func (req *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
 	if req.guards == nil && (req.Policy == nil || req.Policy.basicAuth == nil) {
 		return nil
 	}
+
 	name, password, given := parseBasicAuth(FirstHeader(info, "Authorization"))
 	var unverified []*Route
 	for _, routes := range [][]*Route{req.guards, {req.route}} {
@@ -90,11 +93,15 @@ func (req *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
 	if unverified == nil {
 		return nil
 	}
-	host, slots, routes := strings.Clone(req.target.Host), req.Router.hashing, unverified
+
+	host := strings.Clone(req.target.Host)
+	slots := req.Router.hashing
+	routes := unverified
 	return func() *ErrorResponse {
 		if !given {
 			return unauthorized(host)
 		}
+
 		for _, route := range routes {
 			switch valid, checked := route.Policy.basicAuth.authenticate(name, password, route.budget, slots); {
 			case !checked:
@@ -120,18 +127,23 @@ func (a *basicAuth) isVerified(name, password string) bool {
 func (a *basicAuth) authenticate(name, password string, project *projectBudget, slots hashingSlots) (valid, checked bool) {
 	defer a.waiting.Add(-1)
 	defer project.waitingForChecks.Add(-1)
-	inRoute, inProject := a.waiting.Add(1), project.waitingForChecks.Add(1)
+
+	inRoute := a.waiting.Add(1)
+	inProject := project.waitingForChecks.Add(1)
 	if inRoute > maxWaitingChecks || inProject > maxProjectWaitingChecks {
 		return false, false
 	}
+
 	timeout := time.After(passwordWaitTimeout)
 	if !a.turn.enter(timeout) {
 		return false, false
 	}
 	defer a.turn.leave()
+
 	if a.isVerified(name, password) { // browsers send many requests at once
 		return true, true
 	}
+
 	hash, known := a.hashes[name]
 	if !known { // it takes as long as for others, so that the time doesn't reveal which names exist
 		hash = a.dummyHash
@@ -151,6 +163,7 @@ func (b *projectBudget) compareHash(hash, password string, slots hashingSlots, t
 	if !b.passwordTurn.enter(timeout) {
 		return false, false
 	}
+
 	slot := slots.normal
 	if app.PasswordCost(hash) > app.MaxPasswordCost {
 		slot = slots.costly
@@ -160,6 +173,7 @@ func (b *projectBudget) compareHash(hash, password string, slots hashingSlots, t
 		return false, false
 	}
 	defer slot.leave()
+
 	began := time.Now()
 	valid = matchesHash(hash, password)
 	time.AfterFunc(time.Since(began), b.passwordTurn.leave)
@@ -194,6 +208,7 @@ func parseBasicAuth(authorization string) (name, password string, ok bool) {
 	if len(authorization) < len(prefix) || !strings.EqualFold(authorization[:len(prefix)], prefix) {
 		return "", "", false
 	}
+
 	text, err := base64.StdEncoding.DecodeString(strings.TrimSpace(authorization[len(prefix):]))
 	if err != nil {
 		return "", "", false

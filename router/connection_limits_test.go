@@ -69,6 +69,7 @@ func TestConnectionLimitsOfEachProtocol(t *testing.T) {
 				tt.enable(client.Protocols, true)
 				return client
 			}
+
 			cut := make(chan bool, 10)
 			isServed := func(client *http.Transport, path string) bool {
 				req, _ := http.NewRequestWithContext(t.Context(), "GET", tt.scheme+"://"+at+path, nil)
@@ -77,6 +78,7 @@ func TestConnectionLimitsOfEachProtocol(t *testing.T) {
 				if err != nil {
 					return false
 				}
+
 				go func() {
 					if _, err := io.Copy(io.Discard, res.Body); err != nil {
 						cut <- true

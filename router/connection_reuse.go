@@ -18,6 +18,7 @@ func (u *Upstream) ClosedWithoutNotice() {
 	if u.Removed.Load() { // it is stopping
 		return
 	}
+
 	s := u.appStats
 	now := s.requests()
 	count := now - s.closedAt.Swap(now)

@@ -26,6 +26,7 @@ func startForgetfulInstance(t *testing.T) (addr string, conns *atomic.Int32) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
+
 	serve := func(c net.Conn) {
 		defer c.Close()
 		in := bufio.NewReader(c)
@@ -33,6 +34,7 @@ func startForgetfulInstance(t *testing.T) (addr string, conns *atomic.Int32) {
 		if err != nil {
 			return
 		}
+
 		if req.Header.Get("Expect") != "" {
 			io.WriteString(c, "HTTP/1.1 100 Continue\r\n\r\n")
 		}
@@ -40,16 +42,19 @@ func startForgetfulInstance(t *testing.T) (addr string, conns *atomic.Int32) {
 		if err != nil {
 			return
 		}
+
 		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 		raw, err := c.(*net.TCPConn).SyscallConn()
 		if err != nil {
 			return
 		}
+
 		_ = raw.Read(func(fd uintptr) (arrived bool) {
 			_, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
 			return err != syscall.EAGAIN
 		})
 	}
+
 	go func() {
 		for {
 			c, err := ln.Accept()
@@ -77,6 +82,7 @@ func TestNoRequestIsLostToAClosingConnection(t *testing.T) {
 		{"POST", "text", []string{"Expect", "100-continue"}},
 		{"POST", "text", []string{"Idempotency-Key", "1"}}, {"POST", "", []string{"Idempotency-Key", "1"}},
 	}
+
 	for i := range 500 {
 		r := requests[i%len(requests)]
 		req, err := http.NewRequest(r.method, "http://web.lab/", strings.NewReader(r.body))
@@ -89,16 +95,19 @@ func TestNoRequestIsLostToAClosingConnection(t *testing.T) {
 		if i%2 == 0 && r.body != "" {
 			req.ContentLength = -1 // chunked
 		}
+
 		res, err := client.Do(req)
 		if err != nil {
 			t.Fatalf("request %d, %s %v: %v", i, r.method, r.header, err)
 		}
+
 		got, err := io.ReadAll(res.Body)
 		res.Body.Close()
 		if res.StatusCode != 200 || string(got) != r.body || err != nil {
 			t.Errorf("request %d, %s %v: got %d with %d bytes, %v", i, r.method, r.header, res.StatusCode, len(got), err)
 		}
 	}
+
 	if n := conns.Load(); n < 500 {
 		t.Errorf("there were %d connections, want at least one for each request", n)
 	}
@@ -114,8 +123,10 @@ func TestUnsafeRequestsReuseConnectionsOfSteadyApps(t *testing.T) {
 			conns.Add(1)
 		}
 	}
+
 	s.Start()
 	t.Cleanup(s.Close)
+
 	ln, r := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
 	in := bufio.NewReader(c)
@@ -123,6 +134,7 @@ func TestUnsafeRequestsReuseConnectionsOfSteadyApps(t *testing.T) {
 		t.Helper()
 		before := conns.Load()
 		go io.WriteString(c, strings.Repeat(method+" / HTTP/1.1\r\nHost: web.lab\r\nContent-Length: 0\r\n\r\n", count))
+
 		for i := range count {
 			_ = c.SetDeadline(time.Now().Add(time.Minute))
 			if res, err := http.ReadResponse(in, nil); err != nil || res.StatusCode != 200 {
@@ -131,14 +143,17 @@ func TestUnsafeRequestsReuseConnectionsOfSteadyApps(t *testing.T) {
 		}
 		return conns.Load() - before
 	}
+
 	if n := send("POST", 100); n < 99 {
 		t.Errorf("a new app got 100 POSTs over %d connections, want one for each", n)
 	}
+
 	r.CountRequests("web", 99_000)
 	send("GET", 1000)
 	if n := send("POST", 100); n > 50 {
 		t.Errorf("a steady app got 100 POSTs over %d connections, want few", n)
 	}
+
 	s.CloseClientConnections()
 	if n := send("POST", 100); n < 99 {
 		t.Errorf("an app that has closed a connection got 100 POSTs over %d connections, want one for each", n)

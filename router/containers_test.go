@@ -9,7 +9,8 @@ import (
 )
 
 func TestContainersAreNoProxiesByAccident(t *testing.T) {
-	container, balancer := netip.MustParseAddr("10.194.0.7"), netip.MustParseAddr("10.0.0.5")
+	container := netip.MustParseAddr("10.194.0.7")
+	balancer := netip.MustParseAddr("10.0.0.5")
 	for network, want := range map[string]struct{ container, balancer bool }{
 		"":              {false, true}, // only the PROXY protocol
 		"0.0.0.0/0":     {false, true},
@@ -21,6 +22,7 @@ func TestContainersAreNoProxiesByAccident(t *testing.T) {
 		if network != "" {
 			o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix(network)}
 		}
+
 		r := router.New(o)
 		r.SetContainerSources(app.ContainerSources{Range: netip.MustParsePrefix("10.192.0.0/11")})
 		if c, b := r.ExpectsProxyHeader(container), r.ExpectsProxyHeader(balancer); c != want.container || b != want.balancer {

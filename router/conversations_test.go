@@ -39,10 +39,12 @@ func patternHandler(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, "the body came wrong", http.StatusBadRequest)
 		return
 	}
+
 	var size int
 	var kind string
 	fmt.Sscanf(strings.ReplaceAll(req.URL.Path, "/", " "), "%d %s", &size, &kind)
 	w.Header().Set("X-Got", strconv.Itoa(len(got)))
+
 	body := pattern(size)
 	switch kind {
 	case "length":
@@ -86,22 +88,27 @@ func randomRequest(rnd *rand.Rand) testRequest {
 		fmt.Fprintf(&b, "%s /%d/%s HTTP/1.1\r\nHost: web.lab\r\nX-Pad: %s\r\n%s\r\n",
 			q.method, q.size, kind, strings.Repeat("x", rnd.IntN(200)), more)
 	}
+
 	switch rnd.IntN(8) {
 	case 0:
-		if q.method = "HEAD"; kind == "close" {
+		q.method = "HEAD"
+		if kind == "close" {
 			kind = "length"
 		}
 		head("")
 	case 1:
-		q.method, q.sent = "POST", 1+rnd.IntN(2000)
+		q.method = "POST"
+		q.sent = 1 + rnd.IntN(2000)
 		head(fmt.Sprintf("Content-Length: %d\r\n", q.sent))
 		b.Write(pattern(q.sent))
 	case 2:
-		q.method, q.sent = "POST", 1+rnd.IntN(200_000)
+		q.method = "POST"
+		q.sent = 1 + rnd.IntN(200_000)
 		head(fmt.Sprintf("Content-Length: %d\r\n", q.sent))
 		b.Write(pattern(q.sent))
 	case 3:
-		q.method, q.sent = "PUT", 1+rnd.IntN(50_000)
+		q.method = "PUT"
+		q.sent = 1 + rnd.IntN(50_000)
 		head("Transfer-Encoding: chunked\r\n")
 		for body := pattern(q.sent); len(body) > 0; {
 			n := 1 + rnd.IntN(len(body))
@@ -112,6 +119,7 @@ func randomRequest(rnd *rand.Rand) testRequest {
 	default:
 		head("")
 	}
+
 	q.text = b.Bytes()
 	return q
 }
@@ -119,7 +127,8 @@ func randomRequest(rnd *rand.Rand) testRequest {
 // TestRandomConversations sends random requests, pipelined and split into pieces, and
 // reads the responses slowly. They must be complete and in order.
 func TestRandomConversations(t *testing.T) {
-	first, second := startInstance(t, "", patternHandler), startInstance(t, "", patternHandler)
+	first := startInstance(t, "", patternHandler)
+	second := startInstance(t, "", patternHandler)
 	for name, table := range map[string]*router.Table{
 		"plain": tableFor("web", addr(first), addr(second)),
 		"options": withOptions(t, "balance=least-connections|idle-timeout=1m|add-request-header=X-A: b|rate-limit=100000/s",
@@ -134,6 +143,7 @@ func converse(t *testing.T, table *router.Table) {
 	secure, _, roots := serveTLS(t, r)
 	seed := rand.Uint64()
 	var all sync.WaitGroup
+
 	for n := range uint64(16) {
 		all.Go(func() {
 			var c net.Conn
@@ -148,6 +158,7 @@ func converse(t *testing.T, table *router.Table) {
 				return
 			}
 			defer c.Close()
+
 			if err := runConversation(c, rand.New(rand.NewPCG(seed, n))); err != nil {
 				t.Errorf("conversation %d of seed %d: %v", n, seed, err)
 			}
@@ -162,8 +173,10 @@ func runConversation(c net.Conn, rnd *rand.Rand) error {
 	var said []byte
 	for range 30 {
 		q := randomRequest(rnd)
-		questions, said = append(questions, q), append(said, q.text...)
+		questions = append(questions, q)
+		said = append(said, q.text...)
 	}
+
 	writer := rand.New(rand.NewPCG(rnd.Uint64(), 1))
 	go func() {
 		for len(said) > 0 {
@@ -171,11 +184,13 @@ func runConversation(c net.Conn, rnd *rand.Rand) error {
 			if _, err := c.Write(said[:n]); err != nil {
 				return // the answers tell
 			}
-			if said = said[n:]; writer.IntN(4) == 0 {
+			said = said[n:]
+			if writer.IntN(4) == 0 {
 				time.Sleep(time.Duration(writer.IntN(2000)) * time.Microsecond)
 			}
 		}
 	}()
+
 	in := bufio.NewReader(c)
 	for i, q := range questions {
 		res, err := http.ReadResponse(in, &http.Request{Method: q.method})
@@ -185,6 +200,7 @@ func runConversation(c net.Conn, rnd *rand.Rand) error {
 		if rnd.IntN(3) == 0 {
 			time.Sleep(time.Duration(rnd.IntN(20)) * time.Millisecond)
 		}
+
 		body, err := io.ReadAll(res.Body)
 		want := pattern(q.size)
 		if q.method == "HEAD" {
@@ -194,6 +210,7 @@ func runConversation(c net.Conn, rnd *rand.Rand) error {
 			return fmt.Errorf("answer %d, to %.80q: %s, %d bytes, %s received, %v", i, q.text, res.Status, len(body), res.Header.Get("X-Got"), err)
 		}
 	}
+
 	return nil
 }
 
@@ -201,10 +218,12 @@ func runConversation(c net.Conn, rnd *rand.Rand) error {
 func TestSlowClientsDelayNoOthers(t *testing.T) {
 	stop := make(chan struct{})
 	t.Cleanup(func() { close(stop) })
+
 	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 		if req.URL.Path == "/short" {
 			return
 		}
+
 		for part := make([]byte, 64<<10); ; {
 			select {
 			case <-stop:
@@ -216,6 +235,7 @@ func TestSlowClientsDelayNoOthers(t *testing.T) {
 			}
 		}
 	})
+
 	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	for i := range 6 {
 		c := dial(t, ln)
@@ -224,6 +244,7 @@ func TestSlowClientsDelayNoOthers(t *testing.T) {
 			go io.Copy(io.Discard, c)
 		}
 	}
+
 	time.Sleep(300 * time.Millisecond)
 	for range 20 {
 		c := dial(t, ln)
@@ -242,6 +263,7 @@ func TestHalfClosedClient(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		io.WriteString(w, "whole")
 	})
+
 	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
 	io.WriteString(c, "GET / HTTP/1.1\r\nHost: web.lab\r\n\r\n")
@@ -260,8 +282,10 @@ func TestUpstreamConnectionsAreReused(t *testing.T) {
 			made.Add(1)
 		}
 	}
+
 	s.Start()
 	t.Cleanup(s.Close)
+
 	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
 	in := bufio.NewReader(c)
@@ -279,6 +303,7 @@ func TestUpstreamConnectionsAreReused(t *testing.T) {
 			}
 		}
 	}
+
 	if n := made.Load(); n != 1 {
 		t.Errorf("%d connections were made, want 1", n)
 	}
@@ -292,16 +317,19 @@ func TestPanicEndsOnlyItsRequest(t *testing.T) {
 			panic("a fault")
 		}
 	}})
+
 	r.Swap(tableFor("web", addr(s)))
 	front := servePlain(t, r)
 	other := dial(t, front)
 	if got := sendRaw(t, front, "GET /fault HTTP/1.1\r\nHost: web.lab\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 200") {
 		t.Errorf("got %q", got)
 	}
+
 	io.WriteString(other, "GET / HTTP/1.1\r\nHost: web.lab\r\nConnection: close\r\n\r\n")
 	if got, err := io.ReadAll(other); err != nil || !strings.Contains(string(got), "app") {
 		t.Errorf("got %q, %v", got, err)
 	}
+
 	for _, b := range r.Counts().Backends {
 		if b.InFlight != 0 {
 			t.Errorf("%d requests are still counted as open", b.InFlight)
@@ -316,6 +344,7 @@ func TestInstanceAddressMayBeAName(t *testing.T) {
 		s.Instances[0].Host = "localhost"
 		return s
 	}
+
 	s := startInstance(t, "app", nil)
 	front, r := serveTable(t, router.BuildTable([]app.Status{byName("web", addr(s)), byName("dead", refusingAddr(t))}, "lab", nil))
 	for host, want := range map[string]string{"web": "HTTP/1.1 200", "dead": "HTTP/1.1 502"} {
@@ -323,6 +352,7 @@ func TestInstanceAddressMayBeAName(t *testing.T) {
 			t.Errorf("%s: got %q, want %s", host, got, want)
 		}
 	}
+
 	if n := r.Counts().ConnectFailures; n != 1 {
 		t.Errorf("%d failures to connect were counted, want 1", n)
 	}

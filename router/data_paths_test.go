@@ -36,6 +36,7 @@ func serveVia(ctx context.Context, w dataPath, r *router.Router, ln net.Listener
 func serveNetHTTP(ctx context.Context, r *router.Router, ln net.Listener, drain time.Duration) error {
 	base, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
+
 	s := httpproxy.NewServer(httpproxy.New(r), base)
 	accepted := make(chan struct{})
 	go func() {
@@ -48,8 +49,10 @@ func serveNetHTTP(ctx context.Context, r *router.Router, ln net.Listener, drain 
 			s.ServeConn(conn, conn, r.Conns.Admit(netip.Addr{}))
 		}
 	}()
+
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
+
 	for ctx.Err() == nil {
 		select {
 		case <-tick.C:
@@ -61,6 +64,7 @@ func serveNetHTTP(ctx context.Context, r *router.Router, ln net.Listener, drain 
 	<-accepted
 	limit, done := context.WithTimeout(base, drain)
 	defer done()
+
 	err := s.Shutdown(limit)
 	cut()
 	s.Close()

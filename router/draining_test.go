@@ -18,6 +18,7 @@ func TestInFlightWhileDraining(t *testing.T) {
 		<-finish
 		io.WriteString(w, "done")
 	})
+
 	r, client := startRouter(t, tableFor("web", addr(server)))
 	instance := r.Counts().Backends[0].Instance
 	answered := make(chan error, 1)
@@ -28,11 +29,13 @@ func TestInFlightWhileDraining(t *testing.T) {
 		}
 		answered <- err
 	}()
+
 	<-held
 	r.Swap(router.BuildTable(nil, "lab", nil))
 	if n := r.OpenRequests(instance).Total(); n != 1 {
 		t.Errorf("out of the table with an open request: %d in flight, want 1", n)
 	}
+
 	close(finish)
 	if err := <-answered; err != nil {
 		t.Errorf("the request was cut: %v", err)
@@ -65,6 +68,7 @@ func TestKindsOfOpenRequests(t *testing.T) {
 		}
 		<-req.Context().Done() // the client has disconnected
 	})
+
 	ln, r := serveTable(t, tableFor("web", addr(server)))
 	instance := r.Counts().Backends[0].Instance
 	requests := map[string]string{
@@ -81,9 +85,11 @@ func TestKindsOfOpenRequests(t *testing.T) {
 		c.Close()
 		eventually(t, func() bool { return r.OpenRequests(instance).Total() == 0 })
 	}
+
 	for _, request := range requests {
 		io.WriteString(dial(t, ln), request)
 	}
+
 	eventually(t, func() bool { return r.OpenRequests(instance).Total() == len(requests) })
 	r.Swap(router.BuildTable(nil, "lab", nil))
 	eventually(t, func() bool {

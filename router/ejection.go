@@ -19,7 +19,8 @@ func (u *Upstream) available(now time.Duration) bool {
 // connectFailed ejects u. It reports whether u was available until now, and whether to
 // call OnUnreachable, at most once per maxEjectionTime.
 func (u *Upstream) connectFailed(now time.Duration) (ejected, report bool) {
-	failures, last := u.connectFailures.Load(), time.Duration(u.lastFailureAt.Load())
+	failures := u.connectFailures.Load()
+	last := time.Duration(u.lastFailureAt.Load())
 	if (failures == 0 || now >= last+ejectionTime(failures)) && u.connectFailures.CompareAndSwap(failures, failures+1) {
 		u.lastFailureAt.Store(int64(now)) // many requests that fail at once count as one failure
 		failures++

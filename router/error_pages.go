@@ -31,12 +31,14 @@ func ReadErrorPages(directory string) (*ErrorPages, error) {
 	if err != nil {
 		return nil, fmt.Errorf("error pages: %w", err)
 	}
+
 	var errs []error
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), ".html")
 		if !ok {
 			continue
 		}
+
 		text, err := readErrorPage(filepath.Join(directory, e.Name()))
 		if err != nil {
 			errs = append(errs, fmt.Errorf("error pages: %w", err))
@@ -44,6 +46,7 @@ func ReadErrorPages(directory string) (*ErrorPages, error) {
 		}
 		found[name] = text
 	}
+
 	return newErrorPages(found), errors.Join(errs...)
 }
 
@@ -54,6 +57,7 @@ func newErrorPages(pages map[string]string) *ErrorPages {
 	if len(pages) == 0 {
 		return nil
 	}
+
 	p := &ErrorPages{byCode: map[int]string{}, fallback: pages["error"]}
 	p.byClass[4], p.byClass[5] = pages["4xx"], pages["5xx"]
 	for name, text := range pages {
@@ -86,7 +90,7 @@ func (req *Request) SetErrorPage(errResp *ErrorResponse, accept []string, id str
 
 func (r *Router) errorPage(route *Route, errResp *ErrorResponse, accept []string, id string) string {
 	own := route != nil && route.Policy != nil && route.Policy.errorPages != nil
-	if !own && r.ErrorPages == nil || !strings.Contains(strings.Join(accept, ","), "text/html") {
+	if (!own && r.ErrorPages == nil) || !strings.Contains(strings.Join(accept, ","), "text/html") {
 		return ""
 	}
 	if own {
@@ -102,6 +106,7 @@ func (p *ErrorPages) render(errResp *ErrorResponse, id string) string {
 	if p == nil {
 		return ""
 	}
+
 	page := p.byCode[errResp.Status]
 	if page == "" && errResp.Status < 600 {
 		page = p.byClass[errResp.Status/100]
@@ -109,6 +114,7 @@ func (p *ErrorPages) render(errResp *ErrorResponse, id string) string {
 	if page == "" {
 		page = p.fallback
 	}
+
 	status := strconv.Itoa(errResp.Status) + " " + http.StatusText(errResp.Status)
 	return strings.NewReplacer("{status}", status, "{reason}", html.EscapeString(errResp.Message), "{cause}", errResp.Cause,
 		"{request_id}", html.EscapeString(id)).Replace(page)

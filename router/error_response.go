@@ -52,6 +52,7 @@ func (e *ErrorResponse) EachHeader(f func(name, value string)) {
 	} else {
 		f("Content-Type", "text/plain; charset=utf-8")
 	}
+
 	f("X-Content-Type-Options", "nosniff")
 	f("Cache-Control", "no-store") // a 404 would be cacheable by default
 	if e.Cause != "" {
@@ -60,6 +61,7 @@ func (e *ErrorResponse) EachHeader(f func(name, value string)) {
 	if e.Status == http.StatusServiceUnavailable {
 		f("Retry-After", "1")
 	}
+
 	for _, m := range e.headers {
 		f(m[0], m[1])
 	}
@@ -71,12 +73,14 @@ func (e *ErrorResponse) AppendTo(out []byte, date string, head, keepAlive bool) 
 	out = strconv.AppendInt(out, int64(e.Status), 10)
 	out = append(out, ' ')
 	out = append(out, http.StatusText(e.Status)...)
+
 	add := func(name, value string) {
 		out = append(out, "\r\n"...)
 		out = append(out, name...)
 		out = append(out, ": "...)
 		out = append(out, value...)
 	}
+
 	e.EachHeader(add)
 	add("Date", date)
 	body := e.Body()

@@ -69,6 +69,7 @@ func (r *Router) ClientBehindProxies(peer netip.Addr, fields []string) netip.Add
 			if comma := strings.LastIndexByte(last, ','); comma >= 0 {
 				rest, last = last[:comma], last[comma+1:]
 			}
+
 			a, ok := parseForwardedNode(strings.TrimSpace(last))
 			if !ok {
 				return peer // everything before it is untrusted
@@ -76,6 +77,7 @@ func (r *Router) ClientBehindProxies(peer netip.Addr, fields []string) netip.Add
 			peer = a
 		}
 	}
+
 	return peer
 }
 

@@ -36,6 +36,7 @@ func TestHeadersToTheApp(t *testing.T) {
 		"X-Cf-ApplicationId", "liar", "Connection", "X-Hop, X-Cf-InstanceId", "X-Hop", "1", "Te", "trailers", "Keep-Alive", "1", "X-Own", "kept",
 		"User-Agent", "")
 	req := <-got
+
 	want := map[string]string{
 		"X-Forwarded-For": "127.0.0.1", "Forwarded": `for=127.0.0.1;host="web.lab";proto=http`,
 		"X-Forwarded-Host": "web.lab", "X-Forwarded-Proto": "http",
@@ -47,12 +48,14 @@ func TestHeadersToTheApp(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", k, g, v)
 		}
 	}
+
 	if req.Host != "web.lab" {
 		t.Errorf("Host: got %q, want it unchanged", req.Host)
 	}
 	if id := req.Header.Get("X-Request-Id"); len(id) != 32 {
 		t.Errorf("X-Request-Id: got %q, want a fresh one", id)
 	}
+
 	var at int64
 	if _, err := fmt.Sscan(req.Header.Get("X-Request-Start"), &at); err != nil || at < before || at > time.Now().UnixMilli() {
 		t.Errorf("X-Request-Start: got %q", req.Header.Get("X-Request-Start"))
@@ -89,10 +92,12 @@ func serveTableVia(t *testing.T, w dataPath, table *router.Table) (string, *rout
 	t.Helper()
 	r := router.New(router.Options{})
 	r.Swap(table)
+
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- serveVia(ctx, w, r, ln, 5*time.Second) }()
@@ -125,6 +130,7 @@ func TestResponsesAreForwardedUnchanged(t *testing.T) {
 		w.WriteHeader(http.StatusFound)
 		io.WriteString(w, req.Method)
 	})
+
 	_, client := startRouter(t, tableFor("web", addr(s)))
 	res, body := get(t, client, "http://web.lab/", "Accept-Encoding", "identity")
 	if res.StatusCode != 302 || body != "GET" || res.Header.Get("Location") != "/elsewhere" || res.Header.Get("Content-Encoding") != "" {
@@ -133,6 +139,7 @@ func TestResponsesAreForwardedUnchanged(t *testing.T) {
 	if got := res.Header["Set-Cookie"]; !slices.Equal(got, []string{"a=1", "b=2"}) || res.Header.Get("Proxy-Authenticate") != "" {
 		t.Errorf("headers: %v", res.Header)
 	}
+
 	head, err := client.Head("http://web.lab/")
 	if err != nil || head.StatusCode != 302 {
 		t.Errorf("HEAD: %v %v", head, err)
@@ -147,11 +154,13 @@ func TestUpgrade(t *testing.T) {
 			return
 		}
 		defer c.Close()
+
 		fmt.Fprintf(rw, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\nX-Key: %s\r\n\r\n",
 			req.Header.Get("Upgrade"), req.Header.Get("Sec-Websocket-Key"))
 		rw.Flush()
 		io.Copy(c, rw) // until the client has said all
 	})
+
 	ln, r := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
 	io.WriteString(c,
@@ -161,6 +170,7 @@ func TestUpgrade(t *testing.T) {
 	if err != nil || res.StatusCode != 101 || res.Header.Get("Upgrade") != "websocket" || res.Header.Get("X-Key") != "k" {
 		t.Fatalf("got %v, %v", res, err)
 	}
+
 	for _, message := range []string{"early", "one", strings.Repeat("long", 100_000)} {
 		if message != "early" {
 			go io.WriteString(c, message)
@@ -170,9 +180,11 @@ func TestUpgrade(t *testing.T) {
 			t.Fatalf("echo of %d bytes: got %d, %v", len(message), len(got), err)
 		}
 	}
+
 	if n := r.Counts().Backends[0].InFlight; n != 1 {
 		t.Errorf("%d in flight while the tunnel is open, want 1", n)
 	}
+
 	c.(*net.TCPConn).CloseWrite()
 	if rest, err := io.ReadAll(br); err != nil || len(rest) != 0 {
 		t.Errorf("after the end: got %q, %v", rest, err)
@@ -195,15 +207,18 @@ func TestStreamsAreNotBuffered(t *testing.T) {
 					fmt.Fprintf(w, "id:%d\n", i)
 				}
 			})
+
 			_, client := startRouter(t, tableFor("web", addr(s)))
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
+
 			req, _ := http.NewRequestWithContext(ctx, "GET", "http://web.lab/", nil)
 			res, err := client.Do(req) // returns with the header alone
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer res.Body.Close()
+
 			br := bufio.NewReader(res.Body)
 			for i := range 3 {
 				next <- true
@@ -223,18 +238,22 @@ func TestCancelReachesTheApp(t *testing.T) {
 		<-req.Context().Done()
 		ended <- true
 	})
+
 	r, client := startRouter(t, tableFor("web", addr(s)))
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-started; cancel() }()
+
 	req, _ := http.NewRequestWithContext(ctx, "GET", "http://web.lab/", nil)
 	if _, err := client.Do(req); err == nil {
 		t.Fatal("got an answer")
 	}
+
 	select {
 	case <-ended:
 	case <-time.After(time.Minute):
 		t.Fatal("the app was not told that its client went away")
 	}
+
 	eventually(t, func() bool {
 		return r.Counts().Apps["web"].StatusClasses[0] == 1 && r.Counts().Backends[0].InFlight == 0
 	})
@@ -261,12 +280,14 @@ func TestAbortedResponseIsAbortedForTheClient(t *testing.T) {
 		http.NewResponseController(w).Flush()
 		dropConn(w)
 	})
+
 	r, client := startRouter(t, tableFor("web", addr(s)))
 	res, err := client.Get("http://web.lab/")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
+
 	if body, err := io.ReadAll(res.Body); err == nil {
 		t.Errorf("got %q without an error, want an aborted response", body)
 	}
@@ -289,6 +310,7 @@ func TestLargeBodiesAreStreamed(t *testing.T) {
 		}
 		io.Copy(w, zeros(size))
 	})
+
 	_, client := startRouter(t, tableFor("web", addr(s)))
 	before := heapInUse()
 	res, err := client.Post("http://web.lab/", "application/octet-stream", zeros(size))
@@ -296,6 +318,7 @@ func TestLargeBodiesAreStreamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
+
 	var most uint64
 	var got int64
 	buf := make([]byte, 1<<20)
@@ -322,6 +345,7 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 	_, client := startRouter(t, tableFor("web", addr(s)))
 	in, out := io.Pipe()
 	sent := make(chan bool)
+
 	go func() {
 		for i := range 3 {
 			fmt.Fprintf(out, "line %d\n", i)
@@ -329,8 +353,10 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 		}
 		out.Close()
 	}()
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	context.AfterFunc(ctx, func() { in.CloseWithError(ctx.Err()) }) // otherwise Do waits for it for ever
 	req, _ := http.NewRequestWithContext(ctx, "POST", "http://web.lab/", in)
 	res, err := client.Do(req)
@@ -338,6 +364,7 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
+
 	br := bufio.NewReader(res.Body)
 	for i := range 3 {
 		line, err := br.ReadString('\n')
@@ -346,6 +373,7 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 		}
 		sent <- true
 	}
+
 	if rest, err := io.ReadAll(br); len(rest) != 0 || err != nil {
 		t.Errorf("after the end: %q, %v", rest, err)
 	}
@@ -357,6 +385,7 @@ func TestResponseBeforeEndOfUpload(t *testing.T) {
 		w.Header().Set("Connection", "close")
 		w.WriteHeader(http.StatusRequestEntityTooLarge)
 	})
+
 	ln, r := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
 	io.WriteString(c, "POST / HTTP/1.1\r\nHost: web.lab\r\nContent-Length: 1000000000\r\n\r\nonly the beginning")
@@ -373,14 +402,17 @@ func TestTrailers(t *testing.T) {
 		w.Header().Set("X-Announced", "a")
 		w.Header().Set(http.TrailerPrefix+"X-Sudden", req.Trailer.Get("X-Sum"))
 	})
+
 	_, client := startRouter(t, tableFor("web", addr(s)))
 	req, _ := http.NewRequest("POST", "http://web.lab/", io.MultiReader(strings.NewReader("body")))
 	req.Trailer = http.Header{"X-Sum": {"42"}}
+
 	res, err := client.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
+
 	if body, _ := io.ReadAll(res.Body); string(body) != "body" {
 		t.Errorf("got %q", body)
 	}
@@ -395,6 +427,7 @@ func TestEarlyHints(t *testing.T) {
 		w.WriteHeader(http.StatusEarlyHints)
 		io.WriteString(w, "page")
 	})
+
 	_, client := startRouter(t, tableFor("web", addr(s)))
 	hint := 0
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
@@ -405,6 +438,7 @@ func TestEarlyHints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	res.Body.Close()
 	if hint != 103 || res.StatusCode != 200 {
 		t.Errorf("got %d and %d, want 103 and 200", hint, res.StatusCode)
@@ -419,6 +453,7 @@ func BenchmarkProxy(b *testing.B) {
 		_, client := startRouter(b, tableFor("web", addr(s)))
 		benchmarkRequests(b, client, "http://web.lab/")
 	})
+
 	b.Run("ReverseProxy", func(b *testing.B) {
 		tr := &http.Transport{MaxIdleConnsPerHost: 1024, DisableCompression: true}
 		defer tr.CloseIdleConnections()

@@ -28,10 +28,12 @@ func TestProxyProtocol(t *testing.T) {
 	const v1 = "PROXY TCP4 1.2.3.4 5.6.7.8 4711 80\r\n"
 	const v2 = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c\x01\x02\x03\x04\x05\x06\x07\x08\x12\x67\x00\x50"
 	const request = "GET / HTTP/1.1\r\nHost: web.lab\r\nConnection: close\r\n\r\n"
+
 	for _, header := range []string{v1, v2} {
 		if got := sendRaw(t, plain, header+request); !strings.HasSuffix(got, "1.2.3.4 by http") {
 			t.Errorf("got %q", got)
 		}
+
 		for _, protocol := range []string{"http/1.1", "h2"} {
 			client := &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{
 				DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -44,15 +46,18 @@ func TestProxyProtocol(t *testing.T) {
 				},
 				ForceAttemptHTTP2: protocol == "h2", DisableKeepAlives: true,
 			}}
+
 			if res, body := get(t, client, "https://web.lab/"); body != "1.2.3.4 by https" || (res.ProtoMajor == 2) != (protocol == "h2") {
 				t.Errorf("%s: got %q by %s", protocol, body, res.Proto)
 			}
 		}
 	}
+
 	c := dial(t, plain) // byte by byte
 	for i := range len(v1 + request) {
 		io.WriteString(c, (v1 + request)[i:i+1])
 	}
+
 	if got, err := io.ReadAll(c); err != nil || !strings.HasSuffix(string(got), "1.2.3.4 by http") {
 		t.Errorf("byte by byte: got %q, %v", got, err)
 	}
@@ -80,23 +85,27 @@ func TestCancelReachesTheAppOverTLS(t *testing.T) {
 		<-req.Context().Done()
 		told <- true
 	})
+
 	r := newRouter(t, tableFor("web", addr(s)))
 	secure, _, roots := serveTLS(t, r)
 	for _, protocol := range []string{"http/1.1", "h2"} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
+
 		client := &http.Client{Transport: &http.Transport{
 			DialContext: func(ctx context.Context, n, _ string) (net.Conn, error) {
 				return new(net.Dialer).DialContext(ctx, n, secure)
 			},
 			TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: protocol == "h2",
 		}}
+
 		call, leave := context.WithCancel(ctx)
 		req, _ := http.NewRequestWithContext(call, "GET", "https://web.lab/", nil)
 		res, err := client.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		leave()
 		res.Body.Close()
 		select {
@@ -114,6 +123,7 @@ func TestSlowHandshakesAreCutOff(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for the handshake timeout")
 	}
+
 	r := newRouter(t, tableFor("web"))
 	secure, _, _ := serveTLS(t, r)
 	proxied := router.New(router.Options{ProxyProtocol: true})
@@ -123,6 +133,7 @@ func TestSlowHandshakesAreCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
+
 		c.SetDeadline(time.Now().Add(time.Minute))
 		io.WriteString(c, text)
 		if _, err := io.ReadAll(c); err != nil && strings.Contains(err.Error(), "timeout") {
@@ -138,10 +149,12 @@ func TestErrorPages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	pages, err := router.ReadErrorPages(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	onBothDataPaths(t, func(t *testing.T) {
 		r := router.New(router.Options{ErrorPages: pages})
 		r.Swap(tableFor("web"))
@@ -157,6 +170,7 @@ func TestErrorPages(t *testing.T) {
 			}
 		}
 	})
+
 	if _, err := router.ReadErrorPages(filepath.Join(dir, "none")); err == nil {
 		t.Error("a missing directory is not reported")
 	}
@@ -171,6 +185,7 @@ func TestACMEChallenges(t *testing.T) {
 		fmt.Fprint(w, "token of ", req.Host)
 		return true
 	}})
+
 	r.Swap(tableFor("web", addr(s)))
 	client := serveWithClient(t, r)
 	for path, want := range map[string]string{

@@ -22,17 +22,21 @@ func newHeaderRules(h *app.HeaderRules) *HeaderRules {
 	if h == nil {
 		return nil
 	}
+
 	rules := &HeaderRules{}
 	for _, name := range h.Remove {
 		rules.remove = append(rules.remove, []byte(name))
 	}
+
 	for name, value := range h.Set {
 		rules.remove = append(rules.remove, []byte(name))
 		rules.add = append(rules.add, [2]string{name, value})
 	}
+
 	for name, value := range h.Add {
 		rules.add = append(rules.add, [2]string{name, value})
 	}
+
 	slices.SortFunc(rules.add, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
 	for _, f := range rules.add {
 		rules.addText = append(append(append(append(rules.addText, f[0]...), ": "...), f[1]...), "\r\n"...)

@@ -19,7 +19,8 @@ type heldRequests struct{ requests, bytes atomic.Int64 }
 
 // add counts requests of a size, and reports whether all that waits is within the limits of some projects.
 func (h *heldRequests) add(requests int64, size int, projects int64) bool {
-	count, bytes := h.requests.Add(requests), h.bytes.Add(requests*int64(size))
+	count := h.requests.Add(requests)
+	bytes := h.bytes.Add(requests * int64(size))
 	return count <= projects*maxHeld && bytes <= projects*maxHeldBytes
 }
 
@@ -29,8 +30,11 @@ func (req *Request) Hold(size int) bool {
 	if req.heldIn != nil || req.route == nil {
 		return req.heldIn != nil
 	}
-	req.heldIn, req.heldSize = req.route.budget, size
-	inProject, inAll := req.heldIn.held.add(1, size, 1), req.Router.held.add(1, size, heldProjects)
+
+	req.heldIn = req.route.budget
+	req.heldSize = size
+	inProject := req.heldIn.held.add(1, size, 1)
+	inAll := req.Router.held.add(1, size, heldProjects)
 	if !inProject || !inAll {
 		req.Unhold()
 	}

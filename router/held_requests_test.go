@@ -19,6 +19,7 @@ func TestRequestsWaitForAnInstance(t *testing.T) {
 	leaving.Awaited = true
 	awaited := router.BuildTable([]app.Status{leaving}, "lab", nil)
 	body := strings.Repeat("text ", 20_000)
+
 	for _, next := range []struct {
 		table *router.Table
 		want  string
@@ -38,6 +39,7 @@ func TestRequestsWaitForAnInstance(t *testing.T) {
 					return
 				}
 				defer res.Body.Close()
+
 				got, err := io.ReadAll(res.Body)
 				if text := string(got); err == nil && res.StatusCode == http.StatusOK && text == want {
 					got = []byte(body)
@@ -45,16 +47,19 @@ func TestRequestsWaitForAnInstance(t *testing.T) {
 				answers <- fmt.Sprintf("%d %s", res.StatusCode, got)
 			}()
 		}
+
 		eventually(t, func() bool { return r.HeldRequests() == count })
 		if len(answers) > 0 {
 			t.Errorf("a request didn't wait: %.100s", <-answers)
 		}
+
 		r.Swap(next.table)
 		for range count {
 			if got := <-answers; got != next.want {
 				t.Errorf("got %.100q, want %.100q", got, next.want)
 			}
 		}
+
 		if n := r.HeldRequests(); n != 0 {
 			t.Errorf("%d requests are still counted", n)
 		}

@@ -40,12 +40,14 @@ func (l *deadHostListener) loseHost(t *testing.T) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	nothing := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}
 	for _, c := range append(l.conns, l.Listener.(syscall.Conn)) {
 		raw, err := c.SyscallConn()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = raw.Control(func(fd uintptr) { // one that is closed takes nothing, too
 			err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &nothing})
 		})
@@ -71,6 +73,7 @@ func testUnresponsiveHost(t *testing.T, w dataPath) {
 	var gone atomic.Bool
 	var has, warm sync.WaitGroup // the lost one has so many requests
 	release := make(chan struct{})
+
 	lost := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		switch req.URL.Path {
 		case "/warm": // so many connections at once
@@ -81,12 +84,14 @@ func testUnresponsiveHost(t *testing.T, w dataPath) {
 			<-release
 		}
 	}))
+
 	var plain net.ListenConfig
 	plain.SetMultipathTCP(false) // which knows no filters
 	under, err := plain.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lost.Listener.Close()
 	v := &deadHostListener{Listener: under}
 	lost.Listener = v
@@ -102,6 +107,7 @@ func testUnresponsiveHost(t *testing.T, w dataPath) {
 		if err != nil {
 			return err
 		}
+
 		req.Host = "web.lab"
 		began := time.Now()
 		res, err := client.Do(req)
@@ -109,6 +115,7 @@ func testUnresponsiveHost(t *testing.T, w dataPath) {
 			return err
 		}
 		defer res.Body.Close()
+
 		body, err := io.ReadAll(res.Body)
 		took := time.Since(began)
 		switch limit := 14 * time.Second; {
@@ -121,6 +128,7 @@ func testUnresponsiveHost(t *testing.T, w dataPath) {
 		}
 		return nil
 	}
+
 	var all sync.WaitGroup
 	ask := func(path string, n int) {
 		for range n {
@@ -131,6 +139,7 @@ func testUnresponsiveHost(t *testing.T, w dataPath) {
 			})
 		}
 	}
+
 	warm.Add(2 * each)
 	ask("/warm", 2*each)
 	all.Wait()

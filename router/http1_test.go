@@ -37,6 +37,7 @@ func TestRequestSmugglingIsRejected(t *testing.T) {
 			reached.Add(1)
 		}
 	})
+
 	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	const hidden = "GET /hidden HTTP/1.1\r\nHost: web.lab\r\n\r\n"
 	for name, text := range map[string]string{
@@ -61,6 +62,7 @@ func TestRequestSmugglingIsRejected(t *testing.T) {
 			t.Errorf("%s: got %q, want one 400", name, got)
 		}
 	}
+
 	for code, text := range map[string]string{
 		"501": "POST / HTTP/1.1\r\nHost: web.lab\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n" + hidden,
 		"505": "GET / HTTP/3.0\r\nHost: web.lab\r\n\r\n" + hidden,
@@ -70,6 +72,7 @@ func TestRequestSmugglingIsRejected(t *testing.T) {
 			t.Errorf("got %q, want %s", got, code)
 		}
 	}
+
 	if n := reached.Load(); n != 0 {
 		t.Errorf("%d hidden requests reached the app", n)
 	}
@@ -80,6 +83,7 @@ func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
 		body, _ := io.ReadAll(req.Body)
 		fmt.Fprintf(w, "<%s %s>", req.URL.Path, body)
 	})
+
 	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	got := sendRaw(t, ln, "GET /0 HTTP/1.1\r\nHost: web.lab\r\nExpect: 100-continue\r\n\r\n"+ // without a body there is nothing to wait for
 		"GET /1 HTTP/1.1\r\nHost: web.lab\r\n\r\n"+
@@ -115,6 +119,7 @@ func TestSuccessInPlaceOf100Continue(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer instance.Close()
+
 	go func() {
 		if c, err := instance.Accept(); err == nil {
 			defer c.Close()
@@ -124,6 +129,7 @@ func TestSuccessInPlaceOf100Continue(t *testing.T) {
 			}
 		}
 	}()
+
 	ln, _ := serveTable(t, tableFor("web", instance.Addr().String()))
 	got := sendRaw(t, ln, "POST / HTTP/1.1\r\nHost: web.lab\r\nExpect: 100-continue\r\nConnection: close\r\nContent-Length: 4\r\n\r\nbody")
 	if !strings.Contains(got, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(got, "\r\n\r\nbody") {
@@ -139,12 +145,14 @@ func TestEndlessPipeline(t *testing.T) {
 	c := dial(t, ln)
 	c.SetDeadline(time.Now().Add(5 * time.Minute)) // the race detector needs more than dial allows
 	const count = 50_000
+
 	go func() {
 		part := strings.Repeat("GET / HTTP/1.1\r\nHost: x\r\n\r\n", 1000)
 		for range count / 1000 {
 			io.WriteString(c, part)
 		}
 	}()
+
 	in := bufio.NewReader(c)
 	for i := range count {
 		res, err := http.ReadResponse(in, nil)
@@ -163,6 +171,7 @@ func TestHTTP10Clients(t *testing.T) {
 		}
 		io.WriteString(w, "rest")
 	})
+
 	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	for request, want := range map[string]string{
 		"GET /long HTTP/1.0\r\nHost: web.lab\r\n\r\n": "Connection: close\r\n\r\npartrest",
@@ -189,16 +198,19 @@ func startCannedInstance(t *testing.T, text string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
+
 	go func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
+
 			br := bufio.NewReader(c)
 			if _, err := http.ReadRequest(br); err == nil {
 				io.WriteString(c, text)
 			}
+
 			c.(*net.TCPConn).CloseWrite()
 			io.Copy(io.Discard, br)
 			c.Close()
@@ -234,6 +246,7 @@ func TestUnusualResponses(t *testing.T) {
 			t.Errorf("%.60q: %v", text, err)
 			continue
 		}
+
 		body, err := io.ReadAll(res.Body)
 		res.Body.Close()
 		got := fmt.Sprintf("%d %s", res.StatusCode, body)
@@ -263,11 +276,13 @@ func TestStaleConnections(t *testing.T) {
 		if i%2 == 1 {
 			method, body = "POST", "text"
 		}
+
 		req, _ := http.NewRequest(method, "http://web.lab/", strings.NewReader(body))
 		res, err := client.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got, _ := io.ReadAll(res.Body)
 		res.Body.Close()
 		if res.StatusCode != 200 || string(got) != body {
@@ -284,6 +299,7 @@ func TestHTTP2WithoutTLS(t *testing.T) {
 	}, Protocols: new(http.Protocols)}
 	tr.Protocols.SetUnencryptedHTTP2(true)
 	defer tr.CloseIdleConnections()
+
 	res, body := get(t, &http.Client{Transport: tr}, "http://web.lab/")
 	if res.ProtoMajor != 2 || res.StatusCode != 200 || body != "web.lab" {
 		t.Errorf("got %s %d %q", res.Proto, res.StatusCode, body)
@@ -296,6 +312,7 @@ func TestSlowRequestHeadIsCutOff(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for the header timeout of ten seconds")
 	}
+
 	ln, _ := serveTable(t, tableFor("web"))
 	start := time.Now()
 	c, err := net.Dial("tcp", ln)
@@ -303,6 +320,7 @@ func TestSlowRequestHeadIsCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	go func() {
 		text := "GET / HTTP/1.1\r\nHost: web.lab\r\nX: "
 		for {
@@ -313,6 +331,7 @@ func TestSlowRequestHeadIsCutOff(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 	}()
+
 	c.SetReadDeadline(start.Add(30 * time.Second))
 	if n, err := c.Read(make([]byte, 1)); n != 0 || os.IsTimeout(err) {
 		t.Errorf("the connection was not closed: %v", err)
@@ -330,6 +349,7 @@ func TestCommonRequestAllocatesNothing(t *testing.T) {
 	request := []byte("GET /a HTTP/1.1\r\nHost: web.lab\r\nUser-Agent: test\r\nAccept: */*\r\n\r\n")
 	in := make([]byte, 4096)
 	c.SetDeadline(time.Now().Add(5 * time.Minute))
+
 	n := testing.AllocsPerRun(2000, func() {
 		c.Write(request)
 		if n, err := c.Read(in); err != nil || !bytes.HasSuffix(in[:n], []byte("hello")) {
@@ -349,12 +369,14 @@ func startFastInstance(t *testing.T) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
+
 	go func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
+
 			go func() {
 				defer c.Close()
 				in := make([]byte, 4096)
@@ -378,6 +400,7 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 	ln, _ := serveTable(t, tableFor("web", startFastInstance(t)))
 	conns := make([]net.Conn, count)
 	before := memoryInUse()
+
 	in := make([]byte, 4096)
 	for i := range conns {
 		c, err := net.Dial("tcp", ln)
@@ -385,12 +408,14 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 			t.Skipf("this host allows %d connections only: %v", i, err)
 		}
 		defer c.Close()
+
 		io.WriteString(c, "GET / HTTP/1.1\r\nHost: web.lab\r\n\r\n")
 		if _, err := c.Read(in); err != nil {
 			t.Fatal(err)
 		}
 		conns[i] = c
 	}
+
 	if each := (memoryInUse() - before) / count; each > limit {
 		t.Errorf("%d bytes for each idle connection, want at most %d", each, limit)
 	} else {

@@ -47,13 +47,16 @@ func serveTLS(t testing.TB, r *router.Router) (addr, caFile string, roots *x509.
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := certs.New(certs.Config{LocalCA: ca.Certificate})
 	roots = x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca.PEM())
+
 	caFile = filepath.Join(dir, "trust.pem")
 	if err := os.WriteFile(caFile, ca.PEM(), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	return listenAndServe(t, func(ctx context.Context, ln net.Listener) error {
 		return http1.ServeTLS(ctx, ln, c.TLSConfig(), httpproxy.New(r), 5*time.Second)
 	}), caFile, roots
@@ -73,6 +76,7 @@ func listenAndServe(t testing.TB, serve func(context.Context, net.Listener) erro
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- serve(ctx, ln) }()
@@ -91,8 +95,10 @@ func runCommand(t *testing.T, name string, args ...string) string {
 	if _, err := exec.LookPath(name); err != nil {
 		t.Skipf("%s is not installed: see TEST_PACKAGES", name)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
@@ -111,13 +117,16 @@ func TestCurl(t *testing.T) {
 		body, _ := io.ReadAll(req.Body)
 		fmt.Fprintf(w, "%s %s %d", req.Header.Get("X-Forwarded-Proto"), req.Proto, len(body))
 	})
+
 	r := newRouter(t, tableFor("web", addr(s)))
 	plain := servePlain(t, r)
 	secure, ca, _ := serveTLS(t, r)
+
 	big := filepath.Join(t.TempDir(), "big")
 	if err := os.WriteFile(big, bytes.Repeat([]byte("x"), 3<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tt := range []struct {
 		args, want string
 	}{
@@ -151,6 +160,7 @@ func TestH2Spec(t *testing.T) {
 		io.Copy(io.Discard, req.Body)
 		io.WriteString(w, "answer")
 	})
+
 	app := appStatus("web", addr(s))
 	r := newRouter(t, router.BuildTable(withHost(app, "127.0.0.1"), "lab", nil))
 	secure, _, _ := serveTLS(t, r)
@@ -162,6 +172,7 @@ func TestH2Spec(t *testing.T) {
 				JUnitReport: filepath.Join(t.TempDir(), "report.xml"),
 			}
 			fmt.Sscan(port, &cfg.Port)
+
 			known := map[string]bool{ // net/http refuses these in its own way, and as safely
 				"Sends multiple values of SETTINGS_INITIAL_WINDOW_SIZE":                                        true, // it ends the connection
 				"Sends a HEADERS frame that contains the connection-specific header field":                     true, // it answers 400
@@ -169,15 +180,18 @@ func TestH2Spec(t *testing.T) {
 				// it may be HTTP/1, so it is answered with 400
 				"Sends invalid connection preface": name == "h2c",
 			}
+
 			if _, err := h2spec.Run(cfg); err != nil {
 				t.Fatal(err)
 			}
+
 			passed, failed := readReport(t, cfg.JUnitReport)
 			for _, f := range failed {
 				if !known[f] {
 					t.Errorf("failed: %s", f)
 				}
 			}
+
 			if passed < 140 {
 				t.Errorf("only %d tests have passed", passed)
 			}
@@ -198,6 +212,7 @@ func readReport(t *testing.T, file string) (passed int, failed []string) {
 			} `xml:"testcase"`
 		} `xml:"testsuite"`
 	}
+
 	text, err := os.ReadFile(file)
 	if err == nil {
 		err = xml.Unmarshal(text, &report)
@@ -205,6 +220,7 @@ func readReport(t *testing.T, file string) (passed int, failed []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, s := range report.Suites {
 		for _, c := range s.Cases {
 			switch {
@@ -215,6 +231,7 @@ func readReport(t *testing.T, file string) (passed int, failed []string) {
 			}
 		}
 	}
+
 	return passed, failed
 }
 
@@ -284,27 +301,34 @@ func callGRPC(t *testing.T, options string, https bool) {
 	service := echoService{canceled: make(chan struct{})}
 	srv := grpc.NewServer()
 	testgrpc.RegisterTestServiceServer(srv, service)
+
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	go srv.Serve(ln)
 	t.Cleanup(srv.Stop)
+
 	table := tableFor("web", ln.Addr().String())
 	if options != "" {
 		table = withOptions(t, options, ln.Addr().String())
 	}
+
 	r := newRouter(t, table)
 	at, _, roots := serveTLS(t, r)
 	creds := credentials.NewTLS(&tls.Config{RootCAs: roots, ServerName: "web.lab"})
 	if !https {
-		at, creds = servePlain(t, r), insecure.NewCredentials()
+		at = servePlain(t, r)
+		creds = insecure.NewCredentials()
 	}
+
 	conn, err := grpc.NewClient("passthrough:///"+at, grpc.WithTransportCredentials(creds), grpc.WithAuthority("web.lab"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	c := testgrpc.NewTestServiceClient(conn)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -317,6 +341,7 @@ func callGRPC(t *testing.T, options string, https bool) {
 		strings.Join(head["head"], "") != "this" || strings.Join(tail["tail-bin"], "") != "this" {
 		t.Errorf("a call: %v, head %v, trailer %v", err, head, tail)
 	}
+
 	_, err = c.UnaryCall(ctx, &testgrpc.SimpleRequest{
 		ResponseStatus: &testgrpc.EchoStatus{Code: int32(codes.DataLoss), Message: "läst, \n and %"},
 	})
@@ -332,6 +357,7 @@ func callGRPC(t *testing.T, options string, https bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 20 { // each message waits for the answer to the one before
 		if err := stream.Send(&testgrpc.StreamingOutputCallRequest{Payload: &testgrpc.Payload{Body: []byte{byte(i)}}}); err != nil {
 			t.Fatal(err)
@@ -340,6 +366,7 @@ func callGRPC(t *testing.T, options string, https bool) {
 			t.Fatalf("message %d: %v", i, err)
 		}
 	}
+
 	leave()
 	select {
 	case <-service.canceled:
@@ -359,11 +386,13 @@ func TestH2CToTheApp(t *testing.T) {
 		io.WriteString(w, req.Proto)
 		w.Header().Set("X-Sum", "7")
 	}))
+
 	s.Config.Protocols = new(http.Protocols)
 	s.Config.Protocols.SetHTTP1(true)
 	s.Config.Protocols.SetUnencryptedHTTP2(true)
 	s.Start()
 	t.Cleanup(func() { s.CloseClientConnections(); s.Close() })
+
 	for options, want := range map[string]string{"protocol=h2c": "HTTP/2.0", "protocol=http1": "HTTP/1.1", "protocol=auto": "HTTP/1.1"} {
 		_, client := startRouter(t, withOptions(t, options, addr(s)))
 		for range 2 {
@@ -387,6 +416,7 @@ func TestWebSocket(t *testing.T) {
 			return
 		}
 		defer c.CloseNow()
+
 		for {
 			kind, text, err := c.Read(req.Context())
 			if err != nil || c.Write(req.Context(), kind, text) != nil {
@@ -402,16 +432,19 @@ func TestWebSocket(t *testing.T) {
 		for at, url := range map[string]string{servePlain(t, r): "ws://web.lab/", secure: "wss://web.lab/"} {
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
+
 			tr := &http.Transport{
 				DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 					return new(net.Dialer).DialContext(ctx, network, at)
 				},
 				TLSClientConfig: &tls.Config{RootCAs: roots},
 			}
+
 			c, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPClient: &http.Client{Transport: tr}})
 			if err != nil {
 				t.Fatalf("%s: %v", url, err)
 			}
+
 			for _, text := range []string{"hello", strings.Repeat("long", 5000)} {
 				if err := c.Write(ctx, websocket.MessageText, []byte(text)); err != nil {
 					t.Fatal(err)
@@ -420,6 +453,7 @@ func TestWebSocket(t *testing.T) {
 					t.Errorf("%s: got %.20q, %v", url, got, err)
 				}
 			}
+
 			if err := c.Close(websocket.StatusNormalClosure, ""); err != nil {
 				t.Errorf("%s: close: %v", url, err)
 			}

@@ -72,6 +72,7 @@ func (m metricsWriter) writeLine(name string, value any, labels []string) {
 		m.w.WriteString(labels[1])
 		labels = labels[2:]
 	}
+
 	for i := 0; i < len(labels); i += 2 {
 		open := ","
 		if i == 0 {
@@ -79,6 +80,7 @@ func (m metricsWriter) writeLine(name string, value any, labels []string) {
 		}
 		fmt.Fprintf(m.w, `%s%s="%s"`, open, labels[i], labels[i+1])
 	}
+
 	if len(labels) > 0 {
 		m.w.WriteByte('}')
 	}
@@ -106,11 +108,13 @@ func (m metricsWriter) writeTotals() {
 	} {
 		m.writeFamily("lattice_router_"+v.name, v.kind, v.help, func(c app.RouterStats, line func(any, ...string)) { line(v.value(c)) })
 	}
+
 	m.writeFamily("lattice_router_dropped_connections_total", "counter", "Connections that were refused or cut off at a limit.",
 		func(c app.RouterStats, line func(any, ...string)) {
 			line(c.DroppedAtClientLimit, "limit", "client")
 			line(c.DroppedAtTotalLimit, "limit", "total")
 		})
+
 	m.writeFamily("lattice_router_floating_address_held", "gauge", "Whether the router holds a floating address (1) or not (0).",
 		func(c app.RouterStats, line func(any, ...string)) {
 			for _, addr := range slices.Sorted(maps.Keys(c.Floating)) {
@@ -131,6 +135,7 @@ func (m metricsWriter) writeApps() {
 				}
 			}
 		})
+
 	m.writeFamily("lattice_router_request_duration_seconds", "histogram", "Time from the request header to the end of the response.",
 		func(c app.RouterStats, line func(any, ...string)) {
 			for _, name := range slices.Sorted(maps.Keys(c.Apps)) {
@@ -149,6 +154,7 @@ func writeHistogram(name string, c app.RequestStats, line func(any, ...string)) 
 		}
 		line(sum, "", "_bucket", "app", name, "le", le)
 	}
+
 	line(c.TotalSeconds, "", "_sum", "app", name)
 	line(sum, "", "_count", "app", name)
 }

@@ -28,6 +28,7 @@ func (t *Table) otherGuards(host, rawPath string, serving *Route) []*Route {
 	if t.guardedCount == 0 {
 		return nil
 	}
+
 	var buf [maxHostLen]byte
 	name := normalizeHost(&buf, host)
 	guards, done := t.exactHosts.get(t.seed, name).appendGuards(nil, rawPath, serving)
@@ -45,15 +46,17 @@ func (h *hostRoutes) appendGuards(guards []*Route, rawPath string, serving *Rout
 	if h == nil {
 		return guards, false
 	}
-	if h.catchAll != nil && (len(h.guarded) == 0 || len(h.guarded) == 1 && h.guarded[0].Route == serving) {
+	if h.catchAll != nil && (len(h.guarded) == 0 || (len(h.guarded) == 1 && h.guarded[0].Route == serving)) {
 		return guards, true
 	}
+
 	var buf [maxSegments]string
 	reading := readPath(buf[:0], rawPath)
 	var certain *Route // no reading leaves it
 	if !reading.canLeave {
 		certain = h.match(decodeUnavoidable(rawPath))
 	}
+
 	for _, g := range h.guarded {
 		if g.Route != serving && !g.isParentOf(certain) && reading.mayBeBelow(g.segments) {
 			guards = append(guards, g.Route)
@@ -84,6 +87,7 @@ func readPath(buf []string, rawPath string) pathReading {
 		if i < len(path) && !isSeparator(path[i]) {
 			continue
 		}
+
 		segment := strings.TrimRight(strings.TrimLeft(path[start:i], " "), ". ")
 		switch {
 		case segment == "":
@@ -94,10 +98,13 @@ func readPath(buf []string, rawPath string) pathReading {
 		default:
 			r.segments = append(r.segments, segment)
 		}
-		if start = i + 1; i < len(path) && path[i] == ';' { // parameters may contain encoded slashes
+
+		start = i + 1
+		if i < len(path) && path[i] == ';' { // parameters may contain encoded slashes
 			r.fixed = min(r.fixed, len(r.segments))
 		}
 	}
+
 	if r.canLeave {
 		r.fixed = 0
 	}
@@ -121,6 +128,7 @@ func (r *pathReading) mayBeBelow(prefix []string) bool {
 			return false
 		}
 	}
+
 	return len(prefix) == 0 || r.truncated
 }
 
@@ -129,6 +137,7 @@ func decodeFully(path string) string {
 	if strings.IndexByte(path, '%') < 0 {
 		return path
 	}
+
 	out := make([]byte, 0, len(path))
 	for i := range len(path) {
 		out = append(out, path[i])
@@ -140,6 +149,7 @@ func decodeFully(path string) string {
 			out = append(out[:len(out)-3], c)
 		}
 	}
+
 	return string(out)
 }
 
@@ -149,6 +159,7 @@ func decodeUnavoidable(path string) string {
 	if strings.IndexByte(path, '%') < 0 {
 		return path
 	}
+
 	out := []byte(path)[:0]
 	for i := range len(path) {
 		if out = append(out, path[i]); len(out) < 3 {
@@ -184,18 +195,20 @@ func foldCase(path string) string {
 	if plain {
 		return strings.ToLower(path)
 	}
+
 	var out strings.Builder
 	for i, c := range path {
 		switch {
 		case c == '\t' || c == '\n' || c == '\r':
 		case path[i] == 0xc0 || path[i] == 0xc1:
 			out.WriteString(overlongByte)
-		case c != 0 && unicode.IsControl(c) || unicode.IsSpace(c) || c == '\ufeff' || c == utf8.RuneError:
+		case (c != 0 && unicode.IsControl(c)) || unicode.IsSpace(c) || c == '\ufeff' || c == utf8.RuneError:
 			out.WriteByte(' ')
 		default:
 			out.WriteRune(unicode.ToLower(unicode.ToUpper(c))) // also "ı" and "ſ", whose upper case is I and S
 		}
 	}
+
 	return out.String()
 }
 
@@ -205,6 +218,7 @@ func isPlainHost(host string) bool {
 	if strings.HasPrefix(host, "[") { // an IPv6 address, which no wildcard matches
 		return true
 	}
+
 	for i := range len(host) {
 		switch c := host[i]; {
 		case 'a' <= c|0x20 && c|0x20 <= 'z', '0' <= c && c <= '9', c == '-', c == '_':
@@ -215,6 +229,7 @@ func isPlainHost(host string) bool {
 			return false
 		}
 	}
+
 	return true
 }
 

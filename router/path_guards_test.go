@@ -114,10 +114,12 @@ func checkPathGuards(t *testing.T, raw string, steps []byte) {
 	if _, err := url.PathUnescape(raw); err != nil || !strings.HasPrefix(raw, "/") {
 		return // the router refuses it
 	}
+
 	read := raw
 	for _, step := range steps {
 		read = pathSteps[int(step)%len(pathSteps)](read)
 	}
+
 	for i, table := range fuzzedTables() {
 		if meant := table.Lookup("web.lab", read); meant.Policy != nil && !slices.Contains(table.Guards("web.lab", raw), meant.Host+meant.Path) {
 			t.Fatalf("table %d: %q can be read as %q, but avoids the guard of %s%s", i, raw, read, meant.Host, meant.Path)
@@ -159,11 +161,13 @@ func answerTo(t *testing.T, addr, head string) string {
 	t.Helper()
 	c := dial(t, addr)
 	defer c.Close()
+
 	fmt.Fprintf(c, "%s\r\n\r\n", strings.ReplaceAll(head, "\n", "\r\n"))
 	res, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	body, _ := io.ReadAll(res.Body)
 	return fmt.Sprint(res.StatusCode, " ", string(body))
 }
@@ -222,12 +226,14 @@ func TestGuardsApplyInHTTP2(t *testing.T) {
 	tr := &http.Transport{Protocols: new(http.Protocols), DialContext: dial}
 	tr.Protocols.SetUnencryptedHTTP2(true)
 	defer tr.CloseIdleConnections()
+
 	for raw, want := range map[string]int{"/x": 200, "/x/../admin": 403, "/admin#": 403, `/\admin`: 403, "/%2561dmin": 403, "/admin x": 400} {
 		res, err := tr.RoundTrip(&http.Request{Method: "GET", URL: &url.URL{Scheme: "http", Host: "web.lab", Opaque: raw}, Header: http.Header{}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if res.Body.Close(); res.StatusCode != want || res.ProtoMajor != 2 {
+		res.Body.Close()
+		if res.StatusCode != want || res.ProtoMajor != 2 {
 			t.Errorf("%s: got %s %d, want %d", raw, res.Proto, res.StatusCode, want)
 		}
 	}

@@ -18,7 +18,8 @@ func routesOfApps(options *app.RouteOptions, names ...string) (*Router, []*Route
 		routing := app.Routing{Routes: []app.Route{{Host: string(rune('a' + i)), Options: options}}}
 		all = append(all, app.Status{App: app.App{Name: name, Routing: routing}})
 	}
-	r, table := New(Options{}), BuildTable(all, "lab", nil)
+	r := New(Options{})
+	table := BuildTable(all, "lab", nil)
 	r.Swap(table)
 	return r, table.Routes()
 }
@@ -28,6 +29,7 @@ func TestPasswordChecksOfOneProjectDelayNoOther(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	hashWithCost := func(cost string) string { return "$2y$" + cost + "$" + strings.Repeat("a", 53) }
 	users := []string{"old:" + hashWithCost("14"), "anna:" + string(hash), "endless:" + hashWithCost("31")}
 	synctest.Test(t, func(t *testing.T) {
@@ -36,6 +38,7 @@ func TestPasswordChecksOfOneProjectDelayNoOther(t *testing.T) {
 			return route.Policy.basicAuth.authenticate(name, "secret", route.budget, r.hashing)
 		}
 		r.hashing.costly.enter(nil) // as if a long check were running
+
 		results := make(chan bool, 2*maxWaitingChecks)
 		for range cap(results) {
 			go func() {
@@ -48,6 +51,7 @@ func TestPasswordChecksOfOneProjectDelayNoOther(t *testing.T) {
 			t.Errorf("%d of %d were refused at once, and %d checks of shop have begun",
 				len(results), cap(results), len(routes[1].budget.passwordTurn))
 		}
+
 		began := time.Now()
 		if valid, _ := login(routes[2], "anna"); !valid || time.Since(began) > 0 {
 			t.Errorf("in bank, a login gave %v after %v", valid, time.Since(began))
@@ -55,11 +59,13 @@ func TestPasswordChecksOfOneProjectDelayNoOther(t *testing.T) {
 		if valid, checked := login(routes[2], "endless"); valid || !checked {
 			t.Errorf("a hash that would take days: valid %v, checked %v", valid, checked)
 		}
+
 		for range cap(results) {
 			if <-results {
 				t.Error("a password was checked without a slot")
 			}
 		}
+
 		if valid, _ := login(routes[1], "anna"); !valid {
 			t.Error("shop can't log in after the others have given up")
 		}

@@ -70,7 +70,9 @@ func (req *Request) findRouteIn(t *Table) *ErrorResponse {
 		}
 		route = t.lookupPort(req.target.Host, req.target.Path, netip.AddrPortFrom(req.target.Local, uint16(port)))
 	}
-	if req.route = route; route == nil {
+
+	req.route = route
+	if route == nil {
 		return &ErrorResponse{
 			Status: http.StatusNotFound, Cause: "unknown_route", Message: "no app has a route for " + strconv.QuoteToASCII(req.target.Host),
 		}
@@ -79,6 +81,7 @@ func (req *Request) findRouteIn(t *Table) *ErrorResponse {
 		return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "no_endpoints",
 			Message: "the app at " + strconv.QuoteToASCII(req.target.Host) + " has no healthy instance right now", Awaited: route.awaited}
 	}
+
 	ups := *route.upstreams.Load()
 	if req.target.WantsInstance {
 		i := findInstance(route.Backends, req.target.Instance)
@@ -89,7 +92,11 @@ func (req *Request) findRouteIn(t *Table) *ErrorResponse {
 		}
 		ups = ups[i : i+1]
 	}
-	req.table, req.Policy, req.upstreams, req.balance = t, route.Policy, ups, nil
+
+	req.table = t
+	req.Policy = route.Policy
+	req.upstreams = ups
+	req.balance = nil
 	if req.Policy != nil {
 		req.balance = &req.Policy.balance
 	}
@@ -103,6 +110,7 @@ func findInstance(backends []*app.Backend, want string) int {
 	if err != nil {
 		return -1
 	}
+
 	for i, b := range backends {
 		if b.App == name && b.Index == index {
 			return i

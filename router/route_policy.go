@@ -53,6 +53,7 @@ func newPolicy(o *app.RouteOptions) *Policy {
 	if o == nil {
 		return nil
 	}
+
 	p := &Policy{
 		options: o, stickyCookie: o.StickyCookie,
 		balance: BalancePolicy{
@@ -66,6 +67,7 @@ func newPolicy(o *app.RouteOptions) *Policy {
 		ResponseHeaders: newHeaderRules(o.ResponseHeaders),
 		AlwaysH2C:       o.Protocol == app.ProtocolH2C, NeverH2C: o.Protocol == app.ProtocolHTTP1,
 	}
+
 	if o.Retries != nil {
 		p.balance.MaxRetries = *o.Retries
 	}
@@ -77,6 +79,7 @@ func newPolicy(o *app.RouteOptions) *Policy {
 		prefix, _ := app.ParsePrefix(a) // an invalid prefix matches no address
 		p.allowedNetworks = append(p.allowedNetworks, prefix)
 	}
+
 	p.hasAccessRules = p.allowedNetworks != nil || p.redirectHTTPS || p.rateLimit != nil || p.clientRateLimit != nil
 	return p
 }
@@ -137,6 +140,7 @@ func (req *Request) readBalancerKeys(info RequestInfo) {
 	if p.stickyCookie != "" {
 		req.sticky = cookieValue(info, p.stickyCookie)
 	}
+
 	switch p.hashSource {
 	case hashHeader:
 		req.hashKey = FirstHeader(info, p.hashName)

@@ -36,7 +36,9 @@ func withOptions(t testing.TB, options string, addrs ...string) *router.Table {
 			t.Fatal(err)
 		}
 	}
-	s.App.Image, s.App.Routes = "x", []app.Route{{Host: "web", Options: &o}}
+
+	s.App.Image = "x"
+	s.App.Routes = []app.Route{{Host: "web", Options: &o}}
 	if err := s.App.WithDefaults().Validate(); err != nil {
 		t.Fatal(err)
 	}
@@ -59,6 +61,7 @@ func TestAccessControl(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	onBothDataPaths(t, func(t *testing.T) {
 		s := startInstance(t, "app", nil)
 		for _, tt := range []struct {
@@ -96,7 +99,8 @@ func TestRateLimits(t *testing.T) {
 			var codes []int
 			for range 3 {
 				res, _ := get(t, client, "http://web.lab/")
-				if codes = append(codes, res.StatusCode); res.StatusCode == 429 && res.Header.Get("Retry-After") == "" {
+				codes = append(codes, res.StatusCode)
+				if res.StatusCode == 429 && res.Header.Get("Retry-After") == "" {
 					t.Error("it is not told when to come again")
 				}
 			}
@@ -116,6 +120,7 @@ func TestHeaderRules(t *testing.T) {
 				fmt.Fprintf(w, "%s=%s;", name, strings.Join(req.Header[name], "+"))
 			}
 		})
+
 		_, client := startRouter(t, withOptions(t, "set-request-header=x-a: router|add-request-header=X-B: router|remove-request-header=X-C|"+
 			"remove-response-header=server|set-response-header=X-Frame-Options: DENY|add-response-header=X-Kept: 2", addr(s)))
 		res, body := get(t, client, "http://web.lab/", "X-A", "me", "X-B", "me", "X-C", "me")
@@ -130,19 +135,23 @@ func TestHeaderRules(t *testing.T) {
 
 func TestStickySessions(t *testing.T) {
 	onBothDataPaths(t, func(t *testing.T) {
-		a, b, c := startInstance(t, "a", nil), startInstance(t, "b", nil), startInstance(t, "c", nil)
+		a := startInstance(t, "a", nil)
+		b := startInstance(t, "b", nil)
+		c := startInstance(t, "c", nil)
 		r, client := startRouter(t, withOptions(t, "sticky=at", addr(a), addr(b), addr(c)))
 		res, first := get(t, client, "http://web.lab/")
 		cookies := res.Cookies()
 		if len(cookies) != 1 || cookies[0].Name != "at" || !cookies[0].HttpOnly {
 			t.Fatalf("got cookies %v", cookies)
 		}
+
 		for range 5 {
 			res, again := get(t, client, "http://web.lab/", "Cookie", "x=y; at="+cookies[0].Value)
 			if again != first || len(res.Cookies()) != 0 {
 				t.Errorf("got %s and %v, want %s and no cookie", again, res.Cookies(), first)
 			}
 		}
+
 		servers := map[string]string{"a": addr(a), "b": addr(b), "c": addr(c)}
 		delete(servers, first)
 		left := slices.Collect(func(yield func(string) bool) {
@@ -150,6 +159,7 @@ func TestStickySessions(t *testing.T) {
 				yield(s)
 			}
 		})
+
 		r.Swap(withOptions(t, "sticky=at", left...))
 		if res, other := get(t, client, "http://web.lab/", "Cookie", "at="+cookies[0].Value); other == first || len(res.Cookies()) != 1 {
 			t.Errorf("its instance is gone: got %s and %v", other, res.Cookies())
@@ -159,7 +169,9 @@ func TestStickySessions(t *testing.T) {
 
 func TestHashKeepsKeysTogether(t *testing.T) {
 	onBothDataPaths(t, func(t *testing.T) {
-		a, b, c := startInstance(t, "a", nil), startInstance(t, "b", nil), startInstance(t, "c", nil)
+		a := startInstance(t, "a", nil)
+		b := startInstance(t, "b", nil)
+		c := startInstance(t, "c", nil)
 		for _, on := range []string{"header:X-User", "cookie:user"} {
 			_, client := startRouter(t, withOptions(t, "balance=hash|hash-on="+on, addr(a), addr(b), addr(c)))
 			used := map[string]bool{}
@@ -167,10 +179,12 @@ func TestHashKeepsKeysTogether(t *testing.T) {
 				user := fmt.Sprint("u", k)
 				_, first := get(t, client, "http://web.lab/", "X-User", user, "Cookie", "user="+user)
 				_, again := get(t, client, "http://web.lab/", "X-User", user, "Cookie", "user="+user)
-				if used[first] = true; first != again {
+				used[first] = true
+				if first != again {
 					t.Errorf("%s: %s is routed to %s and %s", on, user, first, again)
 				}
 			}
+
 			if len(used) != 3 {
 				t.Errorf("%s: 30 users are at %v only", on, used)
 			}
@@ -198,6 +212,7 @@ func TestLeastConnectionsCountsOpenResponses(t *testing.T) {
 		quick := startInstance(t, "quick", nil)
 		_, client := startRouter(t, withOptions(t, "balance=least-connections", slow, addr(quick)))
 		var open []io.Closer
+
 		for held.Load() == 0 {
 			res, err := client.Get("http://web.lab/")
 			if err != nil {
@@ -209,6 +224,7 @@ func TestLeastConnectionsCountsOpenResponses(t *testing.T) {
 				res.Body.Close()
 			}
 		}
+
 		for range 10 {
 			if _, body := get(t, client, "http://web.lab/"); body != "quick" {
 				t.Errorf("got %q, want the instance that has nothing to do", body)
@@ -230,11 +246,13 @@ func TestMaxConnections(t *testing.T) {
 		for range 2 {
 			wait.Go(func() { get(t, client, "http://web.lab/") })
 		}
+
 		eventually(t, func() bool { return held.Load() == 2 })
 		res, _ := get(t, client, "http://web.lab/")
 		if res.StatusCode != 503 || res.Header.Get("X-Cf-RouterError") != "connection_limit_reached" {
 			t.Errorf("got %d, %v", res.StatusCode, res.Header)
 		}
+
 		close(finish)
 		wait.Wait()
 		eventually(t, func() bool { return r.Counts().Backends[0].InFlight == 0 })
@@ -251,14 +269,17 @@ func TestTimeouts(t *testing.T) {
 				<-req.Context().Done()
 				return
 			}
+
 			for {
 				if _, err := io.WriteString(w, "some"); err != nil || http.NewResponseController(w).Flush() != nil {
 					return
 				}
+
 				wait := 100 * time.Millisecond
 				if req.URL.Path == "/still" {
 					wait = time.Hour
 				}
+
 				select {
 				case <-req.Context().Done():
 					return
@@ -266,6 +287,7 @@ func TestTimeouts(t *testing.T) {
 				}
 			}
 		})
+
 		for _, tt := range []struct {
 			options, path string
 			code          int
@@ -278,12 +300,14 @@ func TestTimeouts(t *testing.T) {
 			_, client := startRouter(t, withOptions(t, tt.options, addr(s)))
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
+
 			req, _ := http.NewRequestWithContext(ctx, "GET", "http://web.lab"+tt.path, nil)
 			res, err := client.Do(req)
 			if err != nil {
 				t.Errorf("%s %s: %v", tt.options, tt.path, err)
 				continue
 			}
+
 			_, err = io.Copy(io.Discard, res.Body)
 			res.Body.Close()
 			if res.StatusCode != tt.code || (err != nil) != (tt.code == 200) || ctx.Err() != nil {
@@ -316,6 +340,7 @@ func TestTrustedProxies(t *testing.T) {
 		client := serveWithClient(t, r)
 		get(t, client, "http://web.lab/", "X-Forwarded-For", "1.2.3.4", "X-Forwarded-For", "5.6.7.8", "X-Forwarded-Proto", "https",
 			"X-Forwarded-Host", "www.example.com", "Forwarded", "for=1.2.3.4")
+
 		req := <-got
 		for name, want := range map[string]string{
 			"X-Forwarded-For": "1.2.3.4, 5.6.7.8, 127.0.0.1", "X-Forwarded-Proto": "https", "X-Forwarded-Host": "www.example.com",
@@ -338,6 +363,7 @@ func TestRateLimitSurvivesTableSwaps(t *testing.T) {
 	b.Set(&web)
 	r, client := startRouter(t, b.Table())
 	get(t, client, "http://web.lab/")
+
 	for name, change := range map[string]func(){
 		"another app": func() { other := appStatus("other", addr(s)); b.Set(&other) },
 		"another instance": func() {
@@ -352,6 +378,7 @@ func TestRateLimitSurvivesTableSwaps(t *testing.T) {
 			t.Errorf("%s: got %d, want 429 still", name, res.StatusCode)
 		}
 	}
+
 	web.App.Routes = []app.Route{{Host: "web", Options: &app.RouteOptions{RateLimit: "2/h"}}}
 	b.Set(&web)
 	r.Swap(b.Table())
@@ -368,10 +395,12 @@ func TestRouteErrorPages(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(folder, "error.html"), []byte("router's {status}"), 0o644); err != nil {
 			t.Fatal(err)
 		}
+
 		pages, err := router.ReadErrorPages(folder)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r := router.New(router.Options{ErrorPages: pages})
 		client := serveWithClient(t, r)
 		for _, tt := range []struct{ options, host, accept, want string }{
@@ -404,13 +433,16 @@ func TestConnectionsAreReusedAfterATimeout(t *testing.T) {
 			<-req.Context().Done()
 		}
 	}))
+
 	s.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			made.Add(1)
 		}
 	}
+
 	s.Start()
 	t.Cleanup(s.Close)
+
 	ln, _ := serveTable(t, withOptions(t, "header-timeout=1s", addr(s)))
 	c := dial(t, ln)
 	in := bufio.NewReader(c)
@@ -425,6 +457,7 @@ func TestConnectionsAreReusedAfterATimeout(t *testing.T) {
 			t.Errorf("answer %d: %d, want %d", i, res.StatusCode, want)
 		}
 	}
+
 	if n := made.Load(); n != 2 {
 		t.Errorf("%d connections were made, want 2", n)
 	}

@@ -16,5 +16,6 @@ func (r *Router) RouteStatuses() []app.RouteStatus {
 			all[i].Backends[n] = ups[n].Status()
 		}
 	}
+
 	return all
 }

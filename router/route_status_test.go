@@ -23,6 +23,7 @@ func TestRouteStatuses(t *testing.T) {
 			},
 		},
 	}, "lab.test", nil))
+
 	for _, up := range slices.Concat(slices.Collect(maps.Values(r.upstreams))...) {
 		up.inFlight.Store(3)
 		up.connectFailed(r.Now())

@@ -91,7 +91,8 @@ func New(o Options) *Router {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	r := &Router{Options: o, Balancer: NewBalancer(o.Log, o.OnUnreachable), appStats: make(map[string]*appStats)}
-	r.budgets, r.hashing = make(map[string]weak.Pointer[projectBudget]), newHashingSlots()
+	r.budgets = make(map[string]weak.Pointer[projectBudget])
+	r.hashing = newHashingSlots()
 	r.Conns = connlimit.New(o.ConnLimits)
 	r.table.Store(newTable())
 	r.SetContainerSources(app.ContainerSources{})
@@ -110,7 +111,8 @@ func (r *Router) HasHost(host string) bool {
 // and so do the hosts of stopped apps.
 func (r *Router) ServesHost(host string) bool {
 	var buf [maxHostLen]byte
-	t, h := r.table.Load(), normalizeHost(&buf, host)
+	t := r.table.Load()
+	h := normalizeHost(&buf, host)
 	for i := 1; i < len(h) && t.wildcardHosts != nil; i++ {
 		if h[i] == '.' && t.wildcardHosts.get(t.seed, h[i+1:]) != nil {
 			return true
@@ -124,15 +126,18 @@ func (r *Router) AppsOf(host string) []string {
 	var buf [maxHostLen]byte
 	t := r.table.Load()
 	var names []string
+
 	hosts := t.exactHosts
 	if parent, ok := strings.CutPrefix(host, "*."); ok && t.wildcardHosts != nil {
-		hosts, host = t.wildcardHosts, parent
+		hosts = t.wildcardHosts
+		host = parent
 	}
 	if h := hosts.get(t.seed, normalizeHost(&buf, host)); h != nil {
 		for _, route := range h.appendTo(nil) {
 			names = append(names, route.Apps...)
 		}
 	}
+
 	slices.Sort(names)
 	return slices.Compact(names)
 }

@@ -25,13 +25,17 @@ func startServing(t *testing.T, table *router.Table, drain time.Duration) (addr 
 	t.Helper()
 	r := router.New(router.Options{})
 	r.Swap(table)
+
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	t.Cleanup(stop)
-	result, path := make(chan error, 1), testedPath
+
+	result := make(chan error, 1)
+	path := testedPath
 	go func() { result <- serveVia(ctx, path, r, ln, drain) }()
 	return ln.Addr().String(), stop, result
 }
@@ -43,11 +47,13 @@ func TestServeDrainsRequests(t *testing.T) {
 		<-finish
 		io.WriteString(w, "whole")
 	})
+
 	ln, stop, ended := startServing(t, tableFor("web", addr(s)), 10*time.Second)
 	c := dial(t, ln)
 	io.WriteString(c, "GET / HTTP/1.1\r\nHost: web.lab\r\n\r\n")
 	<-started
 	stop()
+
 	eventually(t, func() bool {
 		c, err := net.Dial("tcp", ln)
 		if err == nil {
@@ -71,6 +77,7 @@ func TestServeAbortsLateRequests(t *testing.T) {
 		<-req.Context().Done()
 		close(told)
 	})
+
 	ln, stop, ended := startServing(t, tableFor("web", addr(s)), 50*time.Millisecond)
 	io.WriteString(dial(t, ln), "GET / HTTP/1.1\r\nHost: web.lab\r\n\r\n")
 	<-started
@@ -92,13 +99,16 @@ func TestServeClosesTunnels(t *testing.T) {
 		io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n")
 		io.Copy(io.Discard, c)
 	})
+
 	ln, stop, ended := startServing(t, tableFor("web", addr(s)), 10*time.Second)
 	c := dial(t, ln)
 	io.WriteString(c, "GET / HTTP/1.1\r\nHost: web.lab\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n")
+
 	br := bufio.NewReader(c)
 	if res, err := http.ReadResponse(br, nil); err != nil || res.StatusCode != 101 {
 		t.Fatalf("got %v, %v", res, err)
 	}
+
 	stop()
 	if _, err := br.ReadByte(); err == nil {
 		t.Error("the tunnel is still open")
@@ -127,11 +137,13 @@ func TestUnfinishedLargeHeadersDisplaceOlderOnes(t *testing.T) {
 		io.WriteString(c, "GET / HTTP/1.1\r\nHost: web.lab\r\nX: "+strings.Repeat("x", size))
 		return c
 	}
+
 	small := begin(100)
 	var large []net.Conn
 	for range 300 {
 		large = append(large, begin(20_000))
 	}
+
 	answered := func(c net.Conn) bool {
 		io.WriteString(c, "\r\n\r\n")
 		_, err := http.ReadResponse(bufio.NewReader(c), nil)
@@ -163,6 +175,7 @@ func TestNoDescriptorIsLeaked(t *testing.T) {
 		if err != nil {
 			t.Skip(err)
 		}
+
 		for _, e := range all {
 			what, _ := os.Readlink("/proc/self/fd/" + e.Name())
 			if !strings.HasPrefix(what, "pipe:") { // Go keeps some for later
@@ -171,6 +184,7 @@ func TestNoDescriptorIsLeaked(t *testing.T) {
 		}
 		return n
 	}
+
 	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 		if req.Header.Get("Upgrade") != "" {
 			if c, _, err := http.NewResponseController(w).Hijack(); err == nil {
@@ -182,6 +196,7 @@ func TestNoDescriptorIsLeaked(t *testing.T) {
 		}
 		echo(w, req)
 	})
+
 	before := count()
 	t.Run("requests", func(t *testing.T) {
 		r := newRouter(t, tableFor("web", addr(s), refusingAddr(t)))
@@ -198,6 +213,7 @@ func TestNoDescriptorIsLeaked(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			io.WriteString(c, []string{
 				"GET / HTTP/1.1\r\nHost: web.lab\r\n\r\n",
 				"GET / HTTP/1.1\r\nHost: web.lab\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\nhello",
@@ -205,6 +221,7 @@ func TestNoDescriptorIsLeaked(t *testing.T) {
 				"POST / HTTP/1.1\r\nHost: web.lab\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\nno chunk",
 				"GET / HTTP/1.1\r\nHost: no",
 			}[i/2%5])
+
 			if i%3 > 0 {
 				c.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
 				c.Read(make([]byte, 10))

@@ -29,11 +29,14 @@ func (r *Router) Counts() app.RouterStats {
 	}
 
 	conns := r.Conns.Stats()
-	all.Connections, all.MaxConnections = int64(conns.Open), r.ConnLimits.Total
-	all.DroppedAtClientLimit, all.DroppedAtTotalLimit = conns.AtClientLimit.Count, conns.AtTotalLimit.Count
+	all.Connections = int64(conns.Open)
+	all.MaxConnections = r.ConnLimits.Total
+	all.DroppedAtClientLimit = conns.AtClientLimit.Count
+	all.DroppedAtTotalLimit = conns.AtTotalLimit.Count
 	all.Reclaimed = conns.Reclaimed
 
-	all.Apps, all.Backends = r.AppCounts(), r.Statuses()
+	all.Apps = r.AppCounts()
+	all.Backends = r.Statuses()
 	slices.SortFunc(all.Backends, compareBackends)
 	return all
 }
@@ -88,11 +91,13 @@ func (s *appStats) record(status int, took time.Duration) {
 	if status == StatusClientClosedRequest || class >= len(s.statusClasses) {
 		class = 0
 	}
+
 	s.statusClasses[class].Add(1)
 	i := 0
 	for i < len(latencyBounds) && took > latencyBounds[i] {
 		i++
 	}
+
 	s.latencyBuckets[i].Add(1)
 	s.totalDuration.Add(int64(took))
 }

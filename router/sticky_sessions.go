@@ -31,10 +31,12 @@ func (req *Request) StickyCookie() string {
 	if req.Policy == nil || req.Policy.stickyCookie == "" {
 		return ""
 	}
+
 	want := stickyID(req.Backend)
 	if want == req.sticky {
 		return ""
 	}
+
 	text := req.Policy.stickyCookie + "=" + want + "; Path=/; HttpOnly; SameSite=Lax"
 	if req.IsHTTPS {
 		text += "; Secure"

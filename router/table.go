@@ -69,6 +69,7 @@ func (t *Table) Routes() []*Route {
 			}
 		}
 	}
+
 	slices.SortFunc(all, func(a, b *Route) int {
 		return cmp.Or(strings.Compare(a.Host, b.Host), strings.Compare(a.Path, b.Path))
 	})
@@ -87,6 +88,7 @@ func (t *Table) Lookup(host, path string) *Route {
 	if t.wildcardHosts == nil {
 		return nil
 	}
+
 	for i := 1; i < len(h); i++ { // from 1: a wildcard matches at least one character
 		if h[i] != '.' {
 			continue
@@ -98,6 +100,7 @@ func (t *Table) Lookup(host, path string) *Route {
 			return r
 		}
 	}
+
 	return nil
 }
 
@@ -117,10 +120,12 @@ func normalizeHost(buf *[maxHostLen]byte, host string) []byte {
 	} else if i := strings.IndexByte(host, ':'); i >= 0 {
 		end = i
 	}
+
 	host = strings.TrimSuffix(host[:end], ".")
 	if len(host) > maxHostLen {
 		return nil
 	}
+
 	for i := range len(host) {
 		c := host[i]
 		if 'A' <= c && c <= 'Z' {
@@ -146,11 +151,13 @@ func (h *hostRoutes) match(path string) *Route {
 	if h == nil {
 		return nil
 	}
+
 	if len(h.paths) > 0 {
 		end := len(path)
 		if end > h.longestPath {
 			end = strings.LastIndexByte(path[:h.longestPath+1], '/')
 		}
+
 		for end > 0 {
 			if r := h.paths[path[:end]]; r != nil {
 				return r
@@ -158,6 +165,7 @@ func (h *hostRoutes) match(path string) *Route {
 			end = strings.LastIndexByte(path[:end], '/')
 		}
 	}
+
 	return h.catchAll
 }
 

@@ -65,11 +65,13 @@ func (b *TableBuilder) Table() *Table {
 	if b.edit == nil {
 		return b.table
 	}
+
 	t := b.edit.Table
 	if b.stoppedChanged {
 		t.stopped = b.stoppedProjects()
 		b.stoppedChanged = false
 	}
+
 	for key := range b.dirty {
 		if old := b.table.get(key.host, key.path); old != nil {
 			t.removed = append(t.removed, old)
@@ -78,7 +80,9 @@ func (b *TableBuilder) Table() *Table {
 			t.added = append(t.added, updated)
 		}
 	}
-	b.table, b.edit = t, nil
+
+	b.table = t
+	b.edit = nil
 	clear(b.dirty)
 	return t
 }
@@ -93,9 +97,12 @@ func (b *TableBuilder) Set(s *app.Status) {
 	} else if built.fingerprint == fingerprint {
 		return
 	}
+
 	before := built.routes
-	built.fingerprint, built.routes = fingerprint, appRoutes(s, b.domain, b.ports, b.local)
-	if built.defaultHost = ""; s.App.HasDefaultRoutes() {
+	built.fingerprint = fingerprint
+	built.routes = appRoutes(s, b.domain, b.ports, b.local)
+	built.defaultHost = ""
+	if s.App.HasDefaultRoutes() {
 		built.defaultHost = qualifyHost(s.App.DefaultHost(0), b.domain)
 	}
 	b.updateRoutes(s.App.Name, before, built.routes)
@@ -121,6 +128,7 @@ func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
 			b.rebuildRoute(before[i].host, before[i].path, name)
 		}
 	}
+
 	for i := range after {
 		old := findAppRoute(before, after[i].host, after[i].path)
 		if old == nil || old.awaited != after[i].awaited || old.reserved != after[i].reserved ||
@@ -169,10 +177,12 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 	names := b.contested[routeKey{host, path}]
 	old := b.edit.get(host, path)
 	if old != nil {
-		if r.nextTurn = old.nextTurn; names == nil {
+		r.nextTurn = old.nextTurn
+		if names == nil {
 			names = old.Apps
 		}
 	}
+
 	names = slices.Clone(names)
 	if at, found := slices.BinarySearch(names, name); !found {
 		names = slices.Insert(names, at, name)
@@ -180,6 +190,7 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 	if isPortHost(host) {
 		names = b.firstApp(host)
 	}
+
 	for _, n := range b.oneProject(routeKey{host, path}, names) {
 		r.addApp(n, findAppRoute(b.apps[n].routes, host, path))
 	}
@@ -201,6 +212,7 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 	for _, p := range s.App.Ports {
 		f.number(p)
 	}
+
 	f.options(s.App.Access.Apply(nil))
 	f.flag(s.App.NoRoutes)
 	f.text(s.App.HostLabel)
@@ -211,6 +223,7 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 	for _, path := range s.App.SleepPaths {
 		f.text(path)
 	}
+
 	f.number(len(s.App.Routes))
 	for _, r := range s.App.Routes {
 		f.text(r.Host)
@@ -218,11 +231,13 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 		f.number(r.Port)
 		f.options(r.Options)
 	}
+
 	f.number(len(s.App.PortRoutes))
 	for _, r := range s.App.PortRoutes {
 		f.text(r.String())
 		f.number(int(s.App.RouterPorts[r.ExternalPort].UnixNano()))
 	}
+
 	for i := range s.Instances {
 		f.instance(&s.Instances[i])
 	}
@@ -261,9 +276,11 @@ func (f *fingerprinter) instance(in *app.Instance) {
 	for _, b := range []bool{in.Unready, in.Health != "", in.NotListening, in.Draining, in.Stopping, in.Stray, in.StopsWhenIdle()} {
 		f.flag(b)
 	}
+
 	for _, s := range []string{in.ID, in.App, in.GUID, in.Cell, in.IP, in.Host} {
 		f.text(s)
 	}
+
 	f.number(in.Index)
 	f.buf = binary.AppendUvarint(f.buf, in.Revision)
 	f.buf = binary.AppendVarint(f.buf, in.Since.UnixNano())

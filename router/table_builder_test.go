@@ -21,6 +21,7 @@ func TestTableBuilderIsIncremental(t *testing.T) {
 	b := router.NewTableBuilder("lab", router.Ports{}, local)
 	r := router.New(router.Options{})
 	apps := map[string]app.Status{}
+
 	for round := range 3000 {
 		for range 1 + rnd.IntN(3) {
 			name := fmt.Sprintf("app%d", rnd.IntN(8))
@@ -33,24 +34,29 @@ func TestTableBuilderIsIncremental(t *testing.T) {
 			apps[name] = s
 			b.Set(&s)
 		}
+
 		var all []app.Status
 		for _, s := range apps {
 			all = append(all, s)
 		}
+
 		got, want := b.Table(), router.BuildTable(all, "lab", local)
 		if formatTable(got) != formatTable(want) {
 			t.Fatalf("round %d:\n got %s\nwant %s", round, formatTable(got), formatTable(want))
 		}
+
 		for _, route := range got.Routes() {
 			host := route.Host
 			if host[0] == '*' {
 				host = "some" + host[1:]
 			}
-			a, b := got.Lookup(host, route.Path+"/x"), want.Lookup(host, route.Path+"/x")
+			a := got.Lookup(host, route.Path+"/x")
+			b := want.Lookup(host, route.Path+"/x")
 			if a == nil || a.Host != b.Host || a.Path != b.Path || !slices.Equal(a.Apps, b.Apps) {
 				t.Fatalf("round %d: %s is routed to %v, want %v", round, host, a, b)
 			}
 		}
+
 		if rnd.IntN(4) > 0 { // otherwise the router misses one
 			r.Swap(got)
 			checkUpstreams(t, r, got)
@@ -68,12 +74,14 @@ func checkUpstreams(t *testing.T, r *router.Router, table *router.Table) {
 			want[*b] = true
 		}
 	}
+
 	for _, s := range r.Counts().Backends {
 		if !want[s.Backend] {
 			t.Fatalf("%v is there once too often, or not in the table", s.Backend)
 		}
 		delete(want, s.Backend)
 	}
+
 	if len(want) > 0 {
 		t.Fatalf("not known: %v", want)
 	}
@@ -81,12 +89,14 @@ func checkUpstreams(t *testing.T, r *router.Router, table *router.Table) {
 
 func randomApp(rnd *rand.Rand, name string) app.Status {
 	s := app.Status{App: app.App{Name: name, Routing: app.Routing{NoRoutes: rnd.IntN(10) == 0}, Spec: app.Spec{Ports: []int{8080}}}}
-	hosts, paths := []string{"a", "b", "*", "*.x", "a.org"}, []string{"", "/", "/p", "/p/q"}
+	hosts := []string{"a", "b", "*", "*.x", "a.org"}
+	paths := []string{"", "/", "/p", "/p/q"}
 	for range rnd.IntN(4) {
 		s.App.Routes = append(s.App.Routes, app.Route{
 			Host: hosts[rnd.IntN(len(hosts))], Path: paths[rnd.IntN(len(paths))], Port: []int{0, 8080, 9090}[rnd.IntN(3)],
 		})
 	}
+
 	for i := range rnd.IntN(4) {
 		in := app.Instance{
 			ID: fmt.Sprint(name, i), GUID: fmt.Sprint(name, i, rnd.IntN(2)), App: name, Index: i, Cell: fmt.Sprintf("c%d", rnd.IntN(3)),
@@ -97,6 +107,7 @@ func randomApp(rnd *rand.Rand, name string) app.Status {
 		}
 		s.Instances = append(s.Instances, in)
 	}
+
 	return s
 }
 
@@ -109,6 +120,7 @@ func TestRoundRobinSurvivesRouteChanges(t *testing.T) {
 	b.Set(&two)
 	r, client := startRouter(t, b.Table())
 	order := ""
+
 	for i := range 10 {
 		_, body := get(t, client, "http://web.lab/")
 		order += body
@@ -130,6 +142,7 @@ func TestOneChangeInALargeTableIsFast(t *testing.T) {
 	for i := range ss {
 		b.Set(&ss[i])
 	}
+
 	r := router.New(router.Options{})
 	r.Swap(b.Table())
 	var took []time.Duration
@@ -141,6 +154,7 @@ func TestOneChangeInALargeTableIsFast(t *testing.T) {
 		r.Swap(b.Table())
 		took = append(took, time.Since(start))
 	}
+
 	slices.Sort(took)
 	t.Logf("one change among %d: median %v, worst %v", n, took[50], took[100])
 	if took[0] > time.Millisecond && !raced { // a busy machine delays some changes, but rebuilding the table would delay all

@@ -31,24 +31,28 @@ func (b *TableBuilder) oneProject(key routeKey, names []string) []string {
 	})
 	delete(b.contested, key)
 	isReserved := func(name string) bool { return findAppRoute(b.apps[name].routes, key.host, key.path).reserved }
-	if len(names) == 0 || len(names) == 1 && !isReserved(names[0]) {
+	if len(names) == 0 || (len(names) == 1 && !isReserved(names[0])) {
 		return names
 	}
+
 	projects := make([]string, len(names))
 	for i, name := range names {
 		_, projects[i] = app.SplitName(name)
 	}
+
 	label, _, _ := strings.Cut(key.host, ".")
 	at := slices.IndexFunc(names, func(name string) bool { return b.apps[name].defaultHost == key.host })
 	if at < 0 {
 		at = max(0, slices.Index(projects, ownership.LabelOwner(label, projects)))
 	}
+
 	var serving []string
 	for i, name := range names {
 		if projects[i] == projects[at] && !isReserved(name) {
 			serving = append(serving, name)
 		}
 	}
+
 	if len(serving) < len(names) {
 		b.contested[key] = names
 	}

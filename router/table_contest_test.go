@@ -21,6 +21,7 @@ func TestProjectsShareNoRoute(t *testing.T) {
 		if tt.losersRoute != "" {
 			loser.App.Routes = []app.Route{{Host: tt.losersRoute}}
 		}
+
 		for _, order := range [][]*app.Status{{&winner, &loser}, {&loser, &winner}} {
 			b := router.NewTableBuilder("lab", router.Ports{}, nil)
 			want := func(name string) {
@@ -28,6 +29,7 @@ func TestProjectsShareNoRoute(t *testing.T) {
 					t.Errorf("%s is served by %v, want %s", tt.host, got, name)
 				}
 			}
+
 			b.Set(order[0])
 			b.Set(order[1])
 			want(tt.winner)
@@ -39,11 +41,14 @@ func TestProjectsShareNoRoute(t *testing.T) {
 
 // The app web of shop has the port 8080, and so a claim to the host of web in shop-8080.
 func TestHostsStayReserved(t *testing.T) {
-	running, stopped, onePath, rival := appStatus("web.shop-8080"),
-		appStatus("web.shop-8080"), appStatus("web.shop-8080"), appStatus("web.shop")
+	running := appStatus("web.shop-8080")
+	stopped := appStatus("web.shop-8080")
+	onePath := appStatus("web.shop-8080")
+	rival := appStatus("web.shop")
 	stopped.App.Stopped = true
 	onePath.App.Routes = []app.Route{{Host: "web-shop-8080", Path: "/api"}}
 	b := router.NewTableBuilder("lab", router.Ports{}, nil)
+
 	want := func(when string, apps ...string) {
 		t.Helper()
 		var got []string
@@ -54,6 +59,7 @@ func TestHostsStayReserved(t *testing.T) {
 			t.Errorf("%s: the host is served by %v, want %v", when, got, apps)
 		}
 	}
+
 	b.Set(&stopped)
 	b.Set(&rival)
 	want("at first")
@@ -75,6 +81,7 @@ func TestSharedRouteHasTheRestrictionsOfAllApps(t *testing.T) {
 		status.App.Routes = []app.Route{{Host: "web", Options: &o}}
 		return status
 	}
+
 	for _, tt := range []struct {
 		options app.RouteOptions
 		want    string

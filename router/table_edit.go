@@ -34,6 +34,7 @@ func (e *tableEdit) put(r *Route) {
 	if h.get(r.Path) == nil {
 		e.routeCount++
 	}
+
 	e.setGuard(h, r.Path, r)
 	if r.Path == "" {
 		h.catchAll = r
@@ -53,6 +54,7 @@ func (e *tableEdit) remove(host, path string) {
 	(*shard)[key] = h
 	e.routeCount--
 	e.setGuard(h, path, nil)
+
 	if path == "" {
 		h.catchAll = nil
 	} else {
@@ -87,10 +89,12 @@ func (e *tableEdit) shard(host string) (*map[string]*hostRoutes, string) {
 		}
 		s = e.wildcardHosts
 	}
+
 	shard := &s[maphash.String(e.seed, key)%shardCount]
 	if !e.ownShards[shard] {
 		e.ownShards[shard] = true
-		if *shard = maps.Clone(*shard); *shard == nil {
+		*shard = maps.Clone(*shard)
+		if *shard == nil {
 			*shard = make(map[string]*hostRoutes, 1)
 		}
 	}
@@ -137,12 +141,13 @@ func (r *Route) addApp(name string, ar *appRoute) {
 // mergeOptions returns the options for a route that is defined twice: the first that restrict access, or else the first.
 // They also get each kind of restriction that only the second have. Either may be nil, and neither is modified.
 func mergeOptions(first, second *app.RouteOptions) *app.RouteOptions {
-	if first == nil || !first.Restricts() && second.Restricts() {
+	if first == nil || (!first.Restricts() && second.Restricts()) {
 		return second
 	}
 	if !second.Restricts() {
 		return first
 	}
+
 	o := *first
 	if len(o.BasicAuth) == 0 {
 		o.BasicAuth = second.BasicAuth
@@ -151,11 +156,14 @@ func mergeOptions(first, second *app.RouteOptions) *app.RouteOptions {
 		o.AllowedIPs = second.AllowedIPs
 	}
 	if o.RateLimit == "" {
-		o.RateLimit, o.RateBurst = second.RateLimit, second.RateBurst
+		o.RateLimit = second.RateLimit
+		o.RateBurst = second.RateBurst
 	}
 	if o.ClientRateLimit == "" {
-		o.ClientRateLimit, o.ClientRateBurst = second.ClientRateLimit, second.ClientRateBurst
+		o.ClientRateLimit = second.ClientRateLimit
+		o.ClientRateBurst = second.ClientRateBurst
 	}
+
 	o.RedirectHTTPS = o.RedirectHTTPS || second.RedirectHTTPS
 	return &o
 }

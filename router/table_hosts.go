@@ -19,11 +19,14 @@ func AppURLs(status app.Status, domain, routerURL string) []string {
 	if port != "" {
 		port = ":" + port
 	}
+
 	second := "" // host of the primary port's second route
 	if defaults := status.DefaultRoutes(); len(defaults) > 1 {
 		second = qualifyHost(defaults[1].Host, domain)
 	}
-	urls, seen := []string{}, make(map[string]bool)
+
+	urls := []string{}
+	seen := make(map[string]bool)
 	for _, r := range hostRules(&status, domain) {
 		if len(urls) > 0 && r.host == second {
 			continue
@@ -34,6 +37,7 @@ func AppURLs(status app.Status, domain, routerURL string) []string {
 			urls = append(urls, u)
 		}
 	}
+
 	return urls
 }
 
@@ -53,6 +57,7 @@ func hostRules(s *app.Status, domain string) []hostRule {
 	if s.App.HasDefaultRoutes() {
 		routes = s.DefaultRoutes()
 	}
+
 	rules := make([]hostRule, 0, len(routes))
 	for _, r := range routes {
 		rule := hostRule{host: qualifyHost(r.Host, domain), path: strings.TrimRight(r.Path, "/"), port: r.Port, options: r.Options}

@@ -16,11 +16,13 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 	if !s.App.Stopped { // see table_stopped.go
 		rules = append(hosts, rules...)
 	}
+
 	routes := make([]appRoute, 0, len(rules))
 	var sleepPaths []string
 	if slices.ContainsFunc(s.Instances, app.Instance.Ready) {
 		sleepPaths = s.App.SleepPaths // otherwise an unhealthy Compose service, which still gets requests, answers for itself
 	}
+
 	byPort := map[int][]*app.Backend{}
 	for _, rule := range rules {
 		rule.options = s.App.Access.Apply(rule.options)
@@ -32,6 +34,7 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 			}
 			byPort[rule.port] = backends
 		}
+
 		at := slices.IndexFunc(routes, func(ar appRoute) bool { return ar.host == rule.host && ar.path == rule.path })
 		if at < 0 {
 			routes = append(routes, appRoute{rule.host, rule.path, rule.options, backends, rule.since, s.Awaited, false, sleepPaths})
@@ -40,12 +43,14 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 		if !isPortHost(rule.host) { // there, a port that is open to all stays so
 			routes[at].options = mergeOptions(routes[at].options, rule.options)
 		}
+
 		for _, b := range backends {
 			if !slices.ContainsFunc(routes[at].backends, func(other *app.Backend) bool { return *other == *b }) {
 				routes[at].backends = append(routes[at].backends, b)
 			}
 		}
 	}
+
 	return reserveHosts(routes, hosts)
 }
 
@@ -83,7 +88,8 @@ func InstanceID(in *app.Instance) string { return cmp.Or(in.GUID, in.ID) }
 //
 // Compose services that aren't healthy get requests if no instance is ready.
 func routableInstances(all []app.Instance, protocol app.Transport) []*app.Instance {
-	instances, anyReady := make([]*app.Instance, 0, len(all)), false
+	instances := make([]*app.Instance, 0, len(all))
+	anyReady := false
 	for i := range all {
 		in := &all[i]
 		if in.Routable(protocol) {
@@ -91,6 +97,7 @@ func routableInstances(all []app.Instance, protocol app.Transport) []*app.Instan
 			anyReady = anyReady || in.Ready()
 		}
 	}
+
 	if anyReady {
 		instances = slices.DeleteFunc(instances, func(in *app.Instance) bool { return !in.Ready() })
 	}
@@ -113,6 +120,7 @@ func PreferTunnels(s *app.Status, reached map[string]netip.Prefix) {
 	if len(reached) == 0 {
 		return
 	}
+
 	s.Instances = slices.Clone(s.Instances)
 	for i, in := range s.Instances {
 		ip, err := netip.ParseAddr(in.IP)
@@ -137,6 +145,7 @@ func newBackend(in *app.Instance, port int, local func(cell string) bool) *app.B
 	if at < 0 || at >= len(in.Ports) {
 		return nil
 	}
+
 	p := in.Ports[at]
 	b := &app.Backend{App: in.App, Index: in.Index, Instance: InstanceID(in), Port: p.Container, StopsWhenIdle: in.StopsWhenIdle()}
 	switch {

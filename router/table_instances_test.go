@@ -99,6 +99,7 @@ func TestBuildTable(t *testing.T) {
 		}, "w.lab=also/5@b:60010,web/0@b:60000,web/1@b:60002"},
 		{"host too long", []app.Status{webApp([]app.Route{{Host: strings.Repeat("a", 260)}}, instanceOn(0, "b"))}, ""},
 	}
+
 	local := func(cell string) bool { return cell == "here" }
 	for _, c := range cases {
 		if got := formatTable(router.BuildTable(c.in, "lab", local)); got != c.want {
@@ -139,7 +140,8 @@ func TestPreferTunnels(t *testing.T) {
 	s := webApp([]app.Route{{Host: "w"}}, instanceOn(0, "b"), older, instanceOn(2, "c"))
 	shared := s.Instances
 	router.PreferTunnels(&s, map[string]netip.Prefix{"b": netip.MustParsePrefix("10.0.0.0/24")})
-	got, want := formatTable(router.BuildTable([]app.Status{s}, "lab", nil)), "w.lab=web/0@10.0.0.1:8080,web/1@b:60002,web/2@c:60004"
+	got := formatTable(router.BuildTable([]app.Status{s}, "lab", nil))
+	want := "w.lab=web/0@10.0.0.1:8080,web/1@b:60002,web/2@c:60004"
 	if got != want {
 		t.Errorf("\n got %s\nwant %s", got, want)
 	}

@@ -43,14 +43,17 @@ func localhostRules(s *app.Status, ports Ports) []hostRule {
 	if i >= 0 {
 		plain = s.App.PortRoutes[i].Port
 	}
+
 	for _, r := range s.App.PortRoutes {
 		if r.Protocol != app.TCP || !ports.Has(r.ExternalPort) || r.Passthrough || r.PerInstance || r.Size() > 1 || s.PortsClosed {
 			continue
 		}
+
 		rule := hostRule{host: LocalhostAt(r.ExternalPort), port: r.Port, since: s.App.RouterPorts[r.ExternalPort]}
 		if r.ExternalPort == ports.HTTPS {
 			rule.port = plain
 		}
+
 		switch {
 		case r.Address.IsLoopback():
 			rule.options = app.LoopbackClients()
@@ -59,6 +62,7 @@ func localhostRules(s *app.Status, ports Ports) []hostRule {
 		}
 		rules = append(rules, rule)
 	}
+
 	return rules
 }
 
@@ -81,6 +85,7 @@ func (t *Table) lookupPort(host, path string, local netip.AddrPort) *Route {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
+
 	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
 		at := net.JoinHostPort(ip.String(), strconv.Itoa(port))
 		if r := t.exactHosts.get(t.seed, []byte(at)).match(path); r != nil && ip == local.Addr() {
@@ -98,8 +103,9 @@ func (b *TableBuilder) firstApp(host string) []string {
 	var since time.Time
 	for name, built := range b.apps {
 		ar := findAppRoute(built.routes, host, "")
-		if ar != nil && (first == nil || ar.since.Before(since) || ar.since.Equal(since) && name < first[0]) {
-			first, since = []string{name}, ar.since
+		if ar != nil && (first == nil || ar.since.Before(since) || (ar.since.Equal(since) && name < first[0])) {
+			first = []string{name}
+			since = ar.since
 		}
 	}
 	return first

@@ -55,6 +55,7 @@ func (t *Table) keeperOf(host []byte, n int) string {
 	if len(t.stopped) == 0 {
 		return ""
 	}
+
 	for i := range n {
 		if i > 0 && host[i] != '.' {
 			continue

@@ -15,6 +15,7 @@ func TestStoppedAppKeepsItsHosts(t *testing.T) {
 		s.App.Stopped = stopped
 		b.Set(&s)
 	}
+
 	want := func(host, name string) {
 		t.Helper()
 		got := ""

@@ -26,6 +26,7 @@ func (r *Router) applyTable(old, t *Table) (unused []*Upstream) {
 		if route.budget == nil {
 			route.budget = r.budgetOf(route.Apps[0])
 		}
+
 		r.retainStats(route)
 		ups := r.Retain(route.Backends)
 		for _, up := range ups {
@@ -35,6 +36,7 @@ func (r *Router) applyTable(old, t *Table) (unused []*Upstream) {
 		}
 		route.upstreams.Store(&ups)
 	}
+
 	var before []*Upstream
 	for _, route := range removed {
 		r.releaseStats(route)

@@ -84,9 +84,11 @@ func FuzzLookup(f *testing.F) {
 	f.Add("*.a.b *.b/p x.a.b/p/q", "x.a.b.", "/p/q/r")
 	f.Add("a.b/ a.b// *.b *. .b", "..b", "//")
 	f.Add("a.b/aa a.b/aaaa", "a.b", "/aaa/")
+
 	f.Fuzz(func(t *testing.T, routes, host, path string) {
 		table := tableOfRoutes(strings.Fields(routes)...)
-		got, want := table.Lookup(host, path), slowLookup(table, host, path)
+		got := table.Lookup(host, path)
+		want := slowLookup(table, host, path)
 		if got != want {
 			t.Errorf("routes %q: Lookup(%q, %q) = %v, want %v", routes, host, path, got, want)
 		}
@@ -96,13 +98,15 @@ func FuzzLookup(f *testing.F) {
 func slowLookup(table *router.Table, host, path string) (best *router.Route) {
 	if strings.HasPrefix(host, "[") {
 		address, _, closed := strings.Cut(host, "]")
-		if host = address + "]"; !closed {
+		host = address + "]"
+		if !closed {
 			host = ""
 		}
 	}
 	if !strings.HasPrefix(host, "[") {
 		host, _, _ = strings.Cut(host, ":")
 	}
+
 	host = strings.TrimSuffix(host, ".")
 	if len(host) > 255 {
 		host = ""
@@ -113,6 +117,7 @@ func slowLookup(table *router.Table, host, path string) (best *router.Route) {
 		}
 		return r
 	}, strings.ToValidUTF8(host, "?"))
+
 	rank := -1
 	for _, r := range table.Routes() {
 		suffix, wild := strings.CutPrefix(r.Host, "*")
@@ -125,6 +130,7 @@ func slowLookup(table *router.Table, host, path string) (best *router.Route) {
 		case r.Path != "" && path != r.Path && !strings.HasPrefix(path, r.Path+"/"):
 			continue
 		}
+
 		n := len(r.Path)
 		if wild {
 			n += len(suffix) << 16
@@ -132,9 +138,11 @@ func slowLookup(table *router.Table, host, path string) (best *router.Route) {
 			n += 1 << 30
 		}
 		if n > rank {
-			best, rank = r, n
+			best = r
+			rank = n
 		}
 	}
+
 	return best
 }
 
@@ -160,6 +168,7 @@ func manyApps(n int) []app.Status {
 			}},
 		}
 	}
+
 	return ss
 }
 
@@ -169,16 +178,19 @@ func TestMemoryPerRoute(t *testing.T) {
 	ss := manyApps(n)
 	before := heapInUse()
 	r := router.New(router.Options{})
+
 	b := router.NewTableBuilder("lab", router.Ports{}, nil)
 	for i := range ss {
 		b.Set(&ss[i])
 	}
+
 	r.Swap(b.Table())
 	per := (heapInUse() - before) / n
 	t.Logf("%d bytes a route", per)
 	if per > limit {
 		t.Errorf("%d bytes a route, want at most %d", per, limit)
 	}
+
 	runtime.KeepAlive(r)
 	runtime.KeepAlive(b)
 	runtime.KeepAlive(ss)
@@ -215,8 +227,10 @@ func BenchmarkBuildAndSwap(b *testing.B) {
 				router.BuildTable(ss, "lab", nil)
 			}
 		})
+
 		b.Run(fmt.Sprintf("Swap/apps=%d", n), func(b *testing.B) {
-			r, t := router.New(router.Options{}), router.BuildTable(ss, "lab", nil)
+			r := router.New(router.Options{})
+			t := router.BuildTable(ss, "lab", nil)
 			for b.Loop() {
 				r.Swap(t)
 			}

@@ -57,6 +57,7 @@ func (t Totals) Quantile(q float64) time.Duration {
 	for _, n := range t.buckets {
 		all += n
 	}
+
 	rank, below := q*float64(all), 0.0
 	for i, n := range t.buckets {
 		if n == 0 || below+float64(n) < rank {
@@ -66,11 +67,13 @@ func (t Totals) Quantile(q float64) time.Duration {
 		if i == len(latencyBounds) {
 			return latencyBounds[i-1]
 		}
+
 		low := time.Duration(0)
 		if i > 0 {
 			low = latencyBounds[i-1]
 		}
 		return low + time.Duration((rank-below)/float64(n)*float64(latencyBounds[i]-low))
 	}
+
 	return 0
 }

@@ -12,13 +12,16 @@ func TestTotals(t *testing.T) {
 	for range 90 {
 		tr.record(200, 3*time.Millisecond)
 	}
+
 	before := TotalsByApp(r.AppCounts())["web"]
 	for range 95 {
 		tr.record(200, 7*time.Millisecond)
 	}
+
 	for range 5 {
 		tr.record(503, time.Minute)
 	}
+
 	got := TotalsByApp(r.AppCounts())["web"].Since(before)
 	if got.Requests != 100 || got.Errors != 5 {
 		t.Errorf("got %d requests and %d errors, want 100 and 5", got.Requests, got.Errors)

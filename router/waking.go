@@ -20,10 +20,12 @@ func (a *Assignment) StillWaking(err error) bool {
 	if !a.Backend.StopsWhenIdle || !isDialError(err) || !IsTimeout(err) {
 		return false
 	}
+
 	now := a.balancer.Now()
 	if now-a.Arrived >= wakeTimeout {
 		return false
 	}
+
 	a.waitedUntil = now
 	a.Upstream.startProbe(now)
 	return true

@@ -37,7 +37,8 @@ func startStoppedInstance(t *testing.T) (table *router.Table, wake func()) {
 	s := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(echo)}}
 	s.Start()
 	t.Cleanup(s.Close)
-	status, limit := appStatus("web", addr(s)), app.Duration(router.DialTimeout)
+	status := appStatus("web", addr(s))
+	limit := app.Duration(router.DialTimeout)
 	status.App.Routes = []app.Route{{Host: "web", Options: &app.RouteOptions{HeaderTimeout: limit, TotalTimeout: limit, Retries: new(0)}}}
 	return tableOfApps(stopsWhenIdle(status)), wake
 }
@@ -58,8 +59,10 @@ func postText(t *testing.T, front string) func() string {
 
 func TestRequestsWaitForAStoppedInstance(t *testing.T) {
 	t.Parallel()
-	next, awaited := addr(startInstance(t, "", echo)), appStatus("web")
+	next := addr(startInstance(t, "", echo))
+	awaited := appStatus("web")
 	awaited.Awaited = true
+
 	var all sync.WaitGroup // each takes seconds
 	for name, tt := range map[string]struct {
 		then func(r *router.Router, wake func())
@@ -106,6 +109,7 @@ func TestRequestsForAStoppedInstanceAreLimited(t *testing.T) {
 		}
 		responses = append(responses, postText(t, front))
 	}
+
 	for _, response := range responses {
 		if got := response(); !strings.HasPrefix(got, "503 the app is waking up") {
 			t.Errorf("got %q", got)
@@ -142,19 +146,25 @@ func TestStillWaking(t *testing.T) {
 }
 
 func TestTableFollowsSleepSettingsButNotSleep(t *testing.T) {
-	b, s := router.NewTableBuilder("lab", router.Ports{}, nil), appStatus("web", "127.0.0.1:1")
+	b := router.NewTableBuilder("lab", router.Ports{}, nil)
+	s := appStatus("web", "127.0.0.1:1")
 	changes := func() bool {
 		before := b.Table()
 		b.Set(&s)
 		return b.Table() != before
 	}
+
 	changes()
-	if s = stopsWhenIdle(s); !changes() || !b.Table().Routes()[0].Backends[0].StopsWhenIdle {
+	s = stopsWhenIdle(s)
+	if !changes() || !b.Table().Routes()[0].Backends[0].StopsWhenIdle {
 		t.Error("the table doesn't know that the instance stops when idle")
 	}
-	if s.App.SleepPaths = []string{"/up"}; !changes() {
+
+	s.App.SleepPaths = []string{"/up"}
+	if !changes() {
 		t.Error("the table lacks the sleep path")
 	}
+
 	awake := s.Instances[0]
 	s.Instances[0].Sleep = &app.SleepStatus{SleepPolicy: app.SleepPolicy{Stop: true}, State: app.SleepAsleep, Since: time.Now()}
 	if changes() || !awake.SameRoutes(&s.Instances[0]) {
@@ -173,11 +183,17 @@ func TestRouterAnswersWithoutConnecting(t *testing.T) {
 				conns.Add(1)
 			}
 		}
+
 		s.Config.SetKeepAlivesEnabled(false)
 		s.Start()
 		defer s.Close()
-		web, sick, down := appStatus("web", addr(s)), appStatus("sick", addr(s)), appStatus("down")
-		sick.Instances[0].Unready, sick.Instances[0].Health = true, "unhealthy"
+
+		web := appStatus("web", addr(s))
+		sick := appStatus("sick", addr(s))
+		down := appStatus("down")
+		sick.Instances[0].Unready = true
+		sick.Instances[0].Health = "unhealthy"
+
 		web.App.Routes = []app.Route{
 			{Host: "web", Options: &app.RouteOptions{ErrorPages: map[string]string{"error": "oops"}}},
 			{Host: "allow", Options: &app.RouteOptions{AllowedIPs: []string{"10.0.0.0/8"}}},
@@ -186,11 +202,13 @@ func TestRouterAnswersWithoutConnecting(t *testing.T) {
 			{Host: "client", Options: &app.RouteOptions{ClientRateLimit: "1/h", ClientRateBurst: 1}},
 			{Host: "https", Options: &app.RouteOptions{RedirectHTTPS: true}},
 		}
+
 		all := []app.Status{web, sick, down}
 		for i := range all {
 			all[i].App.SleepPaths = []string{"/up"}
 			all[i] = stopsWhenIdle(all[i])
 		}
+
 		_, client := startRouter(t, tableOfApps(all...))
 		var forwarded int32
 		for _, tt := range []struct {
@@ -213,6 +231,7 @@ func TestRouterAnswersWithoutConnecting(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			body, _ := io.ReadAll(res.Body)
 			res.Body.Close()
 			if tt.want == http.StatusAccepted {
@@ -221,7 +240,7 @@ func TestRouterAnswersWithoutConnecting(t *testing.T) {
 			if res.StatusCode != tt.want || conns.Load() != forwarded {
 				t.Errorf("%s %s: got %d after %d connections, want %d after %d", tt.method, tt.url, res.StatusCode, conns.Load(), tt.want, forwarded)
 			}
-			if tt.want == http.StatusOK && (tt.method == "GET" && string(body) != "OK\n" || res.Header.Get("Cache-Control") != "no-store" ||
+			if tt.want == http.StatusOK && ((tt.method == "GET" && string(body) != "OK\n") || res.Header.Get("Cache-Control") != "no-store" ||
 				res.Header["X-Cf-Routererror"] != nil) {
 				t.Errorf("%s %s: got %q with %v", tt.method, tt.url, body, res.Header)
 			}
@@ -242,15 +261,19 @@ func TestRouterLeavesIdleInstancesAlone(t *testing.T) {
 			closed.Add(1)
 		}
 	}
+
 	s.Start()
 	defer s.Close()
+
 	for _, w := range []dataPath{viaEventLoop, viaNetHTTP} {
 		front, r := serveTableVia(t, w, tableFor("web", addr(s)))
 		answerTo(t, front, "GET / HTTP/1.1\nHost: web.lab")
 		r.Swap(tableFor("web", addr(s)))
 	}
+
 	eventually(t, func() bool { return closed.Load() >= 2 })
-	if get(t, s.Client(), s.URL); opened.Load() != 3 {
+	get(t, s.Client(), s.URL)
+	if opened.Load() != 3 {
 		t.Errorf("got %d connections for 3 requests", opened.Load())
 	}
 }

@@ -40,6 +40,7 @@ func (a *adoption) add(in app.Instance, exists bool) {
 		a.addTask(in, stray)
 		return
 	}
+
 	spec.AppStatus = app.AppStatus{
 		Revision: spec.Revision, CreatedAt: spec.CreatedAt, HostLabel: spec.HostLabel, ProjectHosts: spec.ProjectHosts,
 		Stopped: spec.Stopped && spec.Compose, Orders: spec.Orders,
@@ -47,6 +48,7 @@ func (a *adoption) add(in app.Instance, exists bool) {
 	if !slices.ContainsFunc(a.revisions, func(r app.Revision) bool { return r.App.Name == spec.Name && r.App.Revision == spec.Revision }) {
 		a.revisions = append(a.revisions, app.Revision{App: spec, At: time.Now().UTC(), Cause: "adopted"})
 	}
+
 	instances := max(in.Index+1, spec.Instances, a.apps[in.App].Instances)
 	if newest, ok := a.apps[in.App]; ok && newest.Revision > spec.Revision {
 		spec = newest
@@ -67,7 +69,8 @@ func (a *adoption) addTask(in app.Instance, stray wire.Assignment) {
 		t.TaskOptions = stray.Task.TaskOptions
 	}
 	t = t.WithDefaults()
-	t.State, t.CreatedAt = app.Claimed, now
+	t.State = app.Claimed
+	t.CreatedAt = now
 	t.Attempts = []app.Attempt{{ID: in.ID, Cell: in.Cell, At: now}}
 	a.tasks = append(a.tasks, t)
 	a.adopted = append(a.adopted, in)

@@ -19,6 +19,7 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 	s := start(t, storetest.Open(t), members, time.Minute)
 	feed := s.Subscribe(changes.Key{Kind: changes.Routes})
 	defer feed.Close()
+
 	var sent wire.RouteConfig
 	awaited := func() bool {
 		if names, _ := feed.Next(); slices.Contains(names[changes.Routes], "web") {
@@ -27,15 +28,18 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 		}
 		return sent.Awaited
 	}
+
 	web := webApp(1)
 	web.MemoryMB = 2000
 	if _, err := s.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "it doesn't fit", func() bool { awaited(); return s.Statuses()[0].Instances[0].Reason != "" })
 	if awaited() {
 		t.Error("requests wait for an instance that fits nowhere")
 	}
+
 	members.Set(aliveCell("a", 4000))
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web") == "a" })
 	placed := s.Statuses()[0].Instances[0]
@@ -52,7 +56,10 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 		{"it starts after a crash", app.Instance{State: app.Claimed, Crashes: 1}, false},
 		{"it isn't ready after a crash", app.Instance{State: app.Running, Unready: true, Crashes: 1}, false},
 	} {
-		step.in.ID, step.in.App, step.in.Cell, step.in.Revision = placed.ID, placed.App, placed.Cell, placed.Revision
+		step.in.ID = placed.ID
+		step.in.App = placed.App
+		step.in.Cell = placed.Cell
+		step.in.Revision = placed.Revision
 		if err := s.Report(wire.CellReport{Cell: "a", Instances: []app.Instance{step.in}}); err != nil {
 			t.Fatal(err)
 		}

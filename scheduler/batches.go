@@ -48,7 +48,9 @@ func (s *Scheduler) writeEach(c app.StoreChange) error {
 // take removes up to *limit items from the front of a list, and lowers the limit by their number.
 func take[T any](from *[]T, limit *int) (taken []T) {
 	n := min(len(*from), *limit)
-	taken, *from, *limit = (*from)[:n:n], (*from)[n:], *limit-n
+	taken = (*from)[:n:n]
+	*from = (*from)[n:]
+	*limit = *limit - n
 	return taken
 }
 
@@ -56,7 +58,9 @@ func take[T any](from *[]T, limit *int) (taken []T) {
 // rely on the earlier kinds: an instance may need the room or the volume of an instance that stops.
 func splitPlan(d placement.Decision, limit int) (first, rest placement.Decision, more bool) {
 	first, rest = d, d
-	first.Stop, first.Start = take(&rest.Stop, &limit), take(&rest.Start, &limit)
-	first.Tasks, first.Rollouts = take(&rest.Tasks, &limit), take(&rest.Rollouts, &limit)
+	first.Stop = take(&rest.Stop, &limit)
+	first.Start = take(&rest.Start, &limit)
+	first.Tasks = take(&rest.Tasks, &limit)
+	first.Rollouts = take(&rest.Rollouts, &limit)
 	return first, rest, len(rest.Stop)+len(rest.Start)+len(rest.Tasks)+len(rest.Rollouts) > 0
 }

@@ -18,6 +18,7 @@ func TestSplitPlanStopsBeforeItStarts(t *testing.T) {
 		}
 		return all
 	}
+
 	for limit := 1; limit <= 6; limit++ {
 		var order []string
 		rest := placement.Decision{Stop: named("stop-1", "stop-2"), Start: named("start-1", "start-2", "start-3")}
@@ -31,6 +32,7 @@ func TestSplitPlanStopsBeforeItStarts(t *testing.T) {
 				order = append(order, p.ID)
 			}
 		}
+
 		if want := []string{"stop-1", "stop-2", "start-1", "start-2", "start-3"}; !slices.Equal(order, want) {
 			t.Errorf("limit %d: got %v, want %v", limit, order, want)
 		}
@@ -56,11 +58,13 @@ func TestBatchesShrinkUntilTheStoreTakesThem(t *testing.T) {
 
 func TestPlanWaitsForTheEndOfABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, began := new(Scheduler), time.Now()
+		s := new(Scheduler)
+		began := time.Now()
 		s.lockForPlan(1000)
 		if took := time.Since(began); took != 0 {
 			t.Errorf("without other changes, it waited for %v", took)
 		}
+
 		const burst = time.Second
 		time.AfterFunc(burst, s.writeMu.Unlock)
 		s.lockForPlan(1000)

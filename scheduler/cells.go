@@ -35,8 +35,10 @@ func (s *Scheduler) Report(r wire.CellReport) error {
 		return fmt.Errorf("the instances of cell %q were %w: send the whole report", r.Cell, app.ErrConflict)
 	default:
 		s.applyUsage(r.Cell, before.Instances, r.Usage)
-		r.Instances, r.Usage = before.Instances, nil
+		r.Instances = before.Instances
+		r.Usage = nil
 	}
+
 	s.index.imagesChanged = s.index.imagesChanged || !slices.Equal(before.Images, r.Images)
 	if whole || len(s.reportDiffer.unstableSince) > 0 { // unstable instances become stable with time alone
 		s.emitLimited(s.reportDiffer.diff(before.Instances, r.Instances, func(id string) bool { return s.isNewInstance(id, heard) }, time.Now()))
@@ -48,10 +50,12 @@ func (s *Scheduler) Report(r wire.CellReport) error {
 		before.NoSnapshots != r.NoSnapshots {
 		s.changes.Publish(changes.Cell, r.Cell)
 	}
+
 	s.removeStoppedStrays(r)
 	s.reportedAt[r.Cell] = time.Now()
 	s.volumes.ApplyReport(before, r)
 	s.changed.Notify()
+
 	matters = matters || len(s.index.withheld) > 0 // any report may show that a writer has ended
 	if matters || r.Tunnel != before.Tunnel || !r.Node.Equal(before.Node) || !r.HostResources.Equal(before.HostResources) {
 		s.planRequested.Notify()
@@ -99,15 +103,19 @@ func withClockSkew(v *app.HostStatus, now time.Time) *app.HostStatus {
 	if v == nil {
 		return nil
 	}
+
 	w := *v
 	if !w.At.IsZero() {
 		w.ClockSkew = app.Duration(w.At.Sub(now).Round(500 * time.Millisecond))
 	}
-	w.At, w.InodesFree = time.Time{}, w.InodesFree/1000*1000
+	w.At = time.Time{}
+	w.InodesFree = w.InodesFree / 1000 * 1000
 	if w.DiskFreeMB > 100 { // less must not look like none
 		w.DiskFreeMB = w.DiskFreeMB / 100 * 100
 	}
-	if w.MemoryFreeMB -= w.MemoryFreeMB % 16; w.MemoryFreeMB > 256 {
+
+	w.MemoryFreeMB -= w.MemoryFreeMB % 16
+	if w.MemoryFreeMB > 256 {
 		w.MemoryFreeMB -= w.MemoryFreeMB % 256
 	}
 	return &w
@@ -141,6 +149,7 @@ func (s *Scheduler) Drain(ctx context.Context, cell string, maxInFlight int) err
 	if err := s.checkCellExists(cell); err != nil {
 		return err
 	}
+
 	e := app.Event{Kind: app.EventCellDraining, Cell: cell, Actor: app.ActorFromContext(ctx),
 		Message: "its instances move to other cells and it gets no new ones"}
 	drain := app.CellDrain{Cell: cell, Draining: true, MaxInFlight: maxInFlight, At: time.Now().UTC()}
@@ -165,6 +174,7 @@ func (s *Scheduler) Undrain(ctx context.Context, cell string) error {
 func (s *Scheduler) checkCellExists(cell string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if _, ok := s.knownCells[cell]; ok {
 		return nil
 	}
@@ -202,6 +212,7 @@ func (s *Scheduler) commitDrain(ctx context.Context, c app.StoreChange, e app.Ev
 func (s *Scheduler) Strays() []app.Instance {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	strays := []app.Instance{}
 	for _, r := range s.reports {
 		for _, in := range r.Instances {
@@ -210,6 +221,7 @@ func (s *Scheduler) Strays() []app.Instance {
 			}
 		}
 	}
+
 	slices.SortFunc(strays, func(a, b app.Instance) int {
 		return cmp.Or(strings.Compare(a.Cell, b.Cell), strings.Compare(a.ID, b.ID))
 	})
@@ -222,21 +234,27 @@ func (s *Scheduler) Strays() []app.Instance {
 func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	chosen, err := s.selectStrays(name)
 	if err != nil {
 		return nil, err
 	}
+
 	a := adoption{assignments: s.assignmentsOf(chosen), apps: map[string]app.App{}}
 	for _, in := range chosen {
 		a.add(in, s.checkNameFree(in.App) != nil)
 	}
-	names, lost := s.names(), map[string][]string{}
+
+	names := s.names()
+	lost := map[string][]string{}
 	for name, adopted := range a.apps {
 		a.apps[name], lost[name] = names.Adopt(adopted)
 	}
+
 	if err := s.write(a.change()); err != nil {
 		return nil, err
 	}
+
 	s.pathsRecorded = false
 	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
 		s.emitAppEvent(ctx, app.EventAppCreated, name, "adopted with its running instances, which this brain did not know")
@@ -244,6 +262,7 @@ func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, err
 			s.emitAppEvent(ctx, app.EventAppUpdated, name, "it has lost its routes for %s, which another project has now", strings.Join(hosts, ", "))
 		}
 	}
+
 	s.planRequested.Notify()
 	return a.adopted, a.err
 }
@@ -251,7 +270,7 @@ func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, err
 // selectStrays returns the strays of an app, or all strays if name is empty. The error is
 // app.ErrNotFound if there are none.
 func (s *Scheduler) selectStrays(name string) ([]app.Instance, error) {
-	strays := slices.DeleteFunc(s.Strays(), func(in app.Instance) bool { return name != "" && in.App != name || in.Stopping })
+	strays := slices.DeleteFunc(s.Strays(), func(in app.Instance) bool { return (name != "" && in.App != name) || in.Stopping })
 	if len(strays) > 0 {
 		return strays, nil
 	}
@@ -278,6 +297,7 @@ func (s *Scheduler) StrayAssignments() map[string]wire.Assignment {
 func (s *Scheduler) assignmentsOf(strays []app.Instance) map[reportKey]wire.Assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	found := map[reportKey]wire.Assignment{}
 	for _, in := range strays {
 		for _, as := range s.reports[in.Cell].Strays {
@@ -296,8 +316,10 @@ func (s *Scheduler) Discard(_ context.Context, name string) ([]app.Instance, err
 	if err != nil {
 		return nil, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, in := range strays {
 		if s.discardStrays[in.Cell] == nil {
 			s.discardStrays[in.Cell] = map[string]bool{}

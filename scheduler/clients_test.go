@@ -24,6 +24,7 @@ func TestClientsConnectAtTheSameTime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	create("db.reports")
 	want := []string{"old"}
 	var all sync.WaitGroup
@@ -45,17 +46,20 @@ func TestClientsConnectAtTheSameTime(t *testing.T) {
 		}
 		return slices.Sorted(slices.Values(now.App.Clients))
 	}
+
 	if got := clients(); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if _, err := s.SetClient(asAdmin(t), "db.reports", "nobody.old", true); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("an app that doesn't exist: %v", err)
 	}
+
 	for _, client := range []string{"nobody.old", "web00"} {
 		if _, err := s.SetClient(asAdmin(t), "db.reports", client, false); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if got := clients(); !slices.Equal(got, want[2:]) {
 		t.Errorf("after disconnecting: got %v, want %v", got, want[2:])
 	}

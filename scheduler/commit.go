@@ -27,17 +27,20 @@ func (s *Scheduler) write(c app.StoreChange) error {
 	if c.Empty() {
 		return nil
 	}
+
 	c = s.withServiceDrains(c)
 	s.mu.Lock()
 	c = s.withHandovers(s.withHostPaths(c))
 	s.volumes.Prepare(c.PutVolumes)
 	s.mu.Unlock()
+
 	c = s.withDirectoriesRecorded(c)
 	s.applyFeatures(c)
 	s.addAddresses(c.PutApps)
 	if err := s.cfg.Store.Commit(c); err != nil {
 		return err
 	}
+
 	s.applyCommitted(c)
 	return nil
 }
@@ -46,10 +49,12 @@ func (s *Scheduler) write(c app.StoreChange) error {
 func (s *Scheduler) applyCommitted(c app.StoreChange) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.records.apply(c)
 	if c.PutNetwork != nil {
 		s.applyNetwork(*c.PutNetwork)
 	}
+
 	for _, name := range c.DeleteApps {
 		delete(s.addresses, s.apps[name].Address)
 		delete(s.apps, name)
@@ -61,10 +66,12 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 		maps.DeleteFunc(s.revisions, func(k app.RevisionKey, _ app.Revision) bool { return k.App == name })
 		maps.DeleteFunc(s.specs, func(k app.RevisionKey, _ *app.App) bool { return k.App == name })
 	}
+
 	for _, k := range c.DeleteRevisions {
 		delete(s.revisions, k)
 		delete(s.specs, k)
 	}
+
 	for _, a := range c.PutApps {
 		onlyProven := s.index.unprovenApps[a.Name] && !a.Unproven && reflect.DeepEqual(proven(s.apps[a.Name]), a)
 		s.apps[a.Name] = a
@@ -73,29 +80,37 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 			s.followChanged.Notify()
 		}
 		s.addresses[a.Address] = a.Name
-		if delete(s.index.globalApps, a.Name); a.Global {
+		delete(s.index.globalApps, a.Name)
+		if a.Global {
 			s.index.globalApps[a.Name] = true
 		}
-		if delete(s.index.autoRemoved, a.Name); a.Origin.AutoRemove {
+
+		delete(s.index.autoRemoved, a.Name)
+		if a.Origin.AutoRemove {
 			s.index.autoRemoved[a.Name] = true
 		}
-		if delete(s.index.unprovenApps, a.Name); a.Unproven {
+
+		delete(s.index.unprovenApps, a.Name)
+		if a.Unproven {
 			s.index.unprovenApps[a.Name] = true
 		}
 		if onlyProven { // which concerns neither plans nor routers
 			s.changes.Publish(changes.App, a.Name)
 			continue
 		}
+
 		s.markAppChanged(a.Name)
 		for p := range s.placementsOf(a.Name) {
 			s.notifyCell(p.Cell) // fields that are in force at once have changed
 		}
 	}
+
 	for _, r := range c.PutRevisions {
 		k := app.RevisionKey{App: r.App.Name, Number: r.App.Revision}
 		s.revisions[k] = r
 		s.specs[k] = &r.App
 	}
+
 	s.applyPlacements(c)
 	s.applyTasks(c)
 	s.volumes.Apply(c)
@@ -103,16 +118,19 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 	s.applyWriters(c)
 	s.applySecrets(c)
 	s.applyLogDrains(c)
+
 	for _, cell := range c.DeleteDrains {
 		delete(s.drains, cell)
 		s.notifyCell(cell)
 		s.changes.Publish(changes.Cell, cell)
 	}
+
 	for _, o := range c.PutDrains {
 		s.drains[o.Cell] = o
 		s.notifyCell(o.Cell)
 		s.changes.Publish(changes.Cell, o.Cell)
 	}
+
 	s.features = mergeFeatures(s.features, c.PutFeatures)
 	for _, p := range c.PutProjects {
 		if !reflect.DeepEqual(s.projects[p.Name].Egress, p.Egress) {
@@ -120,6 +138,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 				s.notifyCell(cell)
 			}
 		}
+
 		before := s.projects[p.Name]
 		s.projects[p.Name] = p
 		if before.SleepAfter != p.SleepAfter || before.SleepMode != p.SleepMode {
@@ -129,6 +148,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 		}
 		s.followChanged.Notify()
 	}
+
 	s.notifySleepGroups()
 	s.changed.Notify()
 }
@@ -140,6 +160,7 @@ func (s *Scheduler) applyPlacements(c app.StoreChange) {
 		delete(s.unplaceable, instanceKey{p.App, p.Index})
 		s.notifyCell(p.Cell)
 	}
+
 	for _, id := range c.DeletePlacements {
 		s.notifyCell(s.placements.get(id).Cell)
 		s.deletePlacement(id)

@@ -24,7 +24,7 @@ type drainingInstance struct {
 
 // busy reports whether the instance may have open requests or get new requests, and still has time.
 func (d drainingInstance) busy(now time.Time) bool {
-	return now.Sub(d.since) < routerUpdateTime || d.open != app.OpenRequests{} && now.Before(d.until)
+	return now.Sub(d.since) < routerUpdateTime || (d.open != app.OpenRequests{} && now.Before(d.until))
 }
 
 // updateDraining updates the open requests of draining instances. The caller holds s.mu.
@@ -35,6 +35,7 @@ func (s *Scheduler) updateDraining() {
 		was := d
 		d.open = s.cfg.OpenRequests(in, d.since)
 		d.until = d.since.Add(s.apps[p.App].DrainLimit(d.open, s.hasNoSuccessor(p)))
+
 		if d != was {
 			s.draining[id] = d
 			s.changes.Publish(changes.App, p.App)
@@ -59,6 +60,7 @@ func (s *Scheduler) hasNoSuccessor(p app.Placement) bool {
 func (s *Scheduler) cutEvents(stop []app.Placement) []app.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var all []app.Event
 	for _, p := range stop {
 		if d := s.draining[p.ID]; d.open.Total() > 0 {

@@ -23,15 +23,18 @@ func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 			}
 		},
 	})
+
 	(&fakeCells{crashing: map[string]bool{}}).follow(t, s, "a")
 	a, err := s.Create(asAdmin(t), webApp(1))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "it runs", func() bool { return revisions(s, "web") == "1" })
 	if _, err := s.SetStopped(asAdmin(t), "web", true); err != nil {
 		t.Fatal(err)
 	}
+
 	var in app.Instance
 	until(t, s, "it waits", func() bool {
 		if st, _ := s.Status("web"); len(st.Instances) == 1 {
@@ -39,14 +42,18 @@ func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 		}
 		return in.OpenRequests.Total() > 0
 	})
+
 	left := time.Until(in.DrainUntil)
 	if !in.Draining || in.OpenRequests.String() != "1 upload and 2 WebSockets" || left > 5*time.Minute || left < 4*time.Minute {
 		t.Errorf("got %+v, want one that waits five minutes for an upload and two WebSockets", in)
 	}
-	a.Stopped, a.DrainTimeout = true, app.Duration(time.Millisecond)
+
+	a.Stopped = true
+	a.DrainTimeout = app.Duration(time.Millisecond)
 	if _, err := s.Update(asAdmin(t), a, app.RolloutOptions{}); err != nil { // in force at once
 		t.Fatal(err)
 	}
+
 	until(t, s, "it is gone", func() bool { st, _ := s.Status("web"); return len(st.Instances) == 0 })
 	select { // the event follows the change
 	case e := <-cut:

@@ -65,6 +65,7 @@ func (s *Scheduler) dryRun(change func() (app.App, app.StoreChange, error)) (app
 func (s *Scheduler) dryRunInput(change func() (app.App, app.StoreChange, error)) (app.App, placement.Input, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	a, c, err := change()
 	if err == nil {
 		err = s.admit(s.withApp(c, a))
@@ -72,6 +73,7 @@ func (s *Scheduler) dryRunInput(change func() (app.App, app.StoreChange, error))
 	if err != nil {
 		return a, placement.Input{}, err
 	}
+
 	cells, _ := s.cfg.Members()
 	now := time.Now()
 	f := s.planInput(cells, now)

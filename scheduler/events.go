@@ -54,10 +54,12 @@ func (s *Scheduler) emitPlanEvents(d placement.Decision, cells []app.Cell) {
 	if len(d.Stop)+len(d.Start)+len(d.Rollouts) == 0 {
 		return
 	}
+
 	states := map[string]app.CellState{}
 	for _, c := range cells {
 		states[c.ID] = c.State
 	}
+
 	var es []app.Event
 	for _, p := range d.Stop {
 		e := placementEvent(app.EventInstanceDropped, p)
@@ -73,13 +75,15 @@ func (s *Scheduler) emitPlanEvents(d placement.Decision, cells []app.Cell) {
 		}
 		es = append(es, e)
 	}
+
 	s.emitLimited(append(es, s.placementEvents(d.Start, cells)...))
 	kinds := map[app.RolloutState]string{
 		app.RolloutPaused: app.EventRolloutPaused, app.RolloutDone: app.EventRolloutDone, app.RolloutFailed: app.EventRolloutFailed,
 	}
 	for _, t := range d.Rollouts {
 		if kind := kinds[t.State]; kind != "" {
-			if a, _ := s.findApp(t.App); t.State == app.RolloutFailed {
+			a, _ := s.findApp(t.App)
+			if t.State == app.RolloutFailed {
 				t.Reason = a.FailureText()
 			}
 			s.emitAppEvent(context.Background(), kind, t.App, "%s", rolloutText(t))
@@ -96,27 +100,35 @@ const maxExplained = 1000
 func (s *Scheduler) placementEvents(start []app.Placement, cells []app.Cell) []app.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	o := placement.NewExplainer(cells)
 	all := make([]app.Event, 0, len(start))
-	told, fresh := map[string]int{}, make(map[string]bool, len(start))
+	told := map[string]int{}
+
+	fresh := make(map[string]bool, len(start))
 	for _, p := range start {
 		fresh[p.ID] = true
 	}
+
 	for i, p := range start {
-		if told[p.App]++; told[p.App] == 1 && i < maxExplained {
+		told[p.App]++
+		if told[p.App] == 1 && i < maxExplained {
 			for old := range s.placementsOf(p.App) {
 				if !fresh[old.ID] {
 					o.CountInstance(old.App, old.Cell)
 				}
 			}
 		}
+
 		e := placementEvent(app.EventInstancePlaced, p)
-		if e.Message = o.ExplainBriefly(); told[p.App] <= maxEventsPerWindow && i < maxExplained {
+		e.Message = o.ExplainBriefly()
+		if told[p.App] <= maxEventsPerWindow && i < maxExplained {
 			e.Message = o.Explain(p)
 			o.CountInstance(p.App, p.Cell)
 		}
 		all = append(all, e)
 	}
+
 	return all
 }
 
@@ -150,6 +162,7 @@ type eventCount struct {
 func (c *eventLimiter) limit(es []app.Event, now time.Time) []app.Event {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.counts == nil {
 		c.counts = map[eventClass]eventCount{}
 	}
@@ -157,6 +170,7 @@ func (c *eventLimiter) limit(es []app.Event, now time.Time) []app.Event {
 	if now.Sub(c.lastSweep) >= eventSweepInterval { // not at each report of a cell, since it looks at all windows
 		c.lastSweep, out = now, c.closeWindows(now)
 	}
+
 	for _, e := range es {
 		k := eventClass{e.Kind, e.App}
 		l := c.counts[k]
@@ -171,6 +185,7 @@ func (c *eventLimiter) limit(es []app.Event, now time.Time) []app.Event {
 		}
 		c.counts[k] = l
 	}
+
 	return out
 }
 
@@ -187,6 +202,7 @@ func (c *eventLimiter) closeWindows(now time.Time) (es []app.Event) {
 				Message: fmt.Sprintf("and %d more within %s", l.suppressed, now.Sub(l.since).Round(time.Second))})
 		}
 	}
+
 	slices.SortFunc(es, func(a, b app.Event) int {
 		return cmp.Or(strings.Compare(a.App, b.App), strings.Compare(a.Kind, b.Kind))
 	})
@@ -230,13 +246,16 @@ func (s *Scheduler) emitUnplaceable(refused []app.Unplaceable, now time.Time) {
 			byApp[r.App] = append(byApp[r.App], r)
 		}
 	}
+
 	maps.DeleteFunc(s.unplaceableEvents, func(name string, _ unplaceableEvent) bool { return byApp[name] == nil })
 	for _, name := range slices.Sorted(maps.Keys(byApp)) {
 		rs := byApp[name]
-		is, was := unplaceableEvent{len(rs), rs[0].Reason, now}, s.unplaceableEvents[name]
-		if was.count > 0 && (now.Sub(was.at) < unplaceableEventInterval || was.count == is.count && was.reason == is.reason) {
+		is := unplaceableEvent{len(rs), rs[0].Reason, now}
+		was := s.unplaceableEvents[name]
+		if was.count > 0 && (now.Sub(was.at) < unplaceableEventInterval || (was.count == is.count && was.reason == is.reason)) {
 			continue
 		}
+
 		s.unplaceableEvents[name] = is
 		e := app.Event{Kind: app.EventInstanceRefused, App: name, Index: rs[0].Index, Message: rs[0].Reason, Count: len(rs)}
 		if len(rs) > 1 {
@@ -276,16 +295,21 @@ func cellEvent(c app.Cell, was app.CellState) (app.Event, bool) {
 		e.Message = fmt.Sprintf("at %s, with %d MiB memory, %d MiB disk and room for %d containers",
 			c.Address, c.Capacity.MemoryMB, c.Capacity.DiskMB, c.Capacity.Containers)
 	case c.State == app.CellAlive:
-		e.Kind, e.Message = app.EventCellBack, "it answers again"
+		e.Kind = app.EventCellBack
+		e.Message = "it answers again"
 	case c.Slow():
-		e.Kind, e.Message = app.EventCellSlow, fmt.Sprintf("it does not answer, but Lattice is still running there: "+
+		e.Kind = app.EventCellSlow
+		e.Message = fmt.Sprintf("it does not answer, but Lattice is still running there: "+
 			"it keeps its instances and routes for up to %v", time.Until(c.SlowUntil).Round(5*time.Second))
 	case c.State == app.CellSuspect:
-		e.Kind, e.Message = app.EventCellSuspect, "it does not answer: it keeps its routes and gets no new instances"
+		e.Kind = app.EventCellSuspect
+		e.Message = "it does not answer: it keeps its routes and gets no new instances"
 	case c.State == app.CellDead && was != "":
-		e.Kind, e.Message = app.EventCellDead, "it is gone: its instances are replaced"
+		e.Kind = app.EventCellDead
+		e.Message = "it is gone: its instances are replaced"
 	default:
 		return e, false
 	}
+
 	return e, true
 }

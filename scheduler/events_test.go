@@ -20,7 +20,11 @@ func run(state app.State, change ...func(*app.Instance)) app.Instance {
 }
 
 func crashes(n int, reason string) func(*app.Instance) {
-	return func(in *app.Instance) { in.Crashes, in.Reason, in.GUID = n, reason, "" }
+	return func(in *app.Instance) {
+		in.Crashes = n
+		in.Reason = reason
+		in.GUID = ""
+	}
 }
 
 func started(in *app.Instance) { in.GUID = "g2" }
@@ -106,14 +110,18 @@ func TestReportDifferIgnoresUnknownInstances(t *testing.T) {
 // A crash loop is reported less and less often, and once more when the instance stays
 // healthy.
 func TestCrashLoopEventsAreLimited(t *testing.T) {
-	teller, now, told := reportDiffer{map[string]time.Time{}}, time.Now(), map[string]int{}
+	teller := reportDiffer{map[string]time.Time{}}
+	now := time.Now()
+	told := map[string]int{}
 	last := run(app.Claimed)
+
 	see := func(in app.Instance) {
 		for _, e := range teller.diff([]app.Instance{last}, []app.Instance{in}, nil, now) {
 			told[e.Kind]++
 		}
 		last = in
 	}
+
 	const n = 1000
 	for i := range n {
 		see(run(app.Running, crashes(i, "exited with code 1")))
@@ -121,14 +129,17 @@ func TestCrashLoopEventsAreLimited(t *testing.T) {
 		see(run(app.Crashed, crashes(i+1, "exited with code 1")))
 		now = now.Add(time.Second)
 	}
+
 	if got := told[app.EventInstanceCrashed] + told[app.EventInstanceRunning]; got > 20 || told[app.EventInstanceCrashed] < 8 {
 		t.Errorf("got %d events of %d crashes", got, n)
 	}
+
 	told = map[string]int{}
 	for range 3 {
 		see(run(app.Running, crashes(n, "")))
 		now = now.Add(app.StableTime)
 	}
+
 	if got := told[app.EventInstanceRunning]; got != 1 {
 		t.Errorf("got %d events when it stays healthy, want 1", got)
 	}
@@ -141,6 +152,7 @@ func TestEventLimiter(t *testing.T) {
 		es = append(es, app.Event{Kind: app.EventInstancePlaced, App: "web", Index: i},
 			app.Event{Kind: app.EventInstanceClaimed, App: "db", Index: i})
 	}
+
 	now := time.Now()
 	if got := c.limit(append(es, app.Event{Kind: app.EventAppCreated, App: "web"}), now); len(got) != 2*maxEventsPerWindow+1 {
 		t.Errorf("got %d events at once", len(got))
@@ -148,6 +160,7 @@ func TestEventLimiter(t *testing.T) {
 	if got := c.limit(es, now.Add(eventWindow-2*eventSweepInterval)); len(got) != 0 {
 		t.Errorf("got %d events a little later", len(got))
 	}
+
 	got := c.limit(nil, now.Add(eventWindow))
 	if len(got) != 2 || got[0].App != "db" || got[0].Count != 2000-maxEventsPerWindow || got[1].Count != 2000-maxEventsPerWindow {
 		t.Errorf("got %+v in the end", got)
@@ -168,6 +181,7 @@ func TestUnplaceableEventOncePerApp(t *testing.T) {
 		}
 		return rs
 	}
+
 	now := time.Now()
 	s.emitUnplaceable(refused(3, "a has 1 MiB"), now)
 	s.emitUnplaceable(refused(3, "a has 2 MiB"), now.Add(time.Second))
@@ -175,6 +189,7 @@ func TestUnplaceableEventOncePerApp(t *testing.T) {
 	s.emitUnplaceable(refused(3, "a has 2 MiB"), now.Add(3*unplaceableEventInterval))
 	s.emitUnplaceable(nil, now.Add(3*unplaceableEventInterval))
 	s.emitUnplaceable(refused(1, "a has 2 MiB"), now.Add(3*unplaceableEventInterval))
+
 	want := []string{"web3this one and 2 more: a has 1 MiB", "web3this one and 2 more: a has 2 MiB", "web1a has 2 MiB"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -199,7 +214,9 @@ func TestChangedFieldsHideValues(t *testing.T) {
 		Name: "web", Spec: app.Spec{Image: "nginx", Env: map[string]string{"PASSWORD": "hunter2"}}, AppStatus: app.AppStatus{Revision: 1},
 	}
 	b := a
-	b.Image, b.Env, b.Revision = "nginx:2", map[string]string{"PASSWORD": "hunter3"}, 2
+	b.Image = "nginx:2"
+	b.Env = map[string]string{"PASSWORD": "hunter3"}
+	b.Revision = 2
 	if got := changedFields(a, b); got != "image, env" {
 		t.Errorf("got %q", got)
 	}
@@ -213,7 +230,8 @@ func TestRolloutEventSaysWhatStopsFirst(t *testing.T) {
 	s := &Scheduler{cfg: Config{EmitEvent: func(e app.Event) { got = e.Message }}}
 	for _, volumes := range [][]app.Volume{nil, {{Source: "data", Path: "/data"}}} {
 		a := app.App{Name: "db", Spec: app.Spec{Volumes: volumes}}
-		a.Revision, a.Rollout = 2, &app.Rollout{From: 1, To: 2, State: app.RolloutRunning}
+		a.Revision = 2
+		a.Rollout = &app.Rollout{From: 1, To: 2, State: app.RolloutRunning}
 		s.emitRolloutStarted(t.Context(), a)
 		if strings.Contains(got, "stops first") != (volumes != nil) {
 			t.Errorf("with the volumes %v: got %q", volumes, got)

@@ -21,12 +21,14 @@ func (s *Scheduler) Features() []app.Feature {
 func (s *Scheduler) SetFeature(ctx context.Context, name string, enabled bool) (app.Feature, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	s.mu.Lock()
 	i := slices.IndexFunc(s.features, func(f app.Feature) bool { return f.Name == name })
 	if i < 0 {
 		s.mu.Unlock()
 		return app.Feature{}, fmt.Errorf("feature %q %w", name, app.ErrNotFound)
 	}
+
 	f := s.features[i]
 	var apps []app.App
 	for _, a := range s.apps {
@@ -38,20 +40,32 @@ func (s *Scheduler) SetFeature(ctx context.Context, name string, enabled bool) (
 	if f.Enabled == enabled {
 		return f, nil
 	}
-	f.Enabled, f.ChangedAt, f.ChangedBy = enabled, time.Now().UTC(), app.ActorFromContext(ctx)
+
+	f.Enabled = enabled
+	f.ChangedAt = time.Now().UTC()
+	f.ChangedBy = app.ActorFromContext(ctx)
 	if err := s.commit(app.StoreChange{PutFeatures: []app.Feature{f}, PutApps: apps}); err != nil {
 		return app.Feature{}, err
 	}
+
 	s.emitFeatureEvents(ctx, f, apps)
 	s.planRequested.Notify()
 	return f, nil
 }
 
 func (s *Scheduler) emitFeatureEvents(ctx context.Context, f app.Feature, apps []app.App) {
-	kind, appKind, state, effect := app.EventFeatureEnabled, app.EventAppStarted, "enabled", "start again"
+	kind := app.EventFeatureEnabled
+	appKind := app.EventAppStarted
+	state := "enabled"
+	effect := "start again"
+
 	if !f.Enabled {
-		kind, appKind, state, effect = app.EventFeatureDisabled, app.EventAppStopped, "disabled", "stop"
+		kind = app.EventFeatureDisabled
+		appKind = app.EventAppStopped
+		state = "disabled"
+		effect = "stop"
 	}
+
 	s.cfg.EmitEvent(app.Event{Kind: kind, Index: app.NoIndex, Actor: f.ChangedBy,
 		Message: fmt.Sprintf("%s is %s: %d apps need it and %s", f.Name, state, len(apps), effect)})
 	for _, a := range apps {

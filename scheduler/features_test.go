@@ -12,10 +12,12 @@ import (
 // Disabling docker-images stops only the apps that need an external registry. They start
 // again when it is enabled, also after a restart of the brain.
 func TestDisabledFeatureStopsApps(t *testing.T) {
-	ctx, st := asAdmin(t), storetest.Open(t)
+	ctx := asAdmin(t)
+	st := storetest.Open(t)
 	g := newFakeMembers(aliveCell("a", 4096))
 	s := start(t, st, g, time.Minute)
 	const digest = "sha256:aaaa"
+
 	for _, a := range []app.App{
 		{Name: "other", Spec: app.Spec{Image: "nginx", Digest: digest}, Scale: app.Scale{Instances: 2}},
 		{Name: "pushed", Spec: app.Spec{Image: app.ClusterImagePrefix + "web:1", Digest: digest}, Scale: app.Scale{Instances: 1}},
@@ -25,6 +27,7 @@ func TestDisabledFeatureStopsApps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	placed := func(name string, n int) func() bool {
 		return func() bool {
 			got, err := s.Status(name)
@@ -37,6 +40,7 @@ func TestDisabledFeatureStopsApps(t *testing.T) {
 	if err != nil || f.Enabled || f.ChangedBy != "ann" {
 		t.Fatalf("disable: %+v %v", f, err)
 	}
+
 	until(t, s, "the app of the external registry stops", placed("other", 0))
 	if !placed("pushed", 1)() || !placed("bundled", 1)() {
 		t.Errorf("other apps stopped, too: %+v", s.Statuses())

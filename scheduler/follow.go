@@ -73,10 +73,13 @@ func (s *Scheduler) UpdateFollowed(ctx context.Context, seen app.App, spec app.S
 		if err := checkUnchanged(seen, now); err != nil {
 			return now, app.StoreChange{}, err
 		}
+
 		a := now
 		a.Spec = spec
 		a, c, err := s.newRevision(now, a, app.RolloutOptions{}, "follow")
-		a.Following.Updating, a.Following.Error, a.Following.FailingAt = a.Revision, "", time.Time{}
+		a.Following.Updating = a.Revision
+		a.Following.Error = ""
+		a.Following.FailingAt = time.Time{}
 		return a, c, err
 	}, func(_, after app.App) {
 		s.emitAppEvent(ctx, app.EventAppUpdated, after.Name, "it follows its image to %s",

@@ -15,6 +15,7 @@ func (s *Scheduler) updateGlobalApps(cells []app.Cell) error {
 	if len(s.index.globalApps) > 0 {
 		cells = s.allCells(cells)
 	}
+
 	var c app.StoreChange
 	var events []app.Event
 	heldBack := map[string]int{}
@@ -23,22 +24,30 @@ func (s *Scheduler) updateGlobalApps(cells []app.Cell) error {
 		wanted := s.cellsFor(&a, cells)
 		n, refusal := s.allowedInstances(c, a, wanted)
 		e := app.Event{App: name, Index: app.NoIndex}
+
 		if n != a.Instances {
-			e.Kind, e.Message = app.EventAppScaled, fmt.Sprintf("from %d to %d instances: one on each cell", a.Instances, n)
+			e.Kind = app.EventAppScaled
+			e.Message = fmt.Sprintf("from %d to %d instances: one on each cell", a.Instances, n)
 			a.Instances = n
-			c.PutApps, events = append(c.PutApps, a), append(events, e)
+			c.PutApps = append(c.PutApps, a)
+			events = append(events, e)
 		}
+
 		if refusal != nil {
-			if heldBack[name] = wanted; s.heldBack[name] != wanted {
-				e.Kind, e.Message = app.EventInstanceRefused, fmt.Sprintf("it runs on only %d of %d cells: %v", n, wanted, refusal)
+			heldBack[name] = wanted
+			if s.heldBack[name] != wanted {
+				e.Kind = app.EventInstanceRefused
+				e.Message = fmt.Sprintf("it runs on only %d of %d cells: %v", n, wanted, refusal)
 				events = append(events, e)
 			}
 		}
 	}
 	s.mu.Unlock()
+
 	if err := s.writeEach(c); err != nil {
 		return err
 	}
+
 	s.heldBack = heldBack
 	for _, e := range events {
 		s.cfg.EmitEvent(e)
@@ -54,12 +63,14 @@ func (s *Scheduler) allowedInstances(c app.StoreChange, a app.App, wanted int) (
 		a.Instances = n
 		return s.checkQuotas(app.StoreChange{PutApps: append(slices.Clip(c.PutApps), a)})
 	}
+
 	if wanted <= had {
 		return wanted, nil
 	}
 	if refusal = check(wanted); refusal == nil {
 		return wanted, nil
 	}
+
 	for n = had; check(n+1) == nil; n++ {
 	}
 	return n, refusal
@@ -71,9 +82,11 @@ func (s *Scheduler) withGlobalInstances(before, a app.App) app.App {
 	if !a.Global || before.Global {
 		return a
 	}
+
 	cells, _ := s.cfg.Members()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.projectOf(a.Name).HasQuota() {
 		a.Instances = s.cellsFor(&a, s.allCells(cells))
 	}
@@ -87,6 +100,7 @@ func (s *Scheduler) cellsFor(a *app.App, cells []app.Cell) int {
 	for p := range s.placementsOf(a.Name) {
 		own[p.Cell] = true
 	}
+
 	for _, c := range cells {
 		switch {
 		case c.State != app.CellAlive:

@@ -23,6 +23,7 @@ func (s *Scheduler) checkDataConflicts(a *app.App) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	before, exists := s.apps[a.Name]
 	for name := range s.apps {
 		if s.apps[name].ApplySet != a.ApplySet {
@@ -45,6 +46,7 @@ func (s *Scheduler) checkDataConflicts(a *app.App) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -184,6 +186,7 @@ func (s *Scheduler) applyWriters(c app.StoreChange) {
 		}
 		s.writers[w.ID] = known
 	}
+
 	for _, id := range c.DeleteWriters {
 		delete(s.writers, id)
 	}

@@ -88,7 +88,8 @@ func TestRenameIsRefusedWhileTheOldNameRuns(t *testing.T) {
 		a.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}}
 		must(t, errOf(s.Create(asAdmin(t), a)))
 
-		a.Name, a.DataPeers = "postgres", peers
+		a.Name = "postgres"
+		a.DataPeers = peers
 		if _, err := s.Create(asAdmin(t), a); !errors.Is(err, app.ErrConflict) {
 			t.Errorf("with the peers %q: got %v, want ErrConflict", peers, err)
 		}

@@ -73,6 +73,7 @@ func (s *Scheduler) updateHostPaths() error {
 			}
 		}
 	}
+
 	if !s.pathsRecorded {
 		for p := range s.placements.all() {
 			r.addPlacement(p)

@@ -22,6 +22,7 @@ func (s *Scheduler) claimNames(ctx context.Context, before, after app.App) (app.
 	if before.Name != "" && sameRoutes(before, after) {
 		return after, nil
 	}
+
 	var others []app.App
 	if !who.HasAllProjects() {
 		project := app.ProjectOf(after.Name)
@@ -56,8 +57,10 @@ func (s *Scheduler) names() *ownership.Names {
 	for _, name := range s.cfg.EditedProjects() {
 		projects = append(projects, app.Project{Name: name})
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for name, p := range s.projects {
 		if !reflect.DeepEqual(p, app.Project{Name: name}) {
 			projects = append(projects, p)
@@ -81,7 +84,8 @@ func (s *Scheduler) appsIn(who app.Principal) []app.App {
 
 // RouteFindings returns the names and routes that apps have but would be refused now, in the projects of the user of ctx.
 func (s *Scheduler) RouteFindings(ctx context.Context) []app.Finding {
-	names, edited := s.names(), s.cfg.EditedProjects()
+	names := s.names()
+	edited := s.cfg.EditedProjects()
 	var all []app.Finding
 	for _, a := range s.appsIn(app.PrincipalFromContext(ctx)) {
 		editors := app.System()
@@ -90,6 +94,7 @@ func (s *Scheduler) RouteFindings(ctx context.Context) []app.Finding {
 		}
 		all = append(append(all, names.Findings(editors, a)...), app.PasswordFindings(a)...)
 	}
+
 	slices.SortStableFunc(all, func(a, b app.Finding) int { return strings.Compare(a.Check, b.Check) })
 	return all
 }

@@ -98,7 +98,8 @@ func putNested[M ~map[K]V, K comparable, V any](m map[string]M, of string, key K
 
 // deleteNested undoes putNested.
 func deleteNested[M ~map[K]V, K comparable, V any](m map[string]M, of string, key K) {
-	if delete(m[of], key); len(m[of]) == 0 {
+	delete(m[of], key)
+	if len(m[of]) == 0 {
 		delete(m, of)
 	}
 }
@@ -110,6 +111,7 @@ func (s *Scheduler) putPlacement(p app.Placement) {
 	if p.Withheld {
 		s.index.withheld[p.ID] = &p
 	}
+
 	putNested(s.index.placementsByApp, p.App, p.ID, &p)
 	if p.NeedsCell() {
 		putNested(s.index.placementsByCell, p.Cell, p.ID, &p)
@@ -147,6 +149,7 @@ func (s *Scheduler) applyReport(before, after wire.CellReport) (matters bool) {
 		is := &after.Instances[i]
 		was := s.index.reportedByApp[is.App][reportKey{after.Cell, is.ID}]
 		s.internStrings(is, was)
+
 		switch {
 		case was == nil || !samePlanInput(*was, *is):
 			matters = true
@@ -163,6 +166,7 @@ func (s *Scheduler) applyReport(before, after wire.CellReport) (matters bool) {
 		}
 		putNested(s.index.reportedByApp, is.App, reportKey{after.Cell, is.ID}, is)
 	}
+
 	for i := range before.Instances {
 		was := &before.Instances[i]
 		if key := (reportKey{before.Cell, was.ID}); s.index.reportedByApp[was.App][key] == was {
@@ -171,6 +175,7 @@ func (s *Scheduler) applyReport(before, after wire.CellReport) (matters bool) {
 			s.markInstanceChanged(was)
 		}
 	}
+
 	if matters {
 		s.markCellChanged(after.Cell)
 	}
@@ -184,12 +189,14 @@ func (s *Scheduler) internStrings(is, was *app.Instance) {
 		p := s.placements.get(is.ID)
 		was = &app.Instance{ID: p.ID, App: p.App, Cell: p.Cell}
 	}
+
 	for _, pair := range [][2]*string{{&is.ID, &was.ID}, {&is.App, &was.App}, {&is.Cell, &was.Cell},
 		{&is.GUID, &was.GUID}, {&is.IP, &was.IP}, {&is.Host, &was.Host}, {(*string)(&is.State), (*string)(&was.State)}} {
 		if *pair[0] == *pair[1] {
 			*pair[0] = *pair[1]
 		}
 	}
+
 	if len(is.Ports) > 0 && slices.Equal(is.Ports, was.Ports) {
 		is.Ports = was.Ports
 	}
@@ -300,6 +307,7 @@ func publishDifferences[K, V comparable](s *Scheduler, kind changes.Kind, before
 			s.changes.Publish(kind, name(k))
 		}
 	}
+
 	for k := range before {
 		if _, ok := after[k]; !ok {
 			s.changes.Publish(kind, name(k))

@@ -90,6 +90,7 @@ func TestInventedVolumesAreLimited(t *testing.T) {
 			t.Errorf("%+v: got %d new records", step, got)
 		}
 	}
+
 	if got := r.warnings(); len(got) == 0 || got[0].Cell != "b" {
 		t.Errorf("got %v, want a warning about b", got)
 	}

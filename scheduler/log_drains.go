@@ -56,21 +56,25 @@ func (s *Scheduler) withServiceDrains(c app.StoreChange) app.StoreChange {
 	if len(c.PutApps)+len(c.DeleteApps) == 0 {
 		return c
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if len(s.logDrains) == 0 {
 		return c
 	}
+
 	for secret := range s.secrets {
 		service, ok := app.SecretService(secret)
 		if !ok {
 			continue
 		}
+
 		d := s.logDrains[app.Service{Name: service}.DrainName()]
 		left := slices.DeleteFunc(slices.Clone(d.Apps), func(name string) bool {
 			before := s.apps[name]
-			return slices.Contains(c.DeleteApps, name) || usesSecret(&before, secret) &&
-				slices.ContainsFunc(c.PutApps, func(a app.App) bool { return a.Name == name && !usesSecret(&a, secret) })
+			return slices.Contains(c.DeleteApps, name) || (usesSecret(&before, secret) &&
+				slices.ContainsFunc(c.PutApps, func(a app.App) bool { return a.Name == name && !usesSecret(&a, secret) }))
 		})
 		switch {
 		case len(left) == len(d.Apps):
@@ -81,6 +85,7 @@ func (s *Scheduler) withServiceDrains(c app.StoreChange) app.StoreChange {
 			c.PutLogDrains = append(c.PutLogDrains, d)
 		}
 	}
+
 	return c
 }
 

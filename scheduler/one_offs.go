@@ -25,6 +25,7 @@ func (s *Scheduler) removeEndedOneOffs(now time.Time) error {
 		}
 	}
 	s.mu.Unlock()
+
 	for _, name := range slices.Compact(ended) {
 		if err := s.remove(context.Background(), name, app.VolumeKey.IsAnonymous); err != nil {
 			return err

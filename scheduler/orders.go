@@ -17,15 +17,18 @@ func (s *Scheduler) Order(ctx context.Context, name string, o app.Order) (app.Ap
 			return before, app.StoreChange{}, app.Invalid("can't %s %s: it isn't a Compose service, or was deployed by an earlier version: "+
 				"run 'ltc compose up -d' first", o.Action, name)
 		}
+
 		a := before.WithOrder(o, time.Now())
 		if !o.Starts() {
 			c, err := s.withoutOldContainers(name, o)
 			return a, c, err
 		}
+
 		a, err := s.withExternalPorts(a, before)
 		if err != nil {
 			return before, app.StoreChange{}, err
 		}
+
 		c, err := s.wake(&a, o.Action == app.OrderRestart)
 		return a, c, err
 	}, func(_, after app.App) {
@@ -47,6 +50,7 @@ func (s *Scheduler) Order(ctx context.Context, name string, o app.Order) (app.Ap
 func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for p := range s.placementsOf(name) {
 		switch {
 		case !s.isOldContainer(p):
@@ -58,6 +62,7 @@ func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreC
 			c.PutPlacements = append(c.PutPlacements, p)
 		}
 	}
+
 	return c, nil
 }
 
@@ -72,7 +77,10 @@ func (s *Scheduler) isOldContainer(p app.Placement) bool {
 func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	locations, added, room := s.volumes.Locations(), map[string]app.Resources{}, s.headroomOf(a.Name)
+
+	locations := s.volumes.Locations()
+	added := map[string]app.Resources{}
+	room := s.headroomOf(a.Name)
 	for p := range s.placementsOf(a.Name) {
 		spec := s.specOf(p)
 		switch {
@@ -89,20 +97,25 @@ func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error
 		default:
 			need := added[p.Cell]
 			need.Add(spec.Resources(), 1)
-			if added[p.Cell] = need; !s.hasRoomToRun(p.Cell, need) {
+			added[p.Cell] = need
+			if !s.hasRoomToRun(p.Cell, need) {
 				return c, app.Conflict("can't start %s: cell %s has its container, but not enough free memory or CPU: "+
 					"stop something there, or let 'ltc compose up -d --force-recreate' make a new container", a.Name, p.Cell)
 			}
-			room.MemoryMB, room.Instances = room.MemoryMB-spec.MemoryMB, room.Instances-1
+
+			room.MemoryMB = room.MemoryMB - spec.MemoryMB
+			room.Instances = room.Instances - 1
 			if room.MemoryMB < 0 || room.Instances < 0 {
 				return c, app.Conflict("can't start %s: with containers that are still stopping, its project would have "+
 					"more than twice its quota: wait for them, or end them with 'ltc compose kill'", a.Name)
 			}
+
 			p.Ended = nil
 			c.PutPlacements = append(c.PutPlacements, p)
 			volumes.Create(&c, locations, &spec, p.Index, p.Cell) // recreates volumes that were removed in the meantime
 		}
 	}
+
 	return c, nil
 }
 
@@ -120,14 +133,15 @@ func (s *Scheduler) isOverWithCell(p app.Placement) bool {
 func (s *Scheduler) hasRoomToRun(cell string, need app.Resources) bool {
 	has, used := s.knownCells[cell].Capacity, s.usageOf(cell)
 	return s.cellUnavailable(cell) || has == (app.Resources{}) ||
-		(need.MemoryMB == 0 || used.reserved.MemoryMB+used.unlimitedMB+need.MemoryMB <= has.MemoryMB) &&
-			(need.CPUMilli == 0 || has.CPUMilli == 0 || used.reserved.CPUMilli+need.CPUMilli <= has.CPUMilli)
+		((need.MemoryMB == 0 || used.reserved.MemoryMB+used.unlimitedMB+need.MemoryMB <= has.MemoryMB) &&
+			(need.CPUMilli == 0 || has.CPUMilli == 0 || used.reserved.CPUMilli+need.CPUMilli <= has.CPUMilli))
 }
 
 // awaitsStart reports whether a reported instance of a is out of date, because the cell has yet to take the start
 // order.
 func awaitsStart(a *app.App, in app.Instance) bool {
-	return in.IsKept() && (in.Order < a.Orders.Restart || in.Order < a.Orders.Start && (in.State == app.Completed || in.State == app.Crashed))
+	return in.IsKept() &&
+		(in.Order < a.Orders.Restart || (in.Order < a.Orders.Start && (in.State == app.Completed || in.State == app.Crashed)))
 }
 
 // withOrders returns the state that an instance of a Compose service is going to report, if that's certain. So nobody
@@ -136,14 +150,24 @@ func awaitsStart(a *app.App, in app.Instance) bool {
 func (s *Scheduler) withOrders(a *app.App, in app.Instance, reported bool) app.Instance {
 	switch {
 	case !reported && a.Stopped && s.cellUnavailable(in.Cell):
-		in.State, in.Cause, in.Reason = app.Completed, app.CauseStopped, "its cell isn't running it"
+		in.State = app.Completed
+		in.Cause = app.CauseStopped
+		in.Reason = "its cell isn't running it"
 	case !reported && s.isOverWithCell(app.Placement{App: in.App, Cell: in.Cell}):
-		in.State, in.Reason, in.Exits = app.Completed, "its cell is lost", 1
+		in.State = app.Completed
+		in.Reason = "its cell is lost"
+		in.Exits = 1
 		in.LastExit = &app.Exit{Code: app.LostExitCode, At: in.Since, LogDone: true}
 	case awaitsStart(a, in):
-		in.State, in.StartedAt, in.RetryAt = app.Claimed, time.Time{}, time.Time{}
-		in.Crashes, in.Cause, in.Reason, in.Stopping = 0, "", "", false
+		in.State = app.Claimed
+		in.StartedAt = time.Time{}
+		in.RetryAt = time.Time{}
+		in.Crashes = 0
+		in.Cause = ""
+		in.Reason = ""
+		in.Stopping = false
 	}
+
 	return in
 }
 

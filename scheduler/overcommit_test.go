@@ -22,34 +22,42 @@ func TestRoomBesideASleepingApp(t *testing.T) {
 			})
 			create := func(name string, mb int) {
 				a := webApp(1)
-				a.Name, a.MemoryMB, a.Routes = name, mb, nil
+				a.Name = name
+				a.MemoryMB = mb
+				a.Routes = nil
 				if _, err := s.Create(asAdmin(t), a); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			waits := func(name string) func() bool {
 				return func() bool {
 					st, _ := s.Status(name)
 					return len(st.Instances) == 1 && st.Instances[0].Cause == app.CauseRoom
 				}
 			}
+
 			create("web", tt.limitMB)
 			until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 			st, _ := s.Status("web")
 			report := func(state app.SleepState, bytes int64) {
 				in := st.Instances[0]
-				in.State, in.MemoryMB, in.MemoryBytes = app.Running, tt.limitMB, bytes
+				in.State = app.Running
+				in.MemoryMB = tt.limitMB
+				in.MemoryBytes = bytes
 				in.Sleep = &app.SleepStatus{State: state, AwakeBytes: 400 << 20}
 				if err := s.Report(wire.CellReport{Cell: "a", Instances: []app.Instance{in}}); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			uses := func(want int) {
 				t.Helper()
 				if got := s.Cells()[0].Used.MemoryMB; got != want {
 					t.Errorf("the cell has %d MiB in use, want %d", got, want)
 				}
 			}
+
 			report(app.SleepAwake, 400<<20)
 			create("second", 256)
 			until(t, s, "the second app waits", waits("second"))

@@ -23,6 +23,7 @@ func (s *Scheduler) TaskWork() []app.Work {
 			add(app.WorkScheduleCallback, name, sch.Task.TaskOptions)
 		}
 	}
+
 	for _, names := range []map[string]bool{s.tasks.active, s.tasks.pendingCallbacks} {
 		for name := range names {
 			if t := s.tasks.byName[name]; t.CallbackURL != "" {

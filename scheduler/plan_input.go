@@ -17,12 +17,14 @@ import (
 func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, []placement.Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.planCells = s.completeCells(append(s.planCells[:0], cells...))
 	cells = s.planCells
 	s.planner.SetCells(cells, s.drains)
 	s.planner.SetSnapshotCells(s.hasSnapshots, s.volumeController.NeedsSnapshots)
 	s.updateDraining()
 	s.watchEnds = time.Time{}
+
 	for name := range s.index.changedApps {
 		placed, unsteady := s.observedInstances(name, now)
 		if a, ok := s.apps[name]; ok {
@@ -34,6 +36,7 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 			delete(s.index.changedApps, name)
 		}
 	}
+
 	if s.index.imagesChanged {
 		images := make(map[string][]string, len(s.reports))
 		for cell, r := range s.reports {
@@ -42,16 +45,19 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 		s.planner.SetImages(images)
 		s.index.imagesChanged = false
 	}
+
 	if s.volumes.TakeChanged() || s.index.hostPathsChanged {
 		s.planner.SetVolumeCells(s.volumes.Locations())
 		s.planner.SetHostPaths(s.hostPaths)
 		s.planner.SetHeldVolumes(s.volumes.Held())
 		s.index.hostPathsChanged = false
 	}
+
 	tasks, attempts := s.taskInput(now)
 	for cell := range s.index.changedCells {
 		s.planner.SetStopping(cell, s.stoppingResources(cell, attempts))
 	}
+
 	clear(s.index.changedCells)
 	s.planner.SetHeadroom(s.headroom(tasks, attempts))
 	return cells, tasks
@@ -70,26 +76,32 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 			placed = append(placed, placement.Instance{Placement: p, Health: endedHealth(*p.Ended), CrashReason: p.Ended.Reason})
 			continue
 		}
+
 		in, known := s.reportedInstance(p)
 		d, draining := s.draining[p.ID]
 		_, heard := s.reports[p.Cell]
 		mayServe := !heard && p.At.Before(s.started) && now.Sub(s.started) < firstReportTimeout
+
 		x := placement.Instance{
 			Placement: p, Health: s.health(in, known), Starting: s.isStarting(p, in, known, now),
 			UsedMB: in.CountedMemoryMB(), AsleepMB: s.asleepMB(&in), Crashes: in.Crashes, CrashReason: cmp.Or(in.HookFailure, in.Reason),
 			NeverReady: in.Cause == app.CauseReadyTimeout || in.HookFailure != "",
 			Kept:       in.IsKept(),
-			Busy:       mayServe || known && in.Started() && (!draining || d.busy(now)),
+			Busy:       mayServe || (known && in.Started() && (!draining || d.busy(now))),
 		}
+
 		if left := watchLeft(&a, in, now); left > 0 && x.Health == placement.Healthy {
-			x.Health, unsteady = placement.Unhealthy, true
+			x.Health = placement.Unhealthy
+			unsteady = true
 			if end := now.Add(left); s.watchEnds.IsZero() || end.Before(s.watchEnds) {
 				s.watchEnds = end
 			}
 		}
+
 		unsteady = unsteady || x.Starting || draining || mayServe
 		placed = append(placed, x)
 	}
+
 	return placed, unsteady
 }
 
@@ -127,12 +139,14 @@ func (s *Scheduler) recordEnded() error {
 	for _, name := range s.index.completedApps {
 		s.index.changedApps[name] = true
 	}
+
 	s.index.completedApps = nil
 	for name := range s.index.changedApps {
 		a := s.apps[name]
 		for p := range s.placementsOf(name) {
 			if in, ok := s.reportedInstance(p); ok && in.State == app.Completed && p.Ended == nil && !awaitsStart(&a, in) {
-				if in.Host = ""; !in.IsKept() {
+				in.Host = ""
+				if !in.IsKept() {
 					in.Cell = ""
 				}
 				p.Ended = new(in)
@@ -183,34 +197,41 @@ func (s *Scheduler) isStarting(p app.Placement, in app.Instance, known bool, now
 	if now.Sub(p.At) > startingTimeout || s.knownCells[p.Cell].State == app.CellSuspect {
 		return false
 	}
-	return !known || in.State == app.Claimed && in.Crashes == 0 && in.Cause != app.CauseDataChanged
+	return !known || (in.State == app.Claimed && in.Crashes == 0 && in.Cause != app.CauseDataChanged)
 }
 
 // updateCells replaces the known cells, and deletes the reports of cells that have died.
 func (s *Scheduler) updateCells(cells []app.Cell) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.dropUnsupervised(s.isSuperseded)
 	if s.cellsUnchanged(cells) {
 		return
 	}
+
 	before := maps.Clone(s.knownCells)
 	for id, c := range s.knownCells {
-		c.State, c.SlowUntil = app.CellDead, time.Time{}
+		c.State = app.CellDead
+		c.SlowUntil = time.Time{}
 		s.knownCells[id] = c
 	}
+
 	for _, c := range cells {
 		s.knownCells[c.ID] = c
 	}
+
 	needed := map[string]bool{}
 	for cell := range s.cellsInUse() {
 		needed[cell] = true
 	}
+
 	for _, all := range s.unsupervised {
 		for _, in := range all {
 			needed[in.Cell] = true // so that the cell keeps the tunnel
 		}
 	}
+
 	for id, c := range s.knownCells {
 		if c.State == app.CellDead && before[id].State != app.CellDead {
 			s.keepUnsupervised(id)
@@ -220,6 +241,7 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 			s.index.imagesChanged = true
 			delete(s.discardStrays, id)
 		}
+
 		if before[id].Address != c.Address {
 			s.recheckInstances(id)
 		}
@@ -238,6 +260,7 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 			s.changes.Publish(changes.Cell, id)
 		}
 	}
+
 	if !maps.EqualFunc(before, s.knownCells, sameCell) {
 		s.emitCellEvents(before)
 		s.changed.Notify()
@@ -276,6 +299,7 @@ func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
 	for i := range all {
 		known[all[i].ID] = true
 	}
+
 	for cell := range s.cellsInUse() {
 		if known[cell] {
 			continue
@@ -287,9 +311,11 @@ func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
 		}
 		all = append(all, c)
 	}
+
 	for i := range all {
 		c := &all[i]
-		c.Draining, c.HostResources = s.drains[c.ID].Draining, s.reports[c.ID].HostResources
+		c.Draining = s.drains[c.ID].Draining
+		c.HostResources = s.reports[c.ID].HostResources
 	}
 	return all
 }

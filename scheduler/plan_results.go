@@ -20,15 +20,19 @@ type unplacedInstance struct {
 func (s *Scheduler) recordPlan(unplaceable []app.Unplaceable, draining []app.Placement) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.emitUnplaceable(unplaceable, time.Now())
-	instances, tasks := make(map[instanceKey]unplacedInstance, len(unplaceable)), map[string]string{}
+	instances := make(map[instanceKey]unplacedInstance, len(unplaceable))
+	tasks := map[string]string{}
 	for _, r := range unplaceable {
 		if r.Task != "" {
 			tasks[r.Task] = r.Reason
 			s.emitTaskUnplaceable(r)
 			continue
 		}
-		key, since := instanceKey{r.App, r.Index}, time.Now().UTC()
+
+		key := instanceKey{r.App, r.Index}
+		since := time.Now().UTC()
 		switch was, ok := s.unplaceable[key]; {
 		case !ok:
 			s.changes.Publish(changes.Routes, r.App) // requests stop waiting for it
@@ -37,6 +41,7 @@ func (s *Scheduler) recordPlan(unplaceable []app.Unplaceable, draining []app.Pla
 		}
 		instances[key] = unplacedInstance{r, since}
 	}
+
 	still := make(map[string]drainingInstance, len(draining))
 	for _, p := range draining {
 		d, ok := s.draining[p.ID]
@@ -45,11 +50,14 @@ func (s *Scheduler) recordPlan(unplaceable []app.Unplaceable, draining []app.Pla
 		}
 		still[p.ID] = d
 	}
+
 	s.markDraining(still)
 	if !maps.Equal(instances, s.unplaceable) || !maps.Equal(still, s.draining) || !maps.Equal(tasks, s.tasks.unplaceable) {
 		publishDifferences(s, changes.App, s.unplaceable, instances, func(k instanceKey) string { return k.app })
 		publishDifferences(s, changes.Task, s.tasks.unplaceable, tasks, func(name string) string { return name })
-		s.unplaceable, s.draining, s.tasks.unplaceable = instances, still, tasks
+		s.unplaceable = instances
+		s.draining = still
+		s.tasks.unplaceable = tasks
 		s.changed.Notify()
 	}
 }

@@ -34,16 +34,19 @@ func assignPorts(
 				r.Protocol, r, r.ExternalPorts(), who)
 		}
 	}
+
 	for i := range routes {
 		r := &routes[i]
 		if r.ExternalPort != 0 || r.PerInstance {
 			continue
 		}
+
 		free := func(port int) bool {
 			try := *r
 			try.ExternalPort, try.SNI = port, "" // a dedicated port
 			return !slices.ContainsFunc(routes, try.ConflictsWith) && taken(try) == ""
 		}
+
 		if at := slices.IndexFunc(had, func(h app.PortRoute) bool {
 			return h.Port == r.Port && h.Protocol == r.Protocol && free(h.ExternalPort)
 		}); at >= 0 {
@@ -53,6 +56,7 @@ func assignPorts(
 				from.first, from.last, r.Protocol)
 		}
 	}
+
 	return routes, nil
 }
 
@@ -69,27 +73,35 @@ func choosePorts(a app.App, taken func(app.PortRoute) string, from portRange) ([
 	if n := (len(a.PortRoutes) - fixed) * a.Instances; n > maxChosenPorts {
 		return nil, app.Invalid("%s would publish %d ports or ranges for its instances: the limit is %d", a.Name, n, maxChosenPorts)
 	}
+
 	next := make([]int, len(a.PortRoutes)) // by route: all ports below it are used or were
 	for index := range a.Instances {
 		for n, r := range a.PortRoutes {
 			if !r.PerInstance {
 				continue
 			}
+
 			among := from
 			if r.ExternalPort != 0 {
 				among = portRange{r.ExternalPort, max(r.ExternalPort, r.LastExternalPort)}
 			}
+
 			at := func(port int) app.PortRoute {
 				try := r
-				if try.Index, try.ExternalPort, try.LastExternalPort = index, port, 0; r.Size() > 1 {
+				try.Index = index
+				try.ExternalPort = port
+				try.LastExternalPort = 0
+				if r.Size() > 1 {
 					try.LastExternalPort = port + r.Size() - 1
 				}
 				return try
 			}
+
 			free := func(port int) bool {
 				fits := among.first <= port && port+r.Size()-1 <= among.last
 				return fits && !slices.ContainsFunc(used, at(port).ConflictsWith) && taken(at(port)) == ""
 			}
+
 			unused := func(port int) bool { return !slices.ContainsFunc(had, at(port).ConflictsWith) && free(port) }
 			port := 0
 			if i := slices.IndexFunc(had, func(h app.PortRoute) bool { return h == at(h.ExternalPort) && free(h.ExternalPort) }); i >= 0 {
@@ -118,8 +130,8 @@ func (s *Scheduler) needsMorePorts(before, after app.App) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	perInstance := slices.ContainsFunc(after.PortRoutes, func(r app.PortRoute) bool { return r.PerInstance })
-	return before.Compose && before.ClosesPorts(s.instances(before.Name)) && !after.ClosesPorts(nil) ||
-		perInstance && before.Instances != after.Instances
+	return (before.Compose && before.ClosesPorts(s.instances(before.Name)) && !after.ClosesPorts(nil)) ||
+		(perInstance && before.Instances != after.Instances)
 }
 
 // A portInUseError is an app.ErrPortInUse whose message is the text only.
@@ -148,11 +160,14 @@ func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 		a.ChosenPorts = nil
 		return a, nil
 	}
+
 	uses := s.portUses(a.Name, was)
-	taken, from := uses.taken, portRange{s.cfg.FirstTCPPort, s.cfg.LastTCPPort}
+	taken := uses.taken
+	from := portRange{s.cfg.FirstTCPPort, s.cfg.LastTCPPort}
 	if a.ClosesPorts(nil) { // the ports are checked when the app starts
 		taken = func(app.PortRoute) string { return "" }
 	}
+
 	shared := func(r app.PortRoute) bool { return uses.atRouter(r) && taken(r) == "" }
 	var err error
 	for _, r := range a.PortRoutes {
@@ -165,13 +180,16 @@ func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 				a.Name, r.Endpoint(), who)
 		}
 	}
+
 	if a.PortRoutes, err = assignPorts(a.PortRoutes, was.PortRoutes, taken, shared, from); err != nil {
 		return a, err
 	}
+
 	for _, r := range a.PortRoutes {
 		if !shared(r) {
 			continue
 		}
+
 		since, asked := was.RouterPorts[r.ExternalPort]
 		if !asked {
 			since = time.Now().UTC()
@@ -181,6 +199,7 @@ func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 		}
 		a.RouterPorts[r.ExternalPort] = since
 	}
+
 	a.ChosenPorts, err = choosePorts(a, taken, from)
 	return a, err
 }
@@ -200,12 +219,14 @@ func (s *Scheduler) portUses(name string, was app.App) portUses {
 	u := portUses{project: app.ProjectOf(name), reserved: s.cfg.ReservedPorts(), router: s.cfg.RouterPorts(), programs: s.cfg.PortsInUse()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	holds := func(a app.App) bool {
 		return len(a.PortRoutes) > 0 && (!a.Compose || !a.ClosesPorts(s.instances(a.Name)))
 	}
 	if holds(was) {
 		u.own = was.OpenPortRoutes()
 	}
+
 	for _, other := range s.apps {
 		if other.Name == name || !holds(other) {
 			continue
@@ -230,12 +251,14 @@ func (u portUses) taken(r app.PortRoute) string {
 			return "used by " + who
 		}
 	}
+
 	atRouter := u.atRouter(r)
 	if r.Protocol == app.TCP && !atRouter && slices.ContainsFunc(u.router, r.Covers) {
 		return "used by the router"
 	}
+
 	for _, o := range u.others {
-		if !r.ConflictsWith(o.route) || atRouter && !r.Passthrough && !o.route.Passthrough {
+		if !r.ConflictsWith(o.route) || (atRouter && !r.Passthrough && !o.route.Passthrough) {
 			continue
 		}
 		if app.ProjectOf(o.app) != u.project { // its name is not for everybody
@@ -243,6 +266,7 @@ func (u portUses) taken(r app.PortRoute) string {
 		}
 		return fmt.Sprintf("used by a %s route of app %q", o.route.Protocol, o.app)
 	}
+
 	if atRouter || slices.Contains(u.own, r) {
 		return "" // if it isn't open, nothing gets worse
 	}

@@ -17,10 +17,12 @@ func TestAssignPorts(t *testing.T) {
 		}
 		return map[int]string{80: "used by the router", 6379: `used by a TCP route of app "redis"`, 20000: "used by the API"}[r.ExternalPort]
 	}
+
 	shared := func(r app.PortRoute) bool { return r.ExternalPort == 80 }
 	named := func(sni string) []app.PortRoute { return []app.PortRoute{{ExternalPort: 8443, SNI: sni}} }
 	auto := func(port int) app.PortRoute { return app.PortRoute{Port: port} }
 	at := func(external, port int) app.PortRoute { return app.PortRoute{ExternalPort: external, Port: port} }
+
 	for _, c := range []struct {
 		name        string
 		routes, had []app.PortRoute
@@ -61,6 +63,7 @@ func TestChoosePorts(t *testing.T) {
 		}
 		return ""
 	}
+
 	for _, c := range []struct {
 		routes    string
 		instances int
@@ -81,15 +84,17 @@ func TestChoosePorts(t *testing.T) {
 			r, _ := app.ParsePortRoute(app.TCP, text)
 			a.PortRoutes = append(a.PortRoutes, r)
 		}
+
 		for i, port := range c.had {
 			a.ChosenPorts = append(a.ChosenPorts, app.PortRoute{ExternalPort: port, Port: 80, PerInstance: true, Index: i})
 		}
+
 		chosen, err := choosePorts(a, taken, portRange{20000, 20009})
 		var got []string
 		for _, r := range chosen {
 			got = append(got, r.ExternalPorts())
 		}
-		if err == nil && strings.Join(got, " ") != c.want || err != nil && (c.want == "" || !strings.Contains(err.Error(), c.want)) {
+		if (err == nil && strings.Join(got, " ") != c.want) || (err != nil && (c.want == "" || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%+v: got %v, %v", c, got, err)
 		}
 	}
@@ -104,6 +109,7 @@ func TestPortsTaken(t *testing.T) {
 			{app.PortRoute{ExternalPort: 9000, LastExternalPort: 9100, Port: 1, LastPort: 101}, "sip.shop"},
 		},
 	}
+
 	for text, want := range map[string]string{
 		"80": "", "80,passthrough": "another project", "443": "another project", "443,passthrough": "another project", "70-90": "the router",
 		"7000-8000": "the API", "8900-9000": `"sip.shop"`, "9100": `"sip.shop"`, "9101": "", "5050": "", "5000-5100": "sshd",

@@ -31,9 +31,11 @@ func (s *Scheduler) saveRange() error {
 func (s *Scheduler) addAddresses(apps []app.App) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.network.Range.IsValid() {
 		return
 	}
+
 	taken := map[netip.Addr]bool{}
 	for i, a := range apps {
 		if !a.Address.IsValid() {
@@ -51,6 +53,7 @@ func (s *Scheduler) UpdateNetwork() { s.planRequested.Notify() }
 func (s *Scheduler) ReportBrain(name string, r wire.BrainReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	r = wire.BrainReport{Tunnel: r.Tunnel, Node: r.Node.Normalized()}
 	if had, ok := s.brains[name]; !ok || had.Tunnel != r.Tunnel || !had.Node.Equal(r.Node) {
 		if s.brains == nil {
@@ -104,20 +107,23 @@ func (s *Scheduler) currentNodes(cells []app.Cell) map[string]app.Node {
 	for id, n := range s.network.Nodes {
 		name, hasNoCell := strings.CutPrefix(id, brainNode)
 		_, known := s.knownCells[name]
-		if _, isBrain := s.brains[name]; known != hasNoCell && (known || isBrain) || time.Since(s.started) <= s.cfg.RestartGrace {
+		if _, isBrain := s.brains[name]; (known != hasNoCell && (known || isBrain)) || time.Since(s.started) <= s.cfg.RestartGrace {
 			nodes[id] = n
 		}
 	}
+
 	for _, c := range cells {
 		if n := s.reports[c.ID].Node; len(n.ControlPorts) > 0 {
 			nodes[c.ID] = n.Normalized()
 		}
 	}
+
 	for name, r := range s.brains {
 		if len(r.Node.ControlPorts) > 0 {
 			nodes[brainNode+name] = r.Node
 		}
 	}
+
 	maps.DeleteFunc(nodes, func(_ string, n app.Node) bool { return len(n.ControlPorts) == 0 })
 	return nodes
 }
@@ -135,9 +141,11 @@ func (s *Scheduler) NodeNetwork(name string) *wire.CellNetwork {
 func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.network.Range.IsValid() {
 		return nil
 	}
+
 	var missing []string
 	changed := map[string]app.NetworkCell{}
 	for id, c := range s.network.Cells {
@@ -147,17 +155,20 @@ func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 			changed[id] = c
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(s.brains)) {
 		if s.brains[name].Tunnel != (app.Tunnel{}) && !slices.ContainsFunc(cells, func(c app.Cell) bool { return c.ID == name }) {
 			cells = append(slices.Clip(cells), app.Cell{ID: name})
 		}
 	}
+
 	for _, c := range cells {
 		known, ok := s.network.Cells[c.ID]
 		if !ok {
 			missing = append(missing, c.ID)
 			continue
 		}
+
 		now := known
 		t := cmp.Or(s.reports[c.ID].Tunnel, s.brains[c.ID].Tunnel)
 		if t != (app.Tunnel{}) && (t.PublicKey == known.PublicKey || !s.isKeyOfOther(c.ID, t.PublicKey, changed)) {
@@ -170,11 +181,13 @@ func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 			changed[c.ID] = now
 		}
 	}
+
 	nodes := s.currentNodes(cells)
 	sameNodes := maps.EqualFunc(nodes, s.network.Nodes, app.Node.Equal)
 	if len(missing)+len(changed) == 0 && sameNodes {
 		return nil
 	}
+
 	n := s.network.WithCells(missing)
 	n.Nodes = nodes
 	for _, id := range missing {
@@ -184,6 +197,7 @@ func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 			n.Cells[id] = c
 		}
 	}
+
 	maps.Copy(n.Cells, changed)
 	if len(changed) == 0 && len(n.Cells) == len(s.network.Cells) && sameNodes {
 		return nil
@@ -209,6 +223,7 @@ func (s *Scheduler) isKeyOfOther(cell, key string, changed map[string]app.Networ
 func (s *Scheduler) CloseTunnel(cell string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	s.mu.Lock()
 	r := s.reports[cell]
 	r.Tunnel = app.Tunnel{}
@@ -217,10 +232,12 @@ func (s *Scheduler) CloseTunnel(cell string) error {
 	}
 	n := s.network.WithCells(nil)
 	s.mu.Unlock()
+
 	c := n.Cells[cell]
 	if c.PublicKey == "" {
 		return nil
 	}
+
 	c.Tunnel = app.Tunnel{}
 	n.Cells[cell] = c
 	return s.commit(app.StoreChange{PutNetwork: &n})
@@ -257,8 +274,10 @@ func (s *Scheduler) SetDomain(_ context.Context, domain string, added bool) erro
 // applyNetwork replaces the private network. The caller holds s.mu.
 func (s *Scheduler) applyNetwork(n app.ClusterNetwork) {
 	before := s.network
-	s.network, s.peers = n, n.Peers()
-	otherNodes := !maps.EqualFunc(before.Nodes, n.Nodes, app.Node.Equal) || len(n.Nodes) > 0 && len(before.Cells) != len(n.Cells)
+	s.network = n
+	s.peers = n.Peers()
+
+	otherNodes := !maps.EqualFunc(before.Nodes, n.Nodes, app.Node.Equal) || (len(n.Nodes) > 0 && len(before.Cells) != len(n.Cells))
 	for id, c := range n.Cells {
 		if known, ok := before.Cells[id]; !ok || c.NoHostPorts != known.NoHostPorts || !slices.Equal(before.Domains, n.Domains) || otherNodes {
 			s.notifyCell(id)
@@ -275,10 +294,13 @@ func (s *Scheduler) cellNetwork(cell string) *wire.CellNetwork {
 	if !ok {
 		return nil
 	}
+
 	n := &wire.CellNetwork{
 		Range: s.network.Range, Subnet: c.Subnet, NoHostPorts: c.NoHostPorts, Domains: s.network.Domains, Egress: map[string]app.Egress{},
 	}
-	n.Nodes, n.Sources = app.MergeNodes(slices.Collect(maps.Values(s.network.Nodes))...), s.network.ContainerSources(cell)
+	n.Nodes = app.MergeNodes(slices.Collect(maps.Values(s.network.Nodes))...)
+	n.Sources = s.network.ContainerSources(cell)
+
 	for name, p := range s.projects {
 		if p.Egress != nil {
 			n.Egress[name] = *p.Egress

@@ -17,13 +17,16 @@ func (s *Scheduler) Problems() []app.Problem {
 				continue
 			}
 			if t, err := s.Task(r.Task); err == nil && t.State == app.Pending {
-				sch.History[i].State, sch.History[i].Reason = t.State, t.Reason
+				sch.History[i].State = t.State
+				sch.History[i].Reason = t.Reason
 			}
 		}
+
 		if p, failing := sch.Failure(); failing {
 			all = append(all, p)
 		}
 	}
+
 	for _, v := range s.Volumes().List() {
 		if p, failing := v.Failure(); failing {
 			all = append(all, p)
@@ -36,6 +39,7 @@ func (s *Scheduler) Problems() []app.Problem {
 func (s *Scheduler) CellProblems() []app.Problem {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var all []app.Problem
 	for _, cell := range slices.Sorted(maps.Keys(s.reports)) {
 		if s.cellUnavailable(cell) {
@@ -44,10 +48,12 @@ func (s *Scheduler) CellProblems() []app.Problem {
 		if p, lasts := s.checksOf(cell).problem(cell); lasts {
 			all = append(all, p)
 		}
+
 		for _, p := range s.reports[cell].Problems {
 			p.Cell = cell
 			all = append(all, p)
 		}
 	}
+
 	return all
 }

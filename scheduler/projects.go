@@ -15,16 +15,19 @@ import (
 func (s *Scheduler) Projects() []app.Project {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	all := map[string]app.Project{}
 	for name := range s.apps {
 		project := app.ProjectOf(name)
 		all[project] = s.project(project)
 	}
+
 	for name, p := range s.projects {
 		if !reflect.DeepEqual(p, app.Project{Name: name}) {
 			all[name] = p
 		}
 	}
+
 	usage := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })
 	list := make([]app.Project, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -62,6 +65,7 @@ func (s *Scheduler) addDefaultEgress(cell string, w wire.CellDesiredState) {
 			add(assignments[i].App.Name)
 		}
 	}
+
 	for i := range s.reports[cell].Instances {
 		add(s.reports[cell].Instances[i].App)
 	}
@@ -84,9 +88,11 @@ func (s *Scheduler) project(name string) app.Project {
 func (s *Scheduler) ChangeProject(_ context.Context, name string, change func(app.Project) app.Project) (app.Project, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	s.mu.Lock()
 	p := s.project(name)
 	s.mu.Unlock()
+
 	p, err := s.withVolumeLimit(change(p))
 	if err = cmp.Or(p.Validate(), err); err != nil {
 		return app.Project{}, err

@@ -48,12 +48,16 @@ func (s *Scheduler) headroom(tasks []placement.Task, attempts map[string]bool) [
 	if len(limited) == 0 {
 		return nil
 	}
-	asked, held := app.NewQuotaCounter(s.projects), map[string]app.QuotaUsage{}
+
+	asked := app.NewQuotaCounter(s.projects)
+	held := map[string]app.QuotaUsage{}
 	hold := func(p app.Project, memoryMB int) {
 		u := held[p.Name]
-		u.MemoryMB, u.Instances = u.MemoryMB+cmp.Or(memoryMB, p.DefaultLimitMB()), u.Instances+1
+		u.MemoryMB = u.MemoryMB + cmp.Or(memoryMB, p.DefaultLimitMB())
+		u.Instances = u.Instances + 1
 		held[p.Name] = u
 	}
+
 	for name := range s.apps {
 		if project := s.projectOf(name); project.HasQuota() {
 			a := s.apps[name]
@@ -67,13 +71,16 @@ func (s *Scheduler) headroom(tasks []placement.Task, attempts map[string]bool) [
 			}
 		}
 	}
+
 	for _, t := range tasks {
 		if project := s.projectOf(t.Name); project.HasQuota() {
-			if asked.AddTask(new(s.tasks.byName[t.Name])); t.Cell != "" {
+			asked.AddTask(new(s.tasks.byName[t.Name]))
+			if t.Cell != "" {
 				hold(project, t.App.MemoryMB)
 			}
 		}
 	}
+
 	for name, reported := range s.index.reportedByApp {
 		if project := s.projectOf(name); project.HasQuota() {
 			for _, in := range reported {
@@ -91,7 +98,8 @@ func (s *Scheduler) headroomOf(name string) app.Headroom {
 	least := app.Headroom{MemoryMB: math.MaxInt, Instances: math.MaxInt}
 	for _, room := range s.headroom(s.taskInput(time.Now())) {
 		if slices.Contains(room.Projects, app.ProjectOf(name)) {
-			least.MemoryMB, least.Instances = min(least.MemoryMB, room.MemoryMB), min(least.Instances, room.Instances)
+			least.MemoryMB = min(least.MemoryMB, room.MemoryMB)
+			least.Instances = min(least.Instances, room.Instances)
 		}
 	}
 	return least
@@ -113,6 +121,7 @@ func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool)
 		}
 		projects[p.Name] = before
 	}
+
 	counter := app.NewQuotaCounter(projects)
 	counter.ClusterSettings = s.volumes.ClusterSettingsAfter(c)
 	for name, a := range afterChange(s.apps, c.PutApps, func(a *app.App) string { return a.Name }, c.DeleteApps) {
@@ -121,13 +130,16 @@ func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool)
 			counter.AddApp(&a, from, s.placedMemory(name, c.DeletePlacements))
 		}
 	}
+
 	active := make(map[string]app.Task, len(s.tasks.active))
 	for name := range s.tasks.active {
 		active[name] = s.tasks.byName[name]
 	}
+
 	for _, t := range afterChange(active, c.PutTasks, func(t *app.Task) string { return t.Name }, c.DeleteTasks) {
 		counter.AddTask(&t)
 	}
+
 	s.volumes.Count(counter, c)
 	return counter.Usage()
 }
@@ -139,11 +151,14 @@ func afterChange[T any](all map[string]T, put []T, key func(*T) string, deleted 
 		for _, k := range deleted {
 			changed[k] = true
 		}
+
 		for i := range put {
-			if changed[key(&put[i])] = true; !yield(key(&put[i]), put[i]) {
+			changed[key(&put[i])] = true
+			if !yield(key(&put[i]), put[i]) {
 				return
 			}
 		}
+
 		for k, v := range all {
 			if !changed[k] && !yield(k, v) {
 				return
@@ -189,11 +204,13 @@ func (s *Scheduler) fitToQuota(before, a app.App, c app.StoreChange) (app.App, a
 	if limit == 0 {
 		return a, c, nil
 	}
+
 	var err error
 	switch grows := a.DesiredInstances() > before.DesiredInstances(); {
 	case a.MemoryMB > 0:
 	case len(c.PutRevisions) > 0:
-		a.MemoryMB, c.PutRevisions[0].App.MemoryMB = limit, limit
+		a.MemoryMB = limit
+		c.PutRevisions[0].App.MemoryMB = limit
 	case grows || a.Revision != before.Revision:
 		a.MemoryMB = limit
 		a, c, err = s.newRevision(before, a, app.RolloutOptions{}, "quota")
@@ -206,21 +223,27 @@ func (s *Scheduler) fitToQuota(before, a app.App, c app.StoreChange) (app.App, a
 func (s *Scheduler) withSafeFallback(before, a app.App) app.App {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	from := s.fallbackOf(&a)
-	if from == nil || from.MemoryMB != 0 && from.MemoryMB <= a.MemoryMB {
+	if from == nil || (from.MemoryMB != 0 && from.MemoryMB <= a.MemoryMB) {
 		return a
 	}
-	r, had := *a.Rollout, before.DesiredInstances()
+
+	r := *a.Rollout
+	had := before.DesiredInstances()
 	if old := before.Rollout; old != nil && !old.Ended() {
 		had = old.InstancesAfterFailure(had)
 	}
+
 	switch {
 	case a.DesiredInstances() <= had, r.Strategy == app.Canary: // a canary starts further instances at the old revision anyway
 	case had == 0: // there's nothing to replace, or to return to
-		r.State, r.EndedAt = app.RolloutDone, time.Now().UTC()
+		r.State = app.RolloutDone
+		r.EndedAt = time.Now().UTC()
 	default:
 		r.FromInstances = had
 	}
+
 	a.Rollout = &r
 	return a
 }
@@ -230,6 +253,7 @@ func (s *Scheduler) withSafeFallback(before, a app.App) app.App {
 func (s *Scheduler) withVolumeLimit(p app.Project) (app.Project, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if p.Quota.VolumeMB == nil || s.projects[p.Name].Quota.VolumeMB != nil {
 		return p, nil
 	}

@@ -62,6 +62,7 @@ func (s quotaTest) step() []wire.Assignment {
 	time.Sleep(2 * time.Second)
 	w, err := s.DesiredState("a")
 	s.ok(nil, err)
+
 	r := wire.CellReport{Cell: "a"}
 	for _, as := range w.Assignments {
 		in := app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: "a", State: app.Running, MemoryMB: as.App.MemoryMB}
@@ -69,18 +70,21 @@ func (s quotaTest) step() []wire.Assignment {
 			in.State = app.Claimed
 		}
 		if as.App.Image == "bad" {
-			in.State, in.Crashes = app.Crashed, 3
+			in.State = app.Crashed
+			in.Crashes = 3
 		}
 		if as.Task == nil {
 			r.Instances = append(r.Instances, in)
 		}
 	}
+
 	if s.neverStop != nil {
 		for _, in := range r.Instances {
 			s.neverStop[in.ID] = in
 		}
 		r.Instances = slices.Collect(maps.Values(s.neverStop))
 	}
+
 	s.ok(nil, s.Report(r))
 	return w.Assignments
 }
@@ -107,7 +111,8 @@ func (s quotaTest) update(name string, how app.Strategy, change func(*app.App)) 
 
 func sized(name string, instances, memoryMB int, volumes ...string) app.App {
 	a := webApp(instances)
-	a.Name, a.MemoryMB = name, memoryMB
+	a.Name = name
+	a.MemoryMB = memoryMB
 	for _, v := range volumes {
 		a.Volumes = append(a.Volumes, app.Volume{Source: v, Path: "/" + v})
 	}
@@ -164,8 +169,13 @@ func TestFailedRolloutStaysWithinTheQuota(t *testing.T) {
 		s.ok(s.Create(asAdmin(s.t), sized("web", 2, 512)))
 		s.settle()
 		split := func(image string) func(*app.App) {
-			return func(a *app.App) { a.Instances, a.MemoryMB, a.Image = 8, 128, image }
+			return func(a *app.App) {
+				a.Instances = 8
+				a.MemoryMB = 128
+				a.Image = image
+			}
 		}
+
 		s.refused(s.update("web", app.Canary, split("img")))
 		for _, tt := range []struct {
 			image string
@@ -195,12 +205,14 @@ func TestStoppingInstancesCanOnlyDoubleTheQuota(t *testing.T) {
 					s.settle()
 					change(s)
 				}
+
 				s.settle()
 				st, _ := s.Status("web")
 				explained := slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return strings.Contains(in.Reason, "twice its quota") })
 				if len(s.neverStop) != 4 || !explained {
 					s.t.Errorf("%s: got %+v, want 4 containers, and a reason for those that wait", name, st.Instances)
 				}
+
 				s.neverStop = nil
 				if all := s.settle(); len(all) != 2 || all[0].App.Revision != s.app("web").Revision {
 					s.t.Errorf("%s: after the old instances have stopped, got %+v", name, all)
@@ -216,6 +228,7 @@ func TestStalledRolloutsCanOnlyDoubleTheQuota(t *testing.T) {
 		s.ok(s.Create(asAdmin(s.t), sized("web", 1, 1024)))
 		s.settle()
 		s.stalls = func(as wire.Assignment) bool { return as.Index < 1024/as.App.MemoryMB/2 } // replacements never become healthy
+
 		for n := 2; n <= 64; n *= 2 {
 			s.ok(s.update("web", app.Rolling, func(a *app.App) { a.Instances, a.MemoryMB = n, 1024/n }))
 			memory := 0
@@ -237,6 +250,7 @@ func TestInstancesThatFitNowhereAreLimited(t *testing.T) {
 		if _, err := s.Create(asAdmin(s.t), sized("more", 0, 16)); !errors.Is(err, app.ErrInvalid) {
 			s.t.Errorf("beyond the limit: got %v", err)
 		}
+
 		s.ok(s.Create(asAdmin(s.t), sized("more.other", 1, 16)))
 		s.ok(s.Restart(asAdmin(s.t), "app0", -1))
 		s.ok(s.SetStopped(asAdmin(s.t), "app0", true))
@@ -251,6 +265,7 @@ func TestBuildsOfAProjectWaitForTheirTurn(t *testing.T) {
 			b.Restricted = true
 			s.ok(s.CreateTask(asAdmin(s.t), b))
 		}
+
 		running := func(want int) []wire.Assignment {
 			time.Sleep(time.Second)
 			w, _ := s.DesiredState("a")
@@ -259,9 +274,11 @@ func TestBuildsOfAProjectWaitForTheirTurn(t *testing.T) {
 			}
 			return w.Tasks
 		}
+
 		for range app.MaxProjectBuilds + 2 {
 			build("shop")
 		}
+
 		first := running(app.MaxProjectBuilds)[0]
 		build("bank")
 		running(app.MaxProjectBuilds + 1)
@@ -276,6 +293,7 @@ func TestDefaultMemoryLimit(t *testing.T) {
 		for _, name := range []string{"kept", "scaled", "restarted", "started"} {
 			s.ok(s.Create(ctx, sized(name, 1, 0)))
 		}
+
 		s.ok(s.SetStopped(ctx, "started", true))
 		s.settle()
 		s.setQuota(app.Quota{MemoryMB: new(4096)})
@@ -289,11 +307,13 @@ func TestDefaultMemoryLimit(t *testing.T) {
 		s.ok(s.CreateSchedule(ctx, app.Schedule{Name: "often", Cron: "* * * * *", Task: sizedTask("often", 0)}))
 		s.settle()
 		s.ok(s.Rollback(ctx, "restarted", 1))
+
 		for _, as := range s.settle() {
 			if (as.App.MemoryMB == app.DefaultMemoryMB) == (as.App.Name == "kept") {
 				s.t.Errorf("%s has a limit of %d MiB", as.App.Name, as.App.MemoryMB)
 			}
 		}
+
 		if u := s.Projects()[0].Usage; u.Unlimited != 1 || u.MemoryMB != u.Instances*app.DefaultMemoryMB || s.app("new").Revision != 1 {
 			s.t.Errorf("got the usage %+v, and revision %d after an update that changes nothing", u, s.app("new").Revision)
 		}
@@ -307,12 +327,14 @@ func TestGlobalAppsGrowUpToTheQuota(t *testing.T) {
 			a.Global = true
 			return a
 		}
+
 		s.ok(s.Create(asAdmin(s.t), global("agent")))
 		s.cells.Set(aliveCell("a", 512), aliveCell("b", 512), aliveCell("c", 512))
 		s.settle()
 		if n := s.app("agent").Instances; n != 2 {
 			s.t.Errorf("got %d instances on three cells, want the 2 of the quota", n)
 		}
+
 		s.setQuota(app.Quota{Instances: new(5)})
 		s.settle()
 		s.refused(s.Create(asAdmin(s.t), global("second")))
@@ -355,8 +377,13 @@ func TestQuotaCountsInstancesOfAbandonedRevisions(t *testing.T) {
 		s.settle()
 		s.ok(s.update("web", app.Canary, func(a *app.App) { a.MemoryMB = 512 }))
 		s.step()
+
 		small := func(n int) func(*app.App) {
-			return func(a *app.App) { a.MemoryMB, a.Instances, a.Image = 128, n, "bad" }
+			return func(a *app.App) {
+				a.MemoryMB = 128
+				a.Instances = n
+				a.Image = "bad"
+			}
 		}
 		s.refused(s.update("web", app.Rolling, small(6)))
 		s.ok(s.update("web", app.Rolling, small(5)))
@@ -378,10 +405,14 @@ func testRandomChanges(t *testing.T, seed uint64) {
 				s.randomChange(rand.New(rand.NewPCG(seed, round<<8|user)))
 				synctest.Wait()
 			}
-			if s.step(); round%4 < 3 {
+
+			s.step()
+			if round%4 < 3 {
 				continue
 			}
-			memory, indices := 0, map[string]int{}
+
+			memory := 0
+			indices := map[string]int{}
 			for _, as := range s.settle() {
 				key := fmt.Sprint(as.App.Name, "/", as.Index)
 				memory += max(0, as.App.MemoryMB-indices[key])
@@ -399,7 +430,8 @@ func testRandomChanges(t *testing.T, seed uint64) {
 
 // randomChange ignores errors, since most changes are refused.
 func (s quotaTest) randomChange(r *rand.Rand) {
-	ctx, name := asAdmin(s.t), fmt.Sprint("app", r.IntN(3))
+	ctx := asAdmin(s.t)
+	name := fmt.Sprint("app", r.IntN(3))
 	a := sized(name, r.IntN(7), []int{0, 64, 512}[r.IntN(3)], []string{"data"}[:r.IntN(2)]...)
 	switch r.IntN(8) {
 	case 0:
@@ -414,7 +446,10 @@ func (s quotaTest) randomChange(r *rand.Rand) {
 		s.Promote(ctx, name)
 	default:
 		s.update(name, []app.Strategy{app.Rolling, app.Recreate, app.Canary}[r.IntN(3)], func(to *app.App) {
-			to.Instances, to.MemoryMB, to.Volumes, to.Image = a.Instances, a.MemoryMB, a.Volumes, []string{"img", "bad"}[r.IntN(2)]
+			to.Instances = a.Instances
+			to.MemoryMB = a.MemoryMB
+			to.Volumes = a.Volumes
+			to.Image = []string{"img", "bad"}[r.IntN(2)]
 		})
 	}
 }

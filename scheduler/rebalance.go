@@ -39,13 +39,16 @@ func (s *Scheduler) Rebalance(ctx context.Context, maxInFlight int) (app.Rebalan
 	if maxInFlight == 0 {
 		maxInFlight = app.DefaultRebalanceInFlight
 	}
+
 	b := s.RebalanceStatus()
 	if len(b.Moves) == 0 {
 		return b, nil
 	}
+
 	s.mu.Lock()
 	s.rebalancing.maxInFlight = maxInFlight
 	s.mu.Unlock()
+
 	s.cfg.EmitEvent(app.Event{Kind: app.EventRebalanceStarted, Index: app.NoIndex,
 		Actor: app.ActorFromContext(ctx), Message: fmt.Sprintf("%d instances to move", len(b.Moves))})
 	s.planRequested.Notify()
@@ -71,6 +74,7 @@ func (s *Scheduler) startMoves(cells []app.Cell) error {
 	if left <= 0 {
 		return nil
 	}
+
 	moves := placement.PlanRebalance(s.planInput(cells, time.Now()), min(left, maxBatch))
 	var c app.StoreChange
 	s.mu.Lock()
@@ -81,21 +85,25 @@ func (s *Scheduler) startMoves(cells []app.Cell) error {
 		c.PutPlacements = append(c.PutPlacements, old,
 			app.Placement{ID: app.NewGUID(), App: m.App, Index: m.Index, Cell: m.To, Revision: old.Revision, At: time.Now().UTC()})
 	}
+
 	done := len(moves) == 0 && len(s.rebalancing.moving) == 0
 	if done {
 		s.rebalancing.maxInFlight = 0
 		s.changed.Notify()
 	}
 	s.mu.Unlock()
+
 	if err := s.commit(c); err != nil {
 		return err
 	}
+
 	for _, m := range moves {
 		s.cfg.Log.Info("instance moves", "app", m.App, "instance", m.Index, "cell", m.To, "reason", m.Reason)
 		s.cfg.EmitEvent(app.Event{
 			Kind: app.EventInstanceMoved, App: m.App, Index: m.Index, Cell: m.To, Instance: m.ID, Message: "from " + m.From + ": " + m.Reason,
 		})
 	}
+
 	if done {
 		s.cfg.EmitEvent(app.Event{Kind: app.EventRebalanceEnded, Index: app.NoIndex, Message: "nothing left to move"})
 	}
@@ -123,6 +131,7 @@ func (s *Scheduler) rebalanceToNewCell(was, is app.Cell) {
 func (s *Scheduler) planInput(cells []app.Cell, now time.Time) placement.Input {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	f := placement.Input{
 		Apps: slices.Collect(maps.Values(s.apps)), Revisions: maps.Clone(s.specs), Drains: maps.Clone(s.drains),
 		Cells: s.allCells(cells), Images: map[string][]string{}, VolumeCells: s.volumes.Locations(), Options: s.cfg.Placement,
@@ -132,9 +141,11 @@ func (s *Scheduler) planInput(cells []app.Cell, now time.Time) placement.Input {
 		placed, _ := s.observedInstances(name, now)
 		f.Instances = append(f.Instances, placed...)
 	}
+
 	for cell, r := range s.reports {
 		f.Images[cell] = r.Images
 	}
+
 	f.Tasks, _ = s.taskInput(now)
 	return f
 }

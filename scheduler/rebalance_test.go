@@ -17,6 +17,7 @@ func TestRebalanceStartsNewBeforeOld(t *testing.T) {
 	if err := s.Drain(ctx, "a", 10); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "a is empty", func() bool { return placedOn(s, "web") == "b b b" })
 	if err := s.Undrain(ctx, "a"); err != nil {
 		t.Fatal(err)
@@ -27,6 +28,7 @@ func TestRebalanceStartsNewBeforeOld(t *testing.T) {
 	if b, err := s.Rebalance(ctx, 0); err != nil || !b.Running || len(b.Moves) != 1 {
 		t.Fatalf("rebalance: %+v, %v", b, err)
 	}
+
 	until(t, s, "spread again", func() bool {
 		st, _ := s.Status("web")
 		healthy := 0
@@ -40,6 +42,7 @@ func TestRebalanceStartsNewBeforeOld(t *testing.T) {
 		}
 		return !s.RebalanceStatus().Running && len(st.Instances) == 3 && strings.Contains(placedOn(s, "web"), "a")
 	})
+
 	if b := s.RebalanceStatus(); len(b.Moves) > 0 {
 		t.Errorf("still to move: %+v", b)
 	}
@@ -53,9 +56,11 @@ func TestNewCellIsRebalanced(t *testing.T) {
 	for _, id := range []string{"a", "b"} {
 		o.follow(t, s, id)
 	}
+
 	if _, err := s.Create(asAdmin(t), webApp(4)); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "four run", func() bool { return revisions(s, "web") == "1 1 1 1" })
 	g.Set(aliveCell("a", 2048), aliveCell("b", 2048))
 	until(t, s, "two are on the new cell", func() bool {

@@ -28,21 +28,25 @@ func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 		}
 		return max(a.Instances, 1)
 	}
+
 	for _, a := range c.PutApps {
 		more := count(a)
 		if before, exists := s.apps[a.Name]; exists {
 			more -= count(before)
 		}
+
 		project := app.ProjectOf(a.Name)
 		if more <= 0 {
 			continue
 		}
+
 		total, capacity := more, 0
 		for name, other := range s.apps {
 			if app.ProjectOf(name) == project {
 				total += count(other)
 			}
 		}
+
 		for _, cell := range s.knownCells {
 			capacity += cell.Capacity.Containers
 		}
@@ -51,6 +55,7 @@ func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 				"scale down or remove some", project, total, limit)
 		}
 	}
+
 	return nil
 }
 
@@ -83,6 +88,7 @@ func (r recordCounter) check(c app.StoreChange) error {
 			return app.Invalid("project %s has %d %s, which is the limit for each project: remove some", g.project, r.totals[g], g.kind)
 		}
 	}
+
 	return nil
 }
 
@@ -90,12 +96,15 @@ func (r recordCounter) check(c app.StoreChange) error {
 func (r recordCounter) apply(c app.StoreChange) {
 	sizes := recordSizes(c)
 	for g, more := range r.growth(sizes) {
-		if r.totals[g] += more; r.totals[g] == 0 {
+		r.totals[g] += more
+		if r.totals[g] == 0 {
 			delete(r.totals, g)
 		}
 	}
+
 	for key, size := range sizes {
-		if r.sizes[key] = size; size == 0 {
+		r.sizes[key] = size
+		if size == 0 {
 			delete(r.sizes, key)
 		}
 	}
@@ -120,6 +129,7 @@ func recordSizes(c app.StoreChange) map[recordKey]int {
 		encoded, _ := json.Marshal(record) // the store encodes it, too, and reports errors
 		sizes[key] = max(len(encoded), minRecordBytes)
 	}
+
 	revision := func(name string, number uint64) recordKey {
 		return recordKey{"revisions", name, strconv.FormatUint(number, 10)}
 	}
@@ -131,6 +141,7 @@ func recordSizes(c app.StoreChange) map[recordKey]int {
 			sizes[recordKey{kind, name, ""}] = 0
 		}
 	}
+
 	for _, k := range c.DeleteRevisions {
 		sizes[revision(k.App, k.Number)] = 0
 	}
@@ -138,24 +149,28 @@ func recordSizes(c app.StoreChange) map[recordKey]int {
 		name, version, _ := strings.Cut(key, "/")
 		sizes[recordKey{"secrets", name, version}] = 0
 	}
+
 	for _, h := range c.DeleteHostPaths {
 		sizes[hostPath(h)] = 0
 	}
 	for _, h := range c.PutHostPaths {
 		put(hostPath(h), h)
 	}
+
 	for _, r := range c.PutRevisions {
 		put(revision(r.App.Name, r.App.Revision), r)
 	}
 	for _, t := range c.PutTasks {
 		put(recordKey{"tasks", t.Name, ""}, t)
 	}
+
 	for _, sch := range c.PutSchedules {
 		put(recordKey{"schedules", sch.Name, ""}, sch)
 	}
 	for _, v := range c.PutSecrets {
 		put(recordKey{"secrets", v.Name, v.Version}, v)
 	}
+
 	for _, d := range c.PutLogDrains {
 		put(recordKey{"log drains", d.Name, ""}, d)
 	}

@@ -28,10 +28,13 @@ func TestRecordsAreLimitedForEachProject(t *testing.T) {
 		for i := range tt.limit {
 			r.apply(tt.put(fmt.Sprint("x", i, ".shop")))
 		}
+
 		if err := r.check(tt.put("more.shop")); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("one more than %d: got %v", tt.limit, err)
 		}
-		replaced, other := r.check(tt.put("x1.shop")), r.check(tt.put("more.blog"))
+
+		replaced := r.check(tt.put("x1.shop"))
+		other := r.check(tt.put("more.blog"))
 		r.apply(tt.first)
 		if err := errors.Join(replaced, other, r.check(tt.put("more.shop"))); err != nil {
 			t.Errorf("replacing one of %d, in another project, and after a deletion: %v", tt.limit, err)

@@ -154,11 +154,13 @@ func (s *Scheduler) givenInstance(cell, id, name string) (cellreport.Instance, b
 		}
 		return in, true
 	}
+
 	for _, attempt := range s.tasks.byName[name].Attempts {
 		if attempt.ID == id {
 			return cellreport.Instance{Cell: attempt.Cell, App: name, IsTask: true}, true
 		}
 	}
+
 	if was := s.index.reportedByApp[name][reportKey{cell, id}]; was != nil && !was.Stray { // it's still stopping
 		return cellreport.Instance{Cell: cell, App: name, Index: was.Index, IsTask: was.Task != nil}, true
 	}

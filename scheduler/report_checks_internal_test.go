@@ -48,11 +48,13 @@ func newReportRig(t *testing.T) *reportRig {
 		a := app.App{Name: name, Spec: app.Spec{Image: "img"}, Scale: app.Scale{Instances: n}, AppStatus: app.AppStatus{Revision: 1}}
 		return a.WithDefaults()
 	}
+
 	web, db := newApp("web", 2), newApp("db.bank", 1)
 	db.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
 	job := app.Task{Name: "job", App: newApp("job", 1)}.WithDefaults()
 	job.State = app.Claimed
 	job.Attempts = []app.Attempt{{ID: "job-1", Cell: "b"}}
+
 	r.must(r.store.Commit(app.StoreChange{
 		PutApps: []app.App{web, db}, PutRevisions: []app.Revision{{App: web}, {App: db}}, PutTasks: []app.Task{job},
 		PutPlacements: []app.Placement{
@@ -114,6 +116,7 @@ func (r *reportRig) honest(cell string) wire.CellReport {
 		}
 		report.Instances = append(report.Instances, in)
 	}
+
 	return report
 }
 
@@ -180,10 +183,12 @@ func FuzzReports(f *testing.F) {
 	for seed := range 8 {
 		f.Add(uint64(seed), uint8(4*seed))
 	}
+
 	f.Fuzz(func(t *testing.T, seed uint64, rarity uint8) {
 		r := newReportRig(t)
 		random := rand.New(rand.NewPCG(seed, 0))
-		bank, webOnA := r.instances("db.bank"), r.backends("web")[0]
+		bank := r.instances("db.bank")
+		webOnA := r.backends("web")[0]
 		r.events = nil
 
 		for range 40 {

@@ -28,6 +28,7 @@ func (d *reportDiffer) diff(before, after []app.Instance, isNew func(id string) 
 	for i := range before {
 		was[before[i].ID] = &before[i]
 	}
+
 	var es []app.Event
 	for _, in := range after {
 		old, known := was[in.ID]
@@ -35,6 +36,7 @@ func (d *reportDiffer) diff(before, after []app.Instance, isNew func(id string) 
 		if in.Cause == app.CauseKilled && (!known || old.Cause != app.CauseKilled) && !in.Stray {
 			es = append(es, killEvent(in))
 		}
+
 		switch {
 		case in.Stray, in.Task != nil: // tasks have their own events
 		case known:
@@ -45,6 +47,7 @@ func (d *reportDiffer) diff(before, after []app.Instance, isNew func(id string) 
 			es = append(es, withActions(d.diffInstance(none, in, now), none, in)...)
 		}
 	}
+
 	for _, in := range before { // not over the map, to keep the order
 		if _, gone := was[in.ID]; gone && !in.Stray && in.Task == nil && in.State != app.Completed {
 			delete(d.unstableSince, in.ID)
@@ -69,8 +72,10 @@ func withActions(es []app.Event, old, in app.Instance) []app.Event {
 	case len(es) == 0:
 		es = append(es, instanceEvent(app.EventInstanceStarted, in, "its container is %s", in.ContainerState()))
 	}
+
 	last := &es[len(es)-1]
-	if last.Actions = actions; slices.Contains(actions, "die") {
+	last.Actions = actions
+	if slices.Contains(actions, "die") {
 		last.ExitCode = in.LastExit.Code
 	}
 	return es
@@ -79,7 +84,7 @@ func withActions(es []app.Event, old, in app.Instance) []app.Event {
 // diffInstance returns the events between two reports of one instance.
 func (d *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.Event {
 	var es []app.Event
-	if n := in.Crashes - old.Crashes; n > 0 || in.State == app.Crashed && old.State != app.Crashed {
+	if n := in.Crashes - old.Crashes; n > 0 || (in.State == app.Crashed && old.State != app.Crashed) {
 		delete(d.unstableSince, in.ID)
 		if reportsCrash(in.Crashes, max(n, 1)) || in.Reason != old.Reason {
 			es = append(es, crashEvent(old, in))
@@ -88,6 +93,7 @@ func (d *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.E
 	if in.Halted() && in.Exits == old.Exits {
 		return es // no process has ended
 	}
+
 	if in.State == app.Completed && (old.State != app.Completed || in.Exits != old.Exits) {
 		e := instanceEvent(app.EventInstanceCompleted, in, "%s", in.Reason)
 		if in.Halted() {
@@ -96,12 +102,14 @@ func (d *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.E
 		e.GUID = old.GUID
 		return append(es, e)
 	}
+
 	if in.Pull != nil && old.Pull == nil {
 		es = append(es, instanceEvent(app.EventInstancePulling, in, "pulling its image"))
 	}
 	if in.State == app.Claimed && in.GUID != "" && in.GUID != old.GUID && in.Crashes < crashLoopThreshold {
 		es = append(es, instanceEvent(app.EventInstanceStarted, in, "its container has started"))
 	}
+
 	up, wasUp := in.Started(), old.Started() && old.GUID == in.GUID
 	switch since, quiet := d.unstableSince[in.ID]; {
 	case up && !wasUp && in.Crashes >= crashLoopThreshold:
@@ -114,7 +122,8 @@ func (d *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.E
 		delete(d.unstableSince, in.ID)
 		es = append(es, instanceEvent(app.EventInstanceRunning, in, "healthy for %s after %d crashes", app.StableTime, in.Crashes))
 	}
-	if up && in.Unready && (wasUp && !old.Unready || failsReadiness(in) && !(wasUp && failsReadiness(old))) {
+
+	if up && in.Unready && ((wasUp && !old.Unready) || (failsReadiness(in) && !(wasUp && failsReadiness(old)))) {
 		es = append(es, instanceEvent(app.EventInstanceUnready, in, "it gets no requests: %s", in.Reason))
 	}
 	if up && !in.Unready && wasUp && old.Unready {
@@ -131,14 +140,15 @@ func (d *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.E
 
 // failsReadiness reports whether an instance isn't ready although it should be by now.
 func failsReadiness(in app.Instance) bool {
-	return in.Cause == app.CauseUnready || in.Cause == app.CauseReadyTimeout || in.Cause == app.CauseAtWork && in.Unready
+	return in.Cause == app.CauseUnready || in.Cause == app.CauseReadyTimeout || (in.Cause == app.CauseAtWork && in.Unready)
 }
 
 // crashEvent returns the event of a crash. GUID is the container that crashed, not its
 // replacement.
 func crashEvent(old, in app.Instance) app.Event {
 	e := instanceEvent(app.EventInstanceCrashed, in, "%s", in.Reason)
-	e.GUID, e.Count = old.GUID, in.Crashes
+	e.GUID = old.GUID
+	e.Count = in.Crashes
 	if in.Crashes > 1 {
 		e.Message += fmt.Sprintf(" (crash %d)", in.Crashes)
 	}
@@ -149,7 +159,10 @@ func crashEvent(old, in app.Instance) app.Event {
 func killEvent(in app.Instance) app.Event {
 	e := instanceEvent(app.EventInstanceKilled, in, "%s", in.Reason)
 	if in.Task != nil {
-		e.Kind, e.App, e.Task, e.Index = app.EventTaskKilled, "", in.App, app.NoIndex
+		e.Kind = app.EventTaskKilled
+		e.App = ""
+		e.Task = in.App
+		e.Index = app.NoIndex
 	}
 	return e
 }

@@ -19,12 +19,14 @@ func (s *Scheduler) Revisions(name string) ([]app.Revision, error) {
 func (s *Scheduler) revisionsOf(name string) []app.Revision {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var all []app.Revision
 	for k, r := range s.revisions {
 		if k.App == name {
 			all = append(all, r)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b app.Revision) int { return int(b.App.Revision) - int(a.App.Revision) })
 	return all
 }
@@ -57,10 +59,12 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 	if err := checkRollbackKeepsData(now, to); err != nil {
 		return now, err
 	}
+
 	a, err := s.claimNames(ctx, now, wentBack(now, to)) // its ports have hosts
 	if err != nil {
 		return now, err
 	}
+
 	triesAgain := now.Rollout.FailedWhileDown() && now.Rollout.To == to.Revision
 	a.Rollout = s.newRollout(now, to.Revision, app.RolloutOptions{IgnoreDown: triesAgain && now.Rollout.IgnoreDown})
 	a.Rollout.Data = s.rolloutData(now, a, false)
@@ -94,15 +98,18 @@ func (s *Scheduler) rollbackTarget(now app.App, revision uint64) (app.App, error
 	if revision == now.Revision {
 		return app.App{}, app.Invalid("app %q is at revision %d already", now.Name, revision)
 	}
+
 	all := s.revisionsOf(now.Name)
 	if r := now.Rollout; revision == 0 && r != nil && r.To == now.Revision && hasRevision(all, r.From) {
 		revision = r.From // skip revisions in between, which failed
 	}
+
 	for _, r := range all {
-		if n := r.App.Revision; n == revision || revision == 0 && n < now.Revision {
+		if n := r.App.Revision; n == revision || (revision == 0 && n < now.Revision) {
 			return r.App, nil
 		}
 	}
+
 	if revision == 0 {
 		return app.App{}, app.Invalid("app %q has no revision before %d", now.Name, now.Revision)
 	}
@@ -115,7 +122,8 @@ func hasRevision(revisions []app.Revision, number uint64) bool {
 
 // withRevision returns current at the revision of earlier. Only the Spec belongs to a revision.
 func withRevision(current, earlier app.App) app.App {
-	current.Spec, current.Revision = earlier.Spec, earlier.Revision
+	current.Spec = earlier.Spec
+	current.Revision = earlier.Revision
 	return current
 }
 

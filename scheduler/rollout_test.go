@@ -32,6 +32,7 @@ func (o *fakeCells) follow(t *testing.T, s *scheduler.Scheduler, id string) {
 		defer close(done)
 		feed := s.Subscribe(changes.Key{Kind: changes.DesiredState, Name: id})
 		defer feed.Close()
+
 		for {
 			changed := feed.Changed()
 			w, err := s.DesiredState(id)
@@ -41,6 +42,7 @@ func (o *fakeCells) follow(t *testing.T, s *scheduler.Scheduler, id string) {
 			if err != nil {
 				t.Errorf("cell %s: %v", id, err)
 			}
+
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -54,11 +56,14 @@ func (o *fakeCells) follow(t *testing.T, s *scheduler.Scheduler, id string) {
 func (o *fakeCells) report(id string, w wire.CellDesiredState) wire.CellReport {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	r := wire.CellReport{Cell: id}
 	for _, as := range w.Assignments {
 		in := app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, Cell: id, State: app.Running}
 		if o.crashing[as.App.Image] {
-			in.State, in.Crashes, in.Reason = app.Crashed, 2, "exited with code 7"
+			in.State = app.Crashed
+			in.Crashes = 2
+			in.Reason = "exited with code 7"
 		}
 		r.Instances = append(r.Instances, in)
 	}
@@ -71,6 +76,7 @@ func revisions(s *scheduler.Scheduler, name string) string {
 	if err != nil {
 		return err.Error()
 	}
+
 	var out []string
 	for _, in := range st.Instances {
 		if in.State == app.Running && !in.Draining && !in.Stopping {
@@ -89,9 +95,11 @@ func cluster(t *testing.T, open func(app.Instance, time.Time) app.OpenRequests) 
 	for _, id := range []string{"a", "b"} {
 		o.follow(t, s, id)
 	}
+
 	if _, err := s.Create(asAdmin(t), webApp(3)); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "three run", func() bool { return revisions(s, "web") == "1 1 1" })
 	return s, o
 }
@@ -103,6 +111,7 @@ func updateImage(t *testing.T, s *scheduler.Scheduler, image string, o app.Rollo
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a := st.App
 	a.Image = image
 	if a, err = s.Update(asAdmin(t), a, o); err != nil {
@@ -137,6 +146,7 @@ func TestUpdateAndRollback(t *testing.T) {
 	if err != nil || len(rs) != 3 || rs[0].App.Image != "img-recreate" || rs[2].Cause != "create" {
 		t.Errorf("revisions: %+v %v", rs, err)
 	}
+
 	for what, err := range map[string]error{
 		"to where it is":    errOf(s.Rollback(ctx, "web", 2)),
 		"of nothing":        errOf(s.Rollback(ctx, "no", 1)),
@@ -148,6 +158,7 @@ func TestUpdateAndRollback(t *testing.T) {
 			t.Errorf("%s: got %v", what, err)
 		}
 	}
+
 	stale := rs[2].App
 	if _, err := s.Update(ctx, stale, app.RolloutOptions{}); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("update of what was revision 1: %v, want ErrConflict", err)
@@ -159,6 +170,7 @@ func TestFailedRolloutRollsBack(t *testing.T) {
 	o.mu.Lock()
 	o.crashing["bad"] = true
 	o.mu.Unlock()
+
 	updateImage(t, s, "bad", app.RolloutOptions{})
 	until(t, s, "failed and back", func() bool { return rolloutState(s) == app.RolloutFailed && revisions(s, "web") == "1 1 1" })
 	st, _ := s.Status("web")
@@ -187,18 +199,22 @@ func TestDrainingInstanceKeptWhileRequestsOpen(t *testing.T) {
 		}
 		return all
 	})
+
 	if _, err := s.Scale(asAdmin(t), "web", 2); err != nil {
 		t.Fatal(err)
 	}
+
 	draining := func() bool {
 		st, _ := s.Status("web")
 		return slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Index == 2 && in.Draining })
 	}
+
 	until(t, s, "out of the router", draining)
 	time.Sleep(3 * 250 * time.Millisecond) // longer than routers take to drop it
 	if !draining() {
 		t.Fatal("stopped though a request was open")
 	}
+
 	open.Store(false)
 	until(t, s, "stopped", func() bool { st, _ := s.Status("web"); return len(st.Instances) == 2 })
 }
@@ -212,6 +228,7 @@ func TestDrainCell(t *testing.T) {
 	if err := s.Drain(ctx, "a", 1); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "a is empty", func() bool { return placedOn(s, "web") == "b b b" })
 	if cs := s.Cells(); !cs[0].Draining || cs[1].Draining {
 		t.Errorf("cells: %+v", cs)
@@ -219,6 +236,7 @@ func TestDrainCell(t *testing.T) {
 	if _, err := s.Scale(ctx, "web", 4); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "new ones elsewhere", func() bool { return placedOn(s, "web") == "b b b b" })
 	if err := errors.Join(s.Undrain(ctx, "a"), s.Undrain(ctx, "a")); err != nil {
 		t.Fatal(err)
@@ -248,14 +266,17 @@ func TestStopStartAndRestart(t *testing.T) {
 		}
 		return ids
 	}
+
 	before := ids()
 	if _, err := s.Restart(ctx, "web", 1); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "one is new", func() bool {
 		now := ids()
 		return len(now) == 3 && now[0] == before[0] && now[1] != before[1] && now[2] == before[2]
 	})
+
 	if _, err := s.Restart(ctx, "web", -1); err != nil {
 		t.Fatal(err)
 	}
@@ -275,6 +296,7 @@ func TestAdoptAndDiscardStrays(t *testing.T) {
 		})
 		report.Strays = append(report.Strays, wire.Assignment{ID: id, Index: i, App: old})
 	}
+
 	report.Instances = append(report.Instances, app.Instance{ID: "x", App: "other", Cell: "a", State: app.Running, Stray: true})
 	if err := s.Report(report); err != nil {
 		t.Fatal(err)
@@ -282,16 +304,19 @@ func TestAdoptAndDiscardStrays(t *testing.T) {
 	if got, err := s.Adopt(ctx, "web"); err != nil || len(got) != 2 {
 		t.Fatalf("adopt: %+v %v, want two", got, err)
 	}
+
 	until(t, s, "under management", func() bool {
 		w, _ := s.DesiredState("a")
 		return len(w.Assignments) == 2 && w.Assignments[0].ID == "old0" && w.Assignments[1].App.Revision == 4
 	})
+
 	if got, err := s.Discard(ctx, ""); err != nil || len(got) != 1 || got[0].ID != "x" {
 		t.Errorf("discard: %+v %v, want x", got, err)
 	}
 	if w, _ := s.DesiredState("a"); !slices.Equal(w.DiscardStrays, []string{"x"}) {
 		t.Errorf("work: %+v, want x to be discarded", w)
 	}
+
 	report.Instances = report.Instances[:2]
 	if err := s.Report(report); err != nil {
 		t.Fatal(err)
@@ -311,6 +336,7 @@ func TestRollbackSkipsFailedRevisions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	huge := st.App
 	for _, mb := range []int{1 << 20, 1 << 21} {
 		huge.MemoryMB = mb
@@ -321,6 +347,7 @@ func TestRollbackSkipsFailedRevisions(t *testing.T) {
 			t.Errorf("revision %d: goes back to %d, want 1", huge.Revision, huge.Rollout.From)
 		}
 	}
+
 	a, err := s.Rollback(asAdmin(t), "web", 0)
 	if err != nil || a.Revision != 1 || a.MemoryMB != st.App.MemoryMB {
 		t.Fatalf("rollback: %+v %v, want revision 1", a, err)
@@ -344,10 +371,12 @@ func TestLiveFieldsReachRunningInstances(t *testing.T) {
 		}
 		return strings.Join(all, " ")
 	}
+
 	st, err := s.Status("web")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	st.App.StopGrace = app.Duration(time.Minute)
 	if a, err := s.Update(asAdmin(t), st.App, app.RolloutOptions{}); err != nil || a.Revision != 1 {
 		t.Fatalf("update: %+v %v, want revision 1", a, err)
@@ -355,6 +384,7 @@ func TestLiveFieldsReachRunningInstances(t *testing.T) {
 	if got := graces(); got != "1m0s 1m0s 1m0s" {
 		t.Errorf("cells stop with %s, want 1m0s for all", got)
 	}
+
 	updateImage(t, s, "new", app.RolloutOptions{})
 	until(t, s, "rolled out", func() bool { return rolloutState(s) == app.RolloutDone })
 	st, _ = s.Status("web")

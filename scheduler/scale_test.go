@@ -35,6 +35,7 @@ func newLargeCluster(b testing.TB, apps, each int) *largeCluster {
 		l.cells = append(l.cells, app.Cell{ID: fmt.Sprintf("cell-%04d", i), Zone: fmt.Sprint("z", i%4), State: app.CellAlive,
 			Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600}})
 	}
+
 	changed := make(chan struct{})
 	s, err := New(Config{Store: discardStore{},
 		Members: func() ([]app.Cell, <-chan struct{}) { return l.cells, changed }, RestartGrace: time.Minute,
@@ -42,7 +43,9 @@ func newLargeCluster(b testing.TB, apps, each int) *largeCluster {
 	if err != nil {
 		b.Fatal(err)
 	}
-	l.Scheduler, l.feed = s, s.Subscribe(changes.Key{Kind: changes.Routes})
+
+	l.Scheduler = s
+	l.feed = s.Subscribe(changes.Key{Kind: changes.Routes})
 	for i := range apps {
 		if _, err := s.Create(app.WithPrincipal(context.Background(), app.System()), app.App{
 			Name: fmt.Sprintf("app-%05d", i), Spec: app.Spec{Image: "img", MemoryMB: 128}, Scale: app.Scale{Instances: each},
@@ -50,6 +53,7 @@ func newLargeCluster(b testing.TB, apps, each int) *largeCluster {
 			b.Fatal(err)
 		}
 	}
+
 	for placed := -1; placed != len(s.placements); {
 		placed = len(s.placements)
 		l.plan(b)
@@ -57,9 +61,11 @@ func newLargeCluster(b testing.TB, apps, each int) *largeCluster {
 			l.reportRunning(b, c.ID)
 		}
 	}
+
 	if len(s.placements) != apps*each {
 		b.Fatal(len(s.placements))
 	}
+
 	l.plan(b)
 	return l
 }
@@ -78,10 +84,12 @@ func (l *largeCluster) reportRunning(b testing.TB, cell string) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	r := wire.CellReport{Cell: cell}
 	for _, as := range w.Assignments {
 		r.Instances = append(r.Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: cell, State: app.Running, Revision: 1})
 	}
+
 	l.reports[cell] = r
 	if err := l.Report(r); err != nil {
 		b.Fatal(err)
@@ -99,10 +107,12 @@ func BenchmarkReport(b *testing.B) {
 				r := l.reports[cell]
 				r.Instances = append([]app.Instance(nil), r.Instances...)
 				if in := &r.Instances[rand.IntN(len(r.Instances))]; in.State == app.Running {
-					in.State, in.Crashes = app.Crashed, in.Crashes+1
+					in.State = app.Crashed
+					in.Crashes = in.Crashes + 1
 				} else {
 					in.State = app.Running
 				}
+
 				l.reports[cell] = r
 				if err := l.Report(r); err != nil {
 					b.Fatal(err)

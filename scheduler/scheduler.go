@@ -210,6 +210,7 @@ func New(cfg Config) (*Scheduler, error) {
 	if cfg.EmitEvent == nil {
 		cfg.EmitEvent = func(app.Event) {}
 	}
+
 	s := &Scheduler{
 		cfg: cfg, started: time.Now(), planRequested: notify.NewSignal(),
 		apps: map[string]app.App{}, revisions: map[app.RevisionKey]app.Revision{}, specs: map[app.RevisionKey]*app.App{},
@@ -223,11 +224,13 @@ func New(cfg Config) (*Scheduler, error) {
 		hostPaths: map[string]app.HostPaths{}, writers: map[string]stoppingWriter{}, checks: map[string]*reportChecks{},
 		tasks: newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
 	}
+
 	if desired.Network.Range.IsValid() {
 		s.applyNetwork(desired.Network)
 	} else {
 		s.network.Range = cfg.NetworkRange
 	}
+
 	s.volumes, s.volumeController = newVolumes(s, desired.VolumeSettings)
 	s.planner = placement.NewPlanner(cfg.Placement, s.specs)
 	s.applyCommitted(app.StoreChange{PutApps: desired.Apps, PutPlacements: desired.Placements,
@@ -242,9 +245,11 @@ func New(cfg Config) (*Scheduler, error) {
 func (s *Scheduler) Run(ctx context.Context) error {
 	tick := time.NewTicker(maxPlanInterval)
 	defer tick.Stop()
+
 	if err := s.saveRange(); err != nil {
 		return err
 	}
+
 	throttle := backoff.Throttle{Longest: 2 * time.Second}
 	cells, membersChanged := s.cfg.Members()
 	for {
@@ -255,6 +260,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			cells, membersChanged = s.cfg.Members()
 		default:
 		}
+
 		minDelay := drainCheckInterval
 		err := s.planAndCommit(cells)
 		s.writeMu.Unlock()
@@ -262,6 +268,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			minDelay = writeRetryDelay
 			s.cfg.Log.Error("can't write placements, retrying", "err", err)
 		}
+
 		throttle.Interval = time.Duration(len(cells)) * planIntervalPerCell
 		throttle.Sleep(ctx, start.Add(-s.cellUpdateTime())) // the next plan handles all changes in the meantime
 		select {
@@ -298,9 +305,11 @@ func (s *Scheduler) cellUpdateTime() (sum time.Duration) {
 func (s *Scheduler) nextDeadline(start time.Time, minDelay time.Duration) <-chan time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if len(s.draining) > 0 {
 		return time.After(drainCheckInterval)
 	}
+
 	var wait time.Duration // 0: no deadline
 	if graceEnds := s.started.Add(s.cfg.RestartGrace); start.Before(graceEnds) {
 		wait = max(time.Until(graceEnds), time.Millisecond)
@@ -322,7 +331,11 @@ func (s *Scheduler) nextDeadline(start time.Time, minDelay time.Duration) <-chan
 // lockForPlan locks s.writeMu, but first lets a burst of other changes end. Every plan may make all cells fetch their
 // whole desired state, so the larger the cluster, the longer it pays to wait for a plan that covers all changes.
 func (s *Scheduler) lockForPlan(cells int) {
-	const perCell, longest, tries = 4 * time.Millisecond, 4 * time.Second, 100
+	const (
+		perCell = 4 * time.Millisecond
+		longest = 4 * time.Second
+		tries   = 100
+	)
 	limit := min(time.Duration(cells)*perCell, longest)
 	for began := time.Now(); time.Since(began) < limit; time.Sleep(limit / tries) {
 		if s.writeMu.TryLock() {
@@ -356,10 +369,12 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	if err := s.completeHandovers(cells); err != nil {
 		return err
 	}
+
 	notes, err := s.volumeController.Reconcile()
 	if err != nil {
 		return err
 	}
+
 	s.planner.SetVolumeNotes(notes)
 	if err := s.updateGlobalApps(cells); err != nil {
 		return err
@@ -367,6 +382,7 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	if err := s.writeEach(app.StoreChange{DeleteSecrets: s.outdatedSecrets()}); err != nil {
 		return err
 	}
+
 	now, tasks := s.updatePlanner(cells, time.Now())
 	d := s.planner.Plan(tasks)
 	mayBeMore := len(d.Rollouts)+len(d.Stop) > 0
@@ -403,18 +419,23 @@ func (s *Scheduler) commitPlan(d placement.Decision, cells, all []app.Cell) erro
 	for _, p := range d.Stop {
 		c.DeletePlacements = append(c.DeletePlacements, p.ID)
 	}
+
 	for i, p := range d.Start {
-		p.ID, p.At = app.NewGUID(), time.Now().UTC()
+		p.ID = app.NewGUID()
+		p.At = time.Now().UTC()
 		d.Start[i] = p
 		c.PutPlacements = append(c.PutPlacements, p)
 	}
+
 	for _, t := range d.Rollouts {
 		c.PutApps = append(c.PutApps, s.applyRolloutChange(t))
 	}
+
 	cut := s.cutEvents(d.Stop)
 	if err := s.write(c); err != nil {
 		return err
 	}
+
 	s.emitLimited(cut)
 	s.logPlan(d)
 	s.emitPlanEvents(d, all)
@@ -428,6 +449,7 @@ func (s *Scheduler) commitPlan(d placement.Decision, cells, all []app.Cell) erro
 func (s *Scheduler) Subscribe(keys ...changes.Key) *changes.Feed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	f := s.changes.Subscribe(keys...)
 	for _, k := range keys {
 		switch {

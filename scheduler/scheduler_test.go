@@ -18,6 +18,7 @@ func TestProvenAppIsNotReplaced(t *testing.T) {
 	if _, err := s.Create(asAdmin(t), webApp(1)); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 	report := func(state app.State, crashes int) {
 		w, err := s.DesiredState("a")
@@ -29,6 +30,7 @@ func TestProvenAppIsNotReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	report(app.Running, 0)
 	until(t, s, "proven", func() bool { x, _ := s.Status("web"); return !x.App.Unproven })
 	report(app.Crashed, 9)
@@ -38,7 +40,8 @@ func TestProvenAppIsNotReplaced(t *testing.T) {
 }
 
 func TestAppLifecycle(t *testing.T) {
-	ctx, st := asAdmin(t), storetest.Open(t)
+	ctx := asAdmin(t)
+	st := storetest.Open(t)
 	s := start(t, st, newFakeMembers(aliveCell("a", 512), aliveCell("b", 512)), time.Minute)
 	if _, err := s.Create(ctx, webApp(2)); err != nil {
 		t.Fatal(err)
@@ -70,10 +73,12 @@ func TestAppLifecycle(t *testing.T) {
 	if x, err := s.Status("web"); err != nil || len(x.Instances) != 2 || !x.Instances[0].Stopping {
 		t.Errorf("just removed: %+v %v, want two instances that stop", x, err)
 	}
+
 	reportRunning(t, s, "a")
 	if _, err := s.Status("web"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("all stopped: %v, want ErrNotFound", err)
 	}
+
 	for what, err := range map[string]error{"remove": s.Remove(ctx, "web", false), "scale": errOf(s.Scale(ctx, "web", 1))} {
 		if !errors.Is(err, app.ErrNotFound) {
 			t.Errorf("%s of nothing: %v, want ErrNotFound", what, err)
@@ -89,6 +94,7 @@ func TestDeadCellIsReplacedAndItsReportIgnored(t *testing.T) {
 	if _, err := s.Create(asAdmin(t), webApp(1)); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 	reportRunning(t, s, "a")
 	suspect := aliveCell("a", 512)
@@ -98,6 +104,7 @@ func TestDeadCellIsReplacedAndItsReportIgnored(t *testing.T) {
 	if on := placedOn(s, "web"); on != "a" {
 		t.Errorf("on a suspect cell: placed on %q, want a", on)
 	}
+
 	old, _ := s.Status("web")
 	g.Set(aliveCell("b", 512))
 	until(t, s, "moved", func() bool { return placedOn(s, "web") == "b" })
@@ -145,6 +152,7 @@ func TestMissingCellReplacedAfterGrace(t *testing.T) {
 		PutPlacements: []app.Placement{{ID: "p", App: "web", Cell: "lost", Revision: 1}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	s := start(t, st, newFakeMembers(aliveCell("a", 512)), 300*time.Millisecond)
 	if on := placedOn(s, "web"); on != "lost" {
 		t.Errorf("at once: placed on %q, want lost", on)

@@ -28,16 +28,21 @@ func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.S
 	if err != nil {
 		return app.Schedule{}, err
 	}
+
 	sch.CreatedAt = time.Now().UTC()
-	if sch.NextAt = c.Next(sch.CreatedAt); sch.NextAt.IsZero() {
+	sch.NextAt = c.Next(sch.CreatedAt)
+	if sch.NextAt.IsZero() {
 		return app.Schedule{}, app.Invalid("schedule %q never runs: there is no such day", sch.Cron)
 	}
+
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	sch.Task.App.SecretVersions = s.currentSecrets(&sch.Task.App) // its tasks get the versions of their time
 	if err := s.checkSecrets(&sch.Task.App); err != nil {
 		return app.Schedule{}, err
 	}
+
 	s.mu.Lock()
 	_, taken := s.tasks.schedules[sch.Name]
 	s.mu.Unlock()
@@ -47,6 +52,7 @@ func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.S
 	if err := s.commit(app.StoreChange{PutSchedules: []app.Schedule{sch}}); err != nil {
 		return app.Schedule{}, err
 	}
+
 	s.planRequested.Notify() // so that the loop waits for it
 	return sch, nil
 }
@@ -89,7 +95,8 @@ func (s *Scheduler) scheduleStatus(sch app.Schedule) app.Schedule {
 	sch.History = slices.Clone(sch.History)
 	for i := range sch.History {
 		if t, ok := s.tasks.byName[sch.History[i].Task]; ok && s.tasks.active[t.Name] {
-			sch.History[i].State, sch.History[i].Reason = t.State, t.Reason
+			sch.History[i].State = t.State
+			sch.History[i].Reason = t.Reason
 		}
 	}
 	return sch
@@ -113,12 +120,14 @@ func (tx *taskTx) runSchedule(sch app.Schedule) {
 		tx.skipRun(sch, app.ScheduleRun{At: tx.now}, err.Error())
 		return
 	}
+
 	var r app.ScheduleRun
 	r.At, r.Missed, sch.NextAt = c.CatchUp(sch.NextAt, tx.now)
 	sch.LastAt = r.At
 	if late := tx.now.Sub(r.At); late > lateThreshold {
 		r.Note = fmt.Sprintf("%s late, because the brain was down", late.Round(time.Second))
 	}
+
 	running := slices.DeleteFunc(tx.tasksOf(sch.Name), func(t app.Task) bool { return t.State == app.Completed })
 	off := disabledFeature(tx.s.features, sch.Task.App)
 	switch {
@@ -139,6 +148,7 @@ func (tx *taskTx) runSchedule(sch app.Schedule) {
 		tx.skipRun(sch, r, fmt.Sprintf("%d of its tasks have not ended", len(running)))
 		return
 	}
+
 	runs := sch.Runs
 	t := tx.newScheduledTask(&sch)
 	if err := tx.admit(t); err != nil {
@@ -146,6 +156,7 @@ func (tx *taskTx) runSchedule(sch app.Schedule) {
 		tx.skipRun(sch, r, err.Error())
 		return
 	}
+
 	r.Task = t.Name
 	tx.recordRun(sch, r)
 	tx.putTask(t)
@@ -178,9 +189,13 @@ func (tx *taskTx) newScheduledTask(sch *app.Schedule) app.Task {
 			break
 		}
 	}
+
 	t.App.SecretVersions = tx.s.newestSecrets(&t.App)
 	t.App.MemoryMB = cmp.Or(t.App.MemoryMB, tx.s.project(project).DefaultLimitMB())
-	t.App.Name, t.Schedule, t.State, t.CreatedAt = t.Name, sch.Name, app.Pending, tx.now
+	t.App.Name = t.Name
+	t.Schedule = sch.Name
+	t.State = app.Pending
+	t.CreatedAt = tx.now
 	return t
 }
 

@@ -29,10 +29,12 @@ func (v secretVersions) without(key string) secretVersions {
 func (s *Scheduler) applySecrets(c app.StoreChange) {
 	for _, key := range c.DeleteSecrets {
 		name, _, _ := strings.Cut(key, "/")
-		if s.secrets[name] = s.secrets[name].without(key); len(s.secrets[name]) == 0 {
+		s.secrets[name] = s.secrets[name].without(key)
+		if len(s.secrets[name]) == 0 {
 			delete(s.secrets, name)
 		}
 	}
+
 	for _, v := range c.PutSecrets {
 		s.secrets[v.Name] = s.secrets[v.Name].with(v)
 	}
@@ -59,19 +61,23 @@ func (s *Scheduler) secretUsers(name string) []string {
 			users = append(users, a.Name)
 		}
 	}
+
 	for _, a := range s.apps {
 		add(&a)
 		if before := s.specs[app.RevisionKey{App: a.Name, Number: lastGoodRevision(a)}]; before != nil {
 			add(before)
 		}
 	}
+
 	for task := range s.tasks.active {
 		t := s.tasks.byName[task]
 		add(&t.App)
 	}
+
 	for _, sch := range s.tasks.schedules {
 		add(&sch.Task.App)
 	}
+
 	slices.Sort(users)
 	return slices.Compact(users)
 }
@@ -106,20 +112,24 @@ func (s *Scheduler) NewestSecret(name string) (app.StoredSecret, error) {
 func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bool) (changed bool, apps []string, err error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	s.mu.Lock()
 	versions := s.secrets[v.Name]
 	v.At = time.Now().UTC()
 	var before []app.App
 	secret, _ := app.SplitName(v.Name)
+
 	for _, a := range s.apps {
 		if a.Origin.OneOff { // it never gets a new container
 			continue
 		}
 		if usesSecret(&a, v.Name) && a.SecretVersions[secret] != v.Version { // a failed rollout may have left it at this version
-			before, apps = append(before, a), append(apps, a.Name)
+			before = append(before, a)
+			apps = append(apps, a.Name)
 		}
 	}
 	s.mu.Unlock()
+
 	slices.Sort(apps)
 	if n := len(versions); n > 0 {
 		newest := versions[n-1]
@@ -130,14 +140,17 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 			v.At = newest.At.Add(1)
 		}
 	}
+
 	if dryRun {
 		return true, apps, nil
 	}
+
 	kind, shown, _, _ := describeSecret(v.Name)
 	c := app.StoreChange{PutSecrets: []app.StoredSecret{v}}
 	if len(versions) == 0 { // an upgraded store may still have the drain of a deleted service with this name
 		c.DeleteLogDrains = s.serviceDrain(v.Name)
 	}
+
 	for _, now := range before {
 		a := now
 		a.SecretVersions = maps.Clone(now.SecretVersions)
@@ -149,14 +162,17 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 			_, err := s.withExternalPorts(a, now)
 			a.Stopped = err != nil // the app has exited, and another app has taken the port
 		}
+
 		a, revision, err := s.newRevision(now, a, app.RolloutOptions{}, kind)
 		if err != nil {
 			return false, nil, err
 		}
+
 		c.PutApps = append(c.PutApps, a)
 		c.PutRevisions = append(c.PutRevisions, revision.PutRevisions...)
 		c.DeleteRevisions = append(c.DeleteRevisions, revision.DeleteRevisions...)
 	}
+
 	if err := s.commit(withCommit(ctx, c)); err != nil {
 		return false, nil, err
 	}
@@ -164,6 +180,7 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 		s.emitAppEvent(ctx, app.EventAppUpdated, a.Name, "the %s %s has a new value", kind, shown)
 		s.emitRolloutStarted(ctx, a)
 	}
+
 	s.planRequested.Notify()
 	return true, apps, nil
 }
@@ -175,6 +192,7 @@ func (s *Scheduler) RestoreSecret(ctx context.Context, name, version string, sin
 	s.mu.Lock()
 	versions := s.secrets[name]
 	s.mu.Unlock()
+
 	i := slices.IndexFunc(versions, func(v app.StoredSecret) bool { return v.Version == version })
 	if i < 0 || versions[len(versions)-1].At.Before(since) {
 		return false, nil
@@ -182,6 +200,7 @@ func (s *Scheduler) RestoreSecret(ctx context.Context, name, version string, sin
 	if _, others, err := s.SetSecret(ctx, versions[i], true); err != nil || len(others) > 0 {
 		return false, err
 	}
+
 	restored, _, err = s.SetSecret(ctx, versions[i], false)
 	return restored, err
 }
@@ -191,9 +210,11 @@ func (s *Scheduler) RestoreSecret(ctx context.Context, name, version string, sin
 func (s *Scheduler) outdatedSecrets() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.incomplete { // something that can't be read may use them
 		return nil
 	}
+
 	var old []string
 	for _, versions := range s.secrets {
 		for _, v := range versions[:len(versions)-1] {
@@ -203,12 +224,14 @@ func (s *Scheduler) outdatedSecrets() []string {
 	if len(old) == 0 {
 		return nil
 	}
+
 	used := map[string]bool{}
 	add := func(a *app.App) {
 		for name, version := range a.SecretVersions {
 			used[app.StoredSecret{Name: a.SecretName(name), Version: version}.Key()] = true
 		}
 	}
+
 	for _, r := range s.revisions {
 		add(&r.App)
 	}
@@ -224,9 +247,11 @@ func (s *Scheduler) outdatedSecrets() []string {
 func (s *Scheduler) RemoveSecret(_ context.Context, name string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	s.mu.Lock()
 	versions, users := s.secrets[name], s.secretUsers(name)
 	s.mu.Unlock()
+
 	kind, shown, _, remove := describeSecret(name)
 	if len(versions) == 0 {
 		return fmt.Errorf("%s %q %w", kind, shown, app.ErrNotFound)
@@ -235,6 +260,7 @@ func (s *Scheduler) RemoveSecret(_ context.Context, name string) error {
 		return app.Conflict("the %s %s is in use by %s: remove it there first, for example with '%s'",
 			kind, shown, strings.Join(users, ", "), remove)
 	}
+
 	c := app.StoreChange{DeleteLogDrains: s.serviceDrain(name)}
 	for _, v := range versions {
 		c.DeleteSecrets = append(c.DeleteSecrets, v.Key())
@@ -269,6 +295,7 @@ func (s *Scheduler) newestSecrets(a *app.App) map[string]string {
 func (s *Scheduler) checkSecrets(a *app.App) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, secret := range a.UsedSecrets() {
 		name, version := a.SecretName(secret), a.SecretVersions[secret]
 		kind, shown, add, _ := describeSecret(name)
@@ -282,6 +309,7 @@ func (s *Scheduler) checkSecrets(a *app.App) error {
 				kind, shown, add)
 		}
 	}
+
 	return nil
 }
 
@@ -290,20 +318,24 @@ func (s *Scheduler) checkSecrets(a *app.App) error {
 func (s *Scheduler) SecretOf(cell, name, version string) (app.StoredSecret, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	uses := func(a *app.App) bool {
 		return slices.ContainsFunc(a.UsedSecrets(), func(secret string) bool {
 			return a.SecretName(secret) == name && a.SecretVersions[secret] == version
 		})
 	}
+
 	needed := false
 	for p := range s.placementsOn(cell) {
 		spec := s.specs[app.RevisionKey{App: p.App, Number: p.Revision}]
-		needed = needed || spec != nil && uses(spec)
+		needed = needed || (spec != nil && uses(spec))
 	}
+
 	for task := range s.tasks.active {
 		t := s.tasks.byName[task]
-		needed = needed || t.Cell() == cell && uses(&t.App)
+		needed = needed || (t.Cell() == cell && uses(&t.App))
 	}
+
 	i := slices.IndexFunc(s.secrets[name], func(v app.StoredSecret) bool { return v.Version == version })
 	if !needed || i < 0 {
 		return app.StoredSecret{}, fmt.Errorf("secret %q for cell %s %w", name, cell, app.ErrNotFound)

@@ -22,6 +22,7 @@ func TestSecrets(t *testing.T) {
 		}
 		return changed, apps
 	}
+
 	versionOf := func(name string) string {
 		t.Helper()
 		st, err := s.Status(name)
@@ -30,22 +31,27 @@ func TestSecrets(t *testing.T) {
 		}
 		return st.App.SecretVersions["key"]
 	}
+
 	web := webApp(1)
-	web.Name, web.Secrets = "web.shop", []app.SecretFile{{Secret: "key"}}
+	web.Name = "web.shop"
+	web.Secrets = []app.SecretFile{{Secret: "key"}}
 	if _, err := s.Create(ctx, web); !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), "there is no secret key.shop") {
 		t.Errorf("an app whose secret doesn't exist: %v", err)
 	}
 	if _, err := s.DryRunCreate(ctx, web); err != nil { // 'ltc apply --dry-run' would set the secret first
 		t.Errorf("a dry run: %v", err)
 	}
+
 	set("key", "other")
 	if _, err := s.Create(ctx, web); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("an app with a secret of another project: %v", err)
 	}
+
 	set("key.shop", "v1")
 	if _, err := s.Create(ctx, web); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web.shop") == "a" })
 	reportRunning(t, s, "a")
 
@@ -99,10 +105,12 @@ func TestSecrets(t *testing.T) {
 	if err := s.RemoveSecret(ctx, "key.shop"); !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "in use by web.shop") {
 		t.Errorf("remove one in use: %v", err)
 	}
+
 	now, err = s.Status("web.shop")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	now.App.Secrets = nil
 	if _, err := s.Update(ctx, now.App, app.RolloutOptions{}); err != nil {
 		t.Fatal(err)
@@ -110,11 +118,13 @@ func TestSecrets(t *testing.T) {
 	if err := s.RemoveSecret(ctx, "key.shop"); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("remove one that is needed if the rollout fails: %v", err)
 	}
+
 	until(t, s, "the rollout has ended", func() bool {
 		reportRunning(t, s, "a")
 		now, err := s.Status("web.shop")
 		return err == nil && now.App.Rollout.Ended()
 	})
+
 	if err := s.RemoveSecret(ctx, "key.shop"); err != nil {
 		t.Error(err)
 	}
@@ -124,6 +134,7 @@ func TestSecrets(t *testing.T) {
 	if _, err := s.Rollback(ctx, "web.shop", 1); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("rollback to a revision without its secret: %v", err)
 	}
+
 	set("key.shop", "v3")
 	if _, err := s.Rollback(ctx, "web.shop", 1); !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), "was deleted") {
 		t.Errorf("rollback to a revision with another secret: %v", err)
@@ -143,6 +154,7 @@ func TestOldSecretsAreDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	stored := func(want string) {
 		t.Helper()
 		until(t, s, "the store has the versions "+want, func() bool {
@@ -157,6 +169,7 @@ func TestOldSecretsAreDeleted(t *testing.T) {
 			return versions == want
 		})
 	}
+
 	set("a")
 	set("b")
 	stored("b")
@@ -165,6 +178,7 @@ func TestOldSecretsAreDeleted(t *testing.T) {
 	if _, err := s.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
+
 	set("c")
 	set("b") // an older revision has it already
 	set("d")
@@ -187,6 +201,7 @@ func TestChangedTaskWithSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	migrate := job("migrate", func(x *app.Task) { x.Replace, x.App.Secrets = app.ReplaceChanged, []app.SecretFile{{Secret: "key"}} })
 	set("a")
 	submit(t, s, migrate)
@@ -195,6 +210,7 @@ func TestChangedTaskWithSecret(t *testing.T) {
 	if x, err := s.CreateTask(asAdmin(t), migrate); err != nil || x.State != app.Completed {
 		t.Errorf("the same task: got %+v, %v", x, err)
 	}
+
 	set("b")
 	if x, err := s.CreateTask(asAdmin(t), migrate); err != nil || x.State != app.Pending {
 		t.Errorf("with another value of its secret: got %+v, %v", x, err)

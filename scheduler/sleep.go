@@ -31,6 +31,7 @@ func (s *Scheduler) indexSleeper(name string) {
 	default:
 		putNested(s.index.sleepers, group, name, now)
 	}
+
 	s.index.changedSleepGroups[group] = true
 	for p := range s.placementsOf(name) {
 		s.notifyCell(p.Cell)
@@ -62,6 +63,7 @@ func (s *Scheduler) addSleepOrders(cell string, assignments []wire.Assignment) {
 	if len(s.index.sleepers) == 0 {
 		return
 	}
+
 	byGroup := map[string]app.SleepOrder{}
 	for i := range assignments {
 		as := &assignments[i]
@@ -70,12 +72,14 @@ func (s *Scheduler) addSleepOrders(cell string, assignments []wire.Assignment) {
 		if !sleeps || as.App.HostNetwork { // an earlier revision may have that
 			continue
 		}
+
 		order, known := byGroup[group]
 		if !known {
 			order.Group = slices.Sorted(maps.Keys(s.index.sleepers[group]))
 			order.Elsewhere, order.Busy = s.sleepElsewhere(cell, order.Group)
 			byGroup[group] = order
 		}
+
 		order.SleepPolicy = policy
 		as.Sleep = &order
 	}
@@ -89,6 +93,7 @@ func (s *Scheduler) sleepElsewhere(cell string, names []string) (state app.Elsew
 			if p.Cell == cell || p.Ended != nil || s.apps[name].Stopped {
 				continue
 			}
+
 			switch in, reported := s.reportedInstance(*p); {
 			case !reported:
 				state = app.ElsewhereUnknown
@@ -99,5 +104,6 @@ func (s *Scheduler) sleepElsewhere(cell string, names []string) (state app.Elsew
 			}
 		}
 	}
+
 	return state, ""
 }

@@ -17,17 +17,22 @@ func TestSleepOrders(t *testing.T) {
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 4096), aliveCell("b", 4096)), time.Minute)
 	for name, cell := range map[string]string{"web.shop": "a", "db.shop": "b", "cron.shop": "b", "blog": "a", "wiki": "b"} {
 		a := webApp(1)
-		switch a.Name, a.PlacementRules.Cell = name, cell; name {
+		a.Name = name
+		a.PlacementRules.Cell = cell
+
+		switch name {
 		case "cron.shop":
 			a.SleepMode = app.SleepNever
 		case "blog", "wiki":
 			a.SleepAfter = app.Duration(time.Hour)
 		}
+
 		if _, err := s.Create(asAdmin(t), a); err != nil {
 			t.Fatal(err)
 		}
 		until(t, s, name+" is placed", func() bool { return placedOn(s, name) == cell })
 	}
+
 	order := func(cell, name string) string {
 		w, _ := s.DesiredState(cell)
 		for _, as := range w.Assignments {
@@ -37,8 +42,10 @@ func TestSleepOrders(t *testing.T) {
 		}
 		return "none"
 	}
+
 	feed := s.Subscribe(changes.Key{Kind: changes.DesiredState, Name: "a"})
 	defer feed.Close()
+
 	// step checks the order of web.shop after a change, and that its cell is told.
 	step := func(want string, change func()) {
 		t.Helper()
@@ -51,10 +58,12 @@ func TestSleepOrders(t *testing.T) {
 			t.Errorf("the cell isn't told about the order %s", want)
 		}
 	}
+
 	setProject := func(after time.Duration) func() {
 		return func() {
 			change := func(p app.Project) app.Project {
-				p.SleepAfter, p.SleepMode = app.Duration(after), app.SleepStop
+				p.SleepAfter = app.Duration(after)
+				p.SleepMode = app.SleepStop
 				return p
 			}
 			if _, err := s.ChangeProject(asAdmin(t), "shop", change); err != nil {
@@ -62,6 +71,7 @@ func TestSleepOrders(t *testing.T) {
 			}
 		}
 	}
+
 	reportDB := func(state app.SleepState) func() {
 		return func() {
 			w, _ := s.DesiredState("b")
@@ -73,11 +83,13 @@ func TestSleepOrders(t *testing.T) {
 				}
 				r.Instances = append(r.Instances, in)
 			}
+
 			if err := s.Report(r); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
+
 	step("after 1m0s (stop) [db.shop web.shop] unknown", setProject(time.Minute))
 	step("after 1m0s (stop) [db.shop web.shop] busy db.shop/0", reportDB(app.SleepAwake))
 	step("after 1m0s (stop) [db.shop web.shop] idle", reportDB(app.SleepIdle))

@@ -40,6 +40,7 @@ func (s *Scheduler) Statuses() []app.Status {
 func (s *Scheduler) StatusesOf(names []string) (sts []app.Status, missing []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, name := range names {
 		if a, ok := s.apps[name]; ok {
 			sts = append(sts, s.status(a, name))
@@ -106,6 +107,7 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 			all = append(all, in)
 		}
 	}
+
 	a := s.apps[name]
 	for _, p := range placed.sorted() { // so that the instances, which are much larger, are mostly in order
 		in, ok := s.reportedInstance(*p)
@@ -116,6 +118,7 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 			all = append(all, in)
 			continue
 		}
+
 		if !ok {
 			in = app.Instance{ID: p.ID, App: p.App, Index: p.Index, Revision: p.Revision, Cell: p.Cell, State: app.Claimed, Since: p.At}
 		}
@@ -129,11 +132,16 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		if why := s.unplaceable[instanceKey{p.App, p.Index}]; !ok && why.Reason != "" && s.cellUnavailable(p.Cell) && !in.Halted() {
 			continue // waits for the volume's cell; withUnclaimed adds the instance with the reason
 		}
+
 		if d, ok := s.draining[p.ID]; ok {
-			in.Draining, in.OpenRequests, in.DrainUntil = true, d.open, d.until
+			in.Draining = true
+			in.OpenRequests = d.open
+			in.DrainUntil = d.until
 		}
+
 		if r := s.unplaceable[instanceKey{p.App, p.Index}]; r.Reason != "" && in.Started() {
-			in.Reason, in.Cause = r.Reason, r.Cause
+			in.Reason = r.Reason
+			in.Cause = r.Cause
 			if r.Cause == app.CauseHostPath {
 				in.Reason = "stays where it is: " + r.Reason
 			} else if in.WaitsForRoom() {
@@ -142,6 +150,7 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		}
 		all = append(all, in)
 	}
+
 	all = s.withUnclaimed(all, name)
 	app.SortInstances(all, a.Revision)
 	return all
@@ -152,10 +161,11 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 	a := s.apps[name]
 	placed := make([]bool, a.PlacedInstances())
 	for _, in := range all {
-		if (!in.Stopping || in.IsKept() && s.placements[in.ID] != nil) && in.Index < len(placed) {
+		if (!in.Stopping || (in.IsKept() && s.placements[in.ID] != nil)) && in.Index < len(placed) {
 			placed[in.Index] = true
 		}
 	}
+
 	for i, ok := range placed {
 		if !ok {
 			r := s.unplaceable[instanceKey{name, i}]
@@ -168,6 +178,7 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 			})
 		}
 	}
+
 	return all
 }
 
@@ -176,15 +187,20 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 func (s *Scheduler) Cells() []app.Cell {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	cells := make([]app.Cell, 0, len(s.knownCells))
 	for _, id := range slices.Sorted(maps.Keys(s.knownCells)) {
 		c := s.knownCells[id]
-		c.Used, c.Draining, c.HostStatus, c.HostResources = s.usageOf(id).reserved,
-			s.drains[id].Draining, s.reports[id].HostStatus, s.reports[id].HostResources
-		c.UnlimitedMB, c.NoSnapshots = s.usageOf(id).unlimitedMB, s.reports[id].NoSnapshots
+		c.Used = s.usageOf(id).reserved
+		c.Draining = s.drains[id].Draining
+		c.HostStatus = s.reports[id].HostStatus
+		c.HostResources = s.reports[id].HostResources
+		c.UnlimitedMB = s.usageOf(id).unlimitedMB
+		c.NoSnapshots = s.reports[id].NoSnapshots
 		c.Used.MemoryMB += c.UnlimitedMB
 		cells = append(cells, c)
 	}
+
 	return cells
 }
 
@@ -203,15 +219,19 @@ func (s *Scheduler) InstanceCounts() map[string]app.InstanceCount {
 func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	byApp, byCell = make(map[string]app.InstanceUsage, len(s.apps)), make(map[string]app.InstanceUsage, len(s.reports))
+
+	byApp = make(map[string]app.InstanceUsage, len(s.apps))
+	byCell = make(map[string]app.InstanceUsage, len(s.reports))
 	for name := range s.apps {
 		byApp[name] = app.InstanceUsage{}
 	}
+
 	add := func(u app.InstanceUsage, in *app.Instance) app.InstanceUsage {
 		return app.InstanceUsage{
 			MemoryBytes: u.MemoryBytes + in.MemoryBytes, CPUPercent: u.CPUPercent + in.CPUPercent, DiskBytes: u.DiskBytes + in.DiskBytes,
 		}
 	}
+
 	for cell, r := range s.reports {
 		for i := range r.Instances {
 			in := &r.Instances[i]
@@ -246,6 +266,7 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 	if u, known := s.index.usageByCell[cell]; known {
 		return u
 	}
+
 	var u cellUsage
 	for p := range s.placementsOn(cell) {
 		a := s.specOf(p)
@@ -253,6 +274,7 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 			u.reserved.Add(a.Resources().WithoutProcess(), 1)
 			continue
 		}
+
 		in, known := s.reportedInstance(p)
 		need := a.Resources()
 		if a.MemoryMB == 0 {
@@ -260,14 +282,16 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 		} else {
 			need.MemoryMB = cmp.Or(s.asleepMB(&in), need.MemoryMB)
 		}
+
 		u.reserved.Add(need, 1)
 		switch {
-		case !known || in.State == app.Claimed && !in.Stopping:
+		case !known || (in.State == app.Claimed && !in.Stopping):
 			u.instances.Claimed++
 		case in.Up():
 			u.instances.Running++
 		}
 	}
+
 	for name := range s.tasks.active {
 		t := s.tasks.byName[name]
 		if cur := t.CurrentAttempt(); cur != nil && cur.Cell == cell {
@@ -277,6 +301,7 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 			}
 		}
 	}
+
 	s.index.usageByCell[cell] = u
 	return u
 }
@@ -292,7 +317,10 @@ func (s *Scheduler) specOf(p app.Placement) app.App {
 
 // forCells returns a without the fields that change although cells don't need them.
 func forCells(a app.App) app.App {
-	a.Rollout, a.Unproven, a.Follow, a.Following = nil, false, app.Follow{}, app.FollowStatus{}
+	a.Rollout = nil
+	a.Unproven = false
+	a.Follow = app.Follow{}
+	a.Following = app.FollowStatus{}
 	return a
 }
 
@@ -312,10 +340,12 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 	w.Volumes, w.StandbyImages = s.volumes.Desired(cell)
 	placed := s.index.placementsByCell[cell].sorted()
 	w.Assignments = slices.Grow(w.Assignments, len(placed))
+
 	for _, p := range placed {
 		if p.Withheld {
 			continue
 		}
+
 		a := forCells(s.specOf(*p))
 		as := wire.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.volumes.Assigned(&a, p.Index), Ended: p.Ended}
 		if len(as.Volumes) > 0 {
@@ -324,6 +354,7 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 		if a.Compose {
 			as.Suspended = s.volumes.Suspension(cell, as)
 		}
+
 		switch {
 		case a.Compose && (a.Stopped || p.Ended != nil):
 			w.Stopped = append(w.Stopped, as)
@@ -331,6 +362,7 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 			w.Assignments = append(w.Assignments, as)
 		}
 	}
+
 	s.addSleepOrders(cell, w.Assignments)
 	s.addDefaultEgress(cell, w)
 	return w, nil

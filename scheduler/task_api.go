@@ -18,6 +18,7 @@ func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error
 	if err := s.checkTaskNames(ctx, t.Name, t.App); err != nil {
 		return app.Task{}, err
 	}
+
 	t.App.MemoryMB = s.memoryLimit(&t.App)
 	if old, err := s.Task(t.Name); err == nil && old.State == app.Completed && (old.Failed || t.Replace != app.ReplaceNever) {
 		t.App.SecretVersions = s.currentSecrets(&t.App)
@@ -31,19 +32,25 @@ func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error
 			return app.Task{}, err
 		}
 	}
+
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	if err := s.checkNameFree(t.Name); err != nil {
 		return app.Task{}, err
 	}
+
 	t.App.SecretVersions = s.currentSecrets(&t.App)
 	if err := s.checkSecrets(&t.App); err != nil {
 		return app.Task{}, err
 	}
-	t.State, t.CreatedAt = app.Pending, time.Now().UTC()
+
+	t.State = app.Pending
+	t.CreatedAt = time.Now().UTC()
 	if err := s.commit(app.StoreChange{PutTasks: []app.Task{t}}); err != nil {
 		return app.Task{}, err
 	}
+
 	s.emitTaskEvents([]app.Event{withActor(ctx, taskEvent(app.EventTaskSubmitted, t, "runs "+t.App.Image))})
 	s.planRequested.Notify()
 	return t, nil
@@ -78,12 +85,14 @@ func (s *Scheduler) Task(name string) (app.Task, error) {
 func (s *Scheduler) Tasks() []app.Task {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	all := make([]app.Task, 0, len(s.tasks.byName))
 	for _, t := range s.tasks.byName {
 		t = s.taskStatus(t)
 		t.Result = ""
 		all = append(all, t)
 	}
+
 	slices.SortFunc(all, func(a, b app.Task) int {
 		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), strings.Compare(a.Name, b.Name))
 	})
@@ -95,6 +104,7 @@ func (s *Scheduler) Tasks() []app.Task {
 func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	t, err := s.Task(name)
 	if err != nil {
 		return app.Task{}, err
@@ -102,6 +112,7 @@ func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, erro
 	if t.State == app.Completed {
 		return app.Task{}, fmt.Errorf("task %q has ended already: %w", name, app.ErrConflict)
 	}
+
 	t.Instance = nil
 	s.mu.Lock()
 	w := s.newTaskTx(time.Now())
@@ -109,9 +120,11 @@ func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, erro
 	w.putTask(t)
 	w.events = append(w.events, withActor(ctx, taskEvent(app.EventTaskCancelled, t, "cancelled by a user")))
 	s.mu.Unlock()
+
 	if err := w.commit(); err != nil {
 		return app.Task{}, err
 	}
+
 	s.planRequested.Notify()
 	return t, nil
 }
@@ -120,18 +133,22 @@ func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, erro
 func (s *Scheduler) DeleteTask(ctx context.Context, name string) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	t, err := s.Task(name)
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	w := s.newTaskTx(time.Now())
 	w.deleteTask(name)
 	w.events = append(w.events, withActor(ctx, taskEvent(app.EventTaskDeleted, t, "deleted by a user")))
 	s.mu.Unlock()
+
 	if err := w.commit(); err != nil {
 		return err
 	}
+
 	s.planRequested.Notify()
 	return nil
 }
@@ -141,6 +158,7 @@ func (s *Scheduler) DeleteTask(ctx context.Context, name string) error {
 func (s *Scheduler) DueCallbacks(now time.Time) (due []app.Task, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for name := range s.tasks.pendingCallbacks {
 		t := s.tasks.byName[name]
 		switch c := t.Callback; {
@@ -158,12 +176,14 @@ func (s *Scheduler) DueCallbacks(now time.Time) (due []app.Task, next time.Time)
 func (s *Scheduler) RecordCallback(t app.Task, c app.CallbackStatus) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	s.mu.Lock()
 	now, ok := s.tasks.byName[t.Name]
 	s.mu.Unlock()
 	if !ok || !now.CreatedAt.Equal(t.CreatedAt) || now.CallbackURL == "" {
 		return nil
 	}
+
 	now.Callback = &c
 	return s.write(app.StoreChange{PutTasks: []app.Task{now}})
 }

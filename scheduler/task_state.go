@@ -27,6 +27,7 @@ func advanceTask(t app.Task, seen attemptReport, now time.Time) (app.Task, bool)
 	if cur == nil {
 		return t, false
 	}
+
 	run := seen.instance
 	switch {
 	case run.State == app.Completed && run.Task != nil:
@@ -43,6 +44,7 @@ func advanceTask(t app.Task, seen attemptReport, now time.Time) (app.Task, bool)
 		t.State = app.Running
 		return t, true
 	}
+
 	return t, false
 }
 
@@ -56,7 +58,8 @@ func cloneAttempts(t app.Task) app.Task {
 func recordStart(t app.Task, run app.Instance) app.Task {
 	t = cloneAttempts(t)
 	if last := t.LastAttempt(); last.StartedAt.IsZero() {
-		last.StartedAt, last.GUID = run.Task.StartedAt, run.GUID
+		last.StartedAt = run.Task.StartedAt
+		last.GUID = run.GUID
 		t.StartedAt = last.StartedAt
 	}
 	return t
@@ -67,16 +70,25 @@ func recordStart(t app.Task, run app.Instance) app.Task {
 func endAttempt(t app.Task, run app.AttemptStatus, reason string, now time.Time) app.Task {
 	t = cloneAttempts(t)
 	if len(run.Result) > app.MaxResultBytes { // only a faulty cell reports that much
-		run.Result, run.Failed, reason = "", true, fmt.Sprintf("no result: it has more than %d bytes", app.MaxResultBytes)
+		run.Result = ""
+		run.Failed = true
+		reason = fmt.Sprintf("no result: it has more than %d bytes", app.MaxResultBytes)
 	}
+
 	last := t.LastAttempt()
-	last.EndedAt, last.Failed, last.Reason, last.ExitCode, last.LastLogSeq = run.EndedAt, run.Failed, reason, run.ExitCode, run.LastLogSeq
+	last.EndedAt = run.EndedAt
+	last.Failed = run.Failed
+	last.Reason = reason
+	last.ExitCode = run.ExitCode
+	last.LastLogSeq = run.LastLogSeq
 	if last.EndedAt.IsZero() {
 		last.EndedAt = now
 	}
+
 	if run.Failed && !t.Cancelled && len(t.Attempts) <= t.Retries {
 		pause := retryDelay(len(t.Attempts))
-		t.State, t.RetryAt = app.Pending, now.Add(pause)
+		t.State = app.Pending
+		t.RetryAt = now.Add(pause)
 		t.Reason = fmt.Sprintf("attempt %d of %d failed: %s", len(t.Attempts), t.Retries+1, reason)
 		return t
 	}
@@ -85,8 +97,13 @@ func endAttempt(t app.Task, run app.AttemptStatus, reason string, now time.Time)
 
 // completeTask completes a task and schedules its webhook.
 func completeTask(t app.Task, run app.AttemptStatus, reason string, now time.Time) app.Task {
-	t.State, t.Failed, t.Reason, t.ExitCode, t.Result = app.Completed, run.Failed, reason, run.ExitCode, run.Result
-	t.EndedAt, t.RetryAt = now, time.Time{}
+	t.State = app.Completed
+	t.Failed = run.Failed
+	t.Reason = reason
+	t.ExitCode = run.ExitCode
+	t.Result = run.Result
+	t.EndedAt = now
+	t.RetryAt = time.Time{}
 	if t.CallbackURL != "" {
 		t.Callback = &app.CallbackStatus{NextAt: now}
 	}
@@ -108,7 +125,10 @@ func cancelTask(t app.Task, reason string, now time.Time) app.Task {
 func assignTask(t app.Task, cell string, now time.Time) app.Task {
 	t = cloneAttempts(t)
 	t.Attempts = append(t.Attempts, app.Attempt{ID: app.NewGUID(), Cell: cell, At: now})
-	t.State, t.Reason, t.RetryAt, t.StartedAt = app.Claimed, "", time.Time{}, time.Time{}
+	t.State = app.Claimed
+	t.Reason = ""
+	t.RetryAt = time.Time{}
+	t.StartedAt = time.Time{}
 	return t
 }
 

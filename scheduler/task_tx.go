@@ -82,7 +82,7 @@ func (tx *taskTx) putTask(t app.Task) {
 // admit is Scheduler.admit for a new task, after the changes so far.
 func (tx *taskTx) admit(t app.Task) error {
 	c := app.StoreChange{PutTasks: []app.Task{t}}
-	if err := tx.s.records.check(c); err != nil || !tx.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0 {
+	if err := tx.s.records.check(c); err != nil || (!tx.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0) {
 		return err
 	}
 	c.PutTasks = slices.AppendSeq(c.PutTasks, maps.Values(tx.tasks))
@@ -100,7 +100,9 @@ func recordTaskResult(sch app.Schedule, t app.Task) app.Schedule {
 	sch.History = slices.Clone(sch.History)
 	for i := range sch.History {
 		if r := &sch.History[i]; r.Task == t.Name {
-			r.State, r.Failed, r.Reason = t.State, t.Failed, t.Reason
+			r.State = t.State
+			r.Failed = t.Failed
+			r.Reason = t.Reason
 		}
 	}
 	return sch
@@ -127,11 +129,13 @@ func (tx *taskTx) tasksOf(schedule string) []app.Task {
 			all = append(all, t)
 		}
 	}
+
 	for _, t := range tx.tasks {
 		if t.Schedule == schedule {
 			all = append(all, t)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b app.Task) int {
 		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), strings.Compare(a.Name, b.Name))
 	})
@@ -146,14 +150,17 @@ func (tx *taskTx) applyReports(seen map[string]attemptReport) {
 		if cur == nil || tx.isFull() {
 			continue
 		}
+
 		t, news := advanceTask(before, seen[cur.ID], tx.now)
 		if !news {
 			continue
 		}
+
 		tx.putTask(t)
 		if cur.StartedAt.IsZero() && !t.LastAttempt().StartedAt.IsZero() {
 			tx.events = append(tx.events, taskEvent(app.EventTaskStarted, t, "started on cell "+cur.Cell))
 		}
+
 		switch {
 		case t.State == app.Completed && !t.Failed:
 			tx.events = append(tx.events, taskEvent(app.EventTaskSucceeded, t, "ended with exit code 0"))
@@ -171,7 +178,9 @@ func (tx *taskTx) deleteExpired() {
 	if tx.nextExpiry.IsZero() || tx.now.Before(tx.nextExpiry) {
 		return
 	}
-	tx.expired, tx.nextExpiry = true, time.Time{}
+
+	tx.expired = true
+	tx.nextExpiry = time.Time{}
 	for name, t := range tx.s.tasks.byName {
 		if t.State != app.Completed || !t.Callback.Finished() || tx.deleted[name] {
 			continue

@@ -44,6 +44,7 @@ func (s *Scheduler) applyTasks(c app.StoreChange) {
 		delete(b.unplaceable, name)
 		delete(b.pendingCallbacks, name)
 	}
+
 	for _, t := range c.PutTasks {
 		s.notifyTaskCell(b.byName[t.Name])
 		s.notifyTaskCell(t)
@@ -54,19 +55,23 @@ func (s *Scheduler) applyTasks(c app.StoreChange) {
 			b.active[t.Name] = true
 			continue
 		}
+
 		delete(b.active, t.Name)
 		delete(b.unplaceable, t.Name)
-		if b.pendingCallbacks[t.Name] = true; t.Callback.Finished() {
+		b.pendingCallbacks[t.Name] = true
+		if t.Callback.Finished() {
 			delete(b.pendingCallbacks, t.Name)
 		}
 		if at := t.ExpiresAt(); t.Callback.Finished() && (b.nextExpiry.IsZero() || at.Before(b.nextExpiry)) {
 			b.nextExpiry = at
 		}
 	}
+
 	for _, name := range c.DeleteSchedules {
 		delete(b.schedules, name)
 		s.changes.Publish(changes.Schedule, name)
 	}
+
 	for _, sch := range c.PutSchedules {
 		b.schedules[sch.Name] = sch
 		s.changes.Publish(changes.Schedule, sch.Name)
@@ -90,17 +95,20 @@ func (s *Scheduler) cellsInUse() iter.Seq[string] {
 				return
 			}
 		}
+
 		for cell := range s.index.placementsByCell {
 			if !yield(cell) {
 				return
 			}
 		}
+
 		for name := range s.tasks.active {
 			t := s.tasks.byName[name]
 			if cur := t.CurrentAttempt(); cur != nil && !yield(cur.Cell) {
 				return
 			}
 		}
+
 		for _, v := range s.volumes.All() {
 			if v.Removing {
 				continue
@@ -124,12 +132,14 @@ func (s *Scheduler) taskInput(now time.Time) (tasks []placement.Task, current ma
 		if cur := t.CurrentAttempt(); cur != nil {
 			current[cur.ID] = true
 			task.UsedMB = s.attemptMemoryMB(name, cur)
-			task.Cell, task.Starting = cur.Cell, cur.StartedAt.IsZero() && now.Sub(cur.At) < startingTimeout
+			task.Cell = cur.Cell
+			task.Starting = cur.StartedAt.IsZero() && now.Sub(cur.At) < startingTimeout
 		} else if t.RetryAt.After(now) {
 			continue
 		}
 		tasks = append(tasks, task)
 	}
+
 	return tasks, current
 }
 
@@ -144,11 +154,14 @@ func (s *Scheduler) updateTasks(cells []app.Cell, now time.Time) error {
 		w.runDueSchedules()
 		w.deleteExpired()
 		s.mu.Unlock()
+
 		if err := w.commit(); err != nil {
 			return false, err
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
+
 		if w.expired {
 			s.tasks.nextExpiry = w.nextExpiry
 		}
@@ -177,6 +190,7 @@ func (s *Scheduler) attemptReports(cells []app.Cell, now time.Time) map[string]a
 	if len(s.tasks.active) == 0 {
 		return nil
 	}
+
 	s.trackDeadCells(cells, now)
 	seen := map[string]attemptReport{}
 	for name := range s.tasks.active {
@@ -198,6 +212,7 @@ func (s *Scheduler) trackDeadCells(cells []app.Cell, now time.Time) {
 		if c.State != app.CellDead {
 			continue
 		}
+
 		since, known := before[c.ID]
 		switch _, met := s.knownCells[c.ID]; {
 		case known:
@@ -208,6 +223,7 @@ func (s *Scheduler) trackDeadCells(cells []app.Cell, now time.Time) {
 			s.tasks.deadSince[c.ID] = s.started
 		}
 	}
+
 	if !maps.Equal(before, s.tasks.deadSince) {
 		for name := range s.tasks.active {
 			s.changes.Publish(changes.Task, name) // its Reason may have changed
@@ -238,6 +254,7 @@ func (s *Scheduler) attemptMemoryMB(task string, a *app.Attempt) int {
 func (s *Scheduler) assignTasks(c *app.StoreChange, placed []placement.Task, now time.Time) (events []app.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	at := s.volumes.Locations()
 	for _, p := range placed {
 		t := assignTask(s.tasks.byName[p.Name], p.Cell, now.UTC())
@@ -252,7 +269,9 @@ func (s *Scheduler) assignTasks(c *app.StoreChange, placed []placement.Task, now
 func taskEvent(kind string, t app.Task, message string) app.Event {
 	e := app.Event{Kind: kind, Task: t.Name, Index: app.NoIndex, Message: message}
 	if last := t.LastAttempt(); last != nil {
-		e.Cell, e.Instance, e.GUID = last.Cell, last.ID, last.GUID
+		e.Cell = last.Cell
+		e.Instance = last.ID
+		e.GUID = last.GUID
 	}
 	return e
 }
@@ -268,6 +287,7 @@ func (s *Scheduler) taskAssignments(cell string) []wire.Assignment {
 				Task: &app.TaskAssignment{TaskOptions: t.TaskOptions, AlreadyStarted: !cur.StartedAt.IsZero()}})
 		}
 	}
+
 	slices.SortFunc(all, func(a, b wire.Assignment) int { return strings.Compare(a.App.Name, b.App.Name) })
 	return all
 }
@@ -282,6 +302,7 @@ func (s *Scheduler) taskStatus(t app.Task) app.Task {
 			t.Instance = &in
 		}
 	}
+
 	cur := t.CurrentAttempt()
 	switch {
 	case t.State == app.Pending && t.Reason == "":
@@ -302,6 +323,7 @@ func (s *Scheduler) nextTaskDeadline(now time.Time) time.Time {
 			next = at
 		}
 	}
+
 	for name := range s.tasks.active {
 		t := s.tasks.byName[name]
 		if t.RetryAt.After(now) {
@@ -311,6 +333,7 @@ func (s *Scheduler) nextTaskDeadline(now time.Time) time.Time {
 			sooner(s.tasks.deadSince[cur.Cell].Add(s.cfg.RestartGrace))
 		}
 	}
+
 	for _, sch := range s.tasks.schedules {
 		sooner(sch.NextAt)
 	}

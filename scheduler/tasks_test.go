@@ -68,7 +68,8 @@ func reportAttempt(t *testing.T, s *scheduler.Scheduler, cell string, as wire.As
 
 func exits(code int) func(*app.Instance) {
 	return func(in *app.Instance) {
-		in.Task.ExitCode, in.Task.Failed = &code, code != 0
+		in.Task.ExitCode = &code
+		in.Task.Failed = code != 0
 		if code != 0 {
 			in.Reason = fmt.Sprintf("exited with code %d", code)
 		}
@@ -85,18 +86,22 @@ func waitTaskState(t *testing.T, s *scheduler.Scheduler, name string, state app.
 }
 
 func TestTaskLifecycle(t *testing.T) {
-	ctx, st := asAdmin(t), storetest.Open(t)
+	ctx := asAdmin(t)
+	st := storetest.Open(t)
 	s := start(t, st, newFakeMembers(aliveCell("a", 512)), time.Minute)
 	submit(t, s, job("job", func(x *app.Task) { x.Timeout, x.ResultFile = app.Duration(time.Hour), "/r" }))
 	if _, err := s.CreateTask(ctx, job("job")); !errors.Is(err, app.ErrExists) {
 		t.Errorf("created twice: %v", err)
 	}
-	if a := webApp(1); true {
+
+	a := webApp(1)
+	if true {
 		a.Name = "job"
 		if _, err := s.Create(ctx, a); !errors.Is(err, app.ErrExists) {
 			t.Errorf("an app of its name: %v", err)
 		}
 	}
+
 	as := attempt(t, s, "a", "job")
 	if as.Task.Timeout != app.Duration(time.Hour) || as.Task.ResultFile != "/r" || as.Task.AlreadyStarted || as.App.Image != "i" {
 		t.Errorf("order: %+v", as)
@@ -107,12 +112,14 @@ func TestTaskLifecycle(t *testing.T) {
 	if used := s.Cells()[0].Used; used.MemoryMB != 128 || used.Containers != 1 {
 		t.Errorf("booked: %+v", used)
 	}
+
 	reportAttempt(t, s, "a", as, app.Claimed, nil)
 	reportAttempt(t, s, "a", as, app.Running, nil)
 	waitTaskState(t, s, "job", app.Running)
 	if as := attempt(t, s, "a", "job"); !as.Task.AlreadyStarted {
 		t.Error("the order does not say that it was started")
 	}
+
 	reportAttempt(t, s, "a", as, app.Completed, func(in *app.Instance) { exits(0)(in); in.Task.Result, in.Task.LastLogSeq = "42", 7 })
 	x := waitTaskState(t, s, "job", app.Completed)
 	if x.Failed || *x.ExitCode != 0 || x.Result != "42" ||
@@ -143,16 +150,19 @@ func TestTaskRetries(t *testing.T) {
 			*x.ExitCode != 3 || x.Reason != "exited with code 3" || len(x.Attempts) != 1 {
 			t.Errorf("%+v", x)
 		}
+
 		first := attempt(t, s, "a", "twice")
 		reportAttempt(t, s, "a", first, app.Completed, exits(3))
 		if x := waitTaskState(t, s, "twice", app.Pending); !strings.Contains(x.Reason, "attempt 1 of 2 failed: exited with code 3") ||
 			!x.RetryAt.After(x.Attempts[0].At) {
 			t.Errorf("%+v", x)
 		}
+
 		second := attempt(t, s, "a", "twice")
 		if second.ID == first.ID || second.Task.AlreadyStarted {
 			t.Errorf("the same attempt again: %+v", second)
 		}
+
 		reportAttempt(t, s, "a", second, app.Completed, exits(0))
 		if x := waitTaskState(t, s, "twice", app.Completed); x.Failed || len(x.Attempts) != 2 || !x.Attempts[0].Failed {
 			t.Errorf("%+v", x)
@@ -178,14 +188,17 @@ func TestTaskOnLostCellFails(t *testing.T) {
 			if tt.back {
 				grace = time.Minute
 			}
+
 			g := newFakeMembers(aliveCell("a", 512))
 			s := start(t, storetest.Open(t), g, grace)
 			submit(t, s, job("job", func(x *app.Task) { x.Retries = tt.retries }))
+
 			as := attempt(t, s, "a", "job")
 			if tt.started {
 				reportAttempt(t, s, "a", as, app.Running, nil)
 				waitTaskState(t, s, "job", app.Running)
 			}
+
 			g.Set(aliveCell("b", 512))
 			switch {
 			case tt.back:
@@ -219,6 +232,7 @@ func TestCancelledTaskStops(t *testing.T) {
 	reportAttempt(t, s, "a", as, app.Running, nil)
 	submit(t, s, job("waits"))
 	until(t, s, "a reason", func() bool { x, _ := s.Task("waits"); return strings.Contains(x.Reason, "memory") })
+
 	for _, name := range []string{"runs", "waits"} {
 		if x, err := s.CancelTask(ctx, name); err != nil || x.State != app.Completed || !x.Cancelled || !x.Failed {
 			t.Errorf("%+v %v", x, err)
@@ -227,17 +241,20 @@ func TestCancelledTaskStops(t *testing.T) {
 			t.Errorf("cancelled twice: %v", err)
 		}
 	}
+
 	if w, _ := s.DesiredState("a"); len(w.Tasks) != 0 {
 		t.Errorf("still to do: %+v", w.Tasks)
 	}
 	if x, _ := s.Task("runs"); x.Instance == nil || !x.Instance.Stopping {
 		t.Errorf("its container is still reported: %+v", x.Instance)
 	}
+
 	submit(t, s, job("next")) // its room is taken until the container is gone
 	until(t, s, "a reason", func() bool { x, _ := s.Task("next"); return strings.Contains(x.Reason, "memory") })
 	if err := s.Report(wire.CellReport{Cell: "a"}); err != nil {
 		t.Fatal(err)
 	}
+
 	attempt(t, s, "a", "next")
 	if x, _ := s.Task("runs"); x.Instance != nil || len(x.Attempts) != 1 {
 		t.Errorf("%+v", x)
@@ -249,19 +266,24 @@ func TestTaskOnDrainingCellFinishes(t *testing.T) {
 	submit(t, s, job("job"))
 	var on, other string
 	until(t, s, "placed", func() bool { x, _ := s.Task("job"); on = x.Cell(); return on != "" })
-	if other = "a"; on == "a" {
+
+	other = "a"
+	if on == "a" {
 		other = "b"
 	}
+
 	as := attempt(t, s, on, "job")
 	reportAttempt(t, s, on, as, app.Running, nil)
 	if err := s.Drain(context.Background(), on, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 3 {
 		name := fmt.Sprint("next", i)
 		submit(t, s, job(name))
 		attempt(t, s, other, name)
 	}
+
 	if w, _ := s.DesiredState(on); len(w.Tasks) != 1 || w.Tasks[0].ID != as.ID {
 		t.Errorf("work of the draining cell: %+v", w.Tasks)
 	}
@@ -278,6 +300,7 @@ func TestTasksSurviveRestart(t *testing.T) {
 		reportAttempt(t, s, "a", as, app.Running, nil)
 		waitTaskState(t, s, "job", app.Running)
 	})
+
 	s := start(t, storetest.OpenAt(t, path), g, time.Minute)
 	if x := waitTaskState(t, s, "job", app.Running); len(x.Attempts) != 1 || x.StartedAt.IsZero() {
 		t.Errorf("%+v", x)
@@ -285,6 +308,7 @@ func TestTasksSurviveRestart(t *testing.T) {
 	if again := attempt(t, s, "a", "job"); again.ID != as.ID || !again.Task.AlreadyStarted {
 		t.Errorf("%+v, want %s", again, as.ID)
 	}
+
 	reportAttempt(t, s, "a", as, app.Completed, exits(0))
 	waitTaskState(t, s, "job", app.Completed)
 }
@@ -303,6 +327,7 @@ func TestAdoptStrayTask(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	report(true)
 	if taken, err := s.Adopt(context.Background(), "job"); err != nil || len(taken) != 1 {
 		t.Fatalf("%+v %v", taken, err)
@@ -310,6 +335,7 @@ func TestAdoptStrayTask(t *testing.T) {
 	if got := attempt(t, s, "a", "job"); got.ID != as.ID || got.Task.Retries != 2 {
 		t.Errorf("%+v", got)
 	}
+
 	report(false)
 	reportAttempt(t, s, "a", as, app.Completed, exits(0))
 	if x := waitTaskState(t, s, "job", app.Completed); x.Failed || len(x.Attempts) != 1 {
@@ -323,11 +349,13 @@ func TestTasksExpire(t *testing.T) {
 		submit(t, s, job("brief", func(x *app.Task) { x.TTL = app.Duration(time.Second) }))
 		submit(t, s, job("called", func(x *app.Task) { x.TTL, x.CallbackURL = app.Duration(time.Second), "http://x" }))
 		submit(t, s, job("long"))
+
 		for _, name := range []string{"brief", "called", "long"} {
 			if _, err := s.CancelTask(context.Background(), name); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		gone := func(name string) func() bool {
 			return func() bool { _, err := s.Task(name); return errors.Is(err, app.ErrNotFound) }
 		}
@@ -339,6 +367,7 @@ func TestTasksExpire(t *testing.T) {
 		if err := s.RecordCallback(due[0], app.CallbackStatus{Attempts: 1, Delivered: true}); err != nil {
 			t.Fatal(err)
 		}
+
 		until(t, s, "called is gone", gone("called"))
 		if _, err := s.Task("long"); err != nil {
 			t.Error(err)
@@ -362,6 +391,7 @@ func TestScheduleConcurrency(t *testing.T) {
 				t.Errorf("created twice: %v", err)
 			}
 		}
+
 		tasks := func(schedule string, state app.State) (n int) {
 			for _, x := range s.Tasks() {
 				if x.Schedule == schedule && x.State == state {
@@ -370,21 +400,25 @@ func TestScheduleConcurrency(t *testing.T) {
 			}
 			return n
 		}
+
 		until(t, s, "two at the same time", func() bool { return tasks("allow", app.Claimed) >= 2 })
 		until(t, s, "one was skipped", func() bool {
 			sch, _ := s.Schedule("forbid")
 			return sch.Runs == 1 && len(sch.History) > 1 && strings.Contains(sch.History[1].Note, "forbid-1 has not ended")
 		})
+
 		until(t, s, "two were replaced, of which one is kept", func() bool {
 			sch, _ := s.Schedule("replace")
 			return sch.Runs >= 3 && sch.History[0].Failed && strings.Contains(sch.History[0].Reason, "replaced") &&
 				tasks("replace", app.Completed) == 1 && tasks("replace", app.Claimed)+tasks("replace", app.Pending) == 1
 		})
+
 		for _, name := range []string{"allow", "forbid", "replace"} {
 			if err := s.RemoveSchedule(ctx, name); err != nil {
 				t.Error(err)
 			}
 		}
+
 		if _, err := s.Task("forbid-1"); err != nil {
 			t.Errorf("a task is gone with its schedule: %v", err)
 		}
@@ -402,6 +436,7 @@ func TestMissedRunsCaughtUpOnce(t *testing.T) {
 	if err := st.Commit(app.StoreChange{PutSchedules: []app.Schedule{sch}}); err != nil {
 		t.Fatal(err)
 	}
+
 	s := start(t, st, newFakeMembers(aliveCell("a", 512)), time.Minute)
 	attempt(t, s, "a", "tick-1.shop")
 	got, err := s.Schedule("tick.shop")

@@ -28,7 +28,8 @@ func (s smallStore) Commit(c app.StoreChange) error {
 func storeWith(t *testing.T, a app.App, c app.StoreChange) *store.Store {
 	t.Helper()
 	s := storetest.Open(t)
-	c.PutApps, c.PutRevisions = []app.App{a}, []app.Revision{{App: a}}
+	c.PutApps = []app.App{a}
+	c.PutRevisions = []app.Revision{{App: a}}
 	if err := s.Commit(c); err != nil {
 		t.Fatal(err)
 	}
@@ -38,12 +39,14 @@ func storeWith(t *testing.T, a app.App, c app.StoreChange) *store.Store {
 func TestPlansThatExceedACommit(t *testing.T) {
 	t.Parallel()
 	const instances = 30
-	s, members := storeWith(t, webApp(instances), app.StoreChange{}), newFakeMembers()
+	s := storeWith(t, webApp(instances), app.StoreChange{})
+	members := newFakeMembers()
 	sch := start(t, smallStore{s}, members, 0)
 	for _, cell := range []string{"a", "b"} { // for b, as many stop as start
 		members.Set(aliveCell(cell, 1<<20))
 		until(t, sch, "all are on "+cell, func() bool { return strings.Count(placedOn(sch, "web"), cell) == instances })
 	}
+
 	if st, err := s.Load(); err != nil || len(st.Placements) != instances {
 		t.Errorf("got %d stored placements, %v, want %d", len(st.Placements), err, instances)
 	}
@@ -54,18 +57,23 @@ func TestTasksThatExceedACommit(t *testing.T) {
 	const n = 30
 	var c app.StoreChange
 	longAgo := time.Now().Add(-1000 * time.Hour)
+
 	for i := range n {
 		task := app.Task{App: app.App{Spec: app.Spec{Image: "img"}}}.WithDefaults()
 		c.PutSchedules = append(c.PutSchedules, app.Schedule{Name: fmt.Sprint("due", i), Cron: "0 0 1 1 *", NextAt: longAgo, Task: task})
-		task.Name, task.State, task.EndedAt = fmt.Sprint("done", i), app.Completed, longAgo
+		task.Name = fmt.Sprint("done", i)
+		task.State = app.Completed
+		task.EndedAt = longAgo
 		c.PutTasks = append(c.PutTasks, task)
 	}
+
 	s := storeWith(t, webApp(0), c)
 	sch := start(t, smallStore{s}, newFakeMembers(aliveCell("a", 1000)), 0)
 	until(t, sch, "all tasks are placed", func() bool {
 		w, _ := sch.DesiredState("a")
 		return len(w.Tasks) == n
 	})
+
 	if st, err := s.Load(); err != nil || len(st.Tasks) != n {
 		t.Errorf("got %d stored tasks, %v, want one of each schedule and none that has expired", len(st.Tasks), err)
 	}
@@ -93,6 +101,7 @@ func TestRoutesAreInheritedUntilTheCellReports(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	running := func(id, cell string, index int) wire.RouteInstance {
 		return wire.RouteInstance{ID: id, App: "web", Index: index, Cell: cell, State: app.Running}
 	}
@@ -108,6 +117,7 @@ func TestRoutesAreInheritedUntilTheCellReports(t *testing.T) {
 		}
 		return ids
 	}
+
 	if got := routed(); got != "on-a on-b " {
 		t.Errorf("got routes to %q, want both placed instances", got)
 	}
@@ -126,18 +136,21 @@ func TestDrainGoesOnInTheNextTerm(t *testing.T) {
 	if err := s.Commit(app.StoreChange{PutApps: []app.App{webApp(1)}}); err != nil {
 		t.Fatal(err)
 	}
+
 	sch := startWith(t, scheduler.Config{
 		Store: s, Members: newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000)).Get,
 		OpenRequests: func(in app.Instance, _ time.Time) app.OpenRequests {
 			return app.OpenRequests{Uploads: min(1, len(in.ID))}
 		},
 	})
+
 	surplus := func() (in app.Instance) {
 		if st, _ := sch.Status("web"); len(st.Instances) == 2 {
 			in = st.Instances[1]
 		}
 		return in
 	}
+
 	until(t, sch, "it is drained instead of stopped", func() bool { return surplus().Draining })
 	reportRunning(t, sch, "b")
 	until(t, sch, "it waits for its upload", func() bool { return surplus().OpenRequests.Uploads == 1 })

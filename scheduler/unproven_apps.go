@@ -50,10 +50,12 @@ func (s *Scheduler) earliestProven(name string, now time.Time) time.Time {
 func (s *Scheduler) failedToStart(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	failed := false
 	if !s.index.unprovenApps[name] || s.apps[name].DesiredInstances() == 0 {
 		return false
 	}
+
 	for _, in := range s.instances(name) {
 		switch {
 		case in.Stopping, in.Stray:

@@ -17,21 +17,25 @@ import (
 func (s *Scheduler) Routable(names []string) (routes []wire.RouteConfig, missing []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, name := range names {
 		a, ok := s.apps[name]
 		if !ok {
 			missing = append(missing, name)
 			continue
 		}
+
 		all := s.instancesIn(s.routed, name)
 		for _, in := range s.unsupervised[name] {
 			// A cell that is back has placements before it has reported.
 			all = append(slices.DeleteFunc(all, func(other app.Instance) bool { return other.ID == in.ID }), in)
 		}
+
 		s.routed = all
 		status := app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)}
 		routes = append(routes, wire.NewRouteConfig(status))
 	}
+
 	return routes, missing
 }
 
@@ -74,7 +78,8 @@ func (s *Scheduler) keepUnsupervised(cell string) {
 // dropUnsupervised removes the unsupervised instances for which drop is true. The caller holds s.mu.
 func (s *Scheduler) dropUnsupervised(drop func(app.Instance) bool) {
 	for name, all := range s.unsupervised {
-		if s.unsupervised[name] = slices.DeleteFunc(all, drop); len(s.unsupervised[name]) < len(all) {
+		s.unsupervised[name] = slices.DeleteFunc(all, drop)
+		if len(s.unsupervised[name]) < len(all) {
 			s.publishRoutes(name)
 			s.changed.Notify()
 		}
@@ -88,11 +93,13 @@ func (s *Scheduler) isSuperseded(in app.Instance) bool {
 	if !exists || in.Index >= a.DesiredInstances() || !s.cfg.MachineRuns(in.Cell) {
 		return true
 	}
+
 	_, onSharedStorage := s.writers[in.ID]
 	hasLocalData := len(a.NamedVolumes()) > 0 || (len(a.BoundPaths()) > 0 && !onSharedStorage)
 	if s.placements[in.ID] == nil && hasLocalData {
 		return true // the instance's data was given up, so new writes would be lost
 	}
+
 	for p := range s.placementsOf(in.App) {
 		if p.Index == in.Index && s.health(s.reportedInstance(p)) == placement.Healthy {
 			return true

@@ -27,12 +27,15 @@ func routedTo(s *scheduler.Scheduler, name string) string {
 // withKilledCell runs an app on the cell a, and then kills Lattice there. b is left.
 func withKilledCell(t *testing.T, a app.App) (s *scheduler.Scheduler, g *fakeMembers, runs *atomic.Bool) {
 	t.Helper()
-	g, runs = newFakeMembers(aliveCell("a", 512)), new(atomic.Bool)
+	g = newFakeMembers(aliveCell("a", 512))
+	runs = new(atomic.Bool)
 	runs.Store(true)
+
 	s = startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.Get, MachineRuns: func(string) bool { return runs.Load() }})
 	if _, err := s.Create(asAdmin(t), a); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 	reportRunning(t, s, "a")
 	g.Set(aliveCell("b", 512))
@@ -63,12 +66,14 @@ func TestUnsupervisedInstanceWithAVolume(t *testing.T) {
 			t.Errorf("requests go to %q before the first report, and to %q after it", before, after)
 		}
 	})
+
 	t.Run("its machine goes", func(t *testing.T) {
 		s, g, runs := withKilledCell(t, db)
 		runs.Store(false)
 		g.Set(aliveCell("b", 512))
 		until(t, s, "it gets no requests", func() bool { return routedTo(s, "web") == "" })
 	})
+
 	t.Run("it is stopped", func(t *testing.T) {
 		s, _, _ := withKilledCell(t, db)
 		if _, err := s.SetStopped(asAdmin(t), "web", true); err != nil {

@@ -46,6 +46,7 @@ func nextRolloutData(now, a app.App, indexes []int, isRestart bool, at time.Time
 	case len(indexes) == 0, isRestart && (r == nil || r.Data.Guarded || len(r.Data.Pending) == 0):
 		return app.RolloutData{}
 	}
+
 	return app.RolloutData{Snapshot: app.KeptSnapshotName(at, app.SnapshotUpdate), Pending: indexes}
 }
 
@@ -59,19 +60,23 @@ func isSameProgram(a, b app.App) bool {
 func (s *Scheduler) dataAfterFailure(a app.App) app.RolloutData {
 	d := a.Rollout.Data
 	if d.Snapshot != "" {
-		d.Pending, d.Guarded = placement.Union(s.protectedIndexes(&a), d.Pending), true
+		d.Pending = placement.Union(s.protectedIndexes(&a), d.Pending)
+		d.Guarded = true
 	}
+
 	ran := map[int]bool{}
 	for _, in := range s.instances(a.Name) {
 		if in.Revision == a.Revision && in.State != app.Unclaimed && in.Cause != app.CauseImage && in.Cause != app.CauseCommand {
 			ran[in.Index] = true
 		}
 	}
+
 	lacksSnapshot := func(v app.StoredVolume) bool {
 		image := s.volumes.ImageOf(v)
 		return (v.IsShared() || ran[v.Index]) &&
 			(image == nil || !slices.ContainsFunc(image.Snapshots, func(o app.Snapshot) bool { return o.Name == d.Snapshot }))
 	}
+
 	d.Unprotected = len(ran) > 0 && (slices.ContainsFunc(s.volumes.WrittenBy(&a), lacksSnapshot) ||
 		slices.ContainsFunc(a.WrittenData(0), func(d app.Data) bool { return d.Kind != app.DataVolume }))
 	return d
@@ -100,12 +105,14 @@ func (s *Scheduler) recordStarted() error {
 		if a.Rollout == nil || len(a.Rollout.Data.Pending) == 0 {
 			continue
 		}
+
 		started, waiting := map[int]bool{}, map[int]bool{}
 		for p := range s.placementsOf(name) {
 			in, _ := s.reportedInstance(p)
 			ran := p.Revision == a.Revision && (in.GUID != "" || in.Succeeded() || in.LastExit != nil)
 			started[p.Index], waiting[p.Index] = true, waiting[p.Index] || !ran
 		}
+
 		if changed := withoutPending(a, func(i int) bool { return started[i] && !waiting[i] }); changed.Rollout != a.Rollout {
 			c.PutApps = append(c.PutApps, changed)
 		}
@@ -145,7 +152,9 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 	if err != nil {
 		return "", nil, err
 	}
-	a, r := st.App, st.App.Rollout
+
+	a := st.App
+	r := st.App.Rollout
 	switch {
 	case r == nil || r.Data.Snapshot == "":
 		return "", nil, app.Invalid("no snapshot was taken before the last update of %s: 'ltc volumes snapshots %s' lists the others, "+
@@ -153,16 +162,19 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 	case r.Data.Restored && !a.GuardsData():
 		return "", nil, app.Invalid("the data of %s was restored already: 'ltc volumes snapshots %s' lists its snapshots", name, name)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if from := s.specs[app.RevisionKey{App: name, Number: r.From}]; from != nil && !r.Data.Guarded {
 		if err := checkRollbackKeepsData(a, *from); err != nil { // before its instances are stopped
 			return "", nil, err
 		}
 	}
+
 	all = s.volumes.WrittenBy(&a, s.specs[app.RevisionKey{App: name, Number: r.From}], s.specs[app.RevisionKey{App: name, Number: r.To}])
 	return r.Data.Snapshot, slices.DeleteFunc(all, func(v app.StoredVolume) bool {
-		return !s.volumes.Policy(v).Snapshots || a.GuardsData() && !v.IsShared() && !slices.Contains(r.Data.Pending, v.Index)
+		return !s.volumes.Policy(v).Snapshots || (a.GuardsData() && !v.IsShared() && !slices.Contains(r.Data.Pending, v.Index))
 	}), nil
 }
 
@@ -174,18 +186,23 @@ func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, held
 		if now.Rollout == nil || now.Rollout.Data.Snapshot != snapshot {
 			return now, c, app.Conflict("%s was updated in the meantime: nothing was rolled back", name)
 		}
-		if a = now; !now.Rollout.Data.Guarded {
+
+		a = now
+		if !now.Rollout.Data.Guarded {
 			if a, err = s.rolledBack(ctx, now, now.Rollout.From); err != nil {
 				return now, c, err
 			}
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
+
 		d := now.Rollout.Data
 		if !d.Guarded {
 			d.Pending = s.protectedIndexes(&a) // an instance that has yet to report its snapshot must wait
 		}
-		d.Guarded, d.Restored = true, true
+		d.Guarded = true
+		d.Restored = true
 		a.Rollout = new(*a.Rollout)
 		a.Rollout.Data = d
 		a = withoutPending(a, func(i int) bool {
@@ -220,6 +237,7 @@ func (s *Scheduler) NeededSnapshots() map[string]string {
 func (s *Scheduler) AppsToRestore() (names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, name := range slices.Sorted(maps.Keys(s.apps)) {
 		if a := s.apps[name]; a.RestoresData(time.Now()) {
 			if _, waits := s.status(a, name).WaitsForData(); waits {

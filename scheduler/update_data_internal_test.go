@@ -11,8 +11,11 @@ import (
 func TestNextRolloutData(t *testing.T) {
 	at := time.Date(2026, 12, 24, 3, 30, 0, 0, time.UTC)
 	both := []int{0, 1}
-	fresh, earlier := app.RolloutData{Snapshot: "20261224t033000000z-update", Pending: both}, app.RolloutData{Snapshot: "s", Pending: both}
-	waiting, started := app.RolloutData{Snapshot: "s", Pending: []int{1}, Guarded: true}, app.RolloutData{Snapshot: "s", Guarded: true}
+	fresh := app.RolloutData{Snapshot: "20261224t033000000z-update", Pending: both}
+	earlier := app.RolloutData{Snapshot: "s", Pending: both}
+	waiting := app.RolloutData{Snapshot: "s", Pending: []int{1}, Guarded: true}
+	started := app.RolloutData{Snapshot: "s", Guarded: true}
+
 	for name, c := range map[string]struct {
 		state    app.RolloutState // of the rollout from 1 to 2
 		data     app.RolloutData
@@ -36,9 +39,12 @@ func TestNextRolloutData(t *testing.T) {
 		},
 	} {
 		var now app.App
-		now.Image, now.Instances, now.Rollout = "now", 2, &app.Rollout{From: 1, To: 2, State: c.state, Data: c.data}
+		now.Image = "now"
+		now.Instances = 2
+		now.Rollout = &app.Rollout{From: 1, To: 2, State: c.state, Data: c.data}
 		next := now
-		next.Image, next.Revision = c.image, c.revision
+		next.Image = c.image
+		next.Revision = c.revision
 		if got := nextRolloutData(now, next, both, c.restart, at); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
@@ -48,7 +54,8 @@ func TestNextRolloutData(t *testing.T) {
 func TestDataIsOnlyRestoredSoonAfterTheFailure(t *testing.T) {
 	now := time.Now()
 	var a app.App
-	a.Instances, a.AutoRestoreData = 1, true
+	a.Instances = 1
+	a.AutoRestoreData = true
 	a.Rollout = &app.Rollout{StartedAt: now.Add(-5 * time.Hour), EndedAt: now, Data: app.RolloutData{Pending: []int{0}, Guarded: true}}
 	if soon, late := a.RestoresData(now.Add(time.Minute)), a.RestoresData(now.Add(24*time.Hour)); !soon || late {
 		t.Errorf("after a minute: %t; after a day: %t", soon, late)

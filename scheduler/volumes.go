@@ -71,15 +71,17 @@ func (h volumeHost) InstanceUsing(v app.StoredVolume, held bool) string {
 	if !v.IsShared() {
 		placed = h.s.placementsOf(v.App)
 	}
+
 	for p := range placed {
 		if p.Cell == v.Cell && p.Ended == nil && !h.isSuspended(p, held) && h.usesVolume(p, v) {
 			return fmt.Sprintf("instance %d of app %s", p.Index, p.App)
 		}
 	}
+
 	for i := range h.s.reports[v.Cell].Instances {
 		in := &h.s.reports[v.Cell].Instances[i]
 		if in.State != app.Completed && in.Task == nil && h.s.placements[in.ID] == nil &&
-			(in.App == v.App && in.Index == v.Index || h.usesVolume(app.Placement{App: in.App, Index: in.Index, Revision: in.Revision}, v)) {
+			((in.App == v.App && in.Index == v.Index) || h.usesVolume(app.Placement{App: in.App, Index: in.Index, Revision: in.Revision}, v)) {
 			return in.Name() + ", which is still stopping"
 		}
 	}
@@ -93,6 +95,7 @@ func (h volumeHost) CanRun(spec *app.App, index int, c app.Cell) bool {
 	if _, lacks := h.s.missingPath(spec, index, c); lacks {
 		return false
 	}
+
 	for _, other := range spec.PlacementRules.Avoid {
 		for p := range h.s.placementsOf(other) {
 			if p.Cell == c.ID && p.NeedsCell() {
@@ -100,6 +103,7 @@ func (h volumeHost) CanRun(spec *app.App, index int, c app.Cell) bool {
 			}
 		}
 	}
+
 	if spec.OnlyOnePerCell() {
 		for p := range h.s.placementsOf(spec.Name) {
 			if p.Cell == c.ID && p.Index != index {
@@ -134,17 +138,21 @@ func (h volumeHost) WriteSteps(steps []volumes.Step) error {
 			all.Change.DeletePlacements = append(all.Change.DeletePlacements, step.Change.DeletePlacements...)
 			all.Events = append(all.Events, step.Events...)
 		}
+
 		if err := h.s.write(all.Change); err != nil || all.Change.Empty() {
 			return false, err
 		}
+
 		steps = rest
 		h.s.mu.Lock()
 		h.s.dropUnsupervised(h.s.isSuperseded)
 		h.s.mu.Unlock()
+
 		for _, e := range all.Events {
 			h.s.cfg.Log.Info(e.Kind, "app", e.App, "cell", e.Cell, "reason", e.Message)
 			h.s.cfg.EmitEvent(e)
 		}
+
 		h.s.planRequested.Notify()
 		return len(steps) > 0, nil
 	})

@@ -22,6 +22,7 @@ func (s *Store) Snapshot(w io.Writer) error {
 	if single {
 		return f.snapshot(w)
 	}
+
 	values, err := s.load("")
 	if err != nil {
 		return fmt.Errorf("copy the store: %w", err)
@@ -35,11 +36,13 @@ func WriteSnapshot(w io.Writer, key *keyfile.Key, values map[string][]byte) erro
 	if _, err := key.Decrypt(values[kindCluster+"/"+rowID], kindCluster+"/"+rowID); err != nil {
 		return fmt.Errorf("a copy of the store would be useless: %w", err)
 	}
+
 	dir, err := os.MkdirTemp("", "lattice-store-")
 	if err != nil {
 		return fmt.Errorf("copy the store: %w", err)
 	}
 	defer os.RemoveAll(dir)
+
 	f, err := createFile(filepath.Join(dir, "store"), key, values)
 	if err != nil {
 		return fmt.Errorf("copy the store: %w", err)

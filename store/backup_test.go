@@ -18,6 +18,7 @@ func TestSnapshotIsOfOneMoment(t *testing.T) {
 	s := storetest.OpenAt(t, filepath.Join(dir, "brain.db"))
 	var writer sync.WaitGroup
 	stop := make(chan struct{})
+
 	writer.Go(func() {
 		for i := 0; ; i++ {
 			select {
@@ -30,15 +31,18 @@ func TestSnapshotIsOfOneMoment(t *testing.T) {
 			}
 		}
 	})
+
 	for i := range 10 {
 		var b bytes.Buffer
 		if err := s.Snapshot(&b); err != nil {
 			t.Fatal(err)
 		}
+
 		path := filepath.Join(dir, fmt.Sprint(i)) // beside the key
 		if err := os.WriteFile(path, b.Bytes(), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		c, err := store.Open(path)
 		if err != nil {
 			t.Fatal(err)
@@ -49,6 +53,7 @@ func TestSnapshotIsOfOneMoment(t *testing.T) {
 		if err := c.RenewID(); err != nil || c.ID() == s.ID() {
 			t.Errorf("renewed: %v", err)
 		}
+
 		id := c.ID()
 		c.Close()
 		if c, err = store.Open(path); err != nil || c.ID() != id {

@@ -54,6 +54,7 @@ func salvageRecord(st *app.StoreState, d *app.DamagedRecord) string {
 		st.Projects = append(st.Projects, app.Project{Name: d.Key, Egress: &app.Egress{}})
 		return fmt.Sprintf("its apps reach nothing outside the cluster until 'ltc projects egress %s' says what", d.Key)
 	}
+
 	return "it is ignored until you set or create it again"
 }
 
@@ -65,9 +66,12 @@ func salvageApp(st *app.StoreState, d *app.DamagedRecord) string {
 			newest = r.App
 		}
 	}
-	if d.Lost = newest.Name == ""; d.Lost {
+
+	d.Lost = newest.Name == ""
+	if d.Lost {
 		return fmt.Sprintf("its instances run on; 'ltc adopt %s' takes the app from them", d.Key)
 	}
+
 	i, _ := slices.BinarySearchFunc(st.Apps, newest.Name, func(a app.App, name string) int { return cmp.Compare(a.Name, name) })
 	st.Apps = slices.Insert(st.Apps, i, newest)
 	return fmt.Sprintf("it is as it was at first in revision %d; any change repairs it, such as 'ltc scale %s N'",

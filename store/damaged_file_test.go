@@ -15,6 +15,7 @@ func TestDamagedFileIsRefusedWithAdvice(t *testing.T) {
 	if err := os.WriteFile(path, make([]byte, 8192), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := store.Open(path)
 	if err != nil {
 		t.Fatalf("a store whose creation was interrupted: %v", err)
@@ -22,10 +23,12 @@ func TestDamagedFileIsRefusedWithAdvice(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	head := 2 * os.Getpagesize() // bbolt itself only checks these
 	garbage := append(bytes.Clone(whole[:head]), bytes.Repeat([]byte{0xa5}, len(whole)-head)...)
 	for name, content := range map[string][]byte{"empty": nil, "truncated": whole[:head], "garbage": garbage} {

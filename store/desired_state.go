@@ -46,6 +46,7 @@ func (s *Store) Load() (app.StoreState, error) {
 	if err != nil {
 		return app.StoreState{}, err
 	}
+
 	for i := range st.Damaged {
 		d := &st.Damaged[i]
 		d.Problem = fmt.Sprintf("the record of %s in %s can't be read: %s", d.Key, d.Kind, salvageRecord(&st, d))
@@ -97,12 +98,14 @@ func (s *Store) Commit(c app.StoreChange) error {
 		change(b, kindSecrets, c.PutSecrets, app.StoredSecret.Key, c.DeleteSecrets),
 		change(b, kindLogDrains, c.PutLogDrains, func(d app.StoredLogDrain) string { return d.Name }, c.DeleteLogDrains),
 	)
+
 	for _, h := range c.DeleteHostPaths {
 		b.Delete(kindHostPaths, h.Key())
 	}
 	for _, k := range c.DeleteRevisions {
 		b.Delete(kindRevisions, revisionKey(k.App, k.Number))
 	}
+
 	if err == nil && c.PutNetwork != nil {
 		err = b.Put(kindCluster, rowNetwork, c.PutNetwork)
 	}
@@ -156,9 +159,11 @@ func (s *Store) Check() error {
 	if f, ok := s.backend.(*File); ok {
 		errs = append(errs, f.check())
 	}
+
 	for _, d := range st.Damaged {
 		errs = append(errs, fmt.Errorf("%s %q can't be read", d.Kind, d.Key))
 	}
+
 	all, err := s.load("")
 	has := func(kind, name string) bool { return all[kind+"/"+name] != nil }
 	for _, a := range st.Apps {
@@ -169,11 +174,13 @@ func (s *Store) Check() error {
 			errs = append(errs, fmt.Errorf("revision %d of app %q is missing", a.Revision, a.Name))
 		}
 	}
+
 	for _, r := range st.Revisions {
 		if !has(kindApps, r.App.Name) {
 			errs = append(errs, fmt.Errorf("revision %d belongs to app %q, which doesn't exist", r.App.Revision, r.App.Name))
 		}
 	}
+
 	for _, p := range st.Placements {
 		if !has(kindPlacements, p.ID) {
 			errs = append(errs, fmt.Errorf("placement %q is stored under another ID", p.ID))

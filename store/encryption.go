@@ -21,6 +21,7 @@ func openKey(path, check string) (*keyfile.Key, error) {
 	if check == "" {
 		return keyfile.Open(file)
 	}
+
 	key, err := keyfile.Read(file)
 	if err == nil && key.Digest(nil, KeyFile) == check {
 		return key, nil
@@ -31,6 +32,7 @@ func openKey(path, check string) (*keyfile.Key, error) {
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, err
 	}
+
 	return nil, fmt.Errorf("its key %s is missing, damaged or another store's: put the right file there, or %s",
 		file, recoveryAdvice(path))
 }

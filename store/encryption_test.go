@@ -22,6 +22,7 @@ func TestOldStoreIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		meta, err := tx.CreateBucket([]byte("meta"))
 		if err != nil {
@@ -29,6 +30,7 @@ func TestOldStoreIsRefused(t *testing.T) {
 		}
 		return meta.Put([]byte("schema"), []byte("1"))
 	})
+
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -51,6 +53,7 @@ func TestStoreHasNothingInClear(t *testing.T) {
 	if err := errors.Join(s.Commit(app.StoreChange{PutTasks: []app.Task{task}}), s.Write(record)); err != nil {
 		t.Fatal(err)
 	}
+
 	files, _ := os.ReadDir(dir)
 	if len(files) != 2 {
 		t.Errorf("got the files %v, want the store and its key", files)
@@ -62,7 +65,9 @@ func TestStoreHasNothingInClear(t *testing.T) {
 
 func TestOpenNeedsTheRightKey(t *testing.T) {
 	dir := t.TempDir()
-	path, keyPath := filepath.Join(dir, "brain.db"), filepath.Join(dir, store.KeyFile)
+	path := filepath.Join(dir, "brain.db")
+	keyPath := filepath.Join(dir, store.KeyFile)
+
 	s, err := store.Open(path)
 	if err != nil {
 		t.Fatal(err)
@@ -70,6 +75,7 @@ func TestOpenNeedsTheRightKey(t *testing.T) {
 	if err := errors.Join(s.Commit(created("web")), s.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	right, _ := os.ReadFile(keyPath)
 	for name, key := range map[string][]byte{"missing": nil, "short": right[:5], "another": make([]byte, len(right))} {
 		os.Remove(keyPath)
@@ -83,6 +89,7 @@ func TestOpenNeedsTheRightKey(t *testing.T) {
 			t.Errorf("%s: the key was replaced", name)
 		}
 	}
+
 	os.WriteFile(keyPath, right, 0o600)
 	if st, err := storetest.OpenAt(t, path).Load(); err != nil || len(st.Apps) != 1 {
 		t.Errorf("with the right key again: got %+v, %v", st, err)

@@ -60,10 +60,12 @@ func OpenFile(path string) (*File, error) {
 	if err := discardUnfinished(path); err != nil {
 		return nil, fmt.Errorf("open store %s: %w", path, err)
 	}
+
 	db, err := openBolt(path, false)
 	if err != nil {
 		return nil, err
 	}
+
 	f := &File{db: db}
 	if err := errors.Join(f.prepare(), atomicfile.SyncDir(filepath.Dir(path))); err != nil {
 		f.db.Close()
@@ -127,7 +129,7 @@ func (f *File) Load(prefix string) (map[string][]byte, error) {
 	kind, begin, _ := strings.Cut(prefix, "/")
 	err := f.db.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
-			if bytes.Equal(name, bucketMeta) || kind != "" && kind != string(name) {
+			if bytes.Equal(name, bucketMeta) || (kind != "" && kind != string(name)) {
 				return nil
 			}
 			c := b.Cursor()
@@ -157,6 +159,7 @@ func (f *File) Commit(b table.Batch) error {
 				return fmt.Errorf("%s: %w", key, err)
 			}
 		}
+
 		return nil
 	})
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {

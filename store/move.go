@@ -19,12 +19,15 @@ var ErrMoveUncertain = errors.New("it is unknown whether the store has moved")
 func (s *Store) Move(to Backend, record func() error) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	all, err := s.load("")
 	if err == nil {
 		err = Fill(to, all)
 	}
+
 	s.backendMu.Lock()
 	defer s.backendMu.Unlock()
+
 	if ended := context.Cause(s.term); ended != nil {
 		err = fmt.Errorf("%w: %v", app.ErrNoLeader, ended)
 	}
@@ -37,6 +40,7 @@ func (s *Store) Move(to Backend, record func() error) error {
 	if err != nil {
 		return errors.Join(err, to.Close())
 	}
+
 	from := s.backend
 	s.use(to)
 	_ = from.Close() // nothing depends on it any more
@@ -45,17 +49,20 @@ func (s *Store) Move(to Backend, record func() error) error {
 
 // Fill writes any number of values to a backend, in several commits.
 func Fill(to Backend, values map[string][]byte) error {
-	batch, size := table.Batch{}, 0
+	batch := table.Batch{}
+	size := 0
 	for key, value := range values {
-		if len(batch) == MaxWrites || len(batch) > 0 && size+len(key)+len(value) > MaxWriteBytes/4 {
+		if len(batch) == MaxWrites || (len(batch) > 0 && size+len(key)+len(value) > MaxWriteBytes/4) {
 			if err := to.Commit(batch); err != nil {
 				return err
 			}
-			batch, size = table.Batch{}, 0
+			batch = table.Batch{}
+			size = 0
 		}
 		batch[key] = append([]byte{}, value...) // nil would delete it
 		size += len(key) + len(value)
 	}
+
 	return to.Commit(batch)
 }
 
@@ -66,6 +73,7 @@ func (s *Store) use(backend Backend) {
 	if lost == nil {
 		return
 	}
+
 	go func() {
 		select {
 		case <-lost:

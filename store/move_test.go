@@ -31,6 +31,7 @@ func countRows(t *testing.T, path string) int {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	rows, err := s.Rows("test")
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +47,7 @@ func TestMoveLosesNoWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	moved := make(chan error, 1)
 	for i := range small {
 		if i == small/2 {
@@ -55,6 +57,7 @@ func TestMoveLosesNoWrite(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if err := errors.Join(<-moved, s.Term().Err(), s.Close()); err != nil {
 		t.Fatal(err)
 	}

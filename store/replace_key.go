@@ -22,22 +22,28 @@ func ReplaceKey(path string, change func(*Store) error) error {
 		return err
 	}
 	defer old.Close()
+
 	values, err := old.Load("")
 	if err != nil {
 		return err
 	}
+
 	key, err := keyfile.Generate()
 	if err != nil {
 		return err
 	}
+
 	reencrypt(values, old.key, key)
 	dir := filepath.Dir(path)
-	temp, keyPath := filepath.Join(dir, "."+filepath.Base(path)+".new"), filepath.Join(dir, KeyFile)
+	temp := filepath.Join(dir, "."+filepath.Base(path)+".new")
+	keyPath := filepath.Join(dir, KeyFile)
 	defer os.Remove(temp)
+
 	fresh, err := createFile(temp, key, values)
 	if err != nil {
 		return fmt.Errorf("encrypt a copy of the store: %w", err)
 	}
+
 	s, err := New(fresh, key)
 	if err != nil {
 		return err
@@ -71,10 +77,12 @@ func createFile(path string, key *keyfile.Key, values map[string][]byte) (*File,
 	if err := os.RemoveAll(path); err != nil {
 		return nil, err
 	}
+
 	db, err := openBolt(path, false)
 	if err != nil {
 		return nil, err
 	}
+
 	f := &File{db: db, key: key}
 	if err := errors.Join(db.Update(f.markEncrypted), f.Commit(values)); err != nil {
 		return nil, errors.Join(err, f.Close())

@@ -14,7 +14,9 @@ import (
 
 func TestReplaceKey(t *testing.T) {
 	dir := t.TempDir()
-	path, keyPath := filepath.Join(dir, "brain.db"), filepath.Join(dir, store.KeyFile)
+	path := filepath.Join(dir, "brain.db")
+	keyPath := filepath.Join(dir, store.KeyFile)
+
 	check := func(when, want string) (key []byte) {
 		t.Helper()
 		s, err := store.Open(path)
@@ -22,12 +24,14 @@ func TestReplaceKey(t *testing.T) {
 			t.Fatalf("%s: %v", when, err)
 		}
 		defer s.Close()
+
 		rows, err := s.Rows("x")
 		if damaged, kept := rows["damaged"]; err != nil || string(rows["a"]) != want || !kept || damaged != nil {
 			t.Errorf("%s: got %q, %v, want %s and a damaged row", when, rows, err, want)
 		}
 		return s.Key().Bytes()
 	}
+
 	s, err := store.Open(path)
 	if err == nil {
 		err = errors.Join(s.Write(table.Batch{"x/a": []byte("old"), "x/damaged": {1}}), s.Close())
@@ -35,6 +39,7 @@ func TestReplaceKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	storetest.Damage(t, path, "x/damaged")
 	first := check("at first", "old")
 	change := func(s *store.Store) error { return s.Write(table.Batch{"x/a": []byte("new")}) }
@@ -46,6 +51,7 @@ func TestReplaceKey(t *testing.T) {
 	if err := os.WriteFile(keyPath+".new", bytes.Repeat([]byte{1}, 32), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	check("after a crash before the store was replaced", "old")
 	if err := store.ReplaceKey(path, change); err != nil || bytes.Equal(check("afterwards", "new"), first) {
 		t.Errorf("the key is the same: %v", err)
@@ -53,6 +59,7 @@ func TestReplaceKey(t *testing.T) {
 	if err := errors.Join(os.Rename(keyPath, keyPath+".new"), os.WriteFile(keyPath, first, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	key := check("after a crash before the key was replaced", "new")
 	if now, err := os.ReadFile(keyPath); !bytes.Equal(now, key) {
 		t.Errorf("the old key is still in its file: %v", err)

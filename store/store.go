@@ -72,13 +72,16 @@ func New(backend Backend, key *keyfile.Key) (*Store, error) {
 	s := &Store{key: key, secretsKey: key}
 	s.term, s.endTerm = context.WithCancelCause(context.Background())
 	s.use(backend)
+
 	rows, err := s.Rows(kindCluster)
 	if raw, replaced := rows[rowSecretsKey]; replaced {
 		if s.secretsKey, err = keyfile.New(raw); err != nil {
 			err = errors.New("the key of the secrets is damaged: restore a backup with `lattice restore --force FILE`")
 		}
 	}
-	if s.id = string(rows[rowID]); err == nil && s.id == "" {
+
+	s.id = string(rows[rowID])
+	if err == nil && s.id == "" {
 		err = s.RenewID()
 	}
 	if err != nil {
@@ -97,6 +100,7 @@ func (s *Store) Term() context.Context { return s.term }
 func (s *Store) Confirm(ctx context.Context) error {
 	s.backendMu.RLock()
 	defer s.backendMu.RUnlock()
+
 	err := context.Cause(s.term)
 	if err == nil {
 		err = s.backend.Confirm(ctx)
@@ -155,9 +159,11 @@ func (s *Store) Rows(kind string) (map[string][]byte, error) {
 // Write implements table.Store. Nothing was written if the error is app.ErrDiskFull, app.ErrInvalid (b exceeds a
 // limit) or app.ErrNoLeader. With app.ErrUnavailable alone, the result is unknown, and the term is over.
 func (s *Store) Write(b table.Batch) error {
-	encrypted, size := make(table.Batch, len(b)), 0
+	encrypted := make(table.Batch, len(b))
+	size := 0
 	for key, value := range b {
-		if encrypted[key] = nil; value != nil {
+		encrypted[key] = nil
+		if value != nil {
 			encrypted[key] = s.key.Encrypt(value, key)
 		}
 		size += len(key) + len(encrypted[key])
@@ -166,11 +172,14 @@ func (s *Store) Write(b table.Batch) error {
 		return app.Invalid("the change has %d records and %d MiB, but one change can have %d records and %d MiB: make it in several steps",
 			len(b), size>>20, MaxWrites, MaxWriteBytes>>20)
 	}
+
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	if err := context.Cause(s.term); err != nil {
 		return fmt.Errorf("%w, and nothing was changed: %v", app.ErrNoLeader, err)
 	}
+
 	err := s.backend.Commit(encrypted)
 	if err == nil && s.AfterCommit != nil {
 		err = s.AfterCommit()
@@ -178,6 +187,7 @@ func (s *Store) Write(b table.Batch) error {
 	if err == nil || errors.Is(err, app.ErrDiskFull) {
 		return err
 	}
+
 	s.endTerm(fmt.Errorf("the result of a write is unknown: %w", err))
 	return fmt.Errorf("the store is %w, and the change may or may not have been made: check before you try again: %v", app.ErrUnavailable, err)
 }

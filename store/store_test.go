@@ -17,11 +17,14 @@ import (
 
 func TestCommitIsSeenByLoad(t *testing.T) {
 	s := storetest.Open(t)
-	web, api := app.App{Name: "web", AppStatus: app.AppStatus{Revision: 12}}, app.App{Name: "api", AppStatus: app.AppStatus{Revision: 1}}
-	web2, api1 := app.Revision{App: app.App{Name: "web", AppStatus: app.AppStatus{Revision: 2}}}, app.Revision{App: api}
+	web := app.App{Name: "web", AppStatus: app.AppStatus{Revision: 12}}
+	api := app.App{Name: "api", AppStatus: app.AppStatus{Revision: 1}}
+	web2 := app.Revision{App: app.App{Name: "web", AppStatus: app.AppStatus{Revision: 2}}}
+	api1 := app.Revision{App: api}
 	web12 := app.Revision{App: web, Cause: "update"}
 	p := app.Placement{ID: "p1", App: "web", Index: 0, Cell: "a", Revision: 2}
 	drain := app.CellDrain{Cell: "a", Draining: true}
+
 	steps := []struct {
 		name   string
 		change app.StoreChange
@@ -56,6 +59,7 @@ func TestReopenKeepsIDAndContent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	id := s.ID()
 	if err := s.Commit(created("web")); err != nil {
 		t.Fatal(err)
@@ -63,6 +67,7 @@ func TestReopenKeepsIDAndContent(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	again := storetest.OpenAt(t, path)
 	st, err := again.Load()
 	if err != nil || len(st.Apps) != 1 || again.ID() != id {
@@ -96,6 +101,7 @@ func TestAcknowledgedCommitsSurviveKill(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		lines := bufio.NewScanner(out)
 		for range 5 + 7*round {
 			if !lines.Scan() {
@@ -103,6 +109,7 @@ func TestAcknowledgedCommitsSurviveKill(t *testing.T) {
 			}
 			fmt.Sscan(lines.Text(), &last)
 		}
+
 		cmd.Process.Kill()
 		for lines.Scan() { // acknowledged before the kill, read after it
 			fmt.Sscan(lines.Text(), &last)
@@ -112,6 +119,7 @@ func TestAcknowledgedCommitsSurviveKill(t *testing.T) {
 		if err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
+
 		st, err := s.Load()
 		apps := st.Apps
 		if err != nil || s.Check() != nil {
@@ -120,6 +128,7 @@ func TestAcknowledgedCommitsSurviveKill(t *testing.T) {
 		if len(apps) < last+1 || len(apps) > last+2 {
 			t.Fatalf("round %d: %d apps, want %d acknowledged and at most one more", round, len(apps), last+1)
 		}
+
 		last = len(apps) - 1
 		s.Close()
 	}
@@ -130,6 +139,7 @@ func writeForEver(path string) {
 	if err != nil {
 		panic(err)
 	}
+
 	var from int
 	fmt.Sscan(os.Getenv("STORE_TEST_FROM"), &from)
 	for i := from; ; i++ {
@@ -153,6 +163,7 @@ func TestTasksAndSchedules(t *testing.T) {
 		TaskOptions: app.TaskOptions{Retries: 1},
 		State:       app.Completed, ExitCode: &code, Attempts: []app.Attempt{{ID: "x", Cell: "c"}}, Callback: &app.CallbackStatus{Attempts: 2}}
 	schedule := app.Schedule{Name: "tick", Cron: "@daily", Task: task, History: []app.ScheduleRun{{Task: "tick-1"}}}
+
 	t.Run("before", func(t *testing.T) {
 		s := storetest.OpenAt(t, path)
 		if err := s.Commit(app.StoreChange{
@@ -164,6 +175,7 @@ func TestTasksAndSchedules(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+
 	got, err := storetest.OpenAt(t, path).Load()
 	if err != nil || !reflect.DeepEqual(got.Tasks, []app.Task{task}) || !reflect.DeepEqual(got.Schedules, []app.Schedule{schedule}) {
 		t.Errorf("%+v %v", got, err)

@@ -24,7 +24,9 @@ func (s *Store) BeginTerm() (app.Term, error) {
 	if err != nil {
 		return app.Term{}, err
 	}
-	t.Store, t.Number = s.id, max(t.Number+1, uint64(max(time.Now().Unix(), 0)))
+
+	t.Store = s.id
+	t.Number = max(t.Number+1, uint64(max(time.Now().Unix(), 0)))
 	b := table.Batch{}
 	if err = b.Put(kindCluster, rowTerm, t); err == nil {
 		err = s.Write(b)
@@ -42,8 +44,11 @@ func (s *Store) Supersede() error {
 	if err != nil {
 		return err
 	}
-	t.Store, t.Supersedes = app.NewGUID(), append(t.Supersedes, s.id)
+
+	t.Store = app.NewGUID()
+	t.Supersedes = append(t.Supersedes, s.id)
 	t.Supersedes = t.Supersedes[max(0, len(t.Supersedes)-maxSuperseded):]
+
 	b := table.Batch{kindCluster + "/" + rowID: []byte(t.Store)}
 	if err = b.Put(kindCluster, rowTerm, t); err == nil {
 		err = s.Write(b)

@@ -32,10 +32,13 @@ func inTerm(t *testing.T, path string, failing failingFile, fn func(*store.Store
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var backend store.Backend = f
-	if failing.File = f; failing.err != nil {
+	failing.File = f
+	if failing.err != nil {
 		backend = failing
 	}
+
 	s, err := store.New(backend, f.Key())
 	if err != nil {
 		t.Fatal(err)
@@ -78,6 +81,7 @@ func TestSupersededStoresAreRemembered(t *testing.T) {
 			}
 		})
 	}
+
 	if term := beginTerm(t, path, failingFile{}); !slices.Equal(term.Supersedes, old) || slices.Contains(old, term.Store) {
 		t.Errorf("got %+v, want a new store that supersedes %v", term, old)
 	}
@@ -93,12 +97,14 @@ func TestUnknownResultEndsTheTerm(t *testing.T) {
 		if s.Term().Err() == nil {
 			t.Error("the term goes on")
 		}
+
 		for _, err := range []error{s.Write(table.Batch{"k/second": {1}}), s.Confirm(t.Context())} {
 			if !errors.Is(err, app.ErrNoLeader) {
 				t.Errorf("after the term: got %v, want ErrNoLeader", err)
 			}
 		}
 	})
+
 	inTerm(t, path, failingFile{}, func(s *store.Store) {
 		if rows, err := s.Rows("k"); err != nil || len(rows) != 1 || rows["first"] == nil {
 			t.Errorf("got rows %v, %v, want only the first", rows, err)

@@ -81,6 +81,7 @@ func kindOf(name string) string {
 	case ".webmanifest":
 		return "application/manifest+json"
 	}
+
 	return "text/plain; charset=utf-8"
 }
 
@@ -91,11 +92,13 @@ func serve(w http.ResponseWriter, r *http.Request, all map[string]file) {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		h.Set("Allow", "GET, HEAD")
 		http.Error(w, "the dashboard is only looked at; the API is below /api/v1", http.StatusMethodNotAllowed)
 		return
 	}
+
 	f, ok := all[r.URL.Path]
 	if !ok && path.Ext(r.URL.Path) != "" && strings.HasPrefix(r.URL.Path, "/assets/") {
 		http.NotFound(w, r)
@@ -104,6 +107,7 @@ func serve(w http.ResponseWriter, r *http.Request, all map[string]file) {
 	if !ok {
 		f = all["/index.html"]
 	}
+
 	h.Set("Cache-Control", "no-cache") // asks each time, and is answered by the tag
 	h.Set("Vary", "Accept-Encoding")
 	h.Set("ETag", f.tag)
@@ -111,6 +115,7 @@ func serve(w http.ResponseWriter, r *http.Request, all map[string]file) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
+
 	h.Set("Content-Type", f.kind)
 	body := f.body
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && f.small() != nil {

@@ -10,12 +10,15 @@ import (
 func TestCompression(t *testing.T) {
 	h := Handler()
 	get := func(encoding string) *httptest.ResponseRecorder {
-		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
+		w := httptest.NewRecorder()
+		r := httptest.NewRequest("GET", "/", nil)
 		r.Header.Set("Accept-Encoding", encoding)
 		h.ServeHTTP(w, r)
 		return w
 	}
-	want, small := get("").Body.String(), get("gzip")
+
+	want := get("").Body.String()
+	small := get("gzip")
 	z, err := gzip.NewReader(small.Body)
 	if err != nil || small.Header().Get("Content-Encoding") != "gzip" {
 		t.Fatalf("got %v, %v", small.Header(), err)

@@ -54,7 +54,8 @@ func usageReport(r wire.CellReport) wire.CellReport {
 		r.Usage = append(r.Usage, in.SwapUsage(app.InstanceUsage{}))
 		_ = enc.Encode(in) // our own types can always be encoded
 	}
-	r.Instances, r.Checksum = nil, hex.EncodeToString(sum.Sum(nil))
+	r.Instances = nil
+	r.Checksum = hex.EncodeToString(sum.Sum(nil))
 	return r
 }
 
@@ -81,6 +82,7 @@ func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine)
 		}
 		batch = batch[:0]
 	}
+
 	*reused = batch
 	logBatches.Put(reused) // not after an error, when the transport may still read it
 	return nil

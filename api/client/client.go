@@ -108,13 +108,17 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	trust, err := tlsConfig(cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Client{net: cfg.Net, token: cfg.Token, fence: cfg.Fence, timeout: cfg.Timeout, streamIdleTimeout: cfg.StreamIdleTimeout}
 	c.link.Store(newLink(base))
-	c.home, c.onBrains, c.watchStreams = base, cfg.OnBrains, cfg.WatchStreams
+	c.home = base
+	c.onBrains = cfg.OnBrains
+	c.watchStreams = cfg.WatchStreams
 	c.brains.Store(&cfg.Brains)
 	c.opening.PerKey = 32
 	if c.timeout == 0 {
@@ -127,6 +131,7 @@ func New(cfg Config) (*Client, error) {
 		c.http = &http.Client{Transport: cfg.Transport}
 		return c, nil
 	}
+
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	c.http = &http.Client{
@@ -197,6 +202,7 @@ func (c *Client) exchange(ctx context.Context, to api.Target, in, out any) error
 		return err
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return c.networkError(ctx, err)
@@ -234,6 +240,7 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
+
 	setPullCredentials(ctx, req)
 	resp, err := c.fence.send(c.http, req)
 	if err != nil {
@@ -278,10 +285,12 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause // our timeouts and the caller's causes are more specific
 	}
+
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err // the message includes the URL already
 	}
+
 	var name *net.DNSError
 	var alert *net.OpError
 	var clock *clockError
@@ -312,6 +321,7 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 			app.ErrUnavailable, err,
 		}}
 	}
+
 	return &api.Error{
 		Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.URL(), err), Kinds: []error{app.ErrUnavailable, err},
 	}

@@ -44,11 +44,14 @@ func (f failover) CloseIdleConnections() { f.next.CloseIdleConnections() }
 
 // RoundTrip implements http.RoundTripper.
 func (f failover) RoundTrip(req *http.Request) (*http.Response, error) {
-	ctx, body := req.Context(), req.Body
+	ctx := req.Context()
+	body := req.Body
 	for attempt := 1; ; attempt++ {
-		l, alone := f.c.link.Load(), len(f.c.Addresses()) == 1
+		l := f.c.link.Load()
+		alone := len(f.c.Addresses()) == 1
 		resp, sent, err := f.send(l, req, body, alone)
 		again := attempt < maxAttempts && (body == nil || body == http.NoBody || req.GetBody != nil)
+
 		switch {
 		case err == nil && !f.refused(resp):
 			return resp, nil
@@ -81,13 +84,17 @@ func (f failover) send(l *link, req *http.Request, body io.ReadCloser, alone boo
 		gotConn.Store(true)
 		l.used.Store(true)
 	}}))
+
 	to := *req.URL
 	to.Host = strings.TrimPrefix(l.base, "https://")
-	req.URL, req.Body = &to, body
+	req.URL = &to
+	req.Body = body
+
 	unwatch := func() {}
 	if !alone {
 		unwatch = f.watch(req.Context(), l)
 	}
+
 	if resp, err = f.next.RoundTrip(req); err == nil && resp.StatusCode/100 == 2 && !f.c.fence.refuses(resp.Header) {
 		f.c.heard(l, resp.Header)
 		if !alone && f.c.watchStreams {
@@ -95,6 +102,7 @@ func (f failover) send(l *link, req *http.Request, body io.ReadCloser, alone boo
 			return resp, true, nil
 		}
 	}
+
 	unwatch()
 	return resp, gotConn.Load(), err
 }
@@ -124,11 +132,12 @@ func (f failover) refused(resp *http.Response) bool {
 	if resp.StatusCode != http.StatusServiceUnavailable {
 		return false
 	}
+
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // a truncated body isn't a valid error
 	resp.Body.Close()
 	resp.Body = io.NopCloser(bytes.NewReader(text))
 	var body api.ErrorBody
-	return resp.Header.Get(api.NoLeaderHeader) != "" || json.Unmarshal(text, &body) == nil && body.Error.NoLeader
+	return resp.Header.Get(api.NoLeaderHeader) != "" || (json.Unmarshal(text, &body) == nil && body.Error.NoLeader)
 }
 
 // watch looks for another brain whenever l's brain has been silent for too long, until stop is called. TCP takes much
@@ -171,16 +180,19 @@ func (f failover) findBrain(ctx context.Context, l *link) bool {
 			s.found = f.choose(limited, l) || l.open.Err() != nil
 		}()
 	}
+
 	s.waiters++
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if s.waiters--; s.waiters == 0 {
+		s.waiters--
+		if s.waiters == 0 {
 			l.search = nil
 			s.cancel()
 		}
 	}()
+
 	select {
 	case <-s.done:
 		return s.found
@@ -211,6 +223,7 @@ func (f failover) choose(ctx context.Context, l *link) (found bool) {
 			answers <- f.ask(ctx, base)
 		}()
 	}
+
 	var own, best answer // own.base is empty while it's awaited
 	var enough <-chan time.Time
 wait:
@@ -232,11 +245,13 @@ wait:
 				enough = time.After(wait)
 			}
 		}
+
 		known := l.last.Load().leader
-		if own.ok() || best.ok() && (own.base != "" || !l.used.Load() || known != "" && known != leaderIn(best.header)) {
+		if own.ok() || (best.ok() && (own.base != "" || !l.used.Load() || (known != "" && known != leaderIn(best.header)))) {
 			break
 		}
 	}
+
 	switch {
 	case own.ok():
 		f.c.heard(l, own.header)
@@ -247,6 +262,7 @@ wait:
 	default:
 		return false
 	}
+
 	return true
 }
 
@@ -258,6 +274,7 @@ func (f failover) ask(ctx context.Context, base string) answer {
 		if resp, err = f.next.RoundTrip(req); err != nil {
 			break
 		}
+
 		refused := f.refused(resp)
 		resp.Body.Close()
 		if resp.StatusCode == http.StatusNoContent || waited(resp) {
@@ -267,6 +284,7 @@ func (f failover) ask(ctx context.Context, base string) answer {
 			break
 		}
 	}
+
 	return answer{base: base}
 }
 
@@ -295,11 +313,14 @@ func (c *Client) heard(l *link, h http.Header) {
 	if c.onBrains == nil {
 		return
 	}
+
 	c.learning.Lock()
 	defer c.learning.Unlock()
+
 	if c.link.Load() != l {
 		return
 	}
+
 	var brains []string
 	if list := h.Get(api.BrainsHeader); list != "" {
 		brains = strings.Split(list, ",")
@@ -309,6 +330,7 @@ func (c *Client) heard(l *link, h http.Header) {
 		slices.Sort(brains) // a new leader is no news
 		brains = append(brains, c.home)
 	}
+
 	c.brains.Store(&brains)
 	if now := c.Addresses(); !slices.Equal(now, c.told) {
 		c.told = now

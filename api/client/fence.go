@@ -54,6 +54,7 @@ func (f *Fence) send(via *http.Client, req *http.Request) (*http.Response, error
 	if f == nil {
 		return via.Do(req)
 	}
+
 	ctx, cancel := context.WithCancelCause(req.Context())
 	known := f.latest()
 	resp, err := via.Do(req.WithContext(ctx))
@@ -61,6 +62,7 @@ func (f *Fence) send(via *http.Client, req *http.Request) (*http.Response, error
 		cancel(nil)
 		return nil, err
 	}
+
 	var term app.Term
 	_ = json.Unmarshal([]byte(resp.Header.Get(api.TermHeader)), &term) // brains without a leader send none
 	current, err := f.admit(term, known, req.Method == http.MethodGet)
@@ -69,6 +71,7 @@ func (f *Fence) send(via *http.Client, req *http.Request) (*http.Response, error
 		cancel(nil)
 		return nil, err
 	}
+
 	forget := context.AfterFunc(current, func() { cancel(errOldTerm) })
 	resp.Body = fencedBody{resp.Body, func() { forget(); cancel(nil) }}
 	return resp, nil
@@ -90,6 +93,7 @@ func (f *Fence) refuses(h http.Header) bool {
 func (f *Fence) admit(term, known app.Term, confirmed bool) (context.Context, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if slices.Contains(f.superseded, term.Store) {
 		return nil, errSuperseded
 	}
@@ -97,6 +101,7 @@ func (f *Fence) admit(term, known app.Term, confirmed bool) (context.Context, er
 		f.superseded = all
 		f.save(all)
 	}
+
 	switch {
 	case term.Number == 0 || !confirmed:
 		return context.Background(), nil
@@ -108,6 +113,7 @@ func (f *Fence) admit(term, known app.Term, confirmed bool) (context.Context, er
 		f.term = term
 		f.current, f.end = context.WithCancel(context.Background())
 	}
+
 	return f.current, nil
 }
 

@@ -60,10 +60,12 @@ func TestNewTermEndsSilentStreams(t *testing.T) {
 		<-r.Context().Done()
 	}))
 	defer srv.Close()
+
 	c, err := New(Config{URL: srv.URL, Transport: srv.Client().Transport, Fence: NewFence(nil, nil)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = c.WatchDesiredState(t.Context(), "a", func(wire.CellDesiredState) error {
 		if err := c.WatchRoutes(t.Context(), "a", func(wire.RouteUpdate) error { return ErrDone }); err != ErrDone {
 			return err

@@ -73,6 +73,7 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(open, cancel)()
+
 	dialer := net.Dialer{
 		Timeout:         5 * time.Second,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3},
@@ -80,6 +81,7 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	if c.watchStreams && len(c.Addresses()) > 1 { // a machine that has taken over a floating address resets the connection
 		dialer.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: 2 * time.Second, Count: 14}
 	}
+
 	conn, err := c.net.Dialer(dialer)(ctx, network, addr)
 	if err != nil {
 		return nil, err

@@ -42,12 +42,14 @@ func (t *LogTail) Follow(ctx context.Context) error {
 		err := t.Logs(ctx, t.App, q, func(l app.LogLine) error {
 			outage = Outage{}
 			if q.Position > 0 && l.ID > q.Position { // so the history is complete
-				q.Position, q.Lines = l.ID, 0
+				q.Position = l.ID
+				q.Lines = 0
 			}
 			return t.accept(l)
 		})
 		if q.Position == 0 && len(t.seen) > 0 { // the brain had no lines at first, so there is no position to resume at
-			q.Lines, t.All = AllLines, true
+			q.Lines = AllLines
+			t.All = true
 		}
 		return err
 	}, func(err error) {
@@ -65,10 +67,12 @@ func (t *LogTail) accept(l app.LogLine) error {
 	if t.seen == nil {
 		t.seen = map[string]uint64{}
 	}
+
 	last, known := t.seen[l.GUID]
-	if known && l.Seq <= last || !known && t.All && l.At.Before(t.From) {
+	if (known && l.Seq <= last) || (!known && t.All && l.At.Before(t.From)) {
 		return nil
 	}
+
 	t.seen[l.GUID] = l.Seq
 	return t.Emit(l)
 }

@@ -21,6 +21,7 @@ func (b *brokenLogs) Logs(_ context.Context, name string, _ api.LogOptions, each
 	if len(b.answers) == 0 {
 		return fmt.Errorf("app %q %w", name, app.ErrNotFound)
 	}
+
 	lines := b.answers[0]
 	b.answers = b.answers[1:]
 	for _, l := range lines {
@@ -44,11 +45,13 @@ func TestLogsSurviveABrokenStream(t *testing.T) {
 		{old, line("a", 5, "five"), line("b", 1, "new"), line("b", 2, "last")},
 	}}
 	var got, warnings []string
+
 	tail := LogTail{
 		Logs: b.Logs, App: "web", Lines: 1,
 		Emit: func(l app.LogLine) error { got = append(got, l.Text); return nil },
 		Warn: func(format string, _ ...any) { warnings = append(warnings, format) },
 	}
+
 	if err := tail.Follow(t.Context()); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("got %v, want what ended the last stream", err)
 	}
@@ -66,11 +69,13 @@ func TestLogsResumeAtTheirPosition(t *testing.T) {
 	b := &brokenLogs{answers: [][]app.LogLine{{line("a", 9)}, {line("a", 9), line("b", 5), line("a", 11)}, {line("c", 12)}}}
 	var got, asked []any
 	tail := LogTail{Lines: 2, Warn: t.Logf, Emit: func(l app.LogLine) error { got = append(got, l.ID); return nil }}
+
 	tail.Logs = func(ctx context.Context, name string, o api.LogOptions, each func(app.LogLine) error) error {
 		asked = append(asked, fmt.Sprint(o.Lines, "@", o.Position))
 		o.OnPosition(max(10, o.Position))
 		return b.Logs(ctx, name, o, each)
 	}
+
 	tail.Follow(t.Context())
 	if g, want := fmt.Sprint(got, asked), "[9 5 11 12] [2@0 2@10 0@11 0@12]"; g != want {
 		t.Errorf("got %s, want %s", g, want)

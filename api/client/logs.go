@@ -36,6 +36,7 @@ func (c *Client) logs(ctx context.Context, e api.Endpoint[api.None, app.LogLine]
 	for name, values := range api.LogFilterValues(opt.LogFilter) {
 		e = e.With(name, values)
 	}
+
 	if opt.Position > 0 {
 		e = e.With("position", opt.Position)
 	}
@@ -59,6 +60,7 @@ func (c *Client) Events(ctx context.Context, q app.EventQuery, follow bool, fn f
 			e = e.With(name, value)
 		}
 	}
+
 	if q.Since > 0 {
 		e = e.With("since", q.Since)
 	}

@@ -51,9 +51,11 @@ func (c *Client) PassWebhook(ctx context.Context, project string, h http.Header,
 	if err != nil {
 		return 0, err
 	}
+
 	for _, name := range []string{api.GitHubSignatureHeader, api.GiteaSignatureHeader, api.GitLabTokenHeader} {
 		req.Header.Set(name, h.Get(name))
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return 0, c.networkError(ctx, err)

@@ -31,6 +31,7 @@ func RetryStream(ctx context.Context, stream func(context.Context) error, lost f
 		case time.Since(began) > longestRetry:
 			retry.Reset()
 		}
+
 		if err != nil {
 			lost(err)
 		}

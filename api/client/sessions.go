@@ -33,6 +33,7 @@ func (c *Client) startSession(ctx context.Context, to api.Target, r sessions.Req
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
+
 	l, err := c.dialSession(ctx, to)
 	if err != nil {
 		return nil, err
@@ -48,16 +49,19 @@ func (c *Client) startSession(ctx context.Context, to api.Target, r sessions.Req
 func (c *Client) dialSession(ctx context.Context, to api.Target) (sessions.Conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, c.timeoutError())
 	defer cancel()
+
 	header := http.Header{}
 	if c.token != "" {
 		header.Set("Authorization", "Bearer "+c.token)
 	}
+
 	var refused error
 	client := *c.http
 	client.Transport = upgradeTransport{c.http.Transport, func(resp *http.Response) {
 		defer resp.Body.Close()
 		refused = c.responseError(resp)
 	}}
+
 	conn, _, err := websocket.Dial(ctx, c.URL()+to.URI(), &websocket.DialOptions{
 		HTTPClient: &client, HTTPHeader: header, CompressionMode: websocket.CompressionDisabled,
 	})

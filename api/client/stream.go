@@ -39,7 +39,8 @@ func stream[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out]
 func await[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (result Out, err error) {
 	arrived := false
 	err = stream(ctx, c, e, in, func(v Out) error {
-		result, arrived = v, true
+		result = v
+		arrived = true
 		return nil
 	})
 	if errors.Is(err, errStreamEnded) && arrived {
@@ -52,21 +53,26 @@ func await[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out],
 func (c *Client) streamLines(ctx context.Context, to api.Target, in any, header func(http.Header), fn func([]byte) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	slow := time.AfterFunc(c.timeout, func() { cancel(c.timeoutError()) })
 	release, err := c.opening.Acquire(ctx, "")
 	if err != nil {
 		slow.Stop()
 		return c.networkError(ctx, err)
 	}
+
 	resp, err := c.do(ctx, to, in)
-	if release(); err != nil {
+	release()
+	if err != nil {
 		slow.Stop()
 		return err
 	}
 	defer resp.Body.Close()
+
 	if !slow.Stop() {
 		return c.timeoutError()
 	}
+
 	header(resp.Header)
 	lines := bufio.NewReaderSize(c.limitIdle(resp.Body, cancel), 8<<10)
 	for {

@@ -44,6 +44,7 @@ func (c *Client) Snapshot(ctx context.Context, w io.Writer) error {
 func (c *Client) DownloadCLI(ctx context.Context, goos, goarch string, open func(size int64, sum string) (io.Writer, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	slow := time.AfterFunc(c.timeout, func() { cancel(c.timeoutError()) })
 	resp, err := c.do(ctx, api.DownloadClient.At(goos, goarch).Target, nil)
 	slow.Stop()
@@ -51,14 +52,17 @@ func (c *Client) DownloadCLI(ctx context.Context, goos, goarch string, open func
 		return err
 	}
 	defer resp.Body.Close()
+
 	sum := strings.Trim(resp.Header.Get("ETag"), `"`)
 	if len(sum) != 64 || resp.ContentLength <= 0 {
 		return api.Errorf(app.ErrUnavailable, "unexpected response from %s: check that this is the address of the brain's API", c.URL())
 	}
+
 	to, err := open(resp.ContentLength, sum)
 	if err != nil || to == nil {
 		return err
 	}
+
 	n, err := io.Copy(to, io.LimitReader(c.limitIdle(resp.Body, cancel), resp.ContentLength))
 	if err == nil && n < resp.ContentLength {
 		err = io.ErrUnexpectedEOF

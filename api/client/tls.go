@@ -22,6 +22,7 @@ func tlsConfig(cfg Config) (*tls.Config, error) {
 	if cfg.Certificate != nil {
 		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cfg.Certificate(), nil }
 	}
+
 	var roots func(chain []*x509.Certificate) []*x509.Certificate
 	switch {
 	case cfg.CA != "":
@@ -41,6 +42,7 @@ func tlsConfig(cfg Config) (*tls.Config, error) {
 	default:
 		return t, nil
 	}
+
 	t.ServerName = api.ServerName
 	t.InsecureSkipVerify = true // verify replaces the standard verification
 	t.VerifyConnection = func(cs tls.ConnectionState) error {
@@ -78,18 +80,22 @@ func verify(chain, roots []*x509.Certificate, now time.Time) error {
 			UnverifiedCertificates: chain, Err: errors.New("the server's certificate chain doesn't contain the CA with the expected hash"),
 		}
 	}
+
 	opts := x509.VerifyOptions{DNSName: api.ServerName, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
 	for _, cert := range roots {
 		opts.Roots.AddCert(cert)
 	}
+
 	for _, cert := range chain[1:] {
 		opts.Intermediates.AddCert(cert)
 	}
+
 	leaf := chain[0]
 	_, err := leaf.Verify(opts)
 	if err == nil {
 		return nil
 	}
+
 	for _, root := range roots {
 		if leaf.CheckSignatureFrom(root) != nil || leaf.VerifyHostname(api.ServerName) != nil {
 			continue
@@ -100,6 +106,7 @@ func verify(chain, roots []*x509.Certificate, now time.Time) error {
 			}
 		}
 	}
+
 	return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
 }
 

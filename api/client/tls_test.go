@@ -27,10 +27,12 @@ func TestWrongClockIsNamed(t *testing.T) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}
+
 	brain := httptest.NewUnstartedServer(http.NotFoundHandler())
 	brain.TLS = &tls.Config{Certificates: []tls.Certificate{old}}
 	brain.StartTLS()
 	defer brain.Close()
+
 	hash := func(ca *auth.CA) string { h := ca.Hash(); return hex.EncodeToString(h[:]) }
 	for _, tt := range []struct {
 		cfg   Config
@@ -51,6 +53,7 @@ func TestWrongClockIsNamed(t *testing.T) {
 			t.Errorf("got %v, want %v with %q", err, tt.kind, tt.words)
 		}
 	}
+
 	err := verify([]*x509.Certificate{old.Leaf}, parseCertificates(string(ours.PEM())), time.Unix(60, 0))
 	if err == nil || !strings.Contains(err.Error(), "far behind the brain's: it says 1970-01-01") {
 		t.Errorf("in 1970: got %v", err)

@@ -77,6 +77,7 @@ func copyVolume[In any](
 		progress(p)
 		return nil
 	})
+
 	onlyBackup := last.Backup != nil && e.Operation != api.BackUp.Operation
 	if errors.Is(err, errStreamEnded) && (onlyBackup || last.Cell != "" || last.Complete) {
 		err = nil

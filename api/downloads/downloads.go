@@ -48,6 +48,7 @@ func (c *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 	if !platformWord.MatchString(goos) || !platformWord.MatchString(goarch) {
 		return server.CLIDownload{}, app.Invalid("%.40q is not a platform: use one like linux/amd64", goos+"/"+goarch)
 	}
+
 	path := "/proc/self/exe" // the running binary, even if its file was replaced
 	if goos != runtime.GOOS || goarch != runtime.GOARCH {
 		path = filepath.Join(c.dir, "lattice-"+goos+"-"+goarch)
@@ -55,6 +56,7 @@ func (c *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 			path += ".exe"
 		}
 	}
+
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return server.CLIDownload{}, fmt.Errorf("client for %s/%s %w: available are %s; to add it, put it into %s on the brain as %s",
@@ -63,6 +65,7 @@ func (c *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 	if err != nil {
 		return server.CLIDownload{}, fmt.Errorf("open the client: %w", err)
 	}
+
 	info, err := f.Stat()
 	if err == nil {
 		var sum string
@@ -77,9 +80,11 @@ func (c *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 func (c *Clients) sum(path string, f *os.File, info fs.FileInfo) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if s, ok := c.sums[path]; ok && s.modTime.Equal(info.ModTime()) && s.size == info.Size() {
 		return s.hex, nil
 	}
+
 	h := sha256.New()
 	if _, err := io.Copy(h, f); err != nil {
 		return "", err
@@ -87,6 +92,7 @@ func (c *Clients) sum(path string, f *os.File, info fs.FileInfo) (string, error)
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return "", err
 	}
+
 	s := fileSum{info.ModTime(), info.Size(), hex.EncodeToString(h.Sum(nil))}
 	c.sums[path] = s
 	return s.hex, nil
@@ -99,6 +105,7 @@ func (c *Clients) available() []string {
 	if err != nil {
 		return all // the directory is optional
 	}
+
 	for _, f := range files {
 		rest, ok := strings.CutPrefix(strings.TrimSuffix(f.Name(), ".exe"), "lattice-")
 		if goos, goarch, two := strings.Cut(rest, "-"); ok && two {

@@ -61,7 +61,8 @@ func (s *server) listReceivers(*gin.Context) ([]app.AlertReceiver, error) {
 func (s *server) addReceiver(c *gin.Context, r app.AlertReceiver) (app.AlertReceiver, error) {
 	who := callerOf(c)
 	r.Owner = who.Owner()
-	if r.User = ""; !who.IsAdmin() {
+	r.User = ""
+	if !who.IsAdmin() {
 		r.User = who.Name
 	}
 	if r.Heartbeat == 0 {
@@ -78,7 +79,8 @@ func (s *server) addReceiver(c *gin.Context, r app.AlertReceiver) (app.AlertRece
 
 // checkReceiver returns an error unless the caller may use the receiver of the request.
 func (s *server) checkReceiver(c *gin.Context) error {
-	name, all := c.Param("name"), visible(c, api.ListAlertReceivers, s.cfg.Alerts.Receivers())
+	name := c.Param("name")
+	all := visible(c, api.ListAlertReceivers, s.cfg.Alerts.Receivers())
 	if i := slices.IndexFunc(all, func(r app.AlertReceiver) bool { return r.Name == name }); i >= 0 {
 		return checkAlertsOf(callerOf(c), all[i].Project)
 	}
@@ -108,7 +110,8 @@ func (s *server) listSilences(*gin.Context) ([]app.Silence, error) {
 
 func (s *server) addSilence(c *gin.Context, v app.Silence) (app.Silence, error) {
 	who := callerOf(c)
-	v.User, v.Project = who.Name, ownProject(who, v.Project)
+	v.User = who.Name
+	v.Project = ownProject(who, v.Project)
 	if err := cmp.Or(checkAlertsOf(who, v.Project), v.Validate(time.Now())); err != nil {
 		return app.Silence{}, err
 	}
@@ -116,7 +119,8 @@ func (s *server) addSilence(c *gin.Context, v app.Silence) (app.Silence, error) 
 }
 
 func (s *server) removeSilence(c *gin.Context) error {
-	id, all := c.Param("id"), visible(c, api.ListSilences, s.cfg.Alerts.Silences())
+	id := c.Param("id")
+	all := visible(c, api.ListSilences, s.cfg.Alerts.Silences())
 	i := slices.IndexFunc(all, func(v app.Silence) bool { return v.ID == id })
 	if i < 0 {
 		return fmt.Errorf("silence %.200q %w", id, app.ErrNotFound)

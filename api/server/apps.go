@@ -113,7 +113,10 @@ func newApp() app.App {
 // the brain sets.
 func withAppDefaults(a app.App) app.App {
 	a = a.WithDefaults()
-	a.AppStatus, a.Digest, a.ImageVolumes, a.ImageCheck = app.AppStatus{}, "", nil, nil
+	a.AppStatus = app.AppStatus{}
+	a.Digest = ""
+	a.ImageVolumes = nil
+	a.ImageCheck = nil
 	a.ImagePlatforms = nil
 	return a
 }
@@ -213,9 +216,11 @@ func (s *server) prepareUpdate(c *gin.Context, r *api.UpdateRequest) error {
 		return app.Invalid(`missing revision of the app: send the one you read, so that no concurrent change gets lost`)
 	}
 
-	seen, digest := r.App.Revision, r.App.Digest
+	seen := r.App.Revision
+	digest := r.App.Digest
 	r.App = withAppDefaults(r.App)
-	r.App.Revision, r.App.Digest = seen, digest
+	r.App.Revision = seen
+	r.App.Digest = digest
 	err := errors.Join(r.App.Validate(), validateImage(r.App.Image), r.RolloutOptions.Validate())
 	if err != nil || callerOf(c).IsAdmin() {
 		return err

@@ -38,6 +38,7 @@ func (s *server) authorize(c *gin.Context) {
 		s.authorizeUser(c, who, op)
 		return
 	}
+
 	want := op.Role
 	token := bearerToken(c.GetHeader("Authorization"))
 	switch {
@@ -47,9 +48,11 @@ func (s *server) authorize(c *gin.Context) {
 		s.authorizeCell(c)
 		return
 	}
+
 	who, err := s.identifyCaller(c, token)
 	role := who.Role
 	claimConn(c.Request, who)
+
 	switch {
 	case role != "":
 		s.authorizeUser(c, who, op)
@@ -121,6 +124,7 @@ func hasRole(who app.Principal, want api.Role) bool {
 	case api.JoinTokens:
 		return who.Role == app.RoleJoin
 	}
+
 	return false
 }
 

@@ -40,12 +40,14 @@ func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (job[ap
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
+
 	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (last app.VolumeProgress, err error) {
 		if r.OrArchive {
 			if b, err := s.cfg.Backups.Archive(ctx, c.Param("id")); err != nil || b.Name != "" {
 				return app.VolumeProgress{Backup: &b}, err
 			}
 		}
+
 		req := api.BackupRequest{Volumes: []string{c.Param("id")}, BackupOptions: r.BackupOptions}
 		err = s.cfg.Backups.BackUp(ctx, req, func(p app.VolumeProgress) {
 			if p.Backup != nil {
@@ -85,6 +87,7 @@ func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (job[
 	if err != nil {
 		return nil, err
 	}
+
 	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return s.cfg.Backups.Restore(ctx, all, r, progress)
 	}), nil
@@ -102,6 +105,7 @@ func (s *server) findBackups(c *gin.Context, names []string) (found []app.Volume
 	if err != nil {
 		return nil, err
 	}
+
 	all = visible(c, api.ListVolumeBackups, all)
 	for _, name := range names {
 		i := slices.IndexFunc(all, func(b app.VolumeBackup) bool { return b.Name == name })
@@ -119,6 +123,7 @@ func (s *server) findBackups(c *gin.Context, names []string) (found []app.Volume
 		}
 		found = append(found, all[i])
 	}
+
 	return found, nil
 }
 
@@ -156,7 +161,8 @@ func (s *server) checkBackups(_ *gin.Context, scope app.BackupScope) (job[app.Vo
 
 func (s *server) showBackupStatus(*gin.Context) (app.BackupStatus, error) {
 	st := s.cfg.Backups.Status()
-	st.Plans, st.Repositories = nonNil(st.Plans), nonNil(st.Repositories)
+	st.Plans = nonNil(st.Plans)
+	st.Repositories = nonNil(st.Repositories)
 	return st, nil
 }
 

@@ -48,6 +48,7 @@ func withBody(c *gin.Context, read func(io.Reader) error) error {
 	if err := ctl.SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil {
 		return fmt.Errorf("set read deadline: %w", err)
 	}
+
 	err := read(http.MaxBytesReader(c.Writer, c.Request.Body, bodyLimit(c)))
 	var big *http.MaxBytesError
 	switch {
@@ -58,6 +59,7 @@ func withBody(c *gin.Context, read func(io.Reader) error) error {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return api.Errorf(api.ErrMalformed, "the request body did not arrive within %s", bodyTimeout)
 	}
+
 	// Reset the deadline. Otherwise it would expire while the server waits
 	// for the next request on this connection, and cancel the context of
 	// this one.
@@ -122,6 +124,7 @@ func readLenient(c *gin.Context, v any) error {
 	return withBody(c, func(r io.Reader) error {
 		b := getBuffer()
 		defer putBuffer(b)
+
 		_, err := b.ReadFrom(r)
 		if err == nil {
 			err = json.Unmarshal(b.Bytes(), v)
@@ -137,6 +140,7 @@ func decode(dec *json.Decoder, v any) error {
 	if err := dec.Decode(v); err != nil {
 		return decodeError(err, v)
 	}
+
 	switch _, err := dec.Token(); {
 	case err == io.EOF:
 		return nil
@@ -170,6 +174,7 @@ func decodeError(err error, v any) error {
 		// For an element of a map or list, Field names the whole collection.
 		return api.Errorf(api.ErrMalformed, "%q must be %s, not %s", jsonPath(kind.Field), jsonTypeName(kind.Type), kind.Value)
 	}
+
 	if field, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok { // encoding/json has no type for this error
 		return api.Errorf(api.ErrMalformed, "unknown field %s: check its spelling", field)
 	}
@@ -189,6 +194,7 @@ func jsonTypeName(t reflect.Type) string {
 	case t.Kind() == reflect.Pointer:
 		return jsonTypeName(t.Elem())
 	}
+
 	switch t.Kind() {
 	case reflect.String:
 		return "a text in quotes"
@@ -199,6 +205,7 @@ func jsonTypeName(t reflect.Type) string {
 	case reflect.Struct, reflect.Map:
 		return "an object in { }"
 	}
+
 	return "a whole number"
 }
 
@@ -209,6 +216,7 @@ func (s *server) writeJSON(c *gin.Context, status int, v any) {
 	}
 	b := getBuffer()
 	defer putBuffer(b)
+
 	enc := json.NewEncoder(b)
 	enc.SetEscapeHTML(false) // the output is never embedded in HTML, and people read it
 	if err := enc.Encode(v); err != nil {

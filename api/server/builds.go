@@ -41,7 +41,8 @@ func (s *server) createBuild(c *gin.Context, r app.BuildRequest) (app.Task, erro
 		return app.Task{}, err
 	}
 
-	r.Projects, r.CommonImages = who.Projects, who.DeployRights().CommonImages
+	r.Projects = who.Projects
+	r.CommonImages = who.DeployRights().CommonImages
 	if who.Deploy != nil {
 		r.Source = DeploySource + who.Deploy.ID
 	}
@@ -62,6 +63,7 @@ func (s *server) uploadSource(c *gin.Context) error {
 	if err == nil {
 		err = s.cfg.Builds.UploadSource(c.Request.Context(), t.Name, http.MaxBytesReader(c.Writer, c.Request.Body, most))
 	}
+
 	var big *http.MaxBytesError
 	if errors.As(err, &big) {
 		err = api.Errorf(api.ErrTooLarge,

@@ -36,7 +36,8 @@ type CellRouters interface {
 }
 
 func (s *server) watchRoutes(c *gin.Context) {
-	id, follow := c.Param("id"), s.cfg.CellRouters.FollowRoutes
+	id := c.Param("id")
+	follow := s.cfg.CellRouters.FollowRoutes
 	s.cellStream(c, func(ctx context.Context, out *stream) error {
 		return follow(ctx, id, func(r wire.RouteUpdate) error { return send(out, r) })
 	})

@@ -25,11 +25,13 @@ func (s *server) cellStream(c *gin.Context, run streamFunc) {
 		s.stream(c, run)
 		return
 	}
+
 	conn, _, err := c.Writer.Hijack()
 	if err != nil {
 		s.stream(c, run)
 		return
 	}
+
 	out := newStream(c, hijackedConn{conn}, writeLine)
 	out.buf.WriteString(cellStreamHeader)
 	for name, values := range c.Writer.Header() {
@@ -37,12 +39,14 @@ func (s *server) cellStream(c *gin.Context, run streamFunc) {
 			out.buf.WriteString(name + ": " + values[0] + "\r\n")
 		}
 	}
+
 	out.buf.WriteString("\r\n")
 	connected, disconnect := context.WithCancel(context.Background())
 	go func() {
 		_, _ = io.ReadFull(conn, make([]byte, 1)) // the cell sends nothing more
 		disconnect()
 	}()
+
 	go func() {
 		defer conn.Close()
 		defer func() {

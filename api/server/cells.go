@@ -71,7 +71,8 @@ func (s *server) listCells(*gin.Context) ([]api.CellStatus, error) {
 
 // cellStatuses returns the cells with their numbers of instances.
 func cellStatuses(from Cells) []api.CellStatus {
-	cells, counts := from.Cells(), from.InstanceCounts()
+	cells := from.Cells()
+	counts := from.InstanceCounts()
 	list := make([]api.CellStatus, len(cells))
 	for i, cell := range cells {
 		n := counts[cell.ID]
@@ -113,15 +114,18 @@ func (s *server) acceptReport(c *gin.Context) {
 			instanceBuffers.Put(reused)
 		}()
 	}
+
 	err := readLenient(c, &r)
 	if err == nil && r.Cell != c.Param("id") {
 		err = app.Invalid("the report of cell %.100q was sent to the path of cell %.100q", r.Cell, c.Param("id"))
 	}
+
 	for _, in := range r.Instances {
 		if err == nil && in.Cell != r.Cell {
 			err = app.Invalid("the report of cell %.100q contains an instance of cell %.100q", r.Cell, in.Cell)
 		}
 	}
+
 	if err == nil {
 		err = s.cfg.Cells.Report(r)
 	}

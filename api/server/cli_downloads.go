@@ -33,17 +33,20 @@ func (s *server) downloadCLI(c *gin.Context) {
 		s.respondError(c, api.Errorf(app.ErrNotFound, "this brain offers no downloads: get ltc from the release page or build it with make"))
 		return
 	}
+
 	p, err := s.cfg.CLIDownloads.CLIDownload(c.Param("os"), c.Param("arch"))
 	if err != nil {
 		s.respondError(c, err)
 		return
 	}
 	defer p.File.Close()
+
 	readTurnOf(c).end()
 	if err := http.NewResponseController(c.Writer).SetWriteDeadline(time.Now().Add(downloadTimeout)); err != nil {
 		s.respondError(c, fmt.Errorf("set write deadline: %w", err))
 		return
 	}
+
 	c.Header("ETag", `"`+p.SHA256+`"`)
 	c.Header("Content-Type", "application/octet-stream")
 	http.ServeContent(c.Writer, c.Request, "", time.Time{}, p.File)

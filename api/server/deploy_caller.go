@@ -39,8 +39,10 @@ func withoutCheckout(a app.App) app.App {
 	if !ok {
 		return a
 	}
+
 	name, _, _ := strings.Cut(dir, "/")
-	a.AppliedFrom, a.Origin.Files = from, slices.Clone(a.Origin.Files)
+	a.AppliedFrom = from
+	a.Origin.Files = slices.Clone(a.Origin.Files)
 	for i, file := range a.Origin.Files {
 		a.Origin.Files[i] = strings.TrimPrefix(file, CheckoutDir+"/"+name+"/")
 	}

@@ -40,6 +40,7 @@ func TestDeclarationsAreComplete(t *testing.T) {
 				t.Errorf("%s %s", op.Route(), problem)
 			}
 		}
+
 		if op.OwnCheck != "" {
 			ownChecks = append(ownChecks, op.ID)
 		}
@@ -69,7 +70,8 @@ func newBareServer(t *testing.T) (*server, *emitted) {
 // serveWith sends an admin's request to an endpoint that only has op's role, scope and audit, and returns the status and the events.
 func serveWith(t *testing.T, op api.Operation, handle func(*server, *gin.Context)) (int, []string) {
 	s, events := newBareServer(t)
-	op.Method, op.Pattern = http.MethodPost, "/api/v1/new"
+	op.Method = http.MethodPost
+	op.Pattern = "/api/v1/new"
 	s.operations[op.Route()] = &op
 	s.engine.POST(op.Pattern, func(c *gin.Context) { s.serve(c, route{api.Target{Operation: &op}, handle}, route{}) })
 
@@ -103,6 +105,7 @@ func TestEveryChangeRefusesUnknownParameters(t *testing.T) {
 			}
 		}
 	}
+
 	if len(events.all) > 0 {
 		t.Errorf("handlers were reached: %q", events.all)
 	}

@@ -44,7 +44,9 @@ func (s *server) showEvents(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	past, live := s.cfg.Events.Tail, s.cfg.Events.Follow
+
+	past := s.cfg.Events.Tail
+	live := s.cfg.Events.Follow
 	run := func(ctx context.Context, out *stream) error {
 		turn := readTurnOf(c)
 		if err := turn.take(ctx); err != nil {
@@ -53,21 +55,26 @@ func (s *server) showEvents(c *gin.Context) {
 		if !follow {
 			return send(out, past(q)...)
 		}
+
 		backlog := 0
 		if turn != nil {
 			backlog = len(past(q))
 		}
+
 		sent := func(n int) {
-			if backlog -= n; backlog <= smallBacklog {
+			backlog -= n
+			if backlog <= smallBacklog {
 				turn.end()
 			}
 		}
+
 		sent(0)
 		return live(ctx, q, func(es []app.Event) error {
 			defer sent(len(es))
 			return send(out, es...)
 		})
 	}
+
 	if !wantsSSE(c.GetHeader("Accept")) {
 		s.stream(c, run)
 		return
@@ -116,6 +123,7 @@ func writeSSE(w *bytes.Buffer, v any) error {
 		fmt.Fprintf(w, "id: %d\ndata: %s\n\n", e.Seq, data)
 		return nil
 	}
+
 	fmt.Fprintf(w, "event: end\ndata: %s\n\n", data)
 	return nil
 }

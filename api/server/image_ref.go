@@ -13,10 +13,12 @@ func validateImage(ref string) error {
 	if ref == "" {
 		return nil // App.Validate reports this
 	}
+
 	_, err := reference.ParseNormalizedNamed(ref)
 	if err == nil {
 		return nil
 	}
+
 	name, digest, pinned := strings.Cut(ref, "@")
 	scheme, rest, has := strings.Cut(ref, "://")
 	switch {
@@ -31,6 +33,7 @@ func validateImage(ref string) error {
 	case len(ref) > reference.RepositoryNameTotalLengthMax:
 		return app.Invalid("image name %.200q is too long (maximum %d characters)", ref, reference.RepositoryNameTotalLengthMax)
 	}
+
 	return app.Invalid(
 		"invalid image name %.200q: use NAME, NAME:TAG or HOST[:PORT]/NAME[:TAG], such as nginx:1.27 or registry.example.com:5000/team/app", ref)
 }

@@ -25,11 +25,13 @@ type Tags interface {
 }
 
 func (s *server) listTags(c *gin.Context) ([]app.ImageTag, error) {
-	who, project := callerOf(c), app.DefaultProject
+	who := callerOf(c)
+	project := app.DefaultProject
 	if !who.HasProject(project) {
 		project = who.Projects[0]
 	}
-	project, names := c.DefaultQuery("project", project), c.QueryArray("image")
+	project = c.DefaultQuery("project", project)
+	names := c.QueryArray("image")
 	if err := cmp.Or(validateTags(project, names...), checkAccess(who, project)); err != nil {
 		return nil, err
 	}

@@ -51,10 +51,12 @@ func (s *server) removeRegistry(c *gin.Context) error {
 // withPullCredentials returns the request's context with the credentials
 // from PullCredentialsHeader.
 func withPullCredentials(c *gin.Context) (context.Context, error) {
-	ctx, text := c.Request.Context(), c.GetHeader(api.PullCredentialsHeader)
+	ctx := c.Request.Context()
+	text := c.GetHeader(api.PullCredentialsHeader)
 	if text == "" {
 		return ctx, nil
 	}
+
 	as := http.Request{Header: http.Header{"Authorization": {text}}}
 	name, password, ok := as.BasicAuth()
 	if !ok || name == "" {

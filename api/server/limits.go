@@ -63,6 +63,7 @@ func (s *server) limit(c *gin.Context) {
 	if !isLimited(who) {
 		return
 	}
+
 	release, ok := s.limits.requests.TryAcquire(who.Name)
 	if !ok {
 		s.respondError(c, api.Errorf(api.ErrTooManyRequests,
@@ -70,6 +71,7 @@ func (s *server) limit(c *gin.Context) {
 		return
 	}
 	defer release()
+
 	streamed := c.FullPath() == api.UploadSource.Pattern
 	if n := c.Request.ContentLength; (n < 0 || n > largeBody) && !streamed {
 		release, ok := s.limits.largeBodies.TryAcquire(who.Name)
@@ -80,6 +82,7 @@ func (s *server) limit(c *gin.Context) {
 		}
 		defer release()
 	}
+
 	if c.Request.Method == http.MethodGet && c.Request.TLS != nil { // package cloudfoundry calls without TLS, and has its own turns
 		turn := &readTurn{slots: &s.limits.reads, user: who.Name}
 		if turn.take(c.Request.Context()) != nil {
@@ -145,7 +148,8 @@ func inTurn[T any](c *gin.Context, slots *ratelimit.Slots[string], run func(cont
 
 // claimConn charges the connection of a request to the caller instead of the remote address.
 func claimConn(r *http.Request, who app.Principal) {
-	switch conn := ratelimit.ConnFromContext(r.Context()); {
+	conn := ratelimit.ConnFromContext(r.Context())
+	switch {
 	case isLimited(who):
 		conn.SetUser(who.Name)
 	case who.IsAdmin(), who.Role == app.RoleCell:
@@ -161,6 +165,7 @@ func (s *server) claimRegistryConn(r *http.Request) {
 		}
 		return
 	}
+
 	_, token, ok := r.BasicAuth()
 	if !ok {
 		token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")

@@ -48,6 +48,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 			finish := make(chan struct{})
 			work := func() { begun.Add(1); <-finish }
 			s := &server{limits: newUserLimits(), cfg: Config{Logs: slowLogs{work: work}, Done: t.Context(), Heartbeat: time.Hour}}
+
 			send := func(who app.Principal, want int32) {
 				for range 20 {
 					c, _ := gin.CreateTestContext(httptest.NewRecorder())
@@ -55,15 +56,18 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 					c.Set(callerKey, who)
 					go tt.request(s, c, work)
 				}
-				if synctest.Wait(); begun.Load() != want {
+				synctest.Wait()
+				if begun.Load() != want {
 					t.Errorf("%s: after the requests of %s, %d have begun, want %d", name, who.Name, begun.Load(), want)
 				}
 			}
+
 			send(app.Principal{Name: "ann", Role: app.RoleEditor}, tt.limit)
 			send(app.Principal{Name: "bob", Role: app.RoleEditor}, 2*tt.limit)
 			send(app.Principal{Name: "admin", Role: app.RoleAdmin}, 2*tt.limit+20)
 			close(finish)
-			if synctest.Wait(); begun.Load() != 60 {
+			synctest.Wait()
+			if begun.Load() != 60 {
 				t.Errorf("%s: %d of 60 had their turn", name, begun.Load())
 			}
 		})
@@ -72,19 +76,22 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 
 func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, password := newLoginLimiter(), api.LoginRequest{Name: "ann", Password: "right"}
+		l := newLoginLimiter()
+		password := api.LoginRequest{Name: "ann", Password: "right"}
 		login := func(addr string, r api.LoginRequest, want error) {
 			t.Helper()
 			if _, err := l.try(t.Context(), addr, r, func() (app.Principal, error) { return app.Principal{}, nil }); !errors.Is(err, want) {
 				t.Fatalf("from %s: got %v, want %v", addr, err, want)
 			}
 		}
+
 		for range 100 {
 			login("192.0.2.1:1", password, nil)
 		}
 		for range 60 { // none of them counts as a failed login
 			login("192.0.2.1:1", password, api.ErrTooManyRequests)
 		}
+
 		login("192.0.2.1:1", api.LoginRequest{Token: "right"}, nil)
 		login("192.0.2.2:1", password, nil)
 		time.Sleep(time.Second)

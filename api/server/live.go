@@ -35,12 +35,14 @@ func (s *server) live(c *gin.Context) {
 	feed := s.liveFeeds.of(callerOf(c), &s.cfg)
 	feed.addReader()
 	defer feed.removeReader()
+
 	s.streamAs(c, "text/event-stream", writeLine, func(ctx context.Context, out *stream) error {
 		var seq uint64
 		for turn := readTurnOf(c); ; {
 			if err := turn.take(ctx); err != nil {
 				return err
 			}
+
 			events, next, changed := feed.eventsSince(seq, time.Now())
 			seq = next
 			for _, e := range events {
@@ -48,6 +50,7 @@ func (s *server) live(c *gin.Context) {
 					return err
 				}
 			}
+
 			turn.end()
 			if err := waitForLiveChange(ctx, changed); err != nil {
 				return err
@@ -61,14 +64,17 @@ func waitForLiveChange(ctx context.Context, changed <-chan struct{}) error {
 	looked := time.Now()
 	usage := time.NewTimer(liveUsageInterval)
 	defer usage.Stop()
+
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-changed:
 	case <-usage.C:
 	}
+
 	rest := time.NewTimer(time.Until(looked.Add(liveInterval)))
 	defer rest.Stop()
+
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -97,6 +103,7 @@ type liveFeeds struct {
 func (fs *liveFeeds) of(who app.Principal, cfg *Config) *liveFeed {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
+
 	key := strings.Join(who.Projects, " ")
 	if fs.byProjects == nil {
 		fs.byProjects = map[string]*liveFeed{}
@@ -137,7 +144,8 @@ func (f *liveFeed) addReader() {
 	defer f.mu.Unlock()
 	if f.readers == 0 {
 		f.feed = f.cfg.Apps.Subscribe(changes.Key{Kind: changes.App}, changes.Key{Kind: changes.Cell})
-		f.apps, f.cells = map[string]liveApp{}, map[string]api.CellStatus{}
+		f.apps = map[string]liveApp{}
+		f.cells = map[string]api.CellStatus{}
 	}
 	f.readers++
 }
@@ -146,10 +154,18 @@ func (f *liveFeed) addReader() {
 func (f *liveFeed) removeReader() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.readers--; f.readers == 0 {
+
+	f.readers--
+	if f.readers == 0 {
 		f.feed.Close()
-		f.feed, f.changed, f.apps, f.cells, f.usage, f.backlog = nil, nil, nil, nil, nil, nil
-		f.refreshedAt, f.usageReadAt = time.Time{}, time.Time{}
+		f.feed = nil
+		f.changed = nil
+		f.apps = nil
+		f.cells = nil
+		f.usage = nil
+		f.backlog = nil
+		f.refreshedAt = time.Time{}
+		f.usageReadAt = time.Time{}
 	}
 }
 
@@ -173,8 +189,10 @@ func (f *liveFeed) refresh(now time.Time) {
 	if !first && now.Sub(f.refreshedAt) < liveInterval/2 {
 		return
 	}
+
 	names, changed := f.feed.Next()
-	f.changed, f.refreshedAt = changed, now
+	f.changed = changed
+	f.refreshedAt = now
 	var change api.LiveState
 	var gone api.LiveRemoved
 	f.refreshApps(names[changes.App], &change, &gone)
@@ -182,6 +200,7 @@ func (f *liveFeed) refresh(now time.Time) {
 	if gone.HasAny() {
 		change.Removed = &gone
 	}
+
 	if now.Sub(f.usageReadAt) >= liveUsageInterval {
 		f.usageReadAt = now
 		usage := f.latestUsage()
@@ -189,6 +208,7 @@ func (f *liveFeed) refresh(now time.Time) {
 		f.usage = usage
 		change.Points = f.points()
 	}
+
 	if first {
 		f.seq++ // all readers get a snapshot
 		return
@@ -208,11 +228,13 @@ func (f *liveFeed) refreshApps(names []string, change *api.LiveState, gone *api.
 		if !reflect.DeepEqual(old.LiveApp, a.LiveApp) {
 			change.Apps = append(change.Apps, a.LiveApp)
 		}
+
 		for id, in := range a.instances {
 			if old.instances[id] != in {
 				change.Instances = append(change.Instances, in)
 			}
 		}
+
 		for id := range old.instances {
 			if _, ok := a.instances[id]; !ok {
 				gone.Instances = append(gone.Instances, id)
@@ -220,6 +242,7 @@ func (f *liveFeed) refreshApps(names []string, change *api.LiveState, gone *api.
 		}
 		f.apps[a.Name] = a
 	}
+
 	for _, name := range missing {
 		if old, ok := f.apps[name]; ok {
 			gone.Apps = append(gone.Apps, name)
@@ -234,10 +257,12 @@ func (f *liveFeed) refreshCells(ids []string, change *api.LiveState, gone *api.L
 	if len(ids) == 0 {
 		return
 	}
+
 	cells := map[string]api.CellStatus{}
 	for _, c := range cellStatuses(f.cfg.Cells) {
 		cells[c.ID] = c
 	}
+
 	for _, id := range ids {
 		old, known := f.cells[id]
 		c, ok := cells[id]
@@ -289,14 +314,17 @@ func (f *liveFeed) snapshot() [][]byte {
 	if f.cfg.MetricsHistory != nil && len(f.apps) <= trendApps {
 		first.Trends = visibleMetrics(f, f.cfg.MetricsHistory.Trends(trendPoints))
 	}
+
 	var instances []api.LiveInstance
 	for _, name := range slices.Sorted(maps.Keys(f.apps)) {
 		first.Apps = append(first.Apps, f.apps[name].LiveApp)
 		instances = slices.AppendSeq(instances, maps.Values(f.apps[name].instances))
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(f.cells)) {
 		first.Cells = append(first.Cells, f.cells[id])
 	}
+
 	slices.SortFunc(instances, func(a, b api.LiveInstance) int { return strings.Compare(a.ID, b.ID) })
 	events := [][]byte{encodeLine(first)}
 	for part := range slices.Chunk(instances, liveChunk) {
@@ -333,13 +361,15 @@ func liveInstance(in app.Instance) api.LiveInstance {
 		Health: in.Health, Crashes: in.Crashes, Reason: in.Reason, Cause: in.Cause, RetryAt: millis(in.RetryAt),
 		MemoryMB: in.MemoryMB, DiskMB: in.DiskMB,
 	}
+
 	v.ID = cmp.Or(v.ID, in.Name())
 	if in.PausedFor != "" {
 		v.Resumes = in.PausedBriefly()
 		v.Reason = in.ReasonText(time.Time{})
 	}
 	if in.Asleep() {
-		v.Sleeping, v.Since = in.Sleep.Depth(), millis(in.Sleep.Since)
+		v.Sleeping = in.Sleep.Depth()
+		v.Since = millis(in.Sleep.Since)
 	} else if in.Sleep != nil {
 		v.WokenBy = in.Sleep.WokenBy
 	}
@@ -369,6 +399,7 @@ func (f *liveFeed) latestUsage() map[string][3]float64 {
 			}
 		}
 	}
+
 	return all
 }
 
@@ -384,6 +415,7 @@ func changedUsage(was, now map[string][3]float64) map[string][3]float64 {
 			}
 		}
 	}
+
 	if len(far) == 0 {
 		return nil
 	}

@@ -55,20 +55,24 @@ func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []wir
 			ID: fmt.Sprintf("cell-%04d", i), State: app.CellAlive, Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600},
 		}
 	}
+
 	s, err := scheduler.New(scheduler.Config{Store: discardStore{}, Members: func() ([]app.Cell, <-chan struct{}) { return all, nil },
 		RestartGrace: time.Minute, Placement: placement.Options{MaxStartsPerCell: 1000}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for i := range cells * perCell / perApp {
 		a := app.App{Name: fmt.Sprintf("app-%05d", i), Spec: app.Spec{Image: "img", MemoryMB: 128}, Scale: app.Scale{Instances: perApp}}
 		if _, err := s.Create(b.Context(), a.WithDefaults()); err != nil {
 			b.Fatal(err)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
+
 	for placed := 0; placed < cells*perCell; {
 		changed := s.Changed()
 		placed = 0
@@ -87,16 +91,19 @@ func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []wir
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		reports[i].Cell = c.ID
 		for _, as := range w.Assignments {
 			reports[i].Instances = append(reports[i].Instances, app.Instance{
 				ID: as.ID, App: as.App.Name, Index: as.Index, Cell: c.ID, State: app.Running, Revision: 1, MemoryBytes: 1 << 20,
 			})
 		}
+
 		if err := s.Report(reports[i]); err != nil {
 			b.Fatal(err)
 		}
 	}
+
 	return s, reports
 }
 
@@ -109,6 +116,7 @@ func BenchmarkLive(b *testing.B) {
 	f.addReader()
 	now := time.Now()
 	_, seq, _ := f.eventsSince(0, now)
+
 	for b.Loop() {
 		r := &reports[rand.IntN(len(reports))]
 		r.Instances = slices.Clone(r.Instances)
@@ -121,6 +129,7 @@ func BenchmarkLive(b *testing.B) {
 		if err := s.Report(*r); err != nil {
 			b.Fatal(err)
 		}
+
 		now = now.Add(liveInterval)
 		events, next, _ := f.eventsSince(seq, now)
 		if len(events) != 1 {

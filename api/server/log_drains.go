@@ -29,7 +29,8 @@ func (s *server) listLogDrains(*gin.Context) ([]app.LogDrainStatus, error) {
 }
 
 func (s *server) putLogDrain(c *gin.Context, d app.LogDrain) (api.LogDrainChange, error) {
-	d.Name, d.Restricted = c.Param("name"), !callerOf(c).IsAdmin()
+	d.Name = c.Param("name")
+	d.Restricted = !callerOf(c).IsAdmin()
 	d = d.WithDefaults()
 	if err := cmp.Or(d.Validate(), s.checkLogDrain(c, d.AllProjects)); err != nil {
 		return api.LogDrainChange{}, err
@@ -51,6 +52,7 @@ func (s *server) checkLogDrain(c *gin.Context, all bool) error {
 	if callerOf(c).IsAdmin() {
 		return nil
 	}
+
 	name := c.Param("name")
 	if all || slices.ContainsFunc(s.cfg.LogDrains.LogDrains(), func(d app.LogDrainStatus) bool { return d.Name == name && d.AllProjects }) {
 		return app.Forbidden("the log drain %.100s is for all projects: ask an admin to change it", name)
@@ -58,6 +60,7 @@ func (s *server) checkLogDrain(c *gin.Context, all bool) error {
 	if c.Request.Method == http.MethodDelete {
 		return nil
 	}
+
 	project := app.ProjectOf(name)
 	return s.cfg.Projects.Project(project).Check(app.PermissionHostNetwork, "a log drain, which the brain sends from its own network")
 }

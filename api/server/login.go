@@ -27,6 +27,7 @@ func (s *server) login(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
+
 	who, err := s.loginLimiter.try(c.Request.Context(), c.Request.RemoteAddr, r, func() (app.Principal, error) {
 		who, err := s.authenticate(r)
 		if err != nil {
@@ -38,11 +39,13 @@ func (s *server) login(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
+
 	secret, ends, err := s.loginSessions.create(who, s.userContexts.get(who.Name))
 	if err != nil {
 		s.respondError(c, err)
 		return
 	}
+
 	s.cfg.Log.Info("logged in", "user", who.Name, "addr", c.Request.RemoteAddr)
 	s.emit(app.Event{Kind: app.EventAudit + ".login", Actor: who.Name, Message: "logged in from " + c.Request.RemoteAddr})
 	session := api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects, ExpiresAt: ends, Token: secret}
@@ -65,6 +68,7 @@ func (s *server) authenticate(r api.LoginRequest) (app.Principal, error) {
 	case s.cfg.Users == nil:
 		return app.Principal{}, app.Unauthorized("wrong user name or password")
 	}
+
 	return s.cfg.Users.Login(r.Name, r.Password)
 }
 
@@ -114,10 +118,12 @@ func (s *server) sessionOf(r *http.Request) (*loginSession, bool) {
 	if token == "" {
 		return nil, false
 	}
+
 	sess, ok := s.loginSessions.get(token)
 	if !ok || sess.caller.CredentialsSince.IsZero() {
 		return sess, ok
 	}
+
 	now, known := s.cfg.Users.UserByName(sess.caller.Name)
 	if !known || !now.CredentialsSince.Equal(sess.caller.CredentialsSince) {
 		_ = s.loginSessions.delete(token) // if the row stays, the token is refused again

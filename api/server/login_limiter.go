@@ -37,12 +37,14 @@ func newLoginLimiter() *loginLimiter {
 func (l *loginLimiter) try(
 	ctx context.Context, addr string, r api.LoginRequest, authenticate func() (app.Principal, error),
 ) (app.Principal, error) {
-	client, name := ratelimit.Client(addr), strings.Clone(r.Name[:min(len(r.Name), maxLimitedName)])
+	client := ratelimit.Client(addr)
+	name := strings.Clone(r.Name[:min(len(r.Name), maxLimitedName)])
 	release, err := l.turns.Acquire(ctx, client)
 	if err != nil {
 		return app.Principal{}, err
 	}
 	defer release()
+
 	now := time.Now()
 	wait := l.byAddr.Take(client, now)
 	if wait == 0 && name != "" {
@@ -51,12 +53,14 @@ func (l *loginLimiter) try(
 	if wait > 0 {
 		return app.Principal{}, api.Errorf(api.ErrTooManyRequests, "too many failed logins: try again in %s", wholeSeconds(wait))
 	}
+
 	var who app.Principal
 	if r.Password != "" && l.passwords.Take(client, now) > 0 {
 		err = api.Errorf(api.ErrTooManyRequests, "too many logins with a password from your address: wait a second, or use a token")
 	} else if who, err = authenticate(); err != nil {
 		return who, err
 	}
+
 	l.byAddr.Return(client)
 	l.byName.Return(name)
 	return who, err

@@ -101,8 +101,12 @@ func startSession(row storedLogin, parent context.Context) *loginSession {
 func (ss *loginSessions) create(who app.Principal, parent context.Context) (secret string, ends time.Time, err error) {
 	ss.writeMu.Lock()
 	defer ss.writeMu.Unlock()
-	secret, now := api.SessionTokenPrefix+rand.Text()+rand.Text(), ss.now()
-	key, row := hashOf(secret), storedLogin{Caller: who, ExpiresAt: now.Add(sessionTTL), LastUsed: now}
+
+	secret = api.SessionTokenPrefix + rand.Text() + rand.Text()
+	now := ss.now()
+	key := hashOf(secret)
+	row := storedLogin{Caller: who, ExpiresAt: now.Add(sessionTTL), LastUsed: now}
+
 	err = ss.stored.Change(func(changes map[string]*storedLogin) error {
 		for _, old := range ss.evict(who.Name, now) {
 			changes[old] = nil
@@ -115,6 +119,7 @@ func (ss *loginSessions) create(who app.Principal, parent context.Context) (secr
 	} else if err != nil {
 		return "", ends, err
 	}
+
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	ss.open[key] = startSession(row, parent)
@@ -125,7 +130,8 @@ var errSessionExpired = app.Unauthorized("your session has expired: log in again
 
 // get returns the session of a token and records its use.
 func (ss *loginSessions) get(secret string) (*loginSession, bool) {
-	key, now := hashOf(secret), ss.now()
+	key := hashOf(secret)
+	now := ss.now()
 	ss.mu.Lock()
 	s, ok := ss.open[key]
 	if !ok || s.expired(now) {
@@ -138,6 +144,7 @@ func (ss *loginSessions) get(secret string) (*loginSession, bool) {
 		s.savedUse = now
 	}
 	ss.mu.Unlock()
+
 	if save {
 		ss.saveUse(key, now)
 	}
@@ -191,7 +198,9 @@ func (ss *loginSessions) release() {
 func (ss *loginSessions) evict(user string, now time.Time) (unused []string) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	oldest, own := "", 0
+
+	oldest := ""
+	own := 0
 	for key, s := range ss.open {
 		if s.expired(now) {
 			s.stop()
@@ -203,10 +212,12 @@ func (ss *loginSessions) evict(user string, now time.Time) (unused []string) {
 			}
 		}
 	}
+
 	if own >= maxLoginSessions {
 		ss.open[oldest].stop()
 		delete(ss.open, oldest)
 	}
+
 	unused = ss.stored.Damaged()
 	for key := range ss.stored.Each {
 		if ss.open[key] == nil {
@@ -220,7 +231,9 @@ func (ss *loginSessions) evict(user string, now time.Time) (unused []string) {
 func (ss *loginSessions) createLink(who app.Principal) (code string, ends time.Time, err error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	now, own := ss.now(), 0
+
+	now := ss.now()
+	own := 0
 	for key, l := range ss.links {
 		if !now.Before(l.expiresAt) {
 			delete(ss.links, key)
@@ -231,7 +244,9 @@ func (ss *loginSessions) createLink(who app.Principal) (code string, ends time.T
 	if own >= maxLoginLinks {
 		return "", ends, api.Errorf(api.ErrTooManyRequests, "%s has %d unused login links: try again in a minute", who.Name, own)
 	}
-	code, ends = rand.Text(), now.Add(loginLinkTTL)
+
+	code = rand.Text()
+	ends = now.Add(loginLinkTTL)
 	ss.links[hashOf(code)] = loginLink{who, ends}
 	return code, ends, nil
 }
@@ -240,6 +255,7 @@ func (ss *loginSessions) createLink(who app.Principal) (code string, ends time.T
 func (ss *loginSessions) redeemLink(code string) (app.Principal, error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
+
 	key := hashOf(code)
 	l, ok := ss.links[key]
 	delete(ss.links, key)

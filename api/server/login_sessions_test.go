@@ -23,7 +23,8 @@ type countingStore struct {
 }
 
 func (s *countingStore) Write(b table.Batch) error {
-	if s.writes++; s.err != nil {
+	s.writes++
+	if s.err != nil {
 		return s.err
 	}
 	return s.Memory.Write(b)
@@ -53,7 +54,10 @@ func TestLoginsSurviveRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := &countingStore{}
 		ss := restartSessions(t, db)
-		used, idle, ended := logIn(t, ss), logIn(t, ss), logIn(t, ss)
+		used := logIn(t, ss)
+		idle := logIn(t, ss)
+
+		ended := logIn(t, ss)
 		if err := ss.delete(ended); err != nil {
 			t.Fatal(err)
 		}
@@ -63,19 +67,23 @@ func TestLoginsSurviveRestarts(t *testing.T) {
 		if _, open := restartSessions(t, db).get(ended); open {
 			t.Error("a restart undid a logout")
 		}
+
 		db.writes = 0
 		for range 10 * 60 {
 			time.Sleep(time.Minute)
 			ss.get(used)
 		}
+
 		if db.writes > 10 {
 			t.Errorf("got %d writes in 10 hours", db.writes)
 		}
+
 		ss = restartSessions(t, db)
 		s, open := ss.get(used)
 		if _, idleOpen := ss.get(idle); !open || idleOpen || s.caller.Role != app.RoleViewer || len(s.caller.Projects) != 1 {
 			t.Fatalf("after a restart: got %+v; the idle one is open: %v", s, idleOpen)
 		}
+
 		time.Sleep(14*time.Hour + time.Second)
 		if s.ctx.Err() == nil {
 			t.Error("its streams go on after a day")
@@ -91,6 +99,7 @@ func TestStoredLoginsAreLimited(t *testing.T) {
 			logIn(t, ss)
 		}
 	}
+
 	if rows, _ := db.Rows(KindLogins); len(rows) != maxLoginSessions {
 		t.Errorf("got %d rows, want %d", len(rows), maxLoginSessions)
 	}
@@ -104,6 +113,7 @@ func TestLoginsOnAFullDisk(t *testing.T) {
 	if _, open := ss.get(logIn(t, ss)); !open {
 		t.Error("nobody can log in")
 	}
+
 	err := ss.delete(before)
 	if _, open := ss.get(before); open || !errors.Is(err, app.ErrDiskFull) {
 		t.Errorf("a logout that can't be saved: got %v; still open: %v", err, open)

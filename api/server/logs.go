@@ -45,11 +45,14 @@ func (s *server) showLogs(c *gin.Context) {
 
 // searchLogs streams log lines of several apps or tasks, or of whole projects.
 func (s *server) searchLogs(c *gin.Context) {
-	who, names, pattern := callerOf(c), c.QueryArray("app"), c.DefaultQuery("project", "*")
+	who := callerOf(c)
+	names := c.QueryArray("app")
+	pattern := c.DefaultQuery("project", "*")
 	if _, err := path.Match(pattern, ""); err != nil {
 		s.respondError(c, app.Invalid("invalid project %.80q: use a name, or a pattern like shop-*", pattern))
 		return
 	}
+
 	s.streamLogs(c, names, func(name string) bool {
 		in, _ := path.Match(pattern, app.ProjectOf(name))
 		return in && name != app.DebugLogApp && who.Sees(name) && (len(names) == 0 || slices.Contains(names, name))
@@ -67,6 +70,7 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 	for i := 0; err == nil && i < len(named); i++ {
 		err = s.checkLog(callerOf(c), named[i])
 	}
+
 	if err == nil {
 		apps, err = s.readableLogs(callerOf(c), named, apps)
 	}
@@ -74,10 +78,12 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 		s.respondError(c, err)
 		return
 	}
+
 	q := app.LogQuery{LogFilter: opt.LogFilter, Apps: apps, Position: s.cfg.Logs.Last()}
 	if opt.Position > 0 {
 		q.Position = min(q.Position, opt.Position)
 	}
+
 	c.Header(api.LogPositionHeader, strconv.FormatUint(q.Position, 10))
 	s.stream(c, func(ctx context.Context, out *stream) error {
 		each := func(lines []app.LogLine) error { return send(out, lines...) }
@@ -103,8 +109,9 @@ func (s *server) checkLog(who app.Principal, name string) error {
 	if !who.Sees(name) {
 		return who.NotFound(name)
 	}
+
 	_, err := s.cfg.Apps.Status(name)
-	if err == nil || name != app.DebugLogApp && s.cfg.Logs.Has(name) {
+	if err == nil || (name != app.DebugLogApp && s.cfg.Logs.Has(name)) {
 		return nil
 	}
 	if _, noTask := s.cfg.Tasks.Task(name); noTask == nil {
@@ -119,10 +126,12 @@ func logOptions(c *gin.Context) (opt api.LogOptions, err error) {
 	if opt.Lines, err = strconv.Atoi(text); err != nil || opt.Lines < -1 {
 		return opt, app.Invalid("invalid query parameter lines=%.40q: use a whole number, or -1 for all lines", text)
 	}
+
 	text = c.DefaultQuery("position", "0")
 	if opt.Position, err = strconv.ParseUint(text, 10, 64); err != nil {
 		return opt, app.Invalid("invalid query parameter position=%.40q: use the id of a line", text)
 	}
+
 	opt.LogFilter, err = api.ParseLogFilter(c.Request.URL.Query())
 	return opt, err
 }
@@ -132,6 +141,7 @@ var logBatches = sync.Pool{New: func() any { return new([]app.LogLine) }}
 func (s *server) appendLogs(c *gin.Context) error {
 	lines := logBatches.Get().(*[]app.LogLine)
 	defer logBatches.Put(lines)
+
 	*lines = (*lines)[:0]
 	err := withBody(c, func(r io.Reader) error {
 		return logcodec.ReadLines(r, func(l app.LogLine) error {

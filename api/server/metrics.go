@@ -33,10 +33,12 @@ func (s *server) showHistory(c *gin.Context) (api.MetricsSeries, error) {
 	if (of.App == "") == (of.Cell == "") {
 		return api.MetricsSeries{}, app.Invalid("missing query parameter: add either ?app=NAME or ?cell=ID")
 	}
+
 	span := map[string]time.Duration{"1h": time.Hour, "1d": 24 * time.Hour, "30d": 30 * 24 * time.Hour}[c.DefaultQuery("range", "1h")]
 	if span == 0 {
 		return api.MetricsSeries{}, app.Invalid("invalid query parameter range=%.40q: use 1h, 1d or 30d", c.Query("range"))
 	}
+
 	var out api.MetricsSeries
 	if s.cfg.MetricsHistory != nil && (of.App == "" || callerOf(c).Sees(of.App)) {
 		out = s.cfg.MetricsHistory.Series(of, span)

@@ -69,6 +69,7 @@ func (s *schemas) markRequest(t reflect.Type) {
 	if s.inRequest[t] {
 		return
 	}
+
 	s.inRequest[t] = true
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
@@ -85,6 +86,7 @@ func (s *schemas) of(t reflect.Type) object {
 	if fixed, found := fixedSchemas[t]; found {
 		return fixed
 	}
+
 	p := reflect.PointerTo(t)
 	if p.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || p.Implements(reflect.TypeFor[json.Marshaler]()) {
 		s.t.Errorf("%v has its own encoding: add it to fixedSchemas", t)
@@ -92,6 +94,7 @@ func (s *schemas) of(t reflect.Type) object {
 	if !strings.HasPrefix(t.PkgPath(), "lattice/") {
 		return s.structure(t)
 	}
+
 	switch other := s.named[schemaName(t)]; other {
 	case nil:
 		s.named[schemaName(t)] = t
@@ -127,7 +130,8 @@ func publicName(name string, t reflect.Type) string {
 func (s *schemas) all() (all object) {
 	for _, name := range slices.Sorted(maps.Keys(s.named)) {
 		t := s.named[name]
-		text, schema := s.prose(s.source.comments[t.Name()], t, ""), s.structure(t)
+		text := s.prose(s.source.comments[t.Name()], t, "")
+		schema := s.structure(t)
 		if values := s.source.constantsOf(t.Name()); t.Kind() == reflect.String && len(values) > 0 {
 			text, schema = s.enum(t, values, text+"\n", schema)
 		}
@@ -136,6 +140,7 @@ func (s *schemas) all() (all object) {
 		}
 		all = append(all, name, append(object{"description", text}, schema...))
 	}
+
 	return all
 }
 
@@ -149,6 +154,7 @@ func (s *schemas) enum(t reflect.Type, values []*types.Const, text string, schem
 			text += ": " + s.prose(comment, t, c.Name())
 		}
 	}
+
 	if s.inRequest[t] && !slices.Contains(list, "") {
 		list = append(list, "") // the default
 	}
@@ -181,6 +187,7 @@ func (s *schemas) structure(t reflect.Type) object {
 	case reflect.Struct:
 		return s.object(t)
 	}
+
 	s.t.Errorf("can't describe %v: add it to fixedSchemas", t)
 	return nil
 }
@@ -189,7 +196,8 @@ func (s *schemas) object(t reflect.Type) object {
 	var properties object
 	required := slices.Clone(requiredInRequests[schemaName(t)])
 	for _, f := range jsonFields(t) {
-		schema, kind := s.of(f.Type), f.Type.Kind()
+		schema := s.of(f.Type)
+		kind := f.Type.Kind()
 		if !f.omitted && !slices.Contains(required, f.name) && (kind == reflect.Slice || kind == reflect.Map || kind == reflect.Pointer) {
 			schema = nullable(schema)
 		}
@@ -204,10 +212,12 @@ func (s *schemas) object(t reflect.Type) object {
 		}
 		properties = append(properties, f.name, schema)
 	}
+
 	o := object{"type", "object"}
 	if required != nil {
 		o = o.with("required", required)
 	}
+
 	for _, name := range required {
 		if properties.get(name) == nil {
 			s.t.Errorf("%v has no field %q: remove it from requiredInRequests", t, name)
@@ -261,6 +271,7 @@ func jsonFields(t reflect.Type) (all []jsonField) {
 			all = append(all, jsonField{f, name, t, strings.Contains(options, "omit")})
 		}
 	}
+
 	return all
 }
 
@@ -282,6 +293,7 @@ func (s *schemas) prose(comment string, t reflect.Type, self string) string {
 	if text == "" {
 		return ""
 	}
+
 	text = goName.ReplaceAllStringFunc(text, func(name string) string {
 		if name == t.Name() && self == "" {
 			return schemaName(t)
@@ -296,12 +308,16 @@ func (s *schemas) prose(comment string, t reflect.Type, self string) string {
 
 // translate returns the JSON name of a field of t or of TYPE.FIELD, or the value of a constant. Other names stay as they are.
 func (s *schemas) translate(name string, t reflect.Type) string {
-	prefix, field, owner := "", name, t
+	prefix := ""
+	field := name
+	owner := t
 	if typeName, rest, qualified := strings.Cut(name, "."); qualified {
 		if slices.Contains([]string{"Spec", "Scale", "Routing"}, typeName) {
 			typeName = "App" // which embeds them
 		}
-		prefix, field, owner = typeName+".", rest, s.named[typeName]
+		prefix = typeName + "."
+		field = rest
+		owner = s.named[typeName]
 	} else if t == reflect.TypeFor[sessions.Kind]() {
 		owner = reflect.TypeFor[sessions.Request]()
 	}
@@ -312,6 +328,7 @@ func (s *schemas) translate(name string, t reflect.Type) string {
 			}
 		}
 	}
+
 	isWord := !strings.ContainsFunc(name[1:], unicode.IsUpper) // such as Running, which may only begin a sentence
 	for _, c := range s.source.consts {
 		if c.Name() == name && name != "MiB" && (!isWord || t.Kind() == reflect.String) {
@@ -325,6 +342,7 @@ func constantText(c *types.Const) string {
 	if c.Val().Kind() == constant.String {
 		return "`" + cmp.Or(constant.StringVal(c.Val()), `""`) + "`"
 	}
+
 	n, _ := constant.Int64Val(constant.ToInt(c.Val()))
 	switch {
 	case strings.HasSuffix(c.Type().String(), ".Duration"):

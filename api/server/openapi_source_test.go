@@ -43,6 +43,7 @@ func loadSource(t *testing.T) *source {
 		}
 		return f
 	}
+
 	// All other imports are empty, which is much faster than loading them. The errors that follow from that don't matter here.
 	conf := types.Config{Importer: s, Error: func(error) {}}
 	s.packages["time"], _ = conf.Check("time", fset, []*ast.File{parse("time.go", timePackage)}, nil)
@@ -54,6 +55,7 @@ func loadSource(t *testing.T) *source {
 				files = append(files, parse(name, nil))
 			}
 		}
+
 		name := files[0].Name.Name
 		s.packages[name], _ = conf.Check(name, fset, files, &s.info)
 		for _, f := range files {
@@ -62,6 +64,7 @@ func loadSource(t *testing.T) *source {
 			}
 		}
 	}
+
 	return s
 }
 
@@ -80,6 +83,7 @@ func (s *source) addDecl(d ast.Decl) {
 	if !isGroup {
 		return
 	}
+
 	for _, spec := range group.Specs {
 		switch spec := spec.(type) {
 		case *ast.ValueSpec:

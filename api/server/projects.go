@@ -78,6 +78,7 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	if who.IsAdmin() {
 		return nil
 	}
+
 	project := app.ProjectOf(after.Name)
 	for _, image := range imagesOf(after) {
 		if repo, own := app.ClusterRepo(image); own && !slices.Contains(imagesOf(before), image) && !who.MayPull(repo) {
@@ -86,29 +87,34 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 				who.Name, image, app.ClusterImagePrefix, project)
 		}
 	}
+
 	for _, other := range after.PlacementRules.Avoid { // the placement would reveal where the other app runs
 		if !slices.Contains(before.PlacementRules.Avoid, other) && !who.Sees(other) {
 			return who.NotFound(other)
 		}
 	}
+
 	for _, v := range after.Volumes {
 		had := slices.ContainsFunc(before.Volumes, func(b app.Volume) bool { return b.Source == v.Source && b.Shared == v.Shared })
 		if key := v.Key(after.Name, 0); !had && key.IsShared() && !who.HasProject(key.Project) {
 			return who.NotFound(key.String())
 		}
 	}
+
 	for _, c := range app.ParseClients(after.Clients) {
 		if !who.HasProject(c.Project()) && !slices.Contains(app.ParseClients(before.Clients), c) {
 			return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, and can't connect it to %s: ask an admin to do it",
 				who.Name, c.Project(), after.Name)
 		}
 	}
+
 	if after.NetworkOf != "" { // the app can reach the other app's ports on localhost
 		name, _ := app.SplitName(after.NetworkOf)
 		if err := s.checkEntry(c, app.JoinName(name, project)); err != nil {
 			return err
 		}
 	}
+
 	p, err := s.checkDeploy(who, after)
 	return cmp.Or(err, p.CheckPermissions(before, after))
 }
@@ -161,14 +167,17 @@ func (s *server) checkRollback(c *gin.Context, name string, revision uint64) err
 	if callerOf(c).IsAdmin() {
 		return nil
 	}
+
 	now, err := s.cfg.Apps.Status(name)
 	if err != nil {
 		return err
 	}
+
 	all, err := s.cfg.Apps.Revisions(name)
 	if err != nil {
 		return err
 	}
+
 	wanted := []uint64{revision}
 	if revision == 0 {
 		if i := slices.IndexFunc(all, func(r app.Revision) bool { return r.App.Revision < now.App.Revision }); i >= 0 {
@@ -178,6 +187,7 @@ func (s *server) checkRollback(c *gin.Context, name string, revision uint64) err
 			wanted = append(wanted, r.From)
 		}
 	}
+
 	for _, r := range all {
 		if !slices.Contains(wanted, r.App.Revision) {
 			continue
@@ -189,5 +199,6 @@ func (s *server) checkRollback(c *gin.Context, name string, revision uint64) err
 			return fmt.Errorf("revision %d: %w", r.App.Revision, err)
 		}
 	}
+
 	return nil
 }

@@ -33,6 +33,7 @@ func TestEveryPathChecksRole(t *testing.T) {
 	if want := len(api.Operations()) + 1; len(routes) != want {
 		t.Fatalf("the engine has %d routes, want %d", len(routes), want)
 	}
+
 	own := []string{"POST /api/v1/session/link", "DELETE /api/v1/session"} // what a viewer may do is about itself
 	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store",
 		"/api/v1/ssh-keys", "/api/v1/services/:name", "/api/v1/apps/:name/exec", "/api/v1/tasks/:name/exec",
@@ -41,9 +42,10 @@ func TestEveryPathChecksRole(t *testing.T) {
 		"/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {
 		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" ||
-			r.Path == "/api/v1/cells/:id/late-renewal" || r.Method == "POST" && r.Path == api.SendWebhook.Pattern {
+			r.Path == "/api/v1/cells/:id/late-renewal" || (r.Method == "POST" && r.Path == api.SendWebhook.Pattern) {
 			continue
 		}
+
 		right := "Bearer " + user
 		switch {
 		case r.Path == "/api/v1/join", r.Method+" "+r.Path == "POST /api/v1/brains":
@@ -51,6 +53,7 @@ func TestEveryPathChecksRole(t *testing.T) {
 		case slices.ContainsFunc(forCells, func(suffix string) bool { return strings.HasSuffix(r.Path, suffix) }):
 			right = "cell :id"
 		}
+
 		too := "" // who may as well
 		if strings.HasSuffix(r.Path, "/drain") {
 			too = "cell :id"
@@ -58,11 +61,13 @@ func TestEveryPathChecksRole(t *testing.T) {
 				t.Errorf("%s %s as the cell: got %d", r.Method, r.Path, got)
 			}
 		}
-		looks := r.Method == "GET" && right == "Bearer "+user && !slices.Contains(secret, r.Path) || slices.Contains(own, r.Method+" "+r.Path)
+
+		looks := (r.Method == "GET" && right == "Bearer "+user && !slices.Contains(secret, r.Path)) || slices.Contains(own, r.Method+" "+r.Path)
 		if got, want := ask(s, r.Method, r.Path, "Bearer "+viewerToken), looks &&
 			!strings.HasSuffix(r.Path, "/in/the/table"); (got != 403) != want {
 			t.Errorf("%s %s as a viewer: got %d", r.Method, r.Path, got)
 		}
+
 		for _, tt := range []struct {
 			caller string
 			want   int
@@ -75,6 +80,7 @@ func TestEveryPathChecksRole(t *testing.T) {
 				t.Errorf("%s %s with %q: got %d, want %d", r.Method, r.Path, tt.caller, got, tt.want)
 			}
 		}
+
 		got := ask(s, r.Method, r.Path, right)
 		if open := got != 401 && got != 403; open == strings.HasSuffix(r.Path, "/in/the/table") {
 			t.Errorf("%s %s as %q: got %d", r.Method, r.Path, right, got)
@@ -160,6 +166,7 @@ func ask(s http.Handler, method, path, caller string) int {
 	} else if caller != "" {
 		req.Header.Set("Authorization", caller)
 	}
+
 	w := httptest.NewRecorder()
 	s.ServeHTTP(w, req)
 	return w.Code
@@ -195,7 +202,7 @@ func TestValidImage(t *testing.T) {
 		if err := validateImage(ref); err != nil {
 			got = err.Error()
 		}
-		if want == "" && got != "" || !strings.Contains(got, want) {
+		if (want == "" && got != "") || !strings.Contains(got, want) {
 			t.Errorf("%.80s: got %q, want %q", ref, got, want)
 		}
 	}

@@ -39,6 +39,7 @@ func (s *server) checkScope(c *gin.Context, op *api.Operation) error {
 			return nil
 		}
 	}
+
 	return app.Forbidden("%s doesn't declare which projects it concerns: please report this bug", op.Route())
 }
 
@@ -136,6 +137,7 @@ func seenVolumes(who app.Principal, all []app.VolumeStatus) map[string]bool {
 		seesOthers, hasOthers := seen[v.ID]
 		seen[v.ID] = who.Sees(v.Owner()) && (seesOthers || !hasOthers)
 	}
+
 	for _, v := range all {
 		if v.State != app.VolumeSpare {
 			seen[v.ID] = who.Sees(v.Owner())

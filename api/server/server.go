@@ -100,6 +100,7 @@ func New(cfg Config) http.Handler {
 	if cfg.Web == nil {
 		cfg.Web = http.NotFoundHandler()
 	}
+
 	s := &server{
 		cfg: cfg, operations: map[string]*api.Operation{}, loginLimiter: newLoginLimiter(), limits: newUserLimits(),
 	}
@@ -150,6 +151,7 @@ func (s *server) newEngine() *gin.Engine {
 		s.respondError(c, api.Errorf(api.ErrMethodNotAllowed, "method %s is not allowed for %.200q: use %s",
 			c.Request.Method, c.Request.URL.Path, c.Writer.Header().Get("Allow")))
 	})
+
 	dryRuns := map[*api.Operation]route{}
 	for _, r := range s.routes() {
 		if r.DryRun {
@@ -182,12 +184,14 @@ func (s *server) respondPanic(c *gin.Context, v any) {
 	if v == http.ErrAbortHandler {
 		panic(v)
 	}
+
 	id := requestID()
 	s.cfg.Log.Error("request panicked", "request", id, "method", c.Request.Method, "path", c.Request.URL.Path,
 		"err", fmt.Sprint(v), "stack", string(debug.Stack()))
 	if c.Writer.Written() {
 		panic(http.ErrAbortHandler) // cuts the connection, so that the response isn't mistaken for complete
 	}
+
 	s.writeJSON(c, http.StatusInternalServerError,
 		api.NewErrorBody(api.Errorf(api.ErrInternal, "internal error: see request %s in the brain's log, and please report this bug", id)))
 	c.Abort()
@@ -202,6 +206,7 @@ func (s *server) respondError(c *gin.Context, err error) {
 		c.Status(499) // as nginx logs a client that disconnected, which most likely caused err
 		return
 	}
+
 	status := api.StatusCode(err)
 	switch status {
 	case http.StatusUnauthorized:

@@ -26,6 +26,7 @@ func (s *server) services(wanted func(name string) bool) []app.Service {
 		}
 		all = append(all, x)
 	}
+
 	return all
 }
 
@@ -54,6 +55,7 @@ func (s *server) setService(c *gin.Context, spec app.ServiceSpec) (api.SecretCha
 	if err != nil {
 		return api.SecretChange{}, err
 	}
+
 	content, _ := json.Marshal(x.ServiceSpec) // Validate has tried it
 	return s.cfg.Secrets.SetSecret(c.Request.Context(), app.ServiceSecret(x.Name), content, false)
 }

@@ -55,6 +55,7 @@ func (s *server) execApp(c *gin.Context) {
 		}
 		index = int(n)
 	}
+
 	place, err := s.cfg.ExecSessions.FindInstance(c.Param("name"), index)
 	s.serveSession(c, place, err)
 }
@@ -78,15 +79,18 @@ func (s *server) serveSession(c *gin.Context, place app.Instance, err error) {
 		s.respondError(c, err)
 		return
 	}
+
 	readTurnOf(c).end()
 	in, release := s.sessionContext(c)
 	defer release()
+
 	client, err := wsconn.Accept(c.Writer, c.Request, 0)
 	if err != nil {
 		c.Abort() // accept has sent the response
 		return
 	}
 	defer client.Abort()
+
 	o := sessions.Spec{Actor: callerOf(c).Actor(), Target: place}
 	if o.Request, err = s.readSessionRequest(client); err == nil {
 		var cell sessions.Conn
@@ -119,6 +123,7 @@ func (s *server) sessionContext(c *gin.Context) (in context.Context, release fun
 func (s *server) readSessionRequest(client *wsconn.Conn) (sessions.Request, error) {
 	late := time.AfterFunc(sessionRequestTimeout, client.Abort)
 	defer late.Stop()
+
 	ch, data, err := client.Receive()
 	if err != nil {
 		return sessions.Request{}, err
@@ -149,6 +154,7 @@ func proxySession(client, cell sessions.Conn) {
 			}
 		}
 	})
+
 	for over := false; !over; {
 		ch, data, err := cell.Receive()
 		if err != nil {
@@ -160,6 +166,7 @@ func proxySession(client, cell sessions.Conn) {
 			break
 		}
 	}
+
 	_ = cell.Close()
 	_ = client.Close() // ignore errors: the client may be gone
 	up.Wait()
@@ -184,14 +191,17 @@ func (s *server) connectSession(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
+
 	in, release := s.sessionContext(c)
 	defer release()
+
 	l, err := wsconn.Accept(c.Writer, c.Request, wsconn.IdleTimeout)
 	if err != nil {
 		c.Abort()
 		return
 	}
 	defer l.Abort()
+
 	if err := s.cfg.ExecSessions.Connect(in, cell, id, l); err != nil {
 		s.cfg.Log.Debug("session not started", "cell", cell, "err", err)
 	}
@@ -225,11 +235,13 @@ func (s *server) addSSHKey(c *gin.Context, r api.SSHKeyRequest) (api.SSHKey, err
 
 // removeSSHKey removes the key NAME or USER:NAME. If several users have a key NAME, it is the caller's own.
 func (s *server) removeSSHKey(c *gin.Context) error {
-	name, who := c.Param("name"), callerOf(c)
+	name := c.Param("name")
+	who := callerOf(c)
 	keys := slices.DeleteFunc(s.sshKeysFor(who), func(k api.SSHKey) bool { return k.Name != name && k.User+":"+k.Name != name })
 	if own := slices.IndexFunc(keys, func(k api.SSHKey) bool { return k.User == who.Name }); own >= 0 {
 		keys = keys[own : own+1]
 	}
+
 	switch len(keys) {
 	case 0:
 		return api.Errorf(app.ErrNotFound, "there is no key %.100q: 'ltc ssh-key list' lists the keys", name)

@@ -24,6 +24,7 @@ func (s *server) snapshot(c *gin.Context) {
 		s.respondError(c, fmt.Errorf("set write deadline: %w", err))
 		return
 	}
+
 	c.Header("Content-Type", "application/octet-stream")
 	switch err := s.cfg.Store.Snapshot(c.Writer); {
 	case err == nil:

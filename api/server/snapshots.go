@@ -57,7 +57,8 @@ func (s *server) removeSnapshot(c *gin.Context) error {
 
 // rollBackData is rollbackApp with a choice about the app's data.
 func (s *server) rollBackData(c *gin.Context, r api.RollbackRequest) (app.App, error) {
-	ctx, name := c.Request.Context(), c.Param("name")
+	ctx := c.Request.Context()
+	name := c.Param("name")
 	switch {
 	case r.Revision != 0:
 		return app.App{}, app.Invalid("the data belongs to the revision before the last update: leave out the revision")
@@ -66,6 +67,7 @@ func (s *server) rollBackData(c *gin.Context, r api.RollbackRequest) (app.App, e
 	case r.Data != app.RestoreData:
 		return app.App{}, app.Invalid("invalid data %.40q: use restore or keep", r.Data)
 	}
+
 	now, err := s.cfg.Apps.Status(name)
 	if rollout := now.App.Rollout; err == nil && rollout != nil && !rollout.Data.Guarded {
 		err = s.checkRollback(c, name, rollout.From)

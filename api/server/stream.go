@@ -88,7 +88,9 @@ func (s *server) streamAs(c *gin.Context, kind string, write func(*bytes.Buffer,
 func (s *server) serveStream(connected context.Context, out *stream, run streamFunc) {
 	ctx, cancel := context.WithCancelCause(connected)
 	defer cancel(nil)
-	out.heartbeatInterval, out.cancel = s.cfg.Heartbeat, cancel
+
+	out.heartbeatInterval = s.cfg.Heartbeat
+	out.cancel = cancel
 	out.start()
 	defer out.close()
 	defer context.AfterFunc(s.cfg.Done, func() {
@@ -99,6 +101,7 @@ func (s *server) serveStream(connected context.Context, out *stream, run streamF
 		cancel(context.Cause(out.caller))
 		out.shortenDeadline()
 	})()
+
 	err := run(ctx, out)
 	switch {
 	case connected.Err() != nil:
@@ -108,6 +111,7 @@ func (s *server) serveStream(connected context.Context, out *stream, run streamF
 	case err != nil && api.StatusCode(err) == http.StatusInternalServerError:
 		s.cfg.Log.Error("stream failed", "path", out.path, "err", err)
 	}
+
 	if err != nil {
 		_ = send(out, api.NewErrorBody(err)) // ignore errors: the client sees that the connection ends
 	}
@@ -142,6 +146,7 @@ func send[T any](s *stream, values ...T) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer func() { s.buf = bytes.Buffer{} }() // idle streams keep no buffer
+
 	for _, v := range values {
 		if err := s.write(&s.buf, s.redacted(v)); err != nil {
 			return err
@@ -152,6 +157,7 @@ func send[T any](s *stream, values ...T) error {
 			}
 		}
 	}
+
 	return s.flush()
 }
 
@@ -175,6 +181,7 @@ func (s *stream) flush() error {
 	if s.failed {
 		return io.ErrClosedPipe
 	}
+
 	s.extendDeadline(streamStallTimeout)
 	_, err := s.w.Write(s.buf.Bytes())
 	s.buf.Reset()
@@ -187,6 +194,7 @@ func (s *stream) flush() error {
 		s.cancel(err)
 		return err
 	}
+
 	// Rounded, so that the heartbeats of many streams wake the brain only once.
 	now := time.Now()
 	s.heartbeatTimer.Reset(now.Add(s.heartbeatInterval).Truncate(s.heartbeatInterval / 16).Sub(now))
@@ -197,10 +205,12 @@ func (s *stream) flush() error {
 func (s *stream) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.failed = true
 	s.heartbeatTimer.Stop()
 	s.deadlineMu.Lock()
 	defer s.deadlineMu.Unlock()
+
 	s.closed = true
 	if !s.stopping {
 		_ = s.w.SetWriteDeadline(time.Time{}) // for the next request on this connection
@@ -240,13 +250,16 @@ func (s *stream) sendIfNew(v any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer func() { s.buf = bytes.Buffer{} }()
+
 	if err := s.write(&s.buf, s.redacted(v)); err != nil {
 		return err
 	}
+
 	sum := maphash.Bytes(checksumSeed, s.buf.Bytes())
 	if sum == s.checksum {
 		return nil
 	}
+
 	s.checksum = sum
 	return s.flush()
 }
@@ -270,10 +283,12 @@ func (s *server) watch(c *gin.Context, respond func(*gin.Context, streamFunc), s
 		s.respondError(c, err)
 		return
 	}
+
 	turn := readTurnOf(c)
 	if turn != nil {
 		v = nil // not kept while waiting for the next turn
 	}
+
 	throttle := backoff.Throttle{Interval: src.interval, Longest: maxWatchInterval}
 	respond(c, func(ctx context.Context, out *stream) error {
 		defer src.release()
@@ -281,6 +296,7 @@ func (s *server) watch(c *gin.Context, respond func(*gin.Context, streamFunc), s
 			if err := turn.take(ctx); err != nil {
 				return err
 			}
+
 			began := time.Now()
 			if v == nil {
 				changed = src.changed()
@@ -291,10 +307,13 @@ func (s *server) watch(c *gin.Context, respond func(*gin.Context, streamFunc), s
 			if err := out.sendIfNew(v); err != nil {
 				return err
 			}
+
 			v = nil // not kept while waiting
-			if turn.end(); !throttle.Sleep(ctx, began) {
+			turn.end()
+			if !throttle.Sleep(ctx, began) {
 				return ctx.Err()
 			}
+
 			select {
 			case <-ctx.Done():
 				return ctx.Err()

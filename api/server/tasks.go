@@ -40,6 +40,7 @@ func (s *server) createTask(c *gin.Context, t app.Task) (app.Task, error) {
 	if t.Build != nil {
 		return app.Task{}, app.Invalid("a task can't build an image: use %s", api.CreateBuild.Route())
 	}
+
 	t.Name = cmp.Or(t.Name, t.App.Name, app.TaskName(t.App.Image))
 	t = t.WithDefaults()
 	if err := errors.Join(t.Validate(), validateImage(t.App.Image)); err != nil {
@@ -76,6 +77,7 @@ func (s *server) createSchedule(c *gin.Context, sch app.Schedule) (app.Schedule,
 	if sch.Task.Build != nil {
 		return app.Schedule{}, app.Invalid("a schedule can't build images: remove build from its task")
 	}
+
 	sch = sch.WithDefaults()
 	if err := errors.Join(sch.Validate(), validateImage(sch.Task.App.Image)); err != nil {
 		return app.Schedule{}, err

@@ -21,6 +21,7 @@ type userContext struct {
 func (cs *userContexts) get(name string) context.Context {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+
 	v, ok := cs.byUser[name]
 	if !ok {
 		v.ctx, v.cancel = context.WithCancelCause(context.Background())

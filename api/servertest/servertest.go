@@ -40,5 +40,6 @@ func CountInstances(apps []app.Status) map[string]app.InstanceCount {
 			counts[in.Cell] = n
 		}
 	}
+
 	return counts
 }

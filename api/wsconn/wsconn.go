@@ -60,6 +60,7 @@ func (c *Conn) heartbeat() {
 func (c *Conn) Receive() (sessions.Channel, []byte, error) {
 	c.receiveMu.Lock()
 	defer c.receiveMu.Unlock()
+
 	for {
 		b, err := c.readMessage()
 		if err != nil {
@@ -77,6 +78,7 @@ func (c *Conn) readMessage() ([]byte, error) {
 		c.idleTimer.Reset(c.idleTimeout)
 		defer c.idleTimer.Stop()
 	}
+
 	kind, r, err := c.conn.Reader(context.Background())
 	if err != nil {
 		return nil, err
@@ -84,6 +86,7 @@ func (c *Conn) readMessage() ([]byte, error) {
 	if kind != websocket.MessageBinary {
 		return nil, errors.New("unexpected text message: frames must be binary")
 	}
+
 	n := 0
 	for {
 		m, err := r.Read(c.buf[n:])
@@ -119,6 +122,7 @@ func (c *Conn) Close() error {
 		c.Abort()
 		return nil
 	}
+
 	c.stopTimers()
 	if err := c.conn.Close(websocket.StatusNormalClosure, ""); err != nil {
 		return fmt.Errorf("close session connection: %w", err)

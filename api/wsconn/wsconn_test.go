@@ -28,12 +28,15 @@ func TestSlowReaderGetsTheEndOfASession(t *testing.T) {
 		closed <- err
 	}))
 	defer cell.Close()
+
 	conn, _, err := websocket.Dial(t.Context(), cell.URL, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	brain := wsconn.New(conn, time.Hour)
 	defer brain.Abort()
+
 	time.Sleep(6 * time.Second) // longer than the closing handshake waits
 	if err := brain.Send(sessions.ChanControl, nil); err != nil {
 		t.Fatal(err)
@@ -44,6 +47,7 @@ func TestSlowReaderGetsTheEndOfASession(t *testing.T) {
 	if err := sessions.WaitEnd(brain); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = brain.Close()
 	if err := <-closed; err != nil {
 		t.Errorf("the cell's Close: %v", err)

@@ -59,8 +59,10 @@ type ComparedRevision struct {
 func CompareRevisions(revisions []app.Revision) []ComparedRevision {
 	all := make([]ComparedRevision, len(revisions))
 	for i, r := range revisions {
-		if all[i] = (ComparedRevision{r, []app.Change{}}); i+1 < len(revisions) {
-			from, to := app.App{Spec: revisions[i+1].App.Spec}, app.App{Spec: r.App.Spec}
+		all[i] = ComparedRevision{r, []app.Change{}}
+		if i+1 < len(revisions) {
+			from := app.App{Spec: revisions[i+1].App.Spec}
+			to := app.App{Spec: r.App.Spec}
 			all[i].Changes = append(all[i].Changes, Diff(from.WithDefaults(), to.WithDefaults())...)
 		}
 	}
@@ -110,20 +112,23 @@ func (f Field) diffParts(from, to app.App, onlyCommon bool) (all []app.Change) {
 	if f.parts == nil {
 		return nil
 	}
+
 	var sides [2]map[string]part
 	var labels []string
 	for i, a := range []app.App{from, to} {
 		sides[i] = map[string]part{}
 		shown := f.parts(redact.HideSecrets(a))
 		for k, p := range f.parts(a) {
-			sides[i][p.label], labels = part{p.label, p.value, shown[k].text}, append(labels, p.label)
+			sides[i][p.label] = part{p.label, p.value, shown[k].text}
+			labels = append(labels, p.label)
 		}
 	}
+
 	slices.Sort(labels)
 	for _, label := range slices.Compact(labels) {
 		was, had := sides[0][label]
 		is, has := sides[1][label]
-		if had && has && !equalValues(was.value, is.value) || had != has && !onlyCommon {
+		if (had && has && !equalValues(was.value, is.value)) || (had != has && !onlyCommon) {
 			all = append(all, f.change(label, cmp.Or(was.text, "none"), cmp.Or(is.text, "none")))
 		}
 	}
@@ -136,6 +141,7 @@ func (f Field) change(label, from, to string) app.Change {
 	if _, inSpec := reflect.TypeFor[app.Spec]().FieldByName(f.Name); inSpec {
 		c.Effect = NewContainers
 	}
+
 	switch {
 	case from != to:
 	case to == app.HiddenValue:

@@ -31,9 +31,11 @@ type filler struct {
 }
 
 func (f filler) fill(v reflect.Value) {
-	if v.SetZero(); !f.full && f.IntN(3) == 0 {
+	v.SetZero()
+	if !f.full && f.IntN(3) == 0 {
 		return
 	}
+
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString([]string{"a", "b", "a, b", "none", "sha256:0123456789abc", "sha256:0123456789abd"}[f.IntN(6)])
@@ -54,7 +56,8 @@ func (f filler) fill(v reflect.Value) {
 	case reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
 		for range 1 + f.IntN(2) {
-			key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+			key := reflect.New(v.Type().Key()).Elem()
+			value := reflect.New(v.Type().Elem()).Elem()
 			f.fill(key)
 			f.fill(value)
 			v.SetMapIndex(key, value)
@@ -104,19 +107,24 @@ func TestDiffIsEmptyExactlyIfAppsAreEqual(t *testing.T) {
 	r := filler{Rand: rand.New(rand.NewPCG(1, 2))}
 	for _, f := range settingFields() {
 		_, inSpec := reflect.TypeFor[app.Spec]().FieldByName(f.Name)
-		rounds, differed := 10, false
-		if k := f.Type.Kind(); k == reflect.Struct || k == reflect.Pointer || k == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct {
+		rounds := 10
+		differed := false
+		if k := f.Type.Kind(); k == reflect.Struct || k == reflect.Pointer || (k == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct) {
 			rounds = 150
 		}
+
 		for range rounds {
 			seed := r.Uint64()
 			a, b := randomApp(seed, false), randomApp(seed, false)
 			r.change(reflect.ValueOf(&b).Elem().FieldByIndex(f.Index))
 			a.Volumes, b.Volumes = app.WithoutCopyOf(a.Volumes), app.WithoutCopyOf(b.Volumes) // see TestCopyOfIsNoChange
-			equal, changes := reflect.DeepEqual(a, b), Diff(a, b)
-			if differed = differed || !equal; equal != (len(changes) == 0) {
+			equal := reflect.DeepEqual(a, b)
+			changes := Diff(a, b)
+			differed = differed || !equal
+			if equal != (len(changes) == 0) {
 				t.Fatalf("%s, seed %d: equal is %v, but the diff is %v", f.Name, seed, equal, changes)
 			}
+
 			for _, c := range changes {
 				if c.From == c.To || (c.Effect == NewContainers) != inSpec {
 					t.Fatalf("%s, seed %d: got %+v, want texts that differ, and new containers exactly for a field of Spec", f.Name, seed, c)
@@ -185,6 +193,7 @@ func TestEveryFieldIsInTheTable(t *testing.T) {
 			}
 		}
 	}
+
 	for _, f := range settingFields() {
 		if rows[f.Name] != 1 {
 			t.Errorf("App.%s has %d rows with a label in Fields, want 1; see \"Add a field to an app\" in CONTRIBUTING.md", f.Name, rows[f.Name])
@@ -199,6 +208,7 @@ func TestSettingsShowAllThatIsNotTheDefault(t *testing.T) {
 	if plain != want {
 		t.Errorf("got %s, want %s", plain, want)
 	}
+
 	// The first are shown elsewhere or not at all, the others through the addresses that the brain reports.
 	except := strings.Fields("Name Env Digest ImagePlatforms SecretVersions SleepInFile DataPeers FileProtections NoRoutes PortRoutes")
 	for _, f := range settingFields() {

@@ -28,6 +28,7 @@ func Settings(s app.Status) (all []Setting) {
 			all = append(all, Setting{label, lines})
 		}
 	}
+
 	s.App = redact.HideSecrets(s.App.WithDefaults())
 	defaults := app.App{}.WithDefaults()
 	for _, f := range Fields() {
@@ -51,12 +52,14 @@ func Settings(s app.Status) (all []Setting) {
 			add(f.Label, []string{f.format(s.App)})
 		}
 	}
+
 	return all
 }
 
 // format returns the value of f in one line. The secrets of a must be hidden already.
 func (f Field) format(a app.App) string {
-	v, text := f.Value(&a), ""
+	v := f.Value(&a)
+	text := ""
 	switch {
 	case f.text != nil:
 		text = f.text(a)
@@ -72,6 +75,7 @@ func (f Field) format(a app.App) string {
 	default:
 		text = fmt.Sprint(reflect.Indirect(v).Interface())
 	}
+
 	return cmp.Or(text, f.Zero, "none")
 }
 
@@ -88,6 +92,7 @@ func items(v reflect.Value) (all []string) {
 		}
 		all = append(all, text)
 	}
+
 	if v.Kind() == reflect.Map {
 		slices.Sort(all)
 	}
@@ -139,9 +144,11 @@ func volumeParts(a app.App) (all []part) {
 		if v.IsGranted() {
 			all = append(all, part{"Grant for " + v.Path, fmt.Sprint(v.Grant), fmt.Sprintf("user %d, %.8s", v.Grant.UID, v.Grant.Proof)})
 		}
-		v.Files, v.Grant = "", app.Grant{}
+		v.Files = ""
+		v.Grant = app.Grant{}
 		mounts = append(mounts, v)
 	}
+
 	return append(all, listPart("Volumes", mounts))
 }
 
@@ -180,6 +187,7 @@ func liveRoutes(s app.Status) []string {
 	if len(s.URLs) == 0 {
 		return []string{"none"}
 	}
+
 	lines := slices.Clone(s.URLs)
 	if len(s.App.Routes) == len(s.URLs) {
 		for i, r := range s.App.Routes {
@@ -197,6 +205,7 @@ func portAddressLines(s app.Status, protocol app.Transport) (lines []string) {
 		if r.Protocol != protocol {
 			continue
 		}
+
 		line := r.Address
 		if r.Port != 0 {
 			line += fmt.Sprintf(" => %d", r.Port)
@@ -211,6 +220,7 @@ func portAddressLines(s app.Status, protocol app.Transport) (lines []string) {
 		}
 		lines = append(lines, line)
 	}
+
 	return lines
 }
 
@@ -254,10 +264,13 @@ func optionLines(routes []app.Route) []string {
 
 // liveFollow describes the settings and the status of an app's automatic updates.
 func liveFollow(s app.Status) []string {
-	a, f, state := &s.App, s.App.Follows(), s.App.Following
+	f := s.App.Follows()
+	a := &s.App
+	state := s.App.Following
 	if !f.IsOn() {
 		return slices.DeleteFunc([]string{f.Tags}, func(line string) bool { return line == "" })
 	}
+
 	lines := []string{f.String()}
 	if !a.Follow.IsOn() {
 		lines[0] += ", like its project"
@@ -265,6 +278,7 @@ func liveFollow(s app.Status) []string {
 	if f.By != "" {
 		lines[0] += "; set up by " + f.By
 	}
+
 	switch obstacle := a.FollowObstacle(f); {
 	case !a.HasTag():
 		lines = append(lines, "its image has no tag that could move")
@@ -273,6 +287,7 @@ func liveFollow(s app.Status) []string {
 	case obstacle != "":
 		lines = append(lines, "new versions are only reported, because "+obstacle)
 	}
+
 	if n := len(state.Rejected); n > 0 {
 		lines = append(lines, fmt.Sprintf("%s was rolled back, and isn't tried again", state.Rejected[n-1]))
 	}

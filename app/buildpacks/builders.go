@@ -54,7 +54,8 @@ func languages() []languageSigns {
 // DetectLanguages returns the languages of a source tree, most likely first. paths are slash-separated and relative to
 // the source directory; paths with more than one slash are ignored.
 func DetectLanguages(paths iter.Seq[string]) []Language {
-	all, found := languages(), map[Language]bool{}
+	all := languages()
+	found := map[Language]bool{}
 	for name := range paths {
 		if strings.Count(name, "/") > 1 {
 			continue
@@ -66,6 +67,7 @@ func DetectLanguages(paths iter.Seq[string]) []Language {
 			}
 		}
 	}
+
 	var sorted []Language
 	for _, l := range all {
 		if found[l.Language] {
@@ -106,7 +108,8 @@ type Builder struct {
 // Builders returns the candidates for ChooseBuilder, in order of preference. The list reflects the builders'
 // definitions as of August 2026. Ubuntu 22.04 comes first, as the base of Cloud Foundry's cflinuxfs4.
 func Builders() []Builder {
-	amd64, both := []string{"linux/amd64"}, []string{"linux/amd64", "linux/arm64"}
+	amd64 := []string{"linux/amd64"}
+	both := []string{"linux/amd64", "linux/arm64"}
 	and := func(more ...Language) []Language {
 		return append([]Language{LanguageJava, LanguageNode, LanguageDotnet}, more...)
 	}
@@ -147,12 +150,14 @@ func (b Builder) Translate(buildpacks []string) (ids []string, ok bool) {
 			return nil, false
 		case vendor == b.Vendor:
 		case vendor == VendorPaketo && portable:
-			id, translated = b.Vendor+"/"+strings.TrimSuffix(path.Base(id), "-core"), true
+			id = b.Vendor + "/" + strings.TrimSuffix(path.Base(id), "-core")
+			translated = true
 		default:
 			return nil, false
 		}
 		ids = append(ids, id)
 	}
+
 	if procfile := b.Vendor + "/procfile"; translated && !slices.Contains(ids, procfile) { // Paketo's buildpacks include it
 		ids = append(ids, procfile+"?")
 	}
@@ -169,6 +174,7 @@ func ChooseBuilder(buildpacks []string, detected []Language, platforms []string)
 	if len(platforms) == 0 {
 		platforms = []string{""}
 	}
+
 	// A builder for all detected languages is best, but the first one has to do.
 	for _, wanted := range [][]Language{detected, detected[:min(1, len(detected))]} {
 		for _, platform := range platforms {
@@ -180,12 +186,14 @@ func ChooseBuilder(buildpacks []string, detected []Language, platforms []string)
 			}
 		}
 	}
+
 	what := "buildpacks"
 	if len(buildpacks) > 0 {
 		what = strings.Join(buildpacks, " and ")
 	} else if len(detected) > 0 {
 		what = "a buildpack for " + string(detected[0])
 	}
+
 	where := cmp.Or(strings.Join(platforms, " or "), "any platform")
 	return Builder{}, nil, app.Invalid("none of the usual builders has %.500s for %s", what, where)
 }

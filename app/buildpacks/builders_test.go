@@ -12,7 +12,11 @@ import (
 )
 
 func TestChooseBuilder(t *testing.T) {
-	const amd, arm, p = "linux/amd64", "linux/arm64", "paketo-buildpacks/"
+	const (
+		amd = "linux/amd64"
+		arm = "linux/arm64"
+		p   = "paketo-buildpacks/"
+	)
 	for _, tt := range []struct{ packs, files, platforms, want string }{
 		{"", "", "", "jammy-base []"},
 		{"", "Procfile", arm, "noble-builder []"},
@@ -61,6 +65,7 @@ func TestBuildPlatforms(t *testing.T) {
 	if got := buildpacks.BuildPlatforms(a, cells); !slices.Equal(got, []string{"linux/amd64", "linux/arm64"}) {
 		t.Errorf("got %v", got)
 	}
+
 	a.PlacementRules.Platform = "linux/arm64"
 	if got := buildpacks.BuildPlatforms(a, cells); !slices.Equal(got, []string{"linux/arm64"}) {
 		t.Errorf("with a rule: got %v", got)

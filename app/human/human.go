@@ -15,7 +15,9 @@ func Size(bytes int64) string {
 	case bytes < 1<<10:
 		return fmt.Sprintf("%dB", bytes)
 	}
-	n, unit := float64(bytes)/(1<<10), 0
+
+	n := float64(bytes) / (1 << 10)
+	unit := 0
 	for n >= 1023.95 && unit < 4 {
 		n /= 1 << 10
 		unit++

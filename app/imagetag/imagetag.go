@@ -22,11 +22,13 @@ const (
 
 func parseTagVersion(text string) (v tagVersion, ok bool) {
 	if rest, has := strings.CutPrefix(text, "v"); has {
-		v.prefix, text = "v", rest
+		v.prefix = "v"
+		text = rest
 	}
 	if i := strings.IndexByte(text, '-'); i >= 0 {
 		text, v.suffix = text[:i], text[i:]
 	}
+
 	for part := range strings.SplitSeq(text, ".") {
 		switch n, err := strconv.ParseUint(part, 10, strconv.IntSize-1); {
 		case part == "x" || part == "X" || part == "*":
@@ -37,6 +39,7 @@ func parseTagVersion(text string) (v tagVersion, ok bool) {
 			v.numbers = append(v.numbers, int(n))
 		}
 	}
+
 	return v, true
 }
 
@@ -69,7 +72,8 @@ func Newest(pattern, current string, tags []string) (newest string) {
 	for _, tag := range tags {
 		v, ok := parseTagVersion(tag)
 		if ok && p.matches(v, now) && v.compare(now) >= 0 && (newest == "" || cmp.Or(v.compare(best), v.likeness(now)-best.likeness(now)) > 0) {
-			best, newest = v, tag
+			best = v
+			newest = tag
 		}
 	}
 	return newest
@@ -85,6 +89,7 @@ func (p tagVersion) matches(v, now tagVersion) bool {
 			return false
 		}
 	}
+
 	usesDates := len(now.numbers) > 0 && now.numbers[0] >= firstDate
 	return p.numbers[0] != anyNumber || v.numbers[0] < firstDate || usesDates // 20240101 would beat every release
 }

@@ -45,7 +45,8 @@ type Encoder struct {
 func (e *Encoder) Append(dst []byte, l *app.LogLine) []byte {
 	if p := &e.last; e.beforeSeq == nil || !l.At.Equal(p.At) || l.GUID != p.GUID || l.App != p.App || l.Index != p.Index ||
 		l.Stream != p.Stream || l.Source != p.Source || l.Partial != p.Partial {
-		e.beforeSeq, e.afterSeq = appendBeforeSeq(e.beforeSeq[:0], l), appendAfterSeq(e.afterSeq[:0], l)
+		e.beforeSeq = appendBeforeSeq(e.beforeSeq[:0], l)
+		e.afterSeq = appendAfterSeq(e.afterSeq[:0], l)
 		e.last, e.last.Text = *l, ""
 	}
 	dst = strconv.AppendUint(append(dst, e.beforeSeq...), l.Seq, 10)
@@ -88,12 +89,14 @@ func ReadLines(r io.Reader, fn func(app.LogLine) error) error {
 	var d Decoder
 	buf := logReadBuffers.Get().(*[MaxLine + 1]byte)
 	defer logReadBuffers.Put(buf)
+
 	for n, have := 1, 0; ; {
 		read, err := r.Read(buf[have:])
 		end := bytes.LastIndexByte(buf[have:have+read], '\n') + 1
 		if end > 0 {
 			end += have
 		}
+
 		for line := range strings.Lines(string(buf[:end])) { // one allocation for all
 			l, err := d.Decode(line)
 			if err != nil {
@@ -104,6 +107,7 @@ func ReadLines(r io.Reader, fn func(app.LogLine) error) error {
 			}
 			n++
 		}
+
 		switch have = copy(buf[:], buf[end:have+read]); {
 		case have == len(buf):
 			return app.Invalid("log line %d: longer than %d bytes", n, MaxLine)
@@ -131,6 +135,7 @@ func appendEscaped(dst []byte, s string, tab bool) []byte {
 		strings.IndexByte(s, 0) < 0 && !(tab && strings.IndexByte(s, '\t') >= 0) {
 		return append(dst, s...)
 	}
+
 	for i := range len(s) {
 		switch c := s[i]; {
 		case c == '\\':
@@ -147,6 +152,7 @@ func appendEscaped(dst []byte, s string, tab bool) []byte {
 			dst = append(dst, c)
 		}
 	}
+
 	return dst
 }
 
@@ -172,6 +178,7 @@ func (d *Decoder) Decode(line string) (l *app.LogLine, err error) {
 	if d.last.Seq, err = strconv.ParseUint(seq, 10, 64); err != nil {
 		return nil, app.Invalid("not a log line: %v", err)
 	}
+
 	d.last.Text, err = unescape(text)
 	return &d.last, err
 }
@@ -186,6 +193,7 @@ func (d *Decoder) decodeFields(line string) (seq, text string, err error) {
 			return "", "", app.Invalid("not a log line: %d of %d fields", i+1, logFields)
 		}
 	}
+
 	index, errIndex := strconv.Atoi(f[1])
 	at, errAt := parseUnixNano(f[4])
 	if err := errors.Join(errIndex, errAt); err != nil {
@@ -194,14 +202,17 @@ func (d *Decoder) decodeFields(line string) (seq, text string, err error) {
 	if f[7] != "+" && f[7] != "" {
 		return "", "", app.Invalid("not a log line: field 8 is %q, must be + or empty", f[7])
 	}
+
 	start := len(f[0]) + len(f[1]) + len(f[2]) + 3
 	for _, i := range []int{0, 2, 5, 6} {
 		if f[i], err = unescape(f[i]); err != nil {
 			return "", "", err
 		}
 	}
+
 	d.last = app.LogLine{App: f[0], Index: index, GUID: f[2], At: at, Stream: app.Stream(f[5]), Source: f[6], Partial: f[7] == "+"}
-	d.beforeSeq, d.afterSeq = line[:start], line[start+len(f[3]):len(line)-len(text)]
+	d.beforeSeq = line[:start]
+	d.afterSeq = line[start+len(f[3]) : len(line)-len(text)]
 	return f[3], text, nil
 }
 
@@ -218,18 +229,22 @@ func unescape(b string) (string, error) {
 	if i < 0 {
 		return b, nil
 	}
+
 	out := make([]byte, 0, len(b))
 	for ; i >= 0; i = strings.IndexByte(b, '\\') {
 		out = append(out, b[:i]...)
 		if i+1 == len(b) {
 			return "", app.Invalid("not a log line: a backslash at the end of a field")
 		}
+
 		k := strings.IndexByte(`\nr0t`, b[i+1])
 		if k < 0 {
 			return "", app.Invalid("not a log line: unknown escape \\%c", b[i+1])
 		}
+
 		out = append(out, "\\\n\r\x00\t"[k])
 		b = b[i+2:]
 	}
+
 	return string(append(out, b...)), nil
 }

@@ -94,6 +94,7 @@ func TestReadLogLines(t *testing.T) {
 			t.Errorf("%s: got %d lines, %v, want %d, %v", c.name, n, err, c.lines, c.want)
 		}
 	}
+
 	stop := errors.New("stop")
 	if err := logcodec.ReadLines(strings.NewReader(good), func(app.LogLine) error { return stop }); err != stop {
 		t.Errorf("got %v, want the error of fn", err)
@@ -117,6 +118,7 @@ func FuzzParseLogLine(f *testing.F) {
 	f.Add(logcodec.Append(nil, logLine("hello")))
 	f.Add([]byte("web\t0\tg\t1\t\tout\tAPP\t+\t\\\\\\n\\r\\0\\t"))
 	f.Add([]byte("\t\t\t\t\t\t\t\t"))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := logcodec.Parse(b)
 		if err != nil {
@@ -149,6 +151,7 @@ func BenchmarkReadLogLines(b *testing.B) {
 		l.Seq = uint64(i + 1)
 		all = logcodec.Append(all, l)
 	}
+
 	b.ReportAllocs()
 	for b.Loop() {
 		if err := logcodec.ReadLines(bytes.NewReader(all), func(app.LogLine) error { return nil }); err != nil {
@@ -165,13 +168,14 @@ func FuzzLogLineAfterAnother(f *testing.F) {
 		{"1", "x"}, {"5", "6"}, {"out", "err"}, {"APP", "RTR"}, {"\t\t", "\t+\t"}, {"one", `\n`}} {
 		f.Add(first, strings.Replace(first, change[0], change[1], 1))
 	}
+
 	f.Fuzz(func(t *testing.T, a, b string) {
 		var dec logcodec.Decoder
 		var enc logcodec.Encoder
 		for _, text := range []string{a, b, a} {
 			want, wantErr := logcodec.Parse([]byte(text))
 			got, err := dec.Decode(text)
-			if (err == nil) != (wantErr == nil) || err == nil && (*got != want || !bytes.Equal(enc.Append(nil, got), logcodec.Append(nil, want))) {
+			if (err == nil) != (wantErr == nil) || (err == nil && (*got != want || !bytes.Equal(enc.Append(nil, got), logcodec.Append(nil, want)))) {
 				t.Fatalf("%q: got %+v, %v; want %+v, %v", text, got, err, want, wantErr)
 			}
 		}

@@ -23,6 +23,7 @@ func (n *Names) Claim(who app.Principal, before, after app.App) (app.App, error)
 	if after.HasDefaultRoutes() && !slices.ContainsFunc(had, func(c claim) bool { return c.kind == defaultHost }) {
 		after.HostLabel = n.freeLabel(who, after)
 	}
+
 	after.ProjectHosts = nil
 	for _, c := range n.claims(&after) {
 		isNew := !slices.Contains(had, c)
@@ -35,11 +36,13 @@ func (n *Names) Claim(who app.Principal, before, after app.App) (app.App, error)
 				return app.App{}, err
 			}
 		}
-		byLimitedUser := isNew && !who.HasAllProjects() || slices.Contains(before.ProjectHosts, c.name)
+
+		byLimitedUser := (isNew && !who.HasAllProjects()) || slices.Contains(before.ProjectHosts, c.name)
 		if byLimitedUser && c.kind == routeHost && !isWithin(c.name, n.domain) {
 			after.ProjectHosts = append(after.ProjectHosts, c.name)
 		}
 	}
+
 	slices.Sort(after.ProjectHosts)
 	after.ProjectHosts = slices.Compact(after.ProjectHosts)
 	return after, nil
@@ -47,7 +50,8 @@ func (n *Names) Claim(who app.Principal, before, after app.App) (app.App, error)
 
 // isInProject reports whether some app of the project has a host already.
 func (n *Names) isInProject(c claim, project string) bool {
-	return c.isHost() && slices.Contains(n.hosts[c.name], project) || c.kind == serverName && slices.Contains(n.serverNames[c.name], project)
+	return (c.isHost() && slices.Contains(n.hosts[c.name], project)) ||
+		(c.kind == serverName && slices.Contains(n.serverNames[c.name], project))
 }
 
 // freeLabel returns a HostLabel with which a may have its default routes.
@@ -70,6 +74,7 @@ func (n *Names) Adopt(a app.App) (_ app.App, lost []string) {
 		a.HostLabel = n.freeLabel(app.System(), a)
 		return a, nil
 	}
+
 	a.Routes = slices.DeleteFunc(slices.Clone(a.Routes), func(r app.Route) bool {
 		taken := n.check(app.System(), &a, claim{routeHost, n.qualify(r.Host)}) != nil
 		if taken {
@@ -91,6 +96,7 @@ func (n *Names) Findings(who app.Principal, a app.App) []app.Finding {
 			all = append(all, f)
 		}
 	}
+
 	isShared := func(network string) bool { return hasOther(n.networks[network], project) }
 	for _, c := range n.claims(&a) {
 		if c.kind == networkClaim && !strings.HasPrefix(c.name, project+"_") {
@@ -106,5 +112,6 @@ func (n *Names) Findings(who app.Principal, a app.App) []app.Finding {
 				"if they need it, add an alias without a dot, or a route")
 		}
 	}
+
 	return all
 }

@@ -55,12 +55,14 @@ func NewNames(domain, reserved string, projects []app.Project, apps iter.Seq[app
 		routerPorts: map[string][]string{}, networks: map[string][]string{}, inNetwork: map[[2]string][]string{},
 		aliases: map[string][]string{},
 	}
+
 	for _, p := range projects {
 		n.projectNames = append(n.projectNames, p.Name)
 	}
 	for a := range apps {
 		n.add(&a)
 	}
+
 	slices.Sort(n.projectNames)
 	n.projectNames = slices.Compact(n.projectNames)
 	return n
@@ -81,12 +83,14 @@ func (n *Names) add(a *app.App) {
 			}
 		}
 	}
+
 	if a.HasDefaultRoutes() {
 		addHolder(n.bases, n.qualify(a.DefaultHost(0)), project)
 	}
 	for port := range a.RouterPorts {
 		addHolder(n.routerPorts, strconv.Itoa(port), project)
 	}
+
 	for _, network := range app.JoinedNetworks(a.Name, a.Networks) {
 		addHolder(n.networks, network, project)
 		addHolder(n.inNetwork, [2]string{network, name}, project)
@@ -110,9 +114,11 @@ func (n *Names) claims(a *app.App) []claim {
 			all = append(all, claim{defaultHost, n.qualify(a.DefaultHost(port))})
 		}
 	}
+
 	for _, r := range a.Routes {
 		all = append(all, claim{routeHost, n.qualify(r.Host)})
 	}
+
 	for _, r := range a.PortRoutes {
 		if r.SNI != "" {
 			all = append(all, claim{serverName, n.qualify(r.SNI)})
@@ -121,6 +127,7 @@ func (n *Names) claims(a *app.App) []claim {
 			all = append(all, claim{portAddress, strconv.Itoa(r.ExternalPort)})
 		}
 	}
+
 	for _, network := range a.Networks {
 		all = append(all, claim{networkClaim, network})
 	}
@@ -146,6 +153,7 @@ func (n *Names) check(who app.Principal, a *app.App, c claim) error {
 	case who.HasAllProjects():
 		return nil
 	}
+
 	switch c.kind {
 	case defaultHost:
 		owner := LabelOwner(n.label(c.name), n.projectNames)
@@ -170,13 +178,14 @@ func (n *Names) check(who app.Principal, a *app.App, c claim) error {
 			}
 		}
 	}
+
 	return nil
 }
 
 // isTaken reports whether an app of another project has a host, or would share NAME-PORT hosts with it.
 func (n *Names) isTaken(host, project string) bool {
 	base, isNumbered := n.withoutPort(host, project)
-	return hasOther(n.hosts[host], project) || isNumbered && hasOther(n.bases[base], project)
+	return hasOther(n.hosts[host], project) || (isNumbered && hasOther(n.bases[base], project))
 }
 
 // checkHost decides whether a limited user may choose a host, which may be a wildcard, for an app of the project.
@@ -188,7 +197,7 @@ func (n *Names) checkHost(who app.Principal, host, project string) error {
 		return app.Forbidden("the wildcard %s would match the hosts of all projects: use single hosts, or ask an admin to add the route", host)
 	case hasOther(n.hosts[host], project) || hasOther(n.serverNames[host], project) || n.isBelowOthersWildcard(name, zone, project):
 		return app.Forbidden("the host name %s belongs to another project: use another one", host)
-	case slices.Contains(owners, project) && isWildcard && (zone == name && len(owners) > 1 || n.othersHaveNamesBelow(name, project)):
+	case slices.Contains(owners, project) && isWildcard && ((zone == name && len(owners) > 1) || n.othersHaveNamesBelow(name, project)):
 		return app.Forbidden("the wildcard %s would match hosts of another project: use single hosts, or ask an admin to add the route", host)
 	case slices.Contains(owners, project):
 		return nil
@@ -196,10 +205,12 @@ func (n *Names) checkHost(who app.Principal, host, project string) error {
 		!(isWildcard && n.othersHaveNamesBelow(name, project)):
 		return nil
 	}
+
 	own := n.qualify(app.App{Name: app.JoinName("NAME", project)}.DefaultHost(0))
 	if app.ValidateDomain(name) != nil || name == n.domain {
 		return app.Forbidden("only admins can add a route for %s: use a host such as %s", host, own)
 	}
+
 	return app.Forbidden("the host name %s is not in a domain of the project %s: use one such as %s, or ask an admin to run "+
 		"'ltc projects add-domain %s %s'", host, project, own, project, name)
 }
@@ -218,6 +229,7 @@ func (n *Names) zoneOf(name string) (zone string, owners []string) {
 			return zone, append(n.givenTo(n.domain), app.DefaultProject)
 		}
 	}
+
 	return "", nil
 }
 
@@ -239,7 +251,7 @@ func (n *Names) isGivenAway(host, project string) bool {
 // isBelowOthersWildcard reports whether another project has a wildcard for name inside zone. Wider wildcards don't
 // count, so that *.org can't lock a project out of an assigned domain.
 func (n *Names) isBelowOthersWildcard(name, zone, project string) bool {
-	for parent := parentDomain(name); len(parent) > len(zone) || parent == zone && n.label(zone) != ""; parent = parentDomain(parent) {
+	for parent := parentDomain(name); len(parent) > len(zone) || (parent == zone && n.label(zone) != ""); parent = parentDomain(parent) {
 		if hasOther(n.hosts["*."+parent], project) || hasOther(n.serverNames["*."+parent], project) {
 			return zone != ""
 		}
@@ -268,6 +280,7 @@ func (n *Names) mayJoin(who app.Principal, network string) bool {
 	if project, ok := strings.CutSuffix(network, "_default"); ok {
 		return who.HasProject(project) && !n.hasRival(who, network)
 	}
+
 	owner := ""
 	for _, project := range slices.Concat(n.projectNames, who.Projects) {
 		if strings.HasPrefix(network, project+"_") && len(project) > len(owner) {

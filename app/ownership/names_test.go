@@ -24,7 +24,8 @@ func named(text string) app.App {
 			a.PortRoutes = append(a.PortRoutes, app.PortRoute{ExternalPort: 8883, SNI: value})
 		case "tcp":
 			r, _ := app.ParsePortRoute(app.TCP, value)
-			a.PortRoutes, a.RouterPorts = append(a.PortRoutes, r), map[int]time.Time{r.ExternalPort: {}}
+			a.PortRoutes = append(a.PortRoutes, r)
+			a.RouterPorts = map[int]time.Time{r.ExternalPort: {}}
 		case "port":
 			a.Ports = append(a.Ports, 0)
 			fmt.Sscan(value, &a.Ports[len(a.Ports)-1])
@@ -37,6 +38,7 @@ func named(text string) app.App {
 			a.Routes = append(a.Routes, app.Route{Host: host, Path: word[len(host):]})
 		}
 	}
+
 	return a
 }
 
@@ -47,6 +49,7 @@ func testNames() *ownership.Names {
 		{Name: "space", Domains: []string{"apps.test"}},
 		{Name: "c"}, {Name: "b-c"}, {Name: "shop-2"}, {Name: "shop_eu"},
 	}
+
 	var apps []app.App
 	for _, text := range []string{
 		"api", "web.shop", "web.bank tcp=80 net=proxy alias=teller", "api.bank www.example.com/api *.eu.shared.net sni=mq.shared.net",
@@ -117,6 +120,7 @@ func TestDefaultHostsAvoidOtherProjects(t *testing.T) {
 			t.Errorf("%s: got the host %s, %v", text, got.DefaultHost(0), err)
 		}
 	}
+
 	if _, err := names.Claim(editorOfShop, named("web.shop"), named("web.shop port=2")); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a port whose host is one of shop-2: got %v", err)
 	}
@@ -130,26 +134,31 @@ func TestRandomClaims(t *testing.T) {
 	for _, name := range all {
 		projects = append(projects, app.Project{Name: name})
 	}
+
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		pick := func(words ...string) string { return words[rnd.IntN(len(words))] }
 		var apps []app.App
 		holders := map[string]string{}
+
 		for range 30 {
-			label, project := pick("a", "b")+pick("", "-b")+pick("", "", "-c")+pick("", "", "-1"), pick(all...)
+			label := pick("a", "b") + pick("", "-b") + pick("", "", "-c") + pick("", "", "-1")
+			project := pick(all...)
 			a := named(app.JoinName(label, project) + " " + pick("", "port=1", label, label+"-c"))
 			a, err := ownership.NewNames("apps.test", "", projects, slices.Values(apps)).Claim(editorOf(a), app.App{}, a)
 			if err != nil {
 				continue
 			}
+
 			apps = append(apps, a)
 			hosts := []string{a.DefaultHost(0), a.DefaultHost(append(a.Ports, 0)[0])}
 			if !a.HasDefaultRoutes() {
 				hosts = []string{a.Routes[0].Host}
 			}
+
 			for _, host := range hosts {
 				owner := ownership.LabelOwner(host, all)
-				if other, ok := holders[host]; ok && other != project || owner != project && a.HostLabel == "" {
+				if other, ok := holders[host]; (ok && other != project) || (owner != project && a.HostLabel == "") {
 					t.Fatalf("seed %d: %s got %s, which belongs to %s and is held by %q", seed, a.Name, host, owner, other)
 				}
 				holders[host] = project
@@ -201,7 +210,9 @@ func TestRouteLimits(t *testing.T) {
 		return with(1, app.RouteOptions{BasicAuth: []string{fmt.Sprintf("ann:$2y$%02d$%s", n, strings.Repeat("a", 53))}})
 	}
 	pages := app.RouteOptions{ErrorPages: map[string]string{"503": strings.Repeat("x", app.MaxErrorPageBytes)}}
-	ann, full := editorOfShop, []app.App{with(app.MaxProjectRoutes, app.RouteOptions{})}
+	ann := editorOfShop
+	full := []app.App{with(app.MaxProjectRoutes, app.RouteOptions{})}
+
 	for i, tt := range []struct {
 		who           app.Principal
 		before, after app.App
@@ -221,6 +232,7 @@ func TestRouteLimits(t *testing.T) {
 			t.Errorf("case %d: got %v, want %v", i, err, tt.want)
 		}
 	}
+
 	if slow, fine := app.PasswordFindings(cost(31)), app.PasswordFindings(cost(12)); len(slow) != 1 || len(fine) != 0 {
 		t.Errorf("got %v for the cost 31, and %v for 12", slow, fine)
 	}

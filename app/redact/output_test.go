@@ -30,6 +30,7 @@ func TestOnlyRedactWithholdsOutput(t *testing.T) {
 			t.Errorf("viewers get %+v, and editors %+v", ForViewer(v), HideSecrets(v))
 		}
 	}
+
 	if !shows(ForViewer(app.Task{Result: result})) {
 		t.Error("the result of an ordinary task is withheld")
 	}

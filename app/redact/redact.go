@@ -68,9 +68,10 @@ func mapWith[T any](v T, f secretMapper) T {
 
 // walk returns a copy of v with its secrets replaced. kind is the tag of the field that v is part of.
 func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
-	if kind == "" && !mayHoldSecrets(v.Type()) || v.IsZero() {
+	if (kind == "" && !mayHoldSecrets(v.Type())) || v.IsZero() {
 		return v
 	}
+
 	out := reflect.New(v.Type()).Elem()
 	switch v.Kind() {
 	case reflect.String:
@@ -107,6 +108,7 @@ func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 	default:
 		panic(fmt.Sprintf("a field of type %s can't have the tag secret", v.Type()))
 	}
+
 	return out
 }
 
@@ -151,12 +153,14 @@ func secretFields(t reflect.Type) []secretField {
 	if fields, ok := secretFieldsOf.Load(t); ok {
 		return fields.([]secretField)
 	}
+
 	var fields []secretField
 	for i := range t.NumField() {
 		if f := t.Field(i); fieldHoldsSecrets(f, map[reflect.Type]bool{}) {
 			fields = append(fields, secretField{i, secretKind(f.Tag.Get("secret"))})
 		}
 	}
+
 	secretFieldsOf.Store(t, fields)
 	return fields
 }
@@ -180,6 +184,7 @@ func fieldHoldsSecrets(f reflect.StructField, seen map[reflect.Type]bool) bool {
 	if !f.IsExported() {
 		return false
 	}
+
 	t := f.Type
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Array || t.Kind() == reflect.Map {
 		t = t.Elem()
@@ -190,6 +195,7 @@ func fieldHoldsSecrets(f reflect.StructField, seen map[reflect.Type]bool) bool {
 	if t.Kind() != reflect.Struct || seen[t] {
 		return false
 	}
+
 	seen[t] = true
 	for field := range t.Fields() {
 		if fieldHoldsSecrets(field, seen) {

@@ -23,6 +23,7 @@ func withSecrets() []any {
 	task := app.Task{App: a, TaskOptions: app.TaskOptions{
 		CallbackURL: "https://marker@example.com/marker", Build: &app.Build{Args: map[string]string{"KEY": "marker-5"}},
 	}}
+
 	return []any{
 		a, &a, []app.Status{{App: a}}, map[string]any{"revision": app.Revision{App: a}}, task, app.Schedule{Task: task},
 		app.RouteStatus{Options: options.KeyValues()}, app.Registry{Password: "marker-6"},
@@ -59,6 +60,7 @@ func TestRedactKeepsTheRest(t *testing.T) {
 	if got.Name != "web" || got.Env["EMPTY"] != "****" || got.Volumes[1].Files != "" || got.Routes[0].Options.BasicAuth[0] != "ann:****" {
 		t.Errorf("got %s", toJSON(got))
 	}
+
 	type tree struct {
 		Children []tree
 		App      *app.App
@@ -82,10 +84,12 @@ func TestSuspiciousFieldsAreMarked(t *testing.T) {
 	}
 	seen := map[reflect.Type]bool{}
 	var check func(reflect.Type)
+
 	check = func(typ reflect.Type) {
 		if typ = elementType(typ); typ.Kind() != reflect.Struct || seen[typ] {
 			return
 		}
+
 		seen[typ] = true
 		for f := range typ.Fields() {
 			name := typ.Name() + "." + f.Name
@@ -99,6 +103,7 @@ func TestSuspiciousFieldsAreMarked(t *testing.T) {
 			check(f.Type)
 		}
 	}
+
 	for _, v := range []any{
 		app.Status{}, app.Schedule{}, app.RouteStatus{}, app.LogDrainStatus{}, app.Registry{}, app.Project{}, app.Event{},
 	} {

@@ -108,9 +108,11 @@ func ServeBackupLink(ctx context.Context, session Conn, repository http.Handler,
 			}
 		}),
 	}
+
 	_ = srv.Serve(&linkListener{link: l}) // fails when the link ends
 	serving.Lock()
 	defer serving.Unlock()
+
 	if err := context.Cause(l.ctx); !errors.Is(err, errSessionComplete) {
 		return err
 	}
@@ -167,6 +169,7 @@ func (l *BackupLink) Await(ctx context.Context) error {
 	if err := l.Report(BackupReport{Waiting: true}); err != nil {
 		return err
 	}
+
 	select {
 	case <-l.proceed:
 		return nil
@@ -182,6 +185,7 @@ func (l *BackupLink) Repository() http.Handler {
 	conns := make(chan net.Conn, 1)
 	conns <- l.conn
 	close(conns)
+
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "brain" },
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {

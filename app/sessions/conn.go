@@ -89,6 +89,7 @@ func (r *streamReader) Read(p []byte) (int, error) {
 			r.rest = data
 		}
 	}
+
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]
 	if n > 0 {
@@ -145,6 +146,7 @@ func WaitOpened(l Conn) (Opened, error) {
 		if err != nil {
 			return Opened{}, err
 		}
+
 		switch ch {
 		case ChanEnd:
 			r := &RefusedError{}
@@ -191,6 +193,7 @@ func Proxy(l Conn, c HalfCloseConn) error {
 			}
 		}
 	})
+
 	err := copyToConn(l, c)
 	_ = c.Close() // unblocks the other direction
 	if err != nil {

@@ -217,6 +217,7 @@ func (r Request) validateKind() error {
 	default:
 		return app.Invalid("unknown kind of session %.40q", string(r.Kind))
 	}
+
 	return nil
 }
 
@@ -232,6 +233,7 @@ func (r Request) Summary() string {
 	case KindRead, KindWrite:
 		return string(r.Kind) + " " + r.Path
 	}
+
 	for word := range strings.FieldsSeq(first) {
 		if !strings.Contains(word, "=") { // skip variable assignments, which may contain secrets
 			return string(r.Kind) + " " + word

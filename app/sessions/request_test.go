@@ -54,6 +54,7 @@ func FuzzParseSessionRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		_ = r.Summary()
 		again, err := json.Marshal(r)
 		if err == nil {

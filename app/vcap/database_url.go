@@ -15,6 +15,7 @@ func DatabaseURL(vcapServices string) string {
 	if json.Unmarshal([]byte(vcapServices), &all) != nil {
 		return ""
 	}
+
 	schemes := map[string]string{"postgres": "postgres", "postgresql": "postgres", "mysql": "mysql2", "mysql2": "mysql2"}
 	for _, label := range slices.Sorted(maps.Keys(all)) {
 		for _, service := range all[label] {

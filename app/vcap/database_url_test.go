@@ -33,7 +33,7 @@ func FuzzDatabaseURL(f *testing.F) {
 	f.Add(servicesWithURIs(`"postgresql://a:b@db/x"`))
 	f.Fuzz(func(t *testing.T, services string) {
 		if got := DatabaseURL(services); strings.ContainsRune(got, 0) ||
-			got != "" && !strings.HasPrefix(got, "postgres:") && !strings.HasPrefix(got, "mysql2:") {
+			(got != "" && !strings.HasPrefix(got, "postgres:") && !strings.HasPrefix(got, "mysql2:")) {
 			t.Errorf("got %q", got)
 		}
 	})

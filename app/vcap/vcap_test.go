@@ -19,13 +19,17 @@ func TestProfileShell(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	args := append(ProfileShell(), `false; [[ $BASH ]] && echo -n "$ORDER $0 $1 $$"`, "zero", "o n e")
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Dir, cmd.Env = dir+"/app", []string{"PATH=/nowhere"}
+	cmd.Dir = dir + "/app"
+	cmd.Env = []string{"PATH=/nowhere"}
+
 	got, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatal(err, string(got))
 	}
+
 	// No shell stays in between that would keep signals from the command.
 	if want := "buildpack,first,second,profile zero o n e " + strconv.Itoa(cmd.Process.Pid); string(got) != want {
 		t.Errorf("got %q, want %q", got, want)

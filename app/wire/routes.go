@@ -114,11 +114,20 @@ func NewRouteConfig(s app.Status) RouteConfig {
 		HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases,
 		Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped,
 	}
-	r.Isolated, r.NoEgress, r.Access = s.App.Isolated, s.App.NoEgress, s.App.Access
-	r.Compose, r.Names, r.NoAddress = s.App.Compose, serviceNames(s), s.App.HostNetwork || s.App.NetworkOf != "" || s.App.NoNetwork
-	r.ProjectHosts, r.PortRoutes, r.ProcessOf = s.App.ProjectHosts, s.App.PortRoutes, s.App.ProcessOf
-	r.ChosenPorts, r.PortsClosed, r.SleepPaths = s.App.ChosenPorts, s.PortsClosed, s.App.SleepPaths
+	r.Isolated = s.App.Isolated
+	r.NoEgress = s.App.NoEgress
+	r.Access = s.App.Access
+	r.Compose = s.App.Compose
+	r.Names = serviceNames(s)
+	r.NoAddress = s.App.HostNetwork || s.App.NetworkOf != "" || s.App.NoNetwork
+	r.ProjectHosts = s.App.ProjectHosts
+	r.PortRoutes = s.App.PortRoutes
+	r.ProcessOf = s.App.ProcessOf
+	r.ChosenPorts = s.App.ChosenPorts
+	r.PortsClosed = s.PortsClosed
+	r.SleepPaths = s.App.SleepPaths
 	r.Instances = slices.Grow(r.Instances, len(s.Instances))
+
 	for _, in := range s.Instances {
 		if in.Cell != "" {
 			r.Instances = append(r.Instances, NewRouteInstance(&in))
@@ -134,6 +143,7 @@ func (r RouteConfig) Status(buffer []app.Instance) app.Status {
 	for _, in := range r.Instances {
 		instances = append(instances, in.Instance())
 	}
+
 	return app.Status{
 		App: app.App{
 			Name: r.Name, Spec: app.Spec{Ports: r.Ports, Access: r.Access, Compose: r.Compose},
@@ -163,13 +173,18 @@ func (r RouteConfig) WithLocalInstances(cell string, has map[string]app.Instance
 			all = append(all, in)
 			continue
 		}
+
 		now, ok := has[in.ID]
 		if !ok {
 			continue
 		}
-		now.Draining, now.Stopping, now.Stray = in.Draining, now.Stopping || in.Stopping, in.Stray
+
+		now.Draining = in.Draining
+		now.Stopping = now.Stopping || in.Stopping
+		now.Stray = in.Stray
 		all = append(all, NewRouteInstance(&now))
 	}
+
 	r.Instances = all
 	return r
 }
@@ -227,15 +242,18 @@ type ServiceNames struct {
 
 // serviceNames returns the names of a Compose service. They are zero for other apps.
 func serviceNames(s app.Status) ServiceNames {
-	a, ended := s.App, 0
+	a := s.App
+	ended := 0
 	if !a.Compose {
 		return ServiceNames{}
 	}
+
 	for _, in := range s.Instances {
 		if in.State == app.Completed {
 			ended++
 		}
 	}
+
 	return ServiceNames{
 		Origin:        app.ComposeOrigin{Service: a.Origin.Service, ContainerName: a.Origin.ContainerName},
 		AliasNetworks: a.AliasNetworks, Links: a.Links, Replicas: a.DesiredInstances(), Down: ended >= a.DesiredInstances(),

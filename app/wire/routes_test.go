@@ -23,6 +23,7 @@ func TestSameRoutesMatchesRouteConfig(t *testing.T) {
 		case reflect.ValueOf('x').CanConvert(v.Type()): // strings and numbers
 			v.Set(reflect.ValueOf('x').Convert(v.Type()))
 		}
+
 		if slim := NewRouteInstance(&after); !reflect.DeepEqual(NewRouteInstance(new(slim.Instance())), slim) {
 			t.Errorf("%s is lost on the way back to an Instance", field.Name)
 		}

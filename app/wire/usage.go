@@ -40,6 +40,7 @@ func (l *UsageList) UnmarshalText(text []byte) error {
 	if err != nil || len(data)%usageBytes != 0 {
 		return app.Invalid("the usage must be %d bytes for each instance, in base64", usageBytes)
 	}
+
 	*l = make(UsageList, 0, len(data)/usageBytes)
 	number := binary.BigEndian.Uint64
 	for b := range slices.Chunk(data, usageBytes) {

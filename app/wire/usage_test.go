@@ -40,6 +40,7 @@ func FuzzUsageList(f *testing.F) {
 		text, _ := wire.UsageList{{CPUPercent: cpu}}.MarshalText()
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var l wire.UsageList
 		if l.UnmarshalText(text) != nil {

@@ -27,12 +27,15 @@ func (c converter) restrictNetwork(a *app.App) {
 	if len(keys) == 0 { // it has a network_mode
 		return
 	}
+
 	a.Isolated = hasSeparateServices(c.project)
 	a.NoEgress = !slices.ContainsFunc(keys, func(key string) bool { return !c.project.Networks[key].Internal })
 	if a.NoEgress && (!a.NoRoutes || len(a.PortRoutes) > 0) {
 		c.addNote("ports: not published, because all its networks are internal")
-		a.NoRoutes, a.PortRoutes = true, nil
+		a.NoRoutes = true
+		a.PortRoutes = nil
 	}
+
 	for _, key := range keys {
 		options := c.project.Networks[key].DriverOpts
 		for _, name := range slices.Sorted(maps.Keys(options)) {
@@ -72,6 +75,7 @@ func hasSeparateServices(p *types.Project) bool {
 			}
 		}
 	}
+
 	return false
 }
 
@@ -86,16 +90,19 @@ func (c converter) restrictURL(a *app.App) {
 	if a.NoRoutes {
 		return
 	}
+
 	labels := slices.Collect(maps.Keys(c.service.Labels))
 	if d := c.service.Deploy; d != nil {
 		labels = slices.AppendSeq(labels, maps.Keys(d.Labels))
 	}
+
 	slices.Sort(labels)
 	if i := slices.IndexFunc(labels, guardLabel.MatchString); i >= 0 {
 		c.addNote("it has no URL, because nothing would apply the label %s there: routes have their own passwords and allow lists", labels[i])
 		a.NoRoutes = true
 		return
 	}
+
 	for _, port := range a.Ports {
 		if at := c.onlyAddress(port); at.IsValid() && !(at.IsLoopback() && hasTCPRoute(a, port)) { // the router sees to those
 			c.addNote("it has no URL, because its port %d is only published at %v", port, at)
@@ -112,6 +119,7 @@ func (c converter) onlyAddress(port int) (only netip.Addr) {
 		if int(p.Target) != port || p.Protocol == "udp" {
 			continue
 		}
+
 		at, err := netip.ParseAddr(p.HostIP)
 		if err != nil || at.IsUnspecified() {
 			return netip.Addr{}
@@ -120,6 +128,7 @@ func (c converter) onlyAddress(port int) (only netip.Addr) {
 			only = at
 		}
 	}
+
 	return only
 }
 
@@ -136,6 +145,7 @@ func (c converter) restrictProcess(a *app.App) {
 		if i := strings.IndexAny(option, "=:"); i >= 0 {
 			name, value = option[:i], option[i+1:]
 		}
+
 		switch {
 		case name == "apparmor" && value == app.Unconfined:
 			// The profile only forbids operations that need such capabilities anyway, and privileged services get no
@@ -158,6 +168,7 @@ func (c converter) restrictProcess(a *app.App) {
 			c.addUnsupported("security_opt %s: all apps have the same profiles and labels: remove it, and use cap_drop and read_only", option)
 		}
 	}
+
 	if s.Privileged && len(s.CapDrop) > 0 {
 		c.addUnsupported("cap_drop: a privileged service has all capabilities: remove one of the two")
 	}
@@ -166,6 +177,7 @@ func (c converter) restrictProcess(a *app.App) {
 	} else if s.Build != nil && s.Build.Network != "" && s.Build.Network != "default" {
 		c.addNote("build.network: build steps have the network and the limits of the build")
 	}
+
 	for _, v := range s.Volumes {
 		if v.Bind != nil && v.Bind.Recursive == "disabled" {
 			c.addUnsupported("volumes %s: bind.recursive disabled: what is mounted below the directory comes with it: mount less of it", v.Target)
@@ -189,6 +201,7 @@ func (c converter) applyMountOptions(v *types.ServiceVolumeConfig) {
 	if v.Type != types.VolumeTypeVolume {
 		return
 	}
+
 	for o := range strings.SplitSeq(c.project.Volumes[v.Source].DriverOpts["o"], ",") {
 		switch name, value, _ := strings.Cut(o, "="); {
 		case o == "ro":

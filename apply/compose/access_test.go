@@ -9,7 +9,11 @@ import (
 
 // What restricts access shows in the app, or the file is refused.
 func TestRestrictionsWorkOrAreRefused(t *testing.T) {
-	const refused, accepted, noURL = "refused", "{", `"no_routes":true`
+	const (
+		refused  = "refused"
+		accepted = "{"
+		noURL    = `"no_routes":true`
+	)
 	bridge := func(option string) string {
 		return "networks: {n: {driver_opts: {com.docker.network.bridge." + option + "}}}"
 	}
@@ -64,13 +68,16 @@ func TestRestrictionsWorkOrAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", c.service, err)
 			continue
 		}
+
 		got := refused
-		if a := p.Specs[0].App; len(p.Unsupported) == 0 {
+		a := p.Specs[0].App
+		if len(p.Unsupported) == 0 {
 			data, _ := json.Marshal(a)
 			got = fmt.Sprint(string(data), a.Validate())
 		}
+
 		part, absent := strings.CutPrefix(c.want, "!")
-		if strings.Contains(got, part) == absent || c.want != refused && !strings.HasSuffix(got, "<nil>") {
+		if strings.Contains(got, part) == absent || (c.want != refused && !strings.HasSuffix(got, "<nil>")) {
 			t.Errorf("%s %s: got %s %q, want %s", c.service, c.more, got, p.Unsupported, c.want)
 		}
 	}
@@ -92,10 +99,12 @@ networks: {front: {}, back: {}}
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got []string
 		for _, s := range p.Specs {
 			got = append(got, fmt.Sprint(s.App.Name, " ", s.App.Isolated, " ", s.App.Networks))
 		}
+
 		if got := strings.Join(got, ", "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

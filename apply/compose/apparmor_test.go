@@ -21,7 +21,7 @@ func TestAppArmorOption(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := p.Specs[0].App
-		if a.AppArmor != want || len(p.Notes)+len(p.Unsupported) > 0 || want != "" && !a.NeedsPrivilegedCell() {
+		if a.AppArmor != want || len(p.Notes)+len(p.Unsupported) > 0 || (want != "" && !a.NeedsPrivilegedCell()) {
 			t.Errorf("%s: got %q with %q and %q, want %q", settings, a.AppArmor, p.Notes, p.Unsupported, want)
 		}
 	}

@@ -161,6 +161,7 @@ func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 	if contains(harmless, f.Path) {
 		return "", ""
 	}
+
 	value := fmt.Sprint(f.Value)
 	switch {
 	case f.Path.Matches("services.*.umask"):
@@ -172,15 +173,17 @@ func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 	case f.Path.Matches("services.*.pid") && strings.Contains(value, ":"):
 		return "", "services don't see the processes of others: run both programs in one container"
 	}
+
 	for _, d := range differences {
 		if contains(d.attributes, f.Path) {
 			same := append(strings.Fields(d.same), "", "<nil>", "map[]", "[]")
-			if f.Value == 0 || slices.Contains(same, value) || value == "false" && !slices.Contains(same, "true") {
+			if f.Value == 0 || slices.Contains(same, value) || (value == "false" && !slices.Contains(same, "true")) {
 				return "", ""
 			}
 			return d.why, ""
 		}
 	}
+
 	for _, r := range refusals {
 		if contains(r.attributes, f.Path) {
 			return "", r.advice

@@ -21,13 +21,16 @@ func TestEveryAttributeIsDecided(t *testing.T) {
 			t.Errorf("%s: say in attributes.go what becomes of it", path)
 		}
 	}
+
 	lists := []string{converted, harmless}
 	for _, d := range differences {
 		lists = append(lists, d.attributes)
 	}
+
 	for _, r := range refusals {
 		lists = append(lists, r.attributes)
 	}
+
 	seen := map[string]bool{}
 	exists := tree.NewMatcher(specified...)
 	for a := range strings.FieldsSeq(strings.Join(lists, " ")) {

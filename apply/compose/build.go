@@ -20,12 +20,15 @@ func (c converter) image(s *manifest.Spec, a *app.App) {
 	if err != nil {
 		c.addUnsupported("pull_policy %s: write a time such as every_12h", c.service.PullPolicy)
 	}
-	if s.Pull = (manifest.Pull{Named: c.service.Image != "", After: after}); c.service.PullPolicy != "" {
+	s.Pull = manifest.Pull{Named: c.service.Image != "", After: after}
+	if c.service.PullPolicy != "" {
 		s.Pull.Policy = policy
 	}
+
 	switch {
 	case c.service.Build != nil:
-		if s.Build = c.build(c.service, nil); s.Build.Image != s.Build.Tags[0] {
+		s.Build = c.build(c.service, nil)
+		if s.Build.Image != s.Build.Tags[0] {
 			a.Origin.Image = s.Build.Tags[0]
 		}
 		a.Image = s.Build.Image
@@ -37,10 +40,12 @@ func (c converter) image(s *manifest.Spec, a *app.App) {
 // build describes how to build the image of a service. The image is stored in the cluster's registry, regardless of the
 // name in the file. neededBy are the services that need the image as a context.
 func (c converter) build(s types.ServiceConfig, neededBy []string) *manifest.Build {
-	b, image := s.Build, s.Image
+	b := s.Build
+	image := s.Image
 	if !strings.HasPrefix(image, app.ClusterImagePrefix) {
 		image = app.ClusterImagePrefix + setName(c.project.Name) + "-" + AppName(s.Name)
 	}
+
 	out := &manifest.Build{
 		Dir: b.Context, Tags: append([]string{cmp.Or(s.Image, strings.ToLower(c.project.Name+"-"+s.Name))}, b.Tags...),
 		Build: app.Build{
@@ -48,13 +53,16 @@ func (c converter) build(s types.ServiceConfig, neededBy []string) *manifest.Bui
 			Target: b.Target, Args: environment(b.Args), NoCache: b.NoCache, Labels: b.Labels, ProjectTags: !b.Pull,
 		},
 	}
+
 	c.checkContext(b.Context)
 	if git, ok := manifest.ParseGitURL(b.Context); ok {
 		out.Source = git.String()
 	}
+
 	for _, use := range b.Secrets {
 		setKey(&out.Secrets, cmp.Or(use.Target, use.Source), c.secretName(use.Source))
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(b.AdditionalContexts)) {
 		from := b.AdditionalContexts[name]
 		service, isService := strings.CutPrefix(from, types.ServicePrefix)
@@ -68,6 +76,7 @@ func (c converter) build(s types.ServiceConfig, neededBy []string) *manifest.Bui
 			setKey(&out.Dirs, name, from)
 		}
 	}
+
 	return out
 }
 
@@ -77,6 +86,7 @@ func (c converter) serviceContext(b *manifest.Build, name, service string, neede
 	if !enabled {
 		s = c.project.DisabledServices[service]
 	}
+
 	switch {
 	case s.Build == nil:
 		c.addUnsupported("build.additional_contexts: there is no service %s with a build section", service)

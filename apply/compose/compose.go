@@ -78,7 +78,8 @@ type message struct{ service, text string }
 
 // joinMessages returns the messages as text, merging identical messages about several services.
 func joinMessages(all []message) []string {
-	services, texts := map[string][]string{}, []string{}
+	services := map[string][]string{}
+	texts := []string{}
 	for _, m := range all {
 		if _, known := services[m.text]; !known {
 			texts = append(texts, m.text)
@@ -87,6 +88,7 @@ func joinMessages(all []message) []string {
 			services[m.text] = append(services[m.text], m.service)
 		}
 	}
+
 	for i, text := range texts {
 		switch names := services[text]; {
 		case len(names) == 1:
@@ -97,6 +99,7 @@ func joinMessages(all []message) []string {
 			texts[i] = "services " + strings.Join(names, ", ") + ": " + text
 		}
 	}
+
 	return texts
 }
 
@@ -131,14 +134,18 @@ func load(
 	if err != nil {
 		return out, nil, err
 	}
+
 	r, named := newProjectLoader(reader, dir), details.Environment["COMPOSE_PROJECT_NAME"] != "" // the loader sets it
 	project, err := r.load(ctx, details, services, r.hideWatchPaths)
 	if err != nil {
 		return out, nil, err
 	}
+
 	r.restoreWatchPaths(project)
 	r.dropInherited(project)
-	if envErr = resolveEnvironments(reader, project); o != nil {
+	envErr = resolveEnvironments(reader, project)
+
+	if o != nil {
 		if err := r.applyOverride(project, *o); err != nil {
 			return out, nil, err
 		}
@@ -146,16 +153,20 @@ func load(
 	if named {
 		project.Name = ProjectName(project.Name)
 	}
+
 	out = Project{Name: setName(project.Name), LocalFiles: r.loaded.files, Env: project.Environment, model: project,
 		reader: reader, NamedByVariable: named, Disabled: slices.Sorted(maps.Keys(project.DisabledServices))}
 	out.uses(".env", "read for variables")
 	r.addNotes(&out, project)
+
 	for _, name := range dependencyOrder(project.Services) {
 		c := converter{service: project.Services[name], project: project, out: &out, absolute: r.absolute}
 		out.Specs = append(out.Specs, c.spec())
 		c.localFiles()
 	}
-	out.Notes, out.Unsupported = joinMessages(out.notes), joinMessages(out.unsupported)
+
+	out.Notes = joinMessages(out.notes)
+	out.Unsupported = joinMessages(out.unsupported)
 	slices.Sort(out.Unsupported)
 	return out, envErr, nil
 }
@@ -167,6 +178,7 @@ func configDetails(reader *safefs.Reader, dir string, files []File, env map[stri
 	if err != nil {
 		return details, err
 	}
+
 	for _, f := range files {
 		if len(f.Content) > manifest.MaxBytes {
 			return details, app.Invalid("%s has more than %d bytes", f.Name, manifest.MaxBytes)
@@ -294,6 +306,7 @@ func (l *projectLoader) options(details types.ConfigDetails) []func(*loader.Opti
 		}
 		o.SkipResolveEnvironment = true // see resolveEnvironment
 		o.SkipResolveLabels = true      // see resolveLabels
+
 		for profile := range strings.SplitSeq(details.Environment["COMPOSE_PROFILES"], ",") {
 			if profile = strings.TrimSpace(profile); profile != "" {
 				o.Profiles = append(o.Profiles, profile)
@@ -323,6 +336,7 @@ func (l *projectLoader) addNotes(out *Project, p *types.Project) {
 		if _, used := p.Services[service]; service != "" && !used {
 			continue // its profile is off
 		}
+
 		switch note, refusal := judge(f); {
 		case refusal != "":
 			out.unsupported = append(out.unsupported, message{service, nameOf(f) + ": " + refusal})
@@ -374,6 +388,7 @@ func dependencyOrder(services types.Services) []string {
 		}
 		names = append(names, name)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		visit(name)
 	}

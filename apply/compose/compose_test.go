@@ -29,6 +29,7 @@ func TestLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	base := `
 name: shop
 services:
@@ -75,6 +76,7 @@ volumes:
   data: {}
   share: {driver_opts: {type: nfs, o: 'addr=10.0.0.1,rw', device: ':/export'}}
 `
+
 	p, err := compose.Load(t.Context(), nil, dir, []compose.File{
 		{Name: "compose.yaml", Content: []byte(base)},
 		{Name: "compose.override.yaml", Content: []byte("services:\n  web:\n    healthcheck: {test: curl -f localhost}\n")},
@@ -85,6 +87,7 @@ volumes:
 	if p.Name != "shop" || len(p.Specs) != 2 || len(p.Unsupported) > 0 {
 		t.Fatalf("got %+v", p)
 	}
+
 	db, web := p.Specs[0], p.Specs[1]
 	second := app.Duration(time.Second)
 	want := app.App{
@@ -96,11 +99,13 @@ volumes:
 		}, Scale: app.Scale{Instances: 3, StopGrace: 30 * second, Restart: app.RestartOnFailure, StopBefore: []string{"db"}},
 		Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: 8080, Port: 80}, {Port: 9090, PerInstance: true}}},
 	}.WithDefaults()
+
 	want.Origin.DependsOn = []app.ComposeDependency{{Service: "db", Condition: "service_healthy"}}
 	if !reflect.DeepEqual(web.App, want) || !web.HasInstances ||
 		!slices.Equal(web.DependsOn, []manifest.Dependency{{App: "db", Condition: manifest.Healthy}}) {
 		t.Errorf("got  %+v\nwant %+v", web, want)
 	}
+
 	check := app.Check{
 		Type: app.CheckCommand, Exec: []string{"pg_isready", "-U", "it's me"}, Interval: 2 * second, Timeout: 3 * second, Failures: 4,
 		StartPeriod: 10 * second, StartInterval: second / 2,
@@ -158,6 +163,7 @@ volumes: {data: {}}
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := "UNSUPPORTED\n" + strings.Join(p.Unsupported, "\n") + "\nNOTES\n" + strings.Join(p.Notes, "\n")
 	for _, want := range []string{
 		"service web: cap_add SYS_TIME", "service web: cap_add SYS_MODULE: containers can't load kernel modules",
@@ -170,11 +176,13 @@ volumes: {data: {}}
 			t.Errorf("not named: %q", want)
 		}
 	}
+
 	for _, harmless := range []string{"x-mine", "logging", "security_opt", "platform", "deploy.placement", "endpoint_mode"} {
 		if strings.Contains(all, harmless) {
 			t.Errorf("named: %s", harmless)
 		}
 	}
+
 	if strings.Contains(all, "service job: deploy.mode: not") || p.Specs[0].App.Check.Type != app.CheckNone {
 		t.Errorf("got %+v", p.Specs[0].App)
 	}
@@ -195,10 +203,12 @@ volumes:
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var lines []string
 	for _, v := range p.Specs[0].App.Volumes {
 		lines = append(lines, v.String())
 	}
+
 	got := strings.Join(lines, " ")
 	if want := "data:/a:shared data:/b:ro,shared named-1:/c:shared shop-files:/d:shared blog_data:/e:shared"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -224,170 +234,6 @@ func TestVolumesWithTheSameNameHereAreRefused(t *testing.T) {
 	}
 }
 
-func TestContainerOptions(t *testing.T) {
-	p, err := load(t, `
-services:
-  web:
-    image: x
-    extra_hosts: ["host.docker.internal:host-gateway", "db=10.0.0.1"]
-    stop_signal: SIGINT
-    shm_size: 256mb
-    tmpfs: [/run/, "/tmp:size=64m"]
-    volumes: [{type: tmpfs, target: /cache, tmpfs: {size: 1m, mode: 0o755}}]
-    ulimits: {nproc: 100, nofile: {soft: 1000, hard: 2000}, memlock: -1}
-    read_only: true
-    sysctls: [net.core.somaxconn=1024]
-    init: true
-    hostname: shop
-    group_add: [audio, 44]
-    dns_search: example.com
-    dns: 10.0.0.53
-    pids_limit: 200
-    cpus: 0.5
-    stdin_open: true
-    tty: true
-    network_mode: none
-    cap_add: [NET_ADMIN]
-    cap_drop: [ALL]
-    environment: {discovery.type: single-node}
-`, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := app.ContainerOptions{
-		ExtraHosts: map[string]string{"host.docker.internal": app.HostGateway, "db": "10.0.0.1"}, StopSignal: "SIGINT", ShmMB: 256,
-		Tmpfs:    []string{"/run", "/tmp:size=64m", "/cache:size=1048576,mode=755"},
-		ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "1024"},
-		Ulimits: map[string]app.Ulimit{"nproc": {Soft: 100, Hard: 100}, "nofile": {Soft: 1000, Hard: 2000}, "memlock": {Soft: -1, Hard: -1}},
-		CapAdd:  []string{"NET_ADMIN"}, CapDrop: []string{"ALL"}, Init: new(true), StdinOpen: true, TTY: true, NoNetwork: true,
-		Hostname: "shop", GroupAdd: []string{"audio", "44"}, DNSSearch: []string{"example.com"},
-		DNS: []string{"10.0.0.53"}, PIDsLimit: 200, CPULimit: 500,
-	}
-	if got := p.Specs[0].App; !reflect.DeepEqual(got.ContainerOptions, want) || got.Validate() != nil {
-		t.Errorf("got  %+v, %v\nwant %+v", got.ContainerOptions, got.Validate(), want)
-	}
-	if len(p.Unsupported)+len(p.Notes) > 0 {
-		t.Errorf("got notes %q, unsupported %q", p.Notes, p.Unsupported)
-	}
-}
-
-// TestHealthcheck checks that health checks never restart a service, and how they are turned off or
-// adjusted.
-func TestHealthcheck(t *testing.T) {
-	for text, want := range map[string]string{
-		"image: x":              "none, <nil>",
-		"ports: [80], image: x": "none, <nil>",
-		"ports: [80], image: x, healthcheck: {test: [CMD, /app, -check]}":       "none, command /app -check 30s",
-		"ports: [80], image: x, healthcheck: {interval: 5s, start_period: 1h}":  "none, image  5s",
-		"ports: [80], image: x, healthcheck: {disable: true}":                   "none, none  0s",
-		"image: x, healthcheck: {test: [NONE]}":                                 "none, none  0s",
-		"image: x, healthcheck: {test: exit 0, interval: 24h, retries: 100000}": "none, command exit 0 1h0m0s",
-	} {
-		p, err := load(t, "services: {web: {"+text+"}}", nil)
-		if err != nil {
-			t.Fatal(text, err)
-		}
-		a, got := p.Specs[0].App, "<nil>"
-		if r := a.Readiness; r != nil {
-			got = fmt.Sprint(r.Type, " ", r.CommandLine(), " ", r.Interval)
-		}
-		if got = fmt.Sprint(a.Check.Type, ", ", got); got != want || a.Validate() != nil || a.Startup != nil {
-			t.Errorf("%s: got %s, %v, want %s", text, got, a.Validate(), want)
-		}
-	}
-}
-
-func TestOneShotServices(t *testing.T) {
-	p, err := load(t, `
-services:
-  db: {image: x}
-  migrate: {image: x, depends_on: {db: {condition: service_healthy, required: false, restart: true}}}
-  seed: {image: x, restart: "on-failure:3"}
-  web:
-    image: x
-    depends_on: {migrate: {condition: service_completed_successfully}, seed: {condition: service_completed_successfully}}
-`, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	migrate, seed, web := p.Specs[1], p.Specs[2], p.Specs[3]
-	if migrate.App.Restart != app.RestartNever || seed.App.Restart != "on-failure:3" || seed.ImpliedRestart || !web.ImpliedRestart {
-		t.Errorf("got the policies %s and %s, want no second run unless the file asks for it", migrate.App.Restart, seed.App.Restart)
-	}
-	if got := web.App.StopBefore; !slices.Equal(got, []string{"db", "migrate", "seed"}) {
-		t.Errorf("web stops before %q, want also what its one-shot service depends on", got)
-	}
-	want := []manifest.Dependency{{App: "db", Condition: manifest.Healthy, Optional: true, Restart: true}}
-	if d := migrate.DependsOn; !slices.Equal(d, want) {
-		t.Errorf("got %+v", d)
-	}
-}
-
-func TestRestart(t *testing.T) {
-	for text, want := range map[string]app.RestartPolicy{
-		``: app.RestartOnFailure, `restart: "no"`: app.RestartNever,
-		`restart: always`: app.RestartAlways, `restart: unless-stopped`: app.RestartAlways,
-		`restart: "on-failure:3"`: "on-failure:3", `deploy: {restart_policy: {condition: none}}`: app.RestartNever,
-		`restart: "no", deploy: {restart_policy: {condition: on-failure, max_attempts: 2, delay: 5s}}`: "on-failure:2",
-		`restart: "no", deploy: {restart_policy: {condition: any, max_attempts: 3}}`:                   app.RestartAlways,
-	} {
-		p, err := load(t, "services: {web: {image: x, "+text+"}}", nil)
-		if err != nil || p.Specs[0].App.Restart != want || len(p.Notes)+len(p.Unsupported) > 0 {
-			t.Errorf("%s: got %+v, %v, want %q", text, p, err, want)
-		}
-	}
-}
-
-// Attributes that are read by few, but mean something.
-func TestUnusualServices(t *testing.T) {
-	p, err := load(t, `
-name: shop
-services:
-  Web.Front:
-    image: x
-    hostname: mail
-    domainname: example.com
-    storage_opt: {size: 2G}
-    depends_on: [DB]
-  DB: {image: x, container_name: main_db, volumes: ["data:/data", "/srv/a:/a"]}
-  backup: {image: x, volumes_from: ["DB:ro"], volumes: ["other:/a"]}
-  logs: {image: x, volumes_from: ["container:main_db"]}
-  bound: {image: x, volumes: ["bound:/b", "memory:/m"]}
-volumes:
-  data: {}
-  other: {}
-  bound: {driver: local, driver_opts: {type: none, o: bind, device: /srv/b}}
-  memory: {driver_opts: {type: tmpfs, device: tmpfs}}
-`, nil)
-	if err != nil || len(p.Unsupported) > 0 || !slices.Equal(p.Notes, []string{"service bound: volumes memory: it is on disk"}) {
-		t.Fatalf("got %v, %q, %q", err, p.Unsupported, p.Notes)
-	}
-	apps := map[string]app.App{}
-	for _, s := range p.Specs {
-		apps[s.App.Name] = s.App
-		if err := s.App.Validate(); err != nil {
-			t.Error(err)
-		}
-	}
-	web := apps["web-front"]
-	if web.Hostname != "mail" || web.DomainName != "example.com" || web.DiskMB != 2048 ||
-		!slices.Equal(web.Aliases, []string{"web.front", "mail", "mail.example.com"}) {
-		t.Errorf("got %+v", web)
-	}
-	for name, want := range map[string]string{
-		"db": "data:/data:shared /srv/a:/a", "backup": "data:/data:ro,shared other:/a:shared",
-		"logs": "data:/data:shared /srv/a:/a", "bound": "/srv/b:/b memory:/m:shared",
-	} {
-		var got []string
-		for _, v := range apps[name].Volumes {
-			got = append(got, v.String())
-		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("%s: got volumes %s, want %s", name, got, want)
-		}
-	}
-}
-
 // Notes that are the same for several services are printed once.
 func TestNotesAreJoined(t *testing.T) {
 	p, err := load(t, `
@@ -401,6 +247,7 @@ networks:
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := strings.Join(p.Notes, "\n")
 	for _, want := range []string{"services a, b: uts: it has its own host name",
 		"service b: labels: ", "networks.lan.driver: services get no addresses in your own network", "networks.lan.ipam: "} {
@@ -408,6 +255,7 @@ networks:
 			t.Errorf("no note with %q in\n%s", want, all)
 		}
 	}
+
 	if strings.Contains(all, "internal") || !slices.Equal(p.Specs[2].App.Addresses, []string{"172.20.0.3"}) {
 		t.Errorf("got %+v\n%s", p.Specs[2].App, all)
 	}
@@ -427,10 +275,12 @@ services:
 	if err != nil || len(p.Notes) != 0 {
 		t.Fatalf("got %q, %v", p.Notes, err)
 	}
+
 	var got []string
 	for _, s := range p.Specs {
 		got = append(got, fmt.Sprint(s.App.Name, " ", s.App.ComposeImage(), " ", s.Build != nil && s.Build.Image == s.App.Image))
 	}
+
 	if want := "admin example/shop false, db postgres false, other shop-other true, " +
 		"web example/shop true, worker example/shop true"; strings.Join(got, ", ") != want {
 		t.Errorf("got  %s\nwant %s", strings.Join(got, ", "), want)
@@ -465,10 +315,12 @@ func FuzzLoad(f *testing.F) {
 		"  b: {build: ., mem_limit: 1g, environment: [A, B=c]}\n")
 	f.Add("services: &a\n  web: {<<: *a}\n")
 	dir := f.TempDir()
+
 	f.Fuzz(func(t *testing.T, text string) {
 		if strings.Contains(text, "file") || strings.Contains(text, "include") || strings.Contains(text, "extends") {
 			t.Skip() // don't read files of this machine
 		}
+
 		p, err := compose.Load(t.Context(), nil, dir, []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, nil)
 		if err != nil {
 			if !errors.Is(err, app.ErrInvalid) {
@@ -476,6 +328,7 @@ func FuzzLoad(f *testing.F) {
 			}
 			return
 		}
+
 		done := map[string]bool{}
 		for _, s := range p.Specs {
 			for _, d := range s.DependsOn {

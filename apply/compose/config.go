@@ -46,11 +46,16 @@ func LoadConfig(
 	if err != nil {
 		return nil, err
 	}
-	l, c := newProjectLoader(reader, dir), &Config{}
+
+	l := newProjectLoader(reader, dir)
+	c := &Config{}
 	options := func(lo *loader.Options) {
-		lo.SkipInterpolation, lo.SkipNormalization = o.NoInterpolate, o.NoNormalize
-		lo.ResolvePaths, lo.SkipConsistencyCheck = !o.NoPathResolution, o.NoConsistency
+		lo.SkipInterpolation = o.NoInterpolate
+		lo.SkipNormalization = o.NoNormalize
+		lo.ResolvePaths = !o.NoPathResolution
+		lo.SkipConsistencyCheck = o.NoConsistency
 	}
+
 	if o.NoInterpolate {
 		silenceLoader()
 		if c.raw, err = loader.LoadModelWithContext(ctx, details, append(l.options(details), options)...); err != nil {
@@ -58,6 +63,7 @@ func LoadConfig(
 		}
 		return c, nil
 	}
+
 	if c.project, err = l.load(ctx, details, o.Services, options); err != nil {
 		return nil, err
 	}
@@ -67,9 +73,12 @@ func LoadConfig(
 	if err != nil {
 		return nil, loaderError(err)
 	}
-	if c.Warnings = l.warnings(); !o.AllResources {
+
+	c.Warnings = l.warnings()
+	if !o.AllResources {
 		c.project = c.project.WithoutUnnecessaryResources()
 	}
+
 	if !o.NoEnvResolution {
 		c.envErr = resolveEnvironments(reader, c.project)
 		for name, s := range c.project.Services {
@@ -95,6 +104,7 @@ func (c *Config) Marshal(format string) (text []byte, err error) {
 	default:
 		text, err = c.project.MarshalYAML()
 	}
+
 	return bytes.ReplaceAll(text, []byte("$"), []byte("$$")), err
 }
 
@@ -112,6 +122,7 @@ func (c *Config) PinImages(only bool, resolve func(image string) (digest string,
 	if c.project == nil {
 		return app.Invalid("images can't be pinned without interpolation")
 	}
+
 	for name, s := range c.project.Services {
 		if s.Image != "" && s.Build == nil && !strings.Contains(s.Image, "@") {
 			digest, err := resolve(s.Image)
@@ -122,6 +133,7 @@ func (c *Config) PinImages(only bool, resolve func(image string) (digest string,
 				s.Image += "@" + digest
 			}
 		}
+
 		if only {
 			var bare types.ServiceConfig
 			bare.Image = s.Image
@@ -129,8 +141,10 @@ func (c *Config) PinImages(only bool, resolve func(image string) (digest string,
 		}
 		c.project.Services[name] = s
 	}
+
 	if only {
-		c.project, c.envErr = &types.Project{Services: c.project.Services}, nil
+		c.project = &types.Project{Services: c.project.Services}
+		c.envErr = nil
 	}
 	return nil
 }
@@ -143,6 +157,7 @@ func (c *Config) List(kind string) (all []string) {
 		section, _ := c.raw[kind].(map[string]any)
 		return slices.Sorted(maps.Keys(section))
 	}
+
 	switch kind {
 	case "services":
 		return dependencyOrder(p.Services)
@@ -163,6 +178,7 @@ func (c *Config) List(kind string) (all []string) {
 			all = append(all, cmp.Or(s.Image, p.Name+"-"+name))
 		}
 	}
+
 	slices.Sort(all)
 	return all
 }
@@ -176,22 +192,30 @@ func (c *Config) Hashes(services []string) (lines []string, err error) {
 	if len(services) == 0 {
 		services = c.project.ServiceNames()
 	}
+
 	for _, name := range slices.Sorted(slices.Values(services)) {
 		s, ok := c.project.Services[name]
 		if !ok {
 			return nil, &NoServiceError{name}
 		}
-		s.Build, s.PullPolicy, s.Scale, s.DependsOn, s.Profiles = nil, "", nil, nil, nil
+
+		s.Build = nil
+		s.PullPolicy = ""
+		s.Scale = nil
+		s.DependsOn = nil
+		s.Profiles = nil
 		if s.Deploy != nil {
 			s.Deploy = new(*s.Deploy)
 			s.Deploy.Replicas = nil
 		}
+
 		text, err := json.Marshal(s)
 		if err != nil {
 			return nil, err
 		}
 		lines = append(lines, fmt.Sprintf("%s %x", name, sha256.Sum256(text)))
 	}
+
 	return lines, c.envErr
 }
 

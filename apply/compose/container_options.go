@@ -17,20 +17,31 @@ import (
 // containerOptions sets the options that mean the same for apps.
 func (c converter) containerOptions(a *app.App) {
 	s := c.service
-	a.StopSignal, a.ReadOnly, a.CapDrop, a.ShmMB = strings.ToUpper(s.StopSignal), s.ReadOnly, s.CapDrop, mebibytes(int64(s.ShmSize))
+	a.StopSignal = strings.ToUpper(s.StopSignal)
+	a.ReadOnly = s.ReadOnly
+	a.CapDrop = s.CapDrop
+	a.ShmMB = mebibytes(int64(s.ShmSize))
 	a.GroupAdd = s.GroupAdd
 	c.resolver(a)
-	if a.CPUSet, a.OOMScoreAdj = s.CPUSet, int(max(s.OomScoreAdj, 0)); s.OomScoreAdj < 0 {
+	a.CPUSet = s.CPUSet
+	a.OOMScoreAdj = int(max(s.OomScoreAdj, 0))
+	if s.OomScoreAdj < 0 {
 		c.addNote("oom_score_adj: if memory runs out, it's treated like the others")
 	}
-	a.Init, a.StdinOpen, a.TTY = s.Init, s.StdinOpen, s.Tty
-	a.PIDsLimit, a.CPULimit, a.Restart = c.pidsLimit(), c.cpuLimit(), c.restartPolicy()
+
+	a.Init = s.Init
+	a.StdinOpen = s.StdinOpen
+	a.TTY = s.Tty
+	a.PIDsLimit = c.pidsLimit()
+	a.CPULimit = c.cpuLimit()
+	a.Restart = c.restartPolicy()
 	if app.IsHostname(strings.ToLower(s.Hostname)) { // aliases reports others
 		a.Hostname = s.Hostname
 	}
 	if app.IsHostname(strings.ToLower(s.DomainName)) {
 		a.DomainName = s.DomainName
 	}
+
 	if text := s.StorageOpt["size"]; text != "" {
 		var size types.UnitBytes
 		if size.DecodeMapstructure(text) != nil {
@@ -38,21 +49,25 @@ func (c converter) containerOptions(a *app.App) {
 		}
 		a.DiskMB = mebibytes(int64(size))
 	}
+
 	c.networkMode(a)
 	for _, text := range s.Tmpfs {
 		at, options, _ := strings.Cut(text, ":")
 		addTmpfs(a, at, options)
 	}
+
 	for name, limit := range s.Ulimits {
 		l := app.Ulimit{Soft: int64(limit.Soft), Hard: int64(limit.Hard)}
 		if limit.Single != 0 {
 			l = app.Ulimit{Soft: int64(limit.Single), Hard: int64(limit.Single)}
 		}
 		if name == "nofile" { // "unlimited" is the kernel's maximum; as a uint64, -1 is the largest number
-			l.Soft, l.Hard = int64(min(uint64(l.Soft), app.MaxOpenFiles)), int64(min(uint64(l.Hard), app.MaxOpenFiles))
+			l.Soft = int64(min(uint64(l.Soft), app.MaxOpenFiles))
+			l.Hard = int64(min(uint64(l.Hard), app.MaxOpenFiles))
 		}
 		setKey(&a.Ulimits, name, l)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(s.Sysctls)) {
 		if !app.IsContainerSysctl(name) {
 			c.addUnsupported("sysctls %s: containers don't have it for themselves: set it on the cells with 'sysctl -w %s=%s'",
@@ -61,6 +76,7 @@ func (c converter) containerOptions(a *app.App) {
 		}
 		setKey(&a.Sysctls, name, s.Sysctls[name])
 	}
+
 	for _, name := range s.CapAdd {
 		switch strings.TrimPrefix(strings.ToUpper(name), "CAP_") {
 		case "SYS_MODULE":
@@ -69,6 +85,7 @@ func (c converter) containerOptions(a *app.App) {
 		case "MKNOD": // Docker grants this by default, and hardly any container uses it
 			continue
 		}
+
 		if !app.CanAddCapability(name) {
 			c.addUnsupported("cap_add %s: it has no effect in a user namespace: use privileged: true if the service needs it", name)
 			continue
@@ -81,10 +98,12 @@ func (c converter) containerOptions(a *app.App) {
 func (c converter) resolver(a *app.App) {
 	s := c.service
 	servers := slices.DeleteFunc(slices.Clone(s.DNS), func(server string) bool { return server == "" })
-	a.DNS, a.DNSOptions = servers[:min(len(servers), app.MaxDNSServers)], s.DNSOpts
+	a.DNS = servers[:min(len(servers), app.MaxDNSServers)]
+	a.DNSOptions = s.DNSOpts
 	for domain := range strings.FieldsSeq(strings.Join(s.DNSSearch, " ")) {
 		a.DNSSearch = append(a.DNSSearch, cmp.Or(strings.TrimSuffix(domain, "."), "."))
 	}
+
 	for _, names := range slices.Sorted(maps.Keys(s.ExtraHosts)) {
 		for name := range strings.FieldsSeq(names) { // Docker writes the names on the same line
 			if ips := s.ExtraHosts[names]; len(ips) > 0 {
@@ -102,6 +121,7 @@ func (c converter) networkMode(a *app.App) {
 		if mode != "service" && mode != "container" {
 			break
 		}
+
 		next, ok := c.serviceCalled(of)
 		if !ok {
 			c.addUnsupported("network_mode %s: there is no such service in this project: describe both in one file", owner.NetworkMode)
@@ -109,6 +129,7 @@ func (c converter) networkMode(a *app.App) {
 		}
 		owner = next
 	}
+
 	switch owner.NetworkMode {
 	case "none":
 		a.NoNetwork = true
@@ -133,6 +154,7 @@ func (c converter) restartPolicy() app.RestartPolicy {
 			most = strconv.FormatUint(*n, 10)
 		}
 	}
+
 	switch policy {
 	case "no", "none":
 		return app.RestartNever
@@ -145,6 +167,7 @@ func (c converter) restartPolicy() app.RestartPolicy {
 	default:
 		c.addUnsupported("restart %s: use no, always, on-failure or unless-stopped", policy)
 	}
+
 	return app.RestartOnFailure
 }
 
@@ -163,7 +186,8 @@ func (c converter) pidsLimit() int {
 // cpuLimit returns the limit of CPU time in thousandths of a core; 0 is none.
 func (c converter) cpuLimit() int {
 	cores := float64(c.service.CPUS)
-	if quota, period := c.service.CPUQuota, c.service.CPUPeriod; quota > 0 {
+	quota, period := c.service.CPUQuota, c.service.CPUPeriod
+	if quota > 0 {
 		cores = float64(quota) / float64(cmp.Or(period, 100_000))
 	}
 	if d := c.service.Deploy; d != nil && d.Resources.Limits != nil && d.Resources.Limits.NanoCPUs > 0 {

@@ -30,10 +30,12 @@ func readEnvFile(reader *safefs.Reader, path, format string, lookup func(string)
 		return nil, err
 	}
 	defer f.Close()
+
 	vars := map[string]string{}
 	if format == "raw" {
 		return vars, parseRawEnvFile(f, path, vars, lookup)
 	}
+
 	// The parser prefers lookup's results to earlier lines, so lookup has to know the earlier lines.
 	err = dotenv.ParseWithFormat(io.LimitReader(f, maxEnvFileBytes), path, vars, func(name string) (string, bool) {
 		if value, ok := vars[name]; ok {
@@ -69,6 +71,7 @@ func parseRawEnvFile(r io.Reader, path string, vars map[string]string, lookup fu
 		if line == "" || line[0] == '#' {
 			continue
 		}
+
 		name, value, given := strings.Cut(line, "=")
 		if name == "" || strings.ContainsAny(name, " \t") {
 			return badEnvFile(path, "line "+strconv.Itoa(n))
@@ -80,6 +83,7 @@ func parseRawEnvFile(r io.Reader, path string, vars map[string]string, lookup fu
 		}
 		vars[name] = value
 	}
+
 	return lines.Err()
 }
 
@@ -107,6 +111,7 @@ func resolveEnvironment(reader *safefs.Reader, s *types.ServiceConfig, vars type
 		}
 		maps.Copy(all, more)
 	}
+
 	s.Environment = all.ToMappingWithEquals().OverrideBy(s.Environment)
 	return nil
 }
@@ -128,6 +133,7 @@ func resolveLabels(reader *safefs.Reader, project *types.Project) error {
 				}
 				maps.Copy(all, more)
 			}
+
 			if len(all) > 0 {
 				maps.Copy(all, spec.Labels)
 				spec.Labels = types.Labels(all)
@@ -135,5 +141,6 @@ func resolveLabels(reader *safefs.Reader, project *types.Project) error {
 		}
 		project.Services[name] = s
 	}
+
 	return nil
 }

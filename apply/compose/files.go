@@ -29,6 +29,7 @@ func (c converter) configs(a *app.App) (binds []manifest.Bind) {
 			binds = append(binds, c.addBind(a, types.ServiceVolumeConfig{Source: f.Source, Target: f.Path, ReadOnly: true})...)
 			continue
 		}
+
 		f.User, f.Mode = ownerAndMode(types.FileReferenceConfig(ref))
 		f.Writable = f.Source == "" // Docker writes a text into the container
 		if name := config.Environment; name != "" {
@@ -39,12 +40,14 @@ func (c converter) configs(a *app.App) (binds []manifest.Bind) {
 			}
 			f.Content = value
 		}
+
 		if config.External {
 			c.addUnsupported("configs %s: Compose has no external configs either: use file: or content:", ref.Source)
 			continue
 		}
 		a.ConfigFiles = append(a.ConfigFiles, f)
 	}
+
 	return binds
 }
 
@@ -113,7 +116,7 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) bool {
 	case err == nil && !info.Mode().IsRegular() && !info.IsDir():
 		c.addUnsupported("volumes %s: it is neither a file nor a directory", v.Source)
 		return false
-	case err != nil || info.IsDir() && (!v.ReadOnly || c.isWritten(v.Source)):
+	case err != nil || (info.IsDir() && (!v.ReadOnly || c.isWritten(v.Source))):
 		if err != nil && path.Ext(v.Source) != "" {
 			c.addNote("volumes %s: there is no such file, so the service gets an empty directory, as with Docker, "+
 				"unless a volume has the file already", v.Source)
@@ -123,6 +126,7 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) bool {
 		})
 		return true
 	}
+
 	a.ConfigFiles = append(a.ConfigFiles, f)
 	return !isTimeZone(v.Source)
 }
@@ -146,6 +150,7 @@ func (c converter) dirVolume(source string) string {
 	for declared := range c.project.Volumes {
 		taken = taken || volumeName(declared) == name
 	}
+
 	if taken {
 		sum := sha256.Sum256([]byte(source))
 		name = fmt.Sprintf("%.50s-%x", cmp.Or(name, "folder"), sum[:4])

@@ -24,6 +24,7 @@ func TestFilesOfThisMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	project := filepath.Join(dir, "project")
 	for name, text := range map[string]string{"project/nginx.conf": "x", "project/site/index.html": "x", "other/a.conf": "x"} {
@@ -32,9 +33,11 @@ func TestFilesOfThisMachine(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.Mkdir(filepath.Join(project, "data"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for volume, want := range map[string]any{
 		"./data:/var/lib/mysql": app.Volume{
 			Source: "data", Path: "/var/lib/mysql", Shared: true, Folder: project + "/data",
@@ -126,14 +129,17 @@ configs:
   variable: {environment: TOKEN}
   unused: {external: true}
 `
+
 	p, err := load(t, text, map[string]string{"PORT": "80", "TOKEN": "t"})
 	if err != nil || len(p.Unsupported)+len(p.Notes) > 0 {
 		t.Fatalf("%v %q %q", err, p.Unsupported, p.Notes)
 	}
+
 	got := p.Specs[0].App.ConfigFiles
 	if len(got) != 3 || filepath.Base(got[0].Source) != "site.conf" {
 		t.Fatalf("got %+v", got)
 	}
+
 	got[0].Source = ""
 	want := []app.ConfigFile{
 		{Path: "/site", Mode: "0444"}, {Path: "/etc/app.conf", Content: "port=80\n", Mode: "0440", User: "103:0", Writable: true},

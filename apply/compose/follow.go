@@ -20,6 +20,7 @@ func (c converter) follow(a *app.App) {
 	if value == nil {
 		return
 	}
+
 	fields, isMap := value.(map[string]any)
 	if !isMap {
 		fields = map[string]any{"tags": value}
@@ -27,7 +28,8 @@ func (c converter) follow(a *app.App) {
 	a.Follow.Tags = app.FollowTag
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		var err error
-		switch text := fmt.Sprint(fields[key]); key {
+		text := fmt.Sprint(fields[key])
+		switch key {
 		case "tags":
 			a.Follow.Tags = app.FollowTags(text)
 		case "window":
@@ -41,6 +43,7 @@ func (c converter) follow(a *app.App) {
 		default:
 			err = app.Invalid("unknown key %.100q: use tags, window, interval or notify", key)
 		}
+
 		if err != nil {
 			c.addUnsupported("%s.follow: %v", extension, err)
 			a.Follow = app.Follow{} // if the rest is applied anyway, it must not update more than was meant

@@ -16,6 +16,7 @@ func (c converter) hostAccess(a *app.App) {
 	for _, d := range s.Devices {
 		a.Devices = append(a.Devices, deviceText(d.Source, d.Target, d.Permissions))
 	}
+
 	requests := s.Gpus
 	if d := s.Deploy; d != nil {
 		a.Global = d.Mode == "global"
@@ -23,6 +24,7 @@ func (c converter) hostAccess(a *app.App) {
 			requests = slices.Concat(requests, d.Resources.Reservations.Devices)
 		}
 	}
+
 	switch s.Runtime {
 	case "", "runc":
 	case "nvidia":
@@ -34,6 +36,7 @@ func (c converter) hostAccess(a *app.App) {
 	default: // such as gVisor or Kata Containers
 		c.addUnsupported("runtime %s: apps run with runc, in no other sandbox than a user namespace: remove it if that is enough", s.Runtime)
 	}
+
 	for _, r := range requests {
 		a.Devices = append(a.Devices, c.deviceRequest(r)...)
 	}
@@ -41,7 +44,7 @@ func (c converter) hostAccess(a *app.App) {
 
 // deviceText returns a device in the syntax of app.ParseDevice.
 func deviceText(source, target, access string) string {
-	if strings.HasPrefix(source, "/") && (target != "" && target != source || access != "" && access != "rwm") {
+	if strings.HasPrefix(source, "/") && ((target != "" && target != source) || (access != "" && access != "rwm")) {
 		return strings.TrimSuffix(source+":"+target+":"+access, ":")
 	}
 	return source
@@ -70,6 +73,7 @@ func (c converter) deviceRequest(r types.DeviceRequest) []string {
 		}
 		return names
 	}
+
 	switch {
 	case r.Driver != "" && r.Driver != "nvidia" && r.Driver != "amd" && !slices.Contains(r.Capabilities, "gpu"):
 		c.addUnsupported("devices of the driver %s: name them with 'device_ids', as 'ltc cells' lists them", r.Driver)

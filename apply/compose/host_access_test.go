@@ -34,10 +34,12 @@ services:
     volumes: ["/var/run/docker.sock:/var/run/docker.sock", "state:/state"]
 volumes: {state: {}}
 `
+
 	p, err := compose.Load(t.Context(), nil, dir, []compose.File{{Name: dir + "/compose.yaml", Content: []byte(file)}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	apps := map[string]app.App{}
 	for _, s := range p.Specs {
 		apps[s.App.Name] = s.App
@@ -45,9 +47,11 @@ volumes: {state: {}}
 			t.Error(err)
 		}
 	}
+
 	if v := apps["media"].Volumes; len(v) != 2 || v[0] != (app.Volume{Source: "/srv/media", Path: "/media", ReadOnly: true}) || v[1].ReadOnly {
 		t.Errorf("directories: %+v", v)
 	}
+
 	for name, want := range map[string][]string{
 		"media": {"/dev/dri", "/dev/ttyUSB0:/dev/modem:rw", "acme.example/tuner=0"}, "model": {"gpu=2"}, "all": {"gpu=all"},
 		"video": {"/dev/dri"}, "chosen": {"nvidia.com/gpu=0", "acme.example/gpu=1"}, "old": {"nvidia.com/gpu=0", "nvidia.com/gpu=1"},
@@ -56,6 +60,7 @@ volumes: {state: {}}
 			t.Errorf("devices of %s: got %q, want %q", name, got, want)
 		}
 	}
+
 	if !apps["home"].HostNetwork || !apps["agent"].Global {
 		t.Errorf("network_mode: host and mode: global are lost: %+v, %+v", apps["home"], apps["agent"])
 	}

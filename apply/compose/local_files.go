@@ -46,6 +46,7 @@ func (l *loadedFiles) watch(reader *safefs.Reader, casts map[tree.Path]interpola
 			return text, l.refusal
 		}
 	}
+
 	return casts
 }
 
@@ -96,6 +97,7 @@ func (l *loadedFiles) verify(reader *safefs.Reader, start time.Time) error {
 			return err
 		}
 	}
+
 	for _, path := range l.variables {
 		if err := reader.Verify(path, start); err != nil {
 			return err

@@ -17,6 +17,7 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, text := range map[string]string{
 		"home/key": "A=marker", "home/vars": "A=marker", "home/dir/Dockerfile": "FROM x", "home/dir/sub/file": "",
 		"other/compose.yaml": "services: {db: {image: x}}", "other/.env": "A=marker", "base/base.yaml": "services: {base: {image: x}}",
@@ -32,6 +33,7 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for name, target := range map[string]string{
 		"shop/link": "../home/key", "shop/up": "../home/dir", "shop/harmless": "own", "shop/dir/kept": "../../home/key", "alias": "shop",
 	} {
@@ -39,6 +41,7 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	web := func(settings string) string { return "services: {web: {image: x, " + settings + "}}\n" }
 	for text, want := range map[string]string{
 		web(`volumes: ["./own:/a", "./harmless:/b", "./dir:/c", "../missing:/d"], env_file: own, build: dir`): "",
@@ -68,16 +71,20 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 				t.Errorf("%s: %v", text, err)
 				continue
 			}
+
 			for _, s := range p.Specs {
 				p.LocalFiles = append(p.LocalFiles, s.LocalFiles()...)
 			}
+
 			outside, err := manifest.Outside(dir, p.LocalFiles)
 			var got []string
 			for _, f := range outside {
 				rel, _ := filepath.Rel(top, cmp.Or(f.Target, f.Path))
 				got = append(got, filepath.ToSlash(rel))
 			}
-			if slices.Sort(got); strings.Join(got, " ") != want || err != nil {
+
+			slices.Sort(got)
+			if strings.Join(got, " ") != want || err != nil {
 				t.Errorf("%s in %s: got %q, %v, want %s", text, filepath.Base(dir), got, err, want)
 			}
 		}

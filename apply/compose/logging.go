@@ -18,6 +18,7 @@ func (c converter) logging() {
 	if l == nil {
 		return
 	}
+
 	switch l.Driver {
 	case "", "json-file", "local", "journald", "none", "db":
 		return
@@ -26,6 +27,7 @@ func (c converter) logging() {
 		c.addNote("logging driver %s: its logs are only in 'ltc logs'; 'ltc log-drain add DRAIN URL' can forward them in other ways", l.Driver)
 		return
 	}
+
 	to, err := c.logReceiver(l.Driver, l.Options)
 	if err == nil {
 		to = app.LogDrain{LogReceiver: to}.WithDefaults().LogReceiver
@@ -67,33 +69,40 @@ func (c converter) logReceiver(driver string, options map[string]string) (to app
 			if !filepath.IsAbs(path) {
 				path = filepath.Join(c.project.WorkingDir, path)
 			}
+
 			c.out.uses(path, "uploaded to forward the logs of "+c.service.Name)
 			pem, readErr := c.out.reader.ReadFile(path, maxEnvFileBytes)
 			err = cmp.Or(err, readErr)
 			all += string(pem) + "\n"
 		}
+
 		return all
 	}
+
 	if driver == "loki" {
 		to.URL = options["loki-url"]
 		if tenant := options["loki-tenant-id"]; tenant != "" {
 			to.Headers = map[string]string{"X-Scope-OrgID": tenant}
 		}
-		to.CA, to.ClientCert = read("loki-tls-ca-file"), read("loki-tls-cert-file", "loki-tls-key-file")
+		to.CA = read("loki-tls-ca-file")
+		to.ClientCert = read("loki-tls-cert-file", "loki-tls-key-file")
 		to.Insecure = options["loki-tls-insecure-skip-verify"] == "true"
 		return to, err
 	}
+
 	u, urlErr := url.Parse(options["syslog-address"])
 	scheme := map[string]string{"tcp": "syslog", "tcp+tls": "syslog-tls", "udp": "syslog-udp"}
 	if urlErr != nil || scheme[u.Scheme] == "" {
 		return to, app.Invalid("syslog-address must be tcp://HOST:PORT, tcp+tls://HOST:PORT or udp://HOST:PORT")
 	}
+
 	to.URL = scheme[u.Scheme] + "://" + u.Host
 	if u.Port() == "" {
 		to.URL += ":514"
 	}
 	if u.Scheme == "tcp+tls" {
-		to.CA, to.ClientCert = read("syslog-tls-ca-cert"), read("syslog-tls-cert", "syslog-tls-key")
+		to.CA = read("syslog-tls-ca-cert")
+		to.ClientCert = read("syslog-tls-cert", "syslog-tls-key")
 		_, to.Insecure = options["syslog-tls-skip-verify"]
 	}
 	return to, err

@@ -26,6 +26,7 @@ func TestLogging(t *testing.T) {
 			t.Errorf("%s: %v", tt.logging, err)
 			continue
 		}
+
 		got := ""
 		for _, d := range p.LogDrains {
 			got = fmt.Sprint(d.Name, " ", d.URL, " ", d.Format)
@@ -33,8 +34,9 @@ func TestLogging(t *testing.T) {
 				got += " insecure"
 			}
 		}
+
 		notes := strings.Join(p.Notes, "\n")
-		if got != tt.want || tt.note == "" && notes != "" || !strings.Contains(notes, tt.note) || len(p.Unsupported) > 0 {
+		if got != tt.want || (tt.note == "" && notes != "") || !strings.Contains(notes, tt.note) || len(p.Unsupported) > 0 {
 			t.Errorf("%s: got %q, notes %q, unsupported %q", tt.logging, got, notes, p.Unsupported)
 		}
 	}

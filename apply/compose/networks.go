@@ -20,10 +20,12 @@ func (c converter) aliases() (aliases []string, only map[string][]string) {
 		}
 		return alias
 	}
+
 	everywhere := []string{"", add(s.Name), add(s.ContainerName), add(s.Hostname), AppName(s.Name)}
 	if s.Hostname != "" && s.DomainName != "" && !strings.HasSuffix(s.Hostname, "."+s.DomainName) {
 		everywhere = append(everywhere, add(s.Hostname+"."+s.DomainName))
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(s.Networks)) {
 		if s.Networks[key] == nil {
 			continue
@@ -34,6 +36,7 @@ func (c converter) aliases() (aliases []string, only map[string][]string) {
 			}
 		}
 	}
+
 	return aliases, only
 }
 
@@ -55,10 +58,13 @@ func (c converter) links() (links map[string]string) {
 		} else if len(c.networks()) == 0 || len(c.service.Networks) == 0 {
 			c.addNote("external_links %s: it only reaches containers in its networks: add an external network to both", target)
 		}
-		if target, alias = c.dnsName(target), c.dnsName(alias); target != "" && alias != "" && alias != target {
+
+		target, alias = c.dnsName(target), c.dnsName(alias)
+		if target != "" && alias != "" && alias != target {
 			setKey(&links, alias, target)
 		}
 	}
+
 	return links
 }
 
@@ -68,6 +74,7 @@ func (c converter) networks() []string {
 	if mode := c.service.NetworkMode; mode == "bridge" || mode == "default" {
 		return []string{c.project.Name + "_docker0"} // Docker's own bridge, but other projects aren't in it
 	}
+
 	var names []string
 	for _, key := range slices.Sorted(maps.Keys(c.service.Networks)) {
 		names = append(names, c.networkName(key))

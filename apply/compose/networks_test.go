@@ -31,11 +31,14 @@ func TestPorts(t *testing.T) {
 			t.Errorf("%s: %v", c.ports, err)
 			continue
 		}
+
 		var routes []string
 		for _, r := range p.Specs[0].App.PortRoutes {
 			routes = append(routes, r.String())
 		}
-		notes, unsupported := strings.Join(p.Notes, "\n"), strings.Join(p.Unsupported, "\n")
+
+		notes := strings.Join(p.Notes, "\n")
+		unsupported := strings.Join(p.Unsupported, "\n")
 		got := strings.Join(routes, " ")
 		if got != c.routes || !strings.Contains(notes, c.note) || !strings.Contains(unsupported, c.unsupported) ||
 			(notes == "") != (c.note == "") || (unsupported == "") != (c.unsupported == "") {
@@ -58,6 +61,7 @@ services:
 	if err != nil || len(p.Notes)+len(p.Unsupported) > 0 {
 		t.Fatalf("got %v, notes %q, unsupported %q", err, p.Notes, p.Unsupported)
 	}
+
 	got := map[string]string{}
 	for _, s := range p.Specs {
 		got[s.App.Name] = fmt.Sprint(s.App.NetworkOf, s.App.HostNetwork, s.App.NoNetwork)
@@ -65,6 +69,7 @@ services:
 			t.Error(err)
 		}
 	}
+
 	want := map[string]string{
 		"gluetun": "false false", "torrent": "gluetunfalse false", "indexer": "gluetunfalse false", "helper": "gluetunfalse false",
 		"home": "true false", "addon": "true false", "alone": "false true",
@@ -89,19 +94,23 @@ networks: {back: {driver: bridge}}
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]string{}
 	for _, s := range p.Specs {
 		got[s.App.Name] = strings.Join(s.App.Aliases, " ")
 	}
+
 	if want := map[string]string{"web": "", "cache": "", "db": "shop_db db.shop.local postgres"}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
+
 	for _, s := range p.Specs {
 		if want := map[string]string{"web": "map[database:db]"}[s.App.Name]; len(s.App.Links) > 0 != (want != "") ||
-			want != "" && fmt.Sprint(s.App.Links) != want {
+			(want != "" && fmt.Sprint(s.App.Links) != want) {
 			t.Errorf("%s has the links %v, want %s", s.App.Name, s.App.Links, want)
 		}
 	}
+
 	notes := []string{"service cache: the name cache. is ignored, because it can't be a host name"}
 	if !slices.Equal(p.Notes, notes) || len(p.Unsupported) > 0 {
 		t.Errorf("got notes %q, unsupported %q", p.Notes, p.Unsupported)
@@ -127,10 +136,12 @@ networks:
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]string{}
 	for _, s := range p.Specs {
 		got[s.App.Name] = strings.Join(s.App.Networks, " ")
 	}
+
 	if want := map[string]string{
 		"plain": "", "same": "", "front": "shop_default web", "proxy": "shop_back web", "old": "traefik_default", "host": "shop_docker0",
 	}; !reflect.DeepEqual(got, want) {

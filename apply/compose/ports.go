@@ -21,15 +21,19 @@ func (c converter) publish(a *app.App) {
 	seen := map[app.PortRoute]bool{}
 	for _, p := range c.service.Ports {
 		if r, ok := c.portRoute(p); ok && !seen[r] {
-			seen[r], routes = true, append(routes, r)
+			seen[r] = true
+			routes = append(routes, r)
 		}
 	}
+
 	a.PortRoutes = joinRanges(routes)
 	for _, r := range a.PortRoutes {
 		if r.Protocol == app.TCP && r.Size() == 1 {
-			a.Ports, a.NoRoutes = appendUnique(a.Ports, r.Port), false
+			a.Ports = appendUnique(a.Ports, r.Port)
+			a.NoRoutes = false
 		}
 	}
+
 	if c.service.NetworkMode == "host" { // the service has the machine's ports anyway
 		a.PortRoutes = nil
 	}
@@ -42,15 +46,18 @@ func (c converter) portRoute(p types.ServicePortConfig) (r app.PortRoute, ok boo
 		c.addUnsupported("ports %d/%s: only TCP and UDP ports can be opened", p.Target, p.Protocol)
 		return r, false
 	}
+
 	host := ""
 	if p.HostIP != "" {
 		host = net.JoinHostPort(strings.Trim(p.HostIP, "[]"), "")
 	}
+
 	r, err := app.ParsePortRoute(app.Transport(p.Protocol), fmt.Sprintf("%s%s:%d", host, cmp.Or(p.Published, "0"), p.Target))
 	if err != nil {
 		c.addUnsupported("ports %s%s:%d: not a port", host, p.Published, p.Target)
 		return r, false
 	}
+
 	r.PerInstance = r.ExternalPort == 0 || r.LastExternalPort != 0
 	return r, true
 }
@@ -59,37 +66,45 @@ func (c converter) portRoute(p types.ServicePortConfig) (r app.PortRoute, ok boo
 // preserved.
 func joinRanges(routes []app.PortRoute) []app.PortRoute {
 	shifted := func(r app.PortRoute, by int) app.PortRoute {
-		if r.Port += by; r.ExternalPort != 0 {
+		r.Port += by
+		if r.ExternalPort != 0 {
 			r.ExternalPort += by
 		}
 		return r
 	}
+
 	has := make(map[app.PortRoute]bool, len(routes))
 	for _, r := range routes {
 		has[r] = r.LastExternalPort == 0
 	}
+
 	var joined []app.PortRoute
 	inRange := map[app.PortRoute]bool{}
 	for _, r := range routes {
 		if inRange[r] {
 			continue
 		}
+
 		from, to := 0, 0
 		for has[r] && has[shifted(r, from-1)] {
 			from--
 		}
+
 		for has[r] && has[shifted(r, to+1)] {
 			to++
 		}
+
 		if to-from+1 >= minRange {
 			for i := from; i <= to; i++ {
 				inRange[shifted(r, i)] = true
 			}
 			last := shifted(r, to)
 			r = shifted(r, from)
-			r.LastExternalPort, r.LastPort = last.ExternalPort, last.Port
+			r.LastExternalPort = last.ExternalPort
+			r.LastPort = last.Port
 		}
 		joined = append(joined, r)
 	}
+
 	return joined
 }

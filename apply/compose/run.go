@@ -48,7 +48,11 @@ func LoadOverridden(
 // applyOverride changes a service whose variables are resolved. Errors are app.ErrInvalid.
 func (l *projectLoader) applyOverride(project *types.Project, o Override) error {
 	s := project.Services[o.Service]
-	s.Tty, s.StdinOpen, s.User, s.WorkingDir = o.TTY, o.StdinOpen, cmp.Or(o.User, s.User), cmp.Or(o.Dir, s.WorkingDir)
+	s.Tty = o.TTY
+	s.StdinOpen = o.StdinOpen
+	s.User = cmp.Or(o.User, s.User)
+	s.WorkingDir = cmp.Or(o.Dir, s.WorkingDir)
+
 	if o.Entrypoint != nil {
 		if err := s.Entrypoint.DecodeMapstructure(*o.Entrypoint); err != nil {
 			return app.Invalid("--entrypoint: %s", err)
@@ -58,10 +62,13 @@ func (l *projectLoader) applyOverride(project *types.Project, o Override) error 
 	if len(o.Command) > 0 {
 		s.Command = o.Command
 	}
+
 	without := func(all, some []string) []string {
 		return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(some, name) })
 	}
-	s.CapAdd, s.CapDrop = without(slices.Concat(s.CapAdd, o.CapAdd), o.CapDrop), append(without(s.CapDrop, o.CapAdd), o.CapDrop...)
+	s.CapAdd = without(slices.Concat(s.CapAdd, o.CapAdd), o.CapDrop)
+	s.CapDrop = append(without(s.CapDrop, o.CapAdd), o.CapDrop...)
+
 	for _, text := range o.Labels {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok {
@@ -69,6 +76,7 @@ func (l *projectLoader) applyOverride(project *types.Project, o Override) error 
 		}
 		s.Labels = s.Labels.Add(name, value)
 	}
+
 	err := cmp.Or(o.setEnvironment(l.reader, &s, project.Environment), o.setPorts(&s), l.addVolumes(project, &s, o))
 	project.Services[o.Service] = s
 	return err
@@ -84,6 +92,7 @@ func (o Override) setEnvironment(reader *safefs.Reader, s *types.ServiceConfig, 
 		maps.Copy(more, given)
 		given = more
 	}
+
 	s.Environment = types.MappingWithEquals{}.OverrideBy(s.Environment).OverrideBy(given.ToMappingWithEquals())
 	return nil
 }
@@ -92,6 +101,7 @@ func (o Override) setPorts(s *types.ServiceConfig) error {
 	if !o.ServicePorts {
 		s.Ports = nil
 	}
+
 	for _, text := range o.Publish {
 		ports, err := types.ParsePortConfig(text)
 		if err != nil {
@@ -113,6 +123,7 @@ func (l *projectLoader) addVolumes(project *types.Project, s *types.ServiceConfi
 			// As in Docker, the volume doesn't belong to the project, and so survives 'down --volumes'.
 			setKey((*map[string]types.VolumeConfig)(&project.Volumes), v.Source, types.VolumeConfig{Name: v.Source, External: true})
 		}
+
 		if v.Type == types.VolumeTypeBind {
 			// The shell turns $PWD/out into an absolute path, which still means the directory beside the file.
 			if rel, err := filepath.Rel(project.WorkingDir, v.Source); err == nil && !filepath.IsLocal(rel) {
@@ -122,6 +133,7 @@ func (l *projectLoader) addVolumes(project *types.Project, s *types.ServiceConfi
 		}
 		s.Volumes = append(slices.DeleteFunc(s.Volumes, func(old types.ServiceVolumeConfig) bool { return old.Target == v.Target }), v)
 	}
+
 	return nil
 }
 
@@ -145,6 +157,7 @@ func (l *projectLoader) dropInherited(project *types.Project) {
 			if !l.hookValues["working_dir="+h.WorkingDir] {
 				h.WorkingDir = ""
 			}
+
 			maps.DeleteFunc(h.Environment, func(name string, value *string) bool {
 				own := s.Environment[name]
 				return own != nil && value != nil && *own == *value
@@ -167,5 +180,6 @@ func (c converter) preStart() (hooks []app.Hook) {
 		}
 		hooks = append(hooks, hook)
 	}
+
 	return hooks
 }

@@ -36,7 +36,7 @@ volumes: {data: }`)}}
 	} {
 		tt.o.Service = "web"
 		p, err := compose.LoadOverridden(t.Context(), nil, t.TempDir(), file, map[string]string{"B": "caller"}, tt.o)
-		if tt.part == nil && !strings.Contains(fmt.Sprint(err), tt.want) || tt.part != nil && err != nil {
+		if (tt.part == nil && !strings.Contains(fmt.Sprint(err), tt.want)) || (tt.part != nil && err != nil) {
 			t.Errorf("%+v: got the error %v, want %s", tt.o, err, tt.want)
 		} else if tt.part != nil && fmt.Sprint(tt.part(p.Specs[0].App)) != tt.want {
 			t.Errorf("%+v: got %v, want %s", tt.o, tt.part(p.Specs[0].App), tt.want)
@@ -58,10 +58,12 @@ services:
 	if err != nil || len(p.Unsupported) > 0 {
 		t.Fatal(err, p.Unsupported)
 	}
+
 	var got []string
 	for _, h := range p.Specs[0].App.PreStart {
 		got = append(got, fmt.Sprintf("%s|%s|%s|%s|%v", h.Image, h, h.User, h.Dir, h.Env))
 	}
+
 	if got, want := strings.Join(got, ", "), "|chown app /data|||map[], tools|seed|7||map[A:own]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -39,6 +39,7 @@ func (s Secret) Read() ([]byte, error) {
 	case s.value == nil:
 		return nil, app.Invalid("variable %s is not set", s.variable)
 	}
+
 	return []byte(*s.value), nil
 }
 
@@ -55,10 +56,12 @@ func (c converter) secrets(a *app.App) (binds []manifest.Bind) {
 			binds = append(binds, c.addBind(a, types.ServiceVolumeConfig{Source: source, Target: at, ReadOnly: true})...)
 			continue
 		}
+
 		f := app.SecretFile{Secret: c.secretName(s.Source), Path: cmp.Or(s.Target, s.Source)}
 		f.User, f.Mode = ownerAndMode(types.FileReferenceConfig(s))
 		a.Secrets = append(a.Secrets, f)
 	}
+
 	return binds
 }
 

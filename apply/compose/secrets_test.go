@@ -22,6 +22,7 @@ secrets:
 	if err != nil || len(p.Unsupported) > 0 {
 		t.Fatalf("got %+v, %v", p, err)
 	}
+
 	b := p.Specs[0].Build
 	want := map[string]string{"npm.rc": "npm_rc", "token": "shared"}
 	if !reflect.DeepEqual(b.Secrets, want) || b.Validate() != nil || b.Inline != "FROM x" || len(p.Secrets) != 1 {
@@ -47,6 +48,7 @@ secrets:
 	if err != nil || len(p.Unsupported)+len(p.Notes) > 0 {
 		t.Fatalf("got %+v, %v", p, err)
 	}
+
 	want := []app.SecretFile{
 		{Secret: "db_password", Path: "/run/secrets/db.password", Mode: "0444"},
 		{Secret: "tls", Path: "/etc/tls/key", Mode: "0400", User: "103:0"},
@@ -55,11 +57,13 @@ secrets:
 	if got := p.Specs[0].App.Secrets; !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+
 	var got []string
 	for _, s := range p.Secrets {
 		content, err := s.Read()
 		got = append(got, fmt.Sprintf("%s %s %t", s.Name, content, err != nil))
 	}
+
 	if want := []string{"db_password  true", "tls  true", "token t0ken false", "unset  true"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -39,7 +39,9 @@ func (c converter) spec() manifest.Spec {
 			Privileged: s.Privileged, MemoryMB: c.memory(), CPUWeight: cpuWeight(s.CPUShares), Env: environment(s.Environment)},
 		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Networks: c.networks(), Addresses: c.addresses(), Links: c.links()},
 	}
-	a.Compose, a.Origin = true, app.ComposeOrigin{Service: s.Name, ContainerName: s.ContainerName, Labels: s.Labels}
+
+	a.Compose = true
+	a.Origin = app.ComposeOrigin{Service: s.Name, ContainerName: s.ContainerName, Labels: s.Labels}
 	a.Aliases, a.AliasNetworks = c.aliases()
 	a.StopBefore = stopBefore(s, c.project.Services)
 	a.PlacementRules.Platform = s.Platform
@@ -47,20 +49,25 @@ func (c converter) spec() manifest.Spec {
 		a.StopGrace = app.Duration(min(max(duration(s.StopGracePeriod), time.Millisecond), app.MaxStopGrace)) // 0 is the default
 	}
 	if len(a.Command) == 0 && s.Entrypoint != nil { // an empty entrypoint disables the image's
-		a.Command, a.Args = a.Args, nil
+		a.Command = a.Args
+		a.Args = nil
 	}
+
 	spec := manifest.Spec{HasInstances: c.instances(&a), DependsOn: c.dependsOn(&a)}
 	c.image(&spec, &a)
 	c.ports(&a)
 	c.containerOptions(&a)
 	c.hostAccess(&a)
-	spec.Binds, spec.Watch = slices.Concat(c.volumes(&a), c.secrets(&a), c.configs(&a)), c.watchRules()
+	spec.Binds = slices.Concat(c.volumes(&a), c.secrets(&a), c.configs(&a))
+	spec.Watch = c.watchRules()
 	c.volumeSettings(&a)
 	c.dataOptions(&a)
 	c.follow(&a)
 	c.sleep(&a)
 	c.healthCheck(&a)
-	a.PreStart, a.PostStart, a.PreStop = c.preStart(), c.hooks("post_start", s.PostStart), c.hooks("pre_stop", s.PreStop)
+	a.PreStart = c.preStart()
+	a.PostStart = c.hooks("post_start", s.PostStart)
+	a.PreStop = c.hooks("pre_stop", s.PreStop)
 	c.logging()
 	c.restrictAccess(&a)
 	spec.App = a
@@ -161,10 +168,13 @@ func stopBefore(s types.ServiceConfig, services types.Services) (apps []string) 
 		if seen[name] {
 			continue
 		}
-		if seen[name], apps = true, append(apps, AppName(name)); isOneShot(name, services) {
+		seen[name] = true
+		apps = append(apps, AppName(name))
+		if isOneShot(name, services) {
 			queue = slices.AppendSeq(queue, maps.Keys(services[name].DependsOn))
 		}
 	}
+
 	return apps
 }
 
@@ -190,12 +200,14 @@ func (c converter) ports(a *app.App) {
 		if protocol == "udp" {
 			continue // apps of the same project reach all ports
 		}
+
 		first, err1 := strconv.Atoi(from)
 		last, err2 := strconv.Atoi(to)
-		if err1 != nil || err2 != nil || protocol != "" && protocol != "tcp" {
+		if err1 != nil || err2 != nil || (protocol != "" && protocol != "tcp") {
 			c.addUnsupported("expose %s: not a TCP or UDP port", text)
 			continue
 		}
+
 		for port := first; port <= last && a.NoRoutes && last-first < minRange; port++ { // else each would get a URL
 			a.Ports = appendUnique(a.Ports, port)
 		}
@@ -218,6 +230,7 @@ func (c converter) healthCheck(a *app.App) {
 	if h == nil {
 		return
 	}
+
 	in := app.Healthcheck{
 		Test: h.Test, Interval: duration(h.Interval), Timeout: duration(h.Timeout),
 		StartPeriod: duration(h.StartPeriod), StartInterval: duration(h.StartInterval),

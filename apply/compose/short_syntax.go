@@ -21,10 +21,12 @@ func (l *projectLoader) withShortSyntax(casts map[tree.Path]interpolation.Cast) 
 		l.recordSource(text)
 		return shortVolume(text)
 	}
+
 	casts["services.*.volumes.[].source"] = func(text string) (any, error) {
 		l.recordSource(text)
 		return text, nil
 	}
+
 	for _, key := range []string{"user", "working_dir"} {
 		casts[tree.Path("services.*.pre_start.[]."+key)] = func(text string) (any, error) {
 			l.hookValues[key+"="+text] = true
@@ -43,6 +45,7 @@ func shellCommand(text string) (any, error) {
 	word := 0          // where the current word begins
 	quote := rune(0)   // 0: outside of quotes
 	substitutions := 0 // depth of $(
+
 	for i := 0; i < len(runes); i++ {
 		r := runes[i]
 		switch {
@@ -72,6 +75,7 @@ func shellCommand(text string) (any, error) {
 		}
 		escaped.WriteRune(r)
 	}
+
 	return escaped.String(), nil
 }
 

@@ -63,6 +63,7 @@ func TestEnvFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write("a.env", "\ufeff# comment\nUSER=me\nHOME=/home/${USER}\nSHELL_IS=$SHELL\nQUOTED='a $b'\nexport X=\"1\"\nFROM_CALLER\nNOT_SET\n")
 	write("raw.env", "RAW='a $b' # c\nFROM_CALLER\n")
 	write("bad.env", "A=1\nB='s3cr3t\n")
@@ -73,12 +74,14 @@ func TestEnvFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := map[string]string{
 		"USER": "me", "HOME": "/home/me", "SHELL_IS": "/bin/sh", "QUOTED": "a $b", "X": "2", "FROM_CALLER": "yes", "RAW": "'a $b' # c",
 	}
 	if got := p.Specs[0].App.Env; !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
+
 	_, err = compose.Load(t.Context(), nil, dir,
 		[]compose.File{{Name: "compose.yaml", Content: []byte(`services: {web: {image: x, env_file: bad.env}}`)}}, env)
 	if err == nil || !strings.Contains(err.Error(), "line ") || strings.Contains(err.Error(), "s3cr3t") {

@@ -23,11 +23,13 @@ func (c converter) volumeSettings(a *app.App) {
 	service := c.parseVolumeSettings(extension+".volumes", c.extensionField(c.service.Extensions, "volumes"))
 	project := c.parseVolumeSettings(extension+".volumes", c.extensionField(c.project.Extensions, "volumes"))
 	all[app.AllVolumes] = service.Or(project)
+
 	for _, m := range c.mounts(c.service) {
 		config, declared := c.project.Volumes[m.Source]
 		if m.Type != types.VolumeTypeVolume || !declared || config.Extensions[extension] == nil {
 			continue
 		}
+
 		source, _ := c.volumeSource(m.Source, config)
 		if !slices.ContainsFunc(a.Volumes, func(v app.Volume) bool { return v.Source == source }) {
 			c.addUnsupported("volumes %s: a directory of the machine or of an NFS server can't have snapshots, copies or a size limit: "+
@@ -36,9 +38,12 @@ func (c converter) volumeSettings(a *app.App) {
 		}
 		all[source] = c.parseVolumeSettings("volumes "+m.Source+": "+extension, config.Extensions[extension])
 	}
-	if maps.DeleteFunc(all, func(_ string, s app.VolumeSettings) bool { return s == app.VolumeSettings{} }); len(all) > 0 {
+
+	maps.DeleteFunc(all, func(_ string, s app.VolumeSettings) bool { return s == app.VolumeSettings{} })
+	if len(all) > 0 {
 		a.VolumeSettings = all
 	}
+
 	if app.ResolveVolumeSettings(all[app.AllVolumes]).Snapshots {
 		for _, m := range c.mounts(c.service) {
 			if m.Type == types.VolumeTypeBind && !m.ReadOnly {
@@ -77,6 +82,7 @@ func (c converter) extensionField(in types.Extensions, key string) any {
 	if !isMap && in[extension] != nil {
 		c.addUnsupported("%s: it must be a mapping, such as {volumes: {copies: 1}}", extension)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(extensionKeys, name) {
 			c.addUnsupported("%s: unknown key %.100q: use %s, as in {volumes: {copies: 1}}", extension, name, strings.Join(extensionKeys, ", "))
@@ -91,11 +97,13 @@ func (c converter) parseVolumeSettings(where string, value any) (s app.VolumeSet
 	if !isMap && value != nil {
 		c.addUnsupported("%s: it must be a mapping, such as {copies: 1}", where)
 	}
+
 	table := app.VolumeSettingsTable()
 	var keys []string
 	for _, f := range table {
 		keys = append(keys, strings.ReplaceAll(f.Name, "-", "_"))
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		if i := slices.Index(keys, key); i < 0 {
 			c.addUnsupported("%s: unknown key %.100q: use %s", where, key, strings.Join(keys, ", "))

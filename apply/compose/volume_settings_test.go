@@ -23,6 +23,7 @@ volumes:
 	if err != nil || len(p.Unsupported) > 0 {
 		t.Fatal(err, p.Unsupported)
 	}
+
 	const want = "map[*:copies 2, failover auto shop_data:snapshots on, snapshot-every @hourly, keep-snapshots 24, size 1.5G]"
 	if got := fmt.Sprint(p.Specs[0].App.VolumeSettings); got != want {
 		t.Errorf("got %s, want %s", got, want)

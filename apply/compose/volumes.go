@@ -23,6 +23,7 @@ func (c converter) volumes(a *app.App) (binds []manifest.Bind) {
 			c.addUnsupported("volumes %s: subpath must be a relative path in a named volume", v.Target)
 			continue
 		}
+
 		v = c.localBind(v)
 		switch {
 		case v.Type == types.VolumeTypeBind && path.Base(v.Source) == "docker.sock":
@@ -48,6 +49,7 @@ func (c converter) volumes(a *app.App) (binds []manifest.Bind) {
 			c.addNamedVolume(a, v)
 		}
 	}
+
 	if a.Global { // as in Swarm, each machine has its own
 		for i := range a.Volumes {
 			a.Volumes[i].Shared = false
@@ -69,6 +71,7 @@ func (c converter) mounts(s types.ServiceConfig, below ...string) []serviceMount
 	for _, v := range s.Volumes {
 		own = append(own, serviceMount{v, s.Name})
 	}
+
 	for _, from := range s.VolumesFrom {
 		name, mode, _ := strings.Cut(strings.TrimPrefix(from, "container:"), ":")
 		other, ok := c.serviceCalled(name)
@@ -78,6 +81,7 @@ func (c converter) mounts(s types.ServiceConfig, below ...string) []serviceMount
 		if !ok || slices.Contains(below, other.Name) {
 			continue
 		}
+
 		for _, m := range c.mounts(other, append(below, s.Name)...) {
 			m.ReadOnly = m.ReadOnly || mode == "ro"
 			hides := func(o serviceMount) bool { return path.Clean(o.Target) == path.Clean(m.Target) }
@@ -86,6 +90,7 @@ func (c converter) mounts(s types.ServiceConfig, below ...string) []serviceMount
 			}
 		}
 	}
+
 	return append(inherited, own...)
 }
 
@@ -98,7 +103,8 @@ func (c converter) anonymousVolume(m serviceMount) app.Volume {
 		for _, from := range s.VolumesFrom {
 			name, _, _ := strings.Cut(strings.TrimPrefix(from, "container:"), ":")
 			if other, _ := c.serviceCalled(name); other.Name == m.owner {
-				v.Source, v.Shared = app.PathVolume("/"+AppName(m.owner)+at), true
+				v.Source = app.PathVolume("/" + AppName(m.owner) + at)
+				v.Shared = true
 				v.ComposeName = c.project.Name + "_" + v.Source
 			}
 		}
@@ -132,6 +138,7 @@ func (c converter) localBind(v types.ServiceVolumeConfig) types.ServiceVolumeCon
 	if v.Type != types.VolumeTypeVolume || !slices.ContainsFunc(strings.Split(o["o"], ","), isBind) || o["device"] == "" {
 		return v
 	}
+
 	v.Type, v.Source = types.VolumeTypeBind, path.Join(o["device"], subpath(v))
 	if path.IsAbs(v.Source) {
 		c.absolute[v.Source] = true
@@ -156,13 +163,14 @@ func (c converter) addNamedVolume(a *app.App, v types.ServiceVolumeConfig) {
 	case config.DriverOpts["type"] == "tmpfs":
 		c.addNote("volumes %s: it is on disk", v.Source)
 		source = c.projectVolume(v.Source, config)
-	case !nfs && (config.Driver != "" && config.Driver != "local" || len(config.DriverOpts) > 0):
+	case !nfs && ((config.Driver != "" && config.Driver != "local") || len(config.DriverOpts) > 0):
 		c.addUnsupported("volumes %s: the only supported driver is local with NFS (driver_opts: type: nfs, o: addr=HOST, device: :/PATH)",
 			v.Source)
 		return
 	case !nfs:
 		source = c.projectVolume(v.Source, config)
 	}
+
 	mount := app.Volume{Source: source, Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: !nfs, Subpath: subpath(v)}
 	mount.NoCopy = v.Volume != nil && v.Volume.NoCopy
 	if !nfs && !bool(config.External) {
@@ -180,6 +188,7 @@ func (c converter) projectVolume(name string, config types.VolumeConfig) string 
 			c.addUnsupported("volumes %s: it would be the same as %s, because both are called %s here: rename one of them", name, other, source)
 		}
 	}
+
 	if named || bool(config.External) {
 		if c.out.ExternalVolumes == nil {
 			c.out.ExternalVolumes = map[string]string{}
@@ -210,7 +219,7 @@ func (c converter) isMounted(volume string) bool {
 // volumeName replaces the characters that Lattice doesn't allow in volume names.
 func volumeName(name string) string {
 	name = strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '-' || r == '_' {
+		if ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') || r == '-' || r == '_' {
 			return r
 		}
 		return '-'
@@ -223,6 +232,7 @@ func nfsSource(v types.VolumeConfig) (string, bool) {
 	if kind := v.DriverOpts["type"]; kind != "nfs" && kind != "nfs4" {
 		return "", false
 	}
+
 	host, dir, _ := strings.Cut(v.DriverOpts["device"], ":")
 	for o := range strings.SplitSeq(v.DriverOpts["o"], ",") {
 		if addr, ok := strings.CutPrefix(o, "addr="); ok {

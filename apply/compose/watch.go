@@ -20,6 +20,7 @@ func (c converter) watchRules() (rules []manifest.WatchRule) {
 	if c.service.Develop == nil {
 		return nil
 	}
+
 	for _, t := range c.service.Develop.Watch {
 		r := manifest.WatchRule{
 			Path: t.Path, Include: t.Include, Ignore: t.Ignore, InitialSync: t.InitialSync,
@@ -28,11 +29,14 @@ func (c converter) watchRules() (rules []manifest.WatchRule) {
 		if strings.HasPrefix(string(t.Action), "sync") {
 			r.Target = path.Join("/", t.Target)
 		}
-		if h := t.Exec; t.Action == types.WatchActionSyncExec {
+
+		h := t.Exec
+		if t.Action == types.WatchActionSyncExec {
 			r.Exec = app.Hook{Command: h.Command, User: h.User, Dir: h.WorkingDir, Env: environment(h.Environment)}
 		}
 		rules = append(rules, r)
 	}
+
 	return rules
 }
 
@@ -60,6 +64,7 @@ func (l *projectLoader) restoreWatchPaths(project *types.Project) {
 		if s.Develop == nil {
 			continue
 		}
+
 		for i, rule := range s.Develop.Watch {
 			dir, name := filepath.Split(rule.Path)
 			index, err := strconv.Atoi(strings.TrimPrefix(filepath.Ext(name), "."))

@@ -57,6 +57,7 @@ func ParseGitURL(text string) (g GitURL, ok bool) {
 		g.Remote = "https://" + g.Remote
 		return g, true
 	}
+
 	switch scheme, _, _ := strings.Cut(g.Remote, "://"); scheme {
 	case g.Remote:
 		return g, scpLike.MatchString(g.Remote)

@@ -47,11 +47,13 @@ func (s Spec) LocalFiles() (all []LocalFile) {
 			all = append(all, LocalFile{Path: f.Source, Use: "uploaded as " + f.Path + " of " + s.App.Name})
 		}
 	}
+
 	for _, v := range s.App.Volumes {
 		if v.Folder != "" {
 			all = append(all, LocalFile{Path: v.Folder, Use: "uploaded as " + v.Path + " of " + s.App.Name})
 		}
 	}
+
 	if s.Build != nil {
 		all = append(all, s.Build.LocalFiles(s.App.Name)...)
 	}
@@ -65,18 +67,21 @@ func (b *Build) LocalFiles(forApp string) (all []LocalFile) {
 		for _, dir := range append([]string{b.Dir}, slices.Sorted(maps.Values(b.Dirs))...) {
 			all = append(all, LocalFile{Path: dir, Use: "uploaded to build " + forApp})
 		}
+
 		for _, name := range []string{".dockerignore", b.DockerfilePath() + ".dockerignore"} {
 			all = append(all, LocalFile{Path: filepath.Join(b.Dir, filepath.FromSlash(name)), Use: "read to build " + forApp})
 		}
 		if file := b.OutsideDockerfile(); file != "" {
 			all = append(all, LocalFile{Path: file, Use: "uploaded to build " + forApp})
 		}
+
 		for _, name := range slices.Sorted(maps.Keys(b.Needs)) {
 			if !slices.Contains(builds, b.Needs[name]) {
 				builds = append(builds, b.Needs[name])
 			}
 		}
 	}
+
 	return all
 }
 
@@ -88,20 +93,24 @@ func Outside(dir string, files []LocalFile) (outside []LocalFile, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
+
 	realDir, err := safefs.RealPath(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, f := range files {
 		if !filepath.IsAbs(f.Path) {
 			f.Path = filepath.Join(dir, f.Path)
 		}
+
 		// Some readers clean the path first and some don't, which differs for LINK/../NAME.
 		for _, path := range []string{f.Path, filepath.Clean(f.Path)} {
 			target, err := safefs.RealPath(path)
 			if err != nil || isIn(realDir, target) { // what can't be resolved can't be read
 				continue
 			}
+
 			found := LocalFile{Path: filepath.Clean(path), Use: f.Use}
 			if target != found.Path {
 				found.Target = target
@@ -111,6 +120,7 @@ func Outside(dir string, files []LocalFile) (outside []LocalFile, err error) {
 			}
 		}
 	}
+
 	return outside, nil
 }
 
@@ -125,6 +135,7 @@ func (f LocalFile) String() string {
 	if f.Target != "" {
 		text = fmt.Sprintf("%s resolves to %s, which is outside the project's directory and is %s", f.Path, f.Target, f.Use)
 	}
+
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) { // a name could erase the line from the terminal
 			return '?'

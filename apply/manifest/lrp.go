@@ -81,10 +81,12 @@ func ParseLRP(data []byte) (Spec, []string, error) {
 	if err := l.EgressRules.check(); err != nil {
 		return Spec{}, nil, err
 	}
+
 	image, err := lrpImage(l.RootFS)
 	if err != nil {
 		return Spec{}, nil, err
 	}
+
 	a := app.App{
 		Name: l.ProcessGUID,
 		Spec: app.Spec{
@@ -93,17 +95,21 @@ func ParseLRP(data []byte) (Spec, []string, error) {
 		},
 		Scale: app.Scale{Instances: l.Instances},
 	}
+
 	for _, v := range l.Env {
 		a.Env[v.Name] = v.Value
 	}
+
 	run, err := lrpRun("action", l.Action)
 	if err != nil {
 		return Spec{}, nil, err
 	}
+
 	run.applyTo(&a)
 	if a.Check, err = lrpCheck(l.Monitor); err != nil {
 		return Spec{}, nil, err
 	}
+
 	unused, err := l.applyRoutes(&a)
 	return Spec{App: a.WithDefaults(), HasInstances: true}, unused, err
 }
@@ -113,6 +119,7 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 	if len(l.Setup) > 0 && string(l.Setup) != "null" {
 		unused = append(unused, "setup: the image must contain everything it needs")
 	}
+
 	for _, f := range []struct {
 		name string
 		set  bool
@@ -125,6 +132,7 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 			unused = append(unused, f.name+": "+f.why)
 		}
 	}
+
 	for kind := range l.Routes {
 		switch kind {
 		case "cf-router":
@@ -136,6 +144,7 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 			unused = append(unused, "routes "+kind+": not used")
 		}
 	}
+
 	a.NoRoutes = len(a.Routes) == 0
 	return unused, err
 }
@@ -163,6 +172,7 @@ func (l lrp) addHosts(a *app.App) error {
 	if err := json.Unmarshal(l.Routes["cf-router"], &list); err != nil {
 		return app.Invalid("routes cf-router: %s", jsonError(err))
 	}
+
 	for _, r := range list {
 		for _, name := range r.Hostnames {
 			host, path, deep := strings.Cut(name, "/")
@@ -203,10 +213,13 @@ type runAction struct {
 }
 
 func (r runAction) applyTo(a *app.App) {
-	a.Command, a.Dir, a.User = append([]string{r.Path}, r.Args...), r.Dir, r.User
+	a.Command = append([]string{r.Path}, r.Args...)
+	a.Dir = r.Dir
+	a.User = r.User
 	for _, v := range r.Env {
 		a.Env[v.Name] = v.Value
 	}
+
 	if n := min(r.Limits.Files, app.MaxOpenFiles); n > 0 {
 		a.Ulimits = map[string]app.Ulimit{"nofile": {Soft: n, Hard: n}}
 	}
@@ -220,6 +233,7 @@ func lrpRun(what string, data json.RawMessage) (runAction, error) {
 	if err != nil {
 		return runAction{}, err
 	}
+
 	var own []runAction
 	for _, r := range runs {
 		if path.Base(r.Path) != "diego-sshd" {
@@ -239,6 +253,7 @@ func lrpRuns(what string, data json.RawMessage, depth int) ([]runAction, error) 
 	if err := json.Unmarshal(data, &action); err != nil || len(action) != 1 || depth > 10 {
 		return nil, app.Invalid(`%s: it must be {"run": {"path": …, "args": […]}}`, what)
 	}
+
 	for kind, body := range action {
 		switch kind {
 		case "run":
@@ -250,8 +265,10 @@ func lrpRuns(what string, data json.RawMessage, depth int) ([]runAction, error) 
 		case "timeout", "try", "emit_progress", "serial", "parallel", "codependent":
 			return lrpNestedRuns(what, kind, body, depth)
 		}
+
 		return nil, app.Invalid("%s: the action %q is not supported, only run", what, kind)
 	}
+
 	return nil, nil
 }
 
@@ -264,6 +281,7 @@ func lrpNestedRuns(what, kind string, body json.RawMessage, depth int) ([]runAct
 	if err := json.Unmarshal(body, &in); err != nil {
 		return nil, app.Invalid("%s: %s: %s", what, kind, jsonError(err))
 	}
+
 	if in.Action != nil {
 		in.Actions = append(in.Actions, in.Action)
 	}
@@ -284,6 +302,7 @@ func lrpCheck(monitor json.RawMessage) (app.Check, error) {
 	if len(monitor) == 0 || string(monitor) == "null" {
 		return app.Check{Type: app.CheckNone}, nil
 	}
+
 	r, err := lrpRun("monitor", monitor)
 	if err != nil {
 		return app.Check{}, err
@@ -291,6 +310,7 @@ func lrpCheck(monitor json.RawMessage) (app.Check, error) {
 	if path.Base(r.Path) != "healthcheck" {
 		return app.Check{Type: app.CheckCommand, Exec: append([]string{r.Path}, r.Args...)}, nil
 	}
+
 	c := app.Check{Type: app.CheckPort}
 	for i := 0; i+1 < len(r.Args); i += 2 {
 		value := r.Args[i+1]
@@ -298,7 +318,8 @@ func lrpCheck(monitor json.RawMessage) (app.Check, error) {
 		case "port":
 			c.Port, err = strconv.Atoi(value)
 		case "uri":
-			c.Type, c.Path = app.CheckHTTP, value
+			c.Type = app.CheckHTTP
+			c.Path = value
 		case "timeout":
 			err = c.Timeout.UnmarshalText([]byte(value))
 		}
@@ -306,6 +327,7 @@ func lrpCheck(monitor json.RawMessage) (app.Check, error) {
 			return c, app.Invalid("monitor: invalid value %.100q for %.100q", value, r.Args[i])
 		}
 	}
+
 	return c, nil
 }
 

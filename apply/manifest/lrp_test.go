@@ -26,10 +26,12 @@ func TestParseLRP(t *testing.T) {
   "routes": {"cf-router": [{"hostnames": ["web.local.lattice.cf", "www.example.com/shop"], "port": 8080}],
     "diego-ssh": {}, "tcp-router": []}
 }`
+
 	s, unused, err := manifest.ParseLRP([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := app.App{
 		Name: "web", Spec: app.Spec{
 			Image: "cloudfoundry/lattice-app:v1", Command: []string{"/lattice-app", "--quiet", "x y"}, Dir: "/srv", User: "vcap",
@@ -102,10 +104,12 @@ func TestRestrictionsOfAnLRP(t *testing.T) {
 			`"action":{"run":{"path":"sh","user":"ann","resource_limits":{"nofile":64,"nproc":32}}}}`))
 		return s.App, err
 	}
+
 	a, err := parse(`"egress_rules":[{"protocol":"all","destinations":["0.0.0.0/0"]}],`)
 	if err != nil || a.User != "ann" || a.Ulimits["nofile"].Hard != 64 || a.PIDsLimit != 32 {
 		t.Errorf("got %+v, %v", a, err)
 	}
+
 	for name, more := range map[string]string{
 		"egress_rules":      `"egress_rules":[{"protocol":"tcp","destinations":["0.0.0.0/0"],"ports":[443]}],`,
 		"route_service_url": `"routes":{"cf-router":[{"hostnames":["w"],"route_service_url":"https://login.example.com"}]},`,

@@ -62,6 +62,7 @@ func Parse(data []byte) (apps []Spec, drains []app.LogDrain, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, doc := range docs {
 		if yaml.HasField(doc, "apps") || yaml.HasField(doc, "log_drains") {
 			var d struct {
@@ -71,6 +72,7 @@ func Parse(data []byte) (apps []Spec, drains []app.LogDrain, err error) {
 			if err := yaml.Decode(doc, &d); err != nil {
 				return nil, nil, err
 			}
+
 			drains = append(drains, d.LogDrains...)
 			for i := range d.Apps {
 				if apps, err = appendSpec(apps, &d.Apps[i]); err != nil {
@@ -79,6 +81,7 @@ func Parse(data []byte) (apps []Spec, drains []app.LogDrain, err error) {
 			}
 			continue
 		}
+
 		if apps, err = appendSpec(apps, doc); err != nil {
 			return nil, nil, err
 		}
@@ -106,11 +109,13 @@ func appendSpec(all []Spec, node *yaml.Node) ([]Spec, error) {
 	if s.App.Name == "" {
 		return nil, app.Invalid("line %d: an app has no name: add name: NAME", node.Line)
 	}
+
 	for _, key := range readOnlyFields {
 		if yaml.HasField(node, key) {
 			return nil, app.Invalid("line %d: %s of app %.100q is set by the brain: remove it", node.Line, key, s.App.Name)
 		}
 	}
+
 	if unused := s.App.UnusedVolumeSettings(); len(unused) > 0 {
 		return nil, app.Invalid("line %d: app %.100q has settings for the volume %.100q, which it doesn't mount: "+
 			"correct the name, or use %q for all of its volumes", node.Line, s.App.Name, unused[0], app.AllVolumes)
@@ -120,10 +125,12 @@ func appendSpec(all []Spec, node *yaml.Node) ([]Spec, error) {
 	} else if *f != (app.Follow{}) {
 		f.Tags = app.FollowTags(cmp.Or(f.Tags, app.FollowTag))
 	}
+
 	s.UnsetEnv = nullFields(node, "env")
 	for _, name := range s.UnsetEnv {
 		delete(s.App.Env, name)
 	}
+
 	s.App = s.App.WithDefaults()
 	return append(all, s), nil
 }
@@ -165,6 +172,7 @@ func nullFields(node *yaml.Node, key string) []string {
 			}
 		}
 	}
+
 	slices.Sort(names)
 	return names
 }

@@ -60,6 +60,7 @@ apps:
   name: two
   env: {A: "1"}
 `
+
 	specs, _, err := manifest.Parse([]byte(text))
 	if err != nil {
 		t.Fatal(err)
@@ -67,11 +68,13 @@ apps:
 	if len(specs) != 3 {
 		t.Fatalf("got %d apps, want 3", len(specs))
 	}
+
 	web := specs[0]
 	wantEnv := map[string]string{"VERSION": "1.10", "FLAG": "yes", "HEX": "0x10", "QUOTED": "a: b", "LINES": "one\ntwo\n", "EMPTY": ""}
 	if !reflect.DeepEqual(web.App.Env, wantEnv) || !reflect.DeepEqual(web.UnsetEnv, []string{"LATER", "NULL"}) {
 		t.Errorf("got env %q and %q", web.App.Env, web.UnsetEnv)
 	}
+
 	want := app.App{
 		Name: "web", Spec: app.Spec{
 			Image: "nginx:1.29", MemoryMB: 256, Env: wantEnv, Ports: []int{80, 9090},
@@ -82,6 +85,7 @@ apps:
 	if !reflect.DeepEqual(web.App, want) || !web.HasInstances {
 		t.Errorf("got  %+v\nwant %+v", web.App, want)
 	}
+
 	one, two := specs[1], specs[2]
 	if one.App.Instances != 1 || one.HasInstances || one.App.MemoryMB != 0 {
 		t.Errorf("got %+v, want one instance that is not the file's matter, and no limit", one)
@@ -139,6 +143,7 @@ func TestParseIsBounded(t *testing.T) {
 		p := string(c - 1)
 		text += string(c) + ": &" + string(c) + " [" + strings.Repeat("*"+p+",", 8) + "*" + p + "]\n"
 	}
+
 	if _, _, err := manifest.Parse([]byte("name: web\ncommand: *l\n" + text)); err == nil {
 		t.Error("got no error")
 	}
@@ -158,16 +163,21 @@ func TestWriteRoundTrip(t *testing.T) {
 		}, Scale: app.Scale{Instances: 2}, Routing: app.Routing{NoRoutes: true},
 		AppStatus: app.AppStatus{Revision: 7, Stopped: true}, ApplySet: "shop",
 	}.WithDefaults()
+
 	text, err := manifest.Write([]app.App{a, {Name: "b", Spec: app.Spec{Image: "x"}}}, true)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("\n%s", text)
 	specs, _, err := manifest.Parse(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.Revision, a.Stopped, a.ApplySet = 0, false, ""
+
+	a.Revision = 0
+	a.Stopped = false
+	a.ApplySet = ""
 	if !reflect.DeepEqual(specs[0].App, a) {
 		t.Errorf("got  %+v\nwant %+v", specs[0].App, a)
 	}
@@ -184,23 +194,28 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte("name: web\nimage: x\nenv: {A: 1.10, B: }\n"))
 	f.Add([]byte("apps:\n- &a {name: a}\n- {<<: *a, name: b, check: {type: http}}\n"))
 	f.Add([]byte(`{"name":"x","routes":[{"host":"a","port":1}],"start_timeout":"3s"}`))
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		specs, _, err := manifest.Parse(data)
 		if err != nil {
 			return
 		}
+
 		var apps []app.App
 		for _, s := range specs {
 			apps = append(apps, s.App)
 		}
+
 		text, err := manifest.Write(apps, true)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		again, _, err := manifest.Parse(text)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, text)
 		}
+
 		for i, s := range again {
 			if want := specs[i].App; !reflect.DeepEqual(normalize(s.App), normalize(want)) {
 				t.Fatalf("got  %+v\nwant %+v\n%s", s.App, want, text)

@@ -38,6 +38,7 @@ func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 	if err := errors.Join(json.Unmarshal(text, &r), json.Unmarshal(text, &fields)); err != nil {
 		return t, nil, err
 	}
+
 	known := []string{"task_guid", "rootfs", "action", "env", "cpu_weight", "memory_mb",
 		"disk_mb", "privileged", "result_file", "completion_callback_url", "egress_rules"}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
@@ -48,9 +49,11 @@ func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 			return t, nil, fmt.Errorf("unknown field %q in a Receptor task", name)
 		}
 	}
+
 	if err := r.Egress.check(); err != nil {
 		return t, nil, err
 	}
+
 	t = app.Task{Name: r.GUID, TaskOptions: app.TaskOptions{ResultFile: r.ResultFile, CallbackURL: r.Callback}}
 	t.App = app.App{Name: r.GUID, Scale: app.Scale{Instances: 1}, Spec: app.Spec{
 		MemoryMB: r.MemoryMB, DiskMB: r.DiskMB, CPUWeight: r.CPUWeight, Privileged: r.Privileged, Env: map[string]string{},
@@ -58,9 +61,11 @@ func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 	for _, v := range r.Env {
 		t.App.Env[v.Name] = v.Value
 	}
+
 	if t.App.Image, err = lrpImage(r.RootFS); err != nil {
 		return t, nil, err
 	}
+
 	err = receptorAction(&t, r.Action, &ignored)
 	return t, ignored, err
 }
@@ -70,6 +75,7 @@ func receptorAction(t *app.Task, action map[string]json.RawMessage, ignored *[]s
 	if len(action) != 1 {
 		return errors.New(`"action" must be an object with exactly one action`)
 	}
+
 	for kind, body := range action {
 		switch kind {
 		case "run":
@@ -90,6 +96,7 @@ func receptorAction(t *app.Task, action map[string]json.RawMessage, ignored *[]s
 			return fmt.Errorf("action %q is not supported: a task has one \"run\" action, optionally inside \"timeout\"", kind)
 		}
 	}
+
 	return nil
 }
 
@@ -104,6 +111,7 @@ func receptorRun(t *app.Task, body json.RawMessage, ignored *[]string) error {
 	if run.Path == "" {
 		return errors.New(`the action "run" has no path`)
 	}
+
 	if run.Source != "" {
 		*ignored = append(*ignored, "action.run.log_source")
 	}

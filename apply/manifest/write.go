@@ -28,6 +28,7 @@ func Write(apps []app.App, showEnv bool) ([]byte, error) {
 		}
 		out.Write(b)
 	}
+
 	return out.Bytes(), nil
 }
 
@@ -40,10 +41,12 @@ func WriteJSON(apps []app.App, showEnv bool) ([]byte, error) {
 			return nil, fmt.Errorf("write the app %q: %w", a.Name, err)
 		}
 	}
+
 	b, err := encode(map[string]any{"apps": list})
 	if err != nil {
 		return nil, err
 	}
+
 	var out bytes.Buffer
 	err = json.Indent(&out, b, "", "  ")
 	return append(out.Bytes(), '\n'), err
@@ -59,19 +62,23 @@ func encodeApp(a app.App, showEnv bool) ([]byte, error) {
 	for _, name := range a.UnusedVolumeSettings() { // of volumes that an update or a rollback has unmounted
 		delete(a.VolumeSettings, name)
 	}
+
 	usual := app.App{Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}}.WithDefaults()
 	was, is := reflect.ValueOf(usual), reflect.ValueOf(a)
 	out := []byte("{")
 	for _, f := range yaml.JSONFields(is.Type()) {
-		name, value := f.Name, is.FieldByIndex(f.Index)
+		name := f.Name
+		value := is.FieldByIndex(f.Index)
 		always := name == "name" || name == "image" || name == "instances"
-		if slices.Contains(readOnlyFields, name) || !always && equalValues(value, was.FieldByIndex(f.Index)) {
+		if slices.Contains(readOnlyFields, name) || (!always && equalValues(value, was.FieldByIndex(f.Index))) {
 			continue
 		}
+
 		v := value.Interface()
 		if name == "env" && !showEnv {
 			v = withoutValues(a.Env)
 		}
+
 		b, err := encode(v)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -82,6 +89,7 @@ func encodeApp(a app.App, showEnv bool) ([]byte, error) {
 		out = append(append(append(out, '"'), name...), `":`...)
 		out = append(out, b...)
 	}
+
 	return append(out, '}'), nil
 }
 

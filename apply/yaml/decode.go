@@ -37,7 +37,9 @@ type Node = yaml.Node
 func Documents(data []byte) ([]*Node, error) {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	var docs []*Node
-	sizes, added := map[*Node]size{}, 0
+	sizes := map[*Node]size{}
+	added := 0
+
 	for {
 		var doc Node
 		err := dec.Decode(&doc)
@@ -49,11 +51,14 @@ func Documents(data []byte) ([]*Node, error) {
 		case len(doc.Content) == 0 || IsNull(doc.Content[0]):
 			continue
 		}
+
 		s := expandedSize(doc.Content[0], sizes)
 		if s.nodes > maxNodes {
 			return nil, fmt.Errorf("%w to more than %d values", errAliases, maxNodes)
 		}
-		if added += s.added; added > maxAliasBytes {
+
+		added += s.added
+		if added > maxAliasBytes {
 			return nil, fmt.Errorf("%w to more than %d MiB: use fewer, or split the file", errAliases, maxAliasBytes>>20)
 		}
 		docs = append(docs, doc.Content[0])
@@ -93,11 +98,13 @@ func expandedSize(n *Node, anchors map[*Node]size) size {
 		}
 		return size{s.nodes, s.bytes, s.bytes}
 	}
+
 	total := size{nodes: 1, bytes: nodeBytes + len(n.Value)}
 	for _, c := range n.Content {
 		s := expandedSize(c, anchors)
 		total = size{min(total.nodes+s.nodes, maxNodes+1), min(total.bytes+s.bytes, maxAliasBytes+1), min(total.added+s.added, maxAliasBytes+1)}
 	}
+
 	if n.Anchor != "" {
 		anchors[n] = total
 	}
@@ -122,6 +129,7 @@ func Fields(n *Node) []Field {
 	if n.Kind != yaml.MappingNode {
 		return nil
 	}
+
 	var merged, own []Field
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
@@ -129,14 +137,17 @@ func Fields(n *Node) []Field {
 			own = append(own, Field{key, resolveAlias(value)})
 			continue
 		}
+
 		from := []*Node{value}
 		if v := resolveAlias(value); v.Kind == yaml.SequenceNode {
 			from = v.Content
 		}
+
 		for i := len(from) - 1; i >= 0; i-- { // the first one wins
 			merged = append(merged, Fields(from[i])...)
 		}
 	}
+
 	return append(merged, own...)
 }
 
@@ -194,6 +205,7 @@ func (d decoder) decodeValue(n *Node, v reflect.Value, what string) error {
 		f.Tags = n.Value
 		return nil
 	}
+
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
@@ -211,6 +223,7 @@ func (d decoder) decodeValue(n *Node, v reflect.Value, what string) error {
 		v.SetString(n.Value)
 		return nil
 	}
+
 	if d.isLoose() && n.Kind == yaml.ScalarNode {
 		n = &Node{Kind: n.Kind, Line: n.Line, Value: cmp.Or(booleans[strings.ToLower(n.Value)], n.Value)}
 	}
@@ -250,9 +263,10 @@ func (d decoder) decodeStruct(n *Node, v reflect.Value, what string) error {
 	if err := checkDuplicates(n); err != nil && !d.isLoose() {
 		return err
 	}
+
 	for _, f := range Fields(n) {
 		known := JSONFields(v.Type())
-		i := slices.IndexFunc(known, func(k JSONField) bool { return k.Name == f.Key.Value || k.Former != "" && k.Former == f.Key.Value })
+		i := slices.IndexFunc(known, func(k JSONField) bool { return k.Name == f.Key.Value || (k.Former != "" && k.Former == f.Key.Value) })
 		if i < 0 && d.isLoose() {
 			i = slices.IndexFunc(known, func(k JSONField) bool {
 				return strings.ReplaceAll(k.Name, "_", "-") == strings.ReplaceAll(f.Key.Value, "_", "-")
@@ -265,12 +279,14 @@ func (d decoder) decodeStruct(n *Node, v reflect.Value, what string) error {
 		if i < 0 {
 			return app.Invalid("line %d: unknown field %.100q: it must be one of %s", f.Key.Line, f.Key.Value, strings.Join(d.listed(known), ", "))
 		}
+
 		field := v.FieldByIndex(known[i].Index)
 		field.SetZero() // don't mix it with a merged value
 		if err := d.decodeValue(f.Value, field, f.Key.Value); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -281,6 +297,7 @@ func (d decoder) decodeMap(n *Node, v reflect.Value, what string) error {
 	if err := checkDuplicates(n); err != nil && !d.isLoose() {
 		return err
 	}
+
 	v.Set(reflect.MakeMap(v.Type()))
 	for _, f := range Fields(n) {
 		e := reflect.New(v.Type().Elem()).Elem()
@@ -296,6 +313,7 @@ func (d decoder) decodeSlice(n *Node, v reflect.Value, what string) error {
 	if n.Kind != yaml.SequenceNode {
 		return typeError(n, what, "a list")
 	}
+
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
 	for i, c := range n.Content {
 		if err := d.decodeValue(c, v.Index(i), what); err != nil {
@@ -336,7 +354,8 @@ type JSONField struct {
 func JSONFields(t reflect.Type) []JSONField {
 	var all []JSONField
 	for _, f := range reflect.VisibleFields(t) {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !f.Anonymous {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if !f.Anonymous {
 			all = append(all, JSONField{name, f.Tag.Get("former"), f.Index})
 		}
 	}

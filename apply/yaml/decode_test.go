@@ -27,7 +27,7 @@ func TestAliasesAreLimited(t *testing.T) {
 		{"an alias of itself", "a: &a [*a]", false},
 	} {
 		_, err := yaml.Documents([]byte(tt.file))
-		if tt.ok != (err == nil) || !tt.ok && !errors.Is(err, app.ErrInvalid) || tt.ok != (yaml.CheckAliases([]byte(tt.file)) == nil) {
+		if tt.ok != (err == nil) || (!tt.ok && !errors.Is(err, app.ErrInvalid)) || tt.ok != (yaml.CheckAliases([]byte(tt.file)) == nil) {
 			t.Errorf("%s: got %v, want accepted: %v", tt.name, err, tt.ok)
 		}
 	}
@@ -38,6 +38,7 @@ func TestDecodeLoosely(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got struct {
 		Count int        `json:"max-count"`
 		On    bool       `json:"on"`
@@ -45,6 +46,7 @@ func TestDecodeLoosely(t *testing.T) {
 		Inner []struct{} `json:"inner"`
 		Free  yaml.Node  `json:"free"`
 	}
+
 	unknown, err := yaml.DecodeLoosely(docs[0], &got)
 	if err != nil || got.Count != 2 || !got.On || got.Name != "b" || strings.Join(unknown, " ") != "inner.x y" {
 		t.Errorf("got %+v, %q, %v", got, unknown, err)

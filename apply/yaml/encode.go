@@ -27,6 +27,7 @@ func FromJSON(data []byte) ([]byte, error) {
 	if err := yaml.Unmarshal(data, &n); err != nil { // JSON is YAML in flow style
 		return nil, err
 	}
+
 	useBlockStyle(&n)
 	var out bytes.Buffer
 	enc := yaml.NewEncoder(&out)
@@ -37,7 +38,7 @@ func FromJSON(data []byte) ([]byte, error) {
 
 // useBlockStyle removes braces and unnecessary quotes.
 func useBlockStyle(n *yaml.Node) {
-	if n.Kind != yaml.ScalarNode || plainText.MatchString(n.Value) && !reservedWords.MatchString(n.Value) {
+	if n.Kind != yaml.ScalarNode || (plainText.MatchString(n.Value) && !reservedWords.MatchString(n.Value)) {
 		n.Style = 0
 	}
 	if IsNull(n) {
@@ -54,7 +55,8 @@ func ToJSON(n *Node) ([]byte, error) {
 	if n.Decode(&v) == nil {
 		var out bytes.Buffer
 		enc := json.NewEncoder(&out)
-		if enc.SetEscapeHTML(false); enc.Encode(v) == nil {
+		enc.SetEscapeHTML(false)
+		if enc.Encode(v) == nil {
 			return bytes.TrimSpace(out.Bytes()), nil
 		}
 	}

@@ -18,6 +18,7 @@ func TestFromJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := yaml.FromJSON(data)
 	if err != nil {
 		t.Fatal(err)
@@ -25,10 +26,12 @@ func TestFromJSON(t *testing.T) {
 	if !strings.Contains(string(text), `a: "yes"`) {
 		t.Errorf("got\n%s\nwant quotes around yes", text)
 	}
+
 	docs, err := yaml.Documents(text)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got map[string]string
 	if err := yaml.Decode(docs[0], &got); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, %v, want %q from\n%s", got, err, want, text)

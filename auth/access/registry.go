@@ -20,10 +20,12 @@ func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 	if who, isInternal, err := server.InternalCallerOf(r); isInternal {
 		return registry.Caller{Principal: who}, err
 	}
+
 	_, token, ok := r.BasicAuth()
 	if !ok {
 		token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	}
+
 	switch {
 	case r.Header.Get(app.BuildHeader) != "": // first, because it comes with the certificate of the build's cell
 		t, err := d.buildByToken(token, task)
@@ -47,6 +49,7 @@ func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 	case token == "":
 		return registry.Caller{}, app.Unauthorized("log in with any user name and your token as the password")
 	}
+
 	role, err := d.Role(token)
 	who := app.Principal{ID: app.AdminName, Name: app.AdminName, Role: role}
 	if err != nil {

@@ -21,11 +21,13 @@ func TestRegistryCaller(t *testing.T) {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
+
 	_, join, err1 := secrets.CreateToken(app.Owner{}, time.Hour, 1)
 	_, viewer, err2 := users.Add("vic", app.RoleViewer, nil, "")
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
+
 	d := access.New(secrets, users, nil)
 	builds := map[string]app.Task{
 		"runs":  {Name: "runs", TaskOptions: app.TaskOptions{Build: &app.Build{}}},
@@ -46,12 +48,14 @@ func TestRegistryCaller(t *testing.T) {
 		{what: "a build with the admin token", token: string(secrets.Admin()), build: true},
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/v2/", nil)
-		if r.SetBasicAuth("any", tt.token); tt.build {
+		r.SetBasicAuth("any", tt.token)
+		if tt.build {
 			r.Header.Set(app.BuildHeader, "1")
 		}
+
 		who, err := d.RegistryCaller(r, func(name string) (app.Task, error) { return builds[name], nil })
-		if tt.want == "" && !errors.Is(err, app.ErrUnauthorized) ||
-			tt.want != "" && (err != nil || who.Name != tt.want || !who.CanEdit() != tt.readOnly) {
+		if (tt.want == "" && !errors.Is(err, app.ErrUnauthorized)) ||
+			(tt.want != "" && (err != nil || who.Name != tt.want || !who.CanEdit() != tt.readOnly)) {
 			t.Errorf("%s: got %+v, %v", tt.what, who, err)
 		}
 	}

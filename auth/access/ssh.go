@@ -12,10 +12,12 @@ func (d Directory) SSHUserByToken(token string) (sshd.User, error) {
 	if role, err := d.secrets.Role(token); err == nil && role == app.RoleAdmin {
 		return d.SSHUserByName(app.AdminName)
 	}
+
 	user, err := d.users.ByToken(token)
 	if err != nil {
 		return sshd.User{}, err
 	}
+
 	g, err := d.SSHUserByName(user.Name)
 	g.CheckAccess = func() error { return d.checkSSHAccess(user.Name, user) }
 	return g, err

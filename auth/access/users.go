@@ -125,10 +125,12 @@ func (d Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error
 		user, err := d.users.SetRights(name, after.Role, after.Projects)
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
+
 	if r.Password != "" {
 		user, err := d.users.SetPassword(name, auth.Secret(r.Password))
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
+
 	user, secret, err := d.users.NewToken(name)
 	if err != nil {
 		return api.NewUser{}, err

@@ -209,10 +209,12 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err := a.restoreInstances(ctx); err != nil {
 		return err
 	}
+
 	a.inheritLeases()
 	if err := a.cfg.Volumes.UnmountUnused(); err != nil {
 		a.cfg.Log.Warn("volume is still mounted", "err", err)
 	}
+
 	a.deleteUnusedSecrets()
 	var loops sync.WaitGroup
 	loops.Go(func() { a.watchDesiredState(ctx) })
@@ -234,6 +236,7 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 	if err != nil {
 		a.cfg.Log.Error("some instances can't be restored; their containers are kept for when the brain says what they are", "err", err)
 	}
+
 	damaged := err != nil
 	if all, ok := err.(interface{ Unwrap() []error }); ok {
 		a.damaged = map[string]string{}
@@ -243,6 +246,7 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 			}
 		}
 	}
+
 	found, err := a.cfg.Runtime.List(ctx)
 	if err != nil {
 		return fmt.Errorf("restore containers: %w", err)
@@ -250,10 +254,12 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 	if a.foundKept, err = a.cfg.Runtime.ListKept(ctx); err != nil {
 		return fmt.Errorf("restore containers: %w", err)
 	}
+
 	known := map[string]bool{}
 	for _, rec := range recs {
 		known[rec.GUID] = true
 	}
+
 	for _, c := range found {
 		switch {
 		case known[c.GUID]:
@@ -266,8 +272,10 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 			}
 		}
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	var restored []*instance
 	for _, rec := range recs {
 		left := lifecycle.FoundNothing
@@ -285,9 +293,11 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 		a.joinSleepGroup(in)
 		restored = append(restored, in)
 	}
+
 	for _, in := range restored { // only now does each know its whole group
 		a.addInstance(ctx, in)
 	}
+
 	a.changed()
 	return nil
 }
@@ -345,6 +355,7 @@ func (a *Agent) watchDesiredState(ctx context.Context) {
 			a.setConnected(true)
 			return nil
 		})
+
 		if ctx.Err() == nil {
 			a.setConnected(false)
 			a.cfg.Log.Log(ctx, level, "lost connection to the brain, instances keep running", "err", err)
@@ -361,19 +372,23 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 	if err := a.cfg.Volumes.SetDesired(w.Volumes); err != nil { // before instances look at it
 		a.cfg.Log.Error("can't save the desired state of volumes", "err", err)
 	}
+
 	a.cfg.Leases.SetDesired(w.Volumes)
 	if a.cfg.SetDraining != nil {
 		a.cfg.SetDraining(w.Draining)
 	}
+
 	a.cfg.PrivateNetwork.Join(ctx, w.Network)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	a.domain = w.Domain
 	a.reportInterval.Store(int64(w.ReportInterval))
 	a.volumeClaims.setToDelete(w.DeleteVolumes)
 	a.volumeClaims.setRetired(a.retiredInstances(w)) // before their successors start
 	a.requestPrune(w.PruneImages)
 	a.setStandbyImages(w.StandbyImages)
+
 	wanted := make(map[string]bool, len(w.Assignments))
 	for _, as := range slices.Concat(w.Assignments, w.Stopped, w.Tasks) {
 		wanted[as.ID] = true
@@ -385,6 +400,7 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 		a.joinSleepGroup(in)
 		a.addInstance(ctx, in)
 	}
+
 	for id, in := range a.instances {
 		if !wanted[id] {
 			in.send(lifecycle.Unassigned{Store: w.StoreID})
@@ -393,6 +409,7 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 			in.send(lifecycle.Discarded{})
 		}
 	}
+
 	a.removeUnownedKept(ctx)
 	a.changed()
 }
@@ -404,11 +421,13 @@ func (a *Agent) newRecord(store string, as wire.Assignment) lifecycle.Record {
 	if a.damaged[as.ID] == "" {
 		return rec
 	}
+
 	delete(a.damaged, as.ID)
 	i := slices.IndexFunc(a.unrecorded, func(c cells.Container) bool { return c.App == as.App.Name && c.Index == as.Index })
 	if i < 0 {
 		return rec
 	}
+
 	rec.Adopt(a.unrecorded[i])
 	a.unrecorded = slices.Delete(a.unrecorded, i, i+1)
 	a.restoreVolumeClaims(as)

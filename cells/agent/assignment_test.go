@@ -44,12 +44,14 @@ func TestStopGraceOfRunningInstance(t *testing.T) {
 		b.work <- appWork(10*time.Second, false)
 		b.waitFor(t, "runs", inState(app.Running))
 		b.work <- appWork(time.Minute, false)
+
 		if restart {
 			b.sendAndWait(appWork(time.Minute, false))
 			stop()
 			b, _ = runAgent(t, h)
 			b.waitFor(t, "still runs", inState(app.Running))
 		}
+
 		b.work <- wire.CellDesiredState{StoreID: "s"}
 		b.waitFor(t, "is stopped", gone)
 		if h.grace != time.Minute || h.starts != 1 {
@@ -64,11 +66,13 @@ func TestLateImageVolumeIsKept(t *testing.T) {
 	h := &fakeHost{dir: t.TempDir(), apps: true, volumes: t.TempDir(), containers: map[string]*cells.Exit{}}
 	b, _ := runAgent(t, h)
 	w := appWork(time.Second, true)
-	w.Assignments[0].App.Volumes, w.Assignments[0].Volumes = nil, nil
+	w.Assignments[0].App.Volumes = nil
+	w.Assignments[0].Volumes = nil
 	b.work <- w
 	b.waitFor(t, "runs", inState(app.Running))
 	late := appWork(time.Second, false)
-	late.Assignments[0].App.Volumes, late.Assignments[0].App.ImageVolumes = nil, []string{"/data"}
+	late.Assignments[0].App.Volumes = nil
+	late.Assignments[0].App.ImageVolumes = []string{"/data"}
 	late.Assignments[0].Volumes = []app.AssignedVolume{{ID: "aaaaaaaa", Name: "path_data"}}
 	b.sendAndWait(late)
 	b.work <- wire.CellDesiredState{StoreID: "s"}
@@ -86,6 +90,7 @@ func TestLostVolumeIsNotReplaced(t *testing.T) {
 	b.work <- appWork(time.Second, false)
 	b.waitFor(t, "runs", inState(app.Running))
 	b.sendAndWait(appWork(time.Second, true))
+
 	dirs, err := filepath.Glob(filepath.Join(h.volumes, "*aaaaaaaa*"))
 	if err != nil || len(dirs) != 1 {
 		t.Fatalf("directories of the volume: %v %v", dirs, err)
@@ -93,6 +98,7 @@ func TestLostVolumeIsNotReplaced(t *testing.T) {
 	if err := os.Remove(dirs[0]); err != nil {
 		t.Fatal(err)
 	}
+
 	h.exit(1)
 	b.waitFor(t, "is missed", func(in *app.Instance) bool {
 		return in != nil && in.State == app.Crashed && strings.Contains(in.Reason, "is missing on cell c")

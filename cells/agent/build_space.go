@@ -51,6 +51,7 @@ func (in *instance) watchBuildRoom(ctx context.Context, s *lifecycle.State) erro
 		}
 		in.send(lifecycle.DiskPressure{})
 	}
+
 	return ctx.Err()
 }
 

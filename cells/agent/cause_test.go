@@ -71,15 +71,18 @@ func TestCauses(t *testing.T) {
 			h := &appHost{fakeHost: &fakeHost{apps: true, dir: t.TempDir(), containers: map[string]*cells.Exit{}, startErr: tt.broken}}
 			h.fails.Store(tt.fails)
 			b, _ := agentWith(t, h.fakeHost, h)
+
 			a := spec
 			if tt.change != nil {
 				tt.change(&a)
 			}
+
 			b.work <- wire.CellDesiredState{StoreID: "s", Assignments: []wire.Assignment{{ID: "p", App: a}}}
 			if tt.then != nil {
 				b.waitFor(t, "runs", inState(app.Running))
 				tt.then(h)
 			}
+
 			in := b.waitFor(t, "says why", func(in *app.Instance) bool { return in != nil && in.Reason != "" })
 			if in.Cause != tt.cause {
 				t.Errorf("got the cause %q of %q, want %q", in.Cause, in.Reason, tt.cause)

@@ -62,6 +62,7 @@ func causeOf(err error) app.Cause {
 	case errors.Is(err, cells.ErrCommand):
 		return app.CauseCommand
 	}
+
 	return ""
 }
 
@@ -84,6 +85,7 @@ func exitReason(e cells.Exit, memoryMB int) string {
 	case e.Code > 128 && unix.SignalName(unix.Signal(e.Code-128)) != "":
 		return fmt.Sprintf("killed by %s (exit code %d)", unix.SignalName(unix.Signal(e.Code-128)), e.Code)
 	}
+
 	return fmt.Sprintf("exited with code %d", e.Code)
 }
 

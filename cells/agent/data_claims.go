@@ -30,6 +30,7 @@ func claimsOf(as wire.Assignment) []claim {
 			}
 			c.volume = assigned.ID
 		}
+
 		if d.Kind == app.DataVolume || d.Writable() {
 			all = append(all, c)
 		}

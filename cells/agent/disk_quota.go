@@ -50,6 +50,7 @@ func (in *instance) enforceDiskQuota(ctx context.Context, s *lifecycle.State) er
 		} // other errors: the container is ending, or the next scan will succeed
 		d = nextDiskScan(took, a.DiskMB > 0)
 	}
+
 	return ctx.Err()
 }
 
@@ -62,6 +63,7 @@ func (in *instance) scanDisk(ctx context.Context, guid string) (used int64, took
 	case <-ctx.Done():
 		return 0, 0, ctx.Err()
 	}
+
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, diskScanTimeout)
 	defer cancel()
@@ -86,7 +88,8 @@ func (in *instance) measureUsage(ctx context.Context) {
 func nextDiskScan(took time.Duration, limited bool) time.Duration {
 	least, most := minDiskScanInterval, maxDiskScanInterval
 	if !limited {
-		least, most = unlimitedDiskScanInterval, maxUnlimitedScanInterval
+		least = unlimitedDiskScanInterval
+		most = maxUnlimitedScanInterval
 	}
 	return min(max(took*diskScanPauseFactor, least), most)
 }

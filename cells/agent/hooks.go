@@ -63,6 +63,7 @@ func (in *instance) runHooks(ctx context.Context, kind string, hooks []app.Hook,
 			return failure
 		}
 	}
+
 	return ""
 }
 
@@ -86,15 +87,18 @@ func (in *instance) runHook(ctx context.Context, name string, h app.Hook, start 
 		last <- cmp.Or(stderr, stdout)
 		_, _ = p.Wait() // it may only have closed its output
 	}()
+
 	code, err := p.Wait()
 	if err = cmp.Or(ctx.Err(), err); err != nil {
 		return err
 	}
+
 	said := ""
 	select {
 	case said = <-last:
 	case <-time.After(hookOutputTimeout):
 	}
+
 	if code != 0 {
 		return fmt.Errorf("exit code %d: %s", code, cmp.Or(said, "no output"))
 	}
@@ -112,7 +116,9 @@ func (in *instance) logHookOutput(name string, r io.Reader) (last string) {
 			}
 			return last
 		}
-		if last = cmp.Or(health.LastLine(string(line)), last); n < maxHookLines {
+
+		last = cmp.Or(health.LastLine(string(line)), last)
+		if n < maxHookLines {
 			in.logEvent(app.SourceCell, name+": "+string(line))
 		}
 	}

@@ -17,6 +17,7 @@ func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error)
 	if lack := a.UnmetHostResource(allowed); lack != "" {
 		return nil, fmt.Errorf("this cell lacks %s", lack)
 	}
+
 	var mounts []cells.HostMount
 	for _, v := range a.Volumes {
 		if v.IsHostPath() {
@@ -26,6 +27,7 @@ func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error)
 			})
 		}
 	}
+
 	slices.SortFunc(mounts, func(x, y cells.HostMount) int { return strings.Compare(x.Path, y.Path) })
 	return mounts, nil
 }
@@ -33,17 +35,20 @@ func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error)
 // reserveNetwork reserves an address and host ports for a container. In the host's network, it
 // uses the host's address and ports.
 func (in *instance) reserveNetwork(ctx context.Context, guid string, ports []int) (cells.Attachment, error) {
-	a, cfg := in.assignment().App, in.agent.cfg
+	a := in.assignment().App
+	cfg := in.agent.cfg
 	if a.NetworkOf != "" {
 		return in.joinNetwork(ctx, guid, ports)
 	}
 	if !a.HostNetwork {
 		return cfg.Network.Reserve(guid, a.Name, ports)
 	}
+
 	ip, err := netip.ParseAddr(in.agent.host())
 	if err != nil {
 		return cells.Attachment{}, err
 	}
+
 	l := cells.Attachment{GUID: guid, App: a.Name, IP: ip, Ports: []app.PortMapping{}, HostNetwork: true}
 	for _, port := range ports {
 		l.Ports = append(l.Ports, app.PortMapping{Container: port, Host: port})

@@ -20,12 +20,14 @@ func (a *Agent) runImageGC(ctx context.Context) {
 	if a.cfg.Images == nil {
 		return
 	}
+
 	a.cfg.Disk.Add(diskspace.Cleaner{Dir: a.cfg.Dir, Cost: diskspace.Copy, Clean: func(ctx context.Context, enough func() bool) {
 		a.deleteImages(ctx, cells.ImageGCPolicy{UnusedFor: a.cfg.ImageAge, DiskFull: func() bool { return !enough() }})
 	}})
 	a.cfg.Disk.Add(diskspace.Cleaner{Dir: a.cfg.Dir, Cost: diskspace.Cache, Clean: func(context.Context, func() bool) { a.emptyBuildCache() }})
 	tick := time.NewTicker(imageGCInterval)
 	defer tick.Stop()
+
 	var cacheDue <-chan time.Time // nil unless the build cache is to be emptied
 	for {
 		select {
@@ -39,7 +41,8 @@ func (a *Agent) runImageGC(ctx context.Context) {
 			}
 			a.deleteImages(ctx, cells.ImageGCPolicy{UnusedFor: time.Duration(o.UnusedFor)})
 		case <-cacheDue:
-			if cacheDue = nil; a.emptyBuildCache() {
+			cacheDue = nil
+			if a.emptyBuildCache() {
 				cacheDue = time.After(time.Second)
 			}
 		}
@@ -73,6 +76,7 @@ func (a *Agent) emptyBuildCache() (inUse bool) {
 func (a *Agent) imagesInUse() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	all := slices.Clone(a.standbyImages)
 	for _, in := range a.instances {
 		a := &in.state().Assignment.App
@@ -90,11 +94,13 @@ func (a *Agent) requestPrune(o *wire.ImagePrune) {
 	if o == nil || o.At.Equal(a.lastPrune) { // the clocks of brains differ
 		return
 	}
+
 	a.lastPrune = o.At
 	next := *o
 	select {
 	case waiting := <-a.pruneRequests: // carry out both at once
-		next.UnusedFor, next.BuildCache = min(next.UnusedFor, waiting.UnusedFor), next.BuildCache || waiting.BuildCache
+		next.UnusedFor = min(next.UnusedFor, waiting.UnusedFor)
+		next.BuildCache = next.BuildCache || waiting.BuildCache
 	default:
 	}
 	a.pruneRequests <- next

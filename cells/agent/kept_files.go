@@ -49,18 +49,29 @@ func (in *instance) serveVisit(ctx context.Context, state *lifecycle.State) (err
 	if err != nil {
 		return err
 	}
-	p.guid, p.index = app.NewGUID(), state.Assignment.Index
+
+	p.guid = app.NewGUID()
+	p.index = state.Assignment.Index
 	p.attachment = cells.Attachment{GUID: p.guid, App: a.Name}
-	a.Command, a.Args, a.Devices = []string{cells.HelperPath, "idle"}, nil, nil
-	a.NoNetwork, a.Init, a.TTY, a.StdinOpen, a.Origin.Attached = true, nil, false, false, false
+	a.Command = []string{cells.HelperPath, "idle"}
+	a.Args = nil
+	a.Devices = nil
+	a.NoNetwork = true
+	a.Init = nil
+	a.TTY = false
+	a.StdinOpen = false
+	a.Origin.Attached = false
+
 	s, err := buildSpec(a, img, p)
 	if err != nil {
 		return err
 	}
+
 	s.Kept = in.id
 	if err := rt.Start(ctx, s); err != nil {
 		return err
 	}
+
 	v.use(p.guid)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runtimeTimeout)
 	defer cancel()

@@ -49,24 +49,30 @@ func (a *Agent) Restored() <-chan struct{} { return a.leases.restored }
 func (a *Agent) inheritLeases() {
 	defer a.leases.changed.Notify()
 	defer close(a.leases.restored)
+
 	a.leases.mu.Lock()
 	defer a.leases.mu.Unlock()
+
 	a.cfg.Leases.Inherit(func() map[string]time.Duration {
 		users := a.volumeUsers()
-		now, addresses := time.Now(), a.unrecordedAddresses()
+		now := time.Now()
+		addresses := a.unrecordedAddresses()
 		for _, u := range users {
 			if u.GUID != "" {
 				addresses = append(addresses, u.Attachment.IP)
 			}
 		}
+
 		gates, err := a.cfg.Gates.Gates(addresses)
 		if err != nil {
 			a.cfg.Log.Warn("the leases of the last process are unknown, so instances wait for new ones", "err", err)
 		}
-		a.leases.hasGates, a.leases.inherited = gates != nil || err != nil, map[netip.Addr]time.Time{}
+		a.leases.hasGates = gates != nil || err != nil
+		a.leases.inherited = map[netip.Addr]time.Time{}
 		for ip, left := range gates {
 			a.leases.inherited[ip] = now.Add(left)
 		}
+
 		byVolume := map[string]time.Duration{}
 		for _, u := range users {
 			for _, v := range u.Assignment.Volumes {
@@ -104,12 +110,15 @@ func (a *Agent) timeLeft(u *lifecycle.State) (left time.Duration, volume string)
 	for _, v := range u.Assignment.Volumes {
 		d, limited := a.cfg.Leases.Remaining(v.ID)
 		if a.cfg.Volumes.IsSuperseded(v.ID) { // asked second, because Volumes hears of an epoch first
-			d, limited = 0, true
+			d = 0
+			limited = true
 		}
 		if limited && (volume == "" || d < left) {
-			left, volume = d, v.Name
+			left = d
+			volume = v.Name
 		}
 	}
+
 	return left, volume
 }
 
@@ -128,12 +137,15 @@ func (a *Agent) EnforceLeases() (map[string]bool, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.changed.Notify()
-	used, gates := map[string]bool{}, map[netip.Addr]time.Time{}
+
+	used := map[string]bool{}
+	gates := map[netip.Addr]time.Time{}
 	for _, ip := range a.unrecordedAddresses() {
 		if until, ok := e.inherited[ip]; ok {
 			gates[ip] = until
 		}
 	}
+
 	for in, u := range a.volumeUsers() {
 		for _, v := range u.Assignment.Volumes {
 			can, seen := used[v.ID]
@@ -157,9 +169,11 @@ func (a *Agent) EnforceLeases() (map[string]bool, error) {
 			in.send(lease)
 		}
 	}
+
 	if len(gates) == 0 && !e.hasGates {
 		return used, nil
 	}
+
 	err := a.cfg.Gates.SetGates(gates)
 	e.hasGates = len(gates) > 0 || err != nil
 	return used, err
@@ -174,6 +188,7 @@ func (a *Agent) closeGate(u *lifecycle.State) error {
 		return fmt.Errorf("volume %s fails over automatically, which isn't safe with the host's network: "+
 			"turn off host_network, or set the volume's failover to manual", volume)
 	}
+
 	<-a.leases.restored
 	_, err := a.EnforceLeases()
 	return err
@@ -191,6 +206,7 @@ func (in *instance) awaitLease(ctx context.Context, waiting func(reason string))
 			told = true
 			waiting(lifecycle.NoLeaseReason(volume))
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():

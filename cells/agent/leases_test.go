@@ -87,19 +87,23 @@ func (h *leaseHost) run() (b *fakeBrain, stop func()) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	a := New(Config{
 		ID: "c", Dir: h.dir, Runtime: h, Network: h, Brain: b, Volumes: v, Leases: h, Gates: h, Log: slog.New(slog.DiscardHandler),
 		Host: func() string { return "192.0.2.1" },
 	})
+
 	h.agent = a
 	ctx, cancel := context.WithCancel(h.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = a.Run(ctx) })
+
 	running.Go(func() {
 		for <-a.Restored(); backoff.Sleep(ctx, time.Millisecond); {
 			_, _ = a.EnforceLeases()
 		}
 	})
+
 	stop = func() { cancel(); running.Wait() }
 	h.t.Cleanup(stop)
 	return b, stop
@@ -108,7 +112,8 @@ func (h *leaseHost) run() (b *fakeBrain, stop func()) {
 func lacksLease(in *app.Instance) bool { return in != nil && in.Cause == app.CauseLease }
 
 func TestInstanceFollowsItsLease(t *testing.T) {
-	h, w := newLeaseHost(t), appWork(time.Second, false)
+	h := newLeaseHost(t)
+	w := appWork(time.Second, false)
 	w.Assignments[0].App.Check = app.Check{Type: app.CheckCommand, Command: "c", Interval: app.Duration(time.Millisecond), Failures: 1}
 	runs := func(in *app.Instance) bool { return inState(app.Running)(in) && !in.Unready && in.Cause == "" }
 	b, stop := h.run()
@@ -139,8 +144,11 @@ func TestInstanceFollowsItsLease(t *testing.T) {
 }
 
 func TestTaskFollowsItsLease(t *testing.T) {
-	h, w, db := newLeaseHost(t), taskWork(), appWork(0, false).Assignments[0]
-	w.Tasks[0].App.Volumes, w.Tasks[0].Volumes = db.App.Volumes, db.Volumes
+	h := newLeaseHost(t)
+	w := taskWork()
+	db := appWork(0, false).Assignments[0]
+	w.Tasks[0].App.Volumes = db.App.Volumes
+	w.Tasks[0].Volumes = db.Volumes
 	h.left.Store(int64(time.Hour))
 	b, _ := h.run()
 	b.work <- w
@@ -152,7 +160,8 @@ func TestTaskFollowsItsLease(t *testing.T) {
 }
 
 func TestHostNetworkCantHaveALease(t *testing.T) {
-	h, w := newLeaseHost(t), appWork(time.Second, false)
+	h := newLeaseHost(t)
+	w := appWork(time.Second, false)
 	w.Assignments[0].App.HostNetwork = true
 	h.left.Store(int64(time.Hour))
 	b, _ := h.run()

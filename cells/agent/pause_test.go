@@ -14,7 +14,8 @@ import (
 )
 
 func TestPauseIsShownAndEndsEvenIfTheWorkIsStuck(t *testing.T) {
-	h, w := newLeaseHost(t), appWork(time.Second, false)
+	h := newLeaseHost(t)
+	w := appWork(time.Second, false)
 	w.Assignments[0].App.Check = app.Check{Type: app.CheckCommand, Command: "c", Interval: app.Duration(time.Millisecond), Failures: 1}
 	volume := []string{w.Assignments[0].Volumes[0].ID}
 	h.left.Store(int64(time.Hour))
@@ -35,6 +36,7 @@ func TestPauseIsShownAndEndsEvenIfTheWorkIsStuck(t *testing.T) {
 	if err != nil || h.frozen.Load() {
 		t.Errorf("got %v; frozen: %v", err, h.frozen.Load())
 	}
+
 	in := b.waitFor(t, "it goes on", func(in *app.Instance) bool { return inState(app.Running)(in) && in.PausedFor == "" })
 	if in.GUID != first.GUID || in.Crashes > 0 {
 		t.Errorf("its check has run during the pause: %+v", in)
@@ -52,7 +54,9 @@ func TestPauseIsShownAndEndsEvenIfTheWorkIsStuck(t *testing.T) {
 
 func TestNextProcessEndsAPause(t *testing.T) {
 	for _, faults := range []int64{0, 2} {
-		h, w, killed := newLeaseHost(t), appWork(time.Second, false), t.TempDir()
+		h := newLeaseHost(t)
+		w := appWork(time.Second, false)
+		killed := t.TempDir()
 		h.left.Store(int64(time.Hour))
 		b, stop := h.run()
 		b.work <- w
@@ -65,14 +69,17 @@ func TestNextProcessEndsAPause(t *testing.T) {
 		if err = errors.Join(err, os.Rename(filepath.Join(killed, file), filepath.Join(h.dir, file))); err != nil {
 			t.Fatal(err)
 		}
+
 		h.frozen.Store(true)
 		h.faults.Store(faults)
 		b, _ = h.run()
+
 		for deadline := time.Now().Add(time.Minute); h.frozen.Load(); time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("it stays frozen after %d faults", faults)
 			}
 		}
+
 		if in := b.waitFor(t, "it goes on", inState(app.Running)); in.GUID != first.GUID {
 			t.Errorf("it was replaced: %+v", in)
 		}

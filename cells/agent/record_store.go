@@ -57,11 +57,13 @@ func DeleteAppRecords(dir string) error {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	r := recordStore{dir: dir}
 	recs, err := r.load()
 	if _, ok := errors.AsType[damagedRecord](err); ok { // they stay, because they may belong to tasks
 		err = nil
 	}
+
 	errs := []error{err}
 	for _, rec := range recs {
 		if !rec.IsTask() && !rec.IsKept() {
@@ -94,16 +96,19 @@ func (r recordStore) load() ([]lifecycle.Record, error) {
 	if err := atomicfile.MkdirAll(r.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the agent's directory: %w", err)
 	}
+
 	files, err := os.ReadDir(r.dir)
 	if err != nil {
 		return nil, fmt.Errorf("read instances: %w", err)
 	}
+
 	var recs []lifecycle.Record
 	var errs []error // each a damagedRecord
 	for _, f := range files {
 		if !strings.HasSuffix(f.Name(), ".json") {
 			continue // incomplete, from a process that was killed
 		}
+
 		rec, err := r.read(f.Name())
 		if err != nil {
 			id := strings.TrimSuffix(f.Name(), ".json")
@@ -113,6 +118,7 @@ func (r recordStore) load() ([]lifecycle.Record, error) {
 		}
 		recs = append(recs, rec)
 	}
+
 	return recs, errors.Join(errs...)
 }
 

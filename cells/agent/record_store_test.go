@@ -27,9 +27,11 @@ func TestDeleteAppRecordsKeepsTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := DeleteAppRecords(dir); err != nil {
 		t.Fatal(err)
 	}
+
 	left, err := r.load()
 	if err != nil || len(left) != 1 || left[0].Assignment.ID != "task" || !left[0].Run.StartedAt.Equal(started) {
 		t.Errorf("%+v %v", left, err)
@@ -53,12 +55,14 @@ func TestRecordsHaveNoSecretsInClear(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := recordStore{t.TempDir(), key}
 	want := lifecycle.Record{GUID: "g", StopSignal: "SIGINT", Assignment: &wire.Assignment{ID: "p1"}}
 	want.Assignment.App.Env = map[string]string{"KEY": "marker"}
 	if err := r.save(want); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2 {
 		if got, err := r.load(); err != nil || !reflect.DeepEqual(got, []lifecycle.Record{want}) {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)
@@ -67,6 +71,7 @@ func TestRecordsHaveNoSecretsInClear(t *testing.T) {
 			t.Errorf("the file has %s, %v", data, err)
 		}
 	}
+
 	if got, err := (recordStore{dir: r.dir}).load(); err != nil || got[0].StopSignal != "SIGINT" {
 		t.Errorf("without the key: got %+v, %v; want the stop signal", got, err)
 	}

@@ -50,12 +50,14 @@ func (a *Agent) report(ctx context.Context) {
 		case <-volumesChanged:
 		case <-time.After(health.Jitter(max(wire.MinReportInterval, time.Duration(a.reportInterval.Load())))):
 		}
+
 		start := time.Now()
 		volumesChanged = a.cfg.Volumes.Changed()
 		noSnapshots := ""
 		if err := a.cfg.Volumes.CanSnapshot(); err != nil {
 			noSnapshots = err.Error()
 		}
+
 		var leases wire.CellReport
 		a.cfg.Leases.AddTo(&leases) // before the volumes are listed
 		err := a.cfg.Brain.SendReport(ctx, wire.CellReport{
@@ -72,6 +74,7 @@ func (a *Agent) report(ctx context.Context) {
 			a.changed()
 			continue
 		}
+
 		wait.Reset()
 		a.reported.Notify()
 		throttle.Sleep(ctx, start)
@@ -95,6 +98,7 @@ func (a *Agent) yieldToStarts(ctx context.Context) {
 func (a *Agent) awaitReport(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxReportWait)
 	defer cancel()
+
 	for range 2 { // the first one may have begun earlier
 		next := a.reported.Changed()
 		a.changed()
@@ -118,10 +122,12 @@ func (a *Agent) hostStatus() *app.HostStatus {
 	if a.cfg.HostStatus == nil {
 		return nil
 	}
+
 	v := a.cfg.HostStatus()
 	v.At = time.Now().UTC()
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	v.Warnings = slices.AppendSeq(v.Warnings, maps.Values(a.damaged))
 	slices.Sort(v.Warnings)
 	return &v
@@ -156,7 +162,8 @@ func (a *Agent) Instances() []app.Instance {
 	views := make([]app.Instance, 0, len(a.instances))
 	for _, in := range a.instances {
 		v := in.state().Status()
-		if v.Host = host; v.IP != "" && in.state().Assignment.App.HostNetwork {
+		v.Host = host
+		if v.IP != "" && in.state().Assignment.App.HostNetwork {
 			v.IP = host // its lease has the address that the machine had when it started
 		}
 		if ip, err := netip.ParseAddr(v.IP); err == nil && !a.cfg.PrivateNetwork.HasHostPorts(ip) {
@@ -168,6 +175,7 @@ func (a *Agent) Instances() []app.Instance {
 		views = append(views, v)
 	}
 	a.mu.Unlock()
+
 	slices.SortFunc(views, func(x, y app.Instance) int {
 		return cmp.Or(strings.Compare(x.App, y.App), cmp.Compare(x.Index, y.Index), strings.Compare(x.ID, y.ID))
 	})

@@ -98,6 +98,7 @@ func TestRestartPoliciesDecideAfterAnExit(t *testing.T) {
 					p.awaitState(app.Completed)
 					p.wantCount(fakehost.Start, tt.starts)
 				}
+
 				p.remove()
 				p.awaitGone()
 			})

@@ -86,6 +86,7 @@ func newCell(t *testing.T, seed uint64) *cell {
 		LogEvent:   c.logEvent,
 		Log:        slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
+
 	c.start()
 	t.Cleanup(func() {
 		c.stop()
@@ -108,6 +109,7 @@ func (c *cell) newHost(seed uint64) *fakehost.Host {
 		},
 		FreePort: func() int { return 20000 + int(ports.Add(1)) },
 	}
+
 	if seed > 0 {
 		cfg.Delay = fakehost.SeededDelays(seed)
 	}
@@ -117,6 +119,7 @@ func (c *cell) newHost(seed uint64) *fakehost.Host {
 		p.Println(p.Args[1], "has run")
 		return 0
 	})
+
 	cfg.Programs.Add("check", func(p *fakehost.Process) int {
 		p.Sleep(200 * time.Millisecond)
 		if c.sick.Load() {
@@ -125,6 +128,7 @@ func (c *cell) newHost(seed uint64) *fakehost.Host {
 		}
 		return 0
 	})
+
 	cfg.Programs.Add("stubborn", func(p *fakehost.Process) int {
 		fakehost.Serve(p)
 		<-p.Killed
@@ -264,7 +268,8 @@ func (b *brain) WatchDesiredState(ctx context.Context, _ string, apply func(wire
 	for ctx.Err() == nil {
 		changed := b.changed.Changed()
 		b.mu.Lock()
-		desired, away := b.desired, b.away
+		desired := b.desired
+		away := b.away
 		b.mu.Unlock()
 
 		if away {
@@ -278,6 +283,7 @@ func (b *brain) WatchDesiredState(ctx context.Context, _ string, apply func(wire
 		case <-ctx.Done():
 		}
 	}
+
 	return ctx.Err()
 }
 

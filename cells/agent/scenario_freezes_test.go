@@ -154,7 +154,8 @@ func TestSessionInAFrozenContainer(t *testing.T) {
 		p.want("a session only ends sleep", p.frozen() == (reason != "sleep"))
 		release()
 
-		if err := <-result; reason == "user" {
+		err := <-result
+		if reason == "user" {
 			p.want("the session is refused", errors.Is(err, app.ErrInvalid))
 		} else {
 			p.must(err)
@@ -179,6 +180,7 @@ func TestFreezeOutlastsTheAgentUnlessItWasForABackup(t *testing.T) {
 			p.wantCount(fakehost.Resume, 0)
 			release()
 		}
+
 		p.awaitStart(1)
 		p.wantLogged("unhealthy", 0)
 	})

@@ -56,7 +56,8 @@ func TestEveryPairOfOrders(t *testing.T) {
 					p.order(second)
 					time.Sleep(8 * time.Second)
 
-					s, wanted := p.status(), p.as.App
+					s := p.status()
+					wanted := p.as.App
 					c.want("it has taken the orders", s.Order == wanted.Orders.Last && s.Crashes == 0)
 					c.want("it runs unless it is stopped", (p.process() == nil) == wanted.Stopped)
 					c.want("it says whether it is stopped", (s.State == app.Completed) == wanted.Stopped)

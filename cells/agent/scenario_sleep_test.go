@@ -45,6 +45,7 @@ func TestIdleInstanceSleepsUntilItIsUsed(t *testing.T) {
 			c.must(<-use())
 			c.want("it wakes quickly", time.Since(began) < 4*time.Second)
 		}
+
 		s := p.status()
 		c.want("nobody can tell", s.GUID == before.GUID && s.IP == before.IP && s.Crashes == 0 && s.Exits == 0)
 

@@ -64,8 +64,10 @@ func (a *Agent) secret(ctx context.Context, of *app.App, secret string) ([]byte,
 		}
 		a.cfg.Log.Warn("a stored secret is damaged, asking the brain for it", "app", of.Name)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
 	defer cancel()
+
 	wait := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	for {
 		content, err := a.cfg.Brain.SecretContent(ctx, a.cfg.ID, of.SecretName(secret), of.SecretVersions[secret])
@@ -84,8 +86,10 @@ func (a *Agent) secret(ctx context.Context, of *app.App, secret string) ([]byte,
 func (a *Agent) deleteUnusedSecrets() {
 	a.mu.Lock()
 	defer a.mu.Unlock() // so that no instance that needs one is added
+
 	a.secretFilesMu.Lock()
 	defer a.secretFilesMu.Unlock()
+
 	files, err := os.ReadDir(a.cfg.SecretDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		a.cfg.Log.Error("can't delete unused secrets", "err", err)
@@ -93,6 +97,7 @@ func (a *Agent) deleteUnusedSecrets() {
 	if len(files) == 0 {
 		return
 	}
+
 	needed := map[string]bool{}
 	for _, in := range a.instances {
 		of := in.assignment().App
@@ -100,6 +105,7 @@ func (a *Agent) deleteUnusedSecrets() {
 			needed[secretFile(&of, secret)] = true
 		}
 	}
+
 	for _, f := range files {
 		if needed[f.Name()] {
 			continue

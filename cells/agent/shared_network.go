@@ -27,10 +27,12 @@ func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (
 				return cells.Attachment{},
 					fmt.Errorf("%s uses the network of its cell, which this app has to ask for itself: set host_network in place of network_of", owner)
 			}
+
 			done, err := in.agent.KeepAwake(ctx, l.GUID)
 			if err != nil {
 				return cells.Attachment{}, err
 			}
+
 			done()
 			l = cells.Attachment{GUID: guid, App: as.App.Name, IP: l.IP, NetworkOf: l.GUID, Ports: []app.PortMapping{}}
 			for _, port := range ports {
@@ -38,10 +40,12 @@ func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (
 			}
 			return l, nil
 		}
+
 		if !waiting {
 			waiting = true
 			in.note(fmt.Sprintf("waiting for %s/%d, whose network it uses", owner, as.Index), app.CauseNetwork)
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -54,12 +58,15 @@ func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (
 func (a *Agent) runningAttachment(name string, index int) (l cells.Attachment, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	var newest uint64
 	for _, in := range a.instances {
 		s := in.state()
 		v := s.Status()
 		if v.App == name && v.Index == index && v.GUID != "" && v.Task == nil && !v.Stopping && !v.Stray && (!ok || v.Revision > newest) {
-			l, ok, newest = s.Attachment, true, v.Revision
+			l = s.Attachment
+			ok = true
+			newest = v.Revision
 		}
 	}
 	return l, ok
@@ -71,7 +78,9 @@ func (in *instance) watchNetwork(ctx context.Context, s *lifecycle.State) error 
 	if owner == "" {
 		return nil
 	}
-	if _, err := in.agent.cfg.Runtime.Wait(ctx, owner); ctx.Err() != nil {
+
+	_, err := in.agent.cfg.Runtime.Wait(ctx, owner)
+	if ctx.Err() != nil {
 		return ctx.Err()
 	} else if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err

@@ -156,5 +156,6 @@ func (in *instance) reclaim(ctx context.Context, s *lifecycle.State) error {
 			return nil
 		}
 	}
+
 	return ctx.Err()
 }

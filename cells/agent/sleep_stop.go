@@ -121,10 +121,15 @@ func (in *instance) finishWaking(ctx context.Context, s *lifecycle.State) error 
 func (in *instance) awaitQuiet(ctx context.Context, s *lifecycle.State) {
 	ctx, cancel := context.WithTimeout(ctx, maxQuietWait)
 	defer cancel()
-	rt, guid, killed := in.agent.cfg.Runtime, s.GUID, s.Sleep.ExitCode == 128+int(syscall.SIGKILL)
+
+	rt := in.agent.cfg.Runtime
+	guid := s.GUID
+	killed := s.Sleep.ExitCode == 128+int(syscall.SIGKILL)
 	usage, err := rt.Usage(ctx, guid)
+
 	for disk := rt.DiskIO(guid); err == nil && backoff.Sleep(ctx, quietTime); {
-		cpuBefore, diskBefore := usage.CPU, disk
+		cpuBefore := usage.CPU
+		diskBefore := disk
 		usage, err = rt.Usage(ctx, guid)
 		if disk = rt.DiskIO(guid); !killed && disk == diskBefore && usage.CPU-cpuBefore < quietTime/10 {
 			return

@@ -30,6 +30,7 @@ func (a *Agent) OrderSnapshots(
 		}
 		return nil, a.takeSnapshots(ctx, o.Volumes, o.Snapshot, meet)
 	}
+
 	for _, id := range o.Volumes {
 		yes := false
 		switch o.Action {
@@ -51,6 +52,7 @@ func (a *Agent) OrderSnapshots(
 			answer = append(answer, id)
 		}
 	}
+
 	return answer, nil
 }
 
@@ -77,6 +79,7 @@ func (a *Agent) takeSnapshots(ctx context.Context, ids []string, s app.Snapshot,
 		}
 		return err
 	}
+
 	if len(ids) == 1 && meet == nil {
 		return take(ctx)
 	}
@@ -85,12 +88,14 @@ func (a *Agent) takeSnapshots(ctx context.Context, ids []string, s app.Snapshot,
 			return err
 		}
 	}
+
 	if meet == nil {
 		meet = func(context.Context) error { return nil }
 	}
 	if err := meet(ctx); err != nil {
 		return err
 	}
+
 	err := a.WhilePaused(ctx, ids, "a snapshot", snapshotPauseLimit, func(ctx context.Context) error {
 		if err := meet(ctx); err != nil {
 			return err
@@ -118,10 +123,12 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 	if as.Update.Name == "" || before.Began {
 		return true, nil
 	}
+
 	missing, written, err := in.agent.compareWithUpdate(as)
 	if err != nil {
 		return false, err
 	}
+
 	if len(written) > 0 {
 		in.agent.releaseVolumes(as.ID)
 		why := fmt.Sprintf("it isn't started, because the update has changed volume %s: %s",
@@ -130,6 +137,7 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 		_, err := in.await(ctx, func(s *lifecycle.State) bool { return s.Assignment != before.Assignment })
 		return false, err
 	}
+
 	if len(missing) > 0 && as.Update.Take {
 		s := app.Snapshot{Name: as.Update.Name, Kind: app.SnapshotUpdate, App: as.App.Name, Revision: as.App.Revision}
 		if err := in.agent.takeSnapshots(ctx, missing, s, nil); err != nil {
@@ -150,6 +158,7 @@ func (a *Agent) compareWithUpdate(as wire.Assignment) (missing, written []string
 		if _, isImage := a.cfg.Volumes.Image(v.ID); i < 0 || !isImage || slices.Contains(missing, v.ID) {
 			continue
 		}
+
 		if !a.hasSnapshot(v.ID, as.Update.Name) {
 			missing = append(missing, v.ID)
 		} else if as.Update.Guard {
@@ -162,5 +171,6 @@ func (a *Agent) compareWithUpdate(as wire.Assignment) (missing, written []string
 			}
 		}
 	}
+
 	return missing, written, nil
 }

@@ -72,10 +72,12 @@ func buildSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
 	if err != nil {
 		return cells.Spec{}, err
 	}
+
 	env, err := environment(a, img, p)
 	if err != nil {
 		return cells.Spec{}, err
 	}
+
 	options := containerOptions(a, img)
 	return cells.Spec{
 		GUID: p.guid, App: a.Name, Index: p.index, Image: img.Name,
@@ -92,8 +94,11 @@ func containerOptions(a app.App, img cells.Image) app.ContainerOptions {
 	o := a.ContainerOptions
 	o.StopSignal = cmp.Or(o.StopSignal, img.StopSignal, "SIGTERM")
 	if a.Compose { // Docker's defaults, except that it has no limit for processes at all
-		o.Init, o.ShmMB, o.PIDsLimit = cmp.Or(o.Init, new(false)), cmp.Or(o.ShmMB, dockerShmMB), cmp.Or(o.PIDsLimit, app.MaxPIDsLimit)
+		o.Init = cmp.Or(o.Init, new(false))
+		o.ShmMB = cmp.Or(o.ShmMB, dockerShmMB)
+		o.PIDsLimit = cmp.Or(o.PIDsLimit, app.MaxPIDsLimit)
 	}
+
 	o.ExtraHosts = maps.Clone(o.ExtraHosts)
 	for name, ips := range o.ExtraHosts {
 		o.ExtraHosts[name] = strings.ReplaceAll(ips, app.HostGateway, cells.HostAddress.String())
@@ -115,6 +120,7 @@ func withoutMounts(paths []string, a app.App, files []cells.File) []string {
 	for _, v := range a.Volumes {
 		used[v.Path] = true
 	}
+
 	for _, f := range files {
 		used[f.Path] = true
 	}
@@ -132,10 +138,12 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	if a.Compose {
 		return serviceEnvironment(a, img, p), nil
 	}
+
 	about, err := vcapApplication(a, p)
 	if err != nil {
 		return nil, err
 	}
+
 	index := strconv.Itoa(p.index)
 	offered := []string{"PROCESS_GUID=" + a.Name, "VCAP_APPLICATION=" + about, "VCAP_SERVICES={}"}
 	fromCF, unit := a.Env["VCAP_APPLICATION"] != "", "M" // Cloud Foundry's API sets it
@@ -145,25 +153,30 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	if a.MemoryMB > 0 {
 		offered = append(offered, "MEMORY_LIMIT="+strconv.Itoa(a.MemoryMB)+unit)
 	}
+
 	defaults := []string{defaultPath}
 	if database := vcap.DatabaseURL(p.services); database != "" && fromCF {
 		offered = append(offered, "DATABASE_URL="+database)
 	} else if database != "" { // an app whose image names a database keeps using that database
 		defaults = append(defaults, "DATABASE_URL="+database)
 	}
+
 	var users []string
 	for _, k := range slices.Sorted(maps.Keys(a.Env)) {
 		if k != "VCAP_APPLICATION" {
 			users = append(users, k+"="+a.Env[k])
 		}
 	}
-	host, ports := p.host, slices.Clone(p.attachment.Ports)
+
+	host := p.host
+	ports := slices.Clone(p.attachment.Ports)
 	if p.private {
 		host = p.attachment.IP.String()
 		for i := range ports {
 			ports[i].Host = ports[i].Container
 		}
 	}
+
 	insisted := []string{
 		"INSTANCE_GUID=" + p.guid, "CF_INSTANCE_GUID=" + p.guid, "CF_INSTANCE_IP=" + host, "CF_INSTANCE_INTERNAL_IP=" + p.attachment.IP.String(),
 		"CF_INSTANCE_PORT=", "CF_INSTANCE_ADDR=", "CF_INSTANCE_PORTS=[]",
@@ -174,6 +187,7 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	if len(a.Services) > 0 {
 		insisted = append(insisted, "VCAP_SERVICES="+p.services)
 	}
+
 	if len(ports) > 0 { // tasks may have none
 		primary := ports[0]
 		pairs, err := portsJSON(ports)
@@ -185,6 +199,7 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 		insisted = append(insisted, "CF_INSTANCE_PORT="+strconv.Itoa(primary.Host),
 			fmt.Sprintf("CF_INSTANCE_ADDR=%s:%d", host, primary.Host), "CF_INSTANCE_PORTS="+pairs)
 	}
+
 	return mergeEnv(defaults, img.Env, offered, users, insisted), nil
 }
 
@@ -216,6 +231,7 @@ func mergeEnv(lists ...[]string) []string {
 			out = append(out, kv)
 		}
 	}
+
 	return out
 }
 
@@ -228,6 +244,7 @@ func portsJSON(pairs []app.PortMapping) (string, error) {
 	for _, p := range pairs {
 		ps = append(ps, pair{p.Host, p.Container})
 	}
+
 	b, err := json.Marshal(ps)
 	return string(b), err
 }
@@ -243,6 +260,7 @@ func vcapApplication(a app.App, p runtimeInfo) (string, error) {
 		}
 		uris = append(uris, host+r.Path)
 	}
+
 	if len(a.Routes) == 0 && !a.NoRoutes {
 		uris = append(uris, a.DefaultHost(0)+"."+p.domain)
 	}
@@ -256,12 +274,14 @@ func vcapApplication(a app.App, p runtimeInfo) (string, error) {
 		"instance_id": p.guid, "instance_index": p.index,
 		"host": "0.0.0.0",
 	}
+
 	if len(p.attachment.Ports) > 0 {
 		about["port"] = p.attachment.Ports[0].Container
 	}
 	if own, ok := a.Env["VCAP_APPLICATION"]; ok && json.Unmarshal([]byte(own), &about) != nil {
 		return own, nil
 	}
+
 	b, err := json.Marshal(about)
 	return string(b), err
 }

@@ -66,6 +66,7 @@ func TestBuildSpec(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := buildSpec(app.App{}, cells.Image{}, p); !errors.Is(err, cells.ErrCommand) {
 		t.Errorf("no command: got %v, want ErrCommand", err)
 	}
@@ -81,6 +82,7 @@ func TestEnvironment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{"PORT=80", "A=user", "B=image", "EMPTY=", "MEMORY_LIMIT=64M", "PROCESS_GUID=web", defaultPath,
 		"INSTANCE_INDEX=2", "INSTANCE_GUID=g", "CF_INSTANCE_INDEX=2", "CF_INSTANCE_IP=10.1.1.1", "CF_INSTANCE_INTERNAL_IP=172.30.0.5",
 		"CF_INSTANCE_ADDR=10.1.1.1:61000", "CF_INSTANCE_PORT=61000", `CF_INSTANCE_PORTS=[{"external":61000,"internal":80}]`, "VCAP_SERVICES={}"} {
@@ -88,18 +90,21 @@ func TestEnvironment(t *testing.T) {
 			t.Errorf("%s is missing from %q", want, env)
 		}
 	}
+
 	p.private = true
 	private, err := environment(a, cells.Image{}, p)
 	if err != nil || !slices.Contains(private, "CF_INSTANCE_ADDR=172.30.0.5:80") ||
 		!slices.Contains(private, `CF_INSTANCE_PORTS=[{"external":80,"internal":80}]`) {
 		t.Errorf("in a private network: %q, %v", private, err)
 	}
+
 	seen := map[string]bool{}
 	for _, kv := range env {
 		name, value, _ := strings.Cut(kv, "=")
 		if seen[name] {
 			t.Errorf("%s is duplicated", name)
 		}
+
 		seen[name] = true
 		if name == "VCAP_APPLICATION" {
 			var v struct {
@@ -116,7 +121,8 @@ func TestEnvironment(t *testing.T) {
 
 func TestEnvironmentOfCloudFoundry(t *testing.T) {
 	const services = `{"user-provided":[{"credentials":{"uri":"postgresql://service"}}]}`
-	cf, inImage := map[string]string{"VCAP_APPLICATION": "{}"}, []string{"DATABASE_URL=image"}
+	cf := map[string]string{"VCAP_APPLICATION": "{}"}
+	inImage := []string{"DATABASE_URL=image"}
 	for name, c := range map[string]struct {
 		env   map[string]string
 		image []string
@@ -133,7 +139,7 @@ func TestEnvironmentOfCloudFoundry(t *testing.T) {
 		env, err := environment(a, cells.Image{Env: c.image}, runtimeInfo{services: services, task: c.task})
 		for want := range strings.FieldsSeq(c.want) {
 			isMissing := !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, want+"=") })
-			if err != nil || !isMissing || strings.Contains(want, "=") && !slices.Contains(env, want) {
+			if err != nil || !isMissing || (strings.Contains(want, "=") && !slices.Contains(env, want)) {
 				t.Errorf("%s: got %q, %v, want %s", name, env, err, want)
 			}
 		}
@@ -155,17 +161,20 @@ func TestDamagedRecordsAreSkipped(t *testing.T) {
 	if recs, err := r.load(); err != nil || len(recs) != 0 {
 		t.Fatalf("new directory: %v, %v", recs, err)
 	}
+
 	want := lifecycle.Record{Store: "s", Assignment: &wire.Assignment{ID: "p1"}, GUID: "g",
 		CrashCounter: lifecycle.CrashCounter{Crashes: 2, FailedStarts: 1},
 		Attachment:   cells.Attachment{GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
 	if err := r.save(want); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, text := range map[string]string{"p2.json": "{", "p3.json.new": "half"} {
 		if err := os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	recs, err := r.load()
 	if len(recs) != 1 || !reflect.DeepEqual(recs[0], want) || err == nil || !strings.Contains(err.Error(), "p2.json") {
 		t.Errorf("got %+v, %v; want the intact record and an error about p2.json only", recs, err)

@@ -24,6 +24,7 @@ func (a *Agent) pullStandbyImages(ctx context.Context) {
 		a.mu.Lock()
 		missing := slices.DeleteFunc(slices.Clone(a.standbyImages), func(image string) bool { return slices.Contains(a.recentImages, image) })
 		a.mu.Unlock()
+
 		var retry <-chan time.Time
 		for _, image := range missing {
 			if _, err := a.cfg.Runtime.Pull(ctx, image, nil); err == nil {
@@ -34,6 +35,7 @@ func (a *Agent) pullStandbyImages(ctx context.Context) {
 				retry = time.After(standbyRetryDelay)
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return

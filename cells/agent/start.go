@@ -132,7 +132,8 @@ func (a *Agent) containerSpec(s *lifecycle.State, img cells.Image, p runtimeInfo
 		spec.Kept = as.ID
 		spec.Hostname = cmp.Or(spec.Hostname, composeHostname(as.App, s.Status()))
 	}
-	if spec.Build = buildKind(s); spec.Build != "" {
+	spec.Build = buildKind(s)
+	if spec.Build != "" {
 		spec.BuildCache = as.Task.Build.CacheName(app.ProjectOf(as.App.Name))
 	}
 	return spec, nil
@@ -207,6 +208,7 @@ func (a *Agent) acquireStartSlot(ctx context.Context, doubtful func() bool) (don
 	if doubtful() {
 		slots = []chan struct{}{a.retrySlots, a.startSlots}
 	}
+
 	for i, slot := range slots {
 		select {
 		case slot <- struct{}{}:
@@ -215,6 +217,7 @@ func (a *Agent) acquireStartSlot(ctx context.Context, doubtful func() bool) (don
 			return nil, ctx.Err()
 		}
 	}
+
 	if len(slots) == 1 && doubtful() { // other starts failed while this start was waiting
 		releaseSlots(slots)
 		return a.acquireStartSlot(ctx, doubtful)

@@ -23,16 +23,21 @@ func StopAll(ctx context.Context, rt cells.Runtime, dir string, killed func(c ce
 	if err != nil {
 		return err
 	}
+
 	recs, _ := recordStore{dir: dir}.load()
-	byGUID, apps := map[string]lifecycle.Record{}, []app.App{}
+	byGUID := map[string]lifecycle.Record{}
+	apps := []app.App{}
 	for _, rec := range recs {
-		byGUID[rec.GUID], apps = rec, append(apps, rec.Assignment.App)
+		byGUID[rec.GUID] = rec
+		apps = append(apps, rec.Assignment.App)
 	}
+
 	running := map[string]*sync.WaitGroup{} // by app
 	for _, c := range all {
 		running[c.App] = cmp.Or(running[c.App], &sync.WaitGroup{})
 		running[c.App].Add(1)
 	}
+
 	first := dependents(apps)
 	errs := make([]error, len(all))
 	var stopping sync.WaitGroup
@@ -44,11 +49,13 @@ func StopAll(ctx context.Context, rt cells.Runtime, dir string, killed func(c ce
 					running[other].Wait()
 				}
 			}
+
 			rec, recorded := byGUID[c.GUID]
 			grace := app.DefaultStopGrace
 			if recorded {
 				grace = cmp.Or(time.Duration(rec.Assignment.App.StopGrace), grace)
 			}
+
 			forced, err := rt.Stop(ctx, c.GUID, rec.StopSignal, grace)
 			if err != nil {
 				errs[i] = fmt.Errorf("stop %s/%d: %w", c.App, c.Index, err)
@@ -76,6 +83,7 @@ func dependents(apps []app.App) map[string][]string {
 			}
 		}
 	}
+
 	needs := map[string]map[string]bool{} // the same, also through others
 	for name := range direct {
 		needs[name] = map[string]bool{}
@@ -86,6 +94,7 @@ func dependents(apps []app.App) map[string][]string {
 			}
 		}
 	}
+
 	all := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		for needed := range needs[name] {

@@ -72,15 +72,18 @@ func (h *fakeHost) Release(context.Context, string) error { return nil }
 func (h *fakeHost) Start(_ context.Context, s cells.Spec) error {
 	h.reach("before start")
 	if err := h.startErr; err != nil {
-		if h.failures--; h.failures == 0 {
+		h.failures--
+		if h.failures == 0 {
 			h.startErr = nil
 		}
 		return err
 	}
+
 	h.mu.Lock()
 	h.containers[s.GUID] = nil
 	h.starts++
 	h.mu.Unlock()
+
 	h.reach("after start")
 	return nil
 }
@@ -99,6 +102,7 @@ func (h *fakeHost) Wait(ctx context.Context, guid string) (cells.Exit, error) {
 		h.mu.Lock()
 		e, ok := h.containers[guid]
 		h.mu.Unlock()
+
 		switch {
 		case !ok:
 			return cells.Exit{}, app.ErrNotFound
@@ -223,11 +227,13 @@ func agentWith(t *testing.T, h *fakeHost, rt cells.Runtime) (b *fakeBrain, stop 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a := New(Config{ID: "c", Dir: h.dir, Runtime: rt, Network: h, Brain: b, Volumes: v,
 		LastLogSeq: func(string) uint64 { return 9 }, Log: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
+
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -283,11 +289,13 @@ func TestTaskRunsOnce(t *testing.T) {
 	if in := b.waitFor(t, "runs", inState(app.Running)); in.Task.StartedAt.IsZero() || in.GUID == "" {
 		t.Errorf("%+v", in)
 	}
+
 	h.exit(3)
 	in := b.waitFor(t, "has ended", inState(app.Completed))
 	if r := in.Task; !r.Failed || *r.ExitCode != 3 || r.Result != "42" || r.LastLogSeq != 9 || in.Reason != "exited with code 3" {
 		t.Errorf("%+v %+v", in, r)
 	}
+
 	b.work <- taskWork()
 	b.work <- wire.CellDesiredState{StoreID: "s"}
 	b.waitFor(t, "is forgotten", gone)
@@ -323,14 +331,16 @@ func TestTaskIsNeverStartedTwice(t *testing.T) {
 				b.waitFor(t, "runs", inState(app.Running))
 				left.exit(0)
 			}
+
 			in := b.waitFor(t, "has ended", inState(app.Completed))
 			if lost := moment == "before start"; lost != in.Task.Failed ||
-				lost != strings.Contains(in.Reason, "its container is gone") || !lost && (in.Task.Result != "42" || *in.Task.ExitCode != 0) {
+				lost != strings.Contains(in.Reason, "its container is gone") || (!lost && (in.Task.Result != "42" || *in.Task.ExitCode != 0)) {
 				t.Errorf("%+v %+v", in, in.Task)
 			}
 			if want := map[bool]int{true: 0, false: 1}[moment == "before start"]; left.starts != want {
 				t.Errorf("started %d times, want %d", left.starts, want)
 			}
+
 			b.work <- wire.CellDesiredState{StoreID: "s"}
 			b.waitFor(t, "is forgotten", gone)
 			if len(left.containers) > 0 {
@@ -378,8 +388,9 @@ func TestTaskStartIsRetriedOnlyIfItNeverRan(t *testing.T) {
 			b.waitFor(t, "runs", inState(app.Running))
 			h.exit(0)
 		}
+
 		in := b.waitFor(t, "has ended", inState(app.Completed))
-		if in.Task.Failed == tt.runs || h.starts > 1 || tt.runs && in.Task.StartedAt.IsZero() {
+		if in.Task.Failed == tt.runs || h.starts > 1 || (tt.runs && in.Task.StartedAt.IsZero()) {
 			t.Errorf("%v %d times: started %d times, %+v %+v", tt.err, tt.fails, h.starts, in, in.Task)
 		}
 		stop()
@@ -421,6 +432,7 @@ func TestStrayTaskRunsToItsEnd(t *testing.T) {
 	if in := b.waitFor(t, "has ended", inState(app.Completed)); !in.Stray || in.Task.Failed {
 		t.Errorf("%+v", in)
 	}
+
 	b.work <- wire.CellDesiredState{StoreID: "another", DiscardStrays: []string{"attempt"}}
 	b.waitFor(t, "is forgotten", gone)
 }

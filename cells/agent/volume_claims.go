@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -14,8 +13,6 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
-	"lattice/cells/agent/lifecycle"
-	"lattice/internal/backoff"
 	"lattice/internal/notify"
 )
 
@@ -97,6 +94,7 @@ func (c *volumeClaims) freeze(ctx context.Context, volumes []string) (users map[
 			break
 		}
 		c.mu.Unlock()
+
 		select {
 		case <-released:
 		case <-ctx.Done():
@@ -104,6 +102,7 @@ func (c *volumeClaims) freeze(ctx context.Context, volumes []string) (users map[
 		}
 	}
 	defer c.mu.Unlock()
+
 	users = map[string]bool{}
 	for _, volume := range volumes {
 		c.frozen[volume] = true
@@ -152,6 +151,7 @@ func (c *volumeClaims) acquire(ctx context.Context, want claim, placement string
 			waited = true
 			waiting()
 		}
+
 		select {
 		case <-released:
 		case <-ctx.Done():
@@ -220,15 +220,20 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 			return nil, err
 		}
 	}
+
 	if err := in.useVolumes(ctx); err != nil {
 		return nil, err
 	}
+
 	var mounts []cells.Mount
 	for _, v := range volumes {
 		if v.IsHostPath() {
 			continue // see hostMounts
 		}
-		dir, files, err := "", "", error(nil)
+
+		dir := ""
+		files := ""
+		err := error(nil)
 		if v.IsNamed() {
 			if dir, err = in.openVolume(v); err == nil {
 				files, err = in.pullVolumeFiles(ctx, v, dir)
@@ -239,11 +244,13 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		mounts = append(mounts, cells.Mount{
 			Dir: dir, Path: v.Path, ReadOnly: v.ReadOnly, Files: files, Shared: v.Shared, NFS: !v.IsNamed(),
 			Subpath: v.Subpath, NoCopy: v.NoCopy, Btrfs: in.isImage(v),
 		})
 	}
+
 	if len(as.Volumes) > 0 {
 		in.agent.volumeClaims.wake.Notify()
 	}
@@ -259,6 +266,7 @@ func (in *instance) pullVolumeFiles(ctx context.Context, v app.Volume, dir strin
 	if files == "" {
 		return "", nil
 	}
+
 	have, err := cells.ReadVolumeFiles(dir)
 	if err != nil || have.Digest == files {
 		return files, err
@@ -285,6 +293,7 @@ func (in *instance) openVolume(v app.Volume) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	dir, err = in.agent.cfg.Volumes.Open(assigned.ID, key, assigned.MustExist)
 	if errors.Is(err, app.ErrNotFound) {
 		desired, _ := in.agent.cfg.Volumes.Desired()
@@ -307,6 +316,7 @@ func (in *instance) keepImageVolumes(ctx context.Context, guid string) error {
 		if i < 0 || !slices.Contains(as.App.ImageVolumes, v.Path) {
 			continue
 		}
+
 		dir, err := in.agent.cfg.Volumes.Open(as.Volumes[i].ID, v.Key(as.App.Name, as.Index), false)
 		if err == nil {
 			err = in.agent.cfg.Runtime.KeepVolume(ctx, guid, v.Path, dir)
@@ -315,6 +325,7 @@ func (in *instance) keepImageVolumes(ctx context.Context, guid string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -327,6 +338,7 @@ func (a *Agent) restoreVolumeClaims(as wire.Assignment) {
 		a.volumeClaims.held[as.ID] = claims
 	}
 	a.volumeClaims.mu.Unlock()
+
 	for _, v := range as.App.MountedVolumes() {
 		if !v.IsNamed() && !v.IsHostPath() {
 			a.cfg.Volumes.RestoreMount(v, as.ID)
@@ -339,135 +351,5 @@ func (a *Agent) releaseVolumes(placement string) {
 	a.volumeClaims.release(placement)
 	if err := a.cfg.Volumes.Release(placement); err != nil {
 		a.cfg.Log.Warn("volume is still mounted", "err", err)
-	}
-}
-
-// How often volumes are listed when nothing has changed, and measured.
-const (
-	volumeSyncInterval    = 5 * time.Second
-	volumeMeasureInterval = time.Minute
-	asleepMeasureInterval = 15 * time.Minute // while all of a volume's instances sleep; users can still copy files in
-)
-
-// syncVolumes deletes the volumes that are no longer wanted, and keeps the list
-// of volumes and their sizes up to date.
-func (a *Agent) syncVolumes(ctx context.Context) {
-	for {
-		a.deleteVolumes()
-		a.listVolumes()
-		a.measureVolumes(ctx)
-		select {
-		case <-ctx.Done():
-			return
-		case <-a.volumeClaims.wake:
-		case <-time.After(backoff.UntilTick(volumeSyncInterval)):
-		}
-	}
-}
-
-func (a *Agent) deleteVolumes() {
-	const deletion = "removal" // never a placement ID
-	s := a.volumeClaims
-	s.mu.Lock()
-	drop := slices.Clone(s.toDelete)
-	s.mu.Unlock()
-	for _, id := range drop {
-		if !s.tryAcquire(claim{volume: id}, deletion) {
-			continue // the volume is deleted once no longer in use
-		}
-		if err := a.cfg.Volumes.Remove(id); err != nil {
-			a.cfg.Log.Error("can't delete volume, will retry", "volume", id, "err", err)
-		}
-		s.dropClaims(deletion) // release would wake syncVolumes again for as long as the brain lists the volume
-	}
-}
-
-// listVolumes updates the list of volumes, and reports whether it could.
-func (a *Agent) listVolumes() bool {
-	a.volumeClaims.listing.Lock()
-	defer a.volumeClaims.listing.Unlock()
-	all, err := a.cfg.Volumes.List()
-	if err != nil {
-		a.cfg.Log.Error("can't list volumes", "err", err)
-		return false
-	}
-	s := a.volumeClaims
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before := map[string]int64{}
-	for _, v := range s.volumes {
-		before[v.ID] = v.Bytes
-	}
-	for i := range all {
-		all[i].Bytes = before[all[i].ID]
-	}
-	if !s.listed || !slices.EqualFunc(all, s.volumes, sameButForSize) {
-		a.changed()
-	}
-	s.volumes, s.listed = all, true
-	return true
-}
-
-// sameButForSize ignores the size of an image, which may change all the time.
-func sameButForSize(a, b app.ReportedVolume) bool {
-	if a.Image != nil && b.Image != nil {
-		a.Image = new(*a.Image)
-		a.Image.ImageBytes = b.Image.ImageBytes
-	}
-	return reflect.DeepEqual(a, b)
-}
-
-// sizeIsDue reports whether a volume has to be measured. activeAt is when an instance of the volume last ran, or zero
-// if there are no instances.
-func sizeIsDue(measuredAt, activeAt, now time.Time) bool {
-	if !activeAt.IsZero() && activeAt.Before(measuredAt) {
-		return now.Sub(measuredAt) >= asleepMeasureInterval
-	}
-	return now.Sub(measuredAt) >= volumeMeasureInterval
-}
-
-// volumesActiveAt returns when an instance of each volume last ran, by volume ID.
-func (a *Agent) volumesActiveAt(now time.Time) map[string]time.Time {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	last := map[string]time.Time{}
-	for _, in := range a.instances {
-		at := now
-		s := in.state()
-		if s.SleepsFrozen() || s.Phase == lifecycle.Dormant {
-			at = s.Sleep.Since
-		}
-		for _, v := range s.Assignment.Volumes {
-			if at.After(last[v.ID]) {
-				last[v.ID] = at
-			}
-		}
-	}
-	return last
-}
-
-// measureVolumes updates the sizes that are due.
-func (a *Agent) measureVolumes(ctx context.Context) {
-	s, now := a.volumeClaims, time.Now()
-	activeAt := a.volumesActiveAt(now)
-	for _, v := range s.list() {
-		s.mu.Lock()
-		due := sizeIsDue(s.measuredAt[v.ID], activeAt[v.ID], now)
-		s.mu.Unlock()
-		if !due {
-			continue
-		}
-		walk, cancel := context.WithTimeout(ctx, diskScanTimeout)
-		size, err := a.cfg.Volumes.Size(walk, v)
-		cancel()
-		s.mu.Lock()
-		s.measuredAt[v.ID] = time.Now()
-		if i := slices.IndexFunc(s.volumes, func(o app.ReportedVolume) bool { return o.ID == v.ID }); i >= 0 && err == nil {
-			s.volumes[i].Bytes = size
-		}
-		s.mu.Unlock()
-		if ctx.Err() != nil {
-			return
-		}
 	}
 }

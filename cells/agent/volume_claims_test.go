@@ -29,7 +29,8 @@ func TestVolumeClaimsAreExclusive(t *testing.T) {
 	}
 	a.restoreVolumeClaims(as) // as after a restart of the cell
 
-	waits, got := make(chan bool, 1), make(chan error, 1)
+	waits := make(chan bool, 1)
+	got := make(chan error, 1)
 	go func() {
 		got <- a.volumeClaims.acquire(t.Context(), claim{volume: "aaaaaaaa"}, "second", func() { waits <- true })
 	}()
@@ -39,24 +40,29 @@ func TestVolumeClaimsAreExclusive(t *testing.T) {
 	if _, err := os.Stat(dir); err != nil {
 		t.Fatalf("deleted while in use: %v", err)
 	}
+
 	select {
 	case err := <-got:
 		t.Fatalf("two instances have the volume: %v", err)
 	default:
 	}
+
 	late, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := a.volumeClaims.acquire(late, claim{volume: "aaaaaaaa"}, "third", func() {}); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled while waiting: %v", err)
 	}
+
 	a.releaseVolumes("first")
 	if err := <-got; err != nil {
 		t.Fatal(err)
 	}
+
 	a.deleteVolumes()
 	if _, err := os.Stat(dir); err != nil {
 		t.Fatalf("deleted while in use: %v", err)
 	}
+
 	a.releaseVolumes("second")
 	a.deleteVolumes()
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
@@ -65,6 +71,7 @@ func TestVolumeClaimsAreExclusive(t *testing.T) {
 	if a.volumeClaims.list() != nil {
 		t.Error("volumes are reported before they were listed")
 	}
+
 	a.listVolumes()
 	if all := a.volumeClaims.list(); all == nil || len(all) != 0 {
 		t.Errorf("got %+v, want none", all)
@@ -82,6 +89,7 @@ func TestClaimsOfSharedVolumes(t *testing.T) {
 		return wire.Assignment{ID: id, Index: index, App: app.App{Name: name, Spec: app.Spec{Volumes: []app.Volume{v}}},
 			Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data"}}}
 	}
+
 	first := assignment("1", "web", 0, ":shared")
 	for _, c := range []struct {
 		name   string
@@ -116,6 +124,7 @@ func TestSizeIsDue(t *testing.T) {
 		}
 		return now.Add(-d)
 	}
+
 	for _, c := range []struct {
 		name             string
 		measured, active time.Duration

@@ -20,6 +20,7 @@ func (a *Agent) SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Write
 		return err
 	}
 	defer done()
+
 	if t.Pause { // for a backup without restic
 		return a.WhilePaused(ctx, []string{t.ID}, "a backup", 24*time.Hour, func(context.Context) error {
 			return a.cfg.Volumes.Pack(t.ID, w, progress)

@@ -46,7 +46,8 @@ func (c *volumeClaims) recall(ids []string, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range ids {
-		if c.recalled[id] += n; c.recalled[id] == 0 {
+		c.recalled[id] += n
+		if c.recalled[id] == 0 {
 			delete(c.recalled, id)
 		}
 	}
@@ -100,7 +101,9 @@ func (in *instance) useVolumes(ctx context.Context) error {
 	a := in.agent
 	told := ""
 	for {
-		released, changed, assigned := a.volumeClaims.released.Changed(), a.cfg.Volumes.Changed(), in.changed.Changed()
+		released := a.volumeClaims.released.Changed()
+		changed := a.cfg.Volumes.Changed()
+		assigned := in.changed.Changed()
 		s := in.state()
 		as := s.Assignment
 
@@ -116,6 +119,7 @@ func (in *instance) useVolumes(ctx context.Context) error {
 			in.note("", "")
 			return nil
 		}
+
 		if reason == "" {
 			reason = "waiting for a change to its volume"
 		}
@@ -123,6 +127,7 @@ func (in *instance) useVolumes(ctx context.Context) error {
 			told = reason
 			in.note(reason, app.CauseVolume)
 		}
+
 		select {
 		case <-released:
 		case <-changed:
@@ -147,6 +152,7 @@ func (in *instance) watchVolumes(ctx context.Context, s *lifecycle.State) error 
 	if len(as.Volumes) == 0 {
 		return nil
 	}
+
 	for c := in.agent.volumeClaims; ; {
 		released := c.released.Changed()
 		if c.isRecalled(as.ID) {
@@ -168,6 +174,7 @@ func (a *Agent) stopVolumeUsers(ctx context.Context, ids []string, force bool) (
 			return nil, err
 		}
 	}
+
 	c.recall(ids, 1)
 	resume = func() { c.recall(ids, -1) }
 	for {
@@ -175,6 +182,7 @@ func (a *Agent) stopVolumeUsers(ctx context.Context, ids []string, force bool) (
 		if len(c.holders(ids)) == 0 {
 			break
 		}
+
 		select {
 		case <-released:
 		case <-ctx.Done():
@@ -182,6 +190,7 @@ func (a *Agent) stopVolumeUsers(ctx context.Context, ids []string, force bool) (
 			return nil, ctx.Err()
 		}
 	}
+
 	if a.hasUnknownContainers() || len(c.holders(ids)) > 0 { // one may just have been identified
 		resume()
 		return nil, errors.New("the record of an instance is damaged, and its container may be using the volume")
@@ -200,11 +209,13 @@ func (a *Agent) hasUnknownContainers() bool {
 func (a *Agent) checkInterruptible(holders []string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	for _, id := range holders {
 		in := a.instances[id]
 		if in == nil {
 			return errors.New("it's being backed up or moved")
 		}
+
 		switch v := in.state().Status(); {
 		case v.Task != nil:
 			return fmt.Errorf("the task %s is using it", v.App)
@@ -214,6 +225,7 @@ func (a *Agent) checkInterruptible(holders []string) error {
 			return fmt.Errorf("%s/%d is paused", v.App, v.Index)
 		}
 	}
+
 	return nil
 }
 
@@ -223,12 +235,14 @@ func (a *Agent) reportedVolumes() []app.ReportedVolume {
 	if desired, _ := a.cfg.Volumes.Desired(); len(desired) > 0 && !a.listVolumes() {
 		return nil
 	}
+
 	all := a.volumeClaims.list()
 	for i, v := range all {
 		if v.Image != nil {
 			all[i].Image = new(*v.Image)
 		}
 	}
+
 	if a.cfg.DescribeVolumes != nil {
 		a.cfg.DescribeVolumes(all)
 	}

@@ -43,7 +43,8 @@ func must(t *testing.T, err error) {
 func sh(t *testing.T, dir, script string) string {
 	t.Helper()
 	cmd := exec.Command("sh", "-ec", script)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "RESTIC_PASSWORD=password")
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "RESTIC_PASSWORD=password")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", script, err, out)
@@ -69,16 +70,19 @@ func newRig(t *testing.T, dir string) *rig {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
+
 	must(t, restic.Installed())
 	r := &rig{t: t, dir: filepath.Join(dir, "volumes"), repo: t.TempDir(), onPause: func() {}, onResume: func() {}}
 	var err error
 	r.volumes, err = volumes.Open(r.dir, t.TempDir())
 	must(t, err)
 	t.Cleanup(func() { must(t, volumes.UnmountImages(r.dir)) })
+
 	r.Worker = New(Config{
 		Cell: "a", Dir: filepath.Join(r.dir, ".backups"), Volumes: r.volumes, Agent: r, Log: slog.New(slog.DiscardHandler),
 		OpenGranted: func(_ string, v app.Volume) (*os.File, error) { return safefs.Follow(v.Source, nil) },
 	})
+
 	// An empty repository whose key takes no time to derive from the password, which is "password".
 	sh(t, r.repo, "mkdir data index keys locks snapshots; cp "+testdata(t, "config")+" .; cp "+testdata(t, "keys")+"/* keys")
 	return r
@@ -127,6 +131,7 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if kind == "/data/" && id != "" {
 		file = filepath.Join(r.repo, kind, id[:2], id)
 	}
+
 	switch {
 	case id == "":
 		all := []map[string]any{}
@@ -158,11 +163,13 @@ func (r *rig) session(serve func(sessions.Conn) error) (warning string, err erro
 	go func() {
 		defer close(ended)
 		_ = sessions.ServeBackupLink(r.t.Context(), brain, r, func(report sessions.BackupReport) {
-			if warning += report.Warning; report.Waiting {
+			warning += report.Warning
+			if report.Waiting {
 				go sessions.SendBackupReport(brain, sessions.BackupReport{Proceed: true})
 			}
 		})
 	}()
+
 	err = serve(cell)
 	must(r.t, sessions.SendEnd(cell, sessions.End{}))
 	<-ended
@@ -174,7 +181,8 @@ func (r *rig) session(serve func(sessions.Conn) error) (warning string, err erro
 }
 
 func (r *rig) backUp(o sessions.BackupOrder) (string, error) {
-	o.Project, o.Password = "shop", "password"
+	o.Project = "shop"
+	o.Password = "password"
 	return r.session(func(c sessions.Conn) error { return r.BackUp(r.t.Context(), c, o) })
 }
 
@@ -267,15 +275,18 @@ func TestSourcesShowTheMomentOfThePause(t *testing.T) {
 		grant := app.Grant{Dir: project, UID: 1000, GID: 1000, File: file, Proof: "x"}
 		return sessions.BackupSource{Directory: app.Volume{Source: project + "/" + name, Grant: grant}, Tags: []string{name}}
 	}
+
 	write := func(text string) func() {
 		return func() { sh(t, project, "echo "+text+" | tee n data/n "+plainDir+"/n "+imageDir+"/n") }
 	}
-	r.onPause, r.onResume = write("right"), write("after")
+	r.onPause = write("right")
+	r.onResume = write("after")
 	all := []sessions.BackupSource{plain, image, mounted("data", false), mounted("n", true)}
 	warning, err := r.backUp(sessions.BackupOrder{Together: true, Sources: all})
 	if err != nil || !strings.Contains(warning, "only root may read") {
 		t.Fatalf("got %q, %v", warning, err)
 	}
+
 	r.wantSteps("pause resume network")
 	for tag, want := range map[string]string{"plain": "n right", "image": "n right", "data": "n public right", "n": "n right"} {
 		got := sh(t, t.TempDir(), "restic -q -r "+r.repo+" --no-cache restore latest --tag "+tag+" -t . >&2 2>&-; cd data; echo * $(cat n)")
@@ -296,14 +307,17 @@ func TestNoRoomForACopy(t *testing.T) {
 		}
 		r.wantSteps("")
 	}
+
 	_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}, Stop: true, MaxPause: 1})
 	if err == nil || !strings.Contains(err.Error(), "allow more time") {
 		t.Errorf("got %v, want it to be given up", err)
 	}
+
 	r.wantSteps("stop start")
 	_, err = r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}, Stop: true, MaxPause: app.Duration(time.Hour)})
 	must(t, err)
 	r.wantSteps("stop network start")
+
 	id, _ := r.latest("db")
 	if _, err := r.restore(id, false); err == nil {
 		t.Error("a second volume of that size fits")
@@ -328,10 +342,12 @@ func TestRestoreMakesNoVolumeOfABadBackup(t *testing.T) {
 	if _, err := r.restore(sh(t, r.repo, "ls snapshots"), false); err == nil || !strings.Contains(err.Error(), "no directory /data") {
 		t.Errorf("a snapshot that isn't a volume's: got %v", err)
 	}
+
 	s, _ := r.volume("db", false, `head -c 1M /dev/urandom > f`)
 	_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}})
 	must(t, err)
 	sh(t, r.repo, `echo damage | dd of=$(find data -size +500k) bs=1000 seek=100 conv=notrunc`)
+
 	id, _ := r.latest("db")
 	if _, err := r.restore(id, false); err == nil {
 		t.Error("a damaged backup was restored")
@@ -348,8 +364,10 @@ func TestResticCanOnlyWriteToTheVolume(t *testing.T) {
 		for f in file null `+outside+`/f /proc/1/root`+outside+`/f /usr/lattice-test /f ../../f; do
 			if (echo > $f); then echo $f >> written; fi
 		done`), 0o755))
+
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	t.Cleanup(func() { os.Remove("/usr/lattice-test") })
+
 	dir, err := r.restore("12345678", false)
 	must(t, err)
 	if got := sh(t, dir, "cat written"); got != "file" {
@@ -361,6 +379,7 @@ func FuzzParseNotes(f *testing.F) {
 	f.Add([]byte(`{"sparse": [{"paths": ["YS9i"], "size": 1}], "files": {"Digest": "x"}}`))
 	f.Add([]byte(`{"sparse": [{"paths": ["Li4vYQ=="]}]}`))
 	f.Add([]byte(`{"sparse": [{}]}`))
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n, _ := parseNotes(data)
 		for _, s := range n.Sparse {

@@ -65,23 +65,28 @@ func (w *Worker) BackUp(ctx context.Context, session sessions.Conn, o sessions.B
 				f()
 			}
 		}()
+
 		copied, err := w.cfg.Agent.UseVolumes(ctx, w.plainVolumes(o)) // after a conversion, the apps would write somewhere else
 		if err != nil {
 			return err
 		}
 		defer copied()
+
 		if err := c.prepare(ctx); err != nil {
 			return err
 		}
 		if err := c.link.Await(ctx); err != nil {
 			return err
 		}
+
 		if o.Stop {
 			err = w.cfg.Agent.WhileUnused(ctx, c.names(isVolume), func() error { return c.whileStopped(ctx) })
 		} else {
 			err = c.whilePaused(ctx, func(*source) bool { return true })
 		}
-		if copied(); err == nil {
+
+		copied()
+		if err == nil {
 			err = errors.Join(c.link.Report(sessions.BackupReport{Captured: true}), c.warn())
 		}
 		if err != nil || c.inPlace {
@@ -123,6 +128,7 @@ func (c *capture) prepare(ctx context.Context) error {
 			return fmt.Errorf("open %s: %w", s, err)
 		}
 	}
+
 	err := c.copyAll(ctx)
 	if isTooLarge(err) && c.order.Stop && c.order.MaxPause > 0 && slices.ContainsFunc(c.sources, isPlain) {
 		c.inPlace = true
@@ -137,6 +143,7 @@ func (c *capture) prepare(ctx context.Context) error {
 	if err != nil {
 		return c.explain(err)
 	}
+
 	for _, id := range c.names(isImage) {
 		_, _ = c.cfg.Volumes.Unchanged(id) // leaves less for the snapshot to write, which reports any problem
 	}
@@ -153,6 +160,7 @@ func (c *capture) copyAll(ctx context.Context) error {
 	if err := c.checkRoom(ctx); err != nil {
 		return err
 	}
+
 	for i, s := range c.sources {
 		if c.needsCopy(s) {
 			if err := c.beginCopy(ctx, s, strconv.Itoa(i)); err != nil {
@@ -160,6 +168,7 @@ func (c *capture) copyAll(ctx context.Context) error {
 			}
 		}
 	}
+
 	for _, s := range c.sources { // the first sources have changed while the others were copied
 		if s.mirror != nil && len(c.sources) > 1 {
 			if err := s.mirror.CatchUp(ctx); err != nil {
@@ -183,6 +192,7 @@ func (c *capture) open(ctx context.Context, s *source) (err error) {
 	if err != nil {
 		return err
 	}
+
 	c.cleanup = append(c.cleanup, func() { s.live.Close() })
 	if s.only == "" {
 		s.bytes, err = du.Of(ctx, s.live)
@@ -195,11 +205,13 @@ func (c *capture) openGranted(s *source) error {
 	if c.cfg.OpenGranted == nil || !s.Directory.IsGranted() {
 		return errors.New("this cell hasn't granted it to the project")
 	}
+
 	handle, err := c.cfg.OpenGranted(c.order.Project, s.Directory)
 	if err != nil {
 		return err
 	}
 	defer handle.Close()
+
 	info, err := handle.Stat()
 	if err != nil {
 		return err
@@ -207,6 +219,7 @@ func (c *capture) openGranted(s *source) error {
 	if isClosed(info, s.Directory.Grant) {
 		return errors.New("only root may read it, and its containers can't: give it to the owner of the project's directory")
 	}
+
 	if s.Directory.Grant.File {
 		s.only = filepath.Base(s.Directory.Source)
 		if handle, err = safefs.Follow(filepath.Dir(s.Directory.Source), func(string, fs.FileInfo) error { return unix.ELOOP }); err != nil {
@@ -214,6 +227,7 @@ func (c *capture) openGranted(s *source) error {
 		}
 		defer handle.Close()
 	}
+
 	if s.live, err = safefs.OpenHandle(handle); err != nil || s.only == "" {
 		return err
 	}
@@ -227,11 +241,12 @@ func (c *capture) openGranted(s *source) error {
 // as any user and group of the host, except for root and the IDs of other containers. A backup must not reveal more
 // than the containers can read.
 func isClosed(info fs.FileInfo, g app.Grant) bool {
-	st, need := info.Sys().(*syscall.Stat_t), uint32(unix.S_IROTH)
+	st := info.Sys().(*syscall.Stat_t)
+	need := uint32(unix.S_IROTH)
 	if info.IsDir() {
 		need |= unix.S_IXOTH
 	}
-	theirs := func(id, granted uint32) bool { return id == granted || id != 0 && id < 1<<31 }
+	theirs := func(id, granted uint32) bool { return id == granted || (id != 0 && id < 1<<31) }
 	return !theirs(st.Uid, g.UID) && st.Mode&need != need && !(theirs(st.Gid, g.GID) && st.Mode>>3&need == need)
 }
 
@@ -270,6 +285,7 @@ func (c *capture) hasReflinks() bool {
 		return false
 	}
 	defer f.Close()
+
 	empty, err := c.dir.Open("probe")
 	if err != nil {
 		return false
@@ -282,14 +298,18 @@ func (c *capture) beginCopy(ctx context.Context, s *source, name string) error {
 	if err := c.dir.Mkdir(name, 0o755); err != nil {
 		return err
 	}
+
 	to, err := c.dir.OpenDir(name)
 	if err != nil {
 		return err
 	}
+
 	c.cleanup = append(c.cleanup, func() { to.Close() })
-	s.dir, s.mirror = to.Path("."), mirror.New(s.live, to)
+	s.dir = to.Path(".")
+	s.mirror = mirror.New(s.live, to)
 	s.mirror.Only = s.only
 	s.mirror.Room = func(ctx context.Context, bytes int64) error { return c.cfg.Disk.Need(ctx, c.cfg.Dir, bytes) }
+
 	if s.ID == "" {
 		s.mirror.Skip = func(path string, info fs.FileInfo) bool {
 			closed := isClosed(info, s.Directory.Grant)
@@ -311,8 +331,10 @@ func (c *capture) whileStopped(ctx context.Context) error {
 	if err != nil || !c.inPlace {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, c.maxPause(), cells.ErrPauseTooLong)
 	defer cancel()
+
 	if err = c.save(ctx); errors.Is(err, cells.ErrPauseTooLong) {
 		return c.explain(err)
 	}
@@ -324,6 +346,7 @@ func (c *capture) whilePaused(ctx context.Context, which func(*source) bool) err
 	if len(c.sources) == 1 && c.sources[0].image && !c.order.Together { // a snapshot is one moment by itself
 		return c.finish(ctx, which)
 	}
+
 	return c.explain(c.cfg.Agent.WhilePaused(ctx, c.names(which), "a backup", c.maxPause(), func(ctx context.Context) error {
 		if c.order.Together {
 			if err := c.link.Await(ctx); err != nil {
@@ -346,8 +369,10 @@ func (c *capture) finish(ctx context.Context, which func(*source) bool) error {
 		if err != nil {
 			return fmt.Errorf("take a snapshot: %w", err)
 		}
-		snapshot, c.cleanup = taken, append(c.cleanup, release)
+		snapshot = taken
+		c.cleanup = append(c.cleanup, release)
 	}
+
 	for _, s := range c.sources {
 		var err error
 		switch {
@@ -361,6 +386,7 @@ func (c *capture) finish(ctx context.Context, which func(*source) bool) error {
 			return fmt.Errorf("copy %s: %w", s, err)
 		}
 	}
+
 	return nil
 }
 
@@ -369,17 +395,20 @@ func (c *capture) pin(s *source, snapshot string) error {
 	if err != nil {
 		return err
 	}
-	s.dir, c.cleanup = dir, append(c.cleanup, release)
+	s.dir = dir
+	c.cleanup = append(c.cleanup, release)
 	s.files, err = cells.ReadVolumeFiles(dir)
 	return err
 }
 
 func (c *capture) finishCopy(ctx context.Context, s *source) error {
-	if s.skipped = ""; s.mirror != nil {
+	s.skipped = ""
+	if s.mirror != nil {
 		if err := s.mirror.Finish(ctx); err != nil || s.ID == "" {
 			return err
 		}
 	}
+
 	// What we have open is no longer the volume if that has been converted or deleted.
 	dir, err := c.cfg.Volumes.Dir(s.ID)
 	if err != nil {
@@ -391,6 +420,7 @@ func (c *capture) finishCopy(ctx context.Context, s *source) error {
 	if s.files, err = cells.ReadVolumeFiles(dir); err != nil {
 		return err
 	}
+
 	return safefs.In(dir, func(now *safefs.Dir) error {
 		a, err1 := now.Lstat(".")
 		b, err2 := s.live.Lstat(".")
@@ -407,6 +437,7 @@ func (c *capture) explain(err error) error {
 	if i := slices.IndexFunc(c.sources, isPlain); i >= 0 {
 		snapshots = fmt.Sprintf(". With snapshots, it needs neither a pause nor a copy: 'ltc volumes set %s --snapshots on'", c.sources[i].Key)
 	}
+
 	switch {
 	case errors.Is(err, cells.ErrPauseTooLong):
 		return fmt.Errorf("the backup was given up, because it would have paused instances for more than %v: allow more time with --max-pause%s",
@@ -414,6 +445,7 @@ func (c *capture) explain(err error) error {
 	case !isTooLarge(err):
 		return err
 	}
+
 	remedy := "free up space on the cell"
 	if errors.Is(err, mirror.ErrTooManyFiles) { // then it can't be converted either
 		remedy, snapshots = "delete some", ""

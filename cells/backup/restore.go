@@ -42,6 +42,7 @@ func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.Volum
 		return app.Invalid("invalid ID of a backup: %.80q", o.Snapshot)
 	}
 	defer w.cfg.Agent.VolumesChanged()
+
 	return w.run(ctx, session, o, func(ctx context.Context, j *job) error {
 		err := w.cfg.Disk.Need(ctx, w.cfg.Dir, t.Bytes)
 		if err == nil {
@@ -60,7 +61,8 @@ func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.Volum
 // is called, watchDisk also reports by how much the disk has filled up: restic 0.14 doesn't tell how far a restore is.
 func (j *job) watchDisk(ctx context.Context, total int64) (watched context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	free, ended := diskspace.Measure(j.cfg.Dir).Free, make(chan struct{})
+	free := diskspace.Measure(j.cfg.Dir).Free
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for done := int64(0); backoff.Sleep(ctx, 250*time.Millisecond); {
@@ -82,40 +84,49 @@ func (j *job) fill(ctx context.Context, dir string) error {
 	if err := errors.Join(j.dir.Mkdir("cache", 0o700), j.dir.Mkdir("notes", 0o700), j.dir.Mkdir("out", 0o700)); err != nil {
 		return err
 	}
+
 	n, err := j.readNotes(ctx)
 	if err != nil {
 		return err
 	}
+
 	args := []string{"--verify", "--exclude=" + notesPath}
 	if j.offers(ctx, "--sparse", "restore", "--help") {
-		args, n.Sparse = append(args, "--sparse"), nil
+		args = append(args, "--sparse")
+		n.Sparse = nil
 	}
+
 	for _, f := range n.Sparse {
 		for _, p := range f.Paths {
 			args = append(args, "--exclude="+dataPath+"/"+literal(p))
 		}
 	}
+
 	volume, err := safefs.Open(dir)
 	if err != nil {
 		return err
 	}
 	defer volume.Close()
+
 	untouched := time.Unix(1, 23456789)
 	if err := volume.Chtimes(".", untouched, untouched); err != nil {
 		return err
 	}
+
 	out := sandbox.Mount{From: j.dir.Path("out"), To: targetPath, Writable: true}
 	if err := j.restore(ctx, args, out, sandbox.Mount{From: dir, To: targetPath + dataPath, Writable: true}); err != nil {
 		return err
 	}
-	if info, err := volume.Lstat("."); err != nil || info.ModTime().Unix() == untouched.Unix() && isEmpty(volume) {
+	if info, err := volume.Lstat("."); err != nil || (info.ModTime().Unix() == untouched.Unix() && isEmpty(volume)) {
 		return cmp.Or(err, fmt.Errorf("this isn't the backup of a volume: it has no directory %s", dataPath))
 	}
+
 	for _, f := range n.Sparse {
 		if err := j.restoreSparse(ctx, volume, f); err != nil {
 			return fmt.Errorf("restore %q: %w", f.Paths[0], err)
 		}
 	}
+
 	if n.Files.Digest == "" {
 		return nil
 	}
@@ -137,6 +148,7 @@ func (j *job) readNotes(ctx context.Context) (notes, error) {
 	if err := j.restore(ctx, []string{"--include=" + notesPath}, out); err != nil {
 		return notes{}, err
 	}
+
 	data, err := j.dir.ReadFile("notes"+notesPath, maxNotesBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return notes{}, nil
@@ -151,11 +163,14 @@ func parseNotes(data []byte) (n notes, err error) {
 	if err := json.Unmarshal(data, &n); err != nil {
 		return notes{}, fmt.Errorf("read %s in the backup: %w", notesPath, err)
 	}
-	paths, invalid := 0, func(p []byte) bool {
+
+	paths := 0
+	invalid := func(p []byte) bool {
 		return string(p) == "." || path.Clean("/"+string(p)) != "/"+string(p) || len(p) == 0 || bytes.IndexByte(p, 0) >= 0
 	}
 	for _, f := range n.Sparse {
-		if paths += len(f.Paths); len(f.Paths) == 0 || paths > maxSparsePaths || slices.ContainsFunc(f.Paths, invalid) {
+		paths += len(f.Paths)
+		if len(f.Paths) == 0 || paths > maxSparsePaths || slices.ContainsFunc(f.Paths, invalid) {
 			return notes{}, fmt.Errorf("%s in the backup has an invalid list of files", notesPath)
 		}
 	}
@@ -174,6 +189,7 @@ func (j *job) restoreSparse(ctx context.Context, volume *safefs.Dir, s sparseFil
 		return err
 	}
 	defer f.Close()
+
 	content := &sparseWriter{to: f}
 	dump := restic.Command{Args: []string{"dump", "--no-lock", "--quiet", j.order.Snapshot, dataPath + "/" + first}, Stdout: content}
 	if err := j.restic(ctx, view{cache: j.dir.Path("cache")}, dump); err != nil {
@@ -182,10 +198,12 @@ func (j *job) restoreSparse(ctx context.Context, volume *safefs.Dir, s sparseFil
 	if content.size != s.Size {
 		return fmt.Errorf("the backup has %d bytes of it, not %d", content.size, s.Size)
 	}
+
 	err := errors.Join(f.Truncate(s.Size), f.Chown(int(s.UID), int(s.GID)))
 	for _, a := range s.Attributes {
 		err = errors.Join(err, unix.Fsetxattr(int(f.Fd()), string(a[0]), a[1], 0))
 	}
+
 	modified := time.Unix(0, s.MTime)
 	err = errors.Join(err, unix.Fchmod(int(f.Fd()), s.Mode), volume.Chtimes(first, modified, modified))
 	for _, p := range s.Paths[1:] {
@@ -221,6 +239,7 @@ func (w *sparseWriter) Write(p []byte) (int, error) {
 		}
 		return err
 	}
+
 	for i := 0; i < len(p); {
 		end := min(len(p), i+blockSize-int((w.size+int64(i))%blockSize))
 		if bytes.Equal(p[i:end], zeros[:end-i]) {
@@ -231,9 +250,11 @@ func (w *sparseWriter) Write(p []byte) (int, error) {
 		}
 		i = end
 	}
+
 	if err := flush(len(p)); err != nil {
 		return 0, err
 	}
+
 	w.size += int64(len(p))
 	return len(p), nil
 }

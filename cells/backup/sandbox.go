@@ -28,9 +28,11 @@ func (j *job) restic(ctx context.Context, box view, c restic.Command) error {
 	if err := errors.Join(j.dir.MkdirAll("root", 0o700), j.dir.MkdirAll("tmp", 0o700)); err != nil {
 		return err
 	}
+
 	mounts := append([]sandbox.Mount{
 		{From: box.cache, To: "/.cache", Writable: true}, {From: j.dir.Path("tmp"), To: "/.tmp", Writable: true},
 	}, box.mounts...)
+
 	// The sandbox has no /dev/null.
 	c.Stdin = strings.NewReader("")
 	if c.Stdout == nil {
@@ -41,14 +43,17 @@ func (j *job) restic(ctx context.Context, box view, c restic.Command) error {
 		const lowestBestEffort = 2<<13 | 7
 		_, _, _ = unix.Syscall(unix.SYS_IOPRIO_SET, 1, 0, lowestBestEffort) // like the nice value, it's the thread's, and inherited
 		_ = unix.Setpriority(unix.PRIO_PROCESS, 0, 3)
+
 		program, err := filepath.EvalSymlinks(cmd.Path)
 		if err == nil {
-			cmd.Path, err = program, sandbox.Enter(j.dir.Path("root"), append(sandbox.Program(program), mounts...))
+			cmd.Path = program
+			err = sandbox.Enter(j.dir.Path("root"), append(sandbox.Program(program), mounts...))
 		}
 		if err != nil {
 			cmd.Err = fmt.Errorf("confine it: %w", err)
 		}
 	}
+
 	repo := j.repo
 	repo.CacheDir = "/.cache"
 	return sandbox.OnOwnThread(func() error { return repo.Run(ctx, c) })

@@ -69,10 +69,12 @@ func (c *capture) save(ctx context.Context) error {
 		}
 		progress.Total += sizes[i]
 	}
+
 	var env []string
 	if c.offers(ctx, "device-id-for-hardlinks", "features") { // each btrfs snapshot is another device, which would change all directories
 		env = []string{"RESTIC_FEATURES=device-id-for-hardlinks"}
 	}
+
 	return c.withCache(ctx, func(cache string) error {
 		for i, s := range c.sources {
 			before := progress.Done
@@ -80,12 +82,14 @@ func (c *capture) save(ctx context.Context) error {
 				progress.Done = before + min(n, sizes[i])
 				_ = c.link.Report(progress) // restic fails, too
 			}}
+
 			box := view{cache: cache, env: env, mounts: []sandbox.Mount{{From: s.dir, To: dataPath}}}
 			if err := c.saveSource(ctx, s, all[i], box, status); err != nil {
 				return fmt.Errorf("back up %s: %w", s, err)
 			}
 			status.done(sizes[i])
 		}
+
 		return nil
 	})
 }
@@ -95,18 +99,21 @@ func (c *capture) saveSource(ctx context.Context, s *source, n notes, box view, 
 	for _, tag := range s.Tags {
 		args = append(args, "--tag="+tag)
 	}
+
 	if s.Parent != "" && s.mirror == nil {
 		args = append(args, "--parent="+s.Parent)
 	} else { // restic would choose another volume's snapshot. All files of a copy are new anyway; what is stored already isn't sent
 		args = append(args, "--force")
 	}
+
 	if n.Files.Digest != "" || len(n.Sparse) > 0 {
 		data, err := json.Marshal(n)
 		name := "notes-" + app.NewGUID()
 		if err := cmp.Or(err, c.dir.WriteFile(name, bytes.NewReader(data))); err != nil {
 			return err
 		}
-		args, box.mounts = append(args, notesPath), append(box.mounts, sandbox.Mount{From: c.dir.Path(name), To: notesPath})
+		args = append(args, notesPath)
+		box.mounts = append(box.mounts, sandbox.Mount{From: c.dir.Path(name), To: notesPath})
 	}
 	return c.restic(ctx, box, restic.Command{Args: args, Stdout: status})
 }
@@ -120,18 +127,23 @@ func (j *job) offers(ctx context.Context, word string, args ...string) bool {
 // survey returns the sparse files in a directory, the room that a restore takes, and the sum of the files' sizes, in bytes.
 func survey(ctx context.Context, dir string) (sparse []sparseFile, room, size int64, err error) {
 	const maxCandidates = 50 * maxSparsePaths
-	byInode, candidates := map[uint64]*sparseFile{}, 0
+	byInode := map[uint64]*sparseFile{}
+	candidates := 0
 	visit := func(e safefs.Entry) error {
 		if len(e.Path) > maxPath {
 			return fmt.Errorf("restic can't handle paths of more than %d bytes, such as %.100q…: rename or delete it", maxPath, e.Path)
 		}
+
 		st := e.Sys().(*syscall.Stat_t)
 		if !e.Mode().IsRegular() {
 			room += st.Blocks * 512
 			return context.Cause(ctx)
 		}
-		room, size = room+max(st.Size, st.Blocks*512)/max(1, int64(st.Nlink)), size+st.Size
-		f, holes := byInode[st.Ino], st.Size-st.Blocks*512
+
+		room = room + max(st.Size, st.Blocks*512)/max(1, int64(st.Nlink))
+		size = size + st.Size
+		f := byInode[st.Ino]
+		holes := st.Size - st.Blocks*512
 		if f == nil && holes >= minHoles && candidates < maxCandidates && st.Nlink <= maxSparsePaths {
 			attributes, n, err := attributesOf(e)
 			if err != nil || n > maxAttributes {
@@ -146,13 +158,16 @@ func survey(ctx context.Context, dir string) (sparse []sparseFile, room, size in
 		}
 		return context.Cause(ctx)
 	}
+
 	err = safefs.In(dir, func(d *safefs.Dir) error { return d.Walk(visit) })
 	paths := 0
 	for _, f := range slices.SortedFunc(maps.Values(byInode), func(a, b *sparseFile) int { return cmp.Compare(b.holes, a.holes) }) {
-		if paths += len(f.Paths); paths > maxSparsePaths {
+		paths += len(f.Paths)
+		if paths > maxSparsePaths {
 			break
 		}
-		sparse, room = append(sparse, *f), room-f.holes
+		sparse = append(sparse, *f)
+		room = room - f.holes
 	}
 	return sparse, max(room, 0), size, err
 }
@@ -164,9 +179,11 @@ func attributesOf(e safefs.Entry) (all [][2][]byte, size int, err error) {
 		return nil, 0, err
 	}
 	defer f.Close()
+
 	attributes, err := mirror.Attributes(f)
 	for name, value := range attributes {
-		all, size = append(all, [2][]byte{[]byte(name), []byte(value)}), size+len(name)+len(value)+48
+		all = append(all, [2][]byte{[]byte(name), []byte(value)})
+		size = size + len(name) + len(value) + 48
 	}
 	return all, size, err
 }
@@ -185,6 +202,7 @@ func (w *statusWriter) Write(p []byte) (int, error) {
 		if part[len(part)-1] != '\n' {
 			continue
 		}
+
 		var status struct {
 			Done int64 `json:"bytes_done"`
 		}
@@ -193,5 +211,6 @@ func (w *statusWriter) Write(p []byte) (int, error) {
 		}
 		w.line = w.line[:0]
 	}
+
 	return len(p), nil
 }

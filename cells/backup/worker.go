@@ -102,6 +102,7 @@ type job struct {
 func (w *Worker) run(ctx context.Context, session sessions.Conn, o sessions.BackupOrder, do func(context.Context, *job) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	link, ctx := sessions.CellBackupLink(ctx, session)
 	j := &job{Worker: w, order: o, link: link, repo: restic.Repository{Handler: link.Repository(), Password: o.Password}}
 	err := restic.Installed()
@@ -127,8 +128,10 @@ func (j *job) withCache(ctx context.Context, use func(dir string) error) error {
 			j.dropCaches()
 		}
 	}()
+
 	j.cache.RLock()
 	defer j.cache.RUnlock()
+
 	dir, err := safefs.Make(filepath.Join(all, fmt.Sprintf("%x-", j.order.Project)), 0o700)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ func OOMKills() int64 {
 		if err != nil {
 			continue
 		}
+
 		for line := range strings.Lines(string(b)) {
 			if n, ok := strings.CutPrefix(strings.TrimSpace(line), "oom_kill "); ok {
 				kills, _ := strconv.ParseInt(n, 10, 64) // the kernel only writes numbers
@@ -20,5 +21,6 @@ func OOMKills() int64 {
 			}
 		}
 	}
+
 	return 0
 }

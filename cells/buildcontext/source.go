@@ -36,15 +36,18 @@ func Receive(ctx context.Context, dir string, o Owner) (order app.BuilderConfig,
 	}
 	defer ln.Close()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
+
 	if err := ln.(*net.TCPListener).SetDeadline(time.Now().Add(receiveTimeout)); err != nil {
 		return order, err
 	}
+
 	conn, err := ln.Accept()
 	if err != nil {
 		return order, fmt.Errorf("no build context received: %w", err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	order, err = unpack(conn, dir, o)
 	answer := "ok"
 	if err != nil {
@@ -66,21 +69,25 @@ func unpack(conn io.Reader, dir string, o Owner) (order app.BuilderConfig, err e
 	if err != nil {
 		return order, fmt.Errorf("read the build order: %w", err)
 	}
+
 	printStaging(order.Build, "Downloading app package...")
 	root, err := safefs.Make(dir, 0o755)
 	if err != nil {
 		return order, err
 	}
 	defer root.Close()
+
 	z, err := gzip.NewReader(r)
 	if err != nil {
 		return order, fmt.Errorf("the build context is not compressed with gzip: %w", err)
 	}
+
 	limit := &limitReader{r: z, left: int64(order.DiskMB) << 20, most: order.DiskMB}
 	skipped := func(name, why string) { fmt.Printf("left out %s: %s\n", name, why) }
 	if err := tarball.ExtractInto(limit, root, tarball.Options{Skipped: skipped}); err != nil {
 		return order, fmt.Errorf("unpack the build context: %w", err)
 	}
+
 	printStaging(order.Build, "Downloaded app package ("+human.Size(int64(order.DiskMB)<<20-limit.left)+")")
 	return order, chownAll(root, o)
 }
@@ -107,21 +114,28 @@ func (l *lineReader) Read(p []byte) (int, error) {
 	if l.over {
 		return 0, io.EOF
 	}
+
 	n := 0
 	for n < len(p) {
 		b, err := l.r.ReadByte()
 		if err != nil {
 			return n, io.ErrUnexpectedEOF
 		}
-		if l.over = b == '\n'; l.over {
+
+		l.over = b == '\n'
+		if l.over {
 			break
 		}
-		if l.left--; l.left < 0 {
+
+		l.left--
+		if l.left < 0 {
 			return n, errors.New("the line is too long")
 		}
+
 		p[n] = b
 		n++
 	}
+
 	return n, nil
 }
 
@@ -134,7 +148,8 @@ type limitReader struct {
 
 func (l *limitReader) Read(p []byte) (int, error) {
 	n, err := l.r.Read(p)
-	if l.left -= int64(n); l.left < 0 {
+	l.left -= int64(n)
+	if l.left < 0 {
 		return n, fmt.Errorf("it is larger than %d MiB, the disk limit of the build: increase it with --disk-mb, or exclude files", l.most)
 	}
 	return n, err
@@ -144,8 +159,11 @@ func (l *limitReader) Read(p []byte) (int, error) {
 func WriteResult(out app.BuildResult, err error) int {
 	code := 0
 	if err != nil {
-		out.Digest, out.Error, code = "", lastPart(err.Error()), 1
+		out.Digest = ""
+		out.Error = lastPart(err.Error())
+		code = 1
 	}
+
 	data, err := json.Marshal(out)
 	if err == nil {
 		err = os.WriteFile(app.BuildResultFile, data, 0o644)

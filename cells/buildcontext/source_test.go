@@ -17,6 +17,7 @@ func sent(t testing.TB, order string, files map[string]string) []byte {
 	b.WriteString(order + "\n")
 	z := gzip.NewWriter(&b)
 	w := tar.NewWriter(z)
+
 	for name, text := range files {
 		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(text)), Typeflag: tar.TypeReg}); err != nil {
 			t.Fatal(err)
@@ -25,6 +26,7 @@ func sent(t testing.TB, order string, files map[string]string) []byte {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -55,6 +57,7 @@ func TestUnpack(t *testing.T) {
 			}
 			continue
 		}
+
 		text, readErr := os.ReadFile(filepath.Join(dir, "a/b"))
 		if err != nil || readErr != nil || string(text) != "text" || got.Image != "cluster/web" || got.Token != "t" {
 			t.Errorf("%s: %+v %v %v", name, got, err, readErr)

@@ -44,8 +44,10 @@ func (b *buildLog) step(d digest.Digest) *step {
 func (b *buildLog) update(st *client.SolveStatus) {
 	for _, v := range st.Vertexes {
 		s := b.step(v.Digest)
-		s.name, s.failed = v.Name, v.Error
+		s.name = v.Name
+		s.failed = v.Error
 	}
+
 	for _, l := range st.Logs {
 		s := b.step(l.Vertex)
 		s.tail = append(s.tail, l.Data...)
@@ -62,15 +64,18 @@ func (b *buildLog) explainError(err error, memoryMB int, killed bool) error {
 			break
 		}
 	}
+
 	var exit *pb.ExitError
 	if failed == nil || !errors.As(err, &exit) {
 		return trimNoise(err)
 	}
+
 	text := fmt.Sprintf("the step %s failed with exit code %d", failed.name, exit.ExitCode)
 	if killed {
 		text = fmt.Sprintf("the step %s was killed because the build exceeded its memory limit of %d MiB: increase it with --memory-mb",
 			failed.name, memoryMB)
 	}
+
 	lines := strings.Split(strings.TrimRight(string(failed.tail), "\n"), "\n")
 	lines = lines[max(0, len(lines)-lastLines):]
 	if last := strings.Join(lines, "\n  "); last != "" {
@@ -90,6 +95,7 @@ func trimNoise(err error) error {
 	} {
 		text = strings.ReplaceAll(text, noise, "")
 	}
+
 	if i := strings.LastIndex(text, registryRequest); i >= 0 { // followed by the error message
 		if _, sentence, ok := strings.Cut(text[i:], ": "); ok {
 			text = sentence

@@ -22,6 +22,7 @@ func TestExplain(t *testing.T) {
 		})
 		return r
 	}
+
 	exit := fmt.Errorf("failed to solve: %w", &pb.ExitError{ExitCode: 2})
 	for want, got := range map[string]error{
 		"the step [2/2] RUN make failed with exit code 2; its last lines:\n  line":             logWith("exit").explainError(exit, 64, false),

@@ -26,14 +26,16 @@ func checkCache(ctx context.Context, dir string) error {
 	if err := errors.Join(os.RemoveAll(file), atomicfile.SyncDir(dir)); err != nil {
 		return fmt.Errorf("open the build cache: %w", err)
 	}
-	if got, err := fingerprint.Of(ctx, dir); ctx.Err() != nil || err == nil && got == string(want) {
+	if got, err := fingerprint.Of(ctx, dir); ctx.Err() != nil || (err == nil && got == string(want)) {
 		return ctx.Err()
 	}
+
 	entries, err := os.ReadDir(dir)
 	emptied := false
 	for _, e := range entries {
 		if e.Type() == fs.ModeDir { // the lock stays
-			emptied, err = true, errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+			emptied = true
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 		}
 	}
 	if err != nil {

@@ -13,7 +13,8 @@ func TestCacheIsOnlyKeptIfItWasSynced(t *testing.T) {
 		synced, damaged bool
 	}{{"complete", true, false}, {"interrupted", false, false}, {"damaged", true, true}} {
 		dir := t.TempDir()
-		layer, lock := filepath.Join(dir, "overlayfs", "layer"), filepath.Join(dir, "lock")
+		layer := filepath.Join(dir, "overlayfs", "layer")
+		lock := filepath.Join(dir, "lock")
 		err := errors.Join(os.WriteFile(lock, nil, 0o600), syncCache(t.Context(), dir), checkCache(t.Context(), dir),
 			os.Mkdir(filepath.Dir(layer), 0o700), os.WriteFile(layer, []byte("content"), 0o600))
 		if tt.synced {

@@ -20,6 +20,7 @@ func lockCache(ctx context.Context, dir string) (unlock func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the build cache: %w", err)
 	}
+
 	printed := false
 	for {
 		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
@@ -29,6 +30,7 @@ func lockCache(ctx context.Context, dir string) (unlock func(), err error) {
 		if !errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, errors.Join(fmt.Errorf("lock the build cache: %w", err), f.Close())
 		}
+
 		if !printed {
 			fmt.Println("waiting for another build on this cell")
 			printed = true
@@ -54,6 +56,7 @@ func watchDisk(ctx context.Context, dir string, most int64, end context.CancelCa
 			return
 		}
 	}
+
 	if ctx.Err() == nil {
 		end(fmt.Errorf("measure the disk usage of the build: %w", err))
 	}
@@ -72,10 +75,12 @@ func diskUsage(ctx context.Context, dir string) (total int64, took time.Duration
 		if err != nil || ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
 		}
+
 		info, err := d.Info()
 		if err != nil {
 			return nil // deleted meanwhile
 		}
+
 		st := info.Sys().(*syscall.Stat_t)
 		if top == nil {
 			top = st
@@ -83,12 +88,14 @@ func diskUsage(ctx context.Context, dir string) (total int64, took time.Duration
 		if d.IsDir() && st.Dev != top.Dev { // the root file system of a step, whose layers are counted already
 			return filepath.SkipDir
 		}
+
 		if st.Nlink > 1 && !d.IsDir() {
 			if seen[st.Ino] {
 				return nil
 			}
 			seen[st.Ino] = true
 		}
+
 		total += st.Blocks * 512
 		return nil
 	})

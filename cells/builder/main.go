@@ -42,17 +42,20 @@ func run(ctx context.Context) (_ app.BuildResult, err error) {
 	if err != nil {
 		return app.BuildResult{}, err
 	}
+
 	order, err := buildcontext.Receive(ctx, dir, buildcontext.Owner{})
 	if err != nil {
 		return app.BuildResult{}, err
 	}
 	defer func() { buildcontext.PrintEnd(order.Build, err) }()
+
 	debug.SetMemoryLimit(int64(order.MemoryMB) << 19) // half of the limit; the build steps need the rest
 	unlock, err := lockCache(ctx, cacheDir)
 	if err != nil {
 		return app.BuildResult{}, err
 	}
 	defer unlock()
+
 	if err := checkCache(ctx, cacheDir); err != nil {
 		return app.BuildResult{}, err
 	}
@@ -61,8 +64,10 @@ func run(ctx context.Context) (_ app.BuildResult, err error) {
 			fmt.Println("the next build will start with an empty cache:", err)
 		}
 	}()
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	go watchDisk(ctx, cacheDir, int64(order.DiskMB)<<20, cancel)
 	digest, err := build(ctx, order, dir)
 	if cause := context.Cause(ctx); cause != nil && err != nil {
@@ -76,18 +81,22 @@ func build(ctx context.Context, order app.BuilderConfig, dir string) (string, er
 	if _, err := os.Stat(filepath.Join(dir, order.DockerfilePath())); err != nil && order.Inline == "" {
 		return "", fmt.Errorf("the build context has no %s: set its path with --file", order.DockerfilePath())
 	}
+
 	keep, err := strconv.ParseInt(os.Getenv("LATTICE_BUILD_CACHE_MB"), 10, 64)
 	if err != nil {
 		return "", fmt.Errorf("read the size of the build cache: %w", err)
 	}
+
 	s, err := openStore(ctx, cacheDir, runc, registryHosts(order.Token), keep<<20)
 	if err != nil {
 		return "", err
 	}
+
 	e, err := newEngine(ctx, s)
 	if err != nil {
 		return "", errors.Join(err, s.close())
 	}
+
 	digest, err := e.solve(ctx, order, dir, os.Stdout)
 	return digest, errors.Join(err, e.close(context.WithoutCancel(ctx)), s.close())
 }

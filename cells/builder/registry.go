@@ -24,6 +24,7 @@ func registryHosts(token string) docker.RegistryHosts {
 		},
 		MaxIdleConnsPerHost: 8,
 	}}
+
 	return func(host string) ([]docker.RegistryHost, error) {
 		h := docker.RegistryHost{
 			Client: &http.Client{Transport: via}, Scheme: "http", Host: "registry", Path: "/v2",
@@ -50,12 +51,15 @@ func (t *registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	q := r.URL.Query()
 	if rest, own := strings.CutPrefix(r.URL.Path, "/v2/"+app.ClusterImagePrefix); own && q.Get("ns") == "docker.io" {
 		q.Del("ns") // BuildKit mistakes cluster/NAME for an image on Docker Hub
-		r.URL.Path, r.URL.RawQuery = "/v2/"+rest, q.Encode()
+		r.URL.Path = "/v2/" + rest
+		r.URL.RawQuery = q.Encode()
 	}
+
 	resp, err := t.next.RoundTrip(r)
 	if err != nil || !isErrorStatus(resp.StatusCode) {
 		return resp, err
 	}
+
 	if r.Method == http.MethodHead { // HEAD responses have no body
 		resp.Body.Close()
 		again := r.Clone(r.Context())
@@ -65,6 +69,7 @@ func (t *registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	defer resp.Body.Close()
+
 	var reply struct {
 		Errors []struct {
 			Message string `json:"message"`

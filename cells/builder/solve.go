@@ -52,24 +52,29 @@ func newEngine(ctx context.Context, s *store) (_ *engine, err error) {
 			err = errors.Join(fmt.Errorf("open the build cache: %w", err), e.closeFiles())
 		}
 	}()
+
 	if e.worker, err = base.NewWorker(ctx, s.opt); err != nil {
 		return nil, err
 	}
+
 	e.files = append(e.files, e.worker)
 	var all worker.Controller
 	if err := all.Add(e.worker); err != nil {
 		return nil, err
 	}
+
 	keys, err := bboltcachestorage.NewStore(filepath.Join(s.opt.Root, "keys.db"))
 	if err != nil {
 		return nil, err
 	}
+
 	e.files = append(e.files, keys)
 	// The solver requires a history of builds, which is always empty.
 	past, err := bbolt.Open(filepath.Join(s.opt.Root, "history.db"), 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
 		return nil, err
 	}
+
 	e.files = append(e.files, past)
 	queue, err := history.NewQueue(history.QueueOpt{
 		DB: past, LeaseManager: s.opt.LeaseManager, ContentStore: s.opt.ContentStore,
@@ -81,6 +86,7 @@ func newEngine(ctx context.Context, s *store) (_ *engine, err error) {
 	if e.sessions, err = session.NewManager(); err != nil {
 		return nil, err
 	}
+
 	e.solver, err = llbsolver.New(llbsolver.Opt{
 		CacheManager:     solver.NewCacheManager(ctx, "local", keys, worker.NewCacheResultStorage(&all)),
 		Frontends:        map[string]frontend.Frontend{"dockerfile.v0": forwarder.NewGatewayForwarder(all.Infos(), builder.Build)},
@@ -125,18 +131,21 @@ func options(b app.BuilderConfig) map[string]string {
 	if b.NoCache {
 		o["no-cache"] = ""
 	}
+
 	for name, value := range b.Args {
 		o["build-arg:"+name] = value
 	}
 	for name, value := range b.Labels {
 		o["label:"+name] = value
 	}
+
 	for name, source := range b.Contexts {
 		if named, err := reference.ParseNormalizedNamed(name); err == nil { // as the frontend looks it up
 			name = strings.TrimSuffix(reference.FamiliarString(named), ":latest")
 		}
 		o["context:"+name] = source
 	}
+
 	if b.Project != app.DefaultProject { // RUN --mount=type=cache must not show, or change, what another project has put there
 		o["build-arg:BUILDKIT_CACHE_MOUNT_NS"] = b.Project + "/" + b.Args["BUILDKIT_CACHE_MOUNT_NS"]
 	}
@@ -157,6 +166,7 @@ func tagPolicy(tags []app.ImageTag) *spb.Policy {
 			})
 		}
 	}
+
 	return policy
 }
 
@@ -168,21 +178,26 @@ func (e *engine) solve(ctx context.Context, order app.BuilderConfig, dir string,
 		return "", err
 	}
 	defer s.Close()
+
 	to, err := e.worker.Exporter(client.ExporterImage, e.sessions)
 	if err != nil {
 		return "", err
 	}
+
 	push, err := to.Resolve(ctx, 0, map[string]string{"name": app.QualifiedImage(order.Image), "push": "true", "oci-mediatypes": "true"})
 	if err != nil {
 		return "", err
 	}
+
 	before := buildcontext.OOMKills()
-	id, log := identity.NewID(), &buildLog{steps: map[digest.Digest]*step{}}
+	id := identity.NewID()
+	log := &buildLog{steps: map[digest.Digest]*step{}}
 	printed := make(chan error, 1)
 	go func() { printed <- e.printProgress(context.WithoutCancel(ctx), id, log, out) }()
 	done, err := e.solver.Solve(ctx, id, s.ID(), frontend.SolveRequest{Frontend: "dockerfile.v0", FrontendOpt: options(order)}, 0,
 		llbsolver.ExporterRequest{Exporters: []exporter.ExporterInstance{push}}, nil, nil, true, tagPolicy(order.Tags), "", false)
-	if printErr := <-printed; err == nil {
+	printErr := <-printed
+	if err == nil {
 		err = printErr
 	}
 	if err != nil {
@@ -198,6 +213,7 @@ func (e *engine) shareSource(ctx context.Context, dir string, b app.Build) (*ses
 	if err != nil {
 		return nil, err
 	}
+
 	dockerfile := files
 	if b.Inline != "" {
 		if err := errors.Join(os.MkdirAll(inlineDir, 0o755),
@@ -208,22 +224,27 @@ func (e *engine) shareSource(ctx context.Context, dir string, b app.Build) (*ses
 			return nil, err
 		}
 	}
+
 	var sources []secretsprovider.Source
 	for id := range b.Secrets {
 		sources = append(sources, secretsprovider.Source{ID: id, FilePath: filepath.Join(app.BuildSecretsDir, id)})
 	}
+
 	store, err := secretsprovider.NewStore(sources)
 	if err != nil {
 		return nil, err
 	}
+
 	dirs := filesync.StaticDirSource{"context": files, "dockerfile": dockerfile}
 	if err := addContexts(dirs, dir, b); err != nil {
 		return nil, err
 	}
+
 	s, err := session.NewSession(ctx, "source")
 	if err != nil {
 		return nil, err
 	}
+
 	s.Allow(secretsprovider.NewSecretProvider(store))
 	s.Allow(filesync.NewFSSyncProvider(dirs))
 	go func() {
@@ -250,6 +271,7 @@ func addContexts(dirs filesync.StaticDirSource, source string, b app.Build) erro
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -259,9 +281,12 @@ func (e *engine) printProgress(ctx context.Context, id string, log *buildLog, ou
 	if err != nil {
 		return err
 	}
-	updates, printed := make(chan *client.SolveStatus), make(chan *client.SolveStatus)
+
+	updates := make(chan *client.SolveStatus)
+	printed := make(chan *client.SolveStatus)
 	statusErr := make(chan error, 1)
 	go func() { statusErr <- e.solver.Status(ctx, id, updates) }() // waits for the build to start
+
 	go func() {
 		defer close(printed)
 		for st := range updates {

@@ -49,21 +49,25 @@ func openStore(ctx context.Context, dir, runc string, hosts docker.RegistryHosts
 	if err != nil {
 		return nil, err
 	}
+
 	root := filepath.Join(dir, name)
 	id, err := base.ID(root) // the cache refers to it
 	if err != nil {
 		return nil, fmt.Errorf("open the build cache: %w", err)
 	}
+
 	here := network.NewHostProvider()
 	nets := map[pb.NetMode]network.Provider{pb.NetMode_UNSET: here, pb.NetMode_HOST: here, pb.NetMode_NONE: network.NewNoneProvider()}
 	exe, err := newExecutor(filepath.Join(root, "executor"), runc, nets)
 	if err != nil {
 		return nil, err
 	}
+
 	blobs, err := local.NewStore(filepath.Join(root, "content"))
 	if err != nil {
 		return nil, fmt.Errorf("open the layers in the build cache: %w", err)
 	}
+
 	db, err := bbolt.Open(filepath.Join(root, "containerd.db"), 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
 		return nil, fmt.Errorf("open the database of the build cache: %w", err)
@@ -73,10 +77,12 @@ func openStore(ctx context.Context, dir, runc string, hosts docker.RegistryHosts
 			err = errors.Join(err, db.Close())
 		}
 	}()
+
 	meta := metadata.NewDB(db, blobs, map[string]snapshots.Snapshotter{name: snaps})
 	if err := meta.Init(ctx); err != nil {
 		return nil, fmt.Errorf("open the database of the build cache: %w", err)
 	}
+
 	cache, err := cachemeta.NewStore(filepath.Join(root, "cache.db"))
 	if err == nil {
 		err = cache.DB().View(func(tx *bbolt.Tx) error { tx.DB().NoSync = true; return nil })
@@ -84,6 +90,7 @@ func openStore(ctx context.Context, dir, runc string, hosts docker.RegistryHosts
 	if err != nil {
 		return nil, fmt.Errorf("open the metadata of the build cache: %w", err)
 	}
+
 	content := snapshot.NewContentStore(meta.ContentStore(), namespace)
 	return &store{db: db, opt: base.WorkerOpt{
 		ID: id, Root: root, MetadataStore: cache, Executor: exe,
@@ -108,6 +115,7 @@ func snapshotter(dir string) (name string, s snapshots.Snapshotter, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", nil, fmt.Errorf("create the directory of the build cache: %w", err)
 	}
+
 	if err := overlayutils.Supported(dir); err == nil {
 		root := filepath.Join(dir, "overlayfs", "snapshots")
 		records, err := storage.NewMetaStore(filepath.Join(root, "metadata.db"), func(o *bbolt.Options) error { o.NoSync = true; return nil })
@@ -116,6 +124,7 @@ func snapshotter(dir string) (name string, s snapshots.Snapshotter, err error) {
 		}
 		return "overlayfs", s, err
 	}
+
 	s, err = native.NewSnapshotter(filepath.Join(dir, "native", "snapshots"))
 	return "native", s, err
 }

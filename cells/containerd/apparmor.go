@@ -56,6 +56,7 @@ func chooseProfile(wanted string, privileged, mayMount bool, loaded []string) (s
 	if mayMount {
 		ours = nestingProfile
 	}
+
 	switch name := cmp.Or(wanted, ours); {
 	case wanted == app.Unconfined, wanted == "" && privileged:
 		return "", nil
@@ -64,6 +65,7 @@ func chooseProfile(wanted string, privileged, mayMount bool, loaded []string) (s
 	case wanted == "":
 		return "", nil
 	}
+
 	return "", fmt.Errorf("AppArmor profile %s is not loaded on this cell: enable AppArmor there, and load it with apparmor_parser",
 		wanted)
 }
@@ -72,9 +74,11 @@ func chooseProfile(wanted string, privileged, mayMount bool, loaded []string) (s
 func (a *appArmor) load(ctx context.Context) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	if on, _ := readHostFile("/sys/module/apparmor/parameters/enabled"); !bytes.HasPrefix(on, []byte("Y")) {
 		return nil
 	}
+
 	loaded, err := loadedProfiles()
 	hasOurs := func() bool { return slices.Contains(loaded, defaultProfile) && slices.Contains(loaded, nestingProfile) }
 	if err == nil && (!a.current || !hasOurs()) {
@@ -83,7 +87,9 @@ func (a *appArmor) load(ctx context.Context) []string {
 			loaded, err = loadedProfiles()
 		}
 	}
-	if a.problem = nil; !hasOurs() {
+
+	a.problem = nil
+	if !hasOurs() {
 		a.problem = cmp.Or(err, errors.New("the kernel doesn't list the profiles: mount securityfs at /sys/kernel/security"))
 	}
 	return loaded
@@ -107,6 +113,7 @@ func runAppArmorParser(ctx context.Context, option string) error {
 	if err != nil {
 		return errors.New("apparmor_parser is not installed: install the package apparmor (apparmor-parser on SUSE)")
 	}
+
 	cmd := exec.CommandContext(ctx, parser, "--skip-cache", option)
 	cmd.Stdin = strings.NewReader(appArmorProfiles)
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -46,6 +46,7 @@ func (r *Runtime) AttachProcess(ctx context.Context, guid string) (cells.Process
 		close(kept.(*attachment).claimed)
 		return kept.(*attachment), nil
 	}
+
 	p, err := r.attach(ctx, guid)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("the container has ended, or it was started before services could be attached to: recreate it")
@@ -62,6 +63,7 @@ func (r *Runtime) attachEarly(ctx context.Context, guid string) error {
 	if err != nil {
 		return err
 	}
+
 	r.awaitingClient.Store(guid, p)
 	time.AfterFunc(clientTimeout, func() {
 		if r.awaitingClient.CompareAndDelete(guid, p) {
@@ -88,6 +90,7 @@ func (r *Runtime) attach(ctx context.Context, guid string) (*attachment, error) 
 	if err != nil {
 		return nil, fmt.Errorf("attach to container %s: %w", guid, err)
 	}
+
 	ctx, cancel := context.WithCancel(r.context(context.WithoutCancel(ctx)))
 	p := &attachment{runtime: r, guid: guid, pipes: pipes, cancelWait: cancel, claimed: make(chan struct{})}
 	p.wait = sync.OnceValues(func() (int, error) {
@@ -105,16 +108,19 @@ func receivePipes(socket string) (pipes []*os.File, err error) {
 		return nil, err
 	}
 	defer conn.Close()
+
 	_ = conn.SetDeadline(time.Now().Add(shimTimeout)) // can't fail while it's open
 	rights := make([]byte, unix.CmsgSpace(3*4))
 	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), rights)
 	if err != nil {
 		return nil, err
 	}
+
 	var fds []int
 	if messages, _ := unix.ParseSocketControlMessage(rights[:n]); len(messages) == 1 {
 		fds, _ = unix.ParseUnixRights(&messages[0])
 	}
+
 	for _, fd := range fds {
 		pipes = append(pipes, os.NewFile(uintptr(fd), "attachment"))
 	}

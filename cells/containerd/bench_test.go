@@ -16,6 +16,7 @@ func BenchmarkStart(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	var took []time.Duration
 	n := 0
 	for b.Loop() {
@@ -29,12 +30,14 @@ func BenchmarkStart(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		b.StopTimer()
 		if err := r.Remove(b.Context(), guid); err != nil {
 			b.Fatal(err)
 		}
 		b.StartTimer()
 	}
+
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "p50-ms")
 	b.ReportMetric(float64(took[len(took)*95/100].Microseconds())/1000, "p95-ms")

@@ -25,6 +25,7 @@ func (r *Runtime) checkBlob(ctx context.Context, d digest.Digest) error {
 	if _, ok := r.intactBlobs.Load(d); ok {
 		return nil
 	}
+
 	blob, err := r.client.ContentStore().ReaderAt(ctx, ocispec.Descriptor{Digest: d})
 	if errdefs.IsNotFound(err) {
 		return errDamagedBlob
@@ -33,6 +34,7 @@ func (r *Runtime) checkBlob(ctx context.Context, d digest.Digest) error {
 		return err
 	}
 	defer blob.Close()
+
 	got, err := d.Algorithm().FromReader(content.NewReader(blob))
 	if err != nil {
 		return err
@@ -40,6 +42,7 @@ func (r *Runtime) checkBlob(ctx context.Context, d digest.Digest) error {
 	if got != d {
 		return errDamagedBlob
 	}
+
 	r.intactBlobs.Store(d, true)
 	return nil
 }
@@ -65,16 +68,19 @@ func mayBeDamage(err error) bool {
 func (r *Runtime) dropDamagedBlobs(ctx context.Context, since time.Time) (bool, error) {
 	r.scanning.Lock()
 	defer r.scanning.Unlock()
+
 	store := r.client.ContentStore()
 	var all []digest.Digest
 	if err := store.Walk(ctx, func(i content.Info) error { all = append(all, i.Digest); return nil }); err != nil {
 		return false, fmt.Errorf("list blobs: %w", err)
 	}
+
 	dropped := false
 	for _, d := range all {
 		if ctx.Err() != nil || !errors.Is(r.checkBlob(ctx, d), errDamagedBlob) {
 			continue
 		}
+
 		switch err := store.Delete(ctx, d); {
 		case err == nil:
 			r.cfg.Log.Warn("a part of an image is damaged, downloading it again", "digest", d)

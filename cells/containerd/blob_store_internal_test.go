@@ -18,10 +18,12 @@ func TestBlobStoreRecoversFromItsFirstError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	write := func() error {
 		blob := ocispec.Descriptor{Digest: digest.FromString("blob"), Size: 4}
 		return content.WriteBlob(t.Context(), blobStore{store, root}, "ref", strings.NewReader("blob"), blob)
 	}
+
 	obstacle := filepath.Join(root, "ingest")
 	if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -46,14 +46,17 @@ func (b blobStore) Writer(ctx context.Context, opts ...content.WriterOpt) (conte
 	if err := os.MkdirAll(filepath.Join(b.root, "ingest"), 0o755); err != nil {
 		return nil, err
 	}
+
 	w, err := b.Store.Writer(ctx, opts...)
 	if err != nil {
 		return nil, err
 	}
+
 	s, err := w.Status()
 	if err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
+
 	// The store's own file for the incoming data. Without it the download is
 	// only slower.
 	data, err := os.OpenFile(filepath.Join(b.root, "ingest", digest.FromString(s.Ref).Encoded(), "data"), os.O_WRONLY, 0)
@@ -74,7 +77,8 @@ type blobWriter struct {
 
 func (w *blobWriter) Write(p []byte) (int, error) {
 	n, err := w.Writer.Write(p)
-	if w.written += n; w.written >= flushBytes {
+	w.written += n
+	if w.written >= flushBytes {
 		w.written = 0
 		// this only starts the write; errors show up when the store syncs
 		_ = unix.SyncFileRange(int(w.data.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)

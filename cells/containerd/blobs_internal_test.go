@@ -21,10 +21,12 @@ func TestBlobsAreWrittenAsTheyCome(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	store := blobStore{inner, root}
 	data := make([]byte, 2*flushBytes+flushBytes/2)
 	rand.Read(data)
 	desc := ocispec.Descriptor{Digest: digest.FromBytes(data), Size: int64(len(data))}
+
 	open := func() *blobWriter {
 		w, err := store.Writer(t.Context(), content.WithRef("layer-1"), content.WithDescriptor(desc))
 		if err != nil {
@@ -36,6 +38,7 @@ func TestBlobsAreWrittenAsTheyCome(t *testing.T) {
 		}
 		return early
 	}
+
 	w := open()
 	if _, err := w.Write(data[:flushBytes+1]); err != nil {
 		t.Fatal(err)
@@ -43,6 +46,7 @@ func TestBlobsAreWrittenAsTheyCome(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	w = open()
 	if s, err := w.Status(); err != nil || s.Offset != flushBytes+1 {
 		t.Fatalf("resumes at %d: %v", s.Offset, err)

@@ -11,6 +11,7 @@ import (
 func TestContainerWithAnImageCannotCreateSubvolumes(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
+
 	// Creating a subvolume in two ways, also with bits that the kernel ignores, taking a snapshot, and making a subvolume read-only.
 	forbidden := []string{"5000940e", "50009418", "ffffffff5000940e", "50009417", "4008941a"}
 	// FICLONE, FICLONERANGE, FIDEDUPERANGE also with a sign, TCGETS, FS_IOC_GETFLAGS, and the types that differ from btrfs in one bit.
@@ -18,6 +19,7 @@ func TestContainerWithAnImageCannotCreateSubvolumes(t *testing.T) {
 	for bit := range 8 {
 		allowed = append(allowed, fmt.Sprintf("%x0e", 0x94^1<<bit))
 	}
+
 	for guid, want := range map[string][]string{"plain": nil, "image": forbidden} {
 		mount := cells.Mount{Dir: t.TempDir(), Path: "/volume", Btrfs: want != nil}
 		start(t, r, guid, withMounts("web", mount), append(append([]string{"ioctls"}, forbidden...), allowed...)...)

@@ -29,11 +29,15 @@ func (r *Runtime) buildCache(project string) (dir string, limitMB int, err error
 	if project == "" {
 		return r.sharedBuildCache(), r.cfg.BuildCacheMB, nil
 	}
+
 	root, err := safefs.Make(r.projectCacheRoot(), 0o711)
 	if err != nil {
 		return "", 0, err
 	}
-	dir, limitMB = root.Path(filepath.Base(project)), r.cfg.BuildCacheMB/projectCacheShare
+
+	dir = root.Path(filepath.Base(project))
+	limitMB = r.cfg.BuildCacheMB / projectCacheShare
+
 	// The builder keeps the cache near the limit, but only counts the builder's own files.
 	_, err = trimCache(dir, int64(2*limitMB)<<20)
 	if err := errors.Join(err, r.trimProjectCaches(dir, int64(r.cfg.BuildCacheMB-limitMB)<<20)); err != nil {
@@ -54,6 +58,7 @@ func (r *Runtime) projectCaches() (dirs []string, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+
 	slices.SortFunc(all, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) }) // each build writes a file there
 	for _, info := range all {
 		dirs = append(dirs, filepath.Join(r.projectCacheRoot(), info.Name()))
@@ -67,7 +72,8 @@ func (r *Runtime) trimProjectCaches(keep string, room int64) error {
 	dirs, err := r.projectCaches()
 	for _, dir := range slices.DeleteFunc(dirs, func(dir string) bool { return dir == keep }) {
 		size, failed := trimCache(dir, room)
-		room, err = room-size, errors.Join(err, failed)
+		room = room - size
+		err = errors.Join(err, failed)
 	}
 	return err
 }
@@ -111,6 +117,7 @@ func withBuildCache(dir string, f func(*safefs.Dir) error) error {
 			return err
 		}
 		defer lock.Close()
+
 		if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 			return fmt.Errorf("a build is using it: %w", app.ErrConflict)
 		}

@@ -23,6 +23,7 @@ func TestBuildCachesOfProjectsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	layer := make([]byte, 900<<10)
 	rand.Read(layer)
 	dirs := map[string]string{}
@@ -32,13 +33,16 @@ func TestBuildCachesOfProjectsAreBounded(t *testing.T) {
 		lock, err := os.Create(filepath.Join(dir, app.BuildCacheLock))
 		must(errors.Join(err, os.Chtimes(dir, time.Time{}, time.Unix(int64(i+1), 0))))
 		defer lock.Close()
-		if dirs[project] = dir; project == "busy" {
+
+		dirs[project] = dir
+		if project == "busy" {
 			must(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 		}
 		if (limit == 1) != (project != "") {
 			t.Errorf("%q: got a limit of %d MiB", project, limit)
 		}
 	}
+
 	want := func(full ...string) {
 		t.Helper()
 		for project, dir := range dirs {
@@ -47,6 +51,7 @@ func TestBuildCachesOfProjectsAreBounded(t *testing.T) {
 			}
 		}
 	}
+
 	want("", "busy", "b", "c", "d", "e")
 	if err := r.EmptyBuildCache(); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("got %v", err)

@@ -62,6 +62,7 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	if err := r.serveRegistry(s.GUID, base); err != nil {
 		return fmt.Errorf("connect %s to the registry: %w", s.GUID, err)
 	}
+
 	spec.Mounts = append(spec.Mounts, specs.Mount{
 		Destination: filepath.Dir(app.RegistrySocket), Type: "bind", Source: r.registrySocketDir(s.GUID),
 		Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"},
@@ -69,16 +70,19 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	if s.Build != cells.BuildDockerfile {
 		return nil
 	}
+
 	r.unpacking.Lock()
 	err := r.unpackBuilder()
 	r.unpacking.Unlock()
 	if err != nil {
 		return err
 	}
+
 	cache, cacheMB, err := r.buildCache(s.BuildCache)
 	if err != nil {
 		return fmt.Errorf("create the directory of the build caches: %w", err)
 	}
+
 	dir, err := safefs.Make(cache, 0o700)
 	if err == nil {
 		err = errors.Join(dir.Lchown(".", int(base), int(base)), dir.Close())
@@ -86,6 +90,7 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	if err != nil {
 		return fmt.Errorf("create the directory of the build cache: %w", err)
 	}
+
 	// The whole directory is mounted, because runc needs to find itself in it.
 	spec.Mounts = append(spec.Mounts,
 		specs.Mount{
@@ -103,7 +108,8 @@ func allowNesting(spec *specs.Spec) {
 	all := slices.Concat(capabilities, buildCapabilities)
 	spec.Process.Capabilities = &specs.LinuxCapabilities{Bounding: all, Permitted: all, Effective: all}
 	spec.Process.NoNewPrivileges = false // build steps may run setuid programs of their image
-	spec.Linux.MaskedPaths, spec.Linux.ReadonlyPaths = nil, nil
+	spec.Linux.MaskedPaths = nil
+	spec.Linux.ReadonlyPaths = nil
 	spec.Linux.Seccomp = seccomp.DefaultProfile(spec)
 	spec.Linux.Seccomp.Syscalls = append(spec.Linux.Seccomp.Syscalls, specs.LinuxSyscall{
 		Names: []string{"pivot_root", "keyctl"}, Action: specs.ActAllow,
@@ -132,11 +138,13 @@ func (r *Runtime) serveRegistry(guid string, base uint32) error {
 		return err
 	}
 	defer dir.Close()
+
 	// After a restart, the old socket is still there. The build must not own the directory.
 	name := filepath.Base(app.RegistrySocket)
 	if err := errors.Join(dir.Lchown(".", 0, 0), dir.Chmod(".", 0o711), dir.RemoveAll(name)); err != nil {
 		return err
 	}
+
 	ln, err := net.Listen("unix", dir.Path(name))
 	if err != nil {
 		return err
@@ -144,15 +152,18 @@ func (r *Runtime) serveRegistry(guid string, base uint32) error {
 	if err := errors.Join(dir.Lchown(name, int(base), int(base)), dir.Chmod(name, 0o600)); err != nil {
 		return errors.Join(err, ln.Close())
 	}
+
 	log := r.cfg.Log.With("instance", guid)
 	srv := &http.Server{
 		Handler:           r.registryProxy(log),
 		ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+
 	r.sockets.mu.Lock()
 	r.sockets.servers[guid] = srv
 	r.sockets.mu.Unlock()
+
 	go func() { _ = srv.Serve(netutil.LimitListener(ln, maxRegistryConns)) }() // until closeRegistrySocket
 	return nil
 }
@@ -168,6 +179,7 @@ func (r *Runtime) registryProxy(log *slog.Logger) http.Handler {
 		},
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if !strings.HasPrefix(req.URL.Path, "/v2/") {
 			http.NotFound(w, req)
@@ -195,6 +207,7 @@ func (r *Runtime) closeRegistrySocket(guid string) error {
 	srv := r.sockets.servers[guid]
 	delete(r.sockets.servers, guid)
 	r.sockets.mu.Unlock()
+
 	if srv != nil {
 		if err := srv.Close(); err != nil {
 			return err

@@ -48,6 +48,7 @@ func programs() (all []program, version string, err error) {
 	if err != nil {
 		return nil, "", fmt.Errorf("read the list of bundled programs: %w", err)
 	}
+
 	for line := range strings.Lines(string(list)) {
 		var p program
 		if _, err := fmt.Sscanf(line, "%s %d %s", &p.sum, &p.size, &p.name); err != nil {
@@ -55,6 +56,7 @@ func programs() (all []program, version string, err error) {
 		}
 		all = append(all, p)
 	}
+
 	sum := sha256.Sum256(list)
 	return all, hex.EncodeToString(sum[:8]), nil
 }
@@ -86,6 +88,7 @@ func unpackVersion(dir string, wanted func(program) bool) (bin string, err error
 	if err != nil {
 		return "", err
 	}
+
 	bin = filepath.Join(dir, version)
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return "", fmt.Errorf("create directory for bundled programs: %w", err)
@@ -118,9 +121,11 @@ func unpack(bin string, wanted, all []program) error {
 			missing[p.name] = true
 		}
 	}
+
 	if len(missing) == 0 {
 		return nil
 	}
+
 	err := extract(bin, missing, all)
 	debug.FreeOSMemory() // the decoder kept everything it had unpacked in memory
 	return err
@@ -133,11 +138,13 @@ func extract(bin string, missing map[string]bool, all []program) error {
 		return fmt.Errorf("open the bundled programs: %w", err)
 	}
 	defer packed.Close()
+
 	d, err := zstd.NewReader(packed, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(1<<26))
 	if err != nil {
 		return fmt.Errorf("open the bundled programs: %w", err)
 	}
 	defer d.Close()
+
 	for _, p := range all {
 		content := io.LimitReader(d, p.size)
 		if missing[p.name] {
@@ -153,6 +160,7 @@ func extract(bin string, missing map[string]bool, all []program) error {
 			break
 		}
 	}
+
 	return nil
 }
 
@@ -177,16 +185,19 @@ func removeUnused(dir, keep string) error {
 	if err != nil {
 		return err
 	}
+
 	used := map[string]bool{keep: true}
 	for _, e := range exes {
 		if target, err := os.Readlink(e); err == nil { // otherwise the process has ended
 			used[filepath.Base(filepath.Dir(target))] = true
 		}
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("find old bundled programs: %w", err)
 	}
+
 	for _, e := range entries {
 		if !used[e.Name()] {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {

@@ -20,6 +20,7 @@ func TestUnpack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	running := exec.Command(filepath.Join(inUse, "app"), "sleep")
 	if out, err := exec.Command("cp", filepath.Join(bin, "app"), inUse).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
@@ -38,11 +39,13 @@ func TestUnpack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"runc", "lattice-shim"} {
 		if st, err := os.Stat(filepath.Join(got, name)); err != nil || st.Mode() != 0o755 {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if out, err := exec.Command(filepath.Join(got, "runc"), "--version").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -65,6 +68,7 @@ func TestUnpack(t *testing.T) {
 	if again, err := containerd.Unpack(dir); err != nil || again != got {
 		t.Fatalf("got %s, %v, want %s", again, err, got)
 	}
+
 	after, err := os.Stat(shim)
 	if err != nil || !os.SameFile(before, after) {
 		t.Errorf("the shim was written again: %v", err)

@@ -57,6 +57,7 @@ func cgroupField(file, key string) (int64, error) {
 		return 0, err
 	}
 	defer f.Close()
+
 	for s := bufio.NewScanner(f); s.Scan(); {
 		if k, v, ok := strings.Cut(s.Text(), " "); ok && k == key {
 			return strconv.ParseInt(v, 10, 64)
@@ -94,6 +95,7 @@ func removeCgroupDirs(dir string) error {
 		if err != nil {
 			return err
 		}
+
 		roots = roots[:0]
 		for _, e := range entries {
 			if e.IsDir() {
@@ -101,6 +103,7 @@ func removeCgroupDirs(dir string) error {
 			}
 		}
 	}
+
 	var errs []error
 	for _, root := range roots {
 		if err := os.Remove(filepath.Join(root, dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -118,6 +121,7 @@ func (r *Runtime) prewarmCgroups(ctx context.Context) {
 		return
 	}
 	defer r.prewarming.Unlock()
+
 	own, _ := os.ReadFile("/proc/self/cgroup")
 	dir, ok := cgroupDir(string(own), cgroupV2())
 	ok = ok && cgroupHasProcess(dir, os.Getpid()) // in a container, the mount may have another root than our namespace

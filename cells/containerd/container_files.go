@@ -36,6 +36,7 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 		return fmt.Errorf("create the container's directory: %w", err)
 	}
 	defer dir.Close()
+
 	if s.Kept != "" {
 		if err := writeOwned(dir, dockerEnv, nil, 0o755, int(uidBase), int(uidBase)); err != nil {
 			return fmt.Errorf("write the container's files: %w", err)
@@ -44,15 +45,18 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 	if s.Attachment.NetworkOf != "" {
 		return r.linkEtcFiles(s)
 	}
+
 	resolv, err := resolvConf(dir, s)
 	if err != nil {
 		return err
 	}
+
 	name := hostname(s)
 	ip := s.Attachment.IP
 	if !ip.IsValid() {
 		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	}
+
 	// Containers have no IPv6 except on their loopback. Most programs listen on IPv4 only, and many
 	// clients would try only the first address of localhost.
 	hosts := "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n" + ip.String() + " " + hostsNames(name, s.DomainName) + "\n"
@@ -61,6 +65,7 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 			hosts += ip + " " + extra + "\n"
 		}
 	}
+
 	for file, text := range map[string]string{
 		"hostname":    name + "\n",
 		"hosts":       hosts,
@@ -132,6 +137,7 @@ func withoutLoopback(conf []byte) (text string, usable bool) {
 		}
 		out.WriteString(s.Text() + "\n")
 	}
+
 	return out.String(), usable
 }
 
@@ -141,6 +147,7 @@ func (r *Runtime) createVolumes(ctx context.Context, s cells.Spec, img *image, u
 	if len(s.Volumes) == 0 {
 		return nil, nil
 	}
+
 	var vols []volume
 	err := r.withRootfs(ctx, s.GUID, img, func(root *safefs.Dir) (err error) {
 		for i, p := range s.Volumes {
@@ -154,6 +161,7 @@ func (r *Runtime) createVolumes(ctx context.Context, s cells.Spec, img *image, u
 			}
 			vols = append(vols, v)
 		}
+
 		return nil
 	})
 	return vols, err
@@ -165,6 +173,7 @@ func createVolume(ctx context.Context, v volume, image *safefs.Dir, uidBase uint
 		return err
 	}
 	defer dir.Close()
+
 	content, err := openInImage(image, v.path)
 	if content != nil {
 		defer content.Close()
@@ -200,6 +209,7 @@ func (r *Runtime) withRootfs(ctx context.Context, guid string, img *image, f fun
 	if err != nil {
 		return fmt.Errorf("read files of image %s: %w", img.Name, err)
 	}
+
 	mounts, err := sn.View(ctx, key, img.parent)
 	if err == nil {
 		err = errors.Join(withMounted(ctx, mounts, f), sn.Remove(context.WithoutCancel(ctx), key))

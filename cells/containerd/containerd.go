@@ -106,15 +106,18 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 
 		sockets: registrySockets{servers: map[string]*http.Server{}},
 	}
+
 	for _, name := range []string{runcName, shimName, helperName, initName} {
 		if _, err := os.Stat(filepath.Join(cfg.Bin, name)); err != nil {
 			return nil, fmt.Errorf("open container runtime: %w", err)
 		}
 	}
+
 	ctx = r.context(ctx)
 	if err := r.resetIfDamaged(ctx); err != nil {
 		return nil, err
 	}
+
 	exits, err := r.missedExits(ctx)
 	if err != nil {
 		return nil, err
@@ -127,6 +130,7 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 			err = errors.Join(err, r.Close())
 		}
 	}()
+
 	if err := r.killOrphanShims(); err != nil {
 		return nil, err
 	}
@@ -136,12 +140,14 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 	if err := r.prepareDirs(); err != nil {
 		return nil, err
 	}
+
 	if err := r.releaseUnfinished(ctx); err != nil { // as on a full disk
 		cfg.Log.Warn("can't delete what an earlier process has left unfinished", "err", err)
 	}
 	if err := r.killLeftoverExecs(ctx); err != nil {
 		return nil, err
 	}
+
 	r.appArmor.load(ctx) // so that a problem is reported before the first container starts
 	if err := r.restoreKeptIDs(ctx); err != nil {
 		return nil, err
@@ -155,6 +161,7 @@ func (r *Runtime) Close() error {
 	for guid := range r.pinnedRoots.Range {
 		r.unpinRootfs(guid.(string))
 	}
+
 	err := errors.Join(r.client.Close(), r.closeRegistrySockets())
 	if r.server != nil {
 		err = errors.Join(err, r.shims.close(), r.server.close(r.cfg.Log))
@@ -179,6 +186,7 @@ func (r *Runtime) connect(ctx context.Context) (err error) {
 		}
 		return nil
 	}
+
 	if r.server, err = startServer(ctx, r.cfg.Root, r.cfg.State, r.cfg.Log); err != nil {
 		return err
 	}
@@ -200,12 +208,14 @@ func (r *Runtime) prepareDirs() error {
 			return fmt.Errorf("create directory for containers: %w", err)
 		}
 	}
+
 	if err := mount.SetTempMountLocation(temp); err != nil {
 		return fmt.Errorf("set directory for mounts: %w", err)
 	}
 	if err := r.removeHostMounts(""); err != nil {
 		return fmt.Errorf("remove old mounts of the host's directories: %w", err)
 	}
+
 	warnings, err := mount.CleanupTempMounts(0)
 	if err = errors.Join(append(warnings, err)...); err != nil {
 		return fmt.Errorf("remove old mounts: %w", err)

@@ -53,11 +53,13 @@ func (r *Runtime) chooseDevices(ctx context.Context, texts []string) ([]app.Devi
 			all = append(all, d)
 			continue
 		}
+
 		names, _ := Devices()
 		gpus := app.HostResources{Devices: names}.GPUs()
 		if len(gpus) < max(1, d.GPUs) {
 			return nil, fmt.Errorf("the cell has %d GPUs, and the app needs %s", len(gpus), strings.TrimPrefix(text, "gpu="))
 		}
+
 		if d.GPUs != app.AllGPUs {
 			users, err := r.deviceUsers(ctx)
 			if err != nil {
@@ -66,10 +68,12 @@ func (r *Runtime) chooseDevices(ctx context.Context, texts []string) ([]app.Devi
 			slices.SortStableFunc(gpus, func(a, b string) int { return cmp.Compare(users[a], users[b]) })
 			gpus = gpus[:d.GPUs]
 		}
+
 		for _, name := range gpus {
 			all = append(all, app.Device{Name: name})
 		}
 	}
+
 	return all, nil
 }
 
@@ -79,6 +83,7 @@ func (r *Runtime) deviceUsers(ctx context.Context) (map[string]int, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the containers with devices: %w", err)
 	}
+
 	users := map[string]int{}
 	for _, c := range found {
 		for name := range strings.FieldsSeq(c.Labels[labelDevices]) {
@@ -93,10 +98,12 @@ func (r *Runtime) addDevices(ctx context.Context, spec *specs.Spec, s cells.Spec
 	if len(s.Devices) == 0 {
 		return nil, nil
 	}
+
 	chosen, err := r.chooseDevices(ctx, s.Devices)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, d := range chosen {
 		if d.Name != "" && !slices.Contains(names, d.Name) { // the hooks of a device must run only once
 			names = append(names, d.Name)
@@ -107,6 +114,7 @@ func (r *Runtime) addDevices(ctx context.Context, spec *specs.Spec, s cells.Spec
 			}
 		}
 	}
+
 	if len(names) > 0 {
 		files, err := readDeviceFiles()
 		if err == nil {
@@ -116,9 +124,11 @@ func (r *Runtime) addDevices(ctx context.Context, spec *specs.Spec, s cells.Spec
 			return nil, fmt.Errorf("add the devices %s: %w", strings.Join(names, ", "), err)
 		}
 	}
+
 	if s.Privileged {
 		return names, nil
 	}
+
 	withoutNeedlessIDMaps(spec)
 	return names, r.mountDevices(spec, s.GUID, base)
 }
@@ -132,7 +142,10 @@ func addDevicePath(spec *specs.Spec, d app.Device) error {
 		if kind == "" { // such as the links in /dev/dri/by-path
 			return
 		}
-		major, minor, mode := int64(unix.Major(st.Rdev)), int64(unix.Minor(st.Rdev)), fs.FileMode(st.Mode&0o777)
+
+		major := int64(unix.Major(st.Rdev))
+		minor := int64(unix.Minor(st.Rdev))
+		mode := fs.FileMode(st.Mode & 0o777)
 		spec.Linux.Devices = append(spec.Linux.Devices, specs.LinuxDevice{
 			Path: filepath.Join(d.Target, rel), Type: kind, Major: major, Minor: minor, FileMode: &mode,
 			UID: &spec.Process.User.UID, GID: &spec.Process.User.GID,
@@ -163,6 +176,7 @@ func eachHostFile(path string, visit func(rel string, info fs.FileInfo)) error {
 		return err
 	}
 	defer handle.Close()
+
 	info, err := handle.Stat()
 	if err != nil {
 		return err
@@ -171,11 +185,13 @@ func eachHostFile(path string, visit func(rel string, info fs.FileInfo)) error {
 		visit(".", info)
 		return nil
 	}
+
 	dir, err := safefs.OpenHandle(handle)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
+
 	return dir.WalkSorted(func(e safefs.Entry) error {
 		visit(e.Path, e)
 		return nil
@@ -191,12 +207,14 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 		return fmt.Errorf("create device nodes: %w", err)
 	}
 	defer dir.Close()
+
 	for i, d := range spec.Linux.Devices {
 		kind := map[string]uint32{"b": unix.S_IFBLK, "c": unix.S_IFCHR, "u": unix.S_IFCHR, "p": unix.S_IFIFO}[d.Type]
 		mode := fs.FileMode(0o660)
 		if d.FileMode != nil {
 			mode = d.FileMode.Perm()
 		}
+
 		var uid, gid int
 		if d.UID != nil {
 			uid = int(*d.UID)
@@ -204,6 +222,7 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 		if d.GID != nil {
 			gid = int(*d.GID)
 		}
+
 		node := fmt.Sprint(i)
 		err := dir.Mknod(node, kind, unix.Mkdev(uint32(d.Major), uint32(d.Minor)))
 		err = cmp.Or(err, dir.Lchown(node, hostID(base, uid), hostID(base, gid)))
@@ -211,10 +230,12 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 		if err != nil {
 			return fmt.Errorf("create the device node %s: %w", d.Path, err)
 		}
+
 		spec.Mounts = append(spec.Mounts, specs.Mount{
 			Destination: d.Path, Type: "bind", Source: dir.Path(node), Options: []string{"bind", "nosuid", "noexec"},
 		})
 	}
+
 	spec.Linux.Devices = nil
 	return nil
 }

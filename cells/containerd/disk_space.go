@@ -19,6 +19,7 @@ func (r *Runtime) checkRoom(image string, h imagestore.Handler) imagestore.Handl
 		if err != nil || !imagestore.IsManifestType(d.MediaType) {
 			return children, err
 		}
+
 		need := missingBytes(ctx, r.client.ContentStore(), children)
 		if !isFilesImage(image) {
 			need *= 2 // layers are kept, and are at least as large again when they're unpacked

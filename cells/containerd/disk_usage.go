@@ -16,14 +16,17 @@ import (
 // DiskUsage returns the total size in bytes of the files that the container wrote: in the writable layer, the volumes,
 // and the few files that lattice creates. Deleted files that are still open are not counted.
 func (r *Runtime) DiskUsage(ctx context.Context, guid string) (int64, error) {
-	key, dirs := r.snapshotOf(r.context(ctx), guid), []string{r.containerDir(guid)}
+	key := r.snapshotOf(r.context(ctx), guid)
+	dirs := []string{r.containerDir(guid)}
 	if id, kept := strings.CutPrefix(key, keptPrefix); kept {
 		dirs = append(dirs, r.keptDir(id))
 	}
+
 	layer, ofImage, err := r.writableLayer(r.context(ctx), key)
 	if errdefs.IsNotFound(err) {
 		return 0, fmt.Errorf("container %s: %w", guid, app.ErrNotFound)
 	}
+
 	total := -ofImage
 	for _, dir := range append(dirs, layer) {
 		if err != nil {
@@ -53,10 +56,12 @@ func (r *Runtime) writableLayer(ctx context.Context, key string) (dir string, of
 	if r.snapshotter == overlayfs {
 		return dir, 0, nil
 	}
+
 	info, err := sn.Stat(ctx, key)
 	if err != nil || info.Parent == "" {
 		return dir, 0, err
 	}
+
 	parent, err := sn.Usage(ctx, info.Parent) // was measured when it was created
 	return dir, parent.Size, err
 }
@@ -73,5 +78,6 @@ func upperDir(mounts []mount.Mount) string {
 			return m.Source
 		}
 	}
+
 	return ""
 }

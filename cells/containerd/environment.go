@@ -22,8 +22,10 @@ import (
 
 // withoutEnv returns a shallow copy of spec for containerd's database.
 func withoutEnv(spec *specs.Spec) *specs.Spec {
-	out, process := *spec, *spec.Process
-	out.Process, process.Env = &process, nil
+	out := *spec
+	process := *spec.Process
+	out.Process = &process
+	process.Env = nil
 	return &out
 }
 
@@ -69,6 +71,7 @@ func (r *Runtime) fullSpec(ctx context.Context, c client.Container) (spec *specs
 	if err != nil {
 		return nil, err
 	}
+
 	// A container that has run since before 0.2.0 has VCAP_SERVICES in a file for lattice-init.
 	if p := spec.Process; len(p.Args) > 1 && p.Args[0] == cells.InitPath && p.Args[1] == "-env" {
 		var variable []byte
@@ -81,5 +84,6 @@ func (r *Runtime) fullSpec(ctx context.Context, c client.Container) (spec *specs
 		}
 		p.Env = append(p.Env, string(variable))
 	}
+
 	return spec, nil
 }

@@ -34,12 +34,14 @@ func (r *Runtime) Exec(ctx context.Context, guid string, cmd cells.Command) (cel
 		}
 		cmd.Args = append([]string{cells.HelperPath}, cmd.Args...)
 	}
+
 	process := execSpec(spec, cmd)
 	if cmd.User != "" {
 		if process.User, err = r.execUser(ctx, guid, cmd.User); err != nil {
 			return nil, err
 		}
 	}
+
 	ended := make(chan struct{})
 	p := &execProcess{runtime: r, guid: guid, dir: filepath.Join(r.cfg.State, "exec", guid+sessionMark+rand.Text()),
 		stdout: &outputReader{ended: ended}, stderr: &outputReader{ended: ended}, ended: ended}
@@ -62,6 +64,7 @@ func (r *Runtime) runningTask(ctx context.Context, guid string) (client.Task, *s
 	if err != nil {
 		return nil, nil, fmt.Errorf("exec in container %s: %w", guid, err)
 	}
+
 	task, err := c.Task(ctx, nil)
 	var spec *specs.Spec
 	if err == nil {
@@ -82,10 +85,12 @@ func (r *Runtime) execUser(ctx context.Context, guid, name string) (specs.User, 
 	if err != nil {
 		return specs.User{}, fmt.Errorf("exec in container %s: %w", guid, err)
 	}
+
 	img, err := r.loadImage(ctx, c.Image)
 	if err != nil {
 		return specs.User{}, err
 	}
+
 	u, err := r.resolveUser(ctx, guid, img, name)
 	if err != nil {
 		return specs.User{}, err
@@ -97,8 +102,10 @@ func (r *Runtime) execUser(ctx context.Context, guid, name string) (specs.User, 
 // command.
 func execSpec(s *specs.Spec, cmd cells.Command) *specs.Process {
 	p := *s.Process
-	p.Args, p.Terminal = cmd.Args, cmd.TTY
-	p.Env, p.Cwd = mergeEnv(p.Env, cmd.Env), cmp.Or(cmd.Dir, p.Cwd)
+	p.Args = cmd.Args
+	p.Terminal = cmd.TTY
+	p.Env = mergeEnv(p.Env, cmd.Env)
+	p.Cwd = cmp.Or(cmd.Dir, p.Cwd)
 	if cmd.TTY && cmd.Size.Cols > 0 && cmd.Size.Rows > 0 {
 		p.ConsoleSize = &specs.Box{Width: uint(cmd.Size.Cols), Height: uint(cmd.Size.Rows)}
 	}
@@ -120,6 +127,7 @@ func mergeEnv(base, more []string) []string {
 			out = append(out, e)
 		}
 	}
+
 	return out
 }
 
@@ -130,6 +138,7 @@ func (r *Runtime) killLeftoverExecs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, dir := range left {
 		guid, rest, _ := strings.Cut(filepath.Base(dir), sessionMark)
 		if err := r.killLeftoverExec(ctx, guid, sessionMark[1:]+rest); err != nil {
@@ -150,6 +159,7 @@ func (r *Runtime) killLeftoverExec(ctx context.Context, guid, id string) error {
 	if err != nil {
 		return err
 	}
+
 	p, err := task.LoadProcess(ctx, id, nil)
 	if errdefs.IsNotFound(err) {
 		return nil
@@ -169,6 +179,7 @@ func (r *Runtime) NetNS(ctx context.Context, guid string) (cells.NetNS, error) {
 	if err != nil {
 		return cells.NetNS{}, err
 	}
+
 	var conf []byte
 	err = safefs.In(r.containerDir(guid), func(dir *safefs.Dir) error {
 		conf, err = dir.ReadStart("resolv.conf", 64<<10) // the container can make this file arbitrarily large

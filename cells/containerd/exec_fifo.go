@@ -21,10 +21,12 @@ func (p *execProcess) makeFIFOs(tty bool) (holders []io.Closer, err error) {
 	if err := os.MkdirAll(p.dir, 0o700); err != nil {
 		return nil, err
 	}
+
 	names := map[string]*outputReader{"stdin": nil, "stdout": p.stdout}
 	if !tty {
 		names["stderr"] = p.stderr
 	}
+
 	for name, out := range names {
 		path := filepath.Join(p.dir, name)
 		if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -36,12 +38,14 @@ func (p *execProcess) makeFIFOs(tty bool) (holders []io.Closer, err error) {
 		if out.file, err = os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0); err != nil {
 			return holders, err
 		}
+
 		w, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		if err != nil {
 			return holders, err
 		}
 		holders = append(holders, w)
 	}
+
 	return holders, nil
 }
 
@@ -51,12 +55,14 @@ func (p *execProcess) openStdin(ctx context.Context) error {
 	path := filepath.Join(p.dir, "stdin")
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		if !errors.Is(err, syscall.ENXIO) {
 			p.stdin = f
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -108,8 +114,10 @@ func (s stdinWriter) Close() error {
 	} else if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(s.runtime.context(context.Background()), execKillTimeout)
 	defer cancel()
+
 	if err := s.task.CloseIO(ctx, client.WithStdinCloser); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("close the stdin of a command in container %s: %w", s.guid, err)
 	}
@@ -132,6 +140,7 @@ func (o *outputReader) Read(b []byte) (int, error) {
 		o.limitRead()
 	default:
 	}
+
 	n, err := o.file.Read(b)
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, os.ErrClosed) {
 		err = io.EOF

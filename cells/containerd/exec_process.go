@@ -69,10 +69,12 @@ func (p *execProcess) start(ctx context.Context, task client.Task, spec *specs.P
 	if err != nil {
 		return err
 	}
+
 	p.task, err = task.Exec(ctx, p.id(), spec, func(string) (cio.IO, error) { return fifoIO{p.dir, spec.Terminal}, nil })
 	if err != nil {
 		return err
 	}
+
 	wctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	p.cancelWait = stop
 	exit, err := p.task.Wait(wctx)
@@ -103,7 +105,8 @@ func (p *execProcess) killAndDelete(ctx context.Context) error {
 // waitForExit stores the exit status.
 func (p *execProcess) waitForExit(exit <-chan client.ExitStatus) {
 	e := <-exit
-	p.code, p.err = int(e.ExitCode()), e.Error()
+	p.code = int(e.ExitCode())
+	p.err = e.Error()
 	close(p.ended)
 	// Wakes up a blocked reader, which then gets the remaining grace period.
 	p.stdout.limitRead()
@@ -141,6 +144,7 @@ func (p *execProcess) sendSignal(sig syscall.Signal) error {
 		return nil
 	default:
 	}
+
 	pid := int(p.task.Pid())
 	if pid <= 1 {
 		return fmt.Errorf("a command in container %s has no process", p.guid)
@@ -175,6 +179,7 @@ func (p *execProcess) terminate() error {
 		}
 		timer.Stop()
 	}
+
 	p.cancelWait()
 	// The FIFOs go first, so that the shim doesn't wait for a reader.
 	return errors.Join(append(errs, p.removeFIFOs(), p.deleteExec(p.runtime.context(context.Background())))...)

@@ -33,12 +33,15 @@ func (r *Runtime) ExecSync(ctx context.Context, guid string, args []string) (cod
 	if err != nil {
 		return 0, "", err
 	}
+
 	out, err := newExecOutput(filepath.Join(r.cfg.State, "exec"))
 	if err != nil {
 		return 0, "", fmt.Errorf("exec in container %s: %w", guid, err)
 	}
 	defer out.discard()
-	spec.Process.Args, spec.Process.Terminal = args, false
+
+	spec.Process.Args = args
+	spec.Process.Terminal = false
 	if hasProgram(spec, cells.InitPath) {
 		base := uint32(0)
 		if ids := spec.Linux.UIDMappings; len(ids) > 0 {
@@ -49,10 +52,12 @@ func (r *Runtime) ExecSync(ctx context.Context, guid string, args []string) (cod
 		}
 		spec.Process.Args = slices.Concat([]string{cells.InitPath, "-check", "--"}, args)
 	}
+
 	p, err := task.Exec(ctx, out.id, spec.Process, func(string) (cio.IO, error) { return out, nil })
 	if err != nil {
 		return 0, "", fmt.Errorf("exec in container %s: %w", guid, err)
 	}
+
 	code, err = waitForExec(ctx, p, cells.Spec{GUID: guid, Args: args})
 	return code, out.text(), err
 }
@@ -67,19 +72,24 @@ func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int,
 			err = fmt.Errorf("exec in container %s: %w", s.GUID, derr)
 		}
 	}()
+
 	// Independent of ctx, because the exit of a killed process must be seen as
 	// well.
 	wctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
+
 	ended, err := p.Wait(wctx)
 	if err != nil {
 		return 0, fmt.Errorf("exec in container %s: %w", s.GUID, err)
 	}
+
 	sctx, cancel := context.WithTimeout(wctx, cleanupTimeout) // after a cancellation, it might run and never be killed
 	defer cancel()
+
 	if err := p.Start(sctx); err != nil {
 		return 0, newStartError(s, err)
 	}
+
 	select {
 	case e := <-ended:
 		if err := e.Error(); err != nil {
@@ -88,6 +98,7 @@ func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int,
 		return int(e.ExitCode()), nil
 	case <-ctx.Done():
 	}
+
 	// at the first signal, lattice-init kills all that belongs to the command
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		kctx, cancel := context.WithTimeout(wctx, execKillTimeout/2)
@@ -99,6 +110,7 @@ func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int,
 		}
 		cancel()
 	}
+
 	return 0, fmt.Errorf("exec in container %s: %w", s.GUID, ctx.Err())
 }
 
@@ -116,17 +128,20 @@ func newExecOutput(dir string) (*execOutput, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
+
 	o := &execOutput{id: "exec-" + rand.Text(), read: make(chan struct{})}
 	o.path = filepath.Join(dir, o.id)
 	if err := syscall.Mkfifo(o.path, 0o600); err != nil {
 		return nil, fmt.Errorf("create %s: %w", o.path, err)
 	}
+
 	// Also open it for writing, or the reader would see EOF before the first
 	// writer.
 	f, err := os.OpenFile(o.path, os.O_RDWR|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(o.path))
 	}
+
 	o.fifo = f
 	go o.readAll()
 	return o, nil
@@ -156,6 +171,7 @@ func (o *execOutput) appendTail(b []byte) {
 func (o *execOutput) text() string {
 	_ = o.fifo.SetReadDeadline(time.Now()) // a FIFO opened this way always supports deadlines
 	<-o.read
+
 	// The deadline may have stopped the reader too early: read the rest.
 	if raw, err := o.fifo.SyscallConn(); err == nil {
 		buf := make([]byte, 8<<10)
@@ -169,6 +185,7 @@ func (o *execOutput) text() string {
 			}
 		})
 	}
+
 	return string(o.tail)
 }
 

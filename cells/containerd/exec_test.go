@@ -27,6 +27,7 @@ func execIn(t *testing.T, r *containerd.Runtime, guid string, cmd cells.Command)
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	p, err := r.Exec(ctx, guid, cmd)
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +47,7 @@ func runToEnd(t *testing.T, p cells.Process, in []byte) (out, errs string, code 
 	var wg sync.WaitGroup
 	wg.Go(func() { _, _ = io.Copy(&o, p.Stdout()) })
 	wg.Go(func() { _, _ = io.Copy(&e, p.Stderr()) })
+
 	wg.Go(func() {
 		if _, err := p.Stdin().Write(in); err != nil && len(in) > 0 {
 			t.Error(err)
@@ -73,30 +75,36 @@ func TestExec(t *testing.T) {
 			t.Errorf("exit code %d, want %d", got, code)
 		}
 	}
+
 	big := make([]byte, 50<<20)
 	random := rand.NewChaCha8([32]byte{1})
 	_, _ = random.Read(big)
 	began := time.Now()
+
 	out, errs, code := runToEnd(t, execIn(t, r, "a-0", app0("pipe")), big)
 	if code != 0 || sha256.Sum256([]byte(out)) != sha256.Sum256(big) || errs != "52428800 <nil>\n" {
 		t.Errorf("50 MB both ways: %d bytes came back, code %d, stderr %q", len(out), code, errs)
 	}
+
 	t.Logf("50 MB both ways took %v", time.Since(began))
 	for range 10 {
 		if out, _, code := runToEnd(t, execIn(t, r, "a-0", app0("pipe")), nil); out != "" || code != 0 {
 			t.Errorf("empty input: %q, code %d", out, code)
 		}
 	}
+
 	line := cells.Command{Args: []string{"shell", "/bin/app 'exit' 5"}, Helper: true}
 	if _, errs, code := runToEnd(t, execIn(t, r, "a-0", line), nil); code != 5 || errs != "" {
 		t.Errorf("command line without a shell: code %d, %q", code, errs)
 	}
+
 	for args, want := range map[string]string{"no-such": "not in the image's PATH", "/no/such": "not in the image"} {
 		_, err := r.Exec(t.Context(), "a-0", cells.Command{Args: []string{args}})
 		if !errors.Is(err, cells.ErrCommand) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", args, err)
 		}
 	}
+
 	if _, err := r.Exec(t.Context(), "none", app0("exit", "0")); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("no such container: %v", err)
 	}
@@ -122,6 +130,7 @@ func terminal(t *testing.T, r *containerd.Runtime) {
 	if _, err := io.WriteString(p.Stdin(), "hello\n"); err != nil {
 		t.Fatal(err)
 	}
+
 	var out strings.Builder
 	buf := make([]byte, 1024)
 	for strings.Count(out.String(), "hello") < 2 { // the terminal's echo and the command's output
@@ -131,12 +140,14 @@ func terminal(t *testing.T, r *containerd.Runtime) {
 			t.Fatalf("%q %v", out.String(), err)
 		}
 	}
+
 	if err := p.Resize(sessions.TerminalSize{Cols: 100, Rows: 40}); err != nil {
 		t.Error(err)
 	}
 	if _, err := io.WriteString(p.Stdin(), "\x03"); err != nil {
 		t.Fatal(err)
 	}
+
 	_, _ = io.Copy(io.Discard, p.Stdout())
 	if code, err := p.Wait(); code != 130 || err != nil {
 		t.Errorf("Ctrl-C: code %d, %v", code, err)
@@ -150,6 +161,7 @@ func TestLeftoverExecsAreKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	start(t, r, "a-0", nil, "run")
 	p, err := r.Exec(t.Context(), "a-0", cells.Command{Args: []string{"/bin/app", "sleep"}})
 	if err != nil {
@@ -158,6 +170,7 @@ func TestLeftoverExecsAreKilled(t *testing.T) {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = p // left running, as after a crash
 	r = open(t, cfg)
 	if left, err := os.ReadDir(filepath.Join(cfg.State, "exec")); err != nil || len(left) != 0 {
@@ -177,6 +190,7 @@ func procs(r *containerd.Runtime, guid string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var all strings.Builder
 	files, err := filepath.Glob("/proc/[0-9]*/ns/pid")
 	own, err2 := os.Readlink(filepath.Join("/proc", strconv.Itoa(in.PID), "ns/pid"))

@@ -46,6 +46,7 @@ func (r *Runtime) missedExits(ctx context.Context) (map[string]cells.Exit, error
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("look for containers of an earlier process: %w", err)
 	}
+
 	exits := map[string]cells.Exit{}
 	for _, d := range dirs {
 		res, err := queryShim(ctx, filepath.Join(r.bundleDir(), d.Name()), d.Name())
@@ -57,6 +58,7 @@ func (r *Runtime) missedExits(ctx context.Context) (map[string]cells.Exit, error
 			exits[d.Name()] = r.exitStatus(d.Name(), res.ExitStatus, protobuf.FromTimestamp(res.ExitedAt))
 		}
 	}
+
 	return exits, nil
 }
 
@@ -76,12 +78,15 @@ func queryShim(ctx context.Context, bundle, guid string) (*taskapi.StateResponse
 	if err != nil {
 		return nil, err
 	}
+
 	conn, err := net.DialTimeout("unix", strings.TrimPrefix(address, "unix://"), shimTimeout)
 	if err != nil {
 		return nil, err
 	}
+
 	c := ttrpc.NewClient(conn)
 	defer c.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, shimTimeout)
 	defer cancel()
 	return taskapi.NewTTRPCTaskClient(c).State(ctx, &taskapi.StateRequest{ID: guid})

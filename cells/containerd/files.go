@@ -30,18 +30,23 @@ func isFilesImage(name string) bool {
 // stays the same when the app is updated.
 func (r *Runtime) addFiles(ctx context.Context, spec *specs.Spec, s cells.Spec, img *image, base uint32) error {
 	for i, f := range s.Files {
-		name, access, owner := fmt.Sprintf("file-%d", i), "rw", s
+		name := fmt.Sprintf("file-%d", i)
+		access := "rw"
+		owner := s
 		if !f.Writable {
 			access, owner.Kept = "ro", "" // a new copy is as good
 		}
+
 		dest, err := r.ownFile(owner, name, func() error { return r.copyFile(ctx, s, f, img, name, base) })
 		if err != nil {
 			return fmt.Errorf("config file %s: %w", f.Path, err)
 		}
+
 		spec.Mounts = append(spec.Mounts, specs.Mount{
 			Destination: f.Path, Type: "bind", Source: dest, Options: []string{"bind", access, "nosuid", "nodev"},
 		})
 	}
+
 	return nil
 }
 
@@ -51,11 +56,13 @@ func (r *Runtime) copyFile(ctx context.Context, s cells.Spec, f cells.File, img 
 	if err != nil {
 		return err
 	}
+
 	from, err := r.openFiles(ctx, f.Image)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
+
 	adjust := func(e safefs.Entry) error {
 		err := e.Dir.Lchown(e.Name(), hostID(base, u.Uid), hostID(base, u.Gid))
 		if err == nil && f.Mode != 0 && e.Mode().IsRegular() {
@@ -63,12 +70,14 @@ func (r *Runtime) copyFile(ctx context.Context, s cells.Spec, f cells.File, img 
 		}
 		return err
 	}
+
 	return safefs.In(r.containerDir(s.GUID), func(dir *safefs.Dir) error {
 		if err := tarball.ExtractAs(from, dir, name, tarball.Options{}); err != nil {
 			return err
 		}
+
 		info, err := dir.Lstat(name)
-		if err != nil || !info.IsDir() && !info.Mode().IsRegular() { // runc would mount what a link points to on the host
+		if err != nil || (!info.IsDir() && !info.Mode().IsRegular()) { // runc would mount what a link points to on the host
 			return errors.New("it is neither a regular file nor a directory")
 		}
 		if err := adjust(safefs.Entry{FileInfo: info, Dir: dir}); err != nil || !info.IsDir() {
@@ -85,11 +94,13 @@ func (r *Runtime) openFiles(ctx context.Context, name string) (io.ReadCloser, er
 	if err != nil {
 		return nil, newPullError(name, err)
 	}
+
 	store := r.client.ContentStore()
 	m, err := imagestore.Manifest(ctx, store, img.Target(), platforms.All)
 	if err == nil && len(m.Layers) != 1 {
 		err = fmt.Errorf("it has %d layers instead of one", len(m.Layers))
 	}
+
 	var ra content.ReaderAt
 	if err == nil {
 		ra, err = store.ReaderAt(ctx, m.Layers[0])
@@ -100,6 +111,7 @@ func (r *Runtime) openFiles(ctx context.Context, name string) (io.ReadCloser, er
 	if err := checkExpansion(io.NewSectionReader(ra, 0, ra.Size())); err != nil {
 		return nil, errors.Join(err, ra.Close())
 	}
+
 	return struct {
 		io.Reader
 		io.Closer

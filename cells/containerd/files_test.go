@@ -26,9 +26,11 @@ func fileRegistry(t *testing.T) (containerd.Config, func(r *containerd.Runtime, 
 	t.Helper()
 	srv := httptest.NewServer(memory.New(memory.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError))))
 	t.Cleanup(srv.Close)
+
 	cfg := config(t)
 	at := must(url.Parse(srv.URL))
 	cfg.Registry = func() (*url.URL, http.RoundTripper) { return at, http.DefaultTransport }
+
 	return cfg, func(r *containerd.Runtime, path string) cells.File {
 		t.Helper()
 		f, err := uploads.PackFiles(nil, path, "", func(path, why string) { t.Errorf("%s skipped: %s", path, why) })
@@ -38,6 +40,7 @@ func fileRegistry(t *testing.T) (containerd.Config, func(r *containerd.Runtime, 
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		img, err := r.Pull(t.Context(), app.FilesImage(f.Digest), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -66,6 +69,7 @@ func TestVolumeFiles(t *testing.T) {
 	if err := os.Mkdir(volume, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	upload := func(text string) func(*cells.Spec) {
 		t.Helper()
 		writeFile(t, filepath.Join(dir, "here/sub/a"), text)
@@ -75,6 +79,7 @@ func TestVolumeFiles(t *testing.T) {
 			s.Mounts = []cells.Mount{{Dir: volume, Path: "/data", Files: img[strings.Index(img, "@")+1:]}}
 		}
 	}
+
 	first := upload("1")
 	d := describe(t, cfg, r, "first", first, "/data")
 	want := map[string]string{"/data": "1000:1000 drwxr-xr-x", "/data/sub": "1000:1000 drwxr-xr-x", "/data/sub/a": "1000:1000 -rw-r-----"}
@@ -84,6 +89,7 @@ func TestVolumeFiles(t *testing.T) {
 	if err := r.Remove(t.Context(), "first"); err != nil {
 		t.Error(err)
 	}
+
 	run(t, r, "app", first, "write", "/data/sub/a", "app")
 	run(t, r, "again", first, "write", "/data/log", "app")
 	run(t, r, "second", upload("2"), "cat", "/data/log")
@@ -108,20 +114,30 @@ func TestFiles(t *testing.T) {
 	dir := t.TempDir()
 	writeFile(t, filepath.Join(dir, "app.conf"), "port=1\n")
 	writeFile(t, filepath.Join(dir, "conf.d/sub/b.conf"), "b\n")
-	file, folder := pull(r, filepath.Join(dir, "app.conf")), pull(r, filepath.Join(dir, "conf.d"))
-	file.Path, file.Mode, file.User = "/etc/app.conf", 0o400, "alice:staff"
+	file := pull(r, filepath.Join(dir, "app.conf"))
+	folder := pull(r, filepath.Join(dir, "conf.d"))
+	file.Path = "/etc/app.conf"
+	file.Mode = 0o400
+	file.User = "alice:staff"
 	folder.Path = "/etc/conf.d"
 	inner, writable := file, file
 	inner.Path = "/new/volume/app.conf" // in a volume that is mounted first
-	writable.Path, writable.Writable, writable.User, writable.Mode = "/etc/own.conf", true, "", 0
+	writable.Path = "/etc/own.conf"
+	writable.Writable = true
+	writable.User = ""
+	writable.Mode = 0
+
 	volume := filepath.Join(dir, "volume")
 	if err := os.Mkdir(volume, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	with := func(s *cells.Spec) {
-		s.Files, s.User = []cells.File{inner, file, folder, writable}, "1000"
+		s.Files = []cells.File{inner, file, folder, writable}
+		s.User = "1000"
 		s.Mounts = []cells.Mount{{Dir: volume, Path: "/new/volume"}}
 	}
+
 	d := describe(t, cfg, r, "owners", with, "/etc/app.conf", "/etc/conf.d", "/etc/own.conf")
 	for path, want := range map[string]string{
 		"/etc/app.conf": "1000:50 -r--------", "/etc/own.conf": "1000:1000 -rw-r-----",
@@ -131,17 +147,20 @@ func TestFiles(t *testing.T) {
 			t.Errorf("%s is %s, want %s", path, d.Owners[path], want)
 		}
 	}
+
 	run(t, r, "reads", with, "cat", "/etc/app.conf", "/etc/conf.d/sub/b.conf", "/new/volume/app.conf")
 	run(t, r, "writes", with, "write", "/etc/own.conf", "x")
 	start(t, r, "readonly", with, "write", "/etc/conf.d/sub/b.conf", "x")
 	if e := wait(t, r, "readonly"); e.Code != 1 || !strings.Contains(outputReader(t, cfg, "readonly", "\n"), "read-only file system") {
 		t.Errorf("a config file was changed: %+v", e)
 	}
+
 	for _, guid := range []string{"owners", "readonly"} {
 		if err := r.Remove(t.Context(), guid); err != nil {
 			t.Error(err)
 		}
 	}
+
 	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}

@@ -28,24 +28,29 @@ func (r *Runtime) attachGranted(spec *specs.Spec, s cells.Spec, m cells.HostMoun
 		return err
 	}
 	defer source.Close()
+
 	rootUID, rootGID := m.Grant.UID, m.Grant.GID
 	if rootUID != 0 && runsAs(spec.Process, rootUID) {
 		rootUID, rootGID = cells.SpareID, cells.SpareID // an ID of the host can only stand for one of the container
 	}
+
 	tree, err := r.cloneMapped(source, grantedIDs(rootUID, base), grantedIDs(rootGID, base))
 	if err != nil {
 		return err
 	}
 	defer unix.Close(tree)
+
 	if err := restrictTree(tree, m.ReadOnly, true); err != nil {
 		return err
 	}
 	if err := attachTree(tree, target); err != nil || m.ReadOnly || s.Privileged {
 		return err
 	}
+
 	users, _ := user.ParsePasswdFile("/etc/passwd") // an owner who isn't found gets less
 	groups, _ := user.ParseGroupFile("/etc/group")
 	forbidPrivilegedFiles(spec, canBecomeRoot(m.Grant.UID, users, groups))
+
 	err = protectPrivilegedFiles(source, tree)
 	if errors.Is(err, errTooManyFiles) {
 		r.cfg.Log.Warn("not all of a directory was searched for set-uid files", "app", s.App, "file", m.Dir, "err", err)
@@ -70,15 +75,18 @@ func (r *Runtime) cloneMapped(source *os.File, users, groups []specs.LinuxIDMapp
 		return 0, err
 	}
 	defer held.close()
+
 	ns, err := held.open()
 	if err != nil {
 		return 0, err
 	}
 	defer ns.Close()
+
 	tree, err := cloneTree(source)
 	if err != nil {
 		return 0, err
 	}
+
 	const all = unix.AT_EMPTY_PATH | unix.AT_RECURSIVE
 	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(ns.Fd())}
 	if err = unix.MountSetattr(tree, "", all, &attr); err != nil {
@@ -96,10 +104,10 @@ var userVariable = regexp.MustCompile(`^(\w+_)?(P?UID|USER_?ID|WWWUSER)$`)
 
 // runsAs reports whether a process does its work as a user.
 func runsAs(p *specs.Process, uid uint32) bool {
-	return p.User.UID == uid || p.User.UID == 0 && slices.ContainsFunc(p.Env, func(v string) bool {
+	return p.User.UID == uid || (p.User.UID == 0 && slices.ContainsFunc(p.Env, func(v string) bool {
 		name, value, _ := strings.Cut(v, "=")
 		return value == strconv.FormatUint(uint64(uid), 10) && userVariable.MatchString(name)
-	})
+	}))
 }
 
 // grantedIDs returns the mapping of a mount, for users or groups, in which the container's root is root on the disk. All other IDs
@@ -118,6 +126,7 @@ func grantedIDs(root, base uint32) (ids []specs.LinuxIDMapping) {
 	if root != 0 && root != cells.SpareID && (root < highIDs || base == 0) {
 		special[cells.SpareID] = uint32(hostID(base, int(root)))
 	}
+
 	bounds := []uint32{0, 1, root, root + 1, cells.SpareID, rangeSize, highIDs}
 	slices.Sort(bounds)
 	bounds = slices.Compact(bounds)
@@ -148,12 +157,14 @@ func forbidPrivilegedFiles(spec *specs.Spec, attributes bool) {
 	for _, set := range []*[]string{&caps.Bounding, &caps.Permitted, &caps.Effective, &caps.Inheritable, &caps.Ambient} {
 		*set = slices.DeleteFunc(slices.Clone(*set), func(c string) bool { return c == "CAP_SETFCAP" })
 	}
+
 	var rules []specs.LinuxSyscall
 	for _, rule := range spec.Linux.Seccomp.Syscalls {
 		if rule.Action != specs.ActAllow || len(rule.Args) > 0 {
 			rules = append(rules, rule)
 			continue
 		}
+
 		var others []string
 		for _, name := range rule.Names {
 			switch mode, hasMode := modeArguments[name]; {
@@ -172,7 +183,9 @@ func forbidPrivilegedFiles(spec *specs.Spec, attributes bool) {
 				others = append(others, name)
 			}
 		}
-		if rule.Names = others; len(others) > 0 {
+
+		rule.Names = others
+		if len(others) > 0 {
 			rules = append(rules, rule)
 		}
 	}
@@ -182,9 +195,9 @@ func forbidPrivilegedFiles(spec *specs.Spec, attributes bool) {
 // canBecomeRoot reports whether a user of the host is root, or in a group whose members usually get root's rights.
 func canBecomeRoot(uid uint32, users []user.User, groups []user.Group) bool {
 	i := slices.IndexFunc(users, func(u user.User) bool { return u.Uid == int(uid) })
-	return uid == 0 || i >= 0 && slices.ContainsFunc(groups, func(g user.Group) bool {
+	return uid == 0 || (i >= 0 && slices.ContainsFunc(groups, func(g user.Group) bool {
 		return slices.Contains([]string{"sudo", "wheel", "docker"}, g.Name) && slices.Contains(g.List, users[i].Name)
-	})
+	}))
 }
 
 // idOwner returns the name under which a container gets a range of IDs. A container that writes to a granted mount gets
@@ -223,21 +236,26 @@ func protectPrivilegedFiles(source *os.File, tree int) error {
 		}
 		return nil
 	}
+
 	dir, err := safefs.OpenHandle(source)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
+
 	fd, err := unix.FcntlInt(uintptr(tree), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
+
 	top := os.NewFile(uintptr(fd), source.Name())
 	defer top.Close()
+
 	var failed error
 	left := maxSearchedFiles
 	err = dir.Walk(func(e safefs.Entry) error {
-		if left--; left < 0 {
+		left--
+		if left < 0 {
 			return errTooManyFiles
 		}
 		if e.Mode().IsRegular() && e.Mode()&(0o111|fs.ModeSetuid|fs.ModeSetgid) != 0 {
@@ -258,17 +276,21 @@ func protectIfPrivileged(top *os.File, name string) error {
 		return nil // it has just been removed
 	}
 	defer f.Close()
+
 	if info, err := f.Stat(); err != nil || !isPrivileged(f, info) {
 		return err
 	}
+
 	tree, err := cloneTree(f)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(tree)
+
 	if err := restrictTree(tree, true, true); err != nil {
 		return err
 	}
+
 	err = unix.MoveMount(tree, "", int(f.Fd()), "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	return os.NewSyscallError("move_mount", err)
 }

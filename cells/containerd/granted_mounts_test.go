@@ -27,6 +27,7 @@ func TestGrantedIDs(t *testing.T) {
 			if root != 0 && base != 0 && onHost(0) != 0 {
 				t.Errorf("owner %d: the container has the host's root: %v", root, ids)
 			}
+
 			for i, a := range ids {
 				for _, b := range ids[:i] {
 					if uint64(a.HostID) < uint64(b.HostID)+uint64(b.Size) && uint64(b.HostID) < uint64(a.HostID)+uint64(a.Size) {

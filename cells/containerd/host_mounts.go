@@ -37,6 +37,7 @@ func (r *Runtime) addHostMounts(spec *specs.Spec, s cells.Spec, user, base uint3
 		if err != nil {
 			return fmt.Errorf("mount %s of the host: %w", m.Dir, err)
 		}
+
 		options := []string{"rbind", "nosuid", "rw"}
 		if m.ReadOnly {
 			options[2] = "ro"
@@ -46,6 +47,7 @@ func (r *Runtime) addHostMounts(spec *specs.Spec, s cells.Spec, user, base uint3
 		}
 		spec.Mounts = append(spec.Mounts, specs.Mount{Destination: m.Path, Type: "bind", Source: target, Options: options})
 	}
+
 	return nil
 }
 
@@ -58,6 +60,7 @@ func (r *Runtime) removeHostMounts(guid string) error {
 	all, err1 := filepath.Glob(filepath.Join(r.hostMountsDir(), guid+"-*"))
 	layers, err2 := filepath.Glob(r.mappedLayersDir(guid))
 	err := errors.Join(err1, err2)
+
 	for _, target := range append(all, layers...) {
 		for detachCopy(target) == nil { // it may be there twice
 		}
@@ -83,11 +86,13 @@ func (r *Runtime) attachHostPath(m cells.HostMount, target string, user, base ui
 		return err
 	}
 	defer source.Close()
+
 	tree, err := r.cloneForContainer(source, base)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(tree)
+
 	if err := restrictTree(tree, m.ReadOnly, base != 0); err != nil {
 		return err
 	}
@@ -100,11 +105,13 @@ func attachTree(tree int, target string) error {
 	if err := unix.Fstat(tree, &st); err != nil {
 		return os.NewSyscallError("fstat", err)
 	}
+
 	mounts, err := safefs.Make(filepath.Dir(target), 0o711)
 	if err != nil {
 		return err
 	}
 	defer mounts.Close()
+
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		err = mounts.Mkdir(filepath.Base(target), 0o700)
 	} else {
@@ -126,6 +133,7 @@ func restrictTree(tree int, readOnly, noDevices bool) error {
 	if noDevices {
 		attr.Attr_set |= unix.MOUNT_ATTR_NODEV
 	}
+
 	err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr)
 	if errors.Is(err, unix.ENOSYS) {
 		return nil // before Linux 5.12
@@ -151,17 +159,20 @@ func openBeneath(m cells.HostMount, owner int) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	inside := strings.Trim(strings.TrimPrefix(m.Dir, m.Root), "/")
 	if inside == "" {
 		return at, nil
 	}
 	defer at.Close()
+
 	source, err := safefs.Handle(at, inside, safefs.Beneath)
 	if errors.Is(err, unix.ENOENT) && !m.ReadOnly {
 		if err = createDirs(at, inside, owner); err == nil {
 			source, err = safefs.Handle(at, inside, safefs.Beneath)
 		}
 	}
+
 	switch {
 	case errors.Is(err, unix.EXDEV):
 		return nil, fmt.Errorf("a link in it points outside %s, which apps may use", m.Root)
@@ -185,6 +196,7 @@ func openAllowed(path string, writable []string) (*os.File, error) {
 				return fmt.Errorf("%s is a symbolic link in %s, which apps can change: allow its target with --allow-path, and use that", link, dir)
 			}
 		}
+
 		return nil
 	})
 }
@@ -196,6 +208,7 @@ func createDirs(at *os.File, name string, owner int) error {
 		return err
 	}
 	defer root.Close()
+
 	path := "."
 	for element := range strings.SplitSeq(name, "/") {
 		path = filepath.Join(path, element)
@@ -207,6 +220,7 @@ func createDirs(at *os.File, name string, owner int) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -237,16 +251,19 @@ func (r *Runtime) cloneForContainer(source *os.File, base uint32) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	tree, err := cloneTree(source)
 	if err != nil || base == 0 {
 		return tree, err
 	}
+
 	users, err := r.newUserNamespace(hostPathIDs(info, base))
 	if err != nil {
 		unix.Close(tree)
 		return 0, err
 	}
 	defer users.Close()
+
 	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(users.Fd())}
 	if unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr) != nil {
 		_ = unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &attr) // another file system may be mounted in it

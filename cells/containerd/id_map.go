@@ -51,6 +51,7 @@ func changeOwners(ctx context.Context, dir *safefs.Dir, base uint32, change func
 		}
 		return ctx.Err()
 	})
+
 	var info fs.FileInfo
 	if err == nil {
 		info, err = dir.Stat(".")
@@ -86,15 +87,18 @@ func volumeBase(dir *safefs.Dir) (uint32, error) {
 		return 0, err
 	}
 	defer f.Close()
+
 	value := make([]byte, 10)
 	if n, err := unix.Fgetxattr(int(f.Fd()), ownersAttribute, value); err == nil {
 		base, err := strconv.ParseUint(string(value[:n]), 10, 32)
 		return uint32(base), err
 	}
+
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return 0, err
 	}
+
 	base := uint32(0)
 	if st.Uid >= firstID && st.Uid < highIDs {
 		base = st.Uid - st.Uid%rangeSize
@@ -108,6 +112,7 @@ func setVolumeBase(dir *safefs.Dir, base uint32) error {
 		return err
 	}
 	defer f.Close()
+
 	err = unix.Fsetxattr(int(f.Fd()), ownersAttribute, []byte(strconv.FormatUint(uint64(base), 10)), 0)
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil // volumeBase then looks at the directory each time

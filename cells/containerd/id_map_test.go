@@ -21,12 +21,14 @@ func TestHighIDs(t *testing.T) {
 	user := func(mounts ...cells.Mount) func(*cells.Spec) {
 		return func(s *cells.Spec) { s.User, s.Mounts = "1000660000:0", mounts }
 	}
+
 	expect := func(guid string, change func(*cells.Spec)) {
 		t.Helper()
 		if d := describe(t, cfg, r, guid, change, "/big"); !maps.Equal(d.Owners, want) {
 			t.Errorf("%s: got %v, want %v", guid, d.Owners, want)
 		}
 	}
+
 	expect("image", user())
 	run(t, r, "reads", user(), "cat", "/big/file")
 	run(t, r, "writes", user(), "write", "/big/file", "x")

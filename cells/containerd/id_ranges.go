@@ -52,6 +52,7 @@ func newIDRanges(id string) *idRanges {
 func (r *idRanges) allocate(app, guid string) (uint32, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if _, ok := r.containers[guid]; ok {
 		return 0, errGUIDExists
 	}
@@ -62,9 +63,11 @@ func (r *idRanges) allocate(app, guid string) (uint32, error) {
 	if len(r.used) == maxRanges {
 		return 0, errNoRange
 	}
+
 	for r.used[firstID+r.next*rangeSize] {
 		r.next = (r.next + 1) % maxRanges
 	}
+
 	base := firstID + r.next*rangeSize
 	r.next = (r.next + 1) % maxRanges // don't reuse a range right after it became free
 	r.addContainer(app, guid, base)
@@ -93,7 +96,8 @@ func (r *idRanges) addContainer(app, guid string, base uint32) {
 	a := r.apps[app]
 	if a == nil {
 		a = &idRange{base: base}
-		r.apps[app], r.used[base] = a, true
+		r.apps[app] = a
+		r.used[base] = true
 	}
 	a.containers++
 	r.containers[guid] = app
@@ -104,15 +108,18 @@ func (r *idRanges) addContainer(app, guid string, base uint32) {
 func (r *idRanges) release(guid string, empty func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	app, ok := r.containers[guid]
 	if ok {
 		delete(r.containers, guid)
 		a := r.apps[app]
-		if a.containers--; a.containers == 0 {
+		a.containers--
+		if a.containers == 0 {
 			delete(r.apps, app)
 			delete(r.used, a.base)
 		}
 	}
+
 	for other := range r.containers {
 		if !strings.HasPrefix(other, keptPrefix) {
 			return

@@ -129,15 +129,18 @@ func (r *Runtime) unpackAndInspect(ctx context.Context, img client.Image) (*imag
 	if err := r.unpack(ctx, img); err != nil {
 		return nil, newPullError(img.Name(), fmt.Errorf("unpack: %w", err))
 	}
+
 	cs := r.client.ContentStore()
 	m, err := imagestore.Manifest(ctx, cs, img.Target(), platforms.Default())
 	if err != nil {
 		return nil, newPullError(img.Name(), err)
 	}
+
 	blob, err := content.ReadBlob(ctx, cs, m.Config)
 	if err != nil {
 		return nil, newPullError(img.Name(), fmt.Errorf("read config: %w", err))
 	}
+
 	var oci ocispec.Image
 	if err := json.Unmarshal(blob, &oci); err != nil {
 		return nil, newPullError(img.Name(), fmt.Errorf("read config: %w", err))
@@ -146,10 +149,12 @@ func (r *Runtime) unpackAndInspect(ctx context.Context, img client.Image) (*imag
 		return nil, newPullError(img.Name(), platformError(fmt.Sprintf("it is for %s, but this cell is %s",
 			platforms.Format(oci.Platform), platforms.DefaultString())))
 	}
+
 	size := m.Config.Size
 	for _, l := range m.Layers {
 		size += l.Size
 	}
+
 	c := oci.Config
 	return r.images.put(&image{
 		Image: cells.Image{
@@ -169,7 +174,7 @@ func (r *Runtime) unpackAndInspect(ctx context.Context, img client.Image) (*imag
 		checkedAt: time.Now(),
 		parent:    identity.ChainID(oci.RootFS.DiffIDs).String(),
 		layers:    identity.ChainIDs(slices.Clone(oci.RootFS.DiffIDs)),
-		has32Bit:  oci.Architecture == "386" || oci.Architecture == "arm" && runtime.GOARCH == "arm64",
+		has32Bit:  oci.Architecture == "386" || (oci.Architecture == "arm" && runtime.GOARCH == "arm64"),
 		files:     &accountFiles{},
 	}), nil
 }
@@ -205,6 +210,7 @@ func tcpPorts(exposed map[string]struct{}) []int {
 			ports = append(ports, n)
 		}
 	}
+
 	slices.Sort(ports)
 	return slices.Compact(ports)
 }

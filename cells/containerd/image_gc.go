@@ -28,12 +28,14 @@ func (r *Runtime) DeleteUnusedImages(ctx context.Context, rule cells.ImageGCPoli
 	if err != nil {
 		return 0, fmt.Errorf("list images: %w", err)
 	}
+
 	slices.SortFunc(all, func(a, b imagestore.Image) int { return cmp.Compare(lastUsed(a).UnixNano(), lastUsed(b).UnixNano()) })
 	var errs []error
 	for _, img := range all {
 		if strings.HasPrefix(img.Name, bundledPrefix) {
 			continue
 		}
+
 		gone, err := r.deleteIfUnused(ctx, img, rule)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("delete image %s: %w", img.Name, err))
@@ -42,6 +44,7 @@ func (r *Runtime) DeleteUnusedImages(ctx context.Context, rule cells.ImageGCPoli
 			n++
 		}
 	}
+
 	return n, errors.Join(errs...)
 }
 
@@ -53,6 +56,7 @@ func (r *Runtime) deleteIfUnused(ctx context.Context, img imagestore.Image, rule
 		return false, nil // it's being pulled, and that pull may be waiting for us to make room
 	}
 	defer unlock()
+
 	needed, err := r.imageInUse(ctx, img.Name, rule.InUse())
 	if err != nil {
 		return false, err
@@ -63,6 +67,7 @@ func (r *Runtime) deleteIfUnused(ctx context.Context, img imagestore.Image, rule
 	if time.Since(lastUsed(img)) < rule.UnusedFor && (rule.DiskFull == nil || !rule.DiskFull()) {
 		return false, nil
 	}
+
 	r.images.evict(img.Name)
 	err = r.client.ImageService().Delete(ctx, img.Name, imagestore.SynchronousDelete())
 	if errdefs.IsNotFound(err) {

@@ -24,6 +24,7 @@ func testImage() (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)
 	files := []struct {
@@ -63,19 +64,23 @@ func testImage() (v1.Image, error) {
 			return nil, err
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(buf.Bytes())), nil
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	img, err := mutate.AppendLayers(empty.Image, layer)
 	if err != nil {
 		return nil, err
 	}
+
 	return mutate.ConfigFile(img, &v1.ConfigFile{
 		Architecture: "amd64", OS: "linux", RootFS: must(img.ConfigFile()).RootFS,
 		Config: v1.Config{
@@ -104,11 +109,13 @@ var archive = sync.OnceValues(func() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dir, err := os.MkdirTemp("", "lattice-layout-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+
 	l, err := layout.Write(dir, empty.Index)
 	if err != nil {
 		return nil, err
@@ -116,6 +123,7 @@ var archive = sync.OnceValues(func() ([]byte, error) {
 	if err := l.AppendImage(img); err != nil {
 		return nil, err
 	}
+
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)
 	if err := w.AddFS(os.DirFS(dir)); err != nil {

@@ -32,6 +32,7 @@ func withInit(s cells.Spec, img *image, u *user.ExecUser, capabilities []string)
 		u.Uid == 0 && has("CAP_SETUID") && !has("CAP_KILL"): // init could not signal an app that switches users
 		return s.Args
 	}
+
 	return slices.Concat([]string{cells.InitPath}, options, []string{"--"}, s.Args)
 }
 
@@ -56,17 +57,20 @@ func findCommand(pid int, p *specs.Process, base uint32) error {
 			}
 		}
 	}
+
 	root, err := openRoot(pid)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
+
 	var reason error = unix.ENOENT
 	for _, dir := range dirs {
 		file := filepath.Join(dir, name)
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(p.Cwd, file)
 		}
+
 		switch err := canExecute(root, file, p.User, base); {
 		case errors.Is(err, unix.EACCES):
 			reason = unix.EACCES
@@ -76,6 +80,7 @@ func findCommand(pid int, p *specs.Process, base uint32) error {
 			return nil // it can, or lattice-init finds out why not
 		}
 	}
+
 	if errors.Is(reason, unix.ENOENT) && !strings.Contains(name, "/") {
 		reason = exec.ErrNotFound
 	}
@@ -89,10 +94,12 @@ func canExecute(root *os.File, file string, u specs.User, base uint32) error {
 		return err
 	}
 	defer f.Close()
+
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return err
 	}
+
 	inGroup := func(gid uint32) bool { return int(st.Gid) == hostID(base, int(gid)) }
 	allowed := uint32(0o001)
 	switch {
@@ -103,6 +110,7 @@ func canExecute(root *os.File, file string, u specs.User, base uint32) error {
 	case inGroup(u.GID), slices.ContainsFunc(u.AdditionalGids, inGroup):
 		allowed = 0o010
 	}
+
 	switch {
 	case st.Mode&unix.S_IFMT == unix.S_IFDIR:
 		return unix.EISDIR

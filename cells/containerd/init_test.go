@@ -34,6 +34,7 @@ func TestInitProgram(t *testing.T) {
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "|", " ")
 		}
+
 		cmd := exec.Command(filepath.Join(bin, "lattice-init"), args...)
 		out, err := cmd.Output()
 		if cmd.ProcessState == nil {
@@ -64,6 +65,7 @@ func TestStopReachesTheApp(t *testing.T) {
 		if tt.output != "" {
 			outputReader(t, cfg, tt.guid, "running\n")
 		}
+
 		killed, err := r.Stop(t.Context(), tt.guid, "SIGTERM", time.Minute)
 		if e := wait(t, r, tt.guid); killed || err != nil || e.Code != tt.code {
 			t.Errorf("%s: killed: %v, %v, exit code %d", tt.guid, killed, err, e.Code)
@@ -105,8 +107,10 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 	if code != 3 || !strings.Contains(out, "left") || err != nil {
 		t.Errorf("got %d %q %v", code, out, err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // it must have started by then
 	defer cancel()
+
 	if _, _, err := r.ExecSync(ctx, "checked", []string{"/bin/app", "script", "stubborn"}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want DeadlineExceeded", err)
 	}

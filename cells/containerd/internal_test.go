@@ -63,20 +63,24 @@ func TestIDRanges(t *testing.T) {
 	if _, err := r.allocate("c", "a-0"); err == nil {
 		t.Error("a GUID was used twice")
 	}
+
 	r.release("a-0", empty)
 	r.release("a-0", empty)
 	if again, _ := r.allocate("a", "a-2"); again != a {
 		t.Errorf("got %d, want the range of the app's other container", again)
 	}
+
 	for _, guid := range []string{"a-1", "a-2", "b-0"} {
 		if emptied != 0 {
 			t.Error("reported as empty too early")
 		}
 		r.release(guid, empty)
 	}
+
 	if emptied != 1 {
 		t.Errorf("reported as empty %d times, want once", emptied)
 	}
+
 	seen := map[uint32]bool{}
 	for i := range maxRanges {
 		base, err := r.allocate(string(rune('0'+i)), string(rune('0'+i)))
@@ -85,6 +89,7 @@ func TestIDRanges(t *testing.T) {
 		}
 		seen[base] = true
 	}
+
 	if _, err := r.allocate("one more", "one more"); err == nil {
 		t.Error("got more ranges than there are")
 	}

@@ -27,12 +27,14 @@ func (r *Runtime) KeepVolume(ctx context.Context, guid, path, dir string) error 
 	if err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(vols, func(v volume) bool { return v.path == path && filepath.Dir(v.dir) == r.containerDir(guid) })
 	to, err := safefs.Open(dir)
 	if err != nil {
 		return err
 	}
 	defer to.Close()
+
 	if empty, err := to.IsEmpty(); err != nil || !empty || i < 0 {
 		return err
 	}
@@ -56,6 +58,7 @@ func stageImageVolume(ctx context.Context, volume *safefs.Dir, path string) erro
 		return err
 	}
 	defer from.Close()
+
 	if err := errors.Join(chownTree(ctx, from, 0), safefs.SyncFS(path)); err != nil {
 		return err
 	}

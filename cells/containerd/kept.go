@@ -68,6 +68,7 @@ func (r *Runtime) allocateKeptIDs(s cells.Spec) (uint32, error) {
 	if owner.IDBase != 0 {
 		return r.ids.allocateAt(owner.App, s.GUID, owner.IDBase)
 	}
+
 	base, err := r.allocateIDs(s)
 	if err != nil {
 		return 0, err
@@ -79,6 +80,7 @@ func (r *Runtime) allocateKeptIDs(s cells.Spec) (uint32, error) {
 		r.ids.release(s.GUID, r.removeCgroupParents)
 		return 0, err
 	}
+
 	r.ids.restore(idOwner(s), keptPrefix+s.Kept, base)
 	return base, nil
 }
@@ -102,10 +104,12 @@ func (r *Runtime) ownFile(s cells.Spec, name string, create func() error) (strin
 	if s.Kept == "" {
 		return made, create()
 	}
+
 	kept := filepath.Join(r.keptDir(s.Kept), name)
 	if _, err := os.Lstat(kept); !errors.Is(err, fs.ErrNotExist) {
 		return kept, err
 	}
+
 	err := create()
 	if err == nil {
 		err = syncTree(made)
@@ -150,6 +154,7 @@ func (r *Runtime) RemoveKept(ctx context.Context, id string) error {
 	if id == "" || strings.ContainsAny(id, "./") {
 		return fmt.Errorf("%q is not the ID of a container", id)
 	}
+
 	ctx = r.context(ctx)
 	err := r.deleteSnapshot(ctx, keptPrefix+id)
 	if err == nil {
@@ -158,6 +163,7 @@ func (r *Runtime) RemoveKept(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("remove the files of container %s: %w", id, err)
 	}
+
 	r.ids.release(keptPrefix+id, r.removeCgroupParents)
 	return r.collectGarbage(ctx)
 }

@@ -17,19 +17,29 @@ func TestKeptFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	original := filepath.Join(t.TempDir(), "app.db")
 	writeFile(t, original, "original")
 	file := pull(r, original)
-	file.Path, file.Writable = "/app.db", true
-	kept := func(s *cells.Spec) { s.Kept, s.Files, s.Volumes = "one", []cells.File{file}, []string{"/cache"} }
+	file.Path = "/app.db"
+	file.Writable = true
+
+	kept := func(s *cells.Spec) {
+		s.Kept = "one"
+		s.Files = []cells.File{file}
+		s.Volumes = []string{"/cache"}
+	}
+
 	paths := []string{"/own", "/app.db", "/cache/file"}
 	for _, path := range paths {
 		run(t, r, "write-"+filepath.Base(path)[:3], kept, "write", path, path)
 	}
+
 	run(t, r, "chown", kept, "chown", "/own", "7")
 	if err := tryStart(t, r, "failed", func(s *cells.Spec) { kept(s); s.Args = []string{"/missing"} }); !errors.Is(err, cells.ErrCommand) {
 		t.Errorf("got %v, want ErrCommand", err)
 	}
+
 	run(t, r, "collect", func(*cells.Spec) {}, "exit", "0") // removing a container that isn't kept waits for the garbage collector
 	_, err = r.DeleteUnusedImages(t.Context(), cells.ImageGCPolicy{InUse: func() []string { return []string{file.Image} }})
 	if left := leftovers(t, r, cfg); len(left) != 1 {

@@ -18,6 +18,7 @@ func TestInotifyLimitIsForEachApp(t *testing.T) {
 		start(t, r, guid, func(s *cells.Spec) { s.App, s.MemoryMB = app, 256 }, "inotify")
 		return outputReader(t, cfg, guid, "\n")
 	}
+
 	first := exhaust("greedy", "web.shop")
 	if strings.Contains(first, "got 0 ") || !strings.Contains(first, "too many open files") {
 		t.Fatalf("the first app says %q", first)

@@ -40,16 +40,19 @@ func (s syncingSnapshotter) Commit(ctx context.Context, name, key string, opts .
 	if err != nil {
 		return err
 	}
+
 	dir := writableDir(mounts[0])
 	sum, err1 := fingerprint.AfterSync(ctx, dir)
 	relative, err2 := filepath.Rel(s.root, dir)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
+
 	labels := snapshots.WithLabels(map[string]string{labelDir: relative, labelFingerprint: sum})
 	if err := s.Snapshotter.Commit(ctx, name, key, append(slices.Clip(opts), labels)...); err != nil {
 		return err
 	}
+
 	s.intact.Store(name, true)
 	return nil
 }
@@ -70,6 +73,7 @@ func (r *Runtime) dropDamagedLayers(ctx context.Context, image string, diffIDs [
 	if r.server == nil {
 		return nil // the files belong to an external containerd
 	}
+
 	for _, id := range identity.ChainIDs(slices.Clone(diffIDs)) {
 		if _, ok := r.intactLayers.Load(id.String()); ok {
 			continue
@@ -84,6 +88,7 @@ func (r *Runtime) dropDamagedLayers(ctx context.Context, image string, diffIDs [
 func (r *Runtime) checkLayer(ctx context.Context, image, name string) error {
 	r.checking.Lock() // else we could delete what another caller has just unpacked again
 	defer r.checking.Unlock()
+
 	info, err := r.client.SnapshotService(r.snapshotter).Stat(ctx, name)
 	if errdefs.IsNotFound(err) {
 		return nil
@@ -91,6 +96,7 @@ func (r *Runtime) checkLayer(ctx context.Context, image, name string) error {
 	if err != nil {
 		return err
 	}
+
 	want := info.Labels[labelFingerprint]
 	if want != "" {
 		got, err := fingerprint.Of(ctx, filepath.Join(r.cfg.Root, info.Labels[labelDir]))
@@ -102,6 +108,7 @@ func (r *Runtime) checkLayer(ctx context.Context, image, name string) error {
 			return nil
 		}
 	}
+
 	dropped, err := r.dropLayer(ctx, name)
 	switch {
 	case err != nil || want == "":
@@ -125,6 +132,7 @@ func (r *Runtime) dropLayer(ctx context.Context, name string) (dropped bool, err
 	if err != nil {
 		return false, err
 	}
+
 	tree := []string{name}
 	for i := 0; i < len(tree); i++ {
 		for _, s := range children[tree[i]] {
@@ -134,6 +142,7 @@ func (r *Runtime) dropLayer(ctx context.Context, name string) (dropped bool, err
 			tree = append(tree, s.Name)
 		}
 	}
+
 	for _, name := range slices.Backward(tree) {
 		r.images.evictOn(name)
 		r.intactLayers.Delete(name)
@@ -144,6 +153,7 @@ func (r *Runtime) dropLayer(ctx context.Context, name string) (dropped bool, err
 			return false, err
 		}
 	}
+
 	return true, nil
 }
 

@@ -30,11 +30,13 @@ func (r *Runtime) mapLayers(guid string, users userNamespace) (string, error) {
 	if users.path == "" || r.snapshotter != overlayfs || r.server == nil {
 		return "", nil
 	}
+
 	userns, err := users.open()
 	if err != nil {
 		return "", err
 	}
 	defer userns.Close()
+
 	target := r.mappedLayersDir(guid)
 	if err = os.MkdirAll(target, 0o700); err == nil {
 		err = mount.IDMapMountWithAttrs(r.layersDir(), target, int(userns.Fd()), unix.MOUNT_ATTR_RDONLY, 0)
@@ -52,6 +54,7 @@ func (r *Runtime) useMappedLayers(rootfs []mount.Mount, mapped string) {
 		if mapped == "" || m.Type != "overlay" { // an image without layers has none
 			continue
 		}
+
 		options := slices.DeleteFunc(m.Options, func(o string) bool {
 			return strings.HasPrefix(o, "uidmap=") || strings.HasPrefix(o, "gidmap=")
 		})

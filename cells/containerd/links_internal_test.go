@@ -19,10 +19,12 @@ import (
 // Another container replaces a directory of the volume by a link at the worst moment.
 func TestChangeOwnersStaysInTheVolume(t *testing.T) {
 	volume, host := t.TempDir(), t.TempDir()
-	marker, sub := filepath.Join(host, "marker"), filepath.Join(volume, "sub")
+	marker := filepath.Join(host, "marker")
+	sub := filepath.Join(volume, "sub")
 	if err := errors.Join(os.WriteFile(marker, nil, 0o600), os.Mkdir(sub, 0o700), os.WriteFile(sub+"/marker", nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	err := safefs.In(volume, func(dir *safefs.Dir) error {
 		return changeOwners(t.Context(), dir, 0, func(uint32) int {
 			if os.Rename(sub, volume+"/moved") == nil {
@@ -31,6 +33,7 @@ func TestChangeOwnersStaysInTheVolume(t *testing.T) {
 			return 1234
 		})
 	})
+
 	info, statErr := os.Stat(marker)
 	if err != nil || statErr != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
 		t.Errorf("the host's file is %+v: %v, %v", info.Sys(), err, statErr)
@@ -55,6 +58,7 @@ func TestSparseConfigFileIsRefused(t *testing.T) {
 	if err := errors.Join(os.WriteFile(dir+"/content", nil, 0o600), os.Truncate(dir+"/content", 1<<30)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, format := range []string{"gnu", "posix"} {
 		archive, err := exec.Command("tar", "--sparse", "--format", format, "-C", dir, "-c", "content").Output()
 		if err != nil {

@@ -42,6 +42,7 @@ func uploadArchive(t *testing.T, cfg containerd.Config, r *containerd.Runtime, p
 		h.Mode = 0o755
 		mustAll(t, w.WriteHeader(&h))
 	}
+
 	mustAll(t, w.Close())
 	img := must(mutate.AppendLayers(mutate.MediaType(empty.Image, types.OCIManifestSchema1),
 		static.NewLayer(b.Bytes(), types.OCIUncompressedLayer)))
@@ -53,12 +54,14 @@ func uploadArchive(t *testing.T, cfg containerd.Config, r *containerd.Runtime, p
 
 func TestConfigFilesStayInTheContainer(t *testing.T) {
 	cfg, _ := fileRegistry(t)
-	r, host := open(t, cfg), t.TempDir()
+	r := open(t, cfg)
+	host := t.TempDir()
 	dir := tar.Header{Name: "content/", Typeflag: tar.TypeDir}
 	link := func(name, target string) tar.Header {
 		return tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target}
 	}
 	second := uploadArchive(t, cfg, r, "/second", tar.Header{Name: "marker"})
+
 	for guid, entries := range map[string][]tar.Header{
 		"is-link":     {link("content", host)},
 		"next-file":   {link("content", "."), link("content/file-1", host)},
@@ -74,6 +77,7 @@ func TestConfigFilesStayInTheContainer(t *testing.T) {
 			t.Errorf("%s: got %v, want that the config file is refused", guid, err)
 		}
 	}
+
 	harmless := uploadArchive(t, cfg, r, "/first", dir, link("content/host", host), link("content/app", "/bin/app"))
 	run(t, r, "harmless", func(s *cells.Spec) { s.Files = []cells.File{harmless} }, "head", "/first/app")
 	if got := must(os.ReadDir(host)); len(got) > 0 || owner(t, host) != "0:0" {
@@ -82,7 +86,9 @@ func TestConfigFilesStayInTheContainer(t *testing.T) {
 }
 
 func TestResultFileInVolume(t *testing.T) {
-	r, volume, host := open(t, config(t)), filepath.Join(t.TempDir(), "web.data.0.0123456789"), t.TempDir()
+	r := open(t, config(t))
+	volume := filepath.Join(t.TempDir(), "web.data.0.0123456789")
+	host := t.TempDir()
 	writeFile(t, host+"/result", "marker")
 	writeFile(t, volume+"/dir/result", "result")
 	mustAll(t, os.Symlink(host, volume+"/link"), os.Symlink("/v/dir", volume+"/absolute"), os.Symlink("../etc", volume+"/etc"))
@@ -106,6 +112,7 @@ func TestResultFileInVolume(t *testing.T) {
 		}
 	}()
 	defer func() { close(stop); <-stopped }()
+
 	for range 100 {
 		if got, _ := r.ReadFile(t.Context(), "task", "/v/dir/result", 100); string(got) == "marker" {
 			t.Fatal("a file of the host was read")
@@ -124,16 +131,19 @@ func TestHugeResolvConf(t *testing.T) {
 }
 
 func TestAllowedPathReplacedByLink(t *testing.T) {
-	r, top := open(t, config(t)), must(filepath.EvalSymlinks(t.TempDir()))
+	r := open(t, config(t))
+	top := must(filepath.EvalSymlinks(t.TempDir()))
 	writeFile(t, top+"/private/marker", "marker")
 	writeFile(t, top+"/disk/media/film", "film")
 	mustAll(t, os.Chmod(top+"/disk/media/film", 0o644),
 		os.Symlink("disk/media", top+"/media"), os.Symlink("../../private", top+"/media/inner"))
+
 	mount := func(root string) func(*cells.Spec) {
 		return func(s *cells.Spec) {
 			s.HostMounts = []cells.HostMount{{Dir: root, Root: root, Writable: []string{root, top + "/media"}, Path: "/mnt"}}
 		}
 	}
+
 	run(t, r, "owners-link", mount(top+"/media"), "cat", "/mnt/film")
 	for i, root := range []string{top + "/media/inner", top + "/disk/media/inner"} {
 		err := tryStart(t, r, fmt.Sprint("link-", i), mount(root), "exit", "0")
@@ -144,14 +154,17 @@ func TestAllowedPathReplacedByLink(t *testing.T) {
 }
 
 func TestReadOnlyHostMountWithDiskInIt(t *testing.T) {
-	r, top := open(t, config(t)), t.TempDir()
+	r := open(t, config(t))
+	top := t.TempDir()
 	disk := filepath.Join(top, "disk")
 	mustAll(t, os.Chmod(top, 0o755), os.Mkdir(disk, 0o755), unix.Mount("tmpfs", disk, "tmpfs", 0, "uid=1000,gid=1000"))
 	t.Cleanup(func() { unix.Unmount(disk, unix.MNT_DETACH) })
+
 	for _, readOnly := range []bool{true, false} {
 		guid := fmt.Sprint("read-only-", readOnly)
 		start(t, r, guid, func(s *cells.Spec) {
-			s.User, s.HostMounts = "1000", []cells.HostMount{{Dir: top, Root: top, Path: "/mnt", ReadOnly: readOnly}}
+			s.User = "1000"
+			s.HostMounts = []cells.HostMount{{Dir: top, Root: top, Path: "/mnt", ReadOnly: readOnly}}
 		}, "write", "/mnt/disk/marker", "x")
 		if e := wait(t, r, guid); (e.Code != 0) != readOnly {
 			t.Errorf("%s: writing has ended with code %d", guid, e.Code)
@@ -163,12 +176,14 @@ func TestDeviceBehindLink(t *testing.T) {
 	r := open(t, config(t))
 	dir := must(os.MkdirTemp("/dev/shm", "lattice-test-"))
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	mustAll(t, os.Symlink("/dev/zero", dir+"/of-root"), os.Symlink("/dev/zero", dir+"/of-app"), os.Symlink("/dev", dir+"/dev"),
 		os.Lchown(dir+"/of-app", 1000, 1000), os.Lchown(dir+"/dev", 1000, 1000))
 	with := func(name string) func(*cells.Spec) {
 		return func(s *cells.Spec) { s.Devices = []string{dir + "/" + name + ":/dev/marker"} }
 	}
 	run(t, r, "udev", with("of-root"), "head", "/dev/marker")
+
 	for i, name := range []string{"of-app", "dev/zero"} {
 		err := tryStart(t, r, fmt.Sprint("link-", i), with(name), "exit", "0")
 		if err == nil || !strings.Contains(err.Error(), "doesn't belong to root") {

@@ -27,6 +27,7 @@ func (r *Runtime) List(ctx context.Context) ([]cells.Container, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]cells.Container, 0, len(records))
 	for _, rec := range records {
 		c, err := fromLabels(rec)
@@ -45,10 +46,12 @@ func (r *Runtime) listContainers(ctx context.Context) ([]containers.Container, m
 	if err != nil {
 		return nil, nil, fmt.Errorf("list containers: %w", err)
 	}
+
 	tasks, err := r.client.TaskService().List(ctx, &tasksapi.ListTasksRequest{})
 	if err != nil {
 		return nil, nil, fmt.Errorf("list containers: %w", errgrpc.ToNative(err))
 	}
+
 	states := make(map[string]*task.Process, len(tasks.Tasks))
 	for _, t := range tasks.Tasks {
 		states[t.ID] = t
@@ -74,10 +77,12 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 	for guid, e := range exits {
 		r.saveExit(ctx, guid, e)
 	}
+
 	records, states, err := r.listContainers(ctx)
 	if err != nil {
 		return err
 	}
+
 	known := map[string]bool{}
 	var unfinished []string
 	var kept []cells.Attachment
@@ -88,10 +93,11 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 		_, ended := r.savedExit(rec)
 		state := states[rec.ID].GetStatus()
 		started := slices.Contains([]task.Status{task.Status_RUNNING, task.Status_PAUSING, task.Status_PAUSED, task.Status_STOPPED}, state)
-		if err != nil || err2 != nil || !ended && !started {
+		if err != nil || err2 != nil || (!ended && !started) {
 			unfinished = append(unfinished, rec.ID)
 			continue
 		}
+
 		r.ids.restore(cmp.Or(rec.Labels[labelIDOwner], c.App), c.GUID, uint32(base))
 		if state == task.Status_PAUSED || state == task.Status_PAUSING {
 			r.pausedTasks.Store(c.GUID, true)
@@ -108,6 +114,7 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 			kept = append(kept, c.Attachment)
 		}
 	}
+
 	// This comes first, because Restore must be called before all other
 	// methods.
 	if r.cfg.Network != nil {
@@ -115,15 +122,18 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 			return fmt.Errorf("restore network: %w", err)
 		}
 	}
+
 	folders, err := os.ReadDir(filepath.Join(r.cfg.Root, "containers"))
 	if err != nil {
 		return fmt.Errorf("list directories of containers: %w", err)
 	}
+
 	for _, f := range folders {
 		if !known[f.Name()] {
 			unfinished = append(unfinished, f.Name())
 		}
 	}
+
 	for _, guid := range unfinished {
 		r.cfg.Log.Info("removing an incomplete container", "instance", guid)
 		if err := r.Remove(ctx, guid); err != nil { // the next start tries again

@@ -26,6 +26,7 @@ func (r *Runtime) Listeners(_ context.Context, guid string) ([]app.Listener, err
 	if len(pids) == 0 {
 		return nil, fmt.Errorf("container %s is not running: %w", guid, app.ErrNotFound)
 	}
+
 	tables := filepath.Join("/proc", strconv.Itoa(pids[0]), "net")
 	for _, network := range []string{sockets.TCP, sockets.Unix} {
 		waiting, err := sockets.Waiting(tables, network)
@@ -39,6 +40,7 @@ func (r *Runtime) Listeners(_ context.Context, guid string) ([]app.Listener, err
 			return all, nil
 		}
 	}
+
 	return []app.Listener{}, nil
 }
 
@@ -48,6 +50,7 @@ func listenersOf(waiting []sockets.Socket, pids []int) []app.Listener {
 	for _, s := range waiting {
 		inodes[s.Inode] = true
 	}
+
 	programs := sockets.Programs(inodes, pids)
 	var all []app.Listener
 	for _, s := range waiting {
@@ -55,6 +58,7 @@ func listenersOf(waiting []sockets.Socket, pids []int) []app.Listener {
 			all = append(all, app.Listener{Address: s.Address, Socket: printable(s.Path), Process: printable(p.Name)})
 		}
 	}
+
 	slices.SortFunc(all, app.Listener.Compare)
 	all = slices.Compact(all)
 	return all[:min(len(all), app.MaxListeners)]
@@ -77,6 +81,7 @@ func (r *Runtime) processes(guid string) ([]int, error) {
 		if err != nil || d.Name() != "cgroup.procs" {
 			return err
 		}
+
 		text, err := os.ReadFile(path)
 		for line := range strings.FieldsSeq(string(text)) {
 			if pid, err := strconv.Atoi(line); err == nil && pid > 0 {

@@ -33,6 +33,7 @@ func TestListeners(t *testing.T) {
 			if err != nil || all == nil {
 				t.Fatalf("%s: got %v, %v", guid, all, err)
 			}
+
 			got = nil
 			for _, l := range all {
 				got = append(got, l.String())
@@ -43,6 +44,7 @@ func TestListeners(t *testing.T) {
 			return strings.Join(got, " ") == tt.want
 		})
 	}
+
 	if _, err := r.Listeners(t.Context(), "none"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("there is no such container: got %v", err)
 	}

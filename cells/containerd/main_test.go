@@ -28,6 +28,7 @@ func TestMain(m *testing.M) {
 		time.Sleep(time.Minute)
 		os.Exit(0)
 	}
+
 	flag.Parse()
 	if testing.Short() {
 		fmt.Println("skipped: these tests run real containers, which needs root")
@@ -43,6 +44,7 @@ func runTests(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
+
 	bin = dir
 	builds := []struct {
 		name, pkg, tags, ldflags, cgo string
@@ -61,6 +63,7 @@ func runTests(m *testing.M) int {
 			return 1
 		}
 	}
+
 	if out, err := exec.Command("cc", "-std=gnu11", "-O2", "-Wall", "-Wextra", "-Werror", "-static",
 		"-o", filepath.Join(dir, "lattice-init"), "../init/init.c").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build lattice-init for the tests: %v\n%s", err, out)
@@ -89,6 +92,7 @@ func configIn(root, state string) containerd.Config {
 	if os.Getenv("LATTICE_TEST_DEBUG") != "" {
 		level = slog.LevelDebug
 	}
+
 	return containerd.Config{
 		Root:    filepath.Join(root, "containerd"),
 		State:   state,
@@ -124,15 +128,18 @@ func open(t testing.TB, cfg containerd.Config) *containerd.Runtime {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
+
 		all, err := r.List(ctx)
 		if err != nil {
 			t.Error(err)
 		}
+
 		for _, c := range all {
 			if err := r.Remove(ctx, c.GUID); err != nil {
 				t.Error(err)
 			}
 		}
+
 		if err := r.Close(); err != nil {
 			t.Error(err)
 		}
@@ -154,6 +161,7 @@ func tryStart(t testing.TB, r *containerd.Runtime, guid string, change func(*cel
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := cells.Spec{
 		GUID: guid, App: "web", Image: img.Name, Args: append([]string{"/bin/app"}, args...),
 		Env: []string{"PORT=8080"}, MemoryMB: 64, CPUWeight: 100, MaxPIDs: 100, Attachment: cells.Attachment{GUID: guid},

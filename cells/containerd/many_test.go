@@ -20,6 +20,7 @@ func TestManyAtOnce(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "stays", nil, "run")
+
 	var wg sync.WaitGroup
 	for i := range 6 {
 		wg.Go(func() {
@@ -30,6 +31,7 @@ func TestManyAtOnce(t *testing.T) {
 					t.Error(err)
 					return
 				}
+
 				if j > 0 {
 					if _, err := r.Stop(t.Context(), guid, "SIGTERM", 30*time.Second); err != nil {
 						t.Error(err)
@@ -49,6 +51,7 @@ func TestManyAtOnce(t *testing.T) {
 	if err := r.Remove(t.Context(), "stays"); err != nil {
 		t.Error(err)
 	}
+
 	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
@@ -57,7 +60,8 @@ func TestManyAtOnce(t *testing.T) {
 // Each mount on the host makes all later starts slower.
 func TestContainersAddNoMountsToHost(t *testing.T) {
 	cfg := config(t)
-	r, before := open(t, cfg), openRoots()
+	r := open(t, cfg)
+	before := openRoots()
 	start(t, r, "web", nil, "run")
 	if mounts, err := os.ReadFile("/proc/self/mountinfo"); err != nil || strings.Contains(string(mounts), cfg.State+"/") {
 		t.Errorf("something is mounted in %s: %v\n%s", cfg.State, err, mounts)
@@ -93,6 +97,7 @@ func TestWithoutOverlayfs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	merged := filepath.Join(dir, "merged")
 	opts := fmt.Sprintf("lowerdir=%s/lower,upperdir=%s/upper,workdir=%s/work", dir, dir, dir)
 	if err := unix.Mount("overlay", merged, "overlay", 0, opts); err != nil {
@@ -108,21 +113,25 @@ func TestWithoutOverlayfs(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	cfg.Root = filepath.Join(merged, "containerd")
 	r := open(t, cfg)
 	d := describe(t, cfg, r, "native", func(s *cells.Spec) { s.User = "alice" }, "/data")
 	if d.UID != 1000 || d.Owners["/data/file"] != "1000:10 -rw-r-----" {
 		t.Errorf("got user %d and %v", d.UID, d.Owners)
 	}
+
 	start(t, r, "native-2", nil, "exit", "0")
 	if e := wait(t, r, "native-2"); e.Code != 0 {
 		t.Errorf("got %+v", e)
 	}
+
 	for _, guid := range []string{"native", "native-2"} {
 		if err := r.Remove(t.Context(), guid); err != nil {
 			t.Error(err)
 		}
 	}
+
 	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}

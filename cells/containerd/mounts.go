@@ -29,11 +29,13 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 		if m.ReadOnly {
 			out.Options[3] = "ro"
 		}
+
 		owner := base
 		if base != 0 && r.supportsIDMap(m.Dir) {
 			owner = 0
 			out.Options = append(out.Options, "idmap")
-			out.UIDMappings, out.GIDMappings = spec.Linux.UIDMappings, spec.Linux.GIDMappings
+			out.UIDMappings = spec.Linux.UIDMappings
+			out.GIDMappings = spec.Linux.GIDMappings
 		}
 		if !m.NFS {
 			if err := r.prepareVolume(ctx, s.GUID, img, m, u, owner); err != nil {
@@ -48,6 +50,7 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 		}
 		spec.Mounts = append(spec.Mounts, out)
 	}
+
 	return nil
 }
 
@@ -64,12 +67,14 @@ func forbidBtrfsIoctls(filter *specs.LinuxSeccomp) {
 			Args: []specs.LinuxSeccompArg{{Index: 1, Value: mask, ValueTwo: value, Op: specs.OpMaskedEqual}},
 		})
 	}
+
 	for i, rule := range filter.Syscalls {
 		filter.Syscalls[i].Names = slices.DeleteFunc(rule.Names, func(name string) bool { return name == "ioctl" })
 	}
 	for bit := uint64(1 << 8); bit < 1<<16; bit <<= 1 {
 		allow(bit, ^uint64(btrfsType)&bit)
 	}
+
 	for _, request := range []uint64{unix.FICLONE, unix.FICLONERANGE, unix.FIDEDUPERANGE} {
 		allow(1<<32-1, request) // the kernel ignores the upper half
 	}
@@ -95,6 +100,7 @@ func attachSubpath(m cells.Mount, target string) error {
 		return err
 	}
 	defer source.Close()
+
 	tree, err := cloneTree(source)
 	if err != nil {
 		return err
@@ -111,11 +117,13 @@ func (r *Runtime) supportsIDMap(dir string) bool {
 		return false
 	}
 	defer userns.Close()
+
 	tree, err := unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
 		return false
 	}
 	defer unix.Close(tree)
+
 	return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{
 		Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(userns.Fd()),
 	}) == nil
@@ -128,11 +136,13 @@ func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m 
 	lock, _ := r.volumeLocks.LoadOrStore(m.Dir, &sync.Mutex{}) // other containers may use it, too
 	lock.(*sync.Mutex).Lock()
 	defer lock.(*sync.Mutex).Unlock()
+
 	dir, err := safefs.Open(m.Dir)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
+
 	if m.Files != "" {
 		if err := r.copyFiles(ctx, dir, m, u); err != nil {
 			return err
@@ -142,9 +152,11 @@ func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m 
 		}
 		return chownTree(ctx, dir, owner)
 	}
+
 	if err := moveContent(dir); err != nil { // an earlier process was interrupted
 		return err
 	}
+
 	empty, err := dir.IsEmpty()
 	if err == nil && empty && m.Subpath == "" && !m.NoCopy {
 		err = r.withRootfs(ctx, guid, img, func(root *safefs.Dir) error { return fillFromImage(dir, root, m.Path, u) })
@@ -165,9 +177,11 @@ func (r *Runtime) fillSubpath(ctx context.Context, guid string, img *image, volu
 		return nil // the subpath is a file, or attachSubpath reports the problem
 	}
 	defer dir.Close()
+
 	if empty, err := dir.IsEmpty(); !empty {
 		return err
 	}
+
 	return r.withRootfs(ctx, guid, img, func(root *safefs.Dir) error {
 		content, err := openInImage(root, m.Path)
 		if content == nil {
@@ -191,6 +205,7 @@ func fillFromImage(dir, image *safefs.Dir, path string, u *user.ExecUser) error 
 		return giveToUser(dir, u)
 	}
 	defer content.Close()
+
 	if err := stageContent(dir, content); err != nil {
 		return err
 	}
@@ -243,16 +258,19 @@ func moveContent(dir *safefs.Dir) error {
 		return err
 	}
 	defer from.Close()
+
 	st, err1 := from.Stat(".")
 	entries, err2 := from.ReadDir(0)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		if err := from.Move(e.Name(), dir); err != nil && !errors.Is(err, fs.ErrExist) { // another container may have been faster
 			return err
 		}
 	}
+
 	owner := st.Sys().(*syscall.Stat_t)
 	return errors.Join(dir.Lchown(".", int(owner.Uid), int(owner.Gid)),
 		dir.Chmod(".", st.Mode()), setVolumeBase(dir, 0), safefs.RemoveAll(staged), safefs.SyncFS(dir.Path(".")))

@@ -55,6 +55,7 @@ func TestMounts(t *testing.T) {
 		}
 		return d
 	}
+
 	data := volume("data")
 	// The image contains /data/file, which belongs to one of its users.
 	d := describe(t, cfg, r, "first", withMounts("web", cells.Mount{Dir: data, Path: "/data"}), "/data")
@@ -87,7 +88,9 @@ func TestMounts(t *testing.T) {
 	// Where the image has nothing, a new volume belongs to the app's user.
 	own := volume("own")
 	run(t, r, "own", func(s *cells.Spec) {
-		s.App, s.User, s.Mounts = "web", "1000:10", []cells.Mount{{Dir: own, Path: "/new/own"}}
+		s.App = "web"
+		s.User = "1000:10"
+		s.Mounts = []cells.Mount{{Dir: own, Path: "/new/own"}}
 	}, "write", "/new/own/file", "x")
 	if got := owner(t, own) + " " + owner(t, filepath.Join(own, "file")); got != "1000:10 1000:10" {
 		t.Errorf("the new volume and its file belong to %s", got)
@@ -117,9 +120,11 @@ func TestSharedMounts(t *testing.T) {
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	mount := func(path string) cells.Mount { return cells.Mount{Dir: data, Path: path, Shared: true} }
 	start(t, r, "first", withMounts("web", mount("/new")), "run")
 	run(t, r, "second", withMounts("other", mount("/data")), "write", "/data/by-root", "here")
+
 	out, errs, code := runToEnd(t, execIn(t, r, "first", cells.Command{Args: []string{"/bin/app", "cat", "/new/file", "/new/by-root"}}), nil)
 	if code != 0 || !strings.Contains(out, "here") {
 		t.Errorf("the first container reads %q, exit code %d: %s", out, code, errs)
@@ -143,10 +148,12 @@ func TestMountsWithoutIDMaps(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	data := filepath.Join(dir, "data")
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	seen := map[string]bool{}
 	for i, app := range []string{"web", "other"} {
 		guid := fmt.Sprint("chown-", i)
@@ -154,12 +161,14 @@ func TestMountsWithoutIDMaps(t *testing.T) {
 		if d.Owners["/data/file"] != "1000:10 -rw-r-----" {
 			t.Errorf("%s: %v", app, d.Owners)
 		}
+
 		seen[owner(t, filepath.Join(data, "file"))] = true
 		if err := r.Remove(t.Context(), guid); err != nil {
 			t.Error(err)
 		}
 		run(t, r, guid+"-w", withMounts(app, cells.Mount{Dir: data, Path: "/data"}), "write", "/data/by-root", app)
 	}
+
 	if len(seen) != 2 || seen["1000:10"] {
 		t.Errorf("owners on the disk: %v, want two different ranges", seen)
 	}
@@ -174,9 +183,12 @@ func TestPrivileged(t *testing.T) {
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	d := describe(t, cfg, r, "privileged", func(s *cells.Spec) {
-		s.Privileged, s.Mounts = true, []cells.Mount{{Dir: data, Path: "/data"}}
+		s.Privileged = true
+		s.Mounts = []cells.Mount{{Dir: data, Path: "/data"}}
 	}, "/data", "/dev/null", "/dev/loop-control")
+
 	if f := strings.Fields(d.UIDMap); len(f) != 3 || f[0] != "0" || f[1] != "0" {
 		t.Errorf("its users are %q on the host", d.UIDMap)
 	}
@@ -185,12 +197,14 @@ func TestPrivileged(t *testing.T) {
 			t.Errorf("its status does not contain %s", want)
 		}
 	}
+
 	if d.Owners["/data/file"] != "1000:10 -rw-r-----" {
 		t.Errorf("its volume: %v", d.Owners)
 	}
 	if err := r.Remove(t.Context(), "privileged"); err != nil {
 		t.Error(err)
 	}
+
 	// The next container of the same app is isolated again.
 	if d := describe(t, cfg, r, "usual", nil); strings.HasPrefix(d.UIDMap, "0 0 ") ||
 		strings.Contains(strings.Join(strings.Fields(d.UIDMap), " "), "0 0 ") {
@@ -199,6 +213,7 @@ func TestPrivileged(t *testing.T) {
 	if err := r.Remove(t.Context(), "usual"); err != nil {
 		t.Error(err)
 	}
+
 	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
@@ -212,12 +227,14 @@ func TestNoKeyrings(t *testing.T) {
 	for i := range 2 {
 		start(t, r, fmt.Sprint("key-", i), nil, "run")
 	}
+
 	d := describe(t, cfg, r, "key-3", nil)
 	base := strings.Fields(d.UIDMap)[1]
 	b, err := os.ReadFile("/proc/key-users")
 	if err != nil {
 		t.Skip("this kernel has no keys")
 	}
+
 	for line := range strings.Lines(string(b)) {
 		if user, _, _ := strings.Cut(strings.TrimSpace(line), ":"); user == base {
 			t.Errorf("three instances have keys: %s", line)
@@ -234,6 +251,7 @@ func TestKeepVolume(t *testing.T) {
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	run := func(guid string, change func(*cells.Spec)) {
 		t.Helper()
 		start(t, r, guid, change, "write", "/data/new", guid)
@@ -244,6 +262,7 @@ func TestKeepVolume(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	run("before", func(s *cells.Spec) { s.Volumes = []string{"/data"} })
 	check := func(want string) {
 		t.Helper()
@@ -252,6 +271,7 @@ func TestKeepVolume(t *testing.T) {
 			t.Errorf("the volume has %q, %v, want %s", b, err, want)
 		}
 	}
+
 	check("before")
 	d := describe(t, cfg, r, "after", withMounts("other", cells.Mount{Dir: data, Path: "/data"}), "/data")
 	if d.Owners["/data"] != "1000:1000 drwxr-x---" || d.Owners["/data/file"] != "1000:10 -rw-r-----" || d.Owners["/data/new"] == "" {
@@ -260,6 +280,7 @@ func TestKeepVolume(t *testing.T) {
 	if err := errors.Join(r.KeepVolume(t.Context(), "after", "/data", data), r.KeepVolume(t.Context(), "gone", "/data", data)); err != nil {
 		t.Error(err)
 	}
+
 	run("late", func(s *cells.Spec) { s.Volumes = []string{"/data"} })
 	check("before")
 }

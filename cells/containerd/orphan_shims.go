@@ -21,16 +21,19 @@ func (r *Runtime) killOrphanShims() error {
 	if r.server == nil {
 		return nil // an external containerd takes care of its own shims
 	}
+
 	bundles, err := os.ReadDir(r.bundleDir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("list containers: %w", err)
 	}
+
 	used := map[string]bool{} // by address
 	for _, b := range bundles {
 		if address, err := shimAddressOf(filepath.Join(r.bundleDir(), b.Name())); err == nil {
 			used[address] = true
 		}
 	}
+
 	var errs []error
 	for pid, id := range r.runningShims() {
 		address, err := r.server.shimAddress(id)
@@ -40,6 +43,7 @@ func (r *Runtime) killOrphanShims() error {
 		}
 		errs = append(errs, err)
 	}
+
 	sockets, _ := os.ReadDir(r.server.shimSockets) // missing until the first shim starts
 	for _, s := range sockets {
 		if path := filepath.Join(r.server.shimSockets, s.Name()); !used["unix://"+path] {
@@ -58,6 +62,7 @@ func (r *Runtime) runningShims() map[int]string {
 		if err != nil {
 			continue // it has ended
 		}
+
 		args := strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00")
 		if filepath.Base(args[0]) != shimName || flagValue(args, "-address") != r.server.address || flagValue(args, "-namespace") != namespace {
 			continue
@@ -66,6 +71,7 @@ func (r *Runtime) runningShims() map[int]string {
 			found[pid] = flagValue(args, "-id")
 		}
 	}
+
 	return found
 }
 

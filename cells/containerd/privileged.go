@@ -17,16 +17,23 @@ func makePrivileged(s *specs.Spec) error {
 	if err != nil {
 		return fmt.Errorf("get the capabilities of root: %w", err)
 	}
+
 	devices, err := oci.HostDevices()
 	if err != nil {
 		return fmt.Errorf("list the host's devices: %w", err)
 	}
+
 	s.Process.NoNewPrivileges = false
 	s.Process.Capabilities = &specs.LinuxCapabilities{Bounding: all, Permitted: all, Effective: all}
 	l := s.Linux
-	l.UIDMappings, l.GIDMappings, l.MaskedPaths, l.ReadonlyPaths = nil, nil, nil, nil
+	l.UIDMappings = nil
+	l.GIDMappings = nil
+	l.MaskedPaths = nil
+	l.ReadonlyPaths = nil
 	l.Namespaces = slices.DeleteFunc(l.Namespaces, func(n specs.LinuxNamespace) bool { return n.Type == specs.UserNamespace })
-	l.Devices, l.Resources.Devices = devices, []specs.LinuxDeviceCgroup{{Allow: true, Access: "rwm"}}
+	l.Devices = devices
+	l.Resources.Devices = []specs.LinuxDeviceCgroup{{Allow: true, Access: "rwm"}}
+
 	for i := range s.Mounts {
 		m := &s.Mounts[i]
 		if m.Type == "sysfs" || m.Type == "cgroup" {

@@ -40,8 +40,10 @@ func (p *progress) add(done, total int64) {
 	if done == 0 && total == 0 {
 		return
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.pull.Done += done
 	p.pull.Total += total
 	if now := time.Now(); now.Sub(p.last) >= progressInterval || p.pull.Done == p.pull.Total {
@@ -76,6 +78,7 @@ func (r countingResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetc
 	if err != nil {
 		return nil, err
 	}
+
 	return remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 		rc, err := f.Fetch(ctx, d)
 		if err != nil || imagestore.IsManifestType(d.MediaType) || imagestore.IsIndexType(d.MediaType) {

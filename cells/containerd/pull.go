@@ -35,30 +35,35 @@ func (r *Runtime) Pull(ctx context.Context, ref string, progress func(app.PullPr
 	if err != nil {
 		return cells.Image{}, err
 	}
+
 	bundled := open != nil
 	unlock, err := r.images.pulls.Acquire(ctx, name)
 	if err != nil {
 		return cells.Image{}, fmt.Errorf("wait for the pull of %s: %w", ref, err)
 	}
 	defer unlock()
+
 	if i := r.images.get(name); i != nil && (bundled || i.checkedAt.After(requested)) {
 		return i.Image, nil // another pull finished while we were waiting
 	}
 	if err := r.images.failedSince(name, requested); err != nil {
 		return cells.Image{}, err // another pull failed while we were waiting
 	}
+
 	begun := time.Now()
 	ctx, done, err := r.client.WithLease(r.context(ctx))
 	if err != nil {
 		return cells.Image{}, fmt.Errorf("protect image %s from garbage collection: %w", ref, err)
 	}
 	defer done(context.WithoutCancel(ctx))
+
 	get := func() (*image, error) {
 		if bundled {
 			return r.importBundled(ctx, name, open)
 		}
 		return r.pull(ctx, name, newProgress(progress))
 	}
+
 	i, err := get()
 	if mayBeDamage(err) {
 		if dropped, checkErr := r.dropDamagedBlobs(ctx, begun); checkErr != nil {
@@ -100,7 +105,9 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 			return i, nil
 		}
 	}
-	store, brain := r.client.ContentStore(), &brainResolver{Resolver: r.resolver()}
+
+	store := r.client.ContentStore()
+	brain := &brainResolver{Resolver: r.resolver()}
 	opts := []client.RemoteOpt{
 		client.WithMaxConcurrentDownloads(maxDownloads),
 		client.WithResolver(countingResolver{brain, p}),
@@ -108,6 +115,7 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 			return p.countManifests(store)(r.checkRoom(name, limitManifests(store, separateDownloads(name, h))))
 		}),
 	}
+
 	if !isFilesImage(name) { // the brain has already checked images of files
 		opts = append(opts, client.WithPullLabel(labelUnverified, "true"), client.WithPullUnpack, client.WithPullSnapshotter(r.snapshotter),
 			client.WithUnpackOpts([]client.UnpackOpt{
@@ -115,6 +123,7 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 				r.syncOption(),
 			}))
 	}
+
 	img, err := r.client.Pull(r.withRoomChecks(ctx), name, opts...)
 	if err == nil && !isFilesImage(name) {
 		err = r.verify(ctx, img, brain)
@@ -125,11 +134,13 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("pull %s: %w", name, ctx.Err())
 	}
+
 	err = newPullError(name, err)
 	i, oldErr := r.localImage(ctx, name)
 	if oldErr != nil {
 		return nil, err
 	}
+
 	r.cfg.Log.Warn("can't update image, using the existing one", "err", err)
 	return i, nil
 }
@@ -142,12 +153,14 @@ func (r *Runtime) importBundled(ctx context.Context, name string, open func() (i
 		return nil, newPullError(name, err)
 	}
 	defer archive.Close()
+
 	_, err = r.client.Import(ctx, archive,
 		client.WithIndexName(name),
 		client.WithImageRefTranslator(func(string) string { return "" }))
 	if err != nil {
 		return nil, newPullError(name, fmt.Errorf("read the archive: %w", err))
 	}
+
 	img, err := r.client.GetImage(ctx, name)
 	if err != nil {
 		return nil, newPullError(name, err)
@@ -187,6 +200,7 @@ func (r *Runtime) OpenLayer(ctx context.Context, dgst string) (io.ReadCloser, in
 	if err != nil {
 		return nil, 0, fmt.Errorf("open layer %s: %w", dgst, err)
 	}
+
 	return struct {
 		io.Reader
 		io.Closer
@@ -202,6 +216,7 @@ func (t registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil || resp.StatusCode < http.StatusInternalServerError {
 		return resp, err
 	}
+
 	if r.Method == http.MethodHead { // HEAD responses have no body
 		resp.Body.Close()
 		again := r.Clone(r.Context())
@@ -210,11 +225,13 @@ func (t registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	resp.Body.Close()
 	if sentence := registryMessage(body); sentence != "" {
 		return nil, registryError(sentence)
 	}
+
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	return resp, err
 }

@@ -46,10 +46,12 @@ func pullErrorMessage(ref string, err error) string {
 	if n, perr := reference.ParseNormalizedNamed(ref); perr == nil {
 		host = "registry " + reference.Domain(n)
 	}
+
 	var status remoteerrors.ErrUnexpectedStatus
 	var timeout net.Error
 	var platform platformError
 	var refused registryError
+
 	switch text := err.Error(); {
 	case errors.As(err, &platform):
 		return string(platform)
@@ -85,6 +87,7 @@ func registryMessage(body []byte) string {
 	if json.Unmarshal(body, &answer) != nil || len(answer.Errors) == 0 {
 		return ""
 	}
+
 	_, sentence, ok := strings.Cut(answer.Errors[0].Message, ": ") // follows "image X"
 	if !ok {
 		return answer.Errors[0].Message

@@ -34,6 +34,7 @@ func registry(t *testing.T) (host string, stop func()) {
 	if err != nil {
 		t.Fatal("these tests need a registry: apt-get install docker-registry")
 	}
+
 	host = fmt.Sprint("127.0.0.1:", porttest.Reserve(t))
 	dir := t.TempDir()
 	config := filepath.Join(dir, "config.yml")
@@ -43,10 +44,12 @@ func registry(t *testing.T) (host string, stop func()) {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.Command(program, "serve", config)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	stop = sync.OnceFunc(func() {
 		if err := cmd.Process.Kill(); err != nil {
 			t.Error(err)
@@ -54,6 +57,7 @@ func registry(t *testing.T) (host string, stop func()) {
 		_ = cmd.Wait() // it was killed
 	})
 	t.Cleanup(stop)
+
 	eventually(t, func() bool {
 		res, err := http.Get("http://" + host + "/v2/")
 		if err != nil {
@@ -98,6 +102,7 @@ func TestPull(t *testing.T) {
 	if len(steps) == 0 || steps[len(steps)-1].Done != steps[len(steps)-1].Total || steps[0].Total < 1<<20 {
 		t.Errorf("progress was %v", steps)
 	}
+
 	start(t, r, "pulled", func(s *cells.Spec) { s.Image = img.Name }, "exit", "0")
 	if e := wait(t, r, "pulled"); e.Code != 0 {
 		t.Errorf("got %+v", e)
@@ -136,6 +141,7 @@ func TestPullManyAtOnce(t *testing.T) {
 	push(t, host+"/many", must(random.Image(1<<20, 3)))
 	r := open(t, config(t))
 	var wg sync.WaitGroup
+
 	for range 8 {
 		wg.Go(func() {
 			if _, err := r.Pull(t.Context(), host+"/many", nil); err != nil {

@@ -37,18 +37,22 @@ func (r *Runtime) readFile(ctx context.Context, guid, path string, most int64) (
 	if err != nil {
 		return nil, err
 	}
+
 	r.saveExit(ctx, guid, exit)
 	if err := r.deleteTask(ctx, guid); err != nil {
 		return nil, err
 	}
+
 	volumes, err := r.bindMounts(ctx, guid)
 	if err != nil {
 		return nil, err
 	}
+
 	mounts, err := r.client.SnapshotService(r.snapshotter).Mounts(ctx, r.snapshotOf(ctx, guid))
 	if err != nil {
 		return nil, err
 	}
+
 	err = withMounted(ctx, mounts, func(root *safefs.Dir) error {
 		data, err = readInContainer(root, volumes, path, most)
 		return err
@@ -65,10 +69,12 @@ func (r *Runtime) bindMounts(ctx context.Context, guid string) ([]volume, error)
 	if err != nil {
 		return nil, err
 	}
+
 	var spec oci.Spec
 	if err := typeurl.UnmarshalTo(c.Spec, &spec); err != nil {
 		return nil, err
 	}
+
 	var vols []volume
 	for _, m := range spec.Mounts {
 		if m.Type == "bind" && m.Source != "/sys" { // the host's root could read more there than the container
@@ -86,6 +92,7 @@ func readInContainer(root *safefs.Dir, volumes []volume, path string, most int64
 			volumes[i].path = filepath.Join("/", name)
 		}
 	}
+
 	resolved, err := safefs.Resolve(path, func(p string) (target string, err error) {
 		err = inContainer(root, volumes, p, func(dir *safefs.Dir, name string) error {
 			target, err = dir.LinkTarget(name)
@@ -96,11 +103,13 @@ func readInContainer(root *safefs.Dir, volumes []volume, path string, most int64
 	if err != nil {
 		return nil, err
 	}
+
 	err = inContainer(root, volumes, resolved, func(dir *safefs.Dir, name string) error {
 		data, err = dir.ReadFile(name, most)
 		if errors.Is(err, safefs.ErrNotRegular) {
 			return app.Invalid("%s is not a regular file", path)
 		}
+
 		if errors.Is(err, safefs.ErrTooLarge) {
 			size := most + 1
 			if info, err := dir.Lstat(name); err == nil {
@@ -121,10 +130,12 @@ func inContainer(root *safefs.Dir, volumes []volume, path string, f func(dir *sa
 			covers = v
 		}
 	}
+
 	name := filepath.Join(".", strings.TrimPrefix(path, covers.path))
 	if covers.dir == "" {
 		return f(root, name)
 	}
+
 	return safefs.In(filepath.Dir(covers.dir), func(parent *safefs.Dir) error {
 		if name == "." { // what is mounted may be a file
 			return f(parent, filepath.Base(covers.dir))

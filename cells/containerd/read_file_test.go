@@ -19,6 +19,7 @@ func TestReadFile(t *testing.T) {
 	if e := wait(t, r, "results"); e.Code != 5 {
 		t.Fatalf("%+v", e)
 	}
+
 	reads(t, r)
 	if e := wait(t, r, "results"); e.Code != 5 {
 		t.Errorf("the exit status is lost: %+v", e)
@@ -59,18 +60,22 @@ func reads(t *testing.T, r *containerd.Runtime) {
 			t.Errorf("%s: got %q, %v, want %q, %v", tt.path, got, err, tt.want, tt.err)
 		}
 	}
+
 	if _, err := r.ReadFile(t.Context(), "results", "/data/volume", 5); !errors.Is(err, app.ErrInvalid) ||
 		!strings.HasPrefix(err.Error(), "/data/volume is too large: 6 bytes") {
 		t.Errorf("too large: %v", err)
 	}
+
 	ours, err := os.ReadFile("/etc/passwd")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	theirs, err := r.ReadFile(t.Context(), "results", "/out/outside", 1<<20)
 	if err != nil || string(theirs) == string(ours) || !strings.Contains(string(theirs), "alice") {
 		t.Errorf("a link out of the container: got %q, %v", theirs, err)
 	}
+
 	for _, path := range []string{"/out/loop", "/out/disk"} {
 		if got, err := r.ReadFile(t.Context(), "results", path, 10); err == nil {
 			t.Errorf("%s: got %q", path, got)
@@ -84,6 +89,7 @@ func TestReadFileAfterRestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	start(t, r, "results", func(s *cells.Spec) { s.Volumes, s.User = []string{"/data"}, "root" }, "results")
 	wait(t, r, "results")
 	if err := r.Close(); err != nil {

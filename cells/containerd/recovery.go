@@ -32,10 +32,12 @@ func (r *Runtime) resetIfDamaged(ctx context.Context) error {
 	if r.cfg.Address != "" {
 		return nil
 	}
+
 	damage := r.findDamage()
 	if damage == nil {
 		return nil
 	}
+
 	r.cfg.Log.Error("containerd's records are damaged: all instances on this cell start again, and their images are downloaded again; "+
 		"Compose services lose what they wrote outside of volumes and mounted files",
 		"err", damage)
@@ -44,12 +46,14 @@ func (r *Runtime) resetIfDamaged(ctx context.Context) error {
 	if err == nil {
 		err = r.removeUnrecordedTasks(ctx)
 	}
+
 	dirs, _ := filepath.Glob(filepath.Join(r.cfg.Root, "io.containerd.*"))
 	for _, dir := range dirs {
 		if err == nil && dir != filepath.Dir(main) {
 			err = os.RemoveAll(dir)
 		}
 	}
+
 	if err == nil {
 		err = errors.Join(atomicfile.SyncDir(r.cfg.Root), os.Remove(main))
 	}
@@ -68,6 +72,7 @@ func (r *Runtime) findDamage() error {
 	} else if err != nil {
 		return nil
 	}
+
 	for _, name := range []string{overlayfs, native} {
 		dir := filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1."+name)
 		own := filepath.Join(dir, "metadata.db")
@@ -75,12 +80,14 @@ func (r *Runtime) findDamage() error {
 		if err := boltcheck.File(own, lockWait); errors.Is(err, boltcheck.ErrDamaged) && (len(stored) > 0 || os.Remove(own) != nil) {
 			return err
 		}
+
 		for _, file := range []string{main, own} {
 			if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && len(stored) > 0 {
 				return fmt.Errorf("%s is missing", file)
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -90,12 +97,15 @@ func (r *Runtime) removeUnrecordedTasks(ctx context.Context) error {
 		out, _ := exec.CommandContext(ctx, filepath.Join(r.cfg.Bin, runcName), append([]string{"--root", r.runcDir()}, args...)...).Output()
 		return string(out)
 	}
+
 	bundles, _ := os.ReadDir(r.bundleDir()) // there are none after a reboot
 	for _, b := range bundles {
 		runc("kill", b.Name(), "TERM")
 	}
+
 	grace, cancel := context.WithTimeout(ctx, app.DefaultStopGrace)
 	defer cancel()
+
 	for len(bundles) > 0 && strings.Contains(runc("list", "--format", "json"), `"status":"running"`) &&
 		backoff.Sleep(grace, 100*time.Millisecond) {
 	}
@@ -114,11 +124,13 @@ func (r *Runtime) releaseUnfinished(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, l := range all {
 		if err := r.client.LeasesService().Delete(ctx, l); err != nil {
 			return err
 		}
 	}
+
 	if len(all) > 0 {
 		if err := r.collectGarbage(ctx); err != nil {
 			return err
@@ -127,6 +139,7 @@ func (r *Runtime) releaseUnfinished(ctx context.Context) error {
 	if r.server == nil {
 		return nil
 	}
+
 	store, _ := r.server.plugins.Get(plugins.SnapshotPlugin, r.snapshotter).Instance()
 	if c, ok := store.(snapshots.Cleaner); ok {
 		if err := c.Cleanup(ctx); !errdefs.IsNotFound(err) { // it has no snapshots yet

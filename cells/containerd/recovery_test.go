@@ -51,10 +51,12 @@ func runOnce(t *testing.T, cfg containerd.Config, image string) {
 			t.Error(err)
 		}
 	}()
+
 	img, err := r.Pull(t.Context(), image, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	start(t, r, "once", func(s *cells.Spec) { s.Image = img.Name }, "exit", "7")
 	if e := wait(t, r, "once"); e.Code != 7 {
 		t.Errorf("got %+v, want the exit code 7", e)
@@ -74,6 +76,7 @@ func TestDamagedImagesAreReplaced(t *testing.T) {
 	layer := "*.content/blobs/sha256/" + must(must(img.Layers())[0].Digest()).Hex
 	cfg := config(t)
 	runOnce(t, cfg, pinned)
+
 	for _, tt := range []struct {
 		damage string
 		files  []string
@@ -96,7 +99,8 @@ func TestOldLayersAreUnpackedAgain(t *testing.T) {
 	host, stop := registry(t)
 	img := must(testImage())
 	push(t, host+"/web:1", img)
-	pinned, cfg := host+"/web@"+must(img.Digest()).String(), config(t)
+	pinned := host + "/web@" + must(img.Digest()).String()
+	cfg := config(t)
 	r := open(t, cfg)
 	use := func(s *cells.Spec) { s.Image = must(r.Pull(t.Context(), pinned, nil)).Name }
 	start(t, r, "old", use, "exit", "0")
@@ -105,11 +109,13 @@ func TestOldLayersAreUnpackedAgain(t *testing.T) {
 	if err := r.RemoveFingerprints(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	start(t, r, "beside", use, "exit", "0")
 	wait(t, r, "beside")
 	if err := errors.Join(r.Remove(t.Context(), "old"), r.Remove(t.Context(), "beside")); err != nil {
 		t.Fatal(err)
 	}
+
 	damageFiles(t, cfg.Root, damages["empty"], unpackedProgram)
 	start(t, r, "new", use, "exit", "7")
 	if e := wait(t, r, "new"); e.Code != 7 {
@@ -132,8 +138,10 @@ func (s *spoiler) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestWrongDownloadIsNotResumed(t *testing.T) {
 	host, _ := registry(t)
 	push(t, host+"/web:1", must(testImage()))
-	cfg, via := config(t), &spoiler{}
+	cfg := config(t)
+	via := &spoiler{}
 	cfg.Registry = func() (*url.URL, http.RoundTripper) { return &url.URL{Scheme: "http", Host: "brain.invalid"}, via }
+
 	r := open(t, cfg)
 	for _, spoiled := range []bool{true, false} {
 		via.on.Store(spoiled)

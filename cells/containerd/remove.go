@@ -26,6 +26,7 @@ func (r *Runtime) Remove(ctx context.Context, guid string) error {
 		// Keep everything that the process may still be using.
 		return fmt.Errorf("remove container %s: %w", guid, err)
 	}
+
 	kept := r.snapshotOf(ctx, guid) != guid
 	if r.cfg.Network != nil {
 		err = r.cfg.Network.Release(ctx, guid)
@@ -40,12 +41,14 @@ func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	if err != nil {
 		return fmt.Errorf("remove container %s: %w", guid, err)
 	}
+
 	// This comes last: as long as the container is listed, the removal is
 	// retried.
 	err = r.client.ContainerService().Delete(ctx, guid)
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container %s: %w", guid, err)
 	}
+
 	r.unsavedExits.Delete(guid)
 	r.ids.release(guid, r.removeCgroupParents)
 	if err != nil || kept {
@@ -62,15 +65,18 @@ func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
 			return err
 		}
 	}
+
 	// containerd renames a bundle to this name for deletion. If a kill has left such a directory behind, the rename
 	// fails, and containerd only logs that.
 	if err := safefs.RemoveAll(filepath.Join(r.bundleDir(), "."+guid)); err != nil {
 		return fmt.Errorf("delete task: %w", err)
 	}
+
 	found, err := r.client.TaskService().Get(ctx, &tasksapi.GetRequest{ContainerID: guid})
 	if err = errgrpc.ToNative(err); errdefs.IsNotFound(err) {
 		return r.cleanUpTask(ctx, guid)
 	}
+
 	if found.GetProcess().GetStatus() != task.Status_STOPPED { // a signal runs runc, and the other processes have ended with the first
 		ended, cancel := r.exited(ctx, guid)
 		defer cancel()
@@ -78,6 +84,7 @@ func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
 			return err
 		}
 	}
+
 	_, err = r.client.TaskService().Delete(ctx, &tasksapi.DeleteTaskRequest{ContainerID: guid})
 	if err = errgrpc.ToNative(err); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("delete task: %w", err)

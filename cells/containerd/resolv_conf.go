@@ -73,16 +73,19 @@ func resolvConf(dir *safefs.Dir, s cells.Spec) (string, error) {
 	if len(s.DNSOptions) > 0 {
 		search += "options " + strings.Join(s.DNSOptions, " ") + "\n" // later options win
 	}
+
 	switch {
 	case s.Nameserver.IsValid() && !s.Attachment.HostNetwork: // our name server forwards to s.DNS, or to the host's servers
 		return "nameserver " + s.Nameserver.String() + "\noptions ndots:0\n" + search, nil
 	case len(s.DNS) > 0:
 		return "nameserver " + strings.Join(s.DNS, "\nnameserver ") + "\n" + search, nil
 	}
+
 	host, err := readHostResolvers()
 	if err != nil {
 		return "", err
 	}
+
 	c := resolversCopy{HostNetwork: s.Attachment.HostNetwork, Search: search}
 	c.Written = c.text(host)
 	return c.Written, c.save(dir)
@@ -103,6 +106,7 @@ func (r *Runtime) FollowResolvers(ctx context.Context) error {
 			r.cfg.Log.Warn("can't give containers the host's new resolvers: restart those in the host's network", "err", err)
 		}
 	}
+
 	return nil
 }
 
@@ -134,6 +138,7 @@ func updateResolversCopy(dir *safefs.Dir, host hostResolvers) error {
 	if err != nil || string(text) != c.Written || c.text(host) == c.Written {
 		return err
 	}
+
 	c.Written = c.text(host)
 	if err := dir.Overwrite("resolv.conf", []byte(c.Written)); err != nil { // a new file wouldn't be the mounted one
 		return err

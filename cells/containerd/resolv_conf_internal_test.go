@@ -14,9 +14,13 @@ import (
 )
 
 func TestCopiesOfResolvConfFollowTheHost(t *testing.T) {
-	ours, onHost := netip.MustParseAddr("169.254.1.1"), cells.Attachment{HostNetwork: true}
-	searching, chosen := cells.Spec{Attachment: onHost}, cells.Spec{Attachment: onHost}
-	searching.DNSSearch, chosen.DNS = []string{"example.com"}, []string{"192.0.2.53"}
+	ours := netip.MustParseAddr("169.254.1.1")
+	onHost := cells.Attachment{HostNetwork: true}
+	searching := cells.Spec{Attachment: onHost}
+	chosen := cells.Spec{Attachment: onHost}
+	searching.DNSSearch = []string{"example.com"}
+	chosen.DNS = []string{"192.0.2.53"}
+
 	for _, tt := range []struct {
 		name         string
 		spec         cells.Spec
@@ -36,16 +40,19 @@ func TestCopiesOfResolvConfFollowTheHost(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer dir.Close()
+
 			text, err1 := resolvConf(dir, tt.spec)
 			if tt.edited != "" {
 				text = tt.edited
 			}
+
 			err2 := dir.WriteFile("resolv.conf", strings.NewReader(text))
 			mounted, err3 := os.Open(dir.Path("resolv.conf"))
 			if err := errors.Join(err1, err2, err3); err != nil {
 				t.Fatal(err)
 			}
 			defer mounted.Close()
+
 			for _, host := range []hostResolvers{
 				{"nameserver 127.0.0.1\nsearch lan\n", "nameserver 192.0.2.1\nsearch lan\n"}, {"nameserver 127.0.0.2\n", "nameserver 192.0.2.2\n"},
 			} {
@@ -53,6 +60,7 @@ func TestCopiesOfResolvConfFollowTheHost(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if got, err := io.ReadAll(mounted); string(got) != tt.want {
 				t.Errorf("got %q, %v, want %q", got, err, tt.want)
 			}

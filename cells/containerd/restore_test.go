@@ -28,16 +28,19 @@ func child(dir string) int {
 	ctx := context.Background()
 	cfg := configIn(dir, os.Getenv("LATTICE_TEST_STATE"))
 	cfg.Network = &hangingNetwork{}
+
 	r, err := containerd.Open(ctx, cfg)
 	if err != nil {
 		fmt.Println(err)
 		return 1
 	}
+
 	img, err := r.Pull(ctx, imageName, nil)
 	if err != nil {
 		fmt.Println(err)
 		return 1
 	}
+
 	for guid, args := range map[string][]string{"counts": {"count"}, "ends": {"exit", "4"}, "paused": {"run"}} {
 		err := r.Start(ctx, cells.Spec{
 			GUID: guid, App: "web", Index: 2, Image: img.Name, Args: append([]string{"/bin/app"}, args...), MemoryMB: 64, CPUWeight: 50,
@@ -48,10 +51,12 @@ func child(dir string) int {
 			return 1
 		}
 	}
+
 	if err := r.Pause(ctx, "paused"); err != nil {
 		fmt.Println(err)
 		return 1
 	}
+
 	// Attach never returns, so this container stays between create and start.
 	_ = r.Start(ctx, cells.Spec{GUID: "half-made", App: "half", Image: img.Name, Args: []string{"/bin/app", "run"}, CPUWeight: 1})
 	return 1
@@ -74,6 +79,7 @@ func TestSurvivesCrash(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "LATTICE_TEST_CHILD="+filepath.Dir(cfg.Root), "LATTICE_TEST_STATE="+cfg.State, "LATTICE_TEST_BIN="+bin)
 	cmd.Stderr = os.Stderr
+
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -81,6 +87,7 @@ func TestSurvivesCrash(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	s := bufio.NewScanner(stdout)
 	if !s.Scan() || s.Text() != "ready" {
 		t.Errorf("the first process says %q", s.Text())
@@ -99,6 +106,7 @@ func TestSurvivesCrash(t *testing.T) {
 	if len(all) != 3 {
 		t.Fatalf("got %+v, want the three that were started", all)
 	}
+
 	for _, c := range all {
 		want := cells.Container{
 			GUID: c.GUID, App: "web", Index: 2, Running: c.GUID == "counts", Started: c.Started,
@@ -110,6 +118,7 @@ func TestSurvivesCrash(t *testing.T) {
 			t.Errorf("got %+v, want %+v", c, want)
 		}
 	}
+
 	if len(net.restored) != 3 || strings.Join(net.calls, " ") != "restore release:half-made" {
 		t.Errorf("network calls %v, restored %v", net.calls, net.restored)
 	}
@@ -118,6 +127,7 @@ func TestSurvivesCrash(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if _, err := r.Stop(t.Context(), "paused", "SIGTERM", 20*time.Second); err != nil {
 		t.Error(err)
 	}
@@ -130,11 +140,13 @@ func TestSurvivesCrash(t *testing.T) {
 	if e := wait(t, r, "ends"); e.Code != 4 {
 		t.Errorf("got %+v, want code 4", e)
 	}
+
 	// The output continues without a gap.
 	eventually(t, func() bool { return lines(t, cfg, "counts") > before+10 })
 	if _, err := r.Stop(t.Context(), "counts", "SIGTERM", 5*time.Second); err != nil {
 		t.Fatal(err)
 	}
+
 	// A new container of the app shares its range of user IDs.
 	start(t, r, "new", nil, "run")
 	for _, guid := range []string{"counts", "ends", "paused", "new"} {
@@ -142,9 +154,11 @@ func TestSurvivesCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
+
 	n := 0
 	for line := range strings.Lines(loggedOutput(t, cfg, "counts")) {
 		if line != itoa(n)+"\n" {
@@ -179,6 +193,7 @@ func TestReopen(t *testing.T) {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	r = open(t, cfg)
 	// No Pull is needed: the image of the earlier process is still there.
 	if err := r.Start(t.Context(),
@@ -192,20 +207,24 @@ func TestShimDies(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "orphan", nil, "run")
+
 	procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	killed := false
 	for _, p := range procs {
 		b, err := os.ReadFile(p)
 		if err != nil || !strings.Contains(string(b), "-address\x00"+cfg.State) {
 			continue
 		}
+
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(p)))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		shim, err := os.FindProcess(pid)
 		if err != nil {
 			t.Fatal(err)
@@ -221,10 +240,12 @@ func TestShimDies(t *testing.T) {
 	if e := wait(t, r, "orphan"); e.Code == 0 || !e.ShimDied {
 		t.Errorf("got %+v, want that it failed with its shim", e)
 	}
+
 	eventually(t, func() bool {
 		all, err := r.List(t.Context())
 		return err == nil && len(all) == 1 && !all[0].Running
 	})
+
 	if err := r.Remove(t.Context(), "orphan"); err != nil {
 		t.Error(err)
 	}

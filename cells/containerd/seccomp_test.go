@@ -15,12 +15,14 @@ func TestNoNativeSyscallIs32Bit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, arch := range []string{"amd64", "arm64"} {
 		source, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), "unix", "zsysnum_linux_"+arch+".go"))
 		names := regexp.MustCompile(`SYS_(\w+)`).FindAllSubmatch(source, -1)
 		if err != nil || len(names) < 300 {
 			t.Fatalf("%s: found %d system calls: %v", arch, len(names), err)
 		}
+
 		for _, m := range names {
 			if name := strings.ToLower(string(m[1])); is32BitSyscall(name) {
 				t.Errorf("%s would be denied on %s", name, arch)

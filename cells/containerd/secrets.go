@@ -28,26 +28,31 @@ func (r *Runtime) addSecrets(ctx context.Context, spec *specs.Spec, s cells.Spec
 	if len(s.Secrets) == 0 {
 		return nil
 	}
+
 	dir, err := mountMemory(r.secretsDir(s.GUID))
 	if err != nil {
 		return fmt.Errorf("keep secrets in memory: %w", err)
 	}
 	defer dir.Close()
+
 	for i, f := range s.Secrets {
 		u, err := r.resolveUser(ctx, s.GUID, img, cmp.Or(f.User, "0:0"))
 		if err != nil {
 			return fmt.Errorf("owner of the secret %s: %w", f.Secret, err)
 		}
+
 		mode, err := strconv.ParseUint(f.Mode, 8, 32)
 		if err != nil {
 			return fmt.Errorf("mode of the secret %s: %w", f.Secret, err)
 		}
+
 		name := strconv.Itoa(i)
 		if err := writeOwned(dir, name, f.Content, fs.FileMode(mode), hostID(base, u.Uid), hostID(base, u.Gid)); err != nil {
 			return fmt.Errorf("write the secret %s: %w", f.Secret, err)
 		}
 		spec.Mounts = append(spec.Mounts, secretMount(dir.Path(name), f.Path))
 	}
+
 	return nil
 }
 
@@ -60,6 +65,7 @@ func mountMemory(dir string) (*safefs.Dir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
+
 	err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=0700,noswap")
 	if errors.Is(err, unix.EINVAL) {
 		err = unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=0700")

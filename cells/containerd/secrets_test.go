@@ -19,17 +19,22 @@ func TestSecrets(t *testing.T) {
 	file := func(path, mode, user string) cells.SecretFile {
 		return cells.SecretFile{SecretFile: app.SecretFile{Secret: "key", Path: path, Mode: mode, User: user}, Content: []byte(secret)}
 	}
+
 	d := describe(t, cfg, r, "secrets", func(s *cells.Spec) {
 		s.Env = append(s.Env, "KEY="+secret)
-		s.User, s.ReadOnly, s.Tmpfs = "alice", true, []string{"/run"}
+		s.User = "alice"
+		s.ReadOnly = true
+		s.Tmpfs = []string{"/run"}
 		s.Secrets = []cells.SecretFile{
 			file("/run/secrets/key", "0444", ""), file("/etc/app/key", "0400", "alice"), file("/root/key", "440", "7:8"),
 		}
 	}, "/run/secrets/key", "/etc/app/key", "/root/key")
+
 	want := map[string]string{"/run/secrets/key": "0:0 -r--r--r--", "/etc/app/key": "1000:1000 -r--------", "/root/key": "7:8 -r--r-----"}
 	if !maps.Equal(d.Owners, want) {
 		t.Errorf("got %v, want %v", d.Owners, want)
 	}
+
 	for path, readable := range map[string]bool{"/run/secrets/key": true, "/etc/app/key": true, "/root/key": false} {
 		code, out, err := r.ExecSync(t.Context(), "secrets", []string{"/bin/app", "cat", path})
 		if err != nil || (code == 0) != readable || strings.Contains(out, secret) != readable {
@@ -39,10 +44,12 @@ func TestSecrets(t *testing.T) {
 			t.Errorf("%s is writable", path)
 		}
 	}
+
 	if _, out, err := r.ExecSync(t.Context(), "secrets",
 		[]string{"/bin/app", "cat", "/proc/self/environ"}); !strings.Contains(out, "KEY="+secret) {
 		t.Errorf("a command's environment is %q, %v; want the container's", out, err)
 	}
+
 	err := filepath.WalkDir(cfg.Root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {
 			return err
@@ -59,6 +66,7 @@ func TestSecrets(t *testing.T) {
 	if err := r.Remove(t.Context(), "secrets"); err != nil {
 		t.Fatal(err)
 	}
+
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	left, _ := os.ReadDir(filepath.Join(cfg.State, "secrets"))
 	if err != nil || len(left) > 0 || strings.Contains(string(mounts), cfg.State+"/secrets") {

@@ -71,6 +71,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 	if err := openToUsers(state, sharedState); err != nil {
 		return nil, fmt.Errorf("prepare the state directory: %w", err)
 	}
+
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s := &server{
 		root:        root,
@@ -89,6 +90,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 		return nil, fmt.Errorf("the path of directory %s is too long for the sockets in it: use one with at most %d characters",
 			state, maxSocketDir-2)
 	}
+
 	// Without a timeout, a second process with the same directories would wait
 	// forever.
 	timeout.Set("io.containerd.timeout.bolt.open", lockWait)
@@ -132,6 +134,7 @@ func openToUsers(state, own string) error {
 		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
+
 		created := err == nil
 		info, err := os.Stat(dir)
 		switch {
@@ -148,6 +151,7 @@ func openToUsers(state, own string) error {
 				state, dir, dir)
 		}
 	}
+
 	return nil
 }
 
@@ -177,6 +181,7 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 		plugins.PropertyGRPCAddress:  s.address,
 		plugins.PropertyTTRPCAddress: s.events,
 	})
+
 	ic.RegisterReadiness = func() func() { return func() {} }
 	ic.Config = reg.Config
 	if reg.Type == plugins.ShimPlugin {
@@ -188,10 +193,12 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 	if reg.Type == plugins.RuntimePluginV2 {
 		reg.InitFn = withFullSpecs(reg.InitFn)
 	}
+
 	p := reg.Init(ic)
 	if err := s.plugins.Add(p); err != nil {
 		return fmt.Errorf("start containerd: %w", err)
 	}
+
 	switch err := p.Err(); {
 	case err == nil:
 		return nil
@@ -210,6 +217,7 @@ func (s *server) listen(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("create the server for the shims: %w", err)
 	}
+
 	for _, p := range s.plugins.GetAll() {
 		i, err := p.Instance()
 		if svc, ok := i.(interface{ RegisterTTRPC(*ttrpc.Server) error }); ok && err == nil {
@@ -218,10 +226,12 @@ func (s *server) listen(ctx context.Context, path string) error {
 			}
 		}
 	}
+
 	// The database is locked by now, so an existing socket is stale.
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove the old socket for the shims: %w", err)
 	}
+
 	l, err := net.Listen("unix", path)
 	if err != nil {
 		return fmt.Errorf("listen for the shims: %w", err)
@@ -229,6 +239,7 @@ func (s *server) listen(ctx context.Context, path string) error {
 	if err := os.Chmod(path, 0o600); err != nil {
 		return errors.Join(fmt.Errorf("set permissions of the shims' socket: %w", err), l.Close())
 	}
+
 	s.ttrpc = srv
 	s.served.Go(func() { _ = srv.Serve(ctx, l) }) // returns when close closes the listener
 	return nil
@@ -242,6 +253,7 @@ func (s *server) close(log *slog.Logger) error {
 		errs = append(errs, s.ttrpc.Close())
 		s.served.Wait()
 	}
+
 	for _, p := range slices.Backward(s.plugins.GetAll()) {
 		i, err := p.Instance()
 		if c, ok := i.(io.Closer); ok && err == nil {
@@ -262,6 +274,7 @@ func (s *server) client(intact *sync.Map, opts ...client.Opt) (*client.Client, e
 		}
 		return nil
 	}
+
 	svc := func(id string) any { return get(plugins.ServicePlugin, id) }
 	events, ok1 := get(plugins.EventPlugin, "exchange").(client.EventService)
 	lease, ok2 := get(plugins.LeasePlugin, "manager").(leases.Manager)
@@ -276,10 +289,12 @@ func (s *server) client(intact *sync.Map, opts ...client.Opt) (*client.Client, e
 	if !(ok1 && ok2 && ok3 && ok4 && ok5 && ok6 && ok7 && ok8 && ok9 && ok10) {
 		return nil, fmt.Errorf("start containerd: a service is missing: %w", errdefs.ErrUnavailable)
 	}
+
 	syncing := map[string]snapshots.Snapshotter{}
 	for name, inner := range snaps {
 		syncing[name] = syncingSnapshotter{inner, s.root, intact}
 	}
+
 	return client.New("", append(opts, client.WithServices(
 		client.WithEventService(events),
 		client.WithLeasesService(lease),

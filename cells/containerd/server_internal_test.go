@@ -13,6 +13,7 @@ func TestUsersCanTraverseStateFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(top)
+
 	mode := func(path string) os.FileMode {
 		t.Helper()
 		info, err := os.Stat(filepath.Join(top, path))
@@ -21,6 +22,7 @@ func TestUsersCanTraverseStateFolder(t *testing.T) {
 		}
 		return info.Mode().Perm()
 	}
+
 	if err := os.Chmod(top, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -29,10 +31,12 @@ func TestUsersCanTraverseStateFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	own := filepath.Join(top, "lattice")
 	if err := openToUsers(filepath.Join(own, "1a2b3c4d"), own); err != nil || mode("lattice") != 0o711 || mode("lattice/1a2b3c4d") != 0o711 {
 		t.Errorf("got %v, modes %v and %v, want 0711", err, mode("lattice"), mode("lattice/1a2b3c4d"))
 	}
+
 	err = openToUsers(filepath.Join(top, "private", "state"), own)
 	if err == nil || !strings.Contains(err.Error(), "chmod o+x "+top+"/private") || mode("private") != 0o700 {
 		t.Errorf("got %v and mode %v, want advice and no change to a directory that isn't ours", err, mode("private"))

@@ -40,15 +40,19 @@ func (r *Runtime) joinNetwork(spec *specs.Spec, guid string, pid int) error {
 			spec.Linux.Namespaces[i].Path = ns
 		}
 	}
+
 	// the other container has set them
 	maps.DeleteFunc(spec.Linux.Sysctl, func(name, _ string) bool { return strings.HasPrefix(name, "net.") })
 	target := filepath.Join(r.hostMountsDir(), guid+"-sys")
 	if err := errors.Join(os.MkdirAll(target, 0o711), mountSysfs(ns, target)); err != nil {
 		return fmt.Errorf("mount /sys of the network: %w", err)
 	}
+
 	for i, m := range spec.Mounts {
 		if m.Type == "sysfs" {
-			spec.Mounts[i].Type, spec.Mounts[i].Source, spec.Mounts[i].Options = "bind", target, append(slices.Clone(m.Options), "bind")
+			spec.Mounts[i].Type = "bind"
+			spec.Mounts[i].Source = target
+			spec.Mounts[i].Options = append(slices.Clone(m.Options), "bind")
 		}
 	}
 	return nil
@@ -61,6 +65,7 @@ func mountSysfs(ns, target string) error {
 		return err
 	}
 	defer f.Close()
+
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // for good, so that the thread ends with the goroutine

@@ -77,10 +77,12 @@ func openShimPool(s *server, program, dir string) (*shimPool, error) {
 			return nil, fmt.Errorf("prepare %s for the shims: %w", dir, err)
 		}
 	}
+
 	log, err := os.OpenFile(fifo, os.O_RDWR, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open the log of the shims: %w", err)
 	}
+
 	go io.Copy(os.Stderr, log) // until it is closed
 	return &shimPool{server: s, program: program, dir: dir, log: log, byApp: map[string]*sharedShim{}, byTask: map[string]*sharedShim{}}, nil
 }
@@ -101,8 +103,10 @@ func (p *shimPool) stopSpare() {
 		p.refill.Stop()
 	}
 	s := p.spare
-	p.spare, p.refill = nil, nil
+	p.spare = nil
+	p.refill = nil
 	p.mu.Unlock()
+
 	if s != nil {
 		s.kill()
 	}
@@ -147,12 +151,15 @@ func (p *shimPool) createTask(ctx context.Context, name, guid string, create fun
 	if err != nil {
 		return err
 	}
+
 	s, err := p.shimOf(name)
 	if err != nil {
 		p.mu.Unlock()
 		return err
 	}
-	if s.creating++; s.tasks+s.creating == maxShimTasks {
+
+	s.creating++
+	if s.tasks+s.creating == maxShimTasks {
 		p.retire(s)
 	}
 	p.mu.Unlock()
@@ -160,7 +167,8 @@ func (p *shimPool) createTask(ctx context.Context, name, guid string, create fun
 	err = create("ttrpc+" + s.address)
 
 	p.mu.Lock()
-	if s.creating--; err == nil {
+	s.creating--
+	if err == nil {
 		s.tasks++
 		p.byTask[guid] = s
 	}
@@ -184,6 +192,7 @@ func (p *shimPool) releaseTask(ctx context.Context, guid string) error {
 		return err
 	}
 	defer p.mu.Unlock()
+
 	if s := p.byTask[guid]; s != nil {
 		delete(p.byTask, guid)
 		s.tasks--
@@ -201,6 +210,7 @@ func (p *shimPool) lockWhen(ctx context.Context, ready func() bool) error {
 			return nil
 		}
 		p.mu.Unlock()
+
 		select {
 		case <-created:
 		case <-ctx.Done():
@@ -233,11 +243,15 @@ func (p *shimPool) shimOf(name string) (s *sharedShim, err error) {
 	if s := p.byApp[name]; s != nil {
 		return s, nil
 	}
-	if s, p.spare = p.spare, nil; s == nil {
+
+	s = p.spare
+	p.spare = nil
+	if s == nil {
 		if s, err = p.startShim(); err != nil {
 			return nil, fmt.Errorf("start the shim: %w", err)
 		}
 	}
+
 	s.app, p.byApp[name] = name, s
 	return s, nil
 }
@@ -249,23 +263,28 @@ func (p *shimPool) startShim() (*sharedShim, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	listener, err := shim.NewSocket(address)
 	if err != nil {
 		return nil, err
 	}
 	defer listener.Close()
+
 	socket, err := listener.File()
 	if err != nil {
 		return nil, err
 	}
 	defer socket.Close()
+
 	cmd := exec.Command(p.program, "-namespace", namespace, "-id", id, "-address", p.server.address)
-	cmd.Dir, cmd.ExtraFiles = p.dir, []*os.File{socket}
+	cmd.Dir = p.dir
+	cmd.ExtraFiles = []*os.File{socket}
 	cmd.Env = append(os.Environ(), "TTRPC_ADDRESS="+p.server.events, "GOMAXPROCS=1") // saves memory
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}                            // Ctrl-C only ends lattice
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	listener.SetUnlinkOnClose(false)
 	s := &sharedShim{address: address, process: cmd.Process, ended: make(chan struct{})}
 	go func() {

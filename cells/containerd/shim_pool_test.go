@@ -23,6 +23,7 @@ func pidOf(t *testing.T, cfg containerd.Config, guid string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pid, err := strconv.Atoi(string(text))
 	if err != nil {
 		t.Fatal(err)
@@ -37,6 +38,7 @@ func shimOf(t *testing.T, cfg containerd.Config, guid string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, rest, _ := strings.Cut(string(stat), ") ")
 	parent, err := strconv.Atoi(strings.Fields(rest)[1])
 	if err != nil {
@@ -53,9 +55,11 @@ func TestSharedShims(t *testing.T) {
 	for i := range 9 {
 		start(t, r, fmt.Sprint("web-", i), nil, "run")
 	}
+
 	if err := syscall.Kill(shimOf(t, cfg, "web-0"), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 8 {
 		guid := fmt.Sprint("web-", i)
 		if e := wait(t, r, guid); e.Code == 0 {
@@ -63,10 +67,12 @@ func TestSharedShims(t *testing.T) {
 		}
 		eventually(t, func() bool { return r.Remove(t.Context(), guid) == nil })
 	}
+
 	start(t, r, "new", nil, "run")
 	if shimOf(t, cfg, "new") != shimOf(t, cfg, "web-8") {
 		t.Error("a new container doesn't use the shim that has room")
 	}
+
 	all, err := r.List(t.Context())
 	if err != nil || len(all) != 3 || !all[0].Running || !all[1].Running || !all[2].Running {
 		t.Errorf("got %+v, %v, want three that run", all, err)
@@ -80,10 +86,12 @@ func TestShimOutlastsItsContainers(t *testing.T) {
 	r := open(t, cfg)
 	start(t, r, "web", nil, "graceful")
 	outputReader(t, cfg, "web", "running\n")
+
 	shim := shimOf(t, cfg, "web")
 	if err := errors.Join(syscall.Kill(shim, syscall.SIGTERM), syscall.Kill(pidOf(t, cfg, "web"), syscall.SIGTERM)); err != nil {
 		t.Fatal(err)
 	}
+
 	outputReader(t, cfg, "web", "saved everything\n")
 	eventually(t, func() bool { return !slices.Contains(shims(cfg), shim) })
 	eventually(t, func() bool { return r.Remove(t.Context(), "web") == nil })
@@ -98,6 +106,7 @@ func TestRemoveWaitsForTheLog(t *testing.T) {
 	for _, guid := range []string{"a", "b", "c"} {
 		start(t, r, guid, nil, "flood", itoa(n))
 	}
+
 	for _, guid := range []string{"a", "b", "c"} {
 		wg.Go(func() {
 			_, err := r.Wait(t.Context(), guid)
@@ -130,6 +139,7 @@ func TestSpareShim(t *testing.T) {
 		}
 		eventually(t, func() bool { return len(shims(cfg)) == 0 })
 	}()
+
 	var used []int
 	startApp := func(name string) (shim, spare int) {
 		start(t, r, name, func(s *cells.Spec) { s.App = name }, "run")
@@ -138,6 +148,7 @@ func TestSpareShim(t *testing.T) {
 		eventually(t, func() bool { return len(shims(cfg)) == len(used)+1 })
 		return shim, slices.DeleteFunc(shims(cfg), func(pid int) bool { return slices.Contains(used, pid) })[0]
 	}
+
 	_, spare := startApp("a")
 	shim, next := startApp("b")
 	if shim != spare {
@@ -146,6 +157,7 @@ func TestSpareShim(t *testing.T) {
 	if err := syscall.Kill(next, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, func() bool {
 		sockets, _ := os.ReadDir(filepath.Join(cfg.State, "s"))
 		return len(sockets) == len(used)
@@ -173,7 +185,8 @@ func TestStartsBesideFailures(t *testing.T) {
 	for i := range 3 {
 		wg.Go(func() {
 			for j := range 6 {
-				guid, broken := fmt.Sprintf("web-%d-%d", i, j), i == 0
+				guid := fmt.Sprintf("web-%d-%d", i, j)
+				broken := i == 0
 				err := tryStart(t, r, guid, func(s *cells.Spec) {
 					if broken {
 						s.Dir = "/bin/app" // runc refuses it, for it is a file

@@ -18,11 +18,13 @@ func TestShimStartsWithoutRunc(t *testing.T) {
 	if err := os.WriteFile(script, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, from := range []string{bin + "/.", script} {
 		if out, err := exec.Command("cp", "-r", from, cfg.Bin).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
+
 	r := open(t, cfg)
 	start(t, r, "web", nil, "exit", "7")
 	if e := wait(t, r, "web"); e.Code != 7 {

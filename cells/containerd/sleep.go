@@ -39,23 +39,30 @@ func (r *Runtime) SetAlarm(guid string, alarm *os.File) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
+
 	control, err := os.OpenFile(f.control, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer control.Close()
+
 	_ = os.Remove(path + ".new") // only there after a crash
 	if err := unix.Mkfifo(path+".new", 0o600); err != nil {
 		return err
 	}
+
 	dismissal, err := os.OpenFile(path+".new", os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
 	defer dismissal.Close()
+
 	cmd := exec.Command(filepath.Join(r.cfg.Bin, initName), "-wake", f.thaw)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{}, &syscall.SysProcAttr{Setsid: true}
+	cmd.Dir = "/"
+	cmd.Env = []string{}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.ExtraFiles = []*os.File{dismissal, control}
+
 	if alarm != nil {
 		if alarm, err = duplicate(alarm); err != nil {
 			return err
@@ -63,12 +70,14 @@ func (r *Runtime) SetAlarm(guid string, alarm *os.File) error {
 		defer alarm.Close()
 		cmd.ExtraFiles = append(cmd.ExtraFiles, alarm)
 	}
+
 	if _, err := cmd.StdinPipe(); err != nil { // stays open until it has ended, or this process has
 		return err
 	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	go cmd.Wait()
 	r.dismissWaker(guid)
 	return os.Rename(path+".new", path)
@@ -80,6 +89,7 @@ func duplicate(f *os.File) (other *os.File, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	closed := raw.Control(func(fd uintptr) {
 		var n int
 		if n, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
@@ -107,6 +117,7 @@ func (r *Runtime) Reclaim(ctx context.Context, guid string) (swapped bool, err e
 	} else {
 		err = writeInterruptibly(ctx, r.cgroupFile(guid, "memory", "memory.force_empty"), "0")
 	}
+
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && r.IsFrozen(guid): // before Linux 5.19; the kernel swaps it out when it needs the memory
 		return false, nil
@@ -123,6 +134,7 @@ func (r *Runtime) reclaimV2(ctx context.Context, guid string) error {
 	if err != nil {
 		return err
 	}
+
 	_ = writeCgroup(r.cgroupFile(guid, "", "memory.swap.max"), string(limit)) // the kernel may lack it
 	left, err := cgroupNumber(r.cgroupFile(guid, "", "memory.current"))
 	for ; err == nil && left > 0; left -= reclaimStep {
@@ -138,9 +150,12 @@ func writeInterruptibly(ctx context.Context, file, text string) error {
 		return err
 	}
 	defer unix.Close(fd)
+
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	thread, done := unix.Gettid(), make(chan struct{})
+
+	thread := unix.Gettid()
+	done := make(chan struct{})
 	defer close(done)
 	defer context.AfterFunc(ctx, func() {
 		for { // the first may come before the write
@@ -152,6 +167,7 @@ func writeInterruptibly(ctx context.Context, file, text string) error {
 			}
 		}
 	})()
+
 	for ctx.Err() == nil {
 		if _, err := unix.Write(fd, []byte(text)); !errors.Is(err, unix.EINTR) {
 			return err

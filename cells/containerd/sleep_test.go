@@ -36,6 +36,7 @@ func TestFreezeAndThaw(t *testing.T) {
 	for range 2 { // as after a restart
 		mustAll(t, r.SetAlarm("sleeper", alarm), r.Pause(t.Context(), "sleeper"))
 	}
+
 	eventually(t, func() bool { return len(wakers(cfg)) == 1 })
 	if raw, _ := alarm.SyscallConn(); raw.Control(func(fd uintptr) {
 		if flags, _ := unix.FcntlInt(fd, unix.F_GETFL, 0); flags&unix.O_NONBLOCK == 0 {
@@ -44,6 +45,7 @@ func TestFreezeAndThaw(t *testing.T) {
 	}) != nil || !r.IsFrozen("sleeper") {
 		t.Fatal("it isn't frozen")
 	}
+
 	_, err = r.Reclaim(t.Context(), "sleeper")
 	before := lines(t, cfg, "sleeper")
 	mustAll(t, err, r.Resume(t.Context(), "sleeper"), r.Resume(t.Context(), "sleeper"))
@@ -56,10 +58,12 @@ func TestFreezeAndThaw(t *testing.T) {
 	if !r.IsFrozen("sleeper") {
 		t.Error("ClearAlarm has ended a pause")
 	}
+
 	mustAll(t, r.SetAlarm("sleeper", alarm))
 	if killed, err := r.Stop(t.Context(), "sleeper", "SIGTERM", time.Minute); killed || err != nil {
 		t.Errorf("stopping it while it's frozen: killed %v, %v", killed, err)
 	}
+
 	mustAll(t, r.Remove(t.Context(), "sleeper"))
 	if err := r.SetAlarm("sleeper", nil); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("freezing a container that is gone: %v", err)
@@ -74,6 +78,7 @@ func TestGUIDIsUsedAgainAfterAnInterruptedRemoval(t *testing.T) {
 	r := open(t, cfg)
 	bundles := filepath.Join(cfg.State, "io.containerd.runtime.v2.task/lattice")
 	mustAll(t, os.MkdirAll(filepath.Join(bundles, ".again/rootfs"), 0o711))
+
 	for range 2 {
 		start(t, r, "again", nil, "count")
 		mustAll(t, r.Remove(t.Context(), "again"))

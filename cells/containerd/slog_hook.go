@@ -36,6 +36,7 @@ func (h slogHook) Fire(e *logrus.Entry) error {
 	if !h.log.Enabled(ctx, slog.LevelDebug) {
 		return nil
 	}
+
 	args := []any{"reason", e.Message}
 	if err, ok := e.Data[logrus.ErrorKey]; ok {
 		args = append(args, "err", err)

@@ -35,6 +35,7 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 	if err == nil || errors.Is(err, syscall.ENOSPC) { // a full disk says nothing about it
 		return overlayfs, nil
 	}
+
 	r.cfg.Log.Warn("can't use overlayfs, so images are copied for each container", "err", err)
 	if _, err := r.client.GetSnapshotterCapabilities(ctx, native); err != nil {
 		return "", fmt.Errorf("no usable snapshotter: neither overlayfs nor native works: %w", err)
@@ -49,11 +50,13 @@ func (r *Runtime) testIDMap(dir string) (err error) {
 		return err
 	}
 	defer userns.Close()
+
 	temp, err := os.MkdirTemp(dir, "try-")
 	if err != nil {
 		return fmt.Errorf("test id-mapped mounts: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.Remove(temp)) }()
+
 	if err := mount.IDMapMount(temp, temp, int(userns.Fd())); err != nil {
 		return fmt.Errorf("the file system of %s does not support id-mapped mounts: %w", dir, err)
 	}

@@ -77,6 +77,7 @@ func (r *Runtime) ociSpec(
 			ReadonlyPaths: []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
 		},
 	}
+
 	maps.Copy(out.Linux.Sysctl, s.Sysctls)
 	maps.Copy(out.Linux.Sysctl, users.sysctls)
 	if s.Attachment.HostNetwork {
@@ -85,10 +86,12 @@ func (r *Runtime) ociSpec(
 	if s.Privileged {
 		return out, makePrivileged(out)
 	}
+
 	out.Linux.Seccomp = seccomp.DefaultProfile(out) // depends on the capabilities
 	if slices.ContainsFunc(s.Mounts, func(m cells.Mount) bool { return m.Btrfs }) {
 		forbidBtrfsIoctls(out.Linux.Seccomp)
 	}
+
 	if !img.has32Bit {
 		// Only filter native system calls. A filter that includes the 32-bit calls takes runc three times as long to
 		// build: 30 ms per start.
@@ -99,6 +102,7 @@ func (r *Runtime) ociSpec(
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -128,12 +132,14 @@ func ociProcess(s cells.Spec, img *image, u *user.ExecUser) *specs.Process {
 	if s.TTY {
 		defaults = append(defaults, "TERM=xterm")
 	}
+
 	for _, d := range defaults {
 		name, _, _ := strings.Cut(d, "=")
 		if !slices.ContainsFunc(env, func(e string) bool { return strings.HasPrefix(e, name+"=") }) {
 			env = append(env, d)
 		}
 	}
+
 	cwd := path.Clean("/" + s.Dir)
 	caps := rootCapabilities(s.ContainerOptions)
 	oom := s.OOMScoreAdj // don't inherit lattice's own OOM protection
@@ -189,13 +195,15 @@ func rlimits(o app.ContainerOptions) []specs.POSIXRlimit {
 	if slices.Contains(o.CapAdd, "IPC_LOCK") { // in a user namespace, the kernel only looks at the limit
 		limits["memlock"] = app.Ulimit{Soft: -1, Hard: -1}
 	}
+
 	maps.Copy(limits, o.Ulimits)
 	var all []specs.POSIXRlimit
 	for _, name := range slices.Sorted(maps.Keys(limits)) {
 		l := limits[name] // -1 becomes RLIM_INFINITY
 		limit := specs.POSIXRlimit{Type: "RLIMIT_" + strings.ToUpper(name), Soft: uint64(l.Soft), Hard: uint64(l.Hard)}
 		if most := hostLimit(name); limit.Hard > most {
-			limit.Soft, limit.Hard = min(limit.Soft, most), most
+			limit.Soft = min(limit.Soft, most)
+			limit.Hard = most
 		}
 		all = append(all, limit)
 	}
@@ -220,6 +228,7 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 	if size := cmp.Or(s.ShmMB, s.MemoryMB); size > 0 {
 		shm = append(shm, fmt.Sprintf("size=%dm", size))
 	}
+
 	out := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: plain},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=65536k"}},
@@ -231,17 +240,20 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: append([]string{"ro"}, plain...)},
 		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: append([]string{"ro", "relatime"}, plain...)},
 	}
+
 	for _, t := range s.Tmpfs {
 		at, options, _ := strings.Cut(t, ":")
 		out = append(out, specs.Mount{Destination: at, Type: "tmpfs", Source: "tmpfs", Options: append(slices.Clone(plain),
 			strings.FieldsFunc(options, func(r rune) bool { return r == ',' })...)})
 	}
+
 	for _, program := range []string{helperName, initName} { // at cells.HelperPath and cells.InitPath
 		out = append(out, specs.Mount{
 			Destination: "/dev/" + program, Type: "bind", Source: filepath.Join(r.cfg.Bin, program),
 			Options: []string{"bind", "ro", "nosuid", "nodev"},
 		})
 	}
+
 	for _, name := range etcFiles {
 		out = append(out, specs.Mount{
 			Destination: "/etc/" + name, Type: "bind",
@@ -249,12 +261,14 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 			Options: []string{"rbind", "rw", "nosuid", "nodev", "noexec"},
 		})
 	}
+
 	if s.Kept != "" {
 		out = append(out, specs.Mount{
 			Destination: "/" + dockerEnv, Type: "bind", Source: filepath.Join(r.containerDir(s.GUID), dockerEnv),
 			Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"},
 		})
 	}
+
 	for _, v := range vols {
 		out = append(out, specs.Mount{
 			Destination: v.path, Type: "bind", Source: v.dir,
@@ -277,12 +291,14 @@ func resourceLimits(s cells.Spec) *specs.LinuxResources {
 	}
 	if s.CPULimit > 0 {
 		period, quota := uint64(100_000), int64(s.CPULimit)*100 // µs
-		res.CPU.Period, res.CPU.Quota = &period, &quota
+		res.CPU.Period = &period
+		res.CPU.Quota = &quota
 	}
 	if s.MaxPIDs > 0 {
 		n := int64(s.MaxPIDs)
 		res.Pids = &specs.LinuxPids{Limit: &n}
 	}
+
 	if s.MemoryMB > 0 {
 		n := int64(s.MemoryMB) << 20
 		res.Memory = &specs.LinuxMemory{Limit: &n}

@@ -50,16 +50,19 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	ctx = r.context(ctx)
 	r.starting.Add(1)
 	defer r.starting.Add(-1)
+
 	go r.prewarmCgroups(ctx)
 	p := newStartTiming(r.cfg.Log, s)
 	img, err := r.loadImage(ctx, s.Image)
 	if err != nil {
 		return err
 	}
+
 	allocate := r.allocateIDs
 	if s.Kept != "" {
 		allocate = r.allocateKeptIDs
 	}
+
 	base, err := allocate(s)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", s.GUID, err)
@@ -72,6 +75,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 			r.forgetChecks(img) // it may have been damaged since
 		}
 	}()
+
 	if r.shims != nil {
 		r.shims.prewarm(s.App)
 	}
@@ -84,6 +88,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 			r.cfg.Log.Warn("a directory of the host is still mounted", "guid", s.GUID, "err", err)
 		}
 	}()
+
 	var users userNamespace
 	if !s.Privileged {
 		if users, err = r.containerUserNamespace(base); err != nil {
@@ -91,23 +96,27 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 		}
 		defer users.close()
 	}
+
 	var layers string
 	var mapping errgroup.Group
 	mapping.Go(func() (err error) {
 		layers, err = r.mapLayers(s.GUID, users)
 		return err
 	})
+
 	spec, rootfs, err := r.createContainer(ctx, s, img, u, base, users)
 	if err := cmp.Or(err, mapping.Wait()); err != nil {
 		return err
 	}
 	defer func() { *spec = specs.Spec{} }() // containerd keeps the context with it for as long as the task exists
+
 	r.useMappedLayers(rootfs, layers)
 	p.mark("create")
 	pid, err := r.createConnectedTask(withFullSpec(ctx, spec), s, rootfs)
 	if err != nil {
 		return err
 	}
+
 	p.mark("runc")
 	if err := r.detachRootfs(s.GUID, pid); err != nil {
 		return fmt.Errorf("start %s: %w", s.GUID, err)
@@ -121,6 +130,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	if err := chownOutput(pid, hostIDBase(s, base), u, s.Attachable && s.StdinOpen); err != nil {
 		return fmt.Errorf("start %s: %w", s.GUID, err)
 	}
+
 	if s.Attached {
 		if err := r.attachEarly(ctx, s.GUID); err != nil {
 			return err
@@ -129,6 +139,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	if _, err := r.client.TaskService().Start(ctx, &tasksapi.StartRequest{ContainerID: s.GUID}); err != nil {
 		return maybeStarted{newStartError(s, errgrpc.ToNative(err))}
 	}
+
 	p.mark("start")
 	p.log()
 	return nil
@@ -155,21 +166,26 @@ func hostIDBase(s cells.Spec, ids uint32) uint32 {
 func (r *Runtime) createContainer(
 	ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32, users userNamespace,
 ) (_ *specs.Spec, rootfs []mount.Mount, _ error) {
-	base, network := hostIDBase(s, ids), 0
+	base := hostIDBase(s, ids)
+	network := 0
 	if of := s.Attachment.NetworkOf; of != "" {
 		task, owner, err := r.runningTask(ctx, of)
 		if err != nil {
 			return nil, nil, fmt.Errorf("join the network: %w", err)
 		}
-		network, s.Hostname = int(task.Pid()), owner.Hostname
+		network = int(task.Pid())
+		s.Hostname = owner.Hostname
 	}
+
 	if err := r.writeEtcFiles(s, base); err != nil {
 		return nil, nil, err
 	}
+
 	vols, err := r.createVolumes(ctx, s, img, base)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	spec, err := r.ociSpec(s, img, u, base, users, vols)
 	if err == nil && network != 0 {
 		err = r.joinNetwork(spec, s.GUID, network)
@@ -186,6 +202,7 @@ func (r *Runtime) createContainer(
 	if err == nil {
 		err = r.addHostMounts(spec, s, uint32(u.Uid), base)
 	}
+
 	var devices []string
 	if err == nil {
 		devices, err = r.addDevices(ctx, spec, s, base)
@@ -202,6 +219,7 @@ func (r *Runtime) createContainer(
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe container %s: %w", s.GUID, err)
 	}
+
 	slices.SortStableFunc(spec.Mounts, func(a, b specs.Mount) int { // otherwise an outer mount would hide inner mounts
 		return cmp.Compare(strings.Count(a.Destination, "/"), strings.Count(b.Destination, "/"))
 	})
@@ -229,6 +247,7 @@ func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (c
 	if r.server != nil { // an external containerd knows only the spec in its database
 		spec = withoutEnv(spec)
 	}
+
 	specAny, err2 := typeurl.MarshalAny(spec)
 	opts, err3 := typeurl.MarshalAny(&options.Options{
 		BinaryName: filepath.Join(r.cfg.Bin, runcName),
@@ -239,6 +258,7 @@ func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (c
 		// share a user.
 		NoNewKeyring: !s.Privileged, // privileged containers could read the keyring of lattice
 	})
+
 	return containers.Container{
 		ID: s.GUID,
 		Labels: map[string]string{
@@ -267,6 +287,7 @@ func (r *Runtime) createSnapshot(ctx context.Context, s cells.Spec, img *image, 
 			return rootfs, err
 		}
 	}
+
 	ids := idMappings(base)
 	opt := client.WithUserNSRemapperLabels(ids, ids)
 	if base == 0 {
@@ -275,16 +296,19 @@ func (r *Runtime) createSnapshot(ctx context.Context, s cells.Spec, img *image, 
 	if r.snapshotter == overlayfs {
 		return r.client.SnapshotService(r.snapshotter).Prepare(ctx, key, img.parent, opt, keepSnapshot(s))
 	}
+
 	// Without id-mapped mounts, the files are copied and their owners changed.
 	ctx, done, err := r.client.WithLease(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	stored, err := r.client.GetImage(ctx, img.Name)
 	if err == nil {
 		c := containers.Container{Snapshotter: r.snapshotter}
 		err = client.WithNewSnapshot(key, stored, opt, keepSnapshot(s))(ctx, r.client, &c)
 	}
+
 	var rootfs []mount.Mount
 	if err == nil {
 		rootfs, err = r.client.SnapshotService(r.snapshotter).Mounts(ctx, key)

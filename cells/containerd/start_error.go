@@ -32,7 +32,8 @@ func newStartError(s cells.Spec, err error) error {
 	case isExecError(text, "no such file or directory"):
 		why = fmt.Sprintf("%q is not in the image; check the path", name)
 	case isExecError(text, "is a directory"):
-		why, err = fmt.Sprintf("%q is a directory, not a program", name), errors.Join(cells.ErrNotExecutable, err)
+		why = fmt.Sprintf("%q is a directory, not a program", name)
+		err = errors.Join(cells.ErrNotExecutable, err)
 	case isExecError(text, "permission denied"):
 		why = fmt.Sprintf("%q is not executable for user %q; set its x bits in the image, or use another user", name, s.User)
 		err = errors.Join(cells.ErrNotExecutable, err)
@@ -40,13 +41,14 @@ func newStartError(s cells.Spec, err error) error {
 		why = fmt.Sprintf("%q can't run on this platform; build the image for it, and start scripts with #!", name)
 	case strings.Contains(text, "not a directory") && strings.Contains(text, "error mounting"):
 		why = fmt.Sprintf("a directory can't be mounted on a file of the image, or a file on a directory: %s", shortenRuncError(text))
-	case strings.Contains(text, "not a directory") && (strings.Contains(text, "cwd") || strings.Contains(text, s.Dir) && s.Dir != ""):
+	case strings.Contains(text, "not a directory") && (strings.Contains(text, "cwd") || (strings.Contains(text, s.Dir) && s.Dir != "")):
 		why = fmt.Sprintf("working directory %q is not a directory in the image", s.Dir)
 	case strings.Contains(text, "chdir to cwd"):
 		why = fmt.Sprintf("user %[2]q can't access working directory %[1]q", s.Dir, s.User)
 	default:
 		return fmt.Errorf("start container %s: %w", s.GUID, &runcError{shortenRuncError(text), err})
 	}
+
 	return &commandError{why, err}
 }
 

@@ -142,15 +142,18 @@ func TestSharedNetwork(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "vpn", func(s *cells.Spec) { s.App, s.Attachment.IP = "vpn", netip.MustParseAddr("10.1.2.3") }, "serve", "8080")
+
 	vpn, err := r.NetNS(t.Context(), "vpn")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := describe(t, cfg, r, "torrent", func(s *cells.Spec) { s.App, s.Attachment.NetworkOf = "torrent", "vpn" }, "/sys/class/net/lo")
 	torrent, err := r.NetNS(t.Context(), "torrent")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	network := func(pid int) string {
 		t.Helper()
 		name, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))
@@ -174,6 +177,7 @@ func TestExecAsAnotherUser(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "web", func(s *cells.Spec) { s.User = "alice" }, "run")
+
 	for user, want := range map[string]string{"": "Uid:\t1000\t", "root": "Uid:\t0\t", "alice:staff": "Gid:\t50\t"} {
 		p, err := r.Exec(t.Context(), "web", cells.Command{
 			Args: []string{"/bin/app", "cat", "/proc/self/status", "hostname"}, User: user, Dir: "/etc",
@@ -181,6 +185,7 @@ func TestExecAsAnotherUser(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		out, err := io.ReadAll(p.Stdout())
 		if err != nil || !strings.Contains(string(out), want) || !strings.HasSuffix(string(out), "web-0\n") {
 			t.Errorf("as %q: got %s, %v", user, out, err)
@@ -195,7 +200,9 @@ func TestInside(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
 	d := describe(t, cfg, r, "inside", func(s *cells.Spec) {
-		s.App, s.Index, s.Dir = "shop", 4, "/made/here"
+		s.App = "shop"
+		s.Index = 4
+		s.Dir = "/made/here"
 		s.Env = []string{"PORT=8080", "X=a b"}
 		s.Attachment.IP = netip.MustParseAddr("10.1.2.3")
 	}, "/tmp", "/etc/hosts")
@@ -208,16 +215,19 @@ func TestInside(t *testing.T) {
 	if !strings.Contains(d.Hosts, "10.1.2.3 shop-4\n") {
 		t.Errorf("/etc/hosts is %q, want a line for the container", d.Hosts)
 	}
+
 	for line := range strings.Lines(d.Hosts) {
 		if f := strings.Fields(line); slices.Contains(f, "localhost") && f[0] != "127.0.0.1" {
 			t.Errorf("localhost resolves to %s, where hardly any program listens", f[0])
 		}
 	}
+
 	for _, want := range []string{"PORT=8080", "X=a b"} {
 		if !slices.Contains(d.Env, want) {
 			t.Errorf("environment %q lacks %s", d.Env, want)
 		}
 	}
+
 	for _, want := range []string{
 		"NoNewPrivs:\t1", "Seccomp:\t2", "CapEff:\t00000000800405fb", "CapPrm:\t00000000800405fb", "CapBnd:\t00000000800425fb",
 	} {
@@ -225,6 +235,7 @@ func TestInside(t *testing.T) {
 			t.Errorf("status lacks %q: %s", want, d.Status)
 		}
 	}
+
 	if f := strings.Fields(d.UIDMap); len(f) < 3 || f[0] != "0" || f[1] == "0" || f[2] != "65536" {
 		t.Errorf("uid_map is %q, want its own range", d.UIDMap)
 	}
@@ -249,8 +260,10 @@ func TestVolumes(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
 	d := describe(t, cfg, r, "volumes", func(s *cells.Spec) {
-		s.User, s.Volumes = "alice", []string{"/data", "/cache/deep"}
+		s.User = "alice"
+		s.Volumes = []string{"/data", "/cache/deep"}
 	}, "/data", "/cache/deep")
+
 	want := map[string]string{
 		"/data":       "1000:1000 drwxr-x---",
 		"/data/file":  "1000:10 -rw-r-----",
@@ -263,6 +276,7 @@ func TestVolumes(t *testing.T) {
 	if _, _, err := r.ExecSync(t.Context(), "volumes", []string{"/bin/app", "write", "/data/new", "x"}); err != nil {
 		t.Fatal(err)
 	}
+
 	file := filepath.Join(cfg.Root, "containers/volumes/volume-0/new")
 	if b, err := os.ReadFile(file); err != nil || string(b) != "x" {
 		t.Errorf("volume has %q, %v, want what was written", b, err)
@@ -345,10 +359,12 @@ func TestContainerOptions(t *testing.T) {
 		}
 	}, "cat", "/etc/hostname", "/etc/resolv.conf", "/etc/hosts", "/proc/self/mounts",
 		"/proc/self/limits", "/proc/self/status", "/proc/sys/net/core/somaxconn")
+
 	var got []string
 	for line := range strings.Lines(outputReader(t, cfg, "options", "\n4321\n")) {
 		got = append(got, strings.Join(strings.Fields(line), " "))
 	}
+
 	for _, want := range []string{
 		"shop", "search example.com", "Groups: 0 44", "10.0.0.9 db", " / overlay ro,",
 		"/dev/shm tmpfs rw,nosuid,nodev,noexec,relatime,size=98304k",
@@ -369,9 +385,11 @@ func TestTerminalAndInput(t *testing.T) {
 	if out := outputReader(t, cfg, "terminal", "\n"); !strings.Contains(out, "lattice-init\x00-tty\x00") || strings.Contains(out, "\r") {
 		t.Errorf("got %q", out)
 	}
+
 	start(t, r, "input", func(s *cells.Spec) { s.StdinOpen = true }, "pipe")
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
+
 	if exit, err := r.Wait(ctx, "input"); err == nil {
 		t.Errorf("its input has ended: %+v", exit)
 	}

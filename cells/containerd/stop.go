@@ -55,6 +55,7 @@ func (r *Runtime) exitWithoutTask(ctx context.Context, guid string, cause error)
 	if err := r.cleanUpTask(ctx, guid); err != nil { // its process may still be running
 		return cells.Exit{}, err
 	}
+
 	r.cfg.Log.Warn("a container's shim died", "instance", guid, "err", cause)
 	e := cells.Exit{Code: unknownExitCode, ShimDied: true, At: time.Now()}
 	r.saveExit(ctx, guid, e)
@@ -70,15 +71,18 @@ func (r *Runtime) Stop(ctx context.Context, guid, name string, grace time.Durati
 	if err != nil {
 		return false, app.Invalid("unknown stop signal %q", name)
 	}
+
 	ctx = r.context(ctx)
 	ended, cancel := r.exited(ctx, guid)
 	defer cancel()
+
 	if err := r.sendSignal(ctx, guid, sig); err != nil {
 		return false, err
 	}
 	if err := r.thaw(ctx, guid); err != nil { // only now, so that a container that is killed writes nothing more
 		return false, err
 	}
+
 	over, err := waitFor(ctx, grace, ended)
 	if err != nil {
 		return false, fmt.Errorf("stop container %s: %w", guid, err)
@@ -103,6 +107,7 @@ func (r *Runtime) killAndWait(ctx context.Context, guid string, ended <-chan str
 	if err := r.sendSignal(ctx, guid, syscall.SIGKILL); err != nil {
 		return err
 	}
+
 	over, err := waitFor(ctx, killTimeout, ended)
 	if err == nil && !over {
 		err = errors.New("the process does not end")
@@ -118,6 +123,7 @@ func (r *Runtime) killAndWait(ctx context.Context, guid string, ended <-chan str
 func waitFor(ctx context.Context, d time.Duration, ended <-chan struct{}) (bool, error) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
+
 	select {
 	case <-ended:
 		return true, nil

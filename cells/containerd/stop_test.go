@@ -44,6 +44,7 @@ func TestStop(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := r.Stop(t.Context(), "never-was", "SIGTERM", time.Second); err != nil {
 		t.Errorf("stop of an unknown container: %v", err)
 	}
@@ -57,9 +58,11 @@ func TestWait(t *testing.T) {
 	if _, err := r.Wait(t.Context(), "never-was"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("got %v, want ErrNotFound", err)
 	}
+
 	start(t, r, "wait", nil, "run")
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
+
 	if _, err := r.Wait(ctx, "wait"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want DeadlineExceeded", err)
 	}
@@ -69,24 +72,29 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	cfg := config(t)
 	net := &recordingNetwork{}
 	cfg.Network = net
+
 	r := open(t, cfg)
 	for _, guid := range []string{"gone-1", "gone-2"} {
 		start(t, r, guid, func(s *cells.Spec) { s.Volumes = []string{"/data"} }, "run")
 	}
+
 	if _, _, err := r.ExecSync(t.Context(), "gone-1", []string{"/bin/app", "write", "/file", "x"}); err != nil {
 		t.Fatal(err)
 	}
 	if left := leftovers(t, r, cfg); len(left) == 0 {
 		t.Error("leftovers does not detect a running container")
 	}
+
 	for _, guid := range []string{"gone-1", "gone-2", "gone-2", "never-was"} {
 		if err := r.Remove(t.Context(), guid); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
+
 	got := strings.Join(net.calls, " ")
 	if got != "restore attach:gone-1 attach:gone-2 release:gone-1 release:gone-2 release:gone-2 release:never-was" {
 		t.Errorf("network calls: %s", got)
@@ -99,24 +107,29 @@ func leftovers(t *testing.T, r *containerd.Runtime, cfg containerd.Config) []str
 	t.Helper()
 	r.StopSpareShim()
 	var out []string
+
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for line := range strings.Lines(string(mounts)) {
 		if strings.Contains(line, cfg.State) || strings.Contains(line, cfg.Root) {
 			out = append(out, "mount "+line)
 		}
 	}
+
 	procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range procs {
 		if b, err := os.ReadFile(p); err == nil && strings.Contains(string(b), "-address\x00"+cfg.State) {
 			out = append(out, "process "+string(b))
 		}
 	}
+
 	id := filepath.Base(cfg.State)
 	for _, glob := range []string{
 		"/sys/fs/cgroup/lattice/" + id, "/sys/fs/cgroup/*/lattice/" + id, // cgroups v2 and v1
@@ -134,6 +147,7 @@ func leftovers(t *testing.T, r *containerd.Runtime, cfg containerd.Config) []str
 		}
 		out = append(out, found...)
 	}
+
 	// The image has one layer; any other snapshot belongs to a container.
 	snapshots, err := filepath.Glob(cfg.Root + "/io.containerd.snapshotter.v1.*/snapshots/*")
 	if err != nil {
@@ -196,14 +210,17 @@ func TestExecSync(t *testing.T) {
 			}
 		})
 	}
+
 	if _, _, err := r.ExecSync(t.Context(), "exec", []string{"/bin/nonsense"}); !errors.Is(err, cells.ErrCommand) {
 		t.Errorf("got %v, want ErrCommand", err)
 	}
 	if _, _, err := r.ExecSync(t.Context(), "never-was", []string{"/bin/app"}); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("got %v, want ErrNotFound", err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
+
 	begin := time.Now()
 	if _, _, err := r.ExecSync(ctx, "exec", []string{"/bin/app", "sleep"}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want DeadlineExceeded", err)
@@ -219,6 +236,7 @@ func TestUsage(t *testing.T) {
 	if _, _, err := r.ExecSync(t.Context(), "usage", []string{"/bin/app", "write", "/file", strings.Repeat("x", 50000)}); err != nil {
 		t.Fatal(err)
 	}
+
 	u, err := r.Usage(t.Context(), "usage")
 	if err != nil {
 		t.Fatal(err)

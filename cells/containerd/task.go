@@ -28,17 +28,21 @@ func (r *Runtime) createConnectedTask(ctx context.Context, s cells.Spec, rootfs 
 	if r.cfg.Network == nil || s.NoNetwork || !s.Attachment.HasNetwork() {
 		return r.createTask(ctx, s, rootfs)
 	}
+
 	created := make(chan struct{})
 	go func() {
 		defer close(created)
 		pid, err = r.createTask(ctx, s, rootfs)
 	}()
+
 	var attachErr error
 	early := r.awaitNamespaces(s.GUID, created)
 	if early != 0 {
 		attachErr = r.cfg.Network.Attach(ctx, s.Attachment, early)
 	}
-	if <-created; err != nil {
+
+	<-created
+	if err != nil {
 		return 0, err
 	}
 	if early == 0 {
@@ -58,12 +62,14 @@ func (r *Runtime) createConnectedTask(ctx context.Context, s cells.Spec, rootfs 
 func (r *Runtime) awaitNamespaces(guid string, created <-chan struct{}) (pid int) {
 	tick := time.NewTicker(namespaceInterval)
 	defer tick.Stop()
+
 	for r.starting.Load() == 1 {
 		select {
 		case <-created:
 			return 0
 		case <-tick.C:
 		}
+
 		if _, err := os.Stat(filepath.Join(r.runcDir(), guid, "state.json")); errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -72,6 +78,7 @@ func (r *Runtime) awaitNamespaces(guid string, created <-chan struct{}) (pid int
 		}
 		break
 	}
+
 	return 0
 }
 
@@ -86,6 +93,7 @@ func (r *Runtime) createTask(ctx context.Context, s cells.Spec, rootfs []mount.M
 			return 0, fmt.Errorf("start %s: %w", s.GUID, err)
 		}
 	}
+
 	log := url.URL{Scheme: "lattice", Path: filepath.Join(r.cfg.LogRoot, s.GUID), RawQuery: query.Encode()}
 	request := &tasksapi.CreateTaskRequest{
 		ContainerID: s.GUID, Rootfs: mount.ToProto(rootfs), Stdout: log.String(), Terminal: s.TTY && s.Attachable,
@@ -98,7 +106,8 @@ func (r *Runtime) createTask(ctx context.Context, s cells.Spec, rootfs []mount.M
 			// The shim would go on after a cancellation, and keep a task that we don't know.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createTimeout)
 			defer cancel()
-			request.TaskApiAddress, request.TaskApiVersion = address, taskAPIVersion
+			request.TaskApiAddress = address
+			request.TaskApiVersion = taskAPIVersion
 			res, err = r.client.TaskService().Create(ctx, request)
 			return err
 		})

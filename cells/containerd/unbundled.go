@@ -18,10 +18,12 @@ func Unpack(dir string) (bin string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("find lattice's own binary: %w", err)
 	}
+
 	bin = filepath.Join(dir, "found")
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return "", fmt.Errorf("create directory for programs: %w", err)
 	}
+
 	var missing []string
 	for _, name := range []string{runcName, shimName, helperName, initName, netdName} {
 		path, err := findProgram(self, name)
@@ -33,6 +35,7 @@ func Unpack(dir string) (bin string, err error) {
 			return "", fmt.Errorf("link %s: %w", name, err)
 		}
 	}
+
 	if len(missing) > 0 {
 		return "", fmt.Errorf("this lattice binary was built without bundled programs, "+
 			"and there is no %s next to it (%s) or on PATH: build it with make, or install them",
@@ -75,6 +78,7 @@ func link(path, name string) error {
 	if old, err := os.Readlink(name); err == nil && old == path {
 		return nil
 	}
+
 	temp := name + ".new"
 	_ = os.Remove(temp) // left over from an interrupted run
 	if err := os.Symlink(path, temp); err != nil {

@@ -24,6 +24,7 @@ func TestUnpackFindsOnPath(t *testing.T) {
 			}
 		}
 	}
+
 	t.Setenv("PATH", "/nowhere")
 	_, err := containerd.Unpack(t.TempDir())
 	if err == nil || !strings.Contains(err.Error(), "no runc, no lattice-shim, no lattice-helper, no lattice-init, no lattice-netd") {

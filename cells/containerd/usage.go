@@ -35,10 +35,12 @@ func (r *Runtime) memoryUsage(guid string) (int64, error) {
 	if cgroupV2() {
 		current = "memory.current"
 	}
+
 	used, err := cgroupNumber(r.cgroupFile(guid, "memory", current))
 	if err != nil {
 		return 0, err
 	}
+
 	stat, err := os.ReadFile(r.cgroupFile(guid, "memory", "memory.stat"))
 	return max(0, used-spareCache(string(stat))), err
 }
@@ -58,6 +60,7 @@ func spareCache(stat string) int64 {
 			mapped = n
 		}
 	}
+
 	return inactive + max(0, active-mapped)
 }
 

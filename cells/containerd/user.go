@@ -33,6 +33,7 @@ func (r *Runtime) resolveUser(ctx context.Context, guid string, img *image, spec
 	f := img.files
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if !f.loaded {
 		err := r.withRootfs(ctx, guid, img, func(root *safefs.Dir) (err error) {
 			if f.passwd, err = readInRoot(root, "/etc/passwd"); err != nil {
@@ -52,15 +53,18 @@ func (r *Runtime) resolveUser(ctx context.Context, guid string, img *image, spec
 		}
 		f.loaded = true
 	}
+
 	u, err := user.GetExecUser(spec, nil, bytes.NewReader(f.passwd), bytes.NewReader(f.group))
 	if err != nil {
 		return nil, &commandError{fmt.Sprintf("user %q is not in the image's /etc/passwd or /etc/group, and not a number", spec), err}
 	}
+
 	groups, err := user.GetAdditionalGroups(more, bytes.NewReader(f.group))
 	if err != nil {
 		return nil, &commandError{fmt.Sprintf("groups %s: each must be a number or in the image's /etc/group",
 			strings.Join(more, ", ")), err}
 	}
+
 	u.Sgids = append(u.Sgids, groups...)
 	return u, nil
 }

@@ -73,6 +73,7 @@ func (r *Runtime) holdUserNamespace(users, groups []specs.LinuxIDMapping, owner 
 	if err != nil {
 		return userNamespace{}, fmt.Errorf("create a user namespace: %w", err)
 	}
+
 	proc := fmt.Sprintf("/proc/%d/", cmd.Process.Pid)
 	ns := userNamespace{path: proc + "ns/user", close: func() {
 		hold.Close()
@@ -83,9 +84,11 @@ func (r *Runtime) holdUserNamespace(users, groups []specs.LinuxIDMapping, owner 
 			ns.close()
 		}
 	}()
+
 	if text, err := io.ReadAll(messages); len(text) > 0 || err != nil {
 		return userNamespace{}, errors.Join(errors.New(strings.TrimSpace(string(text))), err)
 	}
+
 	for file, ids := range map[string][]specs.LinuxIDMapping{"uid_map": users, "gid_map": groups} {
 		var lines []byte
 		for _, m := range ids {

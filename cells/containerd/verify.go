@@ -74,6 +74,7 @@ func limitManifests(store content.Store, h imagestore.Handler) imagestore.Handle
 		if len(children) > maxLayers+1 {
 			return nil, fmt.Errorf("it has more than %d layers", maxLayers)
 		}
+
 		for i, c := range children {
 			if i > 0 && imagestore.IsLayerType(c.MediaType) { // the first is the configuration, whatever its type
 				continue
@@ -105,12 +106,14 @@ func (r *Runtime) verify(ctx context.Context, img client.Image, from *brainResol
 	if err != nil {
 		return err
 	}
+
 	layers := slices.DeleteFunc(m.Layers, func(d ocispec.Descriptor) bool { return !imagestore.IsLayerType(d.MediaType) })
 	for _, d := range append([]ocispec.Descriptor{m.Config}, layers...) {
 		if err := r.verifyOrigin(ctx, img.Name(), d, from); err != nil {
 			return err
 		}
 	}
+
 	diffIDs, err := imagestore.RootFS(ctx, store, m.Config)
 	if err != nil {
 		return err
@@ -118,6 +121,7 @@ func (r *Runtime) verify(ctx context.Context, img client.Image, from *brainResol
 	if len(diffIDs) != len(layers) {
 		return fmt.Errorf("it has %d layers, but its configuration lists %d", len(layers), len(diffIDs))
 	}
+
 	for i, d := range layers {
 		got, err := diffID(ctx, store, d)
 		if err != nil {
@@ -127,6 +131,7 @@ func (r *Runtime) verify(ctx context.Context, img client.Image, from *brainResol
 			return fmt.Errorf("layer %s doesn't match the image's configuration", d.Digest)
 		}
 	}
+
 	_, err = r.client.ImageService().Update(ctx, imagestore.Image{Name: img.Name()}, "labels."+labelUnverified)
 	return err
 }
@@ -143,17 +148,20 @@ func (r *Runtime) verifyOrigin(ctx context.Context, image string, d ocispec.Desc
 	if d.Digest.Algorithm().FromBytes(d.Data) == d.Digest || r.brainHasBlob(ctx, image, d.Digest) {
 		return nil
 	}
+
 	fetcher, err := from.Fetcher(ctx, image)
 	if err != nil {
 		return err
 	}
+
 	blob, err := fetcher.Fetch(ctx, d)
 	if err != nil {
 		return err
 	}
 	defer blob.Close()
+
 	got, err := d.Digest.Algorithm().FromReader(blob)
-	if errdefs.IsNotFound(err) || err == nil && got != d.Digest {
+	if errdefs.IsNotFound(err) || (err == nil && got != d.Digest) {
 		return fmt.Errorf("its registry doesn't have the part %s", d.Digest)
 	}
 	return err
@@ -165,6 +173,7 @@ func (r *Runtime) brainHasBlob(ctx context.Context, image string, d digest.Diges
 	if err != nil {
 		return false
 	}
+
 	base, via := r.cfg.Registry()
 	at := url.URL{
 		Scheme: base.Scheme, Host: base.Host, Path: "/v2/" + reference.Path(named) + "/blobs/" + d.String(),
@@ -174,10 +183,12 @@ func (r *Runtime) brainHasBlob(ctx context.Context, image string, d digest.Diges
 	if err != nil {
 		return false
 	}
+
 	resp, err := via.RoundTrip(req)
 	if err != nil {
 		return false
 	}
+
 	resp.Body.Close()
 	return resp.StatusCode == http.StatusOK
 }
@@ -189,26 +200,31 @@ func diffID(ctx context.Context, store content.Store, d ocispec.Descriptor) (dig
 	if known := info.Labels[labels.LabelUncompressed]; err != nil || known != "" {
 		return digest.Digest(known), err
 	}
+
 	blob, err := store.ReaderAt(ctx, ocispec.Descriptor{Digest: d.Digest})
 	if err != nil {
 		return "", err
 	}
 	defer blob.Close()
+
 	archive, err := compression.DecompressStream(content.NewReader(blob))
 	if err != nil {
 		return "", err
 	}
 	defer archive.Close()
+
 	sum := digest.Canonical.Digester()
 	n, err := io.Copy(sum.Hash(), archive)
 	if err != nil {
 		return "", err
 	}
+
 	// Layers on top of each other are stored under the digest of a short text (their chain ID). A layer that consists
 	// of this text would pass for all of them.
 	if 0 < n && n < tarBlockBytes {
 		return "", errors.New("it is not a tar archive")
 	}
+
 	info.Labels = map[string]string{labels.LabelUncompressed: sum.Digest().String()}
 	_, err = store.Update(ctx, info, "labels."+labels.LabelUncompressed)
 	return sum.Digest(), err

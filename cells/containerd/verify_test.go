@@ -32,6 +32,7 @@ func (r rawRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.NotFound(w, req)
 		return
 	}
+
 	var about struct{ MediaType string }
 	_ = json.Unmarshal(data, &about) // layers aren't JSON
 	w.Header().Set("Content-Type", about.MediaType)
@@ -68,16 +69,20 @@ func TestImageMustHaveWhatItNames(t *testing.T) {
 	var layers []v1.Descriptor
 	var diffIDs []v1.Hash
 	var plain [][]byte
+
 	for range 2 {
 		l := must(random.Layer(1000, types.OCILayer))
-		layers, diffIDs = append(layers, bank.add(types.OCILayer, must(io.ReadAll(must(l.Compressed()))))), append(diffIDs, must(l.DiffID()))
+		layers = append(layers, bank.add(types.OCILayer, must(io.ReadAll(must(l.Compressed())))))
+		diffIDs = append(diffIDs, must(l.DiffID()))
 		plain = append(plain, must(io.ReadAll(must(l.Uncompressed()))))
 	}
+
 	private := bank.manifest(bank.config(diffIDs...), layers...)
 	r := open(t, config(t))
 	if _, err := r.Pull(t.Context(), bank.serve(t, private), nil); err != nil {
 		t.Fatal(err)
 	}
+
 	inner := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the cell requests a layer's URL") }))
 	defer inner.Close()
 	junk := func(shop rawRegistry) v1.Descriptor { return shop.add(types.OCIUncompressedLayer, make([]byte, 1024)) }
@@ -129,7 +134,7 @@ func TestImageMustHaveWhatItNames(t *testing.T) {
 			name := shop.serve(t, tt.image(shop))
 			for range 2 { // the second time, the cell has what the first has left
 				_, err := r.Pull(t.Context(), name, nil)
-				if tt.want == "" && err != nil || tt.want != "" && (!errors.Is(err, cells.ErrImage) || !strings.Contains(err.Error(), tt.want)) {
+				if (tt.want == "" && err != nil) || (tt.want != "" && (!errors.Is(err, cells.ErrImage) || !strings.Contains(err.Error(), tt.want))) {
 					t.Errorf("got %v, want %q", err, tt.want)
 				}
 			}
@@ -144,6 +149,7 @@ func TestStalledRegistryHoldsUpNoOther(t *testing.T) {
 	manifest := images.manifest(images.config(must(l.DiffID())), layer)
 	stalled := make(chan struct{})
 	reached := sync.OnceFunc(func() { close(stalled) })
+
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if path.Base(req.URL.Path) == layer.Digest.String() {
 			reached()
@@ -152,16 +158,19 @@ func TestStalledRegistryHoldsUpNoOther(t *testing.T) {
 		images.ServeHTTP(w, req)
 	}))
 	defer slow.Close()
+
 	r := open(t, config(t))
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	var pull sync.WaitGroup
 	defer pull.Wait()
 	defer cancel()
+
 	pull.Go(func() { r.Pull(ctx, slow.Listener.Addr().String()+"/web@"+manifest.Digest.String(), nil) })
 	select {
 	case <-stalled:
 	case <-ctx.Done():
 	}
+
 	if _, err := r.Pull(ctx, images.serve(t, manifest), nil); err != nil {
 		t.Error(err)
 	}

@@ -28,6 +28,7 @@ func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount
 	if err != nil || before.Digest == m.Files {
 		return err
 	}
+
 	if empty, err := root.IsEmpty(); err != nil {
 		return err
 	} else if empty && before.Digest == "" {
@@ -35,6 +36,7 @@ func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount
 			return err
 		}
 	}
+
 	open := func() (io.ReadCloser, error) { return r.openFiles(ctx, app.QualifiedImage(app.FilesImage(m.Files))) }
 	after, err := mergeFiles(ctx, open, root, before.Files)
 	if err != nil {
@@ -43,6 +45,7 @@ func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount
 	if err := safefs.SyncFS(m.Dir); err != nil {
 		return err
 	}
+
 	after.Digest = m.Files
 	return cells.WriteVolumeFiles(m.Dir, after)
 }
@@ -62,7 +65,7 @@ func mergeFile(base, user, volume string) fileAction {
 	switch {
 	case user == volume, user == base:
 		return keepFile
-	case volume == base && (volume == "" || user != folderState && volume != folderState):
+	case volume == base && (volume == "" || (user != folderState && volume != folderState)):
 		return copyFile
 	}
 	return conflictingFile
@@ -79,9 +82,12 @@ func mergeFiles(
 		if err != nil {
 			return err
 		}
-		if after.Files[name] = user; user == base[name] {
+
+		after.Files[name] = user
+		if user == base[name] {
 			return nil // no need to read the app's file, however large it has become
 		}
+
 		switch mergeFile(base[name], user, stateInVolume(ctx, volume, name)) {
 		case copyFile:
 			toCopy[name] = true
@@ -106,12 +112,14 @@ func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted m
 	if err := errors.Join(volume.RemoveAll(stagingDir), volume.Mkdir(stagingDir, 0o700)); err != nil {
 		return err
 	}
+
 	var staged []string
 	temp := func(i int) string { return path.Join(stagingDir, strconv.Itoa(i)) }
 	err := eachFile(open, func(name string, h *tar.Header, content io.Reader) error {
 		if !wanted[name] {
 			return nil
 		}
+
 		next := temp(len(staged))
 		if err := stageFile(volume, next, name, h, content); err != nil {
 			return err
@@ -119,6 +127,7 @@ func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted m
 		if h.FileInfo().IsDir() { // a directory has no content to sync, and passes its owner on to new files
 			return volume.Rename(next, name)
 		}
+
 		staged = append(staged, name)
 		return nil
 	})
@@ -128,6 +137,7 @@ func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted m
 	if err != nil {
 		return err
 	}
+
 	for i, name := range staged {
 		if err := volume.Rename(temp(i), name); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -144,6 +154,7 @@ func eachFile(open func() (io.ReadCloser, error), do func(name string, h *tar.He
 		return err
 	}
 	defer from.Close()
+
 	for r := tar.NewReader(from); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -152,6 +163,7 @@ func eachFile(open func() (io.ReadCloser, error), do func(name string, h *tar.He
 		if err != nil {
 			return err
 		}
+
 		_, name, below := strings.Cut(path.Clean(h.Name), "/")
 		if !below || !fs.ValidPath(name) {
 			continue
@@ -174,6 +186,7 @@ func fileState(mode fs.FileMode, link string, content io.Reader) (string, error)
 	case !mode.IsRegular():
 		return "other", nil
 	}
+
 	sum := sha256.New()
 	_, err := io.Copy(sum, content)
 	return fmt.Sprintf("%x %t", sum.Sum(nil), mode&0o100 != 0), err
@@ -189,6 +202,7 @@ func stateInVolume(ctx context.Context, volume *safefs.Dir, name string) string 
 	if err != nil {
 		return "unknown"
 	}
+
 	if info.Mode()&fs.ModeSymlink != 0 {
 		link, err := volume.Readlink(name)
 		if err != nil {
@@ -196,18 +210,21 @@ func stateInVolume(ctx context.Context, volume *safefs.Dir, name string) string 
 		}
 		return "link " + link
 	}
+
 	if !info.Mode().IsRegular() {
 		if info.IsDir() {
 			return folderState
 		}
 		return "unknown"
 	}
+
 	f, err := volume.Open(name)
 	if err != nil {
 		return "unknown"
 	}
 	defer f.Close()
 	defer context.AfterFunc(ctx, func() { f.Close() })() // a sparse file can take days to read
+
 	state, err := fileState(info.Mode(), "", f)
 	if err != nil {
 		return "unknown"
@@ -223,6 +240,7 @@ func stageFile(volume *safefs.Dir, temp, name string, h *tar.Header, content io.
 	if err := makeDirs(volume, dir); err != nil {
 		return err
 	}
+
 	like, err := volume.Lstat(name)
 	if err != nil {
 		like, err = volume.Stat(dir)
@@ -230,6 +248,7 @@ func stageFile(volume *safefs.Dir, temp, name string, h *tar.Header, content io.
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case mode.IsDir():
 		err = volume.Mkdir(temp, 0o700)
@@ -241,6 +260,7 @@ func stageFile(volume *safefs.Dir, temp, name string, h *tar.Header, content io.
 	if err != nil {
 		return err
 	}
+
 	owner := like.Sys().(*syscall.Stat_t)
 	err = volume.Lchown(temp, int(owner.Uid), int(owner.Gid))
 	if err == nil && mode&fs.ModeSymlink == 0 {
@@ -255,10 +275,12 @@ func makeDirs(volume *safefs.Dir, dir string) error {
 	if _, err := volume.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	parent := path.Dir(dir)
 	if err := makeDirs(volume, parent); err != nil {
 		return err
 	}
+
 	around, err := volume.Stat(parent)
 	if err == nil {
 		err = volume.Mkdir(dir, 0o755)
@@ -266,6 +288,7 @@ func makeDirs(volume *safefs.Dir, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	owner := around.Sys().(*syscall.Stat_t)
 	return volume.Lchown(filepath.FromSlash(dir), int(owner.Uid), int(owner.Gid))
 }

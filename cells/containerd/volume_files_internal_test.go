@@ -45,6 +45,7 @@ func merge(t *testing.T, from, volume string, base map[string]string) (map[strin
 		t.Fatal(err)
 	}
 	defer root.Close()
+
 	after, err := mergeFiles(t.Context(), func() (io.ReadCloser, error) {
 		var b bytes.Buffer
 		err := tarball.WriteContent(&b, nil, from, "", func(string, string) {})
@@ -58,7 +59,9 @@ func merge(t *testing.T, from, volume string, base map[string]string) (map[strin
 
 func TestMergeFiles(t *testing.T) {
 	dir := t.TempDir()
-	here, volume := filepath.Join(dir, "here"), filepath.Join(dir, "volume")
+	here := filepath.Join(dir, "here")
+	volume := filepath.Join(dir, "volume")
+
 	write := func(at, name, text string) {
 		t.Helper()
 		path := filepath.Join(at, name)
@@ -69,12 +72,14 @@ func TestMergeFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	expect := func(name, want string) {
 		t.Helper()
 		if got, err := os.ReadFile(filepath.Join(volume, name)); string(got) != want {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, want)
 		}
 	}
+
 	for _, name := range []string{"a", "sub/b", "sub/c", "d", "gone/e"} {
 		write(here, name, "1")
 	}
@@ -84,6 +89,7 @@ func TestMergeFiles(t *testing.T) {
 	if err := os.Mkdir(volume, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	base, conflicts := merge(t, here, volume, nil)
 	expect("sub/b", "1")
 	expect("link", "1")
@@ -109,6 +115,7 @@ func TestMergeFiles(t *testing.T) {
 	if err := os.Remove(filepath.Join(here, "d")); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2 { // the second time, the conflicts are the same
 		base, conflicts = merge(t, here, volume, base)
 		for name, want := range map[string]string{"a": "2", "sub/b": "app", "sub/c": "app", "new/f": "2", "log": "app", "d": "1"} {
@@ -118,6 +125,7 @@ func TestMergeFiles(t *testing.T) {
 			t.Errorf("got conflicts %q, want %q", conflicts, want)
 		}
 	}
+
 	if got, err := os.ReadFile(filepath.Join(secret, "e")); string(got) != "secret" || err != nil {
 		t.Errorf("a file outside of the volume was changed: %q, %v", got, err)
 	}

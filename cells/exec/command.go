@@ -16,6 +16,7 @@ import (
 func (s *Server) runCommand(ctx context.Context, link sessions.Conn, w sessions.Pending) sessions.End {
 	start, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+
 	p, err := s.startProcess(start, w)
 	if err != nil {
 		return startFailure(err)
@@ -29,18 +30,22 @@ func (s *Server) runCommand(ctx context.Context, link sessions.Conn, w sessions.
 			s.cfg.Log.Warn("can't clean up session", "app", w.App, "err", err)
 		}
 	})
+
 	if err := sessions.SendControl(link, sessions.Control{Opened: &sessions.Opened{}}); err != nil {
 		return sessions.End{Code: sessions.FailedCode, Reason: err.Error()}
 	}
+
 	broken := make(chan struct{})
 	go func() {
 		defer close(broken)
 		handleFrames(link, p, w.Request.TTY && w.Request.Kind != sessions.KindAttach) // a service must not end with a client's input
 	}()
+
 	// When the link breaks, there is no client anymore, so the command must
 	// end.
 	over := make(chan struct{})
 	defer close(over)
+
 	go func() {
 		select {
 		case <-broken:
@@ -48,6 +53,7 @@ func (s *Server) runCommand(ctx context.Context, link sessions.Conn, w sessions.
 		case <-over:
 		}
 	}()
+
 	var out sync.WaitGroup
 	for ch, r := range map[sessions.Channel]io.Reader{sessions.ChanStdout: p.Stdout(), sessions.ChanStderr: p.Stderr()} {
 		out.Go(func() {
@@ -72,6 +78,7 @@ func (s *Server) startProcess(ctx context.Context, w sessions.Pending) (cells.Pr
 		}
 		return s.cfg.Runtime.Exec(ctx, w.GUID, buildCommand(w.Request))
 	}
+
 	p, err := s.cfg.Runtime.AttachProcess(ctx, w.GUID)
 	if err == nil && w.Request.Size != (sessions.TerminalSize{}) {
 		_ = p.Resize(w.Request.Size) // it may have ended
@@ -94,26 +101,31 @@ func buildCommand(r sessions.Request) cells.Command {
 	if r.TTY && r.Term != "" {
 		c.Env = append(c.Env, "TERM="+r.Term)
 	}
+
 	switch r.Kind {
 	case sessions.KindShell:
-		if c.Args = []string{"shell"}; r.ShellLine != "" {
+		c.Args = []string{"shell"}
+		if r.ShellLine != "" {
 			c.Args = append(c.Args, r.ShellLine)
 		}
 	case sessions.KindSFTP:
 		c.Args = []string{"sftp"}
 	case sessions.KindRead:
-		if c.Args = []string{"read", r.Path}; r.KeepLink {
+		c.Args = []string{"read", r.Path}
+		if r.KeepLink {
 			c.Args = []string{"read", "-link", r.Path}
 		}
 	case sessions.KindTop:
 		c.Args = []string{"top"}
 	case sessions.KindWrite:
-		if c.Args = []string{"write", r.Path}; r.KeepOwners {
+		c.Args = []string{"write", r.Path}
+		if r.KeepOwners {
 			c.Args = []string{"write", "-owners", r.Path}
 		} else if r.Changes {
 			c.Args = []string{"sync"}
 		}
 	}
+
 	return c
 }
 
@@ -164,6 +176,7 @@ func handleControl(data []byte, p cells.Process) {
 	if json.Unmarshal(data, &c) != nil {
 		return // from a newer brain
 	}
+
 	// Errors are ignored: the program may have just ended.
 	if c.Resize != nil {
 		_ = p.Resize(*c.Resize)

@@ -22,14 +22,17 @@ func (s *Server) checkConnections(ctx context.Context, link sessions.Conn) error
 	if !ok {
 		return errors.New("its containers have no network of their own")
 	}
+
 	return checker.CheckConnections(ctx, func(try func(map[string]netip.Prefix) app.ConnectionCheck) error {
 		if err := sessions.SendControl(link, sessions.Control{Opened: &sessions.Opened{}}); err != nil {
 			return err
 		}
+
 		var others map[string]netip.Prefix
 		if err := json.NewDecoder(sessions.ReadStream(link, sessions.ChanStdin)).Decode(&others); err != nil {
 			return err
 		}
+
 		result, err := json.Marshal(try(others))
 		if err == nil {
 			err = link.Send(sessions.ChanStdout, result)

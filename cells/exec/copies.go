@@ -16,6 +16,7 @@ type Copies interface {
 func (s *Server) syncVolumes(ctx context.Context, link sessions.Conn, order sessions.VolumeSync) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	go func() { cancel(waitUntilBroken(link)) }()
 	name, err := s.cfg.Copies.Sync(ctx, order, func(bytes int64) {
 		_ = sessions.SendControl(link, sessions.Control{Progress: bytes}) // a broken link ends ctx

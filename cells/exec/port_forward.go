@@ -30,10 +30,12 @@ type pendingConn struct {
 func (s *Server) dial(ctx context.Context, link sessions.Conn, w sessions.Pending) error {
 	start, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+
 	in, err := s.cfg.Runtime.NetNS(start, w.GUID)
 	if err != nil {
 		return err
 	}
+
 	conn, err := s.cfg.Network.Dial(start, in, w.Request.Host, w.Request.Port)
 	if err != nil {
 		return err
@@ -61,12 +63,14 @@ func proxyConn(link sessions.Conn, conn net.Conn) error {
 	if err := sessions.SendControl(link, sessions.Control{Opened: &sessions.Opened{}}); err != nil {
 		return err
 	}
+
 	var back sync.WaitGroup
 	back.Go(func() {
 		if !copyToConn(link, conn) {
 			conn.Close() // also ends the other direction
 		}
 	})
+
 	err := sessions.SendStream(link, sessions.ChanStdout, conn)
 	if err != nil {
 		conn.Close()
@@ -106,29 +110,36 @@ func copyToConn(link sessions.Conn, conn net.Conn) bool {
 func (s *Server) listen(ctx context.Context, link sessions.Conn, w sessions.Pending) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	in, err := s.cfg.Runtime.NetNS(ctx, w.GUID)
 	if err != nil {
 		return err
 	}
+
 	ln, err := s.cfg.Network.Listen(ctx, in, w.Request.Host, w.Request.Port)
 	if err != nil {
 		return fmt.Errorf("listen inside the instance: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
 	defer ln.Close()
+
 	go func() {
 		_ = waitUntilBroken(link)
 		cancel(io.EOF)
 	}()
+
 	go func() {
-		if _, err := s.cfg.Runtime.Wait(ctx, w.GUID); ctx.Err() == nil {
+		_, err := s.cfg.Runtime.Wait(ctx, w.GUID)
+		if ctx.Err() == nil {
 			cancel(errors.Join(errors.New("the instance has ended"), err))
 		}
 	}()
+
 	port := ln.Addr().(*net.TCPAddr).Port
 	if err := sessions.SendControl(link, sessions.Control{Opened: &sessions.Opened{Port: port}}); err != nil {
 		return err
 	}
+
 	for {
 		conn, err := ln.Accept()
 		if err != nil {

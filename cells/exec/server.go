@@ -121,6 +121,7 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) startPending(ctx context.Context, wanted []sessions.Pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, w := range wanted {
 		switch {
 		case s.sessions[w.ID]:
@@ -129,6 +130,7 @@ func (s *Server) startPending(ctx context.Context, wanted []sessions.Pending) {
 			s.cfg.Log.Warn("a session has to wait: too many are open", "app", w.App)
 			return
 		}
+
 		s.sessions[w.ID] = true
 		s.running.Go(func() {
 			s.serve(ctx, w)
@@ -147,6 +149,7 @@ func (s *Server) serve(life context.Context, w sessions.Pending) {
 		return
 	}
 	defer context.AfterFunc(life, link.Abort)()
+
 	end := s.handle(life, link, w)
 	if err := sessions.SendEnd(link, end); err != nil {
 		s.cfg.Log.Debug("can't report the end of a session", "app", w.App, "err", err)
@@ -166,6 +169,7 @@ func (s *Server) handle(ctx context.Context, link sessions.Conn, w sessions.Pend
 		}
 		defer done()
 	}
+
 	var err error
 	switch r := w.Request; r.Kind {
 	case sessions.KindDial:

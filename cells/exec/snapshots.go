@@ -17,6 +17,7 @@ type Snapshots interface {
 func (s *Server) orderSnapshots(ctx context.Context, link sessions.Conn, o sessions.SnapshotOrder) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	proceed := make(chan struct{})
 	go func() {
 		for ctx.Err() == nil {
@@ -30,6 +31,7 @@ func (s *Server) orderSnapshots(ctx context.Context, link sessions.Conn, o sessi
 			}
 		}
 	}()
+
 	answer, err := s.cfg.Snapshots.OrderSnapshots(ctx, o, func(ctx context.Context) error {
 		if err := link.Send(sessions.ChanStdout, nil); err != nil {
 			return err

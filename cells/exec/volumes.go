@@ -36,12 +36,14 @@ func (s *Server) measureVolume(ctx context.Context, link sessions.Conn, t app.Vo
 func (s *Server) sendVolume(ctx context.Context, link sessions.Conn, t app.VolumeTransfer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	r, w := io.Pipe()
 	go func() {
 		err := waitUntilBroken(link)
 		cancel()
 		r.CloseWithError(err)
 	}()
+
 	packed := make(chan struct{})
 	go func() {
 		defer close(packed)
@@ -50,6 +52,7 @@ func (s *Server) sendVolume(ctx context.Context, link sessions.Conn, t app.Volum
 		})
 		w.CloseWithError(err)
 	}()
+
 	err := sessions.SendStream(link, sessions.ChanStdout, r)
 	r.CloseWithError(err)
 	<-packed

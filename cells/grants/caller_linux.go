@@ -28,11 +28,13 @@ func callerOf(conn *net.UnixConn) (who caller, err error) {
 	if err != nil {
 		return who, err
 	}
+
 	controlErr := raw.Control(func(fd uintptr) {
 		var cred *unix.Ucred
 		if cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err != nil {
 			return
 		}
+
 		who.owner = owner{cred.Uid, cred.Gid}
 		groups := make([]uint32, 1<<16) // NGROUPS_MAX
 		size := uint32(4 * len(groups))
@@ -42,6 +44,7 @@ func callerOf(conn *net.UnixConn) (who caller, err error) {
 			err = errno
 			return
 		}
+
 		for _, g := range groups[:size/4] {
 			who.groups = append(who.groups, int(g))
 		}
@@ -60,6 +63,7 @@ func (who caller) act(override bool, do func() error) error {
 			done <- err
 			return
 		}
+
 		if err = who.assume(override); err == nil {
 			err = do()
 		}
@@ -82,10 +86,13 @@ func (who caller) assume(override bool) error {
 	if !override {
 		return nil
 	}
-	header, caps := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
+
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	caps := [2]unix.CapUserData{}
 	if err := unix.Capget(&header, &caps[0]); err != nil {
 		return err
 	}
+
 	caps[0].Effective |= 1 << unix.CAP_DAC_OVERRIDE
 	return unix.Capset(&header, &caps[0])
 }
@@ -109,6 +116,7 @@ func (who caller) find(from *os.File, name string) (f found, err error) {
 			return err
 		}
 		defer func() { at.Close() }()
+
 		reached := from.Name()
 		for _, element := range elements(reached, name) {
 			next, err := safefs.Handle(at, element, safefs.NoLinks)
@@ -118,12 +126,16 @@ func (who caller) find(from *os.File, name string) (f found, err error) {
 			if err != nil {
 				return err
 			}
+
 			at.Close()
-			at, reached = next, path.Join(reached, element)
+			at = next
+			reached = path.Join(reached, element)
 		}
+
 		if err := syscall.Fstat(int(at.Fd()), &f.stat); err != nil {
 			return err
 		}
+
 		f.writable = unix.Faccessat2(int(at.Fd()), "", unix.R_OK|unix.W_OK, unix.AT_EACCESS|unix.AT_EMPTY_PATH) == nil
 		fd, err := unix.FcntlInt(at.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 		f.File = os.NewFile(uintptr(fd), reached)

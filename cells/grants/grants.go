@@ -56,6 +56,7 @@ func (p places) check(dir, source string, owner uint32) error {
 		slices.ContainsFunc(strings.Split(source, "/"), func(name string) bool { return slices.Contains(keyDirs, name) }):
 		return fmt.Errorf("%s may have a user's keys or settings", source)
 	}
+
 	return nil
 }
 
@@ -79,7 +80,7 @@ func isPerson(uid uint32) bool { return uid >= 1000 && uid != 65534 && uid != ce
 // service such as a database, which the container needs as itself. The result is root only if the caller is root.
 func chooseOwner(caller, project, source owner) owner {
 	for _, o := range []owner{source, project} {
-		if isPerson(o.uid) || o.uid == 0 && caller.uid == 0 {
+		if isPerson(o.uid) || (o.uid == 0 && caller.uid == 0) {
 			if o.gid == 0 && caller.uid != 0 {
 				o.gid = caller.gid
 			}

@@ -35,14 +35,18 @@ func TestWhichPathsQualify(t *testing.T) {
 		{"/opt/tools", "/opt/tools", 0, "Lattice"},
 	} {
 		err := machine.check(c.dir, c.source, c.owner)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s in %s: got %v, want %q", c.source, c.dir, err, c.want)
 		}
 	}
 }
 
 func TestChooseOwner(t *testing.T) {
-	root, ann, bob, postgres := owner{}, owner{1000, 100}, owner{1001, 101}, owner{999, 999}
+	root := owner{}
+	ann := owner{1000, 100}
+	bob := owner{1001, 101}
+	postgres := owner{999, 999}
+
 	for _, c := range []struct{ caller, project, source, want owner }{
 		{root, root, root, root},
 		{root, root, ann, ann},

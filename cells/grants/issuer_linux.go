@@ -35,6 +35,7 @@ func (is *Issuer) issue(who caller, r app.GrantRequest) (app.Grant, error) {
 			return app.Grant{}, fmt.Errorf("%.200q is not a clean, absolute path", name)
 		}
 	}
+
 	machine := is.places()
 	if err := machine.check(r.Dir, r.Source, who.uid); err != nil {
 		return app.Grant{}, err
@@ -42,19 +43,23 @@ func (is *Issuer) issue(who caller, r app.GrantRequest) (app.Grant, error) {
 	if who.uid != 0 && !hardLinksProtected() { // the caller could bring in any file of other users
 		return app.Grant{}, errors.New("the cell's machine lets users link to each other's files (sysctl fs.protected_hardlinks is 0)")
 	}
+
 	dir, err := who.findFromRoot(r.Dir)
 	if err != nil {
 		return app.Grant{}, err
 	}
 	defer dir.Close()
+
 	if dir.Name() != r.Dir || dir.stat.Ino != r.Inode || !dir.isDir() {
 		return app.Grant{}, fmt.Errorf("%s is another directory for the cell than for you", r.Dir)
 	}
+
 	source, err := who.find(dir.File, r.Source)
 	if err != nil {
 		return app.Grant{}, err
 	}
 	defer source.Close()
+
 	for _, f := range []found{dir, source} {
 		switch {
 		case f.owner().uid == who.uid:
@@ -64,12 +69,14 @@ func (is *Issuer) issue(who caller, r app.GrantRequest) (app.Grant, error) {
 			return app.Grant{}, fmt.Errorf("%s is shared by several users", f.Name())
 		}
 	}
+
 	if !source.isDir() && source.stat.Mode&unix.S_IFMT != unix.S_IFREG {
 		return app.Grant{}, fmt.Errorf("%s is neither a file nor a directory", source.Name())
 	}
 	if !is.CanMapOwners(source.File) {
 		return app.Grant{}, fmt.Errorf("the file system of %s has no ID-mapped mounts", source.Name())
 	}
+
 	o := chooseOwner(who.owner, dir.owner(), source.owner())
 	g := app.Grant{Dir: r.Dir, UID: o.uid, GID: o.gid, File: !source.isDir()}
 	g.Proof, err = is.proof(r.Project, app.Volume{Source: r.Source, ReadOnly: r.ReadOnly, Grant: g}, dir.File)
@@ -96,17 +103,20 @@ func (is *Issuer) Open(project string, v app.Volume) (*os.File, error) {
 	if !path.IsAbs(g.Dir) {
 		return nil, invalid
 	}
+
 	dir, err := safefs.Follow(g.Dir, func(string, fs.FileInfo) error { return invalid })
 	if err != nil {
 		return nil, invalid
 	}
 	defer dir.Close()
+
 	if want, err := is.proof(project, v, dir); err != nil || subtle.ConstantTimeCompare([]byte(want), []byte(g.Proof)) != 1 {
 		return nil, invalid
 	}
 	if err := is.places().check(g.Dir, v.Source, g.UID); err != nil { // it may have become a home
 		return nil, err
 	}
+
 	source, err := openOrCreate(dir, v)
 	if errors.Is(err, unix.ELOOP) {
 		return nil, errors.New("it has been replaced by a symbolic link, or a directory on the way has: check it, and run 'ltc compose up'")
@@ -114,7 +124,7 @@ func (is *Issuer) Open(project string, v app.Volume) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if info, err := source.Stat(); err != nil || info.IsDir() == g.File || !info.IsDir() && !info.Mode().IsRegular() {
+	if info, err := source.Stat(); err != nil || info.IsDir() == g.File || (!info.IsDir() && !info.Mode().IsRegular()) {
 		return nil, errors.Join(errors.New("it has been replaced by another kind of file: run 'ltc compose up'"), err, source.Close())
 	}
 	if !v.ReadOnly {
@@ -137,6 +147,7 @@ func openOrCreate(dir *os.File, v app.Volume) (*os.File, error) {
 		}
 		parent.Close()
 	}
+
 	return at, err
 }
 
@@ -171,7 +182,8 @@ func (f found) isDir() bool { return f.stat.Mode&unix.S_IFMT == unix.S_IFDIR }
 
 // owner returns whom the file belonged to before containers had it.
 func (f found) owner() owner {
-	value, o := make([]byte, 32), owner{}
+	value := make([]byte, 32)
+	o := owner{}
 	if n, err := unix.Getxattr(procPath(f.File), ownerAttribute, value); err == nil && f.stat.Uid != 0 { // root may have taken it back
 		if _, err := fmt.Sscanf(string(value[:n]), "%d:%d", &o.uid, &o.gid); err == nil {
 			return o
@@ -192,10 +204,12 @@ func (is *Issuer) places() (p places) {
 		defer f.Close()
 		return append(all, f.Name())
 	}
+
 	users, _ := user.ParsePasswdFile("/etc/passwd") // homes that aren't listed here are in /home
 	for _, u := range users {
 		p.homes = resolve(p.homes, u.Home)
 	}
+
 	for _, name := range is.Own {
 		p.own = resolve(p.own, name)
 	}

@@ -25,6 +25,7 @@ func newProject(t *testing.T) (is *Issuer, dir string) {
 	if os.Getuid() != 0 || !hardLinksProtected() {
 		t.Skip("needs root and fs.protected_hardlinks")
 	}
+
 	top := t.TempDir()
 	key, err := keyfile.Open(filepath.Join(top, "key"))
 	dir = filepath.Join(top, "shop")
@@ -66,15 +67,19 @@ func TestCallersGetOnlyWhatTheyCanWriteTo(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", source, err, want)
 		}
 	}
+
 	other := request(t, dir, "/data")
-	if other.Inode++; errorOf(is.issue(ann, other)) == nil {
+	other.Inode++
+	if errorOf(is.issue(ann, other)) == nil {
 		t.Error("a directory that the caller sees differently was granted")
 	}
+
 	bob := caller{owner: owner{4400, 4400}}
 	must(t, os.Chmod(dir, 0o775), os.Chmod(dir+"/data", 0o775))
 	if errorOf(is.issue(bob, request(t, dir, "/data"))) == nil {
 		t.Error("a user who can only read got a grant")
 	}
+
 	bob.groups = []int{4321}
 	if v := granted(t, is, bob, request(t, dir, "/data")); v.Grant.UID != 4321 {
 		t.Errorf("a member of its group got %+v, want the owner", v.Grant)
@@ -102,6 +107,7 @@ func TestAGrantIsOnlyValidAsItWasIssued(t *testing.T) {
 	valid := granted(t, is, ann, r)
 	f, err := is.Open("shop", valid)
 	must(t, err, f.Close())
+
 	for name, forge := range map[string]func(*app.Volume){
 		"source":    func(v *app.Volume) { v.Source = dir },
 		"writable":  func(v *app.Volume) { v.ReadOnly = false },
@@ -111,10 +117,12 @@ func TestAGrantIsOnlyValidAsItWasIssued(t *testing.T) {
 		"proof":     func(v *app.Volume) { v.Grant.Proof = "" },
 	} {
 		v := valid
-		if forge(&v); errorOf(is.Open("shop", v)) == nil {
+		forge(&v)
+		if errorOf(is.Open("shop", v)) == nil {
 			t.Errorf("it is valid with another %s", name)
 		}
 	}
+
 	otherCell, _ := newProject(t)
 	if errorOf(is.Open("blog", valid)) == nil || errorOf(otherCell.Open("shop", valid)) == nil {
 		t.Error("it is valid in another project or on another cell")
@@ -150,14 +158,18 @@ func TestTheOwnerStaysWhenAContainerChangesIt(t *testing.T) {
 	f, err := is.Open("shop", before)
 	must(t, err, f.Close())
 	var st syscall.Stat_t
-	if must(t, syscall.Stat(r.Source, &st)); st.Uid != 4321 || st.Gid != 4321 {
+	must(t, syscall.Stat(r.Source, &st))
+	if st.Uid != 4321 || st.Gid != 4321 {
 		t.Errorf("the new directory belongs to %d:%d", st.Uid, st.Gid)
 	}
+
 	must(t, os.Chown(r.Source, 1001, 1001), os.Chmod(r.Source, 0o700))
 	if after := granted(t, is, ann, r); after != before {
 		t.Errorf("got %+v, want %+v", after, before)
 	}
-	if must(t, os.Chown(r.Source, 0, 0)); errorOf(is.issue(ann, r)) == nil {
+
+	must(t, os.Chown(r.Source, 0, 0))
+	if errorOf(is.issue(ann, r)) == nil {
 		t.Error("it is granted although root has taken it")
 	}
 }
@@ -168,12 +180,15 @@ func TestTheSocketAnswersEachRequest(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- is.Serve(ctx, slog.New(slog.DiscardHandler)) }()
 	defer func() { cancel(); <-done }()
+
 	conn, err := net.Dial("unix", is.Socket())
 	for start := time.Now(); err != nil && time.Since(start) < time.Minute; time.Sleep(time.Millisecond) {
 		conn, err = net.Dial("unix", is.Socket())
 	}
+
 	must(t, err)
 	defer conn.Close()
+
 	for source, wantGrant := range map[string]bool{"/data": true, "/.ssh": false} {
 		var r app.GrantResponse
 		must(t, json.NewEncoder(conn).Encode(request(t, dir, source)), json.NewDecoder(conn).Decode(&r))
@@ -186,7 +201,8 @@ func TestTheSocketAnswersEachRequest(t *testing.T) {
 func FuzzCheck(f *testing.F) {
 	f.Add("/home/ann", "/home/ann/.config/x")
 	f.Fuzz(func(t *testing.T, dir, source string) {
-		dir, source = filepath.Join("/", dir), filepath.Join("/", source)
+		dir = filepath.Join("/", dir)
+		source = filepath.Join("/", source)
 		if (places{}).check(dir, source, 0) == nil && (!strings.HasPrefix(source+"/", dir+"/") || strings.HasPrefix(source+"/", "/etc/")) {
 			t.Errorf("%q in %q qualifies", source, dir)
 		}

@@ -32,35 +32,42 @@ func (is *Issuer) Serve(ctx context.Context, log *slog.Logger) error {
 		return nil
 	}
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
+
 	var mu sync.Mutex
 	open := map[uint32]int{} // connections by user
 	count := func(uid uint32, change int) int {
 		mu.Lock()
 		defer mu.Unlock()
-		if open[uid] += change; open[uid] == 0 {
+		open[uid] += change
+		if open[uid] == 0 {
 			delete(open, uid)
 		}
 		return open[uid]
 	}
+
 	for ctx.Err() == nil {
 		conn, err := ln.AcceptUnix()
 		if err != nil {
 			time.Sleep(10 * time.Millisecond) // such as too many open files
 			continue
 		}
+
 		go func() { // not awaited: a user's own file system can make it hang
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 			who, err := callerOf(conn)
 			if err != nil {
 				return
 			}
 			defer count(who.uid, -1)
+
 			if count(who.uid, 1) <= maxConnections {
 				is.answer(conn, who)
 			}
 		}()
 	}
+
 	return nil
 }
 
@@ -72,6 +79,7 @@ func (is *Issuer) answer(conn net.Conn, who caller) {
 		if in.Decode(&r) != nil {
 			return
 		}
+
 		g, err := is.issue(who, r)
 		response := app.GrantResponse{Grant: g}
 		if err != nil {

@@ -48,11 +48,13 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 	if err != nil {
 		return out, err
 	}
+
 	order, err := buildcontext.Receive(ctx, workspace, owner)
 	if err != nil {
 		return out, err
 	}
 	defer func() { buildcontext.PrintEnd(order.Build, err) }()
+
 	order.Args = buildpackVariables(order, os.Getenv("VCAP_SERVICES"))
 	if _, err := os.Stat(creator); err != nil {
 		return out, fmt.Errorf("image %s is not a builder: it has no %s", order.Builder, creator)
@@ -60,12 +62,14 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 	if err := forwardRegistry(ctx); err != nil {
 		return out, err
 	}
+
 	var vcap *vcapBuild
 	if order.CloudFoundry {
 		if vcap, err = prepareVCAP(&order, owner); err != nil {
 			return out, err
 		}
 	}
+
 	args, err := creatorArgs(order.Build)
 	if err == nil {
 		err = writeLifecycleFiles(order.Build, owner)
@@ -73,17 +77,23 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 	if err != nil {
 		return out, err
 	}
-	before, tail := buildcontext.OOMKills(), &lastLines{}
+
+	before := buildcontext.OOMKills()
+	tail := &lastLines{}
 	cmd := exec.CommandContext(ctx, creator, args...)
 	cmd.Env = append(os.Environ(), "CNB_REGISTRY_AUTH="+registryCredentials(order.Token))
 	if os.Getenv("CNB_PLATFORM_API") == "" {
 		cmd.Env = append(cmd.Env, "CNB_PLATFORM_API="+platformAPI)
 	}
-	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, tail), io.MultiWriter(os.Stderr, tail)
+	cmd.Stdout = io.MultiWriter(os.Stdout, tail)
+	cmd.Stderr = io.MultiWriter(os.Stderr, tail)
 	moreMemory := "--memory-mb"
 	if order.CloudFoundry {
-		cmd.Stdout, cmd.Stderr, moreMemory = &plainWriter{to: cmd.Stdout}, &plainWriter{to: cmd.Stderr}, "cf push -m"
+		cmd.Stdout = &plainWriter{to: cmd.Stdout}
+		cmd.Stderr = &plainWriter{to: cmd.Stderr}
+		moreMemory = "cf push -m"
 	}
+
 	if err := cmd.Run(); err != nil {
 		if buildcontext.OOMKills() > before {
 			return out, fmt.Errorf("a buildpack was killed because the build exceeded its memory limit of %d MiB: increase it with %s",
@@ -91,6 +101,7 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 		}
 		return out, explainExit(err, tail)
 	}
+
 	digest, err := builtDigest()
 	if err == nil && vcap != nil {
 		return vcap.finish(ctx, digest)
@@ -123,12 +134,14 @@ func creatorArgs(b app.Build) ([]string, error) {
 	if b.CloudFoundry {
 		dir = vcap.VCAPAppDir
 	}
+
 	args := []string{"-app=" + dir, "-layers=/layers", "-platform=/platform", "-report=/layers/report.toml", "-cache-image=" +
 		localRegistry + "/" + repo + ":" + cacheTag + cacheSuffix(runtime.GOARCH)}
 	run, err := runImage()
 	if err != nil {
 		return nil, err
 	}
+
 	if run != "" {
 		args = append(args, "-run-image="+localRegistry+"/"+registryPath(run))
 	}
@@ -156,11 +169,13 @@ func writeLifecycleFiles(b app.Build, o buildcontext.Owner) error {
 			return err
 		}
 	}
+
 	for name, value := range b.Args {
 		if err := writeVariable(name, value); err != nil {
 			return err
 		}
 	}
+
 	if len(b.Buildpacks) > 0 {
 		text, err := orderFile("/cnb/buildpacks", b.Buildpacks)
 		if err == nil {
@@ -189,6 +204,7 @@ func runImage() (string, error) {
 			return string(m[1]), nil
 		}
 	}
+
 	return "", nil
 }
 
@@ -198,8 +214,9 @@ func registryPath(image string) string {
 	if own, ok := strings.CutPrefix(image, app.ClusterImagePrefix); ok {
 		return own
 	}
+
 	host, rest, ok := strings.Cut(image, "/")
-	if !ok || !strings.ContainsAny(host, ".:") && host != "localhost" {
+	if !ok || (!strings.ContainsAny(host, ".:") && host != "localhost") {
 		host, rest = "docker.io", image
 	}
 	if host == "index.docker.io" || host == "registry-1.docker.io" {
@@ -218,6 +235,7 @@ func forwardRegistry(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("forward the registry to the lifecycle: %w", err)
 	}
+
 	context.AfterFunc(ctx, func() { ln.Close() })
 	go func() {
 		for {
@@ -240,6 +258,7 @@ func proxyConn(conn net.Conn) {
 		return
 	}
 	defer to.Close()
+
 	go func() {
 		_, _ = io.Copy(to, conn) // the lifecycle reports broken connections
 		to.(*net.UnixConn).CloseWrite()
@@ -268,6 +287,7 @@ func explainExit(err error, tail *lastLines) error {
 	if !errors.As(err, &exit) {
 		return fmt.Errorf("run the lifecycle: %w", err)
 	}
+
 	why := fmt.Sprintf("the lifecycle failed with exit code %d", exit.ExitCode())
 	switch code := exit.ExitCode(); {
 	case code == 20:

@@ -18,6 +18,7 @@ func TestRegistryPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := registryPath(image)
 		if i := strings.LastIndexByte(got, ':'); i > strings.LastIndexByte(got, '/') {
 			got = got[:i]
@@ -35,6 +36,7 @@ func TestOrderFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for packs, want := range map[string]string{
 		"a/one b@2": "[[order]]\n[[order.group]]\nid = \"a/one\"\nversion = \"1.0\"\n[[order.group]]\nid = \"b\"\nversion = \"2\"\n",
 		"b":         "!2 versions of buildpack b: choose one with b@VERSION",

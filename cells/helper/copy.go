@@ -19,6 +19,7 @@ func runCopy(from, to, owner string) error {
 	if _, err := fmt.Sscanf(owner, "%d:%d", &uid, &gid); err != nil {
 		return errUsage
 	}
+
 	source, err1 := safefs.Open(from)
 	target, err2 := safefs.Open(to)
 	if err := errors.Join(err1, err2); err != nil {
@@ -27,6 +28,7 @@ func runCopy(from, to, owner string) error {
 	if empty, err := target.IsEmpty(); err != nil || !empty {
 		return errors.Join(errors.New("the volume isn't empty"), err)
 	}
+
 	ctx := context.Background()
 	if err := exact.New(source, target).Finish(ctx); err != nil {
 		return err
@@ -34,6 +36,7 @@ func runCopy(from, to, owner string) error {
 	if err := exact.Compare(ctx, source, target, exact.Content); err != nil {
 		return err
 	}
+
 	give := func(e safefs.Entry, name string) error {
 		st := e.Sys().(*syscall.Stat_t)
 		u, g := -1, -1
@@ -51,10 +54,12 @@ func runCopy(from, to, owner string) error {
 		}
 		return e.Dir.Chmod(name, e.Mode()) // chown has cleared those bits
 	}
+
 	top, err := target.Lstat(".")
 	if err != nil {
 		return err
 	}
+
 	err = target.Walk(func(e safefs.Entry) error { return give(e, e.Name()) })
 	return errors.Join(err, give(safefs.Entry{FileInfo: top, Dir: target}, "."), safefs.SyncFS(to))
 }

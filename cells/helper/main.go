@@ -47,10 +47,12 @@ func main() {
 	if len(os.Args) == 2 && os.Args[1] == "buildpacks" {
 		os.Exit(buildpacksMain())
 	}
+
 	err := run(os.Args[1:])
 	if err == nil {
 		return
 	}
+
 	fmt.Fprintln(os.Stderr, err)
 	var none *notFoundError
 	switch {
@@ -93,6 +95,7 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "sftp":
 		return serveFiles()
 	}
+
 	return errUsage
 }
 
@@ -113,6 +116,7 @@ func serveFiles() error {
 	if home := os.Getenv("HOME"); home != "" {
 		opts = append(opts, sftp.WithServerWorkingDirectory(home))
 	}
+
 	s, err := sftp.NewServer(stdio{}, opts...)
 	if err != nil {
 		return err

@@ -33,6 +33,7 @@ func runMirror(from, to, owner, only string) error {
 	if _, err := fmt.Sscanf(owner, "%d:%d", &m.uid, &m.gid); err != nil {
 		return errUsage
 	}
+
 	before, err := os.ReadDir(to)
 	if err == nil {
 		err = m.directory(".")
@@ -56,8 +57,10 @@ func (m mirror) directory(dir string) error {
 	}
 	if m.only != "" && dir == "." {
 		other := func(e fs.DirEntry) bool { return e.Name() != m.only }
-		have, want = slices.DeleteFunc(have, other), slices.DeleteFunc(want, other)
+		have = slices.DeleteFunc(have, other)
+		want = slices.DeleteFunc(want, other)
 	}
+
 	for _, e := range have {
 		name := filepath.Join(dir, e.Name())
 		if isSpecial(e) || name == ".git" || strings.HasPrefix(name, asidePrefix) || m.equal(name) {
@@ -70,10 +73,12 @@ func (m mirror) directory(dir string) error {
 			return err
 		}
 	}
+
 	for _, e := range want {
 		if isSpecial(e) {
 			continue
 		}
+
 		name := filepath.Join(dir, e.Name())
 		_, err := os.Lstat(filepath.Join(m.to, name))
 		switch {
@@ -86,6 +91,7 @@ func (m mirror) directory(dir string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -99,7 +105,8 @@ func (m mirror) equal(name string) bool {
 
 // copy copies what only from has.
 func (m mirror) copy(name string, kind fs.FileMode) (err error) {
-	from, to := filepath.Join(m.from, name), filepath.Join(m.to, name)
+	from := filepath.Join(m.from, name)
+	to := filepath.Join(m.to, name)
 	switch kind {
 	case fs.ModeDir:
 		if err = os.Mkdir(to, 0o700); err == nil {
@@ -124,10 +131,12 @@ func copyContent(from, to string) error {
 		return err
 	}
 	defer in.Close()
+
 	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
+
 	_, err = io.Copy(out, in)
 	return errors.Join(err, out.Close())
 }
@@ -137,13 +146,16 @@ func (m mirror) copyAttributes(name string) error {
 	if err != nil {
 		return err
 	}
-	st, to := info.Sys().(*syscall.Stat_t), filepath.Join(m.to, name)
+
+	st := info.Sys().(*syscall.Stat_t)
+	to := filepath.Join(m.to, name)
 	id := func(id, root uint32) int {
 		if id == root {
 			return 0
 		}
 		return int(id)
 	}
+
 	if err := os.Lchown(to, id(st.Uid, m.uid), id(st.Gid, m.gid)); err != nil || info.Mode()&fs.ModeSymlink != 0 {
 		return err
 	}

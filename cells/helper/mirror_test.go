@@ -20,14 +20,17 @@ func TestMirrorLosesNothing(t *testing.T) {
 			}
 		}
 	}
+
 	run := func() error { return runMirror(from, to, "4321:4321", "") }
 	if err := errors.Join(os.Symlink("same", from+"/link"), run(), run()); err != nil {
 		t.Fatal(err)
 	}
+
 	aside, _ := filepath.Glob(filepath.Join(to, asidePrefix+"*"))
 	if len(aside) != 1 {
 		t.Fatalf("got %q, want one directory of files that were in the way", aside)
 	}
+
 	for dir, files := range map[string]map[string]string{
 		to:       {"same": "1", "link": "1", "db/changed": "new", "db/added": "2", "kind/file": "3", "deleted": "", ".git/HEAD": "6"},
 		aside[0]: {"same": "", "db/changed": "old", "deleted": "4", "kind": "5"},

@@ -30,9 +30,11 @@ func orderFile(dir string, packs []string) (string, error) {
 		}
 		group += entry
 	}
+
 	if !slices.Contains(packs, buildpacks.DetectedBuildpacks) {
 		return group, nil
 	}
+
 	own, err := os.ReadFile(filepath.Join(dir, "..", "order.toml"))
 	if err == nil && !orderHeader.Match(own) {
 		err = errors.New("the builder's order.toml has no [[order]] tables: name all buildpacks of the app")
@@ -51,6 +53,7 @@ func orderEntry(dir, pack string) (string, error) {
 			return "", err
 		}
 	}
+
 	entries, err := os.ReadDir(filepath.Join(dir, strings.ReplaceAll(id, "/", "_")))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && optional:
@@ -65,6 +68,7 @@ func orderEntry(dir, pack string) (string, error) {
 	case version == "":
 		version = entries[0].Name()
 	}
+
 	entry := fmt.Sprintf("[[order.group]]\nid = %q\nversion = %q\n", id, version)
 	if optional {
 		entry += "optional = true\n"
@@ -80,6 +84,7 @@ func findAptBuildpack(dir string) (id string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	for _, e := range entries {
 		if aptName.MatchString(e.Name()) {
 			return strings.ReplaceAll(e.Name(), "_", "/"), nil // IDs have no underscores

@@ -15,20 +15,23 @@ func TestSpecialFormsInAnOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	entry := func(id string) string { return "[[order.group]]\nid = \"" + id + "\"\nversion = \"1\"\n" }
 	want := func(packs, text string) {
 		t.Helper()
 		got, err := orderFile(dir, strings.Fields(packs))
-		if err != nil && !strings.Contains(err.Error(), text) || err == nil && got != text {
+		if (err != nil && !strings.Contains(err.Error(), text)) || (err == nil && got != text) {
 			t.Errorf("%s: got %q, %v; want %q", packs, got, err, text)
 		}
 	}
+
 	add("a_adapt")
 	want("a/adapt? missing?", "[[order]]\n"+entry("a/adapt")+"optional = true\n")
 	want("*/apt a/adapt", "no buildpack for apt.yml. Add paketo-buildpacks/apt")
 	add("fagiani_apt")
 	first := "[[order]]\n" + entry("fagiani/apt")
 	want("*/apt a/adapt", first+entry("a/adapt"))
+
 	for own, text := range map[string]string{
 		"[[order]]\n" + entry("x") + "  [[order]] # y\n" + entry("y"): first + entry("x") + first + entry("y"),
 		"order = []\n": "name all buildpacks",

@@ -43,6 +43,7 @@ func shell(line string, isLine bool) error {
 	case os.Getenv("HOME") == vcap.VCAPAppDir: // a login shell would run the app's .profile again
 		return execProgram(path, []string{filepath.Base(path)}, env)
 	}
+
 	return execProgram(path, []string{"-" + filepath.Base(path)}, env) // the dash makes it a login shell
 }
 
@@ -75,6 +76,7 @@ func runWithoutShell(line string, env []string) error {
 	if len(args) == 0 {
 		return nil
 	}
+
 	path, err := exec.LookPath(args[0])
 	if err != nil {
 		return &notFoundError{fmt.Sprintf("%s: not found (this image has no shell, so only its own programs can be run)", args[0])}
@@ -90,8 +92,10 @@ func runWithoutShell(line string, env []string) error {
 func splitWords(line string) ([]string, error) {
 	var all []string
 	var word strings.Builder
-	started, quote := false, rune(0)
+	started := false
+	quote := rune(0)
 	runes := []rune(line)
+
 	for i := 0; i < len(runes); i++ {
 		switch r := runes[i]; {
 		case r == '\\' && quote != '\'' && i+1 < len(runes):
@@ -103,7 +107,8 @@ func splitWords(line string) ([]string, error) {
 		case quote != 0:
 			word.WriteRune(r)
 		case r == '\'' || r == '"':
-			quote, started = r, true
+			quote = r
+			started = true
 		case strings.ContainsRune(" \t\n", r):
 			if started {
 				all = append(all, word.String())
@@ -136,6 +141,7 @@ func lookupAccount(uid int) account {
 		return account{}
 	}
 	defer f.Close()
+
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		p := strings.Split(lines.Text(), ":")
 		if len(p) >= 7 && p[2] == strconv.Itoa(uid) {

@@ -22,6 +22,7 @@ func buildpackVariables(order app.BuilderConfig, services string) map[string]str
 			all["DATABASE_URL"] = url
 		}
 	}
+
 	maps.Copy(all, order.Args)
 	if order.CloudFoundry {
 		all["MEMORY_LIMIT"] = fmt.Sprintf("%dm", order.MemoryMB)
@@ -57,9 +58,11 @@ func (w *plainWriter) Write(p []byte) (int, error) {
 		case w.seen > 1 && b >= '@' && b <= '~':
 			w.seen = 0
 		default:
-			text, w.seen = append(text, b), 0
+			text = append(text, b)
+			w.seen = 0
 		}
 	}
+
 	_, err := w.to.Write(text)
 	return len(p), err
 }

@@ -15,10 +15,12 @@ func TestTop(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = child.Process.Kill(); _ = child.Wait() }()
+
 	var out strings.Builder
 	if err := top(&out); err != nil {
 		t.Fatal(err)
 	}
+
 	want := fmt.Sprintf(`(?m)^\S+\t%d\t%d\t\d+\t\d\d:\d\d\t\S+\t00:00:00\t(sleep 1234|\[.*\])$`, child.Process.Pid, os.Getpid())
 	if !regexp.MustCompile(want).MatchString(out.String()) {
 		t.Errorf("no line matches %s in:\n%s", want, &out)

@@ -48,6 +48,7 @@ func prepareVCAP(order *app.BuilderConfig, owner buildcontext.Owner) (*vcapBuild
 	for _, name := range []string{"IP", "INTERNAL_IP", "ADDR", "PORT", "PORTS"} {
 		env["CF_INSTANCE_"+name] = os.Getenv("CF_INSTANCE_" + name)
 	}
+
 	maps.Copy(env, order.Args)
 	order.Args = env
 	err := moveAndLink(workspace, vcap.VCAPAppDir)
@@ -57,6 +58,7 @@ func prepareVCAP(order *app.BuilderConfig, owner buildcontext.Owner) (*vcapBuild
 	if err != nil {
 		return nil, fmt.Errorf("move the source to %s: %w", vcap.VCAPAppDir, err)
 	}
+
 	text, _ := os.ReadFile(filepath.Join(vcap.VCAPAppDir, "Procfile")) // most apps have none
 	return &vcapBuild{*order, owner, procfile.Commands(string(text))["web"]}, nil
 }
@@ -68,11 +70,13 @@ func moveAndLink(from, to string) error {
 	if err := errors.Join(err, os.MkdirAll(to, 0o755)); err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
 			return err
 		}
 	}
+
 	if err := os.Remove(from); err != nil {
 		return err
 	}
@@ -85,15 +89,18 @@ func (b *vcapBuild) finish(ctx context.Context, digest string) (out app.BuildRes
 	if err != nil {
 		return out, err
 	}
+
 	profiles, _ := filepath.Glob(vcap.VCAPAppDir + "/.profile*") // the pattern is valid
 	metadata, commands, err := adaptProcesses(metadata, b.web, len(profiles) > 0)
 	if err != nil {
 		return out, fmt.Errorf("read the processes of the buildpacks: %w", err)
 	}
+
 	tag, err := name.NewTag(localRegistry + "/" + strings.TrimPrefix(b.order.Image, app.ClusterImagePrefix))
 	if err != nil {
 		return out, err
 	}
+
 	options := []remote.Option{remote.WithContext(ctx), remote.WithAuth(&authn.Basic{Username: "build", Password: b.order.Token})}
 	img, err := remote.Image(tag.Digest(digest), options...)
 	if err == nil {
@@ -105,6 +112,7 @@ func (b *vcapBuild) finish(ctx context.Context, digest string) (out app.BuildRes
 	if err != nil {
 		return out, fmt.Errorf("add %s to the image: %w", vcap.VCAPHome, err)
 	}
+
 	sum, err := img.Digest()
 	return app.BuildResult{Image: b.order.Image, Digest: sum.String(), Processes: commands}, err
 }
@@ -118,12 +126,15 @@ func vcapImage(img v1.Image, owner buildcontext.Owner, metadata []byte, hasWeb b
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
 	}
+
 	c := config.Config
-	c.User, c.Env = fmt.Sprintf("%d:%d", owner.UID, owner.GID), slices.Clone(c.Env)
+	c.User = fmt.Sprintf("%d:%d", owner.UID, owner.GID)
+	c.Env = slices.Clone(c.Env)
 	for _, variable := range vcap.Env() {
 		prefix := variable[:strings.IndexByte(variable, '=')+1]
 		c.Env = append(slices.DeleteFunc(c.Env, func(v string) bool { return strings.HasPrefix(v, prefix) }), variable)
 	}
+
 	if hasWeb { // also if a buildpack has made another process the default
 		c.Entrypoint = []string{webProcess}
 	}
@@ -131,6 +142,7 @@ func vcapImage(img v1.Image, owner buildcontext.Owner, metadata []byte, hasWeb b
 	if kind == types.OCIManifestSchema1 {
 		layerType = types.OCILayer
 	}
+
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil }
 	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(layerType))
 	if err == nil {
@@ -150,17 +162,21 @@ func vcapLayer(owner buildcontext.Owner, metadata []byte, hasWeb bool) ([]byte, 
 		{Name: vcap.VCAPTmpDir, Typeflag: tar.TypeDir, Mode: 0o1777},
 		{Name: workspace, Typeflag: tar.TypeSymlink, Mode: 0o777, Linkname: vcap.VCAPAppDir},
 	}
+
 	if hasWeb {
 		headers = append(headers, tar.Header{Name: webProcess, Typeflag: tar.TypeSymlink, Mode: 0o777, Linkname: "/cnb/lifecycle/launcher"})
 	}
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	for _, h := range append(headers, tar.Header{Name: metadataFile, Typeflag: tar.TypeReg, Mode: 0o644, Size: int64(len(metadata))}) {
-		h.Name, h.Uid, h.Gid = h.Name[1:], owner.UID, owner.GID
+		h.Name = h.Name[1:]
+		h.Uid = owner.UID
+		h.Gid = owner.GID
 		if err := w.WriteHeader(&h); err != nil {
 			return nil, err
 		}
 	}
+
 	_, err := w.Write(metadata)
 	err = errors.Join(err, w.Close())
 	return out.Bytes(), err

@@ -47,6 +47,7 @@ func (p cnbProcess) text() string {
 	case len(p.Args) > 0: // variables are expanded, but each stays one word
 		line = `"` + strings.Join(append([]string{line}, p.Args...), `" "`) + `"`
 	}
+
 	if dir := cmp.Or(p.Dir, vcap.VCAPAppDir); dir != vcap.VCAPAppDir {
 		if p.Direct {
 			line = "exec " + line
@@ -66,23 +67,29 @@ func adaptProcesses(metadata []byte, web string, hasProfile bool) ([]byte, map[s
 	if err := cmp.Or(toml.Unmarshal(metadata, &all), toml.Unmarshal(metadata, &known)); err != nil {
 		return nil, nil, err
 	}
+
 	isWeb := func(p cnbProcess) bool { return p.Type == "web" }
 	list := known.Processes
 	if i := slices.IndexFunc(list, isWeb); web != "" && (i < 0 || !strings.HasSuffix(list[i].Buildpack, "/procfile")) {
 		list = append(slices.DeleteFunc(list, isWeb), cnbProcess{Type: "web", Command: words{web}})
 	}
+
 	commands, room := map[string]string{}, app.MaxResultBytes/8 // it may grow sixfold when encoded as JSON
 	for i, p := range list {
 		text := p.text()
 		if size := len(p.Type) + len(text); size <= room {
-			commands[p.Type], room = text, room-size
+			commands[p.Type] = text
+			room = room - size
 		} else if room >= len(p.Type)*2+len(processDir) {
-			commands[p.Type], room = processDir+p.Type, room-len(p.Type)*2-len(processDir)
+			commands[p.Type] = processDir + p.Type
+			room = room - len(p.Type)*2 - len(processDir)
 		}
+
 		if hasProfile || p.Buildpack == "" { // the launcher would skip .profile.d, and for a direct process .profile, too
 			list[i] = cnbProcess{Type: p.Type, Command: append(vcap.ProfileShell(), text), Direct: true, Buildpack: p.Buildpack}
 		}
 	}
+
 	all["processes"] = list
 	out, err := toml.Marshal(all)
 	return out, commands, err

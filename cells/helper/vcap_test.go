@@ -63,9 +63,10 @@ func TestAdaptProcesses(t *testing.T) {
 		if want := map[string]string{"web": c.web, "worker": "work > $LOG", "clock": `"tick" "$EVERY s"`}; !maps.Equal(commands, want) {
 			t.Errorf("%s: got %q, want %q", name, commands, want)
 		}
+
 		for _, p := range got.Processes {
 			inShell := p.Direct && slices.Equal(p.Command[:len(p.Command)-1], vcap.ProfileShell())
-			if inShell != slices.Contains(c.inShell, p.Type) || !inShell && p.text() != commands[p.Type] {
+			if inShell != slices.Contains(c.inShell, p.Type) || (!inShell && p.text() != commands[p.Type]) {
 				t.Errorf("%s: got %+v", name, p)
 			}
 		}

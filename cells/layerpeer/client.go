@@ -57,12 +57,14 @@ func (c *Client) RoundTrip(req *http.Request) (*http.Response, error) {
 	if m == nil || req.Method != http.MethodGet || req.Header.Get("Range") != "" || !c.firstRequest(m[1]) {
 		return c.Brain.RoundTrip(req)
 	}
+
 	ask := req.Clone(req.Context())
 	ask.Header.Set(app.LayerPeersHeader, "take")
 	resp, err := c.Brain.RoundTrip(ask)
 	if err != nil || resp.StatusCode != http.StatusSeeOther {
 		return resp, err
 	}
+
 	places := strings.Split(resp.Header.Get(app.LayerPeersHeader), ",")
 	resp.Body.Close()
 	for _, place := range places[:min(maxPeers, len(places))] {
@@ -77,6 +79,7 @@ func (c *Client) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		c.log.Debug("can't download a layer from another cell", "addr", place, "err", err)
 	}
+
 	return c.Brain.RoundTrip(req)
 }
 
@@ -84,6 +87,7 @@ func (c *Client) RoundTrip(req *http.Request) (*http.Response, error) {
 func (c *Client) firstRequest(digest string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	now := time.Now()
 	if now.Sub(c.requested[digest]) < peerRetryDelay {
 		return false
@@ -103,6 +107,7 @@ func (c *Client) fetchFromPeer(ctx context.Context, place, digest string) (*http
 		cancel()
 		return nil, err
 	}
+
 	resp, err := c.peers.RoundTrip(req)
 	if err == nil && (resp.StatusCode != http.StatusOK || resp.ContentLength < 0) {
 		resp.Body.Close()
@@ -112,6 +117,7 @@ func (c *Client) fetchFromPeer(ctx context.Context, place, digest string) (*http
 		cancel()
 		return nil, err
 	}
+
 	resp.Body = &stallReader{resp.Body, time.AfterFunc(stallTimeout, cancel), cancel}
 	return resp, nil
 }

@@ -44,7 +44,9 @@ func (t PeerTLS) verify(cs tls.ConnectionState) error {
 	if len(cs.PeerCertificates) == 0 {
 		return errors.New("the peer sent no certificate")
 	}
-	leaf, roots := cs.PeerCertificates[0], x509.NewCertPool()
+
+	leaf := cs.PeerCertificates[0]
+	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(t.CA())) {
 		return errors.New("the CA of the cluster is not known yet")
 	}

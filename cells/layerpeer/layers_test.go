@@ -49,6 +49,7 @@ func newCA(t *testing.T) *ca {
 	if c.cert, err = x509.ParseCertificate(der); err != nil {
 		t.Fatal(err)
 	}
+
 	c.pem = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	return c
 }
@@ -62,6 +63,7 @@ func (c *ca) sign(about, by *x509.Certificate, with *ecdsa.PrivateKey) ([]byte, 
 	if with == nil {
 		with = key
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, about, by, &key.PublicKey, with)
 	if err != nil {
 		c.t.Fatal(err)
@@ -98,10 +100,12 @@ func (s *layerStore) OpenLayer(_ context.Context, digest string) (io.ReadCloser,
 	if !ok {
 		return nil, 0, fmt.Errorf("layer %w", app.ErrNotFound)
 	}
+
 	s.given.Add(1)
 	if s.hold != nil {
 		<-s.hold
 	}
+
 	n := int64(len(b))
 	if c := s.cut.Load(); c > 0 {
 		b = b[:c]
@@ -116,6 +120,7 @@ func serve(t *testing.T, s *layerStore, trust layerpeer.PeerTLS) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	g := layerpeer.NewServer(s, trust)
 	srv := &http.Server{Handler: g, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	done := make(chan struct{})
@@ -137,6 +142,7 @@ func (b *brain) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusSeeOther)
 		return
 	}
+
 	b.asked.Add(1)
 	rc, _, err := b.OpenLayer(r.Context(), r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:])
 	if err != nil {
@@ -151,7 +157,8 @@ func digestOf(b []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(b
 // A layer comes from the cell that the brain names, or from the brain if that
 // fails.
 func TestClient(t *testing.T) {
-	cluster, members := newCA(t), &sync.Map{}
+	cluster := newCA(t)
+	members := &sync.Map{}
 	members.Store("a", true)
 	members.Store("b", true)
 	content := bytes.Repeat([]byte("layer"), 200_000)
@@ -192,6 +199,7 @@ func TestClient(t *testing.T) {
 			b := &brain{layerStore: layerStore{layers: full()}, places: places}
 			srv := httptest.NewServer(b)
 			defer srv.Close()
+
 			layers := layerpeer.NewClient(netstack.Network{}, http.DefaultTransport, cluster.trust("b", members), slog.New(slog.DiscardHandler))
 			c := &http.Client{Transport: layers}
 			get := func() {
@@ -201,15 +209,18 @@ func TestClient(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer resp.Body.Close()
+
 				got, err := io.ReadAll(resp.Body)
 				if err != nil || !bytes.Equal(got, content) {
 					t.Errorf("got %d bytes, %v", len(got), err)
 				}
 			}
+
 			get()
 			if fromCell := s.given.Load() == 1 && b.asked.Load() == 0; fromCell != tt.cell {
 				t.Errorf("served by the cell: %d, by the brain: %d", s.given.Load(), b.asked.Load())
 			}
+
 			get() // again soon, so the first result must have been unusable
 			if b.asked.Load() == 0 {
 				t.Error("a repeated request doesn't go to the brain")
@@ -221,7 +232,8 @@ func TestClient(t *testing.T) {
 // An interrupted transfer is distinguishable from the end of a layer, so that
 // the client can resume it with a range request, which goes to the brain.
 func TestInterruptedTransfer(t *testing.T) {
-	cluster, members := newCA(t), &sync.Map{}
+	cluster := newCA(t)
+	members := &sync.Map{}
 	members.Store("a", true)
 	members.Store("b", true)
 	content := bytes.Repeat([]byte("x"), 1_000_000)
@@ -230,6 +242,7 @@ func TestInterruptedTransfer(t *testing.T) {
 	b := &brain{places: serve(t, s, cluster.trust("a", members))}
 	srv := httptest.NewServer(b)
 	defer srv.Close()
+
 	layers := layerpeer.NewClient(netstack.Network{}, http.DefaultTransport, cluster.trust("b", members), slog.New(slog.DiscardHandler))
 	c := &http.Client{Transport: layers}
 	resp, err := c.Get(srv.URL + "/v2/team/web/blobs/" + digestOf(content))
@@ -237,6 +250,7 @@ func TestInterruptedTransfer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	if n, err := io.Copy(io.Discard, resp.Body); err != io.ErrUnexpectedEOF || n > 500_000 {
 		t.Errorf("%d bytes, %v; want an unexpected EOF", n, err)
 	}
@@ -244,10 +258,12 @@ func TestInterruptedTransfer(t *testing.T) {
 
 // Only members get anything, and they only get layers.
 func TestServer(t *testing.T) {
-	cluster, members := newCA(t), &sync.Map{}
+	cluster := newCA(t)
+	members := &sync.Map{}
 	for _, m := range []string{"a", "b"} {
 		members.Store(m, true)
 	}
+
 	content := []byte("layer")
 	s := &layerStore{layers: map[string][]byte{digestOf(content): content}, hold: make(chan struct{})}
 	at := serve(t, s, cluster.trust("a", members))
@@ -257,10 +273,12 @@ func TestServer(t *testing.T) {
 				return who.Certificate(), nil
 			}}}
 		defer tr.CloseIdleConnections()
+
 		req, err := http.NewRequest(method, "https://"+at+path, nil)
 		if err != nil {
 			return 0, err
 		}
+
 		resp, err := tr.RoundTrip(req)
 		if err != nil {
 			return 0, err
@@ -269,6 +287,7 @@ func TestServer(t *testing.T) {
 		_, err = io.Copy(io.Discard, resp.Body)
 		return resp.StatusCode, err
 	}
+
 	b := cluster.trust("b", members)
 	for _, tt := range []struct{ method, path string }{
 		{"GET", "/"}, {"GET", app.LayersPath}, {"GET", app.LayersPath + "sha256:abc"}, {"GET", app.LayersPath + "../../etc/passwd"},
@@ -279,6 +298,7 @@ func TestServer(t *testing.T) {
 			t.Errorf("%s %s: %d %v", tt.method, tt.path, code, err)
 		}
 	}
+
 	for what, who := range map[string]layerpeer.PeerTLS{
 		"a removed cell": cluster.trust("evil", members), "a cell of another cluster": newCA(t).trust("b", members),
 	} {
@@ -297,12 +317,14 @@ func TestServer(t *testing.T) {
 			}
 		})
 	}
+
 	for deadline := time.Now().Add(30 * time.Second); s.given.Load() < 8 && time.Now().Before(deadline); {
 		time.Sleep(5 * time.Millisecond)
 	}
 	if code, err := ask(b, "GET", app.LayersPath+digestOf(content)); code != http.StatusServiceUnavailable {
 		t.Errorf("beyond the limit: %d %v", code, err)
 	}
+
 	close(s.hold)
 	busy.Wait()
 }

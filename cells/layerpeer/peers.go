@@ -44,6 +44,7 @@ func (p *Peers) Do(ctx context.Context, cell, method, path string, body io.Reade
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := p.transport.RoundTrip(req)
 	if err != nil {
 		return nil, fmt.Errorf("can't reach cell %s: %w", cell, err)
@@ -65,10 +66,12 @@ func (p *Peers) dial(ctx context.Context, network, hostPort string) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
+
 	addr, ok := p.address(string(cell))
 	if !ok {
 		return nil, errors.New("it doesn't respond")
 	}
+
 	config := p.tls.config()
 	config.VerifyConnection = func(cs tls.ConnectionState) error {
 		if err := p.tls.verify(cs); err != nil {

@@ -15,17 +15,21 @@ import (
 )
 
 func TestPeersKnowWhoTheyTalkTo(t *testing.T) {
-	ca, members := newCA(t), new(sync.Map)
+	ca := newCA(t)
+	members := new(sync.Map)
 	for _, id := range []string{"a", "B_1", "c"} {
 		members.Store(id, nil)
 	}
+
 	s := layerpeer.NewServer(&layerStore{}, ca.trust("B_1", members))
 	s.Handle("POST /echo", func(w http.ResponseWriter, req *http.Request, cell string) {
 		text, _ := io.ReadAll(req.Body)
 		_, _ = io.WriteString(w, cell+" says "+string(text))
 	})
+
 	srv := httptest.NewUnstartedServer(s)
-	srv.Listener, srv.Config.ErrorLog = tls.NewListener(srv.Listener, s.TLSConfig()), slog.NewLogLogger(slog.DiscardHandler, 0)
+	srv.Listener = tls.NewListener(srv.Listener, s.TLSConfig())
+	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 	srv.Start()
 	defer srv.Close()
 

@@ -63,6 +63,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.NotFound(w, req)
 		return
 	}
+
 	select {
 	case s.slots <- struct{}{}:
 		defer func() { <-s.slots }()
@@ -70,6 +71,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, "too many transfers, try another cell", http.StatusServiceUnavailable)
 		return
 	}
+
 	r, size, err := s.store.OpenLayer(req.Context(), digest)
 	if errors.Is(err, app.ErrNotFound) {
 		http.NotFound(w, req)
@@ -80,6 +82,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	defer r.Close()
+
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	if n, err := io.CopyBuffer(deadlineWriter{w, req, http.NewResponseController(w)},

@@ -32,10 +32,12 @@ type holding struct {
 func (l *Leases) Remaining(id string) (left time.Duration, limited bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	v, ok := l.state.Volumes[id]
 	if !v.Armed {
-		return 0, l.unknown || ok && v.Primary != l.cfg.Cell
+		return 0, l.unknown || (ok && v.Primary != l.cfg.Cell)
 	}
+
 	var end time.Duration
 	if h := l.held[id]; h != nil {
 		end = h.inherited
@@ -65,6 +67,7 @@ func (l *Leases) Inherit(read func() map[string]time.Duration) {
 func (l *Leases) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
+
 	granted, due := notify.NewSignal(), notify.NewSignal()
 	background.Go(func() { l.saveAndReport(ctx, due) })
 	for ctx.Err() == nil {
@@ -77,15 +80,19 @@ func (l *Leases) Run(ctx context.Context) error {
 				granted.Notify()
 			})
 		}
+
 		next := time.After(l.cfg.Duration / renewals)
 		for waiting := true; waiting; {
 			if err := l.enforce(); err != nil {
 				l.cfg.Log.Error("can't enforce the leases of volumes", "err", err)
 			}
+
 			due.Notify()
-			if waiting = false; l.idle() {
+			waiting = false
+			if l.idle() {
 				next = nil
 			}
+
 			select {
 			case <-granted:
 				waiting = true
@@ -95,6 +102,7 @@ func (l *Leases) Run(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -119,11 +127,14 @@ func (l *Leases) saveAndReport(ctx context.Context, due notify.Signal) {
 		case <-ctx.Done():
 			return
 		}
+
 		if err := l.save(); err != nil {
 			l.cfg.Log.Error("can't save the leases of volumes, so they can't fail over", "err", err)
 		}
+
 		var now wire.CellReport
-		if l.AddTo(&now); !reflect.DeepEqual(now, last) {
+		l.AddTo(&now)
+		if !reflect.DeepEqual(now, last) {
 			last = now
 			l.cfg.Changed()
 		}
@@ -138,14 +149,17 @@ func (l *Leases) Extend(ctx context.Context) error {
 	if len(reqs) == 0 {
 		return nil
 	}
+
 	var asking sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() { cancel(); asking.Wait() }()
+
 	answers := make(chan error, len(reqs))
 	for witness, req := range reqs {
 		req.Long = true
 		asking.Go(func() { answers <- l.renewWith(ctx, witness, req) })
 	}
+
 	var errs []error
 	for range reqs {
 		errs = append(errs, <-answers)
@@ -172,11 +186,13 @@ func (l *Leases) allOutlast(d time.Duration) bool {
 func (l *Leases) requests() map[string]request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	all := map[string]request{}
 	for id, v := range l.state.Volumes {
 		if v.Primary != l.cfg.Cell {
 			continue
 		}
+
 		for _, witness := range v.Witnesses {
 			w := wish{ID: id, Epoch: v.Epoch}
 			if h := l.held[id]; h != nil && h.enforced {
@@ -185,6 +201,7 @@ func (l *Leases) requests() map[string]request {
 			all[witness] = request{Volumes: append(all[witness].Volumes, w)}
 		}
 	}
+
 	return all
 }
 
@@ -192,16 +209,19 @@ func (l *Leases) requests() map[string]request {
 func (l *Leases) renewWith(ctx context.Context, witness string, req request) error {
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.Duration)
 	defer cancel()
+
 	body, err := json.Marshal(req)
 	if err != nil {
 		return err
 	}
+
 	asked := l.cfg.Now()
 	r, err := l.cfg.Peers.Do(ctx, witness, http.MethodPost, Path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	defer r.Body.Close()
+
 	var resp response
 	if body, err = io.ReadAll(io.LimitReader(r.Body, maxMessageBytes)); err == nil {
 		err = json.Unmarshal(body, &resp)
@@ -209,7 +229,9 @@ func (l *Leases) renewWith(ctx context.Context, witness string, req request) err
 	if err != nil {
 		return fmt.Errorf("read the answer of cell %s: %w", witness, err)
 	}
-	if l.accept(witness, req, asked, resp); len(resp.Granted) < len(req.Volumes) {
+
+	l.accept(witness, req, asked, resp)
+	if len(resp.Granted) < len(req.Volumes) {
 		return fmt.Errorf("cell %s refuses: it hasn't heard of the volume yet, or the volume is failing over", witness)
 	}
 	return nil
@@ -219,18 +241,22 @@ func (l *Leases) renewWith(ctx context.Context, witness string, req request) err
 func (l *Leases) accept(witness string, req request, asked time.Duration, resp response) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	for _, w := range req.Volumes {
 		token, ok := resp.Granted[w.ID]
 		v := l.state.Volumes[w.ID]
 		if !ok || v.Primary != l.cfg.Cell || v.Epoch != w.Epoch || !slices.Contains(v.Witnesses, witness) {
 			continue
 		}
+
 		h := l.held[w.ID]
 		if h == nil || h.until == nil {
 			h = &holding{until: map[string]time.Duration{}, tokens: map[string]string{}}
 			l.held[w.ID] = h
 		}
-		h.until[witness], h.tokens[witness] = max(h.until[witness], asked+resp.Duration), token
+
+		h.until[witness] = max(h.until[witness], asked+resp.Duration)
+		h.tokens[witness] = token
 		if !v.Armed {
 			v.Armed = true
 			l.state.Volumes[w.ID] = v
@@ -255,11 +281,15 @@ func (l *Leases) enforce() error {
 	var own []*holding
 	confirmed := map[string]app.VolumeLease{}
 	for id, h := range l.held {
-		v, now, others := l.state.Volumes[id], l.cfg.Now(), false
+		v := l.state.Volumes[id]
+		now := l.cfg.Now()
+		others := false
 		for witness, until := range h.until {
-			others = others || until > now && !slices.Contains(v.Witnesses, witness)
+			others = others || (until > now && !slices.Contains(v.Witnesses, witness))
 		}
-		if own = append(own, h); h.until != nil && !others {
+
+		own = append(own, h)
+		if h.until != nil && !others {
 			confirmed[id] = v.lease(id)
 		}
 	}
@@ -269,14 +299,21 @@ func (l *Leases) enforce() error {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.confirmed, l.used = nil, nil; err != nil {
+
+	l.confirmed = nil
+	l.used = nil
+	if err != nil {
 		return err
 	}
+
 	for _, h := range own {
 		h.enforced = true // an inherited one is replaced by the first lease
 	}
+
 	maps.DeleteFunc(confirmed, func(id string, _ app.VolumeLease) bool { can, ok := used[id]; return ok && !can })
-	l.confirmed, l.used = confirmed, used
+	l.confirmed = confirmed
+	l.used = used
+
 	for id, v := range l.state.Volumes {
 		if _, ok := used[id]; v.Gone && !ok {
 			delete(l.state.Volumes, id)

@@ -126,10 +126,12 @@ type Leases struct {
 // Open loads the state of an earlier process. If the state is damaged, Leases assumes the worst until the brain sends a
 // desired state.
 func Open(cfg Config) *Leases {
-	cfg.Duration, cfg.Long = cmp.Or(cfg.Duration, app.LeaseDuration), cmp.Or(cfg.Long, app.LongLeaseDuration)
+	cfg.Duration = cmp.Or(cfg.Duration, app.LeaseDuration)
+	cfg.Long = cmp.Or(cfg.Long, app.LongLeaseDuration)
 	if cfg.Now == nil {
 		cfg.Now = sinceBoot
 	}
+
 	l := &Leases{
 		cfg: cfg, wake: notify.NewSignal(), state: state{map[string]volume{}, map[string]string{}},
 		granted: map[string]grant{}, extended: map[string]time.Duration{}, held: map[string]*holding{},
@@ -145,6 +147,7 @@ func Open(cfg Config) *Leases {
 		l.unknown, l.opened = true, l.endOf(cfg.Long)
 		return l
 	}
+
 	maps.Copy(l.state.Volumes, s.Volumes)
 	for id, token := range s.Long {
 		l.state.Long[id], l.extended[id] = token, l.endOf(cfg.Long)
@@ -163,13 +166,16 @@ func (l *Leases) endOf(d time.Duration) time.Duration {
 func (l *Leases) SetDesired(desired []app.DesiredVolume) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	all := map[string]volume{}
 	for id, v := range l.state.Volumes {
 		v.Gone = true
 		all[id] = v
 	}
+
 	for _, d := range desired {
-		old, mine := l.state.Volumes[d.ID], d.Primary == l.cfg.Cell
+		old := l.state.Volumes[d.ID]
+		mine := d.Primary == l.cfg.Cell
 		switch {
 		case d.Epoch < old.Epoch: // from a brain that was restored from a backup
 			all[d.ID] = old
@@ -182,12 +188,15 @@ func (l *Leases) SetDesired(desired []app.DesiredVolume) {
 				Armed: mine && len(d.Witnesses) > 0 && (old.Armed || l.unknown),
 			}
 		}
+
 		if !all[d.ID].Armed {
 			delete(l.held, d.ID)
 		}
 	}
+
 	if l.unknown || !reflect.DeepEqual(all, l.state.Volumes) {
-		l.state.Volumes, l.unknown = all, false
+		l.state.Volumes = all
+		l.unknown = false
 		l.changes++
 		l.wake.Notify()
 	}
@@ -197,8 +206,10 @@ func (l *Leases) SetDesired(desired []app.DesiredVolume) {
 func (l *Leases) save() error {
 	l.saveMu.Lock()
 	defer l.saveMu.Unlock()
+
 	l.mu.Lock()
-	changes, done := l.changes, l.changes == l.saved
+	changes := l.changes
+	done := l.changes == l.saved
 	data, err := json.Marshal(l.state)
 	l.mu.Unlock()
 	if done || err != nil {
@@ -207,6 +218,7 @@ func (l *Leases) save() error {
 	if err := atomicfile.WriteFile(l.cfg.File, data); err != nil {
 		return err
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.saved = changes
@@ -216,15 +228,21 @@ func (l *Leases) save() error {
 // AddTo sets the Fences, Lapses and Leases of a report, sorted by volume. The report promises nothing that a restart
 // could undo. Snapshots that are listed afterwards are final for these fences.
 func (l *Leases) AddTo(r *wire.CellReport) {
-	r.Fences, r.Lapses, r.Leases = nil, nil, nil
+	r.Fences = nil
+	r.Lapses = nil
+	r.Leases = nil
+
 	l.mu.Lock()
-	now, saved := l.cfg.Now(), l.saved == l.changes
+	now := l.cfg.Now()
+	saved := l.saved == l.changes
 	for _, id := range slices.Sorted(maps.Keys(l.state.Volumes)) {
-		v, last := l.state.Volumes[id], l.granted[id]
+		v := l.state.Volumes[id]
+		last := l.granted[id]
 		ended := v.Primary != l.cfg.Cell && now >= max(l.opened, last.until, l.extended[id])
 		if v.Gone {
 			continue
 		}
+
 		if ended && slices.Contains(v.Witnesses, l.cfg.Cell) {
 			r.Lapses = append(r.Lapses, app.VolumeLapse{ID: id, At: last.endsAt})
 		}

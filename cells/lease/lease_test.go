@@ -51,6 +51,7 @@ func inWorld(t *testing.T, test func(w *world)) {
 			}
 			w.late.Wait()
 		}()
+
 		for _, id := range []string{"a", "b", "c", "d"} {
 			w.start(id)
 		}
@@ -77,16 +78,23 @@ func (w *world) start(id string) {
 		Settled: func(string, uint64) (ok bool) { w.change(func() { ok = !w.unsettled }); return ok },
 		Enforce: func() (map[string]bool, error) {
 			used := map[string]bool{}
-			if left, limited := l.Remaining("v"); id == "a" {
-				w.change(func() { w.gate, w.gated, used["v"] = time.Now().Add(left), limited, !w.ungatable })
+			left, limited := l.Remaining("v")
+			if id == "a" {
+				w.change(func() {
+					w.gate = time.Now().Add(left)
+					w.gated = limited
+					used["v"] = !w.ungatable
+				})
 			}
 			return used, nil
 		},
 	})
+
 	l.Inherit(func() (left map[string]time.Duration) {
 		w.change(func() { left = map[string]time.Duration{"v": max(0, time.Until(w.gate))} })
 		return left
 	})
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = l.Run(ctx) })
@@ -97,7 +105,8 @@ func (w *world) kill(id string) {
 	stop := func() {}
 	w.change(func() {
 		if w.cells[id] != nil {
-			stop, w.cells[id] = w.stops[id], nil
+			stop = w.stops[id]
+			w.cells[id] = nil
 		}
 	})
 	stop()
@@ -136,7 +145,8 @@ func (w *world) serves() (ok bool) {
 func (w *world) during(d time.Duration, what string, ok func() bool) {
 	w.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if synctest.Wait(); !ok() {
+		synctest.Wait()
+		if !ok() {
 			w.t.Fatalf("%s: not so, %v before the end", what, time.Until(end))
 		}
 	}
@@ -184,18 +194,23 @@ func (p peers) Do(ctx context.Context, to, method, path string, body io.Reader) 
 				there, back, copies = p.link(to)
 			}
 		})
+
 		p.late.Go(func() {
 			time.Sleep(there)
-			rec, l := httptest.NewRecorder(), p.cell(to)
+			rec := httptest.NewRecorder()
+			l := p.cell(to)
 			if there < 0 || l == nil {
 				return
 			}
+
 			l.Serve(rec, httptest.NewRequest(method, path, bytes.NewReader(data)), p.from)
-			if time.Sleep(back); back >= 0 && rec.Code == http.StatusOK {
+			time.Sleep(back)
+			if back >= 0 && rec.Code == http.StatusOK {
 				answers <- rec.Result()
 			}
 		})
 	}
+
 	select {
 	case r := <-answers:
 		return r, nil
@@ -286,6 +301,7 @@ func TestWhatCantBeSavedIsNotPromised(t *testing.T) {
 				t.Fatal("can't block", file)
 			}
 		}
+
 		w.tell(app.VolumeAssignment{Witnesses: []string{"c"}, WitnessVersion: 2}, "a", "a")
 		w.tell(fenced, "a", "b")
 		w.during(time.Minute, "no promises", func() bool { return w.serves() && !w.confirms() && !w.hasFenced("b")() })
@@ -389,6 +405,7 @@ func TestDamagedFilePermitsNothing(t *testing.T) {
 			}
 			w.start(id)
 		}
+
 		w.during(10*time.Second, "it waits for the brain", w.isCutOff)
 		w.tell(fenced, "a", "b")
 		w.during(time.Minute, "b may have granted a long lease", not(w.hasFenced("b")))
@@ -402,14 +419,17 @@ func TestNeverServesWhenFenced(t *testing.T) {
 	checked := 0
 	for seed := range uint64(20) {
 		inLeasedWorld(t, func(w *world) {
-			r, links := rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 2))
+			r := rand.New(rand.NewPCG(seed, 1))
+			links := rand.New(rand.NewPCG(seed, 2))
 			delay := func() time.Duration {
 				return []time.Duration{-1, 0, 0, time.Duration(links.IntN(4900)) * time.Millisecond, 20 * time.Second}[links.IntN(5)]
 			}
 			w.change(func() {
 				w.link = func(string) (there, back time.Duration, copies int) { return delay(), delay(), 1 + links.IntN(2) }
 			})
-			as, reported := leased, map[string]uint64{}
+			as := leased
+			reported := map[string]uint64{}
+
 			for step := range uint64(1500) {
 				id := []string{"a", "b", "c"}[r.IntN(3)]
 				switch n := r.IntN(300); {
@@ -424,13 +444,16 @@ func TestNeverServesWhenFenced(t *testing.T) {
 				case n > 290:
 					w.kill(id)
 				}
+
 				time.Sleep(200 * time.Millisecond)
 				synctest.Wait()
 				for _, f := range w.report(id).Fences {
 					reported[id] = f.Fence
 				}
+
 				if as.Fence != 0 && maps.Equal(reported, map[string]uint64{"b": as.Fence, "c": as.Fence}) {
-					if checked++; w.serves() {
+					checked++
+					if w.serves() {
 						t.Fatalf("seed %d, step %d: it serves although both witnesses have reported the fence", seed, step)
 					}
 				}

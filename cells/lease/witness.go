@@ -43,6 +43,7 @@ func (l *Leases) Serve(w http.ResponseWriter, r *http.Request, cell string) {
 		http.Error(w, "invalid request for leases: "+err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	resp := l.grant(cell, req)
 	if req.Long {
 		if err := l.save(); err != nil {
@@ -57,15 +58,18 @@ func (l *Leases) Serve(w http.ResponseWriter, r *http.Request, cell string) {
 func (l *Leases) grant(cell string, req request) response {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	resp := response{Duration: l.cfg.Duration, Granted: map[string]string{}}
 	if req.Long {
 		resp.Duration = l.cfg.Long
 	}
+
 	for _, w := range req.Volumes {
 		v, ok := l.state.Volumes[w.ID]
 		if !ok || v.Gone || v.Fence != 0 || v.Primary != cell || w.Epoch < v.Epoch || !slices.Contains(v.Witnesses, l.cfg.Cell) {
 			continue
 		}
+
 		switch {
 		case req.Long:
 			l.state.Long[w.ID], l.extended[w.ID] = rand.Text(), l.endOf(l.cfg.Long)
@@ -73,9 +77,11 @@ func (l *Leases) grant(cell string, req request) response {
 		case w.Return != "" && w.Return == l.state.Long[w.ID]:
 			l.forgetLong(w.ID)
 		}
+
 		l.granted[w.ID] = grant{l.endOf(l.cfg.Duration), time.Now().Add(resp.Duration).UTC()}
 		resp.Granted[w.ID] = l.state.Long[w.ID]
 	}
+
 	return resp
 }
 
@@ -90,12 +96,14 @@ func (l *Leases) forgetLong(id string) {
 func (l *Leases) forgetEnded() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	now := l.cfg.Now()
 	for id, until := range l.extended {
 		if now >= until {
 			l.forgetLong(id)
 		}
 	}
+
 	for id, last := range l.granted {
 		if _, known := l.state.Volumes[id]; !known && now >= last.until {
 			delete(l.granted, id)

@@ -64,6 +64,7 @@ func newDirWatcher(root string, watch func() (Watcher, error), log *slog.Logger)
 			return kernelWatcher{fs, log}, err
 		}
 	}
+
 	fs, err := watch()
 	if err != nil {
 		return nil, err
@@ -105,7 +106,9 @@ func (w *dirWatcher) mark(name string, all bool) {
 func (w *dirWatcher) changes() (names map[string]bool, all bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	names, all = w.dirty, w.allDirty
-	w.dirty, w.allDirty = map[string]bool{}, false
+	names = w.dirty
+	all = w.allDirty
+	w.dirty = map[string]bool{}
+	w.allDirty = false
 	return names, all
 }

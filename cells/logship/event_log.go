@@ -71,6 +71,7 @@ func (e *EventLog) Close() error {
 func (e *EventLog) write(id ID, source, text string) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	now := time.Now()
 	ev, ok := e.logs[id.GUID]
 	if !ok {
@@ -84,6 +85,7 @@ func (e *EventLog) write(id ID, source, text string) error {
 		ev = &openLog{w: w}
 		e.logs[id.GUID] = ev
 	}
+
 	ev.used = now
 	return ev.w.Append(now, app.Platform, source, text)
 }
@@ -93,12 +95,14 @@ func (e *EventLog) closeOldest() error {
 	if len(e.logs) < maxOpenEvents {
 		return nil
 	}
+
 	var oldest string
 	for guid, ev := range e.logs {
 		if oldest == "" || ev.used.Before(e.logs[oldest].used) {
 			oldest = guid
 		}
 	}
+
 	ev := e.logs[oldest]
 	delete(e.logs, oldest)
 	return ev.w.Close()

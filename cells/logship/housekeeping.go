@@ -18,10 +18,12 @@ func (s *shipperState) housekeep(now time.Time) {
 		s.pruneLogs(now) // first, because a scan invalidates what is known about deliveries
 		s.nextPrune = now.Add(pruneInterval)
 	}
+
 	names, all := s.watcher.changes()
 	for name := range names {
 		s.checkDir(name)
 	}
+
 	if due := now.After(s.nextScan); due || all {
 		s.scanAll()
 		if due {
@@ -29,6 +31,7 @@ func (s *shipperState) housekeep(now time.Time) {
 		}
 		s.nextScan = now.Add(scanInterval)
 	}
+
 	if now.After(s.nextPoll) {
 		for _, t := range s.logs {
 			if !t.watched {
@@ -45,17 +48,20 @@ func (s *shipperState) checkDir(name string) {
 		s.enqueue(t)
 		return
 	}
+
 	dir := filepath.Join(s.Root, name)
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 		delete(s.unknownDirs, name)
 		return
 	}
+
 	watchErr := s.watcher.add(name) // before reading it, so that no change is missed
 	r, err := OpenReader(dir, 0)
 	if errors.Is(err, app.ErrInvalid) && removeIfUnwritten(dir) {
 		s.Log.Warn("deleted a log that a power cut has left unreadable", "guid", name)
 		return
 	}
+
 	if err != nil {
 		if !s.unknownDirs[name] && !errors.Is(err, fs.ErrNotExist) {
 			s.Log.Warn("directory is not a log", "err", err)
@@ -63,11 +69,13 @@ func (s *shipperState) checkDir(name string) {
 		s.unknownDirs[name] = true // its meta file may be created later
 		return
 	}
+
 	delete(s.unknownDirs, name)
 	if watchErr != nil {
 		s.Log.Warn("can't watch log, polling it every second; fs.inotify.max_user_watches may be too low",
 			"app", r.ID().App, "instance", r.ID().Index, "err", watchErr)
 	}
+
 	t := &tail{reader: r, watched: watchErr == nil}
 	s.logs[name] = t
 	s.enqueue(t)
@@ -80,11 +88,13 @@ func (s *shipperState) scanAll() {
 		s.Log.Error("can't list logs", "err", err)
 		return
 	}
+
 	there := map[string]bool{}
 	for _, e := range entries {
 		there[e.Name()] = true
 		s.checkDir(e.Name())
 	}
+
 	for guid := range s.logs {
 		if !there[guid] {
 			s.removeTail(guid)
@@ -104,14 +114,17 @@ func (s *shipperState) pruneLogs(now time.Time) {
 		keep = DefaultRetention
 		keep.Bytes = diskspace.Measure(s.Root).Share(endedPercent, keep.Bytes)
 	}
+
 	live := s.Live()
 	if live == nil {
 		return
 	}
+
 	remove, empty := keep.selectLogs(s.endedLogs(live), now)
 	for _, e := range remove {
 		s.deleteLog(e)
 	}
+
 	for _, e := range empty {
 		s.truncateLog(e)
 	}
@@ -136,6 +149,7 @@ func (s *shipperState) endedLogs(live map[string]bool) []endedLog {
 		e.delivered = t.synced && t.verifyAt.IsZero() && !t.queued && t.ahead == nil && t.cursor == t.reader.After()
 		logs = append(logs, e)
 	}
+
 	return logs
 }
 

@@ -30,6 +30,7 @@ func (w *Writer) LineWriter(s app.Stream, source string) *LineWriter {
 func (l *LineWriter) Add(at time.Time, p []byte) error {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
+
 	end := bytes.LastIndexByte(p, '\n') + 1
 	for s := range strings.Lines(unsafe.String(unsafe.SliceData(p), end)) { // no copy: the Writer keeps no text
 		s = s[:len(s)-1]
@@ -40,6 +41,7 @@ func (l *LineWriter) Add(at time.Time, p []byte) error {
 		}
 		l.add(at, strings.TrimSuffix(s, "\r"), false)
 	}
+
 	l.partial = append(l.partial, p[end:]...)
 	// One extra byte, because it may be a \r that doesn't belong to the line.
 	for len(l.partial) > app.MaxLogPieceBytes+1 {

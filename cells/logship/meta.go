@@ -50,10 +50,12 @@ func readMeta(dir string) (meta, error) {
 	if err != nil {
 		return meta{}, err
 	}
+
 	l, err := logcodec.Parse(data)
 	if err != nil {
 		return meta{}, fmt.Errorf("read %s of %s: %w", metaName, dir, err)
 	}
+
 	limit, err := strconv.ParseInt(strings.TrimPrefix(l.Text, "limit "), 10, 64)
 	if err != nil || l.GUID != filepath.Base(dir) {
 		return meta{}, app.Invalid("%s of %s: not written by a log", metaName, dir)
@@ -86,6 +88,7 @@ func (m meta) ensure(dir string) error {
 	if m.GUID != filepath.Base(dir) {
 		return app.Invalid("open log: the directory of %q must have the same name, not %s", m.GUID, dir)
 	}
+
 	switch have, err := readMeta(dir); {
 	case err == nil && have.ID != m.ID:
 		return fmt.Errorf("open log %s: it belongs to %s/%d: %w", dir, have.App, have.Index, app.ErrConflict)
@@ -105,6 +108,7 @@ func lockDir(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {

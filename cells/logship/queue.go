@@ -37,9 +37,11 @@ func NewQueue() *Queue {
 func (q *Queue) Append(lines []app.LogLine) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.lines = append(q.lines, lines...)
 	for len(q.lines) > maxQueuedLines {
-		over, project := len(q.lines)-maxQueuedLines, q.busiestProject()
+		over := len(q.lines) - maxQueuedLines
+		project := q.busiestProject()
 		q.lines = slices.DeleteFunc(q.lines, func(l app.LogLine) bool {
 			if _, p := app.SplitName(l.App); over == 0 || p != project {
 				return false
@@ -54,11 +56,14 @@ func (q *Queue) Append(lines []app.LogLine) {
 
 // busiestProject returns the project with the most queued lines. The caller holds q.mu.
 func (q *Queue) busiestProject() (busiest string) {
-	counts, most := map[string]int{}, 0
+	counts := map[string]int{}
+	most := 0
 	for i := range q.lines {
 		project := app.ProjectOf(q.lines[i].App)
-		if counts[project]++; counts[project] > most {
-			busiest, most = project, counts[project]
+		counts[project]++
+		if counts[project] > most {
+			busiest = project
+			most = counts[project]
 		}
 	}
 	return busiest
@@ -70,21 +75,26 @@ func (q *Queue) busiestProject() (busiest string) {
 func (q *Queue) nextBatch(have map[string]uint64) (lines []app.LogLine, n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	n = min(len(q.lines), queueBatchSize)
 	seen := map[string]bool{}
 	for _, l := range q.lines[:n] {
 		if !seen[l.GUID] && l.Seq > have[l.GUID]+1 {
 			gap := l
-			gap.Seq, gap.Stream, gap.Source = l.Seq-1, app.Platform, app.SourceLog
+			gap.Seq = l.Seq - 1
+			gap.Stream = app.Platform
+			gap.Source = app.SourceLog
 			gap.Text = "earlier access log lines are no longer available"
 			if lost := q.dropped[l.GUID]; lost > 0 {
 				gap.Text = fmt.Sprintf("%d access log lines dropped: the brain was unreachable for too long", lost)
 			}
 			lines = append(lines, gap)
 		}
+
 		seen[l.GUID] = true
 		lines = append(lines, l)
 	}
+
 	return lines, n
 }
 
@@ -92,6 +102,7 @@ func (q *Queue) nextBatch(have map[string]uint64) (lines []app.LogLine, n int) {
 func (q *Queue) nextGUIDs() []string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	seen := map[string]bool{}
 	var all []string
 	for _, l := range q.lines[:min(len(q.lines), queueBatchSize)] {
@@ -113,6 +124,7 @@ func (q *Queue) Ship(ctx context.Context, to Sink) error {
 			return nil
 		case <-q.wake:
 		}
+
 		for q.deliver(ctx, to) {
 		}
 		if len(q.nextGUIDs()) > 0 {
@@ -131,17 +143,21 @@ func (q *Queue) deliver(ctx context.Context, to Sink) bool {
 	if len(guids) == 0 {
 		return false
 	}
+
 	have, err := to.LogCursors(ctx, guids)
 	if err != nil {
 		return false
 	}
+
 	lines, n := q.nextBatch(have)
 	last := lines[len(lines)-1]
 	if to.SendLogs(ctx, lines) != nil {
 		return false
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	// Append may have dropped some of these lines in the meantime.
 	at := slices.IndexFunc(q.lines[:min(n, len(q.lines))], func(l app.LogLine) bool { return l.GUID == last.GUID && l.Seq == last.Seq })
 	q.lines = slices.Delete(q.lines, 0, at+1)

@@ -16,6 +16,7 @@ func TestLogQueueWaitsForBrain(t *testing.T) {
 	for i := range uint64(maxQueuedLines + 2) {
 		q.Append([]app.LogLine{line("a", i+1)})
 	}
+
 	lines, n := q.nextBatch(map[string]uint64{})
 	if n != queueBatchSize || len(lines) != n+1 || !lines[0].IsDropNotice() || lines[0].Seq != 2 ||
 		lines[0].Text != "2 access log lines dropped: the brain was unreachable for too long" || lines[1].Seq != 3 {

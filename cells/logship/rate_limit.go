@@ -32,19 +32,23 @@ func (w *Writer) LimitRate(bytesPerSecond int) {
 func (r *rateLimit) filter(l app.LogLine, add func(app.LogLine)) {
 	keptStart, isRest := r.continues[l.Stream]
 	keep := (!isRest || keptStart) && r.allow(l.At, max(1, len(l.Text)))
-	if delete(r.continues, l.Stream); l.Partial {
+	delete(r.continues, l.Stream)
+	if l.Partial {
 		r.continues[l.Stream] = keep
 	}
+
 	switch {
 	case keep:
 		r.countDropped(l.At, add)
 		add(l)
 	case !isRest || keptStart:
 		if isRest { // end the line, or the brain would append the next line
-			l.Text, l.Partial = "", false
+			l.Text = ""
+			l.Partial = false
 			add(l)
 		}
-		if r.dropped++; r.dropped == 1 {
+		r.dropped++
+		if r.dropped == 1 {
 			add(rateNotice(l.At, "app instance exceeded log rate limit (%d bytes/sec)", r.perSecond))
 		}
 	}
@@ -52,8 +56,10 @@ func (r *rateLimit) filter(l app.LogLine, add func(app.LogLine)) {
 
 func (r *rateLimit) allow(at time.Time, bytes int) bool {
 	if at.After(r.checkedAt) { // the two streams are read independently
-		r.used, r.checkedAt = max(0, r.used-at.Sub(r.checkedAt).Seconds()*float64(r.perSecond)), at
+		r.used = max(0, r.used-at.Sub(r.checkedAt).Seconds()*float64(r.perSecond))
+		r.checkedAt = at
 	}
+
 	switch {
 	case r.checkedAt.Before(r.closedUntil):
 		return false
@@ -61,6 +67,7 @@ func (r *rateLimit) allow(at time.Time, bytes int) bool {
 		r.closedUntil = r.checkedAt.Add(time.Second)
 		return false
 	}
+
 	r.used += float64(bytes)
 	return true
 }

@@ -35,16 +35,20 @@ func TestRateLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		w.LimitRate(c.limit)
-		out, start := w.LineWriter(app.Stdout, app.SourceApp), time.Now()
+		out := w.LineWriter(app.Stdout, app.SourceApp)
+		start := time.Now()
 		for i, text := range c.writes {
 			if err := out.Add(start.Add(time.Duration(i)*time.Second/2), []byte(text)); err != nil {
 				t.Error(err)
 			}
 		}
+
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
+
 		var got []string
 		for _, l := range logshiptest.ReadAll(t, dir, 0) {
 			got = append(got, l.Text)

@@ -30,7 +30,8 @@ func startReadAhead(r Reader, limit int, ready func()) *readAhead {
 			n = len(lines)
 			lines, a.err = a.to.Read(lines, limit-size)
 		}
-		*a.lines, a.full = lines, sizeOf(lines) >= limit/2
+		*a.lines = lines
+		a.full = sizeOf(lines) >= limit/2
 		close(a.done)
 		ready()
 	}()
@@ -44,6 +45,7 @@ func (a *readAhead) await(deadline time.Time) bool {
 		return true
 	default:
 	}
+
 	select {
 	case <-a.done:
 		return true

@@ -45,7 +45,11 @@ func (r *Reader) ID() ID { return r.meta.ID }
 func (r *Reader) After() uint64 { return r.next - 1 }
 
 // Seek makes the next Read start after the line with Seq after.
-func (r *Reader) Seek(after uint64) { r.next, r.segment, r.offset = after+1, 0, 0 }
+func (r *Reader) Seek(after uint64) {
+	r.next = after + 1
+	r.segment = 0
+	r.offset = 0
+}
 
 // Read appends the next lines to dst, about limit bytes, and returns the result. At the end of the log, Read returns
 // dst unchanged, but more lines may follow later. Seq always increases. Missing lines are replaced by a line with
@@ -59,6 +63,7 @@ func (r *Reader) Read(dst []app.LogLine, limit int) ([]app.LogLine, error) {
 				return dst, err
 			}
 		}
+
 		data, err := r.readLines(limit)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -71,7 +76,9 @@ func (r *Reader) Read(dst []app.LogLine, limit int) ([]app.LogLine, error) {
 				return dst, nil
 			}
 		case following > 0:
-			r.segment, r.offset, following = following, 0, 0
+			r.segment = following
+			r.offset = 0
+			following = 0
 		default:
 			// Read the current segment once more after the next segment exists, because only then is the current
 			// segment final.
@@ -115,12 +122,15 @@ func (r *Reader) readLines(limit int) (string, error) {
 		return "", err
 	}
 	defer diskspace.Close(f) // in a flood, the Writer drops the very segment that is being read
+
 	info, err := f.Stat()
 	if err != nil {
 		return "", err
 	}
+
 	reused := readBuffers.Get().(*[]byte)
 	defer readBuffers.Put(reused)
+
 	left := max(0, info.Size()-r.offset)
 	for _, size := range []int64{int64(limit), logcodec.MaxLine} {
 		*reused = slices.Grow((*reused)[:0], int(min(size, left)))
@@ -133,6 +143,7 @@ func (r *Reader) readLines(limit int) (string, error) {
 			return string(buf[:end]), nil
 		}
 	}
+
 	return string(make([]byte, logcodec.MaxLine)), nil // damaged: no line can be that long
 }
 
@@ -146,7 +157,10 @@ func (r *Reader) parse(dst []app.LogLine, data string) []app.LogLine {
 		if err != nil || l.Seq < max(r.next, r.segment) || l.Seq == math.MaxUint64 {
 			continue
 		}
-		l.App, l.Index, l.GUID = r.meta.App, r.meta.Index, r.meta.GUID
+
+		l.App = r.meta.App
+		l.Index = r.meta.Index
+		l.GUID = r.meta.GUID
 		if r.next < r.segment {
 			dst = append(dst, r.lossNotice(r.segment-1, l.At, r.lossReason()))
 		}
@@ -156,6 +170,7 @@ func (r *Reader) parse(dst []app.LogLine, data string) []app.LogLine {
 		dst = append(dst, *l)
 		r.next = l.Seq + 1
 	}
+
 	return dst
 }
 

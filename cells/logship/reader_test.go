@@ -52,6 +52,7 @@ func TestReaderFollowsTheWriter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var all []app.LogLine
 	for range 400 { // many segments
 		fill(t, w, 10)
@@ -62,6 +63,7 @@ func TestReaderFollowsTheWriter(t *testing.T) {
 			}
 		}
 	}
+
 	inOrder(t, 0, all)
 	if len(all) != 4000 || r.After() != 4000 {
 		t.Errorf("got %d lines up to %d, want 4000", len(all), r.After())
@@ -72,18 +74,22 @@ func TestOvertakenReaderReportsLoss(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "guid")
 	w := open(t, dir, 1<<20)
 	fill(t, w, 5)
+
 	r, err := logship.OpenReader(dir, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := r.Read(nil, 1<<20)
 	if err != nil || len(got) != 5 {
 		t.Fatalf("got %d lines, %v", len(got), err)
 	}
+
 	fill(t, w, 3000)
 	if got, err = r.Read(nil, 1<<20); err != nil {
 		t.Fatal(err)
 	}
+
 	inOrder(t, 5, got)
 	first := got[0]
 	want := fmt.Sprintf("%d lines dropped: the log of this instance grew faster than it could be delivered (limit 1 MiB)", first.Seq-5)
@@ -103,10 +109,12 @@ func TestReaderSkipsDamage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	clear(data[100_000:400_000]) // longer than any line
 	if err := os.WriteFile(name, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	got := logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	n := 0
@@ -129,6 +137,7 @@ func FuzzReader(f *testing.F) {
 	f.Add(good, good)
 	f.Add([]byte("junk\n"), logcodec.Append(good, app.LogLine{Seq: 9, Text: "nine"}))
 	f.Add(append(good, "torn"...), []byte{0, 0, 0})
+
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		dir := filepath.Join(t.TempDir(), "guid")
 		open(t, dir, 0)
@@ -137,6 +146,7 @@ func FuzzReader(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
+
 		last := uint64(0)
 		for _, l := range logshiptest.ReadAll(t, dir, 0) {
 			if l.Seq <= last {

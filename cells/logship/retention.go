@@ -60,12 +60,13 @@ func (r Retention) selectLogs(logs []endedLog, now time.Time) (remove, empty []e
 	have := map[group]int{}
 	var total int64
 	kept := 0
+
 	for _, e := range logs {
 		g := group{e.App, e.Index, e.isEventLog()}
 		have[g]++
 		age := now.Sub(e.lastWrite)
 		switch fits := total+e.bytes <= r.Bytes; {
-		case e.delivered && (!fits || age > r.Age || have[g] > r.PerInstance || r.Logs > 0 && kept >= r.Logs), age > maxUndeliveredAge:
+		case e.delivered && (!fits || age > r.Age || have[g] > r.PerInstance || (r.Logs > 0 && kept >= r.Logs)), age > maxUndeliveredAge:
 			remove = append(remove, e)
 		case !fits && e.bytes > maxNoticeBytes:
 			empty = append(empty, e)
@@ -74,6 +75,7 @@ func (r Retention) selectLogs(logs []endedLog, now time.Time) (remove, empty []e
 			kept++
 		}
 	}
+
 	return remove, empty
 }
 
@@ -83,6 +85,7 @@ func inspectLog(dir string, id ID) (endedLog, error) {
 	if err != nil {
 		return endedLog{}, err
 	}
+
 	segs, err := segments(dir)
 	e := endedLog{ID: id, lastWrite: info.ModTime()}
 	for _, s := range segs {
@@ -100,10 +103,12 @@ func trimDelivered(dir string, delivered uint64) error {
 	for n+1 < len(segs) && segs[n+1].first <= delivered+1 {
 		n++
 	}
+
 	most := diskspace.Measure(dir).Share(deliveredPercent, deliveredBytes)
 	for kept := int64(0); n > 0 && kept+segs[n-1].size <= most; n-- {
 		kept += segs[n-1].size
 	}
+
 	for _, s := range segs[:n] {
 		err = cmp.Or(err, diskspace.Remove(segmentPath(dir, s.first)))
 	}
@@ -128,21 +133,26 @@ func truncateAfter(dir string, after uint64, why string) (uint64, error) {
 		return 0, err
 	}
 	defer owner.Close()
+
 	segs, err := segments(dir)
 	if err != nil || len(segs) == 0 {
 		return 0, err
 	}
+
 	last, _, err := findEnd(dir, segs[len(segs)-1].first)
 	if err != nil || last <= after {
 		return 0, err
 	}
+
 	line := logcodec.Append(nil, app.LogLine{Seq: last, At: segs[len(segs)-1].modTime, Stream: app.Platform,
 		Source: app.SourceLog, Text: fmt.Sprintf("%d lines dropped: %s", last-after, why)})
 	stub := segmentPath(dir, after+1)
 	defer diskspace.Keep(stub)()
+
 	if err := atomicfile.WriteFileNoSync(stub, line); err != nil {
 		return 0, err
 	}
+
 	for _, s := range segs {
 		if path := segmentPath(dir, s.first); path != stub {
 			if err := diskspace.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -23,6 +23,7 @@ func TestRetention(t *testing.T) {
 		return endedLog{ID{"web", index, guid}, now.Add(-time.Duration(hours) * time.Hour), int64(mib) << 20, delivered}
 	}
 	keep := Retention{Age: 24 * time.Hour, PerInstance: 2, Bytes: 100 << 20}
+
 	cases := []struct {
 		name string
 		logs []endedLog
@@ -66,6 +67,7 @@ func (m memory) LogCursors(_ context.Context, guids []string) (map[string]uint64
 	if m == nil {
 		return nil, app.ErrUnavailable
 	}
+
 	has := map[string]uint64{}
 	for _, g := range guids {
 		if n := len(m[g]); n > 0 {
@@ -91,16 +93,19 @@ func write(t *testing.T, root, guid string, lines int, age time.Duration, stayOp
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range lines {
 		if err := w.Append(time.Now(), app.Stdout, app.SourceApp, strings.Repeat("x", 100)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if stayOpen {
 		t.Cleanup(func() { w.Close() })
 	} else if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	at := time.Now().Add(-age)
 	names, _ := filepath.Glob(filepath.Join(dir, "*"))
 	for _, name := range append(names, dir) {
@@ -116,11 +121,13 @@ func pruneOnce(t *testing.T, s *Shipper) {
 	if s.Log == nil {
 		s.Log = slog.New(slog.DiscardHandler)
 	}
+
 	w, err := newDirWatcher(s.Root, s.Watch, s.Log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer w.fs.Close()
+
 	sh := newShipperState(s, w)
 	deliver := func() {
 		now := time.Now()
@@ -132,6 +139,7 @@ func pruneOnce(t *testing.T, s *Shipper) {
 			now = now.Add(2 * verifyInterval)
 		}
 	}
+
 	deliver()
 	sh.nextPrune, sh.nextScan = time.Time{}, time.Time{} // both are due now
 	deliver()
@@ -143,6 +151,7 @@ func folders(t *testing.T, root string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var names []string
 	for _, e := range entries {
 		names = append(names, e.Name())
@@ -158,6 +167,7 @@ func TestOldLogsAreRemoved(t *testing.T) {
 	write(t, root, "old.12345678", 3, 48*time.Hour, false)
 	write(t, root, "live.12345678", 3, 48*time.Hour, false)
 	write(t, root, "young", 3, time.Hour, false)
+
 	for name, age := range map[string]time.Duration{"junk": time.Hour, "oldjunk": 48 * time.Hour} {
 		if err := os.Mkdir(filepath.Join(root, name), 0o700); err != nil {
 			t.Fatal(err)
@@ -167,9 +177,11 @@ func TestOldLogsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	live := map[string]bool{"live": true}
 	m := memory{}
 	pruneOnce(t, &Shipper{Root: root, Sink: m, Live: func() map[string]bool { return live }})
+
 	want := []string{"junk", "live", "live.12345678", "open", "young"}
 	if got := folders(t, root); !slices.Equal(got, want) {
 		t.Errorf("remaining: %v, want %v", got, want)
@@ -197,11 +209,13 @@ func TestTruncatedLogsLeaveADropNotice(t *testing.T) {
 	for range 2 { // the second time there is nothing left to truncate
 		pruneOnce(t, &Shipper{Root: root, Sink: memory(nil), Live: none, Retention: keep})
 	}
+
 	m := memory{}
 	pruneOnce(t, &Shipper{Root: root, Sink: m, Live: none, Retention: keep})
 	if len(m["new"]) != 100 {
 		t.Errorf("%d lines of the newer log delivered, want 100", len(m["new"]))
 	}
+
 	want := "100 lines dropped: the logs of ended instances outgrew what the cell keeps until it can deliver them"
 	if got := m["old"]; len(got) != 1 || !got[0].IsDropNotice() || got[0].Seq != 100 || got[0].Text != want {
 		t.Errorf("older log: got %+v, want %q", got, want)
@@ -215,6 +229,7 @@ func TestOnlyDeliveredSegmentsAreTrimmed(t *testing.T) {
 			t.Fatal("can't create a segment")
 		}
 	}
+
 	for _, c := range []struct{ delivered, first uint64 }{{0, 1}, {29, 1}, {30, 11}, {100, 71}} {
 		err := trimDelivered(dir, c.delivered)
 		if segs, _ := segments(dir); err != nil || segs[0].first != c.first {
@@ -231,6 +246,7 @@ func TestNobodyWaitsForDeletedSegmentsToBeFreed(t *testing.T) {
 		paths, _ := filepath.Glob(filepath.Join(root, "*", "*"))
 		return paths
 	}
+
 	check := func(what string, do func()) {
 		before := list()
 		do()
@@ -240,11 +256,13 @@ func TestNobodyWaitsForDeletedSegmentsToBeFreed(t *testing.T) {
 			t.Errorf("%s: deleted %v, and left %v to the background", what, gone, waiting)
 		}
 	}
+
 	dir := filepath.Join(root, "flood")
 	w, err := Open(dir, ID{"web", 0, "flood"}, 2*deliveredBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	flood := func(bytes int) {
 		for range bytes >> 14 {
 			if err := w.Append(time.Now(), app.Stdout, app.SourceApp, strings.Repeat("x", 1<<14)); err != nil {
@@ -252,6 +270,7 @@ func TestNobodyWaitsForDeletedSegmentsToBeFreed(t *testing.T) {
 			}
 		}
 	}
+
 	flood(2 * deliveredBytes)
 	check("the log is full", func() { flood(2 * maxSegmentBytes) })
 	w.Close()

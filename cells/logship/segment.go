@@ -33,6 +33,7 @@ func segmentNames(dir string) ([]segment, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var segs []segment
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), segmentExt)
@@ -50,6 +51,7 @@ func segments(dir string) ([]segment, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var segs []segment
 	for _, s := range names {
 		info, err := os.Stat(segmentPath(dir, s.first))
@@ -61,6 +63,7 @@ func segments(dir string) ([]segment, error) {
 		}
 		segs = append(segs, segment{s.first, info.Size(), info.ModTime()})
 	}
+
 	return segs, nil
 }
 
@@ -83,6 +86,7 @@ func findEnd(dir string, first uint64) (last uint64, size int64, err error) {
 		return last, 0, err
 	}
 	defer f.Close()
+
 	br := bufio.NewReaderSize(f, logcodec.MaxLine+1)
 	for {
 		line, err := br.ReadSlice('\n')
@@ -92,10 +96,13 @@ func findEnd(dir string, first uint64) (last uint64, size int64, err error) {
 		if err != nil {
 			return last, size, err
 		}
+
 		l, err := logcodec.Parse(line)
 		if err != nil || l.Seq <= last {
 			return last, size, nil
 		}
-		last, size = l.Seq, size+int64(len(line))
+
+		last = l.Seq
+		size = size + int64(len(line))
 	}
 }

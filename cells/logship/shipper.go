@@ -60,13 +60,16 @@ func (s *Shipper) Run(ctx context.Context) error {
 	if err := os.MkdirAll(s.Root, 0o700); err != nil {
 		return fmt.Errorf("deliver logs: %w", err)
 	}
+
 	w, err := newDirWatcher(s.Root, s.Watch, s.Log)
 	if err != nil {
 		return fmt.Errorf("watch the logs in %s: %w", s.Root, err)
 	}
 	defer w.fs.Close()
+
 	var bg sync.WaitGroup
 	defer bg.Wait()
+
 	bg.Go(func() { w.run(ctx) })
 	s.loop(ctx, newShipperState(s, w))
 	return nil
@@ -75,6 +78,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 func (s *Shipper) loop(ctx context.Context, sh *shipperState) {
 	t := time.NewTimer(backoff.UntilTick(pollInterval))
 	defer t.Stop()
+
 	retry := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	down := false
 	for ctx.Err() == nil {

@@ -58,8 +58,10 @@ func (s *shipperState) shipBatch(ctx context.Context, now time.Time) (more bool,
 	if more, err = s.syncCursors(ctx, now); err != nil {
 		return false, err
 	}
+
 	reused := batches.Get().(*[]app.LogLine)
 	defer batches.Put(reused)
+
 	batch, from := s.readBatch((*reused)[:0])
 	*reused = batch
 	if len(batch) == 0 {
@@ -69,6 +71,7 @@ func (s *shipperState) shipBatch(ctx context.Context, now time.Time) (more bool,
 		s.invalidateCursors()
 		return false, err
 	}
+
 	for _, t := range from {
 		if t.verifyAt.IsZero() {
 			t.verifyAt = now.Add(verifyInterval)
@@ -90,19 +93,21 @@ func (s *shipperState) invalidateCursors() {
 func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bool, err error) {
 	var guids []string
 	for guid, t := range s.logs {
-		if !t.synced || !t.verifyAt.IsZero() && now.After(t.verifyAt) {
+		if !t.synced || (!t.verifyAt.IsZero() && now.After(t.verifyAt)) {
 			guids = append(guids, guid)
 		}
 	}
+
 	for part := range slices.Chunk(guids, maxCursors) {
 		has, err := s.Sink.LogCursors(ctx, part)
 		if err != nil {
 			s.invalidateCursors()
 			return false, err
 		}
+
 		for _, guid := range part {
 			t := s.logs[guid]
-			again = again || t.synced && has[guid] < t.reader.After()
+			again = again || (t.synced && has[guid] < t.reader.After())
 			if has[guid] != t.reader.After() {
 				t.reader.Seek(has[guid])
 			}
@@ -112,10 +117,14 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 					s.Log.Warn("can't delete delivered log lines, will retry", "app", t.reader.ID().App, "err", err)
 				}
 			}
-			t.cursor, t.synced, t.verifyAt = has[guid], true, time.Time{}
+
+			t.cursor = has[guid]
+			t.synced = true
+			t.verifyAt = time.Time{}
 			s.enqueue(t)
 		}
 	}
+
 	if again {
 		s.invalidateCursors()
 	}
@@ -127,39 +136,51 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*tail) {
 	share := max(batchBytes/max(1, len(s.queue)), minReadBytes)
 	var ends []int
-	size, deadline := 0, time.Now().Add(aheadWait)
+	size := 0
+	deadline := time.Now().Add(aheadWait)
+
 	for range len(s.queue) {
 		if size >= batchBytes {
 			break
 		}
+
 		t := s.queue[0]
-		s.queue, t.queued = s.queue[1:], false
+		s.queue = s.queue[1:]
+		t.queued = false
 		if !t.synced || t.removed {
 			continue // syncCursors enqueues it again
 		}
 		if t.ahead != nil && !t.ahead.await(deadline) {
 			continue // the log counts as changed when the read is done
 		}
-		n, behind := len(batch), t.ahead != nil && t.ahead.full
+
+		n := len(batch)
+		behind := t.ahead != nil && t.ahead.full
 		batch = s.readTail(t, batch, share)
 		if len(batch) == n {
 			continue
 		}
+
 		read := sizeOf(batch[n:])
-		if size += read; behind || read >= share/2 {
+		size += read
+		if behind || read >= share/2 {
 			guid := t.reader.ID().GUID
 			t.ahead = startReadAhead(*t.reader, share, func() { s.watcher.mark(guid, false) })
 		}
-		from, ends = append(from, t), append(ends, len(batch))
+
+		from = append(from, t)
+		ends = append(ends, len(batch))
 		s.enqueue(t)
 	}
+
 	return mergeByTime(batch, ends), from
 }
 
 // readTail appends the next lines of t to the batch. After an error, the next
 // change or scan triggers a retry.
 func (s *shipperState) readTail(t *tail, batch []app.LogLine, limit int) []app.LogLine {
-	n, err := len(batch), error(nil)
+	n := len(batch)
+	err := error(nil)
 	if t.ahead != nil {
 		batch, err = t.ahead.take(t.reader, batch)
 		t.ahead = nil
@@ -188,6 +209,7 @@ func mergeByTime(lines []app.LogLine, ends []int) []app.LogLine {
 	if len(ends) < 2 {
 		return lines
 	}
+
 	type key struct {
 		at time.Time
 		i  int
@@ -204,6 +226,7 @@ func mergeByTime(lines []app.LogLine, ends []int) []app.LogLine {
 		}
 		start = end
 	}
+
 	slices.SortFunc(keys, func(a, b key) int { return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.i, b.i)) })
 	merged := make([]app.LogLine, len(lines))
 	for i, k := range keys {

@@ -45,13 +45,16 @@ func (b *brain) LogCursors(_ context.Context, guids []string) (map[string]uint64
 func (b *brain) SendLogs(_ context.Context, lines []app.LogLine) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.down {
 		return errDown
 	}
+
 	size := 0
 	for _, l := range lines {
 		size += len(logcodec.Append(nil, l))
 	}
+
 	b.size = max(b.size, size)
 	if err := b.store.Append(lines); err != nil {
 		return err
@@ -81,6 +84,7 @@ func ship(t testing.TB, root string, sink logship.Sink) (stop func()) {
 	done := make(chan error, 1)
 	s := &logship.Shipper{Root: root, Sink: sink, Log: slog.New(slog.DiscardHandler)}
 	go func() { done <- s.Run(ctx) }()
+
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -97,11 +101,13 @@ func await(t testing.TB, b *brain, guid string, last uint64) []app.LogLine {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
+
 	var all []app.LogLine
 	found := errors.New("found")
 	b.mu.Lock()
 	store := b.store
 	b.mu.Unlock()
+
 	err := store.Follow(ctx, logstest.Of("web"), func(ls []app.LogLine) error {
 		all = append(all, ls...)
 		if slices.ContainsFunc(ls, func(l app.LogLine) bool { return l.GUID == guid && l.Seq == last }) {
@@ -112,10 +118,12 @@ func await(t testing.TB, b *brain, guid string, last uint64) []app.LogLine {
 	if err != found {
 		t.Fatalf("line %d of %s did not arrive; got %d lines", last, guid, len(all))
 	}
+
 	perGUID := map[string][]app.LogLine{}
 	for _, l := range all {
 		perGUID[l.GUID] = append(perGUID[l.GUID], l)
 	}
+
 	for _, ls := range perGUID {
 		inOrder(t, 0, ls)
 	}
@@ -132,10 +140,12 @@ func losses(lines []app.LogLine) (texts []string) {
 }
 
 func TestBurstIsDeliveredWhole(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	ship(t, root, b)
 	const writers, each = 3, 10_000
 	var all sync.WaitGroup
+
 	for i := range writers {
 		w := open(t, filepath.Join(root, fmt.Sprint("guid", i)), 0)
 		all.Go(func() {
@@ -153,7 +163,8 @@ func TestBurstIsDeliveredWhole(t *testing.T) {
 		n := 0
 		for _, l := range lines {
 			if l.GUID == fmt.Sprint("guid", i) {
-				if n++; l.Text != fmt.Sprintf("line %d of the burst", n) {
+				n++
+				if l.Text != fmt.Sprintf("line %d of the burst", n) {
 					t.Fatalf("line %d is %q", n, l.Text)
 				}
 			}
@@ -165,10 +176,12 @@ func TestBurstIsDeliveredWhole(t *testing.T) {
 }
 
 func TestDeliveryLatency(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	ship(t, root, b)
 	w := open(t, filepath.Join(root, "guid"), 0)
 	var took []time.Duration
+
 	for n := range uint64(21) {
 		start := time.Now()
 		if err := w.Append(start, app.Stdout, app.SourceApp, "hello"); err != nil {
@@ -177,6 +190,7 @@ func TestDeliveryLatency(t *testing.T) {
 		await(t, b, "guid", n+1)
 		took = append(took, time.Since(start))
 	}
+
 	slices.Sort(took)
 	t.Logf("written to delivered: median %v, worst %v", took[len(took)/2], took[len(took)-1])
 	if took[0] > 100*time.Millisecond { // a busy machine delays some lines, but polling would delay all
@@ -185,7 +199,8 @@ func TestDeliveryLatency(t *testing.T) {
 }
 
 func TestSinkDownAndBack(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	b.down = true
 	ship(t, root, b)
 	w := open(t, filepath.Join(root, "guid"), 0)
@@ -196,6 +211,7 @@ func TestSinkDownAndBack(t *testing.T) {
 	fill(t, w, 1000)
 	b.set(func(b *brain) { b.down, b.deaf = false, 3 })
 	fill(t, w, 1000)
+
 	lines := await(t, b, "guid", 3000)
 	if len(lines) != 3000 || len(losses(lines)) > 0 {
 		t.Errorf("got %d lines, losses %q, want 3000 and none", len(lines), losses(lines))
@@ -203,17 +219,20 @@ func TestSinkDownAndBack(t *testing.T) {
 }
 
 func TestBrainThatLostItsLogsGetsThemAgain(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	ship(t, root, b)
 	dead := open(t, filepath.Join(root, "dead"), 0)
 	fill(t, dead, 50)
 	if err := dead.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	w := open(t, filepath.Join(root, "guid"), 0)
 	fill(t, w, 100)
 	await(t, b, "dead", 50)
 	await(t, b, "guid", 100)
+
 	// So quickly that no request fails.
 	b.set(func(b *brain) { b.store = newBrain(t).store })
 	fill(t, w, 1)
@@ -228,7 +247,8 @@ func TestBrainThatLostItsLogsGetsThemAgain(t *testing.T) {
 }
 
 func TestShipperResumes(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	w := open(t, filepath.Join(root, "guid"), 0)
 	for round := range uint64(3) {
 		stop := ship(t, root, b)
@@ -242,7 +262,8 @@ func TestShipperResumes(t *testing.T) {
 }
 
 func TestOvertakenShipperReportsLoss(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	ship(t, root, b)
 	w := open(t, filepath.Join(root, "guid"), 1<<20)
 	fill(t, w, 10)
@@ -250,6 +271,7 @@ func TestOvertakenShipperReportsLoss(t *testing.T) {
 	b.set(func(b *brain) { b.down = true })
 	fill(t, w, 3000)
 	b.set(func(b *brain) { b.down = false })
+
 	got := losses(await(t, b, "guid", 3010))
 	if len(got) != 1 ||
 		!strings.HasSuffix(got[0], "lines dropped: the log of this instance grew faster than it could be delivered (limit 1 MiB)") {
@@ -259,7 +281,8 @@ func TestOvertakenShipperReportsLoss(t *testing.T) {
 
 // Batches stay below the limit for all kinds of lines.
 func TestBatchesAreBounded(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	for i, text := range []string{"\n", "x\n", strings.Repeat("\\", app.MaxLogPieceBytes) + "\n", strings.Repeat("\x00", 100) + "\n"} {
 		name := strings.Repeat("n", 60)
 		guid := fmt.Sprint(strings.Repeat("g", 60), i)
@@ -275,13 +298,16 @@ func TestBatchesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	w := open(t, filepath.Join(root, "guid"), 0)
 	fill(t, w, 1)
 	ship(t, root, b)
 	await(t, b, "guid", 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
-	ends, done := 0, errors.New("done")
+
+	ends := 0
+	done := errors.New("done")
 	err := b.store.Follow(ctx, logstest.Of(strings.Repeat("n", 60)), func(ls []app.LogLine) error {
 		for _, l := range ls {
 			if l.Text == "end" {
@@ -296,14 +322,18 @@ func TestBatchesAreBounded(t *testing.T) {
 	if err != done {
 		t.Fatalf("%d of 4 logs arrived", ends)
 	}
-	if t.Logf("largest batch: %d KiB", b.size>>10); b.size > logship.MaxBatch {
+
+	t.Logf("largest batch: %d KiB", b.size>>10)
+	if b.size > logship.MaxBatch {
 		t.Errorf("a batch has %d bytes, want %d at most", b.size, logship.MaxBatch)
 	}
 }
 
 func TestEventsAreDelivered(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	const streams, rounds = 100, 3 // more than can be open at the same time
+
 	events, err := logship.NewEventLog(root, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -313,16 +343,20 @@ func TestEventsAreDelivered(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	ship(t, root, b)
 	for round := range rounds {
 		for i := range streams {
 			events.Event(fmt.Sprintf("p%02d", i), "web", i, app.SourceCell, fmt.Sprint("round ", round))
 		}
 	}
+
 	seen := map[string]int{}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	n, done := 0, errors.New("done")
+
+	n := 0
+	done := errors.New("done")
 	err = b.store.Follow(ctx, logstest.Of("web"), func(ls []app.LogLine) error {
 		for _, l := range ls {
 			id, boot, _ := strings.Cut(l.GUID, ".")
@@ -355,7 +389,8 @@ func (c *counter) LogCursors(_ context.Context, guids []string) (map[string]uint
 }
 
 func (c *counter) SendLogs(_ context.Context, lines []app.LogLine) error {
-	if c.last = lines[len(lines)-1].Seq; c.last == uint64(c.n) {
+	c.last = lines[len(lines)-1].Seq
+	if c.last == uint64(c.n) {
 		close(c.done)
 	}
 	return nil
@@ -367,11 +402,13 @@ func BenchmarkShipper(b *testing.B) {
 	root := b.TempDir()
 	w := open(b, filepath.Join(root, "guid"), 64<<20)
 	l := w.LineWriter(app.Stdout, app.SourceApp)
+
 	for range n / 500 {
 		if err := l.Add(time.Now(), []byte(strings.Repeat(strings.Repeat("GET /index.html 200 ", 5)+"\n", 500))); err != nil {
 			b.Fatal(err)
 		}
 	}
+
 	for b.Loop() {
 		c := &counter{n: n, done: make(chan struct{})}
 		stop := ship(b, root, c)
@@ -383,13 +420,15 @@ func BenchmarkShipper(b *testing.B) {
 
 // However much of one log waits, the line of another is in the next batch.
 func TestFloodDoesNotDelayOthers(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	for guid, n := range map[string]int{"flood": 5000, "quiet": 1} {
 		w := open(t, filepath.Join(root, guid), 0).LineWriter(app.Stdout, app.SourceApp)
 		if err := w.Add(time.Now(), []byte(strings.Repeat(strings.Repeat("x", 1000)+"\n", n))); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	ship(t, root, b)
 	if i := slices.IndexFunc(await(t, b, "quiet", 1), func(l app.LogLine) bool { return l.GUID == "quiet" }); i > 500 {
 		t.Errorf("the line arrived after %d others", i)
@@ -398,19 +437,22 @@ func TestFloodDoesNotDelayOthers(t *testing.T) {
 
 // Opening a FIFO blocks, as a read does on a disk that a flood keeps busy.
 func TestSlowReadOfAFloodDoesNotDelayOthers(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	write := func(guid string, n int) {
 		w := open(t, filepath.Join(root, guid), 0).LineWriter(app.Stdout, app.SourceApp)
 		if err := w.Add(time.Now(), []byte(strings.Repeat(strings.Repeat("x", 1000)+"\n", n))); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	write("flood", 5000)
 	segments, _ := filepath.Glob(filepath.Join(root, "flood", "*.log"))
 	slow := segments[1]
 	if err := errors.Join(os.Remove(slow), syscall.Mkfifo(slow, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	ship(t, root, b)
 	t.Cleanup(func() {
 		if fifo, err := os.OpenFile(slow, os.O_RDWR, 0); err == nil {
@@ -418,24 +460,29 @@ func TestSlowReadOfAFloodDoesNotDelayOthers(t *testing.T) {
 			fifo.Close()
 		}
 	})
+
 	await(t, b, "flood", 1500) // of about 2,000 in the first segment
 	write("quiet", 1)
 	await(t, b, "quiet", 1)
 }
 
 func TestLogWithoutItsMetaFileIsDeleted(t *testing.T) {
-	root, b := t.TempDir(), newBrain(t)
+	root := t.TempDir()
+	b := newBrain(t)
 	lost := filepath.Join(root, "a")
+
 	w, err := logship.Open(filepath.Join(root, "b"), logship.ID{App: "web", GUID: "b"}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer w.Close()
+
 	if err := errors.Join(os.Mkdir(lost, 0o700), os.WriteFile(filepath.Join(lost, "meta"), nil, 0o600),
 		w.Append(time.Now(), app.Platform, app.SourceCell, "line")); err != nil {
 		t.Fatal(err)
 	}
 	defer ship(t, root, b)()
+
 	await(t, b, "b", 1)
 	if _, err := os.Stat(lost); err == nil {
 		t.Error("it is still there")

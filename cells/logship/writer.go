@@ -55,10 +55,12 @@ func Open(dir string, id ID, limit int64) (*Writer, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
+
 	owner, err := lockDir(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	w := &Writer{dir: dir, limit: m.limit, lockFile: owner}
 	err = m.ensure(dir)
 	if err == nil {
@@ -92,19 +94,24 @@ func (w *Writer) WriteDropNotice() error {
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if w.rate != nil {
 		w.rate.countDropped(time.Now(), w.addPieces)
 	}
 	err := w.flush()
 	if w.heldLines > 0 {
-		w.dropped, w.held, w.heldLines = w.dropped+w.heldLines, nil, 0
+		w.dropped = w.dropped + w.heldLines
+		w.held = nil
+		w.heldLines = 0
 		err = w.flush()
 	}
+
 	for err != nil && len(w.segments) > 1 {
 		if err = w.dropOldest(); err == nil {
 			err = w.flush()
 		}
 	}
+
 	if w.file != nil {
 		err = errors.Join(err, w.file.Close())
 	}
@@ -117,15 +124,18 @@ func (w *Writer) recoverEnd() error {
 	if err != nil || len(segs) == 0 {
 		return err
 	}
+
 	last := &segs[len(segs)-1]
 	seq, size, err := findEnd(w.dir, last.first)
 	if err != nil {
 		return err
 	}
+
 	f, err := os.OpenFile(segmentPath(w.dir, last.first), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
+
 	if size < last.size {
 		if err := f.Truncate(size); err != nil {
 			f.Close()
@@ -133,7 +143,10 @@ func (w *Writer) recoverEnd() error {
 		}
 		last.size = size
 	}
-	w.segments, w.file, w.seq = segs, f, seq
+
+	w.segments = segs
+	w.file = f
+	w.seq = seq
 	return nil
 }
 
@@ -151,7 +164,9 @@ func (w *Writer) addPieces(l app.LogLine) {
 	for len(l.Text) > app.MaxLogPieceBytes {
 		piece := l
 		i := splitIndex(l.Text)
-		piece.Text, piece.Partial, l.Text = l.Text[:i], true, l.Text[i:]
+		piece.Text = l.Text[:i]
+		piece.Partial = true
+		l.Text = l.Text[i:]
 		w.addPiece(piece)
 	}
 	w.addPiece(l)
@@ -174,14 +189,17 @@ func (w *Writer) flush() error {
 	if err == nil {
 		err = w.writeDropNotice()
 	}
+
 	rest := w.buf
 	if err == nil && w.buffered > 0 {
 		rest, err = w.write(w.seq-w.buffered+1, w.buf)
 	}
 	if w.dropped == 0 && len(w.held)+len(rest) <= maxHeldBytes {
-		w.held, w.heldLines = append(w.held, rest...), w.heldLines+countLines(rest)
+		w.held = append(w.held, rest...)
+		w.heldLines = w.heldLines + countLines(rest)
 		rest = nil
 	}
+
 	w.drop(countLines(rest), err)
 	return err
 }
@@ -197,6 +215,7 @@ func (w *Writer) writeHeld() error {
 			return err
 		}
 	}
+
 	w.held = nil
 	return nil
 }
@@ -208,19 +227,22 @@ func (w *Writer) writeDropNotice() error {
 	if w.dropped == 0 {
 		return nil
 	}
+
 	last := w.seq - w.buffered
 	line := logcodec.Append(nil, app.LogLine{Seq: last, At: time.Now(), Stream: app.Platform, Source: app.SourceLog,
 		Text: fmt.Sprintf("%d lines dropped: the log could not be written: %v", w.dropped, w.dropReason)})
 	_, err := w.write(last-w.dropped+1, line)
 	if err == nil {
-		w.dropped, w.dropReason = 0, nil
+		w.dropped = 0
+		w.dropReason = nil
 	}
 	return err
 }
 
 // drop empties the buffer and counts its last n lines as dropped.
 func (w *Writer) drop(n uint64, err error) {
-	w.buf, w.buffered = w.buf[:0], 0
+	w.buf = w.buf[:0]
+	w.buffered = 0
 	w.dropped += n
 	if pe := (*fs.PathError)(nil); errors.As(err, &pe) {
 		err = pe.Err // paths on the cell mean nothing to the app's user
@@ -237,8 +259,10 @@ func (w *Writer) write(first uint64, p []byte) (rest []byte, err error) {
 	if err := w.makeRoom(first, int64(len(p))); err != nil {
 		return p, err
 	}
+
 	cur := &w.segments[len(w.segments)-1]
 	n, err := w.file.Write(p)
+
 	// Keep complete lines even if the write failed: a Reader may have read them
 	// already.
 	good := bytes.LastIndexByte(p[:n], '\n') + 1
@@ -257,27 +281,32 @@ func (w *Writer) makeRoom(first uint64, n int64) error {
 	for _, s := range w.segments {
 		total += s.size
 	}
+
 	for len(w.segments) > 1 && total+n > w.limit {
 		total -= w.segments[0].size
 		if err := w.dropOldest(); err != nil {
 			return err
 		}
 	}
+
 	if w.file != nil && w.segments[len(w.segments)-1].size+n > min(w.limit/segmentsPerLog, maxSegmentBytes) {
 		w.closeFile()
 	}
 	if w.file != nil {
 		return nil
 	}
+
 	if len(w.segments) > 1 && diskspace.Measure(w.dir).Room() < maxSegmentBytes { // the log stops growing
 		if err := w.dropOldest(); err != nil {
 			return err
 		}
 	}
+
 	f, err := os.OpenFile(segmentPath(w.dir, first), os.O_WRONLY|os.O_APPEND|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
+
 	w.file = f
 	if k := len(w.segments); k > 0 && w.segments[k-1].first == first {
 		w.segments = w.segments[:k-1] // it contains no complete line

@@ -72,14 +72,17 @@ func TestLineWriter(t *testing.T) {
 		w := open(t, dir, 0)
 		l := w.LineWriter(app.Stdout, app.SourceApp)
 		at := time.Unix(5, 0).UTC()
+
 		for _, s := range c.in {
 			if err := l.Add(at, []byte(s)); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if err := l.End(at); err != nil {
 			t.Fatal(err)
 		}
+
 		var got []string
 		for i, l := range logshiptest.ReadAll(t, dir, 0) {
 			if !utf8.ValidString(l.Text) {
@@ -89,7 +92,9 @@ func TestLineWriter(t *testing.T) {
 				l.Text += "+"
 			}
 			got = append(got, l.Text)
-			l.Text, l.Partial = "", false
+			l.Text = ""
+			l.Partial = false
+
 			want := app.LogLine{App: "web", Index: 2, GUID: "guid", Seq: uint64(i + 1), At: at, Stream: app.Stdout, Source: app.SourceApp}
 			if l != want {
 				t.Errorf("%s: got %+v, want %+v", name, l, want)
@@ -115,6 +120,7 @@ func TestLogIsBounded(t *testing.T) {
 			}
 		}
 	}
+
 	got := logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	want := fmt.Sprintf("%d earlier lines are no longer kept: the log of an instance is limited to 1 MiB", got[0].Seq)
@@ -167,6 +173,7 @@ func TestTornLineIsCutOff(t *testing.T) {
 		w.Append(time.Now(), app.Stdout, app.SourceApp, "one")
 		w.Append(time.Now(), app.Stdout, app.SourceApp, "two")
 		w.Close()
+
 		f, err := os.OpenFile(filepath.Join(dir, fmt.Sprintf("%020d.log", 1)), os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -177,6 +184,7 @@ func TestTornLineIsCutOff(t *testing.T) {
 		if got := logshiptest.ReadAll(t, dir, 0); len(got) != 2 {
 			t.Errorf("%s: read %d lines before the repair, want 2", name, len(got))
 		}
+
 		open(t, dir, 0).Append(time.Now(), app.Stdout, app.SourceApp, "three")
 		got := logshiptest.ReadAll(t, dir, 0)
 		inOrder(t, 0, got)
@@ -204,6 +212,7 @@ func TestKilledWhileWriting(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		var seq uint64
 		sc := bufio.NewScanner(said)
 		for n := 0; n < 100+37*round && sc.Scan(); n++ {
@@ -212,6 +221,7 @@ func TestKilledWhileWriting(t *testing.T) {
 				break
 			}
 		}
+
 		cmd.Process.Signal(syscall.SIGKILL)
 		for sc.Scan() {
 			fmt.Sscanf(sc.Text(), "wrote %d", &seq)
@@ -234,17 +244,20 @@ func writeForEver(dir string) {
 		fmt.Println(err)
 		os.Exit(1)
 	}
+
 	l := w.LineWriter(app.Stdout, app.SourceApp)
 	r, err := logship.OpenReader(dir, 0)
 	if err != nil {
 		fmt.Println(err)
 		os.Exit(1)
 	}
+
 	for i := 0; ; i++ {
 		if err := l.Add(time.Now(), []byte(strings.Repeat(fmt.Sprintf("line of batch %d\n", i), 1+i%50))); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
 		}
+
 		for {
 			lines, err := r.Read(nil, 1<<20)
 			if err != nil {
@@ -268,10 +281,12 @@ func TestDiskFull(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	hog := filepath.Join(disk, "hog")
 	if err := os.WriteFile(hog, make([]byte, 4<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	l := w.LineWriter(app.Stdout, app.SourceApp)
 	write := func(n int) (failed int) {
 		for range n {
@@ -281,6 +296,7 @@ func TestDiskFull(t *testing.T) {
 		}
 		return failed
 	}
+
 	if n := write(800); n == 0 {
 		t.Fatal("the disk did not fill up")
 	}
@@ -296,6 +312,7 @@ func TestDiskFull(t *testing.T) {
 	if n := write(1); n != 0 {
 		t.Error("lines were dropped although there is space")
 	}
+
 	got := logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	lost := uint64(0)
@@ -311,17 +328,21 @@ func TestDiskFull(t *testing.T) {
 			lost += n
 		}
 	}
+
 	if n := uint64(len(got)); lost == 0 || got[n-1].Seq != 80_100 {
 		t.Errorf("%d lost, last Seq %d, want 80100", lost, got[n-1].Seq)
 	}
+
 	// Close writes the last notice even if the disk is full.
 	if err := os.WriteFile(hog, make([]byte, 5<<20), 0o600); err == nil {
 		t.Fatal("the disk did not fill up")
 	}
+
 	write(10)
 	if err := w.Close(); err != nil {
 		t.Error("Close on a full disk:", err)
 	}
+
 	got = logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	if last := got[len(got)-1]; !last.IsDropNotice() || last.Seq != 81_100 {
@@ -334,6 +355,7 @@ func BenchmarkWriter(b *testing.B) {
 	l := open(b, dir, 0).LineWriter(app.Stdout, app.SourceApp)
 	p := []byte(strings.Repeat(strings.Repeat("GET /index.html 200 ", 5)+"\n", 600))
 	at := time.Now()
+
 	for b.Loop() {
 		if err := l.Add(at, p); err != nil {
 			b.Fatal(err)
@@ -352,10 +374,13 @@ func TestLogIsSizedByItsDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		used, most := func() int64 { return tt.freeMB<<20 - diskspace.Measure(root).Free }, tt.mostMB<<20+64<<10
+
+		used := func() int64 { return tt.freeMB<<20 - diskspace.Measure(root).Free }
+		most := tt.mostMB<<20 + 64<<10
 		for deadline := time.Now().Add(time.Minute); used() > most && time.Now().Before(deadline); {
 			time.Sleep(10 * time.Millisecond) // the blocks of deleted segments are freed in the background
 		}
+
 		if n := used(); n > most || n < 1<<20 {
 			t.Errorf("with %d MiB free, the log takes %d bytes", tt.freeMB, n)
 		}

@@ -17,6 +17,7 @@ func BenchmarkLookup(b *testing.B) {
 	conn, err := box.dial("udp", "169.254.1.1:53", time.Second)
 	check(b, err)
 	defer conn.Close()
+
 	for b.Loop() {
 		_, _, err := new(dns.Client).ExchangeWithConn(new(dns.Msg).SetQuestion("db.", dns.TypeA), &dns.Conn{Conn: conn})
 		check(b, err)
@@ -31,6 +32,7 @@ func BenchmarkTunnel(b *testing.B) {
 	sites[1].box.do(func() { ln, err = net.Listen("tcp", sites[1].ip+":7") })
 	check(b, err)
 	defer ln.Close()
+
 	done := make(chan error)
 	go func() {
 		c, err := ln.Accept()
@@ -39,6 +41,7 @@ func BenchmarkTunnel(b *testing.B) {
 		}
 		done <- err
 	}()
+
 	conn, err := sites[0].box.dial("tcp", ln.Addr().String(), 5*time.Second)
 	check(b, err)
 	data := make([]byte, 1<<20)

@@ -35,10 +35,11 @@ func addressesOf(holders []holder, from asker) (found []netip.Addr) {
 		if i > 0 && holders[i-1].Service == h.Service {
 			continue // the old and the new container of a replica
 		}
-		if h.Compose == nil || from.compose == nil && h.container == nil {
+		if h.Compose == nil || (from.compose == nil && h.container == nil) {
 			found = append(found, h.Address)
 			continue
 		}
+
 		var named []cells.ServiceInstance
 		for _, in := range h.Instances {
 			has := func(o holder) bool { return o.Service == h.Service && (o.container == nil || *o.container == in) }
@@ -48,6 +49,7 @@ func addressesOf(holders []holder, from asker) (found []netip.Addr) {
 		}
 		found = append(found, h.containerAddresses(named, from)...)
 	}
+
 	return found
 }
 
@@ -56,10 +58,11 @@ func addressesOf(holders []holder, from asker) (found []netip.Addr) {
 func (h holder) containerAddresses(named []cells.ServiceInstance, from asker) (found []netip.Addr) {
 	own := slices.IndexFunc(named, func(in cells.ServiceInstance) bool { return in.IP == from.ip })
 	for i, in := range named {
-		if i == own || in.Current && (own < 0 || in.Index != named[own].Index) {
+		if i == own || (in.Current && (own < 0 || in.Index != named[own].Index)) {
 			found = append(found, in.IP)
 		}
 	}
+
 	switch {
 	case h.Compose.NoAddress:
 		return nil
@@ -70,6 +73,7 @@ func (h holder) containerAddresses(named []cells.ServiceInstance, from asker) (f
 	case h.container == nil && !h.Compose.Down:
 		return []netip.Addr{h.Address} // works once a container runs, and programs such as nginx don't start without an address
 	}
+
 	// Containers that are starting or stopping count, too: servers such as PostgreSQL check that a client's name has its address.
 	found = nil
 	for _, in := range named {
@@ -103,10 +107,12 @@ func (n names) reverse(from asker, ip netip.Addr) string {
 	if !ok || !from.sees(h) {
 		return ""
 	}
+
 	domain := app.ProjectOf(h.App) + "." + internalDomain
 	if i := slices.IndexFunc(h.Compose.Networks, from.isIn); i >= 0 && from.compose != nil {
 		domain = h.Compose.Networks[i]
 	}
+
 	name := h.Compose.Containers[h.container.IP][0] + "." + domain + "."
 	if _, valid := dns.IsDomainName(name); !valid {
 		return ""

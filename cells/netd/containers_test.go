@@ -18,8 +18,11 @@ func ending(n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 210, 1, n}) 
 // composeProjects has the Compose project shop with separate networks, and a proxy in another project.
 func composeProjects() *table {
 	c := control.Config{Containers: map[netip.Addr]string{ending(90): "plain.shop"}}
-	c.Range, c.Subnet = netip.MustParsePrefix("10.210.0.0/16"), netip.MustParsePrefix("10.210.1.0/24")
-	c.Isolated, c.Services = map[string][]string{}, make([]cells.Service, 0, 10)
+	c.Range = netip.MustParsePrefix("10.210.0.0/16")
+	c.Subnet = netip.MustParsePrefix("10.210.1.0/24")
+	c.Isolated = map[string][]string{}
+	c.Services = make([]cells.Service, 0, 10)
+
 	add := func(name string, address byte, networks string, instances ...cells.ServiceInstance) *cells.Service {
 		names := &cells.ComposeNames{Networks: strings.Fields(networks), Containers: map[netip.Addr][]string{}}
 		for _, in := range instances {
@@ -30,12 +33,14 @@ func composeProjects() *table {
 		c.Services = append(c.Services, cells.Service{App: name, Address: ending(address), Instances: instances, Compose: names})
 		return &c.Services[len(c.Services)-1]
 	}
+
 	one := func(n byte) cells.ServiceInstance { return cells.ServiceInstance{IP: ending(n), Current: true} }
 	add("web.shop", 201, "proxy shop_front", one(10), cells.ServiceInstance{IP: ending(11), Unready: true},
 		cells.ServiceInstance{Index: 1, IP: ending(12), Current: true, Unready: true},
 		cells.ServiceInstance{Index: 2, IP: ending(13), Unready: true})
 	api := add("api.shop", 202, "shop_back shop_front", one(20))
-	api.Aliases, api.Compose.AliasNetworks = []string{"inner", "db"}, map[string][]string{"inner": {"shop_back"}, "db": {"shop_front"}}
+	api.Aliases = []string{"inner", "db"}
+	api.Compose.AliasNetworks = map[string][]string{"inner": {"shop_back"}, "db": {"shop_front"}}
 	api.Compose.Links = map[string]string{"sql": "db", "web": "db"}
 	add("db.shop", 203, "shop_back", one(30))
 	add("pulling.shop", 204, "shop_front")

@@ -40,11 +40,14 @@ func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
 		return nil
 	}
 	defer f.quota.release(who)
+
 	if !f.quota.mayForward(who, time.Now()) {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
+
 	servers, chosen := t.ownServers(from)
 	if !chosen {
 		servers = f.resolvers(t)
@@ -52,11 +55,14 @@ func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
 	if len(servers) == 0 {
 		return new(dns.Msg).SetRcode(q, dns.RcodeRefused)
 	}
+
 	reply := ask(ctx, servers, q)
 	if reply == nil {
 		return new(dns.Msg).SetRcode(q, dns.RcodeServerFailure)
 	}
-	reply.Id, reply.Compress = q.Id, true
+
+	reply.Id = q.Id
+	reply.Compress = true
 	reply.Answer = slices.DeleteFunc(reply.Answer, func(r dns.RR) bool {
 		switch r := r.(type) {
 		case *dns.AAAA: // containers reach only IPv4 addresses, and not every program falls back to IPv4
@@ -90,6 +96,7 @@ func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 		if ip.IsLoopback() { // the container's, not ours
 			ip = from
 		}
+
 		to := netip.AddrPortFrom(ip, 53)
 		networks := slices.DeleteFunc([]string{"udp", "tcp"}, func(network string) bool {
 			return ip != from && !t.config.MayConnect(app.JoinName(name, project), network, to)
@@ -98,6 +105,7 @@ func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 			servers = append(servers, upstream{to.String(), networks})
 		}
 	}
+
 	return servers, len(t.config.Servers[from]) > 0 || t.config.NoEgress[app.JoinName(name, project)]
 }
 
@@ -107,14 +115,20 @@ func (f *forwarder) resolvers(t *table) []upstream {
 	if path == "" {
 		path = defaultResolvConf
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	file, err := os.Stat(path)
 	if err == nil && f.file != nil && os.SameFile(file, f.file) && file.ModTime().Equal(f.file.ModTime()) && file.Size() == f.file.Size() {
 		return f.servers
 	}
-	f.file, f.servers, f.domains = file, nil, nil
+
+	f.file = file
+	f.servers = nil
+	f.domains = nil
 	both := []string{"udp", "tcp"}
+
 	if c, err := dns.ClientConfigFromFile(path); err == nil {
 		f.domains = searchDomains(c.Search)
 		for _, s := range c.Servers[:min(len(c.Servers), maxServers)] {
@@ -135,6 +149,7 @@ func ask(ctx context.Context, servers []upstream, q *dns.Msg) (reply *dns.Msg) {
 	results := make(chan *dns.Msg, 2*len(servers)) // nil: no answer
 	next := time.NewTimer(0)
 	defer next.Stop()
+
 	for asked, failed := 0, 0; failed < len(servers); {
 		select {
 		case <-next.C:
@@ -151,13 +166,15 @@ func ask(ctx context.Context, servers []upstream, q *dns.Msg) (reply *dns.Msg) {
 					return reply
 				}
 			}
-			if failed++; asked < len(servers) {
+			failed++
+			if asked < len(servers) {
 				next.Reset(0)
 			}
 		case <-ctx.Done():
 			return reply
 		}
 	}
+
 	return reply
 }
 
@@ -172,10 +189,12 @@ func askServer(ctx context.Context, server upstream, q *dns.Msg) *dns.Msg {
 		if err != nil || !answers(r, q) {
 			break
 		}
-		if reply = r; !r.Truncated {
+		reply = r
+		if !r.Truncated {
 			break
 		}
 	}
+
 	return reply
 }
 

@@ -40,11 +40,13 @@ func TestOwnServersFollowTheRules(t *testing.T) {
 		c := twoProjects()
 		c.Services[6].PortClients = app.ParseClients([]string{"web.default:53/tcp", "web.default:54/udp"})
 		c.Servers = map[netip.Addr][]string{web: {test.server}}
+
 		if test.egress != "" {
 			rule, err := app.ParseEgressRule(test.egress)
 			check(t, err)
 			c.Egress = map[string]app.Egress{app.DefaultProject: {Allow: []app.EgressRule{rule}}}
 		}
+
 		table := &table{config: &c}
 		servers, _ := table.ownServers(web)
 		if got := strings.Trim(fmt.Sprint(servers), "[{}]"); got != strings.TrimSuffix(test.want, "]") {
@@ -70,11 +72,13 @@ func TestNoProjectTakesTheNameServer(t *testing.T) {
 		}
 		return count
 	}
+
 	for i, want := range []int{maxPerProject, maxPerProject, maxPerProject, maxPerProject, minPerProject, minPerProject} {
 		if got := takeAll(fmt.Sprint("project", i), byte(i)); got != want {
 			t.Errorf("project %d got %d questions, want %d", i, got, want)
 		}
 	}
+
 	for _, o := range taken {
 		q.release(o)
 	}
@@ -84,12 +88,15 @@ func TestNoProjectTakesTheNameServer(t *testing.T) {
 }
 
 func TestNoOutsideNamesWithoutEgress(t *testing.T) {
-	c, web := twoProjects(), netip.MustParseAddr("10.210.1.6")
+	c := twoProjects()
+	web := netip.MustParseAddr("10.210.1.6")
 	c.NoEgress = map[string]bool{"web": true}
+
 	table := &table{config: &c}
 	if reply := new(forwarder).forward(table, web, new(dns.Msg).SetQuestion("example.com.", dns.TypeA)); reply.Rcode != dns.RcodeRefused {
 		t.Errorf("got %v, want it refused", reply)
 	}
+
 	c.Servers = map[netip.Addr][]string{web: {"192.0.2.53", "10.210.200.1"}}
 	if servers, _ := table.ownServers(web); len(servers) != 1 || servers[0].address != "10.210.200.1:53" {
 		t.Errorf("got the servers %v, want only the app of its project", servers)
@@ -104,6 +111,7 @@ func TestForwardsAreLimitedForEachProject(t *testing.T) {
 		}
 		return n
 	}
+
 	now := time.Now()
 	got := [3]int{count("shop", now), count("bank", now), count("shop", now.Add(time.Second))}
 	if want := [3]int{forwardsBurst, forwardsBurst, forwardsPerSecond}; got != want {
@@ -114,15 +122,18 @@ func TestForwardsAreLimitedForEachProject(t *testing.T) {
 // The resolver answers nothing before it has all questions of the burst, so they are all open at once.
 func TestBurstsAreAnsweredAndDropsCounted(t *testing.T) {
 	const burst = 2 * 200
-	cell, c := newMachine(t, ""), twoProjects()
+	cell := newMachine(t, "")
+	c := twoProjects()
 	c.ResolvConf = filepath.Join(t.TempDir(), "none") // so it is localhost
-	process, box := cell.start(c), cell.addContainer("10.210.1.2")
+	process := cell.start(c)
+	box := cell.addContainer("10.210.1.2")
 	var resolver, client net.PacketConn
 	var err error
 	cell.do(func() { resolver, err = net.ListenPacket("udp", "127.0.0.1:53") })
 	check(t, err)
 	box.do(func() { client, err = net.ListenPacket("udp4", ":0") })
 	check(t, err)
+
 	for _, conn := range []net.PacketConn{resolver, client} {
 		defer conn.Close()
 		check(t, conn.SetDeadline(time.Now().Add(time.Minute)))
@@ -130,19 +141,23 @@ func TestBurstsAreAnsweredAndDropsCounted(t *testing.T) {
 			return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer)
 		}))
 	}
+
 	send := func(conn net.PacketConn, m *dns.Msg, to net.Addr) {
 		packet, err := m.Pack()
 		check(t, err)
 		_, err = conn.WriteTo(packet, to)
 		check(t, err)
 	}
+
 	receive := func(conn net.PacketConn) (*dns.Msg, net.Addr) {
-		packet, m := make([]byte, udpSize), new(dns.Msg)
+		packet := make([]byte, udpSize)
+		m := new(dns.Msg)
 		n, from, err := conn.ReadFrom(packet)
 		check(t, err)
 		check(t, m.Unpack(packet[:n]))
 		return m, from
 	}
+
 	ask := func(count int, name func(int) string) {
 		for i := range count {
 			send(client, new(dns.Msg).SetQuestion(name(i), dns.TypeA), &net.UDPAddr{IP: control.NameServer.AsSlice(), Port: 53})
@@ -157,20 +172,24 @@ func TestBurstsAreAnsweredAndDropsCounted(t *testing.T) {
 		q, from := receive(resolver)
 		answers[q.Question[0].Name] = func() { send(resolver, new(dns.Msg).SetReply(q), from) }
 	}
+
 	for _, answer := range answers {
 		answer()
 	}
 	for range 2 * burst {
 		receive(client)
 	}
+
 	dropped := func() uint64 {
 		status, err := process.Status(t.Context())
 		check(t, err)
 		return status.Dropped[netip.MustParseAddr("10.210.1.2")]
 	}
+
 	if n := dropped(); n > 0 {
 		t.Errorf("%d questions were dropped", n)
 	}
+
 	ask(2*maxPerContainer, outside)
 	eventually(t, "drops are counted", func() bool { return dropped() > 0 })
 }

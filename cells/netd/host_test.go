@@ -28,6 +28,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+
 	if name := os.Getenv(lookupEnv); name != "" {
 		ips, err := (&net.Resolver{PreferGo: true}).LookupHost(context.Background(), name)
 		fmt.Println(strings.Join(ips, "\n"))
@@ -52,20 +53,24 @@ func newMachine(t testing.TB, resolvConf string) machine {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
+
 	conf := filepath.Join(t.TempDir(), "resolv.conf")
 	writeFile(t, conf, resolvConf)
 	ready, done, err := os.Pipe()
 	check(t, err)
 	defer ready.Close()
+
 	cmd := exec.Command("unshare", "--net", "--mount", "sh", "-c",
 		"mount --bind "+conf+" /etc/resolv.conf && ip link set lo up && echo && exec sleep infinity >&-")
-	cmd.Stdout, cmd.Stderr = done, os.Stderr
+	cmd.Stdout = done
+	cmd.Stderr = os.Stderr
 	check(t, cmd.Start())
 	done.Close()
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
+
 	if _, err := ready.Read(make([]byte, 1)); err != nil {
 		t.Fatal("can't make a network namespace")
 	}
@@ -145,6 +150,7 @@ func kill(t testing.TB, program string) {
 	t.Helper()
 	exes, err := filepath.Glob("/proc/[0-9]*/exe")
 	check(t, err)
+
 	for _, e := range exes {
 		if path, err := os.Readlink(e); err == nil && path == program {
 			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(e)))

@@ -53,27 +53,35 @@ func run(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	ln, err := net.FileListener(files["control"])
 	if err != nil {
 		return fmt.Errorf("use the socket for requests: %w; this program is started by lattice, not by hand", err)
 	}
+
 	d := &daemon{dir: dir, control: ln.(*net.UnixListener)}
 	// After this, the socket's credentials name this process, not lattice.
 	if err := onDescriptor(d.control, func(fd int) error { return unix.Listen(fd, unix.SOMAXCONN) }); err != nil {
 		return err
 	}
-	d.names.inherited, d.tunnel.inherited = files, files["tun"]
+
+	d.names.inherited = files
+	d.tunnel.inherited = files["tun"]
 	if err := d.load(); err != nil {
 		fmt.Fprintln(os.Stderr, "can't use the saved configuration:", err) // lattice will send it again
 	}
 	if d.tunnel.config != nil {
 		delete(files, "tun") // in use, the others have been duplicated
 	}
+
 	for _, f := range files {
 		f.Close()
 	}
-	d.names.inherited, d.tunnel.inherited = nil, nil
+
+	d.names.inherited = nil
+	d.tunnel.inherited = nil
 	go d.refresh()
+
 	for {
 		conn, err := d.control.Accept()
 		if err != nil {
@@ -115,7 +123,8 @@ func (d *daemon) apply(c *control.Config) {
 // serve answers the requests of a connection.
 func (d *daemon) serve(conn net.Conn) {
 	defer conn.Close()
-	in, out := json.NewDecoder(conn), json.NewEncoder(conn)
+	in := json.NewDecoder(conn)
+	out := json.NewEncoder(conn)
 	for {
 		var r control.Request
 		if in.Decode(&r) != nil || out.Encode(d.handle(r)) != nil {
@@ -127,6 +136,7 @@ func (d *daemon) serve(conn net.Conn) {
 func (d *daemon) handle(r control.Request) control.Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	var saved error
 	switch {
 	case r.Stop:
@@ -138,6 +148,7 @@ func (d *daemon) handle(r control.Request) control.Status {
 		d.apply(r.Config)
 		saved = d.save()
 	}
+
 	s := control.Status{Names: d.names.listen.IsValid(), Tunnel: d.tunnel.status(), Dropped: d.names.forwarder.quota.drops(d.config)}
 	if err := errors.Join(d.failed, saved); err != nil {
 		s.Error = err.Error()
@@ -166,6 +177,7 @@ func (d *daemon) refresh() {
 			d.failed = d.tunnel.apply(d.config)
 		}
 		d.mu.Unlock()
+
 		metrics.Read(used)
 		if used[0].Value.Uint64()-used[1].Value.Uint64() > idleMemory {
 			debug.FreeOSMemory()

@@ -53,18 +53,22 @@ func (s *nameServer) apply(c *control.Config) error {
 		s.close()
 		return nil
 	}
+
 	listen := c.Listen
 	if !listen.IsValid() {
 		listen = netip.AddrPortFrom(control.NameServer, 53)
 	}
+
 	s.table.Store(&table{c, newNames(c), listen.Addr()})
 	if listen == s.listen {
 		return nil
 	}
+
 	s.close()
 	if err := s.open(listen); err != nil {
 		return fmt.Errorf("start the name server at %v: %w", listen, err)
 	}
+
 	s.listen = listen
 	return nil
 }
@@ -78,26 +82,32 @@ func (s *nameServer) open(at netip.AddrPort) error {
 		pc, udpErr := net.FilePacketConn(in["udp"])
 		ln, tcpErr := net.FileListener(in["tcp"])
 		if err = errors.Join(udpErr, tcpErr); err == nil {
-			s.udp, s.tcp = pc.(*net.UDPConn), ln.(*net.TCPListener)
+			s.udp = pc.(*net.UDPConn)
+			s.tcp = ln.(*net.TCPListener)
 		}
 	} else {
 		l := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
 			e := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) })
 			return errors.Join(e, err)
 		}}
+
 		var pc net.PacketConn
 		if pc, err = l.ListenPacket(context.Background(), "udp4", at.String()); err != nil {
 			return err
 		}
+
 		var ln net.Listener
 		if ln, err = l.Listen(context.Background(), "tcp4", at.String()); err != nil {
 			return errors.Join(err, pc.Close())
 		}
-		s.udp, s.tcp = pc.(*net.UDPConn), ln.(*net.TCPListener)
+
+		s.udp = pc.(*net.UDPConn)
+		s.tcp = ln.(*net.TCPListener)
 	}
 	if err != nil {
 		return err
 	}
+
 	// If this fails, a smaller buffer only loses more of a burst.
 	_ = onDescriptor(s.udp, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) })
 	s.shutdown = []*dns.Server{
@@ -125,7 +135,10 @@ func (s *nameServer) drain() {
 
 func (s *nameServer) close() {
 	s.drain()
-	s.udp, s.tcp, s.shutdown, s.listen = nil, nil, nil, netip.AddrPort{}
+	s.udp = nil
+	s.tcp = nil
+	s.shutdown = nil
+	s.listen = netip.AddrPort{}
 }
 
 // A quickConn answers questions about names of the cluster while reading. Only other questions reach the server, which
@@ -153,14 +166,17 @@ func (c quickConn) ReadFrom(p []byte) (int, net.Addr, error) {
 // quickAnswer returns the answer to a packet, or nil if there is none without
 // waiting.
 func (s *nameServer) quickAnswer(from netip.Addr, packet []byte) []byte {
-	t, q := s.table.Load(), new(dns.Msg)
+	t := s.table.Load()
+	q := new(dns.Msg)
 	if t.isNew(from) || q.Unpack(packet) != nil || q.Response || q.Opcode != dns.OpcodeQuery || len(q.Question) != 1 {
 		return nil
 	}
+
 	reply, ours := t.answer(from, q)
 	if !ours || reply == nil || s.forwarder.searchNames(t, from, q, reply, ours) != nil {
 		return nil
 	}
+
 	reply.Truncate(sizeLimit(q, false))
 	packed, err := reply.Pack()
 	if err != nil {
@@ -241,26 +257,32 @@ func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) 
 		}
 		who = asker{project: app.DefaultProject, host: true}
 	}
+
 	question := q.Question[0]
 	name := strings.ToLower(strings.TrimSuffix(question.Name, "."))
 	found, exists := t.names.lookup(who, name)
 	pointer := t.names.reverse(who, reversed(name))
 	exists = exists || pointer != ""
 	if !exists && t.isRouted(who, name, question.Qtype) {
-		found, exists = []netip.Addr{t.config.Router}, true
+		found = []netip.Addr{t.config.Router}
+		exists = true
 	}
 	if !exists && !who.host && (name == "localhost" || strings.HasSuffix(name, ".localhost")) {
 		found, exists = []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}, true // the container itself
 	}
+
 	// The host's own questions could come from a resolver that we would ask.
 	if !exists && !who.host && !t.isPrivate(name) && !t.names.has(name) {
 		return nil, false
 	}
+
 	reply = new(dns.Msg).SetReply(q)
-	reply.Authoritative, reply.RecursionAvailable = true, true
+	reply.Authoritative = true
+	reply.RecursionAvailable = true
 	if q.IsEdns0() != nil {
 		reply.SetEdns0(udpSize, false)
 	}
+
 	if !exists {
 		reply.Rcode = dns.RcodeNameError
 		if who.host && !t.isPrivate(name) {
@@ -268,6 +290,7 @@ func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) 
 		}
 		return reply, true
 	}
+
 	if question.Qtype == dns.TypeA || question.Qtype == dns.TypeANY {
 		t.names.order(found, who)
 		for _, a := range found {
@@ -276,6 +299,7 @@ func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) 
 			})
 		}
 	}
+
 	if pointer != "" && question.Qtype == dns.TypePTR {
 		header := dns.RR_Header{Name: question.Name, Rrtype: dns.TypePTR, Class: dns.ClassINET, Ttl: ttl}
 		reply.Answer = append(reply.Answer, &dns.PTR{Hdr: header, Ptr: pointer})
@@ -291,9 +315,11 @@ func (t *table) isRouted(who asker, name string, kind uint16) bool {
 	default:
 		return false
 	}
+
 	if !t.config.Router.IsValid() {
 		return false
 	}
+
 	has := func(host string) bool {
 		_, forAll := slices.BinarySearch(t.config.Hosts, host)
 		_, own := slices.BinarySearch(t.config.ProjectHosts[who.project], host)
@@ -302,6 +328,7 @@ func (t *table) isRouted(who asker, name string, kind uint16) bool {
 	if has(name) {
 		return true
 	}
+
 	for {
 		_, parent, ok := strings.Cut(name, ".")
 		if !ok {

@@ -58,6 +58,7 @@ func newNames(c *control.Config) names {
 		s := &c.Services[i]
 		name, _ := app.SplitName(s.App)
 		n.add(name, holder{Service: s})
+
 		for _, alias := range s.Aliases {
 			h := holder{Service: s, isAlias: true}
 			if s.Compose != nil {
@@ -65,10 +66,12 @@ func newNames(c *control.Config) names {
 			}
 			n.add(strings.ToLower(alias), h)
 		}
+
 		if s.Compose != nil {
 			n.addContainers(s)
 		}
 	}
+
 	// Apps from before 0.2.0 may share a name across projects. No project may get the connections that are meant for another.
 	maps.DeleteFunc(n.scopes[wholeCluster], func(_ string, all []holder) bool {
 		return slices.ContainsFunc(all, func(h holder) bool { return app.ProjectOf(h.App) != app.ProjectOf(all[0].App) })
@@ -84,9 +87,11 @@ func (n names) add(name string, h holder) {
 			scopes = append(scopes, scope{network: network})
 		}
 	}
+
 	if h.isAlias && app.IsClusterAlias(name) {
 		scopes = append(scopes, wholeCluster)
 	}
+
 	for _, in := range scopes {
 		if n.scopes[in] == nil {
 			n.scopes[in] = map[string][]holder{}
@@ -113,10 +118,12 @@ type asker struct {
 // containerAsker returns the asker for the container with an address.
 func (n names) containerAsker(c *control.Config, ip netip.Addr) asker {
 	name, project, _ := strings.Cut(c.Containers[ip], ".")
-	a, own := asker{client: c.Containers[ip], project: project, ip: ip}, app.JoinName(name, project)
+	a := asker{client: c.Containers[ip], project: project, ip: ip}
+	own := app.JoinName(name, project)
 	for _, h := range n.scopes[scope{project: project}][name] {
 		if h.App == own {
-			a.networks, a.compose = networksOf(h.Service), h.Compose
+			a.networks = networksOf(h.Service)
+			a.compose = h.Compose
 			a.isolated = h.Compose != nil && c.Isolated[own] != nil
 		}
 	}
@@ -132,6 +139,7 @@ func (n names) lookup(from asker, name string) (found []netip.Addr, exists bool)
 	if !exists {
 		found, exists = n.lookupApp(from, name)
 	}
+
 	for _, network := range from.networks {
 		if short, ok := strings.CutSuffix(name, "."+strings.ToLower(network)); ok && !exists && from.compose != nil {
 			found, exists = n.lookupIn(scope{network: network}, from, short, withAliases)
@@ -148,6 +156,7 @@ func (n names) lookupApp(from asker, name string) (found []netip.Addr, exists bo
 		found, exists = n.lookupFull(from, full, withAliases)
 		return found, exists || !strings.Contains(full, ".") // a project
 	}
+
 	found, exists = n.lookupIn(scope{project: from.project}, from, name, withAliases)
 	if !exists && from.project != "" {
 		found, exists = n.lookupIn(wholeCluster, from, name, withAliases)
@@ -158,6 +167,7 @@ func (n names) lookupApp(from asker, name string) (found []netip.Addr, exists bo
 	if name == "localhost" {
 		return found, exists
 	}
+
 	for _, aliases := range []aliasRule{withoutAliases, aliasRule(!strings.Contains(name, "."))} {
 		for _, network := range from.networks {
 			if !exists {
@@ -195,15 +205,17 @@ func (n names) lookupIn(in scope, from asker, name string, aliases aliasRule) (f
 		found = addressesOf(holders, from)
 		return found, len(found) > 0
 	}
+
 	which, name, _ := strings.Cut(name, ".")
 	index, err := strconv.Atoi(which)
 	if err != nil && which != "instances" {
 		return nil, false
 	}
+
 	apps := slices.DeleteFunc(n.visible(in, from, name, aliases), func(h holder) bool { return h.container != nil })
 	for _, s := range apps {
 		for _, in := range s.Instances {
-			if err != nil && !in.Unready || err == nil && in.Index == index && (s.Compose == nil || in.Current) {
+			if (err != nil && !in.Unready) || (err == nil && in.Index == index && (s.Compose == nil || in.Current)) {
 				found = append(found, in.IP)
 			}
 		}
@@ -228,7 +240,7 @@ func (n names) visible(in scope, from asker, name string, aliases aliasRule) []h
 			aliased = append(aliased, h)
 		}
 	}
-	if len(named) == 0 || from.compose != nil && in.project == from.project {
+	if len(named) == 0 || (from.compose != nil && in.project == from.project) {
 		return append(named, aliased...)
 	}
 	return named
@@ -246,6 +258,7 @@ func (from asker) sees(h holder) bool {
 	case !from.isolated && (app.ProjectOf(h.App) == from.project || slices.Contains(h.Clients, from.project)):
 		return true
 	}
+
 	return slices.Contains(h.Clients, from.client) || slices.ContainsFunc(networksOf(h.Service), from.isIn) ||
 		slices.ContainsFunc(h.PortClients, func(c app.Client) bool { return c.Name == from.client })
 }

@@ -14,8 +14,10 @@ func TestInternalRoutesAcrossProjects(t *testing.T) {
 	c := control.Config{Containers: map[netip.Addr]string{
 		ending(10): "web.shop", ending(11): "other.shop", ending(12): "teller.bank", ending(13): "cron.ops",
 	}}
-	c.Range, c.Subnet = netip.MustParsePrefix("10.210.0.0/16"), netip.MustParsePrefix("10.210.1.0/24")
+	c.Range = netip.MustParsePrefix("10.210.0.0/16")
+	c.Subnet = netip.MustParsePrefix("10.210.1.0/24")
 	policy := []app.Client{{Name: "web.shop", Protocol: "tcp", Ports: app.PortRange{First: 8080, Last: 8080}}}
+
 	c.Services = []cells.Service{
 		{
 			App: "api.bank", Address: ending(201), PortClients: policy, Clients: []string{"ops"},
@@ -26,6 +28,7 @@ func TestInternalRoutesAcrossProjects(t *testing.T) {
 		{App: "api.rates", Address: ending(203), PortClients: policy, Aliases: []string{"rates.apps.internal", "both.apps.internal"},
 			Instances: []cells.ServiceInstance{{Index: 1, IP: ending(30)}}},
 	}
+
 	table := &table{&c, newNames(&c), control.NameServer}
 	for _, test := range []struct {
 		from       byte

@@ -53,14 +53,17 @@ func (t *table) quotaOwner(from netip.Addr) owner {
 func (q *quota) take(o owner) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	inProject := q.projects[o.project]
-	if q.containers[o.container] >= maxPerContainer || inProject >= maxPerProject || q.total >= maxInTotal && inProject >= minPerProject {
+	if q.containers[o.container] >= maxPerContainer || inProject >= maxPerProject || (q.total >= maxInTotal && inProject >= minPerProject) {
 		q.countDrop(o)
 		return false
 	}
 	if q.containers == nil {
-		q.containers, q.projects = map[netip.Addr]int{}, map[string]int{}
+		q.containers = map[netip.Addr]int{}
+		q.projects = map[string]int{}
 	}
+
 	q.containers[o.container]++
 	q.projects[o.project]++
 	q.total++
@@ -70,11 +73,15 @@ func (q *quota) take(o owner) bool {
 func (q *quota) release(o owner) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.total--
-	if q.containers[o.container]--; q.containers[o.container] == 0 {
+	q.containers[o.container]--
+	if q.containers[o.container] == 0 {
 		delete(q.containers, o.container)
 	}
-	if q.projects[o.project]--; q.projects[o.project] == 0 {
+
+	q.projects[o.project]--
+	if q.projects[o.project] == 0 {
 		delete(q.projects, o.project)
 	}
 }
@@ -83,6 +90,7 @@ func (q *quota) release(o owner) {
 func (q *quota) mayForward(o owner, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if q.forwards == nil {
 		q.forwards = map[string]*rate.Limiter{}
 	}
@@ -124,7 +132,9 @@ func (l limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		quota, who := &l.server.forwarder.quota, l.server.table.Load().quotaOwner(remoteAddr(c.RemoteAddr()))
+
+		quota := &l.server.forwarder.quota
+		who := l.server.table.Load().quotaOwner(remoteAddr(c.RemoteAddr()))
 		if quota.take(who) {
 			return &limitedConn{Conn: c, release: sync.OnceFunc(func() { quota.release(who) })}, nil
 		}

@@ -19,11 +19,13 @@ import (
 func (d *daemon) replace(program string) {
 	open := map[string]syscall.Conn{"control": d.control}
 	if d.names.udp != nil {
-		open["udp"], open["tcp"] = d.names.udp, d.names.tcp
+		open["udp"] = d.names.udp
+		open["tcp"] = d.names.tcp
 	}
 	if d.tunnel.tun != nil {
 		open["tun"] = d.tunnel.tun
 	}
+
 	var files []string
 	for name, f := range open {
 		err := onDescriptor(f, func(fd int) error {
@@ -36,6 +38,7 @@ func (d *daemon) replace(program string) {
 			os.Exit(1)
 		}
 	}
+
 	d.names.drain()
 	err := syscall.Exec(program, []string{program, d.dir}, []string{control.FilesEnv + "=" + strings.Join(files, " ")})
 	fmt.Fprintf(os.Stderr, "can't go on as %s: %v\n", program, err)
@@ -55,9 +58,11 @@ func inheritedFiles() (map[string]*os.File, error) {
 		if err != nil {
 			return nil, fmt.Errorf("inherited file %q: %w", s, err)
 		}
+
 		unix.CloseOnExec(fd)
 		files[name] = os.NewFile(uintptr(fd), name)
 	}
+
 	return files, nil
 }
 

@@ -19,16 +19,18 @@ const (
 // running containers follow changes, and names of apps always come first. ours is as for table.answer.
 func (f *forwarder) searchNames(t *table, from netip.Addr, q, reply *dns.Msg, ours bool) (names []string) {
 	name := q.Question[0].Name
-	if reply == nil || reply.Rcode != dns.RcodeNameError || len(reply.Answer) > 0 || ours && dns.CountLabel(name) != 1 ||
+	if reply == nil || reply.Rcode != dns.RcodeNameError || len(reply.Answer) > 0 || (ours && dns.CountLabel(name) != 1) ||
 		dns.IsSubDomain("arpa.", name) {
 		return nil
 	}
 	if _, chosen := t.ownServers(from); chosen || t.config.Containers[from] == "" || t.config.OwnSearch[from] {
 		return nil
 	}
+
 	f.resolvers(t)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	for _, domain := range f.domains {
 		full := name + domain + "."
 		if _, valid := dns.IsDomainName(full); valid && !t.isPrivate(strings.ToLower(name+domain)) {
@@ -53,9 +55,11 @@ func searchDomains(listed []string) (domains []string) {
 func (f *forwarder) search(t *table, from netip.Addr, q *dns.Msg, names []string) *dns.Msg {
 	timeout := time.After(searchTimeout)
 	for _, name := range names {
-		longer, answered := q.Copy(), make(chan *dns.Msg, 1)
+		longer := q.Copy()
+		answered := make(chan *dns.Msg, 1)
 		longer.Question[0].Name = name
 		go func() { answered <- f.forward(t, from, longer) }() // counts against the asker's quota until it ends
+
 		select {
 		case <-timeout:
 			return nil
@@ -64,9 +68,11 @@ func (f *forwarder) search(t *table, from netip.Addr, q *dns.Msg, names []string
 				continue
 			}
 			alias := &dns.CNAME{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeCNAME, Class: dns.ClassINET, Ttl: ttl}, Target: name}
-			reply.Question, reply.Answer = q.Question, slices.Insert(reply.Answer, 0, dns.RR(alias))
+			reply.Question = q.Question
+			reply.Answer = slices.Insert(reply.Answer, 0, dns.RR(alias))
 			return reply
 		}
 	}
+
 	return nil
 }

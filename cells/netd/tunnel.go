@@ -60,6 +60,7 @@ func (t *tunnel) apply(c *control.Config) error {
 	if t.config != nil && t.config.Range != c.Range {
 		_ = netlink.RouteDel(t.unreachable()) // it may never have been set
 	}
+
 	t.config = c
 	if err := errors.Join(t.setPeers(), t.setRoutes(), t.fitMTU()); err != nil {
 		return fmt.Errorf("configure the tunnel to other cells: %w", err)
@@ -77,6 +78,7 @@ func (t *tunnel) open(name string) (err error) {
 			t.wg.Close()
 		}
 	}()
+
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
 	if t.inherited == nil {
@@ -88,7 +90,9 @@ func (t *tunnel) open(name string) (err error) {
 	if err != nil && !errors.Is(err, unix.EEXIST) { // it outlived a crash
 		return err
 	}
-	t.peers, t.mtu = map[wgtypes.Key]cells.Peer{}, 0
+
+	t.peers = map[wgtypes.Key]cells.Peer{}
+	t.mtu = 0
 	t.link, err = netlink.LinkByName(name)
 	return err
 }
@@ -109,6 +113,7 @@ func (t *tunnel) close() {
 	} else if err := netlink.LinkDel(t.link); err != nil && !t.isGone() {
 		fmt.Fprintln(os.Stderr, "can't remove the tunnel:", err)
 	}
+
 	_ = netlink.RouteDel(t.unreachable()) // it may never have been set
 	t.wg.Close()
 	*t = tunnel{}
@@ -120,11 +125,14 @@ func (t *tunnel) setPeers() error {
 	if err != nil {
 		return errors.New("the private key of the tunnel is invalid") // without showing it
 	}
+
 	now, err := t.wg.Device(t.config.Interface)
 	if err != nil {
 		return err
 	}
-	want, errs := map[wgtypes.Key]cells.Peer{}, []error(nil)
+
+	want := map[wgtypes.Key]cells.Peer{}
+	errs := []error(nil)
 	for _, p := range t.config.Peers {
 		k, err := wgtypes.ParseKey(p.PublicKey)
 		if err != nil {
@@ -133,6 +141,7 @@ func (t *tunnel) setPeers() error {
 		}
 		want[k] = p
 	}
+
 	change := wgtypes.Config{}
 	if now.PrivateKey != key {
 		change.PrivateKey = &key
@@ -141,6 +150,7 @@ func (t *tunnel) setPeers() error {
 		}
 		clear(t.peers) // so that all get a keepalive at once, and with it the new key
 	}
+
 	if now.ListenPort != t.config.Port {
 		change.ListenPort = &t.config.Port
 	}
@@ -149,10 +159,12 @@ func (t *tunnel) setPeers() error {
 			change.Peers = append(change.Peers, wgtypes.PeerConfig{PublicKey: p.PublicKey, Remove: true})
 		}
 	}
+
 	for k, p := range want {
 		if t.peers[k] == p {
 			continue // its endpoint may have moved
 		}
+
 		every := keepalive
 		c := wgtypes.PeerConfig{
 			PublicKey: k, PersistentKeepaliveInterval: &every, ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{*toIPNet(p.Subnet)},
@@ -162,11 +174,13 @@ func (t *tunnel) setPeers() error {
 		}
 		change.Peers = append(change.Peers, c)
 	}
+
 	if change.PrivateKey != nil || change.ListenPort != nil || len(change.Peers) > 0 {
 		if err := t.wg.ConfigureDevice(t.config.Interface, change); err != nil {
 			return errors.Join(append(errs, err)...)
 		}
-		t.peers, t.mtu = want, 0
+		t.peers = want
+		t.mtu = 0
 	}
 	return errors.Join(errs...)
 }
@@ -196,10 +210,12 @@ func (t *tunnel) setRoutes() error {
 	if err != nil {
 		return err
 	}
+
 	old, err := t.routes()
 	if err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, p := range t.config.Peers {
 		dst := toIPNet(p.Subnet)
@@ -207,6 +223,7 @@ func (t *tunnel) setRoutes() error {
 		errs = append(errs,
 			netlink.RouteReplace(&netlink.Route{LinkIndex: t.link.Attrs().Index, Dst: dst, Src: self.AsSlice(), Scope: netlink.SCOPE_LINK}))
 	}
+
 	for _, r := range old {
 		errs = append(errs, netlink.RouteDel(&r))
 	}
@@ -236,14 +253,17 @@ func (t *tunnel) fitMTU() error {
 		if !p.Endpoint.IsValid() {
 			continue
 		}
+
 		rs, err := netlink.RouteGet(p.Endpoint.Addr().AsSlice())
 		if err != nil || len(rs) == 0 {
 			continue // it can't be reached at the moment
 		}
+
 		l, err := netlink.LinkByIndex(rs[0].LinkIndex)
 		if err != nil {
 			return err
 		}
+
 		path, overhead := l.Attrs().MTU, overhead4
 		linkMTU = min(linkMTU, path)
 		if rs[0].MTU > 0 {
@@ -254,6 +274,7 @@ func (t *tunnel) fitMTU() error {
 		}
 		mtu = min(mtu, path-overhead)
 	}
+
 	if t.mtu != 0 && linkMTU == t.linkMTU {
 		mtu = min(mtu, t.mtu)
 	}
@@ -263,7 +284,9 @@ func (t *tunnel) fitMTU() error {
 	if err := netlink.LinkSetMTU(t.link, mtu); err != nil {
 		return fmt.Errorf("set the MTU of the tunnel: %w", err)
 	}
-	t.mtu, t.linkMTU = mtu, linkMTU
+
+	t.mtu = mtu
+	t.linkMTU = linkMTU
 	return nil
 }
 
@@ -271,11 +294,13 @@ func (t *tunnel) status() *control.Tunnel {
 	if t.config == nil {
 		return nil
 	}
+
 	s := &control.Tunnel{Kernel: t.stop == nil, MTU: t.mtu}
 	d, err := t.wg.Device(t.config.Interface)
 	if err != nil {
 		return s
 	}
+
 	for _, p := range d.Peers {
 		c := control.Peer{Cell: t.peers[p.PublicKey].Cell, LastHandshake: p.LastHandshakeTime, Received: p.ReceiveBytes, Sent: p.TransmitBytes}
 		if p.Endpoint != nil {

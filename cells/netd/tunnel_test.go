@@ -32,6 +32,7 @@ func newSites(t testing.TB, n int) []*site {
 	network.ip("link add hub type bridge", "link set hub up")
 	var all []*site
 	var peers []cells.Peer
+
 	for i := 1; i <= n; i++ {
 		key, err := wgtypes.GeneratePrivateKey()
 		check(t, err)
@@ -41,6 +42,7 @@ func newSites(t testing.TB, n int) []*site {
 		if out, err := s.cell.command("sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward").CombinedOutput(); err != nil {
 			t.Fatal(err, string(out))
 		}
+
 		peers = append(peers, cells.Peer{
 			Cell: fmt.Sprint("cell", i), Subnet: netip.MustParsePrefix(fmt.Sprintf("10.210.%d.0/24", i)),
 			Endpoint: netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:51820", i)), PublicKey: key.PublicKey().String(),
@@ -51,6 +53,7 @@ func newSites(t testing.TB, n int) []*site {
 		}
 		all = append(all, s)
 	}
+
 	for i, s := range all {
 		s.config.Peers = append(append(s.config.Peers, peers[:i]...), peers[i+1:]...)
 		s.netd = s.cell.start(s.config)
@@ -95,12 +98,14 @@ func (m machine) serveEcho(at string) {
 			m.t.Error(err)
 			return
 		}
+
 		pc, err := net.ListenPacket("udp", at)
 		if err != nil {
 			m.t.Error(err)
 			return
 		}
 		m.t.Cleanup(func() { ln.Close(); pc.Close() })
+
 		go func() {
 			for {
 				c, err := ln.Accept()
@@ -113,6 +118,7 @@ func (m machine) serveEcho(at string) {
 				}()
 			}
 		}()
+
 		go func() {
 			for buf := make([]byte, 64<<10); ; {
 				n, from, err := pc.ReadFrom(buf)
@@ -136,6 +142,7 @@ func exchange(c net.Conn, data []byte, timeout time.Duration) error {
 	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
+
 	go func() { _, _ = c.Write(data) }() // an error shows when reading
 	got := make([]byte, len(data))
 	if _, err := io.ReadFull(c, got); err != nil {
@@ -156,14 +163,17 @@ func (s *site) reaches(other *site, timeout time.Duration) error {
 		return err
 	}
 	defer c.Close()
+
 	if err := exchange(c, bytes.Repeat([]byte("lattice"), 100_000), timeout); err != nil {
 		return err
 	}
+
 	u, err := s.box.dial("udp", at, timeout)
 	if err != nil {
 		return err
 	}
 	defer u.Close()
+
 	check(s.cell.t, onDescriptor(u.(*net.UDPConn), func(fd int) error {
 		return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_DO)
 	}))
@@ -172,10 +182,13 @@ func (s *site) reaches(other *site, timeout time.Duration) error {
 
 func TestTunnel(t *testing.T) {
 	sites := newSites(t, 3)
-	a, b, c := sites[0], sites[1], sites[2]
+	a := sites[0]
+	b := sites[1]
+	c := sites[2]
 	for _, s := range sites {
 		s.box.serveEcho(s.ip + ":7")
 	}
+
 	mustReach := func(about string) {
 		t.Helper()
 		for _, pair := range [][2]*site{{a, b}, {b, a}, {a, c}, {c, b}} {
@@ -187,6 +200,7 @@ func TestTunnel(t *testing.T) {
 			}
 		}
 	}
+
 	mustReach("at first")
 	if mtu := a.fitMTU(); mtu != 1440 {
 		t.Errorf("the MTU is %d, want 1440", mtu)
@@ -204,6 +218,7 @@ func TestTunnel(t *testing.T) {
 	conn, err = a.box.dial("tcp", b.ip+":7", time.Minute)
 	check(t, err)
 	defer conn.Close()
+
 	check(t, exchange(conn, []byte("before"), time.Minute))
 	a.netd.Program = copyProgram(t, a.netd.Program)
 	began := time.Now()
@@ -222,8 +237,9 @@ func TestTunnel(t *testing.T) {
 		second := map[*site]*site{a: b, b: a}[first]
 		key, err := wgtypes.GeneratePrivateKey()
 		check(t, err)
-		a.config.PrivateKey, b.config.Peers[0].PublicKey, c.config.Peers[0].PublicKey = key.String(),
-			key.PublicKey().String(), key.PublicKey().String()
+		a.config.PrivateKey = key.String()
+		b.config.Peers[0].PublicKey = key.PublicKey().String()
+		c.config.Peers[0].PublicKey = key.PublicKey().String()
 		first.apply()
 		began = time.Now()
 		second.apply()

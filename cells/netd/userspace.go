@@ -26,15 +26,18 @@ func (t *tunnel) startUserspace(name string) error {
 	if err != nil {
 		return fmt.Errorf("the kernel has no WireGuard, and there is no TUN device: %w", err)
 	}
+
 	socket, err := ipc.UAPIOpen(name)
 	if err != nil {
 		return errors.Join(err, dev.Close())
 	}
 	defer socket.Close()
+
 	ln, err := ipc.UAPIListen(name, socket)
 	if err != nil {
 		return errors.Join(err, dev.Close())
 	}
+
 	log := &device.Logger{Verbosef: device.DiscardLogf, Errorf: device.DiscardLogf}
 	wg := device.NewDevice(dev, conn.NewDefaultBind(), log)
 	go func() {
@@ -46,6 +49,7 @@ func (t *tunnel) startUserspace(name string) error {
 			go wg.IpcHandle(c)
 		}
 	}()
+
 	t.tun = dev.File()
 	t.stop = func() {
 		ln.Close()

@@ -25,6 +25,7 @@ func (n *Network) Attach(ctx context.Context, l cells.Attachment, pid int) error
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	start := time.Now()
 	h, err := n.findAllocation(l)
 	if err != nil {
@@ -39,10 +40,12 @@ func (n *Network) Attach(ctx context.Context, l cells.Attachment, pid int) error
 	if err := n.connect(l, pid); err != nil {
 		return fmt.Errorf("connect %s: %w", l.GUID, err)
 	}
+
 	connected := time.Now()
 	if err := n.publishPorts(h); err != nil {
 		return errors.Join(fmt.Errorf("publish ports of %s: %w", l.GUID, err), n.detach(h))
 	}
+
 	n.log.Debug("attached container", "instance", l.GUID, "addr", l.IP, "took", time.Since(start), "links", connected.Sub(start))
 	return nil
 }
@@ -56,15 +59,18 @@ func (n *Network) Release(_ context.Context, guid string) error {
 	if h == nil || n.heldNamespace(guid) != nil {
 		return nil
 	}
+
 	start := time.Now()
 	if err := n.detach(h); err != nil {
 		return fmt.Errorf("release network of %s: %w", guid, err)
 	}
+
 	n.mu.Lock()
 	h.released = true
 	proxies := h.proxies
 	h.proxies = make([]*proxy, len(proxies))
 	n.mu.Unlock()
+
 	closeProxies(proxies)
 	n.mu.Lock()
 	if n.allocations[guid] == h {
@@ -72,6 +78,7 @@ func (n *Network) Release(_ context.Context, guid string) error {
 		n.releaseNumbers(h)
 	}
 	n.mu.Unlock()
+
 	n.log.Debug("released container", "instance", guid, "addr", h.attachment.IP, "took", time.Since(start))
 	return nil
 }
@@ -111,10 +118,12 @@ func (n *Network) addLink(name string, ip netip.Addr, ns *os.File) error {
 		return err
 	}
 	defer in.Close()
+
 	veth, err := n.addVeth(name, ip, ns)
 	if err != nil {
 		return err
 	}
+
 	err = n.setUpHostEnd(veth, ip)
 	if err == nil {
 		err = n.configureInterfaces(in, ip)
@@ -134,9 +143,13 @@ func (n *Network) addVeth(name string, ip netip.Addr, ns *os.File) (netlink.Link
 	n.mu.Lock()
 	mtu := cmp.Or(n.mtu, n.hostMTU)
 	n.mu.Unlock()
+
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu, macFor(gateway)
+	attrs.Name = name
+	attrs.MTU = mtu
+	attrs.HardwareAddr = macFor(gateway)
 	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // otherwise the kernel creates and removes a queue per CPU, which takes 0.5 ms
+
 	veth := &netlink.Veth{
 		LinkAttrs:        attrs,
 		PeerName:         "eth0",
@@ -144,6 +157,7 @@ func (n *Network) addVeth(name string, ip netip.Addr, ns *os.File) (netlink.Link
 		PeerNamespace:    netlink.NsFd(int(ns.Fd())),
 		PeerTxQLen:       -1,
 	}
+
 	err := n.links.LinkAdd(veth)
 	if errors.Is(err, unix.EEXIST) { // left over from an interrupted Attach
 		if err := n.deleteVeth(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: attrs.Name}}); err != nil {
@@ -167,6 +181,7 @@ func (n *Network) configureInterfaces(in *netlink.Handle, ip netip.Addr) error {
 	if err != nil {
 		return fmt.Errorf("find eth0 of the container: %w", err)
 	}
+
 	index := eth0.Attrs().Index
 	if err := in.AddrAdd(eth0, &netlink.Addr{IPNet: ipNet(ip, 32)}); err != nil {
 		return fmt.Errorf("assign address %v to the container's eth0: %w", ip, err)
@@ -177,21 +192,25 @@ func (n *Network) configureInterfaces(in *netlink.Handle, ip netip.Addr) error {
 	if err := in.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: loIndex}}); err != nil {
 		return fmt.Errorf("set lo of the container up: %w", err)
 	}
+
 	neighbor := &netlink.Neigh{
 		LinkIndex: index, Family: unix.AF_INET, State: netlink.NUD_PERMANENT, IP: gateway.AsSlice(), HardwareAddr: macFor(gateway),
 	}
 	if err := in.NeighSet(neighbor); err != nil {
 		return fmt.Errorf("set hardware address of the container's gateway: %w", err)
 	}
+
 	routes := []netlink.Route{{LinkIndex: index, Gw: gateway.AsSlice(), Flags: int(netlink.FLAG_ONLINK)}}
 	n.mu.Lock()
 	private := n.private.Range
 	n.mu.Unlock()
+
 	if private.IsValid() {
 		local := ipNet(private.Addr(), private.Bits())
 		routes = append(routes, netlink.Route{LinkIndex: index, Dst: local, Gw: gateway.AsSlice(), Flags: int(netlink.FLAG_ONLINK)},
 			netlink.Route{LinkIndex: index, Dst: local, Scope: netlink.SCOPE_LINK, Priority: 1000})
 	}
+
 	for _, r := range routes {
 		if err := in.RouteAdd(&r); err != nil {
 			return fmt.Errorf("add a route to the container: %w", err)

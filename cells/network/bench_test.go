@@ -26,16 +26,19 @@ func BenchmarkAttach(b *testing.B) {
 		}
 		return
 	}
+
 	loopbackUp(b)
 	n, err := Open(Config{Name: testName, Dir: b.TempDir()})
 	check(b, err)
 	defer n.Close()
+
 	check(b, n.Restore(b.Context(), nil))
 	for i := range 20 {
 		l, err := n.Reserve(string(rune('a'+i)), "app", []int{8080})
 		check(b, err)
 		check(b, n.Attach(b.Context(), l, newNode(b, l.GUID, 0).pid))
 	}
+
 	var attach, answer, release []time.Duration
 	for b.Loop() {
 		l, err := n.Reserve("x", "app", []int{8080})
@@ -51,6 +54,7 @@ func BenchmarkAttach(b *testing.B) {
 		check(b, n.Release(context.Background(), "x"))
 		release = append(release, time.Since(start))
 	}
+
 	report(b, "attach", attach)
 	report(b, "answer", answer)
 	report(b, "release", release)
@@ -74,15 +78,19 @@ func BenchmarkVirtualAddress(b *testing.B) {
 		}
 		return
 	}
+
 	loopbackUp(b)
 	n, err := Open(Config{Name: testName, Dir: b.TempDir()})
 	check(b, err)
 	defer n.Close()
+
 	check(b, n.Restore(b.Context(), nil))
 	p := privateNetwork()
 	check(b, n.SetPrivateNetwork(b.Context(), p))
-	client, server := newAppContainer(b, n, "client", "client"), newAppContainer(b, n, "server", "server")
+	client := newAppContainer(b, n, "client", "client")
+	server := newAppContainer(b, n, "server", "server")
 	p.Services = []cells.Service{service("server", 1, server)}
+
 	for i := range 1000 {
 		s := cells.Service{App: fmt.Sprintf("app%d.p%d", i, i/5), Address: netip.AddrFrom4([4]byte{10, 190, byte(i / 250), byte(i % 250)})}
 		for j := range 1 + i%9 {
@@ -92,6 +100,7 @@ func BenchmarkVirtualAddress(b *testing.B) {
 		}
 		p.Services = append(p.Services, s)
 	}
+
 	check(b, n.SetPrivateNetwork(b.Context(), p))
 	var virtual, direct, change []time.Duration
 	for i := 0; b.Loop(); i++ {
@@ -106,6 +115,7 @@ func BenchmarkVirtualAddress(b *testing.B) {
 			change = append(change, time.Since(start))
 		}
 	}
+
 	report(b, "virtual", virtual)
 	report(b, "direct", direct)
 	report(b, "change", change)

@@ -70,10 +70,15 @@ func (n *Network) toRouterRoute() *netlink.Route {
 // routeAnswersToRouter adds the route and the rule if missing. A failure is only logged, because everything else still
 // works.
 func (n *Network) routeAnswersToRouter(private netip.Prefix) {
-	route, rule := n.toRouterRoute(), netlink.NewRule()
-	rule.Family, rule.Priority, rule.Table = unix.AF_INET, toRouterPriority, route.Table
-	rule.Src, rule.Mark = ipNet(private.Masked().Addr(), private.Bits()), toRouterMark
+	route := n.toRouterRoute()
+	rule := netlink.NewRule()
+	rule.Family = unix.AF_INET
+	rule.Priority = toRouterPriority
+	rule.Table = route.Table
+	rule.Src = ipNet(private.Masked().Addr(), private.Bits())
+	rule.Mark = toRouterMark
 	rule.Protocol = unix.RTPROT_KERNEL // systemd-networkd deletes all other rules that it doesn't know
+
 	err := n.links.RouteReplace(route)
 	if err == nil {
 		err = n.deleteAnswerRules(rule.Src.String())
@@ -93,6 +98,7 @@ func (n *Network) deleteAnswerRules(keep string) error {
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) {
 		return nil
 	}
+
 	for _, r := range rules {
 		if r.Table == n.toRouterRoute().Table && r.Src.String() != keep {
 			err = errors.Join(err, n.links.RuleDel(&r))

@@ -41,23 +41,27 @@ func standIns(subnet netip.Prefix) (first, last netip.Addr) {
 func (n *Network) CheckConnections(ctx context.Context, use func(try func(map[string]netip.Prefix) app.ConnectionCheck) error) error {
 	n.checkMu.Lock()
 	defer n.checkMu.Unlock()
+
 	n.mu.Lock()
 	subnet := n.private.Subnet
 	n.mu.Unlock()
 	if !subnet.IsValid() {
 		return errors.New("it hasn't joined the private network yet")
 	}
+
 	first, last := standIns(subnet)
 	client, remove, err := n.addStandIn(n.prefix+checkLinks+"0", first)
 	if err != nil {
 		return err
 	}
 	defer remove()
+
 	_, remove, err = n.addStandIn(n.prefix+checkLinks+"1", last)
 	if err != nil {
 		return err
 	}
 	defer remove()
+
 	return use(func(others map[string]netip.Prefix) app.ConnectionCheck {
 		return tryConnections(ctx, client, subnet, others)
 	})
@@ -69,6 +73,7 @@ func (n *Network) addStandIn(link string, ip netip.Addr) (ns *os.File, remove fu
 	if ns, err = newNamespace(); err != nil {
 		return nil, nil, fmt.Errorf("create a network namespace: %w", err)
 	}
+
 	var ln net.Listener // the kernel accepts connections by itself
 	err = sockets.InNamespace(ns, func() (err error) {
 		ln, err = net.ListenTCP("tcp4", &net.TCPAddr{Port: checkPort})
@@ -78,6 +83,7 @@ func (n *Network) addStandIn(link string, ip netip.Addr) (ns *os.File, remove fu
 		ns.Close()
 		return nil, nil, fmt.Errorf("create a network namespace: %w", err)
 	}
+
 	remove = func() {
 		if err := n.deleteVeth(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: link}}); err != nil {
 			n.log.Warn("can't clean up after a test connection", "err", err)
@@ -85,6 +91,7 @@ func (n *Network) addStandIn(link string, ip netip.Addr) (ns *os.File, remove fu
 		ln.Close()
 		ns.Close()
 	}
+
 	if err := n.addLink(link, ip, ns); err != nil {
 		remove()
 		return nil, nil, err
@@ -104,11 +111,13 @@ func tryConnections(ctx context.Context, client *os.File, own netip.Prefix, othe
 			}
 		})
 	}
+
 	asApp := func(try func() error) func() error { return func() error { return sockets.InNamespace(client, try) } }
 	local := func() error { return DialStandIn(ctx, own) }
 	fails(local, func() { c.FromHostFails = true })
 	fails(asApp(local), func() { c.LocalFails = true })
 	fails(asApp(func() error { return askNameServer(ctx) }), func() { c.NamesFail = true })
+
 	for id, subnet := range others {
 		remote := func() error { return DialStandIn(ctx, subnet) }
 		fails(remote, func() { c.Unreached = append(c.Unreached, id) })
@@ -124,8 +133,10 @@ func DialStandIn(ctx context.Context, subnet netip.Prefix) error {
 	if !validSubnet(subnet) {
 		return fmt.Errorf("%v is not the subnet of a cell", subnet)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+
 	_, last := standIns(subnet)
 	c, err := dialOnThread(ctx, "tcp4", netip.AddrPortFrom(last, checkPort).String())
 	if err != nil {
@@ -142,6 +153,7 @@ func askNameServer(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
+
 	for range checkTimeout / time.Second {
 		c.SetDeadline(time.Now().Add(time.Second))
 		if _, err = io.WriteString(c, query); err == nil {

@@ -39,6 +39,7 @@ var protocolNames = map[uint8]string{unix.IPPROTO_TCP: "tcp", unix.IPPROTO_UDP: 
 func (n *Network) egressChains(refuse []expr.Any) []ruleChain {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	first := ruleChain{chain: n.regularChain(egressChain)}
 	all := []ruleChain{}
 	for i, project := range n.limited {
@@ -49,11 +50,13 @@ func (n *Network) egressChains(refuse []expr.Any) []ruleChain {
 		for _, r := range e.Allow {
 			rules = append(rules, allowed(r)...)
 		}
+
 		if e.LogRefused {
 			rules = append(rules, concatExprs(protocol(unix.IPPROTO_TCP), remember()), concatExprs(protocol(unix.IPPROTO_UDP), remember()))
 		}
 		all = append(all, ruleChain{n.regularChain(name), append(rules, refuse)})
 	}
+
 	return append(all, first)
 }
 
@@ -81,13 +84,16 @@ func allowed(r app.EgressRule) (rules [][]expr.Any) {
 				kinds = append(kinds, concatExprs(protocol(number), portBetween(p.First, p.Last)))
 			}
 		}
+
 		if len(r.Ports) == 0 && r.Protocol != "" {
 			kinds = append(kinds, protocol(number))
 		}
 	}
+
 	if len(kinds) == 0 {
 		kinds = [][]expr.Any{nil}
 	}
+
 	for _, a := range r.Addresses() {
 		to := []expr.Any{
 			ipAddress(destinationOffset, reg1), &expr.Range{Op: expr.CmpOpEq, Register: reg1, FromData: a.First.AsSlice(), ToData: a.Last.AsSlice()},
@@ -121,6 +127,7 @@ func (n *Network) RefusedConnections() ([]cells.RefusedConnection, error) {
 	if !hasSet {
 		return nil, nil
 	}
+
 	var list []nftables.SetElement
 	err := n.nftBatch(func(conn *nftables.Conn) (err error) {
 		list, err = conn.GetSetElements(n.set(refusedSet))
@@ -129,23 +136,28 @@ func (n *Network) RefusedConnections() ([]cells.RefusedConnection, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list refused connections: %w", err)
 	}
+
 	n.refusedMu.Lock()
 	defer n.refusedMu.Unlock()
+
 	now := time.Now()
 	for key, at := range n.refused {
 		if now.Sub(at) >= refusedTimeout {
 			delete(n.refused, key)
 		}
 	}
+
 	var all []cells.RefusedConnection
 	for _, e := range list {
 		if len(e.Key) != len(refusedKey{}) {
 			return nil, fmt.Errorf("list refused connections: a key has %d bytes", len(e.Key))
 		}
+
 		key := refusedKey(e.Key)
 		if _, known := n.refused[key]; known {
 			continue
 		}
+
 		n.refused[key] = now
 		all = append(all, cells.RefusedConnection{
 			From:     netip.AddrFrom4([4]byte(key[:4])),
@@ -153,5 +165,6 @@ func (n *Network) RefusedConnections() ([]cells.RefusedConnection, error) {
 			Protocol: protocolNames[key[8]],
 		})
 	}
+
 	return all, nil
 }

@@ -28,6 +28,7 @@ func TestEgress(t *testing.T) {
 		for _, addr := range []string{":7443", ":81"} {
 			outside.listen(addr)
 		}
+
 		_, err := outside.ask("echo", ":7")
 		check(t, err)
 		hostListens(t, ":80")
@@ -35,7 +36,8 @@ func TestEgress(t *testing.T) {
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		web := newAppContainer(t, n, "web", "web")
-		db, job := newAppContainer(t, n, "db", "db.shop"), newAppContainer(t, n, "job", "job.shop")
+		db := newAppContainer(t, n, "db", "db.shop")
+		job := newAppContainer(t, n, "job", "job.shop")
 		shopDB := service("db.shop", 2, db)
 		p.Services = []cells.Service{shopDB}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
@@ -46,6 +48,7 @@ func TestEgress(t *testing.T) {
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		check(t, n.checkTable())
 		run(t, "nft list ruleset")
+
 		late := newAppContainer(t, n, "late", "late.shop")
 		for _, c := range []testContainer{job, late} {
 			c.reaches(outsideIP+":80", "outside", hostIP)
@@ -54,6 +57,7 @@ func TestEgress(t *testing.T) {
 				c.refused(addr)
 			}
 		}
+
 		job.lost("tcp", outsideIP+":7")
 		web.stillHolds("tcp", outsideIP+":7", "outside")
 		web.reaches(outsideIP+":81", "outside", hostIP)
@@ -65,15 +69,18 @@ func TestEgress(t *testing.T) {
 		for _, c := range all {
 			got[c] = true
 		}
+
 		want := map[cells.RefusedConnection]bool{{From: job.attachment.IP, To: netip.MustParseAddrPort(outsideIP + ":7"), Protocol: "tcp"}: true}
 		for _, c := range []testContainer{job, late} {
 			for _, addr := range []string{outsideIP + ":81", hostIP + ":80", "169.254.1.1:80"} {
 				want[cells.RefusedConnection{From: c.attachment.IP, To: netip.MustParseAddrPort(addr), Protocol: "tcp"}] = true
 			}
 		}
+
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("refused:\n got %v\nwant %v", got, want)
 		}
+
 		job.refused(outsideIP + ":81")
 		if again, err := n.RefusedConnections(); err != nil || len(again) > 0 {
 			t.Errorf("the same again: got %v, %v", again, err)

@@ -22,6 +22,7 @@ import (
 func (n *Network) SetForwardBlocked(blocked bool) error {
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()
+
 	n.mu.Lock()
 	changed := n.blocked != blocked
 	n.blocked = blocked
@@ -43,7 +44,7 @@ func (n *Network) ForwardBlocked() bool {
 // Changes by this process are ignored.
 func (n *Network) KeepTable(ctx context.Context) error {
 	WatchRules(ctx, n.log, func(table string, port uint32) {
-		if table != "" && (table != n.table.Name || port != 0 && port == n.nftPort.Load()) { // a check reads all sets
+		if table != "" && (table != n.table.Name || (port != 0 && port == n.nftPort.Load())) { // a check reads all sets
 			return
 		}
 		n.setupMu.Lock()
@@ -82,6 +83,7 @@ func WatchRules(ctx context.Context, log *slog.Logger, changed func(table string
 		if errors.Is(err, unix.ENOBUFS) { // messages were lost, and a new socket skips the old messages
 			continue
 		}
+
 		log.Warn("can't watch nftables for changes, retrying in a minute", "err", err)
 		if !backoff.Sleep(ctx, time.Minute) {
 			return
@@ -96,6 +98,7 @@ func watchRules(ctx context.Context, changed func(table string, port uint32)) er
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	changed("", 0)
 	var tables []string
 	for {
@@ -103,6 +106,7 @@ func watchRules(ctx context.Context, changed func(table string, port uint32)) er
 		if err != nil {
 			return err
 		}
+
 		for _, m := range messages {
 			switch m.Header.Type & 0xff {
 			case unix.NFT_MSG_DELTABLE, unix.NFT_MSG_NEWCHAIN, unix.NFT_MSG_DELCHAIN, unix.NFT_MSG_NEWRULE, unix.NFT_MSG_DELRULE:

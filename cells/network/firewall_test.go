@@ -58,11 +58,14 @@ func TestTableComesBackAfterAFlush(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		web, db, other := newAppContainer(t, n, "web", "web"), newAppContainer(t, n, "db", "db"), newAppContainer(t, n, "other", "web.shop")
+		web := newAppContainer(t, n, "web", "web")
+		db := newAppContainer(t, n, "db", "db")
+		other := newAppContainer(t, n, "other", "web.shop")
 		p.Services = append(p.Services, service("db", 1, db))
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		rules := func() int { return strings.Count(run(t, "nft -a list ruleset"), "# handle") }
 		want := rules()
+
 		restored := func(damage string) {
 			t.Helper()
 			for end := time.Now().Add(time.Minute); rules() != want; time.Sleep(10 * time.Millisecond) {
@@ -81,6 +84,7 @@ func TestTableComesBackAfterAFlush(t *testing.T) {
 			_, err := other.ask(op, intruder)
 			check(t, err)
 		}
+
 		want += 3
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error)
@@ -105,17 +109,20 @@ func TestWatchRulesTellsOurChangesFromOthers(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		ctx, stop := context.WithCancel(t.Context())
-		ports, done := make(chan uint32, 10), make(chan struct{})
+		ports := make(chan uint32, 10)
+		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			WatchRules(ctx, n.log, func(_ string, port uint32) { ports <- port })
 		}()
 		defer func() { stop(); <-done }()
+
 		<-ports // it listens
 		check(t, n.rewriteTable())
 		if port := <-ports; port == 0 || port != n.nftPort.Load() {
 			t.Errorf("our change came from port %d, but we have %d", port, n.nftPort.Load())
 		}
+
 		run(t, "nft flush ruleset")
 		if port := <-ports; port == n.nftPort.Load() {
 			t.Errorf("the change of nft came from our port %d", port)
@@ -130,6 +137,7 @@ func TestCheckConnections(t *testing.T) {
 		a := newAppContainer(t, n, "a", "a")
 		check(t, echo("names", "169.254.1.1:53"))
 		links := run(t, "ip -o link | wc -l")
+
 		expect := func(want app.ConnectionCheck, others map[string]netip.Prefix) {
 			t.Helper()
 			check(t, n.CheckConnections(t.Context(), func(try func(map[string]netip.Prefix) app.ConnectionCheck) error {
@@ -141,6 +149,7 @@ func TestCheckConnections(t *testing.T) {
 				return nil
 			}))
 		}
+
 		expect(app.ConnectionCheck{}, nil)
 		expect(app.ConnectionCheck{Unreached: []string{"far"}}, map[string]netip.Prefix{"far": prefixOf("10.128.2.0/24")})
 		run(t, "iptables -A FORWARD -p tcp -j REJECT --reject-with tcp-reset")

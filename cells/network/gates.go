@@ -55,6 +55,7 @@ func (n *Network) gateChains() []ruleChain {
 			&expr.Verdict{Kind: expr.VerdictDrop},
 		}}}
 	}
+
 	return []ruleChain{
 		chain("from", nftables.ChainHookPrerouting, expr.MetaKeyIIFNAME), chain("to", nftables.ChainHookPostrouting, expr.MetaKeyOIFNAME),
 	}
@@ -78,6 +79,7 @@ func (n *Network) SetGates(until map[netip.Addr]time.Time) error {
 		} else if err := n.replaceGateTable(conn, len(until) > 0); err != nil {
 			return err
 		}
+
 		lists := map[*nftables.Set][]nftables.SetElement{}
 		for ip, end := range until {
 			lists[gated] = append(lists[gated], nftables.SetElement{Key: n.gateKey(ip)})
@@ -85,6 +87,7 @@ func (n *Network) SetGates(until map[netip.Addr]time.Time) error {
 				lists[open] = append(lists[open], nftables.SetElement{Key: n.gateKey(ip), Timeout: left})
 			}
 		}
+
 		for set, list := range lists {
 			for c := range slices.Chunk(list, chunkSize) {
 				if err := conn.SetAddElements(set, c); err != nil {
@@ -108,11 +111,13 @@ func (n *Network) replaceGateTable(conn *nftables.Conn, needed bool) error {
 	if !needed {
 		return nil
 	}
+
 	conn.AddTable(table)
 	gated, open := n.gateSets()
 	if err := errors.Join(conn.AddSet(gated, nil), conn.AddSet(open, nil)); err != nil {
 		return err
 	}
+
 	for _, c := range n.gateChains() {
 		conn.AddRule(&nftables.Rule{Table: table, Chain: conn.AddChain(c.chain), Exprs: c.rules[0]})
 	}
@@ -127,6 +132,7 @@ func (n *Network) Gates(of []netip.Addr) (left map[netip.Addr]time.Duration, err
 		if err != nil || !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == n.gateTable().Name }) {
 			return err
 		}
+
 		left = map[netip.Addr]time.Duration{}
 		gated, open := n.gateSets()
 		for _, set := range []*nftables.Set{gated, open} {
@@ -143,6 +149,7 @@ func (n *Network) Gates(of []netip.Addr) (left map[netip.Addr]time.Duration, err
 	if err != nil {
 		return nil, fmt.Errorf("read nftables table %s: %w", n.gateTable().Name, err)
 	}
+
 	for _, ip := range of {
 		if !ip.Is4() { // the container is gone, or has the network of a host with IPv6
 			continue

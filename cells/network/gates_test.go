@@ -11,15 +11,19 @@ import (
 
 func TestGates(t *testing.T) {
 	onHost(t, func(t *testing.T) {
-		outside, n := newOutside(t), newNetwork(t, Config{})
-		db, web := newAppContainer(t, n, "db", "db"), newAppContainer(t, n, "web", "web")
-		all, echo := []netip.Addr{db.attachment.IP, web.attachment.IP, {}}, db.attachment.IP.String()+":7"
+		outside := newOutside(t)
+		n := newNetwork(t, Config{})
+		db := newAppContainer(t, n, "db", "db")
+		web := newAppContainer(t, n, "web", "web")
+		all := []netip.Addr{db.attachment.IP, web.attachment.IP, {}}
+		echo := db.attachment.IP.String() + ":7"
 		set := func(d time.Duration) {
 			check(t, n.SetGates(map[netip.Addr]time.Time{db.attachment.IP: time.Now().Add(d)}))
 		}
 		if left, err := n.Gates(all); left != nil || err != nil {
 			t.Fatalf("gates at first: %v, %v", left, err)
 		}
+
 		set(time.Hour)
 		web.holds("tcp4", echo, "db")
 		outside.reaches(db.at(hostIP), "db", outsideIP)
@@ -35,21 +39,25 @@ func TestGates(t *testing.T) {
 			out, _ := web.ask("use", "tcp4 "+echo)
 			answer <- out
 		}()
+
 		outside.cannotReach(db.at(hostIP))
 		db.cannotReach(outsideIP + ":80")
 		db.cannotReach(web.direct())
 		if out, err := dial(db.direct(), 500*time.Millisecond); err == nil {
 			t.Errorf("the host reaches it: %s", out)
 		}
+
 		outside.reaches(web.at(hostIP), "web", outsideIP)
 		select {
 		case out := <-answer:
 			t.Fatalf("an open connection goes on: %q", out)
 		default:
 		}
+
 		if left, err := n.Gates(all); len(left) != 1 || left[db.attachment.IP] != 0 {
 			t.Errorf("closed gates: %v, %v", left, err)
 		}
+
 		set(time.Hour)
 		if out := <-answer; out != "db" {
 			t.Errorf("the open connection, after a renewal: %q", out)

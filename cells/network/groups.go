@@ -50,28 +50,35 @@ func newGroups(p cells.PrivateNetwork) groups {
 			clients[c.Name] = true
 		}
 	}
+
 	for _, s := range p.Services {
 		if _, isolated := p.Isolated[s.App]; !isolated {
 			g.add(s.App, clients, s.Networks, app.ProjectOf(s.App))
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.Isolated)) {
 		g.add(name, clients, p.Isolated[name])
 	}
-	seen, counts := map[portGroup]bool{}, map[string]int{}
+
+	seen := map[portGroup]bool{}
+	counts := map[string]int{}
 	for _, s := range p.Services {
 		for _, pg := range g.portGroupsOf(s) {
 			if seen[pg] {
 				continue
 			}
+
 			seen[pg] = true
-			if counts[pg.project]++; counts[pg.project] <= maxPortGroups {
+			counts[pg.project]++
+			if counts[pg.project] <= maxPortGroups {
 				g.ports = append(g.ports, pg)
 			} else if !slices.Contains(g.overLimit, pg.project) {
 				g.overLimit = append(g.overLimit, pg.project)
 			}
 		}
 	}
+
 	return g
 }
 
@@ -82,15 +89,18 @@ func (g groups) add(appName string, clients map[string]bool, networks []string, 
 	if client := app.ClientName(appName); clients[client] {
 		more = append(more, client)
 	}
+
 	for _, network := range networks {
 		more = append(more, networkClient(network))
 	}
 	if len(more) == 0 && len(project) > 0 {
 		return
 	}
+
 	more = append(more, project...)
 	group := strings.Join(more, " ")
 	g.byApp[appName] = group
+
 	for _, client := range more {
 		if !slices.Contains(g.byClient[client], group) {
 			g.byClient[client] = append(g.byClient[client], group)
@@ -126,6 +136,7 @@ func (g groups) clientsOf(s cells.Service) []string {
 	for _, network := range slices.Concat(s.Networks, g.isolated[s.App]) {
 		clients = append(clients, networkClient(network))
 	}
+
 	var all []string
 	for _, client := range clients {
 		if !strings.ContainsAny(client, ".@") {
@@ -133,6 +144,7 @@ func (g groups) clientsOf(s cells.Service) []string {
 		}
 		all = append(all, g.byClient[client]...)
 	}
+
 	for _, pg := range g.portGroupsOf(s) {
 		all = append(all, pg.name())
 	}

@@ -16,10 +16,12 @@ import (
 func TestWhoReachesWhom(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		newOutside(t)
-		n, p := newNetwork(t, Config{}), privateNetwork()
+		n := newNetwork(t, Config{})
+		p := privateNetwork()
 		p.Isolated = map[string][]string{"front.shop": {"f"}, "api.shop": {"f", "b"}, "db.shop": {"b"}, "task.shop": {"b"}}
 		p.NoEgress = map[string]bool{"db.shop": true}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
+
 		want := map[string]string{ // what each reaches at TCP port 8080
 			"front.shop": "front.shop api.shop outside",
 			"api.shop":   "front.shop api.shop db.shop outside",
@@ -29,6 +31,7 @@ func TestWhoReachesWhom(t *testing.T) {
 			"tcp.bank":   "db.shop tcp.bank udp.bank outside",
 			"udp.bank":   "tcp.bank udp.bank outside",
 		}
+
 		apps := []string{"front.shop", "api.shop", "db.shop", "plain.shop", "tcp.bank", "udp.bank"}
 		cs := map[string]testContainer{"task.shop": newAppContainer(t, n, "task", "task.shop")}
 		for i, name := range apps {
@@ -37,10 +40,12 @@ func TestWhoReachesWhom(t *testing.T) {
 			s.Networks = p.Isolated[name]
 			p.Services = append(p.Services, s)
 		}
+
 		p.Services[2].PortClients = app.ParseClients([]string{"tcp.bank:7-8080/tcp", "udp.bank:7/udp", "udp.bank:8080/udp"})
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		check(t, n.checkTable())
 		run(t, "nft list ruleset") // it can show all rules
+
 		for from, c := range cs {
 			var got []string
 			try := func(to, addr string) {
@@ -52,9 +57,11 @@ func TestWhoReachesWhom(t *testing.T) {
 					t.Errorf("%s may connect to %s: %v, but the firewall says %v", from, to, may, err)
 				}
 			}
+
 			for _, s := range p.Services {
 				try(s.App, at(s))
 			}
+
 			try("outside", outsideIP+":80")
 			if got := strings.Join(got, " "); got != want[from] {
 				t.Errorf("%s reaches %s, want %s", from, got, want[from])
@@ -85,12 +92,14 @@ func TestWhoReachesWhom(t *testing.T) {
 
 func TestRulesForPortsAreBounded(t *testing.T) {
 	onHost(t, func(t *testing.T) {
-		n, p := newNetwork(t, Config{}), privateNetwork()
+		n := newNetwork(t, Config{})
+		p := privateNetwork()
 		p.Services = []cells.Service{service("a.shop", 1), service("a.bank", 2), service("b.bank", 3)}
 		for port := range uint16(20_000) {
 			c := app.Client{Name: "a.shop", Protocol: "tcp", Ports: app.PortRange{First: port + 1, Last: port + 1}}
 			p.Services[1].PortClients = append(p.Services[1].PortClients, c)
 		}
+
 		p.Services[2].PortClients = app.ParseClients([]string{"a.bank:53/udp"})
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		if got := len(n.portRules()); got != maxPortGroups+1 {

@@ -29,12 +29,14 @@ func (n *Network) Hold(l cells.Attachment, pid int) error {
 	if n.heldNamespace(l.GUID) != nil {
 		return nil
 	}
+
 	h, err := n.findAllocation(l)
 	if err != nil {
 		if h, err = n.restoreHeldAttachment(l); err != nil {
 			return err
 		}
 	}
+
 	var ns *os.File
 	if pid == 0 {
 		ns, err = newNamespace()
@@ -44,6 +46,7 @@ func (n *Network) Hold(l cells.Attachment, pid int) error {
 	if err != nil {
 		return fmt.Errorf("hold the connections to %v: %w", l.IP, err)
 	}
+
 	if err = addHoldTable(ns); err == nil && pid == 0 {
 		if err = n.addLink(n.linkName(l.IP), l.IP, ns); err == nil {
 			err = n.publishPorts(h)
@@ -52,6 +55,7 @@ func (n *Network) Hold(l cells.Attachment, pid int) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("hold the connections to %v: %w", l.IP, err), ns.Close())
 	}
+
 	n.swapHeldNamespace(l.GUID, ns)
 	return nil
 }
@@ -77,6 +81,7 @@ func (n *Network) EndHold(guid string) error {
 		return nil
 	}
 	defer ns.Close()
+
 	err := changeTables(ns, func(c *nftables.Conn) {
 		c.AddTable(holdTable) // a VPN client may have flushed all tables
 		c.DelTable(holdTable)
@@ -102,7 +107,8 @@ func (n *Network) swapHeldNamespace(guid string, ns *os.File) (earlier *os.File)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if h := n.allocations[guid]; h != nil {
-		earlier, h.held = h.held, ns
+		earlier = h.held
+		h.held = ns
 	}
 	return earlier
 }
@@ -115,19 +121,23 @@ func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error
 		return err
 	}
 	defer func() { to.Close() }()
+
 	if err := addHoldTable(to); err != nil {
 		return err
 	}
+
 	before, err := netlinkIn(from)
 	if err != nil {
 		return err
 	}
 	defer before.Close()
+
 	after, err := netlinkIn(to)
 	if err != nil {
 		return err
 	}
 	defer after.Close()
+
 	eth0, err := before.LinkByName("eth0")
 	if err == nil {
 		err = before.LinkSetNsFd(eth0, int(to.Fd()))
@@ -135,10 +145,12 @@ func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error
 	if err != nil {
 		return fmt.Errorf("move eth0 to the new container: %w", err)
 	}
+
 	to = n.swapHeldNamespace(l.GUID, to)
 	if err := n.configureInterfaces(after, l.IP); err != nil {
 		return err
 	}
+
 	// The host has forgotten the neighbor entry, and may have sent an ARP request while the link was down. The next
 	// request would only come after a second.
 	link, err := n.links.LinkByName(n.linkName(l.IP))
@@ -148,6 +160,7 @@ func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error
 	if err != nil {
 		return err
 	}
+
 	return n.links.NeighSet(&netlink.Neigh{
 		LinkIndex: link.Attrs().Index, Family: unix.AF_INET, State: netlink.NUD_PERMANENT, IP: l.IP.AsSlice(), HardwareAddr: macFor(l.IP),
 	})
@@ -160,6 +173,7 @@ func newNamespace() (ns *os.File, err error) {
 		return nil, err
 	}
 	defer host.Close()
+
 	err = sockets.InNamespace(host, func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			ns, err = os.Open("/proc/thread-self/ns/net")

@@ -57,6 +57,7 @@ func onHost(t *testing.T, body func(t *testing.T)) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
+
 	t.Parallel()
 	out, err := hostCommand(t.Context(), "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=2m").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
@@ -96,7 +97,8 @@ type reply struct{ Out, Err string }
 
 // runNode executes requests until its input ends.
 func runNode(name string, in io.Reader, out io.Writer) error {
-	dec, enc := json.NewDecoder(in), json.NewEncoder(out)
+	dec := json.NewDecoder(in)
+	enc := json.NewEncoder(out)
 	held := map[string]net.Conn{}
 	for {
 		var q request
@@ -105,6 +107,7 @@ func runNode(name string, in io.Reader, out io.Writer) error {
 		} else if err != nil {
 			return err
 		}
+
 		var r reply
 		var err error
 		switch q.Op {
@@ -138,6 +141,7 @@ func runNode(name string, in io.Reader, out io.Writer) error {
 			as, err = net.InterfaceAddrs()
 			r.Out = fmt.Sprint(as)
 		}
+
 		if err != nil {
 			r.Err = err.Error()
 		}
@@ -158,12 +162,14 @@ func serveWith(addr string, response func(host, port string, sent int64) string)
 	if err != nil {
 		return err
 	}
+
 	go func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
+
 			go func() {
 				defer c.Close()
 				sent, _ := io.Copy(io.Discard, c)
@@ -181,16 +187,19 @@ func echo(name, addr string) error {
 	if err != nil {
 		return err
 	}
+
 	udp, err := net.ListenPacket("udp4", addr)
 	if err != nil {
 		return err
 	}
+
 	go func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
+
 			go func() {
 				for b := make([]byte, 1); ; {
 					if _, err := c.Read(b); err != nil {
@@ -201,6 +210,7 @@ func echo(name, addr string) error {
 			}()
 		}
 	}()
+
 	go func() {
 		for b := make([]byte, 1); ; {
 			_, from, err := udp.ReadFrom(b)
@@ -233,6 +243,7 @@ func dial(addr string, timeout time.Duration) (string, error) {
 		return "", err
 	}
 	defer c.Close()
+
 	c.SetDeadline(time.Now().Add(20 * time.Second))
 	if _, err := c.Write(make([]byte, payload)); err != nil {
 		return "", err
@@ -240,6 +251,7 @@ func dial(addr string, timeout time.Duration) (string, error) {
 	if err := c.(*net.TCPConn).CloseWrite(); err != nil {
 		return "", err
 	}
+
 	b, err := io.ReadAll(c)
 	return string(b), err
 }
@@ -263,10 +275,13 @@ func newNode(t testing.TB, name string, flags uintptr) *node {
 	cmd.Env = append(os.Environ(), nodeEnv+"="+name)
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | flags, Pdeathsig: syscall.SIGKILL}
+
 	if flags&unix.CLONE_NEWUSER != 0 {
 		ids := []syscall.SysProcIDMap{{Size: 1}}
-		cmd.SysProcAttr.UidMappings, cmd.SysProcAttr.GidMappings = ids, ids
+		cmd.SysProcAttr.UidMappings = ids
+		cmd.SysProcAttr.GidMappings = ids
 	}
+
 	in, err := cmd.StdinPipe()
 	check(t, err)
 	out, err := cmd.StdoutPipe()
@@ -338,7 +353,8 @@ func newOutside(t testing.TB) *node {
 	t.Helper()
 	o := newNode(t, "outside", 0)
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU = "uplink", uplinkMTU
+	attrs.Name = "uplink"
+	attrs.MTU = uplinkMTU
 	check(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "uplink", PeerNamespace: netlink.NsPid(o.pid), PeerTxQLen: -1}))
 	ip(t, "addr add "+hostIP+"/24 dev uplink")
 	ip(t, "link set uplink up")

@@ -35,11 +35,14 @@ func (p *numberPool) allocate() (int, bool) {
 			return i, true
 		}
 	}
+
 	if len(p.freed) == 0 {
 		return 0, false
 	}
+
 	i := p.freed[0]
-	p.freed, p.used[i] = p.freed[1:], true
+	p.freed = p.freed[1:]
+	p.used[i] = true
 	return i, true
 }
 
@@ -134,6 +137,7 @@ func (n *Network) openHostPorts(h *allocation) {
 		}
 		h.proxies[i] = p
 	}
+
 	if h.attached {
 		n.markAttached(h)
 	}
@@ -145,13 +149,16 @@ func (n *Network) openHostPorts(h *allocation) {
 func (n *Network) Reserve(guid, appName string, ports []int) (cells.Attachment, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if n.allocations[guid] != nil {
 		return cells.Attachment{}, fmt.Errorf("reserve network of %s: %w", guid, app.ErrExists)
 	}
+
 	i, ok := n.allocateAddress(guid, appName)
 	if !ok {
 		return cells.Attachment{}, fmt.Errorf("%w: all %d addresses of %v are in use", app.ErrUnavailable, n.ips.size, n.subnet)
 	}
+
 	h := &allocation{attachment: cells.Attachment{GUID: guid, App: appName, IP: containerIP(n.subnet, i), Ports: []app.PortMapping{}}}
 	for _, port := range ports {
 		number, p, err := n.allocatePort(n.hasHostPorts(h.attachment))
@@ -163,6 +170,7 @@ func (n *Network) Reserve(guid, appName string, ports []int) (cells.Attachment, 
 		h.proxies = append(h.proxies, p)
 		h.attachment.Ports = append(h.attachment.Ports, app.PortMapping{Container: port, Host: number})
 	}
+
 	n.allocations[guid] = h
 	return cloneAttachment(h.attachment), nil
 }
@@ -175,6 +183,7 @@ func (n *Network) allocatePort(open bool) (int, *proxy, error) {
 		if !ok {
 			break
 		}
+
 		number := n.cfg.FirstPort + i
 		if !open {
 			return number, nil, nil
@@ -184,6 +193,7 @@ func (n *Network) allocatePort(open bool) (int, *proxy, error) {
 		}
 		n.ports.release(i)
 	}
+
 	return 0, nil, fmt.Errorf("%w: all host ports from %d to %d are in use", app.ErrUnavailable, n.cfg.FirstPort, n.cfg.LastPort)
 }
 

@@ -26,6 +26,7 @@ func TestNumberPoolReusesTheOldestFirst(t *testing.T) {
 			got = append(got, -1)
 		}
 	}
+
 	take() // 0
 	p.release(0)
 	p.release(1) // reserved, but not reached yet: it comes when its turn comes
@@ -33,6 +34,7 @@ func TestNumberPoolReusesTheOldestFirst(t *testing.T) {
 	for range 5 {
 		take()
 	}
+
 	p.release(3)
 	p.release(1)
 	take()
@@ -40,6 +42,7 @@ func TestNumberPoolReusesTheOldestFirst(t *testing.T) {
 	if want := "[0 1 2 3 0 -1 3 1]"; fmt.Sprint(got) != want {
 		t.Errorf("took %v, want %s", got, want)
 	}
+
 	for _, i := range []int{-1, 4, 0} {
 		if p.reserve(i) {
 			t.Errorf("reserved %d", i)
@@ -65,6 +68,7 @@ func TestAddresses(t *testing.T) {
 			t.Errorf("%v: address 3 has number %d", p, i)
 		}
 	}
+
 	for _, a := range []string{"172.30.0.0", "172.30.0.1", "172.30.255.255"} {
 		p := prefixOf("172.30.0.0/16")
 		if i := containerNumber(p, netip.MustParseAddr(a)); i >= 0 && i < capacity(p) {
@@ -108,14 +112,17 @@ func TestReserve(t *testing.T) {
 		if _, err := n.Reserve("b", "app", []int{80, 81, 82}); !errors.Is(err, app.ErrUnavailable) {
 			t.Errorf("got more ports than there are: %v", err)
 		}
+
 		for _, guid := range []string{"c", "d", "e", "f"} {
 			if _, err := n.Reserve(guid, "app", nil); err != nil {
 				t.Errorf("%s: %v", guid, err)
 			}
 		}
+
 		if _, err := n.Reserve("g", "app", nil); !errors.Is(err, app.ErrUnavailable) {
 			t.Errorf("got more addresses than there are: %v", err)
 		}
+
 		check(t, n.Release(t.Context(), "a"))
 		if g, err := n.Reserve("g", "app", []int{80}); err != nil || g.IP != a.IP || g.Ports[0].Host != 7004 {
 			t.Errorf("after a release: %v, %v", g, err)

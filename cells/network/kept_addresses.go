@@ -25,15 +25,18 @@ func (n *Network) allocateAddress(guid, appName string) (int, bool) {
 			if k.App == appName && app.IsRunOf(guid, k.ID) && n.ips.reserve(i) {
 				return i, true
 			}
-			if kept[i] = true; k.App == appName {
+			kept[i] = true
+			if k.App == appName {
 				own = append(own, i)
 			}
 		}
 	}
+
 	full := len(kept)+len(n.ips.used) >= n.ips.size
-	if (len(own) >= spareAddresses || full && len(own) > 0) && n.ips.reserve(own[0]) {
+	if (len(own) >= spareAddresses || (full && len(own) > 0)) && n.ips.reserve(own[0]) {
 		return own[0], true
 	}
+
 	for {
 		i, ok := n.ips.allocate()
 		if !ok || !kept[i] || full {
@@ -54,9 +57,12 @@ func addSuccessors(es elements, p cells.PrivateNetwork) {
 
 // changedSuccessors returns the addresses that lead elsewhere than before, with where they lead now. All are strings of four bytes.
 func changedSuccessors(old, now cells.PrivateNetwork) map[string]string {
-	before, after, changed := elements{}, elements{}, map[string]string{}
+	before := elements{}
+	after := elements{}
+	changed := map[string]string{}
 	addSuccessors(before, old)
 	addSuccessors(after, now)
+
 	for _, diff := range []elements{before.without(after), after.without(before)} {
 		for ip := range diff[formerMap] {
 			changed[ip] = cmp.Or(after[formerMap][ip], ip)
@@ -70,16 +76,19 @@ func changedSuccessors(old, now cells.PrivateNetwork) map[string]string {
 func fixedSources(services []cells.Service) map[string]map[netip.Addr]netip.Addr {
 	fixed := map[string]map[netip.Addr]netip.Addr{}
 	for _, s := range services {
-		at, project := s.FixedAddress(), app.ProjectOf(s.App)
+		at := s.FixedAddress()
+		project := app.ProjectOf(s.App)
 		if !at.Is4() {
 			continue
 		}
 		if fixed[project] == nil {
 			fixed[project] = map[netip.Addr]netip.Addr{}
 		}
+
 		for _, in := range s.Instances {
 			fixed[project][in.IP] = at
 		}
 	}
+
 	return fixed
 }

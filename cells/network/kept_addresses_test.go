@@ -24,6 +24,7 @@ func TestKeptAddressesStayWithTheirService(t *testing.T) {
 			}
 			n.private.Kept = n.private.Kept[1:]
 		}
+
 		keep(i)
 		n.ips.release(i)
 		task, _ := n.allocateAddress(app.NewGUID(), "task")
@@ -34,15 +35,19 @@ func TestKeptAddressesStayWithTheirService(t *testing.T) {
 		}
 		n.ips.release(task)
 	}
+
 	last := n.private.Kept[len(n.private.Kept)-1]
 	i, _ := n.allocateAddress(app.NewRunGUID(last.ID), "web")
-	if n.ips.release(i); containerIP(subnet, i) != last.IP {
+	n.ips.release(i)
+	if containerIP(subnet, i) != last.IP {
 		t.Errorf("after a restart, the container has %v, want %v again", containerIP(subnet, i), last.IP)
 	}
+
 	seen := map[int]bool{}
 	for i, ok := n.allocateAddress(app.NewGUID(), "other"); ok; i, ok = n.allocateAddress(app.NewGUID(), "other") {
 		seen[i] = true
 	}
+
 	if len(seen) != capacity(subnet) {
 		t.Errorf("got %d addresses, want all %d: kept ones are used when nothing else is left", len(seen), capacity(subnet))
 	}
@@ -50,12 +55,16 @@ func TestKeptAddressesStayWithTheirService(t *testing.T) {
 
 func TestFormerAndFixedAddresses(t *testing.T) {
 	onHost(t, func(t *testing.T) {
-		n, p := newNetwork(t, Config{Dir: t.TempDir()}), privateNetwork()
+		n := newNetwork(t, Config{Dir: t.TempDir()})
+		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		old, next := newAppContainer(t, n, "old", "web"), newAppContainer(t, n, "next", "web")
-		client, stranger := newAppContainer(t, n, "client", "client"), newAppContainer(t, n, "stranger", "web.other")
+		old := newAppContainer(t, n, "old", "web")
+		next := newAppContainer(t, n, "next", "web")
+		client := newAppContainer(t, n, "client", "client")
+		stranger := newAppContainer(t, n, "stranger", "web.other")
 		fixed := service("client", 2, client)
-		fixed.Compose, fixed.Addresses = &cells.ComposeNames{}, []netip.Addr{netip.MustParseAddr("172.20.0.5")}
+		fixed.Compose = &cells.ComposeNames{}
+		fixed.Addresses = []netip.Addr{netip.MustParseAddr("172.20.0.5")}
 		p.Services = []cells.Service{service("web", 1, old, next), fixed}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		client.reaches(old.direct(), "old", "172.20.0.5")
@@ -73,7 +82,8 @@ func TestFormerAndFixedAddresses(t *testing.T) {
 		client.stillHolds("udp", echo, "next")
 
 		// The address is in use again, and the client has lost its fixed one.
-		p.Kept, p.Services = nil, []cells.Service{p.Services[0], service("client", 2, client)}
+		p.Kept = nil
+		p.Services = []cells.Service{p.Services[0], service("client", 2, client)}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		client.reaches(old.direct(), "old", client.attachment.IP.String())
 		client.stillHolds("udp", echo, "old")

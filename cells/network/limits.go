@@ -58,6 +58,7 @@ func (n *Network) limitConnections(limit int) (reached []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := connectionCounter{limit: limit, projects: map[string]string{}, open: map[string]int{}, closed: map[string]int{}}
 	if limit > 0 && count >= limit { // a table without a size has no limit
 		for _, l := range n.activeAttachments() {
@@ -69,13 +70,16 @@ func (n *Network) limitConnections(limit int) (reached []string, err error) {
 			return nil, fmt.Errorf("count the connections of containers: %w", err)
 		}
 	}
+
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()
+
 	n.mu.Lock()
 	before, full := n.full, map[string]bool{}
 	for project, open := range c.open {
 		if open >= limit {
-			if full[project] = true; !before[project] {
+			full[project] = true
+			if !before[project] {
 				reached = append(reached, project)
 			}
 		}
@@ -114,6 +118,7 @@ func (c connectionCounter) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
 		c.closed[project]++
 		return c.closed[project] > c.limit/2
 	}
+
 	c.open[project]++
 	return c.open[project] > c.limit+c.limit/4
 }

@@ -17,12 +17,14 @@ func TestProjectsShareTheConnectionTable(t *testing.T) {
 		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
 		greedy := []testContainer{newAppContainer(t, n, "a", "a.shop"), newAppContainer(t, n, "b", "b.shop")}
 		other := newAppContainer(t, n, "other", "web.bank")
+
 		entries := func() int {
 			t.Helper()
 			count, err := conntrackValue("count")
 			check(t, err)
 			return count
 		}
+
 		expect := func(want ...string) {
 			t.Helper()
 			if reached, err := n.limitConnections(limit); err != nil || !slices.Equal(reached, want) {
@@ -45,10 +47,12 @@ func TestProjectsShareTheConnectionTable(t *testing.T) {
 			_, err := greedy[i%2].ask("hold", "tcp "+addr)
 			check(t, err)
 		}
+
 		expect("shop")
 		if got := entries(); got > 2*limit {
 			t.Errorf("the project has %d entries, with a limit of %d", got, limit)
 		}
+
 		greedy[1].refused(outsideIP + ":80")
 		greedy[1].refused(hostIP + ":2000")
 		other.reaches(outsideIP+":80", "outside", hostIP)
@@ -71,10 +75,12 @@ func TestFloodOfTheNameServerIsReported(t *testing.T) {
 		n := newNetwork(t, Config{})
 		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
 		c := newAppContainer(t, n, "web", "web")
+
 		// A busy machine couldn't reach the real rate.
 		run(t, "nft add element ip "+n.table.Name+" questions '{ 1 limit rate over 1/hour burst 2 packets }'")
 		hostListens(t, "169.254.1.1:53")
 		c.cannotReach("169.254.1.1:53")
+
 		got, err := n.RefusedConnections()
 		if err != nil || len(got) != 1 || got[0].From != c.attachment.IP || got[0].To.String() != "169.254.1.1:53" {
 			t.Errorf("got %v, %v; want the container", got, err)

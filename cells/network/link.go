@@ -58,9 +58,11 @@ func (n *Network) setUpHostEnd(l netlink.Link, ip netip.Addr) error {
 	if err := n.links.LinkSetUp(l); err != nil {
 		return fmt.Errorf("set %s up: %w", name, err)
 	}
+
 	n.mu.Lock()
 	src := cellIP(n.subnet)
 	n.mu.Unlock()
+
 	route := &netlink.Route{LinkIndex: l.Attrs().Index, Dst: ipNet(ip, 32), Src: src.AsSlice(), Scope: netlink.SCOPE_LINK}
 	if err := n.links.RouteReplace(route); err != nil {
 		return fmt.Errorf("add route to %v: %w", ip, err)
@@ -79,12 +81,15 @@ func (n *Network) addressLabel() string { return "lo:" + n.cfg.Name }
 // address before nftables changes their destination.
 func (n *Network) ensureAddresses() error {
 	n.mu.Lock()
-	own, private := cellIP(n.subnet), n.private.Range
+	own := cellIP(n.subnet)
+	private := n.private.Range
 	n.mu.Unlock()
+
 	have, err := n.loopbackAddresses()
 	if err != nil {
 		return err
 	}
+
 	used := map[string]bool{own.String(): true}
 	if slices.ContainsFunc(have, func(a netlink.Addr) bool { return a.Label == n.addressLabel() && !used[a.IP.String()] }) {
 		routes, err := n.containerRoutes()
@@ -95,6 +100,7 @@ func (n *Network) ensureAddresses() error {
 			used[r.Src.String()] = true
 		}
 	}
+
 	wanted := map[string]string{own.String(): n.addressLabel(), gateway.String(): ""}
 	for _, a := range have {
 		delete(wanted, a.IP.String())
@@ -104,11 +110,13 @@ func (n *Network) ensureAddresses() error {
 			}
 		}
 	}
+
 	for ip, label := range wanted {
 		if err := n.addAddress(netip.MustParseAddr(ip), label); err != nil {
 			return err
 		}
 	}
+
 	if private.IsValid() {
 		route := privateRoute(private)
 		route.Src = own.AsSlice()
@@ -142,12 +150,13 @@ func (n *Network) deleteAddresses() error {
 	if err != nil {
 		return err
 	}
+
 	shared := slices.ContainsFunc(have, func(a netlink.Addr) bool {
 		return strings.HasPrefix(a.Label, "lo:") && a.Label != n.addressLabel()
 	})
 	var errs []error
 	for _, a := range have {
-		if a.Label == n.addressLabel() || a.IP.Equal(gateway.AsSlice()) && !shared {
+		if a.Label == n.addressLabel() || (a.IP.Equal(gateway.AsSlice()) && !shared) {
 			errs = append(errs, n.links.AddrDel(loopback, &a))
 		}
 	}
@@ -170,8 +179,9 @@ func (n *Network) defaultRouteMTU() int {
 	if err != nil {
 		return defaultMTU
 	}
+
 	for _, r := range rs {
-		if p, ok := toPrefix(r.Dst); ok && p.Bits() > 0 || r.LinkIndex == 0 {
+		if p, ok := toPrefix(r.Dst); (ok && p.Bits() > 0) || r.LinkIndex == 0 {
 			continue
 		}
 		if l, err := n.links.LinkByIndex(r.LinkIndex); err == nil {
@@ -205,6 +215,7 @@ func (n *Network) deleteVeth(l netlink.Link) error {
 		return fmt.Errorf("open netlink socket: %w", err)
 	}
 	defer h.Close()
+
 	if l.Attrs().Index == 0 {
 		l, err = h.LinkByName(l.Attrs().Name)
 	}
@@ -246,6 +257,7 @@ func (n *Network) ownLinks() (map[string]netlink.Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
+
 	ours := map[string]netlink.Link{}
 	for _, l := range ls {
 		if name := l.Attrs().Name; strings.HasPrefix(name, n.prefix) {
@@ -271,10 +283,12 @@ func (n *Network) routesThrough(links map[string]netlink.Link) (map[netip.Addr]n
 	for _, l := range links {
 		ours[l.Attrs().Index] = true
 	}
+
 	rs, err := retryDump(func() ([]netlink.Route, error) { return n.links.RouteList(nil, unix.AF_INET) })
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
+
 	routes := map[netip.Addr]netlink.Route{}
 	for _, r := range rs {
 		if p, ok := toPrefix(r.Dst); ok && ours[r.LinkIndex] && p.IsSingleIP() {
@@ -291,19 +305,23 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Attachment, err
 	if err := n.ensureAddresses(); err != nil {
 		return nil, err
 	}
+
 	links, err := n.ownLinks()
 	if err != nil {
 		return nil, err
 	}
+
 	routes, err := n.routesThrough(links)
 	if err != nil {
 		return nil, err
 	}
+
 	errs := []error{n.deleteStrayLinks(ctx, links)}
 	for _, attachment := range n.activeAttachments() {
 		if _, ok := routes[attachment.IP]; ok {
 			continue
 		}
+
 		err := n.reconnect(attachment)
 		switch {
 		case err == nil || !n.isAttached(attachment.GUID): // released in the meantime
@@ -313,6 +331,7 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Attachment, err
 			errs = append(errs, err)
 		}
 	}
+
 	return lost, errors.Join(errs...)
 }
 
@@ -340,6 +359,7 @@ func (n *Network) deleteStrayLinks(ctx context.Context, links map[string]netlink
 		delete(links, n.linkName(h.attachment.IP))
 	}
 	n.mu.Unlock()
+
 	maps.DeleteFunc(links, func(name string, _ netlink.Link) bool { return strings.HasPrefix(name, n.prefix+checkLinks) })
 	for name := range links {
 		n.log.Info("deleting an interface without a container", "addr", name)

@@ -20,9 +20,11 @@ func TestContainersDontPassForTheirMachine(t *testing.T) {
 		outside.ip("addr add " + stranger + "/32 dev lo")
 		outside.listen(":61000")
 		outside.listen(":7443")
-		n, p := newNetwork(t, Config{}), privateNetwork()
+		n := newNetwork(t, Config{})
+		p := privateNetwork()
 		p.Machines = append(p.Machines, netip.MustParseAddr(second))
 		check(t, n.SetPrivateNetwork(t.Context(), p))
+
 		c := newAppContainer(t, n, "web", "web")
 		for _, port := range []string{":61000", ":7443"} {
 			c.refused(outsideIP + port)
@@ -41,6 +43,7 @@ func TestContainersDontPassForTheirMachine(t *testing.T) {
 			check(t, err)
 			return app.FirstContainerPort <= port && port <= app.LastContainerPort
 		}
+
 		for _, ports := range []string{"2000 3000", "40000 50000"} {
 			const file = "/proc/sys/net/ipv4/ip_local_port_range"
 			check(t, os.WriteFile(file, []byte(ports), 0))

@@ -27,10 +27,12 @@ const dialInTimeout = 10 * time.Second
 func (n *Network) Dial(ctx context.Context, in cells.NetNS, host string, port int) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialInTimeout)
 	defer cancel()
+
 	ips, err := n.resolve(ctx, in, host)
 	if err != nil {
 		return nil, err
 	}
+
 	var errs []error
 	for _, ip := range ips {
 		var c net.Conn
@@ -43,6 +45,7 @@ func (n *Network) Dial(ctx context.Context, in cells.NetNS, host string, port in
 		}
 		errs = append(errs, err)
 	}
+
 	why := errs[0]
 	if op := (*net.OpError)(nil); errors.As(why, &op) {
 		why = op.Err // drop the address, it is in the message already
@@ -59,10 +62,12 @@ func (n *Network) Listen(ctx context.Context, in cells.NetNS, host string, port 
 	case "*":
 		host = "0.0.0.0"
 	}
+
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
 		return nil, app.Invalid("can't listen on %q inside an instance: leave the address out, or use * for all addresses", host)
 	}
+
 	err = n.inNetNS(in.PID, func() (err error) {
 		ln, err = new(net.ListenConfig).Listen(ctx, "tcp", netip.AddrPortFrom(ip, uint16(port)).String())
 		return err
@@ -84,6 +89,7 @@ func (n *Network) resolve(ctx context.Context, in cells.NetNS, host string) ([]n
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip}, nil
 	}
+
 	next := 0
 	r := net.Resolver{PreferGo: true, StrictErrors: true, Dial: func(ctx context.Context, network, addr string) (c net.Conn, err error) {
 		if len(in.Nameservers) > 0 {
@@ -96,6 +102,7 @@ func (n *Network) resolve(ctx context.Context, in cells.NetNS, host string) ([]n
 		})
 		return c, err
 	}}
+
 	ips, err := r.LookupNetIP(ctx, "ip4", host)
 	if err != nil {
 		return nil, fmt.Errorf("look up %s inside the instance: %w", host, err)

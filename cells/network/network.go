@@ -108,14 +108,17 @@ func Open(cfg Config) (*Network, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create network state directory: %w", err)
 	}
+
 	home, err := os.Stat("/proc/thread-self/ns/net")
 	if err != nil {
 		return nil, fmt.Errorf("find network namespace of the host: %w", err)
 	}
+
 	links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, fmt.Errorf("open netlink socket: %w", err)
 	}
+
 	return &Network{
 		cfg:          cfg,
 		log:          cfg.Log,
@@ -144,6 +147,7 @@ func (c Config) validate() error {
 	case c.Subnet != netip.Prefix{} && !validSubnet(c.Subnet):
 		return fmt.Errorf("subnet %v: must be an IPv4 network of /16 to /29 such as 172.30.0.0/16", c.Subnet)
 	}
+
 	return nil
 }
 
@@ -162,9 +166,11 @@ func (n *Network) Close() error {
 	n.links.Close()
 	n.nftMu.Lock()
 	defer n.nftMu.Unlock()
+
 	if n.nft == nil {
 		return nil
 	}
+
 	err := n.nft.CloseLasting()
 	n.nft = nil
 	return err
@@ -190,6 +196,7 @@ func (n *Network) Destroy(ctx context.Context) error {
 	if s, err := n.loadState(); err == nil && s.IPForwardBefore == "0" {
 		n.log.Info("net.ipv4.ip_forward stays on although it was off before", "reason", "other software may need it")
 	}
+
 	errs := []error{n.deleteTable(), n.SetGates(nil), n.deleteLinks(ctx), n.deleteAddresses(), n.deleteAnswerRoutes()}
 	for _, file := range []string{stateFile, privateFile} {
 		if err := os.Remove(filepath.Join(n.cfg.Dir, file)); err != nil && !errors.Is(err, os.ErrNotExist) {

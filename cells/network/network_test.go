@@ -58,16 +58,19 @@ func TestConnectivity(t *testing.T) {
 func TestReleaseLeavesNothing(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
-		a, b := newContainer(t, n, "a", 0), newContainer(t, n, "b", unix.CLONE_NEWUSER)
+		a := newContainer(t, n, "a", 0)
+		b := newContainer(t, n, "b", unix.CLONE_NEWUSER)
 		if got := traces(t, n, a); len(got) != 2 {
 			t.Errorf("attached container has traces %q, want 2", got)
 		}
+
 		for range 2 {
 			check(t, n.Release(t.Context(), "a"))
 			if got := traces(t, n, a); len(got) != 0 {
 				t.Errorf("released container left %q", got)
 			}
 		}
+
 		ln, err := net.Listen("tcp", a.at(""))
 		if err != nil {
 			t.Errorf("host port is not free: %v", err)
@@ -98,17 +101,20 @@ func TestFailedAttachLeavesOnlyTheAttachment(t *testing.T) {
 		c.ip("link add eth0 type bridge") // conflicts with the new eth0
 		gone := newNode(t, "gone", 0)
 		gone.kill()
+
 		for what, pid := range map[string]int{"the host's own": os.Getpid(), "occupied": c.pid, "gone": gone.pid} {
 			if err := n.Attach(t.Context(), l, pid); err == nil {
 				t.Errorf("attached to a namespace that is %s", what)
 			}
 		}
+
 		if err := n.Attach(t.Context(), cells.Attachment{GUID: "b", IP: l.IP}, c.pid); !errors.Is(err, app.ErrNotFound) {
 			t.Errorf("attached without an attachment: %v", err)
 		}
 		if after := run(t, "ip -o link; ip route; nft list ruleset"); after != before {
 			t.Errorf("changes are left behind: before\n%s\nafter\n%s", before, after)
 		}
+
 		c.ip("link del eth0")
 		check(t, n.Attach(t.Context(), l, c.pid))
 		c.listen(":8080")
@@ -121,7 +127,8 @@ func TestRestoreAfterCrash(t *testing.T) {
 		outside := newOutside(t)
 		dir := t.TempDir()
 		first := newNetwork(t, Config{Dir: dir})
-		kept, lost := newContainer(t, first, "kept", 0), newContainer(t, first, "lost", 0)
+		kept := newContainer(t, first, "kept", 0)
+		lost := newContainer(t, first, "lost", 0)
 		check(t, first.Close())
 		outside.reaches(kept.at(hostIP), "kept", outsideIP) // while lattice is not running
 
@@ -179,6 +186,7 @@ func TestRepair(t *testing.T) {
 		if after := run(t, handles); after != before {
 			t.Errorf("repair without any damage changed\n%s\nto\n%s", before, after)
 		}
+
 		for _, damage := range []string{
 			"nft flush ruleset",
 			"nft flush chain ip lattice-" + testName + " prerouting",
@@ -198,6 +206,7 @@ func TestRepair(t *testing.T) {
 				t.Errorf("after %q there is still a foreign element", damage)
 			}
 		}
+
 		// Attach and Release must also work without a previous repair.
 		run(t, "nft flush ruleset")
 		b := newContainer(t, n, "b", 0)
@@ -216,8 +225,10 @@ func TestRepair(t *testing.T) {
 func TestTwoInstallationsOnOneHost(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)
-		one, two := newNetwork(t, Config{Name: "00000001"}), newNetwork(t, Config{Name: "00000002"})
-		a, b := newContainer(t, one, "a", 0), newContainer(t, two, "b", 0)
+		one := newNetwork(t, Config{Name: "00000001"})
+		two := newNetwork(t, Config{Name: "00000002"})
+		a := newContainer(t, one, "a", 0)
+		b := newContainer(t, two, "b", 0)
 		outside.reaches(a.at(hostIP), "a", outsideIP)
 		outside.reaches(b.at(hostIP), "b", outsideIP)
 		a.reaches(b.at(hostIP), "b", hostIP)
@@ -251,6 +262,7 @@ func TestSubnetAvoidsWhatTheHostUses(t *testing.T) {
 			n.Close()
 			return s
 		}
+
 		steps := []struct {
 			before string // command to run first
 			cfg    Config
@@ -288,18 +300,21 @@ func TestContainersKeepTheirAddressWhenTheSubnetChanges(t *testing.T) {
 		if b.attachment.IP.String() != "10.1.0.3" { // the interface of 10.1.0.2 would have the same name as a's interface
 			t.Errorf("new container has address %v", b.attachment.IP)
 		}
+
 		for range 2 {
 			for _, c := range []testContainer{a, b} {
 				outside.reaches(c.at(hostIP), c.name, outsideIP)
 				c.reaches(outsideIP+":80", "outside", hostIP)
 				c.reaches(c.at(hostIP), c.name, "10.1.0.1")
 			}
+
 			a.reaches(b.direct(), "b", a.attachment.IP.String())
 			b.reaches(a.direct(), "a", b.attachment.IP.String())
 			hostReaches(t, a.direct(), "a", "172.30.0.1")
 			hostReaches(t, b.direct(), "b", "10.1.0.1")
 			check(t, n.Repair(t.Context()))
 		}
+
 		check(t, n.Release(t.Context(), "a"))
 		check(t, n.Repair(t.Context()))
 		if addresses := run(t, "ip -o addr show dev lo"); strings.Contains(addresses, "172.30") || !strings.Contains(addresses, "10.1.0.1/32") {
@@ -316,6 +331,7 @@ func TestSpoofedSourceIsDropped(t *testing.T) {
 		for _, setting := range []string{"all", "default", n.linkName(a.attachment.IP)} { // as some distributions do
 			run(t, "sysctl -qw net.ipv4.conf."+setting+".rp_filter=2")
 		}
+
 		a.ip("addr add " + b.attachment.IP.String() + "/32 dev lo")
 		a.ip("route replace default via 169.254.1.1 dev eth0 onlink src " + b.attachment.IP.String())
 		run(t, "nft add table ip count; nft 'add chain ip count forward { type filter hook forward priority 0; "+
@@ -336,6 +352,7 @@ func TestAttachManyAtOnce(t *testing.T) {
 		for i := range nodes {
 			nodes[i] = newNode(t, fmt.Sprint("box", i), uintptr(i%2)*unix.CLONE_NEWUSER)
 		}
+
 		boxes := make([]testContainer, count)
 		var wg sync.WaitGroup
 		for i, c := range nodes {
@@ -358,6 +375,7 @@ func TestAttachManyAtOnce(t *testing.T) {
 				t.Errorf("%s has traces %q, want 2", b.name, got)
 			}
 		}
+
 		noStrayThreads(t)
 		for i, b := range boxes {
 			wg.Go(func() {
@@ -386,11 +404,13 @@ func noStrayThreads(t *testing.T) {
 	spaces := map[string]int{}
 	tasks, err := filepath.Glob("/proc/self/task/*/ns/net")
 	check(t, err)
+
 	for _, task := range tasks {
 		if ns, err := os.Readlink(task); err == nil {
 			spaces[ns]++
 		}
 	}
+
 	if len(spaces) != 1 {
 		t.Errorf("threads are in %d network namespaces: %v", len(spaces), spaces)
 	}

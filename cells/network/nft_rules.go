@@ -54,8 +54,10 @@ type ruleChain struct {
 //	snat to ip saddr . ip daddr map @fixed
 func (n *Network) chains() []ruleChain {
 	n.mu.Lock()
-	cell, private := cellIP(n.subnet), n.private.Range
+	cell := cellIP(n.subnet)
+	private := n.private.Range
 	n.mu.Unlock()
+
 	var (
 		local     = fibLocal()
 		toPort    = n.dnatByPort()
@@ -68,15 +70,19 @@ func (n *Network) chains() []ruleChain {
 		fresh     = ctBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
 		drop      = []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
 	)
+
 	var toOutside, fromOutside []expr.Any
 	if private.IsValid() {
-		toOutside, fromOutside = inPrefix(destinationOffset, expr.CmpOpNeq, private), inPrefix(sourceOffset, expr.CmpOpNeq, private)
+		toOutside = inPrefix(destinationOffset, expr.CmpOpNeq, private)
+		fromOutside = inPrefix(sourceOffset, expr.CmpOpNeq, private)
 	}
+
 	postrouting := [][]expr.Any{concatExprs(itself, snat(cell)), concatExprs(container, out(expr.CmpOpNeq), toOutside, masq)}
 	if private.IsValid() {
 		postrouting = append(slices.Insert(postrouting, 1, n.sourcePortRules(private)...), n.remoteClientRule())
 		postrouting = slices.Insert(postrouting, 0, translatePair(fixedMap, expr.NATTypeSourceNAT))
 	}
+
 	chains := []ruleChain{
 		{n.chain("spoofed", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw),
 			[][]expr.Any{concatExprs(in(expr.CmpOpEq), noRouteBack(), drop)}},
@@ -89,6 +95,7 @@ func (n *Network) chains() []ruleChain {
 		{n.chain("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter),
 			[][]expr.Any{concatExprs(in(expr.CmpOpNeq), out(expr.CmpOpEq), fromOutside, fresh, straight, drop)}},
 	}
+
 	if private.IsValid() {
 		chains = append(append(chains, n.privateChains(private)...), n.toRouterChain(private))
 	}

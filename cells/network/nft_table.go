@@ -31,6 +31,7 @@ const (
 func (n *Network) nftBatch(do func(*nftables.Conn) error) error {
 	n.nftMu.Lock()
 	defer n.nftMu.Unlock()
+
 	if n.nft == nil {
 		conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
 			n.nftPort.Store(portID(c))
@@ -41,6 +42,7 @@ func (n *Network) nftBatch(do func(*nftables.Conn) error) error {
 		}
 		n.nft = conn
 	}
+
 	err := do(n.nft)
 	if err != nil {
 		n.nft.CloseLasting()
@@ -96,6 +98,7 @@ func (n *Network) setElements(h *allocation, attached bool) error {
 		n.addContainer(es, h.attachment)
 		es = es.without(n.services) // which has them in any case
 		n.mu.Unlock()
+
 		change := conn.SetDeleteElements
 		if attached {
 			change = conn.SetAddElements
@@ -120,6 +123,7 @@ func (n *Network) changeElements(es elements, change func(*nftables.Set, []nftab
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -130,19 +134,23 @@ func (n *Network) rewriteTable() error {
 		conn.AddTable(n.table) // so that deleting it can't fail
 		conn.DelTable(n.table)
 		conn.AddTable(n.table)
+
 		wanted := n.wantedElements()
 		for _, name := range n.setNames() {
 			if err := n.addSet(conn, name, len(wanted[name])); err != nil {
 				return err
 			}
 		}
+
 		if err := n.changeElements(wanted, conn.SetAddElements); err != nil {
 			return err
 		}
+
 		chains := n.chains()
 		for _, c := range chains { // first, because rules refer to them
 			conn.AddChain(c.chain)
 		}
+
 		for _, c := range chains {
 			for _, r := range c.rules {
 				conn.AddRule(&nftables.Rule{Table: n.table, Chain: c.chain, Exprs: r})
@@ -194,6 +202,7 @@ func (n *Network) wantedElements() elements {
 	es := n.containerElements()
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	es[sourcesMap] = n.sources
 	for name, values := range n.services {
 		if es[name] == nil {
@@ -229,10 +238,12 @@ func (n *Network) addContainer(es elements, l cells.Attachment) {
 		if n.full[app.ProjectOf(l.App)] {
 			es.add(fullSet, ip, nil)
 		}
+
 		n.addReach(es, n.groups.clientsOf(cells.Service{App: l.App}), l.IP)
 		for at, to := range n.chosen[app.ProjectOf(l.App)] {
 			es.add(chosenMap, slices.Concat(ip, at.AsSlice()), to.AsSlice())
 		}
+
 		for from, as := range n.fixed[app.ProjectOf(l.App)] {
 			es.add(fixedMap, slices.Concat(from.AsSlice(), ip), as.AsSlice())
 		}
@@ -240,6 +251,7 @@ func (n *Network) addContainer(es elements, l cells.Attachment) {
 			es.add(limitedSet(i), ip, nil)
 		}
 	}
+
 	if n.blocked || !n.hasHostPorts(l) {
 		return
 	}
@@ -261,6 +273,7 @@ func (n *Network) checkTable() error {
 				return fmt.Errorf("chain %s has %d rules instead of %d", c.chain.Name, len(rules), len(c.rules))
 			}
 		}
+
 		wanted := n.wantedElements()
 		for _, name := range n.setNames() {
 			if n.set(name).Dynamic {
@@ -280,10 +293,12 @@ func (n *Network) checkSet(conn *nftables.Conn, name string, wanted map[string]s
 	if err != nil {
 		return fmt.Errorf("list elements of %s: %w", name, err)
 	}
+
 	have := make(map[string]string, len(list))
 	for _, e := range list {
 		have[string(e.Key)] = string(e.Val)
 	}
+
 	if !maps.Equal(have, wanted) {
 		return fmt.Errorf("%s has missing or unexpected elements", name)
 	}
@@ -322,6 +337,7 @@ func limitedSet(i int) string { return limitedPrefix + strconv.Itoa(i) }
 func (n *Network) setNames() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	names := []string{portsMap, containersSet}
 	if n.private.Range.IsValid() {
 		names = append(names, groupMap, reachSet, controlSet, nodesSet, machinesSet, sourcesMap, refusedSet, chosenMap,
@@ -333,6 +349,7 @@ func (n *Network) setNames() []string {
 			names = append(names, limitedSet(i))
 		}
 	}
+
 	return names
 }
 
@@ -348,43 +365,68 @@ func setID(name string) uint32 {
 		i, _ := strconv.Atoi(number)
 		return uint32(len(names) + app.MaxInstances + 1 + i)
 	}
+
 	size, _ := strconv.Atoi(name[1:])
 	return uint32(len(names) + size)
 }
 
 func (n *Network) set(name string) *nftables.Set {
 	s := &nftables.Set{Table: n.table, ID: setID(name), Name: name, KeyByteOrder: binaryutil.BigEndian}
-	ip, port, mark := nftables.TypeIPAddr, nftables.TypeInetService, nftables.TypeMark
+	ip := nftables.TypeIPAddr
+	port := nftables.TypeInetService
+	mark := nftables.TypeMark
+
 	switch name {
 	case portsMap:
-		s.IsMap, s.KeyType, s.DataType = true, port, nftables.MustConcatSetType(ip, port)
+		s.IsMap = true
+		s.KeyType = port
+		s.DataType = nftables.MustConcatSetType(ip, port)
 	case containersSet:
-		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(ip, ip)
+		s.Concatenation = true
+		s.KeyType = nftables.MustConcatSetType(ip, ip)
 	case groupMap, projectMap:
-		s.IsMap, s.KeyType, s.DataType = true, ip, mark
+		s.IsMap = true
+		s.KeyType = ip
+		s.DataType = mark
 	case sourcesMap, formerMap:
-		s.IsMap, s.KeyType, s.DataType = true, ip, ip
+		s.IsMap = true
+		s.KeyType = ip
+		s.DataType = ip
 	case chosenMap, fixedMap:
-		s.IsMap, s.Concatenation, s.KeyType, s.DataType = true, true, nftables.MustConcatSetType(ip, ip), ip
+		s.IsMap = true
+		s.Concatenation = true
+		s.KeyType = nftables.MustConcatSetType(ip, ip)
+		s.DataType = ip
 	case reachSet:
-		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(mark, ip)
+		s.Concatenation = true
+		s.KeyType = nftables.MustConcatSetType(mark, ip)
 	case controlSet:
 		s.KeyType = port
 	case questionsSet:
-		s.KeyType, s.KeyByteOrder = mark, binaryutil.NativeEndian
-		s.Dynamic, s.HasTimeout, s.Timeout = true, true, refusedTimeout
+		s.KeyType = mark
+		s.KeyByteOrder = binaryutil.NativeEndian
+		s.Dynamic = true
+		s.HasTimeout = true
+		s.Timeout = refusedTimeout
 	case nodesSet, machinesSet, fullSet:
 		s.KeyType = ip
 	case refusedSet:
-		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(ip, ip, nftables.TypeInetProto, port)
-		s.Dynamic, s.HasTimeout, s.Timeout = true, true, refusedTimeout
+		s.Concatenation = true
+		s.KeyType = nftables.MustConcatSetType(ip, ip, nftables.TypeInetProto, port)
+		s.Dynamic = true
+		s.HasTimeout = true
+		s.Timeout = refusedTimeout
 	default:
 		if strings.HasPrefix(name, limitedPrefix) {
 			s.KeyType = ip
 			return s
 		}
-		s.IsMap, s.Concatenation, s.KeyType, s.DataType = true, true, nftables.MustConcatSetType(ip, mark), ip
+		s.IsMap = true
+		s.Concatenation = true
+		s.KeyType = nftables.MustConcatSetType(ip, mark)
+		s.DataType = ip
 	}
+
 	return s
 }
 

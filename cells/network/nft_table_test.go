@@ -54,6 +54,7 @@ func TestTableIsAsDocumented(t *testing.T) {
 	}
 }
 `
+
 		if got := run(t, "nft list ruleset"); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
@@ -68,14 +69,17 @@ func TestTableHoldsAllPorts(t *testing.T) {
 		for i := range count {
 			many.Ports = append(many.Ports, app.PortMapping{Container: i + 1, Host: i + 1})
 		}
+
 		n.allocations["many"] = &allocation{attachment: many, attached: true}
 		for range 2 {
 			check(t, n.rewriteTable())
 			check(t, n.checkTable())
 		}
+
 		if got := strings.Count(run(t, "nft list ruleset"), " : "+many.IP.String()+" . "); got != count {
 			t.Errorf("map has %d elements, want %d", got, count)
 		}
+
 		delete(n.allocations, "many")
 		if err := n.checkTable(); err == nil {
 			t.Error("unexpected elements were not detected")
@@ -88,6 +92,7 @@ func TestBatchRecoversFromErrors(t *testing.T) {
 		n := newNetwork(t, Config{})
 		h := &allocation{attachment: cells.Attachment{GUID: "a", IP: containerIP(n.subnet, 0), Ports: []app.PortMapping{{Container: 1, Host: 1}}}}
 		run(t, "nft flush ruleset")
+
 		for i := range 3 {
 			if err := n.publishPorts(h); err != nil { // also repairs the table
 				t.Errorf("publish %d: %v", i, err)
@@ -99,6 +104,7 @@ func TestBatchRecoversFromErrors(t *testing.T) {
 				t.Errorf("second unpublish %d: %v", i, err)
 			}
 		}
+
 		check(t, n.checkTable())
 		check(t, n.deleteTable())
 		if err := n.checkTable(); err == nil {
@@ -114,6 +120,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 		p := privateNetwork()
 		p.Services = []cells.Service{service("app", 1, a), service("two", 2, a, a)}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
+
 		want := `	chain services {
 		dnat to ip daddr . numgen random mod 1 map @i1
 		dnat to ip daddr . numgen random mod 2 map @i2
@@ -197,6 +204,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 	}
 }
 `
+
 		if got := run(t, "nft list ruleset"); !strings.Contains(got, "snat to ip daddr map @sources:1024-32767") {
 			t.Errorf("containers don't get their own source ports:\n%s", got)
 		}

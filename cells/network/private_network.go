@@ -5,7 +5,6 @@ package network
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -16,8 +15,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"lattice/app"
 	"lattice/cells"
@@ -38,15 +35,19 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 	if err := validatePrivateNetwork(p); err != nil {
 		return err
 	}
+
 	p.Services = n.usableServices(p)
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()
+
 	n.mu.Lock()
-	old, oldGroups := n.private, n.groups
+	old := n.private
+	oldGroups := n.groups
 	n.mu.Unlock()
 	if n.privateDone && reflect.DeepEqual(p, old) {
 		return nil
 	}
+
 	regrouped := !reflect.DeepEqual(newGroups(p), oldGroups)
 	otherEgress := !reflect.DeepEqual(p.Egress, old.Egress) || !maps.Equal(p.NoEgress, old.NoEgress)
 	rewrite := !n.privateDone || p.Range != old.Range || p.Subnet != old.Subnet || p.NoHostPorts != old.NoHostPorts || regrouped || otherEgress
@@ -56,10 +57,12 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 	if err := n.changeSubnet(p.Subnet); err != nil {
 		return err
 	}
+
 	removed, err := n.updateServices(p, rewrite)
 	if err != nil {
 		return err
 	}
+
 	if rewrite {
 		n.fitHostPorts()
 		if err := n.ensureAddresses(); err != nil {
@@ -69,12 +72,14 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 			_ = n.links.RouteDel(privateRoute(old.Range)) // it may be gone
 		}
 	}
+
 	redirected := changedSuccessors(old, p)
 	if regrouped || len(removed[reachSet]) > 0 || otherEgress || len(redirected) > 0 {
 		if err := n.closeConnections(removed, redirected); err != nil {
 			return err
 		}
 	}
+
 	n.privateDone = true
 	return nil
 }
@@ -134,10 +139,12 @@ func (n *Network) changeSubnet(subnet netip.Prefix) error {
 	if same {
 		return nil
 	}
+
 	s, err := n.loadState()
 	if err != nil {
 		return err
 	}
+
 	s.Subnet = subnet
 	if err := n.saveState(s); err != nil {
 		return err
@@ -145,8 +152,10 @@ func (n *Network) changeSubnet(subnet netip.Prefix) error {
 	if err := n.addAddress(cellIP(subnet), n.addressLabel()); err != nil { // first, because routes to new containers use it
 		return err
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	ips := newNumberPool(capacity(subnet))
 	for _, h := range n.allocations {
 		if h.attachment.IP == cellIP(subnet) {
@@ -155,7 +164,9 @@ func (n *Network) changeSubnet(subnet netip.Prefix) error {
 		}
 		ips.reserve(containerNumber(subnet, h.attachment.IP))
 	}
-	n.subnet, n.ips = subnet, ips
+
+	n.subnet = subnet
+	n.ips = ips
 	return nil
 }
 
@@ -169,18 +180,21 @@ func (n *Network) updateServices(p cells.PrivateNetwork, rewrite bool) (removed 
 		removed, added, newSizes = n.setServices(p)
 		containers := n.containerElements()
 		now := containers.only(chosenMap, fixedMap)
-		removed, added = removed.without(containers), added.without(containers)
+		removed = removed.without(containers)
+		added = added.without(containers)
 		maps.Copy(removed, before.without(now))
 		maps.Copy(added, now.without(before))
 		if rewrite {
 			return nil
 		}
+
 		for _, size := range newSizes {
 			if err := n.addSet(conn, sizeMap(size), len(added[sizeMap(size)])); err != nil {
 				return err
 			}
 			conn.AddRule(&nftables.Rule{Table: n.table, Chain: n.regularChain(servicesChain), Exprs: n.dnatToInstance(size)})
 		}
+
 		if err := n.changeElements(removed, conn.SetDeleteElements); err != nil {
 			return err
 		}
@@ -203,15 +217,19 @@ func (n *Network) updateServices(p cells.PrivateNetwork, rewrite bool) (removed 
 func (n *Network) setServices(p cells.PrivateNetwork) (removed, added elements, newSizes []int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	before, after := elements{}, elements{}
 	old := make(map[string]cells.Service, len(n.private.Services))
 	for _, s := range n.private.Services {
 		old[s.App] = s
 	}
-	n.chosen, n.fixed = chosenAddresses(p.Services), fixedSources(p.Services)
+
+	n.chosen = chosenAddresses(p.Services)
+	n.fixed = fixedSources(p.Services)
 	groups := newGroups(p)
 	regrouped := !reflect.DeepEqual(groups, n.groups)
 	var changed []cells.Service
+
 	for _, s := range p.Services {
 		if o, ok := old[s.App]; ok && !regrouped && sameConnections(o, s) {
 			delete(old, s.App)
@@ -219,10 +237,13 @@ func (n *Network) setServices(p cells.PrivateNetwork) (removed, added elements, 
 		}
 		changed = append(changed, s)
 	}
+
 	for _, s := range old {
 		n.addService(before, s)
 	}
-	n.groups, n.limited = groups, slices.Sorted(maps.Keys(p.Egress))
+
+	n.groups = groups
+	n.limited = slices.Sorted(maps.Keys(p.Egress))
 	if len(p.NoEgress) > 0 {
 		n.limited = append(n.limited, noEgress)
 	}
@@ -230,30 +251,37 @@ func (n *Network) setServices(p cells.PrivateNetwork) (removed, added elements, 
 		n.log.Error("projects have too many clients for single ports, so some of these stay closed: use ranges of ports",
 			"reason", fmt.Sprintf("%v have more than %d", groups.overLimit, maxPortGroups))
 	}
+
 	for _, s := range changed {
 		n.addService(after, s)
 	}
+
 	addControl(before, n.private)
 	addControl(after, p)
 	addSuccessors(before, n.private)
 	addSuccessors(after, p)
 	removed, added = before.without(after), after.without(before)
 	n.keepShared(removed, p.Services)
+
 	for name, values := range removed {
 		for k := range values {
 			delete(n.services[name], k)
 		}
 	}
+
 	for name, values := range added {
 		for k, v := range values {
 			n.services.add(name, []byte(k), []byte(v))
 		}
 	}
+
 	for _, s := range p.Services {
 		if size := len(readyInstances(s)); size > 0 && !slices.Contains(n.sizes, size) {
-			n.sizes, newSizes = append(n.sizes, size), append(newSizes, size)
+			n.sizes = append(n.sizes, size)
+			newSizes = append(newSizes, size)
 		}
 	}
+
 	n.private = p
 	return removed, added, newSizes
 }
@@ -267,6 +295,7 @@ func chosenAddresses(services []cells.Service) map[string]map[netip.Addr]netip.A
 		if ready := readyInstances(s); len(ready) > 0 {
 			to = ready[0].IP
 		}
+
 		for _, at := range s.Addresses {
 			project := app.ProjectOf(s.App)
 			if chosen[project] == nil {
@@ -275,6 +304,7 @@ func chosenAddresses(services []cells.Service) map[string]map[netip.Addr]netip.A
 			chosen[project][at] = to
 		}
 	}
+
 	return chosen
 }
 
@@ -285,9 +315,11 @@ func (n *Network) keepShared(es elements, services []cells.Service) {
 	for key := range es[reachSet] {
 		gone[key[4:]] = true
 	}
+
 	if len(gone) == 0 {
 		return
 	}
+
 	needed := elements{}
 	for _, s := range services {
 		for _, in := range s.Instances {
@@ -331,6 +363,7 @@ func addControl(es elements, p cells.PrivateNetwork) {
 	for _, port := range p.ControlPorts {
 		es.add(controlSet, binaryutil.BigEndian.PutUint16(port), nil)
 	}
+
 	for set, addresses := range map[string][]netip.Addr{nodesSet: p.Nodes, machinesSet: p.Machines} {
 		for _, ip := range addresses {
 			if ip.Is4() {
@@ -372,91 +405,6 @@ func (n *Network) mayUseHostPort(from netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !n.private.Range.IsValid() || from.Is4() || from.IsLoopback() || slices.Contains(n.private.Nodes, from)
-}
-
-// closeConnections deletes the conntrack entries of connections that are no
-// longer possible, because the instance is gone or the client may not reach it
-// any more. Without that, the kernel would go on sending to the old address for
-// as long as the client does. TCP clients get a reset, and UDP clients reach
-// another instance with their next packet. redirected is as by changedSuccessors.
-func (n *Network) closeConnections(removed elements, redirected map[string]string) error {
-	wanted := n.wantedElements()
-	s := staleConnections{groups: wanted[groupMap], reach: wanted[reachSet], instances: map[string]bool{}, egress: map[string]app.Egress{}}
-	n.mu.Lock()
-	s.private, s.redirected, s.ports = n.private, redirected, map[string]map[string]app.Client{}
-	for _, pg := range n.groups.ports {
-		group := string(n.groupNumber(pg.group))
-		if s.ports[group] == nil {
-			s.ports[group] = map[string]app.Client{}
-		}
-		s.ports[group][string(n.groupNumber(pg.name()))] = app.Client{Protocol: pg.protocol, Ports: pg.ports}
-	}
-	for i, project := range n.limited {
-		for ip := range wanted[limitedSet(i)] {
-			s.egress[ip] = n.private.Egress[project]
-		}
-	}
-	n.mu.Unlock()
-	for key := range removed[reachSet] {
-		s.instances[key[4:]] = false
-	}
-	for key := range wanted[reachSet] {
-		s.instances[key[4:]] = true
-	}
-	closed := &openCollector{CustomConntrackFilter: s}
-	for range 10 {
-		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, closed)
-		if errors.Is(err, netlink.ErrDumpInterrupted) {
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("close connections to instances that are gone: %w", err)
-		}
-		break
-	}
-	if err := n.resetClients(closed.open); err != nil { // trying again wouldn't help: the entries are gone
-		n.log.Warn("can't reset connections to instances that are gone, so clients only notice when they send", "err", err)
-	}
-	return nil
-}
-
-// staleConnections matches the conntrack entries that closeConnections deletes.
-// All addresses are strings of four bytes.
-type staleConnections struct {
-	groups, reach map[string]string     // elements of groupMap and reachSet
-	instances     map[string]bool       // by address; false: gone
-	egress        map[string]app.Egress // by address of the container
-	redirected    map[string]string     // see changedSuccessors
-	private       cells.PrivateNetwork
-
-	ports map[string]map[string]app.Client // protocol and ports, by group number and port group number
-}
-
-// MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (s staleConnections) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
-	to := ipString(f.Reverse.SrcIP)
-	if e, limited := s.egress[ipString(f.Forward.SrcIP)]; limited && s.isRefused(e, f) {
-		return true
-	}
-	there, known := s.instances[to]
-	group, isContainer := s.groups[ipString(f.Forward.SrcIP)]
-	if now, ok := s.redirected[ipString(f.Forward.DstIP)]; ok && isContainer && now != to && f.Forward.Protocol == unix.IPPROTO_UDP {
-		return true // a client that keeps sending would never be redirected
-	}
-	_, allowed := s.reach[group+to]
-	for number, c := range s.ports[group] {
-		_, reaches := s.reach[number+to]
-		allowed = allowed || reaches && c.Allows(protocolNames[f.Forward.Protocol], f.Reverse.SrcPort)
-	}
-	return known && (!there || isContainer && !allowed)
-}
-
-// isRefused reports whether a connection is to an address outside of the private
-// network that the container may not connect to.
-func (s staleConnections) isRefused(e app.Egress, f *netlink.ConntrackFlow) bool {
-	to, ok := netip.AddrFromSlice(f.Forward.DstIP.To4())
-	return ok && !s.private.Range.Contains(to) && to != cells.HostAddress &&
-		!e.Allows(protocolNames[f.Forward.Protocol], netip.AddrPortFrom(to, f.Forward.DstPort))
 }
 
 func ipString(ip net.IP) string { return string(ip.To4()) }

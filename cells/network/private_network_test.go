@@ -66,14 +66,20 @@ func TestProjects(t *testing.T) {
 		early := newAppContainer(t, n, "early", "early") // before there is a private network
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		db1, web1 := newAppContainer(t, n, "db1", "db"), newAppContainer(t, n, "web1", "web")
-		db2, web2 := newAppContainer(t, n, "db2", "db.shop"), newAppContainer(t, n, "web2", "web.shop")
+		db1 := newAppContainer(t, n, "db1", "db")
+		web1 := newAppContainer(t, n, "web1", "web")
+		db2 := newAppContainer(t, n, "db2", "db.shop")
+		web2 := newAppContainer(t, n, "web2", "web.shop")
 		if db1.attachment.IP.String() != "10.128.1.2" {
 			t.Errorf("container has address %v", db1.attachment.IP)
 		}
+
 		hostListens(t, ":7443")
 		hostListens(t, ":80")
-		db, shopDB, web, old := service("db", 1, db1), service("db.shop", 2, db2), service("web", 3, web1), service("early", 4, early)
+		db := service("db", 1, db1)
+		shopDB := service("db.shop", 2, db2)
+		web := service("web", 3, web1)
+		old := service("early", 4, early)
 		empty := service("empty", 5)
 		p.Services = []cells.Service{db, shopDB, web, old, empty, service("web.shop", 6, web2)}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
@@ -163,7 +169,9 @@ func TestProjects(t *testing.T) {
 
 		// It goes on by a shared network, which connects both ways.
 		p.Services = slices.Clone(p.Services)
-		p.Services[1].Clients, p.Services[1].Networks, p.Services[2].Networks = nil, []string{"proxy"}, []string{"proxy"}
+		p.Services[1].Clients = nil
+		p.Services[1].Networks = []string{"proxy"}
+		p.Services[2].Networks = []string{"proxy"}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		check(t, n.checkTable())
 		web1.reaches(at(shopDB), "db2", web1.attachment.IP.String())
@@ -215,10 +223,12 @@ func TestInstancesComeAndGo(t *testing.T) {
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		client := newAppContainer(t, n, "client", "client")
+
 		var cs []testContainer
 		for i := range 3 {
 			cs = append(cs, newAppContainer(t, n, fmt.Sprint("db", i), "db"))
 		}
+
 		set := func(change func(*cells.Service)) {
 			t.Helper()
 			db := service("db", 1, cs...)
@@ -226,6 +236,7 @@ func TestInstancesComeAndGo(t *testing.T) {
 			p.Services = []cells.Service{db}
 			check(t, n.SetPrivateNetwork(t.Context(), p))
 		}
+
 		const db, echo = "10.191.0.1:8080", "10.191.0.1:7"
 		who := func() map[string]int {
 			t.Helper()
@@ -281,11 +292,16 @@ func TestChosenAddresses(t *testing.T) {
 		n := newNetwork(t, Config{Dir: dir})
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		db, db2, web := newAppContainer(t, n, "db", "db.shop"), newAppContainer(t, n, "db2", "db.shop"), newAppContainer(t, n, "web", "web.shop")
-		blog, other := newAppContainer(t, n, "blog", "db.blog"), newAppContainer(t, n, "other", "web.blog")
-		shop, same := service("db.shop", 1, db), service("db.blog", 2, blog)
+		db := newAppContainer(t, n, "db", "db.shop")
+		db2 := newAppContainer(t, n, "db2", "db.shop")
+		web := newAppContainer(t, n, "web", "web.shop")
+		blog := newAppContainer(t, n, "blog", "db.blog")
+		other := newAppContainer(t, n, "other", "web.blog")
+		shop := service("db.shop", 1, db)
+		same := service("db.blog", 2, blog)
 		chosen := []netip.Addr{netip.MustParseAddr("172.20.0.3")}
-		shop.Addresses, same.Addresses = chosen, chosen
+		shop.Addresses = chosen
+		same.Addresses = chosen
 		p.Services = []cells.Service{shop, same}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		const at = "172.20.0.3:8080"
@@ -318,12 +334,14 @@ func TestAppsShareANetwork(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		vpn, web := newAppContainer(t, n, "vpn", "vpn"), newAppContainer(t, n, "web", "web")
+		vpn := newAppContainer(t, n, "vpn", "vpn")
+		web := newAppContainer(t, n, "web", "web")
 		far := cells.Service{
 			App: "far", Address: netip.MustParseAddr("10.191.0.9"), Instances: []cells.ServiceInstance{{IP: netip.MustParseAddr("10.129.0.5")}},
 		}
 		guest := far
-		guest.App, guest.Address = "guest", netip.MustParseAddr("10.191.0.8")
+		guest.App = "guest"
+		guest.Address = netip.MustParseAddr("10.191.0.8")
 		p.Services = []cells.Service{service("vpn", 1, vpn), service("torrent", 2, vpn), far, guest}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		web.reaches("10.191.0.1:8080", "vpn", web.attachment.IP.String())
@@ -370,10 +388,12 @@ func TestHostPortsOpenAndClose(t *testing.T) {
 				}
 				hostReaches(t, c.direct(), c.name, "10.128.1.1")
 			}
+
 			outside.reaches(early.at(hostIP), "early", outsideIP) // its address works on this host only
 			outside.stillHolds("tcp", echo.at(hostIP), "echo")
 			check(t, n.checkTable())
 		}
+
 		closed()
 		check(t, n.Close())
 		n = newNetwork(t, Config{Dir: dir}, early.attachment, web.attachment, echo.attachment, late.attachment)
@@ -398,7 +418,9 @@ func TestPrivateNetworkBesideAnotherFirewall(t *testing.T) {
 		n := newNetwork(t, Config{})
 		check(t, n.SetForwardBlocked(true))
 		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
-		a, b, other := newAppContainer(t, n, "a", "a"), newAppContainer(t, n, "b", "b"), newAppContainer(t, n, "other", "b.shop")
+		a := newAppContainer(t, n, "a", "a")
+		b := newAppContainer(t, n, "b", "b")
+		other := newAppContainer(t, n, "other", "b.shop")
 		hostReaches(t, b.at(hostIP), "b", "10.128.1.1") // through the proxy, which would hide who a container is
 		a.refused(b.at(hostIP))
 		a.refused(other.at(hostIP))
@@ -422,7 +444,8 @@ func TestAppsOnAnotherCell(t *testing.T) {
 		n.SetMTU(1320)
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		a, other := newAppContainer(t, n, "a", "a"), newAppContainer(t, n, "other", "a.shop")
+		a := newAppContainer(t, n, "a", "a")
+		other := newAppContainer(t, n, "other", "a.shop")
 		far := service("far", 1)
 		far.Instances = []cells.ServiceInstance{{IP: netip.MustParseAddr(farIP)}}
 		p.Services = []cells.Service{far, service("a", 2, a)}

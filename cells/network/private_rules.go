@@ -98,8 +98,10 @@ const (
 // the group's number from one lookup to the next.
 func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 	n.mu.Lock()
-	sizes, standIn := n.sizes, n.subnet.Masked().Addr()
+	sizes := n.sizes
+	standIn := n.subnet.Masked().Addr()
 	n.mu.Unlock()
+
 	var (
 		refuse       = verdict(expr.VerdictGoto, refuseChain)
 		accept       = verdict(expr.VerdictAccept, "")
@@ -128,10 +130,13 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 			fibLocal()[0], &expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
 		}
 	)
+
 	for _, size := range sizes {
 		balancers = append(balancers, n.dnatToInstance(size))
 	}
-	toEgress, isFull := verdict(expr.VerdictJump, egressChain), inSet(sourceOffset, fullSet)
+
+	toEgress := verdict(expr.VerdictJump, egressChain)
+	isFull := inSet(sourceOffset, fullSet)
 	toNameServer := concatExprs(inPrefix(destinationOffset, expr.CmpOpEq, netip.PrefixFrom(cells.HostAddress, 32)),
 		portBetween(nameServerPort, nameServerPort))
 	return append(n.egressChains(refuse), []ruleChain{
@@ -284,6 +289,7 @@ func mayReach() []expr.Any {
 func (n *Network) portRules() (rules [][]expr.Any) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	for _, g := range n.groups.ports {
 		inGroup := []expr.Any{
 			&expr.Meta{Key: expr.MetaKeyMARK, Register: reg1}, &expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: n.groupNumber(g.group)},
@@ -295,6 +301,7 @@ func (n *Network) portRules() (rules [][]expr.Any) {
 		rules = append(rules, concatExprs(markBy(groupMap), inGroup, kind, portBetween(g.ports.First, g.ports.Last),
 			setMark(n.groupNumber(g.name())), mayReach(), verdict(expr.VerdictAccept, "")))
 	}
+
 	return rules
 }
 

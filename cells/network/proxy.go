@@ -69,17 +69,20 @@ func (p *proxy) accept(to string, allowed func(from netip.Addr) bool) {
 			backoff.Sleep(p.ctx, acceptPause)
 			continue
 		}
+
 		if !allowed(c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()) {
 			c.SetLinger(0)
 			c.Close()
 			continue
 		}
+
 		select {
 		case <-p.ctx.Done():
 			c.Close()
 			return
 		case p.slots <- struct{}{}:
 		}
+
 		p.wg.Go(func() {
 			p.proxyConn(c, to)
 			<-p.slots
@@ -97,8 +100,10 @@ func (p *proxy) proxyConn(client *net.TCPConn, to string) {
 		client.SetLinger(0)
 		return
 	}
+
 	server := c.(*net.TCPConn)
 	defer server.Close()
+
 	abort := func() {
 		client.SetLinger(0)
 		server.SetLinger(0)

@@ -45,6 +45,7 @@ func newServer(t *testing.T) (netip.AddrPort, <-chan *net.TCPConn) {
 	ln, err := net.Listen("tcp4", "127.0.0.1:0")
 	check(t, err)
 	t.Cleanup(func() { ln.Close() })
+
 	conns := make(chan *net.TCPConn)
 	go func() {
 		for {
@@ -136,17 +137,21 @@ func TestProxyBoundsConnections(t *testing.T) {
 	for range maxConns - 1 {
 		p.slots <- struct{}{} // simulates open connections
 	}
+
 	waiting := dialProxy(t, p)
 	dialProxy(t, p2)
 	through := <-conns // a connection to the other port: none to p arrived before it
 	defer through.Close()
+
 	if n := len(p.slots); n != maxConns {
 		t.Errorf("%d connections, want the maximum, %d", n, maxConns)
 	}
+
 	check(t, first.SetLinger(0))
 	check(t, first.Close())
 	server := <-conns
 	defer server.Close()
+
 	_, err := server.Write([]byte("x"))
 	check(t, err)
 	if _, err := io.ReadFull(waiting, make([]byte, 1)); err != nil {

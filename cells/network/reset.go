@@ -27,6 +27,7 @@ func (c *openCollector) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
 	if !c.CustomConntrackFilter.MatchConntrackFlow(f) {
 		return false
 	}
+
 	tcp, ok := f.ProtoInfo.(*netlink.ProtoInfoTCP)
 	if ok && tcp.State >= nl.TCP_CONNTRACK_ESTABLISHED && tcp.State <= nl.TCP_CONNTRACK_CLOSE_WAIT {
 		from, _ := netip.AddrFromSlice(f.Forward.SrcIP.To4()) // only IPv4 is listed
@@ -44,15 +45,18 @@ func (n *Network) resetClients(conns []clientConn) error {
 	if len(conns) == 0 {
 		return nil
 	}
+
 	routes, err := n.containerRoutes()
 	if err != nil {
 		return err
 	}
+
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0) // its packets bypass conntrack
 	if err != nil {
 		return fmt.Errorf("open a packet socket: %w", err)
 	}
 	defer unix.Close(fd)
+
 	for _, c := range conns {
 		route, isContainer := routes[c.client.Addr()]
 		if !isContainer {
@@ -63,17 +67,23 @@ func (n *Network) resetClients(conns []clientConn) error {
 		to.Halen = uint8(copy(to.Addr[:], macFor(c.client.Addr())))
 		_ = unix.Sendto(fd, synPacket(c.server, c.client), 0, to) // it fails if the container has just gone
 	}
+
 	return nil
 }
 
 // synPacket returns an IPv4 packet with a TCP SYN.
 func synPacket(from, to netip.AddrPort) []byte {
-	const headerSize, ttl, syn = 20, 64, 2
+	const (
+		headerSize = 20
+		ttl        = 64
+		syn        = 2
+	)
 	addresses := slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice())
 	tcp := make([]byte, headerSize)
 	binary.BigEndian.PutUint16(tcp, from.Port())
 	binary.BigEndian.PutUint16(tcp[2:], to.Port())
-	tcp[12], tcp[13] = headerSize/4<<4, syn
+	tcp[12] = headerSize / 4 << 4
+	tcp[13] = syn
 	binary.BigEndian.PutUint16(tcp[16:], checksum(slices.Concat(addresses, []byte{0, unix.IPPROTO_TCP, 0, headerSize}, tcp)))
 	ip := append([]byte{4<<4 | headerSize/4, 0, 0, 2 * headerSize, 0, 0, 0, 0, ttl, unix.IPPROTO_TCP, 0, 0}, addresses...)
 	binary.BigEndian.PutUint16(ip[10:], checksum(ip))

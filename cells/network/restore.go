@@ -20,6 +20,7 @@ func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) e
 	if err != nil {
 		return err
 	}
+
 	private := n.loadPrivateNetwork()
 	subnet := private.Subnet
 	if !subnet.IsValid() {
@@ -27,6 +28,7 @@ func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) e
 			return err
 		}
 	}
+
 	before, err := n.enableIPForward()
 	if err != nil {
 		return err
@@ -38,19 +40,25 @@ func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) e
 	if err := n.saveState(s); err != nil {
 		return err
 	}
+
 	mtu := n.defaultRouteMTU()
 	n.mu.Lock()
-	n.subnet, n.ips, n.hostMTU = subnet, newNumberPool(capacity(subnet)), mtu
+	n.subnet = subnet
+	n.ips = newNumberPool(capacity(subnet))
+	n.hostMTU = mtu
 	n.mu.Unlock()
+
 	if private.Range.IsValid() {
 		n.setServices(private)
 		n.findSources(private.Machines)
 	}
+
 	conflicts := n.restoreAttachments(attachments)
 	lost, err := n.repairLinks(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, l := range lost {
 		n.log.Warn("container lost its network interface and must be replaced", "instance", l.GUID, "addr", l.IP)
 	}
@@ -61,6 +69,7 @@ func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) e
 func (n *Network) restoreAttachments(attachments []cells.Attachment) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	var errs []error
 	for _, l := range attachments {
 		if err := n.reserveNumbers(l); err != nil {
@@ -73,6 +82,7 @@ func (n *Network) restoreAttachments(attachments []cells.Attachment) error {
 		}
 		n.allocations[l.GUID] = h
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -81,9 +91,10 @@ func (n *Network) restoreAttachments(attachments []cells.Attachment) error {
 func (n *Network) reserveNumbers(l cells.Attachment) error {
 	i := containerNumber(n.subnet, l.IP)
 	outside := i < 0 || i >= n.ips.size // the address is from an earlier subnet
-	if n.allocations[l.GUID] != nil || l.IP == cellIP(n.subnet) || !outside && !n.ips.reserve(i) {
+	if n.allocations[l.GUID] != nil || l.IP == cellIP(n.subnet) || (!outside && !n.ips.reserve(i)) {
 		return fmt.Errorf("%w: container %s has address %v, which is already in use: remove the container", app.ErrConflict, l.GUID, l.IP)
 	}
+
 	for i, p := range l.Ports {
 		at := p.Host - n.cfg.FirstPort
 		if at < 0 || at >= n.ports.size { // outside of a changed port range, which does no harm
@@ -95,6 +106,7 @@ func (n *Network) reserveNumbers(l cells.Attachment) error {
 				app.ErrConflict, l.GUID, p.Host)
 		}
 	}
+
 	return nil
 }
 
@@ -104,16 +116,19 @@ func (n *Network) reserveNumbers(l cells.Attachment) error {
 func (n *Network) Repair(ctx context.Context) error {
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()
+
 	if n.unsaved && n.privateDone {
 		n.savePrivateNetwork(n.private)
 	}
 	if _, err := n.enableIPForward(); err != nil {
 		return err
 	}
+
 	lost, err := n.repairLinks(ctx)
 	if err != nil {
 		return err
 	}
+
 	repair := n.repairTable
 	if n.findSources(n.private.Machines) {
 		repair = n.rewriteTable
@@ -121,6 +136,7 @@ func (n *Network) Repair(ctx context.Context) error {
 	if err := repair(); err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, l := range lost {
 		errs = append(errs, fmt.Errorf("container %s has lost its network interface: replace it", l.GUID))

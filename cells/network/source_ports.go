@@ -36,6 +36,7 @@ func (n *Network) sourcePortRules(private netip.Prefix) [][]expr.Any {
 			},
 		}
 	}
+
 	toMachine := concatExprs(inSet(destinationOffset, machinesSet), inPrefix(destinationOffset, expr.CmpOpNeq, private),
 		protocol(unix.IPPROTO_TCP))
 	fromContainer := concatExprs(n.inContainers(sourceOffset, sourceOffset), ifname(expr.MetaKeyOIFNAME, expr.CmpOpNeq, n.prefix))
@@ -43,12 +44,14 @@ func (n *Network) sourcePortRules(private netip.Prefix) [][]expr.Any {
 		ipAddress(destinationOffset, reg1),
 		&expr.Lookup{SourceRegister: reg1, DestRegister: reg1, IsDestRegSet: true, SetName: sourcesMap, SetID: setID(sourcesMap)},
 	}
+
 	fromHost := concatExprs(ifname(expr.MetaKeyOIFNAME, expr.CmpOpNeq, "lo\x00"), []expr.Any{
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Len: 2},
 		&expr.Range{Op: expr.CmpOpEq, Register: reg1, FromData: port(app.FirstContainerPort), ToData: port(app.LastContainerPort)},
 		&expr.Fib{Register: reg1, FlagSADDR: true, ResultADDRTYPE: true},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
 	})
+
 	return [][]expr.Any{
 		concatExprs(toMachine, fromContainer, source, snatTo(reg1, app.FirstContainerPort, app.LastContainerPort)),
 		concatExprs(toMachine, fromContainer, verdict(expr.VerdictDrop, "")),
@@ -70,9 +73,12 @@ func (n *Network) findSources(machines []netip.Addr) (changed bool) {
 			}
 		}
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	changed, n.sources = !maps.Equal(sources, n.sources), sources
+
+	changed = !maps.Equal(sources, n.sources)
+	n.sources = sources
 	return changed
 }
 

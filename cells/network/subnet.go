@@ -33,7 +33,7 @@ func (n *Network) loadState() (savedState, error) {
 	if err != nil && !errors.Is(err, atomicfile.ErrDamaged) {
 		return s, fmt.Errorf("read the saved subnet: %w", err)
 	}
-	if err != nil || s.Subnet != (netip.Prefix{}) && !validSubnet(s.Subnet) {
+	if err != nil || (s.Subnet != (netip.Prefix{}) && !validSubnet(s.Subnet)) {
 		n.log.Warn("saved subnet is unreadable, choosing a new one", "addr", filepath.Join(n.cfg.Dir, stateFile), "err", err)
 		return savedState{}, nil
 	}
@@ -63,6 +63,7 @@ func (n *Network) chooseSubnet(s savedState) (netip.Prefix, error) {
 	if n.cfg.Subnet != (netip.Prefix{}) {
 		return n.cfg.Subnet.Masked(), nil
 	}
+
 	taken, err := n.hostRoutes()
 	if err != nil {
 		return netip.Prefix{}, err
@@ -70,11 +71,13 @@ func (n *Network) chooseSubnet(s savedState) (netip.Prefix, error) {
 	if s.Subnet.IsValid() && !overlaps(s.Subnet, taken) {
 		return s.Subnet, nil
 	}
+
 	for _, p := range candidateSubnets() {
 		if !overlaps(p, taken) {
 			return p, nil
 		}
 	}
+
 	return netip.Prefix{},
 		errors.New("no free subnet for containers: all candidates overlap with routes of this host; set one in the configuration")
 }
@@ -86,12 +89,14 @@ func FreeRange() (netip.Prefix, error) {
 	if err != nil {
 		return netip.Prefix{}, fmt.Errorf("list routes: %w", err)
 	}
+
 	var taken []netip.Prefix
 	for _, r := range routes {
 		if p, ok := toPrefix(r.Dst); ok && p.Bits() >= minRoute {
 			taken = append(taken, p)
 		}
 	}
+
 	for i := range 8 { // 10.192.0.0/11, 10.160.0.0/11 and so on
 		if p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(192 - 32*i), 0, 0}), 11); !overlaps(p, taken) {
 			return p, nil
@@ -115,20 +120,24 @@ func (n *Network) hostRoutes() (taken []netip.Prefix, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ours := map[int]bool{}
 	for _, l := range links {
 		ours[l.Attrs().Index] = true
 	}
+
 	addresses, err := n.loopbackAddresses()
 	if err != nil {
 		return nil, err
 	}
+
 	rs, err := retryDump(func() ([]netlink.Route, error) {
 		return n.links.RouteListFiltered(unix.AF_INET, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
+
 	for _, r := range rs {
 		if ours[r.LinkIndex] || slices.ContainsFunc(addresses, func(a netlink.Addr) bool {
 			return a.Label == n.addressLabel() && a.IP.Equal(r.Src)
@@ -139,6 +148,7 @@ func (n *Network) hostRoutes() (taken []netip.Prefix, err error) {
 			taken = append(taken, p)
 		}
 	}
+
 	return taken, nil
 }
 
@@ -167,6 +177,7 @@ func (n *Network) enableIPForward() (before string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("read net.ipv4.ip_forward: %w", err)
 	}
+
 	before = strings.TrimSpace(string(b))
 	if before != "0" {
 		return before, nil
@@ -174,6 +185,7 @@ func (n *Network) enableIPForward() (before string, err error) {
 	if err := os.WriteFile(ipForward, []byte("1"), 0); err != nil {
 		return "", fmt.Errorf("turn on net.ipv4.ip_forward: %w", err)
 	}
+
 	n.log.Info("turned on net.ipv4.ip_forward")
 	return before, nil
 }

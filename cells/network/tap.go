@@ -53,22 +53,27 @@ func (n *Network) Tap(l cells.Attachment, ports []int) (_ cells.Tap, err error) 
 			err = fmt.Errorf("watch the packets to %v: %w", l.IP, err)
 		}
 	}()
+
 	link, err := n.links.LinkByName(n.linkName(l.IP))
 	if err != nil {
 		return nil, err
 	}
+
 	program, err := bpf.Assemble(tapFilter(ports))
 	if err != nil {
 		return nil, err
 	}
+
 	filter := make([]unix.SockFilter, len(program))
 	for i, in := range program {
 		filter[i] = unix.SockFilter{Code: in.Op, Jt: in.Jt, Jf: in.Jf, K: in.K}
 	}
+
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0) // gets nothing until it's bound
 	if err != nil {
 		return nil, err
 	}
+
 	err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
 	if err == nil { // only ETH_P_ALL sees outgoing packets
 		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(unix.ETH_P_ALL), Ifindex: link.Attrs().Index})
@@ -90,10 +95,12 @@ func tapFilter(ports []int) []bpf.Instruction {
 		return p < sockets.FirstEphemeralPort || p > sockets.LastEphemeralPort
 	})
 	ports = ports[:min(len(ports), maxTapPorts)]
-	accept, drop := bpf.RetConstant{Val: tapBytes}, bpf.RetConstant{}
+	accept := bpf.RetConstant{Val: tapBytes}
+	drop := bpf.RetConstant{}
 	unless := func(test bpf.JumpTest, value int) bpf.Instruction { // the next instruction only runs if the test fails
 		return bpf.JumpIf{Cond: test, Val: uint32(value), SkipTrue: 1}
 	}
+
 	program := []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtType}, unless(bpf.JumpEqual, unix.PACKET_OUTGOING), drop,
 		bpf.LoadExtension{Num: bpf.ExtProto}, unless(bpf.JumpEqual, unix.ETH_P_IP), drop,
@@ -108,6 +115,7 @@ func tapFilter(ports []int) []bpf.Instruction {
 		unless(bpf.JumpGreaterOrEqual, sockets.FirstEphemeralPort), accept,
 		unless(bpf.JumpLessOrEqual, sockets.LastEphemeralPort), accept,
 	}
+
 	for i, port := range ports {
 		program = append(program, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(port), SkipTrue: uint8(len(ports) - i)})
 	}
@@ -120,6 +128,7 @@ func (t *tap) Read() (from []netip.Addr, lost bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
+
 	buf := make([]byte, tapBytes)
 	closed := raw.Read(func(fd uintptr) bool {
 		for range maxTapReads {
@@ -136,11 +145,13 @@ func (t *tap) Read() (from []netip.Addr, lost bool, err error) {
 			if n < 20 {
 				continue
 			}
+
 			t.keepSYN(buf[:n])
 			if source := netip.AddrFrom4([4]byte(buf[12:16])); !slices.Contains(from, source) {
 				from = append(from, source)
 			}
 		}
+
 		if stats, failed := unix.GetsockoptTpacketStats(int(fd), unix.SOL_PACKET, unix.PACKET_STATISTICS); failed == nil {
 			lost = stats.Drops > 0
 		}
@@ -169,16 +180,20 @@ func finishSYN(packet []byte) []byte {
 		packet[header+13]&(tcpSYN|tcpACK) != tcpSYN {
 		return nil
 	}
+
 	packet = slices.Clone(packet)
 	segment := packet[header:]
 	clear(segment[16:18])
+
 	sum := uint32(unix.IPPROTO_TCP + len(segment))
 	for i, b := range slices.Concat(packet[12:20], segment) {
 		sum += uint32(b) << (8 * (1 - i%2))
 	}
+
 	for sum > 0xffff {
 		sum = sum&0xffff + sum>>16
 	}
+
 	binary.BigEndian.PutUint16(segment[16:], ^uint16(sum))
 	return packet
 }
@@ -189,10 +204,12 @@ func (t *tap) Replay(since time.Time) {
 	syns := t.syns
 	t.syns = nil
 	t.mu.Unlock()
+
 	raw, err := t.file.SyscallConn()
 	if err != nil {
 		return
 	}
+
 	to := &unix.SockaddrLinklayer{Protocol: networkOrder(unix.ETH_P_IP), Ifindex: t.link}
 	to.Halen = uint8(copy(to.Addr[:], macFor(t.ip)))
 	_ = raw.Control(func(fd uintptr) { // whatever fails, the clients try again

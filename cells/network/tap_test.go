@@ -39,6 +39,7 @@ func senders(t *testing.T, tap cells.Tap) []netip.Addr {
 	if ready == 0 {
 		return nil
 	}
+
 	from, _, err := tap.Read()
 	check(t, err)
 	return from
@@ -48,14 +49,17 @@ func TestTapSeesOnlyRequests(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		newOutside(t)
-		db, web := newAppContainer(t, n, "db", "db"), newAppContainer(t, n, "web", "web")
+		db := newAppContainer(t, n, "db", "db")
+		web := newAppContainer(t, n, "web", "web")
 		_, err := db.ask("echo", ":50051")
 		check(t, err)
-		low, high := db.attachment.IP.String()+":7", db.attachment.IP.String()+":50051"
+		low := db.attachment.IP.String() + ":7"
+		high := db.attachment.IP.String() + ":50051"
 		for _, conn := range []string{"tcp4 " + low, "tcp4 " + high, "udp4 " + low, "udp4 " + high} {
 			_, err := web.ask("hold", conn)
 			check(t, err)
 		}
+
 		tap, err := n.Tap(db.attachment, []int{7, 50051})
 		check(t, err)
 		for _, c := range []struct {
@@ -73,10 +77,11 @@ func TestTapSeesOnlyRequests(t *testing.T) {
 		} {
 			_, err := c.do()
 			check(t, err)
-			if from := senders(t, tap); c.seen != (from != nil) || c.seen && !slices.Equal(from, []netip.Addr{web.attachment.IP}) {
+			if from := senders(t, tap); c.seen != (from != nil) || (c.seen && !slices.Equal(from, []netip.Addr{web.attachment.IP})) {
 				t.Errorf("%s: the tap has seen %v", c.what, from)
 			}
 		}
+
 		check(t, tap.Close())
 		if _, _, err := tap.Read(); !errors.Is(err, os.ErrClosed) {
 			t.Errorf("reading a closed tap: %v", err)
@@ -89,7 +94,9 @@ func TestHoldOutlastsTheContainer(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		first := newAppContainer(t, n, "first", "db")
-		attachment, addr := first.attachment, first.direct()
+		attachment := first.attachment
+		addr := first.direct()
+
 		for _, pid := range []int{first.pid, 0} {
 			check(t, n.Hold(attachment, pid))
 			tap, err := n.Tap(attachment, nil)
@@ -97,7 +104,8 @@ func TestHoldOutlastsTheContainer(t *testing.T) {
 			first.kill()
 			check(t, n.Release(t.Context(), attachment.GUID))
 
-			began, answer := time.Now(), make(chan string, 1)
+			began := time.Now()
+			answer := make(chan string, 1)
 			go func() {
 				out, err := dial(addr, 50*time.Second)
 				if err != nil {
@@ -116,11 +124,13 @@ func TestHoldOutlastsTheContainer(t *testing.T) {
 			_, port, _ := net.SplitHostPort(addr)
 			next.listen(":" + port)
 			check(t, probe(addr))
+
 			select {
 			case out := <-answer:
 				t.Fatalf("the connection doesn't wait: %s", out)
 			default:
 			}
+
 			check(t, n.EndHold(attachment.GUID))
 			tap.Replay(began)
 			expect(t, "host", addr, <-answer, nil, "next", cellIP(n.subnet).String())

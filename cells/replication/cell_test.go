@@ -67,6 +67,7 @@ func newCluster(t *testing.T, cells string, ids ...string) *cluster {
 	if _, err := exec.LookPath("btrfs"); err != nil || os.Getuid() != 0 {
 		t.Skip("needs root and btrfs-progs")
 	}
+
 	t.Parallel()
 	c := &cluster{t: t, cells: map[string]*cell{}}
 	names := strings.Fields(cells)
@@ -75,6 +76,7 @@ func newCluster(t *testing.T, cells string, ids ...string) *cluster {
 		n.server = httptest.NewServer(n)
 		c.cells[id] = n
 	}
+
 	for _, id := range ids {
 		c.desired = append(c.desired, app.DesiredVolume{
 			ID: id, VolumeKey: app.VolumeKey{Project: "shop", Name: id}, Primary: names[0], Group: "group",
@@ -143,6 +145,7 @@ func (n *cell) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = r.Run(ctx) })
+
 	n.stop = func() {
 		cancel()
 		n.mux.Store(nil)
@@ -168,6 +171,7 @@ func (n *cell) unmount() {
 	if err := volumes.UnmountImages(n.volumesDir()); err != nil && !errors.Is(err, unix.EIO) { // after a power cut
 		n.t.Error(err)
 	}
+
 	if n.disk != "" {
 		eventually(n.t, func() error { // loop devices let go a little later
 			if err := unix.Unmount(n.dir, 0); !errors.Is(err, unix.EINVAL) {
@@ -215,10 +219,12 @@ func (n *cell) Do(ctx context.Context, id, method, path string, body io.Reader) 
 		}
 		body = io.TeeReader(body, countingWriter{io.Discard, &to.received})
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, to.server.URL+path, body)
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("From", n.id)
 	resp, err := to.server.Client().Do(req)
 	if err == nil && resp.StatusCode != http.StatusOK {
@@ -255,7 +261,8 @@ func (n *cell) live(id string) string {
 // write replaces a file with random bytes, in one step.
 func (n *cell) write(id, name string, size int) {
 	n.t.Helper()
-	data, path := make([]byte, size), filepath.Join(n.live(id), name)
+	data := make([]byte, size)
+	path := filepath.Join(n.live(id), name)
 	rand.Read(data)
 	must(n.t, cmp.Or(os.WriteFile(path+".new", data, 0o644), os.Rename(path+".new", path)))
 }
@@ -306,6 +313,7 @@ func (n *cell) awaitCurrent() (head string) {
 		image, _ := n.Image(v.ID)
 		head = newestHead(image.Snapshots, v.Epoch).Name
 	}
+
 	return head
 }
 
@@ -346,9 +354,11 @@ func (n *cell) tamper(id, name string, change func(dir string) error) {
 	dir, release, err := n.Pin(id, name)
 	must(n.t, err)
 	defer release()
+
 	f, err := os.Open(filepath.Dir(dir))
 	must(n.t, err)
 	defer f.Close()
+
 	set := func(flags uint64) error {
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), setFlags, uintptr(unsafe.Pointer(&flags))); errno != 0 {
 			return errno

@@ -30,13 +30,15 @@ const (
 // types, modes, owners and links, and of files and directories also the extended attributes. The checksum doesn't
 // depend on where files have holes.
 func treeChecksum(ctx context.Context, dir string) (string, error) {
-	sum, buf := sha256.New(), make([]byte, 256*blockBytes)
+	sum := sha256.New()
+	buf := make([]byte, 256*blockBytes)
 	err := safefs.In(dir, func(d *safefs.Dir) error {
 		return d.WalkSorted(func(e safefs.Entry) error {
 			st := e.Sys().(*syscall.Stat_t)
 			if e.IsDir() && st.Ino == emptySubvolume {
 				return fs.SkipDir
 			}
+
 			fmt.Fprintf(sum, "\n%q %o %d %d", e.Path, st.Mode, st.Uid, st.Gid)
 			switch e.Mode().Type() {
 			case 0:
@@ -49,6 +51,7 @@ func treeChecksum(ctx context.Context, dir string) (string, error) {
 				fmt.Fprintf(sum, " %q", target)
 				return err
 			}
+
 			fmt.Fprint(sum, " ", st.Rdev)
 			return ctx.Err()
 		})
@@ -62,6 +65,7 @@ func hashDir(sum io.Writer, e safefs.Entry, buf []byte) error {
 		return err
 	}
 	defer d.Close()
+
 	f, err := d.File()
 	if err != nil {
 		return err
@@ -77,10 +81,12 @@ func hashFile(ctx context.Context, sum io.Writer, e safefs.Entry, buf []byte) er
 		return err
 	}
 	defer f.Close()
+
 	// The disk is what counts, and a comparison shouldn't push the apps' data out of the cache.
 	uncache := func(offset, n int64) { _ = unix.Fadvise(int(f.Fd()), offset, n, unix.FADV_DONTNEED) }
 	uncache(0, 0)
 	defer uncache(0, 0)
+
 	var zeros [blockBytes]byte
 	for offset := int64(0); offset < e.Size() && ctx.Err() == nil; {
 		if offset, err = f.Seek(offset, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
@@ -88,11 +94,13 @@ func hashFile(ctx context.Context, sum io.Writer, e safefs.Entry, buf []byte) er
 		} else if err != nil {
 			return err
 		}
+
 		offset -= offset % blockBytes
 		n, err := f.ReadAt(buf, offset)
 		if err != nil && (err != io.EOF || n == 0) {
 			return err
 		}
+
 		uncache(offset, int64(n))
 		for block := range slices.Chunk(buf[:n], blockBytes) {
 			if !bytes.Equal(block, zeros[:len(block)]) {
@@ -102,6 +110,7 @@ func hashFile(ctx context.Context, sum io.Writer, e safefs.Entry, buf []byte) er
 			offset += int64(len(block))
 		}
 	}
+
 	return errors.Join(ctx.Err(), hashAttributes(sum, f, buf))
 }
 
@@ -110,6 +119,7 @@ func hashAttributes(sum io.Writer, f *os.File, buf []byte) error {
 	if err != nil {
 		return err
 	}
+
 	for _, name := range slices.Sorted(strings.SplitSeq(string(buf[:n]), "\x00")) {
 		if name == "" || name == "security.selinux" { // each machine has its own labels
 			continue
@@ -120,5 +130,6 @@ func hashAttributes(sum io.Writer, f *os.File, buf []byte) error {
 		}
 		fmt.Fprintf(sum, " %q=%q", name, buf[:n])
 	}
+
 	return nil
 }

@@ -34,11 +34,13 @@ func (l *link) compareRegularly(ctx context.Context, sent <-chan string) {
 			return
 		case <-sent:
 		}
+
 		var bytes int64
 		for _, v := range l.g.volumes {
 			image, _ := l.r.cfg.Volumes.Image(v.ID)
 			bytes += image.ImageBytes
 		}
+
 		forSize := l.r.cfg.CompareAfter * time.Duration(bytes/comparedPerWait)
 		if time.Since(last) < max(backoff.Delay(n, l.r.cfg.CompareAfter, rarestComparison), forSize) {
 			continue
@@ -61,10 +63,12 @@ func (l *link) compareGroup(ctx context.Context, sent <-chan string) error {
 			return ctx.Err()
 		case head = <-sent:
 		}
+
 		image, ok := l.r.cfg.Volumes.Image(v.ID)
 		if !ok {
 			continue
 		}
+
 		same, err := l.compare(ctx, v, head)
 		if kept := slices.DeleteFunc(slices.Clone(image.Snapshots), func(s app.Snapshot) bool { return !travels(s) }); same && len(kept) > 0 {
 			same, err = l.compare(ctx, v, kept[rand.N(len(kept))].Name)
@@ -72,6 +76,7 @@ func (l *link) compareGroup(ctx context.Context, sent <-chan string) error {
 		if err != nil {
 			return err
 		}
+
 		if !same {
 			l.r.cfg.Log.Warn("a copy differs from its volume, sending all of it again", "volume", v.VolumeKey.String(), "cell", l.cell)
 			l.r.mu.Lock()
@@ -80,6 +85,7 @@ func (l *link) compareGroup(ctx context.Context, sent <-chan string) error {
 			l.setProblem("its checksum was wrong, so it's being sent again")
 		}
 	}
+
 	return nil
 }
 
@@ -88,6 +94,7 @@ func (l *link) compareGroup(ctx context.Context, sent <-chan string) error {
 func (l *link) compare(ctx context.Context, v app.DesiredVolume, name string) (same bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var theirs string
 	var asking sync.WaitGroup
 	asking.Go(func() {
@@ -95,6 +102,7 @@ func (l *link) compare(ctx context.Context, v app.DesiredVolume, name string) (s
 			cancel(err)
 		}
 	})
+
 	ours, err := l.r.checksum(ctx, v.ID, name)
 	if err != nil {
 		cancel(fmt.Errorf("read volume %s on cell %s: %w", v.VolumeKey, l.r.cfg.Cell, err))
@@ -125,6 +133,7 @@ func (r *Replicator) checksum(ctx context.Context, id, name string) (string, err
 		return "", err
 	}
 	defer unpin()
+
 	release, err := r.comparisons.Acquire(ctx, struct{}{})
 	if err != nil {
 		return "", err

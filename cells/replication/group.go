@@ -75,12 +75,14 @@ func (g *group) setCopies(ctx context.Context, running *sync.WaitGroup, volumes 
 			g.links[cell] = g.startLink(ctx, running, cell)
 		}
 	}
+
 	for cell, l := range g.links {
 		if !slices.Contains(wanted, cell) {
 			obsolete = append(obsolete, l)
 			delete(g.links, cell)
 		}
 	}
+
 	g.wantsMore = slices.ContainsFunc(volumes, func(v app.DesiredVolume) bool { return len(v.Copies) < v.Policy.Copies })
 	g.r.mu.Unlock()
 	stopLinks(obsolete)
@@ -114,6 +116,7 @@ func (g *group) members() (all []member, err error) {
 		}
 		all = append(all, member{v, image.Snapshots})
 	}
+
 	return all, nil
 }
 
@@ -122,21 +125,25 @@ func (g *group) members() (all []member, err error) {
 func (g *group) headFor(ctx context.Context, l *link, members []member, o order, held map[string][]string) (head, error) {
 	g.snapshotting.Lock()
 	defer g.snapshotting.Unlock()
+
 	var ids []string
 	for _, m := range members {
 		ids = append(ids, m.ID)
 	}
+
 	if g.head.checkedAt.Before(o.since) || !slices.Equal(ids, g.head.ids) {
 		h := head{ids: ids, checkedAt: time.Now()}
 		unchanged, err := g.unchanged(members)
 		if err != nil {
 			return head{}, err
 		}
+
 		for _, name := range unchanged { // a restart needs no new snapshot
-			if name == g.head.name || g.head.name == "" && slices.Contains(held[ids[0]], name) {
+			if name == g.head.name || (g.head.name == "" && slices.Contains(held[ids[0]], name)) {
 				h.name = name
 			}
 		}
+
 		if h.name == "" {
 			if h.name, err = g.snapshot(ctx, ids, o.purpose); err != nil {
 				return head{}, fmt.Errorf("take a snapshot: %w", err)
@@ -144,6 +151,7 @@ func (g *group) headFor(ctx context.Context, l *link, members []member, o order,
 		}
 		g.head = h
 	}
+
 	g.r.mu.Lock()
 	defer g.r.mu.Unlock()
 	l.needs = append(l.needs, g.head.name)
@@ -158,6 +166,7 @@ func (g *group) unchanged(members []member) ([]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", m.VolumeKey, err)
 		}
+
 		image, _ := g.r.cfg.Volumes.Image(m.ID) // another link may have taken one meanwhile
 		if i == 0 {
 			common = same
@@ -167,6 +176,7 @@ func (g *group) unchanged(members []member) ([]string, error) {
 			return s.Kind != app.SnapshotTransient || s.Epoch != m.Epoch || !slices.Contains(same, name)
 		})
 	}
+
 	return common, nil
 }
 
@@ -180,6 +190,7 @@ func (g *group) snapshot(ctx context.Context, ids []string, p purpose) (name str
 		}
 		return err
 	}
+
 	if len(ids) == 1 || p == flush {
 		err = take(ctx)
 	} else {
@@ -192,6 +203,7 @@ func (g *group) snapshot(ctx context.Context, ids []string, p purpose) (name str
 func (g *group) prune() {
 	g.snapshotting.Lock()
 	defer g.snapshotting.Unlock()
+
 	members, _ := g.members() // empty while the group isn't ready
 	for _, m := range members {
 		for _, s := range m.snapshots {
@@ -212,11 +224,12 @@ func (g *group) needs(m member, s app.Snapshot) bool {
 	hasRoom := diskspace.Measure(g.r.cfg.Dir).Room() > 0
 	g.r.mu.Lock()
 	defer g.r.mu.Unlock()
+
 	if synced := g.r.synced[m.ID]; synced.snapshot == s.Name && time.Now().Before(synced.until) {
 		return true
 	}
 	for _, l := range g.links {
-		if s.Name == cmp.Or(g.head.name, m.newest().Name) || slices.Contains(l.needs, s.Name) && (hasRoom || l.failures < spareAfter) {
+		if s.Name == cmp.Or(g.head.name, m.newest().Name) || (slices.Contains(l.needs, s.Name) && (hasRoom || l.failures < spareAfter)) {
 			return true
 		}
 	}

@@ -57,10 +57,15 @@ func (r *retry) do(p purpose, send func() error) error {
 	if p == regular && start.Before(r.at) {
 		return r.err
 	}
-	if r.err = send(); r.err == nil {
+
+	r.err = send()
+	if r.err == nil {
 		*r = retry{}
-	} else if r.failures++; r.failures >= syncAttempts {
-		r.at = time.Now().Add(min(4*time.Since(start), 5*time.Minute))
+	} else {
+		r.failures++
+		if r.failures >= syncAttempts {
+			r.at = time.Now().Add(min(4*time.Since(start), 5*time.Minute))
+		}
 	}
 	return r.err
 }
@@ -92,6 +97,7 @@ func (g *group) startLink(ctx context.Context, running *sync.WaitGroup, cell str
 		image, _ := g.r.cfg.Volumes.Image(v.ID)
 		l.needs = append(l.needs, namesOf(image.Snapshots)...)
 	}
+
 	running.Go(func() {
 		ctx, cancel := l.untilStopped(ctx)
 		defer cancel()
@@ -126,12 +132,15 @@ func (l *link) untilStopped(ctx context.Context) (context.Context, func()) {
 func (l *link) run(ctx context.Context) {
 	var comparing sync.WaitGroup
 	defer comparing.Wait()
+
 	sent := make(chan string)
 	comparing.Go(func() { l.compareRegularly(ctx, sent) })
 	for due := time.Now(); backoff.Sleep(ctx, time.Until(due)); {
 		next := l.g.nextTick()
 		head, err := l.round(ctx, next.Add(-l.r.cfg.Interval), regular)
-		if due = next; err != nil && ctx.Err() == nil {
+		due = next
+
+		if err != nil && ctx.Err() == nil {
 			l.failed(err)
 		} else if head != "" {
 			select {
@@ -170,17 +179,20 @@ func (l *link) sync(ctx context.Context, final bool, progress func(int64)) (head
 	var reporting sync.WaitGroup
 	before := l.sent.Load()
 	defer func() { cancel(); reporting.Wait(); progress(l.sent.Load() - before) }()
+
 	reporting.Go(func() {
 		for backoff.Sleep(ctx, time.Second) {
 			progress(l.sent.Load() - before)
 		}
 	})
+
 	send := func() (err error) {
 		if head, err = l.round(ctx, time.Now(), forMove); err == nil && head == "" {
 			err = fmt.Errorf("volume %s has no snapshots on cell %s", l.g.volumes[0].VolumeKey, l.r.cfg.Cell)
 		}
 		return err
 	}
+
 	if final {
 		err = l.r.cfg.Users.WhileUnused(ctx, idsOf(l.g.volumes), send)
 	} else {
@@ -199,15 +211,18 @@ func (l *link) round(ctx context.Context, since time.Time, p purpose) (string, e
 	case <-ctx.Done():
 		return "", context.Cause(ctx)
 	}
+
 	members, err := l.g.members()
-	if err != nil || len(members) == 0 || p == forMove && len(members) < len(l.g.volumes) {
+	if err != nil || len(members) == 0 || (p == forMove && len(members) < len(l.g.volumes)) {
 		return "", err
 	}
+
 	next := l.g.nextTick()
 	theirs, err := l.offer(ctx, members, "", time.Time{})
 	if err != nil {
 		return "", err
 	}
+
 	answeredAt := time.Now()
 	l.learn(members, theirs)
 	var h head
@@ -224,13 +239,16 @@ func (l *link) round(ctx context.Context, since time.Time, p purpose) (string, e
 	if err := l.confirm(ctx, h, theirs.Now.Add(h.checkedAt.Sub(answeredAt)), p); err != nil {
 		return "", err
 	}
+
 	enough := func() bool { return p != forMove && time.Now().After(next) }
 	if err := l.older.do(p, func() error { return l.sendOlder(ctx, theirs, enough) }); err != nil {
 		return "", err
 	}
+
 	l.r.mu.Lock()
 	l.failures = 0
 	l.r.mu.Unlock()
+
 	l.setProblem("")
 	return h.name, nil
 }
@@ -240,9 +258,12 @@ func (l *link) offer(ctx context.Context, members []member, head string, current
 	for _, m := range members {
 		o.Volumes = append(o.Volumes, offeredVolume{m.ID, m.Epoch, m.Base, namesOf(m.snapshots), m.newest().At})
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
-	if err = l.r.call(ctx, l.cell, offerPath, o, nil, &a); a.Held == nil {
+
+	err = l.r.call(ctx, l.cell, offerPath, o, nil, &a)
+	if a.Held == nil {
 		a.Held = map[string][]string{}
 	}
 	return a, err
@@ -252,6 +273,7 @@ func (l *link) offer(ctx context.Context, members []member, head string, current
 func (l *link) learn(members []member, theirs answer) {
 	l.r.mu.Lock()
 	defer l.r.mu.Unlock()
+
 	l.needs = nil
 	for _, m := range members {
 		var last string
@@ -260,6 +282,7 @@ func (l *link) learn(members []member, theirs answer) {
 				last = s.Name
 			}
 		}
+
 		l.needs = append(l.needs, last, m.Base)
 		if l.toRepair[m.ID] { // snapshots share their data, so the damage may be in any of them
 			l.damaged[m.ID] = slices.Clone(theirs.Held[m.ID])
@@ -279,6 +302,7 @@ func (l *link) confirm(ctx context.Context, h head, currentAt time.Time, p purpo
 		}
 	}
 	l.r.mu.Unlock()
+
 	if p == regular { // otherwise somebody is waiting
 		l.g.prune()
 	}
@@ -298,6 +322,7 @@ func (l *link) sendOlder(ctx context.Context, theirs answer, enough func() bool)
 			if held, offered := theirs.Held[m.ID]; !offered || !travels(s) || slices.Contains(held, s.Name) {
 				continue
 			}
+
 			// A user may have deleted it meanwhile.
 			if err := l.send(ctx, m.DesiredVolume, s.Name, theirs); err != nil && !errors.Is(err, app.ErrNotFound) {
 				return err
@@ -307,6 +332,7 @@ func (l *link) sendOlder(ctx context.Context, theirs answer, enough func() bool)
 			}
 		}
 	}
+
 	return err
 }
 
@@ -315,11 +341,13 @@ func (l *link) send(ctx context.Context, v app.DesiredVolume, name string, their
 	if slices.Contains(theirs.Held[v.ID], name) {
 		return nil
 	}
+
 	image, _ := l.r.cfg.Volumes.Image(v.ID)
 	s, ok := named(image.Snapshots, name)
 	if !ok {
 		return fmt.Errorf("snapshot %s of volume %s: %w", name, v.VolumeKey, app.ErrNotFound)
 	}
+
 	h := streamHeader{ID: v.ID, Epoch: v.Epoch, Snapshot: s}
 	if theirs.WantFull[v.ID] != failureKey(s) {
 		h.Parent = parentFor(s, image.Snapshots, theirs.Held[v.ID], v.Base)
@@ -331,9 +359,11 @@ func (l *link) send(ctx context.Context, v app.DesiredVolume, name string, their
 		}
 		defer release()
 	}
+
 	if err := l.stream(ctx, h); err != nil {
 		return fmt.Errorf("send volume %s: %w", v.VolumeKey, err)
 	}
+
 	theirs.Held[v.ID] = append(theirs.Held[v.ID], name)
 	l.damaged[v.ID] = slices.DeleteFunc(l.damaged[v.ID], func(n string) bool { return n == name })
 	return nil
@@ -349,6 +379,7 @@ var encoders = sync.Pool{New: func() any {
 func (l *link) stream(ctx context.Context, h streamHeader) error {
 	sending, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
@@ -363,6 +394,7 @@ func (l *link) stream(ctx context.Context, h streamHeader) error {
 		w.CloseWithError(err)
 	}()
 	defer context.AfterFunc(ctx, func() { r.Close() })()
+
 	h.Ticket = l.r.ticket()
 	err := l.r.call(ctx, l.cell, streamPath, h, r, &struct{}{})
 	select {
@@ -375,6 +407,7 @@ func (l *link) stream(ctx context.Context, h streamHeader) error {
 		r.Close()
 		<-ended
 	}
+
 	return err
 }
 

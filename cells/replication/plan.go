@@ -76,10 +76,12 @@ func parentFor(s app.Snapshot, ours []app.Snapshot, held []string, base string) 
 		}
 		return 2
 	}
+
 	common := slices.DeleteFunc(slices.Clone(ours), func(p app.Snapshot) bool { return p.Name == s.Name || !slices.Contains(held, p.Name) })
 	if len(common) == 0 {
 		return ""
 	}
+
 	return slices.MinFunc(common, func(a, b app.Snapshot) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.At.Sub(s.At).Abs(), b.At.Sub(s.At).Abs()))
 	}).Name
@@ -90,6 +92,7 @@ func parentFor(s app.Snapshot, ours []app.Snapshot, held []string, base string) 
 func toStrand(held []app.Snapshot, offered offeredVolume) (names []string) {
 	head := newestHead(held, offered.Epoch)
 	lacks := func(s app.Snapshot) bool { return !slices.Contains(offered.Snapshots, s.Name) }
+
 	// Until a copy has a head of this epoch, what the primary lacks may have been taken just before a failover.
 	firstContact := head.Name == ""
 	// A primary only deletes a head after taking a newer head, unless the disk has been put back to an earlier state.
@@ -99,6 +102,7 @@ func toStrand(held []app.Snapshot, offered offeredVolume) (names []string) {
 			names = append(names, s.Name)
 		}
 	}
+
 	if wentBack {
 		names = append(names, head.Name) // last, so that the decision is the same after a crash
 	}
@@ -112,10 +116,12 @@ func bypassed(held [][]app.Snapshot, offered []offeredVolume) string {
 	if len(offered) == 0 || offered[0].Epoch == 0 {
 		return ""
 	}
+
 	var name string
 	for i, v := range offered { // after a crash, some may be stranded already
 		name = max(name, newestHead(held[i], v.Epoch-1).Name)
 	}
+
 	for i, v := range offered {
 		s, ok := named(held[i], name)
 		// A former primary has kept all that it had. After a rollback, the primary still has the head.
@@ -143,6 +149,7 @@ func leftovers(held [][]app.Snapshot, offered []offeredVolume) [][]string {
 		keep := append(slices.Clone(v.Snapshots), newestHead(heads, v.Epoch).Name, newestHead(whole, v.Epoch).Name)
 		names[i] = slices.DeleteFunc(namesOf(heads), func(name string) bool { return slices.Contains(keep, name) })
 	}
+
 	return names
 }
 

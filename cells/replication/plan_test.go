@@ -102,7 +102,7 @@ func TestCurrentAt(t *testing.T) {
 		{"empty", "", "", 0},
 	} {
 		got := currentAt(app.VolumeAssignment{Epoch: 1, Base: "m01"}, snapshots(tt.held), confirmation{tt.confirmed, time.Unix(100, 0)})
-		if got.IsZero() != (tt.want == 0) || !got.IsZero() && got.Unix() != tt.want {
+		if got.IsZero() != (tt.want == 0) || (!got.IsZero() && got.Unix() != tt.want) {
 			t.Errorf("%s: got %v, want second %d", tt.why, got, tt.want)
 		}
 	}

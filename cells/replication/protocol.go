@@ -90,17 +90,21 @@ func (r *Replicator) call(ctx context.Context, cell, path string, message any, r
 	if err != nil {
 		return err
 	}
+
 	var body io.Reader = bytes.NewReader(start)
 	if rest != nil {
 		body = io.MultiReader(body, rest)
 	}
+
 	ctx, stop := r.whileReachable(ctx, cell)
 	defer stop()
+
 	resp, err := r.cfg.Peers.Do(ctx, cell, http.MethodPost, path, body)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxMessageBytes))
 	if err != nil {
 		return fmt.Errorf("can't reach cell %s: %w", cell, err)
@@ -145,6 +149,7 @@ func handler[M, R any](f func(context.Context, request, M) (R, error)) func(http
 			http.Error(w, "invalid request: "+err.Error(), http.StatusBadRequest)
 			return
 		}
+
 		interrupt := func() { _ = http.NewResponseController(w).SetReadDeadline(time.Now()) } // fails if the connection is gone
 		result, err := f(req.Context(), request{cell, io.MultiReader(d.Buffered(), req.Body), interrupt}, message)
 		if err != nil {

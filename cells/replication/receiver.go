@@ -39,22 +39,27 @@ func (r *Replicator) answer(ctx context.Context, req request, o offer) (answer, 
 		}
 		ids = append(ids, v.ID)
 	}
+
 	_, copies, done, err := r.takeTurn(ctx, o.Ticket, ids...)
 	if err != nil {
 		return answer{}, err
 	}
 	defer done()
+
 	if o.Head == "" {
 		err = r.prepare(req.from, o)
 	} else {
 		err = r.complete(req.from, o, copies)
 	}
+
 	a := answer{Now: time.Now(), Held: map[string][]string{}, WantFull: map[string]string{}}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for i, id := range ids {
 		image, _ := r.cfg.Volumes.Image(id)
-		a.Held[id], a.WantFull[id] = namesOf(image.Snapshots), copies[i].wantFull
+		a.Held[id] = namesOf(image.Snapshots)
+		a.WantFull[id] = copies[i].wantFull
 	}
 	return a, err
 }
@@ -73,6 +78,7 @@ func (r *Replicator) accepts(from, id string, epoch uint64) error {
 	case image.Live:
 		return fmt.Errorf("it has yet to set aside its own data of volume %s", v.VolumeKey)
 	}
+
 	return nil
 }
 
@@ -86,12 +92,13 @@ func (r *Replicator) takeTurn(ctx context.Context, t ticket, ids ...string) (_ c
 			r.copies[id] = &copyState{}
 		}
 		c := r.copies[id]
-		if c.latest != nil && c.latest.ticket.Process == t.Process && c.latest.ticket.Number >= t.Number || slices.Contains(copies, c) {
+		if (c.latest != nil && c.latest.ticket.Process == t.Process && c.latest.ticket.Number >= t.Number) || slices.Contains(copies, c) {
 			r.mu.Unlock()
 			return nil, nil, nil, errors.New("the request is outdated")
 		}
 		copies = append(copies, c)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	ours := &turn{t, cancel, make(chan struct{})}
 	var previous []*turn
@@ -102,10 +109,12 @@ func (r *Replicator) takeTurn(ctx context.Context, t ticket, ids ...string) (_ c
 		c.latest = ours
 	}
 	r.mu.Unlock()
+
 	for _, p := range previous {
 		p.cancel()
 		<-p.done
 	}
+
 	done = func() { cancel(); close(ours.done) }
 	if err := ctx.Err(); err != nil {
 		done()
@@ -125,12 +134,15 @@ func (r *Replicator) prepare(from string, o offer) error {
 		image, _ := r.cfg.Volumes.Image(v.ID)
 		held = append(held, image.Snapshots)
 	}
-	newer, stranded := bypassed(held, o.Volumes), false
+
+	newer := bypassed(held, o.Volumes)
+	stranded := false
 	for i, v := range o.Volumes {
 		names := toStrand(held[i], v)
 		if newer != "" {
 			names = append(names, newer)
 		}
+
 		for _, name := range names {
 			if err := r.cfg.Volumes.Strand(v.ID, name); err != nil {
 				return err
@@ -139,6 +151,7 @@ func (r *Replicator) prepare(from string, o offer) error {
 			stranded = true
 		}
 	}
+
 	for i, names := range leftovers(held, o.Volumes) {
 		for j := 0; j < len(names) && !stranded; j++ { // otherwise held is outdated
 			if err := r.cfg.Volumes.DeleteSnapshot(o.Volumes[i].ID, names[j]); err != nil && !errors.Is(err, app.ErrConflict) {
@@ -157,6 +170,7 @@ func (r *Replicator) complete(from string, o offer, copies []*copyState) error {
 			return fmt.Errorf("snapshot %s is missing", o.Head)
 		}
 	}
+
 	r.mu.Lock()
 	news := time.Since(r.announcedAt) > r.cfg.Interval/2 // users see the age of copies, but many volumes mustn't mean many reports
 	for _, c := range copies {
@@ -167,9 +181,11 @@ func (r *Replicator) complete(from string, o offer, copies []*copyState) error {
 		r.announcedAt = time.Now()
 	}
 	r.mu.Unlock()
+
 	if news {
 		r.cfg.OnChange()
 	}
+
 	for _, v := range o.Volumes {
 		image, _ := r.cfg.Volumes.Image(v.ID)
 		for _, s := range image.Snapshots {
@@ -184,6 +200,7 @@ func (r *Replicator) complete(from string, o offer, copies []*copyState) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -192,14 +209,18 @@ func (r *Replicator) receive(ctx context.Context, req request, h streamHeader) (
 	if err := r.accepts(req.from, h.ID, h.Epoch); err != nil {
 		return struct{}{}, err
 	}
+
 	ctx, copies, done, err := r.takeTurn(ctx, h.Ticket, h.ID)
 	if err != nil {
 		return struct{}{}, err
 	}
 	defer done()
 	defer context.AfterFunc(ctx, req.interrupt)()
-	c, full := copies[0], h.Parent == ""
+
+	c := copies[0]
+	full := h.Parent == ""
 	var room int64
+
 	r.mu.Lock()
 	if full {
 		room = c.fullBytes // or it would fill the disk again and again
@@ -213,14 +234,18 @@ func (r *Replicator) receive(ctx context.Context, req request, h streamHeader) (
 	if in.err != nil && err != nil {
 		err = in.err // the cause
 	}
+
 	noRoom := errors.Is(err, diskspace.ErrFull)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	switch {
 	case full && noRoom: // perhaps an incremental stream works by now
-		c.fullBytes, c.wantFull = max(c.fullBytes, in.bytes+in.bytes/4), ""
+		c.fullBytes = max(c.fullBytes, in.bytes+in.bytes/4)
+		c.wantFull = ""
 	case full && err == nil:
-		c.fullBytes, c.wantFull = 0, ""
+		c.fullBytes = 0
+		c.wantFull = ""
 	case full, err == nil:
 	case in.err != nil, ctx.Err() != nil, noRoom, errors.Is(err, app.ErrConflict), errors.Is(err, cells.ErrImageFailed):
 		// The same stream may work next time.
@@ -228,6 +253,7 @@ func (r *Replicator) receive(ctx context.Context, req request, h streamHeader) (
 		c.wantFull = failureKey(h.Snapshot) // btrfs-progs before 6.10.1 can't apply some streams
 		r.cfg.Log.Warn("asking for all of a snapshot, because its changes don't apply", "volume", h.ID, "reason", err)
 	}
+
 	if noRoom {
 		err = fmt.Errorf("%w; free up space there", err)
 	}
@@ -254,7 +280,8 @@ type watchedReader struct {
 
 func (w *watchedReader) Read(p []byte) (int, error) {
 	n, err := w.r.Read(p)
-	if w.bytes += int64(n); err != nil && err != io.EOF {
+	w.bytes += int64(n)
+	if err != nil && err != io.EOF {
 		w.err = err
 	}
 	return n, err

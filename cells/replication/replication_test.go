@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -9,11 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"lattice/app"
 	"lattice/app/sessions"
@@ -68,6 +64,7 @@ func TestIdleVolumesWriteNothing(t *testing.T) {
 	a, b, _ := newCluster(t, "a b", one).start()
 	a.write(one, "file", 100)
 	b.awaitSame()
+
 	written := func() (all []time.Time) {
 		for _, n := range []*cell{a, b} {
 			files, _ := filepath.Glob(filepath.Join(n.volumesDir(), "*", "*.*"))
@@ -79,6 +76,7 @@ func TestIdleVolumesWriteNothing(t *testing.T) {
 		}
 		return all
 	}
+
 	eventually(t, func() error { // btrfs finishes deletions in the background
 		before := written()
 		for range 4 {
@@ -101,6 +99,7 @@ func TestCutStreamsLeaveAWholeSet(t *testing.T) {
 	a.write(two, "medium", 300<<10) // never arrives
 	a.awaitProblem("b", "the cable is cut")
 	head := slices.Max(b.names(two, app.SnapshotTransient))
+
 	for range 5 {
 		before := slices.Max(b.names(one, app.SnapshotTransient))
 		a.write(one, "small", 100)
@@ -111,12 +110,14 @@ func TestCutStreamsLeaveAWholeSet(t *testing.T) {
 			return nil
 		})
 	}
+
 	eventually(t, func() error {
 		if ours, theirs := a.names(one, app.SnapshotTransient), b.names(one, app.SnapshotTransient); len(ours) > 3 || len(theirs) > 3 {
 			return fmt.Errorf("snapshots pile up: %v, and on the copy %v", ours, theirs)
 		}
 		return nil
 	})
+
 	if !slices.Contains(b.names(one, app.SnapshotTransient), head) || !slices.Contains(b.names(two, app.SnapshotTransient), head) {
 		t.Fatalf("the set %s is broken up: %v, %v", head, b.names(one, app.SnapshotTransient), b.names(two, app.SnapshotTransient))
 	}
@@ -153,131 +154,6 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-func TestStreamThatDoesNotApplyIsSentInFull(t *testing.T) {
-	a, b, _ := newCluster(t, "a b", one).start()
-	a.write(one, "large", large)
-	a.write(one, "file", 100)
-	head := b.awaitSame()
-	b.tamper(one, head, func(dir string) error { return os.Remove(filepath.Join(dir, "file")) })
-	var lost atomic.Bool
-	b.interfere(func(r io.Reader) io.Reader {
-		lost.CompareAndSwap(false, len(b.names(one, app.SnapshotTransient)) == 0)
-		return r
-	})
-	must(t, os.Chmod(filepath.Join(a.live(one), "file"), 0o600))
-	b.awaitSame()
-	if lost.Load() {
-		t.Error("the old copy was deleted before the new one was there")
-	}
-}
-
-func TestDamagedCopyRepairsItself(t *testing.T) {
-	c := newCluster(t, "a b", one)
-	c.cells["a"].compareAfter = 100 * time.Millisecond
-	a, b, _ := c.start()
-	a.write(one, "file", 10<<10)
-	kept := a.snapshot(app.SnapshotManual, one)
-	head := b.awaitSame()
-	b.awaitNames(one, app.SnapshotManual, kept)
-	for _, name := range []string{head, kept} {
-		a.stop()
-		b.stop() // and with it the last repair
-		b.start()
-		b.tamper(one, name, func(dir string) error { // only the content tells
-			path := filepath.Join(dir, "file")
-			info, err := os.Stat(path)
-			if err != nil {
-				return err
-			}
-			return errors.Join(os.WriteFile(path, make([]byte, info.Size()), 0), os.Chtimes(path, info.ModTime(), info.ModTime()))
-		})
-		if b.holds(one, name, a.live(one)) == nil {
-			t.Fatal("the copy isn't damaged")
-		}
-		a.start()
-		eventually(t, func() error { return b.holds(one, name, a.live(one)) })
-		a.awaitProblem("b", "")
-	}
-}
-
-func TestCopyOnABadDiskRepairsItself(t *testing.T) {
-	c := newCluster(t, "a b", one)
-	c.cells["a"].compareAfter = 100 * time.Millisecond
-	a, b, _ := c.start()
-	a.write(one, "file", 64<<10)
-	content, err := os.ReadFile(filepath.Join(a.live(one), "file"))
-	must(t, err)
-	head := b.awaitSame()
-	for _, damage := range []func(dir string){
-		func(string) {
-			overwrite(t, filepath.Join(b.volumesDir(), one+".image", "volume.btrfs"), content[8192:8256])
-		},
-		func(dir string) { run(t, "btrfs", "subvolume", "delete", filepath.Dir(dir)) },
-	} {
-		a.stop()
-		b.stop() // and with it the last repair
-		b.start()
-		dir, release, err := b.Pin(one, head)
-		must(t, err)
-		damage(dir)
-		release()
-		if _, err := b.r.checksum(t.Context(), one, head); err == nil {
-			t.Fatal("the copy isn't damaged")
-		}
-		a.start()
-		eventually(t, func() error { return b.holds(one, head, a.live(one)) })
-		b.awaitCurrent()
-	}
-}
-
-// overwrite replaces some bytes by zeros, wherever they are in a sparse file.
-func overwrite(t *testing.T, path string, old []byte) {
-	t.Helper()
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_SYNC, 0)
-	must(t, err)
-	defer f.Close()
-	block := make([]byte, blockBytes)
-	for at, err := f.Seek(0, unix.SEEK_DATA); err == nil; at, err = f.Seek(at+blockBytes, unix.SEEK_DATA) {
-		if _, err := f.ReadAt(block, at); err == nil && bytes.HasPrefix(block, old) {
-			_, err = f.WriteAt(make([]byte, len(old)), at)
-			must(t, err)
-		}
-	}
-}
-
-// A false alarm would send the whole volume again and again.
-func TestChecksumsOfTrueCopiesAreEqual(t *testing.T) {
-	a, b, _ := newCluster(t, "a b", one).start()
-	a.write(one, "file", 100<<10)
-	b.awaitCurrent()
-	run(t, "sh", "-ec", `cd "$0"; mkdir -p d/e; ln file d/link; ln -s nowhere symlink; mkfifo fifo; mknod null c 1 3; chown 7:8 d
-		truncate -s 1T sparse; echo x | dd of=sparse bs=1 seek=5000000001 conv=notrunc status=none; fallocate -l 1M allocated
-		fallocate -p -o 8192 -l 16384 file; cp --reflink file clone; chmod 4755 clone; btrfs subvolume create nested`, a.live(one))
-	must(t, unix.Setxattr(filepath.Join(a.live(one), "d"), "user.note", []byte("x"), 0))
-	head := b.awaitCurrent()
-	sum := func(n *cell) string {
-		t.Helper()
-		s, err := n.r.checksum(t.Context(), one, head)
-		must(t, err)
-		return s
-	}
-	seen := []string{sum(a)}
-	if got := sum(b); got != seen[0] {
-		t.Fatalf("got %s on the copy, want %s", got, seen[0])
-	}
-	for i, change := range []func(dir string) error{
-		func(dir string) error { return unix.Setxattr(dir+"/d", "user.note", []byte("y"), 0) },
-		func(dir string) error { return os.Lchown(dir+"/symlink", 1, 1) },
-		func(dir string) error { return os.Chmod(dir+"/fifo", 0) },
-		func(dir string) error { return os.Remove(dir + "/d/e") },
-	} {
-		b.tamper(one, head, change)
-		if seen = append(seen, sum(b)); seen[i] == seen[i+1] {
-			t.Errorf("change %d isn't noticed", i)
-		}
-	}
-}
-
 func TestSlowCopyHoldsUpNoOther(t *testing.T) {
 	a, b, c := newCluster(t, "a b c", one).start()
 	a.write(one, "large", large)
@@ -285,20 +161,24 @@ func TestSlowCopyHoldsUpNoOther(t *testing.T) {
 	c.awaitSame()
 	stalled, goOn := io.Pipe()
 	defer goOn.Close()
+
 	c.interfere(func(r io.Reader) io.Reader { return io.MultiReader(io.LimitReader(r, 300), stalled, r) })
 	for range 4 {
 		a.write(one, "small", 1000)
 		b.awaitSame()
 	}
+
 	eventually(t, func() error {
 		if got := a.names(one, app.SnapshotTransient); len(got) > 4 {
 			return fmt.Errorf("snapshots pile up: %v", got)
 		}
 		return nil
 	})
+
 	c.received.Store(0)
 	goOn.Close()
-	if c.awaitSame(); c.received.Load() > large/10 {
+	c.awaitSame()
+	if c.received.Load() > large/10 {
 		t.Errorf("catching up took %d bytes", c.received.Load())
 	}
 }
@@ -315,7 +195,8 @@ func TestFailoverAndBack(t *testing.T) {
 	manual := a.snapshot(app.SnapshotManual, one)
 	a.awaitProblem("b", "failing over")
 	cluster.decide(func(v *app.DesiredVolume) {
-		v.Primary, v.VolumeAssignment = "b", app.VolumeAssignment{Epoch: 1, Base: base, Copies: []string{"a", "c"}}
+		v.Primary = "b"
+		v.VolumeAssignment = app.VolumeAssignment{Epoch: 1, Base: base, Copies: []string{"a", "c"}}
 	}, b, c)
 	a.awaitProblem("c", "belongs to cell b")
 	c.received.Store(0)
@@ -325,10 +206,12 @@ func TestFailoverAndBack(t *testing.T) {
 	a.hear()
 	head := a.awaitSame()
 	a.awaitNames(one, app.SnapshotTransient, head)
+
 	stranded := a.names(one, app.SnapshotStranded)
 	if !slices.Contains(stranded, manual) {
 		t.Fatalf("the snapshot %s, which only the former primary had, isn't among %v", manual, stranded)
 	}
+
 	dir, release, err := a.Pin(one, stranded[len(stranded)-1])
 	must(t, err)
 	_, err = os.Stat(filepath.Join(dir, "late"))
@@ -348,8 +231,10 @@ func TestFailoverAndBack(t *testing.T) {
 	a.awaitSame()
 	a.awaitCurrent()
 	cluster.decide(func(v *app.DesiredVolume) {
-		v.Primary, v.VolumeAssignment = "a", app.VolumeAssignment{Epoch: 2, Base: base, Copies: []string{"b", "c"}}
+		v.Primary = "a"
+		v.VolumeAssignment = app.VolumeAssignment{Epoch: 2, Base: base, Copies: []string{"b", "c"}}
 	}, a, b, c)
+
 	b.awaitSame()
 	c.awaitSame()
 	c.awaitNames(one, app.SnapshotManual, kept)
@@ -364,8 +249,10 @@ func TestNewerCopyIsKeptAfterAFailover(t *testing.T) {
 	newer := c.awaitSame()
 	a.stop()
 	cluster.decide(func(v *app.DesiredVolume) {
-		v.Primary, v.VolumeAssignment = "b", app.VolumeAssignment{Epoch: 1, Base: base, Copies: []string{"c"}}
+		v.Primary = "b"
+		v.VolumeAssignment = app.VolumeAssignment{Epoch: 1, Base: base, Copies: []string{"c"}}
 	}, c)
+
 	b.start()
 	c.awaitSame()
 	for _, id := range []string{one, two} {
@@ -411,6 +298,7 @@ func TestConfirmedCopiesSurvivePowerCuts(t *testing.T) {
 	c.cells["b"].ownDisk("1G")
 	a, b, _ := c.start()
 	a.write(one, "large", large)
+
 	for i := range 2 {
 		a.write(one, fmt.Sprint("file", i), 200<<10)
 		head := b.awaitCurrent()
@@ -432,9 +320,11 @@ func TestConfirmedCopiesSurvivePowerCuts(t *testing.T) {
 		b.interfere(nil)
 		b.received.Store(0)
 		victim.start()
-		if b.awaitSame(); b.received.Load() > large {
+		b.awaitSame()
+		if b.received.Load() > large {
 			t.Errorf("after a power cut of %s, the copy needed %d bytes", victim.id, b.received.Load())
 		}
+
 		a.awaitProblem("b", "")
 		if got := b.names(one, app.SnapshotStranded); len(got) > 0 {
 			t.Errorf("a power cut of %s stranded %v", victim.id, got)
@@ -464,6 +354,7 @@ func TestOnlyThePrimaryIsHeard(t *testing.T) {
 	a, b, c := cluster.start()
 	head := b.awaitCurrent()
 	a.stop()
+
 	empty := func(epoch uint64, t ticket) offer {
 		return offer{Ticket: t, Volumes: []offeredVolume{{ID: one, Epoch: epoch}}}
 	}

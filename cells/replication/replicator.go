@@ -93,10 +93,12 @@ type syncedState struct {
 
 // New returns a Replicator, and adds its handlers to the Server. Replication doesn't start until Run is called.
 func New(cfg Config) *Replicator {
-	cfg.Interval, cfg.CompareAfter = cmp.Or(cfg.Interval, app.CopyInterval), cmp.Or(cfg.CompareAfter, time.Minute)
+	cfg.Interval = cmp.Or(cfg.Interval, app.CopyInterval)
+	cfg.CompareAfter = cmp.Or(cfg.CompareAfter, time.Minute)
 	if cfg.OnChange == nil {
 		cfg.OnChange = func() {}
 	}
+
 	r := &Replicator{
 		cfg: cfg, process: app.NewGUID(),
 		fullStreams: ratelimit.Slots[string]{PerKey: maxFullStreams}, comparisons: ratelimit.Slots[struct{}]{PerKey: 1},
@@ -113,6 +115,7 @@ func New(cfg Config) *Replicator {
 func (r *Replicator) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	for {
 		changed := r.cfg.Volumes.Changed()
 		r.follow(ctx, &running)
@@ -133,7 +136,7 @@ func (r *Replicator) Sync(ctx context.Context, s sessions.VolumeSync, progress f
 		} else if snapshot, err = l.sync(ctx, s.Final, progress); err == nil {
 			return snapshot, nil
 		}
-		if attempt >= syncAttempts && time.Since(start) > syncPatience ||
+		if (attempt >= syncAttempts && time.Since(start) > syncPatience) ||
 			!backoff.Sleep(ctx, backoff.Delay(attempt, 20*time.Millisecond, time.Second)) {
 			return "", err
 		}
@@ -149,8 +152,10 @@ func (r *Replicator) Flush(ctx context.Context) error {
 		links = slices.AppendSeq(links, maps.Values(g.links))
 	}
 	r.mu.Unlock()
+
 	var rounds sync.WaitGroup
-	errs, now := make([]error, len(links)), time.Now()
+	errs := make([]error, len(links))
+	now := time.Now()
 	for i, l := range links {
 		rounds.Go(func() { _, errs[i] = l.round(ctx, now, flush) })
 	}
@@ -163,11 +168,13 @@ func (r *Replicator) Flush(ctx context.Context) error {
 func (r *Replicator) Describe(volumes []app.ReportedVolume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for i, v := range volumes {
 		desired, ok := r.cfg.Volumes.DesiredFor(v.ID)
 		if !ok || v.Image == nil {
 			continue
 		}
+
 		if !v.Image.Live {
 			var known confirmation
 			if c := r.copies[v.ID]; c != nil {
@@ -191,12 +198,14 @@ func (r *Replicator) follow(ctx context.Context, running *sync.WaitGroup) {
 	maps.DeleteFunc(r.copies, func(id string, _ *copyState) bool { _, ok := r.cfg.Volumes.DesiredFor(id); return !ok })
 	maps.DeleteFunc(r.synced, func(_ string, s syncedState) bool { return time.Now().After(s.until) })
 	r.mu.Unlock()
+
 	for name, g := range groups { // first, so that no volume is ever in two groups
 		if !slices.EqualFunc(g.volumes, wanted[name], func(a, b app.DesiredVolume) bool { return a.ID == b.ID && a.Epoch == b.Epoch }) {
 			g.stop()
 			delete(groups, name)
 		}
 	}
+
 	for name, volumes := range wanted {
 		if g := groups[name]; g != nil {
 			g.setCopies(ctx, running, volumes)
@@ -204,6 +213,7 @@ func (r *Replicator) follow(ctx context.Context, running *sync.WaitGroup) {
 			groups[name] = r.startGroup(ctx, running, volumes)
 		}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.groups = groups

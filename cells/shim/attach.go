@@ -44,6 +44,7 @@ func openAttachPoint(path, input string) (*attachPoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients: %w", err)
 	}
+
 	a := &attachPoint{path: path, listener: l, once: input == "once"}
 	if input != "" {
 		if a.stdin.r, a.stdin.w, err = os.Pipe(); err != nil {
@@ -51,6 +52,7 @@ func openAttachPoint(path, input string) (*attachPoint, error) {
 			return nil, fmt.Errorf("create a pipe for the input: %w", err)
 		}
 	}
+
 	go a.serve()
 	return a, nil
 }
@@ -66,6 +68,7 @@ func (a *attachPoint) serve() {
 			time.Sleep(exitInterval)
 			continue
 		}
+
 		_ = a.passPipes(conn) // lattice notices the missing pipes
 		conn.Close()
 	}
@@ -74,6 +77,7 @@ func (a *attachPoint) serve() {
 func (a *attachPoint) passPipes(conn *net.UnixConn) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	var passed []int
 	for i := range a.outputs {
 		var ends [2]int
@@ -84,6 +88,7 @@ func (a *attachPoint) passPipes(conn *net.UnixConn) error {
 		passed = append(passed, ends[0])
 		a.outputs[i].add(os.NewFile(uintptr(ends[1]), "client"))
 	}
+
 	if a.stdin.w != nil {
 		control(a.stdin.w, func(fd int) { passed = append(passed, fd) })
 	}
@@ -101,6 +106,7 @@ func (o *output) add(client *os.File) {
 		client.Close()
 		return
 	}
+
 	o.clients = slices.DeleteFunc(slices.Clone(o.clients), func(f *os.File) bool { // write may be using the old list
 		gone := true
 		control(f, func(fd int) {
@@ -154,6 +160,7 @@ func (a *attachPoint) close() {
 	a.stdin.r.Close()
 	a.stdin.w.Close()
 	a.stdin.w = nil
+
 	for _, o := range a.outputs {
 		for _, f := range o.clients {
 			control(f, func(fd int) { _, _ = unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, lastOutputBytes) })

@@ -21,6 +21,7 @@ func startAttachable(t *testing.T, input string) (c *container, stdin *os.File) 
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	c = create(t, filepath.Join(t.TempDir(), "guid"))
 	var err error
 	if c.attach, err = openAttachPoint(filepath.Join(dir, "socket"), input); err != nil {
@@ -42,12 +43,14 @@ func (c *container) client(t *testing.T) (pipes []*os.File) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	rights := make([]byte, unix.CmsgSpace(3*4))
 	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), rights)
 	messages, parseErr := unix.ParseSocketControlMessage(rights[:n])
 	if err := errors.Join(err, parseErr); err != nil {
 		t.Fatal(err)
 	}
+
 	fds, _ := unix.ParseUnixRights(&messages[0])
 	for _, fd := range fds {
 		f := os.NewFile(uintptr(fd), "pipe")
@@ -61,10 +64,12 @@ func TestSlowClientGetsAllOutput(t *testing.T) {
 	c, _ := startAttachable(t, "open")
 	gone, slow := c.client(t), c.client(t)
 	gone[0].Close()
+
 	want := bytes.Repeat([]byte{0, 0xff, '\r', '\n'}, 50<<10) // more than the client's pipe holds
 	if _, err := c.stdout.Write(want); err != nil {
 		t.Fatal(err)
 	}
+
 	c.end(t) // before the client has read anything
 	if got, err := io.ReadAll(slow[0]); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("got %d bytes, %v, want %d", len(got), err, len(want))
@@ -80,6 +85,7 @@ func TestInputEndsWithTheClientOnlyOnce(t *testing.T) {
 				pipes[2].Close()
 			}
 		}
+
 		if input == "open" {
 			c.end(t)
 		} else {

@@ -11,7 +11,8 @@ import (
 
 func TestOnlyDeletedContainersNeedNoCleanup(t *testing.T) {
 	bundle, root := t.TempDir(), t.TempDir()
-	state, file := filepath.Join(root, "lattice", "web"), filepath.Join(bundle, "rootfs", "bin")
+	state := filepath.Join(root, "lattice", "web")
+	file := filepath.Join(bundle, "rootfs", "bin")
 	for _, step := range []struct {
 		name string
 		do   func() error

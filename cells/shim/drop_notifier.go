@@ -42,6 +42,7 @@ func (n *dropNotifier) close() error {
 	n.mu.Lock()
 	n.closed = true
 	n.mu.Unlock()
+
 	for range maxFinalRetries {
 		if n.w.WriteDropNotice() == nil {
 			break

@@ -50,10 +50,12 @@ func openLogger(guid, uri string) (*logger, error) {
 	if err != nil || u.Scheme != "lattice" {
 		return nil, fmt.Errorf("%q names no log: this shim only works with lattice", uri)
 	}
+
 	id := logship.ID{App: u.Query().Get("app"), GUID: guid}
 	if id.Index, err = strconv.Atoi(u.Query().Get("index")); err != nil {
 		return nil, fmt.Errorf("invalid index in %q: %w", uri, err)
 	}
+
 	w, err := logship.Open(u.Path, id, 0)
 	if err != nil {
 		return nil, err
@@ -61,6 +63,7 @@ func openLogger(guid, uri string) (*logger, error) {
 	if rate, err := strconv.Atoi(u.Query().Get("rate")); err == nil {
 		w.LimitRate(rate)
 	}
+
 	l := &logger{log: w, notifier: dropNotifier{w: w}}
 	if err := cmp.Or(l.stdout.open(), l.stderr.open()); err != nil {
 		return nil, errors.Join(fmt.Errorf("create a pipe for the output: %w", err), l.close())
@@ -106,7 +109,8 @@ func (l *logger) done() bool { return l.drained.Load() == 2 }
 
 // drain reads f to the end. Lines that can't be written are held, or else dropped and counted.
 func (l *logger) drain(f *os.File, stream app.Stream) {
-	lines, buf := l.log.LineWriter(stream, app.SourceApp), make([]byte, readBytes)
+	lines := l.log.LineWriter(stream, app.SourceApp)
+	buf := make([]byte, readBytes)
 	index := 0
 	if stream == app.Stderr {
 		index = 1
@@ -114,6 +118,7 @@ func (l *logger) drain(f *os.File, stream app.Stream) {
 	if l.attach != nil {
 		defer l.attach.end(index)
 	}
+
 	for {
 		n, err := f.Read(buf)
 		if n > 0 && lines.Add(time.Now(), buf[:n]) != nil {
@@ -122,6 +127,7 @@ func (l *logger) drain(f *os.File, stream app.Stream) {
 		if n > 0 && l.attach != nil {
 			l.attach.write(index, buf[:n])
 		}
+
 		if err != nil {
 			if lines.End(time.Now()) != nil {
 				l.notifier.schedule()

@@ -32,6 +32,7 @@ func create(t *testing.T, dir string) *container {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dup := func(p pipe) *os.File {
 		fd, err := syscall.Dup(int(p.w.Fd()))
 		if err != nil {
@@ -64,16 +65,19 @@ func TestBothStreamsAreLogged(t *testing.T) {
 	io.WriteString(c.stdout, "to stdout\n")
 	io.WriteString(c.stderr, "to stderr\r\nno newline at the end")
 	c.end(t)
+
 	got := map[string]bool{}
 	for _, l := range logshiptest.ReadAll(t, c.dir, 0) {
 		got[fmt.Sprint(l.App, " ", l.Index, " ", l.GUID, " ", l.Stream, " ", l.Source, " ", l.Text)] = true
 	}
+
 	want := []string{"web 1 g out APP to stdout", "web 1 g err APP to stderr", "web 1 g err APP no newline at the end"}
 	for _, w := range want {
 		if !got[w] {
 			t.Errorf("no line %q in %v", w, got)
 		}
 	}
+
 	if len(got) != len(want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
@@ -87,11 +91,13 @@ func TestBurst(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	c.end(t)
 	lines := logshiptest.ReadAll(t, c.dir, 0)
 	if len(lines) != n {
 		t.Fatalf("%d lines logged, want %d", len(lines), n)
 	}
+
 	for i, l := range lines {
 		if l.Seq != uint64(i+1) || l.Text != fmt.Sprintf("line %d", i+1) {
 			t.Fatalf("line %d is %d %q", i+1, l.Seq, l.Text)
@@ -112,6 +118,7 @@ func TestOutputIsDiscardedWithoutStart(t *testing.T) {
 func TestOpenLoggerRefuses(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "g")
 	defer start(t, dir).end(t)
+
 	for name, uri := range map[string]string{
 		"no log":          "",
 		"another scheme":  "binary://" + t.TempDir() + "/g?app=web&index=1",
@@ -135,6 +142,7 @@ func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
 	if err := os.WriteFile(hog, make([]byte, 4<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	const n = 100_000
 	written := make(chan error, 1)
 	go func() {
@@ -144,6 +152,7 @@ func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
 		}
 		written <- err
 	}()
+
 	select {
 	case err := <-written:
 		if err != nil {
@@ -152,10 +161,12 @@ func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
 	case <-time.After(30 * time.Second):
 		t.Fatal("the app is blocked")
 	}
+
 	eventually(t, "the logger reads everything", func() bool { return unread(t, c.stdout) == 0 })
 	if err := os.Remove(hog); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "the log has a drop notice", func() bool {
 		lines := logshiptest.ReadAll(t, c.dir, 0)
 		return slices.ContainsFunc(lines, app.LogLine.IsDropNotice) && lines[len(lines)-1].Seq == n

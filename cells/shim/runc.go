@@ -27,7 +27,8 @@ func (m monitor) StartLocked(cmd *exec.Cmd) (chan runc.Exit, error) {
 	switch c := parseCommand(cmd.Args[1:]); c.verb {
 	case "create":
 		if l := m.logger(c.id); l != nil {
-			cmd.Stdout, cmd.Stderr = l.stdout.w, l.stderr.w
+			cmd.Stdout = l.stdout.w
+			cmd.Stderr = l.stderr.w
 			if in := l.input(); in != nil {
 				cmd.Stdin = in
 			}
@@ -37,6 +38,7 @@ func (m monitor) StartLocked(cmd *exec.Cmd) (chan runc.Exit, error) {
 			return nil, nil
 		}
 	}
+
 	return m.ProcessMonitor.StartLocked(cmd)
 }
 
@@ -72,17 +74,20 @@ func startContainer(state, bundle string) bool {
 	if err != nil {
 		return false
 	}
+
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return false
 	}
 	defer unix.Close(process)
+
 	path := filepath.Join(state, "exec.fifo")
 	fifo, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
 	defer unix.Close(fifo)
+
 	// Wait until the process has closed the FIFO, which is always reported, or has ended.
 	events := []unix.PollFd{{Fd: int32(fifo)}, {Fd: int32(process), Events: unix.POLLIN}}
 	for {
@@ -90,6 +95,7 @@ func startContainer(state, bundle string) bool {
 			break
 		}
 	}
+
 	n, _ := unix.Read(fifo, make([]byte, 1))
 	return n == 1 && os.Remove(path) == nil
 }

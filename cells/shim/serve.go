@@ -38,29 +38,35 @@ func serve(namespace string) error {
 	if err := errors.Join(logToCell(), reaper.SetSubreaper(1)); err != nil {
 		return err
 	}
+
 	socket := os.NewFile(listenerFD, "socket")
 	listener, err := net.FileListener(socket)
 	if err := errors.Join(err, socket.Close()); err != nil {
 		return err
 	}
 	defer os.Remove(listener.Addr().String())
+
 	server, err := ttrpc.NewServer(
 		ttrpc.WithServerHandshaker(ttrpc.UnixSocketRequireSameUser()), ttrpc.WithUnaryServerInterceptor(trimAfterRequests()))
 	if err != nil {
 		return err
 	}
+
 	publisher, err := shim.NewPublisher(os.Getenv("TTRPC_ADDRESS"))
 	if err != nil {
 		return err
 	}
+
 	ctx, stopper := shutdown.WithShutdown(namespaces.WithNamespace(context.Background(), namespace))
 	service, err := newTaskService(ctx, publisher, stopper)
 	if err != nil {
 		return err
 	}
+
 	taskapi.RegisterTTRPCTaskService(server, service)
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(ctx, listener) }()
+
 	for {
 		select {
 		case <-ctx.Done():

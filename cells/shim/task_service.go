@@ -62,20 +62,25 @@ func (s *taskService) Create(ctx context.Context, r *taskapi.CreateTaskRequest) 
 	if err != nil {
 		return nil, err
 	}
+
 	s.mu.Lock()
 	s.loggers[r.ID] = l
 	s.mu.Unlock()
+
 	r.Stdout, r.Stderr = "", "" // the monitor sets them
 	if r.Terminal {             // containerd copies between the terminal and these
-		if r.Stdout = procPath(l.stdout.w); l.input() != nil {
+		r.Stdout = procPath(l.stdout.w)
+		if l.input() != nil {
 			r.Stdin = procPath(l.input())
 		}
 	}
+
 	res, err := s.TTRPCTaskService.Create(ctx, r)
 	if err != nil {
 		s.closeLogger(ctx, r.ID) // its pipes only have runc's copy of err
 		return nil, err
 	}
+
 	l.start()
 	return res, nil
 }

@@ -59,6 +59,7 @@ func openCell(t *testing.T, name string, diskMB int64) *cell {
 	if err := btrfs.Check(); err != nil {
 		t.Skip(err)
 	}
+
 	c := &cell{t: t, name: name, dir: filepath.Join(t.TempDir(), "disk", "volumes")}
 	if diskMB > 0 {
 		c.disk = filepath.Join(t.TempDir(), "disk.ext4")
@@ -88,7 +89,8 @@ func (c *cell) restart() {
 	c.t.Helper()
 	v, err := volumes.Open(c.dir, c.t.TempDir())
 	c.must(err)
-	c.Volumes, v.Cell = v, c.name
+	c.Volumes = v
+	v.Cell = c.name
 }
 
 // cutPower drops everything that hasn't reached the cell's disk, and fails all further writes.
@@ -180,6 +182,7 @@ func (c *cell) saved(id string, kind app.SnapshotKind) (contents []string) {
 			contents = append(contents, string(content))
 		}
 	}
+
 	return contents
 }
 

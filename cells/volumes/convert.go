@@ -54,6 +54,7 @@ func (v *Volumes) newCopier(ctx context.Context, from, to string) (c *copier, er
 	if c.to, err = safefs.Open(to); err != nil {
 		return nil, errors.Join(err, c.from.Close())
 	}
+
 	c.Mirror = mirror.New(c.from, c.to)
 	c.Room = func(ctx context.Context, bytes int64) error { return v.Disk.Need(ctx, v.dir, bytes) }
 	return c, nil
@@ -91,6 +92,7 @@ func copyBeside(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
+
 	staged, err := safefs.Open(cells.VolumeContent(from))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -99,6 +101,7 @@ func copyBeside(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer staged.Close()
+
 	dir, err := safefs.Make(cells.VolumeContent(to), 0o700)
 	if err != nil {
 		return err
@@ -122,12 +125,14 @@ func (p *pass) convert(ctx context.Context) {
 		}
 		return
 	}
+
 	p.convertErrs = map[string]error{}
 	fail := func(g goal, err error) {
 		form := map[bool]string{true: "an image", false: "a plain directory"}[g.image]
 		p.convertErrs[g.id] = fmt.Errorf("it can't be converted to %s: %w", form, err)
 		p.fail(p.convertErrs[g.id], g)
 	}
+
 	var all []*conversion
 	for _, g := range p.goals {
 		c, err := p.beginConversion(ctx, g)
@@ -138,8 +143,10 @@ func (p *pass) convert(ctx context.Context) {
 			defer func() { c.close(); p.fail(p.v.discard(c.target), g) }()
 		}
 	}
+
 	stopped := len(all) > 0 && p.completeConversions(ctx, all, fail)
-	switch p.convertFailures++; {
+	p.convertFailures++
+	switch {
 	case len(p.convertErrs) == 0:
 		p.convertFailures = 0
 	case stopped: // another attempt would stop the app again
@@ -155,9 +162,10 @@ func (p *pass) convert(ctx context.Context) {
 func (p *pass) beginConversion(ctx context.Context, g goal) (*conversion, error) {
 	v := p.v
 	have, isImage := v.Image(g.id)
-	if !g.primary || g.image == isImage || isImage && (!have.Live || have.Epoch != g.epoch) {
+	if !g.primary || g.image == isImage || (isImage && (!have.Live || have.Epoch != g.epoch)) {
 		return nil, nil
 	}
+
 	from, err := v.Dir(g.id)
 	if errors.Is(err, app.ErrNotFound) {
 		return nil, nil
@@ -168,6 +176,7 @@ func (p *pass) beginConversion(ctx context.Context, g goal) (*conversion, error)
 	if slices.ContainsFunc(have.Snapshots, func(s app.Snapshot) bool { return s.Kind == app.SnapshotStranded }) {
 		return nil, errStranded
 	}
+
 	c := &conversion{goal: g}
 	if c.target, err = v.newTarget(ctx, g.id, g.image); err != nil {
 		return nil, err
@@ -218,6 +227,7 @@ func (p *pass) completeConversions(ctx context.Context, all []*conversion, fail 
 		if busy == nil {
 			return len(all) > 0
 		}
+
 		for _, g := range goals {
 			if time.Since(began) > time.Minute {
 				p.report(g, fmt.Errorf("its conversion is waiting, because %w", busy))
@@ -236,10 +246,12 @@ func (v *Volumes) switchForm(ctx context.Context, c *conversion) error {
 		return err
 	}
 	defer v.lock(c.id)()
+
 	im, err := v.image(c.id)
 	if err != nil {
 		return err
 	}
+
 	key, isPlain, err := v.findPlain(c.id)
 	switch d, _ := v.DesiredFor(c.id); {
 	case err != nil:
@@ -255,7 +267,8 @@ func (v *Volumes) switchForm(ctx context.Context, c *conversion) error {
 		)
 	case !c.image && !isPlain && im != nil:
 		rec := im.rec
-		if rec.Switching = true; rec.hasStranded() {
+		rec.Switching = true
+		if rec.hasStranded() {
 			return errStranded
 		}
 		err = v.inOrder(
@@ -266,6 +279,7 @@ func (v *Volumes) switchForm(ctx context.Context, c *conversion) error {
 	default:
 		return errors.New("it has been deleted or replaced meanwhile")
 	}
+
 	_, unsettled := v.image(c.id)
 	return errors.Join(err, unsettled)
 }
@@ -286,6 +300,7 @@ func (v *Volumes) settle(im *image) error {
 	if isPlain {
 		return v.inOrder(v.sync, func() error { return v.retire(im, v.oldForm(im.id)+imageSuffix) })
 	}
+
 	rec := im.rec
 	rec.Switching = false
 	return v.inOrder(
@@ -301,13 +316,17 @@ func (v *Volumes) retire(im *image, to string) error {
 	if err := errors.Join(btrfs.Unmount(im.dir.mount()), v.removeNote(im.id, im.rec.Key)); err != nil {
 		return err
 	}
+
 	v.naming.Lock()
 	defer v.naming.Unlock()
+
 	if err := os.Rename(string(im.dir), to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	v.update(func() {
-		if delete(v.images, im.id); len(v.images) == 0 {
+		delete(v.images, im.id)
+		if len(v.images) == 0 {
 			_ = os.Remove(v.reserveFile()) // there may be none
 		}
 	})
@@ -353,5 +372,5 @@ func (v *Volumes) isExpired(id string, converted time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	im := v.images[id]
-	return time.Since(converted) > oldFormAge && (im == nil || im.damaged == nil && !im.failed)
+	return time.Since(converted) > oldFormAge && (im == nil || (im.damaged == nil && !im.failed))
 }

@@ -15,13 +15,17 @@ import (
 // atEveryStep runs prepare, a pass that loses power before its nth step, and check, for every n up to a pass that ends.
 func atEveryStep(c *cell, prepare func(content string), check func(content string)) {
 	for n, cut := 1, true; cut; n++ {
-		content, steps := fmt.Sprint("before step ", n), 0
+		content := fmt.Sprint("before step ", n)
+		steps := 0
 		prepare(content)
+
 		c.BeforeStep(func() {
-			if steps++; steps == n {
+			steps++
+			if steps == n {
 				c.cutPower()
 			}
 		})
+
 		_ = c.Reconcile(c.t.Context(), nil)
 		if cut = steps >= n; !cut {
 			c.cutPower()
@@ -47,6 +51,7 @@ func TestConversionSurvivesAPowerCutAtEveryStep(t *testing.T) {
 				if all, err := c.List(); len(all) != 1 {
 					t.Fatalf("%s: the list has %+v (%v)", content, all, err)
 				}
+
 				c.expect(dataID, content)
 				c.write(dataID, "after the boot") // containers start before the conversion is taken up again
 				c.must(c.Reconcile(t.Context(), nil))
@@ -67,17 +72,21 @@ func TestNewEpochSurvivesAPowerCutAtEveryStep(t *testing.T) {
 			c := openCell(t, "a", 1000)
 			c.follow(wish(dataID, "a", 0, ""))
 			c.write(dataID, "base")
-			base, epoch := c.snapshot(app.SnapshotTransient, dataID), uint64(0)
+			base := c.snapshot(app.SnapshotTransient, dataID)
+			epoch := uint64(0)
 			var want []string
+
 			atEveryStep(c, func(content string) {
 				c.follow(wish(dataID, "a", epoch+1, base.Name))
 				c.commit(dataID, content) // it's only in the log of btrfs
-				want, epoch = append(want, content), epoch+2
+				want = append(want, content)
+				epoch = epoch + 2
 				c.must(c.SetDesired([]app.DesiredVolume{wish(dataID, primary, epoch, base.Name)}))
 			}, func(content string) {
 				if image, _ := c.Image(dataID); image.Epoch < epoch && c.Ready(dataID, 0) == nil {
 					t.Fatalf("%s: containers may use the old epoch", content)
 				}
+
 				c.must(c.Reconcile(t.Context(), nil))
 				if got := c.saved(dataID, kind); !slices.Equal(got, want) {
 					t.Fatalf("it has kept %q, want %q", got, want)
@@ -98,6 +107,7 @@ func TestReceivedSnapshotSurvivesAPowerCut(t *testing.T) {
 	a, b := newCell(t, "a"), openCell(t, "b", 300)
 	a.follow(wish(dataID, "a", 0, ""))
 	b.follow(wish(dataID, "a", 0, ""))
+
 	var parent string
 	for _, content := range []string{"one", "two"} {
 		a.write(dataID, content)
@@ -107,6 +117,7 @@ func TestReceivedSnapshotSurvivesAPowerCut(t *testing.T) {
 		b.cutPower()
 		b.boot()
 	}
+
 	if got := b.saved(dataID, app.SnapshotTransient); !slices.Equal(got, []string{"one", "two"}) {
 		t.Errorf("the copy has %q", got)
 	}
@@ -117,6 +128,7 @@ func TestEveryKindOfSyncedChangeCountsAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	c := openCell(t, "a", 300)
 	c.follow(wish(dataID, "a", 0, ""))
+
 	for name, change := range map[string]func(f, dir *os.File) error{
 		"overwrite": func(f, _ *os.File) error {
 			_, err := f.WriteAt([]byte("y"), 5000)
@@ -137,6 +149,7 @@ func TestEveryKindOfSyncedChangeCountsAfterAPowerCut(t *testing.T) {
 		if same, err := c.Unchanged(dataID); !slices.Contains(same, before.Name) {
 			t.Errorf("before %s: an idle volume counts as changed (%v)", name, err)
 		}
+
 		f, err1 := os.OpenFile(c.path(dataID, name), os.O_RDWR, 0)
 		dir, err2 := os.Open(c.path(dataID, "."))
 		err := errors.Join(err1, err2, change(f, dir))
@@ -152,6 +165,7 @@ func TestEveryKindOfSyncedChangeCountsAfterAPowerCut(t *testing.T) {
 			t.Errorf("%s: the volume counts as unchanged (%v)", name, err)
 		}
 	}
+
 	if content, err := os.ReadFile(c.path(dataID, "overwrite")); err != nil || content[5000] != 'y' {
 		t.Errorf("the overwritten byte is lost (%v)", err)
 	}

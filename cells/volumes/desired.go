@@ -48,13 +48,16 @@ func (v *Volumes) underDesired(id string, f func(app.DesiredVolume) error) error
 func (v *Volumes) SetDesired(listed []app.DesiredVolume) error {
 	v.saving.Lock()
 	defer v.saving.Unlock()
+
 	v.mu.Lock()
 	epochs := map[string]uint64{}
 	for id, im := range v.images {
 		epochs[id] = im.rec.Epoch
 	}
-	before, unsaved := v.desired, v.unsaved
+	before := v.desired
+	unsaved := v.unsaved
 	v.mu.Unlock()
+
 	all := mergeDesired(before, listed, epochs)
 	if !unsaved && reflect.DeepEqual(all, before) {
 		return nil
@@ -78,13 +81,15 @@ func (v *Volumes) saveDesired(all []app.DesiredVolume) (err error) {
 // mergeDesired returns what applies after the brain has listed some volumes, sorted by ID. epochs has the epoch of each image here.
 // A brain whose store is lost or old may omit a volume, or list an epoch that is over: that changes nothing.
 func mergeDesired(before, listed []app.DesiredVolume, epochs map[string]uint64) []app.DesiredVolume {
-	old, all := map[string]app.DesiredVolume{}, map[string]app.DesiredVolume{}
+	old := map[string]app.DesiredVolume{}
+	all := map[string]app.DesiredVolume{}
 	for _, d := range before {
 		old[d.ID] = d
 		if _, isImage := epochs[d.ID]; isImage {
 			all[d.ID] = d
 		}
 	}
+
 	for _, d := range listed {
 		switch o, known := old[d.ID]; {
 		case !app.IsVolumeID(d.ID) || !d.IsValid():
@@ -109,14 +114,18 @@ func (v *Volumes) Ready(id string, epoch uint64) error {
 	if v.isElsewhere(d) {
 		return fmt.Errorf("it's on cell %s", d.Primary)
 	}
+
 	v.mu.Lock()
-	im, problem := v.images[id], v.problems[id]
+	im := v.images[id]
+	problem := v.problems[id]
 	var rec record
 	var failed bool
 	if im != nil {
-		rec, failed = im.rec, im.failed
+		rec = im.rec
+		failed = im.failed
 	}
 	v.mu.Unlock()
+
 	switch {
 	case im == nil, im.damaged != nil:
 		return nil // Open knows what to do
@@ -128,6 +137,7 @@ func (v *Volumes) Ready(id string, epoch uint64) error {
 	case problem != "":
 		return errors.New(problem)
 	}
+
 	return errors.New("it's being rolled back or moved")
 }
 

@@ -37,52 +37,6 @@ const (
 	incomingPrefix = ".receive-" // of such a plain directory
 )
 
-// A record is the durable state of an image.
-type record struct {
-	Key       app.VolumeKey    `json:"key"`
-	Epoch     uint64           `json:"epoch"`
-	Live      bool             `json:"live"`
-	Snapshots []storedSnapshot `json:"snapshots,omitempty"` // sorted by epoch, then time
-
-	// Written is the btrfs.Info.Written of the live data just after the data was last snapshotted, or created from a
-	// snapshot.
-	Written uint64 `json:"written,omitempty"`
-
-	// Switching is set during the last step of a conversion, in either direction. During that step, the volume is the
-	// plain directory if that directory exists, and otherwise the image. Nothing may write to either until settle has
-	// made that final.
-	Switching bool `json:"switching,omitempty"`
-}
-
-// A storedSnapshot has a separate directory, which confines a stream, and lets a stream replace a snapshot of the same
-// name.
-type storedSnapshot struct {
-	app.Snapshot
-	Dir string `json:"dir"`
-}
-
-// snapshotIndex returns the index of a snapshot in r.Snapshots, or -1.
-func (r record) snapshotIndex(name string) int {
-	return slices.IndexFunc(r.Snapshots, func(s storedSnapshot) bool { return s.Name == name })
-}
-
-// without returns r without the snapshot of that name.
-func (r record) without(name string) record {
-	r.Snapshots = slices.DeleteFunc(slices.Clone(r.Snapshots), func(s storedSnapshot) bool { return s.Name == name })
-	return r
-}
-
-// with returns r with another snapshot, which replaces one of the same name.
-func (r record) with(s storedSnapshot) record {
-	r.Snapshots = append(r.without(s.Name).Snapshots, s)
-	slices.SortStableFunc(r.Snapshots, func(a, b storedSnapshot) int { return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), a.At.Compare(b.At)) })
-	return r
-}
-
-func (r record) hasStranded() bool {
-	return slices.ContainsFunc(r.Snapshots, func(s storedSnapshot) bool { return s.Kind == app.SnapshotStranded })
-}
-
 // An image is a volume with snapshots. Its fields belong to the holder of the volume's lock.
 type image struct {
 	id      string
@@ -157,7 +111,8 @@ func (v *Volumes) loadImage(id string, entries []fs.DirEntry) *image {
 		err = fmt.Errorf("%s is missing or incomplete", im.dir.record())
 	}
 	if err != nil {
-		im.rec, im.damaged = record{}, fmt.Errorf("the record of its image can't be read, so Lattice leaves the image alone: %w; "+
+		im.rec = record{}
+		im.damaged = fmt.Errorf("the record of its image can't be read, so Lattice leaves the image alone: %w; "+
 			"docs/volume-images.md says how to get the files out", err)
 		for _, e := range entries {
 			if other, k, ok := app.ParseVolumeDir(e.Name()); ok && other == id {
@@ -165,6 +120,7 @@ func (v *Volumes) loadImage(id string, entries []fs.DirEntry) *image {
 			}
 		}
 	}
+
 	return im
 }
 
@@ -188,6 +144,7 @@ func (v *Volumes) image(id string) (*image, error) {
 		}
 		return v.lookup(id), nil
 	}
+
 	return im, nil
 }
 
@@ -206,18 +163,20 @@ func (v *Volumes) mounted(id string) (*image, error) {
 	if im == nil {
 		return nil, fmt.Errorf("an image of volume %s is %w on cell %s", id, app.ErrNotFound, v.Cell)
 	}
+
 	if !btrfs.Mounted(im.dir.mount()) {
 		if im.failed {
 			return nil, v.failure()
 		}
 		err = btrfs.Mount(im.dir.file(), im.dir.mount())
 	}
+
 	// The kernel refuses to mount a failed file system that containers still have, and a damaged file system. Any error
 	// will do for a copy.
-	refused := err != nil && !im.rec.Live ||
+	refused := (err != nil && !im.rec.Live) ||
 		slices.ContainsFunc([]error{syscall.EINVAL, syscall.EBUSY, syscall.EIO, syscall.ENOSPC, syscall.EROFS},
 			func(e error) bool { return errors.Is(err, e) })
-	if !im.failed && (refused || err == nil && btrfs.Failed(im.dir.mount())) {
+	if !im.failed && (refused || (err == nil && btrfs.Failed(im.dir.mount()))) {
 		v.update(func() { im.failed = true })
 	}
 	return im, err
@@ -243,7 +202,8 @@ func (v *Volumes) update(change func()) {
 // save replaces the record of a locked image. After an error, either record may be on the disk.
 func (v *Volumes) save(im *image, rec record) error {
 	err := atomicfile.WriteJSON(im.dir.record(), rec)
-	if im.synced = err == nil; err != nil {
+	im.synced = err == nil
+	if err != nil {
 		return fmt.Errorf("save the record of volume %s: %w", rec.Key, err)
 	}
 	v.update(func() { im.rec = rec })
@@ -257,6 +217,7 @@ func (v *Volumes) sweep(im *image) error {
 	if err != nil {
 		return err
 	}
+
 	dirs = slices.DeleteFunc(dirs, func(e fs.DirEntry) bool {
 		return slices.ContainsFunc(im.rec.Snapshots, func(s storedSnapshot) bool { return s.Dir == e.Name() })
 	})
@@ -267,10 +228,12 @@ func (v *Volumes) sweep(im *image) error {
 			return err
 		}
 	}
+
 	var errs []error
 	if dropLive {
 		errs = append(errs, btrfs.Delete(im.dir.live()))
 	}
+
 	pinned := false
 	for _, e := range dirs {
 		if im.isPinned(e.Name()) {
@@ -279,6 +242,7 @@ func (v *Volumes) sweep(im *image) error {
 		}
 		errs = append(errs, removeSnapshotDir(filepath.Join(im.dir.snapshots(), e.Name())))
 	}
+
 	err = errors.Join(errs...)
 	im.swept = err == nil && !pinned
 	return err
@@ -292,6 +256,7 @@ func removeSnapshotDir(dir string) error {
 			err = errors.Join(err, btrfs.Delete(filepath.Join(dir, e.Name())))
 		}
 	}
+
 	if err := safefs.RemoveAll(dir); err == nil {
 		return nil
 	}
@@ -313,6 +278,7 @@ func (v *Volumes) newImage(ctx context.Context, live bool) (dir imageDir, err er
 	if err := v.Disk.Need(ctx, v.dir, 8<<20); err != nil {
 		return "", err
 	}
+
 	dir = imageDir(filepath.Join(v.dir, newPrefix+app.NewGUID()+imageSuffix))
 	steps := []func() error{
 		func() error { return os.Mkdir(string(dir), 0o700) },
@@ -320,6 +286,7 @@ func (v *Volumes) newImage(ctx context.Context, live bool) (dir imageDir, err er
 		func() error { return btrfs.Mount(dir.file(), dir.mount()) },
 		func() error { return os.Mkdir(dir.snapshots(), 0o700) },
 	}
+
 	if live {
 		steps = append(steps, func() error { return btrfs.Create(dir.live()) }, func() error { return os.Mkdir(dir.data(), 0o755) })
 	}
@@ -397,19 +364,23 @@ func (v *Volumes) Create(ctx context.Context, id string, k app.VolumeKey, asImag
 	if !k.IsValid() || !app.IsVolumeID(id) {
 		return app.Invalid("invalid volume %s with ID %q", k, id)
 	}
+
 	unlock, err := acquireAll(ctx, &v.filling, []string{id})
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	if err := v.checkAbsent(id); err != nil {
 		return err
 	}
+
 	t, err := v.newTarget(ctx, id, asImage)
 	if err != nil {
 		return fmt.Errorf("create volume %s: %w", k, err)
 	}
 	defer func() { err = errors.Join(err, v.discard(t)) }()
+
 	if err := cmp.Or(fill(t.data), ctx.Err()); err != nil {
 		return err
 	}
@@ -417,6 +388,7 @@ func (v *Volumes) Create(ctx context.Context, id string, k app.VolumeKey, asImag
 		return err
 	}
 	defer v.lock(id)()
+
 	if err := v.checkAbsent(id); err != nil {
 		return err
 	}
@@ -476,9 +448,11 @@ func UnmountImages(dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	errs := []error{err}
 	for _, e := range entries {
-		if d := imageDir(filepath.Join(dir, e.Name())); strings.HasSuffix(e.Name(), imageSuffix) {
+		d := imageDir(filepath.Join(dir, e.Name()))
+		if strings.HasSuffix(e.Name(), imageSuffix) {
 			errs = append(errs, btrfs.Unmount(d.mount()), btrfs.AwaitDetached(d.file()))
 		}
 	}

@@ -62,17 +62,20 @@ func (v *Volumes) Mount(ctx context.Context, vol app.Volume, holder string) (str
 	if err != nil {
 		return "", err
 	}
+
 	m := nfsMount{vol.Source, vol.ReadOnly}
 	unlock, err := v.turns.Acquire(ctx, m)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
+
 	at := v.mountPoint(m)
 	if !isMount(at) {
 		if err := os.MkdirAll(at, 0o700); err != nil {
 			return "", fmt.Errorf("mount %s: %w", vol.Source, err)
 		}
+
 		options := nfsOptions
 		if port != "" {
 			options += ",port=" + port
@@ -87,6 +90,7 @@ func (v *Volumes) Mount(ctx context.Context, vol app.Volume, holder string) (str
 			return "", fmt.Errorf("mount %s: %w", vol.Source, err)
 		}
 	}
+
 	v.RestoreMount(vol, holder)
 	return at, nil
 }
@@ -98,15 +102,21 @@ func mountNFS(ctx context.Context, host, dir, at, options string) error {
 	if err != nil {
 		return errors.New("mount.nfs is not installed on the cell: install nfs-common (Debian, Ubuntu) or nfs-utils (others)")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, mountTimeout)
 	defer cancel()
+
 	// the error of mount.nfs would be hard to understand
 	if _, err := net.DefaultResolver.LookupHost(ctx, strings.Trim(host, "[]")); err != nil {
 		return fmt.Errorf("the cell can't resolve the NFS server %s: %w", host, err)
 	}
+
 	var out bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, host+":"+dir, at, "-o", options)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, time.Second
+	cmd.Stdout = &out
+	cmd.Stderr = &out
+	cmd.WaitDelay = time.Second
+
 	err = cmd.Run()
 	if err == nil {
 		return nil
@@ -137,6 +147,7 @@ func explainMountError(host, dir, output string, late bool, err error) error {
 	case has("no such file or directory", "does not exist"):
 		return fmt.Errorf("NFS server %s has no directory %s (%s)", host, dir, firstLine(output, err))
 	}
+
 	return fmt.Errorf("mount.nfs failed: %s", firstLine(output, err))
 }
 
@@ -172,12 +183,14 @@ func (v *Volumes) Release(holder string) error {
 	var idle []nfsMount
 	for m, holders := range v.holders {
 		if holders[holder] {
-			if delete(holders, holder); len(holders) == 0 {
+			delete(holders, holder)
+			if len(holders) == 0 {
 				idle = append(idle, m)
 			}
 		}
 	}
 	v.mu.Unlock()
+
 	var errs []error
 	for _, m := range idle {
 		errs = append(errs, v.unmount(m))
@@ -191,6 +204,7 @@ func (v *Volumes) unmount(m nfsMount) error {
 		return err
 	}
 	defer unlock()
+
 	v.mu.Lock()
 	wanted := len(v.holders[m]) > 0 // there is a new holder
 	if !wanted {
@@ -238,12 +252,14 @@ func (v *Volumes) UnmountUnused() error {
 	if err != nil {
 		return err
 	}
+
 	v.mu.Lock()
 	held := map[string]bool{}
 	for m := range v.holders {
 		held[v.mountPoint(m)] = true
 	}
 	v.mu.Unlock()
+
 	var errs []error
 	for _, at := range places {
 		if !held[at] {

@@ -40,7 +40,9 @@ type goal struct {
 func (v *Volumes) goals() map[string][]goal {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	groups, unlisted := map[string][]goal{}, maps.Clone(v.images)
+
+	groups := map[string][]goal{}
+	unlisted := maps.Clone(v.images)
 	for _, d := range v.desired {
 		group := cmp.Or(d.Group, d.ID)
 		groups[group] = append(groups[group], goal{
@@ -49,6 +51,7 @@ func (v *Volumes) goals() map[string][]goal {
 		})
 		delete(unlisted, d.ID)
 	}
+
 	for id, im := range unlisted {
 		groups["unlisted "+id] = []goal{{id: id, key: im.rec.Key, epoch: im.rec.Epoch, primary: im.rec.Live, image: true, limitMB: -1}}
 	}
@@ -73,15 +76,18 @@ func (v *Volumes) Run(ctx context.Context, stop cells.StopUsers, log *slog.Logge
 	interval := cmp.Or(v.Interval, checkInterval)
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	running.Go(func() { v.expireOldForms(ctx, log) })
 	for ctx.Err() == nil {
-		changed, groups := v.Changed(), v.goals()
+		changed := v.Changed()
+		groups := v.goals()
 		for group, w := range workers {
 			if !slices.Equal(w.goals, groups[group]) {
 				w.cancel()
 				delete(workers, group)
 			}
 		}
+
 		for group, goals := range groups {
 			if _, ok := workers[group]; !ok {
 				work, cancel := context.WithCancel(ctx)
@@ -93,10 +99,12 @@ func (v *Volumes) Run(ctx context.Context, stop cells.StopUsers, log *slog.Logge
 				})
 			}
 		}
+
 		var retry <-chan time.Time
 		if _, saved := v.Desired(); !saved {
 			retry = time.After(interval)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -152,17 +160,21 @@ func (p *pass) report(g goal, problem error) {
 	if problem != nil {
 		text = strings.ReplaceAll(problem.Error(), "\n", "; ")
 	}
+
 	p.v.mu.Lock()
 	same := p.v.problems[g.id] == text
 	p.v.mu.Unlock()
 	if same {
 		return
 	}
+
 	p.v.update(func() {
-		if p.v.problems[g.id] = text; text == "" {
+		p.v.problems[g.id] = text
+		if text == "" {
 			delete(p.v.problems, g.id)
 		}
 	})
+
 	if text != "" {
 		p.log.Warn("a volume has a problem", "volume", g.key.String(), "problem", text)
 	}
@@ -187,14 +199,17 @@ func (p *pass) run(ctx context.Context) {
 		return
 	}
 	defer done()
+
 	p.stopFormerUsers(ctx)
 	for _, g := range p.goals {
 		p.fail(p.recover(ctx, g), g)
 	}
+
 	p.beginEpochs(ctx)
 	for _, g := range p.goals {
 		p.fail(p.v.tend(g), g)
 	}
+
 	p.convert(ctx)
 	for _, g := range p.goals {
 		if ctx.Err() == nil {
@@ -223,6 +238,7 @@ func (p *pass) beginEpochs(ctx context.Context) {
 			replaced = append(replaced, g)
 		}
 	}
+
 	for _, g := range due {
 		have, _ := p.v.Image(g.id)
 		hasBase := slices.ContainsFunc(have.Snapshots, func(s app.Snapshot) bool { return s.Name == g.base })
@@ -232,6 +248,7 @@ func (p *pass) beginEpochs(ctx context.Context) {
 			return
 		}
 	}
+
 	begin := func() error { return p.v.beginEpochs(due) }
 	if len(replaced) > 0 {
 		p.fail(p.whileStopped(ctx, replaced, true, begin), due...)
@@ -247,18 +264,22 @@ func (g goal) keepsData() bool { return g.primary && g.base == "" }
 func (v *Volumes) beginEpochs(goals []goal) error {
 	defer v.lock(idsOf(goals)...)()
 	// The live data of the whole group is kept under the same name if any of that data exists nowhere else.
-	ending, unique := map[app.SnapshotKind][]*image{}, map[app.SnapshotKind]bool{}
+	ending := map[app.SnapshotKind][]*image{}
+	unique := map[app.SnapshotKind]bool{}
 	var steps []func() error
+
 	for _, g := range goals {
 		im, err := v.writable(g.id)
 		if err != nil {
 			return err
 		}
+
 		if im.rec.Live && !g.keepsData() {
 			same, err := im.unchanged()
 			if err != nil {
 				return err
 			}
+
 			kind := app.SnapshotStranded
 			if g.primary && g.epoch == im.rec.Epoch+1 { // after a gap, the volume has failed over and back
 				kind = app.SnapshotReplaced
@@ -268,6 +289,7 @@ func (v *Volumes) beginEpochs(goals []goal) error {
 		}
 		steps = append(steps, func() error { return v.beginEpoch(im, g) })
 	}
+
 	for kind, images := range ending {
 		if unique[kind] {
 			_, release, err := v.snapshot(images, app.Snapshot{Kind: kind})
@@ -283,7 +305,7 @@ func (v *Volumes) beginEpochs(goals []goal) error {
 // outlasts reports whether the content of a snapshot is safe in the new epoch: either the epoch continues from there,
 // or only a user can delete the snapshot.
 func (g goal) outlasts(s storedSnapshot) bool {
-	return s.Name == g.base || s.Kind == app.SnapshotStranded || g.primary && s.Kind.IsPermanent()
+	return s.Name == g.base || s.Kind == app.SnapshotStranded || (g.primary && s.Kind.IsPermanent())
 }
 
 // beginEpoch drops the live data of a locked image, which must be in a snapshot, and on the primary replaces it by the base.
@@ -291,10 +313,12 @@ func (v *Volumes) beginEpoch(im *image, g goal) error {
 	set := func(epoch uint64, live bool) func() error {
 		return func() error {
 			rec := im.rec
-			rec.Epoch, rec.Live = epoch, live
+			rec.Epoch = epoch
+			rec.Live = live
 			return v.save(im, rec)
 		}
 	}
+
 	sweep := func() error { return v.sweep(im) }
 	switch base := im.rec.snapshotIndex(g.base); {
 	case !g.primary:
@@ -311,7 +335,8 @@ func (v *Volumes) beginEpoch(im *image, g goal) error {
 			func() error { return safefs.SyncFS(im.dir.live()) },
 			func() error {
 				rec := im.withWritten(im.rec)
-				rec.Epoch, rec.Live = g.epoch, true
+				rec.Epoch = g.epoch
+				rec.Live = true
 				return v.save(im, rec)
 			},
 		)
@@ -325,6 +350,7 @@ func (v *Volumes) tend(g goal) error {
 	if im == nil {
 		return err
 	}
+
 	if d, _ := v.DesiredFor(g.id); d.Discard && g.elsewhere && !im.rec.Live && im.rec.Epoch == d.Epoch {
 		if err := v.strandUnsent(im, d); err != nil {
 			return err
@@ -333,9 +359,11 @@ func (v *Volumes) tend(g goal) error {
 			return v.removeImage(im)
 		}
 	}
+
 	if im, err = v.writable(g.id); err != nil {
 		return err
 	}
+
 	v.keepReserve()
 	if !im.swept {
 		err = v.sweep(im)
@@ -359,6 +387,7 @@ func (v *Volumes) strandUnsent(im *image, d app.DesiredVolume) error {
 	if slices.ContainsFunc(im.rec.Snapshots, func(s storedSnapshot) bool { return s.Epoch == d.Epoch }) {
 		return nil
 	}
+
 	for _, s := range im.rec.Snapshots {
 		if s.Kind.IsPermanent() && !slices.Contains(d.Inherited, s.Name) {
 			s.Kind = app.SnapshotStranded

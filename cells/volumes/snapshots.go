@@ -83,6 +83,7 @@ func (v *Volumes) Unchanged(id string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	same, err := im.unchanged()
 	var names []string
 	for _, s := range same {
@@ -116,10 +117,12 @@ func (im *image) unchanged() (same []storedSnapshot, err error) {
 	if err := safefs.SyncFS(im.dir.mount()); err != nil { // buffered writes don't count until then
 		return nil, fmt.Errorf("sync volume %s: %w", im.rec.Key, err)
 	}
+
 	live, err := btrfs.Stat(im.dir.live())
 	if err != nil {
 		return nil, err
 	}
+
 	for _, s := range im.rec.Snapshots {
 		if info, err := btrfs.Stat(im.dir.snapshot(s)); err == nil && info.Changed == live.Changed {
 			same = append(same, s)
@@ -137,6 +140,7 @@ func (v *Volumes) Snapshot(ids []string, s app.Snapshot) (app.Snapshot, func(), 
 		if err != nil {
 			return s, nil, err
 		}
+
 		d, _ := v.DesiredFor(id)
 		if d.Epoch > im.rec.Epoch {
 			return s, nil, fmt.Errorf("volume %s is being rolled back or moved: %w", im.rec.Key, app.ErrConflict)
@@ -148,12 +152,14 @@ func (v *Volumes) Snapshot(ids []string, s app.Snapshot) (app.Snapshot, func(), 
 		}
 		images = append(images, im)
 	}
+
 	return v.snapshot(images, s)
 }
 
 // checkRoomForSnapshot keeps snapshots, which don't count towards a size limit, from being a way around it.
 func checkRoomForSnapshot(im *image, limitMB int) error {
-	space, most := diskspace.Measure(im.dir.mount()), 2*int64(limitMB)<<20+1<<30
+	space := diskspace.Measure(im.dir.mount())
+	most := 2*int64(limitMB)<<20 + 1<<30
 	if used := space.Total - space.Free; limitMB > 0 && used > most {
 		return fmt.Errorf("volume %s and its snapshots take %s, and its size limit allows %s: remove some snapshots, or raise the limit: %w",
 			im.rec.Key, human.Size(used), human.Size(most), app.ErrConflict)
@@ -172,18 +178,22 @@ func (v *Volumes) snapshot(images []*image, s app.Snapshot) (_ app.Snapshot, rel
 		}
 		s.Epoch = im.rec.Epoch
 	}
+
 	s.Name = cmp.Or(s.Name, app.SnapshotName(s.At))
 	if err := checkName(s.Name); err != nil {
 		return s, nil, err
 	}
+
 	lacking := slices.DeleteFunc(slices.Clone(images), func(im *image) bool { return im.rec.snapshotIndex(s.Name) >= 0 })
 	stored := storedSnapshot{s, app.NewGUID()}
 	var take, record []func() error
 	for _, im := range lacking {
-		path, marked := im.dir.snapshot(stored), im.markReplayed()
+		path := im.dir.snapshot(stored)
+		marked := im.markReplayed()
 		take = append(take,
 			func() error { return os.Mkdir(filepath.Dir(path), 0o700) },
 			func() error { return btrfs.Snapshot(im.dir.live(), path, true) })
+
 		record = append(record,
 			func() error { return safefs.SyncFS(path) },
 			func() error {
@@ -194,6 +204,7 @@ func (v *Volumes) snapshot(images []*image, s app.Snapshot) (_ app.Snapshot, rel
 				return v.save(im, im.withWritten(im.rec.with(stored)))
 			})
 	}
+
 	if err := v.inOrder(append(take, record...)...); err != nil {
 		for _, im := range lacking {
 			if im.rec.snapshotIndex(s.Name) >= 0 {
@@ -203,6 +214,7 @@ func (v *Volumes) snapshot(images []*image, s app.Snapshot) (_ app.Snapshot, rel
 		}
 		return s, nil, fmt.Errorf("take a snapshot: %w", err)
 	}
+
 	var releases []func()
 	for _, im := range images {
 		releases = append(releases, im.pin(im.rec.Snapshots[im.rec.snapshotIndex(s.Name)].Dir))
@@ -223,10 +235,12 @@ func (v *Volumes) Pin(id, name string) (dir string, release func(), err error) {
 	if err != nil {
 		return "", nil, err
 	}
+
 	i := im.rec.snapshotIndex(name)
 	if i < 0 {
 		return "", nil, fmt.Errorf("snapshot %s of volume %s is %w on cell %s", name, im.rec.Key, app.ErrNotFound, v.Cell)
 	}
+
 	s := im.rec.Snapshots[i]
 	return filepath.Join(im.dir.snapshot(s), "data"), im.pin(s.Dir), nil
 }
@@ -237,16 +251,18 @@ func (v *Volumes) DeleteSnapshot(id, name string) error {
 	if im, err := v.image(id); im == nil || im.rec.snapshotIndex(name) < 0 {
 		return err
 	}
+
 	v.releaseReserve() // the caller may be trying to make room
 	im, err := v.writable(id)
 	if err != nil {
 		return err
 	}
+
 	s := im.rec.Snapshots[im.rec.snapshotIndex(name)]
 	err = v.underDesired(id, func(d app.DesiredVolume) error {
 		pending := d.Epoch > im.rec.Epoch && (im.rec.Live || d.Primary == v.Cell)
 		fenced := d.Fence != 0 && !im.rec.Live && s.Kind != app.SnapshotStranded
-		if im.isPinned(s.Dir) && s.Kind == app.SnapshotTransient || pending && d.Base == name || fenced {
+		if (im.isPinned(s.Dir) && s.Kind == app.SnapshotTransient) || (pending && d.Base == name) || fenced {
 			return fmt.Errorf("snapshot %s of volume %s is in use, so try again later: %w", name, im.rec.Key, app.ErrConflict)
 		}
 		return v.save(im, im.rec.without(name))
@@ -267,6 +283,7 @@ func (v *Volumes) Strand(id, name string) error {
 	if im == nil || im.rec.snapshotIndex(name) < 0 {
 		return fmt.Errorf("snapshot %s of volume %s is %w on cell %s", name, id, app.ErrNotFound, v.Cell)
 	}
+
 	s := im.rec.Snapshots[im.rec.snapshotIndex(name)]
 	s.Kind = app.SnapshotStranded
 	return v.save(im, im.rec.with(s))
@@ -279,6 +296,7 @@ func (v *Volumes) Send(ctx context.Context, id, name, parent string, w io.Writer
 		return err
 	}
 	defer release()
+
 	if parent != "" {
 		data, release, err := v.Pin(id, parent)
 		if err != nil {
@@ -295,17 +313,21 @@ func (v *Volumes) Receive(ctx context.Context, id, from string, epoch uint64, s 
 	if err := checkName(s.Name); err != nil {
 		return err
 	}
+
 	stored := storedSnapshot{s, app.NewGUID()}
 	im, release, err := v.beginReceive(ctx, id, from, epoch, stored)
 	if err != nil {
 		return err
 	}
+
 	err = v.receive(ctx, im.dir.snapshot(stored), r)
 	defer v.lock(id)()
+
 	release()
 	if v.lookup(id) != im {
 		return fmt.Errorf("the copy has been deleted meanwhile: %w", app.ErrConflict)
 	}
+
 	if err == nil {
 		err = v.underDesired(id, func(d app.DesiredVolume) error {
 			if err := v.acceptsStream(d, im.rec, from, epoch); err != nil {
@@ -316,6 +338,7 @@ func (v *Volumes) Receive(ctx context.Context, id, from string, epoch uint64, s 
 			return v.save(im, rec)
 		})
 	}
+
 	_ = v.sweep(im) // Reconcile tries again, and reports it
 	if err != nil && btrfs.Failed(im.dir.mount()) {
 		return v.failure()
@@ -347,6 +370,7 @@ func (v *Volumes) acceptsStream(d app.DesiredVolume, rec record, from string, ep
 	default:
 		return nil
 	}
+
 	return fmt.Errorf("cell %s refuses the snapshot, because %s: %w", v.Cell, why, app.ErrConflict)
 }
 
@@ -358,6 +382,7 @@ func (v *Volumes) beginReceive(ctx context.Context, id, from string, epoch uint6
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var rec record
 	if im != nil {
 		rec = im.rec
@@ -368,6 +393,7 @@ func (v *Volumes) beginReceive(ctx context.Context, id, from string, epoch uint6
 	if i := rec.snapshotIndex(s.Name); i >= 0 && rec.Snapshots[i].Kind == app.SnapshotStranded {
 		return nil, nil, fmt.Errorf("cell %s has a stranded snapshot %s, which is never replaced: %w", v.Cell, s.Name, app.ErrConflict)
 	}
+
 	if im != nil && im.ruined && !rec.hasStranded() { // the sender has just shown that the volume is alive
 		if err := v.retire(im, v.oldForm(id)+imageSuffix); err != nil {
 			return nil, nil, err
@@ -405,15 +431,18 @@ func (v *Volumes) receive(ctx context.Context, path string, r io.Reader) error {
 	if err := btrfs.Receive(ctx, filepath.Dir(path), v.Disk.Reader(ctx, r, v.dir)); err != nil {
 		return err
 	}
+
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
+
 	info, err := btrfs.Stat(path)
 	data, noData := os.Lstat(filepath.Join(path, "data"))
 	if err != nil || len(entries) != 1 || !info.Received || !info.ReadOnly || noData != nil || !data.IsDir() {
 		return app.Invalid("the stream isn't the complete snapshot %s", filepath.Base(path))
 	}
+
 	// Lattice reads its own files beside the data by their paths.
 	if entries, err = os.ReadDir(path); err != nil {
 		return err
@@ -431,6 +460,7 @@ func (v *Volumes) Clone(ctx context.Context, id, name, newID string, k app.Volum
 		return err
 	}
 	defer release()
+
 	return v.Create(ctx, newID, k, true, func(to string) error {
 		c, err := v.newCopier(ctx, from, to)
 		if err != nil {

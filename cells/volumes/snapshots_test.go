@@ -27,14 +27,17 @@ func TestSnapshotsKeepTheirContentUntilTheyAreDeleted(t *testing.T) {
 	if same, err := c.Unchanged(dataID); !slices.Equal(same, []string{first.Name}) {
 		t.Errorf("an idle volume equals %v (%v)", same, err)
 	}
+
 	c.write(dataID, "two")
 	if same, err := c.Unchanged(dataID); len(same) > 0 || err != nil {
 		t.Errorf("after a buffered write it equals %v (%v)", same, err)
 	}
+
 	c.snapshot(app.SnapshotManual, dataID)
 	_, release, err := c.Snapshot([]string{dataID}, first)
 	c.must(err)
 	release()
+
 	for _, kind := range []app.SnapshotKind{app.SnapshotManual, app.SnapshotTransient} {
 		s := c.snapshot(kind, logsID)
 		dir, release, err := c.Pin(logsID, s.Name)
@@ -52,6 +55,7 @@ func TestSnapshotsKeepTheirContentUntilTheyAreDeleted(t *testing.T) {
 	if got := append(c.saved(dataID, app.SnapshotManual), c.saved(logsID, app.SnapshotManual)...); strings.Join(got, " ") != "one two log" {
 		t.Errorf("the snapshots have %q", got)
 	}
+
 	c.must(c.Clone(t.Context(), dataID, first.Name, "volume-clone", keyOf("volume-clone")))
 	c.must(c.DeleteSnapshot(dataID, first.Name))
 	c.expect("volume-clone", "one")
@@ -61,9 +65,11 @@ func TestSnapshotsKeepTheirContentUntilTheyAreDeleted(t *testing.T) {
 	if err := c.Clone(t.Context(), logsID, first.Name, dataID, keyOf(dataID)); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("cloning over a volume: %v", err)
 	}
+
 	for _, id := range []string{dataID, logsID, "volume-clone"} {
 		c.must(c.Remove(id))
 	}
+
 	c.follow()
 	if left := c.glob("*"); len(left) > 0 {
 		t.Errorf("after deleting all volumes there is still %v", left)
@@ -87,15 +93,18 @@ func TestRollbackKeepsWhatItReplaces(t *testing.T) {
 	if err := c.Reconcile(t.Context(), nil); err == nil || c.Ready(dataID, 0) == nil {
 		t.Fatalf("half of a group was rolled back: %v", err)
 	}
+
 	c.must(c.SetDesired(both(1, base.Name)))
 	if err := c.DeleteSnapshot(dataID, base.Name); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("deleting the base of the next epoch: %v", err)
 	}
+
 	c.must(c.Reconcile(t.Context(), nil))
 	c.expect(dataID, "old")
 	if c.Ready(dataID, 1) != nil || c.Ready(dataID, 2) == nil {
 		t.Errorf("in epoch 1: %v, %v", c.Ready(dataID, 1), c.Ready(dataID, 2))
 	}
+
 	c.follow(both(2, base.Name)...) // replaces nothing
 	if got := append(c.saved(dataID, app.SnapshotReplaced), c.saved(logsID, app.SnapshotReplaced)...); strings.Join(got, " ") != "new log" {
 		t.Errorf("what was replaced: %q", got)
@@ -131,12 +140,14 @@ func TestFormerPrimaryKeepsItsNewerDataAndBecomesACopy(t *testing.T) {
 	if files, err := cells.ReadVolumeFiles(b.path(dataID, ".")); files.Digest != "digest" {
 		t.Errorf("the record of copied files is %+v (%v)", files, err)
 	}
+
 	b.write(dataID, "on b")
 	next := b.snapshot(app.SnapshotManual, dataID)
 	a.must(a.SetDesired([]app.DesiredVolume{failover}))
 	if err := b.sendTo(a, dataID, next, base.Name); !errors.Is(err, app.ErrConflict) || a.Ready(dataID, 0) == nil {
 		t.Fatalf("a cell with live data of an old epoch: %v, %v", err, a.Ready(dataID, 0))
 	}
+
 	a.follow(failover)
 	b.must(b.sendTo(a, dataID, next, base.Name))
 	failover.Discard = true
@@ -152,7 +163,8 @@ func TestFormerPrimaryKeepsItsNewerDataAndBecomesACopy(t *testing.T) {
 	if err := a.Reconcile(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "stranded") {
 		t.Errorf("converting a volume with a stranded snapshot: %v", err)
 	}
-	back.Discard, back.Inherited = true, []string{next.Name}
+	back.Discard = true
+	back.Inherited = []string{next.Name}
 	b.follow(back) // it was a move, so b has nothing that a lacks
 	if all, err := b.List(); len(all) > 0 || err != nil {
 		t.Errorf("b still has %+v (%v)", all, err)
@@ -171,8 +183,11 @@ func TestDiscardedCopyKeepsSnapshotsThatWereNeverSent(t *testing.T) {
 	a.write(dataID, "copied")
 	base := a.snapshot(app.SnapshotTransient, dataID, logsID)
 
-	data, logs := wish(dataID, "b", 1, base.Name), wish(logsID, "b", 1, base.Name)
-	data.Discard, logs.Discard, data.Inherited = true, true, []string{sent.Name}
+	data := wish(dataID, "b", 1, base.Name)
+	logs := wish(logsID, "b", 1, base.Name)
+	data.Discard = true
+	logs.Discard = true
+	data.Inherited = []string{sent.Name}
 	a.follow(data, logs)
 	if got := a.saved(dataID, app.SnapshotStranded); !slices.Equal(got, []string{"only on a"}) {
 		t.Fatalf("stranded: %q", got)
@@ -219,17 +234,20 @@ func TestOnlyCompleteStreamsOfTheCurrentPrimaryAreKept(t *testing.T) {
 	a.write(dataID, "content")
 	s := a.snapshot(app.SnapshotManual, dataID)
 	stream := a.stream(dataID, s.Name, "")
+
 	receive := func(from string, epoch uint64, name string, r io.Reader) error {
 		s := s
 		s.Name = name
 		return b.Receive(t.Context(), dataID, from, epoch, s, r)
 	}
+
 	const header, commandHeader = 17, 10
 	for at := header; at < len(stream); at += commandHeader + int(binary.LittleEndian.Uint32(stream[at:])) {
 		if receive("a", 4, s.Name, bytes.NewReader(stream[:at])) == nil {
 			t.Fatalf("the first %d of %d bytes were accepted", at, len(stream))
 		}
 	}
+
 	fenced := d
 	fenced.Fence = 1
 	fence := whenRead(func() { _ = b.SetDesired([]app.DesiredVolume{fenced}) })
@@ -245,13 +263,16 @@ func TestOnlyCompleteStreamsOfTheCurrentPrimaryAreKept(t *testing.T) {
 			t.Errorf("%s was accepted", why)
 		}
 	}
+
 	if image, _ := b.Image(dataID); len(image.Snapshots) > 0 || len(b.glob("*.image/mnt/snapshots/*")) > 0 {
 		t.Fatalf("refused streams have left %+v, %v", image, b.glob("*.image/mnt/snapshots/*"))
 	}
+
 	b.follow(d)
 	for range 2 { // the second one repairs the first
 		b.must(receive("a", 4, s.Name, bytes.NewReader(stream)))
 	}
+
 	b.follow(fenced)
 	if err := b.DeleteSnapshot(dataID, s.Name); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("deleting during a fence: %v", err)
@@ -270,6 +291,7 @@ func TestImageWithADamagedRecordIsLeftAlone(t *testing.T) {
 	if info, err := os.Lstat(filepath.Join(c.dir, app.VolumeDir(dataID, keyOf(dataID)))); err != nil || info.IsDir() {
 		t.Errorf("an older version could start with an empty volume: %v", err)
 	}
+
 	c.must(os.Truncate(c.glob("*.image/record.json")[0], 0))
 	c.restart()
 	d := wish(dataID, "b", 1, "other")

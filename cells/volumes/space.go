@@ -21,7 +21,8 @@ import (
 func (v *Volumes) limit(im *image, mb int) error {
 	subvolume := im.dir.live()
 	if !im.rec.Live { // a copy has to take whatever its primary has
-		subvolume, mb = im.dir.mount(), 0
+		subvolume = im.dir.mount()
+		mb = 0
 	}
 	if mb < 0 || mb == im.limitMB {
 		return nil
@@ -29,6 +30,7 @@ func (v *Volumes) limit(im *image, mb int) error {
 	if err := btrfs.SetLimit(subvolume, int64(mb)<<20); err != nil {
 		return fmt.Errorf("set the size limit of volume %s: %w", im.rec.Key, err)
 	}
+
 	im.limitMB = mb
 	return nil
 }
@@ -38,6 +40,7 @@ func checkUsage(im *image) error {
 	if im.limitMB <= 0 {
 		return nil
 	}
+
 	limit := int64(im.limitMB) << 20
 	used, err := btrfs.Usage(im.dir.live())
 	if err == nil && used >= limit-min(limit/10, 4<<20) { // writes fail a little earlier, because they reserve room for metadata
@@ -58,7 +61,7 @@ func reserveSize(disk diskspace.Space) int64 { return min(32<<20, disk.Total/16)
 // keepReserve creates the reserve if there is plenty of room. Images work without it, so errors are ignored.
 func (v *Volumes) keepReserve() {
 	disk := diskspace.Measure(v.dir)
-	if info, err := os.Stat(v.reserveFile()); err == nil && info.Size() > 0 || disk.Total == 0 || disk.Free < 4*reserveSize(disk) {
+	if info, err := os.Stat(v.reserveFile()); (err == nil && info.Size() > 0) || disk.Total == 0 || disk.Free < 4*reserveSize(disk) {
 		return
 	}
 	if f, err := os.OpenFile(v.reserveFile(), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
@@ -88,10 +91,13 @@ func (v *Volumes) trim(im *image) error {
 		inside := diskspace.Measure(im.dir.mount())
 		return max(0, im.dir.bytes()-(inside.Total-inside.Free))
 	}
+
 	now := slack()
-	if im.slack = min(im.slack, now); now < im.slack+8<<20 || diskspace.Measure(v.dir).Room() > 0 {
+	im.slack = min(im.slack, now)
+	if now < im.slack+8<<20 || diskspace.Measure(v.dir).Room() > 0 {
 		return nil
 	}
+
 	err := btrfs.Trim(im.dir.mount())
 	im.slack = slack()
 	return err
@@ -131,16 +137,19 @@ func (p *pass) recover(ctx context.Context, g goal) error {
 			err = v.checkSynced(im, safefs.SyncFS(im.dir.mount()))
 		}
 	}
+
 	failed := im != nil && im.failed
 	unlock()
 	if !failed || v.diskIsFull() {
 		return err
 	}
+
 	return p.whileStopped(ctx, []goal{g}, true, func() error {
 		defer v.lock(g.id)()
 		if v.lookup(g.id) != im {
 			return nil // it has been deleted
 		}
+
 		err := v.inOrder(
 			func() error { return btrfs.Unmount(im.dir.mount()) },
 			func() error { return btrfs.AwaitDetached(im.dir.file()) },
@@ -155,7 +164,9 @@ func (p *pass) recover(ctx context.Context, g goal) error {
 		if err != nil {
 			return errors.Join(v.failure(), err)
 		}
-		im.swept, im.limitMB = false, -1
+
+		im.swept = false
+		im.limitMB = -1
 		v.update(func() { im.failed, im.ruined = false, false })
 		p.log.Info("mounted a failed volume again", "volume", g.key.String())
 		return v.trim(im) // before its users need the room

@@ -22,6 +22,7 @@ func fill(path string, mb int) (size int64, err error) {
 		return 0, err
 	}
 	defer f.Close()
+
 	for range mb {
 		if _, err := f.Write(make([]byte, 1<<20)); err != nil {
 			return size, err
@@ -42,12 +43,14 @@ func TestSizeLimitHoldsInEveryEpochAndGrowsInUse(t *testing.T) {
 		d.Policy.SizeMB = mb
 		return []app.DesiredVolume{d, wish(logsID, "a", 0, "")}
 	}
+
 	expectFull := func(least, most int64) {
 		t.Helper()
 		if n, err := fill(c.path(dataID, "big"), 40); !errors.Is(err, syscall.EDQUOT) || n < least<<20 || n > most<<20 {
 			t.Fatalf("it took %d MiB more, want %d to %d: %v", n>>20, least, most, err)
 		}
 	}
+
 	c.follow(limited(16, 0, "")...)
 	expectFull(12, 16)
 	c.write(logsID, "unharmed")
@@ -55,6 +58,7 @@ func TestSizeLimitHoldsInEveryEpochAndGrowsInUse(t *testing.T) {
 	if err := c.Reconcile(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "size limit") {
 		t.Errorf("a full volume's problem is %v", err)
 	}
+
 	c.follow(limited(32, 0, "")...)
 	expectFull(12, 20)
 	c.must(os.Remove(c.path(dataID, "big")))
@@ -79,25 +83,30 @@ func TestVolumeRecoversFromAFullDisk(t *testing.T) {
 	container, err := os.Open(c.path(dataID, ".")) // keeps the file system alive, as a container's mount does
 	c.must(err)
 	defer container.Close()
+
 	big := c.path(dataID, "big")
 	synced, err := fill(big, 100)
 	if err == nil {
 		t.Fatal("the disk didn't fill up")
 	}
+
 	stops := 0
 	stop := func(context.Context, []string, bool) (func(), error) {
 		stops++
 		container.Close()
 		return func() {}, nil
 	}
+
 	c.eventually("the image has failed", func() bool {
 		_, _ = fill(big, 1)
 		_, _ = c.Unchanged(dataID)
 		return errors.Is(c.Reconcile(t.Context(), stop), diskspace.ErrFull)
 	})
+
 	if stops > 0 {
 		t.Error("its users were stopped although there is no room")
 	}
+
 	free()
 	c.must(c.Reconcile(t.Context(), stop))
 	c.must(c.Ready(dataID, 0))
@@ -106,6 +115,7 @@ func TestVolumeRecoversFromAFullDisk(t *testing.T) {
 	if info, err := os.Stat(big); err != nil || info.Size() < synced || stops != 1 {
 		t.Errorf("after %d stops, the file of %d synced bytes is %v (%v)", stops, synced, info, err)
 	}
+
 	c.commit(dataID, "writable")
 	c.snapshot(app.SnapshotManual, dataID, logsID)
 }
@@ -116,11 +126,13 @@ func TestVolumeThatHasFilledTheDiskCanBeEmptied(t *testing.T) {
 	c.follow(wish(dataID, "a", 0, ""))
 	big := c.path(dataID, "big")
 	c.must(c.Reconcile(t.Context(), nil))
+
 	c.eventually("the image has failed", func() bool {
 		_, _ = fill(big, 100)
 		_, _ = c.Unchanged(dataID)
 		return errors.Is(c.Reconcile(t.Context(), nil), diskspace.ErrFull)
 	})
+
 	c.eventually("a container may start", func() bool { _ = c.Reconcile(t.Context(), nil); return c.Ready(dataID, 0) == nil })
 	c.must(os.Remove(big))
 	c.commit(dataID, "writable")
@@ -141,6 +153,7 @@ func TestCopyThatCannotBeMountedIsMadeAgain(t *testing.T) {
 	a.write(dataID, "one")
 	s := a.snapshot(app.SnapshotManual, dataID)
 	b.must(a.sendTo(b, dataID, s, ""))
+
 	for _, damage := range []func(string) error{os.Remove, func(file string) error { return os.Truncate(file, 4096) }} {
 		b.must(errors.Join(volumes.UnmountImages(b.dir), damage(b.glob(dataID + ".image/volume.btrfs")[0])))
 		b.restart()
@@ -148,6 +161,7 @@ func TestCopyThatCannotBeMountedIsMadeAgain(t *testing.T) {
 		if image, _ := b.Image(dataID); err == nil || len(image.Snapshots) > 0 {
 			t.Fatalf("the ruined copy offers %v, and its problem is %v", image.Snapshots, err)
 		}
+
 		b.must(a.sendTo(b, dataID, s, ""))
 		b.must(b.Reconcile(t.Context(), nil))
 		if got := b.saved(dataID, app.SnapshotManual); len(got) != 1 || got[0] != "one" {

@@ -30,10 +30,12 @@ func (v *Volumes) Pack(id string, w io.Writer, progress func(int64)) error {
 	if err := writeRecord(w, dir); err != nil {
 		return fmt.Errorf("read the volume: %w", err)
 	}
+
 	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
 	if err != nil {
 		return err
 	}
+
 	err = safefs.In(dir, func(d *safefs.Dir) error { return tarball.WriteExact(&meter{w: z, progress: progress}, d) })
 	if err = errors.Join(err, z.Close()); err != nil {
 		return fmt.Errorf("read the volume: %w", err)
@@ -50,7 +52,8 @@ type meter struct {
 
 func (m *meter) Write(p []byte) (int, error) {
 	n, err := m.w.Write(p)
-	if m.done += int64(n); m.done-m.asked >= 4<<20 {
+	m.done += int64(n)
+	if m.done-m.asked >= 4<<20 {
 		m.asked = m.done
 		m.progress(m.done)
 	}
@@ -89,10 +92,12 @@ func writeRecord(w io.Writer, dir string) error {
 	if err != nil || files.Digest == "" {
 		return err
 	}
+
 	data, err := json.Marshal(files)
 	if err != nil {
 		return err
 	}
+
 	head := binary.LittleEndian.AppendUint32(nil, skippableFrame)
 	_, err = w.Write(append(binary.LittleEndian.AppendUint32(head, uint32(len(data))), data...))
 	return err
@@ -103,14 +108,17 @@ func readRecord(r *bufio.Reader, dir string) error {
 	if err != nil || binary.LittleEndian.Uint32(head) != skippableFrame {
 		return nil // there is no record; unpacking finds any other problems
 	}
+
 	size := binary.LittleEndian.Uint32(head[4:])
 	if size > maxRecord {
 		return fmt.Errorf("the archive's header is too large: %d bytes (maximum %d)", size, maxRecord)
 	}
+
 	data := make([]byte, 8+size)
 	if _, err := io.ReadFull(r, data); err != nil {
 		return err
 	}
+
 	var files cells.VolumeFiles
 	if err := json.Unmarshal(data[8:], &files); err != nil {
 		return fmt.Errorf("read the volume's list of copied files: %w", err)

@@ -18,6 +18,7 @@ func TestPackAndUnpack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key := app.VolumeKey{App: "db.shop", Name: "data"}
 	dir, err := v.Open("aaaaaaaa", key, false)
 	if err != nil {
@@ -26,10 +27,12 @@ func TestPackAndUnpack(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "file"), bytes.Repeat([]byte("data"), 3<<20), 0o640); err != nil {
 		t.Fatal(err)
 	}
+
 	files := cells.VolumeFiles{Digest: "sha256:1"}
 	if err := cells.WriteVolumeFiles(dir, files); err != nil {
 		t.Fatal(err)
 	}
+
 	var archive bytes.Buffer
 	told := int64(0)
 	if err := v.Pack("aaaaaaaa", &archive, func(n int64) { told = n }); err != nil || told < 8<<20 || archive.Len() > 1<<20 {
@@ -38,11 +41,13 @@ func TestPackAndUnpack(t *testing.T) {
 	if err := v.Pack("bbbbbbbb", io.Discard, func(int64) {}); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("a volume that isn't there: %v", err)
 	}
+
 	whole := archive.Bytes()
 	entries, err := os.ReadDir(v.dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before := len(entries)
 	for name, r := range map[string]io.Reader{
 		"cut off": bytes.NewReader(whole[:len(whole)/2]), "not an archive": bytes.NewReader([]byte("hello")),
@@ -52,6 +57,7 @@ func TestPackAndUnpack(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	if all, err := os.ReadDir(v.dir); err != nil || len(all) != before {
 		t.Errorf("left behind: %v %v", all, err)
 	}
@@ -61,6 +67,7 @@ func TestPackAndUnpack(t *testing.T) {
 	if got, err := cells.ReadVolumeFiles(filepath.Join(v.dir, app.VolumeDir("bbbbbbbb", key))); err != nil || got.Digest != files.Digest {
 		t.Errorf("what was copied to it: got %+v %v", got, err)
 	}
+
 	got, err := os.ReadFile(filepath.Join(v.dir, app.VolumeDir("bbbbbbbb", key), "file"))
 	if err != nil || !bytes.Equal(got, bytes.Repeat([]byte("data"), 3<<20)) {
 		t.Errorf("got %d bytes, %v", len(got), err)

@@ -64,14 +64,20 @@ func Open(dir, state string) (*Volumes, error) {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for volumes: %w", err)
 	}
+
 	v := &Volumes{
 		dir: dir, mounts: MountDir(state), holders: map[nfsMount]map[string]bool{}, images: map[string]*image{}, problems: map[string]string{},
 	}
-	v.working.PerKey, v.filling.PerKey, v.locks.PerKey, v.turns.PerKey = 1, 1, 1, 1
+	v.working.PerKey = 1
+	v.filling.PerKey = 1
+	v.locks.PerKey = 1
+	v.turns.PerKey = 1
+
 	entries, err := v.entries()
 	if err != nil {
 		return nil, err
 	}
+
 	for _, e := range entries {
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) }
 		if slices.ContainsFunc([]string{trashPrefix, ".fill-", incomingPrefix, newPrefix}, hasPrefix) { // left over from a killed process
@@ -82,6 +88,7 @@ func Open(dir, state string) (*Volumes, error) {
 			v.images[id] = v.loadImage(id, entries)
 		}
 	}
+
 	switch err := atomicfile.ReadJSON(v.desiredFile(), &v.desired); {
 	case errors.Is(err, atomicfile.ErrDamaged): // change nothing until the brain sends the desired state again
 		v.desired = nil
@@ -120,6 +127,7 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 		return "", app.Invalid("invalid volume %s with ID %q", k, id)
 	}
 	defer v.lock(id)()
+
 	im, err := v.image(id)
 	if err != nil {
 		return "", fmt.Errorf("open volume %s: %w", k, err)
@@ -127,11 +135,13 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 	if im != nil {
 		return v.openImage(id, k)
 	}
+
 	root, err := safefs.Open(v.dir)
 	if err != nil {
 		return "", fmt.Errorf("open volume %s: %w", k, err)
 	}
 	defer root.Close()
+
 	name := app.VolumeDir(id, k)
 	dir := root.Path(name)
 	switch info, err := root.Lstat(name); {
@@ -142,6 +152,7 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("open volume %s: %w", k, err)
 	}
+
 	d, _ := v.DesiredFor(id)
 	switch old, found, err := v.findPlain(id); {
 	case err != nil:
@@ -159,6 +170,7 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 		}
 		return v.openImage(id, k)
 	}
+
 	if err := root.Mkdir(name, 0o755); err != nil {
 		return "", fmt.Errorf("create volume %s: %w", k, err)
 	}
@@ -171,6 +183,7 @@ func (v *Volumes) openImage(id string, k app.VolumeKey) (string, error) {
 	if err == nil {
 		err = v.rename(im, k)
 	}
+
 	// An earlier process may have been killed before syncing the record that makes the image live.
 	if err == nil && !im.synced {
 		err = atomicfile.SyncDir(string(im.dir))
@@ -197,6 +210,7 @@ func (v *Volumes) Dir(id string) (string, error) {
 		}
 		return im.dir.data(), nil
 	}
+
 	k, found, err := v.findPlain(id)
 	if err == nil && !found {
 		err = fmt.Errorf("the directory of the volume is %w", app.ErrNotFound)
@@ -215,36 +229,44 @@ func (v *Volumes) sync() error { return atomicfile.SyncDir(v.dir) }
 func (v *Volumes) List() ([]app.ReportedVolume, error) {
 	v.naming.Lock()
 	defer v.naming.Unlock()
+
 	entries, err := v.entries()
 	if err != nil {
 		return nil, err
 	}
+
 	byID := map[string]app.ReportedVolume{}
 	for _, e := range entries {
 		if id, k, ok := app.ParseVolumeDir(e.Name()); ok && e.IsDir() {
 			byID[id] = app.ReportedVolume{ID: id, VolumeKey: k}
 		}
 	}
+
 	v.mu.Lock()
-	problems, records := maps.Clone(v.problems), map[string]record{}
+	problems := maps.Clone(v.problems)
+	records := map[string]record{}
 	for id, im := range v.images {
 		records[id] = im.reported()
 	}
 	v.mu.Unlock()
+
 	for id, rec := range records {
 		if _, isPlain := byID[id]; rec.Key.IsValid() && !(isPlain && rec.Switching) {
 			byID[id] = app.ReportedVolume{ID: id, VolumeKey: rec.Key, Image: new(rec.describe(v.imageDir(id)))}
 		}
 	}
+
 	all := []app.ReportedVolume{}
 	for _, r := range byID {
-		if r.Problem = problems[r.ID]; r.Image == nil || r.Image.Live {
+		r.Problem = problems[r.ID]
+		if r.Image == nil || r.Image.Live {
 			if r.Conflicts, err = cells.VolumeConflicts(v.dirOf(r)); err != nil { // the volume can be used all the same
 				r.Conflicts = []string{err.Error()}
 			}
 		}
 		all = append(all, r)
 	}
+
 	slices.SortFunc(all, func(a, b app.ReportedVolume) int {
 		return cmp.Or(a.Compare(b.VolumeKey), strings.Compare(a.ID, b.ID))
 	})
@@ -265,6 +287,7 @@ func (v *Volumes) Size(ctx context.Context, r app.ReportedVolume) (int64, error)
 	if have, ok := v.Image(r.ID); ok && !have.Live {
 		return have.ImageBytes, nil
 	}
+
 	dir, err := v.Dir(r.ID)
 	if errors.Is(err, app.ErrNotFound) {
 		return 0, nil
@@ -296,6 +319,7 @@ func (v *Volumes) removePlain(id string) error {
 	if err != nil {
 		return err
 	}
+
 	gone := filepath.Join(v.dir, trashPrefix+id)
 	for _, e := range entries {
 		if other, _, ok := app.ParseVolumeDir(e.Name()); ok && other == id && (e.IsDir() || e.Type().IsRegular()) {

@@ -21,19 +21,24 @@ func TestNamedVolumes(t *testing.T) {
 		}
 		return v
 	}
+
 	v := open()
-	one, two := app.VolumeKey{App: "db", Name: "data", Index: 1}, app.VolumeKey{App: "db", Name: "data", Index: 2}
+	one := app.VolumeKey{App: "db", Name: "data", Index: 1}
+	two := app.VolumeKey{App: "db", Name: "data", Index: 2}
 	if _, err := v.Open("aaaaaaaa", one, true); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("missing volume with must: %v", err)
 	}
+
 	for _, bad := range []app.VolumeKey{{App: "../x", Name: "data"}, {App: "db", Name: ""}, {App: "db", Name: "data", Index: -1}} {
 		if _, err := v.Open("aaaaaaaa", bad, false); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
+
 	if _, err := v.Open("../../x", one, false); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("invalid ID: %v", err)
 	}
+
 	folder, err := v.Open("aaaaaaaa", one, false)
 	if err != nil {
 		t.Fatal(err)
@@ -47,15 +52,18 @@ func TestNamedVolumes(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(folder, "file"), make([]byte, 100<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, other := range []string{".incoming", "lost+found", trashPrefix + "cccccccc", ".fill-x"} {
 		if err := os.Mkdir(filepath.Join(dir, other), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	all, err := v.List()
 	if err != nil || len(all) != 2 || all[0].ID != "aaaaaaaa" || all[0].VolumeKey != one || all[1].VolumeKey != two {
 		t.Errorf("got %+v %v", all, err)
 	}
+
 	shared := app.VolumeKey{Project: "default", Name: "data"} // the volume is now one of the project
 	if dir, err := v.Open("bbbbbbbb", shared, true); err != nil || filepath.Base(dir) != "default.data.bbbbbbbb" {
 		t.Errorf("renamed: %s %v", dir, err)
@@ -69,6 +77,7 @@ func TestNamedVolumes(t *testing.T) {
 	if err := errors.Join(v.Remove("aaaaaaaa"), v.Remove("aaaaaaaa")); err != nil {
 		t.Error(err)
 	}
+
 	open() // deletes the remains of a killed process, and nothing else
 	left, err := filepath.Glob(filepath.Join(dir, ".*"))
 	if err != nil || len(left) != 1 || filepath.Base(left[0]) != ".incoming" {
@@ -87,6 +96,7 @@ func TestMountsAreSharedAndReleased(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	vol := app.Volume{Source: "nfs://10.0.0.1/export", Path: "/a"}
 	at := v.mountPoint(nfsMount{vol.Source, false})
 	mount := func() {
@@ -95,8 +105,10 @@ func TestMountsAreSharedAndReleased(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	mount()
 	t.Cleanup(func() { _ = unix.Unmount(at, unix.MNT_DETACH) })
+
 	v.RestoreMount(vol, "one")
 	if got, err := v.Mount(t.Context(), vol, "two"); err != nil || got != at {
 		t.Errorf("the second holder gets %s %v, want %s", got, err, at)
@@ -113,10 +125,12 @@ func TestMountsAreSharedAndReleased(t *testing.T) {
 	if err := v.Release("two"); err != nil {
 		t.Error(err)
 	}
+
 	mount()
 	if err := v.UnmountUnused(); err != nil || isMount(at) {
 		t.Errorf("without a holder: %v, mounted: %v", err, isMount(at))
 	}
+
 	mount()
 	if err := os.WriteFile(filepath.Join(at, "file"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -158,13 +172,15 @@ func TestUnreachableNFSServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := v.Mount(t.Context(), app.Volume{Source: "nfs://no-such-host.invalid/export", Path: "/x"}, "me"); err == nil ||
-		!strings.Contains(err.Error(), "can't resolve") && !strings.Contains(err.Error(), "install nfs-common") {
+		(!strings.Contains(err.Error(), "can't resolve") && !strings.Contains(err.Error(), "install nfs-common")) {
 		t.Errorf("unknown host: %v", err)
 	}
+
 	_, err = v.Mount(t.Context(), app.Volume{Source: "nfs://127.0.0.1:1/export", Path: "/x"}, "me")
 	if err == nil {
 		t.Fatal("it was mounted")
 	}
+
 	t.Log(err)
 	for _, sentence := range []string{"install nfs-common", "does not respond", "no NFS client"} {
 		if strings.Contains(err.Error(), sentence) {

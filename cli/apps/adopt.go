@@ -27,20 +27,24 @@ With --discard they are stopped instead.`,
 		Example: st.Program + " adopt\n" + st.Program + " adopt web\n" + st.Program + " adopt --discard web",
 		Args:    cmdutil.RangeArgs(0, 1, "only one APP"),
 	}
+
 	cmd.Flags().BoolVar(&discard, "discard", false, "stop the strays instead")
 	cmd.Flags().BoolVarP(&yes, "force", "f", false, "don't ask for confirmation")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "the former name of --force")
 	cmd.Flag("yes").Hidden = true
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name := ""
 		if len(args) == 1 {
 			name = args[0]
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		do := adoptCmd{st: st, brain: b, out: *out}
 		if !discard {
 			return do.adopt(cmd.Context(), name)
@@ -81,6 +85,7 @@ func (a adoptCmd) discard(ctx context.Context, name string, yes bool) error {
 			}
 		}
 	}
+
 	gone, err := a.brain.DiscardStrays(ctx, name)
 	return a.printResult("discard", "is being stopped", name, gone, err)
 }
@@ -95,6 +100,7 @@ func (a adoptCmd) printResult(do, done, name string, strays []app.Instance, err 
 			Hint: "'" + a.st.Program + " list --strays' lists the remaining strays",
 		}
 	}
+
 	if a.out != cmdutil.AsTable {
 		return a.out.Encode(a.st.Out, append([]app.Instance{}, strays...))
 	}
@@ -102,6 +108,7 @@ func (a adoptCmd) printResult(do, done, name string, strays []app.Instance, err 
 		a.st.Info("No strays found.")
 		return nil
 	}
+
 	for _, in := range strays {
 		a.st.Success(in.Name(), "%s on %s %s", in.Name(), in.Cell, done)
 	}

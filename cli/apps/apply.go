@@ -17,6 +17,7 @@ func newApply(st *cmdutil.Streams) *cobra.Command {
 	a := applyCmd{st: st}
 	var dry bool
 	var git gitFlags
+
 	cmd := &cobra.Command{
 		Use:   "apply [-f FILE]",
 		Short: "Create and update apps to match files",
@@ -47,6 +48,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 			st.Program + " export web | sed s/1.28/1.29/ | " + st.Program + " apply -f -",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	a.files.register(cmd)
 	a.files.registerSet(cmd)
 	git.register(cmd)
@@ -56,6 +58,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 		"don't ask before removing apps, changing a project that was applied from another directory, or uploading more than 100 MB of files")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "show what would change and where instances would run, without doing it")
 	a.out = cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := cmp.Or(git.check(cmd), a.wait.Check(cmd)); err != nil {
 			return err
@@ -66,6 +69,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 		if err := a.files.check(cmd); err != nil {
 			return err
 		}
+
 		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Preview: dry, Images: apply.ImageOptions{Build: true}})
 		if err != nil {
 			return err
@@ -73,10 +77,12 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 		if dry {
 			return a.dryRun(cmd.Context(), d)
 		}
+
 		ran, err := a.engine.Run(cmd.Context(), d)
 		if !ran {
 			return err
 		}
+
 		explainProject(st, d.Steps)
 		if *a.out != cmdutil.AsTable {
 			return cmp.Or(a.out.Encode(st.Out, append([]apply.Step{}, d.Steps...)), err)
@@ -113,9 +119,11 @@ func (a *applyCmd) plan(ctx context.Context, files *apply.Files, o apply.Options
 	if err != nil {
 		return nil, err
 	}
+
 	a.engine = newEngine(a.st, b, a.wait)
 	a.engine.Progress = reporter{cmdutil.Progress{Streams: a.st}, b, *a.out != cmdutil.AsTable}
-	if a.engine.Force = a.force; a.st.CanPrompt() {
+	a.engine.Force = a.force
+	if a.st.CanPrompt() {
 		a.engine.Ask = a.st.Confirm
 	}
 	return a.engine.Prepare(ctx, files, o)
@@ -131,12 +139,14 @@ func (a *applyCmd) dryRun(ctx context.Context, d *apply.Deployment) error {
 	if _, err := a.engine.PreviewLogDrains(ctx, d); err != nil {
 		return err
 	}
+
 	var refused error
 	for _, s := range d.Steps {
 		r, err := a.engine.DryRun(ctx, s)
 		if err != nil {
 			return err
 		}
+
 		all = append(all, rehearsed{s, r})
 		if *a.out == cmdutil.AsTable {
 			writeStep(a.st, s)
@@ -149,6 +159,7 @@ func (a *applyCmd) dryRun(ctx context.Context, d *apply.Deployment) error {
 		}
 		refused = cmp.Or(apply.CheckRoom(*r), refused)
 	}
+
 	if *a.out != cmdutil.AsTable {
 		return cmp.Or(a.out.Encode(a.st.Out, all), refused)
 	}
@@ -176,6 +187,7 @@ func writeStep(st *cmdutil.Streams, s apply.Step) {
 		}
 		return
 	}
+
 	switch s.Action {
 	case apply.Create:
 		fmt.Fprintf(w, "%s would be %s: %s of %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Green, "created"),

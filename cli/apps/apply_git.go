@@ -54,6 +54,7 @@ func (g *gitFlags) check(cmd *cobra.Command) error {
 		}
 		return cmdutil.OnlyWith(cmd, "git", append(strings.Fields("prune force dry-run no-wait timeout output"), onlyWithGit...)...)
 	}
+
 	for _, name := range onlyWithGit {
 		if cmd.Flags().Changed(name) {
 			return cmdutil.UsageError(cmd, "--%s needs --git", name)
@@ -73,6 +74,7 @@ func (g *gitFlags) change(cmd *cobra.Command, st *cmdutil.Streams, r app.Reposit
 			*s.to = s.value
 		}
 	}
+
 	for flag, to := range map[string]*string{"token-file": &r.Token, "ssh-key": &r.SSHKey, "ca": &r.CA} {
 		var err error
 		switch path := cmd.Flag(flag).Value.String(); {
@@ -87,19 +89,24 @@ func (g *gitFlags) change(cmd *cobra.Command, st *cmdutil.Streams, r app.Reposit
 			return r, cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("--%s: %w", flag, err))
 		}
 	}
-	if r.Token = strings.TrimSpace(r.Token); given("interval") {
+
+	r.Token = strings.TrimSpace(r.Token)
+	if given("interval") {
 		r.Interval = cmp.Or(app.Duration(g.interval), -1) // 0 would be the default
 	}
+
 	set, err := cmdutil.Variables(g.envFile, g.env)
 	if err != nil {
 		return r, cmdutil.AsSyntaxError(err)
 	}
+
 	all := map[string]string{}
 	maps.Copy(all, r.Variables)
 	maps.Copy(all, set)
 	for _, name := range g.unsetEnv {
 		delete(all, name)
 	}
+
 	r.Variables = all
 	return r, nil
 }
@@ -108,37 +115,46 @@ var notInProjectNames = regexp.MustCompile(`[^a-z0-9]+`)
 
 // applyGit runs 'apply --git'.
 func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
-	st, ctx := a.st, cmd.Context()
+	st := a.st
+	ctx := cmd.Context()
 	address, err := app.ParseGitAddress(g.url)
 	if err != nil {
 		return cmdutil.AsSyntaxError(err)
 	}
+
 	project := cmp.Or(st.CurrentProject(), strings.Trim(notInProjectNames.ReplaceAllString(strings.ToLower(address.Name()), "-"), "-"))
 	if !app.IsProjectName(project) {
 		return cmdutil.UsageError(cmd, "%q can't be the name of a project: choose one with --project", project)
 	}
+
 	c, err := cmdutil.Client()
 	if err != nil {
 		return err
 	}
+
 	old, err := c.Repository(ctx, project)
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
+
 	want := app.Repository{Project: project}
 	if inURL := (app.Repository{URL: g.url}).WithDefaults(); old.URL == inURL.URL {
-		if want = old.Repository; inURL.Token != "" {
+		want = old.Repository
+		if inURL.Token != "" {
 			want.Token = ""
 		}
 	}
+
 	want.URL = g.url
 	if want, err = g.change(cmd, st, want); err != nil {
 		return err
 	}
+
 	want = want.WithDefaults()
 	if err := want.Validate(); err != nil {
 		return cmdutil.AsSyntaxError(err)
 	}
+
 	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(old.Variables)), func(name string) bool {
 		_, has := want.Variables[name]
 		return has || slices.Contains(g.unsetEnv, name)
@@ -152,10 +168,12 @@ func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
 	if err := a.confirmRepository(ctx, c, old.Repository, want); err != nil {
 		return err
 	}
+
 	now, err := c.PutRepository(ctx, want)
 	if err != nil {
 		return err
 	}
+
 	st.Info("The project %s follows %s.", project, repositoryText(now.Repository))
 	if now.HostKey != "" && now.HostKey != old.HostKey && want.HostKey == "" {
 		st.Info("The server's host key is %s, and no other will be accepted.", now.HostKey)
@@ -188,9 +206,10 @@ func (a *applyCmd) confirmRepository(ctx context.Context, c *client.Client, old,
 			conflict = fmt.Sprintf("the project %s has apps that aren't in the repository: %s", want.Project, strings.Join(gone, ", "))
 		}
 	}
-	if conflict == "" || a.st.CanPrompt() && a.st.Confirm("Now "+conflict+". Go on, and remove the apps that the new files don't have?") {
+	if conflict == "" || (a.st.CanPrompt() && a.st.Confirm("Now "+conflict+". Go on, and remove the apps that the new files don't have?")) {
 		return nil
 	}
+
 	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(conflict),
 		Hint: "choose another project with --project, or use --force to go on and remove the apps that the new files don't have"}
 }
@@ -225,6 +244,7 @@ func (a *applyCmd) planRepository(ctx context.Context, c *client.Client, r app.R
 	if err != nil {
 		return err
 	}
+
 	var failed error
 	if plan.Error != "" {
 		failed = cmdutil.Fail(cmdutil.ExitCommand, errors.New(plan.Error))
@@ -232,9 +252,11 @@ func (a *applyCmd) planRepository(ctx context.Context, c *client.Client, r app.R
 	if *a.out != cmdutil.AsTable {
 		return cmp.Or(a.out.Encode(a.st.Out, plan), failed)
 	}
+
 	for _, w := range plan.Warnings {
 		a.st.Warn("%s", w)
 	}
+
 	for _, s := range plan.Steps {
 		step := apply.Step{App: s.App, Action: apply.Action(s.Action), Changes: s.Changes}
 		if step.Action == apply.Create && !a.st.Quiet { // the plan has no number of instances

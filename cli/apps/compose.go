@@ -48,6 +48,7 @@ command, -f means --file, and -p or --project-name means --project.`,
 		},
 		Args: cobra.ArbitraryArgs,
 	}
+
 	fl := cmd.PersistentFlags()
 	fl.StringArrayVar(&c.files.ComposeFiles, "file", nil, "Compose `FILE`, or - for standard input; later ones override earlier ones")
 	fl.StringArrayVar(&c.files.Profiles, "profile", nil, "also use the services in profile `NAME`; may be repeated")
@@ -103,6 +104,7 @@ func (c *composeCmd) applyOptions(sub *cobra.Command) {
 		if _, knows := cmd.Annotations[knowsDryRun]; knows || !c.dryRun {
 			return run(cmd, args)
 		}
+
 		p, _, err := c.open(cmd.Context())
 		if err == nil {
 			c.st.Info("Dry run: '%s' would act on the project %s. Nothing was changed.", cmd.Name(), p.Name)
@@ -119,6 +121,7 @@ func (c *composeCmd) chooseOutput(cmd *cobra.Command) error {
 		}
 		return cmp.Or(os.Getenv("COMPOSE_"+strings.ToUpper(name)), value)
 	}
+
 	switch ansi := option("ansi", c.ansi); ansi {
 	case "never", "always":
 		c.st.Out.SetColor(ansi == "always")
@@ -128,6 +131,7 @@ func (c *composeCmd) chooseOutput(cmd *cobra.Command) error {
 	default:
 		return cmdutil.UsageError(cmd, "--ansi %s: use never, always or auto", ansi)
 	}
+
 	switch progress := option("progress", c.progress); progress {
 	case "quiet", "none":
 		c.st.NoInfo = true
@@ -153,13 +157,17 @@ func ComposeArgs(args []string) []string {
 	if at < 0 || slices.ContainsFunc(args[:at], func(a string) bool { return !strings.HasPrefix(a, "-") }) {
 		return args
 	}
+
 	long := map[string]string{"-f": "--file", "-p": "--project", "--project-name": "--project", "--workdir": "--project-directory"}
 	args = slices.Clone(args)
 	for i := at + 1; i < len(args) && strings.HasPrefix(args[i], "-"); i++ {
 		name, value, joined := strings.Cut(args[i], "=")
 		if len(name) > 2 && long[name[:2]] != "" { // as in -fprod.yaml
-			name, value, joined = name[:2], args[i][2:], true
+			name = name[:2]
+			value = args[i][2:]
+			joined = true
 		}
+
 		switch name {
 		case "-v", "--version":
 			args[i] = "version"
@@ -168,7 +176,8 @@ func ComposeArgs(args []string) []string {
 			args[i] = "--ansi=never"
 			continue
 		case "-f", "-p", "--project-name", "--workdir":
-			if args[i] = long[name]; joined {
+			args[i] = long[name]
+			if joined {
 				args[i] = fmt.Sprintf("%s=%s", long[name], value)
 			}
 		case "--file", "--project", "--profile", "--env-file", "--project-directory", "--directories", "--ansi", "--progress", "--parallel",
@@ -176,10 +185,12 @@ func ComposeArgs(args []string) []string {
 		default:
 			continue
 		}
+
 		if !joined {
 			i++ // its value
 		}
 	}
+
 	return args
 }
 

@@ -43,23 +43,28 @@ service also has tty, Ctrl-P and then Ctrl-Q disconnect and leave it running.`,
 		Example: c.st.Program + " compose attach web\n" + c.st.Program + " compose attach --sig-proxy=false --no-stdin worker",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
+
 	number := numberFlag(cmd)
 	noInput := cmd.Flags().Bool("no-stdin", false, "don't pass standard input on")
 	cmd.Flags().BoolVar(&a.signals, "sig-proxy", true, "pass signals on; with --sig-proxy=false, Ctrl-C only disconnects")
 	cmd.Flags().StringVar(&a.keys, "detach-keys", defaultDetachKeys, "the `KEYS` that disconnect from a terminal")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		p, e, err := c.open(cmd.Context())
 		if err != nil {
 			return err
 		}
+
 		in, err := e.RunningContainer(cmd.Context(), p, args[0], *number)
 		if err != nil {
 			return err
 		}
+
 		a.tty, a.input = in.App.TTY, in.App.StdinOpen && !*noInput
 		if a.tty && a.input && !readsTerminal(c.st) {
 			return fmt.Errorf("%w: use --no-stdin", errNoTerminal)
 		}
+
 		a.signals = a.signals && !a.tty
 		if err = a.run(cmd.Context(), c.st, targetOf(e, in.Instance)); errors.Is(err, errDetached) {
 			return nil
@@ -75,12 +80,15 @@ func (a attachment) run(ctx context.Context, st *cmdutil.Streams, in execTarget)
 	if err != nil {
 		return err
 	}
-	r, received := sessions.Request{Kind: sessions.KindAttach, TTY: a.tty}, make(chan os.Signal, 16)
+
+	r := sessions.Request{Kind: sessions.KindAttach, TTY: a.tty}
+	received := make(chan os.Signal, 16)
 	if a.signals {
 		signal.Notify(received)
 		defer signal.Stop(received)
 		ctx = context.WithoutCancel(ctx)
 	}
+
 	if a.tty && a.input {
 		restore, err := makeRaw(st, &r)
 		if err != nil {
@@ -88,17 +96,21 @@ func (a attachment) run(ctx context.Context, st *cmdutil.Streams, in execTarget)
 		}
 		defer restore()
 	}
+
 	ctx, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
+
 	l, err := in.open(ctx, r)
 	if err != nil {
 		return fmt.Errorf("attach to %s: %w", in, err)
 	}
 	defer l.Abort()
 	defer context.AfterFunc(ctx, l.Abort)()
+
 	if a.tty {
 		go syncTerminalSize(st, l, r.Size, ctx.Done())
 	}
+
 	if a.tty && a.input {
 		go func() {
 			if copyUntil(linkWriter{l, sessions.ChanStdin}, st.In, keys) {
@@ -108,8 +120,10 @@ func (a attachment) run(ctx context.Context, st *cmdutil.Streams, in execTarget)
 	} else if a.input {
 		go sendInput(st, l)
 	}
+
 	go forwardSignals(ctx, l, received, leave)
-	if err = printOutput(st, in, l); ctx.Err() != nil {
+	err = printOutput(st, in, l)
+	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return err
@@ -130,7 +144,8 @@ func forwardSignals(ctx context.Context, l sessions.Conn, received <-chan os.Sig
 				go sessions.SendControl(l, sessions.Control{Signal: name}) // it may have to wait behind input that nobody reads
 			}
 			if s == os.Interrupt {
-				if interrupts++; interrupts == maxInterrupts {
+				interrupts++
+				if interrupts == maxInterrupts {
 					leave(errors.New("the process ignores Ctrl-C, and keeps running"))
 				}
 			}
@@ -150,6 +165,7 @@ func parseDetachKeys(text string) (keys []byte, err error) {
 			return nil, fmt.Errorf("invalid detach keys %q: use keys such as %s", text, defaultDetachKeys)
 		}
 	}
+
 	return keys, nil
 }
 

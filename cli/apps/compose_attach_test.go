@@ -23,6 +23,7 @@ func FuzzCopyUntil(f *testing.F) {
 		if keys == "" {
 			return
 		}
+
 		want, _, found := strings.Cut(typed, keys)
 		for _, r := range []io.Reader{strings.NewReader(typed), iotest.OneByteReader(strings.NewReader(typed))} {
 			var got bytes.Buffer

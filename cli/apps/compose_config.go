@@ -35,6 +35,7 @@ Lattice would refuse; 'compose up --dry-run' does.`,
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	fl := cmd.Flags()
 	format := fl.String("format", "", "`FORMAT`: yaml or json")
 	output := fl.StringP("output", "o", "", "write to `FILE` instead of standard output")
@@ -50,12 +51,17 @@ Lattice would refuse; 'compose up --dry-run' does.`,
 	for _, list := range configLists {
 		fl.Bool(list[0], false, "print "+list[1])
 	}
+
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
-		o.Services, o.AllResources, o.NoInterpolate = services, c.allResources, o.NoInterpolate || *variables
+		o.Services = services
+		o.NoInterpolate = o.NoInterpolate || *variables
+		o.AllResources = c.allResources
+
 		config, err := apply.LoadConfig(cmd.Context(), c.source(), o)
 		if err != nil {
 			return err
 		}
+
 		for _, w := range config.Warnings {
 			c.st.Warn("%s", w)
 		}
@@ -64,6 +70,7 @@ Lattice would refuse; 'compose up --dry-run' does.`,
 				return c.printLines(config.List(list[0]), nil)
 			}
 		}
+
 		switch {
 		case *hash == "*":
 			return c.printLines(config.Hashes(nil))
@@ -80,6 +87,7 @@ Lattice would refuse; 'compose up --dry-run' does.`,
 				return err
 			}
 		}
+
 		text, err := config.Marshal(cmp.Or(*format, "yaml"))
 		switch {
 		case err != nil || c.st.Quiet:
@@ -124,6 +132,7 @@ func (c *composeCmd) version() *cobra.Command {
 		Args:        cmdutil.RangeArgs(0, 0, ""),
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	format := cmd.Flags().StringP("format", "f", "pretty", "`FORMAT`: pretty or json")
 	short := cmd.Flags().Bool("short", false, "print only Docker Compose's version number")
 	cmd.RunE = func(*cobra.Command, []string) error {
@@ -155,5 +164,6 @@ func (c *composeCmd) unavailable() (all []*cobra.Command) {
 			},
 		})
 	}
+
 	return all
 }

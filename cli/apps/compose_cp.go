@@ -37,6 +37,7 @@ Files that are copied to a container keep their numeric owners.`,
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 	}
+
 	k.number = numberFlag(cmd)
 	cmd.Flags().BoolVar(&k.all, "all", false, "include the containers of 'compose run'")
 	cmd.Flags().BoolVarP(&k.archive, "archive", "a", false, "copy to the container as the service's user, who then owns the files")
@@ -51,7 +52,9 @@ func (k *composeCopy) run(cmd *cobra.Command, args []string) error {
 	if away == there {
 		return cmdutil.UsageError(cmd, "either the source or the destination must be in a service, written as SERVICE:PATH")
 	}
-	ctx, service := cmd.Context(), from+to
+
+	ctx := cmd.Context()
+	service := from + to
 	e, containers, err := k.containers(ctx, service)
 	if err != nil {
 		return err
@@ -64,15 +67,19 @@ func (k *composeCopy) run(cmd *cobra.Command, args []string) error {
 	if args[0] == "-" && len(containers) > 1 {
 		return errors.New("standard input can only be copied to one container: choose it with --index")
 	}
+
 	for _, c := range containers {
 		r := sessions.Request{Kind: sessions.KindWrite, Path: fromRoot(toPath), KeepLink: !k.follow}
-		if dropped := c.App.CapDrop; !k.archive {
-			r.User, r.KeepOwners = "0", !slices.Contains(dropped, "ALL") && !slices.Contains(dropped, "CHOWN")
+		dropped := c.App.CapDrop
+		if !k.archive {
+			r.User = "0"
+			r.KeepOwners = !slices.Contains(dropped, "ALL") && !slices.Contains(dropped, "CHOWN")
 		}
 		if err := k.report(c, args, copyTo(ctx, k.st, targetOf(e, c.Instance), args[0], r)); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -82,9 +89,10 @@ func (k *composeCopy) containers(ctx context.Context, service string) (*apply.En
 	if err != nil {
 		return nil, nil, err
 	}
+
 	all, err := e.ServiceContainers(ctx, p, service)
 	all = slices.DeleteFunc(all, func(c apply.ServiceContainer) bool {
-		return c.App.Origin.OneOff && (!k.all || *k.number != 0) || *k.number != 0 && c.Instance.Index != *k.number-1
+		return (c.App.Origin.OneOff && (!k.all || *k.number != 0)) || (*k.number != 0 && c.Instance.Index != *k.number-1)
 	})
 	if err == nil && len(all) == 0 {
 		err = fmt.Errorf("no container found for service %q", service)

@@ -25,6 +25,7 @@ volume that another service still has.`,
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	cmd.Flags().BoolVarP(&o.Volumes, "volumes", "v", false,
 		"also delete their anonymous volumes and those that the files declare for them, with all data")
 	cmd.Flags().BoolVar(&o.Orphans, "remove-orphans", false, "also remove services that are in none of the files, and the containers of 'run'")
@@ -32,15 +33,21 @@ volume that another service still has.`,
 	timeout := stopTimeoutFlag(cmd)
 	cmd.Flags().BoolVar(&o.Volumes, "volume", false, "the same as --volumes")
 	cmd.Flags().Lookup("volume").Hidden = true
+
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		if *rmi != "" && *rmi != "local" && *rmi != "all" {
 			return cmdutil.UsageError(cmd, "invalid value for --rmi: %q: use local or all", *rmi)
 		}
+
 		p, e, err := c.open(cmd.Context(), services...)
 		if err != nil {
 			return err
 		}
-		o.Services, o.Timeout, o.Preview = services, timeout(), c.dryRun
+
+		o.Services = services
+		o.Timeout = timeout()
+		o.Preview = c.dryRun
+
 		if !cmd.Flags().Changed("remove-orphans") {
 			env := c.source().Env
 			if p.Files != nil {
@@ -48,6 +55,7 @@ volume that another service still has.`,
 			}
 			o.Orphans = compose.IsTrue(env["COMPOSE_REMOVE_ORPHANS"])
 		}
+
 		if err := e.Down(cmd.Context(), p, o); err != nil || *rmi == "" || c.dryRun {
 			return err
 		}

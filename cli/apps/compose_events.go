@@ -22,6 +22,7 @@ func (c *composeCmd) events() *cobra.Command {
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	asJSON := cmd.Flags().Bool("json", false, "print a JSON object for each event")
 	period := periodFlags(cmd, "events")
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {
@@ -29,10 +30,12 @@ func (c *composeCmd) events() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		p, e, err := c.open(cmd.Context(), only...)
 		if err != nil {
 			return err
 		}
+
 		return e.Events(cmd.Context(), p, only, since, until, func(ev apply.ContainerEvent) error {
 			if *asJSON {
 				return json.NewEncoder(c.st.Out).Encode(ev)

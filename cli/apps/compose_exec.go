@@ -32,10 +32,13 @@ func (c *composeCmd) exec() *cobra.Command {
 		Args:                  cmdutil.RangeArgs(2, -1, "SERVICE and a command"),
 		DisableFlagsInUseLine: true,
 	}
-	streams, number := registerStreamFlags(cmd), numberFlag(cmd)
+
+	streams := registerStreamFlags(cmd)
+	number := numberFlag(cmd)
 	execFlags(cmd, &r)
 	cmd.Flags().BoolVarP(&r.Detach, "detach", "d", false, "run the command in the background, and discard its output")
 	cmd.Flags().BoolVar(&privileged, "privileged", false, "no effect; a command has the capabilities of its service")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		p, e, err := c.open(cmd.Context())
 		if err != nil {
@@ -44,14 +47,19 @@ func (c *composeCmd) exec() *cobra.Command {
 		if r.TTY, err = streams.wantsTTY(cmd, c.st); err != nil && !r.Detach {
 			return err
 		}
-		r.Command, r.Env, r.TTY = args[1:], withValues(r.Env, p), r.TTY && !r.Detach
+
+		r.Command = args[1:]
+		r.Env = withValues(r.Env, p)
+		r.TTY = r.TTY && !r.Detach
 		if err := r.Validate(); err != nil {
 			return cmdutil.UsageError(cmd, "%w", err)
 		}
+
 		in, err := e.RunningContainer(cmd.Context(), p, args[0], *number)
 		if err != nil {
 			return err
 		}
+
 		r.Term = terminalType(in.App.Env, r.Env)
 		if privileged && !in.App.Privileged {
 			c.st.Warn("--privileged is ignored: a command has the capabilities of its service, which cap_add extends")
@@ -96,6 +104,7 @@ func withValues(env []string, p apply.ComposeProject) (all []string) {
 			all = append(all, v+"="+value)
 		}
 	}
+
 	return all
 }
 
@@ -113,7 +122,8 @@ type streamFlags struct{ noTTY, interactive bool }
 
 // registerStreamFlags adds them to a command of which all that follows SERVICE is the process's command.
 func registerStreamFlags(cmd *cobra.Command) *streamFlags {
-	f, fl := &streamFlags{}, cmd.Flags()
+	f := &streamFlags{}
+	fl := cmd.Flags()
 	fl.BoolVarP(&f.noTTY, "no-tty", "T", false, "don't allocate a terminal, even if standard input and output are one")
 	fl.BoolP("tty", "t", true, "allocate a terminal if standard input and output are one")
 	fl.BoolVarP(&f.interactive, "interactive", "i", true, "pass standard input on; --interactive=false turns that off")
@@ -165,10 +175,12 @@ func (c *composeCmd) top() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			rows, err := e.Top(cmd.Context(), p, services)
 			if len(rows) == 0 {
 				return err
 			}
+
 			table := tabwriter.NewWriter(c.st.Out, 4, 1, 2, ' ', 0)
 			fmt.Fprintln(table, "SERVICE\t#\tUID\tPID\tPPID\tC\tSTIME\tTTY\tTIME\tCMD")
 			for _, row := range rows {

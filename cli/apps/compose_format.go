@@ -47,28 +47,36 @@ func writeRows[T any](st *cmdutil.Streams, format, columns string, rows []T) err
 	text, isTable := strings.CutPrefix(format, "table")
 	switch text = strings.TrimLeft(text, " "); {
 	case text == "":
-		text, isTable = columns, true
+		text = columns
+		isTable = true
 	case format == "json":
 		text = "{{json .}}"
 	}
+
 	t, err := template.New("--format").Funcs(templateFuncs).Parse(strings.NewReplacer(`\t`, "\t", `\n`, "\n").Replace(text) + "\n")
 	if err != nil {
 		return cmdutil.Fail(cmdutil.ExitSyntax, err)
 	}
+
 	var all bytes.Buffer
 	if isTable && t.Execute(&all, headingsOf[T]()) != nil { // such as a range over a column
 		all.Reset()
 	}
+
 	for _, row := range rows {
 		if err := t.Execute(&all, row); err != nil {
 			return cmdutil.Fail(cmdutil.ExitSyntax, err)
 		}
 	}
-	w, flush := io.Writer(st.Out), func() error { return nil }
+
+	w := io.Writer(st.Out)
+	flush := func() error { return nil }
 	if isTable {
 		table := tabwriter.NewWriter(st.Out, 10, 1, 3, ' ', 0)
-		w, flush = table, table.Flush
+		w = table
+		flush = table.Flush
 	}
+
 	for line := range strings.Lines(all.String()) {
 		fmt.Fprintln(w, st.Out.Sanitize(strings.TrimSuffix(line, "\n")))
 	}
@@ -88,7 +96,8 @@ var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
 func headingsOf[T any]() headings {
 	all := headings{}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[T]()) {
-		if all[f.Name] = f.Tag.Get("header"); all[f.Name] == "" {
+		all[f.Name] = f.Tag.Get("header")
+		if all[f.Name] == "" {
 			all[f.Name] = strings.ToUpper(wordBoundary.ReplaceAllString(f.Name, "$1 $2"))
 		}
 	}

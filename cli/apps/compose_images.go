@@ -44,6 +44,7 @@ images until the next 'up'.`,
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	fl := cmd.Flags()
 	fl.StringArrayVar(&args, "build-arg", nil, "set a build argument: `NAME=VALUE`, or NAME for the variable's value; may be repeated")
 	fl.BoolVar(&o.NoCache, "no-cache", false, "don't use the build cache")
@@ -52,15 +53,22 @@ images until the next 'up'.`,
 	fl.BoolVar(&o.Dependencies, "with-dependencies", false, "also build the services that they depend on")
 	fl.BoolVarP(&o.Quiet, "quiet", "q", false, "don't show the output of the builds")
 	checkOthers := otherBuildFlags(c.st, cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		if err := checkOthers(); err != nil {
 			return err
 		}
+
 		p, e, err := c.openFiles(cmd.Context(), services)
 		if err != nil {
 			return err
 		}
-		o.Services, o.DryRun, o.Quiet, o.Args = services, c.dryRun, o.Quiet || c.st.Quiet, map[string]string{}
+
+		o.Services = services
+		o.DryRun = c.dryRun
+		o.Quiet = o.Quiet || c.st.Quiet
+		o.Args = map[string]string{}
+
 		for _, arg := range args {
 			name, value, has := strings.Cut(arg, "=")
 			if !has {
@@ -70,6 +78,7 @@ images until the next 'up'.`,
 				o.Args[name] = value
 			}
 		}
+
 		e.Progress = cmdutil.Progress{Streams: c.st, TaskStdout: true}
 		return e.BuildServices(cmd.Context(), p, o)
 	}
@@ -90,6 +99,7 @@ func otherBuildFlags(st *cmdutil.Streams, cmd *cobra.Command) (check func() erro
 		fl.Bool(name, false, "no effect")
 		fl.Lookup(name).Hidden = true
 	}
+
 	return func() error {
 		for _, name := range []string{"builder", "memory", "provenance", "sbom", "ssh", "check", "print"} {
 			switch f := fl.Lookup(name); {
@@ -115,6 +125,7 @@ it pulls again, and running services get them with the next 'up'.`,
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	fl := cmd.Flags()
 	fl.BoolVar(&o.IgnoreBuildable, "ignore-buildable", false, "skip the images that can be built")
 	fl.BoolVar(&o.IgnoreFailures, "ignore-pull-failures", false, "succeed even if some images can't be pulled")
@@ -125,12 +136,14 @@ it pulls again, and running services get them with the next 'up'.`,
 		fl.Bool(name, false, "no effect")
 		fl.Lookup(name).Hidden = true
 	}
+
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		p, e, err := c.openFiles(cmd.Context(), services)
 		if err != nil {
 			return err
 		}
-		o.Services, o.DryRun = services, c.dryRun
+		o.Services = services
+		o.DryRun = c.dryRun
 		return e.PullServices(cmd.Context(), p, o)
 	}
 	return cmd
@@ -149,25 +162,31 @@ and can only push to where the project's containers may connect.`,
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	fl := cmd.Flags()
 	fl.BoolVar(&o.IgnoreFailures, "ignore-push-failures", false, "succeed even if some images can't be pushed")
 	fl.BoolVar(&o.Dependencies, "include-deps", false, "also push for the services that they depend on")
 	fl.BoolVarP(&o.Quiet, "quiet", "q", false, "don't show the progress")
 	login.Register(cmd)
 	fl.Lookup("registry-username").Usage = "push as `USER`"
+
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		if err := login.Check(cmd); err != nil {
 			return err
 		}
+
 		p, e, err := c.openFiles(cmd.Context(), services)
 		if err != nil {
 			return err
 		}
+
 		ctx, err := login.WithLogin(cmd.Context(), c.st)
 		if err != nil {
 			return err
 		}
-		o.Services, o.DryRun = services, c.dryRun
+
+		o.Services = services
+		o.DryRun = c.dryRun
 		return e.PushServices(ctx, p, o)
 	}
 	return cmd
@@ -182,6 +201,7 @@ func (c *composeCmd) images() *cobra.Command {
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	format := cmd.Flags().String("format", "table", "print as `FORMAT`: table or json")
 	quiet := cmd.Flags().BoolP("quiet", "q", false, "print only the IDs")
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
@@ -189,6 +209,7 @@ func (c *composeCmd) images() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		all, err := e.ContainerImages(cmd.Context(), p, services)
 		switch {
 		case err != nil:
@@ -205,6 +226,7 @@ func (c *composeCmd) images() *cobra.Command {
 		case *format != "table" && *format != "pretty" && *format != "":
 			return cmdutil.UsageError(cmd, "invalid --format %q: use table or json", *format)
 		}
+
 		return writeImages(c.st, all)
 	}
 	return cmd

@@ -36,6 +36,7 @@ func (c *composeCmd) start() *cobra.Command {
 have no effect: 'up' applies them.`,
 		Example: c.st.Program + " compose start\n" + c.st.Program + " compose start --wait web",
 	}
+
 	wait := cmd.Flags().Bool("wait", false, "return only when the services run, and are healthy if they have a check")
 	seconds := cmd.Flags().Int("wait-timeout", 0, "fail if that, or the wait for a dependency, takes more than `SECONDS`")
 	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
@@ -51,6 +52,7 @@ func (c *composeCmd) restart() *cobra.Command {
 depend on them with 'restart: true'. Changes in the files have no effect: 'up' applies them.`,
 		Example: c.st.Program + " compose restart\n" + c.st.Program + " compose restart --no-deps -t 30 db",
 	}
+
 	noDeps := cmd.Flags().Bool("no-deps", false, "don't restart dependent services")
 	timeout := stopTimeoutFlag(cmd)
 	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
@@ -66,6 +68,7 @@ func (c *composeCmd) stop() *cobra.Command {
 cell, and 'start' starts them again.`,
 		Example: c.st.Program + " compose stop\n" + c.st.Program + " compose stop -t 30 worker",
 	}
+
 	timeout := stopTimeoutFlag(cmd)
 	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
 		return e.StopProject(ctx, p, services, timeout())
@@ -80,6 +83,7 @@ func (c *composeCmd) kill() *cobra.Command {
 their restart policy says.`,
 		Example: c.st.Program + " compose kill\n" + c.st.Program + " compose kill -s SIGHUP proxy",
 	}
+
 	signal := cmd.Flags().StringP("signal", "s", "SIGKILL", "send `SIGNAL`, by its name or number")
 	orphans := cmd.Flags().Bool("remove-orphans", false, "also send it to services that are no longer in the files")
 	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
@@ -124,21 +128,25 @@ func (c *composeCmd) rm() *cobra.Command {
 always kept. Anonymous ones are kept unless --volumes is given, but no new container gets them.`,
 		Example: c.st.Program + " compose rm\n" + c.st.Program + " compose rm -sfv cache",
 	}
+
 	force := cmd.Flags().BoolP("force", "f", false, "don't ask")
 	stop := cmd.Flags().BoolP("stop", "s", false, "stop the services first")
 	volumes := cmd.Flags().BoolP("volumes", "v", false, "also delete their anonymous volumes")
 	cmd.Flags().BoolP("all", "a", false, "no effect")
 	cmd.Flags().Lookup("all").Hidden = true
+
 	return c.onServices(cmd, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
 		if *stop {
 			if err := e.StopProject(ctx, p, services, nil); err != nil {
 				return err
 			}
 		}
+
 		stopped, err := e.Removable(ctx, p, services)
 		if err != nil {
 			return err
 		}
+
 		var names []string
 		for _, s := range stopped {
 			for i := range s.App.Instances {
@@ -149,6 +157,7 @@ always kept. Anonymous ones are kept unless --volumes is given, but no new conta
 			c.st.Info("No stopped containers")
 			return nil
 		}
+
 		fmt.Fprintln(c.st.Out, "Going to remove", strings.Join(names, ", "))
 		if !*force && !c.st.Confirm("Are you sure?") {
 			return nil

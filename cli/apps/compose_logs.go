@@ -28,6 +28,7 @@ func (c *composeCmd) logs() *cobra.Command {
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	fl := cmd.Flags()
 	fl.BoolVarP(&o.Follow, "follow", "f", false, "keep printing new lines until the containers have exited")
 	fl.IntVar(&o.Index, "index", 0, "only the service's container number `N`; the first is 1")
@@ -36,6 +37,7 @@ func (c *composeCmd) logs() *cobra.Command {
 	fl.BoolVar(&style.NoColor, "no-color", false, "print no colours")
 	fl.BoolVar(&style.NoPrefix, "no-log-prefix", false, "don't print which container a line is from")
 	fl.BoolVarP(&style.Timestamps, "timestamps", "t", false, "print when each line was written")
+
 	cmd.RunE = func(cmd *cobra.Command, only []string) (err error) {
 		if o.Lines, err = strconv.Atoi(*lines); err != nil && *lines != "all" {
 			return cmdutil.UsageError(cmd, "--tail %s: write a number, or all", *lines)
@@ -48,18 +50,22 @@ func (c *composeCmd) logs() *cobra.Command {
 		if o.Since, o.Until, err = period(); err != nil {
 			return err
 		}
+
 		p, e, err := c.open(cmd.Context(), only...)
 		if err != nil {
 			return err
 		}
+
 		apps, _, err := e.Services(cmd.Context(), p, only, false)
 		if err != nil {
 			return err
 		}
+
 		apps = slices.DeleteFunc(apps, func(s app.Status) bool {
-			return s.App.Origin.OneOff || len(only) == 0 && p.Files != nil && !p.Files.Attaches(s.App.ServiceName())
+			return s.App.Origin.OneOff || (len(only) == 0 && p.Files != nil && !p.Files.Attaches(s.App.ServiceName()))
 		})
-		o.Line, o.Exited = c.logPrinter(apps, style), c.printExit
+		o.Line = c.logPrinter(apps, style)
+		o.Exited = c.printExit
 		return e.Logs(cmd.Context(), apps, o)
 	}
 	return cmd
@@ -105,21 +111,26 @@ var serviceColors = []cmdutil.Style{cmdutil.Cyan, cmdutil.Yellow, cmdutil.Green,
 // logPrinter returns a function that prints a service's log line as Docker Compose does. The function isn't safe for
 // concurrent use.
 func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(apply.Container, app.LogLine) error {
-	width, colors := 0, map[string]cmdutil.Style{}
+	width := 0
+	colors := map[string]cmdutil.Style{}
 	for i := range services {
 		last := apply.Container{Service: &services[i].App, Instance: app.Instance{Index: max(0, services[i].App.Instances-1)}}
-		if width = max(width, len(last.ShortName())+1); !style.NoColor {
+		width = max(width, len(last.ShortName())+1)
+		if !style.NoColor {
 			colors[services[i].App.Name] = serviceColors[i%len(serviceColors)]
 		}
 	}
+
 	begun := map[string]string{} // by process and stream: the parts of a long line so far
 	return func(in apply.Container, l app.LogLine) error {
 		key := l.GUID + string(l.Stream)
 		text := begun[key] + l.Text
-		if delete(begun, key); l.Partial && len(text) < maxJoinedLine {
+		delete(begun, key)
+		if l.Partial && len(text) < maxJoinedLine {
 			begun[key] = text
 			return nil
 		}
+
 		var line strings.Builder
 		if !style.NoPrefix {
 			line.WriteString(c.st.Out.Paint(colors[l.App], fmt.Sprintf("%-*s | ", width, in.ShortName())))
@@ -127,6 +138,7 @@ func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(appl
 		if style.Timestamps {
 			line.WriteString(l.At.UTC().Format("2006-01-02T15:04:05.000000000Z "))
 		}
+
 		line.WriteString(c.st.Out.Sanitize(text) + "\n")
 		_, err := io.WriteString(c.st.Out, line.String())
 		return err

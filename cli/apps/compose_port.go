@@ -25,6 +25,7 @@ func (c *composeCmd) port() *cobra.Command {
 		Args:        cobra.MinimumNArgs(2),
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	cmd.Flags().StringVar(&protocol, "protocol", "tcp", "`PROTOCOL` of the port: tcp or udp")
 	cmd.Flags().IntVar(&ask.Number, "index", 0, "`NUMBER` of the container, from 1, if the service has several")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -32,13 +33,18 @@ func (c *composeCmd) port() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("invalid port %q: use a number such as 80, and --protocol udp for a UDP port", args[1])
 		}
-		if ask.Service, ask.Port = args[0], int(port); !strings.EqualFold(protocol, "tcp") {
+
+		ask.Service = args[0]
+		ask.Port = int(port)
+		if !strings.EqualFold(protocol, "tcp") {
 			ask.Protocol = app.Transport(strings.ToLower(protocol))
 		}
+
 		p, e, err := c.open(cmd.Context())
 		if err != nil {
 			return err
 		}
+
 		found, err := e.PublishedPort(cmd.Context(), p, ask)
 		if err == nil {
 			fmt.Fprintf(c.st.Out, "%v:%d\n", cmp.Or(found.Address, netip.IPv4Unspecified()), found.External)

@@ -30,6 +30,7 @@ func (c *composeCmd) ps() *cobra.Command {
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	fl := cmd.Flags()
 	all := fl.BoolP("all", "a", false, "also list stopped containers, and one-off containers from 'run'")
 	filter := fl.String("filter", "", "only containers that meet a `CONDITION`: status=STATE")
@@ -37,18 +38,22 @@ func (c *composeCmd) ps() *cobra.Command {
 	whole := fl.Bool("no-trunc", false, "don't shorten IDs and commands")
 	orphans := fl.Bool("orphans", true, "also list services that aren't in the files")
 	names := fl.Bool("services", false, "print only the names of their services")
-	format, former := templateFlag(cmd), cmdutil.FormatFlag(cmd)
+	format := templateFlag(cmd)
+	former := cmdutil.FormatFlag(cmd)
 	fl.MarkHidden("output") // older scripts use it
+
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {
 		if state, ok := strings.CutPrefix(*filter, "status="); ok {
 			*states = append(*states, state)
 		} else if *filter != "" {
 			return cmdutil.UsageError(cmd, "--filter %s: write status=STATE", *filter)
 		}
+
 		p, e, err := c.open(cmd.Context(), only...)
 		if err != nil {
 			return err
 		}
+
 		if *former != cmdutil.AsTable {
 			apps, tasks, err := e.Services(cmd.Context(), p, only, true)
 			if err != nil {
@@ -56,30 +61,36 @@ func (c *composeCmd) ps() *cobra.Command {
 			}
 			return former.Encode(c.st.Out, map[string]any{"apps": hideAllEnv(apps), "tasks": append([]app.Task{}, tasks...)})
 		}
+
 		apps, _, err := e.Services(cmd.Context(), p, nil, true)
 		if err != nil {
 			return err
 		}
+
 		urls := map[string]string{}
 		for _, s := range apps {
 			urls[s.App.Name] = cmp.Or(s.URLs...)
 		}
+
 		var rows []containerRow
 		var ids, services []string
 		for _, in := range apply.Containers(apps) {
 			service := in.Service.ServiceName() // which a container of 'run' has, too
-			if len(only) > 0 && !slices.Contains(only, service) || !*orphans && !p.Has(p.AppName(service)) {
+			if (len(only) > 0 && !slices.Contains(only, service)) || (!*orphans && !p.Has(p.AppName(service))) {
 				continue
 			}
-			if len(*states) > 0 && !slices.Contains(*states, in.ContainerState()) ||
-				len(*states) == 0 && !*all && (!in.IsUp() || in.Service.Origin.OneOff) {
+			if (len(*states) > 0 && !slices.Contains(*states, in.ContainerState())) ||
+				(len(*states) == 0 && !*all && (!in.IsUp() || in.Service.Origin.OneOff)) {
 				continue
 			}
-			rows, ids = append(rows, newContainerRow(in, urls[in.App], *whole)), append(ids, in.ContainerID())
+
+			rows = append(rows, newContainerRow(in, urls[in.App], *whole))
+			ids = append(ids, in.ContainerID())
 			if !slices.Contains(services, service) {
 				services = append(services, service)
 			}
 		}
+
 		switch {
 		case c.st.Quiet:
 			return c.printLines(ids, nil)
@@ -125,33 +136,43 @@ type publisher struct {
 }
 
 func newContainerRow(in apply.Container, url string, whole bool) containerRow {
-	a, now, created := in.Service, time.Now(), cmp.Or(in.CreatedAt, in.Since)
+	a := in.Service
+	now := time.Now()
+	created := cmp.Or(in.CreatedAt, in.Since)
 	r := containerRow{
 		Cell: in.Cell, URL: url, ID: shortID(in.ContainerID(), whole), Name: in.Name(), Names: in.Name(), Image: a.ComposeImage(),
 		Project: app.ProjectOf(a.Name), Service: a.ServiceName(), State: in.ContainerState(), Status: in.StatusText(now),
 		ExitCode: in.ExitCode(), CreatedAt: created.Local().Truncate(time.Second).String(), Size: units.HumanSize(float64(in.DiskBytes)),
 		RunningFor: units.HumanDuration(now.Sub(created)) + " ago", Publishers: []publisher{}, labels: containerLabels(in),
 	}
+
 	command := []rune(cmp.Or(in.Command, strings.Join(slices.Concat(a.Command, a.Args), " ")))
 	if len(command) > 20 && !whole {
 		command = append(command[:19], '…')
 	}
 	r.Command = strconv.Quote(string(command))
 	if in.IsUp() {
-		r.Health, r.Publishers = string(in.Health), publishers(a, in.Index)
+		r.Health = string(in.Health)
+		r.Publishers = publishers(a, in.Index)
 		r.Ports = portsText(r.Publishers)
 	}
+
 	var labels, mounts []string
 	for _, name := range slices.Sorted(maps.Keys(r.labels)) {
 		labels = append(labels, name+"="+r.labels[name])
 	}
+
 	local := 0
 	for _, v := range a.Volumes {
-		if mounts = append(mounts, cmp.Or(v.ComposeName, v.Source)); v.IsNamed() {
+		mounts = append(mounts, cmp.Or(v.ComposeName, v.Source))
+		if v.IsNamed() {
 			local++
 		}
 	}
-	r.Labels, r.Mounts, r.LocalVolumes = strings.Join(labels, ","), strings.Join(mounts, ","), strconv.Itoa(local)
+
+	r.Labels = strings.Join(labels, ",")
+	r.Mounts = strings.Join(mounts, ",")
+	r.LocalVolumes = strconv.Itoa(local)
 	r.Networks = cmp.Or(strings.Join(a.Networks, ","), r.Project+"_default")
 	return r
 }
@@ -173,7 +194,8 @@ func containerLabels(in apply.Container) map[string]string {
 		"com.docker.compose.container-number": strconv.Itoa(in.Index + 1), "com.docker.compose.oneoff": "False",
 		"com.docker.compose.project.config_files": strings.Join(a.Origin.Files, ","), "com.docker.compose.project.working_dir": dir,
 	}
-	if maps.Copy(labels, a.Origin.Labels); a.Origin.OneOff {
+	maps.Copy(labels, a.Origin.Labels)
+	if a.Origin.OneOff {
 		labels["com.docker.compose.oneoff"] = "True"
 	}
 	return labels
@@ -186,6 +208,7 @@ func publishers(a *app.App, index int) []publisher {
 		address := cmp.Or(p.Address, netip.IPv4Unspecified())
 		all = append(all, publisher{address.String(), p.Port, p.External, strings.ToLower(p.Protocol.String())})
 	}
+
 	for _, port := range a.Ports {
 		if !slices.ContainsFunc(all, func(p publisher) bool { return p.TargetPort == port && p.Protocol == "tcp" }) {
 			all = append(all, publisher{TargetPort: port, Protocol: "tcp"})
@@ -198,25 +221,31 @@ func publishers(a *app.App, index int) []publisher {
 func portsText(ports []publisher) string {
 	var texts []string
 	for len(ports) > 0 {
-		first, n := ports[0], 1
+		first := ports[0]
+		n := 1
 		for n < len(ports) && ports[n] == (publisher{first.URL, first.TargetPort + n, min(first.PublishedPort, 1) * (first.PublishedPort + n),
 			first.Protocol}) {
 			n++
 		}
+
 		span := func(from int) string {
 			if n == 1 {
 				return strconv.Itoa(from)
 			}
 			return fmt.Sprintf("%d-%d", from, from+n-1)
 		}
+
 		text := span(first.TargetPort) + "/" + first.Protocol
 		if host := first.URL; strings.Contains(host, ":") {
 			text = fmt.Sprintf("[%s]:%s->%s", host, span(first.PublishedPort), text)
 		} else if host != "" {
 			text = fmt.Sprintf("%s:%s->%s", host, span(first.PublishedPort), text)
 		}
-		texts, ports = append(texts, text), ports[n:]
+
+		texts = append(texts, text)
+		ports = ports[n:]
 	}
+
 	return strings.Join(texts, ", ")
 }
 
@@ -229,6 +258,7 @@ func (c *composeCmd) ls() *cobra.Command {
 		Args:        cmdutil.RangeArgs(0, 0, ""),
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	all := cmd.Flags().BoolP("all", "a", false, "also list stopped projects")
 	filters := cmd.Flags().StringArray("filter", nil, "only projects that meet a `CONDITION`: name=REGEXP; may be repeated")
 	format := cmd.Flags().String("format", "table", "`FORMAT`: table or json")
@@ -236,22 +266,27 @@ func (c *composeCmd) ls() *cobra.Command {
 		var patterns []string
 		for _, filter := range *filters {
 			pattern, ok := strings.CutPrefix(filter, "name=")
-			if patterns = append(patterns, "(?:"+pattern+")"); !ok {
+			patterns = append(patterns, "(?:"+pattern+")")
+			if !ok {
 				return cmdutil.UsageError(cmd, "--filter %s: write name=REGEXP", filter)
 			}
 		}
+
 		wanted, err := regexp.Compile(strings.Join(patterns, "|"))
 		if err != nil {
 			return cmdutil.UsageError(cmd, "--filter: %w", err)
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		apps, err := b.Apps(cmd.Context())
 		if err != nil {
 			return fmt.Errorf("list the services: %w", err)
 		}
+
 		unwanted := func(p apply.ProjectSummary) bool { return !wanted.MatchString(p.Name) }
 		projects := slices.DeleteFunc(apply.SummarizeProjects(apps, *all), unwanted)
 		switch {
@@ -282,16 +317,19 @@ func (c *composeCmd) volumes() *cobra.Command {
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	format := templateFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {
 		p, e, err := c.open(cmd.Context(), only...)
 		if err != nil {
 			return err
 		}
+
 		volumes, err := e.Volumes(cmd.Context(), p, only)
 		if err != nil {
 			return err
 		}
+
 		var rows []volumeRow
 		for _, v := range volumes {
 			rows = append(rows, volumeRow{
@@ -300,6 +338,7 @@ func (c *composeCmd) volumes() *cobra.Command {
 				Name:   v.ComposeName, Scope: "local", Size: units.HumanSize(float64(v.Bytes)), Status: "N/A",
 			})
 		}
+
 		if c.st.Quiet {
 			*format = "{{.Name}}"
 		}

@@ -40,8 +40,10 @@ container when it has ended.`,
 		Annotations:           map[string]string{knowsDryRun: ""},
 		RunE:                  r.run,
 	}
+
 	r.streams = registerStreamFlags(cmd)
-	fl, o := cmd.Flags(), &r.override
+	fl := cmd.Flags()
+	o := &r.override
 	fl.BoolVarP(&r.detach, "detach", "d", false, "run it in the background, and print the container's ID")
 	fl.BoolVar(&r.oneOff.AutoRemove, "rm", false, "remove the container and its anonymous volumes when it has ended")
 	fl.StringVar(&r.oneOff.Name, "name", "", "call the container `NAME`")
@@ -68,11 +70,16 @@ func (r *composeRun) run(cmd *cobra.Command, args []string) (err error) {
 	if err := r.completeOverride(cmd, args); err != nil {
 		return err
 	}
-	r.files.Override, r.options.DepsOnly, r.oneOff.Attached = &r.override, true, !r.detach
+
+	r.files.Override = &r.override
+	r.options.DepsOnly = true
+	r.oneOff.Attached = !r.detach
+
 	e, d, err := r.prepare(cmd, args[:1])
 	if err != nil {
 		return err
 	}
+
 	ctx := cmd.Context()
 	in, err := e.RunOneOff(ctx, d, r.oneOff)
 	if err != nil || r.dryRun {
@@ -82,6 +89,7 @@ func (r *composeRun) run(cmd *cobra.Command, args []string) (err error) {
 		fmt.Fprintln(r.st.Out, cmp.Or(in.ContainerID(), in.App))
 		return nil
 	}
+
 	a := attachment{tty: r.override.TTY, input: r.override.StdinOpen, signals: true, keys: defaultDetachKeys}
 	err = a.run(ctx, r.st, targetOf(e, in))
 	if _, exited := errors.AsType[RemoteExitCode](err); exited || err == nil {
@@ -95,7 +103,8 @@ func (r *composeRun) run(cmd *cobra.Command, args []string) (err error) {
 
 // completeOverride checks the flags, and fills in the fields that no flag sets directly.
 func (r *composeRun) completeOverride(cmd *cobra.Command, args []string) (err error) {
-	o, fl := &r.override, cmd.Flags()
+	o := &r.override
+	fl := cmd.Flags()
 	if err := cmp.Or(cmdutil.MutuallyExclusive(cmd, "service-ports", "publish"), cmdutil.MutuallyExclusive(cmd, "tty", "no-tty")); err != nil {
 		return err
 	}
@@ -105,7 +114,10 @@ func (r *composeRun) completeOverride(cmd *cobra.Command, args []string) (err er
 	if entrypoint := fl.Lookup("entrypoint"); entrypoint.Changed {
 		o.Entrypoint = new(entrypoint.Value.String())
 	}
-	o.Service, o.Command, o.StdinOpen = args[0], args[1:], r.streams.interactive
+
+	o.Service = args[0]
+	o.Command = args[1:]
+	o.StdinOpen = r.streams.interactive
 	if o.TTY, err = r.streams.wantsTTY(cmd, r.st); err == nil {
 		o.BaseDir, err = os.Getwd()
 	}

@@ -37,6 +37,7 @@ func newStatsRow(in apply.Container, cellMB int, whole bool) statsRow {
 	if limit > 0 {
 		percent = 100 * float64(in.MemoryBytes) / limit
 	}
+
 	return statsRow{
 		Container: in.ContainerID(), ID: shortID(in.ContainerID(), whole), Name: in.Name(), CPUPerc: fmt.Sprintf("%.2f%%", in.CPUPercent),
 		MemUsage: units.BytesSize(float64(in.MemoryBytes)) + " / " + units.BytesSize(limit), MemPerc: fmt.Sprintf("%.2f%%", percent),
@@ -54,32 +55,38 @@ func (c *composeCmd) stats() *cobra.Command {
 		Args:        cmdutil.RangeArgs(0, 1, "at most one SERVICE"),
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	all := cmd.Flags().BoolP("all", "a", false, "also list stopped containers")
 	once := cmd.Flags().Bool("no-stream", false, "print the usage once")
 	whole := cmd.Flags().Bool("no-trunc", false, "don't shorten IDs")
 	format := templateFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {
 		ctx := cmd.Context()
 		p, e, err := c.open(ctx, only...)
 		if err != nil {
 			return err
 		}
+
 		memory := map[string]int{}
 		cells, _ := e.Brain.Cells(ctx) // without them, containers without a limit show 0
 		for _, cell := range cells {
 			memory[cell.ID] = cell.Capacity.MemoryMB
 		}
+
 		for {
 			apps, _, err := e.Services(ctx, p, only, true)
 			if err != nil {
 				return err
 			}
+
 			var rows []statsRow
 			for _, in := range apply.Containers(apps) {
 				if *all || in.IsUp() {
 					rows = append(rows, newStatsRow(in, memory[in.Cell], *whole))
 				}
 			}
+
 			if !*once && c.st.Out.TTY {
 				io.WriteString(c.st.Out, "\x1b[H\x1b[2J")
 			}

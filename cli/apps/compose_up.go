@@ -50,6 +50,7 @@ Without --detach, show their output until they have ended, or until Ctrl-C stops
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	u.registerCreateFlags(cmd)
 	u.registerStartFlags(cmd)
 	timeout := stopTimeoutFlag(cmd)
@@ -57,7 +58,9 @@ Without --detach, show their output until they have ended, or until Ctrl-C stops
 		if err := u.checkFlags(cmd); err != nil {
 			return err
 		}
-		u.options.StopTimeout, u.options.WaitTimeout = timeout(), time.Duration(u.waitSeconds)*time.Second
+
+		u.options.StopTimeout = timeout()
+		u.options.WaitTimeout = time.Duration(u.waitSeconds) * time.Second
 		e, d, err := u.prepare(cmd, services)
 		if err != nil {
 			return err
@@ -80,6 +83,7 @@ func (c *composeCmd) create() *cobra.Command {
 		Args:        cobra.ArbitraryArgs,
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	u.registerCreateFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		u.options.NoStart = true
@@ -99,6 +103,7 @@ func (c *composeCmd) scale() *cobra.Command {
 		Args:        cmdutil.RangeArgs(1, -1, "at least one SERVICE=N"),
 		Annotations: map[string]string{knowsDryRun: ""},
 	}
+
 	cmd.Flags().BoolVar(&u.options.NoDeps, "no-deps", false, "don't start the services that they depend on")
 	u.registerLoadFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -115,7 +120,8 @@ func (c *composeCmd) scale() *cobra.Command {
 
 // registerCreateFlags adds the flags that up and create have in common.
 func (u *upCmd) registerCreateFlags(cmd *cobra.Command) {
-	fl, o := cmd.Flags(), &u.options
+	fl := cmd.Flags()
+	o := &u.options
 	fl.BoolVar(&o.ForceRecreate, "force-recreate", false, "replace containers even if nothing has changed")
 	fl.BoolVar(&o.NoRecreate, "no-recreate", false, "keep existing containers even if the files have changed")
 	fl.BoolVar(&o.Prune, "remove-orphans", false, "remove the project's services that are in none of the files; their volumes are kept")
@@ -135,7 +141,9 @@ func (u *upCmd) registerLoadFlags(cmd *cobra.Command) {
 
 // registerStartFlags adds the flags that only up has.
 func (u *upCmd) registerStartFlags(cmd *cobra.Command) {
-	fl, o, a := cmd.Flags(), &u.options, &u.attachment
+	fl := cmd.Flags()
+	o := &u.options
+	a := &u.attachment
 	fl.BoolVarP(&u.detach, "detach", "d", false, "return when the services have started, without showing their output")
 	fl.BoolVar(&o.AwaitHealth, "wait", false, "like --detach, but return when they run, and are healthy if they have a check")
 	fl.IntVar(&u.waitSeconds, "wait-timeout", 0, "fail if that, or the wait for a dependency, takes more than `SECONDS`")
@@ -158,8 +166,9 @@ func (u *upCmd) registerStartFlags(cmd *cobra.Command) {
 
 // checkFlags refuses the combinations that Docker Compose refuses.
 func (u *upCmd) checkFlags(cmd *cobra.Command) error {
-	o, a := u.options, &u.attachment
-	a.AbortOnExit = a.AbortOnExit || a.ExitCodeFrom != "" && !a.AbortOnFailure
+	o := u.options
+	a := &u.attachment
+	a.AbortOnExit = a.AbortOnExit || (a.ExitCodeFrom != "" && !a.AbortOnFailure)
 	switch {
 	case u.waitSeconds < 0:
 		return cmdutil.UsageError(cmd, "--wait-timeout can't be negative")
@@ -175,6 +184,7 @@ func (u *upCmd) checkFlags(cmd *cobra.Command) error {
 	case o.NoRecreate && (o.ForceRecreate || o.RecreateDeps || o.RenewVolumes):
 		return cmdutil.UsageError(cmd, "--no-recreate can't be used with --force-recreate, --always-recreate-deps or --renew-anon-volumes")
 	}
+
 	return nil
 }
 
@@ -192,19 +202,26 @@ func (u *upCmd) upDetached(cmd *cobra.Command, services []string) error {
 // prepare loads the files, and plans the deployment of services.
 func (u *upCmd) prepare(cmd *cobra.Command, services []string) (*apply.Engine, *apply.Deployment, error) {
 	o := u.options
-	o.Services, o.Preview, o.Scale = services, u.dryRun, map[string]int{}
+	o.Services = services
+	o.Preview = u.dryRun
+	o.Scale = map[string]int{}
+
 	for _, text := range u.scales {
 		service, number, _ := strings.Cut(text, "=")
 		n, err := strconv.Atoi(number)
-		if o.Scale[service] = n; err != nil || n < 0 {
+		o.Scale[service] = n
+		if err != nil || n < 0 {
 			return nil, nil, cmdutil.UsageError(cmd, "invalid scale %s: write SERVICE=N", text)
 		}
 	}
-	u.files.Services, u.files.AsCompose = services, true
+
+	u.files.Services = services
+	u.files.AsCompose = true
 	files, err := u.files.load(cmd.Context(), u.st)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if cmd.Name() == "up" && !cmd.Flags().Changed("remove-orphans") {
 		o.Prune = compose.IsTrue(files.Compose.Files.Env["COMPOSE_REMOVE_ORPHANS"])
 	}
@@ -220,11 +237,13 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 	if err != nil {
 		return err
 	}
+
 	var services []app.Status
 	byName := map[string]*app.App{}
 	for _, s := range d.Steps {
 		byName[s.App] = &s.Want
 	}
+
 	var names []string
 	for _, service := range shown {
 		services = append(services, app.Status{App: service})
@@ -232,9 +251,12 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 			names = append(names, apply.Container{Service: &service, Instance: app.Instance{Index: i}}.ShortName())
 		}
 	}
-	if slices.Sort(names); len(names) > 0 && !u.dryRun {
+
+	slices.Sort(names)
+	if len(names) > 0 && !u.dryRun {
 		fmt.Fprintln(u.st.Out, "Attaching to", strings.Join(names, ", "))
 	}
+
 	show := u.logPrinter(services, u.logs)
 	a.Line = func(l app.LogLine) error {
 		return show(apply.Container{Service: byName[l.App], Instance: app.Instance{Index: l.Index}}, l)
@@ -243,14 +265,17 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 	if u.watching {
 		a.Meanwhile = func(ctx context.Context) error { return u.watchFiles(ctx, e, d) }
 	}
+
 	var stop func()
 	a.Kill, stop = secondInterrupt()
 	defer stop()
+
 	hangup := make(chan os.Signal, 1) // a terminal that is closed, or a lost SSH connection, stops nothing
 	if !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(hangup, syscall.SIGHUP)
 	}
 	defer signal.Stop(hangup)
+
 	a.Leave = func() bool { signal.Stop(hangup); return len(hangup) > 0 } // Stop waits for a signal that is being delivered
 	code, err := e.UpAttached(ctx, d, a)
 	if err == nil && code != 0 {
@@ -271,6 +296,7 @@ func secondInterrupt() (second <-chan struct{}, stop func()) {
 	go func() {
 		defer stop()
 		defer signal.Stop(signals)
+
 		var first time.Time
 		for {
 			select {
@@ -294,12 +320,14 @@ func (c *composeCmd) wait() *cobra.Command {
 		Example: c.st.Program + " compose wait tests\n" + c.st.Program + " compose wait --down-project tests",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one SERVICE"),
 	}
+
 	down := cmd.Flags().Bool("down-project", false, "then remove all services of the project; their volumes are kept")
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		p, e, err := c.open(cmd.Context())
 		if err != nil {
 			return err
 		}
+
 		code, err := e.Wait(cmd.Context(), p, services, func(in app.Instance) {
 			fmt.Fprintf(c.st.Out, "container %q exited with status code %d\n", in.ContainerID(), apply.ExitCode(in))
 		})

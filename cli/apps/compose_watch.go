@@ -20,10 +20,12 @@ files that a service has changed as well.`,
 		Example: c.st.Program + " compose watch\n" + c.st.Program + " compose watch --no-up web",
 		Args:    cobra.ArbitraryArgs,
 	}
+
 	noUp := cmd.Flags().Bool("no-up", false, "don't build and start the services first")
 	cmd.Flags().BoolVar(&u.options.Images.QuietBuild, "quiet", false, "don't show the output of builds")
 	cmd.Flags().Bool("prune", true, "no effect; the cluster deletes images that nothing uses any more")
 	u.registerLoadFlags(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		u.options.Images.Build, u.dryRun = true, *noUp
 		e, d, err := u.prepare(cmd, services)

@@ -33,6 +33,7 @@ listed in app files.`,
 		Example: st.Program + " config-files web\n" + st.Program + " config-files web /etc/nginx/nginx.conf",
 		Args:    cmdutil.RangeArgs(1, 2, "APP, and optionally a PATH"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
 		s, err := b.App(ctx, args[0])
@@ -65,16 +66,19 @@ func printConfigFile(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 		if !in {
 			continue
 		}
+
 		content, err := archive.OpenFiles(ctx, apply.Registry(b), f.Digest)
 		if err != nil {
 			return fmt.Errorf("read %s of %s: %w", wanted, a.Name, err)
 		}
 		defer content.Close()
+
 		found, err := printEntries(st.Out, content, path.Join("content", rest))
 		if err != nil || found {
 			return err
 		}
 	}
+
 	return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s has no config file %s", a.Name, wanted))
 }
 
@@ -89,6 +93,7 @@ func printEntries(w io.Writer, stream io.Reader, name string) (found bool, err e
 		if err != nil {
 			return found, err
 		}
+
 		switch entry := path.Clean(h.Name); {
 		case entry == name && h.Typeflag == tar.TypeReg:
 			_, err := io.Copy(w, r)

@@ -15,7 +15,8 @@ import (
 
 func newConnect(st *cmdutil.Streams) *cobra.Command {
 	cmd := connectCommand(st, "to", true)
-	cmd.Use, cmd.Short = "connect APP", "Let an app reach an app in another project"
+	cmd.Use = "connect APP"
+	cmd.Short = "Let an app reach an app in another project"
 	cmd.Long = `Let an app reach an app in another project by its full name,
 		over the private network. Apps in the same project can always reach each other. 'connections' lists the connected apps.`
 	cmd.Example = st.Program + " connect web.shop --to db.reports"
@@ -24,7 +25,8 @@ func newConnect(st *cmdutil.Streams) *cobra.Command {
 
 func newDisconnect(st *cmdutil.Streams) *cobra.Command {
 	cmd := connectCommand(st, "from", false)
-	cmd.Use, cmd.Short = "disconnect APP", "Disconnect an app from an app in another project"
+	cmd.Use = "disconnect APP"
+	cmd.Short = "Disconnect an app from an app in another project"
 	cmd.Long = "Stop an app from reaching an app in another project. Open connections are closed."
 	cmd.Example = st.Program + " disconnect web.shop --from db.reports"
 	return cmd
@@ -38,10 +40,12 @@ func connectCommand(st *cmdutil.Streams, flag string, connect bool) *cobra.Comma
 		if *other == "" {
 			return cmdutil.UsageError(cmd, "%s needs --%s APP", cmd.Name(), flag)
 		}
+
 		_, client := app.SplitName(args[0])
 		if _, project := app.SplitName(*other); project == client {
 			return cmdutil.UsageError(cmd, "%s and %s are both in the project %s, whose apps always reach each other", args[0], *other, client)
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -49,6 +53,7 @@ func connectCommand(st *cmdutil.Streams, flag string, connect bool) *cobra.Comma
 		if _, err := b.SetClient(cmd.Context(), *other, args[0], connect); err != nil {
 			return fmt.Errorf("%s %s: %w", cmd.Name(), args[0], err)
 		}
+
 		if connect {
 			st.Info("%s can connect to %s.", args[0], *other)
 		} else {
@@ -96,6 +101,7 @@ func connectionsOf(apps []app.Status) []connection {
 			}
 			all = append(all, connection{App: strings.TrimSuffix(c, "."+app.DefaultProject), To: to.App.Name, Ports: ports})
 		}
+
 		for _, from := range apps {
 			if _, other := app.SplitName(from.App.Name); other == project {
 				continue
@@ -107,6 +113,7 @@ func connectionsOf(apps []app.Status) []connection {
 			}
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b connection) int { return strings.Compare(a.App+" "+a.To, b.App+" "+b.To) })
 	return all
 }

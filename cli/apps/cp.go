@@ -39,6 +39,7 @@ preserves numeric owners.`,
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 	}
+
 	index := indexFlag(cmd)
 	cmd.Flags().BoolVarP(&archive, "archive", "a", false, "preserve owners and setuid bits")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -47,10 +48,12 @@ preserves numeric owners.`,
 		if away == there {
 			return cmdutil.UsageError(cmd, "either the source or the destination must be in an instance, written as APP:PATH")
 		}
+
 		name := from
 		if there {
 			name = to
 		}
+
 		in, err := findExecTarget(cmd, st.FullName(name), *index)
 		if err != nil {
 			return err
@@ -68,7 +71,7 @@ preserves numeric owners.`,
 func parseRemotePath(text string) (name, path string, ok bool) {
 	name, path, ok = strings.Cut(text, ":")
 	if !ok || name == "" || strings.HasPrefix(name, ".") || strings.HasPrefix(name, "/") || strings.ContainsRune(name, '\\') ||
-		runtime.GOOS == "windows" && len(name) == 1 {
+		(runtime.GOOS == "windows" && len(name) == 1) {
 		return "", "", false
 	}
 	if path == "" {
@@ -89,12 +92,14 @@ func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from string
 			return cmdutil.Fail(cmdutil.ExitFile, err)
 		}
 	}
+
 	l, err := in.open(ctx, r)
 	if err != nil {
 		return fmt.Errorf("copy to %s: %w", in, err)
 	}
 	defer l.Abort()
 	defer context.AfterFunc(ctx, l.Abort)()
+
 	read := make(chan error, 1)
 	go func() {
 		var err error
@@ -106,14 +111,17 @@ func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from string
 		default:
 			err = tarball.Write(linkWriter{l, sessions.ChanStdin}, from, skipWarner(st))
 		}
+
 		if err != nil && !errors.Is(err, errLink) {
 			l.Abort() // a partial file must not look complete
 			read <- err
 			return
 		}
+
 		_ = l.Send(sessions.ChanStdin, nil) // fails only if the session is over
 		read <- nil
 	}()
+
 	err = receiveCopy(st, in, l, io.Discard)
 	select {
 	case readErr := <-read:
@@ -152,9 +160,11 @@ func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from sess
 	}
 	defer l.Abort()
 	defer context.AfterFunc(ctx, l.Abort)()
+
 	if to == "-" {
 		return receiveCopy(st, in, l, st.Out)
 	}
+
 	r, w := io.Pipe()
 	unpacked := make(chan error, 1)
 	go func() {
@@ -162,6 +172,7 @@ func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from sess
 		r.CloseWithError(err)
 		unpacked <- err
 	}()
+
 	err = receiveCopy(st, in, l, w)
 	if err != nil {
 		w.CloseWithError(errLink)
@@ -213,6 +224,7 @@ func copyResult(st *cmdutil.Streams, in execTarget, data []byte, said []string) 
 	if err := json.Unmarshal(data, &e); err != nil {
 		return cmdutil.Fail(exitSession, fmt.Errorf("read the end of the session: %w", err))
 	}
+
 	switch {
 	case e.Reason != "":
 		return &cmdutil.Failure{Code: exitSession, Err: errors.New(e.Reason), Hint: noHint}
@@ -221,6 +233,7 @@ func copyResult(st *cmdutil.Streams, in execTarget, data []byte, said []string) 
 	case e.Code != 0:
 		return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: fmt.Errorf("in %s: the copy failed with exit code %d", in, e.Code), Hint: noHint}
 	}
+
 	for _, line := range said {
 		st.Warn("%s: %s", in, line)
 	}

@@ -24,6 +24,7 @@ func newCreate(st *cmdutil.Streams) *cobra.Command {
 	var files fileFlags
 	var login cmdutil.LoginFlags
 	var imageFile, buildDir, builder string
+
 	cmd := &cobra.Command{
 		Use:     "create APP IMAGE [-- COMMAND ARGS…]",
 		Aliases: []string{"cr"},
@@ -46,6 +47,7 @@ and 'apply'.`,
 		DisableFlagsInUseLine: true,
 		Args:                  createArgs,
 	}
+
 	f.Register(cmd)
 	w.Register(cmd)
 	files.register(cmd)
@@ -53,7 +55,9 @@ and 'apply'.`,
 	cmd.Flags().StringVar(&imageFile, "image-file", "", "push the image in `FILE` and run it")
 	cmd.Flags().StringVar(&buildDir, "build", "", "build the directory `DIR` and run the resulting image")
 	cmd.Flags().StringVar(&builder, "builder", "", "build with the buildpacks in `IMAGE` instead of a Dockerfile")
-	dry, out := dryRunFlag(cmd), cmdutil.FormatFlag(cmd)
+	dry := dryRunFlag(cmd)
+	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := cmp.Or(f.Conflict(cmd), w.Check(cmd), login.Check(cmd), cmdutil.MutuallyExclusive(cmd, "global", "instances"),
 			cmdutil.MutuallyExclusive(cmd, "image-file", "registry-username"), cmdutil.MutuallyExclusive(cmd, "image-file", "dry-run"),
@@ -64,6 +68,7 @@ and 'apply'.`,
 		if builder != "" && buildDir == "" {
 			return cmdutil.UsageError(cmd, "--builder needs --build DIR")
 		}
+
 		c := createCmd{st: st, wait: w, login: login, dryRun: *dry, out: *out}
 		if len(files.Paths) > 0 {
 			if err := cmdutil.OnlyWith(cmd, "file", "skip-unsupported", "leave-data", "timeout", "no-wait", "dry-run", "output"); err != nil {
@@ -71,15 +76,20 @@ and 'apply'.`,
 			}
 			return c.createAll(cmd.Context(), files)
 		}
+
 		args = f.Follow.TakePattern(cmd, args)
-		image, command := "", args[1:]
+		image := ""
+		command := args[1:]
 		if imageFile == "" && buildDir == "" {
-			image, command = args[1], args[2:]
+			image = args[1]
+			command = args[2:]
 		}
+
 		a, err := f.Build(args[0], image, command)
 		if err != nil {
 			return cmdutil.AsSyntaxError(err)
 		}
+
 		c.files = apply.Uploads{Warn: st.Warn}
 		if err := c.files.Pack(&a, "."); err != nil {
 			return err
@@ -90,6 +100,7 @@ and 'apply'.`,
 		if c.brain, err = cmdutil.Client(); err != nil {
 			return err
 		}
+
 		if imageFile != "" {
 			if a.Image, err = images.PushImage(cmd.Context(), st, imageFile, "", a.Name); err != nil {
 				return err
@@ -125,6 +136,7 @@ func (c createCmd) createAll(ctx context.Context, files fileFlags) (err error) {
 	if c.brain, err = cmdutil.Client(); err != nil {
 		return err
 	}
+
 	apps, err := newEngine(c.st, c.brain, c.wait).PrepareCreate(ctx, d, c.dryRun)
 	for i := 0; i < len(apps) && err == nil; i++ {
 		err = c.run(ctx, apps[i])
@@ -142,19 +154,23 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 		}
 		return printDryRun(c.st, c.out, r)
 	}
+
 	warnOfUnknownApps(ctx, c.st, c.brain, a)
 	as, err := c.login.WithLogin(ctx, c.st)
 	if err != nil {
 		return err
 	}
+
 	e := newEngine(c.st, c.brain, c.wait)
 	if err := e.Upload(ctx, &c.files, a); err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
+
 	a, err = c.brain.CreateApp(as, a)
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
+
 	c.st.Info("Creating %s: %s of %s, %s memory each", a.Name, human.Instances(a.Instances), a.Image, cmdutil.LimitText(a.MemoryMB))
 	showPorts(ctx, c.st, c.brain, a)
 	noteImageVolumes(c.st, a)
@@ -163,6 +179,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	if c.wait.NoWait {
 		return printBegun(ctx, c.brain, a.Name, resultPrinter(c.st, c.out))
 	}
+
 	s, err := e.AwaitCreated(ctx, a)
 	if err != nil {
 		return err
@@ -170,6 +187,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	if c.out != cmdutil.AsTable {
 		return c.out.Encode(c.st.Out, redact.HideSecrets(s))
 	}
+
 	printCreated(c.st, s)
 	return nil
 }
@@ -192,7 +210,9 @@ func createArgs(cmd *cobra.Command, got []string) error {
 	if cmdutil.FollowPatternAt(cmd, got) >= 0 {
 		before--
 	}
-	byFile, archive := cmd.Flags().Changed("file"), cmd.Flags().Changed("image-file") || cmd.Flags().Changed("build")
+
+	byFile := cmd.Flags().Changed("file")
+	archive := cmd.Flags().Changed("image-file") || cmd.Flags().Changed("build")
 	switch {
 	case byFile && len(got) > 0:
 		return cmdutil.UsageError(cmd, "create takes no arguments with -f, but got %q", got[0])
@@ -205,6 +225,7 @@ func createArgs(cmd *cobra.Command, got []string) error {
 	case before > 2:
 		return cmdutil.UsageError(cmd, "create takes only APP and IMAGE, but also got %q: put '--' before the start command", got[2])
 	}
+
 	return nil
 }
 
@@ -214,17 +235,21 @@ func printCreated(st *cmdutil.Streams, s app.Status) {
 		fmt.Fprintln(st.Out, s.App.Name)
 		return
 	}
+
 	done := " is now running."
 	if instancesField(s, "").Text == completed {
 		done = " has completed."
 	}
+
 	fmt.Fprintf(st.Out, "%s\n", st.Out.Paint(cmdutil.Green, s.App.Name+done))
 	if len(s.URLs) > 0 {
 		io.WriteString(st.Out, "App is reachable at:\n")
 	}
+
 	for _, url := range s.URLs {
 		fmt.Fprintf(st.Out, "%s\n", st.Out.Paint(cmdutil.Green, url))
 	}
+
 	st.Info("\nWhat next:")
 	var t cmdutil.Table
 	t.Row("", st.Program+" logs "+s.App.Name, "stream its logs")

@@ -19,6 +19,7 @@ func newDebugLogs(st *cmdutil.Streams) *cobra.Command {
 	t := client.LogTail{App: "lattice"}
 	var once, raw bool
 	var cell string
+
 	cmd := &cobra.Command{
 		Use:     "debug-logs",
 		Aliases: []string{"dl"},
@@ -28,15 +29,18 @@ Ctrl-C. Each node's --log-level decides how much it logs.`,
 		Example: st.Program + " debug-logs\n" + st.Program + " debug-logs --cell cell-2 -n 1000 --no-follow",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().IntVarP(&t.Lines, "lines", "n", 100, "start with the last `N` lines; -1 for all")
 	cmd.Flags().BoolVar(&once, "no-follow", false, "print the existing lines and exit")
 	cmd.Flags().BoolVarP(&raw, "raw", "r", false, "print plain lines without colours")
 	cmd.Flags().StringVar(&cell, "cell", "", "only show the node with this `ID`; a brain without a cell is called brain")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if t.Lines < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", t.Lines)
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -44,6 +48,7 @@ Ctrl-C. Each node's --log-level decides how much it logs.`,
 		if err := checkNode(cmd.Context(), c, cell); err != nil {
 			return fmt.Errorf("debug logs: %w", err)
 		}
+
 		t.Logs = func(ctx context.Context, _ string, o api.LogOptions, each func(app.LogLine) error) error {
 			return c.DebugLogs(ctx, o, each)
 		}
@@ -55,6 +60,7 @@ Ctrl-C. Each node's --log-level decides how much it logs.`,
 		if cell != "" {
 			t.Filter.Sources = []string{cell}
 		}
+
 		t.Warn = func(format string, args ...any) { st.Warn(format, args...) }
 		follow := t.Follow
 		if once {
@@ -74,10 +80,12 @@ func checkNode(ctx context.Context, c *client.Client, id string) error {
 	if id == "" || id == "brain" {
 		return c.CheckLeader(ctx)
 	}
+
 	cells, err := c.Cells(ctx)
 	if err != nil {
 		return err
 	}
+
 	names := []string{"brain"}
 	for _, cell := range cells {
 		names = append(names, cell.ID)
@@ -95,6 +103,7 @@ func printDebugLine(st *cmdutil.Streams, l app.LogLine, raw bool) error {
 		_, err := fmt.Fprintf(st.Out, "%s %s %s\n", l.At.Format("2006-01-02T15:04:05.000Z07:00"), l.Source, l.Text)
 		return err
 	}
+
 	level, rest, _ := strings.Cut(text, " ")
 	as := map[string]cmdutil.Style{"DEBUG": cmdutil.Gray, "INFO": cmdutil.Plain, "WARN": cmdutil.Yellow, "ERROR": cmdutil.Red}[level]
 	_, err := io.WriteString(st.Out, fmt.Sprintf("%s [%s] %s %s\n", st.Out.Paint(cmdutil.Cyan, l.At.Local().Format("01/02 15:04:05.00")),

@@ -28,6 +28,7 @@ To deploy with 'git push', add your public key with '` + st.Program + ` ssh-key 
 address of the remote. To deploy each new commit of a branch, use '` + st.Program + ` apply --git URL'.`,
 		Example: st.Program + " deploys\n" + st.Program + " deploys show 5f2c81d09a3e",
 	}
+
 	cmd.AddCommand(newDeploysShow(st), &cobra.Command{
 		Use: "cancel ID", Short: "Cancel a deploy, and revert what it has changed", Example: st.Program + " deploys cancel 5f2c81d09a3e",
 		Args: cmdutil.RangeArgs(1, 1, "ID"),
@@ -40,6 +41,7 @@ address of the remote. To deploy each new commit of a branch, use '` + st.Progra
 			return nil
 		}),
 	})
+
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Deploy]{
 		Items: "deploys", Fetch: (*client.Client).Deploys, Table: deploysTable, None: "No deploys from Git or from the dashboard.",
 		Name: func(d app.Deploy) string { return d.ID }, App: func(d app.Deploy) string { return app.JoinName(d.Name, d.Project) },
@@ -50,19 +52,22 @@ func deploysTable(all []app.Deploy) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("ID", "Project", "State", "When", "Took", "By", "Commit")
 	for _, d := range all {
-		state, took := cmdutil.Styled(string(d.State), cmdutil.Yellow), "-"
+		state := cmdutil.Styled(string(d.State), cmdutil.Yellow)
+		took := "-"
 		switch d.State {
 		case app.DeploySucceeded:
 			state.Style = cmdutil.Green
 		case app.DeployFailed:
 			state.Style = cmdutil.Red
 		}
+
 		if d.Ended() {
 			took = human.Age(d.EndedAt.Sub(d.CreatedAt))
 		}
 		t.Row(d.ID, d.Project, state, d.CreatedAt.Local().Format(time.DateTime), took, fmt.Sprintf("%s (%s)", d.User, d.Trigger),
 			cmdutil.OrDash(strings.TrimSpace(app.ShortCommit(d.Commit)+" "+d.Subject)))
 	}
+
 	return &t
 }
 
@@ -75,6 +80,7 @@ The command fails if the deploy has.`,
 		Example: st.Program + " deploys show\n" + st.Program + " deploys show 5f2c81d09a3e",
 		Args:    cmdutil.RangeArgs(0, 1, "ID"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if len(args) == 0 {
@@ -85,6 +91,7 @@ The command fails if the deploy has.`,
 			}
 			args = []string{all[0].ID}
 		}
+
 		var kept strings.Builder
 		to := map[bool]io.Writer{true: st.Out, false: &kept}[*out == cmdutil.AsTable]
 		d, err := c.FollowDeploy(ctx, args[0], func(text string) { io.WriteString(to, text) })

@@ -22,23 +22,28 @@ every variable counts as changed.`,
 		Example: st.Program + " diff -f web.yaml\n" + st.Program + " diff -f apps/ --prune --exit-code",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	a.files.register(cmd)
 	a.files.registerSet(cmd)
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "also show what 'apply --prune' would remove")
 	cmd.Flags().BoolVar(&code, "exit-code", false, "exit with 1 if there are differences")
 	a.out = cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := a.files.check(cmd); err != nil {
 			return err
 		}
+
 		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Preview: true})
 		if err != nil {
 			return err
 		}
+
 		drains, err := a.engine.PreviewLogDrains(cmd.Context(), d)
 		if err != nil {
 			return err
 		}
+
 		steps := slices.DeleteFunc(d.Steps, func(s apply.Step) bool { return s.Action == apply.Keep })
 		show := func(s []apply.Step) error {
 			for _, s := range s {
@@ -46,6 +51,7 @@ every variable counts as changed.`,
 			}
 			return nil
 		}
+
 		none := "No differences."
 		if drains > 0 {
 			none = "No differences of apps."

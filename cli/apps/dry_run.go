@@ -45,12 +45,14 @@ func writeDryRun(w *cmdutil.Screen, r app.DryRun) {
 	for _, p := range r.Start {
 		t.Row("", cmdutil.Styled("start", cmdutil.Green), instance(p.Index), "on "+p.Cell, revisionText(p.Revision, r.App))
 	}
+
 	for _, p := range r.Stop {
 		t.Row("", cmdutil.Styled("stop", cmdutil.Yellow), instance(p.Index), "on "+p.Cell, revisionText(p.Revision, r.App))
 	}
 	for _, x := range r.Unplaceable {
 		t.Row("", cmdutil.Styled("refuse", cmdutil.Red), instance(x.Index), x.Reason)
 	}
+
 	if r.Keep > 0 {
 		t.Row("", "keep", human.Instances(r.Keep))
 	}
@@ -62,6 +64,7 @@ func writeDryRun(w *cmdutil.Screen, r app.DryRun) {
 		fmt.Fprintf(w, "No instance of %s would start or stop.\n", r.App.Name)
 		return
 	}
+
 	fmt.Fprintln(w, "Nothing was changed. As things stand, this would:")
 	t.Write(w)
 	if r.Incomplete {

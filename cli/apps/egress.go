@@ -35,15 +35,18 @@ Foundry's default security groups correspond to public and dns.`,
 			st.Program + " projects egress shop any",
 		Args: cmdutil.RangeArgs(1, -1, "PROJECT"),
 	}
+
 	cmd.Flags().BoolVar(&logRefused, "log", false, "write refused TCP and UDP connections to the apps' logs")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		project, rules := args[0], args[1:]
+		project := args[0]
+		rules := args[1:]
 		if len(rules) == 0 {
 			if logRefused {
 				return cmdutil.UsageError(cmd, "--log needs rules")
 			}
 			return showEgress(ctx, st, c, project)
 		}
+
 		e := app.Egress{Allow: []app.EgressRule{}, LogRefused: logRefused}
 		for _, text := range rules {
 			if text == "none" && len(rules) == 1 {
@@ -55,10 +58,12 @@ Foundry's default security groups correspond to public and dns.`,
 			}
 			e.Allow = append(e.Allow, r)
 		}
+
 		p, err := c.ChangeProject(ctx, project, api.ProjectChange{Egress: &e})
 		if err != nil {
 			return fmt.Errorf("change the project %s: %w", project, err)
 		}
+
 		st.Info("Apps of the project %s may connect to: %s", project, egressText(p.Egress))
 		return nil
 	})
@@ -71,10 +76,12 @@ func showEgress(ctx context.Context, st *cmdutil.Streams, c *client.Client, name
 	if err != nil {
 		return fmt.Errorf("list the projects: %w", err)
 	}
+
 	i := slices.IndexFunc(all, func(p app.Project) bool { return p.Name == name })
 	if i < 0 {
 		return fmt.Errorf("project %q %w", name, app.ErrNotFound)
 	}
+
 	fmt.Fprintln(st.Out, strings.ReplaceAll(egressText(all[i].Egress), " ", "\n"))
 	return nil
 }

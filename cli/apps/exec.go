@@ -25,9 +25,11 @@ no such program, 255 if the session broke.`,
 		DisableFlagsInUseLine: true,
 		Args:                  cmdutil.RangeArgs(2, -1, "APP and a command"),
 	}
+
 	index := indexFlag(cmd)
 	tty.register(cmd)
 	execFlags(cmd, &r)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.Command = args[1:]
 		var err error
@@ -37,6 +39,7 @@ no such program, 255 if the session broke.`,
 		if err := r.Validate(); err != nil {
 			return cmdutil.UsageError(cmd, "%w", err)
 		}
+
 		in, err := findExecTarget(cmd, args[0], *index)
 		if err != nil {
 			return err

@@ -26,23 +26,28 @@ a file to the same app keeps its values. --show-env includes them.`,
 			st.Program + " export web --show-env -o json",
 		Args: cmdutil.RangeArgs(1, -1, "the name of at least one APP"),
 	}
+
 	cmd.Flags().BoolVar(&env, "show-env", false, "include the values of environment variables, which may be secret")
 	out := cmdutil.FormatFlag(cmd)
 	*out = cmdutil.AsYAML
 	cmd.Flags().Lookup("output").DefValue = "yaml"
+
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, names []string) error {
 		apps, err := exportedApps(ctx, b, names)
 		if err != nil {
 			return err
 		}
+
 		write := manifest.Write
 		if *out == cmdutil.AsJSON {
 			write = manifest.WriteJSON
 		}
+
 		text, err := write(apps, env)
 		if err != nil {
 			return err
 		}
+
 		_, err = st.Out.Write(text)
 		return err
 	})
@@ -55,6 +60,7 @@ func exportedApps(ctx context.Context, b *client.Client, names []string) ([]app.
 	if err != nil {
 		return nil, err
 	}
+
 	var apps []app.App
 	for _, name := range names {
 		s, err := b.App(ctx, name)
@@ -66,6 +72,7 @@ func exportedApps(ctx context.Context, b *client.Client, names []string) ([]app.
 		}
 		apps = append(apps, s.App)
 	}
+
 	return apps, nil
 }
 
@@ -81,16 +88,20 @@ are errors. 'export' then prints the app in Lattice's own format.`,
 		Example: st.Program + " submit-lrp web.json\n" + st.Program + " submit-lrp web.json --dry-run",
 		Args:    cmdutil.RangeArgs(1, 1, "FILE"),
 	}
+
 	w.Register(cmd)
-	dry, out := dryRunFlag(cmd), cmdutil.FormatFlag(cmd)
+	dry := dryRunFlag(cmd)
+	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		text, err := cmdutil.ReadSmallFile(args[0])
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read %s: %w", args[0], err))
 		}
+
 		spec, unused, err := manifest.ParseLRP([]byte(text))
 		if err == nil {
 			spec.App.Name = st.FullName(spec.App.Name)
@@ -99,9 +110,11 @@ are errors. 'export' then prints the app in Lattice's own format.`,
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s: %w", args[0], err))
 		}
+
 		for _, u := range unused {
 			st.Info("note: %s", u)
 		}
+
 		c := createCmd{st: st, wait: w, dryRun: *dry, out: *out}
 		if c.brain, err = cmdutil.Client(); err != nil {
 			return err

@@ -46,11 +46,15 @@ func (f *fileFlags) check(cmd *cobra.Command) error {
 // source completes the flags with this process's environment, input and project.
 func (f *fileFlags) source(st *cmdutil.Streams) apply.Source {
 	src := f.Source
-	src.Env, src.Stdin, src.Project, src.CurrentProject = map[string]string{}, st.In, compose.ProjectName(st.Project), st.CurrentProject()
+	src.Env = map[string]string{}
+	src.Stdin = st.In
+	src.Project = compose.ProjectName(st.Project)
+	src.CurrentProject = st.CurrentProject()
 	for _, v := range os.Environ() {
 		name, value, _ := strings.Cut(v, "=")
 		src.Env[name] = value
 	}
+
 	src.Directories = cmp.Or(src.Directories, apply.DirectoryMode(src.Env["LATTICE_DIRECTORIES"]), apply.AutoDirectories)
 	src.Written = writtenDirectories
 	return src
@@ -76,10 +80,12 @@ func (f *fileFlags) load(ctx context.Context, st *cmdutil.Streams) (files *apply
 	if src.Host, err = os.Hostname(); err != nil {
 		return nil, cmdutil.Fail(cmdutil.ExitFile, err)
 	}
+
 	files, err = apply.Load(ctx, src)
 	for _, w := range files.Warnings {
 		st.Warn("%s", w)
 	}
+
 	if !src.AsCompose {
 		for _, n := range files.Notes {
 			st.Info("note: %s", n)

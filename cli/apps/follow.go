@@ -18,18 +18,22 @@ import (
 
 // followProject sets the default automatic-update settings for the apps of the project.
 func (u *updateCmd) followProject(cmd *cobra.Command) error {
-	ctx, name := cmd.Context(), u.st.Project
+	ctx := cmd.Context()
+	name := u.st.Project
 	if err := cmdutil.OnlyWith(cmd, "project", append([]string{"output"}, cmdutil.FollowFlagNames...)...); err != nil {
 		return err
 	}
+
 	all, err := u.brain.Projects(ctx)
 	if err != nil {
 		return fmt.Errorf("update the project %s: %w", name, err)
 	}
+
 	var before app.Follow
 	if i := slices.IndexFunc(all, func(p app.Project) bool { return p.Name == name }); i >= 0 {
 		before = all[i].Follow
 	}
+
 	p, err := u.brain.SetProjectFollow(ctx, name, u.Follow.Change(before))
 	switch {
 	case err != nil:
@@ -40,6 +44,7 @@ func (u *updateCmd) followProject(cmd *cobra.Command) error {
 		u.st.Success(name, "Apps in the project %s only follow tags if they have settings of their own.", name)
 		return nil
 	}
+
 	u.st.Success(name, "Each app in the project %s that has no settings of its own follows %s.", name, p.Follow)
 	return u.warnOfObstacles(ctx, p)
 }
@@ -49,10 +54,12 @@ func (u *updateCmd) warnOfObstacles(ctx context.Context, p app.Project) error {
 	if err != nil {
 		return fmt.Errorf("list the apps: %w", err)
 	}
+
 	apps = slices.DeleteFunc(apps, func(s app.Status) bool { return app.ProjectOf(s.App.Name) != p.Name })
 	if len(apps) == 0 {
 		u.st.Warn("the project %s has no apps yet", p.Name)
 	}
+
 	var following []app.App
 	for _, s := range apps {
 		if s.App.Follow.Tags == "" {
@@ -60,6 +67,7 @@ func (u *updateCmd) warnOfObstacles(ctx context.Context, p app.Project) error {
 			following = append(following, s.App)
 		}
 	}
+
 	warnIfNoTagMatches(ctx, u.st, u.brain, p.Follow, following...)
 	return nil
 }
@@ -71,10 +79,11 @@ const firstCheckTimeout = 20 * time.Second
 func warnIfNoTagMatches(ctx context.Context, st *cmdutil.Streams, c *client.Client, f app.Follow, apps ...app.App) {
 	ctx, cancel := context.WithTimeout(ctx, firstCheckTimeout)
 	defer cancel()
+
 	for _, a := range apps {
 		earlier := a.Following.Error // it may be about other settings
 		for f.HasPattern() && a.HasTag() && !a.Origin.OneOff && !knowsMatch(a, f.Tags) {
-			if failure := a.Following.Error; failure != "" && failure != earlier || strings.Contains(failure, " matches "+f.Tags+";") {
+			if failure := a.Following.Error; (failure != "" && failure != earlier) || strings.Contains(failure, " matches "+f.Tags+";") {
 				st.Warn("%s gets no updates for now: %s", a.Name, failure)
 				break
 			}
@@ -102,7 +111,8 @@ func knowsMatch(a app.App, pattern string) bool {
 
 // warnIfNotFollowed warns if a stored app can't get the updates that f asks for.
 func warnIfNotFollowed(st *cmdutil.Streams, a app.App, f app.Follow) {
-	if obstacle := a.FollowObstacle(f); f.IsOn() && !a.HasTag() {
+	obstacle := a.FollowObstacle(f)
+	if f.IsOn() && !a.HasTag() {
 		st.Warn("%s has nothing to follow: its image %s has no tag in a registry", a.Name, a.Image)
 	} else if obstacle != "" {
 		st.Warn("new versions of %s are only reported, because %s", a.Name, obstacle)

@@ -42,6 +42,7 @@ func parseForwards(local, remote []string) ([]forward, error) {
 		}
 		all = append(all, f)
 	}
+
 	for _, text := range remote {
 		f, err := parseForward(text)
 		if err != nil {
@@ -62,10 +63,12 @@ func parseForward(text string) (forward, error) {
 	if err != nil || len(parts) != 4 || parts[2] == "" {
 		return forward{}, errors.New("must be PORT:HOST:PORT or LISTEN:PORT:HOST:PORT, such as 5432:localhost:5432")
 	}
+
 	f := forward{original: text, listen: hostPort{host: parts[0]}, connect: hostPort{host: parts[2]}}
 	if f.listen.port, err = forwardPort(parts[1], 0); err != nil {
 		return forward{}, err
 	}
+
 	f.connect.port, err = forwardPort(parts[3], 1)
 	return f, err
 }
@@ -95,6 +98,7 @@ func splitColons(text string) (parts []string, err error) {
 			end := strings.Index(rest+":", ":")
 			part, rest = rest[:end], rest[end:]
 		}
+
 		parts = append(parts, part)
 		if rest == "" {
 			return parts, nil
@@ -114,18 +118,21 @@ func startForwards(
 		if f.remote {
 			start = forwardRemote
 		}
+
 		run, err := start(ctx, st, in, f)
 		if err != nil {
 			broken(err)
 			running.Wait()
 			return nil, err
 		}
+
 		running.Go(func() {
 			if err := run(); err != nil && ctx.Err() == nil {
 				broken(err)
 			}
 		})
 	}
+
 	return func() {
 		broken(nil)
 		running.Wait()
@@ -137,23 +144,28 @@ func forwardLocal(ctx context.Context, st *cmdutil.Streams, in execTarget, f for
 	if host == "*" {
 		host = ""
 	}
+
 	ln, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(f.listen.port)))
 	if err != nil {
 		return nil, cmdutil.Fail(exitSession, fmt.Errorf("listen for -L %s: %w", f.original, err))
 	}
+
 	st.Info("Forwarding %s to %s in %s", ln.Addr(), f.connect, in)
 	return func() error {
 		defer context.AfterFunc(ctx, func() { ln.Close() })()
 		defer ln.Close()
+
 		slots := make(chan struct{}, maxForwardedConns)
 		var conns sync.WaitGroup
 		defer conns.Wait()
+
 		for {
 			slots <- struct{}{}
 			conn, err := ln.Accept()
 			if err != nil {
 				return err
 			}
+
 			conns.Go(func() {
 				defer func() { <-slots }()
 				if err := forwardConn(ctx, in, conn.(*net.TCPConn),
@@ -194,6 +206,7 @@ func forwardRemote(ctx context.Context, st *cmdutil.Streams, in execTarget, f fo
 	if err != nil {
 		return nil, &cmdutil.Failure{Code: exitSession, Err: fmt.Errorf("listen for -R %s: %w", f.original, err), Hint: noHint}
 	}
+
 	f.listen.port = opening.Port
 	st.Info("Forwarding %s in %s to %s", f.listen, in, f.connect)
 	return func() error {
@@ -201,11 +214,13 @@ func forwardRemote(ctx context.Context, st *cmdutil.Streams, in execTarget, f fo
 		slots := make(chan struct{}, maxForwardedConns)
 		var conns sync.WaitGroup
 		defer conns.Wait()
+
 		for {
 			a, err := nextAccepted(l)
 			if err != nil {
 				return err
 			}
+
 			slots <- struct{}{}
 			conns.Go(func() {
 				defer func() { <-slots }()

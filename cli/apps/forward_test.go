@@ -17,6 +17,7 @@ func TestParseForward(t *testing.T) {
 			t.Errorf("%s: got %+v %v, want %+v", text, got, err, want)
 		}
 	}
+
 	for _, text := range []string{
 		"", "1", "1:2", "a:h:1", "1:h:0", "1:h:99999", "1::2", "1:h:2:3:4", "[::1:1:h:2", "[::1]1:h:2", "-1:h:2", "1:h:http",
 	} {
@@ -41,7 +42,7 @@ func TestParseRemotePath(t *testing.T) {
 		"./web:/x": "", "/web:x": "", "web": "", ":x": "", "../a:b": "",
 	} {
 		name, path, ok := parseRemotePath(text)
-		if got := name + " " + path; ok != (want != "") || ok && got != want {
+		if got := name + " " + path; ok != (want != "") || (ok && got != want) {
 			t.Errorf("%s: got %q %v, want %q", text, got, ok, want)
 		}
 	}

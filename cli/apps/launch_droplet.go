@@ -15,10 +15,12 @@ func newLaunchDroplet(st *cmdutil.Streams) *cobra.Command {
 	cmd := newCreate(st)
 	run := cmd.RunE
 	cmd.Args = cmdutil.ImageArgs(2, "APP and DROPLET")
-	cmd.Use, cmd.Aliases = "launch-droplet APP DROPLET [-- COMMAND ARGS…]", []string{"ld"}
+	cmd.Use = "launch-droplet APP DROPLET [-- COMMAND ARGS…]"
+	cmd.Aliases = []string{"ld"}
 	cmd.Short = "Run a built image as an app, like 'create'"
 	cmd.Long = "Run the image cluster/DROPLET as an app. It accepts the options of 'create'."
 	cmd.Example = st.Program + " launch-droplet web web -i 3"
+
 	for _, name := range []string{
 		"file", "image-file", "build", "builder", "skip-unsupported", "leave-data", "registry-username", "registry-password-stdin",
 	} {
@@ -26,6 +28,7 @@ func newLaunchDroplet(st *cmdutil.Streams) *cobra.Command {
 			f.Hidden = true
 		}
 	}
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		args = slices.Clone(args)
 		args[1] = app.ClusterImagePrefix + strings.TrimPrefix(args[1], app.ClusterImagePrefix)

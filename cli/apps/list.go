@@ -24,16 +24,19 @@ func newList(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " list\n" + st.Program + " list -q\n" + st.Program + " list --strays",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	strays := cmd.Flags().Bool("strays", false, "list running instances that the brain doesn't know")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, _ []string) error {
 		if *strays {
 			return listStrays(ctx, st, b, *out)
 		}
+
 		apps, err := b.Apps(ctx)
 		if err != nil {
 			return fmt.Errorf("list the apps: %w", err)
 		}
+
 		apps = cmdutil.InCurrentProject(st, apps, func(s app.Status) string { return s.App.Name })
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, hideAllEnv(apps))
@@ -41,6 +44,7 @@ func newList(st *cmdutil.Streams) *cobra.Command {
 		if st.Quiet {
 			return cmdutil.PrintList(st, *out, apps, func(s app.Status) string { return s.App.Name }, listTable, "")
 		}
+
 		if len(apps) == 0 {
 			st.Info("No apps. Create one: %s create hello lattice/hello", st.Program)
 		} else {
@@ -94,7 +98,10 @@ const completed = "completed"
 // instancesField shows running/desired: green if all are ready, red if none runs or one is in a crash loop.
 // The text running follows the numbers, except in a crash loop.
 func instancesField(s app.Status, running string) cmdutil.Field {
-	up, want, now := s.RunningCount(), s.App.DesiredInstances(), time.Now()
+	up := s.RunningCount()
+	want := s.App.DesiredInstances()
+	now := time.Now()
+
 	all := func(state string) bool {
 		return len(s.Instances) > 0 && !slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.StateText() != state })
 	}
@@ -110,18 +117,22 @@ func instancesField(s app.Status, running string) cmdutil.Field {
 	case s.App.DisabledBy != "":
 		return cmdutil.Styled("held back", cmdutil.Yellow)
 	}
+
 	if slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.IsDesired(s.App) && in.KeepsCrashing(now) }) {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d crashing", up, want), cmdutil.Red)
 	}
+
 	ready := s
 	ready.Instances = slices.DeleteFunc(slices.Clone(s.Instances), app.Instance.AwaitsReadiness)
 	if n := up - ready.RunningCount(); n > 0 {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d%s, %d not ready", up, want, running, n), cmdutil.Yellow)
 	}
+
 	f := cmdutil.Styled(fmt.Sprintf("%d/%d%s", up, want, running), cmdutil.Yellow)
 	if up > 0 && !slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return !in.Succeeded() }) {
 		f.Text = completed
 	}
+
 	switch {
 	case up == want:
 		f.Style = cmdutil.Green

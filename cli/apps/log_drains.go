@@ -19,6 +19,7 @@ func newLogDrain(st *cmdutil.Streams) *cobra.Command {
 		Name: func(d app.LogDrainStatus) string { return d.Name }, App: func(d app.LogDrainStatus) string { return d.Name },
 		None: "No log drains. Add one: " + st.Program + " log-drain add DRAIN URL",
 	}
+
 	cmd := &cobra.Command{
 		Use:     "log-drain",
 		Aliases: []string{"log-drains"},
@@ -30,6 +31,7 @@ unreachable, lines are queued on the brain's disk.`,
 		Example: st.Program + " log-drain add central syslog-tls://logs.example.com\n" +
 			st.Program + " log-drains",
 	}
+
 	cmd.AddCommand(newLogDrainAdd(st),
 		&cobra.Command{
 			Use: "remove DRAIN…", Aliases: []string{"rm", "delete"}, Short: "Remove log drains", Example: st.Program + " log-drain remove central",
@@ -55,6 +57,7 @@ func logDrainsTable(all []app.LogDrainStatus) *cmdutil.Table {
 		case len(d.Apps) > 0:
 			of = strings.Join(d.Apps, ", ")
 		}
+
 		state := cmdutil.Styled("ok", cmdutil.Green)
 		switch {
 		case d.Problem != "" && d.WaitsFrom.IsZero():
@@ -66,6 +69,7 @@ func logDrainsTable(all []app.LogDrainStatus) *cmdutil.Table {
 		}
 		t.Row(cmdutil.Styled(d.Name, cmdutil.Bold), of, d.URL, d.Sent, d.Dropped, state)
 	}
+
 	return &t
 }
 
@@ -73,6 +77,7 @@ func newLogDrainAdd(st *cmdutil.Streams) *cobra.Command {
 	var d app.LogDrain
 	var format, ca, cert string
 	var headers []string
+
 	cmd := &cobra.Command{
 		Use:   "add DRAIN [URL]",
 		Short: "Add or change a log drain",
@@ -94,6 +99,7 @@ the process list. Everything except the scheme and host is stored encrypted and 
 			"pass show logs-url | " + st.Program + " log-drain add vendor",
 		Args: cmdutil.RangeArgs(1, 2, "DRAIN and a URL"),
 	}
+
 	fl := cmd.Flags()
 	fl.StringArrayVar(&d.Apps, "app", nil, "only forward the logs of `APP`; may be repeated")
 	fl.BoolVar(&d.AllProjects, "all-projects", false, "forward the logs of all projects")
@@ -104,8 +110,10 @@ the process list. Everything except the scheme and host is stored encrypted and 
 	fl.StringVar(&ca, "ca", "", "trust the CA certificates in `FILE` (PEM)")
 	fl.StringVar(&cert, "client-cert", "", "use the client certificate and key in `FILE` (PEM)")
 	fl.BoolVar(&d.Insecure, "insecure", false, "don't verify the receiver's certificate")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		d.Name, d.Format = args[0], app.LogFormat(format)
+		d.Name = args[0]
+		d.Format = app.LogFormat(format)
 		if len(args) > 1 {
 			d.URL = args[1]
 		} else if d.URL, err = readURL(st); err != nil {
@@ -114,6 +122,7 @@ the process list. Everything except the scheme and host is stored encrypted and 
 		if d.Headers, err = parseHeaders(headers); err != nil {
 			return err
 		}
+
 		for path, to := range map[string]*string{ca: &d.CA, cert: &d.ClientCert} {
 			if path == "" {
 				continue
@@ -124,14 +133,17 @@ the process list. Everything except the scheme and host is stored encrypted and 
 			}
 			*to = string(pem)
 		}
+
 		d = d.WithDefaults()
 		if err := d.Validate(); err != nil {
 			return cmdutil.AsSyntaxError(err)
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		changed, err := c.PutLogDrain(cmd.Context(), d, false)
 		if err != nil {
 			return fmt.Errorf("add the log drain %s: %w", d.Name, err)
@@ -140,6 +152,7 @@ the process list. Everything except the scheme and host is stored encrypted and 
 			st.Success(d.Name, "%s unchanged.", d.Name)
 			return nil
 		}
+
 		st.Success(d.Name, "%s saved.", d.Name)
 		st.Info("'%s log-drains' shows whether lines arrive.", st.Program)
 		return nil
@@ -165,12 +178,14 @@ func parseHeaders(given []string) (map[string]string, error) {
 			lines = append(lines, text)
 			continue
 		}
+
 		content, err := os.ReadFile(path)
 		if err != nil {
 			return nil, cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the headers: %w", err))
 		}
 		lines = append(lines, strings.Split(strings.TrimSpace(string(content)), "\n")...)
 	}
+
 	headers := map[string]string{}
 	for _, line := range lines {
 		name, value, ok := strings.Cut(line, ":")

@@ -26,12 +26,14 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 	sources := f.StringSlice("source", nil, "only this `SOURCE`: APP, RTR, CELL, HEALTH, LOG or UNVERIFIED; may be repeated")
 	streams := f.StringSlice("stream", nil, "only this `STREAM`: stdout, stderr or event; may be repeated")
 	where := f.StringArray("where", nil, "only JSON lines that meet a `CONDITION` like level=error or 'http.status>=500'; may be repeated")
+
 	return func(now time.Time) (app.LogFilter, error) {
 		for _, s := range *sources {
 			if !slices.Contains(logSources, strings.ToUpper(s)) {
 				return app.LogFilter{}, fmt.Errorf("--source %s: use APP, RTR, CELL, HEALTH, LOG or UNVERIFIED", s)
 			}
 		}
+
 		v := url.Values{"grep": {*grep}, "index": *indexes, "source": *sources, "stream": *streams, "where": *where}
 		for name, text := range map[string]string{"since": *since, "until": *until} {
 			if text == "" {
@@ -44,6 +46,7 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 			}
 			v.Set(name, t.Format(time.RFC3339Nano))
 		}
+
 		return api.ParseLogFilter(v)
 	}
 }
@@ -57,6 +60,7 @@ func parseLogTime(text string, now time.Time) (time.Time, bool) {
 	if !strings.Contains(text, "-") {
 		text = now.Format(time.DateOnly) + " " + text
 	}
+
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
 		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
 			return t, true

@@ -13,7 +13,7 @@ func TestParseLogTime(t *testing.T) {
 		"-5m": "", "d": "", "5": "", "today": "", "25:00": "",
 	} {
 		got, ok := parseLogTime(text, now)
-		if ok != (want != "") || ok && got.UTC().Format("02 15:04:05") != want {
+		if ok != (want != "") || (ok && got.UTC().Format("02 15:04:05") != want) {
 			t.Errorf("%s: got %v, %v; want %q", text, got.UTC(), ok, want)
 		}
 	}

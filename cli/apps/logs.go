@@ -35,11 +35,13 @@ ltc logs web --since 14:30 --until 14:35 --index 2 --stream stderr
 ltc logs --project shop --where level=error`, "ltc", st.Program),
 		Args: cobra.ArbitraryArgs,
 	}
+
 	cmd.Flags().IntVarP(&t.Lines, "lines", "n", 100, "start with the last `N` matching lines; -1 for all, the default with --since")
 	cmd.Flags().BoolVar(&once, "no-follow", false, "print the existing lines and exit")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", true, "keep printing new lines")
 	filter := logFilterFlags(cmd)
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, names []string) (err error) {
 		if t.Lines < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", t.Lines)
@@ -53,14 +55,17 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 		if !t.Filter.Since.IsZero() && !cmd.Flags().Changed("lines") {
 			t.Lines = client.AllLines
 		}
+
 		t.Emit = logPrinter(st, *out)
 		if len(names) != 1 && *out == cmdutil.AsTable {
 			t.Emit = namedLogPrinter(st, names)
 		}
+
 		read := t.Follow
 		if once || !follow || !t.Filter.Until.IsZero() {
 			read = t.Last
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -83,9 +88,11 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 func selectLogs(ctx context.Context, t *client.LogTail, b *client.Client, names []string, project string) error {
 	switch len(names) {
 	case 0:
-		t.App, t.Logs = project, b.LogsOfProject
+		t.App = project
+		t.Logs = b.LogsOfProject
 	case 1:
-		t.App, t.Logs = names[0], b.Logs
+		t.App = names[0]
+		t.Logs = b.Logs
 		for _, index := range t.Filter.Indexes {
 			if err := checkInstance(ctx, b, t.App, index); err != nil {
 				return err
@@ -97,12 +104,14 @@ func selectLogs(ctx context.Context, t *client.LogTail, b *client.Client, names 
 			return b.LogsOfApps(ctx, names, o, each)
 		}
 	}
+
 	return nil
 }
 
 // namedLogPrinter returns a function that prints log lines after the names of their apps.
 func namedLogPrinter(st *cmdutil.Streams, expected []string) func(app.LogLine) error {
-	typed, width := map[string]string{}, 0
+	typed := map[string]string{}
+	width := 0
 	column := func(name string) string {
 		if typed[name] == "" {
 			typed[name] = st.Out.Sanitize(st.TypedName(name))
@@ -110,9 +119,11 @@ func namedLogPrinter(st *cmdutil.Streams, expected []string) func(app.LogLine) e
 		}
 		return fmt.Sprintf("%-*s ", width, typed[name])
 	}
+
 	for _, name := range expected {
 		column(name)
 	}
+
 	return func(l app.LogLine) error {
 		_, err := io.WriteString(st.Out, column(l.App)+logText(st.Out, l)+"\n")
 		return err
@@ -128,6 +139,7 @@ func checkInstance(ctx context.Context, b *client.Client, name string, index int
 	if err != nil || index < s.App.DesiredInstances() {
 		return err
 	}
+
 	known := slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.Index == index })
 	err = b.Logs(ctx, name, api.LogOptions{Lines: 1, LogFilter: app.LogFilter{Indexes: []int{index}}}, func(l app.LogLine) error {
 		known = known || l.Index == index

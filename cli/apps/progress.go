@@ -51,17 +51,19 @@ func (p *progress) Update(s app.Status) {
 	first := p.latest.App.Name == ""
 	p.showRevisions = p.showRevisions || rollingOut(s.App)
 	p.latest = s
+
 	for _, in := range s.Instances {
-		if in.Stray || len(s.Instances) > maxDetailedInstances && in.State != app.Crashed {
+		if in.Stray || (len(s.Instances) > maxDetailedInstances && in.State != app.Crashed) {
 			continue
 		}
 		if in.Crashes > 0 && !in.Unready && !in.Stopping && in.Active() &&
 			in.Cause != app.CauseClosedPort && !listensElsewhere(in) {
 			continue // the crash was reported, and the end says whether it runs
 		}
-		if in.State == app.Unclaimed && in.Reason == "" || in.Stopping && p.newApp {
+		if (in.State == app.Unclaimed && in.Reason == "") || (in.Stopping && p.newApp) {
 			continue // a new instance gets a cell at once; stopping instances belong to an earlier app of that name
 		}
+
 		text := stateText(p.Screen, in, p.showRevisions)
 		of := instanceKey{in.Index, in.ID, in.Stopping}
 		news := p.printed[of] != text && !(first && !p.newApp && in.Up())
@@ -95,6 +97,7 @@ func stateText(s *cmdutil.Screen, in app.Instance, revision bool) string {
 	if revision {
 		place += fmt.Sprintf(" (revision %d)", in.Revision)
 	}
+
 	switch {
 	case in.State == app.Crashed:
 		text += fmt.Sprintf(" (%d)%s: %s", in.Crashes, place, s.Sanitize(in.Reason))
@@ -106,6 +109,7 @@ func stateText(s *cmdutil.Screen, in app.Instance, revision bool) string {
 	case in.Cell != "":
 		text += place
 	}
+
 	return text
 }
 
@@ -141,9 +145,11 @@ func (p *progress) Tick(now time.Time) {
 		p.redraw()
 		return
 	}
+
 	_, pulling := pullProgress(p.latest)
-	if pulling && now.Sub(p.summaryAt) >= pullReportInterval || now.Sub(p.printedAt) >= idleReportInterval {
-		p.printedAt, p.summaryAt = now, now
+	if (pulling && now.Sub(p.summaryAt) >= pullReportInterval) || now.Sub(p.printedAt) >= idleReportInterval {
+		p.printedAt = now
+		p.summaryAt = now
 		io.WriteString(p.Screen, summary(p.latest, now)+"\n")
 	}
 }
@@ -165,7 +171,8 @@ func summary(s app.Status, now time.Time) string {
 	counts := map[string]int{}
 	var waits []string
 	for _, in := range s.Instances {
-		switch state := in.StateText(); {
+		state := in.StateText()
+		switch {
 		case in.Stray:
 		case in.WaitsForRequests():
 			waits = append(waits, fmt.Sprintf("waiting for %s on %s, up to %s", in.OpenRequests, in.Name(), human.Age(in.DrainUntil.Sub(now))))
@@ -177,20 +184,25 @@ func summary(s app.Status, now time.Time) string {
 			counts[strings.ToLower(state)]++
 		}
 	}
+
 	parts := []string{fmt.Sprintf("%s: %d of %d running", s.App.Name, s.RunningCount(), s.App.DesiredInstances())}
-	if r := s.App.Rollout; rollingOut(s.App) {
+	r := s.App.Rollout
+	if rollingOut(s.App) {
 		parts = append(parts, fmt.Sprintf("%d of %d on revision %d", s.RunningRevision(r.To), s.App.DesiredInstances(), r.To))
 	}
+
 	for _, state := range []string{"unclaimed", "claimed", "crashed", "draining", "stopping"} {
 		if n := counts[state]; n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n, state))
 		}
 	}
+
 	if pull, ok := pullProgress(s); ok {
 		parts = append(parts, pull.String())
 	}
 	const most = 2
-	if parts = append(parts, waits[:min(len(waits), most)]...); len(waits) > most {
+	parts = append(parts, waits[:min(len(waits), most)]...)
+	if len(waits) > most {
 		parts = append(parts, fmt.Sprintf("and for %s more", human.Instances(len(waits)-most)))
 	}
 	return strings.Join(parts, ", ")
@@ -207,6 +219,7 @@ func pullProgress(s app.Status) (app.PullProgress, bool) {
 		p := byCell[in.Cell]
 		byCell[in.Cell] = app.PullProgress{Done: max(p.Done, in.Pull.Done), Total: max(p.Total, in.Pull.Total)}
 	}
+
 	var all app.PullProgress
 	for _, p := range byCell {
 		all.Done += p.Done

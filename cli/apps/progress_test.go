@@ -21,6 +21,7 @@ func TestProgressOfOpenRequests(t *testing.T) {
 	if got, want := summary(s, now), "web: 1 of 1 running, waiting for 1 upload on web/0, up to 4m0s"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+
 	s.Instances = append(s.Instances, leaving, leaving, leaving)
 	if got, want := summary(s, now), ", and for 2 instances more"; !strings.HasSuffix(got, want) {
 		t.Errorf("got %q, want %q at the end", got, want)
@@ -44,6 +45,7 @@ func TestProgressOnATerminal(t *testing.T) {
 		"web/1 CLAIMED on c1\n", "⠋", "⠙",
 		"warning: careful\n", "⠙", "",
 	}, "|")
+
 	var got []string
 	for _, part := range strings.Split(out.String(), "\r") {
 		part = strings.ReplaceAll(part, "\x1b[K", "")
@@ -52,6 +54,7 @@ func TestProgressOnATerminal(t *testing.T) {
 		}
 		got = append(got, part)
 	}
+
 	if g := strings.Join(got, "|"); g != want {
 		t.Errorf("got %q, want %q", g, want)
 	}
@@ -59,7 +62,8 @@ func TestProgressOnATerminal(t *testing.T) {
 
 func TestStrategyOfAnAppWithAVolume(t *testing.T) {
 	var a app.App
-	a.Rollout, a.Volumes = &app.Rollout{}, []app.Volume{{Source: "data"}}
+	a.Rollout = &app.Rollout{}
+	a.Volumes = []app.Volume{{Source: "data"}}
 	if got := strategyText(a); !strings.Contains(got, "stops first") {
 		t.Errorf("got %q, want that the old instance stops first", got)
 	}
@@ -74,6 +78,7 @@ func TestRunningCountsEachIndexOnce(t *testing.T) {
 		}
 		return in
 	}
+
 	draining := func(in *app.Instance) { in.Draining = true }
 	stopping := func(in *app.Instance) { in.Stopping = true }
 	unready := func(in *app.Instance) { in.Unready = true }

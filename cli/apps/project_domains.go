@@ -48,6 +48,7 @@ func newProjectsRemoveDomain(st *cmdutil.Streams) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("get the domains of the project %s: %w", args[0], err)
 			}
+
 			for _, domain := range args[1:] {
 				if !slices.ContainsFunc(all, func(p app.Project) bool { return p.Name == args[0] && slices.Contains(p.Domains, domain) }) {
 					err := fmt.Errorf("domain %q %w in the project %s", domain, app.ErrNotFound, args[0])

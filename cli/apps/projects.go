@@ -50,6 +50,7 @@ Use --project to choose where names are looked up, and 'target --project' to mak
 		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" +
 			st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
 	}
+
 	cmd.AddCommand(newProjectsAllow(st), newProjectsDisallow(st), newProjectsEgress(st), newProjectsQuota(st))
 	cmd.AddCommand(newProjectsAddDomain(st), newProjectsRemoveDomain(st))
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[project]{
@@ -64,10 +65,12 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	settings, err := c.Projects(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var all []project
 	for _, p := range settings {
 		all = append(all, project{
@@ -75,17 +78,21 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode, Quota: p.Quota, Usage: p.Usage,
 		})
 	}
+
 	for _, s := range apps {
 		_, name := app.SplitName(s.App.Name)
 		i := slices.IndexFunc(all, func(p project) bool { return p.Name == name })
 		if i < 0 { // it is newer than settings
-			i, all = len(all), append(all, project{Name: name})
+			i = len(all)
+			all = append(all, project{Name: name})
 		}
+
 		all[i].Apps = append(all[i].Apps, s.App.Name)
 		if name != app.DefaultProject {
 			all[i].AppliedFrom = cmp.Or(all[i].AppliedFrom, s.App.AppliedFrom)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b project) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }
@@ -97,10 +104,12 @@ func projectsTable(all []project) *cmdutil.Table {
 	if sleep {
 		columns = append(columns, "Sleeps")
 	}
+
 	images := slices.ContainsFunc(all, func(p project) bool { return p.Quota.ImageMB != nil })
 	if images {
 		columns = append(columns, "Images")
 	}
+
 	t.Header(columns...)
 	for _, p := range all {
 		var names []string
@@ -108,14 +117,17 @@ func projectsTable(all []project) *cmdutil.Table {
 			name, _ := app.SplitName(full)
 			names = append(names, name)
 		}
+
 		apps := "0"
 		if len(names) > 0 {
 			apps = fmt.Sprintf("%d: %s", len(names), strings.Join(names, ", "))
 		}
+
 		allowed := permissionsText(p.Allowed)
 		for _, repository := range slices.Sorted(maps.Keys(p.Repositories)) {
 			allowed += "; for " + repository + ": " + permissionsText(p.Repositories[repository])
 		}
+
 		row := []any{cmdutil.Styled(p.Name, cmdutil.Bold), apps,
 			cmdutil.OrDash(strings.TrimPrefix(allowed, "; ")), cmdutil.OrDash(strings.Join(p.Domains, ", ")),
 			cmdutil.OrDash(p.AppliedFrom)}
@@ -127,6 +139,7 @@ func projectsTable(all []project) *cmdutil.Table {
 		}
 		t.Row(row...)
 	}
+
 	return &t
 }
 
@@ -176,9 +189,11 @@ func permissionsCommand(st *cmdutil.Streams, verb string, change func(given []ap
 			for _, name := range args[1:] {
 				given = append(given, app.ParsePermission(name))
 			}
+
 			if err := (app.Project{Name: args[0], Allowed: given}).Validate(); err != nil {
 				return cmdutil.AsSyntaxError(err)
 			}
+
 			r := change(given)
 			r.Repository = repository
 			p, err := c.ChangeProject(ctx, args[0], r)
@@ -190,6 +205,7 @@ func permissionsCommand(st *cmdutil.Streams, verb string, change func(given []ap
 					cmp.Or(permissionsText(p.Repositories[repository]), "nothing of the machines"))
 				return nil
 			}
+
 			st.Info("Editors of the project %s may use: %s", args[0], cmp.Or(permissionsText(p.Allowed), "nothing outside of containers"))
 			return nil
 		}),

@@ -44,6 +44,7 @@ running instances.`,
 			st.Program + " projects quota",
 		Args: cmdutil.RangeArgs(0, 1, "PROJECT"),
 	}
+
 	var change api.QuotaChange
 	cmd.Flags().Var(limitFlag{&change.MemoryMB, cmdutil.ParseMegabytes}, "memory", "total `SIZE` of all memory limits, such as 512M or 4G")
 	cmd.Flags().Var(limitFlag{&change.Instances, parseCount}, "instances", "at most `N` instances, tasks and builds")
@@ -53,6 +54,7 @@ running instances.`,
 	cmd.Flags().Var(limitFlag{&change.DefaultMemoryMB, cmdutil.ParseMegabytes}, "default-memory",
 		fmt.Sprintf("memory limit `SIZE` for apps and tasks that have none (default: %dM)", app.DefaultMemoryMB))
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		changes := change != api.QuotaChange{}
 		if changes && len(args) == 0 {
@@ -63,10 +65,12 @@ running instances.`,
 				return fmt.Errorf("change the project %s: %w", args[0], err)
 			}
 		}
+
 		all, err := listQuotas(ctx, c)
 		if err != nil {
 			return fmt.Errorf("list the projects: %w", err)
 		}
+
 		if len(args) > 0 {
 			all = slices.DeleteFunc(all, func(q projectQuota) bool { return q.Name != args[0] })
 			if len(all) == 0 && !changes {
@@ -74,6 +78,7 @@ running instances.`,
 					Hint: "'" + st.Program + " projects' lists the projects"}
 			}
 		}
+
 		err = cmdutil.PrintList(st, *out, all, func(q projectQuota) string { return q.Name }, quotasTable, "No apps and no quotas.")
 		for _, q := range all {
 			q.explain(st)
@@ -131,6 +136,7 @@ func (q projectQuota) explain(st *cmdutil.Streams) {
 		st.Info("%s also shares the quota of its cf organization: memory %s, instances %s.",
 			q.Name, limit(shared.MemoryMB, memoryText), limit(shared.Instances, strconv.Itoa))
 	}
+
 	if q.Quota.VolumeMB != nil {
 		st.Info("The size limits of the volumes of %s add up to %s.", q.Name, usedText(q.Usage.VolumeMB, q.Quota.VolumeMB, memoryText))
 	}
@@ -156,10 +162,12 @@ func (f limitFlag) Set(s string) error {
 		*f.to = new(api.NoLimit)
 		return nil
 	}
+
 	n, err := f.parse(s)
 	if err != nil {
 		return fmt.Errorf("%w, or none", err)
 	}
+
 	*f.to = &n
 	return nil
 }

@@ -34,13 +34,16 @@ confirmation; without a terminal, --force is needed.`,
 			st.Program + " remove redis --volumes",
 		Args: cmdutil.RangeArgs(1, -1, "the name of at least one APP"),
 	}
+
 	w.Register(cmd)
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask, and ignore apps that don't exist")
 	cmd.Flags().BoolVar(&volumes, "volumes", false, "also delete their volumes and all data in them")
+
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -48,6 +51,7 @@ confirmation; without a terminal, --force is needed.`,
 		if names, err = confirmPatterns(cmd.Context(), st, b, names, force); err != nil {
 			return err
 		}
+
 		deleted, err := newEngine(st, b, w).Remove(cmd.Context(), names, apply.RemoveOptions{Volumes: volumes, IgnoreMissing: force})
 		if w.NoWait && st.Quiet {
 			fmt.Fprintln(st.Out, strings.Join(deleted, "\n"))
@@ -63,6 +67,7 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 	if !cmdutil.HasPatterns(names) {
 		return names, nil
 	}
+
 	found, err := cmdutil.ExpandPatterns(ctx, b, names)
 	if err != nil || len(found) == 0 || force {
 		return found, err

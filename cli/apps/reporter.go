@@ -15,7 +15,9 @@ import (
 // newEngine returns a deploy engine that prints its progress, and asks no questions.
 func newEngine(st *cmdutil.Streams, b *client.Client, wait cmdutil.WaitFlags) *apply.Engine {
 	e := st.Engine(b)
-	e.Progress, e.Timeout, e.NoWait = reporter{Progress: cmdutil.Progress{Streams: st}, brain: b}, wait.Timeout, wait.NoWait
+	e.Progress = reporter{Progress: cmdutil.Progress{Streams: st}, brain: b}
+	e.Timeout = wait.Timeout
+	e.NoWait = wait.NoWait
 	e.Brief = st.Err.TTY
 	return e
 }
@@ -59,10 +61,12 @@ func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
 	if s.Err == nil {
 		r.Success(s.App, "%s %s.", s.App, cmp.Or(done, "unchanged"))
 	}
+
 	changed := s.Action == apply.Create || s.Action == apply.Update
 	if !changed && (!s.Want.Compose || len(s.Want.PortRoutes) == 0) {
 		return
 	}
+
 	now, err := r.brain.App(ctx, s.App)
 	if err != nil {
 		r.Warn("the addresses of %s are unknown: %v", s.App, err)
@@ -72,6 +76,7 @@ func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
 		warnOfClientAddresses(r.Streams, now, app.IPv6Warning)
 		return
 	}
+
 	if s.Err == nil {
 		for _, url := range now.URLs {
 			r.Info("%s is at %s", s.App, url)

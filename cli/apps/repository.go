@@ -24,6 +24,7 @@ func newRepository(st *cmdutil.Streams) *cobra.Command {
 		App:  func(r app.RepositoryStatus) string { return app.JoinName("", r.Project) },
 		None: "No repositories. Add one: " + st.Program + " apply --git URL",
 	}
+
 	cmd := &cobra.Command{
 		Use:     "repository",
 		Aliases: []string{"repositories", "repo", "repos"},
@@ -33,6 +34,7 @@ settings. A project has at most one. Without PROJECT, the commands use the curre
 only one that has a repository.`,
 		Example: st.Program + " repositories\n" + st.Program + " repository sync shop",
 	}
+
 	cmd.AddCommand(
 		cmdutil.ListCommand(st, &cobra.Command{
 			Use: "list", Aliases: []string{"ls"}, Short: "List repositories and their last commits", Example: st.Program + " repository list",
@@ -57,6 +59,7 @@ func ofRepository(st *cmdutil.Streams, cmd *cobra.Command, run func(context.Cont
 		if project := append(args, st.CurrentProject())[0]; project != "" {
 			return run(ctx, c, project)
 		}
+
 		all, err := c.Repositories(ctx)
 		if err != nil {
 			return err
@@ -117,10 +120,12 @@ func newRepositoryStatus(st *cmdutil.Streams) *cobra.Command {
 			_, err := fmt.Fprintln(st.Out, r.Project)
 			return err
 		}
+
 		checked := "every " + r.Interval.String()
 		if !r.CheckedAt.IsZero() {
 			checked += ", last at " + cmdutil.LocalTime(r.CheckedAt)
 		}
+
 		state, style := repositoryState(r)
 		for _, row := range [][2]string{
 			{"Project", r.Project}, {"Repository", r.URL}, {"Branch", r.Branch}, {"Path", r.Path}, {"Checked", checked}, {"Added by", r.User},
@@ -144,6 +149,7 @@ in GitHub, GitLab or Gitea, for push events, and new commits are deployed at onc
 Every router accepts the webhook under every host name. If the Git server can't reach the name
 that is shown, use another one, or an address.`,
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	return ofRepository(st, cmd, func(ctx context.Context, c *client.Client, project string) error {
 		hook, err := c.RepositoryWebhook(ctx, project)
@@ -153,6 +159,7 @@ that is shown, use another one, or an address.`,
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, hook)
 		}
+
 		fmt.Fprintf(st.Out, "URL     %s\nSecret  %s\n", hook.URL, hook.Secret)
 		st.Info("Add these as a webhook in the repository's settings. Any host name or address of a router works in the URL.")
 		return nil
@@ -165,6 +172,7 @@ func newRepositorySync(st *cmdutil.Streams) *cobra.Command {
 	var wait cmdutil.WaitFlags
 	wait.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	out := cmdutil.FormatFlag(cmd)
+
 	return ofRepository(st, cmd, func(ctx context.Context, c *client.Client, project string) error {
 		if err := wait.Check(cmd); err != nil {
 			return err
@@ -185,6 +193,7 @@ func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	if before.Done {
 		shown = before.Deploy
 	}
+
 	r, err := c.SyncRepository(ctx, project, force)
 	if err == nil && !wait.NoWait {
 		ctx, cancel := context.WithTimeoutCause(ctx, wait.Timeout,
@@ -196,6 +205,7 @@ func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	if err == nil && out != cmdutil.AsTable {
 		err = out.Encode(st.Out, r)
 	}
+
 	switch {
 	case err != nil || wait.NoWait:
 		return err
@@ -207,6 +217,7 @@ func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	case out == cmdutil.AsTable:
 		st.Success(project, "The project %s is at the commit %s.", project, app.ShortCommit(r.Commit))
 	}
+
 	return nil
 }
 
@@ -231,6 +242,7 @@ func awaitRepository(
 		case !backoff.Sleep(ctx, cmdutil.PollInterval):
 			return r, context.Cause(ctx)
 		}
+
 		if now, err := c.Repository(ctx, r.Project); err == nil {
 			r = now
 		} else if !errors.Is(err, app.ErrUnavailable) {

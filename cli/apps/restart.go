@@ -27,6 +27,7 @@ containers of a Compose service.`,
 			st.Program + " restart web -i 2\n" + st.Program + " restart 'shop-*'",
 		Args: cmdutil.RangeArgs(1, -1, "APP or APP/INDEX"),
 	}
+
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().IntVarP(&only, "index", "i", cmdutil.EveryInstance, "only restart the instance with this `INDEX`")
 	out := cmdutil.FormatFlag(cmd)
@@ -39,13 +40,16 @@ containers of a Compose service.`,
 				return cmdutil.UsageError(cmd, "%w", err)
 			}
 		}
+
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		r := restartCmd{st: st, brain: b, wait: w, printResult: resultPrinter(st, *out)}
 		return st.ForEach(cmd.Context(), b, names, "restarted", func(text string) error {
 			name, index, err := parseInstance(text)
@@ -94,19 +98,23 @@ func (r restartCmd) one(ctx context.Context, name string, index int) error {
 	if err != nil {
 		return fmt.Errorf("restart %s/%d: %w", name, index, err)
 	}
+
 	var old []string
 	for _, in := range before.Instances {
 		if in.Index == index && in.ID != "" {
 			old = append(old, in.ID)
 		}
 	}
+
 	if _, err := r.brain.Restart(ctx, name, index); err != nil {
 		return fmt.Errorf("restart %s/%d: %w", name, index, err)
 	}
+
 	r.st.Info("Restarting %s/%d", name, index)
 	if r.wait.NoWait {
 		return printBegun(ctx, r.brain, name, r.printResult)
 	}
+
 	s, err := newEngine(r.st, r.brain, r.wait).AwaitReplaced(ctx, name, old)
 	if err != nil {
 		return err

@@ -26,16 +26,19 @@ make a new revision. 'rollback' returns to an earlier one.`,
 		Example: st.Program + " revisions web",
 		Args:    cmdutil.RangeArgs(1, 1, "APP"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
 		s, err := b.App(ctx, args[0])
 		if err != nil {
 			return fmt.Errorf("revisions of %s: %w", args[0], err)
 		}
+
 		revisions, err := b.Revisions(ctx, args[0])
 		if err != nil {
 			return fmt.Errorf("revisions of %s: %w", args[0], err)
 		}
+
 		return cmdutil.PrintList(st, *out, history(revisions, s.App),
 			func(p pastRevision) string { return strconv.FormatUint(p.App.Revision, 10) }, historyTable, "")
 	})
@@ -65,6 +68,7 @@ func revisionState(n uint64, now app.App) string {
 	if n == now.Revision {
 		states = append(states, "current")
 	}
+
 	if r := now.Rollout; r != nil && r.To == n {
 		switch r.State {
 		case app.RolloutRunning:
@@ -75,6 +79,7 @@ func revisionState(n uint64, now app.App) string {
 			states = append(states, "failed")
 		}
 	}
+
 	return strings.Join(states, ", ")
 }
 
@@ -94,5 +99,6 @@ func historyTable(list []pastRevision) *cmdutil.Table {
 		}
 		t.Row(p.App.Revision, state, p.At.Local().Format(time.DateTime), cmdutil.OrDash(p.Cause), p.App.Image, changesText(p.Changes))
 	}
+
 	return &t
 }

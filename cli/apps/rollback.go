@@ -31,14 +31,17 @@ a volume, the old version waits until you choose --restore-data or --keep-data.`
 		Example: st.Program + " rollback web\n" + st.Program + " rollback web 3\n" + st.Program + " rollback db --restore-data",
 		Args:    cmdutil.RangeArgs(1, 2, "APP and REVISION"),
 	}
+
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().BoolVar(&restore, "restore-data", false, "also roll its volumes back to their snapshots from before the last update")
 	cmd.Flags().BoolVar(&keep, "keep-data", false, "after a failed update, start the old version on the changed data")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if restore && keep || (restore || keep) && len(args) == 2 {
+		if (restore && keep) || ((restore || keep) && len(args) == 2) {
 			return cmdutil.UsageError(cmd, "choose one of --restore-data, --keep-data and a REVISION")
 		}
+
 		var revision uint64
 		if len(args) == 2 {
 			var err error
@@ -49,10 +52,12 @@ a volume, the old version waits until you choose --restore-data or --keep-data.`
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		var a app.App
 		switch {
 		case restore:
@@ -65,6 +70,7 @@ a volume, the old version waits until you choose --restore-data or --keep-data.`
 		if err != nil {
 			return fmt.Errorf("roll back %s: %w", args[0], err)
 		}
+
 		if restore {
 			st.Info("Its volumes are back at the snapshot %s. What had changed is kept as another snapshot.", a.Rollout.Data.Snapshot)
 		} else if a.WritesData() && !a.Rollout.Data.Guarded {

@@ -27,12 +27,14 @@ because they were unreachable. Traffic through the cells' routers is included.`,
 		Example: st.Program + " routes\n" + st.Program + " routes web\n" + st.Program + " routes -o json",
 		Args:    cmdutil.RangeArgs(0, 1, "APP"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
 		routes, err := b.Routes(ctx)
 		if err != nil {
 			return fmt.Errorf("list the routes: %w", err)
 		}
+
 		if len(args) > 0 {
 			if _, err := b.App(ctx, args[0]); err != nil {
 				return fmt.Errorf("list the routes: %w", err)
@@ -62,20 +64,25 @@ func routesTable(routes []app.RouteStatus) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Route", "App", "Port", "Instance", "Address", "State", "In flight", "Options", "Traffic")
 	for _, r := range routes {
-		options, traffic := strings.Join(r.Options, ", "), connectionsText(r.Connections)
+		options := strings.Join(r.Options, ", ")
+		traffic := connectionsText(r.Connections)
 		if len(r.Backends) == 0 || r.Problem != "" {
 			why := cmp.Or(r.Problem, "no healthy instance")
 			t.Row(cmdutil.Styled(routeName(r), cmdutil.Bold), strings.Join(r.Apps, ", "),
 				"-", "-", "-", cmdutil.Styled(why, cmdutil.Red), "-", options, traffic)
 		}
+
 		for i, b := range r.Backends {
 			name := cmdutil.Styled(routeName(r), cmdutil.Bold)
 			if i > 0 || r.Problem != "" {
-				name, options, traffic = cmdutil.Field{}, "", ""
+				name = cmdutil.Field{}
+				options = ""
+				traffic = ""
 			}
 			t.Row(name, b.App, b.Port, strconv.Itoa(b.Index), b.Addr, backendState(b), b.InFlight, options, traffic)
 		}
 	}
+
 	return &t
 }
 

@@ -27,12 +27,14 @@ func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 	if err != nil {
 		return err
 	}
+
 	ltc := cmdutil.ClientProgram()
 	a := app.App{Name: sampleName, Spec: app.Spec{Image: sampleImage, MemoryMB: app.DefaultMemoryMB}, Scale: app.Scale{Instances: 1}}
 	st.Info("\nCreating the sample app: %s create %s %s", ltc, sampleName, sampleImage)
 	if _, err := b.CreateApp(ctx, a); err != nil && !errors.Is(err, app.ErrExists) {
 		return fmt.Errorf("create the sample app: %w", err)
 	}
+
 	e := newEngine(st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout})
 	s, err := e.AwaitReady(ctx, sampleName, app.Status{})
 	if err != nil {
@@ -41,14 +43,17 @@ func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 	if len(s.URLs) == 0 {
 		return errors.New("the sample app has no route")
 	}
+
 	answer, err := getFromRouter(ctx, s.URLs[0])
 	if err != nil {
 		return fmt.Errorf("connect to the sample app: %w", err)
 	}
+
 	fmt.Fprintf(st.Out, "\n%s\n\n", st.Out.Paint(cmdutil.Green, s.URLs[0]))
 	for line := range strings.Lines(answer) {
 		fmt.Fprintf(st.Out, "  %s", st.Out.Sanitize(strings.TrimRight(line, "\n"))+"\n")
 	}
+
 	st.Info("\nTry next:")
 	var t cmdutil.Table
 	t.Row("", "curl "+s.URLs[0], "send the same request again")
@@ -67,25 +72,30 @@ func getFromRouter(ctx context.Context, rawURL string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	port := u.Port()
 	if port == "" {
 		port = "80"
 	}
+
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort("127.0.0.1", port))
 		},
 	}}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, rawURL, nil)
 	if err != nil {
 		return "", err
 	}
+
 	resp, err := client.Do(req)
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("it responded %s: %s", resp.Status, body)

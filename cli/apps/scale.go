@@ -21,8 +21,10 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " scale hello 3\n" + st.Program + " scale hello 30 --dry-run",
 		Args:    cmdutil.RangeArgs(2, 2, "APP and N"),
 	}
+
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // draining instances may take minutes
-	dry, out := dryRunFlag(cmd), cmdutil.FormatFlag(cmd)
+	dry := dryRunFlag(cmd)
+	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		n, err := strconv.Atoi(args[1])
 		if err != nil || n < 0 {
@@ -31,10 +33,12 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		if *dry {
 			r, err := b.DryRunScale(cmd.Context(), args[0], n)
 			if err != nil {
@@ -42,25 +46,30 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 			}
 			return printDryRun(st, *out, r)
 		}
+
 		var before app.Status
 		if !w.NoWait {
 			if before, err = b.App(cmd.Context(), args[0]); err != nil {
 				return fmt.Errorf("scale %s: %w", args[0], err)
 			}
 		}
+
 		a, err := b.Scale(cmd.Context(), args[0], n)
 		if err != nil {
 			return fmt.Errorf("scale %s: %w", args[0], err)
 		}
+
 		st.Info("Scaling %s to %s", a.Name, human.Instances(n))
 		noteOwnVolumes(st, a)
 		if w.NoWait {
 			return printBegun(cmd.Context(), b, a.Name, resultPrinter(st, *out))
 		}
+
 		s, err := newEngine(st, b, w).AwaitReady(cmd.Context(), a.Name, before)
 		if err != nil {
 			return err
 		}
+
 		text := fmt.Sprintf("%s scaled to %s.", a.Name, human.Instances(n))
 		if s.App.Stopped {
 			text = fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", a.Name, st.Program, a.Name, human.Instances(n))

@@ -23,6 +23,7 @@ func newSecret(st *cmdutil.Streams) *cobra.Command {
 		Name: func(s app.Secret) string { return s.Name }, App: func(s app.Secret) string { return s.Name },
 		None: "No secrets. Add one: " + st.Program + " secret set SECRET < FILE",
 	}
+
 	cmd := &cobra.Command{
 		Use:     "secret",
 		Aliases: []string{"secrets"},
@@ -35,6 +36,7 @@ A secret belongs to a project. Its apps find it at /run/secrets/SECRET if they w
 			st.Program + " create db postgres:17 --secret db-password -e POSTGRES_PASSWORD_FILE=/run/secrets/db-password\n" +
 			st.Program + " secret list",
 	}
+
 	cmd.AddCommand(newSecretSet(st), newSecretRemove(st),
 		cmdutil.ListCommand(st,
 			&cobra.Command{Use: "list", Short: "List secrets, without their content", Example: st.Program + " secret list"}, list))
@@ -61,15 +63,18 @@ new content, they are rolled back.`,
 		Example: st.Program + " secret set tls-key < key.pem\n" + st.Program + " secret set db-password.shop",
 		Args:    cmdutil.RangeArgs(1, 1, "SECRET"),
 	}
+
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		content, err := readSecret(st)
 		if err != nil {
 			return err
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -85,6 +90,7 @@ func readSecret(st *cmdutil.Streams) ([]byte, error) {
 		text, err := st.PromptNewPassword("secret")
 		return []byte(text), err
 	}
+
 	content, err := io.ReadAll(io.LimitReader(st.In, app.MaxSecretBytes+1))
 	switch {
 	case err != nil:
@@ -114,6 +120,7 @@ func awaitSecret(
 		st.Success(name, "%s unchanged.", name)
 		return nil
 	}
+
 	st.Success(name, "%s set.", name)
 	all := cmdutil.Batch{St: st, Items: "apps", Done: "changed"}
 	all.Each(change.Apps, func(name string) error {

@@ -35,6 +35,7 @@ A service belongs to a project, and is stored encrypted. Apps that are bound to 
 variable VCAP_SERVICES, as in Cloud Foundry.`,
 		Example: st.Program + " service create db --credentials db.json\n" + st.Program + " service bind web db",
 	}
+
 	cmd.AddCommand(newServiceCreate(st), newServiceUpdate(st), newServiceBind(st), newServiceUnbind(st), &cobra.Command{
 		Use:     "remove SERVICE…",
 		Aliases: []string{"rm", "delete"},
@@ -83,7 +84,8 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 	}
 	if changed("app") {
 		_, project := app.SplitName(s.Name)
-		s.App, s.Port = strings.TrimSuffix(f.App, "."+project), 0
+		s.App = strings.TrimSuffix(f.App, "."+project)
+		s.Port = 0
 	}
 	if changed("port") {
 		s.Port = f.Port
@@ -91,6 +93,7 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 	if changed("tag") {
 		s.Tags = f.Tags
 	}
+
 	switch {
 	case f.file == "":
 		return nil
@@ -104,10 +107,12 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 		defer file.Close()
 		in = file
 	}
+
 	data, err := io.ReadAll(io.LimitReader(in, app.MaxServiceBytes))
 	if err != nil {
 		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the credentials: %w", err))
 	}
+
 	s.Credentials = nil
 	if json.Unmarshal(data, &s.Credentials) != nil { // the error would quote the credentials
 		return cmdutil.Fail(cmdutil.ExitSyntax,
@@ -128,12 +133,14 @@ the same wherever that app runs.`,
 			st.Program + " service create db --app postgres --credentials - < login.json",
 		Args: cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
+
 	f.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s := app.Service{Name: args[0]}
 		if err := f.applyTo(&s, cmd, st.In); err != nil {
 			return err
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -148,6 +155,7 @@ the same wherever that app runs.`,
 		if err != nil {
 			return fmt.Errorf("create the service %s: %w", s.Name, err)
 		}
+
 		st.Success(s.Name, "%s created.", s.Name)
 		return nil
 	}
@@ -165,16 +173,19 @@ start with the new credentials, they are rolled back.`,
 		Example: st.Program + " service update db --credentials db.json",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
+
 	f.register(cmd)
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		s, err := c.Service(cmd.Context(), args[0])
 		if err != nil {
 			return withServiceHint(st, err)
@@ -182,6 +193,7 @@ start with the new credentials, they are rolled back.`,
 		if err := f.applyTo(&s, cmd, st.In); err != nil {
 			return err
 		}
+
 		change, err := c.SetService(cmd.Context(), s.Name, s.ServiceSpec)
 		if err != nil {
 			return fmt.Errorf("update the service %s: %w", s.Name, err)
@@ -208,14 +220,17 @@ func newServiceBind(st *cmdutil.Streams) *cobra.Command {
 		if !errors.Is(missing, app.ErrNotFound) {
 			return missing
 		}
+
 		_, err := c.SetService(ctx, full, app.ServiceSpec{App: service})
 		if errors.Is(err, app.ErrNotFound) { // no such app either
 			return withServiceHint(st, missing)
 		}
 		return err
 	})
+
 	cmd.Flags().StringVar(&as, "as", "", "`name` under which the app finds the service (default: the service's name)")
-	cmd.Use, cmd.Short = "bind APP NAME", "Give an app the credentials of a service"
+	cmd.Use = "bind APP NAME"
+	cmd.Short = "Give an app the credentials of a service"
 	cmd.Long = `Give an app the credentials of a service in its project. The app gets new containers, a few at a
 time. NAME can also be another app, which then becomes a service with its host name and port.`
 	cmd.Example = st.Program + " service bind web db\n" + st.Program + " service bind web redis --as cache"
@@ -225,12 +240,15 @@ time. NAME can also be another app, which then becomes a service with its host n
 func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
 	cmd := bindingCommand(st, func(_ context.Context, _ *client.Client, a *app.App, service string) error {
 		before := len(a.Services)
-		if a.Unbind(service); len(a.Services) == before {
+		a.Unbind(service)
+		if len(a.Services) == before {
 			return withServiceHint(st, fmt.Errorf("binding of %s to %s %w", a.Name, service, app.ErrNotFound))
 		}
 		return nil
 	})
-	cmd.Use, cmd.Short = "unbind APP NAME", "Remove a service's credentials from an app"
+
+	cmd.Use = "unbind APP NAME"
+	cmd.Short = "Remove a service's credentials from an app"
 	cmd.Long = "Remove a service's credentials from an app. The app gets new containers, a few at a time."
 	cmd.Example = st.Program + " service unbind web db"
 	return cmd
@@ -243,19 +261,23 @@ func bindingCommand(st *cmdutil.Streams, change func(
 	var w cmdutil.WaitFlags
 	cmd := &cobra.Command{Args: cmdutil.RangeArgs(2, 2, "APP and the NAME of a service")}
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		_, project := app.SplitName(args[0])
 		service := strings.TrimSuffix(args[1], "."+project)
 		if strings.Contains(service, ".") {
 			return cmdutil.UsageError(cmd, "%s can only use services of its project %s", args[0], project)
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		ctx := cmd.Context()
 		now, err := c.App(ctx, args[0])
 		if err != nil {
@@ -264,6 +286,7 @@ func bindingCommand(st *cmdutil.Streams, change func(
 		if err := change(ctx, c, &now.App, service); err != nil {
 			return err
 		}
+
 		a, err := c.UpdateApp(ctx, now.App, app.RolloutOptions{}, false)
 		if err != nil {
 			return fmt.Errorf("update %s: %w", args[0], err)
@@ -272,6 +295,7 @@ func bindingCommand(st *cmdutil.Streams, change func(
 			st.Success(a.Name, "%s unchanged.", a.Name)
 			return nil
 		}
+
 		return awaitRollout(ctx, st, c, a, w, func(_ app.Status, text string) error {
 			st.Success(a.Name, "%s", cmp.Or(text, a.Name+" is changing."))
 			return nil

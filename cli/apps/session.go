@@ -61,15 +61,17 @@ func findExecTarget(cmd *cobra.Command, text string, index int) (execTarget, err
 		return execTarget{}, cmdutil.UsageError(cmd, "%w", err)
 	}
 	if cmd.Flags().Changed("index") {
-		if index < 0 || number != cmdutil.EveryInstance && number != index {
+		if index < 0 || (number != cmdutil.EveryInstance && number != index) {
 			return execTarget{}, cmdutil.UsageError(cmd, "--index must be 0 or more and match %s", text)
 		}
 		number = index
 	}
+
 	c, err := cmdutil.Client()
 	if err != nil {
 		return execTarget{}, err
 	}
+
 	in := execTarget{brain: c, name: name, index: number}
 	st, err := c.App(cmd.Context(), name)
 	switch {
@@ -81,6 +83,7 @@ func findExecTarget(cmd *cobra.Command, text string, index int) (execTarget, err
 	case err != nil:
 		return execTarget{}, fmt.Errorf("open a session in %s: %w", text, err)
 	}
+
 	if number == cmdutil.EveryInstance {
 		in.index = firstRunning(st)
 	}
@@ -133,13 +136,16 @@ func attach(ctx context.Context, st *cmdutil.Streams, in execTarget, r sessions.
 		}
 		defer restore()
 	}
+
 	l, err := in.open(ctx, r)
 	if err != nil {
 		return fmt.Errorf("open a session in %s: %w", in, err)
 	}
 	defer l.Abort()
+
 	over := make(chan struct{})
 	defer close(over)
+
 	go sendInput(st, l)
 	if r.TTY {
 		go syncTerminalSize(st, l, r.Size, over)
@@ -161,9 +167,12 @@ func interrupt(l sessions.Conn, over <-chan struct{}) {
 
 // makeRaw switches the terminal to raw mode and describes it in r.
 func makeRaw(st *cmdutil.Streams, r *sessions.Request) (restore func(), err error) {
-	if r.Term, r.Size = cmp.Or(r.Term, os.Getenv("TERM")), terminalSize(st); !readsTerminal(st) {
+	r.Term = cmp.Or(r.Term, os.Getenv("TERM"))
+	r.Size = terminalSize(st)
+	if !readsTerminal(st) {
 		return func() {}, nil
 	}
+
 	f := st.In.(*os.File)
 	old, err := term.MakeRaw(int(f.Fd()))
 	if err != nil {
@@ -181,12 +190,14 @@ func terminalSize(st *cmdutil.Streams) sessions.TerminalSize {
 func syncTerminalSize(st *cmdutil.Streams, l sessions.Conn, told sessions.TerminalSize, over <-chan struct{}) {
 	tick := time.NewTicker(sizePollInterval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-over:
 			return
 		case <-tick.C:
 		}
+
 		if now := terminalSize(st); now != told {
 			told = now
 			if sessions.SendControl(l, sessions.Control{Resize: &now}) != nil {

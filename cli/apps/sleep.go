@@ -17,25 +17,32 @@ var sleepFlagNames = []string{"sleep-after", "sleep-mode"}
 
 // changeProjectSleep changes when and how the apps of the project sleep, unless they have settings of their own.
 func (u *updateCmd) changeProjectSleep(cmd *cobra.Command) error {
-	name, flags := u.st.Project, cmd.Flags()
+	name := u.st.Project
+	flags := cmd.Flags()
 	given := sleepFlagNames[slices.IndexFunc(sleepFlagNames, flags.Changed)]
 	if err := cmdutil.OnlyWith(cmd, given, append([]string{"output"}, sleepFlagNames...)...); err != nil {
 		return fmt.Errorf("for a whole project, %w", err)
 	}
+
 	var change api.SleepChange
-	if after, _ := flags.GetDuration("sleep-after"); flags.Changed("sleep-after") {
+	after, _ := flags.GetDuration("sleep-after")
+	if flags.Changed("sleep-after") {
 		change.After = new(app.Duration(after))
 	}
-	if mode, _ := flags.GetString("sleep-mode"); flags.Changed("sleep-mode") {
+
+	mode, _ := flags.GetString("sleep-mode")
+	if flags.Changed("sleep-mode") {
 		change.Mode = new(app.SleepMode(mode))
 	}
 	if err := change.Apply(app.Project{Name: name}).Validate(); err != nil {
 		return cmdutil.AsSyntaxError(err)
 	}
+
 	p, err := u.brain.ChangeProjectSleep(cmd.Context(), name, change)
 	if err != nil {
 		return fmt.Errorf("update the project %s: %w", name, err)
 	}
+
 	switch policy := new(app.App).SleepPolicy(p); {
 	case *u.out != cmdutil.AsTable:
 		return u.out.Encode(u.st.Out, p)
@@ -55,6 +62,7 @@ func (u *updateCmd) warnOfProjectSleep(ctx context.Context, a app.App) {
 	if i := slices.IndexFunc(all, func(p app.Project) bool { return p.Name == app.ProjectOf(a.Name) }); i >= 0 {
 		p = all[i]
 	}
+
 	switch policy := a.SleepPolicy(p); {
 	case a.SleepAfter == 0 && policy.After != 0:
 		u.st.Warn("%s still sleeps %s, as its project says: '%s update %[1]s --sleep-mode never' keeps it awake", a.Name, policy, u.st.Program)

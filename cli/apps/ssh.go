@@ -53,6 +53,7 @@ the port's host key.`,
 			return cmdutil.RangeArgs(1, -1, "APP")(cmd, got)
 		},
 	}
+
 	index := indexFlag(cmd)
 	cmd.Flags().StringArrayVarP(&f.local, "local", "L", nil,
 		"forward a local port to the instance: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
@@ -62,6 +63,7 @@ the port's host key.`,
 	cmd.Flags().BoolVar(&f.fingerprint, "fingerprint", false, "print the address and host key of the brain's SSH port")
 	f.tty.register(cmd)
 	f.out = cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if f.fingerprint {
 			return printHostKey(cmd.Context(), st, *f.out)
@@ -79,25 +81,31 @@ func (f *sshFlags) run(cmd *cobra.Command, st *cmdutil.Streams, args []string, i
 	if f.forwardOnly && len(f.local)+len(f.remote) == 0 {
 		return cmdutil.UsageError(cmd, "-N needs a port to forward: use -L or -R")
 	}
+
 	forwards, err := parseForwards(f.local, f.remote)
 	if err != nil {
 		return cmdutil.UsageError(cmd, "%w", err)
 	}
+
 	tty, err := f.tty.wanted(cmd, st)
 	if err != nil {
 		return err
 	}
+
 	in, err := findExecTarget(cmd, args[0], index)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancelCause(cmd.Context())
 	defer cancel(nil)
+
 	wait, err := startForwards(ctx, st, in, forwards, cancel)
 	if err != nil {
 		return err
 	}
 	defer wait()
+
 	if f.forwardOnly {
 		<-ctx.Done()
 		if cmd.Context().Err() != nil {
@@ -105,6 +113,7 @@ func (f *sshFlags) run(cmd *cobra.Command, st *cmdutil.Streams, args []string, i
 		}
 		return sessionBroken(in, context.Cause(ctx))
 	}
+
 	if tty && line == "" {
 		st.Info("Connecting to %s", in)
 	}
@@ -119,10 +128,12 @@ func printHostKey(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format) 
 	if err != nil {
 		return err
 	}
+
 	b, err := cmdutil.Dial(t)
 	if err != nil {
 		return err
 	}
+
 	info, err := b.Info(ctx)
 	if err != nil {
 		return err
@@ -139,15 +150,18 @@ func printHostKey(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format) 
 		fmt.Fprintln(st.Out, info.SSH.Fingerprint)
 		return nil
 	}
+
 	u, err := url.Parse(t.URL)
 	if err != nil {
 		return err
 	}
+
 	host := u.Hostname()
 	known := host
 	if info.SSH.Port != 22 {
 		known = "[" + host + "]:" + strconv.Itoa(info.SSH.Port)
 	}
+
 	var tab cmdutil.Table
 	tab.Row("Address:", net.JoinHostPort(host, strconv.Itoa(info.SSH.Port)))
 	tab.Row("Fingerprint:", info.SSH.Fingerprint)

@@ -41,6 +41,7 @@ func newSSHKeyAdd(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " ssh-key add ~/.ssh/id_ed25519.pub\nssh-add -L | head -1 | " + st.Program + " ssh-key add - --name laptop",
 		Args:    cmdutil.RangeArgs(1, 1, "FILE"),
 	}
+
 	cmd.Flags().StringVar(&name, "name", "", "`NAME` of the key (default: its comment)")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -54,10 +55,12 @@ func newSSHKeyAdd(st *cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the key: %w", err))
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		k, err := c.AddSSHKey(cmd.Context(), api.SSHKeyRequest{Name: name, Key: text})
 		if err != nil {
 			return &cmdutil.Failure{
@@ -67,6 +70,7 @@ func newSSHKeyAdd(st *cmdutil.Streams) *cobra.Command {
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, k)
 		}
+
 		st.Success(k.Name, "Added %s, %s", k.Name, k.Fingerprint)
 		if info, err := c.Info(cmd.Context()); err == nil && info.SSH != nil { // it's only advice
 			adviseGitRemote(st, info.SSH.Port)
@@ -83,6 +87,7 @@ func adviseGitRemote(st *cmdutil.Streams, port int) {
 	if err != nil {
 		return
 	}
+
 	name := "NAME"
 	if project := st.CurrentProject(); app.IsProjectName(project) && project != app.DefaultProject {
 		name = project + "/NAME"

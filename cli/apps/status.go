@@ -21,18 +21,22 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " status hello\n" + st.Program + " status hello --rate 1s",
 		Args:    cmdutil.RangeArgs(1, 1, "APP"),
 	}
+
 	cmd.Flags().BoolVarP(&view.detailed, "detailed", "d", false, "show all details of each instance")
 	cmd.Flags().BoolVar(&view.env, "show-env", false, "show the values of environment variables, which may be secret")
 	cmd.Flags().DurationVarP(&rate, "rate", "r", 0, "refresh every `DURATION` on a terminal")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if rate < 0 || 0 < rate && rate < cmdutil.MinRefresh {
+		if rate < 0 || (0 < rate && rate < cmdutil.MinRefresh) {
 			return cmdutil.UsageError(cmd, "--rate %v: must be at least %v", rate, cmdutil.MinRefresh)
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		show := func(ctx context.Context, s *cmdutil.Screen) error {
 			got, err := b.App(ctx, args[0])
 			if err != nil {
@@ -41,6 +45,7 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 			if !view.env {
 				got = redact.HideSecrets(got)
 			}
+
 			switch {
 			case *out != cmdutil.AsTable:
 				return out.Encode(s, got)
@@ -51,8 +56,10 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 			default:
 				view.write(s, got, time.Now())
 			}
+
 			return nil
 		}
+
 		if rate == 0 || !st.Out.TTY || *out != cmdutil.AsTable {
 			return show(cmd.Context(), st.Out)
 		}

@@ -62,6 +62,7 @@ func (v statusView) header(w *cmdutil.Screen, s app.Status, now time.Time) {
 			addLines(&t, strings.TrimSuffix(setting.Label, " check"), setting.Lines, cmdutil.Plain) // keeps the column narrow
 		}
 	}
+
 	addLines(&t, "Env", v.envLines(a), cmdutil.Plain)
 	if !a.CreatedAt.IsZero() {
 		t.Row("", "Created", a.CreatedAt.Local().Format(time.DateTime))
@@ -71,13 +72,15 @@ func (v statusView) header(w *cmdutil.Screen, s app.Status, now time.Time) {
 
 // instancesLine says how many instances run, and how many will.
 func instancesLine(s app.Status) cmdutil.Field {
-	a, up := s.App, instancesField(s, " running")
+	a := s.App
+	up := instancesField(s, " running")
 	switch {
 	case a.Stopped:
 		up.Text += fmt.Sprintf(", %d when started", a.Instances)
 	case a.DisabledBy != "":
 		up.Text += fmt.Sprintf(", %d when %s is enabled again", a.Instances, a.DisabledBy)
 	}
+
 	if a.Global {
 		up.Text += ", one on each cell"
 	}
@@ -100,6 +103,7 @@ func rolloutField(s app.Status, now time.Time) cmdutil.Field {
 	case app.RolloutFailed:
 		return cmdutil.Styled(fmt.Sprintf("%s, rolled back to %d: %s", text, s.App.Revision, s.App.FailureText()), cmdutil.Red)
 	}
+
 	if !r.EndedAt.IsZero() {
 		text += ", " + r.EndedAt.Local().Format(time.DateTime)
 	}

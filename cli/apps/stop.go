@@ -59,6 +59,7 @@ func (c stopStartCmd) all(cmd *cobra.Command, names []string, stop bool) (err er
 	if c.brain, err = cmdutil.Client(); err != nil {
 		return err
 	}
+
 	done := map[bool]string{true: "stopped", false: "started"}[stop]
 	return c.st.ForEach(cmd.Context(), c.brain, names, done, func(name string) error {
 		return c.run(cmd.Context(), cmd.Name(), name, stop)
@@ -78,8 +79,10 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 	if c.wait.NoWait {
 		return printBegun(ctx, c.brain, name, c.printResult)
 	}
+
 	var s app.Status
-	if e := newEngine(c.st, c.brain, c.wait); stop {
+	e := newEngine(c.st, c.brain, c.wait)
+	if stop {
 		s, err = e.AwaitStopped(ctx, name)
 	} else {
 		s, err = e.AwaitReady(ctx, name, app.Status{App: a}) // it had no instances
@@ -87,6 +90,7 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 	if err != nil {
 		return err
 	}
+
 	text := fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", name, c.st.Program, name, human.Instances(s.App.Instances))
 	if !stop {
 		text = fmt.Sprintf("%s is started: %s.", name, human.Instances(s.App.Instances))

@@ -53,20 +53,24 @@ apps in that project that have no such settings.`,
 		DisableFlagsInUseLine: true,
 		Args:                  updateArgs,
 	}
+
 	u.register(cmd)
 	u.login.Register(cmd)
 	u.wait.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().BoolVar(&promote, "promote", false, "continue a canary rollout with the other instances")
 	cmd.Flags().BoolVar(&u.dryRun, "dry-run", false, "show what would change and where instances would run, without doing it")
 	u.out = cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := cmp.Or(u.conflict(cmd), u.wait.Check(cmd), u.login.Check(cmd)); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		u.brain = b
 		if args = u.Follow.TakePattern(cmd, args); updatesProject(cmd, args, sleepFlagNames) {
 			return u.changeProjectSleep(cmd)
@@ -79,6 +83,7 @@ apps in that project that have no such settings.`,
 			}
 			return u.promote(cmd.Context(), args[0])
 		}
+
 		var command []string
 		if cmd.ArgsLenAtDash() >= 0 {
 			command = args[1:]
@@ -96,8 +101,10 @@ func updateArgs(cmd *cobra.Command, got []string) error {
 		before = len(got)
 	}
 	if i := cmdutil.FollowPatternAt(cmd, got); i >= 0 {
-		got, before = slices.Delete(slices.Clone(got), i, i+1), before-1
+		got = slices.Delete(slices.Clone(got), i, i+1)
+		before = before - 1
 	}
+
 	switch ofProject := slices.Concat(cmdutil.FollowFlagNames, sleepFlagNames); {
 	case updatesProject(cmd, got, ofProject):
 	case before < 1 && slices.ContainsFunc(ofProject, cmd.Flags().Changed):
@@ -114,6 +121,7 @@ func updateArgs(cmd *cobra.Command, got []string) error {
 	case dashed && cmd.Flags().Changed("image-command"):
 		return cmdutil.UsageError(cmd, "--image-command can't be used with a command after '--'")
 	}
+
 	return nil
 }
 
@@ -141,6 +149,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	} else if err != nil {
 		return fmt.Errorf("update %s: %w", name, err)
 	}
+
 	domain := ""
 	if len(u.addRoutes)+len(u.removeRoutes)+len(u.RouteOptions) > 0 {
 		info, err := u.brain.Info(ctx)
@@ -149,10 +158,12 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		}
 		domain = info.Domain
 	}
+
 	after, err := u.apply(cmd.Flags().Changed, before, domain, command)
 	if err != nil {
 		return cmdutil.AsSyntaxError(err)
 	}
+
 	files := apply.Uploads{Warn: u.st.Warn}
 	if err := files.Pack(&after, "."); err != nil {
 		return err
@@ -165,6 +176,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if cmd.Flags().Changed("sleep-after") {
 		u.warnOfProjectSleep(ctx, after)
 	}
+
 	list := appdiff.Diff(before.App.WithDefaults(), after.Inherit(before.App))
 	_, waits := before.WaitsForPeer()
 	resumes := u.ignoreDown && (waits || rollingOut(before.App) || before.App.Rollout.FailedWhileDown())
@@ -175,10 +187,12 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	case u.dryRun:
 		return u.printDryRun(ctx, before, after, list)
 	}
-	if len(list) > 0 || !switches && !u.Follow.Given() {
+
+	if len(list) > 0 || (!switches && !u.Follow.Given()) {
 		u.st.Info("Updating %s:", name)
 		changesTable(list).Write(u.st.InfoOutput())
 	}
+
 	warnOfUnknownApps(ctx, u.st, u.brain, after)
 	as, err := u.login.WithLogin(ctx, u.st)
 	if err != nil {
@@ -187,10 +201,12 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if err := u.st.Engine(u.brain).Upload(ctx, &files, after); err != nil {
 		return fmt.Errorf("update %s: %w", name, err)
 	}
+
 	a, err := u.brain.UpdateApp(as, after, u.options(), u.pull)
 	if err != nil {
 		return fmt.Errorf("update %s: %w", name, err)
 	}
+
 	for _, d := range a.UnusedVolumes(&before.App) {
 		u.st.Warn("%s no longer mounts %s; its data is kept", name, d)
 	}
@@ -221,6 +237,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		}
 		return u.awaitReady(ctx, a)
 	}
+
 	return u.awaitRollout(ctx, a)
 }
 
@@ -247,6 +264,7 @@ func (u *updateCmd) printChanges(s app.Status, list []app.Change) error {
 		u.st.Success(s.App.Name, "Nothing to change: %s is up to date.", s.App.Name)
 		return nil
 	}
+
 	fmt.Fprintf(u.st.Out, "%s would change:\n", s.App.Name)
 	changesTable(list).Write(u.st.Out)
 	return nil
@@ -287,14 +305,17 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 	if r == nil {
 		return fmt.Errorf("the brain started no rollout of %s", a.Name)
 	}
+
 	st.Info("Changing %s from revision %d to %d: %s", a.Name, r.From, r.To, strategyText(a))
 	if wait.NoWait {
 		return printBegun(ctx, b, a.Name, done)
 	}
+
 	s, err := newEngine(st, b, wait).AwaitRollout(ctx, a.Name, r.To)
 	if err != nil {
 		return err
 	}
+
 	if s.App.Rollout.State == app.RolloutPaused {
 		err := done(s, fmt.Sprintf("The canary of revision %d of %s is running next to revision %d.", r.To, a.Name, r.From))
 		st.Info("\nWhat next:")
@@ -304,6 +325,7 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		t.Write(st.InfoOutput())
 		return err
 	}
+
 	text := fmt.Sprintf("%s now runs revision %d with %s.", a.Name, r.To, human.Instances(s.App.DesiredInstances()))
 	if running := s.RunningRevision(r.To); r.IgnoreDown && running < s.App.DesiredInstances() {
 		text = fmt.Sprintf("%s now runs revision %d with %d of %s.", a.Name, r.To, running, human.Instances(s.App.DesiredInstances()))

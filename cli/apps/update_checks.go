@@ -13,6 +13,7 @@ func (f *updateFlags) updateChecks(given func(flag string) bool, a *app.App) err
 	if err != nil {
 		return err
 	}
+
 	a.Check = *c
 	if f.NoCheck {
 		a.Check = app.Check{Type: app.CheckNone, Timeout: c.Timeout, Interval: c.Interval, Failures: c.Failures}
@@ -23,6 +24,7 @@ func (f *updateFlags) updateChecks(given func(flag string) bool, a *app.App) err
 	if err := f.updateReadiness(given, a); err != nil {
 		return err
 	}
+
 	if f.noStartup {
 		a.Startup = nil
 	}
@@ -38,15 +40,17 @@ func (f *updateFlags) updateReadiness(given func(flag string) bool, a *app.App) 
 	if have == nil && a.ImageCheck != nil {
 		have = &image
 	}
+
 	c, err := f.Readiness.Update(given, have)
 	switch {
 	case err != nil:
 		return err
 	case f.NoReadiness:
 		c = &app.Check{Type: app.CheckNone}
-	case given("no-readiness") || a.Readiness == nil && c != nil && reflect.DeepEqual(*c, image):
+	case given("no-readiness") || (a.Readiness == nil && c != nil && reflect.DeepEqual(*c, image)):
 		c = nil
 	}
+
 	a.Readiness = c
 	return nil
 }
@@ -56,10 +60,12 @@ func (f *updateFlags) updateStatuses(given func(flag string) bool, a *app.App) e
 	if !given("check-statuses") {
 		return nil
 	}
+
 	used := false
 	for _, c := range []*app.Check{&a.Check, a.Startup, a.Readiness} {
 		if c != nil && c.Type == app.CheckHTTP {
-			c.StatusCodes, used = f.Statuses, true
+			c.StatusCodes = f.Statuses
+			used = true
 		}
 	}
 	if !used {

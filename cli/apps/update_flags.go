@@ -60,16 +60,19 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 	fl.BoolVar(&f.ignoreDown, "ignore-down", false,
 		"replace healthy instances although others are down; by itself, it continues a rollout that waits for them or has failed")
 	f.AppFlags.Register(cmd)
+
 	fl.VisitAll(func(fl *pflag.Flag) {
 		if t := fl.Value.Type(); t == "int" || t == "duration" || t == "MB" {
 			fl.DefValue = "0" // flags that aren't given change nothing, so help must show no default
 		}
 	})
+
 	fl.Lookup("env").Usage = "set the variable `NAME=VALUE` and keep the others; NAME alone copies it from your environment; may be repeated"
 	fl.Lookup("config-file").Usage += "; other config files are kept"
 	for _, name := range []string{"tcp-route", "udp-route", "volume", "network", "ip", "secret"} {
 		fl.Lookup(name).Usage += "; replaces all existing ones"
 	}
+
 	fl.Lookup("no-readiness").Usage += "; --no-readiness=false restores it"
 	fl.Lookup("http-route").Usage = "route `HOST[/PATH][:PORT]` to the app, replacing all existing routes; may be repeated"
 }
@@ -98,17 +101,20 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	if err != nil {
 		return app.App{}, err
 	}
+
 	a := s.App.WithDefaults() // a copy
 	for _, field := range appdiff.Fields() {
 		if field.Flag != "" && given(field.Flag) && field.Flag != "config-file" { // see changeFiles
 			field.Value(&a).Set(field.Value(&asked))
 		}
 	}
+
 	for name, put := range otherSetters(&a, asked) {
 		if given(name) {
 			put()
 		}
 	}
+
 	if err := f.updateChecks(given, &a); err != nil {
 		return app.App{}, err
 	}
@@ -119,7 +125,8 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 		a.Image = f.image
 	}
 	if command != nil || f.imageCommand {
-		a.Command, a.Args = command, nil
+		a.Command = command
+		a.Args = nil
 	}
 	if err := f.changeEnv(&a, asked.Env); err != nil {
 		return app.App{}, err
@@ -127,9 +134,11 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	if err := f.changeFiles(&a, asked.ConfigFiles); err != nil {
 		return app.App{}, err
 	}
+
 	s.App.PortRoutes = a.PortRoutes // they decide who may use the default routes
 	if f.defaultRoutes {
-		a.Routes, a.NoRoutes = nil, false
+		a.Routes = nil
+		a.NoRoutes = false
 	}
 	if len(f.addRoutes)+len(f.removeRoutes) > 0 {
 		err = f.changeRoutes(&a, cmdutil.RouteSet{Status: s, Domain: domain})
@@ -150,8 +159,10 @@ func otherSetters(a *app.App, asked app.App) map[string]func() {
 				asked.Routes[i].Options = a.Routes[at].Options
 			}
 		}
-		a.Routes, a.NoRoutes = asked.Routes, asked.NoRoutes
+		a.Routes = asked.Routes
+		a.NoRoutes = asked.NoRoutes
 	}
+
 	return map[string]func(){
 		"run-as-root":   func() { a.User = asked.User },
 		"http-route":    routes,
@@ -187,6 +198,7 @@ func (f *updateFlags) changeEnv(a *app.App, set map[string]string) error {
 		}
 		delete(a.Env, name)
 	}
+
 	return nil
 }
 
@@ -194,12 +206,15 @@ func (f *updateFlags) changeEnv(a *app.App, set map[string]string) error {
 func (f *updateFlags) changeFiles(a *app.App, files []app.ConfigFile) error {
 	for _, file := range files {
 		if i := slices.IndexFunc(a.ConfigFiles, func(have app.ConfigFile) bool { return have.Path == file.Path }); i >= 0 {
-			file.User, file.Writable, file.Mode = a.ConfigFiles[i].User, a.ConfigFiles[i].Writable, cmp.Or(file.Mode, a.ConfigFiles[i].Mode)
+			file.User = a.ConfigFiles[i].User
+			file.Writable = a.ConfigFiles[i].Writable
+			file.Mode = cmp.Or(file.Mode, a.ConfigFiles[i].Mode)
 			a.ConfigFiles[i] = file
 			continue
 		}
 		a.ConfigFiles = append(a.ConfigFiles, file)
 	}
+
 	for _, path := range f.removeFiles {
 		n := len(a.ConfigFiles)
 		a.ConfigFiles = slices.DeleteFunc(a.ConfigFiles, func(have app.ConfigFile) bool { return have.Path == path })
@@ -216,11 +231,13 @@ func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 	if len(a.Routes) == 0 && !a.NoRoutes {
 		a.Routes = set.Status.DefaultRoutes()
 	}
+
 	for _, text := range f.removeRoutes {
 		r, err := cmdutil.ParseRoute(text)
 		if err != nil {
 			return err
 		}
+
 		n := len(a.Routes)
 		a.Routes = slices.DeleteFunc(a.Routes, func(have app.Route) bool { return set.Same(have, r) && (r.Port == 0 || r.Port == have.Port) })
 		if len(a.Routes) == n {
@@ -228,6 +245,7 @@ func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 				text, a.Name, app.App{Routing: app.Routing{Routes: a.Routes, NoRoutes: n == 0}}.RoutesText())
 		}
 	}
+
 	for _, text := range f.addRoutes {
 		r, err := cmdutil.ParseRoute(text)
 		if err != nil {
@@ -239,6 +257,7 @@ func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 		}
 		a.Routes = append(a.Routes, r)
 	}
+
 	a.NoRoutes = len(a.Routes) == 0
 	return nil
 }

@@ -69,6 +69,7 @@ func updated(t *testing.T, a app.App, args ...string) (app.App, error) {
 	if err := f.conflict(cmd); err != nil {
 		return app.App{}, err
 	}
+
 	var command []string
 	if cmd.ArgsLenAtDash() >= 0 {
 		command = cmd.Flags().Args()
@@ -114,9 +115,11 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"cpus": {"0.5", "CPU reserved"}, "require": {"gpu", "Rules"}, "prefer": {"disk=ssd", "Rules"},
 		"platform": {"linux/arm64", "Rules"}, "zone": {"z1", "Rules"}, "avoid": {"db", "Rules"}, "one-per-cell": {"true", "Rules"},
 	}
+
 	var f cmdutil.AppFlags
 	cmd := &cobra.Command{}
 	f.Register(cmd)
+
 	cmd.Flags().VisitAll(func(fl *pflag.Flag) {
 		sample, known := samples[fl.Name]
 		if !known && !fl.Hidden {
@@ -125,12 +128,14 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		if sample[1] == "" {
 			return
 		}
+
 		before := fullApp()
 		after, err := updated(t, before, "--"+fl.Name+"="+sample[0])
 		var changed []string
 		for _, d := range appdiff.Diff(before, after) {
 			changed = append(changed, d.What)
 		}
+
 		if got := strings.Join(changed, ", "); err != nil || got != sample[1] {
 			t.Errorf("--%s=%s: changes %q, %v, want %q", fl.Name, sample[0], got, err, sample[1])
 		}
@@ -231,7 +236,8 @@ func TestNewSecretIsADifference(t *testing.T) {
 
 func TestNewPasswordIsADifference(t *testing.T) {
 	before, after := fullApp(), fullApp()
-	before.Access.BasicAuth, after.Access.BasicAuth = []string{"ann:old"}, []string{"ann:new"}
+	before.Access.BasicAuth = []string{"ann:old"}
+	after.Access.BasicAuth = []string{"ann:new"}
 	if got := changesText(appdiff.Diff(before, after)); got != "Access: password for ann → password for ann (passwords changed)" {
 		t.Errorf("got %q", got)
 	}
@@ -245,10 +251,12 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 		"RouterPorts": true, "ImageVolumes": true, "ImagePlatforms": true, "ImageCheck": true, "Unproven": true,
 		"Orders": true, "ChosenPorts": true, "Following": true, "TakeoverSnapshot": true,
 	}
+
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.App]()) {
 		if f.Anonymous || unasked[f.Name] {
 			continue
 		}
+
 		a := fullApp()
 		reflect.ValueOf(&a).Elem().FieldByIndex(f.Index).SetZero()
 		if f.Name == "Compose" || f.Name == "NoRoutes" || f.Name == "Global" || f.Name == "Isolated" || f.Name == "NoEgress" {
@@ -257,18 +265,22 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 		if f.Name == "VolumeSettings" {
 			a.VolumeSettings = map[string]app.VolumeSettings{"data": {Copies: new(0)}}
 		}
+
 		a.Access.RedirectHTTPS = f.Name == "Access"
 		if len(appdiff.Diff(fullApp(), a)) != 1 {
 			t.Errorf("%s: got %v, want one difference", f.Name, appdiff.Diff(fullApp(), a))
 		}
 	}
+
 	for i := range reflect.TypeFor[app.Check]().NumField() {
 		name := reflect.TypeFor[app.Check]().Field(i).Name
 		c := app.Check{Type: app.CheckHTTP, Port: 1, Path: "/a", Host: "a", HTTPS: true, Timeout: 1, Interval: 1, Failures: 1, StatusCodes: "200"}
-		c.StartPeriod, c.StartInterval = 2, 3
+		c.StartPeriod = 2
+		c.StartInterval = 3
 		if name == "Command" || name == "Exec" {
 			c = app.Check{Type: app.CheckCommand, Command: "a", Exec: []string{"b"}}
 		}
+
 		before := c.String()
 		reflect.ValueOf(&c).Elem().Field(i).SetZero()
 		if name != "Command" && before == c.String() {
@@ -284,10 +296,12 @@ func TestDefaultRoutesAreWrittenOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got []string
 	for _, r := range after.Routes {
 		got = append(got, r.Host+" "+strings.Join(r.Options.AllowedIPs, ","))
 	}
+
 	if want := []string{"web-shop ", "web-shop-80 ", "web-shop-81 127.0.0.0/8,::1"}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got the routes %q, want %q", got, want)
 	}

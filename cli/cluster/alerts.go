@@ -33,18 +33,22 @@ To get a message when one begins and when it's over, add a receiver with 'ltc al
 			return err
 		},
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		all, err := c.Alerts(ctx)
 		if err != nil {
 			return fmt.Errorf("list the alerts: %w", err)
 		}
-		if listed := st.ListFilter(); st.Project != "" { // otherwise nothing may be hidden
+
+		listed := st.ListFilter()
+		if st.Project != "" { // otherwise nothing may be hidden
 			all = slices.DeleteFunc(all, func(a app.Alert) bool { return a.Project != "" && !listed(app.JoinName("any", a.Project)) })
 		}
 		if *out != cmdutil.AsTable || st.Quiet || len(all) == 0 {
 			return cmdutil.PrintList(st, *out, all, func(a app.Alert) string { return a.ID }, nil, "No open alerts.")
 		}
+
 		for _, a := range slices.Backward(all) {
 			writeAlert(st.Out, a)
 		}
@@ -61,10 +65,12 @@ func writeAlert(w *cmdutil.Screen, a app.Alert) {
 	if !a.SilencedUntil.IsZero() {
 		notes = append(notes, "silenced until "+cmdutil.LocalTime(a.SilencedUntil))
 	}
+
 	fmt.Fprintf(w, "%s %s (%s)\n", w.Paint(cmdutil.Red, "✗"), w.Paint(cmdutil.Bold, w.Sanitize(a.Summary)), strings.Join(notes, ", "))
 	for line := range strings.SplitSeq(a.Cause, "\n") {
 		fmt.Fprintf(w, "    %s\n", w.Sanitize(line))
 	}
+
 	fmt.Fprintf(w, "    → %s\n", w.Sanitize(a.Command))
 	if a.Advice != "" {
 		fmt.Fprintf(w, "      %s\n", w.Sanitize(a.Advice))
@@ -82,10 +88,12 @@ or a volume is nearly full; a certificate fails or is about to expire; a task, b
 failed; a copy is behind; there was a failover or a rollback. 'ltc alerts' lists the open alerts.`,
 		Example: st.Program + " alert add https://ntfy.sh/my-secret-topic\n" + st.Program + " alert test",
 	}
+
 	list := cmdutil.List[app.AlertReceiver]{
 		Items: "receivers", Fetch: (*client.Client).AlertReceivers, Table: receiversTable,
 		Name: func(r app.AlertReceiver) string { return r.Name }, None: "No receivers. Add one: " + st.Program + " alert add URL",
 	}
+
 	cmd.AddCommand(newAlertAdd(st), newAlertHeartbeat(st), newAlertTest(st), newAlertSilence(st), newAlertUnsilence(st),
 		cmdutil.ListCommand(st, &cobra.Command{
 			Use: "list", Aliases: []string{"ls"}, Short: "List the receivers of alerts", Example: st.Program + " alert list",
@@ -154,12 +162,15 @@ func addReceiver(ctx context.Context, st *cmdutil.Streams, c *client.Client, r a
 	default:
 		r.URL, err = cmdutil.ReadLimited(st.In)
 	}
-	if r.URL = strings.TrimSpace(r.URL); err != nil {
+
+	r.URL = strings.TrimSpace(r.URL)
+	if err != nil {
 		return err
 	}
 	if r, err = c.AddAlertReceiver(ctx, r); err != nil {
 		return fmt.Errorf("add the receiver: %w", err)
 	}
+
 	st.Success(r.Name, "%s added. It gets %s.", r.Name, audienceText(r))
 	st.Info("'%s alert test %s' tries it now.", st.Program, r.Name)
 	return nil
@@ -241,6 +252,7 @@ func newAlertTest(st *cmdutil.Streams) *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("list the receivers: %w", err)
 				}
+
 				for _, r := range all {
 					if st.Project == "" || r.Project == st.Project {
 						names = append(names, r.Name)
@@ -252,6 +264,7 @@ func newAlertTest(st *cmdutil.Streams) *cobra.Command {
 				return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("there are no receivers"),
 					Hint: "add one: " + st.Program + " alert add URL"}
 			}
+
 			var errs []error
 			for _, name := range names {
 				if err := test(name); err != nil {
@@ -297,19 +310,23 @@ alert is still open when the silence ends, its message is sent then.`,
 		Example: st.Program + " alert silence cell-2 --for 2h --reason 'new disk'\n" + st.Program + " alert silence --project shop",
 		Args:    cmdutil.RangeArgs(0, 1, "a name, a rule or a pattern"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
-			s.Match, s.Until = strings.Join(args, ""), time.Now().Add(length).UTC()
+			s.Match = strings.Join(args, "")
+			s.Until = time.Now().Add(length).UTC()
 			if s.Project, err = alertsProject(ctx, st, c); err != nil {
 				return err
 			}
+
 			added, err := c.AddSilence(ctx, s)
 			if err != nil {
 				return fmt.Errorf("add the silence: %w", err)
 			}
+
 			st.Success(added.ID, "Silenced %s until %s.", matchText(added), cmdutil.LocalTime(added.Until))
 			st.Info("'%s alert unsilence %s' ends it sooner.", st.Program, added.ID)
 			return nil
 		}),
 	}
+
 	cmd.Flags().Var((*cmdutil.LongDuration)(&length), "for", "how long the silence lasts, a `TIME` such as 30m or 2d")
 	cmd.Flags().StringVar(&s.Reason, "reason", "", "a `TEXT` that tells others why")
 	return cmd
@@ -327,14 +344,16 @@ func newAlertUnsilence(st *cmdutil.Streams) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("list the silences: %w", err)
 			}
+
 			match := strings.Join(args, "")
 			all = slices.DeleteFunc(all, func(s app.Silence) bool {
-				return s.ID != match && (s.Match != match || st.Project != "" && s.Project != st.Project)
+				return s.ID != match && (s.Match != match || (st.Project != "" && s.Project != st.Project))
 			})
 			if len(all) == 0 {
 				return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("there is no such silence"),
 					Hint: "'" + st.Program + " alert silences' lists the silences"}
 			}
+
 			for _, s := range all {
 				if err := c.RemoveSilence(ctx, s.ID); err != nil {
 					return fmt.Errorf("end the silence: %w", err)

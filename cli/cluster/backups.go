@@ -44,6 +44,7 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 		Example: st.Program + " volumes backup db\n" + st.Program + " volumes backup --project shop --stop\n" +
 			st.Program + " volumes backup --cluster --every '30 3 * * *' --keep 7 --keep-monthly 12",
 	}
+
 	fl := cmd.Flags()
 	fl.BoolVar(&cluster, "cluster", false, "back up all projects and the brain's state")
 	fl.BoolVar(&p.Stop, "stop", false, "stop the instances that use a volume instead of pausing them")
@@ -54,6 +55,7 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 	fl.IntVar(&p.KeepWeekly, "keep-weekly", 0, "with --every: keep the last backup of `N` weeks")
 	fl.IntVar(&p.KeepMonthly, "keep-monthly", 0, "with --every: keep the last backup of `N` months")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if err := cmdutil.MutuallyExclusive(cmd, "every", "output"); err != nil {
 			return err
@@ -63,26 +65,31 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 				return cmdutil.UsageError(cmd, "--%s needs --every", flag)
 			}
 		}
+
 		scope := app.BackupScope{Cluster: cluster}
 		if len(names) == 0 {
 			scope.Project = st.Project
 		}
-		if len(names) > 0 && cluster || len(names) == 0 && scope.Validate() != nil {
+		if (len(names) > 0 && cluster) || (len(names) == 0 && scope.Validate() != nil) {
 			return cmdutil.UsageError(cmd, "name either a VOLUME, or --project PROJECT, or --cluster")
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		switch {
 		case p.Cron == "":
 			return backUp(cmd.Context(), st, *out, c, api.BackupRequest{BackupScope: scope, BackupOptions: p.BackupOptions}, names)
 		case p.Cron == "off":
 			p = app.VolumeBackupPlan{}
 		}
+
 		if len(names) == 0 {
 			return reportPlan(st, scope.String(), p, c.PlanBackups(cmd.Context(), scope, p))
 		}
+
 		for _, name := range names {
 			a, _ := appWithData(cmd.Context(), c, st.FullName(name))
 			if p.Cron != "" && slices.ContainsFunc(writtenDirectories(a), app.Volume.IsGranted) {
@@ -90,6 +97,7 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 					a.Name, app.ProjectOf(a.Name))
 			}
 		}
+
 		return eachVolume(st, cmd, names, "planned", func(c *client.Client, v app.VolumeStatus) error {
 			return reportPlan(st, v.VolumeKey.String(), p, c.PlanVolumeBackups(cmd.Context(), v.ID, p))
 		})
@@ -98,7 +106,8 @@ Only admins can change a plan that an admin has set, or delete its backups.` + v
 }
 
 func reportPlan(st *cmdutil.Streams, what string, p app.VolumeBackupPlan, err error) error {
-	switch subject := strings.Replace(what, "the ", "The ", 1); {
+	subject := strings.Replace(what, "the ", "The ", 1)
+	switch {
 	case err != nil:
 		return fmt.Errorf("plan backups of %s: %w", what, err)
 	case p.Cron == "":
@@ -115,15 +124,18 @@ func backUp(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format, c *cli
 	if err != nil {
 		return err
 	}
+
 	for _, name := range names {
 		chosen, err := findVolumes(st, all, name)
 		if a, ok := appWithData(ctx, c, st.FullName(name)); ok {
-			r.Apps, chosen = append(r.Apps, a.Name), append(chosen, volumesOfApp(all, a.Name)...)
+			r.Apps = append(r.Apps, a.Name)
+			chosen = append(chosen, volumesOfApp(all, a.Name)...)
 		} else if err != nil {
 			return err
 		}
 		r.Volumes = append(r.Volumes, volumeIDs(chosen)...)
 	}
+
 	what := cmp.Or(strings.Join(names, ", "), r.BackupScope.String())
 	show := showVolumeProgress(st, what)
 	made := []app.VolumeBackup{}
@@ -143,6 +155,7 @@ func backUp(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format, c *cli
 			show(p)
 		}
 	})
+
 	if out != cmdutil.AsTable {
 		err = cmp.Or(err, out.Encode(st.Out, made))
 	}
@@ -172,6 +185,7 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " volumes backups remove db.data.0.20261224t033000000z"}
 	remove.RunE = cmdutil.RemoveEach(st, "backups", (*client.Client).RemoveVolumeBackup, "%s deleted.")
 	cmd.AddCommand(remove, newBackupsPassphrase(st), newBackupsStatus(st), newBackupsCheck(st))
+
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.VolumeBackup]{
 		Items: "backups", Fetch: (*client.Client).VolumeBackups, Name: func(b app.VolumeBackup) string { return b.Name },
 		App: func(b app.VolumeBackup) string {
@@ -203,6 +217,7 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 					t.Row(cmdutil.Styled(b.Name, cmdutil.Bold), b.Source(), cmdutil.LocalTime(b.At), size, by)
 				}
 			}
+
 			return &t
 		},
 		None: "No backups. Make one: " + st.Program + " volumes backup VOLUME",
@@ -221,12 +236,14 @@ If there are backups in the brain's --volume-backups already, give theirs with -
 		Example: st.Program + " volumes backups passphrase\n" + st.Program + " volumes backups passphrase --save-to passphrase.txt\n" +
 			st.Program + " volumes backups passphrase --passphrase-file passphrase.txt",
 	}
+
 	cmd.Flags().StringVar(&from, "passphrase-file", "", "use the passphrase in `FILE`; a final line break is ignored")
 	cmd.Flags().StringVar(&to, "save-to", "", "generate a passphrase, and save it in the new `FILE`")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		if err := cmdutil.MutuallyExclusive(cmd, "passphrase-file", "save-to"); err != nil {
 			return err
 		}
+
 		status, err := c.BackupStatus(ctx)
 		if err != nil {
 			return fmt.Errorf("set the passphrase: %w", err)
@@ -235,6 +252,7 @@ If there are backups in the brain's --volume-backups already, give theirs with -
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("backups have a passphrase already"),
 				Hint: "--passphrase-file FILE tests yours against the backups, or replaces it while there are none"}
 		}
+
 		passphrase, err := choosePassphrase(st, from, to)
 		if err != nil {
 			return err
@@ -245,6 +263,7 @@ If there are backups in the brain's --volume-backups already, give theirs with -
 		} else if err != nil {
 			return fmt.Errorf("set the passphrase: %w", err)
 		}
+
 		st.Success("passphrase", "The passphrase is set. Keep a copy away from the cluster: you can't restore a backup without it.")
 		return nil
 	})
@@ -275,6 +294,7 @@ func choosePassphrase(st *cmdutil.Streams, from, to string) (string, error) {
 		return "", &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: errors.New("you have to save the passphrase before it's used"),
 			Hint: "--save-to FILE generates one and saves it, and --passphrase-file FILE uses yours"}
 	}
+
 	fmt.Fprintf(st.Err, "The passphrase of your backups is\n\n    %s\n\nSave it now. Without it, nobody can restore them.\n", passphrase)
 	again, err := st.PromptPassword("Enter the copy that you saved: ")
 	if err == nil && strings.TrimSpace(again) != passphrase {
@@ -291,6 +311,7 @@ func newBackupsCheck(st *cmdutil.Streams) *cobra.Command {
 of a project wait meanwhile. The brain does this by itself every day; of large backups, it reads a part each time.`,
 		Example: st.Program + " volumes backups check --project shop\n" + st.Program + " volumes backups check --cluster",
 	}
+
 	cmd.Flags().BoolVar(&scope.Cluster, "cluster", false, "check all projects and the brain's state")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		if !scope.Cluster {
@@ -319,6 +340,7 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, status)
 		}
+
 		if !status.Passphrase {
 			st.Warn("There is no passphrase yet. Set one: %s volumes backups passphrase", st.Program)
 		}
@@ -327,6 +349,7 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 		if err != nil || st.Quiet || len(status.Repositories) == 0 {
 			return err
 		}
+
 		var t cmdutil.Table
 		t.Header("Repository", "Last check", "Problem")
 		for _, r := range status.Repositories {
@@ -339,6 +362,7 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 			}
 			t.Row(cmdutil.Styled(name, cmdutil.Bold), checked, cmdutil.Styled(r.Error, cmdutil.Red))
 		}
+
 		fmt.Fprintln(st.Out)
 		t.Write(st.Out)
 		return nil
@@ -363,6 +387,7 @@ func plansTable(all []app.BackupPlan) *cmdutil.Table {
 				keeps = append(keeps, fmt.Sprint(n, " ", []string{"newest", "daily", "weekly", "monthly"}[i]))
 			}
 		}
+
 		managers := "admins"
 		if p.ProjectOwned {
 			managers = "editors"
@@ -370,5 +395,6 @@ func plansTable(all []app.BackupPlan) *cmdutil.Table {
 		t.Row(cmdutil.Styled(planSubject(p), cmdutil.Bold), p.Cron, cmp.Or(strings.Join(keeps, ", "), "all"), cmdutil.LocalTime(p.NextAt),
 			managers, cmdutil.Styled(p.Error, cmdutil.Red))
 	}
+
 	return &t
 }

@@ -37,12 +37,14 @@ cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
 			st.Program + " volumes restore --lost\n" +
 			st.Program + " volumes restore --undo db-3f9a1c20/data/0",
 	}
+
 	cmd.Flags().StringVar(&r.Volume, "as", "", "restore to `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
 	cmd.Flags().StringVar(&r.Cell, "cell", "", "put it on this `CELL` (default: the volume's current or last cell)")
 	cmd.Flags().BoolVar(&r.OnlyLost, "lost", false, "restore all volumes that are lost")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before replacing a volume")
 	cmd.Flags().BoolVar(&undo, "undo", false, "put back the named volumes, which a restore has replaced")
 	cmd.Flags().BoolVar(&r.DeleteCurrent, "delete-current", false, "delete the replaced volumes and their snapshots instead of keeping them")
+
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		switch {
 		case undo && (len(names) == 0 || r.Volume != "" || r.Cell != "" || r.OnlyLost || r.DeleteCurrent):
@@ -54,15 +56,18 @@ cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
 		case r.Volume != "" && len(names) != 1:
 			return cmdutil.UsageError(cmd, "--as is for one BACKUP")
 		}
+
 		ctx := cmd.Context()
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		backups, err := c.VolumeBackups(ctx)
 		if err != nil {
 			return fmt.Errorf("list the backups: %w", err)
 		}
+
 		volumes, err := c.Volumes(ctx)
 		if err != nil {
 			return fmt.Errorf("list the volumes: %w", err)
@@ -70,7 +75,9 @@ cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
 		if r.OnlyLost {
 			return restoreLost(ctx, st, c, volumes, backups, r.Cell, force)
 		}
-		r.Volume, r.With = st.FullName(r.Volume), names[1:]
+
+		r.Volume = st.FullName(r.Volume)
+		r.With = names[1:]
 		replaced, err := replacedBy(st, names, r.Volume, volumes, backups)
 		if err != nil {
 			return err
@@ -111,6 +118,7 @@ func restoreBackups(
 	default:
 		st.Success(strings.Join(names, "\n"), "%s restored.", what)
 	}
+
 	printUndo(st, result.Kept)
 	return nil
 }
@@ -164,6 +172,7 @@ func replacedBy(st *cmdutil.Streams, names []string, as string, volumes []app.Vo
 			return "", &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("backup %q %w", name, app.ErrNotFound), Hint: "'" +
 				st.Program + " volumes backups' lists the backups"}
 		}
+
 		key, _ := app.ParseVolumeKey(cmp.Or(as, backups[i].Volume.String())) // the brain reports an invalid one
 		for _, v := range volumes {
 			if v.VolumeKey != key || v.State == app.VolumeSpare || v.State == app.VolumeRemoving {
@@ -172,6 +181,7 @@ func replacedBy(st *cmdutil.Streams, names []string, as string, volumes []app.Vo
 			texts = append(texts, "the volume "+key.String())
 		}
 	}
+
 	return strings.Join(texts, ", "), nil
 }
 
@@ -193,16 +203,19 @@ func restoreLost(
 	if err != nil {
 		return fmt.Errorf("list the cells: %w", err)
 	}
+
 	var cells []app.Cell
 	for _, s := range statuses {
 		cells = append(cells, s.Cell)
 	}
+
 	lost := app.PlanLostVolumes(volumes, backups, cells, cell)
 	lost = cmdutil.InCurrentProject(st, lost, func(l app.LostVolume) string { return l.Volume.Owner() })
 	if len(lost) == 0 {
 		st.Info("No volume is lost.")
 		return nil
 	}
+
 	var t cmdutil.Table
 	t.Header("Volume", "Was on", "Backup from", "Goes to")
 	n := 0
@@ -212,6 +225,7 @@ func restoreLost(
 			t.Row(l.Volume.VolumeKey.String(), l.Volume.Cell, cmdutil.LocalTime(l.Backup.At), l.Cell)
 		}
 	}
+
 	if n > 0 {
 		t.Write(st.InfoOutput())
 	}
@@ -221,6 +235,7 @@ func restoreLost(
 			return err
 		}
 	}
+
 	b := cmdutil.Batch{St: st, Items: "volumes", Done: "restored"}
 	for _, l := range lost {
 		b.Each([]string{l.Volume.VolumeKey.String()}, func(key string) error {
@@ -235,5 +250,6 @@ func restoreLost(
 			return nil
 		})
 	}
+
 	return b.Outcome(len(lost))
 }

@@ -31,6 +31,7 @@ stored yet. Changes need more than half of the brains that vote, so one of three
 		Example: st.Program + " brains\n" + st.Program + " brains remove lab-3",
 		Args:    cmdutil.OnlySubcommands,
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		all, err := c.Brains(ctx)
@@ -95,10 +96,12 @@ enough: see 'lattice recover --help'.`,
 			if err != nil {
 				return fmt.Errorf("remove the brain %s: %w", name, err)
 			}
+
 			rest, err := waitUntilRemoved(ctx, c, name)
 			if err != nil {
 				return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: err, Hint: "the cluster keeps trying; '" + st.Program + " brains' shows it"}
 			}
+
 			st.Success(name, "Brain %s removed.", name)
 			if len(rest) > 1 {
 				st.Info("%s", toleranceText(rest))
@@ -122,5 +125,6 @@ func waitUntilRemoved(ctx context.Context, c *client.Client, name string) ([]app
 			return nil, ctx.Err()
 		}
 	}
+
 	return nil, fmt.Errorf("the removal of the brain %s isn't complete after %v", name, removalTimeout)
 }

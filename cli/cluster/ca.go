@@ -24,12 +24,14 @@ for hosts under that domain, and not for the API.`,
 			st.Program + " ca | sudo tee /usr/local/share/ca-certificates/lattice-apps.crt && sudo update-ca-certificates",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		info, err := c.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("get the CA: %w", err)
 		}
+
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, struct {
 				Domain   string `json:"domain"`
@@ -37,6 +39,7 @@ for hosts under that domain, and not for the API.`,
 				AppsCA   string `json:"apps_ca"`
 			}{info.Domain, info.HTTPSURL, info.AppsCA})
 		}
+
 		fmt.Fprint(st.Out, info.AppsCA)
 		if info.HTTPSURL == "" {
 			st.Info("The router doesn't serve HTTPS: start the brain with --https.")

@@ -31,6 +31,7 @@ Global apps and plain volumes stay. The cell gets no new instances until
 		Example: st.Program + " cell drain cell-2\n" + st.Program + " cell drain cell-2 --max-in-flight 1 --timeout 30m",
 		Args:    cmdutil.RangeArgs(1, 1, "the ID of a CELL"),
 	}
+
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().IntVar(&maxInFlight, "max-in-flight", app.DefaultDrainInFlight, "move `N` instances at a time")
 	out := cmdutil.FormatFlag(cmd)
@@ -41,6 +42,7 @@ Global apps and plain volumes stay. The cell gets no new instances until
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -48,6 +50,7 @@ Global apps and plain volumes stay. The cell gets no new instances until
 		if err := b.Drain(cmd.Context(), args[0], maxInFlight); err != nil {
 			return cellError(st, fmt.Errorf("drain %s: %w", args[0], err))
 		}
+
 		d := drainWaiter{st: st, brain: b, cell: args[0], timeout: w.Timeout, statusLine: cmdutil.StatusLine{Screen: st.InfoOutput()}}
 		if w.NoWait && *out == cmdutil.AsTable {
 			st.Info("Draining %s. '%s cells' shows the progress.", args[0], st.Program)
@@ -56,6 +59,7 @@ Global apps and plain volumes stay. The cell gets no new instances until
 		if w.NoWait {
 			return d.done(cmd.Context(), *out)
 		}
+
 		deadline := time.Now().Add(w.Timeout)
 		if err := d.run(cmd.Context()); err != nil {
 			return err
@@ -75,6 +79,7 @@ func newCellUndrain(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " cell undrain cell-2",
 		Args:    cmdutil.RangeArgs(1, 1, "the ID of a CELL"),
 	}
+
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
 		if err := b.Undrain(ctx, args[0]); err != nil {
 			return cellError(st, fmt.Errorf("undrain %s: %w", args[0], err))

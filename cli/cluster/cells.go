@@ -37,10 +37,12 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 	var t cmdutil.Table
 	allows := slices.ContainsFunc(cells, func(c api.CellStatus) bool { return hostAccessText(c.Cell) != "" })
 	last := []any{}
+
 	head := []string{"Cell", "Zone", "State", "Memory", "Disk", "Containers", "Running/Claimed", "Address", "Platform", "Version"}
 	if allows {
 		head = append(head, "Apps may use")
 	}
+
 	t.Header(head...)
 	for _, c := range cells {
 		memory := usageText(c.Used.MemoryMB, c.Capacity.MemoryMB)
@@ -50,11 +52,13 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 		if allows {
 			last = []any{cmp.Or(hostAccessText(c.Cell), "nothing of the host")}
 		}
+
 		t.Row(append([]any{cmdutil.Styled(c.ID, cmdutil.Bold), c.Zone, cellState(c.Cell), memory, usageText(c.Used.DiskMB, c.Capacity.DiskMB),
 			fmt.Sprintf("%d/%d", c.Used.Containers, c.Capacity.Containers),
 			fmt.Sprintf("%d/%d", c.Running, c.Claimed), cellAddress(c.Cell), cmdutil.OrDash(c.Platform),
 			versionText(c.Version, c.Protocol)}, last...)...)
 	}
+
 	return &t
 }
 
@@ -79,12 +83,14 @@ func hostAccessText(c app.Cell) string {
 	if c.HostResources.Network {
 		all = append(all, "network")
 	}
+
 	for _, path := range c.HostResources.Paths {
 		if slices.Contains(c.HostResources.Shared, path) {
 			path += ":shared"
 		}
 		all = append(all, path)
 	}
+
 	all = append(all, c.HostResources.Devices...)
 	return strings.Join(all, ", ")
 }
@@ -115,5 +121,6 @@ func cellState(c app.Cell) cmdutil.Field {
 	case c.State == app.CellSuspect:
 		return cmdutil.Styled(string(c.State), cmdutil.Yellow)
 	}
+
 	return cmdutil.Styled(string(c.State), cmdutil.Red)
 }

@@ -37,6 +37,7 @@ The exit code is 1 if anything is broken. Warnings don't count.`,
 		Example: st.Program + " doctor\n" + "sudo lattice doctor --host\n" + st.Program + " doctor -o json",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().BoolVar(&host, "host", false, "check this machine instead of the cluster")
 	h.register(cmd)
 	out := cmdutil.FormatFlag(cmd)
@@ -45,6 +46,7 @@ The exit code is 1 if anything is broken. Warnings don't count.`,
 		if err != nil {
 			return fmt.Errorf("doctor: %w", err)
 		}
+
 		if *out != cmdutil.AsTable {
 			if err := out.Encode(st.Out, fs); err != nil {
 				return err
@@ -56,6 +58,7 @@ The exit code is 1 if anything is broken. Warnings don't count.`,
 			fs = slices.DeleteFunc(fs, func(f app.Finding) bool { return f.Loss != nil })
 			writeFindings(st.Out, fs, st.Quiet)
 		}
+
 		if n := countFindings(fs, app.FindingBroken); n > 0 {
 			return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("%d of %d checks failed", n, len(fs)),
 				Hint: "the arrow under each problem shows how to fix it"}
@@ -75,6 +78,7 @@ func findings(ctx context.Context, st *cmdutil.Streams, host bool, h hostFlags) 
 	if !host && h != (hostFlags{}) {
 		return nil, app.Invalid("--data-dir and --config are for --host")
 	}
+
 	if host {
 		cfg, err := h.config()
 		if err != nil {
@@ -82,9 +86,11 @@ func findings(ctx context.Context, st *cmdutil.Streams, host bool, h hostFlags) 
 		}
 		return doctor.Host(ctx, cfg), nil
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	b, err := cmdutil.Dial(t)
 	if err != nil {
 		return nil, err
@@ -98,6 +104,7 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 	if err != nil {
 		return nil, err
 	}
+
 	fs := []app.Finding{{Check: "brain", State: app.FindingOK, Message: "lattice " + info.Version + " responds with a trusted certificate"}}
 	fs = append(fs, checkRouter(ctx, info.RouterURL))
 	own, err := b.Diagnose(ctx)
@@ -106,19 +113,23 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 			Check: "brain's host", State: app.FindingUnknown, Message: fmt.Sprintf("the brain can't check its host: %v", err),
 		})
 	}
+
 	fs = append(fs, own...)
 	f := doctor.ClusterInput{Program: program, Now: time.Now(), Client: cmdutil.CurrentVersion(), Brain: info.Version}
 	cells, err := b.Cells(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, c := range cells {
 		f.Cells = append(f.Cells, c.Cell)
 	}
+
 	strays, err := b.Strays(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	f.Strays = len(strays)
 	if f.Apps, err = b.Apps(ctx); err != nil {
 		return nil, err
@@ -126,10 +137,12 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 	if f.Problems, err = b.Problems(ctx); err != nil {
 		return nil, err
 	}
+
 	f.BackupsOn = info.BackupsOn
 	if err := readProtection(ctx, b, &f); err != nil {
 		return nil, err
 	}
+
 	err = b.Events(ctx, app.EventQuery{Kind: app.EventsLost, Limit: client.AllLines}, false, func(e app.Event) error {
 		f.Events = append(f.Events, e)
 		return nil
@@ -143,16 +156,20 @@ func checkRouter(ctx context.Context, url string) app.Finding {
 		Fix: "make the domain resolve to the router, in DNS or /etc/hosts, and open its port in the firewalls"}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		f.Message = err.Error()
 		return f
 	}
+
 	local := strings.HasSuffix(req.URL.Hostname(), ".localhost")
 	way := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	if local {
-		way.Proxy, way.DialContext = nil, dialLoopback
+		way.Proxy = nil
+		way.DialContext = dialLoopback
 	}
+
 	resp, err := (&http.Client{Transport: way}).Do(req)
 	switch {
 	case err != nil && local:
@@ -191,6 +208,7 @@ func writeFindings(w *cmdutil.Screen, fs []app.Finding, quiet bool) {
 	rank := func(f app.Finding) int { return slices.Index(order, f.State) }
 	fs = slices.Clone(fs)
 	slices.SortStableFunc(fs, func(a, b app.Finding) int { return cmp.Compare(rank(a), rank(b)) })
+
 	marks := map[app.FindingState]cmdutil.Field{
 		app.FindingOK: {Text: "✓", Style: cmdutil.Green}, app.FindingUnknown: {Text: "?", Style: cmdutil.Cyan},
 		app.FindingWarning: {Text: "!", Style: cmdutil.Yellow}, app.FindingBroken: {Text: "✗", Style: cmdutil.Red},
@@ -205,6 +223,7 @@ func writeFindings(w *cmdutil.Screen, fs []app.Finding, quiet bool) {
 			fmt.Fprintf(w, "    → %s\n", f.Fix)
 		}
 	}
+
 	if !quiet {
 		fmt.Fprintf(w, "\n%d ok, %d unknown, %d warnings, %d broken\n",
 			countFindings(fs, app.FindingOK), countFindings(fs, app.FindingUnknown),

@@ -31,26 +31,33 @@ func (h *hostFlags) config() (doctor.HostConfig, error) {
 			return doctor.HostConfig{}, err
 		}
 	}
+
 	cfg, err := config.Up(flags, h.file)
 	if err != nil {
 		return doctor.HostConfig{}, err
 	}
+
 	b := cfg.Brain
 	host := doctor.HostConfig{DataDir: b.DataDir, StateDir: b.StateDir, PID: run.LockOwner(b.DataDir)}
 	if host.PID != 0 {
 		host.Firewall = firewall.ReadStatus(b.StateDir)
 	}
+
 	for _, network := range []string{"tcp", "udp"} {
 		host.Listen = append(host.Listen, doctor.ListenAddr{Purpose: "gossip", Network: network, Addr: b.Gossip})
 	}
 	if exists(b.DataDir, "cell") && !exists(b.DataDir, "brain") {
 		return host, nil
 	}
+
 	router := doctor.ListenAddr{Purpose: "the router", Network: "tcp", Addr: b.Router.HTTP}
 	if b.Router.HTTP == "" {
-		router.Addr, router.IfTaken = ":80", "uses 8080 instead"
+		router.Addr = ":80"
+		router.IfTaken = "uses 8080 instead"
 	}
-	host.Domain, host.Listen = b.Domain, append(host.Listen, doctor.ListenAddr{Purpose: "the API", Network: "tcp", Addr: b.API}, router)
+
+	host.Domain = b.Domain
+	host.Listen = append(host.Listen, doctor.ListenAddr{Purpose: "the API", Network: "tcp", Addr: b.API}, router)
 	return host, nil
 }
 

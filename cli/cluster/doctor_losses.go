@@ -18,6 +18,7 @@ func readProtection(ctx context.Context, c *client.Client, in *doctor.ClusterInp
 	if in.Volumes, err = c.Volumes(ctx); err != nil {
 		return err
 	}
+
 	if slices.ContainsFunc(in.Apps, func(st app.Status) bool { return len(writtenDirectories(st.App)) > 0 }) {
 		listing, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
@@ -29,6 +30,7 @@ func readProtection(ctx context.Context, c *client.Client, in *doctor.ClusterInp
 			}
 		}
 	}
+
 	in.Brains, err = c.Brains(ctx)
 	return err
 }
@@ -42,7 +44,9 @@ func writeLosses(st *cmdutil.Streams, fs []app.Finding) {
 		if f.Loss == nil {
 			continue
 		}
-		l, apps := f.Loss, []cmdutil.Field{}
+
+		l := f.Loss
+		apps := []cmdutil.Field{}
 		if l.Brain {
 			apps = append(apps, cmdutil.Styled("the brain (no app can move)", cmdutil.Yellow))
 		}
@@ -52,14 +56,17 @@ func writeLosses(st *cmdutil.Streams, fs []app.Finding) {
 		if l.Backups {
 			data = append(data, cmdutil.Styled("the backups themselves", cmdutil.Yellow))
 		}
+
 		unprotected = unprotected || len(l.Data) > 0
 		for row := range max(1, len(apps), len(data)) {
 			t.Row(fieldAt([]cmdutil.Field{cmdutil.Styled(l.Machine, cmdutil.Bold)}, row), fieldAt(apps, row), fieldAt(data, row))
 		}
 	}
+
 	if len(t.Rows) == 1 {
 		return
 	}
+
 	t.Write(st.Out)
 	if unprotected {
 		fmt.Fprintf(st.Out, "    → '%[1]s volumes set --help' and '%[1]s volumes backup --help' explain how to protect it\n", st.Program)
@@ -75,7 +82,8 @@ func lossFields(names []string, note string, style cmdutil.Style) (lines []cmdut
 		for n < len(names) && len(strings.Join(names[:n+1], ", ")) <= width {
 			n++
 		}
-		lines, names = append(lines, cmdutil.Styled(strings.Join(names[:n], ", ")+note, style)), names[n:]
+		lines = append(lines, cmdutil.Styled(strings.Join(names[:n], ", ")+note, style))
+		names = names[n:]
 	}
 	return lines
 }

@@ -24,6 +24,7 @@ To let such users add routes in the domain, use 'projects add-domain'.`,
 		Args:    cmdutil.OnlySubcommands,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(
 		&cobra.Command{
 			Use: "add DOMAIN", Short: "Add a domain", Example: st.Program + " domain add example.com", Args: cmdutil.RangeArgs(1, 1, "DOMAIN"),

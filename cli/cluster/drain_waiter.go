@@ -39,19 +39,24 @@ type drainWaiter struct {
 // run returns nil when the cell is empty, or why it isn't.
 func (d *drainWaiter) run(ctx context.Context) error {
 	during, stop := context.WithTimeout(ctx, d.timeout)
-	apps, ended := make(chan []app.Status), make(chan error, 1)
+	apps := make(chan []app.Status)
+	ended := make(chan error, 1)
 	var streams sync.WaitGroup
 	streams.Go(func() { ended <- d.watch(during, apps) })
 	defer streams.Wait()
 	defer stop()
 	defer d.statusLine.Clear()
-	look, spin := time.NewTicker(cellPollInterval), time.NewTicker(cmdutil.PollInterval)
+
+	look := time.NewTicker(cellPollInterval)
+	spin := time.NewTicker(cmdutil.PollInterval)
 	defer look.Stop()
 	defer spin.Stop()
+
 	for {
 		select {
 		case list := <-apps:
-			if d.left, d.waiting = onCell(list, d.cell); len(d.left) == 0 {
+			d.left, d.waiting = onCell(list, d.cell)
+			if len(d.left) == 0 {
 				d.hasGlobal = slices.ContainsFunc(list, func(s app.Status) bool {
 					return s.App.Global && slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.Cell == d.cell })
 				})
@@ -78,7 +83,7 @@ func (d *drainWaiter) waitForVolumes(ctx context.Context, deadline time.Time) er
 		all, err := d.brain.Volumes(ctx)
 		all = slices.DeleteFunc(all, func(v app.VolumeStatus) bool { return v.Cell != d.cell || !v.Policy.Snapshots })
 		i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { // a new leader may not have the cell's report yet
-			return v.Leaving || v.Provisioned && v.Image == nil && v.Problem == "" && v.State != app.VolumeLost && !v.CellUnavailable
+			return v.Leaving || (v.Provisioned && v.Image == nil && v.Problem == "" && v.State != app.VolumeLost && !v.CellUnavailable)
 		})
 		if err == nil && i < 0 {
 			for _, v := range all {
@@ -87,6 +92,7 @@ func (d *drainWaiter) waitForVolumes(ctx context.Context, deadline time.Time) er
 			}
 			return nil
 		}
+
 		if err == nil && said != all[i].ID {
 			said = all[i].ID
 			d.st.Info("%s: moving volume %s", d.cell, all[i].VolumeKey)
@@ -117,6 +123,7 @@ func onCell(apps []app.Status, cell string) (left, waits []app.Instance) {
 		if s.App.Global || !slices.ContainsFunc(s.Instances, isHere) {
 			continue
 		}
+
 		for _, in := range s.Instances {
 			if isHere(in) {
 				left = append(left, in)
@@ -126,6 +133,7 @@ func onCell(apps []app.Status, cell string) (left, waits []app.Instance) {
 			}
 		}
 	}
+
 	return left, waits
 }
 
@@ -134,6 +142,7 @@ func (d *drainWaiter) printProgress() {
 	if d.reasons == nil {
 		d.reasons = map[string]string{}
 	}
+
 	for _, in := range d.waiting {
 		who := in.Name()
 		if d.reasons[who] != in.Reason {
@@ -141,6 +150,7 @@ func (d *drainWaiter) printProgress() {
 			d.statusLine.Println(fmt.Sprintf("%s %s", who, d.st.Err.Sanitize(in.Reason)))
 		}
 	}
+
 	if text := d.summary(); text != d.lastSummary {
 		d.lastSummary = text
 		if d.statusLine.Screen.TTY {
@@ -156,6 +166,7 @@ func (d *drainWaiter) summary() string {
 	if len(d.left) == 0 {
 		return d.cell + ": checking what runs there"
 	}
+
 	counts := map[string]int{}
 	for _, in := range d.left {
 		switch {
@@ -167,6 +178,7 @@ func (d *drainWaiter) summary() string {
 			counts["waiting for room"]++
 		}
 	}
+
 	text := fmt.Sprintf("%s: %s left", d.cell, human.Instances(len(d.left)))
 	for _, what := range []string{"draining", "stopping", "waiting for room"} {
 		if counts[what] > 0 {
@@ -183,6 +195,7 @@ func (d *drainWaiter) checkDraining(ctx context.Context) error {
 	if err != nil {
 		return nil
 	}
+
 	i := slices.IndexFunc(cells, func(c api.CellStatus) bool { return c.ID == d.cell })
 	if i >= 0 && !cells[i].Draining {
 		return cmdutil.Fail(cmdutil.ExitCommand,
@@ -201,6 +214,7 @@ func (d *drainWaiter) watchError(ctx context.Context, err error) error {
 	case !errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("watch %s: %w", d.cell, err)
 	}
+
 	const most = 5
 	f := &cmdutil.Failure{
 		Code: cmdutil.ExitCommand,
@@ -210,6 +224,7 @@ func (d *drainWaiter) watchError(ctx context.Context, err error) error {
 	if len(d.waiting) > 0 {
 		f.Code = cmdutil.ExitPlacement
 	}
+
 	held := slices.DeleteFunc(d.waiting, func(in app.Instance) bool { return in.Cell == d.cell })
 	for i, in := range append(slices.Clone(d.left), held...) {
 		if i == most {
@@ -219,6 +234,7 @@ func (d *drainWaiter) watchError(ctx context.Context, err error) error {
 		text := fmt.Sprintf("%s %s on %s: %s", in.Name(), in.StateText(), in.Cell, in.ReasonText(time.Now()))
 		f.Details = append(f.Details, strings.TrimSuffix(text, ": "))
 	}
+
 	f.Details = append(f.Details, d.cell+" keeps draining.")
 	return f
 }
@@ -233,11 +249,13 @@ func (d *drainWaiter) done(ctx context.Context, out cmdutil.Format) error {
 		cells = slices.DeleteFunc(cells, func(c api.CellStatus) bool { return c.ID != d.cell })
 		return out.Encode(d.st.Out, append([]api.CellStatus{}, cells...))
 	}
+
 	if d.hasGlobal {
 		d.st.Success(d.cell, "%s has only global apps left, which don't move, and gets no new instances.", d.cell)
 	} else {
 		d.st.Success(d.cell, "%s is empty and gets no new instances.", d.cell)
 	}
+
 	strays, err := d.brain.Strays(ctx)
 	if err == nil && slices.ContainsFunc(strays, func(in app.Instance) bool { return in.Cell == d.cell }) {
 		d.st.Warn("%s still runs strays, which are not moved: '%s list --strays' lists them", d.cell, d.st.Program)

@@ -17,7 +17,8 @@ import (
 )
 
 func newEvents(st *cmdutil.Streams) *cobra.Command {
-	q, follow := app.EventQuery{}, false
+	q := app.EventQuery{}
+	follow := false
 	cmd := &cobra.Command{
 		Use:     "events [APP]",
 		Aliases: []string{"ev"},
@@ -31,12 +32,14 @@ were placed and why, crashes, and cells that joined or left. The brain keeps the
 			st.Program + " events --kind instance.crashed,cell -o json",
 		Args: cmdutil.RangeArgs(0, 1, "APP"),
 	}
+
 	cmd.Flags().StringVar(&q.Cell, "cell", "", "only show events for `CELL`")
 	cmd.Flags().StringVar(&q.Task, "task", "", "only show events for `TASK`")
 	cmd.Flags().StringVar(&q.Kind, "kind", "", "only show these `KINDS`, separated by commas, such as instance.crashed or cell")
 	cmd.Flags().IntVarP(&q.Limit, "lines", "n", 100, "start with the last `N` events; -1 for all")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events until Ctrl-C")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if q.Limit < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", q.Limit)
@@ -49,10 +52,12 @@ were placed and why, crashes, and cells that joined or left. The brain keeps the
 				q.Projects = []string{p}
 			}
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		show := eventPrinter(st, *out)
 		if err := checkEventQuery(cmd.Context(), b, q); err != nil {
 			return fmt.Errorf("events: %w", err)
@@ -90,6 +95,7 @@ func checkEventQuery(ctx context.Context, b *client.Client, q app.EventQuery) (e
 	if !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
+
 	past := app.EventQuery{App: q.App, Task: q.Task, Cell: q.Cell, Limit: 1}
 	streamErr := b.Events(ctx, past, false, func(e app.Event) error {
 		if e.Kind != app.EventsLost {
@@ -117,7 +123,9 @@ func followEvents(ctx context.Context, st *cmdutil.Streams, q app.EventQuery,
 	var outage client.Outage
 	return client.RetryStream(ctx, func(ctx context.Context) error {
 		return events(ctx, q, true, func(e app.Event) error {
-			q.Since, q.Limit, outage = e.Seq, client.AllLines, client.Outage{}
+			q.Since = e.Seq
+			q.Limit = client.AllLines
+			outage = client.Outage{}
 			return show(e)
 		})
 	}, func(err error) {
@@ -184,5 +192,6 @@ func eventStyle(kind string) cmdutil.Style {
 		app.EventCellBack, app.EventRolloutDone, app.EventTaskSucceeded:
 		return cmdutil.Green
 	}
+
 	return cmdutil.Plain
 }

@@ -35,6 +35,7 @@ the most trouble, unless you name one with INDEX.`,
 		Example: st.Program + " explain web\n" + st.Program + " explain web/2\n" + st.Program + " explain cell-1 -o json",
 		Args:    cmdutil.RangeArgs(1, 1, "the name of an app, a task or a cell"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
 		st.AdviseOn(st.FullName(args[0]))
@@ -45,6 +46,7 @@ the most trouble, unless you name one with INDEX.`,
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, s)
 		}
+
 		writeStory(st.Out, s, st.Quiet)
 		return nil
 	})
@@ -64,16 +66,19 @@ func (ex *explainer) explain(ctx context.Context, name string) (explain.Explanat
 	if err != nil {
 		return explain.Explanation{}, err
 	}
+
 	cells, err := ex.brain.Cells(ctx)
 	if err != nil {
 		return explain.Explanation{}, err
 	}
+
 	for _, c := range cells {
 		ex.facts.Cells = append(ex.facts.Cells, c.Cell)
 	}
 	if ex.facts.Problems, err = ex.brain.Problems(ctx); err != nil {
 		return explain.Explanation{}, err
 	}
+
 	st, err := ex.brain.App(ctx, ex.st.FullName(name))
 	if err == nil {
 		return ex.app(ctx, st, index)
@@ -93,6 +98,7 @@ func (ex *explainer) explain(ctx context.Context, name string) (explain.Explanat
 	if sch, err := ex.brain.Schedule(ctx, ex.st.FullName(name)); !errors.Is(err, app.ErrNotFound) {
 		return explain.Schedule(ex.facts, sch), err
 	}
+
 	task, err := ex.brain.Task(ctx, ex.st.FullName(name))
 	if errors.Is(err, app.ErrNotFound) {
 		return explain.Explanation{}, &cmdutil.Failure{
@@ -125,6 +131,7 @@ func (ex *explainer) app(ctx context.Context, st app.Status, index int) (explain
 	if err := ex.fetch(ctx, st.App.Name, app.EventQuery{App: st.App.Name}, app.EventQuery{Kind: "cell"}); err != nil {
 		return explain.Explanation{}, err
 	}
+
 	projects, err := ex.brain.Projects(ctx)
 	if i := slices.IndexFunc(projects, func(p app.Project) bool { return p.Name == app.ProjectOf(st.App.Name) }); i >= 0 {
 		ex.facts.Project = projects[i]
@@ -150,14 +157,17 @@ func (ex *explainer) cell(ctx context.Context, name string) (explain.Explanation
 	if err := ex.fetch(ctx, "", app.EventQuery{Cell: name}); err != nil {
 		return explain.Explanation{}, err
 	}
+
 	i := slices.IndexFunc(ex.facts.Cells, func(c app.Cell) bool { return c.ID == name })
 	if i < 0 && len(ex.facts.Events) == 0 {
 		return explain.Explanation{}, app.ErrNotFound
 	}
+
 	c := app.Cell{ID: name}
 	if i >= 0 {
 		c = ex.facts.Cells[i]
 	}
+
 	apps, err := ex.brain.Apps(ctx)
 	if err != nil {
 		return explain.Explanation{}, err
@@ -167,7 +177,8 @@ func (ex *explainer) cell(ctx context.Context, name string) (explain.Explanation
 
 // fetch gets events, and the log of an app or task if there is one.
 func (ex *explainer) fetch(ctx context.Context, logOf string, queries ...app.EventQuery) error {
-	ex.facts.Events, ex.facts.Logs = nil, nil
+	ex.facts.Events = nil
+	ex.facts.Logs = nil
 	for _, q := range queries {
 		q.Limit = client.AllLines
 		err := ex.brain.Events(ctx, q, false, func(e app.Event) error {
@@ -180,10 +191,12 @@ func (ex *explainer) fetch(ctx context.Context, logOf string, queries ...app.Eve
 			return err
 		}
 	}
+
 	slices.SortFunc(ex.facts.Events, func(a, b app.Event) int { return cmp.Compare(a.Seq, b.Seq) })
 	if logOf == "" {
 		return nil
 	}
+
 	err := ex.brain.Logs(ctx, logOf, api.LogOptions{Lines: explainLogLines}, func(l app.LogLine) error {
 		ex.facts.Logs = append(ex.facts.Logs, l)
 		return nil
@@ -200,6 +213,7 @@ func writeStory(w *cmdutil.Screen, s explain.Explanation, quiet bool) {
 	if s.Healthy {
 		mark = w.Paint(cmdutil.Green, "✓")
 	}
+
 	fmt.Fprintf(w, "%s  %s %s\n", w.Paint(cmdutil.Bold, s.Subject), mark, w.Sanitize(s.Summary))
 	if quiet {
 		return
@@ -207,6 +221,7 @@ func writeStory(w *cmdutil.Screen, s explain.Explanation, quiet bool) {
 	if len(s.History) > 0 {
 		fmt.Fprintf(w, "\n%s\n", w.Paint(cmdutil.Bold, "WHAT HAPPENED"))
 	}
+
 	for _, step := range s.History {
 		as := map[explain.Outcome]cmdutil.Style{explain.Good: cmdutil.Green, explain.Bad: cmdutil.Red}[step.Outcome]
 		fmt.Fprintf(w, "  %s  %s\n", w.Paint(cmdutil.Cyan, step.Time.Local().Format("01/02 15:04:05")), w.Paint(as, w.Sanitize(step.Text)))
@@ -214,15 +229,18 @@ func writeStory(w *cmdutil.Screen, s explain.Explanation, quiet bool) {
 			fmt.Fprintf(w, "    %s %s\n", w.Paint(cmdutil.Gray, "│"), w.Sanitize(l))
 		}
 	}
+
 	if len(s.Status) > 0 {
 		fmt.Fprintf(w, "\n%s\n", w.Paint(cmdutil.Bold, "NOW"))
 	}
 	for _, l := range s.Status {
 		fmt.Fprintf(w, "  %s\n", w.Sanitize(l))
 	}
+
 	if len(s.Suggestions) == 0 {
 		return
 	}
+
 	fmt.Fprintf(w, "\n%s\n", w.Paint(cmdutil.Bold, "WHAT TO DO"))
 	for _, a := range s.Suggestions {
 		fmt.Fprintf(w, "  %s\n", w.Paint(cmdutil.Cyan, a.Command))

@@ -27,6 +27,7 @@ cluster or built in it are not affected.`,
 		Args:    cmdutil.OnlySubcommands,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(newFeatureSet(st, "enable", "Enable a feature", true),
 		newFeatureSet(st, "disable", "Disable a feature", false), newFeatureList(st))
 	return cmd
@@ -60,7 +61,8 @@ func featureTable(all []app.Feature) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Feature", "State", "Changed", "By", "What it allows")
 	for _, f := range all {
-		state, changed := cmdutil.Styled("enabled", cmdutil.Green), "-"
+		state := cmdutil.Styled("enabled", cmdutil.Green)
+		changed := "-"
 		if !f.Enabled {
 			state = cmdutil.Styled("disabled", cmdutil.Yellow)
 		}
@@ -69,5 +71,6 @@ func featureTable(all []app.Feature) *cmdutil.Table {
 		}
 		t.Row(cmdutil.Styled(f.Name, cmdutil.Bold), state, changed, cmdutil.OrDash(f.ChangedBy), f.Description)
 	}
+
 	return &t
 }

@@ -28,6 +28,7 @@ a time.`,
 			st.Program + " rebalance --stop",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	var dryRun, stop bool
 	var maxInFlight int
 	fl := cmd.Flags()
@@ -35,14 +36,17 @@ a time.`,
 	fl.BoolVar(&stop, "stop", false, "stop rebalancing")
 	fl.IntVar(&maxInFlight, "max-in-flight", app.DefaultRebalanceInFlight, "move `N` instances at a time")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := cmdutil.MutuallyExclusive(cmd, "dry-run", "stop", "max-in-flight"); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		switch {
 		case stop:
 			if err := b.StopRebalance(cmd.Context()); err != nil {
@@ -58,6 +62,7 @@ a time.`,
 			r, err := b.RebalanceStatus(cmd.Context())
 			return printMoves(st, *out, r, err, fmt.Sprintf("Nothing was moved. '%s rebalance' moves them.", st.Program))
 		}
+
 		r, err := b.Rebalance(cmd.Context(), maxInFlight)
 		return printMoves(st, *out, r, err,
 			fmt.Sprintf("Moving %d at a time. '%s rebalance --dry-run' shows what is left, '%s rebalance --stop' stops it.",
@@ -80,6 +85,7 @@ func printMoves(st *cmdutil.Streams, out cmdutil.Format, r app.RebalanceStatus, 
 		st.Info("Nothing to move: the cells are balanced.")
 		return nil
 	}
+
 	instance := func(m app.RebalanceMove) string { return fmt.Sprintf("%s/%d", m.App, m.Index) }
 	show := func(moves []app.RebalanceMove) *cmdutil.Table {
 		var t cmdutil.Table
@@ -89,6 +95,7 @@ func printMoves(st *cmdutil.Streams, out cmdutil.Format, r app.RebalanceStatus, 
 		}
 		return &t
 	}
+
 	err = cmdutil.PrintList(st, out, r.Moves, instance, show, "")
 	st.Info("%s", next)
 	return err

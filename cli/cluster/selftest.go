@@ -28,24 +28,30 @@ func newTest(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " test\n" + st.Program + " test --timeout 1m",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().DurationVarP(&timeout, "timeout", "t", timeout, "stop after `DURATION`")
 	cmd.Flags().BoolP("verbose", "v", false, "no effect; the ltc of 2015 had it")
 	cmd.Flag("verbose").Hidden = true
 	cmd.Flags().StringVar(&router, "router", "", "test the router at `HOST:PORT` (default: the brain's router)")
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if timeout <= 0 {
 			return cmdutil.UsageError(cmd, "--timeout %v: must be more than 0", timeout)
 		}
+
 		t, err := cmdutil.CurrentTarget()
 		if err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Dial(t)
 		if err != nil {
 			return err
 		}
+
 		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 		defer cancel()
+
 		info, err := b.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("test: %w", err)
@@ -70,19 +76,23 @@ func routerAddress(apiURL, routerURL string) string {
 }
 
 func runSelfTest(ctx context.Context, st *cmdutil.Streams, b *client.Client, info api.Info, router string) error {
-	passed, began := 0, time.Now()
+	passed := 0
+	began := time.Now()
 	failed, err := selftest.Run(ctx, selftest.Config{
 		Brain: b, Router: router, Domain: info.Domain,
 		OnStep: func(name string, took time.Duration, err error) {
-			mark, why := cmdutil.Styled("ok", cmdutil.Green), ""
+			mark := cmdutil.Styled("ok", cmdutil.Green)
+			why := ""
 			if err == nil {
 				passed++
 			} else {
-				mark, why = cmdutil.Styled("FAILED", cmdutil.Red), ": "+err.Error()
+				mark = cmdutil.Styled("FAILED", cmdutil.Red)
+				why = ": " + err.Error()
 			}
 			if st.Quiet && err == nil {
 				return
 			}
+
 			fmt.Fprintf(st.Out, "%s  %s (%.1f s)%s\n", st.Out.Paint(mark.Style, fmt.Sprintf("%-6s", mark.Text)),
 				name, took.Seconds(), st.Out.Sanitize(why))
 		},
@@ -94,6 +104,7 @@ func runSelfTest(ctx context.Context, st *cmdutil.Streams, b *client.Client, inf
 		return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("test: %d failed, %d passed", failed, passed),
 			Hint: "find the cause with: " + st.Program + " doctor"}
 	}
+
 	if !st.Quiet {
 		fmt.Fprintf(st.Out, "%s in %.0f s\n", st.Out.Paint(cmdutil.Green, fmt.Sprintf("All %d passed", passed)), time.Since(began).Seconds())
 	}

@@ -40,6 +40,7 @@ fails if something doesn't fit in the end.`,
 			st.Program + " simulate --live new-apps.yaml",
 		Args: cmdutil.RangeArgs(0, 1, "one FILE"),
 	}
+
 	fl := cmd.Flags()
 	fl.BoolVar(&s.live, "live", false, "start from the current state of the cluster")
 	fl.StringArrayVar(&s.lose, "lose", nil, "simulate the loss of `CELL` at the end; may be repeated")
@@ -47,10 +48,12 @@ fails if something doesn't fit in the end.`,
 	fl.BoolVar(&s.rebalance, "rebalance", false, "rebalance instances across cells at the end")
 	fl.StringVar(&s.svg, "svg", "", "write a picture of the cells to `FILE`")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 && !s.live {
 			return cmdutil.UsageError(cmd, "simulate needs a scenario FILE or --live")
 		}
+
 		scenario := simulate.Scenario{Name: "the current cluster"}
 		if len(args) > 0 {
 			var err error
@@ -58,6 +61,7 @@ fails if something doesn't fit in the end.`,
 				return err
 			}
 		}
+
 		stages, err := s.run(cmd.Context(), scenario)
 		if err != nil {
 			return fmt.Errorf("simulate: %w", err)
@@ -65,6 +69,7 @@ fails if something doesn't fit in the end.`,
 		if err := s.draw(scenario.Name, stages); err != nil {
 			return err
 		}
+
 		if *out != cmdutil.AsTable {
 			err = out.Encode(st.Out, stages)
 		} else {
@@ -85,6 +90,7 @@ func readScenario(path string) (simulate.Scenario, error) {
 	if err != nil {
 		return s, cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the scenario: %w", err))
 	}
+
 	docs, err := yaml.Documents([]byte(text))
 	if err == nil && len(docs) > 0 {
 		err = yaml.Decode(docs[0], &s)
@@ -100,10 +106,12 @@ func (s *simulateCmd) run(ctx context.Context, scenario simulate.Scenario) ([]si
 	if err != nil {
 		return nil, err
 	}
+
 	events := scenario.Events
 	for _, cell := range s.lose {
 		events = append(events, simulate.Event{LoseCell: cell})
 	}
+
 	for _, zone := range s.loseZones {
 		events = append(events, simulate.Event{LoseZone: zone})
 	}
@@ -117,22 +125,27 @@ func (s *simulateCmd) newWorld(ctx context.Context, scenario simulate.Scenario) 
 	if !s.live {
 		return simulate.New(scenario)
 	}
+
 	c, err := cmdutil.Client()
 	if err != nil {
 		return nil, err
 	}
+
 	cells, err := c.Cells(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	apps, err := c.Apps(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	tasks, err := c.Tasks(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	w := simulate.FromCluster(plainCells(cells), apps, tasks, scenario.Options())
 	return w, w.Add(scenario)
 }
@@ -141,6 +154,7 @@ func (s *simulateCmd) draw(title string, stages []simulate.Stage) error {
 	if s.svg == "" {
 		return nil
 	}
+
 	f, err := os.Create(s.svg)
 	if err == nil {
 		err = errors.Join(simulate.WriteSVG(f, title, stages), f.Close())

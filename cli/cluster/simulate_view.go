@@ -33,6 +33,7 @@ func writeStages(st *cmdutil.Streams, stages []simulate.Stage) {
 		if i > 0 {
 			fmt.Fprintln(st.Out)
 		}
+
 		fmt.Fprintln(st.Out, st.Out.Paint(cmdutil.Bold, strings.ToUpper(s.Event[:1])+s.Event[1:])+": "+s.Summary())
 		spreadTable(s).Write(st.Out)
 		writeFills(st, s)
@@ -47,6 +48,7 @@ func spreadTable(s simulate.Stage) *cmdutil.Table {
 		t.Row(cmdutil.Styled(zone, cmdutil.Bold), z.Cells, z.Instances, rangeText(z.Memory),
 			fmt.Sprintf("%.3f", z.Memory.CV()), rangeText(z.Disk), rangeText(z.CPU), rangeText(z.Containers))
 	}
+
 	for _, zone := range slices.Sorted(maps.Keys(s.Zones)) {
 		row(zone, s.Zones[zone])
 	}
@@ -66,14 +68,17 @@ func writeFills(st *cmdutil.Streams, s simulate.Stage) {
 	if !st.Out.TTY {
 		return
 	}
+
 	const indent = 8
 	width, _ := st.Out.Size()
 	for _, zone := range slices.Sorted(maps.Keys(s.Zones)) {
 		cells := slices.DeleteFunc(slices.Clone(s.Cells), func(f simulate.CellUsage) bool { return f.Zone != zone })
 		more := ""
 		if most := max(1, width-indent-2); len(cells) > most {
-			cells, more = cells[:most], "…"
+			cells = cells[:most]
+			more = "…"
 		}
+
 		var line strings.Builder
 		for _, f := range cells {
 			line.WriteString(barLevel(f.Used.MemoryMB, f.Capacity.MemoryMB))
@@ -103,6 +108,7 @@ func writeRefusals(st *cmdutil.Streams, s simulate.Stage) {
 		}
 		fmt.Fprintf(st.Out, "%s: %s\n", st.Out.Paint(cmdutil.Red, who+" would have no room"), r.Reason)
 	}
+
 	if len(s.NotDrained) > 0 {
 		fmt.Fprintf(st.Out, "%s: %s\n", st.Out.Paint(cmdutil.Red, "can't be drained"),
 			strings.Join(s.NotDrained[:min(len(s.NotDrained), maxShownRefusals)], " "))

@@ -42,6 +42,7 @@ App logs are not included.`,
 		Example: st.Program + " support-bundle\n" + st.Program + " support-bundle -o /tmp/lattice.tar.gz",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().StringVarP(&file, "output", "o", "", "write to `FILE`, which must not exist yet (default: lattice-support-DATE.tar.gz)")
 	h.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -52,6 +53,7 @@ App logs are not included.`,
 		if err := b.write(name); err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("write the support bundle: %w", err))
 		}
+
 		fmt.Fprintln(st.Out, name)
 		if len(b.problems) > 0 {
 			st.Warn("%s could not be collected: see errors.txt in the bundle", human.Count(len(b.problems), "item"))
@@ -76,16 +78,21 @@ func (b *supportBundle) collect(ctx context.Context, st *cmdutil.Streams, h host
 	b.files["client.txt"] = fmt.Appendf(nil, "%s %s\n%s/%s\n%s\n", st.Program,
 		cmdutil.CurrentVersion(), runtime.GOOS, runtime.GOARCH, b.now.UTC().Format(time.RFC3339))
 	cfg, err := h.config()
-	if b.failed("settings of this machine", err); err == nil {
+	b.failed("settings of this machine", err)
+	if err == nil {
 		b.add("host/doctor.json", doctor.Host(ctx, cfg))
 	}
+
 	t, err := cmdutil.CurrentTarget()
-	if b.failed("target", err); err != nil {
+	b.failed("target", err)
+	if err != nil {
 		return
 	}
+
 	b.recordSecret(t.Token)
 	brain, err := cmdutil.Dial(t)
-	if b.failed("target", err); err != nil {
+	b.failed("target", err)
+	if err != nil {
 		return
 	}
 	b.fetch(ctx, st, brain)
@@ -103,12 +110,14 @@ func (b *supportBundle) fetch(ctx context.Context, st *cmdutil.Streams, brain *c
 			b.withoutSecrets(r.App)
 		}
 	}
+
 	b.add("cluster/apps.json", apps)
 	tasks, err := brain.Tasks(ctx)
 	b.failed("tasks", err)
 	for i, task := range tasks {
 		tasks[i].App, tasks[i].Result = b.withoutSecrets(task.App), "" // results are output of apps
 	}
+
 	b.add("cluster/tasks.json", tasks)
 	b.ask("cluster/info.json", func() (any, error) { return brain.Info(ctx) })
 	b.ask("cluster/cells.json", func() (any, error) { return brain.Cells(ctx) })
@@ -151,7 +160,8 @@ func (b *supportBundle) events(ctx context.Context, brain *client.Client) {
 
 func (b *supportBundle) ask(name string, get func() (any, error)) {
 	v, err := get()
-	if b.failed(name, err); err == nil {
+	b.failed(name, err)
+	if err == nil {
 		b.add(name, v)
 	}
 }
@@ -177,6 +187,7 @@ func (b *supportBundle) write(name string) error {
 	if err != nil {
 		return err
 	}
+
 	zip := gzip.NewWriter(f)
 	out := tar.NewWriter(zip)
 	for _, name := range slices.Sorted(maps.Keys(b.files)) {
@@ -184,6 +195,7 @@ func (b *supportBundle) write(name string) error {
 		head := &tar.Header{Name: "lattice-support/" + name, Mode: 0o600, Size: int64(len(data)), ModTime: b.now}
 		err = errors.Join(err, out.WriteHeader(head), second(out.Write(data)))
 	}
+
 	if err = errors.Join(err, out.Close(), zip.Close(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}

@@ -15,7 +15,8 @@ import (
 
 func newToken(st *cmdutil.Streams) *cobra.Command {
 	cmd := newTokenCreate(st)
-	cmd.Use, cmd.Args = "token", cmdutil.OnlySubcommands
+	cmd.Use = "token"
+	cmd.Args = cmdutil.OnlySubcommands
 	cmd.Short = "Manage the join tokens for new cells and brains"
 	cmd.Long = `Create a token that lets cells join the cluster, and print it.
 
@@ -37,30 +38,37 @@ func newTokenCreate(st *cmdutil.Streams) *cobra.Command {
 	var ttl time.Duration
 	var uses int
 	var brain bool
+
 	cmd := &cobra.Command{
 		Use:     "create",
 		Short:   "Create a join token and print it",
 		Example: st.Program + " token create --ttl 30m --uses 3 > join-token",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().DurationVar(&ttl, "ttl", api.DefaultJoinTokenTTL, "let the token expire after `DURATION`, such as 30m or 24h")
 	cmd.Flags().IntVar(&uses, "uses", 0, "allow at most `N` cells to join (default: any number)")
 	cmd.Flags().BoolVar(&brain, "brain", false, "create a token for one brain instead of cells, valid for 10 minutes")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if ttl <= 0 {
 			return cmdutil.UsageError(cmd, "--ttl %v: must be more than 0", ttl)
 		}
+
 		who := "Cells"
 		if brain {
-			if who = "One brain"; !cmd.Flags().Changed("ttl") {
+			who = "One brain"
+			if !cmd.Flags().Changed("ttl") {
 				ttl = api.BrainTokenTTL
 			}
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		t, err := c.CreateJoinToken(cmd.Context(), api.JoinTokenRequest{TTL: app.Duration(ttl), Uses: uses, Brain: brain})
 		if err != nil {
 			return fmt.Errorf("create a token: %w", err)
@@ -68,6 +76,7 @@ func newTokenCreate(st *cmdutil.Streams) *cobra.Command {
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, t)
 		}
+
 		fmt.Fprintln(st.Out, t.Token)
 		st.Info("%s can join with it until %s. '%s token revoke %s' revokes it.", who, cmdutil.LocalTime(t.ExpiresAt), st.Program, t.ID)
 		return nil
@@ -96,6 +105,7 @@ func tokenTable(tokens []api.JoinTokenStatus) *cmdutil.Table {
 		if token.State != "valid" {
 			state.Style = cmdutil.Yellow
 		}
+
 		used := fmt.Sprint(token.Used)
 		if token.Uses > 0 {
 			used += fmt.Sprintf("/%d", token.Uses)
@@ -106,6 +116,7 @@ func tokenTable(tokens []api.JoinTokenStatus) *cmdutil.Table {
 		t.Row(cmdutil.Styled(token.ID, cmdutil.Bold), state, cmdutil.LocalTime(token.CreatedAt),
 			cmdutil.LocalTime(token.ExpiresAt), used, cmdutil.OrDash(strings.Join(token.Cells, " ")))
 	}
+
 	return &t
 }
 

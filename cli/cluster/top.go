@@ -22,6 +22,7 @@ func newTop(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " top\n" + st.Program + " top --sort memory --lines 10\n" + st.Program + " top --output json",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().StringVar(&order, "sort", order, "sort by `COLUMN`: cpu, memory, disk, crashes or name")
 	cmd.Flags().IntVarP(&lines, "lines", "n", 0, "print the first `N` instances once; 0 for all")
 	out := cmdutil.FormatFlag(cmd)
@@ -33,6 +34,7 @@ func newTop(st *cmdutil.Streams) *cobra.Command {
 		case lines < 0:
 			return cmdutil.UsageError(cmd, "--lines %d: must not be negative", lines)
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -40,14 +42,17 @@ func newTop(st *cmdutil.Streams) *cobra.Command {
 		if st.Out.TTY && *out == cmdutil.AsTable && !st.Quiet && !cmd.Flags().Changed("lines") {
 			return tui.Top(cmd.Context(), b, by, st.ListFilter(), st.In, st.Out.W)
 		}
+
 		apps, err := b.Apps(cmd.Context())
 		if err != nil {
 			return fmt.Errorf("top: %w", err)
 		}
+
 		all := []app.Instance{}
 		for _, s := range cmdutil.InCurrentProject(st, apps, func(s app.Status) string { return s.App.Name }) {
 			all = append(all, s.Instances...)
 		}
+
 		tui.Sort(all, by)
 		if lines > 0 {
 			all = all[:min(lines, len(all))]

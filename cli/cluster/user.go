@@ -53,6 +53,7 @@ With --password-stdin the user can also log in to the dashboard with name and pa
 			"pass show lattice | " + st.Program + " user add bob --role admin --password-stdin",
 		Args: cmdutil.RangeArgs(1, 1, "NAME"),
 	}
+
 	f.register(cmd, "(default: viewer, or editor with --project)")
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "also set a password for the dashboard, read from standard input")
 	out := cmdutil.FormatFlag(cmd)
@@ -61,12 +62,15 @@ With --password-stdin the user can also log in to the dashboard with name and pa
 		if err != nil {
 			return err
 		}
+
 		r := f.rights()
 		if r.Role == "" {
-			if r.Role = "viewer"; len(r.Projects) > 0 {
+			r.Role = "viewer"
+			if len(r.Projects) > 0 {
 				r.Role = "editor"
 			}
 		}
+
 		u, err := c.AddUser(ctx, api.UserRequest{Name: args[0], Role: r.Role, Projects: r.Projects, Password: password})
 		if err != nil {
 			return fmt.Errorf("add the user %s: %w", args[0], err)
@@ -120,6 +124,7 @@ func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 			" user update ann --project shop --project blog\n" + st.Program + " user update ann --project '*'",
 		Args: cmdutil.RangeArgs(1, 1, "NAME"),
 	}
+
 	f.register(cmd, "(default: unchanged)")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would end and what would stay")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -127,14 +132,19 @@ func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 		if r.Role == "" && r.Projects == nil {
 			return cmdutil.UsageError(cmd, "nothing to change: add --role or --project")
 		}
-		change, result := c.ChangeUser, "%s is now %s."
+
+		change := c.ChangeUser
+		result := "%s is now %s."
 		if *dryRun {
-			change, result = c.DryRunChangeUser, "%s would become %s."
+			change = c.DryRunChangeUser
+			result = "%s would become %s."
 		}
+
 		u, err := change(ctx, args[0], api.UserChange{Rights: &r})
 		if err != nil {
 			return userError(st, err)
 		}
+
 		st.Success(u.Name, result, u.Name, rightsText(u.UserStatus))
 		printWork(st, u.Work)
 		return nil
@@ -157,6 +167,7 @@ func passwordFrom(st *cmdutil.Streams, wanted bool) (string, error) {
 	if !wanted {
 		return "", nil
 	}
+
 	text, err := cmdutil.ReadLimited(st.In)
 	text = strings.TrimRight(text, "\r\n")
 	if err == nil && text == "" {
@@ -202,6 +213,7 @@ func newUserPasswd(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " user passwd ann",
 		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
 	}
+
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from standard input instead of prompting")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		password, err := passwordFrom(st, stdin)
@@ -214,6 +226,7 @@ func newUserPasswd(st *cmdutil.Streams) *cobra.Command {
 		if _, err := c.ChangeUser(ctx, args[0], api.UserChange{Password: password}); err != nil {
 			return userError(st, err)
 		}
+
 		st.Success(args[0], "Password of %s changed.", args[0])
 		return nil
 	})
@@ -227,6 +240,7 @@ func newUserToken(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " user token ann > ann-token",
 		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		u, err := c.ChangeUser(ctx, args[0], api.UserChange{})
@@ -251,6 +265,7 @@ backup plans stay with their project or the cluster. A new user with the same na
 		Example: st.Program + " user remove ann --dry-run\n" + st.Program + " user remove ann",
 		Args:    cmdutil.RangeArgs(1, -1, "the name of at least one user"),
 	}
+
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would end and what would stay")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, names []string) error {
@@ -265,6 +280,7 @@ backup plans stay with their project or the cluster. A new user with the same na
 			if err != nil {
 				return userError(st, err)
 			}
+
 			all = append(all, removed)
 			if *out == cmdutil.AsTable {
 				st.Success(name, result, name)
@@ -272,6 +288,7 @@ backup plans stay with their project or the cluster. A new user with the same na
 				st.Info("Apps, volumes and backup plans stay with their project or the cluster.")
 			}
 		}
+
 		if *out == cmdutil.AsTable {
 			return nil
 		}

@@ -31,15 +31,17 @@ func newVisualize(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " visualize\n" + st.Program + " visualize --rate 1s\n" + st.Program + " visualize --graphical",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().DurationVarP(&rate, "rate", "r", 0, "refresh every `DURATION` on a terminal")
 	cmd.Flags().BoolVarP(&graphical, "graphical", "g", false, "show a live view on the whole terminal")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if rate < 0 || 0 < rate && rate < cmdutil.MinRefresh {
+		if rate < 0 || (0 < rate && rate < cmdutil.MinRefresh) {
 			return cmdutil.UsageError(cmd, "--rate %v: must be at least %v", rate, cmdutil.MinRefresh)
 		}
 		if graphical && !st.Out.TTY {
 			return cmdutil.Fail(cmdutil.ExitSyntax, errors.New("visualize --graphical needs a terminal as its output"))
 		}
+
 		b, err := cmdutil.Client()
 		switch {
 		case err != nil:
@@ -47,6 +49,7 @@ func newVisualize(st *cmdutil.Streams) *cobra.Command {
 		case graphical:
 			return tui.Cluster(cmd.Context(), b, st.In, st.Out.W)
 		}
+
 		show := func(ctx context.Context, s *cmdutil.Screen) error { return visualize(ctx, b, s, st.Quiet) }
 		if rate == 0 || !st.Out.TTY {
 			return show(cmd.Context(), st.Out)
@@ -62,6 +65,7 @@ func visualize(ctx context.Context, b *client.Client, s *cmdutil.Screen, quiet b
 	if err != nil {
 		return fmt.Errorf("visualize: %w", err)
 	}
+
 	cells, err := b.Cells(ctx)
 	if err != nil {
 		return fmt.Errorf("visualize: %w", err)
@@ -83,12 +87,14 @@ func writeDots(s *cmdutil.Screen, apps []app.Status, cells []api.CellStatus) {
 			}
 		}
 	}
+
 	waiting := on[""]
 	delete(on, "")
 	for _, c := range cells {
 		t.Row(cmdutil.Styled(c.ID, cmdutil.Bold), cellState(c.Cell), dots(s, on[c.ID]))
 		delete(on, c.ID)
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(on)) {
 		t.Row(cmdutil.Styled(id, cmdutil.Bold), cmdutil.Styled("MISSING", cmdutil.Red), dots(s, on[id]))
 	}
@@ -103,6 +109,7 @@ func dots(s *cmdutil.Screen, all []app.Instance) string {
 	if len(all) == 0 {
 		return s.Paint(cmdutil.Red, "empty")
 	}
+
 	rank := func(in app.Instance) int {
 		return slices.Index([]app.State{app.Running, app.Claimed, app.Unclaimed, app.Crashed}, in.State)
 	}
@@ -122,5 +129,6 @@ func dots(s *cmdutil.Screen, all []app.Instance) string {
 			text.WriteString(s.Paint(cmdutil.Yellow, "•"))
 		}
 	}
+
 	return text.String()
 }

@@ -27,19 +27,23 @@ deleted. For a cell that is up, use 'volumes move', which loses nothing.` + volu
 			st.Program + " volumes failover db/data/0 --to cell-2 --force",
 		Args: cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
+
 	cmd.Flags().StringVar(&cell, "to", "", "use the copy on `CELL` (default: the newest)")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only say what would be lost")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if *out != cmdutil.AsTable && !dryRun {
 			return cmdutil.UsageError(cmd, "--output needs --dry-run")
 		}
+
 		done := map[string]bool{} // by group
 		return eachVolume(st, cmd, names, "failed over", func(c *client.Client, v app.VolumeStatus) error {
 			if done[v.Group] {
 				return nil
 			}
+
 			done[v.Group] = true
 			f, err := c.PlanVolumeFailover(cmd.Context(), v.ID, cell)
 			if err != nil {
@@ -48,10 +52,12 @@ deleted. For a cell that is up, use 'volumes move', which loses nothing.` + volu
 			if *out != cmdutil.AsTable {
 				return out.Encode(st.Out, f)
 			}
+
 			fmt.Fprintf(st.Out, "%s can go on with the copy on cell %s. Then %s.\n", keysText(f.Volumes), f.To, f.LossText())
 			for _, warning := range f.Warnings {
 				st.Warn("%s", warning)
 			}
+
 			switch {
 			case dryRun:
 				return nil
@@ -62,12 +68,14 @@ deleted. For a cell that is up, use 'volumes move', which loses nothing.` + volu
 			case !st.Confirm("Fail over?"):
 				return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was changed"))
 			}
+
 			if v.Handover.Leased {
 				st.Info("Waiting until the lease of cell %s has ended.", f.From)
 			}
 			if f, err = c.FailOverVolume(cmd.Context(), v.ID, app.VolumeFailoverRequest{Cell: cell, CurrentAt: f.CurrentAt}); err != nil {
 				return err
 			}
+
 			st.Success(v.VolumeKey.String(), "%s failed over from %s to %s. "+
 				"If %[2]s comes back, its newer data is kept as a stranded snapshot.", keysText(f.Volumes), f.From, f.To)
 			return nil

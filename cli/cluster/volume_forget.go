@@ -26,6 +26,7 @@ has at PATH, which may be nothing.`,
 		Example: st.Program + " volumes forget /srv/db --cell cell-2 --project shop",
 		Args:    cmdutil.RangeArgs(1, 1, "PATH"),
 	}
+
 	cmd.Flags().StringVar(&cell, "cell", "", "the `CELL` that has the data now")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if cell == "" || !path.IsAbs(args[0]) {

@@ -40,12 +40,14 @@ func findVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names ...string) (
 			}
 			return nil, noSuchVolume(st, err)
 		}
+
 		for _, v := range found {
 			if !slices.ContainsFunc(chosen, func(o app.VolumeStatus) bool { return o.ID == v.ID }) {
 				chosen = append(chosen, v)
 			}
 		}
 	}
+
 	return chosen, nil
 }
 

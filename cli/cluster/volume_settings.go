@@ -48,6 +48,7 @@ app runs, and the app is restarted once. A busy database is about half as fast t
 			st.Program + " volumes set --cluster --copies 2 --failover auto\n" +
 			st.Program + " volumes set db --copies inherit",
 	}
+
 	s := volumesSet{st: st, out: cmdutil.FormatFlag(cmd)}
 	for _, f := range app.VolumeSettingsTable() {
 		cmd.Flags().Func(f.Name, f.Help, func(text string) error {
@@ -57,20 +58,24 @@ app runs, and the app is restarted once. A busy database is about half as fast t
 			return f.Set(&s.change.Set, text)
 		})
 	}
+
 	cmd.Flags().BoolVar(&s.change.Cluster, "cluster", false, "change the settings for all volumes in the cluster")
 	cmd.Flags().BoolVarP(&s.change.DeleteSnapshots, "force", "f", false, "don't ask before deleting snapshots")
 	s.wait.RegisterFor(cmd, 30*time.Minute)
+
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, names []string) error {
 		changes := s.change.Set != app.VolumeSettings{} || len(s.change.Inherit) > 0
 		if len(names) == 0 && st.Project != "*" {
 			s.change.Project = st.Project
 		}
+
 		switch {
 		case s.change.Cluster && (len(names) > 0 || s.change.Project != ""):
 			return cmdutil.UsageError(cmd, "--cluster is for all volumes: omit VOLUME and --project")
 		case changes && len(names) == 0 && s.change.Project == "" && !s.change.Cluster:
 			return cmdutil.UsageError(cmd, "name a VOLUME, or choose --project PROJECT or --cluster")
 		}
+
 		if err := cmp.Or(s.wait.Check(cmd), s.choose(ctx, c, names)); err != nil {
 			return err
 		}
@@ -88,6 +93,7 @@ func (s *volumesSet) choose(ctx context.Context, c *client.Client, names []strin
 	if err != nil {
 		return err
 	}
+
 	for _, name := range names {
 		chosen, err := findVolumes(s.st, all, name)
 		if err != nil {
@@ -145,7 +151,8 @@ func (s *volumesSet) run(ctx context.Context, c *client.Client) error {
 		if !s.st.CanPrompt() {
 			return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: err, Hint: "confirm it with --force"}
 		}
-		if s.st.Warn("%v", err); !s.st.Confirm("Go ahead?") {
+		s.st.Warn("%v", err)
+		if !s.st.Confirm("Go ahead?") {
 			return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was changed"))
 		}
 		s.change.DeleteSnapshots = true
@@ -154,17 +161,21 @@ func (s *volumesSet) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return fmt.Errorf("change the settings: %w", err)
 	}
+
 	all, failure := s.await(ctx, c)
 	if failure != nil && all == nil {
 		return failure
 	}
+
 	s.noteDirectories(ctx, c, all)
 	if *s.out != cmdutil.AsTable {
 		return cmp.Or(s.out.Encode(s.st.Out, all), failure)
 	}
+
 	for _, v := range all {
 		s.report(v)
 	}
+
 	switch {
 	case len(all) == 0 && s.change.Project != "":
 		s.st.Info("The project %s has no volumes yet. The settings apply to those that are created later.", s.change.Project)
@@ -187,6 +198,7 @@ func (s *volumesSet) report(v app.VolumeStatus) {
 	default:
 		s.st.Success(key, "%s has %s.", key, v.Policy)
 	}
+
 	if v.Policy == (app.VolumePolicy{Snapshots: true, KeepSnapshots: v.Policy.KeepSnapshots}) && !s.asksForImage() {
 		s.st.Info("note: '%s volumes set %s --snapshots off' turns it back into a plain directory, which is faster", s.st.Program, key)
 	}
@@ -201,6 +213,7 @@ func (s *volumesSet) noteDirectories(ctx context.Context, c *client.Client, chan
 	if !s.asksForImage() {
 		return
 	}
+
 	apps, _ := c.Apps(ctx) // the change is made anyway
 	for _, st := range apps {
 		uses := func(v app.VolumeStatus) bool { return slices.Contains(v.Apps, st.App.Name) }
@@ -209,6 +222,7 @@ func (s *volumesSet) noteDirectories(ctx context.Context, c *client.Client, chan
 				what, remedy := s.directoryAdvice(st.App, m)
 				s.st.Warn("%s: %s", what, remedy)
 			}
+
 			if app.ResolveVolumeSettings(s.change.Set).Copies > 0 && st.App.HasGrants() && len(writtenDirectories(st.App)) == 0 {
 				s.st.Warn("%s mounts files from cell %s, so it can't move or fail over: to give it copies of those files instead, "+
 					"run '%s compose up -d --directories copy' in the project's directory (if other services write to directories there, "+
@@ -225,19 +239,23 @@ const problemPatience = 8 * time.Second
 // await returns the volumes that the change covers, when each is as its policy says or keeps having a problem. Unless all
 // have succeeded, it also returns an error.
 func (s *volumesSet) await(ctx context.Context, c *client.Client) ([]app.VolumeStatus, error) {
-	began, said, fine := time.Now(), map[string]string{}, map[string]time.Time{}
+	began := time.Now()
+	said := map[string]string{}
+	fine := map[string]time.Time{}
 	for {
 		all, err := currentVolumes(ctx, c)
 		if err != nil {
 			return nil, err
 		}
+
 		all = slices.DeleteFunc(all, func(v app.VolumeStatus) bool { return !s.change.Covers(v.StoredVolume) })
 		waiting, failed := 0, 0
 		for _, v := range all {
 			pending := v.Pending()
-			if v.Problem == "" && !v.CellUnavailable || fine[v.ID].IsZero() {
+			if (v.Problem == "" && !v.CellUnavailable) || fine[v.ID].IsZero() {
 				fine[v.ID] = time.Now()
 			}
+
 			switch {
 			case pending == "" || s.wait.NoWait:
 			case time.Since(fine[v.ID]) > problemPatience:
@@ -250,6 +268,7 @@ func (s *volumesSet) await(ctx context.Context, c *client.Client) ([]app.VolumeS
 				waiting++
 			}
 		}
+
 		switch {
 		case waiting+failed == 0:
 			return all, nil
@@ -278,6 +297,7 @@ func (s *volumesSet) printSettings(ctx context.Context, c *client.Client) error 
 	if err := cmp.Or(err1, err2, err3); err != nil {
 		return fmt.Errorf("read the settings: %w", err)
 	}
+
 	s.change.Cluster = s.change.Project == "" && len(s.change.Volumes) == 0
 	volumes = slices.DeleteFunc(volumes, func(v app.VolumeStatus) bool { return !s.change.Covers(v.StoredVolume) })
 	all := []settingsLevel{{"cluster", "", cluster}}
@@ -287,9 +307,11 @@ func (s *volumesSet) printSettings(ctx context.Context, c *client.Client) error 
 			all = append(all, settingsLevel{"project", p.Name, p.VolumeSettings})
 		}
 	}
+
 	for _, v := range volumes {
 		all = append(all, settingsLevel{"app", v.VolumeKey.String(), v.AppSettings}, settingsLevel{"volume", v.VolumeKey.String(), v.Settings})
 	}
+
 	all = slices.DeleteFunc(all, func(l settingsLevel) bool { return l.Settings == app.VolumeSettings{} })
 	return cmdutil.PrintList(s.st, *s.out, all, func(l settingsLevel) string { return strings.TrimSpace(l.Level + " " + l.Name) },
 		func(all []settingsLevel) *cmdutil.Table {

@@ -20,6 +20,7 @@ func snapshotVolumes(st *cmdutil.Streams, cmd *cobra.Command, names []string) (*
 	if err != nil {
 		return nil, nil, err
 	}
+
 	all, err := currentVolumes(cmd.Context(), c)
 	if err != nil {
 		return nil, nil, err
@@ -28,6 +29,7 @@ func snapshotVolumes(st *cmdutil.Streams, cmd *cobra.Command, names []string) (*
 		inProject := st.ListFilter()
 		return c, slices.DeleteFunc(all, func(v app.VolumeStatus) bool { return !inProject(v.Owner()) }), nil
 	}
+
 	chosen, err := findVolumes(st, all, names...)
 	return c, chosen, err
 }
@@ -53,11 +55,13 @@ The volumes must have snapshots turned on; see 'volumes set'.` + volumeArgumentH
 		Example: st.Program + " volumes snapshot db\n" + st.Program + " volumes snapshot --project shop",
 		Args:    cobra.ArbitraryArgs,
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if len(names) == 0 && st.Project == "" {
 			return cmdutil.UsageError(cmd, "snapshot needs a VOLUME, or --project")
 		}
+
 		c, chosen, err := snapshotVolumes(st, cmd, names)
 		if err != nil {
 			return err
@@ -65,6 +69,7 @@ The volumes must have snapshots turned on; see 'volumes set'.` + volumeArgumentH
 		if len(chosen) == 0 {
 			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("project %s has no volumes", st.Project))
 		}
+
 		set, err := c.TakeSnapshots(cmd.Context(), volumeIDs(chosen)...)
 		if err != nil {
 			return fmt.Errorf("take a snapshot: %w", err)
@@ -90,6 +95,7 @@ func snapshotsOf(volumes []app.VolumeStatus) []listedSnapshot {
 		for _, s := range v.Stranded {
 			its = append(its, listedSnapshot{s.Snapshot, v.VolumeKey.String(), s.Cell, v.ID})
 		}
+
 		if v.Image != nil {
 			for _, s := range v.Image.Snapshots {
 				if !slices.ContainsFunc(its, func(o listedSnapshot) bool { return o.Name == s.Name && o.Cell == v.Cell }) {
@@ -97,9 +103,11 @@ func snapshotsOf(volumes []app.VolumeStatus) []listedSnapshot {
 				}
 			}
 		}
+
 		slices.SortStableFunc(its, func(a, b listedSnapshot) int { return a.At.Compare(b.At) })
 		all = append(all, its...)
 	}
+
 	return all
 }
 
@@ -116,6 +124,7 @@ func snapshotsTable(all []listedSnapshot) *cmdutil.Table {
 		}
 		t.Row(s.Volume, cmdutil.Styled(s.Name, cmdutil.Bold), kind, s.At.Local().Format(time.DateTime), s.Cell)
 	}
+
 	return &t
 }
 
@@ -131,6 +140,7 @@ that hadn't reached a copy before a failover.` + volumeArgumentHelp,
 		Example: st.Program + " volumes snapshots\n" + st.Program + " volumes snapshots db -o json",
 		Args:    cobra.ArbitraryArgs,
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		_, chosen, err := snapshotVolumes(st, cmd, names)
@@ -140,11 +150,13 @@ that hadn't reached a copy before a failover.` + volumeArgumentHelp,
 		if len(names) == 0 {
 			st.ListedProject()
 		}
+
 		for _, v := range chosen {
 			if v.CellUnavailable && v.Policy.Snapshots {
 				st.Warn("cell %s is offline, so the snapshots of %s there aren't listed", v.Cell, v.VolumeKey)
 			}
 		}
+
 		return cmdutil.PrintList(st, *out, snapshotsOf(chosen), func(s listedSnapshot) string { return s.Name }, snapshotsTable,
 			"No snapshots. Take one with: "+st.Program+" volumes snapshot VOLUME")
 	}
@@ -154,14 +166,17 @@ that hadn't reached a copy before a failover.` + volumeArgumentHelp,
 
 // splitSnapshotArgs looks up the snapshot named by the last argument in each volume named by the other arguments.
 func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (c *client.Client, found []listedSnapshot, err error) {
-	names, name := args[:len(args)-1], args[len(args)-1]
+	names := args[:len(args)-1]
+	name := args[len(args)-1]
 	if len(names) == 0 && st.Project == "" {
 		return nil, nil, cmdutil.UsageError(cmd, "%s needs a VOLUME, or --project, and a SNAPSHOT", cmd.Name())
 	}
+
 	c, chosen, err := snapshotVolumes(st, cmd, names)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var without []string
 	for _, v := range chosen {
 		its := snapshotsOf([]app.VolumeStatus{v})
@@ -173,6 +188,7 @@ func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (
 			without = append(without, v.VolumeKey.String())
 		}
 	}
+
 	hint := "'" + st.Program + " volumes snapshots' lists the snapshots"
 	if len(found) == 0 {
 		err = fmt.Errorf("snapshot %q %w", name, app.ErrNotFound)
@@ -196,6 +212,7 @@ func newVolumesSnapshotsRemove(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " volumes snapshots remove db 20261224t033000000z-manual",
 		Args:    cmdutil.RangeArgs(1, -1, "a VOLUME and a SNAPSHOT"),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before deleting a stranded snapshot")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, found, err := splitSnapshotArgs(st, cmd, args)
@@ -207,6 +224,7 @@ func newVolumesSnapshotsRemove(st *cmdutil.Streams) *cobra.Command {
 				return err
 			}
 		}
+
 		for _, s := range found {
 			if err := c.RemoveSnapshot(cmd.Context(), s.id, s.Name); err != nil {
 				return fmt.Errorf("remove the snapshot of %s: %w", s.Volume, err)
@@ -233,6 +251,7 @@ project can mount. That also works for stranded snapshots.` + volumeArgumentHelp
 			st.Program + " volumes rollback db/data/0 20261224t033000000z-manual --as copy/data/0",
 		Args: cmdutil.RangeArgs(1, -1, "a VOLUME and a SNAPSHOT"),
 	}
+
 	cmd.Flags().StringVar(&r.Volume, "as", "", "open the snapshot as the new `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -240,6 +259,7 @@ project can mount. That also works for stranded snapshots.` + volumeArgumentHelp
 		if err != nil {
 			return err
 		}
+
 		if r.Volume != "" {
 			if len(found) > 1 {
 				return cmdutil.UsageError(cmd, "--as needs a single volume, such as %s", found[0].Volume)
@@ -251,10 +271,12 @@ project can mount. That also works for stranded snapshots.` + volumeArgumentHelp
 			}
 			return printSet(st, *out, set, "The new volume %s has the content of the snapshot %s.")
 		}
+
 		var ids []string
 		for _, s := range found {
 			ids = append(ids, s.id)
 		}
+
 		set, err := c.RollBackVolumes(cmd.Context(), found[0].Name, ids...)
 		if err != nil {
 			return fmt.Errorf("roll back: %w", err)

@@ -25,11 +25,13 @@ a restart takes. The instances of a plain directory are stopped during the whole
 		Example: st.Program + " volumes move db/data/0 --to cell-2\n" + st.Program + " volumes move db --to cell-2",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
+
 	cmd.Flags().StringVar(&r.Cell, "to", "", "move them to `CELL`")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if r.Cell == "" {
 			return cmdutil.UsageError(cmd, "move needs --to CELL")
 		}
+
 		moved := map[string]bool{} // by group
 		return eachVolume(st, cmd, names, "moved", func(c *client.Client, v app.VolumeStatus) error {
 			key := v.VolumeKey.String()
@@ -37,6 +39,7 @@ a restart takes. The instances of a plain directory are stopped during the whole
 				st.Success(key, "%s is on %s already.", key, v.Cell)
 				return nil
 			}
+
 			if !moved[v.Group] {
 				if err := c.MoveVolume(cmd.Context(), v.ID, r, showVolumeProgress(st, key)); errors.Is(err, app.ErrNotFound) {
 					return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("move %s: %w", key, err),
@@ -46,6 +49,7 @@ a restart takes. The instances of a plain directory are stopped during the whole
 				}
 				moved[v.Group] = v.Group != ""
 			}
+
 			st.Success(key, "%s moved from %s to %s.", key, v.Cell, r.Cell)
 			return nil
 		})
@@ -61,14 +65,17 @@ func eachVolume(st *cmdutil.Streams, cmd *cobra.Command, names []string, done st
 	if err != nil {
 		return err
 	}
+
 	all, err := currentVolumes(cmd.Context(), c)
 	if err != nil {
 		return err
 	}
+
 	chosen, err := findVolumes(st, all, names...)
 	if err != nil {
 		return err
 	}
+
 	b := cmdutil.Batch{St: st, Items: "volumes", Done: done}
 	for _, v := range chosen {
 		b.Each([]string{v.VolumeKey.String()}, func(string) error { return do(c, v) })

@@ -30,11 +30,13 @@ The list also shows size limits, snapshots, the age of each copy and the last ba
 'volumes set' turns on snapshots, copies and size limits, and 'volumes backup' makes backups.`,
 		Example: st.Program + " volumes\n" + st.Program + " volumes -o json\n" + st.Program + " volumes remove redis/data/0",
 	}
+
 	list := cmdutil.List[app.VolumeStatus]{
 		Items: "volumes", Fetch: (*client.Client).Volumes, Table: volumesTable,
 		Name: func(v app.VolumeStatus) string { return v.VolumeKey.String() }, App: func(v app.VolumeStatus) string { return v.Owner() },
 		None: "No volumes. Create one with an app: " + st.Program + " create APP IMAGE --volume NAME:/PATH",
 	}
+
 	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volumes list"}, list),
 		newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
 		newVolumesSnapshot(st), newVolumesSnapshots(st), newVolumesRollback(st),
@@ -48,7 +50,11 @@ func volumesTable(all []app.VolumeStatus) *cmdutil.Table {
 	t.Header("Volume", "State", "Cell", "Size", "Snapshots", "Copies", "Failover", "Backup", "ID", "Note")
 	now := time.Now()
 	for _, v := range all {
-		size, cell, snapshots, failover, backup := "–", v.Cell, "", "", ""
+		size := "–"
+		cell := v.Cell
+		snapshots := ""
+		failover := ""
+		backup := ""
 		if v.Bytes > 0 {
 			size = human.Size(v.Bytes)
 		}
@@ -73,6 +79,7 @@ func volumesTable(all []app.VolumeStatus) *cmdutil.Table {
 		t.Row(cmdutil.Styled(v.VolumeKey.String(), cmdutil.Bold), volumeState(v.State), cell, size,
 			snapshots, copiesField(v, now), failover, backup, v.ID, volumeNote(v))
 	}
+
 	for column := len(t.Rows[0]) - 1; column >= 0; column-- {
 		if !slices.ContainsFunc(t.Rows[1:], func(row []cmdutil.Field) bool { return row[column].Text != "" }) {
 			for i := range t.Rows {
@@ -97,6 +104,7 @@ func copiesField(v app.VolumeStatus, now time.Time) cmdutil.Field {
 			style = cmdutil.Yellow
 		}
 	}
+
 	return cmdutil.Styled(strings.Join(all, ", "), style)
 }
 
@@ -108,6 +116,7 @@ func volumeNote(v app.VolumeStatus) cmdutil.Field {
 			problem = "the copy on " + c.Cell + ": " + c.Problem
 		}
 	}
+
 	if len(v.Stranded) > 0 { // a passing problem must not hide it
 		var cells []string
 		for _, s := range v.Stranded {
@@ -155,6 +164,7 @@ the cell returns.`,
 			st.Program + " volumes remove redis/data/0 --cell cell-2",
 		Args: cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask for confirmation")
 	cmd.Flags().StringVar(&cell, "cell", "", "only delete volumes on `CELL`")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
@@ -162,10 +172,12 @@ the cell returns.`,
 		if err != nil {
 			return err
 		}
+
 		all, err := c.Volumes(cmd.Context())
 		if err != nil {
 			return fmt.Errorf("list the volumes: %w", err)
 		}
+
 		chosen, err := selectVolumes(st, all, names, cell)
 		if errors.Is(err, app.ErrNotFound) {
 			return noSuchVolume(st, err)
@@ -197,6 +209,7 @@ func removeVolumes(st *cmdutil.Streams, cmd *cobra.Command, c *client.Client, ch
 			return nil
 		})
 	}
+
 	return b.Outcome(len(chosen))
 }
 
@@ -209,8 +222,9 @@ func selectVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names []string, 
 		matches := func(v app.VolumeStatus) bool {
 			key := v.VolumeKey.String()
 			return (cell == "" || v.Cell == cell) &&
-				(v.ID == name || key == full || !exact && strings.HasPrefix(key, strings.TrimSuffix(full, "/")+"/"))
+				(v.ID == name || key == full || (!exact && strings.HasPrefix(key, strings.TrimSuffix(full, "/")+"/")))
 		}
+
 		var found []app.VolumeStatus
 		for _, v := range all {
 			if matches(v) && !slices.ContainsFunc(chosen, func(o app.VolumeStatus) bool { return o.ID == v.ID && o.Cell == v.Cell }) {
@@ -220,6 +234,7 @@ func selectVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names []string, 
 		if len(found) == 0 {
 			return nil, fmt.Errorf("volume %q %w", name, app.ErrNotFound)
 		}
+
 		i := slices.IndexFunc(found, func(v app.VolumeStatus) bool { return v.State == app.VolumeSpare })
 		if i >= 0 && len(found) > 1 && cell == "" {
 			return nil, cmdutil.Fail(cmdutil.ExitSyntax,
@@ -227,6 +242,7 @@ func selectVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names []string, 
 		}
 		chosen = append(chosen, found...)
 	}
+
 	return chosen, nil
 }
 
@@ -235,10 +251,12 @@ func confirmRemoveVolumes(st *cmdutil.Streams, chosen []app.VolumeStatus, force 
 	if force {
 		return nil
 	}
+
 	var texts []string
 	for _, v := range chosen {
 		texts = append(texts, fmt.Sprintf("%s on %s (%s)", v.VolumeKey, v.Cell, human.Size(v.Bytes)))
 	}
+
 	what := human.Count(len(chosen), "volume") + " and all data in them: " + strings.Join(texts, ", ")
 	if len(chosen) == 1 {
 		what = "the volume " + texts[0] + " and all data in it"

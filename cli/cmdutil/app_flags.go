@@ -60,9 +60,11 @@ func (f *AppFlags) Register(cmd *cobra.Command) {
 func (f *AppFlags) RegisterFields(fl *pflag.FlagSet, only ...string) {
 	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
 	fl.StringVar(&f.envFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
-	f.values.Instances, f.lists = 1, map[string]*[]string{}
+	f.values.Instances = 1
+	f.lists = map[string]*[]string{}
 	defaults := app.App{Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}, Scale: app.Scale{Instances: 1}}.WithDefaults()
 	defaults.Restart = "always"
+
 	for _, field := range appdiff.Fields() {
 		if field.Flag != "" && (len(only) == 0 || slices.Contains(only, field.Flag)) {
 			field.Value(&f.values).Set(field.Value(&defaults))
@@ -119,6 +121,7 @@ func (f *AppFlags) Build(name, image string, command []string) (app.App, error) 
 	if f.Follow.Given() {
 		a.Follow = f.Follow.Change(app.Follow{})
 	}
+
 	set := RouteSet{Status: app.Status{App: a}}
 	if err := SetRouteOptions(&a, f.RouteOptions, set.Status.DefaultRoutes, set.Same); err != nil {
 		return app.App{}, err
@@ -129,7 +132,10 @@ func (f *AppFlags) Build(name, image string, command []string) (app.App, error) 
 // Spec is build without route options and health checks.
 func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 	a := f.values
-	a.Name, a.Image, a.Command = name, image, command
+	a.Name = name
+	a.Image = image
+	a.Command = command
+
 	for _, field := range appdiff.Fields() {
 		if texts := f.lists[field.Flag]; texts != nil {
 			if err := parseList(field, &a, *texts); err != nil {
@@ -137,9 +143,11 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 			}
 		}
 	}
+
 	if f.Root {
 		a.User = "root"
 	}
+
 	for _, text := range f.routes {
 		r, err := ParseRoute(text)
 		if err != nil {
@@ -147,6 +155,7 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 		}
 		a.Routes = append(a.Routes, r)
 	}
+
 	for i, text := range slices.Concat(f.tcpRoutes, f.udpRoutes) {
 		protocol := app.TCP
 		if i >= len(f.tcpRoutes) {
@@ -158,6 +167,7 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 		}
 		a.PortRoutes = append(a.PortRoutes, r)
 	}
+
 	var err error
 	a.Env, err = Variables(f.envFile, f.env)
 	return a, err
@@ -175,10 +185,12 @@ func Variables(file string, vars []string) (map[string]string, error) {
 			return nil, Fail(ExitFile, fmt.Errorf("read the environment: %w", err))
 		}
 	}
+
 	given, err := ParseEnv(vars, os.LookupEnv)
 	if err != nil {
 		return nil, fmt.Errorf("--env: %w", err)
 	}
+
 	maps.Copy(env, given)
 	return env, nil
 }
@@ -199,5 +211,6 @@ func ParseEnv(vars []string, caller func(string) (string, bool)) (map[string]str
 		}
 		env[name] = value
 	}
+
 	return env, nil
 }

@@ -25,10 +25,12 @@ func OnlySubcommands(cmd *cobra.Command, got []string) error {
 	if len(got) == 0 {
 		return nil
 	}
+
 	var names []string
 	for _, c := range cmd.Commands() {
 		names = append(names, c.Name())
 	}
+
 	f := UsageError(cmd, "%s has no command %q", cmd.Name(), got[0]).(*Failure)
 	if near := closestMatch(got[0], names); near != "" {
 		f.Hint = "did you mean '" + cmd.CommandPath() + " " + near + "'?"
@@ -44,6 +46,7 @@ func ImageArgs(n int, what string) cobra.PositionalArgs {
 		if before < 0 {
 			before = len(got)
 		}
+
 		switch {
 		case before < n:
 			return UsageError(cmd, "%s needs %s", cmd.Name(), what)

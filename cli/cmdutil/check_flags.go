@@ -59,6 +59,7 @@ func (f *checkFlags) check() (app.Check, error) {
 				f.prefix, f.url)
 		}
 	}
+
 	return c, nil
 }
 
@@ -77,8 +78,11 @@ func parseCheckURL(text string, c *app.Check) (ok bool) {
 			return false
 		}
 		at := strings.IndexAny(rest+"/", ":/")
-		c.HTTPS, c.Host, text = scheme == "https", rest[:at], strings.TrimPrefix(rest[at:], ":")
+		c.HTTPS = scheme == "https"
+		c.Host = rest[:at]
+		text = strings.TrimPrefix(rest[at:], ":")
 	}
+
 	before, path, ok := strings.Cut(text, "/")
 	if before = strings.TrimSuffix(before, ":"); before != "" {
 		var err error
@@ -86,6 +90,7 @@ func parseCheckURL(text string, c *app.Check) (ok bool) {
 			ok = false
 		}
 	}
+
 	c.Path = "/" + path
 	return ok
 }
@@ -97,6 +102,7 @@ func (f *checkFlags) optional() (*app.Check, error) {
 		c, err := f.check()
 		return &c, err
 	}
+
 	for _, extra := range []struct {
 		name  string
 		typed bool
@@ -117,6 +123,7 @@ func (f *AppFlags) checks(a *app.App) error {
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
 	}
+
 	if f.NoCheck {
 		a.Check.Type = app.CheckNone
 	}
@@ -134,7 +141,8 @@ func (f *AppFlags) setStatuses(a *app.App) error {
 	used := f.Statuses == ""
 	for _, c := range []*app.Check{&a.Check, a.Startup, a.Readiness} {
 		if c != nil && c.Type == app.CheckHTTP {
-			c.StatusCodes, used = f.Statuses, true
+			c.StatusCodes = f.Statuses
+			used = true
 		}
 	}
 	if !used {
@@ -148,6 +156,7 @@ func (f *checkFlags) Update(given func(flag string) bool, have *app.Check) (*app
 	if have == nil {
 		return f.optional()
 	}
+
 	c := *have
 	if f.kindGiven() {
 		asked, err := f.check()
@@ -157,9 +166,13 @@ func (f *checkFlags) Update(given func(flag string) bool, have *app.Check) (*app
 		if asked.Type != c.Type {
 			c.StatusCodes = ""
 		}
-		asked.Timeout, asked.Interval, asked.Failures, asked.StatusCodes = c.Timeout, c.Interval, c.Failures, c.StatusCodes
+		asked.Timeout = c.Timeout
+		asked.Interval = c.Interval
+		asked.Failures = c.Failures
+		asked.StatusCodes = c.StatusCodes
 		c = asked
 	}
+
 	if given(f.prefix + "-interval") {
 		c.Interval = app.Duration(f.interval)
 	}

@@ -26,10 +26,13 @@ func Dial(t Target) (*client.Client, error) {
 	if t.CA == "" { // its certificate is only valid for t.URL
 		return client.New(cfg)
 	}
+
 	known := t.Brains()
 	if len(known) > 0 {
-		cfg.URL, cfg.Brains = known[0], append(known[1:], t.URL)
+		cfg.URL = known[0]
+		cfg.Brains = append(known[1:], t.URL)
 	}
+
 	cfg.OnBrains = func(now []string) {
 		if len(now) == 1 && now[0] == t.URL {
 			now = nil
@@ -57,6 +60,7 @@ func (t Target) Brains() (urls []string) {
 	if err != nil {
 		return nil
 	}
+
 	text, _ := ReadSmallFile(path) // without the file, the brains are learned again
 	for _, line := range strings.Fields(text) {
 		if url, err := ParseTargetURL(line); err == nil {

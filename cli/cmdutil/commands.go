@@ -61,6 +61,7 @@ func RemoveEach(st *Streams, items string, remove func(
 		if err != nil {
 			return err
 		}
+
 		for _, name := range names {
 			err := remove(c, cmd.Context(), name)
 			if errors.Is(err, app.ErrNotFound) {
@@ -70,11 +71,13 @@ func RemoveEach(st *Streams, items string, remove func(
 				}
 				return &Failure{Code: ExitCommand, Err: err, Hint: "'" + list.CommandPath() + "' lists the " + items}
 			}
+
 			if err != nil {
 				return err
 			}
 			st.Success(name, done, name)
 		}
+
 		return nil
 	}
 }

@@ -18,10 +18,12 @@ func (d *LongDuration) Set(text string) error {
 			text = fmt.Sprintf("%dh%s", 24*n, rest)
 		}
 	}
+
 	parsed, err := time.ParseDuration(text)
 	if err != nil {
 		return errors.New("use a duration such as 30m, 12h or 2d")
 	}
+
 	*d = LongDuration(parsed)
 	return nil
 }

@@ -45,6 +45,7 @@ func (st *Streams) ForEach(ctx context.Context, b *client.Client, names []string
 	if err != nil {
 		return err
 	}
+
 	all := Batch{St: st, Items: "apps", Done: done}
 	all.Each(names, func(name string) error {
 		if ctx.Err() != nil {

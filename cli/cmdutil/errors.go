@@ -48,10 +48,12 @@ func failureOf(err error) *Failure {
 	if f, ok := errors.AsType[*Failure](err); ok {
 		return f
 	}
+
 	f, ok := errors.AsType[*apply.Failure](err)
 	if !ok {
 		return nil
 	}
+
 	code := map[apply.Kind]int{
 		apply.Failed: ExitCommand, apply.BadInput: ExitSyntax, apply.BadFile: ExitFile, apply.BadImage: ExitImage, apply.NoRoom: ExitPlacement,
 	}[f.Kind]
@@ -78,6 +80,7 @@ func ExitCode(err error) int {
 	case errors.Is(err, app.ErrNotFound), errors.Is(err, app.ErrExists), errors.Is(err, app.ErrConflict):
 		return ExitCommand
 	}
+
 	return ExitFailed
 }
 
@@ -105,6 +108,7 @@ func HintFor(err error, name string) string {
 	case errors.Is(err, app.ErrConflict) && strings.Contains(err.Error(), app.ErrConflict.Error()): // others say what to do
 		return "it was changed in the meantime: check its status and try again"
 	}
+
 	return ""
 }
 
@@ -115,11 +119,13 @@ func (st *Streams) PrintError(err error) {
 			st.PrintError(cause)
 		}
 	}
+
 	mark := st.Err.Paint(Red, "error:")
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		fmt.Fprintf(st.Err, "%s %s\n", mark, st.Err.Sanitize(line))
 		mark = "      "
 	}
+
 	if f := failureOf(err); f != nil {
 		for _, l := range f.Details {
 			fmt.Fprintf(st.Err, "  %s\n", st.Err.Sanitize(l))
@@ -194,8 +200,10 @@ func UnknownCommand(cmd *cobra.Command, name string) error {
 			names = append(append(names, c.Name()), c.Aliases...)
 		}
 	}
+
 	f := &Failure{Code: ExitFailed, Err: fmt.Errorf("%q is not a command of %s", name, cmd.CommandPath())}
-	if f.Hint = "'" + cmd.CommandPath() + " help all' lists the commands"; cmd.HasParent() {
+	f.Hint = "'" + cmd.CommandPath() + " help all' lists the commands"
+	if cmd.HasParent() {
 		f.Hint = "'" + cmd.CommandPath() + " --help' lists the commands"
 	}
 	if page := explainedBy[name]; page != "" && !cmd.HasParent() {
@@ -211,6 +219,7 @@ func FlagError(cmd *cobra.Command, err error) error {
 	if typed := cmd.Flags().Args(); !cmd.HasParent() && len(typed) > 0 {
 		return UnknownCommand(cmd, typed[0])
 	}
+
 	var unknown *pflag.NotExistError
 	var value *pflag.InvalidValueError
 	switch {
@@ -228,12 +237,14 @@ func unknownFlagError(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 	if unknown.GetSpecifiedShortnames() != "" {
 		return UsageError(cmd, "%s has no flag -%s", cmd.Name(), name)
 	}
+
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {
 			names = append(names, f.Name)
 		}
 	})
+
 	err := UsageError(cmd, "%s has no flag --%s", cmd.Name(), name)
 	near := closestMatch(name, names)
 	first, _, _ := strings.Cut(name, "-")
@@ -253,16 +264,20 @@ func closestMatch(typed string, names []string) string {
 	if len(typed) < 4 {
 		limit = 1
 	}
-	best, least := "", limit+1
+
+	best := ""
+	least := limit + 1
 	for _, n := range names {
 		d := editDistance(typed, n)
 		for short := len(typed); short <= len(typed)+1 && 2 < short && short < len(n); short++ {
 			d = min(d, editDistance(typed, n[:short])+1)
 		}
 		if d < least {
-			best, least = n, d
+			best = n
+			least = d
 		}
 	}
+
 	return best
 }
 
@@ -282,12 +297,14 @@ func editDistance(a, b string) int {
 			default:
 				d[i][j] = d[i-1][j-1] + 1
 			}
+
 			d[i][j] = min(d[i][j], d[i-1][j]+1, d[i][j-1]+1)
 			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
 				d[i][j] = min(d[i][j], d[i-2][j-2]+1)
 			}
 		}
 	}
+
 	return d[len(a)][len(b)]
 }
 

@@ -19,7 +19,9 @@ import (
 
 // registerField adds the flag of a field, whose current value is the default.
 func (f *AppFlags) registerField(fl *pflag.FlagSet, field appdiff.Field) {
-	name, short, help := field.Flag, field.Short, field.Help
+	name := field.Flag
+	short := field.Short
+	help := field.Help
 	switch p := field.Value(&f.values).Addr().Interface().(type) {
 	case *string:
 		fl.StringVarP(p, name, short, *p, help)
@@ -72,6 +74,7 @@ func parseList(field appdiff.Field, a *app.App, texts []string) (err error) {
 	default:
 		panic(fmt.Sprintf("--%s: no parser for %T", field.Flag, p))
 	}
+
 	return err
 }
 
@@ -95,6 +98,7 @@ func parsePairs[T any](field appdiff.Field, pairs []string, parse func(string) (
 	case appdiff.Labels:
 		form = "KEY=VALUE or KEY"
 	}
+
 	all = map[string]T{}
 	for _, pair := range pairs {
 		if field.Unit == appdiff.Labels && !strings.Contains(pair, "=") {
@@ -108,6 +112,7 @@ func parsePairs[T any](field appdiff.Field, pairs []string, parse func(string) (
 			return nil, fmt.Errorf("--%s %s: %w", field.Flag, pair, err)
 		}
 	}
+
 	return all, nil
 }
 
@@ -116,6 +121,7 @@ func parseUlimit(text string) (app.Ulimit, error) {
 	if !two {
 		hard = soft
 	}
+
 	s, err1 := strconv.ParseInt(soft, 10, 64)
 	h, err2 := strconv.ParseInt(hard, 10, 64)
 	if err1 != nil || err2 != nil {
@@ -133,6 +139,7 @@ func parseVolume(text string) (app.Volume, error) {
 	if info, err := os.Stat(v.Source); err != nil || !info.IsDir() {
 		return v, app.Invalid("there is no directory %s for the volume at %s: create it, or use NAME:/PATH for an empty volume", v.Source, v.Path)
 	}
+
 	v.Folder, err = filepath.Abs(v.Source)
 	v.Source = compose.DirVolumeName(filepath.Dir(v.Folder), v.Folder)
 	return v, err

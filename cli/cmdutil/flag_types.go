@@ -22,6 +22,7 @@ func (m *Megabytes) Set(s string) error {
 	number := strings.ToUpper(strings.TrimSpace(s))
 	number = strings.TrimSuffix(strings.TrimSuffix(number, "B"), "I")
 	unit := 1.0
+
 	switch {
 	case strings.HasSuffix(number, "G"):
 		unit = 1024
@@ -29,11 +30,13 @@ func (m *Megabytes) Set(s string) error {
 	default:
 		number = strings.TrimSuffix(number, "M")
 	}
+
 	v, err := strconv.ParseFloat(number, 64)
 	mb := v * unit
 	if err != nil || !(mb >= 0 && mb <= most) || mb != math.Trunc(mb) {
 		return fmt.Errorf("must be a whole number of MiB, or like 512M or 1G")
 	}
+
 	*m = Megabytes(mb)
 	return nil
 }
@@ -109,6 +112,7 @@ func ParseRoute(s string) (app.Route, error) {
 	if host, r.Port, err = cutPort(host, r.Port); err != nil {
 		return r, fmt.Errorf("route %q: %w", s, err)
 	}
+
 	if hasPath {
 		if path, r.Port, err = cutPort(path, r.Port); err != nil {
 			return r, fmt.Errorf("route %q: %w", s, err)
@@ -118,6 +122,7 @@ func ParseRoute(s string) (app.Route, error) {
 	if host == "" {
 		return r, fmt.Errorf("route %q has no host: write HOST[/PATH][:PORT]", s)
 	}
+
 	r.Host = strings.ToLower(host)
 	return r, nil
 }

@@ -35,6 +35,7 @@ func TestParseRoute(t *testing.T) {
 			t.Errorf("%q: got %+v, %v, want %+v", in, got, err, want)
 		}
 	}
+
 	for _, in := range []string{"", ":80", "/path", "web:", "web:0", "web:65536", "web:x", "web/a:", "web:1/a:2", "http://web"} {
 		if got, err := ParseRoute(in); err == nil {
 			t.Errorf("%q: got %+v, want an error", in, got)
@@ -47,7 +48,7 @@ func FuzzParseRoute(f *testing.F) {
 	f.Add("a:1/b:2")
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := ParseRoute(text)
-		if err == nil && (r.Host == "" || r.Port < 0 || r.Port > 65535 || r.Path != "" && r.Path[0] != '/') {
+		if err == nil && (r.Host == "" || r.Port < 0 || r.Port > 65535 || (r.Path != "" && r.Path[0] != '/')) {
 			t.Errorf("%q became %+v", text, r)
 		}
 	})

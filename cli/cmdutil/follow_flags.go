@@ -51,7 +51,8 @@ func (f *FollowFlags) Given() bool {
 
 // Change returns the settings that the flags make of before, as the caller's own. Flags that weren't given change nothing.
 func (f *FollowFlags) Change(before app.Follow) app.Follow {
-	given, after := f.flags.Changed, before.Settings()
+	given := f.flags.Changed
+	after := before.Settings()
 	switch tags := app.FollowTags(f.values.Tags); {
 	case f.off, tags == app.FollowOff:
 		return app.Follow{Tags: app.FollowOff}
@@ -64,6 +65,7 @@ func (f *FollowFlags) Change(before app.Follow) app.Follow {
 	case !before.IsOn():
 		after.Tags = app.FollowTag
 	}
+
 	after.InFile = before.InFile
 	if given("follow-window") {
 		after.Window = f.values.Window
@@ -98,8 +100,9 @@ func FollowPatternAt(cmd *cobra.Command, args []string) int {
 	if cmd.Flags().Lookup("follow").Value.String() != followAsBefore {
 		return -1
 	}
+
 	for i, arg := range slices.Backward(args) {
-		if imagetag.IsPattern(arg) && (strings.Contains(arg, ".") || i > 0 && i == len(args)-1) { // x alone can be a name
+		if imagetag.IsPattern(arg) && (strings.Contains(arg, ".") || (i > 0 && i == len(args)-1)) { // x alone can be a name
 			return i
 		}
 	}

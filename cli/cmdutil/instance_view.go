@@ -19,6 +19,7 @@ func InstanceTable(instances []app.Instance, now time.Time) *Table {
 	if mixed {
 		names = slices.Insert(names, 1, "Revision")
 	}
+
 	t.Header(names...)
 	for _, in := range instances {
 		row := []any{in.Index, StateField(in), OrDash(in.Cell), OrDash(instanceAddress(in)), in.Crashes,
@@ -48,6 +49,7 @@ func WriteInstance(w *Screen, in app.Instance, now time.Time) {
 			t.Row("", name, value)
 		}
 	}
+
 	line("GUID", in.GUID)
 	line("Cell", in.Cell)
 	line("IP", in.IP)
@@ -81,6 +83,7 @@ func StateField(in app.Instance) Field {
 	case in.State == app.Unclaimed && in.Reason == "":
 		style = Cyan
 	}
+
 	return Field{in.StateText(), style}
 }
 

@@ -56,6 +56,7 @@ func PrintList[T any](st *Streams, as Format, items []T, name func(T) string, sh
 	default:
 		show(items).Write(st.Out)
 	}
+
 	return nil
 }
 
@@ -68,6 +69,7 @@ func (f Format) Encode(w io.Writer, v any) error {
 	if err := enc.Encode(v); err != nil {
 		return fmt.Errorf("encode as %s: %w", f, err)
 	}
+
 	b := buf.Bytes()
 	if f == AsYAML {
 		var err error
@@ -75,6 +77,7 @@ func (f Format) Encode(w io.Writer, v any) error {
 			return fmt.Errorf("encode as %s: %w", f, err)
 		}
 	}
+
 	_, err := w.Write(b)
 	return err
 }

@@ -20,16 +20,19 @@ func ExpandPatterns(ctx context.Context, b *client.Client, names []string) ([]st
 	if !HasPatterns(names) {
 		return names, nil
 	}
+
 	apps, err := b.Apps(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the apps: %w", err)
 	}
+
 	var found []string
 	for _, name := range names {
 		if !isPattern(name) {
 			found = append(found, name)
 			continue
 		}
+
 		some := false
 		for _, a := range apps {
 			ok, err := nameMatches(name, a.App.Name)
@@ -37,13 +40,15 @@ func ExpandPatterns(ctx context.Context, b *client.Client, names []string) ([]st
 				return nil, Fail(ExitSyntax, fmt.Errorf("invalid pattern %q: missing ]", name))
 			}
 			if ok {
-				found, some = append(found, a.App.Name), true
+				found = append(found, a.App.Name)
+				some = true
 			}
 		}
 		if !some {
 			return nil, Fail(ExitCommand, fmt.Errorf("no app matches %q", name))
 		}
 	}
+
 	return unique(found), nil
 }
 

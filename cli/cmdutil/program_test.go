@@ -11,6 +11,7 @@ func TestTypedAs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	t.Chdir(dir)
 	for _, name := range []string{"bin/lattice", "bin/ltc", "alone/lattice"} {
@@ -21,6 +22,7 @@ func TestTypedAs(t *testing.T) {
 			t.Skip(err)
 		}
 	}
+
 	for _, tt := range []struct{ path, started, name, want string }{
 		{"", "bin/lattice", "ltc", "bin/ltc"},
 		{"", "./bin/ltc", "ltc", "./bin/ltc"},

@@ -42,7 +42,7 @@ func (st *Streams) AdviseOn(names ...string) {
 		name, _, _ = strings.Cut(name, "/")
 		return app.ProjectOf(name) != app.DefaultProject
 	}
-	about := len(names) > 0 && !slices.ContainsFunc(names, elsewhere) || len(names) == 0 && st.Project == app.DefaultProject
+	about := (len(names) > 0 && !slices.ContainsFunc(names, elsewhere)) || (len(names) == 0 && st.Project == app.DefaultProject)
 	if about && cmp.Or(usualProject(), app.DefaultProject) != app.DefaultProject {
 		st.Program = strings.TrimSuffix(st.Program, flag) + flag
 	}
@@ -58,6 +58,7 @@ func (st *Streams) FullName(typed string) string {
 	if called == "" {
 		return typed
 	}
+
 	name, project := app.SplitName(called)
 	if name == called {
 		project = st.CurrentProject()
@@ -82,10 +83,12 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		ResolveNames(st, c)
 	}
+
 	run := cmd.RunE
 	if run == nil {
 		return
 	}
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		args = slices.Clone(args)
 		var names []string
@@ -95,6 +98,7 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 				names = append(names, args[i])
 			}
 		}
+
 		var err error
 		cmd.Flags().Visit(func(f *pflag.Flag) {
 			if kind, _ := pflag.UnquoteUsage(f); isProjectName([]string{kind}) {
@@ -104,6 +108,7 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
+
 		st.AdviseOn(names...)
 		err = run(cmd, args)
 		if errors.Is(err, app.ErrNotFound) {
@@ -124,10 +129,12 @@ func similarApps(ctx context.Context, full string) string {
 	if err != nil {
 		return ""
 	}
+
 	apps, _ := c.Apps(ctx) // without them there is no hint
 	full, _, _ = strings.Cut(full, "/")
 	name, project := app.SplitName(full)
 	var others, here []string
+
 	for _, a := range apps {
 		other, in := app.SplitName(a.App.Name)
 		switch {
@@ -139,6 +146,7 @@ func similarApps(ctx context.Context, full string) string {
 			here = append(here, a.App.Name)
 		}
 	}
+
 	if near := closestMatch(full, here); len(others) == 0 && near != "" {
 		others = []string{near}
 	}
@@ -172,9 +180,10 @@ func isProjectName(kinds []string) bool {
 // may be repeated. NAME is a schedule in the commands for schedules.
 func ArgKinds(cmd *cobra.Command, i int) []string {
 	words := strings.Fields(strings.ReplaceAll(cmd.Use, " | ", "|"))[1:]
-	if len(words) == 0 || i >= len(words) && !strings.HasSuffix(words[len(words)-1], "…") {
+	if len(words) == 0 || (i >= len(words) && !strings.HasSuffix(words[len(words)-1], "…")) {
 		return nil
 	}
+
 	kinds := strings.FieldsFunc(words[min(i, len(words)-1)], func(r rune) bool { return r < 'A' || r > 'Z' })
 	if strings.Contains(cmd.Name(), "schedule") && slices.Equal(kinds, []string{"NAME"}) {
 		return []string{"SCHEDULE"}
@@ -188,7 +197,8 @@ func ArgKinds(cmd *cobra.Command, i int) []string {
 // InCurrentProject returns the items in the current project, or all items if no project was chosen, and tells the user
 // which are shown. name returns an item's app, task or schedule.
 func InCurrentProject[T any](st *Streams, items []T, name func(T) string) []T {
-	listed, projects := st.ListFilter(), map[string]bool{}
+	listed := st.ListFilter()
+	projects := map[string]bool{}
 	items = slices.DeleteFunc(items, func(item T) bool {
 		if !listed(name(item)) {
 			return true
@@ -197,6 +207,7 @@ func InCurrentProject[T any](st *Streams, items []T, name func(T) string) []T {
 		projects[project] = true
 		return false
 	})
+
 	if st.ListedProject() == "" && len(projects) > 1 {
 		st.Info("All projects (--project NAME shows one):")
 	}

@@ -35,10 +35,12 @@ func (st *Streams) ReadPassword(prompt string, stdin bool) (string, error) {
 	if !stdin {
 		return st.PromptPassword(prompt)
 	}
+
 	b, err := io.ReadAll(io.LimitReader(st.In, maxPassword))
 	if err != nil {
 		return "", Fail(ExitFile, fmt.Errorf("read the password: %w", err))
 	}
+
 	password := strings.TrimRight(string(b), "\r\n")
 	if password == "" {
 		return "", Fail(ExitSyntax, errors.New("standard input contains no password"))
@@ -52,6 +54,7 @@ func (st *Streams) PromptPassword(prompt string) (string, error) {
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return "", Fail(ExitSyntax, errors.New("can't prompt for a password without a terminal: use --password-stdin"))
 	}
+
 	fmt.Fprint(st.Err, prompt)
 	b, err := term.ReadPassword(int(f.Fd()))
 	fmt.Fprintln(st.Err)

@@ -18,20 +18,24 @@ const MinRefresh = 100 * time.Millisecond
 func Redraw(ctx context.Context, s *Screen, every time.Duration, show func(context.Context, *Screen) error) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
+
 	io.WriteString(s, "\x1b[?25l") // hide the cursor, which would flicker
 	defer io.WriteString(s, "\x1b[?25h")
+
 	drawn := 0
 	for {
 		var picture bytes.Buffer
 		if err := show(ctx, &Screen{W: &picture, color: s.color, TTY: s.TTY, fd: s.fd}); err != nil {
 			return err
 		}
+
 		width, height := s.Size()
 		lines := fitLines(picture.String(), width-1, height-1) // a full line would wrap
 		frame := strings.Join(lines, "\x1b[K\n") + "\x1b[K\n\x1b[J"
 		if drawn > 0 {
 			frame = fmt.Sprintf("\x1b[%dA", drawn) + frame
 		}
+
 		io.WriteString(s, frame)
 		drawn = len(lines)
 		select {
@@ -58,7 +62,8 @@ func fitLines(text string, width, height int) []string {
 
 // truncate returns the first width characters of line, not counting colours.
 func truncate(line string, width int) string {
-	shown, colored := 0, false
+	shown := 0
+	colored := false
 	for i := 0; i < len(line); {
 		if n := colorSequence(line[i:]); n > 0 {
 			colored = true
@@ -71,9 +76,11 @@ func truncate(line string, width int) string {
 			}
 			return line[:i]
 		}
+
 		_, n := utf8.DecodeRuneInString(line[i:])
 		shown++
 		i += n
 	}
+
 	return line
 }

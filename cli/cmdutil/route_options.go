@@ -21,19 +21,23 @@ func SetRouteOptions(a *app.App, texts []string, usual func() []app.Route, same 
 	if a.NoRoutes {
 		return fmt.Errorf("--route-option %s: %s has no routes", shownOption(texts[0]), a.Name)
 	}
+
 	if len(a.Routes) == 0 {
 		a.Routes = usual()
 	}
+
 	for _, text := range texts {
 		which, key, value, err := parseRouteOption(text)
 		if err != nil {
 			return err
 		}
+
 		found := false
 		for i := range a.Routes {
 			if which != nil && !same(a.Routes[i], *which) {
 				continue
 			}
+
 			found = true
 			if a.Routes[i].Options == nil {
 				a.Routes[i].Options = &app.RouteOptions{}
@@ -46,6 +50,7 @@ func SetRouteOptions(a *app.App, texts []string, usual func() []app.Route, same 
 			return fmt.Errorf("--route-option %s: %s has no such route; it has %s", shownOption(text), a.Name, a.RoutesText())
 		}
 	}
+
 	return nil
 }
 
@@ -56,18 +61,22 @@ func parseRouteOption(text string) (which *app.Route, key, value string, err err
 	if !ok {
 		return nil, "", "", fmt.Errorf("--route-option %s: write [HOST[/PATH]:]KEY=VALUE", shownOption(text))
 	}
+
 	if at := strings.LastIndexByte(key, ':'); at >= 0 {
 		r, err := ParseRoute(key[:at])
 		if err != nil {
 			return nil, "", "", err
 		}
-		which, key = &r, key[at+1:]
+		which = &r
+		key = key[at+1:]
 	}
+
 	if file, ok := strings.CutPrefix(value, "@"); ok && key == "basic-auth" {
 		if value, err = readUsers(file); err != nil {
 			return nil, "", "", Fail(ExitFile, err)
 		}
 	}
+
 	if of, file, ok := strings.Cut(value, ":@"); ok && key == "error-page" {
 		page, err := ReadSmallFile(file)
 		if err != nil {

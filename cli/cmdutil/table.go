@@ -57,6 +57,7 @@ func (t *Table) Write(s *Screen) {
 			widths[i] = max(widths[i], utf8.RuneCountInString(f.Text))
 		}
 	}
+
 	for _, row := range t.Rows {
 		var line strings.Builder
 		pad := 0
@@ -68,6 +69,7 @@ func (t *Table) Write(s *Screen) {
 			}
 			pad += widths[i] - utf8.RuneCountInString(f.Text) + 2
 		}
+
 		line.WriteByte('\n')
 		io.WriteString(s, line.String())
 	}

@@ -36,7 +36,8 @@ type Target struct {
 
 // SetProject sets the project of t. The default project is stored as "".
 func (t *Target) SetProject(project string) {
-	if t.Project = project; project == app.DefaultProject {
+	t.Project = project
+	if project == app.DefaultProject {
 		t.Project = ""
 	}
 }
@@ -66,6 +67,7 @@ func LoadTargets() (targetConfig, error) {
 	if err != nil {
 		return ts, err
 	}
+
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ts, nil
@@ -73,6 +75,7 @@ func LoadTargets() (targetConfig, error) {
 	if err != nil {
 		return ts, Fail(ExitFile, fmt.Errorf("read the target file: %w", err))
 	}
+
 	var file struct {
 		Current string
 		Targets salvage.Map[Target]
@@ -89,7 +92,9 @@ func LoadTargets() (targetConfig, error) {
 			Code: ExitFile, Err: fmt.Errorf("read the target file %s: %w", path, err), Hint: "fix the file, or delete it and set the target again",
 		}
 	}
-	if ts.Current = file.Current; file.Targets.All != nil {
+
+	ts.Current = file.Current
+	if file.Targets.All != nil {
 		ts.Targets = file.Targets.All
 	}
 	return ts, nil
@@ -115,6 +120,7 @@ func SaveTargets(ts targetConfig) error {
 	if err != nil {
 		return err
 	}
+
 	data, err := json.MarshalIndent(ts, "", "  ")
 	if err != nil {
 		return err
@@ -145,6 +151,7 @@ func CurrentTarget() (Target, error) {
 	if err != nil {
 		return Target{}, err
 	}
+
 	t := ts.Targets[ts.Current]
 	if s := os.Getenv("LATTICE_TARGET"); s != "" && ts.Targets[s].URL != "" {
 		t = ts.Targets[s]
@@ -157,6 +164,7 @@ func CurrentTarget() (Target, error) {
 			t = Target{URL: url}
 		}
 	}
+
 	if s := os.Getenv("LATTICE_TOKEN"); s != "" {
 		t.Token = strings.TrimSpace(s)
 	}

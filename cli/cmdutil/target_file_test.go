@@ -16,14 +16,17 @@ func TestSaveTargetKeepsOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	path, err := TargetPath()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var ts targetConfig
 	if err := json.Unmarshal(data, &ts); err != nil {
 		t.Fatal(err)
@@ -31,6 +34,7 @@ func TestSaveTargetKeepsOthers(t *testing.T) {
 	if ts.Current != "b" || ts.Targets["a"].URL != "https://a" || ts.Targets["b"].URL != "https://b" {
 		t.Errorf("got %s", data)
 	}
+
 	left, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".*"))
 	if err != nil || len(left) > 0 {
 		t.Errorf("left behind %v, %v", left, err)
@@ -46,6 +50,7 @@ func TestDamagedTarget(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	ts, err := LoadTargets()
 	if err != nil || len(ts.Targets) != 1 || ts.Targets["lab"].URL != "https://lab:7443" {
 		t.Errorf("got %+v, %v", ts, err)

@@ -113,6 +113,7 @@ func (s *Screen) Sanitize(text string) string {
 	if !s.TTY || strings.IndexFunc(text, isControl) < 0 {
 		return text
 	}
+
 	var b strings.Builder
 	for len(text) > 0 {
 		n := colorSequence(text)
@@ -127,6 +128,7 @@ func (s *Screen) Sanitize(text string) string {
 		}
 		text = text[n:]
 	}
+
 	if s.color {
 		b.WriteString("\x1b[0m")
 	}
@@ -134,7 +136,7 @@ func (s *Screen) Sanitize(text string) string {
 }
 
 // isControl reports whether r is a control character other than tab.
-func isControl(r rune) bool { return r != '\t' && (r < ' ' || 0x7f <= r && r < 0xa0) }
+func isControl(r rune) bool { return r != '\t' && (r < ' ' || (0x7f <= r && r < 0xa0)) }
 
 // colorSequence returns the length of the colour sequence at the start of text, or 0.
 func colorSequence(text string) int {

@@ -46,6 +46,7 @@ func TestTableAligns(t *testing.T) {
 	tab.Row("x", Field{"long", Red}, "end")
 	tab.Row("longer", "")
 	tab.Write(&Screen{W: &out, color: true})
+
 	want := "\x1b[1mÄpp\x1b[0m     \x1b[1mB\x1b[0m\nx       \x1b[91mlong\x1b[0m  end\nlonger\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)

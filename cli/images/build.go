@@ -68,14 +68,17 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 	if len(f.args) > 0 && f.builder != "" {
 		return app.BuildRequest{}, cmdutil.UsageError(cmd, "--build-arg is for Dockerfiles: use --env with buildpacks")
 	}
+
 	args, err := cmdutil.ParseEnv(append(f.args, f.env...), os.LookupEnv)
 	if err != nil {
 		return app.BuildRequest{}, cmdutil.AsSyntaxError(err)
 	}
+
 	from := dir
 	if abs, err := filepath.Abs(dir); err == nil {
 		from = filepath.Base(abs)
 	}
+
 	r := app.BuildRequest{
 		Build: app.Build{
 			Image: app.ClusterImagePrefix + strings.TrimPrefix(name, app.ClusterImagePrefix), Source: from,
@@ -85,6 +88,7 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 		Project: apply.BuildProject(forApp), MemoryMB: int(f.memory),
 		DiskMB: int(f.disk), CPUWeight: f.cpuWeight, Timeout: app.Duration(f.timeout),
 	}
+
 	for _, text := range f.secrets {
 		name, id, _ := strings.Cut(text, ":")
 		if r.Secrets == nil {
@@ -92,6 +96,7 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 		}
 		r.Secrets[cmp.Or(id, name)] = name
 	}
+
 	if err := r.Validate(); err != nil {
 		return r, cmdutil.AsSyntaxError(err)
 	}
@@ -117,6 +122,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 			st.Program + " build site --builder paketobuildpacks/builder-jammy-base",
 		Args: cmdutil.RangeArgs(1, 2, "NAME and DIR"),
 	}
+
 	f.register(cmd)
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -124,14 +130,17 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 		if len(args) > 1 {
 			dir = args[1]
 		}
+
 		r, err := f.request(cmd, args[0], dir, st.FullName("any"))
 		if err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		made, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Platforms: f.platforms})
 		if err != nil {
 			return err
@@ -139,6 +148,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, made)
 		}
+
 		fmt.Fprintln(st.Out, made.Image)
 		st.Info("Next: %s create APP %s", st.Program, made.Image)
 		return nil
@@ -152,14 +162,17 @@ func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, a app.App, dir, builde
 	var f buildFlags
 	f.register(&cobra.Command{})
 	f.builder = builder
+
 	r, err := f.request(cmd, a.Name, dir, a.Name)
 	if err != nil {
 		return "", err
 	}
+
 	b, err := cmdutil.Client()
 	if err != nil {
 		return "", err
 	}
+
 	made, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Apps: []app.App{a}})
 	return made.Image, err
 }

@@ -34,6 +34,7 @@ func knownBuilders() (all []builder) {
 		}
 		all = append(all, builder{Image: b.Image, About: strings.Join(names, ", "), Platforms: b.Platforms, Auto: true})
 	}
+
 	return append(all,
 		builder{Image: "paketobuildpacks/builder-jammy-tiny", About: "Go and native Java, in minimal images"},
 		builder{Image: "gcr.io/buildpacks/builder:google-22", About: "Go, Java, Node.js, Python, Ruby, PHP, .NET"})
@@ -88,6 +89,7 @@ func builders(stored []app.StoredImage) []builder {
 		}
 		all[at].Built++
 	}
+
 	for i, b := range all {
 		name, _, _ := strings.Cut(b.Image, "@")
 		if at := strings.LastIndexByte(name, ':'); at > strings.LastIndexByte(name, '/') {

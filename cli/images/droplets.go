@@ -49,24 +49,31 @@ select a Paketo buildpack.`,
 		Example: st.Program + " build-droplet web go -p ./web\n" + st.Program + " launch-droplet web web",
 		Args:    cmdutil.RangeArgs(2, 2, "DROPLET and BUILDER"),
 	}
+
 	f.register(cmd)
 	for _, name := range []string{"builder", "file", "build-arg", "target"} {
 		cmd.Flags().Lookup(name).Hidden = true
 	}
+
 	cmd.Flags().StringVarP(&dir, "path", "p", ".", "build the directory `DIR`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if f.builder = args[1]; strings.Contains(f.builder, "://") {
+		f.builder = args[1]
+		if strings.Contains(f.builder, "://") {
 			return cmdutil.UsageError(cmd,
 				"%s is a Cloud Foundry buildpack, which isn't supported: use an image with Cloud Native Buildpacks; '%s builders' lists some",
 				f.builder, st.Program)
 		}
+
 		if pack, old := oldBuildpacks()[f.builder]; old {
-			f.builder, f.packs = buildpacks.AutoBuilder, append(f.packs, pack)
+			f.builder = buildpacks.AutoBuilder
+			f.packs = append(f.packs, pack)
 		}
+
 		r, err := f.request(cmd, args[0], dir, st.FullName("any"))
 		if err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
@@ -74,6 +81,7 @@ select a Paketo buildpack.`,
 		if _, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Platforms: f.platforms}); err != nil {
 			return err
 		}
+
 		st.Success(args[0], "Build completed")
 		st.Info("Next: %s launch-droplet APP %s", st.Program, args[0])
 		return nil
@@ -106,6 +114,7 @@ func dropletTable(all []app.StoredImage) *cmdutil.Table {
 			t.Row(cmdutil.Styled(name, cmdutil.Bold), at, human.Size(i.Bytes))
 		}
 	}
+
 	return &t
 }
 
@@ -153,10 +162,12 @@ func newExportDroplet(st *cmdutil.Streams) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			c, err := cmdutil.Dial(t)
 			if err != nil {
 				return err
 			}
+
 			name := strings.TrimPrefix(args[0], app.ClusterImagePrefix)
 			file := strings.NewReplacer("/", "-", ":", "-").Replace(name) + ".tar"
 			base, via := c.RegistryEndpoint()
@@ -166,6 +177,7 @@ func newExportDroplet(st *cmdutil.Streams) *cobra.Command {
 				}
 				return cmdutil.Fail(cmdutil.ExitCommand, err)
 			}
+
 			st.Success(file, "Droplet '%s' exported to %s.", args[0], file)
 			return nil
 		},

@@ -28,6 +28,7 @@ func newImages(st *cmdutil.Streams) *cobra.Command {
 		Long:    `List images in the cluster's registry: images that were pushed or built, and cached images from external registries.`,
 		Example: st.Program + " images\n" + st.Program + " images remove cluster/web\n" + st.Program + " images prune --unused 24h",
 	}
+
 	cmd.AddCommand(newImagesPrune(st), newImagesRemove(st))
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.StoredImage]{
 		Items: "images", Fetch: (*client.Client).Images, Table: imagesTable,
@@ -50,6 +51,7 @@ func imagesTable(all []app.StoredImage) *cmdutil.Table {
 		if !i.UsedAt.IsZero() {
 			used = human.Age(time.Since(i.UsedAt)) + " ago"
 		}
+
 		users := strings.Join(i.UsedBy, ",")
 		if users == "" && len(i.TaggedIn) > 0 {
 			users = "Compose project " + strings.Join(i.TaggedIn, ",")
@@ -57,6 +59,7 @@ func imagesTable(all []app.StoredImage) *cmdutil.Table {
 		t.Row(cmdutil.Styled(i.Name, cmdutil.Bold), cmdutil.OrDash(strings.Join(i.Tags, ",")), human.ShortDigest(i.Digest),
 			human.Size(i.Bytes), from, cmdutil.OrDash(someText(i.Cells)), used, cmdutil.OrDash(users))
 	}
+
 	return &t
 }
 
@@ -97,11 +100,13 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 			st.Program + " images prune --build-cache\n" + st.Program + " images prune --project shop --unused 0s",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().DurationVar(&unused, "unused", unused, "only delete images that were unused for `DURATION`")
 	cmd.Flags().BoolVar(&r.IncludePushed, "pushed", false, "also delete tagged images that were pushed, and those that Compose projects keep")
 	cmd.Flags().BoolVar(&r.BuildCache, "build-cache", false, "also empty the cache of Dockerfile builds on all cells")
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be deleted, without doing it")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		r.UnusedFor = app.Duration(unused)
 		p, err := prune(ctx, c, st.Project, r)
@@ -111,15 +116,18 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, p)
 		}
+
 		if len(p.Images) > 0 || st.Quiet {
 			if err := cmdutil.PrintList(st, *out, p.Images, imageName, imagesTable, ""); err != nil || st.Quiet {
 				return err
 			}
 		}
+
 		verb := "Deleted"
 		if r.DryRun {
 			verb = "Would delete"
 		}
+
 		fmt.Fprintf(st.Out, "%s %s, up to %s, on the brain.\n", verb, human.Count(len(p.Images), "image"), human.Size(p.Bytes))
 		if n := len(p.Cells); n > 0 && !r.DryRun {
 			what := "unused images"
@@ -165,12 +173,14 @@ func removeImage(ctx context.Context, c *client.Client, project, ref string) err
 	if err != nil {
 		return fmt.Errorf("list the images: %w", err)
 	}
+
 	r := api.PruneRequest{IncludePushed: true}
 	for _, i := range all {
 		tagged := slices.ContainsFunc(i.Tags, func(tag string) bool { return ref == i.Name+":"+tag })
 		if !tagged && !slices.Contains([]string{i.Name, i.Name + "@" + i.Digest, i.Name + "@" + human.ShortDigest(i.Digest)}, ref) {
 			continue
 		}
+
 		switch {
 		case len(i.UsedBy) > 0:
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand,
@@ -179,13 +189,16 @@ func removeImage(ctx context.Context, c *client.Client, project, ref string) err
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")),
 				Hint: "to delete it with all of them, write " + i.Name + "@" + human.ShortDigest(i.Digest)}
 		}
-		if r.Image = i.Name; ref != i.Name {
+
+		r.Image = i.Name
+		if ref != i.Name {
 			r.Digest = i.Digest
 		}
 	}
 	if r.Image == "" {
 		return fmt.Errorf("image %q %w", ref, app.ErrNotFound)
 	}
+
 	p, err := prune(ctx, c, project, r)
 	if err == nil && project != "" && len(p.Images) == 0 {
 		return fmt.Errorf("the image %s doesn't belong to the project %s, or is needed elsewhere: ask an admin to remove it", ref, project)
@@ -209,6 +222,7 @@ To deploy source code with 'git push', see '` + st.Program + ` help deploys'.`,
 			if len(args) > 1 {
 				name = args[1]
 			}
+
 			full, err := PushImage(cmd.Context(), st, args[0], name, "")
 			if errors.Is(err, errUnnamed) {
 				return cmdutil.UsageError(cmd, "%v", err)
@@ -216,6 +230,7 @@ To deploy source code with 'git push', see '` + st.Program + ` help deploys'.`,
 			if err != nil {
 				return err
 			}
+
 			fmt.Fprintln(st.Out, full)
 			st.Info("Next: %s create APP %s", st.Program, full)
 			return nil
@@ -234,23 +249,28 @@ func PushImage(ctx context.Context, st *cmdutil.Streams, file, want, other strin
 	if err != nil {
 		return "", err
 	}
+
 	c, err := cmdutil.Dial(t)
 	if err != nil {
 		return "", err
 	}
+
 	want = strings.TrimPrefix(want, app.ClusterImagePrefix)
 	img, err := archive.Open(file, want)
 	if err != nil {
 		return "", cmdutil.Fail(cmdutil.ExitFile, err)
 	}
 	defer img.Close()
+
 	if want = cmp.Or(want, img.Name, other); want == "" {
 		return "", fmt.Errorf("%s %w", file, errUnnamed)
 	}
+
 	who, err := c.Session(ctx)
 	if err != nil {
 		return "", err
 	}
+
 	_, project := app.SplitName(st.FullName("any"))
 	want = apply.RepoFor(want, who.Projects, project)
 	base, via := c.RegistryEndpoint()

@@ -28,6 +28,7 @@ are stored encrypted and never shown.`,
 		Args: cmdutil.OnlySubcommands,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(newRegistryAdd(st, "add", "Add a registry, or change how it is reached"),
 		newRegistryAdd(st, "login", "Log in to a registry"),
 		newRegistryList(st), newRegistryRemove(st), newRegistryAllow(st), newRegistryDisallow(st), newRegistryAllowed(st))
@@ -55,6 +56,7 @@ and mirror stay the same.`,
 		Example: "pass show hub | " + st.Program + " registry " + verb + " docker.io --username me --password-stdin",
 		Args:    cmdutil.RangeArgs(1, 1, "HOST"),
 	}
+
 	fl := cmd.Flags()
 	fl.StringVarP(&f.Username, "username", "u", "", "log in as `NAME`")
 	fl.BoolVar(&f.stdin, "password-stdin", false, "read the password from standard input instead of prompting")
@@ -64,22 +66,27 @@ and mirror stay the same.`,
 	fl.StringVar(&f.Mirror, "mirror", "",
 		"pull through the mirror `URL`, and from the registry only if that fails; user and password are for the mirror")
 	fl.BoolVar(&f.noCheck, "no-check", false, "don't test the connection")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if verb == "login" && f.Username == "" {
 			return cmdutil.UsageError(cmd, "login needs --username")
 		}
+
 		f.Host = args[0]
 		if err := f.read(st); err != nil {
 			return err
 		}
+
 		c, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		known, err := c.Registries(cmd.Context())
 		if err != nil {
 			return fmt.Errorf("get the settings of %s: %w", f.Host, err)
 		}
+
 		r := f.Registry
 		if i := slices.IndexFunc(known, func(k app.Registry) bool { return k.Host == app.NormalizeRegistryHost(r.Host) }); i >= 0 {
 			r = mergeRegistry(known[i], r, fl.Changed)
@@ -87,6 +94,7 @@ and mirror stay the same.`,
 		if err := c.PutRegistry(cmd.Context(), r, !f.noCheck); err != nil {
 			return fmt.Errorf("add the registry: %w", err)
 		}
+
 		st.Info("Registry %s saved. Next: %s create APP %s/IMAGE", r.Host, st.Program, r.Host)
 		return nil
 	}
@@ -98,6 +106,7 @@ func (f *registryFlags) read(st *cmdutil.Streams) (err error) {
 	if err := f.Validate(); err != nil {
 		return cmdutil.AsSyntaxError(err)
 	}
+
 	if f.ca != "" {
 		pem, err := os.ReadFile(f.ca)
 		if err != nil {
@@ -105,6 +114,7 @@ func (f *registryFlags) read(st *cmdutil.Streams) (err error) {
 		}
 		f.CA = string(pem)
 	}
+
 	if f.Username != "" {
 		f.Password, err = st.ReadPassword(fmt.Sprintf("Password of %s at %s: ", f.Username, f.Host), f.stdin)
 	}
@@ -115,10 +125,13 @@ func (f *registryFlags) read(st *cmdutil.Streams) (err error) {
 func mergeRegistry(known, given app.Registry, has func(flag string) bool) app.Registry {
 	r := known
 	if has("username") {
-		r.Username, r.Password = given.Username, given.Password
+		r.Username = given.Username
+		r.Password = given.Password
 	}
 	if has("insecure") || has("plain-http") || has("ca") { // these belong together
-		r.Insecure, r.PlainHTTP, r.CA = given.Insecure, given.PlainHTTP, given.CA
+		r.Insecure = given.Insecure
+		r.PlainHTTP = given.PlainHTTP
+		r.CA = given.CA
 	}
 	if has("mirror") {
 		r.Mirror = given.Mirror
@@ -199,6 +212,7 @@ instances are not affected.`,
 				st.Info("All images may run.")
 				return nil
 			}
+
 			st.Info("Only these images may run: %s", strings.Join(now, " "))
 			return nil
 		}),

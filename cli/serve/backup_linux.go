@@ -37,6 +37,7 @@ func (f *nodeFlags) read() (config.UpConfig, error) {
 	if _, err := os.Stat(install.ConfigFile); file == "" && err == nil {
 		file = install.ConfigFile
 	}
+
 	flags := pflag.NewFlagSet("machine", pflag.ContinueOnError)
 	config.AddUpFlags(flags)
 	if f.dataDir != "" {
@@ -63,6 +64,7 @@ func readPassphrase(st *cmdutil.Streams, file string, prompt func() (string, err
 	if file == "" {
 		return prompt()
 	}
+
 	text, err := cmdutil.ReadSmallFile(file)
 	if err != nil {
 		return "", cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the passphrase: %w", err))
@@ -74,6 +76,7 @@ func newBackup(st *cmdutil.Streams) *cobra.Command {
 	var f nodeFlags
 	var noImages bool
 	var passphraseFile string
+
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up the brain to a file",
@@ -92,9 +95,11 @@ passphrase separately: you can't restore the backup without it. The file is in a
 			"sudo " + st.Program + " backup --passphrase-file /root/passphrase /root/lattice-$(date +%F).backup",
 		Args: cmdutil.RangeArgs(1, 1, "the FILE to write"),
 	}
+
 	f.register(cmd.Flags())
 	registerPassphrase(cmd.Flags(), &passphraseFile)
 	cmd.Flags().BoolVar(&noImages, "without-images", false, "leave out images that were pushed or built here")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		cfg, err := f.read()
 		if err != nil {
@@ -106,20 +111,24 @@ passphrase separately: you can't restore the backup without it. The file is in a
 		if _, err := os.Stat(args[0]); err == nil {
 			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: fmt.Errorf("%s already exists", args[0]), Hint: "choose a new file name"}
 		}
+
 		passphrase, err := readPassphrase(st, passphraseFile, func() (string, error) { return st.PromptNewPassword("passphrase") })
 		if err != nil {
 			return err
 		}
+
 		out, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, err)
 		}
+
 		var info backup.Info
 		encrypted, err := backup.Encrypt(backup.LeaveRoom(out, filepath.Dir(args[0])), passphrase)
 		if err == nil {
 			info, err = backup.Write(cmd.Context(), cfg.Brain, cmdutil.CurrentVersion(), !noImages, encrypted)
 			err = cmp.Or(err, encrypted.Close())
 		}
+
 		if err = cmp.Or(err, out.Sync(), out.Close(), atomicfile.SyncDir(filepath.Dir(args[0]))); err != nil {
 			err = errors.Join(fmt.Errorf("back up: %w", err), os.Remove(args[0]))
 			if errors.Is(err, diskspace.ErrFull) {
@@ -127,10 +136,12 @@ passphrase separately: you can't restore the backup without it. The file is in a
 			}
 			return err
 		}
+
 		if len(info.MissingImages) > 0 {
 			st.Warn("The backup lacks what this brain hasn't copied from the others yet: %s. Try again later, or on the leader.",
 				strings.Join(info.MissingImages, ", "))
 		}
+
 		st.Success(args[0], "Backup saved to %s. Keep the passphrase somewhere else: you can't restore the backup without it.", args[0])
 		return nil
 	}
@@ -141,6 +152,7 @@ func newRestore(st *cmdutil.Streams) *cobra.Command {
 	var f nodeFlags
 	var force bool
 	var passphraseFile string
+
 	cmd := &cobra.Command{
 		Use:   "restore FILE | LOCATION",
 		Short: "Restore the brain from a backup",
@@ -161,6 +173,7 @@ remove it with '` + st.Program + ` brains remove', and let it join again.`,
 			"sudo " + st.Program + " restore s3://backups/lattice --s3-endpoint https://s3.example.com --s3-credentials /etc/lattice/s3",
 		Args: cmdutil.RangeArgs(1, 1, "the FILE that backup wrote, or the LOCATION of backups"),
 	}
+
 	f.register(cmd.Flags())
 	registerPassphrase(cmd.Flags(), &passphraseFile)
 	cmd.Flags().BoolVar(&force, "force", false, "move an existing brain out of the way")
@@ -171,26 +184,32 @@ remove it with '` + st.Program + ` brains remove', and let it join again.`,
 	cmd.Flags().StringVar(&place.S3Credentials, "s3-credentials", "", "`FILE` with the S3 access key, in the format of ~/.aws/credentials")
 	cmd.Flags().StringVar(&place.SFTPKey, "sftp-key", "", "`FILE` with the private SSH key")
 	cmd.Flags().StringVar(&place.SFTPKnownHosts, "sftp-known-hosts", "", "`FILE` with the host key of the SFTP server")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		cfg, err := f.read()
 		if err != nil {
 			return err
 		}
+
 		var done backup.RestoreResult
 		restore := func(content io.Reader) (err error) {
 			done, err = backup.Restore(cfg.Brain.Common, content, force)
 			return err
 		}
+
 		ask := func() (string, error) {
 			return readPassphrase(st, passphraseFile, func() (string, error) { return st.PromptPassword("Passphrase: ") })
 		}
 		info, _ := os.Stat(args[0])
-		whole := strings.Contains(args[0], "://") || info != nil && info.IsDir()
+		whole := strings.Contains(args[0], "://") || (info != nil && info.IsDir())
 		if whole {
 			usual := backup.Location(cfg.Brain)
-			place.Location, place.S3Endpoint = args[0], cmp.Or(place.S3Endpoint, usual.S3Endpoint)
-			place.S3Credentials, place.SFTPKey = cmp.Or(place.S3Credentials, usual.S3Credentials), cmp.Or(place.SFTPKey, usual.SFTPKey)
+			place.Location = args[0]
+			place.S3Endpoint = cmp.Or(place.S3Endpoint, usual.S3Endpoint)
+			place.S3Credentials = cmp.Or(place.S3Credentials, usual.S3Credentials)
+			place.SFTPKey = cmp.Or(place.SFTPKey, usual.SFTPKey)
 			place.SFTPKnownHosts = cmp.Or(place.SFTPKnownHosts, usual.SFTPKnownHosts)
+
 			var passphrase string
 			if passphrase, err = ask(); err == nil {
 				err = volumebackup.ReadState(cmd.Context(), place, passphrase, name, restore)
@@ -204,6 +223,7 @@ remove it with '` + st.Program + ` brains remove', and let it join again.`,
 		if err != nil {
 			return err
 		}
+
 		st.Success(done.Host, "Restored the brain of %s from %s with %s.",
 			done.Host, cmdutil.LocalTime(done.CreatedAt), human.Count(done.Apps, "app"))
 		if done.PreviousDir != "" {
@@ -217,6 +237,7 @@ remove it with '` + st.Program + ` brains remove', and let it join again.`,
 				args[0], cmdutil.ClientProgram())
 			return nil
 		}
+
 		st.Info("\nNext: start Lattice, then run '%s cells' and '%s list --strays'.", st.Program, st.Program)
 		return nil
 	}
@@ -230,11 +251,13 @@ func readBackupFile(file, dataDir string, passphrase func() (string, error), use
 		return cmdutil.Fail(cmdutil.ExitFile, err)
 	}
 	defer in.Close()
+
 	if info, err := in.Stat(); err == nil { // unpacked, it is at least as large
 		if err := backup.CheckRoom(dataDir, info.Size()); err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("restore to %s: %w; free up space there", dataDir, err))
 		}
 	}
+
 	content, err := backup.Decrypt(in, passphrase)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", file, err)

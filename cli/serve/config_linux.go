@@ -10,7 +10,8 @@ import (
 
 func newConfig(st *cmdutil.Streams) *cobra.Command {
 	cmd := newConfigOf(st, "up", "a brain and cell in one", config.AddUpFlags, upSettings)
-	cmd.Use, cmd.Hidden = "config", false
+	cmd.Use = "config"
+	cmd.Hidden = false
 	cmd.Short = "Show this machine's configuration"
 	cmd.Long = `Show the configuration that 'up', 'brain' or 'cell' would use on this machine, and
 where each setting comes from. Flags take precedence, followed by environment variables
@@ -52,6 +53,7 @@ func newConfigOf(st *cmdutil.Streams, use, what string, flags func(*pflag.FlagSe
 	flags(cmd.Flags())
 	cmd.Flags().StringVar(&file, "config", "", "read settings from `FILE` (YAML, TOML or JSON); keys are the names of the flags")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		settings, wrong := read(cmd.Flags(), file)
 		if *out != cmdutil.AsTable {
@@ -60,6 +62,7 @@ func newConfigOf(st *cmdutil.Streams, use, what string, flags func(*pflag.FlagSe
 			}
 			return wrong
 		}
+
 		if len(settings) > 0 {
 			if err := cmdutil.PrintList(st, *out, settings, func(s config.Setting) string { return s.Key }, settingsTable, ""); err != nil {
 				return err

@@ -35,6 +35,7 @@ func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile
 		st.Info("Lattice is already running (process %d), and keeps the settings that it was started with.", pid)
 		return nil
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -42,27 +43,34 @@ func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile
 	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
 		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("create the data directory: %w", err))
 	}
+
 	path := filepath.Join(c.DataDir, "lattice.log")
 	log, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("open the log: %w", err))
 	}
 	defer log.Close()
+
 	start, err := log.Seek(0, io.SeekEnd)
 	if err != nil {
 		return cmdutil.Fail(cmdutil.ExitFile, err)
 	}
+
 	r, w, err := os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+
 	cmd := exec.Command(self, slices.DeleteFunc(slices.Clone(os.Args[1:]), func(a string) bool { return slices.Contains(drop, a) })...)
 	cmd.Args[0] = os.Args[0] // so that its hints work as typed
 	if tokenFile != "" {
-		cmd.Args, cmd.Stdin = append(cmd.Args, "--token-file=/dev/stdin"), strings.NewReader(string(tokenFile))
+		cmd.Args = append(cmd.Args, "--token-file=/dev/stdin")
+		cmd.Stdin = strings.NewReader(string(tokenFile))
 	}
-	cmd.Stderr, cmd.ExtraFiles = log, []*os.File{w}
+
+	cmd.Stderr = log
+	cmd.ExtraFiles = []*os.File{w}
 	cmd.Stdout = log
 	cmd.Env = append(os.Environ(), fmt.Sprint(readyEnv, "=", readyFD))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -93,6 +101,7 @@ func awaitChild(ctx context.Context, st *cmdutil.Streams, cmd *exec.Cmd, r io.Re
 			}
 			return nil
 		}
+
 		f := &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: errors.New("can't start Lattice"), Hint: "the full log is in " + path}
 		f.Details = lines[max(0, len(lines)-10):]
 		if err := cmd.Wait(); err != nil {

@@ -23,15 +23,18 @@ func newFirewallRules(*cmdutil.Streams) *cobra.Command {
 		Args:  cmdutil.RangeArgs(0, 0, ""),
 	}
 	f.register(cmd.Flags())
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := f.read()
 		if err != nil {
 			return err
 		}
+
 		k := cell.NewDelegateFirewall(cfg.Brain.Common, logger(cfg.Brain.Common))
 		if k == nil {
 			return errors.New("changing firewalls needs root: use sudo")
 		}
+
 		k.ServeDelegate()
 		if err := systemd.Ready(); err != nil {
 			return err
@@ -49,6 +52,7 @@ func printFirewall(st *cmdutil.Streams, f app.Firewall) {
 	if len(f.Closed) == 0 {
 		return
 	}
+
 	st.Info("\nThis machine's firewall (%s) keeps other machines out. To let them in, run as root:", strings.Join(f.Names, ", "))
 	for _, c := range f.Closed {
 		st.Info("  %s  # for %s", c.Command, c.For)

@@ -46,6 +46,7 @@ upgrades Lattice while apps keep serving requests. '` + st.Program + ` uninstall
 		Args: cmdutil.OnlySubcommands,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(
 		newInstallOf(st, install.RoleBrain, "Install a brain on this machine", config.AddBrainFlags),
 		newInstallOf(st, install.RoleCell, "Install a cell that joins a brain on another machine", config.AddCellFlags),
@@ -78,14 +79,17 @@ func newInstallOf(st *cmdutil.Streams, role, short string, flags func(*pflag.Fla
 	cmd := &cobra.Command{Use: role, Short: short, Example: "sudo ./lattice install " + role, Args: cmdutil.RangeArgs(0, 0, "")}
 	flags(cmd.Flags())
 	f.register(cmd.Flags())
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !f.firewall && (cmd.Flags().Changed("open") || len(f.nodes) > 0) {
 			return cmdutil.UsageError(cmd, "--open and --nodes need --firewall")
 		}
+
 		i := installCmd{st: st, role: role, flags: f}
 		if err := i.read(cmd); err != nil {
 			return err
 		}
+
 		if f.dryRun {
 			for _, file := range i.plan.Files() {
 				fmt.Fprintf(st.Out, "%s\n%s\n", st.Out.Paint(cmdutil.Bold, "# "+file.Path), file.Text)
@@ -118,6 +122,7 @@ func (i *installCmd) read(cmd *cobra.Command) error {
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		file = ""
 	}
+
 	err := i.configure(cmd.Flags(), file)
 	if i.role == install.RoleCell && i.dropJoinFlags(cmd) {
 		err = i.configure(cmd.Flags(), file)
@@ -125,10 +130,12 @@ func (i *installCmd) read(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
+
 	i.plan = install.Plan{
 		Role: i.role, Binary: self, Settings: chosenSettings(i.common.Settings), DataDir: i.common.DataDir,
 		StopTimeout: int((90*time.Second + i.evacuation()).Seconds()),
@@ -136,6 +143,7 @@ func (i *installCmd) read(cmd *cobra.Command) error {
 	if i.cell.Join != "" {
 		i.plan.Join = &install.Join{Brain: i.cell.Join, Token: string(i.cell.Token)}
 	}
+
 	joins, err := brain.CheckJoin(i.brain)
 	if err != nil {
 		return err
@@ -158,8 +166,11 @@ func (i *installCmd) configure(flags *pflag.FlagSet, file string) (err error) {
 	default:
 		var up config.UpConfig
 		up, err = config.Up(flags, file)
-		i.brain, i.cell, i.common = up.Brain, up.Cell, up.Brain.Common
+		i.brain = up.Brain
+		i.cell = up.Cell
+		i.common = up.Brain.Common
 	}
+
 	return err
 }
 
@@ -169,10 +180,12 @@ func (i *installCmd) dropJoinFlags(cmd *cobra.Command) bool {
 	if i.flags.dryRun || !install.Active(cmd.Context()) {
 		return false
 	}
+
 	m := nodeFlags{}
 	if f := cmd.Flags().Lookup("data-dir"); f.Changed {
 		m.dataDir = f.Value.String()
 	}
+
 	cfg, err := m.read() // i.cell is incomplete if the token can't be read
 	if err != nil {
 		return false
@@ -180,6 +193,7 @@ func (i *installCmd) dropJoinFlags(cmd *cobra.Command) bool {
 	if joined, _ := cell.Joined(cmd.Context(), cfg.Cell.Common, i.cell.Token); !joined { // the cell reports damaged credentials
 		return false
 	}
+
 	for _, name := range []string{"join", "token", "token-file"} {
 		os.Unsetenv("LATTICE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
 		_ = cmd.Flags().Set(name, "") // any text is valid
@@ -210,6 +224,7 @@ func (i *installCmd) planFirewall() error {
 	if !i.flags.firewall {
 		return nil
 	}
+
 	f := install.Firewall{
 		Open: i.flags.open, Ports: install.Ports{Gossip: portOf(i.common.Gossip), Tunnel: app.TunnelPort, Apps: cell.AppPorts()},
 	}
@@ -220,11 +235,13 @@ func (i *installCmd) planFirewall() error {
 		}
 		f.Nodes = append(f.Nodes, p)
 	}
+
 	if i.role != install.RoleBrain && i.cell.Layers != config.Off {
 		f.Ports.Layers = portOf(i.cell.Layers)
 	}
 	if i.role != install.RoleCell {
-		f.Ports.API, f.Ports.Peer = portOf(i.brain.API), portOf(i.brain.Peer)
+		f.Ports.API = portOf(i.brain.API)
+		f.Ports.Peer = portOf(i.brain.Peer)
 		f.Ports.Router = routerPorts(i.brain.Router)
 		f.Ports.SSH = chosenPort(i.brain.SSH, 2222)
 	}
@@ -269,11 +286,13 @@ func (i *installCmd) run(ctx context.Context) error {
 		return app.Invalid(
 			"Lattice was started by hand and is running (process %d): stop it with `lattice down` first; its apps return with the service", pid)
 	}
+
 	if !i.flags.noPackages {
 		if err := i.plan.InstallPackages(ctx, i.st.Info); err != nil {
 			i.st.Warn("%v", err)
 		}
 	}
+
 	changed, err := i.plan.Apply(ctx, i.st.Info)
 	if err != nil {
 		return err
@@ -297,6 +316,7 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 	if removed {
 		what = "cell " + i.cell.ID + ", no longer a brain"
 	}
+
 	i.st.Success(i.role, "Lattice is installed and running (%s)", what)
 	var t cmdutil.Table
 	if i.role != install.RoleCell && !removed {
@@ -304,11 +324,13 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		to := cmdutil.Target{URL: r.LocalAPI, Token: r.Token, CA: r.CA, Domain: r.Domain}
 		b, err := cmdutil.Dial(to)
 		if err != nil {
 			return err
 		}
+
 		info, err := b.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("connect to the brain: %w", err)
@@ -316,12 +338,14 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 		if err := errors.Join(cmdutil.SaveTarget(cmdutil.DefaultTarget, to), install.SaveClientAccess(r.Token, r.CA)); err != nil {
 			return err
 		}
+
 		t.Row("  API", r.API)
 		t.Row("  apps", appsURL(info.RouterURL))
 		t.Row("  dashboard", r.API+"  (open it with 'ltc dashboard')")
 		t.Row("  remote client", fmt.Sprintf("ltc target %s --token-file token --ca ca.crt  (copy both from %s)", r.API, install.ConfigDir))
 		t.Row("  more cells", fmt.Sprintf("ltc token | ssh HOST sudo ./lattice install cell --join %s --token-file /dev/stdin", r.Address))
 	}
+
 	t.Row("  data", i.common.DataDir)
 	t.Row("  settings", install.ConfigFile)
 	t.Row("  log", "journalctl -u lattice")

@@ -38,9 +38,11 @@ join again. It can't replace your apps' secrets, and lists what else to change.`
 		Example: "sudo " + st.Program + " recover\nsudo " + st.Program + " recover --rotate-keys",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	f.register(cmd.Flags())
 	cmd.Flags().BoolVar(&rotateKeys, "rotate-keys", false, "also replace the cluster's keys and tokens, because a brain was stolen")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := f.read()
 		if err != nil {
@@ -49,6 +51,7 @@ join again. It can't replace your apps' secrets, and lists what else to change.`
 		if err := brain.CheckRecovery(cmd.Context(), cfg.Brain.Common, rotateKeys); err != nil {
 			return err
 		}
+
 		question := "Make this the only brain of the cluster? This can't be undone."
 		if rotateKeys {
 			question = "Make this the only brain, and replace the cluster's keys? All other machines will have to join again."
@@ -75,12 +78,14 @@ func recoverBrain(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConf
 	if pid != 0 && !isService {
 		return app.Invalid("Lattice is running: stop it with `kill %d`, which leaves apps running, and try again", pid)
 	}
+
 	if isService {
 		st.Info("stopping lattice; apps keep running")
 		if err := install.Stop(ctx); err != nil {
 			return err
 		}
 	}
+
 	done, err := brain.Recover(ctx, cfg.Common, rotateKeys)
 	if err == nil {
 		printRecovery(st, done, rotateKeys, filepath.Join(cfg.DataDir, "brain"))
@@ -94,10 +99,12 @@ func recoverBrain(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConf
 	if err := errors.Join(err, install.Start(ctx)); err != nil || !rotateKeys {
 		return err
 	}
+
 	r, err := brain.Access(cfg)
 	if err != nil {
 		return err
 	}
+
 	to := cmdutil.Target{URL: r.LocalAPI, Token: r.Token, CA: r.CA, Domain: r.Domain}
 	return errors.Join(cmdutil.SaveTarget(cmdutil.DefaultTarget, to), install.SaveClientAccess(r.Token, r.CA))
 }
@@ -116,6 +123,7 @@ func printRecovery(st *cmdutil.Streams, r brain.Recovery, rotatedKeys bool, dir 
 	if len(r.Others) > 0 && !rotatedKeys {
 		st.Info("No longer brains: %s. If they return, cells refuse them.", strings.Join(r.Others, ", "))
 	}
+
 	if rotatedKeys {
 		st.Info(`
 The cluster has new keys, and nothing that the stolen machine has gives access to it. Now:

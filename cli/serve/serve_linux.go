@@ -56,9 +56,11 @@ cell of that cluster, its apps keep running.`,
 		Example: st.Program + " up --detach\n" + st.Program + " up --domain apps.example.com --http :8080",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	config.AddUpFlags(cmd.Flags())
 	f.register(cmd.Flags())
 	cmd.Flags().BoolVar(&sample, "sample", false, "also run a sample app and show its response")
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Up(cmd.Flags(), f.file)
 		if err == nil {
@@ -73,6 +75,7 @@ cell of that cluster, its apps keep running.`,
 			}
 			return apps.RunSample(cmd.Context(), st)
 		}
+
 		return joinError(brain.RunWithCell(cmd.Context(), cfg, cell.Containerd, cell.NewFirewall,
 			cmdutil.CurrentVersion(), logger(cfg.Brain.Common), printReady(st)), true)
 	}
@@ -91,6 +94,7 @@ cluster, and takes its settings. Of three brains, any one may fail.`,
 		Example: st.Program + " brain --detach --domain apps.example.com",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	config.AddBrainFlags(cmd.Flags())
 	f.register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -104,10 +108,12 @@ cluster, and takes its settings. Of three brains, any one may fail.`,
 		if f.detach {
 			return detach(cmd.Context(), st, cfg.Common, pipedToken(cfg), "--detach", "-d")
 		}
+
 		netd, err := cell.OpenNetd(cfg.Common, logger(cfg.Common))
 		if err != nil {
 			return err
 		}
+
 		return joinError(brain.Run(cmd.Context(), cfg, netd, cell.NewFirewall,
 			cmdutil.CurrentVersion(), logger(cfg.Common), printReady(st)), true)
 	}
@@ -126,14 +132,17 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 		Example: st.Program + " cell --detach --join 10.0.0.2 --token-file join-token",
 		Args:    cmdutil.OnlySubcommands,
 	}
+
 	cmd.AddCommand(cluster.CellCommands(st)...)
 	config.AddCellFlags(cmd.Flags())
 	f.register(cmd.Flags())
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Cell(cmd.Flags(), f.file)
 		if err != nil {
 			return err
 		}
+
 		if f.detach {
 			var piped config.Secret
 			if cfg.TokenIsFromFile {
@@ -141,6 +150,7 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 			}
 			return detach(cmd.Context(), st, cfg.Common, piped, "--detach", "-d")
 		}
+
 		return joinError(cell.Run(cmd.Context(), cfg, cell.Containerd, cell.NewFirewall,
 			cmdutil.CurrentVersion(), logger(cfg.Common), printCellReady(st)), false)
 	}
@@ -171,6 +181,7 @@ func joinError(err error, isBrain bool) error {
 	if isBrain {
 		create = "'lattice token create --brain'"
 	}
+
 	switch {
 	case errors.Is(err, app.ErrUnauthorized):
 		return &cmdutil.Failure{
@@ -202,10 +213,12 @@ func printReady(st *cmdutil.Streams) func(brain.Ready) {
 			notifyParent()
 			return
 		}
+
 		var unset error
 		if !r.Service {
 			unset = cmdutil.SaveTarget(cmdutil.DefaultTarget, cmdutil.Target{URL: r.API, Token: r.Token, CA: r.CA, Domain: r.Domain})
 		}
+
 		st.Success(r.API, "Lattice is ready (%s)", r.Roles)
 		if r.Service { // install prints the rest
 			if r.Note != "" {
@@ -213,6 +226,7 @@ func printReady(st *cmdutil.Streams) func(brain.Ready) {
 			}
 			return
 		}
+
 		if unset != nil {
 			st.Warn("could not set the client's target: %v", unset)
 		}
@@ -230,6 +244,7 @@ func printReady(st *cmdutil.Streams) func(brain.Ready) {
 		if r.Note != "" {
 			st.Info("%s", r.Note)
 		}
+
 		printFirewall(st, r.Firewall)
 		st.Info("\nNext: %s create hello lattice/hello", cmdutil.ClientProgram())
 		notifyParent()
@@ -244,6 +259,7 @@ func printCellReady(st *cmdutil.Streams) func(cell.Ready) {
 		if r.Router {
 			roles += " and router"
 		}
+
 		st.Success(r.ID, "Lattice is ready (%s)", roles)
 		if !r.Service && !st.Quiet { // install prints the rest
 			var t cmdutil.Table
@@ -277,11 +293,13 @@ remembered, and '` + st.Program + ` up' starts them again, unless --delete-data 
 		Example: st.Program + " down\n" + st.Program + " down --delete-data",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	settings := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddUpFlags(settings)
 	for _, name := range []string{"data-dir", "state-dir"} { // nothing else matters here
 		cmd.Flags().AddFlag(settings.Lookup(name))
 	}
+
 	cmd.Flags().StringVar(&file, "config", "", "configuration `FILE` that Lattice was started with")
 	cmd.Flags().BoolVar(&deleteData, "delete-data", false, "also delete apps, logs, images, certificates and tokens")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -289,12 +307,14 @@ remembered, and '` + st.Program + ` up' starts them again, unless --delete-data 
 		if err != nil {
 			return err
 		}
+
 		common := cfg.Brain.Common
 		common.LogLevel = max(common.LogLevel, slog.LevelWarn)
 		note := brainsNote(common)
 		if err := cell.Down(context.WithoutCancel(cmd.Context()), common, deleteData, logger(common), st.Info); err != nil {
 			return err
 		}
+
 		st.Info("%s", strings.TrimSpace("Lattice is stopped. "+note))
 		return nil
 	}

@@ -19,6 +19,7 @@ func newTunnel(st *cmdutil.Streams) *cobra.Command {
 	}
 	f.register(cmd.Flags())
 	cmd.Flags().BoolVar(&stop, "stop", false, "stop it")
+
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := f.read()
 		if err != nil {
@@ -27,10 +28,12 @@ func newTunnel(st *cmdutil.Streams) *cobra.Command {
 		if stop {
 			return cell.StopNetd(cmd.Context(), cfg.Brain.Common)
 		}
+
 		netd, err := cell.OpenNetd(cfg.Brain.Common, logger(cfg.Brain.Common))
 		if err != nil {
 			return err
 		}
+
 		_, err = netd.Status(cmd.Context())
 		return err
 	}

@@ -28,6 +28,7 @@ program, and all containers with their network. Data is kept for a later install
 		Example: st.Program + " cell drain cell-2    # on any machine\nsudo lattice uninstall --delete-data",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
+
 	cmd.Flags().BoolVar(&deleteData, "delete-data", false, "also delete apps, logs, images, certificates and tokens")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if os.Geteuid() != 0 {
@@ -43,16 +44,19 @@ func uninstall(ctx context.Context, st *cmdutil.Streams, deleteData bool) error 
 		st.Info("Nothing to uninstall: %s doesn't exist.", install.Unit)
 		return nil
 	}
+
 	cfg, err := (&nodeFlags{}).read()
 	if err != nil {
 		return err
 	}
+
 	common := cfg.Brain.Common
 	common.LogLevel = max(common.LogLevel, slog.LevelWarn)
 	offer, err := brain.Access(cfg.Brain) // before the data is gone
 	if err != nil {
 		return err
 	}
+
 	note := brainsNote(common)
 	if err := install.Remove(ctx, st.Info); err != nil {
 		return err
@@ -63,6 +67,7 @@ func uninstall(ctx context.Context, st *cmdutil.Streams, deleteData bool) error 
 	if err := errors.Join(forgetTarget(offer.LocalAPI), forgetTarget(offer.API)); err != nil { // older installations have the second
 		return err
 	}
+
 	_ = os.Remove(filepath.Dir(common.StateDir)) // fails if another installation uses it
 	if err := install.RemoveBinary(); err != nil {
 		return err
@@ -85,11 +90,13 @@ func forgetTarget(url string) error {
 	if err != nil || url == "" {
 		return err
 	}
+
 	for name, t := range ts.Targets {
 		if t.URL == url {
 			delete(ts.Targets, name)
 		}
 	}
+
 	path, err := cmdutil.TargetPath()
 	if err != nil {
 		return err
@@ -100,6 +107,7 @@ func forgetTarget(url string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	_ = os.Remove(filepath.Dir(path)) // fails if there are other files
 	return nil
 }

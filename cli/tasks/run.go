@@ -36,15 +36,18 @@ keeps running, unless you use --rm.`,
 		DisableFlagsInUseLine: true,
 		Args:                  cmdutil.ImageArgs(1, "IMAGE"),
 	}
+
 	f.register(cmd)
 	cmd.Flags().StringVar(&f.name, "name", "", "`NAME` of the task (default: derived from the image)")
 	cmd.Flags().BoolVar(&detach, "detach", false, "print the task's name and exit without waiting")
 	cmd.Flags().BoolVar(&remove, "rm", false, "delete the task when it ends, and cancel it on Ctrl-C")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := cmdutil.MutuallyExclusive(cmd, "detach", "rm"); err != nil {
 			return err
 		}
+
 		f.name = st.FullName(cmp.Or(f.name, app.TaskName(args[0])))
 		ctx, b, t, err := f.prepare(cmd, st, args[0], args[1:])
 		if err != nil {
@@ -56,6 +59,7 @@ keeps running, unless you use --rm.`,
 		if detach {
 			return printSubmitted(st, t, *out)
 		}
+
 		r := taskFollower{st: st, brain: b, name: t.Name, out: *out, remove: remove}
 		return r.run(cmd.Context())
 	}
@@ -118,6 +122,7 @@ func (f *taskFollower) finished(ctx context.Context, t app.Task) error {
 	if !t.Failed {
 		return nil
 	}
+
 	code := exitNoCode
 	if t.ExitCode != nil && *t.ExitCode != 0 {
 		code = *t.ExitCode

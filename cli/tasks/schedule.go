@@ -23,6 +23,7 @@ func newSchedule(st *cmdutil.Streams) *cobra.Command {
 	var keep int
 	var remove bool
 	concurrency := string(app.AllowConcurrent)
+
 	cmd := &cobra.Command{
 		Use:   `schedule NAME "CRON" IMAGE [-- COMMAND ARGS…]`,
 		Short: "Run an image as a task on a schedule",
@@ -47,6 +48,7 @@ overlap unless --concurrency says otherwise.`,
 			return cmdutil.ImageArgs(3, "NAME, CRON in quotes, and IMAGE")(cmd, got)
 		},
 	}
+
 	f.register(cmd)
 	fl := cmd.Flags()
 	fl.StringVar(&zone, "time-zone", "", "time `ZONE`, such as Europe/Berlin (default: UTC)")
@@ -55,6 +57,7 @@ overlap unless --concurrency says otherwise.`,
 	fl.IntVar(&keep, "keep", app.DefaultKeepTasks, "keep the last `N` finished tasks")
 	fl.BoolVar(&remove, "remove", false, "delete the schedule; its tasks are kept")
 	out := cmdutil.FormatFlag(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if remove {
 			if err := cmdutil.OnlyWith(cmd, "remove"); err != nil {
@@ -62,10 +65,12 @@ overlap unless --concurrency says otherwise.`,
 			}
 			return unschedule(cmd, st, args)
 		}
+
 		ctx, b, t, err := f.prepare(cmd, st, args[2], args[3:])
 		if err != nil {
 			return err
 		}
+
 		sch, err := b.CreateSchedule(ctx, app.Schedule{
 			Name: args[0], Cron: args[1], TimeZone: zone, Concurrency: app.ConcurrencyPolicy(concurrency), KeepTasks: keep, Task: t,
 		})
@@ -75,6 +80,7 @@ overlap unless --concurrency says otherwise.`,
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, sch)
 		}
+
 		st.Success(sch.Name, "%s is scheduled. Next run: %s.", sch.Name, timeIn(sch.NextAt, sch.TimeZone))
 		return nil
 	}
@@ -97,6 +103,7 @@ func unschedule(cmd *cobra.Command, st *cmdutil.Streams, names []string) error {
 	if err != nil {
 		return err
 	}
+
 	all := cmdutil.Batch{St: st, Items: "schedules", Done: "deleted"}
 	all.Each(names, func(name string) error {
 		if err := b.RemoveSchedule(cmd.Context(), name); err != nil {
@@ -115,6 +122,7 @@ func newSchedules(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " schedules\n" + st.Program + " schedules backup",
 		Args:    cmdutil.RangeArgs(0, 1, "one NAME"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
 		if len(args) == 1 {
@@ -132,13 +140,16 @@ func newSchedules(st *cmdutil.Streams) *cobra.Command {
 				}
 				return nil
 			}
+
 			writeSchedule(st.Out, sch)
 			return nil
 		}
+
 		all, err := b.Schedules(ctx)
 		if err != nil {
 			return fmt.Errorf("list the schedules: %w", err)
 		}
+
 		name := func(s app.Schedule) string { return s.Name }
 		return cmdutil.PrintList(st, *out, cmdutil.InCurrentProject(st, all, name), name, scheduleTable,
 			"No schedules. Create one: "+st.Program+` schedule tick "@every 10m" lattice/hello -- /bin/hello task`)
@@ -178,12 +189,14 @@ func writeSchedule(w *cmdutil.Screen, s app.Schedule) {
 	if len(s.Task.App.Command) > 0 {
 		line("Command", human.Command(s.Task.App.Command))
 	}
+
 	line("Concurrency", s.Concurrency)
 	line("Keeps", fmt.Sprintf("the last %d finished tasks", s.KeepTasks))
 	tb.Write(w)
 	if len(s.History) == 0 {
 		return
 	}
+
 	io.WriteString(w, "\n")
 	var h cmdutil.Table
 	h.Header("Time", "Task", "State", "Remarks")
@@ -205,6 +218,7 @@ func runState(r app.ScheduleRun) cmdutil.Field {
 	case r.State == "":
 		return cmdutil.Styled("GONE", cmdutil.Gray)
 	}
+
 	return cmdutil.Styled(string(r.State), cmdutil.Yellow)
 }
 

@@ -31,12 +31,14 @@ Task files for Diego's Receptor also work if they run a single command in a Dock
 		Example: st.Program + " submit-task task.json\n" + st.Program + " submit-task - < task.json",
 		Args:    cmdutil.RangeArgs(1, 1, "FILE, or - for standard input"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		text, err := readFileOr(st, args[0])
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the task: %w", err))
 		}
+
 		t, ignored, err := parseTask([]byte(text))
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s: %w", args[0], err))
@@ -75,6 +77,7 @@ func parseTask(text []byte) (t app.Task, ignored []string, err error) {
 	if _, ok := fields["task_guid"]; ok {
 		return manifest.ParseReceptorTask(text)
 	}
+
 	t = app.Task{App: app.App{Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}}}
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()

@@ -24,12 +24,14 @@ func newTask(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " task migrate\n" + st.Program + " task migrate -o json",
 		Args:    cmdutil.RangeArgs(1, 1, "TASK"),
 	}
+
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
 		t, err := b.Task(ctx, args[0])
 		if err != nil {
 			return taskError(st, "task "+args[0], err)
 		}
+
 		switch {
 		case *out != cmdutil.AsTable:
 			return out.Encode(st.Out, t)
@@ -60,6 +62,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	if t.ExitCode != nil {
 		line("Exit code", *t.ExitCode)
 	}
+
 	line("Image", t.App.Image)
 	if len(t.App.Command) > 0 {
 		line("Command", human.Command(t.App.Command))
@@ -67,6 +70,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	if t.Cell() != "" {
 		line("Cell", t.Cell())
 	}
+
 	line("Memory", cmdutil.LimitText(t.App.MemoryMB))
 	line("Disk", cmdutil.LimitText(t.App.DiskMB))
 	if t.App.PlacementRules.HasAny() {
@@ -84,6 +88,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	if t.CallbackURL != "" {
 		line("Callback", callbackText(t))
 	}
+
 	line("Created", t.CreatedAt.Local().Format(time.DateTime))
 	if !t.StartedAt.IsZero() {
 		line("Started", t.StartedAt.Local().Format(time.DateTime))
@@ -92,6 +97,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	if t.State == app.Completed {
 		line("Kept until", t.ExpiresAt().Local().Format(time.DateTime))
 	}
+
 	tb.Write(w)
 	if len(t.Attempts) > 1 {
 		io.WriteString(w, "\n")
@@ -134,6 +140,7 @@ func attemptTable(t app.Task, now time.Time) *cmdutil.Table {
 		}
 		tb.Row(i+1, a.Cell, a.At.Local().Format(time.DateTime), took, exitText(a.ExitCode), cmdutil.OrDash(a.Reason))
 	}
+
 	return &tb
 }
 
@@ -161,9 +168,11 @@ func taskState(t app.Task) cmdutil.Field {
 	case t.Failed:
 		text = "FAILED"
 	}
+
 	if t.State == app.Completed && t.Instance != nil {
 		text += ", stopping its container"
 	}
+
 	switch {
 	case t.Failed:
 		return cmdutil.Styled(text, cmdutil.Red)

@@ -58,16 +58,20 @@ func newTaskCommand(st *cmdutil.Streams, done string, cmd *cobra.Command, do fun
 	var w cmdutil.WaitFlags
 	cmd.Args = cmdutil.RangeArgs(1, -1, "the name of at least one TASK")
 	w.Register(cmd)
+
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
+
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
+
 		ctx, stop := context.WithTimeout(cmd.Context(), w.Timeout)
 		defer stop()
+
 		verb, _, _ := strings.Cut(cmd.Name(), "-")
 		all := cmdutil.Batch{St: st, Items: "tasks", Done: done}
 		all.Each(names, func(name string) error {

@@ -33,9 +33,11 @@ func (f *taskFlags) register(cmd *cobra.Command) {
 	for _, name := range []string{"one-per-cell", "global"} {
 		fl.Lookup(name).Hidden = true // a task has one instance
 	}
+
 	for _, name := range []string{"memory-mb", "disk-mb"} {
 		fl.Lookup(name).Usage = strings.Replace(fl.Lookup(name).Usage, " per instance", "", 1)
 	}
+
 	fl.Lookup("stop-grace").Usage = "kill the task `DURATION` after the stop signal"
 	fl.DurationVar(&f.timeout, "timeout", 0, "fail the task after `DURATION` (default: never)")
 	fl.IntVar(&f.retries, "retries", 0, "retry up to `N` times if it fails")
@@ -53,14 +55,17 @@ func (f *taskFlags) prepare(
 	if err := f.login.Check(cmd); err != nil {
 		return nil, nil, app.Task{}, err
 	}
+
 	a, err := f.app.Spec(f.name, image, command)
 	if err != nil {
 		return nil, nil, app.Task{}, cmdutil.AsSyntaxError(err)
 	}
+
 	files := apply.Uploads{Warn: st.Warn}
 	if err := files.Pack(&a, "."); err != nil {
 		return nil, nil, app.Task{}, err
 	}
+
 	b, err := cmdutil.Client()
 	if err == nil {
 		err = st.Engine(b).Upload(cmd.Context(), &files, a)
@@ -68,6 +73,7 @@ func (f *taskFlags) prepare(
 	if err != nil {
 		return nil, nil, app.Task{}, err
 	}
+
 	ctx, err := f.login.WithLogin(cmd.Context(), st)
 	return ctx, b, app.Task{Name: f.name, App: a, TaskOptions: app.TaskOptions{
 		Timeout: app.Duration(f.timeout), Retries: f.retries, ResultFile: f.result, CallbackURL: f.callback, TTL: app.Duration(f.ttl),

@@ -23,6 +23,7 @@ func newTasks(st *cmdutil.Streams) *cobra.Command {
 Image builds are tasks too, but only --builds lists them.`,
 		Example: st.Program + " tasks\n" + st.Program + " tasks --builds\n" + st.Program + " tasks -o json",
 	}
+
 	builds := cmd.Flags().Bool("builds", false, "list image builds instead")
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Task]{
 		Items: "tasks", Table: taskTable,
@@ -39,6 +40,7 @@ func taskTable(tasks []app.Task) *cmdutil.Table {
 	now := time.Now()
 	var tb cmdutil.Table
 	tb.Header("Task", "State", "Exit", "Cell", "Image", "Age", "Took", "Reason")
+
 	for _, t := range tasks {
 		took := "-"
 		if !t.StartedAt.IsZero() {

@@ -35,11 +35,16 @@ func (b *baseView) model() model { return newModel(b.apps, b.cells, b.filter) }
 func (b *baseView) update(msg tea.Msg) tea.Cmd {
 	switch m := msg.(type) {
 	case tea.WindowSizeMsg:
-		b.width, b.height = m.Width, m.Height
+		b.width = m.Width
+		b.height = m.Height
 	case appsMsg:
-		b.apps, b.hasApps, b.connErr = m, true, nil
+		b.apps = m
+		b.hasApps = true
+		b.connErr = nil
 	case cellsMsg:
-		b.cells, b.hasCells, b.connErr = m, true, nil
+		b.cells = m
+		b.hasCells = true
+		b.connErr = nil
 	case disconnectedMsg:
 		b.connErr = m.err
 	case fatalMsg:
@@ -59,6 +64,7 @@ func (b *baseView) update(msg tea.Msg) tea.Cmd {
 			return b.handleKey(m.String())
 		}
 	}
+
 	return nil
 }
 
@@ -76,7 +82,8 @@ func (b *baseView) editFilter(k tea.KeyPressMsg) {
 	case tea.KeyEnter:
 		b.filterFocused = false
 	case tea.KeyEscape:
-		b.filterFocused, b.filter = false, ""
+		b.filterFocused = false
+		b.filter = ""
 	case tea.KeyBackspace:
 		b.filter = b.filter[:max(0, len(b.filter)-1)]
 	}
@@ -117,6 +124,7 @@ func (b *baseView) handleKey(k string) tea.Cmd {
 	case "home", "g":
 		b.scroll = 0
 	}
+
 	return nil
 }
 
@@ -139,6 +147,7 @@ func (b *baseView) title(name string, w model) string {
 			}
 		}
 	}
+
 	text := fmt.Sprintf("%s, %s, %d of %d instances running",
 		human.Count(len(w.cells), "cell"), human.Count(len(w.apps), "app"), running, wanted)
 	line := b.bold.Render(name) + "  " + text
@@ -158,11 +167,13 @@ func (b *baseView) page(title string, body, foot []string, keys string) string {
 	for len(lines) < room+1 {
 		lines = append(lines, "")
 	}
+
 	lines = append(lines, foot...)
 	help := "q quit  / filter  " + keys
 	if len(body) > room {
 		help += fmt.Sprintf("  ↑↓ scroll (%d–%d of %d lines)", b.scroll+1, b.scroll+len(shown), len(body))
 	}
+
 	switch {
 	case b.filterFocused:
 		help = "filter: " + b.filter + "▏  enter to apply, esc to clear"

@@ -49,6 +49,7 @@ func (v *clusterView) text() string {
 	if v.width == 0 || !v.ready() {
 		return v.loading()
 	}
+
 	w := v.model()
 	body := v.boxes(w.cells)
 	if len(w.cells) == 0 {
@@ -74,12 +75,15 @@ func (v *clusterView) boxes(cells []cell) []string {
 		for _, c := range cells[:n] {
 			tallest = max(tallest, len(v.dots(c)))
 		}
+
 		for i, c := range cells[:n] {
 			row[i] = v.drawBox(c, tallest)
 		}
+
 		lines = append(lines, strings.Split(lipgloss.JoinHorizontal(lipgloss.Top, row...), "\n")...)
 		cells = cells[n:]
 	}
+
 	return lines
 }
 
@@ -92,10 +96,12 @@ func (v *clusterView) drawBox(c cell, dotLines int) string {
 		v.bold.Render(name) + strings.Repeat(" ", inner-len([]rune(name))-len(state)) + edge.Render(state),
 		v.memoryLine(c, inner), v.cpuLine(c, inner),
 	}
+
 	dots := v.dots(c)
 	for len(dots) < dotLines {
 		dots = append(dots, "")
 	}
+
 	return lipgloss.NewStyle().Border(lipgloss.RoundedBorder()).BorderForeground(edge.GetForeground()).
 		Padding(0, 1).Width(inner + 4).Render(strings.Join(append(lines, dots...), "\n"))
 }
@@ -127,6 +133,7 @@ func (v *clusterView) dots(c cell) []string {
 	if len(c.instances) == 0 {
 		return []string{v.faint.Render("empty")}
 	}
+
 	var lines []string
 	var line strings.Builder
 	for i, in := range c.instances {
@@ -153,6 +160,7 @@ func (v *clusterView) dot(in app.Instance) string {
 	case in.Started():
 		return v.appStyle(in.App).Render("●")
 	}
+
 	return v.appStyle(in.App).Render("○")
 }
 
@@ -170,13 +178,15 @@ func (v *clusterView) stateStyle(c cell) (lipgloss.Style, string) {
 	case c.Draining:
 		return v.warn, "DRAINING"
 	}
+
 	return v.good, truncate(c.Zone, 10)
 }
 
 // legend maps colours to apps, in at most three lines, and explains the shapes.
 func (v *clusterView) legend(apps []app.Status) []string {
 	var lines []string
-	line, width := "", 0
+	line := ""
+	width := 0
 	for i, s := range apps {
 		running := 0
 		for _, in := range s.Instances {
@@ -184,17 +194,21 @@ func (v *clusterView) legend(apps []app.Status) []string {
 				running++
 			}
 		}
+
 		text := fmt.Sprintf("%s %d/%d", truncate(s.App.Name, 30), running, s.App.DesiredInstances())
 		if width+len(text)+4 > v.width && width > 0 {
 			lines = append(lines, line)
-			line, width = "", 0
+			line = ""
+			width = 0
 		}
 		if len(lines) == 2 && i < len(apps)-1 && width+2*len(text) > v.width-16 {
 			return append(lines, line+v.faint.Render(fmt.Sprintf("and %d more", len(apps)-i)))
 		}
+
 		line += v.appStyle(s.App.Name).Render("●") + " " + text + "  "
 		width += len(text) + 4
 	}
+
 	lines = append(lines, line,
 		v.faint.Render("● running  ◐ sleeping  ○ starting  ◍ not ready  ◌ stopping  ")+v.bad.Render("✖")+v.faint.Render(" crashed"))
 	return lines

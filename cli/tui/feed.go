@@ -41,11 +41,13 @@ func runView(ctx context.Context, src Source, view tea.Model, in io.Reader, out 
 			return src.WatchApps(ctx, func(s []app.Status) error { p.Send(appsMsg(s)); return nil })
 		})
 	})
+
 	streams.Go(func() {
 		retryStream(ctx, p, func() error {
 			return src.WatchCells(ctx, func(c []api.CellStatus) error { p.Send(cellsMsg(c)); return nil })
 		})
 	})
+
 	last, err := p.Run()
 	cancel()
 	streams.Wait()
@@ -69,6 +71,7 @@ func retryStream(ctx context.Context, p *tea.Program, stream func() error) {
 			p.Send(fatalMsg{err})
 			return
 		}
+
 		p.Send(disconnectedMsg{err})
 		backoff.Sleep(ctx, retryPause)
 	}

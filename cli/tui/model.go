@@ -33,6 +33,7 @@ func newModel(apps []app.Status, cells []api.CellStatus, filter string) model {
 		byID[c.ID] = len(w.cells)
 		w.cells = append(w.cells, cell{CellStatus: c})
 	}
+
 	for _, s := range apps {
 		shown := strings.Contains(s.App.Name, filter)
 		if shown {
@@ -42,12 +43,14 @@ func newModel(apps []app.Status, cells []api.CellStatus, filter string) model {
 			w.add(byID, in, shown)
 		}
 	}
+
 	byName := func(a, b app.Instance) int {
 		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
 	}
 	for i := range w.cells {
 		slices.SortFunc(w.cells[i].instances, byName)
 	}
+
 	slices.SortFunc(w.waiting, byName)
 	slices.SortFunc(w.cells, func(a, b cell) int { return compareNatural(a.ID, b.ID) })
 	slices.SortFunc(w.apps, func(a, b app.Status) int { return strings.Compare(a.App.Name, b.App.Name) })
@@ -61,14 +64,17 @@ func (m *model) add(byID map[string]int, in app.Instance, shown bool) {
 		}
 		return
 	}
+
 	i, known := byID[in.Cell]
 	if !known {
 		i = len(m.cells)
 		byID[in.Cell] = i
 		c := cell{missing: true}
-		c.ID, c.State = in.Cell, app.CellDead
+		c.ID = in.Cell
+		c.State = app.CellDead
 		m.cells = append(m.cells, c)
 	}
+
 	c := &m.cells[i]
 	c.memory += in.MemoryBytes
 	c.cpu += in.CPUPercent

@@ -54,11 +54,13 @@ func (s styles) meter(share float64, width int) string {
 
 // size formats bytes in powers of 1024, in at most five characters.
 func size(bytes int64) string {
-	n, unit := float64(bytes), 0
+	n := float64(bytes)
+	unit := 0
 	for n >= 1023.5 && unit < 5 {
 		n /= 1024
 		unit++
 	}
+
 	digits := 0
 	if n < 10 && unit > 0 {
 		digits = 1

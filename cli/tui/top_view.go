@@ -58,6 +58,7 @@ func (v *topView) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case "n":
 		v.order = ByName
 	}
+
 	return v, v.update(msg)
 }
 
@@ -67,6 +68,7 @@ func (v *topView) text() string {
 	if v.width == 0 || !v.ready() {
 		return v.loading()
 	}
+
 	w := v.model()
 	var all []app.Instance
 	for _, s := range w.apps {
@@ -74,11 +76,13 @@ func (v *topView) text() string {
 			all = append(all, s.Instances...)
 		}
 	}
+
 	Sort(all, v.order)
 	lines := make([]string, len(all))
 	for i, in := range all {
 		lines[i] = v.row(in)
 	}
+
 	head := append([]string{}, v.meters(w)...)
 	head = append(head, "", v.bold.Render(v.columns("Instance", "Cell", "State", "CPU", "Memory", "Disk", "Crashes", "For")))
 	title := strings.Join(append([]string{v.title("Lattice top", w), ""}, head...), "\n")
@@ -99,6 +103,7 @@ func Sort(all []app.Instance, by Order) {
 		case ByCPU:
 			c = cmp.Compare(b.CPUPercent, a.CPUPercent)
 		}
+
 		return cmp.Or(c, strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
 	})
 }
@@ -116,6 +121,7 @@ func (v *topView) meters(w model) []string {
 			v.meter(ratio(c.memory, int64(c.Capacity.MemoryMB)<<20), width),
 			padLeft(size(c.memory), 5)+"/"+size(int64(c.Capacity.MemoryMB)<<20)))
 	}
+
 	return lines
 }
 
@@ -124,10 +130,12 @@ func (v *topView) row(in app.Instance) string {
 	if in.MemoryMB > 0 {
 		memory += "/" + size(int64(in.MemoryMB)<<20)
 	}
+
 	state := string(in.State)
 	if in.Asleep() {
 		state = in.StateText()
 	}
+
 	text := v.columns(in.Name(), cmp.Or(in.Cell, "–"), state,
 		fmt.Sprintf("%.1f%%", in.CPUPercent), memory, size(in.DiskBytes), fmt.Sprint(in.Crashes), age(in.Since))
 	return v.stateStyle(in).Render(text)
@@ -164,5 +172,6 @@ func age(t time.Time) string {
 	case d >= 2*time.Minute:
 		return fmt.Sprintf("%dm", d/time.Minute)
 	}
+
 	return fmt.Sprintf("%ds", max(0, d)/time.Second)
 }

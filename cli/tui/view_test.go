@@ -16,7 +16,8 @@ import (
 func status(name string, instances ...app.Instance) app.Status {
 	s := app.Status{App: app.App{Name: name, Scale: app.Scale{Instances: len(instances)}}, Instances: instances}
 	for i := range s.Instances {
-		s.Instances[i].App, s.Instances[i].Index = name, i
+		s.Instances[i].App = name
+		s.Instances[i].Index = i
 	}
 	return s
 }
@@ -27,7 +28,8 @@ func on(cell string, state app.State) app.Instance {
 
 func cellStatus(id string) api.CellStatus {
 	c := api.CellStatus{Cell: app.Cell{ID: id, Zone: "z1", State: app.CellAlive}}
-	c.Capacity.MemoryMB, c.Used.MemoryMB = 1024, 512
+	c.Capacity.MemoryMB = 1024
+	c.Used.MemoryMB = 512
 	return c
 }
 
@@ -72,6 +74,7 @@ func TestClusterShowsEachCellAndInstance(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
 	}
+
 	if strings.Index(got, "cell-2") > strings.Index(got, "cell-10") {
 		t.Errorf("cell-2 must come before cell-10:\n%s", got)
 	}
@@ -85,15 +88,18 @@ func TestViewsFitTheTerminal(t *testing.T) {
 	for c := range 30 {
 		cells = append(cells, cellStatus(fmt.Sprintf("cell-with-a-long-name-%d", c)))
 	}
+
 	for a := range 40 {
 		s := status(fmt.Sprintf("app-%d", a))
 		for i := range 50 {
 			in := on(cells[(a+i)%30].ID, app.Running)
-			in.App, in.Index = s.App.Name, i
+			in.App = s.App.Name
+			in.Index = i
 			s.Instances = append(s.Instances, in)
 		}
 		apps = append(apps, s)
 	}
+
 	for _, width := range []int{20, 33, 80, 121, 200} {
 		for _, height := range []int{16, 24, 60} {
 			for _, m := range []tea.Model{
@@ -104,6 +110,7 @@ func TestViewsFitTheTerminal(t *testing.T) {
 				if _, top := m.(*topView); len(lines) > height && !(top && height < 24) {
 					t.Errorf("%T at %dx%d has %d lines", m, width, height, len(lines))
 				}
+
 				for _, l := range lines {
 					if n := len([]rune(l)); n > width && width >= 80 {
 						t.Errorf("%T at %dx%d: a line of %d: %s", m, width, height, n, l)
@@ -121,14 +128,17 @@ func TestFilterAndScroll(t *testing.T) {
 	if !strings.Contains(got, "filter: we") || strings.Contains(got, "● api") || !strings.Contains(got, "● web 3/4") {
 		t.Errorf("while typing:\n%s", got)
 	}
+
 	got = feed(v, 80, 30, tea.KeyPressMsg{Code: tea.KeyEnter})
 	if !strings.Contains(got, "only apps with “we”") {
 		t.Errorf("after enter:\n%s", got)
 	}
+
 	got = feed(v, 80, 30, tea.KeyPressMsg{Code: tea.KeyEscape})
 	if !strings.Contains(got, "● api") {
 		t.Errorf("after esc:\n%s", got)
 	}
+
 	small := feed(v, 80, 12, keys("jj")...)
 	if !strings.Contains(small, "scroll (3–") {
 		t.Errorf("after scrolling:\n%s", small)
@@ -155,6 +165,7 @@ func TestDisconnectIsShown(t *testing.T) {
 	if got = feed(v, 80, 30, sample()...); strings.Contains(got, "connection lost") {
 		t.Errorf("after reconnecting:\n%s", got)
 	}
+
 	_, cmd := v.Update(fatalMsg{errors.New("the token is not known here")})
 	if cmd == nil || v.fatal() == nil {
 		t.Error("a fatal error must end the view")
@@ -163,12 +174,14 @@ func TestDisconnectIsShown(t *testing.T) {
 
 func TestTopSorts(t *testing.T) {
 	busy := on("cell-2", app.Running)
-	busy.CPUPercent, busy.MemoryBytes = 180, 1<<20
+	busy.CPUPercent = 180
+	busy.MemoryBytes = 1 << 20
 	v := &topView{baseView: baseView{styles: newStyles()}, order: ByCPU, shows: func(string) bool { return true }}
 	got := feed(v, 100, 30, appsMsg{status("idle", on("cell-2", app.Running)), status("worker", busy)}, cellsMsg{cellStatus("cell-2")})
 	if strings.Index(got, "worker/0") > strings.Index(got, "idle/0") {
 		t.Errorf("by cpu:\n%s", got)
 	}
+
 	got = feed(v, 100, 30, keys("m")...)
 	if strings.Index(got, "worker/0") < strings.Index(got, "idle/0") {
 		t.Errorf("by memory:\n%s", got)

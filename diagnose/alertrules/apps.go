@@ -19,20 +19,29 @@ func (d *detector) checkApps() {
 		if st.App.Origin.OneOff { // the user has already seen the outcome
 			continue
 		}
+
 		d.checkRollout(st)
 		name := st.App.Name
 		for _, f := range doctor.AppLimits(program, st) {
 			d.addFinding(about("limit/"+string(f.Rule), name, f.Rule, "the "+f.Check+" is nearly full"), f)
 		}
+
 		if message, command, ok := st.App.NewVersion(); ok {
-			c, found := about("version", name, app.AlertNewVersion, "there is a new version for "+name), st.App.Following.Available
-			c.Cause, c.Command, c.Since, c.Hold, c.Occurrence = message, program+" "+command, found.At, 0, found.Digest
+			c := about("version", name, app.AlertNewVersion, "there is a new version for "+name)
+			found := st.App.Following.Available
+			c.Cause = message
+			c.Command = program + " " + command
+			c.Since = found.At
+			c.Hold = 0
+			c.Occurrence = found.Digest
 			d.add(c)
 		}
+
 		c, ok := d.appCondition(st)
 		if !ok {
 			continue
 		}
+
 		if m := d.machineOf(st); m != nil && !d.isOpen(c.ID) { // otherwise it was in trouble before
 			c.Doubtful = true
 			if _, up := doctor.AppProblem(st, d.Now); up == 0 {
@@ -46,9 +55,11 @@ func (d *detector) checkApps() {
 		}
 		d.add(c)
 	}
+
 	for _, c := range failing {
 		if m := d.firstMachine(func(m *machine) bool { return len(m.down[c.Project]) > 0 }); m != nil {
-			c.Doubtful, m.down[c.Project] = true, append(m.down[c.Project], c.Subject)
+			c.Doubtful = true
+			m.down[c.Project] = append(m.down[c.Project], c.Subject)
 		}
 		d.add(c)
 	}
@@ -61,15 +72,19 @@ func (d *detector) appCondition(st app.Status) (c Condition, ok bool) {
 			return in.CountsFor(st.App) && matches(in)
 		})
 	}
+
 	what, up := doctor.AppProblem(st, d.Now)
 	loops := has(func(in app.Instance) bool { return in.KeepsCrashing(d.Now) })
-	if st.App.DesiredInstances() == 0 || up > 0 && !loops {
+	if st.App.DesiredInstances() == 0 || (up > 0 && !loops) {
 		return c, false
 	}
-	e, name := explain.App(d.facts, st, explain.AnyInstance), st.App.Name
+
+	e := explain.App(d.facts, st, explain.AnyInstance)
+	name := st.App.Name
 	if e.Healthy {
 		return c, false
 	}
+
 	c = about("app", name, app.AlertAppDown, name+" is down").explainedBy(e)
 	c.Since = st.App.CreatedAt
 	for _, in := range st.Instances {
@@ -77,10 +92,14 @@ func (d *detector) appCondition(st app.Status) (c Condition, ok bool) {
 			c.Since = in.Since
 		}
 	}
+
 	updating := st.App.Rollout != nil && st.App.Rollout.State == app.RolloutRunning // if that fails, there is a rollback
 	switch {
 	case loops:
-		c.Rule, c.Summary, c.Hold, c.Doubtful = app.AlertCrashLoop, name+" is in a crash loop", 0, updating && up > 0
+		c.Rule = app.AlertCrashLoop
+		c.Summary = name + " is in a crash loop"
+		c.Hold = 0
+		c.Doubtful = updating && up > 0
 		if updating {
 			c.Hold = longHold
 		}
@@ -94,6 +113,7 @@ func (d *detector) appCondition(st app.Status) (c Condition, ok bool) {
 	case has(func(in app.Instance) bool { return in.Unready && d.Now.Sub(in.Since) < longHold }):
 		c.Hold = longHold
 	}
+
 	return c, true
 }
 
@@ -106,12 +126,14 @@ func (d *detector) machineOf(st app.Status) *machine {
 		if in.State != app.Unclaimed {
 			continue
 		}
+
 		explains := func(m *machine) bool { return d.cellIsAway(m.name) && m.away && st.App.CreatedAt.Before(d.since(m)) }
 		named := d.firstMachine(func(m *machine) bool { return explains(m) && m.isNamedIn(in.Reason) })
 		if m := cmp.Or(named, d.firstMachine(explains)); m != nil {
 			return m
 		}
 	}
+
 	return nil
 }
 
@@ -122,17 +144,21 @@ func (d *detector) cellIsAway(id string) bool {
 
 // checkRollout adds the rollback of an update, unless that belongs to a deploy, which fails with it.
 func (d *detector) checkRollout(st app.Status) {
-	r, name := st.App.Rollout, st.App.Name
+	r := st.App.Rollout
+	name := st.App.Name
 	switch {
 	case r == nil || r.State == app.RolloutDone:
 	case r.State != app.RolloutFailed: // an earlier rollback is over when this one has succeeded
 		d.add(Condition{Alert: app.Alert{ID: "rollback/" + name}, Doubtful: true})
 	case !slices.ContainsFunc(d.Deploys, func(of app.Deploy) bool {
 		during := of.CreatedAt.Before(r.StartedAt) && (!of.Ended() || of.EndedAt.After(r.StartedAt))
-		return of.Project == app.ProjectOf(name) && during && (!of.Ended() || of.State != app.DeployInterrupted && slices.Contains(of.Apps, name))
+		return of.Project == app.ProjectOf(name) && during &&
+			(!of.Ended() || (of.State != app.DeployInterrupted && slices.Contains(of.Apps, name)))
 	}):
 		c := about("rollback", name, app.AlertRollback, "the update of "+name+" was rolled back").once(r.EndedAt)
-		c.Cause, c.Command, c.Advice = doctor.FailedUpdate(st.App), program+" explain "+name, "This shows what has happened, and what helps."
+		c.Cause = doctor.FailedUpdate(st.App)
+		c.Command = program + " explain " + name
+		c.Advice = "This shows what has happened, and what helps."
 		d.add(c)
 	}
 }
@@ -145,6 +171,7 @@ func (d *detector) checkTasks() {
 		if t.Schedule != "" || t.Build != nil || t.Cancelled {
 			continue
 		}
+
 		c := about("task", t.Name, app.AlertTask, "task "+t.Name+" failed")
 		if t.State != app.Completed { // the task may have replaced a failed task
 			c.Doubtful = true
@@ -153,9 +180,12 @@ func (d *detector) checkTasks() {
 		if t.State != app.Completed || !t.Failed {
 			continue
 		}
+
 		c = c.once(t.EndedAt).explainedBy(explain.Task(d.facts, t))
 		count[c.Project]++
-		if c.Hold, c.Doubtful = briefHold, count[c.Project] > maxFailedTasks; t.ExpiresAt().Before(c.Expires) {
+		c.Hold = briefHold
+		c.Doubtful = count[c.Project] > maxFailedTasks
+		if t.ExpiresAt().Before(c.Expires) {
 			c.Expires = t.ExpiresAt()
 		}
 		if m := d.machine(t.Cell()); m != nil && t.ExitCode == nil {
@@ -173,21 +203,29 @@ func (d *detector) checkDeploys() {
 	decided := map[string]bool{}
 	for _, of := range d.Deploys {
 		id := of.Project + "/" + of.Name
-		if decided[id] || of.State != app.DeployFailed && of.State != app.DeploySucceeded {
+		if decided[id] || (of.State != app.DeployFailed && of.State != app.DeploySucceeded) {
 			continue
 		}
-		if decided[id] = true; of.State == app.DeploySucceeded {
+
+		decided[id] = true
+		if of.State == app.DeploySucceeded {
 			continue
 		}
+
 		c := about("deploy", id, app.AlertDeploy, "the deploy of "+of.Name+" failed").once(of.EndedAt)
-		c.Subject, c.Project, c.Cause, c.Occurrence = of.Name, of.Project, of.Error, cmp.Or(of.Commit, of.ID)
+		c.Subject = of.Name
+		c.Project = of.Project
+		c.Cause = of.Error
+		c.Occurrence = cmp.Or(of.Commit, of.ID)
 		if of.Commit != "" {
 			c.Cause = fmt.Sprintf("commit %s (%s): %s", app.ShortCommit(of.Commit), of.Subject, of.Error)
 		}
 		if of.Temporary && of.Trigger == app.TriggerGit { // it's tried again
 			c.Hold = longHold
 		}
-		c.Command, c.Advice = program+" deploys show "+of.ID, "This shows its output."
+
+		c.Command = program + " deploys show " + of.ID
+		c.Advice = "This shows its output."
 		d.add(c)
 	}
 }

@@ -65,25 +65,31 @@ func (d *detector) findMachines() {
 		}
 		return d.machine(name)
 	}
+
 	for _, c := range d.Cells {
 		if c.State == app.CellAlive || c.Draining { // a drained cell may be switched off
 			continue
 		}
 		m := get(c.ID)
-		if m.away, m.cell = true, c.State == app.CellDead; m.cell {
+		m.away = true
+		m.cell = c.State == app.CellDead
+		if m.cell {
 			m.causes = append(m.causes, explain.Cell(d.facts, c, nil).Summary)
 		}
 	}
+
 	for _, b := range d.Brains {
 		if !b.Healthy {
 			m := get(b.Name)
-			m.away, m.brain = true, true
+			m.away = true
+			m.brain = true
 			m.causes = append(m.causes, "its brain is not healthy: "+b.Problem)
 			if risk := app.BrainsAtRisk(d.Brains); risk != "" {
 				m.causes = append(m.causes, risk)
 			}
 		}
 	}
+
 	for _, a := range d.Open {
 		if a.Rule == app.AlertMachineLost {
 			get(a.Subject).open = &a
@@ -98,6 +104,7 @@ func (d *detector) machineConditions() (all []Condition) {
 		if !m.away {
 			continue
 		}
+
 		c := Condition{Hold: usualHold, Doubtful: !m.lost(), Alert: app.Alert{
 			ID: m.id(), Rule: app.AlertMachineLost, Subject: m.name, Summary: "cell " + m.name + " is lost", Command: program + " explain " + m.name,
 			Advice: fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc cell revoke %s'.", m.name),
@@ -112,6 +119,7 @@ func (d *detector) machineConditions() (all []Condition) {
 		if m.fenced { // the message should say how that has ended
 			c.Hold = longHold
 		}
+
 		var down []string
 		var parts []Condition
 		for _, project := range slices.Sorted(maps.Keys(m.down)) {
@@ -123,12 +131,14 @@ func (d *detector) machineConditions() (all []Condition) {
 				Command: program + " explain " + apps[0], Advice: "This shows what it's waiting for, and what helps.",
 			}})
 		}
+
 		if len(down) > 0 {
 			m.causes = append(m.causes, areDown(down)+" because of it")
 		}
 		c.Cause = strings.Join(m.causes, "\n")
 		all = append(append(all, c), parts...)
 	}
+
 	return all
 }
 
@@ -148,15 +158,21 @@ func (d *detector) checkFailovers() {
 		}}
 		d.addFailover(c, d.machine(d.FormerLeader), leaderFailoverTime)
 	}
+
 	for _, e := range slices.Backward(d.Events) {
 		var volume, from string
 		if _, err := fmt.Sscanf(e.Message, "volume %s failed over from cell %s", &volume, &from); err != nil {
 			continue
 		}
+
 		owner, _, _ := strings.Cut(volume, "/")
 		c := about("failover", volume, app.AlertFailover, "failover: volume "+volume+" is on "+e.Cell+" now")
-		c.Project, c.Since, c.Hold, c.Cause = app.ProjectOf(cmp.Or(e.App, owner)), e.At, 0, e.Message
-		c.Command, c.Advice = program+" volumes", "This shows where the volumes and their copies are."
+		c.Project = app.ProjectOf(cmp.Or(e.App, owner))
+		c.Since = e.At
+		c.Hold = 0
+		c.Cause = e.Message
+		c.Command = program + " volumes"
+		c.Advice = "This shows where the volumes and their copies are."
 		d.addFailover(c, d.machine(from), volumeFailoverTime)
 	}
 }
@@ -166,11 +182,13 @@ func (d *detector) addFailover(c Condition, m *machine, lasts time.Duration) {
 	c.Rule = app.AlertFailover
 	recent := d.Now.Sub(c.Since) < lasts
 	if m != nil {
-		c.PartOf, c.Hold = m.id(), 0
-		if m.open == nil && recent || c.Since.After(d.since(m).Add(-usualHold)) { // not one of an earlier absence
+		c.PartOf = m.id()
+		c.Hold = 0
+		if (m.open == nil && recent) || c.Since.After(d.since(m).Add(-usualHold)) { // not one of an earlier absence
 			m.causes = append(m.causes, c.Cause)
 		}
 	}
+
 	if recent {
 		d.add(c)
 	}
@@ -184,12 +202,15 @@ func (d *detector) checkHosts() {
 		case app.AlertDisk:
 			c.Summary = "the disk of " + name + " is nearly full"
 		case app.AlertMemory:
-			c.Summary, c.Hold = "the memory of "+name+" is nearly full", longHold
+			c.Summary = "the memory of " + name + " is nearly full"
+			c.Hold = longHold
 		default:
-			c.ID, c.Summary = string(f.Rule)+"/"+f.Check, "the "+f.Check+" needs attention"
+			c.ID = string(f.Rule) + "/" + f.Check
+			c.Summary = "the " + f.Check + " needs attention"
 		}
 		d.addFinding(c, f)
 	}
+
 	for _, c := range d.Cells {
 		if c.State == app.CellAlive && c.HostStatus != nil {
 			for _, f := range doctor.CellHost(c, d.Now) {
@@ -197,6 +218,7 @@ func (d *detector) checkHosts() {
 			}
 		}
 	}
+
 	for _, brain := range slices.Sorted(maps.Keys(d.Findings)) {
 		for _, f := range d.Findings[brain] {
 			add(brain, f)
@@ -206,22 +228,27 @@ func (d *detector) checkHosts() {
 
 func (d *detector) checkVolumes() {
 	for _, v := range d.Volumes {
-		key, m := v.VolumeKey.String(), d.machine(v.Cell)
+		key := v.VolumeKey.String()
+		m := d.machine(v.Cell)
 		if m != nil && v.Fence != 0 {
 			m.fenced = true
 		} else if m != nil && m.cell && v.Problem != "" && len(m.causes) < 8 {
 			m.causes = append(m.causes, "volume "+key+": "+v.Problem)
 		}
-		unknown := v.CellUnavailable || m != nil && m.away
+
+		unknown := v.CellUnavailable || (m != nil && m.away)
 		copyAway := slices.ContainsFunc(v.Copies, func(cell string) bool { return d.machine(cell) != nil })
 		for _, f := range doctor.Volume(program, v, d.Now) {
 			c := about(string(f.Rule), key, f.Rule, "volume "+key+" is nearly full")
-			c.Project, c.Doubtful = app.ProjectOf(v.Owner()), unknown
+			c.Project = app.ProjectOf(v.Owner())
+			c.Doubtful = unknown
 			if f.Rule == app.AlertCopyBehind {
-				c.Summary, c.Doubtful = "a copy of volume "+key+" is behind", unknown || copyAway
+				c.Summary = "a copy of volume " + key + " is behind"
+				c.Doubtful = unknown || copyAway
 			}
 			d.addFinding(c, f)
 		}
+
 		for _, a := range d.Open {
 			if unknown && a.Subject == key && (a.Rule == app.AlertVolume || a.Rule == app.AlertCopyBehind) {
 				d.add(Condition{Alert: a, Doubtful: true})

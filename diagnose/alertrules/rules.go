@@ -85,10 +85,11 @@ func Detect(in Input) []Condition {
 	d.checkProblems()
 	d.keepUnreported()
 	seen := map[string]bool{}
+
 	all := slices.DeleteFunc(append(d.machineConditions(), d.found...), func(c Condition) bool {
 		again := seen[c.ID]
 		seen[c.ID] = true
-		return again || !c.Expires.IsZero() && !in.Now.Before(c.Expires)
+		return again || (!c.Expires.IsZero() && !in.Now.Before(c.Expires))
 	})
 	for i, c := range all {
 		if len(c.Cause) > maxCauseBytes {
@@ -114,14 +115,19 @@ func about(kind, name string, rule app.AlertRule, summary string) Condition {
 
 // once returns c for something that has happened at a certain time.
 func (c Condition) once(at time.Time) Condition {
-	c.Since, c.Expires, c.Hold, c.Occurrence = at, at.Add(openFor), 0, fmt.Sprint(at.UnixMilli())
+	c.Since = at
+	c.Expires = at.Add(openFor)
+	c.Hold = 0
+	c.Occurrence = fmt.Sprint(at.UnixMilli())
 	return c
 }
 
 // explainedBy returns c with the diagnosis of 'ltc explain'. Only a suggestion to read the logs is adopted: the others
 // change something, and need a decision.
 func (c Condition) explainedBy(e explain.Explanation) Condition {
-	c.Cause, c.Command, c.Advice = e.Summary, program+" explain "+c.Subject, "This shows what has happened, and what helps."
+	c.Cause = e.Summary
+	c.Command = program + " explain " + c.Subject
+	c.Advice = "This shows what has happened, and what helps."
 	for _, next := range e.Suggestions {
 		if strings.HasPrefix(next.Command, program+" logs ") {
 			c.Command, c.Advice = next.Command, fmt.Sprintf("This %s. '%s' says more.", next.Effect, c.Command)
@@ -136,9 +142,13 @@ func (d *detector) addFinding(c Condition, f app.Finding) {
 	if f.Rule == "" {
 		return
 	}
-	c.Rule, c.Cause, c.Command = f.Rule, f.Message, f.Fix
+
+	c.Rule = f.Rule
+	c.Cause = f.Message
+	c.Command = f.Fix
 	if !strings.HasPrefix(f.Fix, program+" ") {
-		c.Command, c.Advice = program+" doctor", sentence(f.Fix)
+		c.Command = program + " doctor"
+		c.Advice = sentence(f.Fix)
 	}
 	d.add(c)
 }
@@ -165,20 +175,25 @@ func (d *detector) checkProblems() {
 			c.Subject = p.Apps[0]
 		}
 		if p.Command != "" {
-			c.Command, c.Advice = program+" "+p.Command, "This "+p.Advice+"."
+			c.Command = program + " " + p.Command
+			c.Advice = "This " + p.Advice + "."
 		}
+
 		switch c.Rule {
 		case app.AlertDisk, app.AlertMemory: // of a standby, and among its Findings
 			continue
 		case app.AlertBackground:
 			c.Hold = problemHold
 		case app.AlertCertificate: // every router reports it
-			c.ID, c.Hold = "problem/"+p.What+"/"+p.Project, usualHold
+			c.ID = "problem/" + p.What + "/" + p.Project
+			c.Hold = usualHold
 		case app.AlertDeploy:
 			c.Hold = longHold
 		}
+
 		if m := d.firstMachine(func(m *machine) bool { return m.isNamedIn(p.Error) }); m != nil { // an alert only if it outlasts the machine's
-			if c.Doubtful = true; c.Rule == app.AlertBackup && len(m.causes) < 8 {
+			c.Doubtful = true
+			if c.Rule == app.AlertBackup && len(m.causes) < 8 {
 				m.causes = append(m.causes, c.Summary)
 			}
 		}

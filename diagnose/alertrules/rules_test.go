@@ -24,11 +24,15 @@ func healthy() alertrules.Input {
 		in.Cells = append(in.Cells, app.Cell{ID: name, State: app.CellAlive, HostStatus: host})
 		in.Brains = append(in.Brains, app.Brain{Name: name, Healthy: true, Role: app.BrainFollower})
 	}
+
 	web := app.App{Name: "web.shop", Spec: app.Spec{Image: "web"}, Scale: app.Scale{Instances: 1}}
 	web.CreatedAt = ago(time.Hour)
 	in.Apps = []app.Status{{App: web, Instances: []app.Instance{{App: web.Name, Cell: "b", State: app.Running, Since: ago(time.Hour)}}}}
 	var v app.VolumeStatus
-	v.VolumeKey, v.Cell, v.Copies, v.Policy.SizeMB = app.VolumeKey{App: web.Name, Name: "data"}, "b", []string{"c"}, 100
+	v.VolumeKey = app.VolumeKey{App: web.Name, Name: "data"}
+	v.Cell = "b"
+	v.Copies = []string{"c"}
+	v.Policy.SizeMB = 100
 	v.CopyStatus = []app.CopyStatus{{Cell: "c", CurrentAt: now}}
 	in.Volumes = []app.VolumeStatus{v}
 	return in
@@ -40,21 +44,28 @@ func TestDetect(t *testing.T) {
 	lose := func(i int) func(*input) {
 		return func(in *input) { in.Cells[i].State, in.Brains[i].Healthy = app.CellDead, false }
 	}
+
 	rollout := func(state app.RolloutState) func(*input) {
 		return func(in *input) {
 			in.Apps[0].App.Rollout = &app.Rollout{State: state, Reason: "it crashed", StartedAt: ago(time.Minute), EndedAt: now}
 		}
 	}
+
 	deploy := func(state app.DeployState) func(*input) {
 		return func(in *input) {
 			in.Deploys = append(in.Deploys, app.Deploy{ID: "d", Project: "shop", Name: "shop", State: state, Commit: "0123456789", Error: "no",
 				Apps: []string{"web.shop"}, CreatedAt: ago(time.Hour), EndedAt: now})
 		}
 	}
+
 	task := func(t app.Task) func(*input) {
-		t.Name, t.State, t.Failed, t.Reason = "job", app.Completed, true, "exit code 1"
+		t.Name = "job"
+		t.State = app.Completed
+		t.Failed = true
+		t.Reason = "exit code 1"
 		return func(in *input) { in.Tasks = append(in.Tasks, t) }
 	}
+
 	crashing := instance(app.Instance{Cell: "b", State: app.Crashed, Crashes: 3, Reason: "exit code 1"})
 	homeless := instance(app.Instance{State: app.Unclaimed, Cause: app.CauseVolume, Reason: "its volume is on b"})
 	oldCopy := func(in *input) { in.Volumes[0].CopyStatus[0].CurrentAt = ago(time.Hour) }
@@ -63,6 +74,7 @@ func TestDetect(t *testing.T) {
 		const text = "volume web.shop/data/0 failed over from cell b to its copy on cell c, so 3s are lost"
 		in.Events = []app.Event{{At: now, Cell: "c", Message: text}}
 	}
+
 	type changes = []func(*input)
 	for name, c := range map[string]struct {
 		changes changes
@@ -132,6 +144,7 @@ func TestDetect(t *testing.T) {
 		for _, change := range c.changes {
 			change(&in)
 		}
+
 		var rules []string
 		all := slices.DeleteFunc(alertrules.Detect(in), func(c alertrules.Condition) bool { return c.Doubtful || c.Hold > time.Minute })
 		for _, found := range all {
@@ -140,7 +153,8 @@ func TestDetect(t *testing.T) {
 				t.Errorf("%s: %+v lacks a text", name, found)
 			}
 		}
-		if got := strings.Join(rules, " "); got != c.want || got != "" && !strings.Contains(all[0].Cause+" "+all[0].Command, c.says) {
+
+		if got := strings.Join(rules, " "); got != c.want || (got != "" && !strings.Contains(all[0].Cause+" "+all[0].Command, c.says)) {
 			t.Errorf("%s: got %+v, want %q with %q", name, all, c.want, c.says)
 		}
 	}

@@ -7,6 +7,7 @@ func Brains(all []app.Brain) []app.Finding {
 	if len(all) < 2 {
 		return nil
 	}
+
 	var fs []app.Finding
 	var leader app.Brain
 	for _, b := range all {
@@ -14,8 +15,10 @@ func Brains(all []app.Brain) []app.Finding {
 			leader = b
 		}
 	}
+
 	for _, b := range all {
-		switch check := "brain " + b.Name; {
+		check := "brain " + b.Name
+		switch {
 		case !b.Healthy:
 			fs = append(fs, warning(check, "run 'lattice doctor --host' on its machine; if that is lost for good, 'ltc brains remove "+b.Name+"'",
 				"is not healthy: %s", b.Problem))
@@ -24,6 +27,7 @@ func Brains(all []app.Brain) []app.Finding {
 				"runs lattice %s, but the leader runs %s", b.Version, leader.Version))
 		}
 	}
+
 	risk := app.BrainsAtRisk(all)
 	switch {
 	case risk == "":

@@ -16,6 +16,7 @@ func TestBrains(t *testing.T) {
 		'x': {Role: app.BrainFollower, Problem: "its disk is full"},
 		'l': {Role: app.BrainLearner, Healthy: true},
 	}
+
 	for brains, want := range map[string]string{
 		"L":     "",
 		"Lff":   "ok brains: a leads 3 brains, and 1 of them can fail without stopping changes",
@@ -31,10 +32,12 @@ func TestBrains(t *testing.T) {
 			all = append(all, kinds[kind])
 			all[i].Name = string(rune('a' + i))
 		}
+
 		var got []string
 		for _, f := range Brains(all) {
 			got = append(got, fmt.Sprintf("%s %s: %s", f.State, f.Check, f.Message))
 		}
+
 		if got := strings.Join(got, "; "); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", brains, got, want)
 		}

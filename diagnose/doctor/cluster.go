@@ -49,18 +49,22 @@ func (in ClusterInput) checkVersions() app.Finding {
 	add := func(version, who string) { by[version] = append(by[version], who) }
 	add(in.Brain, "the brain")
 	add(in.Client, "this "+in.Program)
+
 	for _, c := range in.Cells {
 		if c.State != app.CellDead {
 			add(c.Version, c.ID)
 		}
 	}
+
 	if len(by) == 1 {
 		return ok(check, "everything runs %s", in.Brain)
 	}
+
 	var parts []string
 	for version, who := range by {
 		parts = append(parts, fmt.Sprintf("%s: %s", cmp.Or(version, "unknown"), JoinSome(who)))
 	}
+
 	slices.Sort(parts)
 	return warning(check,
 		"install the same version everywhere, the brain first; '"+in.Program+" version' shows this program's version and the brain's",
@@ -98,6 +102,7 @@ func (in ClusterInput) checkCells() []app.Finding {
 				"no cell has joined, so nothing can run"),
 		}
 	}
+
 	var fs []app.Finding
 	alive, free := 0, 0
 	for _, c := range in.Cells {
@@ -117,6 +122,7 @@ func (in ClusterInput) checkCells() []app.Finding {
 			free = max(free, c.Capacity.MemoryMB-c.Used.MemoryMB)
 		}
 	}
+
 	if alive > 0 {
 		fs = append(fs, ok("cells", "%d of %d are available", alive, len(in.Cells)))
 		if free < app.DefaultMemoryMB {
@@ -149,10 +155,12 @@ func (in ClusterInput) checkTunnels() []app.Finding {
 			pairs = append(pairs, min(c.ID, other)+" and "+max(c.ID, other))
 		}
 	}
+
 	slices.Sort(pairs)
 	if pairs = slices.Compact(pairs); len(pairs) == 0 {
 		return nil // see Connections.Findings
 	}
+
 	return []app.Finding{warning(check, fmt.Sprintf("open UDP port %d between these machines in all firewalls", app.TunnelPort),
 		"no connection between %s: apps there don't reach each other, and routers need ports of the cells", JoinSome(pairs))}
 }
@@ -172,16 +180,19 @@ func (in ClusterInput) checkCellHosts() []app.Finding {
 				"has not reported its state since the brain started: if that lasts, check its log and its clock"))
 			continue
 		}
+
 		found := CellHost(c, in.Now)
 		for _, w := range v.Warnings {
 			found = append(found, warning("host of "+c.ID, "run 'lattice doctor --host' on its machine for details", "%s", w))
 		}
+
 		bad := slices.DeleteFunc(found, func(x app.Finding) bool { return x.State == app.FindingOK })
 		if len(bad) == 0 {
 			well++
 		}
 		fs = slices.Concat(fs, bad, Firewall("firewall of "+c.ID, v.Firewall))
 	}
+
 	if well > 0 {
 		fs = append(fs, ok("hosts of cells", "clock, disk and certificate are fine on %d", well))
 	}
@@ -205,7 +216,8 @@ func CellHost(c app.Cell, now time.Time) []app.Finding {
 // checkCertificate reports only expired certificates, not those that expire soon:
 // cells renew theirs when a third of its lifetime is left, however long that is.
 func checkCertificate(c app.Cell, now time.Time) app.Finding {
-	check, ends := "certificate of "+c.ID, c.HostStatus.CertificateExpiresAt
+	check := "certificate of " + c.ID
+	ends := c.HostStatus.CertificateExpiresAt
 	switch {
 	case ends.IsZero():
 		return unknown(check, "its expiry date is unknown")
@@ -230,6 +242,7 @@ func (in ClusterInput) checkApps() []app.Finding {
 			well++
 			continue
 		}
+
 		explain := in.Program + " explain " + st.App.Name
 		if up == 0 {
 			fs = append(fs, broken("app "+st.App.Name, explain, "none of %d instances is running: %s", st.App.DesiredInstances(), what))
@@ -237,6 +250,7 @@ func (in ClusterInput) checkApps() []app.Finding {
 			fs = append(fs, warning("app "+st.App.Name, explain, "%d of %d instances are running: %s", up, st.App.DesiredInstances(), what))
 		}
 	}
+
 	return append(fs, ok("apps", "%d of %d are healthy", well, len(in.Apps)))
 }
 
@@ -248,6 +262,7 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 		if !in.CountsFor(st.App) {
 			continue
 		}
+
 		switch {
 		case (in.Ready() || in.Succeeded()) && !in.KeepsCrashing(now):
 			running[in.Index] = true
@@ -270,6 +285,7 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 			what = fmt.Sprintf("instance %d gets no requests: %s", in.Index, in.Reason)
 		}
 	}
+
 	return what, len(running)
 }
 
@@ -290,6 +306,7 @@ func AppLimits(program string, st app.Status) (fs []app.Finding) {
 			}
 		}
 	}
+
 	check(app.AlertMemory, "memory", "-m", func(in app.Instance) (int64, int) { return in.MemoryBytes, in.MemoryMB })
 	check(app.AlertDisk, "disk", "-d", func(in app.Instance) (int64, int) { return in.DiskBytes, in.DiskMB })
 	return fs

@@ -98,10 +98,11 @@ func TestCluster(t *testing.T) {
 				t.Fatalf("a healthy cluster: %+v", x)
 			}
 		}
+
 		tt.change(&f)
 		hit := false
 		for _, x := range doctor.Cluster(f) {
-			hit = hit || x.Check == tt.check && x.State == tt.state && strings.Contains(x.Message, tt.says)
+			hit = hit || (x.Check == tt.check && x.State == tt.state && strings.Contains(x.Message, tt.says))
 			if (x.State == app.FindingBroken || x.State == app.FindingWarning) && x.Fix == "" {
 				t.Errorf("%s: %q does not say how to fix it", name, x.Message)
 			}

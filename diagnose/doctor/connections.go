@@ -26,11 +26,14 @@ func (all Connections) Findings() (fs []app.Finding) {
 	const rules = "look for a firewall rule there that drops packets of the interfaces lat-* or lwg-*: nft list ruleset; iptables-legacy-save"
 	var pairs, untested []string
 	var why error
+
 	for _, c := range all {
 		if c.Err != nil {
-			untested, why = append(untested, c.Cell), c.Err
+			untested = append(untested, c.Cell)
+			why = c.Err
 			continue
 		}
+
 		var fails []string
 		for what, failed := range map[string]bool{
 			"apps can't connect to each other": c.LocalFails, "apps get no answer from the name server": c.NamesFail,
@@ -40,13 +43,17 @@ func (all Connections) Findings() (fs []app.Finding) {
 				fails = append(fails, what)
 			}
 		}
-		if slices.Sort(fails); len(fails) > 0 {
+
+		slices.Sort(fails)
+		if len(fails) > 0 {
 			fs = append(fs, broken("network of "+c.Cell, rules, "test connections failed: %s", strings.Join(fails, "; ")))
 		}
+
 		for _, other := range c.Unreached {
 			pairs = append(pairs, "from "+c.Cell+" to "+other)
 		}
 	}
+
 	switch {
 	case len(pairs) > 0:
 		fix := fmt.Sprintf("open UDP port %d between these machines, also in the firewalls of your network or provider; "+
@@ -57,6 +64,7 @@ func (all Connections) Findings() (fs []app.Finding) {
 	case len(fs) == 0 && len(all) > 0:
 		fs = append(fs, ok(check, "connects all cells: test connections between apps, from routers and to the name server succeeded"))
 	}
+
 	return fs
 }
 

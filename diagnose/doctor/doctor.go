@@ -74,10 +74,11 @@ const (
 func Disk(check, where string, freeMB, totalMB int, files int64) (f app.Finding) {
 	defer func() {
 		// A disk that is only small isn't nearly full. ext4 has 64 inodes for each MiB.
-		if f.State == app.FindingBroken || freeMB < totalMB/4 || files >= 0 && files < min(inodesWarning, 16*int64(totalMB)) {
+		if f.State == app.FindingBroken || freeMB < totalMB/4 || (files >= 0 && files < min(inodesWarning, 16*int64(totalMB))) {
 			f = raises(app.AlertDisk, f)
 		}
 	}()
+
 	fix := "delete unneeded files or use a larger disk; logs and images are limited, but what apps write is limited only with --disk-mb"
 	switch {
 	case freeMB < 0:
@@ -93,6 +94,7 @@ func Disk(check, where string, freeMB, totalMB int, files int64) (f app.Finding)
 	case files >= 0 && files < inodesWarning:
 		return warning(check, fix, "%s has room for only %d more files (inodes)", where, files)
 	}
+
 	return ok(check, "%s has %d of %d MiB free", where, freeMB, totalMB)
 }
 
@@ -116,6 +118,7 @@ func Clock(check, whose string, ahead time.Duration) app.Finding {
 	if ahead.Abs() >= clockSkewWarning {
 		text = fmt.Sprintf("%s is %v %s ours", whose, ahead.Abs().Round(time.Second), way)
 	}
+
 	switch {
 	case ahead.Abs() >= clockSkewCritical:
 		return broken(check, fix, "%s: certificates may appear expired or not valid yet", text)

@@ -11,13 +11,16 @@ import (
 // router. routers is the number of living routers, with or without the address.
 func FloatingAddress(a app.FloatingAddress, routers int) app.Finding {
 	f := app.Finding{Check: "floating address " + a.Address.String(), State: app.FindingWarning}
-	holders, unable := strings.Join(a.Holders, " and "), strings.Join(a.Unable, ", ")
+	holders := strings.Join(a.Holders, " and ")
+	unable := strings.Join(a.Unable, ", ")
 	switch {
 	case len(a.Holders) == 0:
-		f.State, f.Message = app.FindingBroken, "no router holds it"
+		f.State = app.FindingBroken
+		f.Message = "no router holds it"
 		f.Fix = "it must be in the routers' subnet, and no other machine may have it; `ltc debug-logs` says what's in the way"
 	case len(a.Holders) > 1:
-		f.Message, f.Fix = holders+" hold it", "wait a few seconds: it's being handed over, or a partition has just ended"
+		f.Message = holders + " hold it"
+		f.Fix = "wait a few seconds: it's being handed over, or a partition has just ended"
 	case len(a.Unable) > 0:
 		f.Message = fmt.Sprintf("%s holds it, but %s can't take it over", holders, unable)
 		f.Fix = "unless that router is just starting, check that it's connected to the address's subnet; `ltc debug-logs` says more"
@@ -28,7 +31,9 @@ func FloatingAddress(a app.FloatingAddress, routers int) app.Finding {
 		f.Message = holders + " holds it, and there is no other router to take it over"
 		f.Fix = fmt.Sprintf("bring back a router that is down, or start a cell with --router --floating-address %s", a.Address)
 	default:
-		f.State, f.Message = app.FindingOK, fmt.Sprintf("%s holds it; %s can take it over", holders, strings.Join(a.Standbys, ", "))
+		f.State = app.FindingOK
+		f.Message = fmt.Sprintf("%s holds it; %s can take it over", holders, strings.Join(a.Standbys, ", "))
 	}
+
 	return f
 }

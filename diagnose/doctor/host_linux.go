@@ -25,6 +25,7 @@ func Host(ctx context.Context, cfg HostConfig) []app.Finding {
 	for _, l := range cfg.Listen {
 		fs = append(fs, checkPort(l, cfg.PID))
 	}
+
 	fs = append(fs, checkDisk(cfg.DataDir), checkMemory(), checkOpenFiles(), checkClock(), checkVolumeTools())
 	if cfg.Domain != "" {
 		fs = append(fs, checkDNS(ctx, cfg.Domain))
@@ -71,12 +72,13 @@ func checkKernel() app.Finding {
 	if err := unix.Uname(&u); err != nil {
 		return unknown("kernel", "its version is unknown: %v", err)
 	}
+
 	release := unix.ByteSliceToString(u.Release[:])
 	var major, minor int
 	if n, err := fmt.Sscanf(release, "%d.%d", &major, &minor); n < 2 {
 		return unknown("kernel", "its version %q can't be read: %v", release, err)
 	}
-	if major < 5 || major == 5 && minor < 4 {
+	if major < 5 || (major == 5 && minor < 4) {
 		return warning("kernel", "install version 5.4 or newer", "Linux %s is older than any version lattice is tested with", release)
 	}
 	return ok("kernel", "Linux %s", release)
@@ -91,6 +93,7 @@ func checkCgroups() []app.Finding {
 		return []app.Finding{broken("cgroups", "mount them; systemd does, otherwise run: mount -t cgroup2 none "+cgroupMount,
 			"control groups are unavailable: %v", err)}
 	}
+
 	var missing []string
 	for _, c := range []string{"cpu", "memory", "pids"} {
 		if !have[c] {
@@ -101,6 +104,7 @@ func checkCgroups() []app.Finding {
 		return []app.Finding{broken("cgroups", "enable them on the kernel command line, such as cgroup_enable=memory",
 			"version %d without the controllers %s: instances can't be limited", version, strings.Join(missing, ", "))}
 	}
+
 	fs := []app.Finding{ok("cgroups", "version %d with cpu, memory and pids", version)}
 	if version == 1 {
 		if _, err := os.Stat(filepath.Join(cgroupMount, "memory", "memory.memsw.limit_in_bytes")); err != nil {
@@ -118,6 +122,7 @@ func cgroupControllers() (version int, have map[string]bool, err error) {
 	if err := unix.Statfs(cgroupMount, &st); err != nil {
 		return 0, nil, err
 	}
+
 	if st.Type == unix.CGROUP2_SUPER_MAGIC {
 		data, err := os.ReadFile(filepath.Join(cgroupMount, "cgroup.controllers"))
 		for _, name := range strings.Fields(string(data)) {
@@ -125,11 +130,13 @@ func cgroupControllers() (version int, have map[string]bool, err error) {
 		}
 		return 2, have, err
 	}
+
 	mounts, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
 		return 0, nil, err
 	}
 	defer mounts.Close()
+
 	for lines := bufio.NewScanner(mounts); lines.Scan(); {
 		_, about, _ := strings.Cut(lines.Text(), " - ")
 		if f := strings.Fields(about); len(f) == 3 && f[0] == "cgroup" {
@@ -138,6 +145,7 @@ func cgroupControllers() (version int, have map[string]bool, err error) {
 			}
 		}
 	}
+
 	if len(have) == 0 {
 		return 0, nil, fmt.Errorf("nothing is mounted at %s", cgroupMount)
 	}

@@ -18,11 +18,13 @@ func TestHost(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("some checks need root")
 	}
+
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer taken.Close()
+
 	dir := t.TempDir()
 	fs := doctor.Host(t.Context(), doctor.HostConfig{
 		DataDir: dir + "/data", StateDir: dir + "/state", Domain: "nothing.invalid",
@@ -30,11 +32,13 @@ func TestHost(t *testing.T) {
 			{Purpose: "the API", Network: "tcp", Addr: taken.Addr().String()}, {Purpose: "gossip", Network: "udp", Addr: "127.0.0.1:0"},
 		},
 	})
+
 	got := map[string]app.Finding{}
 	for _, f := range fs {
 		got[f.Check] = f
 		t.Logf("%+v", f)
 	}
+
 	for check, want := range map[string]app.FindingState{
 		"lattice": app.FindingOK, "user": app.FindingOK, "cgroups": app.FindingOK, "seccomp": app.FindingOK,
 		"overlayfs": app.FindingOK, "user namespaces": app.FindingOK, "nftables": app.FindingOK, "leftovers": app.FindingOK,
@@ -45,6 +49,7 @@ func TestHost(t *testing.T) {
 			t.Errorf("%s: got %+v, want %s", check, got[check], want)
 		}
 	}
+
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}

@@ -23,12 +23,14 @@ func checkOverlay(dataDir string) app.Finding {
 	if os.Geteuid() != 0 {
 		return unknown("overlayfs", "only root can check it")
 	}
+
 	base := existingParent(dataDir)
 	dir, err := os.MkdirTemp(base, ".lattice-doctor-")
 	if err != nil {
 		return unknown("overlayfs", "can't create a directory in %s to check it: %v", base, err)
 	}
 	defer os.RemoveAll(dir)
+
 	if err := inMountNamespace(func() error { return mountOverlay(dir) }); err != nil {
 		return broken("overlayfs", fix, "containers can't store their files on %s: %v", base, err)
 	}
@@ -52,11 +54,13 @@ func mountOverlay(dir string) error {
 			return err
 		}
 	}
+
 	at := func(name string) string { return filepath.Join(dir, name) }
 	options := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", at("lower"), at("upper"), at("work"))
 	if err := unix.Mount("overlay", at("merged"), "overlay", 0, options); err != nil {
 		return err
 	}
+
 	err := os.WriteFile(filepath.Join(at("merged"), "file"), []byte("x"), 0o600)
 	return errors.Join(err, unix.Unmount(at("merged"), unix.MNT_DETACH))
 }
@@ -86,8 +90,10 @@ func checkUserNamespaces(ctx context.Context) app.Finding {
 	if err != nil {
 		return unknown("user namespaces", "can't find our own executable to check them with: %v", err)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+
 	cmd := exec.CommandContext(ctx, self, "--version")
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER,
@@ -97,6 +103,7 @@ func checkUserNamespaces(ctx context.Context) app.Finding {
 	if err := cmd.Start(); err != nil {
 		return broken("user namespaces", fix, "can't start a process in one: %v", err)
 	}
+
 	_ = cmd.Wait() // a successful start is enough
 	return ok("user namespaces", "work")
 }
@@ -112,6 +119,7 @@ func checkNftables() app.Finding {
 		return broken("nftables", fix, "the kernel has no netfilter: %v", err)
 	}
 	defer unix.Close(s)
+
 	if err := queryNftables(s); errors.Is(err, unix.EPERM) {
 		return unknown("nftables", "only root can check it")
 	} else if err != nil {
@@ -126,6 +134,7 @@ func queryNftables(s int) error {
 	if err := unix.SetsockoptTimeval(s, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Sec: 5}); err != nil {
 		return err
 	}
+
 	msg := make([]byte, unix.NLMSG_HDRLEN+4)
 	binary.NativeEndian.PutUint32(msg, uint32(len(msg)))
 	binary.NativeEndian.PutUint16(msg[4:], nftGetGeneration)
@@ -133,6 +142,7 @@ func queryNftables(s int) error {
 	if err := unix.Sendto(s, msg, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return err
 	}
+
 	answer := make([]byte, 4096)
 	n, _, err := unix.Recvfrom(s, answer, 0)
 	if err != nil {

@@ -24,11 +24,13 @@ func Losses(in ClusterInput) (fs []app.Finding) {
 			machines = append(machines, c.ID)
 		}
 	}
+
 	for _, b := range in.Brains {
 		if b.Healthy {
 			machines = append(machines, b.Name)
 		}
 	}
+
 	slices.Sort(machines)
 	for _, name := range slices.Compact(machines) {
 		loss := in.lossOf(name)
@@ -47,6 +49,7 @@ func (in ClusterInput) lossOf(machine string) app.MachineLoss {
 	}) && app.SpareBrains(in.Brains) < 1
 	loss.Backups = in.BackupsOn == machine && (len(in.DirectoryBackups) > 0 ||
 		slices.ContainsFunc(in.Volumes, func(v app.VolumeStatus) bool { return !v.LastBackup.IsZero() }))
+
 	others := slices.DeleteFunc(slices.Clone(in.Cells), func(c app.Cell) bool {
 		return c.ID == machine || c.State != app.CellAlive || c.Draining || loss.Brain
 	})
@@ -64,6 +67,7 @@ func (in ClusterInput) lossOf(machine string) app.MachineLoss {
 				*list = append(*list, name)
 			}
 		}
+
 		for _, d := range st.App.WrittenData(0) {
 			recorded := slices.ContainsFunc(st.HostPaths, func(h app.HostPath) bool { return h.Cell == machine && h.Path == d.Path })
 			isHere := len(here) > 0 || recorded || st.App.PlacementRules.Cell == machine
@@ -72,6 +76,7 @@ func (in ClusterInput) lossOf(machine string) app.MachineLoss {
 			}
 		}
 	}
+
 	for _, v := range in.Volumes {
 		exists := v.Provisioned && !slices.Contains([]app.VolumeState{app.VolumeSpare, app.VolumeRemoving, app.VolumeLost}, v.State)
 		if v.Cell == machine && exists && !v.IsSetAside() && len(in.usableCopies(v, RecentBackup)) == 0 {
@@ -114,6 +119,7 @@ func (in ClusterInput) fateOf(loss *app.MachineLoss, st *app.Status, index int, 
 	if i < 0 {
 		return &loss.Stops
 	}
+
 	others[i].Used.MemoryMB += a.MemoryMB
 	if slices.ContainsFunc(in.volumesOf(a, index), func(v app.VolumeStatus) bool {
 		witnessIsAway := slices.ContainsFunc(v.Witnesses, func(id string) bool { return !in.isAlive(id) })
@@ -167,6 +173,7 @@ func (in ClusterInput) addData(loss *app.MachineLoss, name string, backup time.T
 	default:
 		return
 	}
+
 	if !slices.Contains(loss.Data, name) {
 		loss.Data = append(loss.Data, name)
 	}

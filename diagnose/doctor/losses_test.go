@@ -15,16 +15,21 @@ import (
 func protectedCluster() doctor.ClusterInput {
 	in := doctor.ClusterInput{Program: "ltc", Now: now}
 	for _, name := range []string{"a", "b", "c"} {
-		in.Cells, in.Brains = append(in.Cells, healthyCell(name)), append(in.Brains, app.Brain{Name: name, Healthy: true})
+		in.Cells = append(in.Cells, healthyCell(name))
+		in.Brains = append(in.Brains, app.Brain{Name: name, Healthy: true})
 	}
+
 	db := app.App{Name: "db", Spec: app.Spec{MemoryMB: 3000, Volumes: []app.Volume{{Source: "data", Path: "/data"}}}}
 	in.Apps = []app.Status{
 		{App: db, Instances: []app.Instance{{Cell: "a", State: app.Running}}},
 		{App: app.App{Name: "web"}, Instances: []app.Instance{{Cell: "a", State: app.Running}}},
 	}
 	v := app.VolumeStatus{State: app.VolumeInUse, Policy: app.VolumePolicy{Snapshots: true, Copies: 1, AutoFailover: true}}
-	v.VolumeKey, v.Cell, v.Provisioned = app.VolumeKey{App: "db", Name: "data"}, "a", true
-	v.Witnesses, v.Handover.Leased = []string{"b", "c"}, true
+	v.VolumeKey = app.VolumeKey{App: "db", Name: "data"}
+	v.Cell = "a"
+	v.Provisioned = true
+	v.Witnesses = []string{"b", "c"}
+	v.Handover.Leased = true
 	v.CopyStatus = []app.CopyStatus{{Cell: "b", CurrentAt: now.Add(-3 * time.Second)}}
 	in.Volumes = []app.VolumeStatus{v}
 	return in
@@ -34,7 +39,9 @@ func TestLosses(t *testing.T) {
 	type input = *doctor.ClusterInput
 	plain := func(backupAge time.Duration, backupsOn string) func(input) {
 		return func(in input) {
-			in.Volumes[0].CopyStatus, in.Volumes[0].LastBackup, in.BackupsOn = nil, now.Add(-backupAge), backupsOn
+			in.Volumes[0].CopyStatus = nil
+			in.Volumes[0].LastBackup = now.Add(-backupAge)
+			in.BackupsOn = backupsOn
 		}
 	}
 	for name, tt := range map[string]struct {

@@ -27,20 +27,24 @@ type Meter struct {
 func (m *Meter) Measure(now time.Time) app.HostUsage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if now.Sub(m.at) < meterInterval {
 		return m.usage
 	}
+
 	stat, statErr := os.ReadFile("/proc/stat")
 	freeMB, totalMB, err := MemoryMB()
 	if statErr != nil || err != nil {
 		return app.HostUsage{} // the check of the memory says why
 	}
+
 	ticks := parseTicks(string(stat))
 	m.usage = app.HostUsage{
 		CPUPercent: ticks.percentSince(m.ticks), Cores: ticks.cores,
 		MemoryBytes: int64(totalMB-freeMB) << 20, MemoryTotalBytes: int64(totalMB) << 20,
 	}
-	m.at, m.ticks = now, ticks
+	m.at = now
+	m.ticks = ticks
 	return m.usage
 }
 

@@ -42,6 +42,7 @@ func checkPort(l ListenAddr, pid int) app.Finding {
 	case !errors.Is(err, syscall.EADDRINUSE):
 		return broken(check, "choose another address with its flag", "can't be used for %s: %v", l.Purpose, err)
 	}
+
 	holders := processesOn(l)
 	switch {
 	case len(holders) == 0:
@@ -49,6 +50,7 @@ func checkPort(l ListenAddr, pid int) app.Finding {
 	case pid != 0 && holders[pid] != "":
 		return ok(check, "lattice listens there for %s", l.Purpose)
 	}
+
 	for other, name := range holders {
 		if l.IfTaken != "" {
 			return warning(check, fmt.Sprintf("stop %s if that is not acceptable", name),
@@ -68,6 +70,7 @@ func tryListen(l ListenAddr) error {
 		}
 		return err
 	}
+
 	ln, err := net.Listen("tcp", l.Addr)
 	if err == nil {
 		ln.Close()
@@ -81,17 +84,21 @@ func processesOn(l ListenAddr) map[int]string {
 	if err != nil {
 		return nil
 	}
+
 	number, err := strconv.Atoi(text)
 	if err != nil {
 		return nil
 	}
-	inodes, found := map[string]bool{}, map[int]string{}
+
+	inodes := map[string]bool{}
+	found := map[int]string{}
 	waiting, _ := sockets.Waiting(sockets.Host, l.Network) // without them, the process is unknown
 	for _, s := range waiting {
 		if int(s.Address.Port()) == number {
 			inodes[s.Inode] = true
 		}
 	}
+
 	for _, program := range sockets.Programs(inodes, nil) {
 		found[program.PID] = program.Name
 	}
@@ -104,12 +111,15 @@ func checkDNS(ctx context.Context, domain string) app.Finding {
 	if domain == "localhost" || strings.HasSuffix(domain, ".localhost") {
 		return ok(check, "work only on this machine; curl and browsers resolve them without DNS")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	addrs, err := net.DefaultResolver.LookupHost(ctx, "lattice-doctor."+domain)
 	if err == nil {
 		return ok(check, "resolve to %s", strings.Join(addrs, ", "))
 	}
+
 	return warning(check, fmt.Sprintf("add a DNS record for *.%s with the router's address, or add names to /etc/hosts", domain),
 		"don't resolve here, so apps can't be reached by name (%v)", err)
 }

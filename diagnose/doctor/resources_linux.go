@@ -19,6 +19,7 @@ func DiskSpace(dir string) (freeMB, totalMB int, files int64, err error) {
 	if err := unix.Statfs(existingParent(dir), &st); err != nil {
 		return -1, -1, -1, err
 	}
+
 	files = int64(st.Ffree)
 	if st.Files == 0 {
 		files = -1 // no fixed number of inodes, as on btrfs
@@ -50,6 +51,7 @@ func MemoryMB() (free, total int, err error) {
 		return 0, 0, err
 	}
 	defer f.Close()
+
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		var kb int
 		if n, _ := fmt.Sscanf(lines.Text(), "MemTotal: %d kB", &kb); n == 1 {
@@ -106,6 +108,7 @@ func checkLeftovers(cfg HostConfig) app.Finding {
 	if err != nil {
 		return unknown("leftovers", "mounts can't be listed: %v", err)
 	}
+
 	containers := countContainers(cfg.StateDir)
 	if cfg.PID != 0 {
 		return ok("leftovers", "%d containers are supervised, %d mounts are in use", containers, mounts)
@@ -124,6 +127,7 @@ func countMounts(dirs ...string) (n int, err error) {
 		return 0, err
 	}
 	defer f.Close()
+
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())

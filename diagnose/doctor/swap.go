@@ -25,10 +25,12 @@ func (in ClusterInput) checkSwap() (fs []app.Finding) {
 			}
 		}
 	}
+
 	for _, c := range in.Cells {
 		if c.State != app.CellAlive || c.HostStatus == nil || c.HostStatus.SwapMB > 0 || bytes[c.ID] == 0 {
 			continue
 		}
+
 		gib := (2*bytes[c.ID]-1)>>30 + 1 // with room for as many again
 		// The commands come last, so that no words are copied with them.
 		fix := fmt.Sprintf("'%s update %s --sleep-mode stop' frees memory without swap, but waking takes longer. "+
@@ -38,6 +40,7 @@ func (in ClusterInput) checkSwap() (fs []app.Finding) {
 		fs = append(fs, warning("swap of "+c.ID, fix, "there is none, so sleeping apps keep their memory: swap would free up to %s (%s)",
 			human.Size(bytes[c.ID]), JoinSome(names[c.ID])))
 	}
+
 	return fs
 }
 

@@ -33,6 +33,7 @@ func TestSwap(t *testing.T) {
 		if !tt.warns || len(fs) != 1 || fs[0].Rule != "" {
 			t.Fatalf("%s: got %+v", name, fs)
 		}
+
 		for _, want := range []string{"free up to 600", "fallocate -l 2G", "secrets", "'ltc update web --sleep-mode stop'"} {
 			if got := fs[0].Message + "; " + fs[0].Fix; !strings.Contains(got, want) {
 				t.Errorf("%s: %q lacks %q", name, got, want)

@@ -22,6 +22,7 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 	if v.State == app.VolumeSpare || v.State == app.VolumeRemoving {
 		return nil
 	}
+
 	key := v.VolumeKey.String()
 	check := "volume " + key
 	switch {
@@ -31,16 +32,19 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 	case v.Problem != "":
 		fs = append(fs, warning(check, "'"+program+" volumes' shows its state", "%s", v.Problem))
 	}
+
 	if limit := int64(v.Policy.SizeMB) << 20; limit > 0 && v.Bytes > limit/10*9 {
 		fs = append(fs, raises(app.AlertVolume, warning(check, fmt.Sprintf("%s volumes set %s --size %dM", program, key, 2*v.Policy.SizeMB),
 			"it holds %s, and its limit is %s", human.Size(v.Bytes), human.Size(limit))))
 	}
+
 	for _, c := range v.CompleteCopies() {
 		if age := now.Sub(c.CurrentAt); age > app.OldCopy && !v.CellUnavailable {
 			fs = append(fs, raises(app.AlertCopyBehind, warning(check, program+" explain "+c.Cell, "its copy on %s is %s old: %s",
 				c.Cell, human.Age(age), cmp.Or(c.Problem, "it isn't being updated"))))
 		}
 	}
+
 	for _, s := range v.Stranded {
 		fs = append(fs, warning(check, fmt.Sprintf("'%s volumes snapshots %s' lists it; open it as a new volume, or remove it", program, key),
 			"cell %s has data from before a failover that the volume lacks, in the stranded snapshot %s", s.Cell, s.Name))
@@ -63,5 +67,6 @@ func (in ClusterInput) checkVolumePrograms() (fs []app.Finding) {
 			fs = append(fs, warning("volumes on "+c.ID, "", "%s", strings.Join(lacks, "; ")))
 		}
 	}
+
 	return fs
 }

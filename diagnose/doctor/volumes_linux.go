@@ -15,12 +15,14 @@ func checkVolumeTools() app.Finding {
 		{"btrfs", "btrfs-progs", "snapshots, copies or size limits"}, {"restic", "restic", "backups"},
 	} {
 		if _, err := exec.LookPath(tool.program); err != nil {
-			missing, features = append(missing, tool.pkg), append(features, tool.features)
+			missing = append(missing, tool.pkg)
+			features = append(features, tool.features)
 		}
 	}
 	if len(missing) == 0 {
 		return ok(check, "btrfs and restic are installed")
 	}
+
 	return warning(check, "apt install "+strings.Join(missing, " "), "without %s, volumes here have no %s",
 		strings.Join(missing, " and "), strings.Join(features, ", and no "))
 }

@@ -32,13 +32,15 @@ type appContext struct {
 // worstInstance returns the instance with the most trouble; of the same index, the
 // newest revision.
 func worstInstance(st app.Status, index int, now time.Time) app.Instance {
-	best, worst := app.Instance{Index: -1}, -1
+	best := app.Instance{Index: -1}
+	worst := -1
 	for _, in := range st.Instances {
-		if !in.Staying() || index != AnyInstance && in.Index != index {
+		if !in.Staying() || (index != AnyInstance && in.Index != index) {
 			continue
 		}
-		if n := severity(in, now); n > worst || n == worst && in.Index == best.Index && in.Revision > best.Revision {
-			best, worst = in, n
+		if n := severity(in, now); n > worst || (n == worst && in.Index == best.Index && in.Revision > best.Revision) {
+			best = in
+			worst = n
 		}
 	}
 	return best
@@ -63,6 +65,7 @@ func severity(in app.Instance, now time.Time) int {
 	case in.Crashes > 0 || in.Reason != "":
 		return 1
 	}
+
 	return 0
 }
 
@@ -73,12 +76,14 @@ func (ac appContext) history() []Step {
 	if a.CreatedAt.IsZero() {
 		steps = nil
 	}
+
 	cells := map[string]bool{} // where the instance has been placed
 	lastCrash := -1
 	for _, e := range ac.Events {
-		if e.At.Before(a.CreatedAt.Add(-clockSlack)) || e.App != a.Name && !cells[e.Cell] || e.App != "" && e.App != a.Name {
+		if e.At.Before(a.CreatedAt.Add(-clockSlack)) || (e.App != a.Name && !cells[e.Cell]) || (e.App != "" && e.App != a.Name) {
 			continue
 		}
+
 		step, ok := ac.stepOf(e)
 		if !ok {
 			continue
@@ -92,11 +97,13 @@ func (ac appContext) history() []Step {
 		}
 		steps = append(steps, step)
 	}
+
 	for i := range steps {
 		if i != lastCrash {
 			steps[i].Output = nil // show only the output before the last crash
 		}
 	}
+
 	if lastCrash < 0 && ac.instance.Crashes > 0 {
 		steps = append(steps, Step{Time: ac.instance.Since, Outcome: Bad,
 			Text:   fmt.Sprintf("crashed %s: %s", times(ac.instance.Crashes), ac.instance.Reason),
@@ -110,12 +117,14 @@ func times(n int) string { return plural(n, "time", "times") }
 // desiredState describes what was requested, and by whom if that event is still in
 // the journal.
 func (ac appContext) desiredState() string {
-	a, actor := ac.status.App, ""
+	a := ac.status.App
+	actor := ""
 	for _, e := range ac.Events {
 		if e.Kind == app.EventAppCreated && e.App == a.Name && !e.At.Before(a.CreatedAt.Add(-clockSlack)) {
 			actor = e.Actor
 		}
 	}
+
 	memory := "no memory limit"
 	if a.MemoryMB > 0 {
 		memory = fmt.Sprintf("%d MiB of memory each", a.MemoryMB)
@@ -130,7 +139,8 @@ func (ac appContext) stepOf(e app.Event) (Step, bool) {
 	name := fmt.Sprintf("instance %d", e.Index)
 	switch e.Kind {
 	case app.EventAppWarning, app.EventVolumeBackupFailed:
-		s.Outcome, s.Text = Bad, e.Message
+		s.Outcome = Bad
+		s.Text = e.Message
 		return s, true
 	case app.EventAppCreated:
 		return s, false // desiredState covers it
@@ -165,6 +175,7 @@ func (ac appContext) stepOf(e app.Event) (Step, bool) {
 	default:
 		s.Text = name + ": " + e.Message
 	}
+
 	return s, mine
 }
 
@@ -190,6 +201,7 @@ func outcomeOf(kind string) Outcome {
 		app.EventCellBack, app.EventCellJoined, app.EventTaskSucceeded:
 		return Good
 	}
+
 	return ""
 }
 
@@ -207,6 +219,7 @@ func (ac appContext) currentStatus() []string {
 		lines = append(lines, fmt.Sprintf("rolling out revision %[2]d in place of %[1]d (%[3]s): %[4]d of %[5]d instances updated",
 			r.From, r.To, cmp.Or(r.Strategy, app.Rolling), changed, a.DesiredInstances()))
 	}
+
 	lines = append(lines, fmt.Sprintf("%d of %d instances are running", running(ac.status), a.DesiredInstances()))
 	if ac.instance.Index >= 0 {
 		lines = append(lines, ac.instanceStatus())
@@ -217,18 +230,21 @@ func (ac appContext) currentStatus() []string {
 	if problem := ac.volumeProblem(); problem != "" {
 		lines = append(lines, problem)
 	}
+
 	for _, c := range ac.Cells {
 		if c.Slow() && slices.ContainsFunc(ac.status.Instances, func(in app.Instance) bool { return in.Cell == c.ID }) {
 			lines = append(lines, fmt.Sprintf("cell %s is slow: its instances keep their routes and connections, and it has %s left to respond",
 				c.ID, timeUntil(c.SlowUntil, ac.Now)))
 		}
 	}
+
 	for _, in := range ac.status.Instances {
 		if in.WaitsForRequests() {
 			lines = append(lines, fmt.Sprintf("instance %d on %s gets no new requests, and stops when %s ended, in %s at the latest",
 				in.Index, in.Cell, haveText(in.OpenRequests), timeUntil(in.DrainUntil, ac.Now)))
 		}
 	}
+
 	if others := ac.countSimilar(); others > 0 {
 		lines = append(lines, fmt.Sprintf("%s in the same state", plural(others, "more instance is", "more instances are")))
 	}
@@ -246,7 +262,8 @@ func (ac appContext) instanceStatus() string {
 	in := ac.instance
 	text := fmt.Sprintf("instance %d is %s", in.Index, in.State)
 	if in.Asleep() {
-		text, in.Since = fmt.Sprintf("instance %d is %s", in.Index, in.StateText()), in.Sleep.Since
+		text = fmt.Sprintf("instance %d is %s", in.Index, in.StateText())
+		in.Since = in.Sleep.Since
 	}
 	if in.AwaitsReadiness() {
 		text += " but not ready"

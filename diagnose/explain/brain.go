@@ -18,9 +18,10 @@ func Brain(f Input, name string) Explanation {
 // explanation of a cell.
 func (f Input) withBrain(s Explanation, name string) Explanation {
 	i := slices.IndexFunc(f.Brains, func(b app.Brain) bool { return b.Name == name })
-	if i < 0 || len(f.Brains) == 1 && len(s.Status) > 0 {
+	if i < 0 || (len(f.Brains) == 1 && len(s.Status) > 0) {
 		return s
 	}
+
 	b := f.Brains[i]
 	s.Status = append(s.Status, map[app.BrainRole]string{
 		app.BrainLeader:   "its brain is the leader",
@@ -30,17 +31,22 @@ func (f Input) withBrain(s Explanation, name string) Explanation {
 	if b.Lag > 0 {
 		s.Status = append(s.Status, fmt.Sprintf("it is %s behind the leader", plural(int(b.Lag), "change", "changes")))
 	}
+
 	if !b.Healthy {
 		problem := "its brain is not healthy: " + cmp.Or(b.Problem, "it doesn't respond")
-		if s.Status = append(s.Status, problem); s.Healthy {
-			s.Healthy, s.Summary = false, name+" needs attention, because "+problem
+		s.Status = append(s.Status, problem)
+		if s.Healthy {
+			s.Healthy = false
+			s.Summary = name + " needs attention, because " + problem
 		}
+
 		// The advice for cells would start the machine without the brain.
 		s.Suggestions = slices.DeleteFunc(s.Suggestions, func(next Suggestion) bool { return strings.HasPrefix(next.Command, "on its machine") })
 		s.Suggestions = append(s.Suggestions,
 			Suggestion{"on its machine: lattice doctor --host", "checks the machine, and whether lattice is running"},
 			Suggestion{f.command("brains remove %s", name), "takes its brain out of the cluster, if the machine is lost for good"})
 	}
+
 	if risk := app.BrainsAtRisk(f.Brains); risk != "" {
 		s.Status = append(s.Status, risk)
 		s.Suggestions = append(s.Suggestions, Suggestion{f.command("brains"), "shows the role and health of each brain"})

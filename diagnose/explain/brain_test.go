@@ -18,6 +18,7 @@ func TestBrains(t *testing.T) {
 	}
 	single := facts()
 	single.Brains = f.Brains[:1]
+
 	for name, tt := range map[string]struct {
 		got       explain.Explanation
 		well      bool

@@ -19,6 +19,7 @@ func Cell(f Input, c app.Cell, apps []app.Status) Explanation {
 			}
 		}
 	}
+
 	s := Explanation{Subject: "cell " + c.ID, History: truncate(f.cellHistory(c.ID), f.Program, "--cell "+c.ID), Status: f.cellStatus(c, here)}
 	s.Healthy, s.Summary, s.Suggestions = f.diagnoseCell(c, here)
 	return f.withProblems(f.withBrain(s, c.ID), func(p app.Problem) bool { return p.Cell == c.ID })
@@ -52,19 +53,23 @@ func (f Input) cellStatus(c app.Cell, here []app.Instance) []string {
 		lines = append(lines, fmt.Sprintf("no connection through the private network with %s: is UDP port %d open between them?",
 			strings.Join(c.Unreachable, ", "), app.TunnelPort))
 	}
+
 	ill := 0
 	for _, in := range here {
 		if severity(in, f.Now) >= 2 {
 			ill++
 		}
 	}
+
 	lines = append(lines, fmt.Sprintf("%s, %d of them unhealthy", plural(len(here), "instance", "instances"), ill))
-	hour, crashes := f.Now.Add(-time.Hour), 0
+	hour := f.Now.Add(-time.Hour)
+	crashes := 0
 	for _, e := range f.Events {
 		if e.Cell == c.ID && e.Kind == app.EventInstanceCrashed && e.At.After(hour) {
 			crashes++
 		}
 	}
+
 	if crashes > 0 {
 		lines = append(lines, fmt.Sprintf("%s in the last hour", plural(crashes, "crash", "crashes")))
 	}
@@ -86,6 +91,7 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 			}
 		}
 	}
+
 	look := []Suggestion{
 		{"on its machine: lattice doctor --host", "checks the machine"},
 		{"on its machine: lattice cell --detach", "restarts lattice if it isn't running"},
@@ -117,9 +123,11 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		}
 		return true, verdict, []Suggestion{{f.command("cell undrain %s", c.ID), "stops draining"}}
 	}
+
 	if why := f.cutOff(c); why != "" {
 		return false, why, []Suggestion{f.suggestNetworkTest()}
 	}
+
 	for _, in := range here {
 		if severity(in, f.Now) >= 2 {
 			return true, fmt.Sprintf("%s is healthy, but %s on it is not",

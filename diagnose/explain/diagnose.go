@@ -11,7 +11,8 @@ import (
 
 // diagnose returns a one-sentence diagnosis of the app, with suggestions.
 func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
-	a, in := ac.status.App, ac.instance
+	a := ac.status.App
+	in := ac.instance
 	switch r := a.Rollout; {
 	case a.Image == "":
 		return true, a.Name + " was removed; its last instances are stopping", nil
@@ -67,16 +68,19 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 		return true, fmt.Sprintf("instance %d is running, but crashed %s before; last time: %s", in.Index, times(in.Crashes), in.Reason),
 			[]Suggestion{{ac.command("logs %s -i %d -n 200 --no-follow", a.Name, in.Index), "shows its output"}}
 	}
+
 	if up := running(ac.status); up < a.DesiredInstances() { // this instance is fine, another one is not
 		return true, fmt.Sprintf("%s/%d is running, but only %d of %d instances are", a.Name, in.Index, up, a.DesiredInstances()), []Suggestion{
 			{ac.command("explain %s", a.Name), "explains the instance with the most trouble"},
 		}
 	}
+
 	for _, other := range ac.status.Instances {
 		if c, _ := ac.cell(other.Cell); ac.cutOff(c) != "" {
 			return false, "all instances are running, but " + ac.cutOff(c), []Suggestion{ac.suggestNetworkTest()}
 		}
 	}
+
 	verdict = fmt.Sprintf("healthy: %d of %d instances are running", a.DesiredInstances(), a.DesiredInstances())
 	if e, ok := ac.lastEvent(app.EventInstanceCut); ok && ac.Now.Sub(e.At) < time.Hour {
 		return true, fmt.Sprintf("%s; but %s ago, instance %d was %s", verdict, formatAge(ac.Now.Sub(e.At)), e.Index, e.Message),
@@ -101,7 +105,8 @@ func (ac appContext) lastEvent(kind string) (app.Event, bool) {
 
 // diagnoseInstance says what keeps the instance from serving requests.
 func (ac appContext) diagnoseInstance() (string, []Suggestion) {
-	in, name := ac.instance, fmt.Sprintf("%s/%d", ac.status.App.Name, ac.instance.Index)
+	in := ac.instance
+	name := fmt.Sprintf("%s/%d", ac.status.App.Name, ac.instance.Index)
 	if c, known := ac.cell(in.Cell); known && c.State != app.CellAlive {
 		then := "if it stays away, another cell takes over"
 		if len(ac.volumes()) > 0 {
@@ -111,9 +116,11 @@ func (ac appContext) diagnoseInstance() (string, []Suggestion) {
 		}) {
 			then = "the instance waits for it, because its data is there"
 		}
+
 		return fmt.Sprintf("the cell of %s, %s, is not responding; %s", name, c.ID, then),
 			[]Suggestion{{ac.command("explain %s", c.ID), "explains what happened to the cell"}}
 	}
+
 	logs := Suggestion{ac.command("logs %s -i %d -n 200 --no-follow", ac.status.App.Name, in.Index), "shows its output"}
 	switch {
 	case in.State == app.Completed && in.IsKept() && (in.Cause == app.CauseCommand || in.Cause == app.CauseDisk):
@@ -160,6 +167,7 @@ func (ac appContext) diagnoseInstance() (string, []Suggestion) {
 		}
 		return verdict + ": " + cmp.Or(in.Reason, "its health check hasn't passed yet"), ac.suggestCheck(logs)
 	}
+
 	return ac.diagnoseCrash(name, logs)
 }
 
@@ -173,9 +181,11 @@ func pullProgress(p app.PullProgress) string {
 
 // diagnoseCrash says why the instance crashed last.
 func (ac appContext) diagnoseCrash(name string, logs Suggestion) (string, []Suggestion) {
-	in, a := ac.instance, ac.status.App
+	in := ac.instance
+	a := ac.status.App
 	verdict := fmt.Sprintf("%s crashed %s: %s", name, times(in.Crashes), in.Reason)
 	update := func(flag, why string) Suggestion { return Suggestion{ac.command("update %s %s", a.Name, flag), why} }
+
 	switch in.Cause {
 	case app.CauseImage:
 		return fmt.Sprintf("%s can't start: %s", name, in.Reason), []Suggestion{
@@ -203,6 +213,7 @@ func (ac appContext) diagnoseCrash(name string, logs Suggestion) (string, []Sugg
 			{ac.command("run %s", a.Image), "runs it once, as a task"},
 		}
 	}
+
 	next := []Suggestion{logs}
 	if a.Revision > 1 {
 		next = append(next, Suggestion{ac.command("rollback %s", a.Name), "returns to the previous revision"})
@@ -216,10 +227,12 @@ func (ac appContext) suggestCheck(logs Suggestion) []Suggestion {
 	if next := ClosedPorts(ac.Program, a, ac.instance); len(next) > 0 {
 		return append(next, logs)
 	}
+
 	c := a.Check
 	if a.Startup != nil && !ac.instance.Started() {
 		c = *a.Startup
 	}
+
 	update := func(flag, why string) Suggestion { return Suggestion{ac.command("update %s %s", a.Name, flag), why} }
 	none := update("--no-check", "treats it as healthy while its process is running")
 	switch c.Type {
@@ -240,6 +253,7 @@ func (ac appContext) suggestCheck(logs Suggestion) []Suggestion {
 	case app.CheckHTTP:
 		return []Suggestion{logs, update(fmt.Sprintf("-U %s:/PATH", ac.checkPort(c)), "if its health endpoint is not "+c.Path), none}
 	}
+
 	return []Suggestion{logs, none}
 }
 
@@ -247,7 +261,7 @@ func (ac appContext) suggestCheck(logs Suggestion) []Suggestion {
 func (ac appContext) suggestReadiness() []Suggestion {
 	a := ac.status.App
 	off := Suggestion{ac.command("update %s --no-readiness", a.Name), "sends it requests without a readiness check"}
-	if a.ImageCheck == nil || a.Readiness != nil && a.Readiness.Type != app.CheckImage {
+	if a.ImageCheck == nil || (a.Readiness != nil && a.Readiness.Type != app.CheckImage) {
 		return []Suggestion{off}
 	}
 	off.Effect = "ignores the HEALTHCHECK of the image, which is this check"
@@ -310,6 +324,7 @@ func (f Input) suggestCells() []Suggestion {
 			next = append(next, Suggestion{f.command("cell undrain %s", c.ID), "allows instances on this cell again"})
 		}
 	}
+
 	return next
 }
 
@@ -326,6 +341,7 @@ func (ac appContext) suggestSmaller() []Suggestion {
 	if alive == 0 {
 		return nil
 	}
+
 	var next []Suggestion
 	if free >= app.MinMemoryMB && free < a.MemoryMB {
 		next = append(next, Suggestion{ac.command("update %s -m %dM", a.Name, free), "fits the memory that the emptiest cell has left"})

@@ -45,11 +45,13 @@ func cell(id string, state app.CellState, free int) app.Cell {
 // TestSummaries checks the diagnosis and the suggested command for each way in which
 // an app can fail.
 func TestSummaries(t *testing.T) {
-	alive, dead := cell("c1", app.CellAlive, 100), cell("c1", app.CellDead, 0)
+	alive := cell("c1", app.CellAlive, 100)
+	dead := cell("c1", app.CellDead, 0)
 	crashed := func(reason string, cause app.Cause) app.Instance {
 		return app.Instance{State: app.Crashed, Cell: "c1", Crashes: 4, Reason: reason, Cause: cause, RetryAt: noon.Add(2 * time.Hour)}
 	}
 	up := app.Instance{State: app.Running, Cell: "c1", Since: noon}
+
 	for name, tt := range map[string]struct {
 		status  app.Status
 		cells   []app.Cell
@@ -169,7 +171,7 @@ func TestSummaries(t *testing.T) {
 			next = append(next, a.Command+" "+a.Effect)
 		}
 		got := strings.Join(next, "\n")
-		if s.Healthy != tt.well || !strings.Contains(s.Summary, tt.verdict) || !strings.Contains(got, tt.next) || tt.next == "" && got != "" {
+		if s.Healthy != tt.well || !strings.Contains(s.Summary, tt.verdict) || !strings.Contains(got, tt.next) || (tt.next == "" && got != "") {
 			t.Errorf("%s: got %v, %q and\n%s\nwant %v, %q and %q", name, s.Healthy, s.Summary, got, tt.well, tt.verdict, tt.next)
 		}
 	}
@@ -216,8 +218,10 @@ func TestSuggestionsIgnoreWording(t *testing.T) {
 			for i, reason := range wordings {
 				in := app.Instance{State: state, Cell: "c1", Reason: reason, Cause: cause}
 				if state != app.Unclaimed {
-					in.Crashes, in.GUID = 1, "g"
+					in.Crashes = 1
+					in.GUID = "g"
 				}
+
 				got := explain.App(facts(cell("c1", app.CellAlive, 100)), web(in), explain.AnyInstance).Suggestions
 				if i == 0 {
 					want = got
@@ -252,10 +256,12 @@ func TestAppHistory(t *testing.T) {
 		{At: at(6), Kind: app.EventAppUpdated, App: "web", Index: -1, Actor: "jo", Message: "changed: image"},
 		{At: at(7), Kind: app.EventInstanceCrashed, App: "web", Cell: "c1", GUID: "g2", Message: "exited with code 3"},
 	}
+
 	for i := range 9 {
 		f.Logs = append(f.Logs, app.LogLine{GUID: "g1", Text: "old", At: at(2)}, app.LogLine{GUID: "g2", Text: fmt.Sprint("line ", i), At: at(6)},
 			app.LogLine{GUID: "g2", Stream: app.Platform, Text: "platform"}, app.LogLine{GUID: "g2", Index: 1, Text: "other"})
 	}
+
 	s := explain.App(f,
 		web(app.Instance{State: app.Crashed, Cell: "c1", Crashes: 2, Reason: "exited with code 3"}, app.Instance{Index: 1, State: app.Running}),
 		explain.AnyInstance)
@@ -264,6 +270,7 @@ func TestAppHistory(t *testing.T) {
 		got = append(got, step.Text)
 		got = append(got, step.Output...)
 	}
+
 	want := []string{
 		"requested 2 instances of nginx with 256 MiB of memory each (by jo)",
 		"instance 0 placed on c1: the only cell", "instance 0 crashed: exited with code 1",
@@ -318,7 +325,10 @@ func TestTask(t *testing.T) {
 	}{
 		"ended well": {func(*app.Task) {}, true, "job completed successfully"},
 		"failed": {func(j *app.Task) {
-			j.Failed, j.Reason, j.ExitCode, j.Attempts = true, "exited with code 3", &code, []app.Attempt{
+			j.Failed = true
+			j.Reason = "exited with code 3"
+			j.ExitCode = &code
+			j.Attempts = []app.Attempt{
 				{Failed: true, Reason: "exited with code 3", GUID: "g"},
 			}
 		}, false, "job failed: exited with code 3"},
@@ -326,7 +336,11 @@ func TestTask(t *testing.T) {
 		"no room":   {func(j *app.Task) { j.State, j.Reason = app.Pending, "needs 1 GiB memory" }, false, "no cell can run job: needs"},
 		"waits":     {func(j *app.Task) { j.State = app.Pending }, true, "waiting to be placed"},
 		"next attempt": {
-			func(j *app.Task) { j.State, j.RetryAt, j.Reason = app.Pending, noon.Add(2*time.Hour), "exited" }, false, "retried in 1h0m0s: exited",
+			func(j *app.Task) {
+				j.State = app.Pending
+				j.RetryAt = noon.Add(2 * time.Hour)
+				j.Reason = "exited"
+			}, false, "retried in 1h0m0s: exited",
 		},
 		"pulls": {func(j *app.Task) { j.State, j.Instance = app.Claimed, &app.Instance{Pull: &app.PullProgress{}} }, true, "being pulled"},
 		"runs":  {func(j *app.Task) { j.State, j.Attempts = app.Running, []app.Attempt{{Cell: "c1"}} }, true, "running on c1"},
@@ -335,6 +349,7 @@ func TestTask(t *testing.T) {
 		tt.change(&job)
 		f := facts()
 		f.Logs = []app.LogLine{{GUID: "g", Text: "last words"}}
+
 		s := explain.Task(f, job)
 		if s.Healthy != tt.well || !strings.Contains(s.Summary, tt.verdict) {
 			t.Errorf("%s: got %v %q, want %v %q", name, s.Healthy, s.Summary, tt.well, tt.verdict)
@@ -349,6 +364,7 @@ func TestCell(t *testing.T) {
 	moves := app.Instance{App: "web", Cell: "c1", State: app.Running}
 	stuck := moves
 	stuck.Reason = "waits for room to move to: needs"
+
 	ill := app.Instance{App: "web", Cell: "c1", State: app.Crashed}
 	for name, tt := range map[string]struct {
 		cell    app.Cell
@@ -381,7 +397,8 @@ func TestCell(t *testing.T) {
 }
 
 func TestProblemOfAVolume(t *testing.T) {
-	in, st := facts(), web(app.Instance{State: app.Running})
+	in := facts()
+	st := web(app.Instance{State: app.Running})
 	in.Volumes = []app.VolumeStatus{{Apps: []string{"other"}, Problem: "it's lost"}, {Apps: []string{"web"}, Problem: "it's full"}}
 	if got := explain.App(in, st, -1); got.Healthy || !strings.HasSuffix(got.Summary, "it's full") {
 		t.Errorf("healthy: %v, summary: %s", got.Healthy, got.Summary)

@@ -22,16 +22,19 @@ func listenersText(in app.Instance) string {
 		places = append(places, text)
 		open[int(l.Address.Port())] = true
 	}
+
 	text := "it listens nowhere"
 	if len(places) > 0 {
 		text = "it listens on " + strings.Join(places, ", ")
 	}
+
 	var closed []string
 	for _, p := range in.Ports {
 		if !open[p.Container] {
 			closed = append(closed, strconv.Itoa(p.Container))
 		}
 	}
+
 	if len(closed) > 0 && len(places) > 0 {
 		text += ", not on " + strings.Join(closed, ", ")
 	}
@@ -74,6 +77,7 @@ func openPort(program string, a app.App, in app.Instance, c app.ClosedPort) []Su
 			{fmt.Sprintf("have %s listen on TCP port %d", cmp.Or(l.Process, "it"), c.Port), "other containers can't use a Unix socket"},
 		}
 	}
+
 	var flags, effects []string
 	if port := int(l.Address.Port()); port != c.Port {
 		flags = append(flags, portFlags(a, c.Port, port)...)
@@ -95,9 +99,11 @@ func portFlags(a app.App, old, now int) (flags []string) {
 			flags = append(flags, fmt.Sprintf("--add-route %s%s:%d", r.Host, r.Path, now))
 		}
 	}
+
 	if a.Check.Port == old {
 		flags = append(flags, fmt.Sprintf("-M %d", now))
 	}
+
 	if i := slices.Index(a.Ports, old); i >= 0 || len(flags) == 0 {
 		ports := []string{strconv.Itoa(now)}
 		if i >= 0 {
@@ -111,5 +117,6 @@ func portFlags(a app.App, old, now int) (flags []string) {
 		}
 		flags = append(flags, "-p "+strings.Join(ports, ","))
 	}
+
 	return flags
 }

@@ -14,18 +14,22 @@ func Schedule(f Input, sch app.Schedule) Explanation {
 	if !sch.NextAt.IsZero() {
 		s.Status = []string{"its next run is in " + timeUntil(sch.NextAt, f.Now)}
 	}
+
 	for _, r := range sch.History {
 		step := Step{Time: r.At, Text: "created " + r.Task}
 		switch {
 		case r.Task == "":
 			step.Text = "skipped a run: " + r.Note
 		case r.Failed:
-			step.Outcome, step.Text = Bad, r.Task+" failed: "+r.Reason
+			step.Outcome = Bad
+			step.Text = r.Task + " failed: " + r.Reason
 		case r.State == app.Completed:
-			step.Outcome, step.Text = Good, r.Task+" succeeded"
+			step.Outcome = Good
+			step.Text = r.Task + " succeeded"
 		}
 		s.History = append(s.History, step)
 	}
+
 	return f.withProblems(s, affects(sch.Name))
 }
 
@@ -40,8 +44,10 @@ func (f Input) withProblems(s Explanation, concerns func(app.Problem) bool) Expl
 			continue
 		}
 		if s.Healthy {
-			s.Healthy, s.Summary = false, s.Summary+", but Lattice "+p.What
+			s.Healthy = false
+			s.Summary = s.Summary + ", but Lattice " + p.What
 		}
+
 		s.Status = append(s.Status, fmt.Sprintf("for %s: %s", formatAge(f.Now.Sub(p.Since)), p))
 		next := Suggestion{Command: f.command("%s", p.Command), Effect: p.Advice}
 		if p.Command == "" {
@@ -51,5 +57,6 @@ func (f Input) withProblems(s Explanation, concerns func(app.Problem) bool) Expl
 			s.Suggestions = append(s.Suggestions, next)
 		}
 	}
+
 	return s
 }

@@ -11,7 +11,8 @@ import (
 
 // withSleep adds whether the app sleeps, and the reasons for waking or staying awake.
 func (ac appContext) withSleep(e Explanation) Explanation {
-	a, s := ac.status.App, ac.instance.Sleep
+	a := ac.status.App
+	s := ac.instance.Sleep
 	switch {
 	case s != nil:
 	case a.SleepAfter == 0 && ac.Project.SleepAfter == 0:
@@ -25,6 +26,7 @@ func (ac appContext) withSleep(e Explanation) Explanation {
 	default:
 		return e
 	}
+
 	if e.Healthy && ac.status.SleepingCount() == a.DesiredInstances() && ac.instance.Asleep() {
 		e.Summary += "; it sleeps, and the next request or connection wakes it"
 	}
@@ -55,6 +57,7 @@ func (ac appContext) sleepStatus(s *app.SleepStatus) []string {
 	if s.UsedBy != "" {
 		lines = append(lines, fmt.Sprintf("it was last used %s, by %s", ago(s.UsedAt), s.UsedBy))
 	}
+
 	switch {
 	case s.State == app.SleepAsleep:
 	case s.KeptAwakeBy != "":
@@ -79,6 +82,7 @@ func (ac appContext) suggestSleep(s *app.SleepStatus) []Suggestion {
 		return []Suggestion{{ac.command("update %s --sleep-path /health", a.Name), // it would replace other paths
 			"lets routers answer that path themselves, in case a monitor keeps it awake"}}
 	}
+
 	return nil
 }
 
@@ -100,6 +104,7 @@ func (ac appContext) mixedSleepModes() (frozen, stopped string) {
 			*name = st.App.Name
 		}
 	}
+
 	if frozen == "" || stopped == "" {
 		return "", ""
 	}

@@ -18,7 +18,9 @@ func TestSleep(t *testing.T) {
 			s.After = after
 		}
 		st := web(app.Instance{State: app.Running, Cell: "c1", Since: noon, Sleep: s})
-		st.App.Name, st.App.SleepMode, st.URLs = name+".shop", mode, []string{"http://shop.test"}
+		st.App.Name = name + ".shop"
+		st.App.SleepMode = mode
+		st.URLs = []string{"http://shop.test"}
 		return st
 	}
 	for name, tt := range map[string]struct {
@@ -40,7 +42,8 @@ func TestSleep(t *testing.T) {
 			[]string{"never sleeps, because it's in the network of its cell"}},
 	} {
 		in := facts(cell("c1", app.CellAlive, 100))
-		in.Project, in.Apps = app.Project{Name: "shop", SleepAfter: after}, tt.apps
+		in.Project = app.Project{Name: "shop", SleepAfter: after}
+		in.Apps = tt.apps
 		e := explain.App(in, tt.apps[0], explain.AnyInstance)
 		for _, want := range tt.want {
 			if got := fmt.Sprint(e.Summary, e.Status, e.Suggestions); !e.Healthy || !strings.Contains(got, want) {

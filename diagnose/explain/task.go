@@ -26,6 +26,7 @@ func (f Input) taskHistory(t app.Task) []Step {
 		}
 		steps = append(steps, s)
 	}
+
 	if last := t.LastAttempt(); last != nil && last.Failed {
 		if failed < 0 {
 			failed = len(steps)
@@ -48,6 +49,7 @@ func (f Input) taskStatus(t app.Task) []string {
 	if t.State == app.Completed && !t.ExpiresAt().Before(f.Now) {
 		lines = append(lines, "it will be deleted in "+timeUntil(t.ExpiresAt(), f.Now))
 	}
+
 	if c := t.Callback; c != nil && !c.Delivered {
 		text := fmt.Sprintf("its callback failed after %s: %s", plural(c.Attempts, "attempt", "attempts"), c.Reason)
 		if c.GaveUp {
@@ -82,5 +84,6 @@ func (f Input) diagnoseTask(t app.Task) (well bool, verdict string, next []Sugge
 	case t.Reason != "":
 		return false, t.Reason, []Suggestion{{f.command("explain %s", t.Cell()), "explains what happened to its cell"}}
 	}
+
 	return true, fmt.Sprintf("%s is running on %s", t.Name, t.Cell()), []Suggestion{logs}
 }

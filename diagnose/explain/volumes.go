@@ -36,6 +36,7 @@ func (ac appContext) suggestVolumes() []Suggestion {
 			next = append(next, s)
 		}
 	}
+
 	volumes := ac.volumes()
 	to, hasTarget := ac.cellForVolumes(volumes)
 	canFailOver := false
@@ -50,6 +51,7 @@ func (ac appContext) suggestVolumes() []Suggestion {
 			add(Suggestion{ac.command("volumes backups"), "lists the backups that you can restore on another cell, if this one is lost for good"})
 			continue
 		}
+
 		if c.Draining {
 			add(Suggestion{ac.command("cell undrain %s", c.ID), "allows instances on this cell again"})
 		}
@@ -57,6 +59,7 @@ func (ac appContext) suggestVolumes() []Suggestion {
 			add(Suggestion{ac.command("volumes move %s --to %s", v.VolumeKey, to), "moves the volume to a cell that has room"})
 		}
 	}
+
 	return append(next, Suggestion{ac.command("volumes"), "shows where the volumes are"})
 }
 
@@ -68,7 +71,8 @@ func (ac appContext) cellForVolumes(volumes []app.VolumeStatus) (id string, ok b
 	for _, c := range ac.Cells {
 		hasVolume := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.Cell == c.ID })
 		if free := c.Capacity.MemoryMB - c.Used.MemoryMB; c.State == app.CellAlive && !c.Draining && hasVolume == scattered && free > most {
-			id, most = c.ID, free
+			id = c.ID
+			most = free
 		}
 	}
 	return id, id != ""

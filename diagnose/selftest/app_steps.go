@@ -24,6 +24,7 @@ func createApp(ctx context.Context, t *testRun) error {
 	if _, err := t.waitRunning(ctx, 1); err != nil {
 		return err
 	}
+
 	return t.waitFor(ctx, "wait for a response through "+t.Router, func() error {
 		_, err := t.get(ctx, "/")
 		return err
@@ -35,6 +36,7 @@ func checkEnvironment(ctx context.Context, t *testRun) error {
 	if err != nil {
 		return err
 	}
+
 	for _, want := range []string{"LATTICE_TEST=" + t.name, "PORT="} {
 		if !strings.Contains(body, want) {
 			return fmt.Errorf("%s is missing", want)
@@ -47,6 +49,7 @@ func checkLogs(ctx context.Context, t *testRun) error {
 	if _, err := t.get(ctx, "/port"); err != nil {
 		return err
 	}
+
 	found := map[string]bool{}
 	seen := errors.New("seen")
 	err := t.brain.Logs(ctx, t.name, api.LogOptions{Lines: -1, Follow: true}, func(l app.LogLine) error {
@@ -71,13 +74,15 @@ func scaleUp(ctx context.Context, t *testRun) error {
 	if _, err := t.waitRunning(ctx, 3); err != nil {
 		return err
 	}
+
 	answered := map[string]bool{}
 	return t.waitFor(ctx, "send requests until each instance has responded", func() error {
 		index, err := t.get(ctx, "/index")
 		if err != nil {
 			return err
 		}
-		if answered[index] = true; len(answered) < 3 {
+		answered[index] = true
+		if len(answered) < 3 {
 			return fmt.Errorf("%d of 3 have responded", len(answered))
 		}
 		return nil
@@ -91,15 +96,18 @@ func addTCPRoute(ctx context.Context, t *testRun) error {
 	if err != nil {
 		return err
 	}
+
 	a := s.App
 	a.PortRoutes = []app.PortRoute{{}}
 	if a, err = t.brain.UpdateApp(ctx, a, app.RolloutOptions{}, false); err != nil {
 		return err
 	}
+
 	host, _, err := net.SplitHostPort(t.Router)
 	if err != nil {
 		return err
 	}
+
 	port := strconv.Itoa(a.PortRoutes[0].ExternalPort)
 	at := net.JoinHostPort(host, port)
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -108,11 +116,13 @@ func addTCPRoute(ctx context.Context, t *testRun) error {
 		if err != nil {
 			return err
 		}
+
 		resp, err := client.Do(req)
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
+
 		if resp.StatusCode != http.StatusOK {
 			return fmt.Errorf("it returned %d", resp.StatusCode)
 		}
@@ -128,6 +138,7 @@ func crashInstance(ctx context.Context, t *testRun) error {
 	if _, err := t.get(ctx, "/exit?code=7"); err != nil {
 		return err
 	}
+
 	return t.waitFor(ctx, "wait for the restart", func() error {
 		s, err := t.brain.App(ctx, t.name)
 		if err != nil {
@@ -153,11 +164,14 @@ func restartInstance(ctx context.Context, t *testRun) error {
 	if err != nil {
 		return err
 	}
+
 	load := t.startLoad(ctx)
 	defer load.stop()
+
 	if _, err := t.brain.Restart(ctx, t.name, 0); err != nil {
 		return err
 	}
+
 	err = t.waitFor(ctx, "wait for a new container of instance 0", func() error {
 		s, err := t.waitRunning(ctx, 3)
 		if err == nil && s.Instances[0].GUID == before.Instances[0].GUID {
@@ -174,6 +188,7 @@ func updateApp(ctx context.Context, t *testRun) error {
 	if err != nil {
 		return err
 	}
+
 	a := s.App
 	a.Env = map[string]string{"LATTICE_TEST": "updated"}
 	return t.replaceUnderLoad(ctx, "updated", func() error {
@@ -195,14 +210,17 @@ func rollBackApp(ctx context.Context, t *testRun) error {
 func (t *testRun) replaceUnderLoad(ctx context.Context, value string, do func() error) error {
 	load := t.startLoad(ctx)
 	defer load.stop()
+
 	if err := do(); err != nil {
 		return err
 	}
+
 	_, err := t.waitRunning(ctx, 3)
 	load.stop()
 	if err := errors.Join(err, load.err()); err != nil {
 		return err
 	}
+
 	body, err := t.get(ctx, "/env")
 	if err == nil && !strings.Contains(body, "LATTICE_TEST="+value) {
 		err = errors.New("the app has the environment of the other revision")
@@ -215,11 +233,14 @@ func addRoute(ctx context.Context, t *testRun) error {
 	if err != nil {
 		return err
 	}
-	a, second := s.App, t.name+"-second"
+
+	a := s.App
+	second := t.name + "-second"
 	a.Routes = []app.Route{{Host: t.name}, {Host: second}}
 	if _, err := t.brain.UpdateApp(ctx, a, app.RolloutOptions{}, false); err != nil {
 		return err
 	}
+
 	return t.waitFor(ctx, "wait for a response from "+second, func() error {
 		code, body, err := t.request(ctx, second, "/")
 		if err == nil && code != http.StatusOK {
@@ -246,10 +267,12 @@ func stopAndStart(ctx context.Context, t *testRun) error {
 	if _, err := t.brain.SetStopped(ctx, t.name, false); err != nil {
 		return err
 	}
+
 	after, err := t.waitRunning(ctx, 3)
 	if err != nil {
 		return err
 	}
+
 	for i, in := range after.Instances {
 		if in.GUID == before.Instances[i].GUID {
 			return fmt.Errorf("instance %d was not stopped", in.Index)

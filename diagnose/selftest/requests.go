@@ -19,6 +19,7 @@ func (t *testRun) request(ctx context.Context, host, path string) (code int, bod
 	if err != nil {
 		return 0, "", err
 	}
+
 	resp, err := t.http.Do(req)
 	if err != nil {
 		return 0, "", err
@@ -62,6 +63,7 @@ func (t *testRun) startLoad(ctx context.Context) *load {
 			}
 		})
 	}
+
 	l.stop = func() { cancel(); askers.Wait() }
 	return l
 }

@@ -75,12 +75,14 @@ func Run(ctx context.Context, cfg Config) (failed int, err error) {
 			err = fmt.Errorf("clean up: %w", e)
 		}
 	}()
+
 	for i, s := range steps() {
 		start := time.Now()
 		e := s.run(ctx, t)
 		if ctx.Err() != nil {
 			e = fmt.Errorf("timed out: %w", cmp.Or(t.lastErr, ctx.Err()))
 		}
+
 		cfg.OnStep(s.name, time.Since(start), e)
 		if e != nil {
 			failed++
@@ -89,6 +91,7 @@ func Run(ctx context.Context, cfg Config) (failed int, err error) {
 			}
 		}
 	}
+
 	return failed, nil
 }
 
@@ -160,6 +163,7 @@ func (t *testRun) waitRunning(ctx context.Context, n int) (app.Status, error) {
 		if s, err = t.brain.App(ctx, t.name); err != nil {
 			return err
 		}
+
 		ready := slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool {
 			return !in.InService() || in.Revision != s.App.Revision
 		})

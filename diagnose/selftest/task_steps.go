@@ -30,6 +30,7 @@ func runTask(ctx context.Context, t *testRun) error {
 	if err != nil {
 		return err
 	}
+
 	return t.waitFor(ctx, "wait for it to complete", func() error {
 		got, err := t.brain.Task(ctx, t.task)
 		switch {
@@ -42,6 +43,7 @@ func runTask(ctx context.Context, t *testRun) error {
 		case got.Result != t.task:
 			return fmt.Errorf("its result is %q", got.Result)
 		}
+
 		return nil
 	})
 }
@@ -56,12 +58,14 @@ func execCommand(ctx context.Context, t *testRun) error {
 	}
 	defer context.AfterFunc(ctx, link.Abort)()
 	defer link.Abort()
+
 	var out strings.Builder
 	for {
 		ch, data, err := link.Receive()
 		if err != nil {
 			return err
 		}
+
 		switch ch {
 		case sessions.ChanStdout:
 			out.Write(data)

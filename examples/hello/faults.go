@@ -43,6 +43,7 @@ func toggle(bad *atomic.Bool) http.HandlerFunc {
 			fmt.Fprintln(w, "noted")
 			return
 		}
+
 		if bad.Load() {
 			http.Error(w, "asked to say no", http.StatusServiceUnavailable)
 			return
@@ -88,6 +89,7 @@ func fill(mb int) error {
 		return err
 	}
 	defer f.Close()
+
 	b := make([]byte, 1<<20)
 	for range mb {
 		if _, err := f.Write(b); err != nil {

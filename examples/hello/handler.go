@@ -48,6 +48,7 @@ func (in instance) exitHandler(w http.ResponseWriter, r *http.Request) {
 		}
 		code = n
 	}
+
 	w.Header().Set("Connection", "close")
 	fmt.Fprintf(w, "Goodbye from %s, instance %s, with exit code %d.\n", in.name, in.index, code)
 	select {
@@ -69,11 +70,13 @@ func envHandler(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(w, strings.Join(all, "\n"))
 		return
 	}
+
 	m := map[string]string{}
 	for _, kv := range all {
 		name, value, _ := strings.Cut(kv, "=")
 		m[name] = value
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	json.NewEncoder(w).Encode(m)
 }

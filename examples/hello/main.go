@@ -42,6 +42,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	if os.Getenv("IGNORE_TERM") != "" {
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -61,6 +62,7 @@ func fromEnv(getenv func(string) string) instance {
 		}
 		return ""
 	}
+
 	h := instance{
 		name:   "hello",
 		index:  or("INSTANCE_INDEX", "CF_INSTANCE_INDEX"),
@@ -70,6 +72,7 @@ func fromEnv(getenv func(string) string) instance {
 		exit:   make(chan int, 1),
 		faults: &faults{},
 	}
+
 	var vcap struct {
 		Name string `json:"application_name"`
 	}
@@ -95,12 +98,14 @@ func serve(ctx context.Context, h instance) int {
 		fmt.Fprintln(os.Stderr, "hello-app:", err)
 		return 1
 	}
+
 	fmt.Printf("hello-app: %s, index %s, listens on port %s\n", h.name, h.index, h.port)
 	srv := &http.Server{Handler: h.handler(), ReadHeaderTimeout: 10 * time.Second}
 	ended := make(chan error, 1)
 	go func() { ended <- srv.Serve(ln) }()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-tick.C:

@@ -86,6 +86,7 @@ func start(t *testing.T, ctx context.Context) (url string, code <-chan int) {
 	port := porttest.Reserve(t)
 	c := make(chan int, 1)
 	go func() { c <- serve(ctx, fromEnv(getenv(map[string]string{"PORT": fmt.Sprint(port)}))) }()
+
 	url = fmt.Sprintf("http://127.0.0.1:%d", port)
 	for deadline := time.Now().Add(time.Minute); ; {
 		resp, err := http.Get(url + "/healthz")
@@ -107,6 +108,7 @@ func TestExitAnswersFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		body, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if err != nil || resp.StatusCode != 200 || !strings.Contains(string(body), fmt.Sprint("exit code ", want)) {

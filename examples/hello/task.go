@@ -24,6 +24,7 @@ func runTask(ctx context.Context, args []string, out io.Writer) int {
 	if err := fl.Parse(args); err != nil {
 		return 2
 	}
+
 	for i := range *times {
 		if i > 0 {
 			select {
@@ -35,6 +36,7 @@ func runTask(ctx context.Context, args []string, out io.Writer) int {
 		}
 		fmt.Fprintf(out, "hello-task: %s (%d of %d)\n", *say, i+1, *times)
 	}
+
 	if *write != "" {
 		text := *say
 		if *size > 0 {
@@ -45,5 +47,6 @@ func runTask(ctx context.Context, args []string, out io.Writer) int {
 			return 1
 		}
 	}
+
 	return *exit
 }

@@ -36,14 +36,17 @@ func (c *clientConn) serve(ctx context.Context, channels <-chan ssh.NewChannel, 
 	ctx, end := context.WithCancelCause(ctx)
 	defer c.running.Wait()
 	defer end(errors.New("the client disconnected"))
+
 	c.server.cfg.Log.Info("SSH login", "app", c.target, "user", c.user.Name, "addr", c.addr)
 	c.running.Go(func() { c.watchAccess(ctx, end) })
 	c.running.Go(func() { c.keepAlive(ctx) })
+
 	c.running.Go(func() {
 		for r := range requests {
 			c.serveGlobalRequest(ctx, r)
 		}
 	})
+
 	for n := range channels {
 		release, ok := c.server.channels.TryAcquire(c.user.Name)
 		if !ok {

@@ -51,18 +51,21 @@ func (c *clientConn) serveLocalForward(ctx context.Context, n ssh.NewChannel) {
 		_ = n.Reject(ssh.ConnectionFailed, err.Error()) // fails only if the client is gone
 		return
 	}
+
 	ch, requests, err := n.Accept()
 	if err != nil {
 		link.Abort()
 		return
 	}
+
 	go ssh.DiscardRequests(requests)
 	_ = sessions.Proxy(link, ch) // ends when either side disconnects
 }
 
 // serveGlobalRequest handles requests about the whole connection, such as ssh -R.
 func (c *clientConn) serveGlobalRequest(ctx context.Context, r *ssh.Request) {
-	ok, payload := false, []byte(nil)
+	ok := false
+	payload := []byte(nil)
 	then := func() {} // runs after the reply
 	switch r.Type {
 	case "tcpip-forward":
@@ -84,6 +87,7 @@ func (c *clientConn) serveGlobalRequest(ctx context.Context, r *ssh.Request) {
 	case "keepalive@openssh.com":
 		ok = true
 	}
+
 	if r.WantReply {
 		_ = r.Reply(ok, payload) // fails only if the client is gone
 	}
@@ -99,15 +103,18 @@ func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (p
 	if !ok {
 		return 0, nil, errors.New("too many channels are open")
 	}
+
 	host := l.Host
 	if host == "" || host == "0.0.0.0" || host == "::" {
 		host = "*"
 	}
+
 	target, err := c.server.cfg.FindTarget(c.user.Name, c.target, c.index)
 	var link sessions.Conn
 	if err == nil {
 		link, err = c.openSessionAt(ctx, target, sessions.Request{Kind: sessions.KindListen, Host: host, Port: int(min(l.Port, 65536))})
 	}
+
 	var opening sessions.Opened
 	if err == nil {
 		if opening, err = sessions.WaitOpened(link); err != nil {
@@ -118,10 +125,12 @@ func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (p
 		release()
 		return 0, nil, err
 	}
+
 	l.Port = uint32(opening.Port)
 	c.mu.Lock()
 	c.listeners[l.String()] = link
 	c.mu.Unlock()
+
 	return opening.Port, func() {
 		c.running.Go(func() {
 			defer release()
@@ -151,15 +160,18 @@ func (c *clientConn) acceptForwarded(ctx context.Context, link sessions.Conn, ta
 		if err != nil || ch == sessions.ChanEnd {
 			return
 		}
+
 		var m sessions.Control
 		if ch != sessions.ChanControl || json.Unmarshal(data, &m) != nil || m.Accepted == nil {
 			continue
 		}
+
 		release, ok := c.server.channels.TryAcquire(c.user.Name)
 		if !ok {
 			c.server.cfg.Log.Warn("forwarded connection dropped: too many channels are open", "app", c.target, "user", c.user.Name)
 			continue
 		}
+
 		c.running.Go(func() {
 			defer release()
 			if err := c.forwardConn(ctx, target, l, *m.Accepted); err != nil {
@@ -175,14 +187,17 @@ func (c *clientConn) forwardConn(ctx context.Context, target app.Instance, l lis
 	if err != nil {
 		return err
 	}
+
 	from, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
 		return err
 	}
+
 	ch, requests, err := c.conn.OpenChannel("forwarded-tcpip", ssh.Marshal(forwardedHeader{l.Host, l.Port, host, uint32(from)}))
 	if err != nil {
 		return err
 	}
+
 	go ssh.DiscardRequests(requests)
 	link, err := c.openSessionAt(ctx, target, sessions.Request{Kind: sessions.KindAccept, ConnID: a.ConnID})
 	if err == nil {

@@ -69,6 +69,7 @@ func (c *clientConn) checkTarget() error {
 	if c.index == app.NoIndex && isGitUser(c.target, c.user.Name) {
 		return nil
 	}
+
 	_, err := c.server.cfg.FindTarget(c.user.Name, c.target, c.index)
 	switch {
 	case err == nil:

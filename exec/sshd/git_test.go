@@ -28,6 +28,7 @@ func TestGitCommands(t *testing.T) {
 			t.Fatal(c.user, said, err)
 		}
 		defer client.Close()
+
 		session, err := client.NewSession()
 		if err != nil {
 			t.Fatal(err)
@@ -36,6 +37,7 @@ func TestGitCommands(t *testing.T) {
 			t.Errorf("%s as %s: got %q, %v, want %q", c.command, c.user, out, err, c.want)
 		}
 	}
+
 	if _, said, err := p.dial("root", ssh.Password("right")); err == nil || !strings.Contains(said, "the remote's URL is git") {
 		t.Errorf("another user: got %q, %v", said, err)
 	}

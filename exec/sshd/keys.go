@@ -50,6 +50,7 @@ func OpenHostKey(store table.Store) (HostKey, error) {
 	if err != nil {
 		return HostKey{}, fmt.Errorf("open the SSH host key: %w", err)
 	}
+
 	signer, err := ssh.ParsePrivateKey(key)
 	if err != nil { // its text might quote the key
 		return HostKey{}, errors.New("the SSH host key in the store is damaged: restore a backup with `lattice restore --force FILE`")
@@ -144,14 +145,17 @@ func parseLine(line string) (Key, error) {
 	if len(f) != 6 {
 		return Key{}, errors.New("it must be TYPE KEY NAME USER TIME")
 	}
+
 	raw, err := base64.StdEncoding.DecodeString(f[1])
 	if err != nil {
 		return Key{}, err
 	}
+
 	public, err := ssh.ParsePublicKey(raw)
 	if err != nil {
 		return Key{}, err
 	}
+
 	at, err := time.Parse(time.RFC3339, f[4])
 	return Key{Name: f[2], User: f[3], UserID: f[5], Created: at, public: public}, err
 }
@@ -182,6 +186,7 @@ func (k *AuthorizedKeys) Add(name string, owner app.Owner, text string) (Key, er
 	if strings.Contains(text, "PRIVATE KEY") {
 		return Key{}, app.Invalid("this is a private key, which you must not share: use the public key, whose file name ends in .pub")
 	}
+
 	public, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(text))
 	if err != nil {
 		return Key{}, app.Invalid("this is not an OpenSSH public key, such as the content of ~/.ssh/id_ed25519.pub")
@@ -189,6 +194,7 @@ func (k *AuthorizedKeys) Add(name string, owner app.Owner, text string) (Key, er
 	if err := checkStrength(public); err != nil {
 		return Key{}, err
 	}
+
 	if name == "" {
 		name = comment
 	}
@@ -196,6 +202,7 @@ func (k *AuthorizedKeys) Add(name string, owner app.Owner, text string) (Key, er
 	if !isWord(name) || !isWord(user) {
 		return Key{}, app.Invalid("invalid key name %.100q: it must be one word of at most 100 characters", name)
 	}
+
 	return key, k.keys.Change(func(changes map[string]*Key) error {
 		own := 0
 		for _, other := range k.keys.Each {
@@ -214,6 +221,7 @@ func (k *AuthorizedKeys) Add(name string, owner app.Owner, text string) (Key, er
 		if own >= maxKeys {
 			return app.Invalid("%s has %d keys, which is the limit for each user: remove some first", user, own)
 		}
+
 		changes[key.row()] = &key
 		return nil
 	})

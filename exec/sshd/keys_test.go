@@ -21,6 +21,7 @@ func TestHostKeyIsKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := sshd.OpenHostKey(db)
 	if err != nil || a.Fingerprint() != b.Fingerprint() || !strings.HasPrefix(b.Public(), "ssh-ed25519 ") {
 		t.Errorf("got %s and %s, %v", a.Fingerprint(), b.Fingerprint(), err)
@@ -39,10 +40,12 @@ func TestAuthorizedKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	added, err := k.Add("", app.Owner{Name: "ann"}, goodKey)
 	if err != nil || added.Name != "ann@laptop" {
 		t.Fatalf("%+v %v", added, err)
 	}
+
 	for name, text := range map[string]string{
 		"nothing": "", "private": "-----BEGIN OPENSSH PRIVATE KEY-----\nx",
 		"a name of several words": "ssh-ed25519 " + strings.Fields(goodKey)[1],
@@ -52,6 +55,7 @@ func TestAuthorizedKeys(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	again, err := sshd.OpenAuthorizedKeys(db)
 	if err != nil {
 		t.Fatal(err)
@@ -99,6 +103,7 @@ func TestKeysAreLimitedForEachUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	add := func(user string, i int) error {
 		public, err := ssh.NewPublicKey(ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%32d", i)).Public())
 		if err == nil {
@@ -106,11 +111,13 @@ func TestKeysAreLimitedForEachUser(t *testing.T) {
 		}
 		return err
 	}
+
 	for i := range 101 {
 		if err := add("ann", i); (err != nil) != (i == 100) {
 			t.Fatalf("key %d: got %v", i, err)
 		}
 	}
+
 	if err := add("bob", 101); err != nil {
 		t.Errorf("another user: %v", err)
 	}

@@ -94,6 +94,7 @@ func New(cfg Config) *Server {
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	defer s.open.Wait()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
+
 	for {
 		conn, err := ln.Accept()
 		switch {
@@ -106,6 +107,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 			backoff.Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
+
 		limited := s.conns.Add(conn)
 		s.open.Go(func() { s.serveConn(ctx, limited) })
 	}
@@ -116,6 +118,7 @@ func (s *Server) serveConn(ctx context.Context, conn *ratelimit.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
+
 	c := &clientConn{server: s, addr: conn.RemoteAddr(), listeners: map[string]sessions.Conn{}}
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout)) // never fails for TCP
 	var requests <-chan *ssh.Request
@@ -168,10 +171,12 @@ func (s *Server) userByKey(public ssh.PublicKey) (User, error) {
 	if !ok {
 		return User{}, app.Unauthorized("unknown key")
 	}
+
 	g, err := s.cfg.UserByKey(key)
 	if err != nil {
 		return User{}, err
 	}
+
 	return User{Name: g.Name, CheckAccess: func() error {
 		if _, ok := s.cfg.Keys.find(public); !ok {
 			return app.Unauthorized("key %s was removed", key.Name)
@@ -189,11 +194,13 @@ func (c *clientConn) login(m ssh.ConnMetadata, who func() (User, error)) error {
 		return &ssh.BannerError{Err: errors.New("too many failed logins"),
 			Message: fmt.Sprintf("Too many failed logins from your address: wait %v.\r\n", left.Round(time.Second))}
 	}
+
 	g, err := who()
 	if err != nil {
 		s.cfg.Log.Warn("SSH login refused", "addr", c.addr, "reason", err)
 		return err
 	}
+
 	s.failedLogins.Reset(client)
 	c.user = g
 	if c.target, c.index, err = parseUser(m.User()); err != nil {

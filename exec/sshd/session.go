@@ -45,8 +45,10 @@ func (c *clientConn) serveSession(ctx context.Context, n ssh.NewChannel) {
 		return // the client is gone
 	}
 	defer ch.Close()
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(errors.New("the client disconnected"))
+
 	s := &session{conn: c, ch: ch}
 	var program sync.WaitGroup
 	for r := range requests { // ends with the channel
@@ -68,6 +70,7 @@ func (s *session) handleRequest(r *ssh.Request) (ok, start bool) {
 	s.mu.Lock()
 	link := s.link
 	s.mu.Unlock()
+
 	begun := s.request.Kind != ""
 	switch r.Type {
 	case "pty-req":
@@ -75,7 +78,9 @@ func (s *session) handleRequest(r *ssh.Request) (ok, start bool) {
 		if begun || ssh.Unmarshal(r.Payload, &p) != nil {
 			return false, false
 		}
-		s.request.TTY, s.request.Term, s.request.Size = true, p.Term, terminalSize(p.Cols, p.Rows)
+		s.request.TTY = true
+		s.request.Term = p.Term
+		s.request.Size = terminalSize(p.Cols, p.Rows)
 		s.resize(s.request.Size)
 	case "env":
 		var e envRequest
@@ -100,6 +105,7 @@ func (s *session) handleRequest(r *ssh.Request) (ok, start bool) {
 	default:
 		return false, false
 	}
+
 	return true, false
 }
 
@@ -109,13 +115,17 @@ func (s *session) setProgram(r *ssh.Request) bool {
 	if r.Type != "shell" && ssh.Unmarshal(r.Payload, &t) != nil {
 		return false
 	}
-	s.request.Kind, s.request.ShellLine = sessions.KindShell, t.Text
+
+	s.request.Kind = sessions.KindShell
+	s.request.ShellLine = t.Text
 	if r.Type == "subsystem" {
 		if t.Text != "sftp" {
 			s.request.Kind = ""
 			return false
 		}
-		s.request.Kind, s.request.ShellLine, s.request.TTY = sessions.KindSFTP, "", false
+		s.request.Kind = sessions.KindSFTP
+		s.request.ShellLine = ""
+		s.request.TTY = false
 	}
 	return true
 }
@@ -128,7 +138,8 @@ func terminalSize(cols, rows uint32) sessions.TerminalSize {
 func (s *session) resize(now sessions.TerminalSize) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.size = now; s.link != nil {
+	s.size = now
+	if s.link != nil {
 		_ = sessions.SendControl(s.link, sessions.Control{Resize: &now}) // if it fails, so does Receive
 	}
 }
@@ -165,6 +176,7 @@ func (s *session) run(ctx context.Context, request sessions.Request) {
 	if end.Reason != "" {
 		fmt.Fprintf(s.ch.Stderr(), "lattice: %s\r\n", end.Reason)
 	}
+
 	// These fail if the client is gone, which doesn't matter.
 	_ = s.ch.CloseWrite()
 	_, _ = s.ch.SendRequest("exit-status", false, ssh.Marshal(exitStatus{uint32(end.Code)}))
@@ -179,6 +191,7 @@ func (s *session) proxy(link sessions.Conn) (sessions.End, error) {
 		if err != nil {
 			return sessions.End{Code: sessions.FailedCode}, err
 		}
+
 		switch ch {
 		case sessions.ChanStdout:
 			_, err = s.ch.Write(data)

@@ -46,6 +46,7 @@ func startServer(t *testing.T, play func(sessions.Request, sessions.Conn)) *test
 	if err := errors.Join(err, err2, err3); err != nil {
 		t.Fatal(err)
 	}
+
 	p.addr = ln.Addr().String()
 	user := sshd.User{Name: "ann", CheckAccess: func() error {
 		if p.revoked.Load() {
@@ -53,6 +54,7 @@ func startServer(t *testing.T, play func(sessions.Request, sessions.Conn)) *test
 		}
 		return nil
 	}}
+
 	s := sshd.New(sshd.Config{
 		HostKey: p.host, Keys: p.keys, Log: slog.New(slog.DiscardHandler),
 		UserByToken: func(token string) (sshd.User, error) {
@@ -85,6 +87,7 @@ func startServer(t *testing.T, play func(sessions.Request, sessions.Conn)) *test
 			return brain, nil
 		},
 	})
+
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ctx, ln) }()
@@ -155,7 +158,7 @@ func TestLogin(t *testing.T) {
 		{"none", "wrong", "unable to authenticate"},
 	} {
 		c, said, err := p.dial(tt.user, ssh.Password(tt.password))
-		if tt.says == "" && err != nil || tt.says != "" && (err == nil || !strings.Contains(said+err.Error(), tt.says)) {
+		if (tt.says == "" && err != nil) || (tt.says != "" && (err == nil || !strings.Contains(said+err.Error(), tt.says))) {
 			t.Errorf("%s with %s: %q %v", tt.user, tt.password, said, err)
 		}
 		if tt.password == "wrong" && strings.Contains(said, "none") {
@@ -186,6 +189,7 @@ func TestLoginWithKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	signer, err := ssh.NewSignerFromKey(private)
 	if err != nil {
 		t.Fatal(err)
@@ -196,14 +200,17 @@ func TestLoginWithKey(t *testing.T) {
 	if _, err := p.keys.Add("laptop", app.Owner{Name: "ann"}, string(ssh.MarshalAuthorizedKey(signer.PublicKey()))); err != nil {
 		t.Fatal(err)
 	}
+
 	c, _, err := p.dial("web", ssh.PublicKeys(signer))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	if err := p.keys.Remove("laptop", "ann"); err != nil {
 		t.Fatal(err)
 	}
+
 	over := make(chan error, 1)
 	go func() { over <- c.Wait() }()
 	select {
@@ -219,20 +226,25 @@ func TestSessions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out, errs bytes.Buffer
-	s.Stdout, s.Stderr = &out, &errs
+	s.Stdout = &out
+	s.Stderr = &errs
+
 	in, err := s.StdinPipe()
 	for _, err := range []error{err, s.Setenv("A", "b"), s.RequestPty("vt100", 40, 100, nil), s.Start("ls -l")} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := errors.Join(s.WindowChange(41, 101), s.Signal(ssh.SIGTERM)); err != nil {
 		t.Error(err)
 	}
 	if _, err := io.WriteString(in, "x"); err != nil {
 		t.Fatal(err)
 	}
+
 	in.Close()
 	var exit *ssh.ExitError
 	if err := s.Wait(); !errors.As(err, &exit) || exit.ExitStatus() != 7 {
@@ -244,6 +256,7 @@ func TestSessions(t *testing.T) {
 	if want := `{"resize":{"cols":101,"rows":41}}{"signal":"TERM"}`; errs.String() != want && !strings.HasPrefix(want, errs.String()) {
 		t.Errorf("controls: %q, want %q", errs.String(), want)
 	}
+
 	s, err = c.NewSession()
 	if err != nil {
 		t.Fatal(err)
@@ -251,7 +264,7 @@ func TestSessions(t *testing.T) {
 	if err := s.RequestSubsystem("netconf"); err == nil {
 		t.Error("an unknown subsystem starts")
 	}
-	if b, err := s.Output("x"); err == nil || len(b) > 0 && !strings.HasPrefix(string(b), "shell") {
+	if b, err := s.Output("x"); err == nil || (len(b) > 0 && !strings.HasPrefix(string(b), "shell")) {
 		t.Errorf("after an unknown subsystem: %q %v", b, err)
 	}
 }
@@ -266,6 +279,7 @@ func TestConcurrentSessions(t *testing.T) {
 				t.Error(err)
 				return
 			}
+
 			text := strings.Repeat(fmt.Sprint(i), 10_000)
 			s.Stdin = strings.NewReader(text)
 			if b, err := s.Output("cat"); err == nil || !strings.HasSuffix(string(b), "\n"+text) {
@@ -284,6 +298,7 @@ func TestBrokenSessionIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var errs bytes.Buffer
 	s.Stderr = &errs
 	var exit *ssh.ExitError
@@ -300,6 +315,7 @@ func TestForwards(t *testing.T) {
 		mu.Lock()
 		asked = append(asked, r)
 		mu.Unlock()
+
 		switch {
 		case r.Kind == sessions.KindDial && r.Port == 1:
 			_ = sessions.SendEnd(cell, sessions.End{Code: sessions.FailedCode, Reason: "nothing answers"})
@@ -312,6 +328,7 @@ func TestForwards(t *testing.T) {
 			echoRequest(r, cell)
 		}
 	})
+
 	c := p.mustDial(t)
 	conn, err := c.Dial("tcp", "db:5432")
 	if err != nil {
@@ -329,10 +346,12 @@ func TestForwards(t *testing.T) {
 	if _, err := c.Dial("tcp", "db:1"); err == nil || !strings.Contains(err.Error(), "nothing answers") {
 		t.Errorf("refused: %v", err)
 	}
+
 	ln, err := c.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	close(listening)
 	back, err := ln.Accept()
 	if err != nil {
@@ -347,12 +366,15 @@ func TestForwards(t *testing.T) {
 	if _, err := back.Read(make([]byte, 1)); err != nil { // now the session has begun
 		t.Error(err)
 	}
+
 	back.Close()
 	if err := ln.Close(); err != nil {
 		t.Error(err)
 	}
+
 	mu.Lock()
 	defer mu.Unlock()
+
 	if asked[0].Host != "db" || asked[0].Port != 5432 || asked[2].Kind != sessions.KindListen || asked[3].ConnID != "one" {
 		t.Errorf("asked for %+v", asked)
 	}
@@ -365,6 +387,7 @@ func TestRevokedUserIsDisconnected(t *testing.T) {
 	p.revoked.Store(true)
 	over := make(chan error, 1)
 	go func() { over <- c.Wait() }()
+
 	select {
 	case <-over:
 	case <-time.After(60 * time.Second):
@@ -393,6 +416,7 @@ func TestUnfinishedLoginsLockNobodyOut(t *testing.T) {
 	if _, _, err := before.SendRequest("ping", true, nil); err != nil { // the server has seen the login now
 		t.Fatal(err)
 	}
+
 	for range 120 {
 		conn, err := net.Dial("tcp", p.addr)
 		if err != nil {
@@ -400,6 +424,7 @@ func TestUnfinishedLoginsLockNobodyOut(t *testing.T) {
 		}
 		defer conn.Close()
 	}
+
 	for _, c := range []*ssh.Client{p.mustDial(t), before} {
 		if _, err := c.NewSession(); err != nil {
 			t.Error(err)

@@ -65,6 +65,7 @@ func replace(path string, mode fs.FileMode, write func(*os.File) error) (dir str
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return dir, err
 	}
+
 	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+"-*")
 	if err != nil {
 		return dir, err
@@ -111,10 +112,12 @@ func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
+
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
+
 	err = d.Sync()
 	if errors.Is(err, syscall.EINVAL) { // some network file systems
 		err = nil

@@ -14,11 +14,13 @@ func TestOldFileStaysOnError(t *testing.T) {
 	if err := WriteFile(path, []byte("old")); err != nil {
 		t.Fatal(err)
 	}
+
 	broken := errors.New("broken")
 	err := Write(path, 0o755, func(w io.Writer) error {
 		_, err := io.WriteString(w, "half")
 		return errors.Join(err, broken)
 	})
+
 	if data, _ := os.ReadFile(path); !errors.Is(err, broken) || string(data) != "old" {
 		t.Errorf("got %v and %q", err, data)
 	}

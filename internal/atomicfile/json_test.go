@@ -11,7 +11,8 @@ import (
 )
 
 func TestJSON(t *testing.T) {
-	path, got := filepath.Join(t.TempDir(), "state.json"), []int{7}
+	path := filepath.Join(t.TempDir(), "state.json")
+	got := []int{7}
 	if err := atomicfile.ReadJSON(path, &got); err != nil || !slices.Equal(got, []int{7}) {
 		t.Errorf("a missing file: got %v, %v", got, err)
 	}
@@ -19,6 +20,7 @@ func TestJSON(t *testing.T) {
 		!slices.Equal(got, []int{1, 2}) {
 		t.Errorf("got %v, %v", got, err)
 	}
+
 	err := errors.Join(atomicfile.WriteFile(path, []byte("[123.456]")), atomicfile.ReadJSON(path, &got))
 	if !errors.Is(err, atomicfile.ErrDamaged) || strings.Contains(err.Error(), "123.456") {
 		t.Errorf("a damaged file: got %v", err)

@@ -18,12 +18,14 @@ func TestThrottle(t *testing.T) {
 		{"a stall", 0, time.Minute, []int64{1000, 1000}},
 		{"an interval", 30 * ms, 0, []int64{0, 10, 30, 30}},
 	} {
-		throttle, now := Throttle{Interval: tt.interval, Longest: time.Second}, time.Now()
+		throttle := Throttle{Interval: tt.interval, Longest: time.Second}
+		now := time.Now()
 		for _, when := range []string{"at first", "after a quiet period"} {
 			var got []int64
 			for range tt.want {
 				pause := throttle.pause(now, now.Add(tt.took))
-				got, now = append(got, pause.Milliseconds()), now.Add(tt.took+pause)
+				got = append(got, pause.Milliseconds())
+				now = now.Add(tt.took + pause)
 			}
 			if !slices.Equal(got, tt.want) {
 				t.Errorf("%s, %s: got %v, want %v", tt.name, when, got, tt.want)

@@ -35,6 +35,7 @@ func File(path string, wait time.Duration) error {
 	case info.Size() == 0: // bbolt would make a new database of it
 		return fmt.Errorf("%s is %w (it is empty)", path, ErrDamaged)
 	}
+
 	// bbolt's own check starts goroutines, so it only gets pages that we have been able to read.
 	err = view(path, bbolt.Options{Timeout: wait}, func(tx *bbolt.Tx) error {
 		if tx.Size() > info.Size() {
@@ -67,6 +68,7 @@ func view(path string, options bbolt.Options, f func(*bbolt.Tx) error) (err erro
 			file.Close()
 		}
 	}()
+
 	db, err := bbolt.Open(path, 0, &options)
 	if err != nil {
 		return err
@@ -80,16 +82,19 @@ func readBucket(b *bbolt.Bucket, depth int) error {
 	if depth > maxDepth {
 		return errors.New("its buckets form a loop")
 	}
+
 	var last []byte
 	all, search := b.Cursor(), b.Cursor()
 	for k, v := all.First(); k != nil; k, v = all.Next() {
 		if found, _ := search.Seek(k); bytes.Compare(last, k) >= 0 || !bytes.Equal(found, k) {
 			return errors.New("its keys are out of order")
 		}
+
 		last = k
 		if len(v) > int(b.Tx().Size()) {
 			return errors.New("a value is larger than the file")
 		}
+
 		_ = bytes.Count(v, []byte{0}) // faults if it reaches beyond the file
 		if child := b.Bucket(k); child != nil {
 			if err := readBucket(child, depth+1); err != nil {
@@ -97,6 +102,7 @@ func readBucket(b *bbolt.Bucket, depth int) error {
 			}
 		}
 	}
+
 	return nil
 }
 

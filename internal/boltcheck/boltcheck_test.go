@@ -18,11 +18,13 @@ import (
 
 // write adds buckets with many pages to the database at path.
 func write(path string, options bbolt.Options) error {
-	options.NoSync, options.Timeout = true, time.Second
+	options.NoSync = true
+	options.Timeout = time.Second
 	db, err := bbolt.Open(path, 0o600, &options)
 	if err != nil {
 		return err
 	}
+
 	return errors.Join(db.Update(func(tx *bbolt.Tx) error {
 		for i := range 300 {
 			b, err := tx.CreateBucketIfNotExists(fmt.Append(nil, "bucket", i%3))
@@ -36,6 +38,7 @@ func write(path string, options bbolt.Options) error {
 				return err
 			}
 		}
+
 		return nil
 	}), db.Close())
 }
@@ -48,17 +51,22 @@ func TestDamageIsFoundOrHarmless(t *testing.T) {
 		if err := errors.Join(write(path, options), write(path, options), boltcheck.File(path, time.Second)); err != nil {
 			t.Fatal(err)
 		}
+
 		whole, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		found := 0
 		random := rand.NewChaCha8([32]byte{})
 		for at := 0; at < len(whole); at += page {
-			zeroed, garbage, torn := bytes.Clone(whole), bytes.Clone(whole), bytes.Clone(whole)
+			zeroed := bytes.Clone(whole)
+			garbage := bytes.Clone(whole)
+			torn := bytes.Clone(whole)
 			clear(zeroed[at : at+page])
 			random.Read(garbage[at : at+page])
 			random.Read(torn[at+16 : at+page]) // its header stays
+
 			for _, content := range [][]byte{whole[:at], zeroed, garbage, torn} {
 				if err := os.WriteFile(path, content, 0o600); err != nil {
 					t.Fatal(err)
@@ -82,11 +90,13 @@ func TestMissingOrOpenIsNotDamaged(t *testing.T) {
 	if err := boltcheck.File(path, time.Millisecond); err != nil {
 		t.Errorf("missing: got %v", err)
 	}
+
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	if err := boltcheck.File(path, time.Millisecond); !errors.Is(err, bbolterrors.ErrTimeout) || errors.Is(err, boltcheck.ErrDamaged) {
 		t.Errorf("open: got %v, want a timeout", err)
 	}

@@ -37,6 +37,7 @@ type Publisher struct {
 func (p *Publisher) Subscribe(keys ...Key) *Feed {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.feeds == nil {
 		p.feeds = map[Key]map[*Feed]bool{}
 	}
@@ -55,12 +56,15 @@ func (p *Publisher) Publish(kind Kind, name string) {
 	if name == "" {
 		return
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	k := Key{kind, name}
 	for f := range p.feeds[k] {
 		f.add(k)
 	}
+
 	for f := range p.feeds[Key{Kind: kind}] {
 		f.add(k)
 	}
@@ -100,14 +104,18 @@ func (f *Feed) Add(kind Kind, names iter.Seq[string]) {
 func (f *Feed) Next() (names map[Kind][]string, changed <-chan struct{}) {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
+
 	if len(f.pending) == 0 {
 		return nil, f.changed
 	}
+
 	names = map[Kind][]string{}
 	for k := range f.pending {
 		names[k.Kind] = append(names[k.Kind], k.Name)
 	}
-	f.pending, f.changed = map[Key]bool{}, make(chan struct{})
+
+	f.pending = map[Key]bool{}
+	f.changed = make(chan struct{})
 	return names, f.changed
 }
 
@@ -122,7 +130,8 @@ func (f *Feed) Close() {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
 	for _, k := range f.keys {
-		if delete(f.p.feeds[k], f); len(f.p.feeds[k]) == 0 {
+		delete(f.p.feeds[k], f)
+		if len(f.p.feeds[k]) == 0 {
 			delete(f.p.feeds, k)
 		}
 	}

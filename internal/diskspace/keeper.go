@@ -121,7 +121,7 @@ type cleanup struct {
 // only searched again after losing another 1 %, on reaching the reserve, or after a while.
 func (last cleanup) isDue(s Space, cleanAbove int, now time.Time) bool {
 	return (s.above(cleanAbove) || s.Room() <= 0) &&
-		(now.Sub(last.at) >= retryInterval || s.Free <= last.left.Free-s.Total/100 || s.Room() <= 0 && last.left.Room() > 0)
+		(now.Sub(last.at) >= retryInterval || s.Free <= last.left.Free-s.Total/100 || (s.Room() <= 0 && last.left.Room() > 0))
 }
 
 // above reports whether the disk is at least so many percent full.
@@ -140,21 +140,25 @@ func (k *Keeper) clean(ctx context.Context, dir string, most Cost, enough func(S
 	if k == nil {
 		return
 	}
+
 	release, err := k.turns.Acquire(ctx, struct{}{})
 	if err != nil {
 		return
 	}
 	defer release()
+
 	done := func() bool { return ctx.Err() != nil || enough(Measure(dir)) }
 	if done() || !backoff.Sleep(ctx, time.Until(k.restUntil)) {
 		return
 	}
+
 	began := time.Now()
 	for _, c := range k.all() {
 		if c.Cost <= most && Measure(c.Dir).blocks == Measure(dir).blocks && !done() {
 			c.Clean(ctx, done)
 		}
 	}
+
 	if !done() { // cleaners hold up other work, so repeated requests must not keep the cleaners busy
 		k.restUntil = time.Now().Add(time.Since(began))
 	}

@@ -26,16 +26,19 @@ func spare(t *testing.T, k *diskspace.Keeper, dir string, costs ...diskspace.Cos
 		}
 		k.Add(diskspace.Cleaner{Dir: dir, Cost: c, Clean: func(context.Context, func() bool) { os.Remove(path(c)) }})
 	}
+
 	return func() []diskspace.Cost {
 		return slices.DeleteFunc(slices.Clone(costs), func(c diskspace.Cost) bool { _, err := os.Stat(path(c)); return err != nil })
 	}
 }
 
 func TestNeedDeletesTheCheapestAndNoMore(t *testing.T) {
-	dir, k := disktest.New(t, 60), diskspace.NewKeeper(85)
+	dir := disktest.New(t, 60)
+	k := diskspace.NewKeeper(85)
 	left := spare(t, k, dir, diskspace.Recent, diskspace.Cache, diskspace.Copy)
 	elsewhere := spare(t, k, disktest.New(t, 11), diskspace.Copy)
 	disktest.Fill(t, dir, 8<<20)
+
 	for _, tt := range []struct {
 		mb   int64
 		want error
@@ -47,19 +50,23 @@ func TestNeedDeletesTheCheapestAndNoMore(t *testing.T) {
 			t.Errorf("%d MiB: got %v and %v left, want %v and %v", tt.mb, err, left(), tt.want, want)
 		}
 	}
+
 	if len(elsewhere()) == 0 {
 		t.Error("data on another disk was deleted")
 	}
 }
 
 func TestCopiesStopAtTheReserve(t *testing.T) {
-	dir, k := disktest.New(t, 40), diskspace.NewKeeper(85)
+	dir := disktest.New(t, 40)
+	k := diskspace.NewKeeper(85)
 	left := spare(t, k, dir, diskspace.Cache)
+
 	f, err := os.Create(filepath.Join(dir, "copy"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	n, err := io.CopyBuffer(struct{ io.Writer }{f}, k.Reader(t.Context(), bytes.NewReader(make([]byte, 40<<20)), dir), make([]byte, 40<<20))
 	if !errors.Is(err, diskspace.ErrFull) || n < 37<<20 || n > 38<<20 || len(left()) > 0 {
 		t.Errorf("got %v after %d bytes, and %v left", err, n, left())
@@ -76,12 +83,14 @@ func TestRunKeepsCachesUntilTheReserveIsReached(t *testing.T) {
 		running.Go(func() { k.Run(ctx) })
 		defer running.Wait()
 		defer stop()
+
 		for _, tt := range []struct {
 			freeMB int64
 			left   int
 		}{{21, 2}, {8, 1}, {6, 1}, {4, 0}} {
 			disktest.Fill(t, dir, tt.freeMB<<20)
-			if time.Sleep(time.Minute + time.Second); len(left()) != tt.left {
+			time.Sleep(time.Minute + time.Second)
+			if len(left()) != tt.left {
 				t.Errorf("with %d MiB free, %v are left", tt.freeMB, left())
 			}
 		}

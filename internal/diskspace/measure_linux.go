@@ -12,9 +12,11 @@ func measure(dir string) (Space, error) {
 	if err := syscall.Statfs(dir, &st); err != nil {
 		return Space{}, err
 	}
+
 	size := int64(st.Bsize)
 	s := Space{Free: int64(st.Bavail) * size, Total: int64(st.Blocks-st.Bfree+st.Bavail) * size, blocks: st.Blocks}
-	if s.FreeForRoot = s.Free; st.Type == unix.EXT4_SUPER_MAGIC { // ext4 keeps up to 4096 free blocks for itself
+	s.FreeForRoot = s.Free
+	if st.Type == unix.EXT4_SUPER_MAGIC { // ext4 keeps up to 4096 free blocks for itself
 		s.FreeForRoot = max(s.Free, (int64(st.Bfree)-int64(min(st.Blocks/50, 4096)))*size)
 	}
 	return s, nil

@@ -60,10 +60,13 @@ func Close(f fs.File) {
 func closeLater(f fs.File) bool {
 	unfreed.Lock()
 	defer unfreed.Unlock()
+
 	if len(unfreed.files) == maxUnfreed {
 		return false
 	}
-	if unfreed.files = append(unfreed.files, f); len(unfreed.files) == 1 {
+
+	unfreed.files = append(unfreed.files, f)
+	if len(unfreed.files) == 1 {
 		go closeUnfreed(f)
 	}
 	return true
@@ -73,7 +76,9 @@ func closeUnfreed(f fs.File) {
 	for f != nil {
 		f.Close()
 		unfreed.Lock()
-		if f, unfreed.files = nil, unfreed.files[1:]; len(unfreed.files) > 0 {
+		f = nil
+		unfreed.files = unfreed.files[1:]
+		if len(unfreed.files) > 0 {
 			f = unfreed.files[0]
 		}
 		unfreed.Unlock()

@@ -17,12 +17,14 @@ func TestRemoveFreesLater(t *testing.T) {
 	if err := errors.Join(os.WriteFile(other, nil, 0o600), os.Symlink(filepath.Dir(other), filepath.Join(dir, "link"))); err != nil {
 		t.Fatal(err)
 	}
+
 	const files = 1100
 	for i := range files {
 		if err := os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	var unfreed func() []string
 	t.Run("slow disk", func(t *testing.T) {
 		unfreed = disktest.StallFreeing(t, dir)
@@ -33,12 +35,14 @@ func TestRemoveFreesLater(t *testing.T) {
 			t.Errorf("%d of %d files wait to be freed, want a limited number", n, files)
 		}
 	})
+
 	if err := diskspace.Remove(other); err != nil {
 		t.Errorf("a link was followed: %v", err)
 	}
 	if err := diskspace.Remove(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v for a directory that is gone", err)
 	}
+
 	for end := time.Now().Add(time.Minute); unfreed != nil && len(unfreed()) > 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the files are never freed")

@@ -61,6 +61,7 @@ func (d Dialer) control(network, address string, c syscall.RawConn) error {
 			return refusal{err}
 		}
 	}
+
 	if d.Control != nil {
 		return d.Control(network, address, c)
 	}
@@ -76,6 +77,7 @@ func (d Dialer) Resolve(ctx context.Context, protocol, host string, port uint16)
 			return nil, err
 		}
 	}
+
 	var all []netip.AddrPort
 	for _, ip := range ips {
 		to := netip.AddrPortFrom(ip.Unmap(), port)
@@ -106,8 +108,10 @@ func (d Dialer) Transport(configure func(*http.Transport)) *Transport {
 	if d.Check == nil {
 		return &Transport{dialer: d, base: base, direct: base}
 	}
+
 	direct := base.Clone()
-	direct.Proxy, direct.DialContext = nil, d.DialContext
+	direct.Proxy = nil
+	direct.DialContext = d.DialContext
 	return &Transport{dialer: d, base: base, direct: direct}
 }
 
@@ -116,10 +120,12 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if t.dialer.Check == nil {
 		return t.base.RoundTrip(req)
 	}
+
 	proxy, err := t.base.Proxy(req)
 	if err == nil && proxy == nil {
 		return t.direct.RoundTrip(req)
 	}
+
 	var pinned *http.Request
 	if err == nil {
 		pinned, err = t.pin(req)
@@ -130,10 +136,13 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
+
 	via := t.base.Clone() // for one request, because the name in the certificate is a setting of the transport
-	via.Proxy, via.DisableKeepAlives = http.ProxyURL(proxy), true
+	via.Proxy = http.ProxyURL(proxy)
+	via.DisableKeepAlives = true
 	via.TLSClientConfig = cmp.Or(via.TLSClientConfig, &tls.Config{})
 	via.TLSClientConfig.ServerName = req.URL.Hostname()
+
 	resp, err := via.RoundTrip(pinned)
 	if err == nil {
 		resp.Request = req
@@ -148,12 +157,15 @@ func (t *Transport) pin(req *http.Request) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := t.dialer.Resolve(req.Context(), "tcp", req.URL.Hostname(), uint16(port))
 	if err != nil {
 		return nil, err
 	}
+
 	pinned := req.Clone(req.Context())
-	pinned.Host, pinned.URL.Host = cmp.Or(req.Host, req.URL.Host), all[0].String()
+	pinned.Host = cmp.Or(req.Host, req.URL.Host)
+	pinned.URL.Host = all[0].String()
 	if req.URL.Scheme == "http" { // net/http would put Host into the request line
 		pinned.URL.Opaque = "//" + pinned.URL.Host + cmp.Or(req.URL.EscapedPath(), "/")
 	}

@@ -69,30 +69,36 @@ func TestProxy(t *testing.T) {
 		if r.Method != http.MethodConnect {
 			return
 		}
+
 		to, err := net.Dial("tcp", r.RequestURI)
 		if err != nil {
 			t.Error(err)
 			return
 		}
 		defer to.Close()
+
 		from, _, _ := http.NewResponseController(w).Hijack()
 		defer from.Close()
+
 		io.WriteString(from, "HTTP/1.1 200 OK\r\n\r\n")
 		go io.Copy(to, from)
 		io.Copy(from, to)
 	}))
 	defer proxy.Close()
+
 	secure := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.TLS.ServerName != "localhost" || !strings.HasPrefix(r.Host, "localhost:") {
 			t.Errorf("the server is called %q and %q", r.TLS.ServerName, r.Host)
 		}
 	}))
 	defer secure.Close()
+
 	plain, inner := untouched(t), untouched(t)
 	client := http.Client{Transport: only(secure, plain).Transport(func(t *http.Transport) {
 		t.Proxy = http.ProxyURL(&url.URL{Scheme: "http", Host: proxy.Listener.Addr().String()})
 		t.TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
 	})}
+
 	for address, want := range map[string]string{
 		"https://localhost" + port(secure) + "/a":       "127.0.0.1" + port(secure),
 		"http://localhost" + port(plain) + "/a%2Fb?c=d": "http://127.0.0.1" + port(plain) + "/a%2Fb?c=d",
@@ -104,7 +110,7 @@ func TestProxy(t *testing.T) {
 		if err == nil {
 			resp.Body.Close()
 		}
-		if asked.Load() != want || want != "" && err != nil || want == "" && !errors.Is(err, errOffLimits) {
+		if asked.Load() != want || (want != "" && err != nil) || (want == "" && !errors.Is(err, errOffLimits)) {
 			t.Errorf("%s: the proxy was asked for %q, want %q; error %v", address, asked.Load(), want, err)
 		}
 	}

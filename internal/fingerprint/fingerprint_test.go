@@ -27,12 +27,14 @@ func TestOf(t *testing.T) {
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Fatalf("%s: %v\n%s", script, err, out)
 			}
+
 			sum, err := fingerprint.Of(t.Context(), dir)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return sum
 		}
+
 		before := after("mkdir -p a/b && echo content >a/b/file && touch -d @1 a/b/file && ln -s /missing a/link")
 		if got := after(change) != before; got != noticed {
 			t.Errorf("%s: noticed: got %t, want %t", change, got, noticed)

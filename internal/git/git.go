@@ -61,17 +61,20 @@ func Init(_ context.Context, dir string) (Repo, error) {
 	if err := Installed(); err != nil {
 		return r, err
 	}
+
 	d, err := safefs.Make(dir, 0o700)
 	if err != nil {
 		return r, err
 	}
 	defer d.Close()
+
 	err = giveToGit(d, ".")
 	for _, sub := range []string{"objects", "refs", "info", "hooks"} {
 		if failed := d.Mkdir(sub, 0o700); !errors.Is(failed, fs.ErrExist) {
 			err = cmp.Or(err, failed, giveToGit(d, sub))
 		}
 	}
+
 	if _, missing := d.Lstat("HEAD"); missing != nil {
 		err = cmp.Or(err, r.WriteFile("HEAD", []byte("ref: refs/heads/main\n"), 0o600))
 	}
@@ -83,6 +86,7 @@ func Init(_ context.Context, dir string) (Repo, error) {
 func (r Repo) WriteFile(name string, data []byte, perm fs.FileMode) error {
 	syscall.ForkLock.RLock() // a hook can't run while a process that was forked meanwhile has it open
 	defer syscall.ForkLock.RUnlock()
+
 	return safefs.In(r.Dir, func(d *safefs.Dir) error {
 		next := path.Join(path.Dir(name), "next")
 		_ = d.Remove(next) // it's only there after a crash
@@ -90,6 +94,7 @@ func (r Repo) WriteFile(name string, data []byte, perm fs.FileMode) error {
 		if err != nil {
 			return err
 		}
+
 		_, err = f.Write(data)
 		if err := cmp.Or(err, f.Chmod(perm), f.Close(), giveToGit(d, next)); err != nil {
 			return err
@@ -114,15 +119,21 @@ func (r Repo) Run(ctx context.Context, c Command) error {
 	if err != nil {
 		return ErrMissing
 	}
+
 	complaints := &tail.Buffer{Max: 1024}
 	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", `ulimit -d 1048576; exec "$0" "$@"`, program}, c.Args...)...)
 	cmd.Env = append([]string{
 		"PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C", "GIT_DIR=.", "GIT_CONFIG_NOSYSTEM=1", "GIT_ATTR_NOSYSTEM=1", "GIT_NO_REPLACE_OBJECTS=1",
 	}, r.Env...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles, cmd.WaitDelay = c.Stdin, c.Stdout, complaints, c.Files, time.Minute
+	cmd.Stdin = c.Stdin
+	cmd.Stdout = c.Stdout
+	cmd.Stderr = complaints
+	cmd.ExtraFiles = c.Files
+	cmd.WaitDelay = time.Minute
 	if c.Stderr != nil {
 		cmd.Stderr = io.MultiWriter(complaints, c.Stderr)
 	}
+
 	switch err := run(cmd, program, r.Dir); {
 	case err == nil:
 		return nil
@@ -166,16 +177,19 @@ func (r Repo) Commit(ctx context.Context, rev string) (Commit, error) {
 	if err != nil {
 		return Commit{}, err
 	}
+
 	first, object, _ := strings.Cut(string(out.data), "\n")
 	fields := strings.Fields(first)
 	if len(fields) != 3 || fields[1] != "commit" {
 		return Commit{}, fmt.Errorf("%.100q is not a commit in this repository", rev)
 	}
+
 	_, message, _ := strings.Cut(object, "\n\n")
 	subject, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
 	c := Commit{ID: fields[0], Subject: fmt.Sprintf("%.200s", printable.Line(subject))}
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // a small repository can have billions of paths
 	defer cancel()
+
 	// It fails if nothing matches, and Archive reports all other failures.
 	// The patterns aren't plain text, because git would compile that to machine code, which systemd forbids a brain.
 	found, _ := r.Output(ctx, "grep", "-h", "-o", "-e", `^\[submodule`, "-e", "filter=lf[s]", c.ID,

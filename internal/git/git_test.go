@@ -36,6 +36,7 @@ func TestGitIsConfined(t *testing.T) {
 		checks["ls -d /etc /proc /var /home /tmp 2>/dev/null; true"] = ""
 		checks["touch /usr/x /x 2>/dev/null || echo refused"] = "refused"
 	}
+
 	for script, want := range checks {
 		if got, err := r.Output(t.Context(), shell(script)...); err != nil || strings.TrimSpace(string(got)) != want {
 			t.Errorf("%s: got %q, %v, want %q", script, got, err, want)
@@ -65,10 +66,12 @@ func TestCancelEndsGitsChildren(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { _, _ = r.Read(make([]byte, 1)); cancel() }()
 	err = newRepo(t).Run(ctx, git.Command{Args: shell("sleep 1000 & echo >&3; wait"), Files: []*os.File{w}})
-	if w.Close(); !errors.Is(err, context.Canceled) {
+	w.Close()
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	_, _ = io.ReadAll(r) // ends once no process has the pipe
@@ -78,15 +81,19 @@ func TestArchiveEqualsACheckout(t *testing.T) {
 	source := exec.Command("sh", "-ec", `git init -q; echo 'Dockerfile export-ignore export-subst' >.gitattributes
 		echo '$Format:%H$' >Dockerfile; mkdir a; echo '*.png filter=lfs' >a/.gitattributes; echo '[submodule "x"]' >.gitmodules
 		git add .; git -c user.name=a -c user.email=a@b commit -qm "$(printf 'First\033[2J line\n\nSecond')"; git fast-export HEAD`)
-	source.Dir, source.Env = t.TempDir(), []string{"PATH=" + os.Getenv("PATH")}
+	source.Dir = t.TempDir()
+	source.Env = []string{"PATH=" + os.Getenv("PATH")}
+
 	export, err := source.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := newRepo(t)
 	if err := r.Run(t.Context(), git.Command{Args: []string{"fast-import"}, Stdin: bytes.NewReader(export)}); err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := r.Commit(t.Context(), "master")
 	if err != nil || len(c.ID) != 40 || c.Subject != "First [2J line" || len(c.Warnings) != 2 {
 		t.Fatalf("got %+v, %v", c, err)
@@ -94,16 +101,20 @@ func TestArchiveEqualsACheckout(t *testing.T) {
 	if c, err := r.Commit(t.Context(), "master:a"); err == nil {
 		t.Errorf("a directory is the commit %+v", c)
 	}
+
 	var archive bytes.Buffer
 	if err := r.Archive(t.Context(), c.ID, &archive); err != nil {
 		t.Fatal(err)
 	}
+
 	for files := tar.NewReader(&archive); ; {
 		h, err := files.Next()
 		if err != nil {
 			t.Fatalf("no Dockerfile: %v", err)
 		}
-		if text, _ := io.ReadAll(files); h.Name == "Dockerfile" {
+
+		text, _ := io.ReadAll(files)
+		if h.Name == "Dockerfile" {
 			if string(text) != "$Format:%H$\n" || h.Mode != 0o644 {
 				t.Errorf("got %q with mode %o", text, h.Mode)
 			}

@@ -28,6 +28,7 @@ func run(cmd *exec.Cmd, program, dir string) error {
 	cmd.Dir = dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+
 	return sandbox.OnOwnThread(func() error { // git is killed when this thread ends
 		if os.Geteuid() == 0 {
 			if err := confine(cmd, program, dir); err != nil {
@@ -37,6 +38,7 @@ func run(cmd *exec.Cmd, program, dir string) error {
 		if err := cmd.Start(); err != nil {
 			return err
 		}
+
 		// It would inherit Lattice's protection from the OOM killer. This thread has no /proc.
 		adjusted := make(chan error)
 		go func() {
@@ -52,14 +54,17 @@ func confine(cmd *exec.Cmd, program, dir string) error {
 	cmd.Dir = "/repository"
 	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: userID, Gid: userID}
 	cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWIPC
+
 	program, err := filepath.EvalSymlinks(program)
 	if err != nil {
 		return err
 	}
+
 	cmd.Args[3] = program
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return err
 	}
+
 	unix.Umask(0o022) // git's user must get through the directories of the mount points
 	err = sandbox.Enter("/proc", append(sandbox.Program(program),
 		sandbox.Mount{From: dir, To: cmd.Dir, Writable: true},
@@ -68,6 +73,7 @@ func confine(cmd *exec.Cmd, program, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	// Git skips hooks on a disk that is mounted with noexec.
 	return unix.MountSetattr(unix.AT_FDCWD, cmd.Dir, 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_NOEXEC})
 }

@@ -83,12 +83,15 @@ func (r Remote) Fetch(ctx context.Context, branch string, pack io.Writer) (h Hea
 			err = &cleanError{r.withoutToken(fmt.Sprintf("%.2000s", printable.Line(err.Error()))), err}
 		}
 	}()
+
 	s, err := open(ctx)
 	if err != nil {
 		return h, err
 	}
+
 	h, offers, err := readRefs(io.LimitReader(s.refs, maxRefBytes), branch)
-	if h.HostKey = s.hostKey; err == nil && pack != nil {
+	h.HostKey = s.hostKey
+	if err == nil && pack != nil {
 		err = download(s, h.Commit, offers, pack)
 	}
 	return h, s.end(err)
@@ -126,6 +129,7 @@ func readRefs(r io.Reader, branch string) (h Head, offers []string, err error) {
 		if line == nil {
 			break
 		}
+
 		ref, capabilities, first := strings.Cut(strings.TrimSuffix(string(line), "\n"), "\x00")
 		if first {
 			offers = strings.Fields(capabilities)
@@ -135,6 +139,7 @@ func readRefs(r io.Reader, branch string) (h Head, offers []string, err error) {
 				}
 			}
 		}
+
 		switch id, name, ok := strings.Cut(ref, " refs/heads/"); {
 		case ok && name == branch:
 			h = Head{Branch: branch, Commit: id}
@@ -142,6 +147,7 @@ func readRefs(r io.Reader, branch string) (h Head, offers []string, err error) {
 			others = append(others, excerpt(name))
 		}
 	}
+
 	switch {
 	case slices.Contains(offers, "object-format=sha256"):
 		return Head{}, nil, errors.New("repositories with SHA-256 hashes aren't supported")
@@ -154,6 +160,7 @@ func readRefs(r io.Reader, branch string) (h Head, offers []string, err error) {
 	case len(h.Commit) != 40 || strings.Trim(h.Commit, "0123456789abcdef") != "":
 		return Head{}, nil, errProtocol
 	}
+
 	return h, offers, nil
 }
 
@@ -162,12 +169,14 @@ func download(s *session, commit string, offers []string, pack io.Writer) error 
 	if !slices.Contains(offers, "shallow") || !slices.Contains(offers, "side-band-64k") {
 		return errors.New("the server doesn't support shallow clones")
 	}
+
 	want := "want " + commit
 	for _, c := range []string{"multi_ack_detailed", "side-band-64k", "ofs-delta", "no-progress"} { // some servers insist on the first
 		if slices.Contains(offers, c) {
 			want += " " + c
 		}
 	}
+
 	r, err := s.send([]byte(packet(want) + packet("deepen 1") + "0000" + packet("done")))
 	if err != nil {
 		return err
@@ -205,6 +214,7 @@ func readPacket(r io.Reader, buf []byte) ([]byte, error) {
 	if _, err := io.ReadFull(r, buf[:4]); err != nil {
 		return nil, fmt.Errorf("read the server's answer: %w", err)
 	}
+
 	n, err := strconv.ParseUint(string(buf[:4]), 16, 16)
 	switch {
 	case err == nil && n == 0:
@@ -212,6 +222,7 @@ func readPacket(r io.Reader, buf []byte) ([]byte, error) {
 	case err != nil || n < 4:
 		return nil, errProtocol
 	}
+
 	line := buf[:n-4]
 	if _, err := io.ReadFull(r, line); err != nil {
 		return nil, fmt.Errorf("read the server's answer: %w", err)

@@ -27,6 +27,7 @@ func TestFetchGetsOneCommit(t *testing.T) {
 	if _, err := r.Head(t.Context(), ""); !errors.Is(err, ErrNoBranch) {
 		t.Errorf("an empty repository: got %v", err)
 	}
+
 	first := repo.Commit("a", "1")
 	repo.Git("branch", "old")
 	repo.Git("tag", "main-tag")
@@ -37,12 +38,16 @@ func TestFetchGetsOneCommit(t *testing.T) {
 	if _, err := r.Head(t.Context(), "main-tag"); !errors.Is(err, ErrNoBranch) || !strings.Contains(err.Error(), "main, old") {
 		t.Errorf("a tag: got %v", err)
 	}
+
 	var pack bytes.Buffer
 	if h, err := r.Fetch(t.Context(), "", &pack); err != nil || h != (Head{Branch: "main", Commit: second}) {
 		t.Fatalf("got %+v, %v", h, err)
 	}
+
 	list := exec.Command("sh", "-ec", "git init -q --bare; git index-pack --stdin >/dev/null; git cat-file --batch-check --batch-all-objects")
-	list.Dir, list.Stdin = t.TempDir(), &pack
+	list.Dir = t.TempDir()
+	list.Stdin = &pack
+
 	out, err := list.Output()
 	if err != nil || bytes.Count(out, []byte("\n")) != 3 || !bytes.Contains(out, []byte(second)) {
 		t.Errorf("want the commit, its tree and its file; got %s, %v", out, err)
@@ -53,6 +58,7 @@ func TestRefusalsAndRedirects(t *testing.T) {
 	repo, other := gittest.New(t), gittest.New(t)
 	repo.Commit("a", "1")
 	other.Commit("a", "2")
+
 	moved := func(to string) func(*Remote) {
 		return func(r *Remote) { r.Path = "/moved/" + strings.Replace(to, "://", "/", 1) }
 	}
@@ -77,7 +83,7 @@ func TestRefusalsAndRedirects(t *testing.T) {
 		r := remoteOf(repo)
 		c.change(&r)
 		_, err := r.Fetch(t.Context(), "main", io.Discard)
-		if (err == nil) != (c.want == "") || err != nil && (!strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hush")) {
+		if (err == nil) != (c.want == "") || (err != nil && (!strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hush"))) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}
@@ -90,6 +96,7 @@ func TestErrorsHideTheToken(t *testing.T) {
 		_, _ = io.WriteString(w, packet("ERR "+req.Header.Get("Authorization")+" is "+password))
 	}))
 	defer server.Close()
+
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	_, err := Remote{HostPort: server.Listener.Addr().String(), Token: gittest.Token, CA: string(ca)}.Head(t.Context(), "")
 	if err == nil || err.Error() != "the server says: Basic (hidden) is (hidden)" {
@@ -103,6 +110,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add(packet("--upload-pack=x refs/heads/main\x00symref=HEAD:refs/heads/main") + "0000")
 	f.Add(packet("shallow "+id) + "0000" + packet("NAK") + packet("\x01PACK") + "0004" + packet("\x03\x1b[2J"))
 	f.Add(packet("ERR \x1b[2J"))
+
 	f.Fuzz(func(t *testing.T, answer string) {
 		h, _, err := readRefs(strings.NewReader(answer), "")
 		if err == nil && (len(h.Commit) != 40 || h.Commit[0] == '-') {

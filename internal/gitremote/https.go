@@ -22,9 +22,13 @@ func (r Remote) openHTTPS(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	transport := r.Dialer.Transport(func(t *http.Transport) {
-		t.TLSClientConfig, t.DisableKeepAlives, t.MaxResponseHeaderBytes = &tls.Config{RootCAs: roots}, true, 64<<10
+		t.TLSClientConfig = &tls.Config{RootCAs: roots}
+		t.DisableKeepAlives = true
+		t.MaxResponseHeaderBytes = 64 << 10
 	})
+
 	client := &http.Client{Transport: transport, CheckRedirect: func(req *http.Request, via []*http.Request) error {
 		if req.URL.Scheme != "https" || len(via) > maxRedirects {
 			return errors.New("the server redirects too often, or to something other than HTTPS")
@@ -32,6 +36,7 @@ func (r Remote) openHTTPS(ctx context.Context) (*session, error) {
 		r.authorize(req)
 		return nil
 	}}
+
 	u := &url.URL{
 		Scheme: "https", Host: strings.TrimSuffix(r.HostPort, ":443"),
 		Path: strings.TrimRight(r.Path, "/") + "/info/refs", RawQuery: "service=git-upload-pack",
@@ -40,6 +45,7 @@ func (r Remote) openHTTPS(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &session{refs: bufio.NewReader(resp.Body)}
 	s.send = func(request []byte) (io.Reader, error) {
 		moved := resp.Request.URL // after redirects
@@ -52,6 +58,7 @@ func (r Remote) openHTTPS(ctx context.Context) (*session, error) {
 		resp = next
 		return resp.Body, nil
 	}
+
 	s.end = func(err error) error { resp.Body.Close(); return err }
 	buf := newBuffer()
 	for range 2 { // the name of the service, and a flush packet
@@ -67,6 +74,7 @@ func (r Remote) roots() (*x509.CertPool, error) {
 	if r.CA == "" {
 		return nil, nil
 	}
+
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
@@ -84,15 +92,18 @@ func (r Remote) request(ctx context.Context, client *http.Client, u *url.URL, bo
 	if body != nil {
 		method, want = http.MethodPost, kind+"result"
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("User-Agent", "git/lattice") // servers recognize Git clients by this prefix
 	if body != nil {
 		req.Header.Set("Content-Type", kind+"request")
 		req.Header.Set("Accept", want)
 	}
+
 	r.authorize(req)
 	resp, err := client.Do(req)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
@@ -100,6 +111,7 @@ func (r Remote) request(ctx context.Context, client *http.Client, u *url.URL, bo
 	} else if err != nil {
 		return nil, err
 	}
+
 	status := fmt.Sprintf("%d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
 	switch code := resp.StatusCode; {
 	case code == http.StatusUnauthorized || code == http.StatusForbidden || code == http.StatusNotFound:

@@ -48,10 +48,12 @@ func (r Remote) openSSH(ctx context.Context) (_ *session, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	conn, err := r.Dialer.DialContext(ctx, "tcp", r.HostPort)
 	if err != nil {
 		return nil, err
 	}
+
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	hangUp := func() { stop(); conn.Close() }
 	defer func() {
@@ -59,15 +61,18 @@ func (r Remote) openSSH(ctx context.Context) (_ *session, err error) {
 			hangUp()
 		}
 	}()
+
 	s := &session{}
 	client, err := r.logIn(conn, key, &s.hostKey)
 	if err != nil {
 		return nil, err
 	}
+
 	run, err := client.NewSession()
 	if err != nil {
 		return nil, err
 	}
+
 	complaints := &tail.Buffer{Max: 300}
 	run.Stderr = complaints
 	in, _ := run.StdinPipe() // these only fail after Start
@@ -75,19 +80,23 @@ func (r Remote) openSSH(ctx context.Context) (_ *session, err error) {
 	if err := run.Start("git-upload-pack '" + strings.ReplaceAll(r.Path, "'", `'\''`) + "'"); err != nil {
 		return nil, err
 	}
+
 	s.refs = bufio.NewReader(out)
 	s.send = func(request []byte) (io.Reader, error) {
 		_, err := in.Write(request)
 		return s.refs, err
 	}
+
 	s.end = func(err error) error {
 		defer hangUp()
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
+
 		_, _ = io.WriteString(in, "0000") // says that we want nothing, or else the server logs an error
 		in.Close()
-		if _ = run.Wait(); err != nil && complaints.String() != "" {
+		_ = run.Wait()
+		if err != nil && complaints.String() != "" {
 			return fmt.Errorf("%w, or has no such repository (%s)", ErrRefused, excerpt(complaints.String()))
 		}
 		return err
@@ -123,6 +132,7 @@ func (r Remote) logIn(conn net.Conn, key ssh.Signer, hostKey *string) (*ssh.Clie
 	case err != nil:
 		return nil, errors.New(excerpt(err.Error()))
 	}
+
 	*hostKey = <-first
 	return ssh.NewClient(c, channels, requests), nil
 }

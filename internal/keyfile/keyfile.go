@@ -67,14 +67,17 @@ func New(key []byte) (*Key, error) {
 	if len(key) != keyBytes {
 		return nil, fmt.Errorf("a key has %d bytes, not %d", keyBytes, len(key))
 	}
+
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
 	}
+
 	k := &Key{raw: key}
 	if k.aead, err = cipher.NewGCMWithRandomNonce(block); err != nil {
 		return nil, err
 	}
+
 	k.mac, err = hkdf.Key(sha256.New, key, nil, "digest", keyBytes)
 	return k, err
 }

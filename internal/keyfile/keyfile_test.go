@@ -23,7 +23,8 @@ func open(t *testing.T, path string) *keyfile.Key {
 
 func TestEncrypt(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
-	first, data := open(t, path), []byte("correct horse")
+	first := open(t, path)
+	data := []byte("correct horse")
 	encrypted := first.Encrypt(data, "db")
 	again, other := open(t, path), open(t, path+"2")
 	if got, err := again.Decrypt(encrypted, "db"); err != nil || !bytes.Equal(got, data) {
@@ -32,6 +33,7 @@ func TestEncrypt(t *testing.T) {
 	if bytes.Contains(encrypted, data) || bytes.Equal(encrypted, first.Encrypt(data, "db")) {
 		t.Error("it isn't encrypted, or the same each time")
 	}
+
 	changed := bytes.Clone(encrypted)
 	changed[len(changed)/2]++
 	for name, try := range map[string]func() ([]byte, error){
@@ -45,6 +47,7 @@ func TestEncrypt(t *testing.T) {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}
+
 	digest := first.Digest(data, "db")
 	if digest != again.Digest(data, "db") || digest == other.Digest(data, "db") ||
 		digest == first.Digest(data, "web") || digest == first.Digest(data[1:], "db") {
@@ -70,14 +73,17 @@ func TestReadsExplicitNonces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	block, err := aes.NewCipher(raw)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	gcm, err := cipher.NewGCM(block)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	nonce := bytes.Repeat([]byte{7}, gcm.NonceSize())
 	if got, err := k.Decrypt(gcm.Seal(nonce, nonce, []byte("s3cret"), []byte("registry.lan")), "registry.lan"); err != nil ||
 		string(got) != "s3cret" {

@@ -85,6 +85,7 @@ func (h *Host) Dial(ctx context.Context, d net.Dialer, network, address string) 
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		err = ctx.Err()

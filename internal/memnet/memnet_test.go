@@ -192,6 +192,7 @@ func TestDelaysFollowTheSeed(t *testing.T) {
 			if expedite {
 				n.Expedite(netip.MustParseAddrPort(b.tcp.Addr().String()))
 			}
+
 			for range 50 {
 				sent := time.Now()
 				carries(near, far)

@@ -29,7 +29,7 @@ func (*BusyError) Error() string { return "it answered 429 Too Many Requests" }
 // Ping sends a GET request to an HTTP or HTTPS URL, as a heartbeat for a monitoring service.
 func Ping(ctx context.Context, d egress.Dialer, raw string) error {
 	u, err := url.Parse(strings.TrimSpace(raw))
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") {
 		return errors.New("the URL of a heartbeat must be valid, and begin with https:// or http://")
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
@@ -41,7 +41,9 @@ type object = map[string]any
 
 // request returns the request that delivers m.
 func (r Receiver) request(m Message) (*http.Request, error) {
-	to, body, whole := r.url, object{}, strings.TrimSpace(m.Title+"\n"+m.Text)
+	to := r.url
+	body := object{}
+	whole := strings.TrimSpace(m.Title + "\n" + m.Text)
 	switch r.kind {
 	case kindWebhook:
 		body = object{"title": m.Title, "text": m.Text}
@@ -56,7 +58,8 @@ func (r Receiver) request(m Message) (*http.Request, error) {
 	case kindNtfy: // which turns a message of more than 4096 bytes into an attachment, and limits the JSON to twice as much
 		body = object{"title": m.Title, "message": shorten(cmp.Or(m.Text, m.Title), 3500), "priority": 4, "tags": []string{"warning"}}
 		if m.Resolved {
-			body["priority"], body["tags"] = 3, []string{"white_check_mark"}
+			body["priority"] = 3
+			body["tags"] = []string{"white_check_mark"}
 		}
 		to.Path, body["topic"] = path.Split(to.Path)
 	case kindSlack:
@@ -74,12 +77,14 @@ func (r Receiver) request(m Message) (*http.Request, error) {
 		}
 		to.RawQuery = ""
 	}
+
 	var data bytes.Buffer
 	encoder := json.NewEncoder(&data)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(body); err != nil {
 		return nil, fmt.Errorf("encode the message: %w", err)
 	}
+
 	return &http.Request{
 		Method: http.MethodPost, URL: &to, Header: http.Header{"Content-Type": {"application/json"}},
 		Body: io.NopCloser(&data), ContentLength: int64(data.Len()),
@@ -99,13 +104,16 @@ func (r Receiver) do(ctx context.Context, d egress.Dialer, req *http.Request) er
 		password, _ := user.Password()
 		req.SetBasicAuth(user.Username(), password)
 	}
+
 	resp, err := d.Transport(func(t *http.Transport) {
-		t.DisableKeepAlives, t.MaxResponseHeaderBytes = true, 64<<10
+		t.DisableKeepAlives = true
+		t.MaxResponseHeaderBytes = 64 << 10
 	}).RoundTrip(req.WithContext(ctx))
 	if err != nil {
 		return r.failure(ctx, err)
 	}
 	defer resp.Body.Close()
+
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // only for errors
 	answer := fmt.Sprintf("it answered %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
 	switch {
@@ -118,6 +126,7 @@ func (r Receiver) do(ctx context.Context, d egress.Dialer, req *http.Request) er
 	case r.kind == kindWebhook || len(body) == 0 || body[0] == '<':
 		return errors.New(answer)
 	}
+
 	return fmt.Errorf("%s: %s", answer, r.quote(string(body)))
 }
 
@@ -137,6 +146,7 @@ func retryAfter(header string, body []byte, now time.Time) time.Duration {
 	if pause, _ := retryafter.Parse(header, now); pause > 0 {
 		return min(pause, time.Hour)
 	}
+
 	var answer struct {
 		Parameters struct {
 			RetryAfter float64 `json:"retry_after"`

@@ -40,15 +40,19 @@ func parseEnvelope(u *url.URL) (e envelope, err error) {
 	if err != nil {
 		return e, errors.New("the URL of a mail server can only have the options to=ADDRESS, from=ADDRESS and, for smtp://, tls=off")
 	}
+
 	lists := append(query["to"], strings.Trim(u.Path, "/"))
 	e.to = strings.FieldsFunc(strings.Join(lists, ","), func(c rune) bool { return c == ',' })
 	if len(e.to) == 0 || len(e.to) > maxRecipients {
 		return e, fmt.Errorf("the URL needs 1 to %d recipients, as in smtp://mail.example.com?to=you@example.com", maxRecipients)
 	}
-	if e.from = e.to[0]; isAddress(u.User.Username()) { // most providers accept no other sender
+
+	e.from = e.to[0]
+	if isAddress(u.User.Username()) { // most providers accept no other sender
 		e.from = u.User.Username()
 	}
-	e.from, e.noTLS = cmp.Or(query.Get("from"), e.from), query.Has("tls")
+	e.from = cmp.Or(query.Get("from"), e.from)
+	e.noTLS = query.Has("tls")
 	if !isAddress(e.from) || slices.ContainsFunc(e.to, func(to string) bool { return !isAddress(to) }) {
 		return e, errors.New("the sender and the recipients must be plain addresses, such as you@example.com")
 	}
@@ -91,6 +95,7 @@ func (r Receiver) sendMail(ctx context.Context, d egress.Dialer, m Message) erro
 	} else if r.url.User != nil {
 		port = "587"
 	}
+
 	port = cmp.Or(r.url.Port(), port)
 	raw, err := d.DialContext(ctx, "tcp", net.JoinHostPort(host, port))
 	if err != nil {
@@ -98,10 +103,12 @@ func (r Receiver) sendMail(ctx context.Context, d egress.Dialer, m Message) erro
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
+
 	var conn net.Conn = limitedConn{raw, io.LimitReader(raw, 1<<20)}
 	if r.url.Scheme == "smtps" || port == "465" {
 		conn = tls.Client(conn, &tls.Config{ServerName: host})
 	}
+
 	c, err := smtp.NewClient(conn, host)
 	if err == nil {
 		err = r.converse(c, m)
@@ -109,6 +116,7 @@ func (r Receiver) sendMail(ctx context.Context, d egress.Dialer, m Message) erro
 	if err != nil {
 		return r.failure(ctx, err)
 	}
+
 	_ = c.Quit() // the server has accepted the message
 	return nil
 }
@@ -136,6 +144,7 @@ func (r Receiver) converse(c *smtp.Client, m Message) error {
 			return fmt.Errorf("the mail server refused the recipient %s: %w", to, err)
 		}
 	}
+
 	w, err := c.Data()
 	if err == nil {
 		_, err = msg.WriteTo(w)
@@ -150,7 +159,8 @@ func (r Receiver) converse(c *smtp.Client, m Message) error {
 // logIn starts TLS if offered, and sends the password, if any. Without a password, any certificate will do, as between
 // mail servers (RFC 7435): somebody who could forge a certificate could also remove the offer.
 func (r Receiver) logIn(c *smtp.Client) error {
-	host, user := r.url.Hostname(), r.url.User
+	host := r.url.Hostname()
+	user := r.url.User
 	_, encrypted := c.TLSConnectionState()
 	if offered, _ := c.Extension("STARTTLS"); offered && !encrypted && !r.mail.noTLS {
 		if err := c.StartTLS(&tls.Config{ServerName: host, InsecureSkipVerify: user == nil}); err != nil {
@@ -164,6 +174,7 @@ func (r Receiver) logIn(c *smtp.Client) error {
 	if !encrypted && !r.mail.noTLS && !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, host) {
 		return errors.New("the mail server offers no STARTTLS, so the password wasn't sent: use smtps://, or add tls=off to send it anyway")
 	}
+
 	password, _ := user.Password()
 	auth := smtp.PlainAuth("", user.Username(), password, host, r.mail.noTLS)
 	if _, offered := c.Extension("AUTH"); !slices.Contains(strings.Fields(offered), "PLAIN") { // such as Microsoft's

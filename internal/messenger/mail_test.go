@@ -25,11 +25,13 @@ func startMailServers(t *testing.T, dir string) (servers map[string]string) {
 	if exec.Command("/usr/bin/python3", "-c", "import aiosmtpd").Run() != nil {
 		t.Skip("needs the Debian package python3-aiosmtpd")
 	}
+
 	web := httptest.NewTLSServer(nil) // for its certificate, which is always the same
 	web.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(web.TLS.Certificates[0].PrivateKey)
 	must(t, err)
-	trusted, untrusted := filepath.Join(dir, "trusted.pem"), filepath.Join(dir, "untrusted.pem")
+	trusted := filepath.Join(dir, "trusted.pem")
+	untrusted := filepath.Join(dir, "untrusted.pem")
 	must(t, os.WriteFile(trusted, append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...), 0o600))
 	t.Setenv("SSL_CERT_FILE", trusted)
@@ -50,6 +52,7 @@ func TestMailReachesARealServer(t *testing.T) {
 	servers := startMailServers(t, dir)
 	const ann = "ann%40example.com:s3cret%2F%23@"
 	m := Message{Title: "wëb is down\r\nBcc: eve@example.com " + strings.Repeat("ü", 70), Text: "a\n.\nQUIT\n" + strings.Repeat("ä", 2000)}
+
 	for i, c := range []struct{ prefix, server, options, want string }{
 		{"smtp://", "plain", "&from=lab@example.com", "lab@example.com tls=False login=False"},
 		{"smtp://" + ann, "plain", "", "offers no STARTTLS"},
@@ -66,12 +69,14 @@ func TestMailReachesARealServer(t *testing.T) {
 		to := fmt.Sprintf("you+%d@example.com", i)
 		r, err := Parse(c.prefix + servers[c.server] + "?to=" + to + c.options)
 		must(t, err)
+
 		if err := r.Send(t.Context(), egress.Dialer{}, m); err != nil {
 			if !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "s3cret") {
 				t.Errorf("%+v: %v", c, err)
 			}
 			continue
 		}
+
 		data, err := os.ReadFile(filepath.Join(dir, to+".eml"))
 		must(t, err)
 		got, err := mail.ReadMessage(strings.NewReader(string(data)))

@@ -61,7 +61,7 @@ func TestParse(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
-		if err == nil && got != want || !strings.Contains(got, want) || strings.Contains(got, "SECRET") {
+		if (err == nil && got != want) || !strings.Contains(got, want) || strings.Contains(got, "SECRET") {
 			t.Errorf("%s: got %q, want %q", raw, got, want)
 		}
 	}
@@ -71,6 +71,7 @@ func FuzzParse(f *testing.F) {
 	for raw := range urls() {
 		f.Add(raw)
 	}
+
 	f.Fuzz(func(t *testing.T, raw string) {
 		r, err := Parse(raw)
 		if err != nil {
@@ -126,6 +127,7 @@ func TestFormats(t *testing.T) {
 			t.Errorf("%s:\n got %s\nwant %s", raw, got, want)
 		}
 	}
+
 	must(t, Ping(t.Context(), egress.Dialer{}, "http://"+host+"/ping"))
 	if got := <-requests; got != "GET /ping :" {
 		t.Errorf("the heartbeat is %q", got)
@@ -156,7 +158,7 @@ func TestRefusals(t *testing.T) {
 		host, _ := serve(t, c.status, c.header, c.answer)
 		err := send(t, "telegram+http://"+host+"/bot1:SECRET?chat_id=1", egress.Dialer{}, Message{Title: "x"})
 		busy, isBusy := errors.AsType[*BusyError](err)
-		if err == nil || !strings.Contains(err.Error(), c.want) || isBusy != (c.pause > 0) || isBusy && busy.RetryAfter != c.pause {
+		if err == nil || !strings.Contains(err.Error(), c.want) || isBusy != (c.pause > 0) || (isBusy && busy.RetryAfter != c.pause) {
 			t.Errorf("%+v: got %v, %+v", c, err, busy)
 		}
 	}

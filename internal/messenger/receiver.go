@@ -75,6 +75,7 @@ func Parse(raw string) (Receiver, error) {
 		return Receiver{}, errors.New("that is not a valid URL: use one like https://example.com/hook, " +
 			"and write the characters #, /, ? and % in a password as %23, %2F, %3F and %25")
 	}
+
 	r := Receiver{url: *u}
 	r.kind, r.url.Scheme = kindOf(u)
 	switch r.kind {
@@ -83,7 +84,8 @@ func Parse(raw string) (Receiver, error) {
 	case kindEmail:
 		r.mail, err = parseEnvelope(u)
 	case kindNtfy:
-		if r.url.Path = strings.TrimSuffix(u.Path, "/"); !ntfyPath.MatchString(r.url.Path) {
+		r.url.Path = strings.TrimSuffix(u.Path, "/")
+		if !ntfyPath.MatchString(r.url.Path) {
 			err = errors.New("the URL of ntfy must end with a topic of up to 64 letters, digits, - and _, as in https://ntfy.sh/TOPIC")
 		}
 	case kindTelegram:
@@ -104,6 +106,7 @@ func kindOf(u *url.URL) (kind, scheme string) {
 	if !explicit {
 		scheme = u.Scheme
 	}
+
 	switch host := strings.ToLower(u.Hostname()); {
 	case u.Scheme == "smtp" || u.Scheme == "smtps":
 		return kindEmail, scheme
@@ -125,6 +128,7 @@ func kindOf(u *url.URL) (kind, scheme string) {
 	case host == "api.telegram.org":
 		return kindTelegram, scheme
 	}
+
 	return kindWebhook, scheme
 }
 
@@ -157,11 +161,13 @@ func Redact(raw string) string {
 func (r Receiver) Send(ctx context.Context, d egress.Dialer, m Message) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
+
 	m.Title = shorten(oneLine(m.Title), 200)
 	m.Text = strings.TrimSpace(printable.Text(m.Text))
 	if r.kind == kindEmail {
 		return r.sendMail(ctx, d, m)
 	}
+
 	req, err := r.request(m)
 	if err != nil {
 		return err
@@ -181,6 +187,7 @@ func (r Receiver) quote(text string) string {
 		}
 		secrets = slices.DeleteFunc(secrets, func(s string) bool { return len(s) < 4 })
 	}
+
 	if password != "" {
 		secrets = append(secrets, password)
 	}
@@ -200,11 +207,13 @@ func shorten(text string, limit int) string {
 	if len(text) <= limit {
 		return text
 	}
+
 	half := (limit - len(gap)) / 2
 	head, tail := half, len(text)-half
 	for head > 0 && !utf8.RuneStart(text[head]) {
 		head--
 	}
+
 	for tail < len(text) && !utf8.RuneStart(text[tail]) {
 		tail++
 	}

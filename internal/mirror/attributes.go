@@ -18,6 +18,7 @@ func copyAttributes(at place, info fs.FileInfo, src, dst *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	got := stat(old)
 	if got.Uid != want.Uid || got.Gid != want.Gid { // first, because it takes away setuid bits and capabilities
 		if err := at.to.Lchown(at.name, int(want.Uid), int(want.Gid)); err != nil {
@@ -43,6 +44,7 @@ func copyExtended(src, dst *os.File) error {
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
+
 	for name := range got {
 		if _, ok := want[name]; !ok {
 			if err := unix.Fremovexattr(int(dst.Fd()), name); err != nil {
@@ -50,6 +52,7 @@ func copyExtended(src, dst *os.File) error {
 			}
 		}
 	}
+
 	for name, value := range want {
 		if old, ok := got[name]; !ok || old != value {
 			if err := unix.Fsetxattr(int(dst.Fd()), name, []byte(value), 0); err != nil {
@@ -63,14 +66,16 @@ func copyExtended(src, dst *os.File) error {
 // Attributes returns a file's extended attributes, including ACLs, but omits attributes that are specific to a machine
 // or file system.
 func Attributes(f *os.File) (map[string]string, error) {
-	if n, err := unix.Flistxattr(int(f.Fd()), nil); errors.Is(err, unix.ENOTSUP) || err == nil && n == 0 {
+	if n, err := unix.Flistxattr(int(f.Fd()), nil); errors.Is(err, unix.ENOTSUP) || (err == nil && n == 0) {
 		return nil, nil
 	}
+
 	buf := make([]byte, 64<<10) // the kernel's limit
 	n, err := unix.Flistxattr(int(f.Fd()), buf)
 	if err != nil {
 		return nil, fmt.Errorf("list the attributes: %w", err)
 	}
+
 	all := map[string]string{}
 	for name := range strings.SplitSeq(string(buf[:n]), "\x00") {
 		if name == "" || name == "security.selinux" || name == "system.nfs4_acl" || strings.HasPrefix(name, "btrfs.") {
@@ -83,5 +88,6 @@ func Attributes(f *os.File) (map[string]string, error) {
 			return nil, fmt.Errorf("read the attribute %q: %w", name, err)
 		}
 	}
+
 	return all, nil
 }

@@ -48,6 +48,7 @@ func (c comparison) entry(ctx context.Context, at place) error {
 	if err := errors.Join(err1, err2, context.Cause(ctx)); err != nil {
 		return err
 	}
+
 	switch x, y := stat(a), stat(b); {
 	case x.Mode != y.Mode || x.Rdev != y.Rdev:
 		return at.differs("has another type or mode")
@@ -64,6 +65,7 @@ func (c comparison) entry(ctx context.Context, at place) error {
 	case a.Mode().IsRegular():
 		return c.files(ctx, at, a.Size(), func(d *safefs.Dir) (*os.File, error) { return d.Open(at.name) })
 	}
+
 	x, err1 := at.from.LinkTarget(at.name)
 	y, err2 := at.to.LinkTarget(at.name)
 	if err := errors.Join(err1, err2); err != nil || x == y {
@@ -87,26 +89,31 @@ func (c comparison) dir(ctx context.Context, at place) error {
 	if at.depth > safefs.MaxDepth {
 		return safefs.ErrTooDeep
 	}
+
 	a, err := at.from.OpenDir(at.name)
 	if err != nil {
 		return err
 	}
 	defer a.Close()
+
 	b, err := at.to.OpenDir(at.name)
 	if err != nil {
 		return err
 	}
 	defer b.Close()
+
 	inA, err1 := a.ReadDir(0)
 	inB, err2 := b.ReadDir(0)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
+
 	for _, e := range inA {
 		if err := c.entry(ctx, place{a, b, e.Name(), path.Join(at.rel, e.Name()), at.depth + 1}); err != nil {
 			return err
 		}
 	}
+
 	if len(inB) != len(inA) {
 		return at.differs("has more files")
 	}
@@ -120,11 +127,13 @@ func (c comparison) files(ctx context.Context, at place, size int64, open func(*
 		return err
 	}
 	defer a.Close()
+
 	b, err := open(at.to)
 	if err != nil {
 		return err
 	}
 	defer b.Close()
+
 	x, err1 := Attributes(a)
 	y, err2 := Attributes(b)
 	switch err := errors.Join(err1, err2); {
@@ -135,6 +144,7 @@ func (c comparison) files(ctx context.Context, at place, size int64, open func(*
 	case c.depth == Metadata:
 		return nil
 	}
+
 	return c.buffers.eachChunk(ctx, a, b, size, func(_ int64, x, y []byte) error {
 		if !bytes.Equal(x, y) {
 			return at.differs("has other content")

@@ -49,14 +49,16 @@ func (p *pass) file(ctx context.Context, at place, n *node, exists bool) error {
 		return p.sourceError(err)
 	}
 	defer src.Close()
+
 	now := time.Now()
 	info, err := src.Stat()
 	if err != nil {
 		return err
 	}
-	if stampOf(info).fileID != n.stamp.fileID || p.Skip != nil && p.Skip(at.rel, info) {
+	if stampOf(info).fileID != n.stamp.fileID || (p.Skip != nil && p.Skip(at.rel, info)) {
 		return errChanged
 	}
+
 	n.stamp = stampOf(info)
 	settled := n.stamp.isSettled(now)
 	p.recent = p.recent || !settled
@@ -67,10 +69,12 @@ func (p *pass) file(ctx context.Context, at place, n *node, exists bool) error {
 			return err
 		}
 	}
+
 	dst, err := at.to.Edit(at.name)
 	if err != nil {
 		return err
 	}
+
 	err = p.content(ctx, src, dst, info.Size())
 	if err == nil {
 		err = copyAttributes(at, info, src, dst)
@@ -78,6 +82,7 @@ func (p *pass) file(ctx context.Context, at place, n *node, exists bool) error {
 	if err = errors.Join(err, dst.Close()); err != nil {
 		return fmt.Errorf("copy %s: %w", at.rel, withoutPath(err))
 	}
+
 	n.current = watched
 	return nil
 }
@@ -98,6 +103,7 @@ func watchWrites(f *os.File) bool {
 	if unix.Fstatfs(int(f.Fd()), &fs) != nil {
 		return false
 	}
+
 	switch uint32(fs.Type) {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfs:
 		// A long write sets the time at the start. Seeking takes the file's lock, and so waits for the write to end.
@@ -114,14 +120,18 @@ func (p *pass) content(ctx context.Context, src, dst *os.File, size int64) error
 	if unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())) == nil {
 		return nil
 	}
+
 	return p.buffers.eachChunk(ctx, src, dst, size, func(offset int64, want, got []byte) error {
-		if p.bytes += int64(len(want)); p.Progress != nil {
+		p.bytes += int64(len(want))
+		if p.Progress != nil {
 			p.Progress(p.bytes)
 		}
+
 		differs := func(i int) bool {
 			end := min(i+blockSize, len(want))
 			return !bytes.Equal(want[i:end], got[i:end])
 		}
+
 		for start := 0; start < len(want); start += blockSize {
 			end := start
 			for end < len(want) && differs(end) {
@@ -138,6 +148,7 @@ func (p *pass) content(ctx context.Context, src, dst *os.File, size int64) error
 			}
 			start = end
 		}
+
 		return nil
 	})
 }
@@ -151,6 +162,7 @@ func (buf *buffers) eachChunk(ctx context.Context, a, b *os.File, size int64, f 
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+
 		inA.advance(a, offset, size)
 		inB.advance(b, offset, size)
 		first := inA
@@ -160,6 +172,7 @@ func (buf *buffers) eachChunk(ctx context.Context, a, b *os.File, size int64, f 
 		if offset = max(offset, first.start); offset >= size {
 			break
 		}
+
 		n := min(first.end-offset, chunkSize)
 		err := errors.Join(inA.read(a, buf.a[:n], offset), inB.read(b, buf.b[:n], offset))
 		if err == nil {
@@ -170,6 +183,7 @@ func (buf *buffers) eachChunk(ctx context.Context, a, b *os.File, size int64, f 
 		}
 		offset += n
 	}
+
 	return nil
 }
 
@@ -181,8 +195,9 @@ func (e *extent) advance(f *os.File, offset, size int64) {
 	if e.end > offset {
 		return
 	}
+
 	start, err := f.Seek(offset, unix.SEEK_DATA)
-	if errors.Is(err, unix.ENXIO) || err == nil && start >= size {
+	if errors.Is(err, unix.ENXIO) || (err == nil && start >= size) {
 		*e = extent{size, size}
 		return
 	}
@@ -190,6 +205,7 @@ func (e *extent) advance(f *os.File, offset, size int64) {
 		*e = extent{offset, size}
 		return
 	}
+
 	end, err := f.Seek(start, unix.SEEK_HOLE)
 	if err != nil || end <= start { // it has just been truncated
 		end = start + blockSize

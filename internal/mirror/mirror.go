@@ -75,16 +75,19 @@ func (m *Mirror) CatchUp(ctx context.Context) error {
 		start := time.Now()
 		p, err := m.run(ctx, false)
 		took := time.Since(start)
-		if err != nil || took < shortEnough || i > 1 && took > last*3/4 {
+		if err != nil || took < shortEnough || (i > 1 && took > last*3/4) {
 			return err
 		}
-		if last = took; i == 0 && p.recent { // what was written just before we began can be settled by the next pass
+
+		last = took
+		if i == 0 && p.recent { // what was written just before we began can be settled by the next pass
 			select {
 			case <-ctx.Done():
 			case <-time.After(settleTime - took):
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -115,6 +118,7 @@ func (m *Mirror) run(ctx context.Context, last bool) (*pass, error) {
 	if err != nil {
 		return p, err
 	}
+
 	p.target = stampOf(info).fileID
 	if m.Only != "" {
 		if err := p.entry(ctx, place{m.from, m.to, m.Only, m.Only, 0}, &m.root); last || !errors.Is(err, errChanged) {
@@ -130,7 +134,7 @@ var errChanged = errors.New("the file has changed")
 
 // sourceError returns an errChanged for what a race may have caused. Errors that last are returned by the last pass.
 func (p *pass) sourceError(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || err != nil && !p.last && !errors.Is(err, fs.ErrPermission) {
+	if errors.Is(err, fs.ErrNotExist) || (err != nil && !p.last && !errors.Is(err, fs.ErrPermission)) {
 		return fmt.Errorf("%w: %w", errChanged, err)
 	}
 	return err
@@ -140,6 +144,7 @@ func (p *pass) dir(ctx context.Context, from, to *safefs.Dir, n *node, rel strin
 	if depth > safefs.MaxDepth {
 		return safefs.ErrTooDeep
 	}
+
 	if n.children == nil {
 		entries, err := to.ReadDir(0)
 		if err != nil {
@@ -150,11 +155,13 @@ func (p *pass) dir(ctx context.Context, from, to *safefs.Dir, n *node, rel strin
 			n.children[e.Name()] = &node{}
 		}
 	}
+
 	src, err := from.File()
 	if err != nil {
 		return p.sourceError(err)
 	}
 	defer src.Close()
+
 	for {
 		names, err := src.Readdirnames(1024)
 		if errors.Is(err, io.EOF) {
@@ -163,12 +170,14 @@ func (p *pass) dir(ctx context.Context, from, to *safefs.Dir, n *node, rel strin
 		if err != nil {
 			return p.sourceError(err)
 		}
+
 		for _, name := range names {
 			if err := p.child(ctx, place{from, to, name, path.Join(rel, name), depth}, n); err != nil {
 				return err
 			}
 		}
 	}
+
 	for name, child := range n.children {
 		if child.seen != p.passes {
 			*child = node{}
@@ -178,10 +187,12 @@ func (p *pass) dir(ctx context.Context, from, to *safefs.Dir, n *node, rel strin
 			delete(n.children, name)
 		}
 	}
+
 	info, err := src.Stat()
 	if err != nil {
 		return err
 	}
+
 	dst, err := to.File()
 	if err != nil {
 		return err
@@ -199,12 +210,14 @@ type place struct {
 }
 
 func (p *pass) child(ctx context.Context, at place, parent *node) error {
-	if p.files += 1 + len(at.name)/fileBytes; p.files > MaxFiles {
+	p.files += 1 + len(at.name)/fileBytes
+	if p.files > MaxFiles {
 		return ErrTooManyFiles
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+
 	n := parent.children[at.name]
 	if n == nil {
 		n = &node{}
@@ -213,10 +226,12 @@ func (p *pass) child(ctx context.Context, at place, parent *node) error {
 	if n.seen == p.passes { // a directory that is changing can list a name twice
 		return nil
 	}
+
 	err := p.entry(ctx, at, n)
 	if errors.Is(err, errChanged) {
 		return nil // the file wasn't seen, so the copy is deleted
 	}
+
 	n.seen = p.passes
 	return err
 }
@@ -226,10 +241,12 @@ func (p *pass) entry(ctx context.Context, at place, n *node) error {
 	if err != nil {
 		return p.sourceError(err)
 	}
+
 	s := stampOf(info)
 	if s.fileID == p.target {
 		return errChanged
 	}
+
 	several := !info.IsDir() && stat(info).Nlink > 1
 	if first, ok := p.linked[s.fileID]; ok && several {
 		return p.link(at, n, first, s)
@@ -250,6 +267,7 @@ func (p *pass) link(at place, n *node, first string, s stamp) error {
 	if err != nil {
 		return err
 	}
+
 	*n = node{stamp: s}
 	if got, err := at.to.Lstat(at.name); err == nil && os.SameFile(got, want) {
 		return nil
@@ -265,10 +283,11 @@ func (p *pass) update(ctx context.Context, at place, n *node, info fs.FileInfo) 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	s := stampOf(info)
 	// A copy with several names may only be changed in place for the file that they all stand for.
 	keep := err == nil && old.Mode().Type() == info.Mode().Type() &&
-		(info.IsDir() || info.Mode().IsRegular() && (stat(old).Nlink == 1 || n.stamp.fileID == s.fileID))
+		(info.IsDir() || (info.Mode().IsRegular() && (stat(old).Nlink == 1 || n.stamp.fileID == s.fileID)))
 	if !keep {
 		*n = node{}
 		if err := p.reserve(ctx, blockSize); err != nil {
@@ -280,7 +299,9 @@ func (p *pass) update(ctx context.Context, at place, n *node, info fs.FileInfo) 
 			}
 		}
 	}
-	n.stamp, n.current = s, false
+
+	n.stamp = s
+	n.current = false
 	switch info.Mode().Type() {
 	case 0:
 		return p.file(ctx, at, n, keep)
@@ -296,6 +317,7 @@ func (p *pass) subdir(ctx context.Context, at place, n *node, exists bool) error
 		return p.sourceError(err)
 	}
 	defer from.Close()
+
 	if p.Skip != nil {
 		if info, err := from.Lstat("."); err != nil || p.Skip(at.rel, info) {
 			return cmp.Or(p.sourceError(err), errChanged)
@@ -306,11 +328,13 @@ func (p *pass) subdir(ctx context.Context, at place, n *node, exists bool) error
 			return err
 		}
 	}
+
 	to, err := at.to.OpenDir(at.name)
 	if err != nil {
 		return err
 	}
 	defer to.Close()
+
 	err = p.dir(ctx, from, to, n, at.rel, at.depth+1)
 	if errors.Is(err, errChanged) { // the content stays until the next pass, because later hard links may need these files
 		return nil

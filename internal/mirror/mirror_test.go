@@ -121,14 +121,17 @@ func TestFinishSeesWritesToMappedPages(t *testing.T) {
 	memory, err := os.MkdirTemp("/dev/shm", "mirror")
 	must(t, err)
 	defer os.RemoveAll(memory)
+
 	for _, p := range []pair{newPair(t), openPair(t, memory, t.TempDir())} {
 		must(t, os.WriteFile(p.src+"/db", make([]byte, 8192), 0o600))
 		f, err := os.OpenFile(p.src+"/db", os.O_RDWR, 0)
 		must(t, err)
 		defer f.Close()
+
 		mapped, err := unix.Mmap(int(f.Fd()), 0, 8192, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 		must(t, err)
 		defer unix.Munmap(mapped)
+
 		mapped[0] = 1
 		p.settle(t)
 		mapped[0] = 2 // the page was dirty, so the kernel wouldn't notice
@@ -142,6 +145,7 @@ func TestFinishReadsOnlyWhatChangedAndSkipsHoles(t *testing.T) {
 	if f, err := p.from.Open("cold"); err != nil || !watchWrites(f) || f.Close() != nil {
 		t.Skip("the temporary directory's file system doesn't tell what has changed")
 	}
+
 	p.settle(t)
 	sh(t, p.src, `echo b | dd of=sparse bs=1G seek=900 conv=notrunc; fallocate -p -o 500G -l 1M sparse`)
 	var read int64
@@ -160,19 +164,25 @@ func TestGoesOnAfterAnErrorInTheMiddleOfAFile(t *testing.T) {
 	memory, err := os.MkdirTemp("/dev/shm", "mirror") // so that it can't be a reflink
 	must(t, err)
 	defer os.RemoveAll(memory)
+
 	p = openPair(t, p.src, memory)
 	must(t, os.WriteFile(p.src+"/big", bytes.Repeat([]byte{1}, 12<<20), 0o600))
 	time.Sleep(2 * settleTime)
-	full, asked := errors.New("full"), 0
+	full := errors.New("full")
+	asked := 0
+
 	p.Room = func(context.Context, int64) error {
-		if asked++; asked == 2 {
+		asked++
+		if asked == 2 {
 			return full
 		}
 		return nil
 	}
+
 	if err := p.CatchUp(t.Context()); !errors.Is(err, full) {
 		t.Fatalf("got %v, want the error of Room", err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var read int64
 	p.Progress = func(n int64) { read = n; cancel() }
@@ -198,11 +208,13 @@ func TestHostileWriter(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		must(t, os.WriteFile(filepath.Join(outside, name), []byte("secret"), 0o600))
 	}
+
 	const state = `find . -printf '%p %m %U %s %C@\n' | sort`
 	before := sh(t, outside, state)
 	root, err := os.OpenRoot(p.src)
 	must(t, err)
 	defer root.Close()
+
 	seed := rand.Uint64()
 	t.Log("seed", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -214,16 +226,19 @@ func TestHostileWriter(t *testing.T) {
 				disturb(r, root, outside)
 			}
 		}()
+
 		for running := true; running; {
 			select {
 			case <-done:
 				running = false
 			default:
 			}
+
 			if _, err := p.run(t.Context(), false); err != nil {
 				<-done
 				t.Fatal(err)
 			}
+
 			must(t, p.to.Walk(func(e safefs.Entry) error {
 				if data, _ := e.Dir.ReadStart(e.Name(), 6); string(data) == "secret" {
 					return fmt.Errorf("%s was copied from outside", e.Path)
@@ -231,12 +246,14 @@ func TestHostileWriter(t *testing.T) {
 				return nil
 			}))
 		}
+
 		if r.IntN(2) == 0 {
 			p.settle(t)
 			disturb(r, root, outside)
 		}
 		p.finish(t)
 	}
+
 	if after := sh(t, outside, state); after != before {
 		t.Errorf("files outside have changed:\n%s\nwere\n%s", after, before)
 	}
@@ -251,7 +268,9 @@ func disturb(r *rand.Rand, root *os.Root, outside string) {
 		}
 		return filepath.Join(parts...)
 	}
-	switch a, b := name(), name(); r.IntN(13) {
+
+	a, b := name(), name()
+	switch r.IntN(13) {
 	case 0, 1:
 		root.MkdirAll(a, 0o755)
 	case 2:
@@ -272,6 +291,7 @@ func disturb(r *rand.Rand, root *os.Root, outside string) {
 			return
 		}
 		defer f.Close()
+
 		info, _ := f.Stat()
 		switch r.IntN(6) {
 		case 0:

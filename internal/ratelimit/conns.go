@@ -79,14 +79,19 @@ func (l *ConnLimiter) Add(conn net.Conn) *Conn {
 	c := &Conn{Conn: conn, limiter: l, key: connKey(remote, conn.LocalAddr()), address: Client(remote), load: 1}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.conns == nil {
-		l.conns, l.addresses, l.users = map[string]*Conn{}, map[netip.Prefix]*addressShare{}, map[string]int{}
+		l.conns = map[string]*Conn{}
+		l.addresses = map[netip.Prefix]*addressShare{}
+		l.users = map[string]int{}
 	}
 	if l.addresses[c.address] == nil {
 		l.addresses[c.address] = &addressShare{}
 	}
+
 	share := l.addresses[c.address]
-	l.conns[c.key], share.conns = c, append(share.conns, c)
+	l.conns[c.key] = c
+	share.conns = append(share.conns, c)
 	l.count(c, 1)
 	l.enforce(c)
 	return c
@@ -104,6 +109,7 @@ func (l *ConnLimiter) Handler(h http.Handler) http.Handler {
 		if c == nil { // it has just been closed
 			panic(http.ErrAbortHandler)
 		}
+
 		if r.ProtoMajor == 1 {
 			defer c.countBytes(func(int) int { return 0 })
 		}
@@ -111,6 +117,7 @@ func (l *ConnLimiter) Handler(h http.Handler) http.Handler {
 		if counted {
 			defer c.addLoad(-1)
 		}
+
 		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), contextKey{}, c)))
 		if counted { // a response that the client doesn't read must go on counting
 			_ = http.NewResponseController(w).Flush() // fails only if the client has gone
@@ -130,16 +137,21 @@ func (c *Conn) SetUser(name string) (ok bool) {
 	if c == nil {
 		return true
 	}
+
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	load := c.load
 	if load == 0 || c.user == name {
 		return true
 	}
+
 	l.forget(c)
 	load -= byteLoad(c.received)
-	c.user, c.load, c.received = name, load, 0
+	c.user = name
+	c.load = load
+	c.received = 0
 	l.count(c, load)
 	l.enforce(c)
 	return c.load > 0
@@ -167,12 +179,15 @@ func (c *Conn) countBytes(change func(before int) int) {
 	if c.known.Load() {
 		return
 	}
+
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if c.known.Load() {
 		return
 	}
+
 	before := byteLoad(c.received)
 	c.received = change(c.received)
 	c.load += byteLoad(c.received) - before
@@ -194,9 +209,11 @@ func (c *Conn) addLoad(n int) bool {
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if c.load == 0 {
 		return false
 	}
+
 	c.load += n
 	l.count(c, n)
 	l.enforce(c)
@@ -208,8 +225,11 @@ func (l *ConnLimiter) count(c *Conn, n int) {
 	if c.user == "" {
 		l.addresses[c.address].load += n
 		l.anonymous += n
-	} else if l.users[c.user] += n; l.users[c.user] == 0 {
-		delete(l.users, c.user)
+	} else {
+		l.users[c.user] += n
+		if l.users[c.user] == 0 {
+			delete(l.users, c.user)
+		}
 	}
 }
 
@@ -221,13 +241,16 @@ func (l *ConnLimiter) enforce(c *Conn) {
 		}
 		return
 	}
+
 	extra := 0
 	if l.Extra != nil {
 		extra = l.Extra()
 	}
+
 	for own := l.addresses[c.address]; own.load > l.PerAddress+extra; {
 		l.close(own.victim(c))
 	}
+
 	for l.anonymous > l.Anonymous+extra {
 		largest := &addressShare{}
 		for _, share := range l.addresses {
@@ -252,13 +275,17 @@ func (l *ConnLimiter) forget(c *Conn) {
 	if c.load == 0 {
 		return
 	}
+
 	c.known.Store(true)
 	l.count(c, -c.load)
-	if c.load = 0; c.user != "" {
+	c.load = 0
+	if c.user != "" {
 		return
 	}
+
 	share := l.addresses[c.address]
-	if share.conns = slices.DeleteFunc(share.conns, func(o *Conn) bool { return o == c }); len(share.conns) == 0 {
+	share.conns = slices.DeleteFunc(share.conns, func(o *Conn) bool { return o == c })
+	if len(share.conns) == 0 {
 		delete(l.addresses, c.address)
 	}
 }

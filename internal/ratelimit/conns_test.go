@@ -20,12 +20,14 @@ func dialer(t *testing.T, l *ConnLimiter) func(host byte) *Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
+
 	return func(host byte) *Conn {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, host)}}
 		client, err := d.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Skipf("can't connect from 127.0.0.%d: %v", host, err)
 		}
+
 		server, err := l.Listener(ln).Accept()
 		if err != nil {
 			t.Fatal(err)
@@ -56,6 +58,7 @@ func TestConnLimiter(t *testing.T) {
 		}
 		return all[len(all)-1]
 	}
+
 	want := func(what, open string) {
 		t.Helper()
 		var got strings.Builder
@@ -66,6 +69,7 @@ func TestConnLimiter(t *testing.T) {
 			t.Fatalf("%s: got the open connections %s, want %s", what, &got, open)
 		}
 	}
+
 	add(1).SetUser("ann")
 	add(1).Exempt()
 	add(2, 1, 1, 1, 1)
@@ -76,10 +80,12 @@ func TestConnLimiter(t *testing.T) {
 	if add(5).SetUser("ann") || !add(5).SetUser("bob") {
 		t.Error("want only the user with too many connections refused")
 	}
+
 	want("a user keeps the earlier connections", "ooo--oooo-o")
 	for _, c := range all {
 		c.Close()
 	}
+
 	if n := len(l.conns) + len(l.addresses) + len(l.users) + l.anonymous; n != 0 {
 		t.Errorf("closed connections are still counted: %v %v %v %d", l.conns, l.addresses, l.users, l.anonymous)
 	}
@@ -94,16 +100,20 @@ func TestHTTP2RequestsCount(t *testing.T) {
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 	})))
-	srv.Listener, srv.EnableHTTP2 = l.Listener(srv.Listener), true
+
+	srv.Listener = l.Listener(srv.Listener)
+	srv.EnableHTTP2 = true
 	srv.StartTLS()
 	defer srv.Close()
 	defer srv.CloseClientConnections()
+
 	for user, limit := range map[string]int{"": 5, "ann": 10} {
 		transport := srv.Client().Transport.(*http.Transport).Clone()
 		conn, err := transport.NewClientConn(t.Context(), "https", srv.Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		open := 0
 		for ; open < 50; open++ {
 			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, srv.URL+"/"+user, nil)
@@ -111,7 +121,8 @@ func TestHTTP2RequestsCount(t *testing.T) {
 				break
 			}
 		}
-		if conn.Close(); open != limit-1 {
+		conn.Close()
+		if open != limit-1 {
 			t.Errorf("user %q: got %d open requests on one connection, want %d", user, open, limit-1)
 		}
 	}
@@ -124,20 +135,24 @@ func TestSlots(t *testing.T) {
 	if _, okA := s.TryAcquire("a"); okA || !okB {
 		t.Fatalf("got a second slot: %v, and one for another key: %v", okA, okB)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := s.Acquire(ctx, "a"); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want the error of the context", err)
 	}
+
 	go releaseA()
 	release, err := s.Acquire(t.Context(), "a")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	release()
 	releaseB()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.byKey["b"] != nil {
 		t.Errorf("got %v, want nothing for a key without slots", s.byKey)
 	}
@@ -155,7 +170,9 @@ func TestUnfinishedRequestsCountByTheirSize(t *testing.T) {
 		}
 		return c
 	}
-	first, second := receive(3*bytesPerLoad), receive(3*bytesPerLoad)
+
+	first := receive(3 * bytesPerLoad)
+	second := receive(3 * bytesPerLoad)
 	if first.SetDeadline(time.Time{}) == nil || !second.SetUser("ann") {
 		t.Error("want the first connection closed, and the second one to count as one for its user")
 	}

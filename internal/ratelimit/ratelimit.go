@@ -30,6 +30,7 @@ func (l *Limiter[K]) Take(key K, now time.Time) (wait time.Duration) {
 func (l *Limiter[K]) TakeAtRate(key K, now time.Time, burst int, every time.Duration) (wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	full, known := l.fullAt[key]
 	used := every
 	if known && full.After(now) {
@@ -38,11 +39,13 @@ func (l *Limiter[K]) TakeAtRate(key K, now time.Time, burst int, every time.Dura
 	if wait = used - time.Duration(burst)*every; wait > 0 {
 		return wait
 	}
+
 	if l.fullAt == nil {
 		l.fullAt = map[K]time.Time{}
 	} else if !known && len(l.fullAt) >= MaxKeys {
 		l.evict()
 	}
+
 	l.fullAt[key] = now.Add(used)
 	return 0
 }
@@ -72,7 +75,8 @@ func (l *Limiter[K]) evict() {
 		if n == 0 || full.Before(l.fullAt[fullest]) {
 			fullest = key
 		}
-		if n++; n == samples {
+		n++
+		if n == samples {
 			break
 		}
 	}

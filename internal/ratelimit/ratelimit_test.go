@@ -15,6 +15,7 @@ func TestLimiter(t *testing.T) {
 			t.Errorf("has to wait %v, want %v", got, want)
 		}
 	}
+
 	take(0, 0)
 	take(0, 0)
 	take(time.Second, 9*time.Second)
@@ -38,6 +39,7 @@ func TestLimiterIsBounded(t *testing.T) {
 	for i := range 3 * MaxKeys {
 		l.Take(i, now)
 	}
+
 	if n := len(l.fullAt); n > MaxKeys {
 		t.Errorf("%d keys", n)
 	}

@@ -46,6 +46,7 @@ func (s *Slots[K]) Acquire(ctx context.Context, key K) (release func(), err erro
 func (s *Slots[K]) enter(key K) *semaphore {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.byKey == nil {
 		s.byKey = map[K]*semaphore{}
 	}
@@ -54,6 +55,7 @@ func (s *Slots[K]) enter(key K) *semaphore {
 		sem = &semaphore{taken: make(chan struct{}, s.PerKey)}
 		s.byKey[key] = sem
 	}
+
 	sem.users++
 	return sem
 }
@@ -61,7 +63,8 @@ func (s *Slots[K]) enter(key K) *semaphore {
 func (s *Slots[K]) leave(key K, sem *semaphore) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if sem.users--; sem.users == 0 {
+	sem.users--
+	if sem.users == 0 {
 		delete(s.byKey, key)
 	}
 }

@@ -58,31 +58,40 @@ func (r Repository) Run(ctx context.Context, c Command) error {
 	if err := Installed(); err != nil {
 		return err
 	}
+
 	url, secret, stop, err := serve(ctx, r.Handler)
 	if err != nil {
 		return err
 	}
 	defer stop()
+
 	cache := "--no-cache"
 	if r.CacheDir != "" {
 		cache = "--cache-dir=" + r.CacheDir
 	}
+
 	complaints := tail.Buffer{Max: 4096}
 	cmd := exec.CommandContext(ctx, "restic", append([]string{cache}, c.Args...)...)
 	cmd.Env = []string{
 		"PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "TZ=UTC", "RESTIC_REPOSITORY=" + url, "RESTIC_PASSWORD=" + r.Password,
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = c.Stdin, c.Stdout, &complaints, time.Minute
+	cmd.Stdin = c.Stdin
+	cmd.Stdout = c.Stdout
+	cmd.Stderr = &complaints
+	cmd.WaitDelay = time.Minute
 	dieWithParent(cmd)
 	if c.Adjust != nil {
 		c.Adjust(cmd)
 	}
+
 	runtime.LockOSThread() // restic is killed when the parent thread ends, so no other goroutine may end this thread
 	defer runtime.UnlockOSThread()
+
 	if err = cmd.Start(); err == nil {
 		killFirstOnOOM(cmd.Process.Pid)
 		err = cmd.Wait()
 	}
+
 	switch {
 	case err == nil:
 		return nil
@@ -123,6 +132,7 @@ func serve(ctx context.Context, h http.Handler) (url, secret string, stop func()
 	if err != nil {
 		return "", "", nil, fmt.Errorf("open a local port for restic: %w", err)
 	}
+
 	secret = rand.Text()
 	ctx, cancel := context.WithCancel(ctx)
 	var serving sync.RWMutex
@@ -138,6 +148,7 @@ func serve(ctx context.Context, h http.Handler) (url, secret string, stop func()
 			h.ServeHTTP(w, r)
 		}),
 	}
+
 	go func() { _ = srv.Serve(ln) }() // restic reports it if nobody answers
 	return fmt.Sprintf("rest:http://restic:%s@%s/", secret, ln.Addr()), secret, func() {
 		cancel()

@@ -15,6 +15,7 @@ func TestParse(t *testing.T) {
 			t.Errorf("%q: got %v and %t, want %v", header, got, ok, want)
 		}
 	}
+
 	for _, header := range []string{"", "-5", "soon", "NaN"} {
 		if got, ok := Parse(header, now); ok || got != 0 {
 			t.Errorf("%q: got %v and %t", header, got, ok)

@@ -116,6 +116,7 @@ func (d *Dir) ReadDir(n int) ([]fs.DirEntry, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	entries, err := f.ReadDir(n)
 	if errors.Is(err, io.EOF) {
 		err = nil
@@ -182,11 +183,13 @@ func (d *Dir) Overwrite(name string, content []byte) error {
 		return err
 	}
 	defer checked.Close()
+
 	f, err := d.root.OpenFile(name, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	want, err1 := checked.Stat()
 	got, err2 := f.Stat()
 	if err := errors.Join(err1, err2); err != nil || !os.SameFile(want, got) {

@@ -18,6 +18,7 @@ func openRegular(root *os.Root, name string) (*os.File, error) {
 		return nil, err
 	}
 	defer handle.Close()
+
 	info, err := handle.Stat()
 	if err != nil {
 		return nil, err
@@ -25,6 +26,7 @@ func openRegular(root *os.Root, name string) (*os.File, error) {
 	if !info.Mode().IsRegular() {
 		return nil, ErrNotRegular
 	}
+
 	f, err := os.Open(procPath(handle))
 	if errors.Is(err, fs.ErrNotExist) && os.Geteuid() != 0 { // a sandbox without /proc, where nothing could do harm by being opened
 		return root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
@@ -68,9 +70,11 @@ func Follow(path string, trust func(link string, info fs.FileInfo) error) (*os.F
 			return "", err
 		}
 		defer f.Close()
+
 		if info.Mode()&fs.ModeSymlink == 0 {
 			return "", nil
 		}
+
 		target := make([]byte, unix.PathMax)
 		n, err := unix.Readlinkat(int(f.Fd()), "", target)
 		if err != nil {
@@ -81,6 +85,7 @@ func Follow(path string, trust func(link string, info fs.FileInfo) error) (*os.F
 	if err != nil {
 		return nil, err
 	}
+
 	f, info, err := handleWithoutLinks(resolved)
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 { // it has just been replaced
 		return nil, errors.Join(pathError("open", resolved, unix.ELOOP), f.Close())
@@ -105,6 +110,7 @@ func handleWithoutLinks(path string) (*os.File, fs.FileInfo, error) {
 	if err != nil {
 		return nil, nil, pathError("open", path, err)
 	}
+
 	f := os.NewFile(uintptr(fd), path)
 	info, err := f.Stat()
 	if err != nil {
@@ -142,16 +148,19 @@ func (d *Dir) Move(name string, to *Dir) error {
 	if name != filepath.Base(name) {
 		return pathError("move", d.Path(name), fs.ErrInvalid)
 	}
+
 	source, err := d.File()
 	if err != nil {
 		return err
 	}
 	defer source.Close()
+
 	target, err := to.File()
 	if err != nil {
 		return err
 	}
 	defer target.Close()
+
 	err = unix.Renameat2(int(source.Fd()), name, int(target.Fd()), name, unix.RENAME_NOREPLACE)
 	if errors.Is(err, unix.EINVAL) { // the file system doesn't know the flag
 		if _, err = to.Lstat(name); err == nil {
@@ -186,6 +195,7 @@ func (d *Dir) Edit(name string) (*os.File, error) {
 		return nil, err
 	}
 	defer checked.Close()
+
 	f, err := os.OpenFile(procPath(checked), os.O_RDWR, 0)
 	if err != nil {
 		return nil, pathError("open", d.Path(name), err)

@@ -68,6 +68,7 @@ func (r *Reader) Confine(dirs ...string) error {
 				return link
 			}
 		}
+
 		for _, changed := range r.changed {
 			if isWithin(changed, dir) {
 				return fmt.Errorf("%q has changed while a file in it was read, and a service can write there: "+
@@ -75,6 +76,7 @@ func (r *Reader) Confine(dirs ...string) error {
 			}
 		}
 	}
+
 	return nil
 }
 

@@ -21,6 +21,7 @@ func Resolve(name string, target func(path string) (string, error)) (string, err
 		if steps == maxSteps {
 			return "", &fs.PathError{Op: "resolve", Path: name, Err: syscall.ELOOP}
 		}
+
 		var element string
 		element, rest, _ = strings.Cut(rest, "/")
 		next := path.Join(resolved, element)
@@ -28,6 +29,7 @@ func Resolve(name string, target func(path string) (string, error)) (string, err
 			resolved = next
 			continue
 		}
+
 		link, err := target(next)
 		switch {
 		case err != nil:
@@ -40,6 +42,7 @@ func Resolve(name string, target func(path string) (string, error)) (string, err
 		}
 		rest = link + "/" + rest
 	}
+
 	return resolved, nil
 }
 

@@ -44,11 +44,13 @@ func (w walker) walk(d *Dir, prefix string, depth int) error {
 	if depth > MaxDepth {
 		return ErrTooDeep
 	}
+
 	f, err := d.File()
 	if err != nil {
 		return ignoreGone(err)
 	}
 	defer f.Close()
+
 	for {
 		names, err := f.Readdirnames(w.batch)
 		slices.Sort(names)
@@ -57,6 +59,7 @@ func (w walker) walk(d *Dir, prefix string, depth int) error {
 				return err
 			}
 		}
+
 		if err != nil || w.batch == 0 {
 			return ignoreGone(err)
 		}
@@ -68,12 +71,14 @@ func (w walker) entry(d *Dir, name, rel string, depth int) error {
 	if err != nil {
 		return ignoreGone(pathError("lstat", d.Path(name), err))
 	}
+
 	switch err := w.visit(Entry{info, d, rel}); {
 	case errors.Is(err, fs.SkipDir):
 		return nil
 	case err != nil || !info.IsDir():
 		return err
 	}
+
 	sub, err := d.OpenDir(name)
 	if err != nil {
 		if now, again := d.Lstat(name); again != nil || !now.IsDir() || !os.SameFile(info, now) {

@@ -23,6 +23,7 @@ func (l *List[T]) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &raw); err != nil {
 		return err
 	}
+
 	*l = List[T]{}
 	for i, entry := range raw {
 		var one T
@@ -47,6 +48,7 @@ func (m *Map[T]) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &raw); err != nil {
 		return err
 	}
+
 	*m = Map[T]{All: make(map[string]T, len(raw))}
 	for key, entry := range raw {
 		var one T

@@ -43,6 +43,7 @@ func TestKeep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if text, err := os.ReadFile(path + salvage.Suffix); string(text) != "first" {
 		t.Errorf("got %q, %v, want the first damaged file", text, err)
 	}

@@ -40,9 +40,11 @@ func Program(program string) []Mount {
 	inside := false
 	for _, dir := range []string{"/usr", "/bin", "/lib", "/lib64", "/nix/store"} {
 		if _, err := os.Stat(dir); err == nil {
-			all, inside = append(all, Mount{From: dir, To: dir}), inside || strings.HasPrefix(program, dir+"/")
+			all = append(all, Mount{From: dir, To: dir})
+			inside = inside || strings.HasPrefix(program, dir+"/")
 		}
 	}
+
 	if !inside {
 		all = append(all, Mount{From: program, To: program})
 	}
@@ -62,11 +64,13 @@ func Enter(root string, mounts []Mount) error {
 	if err := unix.Mount("tmpfs", root, "tmpfs", unix.MS_NODEV|unix.MS_NOSUID, "size=64k"); err != nil {
 		return os.NewSyscallError("mount", err)
 	}
+
 	for _, m := range mounts {
 		if err := m.attach(filepath.Join(root, m.To)); err != nil {
 			return &fs.PathError{Op: "mount", Path: m.From, Err: err}
 		}
 	}
+
 	for _, step := range []func() error{
 		func() error { return Mount{}.restrict(root) },
 		func() error { return unix.Chdir(root) },
@@ -78,6 +82,7 @@ func Enter(root string, mounts []Mount) error {
 			return fmt.Errorf("change the root directory: %w", err)
 		}
 	}
+
 	return nil
 }
 

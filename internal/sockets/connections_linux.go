@@ -31,6 +31,7 @@ func Accepted(dir string) ([]Connection, error) {
 		return nil, fmt.Errorf("list connections: %w", err)
 	}
 	defer unix.Close(fd)
+
 	var all []Connection
 	listening, tied := map[uint16]bool{}, map[string]int{} // the latter has indexes of all, by inode
 	each := func(m diagMessage, attributes []byte) {
@@ -49,12 +50,14 @@ func Accepted(dir string) ([]Connection, error) {
 			all = append(all, c)
 		}
 	}
+
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		req := diagRequest{Family: family, States: activeStates | closedStates, Extensions: 1 << (infoAttribute - 1)}
 		if err := dump(fd, req, each); err != nil && family == unix.AF_INET { // the kernel may lack IPv6
 			return nil, fmt.Errorf("list connections: %w", err)
 		}
 	}
+
 	if len(tied) > 0 {
 		for _, s := range notInteractive(dir) {
 			if i, ok := tied[s.Inode]; ok {
@@ -77,7 +80,8 @@ func (m diagMessage) connection(info unix.TCPInfo) Connection {
 // tcpInfo returns the tcp_info among the attributes of a socket. What the kernel doesn't provide is zero.
 func tcpInfo(attributes []byte) (info unix.TCPInfo) {
 	for len(attributes) >= unix.SizeofRtAttr {
-		size, kind := int(binary.NativeEndian.Uint16(attributes)), binary.NativeEndian.Uint16(attributes[2:])
+		size := int(binary.NativeEndian.Uint16(attributes))
+		kind := binary.NativeEndian.Uint16(attributes[2:])
 		if size < unix.SizeofRtAttr || size > len(attributes) {
 			break
 		}
@@ -88,6 +92,7 @@ func tcpInfo(attributes []byte) (info unix.TCPInfo) {
 		}
 		attributes = attributes[min((size+3)&^3, len(attributes)):]
 	}
+
 	return info
 }
 
@@ -105,5 +110,6 @@ func notInteractive(dir string) (all []Socket) {
 		})
 		all = append(all, found...)
 	}
+
 	return all
 }

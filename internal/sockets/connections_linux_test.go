@@ -13,10 +13,12 @@ func TestAcceptedKnowsWhoWasLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	// The host's other connections are listed, too, and those from 127.0.0.1 may have the same client port as ours.
 	port := ln.Addr().(*net.TCPAddr).Port
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 250, byte(port>>8), byte(port))}}
 	began := time.Now()
+
 	// c and s are a byte from the client or the server, a dot is a pause, and F is more than the client takes.
 	for script, want := range map[string]Connection{
 		"": {}, "c": {Unanswered: true}, "s": {}, "c.s": {}, "cs": {}, "cscs": {}, "c.s.c": {Unanswered: true},
@@ -27,11 +29,13 @@ func TestAcceptedKnowsWhoWasLast(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
+
 		server, err := ln.Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer server.Close()
+
 		for _, step := range script {
 			switch step {
 			case 'c':

@@ -42,10 +42,12 @@ func queryListeners(dir, network string) ([]Socket, error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
+
 	v4, err := dumpListeners(fd, unix.AF_INET, network)
 	if err != nil {
 		return nil, err
 	}
+
 	v6, err := dumpListeners(fd, unix.AF_INET6, network)
 	return append(v4, v6...), err
 }
@@ -56,10 +58,12 @@ func openDiag(dir string) (fd int, err error) {
 		fd, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
 		return err
 	}
+
 	if dir == Host {
 		err = open()
 		return fd, err
 	}
+
 	ns, err := os.Open(filepath.Join(dir, "../ns/net"))
 	if err != nil {
 		return 0, err
@@ -89,15 +93,18 @@ func dump(fd int, req diagRequest, each func(m diagMessage, attributes []byte)) 
 	if _, err := unix.Write(fd, buf[:n]); err != nil {
 		return err
 	}
+
 	for {
 		n, err := unix.Read(fd, buf)
 		if err != nil {
 			return err
 		}
+
 		messages, err := syscall.ParseNetlinkMessage(buf[:n])
 		if err != nil {
 			return err
 		}
+
 		for _, m := range messages {
 			if m.Header.Type == unix.NLMSG_DONE && string(m.Data) == "\x00\x00\x00\x00" { // without an error code
 				return nil
@@ -133,11 +140,13 @@ func InNamespace(ns *os.File, do func() error) error {
 			return
 		}
 		defer home.Close()
+
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
 			runtime.UnlockOSThread()
 			done <- err
 			return
 		}
+
 		err = do()
 		if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
 			runtime.UnlockOSThread()

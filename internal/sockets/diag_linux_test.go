@@ -17,6 +17,7 @@ func TestQueryListeners(t *testing.T) {
 		defer ln.Close()
 		own[ln.Addr().String()] = true
 	}
+
 	ownOf := func(all []Socket, err error) []Socket {
 		if err != nil {
 			t.Fatal(err)
@@ -25,9 +26,11 @@ func TestQueryListeners(t *testing.T) {
 		slices.SortFunc(all, func(a, b Socket) int { return a.Address.Compare(b.Address) })
 		return all
 	}
+
 	var got, want []Socket
 	for range 10 { // both may skip a socket while another program closes one
-		got, want = ownOf(queryListeners(Host, TCP)), ownOf(readTables(Host, TCP))
+		got = ownOf(queryListeners(Host, TCP))
+		want = ownOf(readTables(Host, TCP))
 		if len(got) == len(own) && slices.Equal(got, want) {
 			return
 		}

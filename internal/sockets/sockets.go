@@ -47,10 +47,13 @@ func Waiting(dir, network string) ([]Socket, error) {
 }
 
 func readTables(dir, network string) ([]Socket, error) {
-	tables, parse := []string{network, network + "6"}, parseSocket(network)
+	tables := []string{network, network + "6"}
+	parse := parseSocket(network)
 	if network == Unix {
-		tables, parse = []string{network}, parseUnixSocket
+		tables = []string{network}
+		parse = parseUnixSocket
 	}
+
 	var all []Socket
 	for _, name := range tables {
 		found, err := readTable(filepath.Join(dir, name), network == TCP, parse)
@@ -62,6 +65,7 @@ func readTables(dir, network string) ([]Socket, error) {
 		}
 		all = append(all, found...)
 	}
+
 	return all, nil
 }
 
@@ -73,9 +77,11 @@ func readTable(path string, waitingFirst bool, parse func([]string) (Socket, boo
 		return nil, err
 	}
 	defer f.Close()
+
 	var all []Socket
 	lines := bufio.NewScanner(f)
 	lines.Scan() // the header
+
 	for lines.Scan() {
 		s, waits, err := parse(strings.Fields(lines.Text()))
 		if err != nil {
@@ -87,6 +93,7 @@ func readTable(path string, waitingFirst bool, parse func([]string) (Socket, boo
 			break
 		}
 	}
+
 	return all, lines.Err()
 }
 
@@ -95,6 +102,7 @@ func parseSocket(network string) func([]string) (Socket, bool, error) {
 	if network == UDP {
 		waiting = "07" // not connected
 	}
+
 	return func(fields []string) (Socket, bool, error) {
 		if len(fields) < 10 {
 			return Socket{}, false, fmt.Errorf("got %d fields, want 10 at least", len(fields))
@@ -129,13 +137,16 @@ func parseAddress(text string) (netip.AddrPort, error) {
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
+
 	for i := 0; i+4 <= len(b); i += 4 {
 		binary.NativeEndian.PutUint32(b[i:], binary.BigEndian.Uint32(b[i:]))
 	}
+
 	n, err := strconv.ParseUint(port, 16, 16)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
+
 	ip, ok := netip.AddrFromSlice(b)
 	if !ok {
 		return netip.AddrPort{}, fmt.Errorf("%q is no address", text)
@@ -163,17 +174,20 @@ func Programs(inodes map[string]bool, pids []int) map[string]Program {
 			}
 		}
 	}
+
 	found := make(map[string]Program, len(inodes))
 	files := 0
 	for _, pid := range pids {
 		if len(found) == len(inodes) || files > maxFiles {
 			break
 		}
+
 		dir := filepath.Join("/proc", strconv.Itoa(pid))
 		open, err := os.ReadDir(filepath.Join(dir, "fd"))
 		if err != nil {
 			continue // it has ended
 		}
+
 		files += len(open)
 		for _, fd := range open {
 			link, err := os.Readlink(filepath.Join(dir, "fd", fd.Name()))
@@ -187,5 +201,6 @@ func Programs(inodes map[string]bool, pids []int) map[string]Program {
 			}
 		}
 	}
+
 	return found
 }

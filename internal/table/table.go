@@ -79,6 +79,7 @@ func Open[T any](store Store, kind string) (*Table[T], error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Table[T]{kind: kind, store: store, rows: make(map[string]T, len(all))}
 	for name, data := range all {
 		var row T
@@ -88,6 +89,7 @@ func Open[T any](store Store, kind string) (*Table[T], error) {
 		}
 		t.rows[name] = row
 	}
+
 	slices.Sort(t.damaged)
 	return t, nil
 }
@@ -151,10 +153,13 @@ func (t *Table[T]) Delete(names ...string) error {
 func (t *Table[T]) Change(decide func(changes map[string]*T) error) error {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
-	changes, b := map[string]*T{}, Batch{}
+
+	changes := map[string]*T{}
+	b := Batch{}
 	if err := decide(changes); err != nil || len(changes) == 0 {
 		return err
 	}
+
 	for name, row := range changes {
 		if row == nil {
 			b.Delete(t.kind, name)
@@ -162,11 +167,14 @@ func (t *Table[T]) Change(decide func(changes map[string]*T) error) error {
 			return err
 		}
 	}
+
 	if err := t.store.Write(b); err != nil {
 		return err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	t.damaged = slices.DeleteFunc(t.damaged, func(name string) bool { _, changed := changes[name]; return changed })
 	for name, row := range changes {
 		if row == nil {

@@ -52,6 +52,7 @@ func TestAFailedChangeChangesNothing(t *testing.T) {
 		changes["a"] = nil
 		return app.ErrConflict
 	})
+
 	db.End(errors.New("lost"))
 	if refused := rows.Put("a", 2); !errors.Is(err, app.ErrConflict) || !errors.Is(refused, app.ErrNoLeader) {
 		t.Errorf("got %v and %v", err, refused)
@@ -92,6 +93,7 @@ func TestDamagedRowsStayUntilTheyAreChanged(t *testing.T) {
 	if got := rows.Damaged(); !slices.Equal(got, []string{"a", "b", "c"}) || len(rows.All()) != 1 {
 		t.Errorf("got %v and %v", got, rows.All())
 	}
+
 	must(t, rows.Put("a", 1), rows.Delete("b"))
 	for _, rows := range []*table.Table[int]{rows, open(t, db, "x")} {
 		if got := rows.Damaged(); !slices.Equal(got, []string{"c"}) {
@@ -101,7 +103,8 @@ func TestDamagedRowsStayUntilTheyAreChanged(t *testing.T) {
 }
 
 func TestWriteInParts(t *testing.T) {
-	db, rows := storetest.Open(t), table.Batch{}
+	db := storetest.Open(t)
+	rows := table.Batch{}
 	for i := range store.MaxWrites + 1 {
 		must(t, rows.Put("x", fmt.Sprint(i), i))
 	}

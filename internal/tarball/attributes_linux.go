@@ -28,12 +28,14 @@ func readAttributes(f *os.File) (map[string]string, error) {
 	if n == 0 {
 		return nil, nil
 	}
+
 	var all map[string]string
 	value := make([]byte, 64<<10)
 	for name := range strings.SplitSeq(string(names[:n]), "\x00") {
 		if name == "" || name == "security.selinux" { // every machine labels files itself
 			continue
 		}
+
 		n, err := unix.Fgetxattr(int(f.Fd()), name, value)
 		if err != nil {
 			return nil, fmt.Errorf("read its attribute %s: %w", name, err)
@@ -43,6 +45,7 @@ func readAttributes(f *os.File) (map[string]string, error) {
 		}
 		all[xattrPrefix+name] = string(value[:n])
 	}
+
 	return all, nil
 }
 
@@ -54,6 +57,7 @@ func writeAttributes(root *safefs.Dir, name string, h *tar.Header) error {
 		if !ok {
 			continue
 		}
+
 		if f == nil {
 			var err error
 			if f, err = openEntry(root, name, h.Typeflag == tar.TypeDir); err != nil {
@@ -61,10 +65,12 @@ func writeAttributes(root *safefs.Dir, name string, h *tar.Header) error {
 			}
 			defer f.Close()
 		}
+
 		if err := unix.Fsetxattr(int(f.Fd()), attr, []byte(value), 0); err != nil {
 			return &os.PathError{Op: "set the attribute " + attr + " of", Path: name, Err: err}
 		}
 	}
+
 	return nil
 }
 

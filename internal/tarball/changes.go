@@ -45,11 +45,13 @@ func State(reader *safefs.Reader, name string) string {
 		target, _ := os.Readlink(name) // others have none
 		return info.Mode().Type().String() + filepath.ToSlash(target)
 	}
+
 	f, err := reader.Open(name)
 	if err != nil {
 		return Unknown
 	}
 	defer f.Close()
+
 	sum := sha256.New()
 	if _, err := io.Copy(sum, f); err != nil {
 		return Unknown
@@ -86,21 +88,28 @@ func writeChange(tw *tar.Writer, reader *safefs.Reader, c Change) error {
 	case err != nil:
 		return err
 	case info.IsDir():
-		h.Typeflag, h.Mode = tar.TypeDir, int64(info.Mode().Perm())
+		h.Typeflag = tar.TypeDir
+		h.Mode = int64(info.Mode().Perm())
 		return tw.WriteHeader(h)
 	case info.Mode()&fs.ModeSymlink != 0:
 		target, err := os.Readlink(c.From)
-		h.Typeflag, h.Linkname = tar.TypeSymlink, filepath.ToSlash(target)
+		h.Typeflag = tar.TypeSymlink
+		h.Linkname = filepath.ToSlash(target)
 		return errors.Join(err, tw.WriteHeader(h))
 	case !info.Mode().IsRegular():
 		return nil
 	}
+
 	f, err := reader.Open(c.From)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	h.Typeflag, h.Mode, h.Size, h.ModTime = tar.TypeReg, int64(info.Mode().Perm()), info.Size(), info.ModTime()
+
+	h.Typeflag = tar.TypeReg
+	h.Mode = int64(info.Mode().Perm())
+	h.Size = info.Size()
+	h.ModTime = info.ModTime()
 	if err := tw.WriteHeader(h); err != nil {
 		return err
 	}
@@ -121,6 +130,7 @@ func ApplyChanges(r io.Reader, kept func(name string)) error {
 		if err != nil {
 			return errors.Join(failed, err)
 		}
+
 		err = applyChange(h, tr, kept)
 		if failed == nil {
 			failed = err
@@ -133,10 +143,13 @@ func applyChange(h *tar.Header, content io.Reader, kept func(string)) error {
 	if info, err := os.Stat(name); err == nil && info.IsDir() && h.Typeflag == tar.TypeDir {
 		return nil
 	}
-	remove, conflict := os.RemoveAll, false
+
+	remove := os.RemoveAll
+	conflict := false
 	if base != "" {
 		now := State(nil, name)
-		remove, conflict = os.Remove, now == Unknown || now != base && now != Missing
+		remove = os.Remove
+		conflict = now == Unknown || (now != base && now != Missing)
 	}
 	if conflict && (h.Typeflag == typeDeleted || h.Typeflag == tar.TypeDir) {
 		kept(name)
@@ -148,8 +161,10 @@ func applyChange(h *tar.Header, content io.Reader, kept func(string)) error {
 		}
 		return nil
 	}
+
 	temp := path.Join(path.Dir(name), fmt.Sprintf(".lattice-%d~", time.Now().UnixNano()))
 	defer os.Remove(temp)
+
 	if err := stageChange(temp, name, h, content); err != nil {
 		return err
 	}
@@ -159,6 +174,7 @@ func applyChange(h *tar.Header, content io.Reader, kept func(string)) error {
 		}
 		return nil
 	}
+
 	if info, err := os.Lstat(name); err == nil && (info.IsDir() || h.Typeflag == tar.TypeDir) {
 		if err := remove(name); err != nil {
 			return err
@@ -187,6 +203,7 @@ func stageChange(temp, name string, h *tar.Header, content io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
+
 	like, err := os.Lstat(name)
 	if err != nil {
 		like, err = os.Stat(path.Dir(name))

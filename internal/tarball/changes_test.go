@@ -17,6 +17,7 @@ func TestChangesKeepWhatOnlyTheOtherSideHas(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, c := range []struct {
 		name, base, local, remote, want string // contents; "" is no file, and the base "any" none
 		kept                            bool
@@ -35,10 +36,12 @@ func TestChangesKeepWhatOnlyTheOtherSideHas(t *testing.T) {
 		put(dir+"/base", c.base)
 		put(dir+"/local", c.local)
 		put(dir+"/remote/sub/file", c.remote)
+
 		change := Change{From: dir + "/local", To: dir + "/remote/sub/file"}
 		if c.base != "any" {
 			change.Base = State(nil, dir+"/base")
 		}
+
 		gone := Change{From: dir + "/gone", To: dir + "/remote", Base: State(nil, dir)} // only if it is empty
 		var stream bytes.Buffer
 		kept := false

@@ -27,13 +27,16 @@ func describeTree(t *testing.T, dir string) string {
 		if err != nil {
 			return err
 		}
+
 		info, err := d.Info()
 		if err != nil {
 			return err
 		}
+
 		st := info.Sys().(*syscall.Stat_t)
 		rel, _ := filepath.Rel(dir, p)
 		fmt.Fprintf(&out, "%s %v %d:%d", rel, info.Mode(), st.Uid, st.Gid)
+
 		switch {
 		case info.Mode()&fs.ModeSymlink != 0:
 			target, _ := os.Readlink(p)
@@ -49,6 +52,7 @@ func describeTree(t *testing.T, dir string) string {
 			}
 			fmt.Fprintf(&out, " %d bytes %x, is %s", len(data), data[:min(8, len(data))], inodes[st.Ino])
 		}
+
 		value := make([]byte, 100)
 		n, _ := unix.Lgetxattr(p, "user.note", value)
 		fmt.Fprintf(&out, " %s %q\n", info.ModTime().Format(time.RFC3339Nano), value[:max(n, 0)])
@@ -64,11 +68,14 @@ func TestExactCopy(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to set owners")
 	}
+
 	dir := t.TempDir()
-	src, dest := filepath.Join(dir, "src"), filepath.Join(dir, "dest")
+	src := filepath.Join(dir, "src")
+	dest := filepath.Join(dir, "dest")
 	write(t, filepath.Join(src, "sub/file"), "hello", 0o640)
 	write(t, filepath.Join(src, "tool"), "x", 0o755)
 	write(t, filepath.Join(src, "empty"), "", 0o600)
+
 	holes, err := os.Create(filepath.Join(src, "holes"))
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +83,7 @@ func TestExactCopy(t *testing.T) {
 	if _, err = holes.WriteAt([]byte("end"), 100<<20); err != nil {
 		t.Fatal(err)
 	}
+
 	holes.Close()
 	for _, err := range []error{
 		os.Chown(filepath.Join(src, "tool"), 999, 1879048192), os.Chmod(filepath.Join(src, "tool"), 0o755|fs.ModeSetuid),
@@ -88,10 +96,12 @@ func TestExactCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	attributes := unix.Lsetxattr(filepath.Join(src, "sub/file"), "user.note", []byte("a\x00b"), 0) == nil
 	if !attributes {
 		t.Log("this file system has no extended attributes")
 	}
+
 	var b bytes.Buffer
 	if err := safefs.In(src, func(d *safefs.Dir) error { return tarball.WriteExact(&b, d) }); err != nil {
 		t.Fatal(err)
@@ -102,10 +112,12 @@ func TestExactCopy(t *testing.T) {
 	if err := tarball.Extract(&b, dest, tarball.Options{KeepOwners: true, Exact: true, Skipped: failOnSkip(t)}); err != nil {
 		t.Fatal(err)
 	}
+
 	want := describeTree(t, src)
 	if got := describeTree(t, dest); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
+
 	var st unix.Stat_t
 	if err := unix.Stat(filepath.Join(dest, "holes"), &st); err != nil || st.Blocks > 1000 {
 		t.Errorf("the file with a hole takes %d blocks, %v", st.Blocks, err)

@@ -38,6 +38,7 @@ func Extract(r io.Reader, dest string, o Options) error {
 	if !errors.Is(err, fs.ErrNotExist) && !isFile(dest) {
 		return err
 	}
+
 	if strings.HasSuffix(filepath.ToSlash(dest), "/") { // only a directory can get such a name
 		var start bytes.Buffer
 		if h, err := tar.NewReader(io.TeeReader(r, &start)).Next(); err != nil {
@@ -47,6 +48,7 @@ func Extract(r io.Reader, dest string, o Options) error {
 		}
 		r = io.MultiReader(&start, r)
 	}
+
 	parent, name := filepath.Split(filepath.Clean(dest))
 	return safefs.In(cmp.Or(parent, "."), func(dir *safefs.Dir) error { return ExtractAs(r, dir, name, o) })
 }
@@ -72,6 +74,7 @@ func ExtractAs(r io.Reader, dir *safefs.Dir, name string, o Options) error {
 			x.root.Close()
 		}
 	}()
+
 	tr := tar.NewReader(r)
 	for {
 		h, err := tr.Next()
@@ -85,6 +88,7 @@ func ExtractAs(r io.Reader, dir *safefs.Dir, name string, o Options) error {
 			return err
 		}
 	}
+
 	if _, err := io.Copy(io.Discard, r); err != nil { // otherwise the sender gets a broken pipe
 		return err
 	}
@@ -125,6 +129,7 @@ func (x *extractor) destination(name string) (string, error) {
 	case clean == x.top:
 		return x.as, nil
 	}
+
 	return "", fmt.Errorf("the stream contains the path %.200q, which is outside of the directory or file being copied: stopped unpacking",
 		name)
 }
@@ -133,21 +138,27 @@ func (x *extractor) destination(name string) (string, error) {
 // link inside can reach a sibling.
 func (x *extractor) begin(h *tar.Header) error {
 	top, rest, _ := strings.Cut(path.Clean(h.Name), "/")
-	if x.top = cmp.Or(x.Only, top); top != x.top || !fs.ValidPath(top) || rest == "" && h.Typeflag != tar.TypeDir {
+	x.top = cmp.Or(x.Only, top)
+	if top != x.top || !fs.ValidPath(top) || (rest == "" && h.Typeflag != tar.TypeDir) {
 		return nil
 	}
+
 	err := x.root.Mkdir(x.as, 0o755)
-	if x.created = err == nil; err != nil && !errors.Is(err, fs.ErrExist) {
+	x.created = err == nil
+	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	if target, err := x.root.LinkTarget(x.as); err != nil || target != "" { // an earlier stream may have left it
 		return cmp.Or(err, fmt.Errorf("%s is a symbolic link and can't be replaced by a directory", x.root.Path(x.as)))
 	}
+
 	inner, err := x.root.OpenDir(x.as)
 	if err != nil {
 		return err
 	}
-	x.root, x.entered = inner, true
+
+	x.root = inner
+	x.entered = true
 	return nil
 }
 
@@ -160,14 +171,17 @@ func (x *extractor) entry(h *tar.Header, content io.Reader) error {
 			return err
 		}
 	}
+
 	name, err := x.destination(h.Name)
 	if err != nil {
 		return err
 	}
+
 	mode := h.FileInfo().Mode()
 	if h.ModTime.Unix() == 0 { // left out by WriteContent
 		h.ModTime = time.Time{}
 	}
+
 	switch h.Typeflag {
 	case tar.TypeDir:
 		if x.as != "" && !x.entered { // the first entry may have been a link of the same name
@@ -199,6 +213,7 @@ func (x *extractor) entry(h *tar.Header, content io.Reader) error {
 		x.Skipped(h.Name, "it is a device, pipe or socket")
 		return nil
 	}
+
 	if err == nil && x.KeepOwners && h.Typeflag != tar.TypeLink { // the file has its owner already
 		err = x.setOwner(name, mode, h)
 	}
@@ -242,6 +257,7 @@ func (x *extractor) writeFile(name string, mode fs.FileMode, h *tar.Header, cont
 	if err := x.removeExisting(name); err != nil {
 		return err
 	}
+
 	f, err := x.root.Create(name)
 	if err != nil {
 		return err
@@ -262,7 +278,9 @@ const holeBytes = 64 << 10
 
 // copySparse copies r to an empty file, and makes holes of zeros.
 func copySparse(f *os.File, r io.Reader) error {
-	buf, zeros, size := make([]byte, holeBytes), make([]byte, holeBytes), int64(0)
+	buf := make([]byte, holeBytes)
+	zeros := make([]byte, holeBytes)
+	size := int64(0)
 	for {
 		n, err := io.ReadFull(r, buf)
 		if !bytes.Equal(buf[:n], zeros[:n]) {
@@ -270,6 +288,7 @@ func copySparse(f *os.File, r io.Reader) error {
 				return err
 			}
 		}
+
 		size += int64(n)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			return f.Truncate(size)
@@ -287,6 +306,7 @@ func (x *extractor) removeExisting(name string) error {
 			return err
 		}
 	}
+
 	info, err := x.root.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -29,7 +29,9 @@ func WriteLink(w io.Writer, name string, skipped func(path, why string)) error {
 	if err != nil || info.Mode()&fs.ModeSymlink == 0 {
 		return Write(w, name, skipped)
 	}
-	file, x := source{FileInfo: info, path: name}, writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: skipped}
+
+	file := source{FileInfo: info, path: name}
+	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: skipped}
 	if file.link, err = os.Readlink(name); err != nil {
 		return err
 	}
@@ -93,6 +95,7 @@ func Copy(dst, src *safefs.Dir) error {
 		defer close(written)
 		w.CloseWithError(WriteExact(w, src))
 	}()
+
 	err := ExtractInto(r, dst, Options{KeepOwners: true, Exact: true})
 	r.Close()
 	<-written
@@ -124,6 +127,7 @@ func (w writer) tree(name, top string, wanted func(rel string, dir bool) (take, 
 	if err == nil && info.IsDir() {
 		return w.reader.In(name, func(d *safefs.Dir) error { return w.directory(d, top, wanted) })
 	}
+
 	file := source{FileInfo: info, path: name, open: func() (*os.File, error) { return w.reader.Open(name) }}
 	if err != nil { // it may be a link to nothing
 		if file.FileInfo, err = os.Lstat(name); err != nil {
@@ -133,6 +137,7 @@ func (w writer) tree(name, top string, wanted func(rel string, dir bool) (take, 
 			return err
 		}
 	}
+
 	if take, _ := wanted(".", false); take {
 		if err := w.entry(file, top); err != nil {
 			return err
@@ -164,10 +169,12 @@ func (w writer) entries(d *safefs.Dir, top string, wanted func(rel string, dir b
 		}
 		return err
 	}
+
 	walk := d.WalkSorted
 	if w.exact {
 		walk = d.Walk
 	}
+
 	info, err := d.Stat(".")
 	if err == nil {
 		err = visit(safefs.Entry{FileInfo: info, Dir: d, Path: "."}, ".")
@@ -211,27 +218,35 @@ func (w writer) entry(file source, name string) error {
 		w.skipped(file.path, "it is a device, pipe or socket")
 		return nil
 	}
+
 	h, err := tar.FileInfoHeader(file, filepath.ToSlash(file.link))
 	if err != nil {
 		return err
 	}
-	h.Name, h.Format = name, tar.FormatPAX
+
+	h.Name = name
+	h.Format = tar.FormatPAX
 	if file.IsDir() {
 		h.Name += "/"
 	}
+
 	if w.contentOnly {
 		h = &tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: portableMode(h.Mode), Format: tar.FormatPAX}
 	} else if first, again := hardLink(file, name, w.links); again {
-		h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
+		h.Typeflag = tar.TypeLink
+		h.Linkname = first
+		h.Size = 0
 	}
 	if h.Typeflag != tar.TypeReg && (h.Typeflag != tar.TypeDir || !w.exact) {
 		return w.tw.WriteHeader(h)
 	}
+
 	f, err := file.open()
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	if w.exact {
 		if h.PAXRecords, err = readAttributes(f); err != nil {
 			return fmt.Errorf("%s: %w", file.path, err)

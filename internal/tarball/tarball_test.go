@@ -45,6 +45,7 @@ func TestCopyFolder(t *testing.T) {
 	write(t, filepath.Join(src, "a"), "one", 0o640)
 	write(t, filepath.Join(src, "sub/run"), "two", 0o755)
 	write(t, filepath.Join(src, strings.Repeat("long/", 40)+"name"), "three", 0o600)
+
 	at := time.Date(2020, 2, 3, 4, 5, 6, 0, time.UTC)
 	for _, err := range []error{
 		os.Symlink("a", filepath.Join(src, "link")), os.Symlink("/etc/passwd", filepath.Join(src, "away")),
@@ -56,16 +57,20 @@ func TestCopyFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	fresh, into := filepath.Join(dir, "fresh"), filepath.Join(dir, "into")
+
+	fresh := filepath.Join(dir, "fresh")
+	into := filepath.Join(dir, "into")
 	if err := os.Mkdir(into, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for to, top := range map[string]string{fresh: fresh, into: filepath.Join(into, "src")} {
 		if err := copyTo(t, src, to); err != nil {
 			t.Fatal(err)
 		}
 		assertSameTree(t, src, top)
 	}
+
 	if err := copyTo(t, src+"/.", into); err != nil {
 		t.Fatal(err)
 	}
@@ -80,11 +85,13 @@ func assertSameTree(t *testing.T, a, b string) {
 		if err != nil {
 			return err
 		}
+
 		rel, _ := filepath.Rel(a, p)
 		x, err := os.Lstat(p)
 		if err != nil {
 			return err
 		}
+
 		y, err := os.Lstat(filepath.Join(b, rel))
 		if err != nil {
 			t.Errorf("%s: %v", rel, err)
@@ -96,6 +103,7 @@ func assertSameTree(t *testing.T, a, b string) {
 		if x.Mode()&fs.ModeSymlink == 0 && x.ModTime().Unix() != y.ModTime().Unix() {
 			t.Errorf("%s: time %v, want %v", rel, y.ModTime(), x.ModTime())
 		}
+
 		if x.Mode().IsRegular() {
 			p1, _ := os.ReadFile(p)
 			p2, _ := os.ReadFile(filepath.Join(b, rel))
@@ -118,6 +126,7 @@ func TestCopyFileLikeCp(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "d"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for to, want := range map[string]string{"other": "other", "old": "old", "d": "d/file", "d/": "d/file", "d/x": "d/x"} {
 		if err := copyTo(t, src,
 			filepath.Join(dir, to)+strings.Repeat("/", strings.Count(to, "/")-strings.Count(strings.TrimSuffix(to, "/"), "/"))); err != nil {
@@ -127,6 +136,7 @@ func TestCopyFileLikeCp(t *testing.T) {
 			t.Errorf("to %s: %s has %q", to, want, b)
 		}
 	}
+
 	for _, to := range []string{"none/", "none/x", "old/"} {
 		if err := copyTo(t, src, dir+"/"+to); err == nil {
 			t.Errorf("to %s: no error", to)
@@ -149,6 +159,7 @@ func TestExtractStaysInFolder(t *testing.T) {
 		if err := os.Mkdir(into, 0o755); err != nil {
 			t.Fatal(err)
 		}
+
 		var b bytes.Buffer
 		tw := tar.NewWriter(&b)
 		for _, h := range entries {
@@ -157,12 +168,14 @@ func TestExtractStaysInFolder(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := tw.Close(); err != nil {
 			t.Fatal(err)
 		}
 		if err := tarball.Extract(&b, into, tarball.Options{Skipped: failOnSkip(t)}); err == nil {
 			t.Errorf("%s: no error", name)
 		}
+
 		for _, out := range []string{filepath.Join(dir, "out"), "/out", "/tmp/lattice-out"} {
 			if _, err := os.Lstat(out); err == nil {
 				t.Errorf("%s: %s was made", name, out)
@@ -179,12 +192,14 @@ func FuzzExtract(f *testing.F) {
 	_, _ = tw.Write([]byte("x"))
 	_ = tw.Close()
 	f.Add(b.Bytes())
+
 	f.Fuzz(func(t *testing.T, in []byte) {
 		dir := t.TempDir()
 		into := filepath.Join(dir, "into")
 		if err := os.Mkdir(into, 0o755); err != nil {
 			t.Fatal(err)
 		}
+
 		_ = tarball.Extract(bytes.NewReader(in), into, tarball.Options{Skipped: func(string, string) {}})
 		left, err := os.ReadDir(dir)
 		if err != nil || len(left) != 1 {
@@ -203,6 +218,7 @@ func stream(t *testing.T, entries ...tar.Header) *bytes.Buffer {
 			t.Fatal(err)
 		}
 	}
+
 	if err := tw.Close(); err != nil {
 		t.Fatal(err)
 	}

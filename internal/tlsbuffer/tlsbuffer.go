@@ -30,9 +30,11 @@ func Coalesce(r *http.Request, write func() error) error {
 	if !ok || r.ProtoMajor != 1 {
 		return write()
 	}
+
 	c.hold()
 	err := write()
-	if e := c.flush(); err == nil {
+	e := c.flush()
+	if err == nil {
 		err = e
 	}
 	return err

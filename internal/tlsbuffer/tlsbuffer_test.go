@@ -39,6 +39,7 @@ func TestBuffered(t *testing.T) {
 	const pieces, pieceBytes = 16, 128 << 10
 	body := make([]byte, pieces*pieceBytes)
 	rand.Read(body)
+
 	for _, tt := range []struct {
 		name string
 		h2   bool
@@ -56,17 +57,20 @@ func TestBuffered(t *testing.T) {
 					}
 				}
 			}))
+
 			raw := &counting{Listener: srv.Listener}
 			srv.Listener = tlsbuffer.NewListener(raw, srv.Config)
 			srv.EnableHTTP2 = tt.h2
 			srv.StartTLS()
 			defer srv.Close()
+
 			for range 2 { // the second on the same connection
 				before := raw.writes.Load()
 				resp, err := srv.Client().Get(srv.URL)
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				got, err := io.ReadAll(resp.Body)
 				resp.Body.Close()
 				if err != nil || !bytes.Equal(got, body) || resp.ProtoMajor == 2 != tt.h2 {
@@ -92,13 +96,16 @@ func TestBufferedReturnsErrors(t *testing.T) {
 		}
 		told <- err
 	}))
+
 	srv.Listener = tlsbuffer.NewListener(srv.Listener, srv.Config)
 	srv.StartTLS()
 	defer srv.Close()
+
 	resp, err := srv.Client().Get(srv.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp.Body.Close() // which cuts the connection
 	if err := <-told; err == nil {
 		t.Error("no error")

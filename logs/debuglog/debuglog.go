@@ -58,13 +58,17 @@ func (d *Log) add(at time.Time, text string) {
 func (d *Log) after(seq uint64) []app.LogLine {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	i := slices.IndexFunc(d.lines, func(l app.LogLine) bool { return l.Seq > seq })
 	if i < 0 {
 		return nil
 	}
+
 	lines := slices.Clone(d.lines[i:])
 	if first := lines[0]; first.Seq > seq+1 {
-		first.Seq, first.Source, first.Text = first.Seq-1, app.SourceLog, "earlier lines of "+d.node+" are no longer available"
+		first.Seq = first.Seq - 1
+		first.Source = app.SourceLog
+		first.Text = "earlier lines of " + d.node + " are no longer available"
 		lines = slices.Insert(lines, 0, first)
 	}
 	return lines
@@ -85,6 +89,7 @@ func (d *Log) Run(ctx context.Context, to Sink) error {
 			return nil
 		case <-d.wake:
 		}
+
 		pause := batchPause
 		if !d.deliver(ctx, to) {
 			pause = retryPause

@@ -51,7 +51,8 @@ func (f *restartingBrain) disconnect() {
 func (f *restartingBrain) set(store *logs.Store, away bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.store, f.away = store, away
+	f.store = store
+	f.away = away
 }
 
 func TestDebugLogReachesTheBrain(t *testing.T) {
@@ -61,6 +62,7 @@ func TestDebugLogReachesTheBrain(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- d.Run(ctx, brain) }()
+
 		texts := func() string {
 			synctest.Wait()
 			time.Sleep(5 * time.Second)
@@ -71,9 +73,11 @@ func TestDebugLogReachesTheBrain(t *testing.T) {
 			}
 			return strings.Join(all, "\n")
 		}
+
 		log.With("part", "agent").Info("instance crashed", "app", "web", "reason", "exited with code 1")
 		log.Debug("not wanted at this level")
 		log.WithGroup("g").Warn("grouped", "k", "v")
+
 		want := "cell-1: INFO instance crashed part=agent app=web reason=\"exited with code 1\"\ncell-1: WARN grouped g.k=v"
 		if got := texts(); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)

@@ -96,12 +96,15 @@ func New(d app.LogDrain, source Source, from State, dialer egress.Dialer) (*Drai
 	if err != nil {
 		return nil, err
 	}
+
 	x := &Drain{source: source, match: d.Forwards, state: from}
 	switch d.Format {
 	case app.LogSyslog, app.LogSyslogNewline:
-		x.receiver, x.maxText = newSyslogReceiver(d.LogReceiver, secure, dialer), maxSyslogText
+		x.receiver = newSyslogReceiver(d.LogReceiver, secure, dialer)
+		x.maxText = maxSyslogText
 	default:
-		x.receiver, x.maxText = newHTTPReceiver(d.LogReceiver, secure, dialer), maxHTTPText
+		x.receiver = newHTTPReceiver(d.LogReceiver, secure, dialer)
+		x.maxText = maxHTTPText
 	}
 	return x, nil
 }
@@ -114,6 +117,7 @@ func tlsConfig(r app.LogReceiver) (*tls.Config, error) {
 			return nil, app.Invalid("the CA of the log drain contains no certificate in PEM")
 		}
 	}
+
 	if r.ClientCert != "" {
 		cert, err := tls.X509KeyPair([]byte(r.ClientCert), []byte(r.ClientCert))
 		if err != nil {
@@ -144,11 +148,13 @@ func (d *Drain) Run(ctx context.Context) error {
 				}
 				rest = rest[n:]
 			}
+
 			if isSmall(lines) {
 				backoff.Sleep(ctx, batchDelay)
 			}
 			return nil
 		})
+
 		if ctx.Err() == nil {
 			d.setProblem(fmt.Errorf("can't read the log: %w", err), time.Now())
 		}
@@ -171,7 +177,8 @@ func isSmall(lines []app.LogLine) bool {
 func batchSize(lines []app.LogLine) int {
 	bytes := 0
 	for i, l := range lines {
-		if bytes += len(l.Text); i == batchLines || bytes > batchBytes && i > 0 {
+		bytes += len(l.Text)
+		if i == batchLines || (bytes > batchBytes && i > 0) {
 			return i
 		}
 	}
@@ -185,16 +192,19 @@ func (d *Drain) deliver(ctx context.Context, lines []app.LogLine) bool {
 		n := notice(lines[0], "%d lines are missing here: the receiver has refused them", d.unreported)
 		pieces = append([]app.LogLine{n}, pieces...)
 	}
+
 	for failures := 1; ; failures++ {
 		err := d.receiver.send(ctx, pieces)
 		if ctx.Err() != nil {
 			return false
 		}
+
 		refused, isRefused := errors.AsType[refusedError](err)
 		if err == nil || isRefused {
 			d.recordSent(lines, min(refused.lines, len(lines)), refused.reason)
 			return true
 		}
+
 		d.setProblem(err, lines[0].At)
 		pause := backoff.Jitter(backoff.Delay(failures, firstRetry, longestRetry))
 		if busy, ok := errors.AsType[busyError](err); ok {
@@ -216,11 +226,14 @@ func splitLong(lines []app.LogLine, most int) []app.LogLine {
 				end--
 			}
 			piece := l
-			piece.Text, piece.Partial = l.Text[:end], true
-			all, l.Text = append(all, piece), l.Text[end:]
+			piece.Text = l.Text[:end]
+			piece.Partial = true
+			all = append(all, piece)
+			l.Text = l.Text[end:]
 		}
 		all = append(all, l)
 	}
+
 	return all
 }
 
@@ -232,7 +245,9 @@ func notice(l app.LogLine, format string, args ...any) app.LogLine {
 func (d *Drain) recordSent(lines []app.LogLine, refused int, reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.problem, d.waitsFrom = "", time.Time{}
+
+	d.problem = ""
+	d.waitsFrom = time.Time{}
 	sent := len(lines) - refused
 	for _, l := range lines {
 		if l.GUID == "" && l.IsDropNotice() {
@@ -241,6 +256,7 @@ func (d *Drain) recordSent(lines []app.LogLine, refused int, reason string) {
 			d.state.Reason = l.Text
 		}
 	}
+
 	d.state.Position = lines[len(lines)-1].ID
 	d.state.Sent += uint64(max(0, sent))
 	d.state.Dropped += uint64(refused)
@@ -253,5 +269,6 @@ func (d *Drain) recordSent(lines []app.LogLine, refused int, reason string) {
 func (d *Drain) setProblem(err error, since time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.problem, d.waitsFrom = err.Error(), since
+	d.problem = err.Error()
+	d.waitsFrom = since
 }

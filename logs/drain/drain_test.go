@@ -39,17 +39,21 @@ func newLog(t *testing.T, n int) (log *logs.Store, texts []string) {
 			if i < len(oddTexts) {
 				text = oddTexts[i]
 			}
+
 			l := app.LogLine{App: "web.shop", Index: instance, GUID: guid, Seq: uint64(i + 1),
 				At: began.Add(time.Duration(i) * time.Microsecond), Stream: app.Stdout, Source: app.SourceApp, Text: text}
 			if i%3 == 2 {
 				l.Stream = app.Stderr
 			}
+
 			other := l
-			other.App, other.GUID = "web.blog", "other-"+guid
+			other.App = "web.blog"
+			other.GUID = "other-" + guid
 			log.Append([]app.LogLine{l, other})
 			texts = append(texts, text)
 		}
 	}
+
 	return log, texts
 }
 
@@ -59,6 +63,7 @@ func TestSyslog(t *testing.T) {
 	secure := fmt.Sprintf(`defaultNetstreamDriverCAFile="%[1]s" defaultNetstreamDriverCertFile="%[1]s" defaultNetstreamDriverKeyFile="%[1]s"`,
 		cert)
 	tls := `module(load="imtcp" streamDriver.name="ossl" streamDriver.mode="1" streamDriver.authMode="%s")`
+
 	for _, tt := range []struct {
 		name, scheme, global, module string
 		receiver                     app.LogReceiver
@@ -76,6 +81,7 @@ func TestSyslog(t *testing.T) {
 			if tt.scheme == "syslog-udp" {
 				kind = "imudp"
 			}
+
 			server := newRsyslog(t, tt.global, fmt.Sprintf("%s\ninput(type=\"%s\" address=\"127.0.0.1\" port=\"%d\")", tt.module, kind, port))
 			server.start()
 			n := 100
@@ -86,6 +92,7 @@ func TestSyslog(t *testing.T) {
 					return strings.Contains(readFile(t, "/proc/net/udp"), fmt.Sprintf(":%04X 00000000:0000 ", port))
 				})
 			}
+
 			log, want := newLog(t, n)
 			tt.receiver.URL = fmt.Sprintf("%s://127.0.0.1:%d", tt.scheme, port)
 			d := start(t, app.LogDrain{Name: "x.shop", LogReceiver: tt.receiver}, log, drain.State{})
@@ -93,11 +100,13 @@ func TestSyslog(t *testing.T) {
 			wait(t, "all lines have arrived", func() bool { return len(server.lines()) >= len(want) })
 			var got []string
 			var last string
+
 			for _, line := range server.lines() {
 				f := strings.SplitN(line, "|", 8)
 				if len(f) != 8 || f[0] != "shop" || f[1] != "web" || f[3] != "APP" {
 					t.Fatalf("got %.200s", line)
 				}
+
 				id := f[2] + f[6]
 				if id == last { // a piece of the same line
 					got[len(got)-1] += f[7]
@@ -106,6 +115,7 @@ func TestSyslog(t *testing.T) {
 				}
 				last = id
 			}
+
 			if !slices.Equal(got, want) {
 				for i := range min(len(got), len(want)) {
 					if got[i] != want[i] {
@@ -114,6 +124,7 @@ func TestSyslog(t *testing.T) {
 				}
 				t.Errorf("got %d lines, want %d", len(got), len(want))
 			}
+
 			if first := server.lines()[0]; !strings.HasPrefix(first, "shop|web|0|APP|info|") || !strings.Contains(first, `|[meta sequenceId="1"]|`) {
 				t.Errorf("got %s", first)
 			}
@@ -129,6 +140,7 @@ func TestSyslogServerIsKilled(t *testing.T) {
 	log := logstest.Open(t)
 	d := start(t, app.LogDrain{Name: "x", LogReceiver: app.LogReceiver{URL: fmt.Sprintf("syslog://127.0.0.1:%d", port)}}, log, drain.State{})
 	const rounds, each = 5, 1000
+
 	for round := range rounds {
 		if round != 2 { // this time nobody is there
 			server.start()
@@ -140,16 +152,19 @@ func TestSyslogServerIsKilled(t *testing.T) {
 				App: "web", GUID: "a", Seq: uint64(n + 1), At: time.Now(), Stream: app.Stdout, Source: app.SourceApp, Text: fmt.Sprint(n),
 			})
 		}
+
 		log.Append(lines)
 		if round == 2 {
 			wait(t, "the drain has a problem", func() bool { _, problem, from := d.Status(); return problem != "" && !from.IsZero() })
 			continue
 		}
+
 		d.waitSent(t, round*each+each/2)
 		if round < rounds-1 {
 			server.kill()
 		}
 	}
+
 	wait(t, "all lines have arrived", func() bool {
 		seen := map[string]bool{}
 		for _, line := range server.lines() {
@@ -157,6 +172,7 @@ func TestSyslogServerIsKilled(t *testing.T) {
 		}
 		return len(seen) == rounds*each
 	})
+
 	if s, problem, _ := d.Status(); s.Dropped != 0 || problem != "" {
 		t.Errorf("got %+v, %s", s, problem)
 	}
@@ -169,6 +185,7 @@ func TestSyslogServerVanishes(t *testing.T) {
 		if testing.Short() || os.Getuid() != 0 {
 			t.Skip("needs root, and half a minute")
 		}
+
 		t.Parallel()
 		cmd := exec.Command("unshare", "--net", os.Args[0], "-test.run", "^TestSyslogServerVanishes$", "-test.v")
 		cmd.Env = append(os.Environ(), "OWN_NETWORK=1")
@@ -177,6 +194,7 @@ func TestSyslogServerVanishes(t *testing.T) {
 		}
 		return
 	}
+
 	run := func(line string) {
 		t.Helper()
 		args := strings.Fields(line)
@@ -184,6 +202,7 @@ func TestSyslogServerVanishes(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
 	}
+
 	run("ip link set lo up")
 	port := porttest.Reserve(t)
 	server := newRsyslog(t, "", fmt.Sprintf("module(load=\"imtcp\")\ninput(type=\"imtcp\" address=\"127.0.0.1\" port=\"%d\")", port))
@@ -191,23 +210,27 @@ func TestSyslogServerVanishes(t *testing.T) {
 	log := logstest.Open(t)
 	d := start(t, app.LogDrain{Name: "x", LogReceiver: app.LogReceiver{URL: fmt.Sprintf("syslog://127.0.0.1:%d", port)}}, log, drain.State{})
 	sent := 0
+
 	say := func() {
 		sent++
 		log.Append([]app.LogLine{
 			{App: "web", GUID: "a", Seq: uint64(sent), At: time.Now(), Stream: app.Stdout, Source: app.SourceApp, Text: fmt.Sprint("line ", sent)},
 		})
 	}
+
 	say()
 	wait(t, "the first line has arrived", func() bool { return len(server.lines()) == 1 })
 	run("nft add table ip cut")
 	run("nft add chain ip cut in { type filter hook input priority 0; }")
 	run("nft add rule ip cut in drop")
+
 	wait(t, "the drain notices", func() bool {
 		say()
 		time.Sleep(time.Second)
 		_, problem, _ := d.Status()
 		return problem != ""
 	})
+
 	run("nft delete table ip cut")
 	wait(t, "all lines have arrived", func() bool {
 		seen := map[string]bool{}
@@ -235,6 +258,7 @@ func TestOpenTelemetryAndLoki(t *testing.T) {
 			if err := json.Unmarshal([]byte(<-c.records), &r); err != nil {
 				t.Fatal(err)
 			}
+
 			instance := fmt.Sprint(r.Attributes["instance"])
 			if tt.name == "OTLP" {
 				instance = fmt.Sprint(r.Resource["lattice.instance"])
@@ -244,6 +268,7 @@ func TestOpenTelemetryAndLoki(t *testing.T) {
 			}
 			texts[instance] = append(texts[instance], r.Text)
 		}
+
 		for i, instance := range []string{"0", "1"} {
 			var all []string
 			for n := i; n < len(want); n += 2 {
@@ -253,6 +278,7 @@ func TestOpenTelemetryAndLoki(t *testing.T) {
 				t.Errorf("%s: instance %s: got %d lines, want %d", tt.name, instance, len(texts[instance]), len(all))
 			}
 		}
+
 		if s, problem, _ := d.Status(); problem != "" || s.Dropped != 0 {
 			t.Errorf("%s: got %+v, %s", tt.name, s, problem)
 		}
@@ -272,15 +298,18 @@ type fussyReceiver struct {
 func (f *fussyReceiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
 	}
+
 	f.requests++
 	if f.requests <= len(f.script) && f.script[f.requests-1] != nil {
 		f.script[f.requests-1](w)
 		return
 	}
+
 	for line := range strings.Lines(string(body)) {
 		var l app.LogLine
 		if err := json.Unmarshal([]byte(line), &l); err != nil {
@@ -333,6 +362,7 @@ func TestUnwillingReceivers(t *testing.T) {
 			f := &fussyReceiver{script: tt.script}
 			server := httptest.NewTLSServer(f)
 			defer server.Close()
+
 			log, want := newLog(t, lines/2)
 			began := time.Now()
 			d := start(t, app.LogDrain{Name: "x.shop", LogReceiver: app.LogReceiver{
@@ -342,12 +372,13 @@ func TestUnwillingReceivers(t *testing.T) {
 			if s, problem, _ := d.Status(); s.Dropped != tt.dropped || s.Reason != tt.reason || problem != "" {
 				t.Errorf("got %+v, %s", s, problem)
 			}
-			if got := f.taken(); len(got) != tt.taken || len(got) > 0 && !slices.Equal(got, want) {
+			if got := f.taken(); len(got) != tt.taken || (len(got) > 0 && !slices.Equal(got, want)) {
 				t.Errorf("got %d lines, want %d", len(got), tt.taken)
 			}
 			if took := time.Since(began); took < tt.takes {
 				t.Errorf("it took %v, want at least %v", took, tt.takes)
 			}
+
 			if tt.dropped > 0 { // the receiver learns of it
 				log.Append([]app.LogLine{{App: "web.shop", GUID: "c", Seq: 1, At: time.Now(), Stream: app.Stdout, Source: app.SourceApp, Text: "next"}})
 				wait(t, "the next line has arrived", func() bool { return len(f.taken()) == 2 })
@@ -366,6 +397,7 @@ func TestLinesDeletedWhileWaitingAreCounted(t *testing.T) {
 		log.Append([]app.LogLine{{App: "web", GUID: "a", Seq: seq, Text: strings.Repeat("x", 1000)}})
 	}
 	var flood sync.Once
+
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		flood.Do(func() {
 			for seq := range uint64(49) {
@@ -374,6 +406,7 @@ func TestLinesDeletedWhileWaitingAreCounted(t *testing.T) {
 		})
 	}))
 	defer receiver.Close()
+
 	add(1)
 	d := start(t, app.LogDrain{Name: "d", LogReceiver: app.LogReceiver{URL: receiver.URL}}, log, drain.State{})
 	d.waitSent(t, 50)

@@ -56,6 +56,7 @@ func encodeOTLP(lines []app.LogLine) ([]byte, error) {
 					{Key: "lattice.instance", Value: &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: int64(l.Index)}}},
 				}}})
 		}
+
 		at := uint64(l.At.UnixNano())
 		r := &otlp.LogRecord{
 			TimeUnixNano: at, ObservedTimeUnixNano: at, Body: textValue(l.Text),
@@ -66,6 +67,7 @@ func encodeOTLP(lines []app.LogLine) ([]byte, error) {
 		}
 		to.LogRecords = append(to.LogRecords, r)
 	}
+
 	return proto.Marshal(req)
 }
 
@@ -111,11 +113,14 @@ func encodeLoki(lines []app.LogLine) ([]byte, error) {
 	slices.SortStableFunc(lines, func(a, b app.LogLine) int { return cmp.Or(strings.Compare(a.App, b.App), a.At.Compare(b.At)) })
 	var streams []*lokiStream
 	var last time.Time
+
 	for i, l := range lines {
 		if i == 0 || l.App != lines[i-1].App {
 			name, project := app.SplitName(l.App)
-			streams, last = append(streams, &lokiStream{Labels: map[string]string{"app": name, "project": project}}), time.Time{}
+			streams = append(streams, &lokiStream{Labels: map[string]string{"app": name, "project": project}})
+			last = time.Time{}
 		}
+
 		at := l.At
 		if !at.After(last) {
 			at = last.Add(1)
@@ -128,6 +133,7 @@ func encodeLoki(lines []app.LogLine) ([]byte, error) {
 		s := streams[len(streams)-1]
 		s.Values = append(s.Values, lokiLine{strconv.FormatInt(at.UnixNano(), 10), l.Text, about})
 	}
+
 	return json.Marshal(map[string]any{"streams": streams})
 }
 

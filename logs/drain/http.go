@@ -56,13 +56,16 @@ func newHTTPReceiver(r app.LogReceiver, secure *tls.Config, dialer egress.Dialer
 	default:
 		h.httpFormat = jsonFormat
 	}
+
 	h.header.Set("Content-Type", h.contentType)
 	if h.compressed {
 		h.header.Set("Content-Encoding", "gzip")
 	}
+
 	for name, value := range r.Headers {
 		h.header.Set(name, value)
 	}
+
 	h.http = &http.Client{
 		Timeout:   requestTimeout,
 		Transport: dialer.Transport(func(t *http.Transport) { t.TLSClientConfig, t.ForceAttemptHTTP2 = secure, true }),
@@ -81,6 +84,7 @@ func (h *httpReceiver) send(ctx context.Context, lines []app.LogLine) error {
 	if err != nil {
 		return refusedError{len(lines), err.Error()}
 	}
+
 	if h.compressed {
 		var b bytes.Buffer
 		z := gzip.NewWriter(&b)
@@ -92,6 +96,7 @@ func (h *httpReceiver) send(ctx context.Context, lines []app.LogLine) error {
 		}
 		body = b.Bytes()
 	}
+
 	resp, text, err := h.post(ctx, body)
 	if err != nil {
 		return err
@@ -99,6 +104,7 @@ func (h *httpReceiver) send(ctx context.Context, lines []app.LogLine) error {
 	if resp.StatusCode == http.StatusRequestEntityTooLarge && len(lines) > 1 {
 		return h.sendHalves(ctx, lines)
 	}
+
 	if h.refused != nil {
 		if n, reason := h.refused(resp.StatusCode, text); n > 0 {
 			return refusedError{min(n, len(lines)), h.quote(reason)}
@@ -107,17 +113,21 @@ func (h *httpReceiver) send(ctx context.Context, lines []app.LogLine) error {
 	if resp.StatusCode/100 == 2 {
 		return nil
 	}
+
 	reason := fmt.Sprintf("the receiver responded with %q", resp.Status)
 	if said := h.quote(string(text)); said != "" {
 		reason += ": " + said
 	}
+
 	switch resp.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		return refusedError{len(lines), reason}
 	}
+
 	if slices.Contains(h.refusals, resp.StatusCode) {
 		return refusedError{len(lines), reason}
 	}
+
 	pause, _ := retryafter.Parse(resp.Header.Get("Retry-After"), time.Now())
 	return busyError{errors.New(reason), pause}
 }
@@ -152,16 +162,19 @@ func (h *httpReceiver) quote(response string) string {
 			secrets = append(secrets, values...)
 		}
 	}
+
 	for _, values := range h.header {
 		for _, v := range values {
 			secrets = append(append(secrets, v), strings.Fields(v)...) // as in "Bearer TOKEN"
 		}
 	}
+
 	for _, s := range secrets {
 		if len(s) >= 8 {
 			response = strings.ReplaceAll(response, s, app.HiddenValue)
 		}
 	}
+
 	text := strings.Join(strings.Fields(response), " ")
 	return strings.ToValidUTF8(text[:min(len(text), 200)], "")
 }
@@ -173,11 +186,13 @@ func (h *httpReceiver) post(ctx context.Context, body []byte) (*http.Response, [
 	if err != nil {
 		return nil, nil, errors.New("invalid URL")
 	}
+
 	req.Header = h.header.Clone() // the client adds a password of the URL
 	resp, err := h.http.Do(req)
 	if about, ok := errors.AsType[*url.Error](err); ok {
 		err = about.Err
 	}
+
 	timeout, ok := errors.AsType[net.Error](err)
 	switch {
 	case errors.Is(err, io.EOF):

@@ -22,6 +22,7 @@ func TestNewlineDoesNotEndSyslogMessage(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	if got, err := io.ReadAll(theirs); err != nil || !strings.HasSuffix(string(got), "failed <13>1 forged\n") {
 		t.Errorf("got %q, %v; want one message", got, err)
 	}

@@ -32,6 +32,7 @@ func newCertificate(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	about := &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
@@ -41,6 +42,7 @@ func newCertificate(t *testing.T) string {
 	if err1 != nil || err2 != nil {
 		t.Fatal(err1, err2)
 	}
+
 	path := filepath.Join(t.TempDir(), "cert.pem")
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
@@ -72,6 +74,7 @@ func newRsyslog(t *testing.T, global, input string) *rsyslog {
 	if _, err := exec.LookPath("rsyslogd"); err != nil {
 		t.Skip("rsyslog is not installed: see TEST_PACKAGES")
 	}
+
 	dir := t.TempDir()
 	r := &rsyslog{t: t, dir: dir, conf: filepath.Join(dir, "rsyslog.conf"), out: filepath.Join(dir, "out")}
 	text := fmt.Sprintf(`global(workDirectory="%s" parser.escapeControlCharactersOnReceive="off" %s)
@@ -80,6 +83,7 @@ template(name="line" type="string"
 string="%%hostname%%|%%app-name%%|%%procid%%|%%msgid%%|%%syslogseverity-text%%|%%timestamp:::date-rfc3339%%|%%structured-data%%|%%msg%%\n")
 action(type="omfile" file="%s" template="line")
 `, dir, global, input, r.out)
+
 	if err := os.WriteFile(r.conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +94,8 @@ action(type="omfile" file="%s" template="line")
 func (r *rsyslog) start() {
 	r.t.Helper()
 	r.cmd = exec.Command("rsyslogd", "-n", "-f", r.conf, "-i", filepath.Join(r.dir, "pid"))
-	r.cmd.Stdout, r.cmd.Stderr = r.t.Output(), r.t.Output()
+	r.cmd.Stdout = r.t.Output()
+	r.cmd.Stderr = r.t.Output()
 	if err := r.cmd.Start(); err != nil {
 		r.t.Fatal(err)
 	}
@@ -129,9 +134,12 @@ func startCollector(t *testing.T) *collector {
 	if _, err := os.Stat(program); err != nil {
 		t.Skip("build/collector is missing: run make test-deps")
 	}
-	otlp, loki := fmt.Sprintf("127.0.0.1:%d", porttest.Reserve(t)), fmt.Sprintf("127.0.0.1:%d", porttest.Reserve(t))
+
+	otlp := fmt.Sprintf("127.0.0.1:%d", porttest.Reserve(t))
+	loki := fmt.Sprintf("127.0.0.1:%d", porttest.Reserve(t))
 	cmd := exec.Command(program, otlp, loki)
 	cmd.Stderr = t.Output()
+
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -139,6 +147,7 @@ func startCollector(t *testing.T) *collector {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := &collector{otlp: "http://" + otlp + "/v1/logs", loki: "http://" + loki + "/loki/api/v1/push", records: make(chan string, 100_000)}
 	ended := make(chan struct{})
 	go func() {
@@ -169,16 +178,19 @@ func start(t *testing.T, d app.LogDrain, from drain.Source, at drain.State) *run
 	if err := d.Validate(); err != nil {
 		t.Fatal(err)
 	}
+
 	x, err := drain.New(d, from, at, egress.Dialer{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		x.Run(ctx)
 	}()
+
 	r := &running{x, func() { cancel(); <-ended }}
 	t.Cleanup(r.stop)
 	return r
@@ -188,7 +200,8 @@ func start(t *testing.T, d app.LogDrain, from drain.Source, at drain.State) *run
 func (r *running) waitSent(t *testing.T, n int) {
 	t.Helper()
 	defer func() {
-		if _, problem, _ := r.Status(); t.Failed() {
+		_, problem, _ := r.Status()
+		if t.Failed() {
 			t.Log("problem: ", problem)
 		}
 	}()

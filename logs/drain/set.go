@@ -103,6 +103,7 @@ func (d *Set) Run(ctx context.Context) error {
 	if d.lines.Wait(ctx) != nil {
 		return nil
 	}
+
 	var saved []byte
 	for more := true; more; {
 		d.update(ctx)
@@ -110,6 +111,7 @@ func (d *Set) Run(ctx context.Context) error {
 		if !more {
 			d.stopAll()
 		}
+
 		data, err := json.Marshal(d.currentStates())
 		if err == nil && !bytes.Equal(data, saved) {
 			err = atomicfile.WriteFile(d.path, data)
@@ -120,6 +122,7 @@ func (d *Set) Run(ctx context.Context) error {
 		}
 		saved = data
 	}
+
 	return nil
 }
 
@@ -127,20 +130,24 @@ func (d *Set) Run(ctx context.Context) error {
 func (d *Set) update(ctx context.Context) {
 	d.mu.Lock() // first, or the state of a drain that is added meanwhile would be deleted
 	defer d.mu.Unlock()
+
 	wanted := map[string]app.StoredLogDrain{}
 	for _, s := range d.store.LogDrains() {
 		wanted[s.Name] = s
 	}
+
 	for name, r := range d.running {
 		if !reflect.DeepEqual(r.stored, wanted[name]) || !reflect.DeepEqual(r.rules, d.rulesOf(r.stored)) {
 			d.stop(name)
 		}
 	}
+
 	for name := range d.states {
 		if _, ok := wanted[name]; !ok {
 			delete(d.states, name)
 		}
 	}
+
 	for name, s := range wanted {
 		if d.running[name] == nil {
 			d.running[name] = d.start(ctx, s)
@@ -163,6 +170,7 @@ func (d *Set) start(ctx context.Context, s app.StoredLogDrain) *runningDrain {
 	if !known {
 		from.Position = d.lines.Last()
 	}
+
 	full, err := d.decrypt(s)
 	if err == nil {
 		r.drain, err = New(full, d.lines, from, d.dialer(s.Name, s.Restricted))
@@ -172,6 +180,7 @@ func (d *Set) start(ctx context.Context, s app.StoredLogDrain) *runningDrain {
 		r.problem = err.Error()
 		return r
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { r.drain.Run(ctx) })
@@ -215,6 +224,7 @@ func (d *Set) LogDrains() []app.LogDrainStatus {
 	stored := d.store.LogDrains()
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	all := make([]app.LogDrainStatus, len(stored))
 	for i, s := range stored {
 		all[i].LogDrain = s.LogDrain
@@ -225,8 +235,12 @@ func (d *Set) LogDrains() []app.LogDrainStatus {
 				state, all[i].Problem, all[i].WaitsFrom = r.drain.Status()
 			}
 		}
-		all[i].Sent, all[i].Dropped, all[i].Reason = state.Sent, state.Dropped, state.Reason
+
+		all[i].Sent = state.Sent
+		all[i].Dropped = state.Dropped
+		all[i].Reason = state.Reason
 	}
+
 	return all
 }
 
@@ -236,12 +250,14 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 	if _, err := New(want, d.lines, State{}, d.dialer(want.Name, want.Restricted)); err != nil {
 		return false, err
 	}
+
 	want.Owner = app.PrincipalFromContext(ctx).Owner()
 	from := State{Position: d.lines.Last()}
 	for _, s := range d.store.LogDrains() {
 		if s.Name != want.Name {
 			continue
 		}
+
 		have, err := d.decrypt(s)
 		gainsRights := have.Restricted && !want.Restricted
 		takesOver := have.Owner.Name == "" || want.ApplySet == "" // an unchanged file changes nothing, whoever applies it
@@ -250,9 +266,11 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 			return false, nil
 		}
 	}
+
 	if dryRun {
 		return true, nil
 	}
+
 	secret, err := json.Marshal(want.LogReceiver)
 	if err != nil {
 		return false, err
@@ -261,8 +279,10 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 		app.StoredLogDrain{LogDrain: redact.HideSecrets(want), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
 		return false, err
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if _, known := d.states[want.Name]; !known && d.running[want.Name] == nil {
 		d.states[want.Name] = from
 	}

@@ -25,11 +25,16 @@ func TestSetContinuesAfterARestart(t *testing.T) {
 	receiver := &fussyReceiver{}
 	srv := httptest.NewServer(receiver)
 	defer srv.Close()
-	db, quiet, path := storetest.Open(t), slog.New(slog.DiscardHandler), filepath.Join(t.TempDir(), "positions.json")
+
+	db := storetest.Open(t)
+	quiet := slog.New(slog.DiscardHandler)
+	path := filepath.Join(t.TempDir(), "positions.json")
+
 	sched, err := scheduler.New(scheduler.Config{Store: db, Members: func() ([]app.Cell, <-chan struct{}) { return nil, nil }, Log: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lines := logstest.Open(t)
 	open := func() *drain.Set {
 		set, err := drain.OpenSet(path, sched, lines, db.Key(), func(string, bool) egress.Dialer { return egress.Dialer{} }, quiet)
@@ -38,11 +43,13 @@ func TestSetContinuesAfterARestart(t *testing.T) {
 		}
 		return set
 	}
+
 	write := func(seq uint64, text string) {
 		if err := lines.Append([]app.LogLine{{App: "web", GUID: "g", Seq: seq, At: time.Now(), Text: text}}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	runUntilSent := func(set *drain.Set, n uint64) {
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -60,9 +67,11 @@ func TestSetContinuesAfterARestart(t *testing.T) {
 			t.Fatalf("got %v, %v, want %v", changed, err, changes)
 		}
 	}
+
 	if stored := sched.LogDrains()[0]; strings.Contains(stored.URL, "marker") || bytes.Contains(stored.Encrypted, []byte("marker")) {
 		t.Errorf("the secret is stored in clear: %+v", stored)
 	}
+
 	write(2, "first")
 	runUntilSent(set, 1)
 	write(3, "second")

@@ -112,11 +112,13 @@ func (s *syslogReceiver) disconnect(worked time.Time, err error) {
 	if s.conn.endedAt.Before(worked) {
 		worked = s.conn.endedAt
 	}
+
 	s.conn = nil
 	unread := readTime
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
 		unread += ackTimeout // nothing has arrived since then
 	}
+
 	for _, b := range s.recent {
 		if b.at.After(worked.Add(-unread)) {
 			s.again = append(s.again, b.lines...)
@@ -140,14 +142,17 @@ func (s *syslogReceiver) forgetRead(now time.Time) {
 func (s *syslogReceiver) connect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
+
 	dialer := s.dialer
 	if s.network == "tcp" {
 		dialer.Control = limitAckTime
 	}
+
 	conn, err := dialer.DialContext(ctx, s.network, s.addr)
 	if err != nil {
 		return err
 	}
+
 	if s.tls != nil {
 		secure := tls.Client(conn, s.tls)
 		if err := secure.HandshakeContext(ctx); err != nil {
@@ -156,6 +161,7 @@ func (s *syslogReceiver) connect(ctx context.Context) error {
 		}
 		conn = secure
 	}
+
 	s.conn = watch(conn)
 	if s.tls != nil {
 		if err := s.conn.awaitRefusal(refusalDelay); err != nil {
@@ -183,15 +189,18 @@ func (s *syslogReceiver) write(ctx context.Context, lines []app.LogLine) error {
 	began := time.Now()
 	conn := s.conn
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	var err error
 	var out, message []byte
 	bytes := 0
+
 	flush := func() {
 		if err == nil && len(out) > 0 {
 			_, err = s.conn.Write(out)
 		}
 		out = out[:0]
 	}
+
 	for i, l := range lines {
 		bytes += len(l.Text)
 		if s.newline { // the rest of the text could pose as a message of another app
@@ -211,10 +220,12 @@ func (s *syslogReceiver) write(ctx context.Context, lines []app.LogLine) error {
 			out = append(strconv.AppendInt(out, int64(len(message)), 10), ' ')
 			out = append(out, message...)
 		}
+
 		if len(out) > 64<<10 {
 			flush()
 		}
 	}
+
 	flush()
 	if err != nil {
 		s.disconnect(began, err)
@@ -247,8 +258,10 @@ func appendMessage(dst []byte, l app.LogLine) []byte {
 	case app.Platform:
 		priority = priorityNotice
 	}
+
 	dst = fmt.Appendf(dst, "<%d>1 %s %s %s %d %s ", priority, l.At.UTC().Format(syslogTime),
 		header(project, 64), header(name, 48), l.Index, header(l.Source, 32))
+
 	// The number tells lines apart that arrive twice.
 	dst = fmt.Appendf(dst, "[meta sequenceId=\"%d\"] ", (l.Seq-1)%(1<<31-1)+1)
 	return append(dst, l.Text...)

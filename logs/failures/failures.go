@@ -62,11 +62,16 @@ func (r run) with(now time.Time, err string) run {
 	case r.isOver(now):
 		r = run{first: now}
 	case r.count == 2 && r.pause > max(minSilence, 3*pause): // the first failure was an accident long ago
-		r.count, r.first, r.pause = 1, r.last, pause
+		r.count = 1
+		r.first = r.last
+		r.pause = pause
 	default:
 		r.pause = max(r.pause, pause)
 	}
-	r.count, r.last, r.err = r.count+1, now, strings.ToValidUTF8(err[:min(len(err), maxErrorBytes)], "")
+
+	r.count = r.count + 1
+	r.last = now
+	r.err = strings.ToValidUTF8(err[:min(len(err), maxErrorBytes)], "")
 	return r
 }
 
@@ -80,6 +85,7 @@ func Watch(log *slog.Logger) (*Tracker, *slog.Logger) {
 func (t *Tracker) Problems(now time.Time) []app.Problem {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	var all []app.Problem
 	for w, r := range t.runs {
 		if r.count < minFailures || r.last.Sub(r.first) < minDuration || r.isOver(now) {
@@ -91,6 +97,7 @@ func (t *Tracker) Problems(now time.Time) []app.Problem {
 		}
 		all = append(all, p)
 	}
+
 	slices.SortFunc(all, func(a, b app.Problem) int { return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.What, b.What)) })
 	return all
 }
@@ -99,6 +106,7 @@ func (t *Tracker) Problems(now time.Time) []app.Problem {
 func (t *Tracker) add(w work, now time.Time, err, line string) (repeated bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	r, known := t.runs[w]
 	if !known && len(t.runs) >= app.MaxProblems {
 		// Make room at the cost of single failures, or a burst of them would hide real problems for hours.
@@ -107,10 +115,13 @@ func (t *Tracker) add(w work, now time.Time, err, line string) (repeated bool) {
 			return false
 		}
 	}
+
 	r = r.with(now, err)
 	if repeated = r.line == line && now.Sub(r.loggedAt) < repeatInterval; !repeated {
-		r.line, r.loggedAt = line, now
+		r.line = line
+		r.loggedAt = now
 	}
+
 	t.runs[w] = r
 	return repeated
 }
@@ -126,9 +137,13 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level < slog.LevelWarn || !strings.HasPrefix(r.Message, "can't ") {
 		return h.Handler.Handle(ctx, r)
 	}
-	w, err, line := work{message: r.Message}, "", ""
+
+	w := work{message: r.Message}
+	err := ""
+	line := ""
 	for a := range r.Attrs {
-		switch line += a.String() + " "; a.Key {
+		line += a.String() + " "
+		switch a.Key {
 		case "err":
 			err = a.Value.String()
 		case "app":

@@ -17,7 +17,11 @@ import (
 var errFull = errors.New("no space left on device")
 
 func TestWhatKeepsFailing(t *testing.T) {
-	const s, m, h = time.Second, time.Minute, time.Hour
+	const (
+		s = time.Second
+		m = time.Minute
+		h = time.Hour
+	)
 	for name, c := range map[string]struct {
 		pauses []time.Duration // after each failure
 		want   bool
@@ -54,17 +58,20 @@ func TestOnlyFailuresOfBackgroundWorkCount(t *testing.T) {
 		var out bytes.Buffer
 		tracker, log := failures.Watch(slog.New(slog.NewTextHandler(&out, nil)))
 		began := time.Now()
+
 		for i := range 40 {
 			log.Warn("login refused", "err", "wrong password")
 			log.Info("can't say", "err", errFull)
 			log.Error("can't remove container, will retry", "app", "web", "err", fmt.Errorf("attempt %d: %w", min(i, 1), errFull))
 			time.Sleep(10 * time.Second)
 		}
+
 		got := tracker.Problems(time.Now())
 		want := app.Problem{What: "can't remove container, will retry", Apps: []string{"web"}}
 		if len(got) != 1 || !got[0].Is(want) || !got[0].Since.Equal(began) || got[0].Error != "attempt 1: "+errFull.Error() {
 			t.Errorf("got %+v, want only %+v with its last error", got, want)
 		}
+
 		for text, want := range map[string]int{"login refused": 40, "can't say": 40, "attempt 0": 1, "attempt 1": 2} {
 			if got := strings.Count(out.String(), text); got != want {
 				t.Errorf("the log has %q %d times, want %d", text, got, want)
@@ -79,10 +86,12 @@ func TestManySingleFailuresHideNoProblem(t *testing.T) {
 		for i := range 10 * app.MaxProblems {
 			log.Warn("can't clean up session", "app", fmt.Sprint("app-", i), "err", errFull)
 		}
+
 		for range 5 {
 			log.Warn("can't delete old logs", "err", errFull)
 			time.Sleep(15 * time.Second)
 		}
+
 		if got := tracker.Problems(time.Now()); len(got) != 1 {
 			t.Errorf("got %v, want the problem with the logs", got)
 		}

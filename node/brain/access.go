@@ -43,6 +43,7 @@ func (b *brain) readyInfo(ctx context.Context) Ready {
 		Address: joinAddress(b.members.Host().String(), strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
 		CloudFoundry: b.cfg.CloudFoundry, Firewall: b.firewall.Wait(ctx),
 	}
+
 	if b.localCell != "" {
 		r.Roles = "brain and cell"
 	}

@@ -39,6 +39,7 @@ func (l *leader) observe() alertrules.Input {
 			}
 		}
 	}
+
 	in.Cells = append(slices.DeleteFunc(in.Cells, func(c app.Cell) bool { return l.secrets.IsRevoked(c.ID) }), l.goneCells(in.Cells)...)
 	if len(in.Volumes) > 0 {
 		in.Events = l.journal.Tail(app.EventQuery{Kind: app.EventVolumeFailedOver, Limit: 20})

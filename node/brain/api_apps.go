@@ -51,6 +51,7 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 	if err := s.l.checkNFSServers(ctx, a.Name, nil, a.Volumes); err != nil {
 		return a, err
 	}
+
 	a, undo, err := s.l.images.Pin(ctx, images.OwnerApp+a.Name, s.l.images.WithFollowedTag(a))
 	if err != nil {
 		return a, err
@@ -62,6 +63,7 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		undo()
 		return a, err
 	}
+
 	s.l.logs.Forget(a.Name)
 	return a, nil
 }
@@ -72,6 +74,7 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
 		return a, err
 	}
+
 	now, err := s.Scheduler.Status(a.Name)
 	if err == nil {
 		err = s.l.checkNFSServers(ctx, a.Name, now.App.Volumes, a.Volumes)
@@ -82,8 +85,12 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 	if err != nil {
 		return a, err
 	}
-	undo, same := func() {}, a.Image == now.App.Image
-	pull, a.Digest = pull || s.l.images.HasMovedTo(ctx, now.App, a.Digest), ""
+
+	undo := func() {}
+	same := a.Image == now.App.Image
+	pull = pull || s.l.images.HasMovedTo(ctx, now.App, a.Digest)
+	a.Digest = ""
+
 	if pull || !same || app.PullCredentialsFromContext(ctx).Username != "" {
 		if a, undo, err = s.l.images.Pin(ctx, images.OwnerApp+a.Name, a); err != nil {
 			return a, err
@@ -118,6 +125,7 @@ func (s appsAPI) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptio
 	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
 		return app.DryRun{}, err
 	}
+
 	now, err := s.Scheduler.Status(a.Name)
 	if a.Image != now.App.Image || !s.l.images.HasMovedTo(ctx, now.App, a.Digest) {
 		a.Digest = ""
@@ -153,16 +161,19 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	if err := s.l.checkNFSServers(ctx, t.Name, nil, t.App.Volumes); err != nil {
 		return t, err
 	}
+
 	pin := s.l.images.Pin
 	if t.Build != nil && t.Build.Builder != "" {
 		if _, usual := buildpacks.FindBuilder(t.Build.Builder); usual || t.Build.Builder == s.l.cfg.CFBuilder {
 			pin = s.l.images.PinTrusted
 		}
 	}
+
 	spec, undo, err := pin(ctx, images.OwnerTask+t.Name, t.App)
 	if err != nil {
 		return t, err
 	}
+
 	t = t.For(app.PrincipalFromContext(ctx))
 	t.App = spec
 	if t.Build != nil { // its user is waiting
@@ -189,10 +200,12 @@ func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Sched
 	if err := s.l.checkNFSServers(ctx, x.Name, nil, x.Task.App.Volumes); err != nil {
 		return x, err
 	}
+
 	spec, undo, err := s.l.images.Pin(ctx, images.OwnerSchedule+x.Name, x.Task.App)
 	if err != nil {
 		return x, err
 	}
+
 	x.Task = x.Task.For(app.PrincipalFromContext(ctx))
 	x.Task.App = spec
 	if x, err = s.Scheduler.CreateSchedule(ctx, x); err != nil {

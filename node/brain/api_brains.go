@@ -43,17 +43,20 @@ func (a brainsAPI) JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.B
 	if l.roster.Has(r.ID) {
 		return api.BrainJoinResponse{ID: r.ID}, nil
 	}
+
 	if !l.isBrain(r.Cell) { // otherwise the roster decides
 		if err := l.checkCellID(r.Cell, r.RemoteAddr); err != nil {
 			return api.BrainJoinResponse{}, err
 		}
 	}
+
 	// This forgets the options of a former brain of that name. Otherwise the new brain would seem to have removed these
 	// options.
 	_, err := l.updateSettings(l.node, l.shared.own.ClusterOptions())
 	if err := errors.Join(err, l.saveCredentials()); err != nil {
 		return api.BrainJoinResponse{}, err
 	}
+
 	entry := api.BrainEntry{Name: r.Cell, API: r.API, Peer: r.Peer, Version: r.Version}
 	reply, err := l.roster.Add(ctx, entry, func() (api.JoinResponse, error) {
 		cert, err := l.secrets.JoinBrain(l.ca, r.Token, r.Cell, []byte(r.CSR), l.cfg.CertificateLife)
@@ -90,6 +93,7 @@ func (b *brain) peerNeeds() (n firewall.Needs) {
 	if port == 0 {
 		return n
 	}
+
 	n.Cluster = []firewall.Port{firewall.TCP(port)}
 	all, _ := b.quorum.Brains()
 	for _, other := range all {

@@ -20,10 +20,12 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 	if _, err := registry.LocalRepo(r.Image); err != nil {
 		return app.Task{}, err
 	}
+
 	r, err := r.WithinQuota(s.l.sched.Projects()).SizedFor(s.l.sched.Cells(), s.l.sched.Tasks())
 	if err != nil {
 		return app.Task{}, err
 	}
+
 	t := r.Task().WithDefaults()
 	if err := t.Validate(); err != nil {
 		return t, err
@@ -57,6 +59,7 @@ func (s buildsAPI) waitForContainer(ctx context.Context, name string) (app.Insta
 		case t.State == app.Completed:
 			return app.Instance{}, app.BuilderConfig{}, fmt.Errorf("build %s has already ended: %s: %w", name, t.Reason, app.ErrConflict)
 		}
+
 		target, err := execAPI{s.l.broker, s.l}.FindTask(name)
 		if err == nil {
 			order := app.BuilderConfig{Build: *t.Build, Token: s.l.directory.BuildToken(t), MemoryMB: t.App.MemoryMB, DiskMB: t.App.DiskMB}
@@ -66,6 +69,7 @@ func (s buildsAPI) waitForContainer(ctx context.Context, name string) (app.Insta
 		if !errors.Is(err, app.ErrConflict) {
 			return app.Instance{}, app.BuilderConfig{}, err
 		}
+
 		select {
 		case <-ctx.Done():
 			return app.Instance{}, app.BuilderConfig{}, ctx.Err()

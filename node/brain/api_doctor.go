@@ -64,11 +64,13 @@ func (b *brain) checkRouter(ctx context.Context) app.Finding {
 	addr := localAddress(b.ingress.HTTPAddr())
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
 	if err != nil {
 		f.Message = err.Error()
 		return f
 	}
+
 	req.Host = "lattice-doctor." + b.cfg.Domain
 	resp, err := (&http.Transport{DialContext: b.cfg.Net.Dialer(net.Dialer{}), DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
@@ -87,14 +89,17 @@ func (p doctorAPI) SupportFiles(ctx context.Context) (map[string][]byte, error) 
 	if err := pprof.Lookup("goroutine").WriteTo(&stacks, 1); err != nil {
 		return nil, fmt.Errorf("list the goroutines: %w", err)
 	}
+
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	fmt.Fprintf(&memory, "heap %d bytes in %d objects, %d from the system, %d collections, %d goroutines\n",
 		m.HeapAlloc, m.HeapObjects, m.Sys, m.NumGC, runtime.NumGoroutine())
+
 	settings, err := json.MarshalIndent(p.l.cfg.Settings, "", "  ")
 	if err != nil {
 		return nil, err
 	}
+
 	build, _ := debug.ReadBuildInfo()
 	return map[string][]byte{
 		"goroutines.txt": stacks.Bytes(), "memory.txt": memory.Bytes(), "settings.json": settings, "lattice.log": p.l.debugLogText(ctx),

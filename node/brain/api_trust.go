@@ -52,10 +52,12 @@ func (t trustAPI) Join(r api.JoinRequest) (api.JoinResponse, error) {
 	if err := t.l.checkCellID(r.Cell, r.RemoteAddr); err != nil {
 		return api.JoinResponse{}, err
 	}
+
 	cert, err := t.l.secrets.Join(t.l.ca, r.Token, r.Cell, []byte(r.CSR), t.l.cfg.CertificateLife)
 	if err != nil {
 		return api.JoinResponse{}, err
 	}
+
 	t.l.admit(context.Background(), r.Cell, r.RemoteAddr)
 	t.l.log.Info("cell joined", "cell", r.Cell, "addr", r.RemoteAddr)
 	return api.JoinResponse{Certificate: string(cert), Membership: t.l.membership()}, nil
@@ -91,7 +93,8 @@ func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byt
 	l := t.l
 	var last *x509.Certificate
 	cert, err := l.secrets.RenewLate(l.ca, cell, r, l.cfg.CertificateLife, func(shown *x509.Certificate) error {
-		if last = shown; l.isBrain(cell) {
+		last = shown
+		if l.isBrain(cell) {
 			return nil
 		}
 		if err := auth.CheckLateRenewal(last, l.cfg.RenewExpired, time.Now()); err != nil {
@@ -102,6 +105,7 @@ func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byt
 	if err != nil {
 		return nil, err
 	}
+
 	l.journal.Emit(app.Event{Kind: app.EventCellRenewed, Cell: cell, Actor: "cell " + cell, Index: app.NoIndex, Message: fmt.Sprintf(
 		"from %s, with the key of a certificate whose end date is %s UTC", r.RemoteAddr, last.NotAfter.UTC().Format(time.DateTime))})
 	return cert, nil
@@ -131,7 +135,8 @@ func (l *leader) membership() api.Membership {
 
 // storedMembership returns a membership without the addresses of members.
 func storedMembership(ca *auth.CA, secrets *auth.Secrets, domain string) api.Membership {
-	ring, hash := secrets.Keyring(), ca.Hash()
+	ring := secrets.Keyring()
+	hash := ca.Hash()
 	return api.Membership{
 		Cluster: hex.EncodeToString(hash[:8]), Domain: domain, CA: string(ca.PEM()),
 		Keyring: api.Keyring{Revision: ring.Revision, Keys: ring.PrimaryFirst()},
@@ -157,6 +162,7 @@ func (t trustAPI) RevokeCell(cell string) (api.CellRevocation, error) {
 				"to run the brain without a cell, use 'lattice brain' instead of 'lattice up'",
 				cell)
 	}
+
 	tokens, err := t.l.secrets.Revoke(cell)
 	if err != nil {
 		return api.CellRevocation{}, err
@@ -164,6 +170,7 @@ func (t trustAPI) RevokeCell(cell string) (api.CellRevocation, error) {
 	if err := t.l.sched.CloseTunnel(cell); err != nil {
 		return api.CellRevocation{}, fmt.Errorf("%s is revoked, but not yet excluded from the private network: try again: %w", cell, err)
 	}
+
 	t.l.log.Warn("cell revoked", "cell", cell)
 	return api.CellRevocation{Cell: cell, Tokens: append([]string{}, tokens...)}, nil
 }

@@ -65,6 +65,7 @@ func (l *leader) newOwners() *owners.Keeper {
 		user, name, _ := strings.Cut(w.Name, ":")
 		return l.ssh.keys.Remove(name, user)
 	}
+
 	return &owners.Keeper{
 		Account: l.directory.Account, IsDamaged: l.directory.IsDamaged, Emit: l.journal.Emit, Log: l.log.With("part", "owners"),
 		Sources: []owners.Source{

@@ -104,6 +104,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if err != nil {
 		return nil, err
 	}
+
 	failed, log := failures.Watch(log)
 	b := &brain{
 		opened: time.Now().UTC(),
@@ -111,18 +112,21 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		disk: diskspace.NewKeeper(cfg.ImageDisk),
 	}
 	b.inheritSettings()
-	cfg, b.ingress = b.cfg, ingress.New(b.cfg.Router, b.cfg.Net, localCell, log)
+	cfg = b.cfg
+	b.ingress = ingress.New(b.cfg.Router, b.cfg.Net, localCell, log)
 	defer func() {
 		if err != nil {
 			b.close()
 		}
 	}()
+
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
 		return nil, err
 	}
 	if b.journal, err = events.Open(filepath.Join(b.dir, "events"), events.Limits{}, log.With("part", "events")); err != nil {
 		return nil, err
 	}
+
 	keep := logs.Retention{Age: cfg.LogRetention, AppBytes: int64(cfg.LogAppMB) << 20, TotalBytes: int64(cfg.LogTotalMB) << 20}
 	if b.logs, err = logs.Open(filepath.Join(b.dir, LogsDir), keep, log.With("part", "logs")); err != nil {
 		return nil, err
@@ -130,6 +134,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if b.sockets, err = systemd.Inherit(); err != nil {
 		return nil, err
 	}
+
 	b.sockets.Net = cfg.Net
 	if b.apiLn, err = b.sockets.Listen("api", cfg.API); err != nil {
 		return nil, fmt.Errorf("can't serve the API on %s: %w", cfg.API, err)
@@ -143,6 +148,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if err := b.sockets.CloseUnused(); err != nil {
 		return nil, err
 	}
+
 	b.peers, b.ingress.MoreMetrics = b.newPeers(), b.writeMetrics
 	b.peers.Mux.HandleFunc("POST "+copyPath, b.serveCopy)
 	if b.quorum, err = quorum.Open(quorum.Config{
@@ -154,6 +160,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if err := b.openImageStorage(); err != nil {
 		return nil, err
 	}
+
 	b.peers.Mux.Handle("POST "+quorum.Path, b.quorum)
 	b.standby = &standby.Copier{
 		Name: node, Logs: b.logs, Events: b.journal, DrainsFile: filepath.Join(b.dir, "log-drains.json"),
@@ -167,7 +174,8 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	b.peers.Mux.Handle("POST "+history.Path, b.history)
 	b.peers.Mux.HandleFunc(receptorPath, b.servePassedReceptor)
 	b.ingress.OwnHost, b.ingress.OwnHandler = b.receptorHost(), b.serveReceptor
-	b.ingress.OnUnreachable, b.unreachable = b.noteUnreachable, make(chan app.Backend, app.MaxProblems)
+	b.ingress.OnUnreachable = b.noteUnreachable
+	b.unreachable = make(chan app.Backend, app.MaxProblems)
 	return b, nil
 }
 
@@ -192,6 +200,7 @@ func (b *brain) addParts(g *run.Group) {
 	if b.cfg.FollowAddress {
 		g.Add("address", func(ctx context.Context) error { return address.Follow(ctx, b.members, b.log) })
 	}
+
 	g.Add("logs", b.logs.Run)
 	g.Add("disk space", b.disk.Run)
 	g.Add("API and SSH ports", b.peers.Run)
@@ -211,6 +220,7 @@ func (b *brain) close() {
 			ln.Close()
 		}
 	}
+
 	if l := b.leader.Load(); l != nil { // its term never ran
 		l.close()
 	}
@@ -252,6 +262,7 @@ func nodeName(dataDir, localCell string, log *slog.Logger) (string, error) {
 		}
 		names.Brain = "brain-" + host
 	}
+
 	if err := names.Save(dataDir); err != nil { // a full disk must not keep the brain down
 		log.Warn("can't save this node's name, so it will change with the host name", "err", err)
 	}

@@ -53,6 +53,7 @@ func (b *brain) serveReceptor(w http.ResponseWriter, r *http.Request, https bool
 		b.serveOwnReceptor(w, r, https)
 		return
 	}
+
 	proxy := httputil.ReverseProxy{
 		Transport: b.peers.Client.Transport, FlushInterval: -1, ErrorLog: slog.NewLogLogger(b.log.Handler(), slog.LevelDebug),
 		Rewrite: func(p *httputil.ProxyRequest) {

@@ -31,20 +31,25 @@ type connectionCheck struct {
 
 // checkConnections has all alive cells send packets to each other, as apps and routers do.
 func (l *leader) checkConnections(ctx context.Context) doctor.Connections {
-	asked, last := time.Now(), &l.connectionCheck
+	asked := time.Now()
+	last := &l.connectionCheck
 	last.mu.Lock()
 	defer last.mu.Unlock()
+
 	if last.ended.After(asked) {
 		return last.result
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 	defer cancel()
+
 	var checks []*cellCheck
 	for _, c := range l.sched.Cells() {
 		if n := l.sched.NodeNetwork(c.ID); c.State == app.CellAlive && n != nil {
 			checks = append(checks, &cellCheck{CellConnections: doctor.CellConnections{Cell: c.ID}, subnet: n.Subnet})
 		}
 	}
+
 	var ready []*cellCheck
 	var all sync.WaitGroup
 	for _, c := range checks {
@@ -57,6 +62,7 @@ func (l *leader) checkConnections(ctx context.Context) doctor.Connections {
 			defer c.session.Close()
 		}
 	}
+
 	for i, c := range ready {
 		others := map[string]netip.Prefix{}
 		for j := 1; j < len(ready) && j <= maxCheckedPeers; j++ {
@@ -69,7 +75,8 @@ func (l *leader) checkConnections(ctx context.Context) doctor.Connections {
 		}
 	}
 	all.Wait()
-	last.ended, last.result = time.Now(), nil
+	last.ended = time.Now()
+	last.result = nil
 	for _, c := range checks {
 		last.result = append(last.result, c.CellConnections)
 	}
@@ -87,6 +94,7 @@ type cellCheck struct {
 func (c *cellCheck) open(ctx context.Context, broker *exec.Broker) (err error) {
 	setup, cancel := context.WithTimeout(ctx, checkSetupTimeout)
 	defer cancel()
+
 	c.session, err = broker.Open(setup, ctx, sessions.Spec{
 		Actor: "doctor on " + c.Cell, Target: app.Instance{Cell: c.Cell}, NoEvents: true,
 		Request: sessions.Request{Kind: sessions.KindCheckConnections},
@@ -95,6 +103,7 @@ func (c *cellCheck) open(ctx context.Context, broker *exec.Broker) (err error) {
 		return err
 	}
 	defer context.AfterFunc(setup, c.session.Abort)()
+
 	if _, err = sessions.WaitOpened(c.session); err != nil {
 		c.session.Close()
 	}

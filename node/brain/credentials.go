@@ -37,10 +37,12 @@ func (b *brain) openCredentials(ctx context.Context) (err error) {
 		}
 		return err
 	}
+
 	path := cell.CredentialsPath(b.cfg.Common)
 	if b.credentials, err = auth.OpenCredentials(path); err == nil && b.credentials.UnusableReason(b.node, "") == "" {
 		return nil
 	}
+
 	b.log.Warn("this brain's certificate is missing or damaged, asking the leader for a new one", "file", path)
 	if b.credentials, err = b.provisionalCredentials(); err != nil {
 		return fmt.Errorf("replace %s: %w", path, err)
@@ -54,10 +56,12 @@ func (b *brain) provisionalCredentials() (*auth.Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ca, err := auth.ReadCA(rows)
 	if err != nil {
 		return nil, err
 	}
+
 	secrets, err := auth.OpenSecrets(discardWrites{rows})
 	if err != nil {
 		return nil, err
@@ -83,10 +87,12 @@ func (b *brain) enroll(ca *auth.CA, secrets *auth.Secrets, domain string) (*auth
 	if err != nil {
 		return nil, err
 	}
+
 	cert, err := secrets.JoinLocal(ca, b.node, csr, b.cfg.CertificateLife)
 	if err != nil {
 		return nil, err
 	}
+
 	hash := ca.Hash()
 	return auth.NewCredentials(auth.CredentialsFile{
 		URL: "https://" + b.apiAddress(), CAHash: hex.EncodeToString(hash[:]), Cell: b.node,
@@ -99,22 +105,27 @@ func (b *brain) enrollAgain(ctx context.Context, csr []byte) ([]byte, error) {
 	if l := b.leader.Load(); l != nil {
 		return l.secrets.JoinLocal(l.ca, b.node, csr, l.cfg.CertificateLife)
 	}
+
 	all, _ := b.quorum.Brains()
 	to := peer.Leader(all)
 	if to.Name == "" || to.Name == b.node {
 		return nil, app.ErrNoLeader
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, enrollTimeout)
 	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, peer.URL(to, enrollPath), bytes.NewReader(csr))
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := b.peers.Client.Do(req)
 	if err != nil {
 		return nil, fmt.Errorf("the leader %s is %w: %v", to.Name, app.ErrUnavailable, err)
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxPEMBytes))
 	if err != nil || resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("a certificate from the leader %s is %w: %s", to.Name, app.ErrUnavailable, bytes.TrimSpace(body))
@@ -124,9 +135,11 @@ func (b *brain) enrollAgain(ctx context.Context, csr []byte) ([]byte, error) {
 
 // serveEnrollment answers enrollAgain of another brain.
 func (b *brain) serveEnrollment(w http.ResponseWriter, r *http.Request) {
-	l, name := b.leader.Load(), peer.Caller(r)
+	l := b.leader.Load()
+	name := peer.Caller(r)
 	csr, err := io.ReadAll(io.LimitReader(r.Body, maxPEMBytes))
 	var cert []byte
+
 	switch {
 	case l == nil:
 		err = app.ErrNoLeader

@@ -22,31 +22,40 @@ func (l *leader) perimeter() (app.Perimeter, error) {
 	if err != nil {
 		return app.Perimeter{}, fmt.Errorf("list the addresses of the brain's machine: %w", err)
 	}
-	hosts, ports := []string{l.members.Host().String()}, []int{app.TunnelPort}
+
+	hosts := []string{l.members.Host().String()}
+	ports := []int{app.TunnelPort}
 	for _, f := range cluster.FloatingAddresses(l.members.Members()) {
 		hosts = append(hosts, f.Address.String())
 	}
+
 	for _, a := range own {
 		if n, ok := a.(*net.IPNet); ok {
 			hosts = append(hosts, n.IP.String())
 		}
 	}
+
 	for port := range l.reservedPorts() {
 		ports = append(ports, port)
 	}
+
 	for _, c := range l.sched.Cells() {
-		if hosts = append(hosts, c.Address); c.HostStatus != nil {
+		hosts = append(hosts, c.Address)
+		if c.HostStatus != nil {
 			ports = append(ports, c.HostStatus.LayersPort)
 		}
 	}
+
 	hostPorts := cell.AppPorts()
 	p := l.sched.Perimeter()
 	p.Ports = append(p.Ports, app.PortRange{First: uint16(hostPorts[0]), Last: uint16(hostPorts[1])})
+
 	for _, host := range hosts {
 		if ip, err := netip.ParseAddr(host); err == nil {
 			p.Machines = append(p.Machines, ip)
 		}
 	}
+
 	for _, port := range ports {
 		p.Ports = append(p.Ports, app.PortRange{First: uint16(port), Last: uint16(port)})
 	}
@@ -83,6 +92,7 @@ func (l *leader) checkNFSServers(ctx context.Context, name string, before, after
 	if app.PrincipalFromContext(ctx).IsAdmin() {
 		return nil
 	}
+
 	project := app.ProjectOf(name)
 	d := egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
 		p := l.sched.Project(project)
@@ -91,6 +101,7 @@ func (l *leader) checkNFSServers(ctx context.Context, name string, before, after
 		}
 		return l.checkDestination(p, protocol, to)
 	}}
+
 	for _, v := range after {
 		host, port, _, notNFS := v.NFS()
 		if notNFS != nil || slices.ContainsFunc(before, func(had app.Volume) bool { return had.Source == v.Source }) {
@@ -101,5 +112,6 @@ func (l *leader) checkNFSServers(ctx context.Context, name string, before, after
 			return app.Forbidden("can't use the NFS server of %s: %v", v.Source, err)
 		}
 	}
+
 	return nil
 }

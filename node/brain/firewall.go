@@ -25,6 +25,7 @@ func (l *leader) admit(ctx context.Context, cell, address string) {
 	if err != nil {
 		return
 	}
+
 	l.callers.mu.Lock()
 	isNew := l.callers.byCell[cell] != ip
 	if l.callers.byCell == nil {
@@ -32,6 +33,7 @@ func (l *leader) admit(ctx context.Context, cell, address string) {
 	}
 	l.callers.byCell[cell] = ip
 	l.callers.mu.Unlock()
+
 	if isNew && len(l.firewall.Status().Names) > 0 {
 		l.firewall.Sync(ctx)
 	}
@@ -56,6 +58,7 @@ func (b *brain) firewallNeeds() firewall.Needs {
 	if b.localCell == "" { // otherwise the cell asks for these
 		n = cell.NodeNeeds(b.cfg.Common, b.ingress)
 	}
+
 	api := firewall.TCP(run.Port(b.apiLn))
 	n.Cluster = append(n.Cluster, api)
 	n.Public = append(n.Public, firewall.Public{For: "ltc and new cells", Ports: []firewall.Port{api}})
@@ -77,13 +80,16 @@ func (l *leader) memberAddresses() (all []netip.Addr) {
 			all = append(all, p.Endpoint.Addr())
 		}
 	}
+
 	for _, m := range l.members.Members() {
 		if ip, err := netip.ParseAddr(m.Host); err == nil && l.allowed(m.Meta.Cell) {
 			all = append(all, ip)
 		}
 	}
+
 	l.callers.mu.Lock()
 	defer l.callers.mu.Unlock()
+
 	for id, ip := range l.callers.byCell {
 		if l.allowed(id) {
 			all = append(all, ip)

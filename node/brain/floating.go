@@ -19,6 +19,7 @@ func (l *leader) reportFloating(ctx context.Context) error {
 		_, addr, _ := strings.Cut(e.Message, holdsFloating)
 		reported[addr] = e.Message
 	}
+
 	for {
 		changed := l.members.Changed()
 		for _, a := range cluster.FloatingAddresses(l.members.Members()) {
@@ -31,6 +32,7 @@ func (l *leader) reportFloating(ctx context.Context) error {
 				l.journal.Emit(app.Event{Kind: app.EventFloatingMoved, Index: app.NoIndex, Message: message})
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -41,12 +43,14 @@ func (l *leader) reportFloating(ctx context.Context) error {
 
 // checkFloating returns a finding for each floating address.
 func (b *brain) checkFloating() (all []app.Finding) {
-	members, routers := b.members.Members(), 0
+	members := b.members.Members()
+	routers := 0
 	for _, m := range members {
 		if m.Meta.Router || m.Meta.API != "" {
 			routers++
 		}
 	}
+
 	for _, a := range cluster.FloatingAddresses(members) {
 		all = append(all, doctor.FloatingAddress(a, routers))
 	}

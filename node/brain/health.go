@@ -21,13 +21,16 @@ func (l *leader) reportBrains(ctx context.Context) error {
 				continue
 			}
 		}
+
 		for _, b := range all {
-			if checks[b.Name]++; b.Healthy {
+			checks[b.Name]++
+			if b.Healthy {
 				delete(checks, b.Name)
 			}
 			if checks[b.Name] != 2 {
 				continue
 			}
+
 			text := fmt.Sprintf("the brain %s is not healthy: %s", b.Name, b.Problem)
 			if risk := app.BrainsAtRisk(all); risk != "" {
 				text += "; " + risk
@@ -35,6 +38,7 @@ func (l *leader) reportBrains(ctx context.Context) error {
 			l.log.Warn("a brain is not healthy", "host", b.Name, "reason", b.Problem)
 			l.journal.Emit(app.Event{Kind: app.EventBrainWarning, Index: app.NoIndex, Message: text})
 		}
+
 		if !backoff.Sleep(ctx, problemsInterval) {
 			return nil
 		}

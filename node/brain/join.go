@@ -42,6 +42,7 @@ func CheckJoin(cfg config.BrainConfig) (needed bool, err error) {
 	if cfg.Join == "" {
 		return false, nil
 	}
+
 	dir := brainDir(cfg.Common)
 	local, err := quorum.Inspect(dir)
 	if err != nil {
@@ -53,6 +54,7 @@ func CheckJoin(cfg config.BrainConfig) (needed bool, err error) {
 		}
 		return false, app.Invalid("a brain needs a token to join: create one with `ltc token create --brain`, and set --token-file FILE")
 	}
+
 	token, err := auth.ParseToken(string(cfg.Token))
 	switch {
 	case err != nil:
@@ -61,10 +63,11 @@ func CheckJoin(cfg config.BrainConfig) (needed bool, err error) {
 		return false, nil
 	case !auth.IsBrainToken(string(cfg.Token)):
 		return false, app.Invalid("this token is not for a brain: create one with `ltc token create --brain`")
-	case local.Single || local.ID != "" && !local.Removed && !isOfCluster(cfg.Common, token):
+	case local.Single || (local.ID != "" && !local.Removed && !isOfCluster(cfg.Common, token)):
 		return false, app.Invalid("this machine is already the brain of a cluster, and two clusters can't be merged: "+
 			"to give up its apps and settings, stop Lattice, run `mv %s %s.old` and join again", dir, dir)
 	}
+
 	return true, nil
 }
 
@@ -80,20 +83,25 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 	if needed, err := CheckJoin(cfg); err != nil || !needed {
 		return false, err
 	}
+
 	local, err1 := quorum.Inspect(brainDir(cfg.Common))
 	token, err2 := auth.ParseToken(string(cfg.Token))
 	name, err3 := nodeName(cfg.DataDir, localCell, log)
 	if err := cmp.Or(err1, err2, err3, quorum.CheckPort(cfg.Peer)); err != nil {
 		return false, err
 	}
+
 	_, port, _ := net.SplitHostPort(cfg.API) // validated by config
 	r := api.BrainJoinRequest{JoinRequest: api.JoinRequest{Version: version}}
 	r.API = net.JoinHostPort(cfg.Advertise, port)
 	r.Peer = quorum.PeerAddress(r.API, cfg.Peer)
+
 	timeout := joinTimeout
 	if !local.Removed && local.ID != "" {
-		r.ID, timeout = local.ID, rejoinTimeout
+		r.ID = local.ID
+		timeout = rejoinTimeout
 	}
+
 	var reply api.BrainJoinResponse
 	var key auth.Secret
 	for _, r.Cell = range namesToTry(name, localCell == "") {
@@ -106,6 +114,7 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 			break
 		}
 	}
+
 	switch {
 	case err != nil && r.ID != "":
 		log.Warn("can't use the join token, going on as the brain that this machine was", "err", err)
@@ -123,6 +132,7 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 			return false, err
 		}
 	}
+
 	return true, saveJoin(cfg.Common, token, reply, auth.CredentialsFile{
 		URL: "https://" + cfg.Join, CAHash: hex.EncodeToString(token.CA[:]), Cell: r.Cell,
 		Certificate: reply.Certificate, Key: string(key), Membership: reply.Membership,
@@ -155,6 +165,7 @@ func (b *brain) waitUntilJoined(ctx context.Context) error {
 	if problem == nil {
 		return nil
 	}
+
 	return fmt.Errorf("this brain was admitted, but can't take part after %v (%v): "+
 		"check that the brains reach each other at their API ports and at TCP port %d, and start it again",
 		joinTimeout, problem, b.quorum.PeerPort())
@@ -166,6 +177,7 @@ func (b *brain) checkJoined(ctx context.Context) (settled bool, problem error) {
 	if err != nil || access.Token == "" {
 		return false, cmp.Or(err, errors.New("it has no copy of the state"))
 	}
+
 	c, err := client.New(client.Config{
 		URL: "https://" + b.apiAddress(), Token: access.Token, CA: access.CA, Timeout: rejoinTimeout, Net: b.cfg.Net,
 	})
@@ -173,11 +185,13 @@ func (b *brain) checkJoined(ctx context.Context) (settled bool, problem error) {
 		return false, err
 	}
 	defer c.Close()
+
 	all, err1 := c.Brains(ctx)
 	cells, err2 := c.Cells(ctx)
 	if err := cmp.Or(err1, err2); err != nil {
 		return false, err
 	}
+
 	problem = errors.New("the leader doesn't list it")
 	learners := 0
 	for _, o := range all {
@@ -190,6 +204,7 @@ func (b *brain) checkJoined(ctx context.Context) (settled bool, problem error) {
 			problem = errors.New(o.Problem)
 		}
 	}
+
 	alive := slices.ContainsFunc(cells, func(c api.CellStatus) bool { return c.ID == b.localCell && c.State == app.CellAlive })
 	return problem == nil && (alive || b.localCell == "") && learners == (len(all)+1)%2, problem
 }
@@ -205,6 +220,7 @@ func askToJoin(
 		return api.BrainJoinResponse{}, err
 	}
 	defer c.Close()
+
 	for deadline := time.Now().Add(timeout); ; {
 		reply, err := c.JoinBrain(ctx, r)
 		if errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrForbidden) {
@@ -213,6 +229,7 @@ func askToJoin(
 		if !errors.Is(err, app.ErrUnavailable) || errors.Is(err, api.ErrClock) || time.Now().After(deadline) {
 			return reply, err
 		}
+
 		log.Warn("can't join the cluster yet, retrying", "err", err)
 		if !backoff.Sleep(ctx, time.Second) {
 			return reply, ctx.Err()
@@ -234,6 +251,7 @@ func saveJoin(c config.Common, token auth.Token, reply api.BrainJoinResponse, no
 	if err := atomicfile.WriteJSON(cell.CredentialsPath(c), node); err != nil {
 		return err
 	}
+
 	var saved state.Copy
 	if err := errors.Join(json.Unmarshal(reply.Copy, &saved), quorum.SaveJoin(dir, node.Cell, token.ID(), reply)); err != nil {
 		return err

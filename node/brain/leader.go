@@ -110,10 +110,15 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 			l.close()
 		}
 	}()
+
 	if err := l.openState(); err != nil {
 		return nil, err
 	}
-	cfg, dir, log := l.cfg, b.dir, b.log
+
+	cfg := l.cfg
+	dir := b.dir
+	log := b.log
+
 	stored, err := l.loadStore()
 	if err != nil {
 		return nil, err
@@ -121,10 +126,12 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if l.term, err = s.BeginTerm(); err != nil {
 		return nil, err
 	}
+
 	networkRange, err := l.networkRange(stored.Network.Range)
 	if err != nil {
 		return nil, err
 	}
+
 	l.sched, err = scheduler.New(scheduler.Config{
 		Store: l.store, Members: l.cellsForPlans, Domain: cfg.Domain, ReservedHost: l.receptorHost(),
 		RestartGrace: restartGrace, MachineRuns: l.machineRuns, SeenDead: l.seenDead, Log: log.With("part", "scheduler"),
@@ -145,6 +152,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l.inheritRoutes()
 	l.doubtFormerLeader()
 	l.broker = exec.New(exec.Config{
@@ -154,10 +162,12 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if err = l.openBackups(); err != nil {
 		return nil, err
 	}
+
 	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.journal.Emit, log.With("part", "snapshots"))
 	if err = l.openRegistry(dir); err != nil {
 		return nil, err
 	}
+
 	l.drains, err = drain.OpenSet(l.standby.DrainsFile, l.sched,
 		l.logs, l.store.SecretsKey(), l.senderDialer, log.With("part", "log drains"))
 	if err != nil {
@@ -166,6 +176,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if err := l.openDeploys(); err != nil {
 		return nil, err
 	}
+
 	l.pushes = l.newPushes()
 	if err := l.openAlerts(); err != nil {
 		return nil, err
@@ -173,6 +184,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if err := l.openRoster(); err != nil {
 		return nil, err
 	}
+
 	l.dns01 = dns01.New(b.dns01Config(cfg.Router))
 	if l.acme, err = certs.OpenExchange(l.store); err != nil {
 		return nil, err
@@ -180,6 +192,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if err := l.openRepositories(); err != nil {
 		return nil, err
 	}
+
 	l.owners = l.newOwners()
 	l.owners.Sweep(l.store.Term())
 	return l, nil
@@ -216,6 +229,7 @@ func (l *leader) addParts(g *run.Group) {
 	if l.ssh.hostKey != nil { // another brain may have an SSH port even if this brain doesn't
 		g.Add("ssh", l.serveSSH)
 	}
+
 	g.Add("routers", l.trackRouters)
 	g.Add("alerts", l.alerts.Run)
 	g.Add("owners", l.owners.Run)
@@ -237,11 +251,13 @@ func (l *leader) loadStore() (st app.StoreState, err error) {
 	if st, err = l.store.Load(); err != nil {
 		return st, err
 	}
+
 	lost := false
 	for _, d := range st.Damaged {
 		l.leaveOut(errors.New(d.Problem))
 		lost = lost || d.Lost
 	}
+
 	if lost { // cells would stop instances of unknown apps, but not instances from another store
 		err = l.store.RenewID()
 	}
@@ -254,6 +270,7 @@ func (l *leader) openRegistry(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	l.leaveOut(damaged)
 	l.images, err = images.Open(registry.Config{
 		Net:     l.cfg.Net,
@@ -293,6 +310,7 @@ const handOverDrain = time.Second
 func (l *leader) serveAPI(ctx context.Context) error {
 	streams, endStreams := context.WithCancel(context.Background())
 	defer endStreams()
+
 	log := l.log.With("part", "api")
 	handler := server.New(server.Config{
 		Snapshots: l.snapshots, Alerts: l.alerts, Repositories: l.repositories, WriteMetrics: l.writeMetricsFor,
@@ -313,6 +331,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups,
 	})
 	defer l.serveDeploys(ctx, handler)()
+
 	if l.cfg.CloudFoundry || l.cfg.Receptor {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
 			API: handler, SSH: l.sshInfo(), Records: l.store, Key: l.store.SecretsKey(), Cluster: l.store.ID(), Log: log,
@@ -323,20 +342,24 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		if err := errors.Join(cf.GiveDomains(l.changeProject), cf.ApplyOldQuotas(l.changeProject)); err != nil {
 			log.Warn("can't give projects the domains and quotas of their spaces, will retry at the next start", "err", err)
 		}
 		if err := cf.ImportSources(ctx); err != nil {
 			log.Warn("can't move the source code of apps into the registry, will retry at the next start", "err", err)
 		}
+
 		l.cloudFoundry.Store(cf)
 		var finishing sync.WaitGroup
 		finishing.Go(func() { cf.FinishProcesses(streams) })
 		defer func() { endStreams(); finishing.Wait() }()
+
 		if l.cfg.CloudFoundry {
 			handler = cf
 		}
 	}
+
 	ln, _ := l.peers.Lead()
 	conns := server.NewConnLimiter(l.secrets.CellCount)
 	srv := &http.Server{
@@ -348,13 +371,16 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: 64 << 10}, // frames are buffered before any login
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+
 	srv.RegisterOnShutdown(endStreams)
 	// After a lost term, open requests can only fail, and the next term shouldn't have to wait for them.
 	defer context.AfterFunc(l.store.Term(), func() { time.AfterFunc(lostTermGrace, func() { srv.Close() }) })()
+
 	drain := run.DrainTimeout
 	if !l.quorum.Single() {
 		drain = handOverDrain
 	}
+
 	err := run.HTTP(tls.NewListener(tlsbuffer.NewListener(conns.Listener(ln), srv), srv.TLSConfig), srv, drain)(ctx)
 	if l.store.Term().Err() != nil {
 		return nil

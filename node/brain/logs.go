@@ -50,6 +50,7 @@ func (b *brain) checkLogs() app.Finding {
 	if pe, ok := errors.AsType[*fs.PathError](st.Err); ok {
 		st.Err = pe.Err // the path names an app, and everybody can read this
 	}
+
 	switch {
 	case st.Err != nil:
 		return app.Finding{Check: "logs", State: app.FindingBroken, Fix: "free up space on the brain's disk, or repair it",

@@ -70,6 +70,7 @@ func (l *leader) cellsForPlans() (all []app.Cell, changed <-chan struct{}) {
 		}
 		all = append(all, c)
 	}
+
 	return all, changed
 }
 
@@ -78,12 +79,14 @@ func (l *leader) doubtFormerLeader() {
 	if l.members == nil { // a single brain opens the first term before gossip starts
 		return
 	}
+
 	var former cluster.Member
 	for _, m := range slices.Concat(l.members.Members(), l.members.Gone()) {
 		if m.Meta.Term > former.Meta.Term {
 			former = m
 		}
 	}
+
 	if former.Name != l.node {
 		l.inDoubt.Store(former.Name, time.Now())
 	}
@@ -145,9 +148,11 @@ func (l *leader) announceTerm(ctx context.Context) error {
 		case <-changed:
 		}
 	}
+
 	if err := l.members.AnnounceTerm(l.term.Number); err != nil {
 		return err
 	}
+
 	<-ctx.Done()
 	return nil
 }
@@ -166,10 +171,12 @@ func (l *leader) watchMembership(ctx context.Context) error {
 			}
 			failing[b.Name] = !b.Healthy
 		}
+
 		var crowd <-chan struct{}
 		if l.simulated != nil {
 			_, crowd = l.simulated()
 		}
+
 		l.cellsChanged.Notify()
 		select {
 		case <-ctx.Done():

@@ -13,7 +13,9 @@ import (
 func (b *brain) metricsState() (s metrics.State) {
 	s.Brains, _ = b.quorum.Brains()
 	if l := b.leader.Load(); l != nil {
-		s.Apps, s.Cells, s.Volumes = l.sched.Statuses(), l.sched.Cells(), l.sched.Volumes().List()
+		s.Apps = l.sched.Statuses()
+		s.Cells = l.sched.Cells()
+		s.Volumes = l.sched.Volumes().List()
 		s.Alerts = l.alerts.Alerts()
 	}
 	return s

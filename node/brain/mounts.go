@@ -37,6 +37,7 @@ func (l *leader) checkTagUsers(who app.Principal, repo, tag string) error {
 		name, own := app.ClusterRepo(image)
 		return own && (name == repo+":"+tag || (name == repo && tag == "latest"))
 	}
+
 	for _, project := range l.sched.ProjectsWithMounts() {
 		mounts := l.sched.Mounts(project)
 		err := mounts.CheckInput(who, func(a *app.App) bool {
@@ -48,5 +49,6 @@ func (l *leader) checkTagUsers(who app.Principal, repo, tag string) error {
 			return err
 		}
 	}
+
 	return nil
 }

@@ -43,7 +43,8 @@ func (b *brain) announcedLeader() (name string, changed <-chan struct{}) {
 	var latest uint64
 	for _, m := range b.members.Members() {
 		if m.Meta.Term > latest && m.State == app.CellAlive {
-			name, latest = m.Name, m.Meta.Term
+			name = m.Name
+			latest = m.Meta.Term
 		}
 	}
 	return name, changed
@@ -64,6 +65,7 @@ func (b *brain) leaderlessCertificate() func(*tls.ClientHelloInfo) (*tls.Certifi
 			}
 			config.Store(ca.TLSConfig(b.serverNames))
 		}
+
 		return config.Load().GetCertificate(hello)
 	}
 }
@@ -84,22 +86,27 @@ func (b *brain) peerTLS() (*tls.Config, error) {
 // serverNames returns the names and addresses in the API's certificate for browsers, which may use any brain. Our own
 // clients expect auth.ServerName.
 func (b *brain) serverNames() ([]string, []net.IP) {
-	names, ips := []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback, b.members.Host().AsSlice()}
+	names := []string{"localhost"}
+	ips := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback, b.members.Host().AsSlice()}
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, strings.ToLower(host))
 	}
+
 	all, _ := b.quorum.Brains()
 	for _, other := range all {
 		if host, _, err := net.SplitHostPort(other.API); err == nil && other.Name != b.node && net.ParseIP(host) != nil {
-			names, ips = append(names, strings.TrimPrefix(strings.ToLower(other.Name), "brain-")), append(ips, net.ParseIP(host))
+			names = append(names, strings.TrimPrefix(strings.ToLower(other.Name), "brain-"))
+			ips = append(ips, net.ParseIP(host))
 		}
 	}
+
 	floating := slices.Clone(b.cfg.Router.FloatingAddresses)
 	for _, m := range b.members.Members() { // a brain passes connections at its floating address on to the leader
 		if len(m.Meta.Floating) > 0 && slices.ContainsFunc(all, func(x app.Brain) bool { return x.Name == m.Name }) {
 			floating = slices.AppendSeq(floating, maps.Keys(m.Meta.Floating))
 		}
 	}
+
 	slices.SortFunc(floating, netip.Addr.Compare)
 	for _, ip := range slices.Compact(floating) {
 		ips = append(ips, ip.AsSlice())

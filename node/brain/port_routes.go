@@ -46,6 +46,7 @@ func (l *leader) portsInUse() []app.PortInUse {
 	if err != nil {
 		l.log.Warn("can't find out which ports are in use", "err", err)
 	}
+
 	on := func(machine string, ports []app.PortInUse) []app.PortInUse {
 		ports = slices.Clone(ports)
 		for i := range ports {
@@ -56,6 +57,7 @@ func (l *leader) portsInUse() []app.PortInUse {
 		}
 		return ports
 	}
+
 	all = on("the brain's machine", all)
 	for cell, stats := range l.routers.Counts() {
 		all = append(all, on("cell "+cell, stats.PortsInUse)...)
@@ -71,7 +73,7 @@ func (l *leader) lacksAddress(address netip.Addr) bool {
 		return false
 	}
 	elsewhere := slices.Contains(l.sched.Perimeter().Machines, address)
-	return errors.Is(err, syscall.EADDRNOTAVAIL) && (len(l.routerNodes()) == 1 || address.Is4() && !elsewhere)
+	return errors.Is(err, syscall.EADDRNOTAVAIL) && (len(l.routerNodes()) == 1 || (address.Is4() && !elsewhere))
 }
 
 // portAddresses returns the public addresses of an app's TCP and UDP routes.
@@ -80,6 +82,7 @@ func (l *leader) portAddresses(s *app.Status) []app.PortAddress {
 	if s.PortsClosed {
 		return nil
 	}
+
 	var all []app.PortAddress
 	for _, r := range a.OpenPortRoutes() {
 		host, problem := l.cfg.Domain, l.ingress.L4.Problem(r)
@@ -95,11 +98,13 @@ func (l *leader) portAddresses(s *app.Status) []app.PortAddress {
 		if problem == app.NoSuchAddress && l.routers.IsOpen(a.Name, r) {
 			problem = ""
 		}
+
 		all = append(all, app.PortAddress{
 			Address: net.JoinHostPort(host, r.ExternalPorts()), Protocol: r.Protocol, SNI: r.SNI, Port: r.Port, Problem: problem,
 			Warning: l.clientAddressWarning(s, r),
 		})
 	}
+
 	return all
 }
 

@@ -37,6 +37,7 @@ func (l *leader) nodeProblems() []app.Problem {
 	all = append(all, l.alerts.Problems()...)
 	all = append(all, l.repositories.Problems(now)...)
 	brains, _ := l.quorum.Brains()
+
 	for _, b := range brains {
 		if reported, ok := l.standbyProblems.Load(b.Name); ok && b.Healthy {
 			for _, p := range reported.([]app.Problem) {
@@ -45,6 +46,7 @@ func (l *leader) nodeProblems() []app.Problem {
 			}
 		}
 	}
+
 	for _, d := range l.drains.LogDrains() {
 		if p, failing := d.Failure(now); failing {
 			all = append(all, p)
@@ -58,20 +60,25 @@ func (l *leader) reportProblems(ctx context.Context) error {
 	var leftOut []string
 	var problems []app.Problem
 	for more := true; more; more = backoff.Tick(ctx, problemsInterval) {
-		leftOutBefore, problemsBefore := leftOut, problems
-		leftOut, problems = l.allLeftOut(), l.nodeProblems()
+		leftOutBefore := leftOut
+		problemsBefore := problems
+		leftOut = l.allLeftOut()
+		problems = l.nodeProblems()
+
 		for _, p := range leftOut {
 			if !slices.Contains(leftOutBefore, p) {
 				l.log.Warn("a setting or record is left out", "err", p)
 				l.journal.Emit(app.Event{Kind: app.EventBrainWarning, Message: p})
 			}
 		}
+
 		for _, p := range problems {
 			if !slices.ContainsFunc(problemsBefore, p.Is) {
 				l.journal.Emit(p.Event())
 			}
 		}
 	}
+
 	return nil
 }
 

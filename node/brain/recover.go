@@ -31,6 +31,7 @@ func OtherBrains(c config.Common) (self string, others []string) {
 	if err != nil || local.Removed {
 		return "", nil
 	}
+
 	for _, e := range local.Brains {
 		if e.Name != local.Name {
 			others = append(others, e.Name)
@@ -54,6 +55,7 @@ func CheckRecovery(ctx context.Context, c config.Common, rotateKeys bool) error 
 	case local.Single:
 		return app.Invalid("this is already a single brain, which needs no others: just start it")
 	}
+
 	return quorum.CheckNoLeader(ctx, brainDir(c), "a recovery", "remove brains that are lost with `ltc brains remove NAME`")
 }
 
@@ -65,8 +67,10 @@ func Recover(ctx context.Context, c config.Common, rotateKeys bool) (r Recovery,
 		return r, err
 	}
 	defer release()
+
 	dir := brainDir(c)
-	if _, r.Others = OtherBrains(c); quorum.Several(dir) {
+	_, r.Others = OtherBrains(c)
+	if quorum.Several(dir) {
 		r.LastChange, err = quorum.MakeSingle(ctx, dir, containerd.UnpackEtcd, func(s *store.Store) error {
 			stored, err := s.Load()
 			if err != nil {
@@ -82,6 +86,7 @@ func Recover(ctx context.Context, c config.Common, rotateKeys bool) (r Recovery,
 			return r, fmt.Errorf("make this a single brain: %w", err)
 		}
 	}
+
 	if rotateKeys {
 		if err := state.RenewCredentials(dir); err != nil {
 			return r, fmt.Errorf("replace the cluster's keys: %w; run the same command again", err)

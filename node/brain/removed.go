@@ -49,6 +49,7 @@ func checkIsBrain(c config.Common) error {
 	if err != nil || local.Single || local.ID != "" {
 		return err
 	}
+
 	path := cell.CredentialsPath(c)
 	if credentials, err := auth.OpenCredentials(path); err == nil && len(credentials.Get().Brains) > 1 {
 		return app.Invalid("this machine belongs to a cluster with several brains, but %s has no state: run `ltc brains remove %s` if it was "+
@@ -73,12 +74,14 @@ func becomeCell(c config.Common, log *slog.Logger) error {
 		return err
 	}
 	defer release()
+
 	dir := brainDir(c)
 	local, err1 := quorum.Inspect(dir)
 	credentials, err2 := auth.OpenCredentials(cell.CredentialsPath(c))
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
+
 	if _, err := os.Stat(filepath.Join(dir, store.KeyFile)); err == nil && len(local.Brains) > 0 { // later, the cell knows better
 		if err := credentials.Update(func(j *auth.CredentialsFile) { j.URL, j.Brain = "https://"+local.Brains[0].API, "" }); err != nil {
 			return err
@@ -98,9 +101,11 @@ func goOnAsCell(
 	if !errors.Is(removed, errRemovedBefore) && systemd.IsService() { // only a new process gets the ports that systemd holds
 		return fmt.Errorf("%w, and restarts as a cell", quorum.ErrRemoved)
 	}
+
 	const note = "This machine was removed from the brains of its cluster, and goes on as a cell with a router."
 	log.Warn("this machine was removed from the brains of its cluster, and goes on as a cell with a router")
 	cfg.Cell.Router = &cfg.Brain.Router
+
 	return cell.Run(ctx, cfg.Cell, host, fw, version, log, func(r cell.Ready) {
 		if errors.Is(removed, errRemovedBefore) {
 			ready(Ready{Roles: "cell " + r.ID + " and router", Note: note, DataDir: r.DataDir, Firewall: r.Firewall, Service: r.Service})

@@ -27,6 +27,7 @@ func (l *leader) webhookHost() string {
 	if !strings.HasSuffix("."+l.cfg.Domain, ".localhost") {
 		return "webhook." + l.cfg.Domain
 	}
+
 	host := l.members.Host().String()
 	if floating := l.cfg.Router.FloatingAddresses; len(floating) > 0 {
 		host = floating[0].String()
@@ -43,7 +44,7 @@ func (l *leader) repositoryUser(name, project string) (egress.Dialer, string) {
 	who, _ := l.directory.Caller(name)
 	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
 		p := l.sched.Project(project)
-		if !who.IsAdmin() || p.Egress != nil && !p.Egress.Allows(protocol, to) {
+		if !who.IsAdmin() || (p.Egress != nil && !p.Egress.Allows(protocol, to)) {
 			return l.checkDestination(p, protocol, to)
 		}
 		return nil

@@ -23,12 +23,15 @@ import (
 // connections, because each cell routes the connections of local containers.
 func (l *leader) trackRouters(ctx context.Context) error {
 	for {
-		moved, gossiped, changed := l.presence.Changed(), l.members.Changed(), l.secrets.Changed()
+		moved := l.presence.Changed()
+		gossiped := l.members.Changed()
+		changed := l.secrets.Changed()
 		brains, elected := l.quorum.Brains()
 		var names []string
 		for _, b := range brains {
 			names = append(names, b.Name)
 		}
+
 		l.sched.SetBrains(names)
 		all := l.bareBrains()
 		for _, c := range l.presence.Staying() {
@@ -36,6 +39,7 @@ func (l *leader) trackRouters(ctx context.Context) error {
 				all = append(all, c.ID)
 			}
 		}
+
 		l.routers.SetAlive(all)
 		l.tunnels.SetRouters(l.routerNodes(), time.Now())
 		select {
@@ -53,7 +57,7 @@ func (l *leader) trackRouters(ctx context.Context) error {
 func (l *leader) routerNodes() []string {
 	others := l.bareBrains()
 	for _, c := range l.presence.Staying() {
-		if c.RunsRouter && l.secrets.Allowed(c.ID) || l.isBrain(c.ID) {
+		if (c.RunsRouter && l.secrets.Allowed(c.ID)) || l.isBrain(c.ID) {
 			others = append(others, c.ID)
 		}
 	}
@@ -80,6 +84,7 @@ func (b *brain) noteUnreachable(to *app.Backend, times int) {
 		l.emitUnreachable("the router", to)
 		return
 	}
+
 	select {
 	case b.unreachable <- *to:
 	default: // the others say enough
@@ -91,7 +96,9 @@ func (b *brain) standbyReport() (r wire.BrainReport) {
 	if b.leader.Load() != nil {
 		return r
 	}
-	if r.Problems = b.failures.Problems(time.Now()); b.localCell == "" { // otherwise the cell reports the router's
+
+	r.Problems = b.failures.Problems(time.Now())
+	if b.localCell == "" { // otherwise the cell reports the router's
 		r.Problems = slices.Concat(r.Problems, b.ingress.Problems(), b.hostProblems())
 	}
 	r.Problems = append(r.Problems, b.dns01Problems()...)
@@ -117,6 +124,7 @@ func (l *leader) closedPort(to *app.Backend) (c app.ClosedPort, closed bool) {
 	if err != nil {
 		return c, false // removed in the meantime
 	}
+
 	for _, in := range st.Instances {
 		for _, c := range in.ClosedPorts {
 			if in.GUID == to.Instance && c.Port == to.Port {
@@ -162,7 +170,9 @@ func (b *brain) appsCertificate(host string) (*tls.Certificate, error) {
 	if l := b.leader.Load(); l != nil {
 		return l.appsCA.Certificate(host)
 	}
-	ca, domain := b.copiedCA.Load(), b.credentials.Get().Domain
+
+	ca := b.copiedCA.Load()
+	domain := b.credentials.Get().Domain
 	if ca == nil || ca.domain != domain {
 		rows, err := state.ReadCopy(b.dir)
 		if err != nil {
@@ -174,6 +184,7 @@ func (b *brain) appsCertificate(host string) (*tls.Certificate, error) {
 		}
 		b.copiedCA.Store(ca)
 	}
+
 	return ca.Certificate(host)
 }
 
@@ -228,16 +239,21 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(wire.
 	case <-l.routesReady:
 	case <-ctx.Done():
 	}
+
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	feed, stream := l.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer}), l.routers.StreamStarted(cell)
+
+	feed := l.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer})
+	stream := l.routers.StreamStarted(cell)
 	defer feed.Close()
 	defer l.routers.StreamEnded(cell, stream)
+
 	throttle := backoff.Throttle{Interval: minUpdateInterval, Longest: maxUpdateInterval}
 	if cell == l.node { // the leader's own router is told without encoding
 		throttle = backoff.Throttle{Longest: time.Second}
 	}
+
 	for whole := true; ; whole = false {
 		began := time.Now()
 		names, changed := feed.Next()
@@ -250,13 +266,15 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(wire.
 			}
 			continue
 		}
+
 		apps, gone := l.sched.Routable(names[changes.Routes])
 		told := wire.RouteUpdate{Version: l.routers.UpdateSent(cell, stream, began), Full: whole, Apps: apps, RemovedApps: gone}
 		if whole {
 			told.Domain = l.cfg.Domain
 		}
 		if whole || len(names[changes.Peer]) > 0 {
-			if told.Peers = l.sched.NetworkPeers(); l.isBrain(cell) {
+			told.Peers = l.sched.NetworkPeers()
+			if l.isBrain(cell) {
 				told.Network = l.sched.BrainNetwork(cell)
 			}
 		}
@@ -274,6 +292,7 @@ func (c routersAPI) ReportRouter(r wire.RouterReport) error {
 	if r.Cell == c.l.node {
 		r.Stats = nil // the leader looks at its own router
 	}
+
 	if r.Brain != nil && c.l.isBrain(r.Cell) {
 		c.l.sched.ReportBrain(r.Cell, *r.Brain)
 		c.l.standbyProblems.Store(r.Cell, r.Brain.Problems)
@@ -281,6 +300,7 @@ func (c routersAPI) ReportRouter(r wire.RouterReport) error {
 			c.l.emitUnreachable("the router of "+r.Cell, &to)
 		}
 	}
+
 	c.l.routers.ApplyReport(r)
 	if c.l.tunnels.ApplyReport(r) {
 		c.l.sched.UpdateNetwork()
@@ -305,12 +325,15 @@ func (i routesAPI) RouteStatuses() []app.RouteStatus {
 
 // awaitReports closes l.routesReady when the routes are complete, and returns when ctx is done.
 func (l *leader) awaitReports(ctx context.Context) error {
-	began, late, limit := time.Now(), time.After(missingCellTimeout), time.After(routesReadyTimeout)
+	began := time.Now()
+	late := time.After(missingCellTimeout)
+	limit := time.After(routesReadyTimeout)
 	for {
 		changed := l.sched.Changed()
 		if time.Since(began) >= routesReadyTimeout || l.allReported(time.Since(began)) {
 			break
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -341,7 +364,7 @@ func (l *leader) allReported(after time.Duration) bool {
 	cells, _ := l.cellsForPlans()
 	return !slices.ContainsFunc(l.sched.CellsWithoutReport(), func(id string) bool {
 		known := l.inherited && (l.machineRuns(id) || l.seenDead(id))
-		return after < missingCellTimeout && !known ||
+		return (after < missingCellTimeout && !known) ||
 			slices.ContainsFunc(cells, func(c app.Cell) bool { return c.ID == id && c.State == app.CellAlive })
 	})
 }

@@ -79,13 +79,17 @@ func runAlone(
 		return err
 	}
 	defer release()
+
 	debug, log := debuglog.New("brain", log)
 	b, err := openBrain(cfg, "", version, log)
 	if err != nil {
 		return err
 	}
 	defer b.close()
-	b.simulated, b.netd, b.firewall = cells, netd, fw.Open(cfg.Common, log)
+
+	b.simulated = cells
+	b.netd = netd
+	b.firewall = fw.Open(cfg.Common, log)
 	b.link = cell.NewLink(config.CellConfig{Common: cfg.Common, ID: b.node}, version, b.log)
 	if err := b.connect(ctx, b.link, nil); err != nil {
 		return err
@@ -112,18 +116,23 @@ func runWithCell(
 		return err
 	}
 	defer release()
+
 	debug, log := debuglog.New(cfg.Cell.ID, log)
 	b, err := openBrain(cfg.Brain, cfg.Cell.ID, version, log)
 	if err != nil {
 		return err
 	}
 	defer b.close()
+
 	c := cell.New(cfg.Cell, host, b.disk, version, log)
 	defer c.Close()
-	b.link, b.firewall = c.Link, fw.Open(cfg.Brain.Common, log)
+
+	b.link = c.Link
+	b.firewall = fw.Open(cfg.Brain.Common, log)
 	if err := b.connect(ctx, c, &cfg.Cell); err != nil {
 		return err
 	}
+
 	c.UseFirewall(b.firewall)
 	defer c.StopAppsAtShutdown(ctx)
 	return b.group(c, debug, joined, ready).Run(c.HandOverOnStop(c.EvacuateOnStop(ctx)), run.StopTimeout)
@@ -146,6 +155,7 @@ func (b *brain) connect(ctx context.Context, n follower, local *config.CellConfi
 	if err := b.openGossip(local); err != nil {
 		return err
 	}
+
 	var err error
 	if c, ok := n.(*cell.Cell); ok {
 		err = c.Open(ctx)
@@ -168,9 +178,11 @@ func (b *brain) group(n follower, debug *debuglog.Log, joined bool, ready func(R
 	if !b.cfg.SharesProcess {
 		g.Add("memory", run.TrimMemory)
 	}
+
 	b.addParts(g)
 	n.AddParts(g, logSink{b})
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, logSink{b}) })
+
 	g.Add("start", func(ctx context.Context) error {
 		if joined {
 			if err := b.waitUntilJoined(ctx); err != nil {
@@ -193,10 +205,12 @@ func (b *brain) waitForCell(ctx context.Context) bool {
 	for b.localCell != "" && b.quorum.Single() {
 		var changed <-chan struct{}
 		if l := b.leader.Load(); l != nil {
-			if changed = l.sched.Changed(); slices.ContainsFunc(l.sched.Cells(), isAlive) {
+			changed = l.sched.Changed()
+			if slices.ContainsFunc(l.sched.Cells(), isAlive) {
 				break
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return false
@@ -204,6 +218,7 @@ func (b *brain) waitForCell(ctx context.Context) bool {
 		case <-time.After(time.Second): // the term may be over
 		}
 	}
+
 	return true
 }
 

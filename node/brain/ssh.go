@@ -40,6 +40,7 @@ func (e execAPI) Open(ctx, in context.Context, o sessions.Spec) (sessions.Conn, 
 	if err := e.l.store.Confirm(ctx); err != nil { // an SSH connection may be older than the next leader's term
 		return nil, err
 	}
+
 	who := app.PrincipalFromContext(ctx)
 	if err := who.CheckEdit(app.ProjectOf(o.Target.App)); err != nil {
 		return nil, err
@@ -58,6 +59,7 @@ func (e execAPI) Open(ctx, in context.Context, o sessions.Spec) (sessions.Conn, 
 	if err := e.l.checkEntry(ctx, o.Target.App, e.specOf(o.Target)); err != nil {
 		return nil, err
 	}
+
 	s, err := e.Broker.Open(ctx, in, o)
 	if err != nil {
 		return nil, err // s would be a non-nil interface with a nil pointer
@@ -93,6 +95,7 @@ func (l *leader) openSSHKeys() (err error) {
 	if l.ssh.keys, err = sshd.OpenAuthorizedKeys(l.store); err != nil {
 		return err
 	}
+
 	l.leaveOut(l.ssh.keys.Damaged())
 	if hostKey, err := sshd.OpenHostKey(l.store); err != nil {
 		l.leaveOut(fmt.Errorf("plain ssh is disabled: %w", err))
@@ -122,6 +125,7 @@ func (b *brain) listenSSH() (err error) {
 			return fmt.Errorf("can't serve SSH on %s: %w", b.cfg.SSH, err)
 		}
 	}
+
 	return nil
 }
 
@@ -162,6 +166,7 @@ func (l *leader) sshTarget(user, name string, index int) (app.Instance, error) {
 	if !who.Sees(name) {
 		return app.Instance{}, who.NotFound(name)
 	}
+
 	e := execAPI{l.broker, l}
 	target, err := e.FindInstance(name, index)
 	if errors.Is(err, app.ErrNotFound) && index == app.NoIndex {

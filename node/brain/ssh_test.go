@@ -19,6 +19,7 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l := &leader{directory: access.New(nil, users, nil)}
 	noCells := func() ([]app.Cell, <-chan struct{}) { return nil, nil }
 	if l.sched, err = scheduler.New(scheduler.Config{
@@ -26,12 +27,14 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"web.shop", "web.zebra"} {
 		if _, err := l.sched.Create(app.WithPrincipal(t.Context(), app.AdminToken()),
 			app.App{Name: name, Spec: app.Spec{Image: "x"}}.WithDefaults()); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	build := app.BuildRequest{Build: app.Build{Image: "cluster/zebra/web"}, Project: "shop"}.Task().WithDefaults()
 	if _, err := l.sched.CreateTask(app.WithPrincipal(t.Context(), app.AdminToken()), build); err != nil {
 		t.Fatal(err)
@@ -39,10 +42,12 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	if _, _, err := users.Add("ann", app.RoleEditor, []string{"shop"}, ""); err != nil {
 		t.Fatal(err)
 	}
+
 	ann, err := l.directory.SSHUserByName("ann")
 	if err != nil || ann.CheckAccess() != nil {
 		t.Fatalf("an editor can't log in: %v", err)
 	}
+
 	for _, tt := range []struct {
 		user, target string
 		want         error
@@ -60,6 +65,7 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 			t.Errorf("%s to %s: got %v", tt.user, tt.target, err)
 		}
 	}
+
 	if _, err := users.SetRights("ann", app.RoleEditor, []string{"zebra"}); err != nil {
 		t.Fatal(err)
 	}

@@ -53,18 +53,21 @@ type copyRequest struct {
 
 // inheritSettings applies the cluster's settings, as this brain last knew them, to b.cfg.
 func (b *brain) inheritSettings() {
-	own, several := b.cfg, quorum.Several(b.dir)
+	own := b.cfg
+	several := quorum.Several(b.dir)
 	b.shared.own = own
 	b.shared.copy, _ = state.ReadCopy(b.dir)     // the leader replaces a missing or damaged copy
 	last, _ := state.ReadSettings(b.shared.copy) // a copy can always be read
 	settings := last.Merge(b.node, own.ClusterOptions(), func(string) bool { return several })
 	b.cfg, _ = own.WithClusterOptions(settings.Cluster) // the leader reports invalid options
+
 	for key, value := range own.ClusterOptions() {
 		if inForce, ok := settings.Cluster[key]; !ok || inForce != value {
 			b.log.Warn("this option is ignored, because the cluster has another setting: remove it, or change it to change the cluster's",
 				"option", "--"+key+"="+value, "cluster", inForce)
 		}
 	}
+
 	if file := b.cfg.Router.ACMERoots; file != own.Router.ACMERoots && file != "" {
 		if _, err := os.Stat(file); err != nil { // a change on another machine must not keep this brain down
 			b.log.Error("can't get certificates by ACME: copy the cluster's --acme-ca to this machine and restart it", "err", err)
@@ -94,6 +97,7 @@ func (l *leader) openState() error {
 	} else if err != nil {
 		return err
 	}
+
 	l.cfg, err = l.shared.own.WithClusterOptions(l.settings.Cluster)
 	l.leaveOut(err)
 	if l.ca, err = auth.OpenCA(l.store); err != nil {
@@ -105,6 +109,7 @@ func (l *leader) openState() error {
 	if l.secrets, err = auth.OpenSecrets(l.store); err != nil {
 		return err
 	}
+
 	users, err := auth.OpenUsers(l.store)
 	if err != nil {
 		return err
@@ -112,11 +117,13 @@ func (l *leader) openState() error {
 	if l.logins, err = server.OpenLogins(l.store); err != nil {
 		return err
 	}
+
 	l.directory = access.New(l.secrets, users, l.ca)
 	l.leaveOut(errors.Join(l.secrets.Damaged(), users.Damaged()))
 	if err := l.openSSHKeys(); err != nil {
 		return err
 	}
+
 	l.updateCopy() // before the brain is ready, because `lattice token` reads it
 	return nil
 }
@@ -163,6 +170,7 @@ func (l *leader) keepCopy(ctx context.Context) error {
 			case <-changed:
 			}
 		}
+
 		if !retry.Sleep(ctx) {
 			if l.store.Term().Err() == nil {
 				l.updateCopy()
@@ -176,7 +184,8 @@ func (l *leader) keepCopy(ctx context.Context) error {
 // settings.
 func (b *brain) serveCopy(w http.ResponseWriter, r *http.Request) {
 	var in copyRequest
-	l, err := b.leader.Load(), json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<20)).Decode(&in)
+	l := b.leader.Load()
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<20)).Decode(&in)
 	if l == nil {
 		err = app.ErrNoLeader
 	}
@@ -187,14 +196,17 @@ func (b *brain) serveCopy(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(l.store.Term(), copyWait)
 	defer cancel()
+
 	for {
 		c, changed := b.stateCopy()
 		if c.Digest() != in.Have {
 			_ = json.NewEncoder(w).Encode(c) // the other brain asks again
 			return
 		}
+
 		select {
 		case <-changed:
 		case <-r.Context().Done():
@@ -215,6 +227,7 @@ func (l *leader) applyOptions(brain string, options map[string]string) error {
 		l.store.End(fmt.Errorf("the brain %s has changed the cluster's settings", brain))
 		return app.ErrNoLeader
 	}
+
 	c, _ := l.stateCopy()
 	if copied, _ := state.ReadSettings(c); !reflect.DeepEqual(copied, settings) {
 		l.updateCopy()
@@ -235,6 +248,7 @@ func (b *brain) followCopy(ctx context.Context) error {
 			case <-changed:
 			}
 		}()
+
 		retry.Reset()
 		for leader := peer.Leader(all); leader.Name != "" && leader.Name != b.node; {
 			if err := b.fetchCopy(view, leader); err == nil {
@@ -248,6 +262,7 @@ func (b *brain) followCopy(ctx context.Context) error {
 		}
 		<-view.Done()
 	}
+
 	return nil
 }
 
@@ -255,6 +270,7 @@ func (b *brain) followCopy(ctx context.Context) error {
 func (b *brain) fetchCopy(ctx context.Context, leader app.Brain) error {
 	ctx, cancel := context.WithTimeout(ctx, copyWait+10*time.Second)
 	defer cancel()
+
 	saved, _ := state.ReadCopy(b.dir) // so that a copy that couldn't be saved is fetched again
 	in := copyRequest{Options: b.shared.own.ClusterOptions(), Have: saved.Digest()}
 	body, _ := json.Marshal(in) // strings can always be encoded
@@ -262,11 +278,13 @@ func (b *brain) fetchCopy(ctx context.Context, leader app.Brain) error {
 	if err != nil {
 		return err
 	}
+
 	resp, err := b.peers.Client.Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+
 	switch resp.StatusCode {
 	case http.StatusNoContent:
 		return nil
@@ -274,6 +292,7 @@ func (b *brain) fetchCopy(ctx context.Context, leader app.Brain) error {
 	default:
 		return fmt.Errorf("the brain %s answers %s", leader.Name, resp.Status)
 	}
+
 	var c state.Copy
 	if err := json.NewDecoder(resp.Body).Decode(&c); err != nil {
 		return err

@@ -21,6 +21,7 @@ func (b *brain) campaign(ctx context.Context) (*leader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.AfterCommit = b.cfg.AfterCommit
 	l, err := b.openLeader(s)
 	if err == nil {
@@ -40,6 +41,7 @@ func (b *brain) leadWhenElected(ctx context.Context) error {
 		if err == nil {
 			err = l.lead(ctx)
 		}
+
 		switch {
 		case ctx.Err() != nil && l == nil:
 			return nil
@@ -51,6 +53,7 @@ func (b *brain) leadWhenElected(ctx context.Context) error {
 		default:
 			retry.Reset()
 		}
+
 		if !retry.Sleep(ctx) {
 			return nil
 		}
@@ -73,19 +76,23 @@ func (l *leader) lead(ctx context.Context) error {
 	defer l.close()
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
+
 	term := l.store.Term()
 	defer context.AfterFunc(term, func() {
 		l.log.Warn("this brain's term as the leader has ended", "reason", context.Cause(term))
 		l.leader.CompareAndSwap(l, nil)
 		end(context.Cause(term))
 	})()
+
 	started := app.Event{Kind: app.EventBrainStarted, Message: "lattice " + l.version}
 	if !l.quorum.Single() {
 		started.Message = l.node + " is the leader, with " + started.Message
 	}
+
 	l.journal.Emit(started)
 	g := &run.Group{Log: l.log}
 	l.addParts(g)
+
 	err := g.Run(ctx, run.StopTimeout)
 	if err != nil && term.Err() != nil {
 		l.log.Warn("parts of the leader failed when its term ended", "err", err)

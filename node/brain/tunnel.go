@@ -18,6 +18,7 @@ func (l *leader) checkTunnel(tried doctor.Connections) app.Finding {
 		f.Message = "its router needs ports of the cells, because there is no tunnel: " + err.Error()
 		return f
 	}
+
 	all := append(l.sched.Cells(), app.Cell{ID: l.node, State: app.CellAlive})
 	l.tunnels.AddUnreachable(all, l.sched.NetworkPeers())
 	missing := all[len(all)-1].Unreachable
@@ -26,6 +27,7 @@ func (l *leader) checkTunnel(tried doctor.Connections) app.Finding {
 			missing = append(missing, c.Cell)
 		}
 	}
+
 	if len(missing) > 0 {
 		f.Message = fmt.Sprintf("no connection to %s: the router needs ports of these cells", strings.Join(missing, ", "))
 		f.Fix = fmt.Sprintf("open UDP port %d between the brain and these machines in all firewalls", app.TunnelPort)

@@ -16,11 +16,15 @@ import (
 func (l *leader) openBackups() error {
 	log := l.log.With("part", "backups")
 	place := backup.Location(l.cfg)
-	place.Disk, place.CacheDir, place.Log = l.disk, filepath.Join(l.cfg.DataDir, "backup-cache"), log
+	place.Disk = l.disk
+	place.CacheDir = filepath.Join(l.cfg.DataDir, "backup-cache")
+	place.Log = log
+
 	repositories, err := volumebackup.Open(place, l.store)
 	if err != nil {
 		return err
 	}
+
 	l.backups, err = volumetransfer.OpenBackups(volumetransfer.BackupConfig{
 		Copier: l.volumes, Repositories: repositories, Store: l.store, Emit: l.journal.Emit, Log: log,
 		WriteState: func(ctx context.Context, w io.Writer) ([]string, error) {

@@ -30,6 +30,7 @@ func (c *Link) applyAddresses(ctx context.Context) error {
 			c.reportSoon()
 			c.routes.InstancesChanged.Notify()
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -57,8 +58,10 @@ func (c *Cell) followBrain(ctx context.Context) error {
 			if err != nil && !failed && ctx.Err() == nil {
 				c.log.Warn("can't reach the brain at its new address, retrying", "err", err)
 			}
-			failed, retry = err != nil, time.After(findBrainRetry)
+			failed = err != nil
+			retry = time.After(findBrainRetry)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -75,13 +78,15 @@ func livingBrain(known []string, living map[string]bool, members []cluster.Membe
 	wasLiving := living[known[0]]
 	clear(living)
 	for _, m := range members {
-		if at := "https://" + m.Meta.API; m.Meta.API != "" {
-			if living[at] = true; url == "" || !slices.Contains(known, url) {
+		at := "https://" + m.Meta.API
+		if m.Meta.API != "" {
+			living[at] = true
+			if url == "" || !slices.Contains(known, url) {
 				url = at
 			}
 		}
 	}
-	if living[known[0]] || !wasLiving && slices.Contains(known, url) { // it may be a name, or the address of a proxy
+	if living[known[0]] || (!wasLiving && slices.Contains(known, url)) { // it may be a name, or the address of a proxy
 		return ""
 	}
 	return url
@@ -94,13 +99,17 @@ func (c *Link) rememberBrains(urls []string) {
 		return
 	}
 	defer c.routes.Network.BrainMoved()
+
 	all := slices.Sorted(slices.Values(urls))
 	if slices.Equal(all, j.Brains) {
 		return
 	}
+
 	err := c.credentials.Update(func(j *auth.CredentialsFile) {
-		if j.Brains = all; len(all) == 1 {
-			j.URL, j.Brains = all[0], nil
+		j.Brains = all
+		if len(all) == 1 {
+			j.URL = all[0]
+			j.Brains = nil
 		}
 	})
 	if err != nil {
@@ -114,10 +123,12 @@ func (c *Cell) connectAt(ctx context.Context, urls []string) error {
 	if err := c.findBrain(ctx, c.credentials, urls); err != nil {
 		return err
 	}
+
 	now := c.credentials.Get()
 	if now.URL == before.URL && now.Brain == before.Brain {
 		return nil // gossip is out of date
 	}
+
 	c.log.Info("the brain has a new address", "addr", now.URL)
 	defer c.routes.Network.BrainMoved()
 	return c.client.Reconnect(now.URL)
@@ -136,6 +147,7 @@ func movedBrain(j auth.CredentialsFile, members []cluster.Member) (urls []string
 			urls = append(urls, "https://"+m.Meta.API)
 		}
 	}
+
 	host, _, _ := net.SplitHostPort(last)
 	if u, err := url.Parse(j.URL); len(urls) > 0 && err == nil && u.Hostname() != host {
 		urls = slices.Insert(urls, 0, j.URL)

@@ -36,6 +36,7 @@ func TestLivingBrain(t *testing.T) {
 		}
 		return all
 	}
+
 	for _, tt := range []struct{ name, known, before, now, want string }{
 		{"all live", "a b c", "a b c", "a b c", ""},
 		{"another one dies", "a b c", "a b c", "a c", ""},
@@ -46,10 +47,12 @@ func TestLivingBrain(t *testing.T) {
 		{"all have moved", "a b c", "", "x y", "y"},
 		{"all die", "a b c", "a b c", "", ""},
 	} {
-		living, members := map[string]bool{}, []cluster.Member{{Meta: cluster.Meta{Cell: "cell"}}}
+		living := map[string]bool{}
+		members := []cluster.Member{{Meta: cluster.Meta{Cell: "cell"}}}
 		for _, url := range urls(tt.before) {
 			living[url] = true
 		}
+
 		for _, host := range strings.Fields(tt.now) {
 			members = append(members, cluster.Member{Meta: cluster.Meta{API: host}})
 		}

@@ -75,7 +75,8 @@ type Cell struct {
 func New(cfg config.CellConfig, host OpenHost, disk *diskspace.Keeper, version string, log *slog.Logger) *Cell {
 	failed, log := failures.Watch(log)
 	c := &Cell{Link: NewLink(cfg, version, log), failures: failed, openHost: host, disk: disk}
-	c.handover.stopAgent, c.handover.agentEnded = make(chan struct{}), make(chan struct{})
+	c.handover.stopAgent = make(chan struct{})
+	c.handover.agentEnded = make(chan struct{})
 	c.reportSoon = func() { c.agent.ReportSoon() }
 	return c
 }
@@ -92,15 +93,26 @@ func (c *Cell) Open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.runtime, c.net, c.netd, c.devices.list = host.Runtime, host.Network, host.Netd, host.Devices
-	c.grants, c.sleeper, c.traffic = host.Grants, host.Sleeper, host.Traffic
-	c.appArmorProblem, c.followResolvers = host.AppArmorProblem, host.FollowResolvers
-	c.uptime, c.watchLogs = host.Uptime, host.WatchLogs
+
+	c.runtime = host.Runtime
+	c.net = host.Network
+	c.netd = host.Netd
+	c.devices.list = host.Devices
+	c.grants = host.Grants
+	c.sleeper = host.Sleeper
+	c.traffic = host.Traffic
+	c.appArmorProblem = host.AppArmorProblem
+	c.followResolvers = host.FollowResolvers
+	c.uptime = host.Uptime
+	c.watchLogs = host.WatchLogs
 	c.dialProbe = host.DialProbe
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
 		return err
 	}
-	c.volumes.Cell, c.volumes.Disk, c.volumes.Interval = c.cfg.ID, c.disk, c.cfg.CopyInterval
+
+	c.volumes.Cell = c.cfg.ID
+	c.volumes.Disk = c.disk
+	c.volumes.Interval = c.cfg.CopyInterval
 	return c.listenLayers()
 }
 
@@ -137,14 +149,17 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 	if err := c.connect(s, url, members, c.events.Event); err != nil {
 		return err
 	}
+
 	_, way := c.client.RegistryEndpoint()
 	c.layerClient = layerpeer.NewClient(c.cfg.Net, way, c.peerTLS(), c.log.With("part", "layers"))
 	c.peerServer = layerpeer.NewServer(c.runtime, c.peerTLS())
 	c.peers = layerpeer.NewPeers(c.cfg.Net, c.peerTLS(), c.peerAddress)
+
 	key, err := openKey(c.dir("secrets.key"), c.log)
 	if err != nil {
 		return err
 	}
+
 	c.openLeases()
 	c.agent = agent.New(agent.Config{
 		Leases: c.leases, Gates: c.net, Sleeper: c.sleeper, Traffic: c.traffic,
@@ -156,6 +171,7 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 		Dial:            c.dialProbe,
 		DescribeVolumes: func(all []app.ReportedVolume) { c.copies.Describe(all) },
 	})
+
 	c.agent.HoldStopped(context.Background())
 	c.copies = replication.New(replication.Config{
 		Cell: c.cfg.ID, Volumes: c.volumes, Users: c.agent, Peers: c.peers, Server: c.peerServer, Dir: c.dir("volumes"), Disk: c.disk,
@@ -180,7 +196,10 @@ func openKey(path string, log *slog.Logger) (*keyfile.Key, error) {
 
 // OpenRoutes is Link.OpenRoutes with the cell's network.
 func (c *Cell) OpenRoutes(rc routesync.Config) (*routesync.Sync, error) {
-	rc.KeyFile, rc.Network, rc.Netd, rc.Accepted = filepath.Join(c.dir("network"), "tunnel-key"), c.net, c.netd, c.accepted
+	rc.KeyFile = filepath.Join(c.dir("network"), "tunnel-key")
+	rc.Network = c.net
+	rc.Netd = c.netd
+	rc.Accepted = c.accepted
 	return c.Link.OpenRoutes(rc)
 }
 
@@ -209,10 +228,12 @@ func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 	if c.grants != nil {
 		g.Add("grants", func(ctx context.Context) error { return c.grants.Serve(ctx, c.log.With("part", "grants")) })
 	}
+
 	c.addParts(g, c.agent.Instances, accessLog)
 	g.Add("leases", c.runLeases)
 	g.Add("agent", c.runAgent)
 	g.Add("copies", c.runCopies)
+
 	g.Add("sessions", exec.New(exec.Config{
 		Cell: c.cfg.ID, Brain: c.client, Runtime: c.runtime, Network: c.net, Volumes: c.agent, Stopped: c.agent, Copies: c.copies,
 		Backups: c.backupWorker(),
@@ -220,6 +241,7 @@ func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 
 		Snapshots: c.agent, Sleepers: c.agent,
 	}).Run)
+
 	g.Add("welcome", c.undrainOnStart)
 	g.Add("log shipper", (&logship.Shipper{
 		Root: c.dir("logs"), Sink: c.Logs(), Live: c.liveLogs, Watch: c.watchLogs, Log: c.log.With("part", "logs"),
@@ -231,6 +253,7 @@ func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 func (c *Cell) repairNetwork(ctx context.Context) error {
 	tick := time.NewTicker(networkRepairInterval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -248,7 +271,8 @@ func (c *Cell) repairNetwork(ctx context.Context) error {
 func (c *Cell) liveLogs() map[string]bool {
 	live := map[string]bool{}
 	for _, in := range c.agent.Instances() {
-		live[in.GUID], live[in.ID] = true, true
+		live[in.GUID] = true
+		live[in.ID] = true
 	}
 	return live
 }

@@ -10,8 +10,10 @@ func (c *Cell) runCopies(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
+
 	running, stop := context.WithCancel(ctx)
 	defer stop()
+
 	go func() {
 		select {
 		case <-c.handover.stopAgent:
@@ -19,6 +21,7 @@ func (c *Cell) runCopies(ctx context.Context) error {
 		case <-running.Done():
 		}
 	}()
+
 	err := c.copies.Run(running)
 	<-ctx.Done()
 	return err

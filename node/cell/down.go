@@ -37,17 +37,20 @@ func Down(ctx context.Context, cfg config.Common, deleteData bool, log *slog.Log
 		say("nothing to stop: the data directory %s doesn't exist", cfg.DataDir)
 		return nil
 	}
+
 	release, err := run.LockDir(cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	if err := removeContainers(ctx, cfg, log, say); err != nil {
 		return err
 	}
 	if err := StopNetd(ctx, cfg); err != nil {
 		return err
 	}
+
 	if err := removeFirewallRules(ctx, cfg, log); err != nil {
 		say("%v", err) // they only concern ports and interfaces that are gone
 	}
@@ -57,10 +60,12 @@ func Down(ctx context.Context, cfg config.Common, deleteData bool, log *slog.Log
 	if err := volumes.UnmountImages(dir(cfg, "volumes")); err != nil {
 		return fmt.Errorf("unmount the volumes with snapshots: %w", err)
 	}
+
 	err = os.RemoveAll(cfg.StateDir)
 	if !deleteData {
 		return errors.Join(err, agent.DeleteAppRecords(filepath.Join(cfg.DataDir, "cell", "instances")))
 	}
+
 	say("deleting %s", cfg.DataDir)
 	return errors.Join(err, os.RemoveAll(cfg.DataDir))
 }
@@ -72,6 +77,7 @@ func stopProcess(ctx context.Context, cfg config.Common, say func(string, ...any
 	if pid == 0 {
 		return nil
 	}
+
 	say("stopping lattice (process %d)", pid)
 	if os.WriteFile(downMarker(cfg), nil, 0o600) == nil { // without it, volumes only fail over later
 		defer os.Remove(downMarker(cfg))
@@ -79,6 +85,7 @@ func stopProcess(ctx context.Context, cfg config.Common, say func(string, ...any
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("stop process %d: %w", pid, err)
 	}
+
 	deadline := time.Now().Add(run.StopTimeout + run.DrainTimeout)
 	evacuates, handsOver := false, false
 	for run.LockOwner(cfg.DataDir) == pid {
@@ -99,10 +106,12 @@ func stopProcess(ctx context.Context, cfg config.Common, say func(string, ...any
 			}
 			deadline = deadline.Add(time.Hour)
 		}
+
 		if !backoff.Sleep(ctx, 20*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
+
 	return nil
 }
 
@@ -113,21 +122,25 @@ func removeContainers(ctx context.Context, cfg config.Common, log *slog.Logger, 
 	if _, err := os.Stat(filepath.Join(dir, "containerd")); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	bin, err := containerd.Unpack(filepath.Join(dir, "bin"))
 	if err != nil {
 		return err
 	}
+
 	net, err := network.Open(network.Config{Name: installationID(cfg), Dir: filepath.Join(dir, "network"), Log: log})
 	if err != nil {
 		return err
 	}
 	defer net.Close()
+
 	rt, err := containerd.Open(ctx, containerd.Config{
 		Root: filepath.Join(dir, "containerd"), State: cfg.StateDir, Bin: bin, LogRoot: filepath.Join(dir, "logs"), Network: net, Log: log,
 	})
 	if err != nil {
 		return err
 	}
+
 	err = errors.Join(stopAndRemoveAll(ctx, rt, filepath.Join(dir, "instances"), say), rt.Close())
 	return errors.Join(err, net.Destroy(ctx))
 }
@@ -138,6 +151,7 @@ func stopAndRemoveAll(ctx context.Context, rt cells.Runtime, records string, say
 	if err != nil || len(all) == 0 {
 		return err
 	}
+
 	say("stopping %d container(s)", len(all))
 	err = agent.StopAll(ctx, rt, records, func(c cells.Container, grace time.Duration) {
 		say("%s/%d was still running after %s, so it was killed", c.App, c.Index, grace)

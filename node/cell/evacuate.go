@@ -44,6 +44,7 @@ func (c *Cell) EvacuateOnStop(ctx context.Context) context.Context {
 func (c *Cell) evacuate(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.EvacuateTimeout)
 	defer cancel()
+
 	start := time.Now()
 	c.log.Info("moving instances to other cells before stopping", "cell", c.cfg.ID, "limit", c.cfg.EvacuateTimeout)
 	if err := atomicfile.WriteFile(evacuatedMarker(c.cfg.Common), nil); err != nil {
@@ -54,8 +55,10 @@ func (c *Cell) evacuate(ctx context.Context) {
 		c.log.Error("can't evacuate the cell, its instances keep running here", "cell", c.cfg.ID, "err", err)
 		return
 	}
+
 	look := time.NewTicker(evacuationPollInterval)
 	defer look.Stop()
+
 	for noted := start; ; {
 		left, bound := c.agent.Movable()
 		switch {
@@ -71,6 +74,7 @@ func (c *Cell) evacuate(ctx context.Context) {
 			noted = time.Now()
 			c.log.Info("still moving instances", "cell", c.cfg.ID, "left", left)
 		}
+
 		select {
 		case <-ctx.Done():
 			c.log.Error("not all instances could be moved in time, the remaining ones keep running here", "cell", c.cfg.ID, "left", left)
@@ -94,6 +98,7 @@ func (c *Cell) undrainOnStart(ctx context.Context) error {
 		if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
 			break
 		}
+
 		err := c.client.Undrain(ctx, c.cfg.ID)
 		if err == nil {
 			err = os.Remove(mark)
@@ -105,6 +110,7 @@ func (c *Cell) undrainOnStart(ctx context.Context) error {
 			return nil
 		}
 	}
+
 	<-ctx.Done()
 	return nil
 }

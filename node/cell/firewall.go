@@ -33,7 +33,7 @@ func (f OpenFirewall) Open(c config.Common, log *slog.Logger) *firewall.Keeper {
 // nil if this process may not change firewalls, except in a service, which delegates the changes to another service.
 func NewFirewall(c config.Common, log *slog.Logger) *firewall.Keeper {
 	// A sandboxed brain delegates even if it has the right to hold a floating address.
-	return newFirewall(c, !hasCapability(unix.CAP_NET_ADMIN) || systemd.IsService() && !hasCapability(unix.CAP_SYS_ADMIN), log)
+	return newFirewall(c, !hasCapability(unix.CAP_NET_ADMIN) || (systemd.IsService() && !hasCapability(unix.CAP_SYS_ADMIN)), log)
 }
 
 // NewDelegateFirewall is NewFirewall for the service to which a brain delegates. The result is nil without
@@ -76,13 +76,15 @@ func (c *Cell) UseFirewall(k *firewall.Keeper) {
 	c.firewall = k
 	k.Add(func() firewall.Needs {
 		n := NodeNeeds(c.cfg.Common, c.routes.Ingress)
-		n.Containers, n.Members = true, c.routes.Network.Nodes()
+		n.Containers = true
+		n.Members = c.routes.Network.Nodes()
 		n.Cluster = append(n.Cluster, firewall.Port{Protocol: "tcp", First: network.DefaultFirstPort, Last: network.DefaultLastPort})
 		if c.layersLn != nil {
 			n.Cluster = append(n.Cluster, firewall.TCP(run.Port(c.layersLn)))
 		}
 		return n
 	})
+
 	k.OnChange(func(f app.Firewall) {
 		if err := c.net.SetForwardBlocked(f.Problem != ""); err != nil {
 			c.log.Warn("can't repair the cell's network", "err", err)
@@ -99,6 +101,7 @@ func NodeNeeds(c config.Common, router *ingress.Ingress) firewall.Needs {
 	if router == nil {
 		return n
 	}
+
 	web := router.RouterPorts()
 	ports := []firewall.Port{firewall.TCP(web.HTTP), firewall.TCP(web.HTTPS)}
 	router.L4.EachPublicPort(func(protocol app.Transport, first, last int) {

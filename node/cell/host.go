@@ -91,14 +91,17 @@ func Containerd(
 	if os.Getuid() != 0 {
 		return Host{}, errors.New("a cell needs root to run containers: start it with sudo")
 	}
+
 	bin, err := containerd.Unpack(dir(cfg.Common, "bin"))
 	if err != nil {
 		return Host{}, err
 	}
+
 	key, err := openKey(dir(cfg.Common, "grants.key"), log)
 	if err != nil {
 		return Host{}, err
 	}
+
 	issuer := &grants.Issuer{Key: key, Own: []string{cfg.DataDir, cfg.StateDir}}
 	net, err := network.Open(network.Config{
 		Name: installationID(cfg.Common), Dir: dir(cfg.Common, "network"), Log: log.With("part", "network"),
@@ -106,6 +109,7 @@ func Containerd(
 	if err != nil {
 		return Host{}, err
 	}
+
 	rt, err := containerd.Open(ctx, containerd.Config{
 		Root: dir(cfg.Common, "containerd"), State: cfg.StateDir, Bin: bin, LogRoot: dir(cfg.Common, "logs"), Network: net,
 		Address: cfg.Containerd, Registry: registry, BuildCacheMB: cfg.BuildCacheMB, Disk: disk,
@@ -114,6 +118,7 @@ func Containerd(
 	if err != nil {
 		return Host{}, errors.Join(err, net.Close())
 	}
+
 	issuer.CanMapOwners = rt.CanMapOwners
 	return Host{
 		Runtime: rt, Network: net, Devices: containerd.Devices, AppArmorProblem: rt.AppArmorProblem, FollowResolvers: rt.FollowResolvers,

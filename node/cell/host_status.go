@@ -14,10 +14,13 @@ import (
 func (c *Cell) hostStatus() app.HostStatus {
 	var v app.HostStatus
 	free, total, files, err := doctor.DiskSpace(c.cfg.DataDir)
-	v.DiskFreeMB, v.DiskTotalMB, v.InodesFree = free, total, files
+	v.DiskFreeMB = free
+	v.DiskTotalMB = total
+	v.InodesFree = files
 	if err != nil {
 		v.Warnings = append(v.Warnings, "can't determine the free disk space: "+err.Error())
 	}
+
 	v.MemoryFreeMB, v.MemoryTotalMB, _ = doctor.MemoryMB() // then both are 0
 	v.SwapMB = doctor.SwapMB()
 	v.Usage = c.meter.Measure(time.Now())
@@ -30,6 +33,7 @@ func (c *Cell) hostStatus() app.HostStatus {
 	if c.routes.Ingress != nil && !c.routes.IsLeader() {
 		v.Warnings = append(v.Warnings, c.routes.Ingress.LeftOut()...)
 	}
+
 	_, problems := c.devices.get()
 	v.Warnings = append(v.Warnings, problems...)
 	if c.appArmorProblem != nil {

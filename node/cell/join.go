@@ -32,13 +32,16 @@ func (c *Cell) join(ctx context.Context) (*auth.Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	token, ca := auth.Token{}, ""
+
+	token := auth.Token{}
+	ca := ""
 	if c.cfg.Token != "" {
 		if token, err = auth.ParseToken(string(c.cfg.Token)); err != nil {
 			return nil, err
 		}
 		ca = hex.EncodeToString(token.CA[:])
 	}
+
 	why := s.UnusableReason(c.cfg.ID, ca)
 	if why == "" {
 		err := c.rejoin(ctx, s)
@@ -48,6 +51,7 @@ func (c *Cell) join(ctx context.Context) (*auth.Credentials, error) {
 		why = err.Error()
 		c.log.Warn("the brain rejected this cell's certificate, joining again with the token", "err", err)
 	}
+
 	if ca == "" {
 		return nil, app.Unauthorized("%s: start it with --join and --token-file, with a token from `lattice token` on the brain", why)
 	}
@@ -61,6 +65,7 @@ func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
 	if c.cfg.Join != "" {
 		urls = slices.Compact([]string{"https://" + c.cfg.Join, urls[0]})
 	}
+
 	switch err := c.findBrain(ctx, s, urls); {
 	case errors.Is(err, app.ErrUnavailable):
 		c.log.Warn("the brain can't be reached, using its last known state", "err", err)
@@ -74,6 +79,7 @@ func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
 			return cluster.TwinError{Name: c.cfg.ID, Address: h.Address}
 		}
 	}
+
 	return nil
 }
 
@@ -102,10 +108,13 @@ func (c *Cell) findBrain(ctx context.Context, s *auth.Credentials, urls []string
 				failed = fetchMembership(ctx, c.cfg.Net, s, &j)
 			}
 		}
+
 		switch {
 		case failed == nil:
 			found := func(now *auth.CredentialsFile) {
-				now.URL, now.Brain, now.Membership = url, brainOf(j.Membership), j.Membership
+				now.URL = url
+				now.Brain = brainOf(j.Membership)
+				now.Membership = j.Membership
 			}
 			if err := s.Update(found); err != nil { // a cell must also start on a full disk; applyMembership tries again
 				c.log.Warn("can't save what the brain has said about the cluster", "err", err)
@@ -118,6 +127,7 @@ func (c *Cell) findBrain(ctx context.Context, s *auth.Credentials, urls []string
 			err = failed
 		}
 	}
+
 	return err
 }
 
@@ -129,20 +139,25 @@ func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.Cr
 		return err
 	}
 	defer client.Close()
+
 	csr, key, err := auth.NewRequest(j.Cell)
 	if err != nil {
 		return err
 	}
+
 	for {
 		reply, err := client.Join(ctx, api.JoinRequest{Cell: j.Cell, Version: c.version, CSR: string(csr)})
 		switch {
 		case err == nil:
-			j.Certificate, j.Key, j.Membership = reply.Certificate, string(key), reply.Membership
+			j.Certificate = reply.Certificate
+			j.Key = string(key)
+			j.Membership = reply.Membership
 			j.Brain = brainOf(j.Membership)
 			return s.Update(func(now *auth.CredentialsFile) { *now = j })
 		case !errors.Is(err, app.ErrUnavailable), errors.Is(err, api.ErrClock):
 			return fmt.Errorf("join the cluster: %w", err)
 		}
+
 		c.log.Warn("the brain can't be reached, retrying", "err", err)
 		if !backoff.Sleep(ctx, time.Second+rand.N(time.Second)) {
 			return ctx.Err()
@@ -152,10 +167,12 @@ func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.Cr
 
 // openGossip opens the cluster membership of a cell that has joined.
 func (c *Cell) openGossip(s *auth.Credentials) (*cluster.Cluster, error) {
-	j, advertise := s.Get(), c.cfg.Advertise
+	j := s.Get()
+	advertise := c.cfg.Advertise
 	if c.cfg.FollowAddress { // the cell may have waited for its network
 		advertise = address.Detect().String()
 	}
+
 	members, err := cluster.New(cluster.Config{
 		Name: c.cfg.ID, Net: c.cfg.Net, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval,
 		Advertise: advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
@@ -171,8 +188,10 @@ func (c *Cell) openGossip(s *auth.Credentials) (*cluster.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
+
 	if err := members.Join(ctx, c.seeds(j)); errors.Is(err, app.ErrExists) {
 		return nil, errors.Join(err, members.Close())
 	} else if err != nil {
@@ -199,7 +218,7 @@ func Joined(ctx context.Context, c config.Common, token config.Secret) (bool, er
 		return false, err
 	}
 	j := s.Get()
-	if t, err := auth.ParseToken(string(token)); j.URL == "" || err == nil && hex.EncodeToString(t.CA[:]) != j.CAHash {
+	if t, err := auth.ParseToken(string(token)); j.URL == "" || (err == nil && hex.EncodeToString(t.CA[:]) != j.CAHash) {
 		return false, nil
 	}
 	return !errors.Is(fetchMembership(ctx, c.Net, s, &j), app.ErrUnauthorized), nil
@@ -215,6 +234,7 @@ func fetchMembership(ctx context.Context, network netstack.Network, s *auth.Cred
 		return err
 	}
 	defer brain.Close()
+
 	enough := errors.New("enough")
 	err = brain.WatchMembership(ctx, j.Cell, func(m api.Membership) error {
 		j.Membership = m

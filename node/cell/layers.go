@@ -59,7 +59,8 @@ func portOf(addr string) int {
 func (c *Cell) peerAddress(id string) (addr string, ok bool) {
 	for _, m := range c.members.Members() {
 		if m.Meta.Cell == id && (!ok || m.State == app.CellAlive) {
-			addr, ok = net.JoinHostPort(m.Host, strconv.Itoa(cmp.Or(m.Meta.PeerPort, portOf(config.DefaultLayers)))), true
+			addr = net.JoinHostPort(m.Host, strconv.Itoa(cmp.Or(m.Meta.PeerPort, portOf(config.DefaultLayers))))
+			ok = true
 		}
 	}
 	return addr, ok
@@ -71,6 +72,7 @@ func (c *Cell) listenLayers() (err error) {
 	if c.cfg.Layers == config.Off {
 		return nil
 	}
+
 	c.layersLn, err = c.cfg.Net.Listen("tcp", c.cfg.Layers)
 	switch {
 	case err == nil:

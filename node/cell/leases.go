@@ -39,6 +39,7 @@ func (c *Cell) runLeases(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
+
 	if err := c.leases.Run(ctx); err != nil || c.handover.begun.Load() {
 		return err
 	}
@@ -65,6 +66,7 @@ func handoverMarker(c config.Common) string { return filepath.Join(c.StateDir, "
 func (c *Cell) runAgent(ctx context.Context) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
+
 	go func() {
 		select {
 		case <-c.handover.stopAgent:
@@ -72,8 +74,10 @@ func (c *Cell) runAgent(ctx context.Context) error {
 		case <-running.Done():
 		}
 	}()
+
 	err := c.agent.Run(running)
-	if close(c.handover.agentEnded); c.handover.begun.Load() {
+	close(c.handover.agentEnded)
+	if c.handover.begun.Load() {
 		<-ctx.Done()
 	}
 	return err
@@ -101,6 +105,7 @@ func (c *Cell) handOver(ctx context.Context) {
 		return
 	}
 	defer systemd.ExtendStopTimeout()()
+
 	if os.WriteFile(handoverMarker(c.cfg.Common), nil, 0o600) == nil {
 		defer os.Remove(handoverMarker(c.cfg.Common))
 	}
@@ -111,9 +116,11 @@ func (c *Cell) handOver(ctx context.Context) {
 	case <-c.handover.agentEnded: // or the agent would restart the apps
 	case <-time.After(lastRoundTimeout):
 	}
+
 	c.stopApps(ctx)
 	ctx, cancel := context.WithTimeout(ctx, lastRoundTimeout)
 	defer cancel()
+
 	if err := c.copies.Flush(ctx); err != nil {
 		c.log.Warn("some copies of volumes lack the last changes", "err", err)
 	}

@@ -51,7 +51,10 @@ func CredentialsPath(c config.Common) string { return dir(c, "join.json") }
 // OpenRoutes loads the cached routes, and opens the router of rc, if any. OpenRoutes adds the node's name, directory,
 // tunnel and log to rc.
 func (c *Link) OpenRoutes(rc routesync.Config) (_ *routesync.Sync, err error) {
-	rc.ID, rc.Dir, rc.TunnelName, rc.Log = c.cfg.ID, c.dir("router"), TunnelName(c.cfg.Common), c.log
+	rc.ID = c.cfg.ID
+	rc.Dir = c.dir("router")
+	rc.TunnelName = TunnelName(c.cfg.Common)
+	rc.Log = c.log
 	c.routes, err = routesync.Open(rc)
 	return c.routes, err
 }
@@ -65,7 +68,8 @@ func (c *Link) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 func (c *Link) connect(
 	s *auth.Credentials, url string, members *cluster.Cluster, logEvent func(stream, name string, index int, source, text string),
 ) (err error) {
-	c.credentials, c.members = s, members
+	c.credentials = s
+	c.members = members
 	j := s.Get()
 	c.client, err = client.New(client.Config{
 		URL: url, Brains: j.Brains, OnBrains: c.rememberBrains, CAHash: j.CAHash, Certificate: s.Certificate, Fence: newFence(s, c.log),
@@ -74,6 +78,7 @@ func (c *Link) connect(
 	if err != nil {
 		return err
 	}
+
 	c.routes.Connect(c.client, members, logEvent)
 	return nil
 }

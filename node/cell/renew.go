@@ -37,6 +37,7 @@ func (c *Link) renewCertificate(ctx context.Context) error {
 			case <-c.rejected:
 			}
 		}
+
 		err := c.requestCertificate(ctx, func(ctx context.Context, csr []byte) ([]byte, error) {
 			return c.client.RenewCertificate(ctx, c.cfg.ID, csr)
 		})
@@ -48,6 +49,7 @@ func (c *Link) renewCertificate(ctx context.Context) error {
 				err = c.client.Reconnect(c.client.URL()) // open connections still show the rejected one
 			}
 		}
+
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -58,6 +60,7 @@ func (c *Link) renewCertificate(ctx context.Context) error {
 		default:
 			c.log.Warn("can't renew the certificate, retrying", "err", err, "until", cert.NotAfter)
 		}
+
 		// Also wait after a success: with a wrong clock, the next renewal could
 		// be due immediately.
 		wait := min(max(cert.NotAfter.Sub(auth.RenewAt(cert))/10, minRenewRetry), maxRenewRetry)
@@ -77,14 +80,17 @@ func (c *Link) renewLate(ctx context.Context, s *auth.Credentials, url string) e
 		return err
 	}
 	defer brain.Close()
+
 	request, key, err := auth.NewLateRenewal(s.Certificate())
 	if err != nil {
 		return err
 	}
+
 	cert, err := brain.RenewExpiredCertificate(ctx, c.cfg.ID, request)
 	if err != nil {
 		return err
 	}
+
 	c.log.Info("the certificate was no longer valid, and the brain has replaced it")
 	return s.Update(func(j *auth.CredentialsFile) { j.Certificate, j.Key = string(cert), string(key) })
 }
@@ -105,7 +111,8 @@ func (c *Link) requestCertificate(ctx context.Context, issue func(ctx context.Co
 // followMembership applies changes of the membership, such as new gossip keys,
 // until ctx is done.
 func (c *Link) followMembership(ctx context.Context, members *cluster.Cluster) error {
-	retry, wrongClock := backoff.Backoff{First: membershipRetry, Longest: maxMembershipRetry}, false
+	retry := backoff.Backoff{First: membershipRetry, Longest: maxMembershipRetry}
+	wrongClock := false
 	for {
 		err := c.client.WatchMembership(ctx, c.cfg.ID, func(m api.Membership) error {
 			retry.Reset()
@@ -123,6 +130,7 @@ func (c *Link) followMembership(ctx context.Context, members *cluster.Cluster) e
 		default:
 			c.log.Debug("lost the membership stream of the brain", "err", err)
 		}
+
 		if !retry.Sleep(ctx) {
 			return nil
 		}
@@ -136,6 +144,7 @@ func (c *Link) applyMembership(ctx context.Context, members *cluster.Cluster, m 
 			return err
 		}
 	}
+
 	members.AddSeeds(m.Gossip) // this machine and the others may all have new addresses
 	err := c.credentials.Update(func(j *auth.CredentialsFile) { j.Brain, j.Membership = cmp.Or(j.Brain, brainOf(j.Membership)), m })
 	if err != nil {

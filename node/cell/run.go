@@ -46,21 +46,26 @@ func Run(
 	}
 	defer release()
 	defer func() { err = yieldToTwin(ctx, cfg.Common, err) }()
+
 	debug, log := debuglog.New(cfg.ID, log)
 	sockets, err := systemd.Inherit()
 	if err != nil {
 		return err
 	}
+
 	sockets.Net = cfg.Net
 	c := New(cfg, host, diskspace.NewKeeper(cfg.ImageDisk), version, log)
 	defer c.Close()
+
 	if err := c.Open(ctx); err != nil {
 		return err
 	}
+
 	credentials, err := c.join(ctx)
 	if err != nil {
 		return err
 	}
+
 	var router *ingress.Ingress
 	if cfg.Router != nil {
 		router = ingress.New(*cfg.Router, cfg.Net, cfg.ID, c.log)
@@ -69,6 +74,7 @@ func Run(
 			return err
 		}
 	}
+
 	membership := credentials.Get().Membership
 	if _, err := c.OpenRoutes(routesync.Config{Ingress: router, Domain: membership.Domain, Cluster: membership.Cluster}); err != nil {
 		return err
@@ -76,14 +82,17 @@ func Run(
 	if err := sockets.CloseUnused(); err != nil {
 		return err
 	}
+
 	members, err := c.openGossip(credentials)
 	if err != nil {
 		return err
 	}
+
 	g := &run.Group{Log: log}
 	if !cfg.SharesProcess {
 		g.Add("memory", run.TrimMemory)
 	}
+
 	g.Add("gossip", members.Run)
 	if cfg.FollowAddress {
 		g.Add("address", func(ctx context.Context) error { return address.Follow(ctx, members, log) })
@@ -91,12 +100,14 @@ func Run(
 	if err := c.Connect(credentials, credentials.Get().URL, members); err != nil {
 		return err
 	}
+
 	c.UseFirewall(fw.Open(cfg.Common, log))
 	g.Add("firewalls", c.firewall.Run)
 	g.Add("address of the brain", c.followBrain)
 	g.Add("disk space", c.disk.Run)
 	c.AddParts(g, c.Logs())
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, c.Logs()) })
+
 	g.Add("start", func(ctx context.Context) error {
 		r := Ready{ID: cfg.ID, Router: c.routes.Ingress != nil, DataDir: cfg.DataDir, Service: systemd.IsService()}
 		r.Firewall = c.firewall.Wait(ctx)
@@ -108,6 +119,7 @@ func Run(
 		if err := systemd.Ready(); err != nil {
 			log.Error("can't notify systemd that lattice is ready", "err", err)
 		}
+
 		<-ctx.Done()
 		return nil
 	})

@@ -33,6 +33,7 @@ func followTerms(ctx context.Context, members *cluster.Cluster, brain *client.Cl
 				leader = m.Meta
 			}
 		}
+
 		if known := brain.Term().Number; known != 0 && leader.Term > known && leader.Term != handled {
 			handled = leader.Term
 			url := "https://" + leader.API
@@ -43,6 +44,7 @@ func followTerms(ctx context.Context, members *cluster.Cluster, brain *client.Cl
 				return err
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil

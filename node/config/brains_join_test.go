@@ -15,10 +15,12 @@ func TestWhenABrainJoins(t *testing.T) {
 	const secret = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 	forCell := write(t, "cell", auth.Token{Secret: secret}.Reveal())
 	forBrain := write(t, "brain", auth.Token{Secret: "forbrain" + secret}.Reveal())
+
 	joined := t.TempDir()
 	if err := os.Mkdir(filepath.Join(joined, "brain"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("LATTICE_TOKEN", "of a client")
 	for _, tt := range []struct {
 		what, file  string
@@ -40,7 +42,7 @@ func TestWhenABrainJoins(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := config.Brain(fs, write(t, "lattice.yaml", tt.file))
-		if (err != nil) != tt.fail || err == nil && (got.Join == "b:7443") != tt.joins {
+		if (err != nil) != tt.fail || (err == nil && (got.Join == "b:7443") != tt.joins) {
 			t.Errorf("%s: got the address %q and %v", tt.what, got.Join, err)
 		}
 	}

@@ -42,14 +42,16 @@ func clusterOptions() map[string]func(to, from *BrainConfig) {
 			to.Router.ACMEDNSCredentials = from.Router.ACMEDNSCredentials
 		},
 		"tcp-ports": func(to, from *BrainConfig) {
-			to.Router.FirstTCPPort, to.Router.LastTCPPort = from.Router.FirstTCPPort, from.Router.LastTCPPort
+			to.Router.FirstTCPPort = from.Router.FirstTCPPort
+			to.Router.LastTCPPort = from.Router.LastTCPPort
 		},
 	}
 }
 
 // ClusterOptions returns the options of the whole cluster that the user has set on this brain, by key.
 func (b BrainConfig) ClusterOptions() map[string]string {
-	shared, given := clusterOptions(), map[string]string{}
+	shared := clusterOptions()
+	given := map[string]string{}
 	for _, s := range b.Settings {
 		if shared[s.Key] != nil && s.Explicit() {
 			given[s.Key] = s.Value
@@ -65,12 +67,14 @@ func (b BrainConfig) WithClusterOptions(values map[string]string) (BrainConfig, 
 	if maps.Equal(own, values) {
 		return b, nil
 	}
+
 	var errs []error
 	for key, copyValue := range clusterOptions() {
 		value, isSet := values[key]
 		if ownValue, isOwn := own[key]; isSet == isOwn && value == ownValue {
 			continue
 		}
+
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AddBrainFlags(flags)
 		r := &reader{v: viper.New(), flags: flags, role: roleBrain, values: map[string]string{}, detectedKeys: map[string]bool{}}
@@ -79,6 +83,7 @@ func (b BrainConfig) WithClusterOptions(values map[string]string) (BrainConfig, 
 		if isSet {
 			err = errors.Join(err, flags.Set(key, value))
 		}
+
 		from := r.brain(Common{DataDir: b.DataDir})
 		if err = errors.Join(append(r.errs, err)...); err != nil {
 			errs = append(errs, err)
@@ -86,5 +91,6 @@ func (b BrainConfig) WithClusterOptions(values map[string]string) (BrainConfig, 
 		}
 		copyValue(&b, &from)
 	}
+
 	return b, errors.Join(errs...)
 }

@@ -15,13 +15,16 @@ func brainWith(t *testing.T, options map[string]string) config.BrainConfig {
 	t.Helper()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddBrainFlags(flags)
+
 	args := []string{"--data-dir=/nowhere", "--advertise=10.0.0.1", "--http=:81"}
 	for key, value := range options {
 		args = append(args, "--"+key+"="+value)
 	}
+
 	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := config.Brain(flags, "")
 	if err != nil {
 		t.Fatal(err)
@@ -40,16 +43,20 @@ func TestClusterOptions(t *testing.T) {
 		"tcp-ports": "100-200", "sftp-key": "/k", "sftp-known-hosts": "/h",
 		"acme-dns": "rfc2136://ns.lab:53", "acme-dns-credentials": "/t", "acme-dns-resolver": "1.1.1.1",
 	}
+
 	with, without := brainWith(t, options), brainWith(t, nil)
 	if got := with.ClusterOptions(); !maps.Equal(got, options) || len(without.ClusterOptions()) > 0 {
 		t.Errorf("got %v and %v", got, without.ClusterOptions())
 	}
+
 	for _, pair := range [][2]config.BrainConfig{{without, with}, {with, without}} {
 		got, err := pair[0].WithClusterOptions(pair[1].ClusterOptions())
-		if got.Settings = pair[1].Settings; err != nil || !reflect.DeepEqual(got, pair[1]) {
+		got.Settings = pair[1].Settings
+		if err != nil || !reflect.DeepEqual(got, pair[1]) {
 			t.Errorf("got %+v, %v\nwant %+v", got, err, pair[1])
 		}
 	}
+
 	got, err := without.WithClusterOptions(map[string]string{"placement": "newer", "newer": "1", "http": ":82", "domain": "lab"})
 	if err == nil || !strings.Contains(err.Error(), "placement") || got.Domain != "lab" || got.Router.HTTP != ":81" {
 		t.Errorf("with the options of a newer version: got %+v, %v", got, err)

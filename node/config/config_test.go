@@ -43,10 +43,12 @@ func TestPrecedence(t *testing.T) {
 			if c.flag != "" {
 				args = append(args, "--zone", c.flag)
 			}
+
 			got, err := cell(t, file, args...)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			from := strings.ReplaceAll(c.from, "FILE", file)
 			if s := setting(t, got.Settings, "zone"); got.Zone != c.want || s.Value != c.want || s.Origin != from {
 				t.Errorf("got %q, said to be %q from %q; want %q from %q", got.Zone, s.Value, s.Origin, c.want, from)
@@ -76,6 +78,7 @@ func TestPrecedenceOfOtherTypes(t *testing.T) {
 			for k, v := range c.env {
 				t.Setenv(k, v)
 			}
+
 			got, err := cell(t, write(t, "lattice.yaml", file), c.args...)
 			if err != nil {
 				t.Fatal(err)
@@ -92,7 +95,9 @@ func TestDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, c := up.Brain, up.Cell
+
+	b := up.Brain
+	c := up.Cell
 	for what, ok := range map[string]bool{
 		"data dir":       b.DataDir == "/var/lib/lattice",
 		"state dir":      b.StateDir == c.StateDir && strings.HasPrefix(b.StateDir, "/run/lattice/") && len(b.StateDir) == len("/run/lattice/")+8,
@@ -111,6 +116,7 @@ func TestDefaults(t *testing.T) {
 			t.Errorf("%s: unexpected in %+v", what, up)
 		}
 	}
+
 	if ip, err := netip.ParseAddr(b.Advertise); err != nil || ip.IsUnspecified() {
 		t.Errorf("advertise: got %q, want an ip", b.Advertise)
 	}
@@ -209,6 +215,7 @@ func TestCellRouterIsOptIn(t *testing.T) {
 	if c, err := cell(t, ""); err != nil || c.Router != nil {
 		t.Errorf("without --router: %+v, %v", c.Router, err)
 	}
+
 	c, err := cell(t, "", "--router", "--http", ":81", "--metrics", ":9100", "--access-log=false")
 	if err != nil || c.Router == nil || c.Router.HTTP != ":81" || c.Router.MetricsAddr != ":9100" || c.Router.AccessLog {
 		t.Errorf("with it: %+v, %v", c.Router, err)
@@ -216,6 +223,7 @@ func TestCellRouterIsOptIn(t *testing.T) {
 	if c, err := cell(t, write(t, "lattice.yaml", "http: :81\n")); err != nil || c.Router != nil {
 		t.Errorf("a file that is for the brain, too: %v", err)
 	}
+
 	for args, want := range map[string]string{
 		"--http :81":                      "has no effect without --router",
 		"--router --http :7946":           "port 7946 is also used for http",
@@ -250,6 +258,7 @@ func TestBadBrainValues(t *testing.T) {
 			t.Errorf("%s: got error %v, want %q in it", args, err, want)
 		}
 	}
+
 	if _, err := config.Brain(parsed(t, config.AddBrainFlags, "--api", "10.0.0.1:80", "--http", "10.0.0.2:80"), ""); err != nil {
 		t.Errorf("one port on two addresses: %v", err)
 	}
@@ -278,6 +287,7 @@ func TestBadFiles(t *testing.T) {
 			t.Errorf("%s: got error %v, want %q in it", c.name, err, c.want)
 		}
 	}
+
 	if _, err := cell(t, "/nowhere/lattice.yaml"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("missing file: got %v, want os.ErrNotExist", err)
 	}
@@ -292,12 +302,14 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 	if err != nil || string(c.Token) != token {
 		t.Fatalf("got %q, %v", string(c.Token), err)
 	}
+
 	var out strings.Builder
 	slog.New(slog.NewTextHandler(&out, nil)).Info("x", "config", c, "token", c.Token)
 	b, err := json.Marshal(c)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fmt.Fprintf(&out, "%v %+v %#v %s %s", c, c, c, c.Token, b)
 	if strings.Contains(out.String(), "sesame") {
 		t.Errorf("the token was printed: %s", &out)
@@ -371,6 +383,7 @@ func TestEvacuation(t *testing.T) {
 			t.Errorf("%q, environment %q: got %v within %v, %v", c.args, c.env, got.EvacuateOnStop, got.EvacuateTimeout, err)
 		}
 	}
+
 	t.Setenv("LATTICE_EVACUATE_ON_STOP", "perhaps")
 	if _, err := config.Cell(parsed(t, config.AddCellFlags, "--join", "b", "--token", "t"), ""); err == nil ||
 		!strings.Contains(err.Error(), `"perhaps" is not true or false`) {

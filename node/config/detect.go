@@ -57,6 +57,7 @@ func cleanID(name string) string {
 		}
 		return '-'
 	}, name)
+
 	name = strings.Trim(name[:min(len(name), 63)], "-")
 	if name == "" {
 		return "cell"

@@ -194,10 +194,12 @@ func addFlags(fs *pflag.FlagSet, r role) {
 		if o.roles&r == 0 {
 			continue
 		}
+
 		usage := o.usage
 		if o.defaultText != "" {
 			usage += fmt.Sprintf(" (default: %s)", o.defaultText)
 		}
+
 		switch def := o.defaultValue.(type) {
 		case string:
 			fs.String(o.key, def, usage)

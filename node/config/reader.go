@@ -45,6 +45,7 @@ func newReader(r role, flags *pflag.FlagSet, file string) (*reader, error) {
 			return nil, fmt.Errorf("read configuration %s: %w", file, err)
 		}
 	}
+
 	for _, o := range options() {
 		if o.roles&r == 0 {
 			continue
@@ -56,6 +57,7 @@ func newReader(r role, flags *pflag.FlagSet, file string) (*reader, error) {
 			return nil, fmt.Errorf("bind --%s: %w", o.key, err)
 		}
 	}
+
 	return &reader{v: v, flags: flags, file: file, role: r, values: map[string]string{}, detectedKeys: map[string]bool{}}, nil
 }
 
@@ -66,11 +68,13 @@ func readFile(file string) (map[string]any, error) {
 	if !slices.Contains([]string{"yaml", "yml", "toml", "json"}, ext) {
 		return nil, app.Invalid("configuration file %s: the name must end in .yaml, .toml or .json", file)
 	}
+
 	v := viper.New()
 	v.SetConfigFile(file)
 	if err := v.ReadInConfig(); err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
+
 	content := v.AllSettings()
 	for former, key := range formerKeys {
 		if value, ok := content[former]; ok && !v.IsSet(key) {
@@ -78,10 +82,12 @@ func readFile(file string) (map[string]any, error) {
 		}
 		delete(content, former)
 	}
+
 	var known []string
 	for _, o := range options() {
 		known = append(known, o.key)
 	}
+
 	for key := range content {
 		if !slices.Contains(known, key) {
 			return nil, app.Invalid("configuration file %s: unknown key %q; valid keys are %s", file, key, strings.Join(known, ", "))
@@ -170,9 +176,11 @@ func (r *reader) list(key string) []string {
 	default:
 		r.invalid(key, "must be a list, for example [a, b]")
 	}
+
 	for i := range all {
 		all[i] = strings.TrimSpace(all[i])
 	}
+
 	all = slices.DeleteFunc(all, func(s string) bool { return s == "" })
 	r.values[key] = strings.Join(all, ",")
 	return all
@@ -180,7 +188,8 @@ func (r *reader) list(key string) []string {
 
 // setDetected records a value that was detected, not configured.
 func (r *reader) setDetected(key, value string) {
-	r.values[key], r.detectedKeys[key] = value, true
+	r.values[key] = value
+	r.detectedKeys[key] = true
 }
 
 // invalid records an error in the value of key, with the origin of that value.
@@ -201,6 +210,7 @@ func (r *reader) origin(key string) string {
 	case r.v.InConfig(key):
 		return "file " + r.file
 	}
+
 	return originDefault
 }
 

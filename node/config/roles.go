@@ -54,19 +54,24 @@ func (r *reader) common() Common {
 		Gossip:  r.listenAddr("gossip", false),
 	}
 	given := r.dir("state-dir")
-	if c.StateDir = stateDir(cmp.Or(given, "/run/lattice"), c.DataDir); given == "" {
+	c.StateDir = stateDir(cmp.Or(given, "/run/lattice"), c.DataDir)
+	if given == "" {
 		r.setDetected("state-dir", c.StateDir)
 	}
+
 	c.Advertise, c.FollowAddress = r.advertise(c.Gossip)
 	c.ImageAge = r.duration("image-age", time.Minute, maxImageAge)
-	if c.ImageDisk = r.number("image-disk", 100); c.ImageDisk == 0 {
+	c.ImageDisk = r.number("image-disk", 100)
+	if c.ImageDisk == 0 {
 		r.invalid("image-disk", "must be a percentage from 1 to 100")
 	}
 	if err := c.LogLevel.UnmarshalText([]byte(r.text("log-level"))); err != nil {
 		c.LogLevel = slog.LevelInfo
 		r.invalid("log-level", "%q is not debug, info, warn or error", r.values["log-level"])
 	}
-	if c.LogFormat = r.text("log-format"); c.LogFormat != "text" && c.LogFormat != "json" {
+
+	c.LogFormat = r.text("log-format")
+	if c.LogFormat != "text" && c.LogFormat != "json" {
 		r.invalid("log-format", "%q is not text or json", c.LogFormat)
 	}
 	return c
@@ -100,6 +105,7 @@ func (r *reader) brain(common Common) BrainConfig {
 		VolumeBackups: r.text("volume-backups"), S3Endpoint: r.text("s3-endpoint"), S3Credentials: r.text("s3-credentials"),
 		SFTPKey: r.text("sftp-key"), SFTPKnownHosts: r.text("sftp-known-hosts"),
 	}
+
 	b.LogTotalMB = r.diskShare("log-total-mb", b.LogTotalMB, common.DataDir, 5)
 	if b.VolumeBackups == "" {
 		b.VolumeBackups = filepath.Join(common.DataDir, "volume-backups")
@@ -108,12 +114,14 @@ func (r *reader) brain(common Common) BrainConfig {
 	if !filepath.IsAbs(b.VolumeBackups) && !strings.HasPrefix(b.VolumeBackups, "s3://") && !isSFTPLocation(b.VolumeBackups) {
 		r.invalid("volume-backups", "use an absolute path, s3://BUCKET/PREFIX, or sftp://USER@HOST[:PORT]/PATH without a password")
 	}
+
 	switch how := r.text("placement"); how {
 	case "spread", "pack":
 		b.Pack = how == "pack"
 	default:
 		r.invalid("placement", "%q is not spread or pack", how)
 	}
+
 	if text := r.text("network"); text != "" {
 		var err error
 		if b.Network, err = netip.ParsePrefix(text); err == nil {
@@ -123,6 +131,7 @@ func (r *reader) brain(common Common) BrainConfig {
 			r.invalid("network", "%q is not an IPv4 network of /8 to /18, such as 10.192.0.0/11", text)
 		}
 	}
+
 	if !isDomain(b.Domain) {
 		r.invalid("domain", "%q is not a domain name; use one like apps.example.com", b.Domain)
 	}
@@ -131,7 +140,8 @@ func (r *reader) brain(common Common) BrainConfig {
 	r.requireDistinctPorts("api", b.API, "http", b.Router.HTTP)
 	r.requireDistinctPorts("gossip", b.Gossip, "http", b.Router.HTTP)
 	r.requireDistinctPorts("https", b.Router.HTTPS, "api", b.API)
-	if b.SSH = r.text("ssh"); b.SSH != "" && b.SSH != SSHOff {
+	b.SSH = r.text("ssh")
+	if b.SSH != "" && b.SSH != SSHOff {
 		b.SSH = r.listenAddr("ssh", true)
 		r.requireDistinctPorts("ssh", b.SSH, "api", b.API)
 		r.requireDistinctPorts("ssh", b.SSH, "gossip", b.Gossip)
@@ -164,10 +174,13 @@ func (r *reader) cell(common Common) CellConfig {
 		BuildCacheMB: r.number("build-cache-mb", math.MaxInt32),
 		Containerd:   r.text("containerd-address"),
 	}
-	if c.Layers = r.text("layers"); c.Layers != Off {
+
+	c.Layers = r.text("layers")
+	if c.Layers != Off {
 		c.Layers = r.listenAddr("layers", false)
 		r.requireDistinctPorts("layers", c.Layers, "gossip", c.Gossip)
 	}
+
 	if c.ID == "" {
 		before := joinedID(common.DataDir)
 		if r.role == roleUp {
@@ -194,6 +207,7 @@ func (r *reader) cellRouter(c *CellConfig) {
 		c.Router = &router
 		return
 	}
+
 	for _, o := range routerOptions() {
 		if o.roles&roleCell != 0 && r.flags.Changed(o.key) {
 			r.invalid(o.key, "has no effect without --router: add --router or remove --%s", o.key)
@@ -211,16 +225,19 @@ func (r *reader) capacity(c *CellConfig) {
 		c.DiskMB = freeDiskMB(c.DataDir)
 		r.setDetected("disk-mb", strconv.Itoa(c.DiskMB))
 	}
+
 	c.BuildCacheMB = r.diskShare("build-cache-mb", c.BuildCacheMB, c.DataDir, 10)
 	if c.CPUs == 0 {
 		c.CPUs = runtime.NumCPU()
 		r.setDetected("cpus", strconv.Itoa(c.CPUs))
 	}
+
 	for key, mb := range map[string]int{"memory-mb": c.MemoryMB, "disk-mb": c.DiskMB} {
 		if mb == 0 {
 			r.invalid(key, "can't be detected on this host; set it explicitly")
 		}
 	}
+
 	if c.MaxContainers == 0 {
 		r.invalid("max-containers", "must be at least 1")
 	}
@@ -229,16 +246,19 @@ func (r *reader) capacity(c *CellConfig) {
 // join reads the brain's address and the join token. A cell that has already
 // joined needs neither.
 func (r *reader) join(c *CellConfig) {
-	c.Join, c.Token = r.joinAddress(), r.secret("token")
+	c.Join = r.joinAddress()
+	c.Token = r.secret("token")
 	path := r.text("token-file")
 	switch {
 	case c.Token != "" && path != "":
 		r.invalid("token", "token and token-file are mutually exclusive; remove one of them")
 	case path != "":
-		c.Token, c.TokenIsFromFile = r.tokenFile(path), true
+		c.Token = r.tokenFile(path)
+		c.TokenIsFromFile = true
 	case c.Token == "" && c.Join != "" && joinedID(c.DataDir) == "":
 		r.invalid("token", "a cell needs a join token to join; set --token-file FILE, LATTICE_TOKEN or --token TOKEN")
 	}
+
 	if c.Join == "" && (c.Token != "" || path != "") {
 		r.invalid("join", "a cell needs the address of its brain; set --join HOST")
 	}
@@ -249,11 +269,13 @@ func (r *reader) join(c *CellConfig) {
 func (r *reader) otherBrains(b *BrainConfig) {
 	b.Peer = r.listenAddr("peer", false)
 	before := len(r.errs)
-	join, token, path := r.joinAddress(), r.secret("token"), r.text("token-file")
+	join := r.joinAddress()
+	token := r.secret("token")
+	path := r.text("token-file")
 	switch {
 	case token != "" && path != "" && r.flags.Changed("token"):
 		r.invalid("token", "token and token-file are mutually exclusive; remove one of them")
-	case join == "" && (r.flags.Changed("token") && token != "" || r.flags.Changed("token-file") && path != ""):
+	case join == "" && ((r.flags.Changed("token") && token != "") || (r.flags.Changed("token-file") && path != "")):
 		r.invalid("join", "a token is for joining other brains; set --join HOST")
 		return
 	case join != "" && path != "":
@@ -262,11 +284,14 @@ func (r *reader) otherBrains(b *BrainConfig) {
 			token = r.tokenFile(path)
 		}
 	}
-	if join == "" || !r.flags.Changed("join") && !auth.IsBrainToken(string(token)) {
+	if join == "" || (!r.flags.Changed("join") && !auth.IsBrainToken(string(token))) {
 		r.errs = r.errs[:before]
 		return
 	}
-	b.Join, b.Token, b.TokenIsFromFile = join, token, path != "" && token != ""
+
+	b.Join = join
+	b.Token = token
+	b.TokenIsFromFile = path != "" && token != ""
 }
 
 // joinAddress returns the "host:port" to join, or "".
@@ -275,6 +300,7 @@ func (r *reader) joinAddress() string {
 	if text == "" {
 		return ""
 	}
+
 	host, port, ok := hostPort(text)
 	if !ok {
 		r.invalid("join", "%q is not an address; use host or host:port", text)
@@ -319,12 +345,16 @@ func (r *reader) advertise(gossip string) (ip string, follow bool) {
 		}
 		return s, false
 	}
-	ip, follow = address.Detect().String(), true
+
+	ip = address.Detect().String()
+	follow = true
 	if host, _, err := net.SplitHostPort(gossip); err == nil {
 		if bound, err := netip.ParseAddr(host); err == nil && !bound.IsUnspecified() {
-			ip, follow = host, false
+			ip = host
+			follow = false
 		}
 	}
+
 	r.setDetected("advertise", ip)
 	return ip, follow
 }
@@ -337,6 +367,7 @@ func (r *reader) dir(key string) string {
 		}
 		return ""
 	}
+
 	abs, err := filepath.Abs(s)
 	if err != nil {
 		r.invalid(key, "%q: %v", s, err)

@@ -107,28 +107,34 @@ func (r *reader) router() RouterConfig {
 		MaxConnections:       r.number("max-connections", 10_000_000),
 		MaxClientConnections: r.number("max-client-connections", 10_000_000),
 	}
+
 	if r.role != roleCell {
 		c.FirstTCPPort, c.LastTCPPort = r.portRange("tcp-ports")
 	}
 	r.acmeDNS(&c)
-	if c.HTTPS = r.text("https"); c.HTTPS != Off {
+	c.HTTPS = r.text("https")
+	if c.HTTPS != Off {
 		c.HTTPS = r.listenAddr("https", true)
 	}
+
 	r.requireDistinctPorts("https", c.HTTPS, "http", c.HTTP)
 	r.requireDistinctPorts("metrics", c.MetricsAddr, "http", c.HTTP)
 	r.requireDistinctPorts("metrics", c.MetricsAddr, "https", c.HTTPS)
 	c.FloatingAddresses = r.floatingAddresses(c)
+
 	certs, keys := r.list("tls-cert"), r.list("tls-key")
 	if len(certs) != len(keys) {
 		r.invalid("tls-cert", "got %d certificates but %d keys; each --tls-cert needs its own --tls-key", len(certs), len(keys))
 		return c
 	}
+
 	for i := range certs {
 		c.Certificates = append(c.Certificates, CertificateFile{certs[i], keys[i]})
 	}
 	if c.ACMEURL == "" && (c.ACMEEmail != "" || c.ACMERoots != "" || c.ACMEDNS != "") {
 		r.invalid("acme-url", "required by the other ACME settings; set --acme-url")
 	}
+
 	for _, text := range r.list("trusted-proxies") {
 		p, err := app.ParsePrefix(text)
 		if err != nil {
@@ -143,13 +149,16 @@ var dnsProvider = regexp.MustCompile(`^(cloudflare|rfc2136://([-.\w]+|\[[0-9a-fA
 
 // acmeDNS checks each option alone, since a brain may inherit the others.
 func (r *reader) acmeDNS(c *RouterConfig) {
-	if c.ACMEDNS = r.text("acme-dns"); c.ACMEDNS != "" && !dnsProvider.MatchString(c.ACMEDNS) {
+	c.ACMEDNS = r.text("acme-dns")
+	if c.ACMEDNS != "" && !dnsProvider.MatchString(c.ACMEDNS) {
 		r.invalid("acme-dns", "use cloudflare, rfc2136://SERVER[:PORT] or exec:/PATH/TO/PROGRAM, and put secrets in --acme-dns-credentials")
 	}
 	if r.role == roleCell {
 		return
 	}
-	c.ACMEDNSCredentials, c.ACMEDNSResolver = r.dir("acme-dns-credentials"), r.text("acme-dns-resolver")
+
+	c.ACMEDNSCredentials = r.dir("acme-dns-credentials")
+	c.ACMEDNSResolver = r.text("acme-dns-resolver")
 	_, notIP := netip.ParseAddr(c.ACMEDNSResolver)
 	if _, err := netip.ParseAddrPort(c.ACMEDNSResolver); c.ACMEDNSResolver != "" && notIP != nil && err != nil {
 		r.invalid("acme-dns-resolver", "%q is not an IP address; use one like 1.1.1.1", c.ACMEDNSResolver)
@@ -173,6 +182,7 @@ func (r *reader) floatingAddresses(c RouterConfig) (all []netip.Addr) {
 			all = append(all, ip)
 		}
 	}
+
 	if len(all) > maxFloatingAddresses {
 		r.invalid(key, "a router can have up to %d floating addresses", maxFloatingAddresses)
 	}

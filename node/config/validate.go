@@ -14,6 +14,7 @@ func (r *reader) listenAddr(key string, mayBeEmpty bool) string {
 	if s == "" && mayBeEmpty {
 		return ""
 	}
+
 	host, port, err := net.SplitHostPort(s)
 	if err != nil || !isPort(port) {
 		r.invalid(key, "%q is not an address to listen on; use :port or ip:port", s)
@@ -42,7 +43,7 @@ func (r *reader) labels() map[string]string {
 		switch _, twice := labels[key]; {
 		case !ok:
 			r.invalid("label", "%q is not a label; use key=value", s)
-		case !isLabel(key) || value != "" && !isLabel(value):
+		case !isLabel(key) || (value != "" && !isLabel(value)):
 			r.invalid("label", "%q: key and value can have up to 63 letters, digits, dots, underscores and hyphens", s)
 		case twice:
 			r.invalid("label", "%q is set twice", key)
@@ -50,6 +51,7 @@ func (r *reader) labels() map[string]string {
 			labels[key] = value
 		}
 	}
+
 	return labels
 }
 
@@ -66,11 +68,14 @@ func (r *reader) allowedPaths() []string {
 			r.invalid("allow-path", "%q is not an absolute path; use one such as /srv/media, /srv/media:ro or /mnt/nas:shared", s)
 			continue
 		}
-		if dir = filepath.Clean(dir); readOnly {
+
+		dir = filepath.Clean(dir)
+		if readOnly {
 			dir += ":ro"
 		}
 		all = append(all, dir)
 	}
+
 	return all
 }
 
@@ -102,7 +107,7 @@ func isPort(s string) bool {
 
 func isUnspecified(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.IsUnspecified()
+	return host == "" || (err == nil && ip.IsUnspecified())
 }
 
 // isDomain reports whether s is a domain name in lower case.

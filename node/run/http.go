@@ -24,6 +24,7 @@ func HTTP(ln net.Listener, srv *http.Server, drain time.Duration) func(context.C
 	return func(ctx context.Context) error {
 		base, cut := context.WithCancel(context.WithoutCancel(ctx))
 		defer cut()
+
 		srv.BaseContext = func(net.Listener) context.Context { return base }
 		var unused sync.Map // of net.Conn
 		srv.ConnState = func(c net.Conn, state http.ConnState) {
@@ -33,6 +34,7 @@ func HTTP(ln net.Listener, srv *http.Server, drain time.Duration) func(context.C
 				unused.Delete(c)
 			}
 		}
+
 		served := make(chan error, 1)
 		go func() { served <- srv.Serve(ln) }()
 		select {
@@ -46,6 +48,7 @@ func HTTP(ln net.Listener, srv *http.Server, drain time.Duration) func(context.C
 				return true
 			})
 		}).Stop()
+
 		err := shutdown(srv, drain)
 		cut()
 		if e := <-served; !errors.Is(e, http.ErrServerClosed) {
@@ -58,10 +61,12 @@ func HTTP(ln net.Listener, srv *http.Server, drain time.Duration) func(context.C
 func shutdown(srv *http.Server, drain time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), drain)
 	defer cancel()
+
 	err := srv.Shutdown(ctx)
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
+
 	say := log.Printf
 	if srv.ErrorLog != nil {
 		say = srv.ErrorLog.Printf

@@ -38,10 +38,12 @@ func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net:
 func (l *pipeListener) get() (string, error) {
 	client, server := net.Pipe()
 	defer client.Close()
+
 	l.conns <- server
 	if _, err := io.WriteString(client, "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"); err != nil {
 		return "", err
 	}
+
 	res, err := http.ReadResponse(bufio.NewReader(client), nil)
 	if err != nil {
 		return "", err
@@ -71,6 +73,7 @@ func TestHTTPDrains(t *testing.T) {
 				ended := make(chan error, 1)
 				go func() { ended <- run.HTTP(ln, srv, 10*time.Second)(ctx) }()
 				answer := make(chan error, 1)
+
 				go func() {
 					body, err := ln.get()
 					if err == nil && body != "done" {
@@ -106,6 +109,7 @@ func TestHTTPDoesNotWaitForUnusedConnections(t *testing.T) {
 		go func() { ended <- run.HTTP(ln, &http.Server{}, 10*time.Second)(ctx) }()
 		client, server := net.Pipe()
 		defer client.Close()
+
 		ln.conns <- server
 		synctest.Wait()
 		began := time.Now()

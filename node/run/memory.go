@@ -35,21 +35,25 @@ func TrimMemory(ctx context.Context) error {
 		free, live := heap[0].Value.Uint64(), heap[1].Value.Uint64()
 		recent := heap[2].Value.Uint64() - allocated
 		allocated += recent
-		if calm++; recent > trimThreshold {
+
+		calm++
+		if recent > trimThreshold {
 			calm, nextTrim = 0, 0
 		}
-		if !started || recent < idleBytes && calm >= nextTrim {
+		if !started || (recent < idleBytes && calm >= nextTrim) {
 			nextTrim = calm + min(calm, maxTrimPause) // the same pages keep coming back
 			trimExecutable()
 		}
 		if os.Getenv("GOGC") == "" {
 			debug.SetGCPercent(gcPercent(live, recent))
 		}
+
 		// This costs a garbage collection, which takes longer the more is in use.
 		if free > max(trimThreshold, live/4) {
 			debug.FreeOSMemory()
 		}
 	}
+
 	return nil
 }
 
@@ -67,10 +71,12 @@ func trimExecutable() {
 	if err != nil {
 		return
 	}
+
 	maps, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
 		return
 	}
+
 	for line := range strings.Lines(string(maps)) {
 		var from, to uintptr
 		var perms string

@@ -16,12 +16,14 @@ func TestTrimExecutable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		kB, err := strconv.Atoi(regexp.MustCompile(`RssFile:\s+(\d+) kB`).FindStringSubmatch(string(status))[1])
 		if err != nil {
 			t.Fatal(err)
 		}
 		return kB
 	}
+
 	before := mapped()
 	trimExecutable()
 	if after := mapped(); before-after < 1024 { // what can be written to stays

@@ -51,6 +51,7 @@ func (g *Group) Run(ctx context.Context, grace time.Duration) error {
 			ended <- p
 		}()
 	}
+
 	var cause *part
 	var errs []error
 	select {
@@ -60,6 +61,7 @@ func (g *Group) Run(ctx context.Context, grace time.Duration) error {
 		errs = append(errs, cause.failure())
 		g.debug("stopping", "part", cause.name, "reason", cause.failure())
 	}
+
 	for _, p := range slices.Backward(g.parts) {
 		if err := g.end(p, grace); err != nil && p != cause {
 			errs = append(errs, err)

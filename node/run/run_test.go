@@ -83,6 +83,7 @@ func TestGroup(t *testing.T) {
 				c.parts(&g, &s)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
+
 				began := time.Now()
 				err := g.Run(ctx, grace)
 				if took := time.Since(began); took != c.took {
@@ -106,6 +107,7 @@ func TestPartsOutliveTheirUsers(t *testing.T) {
 		var g run.Group
 		alive := true
 		g.Add("store", func(ctx context.Context) error { <-ctx.Done(); alive = false; return nil })
+
 		g.Add("api", func(ctx context.Context) error {
 			<-ctx.Done()
 			time.Sleep(5 * time.Second)
@@ -114,8 +116,10 @@ func TestPartsOutliveTheirUsers(t *testing.T) {
 			}
 			return nil
 		})
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
+
 		if err := g.Run(ctx, 10*time.Second); err != nil {
 			t.Error(err)
 		}

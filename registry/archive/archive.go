@@ -75,10 +75,12 @@ func eachFile(path string, fn func(*tar.Header, io.Reader) error) error {
 		return err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
+
 	for tr := tar.NewReader(f); ; {
 		h, err := tr.Next()
 		if err == nil && h.Size > info.Size() { // a sparse file, which could fill the disk
@@ -87,6 +89,7 @@ func eachFile(path string, fn func(*tar.Header, io.Reader) error) error {
 		if err == nil {
 			err = fn(h, tr)
 		}
+
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
@@ -103,14 +106,17 @@ func openDocker(path, want string) (*Image, error) {
 	if err != nil {
 		return nil, app.Invalid("%s can't be read as an image: %v; it must be an archive written by 'docker save', or an OCI archive", path, err)
 	}
+
 	var names []string
 	for _, d := range m {
 		names = append(names, d.RepoTags...)
 	}
+
 	called, err := pickName(path, names, want, len(m) == 1)
 	if err != nil {
 		return nil, err
 	}
+
 	var tag *name.Tag
 	if called != "" {
 		t, err := name.NewTag(called)
@@ -119,6 +125,7 @@ func openDocker(path, want string) (*Image, error) {
 		}
 		tag = &t
 	}
+
 	img, err := tarball.ImageFromPath(path, tag)
 	if err != nil {
 		return nil, app.Invalid("%s can't be read as an image: %v", path, err)
@@ -133,6 +140,7 @@ func pickName(path string, names []string, want string, single bool) (string, er
 			return n, nil
 		}
 	}
+
 	switch {
 	case single && len(names) == 0:
 		return "", nil
@@ -166,23 +174,28 @@ func openOCI(path, want string) (_ *Image, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	i := &Image{tempDir: temp}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, i.Close())
 		}
 	}()
+
 	if err := unpack(path, temp); err != nil {
 		return nil, err
 	}
+
 	index, err := layout.ImageIndexFromPath(temp)
 	if err != nil {
 		return nil, app.Invalid("%s can't be read as an OCI archive: %v", path, err)
 	}
+
 	m, err := index.IndexManifest()
 	if err != nil {
 		return nil, app.Invalid("%s can't be read as an OCI archive: %v", path, err)
 	}
+
 	var names []string
 	by := map[string]v1.Descriptor{}
 	for n, d := range m.Manifests {
@@ -190,12 +203,15 @@ func openOCI(path, want string) (_ *Image, err error) {
 		names = append(names, called)
 		by[called] = d
 	}
+
 	called, err := pickName(path, names, want, len(m.Manifests) == 1)
 	if err != nil {
 		return nil, err
 	}
+
 	d := by[called]
-	if i.Name = localName(called); strings.HasPrefix(called, "#") {
+	i.Name = localName(called)
+	if strings.HasPrefix(called, "#") {
 		i.Name = ""
 	}
 	if d.MediaType.IsIndex() {
@@ -213,6 +229,7 @@ func unpack(path, dir string) error {
 		return err
 	}
 	defer root.Close()
+
 	return eachFile(path, func(h *tar.Header, r io.Reader) error {
 		name := filepath.Clean(h.Name)
 		switch h.Typeflag {
@@ -222,6 +239,7 @@ func unpack(path, dir string) error {
 		default:
 			return nil // OCI archives contain nothing else
 		}
+
 		if err := root.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			return err
 		}
@@ -247,9 +265,11 @@ func (i *Image) Push(ctx context.Context, to Remote) (digest string, err error) 
 	if err != nil {
 		return "", app.Invalid("invalid image name %q: %v", to.Repo, err)
 	}
+
 	to.Transport = &sizeAnnouncer{RoundTripper: to.Transport, size: i.missingBytes(ctx, ref.Context(), to)}
 	opts, done := to.options(ctx)
 	defer done()
+
 	if i.index != nil {
 		err = remote.WriteIndex(ref, i.index, opts...)
 	} else {
@@ -258,6 +278,7 @@ func (i *Image) Push(ctx context.Context, to Remote) (digest string, err error) 
 	if err != nil {
 		return "", pushError(to.Repo, err)
 	}
+
 	var d v1.Hash
 	if i.index != nil {
 		d, err = i.index.Digest()
@@ -275,7 +296,9 @@ func (to Remote) options(ctx context.Context) (opts []remote.Option, done func()
 	if to.Progress == nil {
 		return opts, func() {}
 	}
-	updates, told := make(chan v1.Update, 16), make(chan struct{})
+
+	updates := make(chan v1.Update, 16)
+	told := make(chan struct{})
 	go func() {
 		defer close(told)
 		for u := range updates {

@@ -45,6 +45,7 @@ func docker(t testing.TB, names ...string) string {
 		}
 		all[ref] = image(t)
 	}
+
 	path := filepath.Join(t.TempDir(), "docker.tar")
 	if err := tarball.MultiRefWriteToFile(path, all); err != nil {
 		t.Fatal(err)
@@ -63,11 +64,13 @@ func oci(t testing.TB, annotations map[string]string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	if err := errors.Join(w.AddFS(os.DirFS(dir)), w.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	path := filepath.Join(t.TempDir(), "oci.tar")
 	if err := os.WriteFile(path, b.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
@@ -105,11 +108,13 @@ func TestOpen(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer img.Close()
+
 			if img.Name != tt.called {
 				t.Errorf("it is called %q, want %q", img.Name, tt.called)
 			}
 		})
 	}
+
 	if _, err := archive.Open("none.tar", ""); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("no file: %v", err)
 	}
@@ -119,6 +124,7 @@ func TestOpen(t *testing.T) {
 func TestPush(t *testing.T) {
 	srv := httptest.NewServer(registry.New())
 	defer srv.Close()
+
 	host := strings.TrimPrefix(srv.URL, "http://")
 	for _, path := range []string{docker(t, "team/web:1"), oci(t, nil)} {
 		img, err := archive.Open(path, "")
@@ -126,6 +132,7 @@ func TestPush(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer img.Close()
+
 		for round, want := range []bool{true, false} {
 			var sent atomic.Int64
 			to := archive.Remote{
@@ -138,6 +145,7 @@ func TestPush(t *testing.T) {
 			if (sent.Load() > 1000) != want {
 				t.Errorf("round %d: %d bytes travelled", round, sent.Load())
 			}
+
 			ref, err := name.ParseReference(host + "/x/web@" + dgst)
 			if err != nil {
 				t.Fatal(err)
@@ -147,11 +155,13 @@ func TestPush(t *testing.T) {
 			}
 		}
 	}
+
 	img, err := archive.Open(docker(t, "web:1"), "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer img.Close()
+
 	if _, err := img.Push(t.Context(), archive.Remote{
 		Host: host, Repo: "NIX", Transport: remote.DefaultTransport,
 	}); !errors.Is(err, app.ErrInvalid) {
@@ -170,6 +180,7 @@ func FuzzOpen(f *testing.F) {
 		f.Add(b)
 		f.Add(b[:len(b)/2])
 	}
+
 	for _, h := range []tar.Header{
 		{Name: "../../evil", Typeflag: tar.TypeReg}, {Name: "/evil", Typeflag: tar.TypeReg},
 		{Name: "blobs", Linkname: "/", Typeflag: tar.TypeSymlink}, {Name: "blobs/../../evil", Typeflag: tar.TypeDir},
@@ -181,12 +192,14 @@ func FuzzOpen(f *testing.F) {
 		}
 		f.Add(b.Bytes())
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		dir := t.TempDir()
 		t.Setenv("TMPDIR", filepath.Join(dir, "tmp"))
 		if err := os.Mkdir(filepath.Join(dir, "tmp"), 0o700); err != nil {
 			t.Fatal(err)
 		}
+
 		path := filepath.Join(dir, "x.tar")
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)

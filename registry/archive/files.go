@@ -70,15 +70,18 @@ func packEntry(h tar.Header, text string) (Files, error) {
 func packFiles(write func(io.Writer) error) (Files, error) {
 	r, w := io.Pipe()
 	defer r.Close()
+
 	go func() { w.CloseWithError(write(w)) }()
 	layer, size, err := v1.SHA256(r)
 	if err != nil {
 		return Files{}, err
 	}
+
 	config, _, err := v1.SHA256(bytes.NewReader([]byte(emptyConfig)))
 	if err != nil {
 		return Files{}, err
 	}
+
 	// The text must never change: the same files would get another digest.
 	manifest := fmt.Appendf(nil, `{"schemaVersion":2,"mediaType":"%s","config":{"mediaType":"application/vnd.oci.empty.v1+json",`+
 		`"digest":"%s","size":%d},"layers":[{"mediaType":"%s","digest":"%s","size":%d}]}`,
@@ -93,8 +96,10 @@ func (f Files) IsIn(ctx context.Context, to Remote) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	opts, done := Remote{Transport: to.Transport, Token: to.Token}.options(ctx)
 	defer done()
+
 	_, err = remote.Head(ref, opts...)
 	var status *transport.Error
 	if errors.As(err, &status) && status.StatusCode == http.StatusNotFound {
@@ -109,10 +114,12 @@ func (f Files) Push(ctx context.Context, to Remote) error {
 	if err != nil {
 		return err
 	}
+
 	img, err := partial.CompressedToImage(filesImage{f})
 	if err != nil {
 		return err
 	}
+
 	opts, done := to.options(ctx)
 	defer done()
 	return pushError("files", remote.Write(ref, img, opts...))
@@ -125,12 +132,15 @@ func OpenFiles(ctx context.Context, from Remote, digest string) (io.ReadCloser, 
 	if err != nil {
 		return nil, err
 	}
+
 	opts, done := Remote{Transport: from.Transport, Token: from.Token}.options(ctx)
 	defer done()
+
 	img, err := remote.Image(ref, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("get the files: %w", err)
 	}
+
 	layers, err := img.Layers()
 	if err != nil || len(layers) != 1 {
 		return nil, errors.Join(fmt.Errorf("%s has %d layers instead of one", ref, len(layers)), err)

@@ -43,6 +43,7 @@ func TestFilesAreFoundByContent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write("a/x", "1", 0o644)
 	write("b/x", "1", 0o664)
 	write("c/x", "1", 0o755)
@@ -50,20 +51,24 @@ func TestFilesAreFoundByContent(t *testing.T) {
 	if err := os.Chtimes(filepath.Join(dir, "b/x"), time.Unix(1, 0), time.Unix(1, 0)); err != nil {
 		t.Fatal(err)
 	}
+
 	a := pack(t, filepath.Join(dir, "a"))
 	if b := pack(t, filepath.Join(dir, "b")); a.Digest != b.Digest {
 		t.Errorf("got %s and %s for the same content", a.Digest, b.Digest)
 	}
+
 	write("e/x", "1", 0o644)
 	write("e/.git/index", "1", 0o644)
 	if e, err := archive.PackFiles(nil, filepath.Join(dir, "e"), ".git", func(string, string) {}); e.Digest != a.Digest || err != nil {
 		t.Errorf("without .git: got %s, %v, want %s", e.Digest, err, a.Digest)
 	}
+
 	for _, other := range []string{"c", "d", "a/x"} {
 		if pack(t, filepath.Join(dir, other)).Digest == a.Digest {
 			t.Errorf("%s has the digest of a", other)
 		}
 	}
+
 	text, err := archive.PackText("x")
 	// It is in the specs of apps: a change would make a new revision of each.
 	if want := "sha256:b8b83cb728a1cc690d46c23b705c04f1304e75024b07e98210c156a3d7ba85f7"; err != nil || text.Digest != want {
@@ -74,12 +79,14 @@ func TestFilesAreFoundByContent(t *testing.T) {
 func TestPushAndOpenFiles(t *testing.T) {
 	srv := httptest.NewServer(registry.New(registry.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError))))
 	defer srv.Close()
+
 	at := archive.Remote{Host: strings.TrimPrefix(srv.URL, "http://"), Transport: http.DefaultTransport}
 	dir := t.TempDir()
 	path := filepath.Join(dir, "a.conf")
 	if err := os.WriteFile(path, []byte("first"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	f := pack(t, path)
 	isIn := func(want bool) {
 		t.Helper()
@@ -87,30 +94,37 @@ func TestPushAndOpenFiles(t *testing.T) {
 			t.Errorf("got %v, %v, want %v", there, err, want)
 		}
 	}
+
 	isIn(false)
 	if err := os.WriteFile(path, []byte("second"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	short, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
+
 	if err := f.Push(short, at); err == nil {
 		t.Error("a file that has changed since was pushed under its old digest")
 	}
+
 	isIn(false)
 	if err := os.WriteFile(path, []byte("first"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2 {
 		if err := f.Push(t.Context(), at); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	isIn(true)
 	r, err := archive.OpenFiles(t.Context(), at, f.Digest)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	if err := tarball.Extract(io.LimitReader(r, f.Bytes), filepath.Join(dir, "copy"), tarball.Options{}); err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ func PushIndex(ctx context.Context, to Remote, digests []string) (digest string,
 	if err != nil {
 		return "", nil, app.Invalid("invalid image name %q: %v", to.Repo, err)
 	}
+
 	to.Progress = nil // no layers are sent
 	opts, _ := to.options(ctx)
 	var index v1.ImageIndex = empty.Index
@@ -33,12 +34,14 @@ func PushIndex(ctx context.Context, to Remote, digests []string) (digest string,
 		if err != nil {
 			return "", nil, fmt.Errorf("read the image %s@%s: %w", ref.Context().RepositoryStr(), d, err)
 		}
+
 		p := v1.Platform{OS: config.OS, Architecture: config.Architecture, Variant: config.Variant}
 		if platform := app.NormalizePlatform(p.String()); !slices.Contains(platforms, platform) {
 			platforms = append(platforms, platform)
 			index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &p}})
 		}
 	}
+
 	digest, err = (&Image{index: index}).Push(ctx, to)
 	return digest, platforms, err
 }

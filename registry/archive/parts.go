@@ -55,7 +55,8 @@ func (p Part) write(tw *tar.Writer, reader *safefs.Reader, skipped func(path, wh
 			return err
 		}
 
-		h.Name, h.Format = top+strings.TrimPrefix(h.Name, "content"), tar.FormatPAX
+		h.Name = top + strings.TrimPrefix(h.Name, "content")
+		h.Format = tar.FormatPAX
 		if err := tw.WriteHeader(h); err != nil {
 			return err
 		}

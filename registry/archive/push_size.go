@@ -23,11 +23,13 @@ func (i *Image) missingBytes(ctx context.Context, repo name.Repository, to Remot
 	if err != nil {
 		return 0
 	}
+
 	for digest, size := range i.layerSizes() {
 		layer, err := puller.Layer(ctx, repo.Digest(digest.String()))
 		if err != nil {
 			break
 		}
+
 		exists, err := partial.Exists(layer)
 		if err != nil {
 			break
@@ -36,6 +38,7 @@ func (i *Image) missingBytes(ctx context.Context, repo name.Repository, to Remot
 			sum += size
 		}
 	}
+
 	return sum
 }
 
@@ -45,6 +48,7 @@ func (i *Image) layerSizes() map[v1.Hash]int64 {
 	if i.index != nil {
 		images, _ = partial.FindImages(i.index, func(v1.Descriptor) bool { return true })
 	}
+
 	sizes := map[v1.Hash]int64{}
 	for _, img := range images {
 		if m, err := img.Manifest(); err == nil {

@@ -21,15 +21,18 @@ func Save(ctx context.Context, from Remote, file string) (err error) {
 	if err != nil {
 		return app.Invalid("invalid image name %q: %v", from.Repo, err)
 	}
+
 	img, err := remote.Image(ref, remote.WithContext(ctx), remote.WithTransport(from.Transport),
 		remote.WithAuth(&authn.Basic{Username: "lattice", Password: from.Token}))
 	if err != nil {
 		return fmt.Errorf("get %s: %w", from.Repo, err)
 	}
+
 	called, err := name.NewTag(from.Repo)
 	if err != nil {
 		return app.Invalid("invalid image name %q: %v", from.Repo, err)
 	}
+
 	err = atomicfile.Write(file, 0o600, func(w io.Writer) error { return tarball.Write(called, img, w) })
 	if err != nil {
 		return fmt.Errorf("save %s: %w", from.Repo, err)

@@ -65,6 +65,7 @@ func newACMEIssuer(cfg ACME, log *slog.Logger) *acmeIssuer {
 		GetConfigForCert: func(certmagic.Certificate) (*certmagic.Config, error) { return i.config, nil },
 		Capacity:         maxKeyPairs, Logger: quiet,
 	})
+
 	i.config = certmagic.New(i.cache, certmagic.Config{
 		Storage: i.storage, DisableStorageCheck: true, Logger: quiet, OnEvent: i.logEvent,
 		OnDemand: &certmagic.OnDemandConfig{DecisionFunc: i.allowIssue},
@@ -76,9 +77,11 @@ func newACMEIssuer(cfg ACME, log *slog.Logger) *acmeIssuer {
 	}
 	i.issuer = certmagic.NewACMEIssuer(i.config, template)
 	i.config.Issuers = []certmagic.Issuer{i.issuer}
-	if i.domain = cfg.DNSDomain; i.domain != nil {
+	i.domain = cfg.DNSDomain
+	if i.domain != nil {
 		i.useDNS(template, cfg.Exchange)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	i.ctx, i.stop = ctx, func() {
 		cancel()
@@ -113,6 +116,7 @@ func (i *acmeIssuer) logEvent(_ context.Context, event string, data map[string]a
 func (i *acmeIssuer) record(host string, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+
 	if err == nil {
 		delete(i.failures, host)
 		return
@@ -120,7 +124,9 @@ func (i *acmeIssuer) record(host string, err error) {
 	if len(i.failures) >= maxKeyPairs {
 		clear(i.failures)
 	}
-	f, now := i.failures[host], time.Now()
+
+	f := i.failures[host]
+	now := time.Now()
 	if f.Host == "" {
 		f = Failure{Host: host, Since: now.UTC()}
 	}
@@ -158,6 +164,7 @@ func (i *acmeIssuer) certificate(hello *tls.ClientHelloInfo, name string) (*tls.
 	if i.has(name) {
 		return i.config.GetCertificate(hello)
 	}
+
 	obtained, err := i.obtain(name, func() error {
 		if i.domain != nil {
 			return i.manage(name)
@@ -168,8 +175,10 @@ func (i *acmeIssuer) certificate(hello *tls.ClientHelloInfo, name string) (*tls.
 	if err != nil {
 		return nil, err
 	}
+
 	wait := time.NewTimer(obtainTimeout)
 	defer wait.Stop()
+
 	select {
 	case <-obtained:
 	case <-hello.Context().Done():
@@ -177,6 +186,7 @@ func (i *acmeIssuer) certificate(hello *tls.ClientHelloInfo, name string) (*tls.
 	case <-wait.C:
 		return nil, fmt.Errorf("the certificate for %s has not been issued yet", name)
 	}
+
 	if !i.has(name) {
 		return nil, fmt.Errorf("no certificate was issued for %s", name)
 	}
@@ -188,6 +198,7 @@ func (i *acmeIssuer) certificate(hello *tls.ClientHelloInfo, name string) (*tls.
 func (i *acmeIssuer) obtain(name string, load func() error) (<-chan struct{}, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+
 	switch f, failed := i.failures[name]; {
 	case failed && time.Since(f.last) < failureBackoff:
 		return nil, fmt.Errorf("requesting a certificate for %s failed %s ago, waiting before the next attempt",
@@ -199,6 +210,7 @@ func (i *acmeIssuer) obtain(name string, load func() error) (<-chan struct{}, er
 	case i.ctx.Err() != nil:
 		return nil, i.ctx.Err()
 	}
+
 	waiting, release := context.WithCancel(context.Background())
 	i.pending[name] = request{waiting.Done(), release}
 	i.obtaining.Go(func() {

@@ -98,9 +98,11 @@ func (c *Certs) Failures() []Failure {
 	if c.acme == nil {
 		return nil
 	}
+
 	c.acme.mu.Lock()
 	all := slices.Collect(maps.Values(c.acme.failures))
 	c.acme.mu.Unlock()
+
 	slices.SortFunc(all, func(a, b Failure) int { return strings.Compare(a.Host, b.Host) })
 	return slices.DeleteFunc(all, func(f Failure) bool {
 		return c.acme.nameFor(f.Host) != f.Host || c.files.Load().match(f.Host) != nil
@@ -115,6 +117,7 @@ func (c *Certs) Run(ctx context.Context) error {
 		defer c.acme.stop()
 		following.Go(func() { c.acme.storage.follow(ctx) })
 	}
+
 	for backoff.Tick(ctx, reloadInterval) {
 		c.obtainWildcard()
 		if old := c.files.Load(); old.changed() {
@@ -145,6 +148,7 @@ func (c *Certs) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	if cert := c.files.Load().match(name); cert != nil {
 		return cert, nil
 	}
+
 	if subject := c.acme.nameFor(name); subject != "" {
 		cert, err := c.acme.certificate(hello, subject)
 		if err == nil {
@@ -152,6 +156,7 @@ func (c *Certs) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 		}
 		c.log.Debug("no certificate from the ACME CA", "host", name, "err", err)
 	}
+
 	cert, err := c.cfg.LocalCA(name)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("no certificate for %q", name), err)

@@ -35,14 +35,17 @@ func writeCertificate(t *testing.T, name, cert, key string) *x509.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pair, err := ca.Certificate(name)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	writeFile(t, key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	writeFile(t, cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}))
 	return pair.Leaf
@@ -79,6 +82,7 @@ func TestCertificatesAreMatchedByNameAndReloaded(t *testing.T) {
 	own := &tls.Certificate{}
 	c := certs.New(certs.Config{Folder: dir, LocalCA: func(string) (*tls.Certificate, error) { return own, nil }})
 	runUntilEnd(t, c.Run)
+
 	ask := func(name string) *x509.Certificate {
 		cert, err := c.TLSConfig().GetCertificate(&tls.ClientHelloInfo{ServerName: name})
 		if err != nil {
@@ -92,6 +96,7 @@ func TestCertificatesAreMatchedByNameAndReloaded(t *testing.T) {
 	if ask("a.b.web.lab") != nil || ask("other.lab") != nil || ask("") != nil {
 		t.Error("got a certificate from a file that isn't valid for the name")
 	}
+
 	writeFile(t, filepath.Join(dir, "web.crt"), []byte("half"))
 	next := writeCertificate(t, "a.web.lab", filepath.Join(dir, "web.crt"), filepath.Join(dir, "web.key"))
 	added := writeCertificate(t, "a.new.lab", filepath.Join(dir, "new.crt"), filepath.Join(dir, "new.key"))
@@ -99,6 +104,7 @@ func TestCertificatesAreMatchedByNameAndReloaded(t *testing.T) {
 	for (!ask("b.web.lab").Equal(next) || ask("b.new.lab") == nil || !ask("b.new.lab").Equal(added)) && time.Now().Before(deadline) {
 		time.Sleep(50 * time.Millisecond)
 	}
+
 	if !ask("b.web.lab").Equal(next) || !ask("x.shop.lab").Equal(shop) {
 		t.Error("the changed file was not reloaded")
 	}
@@ -114,6 +120,7 @@ func TestBadFilesDontAffectOthers(t *testing.T) {
 	writeCertificate(t, "a.mail.lab", path("mail.crt"), path("mail.key"))
 	writeCertificate(t, "a.mail.lab", path("new.crt"), path("mail.key")) // doesn't fit any more
 	c := certs.New(certs.Config{Folder: dir, LocalCA: noCA})
+
 	uses := func(name string) *x509.Certificate {
 		cert, err := c.TLSConfig().GetCertificate(&tls.ClientHelloInfo{ServerName: name})
 		if err != nil {
@@ -121,6 +128,7 @@ func TestBadFilesDontAffectOthers(t *testing.T) {
 		}
 		return cert.Leaf
 	}
+
 	all := strings.Join(c.Problems(), "\n")
 	for _, want := range []string{
 		path("shop.key") + " can't be used: open", path("mail.key") + " can't be used: tls: private key does not match",
@@ -129,9 +137,11 @@ func TestBadFilesDontAffectOthers(t *testing.T) {
 			t.Errorf("got the problems %s, want one with %q", all, want)
 		}
 	}
+
 	if !web.Equal(uses("a.web.lab")) || uses("a.shop.lab") != nil {
 		t.Error("a good certificate isn't used because others are bad")
 	}
+
 	runUntilEnd(t, c.Run)
 	writeFile(t, path("web.key"), []byte("half"))
 	mail := writeCertificate(t, "a.mail.lab", path("mail.crt"), path("mail.key"))
@@ -140,6 +150,7 @@ func TestBadFilesDontAffectOthers(t *testing.T) {
 			t.Fatal("a renewed certificate isn't used because another one is bad")
 		}
 	}
+
 	if !web.Equal(uses("a.web.lab")) {
 		t.Error("the certificate whose key has become bad is no longer used")
 	}
@@ -155,6 +166,7 @@ func startDNS(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	srv := &dns.Server{Listener: ln, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		reply := new(dns.Msg).SetReply(q)
 		if q.Question[0].Qtype == dns.TypeA {
@@ -164,6 +176,7 @@ func startDNS(t *testing.T) string {
 		}
 		_ = w.WriteMsg(reply)
 	})}
+
 	go srv.ActivateAndServe()
 	t.Cleanup(func() { srv.Shutdown() })
 	return ln.Addr().String()
@@ -184,17 +197,20 @@ func startRouter(
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) { io.WriteString(w, req.Host) }))
 	t.Cleanup(s.Close)
+
 	_, port, _ := net.SplitHostPort(s.Listener.Addr().String())
 	container, err := net.LookupPort("tcp", port)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var r *router.Router
 	c := certs.New(certs.Config{LocalCA: noCA, ACME: &certs.ACME{
 		Exchange: x,
 		URL:      url, Email: "lab@example.com", Roots: trust, Dir: dir, HasRoute: func(host string) bool { return r.HasHost(host) },
 		HTTPPort: plain.Addr().(*net.TCPAddr).Port, HTTPSPort: secure.Addr().(*net.TCPAddr).Port,
 	}})
+
 	r = router.New(router.Options{ACMEChallenge: c.Challenge})
 	table := router.NewTableBuilder("lab", router.Ports{}, nil)
 	table.Set(&app.Status{
@@ -205,6 +221,7 @@ func startRouter(
 			App: "shop", State: app.Running, Host: "127.0.0.1", Ports: []app.PortMapping{{Container: 80, Host: container}},
 		}},
 	})
+
 	r.Swap(table.Table())
 	runUntilEnd(t, c.Run)
 	runUntilEnd(t, func(ctx context.Context) error { return http1.Serve(ctx, plain, httpproxy.New(r), time.Second) })
@@ -227,24 +244,29 @@ func TestACME(t *testing.T) {
 	for _, challenge := range []string{"http-01", "tls-alpn-01"} {
 		t.Run(challenge, func(t *testing.T) {
 			plain, secure := listener(t), listener(t)
-			httpPort, tlsPort := plain.Addr().(*net.TCPAddr).Port, secure.Addr().(*net.TCPAddr).Port
+			httpPort := plain.Addr().(*net.TCPAddr).Port
+			tlsPort := secure.Addr().(*net.TCPAddr).Port
 			nobody := listener(t)
 			nobody.Close()
+
 			switch challenge { // make the other challenge fail
 			case "http-01":
 				tlsPort = nobody.Addr().(*net.TCPAddr).Port
 			default:
 				httpPort = nobody.Addr().(*net.TCPAddr).Port
 			}
+
 			url, trust, roots := pebble(t, httpPort, tlsPort)
 			dir := t.TempDir()
 			startRouter(t, dir, plain, secure, url, trust, noLeader)
+
 			client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{
 				DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 					return new(net.Dialer).DialContext(ctx, network, secure.Addr().String())
 				},
 				TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true, ForceAttemptHTTP2: true,
 			}}
+
 			deadline := time.Now().Add(2 * time.Minute)
 			for {
 				res, err := client.Get("https://shop.example.com/")
@@ -256,16 +278,19 @@ func TestACME(t *testing.T) {
 					}
 					break
 				}
+
 				if time.Now().After(deadline) {
 					t.Fatal(err)
 				}
 				time.Sleep(200 * time.Millisecond) // the certificate takes longer than a handshake may
 			}
+
 			for _, host := range []string{"other.example.com", "any.wild.example.com"} {
 				if _, err := client.Get("https://" + host + "/"); err == nil || strings.Contains(err.Error(), "Timeout") {
 					t.Errorf("%s has no exact route: got %v, want a refused handshake", host, err)
 				}
 			}
+
 			if found, err := filepath.Glob(filepath.Join(dir, "certificates", "*", "*", "*.crt")); err != nil || len(found) != 1 {
 				t.Errorf("stored certificates: %v, %v; want one", found, err)
 			}
@@ -274,7 +299,9 @@ func TestACME(t *testing.T) {
 }
 
 func TestACMEFailureIsReported(t *testing.T) {
-	plain, secure, nobody := listener(t), listener(t), listener(t)
+	plain := listener(t)
+	secure := listener(t)
+	nobody := listener(t)
 	nobody.Close()
 	closed := nobody.Addr().(*net.TCPAddr).Port
 	url, trust, _ := pebble(t, closed, closed)
@@ -283,11 +310,13 @@ func TestACMEFailureIsReported(t *testing.T) {
 		conn.Close()
 		t.Fatal("the handshake succeeded without a certificate")
 	}
+
 	for deadline := time.Now().Add(2 * time.Minute); len(c.Failures()) == 0; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the CA can't reach the router, but no failure is reported")
 		}
 	}
+
 	if got := c.Failures(); len(got) != 1 || got[0].Host != "shop.example.com" || !strings.Contains(got[0].Error, "acme:error") {
 		t.Errorf("got %+v, want the CA's error for shop.example.com", got)
 	}

@@ -24,6 +24,7 @@ func moveDamaged(dir string, log *slog.Logger) {
 			log.Error("can't move a damaged file of the ACME client away", "file", path, "err", err)
 			return nil
 		}
+
 		log.Warn("a file of the ACME client is damaged, requesting a new account or certificate", "file", path)
 		return nil
 	})
@@ -42,5 +43,6 @@ func isIntact(name string, data []byte) bool {
 			}
 		}
 	}
+
 	return true
 }

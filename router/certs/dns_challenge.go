@@ -48,13 +48,16 @@ func (i *acmeIssuer) useDNS(template certmagic.ACMEIssuer, exchange ExchangeFunc
 func (i *acmeIssuer) manage(name string) error {
 	ctx, cancel := context.WithTimeout(i.ctx, dnsObtainTimeout)
 	defer cancel()
+
 	if err := i.config.ObtainCertAsync(ctx, name); err != nil { // blocks until done, despite the name
 		return err
 	}
+
 	cert, err := i.config.CacheManagedCertificate(ctx, name)
 	if err != nil || !cert.Expired() {
 		return err
 	}
+
 	i.cache.Remove([]string{cert.Hash()})
 	if err = i.config.RenewCertAsync(ctx, name, false); err == nil {
 		_, err = i.config.CacheManagedCertificate(ctx, name)
@@ -89,6 +92,7 @@ func (d dnsIssuer) Issue(ctx context.Context, csr *x509.CertificateRequest) (*ce
 		d.all.cache.RemoveManaged([]certmagic.SubjectIssuer{{Subject: name}})
 		return nil, certmagic.ErrNoRetry{Err: fmt.Errorf("%s has no route", name)}
 	}
+
 	cert, err := d.ACMEIssuer.Issue(ctx, csr)
 	if errors.Is(err, errNoRecord) && !strings.HasPrefix(name, "*.") {
 		cert, other := d.all.issuer.Issue(ctx, csr)
@@ -117,6 +121,7 @@ func (s leaderSolver) Present(ctx context.Context, c acme.Challenge) error {
 		case time.Since(answered) > leaderPatience:
 			return fmt.Errorf("can't get the DNS record from the leader: %w", err)
 		}
+
 		if !backoff.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}

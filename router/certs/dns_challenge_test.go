@@ -37,6 +37,7 @@ func TestWildcardIsObtainedAndRenewedWithoutVisitors(t *testing.T) {
 		Allowed: func(string) bool { return true }, Log: slog.New(slog.DiscardHandler),
 	})
 	t.Cleanup(func() { records.Run(t.Context()) }) // which is done by then
+
 	var domain atomic.Value
 	domain.Store("example.com")
 	c := New(Config{ACME: &ACME{
@@ -50,12 +51,14 @@ func TestWildcardIsObtainedAndRenewedWithoutVisitors(t *testing.T) {
 		},
 	}})
 	defer c.acme.stop()
+
 	serial := func() string {
 		for _, cert := range c.acme.cache.AllMatchingCertificates("a.example.com") {
 			return cert.Leaf.SerialNumber.String()
 		}
 		return ""
 	}
+
 	await := func(what string, done func() bool) {
 		for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(deadline) {
@@ -63,6 +66,7 @@ func TestWildcardIsObtainedAndRenewedWithoutVisitors(t *testing.T) {
 			}
 		}
 	}
+
 	c.acme.storage.reached.Store(true)
 	c.obtainWildcard()
 	await("certificate", func() bool {

@@ -62,6 +62,7 @@ func (x *Exchange) Do(ctx context.Context, router string, r wire.ACMERequest) (r
 	if r.Operation != wire.ACMEList && (len(r.Name) > maxNameBytes || !fs.ValidPath(r.Name) || r.Name == ".") {
 		return resp, app.Invalid("%.100q is not the name of an ACME item or lock", r.Name)
 	}
+
 	switch r.Operation {
 	case wire.ACMEGet:
 		it, _ := x.items.Get(r.Name)
@@ -77,6 +78,7 @@ func (x *Exchange) Do(ctx context.Context, router string, r wire.ACMERequest) (r
 	default:
 		err = app.Invalid("%.20q is not an operation on ACME items", r.Operation)
 	}
+
 	return resp, err
 }
 
@@ -88,11 +90,15 @@ func (x *Exchange) put(name string, it storedItem) error {
 			return app.Invalid("%.100q is not the name of a file", file)
 		}
 	}
+
 	if size == 0 || size > maxItemBytes {
 		return app.Invalid("the ACME item %s has %d bytes, but must have 1 to %d", name, size, maxItemBytes)
 	}
+
 	return x.items.Change(func(changes map[string]*storedItem) error {
-		count, total, now := 1, size, time.Now()
+		count := 1
+		total := size
+		now := time.Now()
 		for other, old := range x.items.All() {
 			if !old.Expires.IsZero() && now.After(old.Expires) && len(changes) < 100 {
 				changes[other] = nil
@@ -103,6 +109,7 @@ func (x *Exchange) put(name string, it storedItem) error {
 		if count > maxItems || total > maxAllBytes {
 			return app.Invalid("routers can share %d certificates with %d MiB in all, and have no room for more", maxItems, maxAllBytes>>20)
 		}
+
 		changes[name] = &it
 		return nil
 	})
@@ -126,10 +133,13 @@ func (x *Exchange) announce(err error) error {
 func (x *Exchange) list(ctx context.Context, known string) wire.ACMEResponse {
 	ctx, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
+
 	for {
 		x.mu.Lock()
-		revision, changed := x.revision, x.changed.Changed()
+		revision := x.revision
+		changed := x.changed.Changed()
 		x.mu.Unlock()
+
 		if revision != known {
 			digests := map[string]string{}
 			for name, it := range x.items.All() {
@@ -137,6 +147,7 @@ func (x *Exchange) list(ctx context.Context, known string) wire.ACMEResponse {
 			}
 			return wire.ACMEResponse{Items: digests, Revision: revision}
 		}
+
 		select {
 		case <-ctx.Done():
 			return wire.ACMEResponse{Revision: known}
@@ -149,12 +160,15 @@ func (x *Exchange) list(ctx context.Context, known string) wire.ACMEResponse {
 func (x *Exchange) setLock(router, name string, take bool) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	now := time.Now()
 	maps.DeleteFunc(x.locks, func(_ string, l lease) bool { return now.After(l.until) })
-	if l, held := x.locks[name]; held && l.router != router || !held && len(x.locks) >= maxItems {
+	if l, held := x.locks[name]; (held && l.router != router) || (!held && len(x.locks) >= maxItems) {
 		return false
 	}
-	if delete(x.locks, name); take {
+
+	delete(x.locks, name)
+	if take {
 		x.locks[name] = lease{router, now.Add(wire.ACMELockTime)}
 	}
 	return take

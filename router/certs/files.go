@@ -52,8 +52,10 @@ func statFile(path string) fileStamp {
 func loadFiles(pairs []KeyPair, directory string, old *fileCerts, now time.Time) *fileCerts {
 	f := &fileCerts{byName: map[string]*tls.Certificate{}, byPair: map[KeyPair]*tls.Certificate{}, stamps: map[string]fileStamp{}}
 	if old == nil {
-		old, now = &fileCerts{}, time.Time{}
+		old = &fileCerts{}
+		now = time.Time{}
 	}
+
 	report := func(text string) {
 		p := problem{text, now}
 		if i := slices.IndexFunc(old.problems, func(o problem) bool { return o.text == text }); i >= 0 {
@@ -61,16 +63,20 @@ func loadFiles(pairs []KeyPair, directory string, old *fileCerts, now time.Time)
 		}
 		f.problems = append(f.problems, p)
 	}
+
 	found, err := f.findKeyPairs(directory)
 	if err != nil {
 		report(err.Error())
 		found = slices.AppendSeq(found, maps.Keys(old.byPair)) // the directory may come back
 	}
+
 	for _, p := range slices.Concat(pairs, found) {
 		if f.byPair[p] != nil {
 			continue
 		}
-		f.stamps[p.Cert], f.stamps[p.Key] = statFile(p.Cert), statFile(p.Key)
+
+		f.stamps[p.Cert] = statFile(p.Cert)
+		f.stamps[p.Key] = statFile(p.Key)
 		cert := new(tls.Certificate)
 		if *cert, err = tls.LoadX509KeyPair(p.Cert, p.Key); err != nil {
 			text := fmt.Sprintf("certificate %s with key %s can't be used: %v", p.Cert, p.Key, err)
@@ -80,9 +86,11 @@ func loadFiles(pairs []KeyPair, directory string, old *fileCerts, now time.Time)
 			}
 			report(text + "; the one before is still used")
 		}
+
 		f.byPair[p] = cert
 		f.add(cert)
 	}
+
 	return f
 }
 
@@ -91,6 +99,7 @@ func (f *fileCerts) add(cert *tls.Certificate) {
 	if len(names) == 0 && cert.Leaf.Subject.CommonName != "" {
 		names = []string{cert.Leaf.Subject.CommonName}
 	}
+
 	for _, name := range names {
 		name = strings.ToLower(name)
 		if old := f.byName[name]; old == nil || old.Leaf.NotAfter.Before(cert.Leaf.NotAfter) {
@@ -105,11 +114,13 @@ func (f *fileCerts) findKeyPairs(directory string) ([]KeyPair, error) {
 	if directory == "" {
 		return nil, nil
 	}
+
 	f.stamps[directory] = statFile(directory)
 	entries, err := os.ReadDir(directory)
 	if err != nil {
 		return nil, fmt.Errorf("the directory with certificates can't be read: %w", err)
 	}
+
 	var pairs []KeyPair
 	for _, e := range entries {
 		path := filepath.Join(directory, e.Name())
@@ -123,6 +134,7 @@ func (f *fileCerts) findKeyPairs(directory string) ([]KeyPair, error) {
 			return pairs, fmt.Errorf("too many certificates in %s: only the first %d are used", directory, maxKeyPairs)
 		}
 	}
+
 	return pairs, nil
 }
 
@@ -167,7 +179,8 @@ func (c *Certs) FromFiles() (all []*x509.Certificate) {
 	used := map[*tls.Certificate]bool{}
 	for _, cert := range c.files.Load().byName {
 		if !used[cert] {
-			used[cert], all = true, append(all, cert.Leaf)
+			used[cert] = true
+			all = append(all, cert.Leaf)
 		}
 	}
 	slices.SortFunc(all, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })

@@ -74,9 +74,11 @@ func (it item) complete(name string) (expires time.Time, ok bool) {
 		}
 		byExt[path.Ext(file)] = data
 	}
+
 	if ok = byExt[".json"] != nil && byExt[".key"] != nil; !ok || !isCertificate(name) {
 		return expires, ok && isAccount(name)
 	}
+
 	pair, err := tls.X509KeyPair(byExt[".crt"], byExt[".key"])
 	if err != nil {
 		return expires, false
@@ -128,13 +130,15 @@ func (s *sharedStorage) upload(ctx context.Context, name string, it item) error 
 
 // sync makes the own copy of an item and the shared one the same.
 func (s *sharedStorage) sync(ctx context.Context, name string) error {
-	if !isCertificate(name) && !isAccount(name) || !fs.ValidPath(name) {
+	if (!isCertificate(name) && !isAccount(name)) || !fs.ValidPath(name) {
 		return nil
 	}
+
 	shared, err := s.call(ctx, wire.ACMERequest{Operation: wire.ACMEGet, Name: name})
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	own := s.own(ctx, name)
 	upload, download := compareCopies(name, own, shared.Files, time.Now())
@@ -156,6 +160,7 @@ func (s *sharedStorage) Load(ctx context.Context, key string) ([]byte, error) {
 		_ = s.sync(ctx, path.Dir(key)) // follow tries again
 		return s.FileStorage.Load(ctx, key)
 	}
+
 	select {
 	case s.lookups <- struct{}{}:
 		defer func() { <-s.lookups }()
@@ -180,15 +185,18 @@ func (s *sharedStorage) Store(ctx context.Context, key string, value []byte) err
 		_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEPut, Name: key, Files: files, Expires: time.Now().Add(challengeLife)})
 		return nil
 	}
+
 	name := path.Dir(key)
 	s.mu.Lock()
 	err := s.FileStorage.Store(ctx, key, value)
 	own := s.own(ctx, name)
 	_, complete := own.complete(name)
-	if s.writing[name] = true; complete || err != nil {
+	s.writing[name] = true
+	if complete || err != nil {
 		delete(s.writing, name)
 	}
 	s.mu.Unlock()
+
 	if complete && err == nil {
 		_ = s.upload(ctx, name, own) // follow tries again
 	}
@@ -202,6 +210,7 @@ func (s *sharedStorage) Delete(ctx context.Context, key string) error {
 		_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEDelete, Name: key}) // it expires otherwise
 		return nil
 	}
+
 	for _, name := range []string{key, path.Dir(key)} {
 		if isAccount(name) { // the CA has forgotten it, and will say so again if this fails
 			_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEDelete, Name: name})
@@ -216,6 +225,7 @@ func (s *sharedStorage) Lock(ctx context.Context, name string) error {
 	if err := s.FileStorage.Lock(ctx, name); err != nil {
 		return err
 	}
+
 	take := wire.ACMERequest{Operation: wire.ACMELock, Name: certmagic.StorageKeys.Safe(name)}
 	for {
 		if resp, err := s.call(ctx, take); err != nil || resp.Locked {
@@ -225,6 +235,7 @@ func (s *sharedStorage) Lock(ctx context.Context, name string) error {
 			return errors.Join(ctx.Err(), s.FileStorage.Unlock(ctx, name))
 		}
 	}
+
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
@@ -232,6 +243,7 @@ func (s *sharedStorage) Lock(ctx context.Context, name string) error {
 			_, _ = s.call(ctx, take) // also at a new leader
 		}
 	})
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.renewed[name] = func() { stop(); renewing.Wait() }
@@ -259,7 +271,8 @@ func (s *sharedStorage) Unlock(ctx context.Context, name string) error {
 // follow keeps all items in sync with the Exchange until ctx is done, so that this router has every certificate in case
 // the leader is lost.
 func (s *sharedStorage) follow(ctx context.Context) {
-	retry, known := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}, ""
+	retry := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
+	known := ""
 	for ctx.Err() == nil {
 		all, err := s.exchange(ctx, wire.ACMERequest{Operation: wire.ACMEList, Revision: known})
 		if err == nil && all.Revision != known {
@@ -267,11 +280,14 @@ func (s *sharedStorage) follow(ctx context.Context) {
 				s.log.Warn("can't share ACME certificates with the other routers, retrying", "err", err)
 			}
 		}
-		if known = all.Revision; err != nil {
+
+		known = all.Revision
+		if err != nil {
 			known = ""
 			retry.Sleep(ctx)
 			continue
 		}
+
 		retry.Reset()
 		s.reached.Store(true)
 		backoff.Sleep(ctx, lockRetry) // one certificate is several changes
@@ -285,9 +301,11 @@ func (s *sharedStorage) syncAll(ctx context.Context, digests map[string]string) 
 	for _, name := range keys {
 		names[name] = true
 	}
+
 	for name := range digests {
 		names[name] = true
 	}
+
 	for name := range names {
 		if (isCertificate(name) || isAccount(name)) && fs.ValidPath(name) && s.own(ctx, name).digest() != digests[name] {
 			if err := s.sync(ctx, name); err != nil {

@@ -82,22 +82,30 @@ func waitForCopy(t *testing.T, dir string) {
 func TestRoutersShareACertificate(t *testing.T) {
 	for _, challenge := range []string{"http-01", "tls-alpn-01"} {
 		t.Run(challenge, func(t *testing.T) {
-			plain, secure, visited, nobody := listener(t), listener(t), listener(t), listener(t)
+			plain := listener(t)
+			secure := listener(t)
+			visited := listener(t)
+			nobody := listener(t)
 			nobody.Close()
+
 			httpPort, tlsPort := portOf(plain), portOf(nobody)
 			if challenge == "tls-alpn-01" {
 				httpPort, tlsPort = portOf(nobody), portOf(secure)
 			}
+
 			url, trust, roots := pebble(t, httpPort, tlsPort)
-			l, dir := newLeader(t), t.TempDir()
+			l := newLeader(t)
+			dir := t.TempDir()
 			var challenges atomic.Int32 // certmagic would also answer from the memory of this process
 			startRouter(t, dir, plain, secure, url, trust, l.of("reached"))
+
 			startRouter(t, t.TempDir(), listener(t), visited, url, trust, func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
 				if r.Operation == wire.ACMEPut && strings.Contains(r.Name, "challenge") {
 					challenges.Add(1)
 				}
 				return l.of("visited")(ctx, r)
 			})
+
 			first := certificateAt(t, visited, roots)
 			waitForCopy(t, dir)
 			l.off.Store(true)
@@ -110,9 +118,12 @@ func TestRoutersShareACertificate(t *testing.T) {
 
 // That is also how the directory of an older version gets into the store.
 func TestCertificateObtainedWithoutALeaderIsSharedLater(t *testing.T) {
-	plain, secure, other := listener(t), listener(t), listener(t)
+	plain := listener(t)
+	secure := listener(t)
+	other := listener(t)
 	url, trust, roots := pebble(t, portOf(plain), portOf(secure))
-	l, dir := newLeader(t), t.TempDir()
+	l := newLeader(t)
+	dir := t.TempDir()
 	l.off.Store(true)
 	startRouter(t, t.TempDir(), plain, secure, url, trust, l.of("first"))
 	first := certificateAt(t, secure, roots)
@@ -126,7 +137,8 @@ func TestCertificateObtainedWithoutALeaderIsSharedLater(t *testing.T) {
 
 // TestRoutersAnswerSharedChallenges uses a challenge that isn't in this process's memory.
 func TestRoutersAnswerSharedChallenges(t *testing.T) {
-	plain, l := listener(t), newLeader(t)
+	plain := listener(t)
+	l := newLeader(t)
 	startRouter(t, t.TempDir(), plain, listener(t), "https://ca.test/dir", nil, l.of("reached"))
 	challenge := `{"type":"http-01","token":"abc","keyAuthorization":"abc.key","identifier":{"type":"dns","value":"www.example.com"}}`
 	_, err := l.Do(t.Context(), "other", wire.ACMERequest{Operation: wire.ACMEPut,
@@ -149,21 +161,27 @@ func TestExchangeLocks(t *testing.T) {
 		if !do("a", wire.ACMELock) || do("b", wire.ACMELock) || do("b", wire.ACMEUnlock) || do("b", wire.ACMELock) || !do("a", wire.ACMELock) {
 			t.Error("a lock doesn't belong to the first router alone")
 		}
-		if do("a", wire.ACMEUnlock); !do("b", wire.ACMELock) {
+
+		do("a", wire.ACMEUnlock)
+		if !do("b", wire.ACMELock) {
 			t.Error("a released lock can't be taken")
 		}
-		if time.Sleep(wire.ACMELockTime + time.Second); !do("a", wire.ACMELock) {
+
+		time.Sleep(wire.ACMELockTime + time.Second)
+		if !do("a", wire.ACMELock) {
 			t.Error("the lock of a dead router doesn't end")
 		}
 	})
 }
 
 func TestExchangeRefusesBadItemsAndDropsExpiredOnes(t *testing.T) {
-	l, file := newLeader(t), map[string][]byte{"a.json": []byte("{}")}
+	l := newLeader(t)
+	file := map[string][]byte{"a.json": []byte("{}")}
 	put := func(name string, files map[string][]byte, expires time.Time) error {
 		_, err := l.Do(t.Context(), "a", wire.ACMERequest{Operation: wire.ACMEPut, Name: name, Files: files, Expires: expires})
 		return err
 	}
+
 	for name, files := range map[string]map[string][]byte{
 		"../up": file, "/root": file, "": file, "empty": nil,
 		"path": {"../a.key": nil}, "large": {"a.crt": []byte(strings.Repeat("x", 1<<20))},
@@ -172,16 +190,21 @@ func TestExchangeRefusesBadItemsAndDropsExpiredOnes(t *testing.T) {
 			t.Errorf("%q: got %v, want a refusal", name, err)
 		}
 	}
+
 	if err := errors.Join(put("old", file, time.Now().Add(-time.Hour)), put("new", file, time.Time{})); err != nil {
 		t.Fatal(err)
 	}
+
 	all, _ := l.Do(t.Context(), "a", wire.ACMERequest{Operation: wire.ACMEList})
 	if len(all.Items) != 1 || all.Items["new"] == "" {
 		t.Errorf("got %v, want only the new item", all.Items)
 	}
-	n, large := 0, map[string][]byte{"a.crt": make([]byte, 32_000)}
+
+	n := 0
+	large := map[string][]byte{"a.crt": make([]byte, 32_000)}
 	for ; n < 3000 && put(fmt.Sprint(n), large, time.Time{}) == nil; n++ {
 	}
+
 	if err := put("0", large, time.Time{}); n < 2000 || n > 2100 || err != nil {
 		t.Errorf("%d large items fit, and replacing one returns %v", n, err)
 	}
@@ -190,7 +213,9 @@ func TestExchangeRefusesBadItemsAndDropsExpiredOnes(t *testing.T) {
 func get(t *testing.T, ln net.Listener, host, path string) string {
 	t.Helper()
 	req, _ := http.NewRequest(http.MethodGet, "http://"+ln.Addr().String()+path, nil)
-	req.Host, req.Close = host, true
+	req.Host = host
+	req.Close = true
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)

@@ -120,9 +120,11 @@ func (l *Limiter) candidates(among []*Slot, now time.Time) (idle, heaviest *Slot
 			idle = s
 		}
 		if weight := l.weight(s); weight > most || (weight == most && s.since.After(heaviest.since)) {
-			heaviest, most = s, weight
+			heaviest = s
+			most = weight
 		}
 	}
+
 	return idle, heaviest
 }
 

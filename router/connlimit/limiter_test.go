@@ -113,6 +113,7 @@ func TestProblemsComeAndGo(t *testing.T) {
 			t.Fatalf("got %v, want %d problems", got, want)
 		}
 	}
+
 	if got := l.Problems(time.Now())[0]; !strings.Contains(got.Error, "192.0.2.1") {
 		t.Errorf("%q doesn't name the client", got)
 	}

@@ -31,7 +31,8 @@ func (d *Drops) record(client netip.Addr, now time.Time) {
 		d.since = now
 	}
 	d.Count++
-	d.last, d.client = now, client
+	d.last = now
+	d.client = client
 }
 
 func (d *Drops) isRecent(now time.Time) bool { return now.Sub(d.last) < problemDuration }

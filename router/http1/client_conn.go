@@ -80,7 +80,8 @@ func (c *clientConn) setPeer(peer net.Addr) {
 	c.peerAddr = peer
 	c.peer = addrOf(peer)
 	c.peerIP = c.peer.String()
-	c.forwardedNode, c.trustedPeer = router.FormatForwardedNode(c.peerIP), c.router.IsTrustedProxy(c.peer)
+	c.forwardedNode = router.FormatForwardedNode(c.peerIP)
+	c.trustedPeer = c.router.IsTrustedProxy(c.peer)
 }
 
 // addrOf returns the IP address of a TCP address.
@@ -133,6 +134,7 @@ func (l *eventLoop) readRequests(c *clientConn) {
 	if len(c.buf) > c.scanned && !l.startRequest(c) {
 		return
 	}
+
 	for c.socket.readable {
 		if c.buf == nil {
 			c.buf = l.getBuffer()
@@ -147,6 +149,7 @@ func (l *eventLoop) readRequests(c *clientConn) {
 			l.closeConn(c)
 			return
 		}
+
 		c.buf = c.buf[:len(c.buf)+n]
 		if n < len(free) && c.tls == nil { // that was everything, except maybe EOF
 			c.socket.readable = c.socket.peerClosed
@@ -155,6 +158,7 @@ func (l *eventLoop) readRequests(c *clientConn) {
 			return
 		}
 	}
+
 	if len(c.buf) == 0 {
 		l.putBuffer(c.buf)
 		c.buf = nil
@@ -165,7 +169,8 @@ func (l *eventLoop) readRequests(c *clientConn) {
 func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 	err := c.req.ParseRequest(c.buf, c.scanned)
 	if err == message.ErrIncomplete && len(c.buf) < router.MaxHeaderSize {
-		if c.scanned = len(c.buf); c.phase == phaseIdle {
+		c.scanned = len(c.buf)
+		if c.phase == phaseIdle {
 			c.setPhase(phaseReadingHead, l.now)
 		}
 		if len(c.buf) == cap(c.buf) {
@@ -176,14 +181,18 @@ func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 		}
 		return true
 	}
+
 	c.slot.SetIdle(false)
 	c.phaseStart = l.now
 	c.proxyReq = l.router.NewRequest(l.now)
-	c.body, c.response, c.requestID = requestBody{}, response{}, c.requestID[:0]
+	c.body = requestBody{}
+	c.response = response{}
+	c.requestID = c.requestID[:0]
 	if err != nil {
 		l.rejectHead(c, err)
 		return false
 	}
+
 	c.consumed = c.req.Size
 	l.routeOrHold(c)
 	return false
@@ -208,7 +217,8 @@ func (l *eventLoop) retryHeld(c *clientConn) {
 		return
 	}
 	c.proxyReq.Unhold()
-	c.phaseStart, c.proxyReq.Arrived = l.now, l.now
+	c.phaseStart = l.now
+	c.proxyReq.Arrived = l.now
 	l.checkRequest(c, errResp)
 }
 
@@ -270,7 +280,8 @@ func (l *eventLoop) handOff(c *clientConn) {
 
 	conn := socket
 	if c.tls != nil {
-		c.tls.socket, conn = conn, c.tls.Conn
+		c.tls.socket = conn
+		conn = c.tls.Conn
 	}
 	l.server.connGroup.Go(func() {
 		l.server.netHTTP.ServeConn(httpproxy.ReplayConn(conn, early, c.peerAddr, c.tls != nil), socket, slot)
@@ -284,6 +295,7 @@ func (l *eventLoop) rejectHead(c *clientConn, err error) {
 		l.handOff(c)
 		return
 	}
+
 	l.router.CountRequest()
 	errResp := router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: err.Error()}
 	switch {
@@ -347,7 +359,9 @@ func (l *eventLoop) nextRequest(c *clientConn) {
 	} else {
 		c.buf = append(c.buf[:0], rest...)
 	}
-	c.consumed, c.scanned = 0, 0
+
+	c.consumed = 0
+	c.scanned = 0
 	c.slot.SetIdle(true)
 	c.setPhase(phaseIdle, l.now)
 	if l.server.draining.Load() {

@@ -34,7 +34,9 @@ func (l *eventLoop) discardInput(c *clientConn) {
 			c.socket.readable = c.socket.peerClosed
 			return
 		}
-		if c.body.left -= int64(n); n == 0 || c.body.left < 0 {
+
+		c.body.left -= int64(n)
+		if n == 0 || c.body.left < 0 {
 			l.closeConn(c)
 			return
 		}
@@ -92,18 +94,25 @@ func (l *eventLoop) evict(c *clientConn) {
 // finishRequest releases the request's resources, and counts and logs the request.
 func (l *eventLoop) finishRequest(c *clientConn) {
 	l.closeUpstream(c)
-	c.response.unsent, c.body.unsent, c.body.forwarding = nil, nil, false
+	c.response.unsent = nil
+	c.body.unsent = nil
+	c.body.forwarding = false
 	if a := c.proxyReq.Finish(); a != nil {
 		c.logAccess(a)
 	}
 }
 
 func (c *clientConn) logAccess(a *router.AccessEntry) {
-	a.Method, a.Target, a.Proto = unsafeString(c.req.Method), unsafeString(c.req.Target), "HTTP/1.0"
+	a.Method = unsafeString(c.req.Method)
+	a.Target = unsafeString(c.req.Target)
+	a.Proto = "HTTP/1.0"
 	if c.req.Minor == 1 {
 		a.Proto = "HTTP/1.1"
 	}
-	a.Host, a.Client, a.BytesSent = unsafeString(c.req.Host), c.peerIP, c.response.bytesSent
+	a.Host = unsafeString(c.req.Host)
+	a.Client = c.peerIP
+	a.BytesSent = c.response.bytesSent
+
 	for i := range c.req.Fields {
 		f := &c.req.Fields[i]
 		switch f.ID {
@@ -115,6 +124,7 @@ func (c *clientConn) logAccess(a *router.AccessEntry) {
 			a.ForwardedFor = unsafeString(f.Value)
 		}
 	}
+
 	if c.trustedPeer {
 		a.Client = c.ClientIP().String()
 	}

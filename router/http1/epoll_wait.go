@@ -16,7 +16,8 @@ const busyRounds = 100
 // blocks: in a quiet process after up to 20 ms. There is a loop for each processor, so no other goroutine would run in
 // that time. Only busy loops keep theirs.
 func (l *eventLoop) waitForEvents(events []unix.EpollEvent) (n int) {
-	switch l.rounds++; {
+	l.rounds++
+	switch {
 	case len(l.pendingReads) > 0:
 		n, _ = unix.EpollWait(l.epollFD, events, 0) // the only possible error is EINTR
 	case l.wasBusy || l.rounds > busyRounds:

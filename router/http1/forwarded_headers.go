@@ -12,7 +12,8 @@ import (
 // appendForwardedHeaders appends X-Forwarded-For, -Host, -Proto and Forwarded,
 // without the final line ending.
 func (c *clientConn) appendForwardedHeaders(out []byte) []byte {
-	host, scheme := c.req.Host, c.server.scheme
+	host := c.req.Host
+	scheme := c.server.scheme
 	out = append(out, "X-Forwarded-For: "...)
 	if c.trustedPeer {
 		out = c.appendHeaderValues(out, message.ForwardedFor)
@@ -23,6 +24,7 @@ func (c *clientConn) appendForwardedHeaders(out []byte) []byte {
 			scheme = unsafeString(f.Value)
 		}
 	}
+
 	out = append(out, c.peerIP...)
 	out = append(out, "\r\nX-Forwarded-Host: "...)
 	out = append(out, host...)
@@ -32,6 +34,7 @@ func (c *clientConn) appendForwardedHeaders(out []byte) []byte {
 	if c.trustedPeer {
 		out = c.appendHeaderValues(out, message.Forwarded)
 	}
+
 	out = append(out, "for="...)
 	out = append(out, c.forwardedNode...)
 	out = append(out, `;host="`...)
@@ -71,7 +74,7 @@ func (c *clientConn) ClientIP() netip.Addr {
 }
 
 func (c *clientConn) IsHTTPS() bool {
-	return c.server.scheme == "https" || c.trustedPeer && router.FirstHeader(c, "X-Forwarded-Proto") == "https"
+	return c.server.scheme == "https" || (c.trustedPeer && router.FirstHeader(c, "X-Forwarded-Proto") == "https")
 }
 
 func (c *clientConn) RequestURI() string { return string(c.req.Target) }

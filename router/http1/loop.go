@@ -96,6 +96,7 @@ func (l *eventLoop) openFDs() (err error) {
 	if err = unix.Pipe2(l.splicePipe[:], unix.O_NONBLOCK|unix.O_CLOEXEC); err != nil {
 		return os.NewSyscallError("pipe2", err)
 	}
+
 	_, _ = unix.FcntlInt(uintptr(l.splicePipe[1]), unix.F_SETPIPE_SZ, splicePipeSize) // a smaller pipe works too
 	return os.NewSyscallError("epoll_ctl",
 		unix.EpollCtl(l.epollFD, unix.EPOLL_CTL_ADD, l.wakeFD, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(l.wakeFD)}))
@@ -113,9 +114,11 @@ func (l *eventLoop) closeFDs() {
 func (l *eventLoop) post(fn func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.closed {
 		return false
 	}
+
 	l.tasks = append(l.tasks, fn)
 	if len(l.tasks) == 1 {
 		_, _ = unix.Write(l.wakeFD, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // the counter can't overflow
@@ -128,6 +131,7 @@ func (l *eventLoop) run() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	defer l.close()
+
 	events := make([]unix.EpollEvent, maxLoopEvents)
 	for !l.stopping {
 		for i := range l.waitForEvents(events) {
@@ -140,7 +144,8 @@ func (l *eventLoop) run() {
 // checkTimeouts closes client and idle upstream connections that exceeded a timeout.
 func (l *eventLoop) checkTimeouts() {
 	l.now = l.router.Now()
-	l.wasBusy, l.rounds = l.rounds > busyRounds, 0
+	l.wasBusy = l.rounds > busyRounds
+	l.rounds = 0
 	for c := range l.conns {
 		l.checkConnTimeouts(c)
 	}
@@ -156,6 +161,7 @@ func (l *eventLoop) handleEvent(e *unix.EpollEvent) {
 	if int(e.Fd) >= len(l.sockets) {
 		return
 	}
+
 	sock := l.sockets[e.Fd]
 	if sock == nil || sock.serial != uint32(e.Pad) {
 		return // closed while handling an earlier event
@@ -171,6 +177,7 @@ func (l *eventLoop) handleEvent(e *unix.EpollEvent) {
 func (l *eventLoop) handleSocket(sock *loopSocket) {
 	c := sock.conn
 	defer l.recoverPanic(c)
+
 	l.now = l.router.Now()
 	switch {
 	case c == nil:
@@ -203,10 +210,12 @@ func (l *eventLoop) recoverPanic(c *clientConn) {
 	if p == nil {
 		return
 	}
+
 	l.router.Log.Error("panic while handling a request", "panic", p, "stack", string(debug.Stack()))
 	if _, open := l.conns[c]; !open {
 		return
 	}
+
 	l.closeUpstream(c)
 	c.proxyReq.Done()
 	c.proxyReq.Unhold()
@@ -235,9 +244,11 @@ func (l *eventLoop) register(fd int, c *clientConn) (*loopSocket, error) {
 		unix.Close(fd)
 		return nil, os.NewSyscallError("epoll_ctl", err)
 	}
+
 	for fd >= len(l.sockets) {
 		l.sockets = append(l.sockets, make([]*loopSocket, max(64, len(l.sockets)))...)
 	}
+
 	l.sockets[fd] = sock
 	return sock, nil
 }
@@ -272,6 +283,7 @@ func (l *eventLoop) addConn(fd int, c *clientConn) {
 		l.forgetConn(c)
 		return
 	}
+
 	c.slot.OnEvict(func() { l.post(func() { l.evict(c) }) })
 	c.socket.readable = c.tls != nil // its handshake may have read the first request
 	l.nextRequest(c)
@@ -300,12 +312,14 @@ func (l *eventLoop) close() {
 	tasks := l.tasks
 	l.tasks = nil
 	l.mu.Unlock()
+
 	for _, fn := range tasks {
 		fn()
 	}
 	for c := range l.conns {
 		l.abortConn(c)
 	}
+
 	for up := range l.idleUpstreams {
 		l.closeIdleUpstreams(up)
 	}

@@ -50,6 +50,7 @@ func (c *clientConn) advanceBody(in []byte) (n int, err error) {
 		b.received = b.chunks.Done()
 		return n, err
 	}
+
 	n = int(min(b.left, int64(len(in))))
 	b.left -= int64(n)
 	b.received = b.left == 0
@@ -67,11 +68,14 @@ func (l *eventLoop) forwardBody(c *clientConn) {
 				l.bodyFailed(c)
 				return
 			}
-			if b.unsent = b.unsent[n:]; len(b.unsent) > 0 {
+
+			b.unsent = b.unsent[n:]
+			if len(b.unsent) > 0 {
 				return
 			}
 			b.unsent = nil
 		}
+
 		switch {
 		case b.received:
 			l.finishBody(c)
@@ -79,7 +83,8 @@ func (l *eventLoop) forwardBody(c *clientConn) {
 		case c.consumed < len(c.buf):
 			rest := c.buf[c.consumed:]
 			n, err := c.advanceBody(rest)
-			if c.consumed += n; err != nil {
+			c.consumed += n
+			if err != nil {
 				l.rejectBody(c, err)
 				return
 			}
@@ -108,14 +113,18 @@ func (l *eventLoop) readBody(c *clientConn) {
 			l.bodyFailed(c)
 		default:
 			b.left -= int64(received)
-			b.received, b.unsent = b.left == 0, unsent
+			b.received = b.left == 0
+			b.unsent = unsent
 		}
+
 		return
 	}
+
 	free := l.scratch.in
 	if !c.req.Chunked && c.phase != phaseTunnel {
 		free = free[:min(int64(len(free)), b.left)]
 	}
+
 	n, errno := c.recv(free)
 	if errno == unix.EAGAIN {
 		c.socket.readable = c.socket.peerClosed
@@ -125,12 +134,14 @@ func (l *eventLoop) readBody(c *clientConn) {
 		l.bodyEnded(c, errno != 0)
 		return
 	}
+
 	in := free[:n]
 	n, err := c.advanceBody(in)
 	if err != nil {
 		l.rejectBody(c, err)
 		return
 	}
+
 	c.buf = append(c.buf, in[n:]...) // the next request
 	l.sendBodyPart(c, in[:n])
 }
@@ -161,7 +172,9 @@ func (l *eventLoop) bodyEnded(c *clientConn, failed bool) {
 // bodyFailed is called when the instance doesn't take the rest of the body. It may have
 // responded nevertheless.
 func (l *eventLoop) bodyFailed(c *clientConn) {
-	c.body.forwarding, c.body.failed, c.body.unsent = false, true, nil
+	c.body.forwarding = false
+	c.body.failed = true
+	c.body.unsent = nil
 	switch c.phase {
 	case phaseFinishingUpload:
 		l.endResponse(c)
@@ -172,7 +185,8 @@ func (l *eventLoop) bodyFailed(c *clientConn) {
 
 // rejectBody is called when the chunks of the body are malformed.
 func (l *eventLoop) rejectBody(c *clientConn, err error) {
-	c.body.forwarding, c.body.failed = false, true
+	c.body.forwarding = false
+	c.body.failed = true
 	switch c.phase {
 	case phaseAwaitingResponse:
 		l.closeUpstream(c)
@@ -203,7 +217,9 @@ func (l *eventLoop) finishBody(c *clientConn) {
 
 // sendContinue tells the client to send the body, and starts to forward it.
 func (l *eventLoop) sendContinue(c *clientConn) {
-	c.body.expectContinue, c.body.received, c.body.partlySent = false, false, true
+	c.body.expectContinue = false
+	c.body.received = false
+	c.body.partlySent = true
 	if !l.writeToClient(c, nil, []byte("HTTP/1.1 100 Continue\r\n\r\n")) {
 		l.abortConn(c)
 		return

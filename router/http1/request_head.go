@@ -24,11 +24,14 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 	if len(c.req.Host) == 0 {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "empty_host", Message: "the request has no Host header: send one"}
 	}
+
 	path, _, _ := bytes.Cut(c.req.Target, []byte("?"))
 	target := router.Target{
 		HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path), RawPath: unsafeString(path),
 	}
-	target.Method, target.Local = unsafeString(c.req.Method), c.local
+	target.Method = unsafeString(c.req.Method)
+	target.Local = c.local
+
 	if bytes.IndexByte(path, '%') >= 0 {
 		plain, err := url.PathUnescape(string(path))
 		if err != nil {
@@ -38,9 +41,12 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 		}
 		target.Path = plain
 	}
+
 	if f := c.req.Get(message.AppInstance); f != nil {
-		target.WantsInstance, target.Instance = true, unsafeString(f.Value)
+		target.WantsInstance = true
+		target.Instance = unsafeString(f.Value)
 	}
+
 	if e := c.req.Get(message.Expect); e != nil && c.req.Minor == 1 {
 		if !message.EqualFold(e.Value, "100-continue") {
 			return &router.ErrorResponse{
@@ -56,9 +62,10 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 // c.req.Target. Its host takes precedence over the Host header.
 func (c *clientConn) normalizeTarget() *router.ErrorResponse {
 	t := c.req.Target
-	if t[0] == '/' || string(t) == "*" && string(c.req.Method) == "OPTIONS" {
+	if t[0] == '/' || (string(t) == "*" && string(c.req.Method) == "OPTIONS") {
 		return nil
 	}
+
 	scheme, rest, ok := bytes.Cut(t, []byte("://"))
 	if ok && (message.EqualFold(scheme, "http") || message.EqualFold(scheme, "https")) {
 		end := bytes.IndexAny(rest, "/?#")
@@ -66,13 +73,15 @@ func (c *clientConn) normalizeTarget() *router.ErrorResponse {
 			end = len(rest)
 		}
 		if end > 0 && message.IsHost(rest[:end]) {
-			c.req.Host, c.req.Target = rest[:end], rest[end:]
+			c.req.Host = rest[:end]
+			c.req.Target = rest[end:]
 			if end == len(rest) || rest[end] != '/' {
 				c.req.Target = append([]byte("/"), rest[end:]...)
 			}
 			return nil
 		}
 	}
+
 	return &router.ErrorResponse{
 		Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target is neither a path nor a URL",
 	}
@@ -93,15 +102,18 @@ func (c *clientConn) appendRequestHead(out []byte) []byte {
 	out = append(out, c.req.Host...)
 	out = append(out, "\r\n"...)
 	var hasID, hasStart, trailers bool
+
 	var rules *router.HeaderRules
 	if c.proxyReq.Policy != nil {
 		rules = c.proxyReq.Policy.RequestHeaders
 	}
+
 	for i := range c.req.Fields {
 		f := &c.req.Fields[i]
 		if rules != nil && rules.Removes(f.Name) {
 			continue
 		}
+
 		switch f.ID {
 		case message.Other, message.UserAgent, message.Referer, message.AppInstance,
 			message.IdempotencyKey, message.Date, message.ContentLength, message.ContentType:
@@ -132,6 +144,7 @@ func (c *clientConn) appendRequestHead(out []byte) []byte {
 		}
 		out = appendHeader(out, f)
 	}
+
 	if trailers {
 		out = append(out, "Te: trailers\r\n"...)
 	}
@@ -156,11 +169,13 @@ func (c *clientConn) appendRouterHeaders(out []byte, hasID, hasStart bool) []byt
 		out = append(out, "Connection: Upgrade\r\n"...)
 		out = appendHeader(out, u)
 	}
+
 	out = c.appendForwardedHeaders(out)
 	if !hasStart {
 		out = append(out, "\r\nX-Request-Start: "...)
 		out = strconv.AppendInt(out, time.Now().UnixMilli(), 10)
 	}
+
 	if !hasID {
 		out = append(out, "\r\nX-Request-Id: "...)
 		if len(c.requestID) == 0 { // otherwise it is a retry

@@ -74,6 +74,7 @@ func (l *eventLoop) readResponse(c *clientConn) (more bool) {
 		l.abortResponse(c)
 		return false
 	}
+
 	if n < len(l.scratch.in) {
 		sock.readable = sock.peerClosed
 	}
@@ -95,37 +96,45 @@ func (l *eventLoop) spliceResponse(c *clientConn) (more bool) {
 		l.abortResponse(c)
 		return false
 	}
+
 	r := &c.response
 	r.left -= int64(received)
-	r.received, r.unsent, r.lastActivity = r.left == 0, unsent, l.now
+	r.received = r.left == 0
+	r.unsent = unsent
+	r.lastActivity = l.now
 	r.bytesSent += int64(received)
 	return l.continueResponse(c)
 }
 
 // handleResponseHead parses the head of the response, given the next bytes, and reports whether to read more.
 func (l *eventLoop) handleResponseHead(c *clientConn, in []byte) (more bool) {
-	sock, res := c.upstream, &l.scratch.res
+	sock := c.upstream
+	res := &l.scratch.res
 	ownsInput, maybeComplete := sock.partialHead != nil, true
 	if ownsInput {
 		scanned := max(0, len(sock.partialHead)-3)
 		in = append(sock.partialHead, in...)
 		maybeComplete = hasEmptyLine(in[scanned:])
 	}
+
 	for {
 		err := message.ErrIncomplete
 		if len(in) > 0 && maybeComplete { // a large head isn't parsed again for each part
 			err = res.ParseResponse(in)
 		}
 		if err == message.ErrIncomplete && len(in) < router.MaxResponseHead {
-			if sock.partialHead = in; !ownsInput {
+			sock.partialHead = in
+			if !ownsInput {
 				sock.partialHead = slices.Clone(in)
 			}
 			return true
 		}
+
 		if err != nil {
 			l.attemptFailed(c, err)
 			return false
 		}
+
 		// The instance may still read the body, and would otherwise wait forever.
 		if res.Status/100 == 2 && c.body.expectContinue {
 			res.Status, res.Size = 100, 0 // the real head is parsed again
@@ -133,22 +142,30 @@ func (l *eventLoop) handleResponseHead(c *clientConn, in []byte) (more bool) {
 		if res.Status >= 200 || res.Status == 101 {
 			break
 		}
-		if in = in[res.Size:]; !ownsInput { // because l.scratch may be used for the request body now
-			in, ownsInput = slices.Clone(in), true
+
+		in = in[res.Size:]
+		if !ownsInput { // because l.scratch may be used for the request body now
+			in = slices.Clone(in)
+			ownsInput = true
 		}
 		if !l.handleInterimResponse(c, res) {
 			return false
 		}
 	}
+
 	sock.partialHead = nil
 	c.proxyReq.Connected()
 	if res.Status == 101 {
 		l.startTunnel(c, res, in[res.Size:])
 		return c.phase == phaseTunnel && len(c.response.unsent) == 0
 	}
+
 	framing := c.responseFraming(res)
 	r := &c.response
-	r.framing, r.left, r.chunks, r.received = framing, res.ContentLength, message.ChunkedParser{}, false
+	r.framing = framing
+	r.left = res.ContentLength
+	r.chunks = message.ChunkedParser{}
+	r.received = false
 	r.reuseClient = c.keepAlive() && !c.body.expectContinue && !(res.Close && c.body.forwarding) &&
 		(c.req.Minor == 1 || framing == framingNone || framing == framingLength)
 	r.reuseUpstream = upstreamReusable(res)
@@ -188,6 +205,7 @@ func (l *eventLoop) handleInterimResponse(c *clientConn, res *message.Head) bool
 	if c.req.Minor == 0 {
 		return true
 	}
+
 	head := append(c.appendResponseHead(nil, res), "\r\n"...)
 	if !l.writeToClient(c, nil, head) || len(c.response.unsent) > router.MaxResponseHead {
 		l.abortConn(c)
@@ -204,7 +222,8 @@ func (l *eventLoop) sendResponsePart(c *clientConn, out, in []byte) (more bool) 
 	var bad error
 	switch r.framing {
 	case framingNone:
-		body, r.received = nil, true
+		body = nil
+		r.received = true
 	case framingLength:
 		body = in[:min(int64(len(in)), r.left)]
 		r.left -= int64(len(body))
@@ -220,12 +239,15 @@ func (l *eventLoop) sendResponsePart(c *clientConn, out, in []byte) (more bool) 
 		r.received = r.chunks.Done()
 		r.reuseUpstream = r.reuseUpstream && n == len(in)
 	case framingClose:
-		if r.reuseUpstream = false; c.req.Minor == 1 && c.phase != phaseTunnel && len(in) > 0 {
+		r.reuseUpstream = false
+		if c.req.Minor == 1 && c.phase != phaseTunnel && len(in) > 0 {
 			out = strconv.AppendInt(append(l.scratch.out[:0], out...), int64(len(in)), 16)
 			out = append(append(append(out, "\r\n"...), in...), "\r\n"...)
-			l.scratch.out, body = out[:0], nil
+			l.scratch.out = out[:0]
+			body = nil
 		}
 	}
+
 	r.reuseUpstream = r.reuseUpstream && (len(body) == len(in) || r.framing == framingChunked)
 	if sent := l.writeToClient(c, out, body); bad != nil || !sent {
 		l.abortResponse(c)
@@ -248,6 +270,7 @@ func removeChunks(chunks *message.ChunkedParser, p []byte) (n int, data []byte, 
 		}
 		n += k
 	}
+
 	return n, data, nil
 }
 
@@ -284,6 +307,7 @@ func (l *eventLoop) writeToClient(c *clientConn, out, body []byte) bool {
 		body = append(out, body...)
 		l.scratch.out = body[:0]
 	}
+
 	r.lastActivity = l.now
 	r.bytesSent += int64(len(body))
 	if c.tls != nil {
@@ -294,6 +318,7 @@ func (l *eventLoop) writeToClient(c *clientConn, out, body []byte) bool {
 		r.unsent = append(r.unsent, body...)
 		return true
 	}
+
 	n, errno := send(c.socket.fd, body)
 	if n < len(body) {
 		r.unsent = append([]byte(nil), body[n:]...)
@@ -310,12 +335,15 @@ func (l *eventLoop) flushResponse(c *clientConn) {
 		l.abortConn(c)
 		return
 	}
+
 	if n > 0 {
 		r.lastActivity = l.now
 	}
-	if r.unsent = r.unsent[n:]; len(r.unsent) > 0 {
+	r.unsent = r.unsent[n:]
+	if len(r.unsent) > 0 {
 		return
 	}
+
 	r.unsent = nil
 	if r.received {
 		l.finishResponse(c)

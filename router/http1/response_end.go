@@ -39,12 +39,14 @@ func (l *eventLoop) finishResponse(c *clientConn) {
 
 // endResponse ends the current request.
 func (l *eventLoop) endResponse(c *clientConn) {
-	r, tunnel := &c.response, c.phase == phaseTunnel
+	r := &c.response
+	tunnel := c.phase == phaseTunnel
 	bodyLeft := !tunnel && (c.body.forwarding || c.body.failed || c.body.expectContinue)
 	if c.upstream != nil && r.reuseUpstream && !bodyLeft {
 		l.keepIdleUpstream(c.upstream)
 		c.upstream = nil
 	}
+
 	c.proxyReq.Complete = true
 	l.finishRequest(c)
 	switch {
@@ -63,7 +65,9 @@ func (l *eventLoop) respondError(c *clientConn, errResp *router.ErrorResponse, m
 	c.proxyReq.Status = errResp.Status
 	c.proxyReq.SetErrorPage(errResp, c.HeaderValues("Accept"), router.FirstHeader(c, "X-Request-Id"))
 	r := &c.response
-	r.reuseClient, r.reuseUpstream, r.received = !mustClose && c.keepAlive(), false, true
+	r.reuseClient = !mustClose && c.keepAlive()
+	r.reuseUpstream = false
+	r.received = true
 	c.body.failed = mustClose
 	c.setPhase(phaseSendingResponse, l.now)
 	out := errResp.AppendTo(l.scratch.out[:0], c.server.date.String(), string(c.req.Method) == "HEAD", r.reuseClient)
@@ -79,7 +83,8 @@ func (l *eventLoop) respondError(c *clientConn, errResp *router.ErrorResponse, m
 // forwarded in both directions until both are closed. early is data that the instance
 // sent after the response.
 func (l *eventLoop) startTunnel(c *clientConn, res *message.Head, early []byte) {
-	requested, accepted := c.upgradeHeader(), res.Get(message.Upgrade)
+	requested := c.upgradeHeader()
+	accepted := res.Get(message.Upgrade)
 	if requested == nil || accepted == nil {
 		l.closeUpstream(c)
 		l.respondError(c,
@@ -88,18 +93,23 @@ func (l *eventLoop) startTunnel(c *clientConn, res *message.Head, early []byte) 
 			}, true)
 		return
 	}
+
 	c.proxyReq.Status = res.Status
 	c.setPhase(phaseTunnel, l.now)
 	c.proxyReq.SetKind(router.WebSocket)
 	l.server.tunnelStarted()
 	r := &c.response
-	r.framing, r.received, r.reuseClient, r.reuseUpstream = framingClose, false, false, false
+	r.framing = framingClose
+	r.received = false
+	r.reuseClient = false
+	r.reuseUpstream = false
 	out := append(c.appendResponseHead(l.scratch.out[:0], res), "Connection: Upgrade\r\n"...)
 	out = append(appendHeader(out, accepted), "\r\n"...)
 	if !l.writeToClient(c, out, early) {
 		l.abortResponse(c)
 		return
 	}
+
 	c.body = requestBody{}
 	l.startBody(c)
 }

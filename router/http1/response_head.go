@@ -33,7 +33,7 @@ func (c *clientConn) responseFraming(res *message.Head) bodyFraming {
 // upstreamReusable reports whether the upstream connection can be reused after the response. Reuse is unsafe after a
 // response with both Content-Length and chunks, because the end is ambiguous.
 func upstreamReusable(res *message.Head) bool {
-	if res.Close || res.Chunked && res.ContentLength >= 0 {
+	if res.Close || (res.Chunked && res.ContentLength >= 0) {
 		return false
 	}
 	return res.Minor == 1 || res.KeepAlive
@@ -48,15 +48,18 @@ func (c *clientConn) appendResponseHead(out []byte, res *message.Head) []byte {
 	out = append(out, res.Reason...)
 	out = append(out, "\r\n"...)
 	hasDate := res.Status < 200
+
 	var rules *router.HeaderRules
 	if c.proxyReq.Policy != nil {
 		rules = c.proxyReq.Policy.ResponseHeaders
 	}
+
 	for i := range res.Fields {
 		f := &res.Fields[i]
 		if rules != nil && rules.Removes(f.Name) {
 			continue
 		}
+
 		switch f.ID {
 		case message.Connection, message.ContentLength, message.TransferEncoding, message.KeepAlive, message.ProxyAuthenticate,
 			message.ProxyAuthorization, message.ProxyConnection, message.TE, message.Upgrade:
@@ -74,6 +77,7 @@ func (c *clientConn) appendResponseHead(out []byte, res *message.Head) []byte {
 		}
 		out = appendHeader(out, f)
 	}
+
 	if !hasDate {
 		out = append(out, "Date: "...)
 		out = append(out, c.server.date.String()...)
@@ -97,7 +101,7 @@ func (c *clientConn) appendPolicyHeaders(out []byte, rules *router.HeaderRules) 
 // appendFramingHeaders appends Content-Length or Transfer-Encoding, Connection, and
 // the empty line that ends the head.
 func (c *clientConn) appendFramingHeaders(out []byte, res *message.Head, framing bodyFraming, keepAlive bool) []byte {
-	if res.ContentLength >= 0 && (framing == framingLength || framing == framingNone && res.Status != 204 && !res.Chunked) {
+	if res.ContentLength >= 0 && (framing == framingLength || (framing == framingNone && res.Status != 204 && !res.Chunked)) {
 		out = append(out, "Content-Length: "...)
 		out = strconv.AppendInt(out, res.ContentLength, 10)
 		out = append(out, "\r\n"...)
@@ -105,6 +109,7 @@ func (c *clientConn) appendFramingHeaders(out []byte, res *message.Head, framing
 	if c.req.Minor == 1 && (framing == framingChunked || framing == framingClose) {
 		out = append(out, "Transfer-Encoding: chunked\r\n"...)
 	}
+
 	switch {
 	case !keepAlive:
 		out = append(out, "Connection: close\r\n"...)

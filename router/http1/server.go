@@ -36,16 +36,19 @@ func Serve(ctx context.Context, ln net.Listener, p *httpproxy.Proxy, drain time.
 func ServeTLS(ctx context.Context, ln net.Listener, cfg *tls.Config, p *httpproxy.Proxy, drain time.Duration) error {
 	baseCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+
 	s := newServer(p, baseCtx, cfg)
 	if _, hasSockets := ln.(*net.TCPListener); hasSockets || p.Router.Net.Stack == nil { // the loops need file descriptors
 		if err := s.startLoops(); err != nil {
 			return errors.Join(err, ln.Close())
 		}
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() { s.monitorConns(baseCtx) })
 	ended := make(chan error, 1)
 	go func() { ended <- s.accept(ln) }()
+
 	var err error
 	select {
 	case err = <-ended:
@@ -55,6 +58,7 @@ func ServeTLS(ctx context.Context, ln net.Listener, cfg *tls.Config, p *httpprox
 		ln.Close()
 		<-ended
 	}
+
 	late := s.drain(drain)
 	// Tunnels aren't waited for. Canceling the base context also ends the
 	// connection attempts of late requests.
@@ -112,6 +116,7 @@ func (s *server) accept(ln net.Listener) error {
 		if errors.Is(err, net.ErrClosed) {
 			return err
 		}
+
 		// Too many open files, or the client has already disconnected.
 		s.router.Log.Warn("accepting a connection failed", "err", err)
 		select {
@@ -186,13 +191,17 @@ func (s *server) assignToLoop(conn *net.TCPConn, slot *connlimit.Slot, peer net.
 		s.connClosed(false)
 		return
 	}
+
 	if secure != nil {
-		secure.socket, secure.fd = nil, fd
+		secure.socket = nil
+		secure.fd = fd
 	}
+
 	l := slices.MinFunc(s.loops, func(a, b *eventLoop) int { return cmp.Compare(a.connCount.Load(), b.connCount.Load()) })
 	l.connCount.Add(1)
 	c := &clientConn{router: s.router, server: s, slot: slot, tls: secure, buf: early, local: addrOf(conn.LocalAddr())}
 	c.setPeer(peer)
+
 	if !l.post(func() { l.addConn(fd, c) }) { // the loops have stopped
 		unix.Close(fd)
 		slot.Release()
@@ -204,7 +213,8 @@ func (s *server) assignToLoop(conn *net.TCPConn, slot *connlimit.Slot, peer net.
 func (s *server) connClosed(tunnel bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.openConns--; tunnel {
+	s.openConns--
+	if tunnel {
 		s.tunnels--
 	}
 	s.checkDrained()
@@ -254,16 +264,20 @@ func (s *server) drain(limit time.Duration) (late bool) {
 	s.draining.Store(true)
 	s.startDrain()
 	drained := make(chan struct{})
+
 	s.mu.Lock()
 	s.drained = drained
 	s.checkDrained()
 	s.mu.Unlock()
+
 	for _, l := range s.loops {
 		l.post(l.drain)
 		defer time.AfterFunc(drainGracePeriod+time.Millisecond, func() { l.post(l.checkTimeouts) }).Stop()
 	}
+
 	ctx, stop := context.WithTimeout(context.WithoutCancel(s.baseCtx), limit)
 	defer stop()
+
 	netHTTPErr := s.netHTTP.Shutdown(ctx)
 	select {
 	case <-drained:

@@ -73,12 +73,14 @@ func (l *eventLoop) splice(from, to *loopSocket, limit int64) (received int, uns
 	if received == 0 {
 		return 0, nil, err
 	}
+
 	left := received
 	for left > 0 && err == 0 {
 		var n int
 		n, err = splice(l.splicePipe[0], to.fd, left)
 		left -= n
 	}
+
 	if left > 0 { // the pipe must be emptied for other connections
 		unsent = make([]byte, left)
 		if n, _ := unix.Read(l.splicePipe[0], unsent); n == left && err == unix.EAGAIN {
@@ -92,7 +94,7 @@ func (l *eventLoop) splice(from, to *loopSocket, limit int64) (received int, uns
 // read.
 func atEOF(fd int) bool {
 	n, err := peek(fd)
-	return n == 0 && err == nil || err != nil && err != syscall.EAGAIN && err != syscall.EINTR
+	return (n == 0 && err == nil) || (err != nil && err != syscall.EAGAIN && err != syscall.EINTR)
 }
 
 // nothingToRead reports whether a read would block: there is neither data nor EOF.
@@ -121,12 +123,15 @@ func startConnect(to netip.AddrPort) (fd int, err error) {
 	var where unix.Sockaddr = &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().Unmap().As4()}
 	family := unix.AF_INET
 	if !to.Addr().Unmap().Is4() {
-		where, family = &unix.SockaddrInet6{Port: int(to.Port()), Addr: to.Addr().As16()}, unix.AF_INET6
+		where = &unix.SockaddrInet6{Port: int(to.Port()), Addr: to.Addr().As16()}
+		family = unix.AF_INET6
 	}
+
 	fd, err = unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
+
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1) // works without it, but slower
 	setKeepAlive(fd)
 	if err := unix.Connect(fd, where); err != nil && err != unix.EINPROGRESS {
@@ -158,6 +163,7 @@ func detachFD(conn *net.TCPConn) (fd int, err error) {
 	if err != nil {
 		return -1, os.NewSyscallError("fcntl", err)
 	}
+
 	conn.Close() // fails after an eviction, which the slot's next owner learns of
 	return fd, nil
 }

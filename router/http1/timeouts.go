@@ -24,7 +24,7 @@ func (l *eventLoop) checkConnTimeouts(c *clientConn) {
 	took := l.now - c.phaseStart
 	switch c.phase {
 	case phaseReadingHead, phaseIdle:
-		if c.phase == phaseReadingHead && took > router.ReadHeaderTimeout || took > router.IdleTimeout || c.closeAt > 0 && l.now > c.closeAt {
+		if (c.phase == phaseReadingHead && took > router.ReadHeaderTimeout) || took > router.IdleTimeout || (c.closeAt > 0 && l.now > c.closeAt) {
 			l.closeConn(c)
 		}
 	case phaseHeld:
@@ -79,6 +79,7 @@ func (c *clientConn) overdue(now time.Duration) bool {
 	if p := c.proxyReq.Policy; p != nil {
 		t = p.Timeouts
 	}
+
 	idle := t.Idle > 0 && now-c.response.lastActivity > t.Idle
 	age := c.proxyReq.Age(now)
 	switch c.phase {
@@ -89,18 +90,20 @@ func (c *clientConn) overdue(now time.Duration) bool {
 	case phaseTunnel:
 		return idle
 	case phaseSendingResponse:
-		return idle || t.Total > 0 && age > t.Total
+		return idle || (t.Total > 0 && age > t.Total)
 	}
+
 	if t.Header == 0 {
 		t.Header = router.DefaultResponseTimeout
 	}
-	return age > t.Header || t.Total > 0 && age > t.Total
+	return age > t.Header || (t.Total > 0 && age > t.Total)
 }
 
 // monitorConns enforces the timeouts of all connections until ctx is done.
 func (s *server) monitorConns(ctx context.Context) {
 	tick := time.NewTimer(backoff.UntilTick(monitorInterval))
 	defer tick.Stop()
+
 	for {
 		s.date.set(time.Now())
 		select {
@@ -115,6 +118,7 @@ func (s *server) monitorConns(ctx context.Context) {
 			continue
 		case <-tick.C:
 		}
+
 		interval := time.Second // for the date
 		for _, l := range s.loops {
 			if l.inUse.Load() { // waking its thread costs more than all else in an idle router
@@ -122,6 +126,7 @@ func (s *server) monitorConns(ctx context.Context) {
 				interval = monitorInterval
 			}
 		}
+
 		tick.Reset(backoff.UntilTick(interval))
 		s.netHTTP.CloseUnresponsive()
 	}

@@ -38,16 +38,19 @@ func (s *server) handshake(conn *net.TCPConn, slot *connlimit.Slot) {
 		}
 		stop = s.limitHandshake(conn)
 	}
+
 	var c *tlsConn
 	if err == nil && s.tlsConfig != nil {
 		c = &tlsConn{socket: conn, peer: peer, early: early}
 		c.Conn = tls.Server((*tlsTransport)(c), s.tlsConfig)
 		err = c.HandshakeContext(s.baseCtx)
 	}
+
 	stop()
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
 	}
+
 	switch {
 	case err != nil:
 		s.router.Log.Debug("handshake failed", "peer", conn.RemoteAddr(), "err", err)
@@ -97,12 +100,14 @@ func (s *server) readProxyHeader(conn *net.TCPConn) (early []byte, peer net.Addr
 	if !s.router.ExpectsProxyHeader(addrOf(peer)) {
 		return nil, peer, nil
 	}
+
 	buf := make([]byte, 0, smallBufferSize)
 	for {
 		n, err := conn.Read(buf[len(buf):cap(buf)])
 		if n == 0 && err != nil {
 			return nil, nil, err
 		}
+
 		buf = buf[:len(buf)+n]
 		source, n, err := message.ParseProxyHeader(buf)
 		if err == message.ErrIncomplete {
@@ -182,6 +187,7 @@ func (t *tlsTransport) Read(p []byte) (int, error) {
 	if t.socket != nil {
 		return t.socket.Read(p)
 	}
+
 	n, errno := recv(t.fd, p)
 	switch {
 	case errno == unix.EAGAIN:

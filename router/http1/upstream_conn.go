@@ -68,6 +68,7 @@ func (l *eventLoop) dialUpstream(c *clientConn) {
 		l.dialHost(c)
 		return
 	}
+
 	fd, err := startConnect(to)
 	if err == nil {
 		c.upstream, err = l.register(fd, c)
@@ -104,7 +105,9 @@ func (l *eventLoop) dialHost(c *clientConn) {
 
 func (l *eventLoop) hostDialed(c *clientConn, conn net.Conn, err error) {
 	defer l.recoverPanic(c)
-	l.now, c.dialing = l.router.Now(), nil
+	l.now = l.router.Now()
+	c.dialing = nil
+
 	if err == nil {
 		var fd int
 		if fd, err = detachFD(conn.(*net.TCPConn)); err == nil {
@@ -115,6 +118,7 @@ func (l *eventLoop) hostDialed(c *clientConn, conn net.Conn, err error) {
 		l.attemptFailed(c, dialError(err))
 		return
 	}
+
 	c.upstream.upstream = c.proxyReq.Upstream
 	c.phaseStart = l.now
 	l.sendRequest(c)
@@ -135,6 +139,7 @@ func (l *eventLoop) handleUpstreamEvent(c *clientConn) {
 		l.sendRequest(c)
 		return
 	}
+
 	if c.body.forwarding {
 		l.forwardBody(c)
 	}
@@ -148,7 +153,8 @@ func (l *eventLoop) sendRequest(c *clientConn) {
 	if c.proxyReq.Backend.StopsWhenIdle {
 		c.proxyReq.StopWaiting(l.now)
 	}
-	sock, body := c.upstream, &c.body
+	sock := c.upstream
+	body := &c.body
 	out := c.appendInstanceHeaders(c.appendRequestHead(l.scratch.out[:0]))
 	if c.req.ContentLength > 0 && !body.expectContinue {
 		n, _ := c.advanceBody(c.buf[c.consumed:]) // only chunks can be malformed
@@ -156,6 +162,7 @@ func (l *eventLoop) sendRequest(c *clientConn) {
 		c.consumed += n
 		body.partlySent = true
 	}
+
 	l.scratch.out = out[:0]
 	c.phase = phaseAwaitingResponse
 	n, errno := send(sock.fd, out)
@@ -163,12 +170,14 @@ func (l *eventLoop) sendRequest(c *clientConn) {
 		l.attemptFailed(c, errno)
 		return
 	}
+
 	if n < len(out) {
 		body.unsent = append([]byte(nil), out[n:]...)
 	}
 	moreBody := c.req.HasBody() && !body.received && !body.expectContinue
 	if n < len(out) || moreBody {
-		body.received, body.partlySent = !moreBody, body.partlySent || moreBody
+		body.received = !moreBody
+		body.partlySent = body.partlySent || moreBody
 		l.startBody(c)
 	}
 	if c.upstream == sock && sock.readable && c.phase == phaseAwaitingResponse {
@@ -185,12 +194,14 @@ func (l *eventLoop) attemptFailed(c *clientConn, err error) {
 	if reused {
 		c.upstream.upstream.ClosedWithoutNotice()
 	}
+
 	l.closeUpstream(c)
 	if reused && c.retryable() {
 		l.closeIdleUpstreams(c.proxyReq.Upstream) // probably closed too
 		l.dialUpstream(c)
 		return
 	}
+
 	switch req := &c.proxyReq; {
 	case req.StartOver(err):
 		l.routeOrHold(c)
@@ -234,7 +245,8 @@ func (l *eventLoop) closeUpstream(c *clientConn) {
 		c.upstream = nil
 	}
 	c.dialing = nil
-	c.body.forwarding, c.body.unsent = false, nil
+	c.body.forwarding = false
+	c.body.unsent = nil
 }
 
 // takeIdleUpstream returns the most recently used idle connection to up, or nil
@@ -254,7 +266,8 @@ func (l *eventLoop) takeIdleUpstream(up *router.Upstream) *loopSocket {
 // keepIdleUpstream keeps a connection for later requests, but closes the connection if the instance has hung up or sent
 // unexpected data.
 func (l *eventLoop) keepIdleUpstream(sock *loopSocket) {
-	sock.conn, sock.idleSince = nil, l.now
+	sock.conn = nil
+	sock.idleSince = l.now
 	sock.readable = sock.readable && (sock.peerClosed || !nothingToRead(sock.fd))
 	if sock.readable {
 		sock.upstream.ClosedWithoutNotice()
@@ -297,6 +310,7 @@ func (l *eventLoop) closeExpiredUpstreams() {
 			l.closeSocket(all[n])
 			n++
 		}
+
 		if n == len(all) {
 			delete(l.idleUpstreams, up)
 		} else if n > 0 {

@@ -10,10 +10,16 @@ import (
 
 // setForwardedHeaders sets X-Forwarded-For, -Host, -Proto and Forwarded.
 func (r *request) setForwardedHeaders(in, out *http.Request) {
-	peer, scheme := requestHeader{r}.peerIP(), requestScheme(in)
-	host, proto, forwardedFor, forwarded := in.Host, scheme, []string(nil), []string(nil)
+	peer := requestHeader{r}.peerIP()
+	scheme := requestScheme(in)
+	host := in.Host
+	proto := scheme
+	forwardedFor := []string(nil)
+	forwarded := []string(nil)
+
 	if r.Router.IsTrustedProxy(peer) {
-		forwardedFor, forwarded = in.Header["X-Forwarded-For"], in.Header["Forwarded"]
+		forwardedFor = in.Header["X-Forwarded-For"]
+		forwarded = in.Header["Forwarded"]
 		if h := in.Header.Get("X-Forwarded-Host"); h != "" {
 			host = h
 		}
@@ -21,6 +27,7 @@ func (r *request) setForwardedHeaders(in, out *http.Request) {
 			proto = p
 		}
 	}
+
 	add := func(name string, before []string, value string) {
 		out.Header[name] = []string{strings.Join(append(append([]string(nil), before...), value), ", ")}
 	}
@@ -48,7 +55,7 @@ func (h requestHeader) ClientIP() netip.Addr {
 
 func (h requestHeader) IsHTTPS() bool {
 	return requestScheme(h.req.in) == "https" ||
-		h.req.Router.IsTrustedProxy(h.peerIP()) && router.FirstHeader(h, "X-Forwarded-Proto") == "https"
+		(h.req.Router.IsTrustedProxy(h.peerIP()) && router.FirstHeader(h, "X-Forwarded-Proto") == "https")
 }
 
 func (h requestHeader) RequestURI() string { return h.req.in.URL.RequestURI() }

@@ -46,6 +46,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		r.Webhook(w, req)
 		return
 	}
+
 	r.CountRequest()
 	pr := &request{Request: r.NewRequest(r.Now()), proxy: p, in: req}
 	if r.IsOwnHost(req.Host) {
@@ -53,6 +54,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	defer pr.logAccess()
+
 	if errResp := pr.assignOrWait(); errResp != nil {
 		pr.respondError(w, errResp)
 	} else {
@@ -69,8 +71,10 @@ func (r *request) assignOrWait() *router.ErrorResponse {
 		return errResp
 	}
 	defer r.Unhold()
+
 	timeout := time.NewTimer(router.HoldTimeout)
 	defer timeout.Stop()
+
 	for errResp != nil && errResp.Awaited {
 		select {
 		case <-changed:
@@ -79,10 +83,12 @@ func (r *request) assignOrWait() *router.ErrorResponse {
 		case <-r.in.Context().Done():
 			return errResp
 		}
+
 		changed = r.Router.TableChanged()
 		r.Arrived = r.Router.Now()
 		errResp = r.assign()
 	}
+
 	return errResp
 }
 
@@ -99,19 +105,23 @@ func (r *request) assign() *router.ErrorResponse {
 	if strings.Contains(r.in.RequestURI, " ") { // possible in HTTP/2; in the request line of HTTP/1 it would end the target
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target contains a space"}
 	}
+
 	target := router.Target{Method: r.in.Method, HTTPS: requestScheme(r.in) == "https", Host: r.in.Host, Path: r.in.URL.Path}
 	if local, ok := r.in.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		target.Local = local.AddrPort().Addr().Unmap().WithZone("")
 	}
-	if target.RawPath = rawPath(r.in.RequestURI); target.RawPath == "" {
+	target.RawPath = rawPath(r.in.RequestURI)
+	if target.RawPath == "" {
 		target.RawPath = escapedPath(r.in.URL)
 	}
 	if want := r.in.Header["X-Cf-App-Instance"]; len(want) > 0 {
-		target.WantsInstance, target.Instance = true, want[0]
+		target.WantsInstance = true
+		target.Instance = want[0]
 	}
 	if errResp := r.FindRoute(target); errResp != nil {
 		return errResp
 	}
+
 	info := requestHeader{r}
 	if errResp := r.CheckAccess(info); errResp != nil {
 		return errResp

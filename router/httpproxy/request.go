@@ -48,11 +48,13 @@ func (r *request) rewrite(p *httputil.ProxyRequest) {
 		out.Header.Del("Upgrade")
 		out.Header.Del("Connection")
 	}
+
 	r.setForwardedHeaders(in, out)
 	if out.Header["X-Request-Start"] == nil {
 		out.Header["X-Request-Start"] = []string{strconv.FormatInt(time.Now().UnixMilli(), 10)}
 	}
-	if r.id = out.Header.Get("X-Request-Id"); r.id == "" || len(r.id) > router.MaxRequestID {
+	r.id = out.Header.Get("X-Request-Id")
+	if r.id == "" || len(r.id) > router.MaxRequestID {
 		r.id = string(router.AppendRequestID(nil))
 		out.Header["X-Request-Id"] = []string{r.id}
 	}
@@ -97,7 +99,8 @@ func (r *request) addressToInstance(out *http.Request) {
 func (r *request) readdress(out *http.Request) *http.Request {
 	next := out.WithContext(out.Context())
 	u := *out.URL
-	next.URL, next.Header = &u, out.Header.Clone()
+	next.URL = &u
+	next.Header = out.Header.Clone()
 	r.addressToInstance(next)
 	return next
 }
@@ -148,12 +151,20 @@ func (r *request) handleProxyError(w http.ResponseWriter, _ *http.Request, err e
 
 // logAccess ends the request.
 func (r *request) logAccess() {
-	a, in := r.Finish(), r.in
+	a := r.Finish()
+	in := r.in
 	if a == nil {
 		return
 	}
-	a.Method, a.Host, a.Target, a.Proto, a.BytesSent = in.Method, in.Host, in.RequestURI, in.Proto, -1
-	a.UserAgent, a.Referer, a.ForwardedFor = in.UserAgent(), in.Referer(), in.Header.Get("X-Forwarded-For")
+
+	a.Method = in.Method
+	a.Host = in.Host
+	a.Target = in.RequestURI
+	a.Proto = in.Proto
+	a.BytesSent = -1
+	a.UserAgent = in.UserAgent()
+	a.Referer = in.Referer()
+	a.ForwardedFor = in.Header.Get("X-Forwarded-For")
 	a.ID = r.id
 	a.Client = requestHeader{r}.ClientIP().String()
 	r.Router.OnAccess(a)

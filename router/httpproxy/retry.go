@@ -13,7 +13,8 @@ import (
 // instances. RoundTrip implements http.RoundTripper for the reverse proxy.
 func (r *request) RoundTrip(out *http.Request) (*http.Response, error) {
 	for {
-		a, mayWait := newAttempt(out), r.Backend.StopsWhenIdle
+		a := newAttempt(out)
+		mayWait := r.Backend.StopsWhenIdle
 		if mayWait {
 			r.timers.stop()
 			a.trace.GotConn = r.stopWaiting
@@ -21,6 +22,7 @@ func (r *request) RoundTrip(out *http.Request) (*http.Response, error) {
 		if a.body != nil {
 			r.SetKind(router.Upload)
 		}
+
 		res, err := r.proxy.transport(r.Upstream, r.transportKind(a)).RoundTrip(a.req)
 		if err == nil {
 			r.Connected()
@@ -63,6 +65,7 @@ func (r *request) retryAfter(a *attempt, err error) error {
 	case !r.Request.RetryAfter(err, a.bodyUnread, func() bool { return a.retryable(err) }):
 		return err
 	}
+
 	return nil
 }
 
@@ -82,11 +85,11 @@ func (r *request) transportKind(a *attempt) transportKind {
 // configured that way, and otherwise for gRPC, which requires it. Upgrades only
 // exist in HTTP/1.
 func (r *request) useHTTP2(req *http.Request) bool {
-	if req.Header["Upgrade"] != nil || r.Policy != nil && r.Policy.NeverH2C {
+	if req.Header["Upgrade"] != nil || (r.Policy != nil && r.Policy.NeverH2C) {
 		return false
 	}
-	return r.Policy != nil && r.Policy.AlwaysH2C ||
-		req.ProtoMajor == 2 && strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc")
+	return (r.Policy != nil && r.Policy.AlwaysH2C) ||
+		(req.ProtoMajor == 2 && strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc"))
 }
 
 // An attempt is one try to send a request to an instance.

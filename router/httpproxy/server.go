@@ -107,6 +107,7 @@ func (s *Server) newHTTPServer(baseCtx context.Context) *http.Server {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
+
 	return &http.Server{
 		Handler:           http.HandlerFunc(s.serveWithinLimits),
 		Protocols:         protocols,

@@ -81,6 +81,7 @@ func (t *requestTimers) responseStarted(res *http.Response) {
 	if t.headerTimer != nil {
 		t.headerTimer.Stop()
 	}
+
 	tunnel := res.StatusCode == http.StatusSwitchingProtocols
 	if tunnel && t.totalTimer != nil {
 		t.totalTimer.Stop()
@@ -88,6 +89,7 @@ func (t *requestTimers) responseStarted(res *http.Response) {
 	if t.timeouts.Idle == 0 {
 		return
 	}
+
 	b := &idleTimeoutBody{ReadCloser: res.Body, idle: t.timeouts.Idle, timer: time.AfterFunc(t.timeouts.Idle, t.expire)}
 	if rw, ok := res.Body.(io.ReadWriteCloser); ok && tunnel {
 		res.Body = &idleTimeoutTunnel{b, rw}

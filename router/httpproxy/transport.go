@@ -34,10 +34,12 @@ func newTransport(d *dialer, kind transportKind) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(kind != overHTTP2)
 	protocols.SetUnencryptedHTTP2(kind == overHTTP2)
+
 	dial := d.DialContext
 	if kind == singleUseHTTP1 {
 		dial = d.dialOnce
 	}
+
 	return &http.Transport{
 		DialContext:            dial,
 		DisableKeepAlives:      kind == singleUseHTTP1,

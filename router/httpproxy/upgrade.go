@@ -23,11 +23,13 @@ func (w upgradeWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	half, ok := conn.(HalfCloser)
 	n := rw.Reader.Buffered()
 	if n == 0 || !ok {
 		return conn, rw, nil
 	}
+
 	early, err := rw.Reader.Peek(n)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read data sent before the upgrade: %w", err)

@@ -20,12 +20,14 @@ import (
 // client's address: cells/network brings its answers back here. If that fails, so does dial, because the router's own address is
 // private, and would let a stranger pass for a neighbor.
 func (p *Proxy) dial(ctx context.Context, r route, b *app.Backend, client netip.AddrPort, port int) (net.Conn, error) {
-	network, d := strings.ToLower(r.Protocol.String()), p.dialer
+	network := strings.ToLower(r.Protocol.String())
+	d := p.dialer
 	to, err := netip.ParseAddrPort(b.Addr) // it may have the host name of a cell
 	addr := b.Addr
 	if err == nil && r.Size() > 1 {
 		addr = netip.AddrPortFrom(to.Addr(), to.Port()+uint16(port-r.ExternalPort)).String()
 	}
+
 	from := client.Addr().Unmap()
 	switch {
 	case !r.compose || from.IsLoopback() || p.cfg.IsContainer(from) || to.Addr().IsLoopback():
@@ -34,6 +36,7 @@ func (p *Proxy) dial(ctx context.Context, r route, b *app.Backend, client netip.
 		d.Control = setOptions(socketOption{unix.SOL_IP, unix.IP_TOS, app.RemoteClientTOS})
 		return d.DialContext(ctx, network, addr)
 	}
+
 	options := []socketOption{{unix.SOL_IP, unix.IP_TRANSPARENT, 1}}
 	if r.Protocol == app.TCP { // so that clients can't keep servers of this machine from their ports
 		options = append(options, socketOption{unix.SOL_SOCKET, unix.SO_REUSEADDR, 1})
@@ -41,15 +44,18 @@ func (p *Proxy) dial(ctx context.Context, r route, b *app.Backend, client netip.
 	d.Control = setOptions(options...)
 	dialFrom := func(port uint16) (net.Conn, error) {
 		source := netip.AddrPortFrom(asIPv4(from), port)
-		if d.LocalAddr = net.TCPAddrFromAddrPort(source); r.Protocol == app.UDP {
+		d.LocalAddr = net.TCPAddrFromAddrPort(source)
+		if r.Protocol == app.UDP {
 			d.LocalAddr = net.UDPAddrFromAddrPort(source)
 		}
 		return d.DialContext(ctx, network, addr)
 	}
+
 	// Calls and games need the client's port, too. A low one stays free for the machine's own servers.
 	if client.Port() < 1024 {
 		return dialFrom(0)
 	}
+
 	conn, err := dialFrom(client.Port())
 	if errors.Is(err, unix.EADDRINUSE) || errors.Is(err, unix.EADDRNOTAVAIL) {
 		return dialFrom(0)

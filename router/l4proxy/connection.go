@@ -29,7 +29,8 @@ func newConnection(client netip.AddrPort, bytes func() (received, sent uint64)) 
 
 func (c *connection) updateByteCounts() {
 	received, sent := c.bytes()
-	c.bytesReceived, c.bytesSent = max(c.bytesReceived, received), max(c.bytesSent, sent)
+	c.bytesReceived = max(c.bytesReceived, received)
+	c.bytesSent = max(c.bytesSent, sent)
 }
 
 // assignRoute sets the route of a connection. It returns false if the route was
@@ -37,11 +38,14 @@ func (c *connection) updateByteCounts() {
 func (p *Proxy) assignRoute(c *connection, r route) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	stats := p.stats[r.key()]
 	if stats == nil || p.closed {
 		return false
 	}
-	c.route, c.stats = r, stats
+
+	c.route = r
+	c.stats = stats
 	stats.counts.Open++
 	stats.counts.Total++
 	if stats.conns == nil {
@@ -65,6 +69,7 @@ func (p *Proxy) endConnection(c *connection) {
 	if stats == nil {
 		return
 	}
+
 	p.mu.Lock()
 	stats.counts.Open--
 	stats.counts.Received += c.bytesReceived
@@ -88,8 +93,11 @@ func (c *connection) accessEntry() *router.AccessEntry {
 		Time: c.startedAt, Duration: time.Since(c.startedAt),
 		BytesReceived: int64(c.bytesReceived), BytesSent: int64(c.bytesSent), Error: c.failure,
 	}
+
 	if b := c.backend; b != nil {
-		a.Index, a.Instance, a.Addr = b.Index, b.Instance, b.Addr
+		a.Index = b.Index
+		a.Instance = b.Instance
+		a.Addr = b.Addr
 	}
 	return a
 }

@@ -87,7 +87,7 @@ func (l *listener) problem(r app.PortRoute) string {
 
 // closeUnused closes the sockets at addresses that no route has any more.
 func (l *listener) closeUnused() {
-	used := func(addr netip.Addr) bool { return l.addresses[addr] || l.last == 0 && l.addresses[netip.Addr{}] }
+	used := func(addr netip.Addr) bool { return l.addresses[addr] || (l.last == 0 && l.addresses[netip.Addr{}]) }
 	maps.DeleteFunc(l.problems, func(addr netip.Addr, _ string) bool { return !used(addr) })
 	maps.DeleteFunc(l.sockets, func(addr netip.Addr, s io.Closer) bool {
 		if !used(addr) {
@@ -103,13 +103,16 @@ func (p *Proxy) listen(ctx context.Context, wg *sync.WaitGroup) {
 	if err != nil {
 		p.cfg.Log.Error("can't list the addresses of this machine, retrying", "err", err)
 	}
+
 	p.hasIPv6.Store(slices.ContainsFunc(all, func(a netip.Addr) bool { return a.Is6() && !a.IsLoopback() }))
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for _, l := range p.listeners {
 		if p.isRouterPort(l.listenerKey) {
 			continue // see Serve
 		}
+
 		for address := range l.addresses {
 			if address.IsValid() || l.last != 0 {
 				p.open(ctx, wg, l, address)
@@ -127,6 +130,7 @@ func (p *Proxy) open(ctx context.Context, wg *sync.WaitGroup, l *listener, addre
 	if l.sockets[address] != nil && l.problems[address] == "" {
 		return
 	}
+
 	at := netip.AddrPortFrom(address, uint16(l.port)).String()
 	var err error
 	if address.IsLinkLocalUnicast() { // a route at 169.254.1.1:53 would answer the DNS questions of all projects

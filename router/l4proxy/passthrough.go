@@ -57,15 +57,19 @@ func (p *Proxy) Serve(ctx context.Context, conn *net.TCPConn, peer net.Addr, ear
 	if r.appName == "" {
 		return early, false
 	}
+
 	o := &opening{Conn: conn, data: early}
 	_ = conn.SetDeadline(time.Time{})
 	o.allow(silenceTime)
+
 	spoke := len(early) > 0 || !router.IsTimeout(o.fill())
 	if spoke && p.cfg.ServesHost(o.host(ctx, https)) {
 		return o.data, false
 	}
+
 	p.trackConn(c)
 	defer p.untrackConn(c)
+
 	var upstream *net.TCPConn
 	if !spoke {
 		if upstream, spoke = p.awaitFirstWord(ctx, c, r); spoke && p.cfg.ServesHost(o.host(ctx, https)) {
@@ -76,6 +80,7 @@ func (p *Proxy) Serve(ctx context.Context, conn *net.TCPConn, peer net.Addr, ear
 		}
 	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	_ = conn.SetReadDeadline(time.Time{})
 	p.forward(ctx, c, r, upstream, o.data)
 	return nil, true
@@ -94,6 +99,7 @@ func (p *Proxy) awaitFirstWord(ctx context.Context, c *clientConn, r route) (ups
 			backoff.Sleep(ctx, router.ReadHeaderTimeout)
 		}
 	})
+
 	clientSpoke = awaitData(ctx, c.client)
 	spoke()
 	wg.Wait()
@@ -106,16 +112,19 @@ func awaitData(ctx context.Context, conn *net.TCPConn) bool {
 	if err != nil {
 		return false
 	}
+
 	_ = conn.SetReadDeadline(time.Time{})
 	interrupted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		_ = conn.SetReadDeadline(time.Now())
 		close(interrupted)
 	})
+
 	err = raw.Read(func(fd uintptr) bool {
 		_, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK)
 		return err != unix.EAGAIN
 	})
+
 	if !stop() {
 		<-interrupted
 		_ = conn.SetReadDeadline(time.Time{})
@@ -133,11 +142,13 @@ func (o *opening) host(ctx context.Context, https bool) string {
 	if !https {
 		return o.httpHost()
 	}
+
 	for i, want := range []byte{22, 3} { // a handshake record of SSL 3 or later
-		if len(o.data) == i && o.fill() != nil || o.data[i] != want {
+		if (len(o.data) == i && o.fill() != nil) || o.data[i] != want {
 			return ""
 		}
 	}
+
 	o.allow(router.ReadHeaderTimeout)
 	name, _ := o.serverName(ctx)
 	return name
@@ -151,10 +162,11 @@ func (o *opening) httpHost() string {
 		if b == ' ' && n > 0 {
 			break
 		}
-		if err != nil || (b < 'A' || b > 'Z') && b != '-' && b != '_' { // not a method
+		if err != nil || ((b < 'A' || b > 'Z') && b != '-' && b != '_') { // not a method
 			return ""
 		}
 	}
+
 	if next, err := r.Peek(1); err == nil && next[0] == '/' {
 		o.allow(router.ReadHeaderTimeout)
 	}
@@ -169,6 +181,7 @@ func (o *opening) httpHost() string {
 	if u, err := url.ParseRequestURI(target); err == nil && u.Host != "" {
 		return u.Host
 	}
+
 	for {
 		line, err := r.ReadString('\n')
 		name, value, isField := strings.Cut(line, ":")
@@ -186,9 +199,12 @@ func http2Authority(r io.Reader) string {
 	if _, err := io.CopyN(io.Discard, r, int64(len("\r\nSM\r\n\r\n"))); err != nil {
 		return ""
 	}
+
 	frames := http2.NewFramer(io.Discard, r)
 	frames.SetMaxReadFrameSize(maxOpening)
-	frames.ReadMetaHeaders, frames.MaxHeaderListSize = hpack.NewDecoder(4096, nil), maxOpening
+	frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
+	frames.MaxHeaderListSize = maxOpening
+
 	for {
 		frame, err := frames.ReadFrame()
 		if err != nil {

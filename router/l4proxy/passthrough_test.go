@@ -107,14 +107,17 @@ func TestPassthroughLeavesRoutesAlone(t *testing.T) {
 		protocols.SetHTTP1(!c.http2)
 		protocols.SetHTTP2(c.http2)
 		protocols.SetUnencryptedHTTP2(c.http2)
+
 		port := ports.HTTP
 		if strings.HasPrefix(c.url, "https") {
 			port = ports.HTTPS
 		}
+
 		via := &http.Transport{Protocols: &protocols, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true,
 			DialContext: func(context.Context, string, string) (net.Conn, error) { return dialRoute(t, port), nil }}
 		req, _ := http.NewRequest(http.MethodGet, c.url, nil)
 		req.Header.Set("Cookie", strings.Repeat("x", 9000))
+
 		resp, err := via.RoundTrip(req)
 		if err != nil {
 			t.Errorf("%+v: %v", c, err)
@@ -143,13 +146,15 @@ func TestPassthroughOfSilentClients(t *testing.T) {
 	}
 
 	// A browser connects before it has a request.
-	accepted, heard := make(chan bool, 1), make(chan []byte, 1)
+	accepted := make(chan bool, 1)
+	heard := make(chan []byte, 1)
 	ports = startRouter(t, func(conn *net.TCPConn) {
 		defer conn.Close()
 		accepted <- true
 		b, _ := io.ReadAll(conn)
 		heard <- b
 	})
+
 	conn = dialRoute(t, ports.HTTP)
 	<-accepted
 	_, _ = io.WriteString(conn, "GET / HTTP/1.0\r\nHost: routed.lab\r\n\r\n")
@@ -166,6 +171,7 @@ func FuzzOpeningHost(f *testing.F) {
 	f.Add([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x03\x01\x05\x00\x00\x00\x01\x41\x01a"), false)
 	f.Add(clientHello(f, "fuzz.lab"), true)
 	f.Add([]byte{22}, true)
+
 	f.Fuzz(func(t *testing.T, data []byte, https bool) {
 		o := &opening{Conn: fixedConn{r: bytes.NewReader(data)}}
 		o.host(context.Background(), https)
@@ -177,22 +183,28 @@ func FuzzOpeningHost(f *testing.F) {
 
 func TestComposeServiceThatListensLate(t *testing.T) {
 	t.Parallel()
-	p, port, at := startTCPProxy(t), porttest.Reserve(t), "127.0.0.1:"+strconv.Itoa(porttest.Reserve(t))
+	p := startTCPProxy(t)
+	port := porttest.Reserve(t)
+	at := "127.0.0.1:" + strconv.Itoa(porttest.Reserve(t))
 	s := tcpApp(app.PortRoute{ExternalPort: port}, at)
-	s.App.Compose, s.Instances[0].Since = true, time.Now().Add(time.Hour)
+	s.App.Compose = true
+	s.Instances[0].Since = time.Now().Add(time.Hour)
 	p.Set(s)
 	conn := dialRoute(t, port)
 	waitUntil(t, "the connection is held", func() bool { return p.Counts()[0].Open == 1 })
+
 	ln, err := net.Listen("tcp", at)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	go func() {
 		if conn, err := ln.Accept(); err == nil {
 			upperCaseAfterEOF(conn.(*net.TCPConn))
 		}
 	}()
+
 	_, _ = io.WriteString(conn, "late")
 	_ = conn.CloseWrite()
 	if got, err := io.ReadAll(conn); string(got) != "LATE" {

@@ -50,9 +50,11 @@ func (p *Proxy) openRange(ctx context.Context, wg *sync.WaitGroup, l *listener, 
 		if r, err = p.newRange(l.listenerKey, cmp.Or(address, p.cfg.Host)); err != nil {
 			return err
 		}
-		l.sockets[address], p.ranges = r, append(p.ranges, r)
+		l.sockets[address] = r
+		p.ranges = append(p.ranges, r)
 		wg.Go(r.serve)
 	}
+
 	var failed error
 	for i := range r.sockets {
 		if r.sockets[i].Load() == nil {
@@ -71,15 +73,18 @@ func (p *Proxy) newRange(at listenerKey, address netip.Addr) (*socketRange, erro
 	for _, r := range p.ranges {
 		needed += uint64(len(r.sockets))
 	}
+
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err == nil && needed > limit.Cur {
 		return nil, fmt.Errorf("each port of a range takes an open file, and the router may only have %d: use fewer ports, or raise LimitNOFILE",
 			limit.Cur)
 	}
+
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, os.NewSyscallError("epoll_create1", err)
 	}
+
 	_ = unix.SetNonblock(fd, true) // so that the runtime waits for it; can't fail for a new descriptor
 	return &socketRange{
 		listenerKey: at, address: address, poller: os.NewFile(uintptr(fd), "epoll"), sockets: make([]atomic.Pointer[rangeSocket], size),
@@ -92,6 +97,7 @@ func (p *Proxy) openInRange(ctx context.Context, wg *sync.WaitGroup, r *socketRa
 	if r.address.IsValid() {
 		at = netip.AddrPortFrom(r.address, uint16(r.port+i)).String()
 	}
+
 	if r.protocol == app.TCP {
 		cfg := p.listenConfig(r.address)
 		cfg.SetMultipathTCP(false) // which takes two sockets
@@ -99,20 +105,24 @@ func (p *Proxy) openInRange(ctx context.Context, wg *sync.WaitGroup, r *socketRa
 		if err != nil {
 			return err
 		}
+
 		tcp := ln.(*net.TCPListener)
 		return r.add(i, tcp, &rangeSocket{tcp, func([]byte) {
 			_ = tcp.SetDeadline(time.Now().Add(readyDeadline))
 			p.acceptOne(ctx, wg, tcp, r.listenerKey)
 		}})
 	}
+
 	cfg := p.listenConfig(r.address)
 	if cfg.Control == nil { // otherwise the socket has only one address
 		cfg.Control = receivePacketInfo
 	}
+
 	conn, err := cfg.ListenPacket(ctx, "udp", at)
 	if err != nil {
 		return err
 	}
+
 	s := &udpSocket{conn.(*net.UDPConn), r.listenerKey, r.port + i, r.address}
 	return r.add(i, s.conn, &rangeSocket{s, func(buffer []byte) {
 		_ = s.conn.SetReadDeadline(time.Now().Add(readyDeadline))
@@ -140,7 +150,8 @@ func (r *socketRange) add(i int, conn syscall.Conn, s *rangeSocket) (err error) 
 // serve serves the sockets that are ready, in turn, until r is closed.
 func (r *socketRange) serve() {
 	poller, err := r.poller.SyscallConn()
-	events, buffer := make([]unix.EpollEvent, 128), make([]byte, maxPacketBytes)
+	events := make([]unix.EpollEvent, 128)
+	buffer := make([]byte, maxPacketBytes)
 	for err == nil {
 		n := 0
 		err = poller.Read(func(fd uintptr) bool {
@@ -187,6 +198,7 @@ func destinationOf(control []byte) netip.Addr {
 	if len(control) < unix.CmsgLen(0) {
 		return netip.Addr{}
 	}
+
 	switch _, info, _, _ := unix.ParseOneSocketControlMessage(control); len(info) {
 	case unix.SizeofInet4Pktinfo:
 		return netip.AddrFrom4([4]byte(info[4:]))

@@ -19,24 +19,32 @@ func (p *Proxy) PortsInUse() ([]app.PortInUse, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	var all []sockets.Socket
 	for try, changes := 0, -1; try < 5 && changes != p.changes; try++ { // or a port that was just closed would seem to be another's
 		changes = p.changes
 		p.mu.Unlock()
 		tcp, err1 := sockets.Waiting(sockets.Host, sockets.TCP)
 		udp, err2 := sockets.Waiting(sockets.Host, sockets.UDP)
+
 		p.mu.Lock()
-		if all, err = append(tcp, udp...), cmp.Or(err1, err2); err != nil {
+		all = append(tcp, udp...)
+		err = cmp.Or(err1, err2)
+		if err != nil {
 			return nil, err
 		}
 	}
+
 	others := slices.DeleteFunc(all, p.servesApps)
-	inUse, owners := portsInUse(others, local), map[string]bool{}
+	inUse := portsInUse(others, local)
+	owners := map[string]bool{}
 	for i := range inUse {
 		owners[inUse[i].By] = true
 	}
+
 	p.programs = programsOf(owners, p.programs)
 	for i := range inUse {
 		inUse[i].By = p.programs[inUse[i].By]
@@ -54,7 +62,7 @@ func (p *Proxy) ServesApps(s sockets.Socket) bool {
 // servesApps is ServesApps for callers that hold p.mu.
 func (p *Proxy) servesApps(s sockets.Socket) bool {
 	key := keyOf(s)
-	if l := p.listeners[key]; l != nil && l.sockets[s.Address.Addr()] != nil || p.isRouterPort(key) {
+	if l := p.listeners[key]; (l != nil && l.sockets[s.Address.Addr()] != nil) || p.isRouterPort(key) {
 		return true
 	}
 	return slices.ContainsFunc(p.ranges, func(r *socketRange) bool { return r.has(key, s.Address.Addr()) })
@@ -88,16 +96,18 @@ func portsInUse(others []sockets.Socket, local []netip.Addr) []app.PortInUse {
 			all = append(all, in)
 		}
 	}
+
 	for key, at := range taken {
 		free := func(a netip.Addr) bool { return at[a] == "" && !a.IsLoopback() }
 		for _, a := range slices.SortedFunc(slices.Values(local), netip.Addr.Compare) {
 			// A client that connects to localhost would reach the other program.
-			if at[a] != "" && at[netip.IPv4Unspecified()] == "" && (a.IsLoopback() && key.port != namesPort || !slices.ContainsFunc(local, free)) {
+			if at[a] != "" && at[netip.IPv4Unspecified()] == "" && ((a.IsLoopback() && key.port != namesPort) || !slices.ContainsFunc(local, free)) {
 				all = append(all, app.PortInUse{Port: key.port, Protocol: key.protocol, By: at[a]})
 				break
 			}
 		}
 	}
+
 	slices.SortFunc(all, app.PortInUse.Compare)
 	return all
 }
@@ -112,6 +122,7 @@ func programsOf(inodes map[string]bool, known map[string]string) map[string]stri
 		found[inode] = name
 		missing = missing || !ok
 	}
+
 	if missing {
 		for inode, program := range sockets.Programs(inodes, nil) {
 			found[inode] = program.Name
@@ -124,6 +135,7 @@ func programsOf(inodes map[string]bool, known map[string]string) map[string]stri
 func (p *Proxy) EachPublicPort(f func(protocol app.Transport, first, last int)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for key, l := range p.listeners {
 		for address := range l.sockets {
 			if !address.IsLoopback() {

@@ -29,10 +29,12 @@ func TestPortsInUse(t *testing.T) {
 			protocol, at, _ := strings.Cut(text, " ")
 			others = append(others, sockets.Socket{Network: protocol, Address: netip.MustParseAddrPort(at), Inode: "1"})
 		}
+
 		var local []netip.Addr
 		for text := range strings.FieldsSeq(c.local) {
 			local = append(local, netip.MustParseAddr(text))
 		}
+
 		var got []string
 		for _, u := range portsInUse(others, local) {
 			text := app.PortRoute{ExternalPort: u.Port, Protocol: u.Protocol}.Endpoint()
@@ -41,6 +43,7 @@ func TestPortsInUse(t *testing.T) {
 			}
 			got = append(got, text)
 		}
+
 		if text := strings.Join(got, " "); text != c.want {
 			t.Errorf("%s on %s: got %q, want %q", c.sockets, c.local, text, c.want)
 		}
@@ -55,15 +58,18 @@ func TestPortsInUseHere(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
+
 	v6, err := net.ListenPacket("udp", "[::]:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer v6.Close()
+
 	p := New(Config{Host: netip.MustParseAddr("127.0.9.1")})
 	runTCPProxy(t, p)
 	r := app.PortRoute{ExternalPort: porttest.Reserve(t)}
 	p.Set(tcpApp(r))
+
 	waitUntil(t, "the route listens", func() bool {
 		conn, err := net.Dial("tcp", fmt.Sprint("127.0.9.1:", r.ExternalPort))
 		if err == nil {
@@ -71,10 +77,12 @@ func TestPortsInUseHere(t *testing.T) {
 		}
 		return err == nil
 	})
+
 	all, err := p.PortsInUse()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	blocked := func(r app.PortRoute) string {
 		i := slices.IndexFunc(all, func(u app.PortInUse) bool { return u.Blocks(r) })
 		if i < 0 {
@@ -82,6 +90,7 @@ func TestPortsInUseHere(t *testing.T) {
 		}
 		return all[i].By
 	}
+
 	taken := app.PortRoute{ExternalPort: other.Addr().(*net.TCPAddr).Port}
 	if by := blocked(taken); !strings.HasPrefix("l4proxy.test", by) || by == "" {
 		t.Errorf("the port of this test is in use by %q", by)

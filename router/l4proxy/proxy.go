@@ -126,6 +126,7 @@ func New(cfg Config) *Proxy {
 	if cfg.Local == nil {
 		cfg.Local = func(string) bool { return false }
 	}
+
 	return &Proxy{
 		Balancer: router.NewBalancer(cfg.Log, cfg.OnUnreachable),
 		cfg:      cfg, changed: notify.NewSignal(), localAddresses: localAddresses,
@@ -148,6 +149,7 @@ func (p *Proxy) Set(s *app.Status) {
 		p.Remove(s.App.Name)
 		return
 	}
+
 	p.mu.Lock()
 	p.apps[s.App.Name] = routes
 	p.reconcile()
@@ -161,6 +163,7 @@ func (p *Proxy) newRoute(s *app.Status, from app.PortRoute) route {
 	if r.PerInstance {
 		instances = slices.DeleteFunc(slices.Clone(instances), func(in app.Instance) bool { return in.Index != r.Index })
 	}
+
 	if r.Protocol == app.TCP && r.Size() == 1 {
 		r.backends = router.Backends(instances, r.Port, p.cfg.Local)
 	} else { // the ports of a range have no host ports, either
@@ -169,6 +172,7 @@ func (p *Proxy) newRoute(s *app.Status, from app.PortRoute) route {
 			b.Protocol = r.Protocol
 		}
 	}
+
 	if r.compose {
 		r.local = map[string]bool{}
 		for i, in := range instances {
@@ -190,6 +194,7 @@ func (p *Proxy) Remove(name string) {
 		p.reconcile()
 	}
 	p.mu.Unlock()
+
 	if had {
 		p.sessions.endStale(name, nil, nil)
 	}
@@ -205,16 +210,20 @@ func (p *Proxy) reconcile() {
 			before = append(before, r.upstreams...)
 		}
 		opened[key] = l.addresses
-		l.routes, l.addresses = map[routeMatch]route{}, map[netip.Addr]bool{}
+		l.routes = map[routeMatch]route{}
+		l.addresses = map[netip.Addr]bool{}
 	}
+
 	for _, stats := range p.stats {
 		stats.removed = true
 	}
+
 	all := slices.Concat(slices.Collect(maps.Values(p.apps))...)
 	slices.SortStableFunc(all, func(a, b route) int { return cmp.Or(a.since.Compare(b.since), cmp.Compare(a.appName, b.appName)) })
 	for _, r := range all {
 		p.addRoute(r)
 	}
+
 	for key, l := range p.listeners {
 		l.closeUnused()
 		if len(l.routes) == 0 {
@@ -223,6 +232,7 @@ func (p *Proxy) reconcile() {
 			p.changed.Notify()
 		}
 	}
+
 	maps.DeleteFunc(p.stats, func(_ routeKey, stats *routeStats) bool { return stats.removed && stats.counts.Open == 0 })
 	p.Release(before)
 	p.passesHTTP.Store(p.listeners[p.routerPort(false)] != nil)
@@ -240,14 +250,18 @@ func (p *Proxy) addRoute(r route) {
 	if l == nil {
 		l = newListener(at)
 	}
+
 	for _, other := range l.routes {
 		if r.ConflictsWith(other.PortRoute) {
 			return
 		}
 	}
+
 	p.listeners[at] = l
 	r.upstreams = p.Retain(r.backends)
-	l.routes[routeMatch{r.Address, r.SNI}], l.addresses[r.Address] = r, true
+	l.routes[routeMatch{r.Address, r.SNI}] = r
+	l.addresses[r.Address] = true
+
 	key := r.key()
 	if p.stats[key] == nil {
 		p.stats[key] = &routeStats{
@@ -268,6 +282,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 		case <-time.After(backoff.UntilTick(listenInterval)):
 		}
 	}
+
 	p.mu.Lock()
 	p.closed = true
 	for _, l := range p.listeners {
@@ -278,6 +293,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 		c.close()
 	}
 	p.mu.Unlock()
+
 	p.sessions.endAll()
 	wg.Wait()
 	return nil

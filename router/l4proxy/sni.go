@@ -47,8 +47,10 @@ func (o *opening) fill() error {
 	if len(o.data) == cap(o.data) {
 		o.data = slices.Grow(o.data, 4<<10)
 	}
+
 	n, err := o.Conn.Read(o.data[len(o.data):min(cap(o.data), maxOpening)])
-	if o.data = o.data[:len(o.data)+n]; n > 0 {
+	o.data = o.data[:len(o.data)+n]
+	if n > 0 {
 		return nil
 	}
 	return err

@@ -43,6 +43,7 @@ func selfSigned(t *testing.T, name string) tls.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{name}, NotAfter: time.Now().Add(time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -54,7 +55,9 @@ func selfSigned(t *testing.T, name string) tls.Certificate {
 // sniApp returns an app with a TCP route for an SNI host name and an instance at addr.
 func sniApp(name string, port int, addr string) *app.Status {
 	s := tcpApp(app.PortRoute{ExternalPort: port, SNI: name}, addr)
-	s.App.Name, s.Instances[0].App, s.Instances[0].GUID = strings.TrimPrefix(name, "*."), strings.TrimPrefix(name, "*."), name
+	s.App.Name = strings.TrimPrefix(name, "*.")
+	s.Instances[0].App = strings.TrimPrefix(name, "*.")
+	s.Instances[0].GUID = name
 	return s
 }
 
@@ -64,9 +67,11 @@ func TestTCPRoutingBySNI(t *testing.T) {
 	for _, name := range []string{"a.lab", "b.lab", "*.c.lab"} {
 		p.Set(sniApp(name, port, startTLSServer(t, name)))
 	}
+
 	ask := func(name string) (string, error) {
 		conn := tls.Client(dialRoute(t, port), &tls.Config{ServerName: name, InsecureSkipVerify: true}) // who answers is told by what is said
 		defer conn.Close()
+
 		if err := conn.Handshake(); err != nil {
 			return "", err
 		}
@@ -77,9 +82,11 @@ func TestTCPRoutingBySNI(t *testing.T) {
 		if _, err := io.WriteString(conn, "hello"); err != nil {
 			return "", err
 		}
+
 		b, err := io.ReadAll(conn)
 		return string(b), err
 	}
+
 	for name, want := range map[string]string{
 		"a.lab": "a.lab", "b.lab": "b.lab", "x.c.lab": "*.c.lab", "x.y.c.lab": "*.c.lab", "A.lab": "a.lab",
 	} {
@@ -87,11 +94,13 @@ func TestTCPRoutingBySNI(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want an answer of %s", name, got, err, want)
 		}
 	}
+
 	for _, name := range []string{"d.lab", "c.lab", ""} {
 		if got, err := ask(name); err == nil || !strings.Contains(err.Error(), "unrecognized name") {
 			t.Errorf("%q: got %q, %v, want the alert that the name is not known", name, got, err)
 		}
 	}
+
 	plain := dialRoute(t, port)
 	if _, err := io.WriteString(plain, "GET / HTTP/1.1\r\n\r\n"); err != nil {
 		t.Fatal(err)
@@ -121,6 +130,7 @@ func TestClientHelloInPieces(t *testing.T) {
 	hello := clientHello(t, "piece.lab")
 	near, far := net.Pipe()
 	defer near.Close()
+
 	go func() {
 		for i := range hello {
 			if _, err := far.Write(hello[i : i+1]); err != nil {
@@ -128,6 +138,7 @@ func TestClientHelloInPieces(t *testing.T) {
 			}
 		}
 	}()
+
 	name, heard, err := readSNI(context.Background(), near)
 	if err != nil || name != "piece.lab" || !bytes.Equal(heard, hello) {
 		t.Errorf("got %q, %d of %d bytes, %v", name, len(heard), len(hello), err)
@@ -139,10 +150,12 @@ func clientHello(t testing.TB, name string) []byte {
 	t.Helper()
 	near, far := net.Pipe()
 	defer far.Close()
+
 	go func() {
 		_ = tls.Client(near, &tls.Config{ServerName: name}).Handshake()
 		near.Close()
 	}()
+
 	b := make([]byte, maxOpening)
 	n, err := far.Read(b)
 	if err != nil {
@@ -167,11 +180,13 @@ func FuzzReadSNI(f *testing.F) {
 	f.Add(hello[:len(hello)/2])
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Add(append([]byte{22, 3, 1, 255, 255}, bytes.Repeat([]byte{1}, 1<<16)...))
+
 	for i := 0; i < len(hello); i += 31 {
 		odd := bytes.Clone(hello)
 		odd[i] ^= 0xff
 		f.Add(odd)
 	}
+
 	f.Fuzz(func(t *testing.T, data []byte) {
 		name, heard, err := readSNI(context.Background(), fixedConn{r: bytes.NewReader(data)})
 		if len(heard) > maxOpening || !bytes.HasPrefix(data, heard) {
@@ -196,10 +211,12 @@ func TestTCPAccessEntries(t *testing.T) {
 		c := p.Counts()[0]
 		return c.Open == 1 && c.Total == 1 && c.Received == 5
 	})
+
 	_ = conn.CloseWrite()
 	if b, err := io.ReadAll(conn); err != nil || string(b) != "HELLO" {
 		t.Fatalf("got %q %v", b, err)
 	}
+
 	conn.Close()
 	a := <-told
 	if a.App != "db" || a.Index != 0 || a.Addr != addr || a.Client != "127.0.0.1" ||

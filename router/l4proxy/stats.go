@@ -21,6 +21,7 @@ func (p *Proxy) Problem(r app.PortRoute) string {
 func (p *Proxy) RouteStatuses() []app.RouteStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	all := make([]app.RouteStatus, 0, len(p.listeners))
 	for _, l := range p.listeners {
 		for _, r := range l.routes {
@@ -36,6 +37,7 @@ func (p *Proxy) RouteStatuses() []app.RouteStatus {
 			all = append(all, s)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b app.RouteStatus) int {
 		return cmp.Or(cmp.Compare(a.ExternalPort, b.ExternalPort),
 			cmp.Compare(a.Protocol, b.Protocol), a.Address.Compare(b.Address), cmp.Compare(a.Host, b.Host))
@@ -47,6 +49,7 @@ func (p *Proxy) RouteStatuses() []app.RouteStatus {
 func (p *Proxy) Counts() []app.PortRouteStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	all := make([]app.PortRouteStats, 0, len(p.stats))
 	for key, stats := range p.stats {
 		c := stats.snapshot()
@@ -55,6 +58,7 @@ func (p *Proxy) Counts() []app.PortRouteStats {
 		}
 		all = append(all, c)
 	}
+
 	slices.SortFunc(all, func(a, b app.PortRouteStats) int {
 		return cmp.Or(cmp.Compare(a.ExternalPort, b.ExternalPort), cmp.Compare(a.Protocol, b.Protocol),
 			a.Address.Compare(b.Address), cmp.Compare(a.SNI, b.SNI), cmp.Compare(a.App, b.App))

@@ -144,10 +144,12 @@ func (p *Proxy) forward(ctx context.Context, c *clientConn, r route, upstream *n
 	p.mu.Lock()
 	c.upstream = upstream
 	p.mu.Unlock()
+
 	if !p.assignRoute(&c.connection, r) {
 		c.reset()
 		return
 	}
+
 	if upstream == nil {
 		var err error
 		if upstream, err = p.dialInstance(ctx, r, c); err != nil {
@@ -155,21 +157,26 @@ func (p *Proxy) forward(ctx context.Context, c *clientConn, r route, upstream *n
 			return
 		}
 	}
+
 	p.mu.Lock()
-	c.upstream, c.backend = upstream, c.assignment.Backend
+	c.upstream = upstream
+	c.backend = c.assignment.Backend
 	closed := p.closed
 	p.mu.Unlock()
 	if closed {
 		return
 	}
 	defer context.AfterFunc(ctx, c.close)()
+
 	if _, err := upstream.Write(early); err != nil {
 		p.connFailed(c, err)
 		return
 	}
+
 	in, out := c.copyBothWays(time.Duration(r.IdleTimeout))
 	p.mu.Lock()
-	c.bytesReceived, c.bytesSent = max(c.bytesReceived, uint64(len(early))+in), max(c.bytesSent, out)
+	c.bytesReceived = max(c.bytesReceived, uint64(len(early))+in)
+	c.bytesSent = max(c.bytesSent, out)
 	p.mu.Unlock()
 }
 
@@ -182,7 +189,8 @@ func (p *Proxy) connFailed(c *clientConn, err error) {
 // findRoute returns the route of a client connection. If the routes of the port
 // have SNI it reads the ClientHello and returns that too.
 func (p *Proxy) findRoute(ctx context.Context, c *clientConn, at listenerKey) (route, []byte, error) {
-	client, to := c.client, c.local
+	client := c.client
+	to := c.local
 	find := func(in func(l *listener, to netip.Addr) (route, bool)) (r route, ok bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -191,13 +199,16 @@ func (p *Proxy) findRoute(ctx context.Context, c *clientConn, at listenerKey) (r
 		}
 		return r, ok
 	}
+
 	if r, ok := find((*listener).catchAll); ok {
 		return r, nil, nil
 	}
+
 	name, clientHello, err := readSNI(ctx, client)
 	if err != nil {
 		return route{}, nil, err
 	}
+
 	r, ok := find(func(l *listener, to netip.Addr) (route, bool) { return l.routeForSNI(to, name) })
 	if !ok {
 		_, _ = client.Write(unrecognizedNameAlert[:]) // an error means that the client has disconnected
@@ -210,11 +221,13 @@ func (p *Proxy) findRoute(ctx context.Context, c *clientConn, at listenerKey) (r
 func (p *Proxy) waitForInstance(ctx context.Context, r route) {
 	timeout := time.NewTimer(router.HoldTimeout)
 	defer timeout.Stop()
+
 	for {
 		updated := p.updated.Changed()
 		if now, ok := p.currentRoute(r); !ok || !now.awaited || len(now.upstreams) > 0 {
 			return
 		}
+
 		select {
 		case <-updated:
 		case <-timeout.C:
@@ -227,23 +240,27 @@ func (p *Proxy) waitForInstance(ctx context.Context, r route) {
 
 // dialInstance connects to an instance, and tries others if that fails.
 func (p *Proxy) dialInstance(ctx context.Context, r route, c *clientConn) (*net.TCPConn, error) {
-	to, began := &c.assignment, time.Now()
+	to := &c.assignment
+	began := time.Now()
 again:
 	for {
 		p.waitForInstance(ctx, r)
 		to.Done()
 		*to = p.NewAssignment(&leastConnectionsPolicy, p.turns.Add(1), "")
+
 		starting := false
 		for r = p.refreshed(r); ctx.Err() == nil && to.Pick(r.upstreams); r = p.refreshed(r) {
 			conn, err := p.dial(ctx, r, to.Backend, c.peer, int(c.local.Port()))
 			for ctx.Err() == nil && !to.LeftAsleep(err) && to.StillWaking(err) {
 				conn, err = p.dial(ctx, r, to.Backend, c.peer, int(c.local.Port()))
 			}
+
 			if err == nil && r.ProxyProtocol {
 				if _, err = conn.Write(c.proxyProtocolHeader()); err != nil {
 					conn.Close()
 				}
 			}
+
 			refused := errors.Is(err, unix.ECONNREFUSED)
 			switch {
 			case err == nil:
@@ -296,6 +313,7 @@ func (c *clientConn) copyBothWays(idle time.Duration) (received, sent uint64) {
 		stop := c.closeWhenIdle(idle)
 		defer stop()
 	}
+
 	copyOneWay := func(to, from *net.TCPConn) uint64 {
 		n, err := io.Copy(to, from) // uses splice
 		if err != nil {
@@ -305,6 +323,7 @@ func (c *clientConn) copyBothWays(idle time.Duration) (received, sent uint64) {
 		}
 		return uint64(n)
 	}
+
 	var back sync.WaitGroup
 	back.Go(func() { sent = copyOneWay(c.client, c.upstream) })
 	received = copyOneWay(c.upstream, c.client)
@@ -319,15 +338,19 @@ func (c *clientConn) closeWhenIdle(idle time.Duration) (stop func()) {
 	go func() {
 		tick := time.NewTicker(max(idle/4, 10*time.Millisecond))
 		defer tick.Stop()
-		last, since := totalBytes(c.client), time.Now()
+
+		last := totalBytes(c.client)
+		since := time.Now()
 		for {
 			select {
 			case <-done:
 				return
 			case <-tick.C:
 			}
+
 			if n := totalBytes(c.client); n != last {
-				last, since = n, time.Now()
+				last = n
+				since = time.Now()
 			} else if time.Since(since) >= idle {
 				c.close()
 				return
@@ -349,6 +372,7 @@ func byteCounts(conn *net.TCPConn) (received, sent uint64) {
 	if err != nil {
 		return 0, 0
 	}
+
 	_ = raw.Control(func(fd uintptr) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			received, sent = info.Bytes_received, info.Bytes_acked
@@ -365,8 +389,10 @@ func (c *clientConn) proxyProtocolHeader() []byte {
 	family := byte(0x11) // TCP over IPv4
 	if !source.Is4() || !target.Is4() {
 		family = 0x21
-		source, target = netip.AddrFrom16(source.As16()), netip.AddrFrom16(target.As16())
+		source = netip.AddrFrom16(source.As16())
+		target = netip.AddrFrom16(target.As16())
 	}
+
 	addrs := append(source.AsSlice(), target.AsSlice()...)
 	addrs = binary.BigEndian.AppendUint16(addrs, from.Port())
 	addrs = binary.BigEndian.AppendUint16(addrs, to.Port())

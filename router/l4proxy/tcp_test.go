@@ -27,6 +27,7 @@ func startTCPServer(t *testing.T, serve func(*net.TCPConn)) (addr string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
+
 	go func() {
 		for {
 			conn, err := ln.Accept()
@@ -114,6 +115,7 @@ func TestTCPHalfClose(t *testing.T) {
 	p := startTCPProxy(t)
 	gone := porttest.Reserve(t) // its instance takes no connection
 	p.Set(tcpApp(r, "127.0.0.1:"+strconv.Itoa(gone), startTCPServer(t, upperCaseAfterEOF)))
+
 	for range 4 {
 		c := dialRoute(t, r.ExternalPort)
 		if _, err := io.WriteString(c, "hello"); err != nil {
@@ -126,6 +128,7 @@ func TestTCPHalfClose(t *testing.T) {
 			t.Errorf("answer %q, %v", b, err)
 		}
 	}
+
 	s := p.RouteStatuses()
 	if len(s) != 1 || !s[0].Backends[0].Ejected || s[0].Backends[1].Ejected {
 		t.Errorf("the instance that takes no connection is not ejected, or the other is: %+v", s)
@@ -137,17 +140,21 @@ func TestTCPHalfClose(t *testing.T) {
 func TestTCPLeastConnections(t *testing.T) {
 	r := app.PortRoute{ExternalPort: porttest.Reserve(t)}
 	p := startTCPProxy(t)
-	a, b := startTCPServer(t, upperCaseAfterEOF), startTCPServer(t, upperCaseAfterEOF)
+	a := startTCPServer(t, upperCaseAfterEOF)
+	b := startTCPServer(t, upperCaseAfterEOF)
 	both := tcpApp(r, a, b)
 	p.Set(both)
+
 	var conns []*net.TCPConn
 	for n := range 4 {
 		conns = append(conns, dialRoute(t, r.ExternalPort))
 		waitUntil(t, "the connection is counted", func() bool { return p.OpenRequests("g0").Total()+p.OpenRequests("g1").Total() == n+1 })
 	}
+
 	if x, y := p.OpenRequests("g0").Total(), p.OpenRequests("g1").Total(); x != 2 || y != 2 {
 		t.Errorf("%d and %d connections, want 2 each", x, y)
 	}
+
 	both.Instances[0].Draining = true
 	p.Set(both)
 	conns = append(conns, dialRoute(t, r.ExternalPort))
@@ -155,6 +162,7 @@ func TestTCPLeastConnections(t *testing.T) {
 	if n := p.OpenRequests("g0").Total(); n != 2 {
 		t.Errorf("the draining instance has %d connections, want its 2", n)
 	}
+
 	for _, c := range conns {
 		_, _ = io.WriteString(c, "bye")
 		_ = c.CloseWrite()
@@ -194,6 +202,7 @@ func TestTCPProxyHeader(t *testing.T) {
 		_, _ = io.ReadFull(c, b)
 		_, _ = c.Write(b)
 	})))
+
 	c := dialRoute(t, r.ExternalPort)
 	b, err := io.ReadAll(c)
 	if err != nil || len(b) != 28 || string(b[:12]) != "\r\n\r\n\x00\r\nQUIT\n" || b[12] != 0x21 || b[13] != 0x11 {
@@ -211,6 +220,7 @@ func TestTCPPortInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	r := app.PortRoute{ExternalPort: ln.Addr().(*net.TCPAddr).Port}
 	p := startTCPProxy(t)
 	p.Set(tcpApp(r, startTCPServer(t, upperCaseAfterEOF)))
@@ -224,11 +234,13 @@ func TestTCPLimits(t *testing.T) {
 	p := New(Config{Host: netip.MustParseAddr("127.0.0.1"), Conns: conns})
 	runTCPProxy(t, p)
 	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: 6379}
+
 	p.Set(tcpApp(r, startTCPServer(t, func(conn *net.TCPConn) {
 		defer conn.Close()
 		io.WriteString(conn, "+")
 		<-t.Context().Done() // it doesn't hang up when the client does
 	})))
+
 	isServed := func(from string) bool {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 		conn, err := d.Dial("tcp", "127.0.0.1:"+strconv.Itoa(r.ExternalPort))

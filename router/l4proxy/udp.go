@@ -90,24 +90,30 @@ func (p *Proxy) receiveOne(ctx context.Context, wg *sync.WaitGroup, socket *udpS
 	if err != nil {
 		return p.pauseAfter(err, socket.conn.LocalAddr())
 	}
+
 	key := sessionKey{socket, client, socket.address}
 	if !key.local.IsValid() {
-		if key.local = destinationOf(control[:controlSize]); key.local.Unmap().IsLinkLocalUnicast() { // see open
+		key.local = destinationOf(control[:controlSize])
+		if key.local.Unmap().IsLinkLocalUnicast() { // see open
 			return true
 		}
 	}
+
 	for range 2 { // if the instance is gone, another instance gets the packet
 		s := p.session(ctx, wg, key)
 		if s == nil {
 			break
 		}
+
 		err := s.forward(packet[:n])
 		if err == nil {
 			break
 		}
+
 		s.refused(err)
 		p.sessions.end(s)
 	}
+
 	return true
 }
 
@@ -116,26 +122,31 @@ func (p *Proxy) receiveOne(ctx context.Context, wg *sync.WaitGroup, socket *udpS
 func (p *Proxy) session(ctx context.Context, wg *sync.WaitGroup, key sessionKey) *session {
 	p.sessions.mu.Lock()
 	defer p.sessions.mu.Unlock()
+
 	if s := p.sessions.all[key]; s != nil {
 		return s
 	}
+
 	p.mu.Lock()
 	var r route
 	if l := p.listeners[key.socket.listener]; l != nil {
 		r, _ = l.catchAll(key.local.Unmap())
 	}
 	p.mu.Unlock()
+
 	s := &session{key: key, limitedAs: ratelimit.Network(p.cfg.LimitedClient(key.client.Addr()))}
 	s.connection = newConnection(key.client, func() (received, sent uint64) { return s.received.Load(), s.sent.Load() })
 	if !p.assignRoute(&s.connection, r) {
 		return nil
 	}
+
 	s.assignment = p.NewAssignment(&clientHashPolicy, 0, key.client.String())
 	if err := p.dialUDP(ctx, s); err != nil {
 		p.fail(&s.connection, err)
 		p.endConnection(&s.connection)
 		return nil
 	}
+
 	p.sessions.add(s)
 	wg.Go(func() { p.serveSession(s) })
 	return s
@@ -147,11 +158,13 @@ func (p *Proxy) dialUDP(ctx context.Context, s *session) error {
 	for ctx.Err() == nil && to.Pick(s.route.upstreams) {
 		conn, err := p.dial(ctx, s.route, to.Backend, s.client, s.key.socket.port)
 		if err == nil {
-			s.upstream, s.backend = conn.(*net.UDPConn), to.Backend
+			s.upstream = conn.(*net.UDPConn)
+			s.backend = to.Backend
 			return nil
 		}
 		to.Failed(err)
 	}
+
 	to.Done()
 	return noInstanceError(s.route, len(to.Tried))
 }
@@ -162,6 +175,7 @@ func (p *Proxy) serveSession(s *session) {
 		s.refused(err)
 		p.fail(&s.connection, err)
 	}
+
 	p.sessions.end(s)
 	s.assignment.Done()
 	p.mu.Lock()
@@ -200,14 +214,17 @@ func (s *session) forwardAnswers() error {
 	if err != nil {
 		return err
 	}
+
 	var failed error
 	var source []byte
 	if !s.key.socket.address.IsValid() {
 		source = packetInfo(s.key.local)
 	}
+
 	answer := func(fd uintptr) (done bool) {
 		packet := packets.Get().(*[maxPacketBytes]byte)
 		defer packets.Put(packet)
+
 		n, err := unix.Read(int(fd), packet[:])
 		switch {
 		case errors.Is(err, unix.EAGAIN):
@@ -221,8 +238,10 @@ func (s *session) forwardAnswers() error {
 			s.lastPacket.Store(int64(time.Since(s.startedAt)))
 			_, _, _ = s.key.socket.conn.WriteMsgUDPAddrPort(packet[:n], source, s.key.client) // like any packet, it may get lost
 		}
+
 		return true
 	}
+
 	for {
 		err := s.upstream.SetReadDeadline(s.deadline())
 		for err == nil && failed == nil {
@@ -293,10 +312,12 @@ func (u *udpSessions) evict(among sessionSet) {
 		if oldest == nil || s.deadline().Before(oldest.deadline()) {
 			oldest = s
 		}
-		if n++; n == 16 {
+		n++
+		if n == 16 {
 			break
 		}
 	}
+
 	u.remove(oldest)
 	u.evicted.Add(1)
 }
@@ -305,10 +326,12 @@ func (u *udpSessions) evict(among sessionSet) {
 func (u *udpSessions) endStale(appName string, routes []route, instances []app.Instance) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	for _, s := range u.all {
 		if s.route.appName != appName {
 			continue
 		}
+
 		routed := slices.ContainsFunc(routes, func(r route) bool { return r.key() == s.route.key() && r.Port == s.route.Port })
 		runs := slices.ContainsFunc(instances, func(in app.Instance) bool {
 			return in.Started() && router.InstanceID(&in) == s.backend.Instance

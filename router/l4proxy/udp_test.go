@@ -21,6 +21,7 @@ func startUDPServer(t *testing.T, at, name string) int {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
+
 	go func() {
 		b := make([]byte, maxPacketBytes)
 		for {
@@ -107,6 +108,7 @@ func TestUDP(t *testing.T) {
 			t.Errorf("the client's instance changed: %s, then %s", first, again)
 		}
 	}
+
 	if len(answers["a x"]) == 0 || len(answers["b x"]) == 0 || len(answers) != 2 {
 		t.Fatalf("%d clients went to a and %d to b", len(answers["a x"]), len(answers["b x"]))
 	}
@@ -151,6 +153,7 @@ func testUDPLimit(t *testing.T, limits connlimit.Limits) {
 	p := New(Config{Host: netip.MustParseAddr("127.0.7.12"), Local: func(string) bool { return true }, Conns: connlimit.New(limits)})
 	runTCPProxy(t, p)
 	p.Set(udpApp(r, "127.0.7.11"))
+
 	for i := range 5 {
 		ask(t, dialUDP(t, "127.0.7.12", r.ExternalPort), "x")
 		waitUntil(t, "there are no more than two sessions", func() bool {
@@ -182,7 +185,8 @@ func TestAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	external, port := other.LocalAddr().(*net.UDPAddr).Port, startUDPServer(t, "127.0.8.2:0", "a")
+	external := other.LocalAddr().(*net.UDPAddr).Port
+	port := startUDPServer(t, "127.0.8.2:0", "a")
 	all := app.PortRoute{ExternalPort: external, Port: port, Protocol: app.UDP}
 	p := startUDPProxy(t, "127.0.8.1", "127.0.8.3")
 	p.Set(udpApp(all, "127.0.8.2"))
@@ -198,9 +202,11 @@ func TestAddresses(t *testing.T) {
 	if why := p.Problem(one); why != "" {
 		t.Error(why)
 	}
+
 	one.Address = netip.MustParseAddr("192.0.2.1") // of no machine
 	p.Set(udpApp(one, "127.0.8.2"))
 	waitUntil(t, "the address is missed", func() bool { return p.Problem(one) == app.NoSuchAddress })
+
 	free, err := net.ListenPacket("udp", net.JoinHostPort("127.0.8.3", strconv.Itoa(external)))
 	if err != nil {
 		t.Errorf("the port is still open at another address: %v", err)

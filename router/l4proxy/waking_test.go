@@ -20,10 +20,12 @@ func TestTCPWaitsForAStoppedInstance(t *testing.T) {
 		route app.PortRoute
 		wake  func()
 	}
+
 	greet := func(conn net.Conn) {
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "hello")
 	}
+
 	connect := func() client {
 		ln, answer := porttest.Silent(t)
 		go func() {
@@ -31,6 +33,7 @@ func TestTCPWaitsForAStoppedInstance(t *testing.T) {
 				greet(conn)
 			}
 		}()
+
 		c := client{p: startTCPProxy(t), route: app.PortRoute{ExternalPort: porttest.Reserve(t)}, wake: answer}
 		s := tcpApp(c.route, ln.Addr().String())
 		s.Instances[0].Sleep = &app.SleepStatus{SleepPolicy: app.SleepPolicy{Stop: true}}
@@ -39,7 +42,10 @@ func TestTCPWaitsForAStoppedInstance(t *testing.T) {
 		waitUntil(t, "it connects", func() bool { return c.p.OpenRequests("g0").Total() == 1 })
 		return c
 	}
-	woken, replaced, removed := connect(), connect(), connect()
+
+	woken := connect()
+	replaced := connect()
+	removed := connect()
 	awaited := tcpApp(replaced.route)
 	awaited.Awaited = true
 	replaced.p.Set(awaited)
@@ -48,11 +54,13 @@ func TestTCPWaitsForAStoppedInstance(t *testing.T) {
 	woken.wake()
 	waitUntil(t, "the old instance is free to stop", func() bool { return len(replaced.p.Draining()) == 0 })
 	replaced.p.Set(tcpApp(replaced.route, startTCPServer(t, func(conn *net.TCPConn) { greet(conn) })))
+
 	for name, c := range map[string]client{"woken": woken, "replaced": replaced} {
 		if got, err := io.ReadAll(c); string(got) != "hello" {
 			t.Errorf("%s: got %q, %v", name, got, err)
 		}
 	}
+
 	if _, err := io.ReadAll(removed); err == nil || router.IsTimeout(err) {
 		t.Errorf("removed: got %v, want a reset", err)
 	}
@@ -65,17 +73,21 @@ func TestUnknownServerNameOpensNoConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	p, port := startTCPProxy(t), porttest.Reserve(t)
+
+	p := startTCPProxy(t)
+	port := porttest.Reserve(t)
 	p.Set(sniApp("a.lab", port, ln.Addr().String()))
 	if err := tls.Client(dialRoute(t, port), &tls.Config{ServerName: "b.lab"}).Handshake(); err == nil {
 		t.Error("an unknown name was accepted")
 	}
+
 	own := dialRoute(t, ln.Addr().(*net.TCPAddr).Port)
 	first, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer first.Close()
+
 	if first.RemoteAddr().String() != own.LocalAddr().String() {
 		t.Error("the proxy has connected to the instance")
 	}

@@ -74,7 +74,8 @@ func (r *Routers) StreamStarted(cell string) (stream uint64) {
 	defer r.mu.Unlock()
 	r.version++
 	x := r.getOrAdd(cell)
-	x.stream, x.pending = r.version, nil
+	x.stream = r.version
+	x.pending = nil
 	return x.stream
 }
 
@@ -107,6 +108,7 @@ func (r *Routers) UpdateSent(cell string, stream uint64, at time.Time) uint64 {
 func (r *Routers) UnchangedAt(cell string, stream uint64, at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	x := r.byCell[cell]
 	switch {
 	case x == nil || x.stream != stream:
@@ -121,14 +123,18 @@ func (r *Routers) UnchangedAt(cell string, stream uint64, at time.Time) {
 func (r *Routers) ApplyReport(report wire.RouterReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	x := r.byCell[report.Cell]
 	if x == nil {
 		return // the router has no table yet, and reports again after getting a table
 	}
+
 	// Any other version, however high, is from an earlier stream, which may have come from another brain.
 	if i := slices.IndexFunc(x.pending, func(p pendingAck) bool { return p.version == report.Version }); i >= 0 {
-		x.currentAt, x.pending = x.pending[i].builtAt, x.pending[i+1:]
+		x.currentAt = x.pending[i].builtAt
+		x.pending = x.pending[i+1:]
 	}
+
 	x.draining = report.Draining
 	for instance := range x.recounts {
 		x.recounts[instance]++
@@ -136,6 +142,7 @@ func (r *Routers) ApplyReport(report wire.RouterReport) {
 			delete(x.recounts, instance)
 		}
 	}
+
 	if report.Stats != nil {
 		x.counts = *report.Stats
 	}
@@ -146,14 +153,17 @@ func (r *Routers) ApplyReport(report wire.RouterReport) {
 func (r *Routers) OpenRequests(instance string, out time.Time) (open app.OpenRequests) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for _, x := range r.byCell {
-		if open = open.Add(x.draining[instance]); x.alive && x.currentAt.Before(out) {
+		open = open.Add(x.draining[instance])
+		if x.alive && x.currentAt.Before(out) {
 			open.Unconfirmed++
 		}
 	}
 	if open.Unconfirmed > 0 || len(r.byCell) == 1 {
 		return open
 	}
+
 	for _, x := range r.byCell {
 		if x.alive && x.mustRecount(instance) && open == (app.OpenRequests{}) {
 			open.Unconfirmed++
@@ -203,6 +213,7 @@ func addCounts(all []app.RouteStatus, cell string, counts app.RouterStats) {
 		b.InFlight += busy[at].InFlight
 		busy[at] = b
 	}
+
 	for i := range all {
 		for n := range all[i].Backends {
 			b := &all[i].Backends[n]
@@ -212,6 +223,7 @@ func addCounts(all []app.RouteStatus, cell string, counts app.RouterStats) {
 				b.EjectedBy = append(b.EjectedBy, cell)
 			}
 		}
+
 		for _, c := range counts.PortRoutes {
 			all[i].AddPortStats(cell, c)
 		}

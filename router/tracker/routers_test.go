@@ -20,6 +20,7 @@ func TestRouterTracker(t *testing.T) {
 			t.Errorf("%s: %+v are open, want some: %t", what, got, want)
 		}
 	}
+
 	open("no router", false)
 	r.SetAlive([]string{"c1", "c2"})
 	open("two that have not come yet", true)
@@ -44,12 +45,14 @@ func TestRouterTracker(t *testing.T) {
 	if n := r.OpenRequests("g1", at(21)).Unconfirmed; n != 2 {
 		t.Errorf("%d are waited for, want the one with the new stream and the one that has heard nothing since", n)
 	}
+
 	r.ApplyReport(wire.RouterReport{Cell: "c1", Version: v - 1})
 	r.UnchangedAt("c1", again, at(22))
 	r.UnchangedAt("c2", s2, at(22))
 	if n := r.OpenRequests("g1", at(22)).Unconfirmed; n != 1 {
 		t.Errorf("an old word counts as the newest: %d", n)
 	}
+
 	r.ApplyReport(wire.RouterReport{Cell: "c1", Version: v})
 	if n := r.OpenRequests("g1", at(22)).Unconfirmed; n != 0 {
 		t.Errorf("what was sent is so later, too: %d", n)
@@ -64,8 +67,10 @@ func TestRouterTracker(t *testing.T) {
 
 // A cell may connect to an instance until it confirms, so only later counts of the instance's cell are complete.
 func TestConnectionsAreCountedAfterAllHaveConfirmed(t *testing.T) {
-	now, r := time.Now(), NewRouters()
+	now := time.Now()
+	r := NewRouters()
 	r.SetAlive([]string{"client", "server"})
+
 	count := func(want int) {
 		t.Helper()
 		r.ApplyReport(wire.RouterReport{Cell: "server", Draining: map[string]app.OpenRequests{"g1": {}}})
@@ -73,10 +78,12 @@ func TestConnectionsAreCountedAfterAllHaveConfirmed(t *testing.T) {
 			t.Errorf("got %d unconfirmed, want %d", got, want)
 		}
 	}
+
 	r.UnchangedAt("server", r.StreamStarted("server"), now)
 	for range 3 {
 		count(1)
 	}
+
 	r.UnchangedAt("client", r.StreamStarted("client"), now)
 	count(1)
 	count(1)

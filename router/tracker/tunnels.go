@@ -38,6 +38,7 @@ func NewTunnels(local string, now time.Time) *Tunnels {
 func (t *Tunnels) SetRouters(cells []string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	before := t.routers
 	t.routers = map[string]time.Time{t.local: before[t.local]}
 	for _, cell := range cells {
@@ -60,12 +61,15 @@ func (t *Tunnels) SetReached(from string, cells []string) bool {
 	for _, cell := range cells {
 		reached[cell] = true
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	before, known := t.reached[from]
 	if known && maps.Equal(before, reached) {
 		return false
 	}
+
 	t.reached[from] = reached
 	return true
 }
@@ -75,6 +79,7 @@ func (t *Tunnels) SetReached(from string, cells []string) bool {
 func (t *Tunnels) NeedsHostPorts(cell string, now time.Time) (needs, certain bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	for router, since := range t.routers {
 		reached, known := t.reached[router]
 		switch {
@@ -98,17 +103,21 @@ func (t *Tunnels) AddUnreachable(cells []app.Cell, peers []app.NetworkPeer) {
 	for _, p := range peers {
 		ignored[p.Cell] = p.Blocked
 	}
+
 	for _, c := range cells {
 		ignored[c.ID] = ignored[c.ID] || c.State != app.CellAlive
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	for i := range cells {
 		from := &cells[i]
 		reached, known := t.reached[from.ID]
 		if !known || from.State != app.CellAlive {
 			continue
 		}
+
 		for _, to := range cells {
 			if to.ID != from.ID && !reached[to.ID] && !ignored[to.ID] {
 				from.Unreachable = append(from.Unreachable, to.ID)

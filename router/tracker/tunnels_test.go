@@ -18,6 +18,7 @@ func TestNeedsHostPorts(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", what, got, want)
 		}
 	}
+
 	reports := func(cell string, reached ...string) {
 		tr.ApplyReport(wire.RouterReport{Cell: cell, Tunnels: reached})
 	}

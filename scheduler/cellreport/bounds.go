@@ -122,6 +122,7 @@ func (w walker) exceeds(v reflect.Value, f field) bool {
 	case reflect.Struct:
 		return w.structExceeds(v, f)
 	}
+
 	return w.zeroUnless(v.IsZero(), v, f) // a kind without a rule doesn't get through
 }
 

@@ -83,6 +83,7 @@ func TestVolumes(t *testing.T) {
 	stored := app.StoredVolume{ID: "0123456789", VolumeKey: app.VolumeKey{App: "db", Name: "data"}, Cell: "primary"}
 	stored.VolumeAssignment = app.VolumeAssignment{Epoch: 2, Copies: []string{"copy"}}
 	stored.Handover.FormerCopies = []string{"former"}
+
 	for _, tt := range []struct {
 		name, cell        string
 		image             *app.VolumeImage

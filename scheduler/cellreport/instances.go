@@ -63,6 +63,7 @@ func (o *Objections) checkInstances(r wire.CellReport, given Given) []app.Instan
 		}
 		kept = append(kept, in)
 	}
+
 	return kept
 }
 

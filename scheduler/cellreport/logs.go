@@ -36,5 +36,6 @@ func CheckLogs(cell string, lines []app.LogLine, mayHaveRun func(name string) bo
 			}
 		}
 	}
+
 	return o
 }

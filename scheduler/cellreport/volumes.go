@@ -42,6 +42,7 @@ func (o *Objections) checkVolumes(r wire.CellReport, given Given) []app.Reported
 		}
 		kept = append(kept, v)
 	}
+
 	return kept
 }
 

@@ -38,11 +38,13 @@ func Parse(expr, zone string) (Schedule, error) {
 		return Schedule{}, app.Invalid("invalid schedule %.60q: use at most %d characters, and set the time zone separately",
 			expr, app.MaxCronBytes)
 	}
+
 	parser, err := gocron.TryNewParser(
 		gocron.SecondOptional | gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow | gocron.Descriptor | gocron.DowOrDom)
 	if err != nil {
 		return Schedule{}, err
 	}
+
 	parsed, err := parser.Parse("CRON_TZ=UTC " + strings.TrimSpace(expr))
 	if err != nil {
 		return Schedule{},
@@ -50,10 +52,12 @@ func Parse(expr, zone string) (Schedule, error) {
 				"write it as \"MINUTE HOUR DAY MONTH WEEKDAY\", such as \"30 4 * * *\", or as @hourly, @daily or @every 10m (%v)",
 				expr, err)
 	}
+
 	spec, ok := parsed.(*gocron.SpecSchedule)
 	if !ok { // @every, which doesn't depend on clocks
 		return Schedule{clock: parsed, zone: time.UTC}, nil
 	}
+
 	const allHours = 1<<24 - 1
 	return Schedule{clock: parsed, zone: loc, everyHour: spec.Hour&allHours == allHours}, nil
 }
@@ -64,11 +68,13 @@ func Parse(expr, zone string) (Schedule, error) {
 func (c Schedule) Next(t time.Time) time.Time {
 	t = t.In(c.zone)
 	shown := clockTime(t)
-	if start, _ := t.ZoneBounds(); !c.everyHour {
+	start, _ := t.ZoneBounds()
+	if !c.everyHour {
 		if before := clockTime(start.Add(-time.Second)); before.After(shown) {
 			shown = before
 		}
 	}
+
 	due := c.clock.Next(shown)
 	for !due.IsZero() {
 		_, offset := t.Zone()
@@ -79,11 +85,13 @@ func (c Schedule) Next(t time.Time) time.Time {
 			}
 			return at.UTC()
 		}
+
 		t = end
 		if c.everyHour {
 			due = c.clock.Next(clockTime(t).Add(-time.Second))
 		}
 	}
+
 	return time.Time{}
 }
 

@@ -43,7 +43,7 @@ func TestCronNext(t *testing.T) {
 			continue
 		}
 		got := c.Next(parseTime(tt.after))
-		if tt.want == "" && !got.IsZero() || tt.want != "" && !got.Equal(parseTime(tt.want)) {
+		if (tt.want == "" && !got.IsZero()) || (tt.want != "" && !got.Equal(parseTime(tt.want))) {
 			t.Errorf("%s in %q after %s: got %s, want %s", tt.expr, tt.zone, tt.after, got, tt.want)
 		}
 	}
@@ -62,16 +62,18 @@ func TestCronClockChanges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_, change := parseTime("2012-01-01T00:00:00Z").In(hourly.zone).ZoneBounds()
 		for ; !change.IsZero() && change.Year() < 2038; _, change = change.ZoneBounds() {
 			from, to := change.Add(-50*time.Hour), change.Add(50*time.Hour)
 			for run := hourly.Next(from); run.Before(to); {
 				next := hourly.Next(run)
-				if gap := next.Sub(run); gap != time.Hour && zone != "Australia/Lord_Howe" || gap > 90*time.Minute {
+				if gap := next.Sub(run); (gap != time.Hour && zone != "Australia/Lord_Howe") || gap > 90*time.Minute {
 					t.Fatalf("%s: what runs every hour runs %s after %s", zone, gap, run.In(hourly.zone))
 				}
 				run = next
 			}
+
 			for minute := 0; minute < 24*60; minute += 45 {
 				checkDaily(t, zone, time.Duration(minute)*time.Minute, from, to)
 			}
@@ -85,6 +87,7 @@ func checkDaily(t *testing.T, zone string, at time.Duration, from, to time.Time)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	shown := func(at time.Time) time.Time { return clockTime(at.In(c.zone)) }
 	due := shown(c.Next(from)).Truncate(24 * time.Hour).Add(at)
 	for run := c.Next(from); run.Before(to); run, due = c.Next(run), due.AddDate(0, 0, 1) {
@@ -143,6 +146,7 @@ func TestCatchUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	due := parseTime("2026-01-01T01:00:00Z")
 	for _, tt := range []struct {
 		now, last string
@@ -168,6 +172,7 @@ func FuzzParseCron(f *testing.F) {
 		f.Add(s, "Europe/Berlin")
 		f.Add(s, "")
 	}
+
 	f.Fuzz(func(t *testing.T, expr, zone string) {
 		c, err := Parse(expr, zone)
 		if err != nil {
@@ -176,12 +181,13 @@ func FuzzParseCron(f *testing.F) {
 			}
 			return
 		}
+
 		now := parseTime("2026-03-29T00:59:59Z")
 		next := c.Next(now)
 		if !next.IsZero() && !next.After(now) {
 			t.Fatalf("%q: %s is not after %s", expr, next, now)
 		}
-		if last, _, after := c.CatchUp(now, now.Add(time.Hour)); last.Before(now) || !after.IsZero() && !after.After(now.Add(time.Hour)) {
+		if last, _, after := c.CatchUp(now, now.Add(time.Hour)); last.Before(now) || (!after.IsZero() && !after.After(now.Add(time.Hour))) {
 			t.Fatalf("%q: caught up to %s, next %s", expr, last, after)
 		}
 	})

@@ -30,6 +30,7 @@ func emptyCluster(cells, apps, each int) placement.Input {
 		f.Cells = append(f.Cells, in(cell(fmt.Sprintf("c%04d", i), 1<<20), fmt.Sprint("z", i%2)))
 		f.Cells[i].Capacity.Containers = 1000
 	}
+
 	for i := range apps {
 		f.Apps = append(f.Apps, app.App{Name: fmt.Sprint("app", i), Scale: app.Scale{Instances: each},
 			Spec: app.Spec{MemoryMB: 1 << (i % 3)}, AppStatus: app.AppStatus{Revision: 1}})

@@ -64,16 +64,19 @@ func newClusterCapacity(cells []app.Cell, o Options) *clusterCapacity {
 		cluster.cells = append(cluster.cells, cell)
 		cluster.byID[c.ID] = cell
 	}
+
 	slices.SortFunc(cluster.cells, func(a, b *cellCapacity) int { return strings.Compare(a.ID, b.ID) })
 	for i, cell := range cluster.cells {
 		cell.index = i
 		cluster.zones = append(cluster.zones, zone{name: cell.Zone})
 	}
+
 	slices.SortFunc(cluster.zones, func(a, b zone) int { return strings.Compare(a.name, b.name) })
 	cluster.zones = slices.Compact(cluster.zones)
 	for _, cell := range cluster.cells {
 		cell.zone, _ = slices.BinarySearchFunc(cluster.zones, cell.Zone, func(z zone, name string) int { return strings.Compare(z.name, name) })
 	}
+
 	cluster.cellSelector = newCellSelector(cluster)
 	return cluster
 }
@@ -89,7 +92,8 @@ func (cc *clusterCapacity) countStarting(cell *cellCapacity, project string, nee
 	cell.startingUse.Add(need, times)
 	cell.starting += times
 	cc.starting += times
-	if cc.startingByProject[project] += times; cc.startingByProject[project] == 0 {
+	cc.startingByProject[project] += times
+	if cc.startingByProject[project] == 0 {
 		delete(cc.startingByProject, project)
 	}
 }
@@ -141,8 +145,10 @@ func (cc *clusterCapacity) load(cell *cellCapacity) uint64 {
 func (c *cellCapacity) loadOf(u *app.Resources) uint64 {
 	of := func(used, all int) float64 { return float64(used) / float64(max(1, all)) }
 	total := &c.Capacity
-	memory, disk, cpu, containers := of(u.MemoryMB, total.MemoryMB), of(u.DiskMB, total.DiskMB),
-		of(u.CPUMilli, total.CPUMilli), of(u.Containers, total.Containers)
+	memory := of(u.MemoryMB, total.MemoryMB)
+	disk := of(u.DiskMB, total.DiskMB)
+	cpu := of(u.CPUMilli, total.CPUMilli)
+	containers := of(u.Containers, total.Containers)
 	return uint64(fullLoad * math.Sqrt((memory*memory+disk*disk+cpu*cpu+containers*containers)/4))
 }
 

@@ -78,6 +78,7 @@ func (t *costTree) cheapest(n int, need resourceVector, bound uint64) int {
 	if n >= t.leaves {
 		return n
 	}
+
 	l, r := 2*n, 2*n+1
 	if t.nodes[l].cost <= t.nodes[r].cost {
 		found := t.cheapest(l, need, bound)
@@ -89,6 +90,7 @@ func (t *costTree) cheapest(n int, need resourceVector, bound uint64) int {
 		}
 		return found
 	}
+
 	found := t.cheapest(r, need, bound)
 	if found != 0 {
 		bound = t.nodes[found].cost + 1 // an equal leaf on the left is preferred

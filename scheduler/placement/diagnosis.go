@@ -15,10 +15,12 @@ func (p *Planner) explainUnplaceable(spec *app.App) rejection {
 		return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting, and no more may at the same time",
 			plural(p.capacity.starting, "instance is", "instances are"))}
 	}
+
 	key := reasonKey{need: spec.Resources(), platforms: spec.PlatformKey()}
 	if spec.HasConstraints() || len(p.capacity.unfitFor) > 0 {
 		key.spec = spec
 	}
+
 	r, known := p.reasonCache[key]
 	if !known {
 		s := p.capacity.diagnose(spec, p.capacity.cells)
@@ -67,7 +69,8 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 		switch {
 		case !spec.RunsOn(cell.Platform):
 			why = "is " + cell.Platform + "|are " + cell.Platform
-			if s.otherPlatform++; s.otherPlatform == 1 {
+			s.otherPlatform++
+			if s.otherPlatform == 1 {
 				s.platformNeed = spec.PlatformNeed()
 			}
 		case cell.State == app.CellSuspect:
@@ -99,10 +102,13 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 			s.addAvailable(cell, cc.MaxStartsPerCell)
 			continue
 		}
-		if s.excluded[why]++; s.excluded[why] == 1 {
+
+		s.excluded[why]++
+		if s.excluded[why] == 1 {
 			s.order = append(s.order, why)
 		}
 	}
+
 	return s
 }
 
@@ -140,6 +146,7 @@ func (d *diagnosis) String() string {
 		return fmt.Sprintf("waits for its turn: %s room, but %s starting on each already",
 			plural(d.startLimited, "cell has", "cells have"), plural(d.startLimit, "instance is", "instances are"))
 	}
+
 	var parts []string
 	if d.otherPlatform > 0 {
 		parts = append(parts, d.platformNeed)
@@ -147,9 +154,11 @@ func (d *diagnosis) String() string {
 	if d.otherPlatform < d.cells {
 		parts = append(parts, d.requirements())
 	}
+
 	for _, k := range resourceKinds() {
 		parts = append(parts, d.shortage(k)...)
 	}
+
 	var out []string
 	for i, why := range d.order {
 		one, many, _ := strings.Cut(why, "|")
@@ -158,6 +167,7 @@ func (d *diagnosis) String() string {
 		}
 		out = append(out, plural(d.excluded[why], one, many))
 	}
+
 	if len(out) > 0 {
 		parts = append(parts, strings.Join(out, ", "))
 	}
@@ -172,6 +182,7 @@ func (d *diagnosis) requirements() string {
 			all = append(all, k.format(n))
 		}
 	}
+
 	switch last := len(all) - 1; {
 	case last < 0:
 		return "needs a cell"
@@ -188,11 +199,13 @@ func (d *diagnosis) shortage(k resourceKind) []string {
 	n, all := 0, len(d.available)
 	for _, cell := range d.available {
 		if k.free(cell) < k.of(d.need) {
-			if n++; most == nil || k.free(cell) > k.free(most) {
+			n++
+			if most == nil || k.free(cell) > k.free(most) {
 				most = cell
 			}
 		}
 	}
+
 	switch {
 	case n == 0:
 		return nil
@@ -207,6 +220,7 @@ func (d *diagnosis) shortage(k resourceKind) []string {
 			fmt.Sprintf("%d of %d cells have too little %s, at most %s (%s)", n, all, k.name, k.format(max(0, k.free(most))), most.ID),
 		}
 	}
+
 	return []string{fmt.Sprintf("the most any of %d cells has free is %s (%s)", all, k.format(max(0, k.free(most))), most.ID)}
 }
 

@@ -18,16 +18,20 @@ const maxDryRunPlans = 2000
 func DryRun(in Input, a app.App, goOn func() bool) app.DryRun {
 	r := app.DryRun{App: a, Stop: []app.Placement{}, Start: []app.Placement{}, Unplaceable: []app.Unplaceable{}}
 	before := map[string]app.Placement{}
-	in.Instances, in.VolumeCells = slices.Clone(in.Instances), maps.Clone(in.VolumeCells)
+	in.Instances = slices.Clone(in.Instances)
+	in.VolumeCells = maps.Clone(in.VolumeCells)
+
 	for i := range in.Instances {
 		p := &in.Instances[i]
 		if p.Starting { // assume that it comes up
-			p.Starting, p.Health = false, Healthy
+			p.Starting = false
+			p.Health = Healthy
 		}
 		if p.App == a.Name {
 			before[p.ID] = p.Placement
 		}
 	}
+
 	var d Decision
 	for n := 0; ; n++ {
 		if d = Plan(in); !in.applyDecision(d, n) {
@@ -38,6 +42,7 @@ func DryRun(in Input, a app.App, goOn func() bool) app.DryRun {
 			break
 		}
 	}
+
 	for _, p := range in.Instances {
 		switch _, old := before[p.ID]; {
 		case p.App != a.Name:
@@ -49,12 +54,14 @@ func DryRun(in Input, a app.App, goOn func() bool) app.DryRun {
 			r.Start = append(r.Start, p.Placement)
 		}
 	}
+
 	r.Stop = slices.AppendSeq(r.Stop, maps.Values(before))
 	for _, refused := range d.Unplaceable {
 		if refused.App == a.Name && !slices.Contains([]app.Cause{app.CauseTurn, app.CausePeer, app.CauseNetwork}, refused.Cause) {
 			r.Unplaceable = append(r.Unplaceable, refused)
 		}
 	}
+
 	byIndex := func(a, b app.Placement) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), strings.Compare(a.Cell, b.Cell))
 	}
@@ -70,26 +77,32 @@ func (in *Input) applyDecision(d Decision, round int) bool {
 	for _, p := range d.Stop {
 		gone[p.ID] = true
 	}
+
 	idle := map[string]bool{}
 	for _, p := range d.Drain {
 		idle[p.ID] = true
 	}
+
 	in.Instances = slices.DeleteFunc(slices.Clone(in.Instances), func(p Instance) bool { return gone[p.ID] })
 	changed := len(d.Stop)+len(d.Start)+len(d.Tasks)+len(d.Rollouts) > 0
 	for i := range in.Instances {
 		if p := &in.Instances[i]; idle[p.ID] && p.Busy {
-			p.Busy, changed = false, true
+			p.Busy = false
+			changed = true
 		}
 	}
+
 	for i, p := range d.Start {
 		p.ID = fmt.Sprintf("new-%d-%d", round, i)
 		in.Instances = append(in.Instances, Instance{Placement: p, Health: Healthy})
 		in.addVolumes(p)
 	}
+
 	for _, p := range d.Tasks {
 		i := slices.IndexFunc(in.Tasks, func(t Task) bool { return t.Name == p.Name })
 		in.Tasks[i].Cell = p.Cell
 	}
+
 	for _, t := range d.Rollouts {
 		i := slices.IndexFunc(in.Apps, func(a app.App) bool { return a.Name == t.App })
 		r := *in.Apps[i].Rollout

@@ -17,11 +17,13 @@ func formatDryRun(r app.DryRun) string {
 			parts = append(parts, fmt.Sprintf("%s %d@%s r%d", what, p.Index, p.Cell, p.Revision))
 		}
 	}
+
 	list("stop", r.Stop)
 	list("start", r.Start)
 	if r.Keep > 0 {
 		parts = append(parts, fmt.Sprint("keep ", r.Keep))
 	}
+
 	for _, x := range r.Unplaceable {
 		parts = append(parts, fmt.Sprintf("unplaceable %d", x.Index))
 	}
@@ -43,16 +45,19 @@ func TestDryRun(t *testing.T) {
 		}
 		return a
 	}
+
 	rolls := func(s app.Strategy) func(*app.App) {
 		return func(a *app.App) {
 			a.Rollout = &app.Rollout{RolloutOptions: app.RolloutOptions{Strategy: s}, From: 1, To: 2, State: app.RolloutRunning}
 		}
 	}
+
 	on := func(index int, cell string, h Health) Instance {
 		return Instance{
 			Placement: app.Placement{ID: fmt.Sprint("p", index), App: "web", Index: index, Cell: cell, Revision: 1}, Health: h, Busy: true,
 		}
 	}
+
 	two := []Instance{on(0, "a", Healthy), on(1, "b", Healthy)}
 	for _, tt := range []struct {
 		name   string

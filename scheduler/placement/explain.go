@@ -40,9 +40,12 @@ func (e *Explainer) Explain(p app.Placement) string {
 	if len(e.candidates) == 1 {
 		return "the only cell that takes work"
 	}
-	here, zone := e.counts[[2]string{p.App, p.Cell}], e.zones[p.Cell]
+
+	here := e.counts[[2]string{p.App, p.Cell}]
+	zone := e.zones[p.Cell]
 	byZone := map[string]int{}
 	fewer, asFew := 0, 0
+
 	for _, c := range e.candidates {
 		n := e.counts[[2]string{p.App, c.ID}]
 		byZone[c.Zone] += n
@@ -54,6 +57,7 @@ func (e *Explainer) Explain(p app.Placement) string {
 			asFew++
 		}
 	}
+
 	switch {
 	case hasFewest(byZone, zone):
 		return fmt.Sprintf("of %d zones, %s had the fewest instances of %s (%d)", len(byZone), zone, p.App, byZone[zone])

@@ -9,8 +9,11 @@ import (
 
 func TestExplainer(t *testing.T) {
 	cell := func(id, zone string) app.Cell { return app.Cell{ID: id, Zone: zone, State: app.CellAlive} }
-	a, b, c := cell("a", "z1"), cell("b", "z1"), cell("c", "z2")
+	a := cell("a", "z1")
+	b := cell("b", "z1")
+	c := cell("c", "z2")
 	on := func(cell string) Instance { return Instance{Placement: app.Placement{App: "web", Cell: cell}} }
+
 	for _, tt := range []struct {
 		cells  []app.Cell
 		placed []Instance

@@ -32,6 +32,7 @@ func (p *Planner) waitsForProject(pending pendingInstance) rejection {
 				"counting the instances that are still stopping or being replaced", h.Owner)}
 		}
 	}
+
 	if pending.task != nil && pending.task.LimitedBuild && p.builds[project] >= app.MaxProjectBuilds {
 		return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: the project %s is running %d builds", project, p.builds[project])}
 	}
@@ -45,7 +46,8 @@ func (p *Planner) waitsForProject(pending pendingInstance) rejection {
 // countForProject records that an instance or task has got a cell.
 func (p *Planner) countForProject(pending pendingInstance) {
 	for _, h := range p.headroomLeft[pending.project()] {
-		h.MemoryMB, h.Instances = h.MemoryMB-pending.spec.MemoryMB, h.Instances-1
+		h.MemoryMB = h.MemoryMB - pending.spec.MemoryMB
+		h.Instances = h.Instances - 1
 	}
 	if pending.task != nil && pending.task.LimitedBuild {
 		p.builds[pending.project()]++
@@ -81,14 +83,18 @@ func (p *Planner) placeExtraStarts() {
 	if len(p.postponed) == 0 {
 		return
 	}
+
 	usual := p.capacity.Options
 	defer func() { p.capacity.Options = usual }()
+
 	p.extraStarts = usual.guaranteedStarts()
-	p.capacity.MaxStarts, p.capacity.MaxStartsPerCell = 2*usual.MaxStarts, 2*usual.MaxStartsPerCell
+	p.capacity.MaxStarts = 2 * usual.MaxStarts
+	p.capacity.MaxStartsPerCell = 2 * usual.MaxStartsPerCell
 	p.capacity.invalidate()
 	clear(p.reasonCache)
 	var instances []pendingInstance
 	var tasks []*Task
+
 	for _, pending := range p.postponed {
 		if pending.task != nil {
 			tasks = append(tasks, pending.task)
@@ -96,6 +102,7 @@ func (p *Planner) placeExtraStarts() {
 			instances = append(instances, pending)
 		}
 	}
+
 	p.place(instances)
 	p.placeTasks(tasks)
 }

@@ -39,10 +39,12 @@ func FuzzPlanInvariants(f *testing.F) {
 	f.Add(uint64(3665236701612179375), true, false)
 	f.Add(uint64(18059834634562897191), true, false)
 	f.Add(uint64(1574963750421723899), false, true)
+
 	f.Fuzz(func(t *testing.T, seed uint64, pack, limitStarts bool) {
 		o := placement.Options{Pack: pack}
 		if limitStarts {
-			o.MaxStarts, o.MaxStartsPerCell = 9, 2
+			o.MaxStarts = 9
+			o.MaxStartsPerCell = 2
 		}
 		checkInvariants(t, seed, o)
 	})
@@ -54,9 +56,11 @@ func checkInvariants(t *testing.T, seed uint64, o placement.Options) {
 	w.planner = placement.NewPlanner(o, w.specs)
 	for i := range 12 {
 		c := in(cell(fmt.Sprintf("c%02d", i), 256+w.r.IntN(2048)), fmt.Sprint("z", i%3))
-		c.Capacity.CPUMilli, c.Labels = 4000, map[string]string{"disk": []string{"ssd", "hdd"}[i%2]}
+		c.Capacity.CPUMilli = 4000
+		c.Labels = map[string]string{"disk": []string{"ssd", "hdd"}[i%2]}
 		w.cells = append(w.cells, c)
 	}
+
 	for w.round = range 500 {
 		w.injectFaults()
 		w.planUntilSettled(t)
@@ -85,25 +89,32 @@ func (w *randomCluster) planUntilSettled(t *testing.T) {
 func (w *randomCluster) plan(t *testing.T) placement.Decision {
 	t.Helper()
 	f := planInput(w.apps, w.placed, w.cells)
-	f.Tasks, f.Options, f.VolumeCells = w.tasks, w.options, w.volumes
+	f.Tasks = w.tasks
+	f.Options = w.options
+	f.VolumeCells = w.volumes
 	d := placement.Plan(f)
 	clear(w.specs)
 	maps.Copy(w.specs, f.Revisions)
 	w.planner.SetCells(w.cells, nil)
 	w.planner.SetVolumeCells(w.volumes)
+
 	now := map[string]string{}
 	for _, p := range w.placed {
 		now[p.App] = ""
 	}
+
 	for _, a := range w.apps {
 		now[a.Name] = ""
 	}
 	for name := range w.lastSent {
 		now[name] = ""
 	}
+
 	for name := range now {
-		a, placed := w.app(name), w.placedOf(name)
-		if now[name] = fmt.Sprintf("%+v %+v", a, placed); a != nil && a.Rollout != nil {
+		a := w.app(name)
+		placed := w.placedOf(name)
+		now[name] = fmt.Sprintf("%+v %+v", a, placed)
+		if a != nil && a.Rollout != nil {
 			now[name] += fmt.Sprintf("%+v", *a.Rollout)
 		}
 		if now[name] == w.lastSent[name] {
@@ -115,6 +126,7 @@ func (w *randomCluster) plan(t *testing.T) placement.Decision {
 		}
 		w.planner.SetApp(name, a, placed)
 	}
+
 	w.lastSent = now
 	if got, want := formatDecision(w.planner.Plan(w.tasks)), formatDecision(d); got != want {
 		t.Fatalf("round %d: incremental plan: %s\nfull plan: %s", w.round, got, want)
@@ -159,18 +171,22 @@ func (w *randomCluster) injectFaults() {
 			w.placed[w.r.IntN(len(w.placed))].Replace = true
 		}
 	}
+
 	if w.r.IntN(3) == 0 {
 		w.tasks = append(w.tasks, placement.Task{
 			Name: fmt.Sprint("task", w.round), App: &app.App{Spec: app.Spec{MemoryMB: w.r.IntN(200), PlacementRules: w.randomRules()}},
 		})
 	}
+
 	w.tasks = slices.DeleteFunc(w.tasks, func(placement.Task) bool { return w.r.IntN(8) == 0 })
 	for i := range w.tasks {
 		w.tasks[i].Starting = w.tasks[i].Starting && w.r.IntN(2) == 0
 	}
+
 	c := &w.cells[w.r.IntN(len(w.cells))]
 	states := []app.CellState{app.CellAlive, app.CellAlive, app.CellSuspect, app.CellDead}
-	c.State, c.Draining = states[w.r.IntN(len(states))], w.r.IntN(4) == 0
+	c.State = states[w.r.IntN(len(states))]
+	c.Draining = w.r.IntN(4) == 0
 	for i := range w.placed {
 		w.updateInstance(&w.placed[i])
 	}
@@ -205,6 +221,7 @@ func (w *randomCluster) randomRules() (r app.PlacementRules) {
 	case 4:
 		r.Prefer = map[string]string{"disk": app.AnyLabelValue, "gpu": "1"}
 	}
+
 	return r
 }
 
@@ -214,8 +231,11 @@ func (w *randomCluster) updateInstance(p *placement.Instance) {
 	case w.r.IntN(3) == 0:
 		p.Health = placement.Healthy
 	case w.r.IntN(20) == 0:
-		p.Health, p.Crashes, p.CrashReason = placement.Unhealthy, p.Crashes+1, "exited with code 1"
+		p.Health = placement.Unhealthy
+		p.Crashes = p.Crashes + 1
+		p.CrashReason = "exited with code 1"
 	}
+
 	p.Starting = p.Starting && p.Health != placement.Healthy && w.r.IntN(2) == 0
 	p.Busy = w.r.IntN(3) > 0
 }
@@ -239,7 +259,8 @@ func (w *randomCluster) apply(d placement.Decision) {
 	w.placed = slices.DeleteFunc(w.placed, func(p placement.Instance) bool { return slices.Contains(d.Stop, p.Placement) })
 	for _, p := range d.Start {
 		w.starts++
-		p.ID, p.At = fmt.Sprint(w.starts), time.Unix(int64(w.round), 0)
+		p.ID = fmt.Sprint(w.starts)
+		p.At = time.Unix(int64(w.round), 0)
 		w.placed = append(w.placed, placement.Instance{Placement: p, Starting: true, Busy: true})
 		for _, v := range w.app(p.App).Volumes {
 			if key := v.Key(p.App, p.Index); w.volumes[key] == "" {
@@ -247,14 +268,18 @@ func (w *randomCluster) apply(d placement.Decision) {
 			}
 		}
 	}
+
 	for _, p := range d.Tasks {
 		i := slices.IndexFunc(w.tasks, func(t placement.Task) bool { return t.Name == p.Name })
-		w.tasks[i].Cell, w.tasks[i].Starting = p.Cell, true
+		w.tasks[i].Cell = p.Cell
+		w.tasks[i].Starting = true
 	}
+
 	for _, t := range d.Rollouts {
 		a := w.app(t.App)
 		r := *a.Rollout
-		if r.State = t.State; t.State == app.RolloutFailed {
+		r.State = t.State
+		if t.State == app.RolloutFailed {
 			a.Revision = r.From
 		}
 		a.Rollout = &r
@@ -298,7 +323,9 @@ func (w *randomCluster) checkRoom(t *testing.T) {
 	all := 0
 	for _, c := range w.cells {
 		var used app.Resources
-		starting, on := 0, map[string]int{}
+		starting := 0
+		on := map[string]int{}
+
 		take := func(a *app.App, starts bool) {
 			used.MemoryMB += a.MemoryMB
 			used.DiskMB += a.DiskMB
@@ -308,6 +335,7 @@ func (w *randomCluster) checkRoom(t *testing.T) {
 				starting++
 			}
 		}
+
 		for _, p := range w.placed {
 			if p.Cell == c.ID {
 				a := w.app(p.App)
@@ -317,11 +345,13 @@ func (w *randomCluster) checkRoom(t *testing.T) {
 				w.checkVolumes(t, p, a)
 			}
 		}
+
 		for _, task := range w.tasks {
 			if task.Cell == c.ID {
 				take(task.App, task.Starting)
 			}
 		}
+
 		if c.State != app.CellDead { // what waits for a dead cell doesn't start
 			all += starting
 		}
@@ -333,6 +363,7 @@ func (w *randomCluster) checkRoom(t *testing.T) {
 			t.Fatalf("round %d: on cell %s %d are starting", w.round, c.ID, starting)
 		}
 	}
+
 	if most := w.options.MaxStarts; most > 0 && all > most {
 		t.Fatalf("round %d: %d are starting", w.round, all)
 	}
@@ -358,6 +389,7 @@ func (w *randomCluster) checkRules(t *testing.T, p placement.Instance, r app.Pla
 	if !r.Matches(c) {
 		t.Fatalf("round %d: %s/%d is on %s, which its rules don't admit: %s", w.round, p.App, p.Index, c.ID, r.UnmetConstraint(c))
 	}
+
 	for _, q := range w.placed {
 		switch {
 		case q.Cell != p.Cell:
@@ -392,31 +424,43 @@ func (w *randomCluster) shuffle() {
 // state: one healthy placement for each index, at the right revision.
 func (w *randomCluster) checkConvergence(t *testing.T) {
 	for i := range w.cells {
-		w.cells[i].State, w.cells[i].Draining, w.cells[i].Capacity.MemoryMB = app.CellAlive, false, 1<<20
-		w.cells[i].Capacity.DiskMB, w.cells[i].Capacity.CPUMilli = 1<<20, 1<<20
+		w.cells[i].State = app.CellAlive
+		w.cells[i].Draining = false
+		w.cells[i].Capacity.MemoryMB = 1 << 20
+		w.cells[i].Capacity.DiskMB = 1 << 20
+		w.cells[i].Capacity.CPUMilli = 1 << 20
 	}
+
 	var d placement.Decision
 	for w.round = range 200 {
 		for i := range w.placed {
-			w.placed[i].Health, w.placed[i].Busy, w.placed[i].Starting = placement.Healthy, false, false
+			w.placed[i].Health = placement.Healthy
+			w.placed[i].Busy = false
+			w.placed[i].Starting = false
 		}
+
 		for i := range w.tasks {
 			w.tasks[i].Starting = false
 		}
+
 		d = w.plan(t)
 		w.apply(d)
 	}
+
 	refused := map[string]bool{} // some placement rules can't be satisfied
 	for _, r := range d.Unplaceable {
-		refused[r.App], refused[fmt.Sprint(r.App, r.Index)] = true, true
-		if a := w.app(r.App); r.Cause == app.CauseTurn || a != nil && !a.PlacementRules.HasAny() && !w.avoidedAtVolume(r.App, r.Index) {
+		refused[r.App] = true
+		refused[fmt.Sprint(r.App, r.Index)] = true
+		if a := w.app(r.App); r.Cause == app.CauseTurn || (a != nil && !a.PlacementRules.HasAny() && !w.avoidedAtVolume(r.App, r.Index)) {
 			t.Errorf("%s/%d is unplaceable after all faults have healed: %s", r.App, r.Index, r.Reason)
 		}
 	}
+
 	count := map[string]int{}
 	for _, p := range w.placed {
 		count[fmt.Sprint(p.App, p.Index)]++
 	}
+
 	for _, a := range w.apps {
 		if a.Rollout != nil && a.Rollout.State == app.RolloutRunning && !refused[a.Name] {
 			t.Errorf("%s: the rollout never ends", a.Name)

@@ -43,7 +43,8 @@ func (a *appState) withExpectedMemory(spec *app.App) *app.App {
 
 // explainNoRoom adds to the reason why no cell has room for an instance. It must be called between begin and end.
 func (p *Planner) explainNoRoom(pending pendingInstance, r rejection) rejection {
-	state, old := pending.app, pending.oldInstance
+	state := pending.app
+	old := pending.oldInstance
 	if r.cause != app.CauseRoom && r.cause != app.CauseVolume {
 		return r
 	}

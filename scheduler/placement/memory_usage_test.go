@@ -16,11 +16,13 @@ func TestInstancesWithoutALimitCountWithWhatTheyUse(t *testing.T) {
 		byUsage  = "; it has no memory limit, so it counts with what its instances use"
 		recreate = "; it doesn't fit beside the old instance: 'ltc update web --strategy recreate' stops that one first"
 	)
-	one, two := cells(cell("a", 500)), cells(cell("a", 500), cell("b", 500))
+	one := cells(cell("a", 500))
+	two := cells(cell("a", 500), cell("b", 500))
 	hog := unlimited(web(1))
 	hog.Name = "hog"
 	withVolume := unlimited(rolling(1))
 	withVolume.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
+
 	for _, c := range []struct {
 		name  string
 		apps  []app.App

@@ -22,6 +22,7 @@ func TestPlanPathAffinity(t *testing.T) {
 		}
 		return c
 	}
+
 	writers := []app.HostPathWriter{{App: "web"}}
 	records := map[string]app.HostPaths{"default": {
 		{Project: "default", Path: "/nas", Cell: "b", Shared: true, Writers: writers},

@@ -153,21 +153,26 @@ func newPlannerFor(in Input) *Planner {
 	for cell, r := range in.Stopping {
 		p.SetStopping(cell, r)
 	}
+
 	instances := slices.Clone(in.Instances)
 	slices.SortFunc(instances, func(a, b Instance) int { return cmp.Or(strings.Compare(a.App, b.App), compareInstances(a, b)) })
 	byApp := map[string][]Instance{}
 	for len(instances) > 0 {
-		name, n := instances[0].App, 1
+		name := instances[0].App
+		n := 1
 		for n < len(instances) && instances[n].App == name {
 			n++
 		}
-		byApp[name], instances = instances[:n:n], instances[n:]
+		byApp[name] = instances[:n:n]
+		instances = instances[n:]
 	}
+
 	for i := range in.Apps {
 		a := &in.Apps[i]
 		p.SetApp(a.Name, a, byApp[a.Name])
 		delete(byApp, a.Name)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(byApp)) { // removed apps
 		p.SetApp(name, nil, byApp[name])
 	}

@@ -19,7 +19,8 @@ func web(n int) app.App {
 // updating returns web during a rollout from revision 1 to 2.
 func updating(n int, o app.RolloutOptions) app.App {
 	a := web(n)
-	a.Revision, a.Rollout = 2, &app.Rollout{RolloutOptions: o, From: 1, To: 2, State: app.RolloutRunning}
+	a.Revision = 2
+	a.Rollout = &app.Rollout{RolloutOptions: o, From: 1, To: 2, State: app.RolloutRunning}
 	return a
 }
 
@@ -49,7 +50,9 @@ func placed(name string, i int, c string) placement.Instance {
 
 // newer returns p at revision 2, placed one second later.
 func newer(p placement.Instance) placement.Instance {
-	p.Revision, p.At, p.ID = 2, p.At.Add(time.Second), p.ID+"r2"
+	p.Revision = 2
+	p.At = p.At.Add(time.Second)
+	p.ID = p.ID + "r2"
 	return p
 }
 
@@ -64,20 +67,24 @@ func unknown(p placement.Instance) placement.Instance { p.Health = placement.Unk
 func idle(p placement.Instance) placement.Instance    { p.Busy = false; return p }
 func replace(p placement.Instance) placement.Instance { p.Replace = true; return p }
 func neverReady(p placement.Instance) placement.Instance {
-	p.NeverReady, p.CrashReason = true, "not ready within 10m0s"
+	p.NeverReady = true
+	p.CrashReason = "not ready within 10m0s"
 	return unhealthy(p)
 }
 
 func crashed(p placement.Instance, n int) placement.Instance {
-	p.Crashes, p.CrashReason = n, "exited with code 1"
+	p.Crashes = n
+	p.CrashReason = "exited with code 1"
 	return unhealthy(p)
 }
 
 // ended is p after its process has ended for good.
 func ended(p placement.Instance, cause app.Cause) placement.Instance {
 	p.Ended = &app.Instance{State: app.Completed, Cause: cause}
-	if p.Busy = false; cause != app.CauseCompleted {
-		p.Health, p.CrashReason = placement.Unhealthy, "exited with code 1"
+	p.Busy = false
+	if cause != app.CauseCompleted {
+		p.Health = placement.Unhealthy
+		p.CrashReason = "exited with code 1"
 	}
 	return p
 }
@@ -111,12 +118,14 @@ func formatDecision(d placement.Decision) string {
 			out = append(out, s)
 		}
 	}
+
 	add("stop", d.Stop)
 	add("drain", d.Drain)
 	add("start", d.Start)
 	for _, p := range d.Tasks {
 		out = append(out, fmt.Sprintf("task %s@%s", p.Name, p.Cell))
 	}
+
 	for _, r := range d.Unplaceable {
 		what := fmt.Sprintf("%s/%d", r.App, r.Index)
 		if r.Task != "" {
@@ -124,6 +133,7 @@ func formatDecision(d placement.Decision) string {
 		}
 		out = append(out, fmt.Sprintf("unplaceable %s: %s", what, r.Reason))
 	}
+
 	for _, t := range d.Rollouts {
 		out = append(out, strings.TrimSuffix(fmt.Sprintf("%s %s: %s", t.App, t.State, t.Reason), ": "))
 	}

@@ -105,14 +105,17 @@ func (p *Planner) SetApp(name string, a *app.App, placed []Instance) {
 		state = &appState{name: name, project: app.ProjectOf(name)}
 		p.apps[name] = state
 	}
+
 	p.release(state)
 	p.updateAvoidedBy(state, a)
 	p.updateGuests(state, a)
 	if !slices.IsSortedFunc(placed, compareInstances) {
 		slices.SortFunc(placed, compareInstances)
 	}
-	state.spec, state.instances = a, placed
-	state.expectedMB, state.expectedSpec = averageUsage(placed), nil
+	state.spec = a
+	state.instances = placed
+	state.expectedMB = averageUsage(placed)
+	state.expectedSpec = nil
 	p.reserve(state)
 	p.dirty[name] = state
 	if a == nil && len(placed) == 0 {
@@ -130,6 +133,7 @@ func (p *Planner) updateAvoidedBy(state *appState, a *app.App) {
 	if a == nil {
 		return
 	}
+
 	for _, other := range a.PlacementRules.Avoid {
 		if p.avoidedBy[other] == nil {
 			p.avoidedBy[other] = map[string]bool{}
@@ -140,13 +144,15 @@ func (p *Planner) updateAvoidedBy(state *appState, a *app.App) {
 
 // reserve reserves the resources of all placements of an app on their cells.
 func (p *Planner) reserve(state *appState) {
-	state.cells, state.reserved = state.cells[:0], state.reserved[:0]
+	state.cells = state.cells[:0]
+	state.reserved = state.reserved[:0]
 	for i := range state.instances {
 		inst := &state.instances[i]
 		cell := p.capacity.byID[inst.Cell]
-		if state.spec == nil || !inst.NeedsCell() || cell != nil && cell.State == app.CellDead {
+		if state.spec == nil || !inst.NeedsCell() || (cell != nil && cell.State == app.CellDead) {
 			cell = nil
 		}
+
 		var need app.Resources
 		if cell != nil {
 			if spec := p.specAt(state, inst.Revision); spec != nil {
@@ -157,7 +163,9 @@ func (p *Planner) reserve(state *appState) {
 				p.capacity.countStarting(cell, state.project, need, 1)
 			}
 		}
-		state.cells, state.reserved = append(state.cells, cell), append(state.reserved, need)
+
+		state.cells = append(state.cells, cell)
+		state.reserved = append(state.reserved, need)
 	}
 }
 
@@ -187,14 +195,17 @@ func (p *Planner) SetCells(cells []app.Cell, drains map[string]app.CellDrain) {
 	if len(cells) == len(p.capacity.cells) && maps.Equal(drains, p.drains) && !slices.ContainsFunc(cells, p.cellChanged) {
 		return
 	}
+
 	p.drains = maps.Clone(drains)
 	p.capacity = newClusterCapacity(cells, p.capacity.Options)
 	p.capacity.cellsByImage = cellsWithImages(p.capacity, p.images)
+
 	for cell, r := range p.stopping {
 		if target := p.capacity.byID[cell]; target != nil {
 			p.capacity.reserve(target, r, 1)
 		}
 	}
+
 	for name, state := range p.apps {
 		p.reserve(state)
 		p.dirty[name] = state
@@ -221,7 +232,8 @@ func (p *Planner) SetStopping(cell string, r app.Resources) {
 		p.capacity.reserve(target, p.stopping[cell], -1)
 		p.capacity.reserve(target, r, 1)
 	}
-	if p.stopping[cell] = r; r == (app.Resources{}) {
+	p.stopping[cell] = r
+	if r == (app.Resources{}) {
 		delete(p.stopping, cell)
 	}
 }
@@ -232,10 +244,12 @@ func (p *Planner) Plan(tasks []Task) Decision {
 	for _, cell := range p.capacity.cells {
 		cell.movingAway = 0
 	}
+
 	apps := slices.SortedFunc(maps.Values(p.dirty), func(a, b *appState) int { return strings.Compare(a.name, b.name) })
 	for _, state := range apps {
 		p.reconcileApp(state)
 	}
+
 	p.capacity.invalidate()
 	waiting := p.reserveTasks(tasks)
 	guests := p.takeGuests()
@@ -247,11 +261,14 @@ func (p *Planner) Plan(tasks []Task) Decision {
 	p.place(p.startableReplacements())
 	p.placeExtraStarts()
 	p.capacity.releasePlan()
+
 	for _, state := range apps {
-		if state.newCells = state.newCells[:0]; state.settled {
+		state.newCells = state.newCells[:0]
+		if state.settled {
 			delete(p.dirty, state.name)
 		}
 	}
+
 	d := p.decision
 	p.planState = planState{}
 	return d
@@ -262,16 +279,19 @@ func (p *Planner) place(all []pendingInstance) {
 	var state *appState
 	var spec *app.App
 	p.decision.Start = slices.Grow(p.decision.Start, len(all))
+
 	for _, pending := range all {
 		if pending.app != state || pending.spec != spec {
 			if state != nil {
 				p.capacity.end()
 			}
-			state, spec = pending.app, pending.spec
+			state = pending.app
+			spec = pending.spec
 			p.beginApp(state, spec)
 		}
 		p.placeOne(pending)
 	}
+
 	if state != nil {
 		p.capacity.end()
 	}
@@ -284,6 +304,7 @@ func (p *Planner) beginApp(state *appState, spec *app.App) {
 	for _, other := range spec.PlacementRules.Avoid {
 		p.capacity.excludeCellsOf(p.apps[other])
 	}
+
 	for other := range p.avoidedBy[state.name] {
 		p.capacity.excludeCellsOf(p.apps[other])
 	}
@@ -301,12 +322,14 @@ func (p *Planner) placeOne(pending pendingInstance) {
 	if pending.predecessor != nil && !p.removePredecessor(pending) {
 		return
 	}
+
 	p.capacity.reserveForPlan(reservation{
 		cell: target, project: pending.project(), resources: p.additionalResources(pending, target), starting: true,
 	})
 	if lost := pending.app.lost[pending.index]; lost != nil {
 		p.decision.Stop = append(p.decision.Stop, lost.Placement)
 	}
+
 	p.countForProject(pending)
 	p.capacity.assign(target)
 	p.bindSharedVolumes(pending.spec, target.ID)
@@ -315,6 +338,7 @@ func (p *Planner) placeOne(pending pendingInstance) {
 	if cap(pending.app.newCells) == 0 {
 		pending.app.newCells = make([]*cellCapacity, 0, pending.app.spec.DesiredInstances())
 	}
+
 	pending.app.newCells = append(pending.app.newCells, target)
 	p.decision.Start = append(p.decision.Start, app.Placement{
 		App: pending.spec.Name, Index: pending.index, Cell: target.ID, Revision: pending.spec.Revision,
@@ -382,7 +406,8 @@ func (p *Planner) selectByAffinity(pending pendingInstance, paths app.DataAffini
 // in both parts larger before smaller. all is ordered by app and index, so it is enough
 // to sort runs of the same app.
 func prioritize(all []pendingInstance) (first, rest []pendingInstance) {
-	ranked, runs := make([]pendingInstance, 0, len(all)), []pendingRun{}
+	ranked := make([]pendingInstance, 0, len(all))
+	runs := []pendingRun{}
 	for lo := 0; lo < len(all); {
 		hi := lo + 1
 		for all[lo].index > 0 && hi < len(all) && all[hi].spec == all[lo].spec && all[hi].app == all[lo].app {
@@ -391,6 +416,7 @@ func prioritize(all []pendingInstance) (first, rest []pendingInstance) {
 		runs = append(runs, pendingRun{&all[lo], lo, hi})
 		lo = hi
 	}
+
 	slices.SortFunc(runs, func(a, b pendingRun) int {
 		if c := cmp.Compare(min(a.head.index, 1), min(b.head.index, 1)); c != 0 {
 			return c
@@ -400,6 +426,7 @@ func prioritize(all []pendingInstance) (first, rest []pendingInstance) {
 		}
 		return cmp.Compare(a.lo, b.lo)
 	})
+
 	n := 0
 	for _, r := range runs {
 		ranked = append(ranked, all[r.lo:r.hi]...)

@@ -14,11 +14,14 @@ func TestPlanPlatforms(t *testing.T) {
 		c.Platform = platform
 		return c
 	}
+
 	builtFor := func(name, rule string, platforms ...string) app.App {
 		a := withRules(1, app.PlacementRules{Platform: rule})
-		a.Name, a.ImagePlatforms = name, platforms
+		a.Name = name
+		a.ImagePlatforms = platforms
 		return a
 	}
+
 	pc, pi := on(amd, "pc", 4096), on(arm, "pi", 1024)
 	for _, c := range []struct {
 		name  string
@@ -37,13 +40,16 @@ func TestPlanPlatforms(t *testing.T) {
 		{"the right cell is full", apps(builtFor("a", "", arm)), cells(pc, on(arm, "pi", 100)),
 			"room: its image only runs on linux/arm64; needs 256 MiB memory; pi has 100 MiB memory free; 1 cell is linux/amd64;"},
 	} {
-		d, result := placement.Plan(placement.Input{Apps: c.apps, Cells: c.cells}), map[string]string{}
+		d := placement.Plan(placement.Input{Apps: c.apps, Cells: c.cells})
+		result := map[string]string{}
 		for _, p := range d.Start {
 			result[p.App] = p.Cell
 		}
+
 		for _, u := range d.Unplaceable {
 			result[u.App] = string(u.Cause) + ": " + u.Reason
 		}
+
 		got := ""
 		for _, a := range c.apps {
 			got += result[a.Name] + ";"

@@ -29,11 +29,13 @@ func PlanRebalance(in Input, maxMoves int) []app.RebalanceMove {
 	if maxMoves <= 0 {
 		maxMoves = len(in.Instances)
 	}
+
 	b := rebalancer{Planner: p, maxMoves: maxMoves, cellOf: map[*Instance]*cellCapacity{},
 		instancesOn: map[*cellCapacity][]*Instance{}, appOf: map[*Instance]*appState{}, moveIndex: map[*Instance]int{}}
 	for _, name := range slices.Sorted(maps.Keys(p.apps)) {
 		b.addMovable(p.apps[name])
 	}
+
 	for made := -1; made != b.moveCount; { // each step can make room for the other
 		made = b.moveCount
 		b.spreadApps()
@@ -63,19 +65,23 @@ func (r *rebalancer) addMovable(state *appState) {
 	if state.spec == nil || state.spec.Compose ||
 		state.spec.NetworkOf != "" || len(r.guests[state.name]) > 0 || len(state.spec.NamedVolumes()) > 0 ||
 		len(state.spec.BoundPaths()) > 0 || len(r.hostPathsOf(state.spec).MountedBy(state.spec)) > 0 ||
-		state.spec.Rollout != nil && !state.spec.Rollout.Ended() || len(state.instances) != state.spec.DesiredInstances() {
+		(state.spec.Rollout != nil && !state.spec.Rollout.Ended()) || len(state.instances) != state.spec.DesiredInstances() {
 		return
 	}
+
 	for i := range state.instances {
 		if inst := &state.instances[i]; inst.Index != i || inst.Replace ||
 			inst.Health != Healthy || state.cells[i] == nil || !state.cells[i].schedulable() {
 			return
 		}
 	}
+
 	r.movable = append(r.movable, state)
 	for i := range state.instances {
-		inst, cell := &state.instances[i], state.cells[i]
-		r.cellOf[inst], r.appOf[inst] = cell, state
+		inst := &state.instances[i]
+		cell := state.cells[i]
+		r.cellOf[inst] = cell
+		r.appOf[inst] = state
 		r.instancesOn[cell] = append(r.instancesOn[cell], inst)
 	}
 }
@@ -98,16 +104,21 @@ func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapaci
 	from, spec := r.cellOf[inst], state.withExpectedMemory(r.specAt(state, inst.Revision))
 	r.Planner.beginApp(state, spec)
 	defer r.capacity.end()
+
 	to = r.capacity.best(from)
 	if to == nil || to == from {
 		return nil, ""
 	}
+
 	c := &r.capacity.cellSelector
-	here, there := int(c.perCell[from.index])-1, int(c.perCell[to.index])
-	zoneHere, zoneThere := int(c.perZone[from.zone])-1, int(c.perZone[to.zone])
+	here := int(c.perCell[from.index]) - 1
+	there := int(c.perCell[to.index])
+	zoneHere := int(c.perZone[from.zone]) - 1
+	zoneThere := int(c.perZone[to.zone])
 	if to.zone == from.zone {
 		zoneThere = zoneHere
 	}
+
 	switch lack := spec.UnmetConstraint(from.Cell); {
 	case lack != "":
 		return to, from.ID + " lacks " + lack
@@ -124,6 +135,7 @@ func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapaci
 	case there == here && spec.PlacementRules.UnmetPreferences(to.Cell) < spec.PlacementRules.UnmetPreferences(from.Cell):
 		return to, to.ID + " has more of the labels that it prefers"
 	}
+
 	return nil, ""
 }
 
@@ -153,6 +165,7 @@ func (r *rebalancer) moveLargest(from *cellCapacity) bool {
 		return cmp.Or(cmp.Compare(r.needOf(y).MemoryMB, r.needOf(inst).MemoryMB),
 			strings.Compare(inst.App, y.App), cmp.Compare(inst.Index, y.Index))
 	})
+
 	before := from.reservedLoad()
 	for _, inst := range on {
 		state := r.appOf[inst]
@@ -160,10 +173,12 @@ func (r *rebalancer) moveLargest(from *cellCapacity) bool {
 		if to == nil {
 			continue
 		}
+
 		need := r.needOf(inst)
 		r.capacity.reserve(to, need, 1)
 		after := to.reservedLoad()
 		r.capacity.reserve(to, need, -1)
+
 		if after+rebalanceThreshold <= before {
 			i, _ := slices.BinarySearchFunc(state.instances, inst.Index, func(p Instance, index int) int { return cmp.Compare(p.Index, index) })
 			r.addMove(state, i, to, fmt.Sprintf("%s is %d %% full, %s %d %%",
@@ -171,6 +186,7 @@ func (r *rebalancer) moveLargest(from *cellCapacity) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -180,12 +196,14 @@ func (r *rebalancer) emptierCell(state *appState, inst *Instance) *cellCapacity 
 	from, spec := r.cellOf[inst], state.withExpectedMemory(r.specAt(state, inst.Revision))
 	r.Planner.beginApp(state, spec)
 	defer r.capacity.end()
+
 	to := r.capacity.best(from)
 	if to == nil || to == from {
 		return nil
 	}
+
 	c := &r.capacity.cellSelector
-	if to.zone != from.zone && c.perZone[to.zone] > c.perZone[from.zone]-1 || c.perCell[to.index] > c.perCell[from.index]-1 ||
+	if (to.zone != from.zone && c.perZone[to.zone] > c.perZone[from.zone]-1) || c.perCell[to.index] > c.perCell[from.index]-1 ||
 		spec.PlacementRules.UnmetPreferences(to.Cell) > spec.PlacementRules.UnmetPreferences(from.Cell) {
 		return nil
 	}
@@ -194,17 +212,22 @@ func (r *rebalancer) emptierCell(state *appState, inst *Instance) *cellCapacity 
 
 // addMove records a move and reserves the resources on the new cell.
 func (r *rebalancer) addMove(state *appState, i int, to *cellCapacity, why string) {
-	inst, from := &state.instances[i], state.cells[i]
+	inst := &state.instances[i]
+	from := state.cells[i]
 	r.moveCount++
+
 	if at, again := r.moveIndex[inst]; again {
-		r.moves[at].To, r.moves[at].Reason = to.ID, why
+		r.moves[at].To = to.ID
+		r.moves[at].Reason = why
 	} else {
 		r.moveIndex[inst] = len(r.moves)
 		r.moves = append(r.moves, app.RebalanceMove{App: state.name, Index: inst.Index, ID: inst.ID, From: from.ID, To: to.ID, Reason: why})
 	}
+
 	r.capacity.reserve(from, state.reserved[i], -1)
 	r.capacity.reserve(to, state.reserved[i], 1)
-	state.cells[i], r.cellOf[inst] = to, to
+	state.cells[i] = to
+	r.cellOf[inst] = to
 	r.instancesOn[from] = slices.DeleteFunc(r.instancesOn[from], func(y *Instance) bool { return inst == y })
 	r.instancesOn[to] = append(r.instancesOn[to], inst)
 	r.capacity.invalidate() // a cell has more free resources than before

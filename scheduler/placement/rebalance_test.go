@@ -28,6 +28,7 @@ func TestPlanRebalance(t *testing.T) {
 	gpu.PlacementRules.Require = map[string]string{"gpu": "yes"}
 	single := web(2)
 	single.PlacementRules.OnePerCell = true
+
 	solo := func(name string, mb int) app.App {
 		return app.App{
 			Name: name, Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: mb}, AppStatus: app.AppStatus{Revision: 1},
@@ -75,12 +76,14 @@ func TestPlanRebalanceConverges(t *testing.T) {
 		for i := range 2 + r.IntN(10) {
 			cs = append(cs, in(cell(fmt.Sprintf("c%02d", i), 2000+r.IntN(4000)), fmt.Sprint("z", r.IntN(3))))
 		}
+
 		used := map[string]int{}
 		for i := range r.IntN(20) {
 			a := app.App{Name: fmt.Sprint("app", i), Spec: app.Spec{MemoryMB: r.IntN(300)}, AppStatus: app.AppStatus{Revision: 1}}
 			for j := range 1 + r.IntN(6) {
 				c := cs[r.IntN(1+r.IntN(len(cs)))]
-				if used[c.ID] += a.MemoryMB; used[c.ID] > c.Capacity.MemoryMB {
+				used[c.ID] += a.MemoryMB
+				if used[c.ID] > c.Capacity.MemoryMB {
 					break
 				}
 				a.Instances = j + 1
@@ -88,20 +91,24 @@ func TestPlanRebalanceConverges(t *testing.T) {
 			}
 			as = append(as, a)
 		}
+
 		for _, m := range placement.PlanRebalance(planInput(as, ps, cs), 0) {
 			i := slices.IndexFunc(ps, func(p placement.Instance) bool { return p.ID == m.ID && p.Cell == m.From })
 			ps[i].Cell = m.To
 		}
+
 		clear(used)
 		for _, p := range ps {
 			a := as[slices.IndexFunc(as, func(a app.App) bool { return a.Name == p.App })]
 			used[p.Cell] += a.MemoryMB
 		}
+
 		for _, c := range cs {
 			if used[c.ID] > max(c.Capacity.MemoryMB, 0)+300 { // the one that overflowed above
 				t.Fatalf("round %d: %s has %d of %d MiB", round, c.ID, used[c.ID], c.Capacity.MemoryMB)
 			}
 		}
+
 		if left := placement.PlanRebalance(planInput(as, ps, cs), 0); len(left) > 0 {
 			t.Fatalf("round %d: still to move: %s", round, formatMoves(left))
 		}

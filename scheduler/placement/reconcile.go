@@ -15,9 +15,12 @@ const maxRolloutCrashes = 2
 // reconcileApp compares an app's placements with the desired state, stops or drains the surplus, and collects the
 // instances that are missing or have to be replaced.
 func (p *Planner) reconcileApp(state *appState) {
-	state.changing, state.hasOldRevision, state.settled = 0, false, true
+	state.changing = 0
+	state.hasOldRevision = false
+	state.settled = true
 	state.lost = nil
 	state.down = nil
+
 	if state.spec == nil {
 		for _, inst := range state.instances {
 			p.decision.Stop = append(p.decision.Stop, inst.Placement)
@@ -25,6 +28,7 @@ func (p *Planner) reconcileApp(state *appState) {
 		state.settled = false
 		return
 	}
+
 	if state.spec.Origin.OneOff && len(state.instances) > 0 && state.spec.Instances > 0 {
 		return // a replacement would run the command again, even if the cell is drained or lost
 	}
@@ -32,20 +36,26 @@ func (p *Planner) reconcileApp(state *appState) {
 		state.settled = false
 		p.decision.Rollouts = append(p.decision.Rollouts, change)
 	}
-	wanted, before, next := state.spec.PlacedInstances(), len(p.missing), 0
+
+	wanted := state.spec.PlacedInstances()
+	before := len(p.missing)
+	next := 0
 	for index, all := range p.indices(state) {
 		if index >= wanted {
 			p.remove(state, all)
 			continue
 		}
+
 		p.addMissing(state, next, index)
-		switch next = index + 1; {
+		next = index + 1
+		switch {
 		case p.usesHeldVolume(state, all):
 			p.remove(state, all)
 		case len(all) > 0:
 			p.reconcileIndex(state, index, all)
 		}
 	}
+
 	p.addMissing(state, next, wanted)
 	if state.recreating() && state.hasOldRevision { // all old instances must stop first
 		p.missing = p.missing[:before]
@@ -66,6 +76,7 @@ func (p *Planner) indices(state *appState) iter.Seq2[int, []*Instance] {
 			p.indexInstances = p.indexInstances[:0]
 			held := false
 			var lost []*Instance
+
 			for ; i < len(state.instances) && state.instances[i].Index == index; i++ {
 				switch {
 				case state.cells[i] != nil, state.instances[i].Ended != nil:
@@ -78,10 +89,12 @@ func (p *Planner) indices(state *appState) iter.Seq2[int, []*Instance] {
 					lost = append(lost, &state.instances[i])
 				}
 			}
+
 			if len(lost) > 0 && !held && len(p.indexInstances) == 0 && state.spec.Compose && index < state.spec.PlacedInstances() {
 				held = state.keepLost(lost[0], p.isAwayFromVolume(state.spec, lost[0]))
 				lost = lost[1:]
 			}
+
 			for _, inst := range lost {
 				p.decision.Stop = append(p.decision.Stop, inst.Placement)
 			}
@@ -151,15 +164,17 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 	hasOldRevision := false
 	for i, inst := range all {
 		if inst.Revision != spec.Revision {
-			hasOldRevision, state.hasOldRevision = true, true
+			hasOldRevision = true
+			state.hasOldRevision = true
 		}
-		if inst.Revision != spec.Revision || inst.Replace || inst.Ended == nil && p.isAwayFromVolume(spec, inst) ||
-			inst.Ended == nil && !state.spec.Global && (p.capacity.byID[inst.Cell].Draining || p.isLeftBehind(spec, inst)) {
+		if inst.Revision != spec.Revision || inst.Replace || (inst.Ended == nil && p.isAwayFromVolume(spec, inst)) ||
+			(inst.Ended == nil && !state.spec.Global && (p.capacity.byID[inst.Cell].Draining || p.isLeftBehind(spec, inst))) {
 			copy(all[old+1:i+1], all[old:i])
 			all[old] = inst
 			old++
 		}
 	}
+
 	outdated, current := all[:old], all[old:]
 	switch {
 	case len(current) > 0:
@@ -178,7 +193,8 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 		p.removeOthers(state, outdated, keep)
 		pending := pendingInstance{app: state, spec: spec, index: index, down: keep.Health == Unhealthy}
 		if keep.Ended == nil {
-			pending.oldInstance, pending.oldCell = keep, p.capacity.byID[keep.Cell]
+			pending.oldInstance = keep
+			pending.oldCell = p.capacity.byID[keep.Cell]
 			if keep.Revision == spec.Revision && !keep.Replace {
 				pending.drainedCell = pending.oldCell
 			}
@@ -200,9 +216,11 @@ func (p *Planner) keepUntilReplaced(state *appState, spec *app.App, old []*Insta
 	if len(old) == 0 {
 		return
 	}
+
 	state.settled = false
 	keep := healthiest(old)
 	p.removeOthers(state, old, keep)
+
 	if keep.Revision == spec.Revision && !keep.Replace {
 		p.capacity.byID[keep.Cell].movingAway++
 	} else if !state.spec.Rollout.Ignores(keep.Index) {
@@ -267,6 +285,7 @@ func (a *appState) rolloutFailure() (RolloutChange, bool) {
 	if r == nil || r.Ended() || r.From == 0 {
 		return RolloutChange{}, false
 	}
+
 	for i, inst := range a.instances {
 		switch {
 		case inst.Revision != r.To || inst.Health != Unhealthy || r.Ignores(inst.Index):
@@ -280,6 +299,7 @@ func (a *appState) rolloutFailure() (RolloutChange, bool) {
 			}, true
 		}
 	}
+
 	return RolloutChange{}, false
 }
 
@@ -290,16 +310,18 @@ func (a *appState) rolloutProgress(p *Planner) (RolloutChange, bool) {
 	if r == nil || r.State != app.RolloutRunning {
 		return RolloutChange{}, false
 	}
+
 	awaited := func(from int) int {
 		for r.Ignores(from) {
 			from++
 		}
 		return from
 	}
+
 	next := awaited(0)
 	for i, inst := range a.instances {
 		switch {
-		case a.cells[i] == nil && inst.Ended == nil || inst.Index >= a.spec.PlacedInstances(), r.Ignores(inst.Index):
+		case (a.cells[i] == nil && inst.Ended == nil) || inst.Index >= a.spec.PlacedInstances(), r.Ignores(inst.Index):
 			continue
 		case inst.Index != next || inst.Revision != p.targetSpec(a, next).Revision || inst.Health != Healthy || inst.Replace:
 			return RolloutChange{}, false
@@ -309,6 +331,7 @@ func (a *appState) rolloutProgress(p *Planner) (RolloutChange, bool) {
 	if next < a.spec.PlacedInstances() {
 		return RolloutChange{}, false
 	}
+
 	state := app.RolloutDone
 	if r.Strategy == app.Canary && a.spec.PlacedInstances() > 1 {
 		state = app.RolloutPaused

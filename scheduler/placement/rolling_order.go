@@ -34,11 +34,13 @@ func (p *Planner) takeTurn(pending pendingInstance) bool {
 		if cell.movingAway >= p.maxDrainInFlight(cell.ID) {
 			return false
 		}
+
 		// An instance that is tied to the cell takes no turn from the others, and has to say why it stays.
 		causesGap := stopsFirst && !pending.down && !p.isTiedToCell(pending)
 		if causesGap && appIsBusy {
 			return false
 		}
+
 		cell.movingAway++
 		state.changing += toInt(causesGap)
 		return true

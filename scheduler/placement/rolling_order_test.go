@@ -19,6 +19,7 @@ func TestRolloutKeepsTheMajority(t *testing.T) {
 		func(i int) []placement.Instance { return instances(unknown(on(i, "gone"))) },
 		func(int) []placement.Instance { return nil },
 	}
+
 	n := len(states)
 	for _, source := range []string{"data", "nfs://nas/db"} {
 		for choice := range n * n * n {
@@ -34,6 +35,7 @@ func TestRolloutKeepsTheMajority(t *testing.T) {
 				if inst.Health != placement.Healthy {
 					continue
 				}
+
 				healthy++
 				if inst.Revision == 1 {
 					outdated++

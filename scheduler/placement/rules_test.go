@@ -26,10 +26,12 @@ func starting(p placement.Instance) placement.Instance { p.Starting = true; retu
 
 func TestPlanPlacementRules(t *testing.T) {
 	a, b := cell("a", 1024), cell("b", 1024)
-	gpu, ssd := map[string]string{"gpu": app.AnyLabelValue}, map[string]string{"disk": "ssd"}
+	gpu := map[string]string{"gpu": app.AnyLabelValue}
+	ssd := map[string]string{"disk": "ssd"}
 	db := app.App{Name: "db", Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: 64}, AppStatus: app.AppStatus{Revision: 1}}
 	half := web(1)
 	half.CPUMilli = 500
+
 	for _, c := range []struct {
 		name  string
 		apps  []app.App
@@ -99,11 +101,14 @@ func TestProjectsStartWhileAnotherUsesUpTheLimits(t *testing.T) {
 	other.Name = "web.bank"
 	for _, o := range []placement.Options{{MaxStarts: 2}, {MaxStartsPerCell: 2}} {
 		f := planInput(apps(web(3), other), instances(starting(on(0, "a")), starting(on(1, "a"))), cells(cell("a", 8192)))
-		f.Options, f.Tasks = o, []placement.Task{{Name: "job.blog", App: &other}, {Name: "job.wiki", App: &other}}
+		f.Options = o
+		f.Tasks = []placement.Task{{Name: "job.blog", App: &other}, {Name: "job.wiki", App: &other}}
+
 		d := placement.Plan(f)
 		if len(d.Start) != 1 || d.Start[0].App != "web.bank" || len(d.Tasks) != 1 || len(d.Unplaceable) != 4 {
 			t.Errorf("%+v: got %s, want one start each for two other projects", o, formatDecision(d))
 		}
+
 		for _, u := range d.Unplaceable {
 			if u.Cause != app.CauseTurn {
 				t.Errorf("%+v: got %+v", o, u)
@@ -113,11 +118,13 @@ func TestProjectsStartWhileAnotherUsesUpTheLimits(t *testing.T) {
 }
 
 func TestSharedQuotasShareTheirHeadroom(t *testing.T) {
-	other, org := web(3), app.SharedQuota{Name: "org", Quota: app.Quota{MemoryMB: new(512)}}
+	other := web(3)
+	org := app.SharedQuota{Name: "org", Quota: app.Quota{MemoryMB: new(512)}}
 	other.Name = "web.bank"
 	f := planInput(apps(web(3), other), nil, cells(cell("a", 8192)))
 	projects := []app.Project{{Name: "bank", SharedQuota: org}, {Name: app.DefaultProject, SharedQuota: org}}
 	f.Headroom = app.Headrooms(projects, nil, map[string]app.QuotaUsage{"bank": {MemoryMB: 256}})
+
 	for range 2 { // a plan doesn't change its input
 		if d := placement.Plan(f); len(d.Start) != 3 {
 			t.Errorf("got %s, want 3 starts", formatDecision(d))
@@ -143,6 +150,7 @@ func TestUnplaceableCauses(t *testing.T) {
 		if len(unplaceable) == 0 {
 			t.Fatalf("%s: everything was placed", c.name)
 		}
+
 		for _, u := range unplaceable {
 			if u.Cause != c.want {
 				t.Errorf("%s: got the cause %q of %q, want %q", c.name, u.Cause, u.Reason, c.want)
@@ -158,6 +166,7 @@ func TestImageLocalityBreaksTies(t *testing.T) {
 	if got := formatDecision(placement.Plan(f)); got != "start web/0@c" {
 		t.Errorf("got %s, want it where the image is", got)
 	}
+
 	f.Instances = instances(placed("web", 1, "c"))
 	f.Apps[0].Instances = 2
 	if got := formatDecision(placement.Plan(f)); got != "start web/0@a" {

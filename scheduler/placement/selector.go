@@ -75,7 +75,9 @@ func (c *cellSelector) invalidate() {
 // begin starts the selection of cells for instances of one app, or for a task.
 func (c *cellSelector) begin(spec *app.App, tasks bool) {
 	v := c.candidatesFor(spec, tasks)
-	c.spec, c.candidates, c.exhausted = spec, v, false
+	c.spec = spec
+	c.candidates = v
+	c.exhausted = false
 }
 
 // countInstances counts the instances that the app already has.
@@ -95,6 +97,7 @@ func (c *cellSelector) excludeCellsOf(state *appState) {
 	if state == nil {
 		return
 	}
+
 	for _, cells := range [][]*cellCapacity{state.cells, state.newCells} {
 		for _, cell := range cells {
 			if cell != nil {
@@ -128,17 +131,24 @@ func (c *cellSelector) countInstance(cell *cellCapacity) {
 // end undoes begin and all counts.
 func (c *cellSelector) end() {
 	for _, cell := range c.countedCells {
-		c.perCell[cell.index], c.perZone[cell.zone] = 0, 0
+		c.perCell[cell.index] = 0
+		c.perZone[cell.zone] = 0
 	}
+
 	for _, cell := range c.conflictCells {
 		c.conflicts[cell.index] = 0
 	}
-	c.countedCells, c.conflictCells, c.unfitFor = c.countedCells[:0], c.conflictCells[:0], nil
+
+	c.countedCells = c.countedCells[:0]
+	c.conflictCells = c.conflictCells[:0]
+	c.unfitFor = nil
 	for _, cell := range c.candidates.changed {
 		c.candidates.set(cell, c.currentNode(cell))
 	}
+
 	c.candidates.changed = c.candidates.changed[:0]
-	c.spec, c.candidates = nil, nil
+	c.spec = nil
+	c.candidates = nil
 }
 
 // candidatesFor returns the cells that satisfy the constraints of an app, in one tree for
@@ -147,6 +157,7 @@ func (c *cellSelector) candidatesFor(spec *app.App, tasks bool) *candidateCells 
 	if v := c.bySpec[spec]; v != nil {
 		return v
 	}
+
 	key := "a"
 	if tasks {
 		key = "t"
@@ -161,11 +172,13 @@ func (c *cellSelector) candidatesFor(spec *app.App, tasks bool) *candidateCells 
 	if spec.UsesHost() {
 		key += fmt.Sprintf("%p", spec)
 	}
+
 	v := c.byConstraints[key]
 	if v == nil {
 		v = c.newCandidates(spec, tasks)
 		c.byConstraints[key] = v
 	}
+
 	c.bySpec[spec] = v
 	return v
 }
@@ -175,6 +188,7 @@ func (c *cellSelector) newCandidates(spec *app.App, tasks bool) *candidateCells 
 	if tasks {
 		trees = 1
 	}
+
 	v := &candidateCells{
 		trees: make([]*costTree, trees), cells: make([][]*cellCapacity, trees), leaves: make([]int32, n),
 		treeOf: make([]int32, n), unmetPreferences: make([]uint8, n), tasks: tasks,
@@ -183,6 +197,7 @@ func (c *cellSelector) newCandidates(spec *app.App, tasks bool) *candidateCells 
 		if !cell.schedulable() || spec.UnmetConstraint(cell.Cell) != "" {
 			continue
 		}
+
 		z := cell.zone
 		if tasks {
 			z = 0
@@ -191,18 +206,22 @@ func (c *cellSelector) newCandidates(spec *app.App, tasks bool) *candidateCells 
 		v.treeOf[cell.index] = int32(z)
 		v.unmetPreferences[cell.index] = uint8(min(spec.PlacementRules.UnmetPreferences(cell.Cell), maxMiss))
 	}
+
 	for z, cells := range v.cells {
 		if len(cells) == 0 {
 			continue
 		}
+
 		t := newCostTree(len(cells))
 		for i, cell := range cells {
 			v.leaves[cell.index] = int32(t.leaves + i)
 			t.nodes[t.leaves+i] = c.costNode(v, cell)
 		}
+
 		t.build()
 		v.trees[z] = t
 	}
+
 	return v
 }
 
@@ -232,10 +251,12 @@ func (c *cellSelector) refresh(cell *cellCapacity) bool {
 	if v.leaves[cell.index] == 0 {
 		return false
 	}
+
 	is := c.currentNode(cell)
 	if v.trees[v.treeOf[cell.index]].nodes[v.leaves[cell.index]] == is {
 		return false
 	}
+
 	v.set(cell, is)
 	v.changed = append(v.changed, cell)
 	return true
@@ -257,12 +278,14 @@ func (c *cellSelector) best(old *cellCapacity) *cellCapacity {
 	} else if c.exhausted {
 		return nil
 	}
+
 	need := toVector(c.spec.Resources())
 	if c.candidates.tasks {
 		cell := c.bestOfTree(0, need)
 		c.exhausted = cell == nil
 		return cell
 	}
+
 	for level := int32(-1); ; {
 		next, found := c.nextZoneCount(level, need)
 		if !found {
@@ -289,6 +312,7 @@ func (c *cellSelector) fits(cell, old *cellCapacity, more resourceVector) bool {
 	if most := c.capacity.MaxStartsPerCell; most > 0 && cell.starting >= most {
 		return false
 	}
+
 	is := c.currentNode(cell)
 	free := resourceVector{
 		is.free.memory + more.memory, is.free.disk + more.disk, is.free.cpu + more.cpu, is.free.containers + more.containers,
@@ -301,7 +325,8 @@ func (c *cellSelector) fits(cell, old *cellCapacity, more resourceVector) bool {
 func (c *cellSelector) nextZoneCount(level int32, need resourceVector) (next int32, found bool) {
 	for z, t := range c.candidates.trees {
 		if n := c.perZone[z]; t != nil && n > level && (!found || n < next) && t.nodes[1].cost != excluded && t.nodes[1].free.covers(need) {
-			next, found = n, true
+			next = n
+			found = true
 		}
 	}
 	return next, found
@@ -317,18 +342,24 @@ func (c *cellSelector) bestOfZones(level int32, need resourceVector) *cellCapaci
 		if t == nil || c.perZone[z] != level {
 			continue
 		}
+
 		cell := c.bestOfTree(z, need)
 		if cell == nil {
 			continue
 		}
-		cost, containers := t.nodes[c.candidates.leaves[cell.index]].cost, c.capacity.zones[z].containers
+
+		cost := t.nodes[c.candidates.leaves[cell.index]].cost
+		containers := c.capacity.zones[z].containers
 		if c.capacity.Pack {
 			cost = 0 // fill cells one by one, but spread over the zones
 		}
-		if best == nil || cost < lowest || cost == lowest && containers < fewest {
-			best, lowest, fewest = cell, cost, containers
+		if best == nil || cost < lowest || (cost == lowest && containers < fewest) {
+			best = cell
+			lowest = cost
+			fewest = containers
 		}
 	}
+
 	return best
 }
 
@@ -338,6 +369,7 @@ func (c *cellSelector) bestOfTree(z int, need resourceVector) *cellCapacity {
 	if t == nil {
 		return nil
 	}
+
 	for {
 		n := t.cheapest(1, need, excluded)
 		if n == 0 {
@@ -361,7 +393,9 @@ func (c *cellSelector) preferImage(cell *cellCapacity, need resourceVector) *cel
 	if len(on) == 0 || c.capacity.Pack || slices.Contains(on[:min(len(on), maxImageCells)], cell) {
 		return cell
 	}
-	best, limit := cell, c.currentNode(cell).cost+imageBonus
+
+	best := cell
+	limit := c.currentNode(cell).cost + imageBonus
 	for _, o := range on[:min(len(on), maxImageCells)] {
 		is := c.currentNode(o)
 		if c.candidates.leaves[o.index] > 0 && c.perZone[o.zone] == c.perZone[cell.zone] &&

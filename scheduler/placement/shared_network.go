@@ -13,6 +13,7 @@ func (p *Planner) updateGuests(state *appState, a *app.App) {
 	if state.spec != nil && state.spec.NetworkOf != "" {
 		delete(p.guests[state.spec.NetworkOwner()], state.name)
 	}
+
 	if a != nil && a.NetworkOf != "" {
 		owner := a.NetworkOwner()
 		if p.guests[owner] == nil {
@@ -20,6 +21,7 @@ func (p *Planner) updateGuests(state *appState, a *app.App) {
 		}
 		p.guests[owner][state.name] = true
 	}
+
 	for guest := range p.guests[state.name] {
 		p.dirty[guest] = p.apps[guest]
 	}
@@ -63,6 +65,7 @@ func (p *Planner) hostOf(spec *app.App, index int) (host *cellCapacity, isThere 
 			}
 		}
 	}
+
 	isThere = func(cell string) bool {
 		return slices.ContainsFunc(all, func(inst *Instance) bool { return inst.Cell == cell })
 	}
@@ -87,10 +90,12 @@ func (p *Planner) volumeOfGuest(pending pendingInstance) (key app.VolumeKey, bou
 	if pending.app == nil { // a task
 		return key, false
 	}
+
 	guests := make([]string, 0, len(p.guests[pending.app.name]))
 	for guest := range p.guests[pending.app.name] {
 		guests = append(guests, guest)
 	}
+
 	slices.Sort(guests)
 	for _, guest := range guests {
 		if key, bound = p.boundVolume(p.apps[guest].spec, pending.index); bound {
@@ -108,11 +113,13 @@ func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejec
 	if host == nil {
 		return nil, rejection{app.CauseNetwork, fmt.Sprintf("it waits for %s, whose network it uses", instanceName(owner, pending.index))}
 	}
+
 	for _, v := range pending.spec.NamedVolumes() {
 		key := v.Key(pending.spec.Name, pending.index)
 		if why := p.heldVolumes[key]; why != "" {
 			return nil, volumeHeld(key, why)
 		}
+
 		if at := p.volumeCell(key); at != "" && at != host.ID {
 			return nil, rejection{
 				app.CauseVolume,
@@ -122,9 +129,11 @@ func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejec
 			}
 		}
 	}
+
 	if p.capacity.fits(host, pending.oldCell, p.predecessorResources(pending, host)) {
 		return host, rejection{}
 	}
+
 	return nil, rejection{app.CauseNetwork, fmt.Sprintf("it can only run with %s, whose network it uses, on cell %s: %s",
 		owner, host.ID, p.capacity.diagnose(pending.spec, []*cellCapacity{host}))}
 }

@@ -20,6 +20,7 @@ func TestSharedNetwork(t *testing.T) {
 	picky.PlacementRules.Require = map[string]string{"disk": "ssd"}
 	ssd := cell("b", 512)
 	ssd.Labels = map[string]string{"disk": "ssd"}
+
 	for _, c := range []struct {
 		name string
 		apps []app.App

@@ -26,6 +26,7 @@ func (p *Planner) reserveTasks(tasks []Task) []*Task {
 			p.builds[app.ProjectOf(t.Name)] += toInt(t.LimitedBuild)
 		}
 	}
+
 	slices.SortFunc(waiting, func(a, b *Task) int {
 		return cmp.Or(cmp.Compare(b.App.MemoryMB, a.App.MemoryMB), strings.Compare(a.Name, b.Name))
 	})
@@ -51,6 +52,7 @@ func (p *Planner) placeTask(t *Task) {
 		p.reject(pending, r)
 		return
 	}
+
 	p.capacity.reserveForPlan(reservation{cell: target, project: pending.project(), resources: t.App.Resources(), starting: true, task: true})
 	p.countForProject(pending)
 	p.capacity.assign(target)

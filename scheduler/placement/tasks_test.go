@@ -38,6 +38,7 @@ func TestPlanTasks(t *testing.T) {
 			}
 		})
 	}
+
 	d := placement.Plan(placement.Input{Tasks: []placement.Task{task("big", 600, "")}, Cells: two})
 	if len(d.Unplaceable) != 1 || d.Unplaceable[0].Task != "big" || d.Unplaceable[0].App != "" || d.Unplaceable[0].Reason == "" {
 		t.Errorf("got %+v, want a refusal of the task", d.Unplaceable)

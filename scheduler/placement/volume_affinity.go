@@ -29,6 +29,7 @@ func (p *Planner) SetVolumeCells(at map[app.VolumeKey]string) {
 	if !shared {
 		return
 	}
+
 	for name, state := range p.apps {
 		if state.spec != nil && slices.ContainsFunc(state.spec.Volumes, func(v app.Volume) bool { return v.Shared }) {
 			p.dirty[name] = state
@@ -66,7 +67,8 @@ func (p *Planner) SetVolumeNotes(notes map[app.VolumeKey]VolumeNote) { p.volumeN
 // SetSnapshotCells sets which cells can have volumes with snapshots. New volumes for which needed is true go to such a
 // cell, if any has room for the instance. Plan calls both functions.
 func (p *Planner) SetSnapshotCells(has func(cell string) bool, needed func(spec *app.App, index int) bool) {
-	p.hasSnapshots, p.needsSnapshots = has, needed
+	p.hasSnapshots = has
+	p.needsSnapshots = needed
 }
 
 // preferSnapshots returns the best cell with snapshots if the instance needs snapshots and best lacks support, or else
@@ -76,6 +78,7 @@ func (p *Planner) preferSnapshots(pending pendingInstance, best *cellCapacity) *
 		!p.needsSnapshots(pending.spec, pending.index) {
 		return best
 	}
+
 	for _, cell := range p.capacity.cells {
 		if p.hasSnapshots(cell.ID) && p.capacity.fits(cell, pending.oldCell, resourceVector{}) &&
 			(!p.hasSnapshots(best.ID) || p.capacity.currentNode(cell).cost < p.capacity.currentNode(best).cost) {
@@ -140,7 +143,9 @@ func (p *Planner) cellOfProject(pending pendingInstance) *cellCapacity {
 	if i < 0 {
 		return nil
 	}
-	project, count := pending.spec.Volumes[i].Key(pending.spec.Name, 0).Project, map[string]int{}
+
+	project := pending.spec.Volumes[i].Key(pending.spec.Name, 0).Project
+	count := map[string]int{}
 	for _, m := range []map[app.VolumeKey]string{p.volumeCells, p.newVolumes} {
 		for key, cell := range m {
 			if key.Project == project {
@@ -148,6 +153,7 @@ func (p *Planner) cellOfProject(pending pendingInstance) *cellCapacity {
 			}
 		}
 	}
+
 	var best *cellCapacity
 	for _, id := range slices.Sorted(maps.Keys(count)) {
 		if cell := p.capacity.byID[id]; cell != nil && (best == nil || count[id] > count[best.ID]) &&
@@ -174,6 +180,7 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 			}
 		}
 	}
+
 	target := p.capacity.byID[cell]
 	switch {
 	case target == nil || target.State == app.CellDead:
@@ -200,10 +207,12 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 	case p.capacity.fits(target, pending.oldCell, p.predecessorResources(pending, target)):
 		return target, rejection{}
 	}
+
 	if most := p.capacity.MaxStartsPerCell; most > 0 && target.starting >= most {
 		return nil, rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting on cell %s, which has its volume %s",
 			plural(target.starting, "instance is", "instances are"), cell, volume)}
 	}
+
 	return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and nowhere else: %s",
 		volume, cell, p.capacity.diagnose(pending.spec, []*cellCapacity{target}))}
 }
@@ -222,6 +231,7 @@ func (p *Planner) volumeCellGone(volume app.VolumeKey, cell string) rejection {
 		return rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; "+
 			"'ltc volumes failover %s' says how much is lost, and starts it on a copy", volume, cell, volume)}
 	}
+
 	return rejection{
 		app.CauseVolume,
 		fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; "+
@@ -236,10 +246,12 @@ func (p *Planner) keepForVolume(state *appState, inst *Instance) bool {
 	if inst.Index >= state.spec.PlacedInstances() {
 		return false
 	}
+
 	volume, bound := p.boundVolume(p.targetSpec(state, inst.Index), inst.Index)
 	if !bound || p.volumeCells[volume] != inst.Cell {
 		return false
 	}
+
 	state.settled = false
 	r := p.volumeCellGone(volume, inst.Cell)
 	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{
@@ -279,7 +291,8 @@ func (p *Planner) predecessorResources(pending pendingInstance, cell *cellCapaci
 // additionalResources returns how much an instance needs on a cell beyond the resources of the old instance that stops
 // there.
 func (p *Planner) additionalResources(pending pendingInstance, cell *cellCapacity) app.Resources {
-	need, has := pending.spec.Resources(), p.predecessorResources(pending, cell)
+	need := pending.spec.Resources()
+	has := p.predecessorResources(pending, cell)
 	return app.Resources{
 		MemoryMB: max(0, need.MemoryMB-int(has.memory)), DiskMB: max(0, need.DiskMB-int(has.disk)),
 		CPUMilli: max(0, need.CPUMilli-int(has.cpu)), Containers: need.Containers - int(has.containers),

@@ -19,7 +19,8 @@ func TestPlanVolumeAffinity(t *testing.T) {
 	at := func(cell string) map[app.VolumeKey]string {
 		return map[app.VolumeKey]string{{App: "web", Name: "data"}: cell}
 	}
-	one, two := withVolume(web(1)), cells(cell("a", 1024), cell("b", 1024))
+	one := withVolume(web(1))
+	two := cells(cell("a", 1024), cell("b", 1024))
 	both := func(a, b string) map[app.VolumeKey]string {
 		return map[app.VolumeKey]string{{App: "web", Name: "data"}: a, {App: "web", Name: "log"}: b}
 	}
@@ -27,6 +28,7 @@ func TestPlanVolumeAffinity(t *testing.T) {
 	twice.Volumes = append([]app.Volume{{Source: "log", Path: "/log"}}, one.Volumes...)
 	larger := withVolume(rolling(1))
 	larger.MemoryMB = 600
+
 	for _, tt := range []struct {
 		name    string
 		app     app.App
@@ -69,9 +71,11 @@ func TestPlanVolumeAffinity(t *testing.T) {
 			one, instances(replace(unhealthy(on(0, "b")))), two, at("b"), "stop web/0@b, start web/0@b", ""},
 	} {
 		f := planInput(apps(tt.app), tt.placed, tt.cells)
-		f.VolumeCells, f.Revisions[app.RevisionKey{App: "web", Number: 1}].MemoryMB = tt.volumes, 256
+		f.VolumeCells = tt.volumes
+		f.Revisions[app.RevisionKey{App: "web", Number: 1}].MemoryMB = 256
+
 		d := placement.Plan(f)
-		if got := formatDecision(d); !strings.HasPrefix(strings.Join(strings.Fields(got), " "), tt.want) || tt.want == "" && got != "" {
+		if got := formatDecision(d); !strings.HasPrefix(strings.Join(strings.Fields(got), " "), tt.want) || (tt.want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
 		if tt.reason != "" &&
@@ -90,6 +94,7 @@ func TestPlanSharedVolumes(t *testing.T) {
 		}
 		return a
 	}
+
 	named := func(name string, a app.App) app.App { a.Name = name; return a }
 	volumes := func(cellsOf ...string) map[app.VolumeKey]string {
 		at := map[app.VolumeKey]string{}
@@ -99,6 +104,7 @@ func TestPlanSharedVolumes(t *testing.T) {
 		}
 		return at
 	}
+
 	two := cells(cell("a", 1024), cell("b", 1024))
 	for _, tt := range []struct {
 		name    string
@@ -128,7 +134,7 @@ func TestPlanSharedVolumes(t *testing.T) {
 		f.VolumeCells = tt.volumes
 		d := placement.Plan(f)
 		got := formatDecision(d)
-		if !strings.HasPrefix(got, tt.want) || len(d.Unplaceable) == 0 && got != tt.want {
+		if !strings.HasPrefix(got, tt.want) || (len(d.Unplaceable) == 0 && got != tt.want) {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
 	}
@@ -142,6 +148,7 @@ func TestPlanPrivilegedApps(t *testing.T) {
 	if got := formatDecision(plan(apps(a), nil, cells(cell("a", 1024), trusting))); got != "start web/0@b" {
 		t.Errorf("got %s", got)
 	}
+
 	d := plan(apps(a), nil, cells(cell("a", 1024), cell("b", 1024)))
 	if len(d.Unplaceable) != 1 || !strings.Contains(d.Unplaceable[0].Reason, "2 cells do not allow privileged apps") {
 		t.Errorf("got %s %+v", formatDecision(d), d.Unplaceable)

@@ -89,7 +89,7 @@ func (g VolumeGroup) copyCandidates() (all []copyCandidate) {
 	listed := g.listed(copiesOf)
 	for id, c := range g.Cells {
 		has := slices.Contains(listed, id)
-		if id != g.Primary() && !c.Draining && !g.hasRival(id) && (c.CanKeepCopies() || has && !c.isUp() && !c.Gone) {
+		if id != g.Primary() && !c.Draining && !g.hasRival(id) && (c.CanKeepCopies() || (has && !c.isUp() && !c.Gone)) {
 			all = append(all, copyCandidate{c, g.canRun(c), has, has && g.isCurrent(id), g.hasData(id), g.hasRoom(c)})
 		}
 	}
@@ -116,12 +116,15 @@ func (g VolumeGroup) best(all []copyCandidate, zones []string) int {
 // draining, or can't run the instances while another cell can. A copy that is replaced stays until all others are
 // current.
 func (g VolumeGroup) chooseCopies() (chosen []string) {
-	listed, primary := g.listed(copiesOf), g.Cells[g.Primary()]
+	listed := g.listed(copiesOf)
+	primary := g.Cells[g.Primary()]
 	if g.Copies > 0 && primary.Report.Snapshots {
-		candidates, zones := g.copyCandidates(), []string{primary.Zone}
+		candidates := g.copyCandidates()
+		zones := []string{primary.Zone}
 		for len(chosen) < g.Copies && len(candidates) > 0 {
 			i := g.best(candidates, zones)
-			chosen, zones = append(chosen, candidates[i].ID), append(zones, candidates[i].Zone)
+			chosen = append(chosen, candidates[i].ID)
+			zones = append(zones, candidates[i].Zone)
 			candidates = slices.Delete(candidates, i, i+1)
 		}
 	}
@@ -132,6 +135,7 @@ func (g VolumeGroup) chooseCopies() (chosen []string) {
 			}
 		}
 	}
+
 	chosen = Union(chosen, without([]string{g.MoveTo}, "", g.Primary()))
 	return Union(without(listed, without(listed, chosen...)...), chosen) // existing copies first
 }
@@ -142,11 +146,13 @@ func (g VolumeGroup) withCopies(next app.StoredVolume, v Volume, copies []string
 	former := slices.DeleteFunc(slices.Clone(v.Handover.FormerCopies), func(cell string) bool {
 		return g.Cells[cell].isUp() && v.On[cell] == nil
 	})
+
 	// After the store was lost, there are copies that nobody has asked for. They stay until there are others.
 	if g.Copies > 0 && len(copies) >= g.Copies && !slices.ContainsFunc(copies, func(cell string) bool { return !g.isCurrent(cell) }) {
 		former = Union(former, without(v.holders(), v.Cell))
 	}
-	next.Copies, next.Handover.FormerCopies = copies, without(Union(former, v.Copies), copies...)
+	next.Copies = copies
+	next.Handover.FormerCopies = without(Union(former, v.Copies), copies...)
 	return next
 }
 
@@ -172,6 +178,7 @@ func (g VolumeGroup) chooseWitnesses(copies []string) []string {
 	if !g.AutoFailover || len(copies) == 0 {
 		return nil
 	}
+
 	listed := g.listed(witnessesOf)
 	var all []VolumeCell
 	for id, c := range g.Cells {
@@ -182,16 +189,19 @@ func (g VolumeGroup) chooseWitnesses(copies []string) []string {
 	if len(all) < witnessCount {
 		return nil
 	}
-	works := func(c VolumeCell) bool { return c.CanKeepCopies() || !c.isUp() && !c.isDead() }
+
+	works := func(c VolumeCell) bool { return c.CanKeepCopies() || (!c.isUp() && !c.isDead()) }
 	slices.SortFunc(all, func(a, b VolumeCell) int {
 		return cmp.Or(preferring(works(a), works(b)), preferring(!a.Draining, !b.Draining),
 			preferring(slices.Contains(copies, a.ID), slices.Contains(copies, b.ID)),
 			preferring(slices.Contains(listed, a.ID), slices.Contains(listed, b.ID)), g.scatter(a.ID, b.ID))
 	})
+
 	var chosen []string
 	for _, c := range all[:witnessCount] {
 		chosen = append(chosen, c.ID)
 	}
+
 	slices.Sort(chosen)
 	return chosen
 }
@@ -202,16 +212,21 @@ func (g VolumeGroup) withWitnesses(v app.StoredVolume, witnesses []string) app.S
 	if len(v.Witnesses) > 0 && slices.ContainsFunc(g.Cells[v.Cell].Report.Leases, func(l app.VolumeLease) bool {
 		return l.ID == v.ID && l.Epoch == v.Epoch && l.WitnessVersion == v.WitnessVersion
 	}) {
-		h.Leased, h.FormerWitnesses = true, nil
+		h.Leased = true
+		h.FormerWitnesses = nil
 	}
 	if slices.Equal(v.Witnesses, witnesses) {
 		return v
 	}
+
 	h.FormerWitnesses = without(Union(h.FormerWitnesses, v.Witnesses), witnesses...)
 	if len(witnesses) == 0 {
-		h.Leased, h.FormerWitnesses = false, nil
+		h.Leased = false
+		h.FormerWitnesses = nil
 	}
-	v.Witnesses, v.WitnessVersion = witnesses, freshID(v.WitnessVersion, g.Now)
+
+	v.Witnesses = witnesses
+	v.WitnessVersion = freshID(v.WitnessVersion, g.Now)
 	return v
 }
 
@@ -231,6 +246,7 @@ func (g VolumeGroup) CheckTarget(cell string) error {
 	case !g.canRun(c):
 		return fmt.Errorf("the instances that use it can't run on cell %s", cell)
 	}
+
 	return nil
 }
 

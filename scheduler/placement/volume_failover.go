@@ -31,8 +31,10 @@ func (g VolumeGroup) newestSet(cell string) (newest snapshotSet) {
 	if len(volumes) == 0 || volumes[0].ImageOn(cell) == nil {
 		return newest
 	}
+
 	for _, first := range volumes[0].ImageOn(cell).Snapshots {
-		set, whole := snapshotSet{first, true}, true
+		set := snapshotSet{first, true}
+		whole := true
 		for _, v := range volumes {
 			switch s := findSnapshot(v.ImageOn(cell), first.Name); {
 			case s != nil && s.Name == v.Base:
@@ -42,10 +44,12 @@ func (g VolumeGroup) newestSet(cell string) (newest snapshotSet) {
 				set.ofEpoch = false
 			}
 		}
+
 		if whole && compareSets(set, newest) <= 0 {
 			newest = set
 		}
 	}
+
 	return newest
 }
 
@@ -67,28 +71,35 @@ func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFai
 	if g.hasPrimary() {
 		return f, fmt.Errorf("its cell %s is up: 'ltc volumes move %s --to CELL' moves it without a loss", f.From, g.Volumes[0].VolumeKey)
 	}
+
 	cells := slices.DeleteFunc(candidates, func(cell string) bool {
-		return cell == f.From || to != "" && cell != to || !g.Cells[cell].isUp() || g.hasRival(cell) || g.newestSet(cell).Name == ""
+		return cell == f.From || (to != "" && cell != to) || !g.Cells[cell].isUp() || g.hasRival(cell) || g.newestSet(cell).Name == ""
 	})
 	if len(cells) == 0 {
 		return f, g.whyNoCopy(to)
 	}
+
 	usable := func(cell string) bool { return !g.Cells[cell].Draining && g.canRun(g.Cells[cell]) }
 	f.To = slices.MinFunc(cells, func(a, b string) int {
 		return cmp.Or(preferring(usable(a), usable(b)), preferring(g.fits(a), g.fits(b)),
 			compareSets(g.newestSet(a), g.newestSet(b)), g.scatter(a, b))
 	})
+
 	set := g.newestSet(f.To)
-	f.Snapshot, f.CurrentAt = set.Name, g.CurrentAt(f.To)
+	f.Snapshot = set.Name
+	f.CurrentAt = g.CurrentAt(f.To)
 	if f.CurrentAt.IsZero() || !set.ofEpoch {
 		f.CurrentAt = set.At
 	}
+
 	if at, _ := g.leaseEnd(); !at.IsZero() {
-		f.LostAt, f.Stops = at, true
+		f.LostAt = at
+		f.Stops = true
 		// The cell may have worked until the next report was due.
 	} else if at = g.Cells[f.From].ReportedAt; !at.IsZero() && !g.Cells[f.From].isUp() {
 		f.LostAt = at.Add(min(wire.ReportInterval(len(g.Cells)), g.Now.Sub(at)))
 	}
+
 	for _, v := range g.Volumes {
 		f.Volumes = append(f.Volumes, v.VolumeKey)
 	}
@@ -128,18 +139,22 @@ func (g VolumeGroup) leaseEnd() (at time.Time, ended bool) {
 		if !v.Handover.Leased {
 			return time.Time{}, false
 		}
+
 		for _, id := range grantorsOf(v) {
 			c := g.Cells[id]
 			i := slices.IndexFunc(c.Report.Lapses, func(l app.VolumeLapse) bool { return l.ID == v.ID })
 			if i < 0 {
 				return time.Time{}, false
 			}
+
 			end := c.BrainTime(c.Report.Lapses[i].At)
-			if known = known && !end.IsZero(); end.After(at) {
+			known = known && !end.IsZero()
+			if end.After(at) {
 				at = end
 			}
 		}
 	}
+
 	if !known {
 		at = time.Time{}
 	}
@@ -153,6 +168,7 @@ func (g VolumeGroup) checkLease() error {
 			return fmt.Errorf("cell %s hadn't confirmed that it stops without a lease", v.Cell)
 		}
 	}
+
 	for _, cell := range g.listed(grantorsOf) {
 		if !g.Cells[cell].isUp() {
 			return fmt.Errorf("cell %s, which grants its leases, doesn't answer either", cell)
@@ -171,9 +187,11 @@ func (g VolumeGroup) AutomaticFailover() (f app.VolumeFailover, err error) {
 	case primary.State == app.CellAlive:
 		return f, fmt.Errorf("cell %s is up", primary.ID)
 	}
+
 	if err := g.checkLease(); err != nil {
 		return f, err
 	}
+
 	end, ended := g.leaseEnd()
 	if !ended && !primary.isDead() { // the instances may work, and the fence would stop them
 		return f, fmt.Errorf("cell %s still has its lease", primary.ID)
@@ -181,6 +199,7 @@ func (g VolumeGroup) AutomaticFailover() (f app.VolumeFailover, err error) {
 	if f, err = g.planFailover("", g.listed(copiesOf)); err != nil { // any cell could claim to have a copy
 		return f, err
 	}
+
 	switch lag := cmp.Or(end, g.Now).Sub(f.CurrentAt); {
 	case !g.newestSet(f.To).ofEpoch:
 		return f, fmt.Errorf("the copy on cell %s is from before the last rollback, move or failover", f.To)
@@ -199,19 +218,21 @@ func (g VolumeGroup) Unfenced(to string, automatic bool) (cells []string) {
 		grantors := grantorsOf(v)
 		for _, id := range Union(grantors, Union(v.Copies, []string{to})) {
 			c := g.Cells[id]
-			matters := id == to || automatic && slices.Contains(grantors, id) || c.isUp() && c.Report.Snapshots && !v.IsRival(id)
+			matters := id == to || (automatic && slices.Contains(grantors, id)) || (c.isUp() && c.Report.Snapshots && !v.IsRival(id))
 			if matters && (v.Fence == 0 || !slices.Contains(c.Report.Fences, app.VolumeFence{ID: v.ID, Fence: v.Fence})) {
 				cells = Union(cells, []string{id})
 			}
 		}
 	}
+
 	return cells
 }
 
 // FailOver returns the volumes of the group after the next step of f, which must have been planned from g, and whether
 // that is the last step.
 func (g VolumeGroup) FailOver(f app.VolumeFailover, automatic bool) (next []app.StoredVolume, done bool) {
-	next, done = g.stored(), len(g.Unfenced(f.To, automatic)) == 0
+	next = g.stored()
+	done = len(g.Unfenced(f.To, automatic)) == 0
 	for i, v := range g.Volumes {
 		switch {
 		case done && !v.Provisioned && len(v.On) == 0: // the volume will be created on the cell of the instances
@@ -225,5 +246,6 @@ func (g VolumeGroup) FailOver(f app.VolumeFailover, automatic bool) (next []app.
 			next[i].Handover.LastFence = next[i].Fence
 		}
 	}
+
 	return next, done
 }

@@ -36,8 +36,11 @@ func (c *modelCell) serves(now time.Time) bool {
 }
 
 func (c *modelCell) hear(v app.StoredVolume) error {
-	if c.is = v; c.image != nil && c.image.Epoch < v.Epoch {
-		c.image.Epoch, c.image.Live, c.leases = v.Epoch, v.Cell == c.id, nil
+	c.is = v
+	if c.image != nil && c.image.Epoch < v.Epoch {
+		c.image.Epoch = v.Epoch
+		c.image.Live = v.Cell == c.id
+		c.leases = nil
 		if c.image.Live && !slices.ContainsFunc(c.image.Snapshots, func(s app.Snapshot) bool { return s.Name == v.Base }) {
 			return fmt.Errorf("cell %s lacks the base %s", c.id, v.Base)
 		}
@@ -50,12 +53,15 @@ func (c *modelCell) serve(other *modelCell, now time.Time) {
 	if c.image == nil || !c.image.Live || other.is.Cell != c.id || other.is.Epoch != c.image.Epoch || other.is.Fence != 0 {
 		return
 	}
+
 	if slices.Contains(c.is.Witnesses, other.id) {
-		if other.granted = now.Add(modelLease); c.leases == nil {
+		other.granted = now.Add(modelLease)
+		if c.leases == nil {
 			c.leases = map[string]time.Time{}
 		}
 		c.leases[other.id] = other.granted
 	}
+
 	if slices.Contains(c.is.Copies, other.id) {
 		other.image = &app.VolumeImage{Epoch: c.image.Epoch, CurrentAt: now, Snapshots: []app.Snapshot{
 			{Name: app.SnapshotName(now), Kind: app.SnapshotTransient, At: now, Epoch: c.image.Epoch},
@@ -74,10 +80,12 @@ func (c *modelCell) report(now time.Time) {
 			r.Fences = []app.VolumeFence{{ID: "v1", Fence: c.is.Fence}}
 		}
 	}
+
 	confirms := c.leases != nil
 	for witness, end := range c.leases {
 		confirms = confirms && (slices.Contains(c.is.Witnesses, witness) || !end.After(now))
 	}
+
 	if confirms {
 		r.Leases = []app.VolumeLease{{ID: "v1", Epoch: c.is.Epoch, WitnessVersion: c.is.WitnessVersion}}
 	}
@@ -90,7 +98,8 @@ func TestFailoversNeverMakeTwoWriters(t *testing.T) {
 	failovers := 0
 	for seed := range uint64(60) {
 		n, err := runFailoverModel(rand.New(rand.NewPCG(seed, 31)))
-		if failovers += n; err != nil {
+		failovers += n
+		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -101,13 +110,16 @@ func TestFailoversNeverMakeTwoWriters(t *testing.T) {
 
 func runFailoverModel(rnd *rand.Rand) (failovers int, err error) {
 	s := newScene()
-	s.AutoFailover, s.Copies = true, 1+rnd.IntN(2)
-	v, stored := &s.Volumes[0], []app.StoredVolume{s.Volumes[0].StoredVolume}
+	s.AutoFailover = true
+	s.Copies = 1 + rnd.IntN(2)
+	v := &s.Volumes[0]
+	stored := []app.StoredVolume{s.Volumes[0].StoredVolume}
 	var cells []*modelCell
 	for _, id := range []string{"a", "b", "c", "d", "e"} {
 		cells = append(cells, &modelCell{id: id, is: stored[0]})
 		s.Cells[id] = placement.VolumeCell{Cell: app.Cell{ID: id, State: app.CellAlive}}
 	}
+
 	cells[0].image = &app.VolumeImage{Epoch: 1, Live: true}
 	cut := map[[2]string]bool{}
 	for range 400 {
@@ -134,6 +146,7 @@ func runFailoverModel(rnd *rand.Rand) (failovers int, err error) {
 			states := []app.CellState{app.CellAlive, app.CellAlive, app.CellAlive, app.CellSuspect, app.CellDead}
 			s.cell(c.id, func(c *placement.VolumeCell) { c.State, c.Gone = states[rnd.IntN(len(states))], false })
 		}
+
 		var serving []string
 		for _, c := range cells {
 			if !c.deaf && rnd.IntN(4) > 0 {
@@ -142,20 +155,25 @@ func runFailoverModel(rnd *rand.Rand) (failovers int, err error) {
 					return failovers, err
 				}
 			}
+
 			for _, other := range cells {
 				if other != c && !cut[[2]string{c.id, other.id}] {
 					c.serve(other, s.Now)
 				}
 			}
-			if c.report(s.Now); rnd.IntN(4) > 0 {
+
+			c.report(s.Now)
+			if rnd.IntN(4) > 0 {
 				late := rnd.IntN(2) * rnd.IntN(2) * rnd.IntN(20)
 				r := c.reports[max(len(c.reports)-1-late, 0)]
 				s.cell(c.id, func(c *placement.VolumeCell) { c.Report = r })
-				if delete(v.On, c.id); len(r.Volumes) > 0 {
+				delete(v.On, c.id)
+				if len(r.Volumes) > 0 {
 					v.On[c.id] = &r.Volumes[0]
 				}
 			}
 		}
+
 		for _, c := range cells {
 			if c.serves(s.Now) {
 				serving = append(serving, c.id)
@@ -169,5 +187,6 @@ func runFailoverModel(rnd *rand.Rand) (failovers int, err error) {
 		}
 		stored = append(stored, v.StoredVolume)
 	}
+
 	return failovers, nil
 }

@@ -80,14 +80,14 @@ func (v Volume) IsOnPrimary() bool {
 // HasBegun reports whether the primary has carried out the volume's epoch.
 func (v Volume) HasBegun() bool {
 	r := v.On[v.Cell]
-	return r != nil && (r.Image == nil || r.Image.Live && r.Image.Epoch == v.Epoch)
+	return r != nil && (r.Image == nil || (r.Image.Live && r.Image.Epoch == v.Epoch))
 }
 
 // IsRival reports whether a cell other than the primary has writable data that the volume's epoch doesn't replace. That can
 // happen after the brain's store was lost or restored.
 func (v Volume) IsRival(cell string) bool {
 	r := v.On[cell]
-	return cell != v.Cell && r != nil && (r.Image == nil || r.Image.Live && r.Image.Epoch >= v.Epoch)
+	return cell != v.Cell && r != nil && (r.Image == nil || (r.Image.Live && r.Image.Epoch >= v.Epoch))
 }
 
 func findSnapshot(image *app.VolumeImage, name string) *app.Snapshot {
@@ -149,6 +149,7 @@ func (g VolumeGroup) Next() ([]app.StoredVolume, *app.VolumeFailover) {
 	if g.Requested { // FailOver decides
 		return g.stored(), nil
 	}
+
 	if f, err := g.AutomaticFailover(); err == nil {
 		next, done := g.FailOver(f, true)
 		if done {
@@ -156,13 +157,16 @@ func (g VolumeGroup) Next() ([]app.StoredVolume, *app.VolumeFailover) {
 		}
 		return next, nil
 	}
+
 	next := g.stored()
 	for i := range next {
 		next[i].Fence = 0
 	}
+
 	if !g.isSettled() { // every copy may be the last one, and no primary confirms other witnesses
 		return next, nil
 	}
+
 	copies := g.chooseCopies()
 	witnesses := g.chooseWitnesses(copies)
 	for i, v := range g.Volumes {
@@ -196,7 +200,10 @@ func (v Volume) WithEpoch(cell, base string, keepCopy bool, now time.Time) app.S
 			next.Epoch = max(next.Epoch, r.Image.Epoch)
 		}
 	}
-	next.Epoch, next.Base, next.Fence = next.Epoch+1, base, 0
+
+	next.Epoch = next.Epoch + 1
+	next.Base = base
+	next.Fence = 0
 	return WithPrimary(next, cell, keepCopy, now)
 }
 
@@ -210,13 +217,17 @@ func WithPrimary(v app.StoredVolume, cell string, keepCopy bool, now time.Time) 
 	if len(v.Witnesses) > 0 {
 		v.WitnessVersion = freshID(v.WitnessVersion, now)
 	}
-	v.Cell, v.Copies, v.Handover.FormerCopies = cell, without(v.Copies, cell), without(v.Handover.FormerCopies, cell)
+	v.Cell = cell
+	v.Copies = without(v.Copies, cell)
+	v.Handover.FormerCopies = without(v.Handover.FormerCopies, cell)
 	if keepCopy {
 		v.Copies = Union(v.Copies, former)
 	} else {
 		v.Handover.FormerCopies = Union(v.Handover.FormerCopies, former)
 	}
-	v.Handover.Leased, v.Handover.FormerWitnesses = false, nil
+
+	v.Handover.Leased = false
+	v.Handover.FormerWitnesses = nil
 	return v
 }
 
@@ -224,12 +235,15 @@ func WithPrimary(v app.StoredVolume, cell string, keepCopy bool, now time.Time) 
 // being lost or restored from a backup. If only copies know that epoch, the primary is app.UnknownCell until the real
 // primary reports.
 func (v Volume) CatchUp(now time.Time) (next app.StoredVolume, changed bool) {
-	epoch, primary := v.Epoch, v.Cell
+	epoch := v.Epoch
+	primary := v.Cell
 	for _, r := range v.On {
 		if r.Image != nil && r.Image.Epoch > epoch {
-			epoch, primary = r.Image.Epoch, app.UnknownCell
+			epoch = r.Image.Epoch
+			primary = app.UnknownCell
 		}
 	}
+
 	for _, cell := range v.holders() {
 		if image := v.ImageOn(cell); image.Live && image.Epoch == epoch && primary == app.UnknownCell {
 			primary = cell
@@ -238,8 +252,12 @@ func (v Volume) CatchUp(now time.Time) (next app.StoredVolume, changed bool) {
 	if epoch == v.Epoch && primary == v.Cell {
 		return v.StoredVolume, false
 	}
+
 	next = WithPrimary(v.StoredVolume, primary, len(v.Copies) > 0, now)
-	next.Epoch, next.Base, next.Fence, next.Provisioned = epoch, "", 0, true
+	next.Epoch = epoch
+	next.Base = ""
+	next.Fence = 0
+	next.Provisioned = true
 	return next, true
 }
 

@@ -33,7 +33,8 @@ func capableReport() wire.CellReport {
 func (s *scene) addVolume() {
 	id := fmt.Sprint("v", len(s.Volumes)+1)
 	v := app.StoredVolume{ID: id, VolumeKey: app.VolumeKey{App: "db", Name: id}, Cell: "a", Provisioned: true}
-	v.Epoch, v.Base = 1, "base"
+	v.Epoch = 1
+	v.Base = "base"
 	s.Volumes = append(s.Volumes, placement.Volume{StoredVolume: v, On: map[string]*app.ReportedVolume{
 		"a": {Bytes: 10 << 20, Image: &app.VolumeImage{Epoch: 1, Live: true}},
 	}})
@@ -73,7 +74,8 @@ func (s *scene) copyOn(cell string, snapshots ...app.Snapshot) {
 func (s *scene) leasedFrom(witnesses ...string) {
 	s.AutoFailover = true
 	for i := range s.Volumes {
-		s.Volumes[i].Witnesses, s.Volumes[i].Handover.Leased = witnesses, true
+		s.Volumes[i].Witnesses = witnesses
+		s.Volumes[i].Handover.Leased = true
 	}
 }
 
@@ -105,7 +107,8 @@ func TestChooseCopies(t *testing.T) {
 			s.cell("c", func(c *placement.VolumeCell) { c.Report.HostStatus.LayersPort = 0 })
 		}, "d", ""},
 		"room": {func(s *scene) {
-			s.Cells["b"].Report.HostStatus.DiskFreeMB, s.Cells["d"].Report.HostStatus.DiskFreeMB = 5, 5
+			s.Cells["b"].Report.HostStatus.DiskFreeMB = 5
+			s.Cells["d"].Report.HostStatus.DiskFreeMB = 5
 		}, "c", ""},
 		"where the app runs": {func(s *scene) { s.CanRun = func(c app.Cell) bool { return c.ID == "b" } }, "b", ""},
 		"a copy stays": {func(s *scene) {
@@ -132,7 +135,8 @@ func TestChooseCopies(t *testing.T) {
 		for range 2 { // the second changes nothing
 			s.step()
 			for _, v := range s.Volumes {
-				copies, former := strings.Join(v.Copies, " "), strings.Join(v.Handover.FormerCopies, " ")
+				copies := strings.Join(v.Copies, " ")
+				former := strings.Join(v.Handover.FormerCopies, " ")
 				if copies != tc.copies || former != tc.former {
 					t.Errorf("%s: %s has the copies %q and the former ones %q, want %q and %q", name, v.ID, copies, former, tc.copies, tc.former)
 				}
@@ -157,7 +161,8 @@ func TestDiscardNeedsTheDataElsewhere(t *testing.T) {
 		s.copyOn("c", taken(1))
 		s.copyOn("b", taken(1))
 		s.step()
-		if tc.given(s); s.MayDiscard(s.Volumes[0], "b") != tc.want || s.MayDiscard(s.Volumes[0], "c") {
+		tc.given(s)
+		if s.MayDiscard(s.Volumes[0], "b") != tc.want || s.MayDiscard(s.Volumes[0], "c") {
 			t.Errorf("%s: want %v for b, and false for c", name, tc.want)
 		}
 	}
@@ -165,7 +170,9 @@ func TestDiscardNeedsTheDataElsewhere(t *testing.T) {
 
 func TestPlanFailover(t *testing.T) {
 	with := func(s app.Snapshot, name string, kind app.SnapshotKind, epoch uint64) app.Snapshot {
-		s.Name, s.Kind, s.Epoch = name, kind, epoch
+		s.Name = name
+		s.Kind = kind
+		s.Epoch = epoch
 		return s
 	}
 	for name, tc := range map[string]struct {
@@ -238,7 +245,8 @@ func TestAutomaticFailover(t *testing.T) {
 		s.leasedFrom("b", "c")
 		tc.given(s)
 		_, err := s.AutomaticFailover()
-		if s.step(); !strings.Contains(fmt.Sprint(err), tc.want) || (s.Volumes[0].Fence != 0) != (err == nil) {
+		s.step()
+		if !strings.Contains(fmt.Sprint(err), tc.want) || (s.Volumes[0].Fence != 0) != (err == nil) {
 			t.Errorf("%s: got %v and the fence %d, want %q", name, err, s.Volumes[0].Fence, tc.want)
 		}
 	}

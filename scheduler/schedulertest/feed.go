@@ -34,9 +34,11 @@ func checkFeed(t *testing.T, s *scheduler.Scheduler) {
 	for _, task := range s.Tasks() {
 		m.tasks[task.Name] = task
 	}
+
 	for _, sch := range s.Schedules() {
 		m.schedules[sch.Name] = sch
 	}
+
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -64,9 +66,11 @@ func (m *mirror) update() (changed <-chan struct{}) {
 	for _, st := range found {
 		m.apps[st.App.Name] = st
 	}
+
 	for _, name := range missing {
 		delete(m.apps, name)
 	}
+
 	copyNamed(m.cells, m.allCells(), names[changes.Cell])
 	copyNamed(m.tasks, m.allTasks(), names[changes.Task])
 	copyNamed(m.schedules, m.allSchedules(), names[changes.Schedule])
@@ -84,7 +88,8 @@ func copyNamed[T any](to, from map[string]T, names []string) {
 }
 
 func (m *mirror) allCells() map[string]mirroredCell {
-	all, counts := map[string]mirroredCell{}, m.s.InstanceCounts()
+	all := map[string]mirroredCell{}
+	counts := m.s.InstanceCounts()
 	for _, c := range m.s.Cells() {
 		all[c.ID] = mirroredCell{c, counts[c.ID]}
 	}
@@ -125,6 +130,7 @@ func compareMaps[T any](t *testing.T, kind string, got, want map[string]T) {
 			t.Errorf("the feed missed a change of the %s %s: got %+v, want %+v", kind, name, got[name], v)
 		}
 	}
+
 	for name := range got {
 		if _, ok := want[name]; !ok {
 			t.Errorf("the feed missed that the %s %s was removed", kind, name)

@@ -63,11 +63,14 @@ func Start(t *testing.T, s scheduler.Store, g *Members, grace time.Duration) *sc
 // StartWith is Start with any Config. At the end of the test, it checks that the feed of changes has missed nothing.
 func StartWith(t *testing.T, cfg scheduler.Config) *scheduler.Scheduler {
 	t.Helper()
-	cfg.Domain, cfg.Log = "d.test", slog.New(slog.DiscardHandler)
+	cfg.Domain = "d.test"
+	cfg.Log = slog.New(slog.DiscardHandler)
+
 	sch, err := scheduler.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	checkFeed(t, sch)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -114,10 +117,12 @@ func ReportRunning(t *testing.T, s *scheduler.Scheduler, cell string) wire.CellD
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := wire.CellReport{Cell: cell}
 	for _, as := range w.Assignments {
 		r.Instances = append(r.Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: cell, State: app.Running})
 	}
+
 	if err := s.Report(r); err != nil {
 		t.Fatal(err)
 	}

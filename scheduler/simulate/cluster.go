@@ -42,11 +42,13 @@ func (cl *Cluster) Add(s Scenario) error {
 			return err
 		}
 	}
+
 	for _, a := range s.Apps {
 		if err := cl.addApps(a); err != nil {
 			return err
 		}
 	}
+
 	for _, t := range s.Tasks {
 		cl.addTasks(t)
 	}
@@ -59,6 +61,7 @@ func FromCluster(cells []app.Cell, apps []app.Status, tasks []app.Task, o placem
 	for _, c := range cells {
 		w.cells[c.ID] = c
 	}
+
 	for _, s := range apps {
 		a := s.App
 		a.Rollout = nil // assume that it has finished
@@ -70,6 +73,7 @@ func FromCluster(cells []app.Cell, apps []app.Status, tasks []app.Task, o placem
 			}
 		}
 	}
+
 	for _, t := range tasks {
 		if cur := t.CurrentAttempt(); cur != nil {
 			if t.Instance != nil {
@@ -103,6 +107,7 @@ func (cl *Cluster) addCells(cs CellGroup, running string) error {
 		if _, taken := cl.cells[c.ID]; taken {
 			return app.Invalid("two cells are called %q: give each kind of cell a unique name", c.ID)
 		}
+
 		cl.cells[c.ID] = c
 		for j, r := range cs.Running {
 			r.Name = fmt.Sprintf("%s-%d-%d-%s", running, i, j, cmp.Or(r.Name, "app"))
@@ -115,6 +120,7 @@ func (cl *Cluster) addCells(cs CellGroup, running string) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -173,6 +179,7 @@ func (cl *Cluster) planUntilSettled(st *Stage) {
 		if len(d.Start)+len(d.Stop)+len(d.Drain)+len(d.Tasks) == 0 {
 			return
 		}
+
 		cl.apply(d)
 		st.Started += len(d.Start) + len(d.Tasks)
 		st.Stopped += len(d.Stop) + len(d.Drain)
@@ -183,25 +190,31 @@ func (cl *Cluster) planUntilSettled(st *Stage) {
 func (cl *Cluster) apply(d placement.Decision) {
 	touched, gone := map[string]bool{}, map[string]bool{}
 	for _, p := range slices.Concat(d.Stop, d.Drain) {
-		touched[p.App], gone[p.ID] = true, true
+		touched[p.App] = true
+		gone[p.ID] = true
 	}
+
 	for name := range touched {
 		cl.instances[name] = slices.DeleteFunc(cl.instances[name], func(p placement.Instance) bool { return gone[p.ID] })
 		if len(cl.instances[name]) == 0 {
 			delete(cl.instances, name)
 		}
 	}
+
 	for _, p := range d.Start {
 		touched[p.App] = true
 		cl.addInstance(cl.apps[p.App], p.Index, p.Cell)
 	}
+
 	for name := range touched {
 		cl.updatePlanner(name)
 	}
+
 	at := map[string]string{}
 	for _, p := range d.Tasks {
 		at[p.Name] = p.Cell
 	}
+
 	for i, t := range cl.tasks {
 		if cell, ok := at[t.Name]; ok {
 			cl.tasks[i].Cell = cell
@@ -216,6 +229,7 @@ func (cl *Cluster) Run(began string, events []Event) ([]Stage, error) {
 	first := Stage{Event: began}
 	cl.planUntilSettled(&first)
 	first.measure(cl)
+
 	stages := []Stage{first}
 	for _, e := range events {
 		st := Stage{Event: e.String()}
@@ -267,6 +281,7 @@ func (cl *Cluster) applyEvent(e Event, st *Stage) error {
 	case e.RemoveApps != "":
 		return cl.eachApp(e.RemoveApps, func(a app.App) { delete(cl.apps, a.Name) })
 	}
+
 	return nil
 }
 
@@ -276,7 +291,7 @@ func (cl *Cluster) eachApp(name string, do func(app.App)) error {
 	prefix, many := strings.CutSuffix(name, "*")
 	found := false
 	for _, n := range slices.Sorted(maps.Keys(cl.apps)) {
-		if n == name || many && strings.HasPrefix(n, prefix) {
+		if n == name || (many && strings.HasPrefix(n, prefix)) {
 			found = true
 			do(cl.apps[n])
 			cl.updatePlanner(n)
@@ -301,14 +316,17 @@ func (cl *Cluster) upgrade(st *Stage) {
 	for _, id := range cl.cellIDs() {
 		c := cl.cells[id]
 		c.Draining = true
-		cl.cells[id], cl.drains[id] = c, app.CellDrain{Cell: id, Draining: true, MaxInFlight: c.Capacity.Containers}
+		cl.cells[id] = c
+		cl.drains[id] = app.CellDrain{Cell: id, Draining: true, MaxInFlight: c.Capacity.Containers}
 		cl.planUntilSettled(st)
 		cl.tasks = slices.DeleteFunc(cl.tasks, func(t placement.Task) bool { return t.Cell == id })
+
 		if slices.ContainsFunc(slices.Collect(maps.Values(cl.instances)), func(ps []placement.Instance) bool {
 			return slices.ContainsFunc(ps, func(p placement.Instance) bool { return p.Cell == id })
 		}) {
 			st.NotDrained = append(st.NotDrained, id) // a cell that can't be drained isn't upgraded
 		}
+
 		c.Draining = false
 		cl.cells[id] = c
 		delete(cl.drains, id)
@@ -332,6 +350,7 @@ func (cl *Cluster) rebalance(st *Stage) {
 	st.PlanningTime += time.Since(start)
 	st.Started += len(moves)
 	st.Stopped += len(moves)
+
 	for _, m := range moves {
 		ps := cl.instances[m.App]
 		i := slices.IndexFunc(ps, func(p placement.Instance) bool { return p.ID == m.ID })

@@ -37,7 +37,8 @@ func LargeColdStart(times int) Scenario {
 	r := rand.New(rand.NewPCG(1, 2))
 	s := Scenario{Cells: []CellGroup{diegoCells("c", 25*times, 0)}}
 	for _, kind := range []struct{ count, mb int }{{1800, 1}, {200, 2}, {50, 4}} {
-		half, share := times*kind.count/2, make([]int, 4)
+		half := times * kind.count / 2
+		share := make([]int, 4)
 		for range half {
 			share[r.IntN(len(share))]++
 		}
@@ -46,6 +47,7 @@ func LargeColdStart(times int) Scenario {
 			s.Apps = append(s.Apps, multiInstanceApp(fmt.Sprintf("multiple-%d-%d", kind.mb, i), n, kind.mb))
 		}
 	}
+
 	return s
 }
 
@@ -61,7 +63,8 @@ func Imbalanced(apps, cells, empty int) Scenario {
 // another zone that runs 50 instances already.
 func TwoZones() Scenario {
 	a, b := diegoCells("a", 2, 0), diegoCells("b", 1, 50)
-	a.Zones, b.Zones = []string{"z0"}, []string{"z1"}
+	a.Zones = []string{"z0"}
+	b.Zones = []string{"z1"}
 	return Scenario{Cells: []CellGroup{a, b}, Apps: []AppGroup{multiInstanceApp("red", 40, 1)}}
 }
 

@@ -112,6 +112,7 @@ func (e Event) String() string {
 	case e.RemoveApps != "":
 		return "remove " + e.RemoveApps
 	}
+
 	return "nothing"
 }
 
@@ -127,6 +128,7 @@ func (s Scenario) Validate() error {
 			return app.Invalid("cells %q: numbers must not be negative, and the count must be at most %d", cmp.Or(c.Name, "cell"), maxCells)
 		}
 	}
+
 	for _, a := range slices.Concat(s.Apps, s.Tasks) {
 		instances += max(1, a.Count) * max(1, a.Instances)
 		if a.Count < 0 || a.Instances < 0 || a.MemoryMB < 0 || a.DiskMB < 0 ||
@@ -134,6 +136,7 @@ func (s Scenario) Validate() error {
 			return app.Invalid("app %q: no number can be below 0 or very large", cmp.Or(a.Name, "app"))
 		}
 	}
+
 	switch {
 	case s.Placement != "" && s.Placement != "spread" && s.Placement != "pack":
 		return app.Invalid("placement %q: it is spread or pack", s.Placement)
@@ -144,6 +147,7 @@ func (s Scenario) Validate() error {
 	case len(s.Events) > maxEvents:
 		return app.Invalid("%d events: at most %d are possible", len(s.Events), maxEvents)
 	}
+
 	for i, e := range s.Events {
 		if e == (Event{}) {
 			return app.Invalid("event %d is empty: name one of lose_cell, lose_zone, "+
@@ -177,6 +181,7 @@ func (c CellGroup) expand() []app.Cell {
 			},
 		})
 	}
+
 	return all
 }
 

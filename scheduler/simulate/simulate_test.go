@@ -20,10 +20,12 @@ func run(t *testing.T, s simulate.Scenario) []simulate.Stage {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stages, err := w.Run("placed", s.Events)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, st := range stages {
 		t.Logf("%s: %s; memory %.3f to %.3f, stddev/mean %.4f", st.Event, st.Summary(), st.All.Memory.Min, st.All.Memory.Max, st.All.Memory.CV())
 		for _, c := range st.Cells {
@@ -32,10 +34,12 @@ func run(t *testing.T, s simulate.Scenario) []simulate.Stage {
 				t.Errorf("%s: %s is overbooked: %+v of %+v", st.Event, c.ID, u, of)
 			}
 		}
+
 		if st.Degraded > 0 {
 			t.Errorf("%s: apps had fewer instances than wanted %d times", st.Event, st.Degraded)
 		}
 	}
+
 	return stages
 }
 
@@ -105,7 +109,8 @@ func TestZonesBalanced(t *testing.T) {
 // full. Diego: 8 to 8, 6 to 7, 4 to 4 new ones a cell.
 func TestScaleOneApp(t *testing.T) {
 	for _, n := range []struct{ cells, instances, least, most int }{{4, 20, 5, 5}, {10, 80, 8, 8}, {30, 200, 6, 7}, {100, 400, 4, 4}} {
-		s, had := simulate.ScaleOneApp(n.instances, n.cells), map[string]int{}
+		s := simulate.ScaleOneApp(n.instances, n.cells)
+		had := map[string]int{}
 		for _, c := range s.Cells {
 			had[c.Name] = c.Running[0].Count
 		}
@@ -137,12 +142,14 @@ func TestPack(t *testing.T) {
 			t.Errorf("cell %d has more than the one before", i)
 		}
 	}
+
 	if d := st.Zones["z0"].Instances - st.Zones["z1"].Instances; d < -1 || d > 1 {
 		t.Errorf("zones have %d and %d", st.Zones["z0"].Instances, st.Zones["z1"].Instances)
 	}
 	if st.Cells[0].Used.Containers != 100 || st.Cells[8].Used.Containers != 0 {
 		t.Errorf("cells are not packed: %+v", st.Cells)
 	}
+
 	st = run(t, packed(simulate.Scenario{
 		Cells: simulate.ColdStart(0, 40).Cells, Apps: []simulate.AppGroup{{Name: "a", Instances: 80, MemoryMB: 1}},
 	}))[0]
@@ -177,6 +184,7 @@ func TestLoseCellAndZone(t *testing.T) {
 	if !stages[0].Fits() || stages[0].All.Memory.CV() > 0.02 {
 		t.Errorf("at first: %s, stddev/mean %.4f", stages[0].Summary(), stages[0].All.Memory.CV())
 	}
+
 	lost := stages[1]
 	// its zone has more to carry
 	if len(lost.Unplaceable) != 1 || lost.Unplaceable[0].App != "agent" || lost.Unplaceable[0].Count != 1 || lost.All.Memory.CV() > 0.1 {
@@ -218,6 +226,7 @@ func TestRollingUpgrade(t *testing.T) {
 	if !st.Fits() || st.Placed != st.Wanted || st.Started < st.Wanted-st.Wanted/9 {
 		t.Errorf("upgraded: %s", st.Summary())
 	}
+
 	s = cluster(9, simulate.Event{Upgrade: true})
 	if st := run(t, s)[1]; len(st.NotDrained) != 9 || st.Placed != st.Wanted {
 		t.Errorf("with agents on all cells %d are stuck, want 9: %s", len(st.NotDrained), st.Summary())
@@ -254,6 +263,7 @@ func TestLoseCellOfLiveCluster(t *testing.T) {
 		Instances: []app.Instance{
 			{ID: "1", App: "web", Index: 0, Cell: "a"}, {ID: "2", App: "web", Index: 1, Cell: "b"}, {ID: "3", App: "web", Index: 2, Cell: "a"},
 		}}
+
 	w := simulate.FromCluster([]app.Cell{cell("a"), cell("b")}, []app.Status{status}, nil, placement.Options{})
 	stages, err := w.Run("as it is", []simulate.Event{{LoseCell: "a"}})
 	if err != nil || stages[0].Started > 0 || !stages[0].Fits() {
@@ -285,6 +295,7 @@ func TestSVGIsXML(t *testing.T) {
 	if err := simulate.WriteSVG(&b, "a & b", run(t, cluster(6, simulate.Event{LoseZone: "z1"}))); err != nil {
 		t.Fatal(err)
 	}
+
 	rects := 0
 	for d := xml.NewDecoder(strings.NewReader(b.String())); ; {
 		tok, err := d.Token()

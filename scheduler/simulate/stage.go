@@ -80,10 +80,12 @@ func (st Stage) Summary() string {
 	if st.Tasks > 0 {
 		text += fmt.Sprintf(", %d tasks", st.Tasks)
 	}
+
 	refused := 0
 	for _, r := range st.Unplaceable {
 		refused += r.Count
 	}
+
 	text += fmt.Sprintf(", %d refused, %d started, %d stopped; %d plans took %s",
 		refused, st.Started, st.Stopped, st.Plans, st.PlanningTime.Round(100*time.Microsecond))
 	if len(st.NotDrained) > 0 {
@@ -105,15 +107,18 @@ func (st *Stage) recordUnplaceable(refused []app.Unplaceable) {
 			st.Waiting++
 			continue
 		}
+
 		who := Unplaceable{App: r.App, Task: r.Task}
 		i, known := at[who]
 		if !known {
 			i = len(st.Unplaceable)
-			at[who], who.Reason = i, r.Reason
+			at[who] = i
+			who.Reason = r.Reason
 			st.Unplaceable = append(st.Unplaceable, who)
 		}
 		st.Unplaceable[i].Count++
 	}
+
 	slices.SortFunc(st.Unplaceable, func(a, b Unplaceable) int {
 		return cmp.Or(strings.Compare(a.App, b.App), strings.Compare(a.Task, b.Task))
 	})
@@ -125,10 +130,12 @@ func (st *Stage) countDegraded(w *Cluster) {
 	if !strings.HasPrefix(st.Event, "upgrade") && !strings.HasPrefix(st.Event, "rebalance") {
 		return
 	}
+
 	short := map[string]bool{}
 	for _, r := range st.Unplaceable {
 		short[r.App] = true
 	}
+
 	for name, a := range w.apps {
 		if len(w.instances[name]) < a.DesiredInstances() && !short[name] {
 			st.Degraded++
@@ -144,6 +151,7 @@ func (st *Stage) measure(w *Cluster) {
 		u.Add(a.Resources(), 1)
 		used[cell] = u
 	}
+
 	for name, a := range w.apps {
 		st.Wanted += a.DesiredInstances()
 		st.Placed += len(w.instances[name])
@@ -151,12 +159,14 @@ func (st *Stage) measure(w *Cluster) {
 			take(p.Cell, a)
 		}
 	}
+
 	for _, t := range w.tasks {
 		if t.Cell != "" {
 			st.Tasks++
 			take(t.Cell, *t.App)
 		}
 	}
+
 	st.Zones = map[string]UsageSummary{}
 	byZone := map[string][]CellUsage{}
 	for _, id := range w.cellIDs() {
@@ -165,6 +175,7 @@ func (st *Stage) measure(w *Cluster) {
 		st.Cells = append(st.Cells, f)
 		byZone[c.Zone] = append(byZone[c.Zone], f)
 	}
+
 	st.All = summarize(st.Cells)
 	for zone, fills := range byZone {
 		st.Zones[zone] = summarize(fills)
@@ -187,16 +198,21 @@ func shareStats(fills []CellUsage, of func(app.Resources) int) ShareStats {
 	if len(fills) == 0 {
 		return ShareStats{}
 	}
+
 	s := ShareStats{Min: math.Inf(1)}
 	share := func(f CellUsage) float64 { return float64(of(f.Used)) / float64(max(1, of(f.Capacity))) }
 	for _, f := range fills {
 		v := share(f)
-		s.Min, s.Max, s.Mean = min(s.Min, v), max(s.Max, v), s.Mean+v/float64(len(fills))
+		s.Min = min(s.Min, v)
+		s.Max = max(s.Max, v)
+		s.Mean = s.Mean + v/float64(len(fills))
 	}
+
 	for _, f := range fills {
 		d := share(f) - s.Mean
 		s.StdDev += d * d / float64(len(fills))
 	}
+
 	s.StdDev = math.Sqrt(s.StdDev)
 	return s
 }

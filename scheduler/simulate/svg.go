@@ -25,6 +25,7 @@ func WriteSVG(w io.Writer, title string, stages []Stage) error {
 	for _, st := range stages {
 		height += stageHeight(st)
 	}
+
 	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12">`+"\n",
 		svgWidth, height)
 	fmt.Fprintf(b, `<rect width="100%%" height="100%%" fill="#fff"/><text x="%d" y="%d" font-size="15" font-weight="bold">%s</text>`+"\n",
@@ -34,6 +35,7 @@ func WriteSVG(w io.Writer, title string, stages []Stage) error {
 		drawStage(b, y, st)
 		y += stageHeight(st)
 	}
+
 	fmt.Fprintln(b, "</svg>")
 	return b.Flush()
 }
@@ -55,11 +57,16 @@ func drawStage(b *bufio.Writer, y int, st Stage) {
 
 // drawZone draws the bars of one zone, whose lower end is at y.
 func drawZone(b *bufio.Writer, y, color int, cells []CellUsage) {
-	const hues, step, first = 360, 67, 210
+	const (
+		hues  = 360
+		step  = 67
+		first = 210
+	)
 	width := float64(svgWidth-2*svgMargin) / float64(max(1, len(cells)))
 	for i, f := range cells {
 		x := svgMargin + float64(i)*width
-		memory, containers := share(f.Used.MemoryMB, f.Capacity.MemoryMB), share(f.Used.Containers, f.Capacity.Containers)
+		memory := share(f.Used.MemoryMB, f.Capacity.MemoryMB)
+		containers := share(f.Used.Containers, f.Capacity.Containers)
 		fmt.Fprintf(b, `<g><title>%s: %d of %d MiB, %d containers</title><rect x="%.2f" y="%d" width="%.2f" height="%d" fill="#eee"/>`,
 			html.EscapeString(f.ID), f.Used.MemoryMB, f.Capacity.MemoryMB, f.Used.Containers, x, y-svgBar, width*0.9, svgBar)
 		fmt.Fprintf(b, `<rect x="%.2f" y="%.2f" width="%.2f" height="%.2f" fill="hsl(%d `+

@@ -15,7 +15,8 @@ func NewBackupPlan(p app.VolumeBackupPlan, now time.Time) (app.VolumeBackupPlan,
 	if err != nil {
 		return p, err
 	}
-	if p.NextAt = c.Next(now); p.NextAt.IsZero() || min(p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) < 0 {
+	p.NextAt = c.Next(now)
+	if p.NextAt.IsZero() || min(p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) < 0 {
 		return p, app.Invalid("schedule %q never runs, or the number of backups to keep is negative", p.Cron)
 	}
 	return p.WithResult(nil, now), p.Validate()
@@ -28,8 +29,10 @@ func AfterPlannedBackup(p app.VolumeBackupPlan, failure error, now time.Time) ap
 	if p.NextAt.After(now) && p.NextAt.Sub(now) <= dueTogether { // it was made a little early
 		from = p.NextAt
 	}
+
 	next, err := NewBackupPlan(p, from)
-	if p.NextAt = next.NextAt; err != nil { // valid when it was planned, but not for this version of Lattice
+	p.NextAt = next.NextAt
+	if err != nil { // valid when it was planned, but not for this version of Lattice
 		p.NextAt = now.Add(24 * time.Hour).UTC()
 	}
 	return p.WithResult(failure, now)
@@ -69,6 +72,7 @@ func (vc *Controller) PlanBackups(ctx context.Context, id string, p app.VolumeBa
 func (vc *Controller) ChangeBackupPlans(keys []app.VolumeKey, change func(app.VolumeKey, app.VolumeBackupPlan) app.VolumeBackupPlan) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	var c app.StoreChange
 	vc.cfg.Mu.Lock()
 	for _, v := range vc.state.records {
@@ -108,14 +112,17 @@ func (vc *Controller) DueBackups(now time.Time) (sets [][]app.StoredVolume) {
 		options       app.BackupOptions
 	}
 	soon := map[kind][]app.StoredVolume{}
+
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	for _, v := range vc.state.records {
 		if p := v.Backups; !v.Removing && p != nil && cron.IsDue(p.NextAt, now.Add(dueTogether)) {
 			k := kind{app.ProjectOf(v.Owner()), p.Cron, p.BackupOptions}
 			soon[k] = append(soon[k], v)
 		}
 	}
+
 	for _, set := range soon {
 		if slices.ContainsFunc(set, func(v app.StoredVolume) bool { return cron.IsDue(v.Backups.NextAt, now) }) {
 			sets = append(sets, set)

@@ -80,6 +80,7 @@ func (vc *Controller) await(ctx context.Context, check func() (waitsFor string))
 		if why == "" {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():

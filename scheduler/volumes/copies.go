@@ -57,27 +57,33 @@ func (s *State) desiredVolumesOf(only string) map[string]desiredVolumes {
 	for _, d := range s.volumeDrains() {
 		leaving[d.ID] = d.Err == nil
 	}
+
 	for id, g := range s.groups() {
 		v := s.records[id]
 		if !s.isManaged(v) && g.copies == 0 {
 			continue
 		}
+
 		for _, cell := range s.cellsOf(v) {
 			if only != "" && cell != only {
 				continue
 			}
+
 			d, ok := s.desiredVolume(v, cell)
 			if !ok {
 				continue
 			}
+
 			if slices.Contains(v.Handover.FormerCopies, cell) {
 				if states == nil {
 					states = s.volumeCellStates()
 				}
-				if d.Discard = s.observedGroup(g, states).MayDiscard(s.observedVolume(v), cell); d.Discard {
+				d.Discard = s.observedGroup(g, states).MayDiscard(s.observedVolume(v), cell)
+				if d.Discard {
 					d.Inherited = s.observedVolume(v).InheritedSnapshots()
 				}
 			}
+
 			d.Stays = cell == v.Cell && s.view().Drains[cell].Draining && s.view().Reports[cell].Volumes != nil && !leaving[d.Group]
 			its := all[cell]
 			its.volumes = append(its.volumes, d)
@@ -87,6 +93,7 @@ func (s *State) desiredVolumesOf(only string) map[string]desiredVolumes {
 			all[cell] = its
 		}
 	}
+
 	for cell, its := range all {
 		slices.SortFunc(its.volumes, func(a, b app.DesiredVolume) int { return strings.Compare(a.ID, b.ID) })
 		slices.Sort(its.images)
@@ -137,20 +144,25 @@ func (vc *Controller) updateCopies() (map[app.VolumeKey]placement.VolumeNote, er
 		}
 	}
 	vc.cfg.Mu.Unlock()
+
 	if err := vc.cfg.Writer.WriteSteps(steps); err != nil {
 		return nil, err
 	}
+
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	var desired map[string]desiredVolumes
 	if len(groups) > 0 {
 		desired = vc.state.desiredVolumesOf("")
 	}
+
 	for _, cell := range slices.Concat(slices.Collect(maps.Keys(desired)), slices.Collect(maps.Keys(vc.state.desired))) {
 		if !reflect.DeepEqual(desired[cell], vc.state.desired[cell]) {
 			vc.state.cluster.NotifyCell(cell)
 		}
 	}
+
 	vc.state.desired = desired
 	return vc.state.volumeNotes(), nil
 }
@@ -175,6 +187,7 @@ func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failov
 		case !slices.Equal(v.Copies, was.Copies) && len(v.Copies) > 0:
 			event(app.EventVolumeCopies, "volume %s is copied to %s", v.VolumeKey, strings.Join(v.Copies, " and "))
 		}
+
 		for _, left := range s.strandedSnapshots(v.ID) {
 			if !slices.Contains(v.Handover.Announced, left.Name) && len(v.Handover.Announced) < maxAnnounced {
 				v.Handover.Announced = append(slices.Clone(v.Handover.Announced), left.Name)
@@ -182,6 +195,7 @@ func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failov
 					"'ltc volumes rollback %[2]s %[3]s --as NEW' opens it", left.Cell, v.VolumeKey, left.Name)
 			}
 		}
+
 		if n := len(v.Handover.Announced); n >= maxAnnounced {
 			v.Handover.Announced = slices.DeleteFunc(slices.Clone(v.Handover.Announced), func(name string) bool {
 				return !slices.ContainsFunc(s.strandedSnapshots(v.ID), func(o app.StrandedSnapshot) bool { return o.Name == name })
@@ -191,6 +205,7 @@ func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failov
 			s.putVolume(&step.Change, v)
 		}
 	}
+
 	return step
 }
 
@@ -203,7 +218,8 @@ func (s *State) ownersEvent(kind string, v app.StoredVolume, format string, args
 	if g := s.groups()[v.ID]; g != nil && v.IsShared() {
 		for _, u := range g.users {
 			if app.ProjectOf(u.spec.Name) == v.Project && (e.App == "" || u.spec.Name < e.App) {
-				e.App, e.Index = u.spec.Name, app.NoIndex
+				e.App = u.spec.Name
+				e.Index = app.NoIndex
 			}
 		}
 	}
@@ -256,15 +272,18 @@ func (s *State) volumeNotes() map[app.VolumeKey]placement.VolumeNote {
 			notes[v.VolumeKey] = placement.VolumeNote{Copied: s.isManaged(v), FailingOver: v.Fence != 0}
 		}
 	}
+
 	for _, d := range s.volumeDrains() {
 		for _, id := range s.groups()[d.ID].ids {
 			note := notes[s.records[id].VolumeKey]
-			note.Leaving, note.Stuck = d.Err == nil, ""
+			note.Leaving = d.Err == nil
+			note.Stuck = ""
 			if d.Err != nil {
 				note.Stuck = d.Err.Error()
 			}
 			notes[s.records[id].VolumeKey] = note
 		}
 	}
+
 	return notes
 }

@@ -45,6 +45,7 @@ func newCopyRig(t *testing.T, st scheduler.Store, cells ...string) *copyRig {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -91,6 +92,7 @@ func (r *copyRig) obey(cell string, image *app.VolumeImage) {
 	for _, as := range w.Assignments {
 		report.Instances = append(report.Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: cell, State: app.Running})
 	}
+
 	for _, v := range w.Volumes {
 		if image != nil {
 			report.Volumes = append(report.Volumes, app.ReportedVolume{ID: v.ID, VolumeKey: v.VolumeKey, Image: image})
@@ -101,6 +103,7 @@ func (r *copyRig) obey(cell string, image *app.VolumeImage) {
 			report.Fences = append(report.Fences, app.VolumeFence{ID: v.ID, Fence: v.Fence})
 		}
 	}
+
 	if err := r.Report(report); err != nil {
 		r.t.Fatal(err)
 	}
@@ -122,11 +125,13 @@ func newCopiedApp(t *testing.T, auto bool) *copyRig {
 	if _, err := r.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
+
 	r.wait("it's placed", func() bool { return placedOn(r.Scheduler, "web") == "a" })
 	all := r.desired("a").Volumes
 	if len(all) != 2 || all[0].Group != all[1].Group || all[0].Policy != all[1].Policy || all[0].Policy.Copies != 1 {
 		t.Fatalf("got %+v, want one group with one policy", all)
 	}
+
 	r.obey("b", nil)
 	r.obey("a", &app.VolumeImage{Live: true})
 	r.wait("b is chosen", func() bool { return len(r.desired("b").Volumes) == 2 })
@@ -136,6 +141,7 @@ func newCopiedApp(t *testing.T, auto bool) *copyRig {
 		r.obey("a", &app.VolumeImage{Live: true})
 		return !slices.ContainsFunc(r.Volumes().List(), func(v app.VolumeStatus) bool { return !v.Provisioned || v.Handover.Leased != auto })
 	})
+
 	if all := r.Volumes().List(); len(all) != 2 || len(all[0].CopyStatus) != 1 || all[0].Problem != "" ||
 		len(r.desired("b").StandbyImages) != 1 {
 		t.Fatalf("got %+v and %+v", all, r.desired("b"))
@@ -164,9 +170,11 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 		sts, _ := r.StatusesOf([]string{"web"})
 		return slices.ContainsFunc(sts[0].Instances, func(in app.Instance) bool { return strings.Contains(in.Reason, "failing over") })
 	})
+
 	if _, err := r.Scale(asAdmin(t), "web", 1); err != nil || r.Volumes().List()[0].Cell != "a" {
 		t.Fatalf("it has failed over although c only knows the first fence: %v", err)
 	}
+
 	r.obey("c", nil)
 	r.wait("it's on b", func() bool { return placedOn(r.Scheduler, "web") == "b" })
 	w := r.desired("b")
@@ -184,12 +192,14 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 	if w := r.desired("a"); len(w.Assignments) != 0 || len(w.Volumes) != 2 || w.Volumes[0].Primary != "b" || w.Volumes[0].Discard {
 		t.Errorf("the former primary gets %+v", w)
 	}
+
 	stranded := &app.VolumeImage{Epoch: 1, Snapshots: []app.Snapshot{{Name: "left", Kind: app.SnapshotStranded}}}
 	r.obey("a", stranded)
 	r.wait("the stranded snapshots are reported", func() bool { return r.count(app.EventVolumeStranded) == 2 })
 	if all := r.Volumes().List(); len(all) != 2 || all[0].Cell != "b" || len(all[0].Stranded) != 1 || all[0].Stranded[0].Cell != "a" {
 		t.Errorf("got %+v", all)
 	}
+
 	restored := []volumes.NewEpoch{{Volume: r.Volumes().List()[0].StoredVolume, Cell: "b", Replacement: "restored"}}
 	if err := r.Volumes().BeginEpoch(asAdmin(t), restored, app.EventVolumeMoved, ""); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("a restore that would delete them: got %v", err)
@@ -203,11 +213,13 @@ func TestManualFailover(t *testing.T) {
 	if _, err := r.Volumes().FailOver(asAdmin(t), id, app.VolumeFailoverRequest{}); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("while the cell is up: got %v", err)
 	}
+
 	r.alive("b", "c")
 	r.wait("the command is offered", func() bool {
 		st, _ := r.Status("web")
 		return strings.Contains(st.Instances[0].Reason, "'ltc volumes failover web/")
 	})
+
 	plan, err := r.Volumes().PlanFailover(id, "")
 	if err != nil || plan.To != "b" || len(plan.Volumes) != 2 || plan.LostAt.IsZero() || r.fence() != 0 {
 		t.Fatalf("got %+v, %v", plan, err)
@@ -215,6 +227,7 @@ func TestManualFailover(t *testing.T) {
 	if _, err := r.Volumes().FailOver(asAdmin(t), id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt.Add(time.Minute)}); err == nil {
 		t.Error("it has lost more than the user agreed to")
 	}
+
 	done := make(chan error)
 	failOver := func(ctx context.Context) {
 		go func() {
@@ -222,14 +235,18 @@ func TestManualFailover(t *testing.T) {
 		}()
 		r.wait("it's fenced", func() bool { return r.fence() != 0 })
 	}
+
 	ctx, giveUp := context.WithCancel(asAdmin(t))
 	failOver(ctx)
-	if giveUp(); <-done == nil {
+	giveUp()
+	if <-done == nil {
 		t.Fatal("it didn't wait for the copy")
 	}
+
 	r.wait("the fence is dropped", func() bool { return r.fence() == 0 })
 	failOver(asAdmin(t))
-	if r.obey("b", freshCopy(0)); <-done != nil {
+	r.obey("b", freshCopy(0))
+	if <-done != nil {
 		t.Fatal("it has failed")
 	}
 	r.wait("it's on b", func() bool { return placedOn(r.Scheduler, "web") == "b" })
@@ -268,14 +285,18 @@ func TestVolumeIsDeletedWithAllCopies(t *testing.T) {
 	if err := r.Remove(asAdmin(t), "web", true); err != nil {
 		t.Fatal(err)
 	}
+
 	r.obey("a", nil)
 	r.stop()
 	r = newCopyRig(t, r.store, "a", "b", "c")
 	r.obey("a", nil)
-	a, b, c := r.desired("a"), r.desired("b"), r.desired("c")
+	a := r.desired("a")
+	b := r.desired("b")
+	c := r.desired("c")
 	if len(a.Volumes)+len(b.Volumes)+len(c.DeleteVolumes) > 0 || len(b.DeleteVolumes) != 2 {
 		t.Errorf("after a restart: got %+v, %+v and %+v, want only b to delete both", a, b, c)
 	}
+
 	r.obey("b", nil)
 	r.wait("they are gone", func() bool { return len(r.Volumes().List()) == 0 })
 }
@@ -291,6 +312,7 @@ func TestLostStoreFindsThePrimary(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	has("c", freshCopy(4))
 	r.wait("the copy is found", func() bool { all := r.Volumes().List(); return len(all) == 1 && all[0].Epoch == 4 })
 	has("a", &app.VolumeImage{Epoch: 3, Live: true})
@@ -299,10 +321,12 @@ func TestLostStoreFindsThePrimary(t *testing.T) {
 	if _, err := r.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
+
 	r.wait("the app waits", func() bool {
 		st, _ := r.Status("web")
 		return strings.Contains(st.Instances[0].Reason, app.UnknownCell)
 	})
+
 	has("b", &app.VolumeImage{Epoch: 4, Live: true})
 	r.wait("it runs with the newest data", func() bool { return placedOn(r.Scheduler, "web") == "b" })
 	for _, cell := range []string{"a", "b", "c"} {
@@ -319,10 +343,12 @@ func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 	if err := r.Drain(asAdmin(t), "a", 0); err != nil {
 		t.Fatal(err)
 	}
+
 	drains := r.Volumes().Drains()
 	if len(drains) != 1 || drains[0].To != "b" {
 		t.Fatalf("got %+v, want one move to the copy", drains)
 	}
+
 	m, err := r.Volumes().BeginMove(drains[0].ID, "c")
 	if err != nil || len(m.Images) != 2 {
 		t.Fatalf("got %+v, %v", m, err)
@@ -330,6 +356,7 @@ func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 	if _, err := r.Volumes().BeginMove(drains[0].ID, "b"); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("a second move: got %v", err)
 	}
+
 	r.wait("the target gets copies", func() bool { return len(r.desired("c").Volumes) == 2 })
 	begin := func(cell string, group ...app.StoredVolume) error {
 		var all []volumes.NewEpoch
@@ -338,15 +365,18 @@ func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 		}
 		return r.Volumes().BeginEpoch(asAdmin(t), all, app.EventVolumeMoved, "")
 	}
+
 	if err := begin("a", m.Images[1]); err != nil {
 		t.Fatal(err)
 	}
 	if err := begin("c", m.Images...); !errors.Is(err, app.ErrConflict) || r.Volumes().Group(drains[0].ID)[0].Cell != "a" {
 		t.Errorf("a move from before a rollback: got %v, %+v", err, r.Volumes().List())
 	}
+
 	r.alive("a", "b")
 	ctx, cancel := context.WithTimeout(asAdmin(t), time.Minute)
 	defer cancel()
+
 	if err := m.WaitForFailure(ctx); err == nil || !strings.Contains(err.Error(), "cell c is lost") {
 		t.Errorf("without its target: got %v", err)
 	}

@@ -23,12 +23,14 @@ type NewEpoch struct {
 func (vc *Controller) BeginEpoch(ctx context.Context, all []NewEpoch, eventKind, message string) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	vc.cfg.Mu.Lock()
 	var step Step
 	err := vc.state.AddEpochs(&step.Change, all)
 	if err == nil && len(all) > 0 {
 		e := vc.state.ownersEvent(eventKind, all[0].Volume, "%s", message)
-		e.Cell, e.Actor = all[0].Cell, app.ActorFromContext(ctx)
+		e.Cell = all[0].Cell
+		e.Actor = app.ActorFromContext(ctx)
 		step.Events = []app.Event{e}
 	}
 	vc.cfg.Mu.Unlock()
@@ -53,10 +55,14 @@ func (s *State) AddEpochs(c *app.StoreChange, all []NewEpoch) error {
 		if err := s.checkNothingStranded(v); err != nil {
 			return err
 		}
+
 		next := asNewVolume(v)
-		next.ID, next.Cell, v.Removing = e.Replacement, e.Cell, true
+		next.ID = e.Replacement
+		next.Cell = e.Cell
+		v.Removing = true
 		c.PutVolumes = append(c.PutVolumes, next, v)
 	}
+
 	return nil
 }
 
@@ -71,7 +77,10 @@ func (s *State) checkNothingStranded(v app.StoredVolume) error {
 
 // asNewVolume returns v for a directory that a cell has just filled, which has no history.
 func asNewVolume(v app.StoredVolume) app.StoredVolume {
-	v.CreatedAt, v.Provisioned, v.VolumeAssignment, v.Handover = time.Now().UTC(), true, app.VolumeAssignment{}, app.VolumeHandover{}
+	v.CreatedAt = time.Now().UTC()
+	v.Provisioned = true
+	v.VolumeAssignment = app.VolumeAssignment{}
+	v.Handover = app.VolumeHandover{}
 	return v
 }
 

@@ -37,8 +37,10 @@ const fenceTimeout = 3 * time.Minute
 func (vc *Controller) FailOver(ctx context.Context, id string, r app.VolumeFailoverRequest) (app.VolumeFailover, error) {
 	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
+
 	vc.cfg.Mu.Lock()
-	already, v := vc.state.failovers[id], vc.state.records[id]
+	already := vc.state.failovers[id]
+	v := vc.state.records[id]
 	vc.state.failovers[id] = true
 	vc.cfg.Mu.Unlock()
 	if already {
@@ -50,12 +52,14 @@ func (vc *Controller) FailOver(ctx context.Context, id string, r app.VolumeFailo
 		delete(vc.state.failovers, id)
 		vc.state.cluster.RequestPlan() // which drops the fence, if it's still there
 	}()
+
 	for {
 		changed := vc.cfg.Changed()
 		f, waitsFor, err := vc.stepFailover(ctx, id, r)
 		if err != nil || len(waitsFor) == 0 {
 			return f, err
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -69,6 +73,7 @@ func (vc *Controller) FailOver(ctx context.Context, id string, r app.VolumeFailo
 func (vc *Controller) stepFailover(ctx context.Context, id string, r app.VolumeFailoverRequest) (app.VolumeFailover, []string, error) {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	vc.cfg.Mu.Lock()
 	g, f, err := vc.state.planFailover(id, r.Cell)
 	if err == nil && f.CurrentAt.Before(r.CurrentAt.Add(-2*time.Second)) { // the skew of clocks is only measured roughly
@@ -78,11 +83,14 @@ func (vc *Controller) stepFailover(ctx context.Context, id string, r app.VolumeF
 		vc.cfg.Mu.Unlock()
 		return f, nil, err
 	}
-	waitsFor, completed := g.Unfenced(f.To, false), &f
+
+	waitsFor := g.Unfenced(f.To, false)
+	completed := &f
 	next, done := g.FailOver(f, false)
 	if !done {
 		completed = nil
 	}
+
 	step := vc.state.newStep(g, next, completed)
 	vc.cfg.Mu.Unlock()
 	for i := range step.Events {

@@ -17,8 +17,10 @@ func TestVolumeHasFilesOfTheLastChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer st.Close()
+
 	s, end := run(t, st, newFakeMembers(aliveCell("a", 1024)))
 	defer end()
+
 	files := func(digit string) []app.Volume {
 		return []app.Volume{{Source: "code", Path: "/code", Shared: true, Files: "sha256:" + strings.Repeat(digit, 64)}}
 	}
@@ -33,18 +35,22 @@ func TestVolumeHasFilesOfTheLastChange(t *testing.T) {
 			return ok
 		})
 	}
+
 	for _, name := range []string{"web", "worker"} {
 		a := webApp(1)
-		a.Name, a.Volumes = name, files("1")
+		a.Name = name
+		a.Volumes = files("1")
 		if _, err := s.Create(asAdmin(t), a); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	expect("both have the first files", "1")
 	a, err := s.Status("worker")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a.App.Volumes = files("2")
 	if _, err := s.Update(asAdmin(t), a.App, app.RolloutOptions{}); err != nil {
 		t.Fatal(err)

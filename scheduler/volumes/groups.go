@@ -32,7 +32,10 @@ func (s *State) groups() map[string]*group {
 	if s.cachedGroups != nil || len(s.records) == 0 {
 		return s.cachedGroups
 	}
-	groups, byKey, indices := map[string]*group{}, map[app.VolumeKey]string{}, map[string][]int{}
+
+	groups := map[string]*group{}
+	byKey := map[app.VolumeKey]string{}
+	indices := map[string][]int{}
 	for id, v := range s.records {
 		if v.Removing {
 			continue
@@ -42,6 +45,7 @@ func (s *State) groups() map[string]*group {
 		byKey[v.VolumeKey], byKey[v.Before] = id, cmp.Or(byKey[v.Before], id)
 		indices[v.App] = append(indices[v.App], v.Index)
 	}
+
 	type network struct { // instances that share a network have to be on the same cell, too
 		cell  string
 		app   string
@@ -55,6 +59,7 @@ func (s *State) groups() map[string]*group {
 				if id == "" {
 					continue
 				}
+
 				n := network{s.records[id].Cell, cmp.Or(a.NetworkOf, a.Name), index}
 				firstVolume[n] = cmp.Or(firstVolume[n], id)
 				g := mergeGroups(groups, firstVolume[n], id)
@@ -64,13 +69,15 @@ func (s *State) groups() map[string]*group {
 			}
 		}
 	}
+
 	s.cachedGroups = groups
 	return groups
 }
 
 // regroup must be called when anything has changed that groups depend on.
 func (s *State) regroup() {
-	if s.cachedGroups = nil; len(s.records) > 0 {
+	s.cachedGroups = nil
+	if len(s.records) > 0 {
 		s.cluster.RequestPlan()
 	}
 }
@@ -79,13 +86,16 @@ func (s *State) regroup() {
 func mergeGroups(groups map[string]*group, a, b string) *group {
 	g, other := groups[a], groups[b]
 	if g != other {
-		g.ids, g.users = append(g.ids, other.ids...), append(g.users, other.users...)
-		g.copies, g.autoFailover = max(g.copies, other.copies), g.autoFailover || other.autoFailover
+		g.ids = append(g.ids, other.ids...)
+		g.users = append(g.users, other.users...)
+		g.copies = max(g.copies, other.copies)
+		g.autoFailover = g.autoFailover || other.autoFailover
 		slices.Sort(g.ids)
 		for _, id := range other.ids {
 			groups[id] = g
 		}
 	}
+
 	return g
 }
 
@@ -97,6 +107,7 @@ func (s *State) specsWithVolumes() (all []*app.App) {
 			all = append(all, new(a))
 		}
 	}
+
 	for _, a := range s.view().Apps {
 		add(a)
 	}
@@ -116,8 +127,10 @@ func (g *group) usesHostNetwork() bool {
 func (s *State) groupPolicy(v app.StoredVolume) app.VolumePolicy {
 	p := s.Policy(v)
 	if g := s.groups()[v.ID]; g != nil && g.copies > 0 {
-		p.Snapshots, p.KeepSnapshots = true, cmp.Or(p.KeepSnapshots, app.DefaultKeepSnapshots)
-		p.Copies, p.AutoFailover = g.copies, g.autoFailover
+		p.Snapshots = true
+		p.KeepSnapshots = cmp.Or(p.KeepSnapshots, app.DefaultKeepSnapshots)
+		p.Copies = g.copies
+		p.AutoFailover = g.autoFailover
 	}
 	return p
 }
@@ -169,6 +182,7 @@ func (s *State) observedGroup(g *group, cells map[string]placement.VolumeCell) p
 		},
 		Fits: func(cell string) bool { return s.cluster.Fits(s.members(g), cell) },
 	}
+
 	for _, id := range g.ids {
 		observed.Volumes = append(observed.Volumes, s.observedVolume(s.records[id]))
 		observed.MoveTo = cmp.Or(observed.MoveTo, s.moves[id])

@@ -14,8 +14,10 @@ import (
 func (vc *Controller) Hold(id, why string) (release func(), err error) {
 	vc.cfg.WriteMu.Lock() // a plan that is being made may start a task with the volume
 	defer vc.cfg.WriteMu.Unlock()
+
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	v, ok := vc.state.records[id]
 	if !ok || v.Removing {
 		return nil, fmt.Errorf("volume %q %w", id, app.ErrNotFound)
@@ -26,14 +28,17 @@ func (vc *Controller) Hold(id, why string) (release func(), err error) {
 	if task := vc.state.taskWithVolume(v); task != "" {
 		return nil, app.Conflict("volume %s is in use by task %s: wait until it has ended, or cancel it", v.VolumeKey, task)
 	}
+
 	change := func(why string) {
-		if vc.state.held[id] = why; why == "" {
+		vc.state.held[id] = why
+		if why == "" {
 			delete(vc.state.held, id)
 		}
 		vc.state.changed = true
 		vc.state.cluster.NotifyCell(v.Cell) // which suspends kept containers
 		vc.state.cluster.RequestPlan()
 	}
+
 	change(why)
 	return func() {
 		vc.cfg.Mu.Lock()

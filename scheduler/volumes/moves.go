@@ -24,11 +24,14 @@ type Move struct {
 func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	g, err := vc.state.groupOf(id)
 	if err != nil {
 		return nil, err
 	}
-	m, key := &Move{vc: vc, cell: cell}, vc.state.records[id].VolumeKey
+
+	m := &Move{vc: vc, cell: cell}
+	key := vc.state.records[id].VolumeKey
 	for _, v := range g.Volumes {
 		switch task := vc.state.taskWithVolume(v.StoredVolume); {
 		case task != "": // Hold refuses it too, but may have stopped the users of other volumes by then
@@ -45,6 +48,7 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 			m.Images = append(m.Images, v.StoredVolume)
 		}
 	}
+
 	switch from := g.Cells[g.Primary()]; {
 	case from.ID == cell:
 		return nil, app.Invalid("volume %s is on cell %s already", key, cell)
@@ -65,9 +69,11 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 	if err != nil {
 		return nil, app.Conflict("can't move volume %s: %v", key, err)
 	}
+
 	for _, v := range g.Volumes {
 		vc.state.moves[v.ID] = cell
 	}
+
 	vc.state.cluster.RequestPlan()
 	return m, nil
 }
@@ -97,6 +103,7 @@ func (m *Move) WaitForFailure(ctx context.Context) (err error) {
 		default:
 			return "nothing has failed"
 		}
+
 		return ""
 	})
 	return err
@@ -135,6 +142,7 @@ func (s *State) volumeDrains() (all []Drain) {
 	if len(s.view().Drains) == 0 {
 		return nil
 	}
+
 	cells := s.volumeCellStates()
 	for _, g := range s.managedGroups() {
 		d := Drain{ID: g.ids[0], From: s.records[g.ids[0]].Cell}
@@ -146,5 +154,6 @@ func (s *State) volumeDrains() (all []Drain) {
 		d.To, d.Err = s.observedGroup(g, cells).MoveTarget()
 		all = append(all, d)
 	}
+
 	return all
 }

@@ -16,11 +16,13 @@ import (
 func (vc *Controller) Find(id string, key app.VolumeKey) (app.StoredVolume, error) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	for _, v := range vc.state.records {
 		if !v.Removing && (v.ID == id || v.VolumeKey == key) {
 			return v, nil
 		}
 	}
+
 	if id == "" {
 		id = key.String()
 	}
@@ -35,6 +37,7 @@ func (s *State) Locations() map[app.VolumeKey]string {
 			at[v.Before] = v.Cell
 		}
 	}
+
 	for _, v := range s.records {
 		if !v.Removing {
 			at[v.VolumeKey] = v.Cell
@@ -56,6 +59,7 @@ func Create(c *app.StoreChange, at map[app.VolumeKey]string, spec *app.App, inde
 			events = append(events, e)
 		}
 	}
+
 	return events
 }
 
@@ -87,18 +91,22 @@ func (s *State) Assigned(spec *app.App, index int) (all []app.AssignedVolume) {
 	if len(named) == 0 {
 		return nil
 	}
-	sources, files := make(map[app.VolumeKey]string, len(named)), map[string]string{}
+
+	sources := make(map[app.VolumeKey]string, len(named))
+	files := map[string]string{}
 	for _, v := range named {
 		sources[v.Key(spec.Name, index)] = v.Source
 		if v.Files != "" {
 			files[v.Source] = s.filesOf(v, spec.Name)
 		}
 	}
+
 	for _, v := range s.records {
 		if source := cmp.Or(sources[v.VolumeKey], sources[v.Before]); source != "" && !v.Removing {
 			all = append(all, app.AssignedVolume{ID: v.ID, Name: source, MustExist: v.Provisioned, Epoch: v.Epoch, Files: files[source]})
 		}
 	}
+
 	slices.SortFunc(all, func(a, b app.AssignedVolume) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
@@ -109,22 +117,28 @@ func (s *State) filesOf(v app.Volume, name string) string {
 	if !v.Shared {
 		return v.Files
 	}
-	files, newest := v.Files, time.Time{}
+
+	files := v.Files
+	newest := time.Time{}
 	_, isApp := s.view().Apps[name]
 	for _, a := range s.view().Apps {
 		if a.Stopped && !isApp { // a task may bring the volume up to date
 			continue
 		}
+
 		at := a.CreatedAt
 		if a.Rollout != nil {
 			at = a.Rollout.StartedAt
 		}
+
 		for _, o := range a.Volumes {
 			if o.Files != "" && at.After(newest) && o.Key(a.Name, 0) == v.Key(name, 0) {
-				files, newest = o.Files, at
+				files = o.Files
+				newest = at
 			}
 		}
 	}
+
 	return files
 }
 

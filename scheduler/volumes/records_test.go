@@ -30,6 +30,7 @@ func TestVolumesPersist(t *testing.T) {
 			}
 			return st
 		}
+
 		st := open()
 		g := newFakeMembers(aliveCell("a", 1024), aliveCell("b", 1024))
 		s, end := run(t, st, g)
@@ -39,11 +40,13 @@ func TestVolumesPersist(t *testing.T) {
 		if _, err := s.Create(ctx, web); err != nil {
 			t.Fatal(err)
 		}
+
 		until(t, s, "two placed", func() bool { return placedOn(s, "web") == "a b" })
 		w, err := s.DesiredState("a")
 		if err != nil || len(w.Assignments) != 1 || len(w.Assignments[0].Volumes) != 1 || w.Assignments[0].Volumes[0].MustExist {
 			t.Fatalf("work %+v %v, want one volume to be made", w, err)
 		}
+
 		id := w.Assignments[0].Volumes[0].ID
 		mine := app.ReportedVolume{ID: id, VolumeKey: app.VolumeKey{App: "web", Name: "data"}, Bytes: 7}
 		report(t, s, "a", mine)
@@ -51,6 +54,7 @@ func TestVolumesPersist(t *testing.T) {
 			w, _ := s.DesiredState("a")
 			return len(w.Assignments) == 1 && w.Assignments[0].Volumes[0].MustExist
 		})
+
 		if v := s.Volumes().List(); len(v) != 2 || v[0].State != app.VolumeInUse || v[0].Bytes != 7 || v[0].Cell != "a" || v[1].Provisioned {
 			t.Errorf("got %+v", v)
 		}
@@ -63,15 +67,19 @@ func TestVolumesPersist(t *testing.T) {
 		if err := st.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		st = open()
 		defer st.Close()
+
 		g.Set(aliveCell("b", 1024)) // a is gone
 		s, end = run(t, st, g)
 		defer end()
+
 		until(t, s, "the first waits for its volume", func() bool {
 			x, _ := s.Status("web")
 			return x.Instances[0].State == app.Unclaimed && strings.Contains(x.Instances[0].Reason, "volume web/data/0 is on cell a, which is gone")
 		})
+
 		g.Set(aliveCell("a", 1024), aliveCell("b", 1024))
 		until(t, s, "it is where it was, with the same placement", func() bool {
 			now, _ := s.DesiredState("a")
@@ -98,24 +106,29 @@ func TestVolumesPersist(t *testing.T) {
 			v := s.Volumes().List()
 			return len(v) == 4 && v[0].App == "gone" && v[0].State == app.VolumeOrphan && v[1].Cell == "a" && v[1].State == app.VolumeSpare
 		})
+
 		for _, id := range []string{old.ID, twin.ID} {
 			if err := s.Volumes().RemoveVolume(ctx, id); err != nil {
 				t.Error(err)
 			}
 		}
+
 		if w, _ := s.DesiredState("a"); len(w.DeleteVolumes) != 2 {
 			t.Errorf("work %+v, want two volumes to be deleted", w)
 		}
+
 		report(t, s, "a")
 		until(t, s, "they are gone", func() bool { return len(s.Volumes().List()) == 2 })
 		if err := s.Volumes().RemoveVolume(ctx, old.ID); !errors.Is(err, app.ErrNotFound) {
 			t.Errorf("remove one that isn't there: %v", err)
 		}
+
 		report(t, s, "b")
 		until(t, s, "what was there is lost", func() bool { return s.Volumes().List()[0].State == app.VolumeLost })
 		if err := s.Remove(ctx, "web", true); err != nil {
 			t.Fatal(err)
 		}
+
 		report(t, s, "b")
 		until(t, s, "all are gone with the app", func() bool { return len(s.Volumes().List()) == 0 })
 	})
@@ -130,6 +143,7 @@ func run(t *testing.T, st scheduler.Store, g *fakeMembers) (s *scheduler.Schedul
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -152,15 +166,19 @@ func TestVolumesBecomeShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer st.Close()
+
 	s, end := run(t, st, g)
 	defer end()
+
 	ctx := asAdmin(t)
 	web := webApp(1)
 	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
+
 	web, err = s.Create(ctx, web)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web") != "" })
 	old := s.Volumes().List()[0]
 
@@ -168,11 +186,14 @@ func TestVolumesBecomeShared(t *testing.T) {
 	if web, err = s.Update(ctx, web, app.RolloutOptions{Strategy: app.Recreate}); err != nil {
 		t.Fatal(err)
 	}
+
 	other := webApp(2)
-	other.Name, other.Volumes = "other.shop", []app.Volume{{Source: "data", Path: "/data", Shared: true}}
+	other.Name = "other.shop"
+	other.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}}
 	if _, err := s.Create(ctx, other); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "all are on one cell", func() bool {
 		return placedOn(s, "web") == old.Cell && placedOn(s, "other.shop") == old.Cell+" "+old.Cell
 	})
@@ -181,10 +202,12 @@ func TestVolumesBecomeShared(t *testing.T) {
 		strings.Join(all[0].Apps, " ") != "other.shop web" || all[0].State != app.VolumeInUse {
 		t.Errorf("got %+v, want %s as the only volume, of both apps", all, old.ID)
 	}
+
 	w, err := s.DesiredState(old.Cell)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, as := range w.Assignments {
 		if len(as.Volumes) != 1 || as.Volumes[0].ID != old.ID || as.Volumes[0].Name != as.App.Volumes[0].Source {
 			t.Errorf("%s/%d gets %+v", as.App.Name, as.Index, as.Volumes)
@@ -212,6 +235,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 	if err := s.Remove(ctx, "web", true); err != nil || s.Volumes().List()[0].State != app.VolumeInUse {
 		t.Errorf("one of two apps removed: %v, %+v", err, s.Volumes().List())
 	}
+
 	task := app.Task{Name: "x", App: app.App{Spec: app.Spec{Image: "i", MemoryMB: 128, Volumes: other.Volumes}}}
 	nightly := app.Schedule{
 		Name: "nightly.shop", Cron: "0 0 1 1 *", Task: task.WithDefaults(),
@@ -239,25 +263,32 @@ func TestImageVolumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer st.Close()
+
 	s, end := run(t, st, g)
 	defer end()
+
 	ctx := asAdmin(t)
 	web := webApp(1)
-	web.Digest, web.ImageVolumes = "sha256:1", []string{"/data"}
+	web.Digest = "sha256:1"
+	web.ImageVolumes = []string{"/data"}
+
 	web, err = s.Create(ctx, web)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web") != "" })
 	home := placedOn(s, "web")
 	if v := s.Volumes().List(); len(v) != 1 || v[0].VolumeKey.String() != "web/path_data/0" ||
 		v[0].Cell != home || v[0].State != app.VolumeInUse {
 		t.Errorf("got %+v, want one on %s", v, home)
 	}
+
 	w, err := s.DesiredState(home)
 	if err != nil || len(w.Assignments) != 1 || len(w.Assignments[0].Volumes) != 1 || w.Assignments[0].App.Revision != 1 {
 		t.Errorf("got %+v %v", w.Assignments, err)
 	}
+
 	other := map[string]string{"a": "b", "b": "a"}[home]
 	g.Set(aliveCell(other, 1024))
 	until(t, s, "it waits for its cell", func() bool {
@@ -265,7 +296,8 @@ func TestImageVolumes(t *testing.T) {
 		return strings.Contains(x.Instances[0].Reason, "volume web/path_data/0 is on cell "+home+", which is gone")
 	})
 
-	web.Volumes, web.ImageVolumes = []app.Volume{{Source: app.NoVolume, Path: "/data"}}, nil
+	web.Volumes = []app.Volume{{Source: app.NoVolume, Path: "/data"}}
+	web.ImageVolumes = nil
 	if web, err = s.Update(ctx, web, app.RolloutOptions{}); err != nil || len(web.ImageVolumes) != 1 {
 		t.Fatalf("got %+v %v", web, err)
 	}

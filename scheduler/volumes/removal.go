@@ -15,6 +15,7 @@ import (
 func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	vc.cfg.Mu.Lock()
 	v, ok := vc.state.records[id]
 	if !ok {
@@ -25,6 +26,7 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 		return !vc.state.cellUnavailable(cell) && (vc.state.view().Reports[cell].Volumes == nil || vc.state.reported[id][cell] != nil)
 	})
 	vc.cfg.Mu.Unlock()
+
 	switch {
 	case !ok:
 		return fmt.Errorf("volume %q %w", id, app.ErrNotFound)
@@ -33,6 +35,7 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	case user != "" && !v.Removing:
 		return app.Conflict("volume %s is in use by %s: stop it first, or scale it down", v.VolumeKey, user)
 	}
+
 	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}
 	if v.Removing && away {
 		c = app.StoreChange{DeleteVolumes: []string{id}}
@@ -41,6 +44,7 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
+
 	vc.cfg.EmitEvent(RemovedEvent(ctx, v))
 	vc.state.cluster.RequestPlan()
 	return nil
@@ -85,7 +89,8 @@ func (s *State) ToDelete(cell string) (ids []string) {
 
 // holdersOf returns the cells that may have data of a volume.
 func (s *State) holdersOf(v app.StoredVolume) []string {
-	v.Witnesses, v.Handover.FormerWitnesses = nil, nil
+	v.Witnesses = nil
+	v.Handover.FormerWitnesses = nil
 	return s.cellsOf(v)
 }
 

@@ -39,6 +39,7 @@ func (s *State) indexVolumes(before, after wire.CellReport) {
 			delete(s.reported, v.ID)
 		}
 	}
+
 	for i, v := range after.Volumes {
 		putByCell(s.reported, v.ID, after.Cell, &after.Volumes[i])
 		if _, stored := s.records[v.ID]; stored && v.Image != nil {
@@ -90,6 +91,7 @@ func (vc *Controller) storeReports() error {
 		for _, cell := range slices.Sorted(maps.Keys(vc.state.view().Reports)) { // all cells, since a volume may have been moved between them
 			events = append(events, vc.state.applyVolumeReport(vc.state.view().Reports[cell], counts, &c)...)
 		}
+
 		for id, v := range vc.state.records {
 			if v.Removing && vc.state.isDeleted(v) {
 				c.DeleteVolumes = append(c.DeleteVolumes, id)
@@ -100,6 +102,7 @@ func (vc *Controller) storeReports() error {
 	if !pending {
 		return nil
 	}
+
 	err := vc.cfg.Writer.WriteEach(c)
 	if err == nil {
 		for _, e := range events {
@@ -122,10 +125,12 @@ func (s *State) applyVolumeReport(r wire.CellReport, counts cellreport.VolumeCou
 	if r.Volumes == nil {
 		return nil
 	}
+
 	at := s.Locations()
 	for _, v := range c.PutVolumes {
 		at[v.VolumeKey] = v.Cell
 	}
+
 	for _, v := range r.Volumes {
 		known, ok := s.records[v.ID]
 		switch {
@@ -161,6 +166,7 @@ func (s *State) applyVolumeReport(r wire.CellReport, counts cellreport.VolumeCou
 			c.PutVolumes = append(c.PutVolumes, known)
 		}
 	}
+
 	return events
 }
 

@@ -20,11 +20,14 @@ func (vc *Controller) RestoresAsImage(v app.StoredVolume) bool {
 func (vc *Controller) Reserve(v app.StoredVolume) (release func(), err error) {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	if err := vc.cfg.Writer.CheckQuotas(app.StoreChange{PutVolumes: []app.StoredVolume{v}}); err != nil {
 		return nil, err
 	}
+
 	vc.state.reserved[v.ID] = v
 	return func() {
 		vc.cfg.Mu.Lock()
@@ -39,6 +42,7 @@ func (vc *Controller) Reserve(v app.StoredVolume) (release func(), err error) {
 func (vc *Controller) Replace(ctx context.Context, old string, v app.StoredVolume, format string, args ...any) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	v = asNewVolume(v)
 	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}
 	vc.cfg.Mu.Lock()
@@ -46,6 +50,7 @@ func (vc *Controller) Replace(ctx context.Context, old string, v app.StoredVolum
 		vc.cfg.Mu.Unlock()
 		return app.Conflict("volume %s was changed or deleted in the meantime: try again if it's still there", v.VolumeKey)
 	}
+
 	for _, o := range vc.state.records {
 		switch {
 		case o.ID == old:
@@ -57,9 +62,11 @@ func (vc *Controller) Replace(ctx context.Context, old string, v app.StoredVolum
 		}
 	}
 	vc.cfg.Mu.Unlock()
+
 	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
+
 	e := volumeEvent(app.EventVolumeMoved, v.VolumeKey, v.Cell, format, args...)
 	e.Actor = app.ActorFromContext(ctx)
 	vc.cfg.EmitEvent(e)
@@ -84,6 +91,7 @@ type Restored struct {
 func (vc *Controller) AddRestored(ctx context.Context, all []Restored) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	c, err := vc.restoreChange(all)
 	if err == nil {
 		err = vc.cfg.Writer.Commit(c)
@@ -91,12 +99,14 @@ func (vc *Controller) AddRestored(ctx context.Context, all []Restored) error {
 	if err != nil {
 		return err
 	}
+
 	for _, v := range all {
 		e := volumeEvent(app.EventVolumeMoved, v.VolumeKey, v.Cell,
 			"volume %s was restored on cell %s from the backup %s", v.VolumeKey, v.Cell, v.Backup)
 		e.Actor = app.ActorFromContext(ctx)
 		vc.cfg.EmitEvent(e)
 	}
+
 	vc.state.cluster.RequestPlan()
 	return nil
 }
@@ -104,6 +114,7 @@ func (vc *Controller) AddRestored(ctx context.Context, all []Restored) error {
 func (vc *Controller) restoreChange(all []Restored) (c app.StoreChange, err error) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	now := time.Now()
 	for _, r := range all {
 		for _, o := range vc.state.records {
@@ -111,6 +122,7 @@ func (vc *Controller) restoreChange(all []Restored) (c app.StoreChange, err erro
 				return c, app.Conflict("a new volume %s was created in the meantime: try again", r.VolumeKey)
 			}
 		}
+
 		v, old := r.StoredVolume, vc.state.records[r.Replaces]
 		v.Backups = old.Backups // the plan may have changed during the restore
 		switch lost := vc.state.cellUnavailable(old.Cell) || vc.state.volumeState(old, false) == app.VolumeLost; {
@@ -135,5 +147,6 @@ func (vc *Controller) restoreChange(all []Restored) (c app.StoreChange, err erro
 		}
 		c.PutVolumes = append(c.PutVolumes, asNewVolume(v))
 	}
+
 	return c, nil
 }

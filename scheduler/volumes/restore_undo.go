@@ -64,6 +64,7 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 			}
 		}
 	}
+
 	return swaps, nil
 }
 
@@ -99,6 +100,7 @@ func (vc *Controller) UndoRestore(ctx context.Context, planned []Swap) error {
 		events = append(events, volumeEvent(app.EventVolumeRolledBack, place.VolumeKey, swap.Kept.Cell,
 			"volume %s has the data again that was kept as %s", place.VolumeKey, swap.Kept.VolumeKey))
 	}
+
 	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}

@@ -14,10 +14,12 @@ func TestPlanUndoRestore(t *testing.T) {
 		key := app.VolumeKey{Project: "shop", Name: name}
 		return app.VolumeStatus{StoredVolume: app.StoredVolume{ID: id, VolumeKey: key, Cell: cell}, Group: "db"}
 	}
+
 	kept := func(id, name, cell string) app.VolumeStatus {
 		return app.VolumeStatus{StoredVolume: current(id, name, cell).SetAside(time.Now()), Group: id}
 	}
-	mounted, away := kept("mounted", "data", "a"), kept("away", "data", "c")
+	mounted := kept("mounted", "data", "a")
+	away := kept("away", "data", "c")
 	mounted.Apps = []string{"inspector.shop"}
 	away.CellUnavailable = true
 	all := []app.VolumeStatus{

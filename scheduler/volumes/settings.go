@@ -37,7 +37,9 @@ func (s *State) applyVolumeSettings(c app.StoreChange) {
 	} else if !slices.ContainsFunc(c.PutProjects, func(p app.Project) bool { return !reflect.DeepEqual(p, s.project(p.Name)) }) {
 		return
 	}
-	s.changed, s.reportsPending = true, true
+
+	s.changed = true
+	s.reportsPending = true
 	for cell := range s.view().Cells {
 		s.cluster.NotifyCell(cell)
 	}
@@ -52,12 +54,14 @@ func (s *State) appSettingsFor(v app.StoredVolume, changed *app.App) (all app.Vo
 			byApp[name] = new(s.view().Apps[name]).SettingsFor(v)
 		}
 	}
+
 	if changed != nil {
 		byApp[changed.Name] = changed.SettingsFor(v)
 	}
 	for _, name := range slices.Sorted(maps.Keys(byApp)) {
 		all = all.Or(byApp[name])
 	}
+
 	if t, ok := s.view().Tasks[v.App]; ok {
 		all = all.Or(t.App.SettingsFor(v))
 	}
@@ -71,6 +75,7 @@ func (s *State) withAppSettings(put []app.StoredVolume, a *app.App) []app.Stored
 	if len(a.VolumeSettings)+len(before.VolumeSettings) == 0 && (existed || a.AppliedFrom == "" || a.Origin.OneOff) {
 		return put
 	}
+
 	mounts := a.NamedVolumes()
 	for id, v := range s.records {
 		i := slices.IndexFunc(put, func(o app.StoredVolume) bool { return o.ID == id })
@@ -81,17 +86,21 @@ func (s *State) withAppSettings(put []app.StoredVolume, a *app.App) []app.Stored
 			app.ProjectOf(v.Owner()) != app.ProjectOf(a.Name) {
 			continue
 		}
+
 		// Falling back to a lower number would delete snapshots.
 		now := s.appSettingsFor(v, a).Or(app.VolumeSettings{KeepSnapshots: v.AppSettings.KeepSnapshots})
 		if reflect.DeepEqual(now, v.AppSettings) {
 			continue
 		}
-		if v.AppSettings = now; i >= 0 {
+
+		v.AppSettings = now
+		if i >= 0 {
 			put[i] = v
 		} else {
 			put = append(put, v)
 		}
 	}
+
 	return put
 }
 
@@ -111,12 +120,15 @@ func (vc *Controller) CheckKeepsData(ctx context.Context, a app.App) error {
 
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	for _, v := range vc.state.ForApp(nil, a) {
 		was, exists := vc.state.records[v.ID]
 		if !exists || was.Removing {
 			continue
 		}
-		before, flags := vc.state.Policy(was), ""
+
+		before := vc.state.Policy(was)
+		flags := ""
 		after := vc.state.policyAfter(app.StoreChange{}, v, before.Snapshots)
 		if after.Snapshots && after.KeepSnapshots < before.KeepSnapshots {
 			flags += fmt.Sprint(" --keep-snapshots ", after.KeepSnapshots)
@@ -129,6 +141,7 @@ func (vc *Controller) CheckKeepsData(ctx context.Context, a app.App) error {
 				"undo that in the file, or run 'ltc volumes set %[1]s%s' and deploy again", was.VolumeKey, flags)
 		}
 	}
+
 	return nil
 }
 
@@ -138,12 +151,15 @@ func (s *State) withFirstSettings(v app.StoredVolume) app.StoredVolume {
 	if _, stored := s.records[v.ID]; stored {
 		return v
 	}
+
 	for _, o := range s.records {
 		if o.VolumeKey == v.VolumeKey && !o.Removing {
-			v.Settings, v.AppSettings = v.Settings.Or(o.Settings), v.AppSettings.Or(o.AppSettings)
+			v.Settings = v.Settings.Or(o.Settings)
+			v.AppSettings = v.AppSettings.Or(o.AppSettings)
 			return v
 		}
 	}
+
 	v.AppSettings = s.appSettingsFor(v, nil).Or(v.AppSettings)
 	return v
 }
@@ -157,7 +173,7 @@ func (vc *Controller) recordPlainVolumes() error {
 		if !v.DropSnapshots {
 			continue
 		}
-		if r := vc.state.reportOf(v); r.ID != "" && r.Image == nil || vc.state.groupPolicy(v).Snapshots {
+		if r := vc.state.reportOf(v); (r.ID != "" && r.Image == nil) || vc.state.groupPolicy(v).Snapshots {
 			v.DropSnapshots = false
 			c.PutVolumes = append(c.PutVolumes, v)
 		}

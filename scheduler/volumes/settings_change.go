@@ -28,23 +28,29 @@ func (vc *Controller) ChangeVolumeSettings(ctx context.Context, r app.VolumeSett
 	if err := r.Validate(); err != nil {
 		return err
 	}
+
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
+
 	vc.cfg.Mu.Lock()
 	c, err := vc.state.planVolumeSettings(r)
 	vc.cfg.Mu.Unlock()
+
 	if err == nil {
 		err = vc.cfg.Writer.Commit(c)
 	}
 	if err != nil {
 		return err
 	}
+
 	emit := func(key app.VolumeKey, cell, whose string, to app.VolumeSettings) {
 		e := volumeEvent(app.EventVolumeChanged, key, cell, "%s: %s", whose, cmp.Or(to.String(), "all settings are inherited"))
 		e.Actor = app.ActorFromContext(ctx)
 		vc.cfg.EmitEvent(e)
 	}
-	switch none := (app.VolumeKey{Index: app.NoIndex}); {
+
+	none := app.VolumeKey{Index: app.NoIndex}
+	switch {
 	case r.Cluster:
 		emit(none, "", "the volumes of the cluster", *c.PutVolumeSettings)
 	case r.Project != "":
@@ -54,6 +60,7 @@ func (vc *Controller) ChangeVolumeSettings(ctx context.Context, r app.VolumeSett
 			emit(v.VolumeKey, v.Cell, "volume "+v.VolumeKey.String(), v.Settings)
 		}
 	}
+
 	vc.state.cluster.RequestPlan()
 	return nil
 }
@@ -65,6 +72,7 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 			return c, fmt.Errorf("volume %q %w", id, app.ErrNotFound)
 		}
 	}
+
 	if r.Cluster {
 		c.PutVolumeSettings = new(r.Apply(s.clusterSettings))
 		err = r.CheckWayBack("the cluster", app.ResolveVolumeSettings(*c.PutVolumeSettings))
@@ -74,6 +82,7 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 		c.PutProjects = []app.Project{p}
 		err = cmp.Or(p.Validate(), r.CheckWayBack("the project "+p.Name, app.ResolveVolumeSettings(p.VolumeSettings, s.clusterSettings)))
 	}
+
 	if app.ResolveVolumeSettings(r.Set).Snapshots {
 		err = cmp.Or(err, s.checkSnapshotCells(r.Volumes))
 	}
@@ -87,8 +96,9 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 			v.Settings = r.Apply(v.Settings)
 			err = cmp.Or(err, r.CheckWayBack("volume "+v.VolumeKey.String(), s.policyAfter(c, v, false)))
 		}
+
 		wanted := s.policyAfter(c, v, false).Snapshots
-		v.DropSnapshots = !wanted && (v.DropSnapshots || r.TurnsSnapshotsOff() && s.mayBeImage(v))
+		v.DropSnapshots = !wanted && (v.DropSnapshots || (r.TurnsSnapshotsOff() && s.mayBeImage(v)))
 		err = cmp.Or(err, s.checkSettingsOf(v, r))
 		if len(r.Volumes) > 0 || !reflect.DeepEqual(v, s.records[id]) {
 			c.PutVolumes = append(c.PutVolumes, v)
@@ -97,8 +107,10 @@ func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChang
 			losses = append(losses, lost+" of "+v.VolumeKey.String())
 		}
 	}
+
 	err = cmp.Or(err, s.checkGroupsAllowWayBack(c))
-	if slices.Sort(losses); err == nil && len(losses) > 0 && !r.DeleteSnapshots {
+	slices.Sort(losses)
+	if err == nil && len(losses) > 0 && !r.DeleteSnapshots {
 		err = app.Conflict("this would delete %s", strings.Join(losses, ", "))
 	}
 	return c, err
@@ -118,6 +130,7 @@ func (s *State) checkGroupsAllowWayBack(c app.StoreChange) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -128,6 +141,7 @@ func (s *State) checkSettingsOf(v app.StoredVolume, r app.VolumeSettingsChange) 
 		return app.Invalid("volume %s has a stranded snapshot, with data that exists nowhere else: open it as a new volume or remove it first",
 			v.VolumeKey)
 	}
+
 	if len(r.Volumes) > 0 && app.ResolveVolumeSettings(r.Set).AutoFailover {
 		for _, name := range usersOf(v, s.volumeUsers()) {
 			if s.view().Apps[name].HostNetwork {
@@ -147,17 +161,19 @@ func (s *State) mayBeImage(v app.StoredVolume) bool {
 // empty if nothing is lost.
 func (s *State) snapshotsLost(v app.StoredVolume, drop bool, after app.VolumePolicy) string {
 	fewer := after.Snapshots && after.KeepSnapshots < s.Policy(v).KeepSnapshots
-	if v.DropSnapshots || !drop && !fewer {
+	if v.DropSnapshots || (!drop && !fewer) {
 		return ""
 	}
 	if _, heard := s.view().Reports[v.Cell]; !heard || s.cellUnavailable(v.Cell) {
 		return "an unknown number of snapshots"
 	}
-	lost, seen := 0, map[app.SnapshotKind]int{}
+
+	lost := 0
+	seen := map[app.SnapshotKind]int{}
 	for _, snap := range cmp.Or(s.ImageOf(v), &app.VolumeImage{}).Snapshots {
 		seen[snap.Kind]++
 		automatic := snap.Kind == app.SnapshotScheduled || snap.Kind == app.SnapshotUpdate
-		if drop && snap.Kind != app.SnapshotTransient || automatic && seen[snap.Kind] > after.KeepSnapshots {
+		if (drop && snap.Kind != app.SnapshotTransient) || (automatic && seen[snap.Kind] > after.KeepSnapshots) {
 			lost++
 		}
 	}
@@ -175,16 +191,20 @@ func (s *State) checkSnapshotCells(ids []string) error {
 		}
 		return nil
 	}
+
 	var first error
 	for _, id := range ids {
 		first = cmp.Or(first, unable(s.records[id].Cell))
 	}
+
 	if len(ids) > 0 {
 		return first
 	}
+
 	for _, cell := range slices.Sorted(maps.Keys(s.view().Reports)) {
 		err := unable(cell)
-		if first = cmp.Or(first, err); err == nil {
+		first = cmp.Or(first, err)
+		if err == nil {
 			return nil
 		}
 	}
@@ -207,25 +227,29 @@ func (s *State) CheckSettings(c app.StoreChange) error {
 	for i := range c.PutApps {
 		all = slices.AppendSeq(all, maps.Values(c.PutApps[i].VolumeSettings))
 	}
+
 	for _, p := range c.PutProjects {
 		all = append(all, p.VolumeSettings)
 	}
 	for _, v := range c.PutVolumes {
 		all = append(all, v.Settings)
 	}
+
 	for _, settings := range all {
 		if err := checkSnapshotSchedule(settings.SnapshotSchedule); err != nil {
 			return err
 		}
 	}
+
 	changed := s.records
 	if len(c.PutProjects) == 0 && c.PutVolumeSettings == nil {
 		changed = nil
 	}
+
 	for id, v := range afterChange(changed, c.PutVolumes, nil) {
 		before, exists := s.records[id]
 		mb := s.policyAfter(c, v, false).SizeMB
-		if had := s.Policy(before).SizeMB; !exists || v.Removing || mb == 0 || had != 0 && mb >= had {
+		if had := s.Policy(before).SizeMB; !exists || v.Removing || mb == 0 || (had != 0 && mb >= had) {
 			continue
 		}
 		if bytes := s.reportOf(before).Bytes; bytes > int64(mb)<<20 {
@@ -233,6 +257,7 @@ func (s *State) CheckSettings(c app.StoreChange) error {
 				v.VolumeKey, human.Size(bytes), human.Size(int64(mb)<<20))
 		}
 	}
+
 	return nil
 }
 

@@ -63,7 +63,9 @@ func (s settingsTest) refused(_ any, err error) {
 
 func appWithVolume(name string, settings map[string]app.VolumeSettings) app.App {
 	a := webApp(1)
-	a.Name, a.Volumes, a.VolumeSettings = name, []app.Volume{{Source: "data", Path: "/data"}}, settings
+	a.Name = name
+	a.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
+	a.VolumeSettings = settings
 	return a
 }
 
@@ -139,15 +141,19 @@ func TestTheMostSpecificVolumeSettingApplies(t *testing.T) {
 }
 
 func TestVolumeSettingsSurviveARestart(t *testing.T) {
-	st, cells := storetest.Open(t), newFakeMembers()
+	st := storetest.Open(t)
+	cells := newFakeMembers()
 	s, end := run(t, st, cells)
 	set := app.VolumeSettings{Copies: new(0), SizeMB: new(64)}
 	err := s.Volumes().ChangeVolumeSettings(asAdmin(t), app.VolumeSettingsChange{Cluster: true, Set: set})
-	if end(); err != nil {
+	end()
+	if err != nil {
 		t.Fatal(err)
 	}
+
 	s, end = run(t, st, cells)
 	defer end()
+
 	if got := s.Volumes().ClusterVolumeSettings().String(); got != "copies 0, size 64M" {
 		t.Errorf("got %q", got)
 	}
@@ -191,7 +197,8 @@ func TestSnapshotsAreOnlyDeletedOnRequest(t *testing.T) {
 
 		s.ok(nil, s.edit(map[string]app.VolumeSettings{"data": off.Set}))
 		s.ok(nil, s.change(app.VolumeSettingsChange{Cluster: true, Inherit: []string{"snapshots"}}))
-		if s.expect("snapshots"); s.Volumes().List()[0].Policy.KeepSnapshots != 20 {
+		s.expect("snapshots")
+		if s.Volumes().List()[0].Policy.KeepSnapshots != 20 {
 			t.Errorf("an edited file has lowered the number of snapshots: %+v", s.Volumes().List()[0].Policy)
 		}
 		s.fails(s.change(app.VolumeSettingsChange{Set: app.VolumeSettings{KeepSnapshots: new(1)}}), app.ErrConflict, "1 snapshot of web/data/0")
@@ -243,7 +250,8 @@ func TestVolumeSettingsThatCantWork(t *testing.T) {
 
 func TestQuotaForTheSizesOfVolumes(t *testing.T) {
 	withVolume(t, nil, func(s settingsTest) {
-		ctx, quota := asAdmin(s.t), app.Quota{VolumeMB: new(2000)}
+		ctx := asAdmin(s.t)
+		quota := app.Quota{VolumeMB: new(2000)}
 		_, err := s.ChangeProject(ctx, app.DefaultProject, func(p app.Project) app.Project { p.Quota = quota; return p })
 		s.fails(err, app.ErrInvalid, "1 volume without a size limit")
 		s.ok(nil, s.change(app.VolumeSettingsChange{Set: limitedTo(500)}))
@@ -254,6 +262,7 @@ func TestQuotaForTheSizesOfVolumes(t *testing.T) {
 		s.refused(s.Create(ctx, appWithVolume("big", map[string]app.VolumeSettings{"*": limitedTo(1501)})))
 		s.refused(s.Create(ctx, appWithVolume("boundless", map[string]app.VolumeSettings{"data": limitedTo(0)})))
 		s.ok(s.Create(ctx, appWithVolume("x", nil)))
+
 		for range 2 { // before and after its volume exists
 			if u := s.Projects()[0].Usage; u.VolumeMB != 500+app.DefaultVolumeMB || u.UnlimitedVolumes != 0 {
 				t.Errorf("the usage is %+v", u)

@@ -18,6 +18,7 @@ type SnapshotVolume struct {
 func (vc *Controller) WithSnapshots() (all []SnapshotVolume) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	for cell, r := range vc.state.view().Reports {
 		for _, reported := range r.Volumes {
 			if image := reported.Image; image != nil && image.Live {
@@ -27,6 +28,7 @@ func (vc *Controller) WithSnapshots() (all []SnapshotVolume) {
 			}
 		}
 	}
+
 	slices.SortFunc(all, func(a, b SnapshotVolume) int { return a.Compare(b.VolumeKey) })
 	return all
 }
@@ -35,6 +37,7 @@ func (vc *Controller) WithSnapshots() (all []SnapshotVolume) {
 func (vc *Controller) ReportedSnapshot(id, name string) map[string]app.Snapshot {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	found := map[string]app.Snapshot{}
 	for cell, r := range vc.state.view().Reports {
 		for _, v := range r.Volumes {
@@ -48,5 +51,6 @@ func (vc *Controller) ReportedSnapshot(id, name string) map[string]app.Snapshot 
 			}
 		}
 	}
+
 	return found
 }

@@ -16,6 +16,7 @@ func (vc *Controller) List() []app.VolumeStatus {
 	edited := vc.cfg.EditedProjects()
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
+
 	told := map[string]map[string]app.ReportedVolume{} // by ID and cell
 	for cell, r := range vc.state.view().Reports {
 		for _, v := range r.Volumes {
@@ -28,7 +29,9 @@ func (vc *Controller) List() []app.VolumeStatus {
 			told[v.ID][cell] = v
 		}
 	}
-	all, users := make([]app.VolumeStatus, 0, len(vc.state.records)), vc.state.volumeUsers()
+
+	all := make([]app.VolumeStatus, 0, len(vc.state.records))
+	users := vc.state.volumeUsers()
 	for id, v := range vc.state.records {
 		apps := usersOf(v, users)
 		st := app.VolumeStatus{StoredVolume: v, Apps: apps, State: vc.state.volumeState(v, len(apps) > 0), Bytes: told[id][v.Cell].Bytes,
@@ -43,6 +46,7 @@ func (vc *Controller) List() []app.VolumeStatus {
 		delete(told[id], v.Cell)
 		all = append(all, st)
 	}
+
 	vc.state.describeCopies(all)
 	for id, cells := range told {
 		for cell, v := range cells {
@@ -53,6 +57,7 @@ func (vc *Controller) List() []app.VolumeStatus {
 				State: app.VolumeSpare, Bytes: v.Bytes, Dir: volumeDir(id, v.VolumeKey, v.Image)})
 		}
 	}
+
 	slices.SortFunc(all, func(a, b app.VolumeStatus) int {
 		if c := a.Compare(b.VolumeKey); c != 0 {
 			return c
@@ -86,6 +91,7 @@ func (s *State) volumeState(v app.StoredVolume, hasApp bool) app.VolumeState {
 	case hasApp:
 		return app.VolumeKept
 	}
+
 	return app.VolumeOrphan
 }
 
@@ -96,25 +102,34 @@ func (s *State) describeCopies(all []app.VolumeStatus) {
 	for _, d := range s.volumeDrains() {
 		drains[d.ID] = d
 	}
+
 	for i := range all {
 		st := &all[i]
 		g := s.groups()[st.ID]
 		if g == nil {
 			continue
 		}
-		st.Policy, st.Group = s.groupPolicy(st.StoredVolume), g.ids[0]
+
+		st.Policy = s.groupPolicy(st.StoredVolume)
+		st.Group = g.ids[0]
 		if r := s.reported[st.ID][st.Cell]; r != nil {
-			st.Image, st.Problem = withoutTransient(r.Image), r.Problem
+			st.Image = withoutTransient(r.Image)
+			st.Problem = r.Problem
 		}
 		if !st.Policy.Snapshots && !s.isManaged(st.StoredVolume) {
 			continue
 		}
+
 		if cells == nil {
 			cells = s.volumeCellStates()
 		}
-		v, d := s.observedVolume(st.StoredVolume), drains[st.Group]
-		st.CopyStatus, st.Stranded, st.Leaving = s.copyStatus(v, cells), s.strandedSnapshots(v.ID), d.To != ""
-		if st.Problem = cmp.Or(st.Problem, s.volumeProblem(v, g, cells)); st.Problem == "" && d.Err != nil {
+		v := s.observedVolume(st.StoredVolume)
+		d := drains[st.Group]
+		st.CopyStatus = s.copyStatus(v, cells)
+		st.Stranded = s.strandedSnapshots(v.ID)
+		st.Leaving = d.To != ""
+		st.Problem = cmp.Or(st.Problem, s.volumeProblem(v, g, cells))
+		if st.Problem == "" && d.Err != nil {
 			st.Problem = fmt.Sprintf("it can't leave cell %s, which is draining: %v", d.From, d.Err)
 		}
 	}
@@ -143,6 +158,7 @@ func (s *State) copyStatus(v placement.Volume, cells map[string]placement.Volume
 		}
 		all = append(all, c)
 	}
+
 	for _, cell := range slices.Sorted(maps.Keys(v.On)) {
 		image := v.ImageOn(cell)
 		if image != nil && !image.Live && cell != v.Cell && !slices.Contains(v.Copies, cell) && !slices.Contains(v.Handover.FormerCopies, cell) {
@@ -161,6 +177,7 @@ func (s *State) volumeProblem(v placement.Volume, g *group, cells map[string]pla
 				volumeDir(v.ID, v.VolumeKey, v.ImageOn(cell)))
 		}
 	}
+
 	switch primary := cells[v.Cell]; {
 	case v.Fence != 0:
 		return "it's failing over"
@@ -184,6 +201,7 @@ func (s *State) volumeProblem(v placement.Volume, g *group, cells map[string]pla
 		return "it can't fail over by itself, because that needs three cells that support snapshots: add one. " +
 			"If a machine only runs a brain, 'sudo lattice install up' there adds a cell, and 'ltc cell drain CELL' keeps apps off it"
 	}
+
 	return ""
 }
 
@@ -211,6 +229,7 @@ func failoverAdvice(v placement.Volume, g placement.VolumeGroup) string {
 	} else if err != nil {
 		return fmt.Sprintf("it can't fail over: %v", err)
 	}
+
 	advice := fmt.Sprintf("'ltc volumes failover %s' goes on with a copy", v.VolumeKey)
 	if _, err := g.AutomaticFailover(); g.AutoFailover && err != nil {
 		return fmt.Sprintf("it doesn't fail over by itself, because %v: %s", err, advice)

@@ -33,19 +33,23 @@ func (s *State) ToShare(a *app.App) (all []app.StoredVolume) {
 		if !v.Shared || slices.ContainsFunc(all, func(o app.StoredVolume) bool { return o.VolumeKey == key }) {
 			continue
 		}
+
 		var own *app.StoredVolume
 		exists := false
 		for _, o := range s.records {
-			exists = exists || !o.Removing && o.VolumeKey == key
+			exists = exists || (!o.Removing && o.VolumeKey == key)
 			if !o.Removing && o.App == a.Name && o.Name == key.Name && (own == nil || o.Index < own.Index) {
 				own = &o
 			}
 		}
+
 		if own != nil && !exists {
-			own.Before, own.VolumeKey = own.VolumeKey, key
+			own.Before = own.VolumeKey
+			own.VolumeKey = key
 			all = append(all, *own)
 		}
 	}
+
 	return all
 }
 
@@ -59,12 +63,14 @@ func (s *State) volumeUsers() map[app.VolumeKey][]string {
 			}
 		}
 	}
+
 	for _, a := range s.view().Apps {
 		add(&a, false)
 	}
 	for _, t := range s.view().Tasks {
 		add(&t.App, t.State == app.Completed)
 	}
+
 	for _, sch := range s.view().Schedules {
 		add(&sch.Task.App, false)
 	}
@@ -73,7 +79,8 @@ func (s *State) volumeUsers() map[app.VolumeKey][]string {
 
 // usersOf returns the apps, tasks and schedules that have a volume, given the result of volumeUsers.
 func usersOf(v app.StoredVolume, users map[app.VolumeKey][]string) []string {
-	v.Index, v.Before.Index = 0, 0
+	v.Index = 0
+	v.Before.Index = 0
 	return slices.Sorted(slices.Values(slices.Concat(users[v.VolumeKey], users[v.Before])))
 }
 
@@ -122,7 +129,7 @@ func (s *State) volumesOf(name string) (all []app.StoredVolume) {
 // outlastsService reports whether a is a Compose service for which a shared volume is a directory or an external volume.
 func outlastsService(v app.StoredVolume, a app.App) bool {
 	return a.AppliedFrom != "" && (v.Directory || slices.ContainsFunc(a.Volumes, func(m app.Volume) bool {
-		return v.Is(m.Key(a.Name, 0)) && (m.Files != "" || a.Compose && m.ComposeName == "")
+		return v.Is(m.Key(a.Name, 0)) && (m.Files != "" || (a.Compose && m.ComposeName == ""))
 	}))
 }
 
@@ -134,13 +141,15 @@ func (s *State) withMountsRecorded(put []app.StoredVolume, apps ...app.App) []ap
 			if m.ComposeName == "" && m.Files == "" {
 				continue
 			}
+
 			for id, v := range s.records {
 				i := slices.IndexFunc(put, func(o app.StoredVolume) bool { return o.ID == id })
 				if i >= 0 {
 					v = put[i]
 				}
+
 				switch marked := v.MountedAs(m); {
-				case marked.ComposeName == v.ComposeName && marked.Directory == v.Directory || !v.Is(m.Key(a.Name, v.Index)):
+				case (marked.ComposeName == v.ComposeName && marked.Directory == v.Directory) || !v.Is(m.Key(a.Name, v.Index)):
 				case i >= 0:
 					put[i] = marked
 				default:
@@ -149,6 +158,7 @@ func (s *State) withMountsRecorded(put []app.StoredVolume, apps ...app.App) []ap
 			}
 		}
 	}
+
 	return put
 }
 
@@ -164,15 +174,20 @@ func (s *State) WrittenBy(revisions ...*app.App) (all []app.StoredVolume) {
 			}
 		}
 	}
+
 	if len(keys) == 0 {
 		return nil
 	}
+
 	for _, v := range s.records {
 		key, before := v.VolumeKey, v.Before
-		if key.Index, before.Index = 0, 0; !v.Removing && (keys[key] || keys[before]) {
+		key.Index = 0
+		before.Index = 0
+		if !v.Removing && (keys[key] || keys[before]) {
 			all = append(all, v)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b app.StoredVolume) int { return a.Compare(b.VolumeKey) })
 	return all
 }

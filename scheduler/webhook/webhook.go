@@ -64,6 +64,7 @@ func NewSender(tasks Tasks, dialer func(string, bool) egress.Dialer, log *slog.L
 func (s *Sender) Run(ctx context.Context) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
+
 	for {
 		changed := s.tasks.Changed()
 		due, next := s.tasks.DueCallbacks(time.Now())
@@ -72,10 +73,12 @@ func (s *Sender) Run(ctx context.Context) error {
 				calls.Go(func() { s.sendWhenFree(ctx, t) })
 			}
 		}
+
 		var later <-chan time.Time
 		if !next.IsZero() {
 			later = time.After(time.Until(next))
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -102,6 +105,7 @@ func (s *Sender) send(ctx context.Context, t app.Task) {
 	if ctx.Err() != nil {
 		return // sent again after the restart
 	}
+
 	next := afterAttempt(*t.Callback, err, time.Now().UTC())
 	switch {
 	case next.GaveUp:
@@ -109,6 +113,7 @@ func (s *Sender) send(ctx context.Context, t app.Task) {
 	case err != nil:
 		s.log.Info("webhook of a task failed, retrying", "task", t.Name, "tries", next.Attempts, "err", err)
 	}
+
 	if err := s.tasks.RecordCallback(t, next); err != nil {
 		s.log.Error("can't store the result of a webhook, sending it again", "task", t.Name, "err", err)
 		backoff.Sleep(ctx, firstRetry) // don't retry immediately: the disk may be full
@@ -119,16 +124,19 @@ func (s *Sender) send(ctx context.Context, t app.Task) {
 // err.
 func afterAttempt(c app.CallbackStatus, err error, now time.Time) app.CallbackStatus {
 	c.Attempts++
-	c.NextAt, c.Reason = time.Time{}, ""
+	c.NextAt = time.Time{}
+	c.Reason = ""
 	if err == nil {
 		c.Delivered = true
 		return c
 	}
+
 	c.Reason = err.Error()
 	if c.Attempts >= maxTries {
 		c.GaveUp = true
 		return c
 	}
+
 	c.NextAt = now.Add(backoff.Delay(c.Attempts, firstRetry, maxRetry))
 	return c
 }
@@ -139,14 +147,17 @@ func (s *Sender) post(ctx context.Context, t app.Task) error {
 	address := t.CallbackURL
 	t = redact.HideSecrets(t)
 	t.Callback = nil
+
 	body, err := json.Marshal(t)
 	if err != nil {
 		return err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
 		return errors.New("invalid URL")
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "lattice")
 	client := http.Client{
@@ -155,6 +166,7 @@ func (s *Sender) post(ctx context.Context, t app.Task) error {
 		// Don't follow redirects, which could point to internal services.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+
 	resp, err := client.Do(req)
 	if err != nil {
 		var about *url.Error
@@ -164,6 +176,7 @@ func (s *Sender) post(ctx context.Context, t app.Task) error {
 		return err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode/100 != 2 {
 		return fmt.Errorf("the server responded with %q", resp.Status)
 	}

@@ -64,6 +64,7 @@ func (e *fakeTasks) until(t *testing.T, ok func(app.CallbackStatus) bool) app.Ca
 		if ok(c) {
 			return c
 		}
+
 		select {
 		case <-changed:
 		case <-limit:
@@ -85,10 +86,12 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 		if err := json.NewDecoder(r.Body).Decode(&raw); err != nil {
 			t.Error(err)
 		}
+
 		c.text = string(raw)
 		if err := json.Unmarshal(raw, &c.task); err != nil || r.Method != http.MethodPost || r.Header.Get("Content-Type") != "application/json" {
 			t.Errorf("%s %v %v", r.Method, r.Header, err)
 		}
+
 		calls <- c
 		if first {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -96,6 +99,7 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 		first = false
 	}))
 	defer srv.Close()
+
 	code := 3
 	e := &fakeTasks{changed: make(chan struct{}),
 		task: app.Task{Name: "job", State: app.Completed, Failed: true, ExitCode: &code, Result: "out",
@@ -104,6 +108,7 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- NewSender(e, anywhere, slog.New(slog.DiscardHandler)).Run(ctx) }()
+
 	tried := e.until(t, func(c app.CallbackStatus) bool { return c.Attempts == 1 })
 	if tried.Delivered || tried.GaveUp || !strings.Contains(tried.Reason, "503") || tried.NextAt.IsZero() {
 		t.Errorf("after a refusal: %+v", tried)
@@ -111,10 +116,12 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 	if c := e.until(t, func(c app.CallbackStatus) bool { return c.Attempts == 2 }); !c.Delivered || c.Reason != "" {
 		t.Errorf("after it was taken: %+v", c)
 	}
+
 	stop()
 	if err := <-ended; err != nil || len(calls) != 2 {
 		t.Errorf("%d calls, %v", len(calls), err)
 	}
+
 	c := <-calls
 	if c.task.Name != "job" || *c.task.ExitCode != 3 || c.task.Result != "out" || strings.Contains(c.text, "sesame") {
 		t.Errorf("told: %s", c.text)
@@ -122,16 +129,19 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 }
 
 func TestSlowWebhooksHoldUpOnlyTheirProject(t *testing.T) {
-	calls, finish := make(chan string, 100), make(chan struct{})
+	calls := make(chan string, 100)
+	finish := make(chan struct{})
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		calls <- r.URL.Path
 		<-finish
 	}))
 	defer srv.Close()
+
 	sender := NewSender(&fakeTasks{changed: make(chan struct{})}, anywhere, slog.New(slog.DiscardHandler))
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer close(finish)
+
 	send := func(project string, n int) {
 		task := app.Task{Name: "job." + project, Callback: &app.CallbackStatus{}}
 		task.CallbackURL = srv.URL + "/" + project
@@ -139,10 +149,12 @@ func TestSlowWebhooksHoldUpOnlyTheirProject(t *testing.T) {
 			sending.Go(func() { sender.sendWhenFree(t.Context(), task) })
 		}
 	}
+
 	send("shop", 3*maxParallel)
 	for range maxParallel {
 		<-calls
 	}
+
 	send("bank", 1)
 	if got := <-calls; got != "/bank" {
 		t.Errorf("got a call of %s while shop's calls are at their limit, want /bank", got)
@@ -150,7 +162,9 @@ func TestSlowWebhooksHoldUpOnlyTheirProject(t *testing.T) {
 }
 
 func TestWebhookGivesUp(t *testing.T) {
-	c, now, total := app.CallbackStatus{}, time.Now(), time.Duration(0)
+	c := app.CallbackStatus{}
+	now := time.Now()
+	total := time.Duration(0)
 	for n := 1; !c.Finished(); n++ {
 		if c = afterAttempt(c, errors.New("no"), now); c.Attempts != n || n > maxTries {
 			t.Fatalf("%+v", c)

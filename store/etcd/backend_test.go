@@ -114,11 +114,13 @@ func largestBatch(t *testing.T, begin func() store.Backend) {
 		key := fmt.Sprintf("big/%05d", n)
 		all[key] = bytes.Repeat([]byte{byte(n)}, store.MaxWriteBytes/store.MaxWrites-len(key))
 	}
+
 	eventually(t, "commit the largest batch", func() error {
 		b := begin()
 		defer b.Close()
 		return b.Commit(all)
 	})
+
 	eventually(t, "load it in the next term", func() error {
 		b := begin()
 		defer b.Close()

@@ -88,13 +88,15 @@ func (c *cluster) add(dir string) *brain {
 		TLS: etcd.TLS{CA: peer.CA, Certificate: peer.Certificate, Key: []byte(peer.Key), ServerName: auth.PeerName},
 		Log: slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("brain", name),
 	}
-	if b.address = b.cfg.Listen; !c.direct {
+	b.address = b.cfg.Listen
+	if !c.direct {
 		b.move()
 	}
 	if !b.cfg.New {
 		b.cfg.Join = []string{c.brains[0].currentAddress()}
 		eventually(c.t, "add "+name, func() error { return c.brains[0].AddLearner(c.t.Context(), name, b.currentAddress()) })
 	}
+
 	c.brains = append(c.brains, b)
 	return b
 }
@@ -114,7 +116,9 @@ func (b *brain) start() *brain {
 	ended := make(chan struct{})
 	go func() { err = m.Run(ctx); close(ended) }()
 	stop := func() error { cancel(); <-ended; return err }
-	b.Member, b.ended, b.stop = m, ended, stop
+	b.Member = m
+	b.ended = ended
+	b.stop = stop
 	b.c.t.Cleanup(func() { _ = stop() })
 	return b
 }
@@ -149,12 +153,15 @@ func (b *brain) move() {
 	ln, err := tls.Listen("tcp", freeAddress(b.c.t), config)
 	check(b.c.t, err)
 	b.c.t.Cleanup(func() { ln.Close() })
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.proxy != nil {
 		b.proxy.Close()
 	}
-	b.proxy, b.address = ln, ln.Addr().String()
+	b.proxy = ln
+	b.address = ln.Addr().String()
 	name, target := b.cfg.Name, b.cfg.Listen
 	go func() {
 		for {
@@ -173,6 +180,7 @@ func (c *cluster) pass(in *tls.Conn, to, target string, config *tls.Config) {
 	if in.Handshake() != nil {
 		return
 	}
+
 	from := in.ConnectionState().PeerCertificates[0].Subject.CommonName
 	out, err := tls.Dial("tcp", target, config)
 	if err != nil {
@@ -234,6 +242,7 @@ func (c *cluster) elect(candidates ...*brain) (winner *brain, term store.Backend
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
+
 	var campaigns sync.WaitGroup
 	var first sync.Once
 	for _, b := range candidates {
@@ -245,7 +254,8 @@ func (c *cluster) elect(candidates ...*brain) (winner *brain, term store.Backend
 			}
 		})
 	}
-	if campaigns.Wait(); winner == nil {
+	campaigns.Wait()
+	if winner == nil {
 		st, _ := candidates[0].Status()
 		c.t.Fatalf("nobody has begun a term: %+v", st)
 	}

@@ -65,7 +65,8 @@ func (h *history) lead(ctx context.Context, term store.Backend) {
 	defer term.Close()
 	values, err := term.Load("k/")
 	for memory := string(values["k/v"]); err == nil && ctx.Err() == nil; time.Sleep(rand.N(10 * time.Millisecond)) {
-		a, call := access{remembered: memory}, time.Since(h.began)
+		a := access{remembered: memory}
+		call := time.Since(h.began)
 		if rand.N(2) == 0 {
 			if err = term.Confirm(ctx); err != nil {
 				break
@@ -75,16 +76,20 @@ func (h *history) lead(ctx context.Context, term store.Backend) {
 			if err = term.Commit(batch("k/v", memory)); err == nil {
 				h.commits.Add(1)
 			}
-			a.written, a.unknown = memory, err != nil
+			a.written = memory
+			a.unknown = err != nil
 		}
+
 		op := porcupine.Operation{Input: a, Call: int64(call), Return: int64(time.Since(h.began))}
 		if a.unknown {
 			op.Return = math.MaxInt64
 		}
+
 		h.mu.Lock()
 		h.ops = append(h.ops, op)
 		h.mu.Unlock()
 	}
+
 	h.mu.Lock()
 	h.terms++
 	h.mu.Unlock()
@@ -98,6 +103,7 @@ func (c *cluster) injure(kind int) (string, func()) {
 			victim = b
 		}
 	}
+
 	switch kind % 6 {
 	case 0:
 		c.isolate(victim)
@@ -121,6 +127,7 @@ func (c *cluster) injure(kind int) (string, func()) {
 		c.cutLink(victim, c.others(victim)[0])
 		return "cut one link of " + victim.cfg.Name, c.heal
 	}
+
 	for _, b := range c.brains {
 		b.signal(syscall.SIGKILL)
 	}
@@ -129,11 +136,13 @@ func (c *cluster) injure(kind int) (string, func()) {
 
 func TestHistoriesAreLinearizable(t *testing.T) {
 	t.Parallel()
-	c, h := newCluster(t, 3), &history{began: time.Now()}
+	c := newCluster(t, 3)
+	h := &history{began: time.Now()}
 	ctx, cancel := context.WithCancel(t.Context())
 	var leaders sync.WaitGroup
 	defer leaders.Wait()
 	defer cancel()
+
 	campaign := func(b *brain) bool {
 		term, err := b.Campaign(ctx)
 		if err == nil {
@@ -141,12 +150,14 @@ func TestHistoriesAreLinearizable(t *testing.T) {
 		}
 		return err == nil
 	}
+
 	for _, b := range c.brains {
 		leaders.Go(func() {
 			for campaign(b) {
 			}
 		})
 	}
+
 	progress := func(after string) {
 		before := h.commits.Load()
 		eventually(t, "a commit after "+after, func() error {
@@ -156,6 +167,7 @@ func TestHistoriesAreLinearizable(t *testing.T) {
 			return nil
 		})
 	}
+
 	progress("the start")
 	for n := 0; n < 6 || time.Since(h.began) < soak(0); n++ {
 		name, cure := c.injure(n)
@@ -181,12 +193,15 @@ func keepsItsTerm(t *testing.T, burden func(*cluster)) {
 	if soak(0) == 0 {
 		t.Skip("this depends on the machine, and runs in make etcd-soak")
 	}
+
 	c := emptyCluster(t)
 	c.direct = true
 	_, term := c.grow(3).elect(c.brains...)
 	burden(c)
 	value := strings.Repeat("x", 200<<10) // so that the log moves on to new files, and old values are dropped
-	commits, slowest := 0, time.Duration(0)
+	commits := 0
+	slowest := time.Duration(0)
+
 	for began := time.Now(); time.Since(began) < soak(0); commits++ {
 		sent := time.Now()
 		if err := term.Commit(batch(fmt.Sprint("k/", commits%10), value)); err != nil {
@@ -223,11 +238,14 @@ func TestNoElectionWithAllCoresBusy(t *testing.T) {
 // background runs a command for the rest of the test, and fails if it ends before.
 func background(t *testing.T, name string, args ...string) {
 	cmd := exec.CommandContext(t.Context(), name, args...)
-	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stderr = t.Output()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	check(t, cmd.Start())
 	ended := make(chan struct{})
+
 	go func() {
-		if err := cmd.Wait(); t.Context().Err() == nil {
+		err := cmd.Wait()
+		if t.Context().Err() == nil {
 			t.Errorf("%s has ended: %v", name, err)
 		}
 		close(ended)
@@ -242,11 +260,13 @@ func BenchmarkCommit(b *testing.B) {
 	file, err := store.OpenFile(b.TempDir() + "/brain.db")
 	check(b, err)
 	defer file.Close()
+
 	for _, keys := range []int{1, 1000} {
 		placements := batch()
 		for n := range keys {
 			placements[fmt.Sprint("placements/web/", n)] = make([]byte, 160)
 		}
+
 		for name, backend := range map[string]store.Backend{"file": file, "etcd": replicated} {
 			b.Run(fmt.Sprintf("%s/%d", name, keys), func(b *testing.B) {
 				for b.Loop() {
@@ -255,6 +275,7 @@ func BenchmarkCommit(b *testing.B) {
 			})
 		}
 	}
+
 	b.Run("confirm", func(b *testing.B) {
 		for b.Loop() {
 			check(b, replicated.Confirm(b.Context()))

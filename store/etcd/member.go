@@ -80,15 +80,18 @@ func Open(cfg Config) (*Member, error) {
 	if err := atomicfile.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create etcd's directory: %w", err)
 	}
+
 	lock, err := lockDir(cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
+
 	ln, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		lock.Close()
 		return nil, fmt.Errorf("open the port for other brains: %w", err)
 	}
+
 	ln.Close()
 	return &Member{cfg: cfg, lock: lock, problem: errors.New("etcd hasn't started yet")}, nil
 }
@@ -113,6 +116,7 @@ func (m *Member) Run(ctx context.Context) error {
 			retry.Reset()
 			logged = ""
 		}
+
 		if err.Error() != logged {
 			logged = err.Error()
 			m.cfg.Log.Warn("this brain's member of etcd doesn't run, and will be started again", "err", err)
@@ -132,6 +136,7 @@ func (m *Member) runOnce(ctx context.Context) (err error) {
 		return err
 	}
 	defer p.stop()
+
 	c := m.cfg
 	start := control.Start{Dir: c.Dir, Name: c.Name, Listen: c.Listen, Self: m.self(), TLS: c.TLS, New: c.New, Join: c.Join}
 	err = p.call(ctx, "Start", start, nil)
@@ -148,6 +153,7 @@ func (m *Member) runOnce(ctx context.Context) (err error) {
 			err = fmt.Errorf("its address has changed to %s", now)
 		}
 	}
+
 	m.update(nil, control.Status{}, err)
 	return err
 }
@@ -163,16 +169,19 @@ func (m *Member) self() control.Self {
 func (m *Member) update(p *process, st control.Status, problem error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	old := m.status
-	if p != nil && (p.retired || p == m.process && st.Serial < old.Serial) {
+	if p != nil && (p.retired || (p == m.process && st.Serial < old.Serial)) {
 		return // overtaken
 	}
 	if p == nil && m.process != nil {
 		m.process.retired = true
 	}
 	if p == nil {
-		st.Peers, st.Revision = old.Peers, old.Revision
+		st.Peers = old.Peers
+		st.Revision = old.Revision
 	}
+
 	sameButLag := func(a, b Peer) bool { a.Lag = b.Lag; return a == b }
 	if p != m.process || problem != nil || st.Leader != old.Leader || !slices.EqualFunc(st.Peers, old.Peers, sameButLag) {
 		m.changed.Notify()
@@ -180,7 +189,9 @@ func (m *Member) update(p *process, st control.Status, problem error) {
 	if st.Revision != old.Revision {
 		m.written.Notify()
 	}
-	m.process, m.status, m.problem = p, st, problem
+	m.process = p
+	m.status = st
+	m.problem = problem
 	m.updated.Notify()
 }
 
@@ -287,15 +298,18 @@ func Read(ctx context.Context, dir string, unpack Unpack) (Copy, error) {
 		return Copy{}, err
 	}
 	defer lock.Close()
+
 	p, err := startProcess(unpack, lock, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return Copy{}, fmt.Errorf("start %s: %w", control.Program, err)
 	}
 	defer p.stop()
+
 	c := &Copy{Values: map[string][]byte{}}
 	if err := p.call(ctx, "Read", dir, c); err != nil {
 		return Copy{}, fmt.Errorf("read etcd's data in %s: %w", dir, err)
 	}
+
 	fillEmpty(c.Values)
 	return *c, nil
 }

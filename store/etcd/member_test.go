@@ -37,7 +37,8 @@ func (b *brain) awaitProblem(text string) {
 
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
-	c, ctx := newCluster(t, 1), t.Context()
+	c := newCluster(t, 1)
+	ctx := t.Context()
 	a := c.brains[0]
 	term := a.campaign()
 	b, third := c.add(t.TempDir()), c.add(t.TempDir()) // two at once
@@ -92,8 +93,11 @@ func TestATermThatBeginsAtOnceLasts(t *testing.T) {
 func TestANewTermFencesTheOldOne(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t, 1).brains[0]
+
 	// Raft's leader stays the same, so only the leader's key can tell these apart.
-	first, second, third := a.campaign(), a.campaign(), a.campaign()
+	first := a.campaign()
+	second := a.campaign()
+	third := a.campaign()
 	wantError(t, first.Commit(batch("k/1", "stale")), "another term has begun")
 	wantError(t, second.Confirm(t.Context()), "another term has begun")
 	await(t, "the fenced term to end", first.Lost())
@@ -109,7 +113,8 @@ func TestALeaderThatIsCutOffChangesNothing(t *testing.T) {
 	old, oldTerm := c.elect(c.brains...)
 	check(t, oldTerm.Commit(batch("k/1", "before")))
 	c.isolate(old)
-	began, stale := time.Now(), make(chan error, 2)
+	began := time.Now()
+	stale := make(chan error, 2)
 	go func() { stale <- oldTerm.Commit(batch("k/1", "stale")) }()
 	go func() { stale <- oldTerm.Confirm(t.Context()) }()
 	_, term := c.elect(c.others(old)...)
@@ -183,7 +188,8 @@ func TestFullDisks(t *testing.T) {
 	term = third.campaign()
 	third.awaitPeer(leader, func(p etcd.Peer) bool { return p.Problem == "its disk is nearly full" })
 	err := term.Commit(batch("k/refused", "x"))
-	if wantError(t, err, "free some space on"); !errors.Is(err, app.ErrDiskFull) {
+	wantError(t, err, "free some space on")
+	if !errors.Is(err, app.ErrDiskFull) {
 		t.Fatalf("got %v, want ErrDiskFull", err)
 	}
 	check(t, term.Commit(map[string][]byte{"k/large": nil}))
@@ -221,7 +227,8 @@ func TestOnlyBrainsCanTalkToAMember(t *testing.T) {
 	stranger := c.add(t.TempDir())
 	other, err := auth.NewPeer(newKey(t), "b")
 	check(t, err)
-	stranger.cfg.TLS.Certificate, stranger.cfg.TLS.Key = other.Certificate, []byte(other.Key)
+	stranger.cfg.TLS.Certificate = other.Certificate
+	stranger.cfg.TLS.Key = []byte(other.Key)
 	stranger.start().awaitProblem("/members")
 
 	for range 600 {
@@ -232,7 +239,8 @@ func TestOnlyBrainsCanTalkToAMember(t *testing.T) {
 	next := c.add(t.TempDir()).start() // connections are accepted in order, so the member has then seen all of them
 	c.brains[0].awaitPeer(next, func(p etcd.Peer) bool { return p.Started })
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", c.brains[0].PID()))
-	if check(t, err); len(open) > 300 {
+	check(t, err)
+	if len(open) > 300 {
 		t.Errorf("strangers have made the member open %d files", len(open))
 	}
 }
@@ -260,12 +268,14 @@ func TestAnIdleClusterWritesNothing(t *testing.T) {
 	c := newCluster(t, 3)
 	_, term := c.elect(c.brains...)
 	check(t, term.Commit(batch("k/1", "x")))
+
 	all := func() (list string) {
 		for _, b := range c.brains {
 			list += files(t, b.cfg.Dir)
 		}
 		return list
 	}
+
 	eventually(t, "six seconds without a write", func() error { // etcd first records its version, after up to four
 		before := all()
 		for range 6 {
@@ -288,10 +298,12 @@ func TestOldValuesAreDropped(t *testing.T) {
 	for range 1200 { // 47 MiB, and more entries than the log keeps
 		check(t, term.Commit(batch("k/1", value)))
 	}
+
 	want := batch("k/1", "last", "k/2", value)
 	check(t, term.Commit(want))
 	info, err := os.Stat(filepath.Join(a.cfg.Dir, "member/snap/db"))
-	if check(t, err); info.Size() > 33<<20 {
+	check(t, err)
+	if info.Size() > 33<<20 {
 		t.Errorf("the database has %d MiB", info.Size()>>20)
 	}
 
@@ -341,14 +353,17 @@ func TestTheMemberEndsWithItsBrain(t *testing.T) {
 		check(t, a.campaign().Confirm(t.Context()))
 		check(t, syscall.Kill(os.Getpid(), syscall.SIGKILL))
 	}
+
 	t.Parallel()
 	dir := t.TempDir()
 	brain := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
 	brain.Env = append(os.Environ(), "BRAIN_DIR="+dir, "TMPDIR="+t.TempDir())
+
 	out, err := brain.CombinedOutput()
 	if !strings.Contains(fmt.Sprint(err), "killed") || strings.Contains(string(out), "started again") {
 		t.Fatalf("the brain has failed, or its member was restarted: %v\n%s", err, out)
 	}
+
 	eventually(t, "the member to release its lock", func() error {
 		data, err := etcd.Read(t.Context(), dir, nil)
 		return errors.Join(err, sameValues(data.Values, batch("k/1", "kept")))

@@ -44,8 +44,10 @@ func lockDir(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
+
 	for {
 		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil {
@@ -64,12 +66,16 @@ func startProcess(unpack Unpack, lock *os.File, log *slog.Logger) (*process, err
 	if err != nil {
 		return nil, err
 	}
+
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("create a socket: %w", err)
 	}
-	ours, theirs := os.NewFile(uintptr(pair[0]), control.Program), os.NewFile(uintptr(pair[1]), "brain")
+
+	ours := os.NewFile(uintptr(pair[0]), control.Program)
+	theirs := os.NewFile(uintptr(pair[1]), "brain")
 	defer theirs.Close()
+
 	cmd := &exec.Cmd{
 		Path: path, Args: []string{control.Program, filepath.Clean(lock.Name())}, // the argument is only for ps
 		Env: []string{}, ExtraFiles: []*os.File{theirs, lock}, SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
@@ -82,6 +88,7 @@ func startProcess(unpack Unpack, lock *os.File, log *slog.Logger) (*process, err
 		ours.Close()
 		return nil, err
 	}
+
 	p := &process{cmd: cmd, calls: rpc.NewClient(ours), ended: make(chan struct{})}
 	go func() {
 		defer close(p.ended)
@@ -101,9 +108,11 @@ func relay(messages io.Reader, log *slog.Logger) (reason string) {
 		if line = strings.TrimSpace(line); err != nil && line == "" {
 			return reason
 		}
+
 		var m struct{ Level, Logger, Msg, Error string }
 		if json.Unmarshal([]byte(line), &m) != nil { // Go's runtime wrote it
-			m.Level, m.Msg = "panic", line
+			m.Level = "panic"
+			m.Msg = line
 		}
 		if reason == "" && (m.Level == "fatal" || m.Level == "panic") {
 			reason = strings.TrimSuffix(m.Msg+": "+m.Error, ": ")
@@ -121,6 +130,7 @@ func (p *process) call(ctx context.Context, method string, args, reply any) erro
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+
 	done := make(chan error, 1)
 	go func() { done <- p.calls.Call("Server."+method, args, reply) }() // even sending blocks if the process hangs
 	select {

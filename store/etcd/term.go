@@ -44,6 +44,7 @@ func (m *Member) Campaign(ctx context.Context) (store.Backend, error) {
 		if errors.Is(err, ErrRemoved) {
 			return nil, err
 		}
+
 		if st, _ := m.Status(); p != nil && st.Leader == m.cfg.Name {
 			t, err := m.begin(ctx, p)
 			if err == nil {
@@ -52,6 +53,7 @@ func (m *Member) Campaign(ctx context.Context) (store.Backend, error) {
 			m.cfg.Log.Debug("can't begin a term", "err", err)
 			backoff.Sleep(ctx, 20*time.Millisecond)
 		}
+
 		select {
 		case <-updated:
 		case <-ctx.Done():
@@ -87,7 +89,9 @@ func (m *Member) begin(ctx context.Context, p *process) (*term, error) {
 func (t *term) watchLeader() error {
 	for m := t.member; t.ctx.Err() == nil; {
 		m.mu.Lock()
-		updated, p, st := m.updated.Changed(), m.process, m.status
+		updated := m.updated.Changed()
+		p := m.process
+		st := m.status
 		m.mu.Unlock()
 		if p != t.process {
 			return errors.New("this brain's member of etcd has stopped")
@@ -95,11 +99,13 @@ func (t *term) watchLeader() error {
 		if st.Leader != m.cfg.Name || st.RaftTerm > t.begun.RaftTerm {
 			return errors.New("this brain no longer leads")
 		}
+
 		select {
 		case <-updated:
 		case <-t.ctx.Done():
 		}
 	}
+
 	return nil
 }
 
@@ -139,6 +145,7 @@ func (t *term) Commit(b table.Batch) error {
 	if len(b) == 0 {
 		return context.Cause(t.ctx)
 	}
+
 	c := control.Commit{Term: t.begun.Term, Puts: make(map[string][]byte, len(b))}
 	for key, value := range b {
 		if value == nil {
@@ -147,6 +154,7 @@ func (t *term) Commit(b table.Batch) error {
 			c.Puts[key] = value
 		}
 	}
+
 	result := new(control.Committed)
 	if err := t.process.call(t.ctx, "Commit", c, result); err != nil {
 		t.end(err)

@@ -20,13 +20,14 @@ func Damage(t testing.TB, path string, keys ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bbolt.Tx) error {
 		for _, key := range keys {
 			kind, key, _ := strings.Cut(key, "/")
 			prefix, all := strings.CutSuffix(key, "*")
 			var found []string
 			err := tx.Bucket([]byte(kind)).ForEach(func(k, _ []byte) error {
-				if string(k) == key || all && strings.HasPrefix(string(k), prefix) {
+				if string(k) == key || (all && strings.HasPrefix(string(k), prefix)) {
 					found = append(found, string(k))
 				}
 				return nil
@@ -34,14 +35,17 @@ func Damage(t testing.TB, path string, keys ...string) {
 			if err != nil || len(found) == 0 {
 				t.Fatalf("%s: there is no such record: %v", key, err)
 			}
+
 			for _, k := range found {
 				if err := tx.Bucket([]byte(kind)).Put([]byte(k), []byte("{damaged")); err != nil {
 					return err
 				}
 			}
 		}
+
 		return nil
 	})
+
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -78,9 +78,11 @@ func (s *Store) Append(ctx context.Context, project string, n int, userWaits boo
 			return nil, noRoom(err)
 		}
 	}
+
 	a, err := s.forCell(ctx, r, appending, userWaits)
 	if err == nil {
-		a.snapshots, a.room = map[string][]byte{}, n
+		a.snapshots = map[string][]byte{}
+		a.room = n
 		a.held.Store(held)
 	}
 	return a, err
@@ -98,17 +100,23 @@ func (s *Store) forCell(ctx context.Context, r *repository, may rights, userWait
 	if userWaits {
 		s.interruptUpkeep(r)
 	}
+
 	release, err := s.enter(ctx, r, 1)
 	if err != nil {
 		return nil, err
 	}
+
 	rec, vanished, err := s.prepare(ctx, r)
 	if err != nil {
 		release()
 		return nil, err
 	}
+
 	a := s.newAccess(ctx, r, may)
-	a.Password, a.onlyKey, a.hideKey, a.release = rec.Password, rec.KeyID, "", release
+	a.Password = rec.Password
+	a.onlyKey = rec.KeyID
+	a.hideKey = ""
+	a.release = release
 	if vanished {
 		a.Warning = "the earlier backups aren't in " + s.place(r) + ", so a new repository was started: check that its disk is mounted"
 	}
@@ -132,22 +140,26 @@ func (s *Store) enter(ctx context.Context, r *repository, weight int64) (leave f
 			return nil, context.Cause(ctx)
 		}
 	}
+
 	release, err := s.setup.Acquire(ctx, r.dir)
 	if err != nil {
 		r.use.Release(weight)
 		return nil, err
 	}
 	defer release()
+
 	count := func(n int) int {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.users += n
 		return r.users
 	}
+
 	leave = func() { count(-1); r.use.Release(weight) }
 	if count(1) > 1 {
 		return leave, nil
 	}
+
 	locks, err := s.files.list(ctx, path.Join(r.dir, lockFiles), false)
 	if err != nil {
 		leave()
@@ -198,6 +210,7 @@ func (a *Access) Explain(err error) error {
 func (a *Access) observe(request string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	switch {
 	case err == nil:
 		delete(a.failures, request)
@@ -229,10 +242,12 @@ func (a *Access) Commit(expected []app.VolumeBackup) (saved []app.VolumeBackup, 
 	files := maps.Clone(a.snapshots)
 	a.room = 0
 	a.mu.Unlock()
+
 	made, err := a.s.describe(a.ctx, a.repo, files)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, want := range expected {
 		for _, b := range made {
 			if b.Name == want.Name && slices.Equal(Tags(b), Tags(want)) {
@@ -248,6 +263,7 @@ func (a *Access) Commit(expected []app.VolumeBackup) (saved []app.VolumeBackup, 
 		return nil, a.Explain(err)
 	}
 	defer a.repo.listing.Release(1)
+
 	for i, b := range saved {
 		data := files[b.Snapshot]
 		if err := a.s.files.put(a.ctx, a.file(snapshotFiles, b.Snapshot), bytes.NewReader(data), int64(len(data))); err != nil {
@@ -266,9 +282,11 @@ func (a *Access) Close() {
 	a.abort(nil)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.ctx), 5*time.Second)
 	defer cancel()
+
 	a.mu.Lock()
 	locks := slices.Clone(a.locks)
 	a.mu.Unlock()
+
 	for _, id := range locks {
 		if err := a.s.files.remove(ctx, a.file(lockFiles, id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			a.s.cfg.Log.Info("a lock stays in the repository until it's stale", "location", a.s.place(a.repo), "reason", err)

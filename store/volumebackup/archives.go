@@ -37,6 +37,7 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 		}
 		archive = s.cfg.Disk.FairReader(ctx, archive, string(dir), held)
 	}
+
 	r := &summedReader{r: archive, sum: sha256.New(), left: -1}
 	switch err := s.files.put(ctx, b.Name+archiveSuffix, r, -1); {
 	case errors.Is(err, diskspace.ErrFull):
@@ -44,7 +45,11 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 	case err != nil:
 		return b, fmt.Errorf("write the backup %s to %s: %w", b.Name, s.where, err)
 	}
-	b.ArchiveBytes, b.SHA256, b.Project = -1-r.left, hex.EncodeToString(r.sum.Sum(nil)), ""
+
+	b.ArchiveBytes = -1 - r.left
+	b.SHA256 = hex.EncodeToString(r.sum.Sum(nil))
+	b.Project = ""
+
 	data, err := json.MarshalIndent(b, "", "  ")
 	if err == nil {
 		err = s.files.put(ctx, b.Name+manifestSuffix, strings.NewReader(string(data)+"\n"), int64(len(data)+1))
@@ -63,10 +68,12 @@ func (s *Store) OpenArchive(ctx context.Context, name string) (app.VolumeBackup,
 	if err != nil {
 		return b, nil, err
 	}
+
 	f, _, err := s.files.open(ctx, name+archiveSuffix, 0, 0)
 	if err != nil {
 		return b, nil, fmt.Errorf("read the backup %s from %s: %w", name, s.where, err)
 	}
+
 	return b, struct {
 		io.Reader
 		io.Closer
@@ -77,6 +84,7 @@ func (s *Store) manifest(ctx context.Context, name string) (b app.VolumeBackup, 
 	if strings.ContainsAny(name, "/\\") || name == "" {
 		return b, fmt.Errorf("backup %.200q %w", name, app.ErrNotFound)
 	}
+
 	f, _, err := s.files.open(ctx, name+manifestSuffix, 0, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return b, fmt.Errorf("backup %s %w in %s", name, app.ErrNotFound, s.where)
@@ -88,7 +96,10 @@ func (s *Store) manifest(ctx context.Context, name string) (b app.VolumeBackup, 
 	if err != nil {
 		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where, err)
 	}
-	b.Name, b.Snapshot, b.Project = name, "", ""
+
+	b.Name = name
+	b.Snapshot = ""
+	b.Project = ""
 	return b, nil
 }
 
@@ -98,10 +109,12 @@ func (s *Store) archives(ctx context.Context) ([]app.VolumeBackup, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
 	}
+
 	var names []string
 	for _, e := range entries {
 		names = append(names, e.name)
 	}
+
 	slices.Sort(names)
 	all := []app.VolumeBackup{}
 	for _, file := range names {
@@ -109,6 +122,7 @@ func (s *Store) archives(ctx context.Context) ([]app.VolumeBackup, error) {
 		if _, complete := slices.BinarySearch(names, name+archiveSuffix); !ok || !complete {
 			continue
 		}
+
 		b, err := s.manifest(ctx, name)
 		if errors.Is(err, app.ErrNotFound) {
 			continue // removed in the meantime
@@ -121,6 +135,7 @@ func (s *Store) archives(ctx context.Context) ([]app.VolumeBackup, error) {
 		}
 		all = append(all, b)
 	}
+
 	return all, nil
 }
 
@@ -129,6 +144,7 @@ func (s *Store) removeArchive(ctx context.Context, name string) error {
 	if _, err := s.manifest(ctx, name); errors.Is(err, app.ErrNotFound) {
 		return err
 	}
+
 	err := s.files.remove(ctx, name+manifestSuffix) // first: from now on it doesn't exist
 	if err == nil {
 		err = s.files.remove(ctx, name+archiveSuffix)

@@ -30,6 +30,7 @@ func Tags(b app.VolumeBackup) []string {
 	case b.Directory != "":
 		what = "directory=" + (&url.URL{Path: b.Directory}).EscapedPath()
 	}
+
 	tags := []string{strings.ReplaceAll(what, ",", "%2C"), "at=" + b.At.UTC().Format(time.RFC3339Nano)} // restic splits at commas
 	if b.Cell != "" {
 		tags = append(tags, "cell="+url.QueryEscape(b.Cell))
@@ -50,15 +51,18 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 		name, value, _ := strings.Cut(tag, "=")
 		values[name] = value
 	}
+
 	b := app.VolumeBackup{Snapshot: snapshot, Project: project, Plan: values["plan"], State: project == ""}
 	b.ProjectOwned = values["owner"] == "project"
 	b.Cell, _ = url.QueryUnescape(values["cell"])
 	bytes, _ := strconv.ParseUint(values[strings.TrimSuffix(sessions.BackupBytesTag, "=")], 10, 62)
 	b.Bytes = int64(bytes)
+
 	var err error
 	if b.At, err = time.Parse(time.RFC3339Nano, values["at"]); err != nil {
 		return app.VolumeBackup{}
 	}
+
 	switch {
 	case b.State:
 	case values["directory"] != "":
@@ -85,6 +89,7 @@ func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.mu.Lock()
 	s.archived = slices.Clone(all)
 	for _, r := range s.repos {
@@ -93,6 +98,7 @@ func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
 		}
 	}
 	s.mu.Unlock()
+
 	for _, r := range repos {
 		some, err := s.ListProject(ctx, r.project)
 		if ctx.Err() != nil {
@@ -103,6 +109,7 @@ func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
 		}
 		all = append(all, some...)
 	}
+
 	slices.SortFunc(all, compareBackups)
 	return all, nil
 }
@@ -118,14 +125,18 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 		return nil, err
 	}
 	defer r.listing.Release(1)
+
 	entries, err := s.files.list(ctx, path.Join(r.dir, snapshotFiles), false)
 	if err != nil {
 		return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
 	}
+
 	s.mu.Lock()
 	before := r.known
 	s.mu.Unlock()
-	now, fresh := map[string]app.VolumeBackup{}, map[string][]byte{}
+
+	now := map[string]app.VolumeBackup{}
+	fresh := map[string][]byte{}
 	for _, e := range entries {
 		if b, ok := before[e.name]; ok && b.Problem == "" {
 			now[e.name] = b
@@ -136,6 +147,7 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 			} else if err != nil {
 				return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
 			}
+
 			now[e.name] = app.VolumeBackup{
 				Name: "damaged." + e.name[:8], Project: project, Snapshot: e.name, Problem: "a damaged snapshot in " + s.place(r),
 			}
@@ -144,14 +156,17 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 			}
 		}
 	}
+
 	described, err := s.describe(ctx, r, fresh)
 	if err != nil {
 		return nil, fmt.Errorf("list the backups in %s: %w", s.place(r), err)
 	}
+
 	maps.Copy(now, described)
 	s.mu.Lock()
 	r.known = now
 	s.mu.Unlock()
+
 	all := slices.DeleteFunc(slices.Collect(maps.Values(now)), func(b app.VolumeBackup) bool { return b.Name == "" })
 	slices.SortFunc(all, compareBackups)
 	return all, nil
@@ -171,9 +186,12 @@ func (s *Store) describe(ctx context.Context, r *repository, files map[string][]
 	if len(files) == 0 {
 		return nil, nil
 	}
+
 	a := s.newAccess(ctx, r, reading)
 	defer a.Close()
-	a.snapshots, a.onlyThese = files, true
+
+	a.snapshots = files
+	a.onlyThese = true
 	out, err := a.output("snapshots", "--json", "--no-lock")
 	var snapshots []struct {
 		ID   string
@@ -182,6 +200,7 @@ func (s *Store) describe(ctx context.Context, r *repository, files map[string][]
 	if err == nil {
 		err = json.Unmarshal(out, &snapshots)
 	}
+
 	all := map[string]app.VolumeBackup{}
 	for _, snapshot := range snapshots {
 		all[snapshot.ID] = fromTags(r.project, snapshot.ID, snapshot.Tags)
@@ -203,11 +222,13 @@ func (s *Store) changeKnown(r *repository, change func(map[string]app.VolumeBack
 func (s *Store) Newest() map[string]time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	newest := map[string]time.Time{}
 	all := slices.Clone(s.archived)
 	for _, r := range s.repos {
 		all = slices.AppendSeq(all, maps.Values(r.known))
 	}
+
 	for _, b := range all {
 		if b.At.After(newest[b.Source()]) {
 			newest[b.Source()] = b.At
@@ -222,6 +243,7 @@ func (s *Store) Remove(ctx context.Context, b app.VolumeBackup, userWaits bool) 
 	if b.Snapshot == "" {
 		return s.removeArchive(ctx, b.Name)
 	}
+
 	r := s.repository(b.Project)
 	if userWaits {
 		s.interruptUpkeep(r)
@@ -230,16 +252,19 @@ func (s *Store) Remove(ctx context.Context, b app.VolumeBackup, userWaits bool) 
 		return err
 	}
 	defer r.use.Release(1)
+
 	if err := r.listing.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer r.listing.Release(1)
+
 	if err := s.wantPrune(r); err != nil {
 		return err
 	}
 	if err := s.files.remove(ctx, path.Join(r.dir, snapshotFiles, b.Snapshot)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("delete the backup %s from %s: %w", b.Name, s.where, err)
 	}
+
 	s.changeKnown(r, func(known map[string]app.VolumeBackup) { delete(known, b.Snapshot) })
 	return nil
 }

@@ -19,14 +19,17 @@ func TestAProjectLeavesRoomForOthers(t *testing.T) {
 		r := s.repository(tt.project)
 		a := s.newAccess(t.Context(), r, appending)
 		a.held.Store(s.sizeOf(t.Context(), r))
+
 		var err error
 		if data := random(tt.mb << 20); request(a, "POST /data/"+idOf(data), data).Code != http.StatusOK {
 			err = a.Explain(errors.New("restic has failed"))
 		}
-		if a.Close(); !errors.Is(err, tt.want) {
+		a.Close()
+		if !errors.Is(err, tt.want) {
 			t.Errorf("%+v: got %v", tt, err)
 		}
 	}
+
 	if _, err := s.Append(t.Context(), "shop", 1, true); !errors.Is(err, app.ErrDiskFull) {
 		t.Errorf("before a backup: got %v", err)
 	}

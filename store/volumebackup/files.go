@@ -37,19 +37,23 @@ func listWith(readDir func(string) ([]fs.FileInfo, error), dir string, deep bool
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+
 	for _, info := range infos {
 		if !deep || !info.IsDir() {
 			all = append(all, entry{info.Name(), info.Size()})
 			continue
 		}
+
 		below, err := listWith(readDir, path.Join(dir, info.Name()), deep)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, e := range below {
 			all = append(all, entry{path.Join(info.Name(), e.name), e.size})
 		}
 	}
+
 	return all, err
 }
 
@@ -69,6 +73,7 @@ func section(f seekable, offset, length int64) (io.ReadCloser, int64, error) {
 		f.Close()
 		return nil, 0, err
 	}
+
 	n := max(0, info.Size()-offset)
 	if length > 0 {
 		n = min(n, length)
@@ -156,6 +161,7 @@ func (f watched) open(ctx context.Context, name string, offset, length int64) (i
 	if err != nil {
 		return nil, 0, w.end(err)
 	}
+
 	w.timer.Stop()
 	return readCloser{readFunc(func(p []byte) (int, error) {
 		w.timer.Reset(f.limit)

@@ -83,6 +83,7 @@ func (l *line) to(t *testing.T, address string) string {
 			}
 		}
 	}
+
 	return serve(t, func(c net.Conn) {
 		_ = c.(*net.TCPConn).SetReadBuffer(64 << 10)
 		if server, err := net.Dial("tcp", address); err == nil {
@@ -99,11 +100,13 @@ func newSFTP(t *testing.T, l *line) Config {
 	cfg := &ssh.ServerConfig{PublicKeyCallback: func(ssh.ConnMetadata, ssh.PublicKey) (*ssh.Permissions, error) { return nil, nil }}
 	cfg.AddHostKey(key)
 	cfg.AddHostKey(must(ssh.NewSignerFromKey(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)))(t))
+
 	address := l.to(t, serve(t, func(c net.Conn) {
 		_, channels, requests, err := ssh.NewServerConn(c, cfg)
 		if err != nil {
 			return
 		}
+
 		go ssh.DiscardRequests(requests)
 		for offer := range channels {
 			if ch, requests, err := offer.Accept(); err == nil {
@@ -111,12 +114,14 @@ func newSFTP(t *testing.T, l *line) Config {
 					_ = r.Reply(true, nil)
 				}
 				cmd := exec.Command("/usr/lib/openssh/sftp-server")
-				cmd.Stdin, cmd.Stdout = ch, ch
+				cmd.Stdin = ch
+				cmd.Stdout = ch
 				_ = cmd.Run()
 				ch.Close()
 			}
 		}
 	}))
+
 	dir := t.TempDir()
 	return Config{
 		Location:       "sftp://me@" + address + dir + "/new/backups",
@@ -139,6 +144,7 @@ func read(t *testing.T, f files, name string, offset, length int64) ([]byte, err
 		return nil, err
 	}
 	defer r.Close()
+
 	data, err := io.ReadAll(r)
 	if err == nil && int64(len(data)) != n {
 		t.Errorf("%d bytes were announced, and %d read", n, len(data))
@@ -150,10 +156,13 @@ func TestFilesAreWrittenWholeOrNotAtAll(t *testing.T) {
 	for name, place := range places {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f, ctx, data := open(t, place(t, &line{})).files, t.Context(), random(700_000)
+			f := open(t, place(t, &line{})).files
+			ctx := t.Context()
+			data := random(700_000)
 			if all, err := f.list(ctx, "a", true); err != nil || len(all) > 0 {
 				t.Fatalf("at first there are %v, %v", all, err)
 			}
+
 			must(0, f.put(ctx, "a/b/c", bytes.NewReader(data), 700_000))(t)
 			for _, cut := range []io.Reader{iotest.ErrReader(io.ErrUnexpectedEOF), strings.NewReader("")} {
 				for _, name := range []string{"a/b/c", "a/cut"} {
@@ -162,17 +171,20 @@ func TestFilesAreWrittenWholeOrNotAtAll(t *testing.T) {
 					}
 				}
 			}
+
 			for _, r := range [][3]int64{{0, 0, 700_000}, {5, 10, 15}, {0, 1, 1}, {699_990, 0, 700_000}, {699_990, 99, 700_000}} {
 				if got, err := read(t, f, "a/b/c", r[0], r[1]); err != nil || !bytes.Equal(got, data[r[0]:r[2]]) {
 					t.Errorf("%v: got %d bytes, %v", r, len(got), err)
 				}
 			}
+
 			if all := must(f.list(ctx, "a", true))(t); !slices.Equal(all, []entry{{"b/c", 700_000}}) {
 				t.Errorf("got %v", all)
 			}
 			if all := must(f.list(ctx, "", false))(t); len(all) != 1 || all[0].name != "a" {
 				t.Errorf("at the top: %v", all)
 			}
+
 			must(0, f.remove(ctx, "a/b/c"))(t)
 			_, err1 := f.size(ctx, "a/b/c")
 			if _, err2 := read(t, f, "a/b/c", 0, 0); !errors.Is(err1, fs.ErrNotExist) || !errors.Is(err2, fs.ErrNotExist) {
@@ -187,9 +199,12 @@ func TestSlowServersWorkAndStalledOnesFail(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var l line
-			f, ctx, data := open(t, places[name](t, &l)).files.(watched), t.Context(), random(4<<20)
+			f := open(t, places[name](t, &l)).files.(watched)
+			ctx := t.Context()
+			data := random(4 << 20)
 			put := func() error { return f.put(ctx, "file", bytes.NewReader(data), int64(len(data))) }
 			get := func() error { _, err := read(t, f, "file", 0, 0); return err }
+
 			for _, call := range []func() error{put, get} {
 				err := errStalled
 				// Each transfer takes twice the limit. That doubles if the machine is so busy that it stalls by itself.
@@ -199,6 +214,7 @@ func TestSlowServersWorkAndStalledOnesFail(t *testing.T) {
 				}
 				must(0, err)(t)
 			}
+
 			l.delay.Store(0)
 			f.limit = 300 * time.Millisecond
 			list := func() error { _, err := f.list(ctx, "", true); return err }
@@ -208,6 +224,7 @@ func TestSlowServersWorkAndStalledOnesFail(t *testing.T) {
 					t.Errorf("call %d: got %v", i, err)
 				}
 			}
+
 			l.left.Store(1 << 60)
 			f.limit = time.Minute
 			if got, err := read(t, f, "file", 0, 0); err != nil || !bytes.Equal(got, data) {
@@ -227,6 +244,7 @@ func TestSFTPChecksTheHostKey(t *testing.T) {
 			t.Errorf("with %q: got %v", hosts, err)
 		}
 	}
+
 	cfg.SFTPKey += ".missing"
 	if all, err := open(t, cfg).List(t.Context()); err == nil {
 		t.Errorf("without a key, there are the backups %v", all)

@@ -60,7 +60,7 @@ func (a *Access) file(kind, id string) string {
 }
 
 func (a *Access) hides(kind, id string) bool {
-	return kind == keyFiles && (id == a.hideKey || a.onlyKey != "" && id != a.onlyKey) || kind == snapshotFiles && a.onlyThese
+	return (kind == keyFiles && (id == a.hideKey || (a.onlyKey != "" && id != a.onlyKey))) || (kind == snapshotFiles && a.onlyThese)
 }
 
 // ServeHTTP implements version 2 of restic's REST protocol.
@@ -68,6 +68,7 @@ func (a *Access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(a.ctx, cancel)()
+
 	kind, id, ok := parsePath(r.URL.Path)
 	err := error(refusal(http.StatusForbidden))
 	switch one := id != "" || kind == configFile; {
@@ -83,6 +84,7 @@ func (a *Access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case id != "" && r.Method == http.MethodDelete:
 		err = a.remove(ctx, kind, id)
 	}
+
 	status, refused := errors.AsType[refusal](err)
 	switch {
 	case refused:
@@ -108,12 +110,14 @@ func (a *Access) list(ctx context.Context, w http.ResponseWriter, kind string) e
 	if err != nil {
 		return err
 	}
+
 	all := []item{}
 	for _, e := range entries {
 		if id := path.Base(e.name); isID(id) && !a.hides(kind, id) {
 			all = append(all, item{id, e.size})
 		}
 	}
+
 	a.mu.Lock()
 	for id, data := range a.snapshots {
 		if kind == snapshotFiles {
@@ -121,6 +125,7 @@ func (a *Access) list(ctx context.Context, w http.ResponseWriter, kind string) e
 		}
 	}
 	a.mu.Unlock()
+
 	w.Header().Set("Content-Type", "application/vnd.x.restic.rest.v2")
 	_ = json.NewEncoder(w).Encode(all) // restic notices
 	return nil
@@ -130,6 +135,7 @@ func (a *Access) get(ctx context.Context, w http.ResponseWriter, r *http.Request
 	a.mu.Lock()
 	data, inMemory := a.snapshots[id]
 	a.mu.Unlock()
+
 	offset, length, ok := parseRange(r.Header.Get("Range"))
 	switch {
 	case inMemory && kind == snapshotFiles:
@@ -146,11 +152,13 @@ func (a *Access) get(ctx context.Context, w http.ResponseWriter, r *http.Request
 		}
 		return err
 	}
+
 	f, n, err := a.s.files.open(ctx, a.file(kind, id), offset, length)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 	if offset > 0 || length > 0 {
 		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/*", offset, offset+n-1))
@@ -178,13 +186,15 @@ func parseRange(header string) (offset, length int64, ok bool) {
 
 // put writes a file only if the name is the content's checksum, so no request can change an existing file.
 func (a *Access) put(ctx context.Context, r *http.Request, kind, id string) error {
-	size, large := r.ContentLength, kind == dataFiles || kind == indexFiles
+	size := r.ContentLength
+	large := kind == dataFiles || kind == indexFiles
 	switch {
-	case a.rights == reading || a.rights == appending && (kind == configFile || kind == keyFiles):
+	case a.rights == reading || (a.rights == appending && (kind == configFile || kind == keyFiles)):
 		return refusal(http.StatusForbidden)
-	case size <= 0 || size > maxFile || !large && size > maxSmallFile:
+	case size <= 0 || size > maxFile || (!large && size > maxSmallFile):
 		return refusal(http.StatusRequestEntityTooLarge)
 	}
+
 	var unreadable atomic.Bool
 	summed := &summedReader{r: r.Body, sum: sha256.New(), want: id, left: size}
 	var body io.Reader = readFunc(func(p []byte) (int, error) {
@@ -194,6 +204,7 @@ func (a *Access) put(ctx context.Context, r *http.Request, kind, id string) erro
 		}
 		return n, err
 	})
+
 	var err error
 	if dir, ok := a.s.files.(directory); ok && large && a.rights == appending {
 		body = a.s.cfg.Disk.FairReader(ctx, body, string(dir), a.held.Add(size)-size)
@@ -230,32 +241,38 @@ func (a *Access) putSmall(ctx context.Context, kind, id string, body io.Reader) 
 func (a *Access) admitFile(kind, id string, data []byte) (store bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	switch {
 	case kind == snapshotFiles && a.snapshots[id] != nil:
 		return false, nil
 	case kind == snapshotFiles && a.room == 0, kind == lockFiles && len(a.locks) >= maxLocks:
 		return false, refusal(http.StatusForbidden)
 	case kind == snapshotFiles:
-		a.snapshots[id], a.room = data, a.room-1
+		a.snapshots[id] = data
+		a.room = a.room - 1
 		return false, nil
 	case kind == lockFiles && !slices.Contains(a.locks, id):
 		a.locks = append(a.locks, id)
 	case kind == keyFiles:
 		a.addedKey = id
 	}
+
 	return true, nil
 }
 
 func (a *Access) remove(ctx context.Context, kind, id string) error {
 	a.mu.Lock()
-	own, last := kind == lockFiles && slices.Contains(a.locks, id), len(a.locks) == 1
+	own := kind == lockFiles && slices.Contains(a.locks, id)
+	last := len(a.locks) == 1
 	a.mu.Unlock()
+
 	switch {
 	case a.rights != owning && !own:
 		return refusal(http.StatusForbidden)
 	case a.rights == appending && last: // until Close, or somebody's prune could delete the data of snapshots that are held back
 		return nil
 	}
+
 	err := a.s.files.remove(ctx, a.file(kind, id))
 	if own && (err == nil || errors.Is(err, fs.ErrNotExist)) {
 		a.mu.Lock()

@@ -29,19 +29,22 @@ type bucket struct {
 func openS3(cfg Config, location string) (files, error) {
 	name, prefix, _ := strings.Cut(location, "/")
 	endpoint, err := url.Parse(cfg.S3Endpoint)
-	if err != nil || endpoint.Host == "" || endpoint.Scheme != "https" && endpoint.Scheme != "http" {
+	if err != nil || endpoint.Host == "" || (endpoint.Scheme != "https" && endpoint.Scheme != "http") {
 		return nil, app.Invalid("invalid S3 endpoint %.200q: use a URL such as https://s3.example.com", cfg.S3Endpoint)
 	}
+
 	login := credentials.NewChainCredentials([]credentials.Provider{
 		&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{},
 	})
 	if cfg.S3Credentials != "" {
 		login = credentials.NewFileAWSCredentials(cfg.S3Credentials, "")
 	}
+
 	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
 	}
+
 	transport.DialContext, transport.ResponseHeaderTimeout = dial, 0 // see watched
 	client, err := minio.New(endpoint.Host,
 		&minio.Options{Creds: login, Secure: endpoint.Scheme == "https", Transport: transport, MaxRetries: 4})
@@ -89,6 +92,7 @@ func (b bucket) list(ctx context.Context, dir string, deep bool) (all []entry, e
 	if dir != "" {
 		prefix += dir + "/"
 	}
+
 	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix, Recursive: deep}) {
 		if o.Err != nil {
 			return nil, o.Err

@@ -56,9 +56,11 @@ func startMinIO(t *testing.T) (address string) {
 		"HOME=" + t.TempDir(), "MINIO_ROOT_USER=" + s3User, "MINIO_ROOT_PASSWORD=" + s3Secret,
 		"MINIO_BROWSER=off", "MINIO_UPDATE=off", "MINIO_CI_CD=on", // the last one saves memory
 	}
-	server.Stdout, server.Stderr = t.Output(), t.Output()
+	server.Stdout = t.Output()
+	server.Stderr = t.Output()
 	must(0, server.Start())(t)
 	t.Cleanup(func() { _ = server.Wait() }) // it has been killed
+
 	client := must(minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(s3User, s3Secret, ""), MaxRetries: 1}))(t)
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		err := client.MakeBucket(t.Context(), "lab", minio.MakeBucketOptions{})
@@ -76,14 +78,18 @@ func TestBackupsInARealS3Server(t *testing.T) {
 	if minioProgram == "" {
 		t.Skip("run it with make test-s3")
 	}
+
 	t.Parallel()
 	var l line
-	cfg, ctx, content := newS3(t, &l), t.Context(), random(2<<20)
+	cfg := newS3(t, &l)
+	ctx := t.Context()
+	content := random(2 << 20)
 	wrong := cfg
 	wrong.S3Credentials = writeS3Credentials(t, "an0ther-s3cr3t")
 	if _, err := open(t, wrong).List(ctx); err == nil || strings.Contains(err.Error(), "s3cr3t") {
 		t.Errorf("with another key: got %v", err)
 	}
+
 	s := open(t, cfg)
 	must(0, s.SetPassphrase(ctx, passphrase))(t)
 	backUp := func(second int64) {
@@ -92,6 +98,7 @@ func TestBackupsInARealS3Server(t *testing.T) {
 		must(0, upload(a, newBackup(second), content))(t)
 		must(a.Commit([]app.VolumeBackup{newBackup(second)}))(t)
 	}
+
 	l.delay.Store(int64(10 * time.Millisecond)) // 1.6 MB/s
 	backUp(1)
 	l.delay.Store(0)

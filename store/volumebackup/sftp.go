@@ -56,6 +56,7 @@ func openSFTP(cfg Config) (files, error) {
 	if _, has := u.User.Password(); has {
 		return nil, app.Invalid("the place for backups can't contain a password: log in with a key, and name it with --sftp-key")
 	}
+
 	return &sftpServer{
 		user: u.User.Username(), host: u.Hostname(), port: cmp.Or(u.Port(), "22"), root: path.Clean(u.Path),
 		keyFile: cfg.SFTPKey, knownHosts: cfg.SFTPKnownHosts,
@@ -68,7 +69,9 @@ func (s *sftpServer) login() (*ssh.ClientConfig, error) {
 	if me, err := user.Current(); err == nil {
 		home = me.HomeDir
 	}
-	keyFile, hosts := cmp.Or(s.keyFile, filepath.Join(home, ".ssh/id_ed25519")), cmp.Or(s.knownHosts, filepath.Join(home, ".ssh/known_hosts"))
+
+	keyFile := cmp.Or(s.keyFile, filepath.Join(home, ".ssh/id_ed25519"))
+	hosts := cmp.Or(s.knownHosts, filepath.Join(home, ".ssh/known_hosts"))
 	text, err := os.ReadFile(keyFile)
 	var key ssh.Signer
 	if err == nil {
@@ -77,6 +80,7 @@ func (s *sftpServer) login() (*ssh.ClientConfig, error) {
 	if err != nil { // not wrapped: a missing key must not look like a missing backup
 		return nil, fmt.Errorf("read the SSH key %s: %v; name one without a passphrase with --sftp-key", keyFile, err)
 	}
+
 	unknown := fmt.Errorf("the host key of %s isn't in %s: add it with 'ssh-keyscan -p %s %s >> %s'", s.host, hosts, s.port, s.host, hosts)
 	check, err := knownhosts.New(hosts)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -85,12 +89,14 @@ func (s *sftpServer) login() (*ssh.ClientConfig, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the known hosts: %v", err)
 	}
+
 	// A server has keys of several types, and must show a known key. Checking a wrong key reveals which keys are known.
 	wrong, _ := ssh.NewPublicKey(make(ed25519.PublicKey, ed25519.PublicKeySize))
 	known, ok := errors.AsType[*knownhosts.KeyError](check(net.JoinHostPort(s.host, s.port), &net.TCPAddr{}, wrong))
 	if !ok || len(known.Want) == 0 {
 		return nil, unknown
 	}
+
 	cfg := &ssh.ClientConfig{User: s.user, Auth: []ssh.AuthMethod{ssh.PublicKeys(key)}}
 	for _, k := range known.Want {
 		if k.Key.Type() == ssh.KeyAlgoRSA {
@@ -99,6 +105,7 @@ func (s *sftpServer) login() (*ssh.ClientConfig, error) {
 			cfg.HostKeyAlgorithms = append(cfg.HostKeyAlgorithms, k.Key.Type())
 		}
 	}
+
 	cfg.HostKeyCallback = func(host string, remote net.Addr, key ssh.PublicKey) error {
 		if check(host, remote, key) != nil {
 			return fmt.Errorf("the host key of %s differs from the one in %s: replace it there if you know why it has changed", s.host, hosts)
@@ -113,12 +120,14 @@ func (s *sftpServer) connect(ctx context.Context) (*sftpConn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	address := net.JoinHostPort(s.host, s.port)
 	raw, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
+
 	conn, channels, requests, err := ssh.NewClientConn(raw, address, cfg)
 	var client *sftp.Client
 	if err == nil {
@@ -142,19 +151,23 @@ func (s *sftpServer) borrow(ctx context.Context) (c *sftpConn, giveBack func(err
 		s.idle = s.idle[:len(s.idle)-1]
 	}
 	s.mu.Unlock()
+
 	if c == nil {
 		if c, err = s.connect(ctx); err != nil {
 			return nil, nil, err
 		}
 	}
+
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(sftpPatience, func() { c.raw.Close() }) })
 	return c, func(err error) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if !stop() || err != nil && !errors.Is(err, fs.ErrNotExist) {
+
+		if !stop() || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 			c.raw.Close()
 			return err
 		}
+
 		c.timer = time.AfterFunc(sftpIdle, func() { c.raw.Close() })
 		s.idle = append(s.idle, c)
 		s.idle = slices.Delete(s.idle, 0, max(0, len(s.idle)-maxSFTPIdle))
@@ -173,14 +186,17 @@ func (s *sftpServer) with(ctx context.Context, name string, use func(c *sftpConn
 
 func (s *sftpServer) put(ctx context.Context, name string, r io.Reader, size int64) error {
 	return s.with(ctx, name, func(c *sftpConn, file string) error {
-		dir, temp := path.Dir(file), path.Join(path.Dir(file), "."+path.Base(file)+"-"+rand.Text())
+		dir := path.Dir(file)
+		temp := path.Join(path.Dir(file), "."+path.Base(file)+"-"+rand.Text())
 		if err := c.makeDir(dir); err != nil {
 			return fmt.Errorf("create %s: %w", dir, err)
 		}
+
 		f, err := c.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 		if err != nil {
 			return fmt.Errorf("create a file in %s: %w", dir, err)
 		}
+
 		_ = f.Chmod(0o600) // some servers refuse, and the content is encrypted anyway
 		n, err := io.CopyBuffer(struct{ io.Writer }{f}, readFunc(func(p []byte) (int, error) { return fill(r, p) }), make([]byte, 256<<10))
 		if err == nil && n < size {
@@ -259,14 +275,17 @@ func (s *sftpServer) open(ctx context.Context, name string, offset, length int64
 	if err != nil {
 		return nil, 0, err
 	}
+
 	f, err := c.Open(path.Join(s.root, name))
 	if err != nil {
 		return nil, 0, giveBack(err)
 	}
+
 	r, n, err := section(f, offset, length)
 	if err != nil {
 		return nil, 0, giveBack(err)
 	}
+
 	// A large read is sent as many requests at once, instead of waiting for each.
 	return readCloser{bufio.NewReaderSize(r, int(min(n, 512<<10))), func() error { return giveBack(r.Close()) }}, n, nil
 }

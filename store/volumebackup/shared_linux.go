@@ -17,10 +17,12 @@ func IsShared(location string) bool {
 	if strings.Contains(location, "://") {
 		return true
 	}
+
 	var info unix.Statfs_t
 	if errors.Is(unix.Statfs(location, &info), fs.ErrNotExist) && location != filepath.Dir(location) {
 		return IsShared(filepath.Dir(location))
 	}
+
 	return slices.Contains([]uint32{
 		unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.OCFS2_SUPER_MAGIC,
 		unix.V9FS_MAGIC, unix.FUSE_SUPER_MAGIC,

@@ -22,21 +22,25 @@ func (s *Store) SaveState(ctx context.Context, b app.VolumeBackup, userWaits boo
 		return b, err
 	}
 	defer a.Close()
+
 	args := []string{"backup", "--quiet", "--host", "lattice", "--stdin", "--stdin-filename", stateFile}
 	for _, tag := range Tags(b) {
 		args = append(args, "--tag", tag)
 	}
+
 	r, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
 		written <- write(w)
 		w.Close() // restic treats any end of input as success, but the snapshot is held back
 	}()
+
 	err = a.run(restic.Command{Args: args, Stdin: r})
 	r.Close()
 	if err := cmp.Or(err, <-written); err != nil {
 		return b, err
 	}
+
 	saved, err := a.Commit([]app.VolumeBackup{b})
 	if err != nil {
 		return b, err
@@ -54,14 +58,17 @@ func ReadState(ctx context.Context, cfg Config, passphrase, name string, use fun
 	if err != nil {
 		return err
 	}
+
 	all, err := s.ListProject(ctx, "")
 	if err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(all, func(b app.VolumeBackup) bool { return b.State && (name == "" || b.Name == name) })
 	if i < 0 {
 		return fmt.Errorf("a backup of the cluster's state was %w in %s: 'ltc volumes backup --cluster' makes one", app.ErrNotFound, s.where)
 	}
+
 	a := s.newAccess(ctx, s.repository(""), reading)
 	r, w := io.Pipe()
 	ended := make(chan struct{})
@@ -69,6 +76,7 @@ func ReadState(ctx context.Context, cfg Config, passphrase, name string, use fun
 		defer close(ended)
 		w.CloseWithError(a.run(restic.Command{Args: []string{"dump", "--no-lock", all[i].Snapshot, "/" + stateFile}, Stdout: w}))
 	}()
+
 	err = use(r)
 	r.Close()
 	a.Close()

@@ -105,6 +105,7 @@ func openLocation(cfg Config) (s *Store, err error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	s = &Store{cfg: cfg, where: cfg.Location, repos: map[string]*repository{}}
 	s.setup.PerKey = 1
+
 	switch scheme, rest, _ := strings.Cut(cfg.Location, "://"); scheme {
 	case "s3":
 		s.files, err = openS3(cfg, rest)
@@ -114,6 +115,7 @@ func openLocation(cfg Config) (s *Store, err error) {
 		s.files, err = openDirectory(cfg.Location)
 		return s, err
 	}
+
 	s.files = watched{s.files, cmp.Or(cfg.StallTimeout, time.Minute)}
 	return s, err
 }
@@ -121,6 +123,7 @@ func openLocation(cfg Config) (s *Store, err error) {
 func (s *Store) repository(project string) *repository {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.repos[project] == nil {
 		r := &repository{project: project, dir: stateDir, use: semaphore.NewWeighted(exclusive), listing: semaphore.NewWeighted(1)}
 		if project != "" {
@@ -137,10 +140,12 @@ func (s *Store) repositories(ctx context.Context) (all []*repository, err error)
 	if err != nil {
 		return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
 	}
+
 	for _, e := range append(dirs, entry{}) {
 		if e.name != "" && !app.IsProjectName(e.name) {
 			continue
 		}
+
 		r := s.repository(e.name)
 		switch exists, err := s.exists(ctx, r); {
 		case err != nil:
@@ -149,6 +154,7 @@ func (s *Store) repositories(ctx context.Context) (all []*repository, err error)
 			all = append(all, r)
 		}
 	}
+
 	return all, nil
 }
 
@@ -185,23 +191,29 @@ func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
 	if err := app.CheckBackupPassphrase(passphrase); err != nil {
 		return err
 	}
+
 	release, err := s.setup.Acquire(ctx, passphraseRow)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	all, err := s.repositories(ctx)
 	for _, r := range all[:min(len(all), 5)] { // each takes half a second
 		a := s.newAccess(ctx, r, reading)
-		a.Password, a.hideKey = passphrase, s.keyID(r)
+		a.Password = passphrase
+		a.hideKey = s.keyID(r)
 		_, err := a.output("cat", "config", "--no-lock")
-		if a.Close(); errors.Is(err, restic.ErrWrongPassword) {
+		a.Close()
+
+		if errors.Is(err, restic.ErrWrongPassword) {
 			return app.Invalid("the backups in %s have another passphrase: give that one, or choose another place with --volume-backups",
 				s.place(r))
 		} else if err != nil {
 			return err
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -224,6 +236,7 @@ func (s *Store) prepare(ctx context.Context, r *repository) (rec record, vanishe
 		return rec, false, err
 	}
 	defer release()
+
 	rec, had := s.records.Get(r.dir)
 	exists, err := s.exists(ctx, r)
 	if err == nil && !exists {
@@ -238,15 +251,19 @@ func (s *Store) prepare(ctx context.Context, r *repository) (rec record, vanishe
 	if _, err := s.files.size(ctx, path.Join(r.dir, keyFiles, cmp.Or(rec.KeyID, "none"))); !errors.Is(err, fs.ErrNotExist) {
 		return rec, vanished, err
 	}
+
 	a := s.newAccess(ctx, r, owning)
 	defer a.Close()
+
 	password := rand.Text()
 	args := []string{"key", "add", "--user", "cells", "--host", "lattice"}
 	if err := a.run(restic.Command{Args: args, Stdin: strings.NewReader(password + "\n")}); err != nil {
 		return rec, false, err
 	}
+
 	err = s.update(r, func(now *record) {
-		now.Password, now.KeyID = password, a.addedKey
+		now.Password = password
+		now.KeyID = a.addedKey
 		if now.CheckAt.IsZero() {
 			now.CheckAt = time.Now().UTC().Add(firstCheck)
 		}
@@ -263,6 +280,7 @@ func (s *Store) create(ctx context.Context, r *repository) error {
 		return err
 	}
 	defer release()
+
 	left, err := s.files.list(ctx, r.dir, true)
 	if err != nil {
 		return fmt.Errorf("reach the backups in %s: %w", s.where, err)
@@ -270,11 +288,13 @@ func (s *Store) create(ctx context.Context, r *repository) error {
 	if slices.ContainsFunc(left, func(e entry) bool { return path.Dir(e.name) != keyFiles && !isTemporary(e.name) }) {
 		return fmt.Errorf("the repository %s is damaged, because its file config is missing: put it back, or move the rest away", s.place(r))
 	}
+
 	for _, e := range left {
 		if err := s.files.remove(ctx, path.Join(r.dir, e.name)); err != nil {
 			return err
 		}
 	}
+
 	a := s.newAccess(ctx, r, owning)
 	defer a.Close()
 	_, err = a.output("init")
@@ -289,7 +309,8 @@ func (s *Store) update(r *repository, change func(*record)) error {
 	return s.records.Change(func(changes map[string]*record) error {
 		before, _ := s.records.Get(r.dir)
 		after := before
-		if change(&after); after != before {
+		change(&after)
+		if after != before {
 			changes[r.dir] = &after
 		}
 		return nil

@@ -44,8 +44,11 @@ func upload(a *Access, b app.VolumeBackup, content []byte) error {
 
 func TestLifeOfARepository(t *testing.T) {
 	t.Parallel()
-	cfg, ctx := newDirectory(t, nil), t.Context()
-	s, dir, content := open(t, cfg), filepath.Join(cfg.Location, "projects/shop"), random(300_000)
+	cfg := newDirectory(t, nil)
+	ctx := t.Context()
+	s := open(t, cfg)
+	dir := filepath.Join(cfg.Location, "projects/shop")
+	content := random(300_000)
 	if _, err := s.Append(ctx, "shop", 1, true); !errors.Is(err, app.ErrNoBackupPassphrase) {
 		t.Errorf("without a passphrase: %v", err)
 	}
@@ -98,24 +101,29 @@ func TestLifeOfARepository(t *testing.T) {
 	}
 
 	for _, e := range must(s.files.list(ctx, "projects/shop/data", true))(t) {
-		if file := filepath.Join(dir, dataFiles, e.name); e.size > 200_000 {
+		file := filepath.Join(dir, dataFiles, e.name)
+		if e.size > 200_000 {
 			data := must(os.ReadFile(file))(t)
 			data[1000]++
 			writeFile(t, file, data)
 		}
 	}
+
 	must(0, s.Upkeep(ctx, "shop", time.Now().Add(checkInterval)))(t)
 	if r := s.Repositories(); len(r) != 1 || !strings.Contains(r[0].Error, "restic check") || !r[0].CheckedAt.IsZero() ||
 		!s.MayBeDamaged("shop") {
 		t.Errorf("one wrong byte goes unnoticed: %+v", r)
 	}
+
 	must(0, os.Remove(filepath.Join(dir, configFile)))(t)
 	if _, err := s.Append(ctx, "shop", 1, true); err == nil || len(must(os.ReadDir(filepath.Join(dir, keyFiles)))(t)) != 2 {
 		t.Errorf("a repository without its config is started again: %v", err)
 	}
+
 	must(0, os.RemoveAll(dir))(t)
 	a = must(s.Append(ctx, "shop", 1, true))(t)
-	if a.Close(); a.Warning == "" {
+	a.Close()
+	if a.Warning == "" {
 		t.Error("nobody is told that the repository is gone")
 	}
 }
@@ -123,9 +131,12 @@ func TestLifeOfARepository(t *testing.T) {
 func TestTheStateIsOnlySavedWhole(t *testing.T) {
 	t.Parallel()
 	var l line
-	cfg, ctx, content := newS3(t, &l), t.Context(), random(2<<20)
+	cfg := newS3(t, &l)
+	ctx := t.Context()
+	content := random(2 << 20)
 	s := open(t, cfg)
 	must(0, s.SetPassphrase(ctx, passphrase))(t)
+
 	save := func(second int64, content []byte, end error) error {
 		_, err := s.SaveState(ctx, app.VolumeBackup{State: true, At: time.Unix(second, 0)}.Named(), true, func(w io.Writer) error {
 			_, err := w.Write(content)
@@ -133,16 +144,19 @@ func TestTheStateIsOnlySavedWhole(t *testing.T) {
 		})
 		return err
 	}
+
 	l.delay.Store(int64(2 * time.Millisecond))
 	must(0, save(1, content, nil))(t)
 	if err := save(2, content[:100], io.ErrShortWrite); !errors.Is(err, io.ErrShortWrite) {
 		t.Errorf("when writing it fails: %v", err)
 	}
+
 	s.files = watched{s.files.(watched).files, time.Second}
 	l.left.Store(1 << 20)
 	if err := save(3, random(4<<20), nil); err == nil || !strings.Contains(err.Error(), "stalled") {
 		t.Errorf("when the server stalls: %v", err)
 	}
+
 	l.left.Store(1 << 60)
 	must(0, ReadState(ctx, cfg, passphrase, "", func(r io.Reader) error {
 		got, err := io.ReadAll(r)
@@ -154,16 +168,23 @@ func TestTheStateIsOnlySavedWhole(t *testing.T) {
 }
 
 func TestACellCanOnlyAdd(t *testing.T) {
-	s, ctx, old, fresh := open(t, newDirectory(t, nil)), t.Context(), []byte("old"), []byte("new")
+	s := open(t, newDirectory(t, nil))
+	ctx := t.Context()
+	old := []byte("old")
+	fresh := []byte("new")
 	a := s.newAccess(ctx, s.repository("shop"), appending)
-	a.onlyKey, a.snapshots, a.room = idOf(fresh), map[string][]byte{}, 1
+	a.onlyKey = idOf(fresh)
+	a.snapshots = map[string][]byte{}
+	a.room = 1
 	kinds := []string{dataFiles, indexFiles, keyFiles, lockFiles, snapshotFiles, configFile}
+
 	file := func(kind string) (id, url string) {
 		if kind == configFile {
 			return "", "/config"
 		}
 		return idOf(old), "/" + kind + "/" + idOf(old)
 	}
+
 	for _, kind := range kinds {
 		id, url := file(kind)
 		must(0, s.files.put(ctx, a.file(kind, id), bytes.NewReader(old), 3))(t)
@@ -174,6 +195,7 @@ func TestACellCanOnlyAdd(t *testing.T) {
 			}
 		}
 	}
+
 	for _, attack := range []string{
 		"GET /keys/" + idOf(old), "POST /keys/" + idOf(fresh), "POST /snapshots/" + idOf(fresh), "GET /../bank/config", "POST /?create=true",
 	} {
@@ -181,12 +203,14 @@ func TestACellCanOnlyAdd(t *testing.T) {
 			t.Errorf("%s: got %d", attack, w.Code)
 		}
 	}
+
 	if got := request(a, "GET /keys/", nil).Body.String(); got != "[]\n" {
 		t.Errorf("it sees the keys %s", got)
 	}
 	if w := request(s.newAccess(ctx, a.repo, reading), "POST /data/"+idOf(fresh), fresh); w.Code != http.StatusForbidden {
 		t.Errorf("a restore can write: %d", w.Code)
 	}
+
 	a.Close()
 	for _, kind := range kinds {
 		id, _ := file(kind)

@@ -54,7 +54,8 @@ func (u upkeep) due(now time.Time) (check, prune bool) {
 
 // failed sets or clears an error field of u.
 func (u *upkeep) failed(text *string, err error, now time.Time) {
-	if *text = ""; err != nil {
+	*text = ""
+	if err != nil {
 		*text = err.Error()
 	}
 	if u.CheckError == "" && u.PruneError == "" {
@@ -82,6 +83,7 @@ func (s *Store) Repositories() (all []app.BackupRepository) {
 			})
 		}
 	}
+
 	return all
 }
 
@@ -109,13 +111,16 @@ func (s *Store) Upkeep(ctx context.Context, project string, now time.Time) error
 	r := s.repository(project)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	s.setInterrupt(r, cancel)
 	defer s.setInterrupt(r, nil)
+
 	rec, _ := s.records.Get(r.dir)
 	check, prune := rec.due(now)
 	if !check && !prune {
 		return nil
 	}
+
 	var took time.Duration
 	err := s.alone(ctx, r, func(a *Access) error {
 		if prune {
@@ -125,16 +130,20 @@ func (s *Store) Upkeep(ctx context.Context, project string, now time.Time) error
 		parts := min(int(s.sizeOf(ctx, r)/checkBytes)+1, maxCheckParts)
 		return a.check(fmt.Sprintf("--read-data-subset=%d/%d", rec.Checks%parts+1, parts))
 	})
+
 	switch {
 	case ctx.Err() != nil:
 		return nil
 	case check:
 		return s.recordCheck(r, err)
 	}
+
 	return s.update(r, func(u *record) {
 		now := time.Now().UTC()
-		if u.PruneAfter = now.Add(upkeepRetry); err == nil {
-			u.Garbage, u.PruneAfter = u.Garbage-rec.Garbage, now.Add(min(pruneRest*took, checkInterval))
+		u.PruneAfter = now.Add(upkeepRetry)
+		if err == nil {
+			u.Garbage = u.Garbage - rec.Garbage
+			u.PruneAfter = now.Add(min(pruneRest*took, checkInterval))
 		}
 		u.failed(&u.PruneError, err, now)
 	})
@@ -162,9 +171,13 @@ func (s *Store) Check(ctx context.Context, project string) error {
 func (s *Store) recordCheck(r *repository, err error) error {
 	return s.update(r, func(u *record) {
 		now := time.Now().UTC()
-		if u.CheckAt = now.Add(upkeepRetry); err == nil {
-			u.CheckAt, u.CheckedAt, u.Checks = now.Add(checkInterval), now, u.Checks+1
-			u.PruneAfter, u.PruneError = time.Time{}, ""
+		u.CheckAt = now.Add(upkeepRetry)
+		if err == nil {
+			u.CheckAt = now.Add(checkInterval)
+			u.CheckedAt = now
+			u.Checks = u.Checks + 1
+			u.PruneAfter = time.Time{}
+			u.PruneError = ""
 		}
 		u.failed(&u.CheckError, err, now)
 	})
@@ -176,16 +189,20 @@ func (s *Store) alone(ctx context.Context, r *repository, use func(*Access) erro
 	if err := s.Ready(); err != nil {
 		return err
 	}
+
 	leave, err := s.enter(ctx, r, exclusive)
 	if err != nil {
 		return err
 	}
 	defer leave()
+
 	if exists, err := s.exists(ctx, r); !exists {
 		return cmp.Or(err, fmt.Errorf("%w in %s: mount or repair it, or make a new backup", errNoRepository, s.place(r)))
 	}
+
 	a := s.newAccess(ctx, r, owning)
 	defer a.Close()
+
 	if _, local := s.files.(directory); !local && s.cfg.CacheDir != "" {
 		a.cache = filepath.Join(s.cfg.CacheDir, r.dir)
 		if err := errors.Join(os.RemoveAll(a.cache), os.MkdirAll(a.cache, 0o700)); err != nil {
@@ -209,6 +226,7 @@ func (a *Access) prune() error {
 	if _, err := a.output(args...); err != nil {
 		return err
 	}
+
 	all, err := a.s.files.list(a.ctx, a.repo.dir, true)
 	for _, e := range all {
 		if base := path.Base(e.name); isTemporary(base) && len(base) > 65 && isID(base[1:65]) {

@@ -38,12 +38,14 @@ func StartCA(t *testing.T, resolver string, httpPort, tlsPort int) CA {
 	t.Helper()
 	os.Setenv("PEBBLE_VA_NOSLEEP", "1")       // t.Setenv would rule out parallel tests
 	os.Setenv("PEBBLE_WFE_NONCEREJECT", "10") // percent: a client must bear that
-	quiet, store := log.New(io.Discard, "", 0), db.NewMemoryStore()
+	quiet := log.New(io.Discard, "", 0)
+	store := db.NewMemoryStore()
 	signer := ca.New(quiet, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {Description: "default"}})
 	validator := va.New(quiet, httpPort, tlsPort, false, resolver, store)
 	front := wfe.New(quiet, store, validator, signer, []string{"pebble.test"}, false, false, 1, 1)
 	s := httptest.NewTLSServer(front.Handler())
 	t.Cleanup(s.Close)
+
 	c := CA{URL: s.URL + wfe.DirectoryPath, Trust: x509.NewCertPool(), Roots: x509.NewCertPool()}
 	c.Trust.AddCert(s.Certificate())
 	c.Roots.AddCert(signer.GetRootCert(0).Cert)
@@ -76,11 +78,13 @@ func StartNameServer(t *testing.T, open string, zones map[string]string) NameSer
 	if err != nil {
 		t.Skip("needs the Debian package knot")
 	}
+
 	dir, err := os.MkdirTemp("", "knot") // short enough for the path of a socket
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	port := porttest.Reserve(t)
 	config := fmt.Sprintf(`server:
   listen: 127.0.0.1@%d
@@ -97,19 +101,25 @@ acl:
     action: update
 zone:
 `, port, dir, Secret)
+
 	for zone, records := range zones {
 		file := WriteFile(t, "$TTL 60\n@ SOA ns.invalid. admin 1 60 60 60 60\n@ NS ns."+zone+".\nns AAAA ::1\n"+records+"\n")
-		if config += fmt.Sprintf("  - domain: %s\n    file: %q\n", zone, file); zone == open {
+		config += fmt.Sprintf("  - domain: %s\n    file: %q\n", zone, file)
+		if zone == open {
 			config += "    acl: update\n"
 		}
 	}
+
 	cmd := exec.Command(knotd, "-c", WriteFile(t, config))
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	cmd.Stdout = t.Output()
+	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
-	s, deadline := NameServer(fmt.Sprint("127.0.0.1:", port)), time.Now().Add(time.Minute)
+
+	s := NameServer(fmt.Sprint("127.0.0.1:", port))
+	deadline := time.Now().Add(time.Minute)
 	for zone := range zones {
 		for {
 			if _, err := s.resolver().LookupNS(t.Context(), zone+"."); err == nil {
@@ -120,6 +130,7 @@ zone:
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
+
 	return s
 }
 

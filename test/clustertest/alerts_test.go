@@ -38,6 +38,7 @@ func newInbox(t *testing.T) *inbox {
 	in.Server = clustertest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
+
 		m := alertMessage{at: time.Now()}
 		switch {
 		case in.broken:
@@ -47,6 +48,7 @@ func newInbox(t *testing.T) *inbox {
 		case len(m.Alerts) == 0:
 			in.messages = append(in.messages, m)
 		}
+
 		for _, m.Alert = range m.Alerts {
 			in.messages = append(in.messages, m)
 		}
@@ -95,9 +97,14 @@ var crasher = app.App{
 func TestAlerts(t *testing.T) { clustertest.Virtual(t, testAlerts) }
 
 func testAlerts(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
-	cell, admin, editor := c.AddCell("a"), caller{c.Client, c.Ready.Token}, addUser(t, c, "editor", "shop")
-	all, shop, beats := newInbox(t), newInbox(t), newInbox(t)
+	c := clustertest.New(t)
+	ctx := t.Context()
+	cell := c.AddCell("a")
+	admin := caller{c.Client, c.Ready.Token}
+	editor := addUser(t, c, "editor", "shop")
+	all := newInbox(t)
+	shop := newInbox(t)
+	beats := newInbox(t)
 
 	must(c.CreateApp(ctx, crasher))(t)
 	c.Wait("it's listed without a receiver", func() bool { return hasAlert(t, admin, "app/crasher") })
@@ -150,7 +157,8 @@ func testAlerts(t *testing.T) {
 		must(c.CreateTask(ctx, app.Task{Name: name, App: app.App{Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "1"}}}}))(t)
 		c.Wait(name+" has an alert", func() bool { return hasAlert(t, editor, "task/"+name) })
 	}
-	if shop.await(t, c, "task/other.shop", "firing"); len(shop.about("task/job.shop")) > 0 {
+	shop.await(t, c, "task/other.shop", "firing")
+	if len(shop.about("task/job.shop")) > 0 {
 		t.Error("a silenced alert was sent")
 	}
 	must(0, editor.RemoveSilence(ctx, silence.ID))(t)
@@ -172,7 +180,9 @@ func testAlerts(t *testing.T) {
 
 func TestAlertsSurviveFailover(t *testing.T) {
 	t.Parallel()
-	c, ctx, in := clustertest.NewThree(t), t.Context(), newInbox(t)
+	c := clustertest.NewThree(t)
+	ctx := t.Context()
+	in := newInbox(t)
 	must(c.AddAlertReceiver(ctx, app.AlertReceiver{URL: in.URL}))(t)
 	must(c.CreateApp(ctx, crasher))(t)
 	sent := in.await(t, c, "app/crasher", "firing")
@@ -180,6 +190,7 @@ func TestAlertsSurviveFailover(t *testing.T) {
 		all, _ := c.AlertReceivers(ctx)
 		return len(all) == 1 && all[0].SentAt.After(sent.at)
 	})
+
 	leader := c.Leader()
 	leader.PowerOff()
 	in.await(t, c, "machine/"+leader.Name, "firing")

@@ -39,19 +39,24 @@ func TestApplyDeploysAComposeProject(t *testing.T) {
 }
 
 func testApplyDeploysAComposeProject(t *testing.T) {
-	c, dir, ctx := clustertest.New(t), t.TempDir(), t.Context()
+	c := clustertest.New(t)
+	dir := t.TempDir()
+	ctx := t.Context()
 	c.AddCell("a")
 	c.Program("migrate", func(*clustertest.Process) int { return 0 })
+
 	write := func(name, text string) {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	write("compose.yaml", shopCompose)
 	write("site.conf", "one")
 	e := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
 	src := apply.Source{Dir: dir, Host: "brain", Env: map[string]string{"MEMORY": "200m", "KEY": "first"}}
+
 	up := func(o apply.Options, want string) {
 		t.Helper()
 		if got, err := composeUp(ctx, e, src, o); err != nil || got != want {
@@ -104,10 +109,12 @@ func composeUp(ctx context.Context, e *apply.Engine, src apply.Source, o apply.O
 	if err != nil {
 		return "", err
 	}
+
 	d, err := e.Prepare(ctx, files, o)
 	if err != nil {
 		return "", err
 	}
+
 	var steps []string
 	for _, s := range d.Steps {
 		text := fmt.Sprint(s.Action, " ", s.App)

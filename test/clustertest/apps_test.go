@@ -25,6 +25,7 @@ func testCreateAndScale(t *testing.T) {
 	if status, body := c.Get("web", "/"); status != 200 || body != "hello from web/0" {
 		t.Errorf("got %d %q", status, body)
 	}
+
 	for _, n := range []int{4, 2, 0} {
 		if _, err := c.Scale(t.Context(), "web", n); err != nil {
 			t.Fatal(err)
@@ -67,6 +68,7 @@ func testAppsShareAVolume(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
+
 	c.Program("sign", func(p *clustertest.Process) int {
 		dir := p.Mounts[0].Dir
 		if err := os.WriteFile(filepath.Join(dir, p.Getenv("INSTANCE_INDEX")), nil, 0o600); err != nil {
@@ -76,6 +78,7 @@ func testAppsShareAVolume(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
+
 	c.Program("list", func(p *clustertest.Process) int {
 		for last := "none"; ; {
 			files, err := filepath.Glob(filepath.Join(p.Mounts[0].Dir, "*"))
@@ -83,6 +86,7 @@ func testAppsShareAVolume(t *testing.T) {
 				p.Println("files:", now)
 				last = now
 			}
+
 			select {
 			case <-p.Stopped:
 				return 0
@@ -90,22 +94,26 @@ func testAppsShareAVolume(t *testing.T) {
 			}
 		}
 	})
+
 	spec := func(program string, readOnly bool) app.Spec {
 		return app.Spec{Command: []string{program}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{
 			{Source: "data", Path: "/data", ReadOnly: readOnly, Shared: true},
 		}}
 	}
+
 	c.Create("db.shop", 2, spec("sign", false))
 	c.Create("web.shop", 1, spec("list", true))
 	c.Create("web", 1, spec("list", true))
 	c.Wait("the other app sees the files", func() bool { return hasLine(t, c, "web.shop", "files: 2 <nil>") })
 	c.Wait("another project doesn't", func() bool { return hasLine(t, c, "web", "files: 0 <nil>") })
+
 	on := map[string]bool{}
 	for _, name := range []string{"db.shop", "web.shop"} {
 		for cell := range runningOn(c, name) {
 			on[cell] = true
 		}
 	}
+
 	if len(on) != 1 {
 		t.Errorf("they run on %v, want one cell", on)
 	}
@@ -119,6 +127,7 @@ func testVolumeKeepsInstanceOnItsCell(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
+
 	c.Program("count", func(p *clustertest.Process) int {
 		file := filepath.Join(p.Mounts[0].Dir, "starts")
 		starts, _ := os.ReadFile(file) // it doesn't exist yet at the first start
@@ -130,6 +139,7 @@ func testVolumeKeepsInstanceOnItsCell(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
+
 	c.Create("db", 2, app.Spec{
 		Command: []string{"count"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
 	})
@@ -140,13 +150,16 @@ func testVolumeKeepsInstanceOnItsCell(t *testing.T) {
 		}
 		c.WaitRunning("db", map[bool]int{true: 0, false: 2}[stopped])
 	}
+
 	if now := runningOn(c, "db"); !maps.Equal(now, before) {
 		t.Errorf("got %v, want %v", now, before)
 	}
+
 	c.Wait("the data is still there", func() bool { return hasLine(t, c, "db", "starts: 2") })
 	if err := c.RemoveApp(t.Context(), "db", true); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("the volumes are deleted", func() bool {
 		left, err := c.Volumes(t.Context())
 		return err == nil && len(left) == 0
@@ -164,6 +177,7 @@ func testKilledAfterItsGrace(t *testing.T) {
 		<-p.Killed
 		return 0
 	})
+
 	grace := app.Scale{Instances: 1, StopGrace: app.Duration(time.Millisecond)}
 	spec := app.Spec{Image: clustertest.Image, Command: []string{"stubborn"}, Check: app.Check{Type: app.CheckNone}}
 	if _, err := c.CreateApp(t.Context(), app.App{Name: "web", Spec: spec, Scale: grace}); err != nil {
@@ -172,17 +186,20 @@ func testKilledAfterItsGrace(t *testing.T) {
 	if _, err := c.CreateTask(t.Context(), app.Task{Name: "job", App: app.App{Spec: spec, Scale: grace}}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.WaitRunning("web", 1)
 	c.Wait("the task runs", func() bool {
 		job, err := c.Task(t.Context(), "job")
 		return err == nil && job.State == app.Running
 	})
+
 	if _, err := c.Scale(t.Context(), "web", 0); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.CancelTask(t.Context(), "job"); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, q := range []app.EventQuery{
 		{App: "web", Kind: app.EventInstanceKilled, Limit: -1}, {Task: "job", Kind: app.EventTaskKilled, Limit: -1},
 	} {
@@ -212,18 +229,22 @@ func testFailedCreateCanBeRepeated(t *testing.T) {
 		})
 		return err
 	}
+
 	var first sync.Once // lines of later attempts could arrive after the app was replaced
 	c.Program("fail", func(p *clustertest.Process) int {
 		first.Do(func() { p.Println("typo") })
 		return 1
 	})
+
 	if err := create("fail"); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("it has crashed", func() bool { return hasLine(t, c, "web", "typo") && c.Status("web").Instances[0].Crashes > 0 })
 	if err := create(); err != nil {
 		t.Fatal(err)
 	}
+
 	c.WaitRunning("web", 1)
 	if hasLine(t, c, "web", "typo") || c.Status("web").Instances[0].Crashes != 0 {
 		t.Errorf("the new app has the past of the failed one: %+v", c.Status("web").Instances)

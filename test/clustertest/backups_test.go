@@ -40,13 +40,17 @@ func TestAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
 }
 
 func testAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
-	c, ctx, scope := clustertest.New(t), t.Context(), app.BackupScope{Project: "shop"}
+	c := clustertest.New(t)
+	ctx := t.Context()
+	scope := app.BackupScope{Project: "shop"}
 	c.AddCell("a")
 	b := c.AddCell("b")
+
 	plan := app.VolumeBackupPlan{Cron: "@every 1s", Keep: 1}
 	if err := c.PlanBackups(ctx, scope, plan); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("a plan without a passphrase: %v", err)
 	}
+
 	c.SetPassphrase()
 	createKeeper(t, c, "one.shop", "a")
 	ignore := func(app.VolumeProgress) {}
@@ -54,32 +58,38 @@ func testAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
 	must(0, c.PlanBackups(ctx, scope, plan))(t)
 	createKeeper(t, c, "two.shop", "b")
 	c.Wait("both cells are backed up at one moment", func() bool {
-		one, two := backupsOf(t, c, "one.shop/data/0"), backupsOf(t, c, "two.shop/data/0")
+		one := backupsOf(t, c, "one.shop/data/0")
+		two := backupsOf(t, c, "two.shop/data/0")
 		return len(two) > 0 && one[0].At.Equal(two[0].At)
 	})
+
 	b.PowerOff()
 	c.Wait("the plan reports the lost volume", func() bool {
 		return strings.Contains(must(c.BackupStatus(ctx))(t).Plans[0].Error, "two.shop/data/0: cell b doesn't answer")
 	})
 	must(0, c.PlanBackups(ctx, scope, app.VolumeBackupPlan{}))(t)
 	c.Wait("the other volume has a newer backup, and the one by hand", func() bool {
-		one, two := backupsOf(t, c, "one.shop/data/0"), backupsOf(t, c, "two.shop/data/0")
+		one := backupsOf(t, c, "one.shop/data/0")
+		two := backupsOf(t, c, "two.shop/data/0")
 		return len(one) == 2 && one[1] == byHand && one[0].At.After(two[0].At)
 	})
 
-	lost, restore := findVolume(t, c, "two.shop/data/0"), api.VolumeRestoreRequest{Cell: "a", OnlyLost: true}
+	lost := findVolume(t, c, "two.shop/data/0")
+	restore := api.VolumeRestoreRequest{Cell: "a", OnlyLost: true}
 	if _, err := c.BackUpVolume(ctx, lost.ID, api.VolumeBackupRequest{}, ignore); err == nil || !backupFails(t, c, "two.shop/data/0") {
 		t.Errorf("a backup by hand has ended with %v, want a failure that is a problem", err)
 	}
 	if _, err := c.RestoreVolume(ctx, byHand.Name, restore, ignore); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("a volume that isn't lost: %v", err)
 	}
+
 	must(c.RestoreVolume(ctx, backupsOf(t, c, "two.shop/data/0")[0].Name, restore, ignore))(t)
 	b.Start()
 	c.Wait("what the lost cell has is kept", func() bool {
 		all := must(c.Volumes(ctx))(t)
 		return slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return v.ID == lost.ID && v.State == app.VolumeSpare })
 	})
+
 	if backupFails(t, c, "two.shop/data/0") {
 		t.Error("the restored volume has the problem of the lost one")
 	}
@@ -90,7 +100,8 @@ func TestPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 }
 
 func testPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	a := c.AddCell("a")
 	written := createKeeper(t, c, "db", "")
 	c.Wait("the volume exists", func() bool { return findVolume(t, c, "db/data/0").Provisioned })
@@ -104,10 +115,12 @@ func testPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 	time.Sleep(3 * time.Second) // the plan is due, but waits for the cell
 	a.Start()
 	c.Wait("there is an archive", func() bool { return len(backupsOf(t, c, "db/data/0")) > 0 })
+
 	all := must(c.Problems(ctx))(t)
 	if !slices.ContainsFunc(all, func(p app.Problem) bool { return p.Command == "volumes backups passphrase" }) {
 		t.Errorf("nobody is asked for a passphrase: %v", all)
 	}
+
 	c.SetPassphrase()
 	c.Wait("it has started after the power cut", func() bool { return countLines(t, c, "db", written) == 2 })
 	must(c.RestoreVolume(ctx, backupsOf(t, c, "db/data/0")[0].Name, api.VolumeRestoreRequest{}, func(app.VolumeProgress) {}))(t)
@@ -118,12 +131,14 @@ func testPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 		_, err := c.BackUpVolume(ctx, findVolume(t, c, "db/data/0").ID, api.VolumeBackupRequest{}, func(app.VolumeProgress) {})
 		return err
 	}
+
 	a.PowerOff()
 	c.Brain.Stop()
 	c.Brain.Start()
 	if backUp() == nil {
 		t.Fatal("a volume was backed up without its cell")
 	}
+
 	c.Brain.Stop()
 	c.Brain.Start()
 	a.Start()
@@ -141,14 +156,18 @@ func TestEditorsCannotDeleteTheBackupsOfAnAdminsPlan(t *testing.T) {
 }
 
 func testEditorsCannotDeleteTheBackupsOfAnAdminsPlan(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a")
 	c.SetPassphrase()
 	createKeeper(t, c, "db.shop", "a")
 	const source = "db.shop/data/0"
-	ann, id := addUser(t, c, "editor", "shop"), findVolume(t, c, source).ID
+	ann := addUser(t, c, "editor", "shop")
+	id := findVolume(t, c, source).ID
 	scope := app.BackupScope{Project: "shop"}
-	often, off := app.VolumeBackupPlan{Cron: "@every 1s", Keep: 1}, app.VolumeBackupPlan{}
+	often := app.VolumeBackupPlan{Cron: "@every 1s", Keep: 1}
+	off := app.VolumeBackupPlan{}
+
 	refused := func(err error) {
 		t.Helper()
 		if !errors.Is(err, app.ErrForbidden) {

@@ -43,6 +43,7 @@ func (c *Cluster) AddBrain(name string, flags ...string) *Node {
 	c.t.Helper()
 	n, fs := c.newBrain(name)
 	config.AddBrainFlags(fs)
+
 	cfg, err := config.Brain(n.parse(fs, n.portFlags(), c.joinFlags(n), flags), "")
 	if err == nil {
 		err = config.Names{Brain: name}.Save(n.DataDir) // all machines have the same host name
@@ -50,6 +51,7 @@ func (c *Cluster) AddBrain(name string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	c.configure(n, &cfg.Common)
 	n.Config = &cfg
 	n.run = func(ctx context.Context, ready func()) error {
@@ -64,10 +66,12 @@ func (c *Cluster) AddBrainWithCell(id string, flags ...string) *Node {
 	c.t.Helper()
 	n, fs := c.newBrain(id)
 	config.AddUpFlags(fs)
+
 	cfg, err := config.Up(n.parse(fs, n.portFlags(), cellFlags(id), c.joinFlags(n), flags), "")
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	c.configure(n, &cfg.Brain.Common, &cfg.Cell.Common)
 	n.host = c.newHost(n.machine)
 	n.run = func(ctx context.Context, ready func()) error {
@@ -82,7 +86,8 @@ func (c *Cluster) AddBrainWithCell(id string, flags ...string) *Node {
 // previous flags.
 func (c *Cluster) AddCellToBrain(flags ...string) {
 	c.t.Helper()
-	n, fs := c.Brain, pflag.NewFlagSet("", pflag.ContinueOnError)
+	n := c.Brain
+	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	n.Stop()
 	config.AddUpFlags(fs)
 	parsing := fs.Parse(slices.Concat(n.flags, cellFlags("local"), n.replacePeerPort(flags)))
@@ -90,8 +95,12 @@ func (c *Cluster) AddCellToBrain(flags ...string) {
 	if err = cmp.Or(parsing, err); err != nil {
 		c.t.Fatal(err)
 	}
+
 	c.configure(n, &cfg.Brain.Common, &cfg.Cell.Common)
-	c.cfg, n.Name, n.Config, n.host = cfg.Brain, cfg.Cell.ID, nil, c.newHost(n.machine)
+	n.Name = cfg.Cell.ID
+	n.Config = nil
+	n.host = c.newHost(n.machine)
+	c.cfg = cfg.Brain
 	n.run = func(ctx context.Context, ready func()) error {
 		return brain.RunWithCell(ctx, cfg, n.host.open, nil, "test", c.output.logger("brain"), func(brain.Ready) { ready() })
 	}
@@ -122,7 +131,8 @@ func (c *Cluster) joinFlags(n *Node) []string {
 // portFlags chooses the ports of a brain.
 func (n *Node) portFlags() []string {
 	m := n.machine
-	n.API, n.SSH = m.freeAddr(), m.freeAddr()
+	n.API = m.freeAddr()
+	n.SSH = m.freeAddr()
 	m.net.mu.Lock()
 	m.brain = n
 	m.net.mu.Unlock()

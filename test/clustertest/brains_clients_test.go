@@ -21,6 +21,7 @@ func TestEveryBrainServesAndCellsOutlastTheirs(t *testing.T) {
 	roots.AppendCertsFromPEM([]byte(c.Ready.CA))
 	browser := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true} // it checks the address
 	defer browser.CloseIdleConnections()
+
 	for _, n := range c.BrainNodes() {
 		for _, path := range []string{"/", "/api/v1/apps", "/v2/", "/v3/info", api.LeaderPath} {
 			req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+n.API+path, nil))(t)

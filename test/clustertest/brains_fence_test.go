@@ -63,8 +63,10 @@ type history struct {
 
 // access makes one random access. One that is refused with ErrNoLeader isn't recorded, so it must have had no effect.
 func (h *history) access(ctx context.Context, cl *client.Client) {
-	in, read := access{project: fmt.Sprint("p", rand.IntN(2))}, 0
+	in := access{project: fmt.Sprint("p", rand.IntN(2))}
+	read := 0
 	op := porcupine.Operation{Call: int64(time.Since(h.began))}
+
 	var err error
 	if rand.IntN(3) == 0 {
 		in.write = int(h.values.Add(1))
@@ -78,9 +80,14 @@ func (h *history) access(ctx context.Context, cl *client.Client) {
 			}
 		}
 	}
-	op.Input, op.Output, op.Return = in, read, int64(time.Since(h.began))
+
+	op.Input = in
+	op.Output = read
+	op.Return = int64(time.Since(h.began))
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	switch {
 	case err == nil:
 		h.known = append(h.known, op)
@@ -110,6 +117,7 @@ func (h *history) check(t *testing.T) {
 			all = append(all, write)
 		}
 	}
+
 	if result, info := porcupine.CheckOperationsVerbose(registers, all, time.Minute); result != porcupine.Ok {
 		path := filepath.Join(t.ArtifactDir(), "history.html")
 		t.Errorf("the history is %s: see %s, which -artifacts keeps (%v)", result, path, porcupine.VisualizePath(registers, info, path))
@@ -150,6 +158,7 @@ func (s *startCounter) check(t *testing.T, c *clustertest.Cluster, acknowledged 
 			t.Errorf("%s has succeeded without a start", name)
 		}
 	}
+
 	for name, n := range s.starts.Range {
 		if n := n.(*atomic.Int64).Load(); n != 1 {
 			t.Errorf("%s has started %d times", name, n)
@@ -161,11 +170,13 @@ func (s *startCounter) check(t *testing.T, c *clustertest.Cluster, acknowledged 
 func TestHistoriesAreLinearizable(t *testing.T) {
 	t.Parallel()
 	c := clustertest.NewThree(t)
-	h, tasks := &history{began: time.Now()}, countStarts(c)
+	h := &history{began: time.Now()}
+	tasks := countStarts(c)
 	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer stop()
+
 	repeat := func(pause time.Duration, fn func()) {
 		clients.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(rand.N(pause)) {
@@ -173,12 +184,14 @@ func TestHistoriesAreLinearizable(t *testing.T) {
 			}
 		})
 	}
+
 	for _, n := range c.BrainNodes() { // they stay with their brain, also when it's cut off
 		for range 2 {
 			cl := c.ClientOf(n)
 			repeat(60*time.Millisecond, func() { h.access(ctx, cl) })
 		}
 	}
+
 	repeat(60*time.Millisecond, func() { h.access(ctx, c.Client) })
 	var acknowledged []string
 	repeat(time.Second, func() {
@@ -201,6 +214,7 @@ func TestHistoriesAreLinearizable(t *testing.T) {
 		heal()
 		c.WaitVoters(3)
 	}
+
 	h.awaitAccesses(c)
 	stop()
 	clients.Wait()
@@ -262,6 +276,7 @@ func testUnknownResultsStartNothingTwice(t *testing.T) {
 			}
 			return ok
 		})
+
 		time.Sleep(time.Duration(i) * time.Millisecond)
 		c.FailAfterWrite()
 		if task := waitForTask(t, c, acknowledged[i]); task.Failed || len(task.Attempts) != 1 {
@@ -285,6 +300,7 @@ func testCellsRefuseASupersededBrain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := store.Open(path)
 	if err == nil {
 		err = errors.Join(s.Supersede(), s.Close())
@@ -292,6 +308,7 @@ func testCellsRefuseASupersededBrain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.Brain.Start()
 	c.Create("later", 1, app.Spec{})
 
@@ -300,15 +317,18 @@ func testCellsRefuseASupersededBrain(t *testing.T) {
 	if err := os.WriteFile(path, former, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Brain.Start()
 	if _, err := c.Scale(t.Context(), "web", 5); err != nil {
 		t.Fatal(err)
 	}
+
 	a.Start()
 	c.Wait("the former brain has placed them, and heard from the cell", func() bool {
 		all := c.Status("web").Instances
 		return len(all) == 5 && all[0].State == app.Running && all[4].Cell == "a"
 	})
+
 	time.Sleep(time.Second) // a cell that obeys needs a few milliseconds
 	if n := a.Containers(); n != 2 {
 		t.Errorf("got %d containers, want the 2 of the recovered brain", n)
@@ -319,7 +339,8 @@ func testCellsRefuseASupersededBrain(t *testing.T) {
 func TestInstancesOfAStoppedLeaderKeepTheirRoutes(t *testing.T) {
 	t.Parallel()
 	c := clustertest.NewThree(t)
-	old, others := c.Leader(), c.Standbys()
+	old := c.Leader()
+	others := c.Standbys()
 	c.Create("web", 3, app.Spec{})
 	c.Create("seen", 1, app.Spec{})
 	waitRouted(c, "seen", others...) // so they have all of web, too

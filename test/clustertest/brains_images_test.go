@@ -37,10 +37,12 @@ func TestImagesAreOnAllBrains(t *testing.T) {
 	if err != nil || len(info.MissingImages) > 0 {
 		t.Fatalf("a backup on a standby: got %+v, %v", info, err)
 	}
+
 	restored := t.TempDir()
 	if _, err := backup.Restore(config.Common{DataDir: restored}, &saved, false); err != nil {
 		t.Fatal(err)
 	}
+
 	st := storetest.OpenAt(t, filepath.Join(restored, "brain", brain.StoreFile))
 	named, err1 := registry.MissingImages(t.TempDir(), st)
 	missing, err2 := registry.MissingImages(filepath.Join(restored, "brain", brain.ImagesDir), st)
@@ -51,6 +53,7 @@ func TestImagesAreOnAllBrains(t *testing.T) {
 	files := upload(t, c, "text")
 	leader.PowerOff()
 	c.Leader()
+
 	for name, spec := range map[string]app.Spec{
 		"early": {Image: "cluster/early:1", Volumes: []app.Volume{{Source: "data", Path: "/data"}}},
 		"late":  {Image: "cluster/late:1", ConfigFiles: []app.ConfigFile{{Path: "/etc/app.conf", Digest: files}}},
@@ -60,6 +63,7 @@ func TestImagesAreOnAllBrains(t *testing.T) {
 		}
 		c.WaitRunning(name, 1)
 	}
+
 	findings, err := c.Diagnose(t.Context())
 	if !slices.ContainsFunc(findings, func(f app.Finding) bool { return f.Check == "volume backups" }) {
 		t.Errorf("no warning about backups of volumes in %+v, %v", findings, err)

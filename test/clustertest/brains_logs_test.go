@@ -28,6 +28,7 @@ func TestLogsAndEventsSurviveFailovers(t *testing.T) {
 	c.AddBrain("brain-c")
 	c.WaitVoters(3)
 	say := make(chan string)
+
 	c.Program("talk", func(p *clustertest.Process) int {
 		for {
 			select {
@@ -38,6 +39,7 @@ func TestLogsAndEventsSurviveFailovers(t *testing.T) {
 			}
 		}
 	})
+
 	printed := func() string {
 		var all []string
 		_ = c.Logs(t.Context(), "web", api.LogOptions{Lines: -1}, func(l app.LogLine) error { // the caller waits for the result
@@ -48,6 +50,7 @@ func TestLogsAndEventsSurviveFailovers(t *testing.T) {
 		})
 		return strings.Join(all, " ")
 	}
+
 	events := func() (all []app.Event) {
 		c.Wait("events can be read", func() bool {
 			all = nil
@@ -59,6 +62,7 @@ func TestLogsAndEventsSurviveFailovers(t *testing.T) {
 		})
 		return all
 	}
+
 	receiver := newLogReceiver(t)
 	to := app.LogReceiver{URL: receiver.URL, Headers: map[string]string{"X-Key": "s3cret-key"}}
 	must(c.PutLogDrain(t.Context(), app.LogDrain{Name: "all", AllProjects: true, LogReceiver: to}, false))(t)
@@ -70,23 +74,27 @@ func TestLogsAndEventsSurviveFailovers(t *testing.T) {
 	for _, n := range c.Standbys() {
 		c.Wait(n.Name+" has the line and the drain's position", func() bool { return hasCopy(t, n, "0") })
 	}
+
 	lost.PowerOff()
 	c.AddCell("other")
 	c.Wait("the instance has moved", func() bool {
 		return slices.ContainsFunc(c.Status("web").Instances, func(in app.Instance) bool { return in.Cell == "other" && in.State == app.Running })
 	})
+
 	want, forwarded := "0", "web: 0"
 	for i := 1; i <= 2; i++ {
 		leader := c.Leader()
 		leader.PowerOff()
 		say <- fmt.Sprint(i)
-		want, forwarded = fmt.Sprint(want, " ", i), fmt.Sprint(forwarded, "\nweb: ", i)
+		want = fmt.Sprint(want, " ", i)
+		forwarded = fmt.Sprint(forwarded, "\nweb: ", i)
 		receiver.setAway(false)
 		c.Wait("the log is "+want, func() bool { return printed() == want })
 		c.Wait("the receiver has all lines", func() bool { return receiver.texts() == forwarded })
 		leader.Start()
 		c.WaitVoters(3)
 	}
+
 	after := events()
 	if len(after) <= len(before) || !slices.EqualFunc(after[:len(before)], before, func(a, b app.Event) bool { return a.Seq == b.Seq }) {
 		t.Errorf("got the events %v, want %v and then more", after, before)
@@ -117,8 +125,9 @@ func testOnlyRoutersGetSharedCertificates(t *testing.T) {
 			Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: credentials.Certificate,
 		}))(t)
 		defer cell.Close()
+
 		_, err := cell.ShareACME(t.Context(), id, wire.ACMERequest{Operation: wire.ACMEList})
-		if id == "router" && err != nil || id == "plain" && !errors.Is(err, app.ErrUnauthorized) {
+		if (id == "router" && err != nil) || (id == "plain" && !errors.Is(err, app.ErrUnauthorized)) {
 			t.Errorf("the cell %s got %v", id, err)
 		}
 	}

@@ -88,7 +88,8 @@ func TestFromOneBrainToThreeAndBack(t *testing.T) {
 	t.Parallel()
 	c := clustertest.NewWithCell(t)
 	c.Create("web", 2, app.Spec{})
-	before, acknowledged := containersOf(c, "web"), keepCreating(t, c)
+	before := containersOf(c, "web")
+	acknowledged := keepCreating(t, c)
 	c.AddBrainWithCell("second")
 	waitRoles(t, c, "leader learner")
 	c.AddBrainWithCell("third")
@@ -129,6 +130,7 @@ func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer busy.Close()
+
 	c := clustertest.New(t, "--peer", busy.Addr().String())
 	forCell, err1 := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{})
 	forBrain, err2 := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{Brain: true})
@@ -136,18 +138,21 @@ func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}
+
 	join := func(token string) error {
 		_, err := c.ClientWithToken(token).JoinBrain(t.Context(), api.BrainJoinRequest{
 			JoinRequest: api.JoinRequest{Cell: "lost", CSR: string(csr)}, API: "127.0.0.1:1", Peer: "127.0.0.1:2",
 		})
 		return err
 	}
+
 	if err := join(forCell.Token); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("with a cell's token: got %v", err)
 	}
 	if err := join(forBrain.Token); err == nil || !strings.Contains(err.Error(), "--peer") {
 		t.Errorf("while the port is in use: got %v", err)
 	}
+
 	waitSingle(c, c.Brain)
 	busy.Close()
 	if err := join(forBrain.Token); err != nil {
@@ -156,12 +161,14 @@ func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
 	if err := join(forBrain.Token); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("with the same token again: got %v", err)
 	}
+
 	c.Brain.Stop() // the new brain never starts, and the first doesn't need it
 	c.Brain.Start()
 	c.Create("web", 0, app.Spec{})
 	if err := c.RemoveBrain(t.Context(), "lost"); err != nil {
 		t.Fatal(err)
 	}
+
 	waitSingle(c, c.Brain)
 	c.Status("web")
 }
@@ -173,10 +180,12 @@ func TestFormerBrainsYieldToARecoveredOne(t *testing.T) {
 	c.Create("web", 3, app.Spec{})
 	survivor := c.Standbys()[0]
 	others := slices.DeleteFunc(c.BrainNodes(), func(n *clustertest.Node) bool { return n == survivor })
+
 	machine := config.Common{DataDir: survivor.DataDir}
 	if err := brain.CheckRecovery(t.Context(), machine, false); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("recover while there is a leader: got %v", err)
 	}
+
 	away := config.Common{DataDir: t.TempDir()} // a brain that only knows a follower
 	key, err := os.ReadFile(filepath.Join(survivor.DataDir, "brain", store.KeyFile))
 	known := api.BrainJoinResponse{ID: "1", Key: key, Brains: []api.BrainEntry{{API: survivor.API}}}
@@ -186,16 +195,19 @@ func TestFormerBrainsYieldToARecoveredOne(t *testing.T) {
 	if err := brain.CheckRecovery(t.Context(), away, false); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("recover while a follower has a leader: got %v", err)
 	}
+
 	c.Wait("the survivor has all changes", func() bool {
 		all, err := c.Brains(t.Context())
 		return err == nil && !slices.ContainsFunc(all, func(b app.Brain) bool { return b.Lag > 0 })
 	})
 	survivor.Stop()
 	c.Create("missed", 0, app.Spec{})
+
 	done, err := brain.Recover(t.Context(), machine, false)
 	if err != nil || done.Apps != 1 || len(done.Others) != 2 || len(done.MissingImages) > 0 || done.LastChange.IsZero() {
 		t.Fatalf("got %+v, %v", done, err)
 	}
+
 	survivor.Start()
 	c.Client = c.ClientOf(survivor)
 	for _, n := range others {
@@ -205,13 +217,15 @@ func TestFormerBrainsYieldToARecoveredOne(t *testing.T) {
 			return len(kept) == 1
 		})
 	}
+
 	c.WaitRunning("web", 3)
 	if _, err := c.App(t.Context(), "missed"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("an app that the survivor never stored: got %v", err)
 	}
 
 	kept, _ := filepath.Glob(filepath.Join(others[0].DataDir, "brain.removed-*"))
-	former, file := config.BrainConfig{Common: config.Common{DataDir: t.TempDir()}}, new(bytes.Buffer)
+	former := config.BrainConfig{Common: config.Common{DataDir: t.TempDir()}}
+	file := new(bytes.Buffer)
 	err = os.Rename(kept[0], filepath.Join(former.DataDir, "brain"))
 	if err == nil {
 		_, err = backup.Write(t.Context(), former, "test", true, file)

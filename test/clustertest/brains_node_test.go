@@ -31,15 +31,19 @@ func TestAnotherBrainTakesOver(t *testing.T) {
 	c := clustertest.NewThree(t, "--receptor")
 	c.Create("web", 3, app.Spec{})
 	waitRouted(c, "web", c.BrainNodes()...)
+
 	for _, n := range c.BrainNodes() {
 		if _, err := c.RevokeCell(t.Context(), n.Name); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("revoke the cell of the brain %s: got %v", n.Name, err)
 		}
 	}
-	first, others := c.Leader(), c.Standbys()
+
+	first := c.Leader()
+	others := c.Standbys()
 	if status, text := others[0].Get("receptor", "/v1/cells"); status != http.StatusUnauthorized {
 		t.Errorf("the Receptor API at a standby should ask for a password: got status %d: %s", status, text)
 	}
+
 	for _, target := range []string{"a:http://x/images/list", "/../images/list"} { // only brains may ask for that
 		resp, err := http.DefaultTransport.RoundTrip(&http.Request{
 			URL: &url.URL{Scheme: "http", Host: others[0].HTTP, Opaque: target}, Host: "receptor." + c.Ready.Domain, Header: http.Header{},
@@ -47,10 +51,13 @@ func TestAnotherBrainTakesOver(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if resp.Body.Close(); resp.StatusCode == http.StatusOK {
+
+		resp.Body.Close()
+		if resp.StatusCode == http.StatusOK {
 			t.Errorf("a stranger gets %s through the Receptor API of a standby", target)
 		}
 	}
+
 	first.Disconnect()
 	c.Leader()
 	c.Wait("the client reaches the new leader", func() bool { _, err := c.Apps(t.Context()); return err == nil })
@@ -64,6 +71,7 @@ func TestAnotherBrainTakesOver(t *testing.T) {
 	if _, err := c.ClientOf(first).Apps(t.Context()); !errors.Is(err, app.ErrNoLeader) {
 		t.Errorf("the brain that is cut off: got %v", err)
 	}
+
 	first.Reconnect()
 	c.WaitVoters(3)
 	waitRouted(c, "late", first)
@@ -81,30 +89,36 @@ func TestBrainWithoutCellStartsAlone(t *testing.T) {
 	c.AddCell("a")
 	c.Create("web", 1, app.Spec{})
 	c.Wait("all brains use the tunnel", func() bool { return c.Status("web").Instances[0].Ports[0].Host == 0 })
+
 	rotation, err := c.RotateGossipKey(t.Context())
 	if err != nil || len(rotation.Cells) != 3 || len(rotation.Missing) > 0 {
 		t.Errorf("the cell and both standbys should confirm the new key: got %+v, %v", rotation, err)
 	}
+
 	info, err := c.Info(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	standby := c.Standbys()[0]
 	waitRouted(c, "web", c.BrainNodes()...)
 	checkUnreachableEvent(t, c, standby)
 	for _, n := range c.BrainNodes() {
 		n.Stop()
 	}
+
 	standby.Start()
 	if status, text := standby.Get("web", "/"); status != http.StatusOK {
 		t.Errorf("got status %d: %s", status, text)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(info.AppsCA))
 	conn, err := tls.Dial("tcp", standby.HTTPS, &tls.Config{RootCAs: roots, ServerName: "web." + info.Domain})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	conn.Close()
 	for _, n := range c.BrainNodes() {
 		if n != standby {
@@ -114,6 +128,7 @@ func TestBrainWithoutCellStartsAlone(t *testing.T) {
 			n.Start()
 		}
 	}
+
 	c.WaitVoters(3)
 	c.WaitAlive("a")
 	c.Create("late", 1, app.Spec{})
@@ -129,6 +144,7 @@ func checkUnreachableEvent(t *testing.T, c *clustertest.Cluster, standby *cluste
 		<-p.Stopped
 		return 0
 	})
+
 	closed := clustertest.Port(t)
 	c.Create("half", 1, app.Spec{Ports: []int{clustertest.Port(t), closed}, Command: []string{"half"}})
 	c.Wait("an event names the standby's router", func() (found bool) {
@@ -152,6 +168,7 @@ func testHundredTermsInOneProcess(t *testing.T) {
 	var load sync.WaitGroup
 	defer load.Wait()
 	defer close(done)
+
 	load.Go(func() {
 		for {
 			select {
@@ -165,6 +182,7 @@ func testHundredTermsInOneProcess(t *testing.T) {
 			}
 		}
 	})
+
 	endTerms := func(n int) {
 		for range n {
 			c.FailAfterWrite()
@@ -175,6 +193,7 @@ func testHundredTermsInOneProcess(t *testing.T) {
 		}
 		c.WaitRunning("web", 2)
 	}
+
 	endTerms(5)
 	goroutines := clustertest.Goroutines(t)
 	endTerms(95)

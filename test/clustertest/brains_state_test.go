@@ -51,7 +51,8 @@ func browserLogin(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, tok
 
 // setDomain gives a brain the option --domain for its next start.
 func setDomain(n *clustertest.Node, domain string) {
-	n.Config.Domain, n.Config.Settings = domain, slices.Clone(n.Config.Settings)
+	n.Config.Domain = domain
+	n.Config.Settings = slices.Clone(n.Config.Settings)
 	i := slices.IndexFunc(n.Config.Settings, func(s config.Setting) bool { return s.Key == "domain" })
 	n.Config.Settings[i] = config.Setting{Key: "domain", Value: domain, Origin: "flag --domain"}
 }
@@ -60,14 +61,17 @@ func TestSettingsAndLoginsOutlastTheLeader(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	viewer := addUser(t, c, "viewer", "shop")
-	kept, ended := browserLogin(t, c, c.Brain, viewer.token), browserLogin(t, c, c.Brain, c.Ready.Token)
+	kept := browserLogin(t, c, c.Brain, viewer.token)
+	ended := browserLogin(t, c, c.Brain, c.Ready.Token)
 	b := c.AddBrain("brain-b", "--domain", "ignored.lab")
 	c.AddBrain("brain-c")
 	c.WaitVoters(3)
+
 	first, err := c.Info(t.Context())
 	if status, _ := browserCall(t, c, b, http.MethodDelete, "", ended); err != nil || status != http.StatusNoContent {
 		t.Fatalf("log out: got %d, %v", status, err)
 	}
+
 	hasDomain := func(domain string) {
 		t.Helper()
 		for _, n := range c.BrainNodes() {
@@ -82,10 +86,12 @@ func TestSettingsAndLoginsOutlastTheLeader(t *testing.T) {
 	old := c.Leader()
 	old.PowerOff()
 	c.Leader()
+
 	now, err := c.Info(t.Context())
 	if err != nil || now.Domain != c.Ready.Domain || now.AppsCA != first.AppsCA || now.SSH.HostKey != first.SSH.HostKey {
 		t.Errorf("after a failover: got %+v, %v, want %+v", now, err, first)
 	}
+
 	old.Start()
 	c.WaitVoters(3)
 	for _, n := range c.BrainNodes() {
@@ -117,6 +123,7 @@ func TestBrainThatLostItsDirectory(t *testing.T) {
 	if _, err := backup.Write(t.Context(), *c.Brain.Config, "test", true, &alone); err != nil {
 		t.Fatal(err)
 	}
+
 	b := c.AddBrain("brain-b", "--domain", "ignored.lab")
 	c.Wait("the cluster knows its options", func() bool {
 		saved, _ := state.ReadCopy(filepath.Join(b.DataDir, "brain"))
@@ -134,10 +141,13 @@ func TestBrainThatLostItsDirectory(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(b.DataDir, "brain")); err != nil {
 		t.Fatal(err)
 	}
+
 	installed := *b.Config // a service forgets how it has joined
-	installed.Join, installed.Token = "", ""
+	installed.Join = ""
+	installed.Token = ""
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
+
 	err := brain.Run(ctx, installed, nil, nil, "test", slog.New(slog.DiscardHandler), func(brain.Ready) { stop() })
 	if !strings.Contains(fmt.Sprint(err), "ltc brains remove brain-b") {
 		t.Errorf("start it without its directory: got %v", err)
@@ -168,7 +178,9 @@ func TestBackupsOfSeveralBrains(t *testing.T) {
 	b, third := c.AddBrain("brain-b"), c.AddBrain("brain-c")
 	c.WaitVoters(3)
 	c.Create("web", 1, app.Spec{})
-	before, login := containers(c, "web"), browserLogin(t, c, b, c.Ready.Token)
+	before := containers(c, "web")
+	login := browserLogin(t, c, b, c.Ready.Token)
+
 	save := func(n *clustertest.Node) []byte {
 		t.Helper()
 		var file bytes.Buffer
@@ -177,6 +189,7 @@ func TestBackupsOfSeveralBrains(t *testing.T) {
 		}
 		return file.Bytes()
 	}
+
 	running := save(third)
 	b.Stop()
 	c.Leader()
@@ -186,10 +199,12 @@ func TestBackupsOfSeveralBrains(t *testing.T) {
 	if _, err := backup.Restore(b.Config.Common, bytes.NewReader(running), true); !strings.Contains(fmt.Sprint(err), "split it in two") {
 		t.Errorf("a restore while the others have a leader: got %v", err)
 	}
+
 	wiped := config.Common{DataDir: t.TempDir()}
 	if _, err := backup.Restore(wiped, bytes.NewReader(running), false); !strings.Contains(fmt.Sprint(err), "ltc brains remove brain-b") {
 		t.Errorf("a restore in the place of a brain that has lost its disk: got %v", err)
 	}
+
 	c.Brain.Stop()
 	third.Stop()
 	if done, err := backup.Restore(wiped, bytes.NewReader(save(third)), false); err != nil || done.Apps != 1 {
@@ -224,6 +239,7 @@ func testCellsOutlastTheLossOfTheStore(t *testing.T) {
 	if err := os.Remove(filepath.Join(c.Brain.DataDir, "brain", brain.StoreFile)); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Brain.Start()
 	c.WaitAlive("a")
 	c.Wait("the app can be adopted", func() bool {

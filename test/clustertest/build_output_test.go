@@ -16,7 +16,8 @@ func testViewersDoNotReadTheLogsOfBuilds(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.Create("build-server.shop", 1, app.Spec{})
-	editor, viewer := addUser(t, c, "editor", "shop"), addUser(t, c, "viewer", "shop")
+	editor := addUser(t, c, "editor", "shop")
+	viewer := addUser(t, c, "viewer", "shop")
 	what := app.Build{Image: "cluster/shop/web", Builder: pushImageOf(t, c, editor, "builder.shop")}
 	build := must(editor.CreateBuild(t.Context(), app.BuildRequest{Build: what, Project: "shop"}))(t)
 

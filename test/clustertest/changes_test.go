@@ -24,6 +24,7 @@ func testRollout(t *testing.T) {
 	if _, err := c.UpdateApp(t.Context(), withGreeting(c, "new"), app.RolloutOptions{}, false); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("the rollout has ended", func() bool { return c.Status("web").App.Rollout.Ended() })
 	c.WaitRunning("web", 4)
 	stop()
@@ -78,6 +79,7 @@ func requestAll(t *testing.T, name string, routers ...*clustertest.Node) (stop f
 			}
 		})
 	}
+
 	return func() { close(done); clients.Wait() }
 }
 
@@ -92,6 +94,7 @@ func testDrain(t *testing.T) {
 	if err := c.Drain(t.Context(), "b", 0); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("the cell is empty", func() bool { return b.Containers() == 0 })
 	stop()
 	if on := runningOn(c, "web"); on["a"] != 4 {
@@ -119,6 +122,7 @@ func testEvacuateOnStop(t *testing.T) {
 	if n := b.Containers(); n != 0 {
 		t.Errorf("%d containers are left", n)
 	}
+
 	b.Start()
 	c.Wait("the cell accepts instances again", func() bool { s := c.Cell("b"); return s.State == app.CellAlive && !s.Draining })
 }
@@ -130,6 +134,7 @@ func testSessions(t *testing.T) {
 	c.Expedite()
 	c.AddCell("a")
 	c.Create("web", 1, app.Spec{})
+
 	port := c.Status("web").Instances[0].Ports[0].Container
 	for _, tt := range []struct {
 		request     sessions.Request
@@ -142,11 +147,13 @@ func testSessions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, data := range []string{tt.input, ""} { // an empty frame closes the stream
 			if err := session.Send(sessions.ChanStdin, []byte(data)); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		var output strings.Builder
 		for ch := sessions.ChanStdout; ch != sessions.ChanEnd; {
 			var data []byte

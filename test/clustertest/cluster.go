@@ -77,15 +77,19 @@ func New(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
 	c, fs := newCluster(t)
 	config.AddBrainFlags(fs)
+
 	var err error
 	if c.cfg, err = config.Brain(c.Brain.parse(fs, c.brainFlags(), flags), ""); err != nil {
 		t.Fatal(err)
 	}
-	c.Brain.Name, c.Brain.Config = "brain-first", &c.cfg
+
+	c.Brain.Name = "brain-first"
+	c.Brain.Config = &c.cfg
 	c.configure(c.Brain, &c.cfg.Common)
 	if err := (config.Names{Brain: c.Brain.Name}).Save(c.Brain.DataDir); err != nil {
 		t.Fatal(err)
 	}
+
 	c.startBrain(func(ctx context.Context, ready func(brain.Ready)) error {
 		return brain.Run(ctx, c.cfg, &netd{machine: c.Brain.machine}, nil, "test", c.output.logger("brain"), ready)
 	})
@@ -98,12 +102,15 @@ func NewWithCell(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
 	c, fs := newCluster(t)
 	config.AddUpFlags(fs)
+
 	cfg, err := config.Up(c.Brain.parse(fs, c.brainFlags(), cellFlags("local"), flags), "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.configure(c.Brain, &cfg.Brain.Common, &cfg.Cell.Common)
-	c.cfg, c.Brain.Name = cfg.Brain, cfg.Cell.ID
+	c.cfg = cfg.Brain
+	c.Brain.Name = cfg.Cell.ID
 	c.Brain.host = c.newHost(c.Brain.machine)
 	c.startBrain(func(ctx context.Context, ready func(brain.Ready)) error {
 		return brain.RunWithCell(ctx, cfg, c.Brain.host.open, nil, "test", c.output.logger("brain"), ready)
@@ -141,7 +148,8 @@ func (c *Cluster) brainFlags() []string {
 // routerFlags chooses the ports of the node's router.
 func (n *Node) routerFlags() []string {
 	m := n.machine
-	n.HTTP, n.HTTPS = m.freeAddr(), m.freeAddr()
+	n.HTTP = m.freeAddr()
+	n.HTTPS = m.freeAddr()
 	return []string{"--http", n.HTTP, "--https", n.HTTPS}
 }
 
@@ -263,7 +271,8 @@ func (c *Cluster) ClientWithToken(token string) *client.Client {
 
 func (c *Cluster) newClient(cfg client.Config) *client.Client {
 	c.t.Helper()
-	cfg.CA, cfg.Net = c.Ready.CA, Net(c.t)
+	cfg.CA = c.Ready.CA
+	cfg.Net = Net(c.t)
 	cl, err := client.New(cfg)
 	if err != nil {
 		c.t.Fatal(err)
@@ -279,6 +288,7 @@ func (c *Cluster) PushImage(image, token string) error {
 	if err != nil {
 		return err
 	}
+
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
 		Author: image, // so that images with other names have other digests
 		OS:     "linux", Config: v1.Config{Cmd: []string{"serve"}, ExposedPorts: map[string]struct{}{fmt.Sprintf("%d/tcp", c.imagePort): {}}},
@@ -307,12 +317,14 @@ func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	m := c.network.add()
 	leader := c.Leader()
 	n := &Node{t: c.t, Name: id, machine: m, host: c.newHost(m)}
 	if slices.Contains(flags, "--router") {
 		flags = append(flags, n.routerFlags()...)
 	}
+
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddCellFlags(fs)
 	join := []string{"--join", leader.API, "--token", token.Token}
@@ -320,7 +332,9 @@ func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.Platform, n.host.Platform = platform, platform
+
+	cfg.Platform = platform
+	n.host.Platform = platform
 	c.configure(n, &cfg.Common)
 	n.run = func(ctx context.Context, ready func()) error {
 		return cell.Run(ctx, cfg, n.host.open, nil, "test", c.output.logger(id), func(cell.Ready) { ready() })
@@ -348,7 +362,8 @@ func (n *Node) Containers() int {
 // Wait waits until the condition is true.
 func (c *Cluster) Wait(what string, condition func() bool) {
 	c.t.Helper()
-	pause, deadline := 5*time.Millisecond, time.Now().Add(stateTimeout)
+	pause := 5 * time.Millisecond
+	deadline := time.Now().Add(stateTimeout)
 	for ; !condition(); time.Sleep(pause) {
 		if time.Now().After(deadline) {
 			c.t.Fatalf("after %v it is still not true that %s", stateTimeout, what)
@@ -447,12 +462,14 @@ func (n *Node) Get(name, path string) (status int, body string) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
+
 	req.Host = name + "." + domain
 	resp, err := n.machine.net.client.Do(req)
 	if err != nil {
 		return 0, err.Error()
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return 0, err.Error()

@@ -34,7 +34,8 @@ func TestUnhealthyInstancesGetRequestsIfNoneIsHealthy(t *testing.T) {
 }
 
 func testUnhealthyInstancesGetRequestsIfNoneIsHealthy(t *testing.T) {
-	c, dir := clustertest.NewWithCell(t), t.TempDir()
+	c := clustertest.NewWithCell(t)
+	dir := t.TempDir()
 	spec := composeSpec("hello")
 	spec.Readiness = &app.Check{
 		Type: app.CheckCommand, Command: "test -f " + dir + "/$GUID", Interval: app.Duration(app.MinCheckInterval), Failures: 2,
@@ -68,7 +69,8 @@ func TestUpdateOfAServiceWithoutCheckWaitsUntilItListens(t *testing.T) {
 }
 
 func testUpdateOfAServiceWithoutCheckWaitsUntilItListens(t *testing.T) {
-	c, listen := clustertest.NewWithCell(t), make(chan struct{})
+	c := clustertest.NewWithCell(t)
+	listen := make(chan struct{})
 	c.Program("slow", func(p *clustertest.Process) int {
 		select {
 		case <-listen:
@@ -80,6 +82,7 @@ func testUpdateOfAServiceWithoutCheckWaitsUntilItListens(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
+
 	c.Create("web", 1, composeSpec("old"))
 	spec := composeSpec("")
 	spec.Command = []string{"slow"}
@@ -87,6 +90,7 @@ func testUpdateOfAServiceWithoutCheckWaitsUntilItListens(t *testing.T) {
 	c.Wait("the new instance runs", func() bool {
 		return slices.ContainsFunc(c.Status("web").Instances, func(in app.Instance) bool { return in.NotListening })
 	})
+
 	for range 100 {
 		if _, body := c.Get("web", "/"); body != "old from web/0" {
 			t.Fatalf("got %q before the new instance listens", body)
@@ -106,6 +110,7 @@ func testFailedChecksAndHooksKeepTheOldVersion(t *testing.T) {
 	unhealthy, hooked := composeSpec("new"), composeSpec("new")
 	unhealthy.Readiness = &app.Check{Type: app.CheckCommand, Command: "echo no disk; false", Interval: app.Duration(app.MinCheckInterval)}
 	hooked.PostStart = []app.Hook{{Command: []string{"sh", "-c", "echo no disk >&2; exit 3"}}}
+
 	for _, spec := range []app.Spec{unhealthy, hooked} {
 		setSpec(t, c, "web", spec)
 		c.Wait("the update has failed", func() bool { return c.Status("web").App.Rollout.State == app.RolloutFailed })
@@ -122,16 +127,19 @@ func testFailedChecksAndHooksKeepTheOldVersion(t *testing.T) {
 func TestHooksRunInOrder(t *testing.T) { clustertest.Virtual(t, testHooksRunInOrder) }
 
 func testHooksRunInOrder(t *testing.T) {
-	c, file := clustertest.NewWithCell(t), filepath.Join(t.TempDir(), "hooks")
+	c := clustertest.NewWithCell(t)
+	file := filepath.Join(t.TempDir(), "hooks")
 	hook := func(word string) app.Hook {
 		return app.Hook{Command: []string{"sh", "-c", "echo $WORD >>" + file}, Env: map[string]string{"WORD": word}}
 	}
 	spec := composeSpec("")
-	spec.PostStart, spec.PreStop = []app.Hook{hook("one"), hook("two")}, []app.Hook{hook("stop")}
+	spec.PostStart = []app.Hook{hook("one"), hook("two")}
+	spec.PreStop = []app.Hook{hook("stop")}
 	c.Create("web", 1, spec)
 	if got := string(must(os.ReadFile(file))(t)); got != "one\ntwo\n" {
 		t.Errorf("got %q when it runs", got)
 	}
+
 	must(c.Scale(t.Context(), "web", 0))(t)
 	c.WaitRunning("web", 0)
 	if got := string(must(os.ReadFile(file))(t)); got != "one\ntwo\nstop\n" {

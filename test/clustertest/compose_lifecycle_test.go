@@ -65,6 +65,7 @@ func testServicesAfterAReboot(t *testing.T) {
 	c.Brain.Start()
 	cell.Start()
 	c.WaitAlive("a")
+
 	for name, want := range map[string]struct {
 		state string
 		code  int
@@ -76,6 +77,7 @@ func testServicesAfterAReboot(t *testing.T) {
 			t.Errorf("%s: got %+v with %+v, want the same container after exit code %d", name, in, in.LastExit, want.code)
 		}
 	}
+
 	if in := order(t, c, "stopped", app.OrderStart); in.ID != ids["stopped"] || in.State != app.Running {
 		t.Errorf("got %+v, want the same container running", in)
 	}
@@ -120,12 +122,14 @@ func TestVolumeTransfersKeepTheContainer(t *testing.T) {
 }
 
 func testVolumeTransfersKeepTheContainer(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a")
 	spec := composeSpec("")
 	spec.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}}
 	c.Create("db.shop", 1, spec)
-	first, volume := waitContainer(c, "db.shop", app.ContainerRunning, 0), must(c.Volumes(ctx))(t)[0]
+	first := waitContainer(c, "db.shop", app.ContainerRunning, 0)
+	volume := must(c.Volumes(ctx))(t)[0]
 	c.AddCell("b")
 	ignore := func(app.VolumeProgress) {}
 	c.SetPassphrase()
@@ -135,6 +139,7 @@ func testVolumeTransfersKeepTheContainer(t *testing.T) {
 	if in := waitContainer(c, "db.shop", app.ContainerRunning, 2); in.ID != first.ID || in.Crashes > 0 {
 		t.Errorf("got %+v after a backup and a restore, want the container %s", in, first.ID)
 	}
+
 	must(0, c.MoveVolume(ctx, findVolume(t, c, "data.shop").ID, api.VolumeMoveRequest{Cell: "b"}, ignore))(t)
 	if in := waitContainer(c, "db.shop", app.ContainerRunning, 0); in.Cell != "b" {
 		t.Errorf("got %+v, want a new container where the volume is", in)
@@ -169,14 +174,17 @@ func TestStoppedServicesCountWithoutTheirMemory(t *testing.T) {
 }
 
 func testStoppedServicesCountWithoutTheirMemory(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a")
+
 	create := func(name string, memoryMB int) error {
 		a := app.App{Name: name, Spec: composeSpec(""), Scale: app.Scale{Instances: 1}}
 		a.MemoryMB = memoryMB
 		_, err := c.CreateApp(ctx, a)
 		return err
 	}
+
 	most := c.Cell("a").Capacity.MemoryMB * 2 / 3
 	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Quota: &api.QuotaChange{Instances: new(2)}}))(t)
 	for _, name := range []string{"one.shop", "two.shop"} {
@@ -188,6 +196,7 @@ func testStoppedServicesCountWithoutTheirMemory(t *testing.T) {
 			order(t, c, name, app.OrderStop)
 		}
 	}
+
 	if err := create("three.shop", 16); !errors.Is(err, app.ErrQuota) {
 		t.Errorf("got %v, want the quota to count the stopped container", err)
 	}
@@ -201,9 +210,11 @@ func TestAnonymousVolumesBecomeOrphans(t *testing.T) {
 }
 
 func testAnonymousVolumesBecomeOrphans(t *testing.T) {
-	c, ctx := clustertest.NewWithCell(t), t.Context()
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
 	spec := composeSpec("")
 	spec.Volumes = []app.Volume{{Source: app.PathVolume("/anonymous"), Path: "/anonymous"}, {Source: "named", Path: "/named", Shared: true}}
+
 	want := func(after, states string) {
 		t.Helper()
 		c.Wait(fmt.Sprintf("the volumes are %s after %s", states, after), func() bool {
@@ -214,6 +225,7 @@ func testAnonymousVolumesBecomeOrphans(t *testing.T) {
 			return strings.Join(slices.Sorted(slices.Values(got)), " ") == states
 		})
 	}
+
 	c.Create("db.shop", 2, spec)
 	must(c.Scale(ctx, "db.shop", 1))(t)
 	want("scaling down", "name:IN path:IN path:ORPHAN")

@@ -14,11 +14,14 @@ import (
 // Otherwise a project could wait for another to publish a port, and then get its connections.
 func TestAnExitedServiceCannotTakeItsPortBack(t *testing.T) {
 	t.Parallel()
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a")
 	must(c.SetSecret(ctx, "key.shop", []byte("1"), false))(t)
 	a := app.App{Name: "once.shop", Spec: composeSpec(""), Scale: app.Scale{Instances: 1, Restart: app.RestartNever}}
-	a.Command, a.Secrets, a.PortRoutes = []string{"exit", "0"}, []app.SecretFile{{Secret: "key"}}, []app.PortRoute{{}}
+	a.Command = []string{"exit", "0"}
+	a.Secrets = []app.SecretFile{{Secret: "key"}}
+	a.PortRoutes = []app.PortRoute{{}}
 	a = must(c.CreateApp(ctx, a))(t)
 	waitContainer(c, a.Name, app.ContainerExited, 1)
 	must(c.CreateApp(ctx, app.App{
@@ -44,28 +47,34 @@ func TestServicesThatIgnoreAStopCanOnlyDoubleTheQuota(t *testing.T) {
 }
 
 func testServicesThatIgnoreAStopCanOnlyDoubleTheQuota(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a")
 	c.Program("stubborn", func(p *clustertest.Process) int { <-p.Killed; return 137 })
 	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Quota: &api.QuotaChange{MemoryMB: new(128)}}))(t)
+
 	for _, name := range []string{"a.shop", "b.shop", "c.shop"} {
 		createService(t, c, name, app.RestartOnFailure, "stubborn")
 		waitContainer(c, name, app.ContainerRunning, 0)
 		order(t, c, name, app.OrderKill)
 		waitContainer(c, name, app.ContainerExited, 1)
 	}
+
 	start := func(name string) bool {
 		_, err := c.Order(ctx, name, app.Order{Action: app.OrderStart})
 		return err == nil
 	}
+
 	for _, name := range []string{"a.shop", "b.shop"} {
 		c.Wait(name+" starts", func() bool { return start(name) })
 		waitContainer(c, name, app.ContainerRunning, 1)
 		must(c.Order(ctx, name, app.Order{Action: app.OrderStop, Timeout: new(app.Duration(time.Hour))}))(t)
 	}
+
 	if start("c.shop") {
 		t.Fatal("three containers run under a quota for one")
 	}
+
 	order(t, c, "a.shop", app.OrderKill)
 	order(t, c, "b.shop", app.OrderKill)
 	c.Wait("c.shop starts", func() bool { return start("c.shop") })
@@ -79,7 +88,8 @@ func TestHooksCannotUseImagesOfOtherProjects(t *testing.T) {
 func testHooksCannotUseImagesOfOtherProjects(t *testing.T) {
 	ann := addUser(t, clustertest.New(t), "editor", "shop")
 	a := app.App{Name: "web.shop", Spec: composeSpec("")}
-	a.Image, a.PreStart = "cluster/shop/web", []app.Hook{{Image: "cluster/blog/web"}}
+	a.Image = "cluster/shop/web"
+	a.PreStart = []app.Hook{{Image: "cluster/blog/web"}}
 	if _, err := ann.CreateApp(t.Context(), a); err == nil || !strings.Contains(err.Error(), "can't use the image cluster/blog/web") {
 		t.Errorf("got %v, want a refusal", err)
 	}

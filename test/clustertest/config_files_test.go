@@ -29,6 +29,7 @@ func uploadAs(t *testing.T, c *clustertest.Cluster, token, text string) string {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := archive.PackFiles(nil, path, "", func(string, string) {})
 	if err == nil {
 		err = f.Push(t.Context(), registryAs(c, token))
@@ -62,12 +63,15 @@ func testConfigFiles(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
+
 	c.Program("show", func(p *clustertest.Process) int {
 		p.Println("file:", p.Files[0].Path, p.Files[0].Image)
 		<-p.Stopped
 		return 0
 	})
-	first, second := upload(t, c, "password=s3cret"), upload(t, c, "password=other")
+
+	first := upload(t, c, "password=s3cret")
+	second := upload(t, c, "password=other")
 	spec := func(digest string) app.Spec {
 		return app.Spec{Command: []string{"show"}, Check: app.Check{Type: app.CheckNone},
 			PlacementRules: app.PlacementRules{OnePerCell: true}, ConfigFiles: []app.ConfigFile{{Path: "/etc/app.conf", Digest: digest}}}
@@ -97,6 +101,7 @@ func testConfigFiles(t *testing.T) {
 		len(s.App.ConfigFiles) != 1 || strings.Contains(fmt.Sprint(s), second) {
 		t.Errorf("a viewer sees %v, %v", s.App.ConfigFiles, err)
 	}
+
 	images, err := c.Images(t.Context())
 	if err != nil || slices.ContainsFunc(images, func(i app.StoredImage) bool { return i.Digest == first }) {
 		t.Errorf("files are listed as images: %v, %v", images, err)
@@ -108,11 +113,13 @@ func testConfigFiles(t *testing.T) {
 			t.Errorf("pruned %v, %v, want %d", p.Images, err, want)
 		}
 	}
+
 	prune(0) // the first revision needs the first file
 	backup := c.Backup()
 	if err := c.RemoveApp(t.Context(), "web", false); err != nil {
 		t.Fatal(err)
 	}
+
 	prune(2)
 	c.Brain.Stop()
 	c.Restore(backup)

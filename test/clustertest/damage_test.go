@@ -33,16 +33,19 @@ func testDamagedFilesDontAffectOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	c := clustertest.New(t, "--tls-dir", certificates)
 	cell := c.AddCell("a", "--router", "--tls-dir", certificates)
 	for _, name := range []string{"web", "lost", "cellular", "good"} {
 		c.Create(name, 1, app.Spec{})
 	}
+
 	for _, name := range []string{"ann", "bob"} {
 		if _, err := c.AddUser(t.Context(), api.UserRequest{Name: name, Role: "viewer"}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	all := func() map[string]string {
 		guids := map[string]string{}
 		for _, name := range []string{"web", "lost", "cellular", "good"} {
@@ -85,6 +88,7 @@ func testDamagedFilesDontAffectOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{
 		"record of web in apps", "'ltc adopt lost'", "user ann can't be read", "SSH key", "registry bad.lan", "shop.crt",
 	} {

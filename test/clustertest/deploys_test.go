@@ -49,7 +49,8 @@ func appNames(t *testing.T, c *clustertest.Cluster) (names []string) {
 
 func TestDeploysOnTheBrain(t *testing.T) {
 	t.Parallel()
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a")
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	deploy := func(state app.DeployState, want string, files ...string) string {
@@ -68,15 +69,18 @@ func TestDeploysOnTheBrain(t *testing.T) {
 services: {site: {image: IMAGE, expose: [8080], volumes: ["./site.conf:/etc/site.conf:ro", "data:/data"]}}
 volumes: {data: {}}`)
 	const web = "name: web\nimage: IMAGE\nroutes: [{host: www.example.com}]\nenv: {VERSION: '%d'}\ninstances: %[1]d\n"
-	first, second := beginDeploy(t, c.Client, "web.yaml", fmt.Sprintf(web, 2)), beginDeploy(t, c.Client, "web.yaml", fmt.Sprintf(web, 2))
+	first := beginDeploy(t, c.Client, "web.yaml", fmt.Sprintf(web, 2))
+	second := beginDeploy(t, c.Client, "web.yaml", fmt.Sprintf(web, 2))
 	both := expectDeploy(t, c.Client, first, app.DeploySucceeded, "web.shop is at http://www.example.com")
 	both += expectDeploy(t, c.Client, second, app.DeploySucceeded, "")
 	if !strings.Contains(both, "web.shop created.") || !strings.Contains(both, "web.shop unchanged.") {
 		t.Errorf("two deploys at once didn't take turns:\n%s", both)
 	}
+
 	unchanged := func() {
 		t.Helper()
-		a, names := c.Status("web.shop").App, appNames(t, c)
+		a := c.Status("web.shop").App
+		names := appNames(t, c)
 		if a.Env["VERSION"] != "2" || a.Instances != 2 || !slices.Equal(names, []string{"site.shop", "web.shop"}) {
 			t.Fatalf("got version %s with %d instances, and the apps %v, want no change", a.Env["VERSION"], a.Instances, names)
 		}
@@ -129,11 +133,13 @@ volumes: {data: {}}`)
 	unchanged()
 
 	// An editor has no more rights here than elsewhere, and loses them at once.
-	editor, viewer := addUser(t, c, "editor", "shop"), addUser(t, c, "viewer", "shop")
+	editor := addUser(t, c, "editor", "shop")
+	viewer := addUser(t, c, "viewer", "shop")
 	_, shown := editor.send(t, c, "GET", "/api/v1/apps/site.shop/settings", "")
 	if strings.Contains(shown, "/repository") || !strings.Contains(shown, "site in compose.yaml") {
 		t.Errorf("got the settings %s, want the file without the sandbox's path", shown)
 	}
+
 	expectDeploy(t, editor.Client, beginDeploy(t, editor.Client, "lattice.yaml", "name: a\nimage: IMAGE\nroutes: [{host: a.example.org}]"),
 		app.DeployFailed, "add-domain")
 	common := []string{"compose.yaml", "services: {common: {image: cluster/test, expose: [8080]}}"}
@@ -143,11 +149,13 @@ volumes: {data: {}}`)
 	if d := must(viewer.Deploys(ctx))(t)[0]; d.State != app.DeployFailed || strings.Contains(d.Error, "cluster/test") {
 		t.Errorf("a viewer sees %+v, want a failure without its text", d)
 	}
+
 	alerted := func(c *client.Client) string { return fmt.Sprint(must(c.Alerts(ctx))(t)) }
 	c.Wait("the alert tells the editor why", func() bool { return strings.Contains(alerted(editor.Client), "cluster/test") })
 	if got := alerted(viewer.Client); !strings.Contains(got, "deploy/shop") || strings.Contains(got, "cluster/test") {
 		t.Errorf("a viewer sees %s, want an alert without the failure's text", got)
 	}
+
 	stuck := beginDeploy(t, c.Client, "lattice.yaml", "name: slow\nimage: IMAGE\ncommand: [sleep]\nstart_timeout: 10m")
 	c.Wait("its app exists", func() bool { return slices.Contains(appNames(t, c), "slow.shop") })
 	queued := beginDeploy(t, editor.Client, "lattice.yaml", "name: late\nimage: IMAGE")
@@ -158,6 +166,7 @@ volumes: {data: {}}`)
 	if err := c.CancelDeploy(ctx, stuck.ID); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("cancelling it again: got %v, want a conflict", err)
 	}
+
 	unchanged()
 	if n := len(must(c.Deploys(ctx))(t)); n > 20 {
 		t.Errorf("%d deploys are kept, want at most 20", n)
@@ -166,7 +175,8 @@ volumes: {data: {}}`)
 
 func TestFailedRenameGuardsTheData(t *testing.T) {
 	t.Parallel()
-	c, repo := newSnapshotCluster(t, "a"), gittest.New(t)
+	c := newSnapshotCluster(t, "a")
+	repo := gittest.New(t)
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	const file = "{volumes: {data: {}}, services: {%s: {image: cluster/shop/web, command: [notebook], restart: always, " +
 		"ports: ['%d:8080'], volumes: ['data:/data'], environment: {%s}}}}"
@@ -203,9 +213,13 @@ func TestFailedRenameGuardsTheData(t *testing.T) {
 // A renamed service takes over the port. Once the old one is being removed, the new one has to stay.
 func TestCommitRenamesAService(t *testing.T) {
 	t.Parallel()
-	c, ctx, repo := clustertest.NewWithCell(t), t.Context(), gittest.New(t)
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	repo := gittest.New(t)
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
-	cancelled, port := make(chan struct{}), clustertest.Port(t)
+	cancelled := make(chan struct{})
+	port := clustertest.Port(t)
+
 	c.Program("linger", func(p *clustertest.Process) int {
 		select {
 		case <-cancelled:
@@ -213,10 +227,12 @@ func TestCommitRenamesAService(t *testing.T) {
 		}
 		return 0
 	})
+
 	commit := func(name, command string) string {
 		return repo.Commit("compose.yaml", fmt.Sprintf(
 			"services: {%s: {image: cluster/shop/web, command: [%s], ports: ['%d:8080'], stop_grace_period: 5m}}", name, command, port))
 	}
+
 	first := commit("old", "linger")
 	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}))(t)
 	must(c.PutRepository(ctx, repositoryOf(repo, "shop")))(t)

@@ -27,6 +27,7 @@ func TestCertificatesByDNSChallenge(t *testing.T) {
 	must(c.CreateApp(t.Context(), app.App{Name: "shop", Spec: app.Spec{Image: clustertest.Image}, Routing: app.Routing{
 		Routes: []app.Route{{Host: "*.wild.example.com"}, {Host: "late.example.com"}, {Host: "shop.example.org"}},
 	}}))(t)
+
 	certificate := func(n *clustertest.Node, host string) *x509.Certificate {
 		conn, err := tls.Dial("tcp", n.HTTPS, &tls.Config{ServerName: host, RootCAs: ca.Roots})
 		if err != nil {
@@ -35,6 +36,7 @@ func TestCertificatesByDNSChallenge(t *testing.T) {
 		defer conn.Close()
 		return conn.ConnectionState().PeerCertificates[0]
 	}
+
 	await := func(n *clustertest.Node, host, name string) (cert *x509.Certificate) {
 		c.Wait(n.Name+" has a certificate for "+host, func() bool { cert = certificate(n, host); return cert != nil })
 		if !slices.Equal(cert.DNSNames, []string{name}) {
@@ -42,6 +44,7 @@ func TestCertificatesByDNSChallenge(t *testing.T) {
 		}
 		return cert
 	}
+
 	hasProblem := func(what, cause string) bool {
 		all, _ := c.Problems(t.Context())
 		return slices.ContainsFunc(all, func(p app.Problem) bool { return strings.Contains(p.What, what) && strings.Contains(p.Error, cause) })
@@ -51,6 +54,7 @@ func TestCertificatesByDNSChallenge(t *testing.T) {
 	for _, n := range c.BrainNodes() {
 		wildcards = append(wildcards, await(n, "b.apps.example.com", "*.apps.example.com"))
 	}
+
 	edge := c.AddCell("edge", append(flags, "--router")...)
 	await(edge, "a.wild.example.com", "*.wild.example.com")
 	if !slices.ContainsFunc(wildcards, await(edge, "a.apps.example.com", "*.apps.example.com").Equal) {
@@ -59,6 +63,7 @@ func TestCertificatesByDNSChallenge(t *testing.T) {
 	if certificate(edge, "unrouted.example.com") != nil || certificate(edge, "a.b.wild.example.com") != nil {
 		t.Error("a visitor gets certificates for names of their choice")
 	}
+
 	c.Wait("the zone that can't be changed is a problem", func() bool {
 		return certificate(edge, "shop.example.org") == nil && hasProblem("shop.example.org", "refused the update")
 	})

@@ -21,10 +21,12 @@ func startUpload(t *testing.T, router, name string) (finish func() (status int, 
 	t.Helper()
 	body, rest := io.Pipe()
 	t.Cleanup(func() { rest.Close() })
+
 	req, err := http.NewRequestWithContext(t.Context(), "POST", "http://"+router+"/", body)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Host = name + ".lattice.test"
 	answered := make(chan *http.Response, 1)
 	go func() {
@@ -34,19 +36,23 @@ func startUpload(t *testing.T, router, name string) (finish func() (status int, 
 		}
 		answered <- res
 	}()
+
 	if _, err := io.WriteString(rest, "begin "); err != nil {
 		t.Fatal(err)
 	}
+
 	return func() (int, string) {
 		if _, err := io.WriteString(rest, "end"); err != nil {
 			t.Error(err)
 		}
+
 		rest.Close()
 		res := <-answered
 		if res == nil {
 			return 0, ""
 		}
 		defer res.Body.Close()
+
 		text, err := io.ReadAll(res.Body)
 		if err != nil {
 			t.Error(err)
@@ -63,6 +69,7 @@ func testUpdateWaitsForUploads(t *testing.T) {
 	edge := c.AddCell("a", "--router")
 	c.AddCell("b")
 	begun := make(chan bool, 2)
+
 	c.Program("echo", func(p *clustertest.Process) int {
 		err := p.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			part := make([]byte, len("begin "))
@@ -78,9 +85,11 @@ func testUpdateWaitsForUploads(t *testing.T) {
 			p.Println(err)
 			return 1
 		}
+
 		<-p.Stopped
 		return 0 // at once, so that it cuts what is open
 	})
+
 	c.Create("web", 1, app.Spec{Command: []string{"echo"}})
 	c.Wait("the router of the cell has the route", func() bool { status, _ := edge.Get("web", "/"); return status == 200 })
 	finish := []func() (int, string){startUpload(t, c.Brain.HTTP, "web"), startUpload(t, edge.HTTP, "web")}
@@ -91,6 +100,7 @@ func testUpdateWaitsForUploads(t *testing.T) {
 	if _, err := c.UpdateApp(t.Context(), a, app.RolloutOptions{}, false); err != nil {
 		t.Fatal(err)
 	}
+
 	waits := func(in app.Instance) bool { return in.Draining && in.OpenRequests == app.OpenRequests{Uploads: 2} }
 	c.Wait("the old instance waits for two uploads", func() bool { return slices.ContainsFunc(c.Status("web").Instances, waits) })
 	for _, f := range finish {
@@ -121,6 +131,7 @@ func updateDuringRequests(t *testing.T, spec app.Spec, options app.RolloutOption
 	c.Wait("the router of the cell has the route", func() bool { status, _ := edge.Get("db", "/"); return status == 200 })
 	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
+
 	for _, node := range []*clustertest.Node{c.Brain, edge} {
 		clients.Go(func() {
 			for backoff.Sleep(ctx, 5*time.Millisecond) {
@@ -131,6 +142,7 @@ func updateDuringRequests(t *testing.T, spec app.Spec, options app.RolloutOption
 			}
 		})
 	}
+
 	for i := range 3 {
 		a := c.Status("db").App
 		a.Env = map[string]string{"GREETING": strconv.Itoa(i)}
@@ -138,11 +150,13 @@ func updateDuringRequests(t *testing.T, spec app.Spec, options app.RolloutOption
 			t.Error(err)
 			break
 		}
+
 		c.Wait("it is updated", func() bool {
 			s := c.Status("db")
 			return s.App.Rollout.State == app.RolloutDone && len(s.Instances) == 1
 		})
 	}
+
 	stop()
 	clients.Wait()
 	if _, body := c.Get("db", "/"); body != "2 from db/0" {

@@ -26,6 +26,7 @@ func testCrashedInstanceRestartsWithBackoff(t *testing.T) {
 			return 0
 		}
 	})
+
 	c.Create("web", 1, app.Spec{Command: []string{"crash"}, Check: app.Check{Type: app.CheckNone}})
 	for crashes := 1; crashes <= 4; crashes++ {
 		exit <- 3
@@ -34,6 +35,7 @@ func testCrashedInstanceRestartsWithBackoff(t *testing.T) {
 			return in.Crashes == crashes && (in.State == app.Running || crashes == 4)
 		})
 	}
+
 	in := c.Status("web").Instances[0]
 	if in.State != app.Crashed || time.Until(in.RetryAt) < time.Second || in.Reason != "exited with code 3" {
 		t.Errorf("after four crashes, got %+v", in)
@@ -52,6 +54,7 @@ func testLimitedRestarts(t *testing.T) {
 	if _, err := c.CreateApp(t.Context(), web); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("it isn't started again", func() bool {
 		all := c.Status("web").Instances
 		return len(all) == 1 && all[0].State == app.Completed && !all[0].Succeeded()
@@ -88,6 +91,7 @@ func testInstancesOfDeadCellMove(t *testing.T) {
 	if status, _ := c.Get("web", "/"); status != 200 {
 		t.Errorf("got status %d", status)
 	}
+
 	b.Start()
 	c.WaitAlive("b")
 	if on := runningOn(c, "web"); on["a"] != 4 {
@@ -114,6 +118,7 @@ func testRestartsKeepInstances(t *testing.T) {
 	c.AddCell("b")
 	c.Create("web", 4, app.Spec{})
 	before := containers(c, "web")
+
 	check := func(what string) {
 		t.Helper()
 		c.WaitRunning("web", 4)
@@ -131,6 +136,7 @@ func testRestartsKeepInstances(t *testing.T) {
 	if status, _ := c.Get("web", "/"); status != 200 {
 		t.Errorf("while a cell is stopped: got status %d", status)
 	}
+
 	a.Start()
 	check("a cell")
 }
@@ -147,6 +153,7 @@ func testCellWorksWithoutBrain(t *testing.T) {
 	if !responds() {
 		t.Error("the cell's router doesn't respond without the brain")
 	}
+
 	a.Get("web", "/exit/1")
 	c.Wait("the instance was restarted without the brain", responds)
 	a.Stop()
@@ -185,6 +192,7 @@ func testCompletedInstances(t *testing.T) {
 		}
 		return 0
 	})
+
 	check := app.Check{Type: app.CheckNone}
 	create := func(name string, restart app.RestartPolicy, spec app.Spec) {
 		t.Helper()
@@ -193,10 +201,12 @@ func testCompletedInstances(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	create("work", app.RestartOnFailure, app.Spec{Command: []string{"work"}, Check: check})
 	create("once", app.RestartNever, app.Spec{Command: []string{"exit", "3", "bye"}, Check: check})
 	ended := func() bool {
-		work, once := c.Status("work").Instances, c.Status("once").Instances
+		work := c.Status("work").Instances
+		once := c.Status("once").Instances
 		return len(work) == 1 && work[0].Succeeded() && work[0].Cell == "" && len(once) == 1 &&
 			once[0].State == app.Completed && once[0].Reason == "exited with code 3"
 	}

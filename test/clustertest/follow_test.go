@@ -41,7 +41,8 @@ type following struct {
 }
 
 func newFollowing(t *testing.T, c *clustertest.Cluster) *following {
-	f, dir := &following{Cluster: c, t: t, direct: fmt.Sprint("127.0.0.1:", clustertest.Port(t))}, t.TempDir()
+	f := &following{Cluster: c, t: t, direct: fmt.Sprint("127.0.0.1:", clustertest.Port(t))}
+	dir := t.TempDir()
 	config := filepath.Join(dir, "config.yml")
 	must(0, os.WriteFile(config, fmt.Appendf(nil, "version: 0.1\nstorage: {filesystem: {rootdirectory: %s}}\nhttp: {addr: '%s'}\n",
 		dir, f.direct), 0o600))(t)
@@ -52,12 +53,14 @@ func newFollowing(t *testing.T, c *clustertest.Cluster) *following {
 		resp, err := http.Get("http://" + f.direct + "/v2/")
 		return err == nil && resp.Body.Close() == nil
 	})
+
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: f.direct})
 	srv := clustertest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
 		f.requests = append(f.requests, r.Method+" "+r.URL.Path)
 		busy := f.busy
 		f.mu.Unlock()
+
 		switch _, password, _ := r.BasicAuth(); {
 		case busy:
 			w.Header().Set("Retry-After", "3600")
@@ -148,7 +151,8 @@ var ownTag = app.Follow{Tags: app.FollowTag}
 
 func TestFollowRemembersRollbacksAcrossAFailover(t *testing.T) {
 	t.Parallel()
-	f, ctx := newFollowing(t, clustertest.NewThree(t)), t.Context()
+	f := newFollowing(t, clustertest.NewThree(t))
+	ctx := t.Context()
 	f.AddCell("a")
 	f.release("web:stable", "one")
 	f.create("web", 1, app.Spec{Image: f.host + "/web:stable"})
@@ -157,6 +161,7 @@ func TestFollowRemembersRollbacksAcrossAFailover(t *testing.T) {
 	if n := f.count("GET /v2/web/manifests/stable"); n != 1 {
 		t.Errorf("%d GET requests for the tag, want only the one that created the app", n)
 	}
+
 	second := f.release("web:stable", "two")
 	f.mustFollow("web", ownTag)
 	f.waitRuns("web", second)
@@ -190,7 +195,8 @@ func TestFollow(t *testing.T) {
 // applies deploys a file, and returns what it did with the first app.
 func (f *following) applies(dir, file, text string) apply.Action {
 	f.t.Helper()
-	ctx, e := f.t.Context(), &apply.Engine{Brain: f.Client, Progress: apply.Silent{}}
+	ctx := f.t.Context()
+	e := &apply.Engine{Brain: f.Client, Progress: apply.Silent{}}
 	must(0, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))(f.t)
 	d := must(e.Prepare(ctx, must(apply.Load(ctx, apply.Source{Dir: dir, Paths: []string{file}, Host: "laptop"}))(f.t), apply.Options{}))(f.t)
 	must(e.Run(ctx, d))(f.t)
@@ -198,12 +204,14 @@ func (f *following) applies(dir, file, text string) apply.Action {
 }
 
 func followPattern(f *following) {
-	dir, file := f.t.TempDir(), "name: site\nimage: "+f.host+"/site:1.9.0\n"
+	dir := f.t.TempDir()
+	file := "name: site\nimage: " + f.host + "/site:1.9.0\n"
 	f.release("site:1.9.0", "old")
 	newest := f.release("site:1.10.0", "new")
 	for _, tag := range []string{"1.9.1", "1.11.0-rc1", "2.0.0", "latest"} {
 		f.release("site:"+tag, tag)
 	}
+
 	f.applies(dir, "site.yaml", file)
 	f.mustFollow("site", app.Follow{Tags: "1.x"})
 	if a := f.waitRuns("site", newest); a.Image != f.host+"/site:1.10.0" {
@@ -212,6 +220,7 @@ func followPattern(f *following) {
 	if got := f.applies(dir, "site.yaml", file); got != apply.Keep {
 		f.t.Errorf("the unchanged file: %s", got)
 	}
+
 	f.applies(dir, "site.yaml", file+"follow: 1.x\n")
 	exported := "name: site\nimage: " + f.host + "/site:1.10.0\ndigest: sha256:" + strings.Repeat("0", 64) + "\nfollow: 1.x\n"
 	if got := f.applies(dir, "site.yaml", exported); got != apply.Keep {
@@ -220,6 +229,7 @@ func followPattern(f *following) {
 	if got := f.applies(dir, "site.yaml", file+"follow: 1.x\n"); got != apply.Keep || f.Status("site").App.Digest != newest {
 		f.t.Errorf("the file with the pattern: %s", got)
 	}
+
 	older := f.Status("site").App
 	older.Image = f.host + "/site:1.9.1"
 	f.waitRuns("site", must(f.UpdateApp(f.t.Context(), older, app.RolloutOptions{}, false))(f.t).Digest)
@@ -228,6 +238,7 @@ func followPattern(f *following) {
 	if a := f.Status("site").App; a.Image != older.Image {
 		f.t.Errorf("it runs %s, although the user has gone back to %s", a.Image, older.Image)
 	}
+
 	f.applies(dir, "site.yaml", "name: site\nimage: "+f.host+"/site:1.10.0\n")
 	if got := f.Status("site").App.Follow; got.IsOn() {
 		f.t.Errorf("it still follows %s", got)
@@ -237,8 +248,10 @@ func followPattern(f *following) {
 func followHolds(f *following) {
 	first := f.release("vpn:1", "one")
 	f.create("vpn", 1, app.Spec{Image: f.host + "/vpn:1", Privileged: true})
-	second, now := f.release("vpn:1", "two"), time.Now().UTC()
+	second := f.release("vpn:1", "two")
+	now := time.Now().UTC()
 	later := now.Add(2*time.Hour).Format("15:04") + "-" + now.Add(3*time.Hour).Format("15:04")
+
 	for _, tt := range []struct {
 		app.Follow
 		held  string
@@ -257,6 +270,7 @@ func followHolds(f *following) {
 			f.t.Fatalf("%s: it runs %s, and the alert is %v", tt.Follow, a.Digest, alert)
 		}
 	}
+
 	f.mustFollow("vpn", app.Follow{Tags: "tag", HostAccess: true})
 	if a := f.waitRuns("vpn", second); a.Following.Available.Digest != "" {
 		f.t.Errorf("%s is still available", a.Following.Available)
@@ -264,17 +278,20 @@ func followHolds(f *following) {
 }
 
 func followRights(f *following) {
-	t, ctx := f.t, f.t.Context()
+	t := f.t
+	ctx := f.t.Context()
 	addAnn := func() *client.Client {
 		return f.ClientWithToken(must(f.AddUser(ctx, api.UserRequest{Name: "ann", Role: "editor", Projects: []string{"lab"}}))(t).Token)
 	}
-	ann, first := addAnn(), f.release("private:1", "one")
+	ann := addAnn()
+	first := f.release("private:1", "one")
 	login := app.WithPullCredentials(ctx, app.PullCredentials{Username: "me", Password: "sesame"})
 	must(f.CreateApp(login, app.App{Name: "tool.lab", Spec: app.Spec{Image: f.host + "/private:1"}, Scale: app.Scale{Instances: 1}}))(t)
 	f.WaitRunning("tool.lab", 1)
 	if err := f.follow(ann, "tool.lab", app.Follow{Tags: "tag", HostAccess: true}); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("an editor grants host access: %v", err)
 	}
+
 	before := f.count("/")
 	must(0, f.follow(ann, "tool.lab", app.Follow{Tags: "tag", By: "admin"}))(t)
 	f.waitError("tool.lab", "ltc registry add") // it's on the brain's loopback address
@@ -295,23 +312,30 @@ func followRights(f *following) {
 }
 
 func followRateLimit(f *following) {
-	t, ctx, names := f.t, f.t.Context(), []string{"a.busy", "b.busy", "c.busy"}
+	t := f.t
+	ctx := f.t.Context()
+	names := []string{"a.busy", "b.busy", "c.busy"}
 	f.release("job:1", "one")
 	for _, name := range names {
 		f.create(name, 0, app.Spec{Image: f.host + "/job:1"})
 	}
+
 	f.create("d.other", 0, app.Spec{Image: f.host + "/job:1"})
 	second := f.release("job:1", "two")
 	must(f.SetProjectFollow(ctx, "busy", ownTag))(t)
 	for _, name := range names {
 		f.waitFor(name, "waits for its start", func(a app.App) bool { return a.Following.Available.Digest == second })
 	}
+
 	if n := f.count("HEAD"); n != 1 {
 		t.Errorf("%d HEAD requests for three apps with one image", n)
 	}
+
 	f.mu.Lock()
-	f.busy, f.requests = true, nil
+	f.busy = true
+	f.requests = nil
 	f.mu.Unlock()
+
 	must(f.SetProjectFollow(ctx, "busy", ownTag))(t)
 	f.waitError("c.busy", "isn't asked again before")
 	f.mustFollow("d.other", app.Follow{Tags: "1.x"})
@@ -319,29 +343,36 @@ func followRateLimit(f *following) {
 	if n := f.count("/"); n != 1 {
 		t.Errorf("%d requests, although the first got 429", n)
 	}
+
 	must(f.SetProjectFollow(ctx, "busy", app.Follow{}))(t)
 	f.waitFor("a.busy", "has no status left", func(a app.App) bool { return a.Following.Error == "" && !a.Follows().IsOn() })
 }
 
 func followInCompose(f *following) {
-	t, ctx, dir := f.t, f.t.Context(), f.t.TempDir()
+	t := f.t
+	ctx := f.t.Context()
+	dir := f.t.TempDir()
+
 	file := strings.ReplaceAll(`name: shop
 x-lattice: {follow: true}
 services:
   db: {image: HOST/db:1.0, x-lattice: {follow: 1.x}}
   web: {image: HOST/web:1, depends_on: {db: {condition: service_started, restart: true}}}
 `, "HOST", f.host)
+
 	f.release("db:1.0", "one")
 	f.release("web:1", "one")
 	f.applies(dir, "compose.yaml", file)
 	f.Wait("web runs", func() bool { return f.Status("web.shop").RunningCount() == 1 })
-	process, db := f.Status("web.shop").Instances[0].GUID, f.release("db:1.1", "two")
+	process := f.Status("web.shop").Instances[0].GUID
+	db := f.release("db:1.1", "two")
 	f.mustFollow("db.shop", app.Follow{Tags: "1.x", InFile: true})
 	f.waitRuns("db.shop", db)
 	f.Wait("web restarts with db", func() bool {
 		s := f.Status("web.shop")
 		return s.RunningCount() == 1 && s.Instances[0].GUID != process
 	})
+
 	again := app.Follow{Tags: "tag", InFile: true}
 	web := f.release("web:1", "two")
 	f.mustFollow("web.shop", again)

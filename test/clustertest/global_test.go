@@ -20,6 +20,7 @@ func testGlobalApp(t *testing.T) {
 		app.App{Name: "agent", Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Global: true}}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.WaitRunning("agent", 2)
 	c.AddCell("c")
 	c.WaitRunning("agent", 3)
@@ -37,6 +38,7 @@ func testGlobalApp(t *testing.T) {
 		}
 		return all
 	}
+
 	before := containers()
 	a.PowerOff()
 	c.Wait("the instance waits for its cell", func() bool {
@@ -47,11 +49,13 @@ func testGlobalApp(t *testing.T) {
 		}
 		return false
 	})
+
 	a.Start()
 	c.WaitRunning("agent", 3)
 	if now := containers(); now["b"] != before["b"] || now["c"] != before["c"] || now["a"] == "" {
 		t.Errorf("containers were %v, after a restart of cell a %v", before, now)
 	}
+
 	b.Stop() // it must not wait for the instance to move
 	if n := b.Containers(); n != 1 {
 		t.Errorf("after a drain, cell b has %d containers", n)
@@ -72,6 +76,7 @@ func testAppsGoWhereTheHostsFolderIs(t *testing.T) {
 	if _, err := c.CreateApp(t.Context(), media); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("it is said which permission is missing", func() bool {
 		return strings.Contains(c.Status("media").Instances[0].Reason, "permission to use /srv/media/films")
 	})

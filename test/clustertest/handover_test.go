@@ -82,7 +82,8 @@ func TestOldAndNewNeverOverlap(t *testing.T) {
 	t.Parallel()
 	for _, source := range []string{"data", "/srv/db"} {
 		runVirtual(t, filepath.Base(source), func(t *testing.T) {
-			w, ctx := newWriterProject(t), t.Context()
+			w := newWriterProject(t)
+			ctx := t.Context()
 			w.AddCell("a", "--allow-path", "/srv")
 			w.must(w.deploy(apply.Options{}, source, "db"))
 			_, err := w.Restart(ctx, "db.shop", -1)
@@ -96,7 +97,8 @@ func TestOldAndNewNeverOverlap(t *testing.T) {
 
 			// This client doesn't wait for the old service, so the cell has to.
 			renamed := w.Status("postgres.shop").App
-			renamed.Name, renamed.DataPeers = "sql.shop", []string{"sql.shop"}
+			renamed.Name = "sql.shop"
+			renamed.DataPeers = []string{"sql.shop"}
 			w.must(w.RemoveApp(ctx, "postgres.shop", false))
 			_, err = w.CreateApp(ctx, renamed)
 			w.must(err)
@@ -126,7 +128,8 @@ func TestServiceStaysWithItsHostPath(t *testing.T) {
 }
 
 func testServiceStaysWithItsHostPath(t *testing.T) {
-	w, ctx := newWriterProject(t), t.Context()
+	w := newWriterProject(t)
+	ctx := t.Context()
 	w.AddCell("b", "--allow-path", "/srv")
 	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))
 	w.AddCell("a", "--allow-path", "/srv")

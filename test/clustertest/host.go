@@ -43,6 +43,7 @@ func (c *Cluster) newHost(m *machine) *host {
 			return ln, err
 		},
 	}
+
 	if m.net.virtual {
 		cfg.Delay = fakehost.SeededDelays(m.net.seed<<8 + uint64(len(c.nodes)))
 	}

@@ -30,7 +30,8 @@ type upstream struct {
 }
 
 func newUpstream(t *testing.T) *upstream {
-	u, inner := &upstream{}, memory.New(memory.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)))
+	u := &upstream{}
+	inner := memory.New(memory.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)))
 	srv := clustertest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		u.requests.Add(1)
 		inner.ServeHTTP(w, r)
@@ -51,7 +52,10 @@ func (u *upstream) release(t *testing.T, version string) string {
 func TestComposeKeepsItsImages(t *testing.T) { clustertest.Virtual(t, testComposeKeepsItsImages) }
 
 func testComposeKeepsItsImages(t *testing.T) {
-	c, u, dir, ctx := clustertest.New(t), newUpstream(t), t.TempDir(), t.Context()
+	c := clustertest.New(t)
+	u := newUpstream(t)
+	dir := t.TempDir()
+	ctx := t.Context()
 	c.AddCell("a")
 	first := u.release(t, "1")
 	old := must(c.CreateApp(ctx, app.App{Name: "db.shop", Spec: app.Spec{Image: u.host + "/db:1"}, Scale: app.Scale{Instances: 1}}))(t)
@@ -63,7 +67,8 @@ func testComposeKeepsItsImages(t *testing.T) {
 	c.Brain.Start()
 
 	must(0, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte("name: shop\nservices: {db: {image: '"+u.host+"/db:1'}}"), 0o600))(t)
-	e, src := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}, apply.Source{Dir: dir, Host: "brain"}
+	e := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
+	src := apply.Source{Dir: dir, Host: "brain"}
 	up := func(when, want string) {
 		t.Helper()
 		before := u.requests.Load()
@@ -72,6 +77,7 @@ func testComposeKeepsItsImages(t *testing.T) {
 			t.Fatalf("%s: got %s after %d requests, want %s", when, got, u.requests.Load()-before, want)
 		}
 	}
+
 	must(e.Remove(ctx, []string{"db.shop"}, apply.RemoveOptions{}))(t)
 	must(c.PruneImages(ctx, api.PruneRequest{}))(t)
 	up("after down and the cleaner", first)
@@ -93,10 +99,14 @@ func testComposeKeepsItsImages(t *testing.T) {
 func TestMovedTagInTheCluster(t *testing.T) { clustertest.Virtual(t, testMovedTagInTheCluster) }
 
 func testMovedTagInTheCluster(t *testing.T) {
-	c, dir, ctx := clustertest.New(t), t.TempDir(), t.Context()
+	c := clustertest.New(t)
+	dir := t.TempDir()
+	ctx := t.Context()
 	c.AddCellOn(amd64, "a")
 	must(0, os.WriteFile(filepath.Join(dir, "web.yaml"), []byte("name: web\nimage: cluster/web"), 0o600))(t)
-	e, src := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}, apply.Source{Dir: dir, Paths: []string{"web.yaml"}}
+	e := &apply.Engine{Brain: c.Client, Progress: apply.Silent{}}
+	src := apply.Source{Dir: dir, Paths: []string{"web.yaml"}}
+
 	applies := func(digest string, action apply.Action) {
 		t.Helper()
 		d := must(e.Prepare(ctx, must(apply.Load(ctx, src))(t), apply.Options{}))(t)
@@ -105,6 +115,7 @@ func testMovedTagInTheCluster(t *testing.T) {
 			t.Fatalf("got %s and %s, want %s and %s", d.Steps[0].Action, got, action, digest)
 		}
 	}
+
 	first := must(pushFor(c, "cluster/web", amd64))(t)
 	applies(first, apply.Create)
 	job := app.Task{App: app.App{Spec: app.Spec{Image: "cluster/web"}}}
@@ -112,10 +123,12 @@ func testMovedTagInTheCluster(t *testing.T) {
 	if must(c.Schedule(ctx, "job"))(t).NewerImage {
 		t.Error("a schedule has a newer image at once")
 	}
+
 	second := must(pushFor(c, "cluster/web", amd64, arm64))(t)
 	if !must(c.Schedules(ctx))(t)[0].NewerImage {
 		t.Error("a schedule doesn't say that its tag has moved")
 	}
+
 	applies(second, apply.Update)
 	applies(second, apply.Keep)
 
@@ -129,12 +142,14 @@ func testMovedTagInTheCluster(t *testing.T) {
 func TestTagsStayInTheirProject(t *testing.T) { clustertest.Virtual(t, testTagsStayInTheirProject) }
 
 func testTagsStayInTheirProject(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	ann := c.ClientWithToken(must(c.AddUser(ctx, api.UserRequest{Name: "ann", Role: "editor", Projects: []string{"shop"}}))(t).Token)
 	theirs := api.TagName{Project: "bank", Name: "postgres"}
 	_, listErr := ann.ImageTags(ctx, "bank")
 	_, pullErr := ann.PullImage(ctx, api.PullRequest{TagName: theirs})
 	_, clusterErr := ann.PullImage(ctx, api.PullRequest{TagName: api.TagName{Project: "shop", Name: "cluster/test"}})
+
 	for i, err := range []error{
 		listErr, pullErr, clusterErr, ann.PushImage(ctx, theirs), ann.UntagImage(ctx, theirs), ann.TagImage(ctx, api.TagRequest{TagName: theirs}),
 	} {

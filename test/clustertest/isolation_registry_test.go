@@ -40,6 +40,7 @@ func (v *victim) registryContent() map[string]string {
 		content[path] = text
 		return text
 	}
+
 	web := v.Status("web.zebra").App
 	get("/v2/zebra/web/tags/list")
 	for repo, digest := range map[string]string{"zebra/web": web.Digest, app.FilesRepo: web.ConfigFiles[0].Digest} {
@@ -60,10 +61,12 @@ func (v *victim) attackRegistry(who caller) {
 	for path := range before {
 		digests = append(digests, anyDigest.FindAllString(path, 1)...)
 	}
+
 	for _, route := range registryapi.APIDescriptor.RouteDescriptors {
 		if registryPaths[route.Name] == nil {
 			v.t.Errorf("the route %s has no entry in registryPaths", route.Path)
 		}
+
 		for _, path := range registryPaths[route.Name] {
 			for _, repo := range repos {
 				for _, digest := range digests {
@@ -74,6 +77,7 @@ func (v *victim) attackRegistry(who caller) {
 			}
 		}
 	}
+
 	for path, text := range before {
 		digest := anyDigest.FindString(path)
 		if strings.Contains(path, "/manifests/") { // a copy of the manifest, and an index that refers to it
@@ -87,11 +91,13 @@ func (v *victim) attackRegistry(who caller) {
 				"Content-Type", "application/x-www-form-urlencoded")
 		}
 	}
+
 	for _, digest := range digests {
 		for _, kind := range []string{"blobs", "manifests"} {
 			v.attackRegistryPath(who, "/v2/shop/loot/"+kind+"/"+digest, before)
 		}
 	}
+
 	for path, text := range v.registryContent() {
 		if before[path] != text {
 			v.t.Errorf("%s has changed from %q to %q", path, before[path], text)
@@ -103,12 +109,12 @@ func (v *victim) attackRegistry(who caller) {
 func (v *victim) attackRegistryPath(who caller, path string, content map[string]string) {
 	for _, method := range []string{"POST", "PUT", "PATCH", "GET", "HEAD", "DELETE"} {
 		status, text := who.send(v.t, v.Cluster, method, path, "", "Accept", manifestTypes)
-		harmless := path == "/v2/" || method == "POST" && status == http.StatusAccepted // an empty upload has begun
+		harmless := path == "/v2/" || (method == "POST" && status == http.StatusAccepted) // an empty upload has begun
 		if status < 400 && !harmless && (status != http.StatusMovedPermanently || !strings.Contains(path, "/../")) {
 			v.t.Errorf("%s %s: got %d %.200q", method, path, status, text)
 		}
-		if !strings.Contains(path, "zebra") && strings.Contains(text, "zebra") ||
-			text != "{}" && slices.Contains(slices.Collect(maps.Values(content)), text) {
+		if (!strings.Contains(path, "zebra") && strings.Contains(text, "zebra")) ||
+			(text != "{}" && slices.Contains(slices.Collect(maps.Values(content)), text)) {
 			v.t.Errorf("%s %s shows another project: %.200q", method, path, text)
 		}
 	}

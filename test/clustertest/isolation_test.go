@@ -128,7 +128,8 @@ func must[T any](v T, err error) func(*testing.T) T {
 }
 
 func newVictim(t *testing.T) *victim {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a", "--allow-path", "/srv")
 	v := &victim{Cluster: c, t: t, admin: caller{c.Client, c.Ready.Token}, owner: addUser(t, c, "editor", "zebra")}
 	const image = "cluster/zebra/web"
@@ -142,8 +143,10 @@ func newVictim(t *testing.T) *victim {
 	spec := app.Spec{Image: image, Env: map[string]string{"GREETING": "hush"}, Secrets: []app.SecretFile{{Secret: "password"}}}
 	web := app.App{Name: "web.zebra", Spec: spec, Scale: app.Scale{Instances: 1}}
 	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}, {Source: "files", Path: "/files", Shared: true}}
-	web.ConfigFiles, web.Services = []app.ConfigFile{{Path: "/etc/web.conf", Digest: files}}, []app.ServiceBinding{{Service: "db"}}
-	web.Networks, web.Aliases = []string{"zebra_back"}, []string{"alias-zebra"}
+	web.ConfigFiles = []app.ConfigFile{{Path: "/etc/web.conf", Digest: files}}
+	web.Services = []app.ServiceBinding{{Service: "db"}}
+	web.Networks = []string{"zebra_back"}
+	web.Aliases = []string{"alias-zebra"}
 	web = must(v.owner.CreateApp(ctx, web))(t)
 	must(0, v.owner.TagImage(ctx, api.TagRequest{TagName: api.TagName{Project: "zebra", Name: "zebra-tool"}, Image: web.PinnedImage()}))(t)
 	spec.Command = []string{"exit", "0"}
@@ -183,6 +186,7 @@ func newVictim(t *testing.T) *victim {
 		backup := must(c.BackUpVolume(ctx, volume.ID, api.VolumeBackupRequest{OrArchive: true}, func(app.VolumeProgress) {}))(t)
 		v.names = append(v.names, volume.ID, volume.VolumeKey.String(), backup.Name)
 	}
+
 	must(v.owner.AddSilence(ctx, app.Silence{Until: time.Now().Add(time.Hour)}))(t)
 	v.names = append(v.names, must(v.owner.AddAlertReceiver(ctx, app.AlertReceiver{URL: "https://alerts.invalid/hush"}))(t).Name)
 	c.Wait("its schedule has an alert", func() bool { return len(must(v.owner.Alerts(ctx))(t)) > 0 })
@@ -198,13 +202,16 @@ func (x caller) send(t *testing.T, c *clustertest.Cluster, method, path, body st
 	if strings.HasSuffix(path, "/live") {
 		return http.StatusOK, x.read(t, c, path)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	req := must(http.NewRequestWithContext(ctx, method, c.Ready.API+path, strings.NewReader(body)))(t)
 	req.Header.Set("Authorization", "Bearer "+x.token)
 	for pair := range slices.Chunk(header, 2) {
 		req.Header.Set(pair[0], pair[1])
 	}
+
 	resp := must(x.Transport().RoundTrip(req))(t)
 	defer resp.Body.Close()
 	return resp.StatusCode, string(must(io.ReadAll(resp.Body))(t))
@@ -224,19 +231,23 @@ func (v *victim) stored() app.StoreState {
 
 // state returns all that zebra has, one object in each string. It leaves out what changes by itself.
 func (v *victim) state() (objects []string) {
-	ctx, st := v.t.Context(), v.stored()
+	ctx := v.t.Context()
+	st := v.stored()
 	for i := range st.Apps {
 		st.Apps[i].Unproven = false
 	}
+
 	for i := range st.Volumes {
 		st.Volumes[i] = app.StoredVolume{
 			ID: st.Volumes[i].ID, VolumeKey: st.Volumes[i].VolumeKey, Cell: st.Volumes[i].Cell, Backups: st.Volumes[i].Backups,
 		}
 	}
+
 	lists := []any{must(v.VolumeBackups(ctx))(v.t), must(v.BackupStatus(ctx))(v.t), must(v.SSHKeys(ctx))(v.t), must(v.Users(ctx))(v.t)}
 	for _, field := range reflect.ValueOf(st).Fields() {
 		lists = append(lists, field.Interface())
 	}
+
 	for _, list := range lists {
 		var all []json.RawMessage
 		_ = json.Unmarshal(must(json.Marshal(list))(v.t), &all) // the network isn't a list
@@ -246,6 +257,7 @@ func (v *victim) state() (objects []string) {
 			}
 		}
 	}
+
 	_, body := v.Get("web-zebra", "/")
 	return append(objects, body, v.Status("web.zebra").Instances[0].GUID)
 }
@@ -281,7 +293,8 @@ var varying = regexp.MustCompile(`\d{4}-\d\d-\d\dt[\d:.]+z|[0-9a-f]{8}[0-9a-f-]{
 func TestProjectsAreIsolated(t *testing.T) {
 	t.Parallel()
 	v := newVictim(t)
-	editor, viewer := addUser(t, v.Cluster, "editor", "shop"), addUser(t, v.Cluster, "viewer", "shop")
+	editor := addUser(t, v.Cluster, "editor", "shop")
+	viewer := addUser(t, v.Cluster, "viewer", "shop")
 	must(0, v.PushImage("cluster/shop/web", editor.token))(t)
 	must(editor.CreateApp(t.Context(), app.App{Name: "web.shop", Spec: app.Spec{Image: "cluster/shop/web"}}))(t)
 	before := v.state()
@@ -308,12 +321,14 @@ func (v *victim) checkEveryKindExists() {
 	for field, value := range reflect.ValueOf(v.stored()).Fields() {
 		found[field.Name] = fmt.Sprintf("%+v", value)
 	}
+
 	for _, op := range api.Operations() {
 		path := op.Route()
 		if list, ok := strings.CutPrefix(path, "GET /api/v1"); ok && !strings.Contains(list, ":") && !slices.Contains(notOfAProject, list) {
 			found[list] = v.admin.read(v.t, v.Cluster, "/api/v1"+list)
 		}
 	}
+
 	found["/images/tags"] = fmt.Sprint(must(v.owner.ImageTags(v.t.Context(), "zebra"))(v.t)) // it lists one project
 	for kind, text := range found {
 		if !strings.Contains(text, "zebra") && !slices.Contains(notOfAProject, kind) {
@@ -331,20 +346,24 @@ func (v *victim) attackAPI(who caller, role string) {
 		if !slices.Contains(roles, role) {
 			continue
 		}
+
 		body, known := validBodies[method+" "+strings.TrimPrefix(path, "/api/v1")]
 		if !known && method != http.MethodGet {
 			v.t.Errorf("%s has no entry in validBodies", pattern)
 		}
+
 		send := func(path, name string) (int, string) {
 			path = pathParameter.ReplaceAllString(path, "web.shop")
 			return who.send(v.t, v.Cluster, method, path, strings.ReplaceAll(body, "NAME", name))
 		}
+
 		parameters := pathParameter.FindAllString(path, -1)
 		for _, parameter := range parameters {
 			v.expectNoLeak(pattern+" as "+role, func(name string) (int, string) {
 				return send(strings.Replace(path, parameter, url.QueryEscape(name), 1), name)
 			})
 		}
+
 		switch {
 		case len(parameters) > 0:
 		case method == http.MethodGet:
@@ -363,9 +382,11 @@ func (v *victim) attackList(who caller, path string) {
 			queries = append(queries, "?lines=-1&"+filter+"="+name)
 		}
 	}
+
 	if strings.HasSuffix(path, "/live") {
 		queries = queries[:1]
 	}
+
 	for _, query := range queries {
 		status, text := who.send(v.t, v.Cluster, http.MethodGet, path+query, "")
 		for line := range strings.Lines(text) {
@@ -389,11 +410,13 @@ func (v *victim) attackFields(who caller) {
 		reflect.TypeFor[app.SecretFile](): app.SecretFile{Secret: "password"},
 		reflect.TypeFor[app.Route]():      app.Route{Host: "probe-shop"},
 	}
+
 	var walk func(path string, field reflect.Value, store func())
 	walk = func(path string, field reflect.Value, store func()) {
 		old := reflect.New(field.Type()).Elem()
 		old.Set(field)
 		defer field.Set(old)
+
 		switch field.Kind() {
 		case reflect.String:
 			v.expectNoLeak("the field "+path, func(name string) (int, string) {
@@ -415,7 +438,8 @@ func (v *victim) attackFields(who caller) {
 			}
 			walk(path, field.Index(0), store)
 		case reflect.Map:
-			key, value := reflect.New(field.Type().Key()).Elem(), reflect.New(field.Type().Elem()).Elem()
+			key := reflect.New(field.Type().Key()).Elem()
+			value := reflect.New(field.Type().Elem()).Elem()
 			put := func() {
 				field.Set(reflect.MakeMap(field.Type()))
 				field.SetMapIndex(key, value)

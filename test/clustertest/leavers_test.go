@@ -22,7 +22,8 @@ import (
 // setUpWork has a user store work of every kind in the project shop.
 func setUpWork(t *testing.T, c *clustertest.Cluster, who caller) {
 	t.Helper()
-	ctx, outside := t.Context(), newInbox(t).URL
+	ctx := t.Context()
+	outside := newInbox(t).URL
 	public, _, _ := ed25519.GenerateKey(nil)
 	key := ssh.MarshalAuthorizedKey(must(ssh.NewPublicKey(public))(t))
 	must(who.AddSSHKey(ctx, api.SSHKeyRequest{Name: "laptop", Key: string(key)}))(t)
@@ -56,6 +57,7 @@ func expectWork(t *testing.T, when string, work []app.Work, want ...app.WorkKind
 	for _, w := range work {
 		got = append(got, w.Kind)
 	}
+
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
@@ -71,7 +73,8 @@ func addAdmin(t *testing.T, c *clustertest.Cluster, name string) caller {
 
 func TestUserLeaves(t *testing.T) {
 	t.Parallel()
-	c, ctx := clustertest.NewWithCell(t), t.Context()
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
 	setUpWork(t, c, addAdmin(t, c, "ann"))
 	demotion := api.UserChange{Rights: &api.UserRights{Role: "editor", Projects: []string{"shop"}}}
 	ofAdmins := []app.WorkKind{
@@ -143,7 +146,9 @@ func testRemovedUserCannotFinishARequest(t *testing.T) {
 
 func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
 	t.Parallel()
-	c, ctx, repo := clustertest.NewWithCell(t), t.Context(), gittest.New(t)
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	repo := gittest.New(t)
 	ann := addAdmin(t, c, "ann")
 	must(0, c.PushImage("cluster/shop/web", ann.token))(t)
 	ports := fmt.Sprintf("    ports: ['%d:80']\n", clustertest.Port(t))
@@ -170,7 +175,8 @@ func TestAddingADrainAgainTakesItOver(t *testing.T) {
 }
 
 func testAddingADrainAgainTakesItOver(t *testing.T) {
-	c, ctx := clustertest.NewWithCell(t), t.Context()
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
 	drain := app.LogDrain{Name: "out", LogReceiver: app.LogReceiver{URL: newInbox(t).URL}}
 	must(addAdmin(t, c, "ann").PutLogDrain(ctx, drain, false))(t)
 	must(c.PutLogDrain(ctx, drain, false))(t)

@@ -29,6 +29,7 @@ func beginRequest(t *testing.T, c *clustertest.Cluster, request, token string, l
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
+
 	conn.SetDeadline(time.Now().Add(2 * time.Minute))
 	fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: x\r\nX-Lattice: 1\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n", request, token, length)
 	if length > 0 {
@@ -57,17 +58,20 @@ func testStrangersDisplaceOnlyAnonymousConnections(t *testing.T) {
 	viewer := addUser(t, c, "viewer", "shop")
 	stream := beginRequest(t, c, "GET /api/v1/events?follow=true", viewer.token, 0)
 	firstStatus(t, stream)
+
 	var held []net.Conn
 	for i := range 300 {
 		held = append(held, beginRequest(t, c, []string{"POST /api/v1/session", "POST /uaa/oauth/token"}[i%2], "", 1000))
 		firstStatus(t, held[i])
 	}
+
 	if rest, err := io.ReadAll(held[70]); len(rest) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("an old unfinished login: got %q and %v, want its connection closed", rest, err)
 	}
 	if _, err := c.ClientWithToken(viewer.token).Apps(t.Context()); err != nil {
 		t.Errorf("a new connection from the same address: %v", err)
 	}
+
 	c.Create("web.shop", 0, app.Spec{})
 	for lines := bufio.NewReader(stream); ; {
 		line, err := lines.ReadString('\n')
@@ -78,6 +82,7 @@ func testStrangersDisplaceOnlyAnonymousConnections(t *testing.T) {
 			break
 		}
 	}
+
 	login := beginRequest(t, c, "POST /api/v1/session", "", 100_000)
 	firstStatus(t, login)
 	fmt.Fprintf(login, `{"name":"%s`, strings.Repeat("x", 20_000))
@@ -101,13 +106,15 @@ func testOpenRequestsAreLimitedForEachUser(t *testing.T) {
 		{"POST /api/v1/apps", 1 << 20, 8, http.StatusContinue, http.StatusTooManyRequests},
 		{"POST /v3/apps", 1 << 20, 16, http.StatusContinue, http.StatusServiceUnavailable},
 	} {
-		greedy, other := addUser(t, c, "editor", fmt.Sprint("a", tt.limit)), addUser(t, c, "editor", fmt.Sprint("b", tt.limit))
+		greedy := addUser(t, c, "editor", fmt.Sprint("a", tt.limit))
+		other := addUser(t, c, "editor", fmt.Sprint("b", tt.limit))
 		send := func(who caller) int { return firstStatus(t, beginRequest(t, c, tt.request, who.token, tt.length)) }
 		for i := range tt.limit {
 			if got := send(greedy); got != tt.accepted {
 				t.Fatalf("%s, number %d: got %d", tt.request, i, got)
 			}
 		}
+
 		if own, others := send(greedy), send(other); own != tt.refusedWith || others != tt.accepted {
 			t.Errorf("%s: got %d beyond the limit and %d for another user, want %d and %d", tt.request, own, others, tt.refusedWith, tt.accepted)
 		}
@@ -129,7 +136,9 @@ func testUnreadResponsesAreLimitedForEachUser(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ann, other := addUser(t, c, "editor", "shop"), addUser(t, c, "editor", "bank")
+
+	ann := addUser(t, c, "editor", "shop")
+	other := addUser(t, c, "editor", "bank")
 	for _, request := range []string{"GET /api/v1/apps", "GET /api/v1/apps?watch=true"} {
 		var unread []net.Conn
 		for i := range 4 {
@@ -138,14 +147,17 @@ func testUnreadResponsesAreLimitedForEachUser(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		if _, err := ann.Projects(short); err == nil {
 			t.Errorf("%s: a fifth request didn't wait", request)
 		}
+
 		cancel()
 		if _, err := other.Projects(t.Context()); err != nil {
 			t.Errorf("%s: another user: %v", request, err)
 		}
+
 		for _, conn := range unread {
 			conn.Close()
 		}
@@ -163,10 +175,12 @@ func testManyStreamsAtOnce(t *testing.T) {
 			firstStatus(t, beginRequest(t, c, "GET /api/v1/"+path, ann.token, 0))
 		}
 	}
+
 	results := make(chan error, 800)
 	for range 400 {
 		go func() { results <- ann.WatchApps(t.Context(), func([]app.Status) error { results <- nil; return nil }) }()
 	}
+
 	for range 400 {
 		if err := <-results; err != nil {
 			t.Fatal(err)
@@ -181,13 +195,16 @@ func testUploadsWaitForTheirTurn(t *testing.T) {
 	ann := addUser(t, c, "editor", "shop")
 	var uploads []net.Conn
 	for i := range 17 {
-		if uploads = append(uploads, beginRequest(t, c, "POST /v3/resource_matches", ann.token, 1<<20)); i < 16 {
+		uploads = append(uploads, beginRequest(t, c, "POST /v3/resource_matches", ann.token, 1<<20))
+		if i < 16 {
 			firstStatus(t, uploads[i])
 		}
 	}
+
 	if _, err := ann.Apps(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	uploads[0].Close()
 	if got := firstStatus(t, uploads[16]); got != http.StatusContinue {
 		t.Errorf("got %d after another upload has ended", got)
@@ -216,20 +233,24 @@ func testLoginsDisplaceOnlyTheirUser(t *testing.T) {
 		_ = json.Unmarshal(text, &out) // only the response to a login has a token
 		return resp.StatusCode, out.Token
 	}
+
 	login := func(token string) string {
 		time.Sleep(time.Millisecond) // the oldest login is displaced, so no two may have the same time
 		body, _ := json.Marshal(api.LoginRequest{Token: token})
 		_, session := post("/session", string(body), "")
 		return session
 	}
+
 	admin, first := login(c.Ready.Token), login(viewer.token)
 	var last string
 	for range 500 {
 		last = login(viewer.token)
 	}
+
 	for range 20 {
 		post("/session/link", "", last)
 	}
+
 	statuses := map[string]int{admin: http.StatusCreated, first: http.StatusUnauthorized, last: http.StatusTooManyRequests}
 	for session, want := range statuses {
 		if got, _ := post("/session/link", "", session); got != want {

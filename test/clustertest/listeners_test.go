@@ -24,18 +24,22 @@ func testClosedPort(t *testing.T) {
 			p.Println(err)
 			return 1
 		}
+
 		select {
 		case <-open:
 		case <-p.Stopped:
 			return 0
 		}
+
 		if err := p.Serve(&http.Server{}, ports[1].Container); err != nil {
 			p.Println(err)
 			return 1
 		}
+
 		<-p.Stopped
 		return 0
 	})
+
 	port := clustertest.Port(t)
 	if _, err := c.CreateApp(t.Context(),
 		app.App{
@@ -45,6 +49,7 @@ func testClosedPort(t *testing.T) {
 		}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Create("web", 1, app.Spec{Ports: []int{clustertest.Port(t), clustertest.Port(t)}, Command: []string{"half"}})
 	instance := func() app.Instance { return c.Status("web").Instances[0] }
 	c.Wait("the closed port is reported", func() bool {
@@ -59,6 +64,7 @@ func testClosedPort(t *testing.T) {
 		})
 		return err == nil && found
 	})
+
 	want := fmt.Sprintf("not healthy within 1s: nothing listens on port %d", port)
 	c.Wait("an app that listens nowhere has the reason "+want, func() bool { return c.Status("deaf").Instances[0].Reason == want })
 	close(open)

@@ -35,10 +35,12 @@ func newLogReceiver(t *testing.T) *logReceiver {
 func (r *logReceiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.away || req.Header.Get("X-Key") != "s3cret-key" {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
+
 	for lines := bufio.NewScanner(req.Body); lines.Scan(); {
 		var l app.LogLine
 		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
@@ -82,6 +84,7 @@ func testLogDrains(t *testing.T) {
 			}
 		}
 	})
+
 	c.AddCell("a")
 	one, all := newLogReceiver(t), newLogReceiver(t)
 	add := func(d app.LogDrain) {
@@ -93,6 +96,7 @@ func testLogDrains(t *testing.T) {
 			}
 		}
 	}
+
 	add(app.LogDrain{Name: "one.shop", Apps: []string{"db.shop"}, LogReceiver: app.LogReceiver{URL: one.URL + "/s3cret-path"}})
 	add(app.LogDrain{Name: "all", AllProjects: true, LogReceiver: app.LogReceiver{URL: all.URL}})
 	talk := app.Spec{Command: []string{"talk"}, Check: app.Check{Type: app.CheckNone}}
@@ -108,6 +112,7 @@ func testLogDrains(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, d := range drains {
 			if d.Name == name {
 				s = d
@@ -128,6 +133,7 @@ func testLogDrains(t *testing.T) {
 	if d := state("one.shop"); d.URL != one.URL+"/(hidden)" || d.Headers["X-Key"] != "(hidden)" {
 		t.Errorf("got %+v", d)
 	}
+
 	for _, secret := range []string{"s3cret-key", "s3cret-path"} {
 		if files := filesWith(t, c.Brain.DataDir, secret); len(files) > 0 {
 			t.Errorf("%s is in %v", secret, files)
@@ -149,6 +155,7 @@ func testLogDrains(t *testing.T) {
 			t.Errorf("%s, an editor got %v", tt.what, err)
 		}
 	}
+
 	if _, err := c.ChangeProject(t.Context(), "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionHostNetwork}}); err != nil {
 		t.Fatal(err)
 	}

@@ -21,10 +21,12 @@ func testLogsOfProjects(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
+
 	cell := c.AddCell("a")
 	for _, name := range []string{"web", "web.shop", "db.shop"} {
 		c.Create(name, 1, app.Spec{Command: []string{"talk"}, Check: app.Check{Type: app.CheckNone}})
 	}
+
 	apps := func(who *client.Client, project string) string {
 		var names []string
 		if err := who.LogsOfProject(t.Context(), project, api.LogOptions{Lines: -1}, func(l app.LogLine) error {
@@ -43,6 +45,7 @@ func testLogsOfProjects(t *testing.T) {
 			t.Errorf("of the project %s, a viewer of shop got %q, want %q", project, got, want)
 		}
 	}
+
 	for _, name := range []string{"web", app.DebugLogApp} {
 		if err := ann.LogsOfApps(t.Context(), []string{"db.shop", name}, api.LogOptions{}, nil); !errors.Is(err, app.ErrNotFound) {
 			t.Errorf("of %s, a viewer of shop got %v", name, err)

@@ -14,7 +14,8 @@ func TestEditorsDoNotReachMountedDirectories(t *testing.T) {
 }
 
 func testEditorsDoNotReachMountedDirectories(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	ann := addUser(t, c, "editor")
 	create := func(who caller, name string, spec app.Spec) (app.App, error) {
 		spec.Image = cmp.Or(spec.Image, clustertest.Image)

@@ -15,13 +15,16 @@ import (
 func TestDomainsOfProjects(t *testing.T) { clustertest.Virtual(t, testDomainsOfProjects) }
 
 func testDomainsOfProjects(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
-	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "viewer", "bank")
+	c := clustertest.New(t)
+	ctx := t.Context()
+	ann := addUser(t, c, "editor", "shop")
+	bob := addUser(t, c, "viewer", "bank")
 	routing := app.Routing{Routes: []app.Route{{Host: "*.org"}}}
 	web, err := c.CreateApp(ctx, app.App{Name: "web.shop", Spec: app.Spec{Image: clustertest.Image}, Routing: routing})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	addRoute := func(host string) error {
 		next := web
 		next.Routes = append([]app.Route{{Host: host}}, web.Routes...)
@@ -35,6 +38,7 @@ func testDomainsOfProjects(t *testing.T) {
 		}
 		return err
 	}
+
 	err = addRoute("www.example.com")
 	if !errors.Is(err, app.ErrForbidden) || !strings.Contains(err.Error(), "add-domain shop www.example.com") {
 		t.Errorf("without the domain: got %v", err)
@@ -45,6 +49,7 @@ func testDomainsOfProjects(t *testing.T) {
 	if _, err := c.ChangeProject(ctx, "shop", api.ProjectChange{AddDomains: []string{"example.com"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	err = errors.Join(addRoute("www.example.com"), addRoute("www-shop"))
 	if err != nil || fmt.Sprint(web.ProjectHosts) != "[www.example.com]" {
 		t.Errorf("with the domain: got %v, and the project's hosts %v", err, web.ProjectHosts)
@@ -55,6 +60,7 @@ func testDomainsOfProjects(t *testing.T) {
 	if err := addRoute("www-eu-shop"); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a host of a project that only has a user so far: got %v", err)
 	}
+
 	own, err := ann.Diagnose(ctx)
 	if text := fmt.Sprint(own); err != nil || strings.Count(text, "names of web.shop") != 1 || !strings.Contains(text, "*.org") {
 		t.Errorf("doctor: got %s, %v", text, err)

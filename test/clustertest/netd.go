@@ -36,9 +36,11 @@ func (d *netd) Apply(ctx context.Context, c control.Config) (control.Status, err
 func (d *netd) Status(context.Context) (control.Status, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	d.machine.net.mu.Lock()
 	work := d.machine.net.tunnels
 	d.machine.net.mu.Unlock()
+
 	t := &control.Tunnel{MTU: 1440}
 	for _, p := range d.peers {
 		to := control.Peer{Cell: p.Cell, Endpoint: p.Endpoint}

@@ -63,6 +63,7 @@ func (c *Cluster) configure(n *Node, roles ...*config.Common) {
 		cfg.AfterCommit = c.afterCommit
 		cfg.AlertSpeed = alertSpeed
 		cfg.ProbeInterval = probeInterval
+
 		if n.hurries {
 			cfg.ProbeInterval = 300 * time.Millisecond
 			cfg.CopyInterval = 500 * time.Millisecond
@@ -82,6 +83,7 @@ func (n *Node) Start() {
 		defer close(ended)
 		err = n.run(ctx, sync.OnceFunc(func() { close(ready) }))
 	}()
+
 	n.stop = sync.OnceFunc(func() {
 		cancel()
 		select {
@@ -93,6 +95,7 @@ func (n *Node) Start() {
 			n.t.Errorf("a node didn't stop within %v:\n%s", stateTimeout, stacks())
 		}
 	})
+
 	select {
 	case <-ready:
 	case <-ended:

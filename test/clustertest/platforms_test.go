@@ -39,11 +39,14 @@ func pushFor(c *clustertest.Cluster, image string, platforms ...string) (string,
 		if err != nil {
 			return "", err
 		}
+
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &p}})
-		if all = index; len(platforms) == 1 {
+		all = index
+		if len(platforms) == 1 {
 			all = img
 		}
 	}
+
 	base, via := c.RegistryEndpoint()
 	to, err := name.ParseReference(base.Host + "/" + strings.TrimPrefix(image, app.ClusterImagePrefix))
 	if err == nil {
@@ -87,7 +90,9 @@ func (c mixedCluster) wantOn(name string, cells ...string) {
 	for _, in := range c.Status(name).Instances {
 		got = append(got, in.Cell)
 	}
-	if slices.Sort(got); !slices.Equal(got, cells) {
+
+	slices.Sort(got)
+	if !slices.Equal(got, cells) {
 		c.t.Fatalf("%s runs on %v, want %v", name, got, cells)
 	}
 }
@@ -105,7 +110,8 @@ func TestAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
 }
 
 func testAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
-	c, ctx := newMixedCluster(t), t.Context()
+	c := newMixedCluster(t)
+	ctx := t.Context()
 	const why = "its image only runs on linux/arm64; 1 cell is linux/amd64"
 
 	dry, err := c.DryRunCreate(ctx, appOf("arm", "cluster/arm64", 1))
@@ -115,11 +121,13 @@ func testAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
 	if err := apply.CheckRoom(dry); err == nil || !strings.Contains(err.Error(), "no suitable cell") {
 		t.Errorf("dry run: got %v", err)
 	}
+
 	c.ok(c.CreateApp(ctx, appOf("arm", "cluster/arm64", 2)))
 	c.Wait("arm says why it waits", func() bool {
 		all := c.Status("arm").Instances
 		return len(all) > 0 && all[0].Reason == why && all[0].Cause == app.CausePlatform
 	})
+
 	job := app.Task{Name: "job", App: appOf("job", "cluster/arm64", 1)}
 	job.App.Command = []string{"exit", "0"}
 	c.ok(c.CreateTask(ctx, job))
@@ -152,7 +160,8 @@ func testAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
 
 	// The platforms survive an update that leaves the image alone.
 	next = c.Status("amd").App
-	next.Global, next.Env = true, map[string]string{"A": "b"}
+	next.Global = true
+	next.Env = map[string]string{"A": "b"}
 	c.ok(c.UpdateApp(ctx, next, app.RolloutOptions{}, false))
 	c.wantOn("amd", "pc")
 
@@ -173,13 +182,16 @@ func (l *noteLog) Warn(format string, args ...any) { l.Info(format, args...) }
 func TestComposePlatform(t *testing.T) { clustertest.Virtual(t, testComposePlatform) }
 
 func testComposePlatform(t *testing.T) {
-	c, dir, log := newMixedCluster(t), t.TempDir(), &noteLog{}
+	c := newMixedCluster(t)
+	dir := t.TempDir()
+	log := &noteLog{}
 	const file = "name: shop\nservices:\n  web: {image: cluster/both, platform: linux/arm64/v8, scale: 2, expose: [8080]}\n"
 	c.ok(nil, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(file), 0o600))
 	up := func() {
 		t.Helper()
 		c.ok(composeUp(t.Context(), &apply.Engine{Brain: c.Client, Progress: log}, apply.Source{Dir: dir, Host: "brain"}, apply.Options{}))
 	}
+
 	wantOn := func(cell string) {
 		t.Helper()
 		c.Wait("web runs on "+cell, func() bool {
@@ -187,11 +199,13 @@ func testComposePlatform(t *testing.T) {
 			return len(all) == 2 && all[0].Cell == cell && all[1].Cell == cell
 		})
 	}
+
 	up()
 	wantOn("pc")
 	if !strings.Contains(log.text, "no cell is linux/arm64") {
 		t.Errorf("got the notes %q", log.text)
 	}
+
 	c.AddCellOn(arm64, "pi")
 	up()
 	wantOn("pi")
@@ -200,8 +214,10 @@ func testComposePlatform(t *testing.T) {
 func TestBuildsInAMixedCluster(t *testing.T) { clustertest.Virtual(t, testBuildsInAMixedCluster) }
 
 func testBuildsInAMixedCluster(t *testing.T) {
-	c, ctx := newMixedCluster(t), t.Context()
+	c := newMixedCluster(t)
+	ctx := t.Context()
 	c.AddCellOn(arm64, "pi", "--disk-mb", "20000", "--memory-mb", "2048")
+
 	c.Program(app.HelperProgram, func(p *clustertest.Process) int {
 		b, err := p.ReceiveBuild()
 		made := app.BuildResult{Image: b.Image}
@@ -214,10 +230,12 @@ func testBuildsInAMixedCluster(t *testing.T) {
 		if err != nil {
 			made = app.BuildResult{Error: err.Error()}
 		}
+
 		result, _ := json.Marshal(made)
 		p.WriteFile(app.BuildResultFile, result)
 		return min(1, len(made.Error))
 	})
+
 	for _, tt := range []struct {
 		name, builder, failOn string
 		memoryMB              int
@@ -234,7 +252,8 @@ func testBuildsInAMixedCluster(t *testing.T) {
 		{name: "too-large", builder: "both", memoryMB: 3000, want: []string{amd64}, says: "has room for the build"},
 		{name: "no-cell", builder: "both", only: []string{"riscv64"}, says: `no cell of the platform "linux/riscv64"`},
 	} {
-		log, image := &noteLog{}, app.ClusterImagePrefix+tt.name
+		log := &noteLog{}
+		image := app.ClusterImagePrefix + tt.name
 		r := app.BuildRequest{
 			Build:    app.Build{Image: image, Builder: app.ClusterImagePrefix + tt.builder, Args: map[string]string{"FAIL": tt.failOn}},
 			MemoryMB: tt.memoryMB,
@@ -243,11 +262,13 @@ func testBuildsInAMixedCluster(t *testing.T) {
 		if said := fmt.Sprint(log.text, err); (err != nil) != (tt.want == nil) || !strings.Contains(said, tt.says) {
 			t.Fatalf("%s: got %q, want %q in it", tt.name, said, tt.says)
 		}
+
 		a, createErr := c.CreateApp(ctx, appOf(tt.name, image, 0)) // a failed build leaves no image of that name
-		if (createErr == nil) != (err == nil) || err == nil && (a.Digest != made.Digest || !slices.Equal(a.ImagePlatforms, tt.want)) {
+		if (createErr == nil) != (err == nil) || (err == nil && (a.Digest != made.Digest || !slices.Equal(a.ImagePlatforms, tt.want))) {
 			t.Errorf("%s: built %+v, and the app has %s for %v: %v", tt.name, made, a.Digest, a.ImagePlatforms, createErr)
 		}
 	}
+
 	c.ok(c.Scale(ctx, "all", 2))
 	c.wantOn("all", "pc", "pi")
 	c.wantGreetings("all", amd64, arm64)

@@ -24,10 +24,12 @@ func TestHTTPS(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a", "--router")
 	c.Create("web", 1, app.Spec{})
+
 	info, err := c.Info(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(info.AppsCA))
 	for _, router := range []*clustertest.Node{c.Brain, a} {
@@ -54,10 +56,12 @@ func TestTCPRoute(t *testing.T) {
 	c.Create("web", 1, app.Spec{})
 	a := c.Status("web").App
 	a.PortRoutes = []app.PortRoute{{}}
+
 	a, err := c.UpdateApp(t.Context(), a, app.RolloutOptions{}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	host, _, _ := net.SplitHostPort(c.Brain.HTTP)
 	c.Wait("the TCP route works", func() bool {
 		resp, err := http.Get("http://" + net.JoinHostPort(host, strconv.Itoa(a.PortRoutes[0].ExternalPort)))
@@ -74,28 +78,34 @@ func TestSSH(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.Create("web", 1, app.Spec{})
+
 	info, err := c.Info(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(info.SSH.HostKey))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	host, _, _ := net.SplitHostPort(c.Brain.HTTP)
 	connect := func(token string) (*ssh.Client, error) {
 		return ssh.Dial("tcp", net.JoinHostPort(host, strconv.Itoa(info.SSH.Port)), &ssh.ClientConfig{
 			User: "web", Auth: []ssh.AuthMethod{ssh.Password(token)}, HostKeyCallback: ssh.FixedHostKey(key),
 		})
 	}
+
 	if _, err := connect("guessed"); err == nil {
 		t.Error("a wrong token gives access")
 	}
+
 	client, err := connect(c.Ready.Token)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	session, err := client.NewSession()
 	if err != nil {
 		t.Fatal(err)
@@ -123,6 +133,7 @@ func testTaskCallback(t *testing.T) {
 		received <- task
 	}))
 	defer receiver.Close()
+
 	task := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "3"}}}}
 	task.CallbackURL = receiver.URL
 	if _, err := c.CreateTask(t.Context(), task); err != nil {
@@ -141,6 +152,7 @@ func TestRouterPort(t *testing.T) {
 	c.AddCell("a")
 	_, text, _ := net.SplitHostPort(c.Brain.HTTP)
 	port, _ := strconv.Atoi(text)
+
 	for _, name := range []string{"web", "another"} {
 		_, err := c.CreateApp(t.Context(), app.App{
 			Name: name, Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Instances: 1},
@@ -150,6 +162,7 @@ func TestRouterPort(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	answers := func(name string) func() bool {
 		return func() bool {
 			resp, err := http.Get("http://" + c.Brain.HTTP)
@@ -165,6 +178,7 @@ func TestRouterPort(t *testing.T) {
 	if a := c.Status("another").PortAddresses[0]; !strings.Contains(a.Problem, "web asked for it first") {
 		t.Errorf("got %+v", a)
 	}
+
 	c.WaitRunning("another", 1)
 	if err := c.RemoveApp(t.Context(), "web", false); err != nil {
 		t.Fatal(err)
@@ -185,6 +199,7 @@ func TestPortInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer other.Close()
+
 		port := other.Addr().(*net.TCPAddr).Port
 		c.Wait("the port on "+machine+" is known to be in use", func() bool {
 			_, err := c.DryRunCreate(t.Context(), app.App{

@@ -18,16 +18,19 @@ func newTwoProjects(t *testing.T) *clustertest.Cluster {
 	t.Helper()
 	c := clustertest.New(t)
 	c.AddCell("a")
+
 	for _, project := range []string{"shop", "zebra"} {
 		if _, err := c.SetSecret(t.Context(), "password."+project, []byte("secret-of-"+project), false); err != nil {
 			t.Fatal(err)
 		}
+
 		spec := app.Spec{Image: clustertest.Image, Env: map[string]string{"KEY": "secret-of-" + project}}
 		run := app.App{Name: "web." + project, Spec: spec, Scale: app.Scale{Instances: 1}}
 		run.Volumes = []app.Volume{{Source: "data", Path: "/data"}, {Source: "files", Path: "/files", Shared: true}}
 		if _, err := c.CreateApp(t.Context(), run); err != nil {
 			t.Fatal(err)
 		}
+
 		spec.Command = []string{"exit", "0"}
 		if _, err := c.CreateTask(t.Context(), app.Task{Name: "job." + project, App: app.App{Spec: spec}}); err != nil {
 			t.Fatal(err)
@@ -37,6 +40,7 @@ func newTwoProjects(t *testing.T) *clustertest.Cluster {
 			t.Fatal(err)
 		}
 	}
+
 	for _, project := range []string{"shop", "zebra"} {
 		c.Wait("everything runs", func() bool {
 			task, err := c.Task(t.Context(), "job."+project)
@@ -59,17 +63,20 @@ func testLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 	if err != nil || len(volumes) != 4 {
 		t.Fatalf("got %+v, %v", volumes, err)
 	}
+
 	var hidden []string // IDs of volumes
 	for _, v := range volumes {
 		if v.App == "web.zebra" || v.Project == "zebra" {
 			hidden = append(hidden, v.ID)
 		}
 	}
+
 	for _, v := range volumes {
 		if _, err := c.BackUpVolume(t.Context(), v.ID, api.VolumeBackupRequest{OrArchive: true}, func(app.VolumeProgress) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for name, who := range map[string]caller{"editor": addUser(t, c, "editor", "shop"), "viewer": addUser(t, c, "viewer", "shop")} {
 		seen := 0
 		for _, op := range api.Operations() {
@@ -77,6 +84,7 @@ func testLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 			if !slices.Contains(allowed()[method+" "+path], "shop-"+name) {
 				continue
 			}
+
 			if strings.Contains(path, ":name") && !strings.Contains(path, "/projects/:name") { // see isolation_test.go for those
 				for _, other := range []string{"web.zebra", "job.zebra", "nightly.zebra", "password.zebra"} {
 					status, text := who.send(t, c, method, strings.Replace(path, ":name", other, 1), "{}")
@@ -86,9 +94,11 @@ func testLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 					}
 				}
 			}
+
 			if method != http.MethodGet || strings.HasSuffix(path, "/exec") {
 				continue
 			}
+
 			for _, own := range []string{"web.shop", "job.shop", "nightly.shop"} {
 				text := who.read(t, c, strings.Replace(path, ":name", own, 1))
 				if strings.Contains(text, "zebra") || strings.Contains(text, hidden[0]) || strings.Contains(text, hidden[1]) {
@@ -102,21 +112,24 @@ func testLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 		if seen < 8 {
 			t.Errorf("%s sees too little of the own project: only %d answers", name, seen)
 		}
+
 		for _, path := range []string{
 			"/events?app=web.zebra&lines=-1", "/events?project=zebra", "/events?project=*&lines=-1", "/history?app=web.zebra",
 		} {
 			if text := who.read(t, c, "/api/v1"+path); strings.Contains(text, "web.zebra") ||
-				strings.Contains(path, "history") && !strings.Contains(text, `"points":[]`) {
+				(strings.Contains(path, "history") && !strings.Contains(text, `"points":[]`)) {
 				t.Errorf("GET %s as %s: got %s", path, name, text)
 			}
 		}
 	}
+
 	ann := addUser(t, c, "editor", "shop", "blog")
 	for _, id := range hidden {
 		if err := ann.RemoveVolume(t.Context(), id); !errors.Is(err, app.ErrNotFound) || err.Error() != `volume "`+id+`" not found` {
 			t.Errorf("remove a volume of another project: got %v", err)
 		}
 	}
+
 	if own, err := ann.Volumes(t.Context()); err != nil || len(own) != 2 {
 		t.Errorf("of the own volumes: got %+v, %v", own, err)
 	}
@@ -139,6 +152,7 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	if err := c.PushImage(clustertest.Image, ann.token); err == nil {
 		t.Error("an editor of shop can overwrite the image of others")
 	}
+
 	create := func(name string, change func(*app.App)) error {
 		a := app.App{Name: name, Spec: app.Spec{Image: image}}
 		if change != nil {
@@ -147,6 +161,7 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		_, err := ann.CreateApp(t.Context(), a)
 		return err
 	}
+
 	port := func(a *app.App) { a.PortRoutes = []app.PortRoute{{ExternalPort: 61999}} }
 	wildcard := app.App{
 		Name: "all.zebra", Spec: app.Spec{Image: clustertest.Image}, Routing: app.Routing{Routes: []app.Route{{Host: "*.zebra.example"}}},
@@ -154,6 +169,7 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	if _, err := c.CreateApp(t.Context(), wildcard); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tt := range []struct {
 		what   string
 		err    error
@@ -179,11 +195,12 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		{"publish a port", create("x5.shop", port), "'ltc projects allow shop ports'"},
 		{"run a privileged app", create("x6.shop", func(a *app.App) { a.Privileged = true }), "'ltc projects allow shop privileged'"},
 	} {
-		if tt.reason == "" && tt.err != nil ||
-			tt.reason != "" && (!errors.Is(tt.err, app.ErrForbidden) || !strings.Contains(tt.err.Error(), tt.reason)) {
+		if (tt.reason == "" && tt.err != nil) ||
+			(tt.reason != "" && (!errors.Is(tt.err, app.ErrForbidden) || !strings.Contains(tt.err.Error(), tt.reason))) {
 			t.Errorf("%s: got %v", tt.what, tt.err)
 		}
 	}
+
 	for _, other := range []string{"web.zebra", "nothing.zebra"} {
 		if _, err := ann.SetClient(t.Context(), "web.shop", other, true); !errors.Is(err, app.ErrNotFound) {
 			t.Errorf("let %s in: got %v", other, err)
@@ -192,6 +209,7 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 			t.Errorf("be let in by %s: got %v", other, err)
 		}
 	}
+
 	for _, other := range []string{"files.zebra", "nothing.zebra"} {
 		if err := create("x7.shop", func(a *app.App) {
 			a.Volumes = []app.Volume{{Source: other, Path: "/x", Shared: true}}
@@ -199,11 +217,13 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 			t.Errorf("mount the volume %s: got %v", other, err)
 		}
 	}
+
 	for _, other := range []string{"web.zebra", "nothing.zebra"} { // to avoid it would tell where it runs
 		if err := create("x7.shop", func(a *app.App) { a.PlacementRules.Avoid = []string{other} }); !errors.Is(err, app.ErrNotFound) {
 			t.Errorf("avoid %s: got %v", other, err)
 		}
 	}
+
 	if err := create("x8.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "web-zebra"}} }); !errors.Is(err, app.ErrInvalid) ||
 		strings.Contains(err.Error(), "web.zebra") {
 		t.Errorf("take the host of another project: got %v", err)
@@ -222,10 +242,12 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	web.Env = map[string]string{"KEY": "new"}
 	if web, err = ann.UpdateApp(t.Context(), web, app.RolloutOptions{}, false); err != nil {
 		t.Errorf("change a variable: got %v", err)
 	}
+
 	web.Privileged = false
 	if _, err = ann.UpdateApp(t.Context(), web, app.RolloutOptions{}, false); err != nil {
 		t.Errorf("drop a privilege: got %v", err)
@@ -233,6 +255,7 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	if _, err = ann.Rollback(t.Context(), "web.shop", web.Revision); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("get it back by a rollback: got %v", err)
 	}
+
 	for _, tt := range []struct {
 		image, builder, project string
 		want                    error
@@ -243,10 +266,11 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		{"cluster/shop/web", "", "", app.ErrForbidden}, {"cluster/shop/web", image, "shop", nil},
 	} {
 		build, err := ann.CreateBuild(t.Context(), app.BuildRequest{Build: app.Build{Image: tt.image, Builder: tt.builder}, Project: tt.project})
-		if !errors.Is(err, tt.want) || err == nil && !slices.Equal(build.Build.Projects, []string{"shop"}) {
+		if !errors.Is(err, tt.want) || (err == nil && !slices.Equal(build.Build.Projects, []string{"shop"})) {
 			t.Errorf("build %+v: got %+v, %v", tt, build.Build, err)
 		}
 	}
+
 	build, err := c.CreateBuild(t.Context(), app.BuildRequest{
 		Build: app.Build{Image: "cluster/zebra/web", Builder: clustertest.Image}, Project: "shop",
 	})
@@ -256,6 +280,7 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	if status, text := ann.request(t, c, "GET /api/v1/tasks/"+build.Name+"/exec"); status != http.StatusForbidden {
 		t.Errorf("a shell in a build, which can read all images: got %d %s", status, text)
 	}
+
 	task := app.Task{
 		Name: "call.shop", App: app.App{Spec: app.Spec{Image: image}}, TaskOptions: app.TaskOptions{CallbackURL: "http://127.0.0.1/"},
 	}
@@ -269,7 +294,9 @@ func TestChangedRightsEndStreams(t *testing.T) { clustertest.Virtual(t, testChan
 func testChangedRightsEndStreams(t *testing.T) {
 	c := newTwoProjects(t)
 	ann := addUser(t, c, "editor", "shop")
-	first, ended := make(chan int, 1), make(chan error, 1)
+	first := make(chan int, 1)
+	ended := make(chan error, 1)
+
 	go func() {
 		ended <- ann.WatchApps(t.Context(), func(all []app.Status) error {
 			select {
@@ -279,9 +306,11 @@ func testChangedRightsEndStreams(t *testing.T) {
 			return nil
 		})
 	}()
+
 	if n := <-first; n != 1 {
 		t.Errorf("got %d apps, want 1", n)
 	}
+
 	u, err := c.ChangeUser(t.Context(), "shop-editor", api.UserChange{Rights: &api.UserRights{Projects: []string{"zebra"}}})
 	if err != nil || u.Role != "editor" || u.Token != "" {
 		t.Fatalf("got %+v, %v", u, err)
@@ -289,6 +318,7 @@ func testChangedRightsEndStreams(t *testing.T) {
 	if err := <-ended; !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("the stream ended with: %v", err)
 	}
+
 	all, err := ann.Apps(t.Context())
 	if err != nil || len(all) != 1 || all[0].App.Name != "web.zebra" {
 		t.Errorf("afterwards: got %+v, %v", all, err)
@@ -301,7 +331,8 @@ func TestEditorsHaveTheirOwnSSHKeys(t *testing.T) {
 
 func testEditorsHaveTheirOwnSSHKeys(t *testing.T) {
 	c := clustertest.New(t)
-	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "editor", "blog")
+	ann := addUser(t, c, "editor", "shop")
+	bob := addUser(t, c, "editor", "blog")
 	if k, err := ann.AddSSHKey(t.Context(), api.SSHKeyRequest{Name: "laptop", Key: sshKey}); err != nil || k.User != "shop-editor" {
 		t.Fatalf("got %+v, %v", k, err)
 	}

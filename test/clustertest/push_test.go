@@ -39,6 +39,7 @@ func newPusher(t *testing.T, c *clustertest.Cluster, who *client.Client) pusher 
 		"GIT_SSH_COMMAND=ssh -F none -i ~/key -o IdentitiesOnly=yes -o BatchMode=yes " +
 			"-o HostKeyAlias=lattice -o UserKnownHostsFile=" + home + "/hosts",
 	}}
+
 	key := p.must("ssh-keygen -q -t ed25519 -N '' -C laptop -f key; git init -q -b main work; cat key.pub; " +
 		"echo 'lattice " + must(c.Info(t.Context()))(t).SSH.HostKey + "' >hosts")
 	if who != nil {
@@ -53,8 +54,13 @@ func (p pusher) start(script string) (cmd *exec.Cmd, output func() string) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), 3*time.Minute)
 	log := must(os.CreateTemp(p.t.TempDir(), ""))(p.t)
 	defer log.Close()
+
 	cmd = exec.CommandContext(ctx, "sh", "-ec", script)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = p.dir, p.env, log, log, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Dir = p.dir
+	cmd.Env = p.env
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
@@ -99,6 +105,7 @@ func closeGate(c *clustertest.Cluster) (reached, open func()) {
 		case arrived <- struct{}{}:
 		default:
 		}
+
 		select {
 		case <-opened:
 		case <-p.Stopped:
@@ -115,10 +122,12 @@ func TestGitPush(t *testing.T) {
 	if err := c.PushImage("cluster/shop/test", c.Ready.Token); err != nil {
 		t.Fatal(err)
 	}
+
 	host, _, _ := net.SplitHostPort(c.Brain.HTTP)
 	brain := "ssh://git@" + net.JoinHostPort(host, fmt.Sprint(must(c.Info(t.Context()))(t).SSH.Port))
 	ann := newPusher(t, c, addUser(t, c, "editor", "shop").Client)
 	ann.must("git remote add lattice " + brain + "/shop.git")
+
 	runs := func(version, commit string) {
 		t.Helper()
 		if got := c.Status("web.shop").App.Env["VERSION"]; got != version {
@@ -203,7 +212,8 @@ func TestGitPushAfterAFailover(t *testing.T) {
 	if err := errors.Join(c.PushImage("cluster/shop/test", c.Ready.Token), c.PushImage("cluster/bank/builder", c.Ready.Token)); err != nil {
 		t.Fatal(err)
 	}
-	ann, leader := newPusher(t, c, c.Client), c.Leader()
+	ann := newPusher(t, c, c.Client)
+	leader := c.Leader()
 	push := "git push ssh://git@" + c.Standbys()[0].SSH + "/shop main"
 	ann.commit("one", "")
 	ann.must(push)
@@ -213,6 +223,7 @@ func TestGitPushAfterAFailover(t *testing.T) {
 	interrupted, said := ann.start(push)
 	reached()
 	var building atomic.Int32
+
 	c.Program(app.HelperProgram, func(p *clustertest.Process) int {
 		building.Add(1)
 		defer building.Add(-1)
@@ -220,6 +231,7 @@ func TestGitPushAfterAFailover(t *testing.T) {
 		<-p.Stopped
 		return 1
 	})
+
 	newPusher(t, c, addUser(t, c, "editor", "bank").Client).start(`echo 'io.buildpacks.builder = "cluster/bank/builder"' >project.toml
 		git add .; git commit -qm Endless; git push ssh://git@` + leader.SSH + "/bank main")
 	c.Wait("another push to build", func() bool { return building.Load() > 0 })
@@ -228,11 +240,13 @@ func TestGitPushAfterAFailover(t *testing.T) {
 	if interrupted.Wait() == nil {
 		t.Errorf("the push has succeeded:\n%s", said())
 	}
+
 	open()
 	c.Wait("the new leader to serve Git", func() bool {
 		cmd, _ := ann.start("git ls-remote ssh://git@" + c.Leader().SSH + "/shop")
 		return cmd.Wait() == nil
 	})
+
 	ann.must("git checkout -q --orphan other")
 	ann.commit("three", "")
 	if out := ann.must("git push ssh://git@" + c.Leader().SSH + "/shop other:main"); !strings.Contains(out, "this push replaces commit") {

@@ -49,23 +49,32 @@ ALLOWED_HOST_LIST = loopback
 `
 
 func startGitea(t *testing.T, c *clustertest.Cluster, program string) *gitea {
-	dir, port, sshPort := t.TempDir(), porttest.Reserve(t), porttest.Reserve(t)
+	dir := t.TempDir()
+	port := porttest.Reserve(t)
+	sshPort := porttest.Reserve(t)
 	must(0, os.WriteFile(filepath.Join(dir, "app.ini"), fmt.Appendf(nil, giteaConfig, port, sshPort), 0o600))(t)
+
 	command := func(args string) *exec.Cmd {
 		cmd := exec.Command(program, append([]string{"--config", filepath.Join(dir, "app.ini")}, strings.Fields(args)...)...)
-		cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "GITEA_WORK_DIR=" + dir, "GITEA_CUSTOM=" + dir}
+		cmd.Dir = dir
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "GITEA_WORK_DIR=" + dir, "GITEA_CUSTOM=" + dir}
 		return cmd
 	}
+
 	for _, args := range []string{"cert --ca --host 127.0.0.1", "migrate",
 		"admin user create --username ann --password hush-hush --email ann@example.com --must-change-password=false"} {
 		if out, err := command(args).CombinedOutput(); err != nil {
 			t.Fatalf("gitea %s: %v\n%s", args, err, out)
 		}
 	}
+
 	web := command("web")
-	web.Stdout, web.Stderr, web.WaitDelay = t.Output(), t.Output(), time.Second
+	web.Stdout = t.Output()
+	web.Stderr = t.Output()
+	web.WaitDelay = time.Second
 	must(0, web.Start())(t)
 	t.Cleanup(func() { _ = web.Process.Kill(); _ = web.Wait() })
+
 	g := &gitea{t: t, url: fmt.Sprint("https://127.0.0.1:", port), ssh: fmt.Sprint("ssh://git@127.0.0.1:", sshPort)}
 	g.ca = string(must(os.ReadFile(filepath.Join(dir, "cert.pem")))(t))
 	roots := x509.NewCertPool()
@@ -90,6 +99,7 @@ func (g *gitea) call(method, path, body string) (answer giteaAnswer) {
 	req.Header.Set("Content-Type", "application/json")
 	resp := must(g.client.Do(req))(g.t)
 	defer resp.Body.Close()
+
 	text := must(io.ReadAll(resp.Body))(g.t)
 	if err := json.Unmarshal(text, &answer); err != nil || resp.StatusCode >= 300 {
 		g.t.Fatalf("%s %s: got %d %s", method, path, resp.StatusCode, text)
@@ -103,17 +113,21 @@ func TestGitea(t *testing.T) {
 	if program == "" {
 		t.Skip("'make test-gitea' runs it")
 	}
-	c, ctx := clustertest.NewWithCell(t), t.Context()
+
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	g := startGitea(t, c, program)
 	g.call("POST", "/user/repos", `{"name": "shop", "private": true, "auto_init": true, "default_branch": "main"}`)
 	method, file := "POST", ""
+
 	commit := func(version string) string {
 		content := base64.StdEncoding.EncodeToString([]byte(shopFile(version)))
 		made := g.call(method, "/repos/ann/shop/contents/compose.yaml", fmt.Sprintf(`{"content": %q, "sha": %q}`, content, file))
 		method, file = "PUT", made.Content.SHA
 		return made.Commit.SHA
 	}
+
 	refusal := func(r app.Repository, want string) string {
 		t.Helper()
 		_, err := c.PutRepository(ctx, r)
@@ -148,6 +162,8 @@ func TestGitea(t *testing.T) {
 	expectShop(t, c, commit("3"), "3", "none")
 	r.HostKey = "SHA256:other"
 	refusal(r, "unexpected host key")
-	r.HostKey, r.URL, r.SSHKey = "", g.ssh+"/ann/shop.git", "no key"
+	r.HostKey = ""
+	r.URL = g.ssh + "/ann/shop.git"
+	r.SSHKey = "no key"
 	refusal(r, "not a private SSH key")
 }

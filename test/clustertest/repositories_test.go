@@ -72,13 +72,16 @@ func sendWebhook(t *testing.T, router, secret string) int {
 
 func TestRepositoryIsFollowed(t *testing.T) {
 	t.Parallel()
-	c, ctx, repo := clustertest.New(t), t.Context(), gittest.New(t)
+	c := clustertest.New(t)
+	ctx := t.Context()
+	repo := gittest.New(t)
 	cell := c.AddCell("a", "--router")
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	const extra = "  db:\n    image: cluster/shop/web\n    volumes: [data:/data]\nvolumes:\n  data:\n"
 	first := repo.Commit("deploy/compose.yaml", shopFile("1")+extra)
 	want := repositoryOf(repo, "shop")
-	want.Path, want.Variables = "deploy", map[string]string{"WORD": "hush"}
+	want.Path = "deploy"
+	want.Variables = map[string]string{"WORD": "hush"}
 
 	if plan := must(c.PlanRepository(ctx, want))(t); len(plan.Steps) != 2 || len(must(c.Repositories(ctx))(t)) != 0 {
 		t.Fatalf("the dry run: got %+v", plan)
@@ -141,10 +144,14 @@ func TestRepositoryIsFollowed(t *testing.T) {
 
 func TestRepositoryHasItsUsersRights(t *testing.T) {
 	t.Parallel()
-	c, ctx, repo := clustertest.NewWithCell(t), t.Context(), gittest.New(t)
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	repo := gittest.New(t)
 	editor := addUser(t, c, "editor", "shop")
 	must(0, c.PushImage("cluster/shop/web", editor.token))(t)
-	first, want := repo.Commit("compose.yaml", shopFile("1")), repositoryOf(repo, "shop")
+	first := repo.Commit("compose.yaml", shopFile("1"))
+	want := repositoryOf(repo, "shop")
+
 	refused := func(what, text string) func(app.RepositoryStatus, error) {
 		return func(_ app.RepositoryStatus, err error) {
 			t.Helper()
@@ -153,10 +160,12 @@ func TestRepositoryHasItsUsersRights(t *testing.T) {
 			}
 		}
 	}
+
 	refused("a server on the brain's machine", "on a machine of the cluster")(editor.PutRepository(ctx, want))
 	if repo.Looks.Load() != 0 {
 		t.Error("the brain has connected")
 	}
+
 	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionHostNetwork}}))(t)
 	stored := must(editor.PutRepository(ctx, want))(t).Repository
 	expectShop(t, c, first, "1", "none")
@@ -205,7 +214,9 @@ func TestRepositoryHasItsUsersRights(t *testing.T) {
 
 func TestRepositoryDeployOutlastsTheLeader(t *testing.T) {
 	t.Parallel()
-	c, ctx, repo := clustertest.New(t), t.Context(), gittest.New(t)
+	c := clustertest.New(t)
+	ctx := t.Context()
+	repo := gittest.New(t)
 	c.AddBrain("brain-b")
 	c.AddBrain("brain-c")
 	c.AddCell("a")
@@ -213,6 +224,7 @@ func TestRepositoryDeployOutlastsTheLeader(t *testing.T) {
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	migrating, migrated := make(chan struct{}), make(chan struct{})
 	begin := sync.OnceFunc(func() { close(migrating) })
+
 	c.Program("migrate", func(p *clustertest.Process) int {
 		begin()
 		select {
@@ -222,6 +234,7 @@ func TestRepositoryDeployOutlastsTheLeader(t *testing.T) {
 			return 1
 		}
 	})
+
 	commit := repo.Commit("compose.yaml", shopFile("1")+"    depends_on: {job: {condition: service_completed_successfully}}\n"+
 		"  job:\n    image: cluster/shop/web\n    command: [migrate]\n")
 	must(c.PutRepository(ctx, repositoryOf(repo, "shop")))(t)
@@ -233,9 +246,11 @@ func TestRepositoryDeployOutlastsTheLeader(t *testing.T) {
 			return false
 		}
 	})
+
 	c.Leader().PowerOff()
 	close(migrated)
 	expectShop(t, c, commit, "1", "none")
+
 	all := must(c.Deploys(ctx))(t)
 	if !slices.ContainsFunc(all, func(d app.Deploy) bool { return d.State == app.DeployInterrupted }) {
 		t.Errorf("no deploy was interrupted: %+v", all)
@@ -251,6 +266,7 @@ func (a *apiTour) repositories() {
 		"POST /repositories/tour/sync?force=false", "GET /repositories", "GET /repositories/tour"} {
 		a.do(request)
 	}
+
 	hook := decoded[app.RepositoryWebhook](a.t, a.do("GET /repositories/tour/webhook"))
 	a.do("POST /repositories/tour/webhook", "X-Gitlab-Token", hook.Secret)
 	a.do("DELETE /repositories/tour")

@@ -19,11 +19,13 @@ func testRestoredBrain(t *testing.T) {
 	if err := c.PushImage("cluster/later", c.Ready.Token); err != nil {
 		t.Fatal(err)
 	}
+
 	backup := c.Backup()
 	if _, err := c.CreateApp(t.Context(),
 		app.App{Name: "later", Spec: app.Spec{Image: "cluster/later"}, Scale: app.Scale{Instances: 1}}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.WaitRunning("later", 1)
 	c.Brain.Stop()
 	c.Restore(backup)

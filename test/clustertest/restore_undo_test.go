@@ -14,7 +14,8 @@ import (
 func TestARestoreCanBeUndone(t *testing.T) { clustertest.Virtual(t, testARestoreCanBeUndone) }
 
 func testARestoreCanBeUndone(t *testing.T) {
-	c, ctx := clustertest.New(t), t.Context()
+	c := clustertest.New(t)
+	ctx := t.Context()
 	c.AddCell("a")
 	c.Program("notebook", notebook)
 	c.SetPassphrase()
@@ -23,7 +24,8 @@ func testARestoreCanBeUndone(t *testing.T) {
 	spec := notebookSpec("data", "journal")
 	spec.Volumes[1].Shared = true
 	c.Create("db", 1, spec)
-	data, journal := turnSnapshotsOn(t, c, "db/data/0"), findVolume(t, c, "journal")
+	data := turnSnapshotsOn(t, c, "db/data/0")
+	journal := findVolume(t, c, "journal")
 	waitForNotes(c, "db", "/write/old", "old;old;")
 	first := must(c.BackUpVolume(ctx, data.ID, api.VolumeBackupRequest{}, ignore))(t)
 	second := must(c.BackUpVolume(ctx, journal.ID, api.VolumeBackupRequest{}, ignore))(t)
@@ -43,6 +45,7 @@ func testARestoreCanBeUndone(t *testing.T) {
 		with := api.VolumeUndoRequest{With: []string{findVolume(t, c, result.Kept[1]).ID}}
 		result = must(c.UndoRestore(ctx, findVolume(t, c, result.Kept[0]).ID, with))(t)
 	}
+
 	undo()
 	waitForNotes(c, "db", "/", "new;new;")
 	snapshots := findVolume(t, c, "db/data/0").Image.Snapshots
@@ -52,6 +55,7 @@ func testARestoreCanBeUndone(t *testing.T) {
 	if _, err := c.UndoRestore(ctx, data.ID, api.VolumeUndoRequest{}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("the same undo again: got %v", err)
 	}
+
 	undo()
 	waitForNotes(c, "db", "/", "later;later;")
 
@@ -73,7 +77,8 @@ func TestCopiesGoOnAfterARestoreIsUndone(t *testing.T) {
 }
 
 func testCopiesGoOnAfterARestoreIsUndone(t *testing.T) {
-	c, ctx := newSnapshotCluster(t), t.Context()
+	c := newSnapshotCluster(t)
+	ctx := t.Context()
 	c.AddCell("a", clustertest.WithPeerPort)
 	c.AddCell("b", clustertest.WithPeerPort)
 	c.SetPassphrase()

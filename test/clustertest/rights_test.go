@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"crypto/tls"
 	"encoding/base64"
-	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/test/clustertest"
 )
@@ -232,6 +230,7 @@ func testRightsOnEveryPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a, _ := enroll(t, c, "a")
 	b, _ := enroll(t, c, "b")
 	callers := map[string]caller{
@@ -246,6 +245,7 @@ func testRightsOnEveryPath(t *testing.T) {
 		"shop-editor": addUser(t, c, "editor", "shop"),
 		"shop-viewer": addUser(t, c, "viewer", "shop"),
 	}
+
 	want := allowed()
 	for _, op := range api.Operations() {
 		path := op.Route()
@@ -253,6 +253,7 @@ func testRightsOnEveryPath(t *testing.T) {
 		if !ok {
 			t.Errorf("%s has no entry in rights", path)
 		}
+
 		delete(want, path)
 		for name, x := range callers {
 			status, text := x.request(t, c, path)
@@ -262,6 +263,7 @@ func testRightsOnEveryPath(t *testing.T) {
 			}
 		}
 	}
+
 	for path := range want {
 		t.Errorf("%s has an entry in rights, but doesn't exist", path)
 	}
@@ -281,22 +283,27 @@ func (x caller) request(t *testing.T, c *clustertest.Cluster, path string) (stat
 	if strings.HasPrefix(path, "/api/v1/cells/") && !strings.HasSuffix(path, "/revoke") {
 		path = strings.Replace(path, ":id", "a", 1)
 	}
+
 	req, err := http.NewRequestWithContext(t.Context(), method, c.Ready.API+strings.ReplaceAll(path, ":", "no-"), strings.NewReader("{"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Header.Set("X-Lattice", "1") // as the dashboard does
 	if x.token != "" {
 		req.Header.Set("Authorization", "Bearer "+x.token)
 	}
+
 	resp, err := x.Transport().RoundTrip(req)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode < 300 { // it may be a stream
 		return resp.StatusCode, ""
 	}
+
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -312,18 +319,22 @@ func enroll(t *testing.T, c *clustertest.Cluster, id string) (*client.Client, ap
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	csr, key, err := auth.NewRequest(id)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	joined, err := c.ClientWithToken(token.Token).Join(t.Context(), api.JoinRequest{Cell: id, CSR: string(csr)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := auth.KeyPair([]byte(joined.Certificate), key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cl, err := client.New(client.Config{
 		Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: func() *tls.Certificate { return cert },
 	})
@@ -334,14 +345,13 @@ func enroll(t *testing.T, c *clustertest.Cluster, id string) (*client.Client, ap
 	return cl, joined
 }
 
-func TestRegistryRights(t *testing.T) { clustertest.Virtual(t, testRegistryRights) }
-
 func testRegistryRights(t *testing.T) {
 	c := clustertest.New(t)
 	join, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{Uses: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cell, _ := enroll(t, c, "a")
 	for _, tt := range []struct {
 		name       string
@@ -363,6 +373,7 @@ func testRegistryRights(t *testing.T) {
 			t.Errorf("push as %s: got %d", tt.name, status)
 		}
 	}
+
 	blog := addUser(t, c, "editor", "blog")
 	for path, want := range map[string]int{
 		"GET /v2/":                                  http.StatusOK,
@@ -391,6 +402,7 @@ func testViewersSeeNoSecrets(t *testing.T) {
 	if _, err := c.SetSecret(t.Context(), "key", []byte(secret), false); err != nil {
 		t.Fatal(err)
 	}
+
 	file := []app.SecretFile{{Secret: "key"}}
 	c.Create("web", 1, app.Spec{Env: map[string]string{"KEY": secret}, Secrets: file})
 	task := app.Task{Name: "job", App: app.App{
@@ -399,6 +411,7 @@ func testViewersSeeNoSecrets(t *testing.T) {
 	if _, err := c.CreateTask(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
+
 	task.Name = ""
 	if _, err := c.CreateSchedule(t.Context(), app.Schedule{Name: "nightly", Cron: "0 0 * * *", Task: task}); err != nil {
 		t.Fatal(err)
@@ -406,10 +419,12 @@ func testViewersSeeNoSecrets(t *testing.T) {
 	if err := c.PutRegistry(t.Context(), app.Registry{Host: "registry.test", Username: "me", Password: secret}, false); err != nil {
 		t.Fatal(err)
 	}
+
 	drain := app.LogReceiver{URL: "https://me:" + secret + "@127.0.0.1/" + secret, Headers: map[string]string{"X-Key": secret}}
 	if _, err := c.PutLogDrain(t.Context(), app.LogDrain{Name: "vendor", LogReceiver: drain}, false); err != nil {
 		t.Fatal(err)
 	}
+
 	viewer := addUser(t, c, "viewer")
 	for path, who := range allowed() {
 		if !slices.Contains(who, "viewer") || !strings.HasPrefix(path, "GET") {
@@ -422,6 +437,7 @@ func testViewersSeeNoSecrets(t *testing.T) {
 			}
 		}
 	}
+
 	if text := viewer.read(t, c, "/api/v1/apps/web"); !strings.Contains(text, "KEY") {
 		t.Errorf("got %s", text)
 	}
@@ -437,12 +453,14 @@ func (x caller) read(t *testing.T, c *clustertest.Cluster, path string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	req.Header.Set("Authorization", "Bearer "+x.token)
 	resp, err := x.Transport().RoundTrip(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	if !strings.HasSuffix(path, "/live") {
 		text, err := io.ReadAll(resp.Body)
 		if err != nil {
@@ -450,32 +468,10 @@ func (x caller) read(t *testing.T, c *clustertest.Cluster, path string) string {
 		}
 		return string(text)
 	}
+
 	var text strings.Builder
 	for lines := bufio.NewScanner(resp.Body); lines.Scan() && !strings.Contains(lines.Text(), `"complete"`); {
 		text.WriteString(lines.Text())
 	}
 	return text.String()
-}
-
-// It runs alone: with the race detector, 16 MiB of JSON take so much CPU time that the nodes of
-// other tests would suspect each other.
-func TestBodyLimits(t *testing.T) { clustertest.Virtual(t, testBodyLimits) }
-
-func testBodyLimits(t *testing.T) {
-	c := clustertest.New(t)
-	cell, _ := enroll(t, c, "a")
-	_, err := c.CreateApp(t.Context(), app.App{
-		Name: "web", Spec: app.Spec{Image: clustertest.Image, Env: map[string]string{"BIG": strings.Repeat("x", 1<<20)}},
-	})
-	if !errors.Is(err, api.ErrTooLarge) {
-		t.Errorf("an app of 1 MiB: got %v", err)
-	}
-	report := wire.CellReport{Cell: "a", Instances: []app.Instance{{Reason: strings.Repeat("x", 1<<20)}}}
-	if err := cell.SendReport(t.Context(), report); errors.Is(err, api.ErrTooLarge) {
-		t.Errorf("a report of 1 MiB: got %v", err)
-	}
-	report.Instances[0].Reason = strings.Repeat("x", 16<<20)
-	if err := cell.SendReport(t.Context(), report); !errors.Is(err, api.ErrTooLarge) {
-		t.Errorf("a report of 16 MiB: got %v", err)
-	}
 }

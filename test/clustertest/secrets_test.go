@@ -29,6 +29,7 @@ func testSecrets(t *testing.T) {
 	c := clustertest.New(t)
 	c.Program("secrets", printSecrets)
 	cell := c.AddCell("a")
+
 	set := func(content string, apps ...string) {
 		t.Helper()
 		change, err := c.SetSecret(t.Context(), "key", []byte(content), false)
@@ -36,6 +37,7 @@ func testSecrets(t *testing.T) {
 			t.Fatalf("got %+v, %v", change, err)
 		}
 	}
+
 	set("first-value")
 	c.Create("web", 1, app.Spec{
 		Command: []string{"secrets"}, Check: app.Check{Type: app.CheckNone}, Secrets: []app.SecretFile{{Secret: "key"}},
@@ -56,9 +58,11 @@ func testSecrets(t *testing.T) {
 	if _, err := c.SetSecret(t.Context(), "key", make([]byte, app.MaxSecretBytes+1), false); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("a secret that is too large: %v", err)
 	}
+
 	set("second-value\n"+strings.Repeat("x", app.MaxSecretBytes-len("second-value\n")), "web")
 	printed("/run/secrets/key has second-value")
 	c.WaitRunning("web", 1)
+
 	for _, dir := range []string{c.Brain.DataDir, cell.DataDir} {
 		for _, value := range []string{"first-value", "second-value"} {
 			for _, file := range filesWith(t, dir, value) {
@@ -68,6 +72,7 @@ func testSecrets(t *testing.T) {
 			}
 		}
 	}
+
 	stored := filepath.Join(cell.DataDir, "cell", "secrets")
 	c.Wait("the cell has only the secret that it needs", func() bool { files, _ := os.ReadDir(stored); return len(files) == 1 })
 
@@ -90,6 +95,7 @@ func filesWith(t *testing.T, dir, text string) (found []string) {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
+
 		content, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

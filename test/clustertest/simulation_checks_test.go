@@ -81,6 +81,7 @@ func (s *simulation) checkApps(apps []app.Status) error {
 			delete(running, in.GUID)
 		}
 	}
+
 	if len(running) > 0 {
 		return fmt.Errorf("the containers %s belong to no instance", slices.Sorted(maps.Keys(running)))
 	}
@@ -161,5 +162,6 @@ func (s *simulation) checkTasks() error {
 			return fmt.Errorf("%s has succeeded without running", task.Name)
 		}
 	}
+
 	return nil
 }

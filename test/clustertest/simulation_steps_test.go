@@ -107,6 +107,7 @@ func standingExcuses(a app.App) (all excuses) {
 	case app.SleepStop:
 		all = mayEnd
 	}
+
 	if a.Stopped || a.Orders.Pause > 0 {
 		all |= mayFail
 	}
@@ -139,6 +140,7 @@ func orderApp(action app.OrderAction) func(*simulation, target) error {
 			s.witness.excuse(a.Name, mayEnd)
 			return s.Restart(ctx, a.Name, s.random.IntN(a.Instances))
 		}
+
 		return a, errNotNow
 	})
 }
@@ -166,6 +168,7 @@ func (s *simulation) create(target) error {
 		}
 		return err
 	}
+
 	return errNotNow
 }
 
@@ -188,6 +191,7 @@ func (s *simulation) request(on target) error {
 	if !exists || standingExcuses(a)&mayFail != 0 || !s.takesOrders() {
 		return errNotNow
 	}
+
 	s.requests.Go(func() {
 		if status, body := s.Get(a.Name, "/sleep/1s"); status != http.StatusOK {
 			s.witness.failed(a.Name, fmt.Sprintf("a request got %d %s", status, body))
@@ -201,11 +205,13 @@ func (s *simulation) snapshot(target) error {
 	if !s.hasImages || !s.takesOrders() {
 		return errNotNow
 	}
+
 	var ids []string
 	for _, v := range must(s.Volumes(s.t.Context()))(s.t) {
 		ids = append(ids, v.ID)
 		s.witness.excuse(v.App, mayFreeze)
 	}
+
 	s.snapshots.Go(func() {
 		_, err := s.TakeSnapshots(s.t.Context(), ids...)
 		s.witness.logf("the snapshot has ended: %v", err)
@@ -220,6 +226,7 @@ func (s *simulation) runTask(target) error {
 	if !s.takesOrders() {
 		return errNotNow
 	}
+
 	name := fmt.Sprint(taskPrefix, s.taken["task"])
 	spec := app.Spec{Image: clustertest.Image, Command: []string{"sleep", pick(s, "0", "0.5", "5", "10")}}
 	_, err := s.CreateTask(s.t.Context(), app.Task{Name: name, App: app.App{Spec: spec}})

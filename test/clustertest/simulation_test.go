@@ -169,6 +169,7 @@ func simulatedApps(hasImages bool) []app.App {
 		}
 		return a
 	}
+
 	return []app.App{
 		{Name: "web", Spec: plain, Scale: app.Scale{Instances: 2}},
 		{Name: "worker", Spec: service, Scale: app.Scale{Instances: 1}},

@@ -77,6 +77,7 @@ func (w *witness) leave() {
 func (w *witness) beginRound(apps []app.Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	clear(w.excuses)
 	for _, a := range apps {
 		w.excuses[a.App.Name] = standingExcuses(a.App)
@@ -146,6 +147,7 @@ func (w *witness) judge(c *witnessed, e fakehost.Event) string {
 	case op == fakehost.Stop && needsHook && !slices.Contains(c.hooks, "pre_stop"):
 		return "is stopped without its pre_stop hook"
 	}
+
 	return ""
 }
 

@@ -23,12 +23,14 @@ func notebook(p *clustertest.Process) int {
 			_ = os.WriteFile(filepath.Join(m.Dir, "file"), []byte(text), 0o600) // the test reads it
 		}
 	}
+
 	if text := p.Getenv("CONVERT"); text != "" {
 		write(text)
 	}
 	if p.Getenv("FAIL") != "" {
 		return 1
 	}
+
 	_ = p.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if text, ok := strings.CutPrefix(r.URL.Path, "/write/"); ok {
 			write(text)
@@ -90,7 +92,8 @@ func snapshotNames(t *testing.T, c *clustertest.Cluster, volume string, kind app
 func TestSnapshots(t *testing.T) { clustertest.Virtual(t, testSnapshots) }
 
 func testSnapshots(t *testing.T) {
-	c, ctx := newSnapshotCluster(t, "a", "b"), t.Context()
+	c := newSnapshotCluster(t, "a", "b")
+	ctx := t.Context()
 	for cell, name := range map[string]string{"a": "db", "b": "web"} {
 		spec := notebookSpec("data", "log")
 		spec.PlacementRules.Cell = cell
@@ -99,11 +102,14 @@ func testSnapshots(t *testing.T) {
 		snapshotNames(t, c, name+"/data/0", "")
 		snapshotNames(t, c, name+"/log/0", "")
 	}
-	db, web := findVolume(t, c, "db/data/0").ID, findVolume(t, c, "web/data/0").ID
+
+	db := findVolume(t, c, "db/data/0").ID
+	web := findVolume(t, c, "web/data/0").ID
 	set := must(c.TakeSnapshots(ctx, db, web))(t)
 	if got := strings.Join(set.Volumes, " "); got != "db/data/0 db/log/0 web/data/0 web/log/0" {
 		t.Errorf("the snapshot has %s", got)
 	}
+
 	waitForNotes(c, "db", "/write/two", "two;two;")
 	waitForNotes(c, "web", "/write/two", "two;two;")
 
@@ -149,6 +155,7 @@ func testSnapshots(t *testing.T) {
 		}
 		return len(seen) >= 4 && len(names) == 2
 	})
+
 	if got := snapshotNames(t, c, "web/data/0", app.SnapshotManual); !slices.Equal(got, []string{set.Name}) {
 		t.Errorf("the manual snapshots are %v", got)
 	}
@@ -183,10 +190,12 @@ func TestAFailedUpdateLeavesTheChoiceToTheUser(t *testing.T) {
 	t.Parallel()
 	for _, compose := range []bool{false, true} {
 		runVirtual(t, map[bool]string{false: "app", true: "service"}[compose], func(t *testing.T) {
-			c, ctx := newSnapshotCluster(t), t.Context()
+			c := newSnapshotCluster(t)
+			ctx := t.Context()
 			cell := c.AddCell("a")
 			spec := notebookSpec("data", "log")
-			spec.Compose, spec.Ports = compose, []int{8080}
+			spec.Compose = compose
+			spec.Ports = []int{8080}
 			c.Create("db", 1, spec)
 			waitForNotes(c, "db", "/write/good", "good;good;")
 
@@ -204,6 +213,7 @@ func TestAFailedUpdateLeavesTheChoiceToTheUser(t *testing.T) {
 			if _, err := c.Rollback(ctx, "db", 0); err == nil || !strings.Contains(err.Error(), "--restore-data") {
 				t.Errorf("a rollback without a choice: got %v", err)
 			}
+
 			cell.Stop()
 			cell.Start()
 			must(c.Restart(ctx, "db", -1))(t)
@@ -211,6 +221,7 @@ func TestAFailedUpdateLeavesTheChoiceToTheUser(t *testing.T) {
 			if second := failUpdate(t, c, "db", "worse").Rollout.Data.Snapshot; second != first {
 				t.Errorf("a second attempt would go back to %s, want %s", second, first)
 			}
+
 			waitForChoice(t, c, "db")
 			must(c.RollbackData(ctx, "db", app.RestoreData))(t)
 			waitForNotes(c, "db", "/", "better;better;")
@@ -234,12 +245,14 @@ func TestDataGoesBackWithTheRevision(t *testing.T) {
 }
 
 func testDataGoesBackWithTheRevision(t *testing.T) {
-	c, ctx := newSnapshotCluster(t, "a"), t.Context()
+	c := newSnapshotCluster(t, "a")
+	ctx := t.Context()
 	c.Create("db", 1, notebookSpec("data"))
 	waitForNotes(c, "db", "/write/old", "old;")
 
 	a := c.Status("db").App
-	a.Env, a.AutoRestoreData = map[string]string{"CONVERT": "new"}, true
+	a.Env = map[string]string{"CONVERT": "new"}
+	a.AutoRestoreData = true
 	must(c.UpdateApp(ctx, a, app.RolloutOptions{}, false))(t)
 	waitForNotes(c, "db", "/", "new;")
 	c.Wait("the update is done", func() bool { return c.Status("db").App.Rollout.Ended() })
@@ -268,6 +281,7 @@ func testAFailedUpdateWithoutSnapshotsSaysSo(t *testing.T) {
 	if text := failUpdate(t, c, "db", "half").FailureText(); !strings.Contains(text, "may have been changed") {
 		t.Errorf("got %q", text)
 	}
+
 	waitForNotes(c, "db", "/", "half;")
 	if _, err := c.TakeSnapshots(t.Context(), findVolume(t, c, "db/data/0").ID); err == nil || !strings.Contains(err.Error(), "volumes set") {
 		t.Errorf("a snapshot of a plain directory: got %v", err)
@@ -282,6 +296,7 @@ func testAnUpdateThatTurnsSnapshotsOnGetsOne(t *testing.T) {
 	if err := btrfs.Check(); err != nil {
 		t.Skip(err)
 	}
+
 	c := clustertest.NewWithCell(t)
 	c.Program("notebook", notebook)
 	c.Create("db", 1, notebookSpec("data"))

@@ -25,6 +25,7 @@ func testTask(t *testing.T) {
 		if got := waitForTask(t, c, tt.name); got.Failed != tt.failed || got.ExitCode == nil {
 			t.Errorf("got %+v", got)
 		}
+
 		c.Wait("its log has arrived", func() bool { return hasLine(t, c, tt.name, "bye") })
 		if _, err := c.CreateTask(t.Context(), task); errors.Is(err, app.ErrExists) == tt.failed {
 			t.Errorf("%s again: got %v", tt.name, err)
@@ -47,10 +48,12 @@ func testTaskOfLostMachineRunsOnce(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
+
 	if _, err := c.CreateTask(t.Context(),
 		app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: clustertest.Image, Command: []string{"count"}}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("the task runs", func() bool { return starts.Load() == 1 })
 	c.AddCell("b")
 	a.Stop() // the container keeps running
@@ -60,6 +63,7 @@ func testTaskOfLostMachineRunsOnce(t *testing.T) {
 		job, err := c.Task(t.Context(), "job")
 		return err == nil && job.State == app.Running
 	})
+
 	a.PowerOff()
 	a.Start()
 	if got := waitForTask(t, c, "job"); !got.Failed || starts.Load() != 1 {

@@ -24,6 +24,7 @@ func testRevokedCell(t *testing.T) {
 	mallory, _ := enroll(t, c, "mallory")
 	ended := make(chan error, 1)
 	streaming := make(chan struct{}, 1)
+
 	go func() {
 		ended <- mallory.WatchDesiredState(t.Context(), "mallory", func(wire.CellDesiredState) error {
 			select {
@@ -33,22 +34,26 @@ func testRevokedCell(t *testing.T) {
 			return nil
 		})
 	}()
+
 	<-streaming
 	for _, id := range []string{"b", "mallory"} {
 		if _, err := c.RevokeCell(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := <-ended; !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("the open stream ended with %v", err)
 	}
 	if err := mallory.SendReport(t.Context(), wire.CellReport{Cell: "mallory"}); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("a report after the revocation: got %v", err)
 	}
+
 	c.Wait("the instances run on the other cell", func() bool { return runningOn(c, "web")["a"] == 2 })
 	if _, err := c.UpdateApp(t.Context(), withGreeting(c, "new"), app.RolloutOptions{}, false); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Wait("the update is done", func() bool { return c.Status("web").App.Rollout.Ended() })
 	if _, body := b.Get("web", "/"); body == "new from web/0" || body == "new from web/1" {
 		t.Error("the revoked cell's router still receives routes")
@@ -73,6 +78,7 @@ func testJoinTokens(t *testing.T) {
 	if _, err := c.ClientWithToken(once.Token).Join(t.Context(), request(t, "c")); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("the second use of a token for one: got %v", err)
 	}
+
 	other := clustertest.New(t)
 	if _, err := other.ClientWithToken(once.Token).Join(t.Context(), request(t, "d")); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("joining another cluster: got %v", err)
@@ -97,6 +103,7 @@ func testGossipKeyRotation(t *testing.T) {
 	if _, err := c.RotateGossipKey(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	c.AddCell("c")
 	for _, id := range []string{"a", "b", "c"} {
 		c.WaitAlive(id)
@@ -150,6 +157,7 @@ func testCellReturnsAfterItsCertificateHasExpired(t *testing.T) {
 			return err == nil && found
 		})
 	}
+
 	if thief.SendReport(t.Context(), wire.CellReport{Cell: "stopped"}) == nil {
 		t.Error("the expired certificate is good for a report")
 	}

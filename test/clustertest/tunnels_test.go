@@ -23,10 +23,12 @@ func TestHostPortsAreForRoutersWithoutTunnel(t *testing.T) {
 					t.Errorf("on the only machine, an instance has a host port: %+v", in.Ports)
 				}
 			}
+
 			gate := c.AddCell("gate", "--router")
 			c.AddCell("b")
 			c.Create("web", 3, app.Spec{})
 			c.Wait("the cell's router responds", func() bool { status, _ := gate.Get("web", "/"); return status == 200 })
+
 			for _, works := range []bool{false, true, false} {
 				c.SetTunnels(works)
 				c.Wait("host ports follow the tunnels", func() bool {
@@ -35,6 +37,7 @@ func TestHostPortsAreForRoutersWithoutTunnel(t *testing.T) {
 							t.Fatalf("tunnels work: %t: got status %d: %s", works, status, text)
 						}
 					}
+
 					for _, in := range c.Status("web").Instances {
 						if (in.Ports[0].Host == 0) != works {
 							return false

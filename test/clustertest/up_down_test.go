@@ -81,6 +81,7 @@ func testAFailedMigrationKeepsTheOldVersionAndRunsOnce(t *testing.T) {
   web: {image: cluster/test, environment: [A=VERSION], depends_on: {migrate: {condition: service_completed_successfully}}}`
 	s.must(s.up(strings.ReplaceAll(file, "VERSION", "good")))
 	web := s.Status("web.shop").Instances[0].GUID
+
 	err := s.up(strings.ReplaceAll(file, "VERSION", "bad"))
 	if err == nil || !strings.Contains(err.Error(), "exit 3") {
 		t.Errorf("got %v, want the migration's exit code", err)
@@ -97,14 +98,17 @@ func testAFailedMigrationKeepsTheOldVersionAndRunsOnce(t *testing.T) {
 func TestUpTakesOverAnOldProject(t *testing.T) { clustertest.Virtual(t, testUpTakesOverAnOldProject) }
 
 func testUpTakesOverAnOldProject(t *testing.T) {
-	s, ctx := newShop(t), t.Context()
+	s := newShop(t)
+	ctx := t.Context()
 	s.Program("migrate", func(*clustertest.Process) int { return 0 })
+
 	old := app.App{Name: "migrate.shop", ApplySet: "shop", Scale: app.Scale{Instances: 1}, Spec: app.Spec{
 		Image: "cluster/test", Args: []string{"migrate"}, Volumes: []app.Volume{
 			{Source: "data", Path: "/data", Shared: true}, {Source: "unknown", Path: "/unknown", Shared: true},
 			{Source: app.PathVolume("/state"), Path: "/state"},
 		},
 	}}
+
 	_, err := s.CreateTask(ctx, app.Task{Name: old.Name, App: old})
 	s.must(err)
 	_, err = s.engine.FollowTask(ctx, old.Name)
@@ -120,6 +124,7 @@ volumes: {data: }`))
 	if now := s.volumes(); len(now) != 3 || now["data"] != before["data"] || now["path_state"] != before["path_state"] {
 		t.Errorf("got the volumes %v, want %v", now, before)
 	}
+
 	s.must(s.engine.Down(ctx, apply.ComposeProject{Name: "shop"}, apply.DownOptions{Volumes: true}))
 	if now := s.volumes(); len(now) != 1 || now["unknown"] == "" {
 		t.Errorf("got the volumes %v, want only the one that no file has declared", now)
@@ -131,10 +136,12 @@ func TestCopiesOfDirectoriesAndExternalVolumesOutlastEverything(t *testing.T) {
 }
 
 func testCopiesOfDirectoriesAndExternalVolumesOutlastEverything(t *testing.T) {
-	s, ctx := newShop(t), t.Context()
+	s := newShop(t)
+	ctx := t.Context()
 	const file = `services:
   db: {image: cluster/test, volumes: [./files:/files, data:/data, outside:/outside]}
 volumes: {data: , outside: {external: true}}`
+
 	check := func(after string, err error) {
 		t.Helper()
 		s.must(err)
@@ -142,6 +149,7 @@ volumes: {data: , outside: {external: true}}`
 			t.Fatalf("after %s: got the volumes %v, want files and outside", after, now)
 		}
 	}
+
 	s.must(s.up(file))
 	check("down -v", s.engine.Down(ctx, s.project(), apply.DownOptions{Volumes: true}))
 	s.must(s.up(file))
@@ -157,7 +165,8 @@ func TestAFailedServiceEndsInTheForegroundAndComesBackOtherwise(t *testing.T) {
 }
 
 func testAFailedServiceEndsInTheForegroundAndComesBackOtherwise(t *testing.T) {
-	s, ctx := newShop(t), t.Context()
+	s := newShop(t)
+	ctx := t.Context()
 	var runs atomic.Int32
 	s.Program("tests", func(p *clustertest.Process) int { runs.Add(1); p.Println("failed"); return 5 })
 	s.write("services: {db: {image: cluster/test}, tests: {image: cluster/test, command: [tests], depends_on: [db]}}")

@@ -29,10 +29,12 @@ func diary(p *clustertest.Process) int {
 		}
 		return all
 	}
+
 	_ = p.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, text, _ := strings.Cut(r.URL.Path, "/add/")
 		_, _ = w.Write([]byte(add(text)))
 	})})
+
 	select {
 	case <-p.Stopped:
 		time.Sleep(200 * time.Millisecond) // so that a move that doesn't wait loses it
@@ -51,7 +53,9 @@ func newDiary(
 	c.Program("diary", diary)
 	nodes := map[string]*clustertest.Node{"a": c.AddCell("a", append(flags, clustertest.WithPeerPort)...)}
 	a := app.App{Name: "db", Scale: app.Scale{Instances: 1}}
-	a.Image, a.Command, a.VolumeSettings = clustertest.Image, []string{"diary"}, settings
+	a.Image = clustertest.Image
+	a.Command = []string{"diary"}
+	a.VolumeSettings = settings
 	a.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}, {Source: "wal", Path: "/wal", Shared: true}}
 	must(c.CreateApp(t.Context(), a))(t)
 	c.WaitRunning("db", 1)
@@ -97,10 +101,12 @@ func testMoveOfAMixedGroup(t *testing.T) {
 	must(c.TakeSnapshots(t.Context(), before.ID))(t)
 	moveVolume(t, c, "wal", "b")
 	waitForNotes(c, "db", "/", "one.;one.;")
+
 	data, wal := findVolume(t, c, "data"), findVolume(t, c, "wal")
 	if data.ID != before.ID || data.Cell != "b" || wal.Cell != "b" || wal.Image != nil || data.CountSnapshots() != 1 {
 		t.Errorf("got %#v and %#v", data, wal)
 	}
+
 	c.Wait("cell a has nothing left", func() bool {
 		all := must(c.Volumes(t.Context()))(t)
 		return len(all) == 2 && len(all[0].Copies)+len(all[0].Handover.FormerCopies)+len(all[0].Stranded) == 0
@@ -135,6 +141,7 @@ func testDrainTakesVolumesAlong(t *testing.T) {
 		all, err := c.Volumes(t.Context())
 		return err == nil && len(all) == 2 && all[0].Cell == "b" && all[1].State == app.VolumeInUse && got == "one.two.;one.two.;"
 	})
+
 	if v := findVolume(t, c, "wal"); v.Epoch != 1 || len(v.Stranded) > 0 {
 		t.Errorf("got %#v", v)
 	}
@@ -147,13 +154,15 @@ func TestFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
 
 func testFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})
-	ctx, id := t.Context(), findVolume(t, c, "data").ID
+	ctx := t.Context()
+	id := findVolume(t, c, "data").ID
 	must(c.TakeSnapshots(ctx, id))(t)
 	sent := snapshotNames(t, c, "data", app.SnapshotManual)
 	c.Wait("the copy has the first snapshot", func() bool {
 		record, _ := os.ReadFile(filepath.Join(nodes["b"].DataDir, "cell", "volumes", id+".image", "record.json"))
 		return strings.Contains(string(record), sent[0])
 	})
+
 	waitForCopies(t, c)
 	nodes["a"].Block(nodes["b"])
 	must(c.TakeSnapshots(ctx, id))(t)
@@ -166,7 +175,8 @@ func testFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
 	isStranded := func(name string) bool {
 		return slices.ContainsFunc(findVolume(t, c, "data").Stranded, func(s app.StrandedSnapshot) bool { return s.Name == name })
 	}
-	if c.Wait("the snapshot is stranded", func() bool { return isStranded(unsent) }); isStranded(sent[0]) {
+	c.Wait("the snapshot is stranded", func() bool { return isStranded(unsent) })
+	if isStranded(sent[0]) {
 		t.Error("the snapshot that was sent is stranded, too")
 	}
 }
@@ -180,6 +190,7 @@ func testFailoverOnRequest(t *testing.T) {
 	if _, err := c.FailOverVolume(t.Context(), id, app.VolumeFailoverRequest{}); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("while its cell is up: got %v", err)
 	}
+
 	nodes["b"].Stop()
 	c.Get("db", "/add/two")
 	nodes["a"].PowerOff()
@@ -190,10 +201,12 @@ func testFailoverOnRequest(t *testing.T) {
 		plan, err = c.PlanVolumeFailover(t.Context(), id, "")
 		return err == nil
 	})
+
 	f := must(c.FailOverVolume(t.Context(), id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt}))(t)
 	if f.To != "b" || len(f.Volumes) != 2 {
 		t.Errorf("got %+v", f)
 	}
+
 	c.Wait("the alert about the cell tells of it", func() bool {
 		return slices.ContainsFunc(must(c.Alerts(t.Context()))(t), func(a app.Alert) bool {
 			return a.ID == "machine/a" && strings.Contains(a.Cause, "failed over from cell a")

@@ -27,6 +27,7 @@ func newDrill(t *testing.T, c *clustertest.Cluster, autoFailover bool, cells ...
 	if err := btrfs.Check(); err != nil {
 		t.Skip(err)
 	}
+
 	d := &drill{soak: &soak{Cluster: c, t: t, ledger: newLedger(t), counts: map[string]int{}}}
 	c.Program("writer", func(p *clustertest.Process) int {
 		code := d.ledger.write(p)
@@ -38,11 +39,15 @@ func newDrill(t *testing.T, c *clustertest.Cluster, autoFailover bool, cells ...
 		}
 		return code
 	})
+
 	for _, id := range cells {
 		d.cells = append(d.cells, c.AddCell(id, clustertest.WithPeerPort))
 	}
+
 	a := app.App{Name: "single", Scale: app.Scale{Instances: 1, StopGrace: app.Duration(time.Hour)}}
-	a.Image, a.Command, a.Check.Type = clustertest.Image, []string{"writer"}, app.CheckNone
+	a.Image = clustertest.Image
+	a.Command = []string{"writer"}
+	a.Check.Type = app.CheckNone
 	a.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
 	settings := app.VolumeSettings{Copies: new(1), AutoFailover: &autoFailover}
 	c.Wait("the cells can have copies", func() bool {
@@ -155,7 +160,8 @@ func TestVolumesOutlastTheLeader(t *testing.T) {
 		t.Skip("run it with make volume-soak") // with etcd, it waits for leases in real time
 	}
 	t.Parallel()
-	c, ctx := clustertest.New(t, "--volume-backups", t.TempDir()), t.Context()
+	c := clustertest.New(t, "--volume-backups", t.TempDir())
+	ctx := t.Context()
 	c.AddBrain("brain-second")
 	c.AddBrain("brain-third")
 	d := newDrill(t, c, false, "a", "b", "c")
@@ -222,8 +228,9 @@ func testOneWayPartitions(t *testing.T) {
 	leaseEnd := time.Now().Add(app.LeaseDuration)
 	d.await("the other witness is enough, and the copy is reported", func(now app.VolumeStatus) bool {
 		reported := slices.ContainsFunc(now.CopyStatus, func(c app.CopyStatus) bool { return strings.Contains(c.Problem, "can't reach") })
-		return reported && d.ledger.writesSince("single", leaseEnd) || unless(now)
+		return (reported && d.ledger.writesSince("single", leaseEnd)) || unless(now)
 	})
+
 	primary.Block(d.cells...)
 	d.await("the instance is frozen", func(now app.VolumeStatus) bool {
 		return unless(now) || slices.ContainsFunc(d.Status("single").Instances, func(in app.Instance) bool { return in.Cause == app.CauseLease })
@@ -261,6 +268,7 @@ func testFailoverWaitsForAFormerWitness(t *testing.T) {
 	if now := findVolume(t, d.Cluster, "single/data/0"); now.Cell != v.Cell {
 		t.Errorf("it has failed over although cell %s may still grant leases: %#v", former.Name, now)
 	}
+
 	former.Block()
 	d.awaitFailover(v)
 	allow()

@@ -24,6 +24,7 @@ func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 	if err := btrfs.Check(); err != nil {
 		t.Skip(err)
 	}
+
 	c := clustertest.New(t)
 	cell := c.AddCell("a")
 	written := map[string]*atomic.Int64{"plain": {}, "kept": {}}
@@ -33,6 +34,7 @@ func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 			return 1
 		}
 		defer f.Close()
+
 		for stopped := false; !stopped; {
 			select {
 			case <-p.Stopped:
@@ -41,14 +43,18 @@ func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 				return 137
 			case <-time.After(20 * time.Millisecond):
 			}
+
 			if _, err := f.WriteString("x"); err != nil {
 				return 1
 			}
 			written[p.App].Add(1)
 		}
+
 		return 0
 	})
-	finish, began := make(chan struct{}), atomic.Bool{}
+
+	finish := make(chan struct{})
+	began := atomic.Bool{}
 	c.Program("work", func(p *clustertest.Process) int {
 		began.Store(true)
 		select {
@@ -58,10 +64,12 @@ func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 			return 1
 		}
 	})
+
 	spec := func(program string) app.Spec {
 		return app.Spec{Image: clustertest.Image, Command: []string{program}, Check: app.Check{Type: app.CheckNone},
 			Volumes: []app.Volume{{Source: "data", Path: "/data", Shared: true}}}
 	}
+
 	for name := range written {
 		a := app.App{Name: name, Spec: spec("append"), Scale: app.Scale{Instances: 1, Restart: app.RestartNever}}
 		a.Compose = name == "kept"
@@ -70,6 +78,7 @@ func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 		}
 		c.Wait(name+" runs", func() bool { all := c.Status(name).Instances; return len(all) == 1 && all[0].State == app.Running })
 	}
+
 	if _, err := c.CreateTask(t.Context(), app.Task{Name: "job", App: app.App{Spec: spec("work")}}); err != nil {
 		t.Fatal(err)
 	}
@@ -82,11 +91,13 @@ func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 		if err := c.ChangeVolumeSettings(t.Context(), change); err != nil {
 			t.Fatal(err)
 		}
+
 		if toImage {
 			c.Wait("the conversion has begun", func() bool {
 				found, _ := filepath.Glob(filepath.Join(cell.DataDir, "cell/volumes/.new-*/mnt/live/data/kept"))
 				return len(found) > 0
 			})
+
 			n := written["kept"].Load()
 			c.Wait("the apps go on", func() bool { return written["kept"].Load() > n+25 })
 			close(finish)
@@ -102,6 +113,7 @@ func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 				in = c.Status(name).Instances[0]
 				return in.State == app.Running && in.GUID != before[name]
 			})
+
 			least := count.Load()
 			content, err := os.ReadFile(filepath.Join(dir, name))
 			if n := int64(strings.Count(string(content), "x")); n < least || in.Crashes > 0 || in.Reason != "" {

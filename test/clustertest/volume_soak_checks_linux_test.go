@@ -54,15 +54,18 @@ func (l *ledger) write(p *clustertest.Process) int {
 		defer l.mu.Unlock()
 		delete(l.running, p)
 	}()
+
 	for {
 		select {
 		case <-p.Stopped:
 			return 0
 		case <-time.After(100 * time.Millisecond):
 		}
+
 		if p.CutOff() { // no request arrives
 			continue
 		}
+
 		number := strconv.FormatInt(l.next.Add(1), 10)
 		for _, m := range p.Mounts {
 			if err := appendRecord(m.Dir, number); err != nil {
@@ -90,6 +93,7 @@ func appendRecord(dir, number string) error {
 func (l *ledger) acknowledge(p *clustertest.Process, number string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if p.CutOff() {
 		return
 	}
@@ -98,6 +102,7 @@ func (l *ledger) acknowledge(p *clustertest.Process, number string) {
 			l.t.Errorf("VIOLATION: %s and %s both answer for %s", p.Mounts[0].Dir, other.Mounts[0].Dir, p.App)
 		}
 	}
+
 	switch before := l.writers[p.App]; {
 	case !slices.Contains(before, p):
 		l.writers[p.App] = append(before, p)
@@ -107,9 +112,11 @@ func (l *ledger) acknowledge(p *clustertest.Process, number string) {
 	case before[len(before)-1] != p:
 		l.t.Errorf("VIOLATION: %s answers for %s again, after its successor has", p.Mounts[0].Dir, p.App)
 	}
+
 	for _, a := range soakApps {
 		for _, name := range a.volumes {
-			if key := a.name + "/" + name; a.name == p.App {
+			key := a.name + "/" + name
+			if a.name == p.App {
 				if l.writes[key] == nil {
 					l.writes[key] = map[string]bool{}
 				}
@@ -117,6 +124,7 @@ func (l *ledger) acknowledge(p *clustertest.Process, number string) {
 			}
 		}
 	}
+
 	l.lastAt[p.App] = time.Now()
 	l.count++
 }
@@ -136,30 +144,37 @@ func (l *ledger) summary() (failovers, writes int) {
 // findWrites says which acknowledged writes are neither in a volume nor in a stranded snapshot that the brain reports. It
 // forgets those that are only stranded, so that the snapshots can be removed.
 func (s *soak) findWrites(v app.VolumeStatus) (problem string) {
-	l, key := s.ledger, v.App+"/"+v.Name
+	l := s.ledger
+	key := v.App + "/" + v.Name
 	l.mu.Lock()
 	missing := maps.Clone(l.writes[key])
 	l.mu.Unlock()
+
 	strike := func(dir string) {
 		journal, _ := os.ReadFile(filepath.Join(dir, "data", "journal")) // then its writes are missing
 		for number := range strings.FieldsSeq(string(journal)) {
 			delete(missing, number)
 		}
 	}
+
 	imageOn := func(cell string) string {
 		i := slices.IndexFunc(s.cells, func(n *clustertest.Node) bool { return n.Name == cell })
 		return filepath.Join(s.cells[i].DataDir, "cell", "volumes", v.ID+".image")
 	}
+
 	strike(filepath.Join(imageOn(v.Cell), "mnt", "live"))
 	notLive := maps.Clone(missing)
 	for _, stranded := range v.Stranded {
 		strike(recordedSnapshots(imageOn(stranded.Cell))[stranded.Name])
 	}
+
 	if len(missing) > 0 {
 		return fmt.Sprintf("VIOLATION: %s lacks the acknowledged writes %v", key, slices.Sorted(maps.Keys(missing)))
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	maps.DeleteFunc(l.writes[key], func(number string, _ bool) bool { return notLive[number] })
 	s.counts["stranded writes"] += len(notLive)
 	return ""
@@ -191,6 +206,7 @@ func (s *soak) compareSnapshots() {
 				if _, after := os.Stat(dir); before != nil || after != nil || recordedSnapshots(image)[name] != dir { // unmounted or deleted
 					continue
 				}
+
 				key := filepath.Base(image) + "/" + name
 				switch first, seen := s.sums[key]; {
 				case err != nil:
@@ -213,7 +229,8 @@ func sumFiles(dir string) (string, error) {
 	sum := sha256.New()
 	for _, e := range entries {
 		data, readErr := os.ReadFile(filepath.Join(dir, e.Name()))
-		if err = errors.Join(err, readErr); readErr == nil && e.Name() == "last" && len(data) == 0 {
+		err = errors.Join(err, readErr)
+		if readErr == nil && e.Name() == "last" && len(data) == 0 {
 			return "", errors.New("a file that was replaced by renaming is empty")
 		}
 		fmt.Fprintf(sum, "%q %d %s", e.Name(), len(data), data)

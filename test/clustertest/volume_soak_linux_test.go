@@ -37,11 +37,13 @@ func TestVolumeSoak(t *testing.T) {
 	if faults == 0 {
 		t.Skip("run it with make volume-soak")
 	}
+
 	seed, _ := strconv.ParseUint(os.Getenv("VOLUME_SEED"), 10, 64)
 	seed = cmp.Or(seed, rand.Uint64N(1e9))
 	var mu sync.Mutex
 	total := map[string]int{}
 	t.Cleanup(func() { fmt.Printf("SEED=%d: %v\n", seed, total) })
+
 	for i := range (faults + faultsPerCluster - 1) / faultsPerCluster {
 		seed := seed + uint64(i)
 		t.Run(fmt.Sprint("SEED=", seed), func(t *testing.T) {
@@ -55,6 +57,7 @@ func TestVolumeSoak(t *testing.T) {
 					total[what] += n
 				}
 			}()
+
 			for left := min(faultsPerCluster, faults-i*faultsPerCluster); left > 0 && !t.Failed(); left -= faultsPerRound {
 				s.round(min(left, faultsPerRound))
 			}
@@ -93,6 +96,7 @@ func newSoak(t *testing.T, seed uint64) *soak {
 		s.cells = append(s.cells, n)
 		s.giveDisk(n)
 	}
+
 	for _, a := range soakApps {
 		spec := app.Spec{Image: clustertest.Image, Command: []string{"writer"}, Check: app.Check{Type: app.CheckNone}}
 		for _, name := range a.volumes {
@@ -101,6 +105,7 @@ func newSoak(t *testing.T, seed uint64) *soak {
 		settings := map[string]app.VolumeSettings{app.AllVolumes: {Copies: &a.copies, AutoFailover: new(true)}}
 		must(s.CreateApp(t.Context(), app.App{Name: a.name, Spec: spec, Scale: app.Scale{Instances: 1, VolumeSettings: settings}}))(t)
 	}
+
 	s.settle()
 	return s
 }
@@ -116,6 +121,7 @@ func (s *soak) round(faults int) {
 			s.harm(n)
 			faults--
 		}
+
 		s.watch(time.Duration(s.random.Int64N(int64(longestFault))))
 		for _, n := range append([]*clustertest.Node{s.Brain}, s.cells...) {
 			if s.random.IntN(4) > 0 || faults == 0 {
@@ -134,6 +140,7 @@ func (s *soak) harm(n *clustertest.Node) {
 	if n == s.Brain && kind == "power losses" { // it has no disk of its own
 		kind = "kills with a cut"
 	}
+
 	s.t.Logf("FAULT at %s on %s: %s", time.Now().Format(time.StampMilli), n.Name, kind)
 	s.counts[kind]++
 	s.repair[n] = n.Start
@@ -147,7 +154,8 @@ func (s *soak) harm(n *clustertest.Node) {
 		s.cutPower(n)
 	default: // it can't tell anybody that it stops, and its containers go on
 		n.Disconnect()
-		if n.Stop(); kind == "kills" {
+		n.Stop()
+		if kind == "kills" {
 			n.Reconnect()
 		}
 	}
@@ -170,8 +178,11 @@ func (s *soak) watch(d time.Duration) {
 
 // settle waits until the apps write, their copies follow, and all writes so far are found. Then it removes the stranded snapshots.
 func (s *soak) settle() {
-	began, said, problem := time.Now(), time.Now(), ""
+	began := time.Now()
+	said := time.Now()
+	problem := ""
 	var all []app.VolumeStatus
+
 	for deadline := began.Add(3 * time.Minute); ; s.watch(200 * time.Millisecond) {
 		if all, problem = s.unsettled(began); problem == "" {
 			break
@@ -184,6 +195,7 @@ func (s *soak) settle() {
 			s.t.Fatalf("after all faults were repaired, %s:\n%s", problem, must(json.Marshal(all))(s.t))
 		}
 	}
+
 	for _, v := range all {
 		for _, stranded := range v.Stranded {
 			if s.RemoveSnapshot(s.t.Context(), v.ID, stranded.Name) == nil { // or else it's removed in the next round
@@ -199,12 +211,14 @@ func (s *soak) unsettled(since time.Time) ([]app.VolumeStatus, string) {
 	if err != nil || len(all) != 3 {
 		return all, fmt.Sprintf("there are %d volumes (%v)", len(all), err)
 	}
+
 	for _, v := range all {
 		behind := slices.ContainsFunc(v.CopyStatus, func(c app.CopyStatus) bool { return c.CurrentAt.Before(since) })
 		if v.Pending() != "" || v.Problem != "" || behind || !s.ledger.writesSince(v.App, since) {
 			return all, fmt.Sprintf("%s isn't written to or copied (%s%s)", v.VolumeKey, v.Pending(), v.Problem)
 		}
 	}
+
 	for _, v := range all {
 		if problem := s.findWrites(v); problem != "" {
 			return all, problem
@@ -233,6 +247,7 @@ func (s *soak) cutPower(n *clustertest.Node) {
 	if err := errors.Join(unix.IoctlSetPointerInt(int(f.Fd()), ext4Shutdown, noLogFlush), f.Close()); err != nil {
 		s.t.Fatal(err)
 	}
+
 	n.PowerOff()
 	s.unmount(n)
 	disktest.Detach(s.t, n.DataDir+".disk", n.DataDir)

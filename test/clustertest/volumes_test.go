@@ -21,6 +21,7 @@ func keeper(p *clustertest.Process) int {
 			return 1
 		}
 	}
+
 	data, err := os.ReadFile(file)
 	p.Println("has:", string(data), err)
 	<-p.Stopped
@@ -33,11 +34,13 @@ func findVolume(t *testing.T, c *clustertest.Cluster, name string) app.VolumeSta
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, v := range all {
 		if v.VolumeKey.String() == name && v.State != app.VolumeRemoving && v.State != app.VolumeSpare {
 			return v
 		}
 	}
+
 	t.Fatalf("there is no volume %s among %+v", name, all)
 	return app.VolumeStatus{}
 }
@@ -57,7 +60,8 @@ func testVolumeTransfers(t *testing.T) {
 	v := findVolume(t, c, "db/data/0")
 	first := c.Status("db").Instances[0].GUID
 	c.Wait("it has written", func() bool { return hasLine(t, c, "db", "has: written by "+first) })
-	ignore, stopping := func(app.VolumeProgress) {}, api.VolumeBackupRequest{BackupOptions: app.BackupOptions{Stop: true}}
+	ignore := func(app.VolumeProgress) {}
+	stopping := api.VolumeBackupRequest{BackupOptions: app.BackupOptions{Stop: true}}
 	c.SetPassphrase()
 
 	saved, err := c.BackUpVolume(t.Context(), v.ID, api.VolumeBackupRequest{}, ignore)
@@ -70,16 +74,19 @@ func testVolumeTransfers(t *testing.T) {
 	if _, err := c.BackUpVolume(t.Context(), v.ID, stopping, ignore); err != nil {
 		t.Fatal(err)
 	}
+
 	c.WaitRunning("db", 1)
 	if now := c.Status("db").Instances[0]; now.GUID == first || now.Cell != v.Cell {
 		t.Errorf("it was not stopped for the backup: %+v", now)
 	}
+
 	once := app.App{Name: "once", Scale: app.Scale{Instances: 1, Restart: app.RestartNever}}
 	once.Spec = app.Spec{Image: clustertest.Image, Command: []string{"exit", "0"},
 		Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}}}
 	if _, err := c.CreateApp(t.Context(), once); err != nil {
 		t.Fatal(err)
 	}
+
 	hasEnded := func() bool { return c.Status("once").Instances[0].Succeeded() }
 	c.Wait("it has ended", hasEnded)
 	ended := c.Status("once").Instances[0].ID
@@ -97,14 +104,18 @@ func testVolumeTransfers(t *testing.T) {
 			t.Errorf("move to %s: %v", cell, err)
 		}
 	}
+
 	if err := c.MoveVolume(t.Context(), v.ID, api.VolumeMoveRequest{Cell: other}, ignore); err != nil {
 		t.Fatal(err)
 	}
+
 	c.WaitRunning("db", 1)
-	moved, now := findVolume(t, c, "db/data/0"), c.Status("db").Instances[0]
+	moved := findVolume(t, c, "db/data/0")
+	now := c.Status("db").Instances[0]
 	if moved.Cell != other || now.Cell != other {
 		t.Errorf("the volume is on %s and the instance on %s, want both on %s", moved.Cell, now.Cell, other)
 	}
+
 	c.Wait("it still has the file", func() bool { return countLines(t, c, "db", "has: written by "+first) == 3 })
 	c.Wait("the old copy is deleted", func() bool { all, err := c.Volumes(t.Context()); return err == nil && len(all) == 1 })
 
@@ -112,6 +123,7 @@ func testVolumeTransfers(t *testing.T) {
 	if result, err := c.RestoreVolume(t.Context(), saved.Name, replacing, ignore); err != nil || result.Cell != v.Cell {
 		t.Fatalf("restored on %s, %v", result.Cell, err)
 	}
+
 	c.WaitRunning("db", 1)
 	c.Wait("it has the file of the backup", func() bool {
 		return countLines(t, c, "db", "has: written by "+first) == 4 && c.Status("db").Instances[0].Cell == v.Cell
@@ -121,15 +133,18 @@ func testVolumeTransfers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	setQuota(1)
 	asCopy := api.VolumeRestoreRequest{Volume: "copy/data/0"}
 	if _, err := c.RestoreVolume(t.Context(), saved.Name, asCopy, ignore); !errors.Is(err, app.ErrQuota) {
 		t.Errorf("a copy beyond the quota: got %v", err)
 	}
+
 	setQuota(2)
 	if _, err := c.RestoreVolume(t.Context(), saved.Name, api.VolumeRestoreRequest{Volume: "copy/data/0"}, ignore); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Create("copy", 1, app.Spec{
 		Command: []string{"keeper"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
 	})
@@ -139,6 +154,7 @@ func testVolumeTransfers(t *testing.T) {
 		app.VolumeBackupPlan{Cron: "@every 1s", Keep: 1}); err != nil {
 		t.Fatal(err)
 	}
+
 	seen := map[string]bool{}
 	c.Wait("the newest of the planned backups is kept", func() bool {
 		all, err := c.VolumeBackups(t.Context())
@@ -162,6 +178,7 @@ func testPlannedBackupsDontWaitForOtherProjects(t *testing.T) {
 	c.AddCell("a")
 	c.Program("keeper", keeper)
 	c.SetPassphrase()
+
 	c.Program("stubborn", func(p *clustertest.Process) int { // so that its backup, which stops it first, doesn't end
 		select {
 		case <-p.Killed:
@@ -169,14 +186,18 @@ func testPlannedBackupsDontWaitForOtherProjects(t *testing.T) {
 		}
 		return 0
 	})
+
 	for _, name := range []string{"stubborn", "keeper"} {
 		full := map[string]string{"stubborn": "a.shop", "keeper": "b.bank"}[name] // in the order of their backups
 		a := app.App{Name: full, Scale: app.Scale{Instances: 1, StopGrace: app.Duration(time.Hour)}}
-		a.Image, a.Command, a.Check.Type = clustertest.Image, []string{name}, app.CheckNone
+		a.Image = clustertest.Image
+		a.Command = []string{name}
+		a.Check.Type = app.CheckNone
 		a.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
 		if _, err := c.CreateApp(t.Context(), a); err != nil {
 			t.Fatal(err)
 		}
+
 		c.WaitRunning(full, 1)
 		plan := app.VolumeBackupPlan{Cron: "@every 1s", BackupOptions: app.BackupOptions{Stop: name == "stubborn"}}
 		if err := c.PlanVolumeBackups(t.Context(), findVolume(t, c, full+"/data/0").ID, plan); err != nil {

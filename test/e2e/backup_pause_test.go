@@ -31,6 +31,7 @@ func TestBackupPausesBriefly(t *testing.T) {
 	h.ltc("compose", "--project-directory", dir, "up", "-d")
 	passphrase := h.setPassphrase()
 	first := h.status("db.shop").Instances[0].GUID
+
 	goesOn := func() {
 		t.Helper()
 		before := l.run("stat", "-c", "%s", dir+"/journal/n")
@@ -42,6 +43,7 @@ func TestBackupPausesBriefly(t *testing.T) {
 			return ""
 		})
 	}
+
 	eventually(t, time.Minute, "the app writes", func() string {
 		if _, err := os.Stat(filepath.Join(h.data(), h.volume("data.shop").Dir, "n")); err != nil {
 			return err.Error()

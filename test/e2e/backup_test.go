@@ -19,13 +19,16 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 		"--username", "me", "--password-stdin", "--no-check"); code != 0 {
 		t.Fatalf("registry add: %s", out)
 	}
-	saved, key := filepath.Join(brain.home(), "saved"), filepath.Join(brain.home(), "passphrase")
+
+	saved := filepath.Join(brain.home(), "saved")
+	key := filepath.Join(brain.home(), "passphrase")
 	if err := os.WriteFile(key, []byte("correct horse\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if code, _, errs := brain.lattice("backup", saved); code != 13 || !strings.Contains(errs, "--passphrase-file") {
 		t.Errorf("backup without a passphrase: %d %s", code, errs)
 	}
+
 	brain.ltc("backup", "--passphrase-file", key, saved)
 	if info, err := os.Stat(saved); err != nil || info.Mode() != 0o600 {
 		t.Fatalf("the backup: %v %v", info, err)
@@ -33,14 +36,17 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 	if code, _, errs := brain.lattice("backup", saved); code != 12 || !strings.Contains(errs, "hint: ") {
 		t.Errorf("backup over a file: %d %s", code, errs)
 	}
+
 	brain.ltc("create", "late", "lattice/hello", "--no-wait")
 	brain.running("late", 1, anywhere)
-	before, containers := guids(brain.status("hello")), l.host("c1").containers()
+	before := guids(brain.status("hello"))
+	containers := l.host("c1").containers()
 
 	if code, _, errs := brain.lattice("restore", "--force", "--passphrase-file", key, saved); code == 0 ||
 		!strings.Contains(errs, "lattice is already running") {
 		t.Errorf("restore under a running brain: %d %s", code, errs)
 	}
+
 	brain.procs[0].kill()
 	if code, _, errs := brain.lattice("restore", "--passphrase-file", key, saved); code != 12 || !strings.Contains(errs, "--force") {
 		t.Errorf("restore over a brain: %d %s", code, errs)
@@ -51,6 +57,7 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 	if out := brain.ltc("restore", "--passphrase-file", key, saved); !strings.Contains(out, "with 1 app") {
 		t.Errorf("restore: %s", out)
 	}
+
 	brain.waitReady(brain.start("brain"))
 	brain.running("hello", 2, on("c1"))
 	if after := guids(brain.status("hello")); after[0] != before[0] || after[1] != before[1] {
@@ -65,17 +72,20 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 		}
 		return out
 	})
+
 	brain.ltc("adopt", "late")
 	brain.running("late", 1, on("c1"))
 	if now := l.host("c1").containers(); strings.Join(now, " ") != strings.Join(containers, " ") {
 		t.Errorf("containers before: %v, after: %v", containers, now)
 	}
+
 	eventually(t, time.Minute, "the cell is met by gossip", func() string {
 		if out := brain.ltc("cells"); !strings.Contains(out, "ALIVE") {
 			return "cells: " + out
 		}
 		return ""
 	})
+
 	brain.ltc("create", "own", "cluster/own:1") // a pushed image is nowhere else
 	brain.running("own", 1, on("c1"))
 	if out := brain.ltc("registry", "list"); !strings.Contains(out, "private.lan  me") {
@@ -84,6 +94,7 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 	if code, _, errs := brain.lattice("create", "private", "private.lan/web"); code != 15 || strings.Contains(errs, "can't be decrypted") {
 		t.Errorf("the key of the passwords was lost: %d %s", code, errs)
 	}
+
 	brain.ltc("scale", "hello", "3") // the cell goes by the restored brain
 	brain.running("hello", 3, on("c1"))
 }

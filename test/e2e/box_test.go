@@ -30,6 +30,7 @@ func boxImage(t *testing.T) v1.Image {
 	if err != nil {
 		t.Fatalf("%v: install Debian's busybox-static", err)
 	}
+
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	put := func(h tar.Header, content []byte) {
@@ -41,10 +42,12 @@ func boxImage(t *testing.T) v1.Image {
 			t.Fatal(err)
 		}
 	}
+
 	put(tar.Header{Name: "bin/busybox", Typeflag: tar.TypeReg, Mode: 0o755}, busybox)
 	for _, p := range strings.Fields(boxPrograms) {
 		put(tar.Header{Name: "bin/" + p, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
+
 	put(tar.Header{Name: "etc/passwd", Typeflag: tar.TypeReg, Mode: 0o644},
 		[]byte("root:x:0:0::/root:/bin/sh\nann:x:1000:1000::/home/ann:/bin/sh\n"))
 	put(tar.Header{Name: "etc/group", Typeflag: tar.TypeReg, Mode: 0o644}, []byte("root:x:0:\nann:x:1000:\n"))
@@ -53,20 +56,25 @@ func boxImage(t *testing.T) v1.Image {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	img, err := mutate.AppendLayers(empty.Image, layer)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg, err := img.ConfigFile()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg = cfg.DeepCopy()
-	cfg.OS, cfg.Architecture = "linux", "amd64"
+	cfg.OS = "linux"
+	cfg.Architecture = "amd64"
 	cfg.Config = v1.Config{User: "ann", WorkingDir: "/home/ann", Env: []string{"FROM_IMAGE=yes"}, Cmd: []string{
 		"sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1000 & wait; done",
 	}}
@@ -83,6 +91,7 @@ func (h *host) pushImage(ref string, img v1.Image) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	through := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return h.dial(ctx, network, addr)
 	}}

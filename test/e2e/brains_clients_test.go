@@ -20,7 +20,9 @@ import (
 func TestClientsFollowTheLeader(t *testing.T) {
 	l, first, procs := cluster(t, "cell")
 	cell, user := l.host("cell"), l.addHost("user", "10.99.0.9")
-	second, third := l.addHost("second", "10.99.0.3"), l.addHost("third", "10.99.0.4")
+	second := l.addHost("second", "10.99.0.3")
+	third := l.addHost("third", "10.99.0.4")
+
 	for _, h := range []*host{second, third} { // they need names, because all hosts have the same
 		if err := errors.Join(os.MkdirAll(h.data(), 0o700), config.Names{Brain: h.name}.Save(h.data())); err != nil {
 			t.Fatal(err)
@@ -28,6 +30,7 @@ func TestClientsFollowTheLeader(t *testing.T) {
 		token := h.write("brain-token", first.ltc("token", "create", "--brain"))
 		h.waitReady(h.start("brain", "--join", first.addr, "--token-file", token, "--metrics", ":9090"))
 	}
+
 	ca := filepath.Join(first.data(), "brain", "ca.crt")
 	user.ltc("target", first.addr+":7443", "--token-file", user.write("token", first.token()), "--ca", ca)
 	spare := func(want int) {
@@ -38,6 +41,7 @@ func TestClientsFollowTheLeader(t *testing.T) {
 			return either(app.SpareBrains(all) == want, out+errs)
 		})
 	}
+
 	cable := func(h *host, state string) { l.run("ip", "-n", h.ns, "link", "set", "eth0", state) }
 	spare(1)
 	firstName := config.ReadNames(first.data()).Brain
@@ -46,7 +50,8 @@ func TestClientsFollowTheLeader(t *testing.T) {
 	_, doctor, _ := user.lattice("doctor")
 	has(t, doctor, "leads 3 brains")
 
-	logs, events := user.start("logs", "-f", "web"), user.start("events", "-f")
+	logs := user.start("logs", "-f", "web")
+	events := user.start("events", "-f")
 	printed := func(p *proc, text string) {
 		t.Helper()
 		eventually(t, time.Minute, "a stream has "+text, func() string {
@@ -54,10 +59,12 @@ func TestClientsFollowTheLeader(t *testing.T) {
 			return either(strings.Contains(string(out), text), string(out))
 		})
 	}
+
 	known := "lattice " + query[api.Info](first, "/info").SSH.HostKey + "\n"
 	if err := os.WriteFile(filepath.Join(l.dir, "known_hosts"), []byte(known), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	ssh := func(h *host) (int, string, string) {
 		return user.openSSH(nil, first.token(), "ssh", "-o", "HostKeyAlias=lattice", "-p", "2222", "web@"+h.addr, "true")
 	}
@@ -65,12 +72,14 @@ func TestClientsFollowTheLeader(t *testing.T) {
 	if code, out, errs := ssh(third); code == 255 {
 		t.Errorf("ssh through a standby: %s%s", out, errs)
 	}
+
 	b := newBrowser(l.addHost("browser", "10.99.0.10"), "https://"+third.addr+":7443")
 	look := func(name string) {
 		if dir := os.Getenv("SCREENSHOTS"); dir != "" {
 			b.picture(filepath.Join(dir, name+".png"))
 		}
 	}
+
 	b.open("/cells")
 	b.fill("input[type=password]", first.token())
 	b.click("Log in")
@@ -97,6 +106,7 @@ func TestClientsFollowTheLeader(t *testing.T) {
 	const why = "the brains have no majority"
 	printed(logs, why)
 	printed(events, why)
+
 	for _, command := range []string{
 		"list", "scale web 3", "create new lattice/hello", "doctor", "exec web true", "logs web", "debug-logs", "events -f",
 	} {
@@ -105,9 +115,11 @@ func TestClientsFollowTheLeader(t *testing.T) {
 			t.Errorf("ltc %s: exit code %d: %s", command, code, errs)
 		}
 	}
+
 	if _, _, errs := ssh(third); !strings.Contains(errs, why) {
 		t.Errorf("ssh: %s", errs)
 	}
+
 	b.see("The brains have no majority")
 	look("brains-no-majority")
 	third.mustGet("web."+domain, "/")

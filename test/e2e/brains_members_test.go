@@ -17,9 +17,11 @@ func TestInstalledBrainsComeAndGo(t *testing.T) {
 	for i, name := range []string{"m1", "m2", "m3"} {
 		boots.Go(func() { m[i] = lab.host(name).boot() })
 	}
-	if boots.Wait(); t.Failed() {
+	boots.Wait()
+	if t.Failed() {
 		return
 	}
+
 	shows := func(on *machine, command, want string) {
 		t.Helper()
 		eventually(t, time.Minute, command+" shows "+want, func() string {
@@ -27,12 +29,14 @@ func TestInstalledBrainsComeAndGo(t *testing.T) {
 			return either(strings.Contains(out, want), out)
 		})
 	}
+
 	const joins = " --firewall --join 10.99.0.1 --token-file /root/token"
 	install := func(on *machine, role, kind string) {
 		t.Helper()
 		on.write("/root/token", m[0].sh("ltc token create "+kind+" 2>/dev/null"))
 		on.sh("/root/lattice install " + role + joins)
 	}
+
 	m[0].sh("/root/lattice install brain --firewall")
 	install(m[1], "cell", "")
 	m[0].sh("ltc create hello lattice/hello")

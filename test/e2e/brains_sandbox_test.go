@@ -14,6 +14,7 @@ func TestEtcdRunsInTheSandbox(t *testing.T) {
 	first.sh("/root/lattice install brain")
 	first.write("/root/lattice.yaml",
 		"name: web\nimage: lattice/hello\ninstances: 0\nconfig_files: [{path: /zone, source: /etc/localtime}]\n")
+
 	pushed := first.sh(`cd /root; ssh-keygen -q -t ed25519 -N '' -f key; ltc ssh-key add key.pub
 		echo '*.png filter=lfs' >.gitattributes; git init -q -b main; git add lattice.yaml .gitattributes
 		git -c user.name=Ann -c user.email=ann@lab commit -qm One
@@ -21,10 +22,12 @@ func TestEtcdRunsInTheSandbox(t *testing.T) {
 	if !strings.Contains(pushed, "web created.") || !strings.Contains(pushed, "Git LFS") {
 		t.Errorf("git push has printed:\n%s", pushed)
 	}
+
 	const members = "pgrep --count --exact lattice-etcd || true"
 	if got := strings.TrimSpace(first.sh(members)); got != "0" {
 		t.Errorf("a single brain runs %s members of etcd", got)
 	}
+
 	const memory = "ps -o comm,rss,ni -C lattice,lattice-etcd"
 	t.Logf("a single brain:\n%s", first.sh(memory))
 	second.write("/root/token", first.sh("ltc token create --brain 2>/dev/null"))

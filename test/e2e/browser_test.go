@@ -38,24 +38,30 @@ func newBrowser(h *host, url string) *browser {
 	t := h.t
 	t.Helper()
 	h.run("ip", "-n", h.ns, "-6", "addr", "flush", "dev", "eth0") // the link-local one appears a second after the link
+
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Fatal("there is no chromium: run `make test-deps`")
 	}
+
 	dir, err := os.MkdirTemp("", "lattice-browser-")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.UserDataDir(dir), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.IgnoreCertErrors, chromedp.Flag("disable-dev-shm-usage", true),
 		chromedp.Flag("enable-precise-memory-info", true), chromedp.Flag("renderer-process-limit", "1"),
 		chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
 			inside := h.command(cmd.Path, cmd.Args[1:]...)
-			cmd.Path, cmd.Args, cmd.Env = inside.Path, inside.Args, inside.Env
+			cmd.Path = inside.Path
+			cmd.Args = inside.Args
+			cmd.Env = inside.Env
 			cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		}),
 	)
+
 	alloc, endAlloc := chromedp.NewExecAllocator(context.Background(), opts...)
 	b := &browser{t: t, url: url, dir: dir}
 	ctx, end := chromedp.NewContext(alloc, chromedp.WithListener(b.listen))
@@ -92,6 +98,7 @@ func (b *browser) listen(ev any) {
 			}
 		}
 	}
+
 	if text != "" {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -113,12 +120,14 @@ func (b *browser) mustHaveNoErrors() {
 func (b *browser) keepPicture() {
 	ctx, cancel := context.WithTimeout(b.ctx, 20*time.Second)
 	defer cancel()
+
 	if png, err := chromedp.Run(ctx, chromedp.CaptureScreenshot()); err == nil {
 		name := filepath.Join(os.TempDir(), "lattice-browser-failed.png")
 		if os.WriteFile(name, png, 0o600) == nil {
 			b.t.Logf("the page when the test failed is in %s", name)
 		}
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.t.Logf("errors in the page: %q", b.errors)
@@ -241,6 +250,7 @@ func (b *browser) picture(name string) {
 	b.t.Helper()
 	ctx, cancel := b.limited()
 	defer cancel()
+
 	png, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
 	if err != nil {
 		b.t.Fatalf("the browser: %v", err)
@@ -259,6 +269,7 @@ func (b *browser) memory() (most int64) {
 		if !strings.Contains(string(line), "--type=renderer") || !strings.Contains(string(line), b.dir) {
 			continue
 		}
+
 		rollup, _ := os.ReadFile(filepath.Join(filepath.Dir(f), "smaps_rollup"))
 		var private int64
 		for l := range strings.Lines(string(rollup)) {

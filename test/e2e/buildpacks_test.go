@@ -35,7 +35,8 @@ func withFiles(t *testing.T, img v1.Image, env []string, files ...imageFile) v1.
 	for _, f := range files {
 		h := &tar.Header{Name: f.name, Mode: f.mode, Size: int64(len(f.text)), Typeflag: tar.TypeReg}
 		if f.link != "" {
-			h.Typeflag, h.Linkname = tar.TypeSymlink, f.link
+			h.Typeflag = tar.TypeSymlink
+			h.Linkname = f.link
 		}
 		if err := w.WriteHeader(h); err != nil {
 			t.Fatal(err)
@@ -44,9 +45,11 @@ func withFiles(t *testing.T, img v1.Image, env []string, files ...imageFile) v1.
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
 	if err != nil {
 		t.Fatal(err)
@@ -54,10 +57,12 @@ func withFiles(t *testing.T, img v1.Image, env []string, files ...imageFile) v1.
 	if img, err = mutate.AppendLayers(img, layer); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg, err := img.ConfigFile()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg = cfg.DeepCopy()
 	cfg.Config.Env = append(cfg.Config.Env, env...)
 	if img, err = mutate.ConfigFile(img, cfg); err != nil {
@@ -96,6 +101,7 @@ func builderFiles(t *testing.T, build string) []imageFile {
 		}
 		return string(b)
 	}
+
 	return []imageFile{
 		{name: "cnb/lifecycle/lifecycle", text: program("lifecycle"), mode: 0o755},
 		{name: "cnb/lifecycle/creator", link: "lifecycle"},
@@ -127,10 +133,12 @@ func TestBuildpacks(t *testing.T) {
 		regexp.MustCompile(`(?m) (ignored\.txt|only|\.git)$`).MatchString(errs) {
 		t.Fatalf("exit code %d, %q\n%s", code, out, errs)
 	}
+
 	code, _, errs = h.lattice("build", "packed", dir, "--builder", "cluster/packs:1", "--buildpack", "test/shell")
 	if code != 0 || !strings.Contains(errs, "dep from the cache") {
 		t.Errorf("again: exit code %d, want the layer from the cache\n%s", code, errs)
 	}
+
 	h.ltc("create", "packed", "cluster/packed", "-p", "8080", "-m", "64")
 	eventually(t, long, "the app answers", func() string {
 		if _, body, err := h.get("packed."+domain, "/"); err != nil || body != "packed: one" {
@@ -138,6 +146,7 @@ func TestBuildpacks(t *testing.T) {
 		}
 		return ""
 	})
+
 	for _, b := range h.builds() {
 		if b.Build.Args["GREETING"] != app.HiddenValue && len(b.Build.Args) > 0 {
 			t.Errorf("a variable is shown: %+v", b.Build)
@@ -148,6 +157,7 @@ func TestBuildpacks(t *testing.T) {
 			}
 		}
 	}
+
 	if out := h.ltc("builders"); !regexp.MustCompile(`cluster/packs:1 +yes +[12] image`).MatchString(out) {
 		t.Errorf("builders:\n%s", out)
 	}
@@ -175,15 +185,18 @@ func TestBuildpacks(t *testing.T) {
 	if out := h.ltc("list-droplets"); !regexp.MustCompile(`(?m)^old +20`).MatchString(out) {
 		t.Errorf("list-droplets:\n%s", out)
 	}
+
 	cmd := h.command(h.binary, "export-droplet", "old")
 	cmd.Dir = h.dir
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "exported to old.tar") {
 		t.Fatalf("export-droplet: %v %s", err, out)
 	}
+
 	h.ltc("remove-droplet", "old")
 	if out := h.ltc("list-droplets"); strings.Contains(out, "old") {
 		t.Errorf("list-droplets after remove-droplet:\n%s", out)
 	}
+
 	h.ltc("import-droplet", "old", filepath.Join(h.dir, "old.tar"))
 	if out := h.ltc("launch-droplet", "older", "old", "-p", "8080"); !strings.Contains(out, "older is now running") {
 		t.Errorf("launch-droplet: %s", out)

@@ -74,15 +74,18 @@ func (h *host) withGo(img v1.Image) v1.Image {
 	needs = append(needs, "runtime/cgo") // has what assembler files include
 	tools := regexp.MustCompile(`^(bin/go|pkg/tool/[^/]+/(compile|link|asm)|pkg/include/.*|go\.env|VERSION|src/(` +
 		strings.Join(needs, "|") + `)/[^/]*)$`)
+
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		rel, relErr := filepath.Rel(root, p)
 		if err != nil || relErr != nil || d.IsDir() || !tools.MatchString(filepath.ToSlash(rel)) || strings.HasSuffix(rel, "_test.go") {
 			return err
 		}
+
 		data, err := os.ReadFile(p)
 		if err != nil {
 			return err
 		}
+
 		info, err := d.Info()
 		if err != nil {
 			return err
@@ -92,6 +95,7 @@ func (h *host) withGo(img v1.Image) v1.Image {
 		}); err != nil {
 			return err
 		}
+
 		_, err = w.Write(data)
 		return err
 	})
@@ -101,6 +105,7 @@ func (h *host) withGo(img v1.Image) v1.Image {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil },
 		tarball.WithCompressionLevel(1))
 	if err != nil {
@@ -199,10 +204,12 @@ func TestDockerfiles(t *testing.T) {
 			"secret/key": "S3CRET", ".dockerignore": "secret\n*.log\n!keep.log\n", "huge.log": "S3CRET",
 		})
 		began := time.Now()
+
 		code, out, errs := h.lattice("create", "web", "--build", dir, "-m", "64")
 		if code != 0 || !strings.Contains(out, "web is now running") {
 			t.Fatalf("exit code %d\n%s\n%s", code, out, errs)
 		}
+
 		t.Logf("built and running after %v", time.Since(began))
 		if got := h.mustGet("web."+domain, "/"); got != "built: one" {
 			t.Errorf("answer %q", got)
@@ -210,10 +217,12 @@ func TestDockerfiles(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "text"), []byte("two"), 0o644); err != nil {
 			t.Fatal(err)
 		}
+
 		code, out, errs = h.lattice("build", "web:2", dir, "--build-arg", "TEXT=t0ps3cret")
 		if code != 0 || out != "cluster/web:2\n" || !regexp.MustCompile(`RUN .*go build[^\n]*\n(.*\n)?#\d+ CACHED`).MatchString(errs) {
 			t.Errorf("exit code %d, %q; want the step from the cache:\n%s", code, out, errs)
 		}
+
 		h.ltc("update", "web", "--image", "cluster/web:2")
 		eventually(t, long, "the new image answers", func() string {
 			if got := h.mustGet("web."+domain, "/"); got != "built: two" {
@@ -221,6 +230,7 @@ func TestDockerfiles(t *testing.T) {
 			}
 			return ""
 		})
+
 		all := h.builds()
 		if len(all) != 2 || all[0].Build.Args["TEXT"] != app.HiddenValue || all[0].Build.Image != "cluster/web:2" {
 			t.Errorf("builds: %+v", all)
@@ -229,6 +239,7 @@ func TestDockerfiles(t *testing.T) {
 			t.Errorf("images:\n%s", out)
 		}
 	})
+
 	t.Run("left out", func(t *testing.T) {
 		dir := h.folder("ignored", map[string]string{
 			"Dockerfile": "FROM cluster/box:1\nCOPY . /all\nRUN ls /all /all/sub\n", ".dockerignore": "*.log\nnode\n!keep.log\nsub/x\n",
@@ -240,6 +251,7 @@ func TestDockerfiles(t *testing.T) {
 			t.Errorf("exit code %d\n%s", code, errs)
 		}
 	})
+
 	t.Run("cache mounts stay in their project", func(t *testing.T) {
 		for i, c := range []struct{ project, want string }{{"bank", "0"}, {"shop", "0"}, {"bank", "1"}} {
 			step := fmt.Sprintf("RUN --mount=type=cache,target=/c echo found $(ls /c | busybox wc -l) && touch /c/%d", i)
@@ -249,6 +261,7 @@ func TestDockerfiles(t *testing.T) {
 			}
 		}
 	})
+
 	t.Run("limited users have a cache for each project", func(t *testing.T) {
 		token := strings.TrimSpace(h.ltc("user", "add", "dev", "--role", "editor", "--project", "bank", "--project", "shop"))
 		dir := h.folder("limited", map[string]string{"Dockerfile": "FROM scratch\nCOPY a /a\n", "a": ""})
@@ -260,6 +273,7 @@ func TestDockerfiles(t *testing.T) {
 			}
 		}
 	})
+
 	t.Run("files of any user", func(t *testing.T) {
 		dir := h.folder("users", map[string]string{
 			"a": "",
@@ -267,12 +281,14 @@ func TestDockerfiles(t *testing.T) {
 				"RUN echo >/all/b && busybox chown 100000:2147483647 /all/b\nUSER 1000660000\nRUN touch /all/a\n",
 			"again": "FROM cluster/users\nRUN ls -ln /all && id\n",
 		})
+
 		h.ltc("build", "users", dir)
 		code, _, errs := h.lattice("build", "users:2", dir, "--file", "again")
 		if code != 0 || !regexp.MustCompile(`(?s) 1000660000 +0 .* a\n.* 100000 +2147483647 .* b\n.*uid=1000660000`).MatchString(errs) {
 			t.Errorf("exit code %d\n%s", code, errs)
 		}
 	})
+
 	t.Run("what fails says why", func(t *testing.T) {
 		file := func(name, text string) string { return h.folder(name, map[string]string{"Dockerfile": text}) }
 		for _, c := range []struct{ name, file, want string }{
@@ -287,6 +303,7 @@ func TestDockerfiles(t *testing.T) {
 				t.Errorf("%s: %s\nwant %s", c.name, errs, c.want)
 			}
 		}
+
 		greedy := "FROM cluster/box:1\nUSER root\nRUN head -c 300m /dev/zero | tail -c 250m > /dev/null"
 		if errs := h.buildFails("greedy", file("greedy", greedy), "-m", "160"); !strings.Contains(errs, "memory limit of 160 MiB") {
 			t.Errorf("memory: %s", errs)
@@ -300,18 +317,22 @@ func TestDockerfiles(t *testing.T) {
 			"-d", "32"); !strings.Contains(errs, "its disk limit of 32 MiB") {
 			t.Errorf("disk: %s", errs)
 		}
+
 		h.ltc("registry", "allow", "cluster/**")
 		if errs := h.buildFails("denied", file("denied", "FROM 10.99.0.77:5000/x")); !strings.Contains(errs, "may not run here") {
 			t.Errorf("allow-list: %s", errs)
 		}
+
 		h.ltc("registry", "disallow", "cluster/**")
 		if code, _, errs := h.lattice("build", "none", h.folder("nothing", map[string]string{"x": ""})); code != 12 ||
 			!strings.Contains(errs, "there is no Dockerfile") {
 			t.Errorf("no Dockerfile: exit code %d %s", code, errs)
 		}
 	})
+
 	t.Run("cancel", func(t *testing.T) {
-		before, ran := len(h.builds()), h.containerFolders()
+		before := len(h.builds())
+		ran := h.containerFolders()
 		p := h.start("build", "endless", h.folder("endless", map[string]string{"Dockerfile": "FROM cluster/box:1\nRUN echo begun; sleep 1234"}))
 		eventually(t, long, "the step runs", func() string {
 			b, err := os.ReadFile(p.log)
@@ -320,17 +341,21 @@ func TestDockerfiles(t *testing.T) {
 			}
 			return ""
 		})
+
 		if err := p.cmd.Process.Signal(syscall.SIGINT); err != nil {
 			t.Fatal(err)
 		}
+
 		p.cmd.Wait()
 		if b, _ := os.ReadFile(p.log); p.cmd.ProcessState.ExitCode() != 160 || !bytes.Contains(b, []byte(" cancelled.")) {
 			t.Errorf("exit code %d\n%s", p.cmd.ProcessState.ExitCode(), b)
 		}
+
 		all := h.builds()
 		if len(all) != before+1 || !all[0].Cancelled {
 			t.Errorf("%+v", all)
 		}
+
 		eventually(t, long, "its processes and its container are gone", func() string {
 			out, _ := h.command("sh", "-c",
 				"grep -alz '^sleep$' /proc/[0-9]*/cmdline 2>/dev/null | xargs -r grep -alz '^1234$' 2>/dev/null").Output()

@@ -15,6 +15,7 @@ func TestChangeUnderLoad(t *testing.T) {
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1", "c2")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "3", "-e", "COLOUR=blue")
+
 	for _, step := range []struct {
 		name string
 		do   func()
@@ -35,6 +36,7 @@ func TestChangeUnderLoad(t *testing.T) {
 		time.Sleep(300 * time.Millisecond) // and some after
 		load.end(t, fmt.Sprintf("%s (%v)", step.name, took.Round(time.Millisecond)))
 	}
+
 	if got := perCell(brain.status("hello")); got["c1"]+got["c2"] != 4 || got["c2"] == 0 {
 		t.Errorf("instances by cell: %v", got)
 	}
@@ -53,6 +55,7 @@ func TestUpdateThatFailsComesBack(t *testing.T) {
 	if code != 14 || !strings.Contains(errs, "/nope") || !strings.Contains(errs, "revision 1") {
 		t.Errorf("exit code %d, want 14 with the reason and the revision that is back:\n%s", code, errs)
 	}
+
 	h.running("hello", 2, anywhere)
 	st := h.status("hello")
 	if after := guids(st); after[0] != before[0] || after[1] != before[1] {
@@ -73,20 +76,24 @@ func TestCanary(t *testing.T) {
 	h.up()
 	h.ltc("create", "hello", "lattice/hello", "-i", "2")
 	h.ltc("update", "hello", "-e", "COLOUR=green", "--strategy", "canary")
+
 	colours := func() string {
 		return fmt.Sprint(strings.Contains(h.envOf(0), "COLOUR=green"), strings.Contains(h.envOf(1), "COLOUR=green"))
 	}
 	if got := colours(); got != "true false" {
 		t.Errorf("after the canary: green is %s, want the first only", got)
 	}
+
 	h.ltc("update", "hello", "--promote")
 	if got := colours(); got != "true true" {
 		t.Errorf("after the promotion: green is %s, want both", got)
 	}
+
 	h.ltc("stop", "hello")
 	if code, body, err := h.get("hello."+domain, "/"); code != 404 || err != nil {
 		t.Errorf("a stopped app: %d %v %s, want 404", code, err, body)
 	}
+
 	h.ltc("start", "hello")
 	h.mustGet("hello."+domain, "/")
 }

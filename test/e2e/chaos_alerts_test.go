@@ -52,6 +52,7 @@ func (c *chaos) receiveAlerts() {
 		go srv.Serve(h.listen(address))
 		c.t.Cleanup(func() { srv.Close() })
 	}
+
 	for _, rule := range []app.AlertRule{app.AlertDisk, app.AlertMemory} { // of the machine that runs the test
 		c.brain.ltc("alert", "silence", string(rule), "--for", "240h")
 	}
@@ -63,6 +64,7 @@ func (c *chaos) checkAlerts(quietMinutes string) {
 	if quietMinutes == "" || len(c.broken) > 0 {
 		return
 	}
+
 	minutes, err := strconv.ParseFloat(quietMinutes, 64)
 	if err != nil {
 		c.t.Fatal(err)
@@ -70,12 +72,14 @@ func (c *chaos) checkAlerts(quietMinutes string) {
 	if len(c.faults) > 0 {
 		time.Sleep(30 * time.Second) // for the message about the last failover
 	}
+
 	c.awaitAllClear()
 	for _, next := range []func() (id string, f fault){c.loseCell, c.unplugCell, c.loseLeader, c.loseFollower, c.crashLoop} {
 		id, f := next()
 		if f.do == nil {
 			continue
 		}
+
 		before := len(c.alerts.messages())
 		c.inject(fault{f.name, func() (func(app.Instance) bool, func()) {
 			mayChange, heal := f.do()
@@ -85,17 +89,20 @@ func (c *chaos) checkAlerts(quietMinutes string) {
 				heal()
 			}
 		}})
+
 		c.awaitAllClear()
 		got := c.alerts.messages()[before:]
 		if len(got) != 2 || got[0].ID != id || got[1].ID != id || got[1].Status != "resolved" || !strings.Contains(got[0].Text, "Run: ltc ") {
 			c.broken = append(c.broken, fmt.Sprintf("%s: want one alert %s and one all-clear, got %+v", f.name, id, got))
 		}
 	}
+
 	before := len(c.alerts.messages())
 	time.Sleep(time.Duration(minutes * float64(time.Minute)))
 	if got := c.alerts.messages()[before:]; len(got) > 0 {
 		c.broken = append(c.broken, fmt.Sprintf("%v quiet minutes gave alerts: %+v", minutes, got))
 	}
+
 	for _, m := range c.alerts.messages() {
 		c.t.Logf("%s\n%s", m.Title, m.Text)
 	}
@@ -108,6 +115,7 @@ func (c *chaos) awaitAllClear() {
 		for _, m := range c.alerts.messages() {
 			last[m.ID] = m.Status
 		}
+
 		for id, status := range last {
 			if status != "resolved" {
 				return id + " isn't"
@@ -137,6 +145,7 @@ func (c *chaos) loseBrain(role string) (string, fault) {
 	if len(c.brains) == 1 {
 		return "", fault{}
 	}
+
 	leader, _ := c.brain.brainsAreWell(c.brain.token(), len(c.brains))
 	i := max(0, slices.IndexFunc(c.brains, func(h *host) bool { return (h.name == leader) == (role == "leader") }))
 	return "machine/" + c.brains[i].name, fault{role + " lost for long", func() (func(app.Instance) bool, func()) {

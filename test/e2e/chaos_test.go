@@ -69,10 +69,12 @@ func TestChaos(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	seed, err := strconv.ParseUint(envOr("CHAOS_SEED", fmt.Sprint(rand.Uint64())), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("seed %d (CHAOS_SEED repeats it)", seed)
 	c := &chaos{t: t, r: rand.New(rand.NewPCG(seed, 0)), procs: map[string]*proc{}, want: 3, faults: map[string]*tally{}}
 	c.startCluster(envOr("CHAOS_BRAINS", "3") != "1")
@@ -80,6 +82,7 @@ func TestChaos(t *testing.T) {
 	if _, why := c.settled(); why != "" {
 		t.Fatal(why)
 	}
+
 	c.receiveAlerts()
 	c.load = load(50, func() (int, error) { // the brain's other address changes
 		return c.router.Load().getAt("127.0.0.1:80", "web."+domain, 10*time.Second)
@@ -88,6 +91,7 @@ func TestChaos(t *testing.T) {
 		all := c.catalogue()
 		c.inject(all[c.r.IntN(len(all))])
 	}
+
 	c.checkAlerts(os.Getenv("CHAOS_QUIET"))
 	close(c.load.stop)
 	c.load.done.Wait()
@@ -103,6 +107,7 @@ func (c *chaos) startCluster(threeBrains bool) {
 	for _, h := range c.cells {
 		c.launch(h, "cell", "--join", c.brain.addr, "--token", strings.TrimSpace(c.brain.ltc("token")))
 	}
+
 	for i := 2; threeBrains && i <= 3; i++ {
 		h := c.addHost(fmt.Sprint("brain", i), "10.99.0."+fmt.Sprint(3+i))
 		c.launch(h, "brain", "--join", c.brain.addr, "--token-file", h.write("token", c.brain.ltc("token", "create", "--brain")))
@@ -132,7 +137,8 @@ func envOr(name, or string) string {
 // catalogue lists the faults there are.
 func (c *chaos) catalogue() []fault {
 	victim := c.cells[c.r.IntN(len(c.cells))]
-	short, long := c.between(0, time.Second), c.between(time.Second, 7*time.Second)
+	short := c.between(0, time.Second)
+	long := c.between(time.Second, 7*time.Second)
 	return append(c.brainFaults(short, long), []fault{
 		{"cell killed, back soon", func() (func(app.Instance) bool, func()) { return c.killBriefly(victim, short) }},
 		{"cell killed, back late", func() (func(app.Instance) bool, func()) { return onCell(victim), c.kill(victim, long, "cell") }},
@@ -160,8 +166,10 @@ func (c *chaos) brainFaults(short, long time.Duration) (all []fault) {
 		leader, _ := c.brain.brainsAreWell(c.brain.token(), len(order))
 		i := max(0, slices.IndexFunc(order, func(h *host) bool { return h.name == leader }))
 		to := c.r.IntN(2)
-		role, order[to], order[i] = []string{"leader", "follower"}[to], order[i], order[to]
+		role = []string{"leader", "follower"}[to]
+		order[to], order[i] = order[i], order[to]
 	}
+
 	victim := order[0]
 	add := func(name string, do func() (heal func())) {
 		all = append(all, fault{role + name, func() (func(app.Instance) bool, func()) {
@@ -170,12 +178,14 @@ func (c *chaos) brainFaults(short, long time.Duration) (all []fault) {
 			return none, do()
 		}})
 	}
+
 	add(" killed", func() func() { return c.kill(victim, short, "brain") })
 	add(" stalls", func() func() { return c.stall(victim, long) })
 	add("'s new address", func() func() { return c.renumber(victim) })
 	if len(order) == 1 {
 		return all
 	}
+
 	add(" killed, back late", func() func() { return c.kill(victim, long, "brain") })
 	add(" restarts", func() func() { c.procs[victim.name].stop(); return c.kill(victim, 0, "brain") })
 	add("'s cable out", func() func() { return c.unplug(victim, long) })
@@ -183,8 +193,10 @@ func (c *chaos) brainFaults(short, long time.Duration) (all []fault) {
 		heal := victim.drop(order[1:]...)
 		return func() { time.Sleep(long); heal() }
 	})
+
 	add(" and another killed", func() func() {
-		first, second := c.kill(victim, long, "brain"), c.kill(order[1], 0, "brain")
+		first := c.kill(victim, long, "brain")
+		second := c.kill(order[1], 0, "brain")
 		return func() { first(); second() }
 	})
 	return all
@@ -211,7 +223,9 @@ func (c *chaos) kill(h *host, away time.Duration, role string) func() {
 
 // killBriefly kills a cell, whose instances must stay if it's back in time. On a busy machine, its start alone takes longer.
 func (c *chaos) killBriefly(h *host, away time.Duration) (func(app.Instance) bool, func()) {
-	killed, start, late := time.Now(), c.kill(h, away, "cell"), false
+	killed := time.Now()
+	start := c.kill(h, away, "cell")
+	late := false
 	return func(in app.Instance) bool { return late && in.Cell == h.name }, func() {
 		start()
 		if late = time.Since(killed) > soonestDeath; late {
@@ -240,6 +254,7 @@ func (c *chaos) renumber(h *host) func() {
 	for slices.ContainsFunc(c.hosts, func(other *host) bool { return other.addr == addr }) {
 		addr = fmt.Sprint("10.99.0.", 1+c.r.IntN(20))
 	}
+
 	h.setAddress(addr)
 	return func() {
 		eventually(c.t, healLimit, "the cells are at their addresses", func() string {
@@ -276,7 +291,8 @@ func (c *chaos) crash() (func(app.Instance) bool, func()) {
 	index := c.r.IntN(c.want)
 	before := guids(c.brain.status("web"))[index]
 	cmd := c.brain.command("curl", "-s", "-m", "5", "-H", fmt.Sprintf("X-Cf-App-Instance: web:%d", index), "http://web."+domain+"/exit")
-	cmd.Run()        // the answer may be cut off
+	cmd.Run() // the answer may be cut off
+
 	gone := func() { // it answers before it dies
 		eventually(c.t, healLimit, "the crash is noticed", func() string {
 			if now := guids(c.brain.status("web"))[index]; now == before {
@@ -309,11 +325,13 @@ func (c *chaos) restart() (func(app.Instance) bool, func()) {
 
 // inject does one fault, lets it heal, and checks what must hold.
 func (c *chaos) inject(f fault) {
-	before, failed := c.brain.status("web"), c.load.failures()
+	before := c.brain.status("web")
+	failed := c.load.failures()
 	mayChange, heal := f.do()
 	if heal != nil {
 		heal()
 	}
+
 	healed := time.Now()
 	after, why := c.settled()
 	took := time.Since(healed)
@@ -321,16 +339,20 @@ func (c *chaos) inject(f fault) {
 		time.Sleep(detection)
 		after, why = c.settled()
 	}
+
 	c.t.Logf("%-28s healed in %v", f.name, took.Round(time.Millisecond))
 	if c.faults[f.name] == nil {
 		c.faults[f.name] = &tally{}
 	}
+
 	y := c.faults[f.name]
 	y.Faults++
 	y.Longest = max(y.Longest, took)
+
 	// Nobody can answer while the brain is away, or the host of all instances.
 	alone := len(before.Instances) > 0 && !slices.ContainsFunc(before.Instances, func(in app.Instance) bool { return !mayChange(in) })
-	if now := c.load.failures() - failed; f.name == "brain killed" || f.name == "host's cable out" && alone {
+	now := c.load.failures() - failed
+	if f.name == "brain killed" || (f.name == "host's cable out" && alone) {
 		c.excuse += now
 	} else {
 		y.Failed += now
@@ -339,6 +361,7 @@ func (c *chaos) inject(f fault) {
 		c.broken = append(c.broken, fmt.Sprintf("%s: not as wanted %v later: %s", f.name, healLimit, why))
 		return
 	}
+
 	for _, old := range before.Instances {
 		if old.Index < c.want && !mayChange(old) &&
 			!slices.ContainsFunc(after.Instances, func(in app.Instance) bool { return in.GUID == old.GUID }) {
@@ -365,6 +388,7 @@ func (c *chaos) look() (app.Status, string) {
 			c.t.Fatalf("%s has exited with code %d, and no fault asked for it (0: it got a signal from elsewhere)", name, p.stop())
 		}
 	}
+
 	code, out, errs := c.brain.lattice("status", "web", "-o", "json")
 	if code != 0 {
 		return st, errs
@@ -375,6 +399,7 @@ func (c *chaos) look() (app.Status, string) {
 	if len(st.Instances) != c.want || count(st, app.Running) != c.want {
 		return st, fmt.Sprintf("want %d running instances, have %+v", c.want, st.Instances)
 	}
+
 	containers := 0
 	for _, h := range c.cells {
 		containers += len(h.containers())
@@ -385,11 +410,13 @@ func (c *chaos) look() (app.Status, string) {
 	if _, out, _ := c.brain.lattice("cells", "-o", "json"); strings.Count(out, `"state": "ALIVE"`) != len(c.cells) {
 		return st, "not all cells are alive: " + out
 	}
+
 	for _, h := range c.brains {
 		if _, why := h.brainsAreWell(c.brain.token(), len(c.brains)); why != "" {
 			return st, why
 		}
 	}
+
 	code, err := c.cells[0].getAt(floating4+":80", "web."+domain, time.Second)
 	holders := len(c.holders(floating4))
 	return st, either(code == 200 && holders == 1, fmt.Sprintf("%d brains have the floating address, which answers %d %v", holders, code, err))
@@ -418,6 +445,7 @@ func (c *chaos) finish() {
 		Broken   int     `json:"broken_invariants"`
 		Longest  float64 `json:"longest_heal_s"`
 	}
+
 	var table strings.Builder
 	fmt.Fprintf(&table, "%-30s %7s %16s %14s\n", "fault", "times", "failed requests", "longest heal")
 	for _, name := range sortedKeys(c.faults) {
@@ -427,18 +455,25 @@ func (c *chaos) finish() {
 		result.Failed += y.Failed
 		result.Longest = max(result.Longest, y.Longest.Seconds())
 	}
-	result.Requests, result.Excused, result.Broken = c.load.sent, c.excuse, len(c.broken)
-	result.Alerts, result.Clears = c.alerts.count("firing"), c.alerts.count("resolved")
+
+	result.Requests = c.load.sent
+	result.Excused = c.excuse
+	result.Broken = len(c.broken)
+	result.Alerts = c.alerts.count("firing")
+	result.Clears = c.alerts.count("resolved")
+
 	line, err := json.Marshal(result)
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	c.t.Logf("\n%s%s", table.String(), line)
 	if path := os.Getenv("CHAOS_OUT"); path != "" {
 		if err := os.WriteFile(path, fmt.Appendf(nil, "%s%s\n", table.String(), line), 0o644); err != nil {
 			c.t.Error(err)
 		}
 	}
+
 	for _, b := range c.broken {
 		c.t.Errorf("broken: %s", b)
 	}

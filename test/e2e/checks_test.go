@@ -32,10 +32,12 @@ func TestHealthchecks(t *testing.T) {
 
 	h.ltc("create", "slow", "cluster/slow", "--no-wait")
 	h.waitFor(long, "slow", "runs", func(in app.Instance) bool { return in.State == app.Running && in.Unready })
+
 	// The request waits until the client gives up, or until the router no longer expects the instance.
 	if code, _, err := h.get("slow."+domain, "/passwd"); !os.IsTimeout(err) && code != http.StatusServiceUnavailable {
 		t.Errorf("before its HEALTHCHECK passes: %d %v", code, err)
 	}
+
 	h.ltc("exec", "slow", "--", "sh", "-c", "touch /tmp/ready")
 	h.waitFor(long, "slow", "is ready", func(in app.Instance) bool { return in.State == app.Running && !in.Unready }) // not an hour later
 	eventually(t, long, "the router has learned it", func() string {
@@ -44,6 +46,7 @@ func TestHealthchecks(t *testing.T) {
 		}
 		return ""
 	})
+
 	if out := h.ltc("status", "slow"); !strings.Contains(out, `the image's HEALTHCHECK: command "ls /tmp/ready", timeout 30s, every 1h0m0s`) {
 		t.Errorf("status:\n%s", out)
 	}
@@ -59,10 +62,12 @@ func TestHealthchecks(t *testing.T) {
 		}
 		return s.Summary
 	})
+
 	h.mustGet("slow."+domain, "/passwd")
-	if in := h.status("slow").Instances; len(in) != 2 || in[0].GUID != before && in[1].GUID != before {
+	if in := h.status("slow").Instances; len(in) != 2 || (in[0].GUID != before && in[1].GUID != before) {
 		t.Errorf("the old instance is gone: %+v", in)
 	}
+
 	eventually(t, 2*unreadyNotice, "an event says so, too", func() string {
 		for _, e := range h.journal("slow") {
 			if e.Kind == app.EventInstanceUnready && strings.Contains(e.Message, verdict) {
@@ -71,6 +76,7 @@ func TestHealthchecks(t *testing.T) {
 		}
 		return h.ltc("events", "slow")
 	})
+
 	h.ltc("update", "slow", "--no-readiness")
 	if s := h.explain("slow"); !s.Healthy {
 		t.Errorf("without the check: %+v", explain.Explanation{Summary: s.Summary, Suggestions: s.Suggestions})

@@ -49,15 +49,18 @@ sleep 1d & wait
 // TestCloudFoundryEnvironment pushes through the real lifecycle, with a builder whose users differ as Paketo's do.
 func TestCloudFoundryEnvironment(t *testing.T) {
 	t.Parallel()
-	l, ctx := newLab(t, "one"), t.Context()
+	l := newLab(t, "one")
+	ctx := t.Context()
 	h := l.host("one")
 	h.up("--cf-builder", "cluster/packs:1")
+
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	box := boxImage(t)
 	run, err := mutate.Config(withFiles(t, box, nil, bashFiles(t)...), v1.Config{User: "1002:1000", Env: []string{"PATH=/bin"}})
 	check(err)
@@ -93,6 +96,7 @@ func TestCloudFoundryEnvironment(t *testing.T) {
 		".profile.d/a.sh": {Mode: 0o644, Data: []byte("STEPS+=,profile.d")},
 		".profile":        {Mode: 0o644, Data: []byte("STEPS+=,profile")},
 	}), z.Close()))
+
 	p, err := cf.Packages.Create(ctx, resource.NewPackageCreate(shop.GUID))
 	check(err)
 	_, err = cf.Packages.Upload(ctx, p.GUID, &bits)
@@ -123,17 +127,20 @@ func TestCloudFoundryEnvironment(t *testing.T) {
 			return ""
 		})
 	}
+
 	const same = ": layer,buildpack,profile.d,profile vcap /home/vcap/app /home/vcap/app en_US.UTF-8 "
 	const database = " postgres://shop:@db/shop"
 	awaitLines("staging: 1001 en_US.UTF-8 [] name:db", "web"+same+"0"+database, "worker"+same+"0"+database, "task"+same+"none"+database)
 	if out := h.ltc("exec", "shop", "--", "sh", "-c", "busybox pwd -P; cat /workspace/app.sh"); out != "/home/vcap/app\nmore\n" {
 		t.Errorf("a command in the app: got %q", out)
 	}
+
 	for _, where := range l.placesOf(password) {
 		if strings.HasPrefix(where, l.dir) { // and not in the memory of the app
 			t.Errorf("the password is in %s", where)
 		}
 	}
+
 	_, err = cf.Applications.Stop(ctx, shop.GUID)
 	check(err)
 	awaitLines("web got TERM", "worker got TERM")
@@ -146,6 +153,7 @@ func bashFiles(t *testing.T) (files []imageFile) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, path := range append(regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1), "/bin/bash") {
 		data, err := os.ReadFile(path)
 		if err != nil {
@@ -162,11 +170,13 @@ func recentLog(t *testing.T, cf *cfclient.Client, guid string) string {
 	if err != nil {
 		return err.Error()
 	}
+
 	resp, err := cf.ExecuteAuthRequest(req)
 	if err != nil {
 		return err.Error()
 	}
 	defer resp.Body.Close()
+
 	var answer struct {
 		Envelopes struct {
 			Batch []struct{ Log struct{ Payload []byte } }

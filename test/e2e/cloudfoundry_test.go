@@ -24,16 +24,19 @@ import (
 // not reach a disk.
 func TestCloudFoundryPush(t *testing.T) {
 	t.Parallel()
-	l, ctx := newLab(t, "one"), t.Context()
+	l := newLab(t, "one")
+	ctx := t.Context()
 	h := l.host("one")
 	h.up("--cf-run-image", "cluster/run:1")
 	h.bring("run:1", boxImage(t))
+
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	const patience = 5 * time.Minute
 	via := &http.Client{Transport: &http.Transport{DialContext: h.dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{}}}
 	cfg, err := cfconfig.New("https://127.0.0.1:7443", cfconfig.UserPassword("admin", h.token()),
@@ -41,10 +44,12 @@ func TestCloudFoundryPush(t *testing.T) {
 	check(err)
 	cf, err := cfclient.New(cfg)
 	check(err)
+
 	password := "hush-" + rand.Text()
 	if out, code := h.withInput(`{"password":"`+password+`"}`, "service", "create", "db", "--credentials", "-"); code != 0 {
 		t.Fatal(out)
 	}
+
 	space, err := cf.Spaces.Single(ctx, nil)
 	check(err)
 	_, err = cf.Manifests.ApplyManifest(ctx, space.GUID,
@@ -53,12 +58,14 @@ func TestCloudFoundryPush(t *testing.T) {
 	check(err)
 	web, err := cf.Applications.Single(ctx, nil)
 	check(err)
+
 	run := func(droplet, want string) {
 		t.Helper()
 		_, err := cf.Droplets.SetCurrentAssociationForApp(ctx, web.GUID, droplet)
 		check(err)
 		_, err = cf.Applications.Restart(ctx, web.GUID)
 		check(err)
+
 		eventually(t, patience, "the app and a command in it have the password", func() string {
 			_, out, errs := h.lattice("exec", "web", "--", "sh", "-c", `cat /dev/shm/seen; echo "$VCAP_SERVICES"`)
 			if !strings.HasPrefix(out, want) || strings.Count(out, password) != 2 {
@@ -67,6 +74,7 @@ func TestCloudFoundryPush(t *testing.T) {
 			return ""
 		})
 	}
+
 	script := &fstest.MapFile{Mode: 0o755, Data: []byte("#!/bin/sh\n" +
 		"touch /home/vcap/app/new $TMPDIR/new && echo \"$1 $(busybox whoami) $VCAP_SERVICES\" > /dev/shm/seen\nexec sleep 1d\n")}
 	poll := cfclient.NewPollingOptions()
@@ -91,6 +99,7 @@ func TestCloudFoundryPush(t *testing.T) {
 		status, _, _ := h.get("web.lattice.localhost", "/")
 		return status == http.StatusUnauthorized
 	}
+
 	if files := h.ltc("exec", "web", "--", "busybox", "ls"); !asksForPassword() || strings.Contains(files, "Staticfile.auth") {
 		t.Errorf("with a Staticfile.auth, the router asks for a password: %v, and the app has the files %s", asksForPassword(), files)
 	}

@@ -21,7 +21,8 @@ func (h *host) setPassphrase() string {
 // TestAWholeClusterIsRestored loses all machines, and follows docs/backups.md on new ones.
 func TestAWholeClusterIsRestored(t *testing.T) {
 	t.Parallel()
-	l, place := newLab(t, "old", "new"), t.TempDir()
+	l := newLab(t, "old", "new")
+	place := t.TempDir()
 	old, h := l.host("old"), l.host("new")
 	up := old.start("up", "--volume-backups", place)
 	old.waitReady(up)
@@ -51,15 +52,18 @@ func TestAWholeClusterIsRestored(t *testing.T) {
 		}
 		return ""
 	})
+
 	h.refuses("--force", "volumes", "restore", "--lost")
 	h.ltc("volumes", "restore", "--lost", "--force")
 	cell := h.volume("db.shop/data/0").Cell
+
 	eventually(t, 2*time.Minute, "it has only ever started on its data", func() string {
 		if _, out, errs := h.lattice("exec", "db.shop", "--", "cat", "/log/starts"); out != "empty\nprecious\n" {
 			return out + errs
 		}
 		return ""
 	})
+
 	if v := h.volume("db.shop/log/0"); v.Cell != cell || v.State != app.VolumeInUse || v.LastBackup.IsZero() {
 		t.Errorf("got %+v", v)
 	}

@@ -23,6 +23,7 @@ func cluster(t *testing.T, cells ...string) (*lab, *host, map[string]*proc) {
 		c := l.host(name)
 		procs[name] = c.start("cell", "--join", brain.addr, "--token", token)
 	}
+
 	for _, name := range cells {
 		l.host(name).waitReady(procs[name])
 	}

@@ -110,17 +110,21 @@ func (s standIn) image(t *testing.T, layer v1.Layer) v1.Image {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg, err := img.ConfigFile()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg = cfg.DeepCopy()
-	cfg.OS, cfg.Architecture = "linux", "amd64"
+	cfg.OS = "linux"
+	cfg.Architecture = "amd64"
 	cfg.Config = v1.Config{User: s.user, Entrypoint: strings.Fields(s.entrypoint),
 		Cmd: strings.Fields(s.cmd), ExposedPorts: map[string]struct{}{}, Volumes: map[string]struct{}{}}
 	if s.entrypoint == "sh -c" {
 		cfg.Config.Cmd = []string{s.cmd}
 	}
+
 	for _, port := range strings.Fields(s.ports) {
 		cfg.Config.ExposedPorts[port] = struct{}{}
 	}
@@ -142,6 +146,7 @@ func standInLayer(t *testing.T) v1.Layer {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build standin: %v\n%s", err, out)
 	}
+
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	put := func(h tar.Header, content []byte) {
@@ -153,6 +158,7 @@ func standInLayer(t *testing.T) v1.Layer {
 			t.Fatal(err)
 		}
 	}
+
 	for from, to := range map[string]string{program: "bin/standin", "/bin/busybox": "bin/busybox"} {
 		content, err := os.ReadFile(from)
 		if err != nil {
@@ -160,9 +166,11 @@ func standInLayer(t *testing.T) v1.Layer {
 		}
 		put(tar.Header{Name: to, Typeflag: tar.TypeReg, Mode: 0o755}, content)
 	}
+
 	for _, p := range strings.Fields(boxPrograms + " chown ip stat find date") {
 		put(tar.Header{Name: "bin/" + p, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
+
 	for name, script := range map[string]string{
 		"bin/pg_isready": "standin query -address localhost:5432 -password POSTGRES_PASSWORD -want PONG PING",
 		"bin/redis-cli":  "standin query -address localhost:6379 -want PONG PING",
@@ -174,10 +182,12 @@ func standInLayer(t *testing.T) v1.Layer {
 		}
 		put(tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o755}, []byte(script+"\n"))
 	}
+
 	put(tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
 	if err != nil {
 		t.Fatal(err)
@@ -346,10 +356,12 @@ func TestComposeFiles(t *testing.T) {
 	l := newLab(t, "brain", "c1")
 	h, c1 := l.host("brain"), l.host("c1")
 	h.registry()
+
 	layer := standInLayer(t)
 	for ref, s := range standIns {
 		h.pushImage("10.99.0.1:5000/"+ref, s.image(t, layer))
 	}
+
 	media := hostFolders(t, l)
 	allow := []string{"--allow-path", media, "--allow-host-network", "--allow-privileged"}
 	h.up(allow...)
@@ -357,14 +369,17 @@ func TestComposeFiles(t *testing.T) {
 	for _, registry := range []string{"docker.io", "ghcr.io", "quay.io", "lscr.io", "docker.elastic.co"} {
 		h.ltc("registry", "add", registry, "--mirror", "http://10.99.0.1:5000")
 	}
+
 	files := filepath.Join(l.dir, "compose")
 	if err := os.CopyFS(files, os.DirFS("testdata/compose")); err != nil {
 		t.Fatal(err)
 	}
+
 	replace := func(file, old, with string) {
 		name := filepath.Join("compose", file)
 		h.write(name, strings.ReplaceAll(h.read(filepath.Join(l.dir, name)), old, with))
 	}
+
 	replace("media-server/docker-compose.yml", "/srv/media", media)
 	replace("gpu/compose.yaml", "gpu=0", "gpu="+l.id)
 	for _, c := range composeCases {
@@ -373,10 +388,12 @@ func TestComposeFiles(t *testing.T) {
 			lab := *h.lab
 			lab.t = t
 			h.lab = &lab
+
 			file, err := filepath.Glob(filepath.Join(files, c.dir, "*compose.y*ml"))
 			if err != nil || len(file) != 1 {
 				t.Fatal(err, file)
 			}
+
 			name := cmp.Or(c.project, filepath.Base(c.dir))
 			defer h.ltc("remove", "*."+name, "--volumes", "--force")
 			h.ltc("apply", "-f", file[0])
@@ -395,14 +412,17 @@ func hostFolders(t *testing.T, l *lab) string {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(media, "films/film.txt"), []byte("a film"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.MkdirAll("/run/cdi", 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	gpu := filepath.Join("/run/cdi", "lattice-test-"+l.id+".json")
 	t.Cleanup(func() { os.Remove(gpu) })
+
 	text := `{"cdiVersion": "0.6.0", "kind": "acme.com/gpu", "devices": [{"name": ` +
 		js(l.id) + `, "containerEdits": {"deviceNodes": [{"path": "/dev/acme0", "hostPath": "/dev/zero"}]}}]}`
 	if err := os.WriteFile(gpu, []byte(text), 0o644); err != nil {

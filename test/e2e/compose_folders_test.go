@@ -37,6 +37,7 @@ func TestFilesBesideComposeFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write("compose.yaml", `
 services:
   web:
@@ -50,24 +51,29 @@ services:
     command: sleep 1d
     volumes: ["./data:/data", "/data/cache"]
 `)
+
 	write("httpd.conf", "I:home.txt\n")
 	write("site/home.txt", "first")
 	write("data/both", "here")
 	write("data/mine", "here")
 	write("../key", "marker")
 	write("../other/compose.yaml", "services: {web: {image: 10.99.0.1:5000/box:1, volumes: [../key:/key:ro]}}")
+
 	code, _, warnings := h.lattice("apply", "-f", filepath.Join(dir, "../other"), "--dry-run")
 	if want := filepath.Join(dir, "../key") + " is outside the project's directory"; code != 0 || !strings.Contains(warnings, want) {
 		t.Errorf("exit code %d, and %q doesn't say %q", code, warnings, want)
 	}
+
 	h.ltc("compose", "--project-directory", dir, "--directories", "copy", "up", "-d")
 	cells := map[string]bool{}
 	for _, in := range h.status("web.shop").Instances {
 		cells[in.Cell] = true
 	}
+
 	if len(cells) != 2 {
 		t.Errorf("the instances of web are on %v, want two cells", cells)
 	}
+
 	answers := func(want string) {
 		t.Helper()
 		for range 4 { // both instances
@@ -76,6 +82,7 @@ services:
 			}
 		}
 	}
+
 	answers("first")
 	read := func(name, want string) {
 		t.Helper()
@@ -126,6 +133,7 @@ func TestMountedDirectories(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build setid: %v\n%s", err, out)
 	}
+
 	// as runs ltc on a host, as one of its users and with a token.
 	as := func(on *host, uid, token string, wantSuccess bool, want string, args ...string) {
 		t.Helper()
@@ -137,6 +145,7 @@ func TestMountedDirectories(t *testing.T) {
 			t.Errorf("%q: got %v, want %q in:\n%s", args, err, want, out)
 		}
 	}
+
 	up := func(project string, more ...string) []string {
 		return append([]string{"compose", "--project-directory", filepath.Join(top, project), "up", "-d"}, more...)
 	}
@@ -160,6 +169,7 @@ func TestMountedDirectories(t *testing.T) {
 	editor := strings.TrimSpace(h.ltc("user", "add", "eve", "--role", "editor", "--project", "shop"))
 	h.ltc("update", "web.shop", "-e", "A=1")
 	h.ltc("create", "side.shop", "lattice/hello", "--network-of", "web")
+
 	for _, args := range [][]string{
 		{"exec", "side.shop", "--", "true"}, {"update", "side.shop", "-e", "A=2"},
 		{"exec", "web.shop", "--", "true"}, {"cp", "/bin/busybox", "web.shop:/out"}, {"update", "web.shop", "-e", "A=2"},
@@ -167,16 +177,19 @@ func TestMountedDirectories(t *testing.T) {
 	} {
 		as(h, "0", editor, false, "ltc projects allow shop directories", args...)
 	}
+
 	replayed := app.App{Name: "copy.shop", Spec: h.status("web.shop").App.Spec, Scale: app.Scale{Instances: 1}}
 	body, _ := json.Marshal(replayed)
 	if code, text, err := h.request("POST", "/api/v1/apps", string(body), editor); code != 403 {
 		t.Errorf("an editor has used the grant again: %d %s %v", code, text, err)
 	}
+
 	replayed.Name = "copy.other"
 	body, _ = json.Marshal(replayed)
 	if code, text, err := h.request("POST", "/api/v1/apps", string(body), h.token()); code != 201 {
 		t.Fatalf("create an app with another project's grant: %d %s %v", code, text, err)
 	}
+
 	eventually(t, time.Minute, "the cell refuses the grant", func() string {
 		if got := fmt.Sprint(h.status("copy.other").Instances); !strings.Contains(got, "hasn't granted it") {
 			return got

@@ -34,6 +34,7 @@ func readScenarios(t *testing.T) []scenario {
 	if len(paths) == 0 {
 		t.Fatalf("there are no scenarios in %s", conformance)
 	}
+
 	marks := regexp.MustCompile(`(?m)^# marks:(.*)`)
 	var all []scenario
 	for _, path := range paths {
@@ -47,6 +48,7 @@ func readScenarios(t *testing.T) []scenario {
 		}
 		all = append(all, s)
 	}
+
 	return all
 }
 
@@ -74,6 +76,7 @@ func runScenarios(t *testing.T, cells, jobs int, chosen func(scenario) bool) {
 			}
 		})
 	}
+
 	var (
 		running sync.WaitGroup
 		slots   = make(chan struct{}, jobs)
@@ -112,11 +115,13 @@ func startSite(t *testing.T, cells int) string {
 				t.Logf("--- %s:\n%s", host, tail(log, 12<<10))
 			}
 		}
+
 		if err := testlab.Run(conformance+"site", "remove", site); err != nil {
 			t.Error(err)
 		}
 		fmt.Printf("%-4s %s (%.1fs)\n", result, t.Name(), time.Since(began).Seconds()) // progress, as in lab.tearDown
 	})
+
 	lattice := cmp.Or(os.Getenv("LATTICE_E2E_BINARY"), binary)
 	if err := testlab.Run(conformance+"site", "lattice", site, lattice, fmt.Sprint(cells)); err != nil {
 		t.Fatal(err)
@@ -147,6 +152,7 @@ func TestScenariosMarkTheirDifferences(t *testing.T) {
 				t.Errorf("%s: the mark %s is unknown", s.name, mark)
 			}
 		}
+
 		for _, m := range call.FindAllStringSubmatch(s.text, -1) {
 			switch kind, reason := m[1], m[2]; {
 			case !slices.Contains(kinds, kind) || reason == "":
@@ -156,6 +162,7 @@ func TestScenariosMarkTheirDifferences(t *testing.T) {
 			}
 		}
 	}
+
 	if len(others) > 10 {
 		t.Errorf("there are %d differences of the kind other, and 10 are allowed:\n%s",
 			len(others), strings.Join(slices.Sorted(maps.Keys(others)), "\n"))

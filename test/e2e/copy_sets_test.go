@@ -16,19 +16,23 @@ import (
 func TestCopiesShowOneMoment(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
-	h, cells := l.host("brain"), []*host{l.host("c1"), l.host("c2")}
+	h := l.host("brain")
+	cells := []*host{l.host("c1"), l.host("c2")}
 	h.registry()
 	h.pushImage("10.99.0.1:5000/box:1", boxImage(t))
 	brain := h.start("brain")
 	h.waitReady(brain)
+
 	token := strings.TrimSpace(h.ltc("token"))
 	for i, c := range cells {
 		c.waitReady(c.start("cell", "--layers", fmt.Sprint(":755", i), "--join", h.addr, "--token", token))
 	}
+
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	h.ltc("volumes", "set", "--cluster", "--copies", "1")
 	h.ltc("create", "count", "10.99.0.1:5000/box:1", "--no-routes", "--no-check", "-v", "a:/a", "-v", "b:/b", "--", "sh", "-c", countInTwo)
 	h.ltc("volumes", "set", "count", "--copies", "1") // waits for the copies
+
 	var volumes []app.VolumeStatus
 	if err := json.Unmarshal([]byte(h.ltc("volumes", "--output", "json")), &volumes); err != nil || len(volumes) != 2 {
 		t.Fatalf("got %+v, %v", volumes, err)
@@ -48,12 +52,14 @@ func TestCopiesShowOneMoment(t *testing.T) {
 				}
 			}
 		}
+
 		sets = 0
 		for name, a := range counts["a"] {
 			if b := counts["b"][name]; b > 0 && (a == b || a == b+1) {
 				sets++
 			}
 		}
+
 		if time.Since(start) > 2*time.Minute {
 			t.Fatalf("fewer than three sets are from one moment: %v", counts)
 		}

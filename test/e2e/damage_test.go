@@ -18,6 +18,7 @@ func TestDamagedFiles(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	image := boxImage(t)
+
 	source := h.folder("source", map[string]string{"site/index.html": "hello", "web.yaml": `
 name: web
 image: cluster/box:1
@@ -26,11 +27,13 @@ env: {PASSWORD: secret}
 volumes: [{source: data, path: /data, directory: ./site}]
 config_files: [{path: /config, content: text}]
 `})
+
 	deploy := func() {
 		t.Helper()
 		h.bring("box:1", image)
 		h.ltc("apply", "-f", filepath.Join(source, "web.yaml"))
 	}
+
 	serves := func() {
 		t.Helper()
 		eventually(t, long, "the app runs", func() string {
@@ -38,6 +41,7 @@ config_files: [{path: /config, content: text}]
 			return either(body == "hello", h.ltc("explain", "web"))
 		})
 	}
+
 	p := h.up()
 	// Only a backup can bring these back, or the user, who is told so.
 	precious := regexp.MustCompile(`^brain/(brain\.db|.*\.key|.*\.crt|secrets\.json|images/storage/.*/data)$`)
@@ -58,6 +62,7 @@ config_files: [{path: /config, content: text}]
 		h.damageFiles(change, func(string) bool { return true })
 		p = h.upWithAdvice()
 	}
+
 	deploy()
 	serves()
 }
@@ -74,6 +79,7 @@ func (h *host) damageFiles(change func([]byte) []byte, chosen func(name string) 
 		if err != nil || !e.Type().IsRegular() || !chosen(name) {
 			return err
 		}
+
 		content, err := os.ReadFile(path)
 		if err == nil {
 			err = os.Remove(path) // a container may be running it
@@ -93,7 +99,8 @@ func (h *host) upWithAdvice() *proc {
 	h.t.Helper()
 	advice := regexp.MustCompile("`sudo (mv [^`]*)`")
 	for followed := []string{}; ; {
-		p, command := h.start("up"), ""
+		p := h.start("up")
+		command := ""
 		eventually(h.t, long, "it starts, or says what to do", func() string {
 			log, _ := os.ReadFile(p.log)
 			if bytes.Contains(log, []byte("goroutine ")) {
@@ -111,9 +118,12 @@ func (h *host) upWithAdvice() *proc {
 		if command == "" {
 			return p
 		}
-		if p.stop(); slices.Contains(followed, command) {
+
+		p.stop()
+		if slices.Contains(followed, command) {
 			h.t.Fatalf("%s didn't help", command)
 		}
+
 		followed = append(followed, command)
 		h.run("sh", "-c", command)
 	}

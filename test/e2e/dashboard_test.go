@@ -60,6 +60,7 @@ func useDashboard(t *testing.T, inspect func(*browser)) {
 		b.open(p.path)
 		b.see(p.wait)
 	}
+
 	inspect(b)
 	if dir := os.Getenv("SCREENSHOTS"); dir != "" {
 		c2 := l.host("c2")
@@ -67,6 +68,7 @@ func useDashboard(t *testing.T, inspect func(*browser)) {
 		b.busy(brain)
 		b.pictures(dir)
 	}
+
 	b.failingSchedule(brain)
 	b.composeServices(brain, l.host("c1"))
 	b.mustHaveNoErrors()
@@ -99,9 +101,11 @@ services:
   editor: {<<: *box, volumes: [./posts:/posts]}
   ill: {<<: *box, healthcheck: {test: "echo no database; false", interval: 1s, retries: 1}}
 `
+
 	if err := os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(file), 0o644); err != nil {
 		b.t.Fatal(err)
 	}
+
 	compose := func(args ...string) {
 		b.t.Helper()
 		cmd := cell.command(cell.binary, append([]string{"compose", "--project-directory", dir}, args...)...)
@@ -111,6 +115,7 @@ services:
 			b.t.Fatalf("ltc compose %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
+
 	picture := func(name string) {
 		b.t.Helper()
 		if dir := os.Getenv("SCREENSHOTS"); dir != "" {
@@ -118,6 +123,7 @@ services:
 			b.picture(filepath.Join(dir, "compose-"+name+".png"))
 		}
 	}
+
 	shows := func(service, ofApp, ofInstance string) {
 		b.t.Helper()
 		b.open("/apps/" + service + ".blog")
@@ -126,6 +132,7 @@ services:
 			js(ofApp), js(ofInstance)))
 		picture(service + "-" + ofInstance)
 	}
+
 	compose("up", "-d")
 	compose("stop", "halted")
 	compose("pause", "frozen")
@@ -196,6 +203,7 @@ func (b *browser) rollBack(brain *host) {
 	if text := eval[string](b, "document.body.innerText"); strings.Contains(text, "a-secret-value") {
 		b.t.Error("a value of the environment is shown with the revisions")
 	}
+
 	b.click("Settings")
 	b.see("connect to the primary port") // worded by the brain
 	b.see("••••••")
@@ -205,6 +213,7 @@ func (b *browser) rollBack(brain *host) {
 	b.click("Roll back to 1")
 	b.see("goes back to revision 1")
 	b.confirm()
+
 	eventually(b.t, 60*time.Second, "the app is back", func() string {
 		st := brain.status("hello")
 		if st.App.Env["LEVEL"] == "" && st.App.MemoryMB == 128 {
@@ -346,10 +355,12 @@ func (b *browser) viewer(brain *host) {
 	b.t.Helper()
 	cmd := brain.command(brain.binary, "user", "add", "vic", "--role", "viewer", "--password-stdin")
 	cmd.Stdin = strings.NewReader("correct horse battery\n")
+
 	out, err := cmd.Output()
 	if err != nil {
 		b.t.Fatalf("user add: %v", err)
 	}
+
 	b.click("Log out")
 	b.click("Use a name and password")
 	b.fill("input[autocomplete=username]", "vic")
@@ -358,22 +369,26 @@ func (b *browser) viewer(brain *host) {
 	b.see("vic (viewer)")
 	b.open("/apps/hello")
 	b.see("4 of 4 instances")
+
 	for _, words := range []string{"Scale", "Restart", "Remove", "Stop", "Replace", "Terminal", "Create an app", "Users"} {
 		if eval[bool](b, fmt.Sprintf("[...document.querySelectorAll('button, a')].some((e) => e.textContent.trim() === %s)", js(words))) {
 			b.t.Errorf("a viewer is offered %q", words)
 		}
 	}
+
 	b.open("/volumes")
 	b.see("keeper/data/0")
 	b.until("a viewer is not offered to delete", "!document.querySelector('main button')")
 	b.open("/images")
 	b.see("cluster/box")
 	b.until("a viewer is not offered to prune", "!document.querySelector('main button')")
+
 	const scale = `fetch('/api/v1/apps/hello/instances', {method: 'PUT', headers: ` +
 		`{Authorization: 'Bearer ' + localStorage.session}, body: '{"instances":1}'}).then((r) => r.status)`
 	if got := eval[int](b, scale); got != 403 {
 		b.t.Errorf("a viewer scales by its session: got %d, want 403", got)
 	}
+
 	token := strings.TrimSpace(string(out))
 	for _, tt := range []struct {
 		method, path, body string
@@ -384,107 +399,7 @@ func (b *browser) viewer(brain *host) {
 			b.t.Errorf("%s %s as a viewer: got %d %v %s, want %d", tt.method, tt.path, got, err, body, tt.want)
 		}
 	}
+
 	brain.ltc("user", "remove", "vic")
 	b.until("a viewer who was removed must log in", "!!document.querySelector('.login')")
-}
-
-// aPage is a page of the dashboard as the tests look at it.
-type aPage struct{ name, path, wait string }
-
-func dashboardPages() []aPage {
-	return []aPage{
-		{"cluster", "/", "Memory"}, {"apps", "/apps", "running"}, {"app", "/apps/hello", "Instances"}, {"logs", "/apps/hello/logs", "lines"},
-		{"revisions", "/apps/hello/revisions", "Revision 1"},
-		{"settings", "/apps/hello/settings", "Environment"}, {"create", "/create", "What to run"},
-		{"terminal", "/apps/box/terminal/0", "~ $"}, {"tasks", "/tasks", "succeeded"},
-		{"task", "/tasks/once", "Attempts"}, {"schedules", "/schedules", "nightly"},
-		{"cells", "/cells", "alive"}, {"cell", "/cells/c1", "Instances"}, {"routes", "/routes", "hello"}, {"images", "/images", "cluster/box"},
-		{"volumes", "/volumes", "keeper/data/0"}, {"projects", "/projects", "default"},
-		{"events", "/events", "app.created"}, {"people", "/people", "ann"},
-		{"alerts", "/alerts", "Receivers"},
-	}
-}
-
-// furnish makes something to see on each page.
-func furnish(brain *host) {
-	brain.ltc("run", "lattice/hello", "--name", "once", "--", "/bin/hello", "task")
-	brain.ltc("schedule", "nightly", "30 3 * * *", "lattice/hello", "--", "/bin/hello", "task")
-	brain.ltc("user", "add", "ann", "--role", "viewer")
-	brain.ltc("create", "keeper", "lattice/hello", "-v", "data:/data", "-v", "spare:/spare")
-	brain.ltc("registry", "add", "registry.lan:5000", "--plain-http", "--no-check")
-}
-
-// axe is the accessibility checker; `make test-long-deps` puts it there.
-const axe = "../../build/axe/package/axe.min.js"
-
-// accessible fails the test for each serious finding on a page, in both colours.
-func (b *browser) accessible() {
-	b.t.Helper()
-	for _, colours := range []string{"light", "dark"} {
-		b.look(1440, 900, colours)
-		for _, p := range dashboardPages() {
-			b.open(p.path)
-			b.see(p.wait)
-			b.loadAxe()
-			b.mustPassAxe(p.name + ", " + colours)
-		}
-	}
-	b.look(1440, 900, "light")
-}
-
-func (b *browser) loadAxe() {
-	b.t.Helper()
-	script, err := os.ReadFile(axe)
-	if err != nil {
-		b.t.Fatalf("%v: run `make test-long-deps`", err)
-	}
-	eval[bool](b, "(() => {"+string(script)+"\n})(); true")
-}
-
-func (b *browser) mustPassAxe(page string) {
-	b.t.Helper()
-	const run = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'best-practice'],
-		resultTypes: ['violations']}).then((r) =>
-		r.violations.filter((v) => ['serious', 'critical'].includes(v.impact)).map((v) => v.id + ': ' + v.help + ': ' +
-		v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160) + ' ' + (n.any[0]?.message ?? '')).join(' | ')))`
-	for _, finding := range eval[[]string](b, run) {
-		b.t.Errorf("%s: %s", page, finding)
-	}
-}
-
-// busy gives the charts something to show.
-func (b *browser) busy(brain *host) {
-	brain.ltc("create", "api", "lattice/hello", "-i", "3", "-e", "LEVEL=debug")
-	brain.ltc("create", "worker", "lattice/hello", "-i", "2", "--no-routes")
-	for end := time.Now().Add(90 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) { // pictures need a history
-		for _, name := range []string{"hello", "api"} {
-			brain.mustGet(name+"."+domain, "/")
-		}
-	}
-}
-
-// pictures saves each page as README and docs show them.
-func (b *browser) pictures(dir string) {
-	b.t.Helper()
-	for _, p := range dashboardPages() {
-		for _, v := range []struct {
-			kind          string
-			width, height int
-			colours       string
-		}{{"light", 1120, 700, "light"}, {"dark", 1120, 700, "dark"}, {"phone", 390, 844, "light"}} {
-			b.look(v.width, v.height, v.colours)
-			b.open(p.path)
-			b.see(p.wait)
-			b.drawn()
-			b.picture(filepath.Join(dir, p.name+"-"+v.kind+".png"))
-		}
-	}
-	b.look(1440, 900, "light")
-}
-
-// drawn waits until the page has drawn what it was told.
-func (b *browser) drawn() {
-	b.t.Helper()
-	b.until("the page is live", "document.querySelector('.live')?.textContent.trim() === 'Live'")
-	eval[bool](b, "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))")
 }

@@ -58,6 +58,7 @@ func (b *browser) looks(name string) {
 	if dir == "" {
 		return
 	}
+
 	for kind, width := range map[string]int{"light": 1120, "dark": 1120, "phone": 390} {
 		b.look(width, 800, strings.Replace(kind, "phone", "light", 1))
 		b.drawn()
@@ -101,12 +102,14 @@ func (b *browser) charts(h *host) {
 		(v, i, all) => i % 4 == 2 && all[i + 1] > 200 && v - all[i - 2] > 60))(document.querySelectorAll('.plot canvas')[1])`
 	b.open("/apps/db")
 	b.see("2 deploys, last: revision 2 (update)")
+
 	for _, r := range []struct{ button, words string }{{"30 days", "30 days"}, {"Day", "day"}, {"Hour", "hour"}} {
 		b.click(r.button)
 		b.until("the memory of the last "+r.words+" is drawn", fmt.Sprintf(`document.querySelector('.plot[aria-label*="last %s"]') && %s`,
 			r.words, hasLine))
 		b.looks("charts-" + strings.ReplaceAll(r.words, " ", "-"))
 	}
+
 	b.open("/cells/" + h.status("db").Instances[0].Cell)
 	b.see("Memory (of ")
 	b.until("the machine's memory is drawn", hasLine)
@@ -123,11 +126,13 @@ func (b *browser) restoreData(h *host) {
 			return either(out == want+"\n", out+errs)
 		})
 	}
+
 	choose := func(list, words string) {
 		b.t.Helper()
 		b.until("the choice is there", fmt.Sprintf(`((l) => l && (l.click(), true))([...document.querySelectorAll('fieldset[name=%s] label')]
 			.find((l) => l.innerText.includes(%s)))`, list, js(words)))
 	}
+
 	h.setPassphrase()
 	write("backed-up")
 	h.ltc("volumes", "backup", "db")

@@ -124,6 +124,7 @@ func (b *browser) deployPastedFile(brain *host) {
 	if out, err := set.CombinedOutput(); err != nil {
 		b.t.Fatalf("secret set: %v\n%s", err, out)
 	}
+
 	b.open("/deploy?project=shop")
 	b.paste("textarea[name=text]", shopFile)
 	b.click("Show the plan")
@@ -142,6 +143,7 @@ func (b *browser) deployPastedFile(brain *host) {
 	if apps := query[[]app.Status](brain, "/apps"); len(apps) != 1 {
 		b.t.Fatalf("there are %d apps after the plan, want only the other project's", len(apps))
 	}
+
 	b.click("Apply")
 	b.see("succeeded")
 	b.until("the output is shown", "document.querySelector('.output').innerText.includes('web')")
@@ -209,6 +211,7 @@ func (b *browser) failAndCancel() {
 		b.click("Show the plan")
 		b.click("Apply")
 	}
+
 	migrate(`"false"`)
 	b.until("it fails and says why", "document.querySelector('[role=status] .tag.bad') && document.querySelector('[role=alert]')")
 	b.click("Overview")
@@ -236,18 +239,22 @@ func (h *host) serveRepository() (url, ca string, commit func(subject, file stri
 		Path: filepath.Join(git("--exec-path"), "git-http-backend"), Env: []string{"GIT_PROJECT_ROOT=" + dir, "GIT_HTTP_EXPORT_ALL=1"},
 	})
 	server.Listener.Close()
+
 	var err error
 	if server.Listener, err = h.in.Listen(h.addr + ":443"); err != nil {
 		h.t.Fatal(err)
 	}
+
 	certFile, keyFile := h.certificate()
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
 	server.StartTLS()
 	h.t.Cleanup(server.Close)
+
 	ca = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}))
 	return server.URL + "/.git", ca, func(subject, file string) string {
 		if err := os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(file), 0o644); err != nil {
@@ -322,6 +329,7 @@ func (b *browser) graphLayout() {
 		}
 		return '';
 	})`
+
 	if graph := eval[string](b, check); graph != "" {
 		b.t.Errorf("something is missing, overlaps or points upwards in the diagram of %s", graph)
 	}

@@ -34,6 +34,7 @@ func TestDashboardOfManyCells(t *testing.T) {
 	b.until("the map is there", "document.querySelector('.map canvas')")
 	b.until("all instances are counted", fmt.Sprintf("parseInt(document.querySelector('.sum b').innerText) > %d", manyCells*perMany*9/10))
 	t.Logf("from nothing to all shown: %v", time.Since(began).Round(time.Millisecond))
+
 	const frames = `new Promise((done) => {
 		const map = document.querySelector('.map'), began = performance.now();
 		let n = 0, worst = 0, last = began;
@@ -44,6 +45,7 @@ func TestDashboardOfManyCells(t *testing.T) {
 		};
 		requestAnimationFrame(step);
 	})`
+
 	moving := eval[[2]float64](b, frames)
 	still := eval[[2]float64](b, "new Promise((done) => { let n = 0; const began = performance.now(); const step = (now) => { n++; "+
 		"if (now - began < 3000) requestAnimationFrame(step); else done([n * 1000 / (now - began), 0]); }; requestAnimationFrame(step); })")
@@ -53,6 +55,7 @@ func TestDashboardOfManyCells(t *testing.T) {
 	if moving[0] < 10 || heap > 200 {
 		t.Errorf("%.1f frames/s and %.0f MiB, want at least 10 (30 on an idle machine) and at most 200", moving[0], heap)
 	}
+
 	b.open("/apps")
 	b.see("app-000")
 	if n := eval[int](b, "document.querySelectorAll('.vrow').length"); n > 80 {
@@ -73,6 +76,7 @@ func TestDashboardThatCameInPart(t *testing.T) {
 		}
 		all.ServeHTTP(w, r)
 	}))
+
 	broken.Store(4) // Chromium itself asks twice
 	b.open("/apps")
 	b.see("app-000")
@@ -104,6 +108,7 @@ func crowd() http.Handler {
 	}
 	mux.Handle("GET /api/v1/session", answer(api.LoginSession{Name: "admin", Role: "admin"}))
 	mux.Handle("GET /api/v1/info", answer(api.Info{Domain: "example.com"}))
+
 	mux.HandleFunc("GET /api/v1/live", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		out := json.NewEncoder(w)
@@ -113,6 +118,7 @@ func crowd() http.Handler {
 			fmt.Fprint(w, "\n")
 			_ = http.NewResponseController(w).Flush()
 		}
+
 		all := wholeCrowd(tell)
 		some := rand.New(rand.NewPCG(1, 2))
 		for tick := time.NewTicker(200 * time.Millisecond); ; {
@@ -137,6 +143,7 @@ func wholeCrowd(tell func(api.LiveState)) []api.LiveInstance {
 			App: app.App{Name: fmt.Sprintf("app-%03d", i), Scale: app.Scale{Instances: manyCells * perMany / manyApps}}, URLs: []string{},
 		})
 	}
+
 	var all []api.LiveInstance
 	for i := range manyCells {
 		id := fmt.Sprintf("cell-%04d", i)
@@ -149,10 +156,12 @@ func wholeCrowd(tell func(api.LiveState)) []api.LiveInstance {
 				Index: n / manyApps, Revision: 1, Cell: id, State: app.Running, Since: time.Now().UnixMilli(), MemoryMB: 128})
 		}
 	}
+
 	tell(first)
 	for rest := all; len(rest) > 0; rest = rest[1000:] {
 		tell(api.LiveState{Instances: rest[:1000]})
 	}
+
 	tell(api.LiveState{Complete: true})
 	return all
 }
@@ -164,7 +173,8 @@ func crowdChange(some *rand.Rand, all []api.LiveInstance) []api.LiveInstance {
 		in := &all[some.IntN(len(all))]
 		in.State = []app.State{app.Running, app.Claimed, app.Crashed}[i%3]
 		if i < 20 {
-			in.Cell, in.State = fmt.Sprintf("cell-%04d", some.IntN(manyCells)), app.Running
+			in.Cell = fmt.Sprintf("cell-%04d", some.IntN(manyCells))
+			in.State = app.Running
 		}
 		changed = append(changed, *in)
 	}

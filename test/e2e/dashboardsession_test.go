@@ -63,6 +63,7 @@ func (b *browser) visitOtherPort(h *host, scheme, addr string) {
 	srv.Listener.Close()
 	srv.Listener = h.listen(addr + ":0")
 	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
+
 	if scheme == "https" {
 		srv.StartTLS()
 	} else {
@@ -88,7 +89,8 @@ func (h *host) startDashboardProxy(brain *host) (url, code string) {
 	defer out.Close()
 
 	cmd := h.command(h.binary, "dashboard", "--print")
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	cmd.Env = append(cmd.Env, "LATTICE_TARGET="+brain.addr+":7443", "LATTICE_TOKEN="+brain.token(),
 		"LATTICE_CA="+filepath.Join(brain.data(), "brain/ca.crt"))
 	if err := cmd.Start(); err != nil {

@@ -21,6 +21,7 @@ func TestDirectoryBecomesAVolume(t *testing.T) {
 		echo old >data/old && chown -R 4321:4321 . && chown -R 999:999 data/closed && chmod 2700 data/closed && chmod 600 data/old
 		echo secret >data/roots && chmod 600 data/roots`, dir)
 	compose := func(args ...string) []string { return append([]string{"compose", "--project-directory", dir}, args...) }
+
 	inside := func(script, want string) {
 		t.Helper()
 		if got := strings.Join(strings.Fields(h.ltc("exec", "db.shop", "--", "sh", "-ec", script)), " "); got != want {
@@ -71,6 +72,7 @@ x-box: &box {image: "10.99.0.1:5000/box:1", user: root, init: true, command: sle
 services:
   db: {<<: *box, volumes: [./data:/data, ./app.db:/app.db]}
   web: {<<: *box, volumes: [./data/uploads:/uploads]}`)
+
 	in := func(checkout string, args ...string) []string {
 		return append([]string{"compose", "--project-directory", filepath.Join(top, checkout)}, args...)
 	}
@@ -80,6 +82,7 @@ services:
 			t.Fatalf("%q: exit code %d, want %q in:\n%s", args, code, want, stderr)
 		}
 	}
+
 	written := ""
 	write := func(text string) {
 		t.Helper()

@@ -46,9 +46,13 @@ func steps(t *testing.T, page string) []step {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var all []step
-	inside, open, file := false, false, false
+	inside := false
+	open := false
+	file := false
 	part := ""
+
 	for i, line := range strings.Split(string(b), "\n") {
 		if heading, ok := strings.CutPrefix(line, "## "); ok && !inside && !file {
 			part = heading
@@ -67,7 +71,7 @@ func steps(t *testing.T, page string) []step {
 		case file:
 			all[len(all)-1].run += "\n" + line
 		case !inside:
-		case open || m != nil && strings.HasSuffix(line, "\\"):
+		case open || (m != nil && strings.HasSuffix(line, "\\")):
 			if !open {
 				all = append(all, step{line: i + 1, where: m[1], run: m[2]})
 			} else {
@@ -79,6 +83,7 @@ func steps(t *testing.T, page string) []step {
 		case len(all) > 0 && strings.Trim(line, "… ") != "":
 			all[len(all)-1].want = append(all[len(all)-1].want, line)
 		}
+
 		if len(all) > before {
 			all[before].part = part
 		}
@@ -97,6 +102,7 @@ func printed(out string, want []string) (missing string) {
 		for _, p := range strings.Split(strings.Join(strings.Fields(w), " "), "…") {
 			parts = append(parts, regexp.QuoteMeta(p))
 		}
+
 		re := regexp.MustCompile("^" + strings.Join(parts, ".*") + "$")
 		i := 0
 		for i < len(lines) && !re.MatchString(strings.Join(strings.Fields(lines[i]), " ")) {
@@ -107,6 +113,7 @@ func printed(out string, want []string) (missing string) {
 		}
 		lines = lines[i+1:]
 	}
+
 	return ""
 }
 
@@ -126,7 +133,8 @@ func (s step) try(t *testing.T, page string, shell func(where, script string) *e
 	start := time.Now()
 	cmd := shell(s.where, s.run)
 	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	cmd.WaitDelay = time.Second // what it leaves in the background has our pipe
 	kill := time.AfterFunc(3*time.Minute, func() { cmd.Process.Kill() })
 	err := cmd.Run()
@@ -149,22 +157,26 @@ func TestDocsOnOneMachine(t *testing.T) {
 			h := newLab(t, "one").host("one")
 			work := filepath.Join(h.dir, "work")
 			bin := filepath.Join(h.dir, "bin")
+
 			for _, d := range []string{work, bin} {
 				if err := os.MkdirAll(d, 0o755); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			for _, name := range []string{"lattice", "ltc"} {
 				if err := os.Symlink(h.binary, filepath.Join(bin, name)); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			shell := func(_, script string) *exec.Cmd {
 				cmd := h.command("bash", "-eo", "pipefail", "-c", script)
 				cmd.Dir = work
 				cmd.Env = append(cmd.Env, "PATH="+bin+":"+os.Getenv("PATH"))
 				return cmd
 			}
+
 			if page == "../README.md" { // it begins after `make up`, and leaves the rest to `make down`
 				defer h.up().stop()
 			}
@@ -181,6 +193,7 @@ func TestDocsOnHosts(t *testing.T) {
 	machines := map[string]*machine{}
 	var boots sync.WaitGroup
 	var mu sync.Mutex
+
 	for _, name := range names {
 		boots.Go(func() {
 			m := lab.host(name).boot()
@@ -193,6 +206,7 @@ func TestDocsOnHosts(t *testing.T) {
 	if t.Failed() {
 		return
 	}
+
 	acquaint(t, machines)
 	shell := func(where, script string) *exec.Cmd {
 		m := machines[where]
@@ -201,6 +215,7 @@ func TestDocsOnHosts(t *testing.T) {
 		}
 		return m.inside("bash", "-eo", "pipefail", "-c", "cd /root; "+script)
 	}
+
 	try(t, "install.md", shell, "The brain", "Cells", "Try it", "Use it from your computer")
 	try(t, "operations.md", shell)
 	for _, m := range machines {
@@ -217,6 +232,7 @@ func acquaint(t *testing.T, machines map[string]*machine) {
 	for name, m := range machines {
 		hosts += fmt.Sprintln(m.addr, name)
 	}
+
 	key := filepath.Join(t.TempDir(), "key")
 	slices.Collect(maps.Values(machines))[0].run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
 	private, err1 := os.ReadFile(key)
@@ -224,6 +240,7 @@ func acquaint(t *testing.T, machines map[string]*machine) {
 	if err1 != nil || err2 != nil {
 		t.Fatal(err1, err2)
 	}
+
 	for _, m := range machines {
 		m.write("/etc/hosts", hosts)
 		m.sh("install -d -m 0700 /root/.ssh")

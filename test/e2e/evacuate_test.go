@@ -12,7 +12,9 @@ import (
 func TestEvacuateOnStop(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
-	brain, c1, c2 := l.host("brain"), l.host("c1"), l.host("c2")
+	brain := l.host("brain")
+	c1 := l.host("c1")
+	c2 := l.host("c2")
 	brain.waitReady(brain.start("brain"))
 	token := strings.TrimSpace(brain.ltc("token"))
 	first := c1.start("cell", "--join", brain.addr, "--token", token, "--evacuate-on-stop")
@@ -41,10 +43,12 @@ func TestEvacuateOnStop(t *testing.T) {
 		}
 		return ""
 	})
+
 	brain.ltc("scale", "hello", "6")
 	if got := perCell(brain.status("hello")); got["c1"] == 0 {
 		t.Errorf("instances by cell: %v, want some on c1", got)
 	}
+
 	brain.ltc("remove", "hello")
 	eventually(t, 20*time.Second, "nothing is left", func() string {
 		if out := brain.ltc("list"); strings.Contains(out, "hello") {

@@ -49,15 +49,18 @@ func TestExplain(t *testing.T) {
 	if code != 15 || !strings.Contains(errs, "registry 127.0.0.1:1 refuses connections") {
 		t.Errorf("an image that can't be had: exit code %d, %s", code, errs)
 	}
+
 	h.ltc("create", "nowhere", "lattice/hello", "-m", "900G", "--no-wait")
 	h.ltc("create", "noport", "lattice/hello", "-p", "8080,9999", "-M", "9999", "--start-timeout", "1s", "--no-wait")
 	h.ltc("create", "elsewhere", "lattice/hello", "-e", "PORT=3000", "--start-timeout", "1s", "--no-wait")
 	h.lattice("run", "lattice/hello", "--name", "job", "--", "/nope") // fails
 	h.ltc("create", "crasher", "lattice/hello")
+
 	in := h.status("crasher").Instances[0]
 	if _, _, err := h.at(in, "/exit?code=3"); err != nil {
 		t.Logf("it ended before it had answered: %v", err)
 	}
+
 	h.waitFor(30*time.Second, "crasher", "is back after its crash", func(in app.Instance) bool {
 		return in.State == app.Running && in.Crashes == 1
 	})
@@ -91,6 +94,7 @@ func TestExplain(t *testing.T) {
 			return h.ltc("explain", tt.app)
 		})
 	}
+
 	t.Logf("\n%s\n%s", h.ltc("explain", "crasher"), h.ltc("explain", "noport"))
 	h.eventsSurvive(p)
 	h.dryRuns()
@@ -98,7 +102,8 @@ func TestExplain(t *testing.T) {
 
 // dryRuns asks what would run where. Nothing of it happens.
 func (h *host) dryRuns() {
-	t, before := h.t, len(h.journal("--kind", "app"))
+	t := h.t
+	before := len(h.journal("--kind", "app"))
 	var r app.DryRun
 	if err := json.Unmarshal([]byte(h.ltc("create", "big", "lattice/hello", "-i", "2", "--dry-run", "-o", "json")), &r); err != nil {
 		t.Fatal(err)
@@ -106,6 +111,7 @@ func (h *host) dryRuns() {
 	if len(r.Start) != 2 || r.Start[1].Cell != "one" || len(r.Unplaceable) != 0 {
 		t.Errorf("two instances that fit: %+v", r)
 	}
+
 	code, out, errs := h.lattice("create", "big", "lattice/hello", "-m", "900G", "--dry-run")
 	if code != 11 || !strings.Contains(out, "needs 921600 MiB memory") {
 		t.Errorf("an instance that fits nowhere: exit code %d\n%s%s", code, out, errs)
@@ -137,10 +143,12 @@ func TestDoctor(t *testing.T) {
 			t.Errorf("%s is not %s %q: %+v", check, state, says, fs)
 		}
 	}
+
 	fs := h.doctor(0, "--host")
 	for _, check := range []string{"kernel", "cgroups", "overlayfs", "user namespaces", "nftables", "port :7443/tcp"} {
 		must(fs, app.FindingOK, check, "")
 	}
+
 	p := h.up()
 	h.ltc("create", "hello", "lattice/hello", "-e", "PASSWORD=hunter2-planted")
 	fs = h.doctor(0, "--host")
@@ -150,6 +158,7 @@ func TestDoctor(t *testing.T) {
 	must(fs, app.FindingOK, "router", "responds")
 	must(fs, app.FindingOK, "apps", "1 of 1")
 	must(fs, app.FindingOK, "certificate authority", "")
+
 	eventually(t, 60*time.Second, "the cell's host is told of", func() string {
 		for _, f := range h.doctor(0) {
 			if f.Check == "hosts of cells" && f.State == app.FindingOK {
@@ -178,14 +187,15 @@ func TestDoctor(t *testing.T) {
 func (h *host) doctor(code int, args ...string) (fs []app.Finding) {
 	h.t.Helper()
 	got, out, errs := h.lattice(append([]string{"doctor", "-o", "json"}, args...)...)
-	if err := json.Unmarshal([]byte(out), &fs); err != nil || code >= 0 && got != code {
+	if err := json.Unmarshal([]byte(out), &fs); err != nil || (code >= 0 && got != code) {
 		h.t.Fatalf("doctor %v: exit code %d, want %d (%v)\n%s%s", args, got, code, err, out, errs)
 	}
 	return fs
 }
 
 func (h *host) bundleHasNoSecrets() {
-	t, file := h.t, filepath.Join(h.dir, "bundle.tar.gz")
+	t := h.t
+	file := filepath.Join(h.dir, "bundle.tar.gz")
 	h.ltc("support-bundle", "-o", file)
 	h.run("tar", "-C", h.dir, "-xzf", file)
 	var target struct {
@@ -195,21 +205,25 @@ func (h *host) bundleHasNoSecrets() {
 	if err = errors.Join(err, json.Unmarshal(config, &target)); err != nil || len(target.Targets) == 0 {
 		t.Fatalf("the token is not known: %v %s", err, config)
 	}
+
 	secrets := []string{"hunter2-planted", "PRIVATE KEY"}
 	for _, to := range target.Targets {
 		secrets = append(secrets, to.Token)
 	}
+
 	n := 0
 	err = filepath.WalkDir(filepath.Join(h.dir, "lattice-support"), func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
+
 		data, err := os.ReadFile(path)
 		for _, secret := range secrets {
 			if strings.Contains(string(data), secret) {
 				t.Errorf("%s has a secret in it: %q", path, secret)
 			}
 		}
+
 		n++
 		return err
 	})
@@ -227,20 +241,24 @@ func (h *host) eventsSurvive(p *proc) {
 	before := h.journal()
 	p.kill()
 	h.up()
+
 	after := h.journal()
 	if !slices.IsSortedFunc(after, func(a, b app.Event) int { return int(int64(a.Seq) - int64(b.Seq)) }) {
 		t.Errorf("the numbers of events don't grow: %v", after)
 	}
+
 	var starts int
 	for _, e := range after {
 		if e.Kind == app.EventBrainStarted {
 			starts++
 		}
 	}
+
 	i := slices.IndexFunc(after, func(e app.Event) bool { return e.Kind == app.EventAppScaled })
 	if starts != 2 || i < 0 || after[i].Actor != "admin" || after[i].Message != "from 1 to 2 instances" {
 		t.Errorf("after the kill: %d starts of the brain, want 2, and the scaling by admin: %+v", starts, after)
 	}
+
 	scaled := slices.IndexFunc(before, func(e app.Event) bool { return e.Kind == app.EventAppScaled })
 	if len(after) < scaled || !reflect.DeepEqual(after[:scaled], before[:scaled]) {
 		t.Errorf("before the kill\n%+v\nafter it\n%+v", before[:scaled], after)
@@ -256,6 +274,7 @@ func (h *host) onDisk(text string) string {
 	if err != nil {
 		return err.Error()
 	}
+
 	for _, f := range files {
 		if b, err := os.ReadFile(f); err == nil && strings.Contains(string(b), text) {
 			return ""

@@ -19,6 +19,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
+
 	for _, c := range []struct {
 		name string
 		args []string
@@ -46,6 +47,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 			}
 		})
 	}
+
 	for _, c := range []struct {
 		name, method, path, body string
 		code                     int
@@ -64,6 +66,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 			}
 		})
 	}
+
 	if code, body := h.api("GET", "/api/v1/apps", "", false); code != 401 {
 		t.Errorf("without a token: %d %s, want 401", code, body)
 	}
@@ -79,6 +82,7 @@ func (h *host) api(method, path, body string, withToken bool) (int, string) {
 	if withToken {
 		token = h.token()
 	}
+
 	code, answer, err := h.request(method, path, body, token)
 	if err != nil {
 		h.t.Fatalf("%s %s: %v", method, path, err)
@@ -99,6 +103,7 @@ func (h *host) request(method, path, body, token string) (int, string, error) {
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: h.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	resp, err := client.Do(req)
@@ -131,6 +136,7 @@ func TestAppsThatCannotRun(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
+
 	for _, c := range []struct {
 		name string
 		args []string
@@ -149,6 +155,7 @@ func TestAppsThatCannotRun(t *testing.T) {
 			if code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
+
 			for _, s := range c.says {
 				if !strings.Contains(errs, s) {
 					t.Errorf("%q is missing in:\n%s", s, errs)
@@ -157,6 +164,7 @@ func TestAppsThatCannotRun(t *testing.T) {
 			h.ltc("remove", "bad")
 		})
 	}
+
 	if code, _, errs := h.lattice("create", "bad", "127.0.0.1:1/no/image"); code != 15 || !strings.Contains(errs, "127.0.0.1:1") {
 		t.Errorf("registry that isn't there: exit code %d:\n%s", code, errs)
 	}
@@ -171,10 +179,12 @@ func TestSecretsStayHidden(t *testing.T) {
 	const secret = "s3cr3t-of-the-test"
 	h.ltc("create", "hello", "lattice/hello", "-e", "PASSWORD="+secret)
 	out := h.ltc("status", "hello") + h.ltc("list") + h.ltc("status", "hello", "-o", "json")
+
 	log, err := os.ReadFile(p.log)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, s := range []string{secret, h.token()} {
 		for what, text := range map[string]string{"what ltc shows": out, "lattice's log": string(log), "a process list": processes(t)} {
 			if strings.Contains(text, s) {
@@ -182,6 +192,7 @@ func TestSecretsStayHidden(t *testing.T) {
 			}
 		}
 	}
+
 	if body := h.mustGet("hello."+domain, "/env"); !strings.Contains(body, "PASSWORD="+secret) {
 		t.Errorf("the app did not get its secret: %s", body)
 	}
@@ -193,6 +204,7 @@ func processes(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var all bytes.Buffer
 	for _, f := range files {
 		b, _ := os.ReadFile(f) // it may have ended

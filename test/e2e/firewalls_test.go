@@ -59,6 +59,7 @@ func beside(t *testing.T, fw otherFirewall) {
 	if fw.role == "brain" {
 		names = append(names, "m3")
 	}
+
 	l := newLab(t, append(names, "outside")...)
 	outside := l.host("outside")
 	machines := make([]*machine, len(names))
@@ -66,13 +67,18 @@ func beside(t *testing.T, fw otherFirewall) {
 	for i, name := range names {
 		boots.Go(func() { machines[i] = l.host(name).bootTree(firewallsTree) })
 	}
-	if boots.Wait(); t.Failed() {
+	boots.Wait()
+	if t.Failed() {
 		return
 	}
-	brain, near, last := machines[0], machines[len(machines)-2], machines[len(machines)-1]
+
+	brain := machines[0]
+	near := machines[len(machines)-2]
+	last := machines[len(machines)-1]
 	for _, m := range machines[:len(machines)-1] {
 		m.sh(fw.start)
 	}
+
 	theirs := brain.sh(fw.list)
 	for _, m := range machines {
 		t.Cleanup(func() { m.try("ip", "link", "delete", "docker0") }) // if there is one; the lab's network outlives the machine
@@ -83,20 +89,24 @@ func beside(t *testing.T, fw otherFirewall) {
 		outside.isKeptOut(brain.addr + ":7443")
 		brain.sh(advice(t, said, `(?m)^  (.*)  # for ltc and new cells$`))
 	}
+
 	token := brain.sh("ltc token create --uses 2 2>/dev/null")
 	for _, m := range machines[1:] {
 		m.write("/root/token", token)
 		m.sh("/root/lattice install cell --join " + brain.addr + " --token-file /root/token")
 	}
+
 	box := filepath.Join(brain.root, "root/box.tar")
 	if err := tarball.WriteToFile(box, name.MustParseReference("box:1"), boxImage(t)); err != nil {
 		t.Fatal(err)
 	}
+
 	brain.sh("ltc push /root/box.tar; ltc create hello lattice/hello -i 2")
 	site := t.TempDir()
 	if err := os.WriteFile(filepath.Join(site, "index.html"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	server := outside.command("busybox", "httpd", "-f", "-p", "8080", "-h", site)
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
@@ -112,6 +122,7 @@ func beside(t *testing.T, fw otherFirewall) {
 			out, err := brain.try("sh", "-ec", fmt.Sprintf("ltc ssh box/0 -- '%s'; ltc ssh box/1 -- '%[1]s'; ltc doctor || true", fetch))
 			return either(err == nil && strings.Contains(out, "connects all cells") && strings.Contains(out, "2 of 2 are available"), out)
 		})
+
 		for _, m := range machines {
 			eventually(t, time.Minute, "ufw and firewalld have added our rules themselves", func() string {
 				out := m.sh("nft list chains")
@@ -119,6 +130,7 @@ func beside(t *testing.T, fw otherFirewall) {
 			})
 		}
 	}
+
 	works("at first")
 	for _, reload := range fw.reloads {
 		for _, m := range machines {
@@ -126,6 +138,7 @@ func beside(t *testing.T, fw otherFirewall) {
 		}
 		works("after " + reload)
 	}
+
 	target := regexp.MustCompile(`"ip": "(.*)"`).FindStringSubmatch(brain.sh("ltc status hello -o json"))[1]
 	if out := brain.sh("ltc ssh spy.other -- 'nc -w 5 " + target + " 8080 </dev/null 2>&1' || true"); !strings.Contains(out, "refused") {
 		t.Errorf("an app of another project is not refused: %s", out)
@@ -162,15 +175,18 @@ func TestBrainsBesideUFW(t *testing.T) {
 	outside := l.host("outside")
 	var m [3]*machine
 	var boots sync.WaitGroup
+
 	for i := range m {
 		boots.Go(func() {
 			m[i] = l.hosts[i].bootTree(firewallsTree)
 			m[i].sh("ufw --force enable")
 		})
 	}
-	if boots.Wait(); t.Failed() {
+	boots.Wait()
+	if t.Failed() {
 		return
 	}
+
 	shows := func(on *machine, command, want string) {
 		t.Helper()
 		eventually(t, time.Minute, command+" shows "+want, func() string {
@@ -178,12 +194,14 @@ func TestBrainsBesideUFW(t *testing.T) {
 			return either(strings.Contains(out, want), out)
 		})
 	}
+
 	const forClients = `(?m)^  (.*)  # for ltc and new cells$`
 	m[0].sh(advice(t, m[0].sh("/root/lattice install up"), forClients))
 	join := func(on *machine, options string) string {
 		on.write("/root/token", m[0].sh("ltc token create --brain 2>/dev/null"))
 		return on.sh("/root/lattice install " + options + " --join " + m[0].addr + " --token-file /root/token")
 	}
+
 	join(m[1], "brain")
 	said := join(m[2], "up --floating-address "+floating4)
 	shows(m[1], "ltc brains", "Any 1 brain may fail")
@@ -204,12 +222,14 @@ func TestBrainsBesideUFW(t *testing.T) {
 	shows(m[1], "ltc events --kind cell", "cell.dead m1")
 	m[1].sh("ltc scale hello 4")
 	shows(m[1], "ltc status hello", "outside")
+
 	events := m[1].sh("ltc events --kind cell,floating")
 	for _, once := range []string{"cell.joined m3", "cell.joined outside", "floating.moved"} {
 		if strings.Count(events, once) != 1 {
 			t.Errorf("want %s once:\n%s", once, events)
 		}
 	}
+
 	m[0].setPort("up")
 	shows(m[0], "ltc brains", "Any 1 brain may fail")
 	for _, each := range m {
@@ -260,7 +280,9 @@ func (h *host) reachesAllInstances(router string) {
 func TestBesideADropPolicy(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "outside")
-	h, c1, outside := l.host("brain"), l.host("c1"), l.host("outside")
+	h := l.host("brain")
+	c1 := l.host("c1")
+	outside := l.host("outside")
 	const wall = `add table inet wall; delete table inet wall; table inet wall {
 		chain in { type filter hook input priority 0; policy drop; iif lo accept; ct state established,related accept; }
 		chain through { type filter hook forward priority 0; policy drop; }
@@ -273,6 +295,7 @@ func TestBesideADropPolicy(t *testing.T) {
 	if out, err := h.command("sh", "-c", advice(t, said, `(?m)^  (.*)  # for ltc and new cells$`)).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+
 	cell := c1.start("cell", "--join", h.addr, "--token", strings.TrimSpace(h.ltc("token")))
 	c1.waitReady(cell)
 	doctorSays := func(what string) {

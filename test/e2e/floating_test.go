@@ -50,14 +50,17 @@ func (h *host) awaitHolder(addr string, not ...*host) (holder *host) {
 		if len(all) != 1 || slices.Contains(not, all[0]) {
 			return fmt.Sprintf("%d hosts have it", len(all))
 		}
+
 		holder = all[0]
 		if !strings.Contains(h.run("ip", "-n", h.ns, "neigh", "show", addr), "lladdr") {
 			_, _ = h.getAt(net.JoinHostPort(addr, "80"), "web."+domain, time.Second) // makes the entry
 		}
+
 		mac := strings.Fields(h.run("ip", "-n", holder.ns, "-br", "link", "show", "eth0"))[2]
 		if cached := h.run("ip", "-n", h.ns, "neigh", "show", addr); !strings.Contains(cached, mac) {
 			return "the client hasn't heard of " + holder.name + ": " + cached // it doesn't ask, so only an announcement helps
 		}
+
 		code, err := h.getAt(net.JoinHostPort(addr, "80"), "web."+domain, time.Second)
 		return either(err == nil && code == 200, fmt.Sprint(code, err))
 	})
@@ -75,10 +78,14 @@ func (h *host) setPort(setting ...string) {
 func TestFloatingAddress(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "a", "b", "c", "client")
-	a, b, c, client := l.hosts[0], l.hosts[1], l.hosts[2], l.hosts[3]
+	a := l.hosts[0]
+	b := l.hosts[1]
+	c := l.hosts[2]
+	client := l.hosts[3]
 	for i, h := range l.hosts {
 		l.run("ip", "-n", h.ns, "addr", "add", fmt.Sprintf("fd99::%d/64", i+1), "dev", "eth0", "nodad")
 	}
+
 	both := []string{floating4, floating6}
 	served := func(after string, not ...*host) (holder *host) {
 		t.Helper()
@@ -96,6 +103,7 @@ func TestFloatingAddress(t *testing.T) {
 	options := []string{"--floating-address", floating4, "--floating-address", floating6}
 	procs := map[*host]*proc{a: a.up(options...)}
 	a.ltc("create", "web", "lattice/hello", "--global", "--tcp-route", "5000:8080")
+
 	for _, addr := range both {
 		eventually(t, time.Minute, "the router notices the other machine", func() string {
 			log, _ := os.ReadFile(procs[a].log)
@@ -105,9 +113,11 @@ func TestFloatingAddress(t *testing.T) {
 			t.Fatalf("the router took %s although another machine has it", addr)
 		}
 	}
+
 	l.run("ip", "-n", client.ns, "addr", "del", floating4+"/24", "dev", "eth0")
 	l.run("ip", "-n", client.ns, "addr", "del", floating6+"/64", "dev", "eth0")
 	served("the addresses are free")
+
 	for _, to := range []string{b.addr, "192.0.2.1", "fd99::2"} {
 		if route := l.run("ip", "-n", a.ns, "route", "get", to); strings.Contains(route, floating4) || strings.Contains(route, floating6) {
 			t.Errorf("a floating address is the source of connections: %s", route)
@@ -115,7 +125,8 @@ func TestFloatingAddress(t *testing.T) {
 	}
 
 	cell := append([]string{"cell", "--router", "--join", a.addr, "--token", strings.TrimSpace(a.ltc("token"))}, options...)
-	procs[b], procs[c] = b.start(cell...), c.start(cell...)
+	procs[b] = b.start(cell...)
+	procs[c] = c.start(cell...)
 	allReady := func() {
 		t.Helper()
 		a.running("web", 3, anywhere)
@@ -171,6 +182,7 @@ func TestFloatingAddress(t *testing.T) {
 		for _, addr := range both { // as if the client had been on the other side
 			l.run("ip", "-n", client.ns, "neigh", "replace", addr, "dev", "eth0", "lladdr", "02:00:00:00:00:01", "nud", "stale")
 		}
+
 		cutOff.setPort("master", "sw")
 		served("a partition", cutOff)
 		allReady()

@@ -18,24 +18,30 @@ func TestAutomaticUpdates(t *testing.T) {
 	h.registry()
 	const repo = "10.99.0.1:5000/hello"
 	sample := sampleImage(t, filepath.Join(h.dir, "layout"))
+
 	release := func(tag string, entrypoint ...string) {
 		t.Helper()
 		file, err := sample.ConfigFile()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		config := file.Config
-		if config.Labels = map[string]string{"version": tag}; entrypoint != nil {
+		config.Labels = map[string]string{"version": tag}
+		if entrypoint != nil {
 			config.Entrypoint = entrypoint
 		}
+
 		image, err := mutate.Config(sample, config)
-		if ref, options := h.tagAs(repo+":"+tag, "", ""); err == nil {
+		ref, options := h.tagAs(repo+":"+tag, "", "")
+		if err == nil {
 			err = remote.Write(ref, image, options...)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	shows := func(want string, args ...string) {
 		t.Helper()
 		eventually(t, 2*time.Minute, "ltc "+strings.Join(args, " ")+" shows "+want, func() string {
@@ -45,6 +51,7 @@ func TestAutomaticUpdates(t *testing.T) {
 			return ""
 		})
 	}
+
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	release("1.9.0")
 	h.ltc("create", "web.shop", repo+":1.9.0", "--follow", "1.x", "--follow-notify", "--follow-interval", "5s")

@@ -40,11 +40,13 @@ func newDisk(t *testing.T, mb int) *disk {
 			t.Error(err)
 		}
 	})
+
 	d := &disk{t, filepath.Join(temp, "mnt")}
 	file := filepath.Join(temp, "image")
 	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, int64(mb)<<20), os.Mkdir(d.dir, 0o700)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, args := range [][]string{{"mkfs.ext4", "-q", "-m", "0", file}, {"mount", "-o", "loop", file, d.dir}} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)
@@ -76,6 +78,7 @@ func (d *disk) fill() {
 		d.t.Fatal(err)
 	}
 	defer f.Close()
+
 	for _, size := range []int{1 << 20, 4 << 10, 1} {
 		if err := unix.Syncfs(int(f.Fd())); err != nil { // ext4 frees the blocks of deleted files only then
 			d.t.Fatal(err)
@@ -88,6 +91,7 @@ func (d *disk) fill() {
 		}
 		err = nil
 	}
+
 	if err := f.Sync(); err != nil {
 		d.t.Fatal(err)
 	}
@@ -138,9 +142,11 @@ func TestFullDiskAtACell(t *testing.T) {
 			return fmt.Sprintf("%+v", st.Instances)
 		}
 	}
+
 	eventually(t, 20*time.Second, "the third says that the disk is full", full(2))
 	second := brain.status("hello").Instances[1]
 	brain.at(second, "/exit")
+
 	// What its container had may be just enough for the next one.
 	eventually(t, 20*time.Second, "the second is restarted in the room that it left, or can't be", func() string {
 		if in := brain.status("hello").Instances[1]; in.State == app.Running && in.Crashes > 0 {
@@ -148,14 +154,17 @@ func TestFullDiskAtACell(t *testing.T) {
 		}
 		return full(1)()
 	})
+
 	if got := brain.indices("hello", 6); !slices.Contains(got, "0") {
 		t.Errorf("on a full disk, answers came from %v", got)
 	}
+
 	used := cell.cpu(t)
 	<-time.After(3 * time.Second) // of observation
 	if used = cell.cpu(t) - used; used > 1500*time.Millisecond {
 		t.Errorf("on a full disk the cell used %v of CPU in 3 s", used)
 	}
+
 	t.Logf("on a full disk the cell used %v of CPU in 3 s", used)
 	if crashes := brain.status("hello").Instances[2].Crashes; crashes > 8 {
 		t.Errorf("the third was tried %d times", crashes)
@@ -170,11 +179,13 @@ func TestFullDiskAtACell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, _ = joined.WriteString("\n") // fails in the rare case that the file's last block is full
 	joined.Close()
 	d.fill()
 	cell = c1.start("cell")
 	c1.waitReady(cell)
+
 	eventually(t, 20*time.Second, "the first is still known", func() string {
 		st := brain.status("hello")
 		if in := st.Instances[0]; in.GUID == before[0] && in.State == app.Running {
@@ -214,6 +225,7 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 	refused := 0
 	big := `{"name":"%s%d","image":"lattice/hello","instances":0,"env":{"A":"` + strings.Repeat("x", 100_000) + `"}}`
 	var kept []string
+
 	for i := range 100 { // the file may have room for some
 		code, body := brain.api("POST", "/api/v1/apps", fmt.Sprintf(big, "new", i), true)
 		switch {
@@ -228,6 +240,7 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 	if refused == 0 {
 		t.Fatal("nothing was refused")
 	}
+
 	t.Logf("on a full disk %d of 100 apps of 100 KB were refused", refused)
 	if code, _, errs := brain.lattice("create", "other", "lattice/hello", "-e", "A="+strings.Repeat("x", 100_000)); code == 0 ||
 		!strings.Contains(errs, "disk of the brain is full") {
@@ -237,6 +250,7 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 		!strings.Contains(errs, "the brain has not enough disk space") {
 		t.Errorf("ltc push: exit code %d\n%s", code, errs)
 	}
+
 	out := brain.ltc("list")
 	if strings.Contains(out, "other") || strings.Contains(out, "new99") {
 		t.Errorf("what was refused is there:\n%s", out)
@@ -252,20 +266,25 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 	brain.waitReady(p)
 	d.free()
 	names := map[string]bool{}
+
 	var all []app.Status
 	if err := json.Unmarshal([]byte(brain.ltc("list", "-o", "json")), &all); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, st := range all {
 		names[st.App.Name] = true
 	}
+
 	want := map[string]bool{"hello": true}
 	for _, name := range kept {
 		want[name] = true
 	}
+
 	if !maps.Equal(names, want) {
 		t.Errorf("after a crash on a full disk there are %v, want %v", names, want)
 	}
+
 	brain.ltc("create", "other", "lattice/hello")
 	if after := guids(brain.status("hello")); !maps.Equal(after, before) {
 		t.Errorf("containers before: %v, after: %v", before, after)

@@ -27,6 +27,7 @@ func (h *host) ask(addr, url string, roots *x509.CertPool) (int, string, error) 
 				_, port, _ := net.SplitHostPort(to)
 				return h.dial(ctx, network, net.JoinHostPort(addr, port))
 			}}}
+
 	resp, err := client.Get(url)
 	if err != nil {
 		return 0, "", err
@@ -44,10 +45,12 @@ func again(conn net.Conn, path string) error {
 	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path); err != nil {
 		return err
 	}
+
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
 		return err
 	}
+
 	_, err = io.Copy(io.Discard, resp.Body)
 	return err
 }
@@ -57,7 +60,9 @@ func again(conn net.Conn, path string) error {
 func TestRouterOnACell(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")
-	brain, c1, c2 := l.host("brain"), l.host("c1"), l.host("c2")
+	brain := l.host("brain")
+	c1 := l.host("c1")
+	c2 := l.host("c2")
 	serve := []string{"brain", "--metrics", ":9100", "--certificate-life", "2h"}
 	first := brain.start(serve...)
 	brain.waitReady(first)
@@ -73,6 +78,7 @@ func TestRouterOnACell(t *testing.T) {
 	if !roots.AppendCertsFromPEM([]byte(brain.ltc("ca"))) {
 		t.Fatal("ltc ca printed no certificate")
 	}
+
 	reach := func(what string) {
 		t.Helper()
 		for _, url := range []string{
@@ -99,12 +105,14 @@ func TestRouterOnACell(t *testing.T) {
 	gate.kill()
 	c1.start("cell", "--router", "--metrics", ":9101")
 	reach("after a restart of the cell without the brain")
+
 	dir := filepath.Join(c1.data(), "cell", "router")
 	for _, f := range []string{"table.json", "certificate.json"} {
 		if info, err := os.Stat(filepath.Join(dir, f)); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v %v, want it for its owner only", f, info, err)
 		}
 	}
+
 	if b, err := os.ReadFile(filepath.Join(dir, "table.json")); err != nil || strings.Contains(string(b), "COLOUR") {
 		t.Errorf("the table has an environment in it, or can't be read: %v", err)
 	}
@@ -128,7 +136,8 @@ func changesThrough(t *testing.T, brain, gate *host) {
 		{"scale", "hello", "1"}, {"scale", "hello", "3"}, {"update", "hello", "-e", "COLOUR=green"}, {"restart", "hello"},
 		{"cell", "drain", "c2"}, {"cell", "undrain", "c2"}, {"scale", "hello", "4"},
 	} {
-		fresh, kept := brain.loadOn(gate.addr, true), brain.loadOn(gate.addr, false)
+		fresh := brain.loadOn(gate.addr, true)
+		kept := brain.loadOn(gate.addr, false)
 		start := time.Now()
 		brain.ltc(step...)
 		what := fmt.Sprintf("%s (%v)", strings.Join(step, " "), time.Since(start).Round(time.Millisecond))
@@ -145,9 +154,11 @@ func keepsConnection(t *testing.T, brain, gate *host) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	if err := again(conn, "/index"); err != nil {
 		t.Fatal(err)
 	}
+
 	done := make(chan error, 1)
 	go func() {
 		code, out, errs := brain.lattice("restart", "hello")
@@ -156,6 +167,7 @@ func keepsConnection(t *testing.T, brain, gate *host) {
 		}
 		close(done)
 	}()
+
 	eventually(t, time.Minute, "an instance waits for the connection", func() string {
 		for _, in := range brain.status("hello").Instances {
 			if in.Draining {
@@ -164,6 +176,7 @@ func keepsConnection(t *testing.T, brain, gate *host) {
 		}
 		return "none drains"
 	})
+
 	for range 10 { // well beyond what routers get to take an instance out
 		if err := again(conn, "/index"); err != nil {
 			t.Fatalf("the connection broke: %v", err)
@@ -189,10 +202,12 @@ func seenFromTheBrain(t *testing.T, brain, gate *host) {
 		}
 		return ""
 	})
+
 	if _, text, err := brain.ask(gate.addr, "http://x:9101/metrics", nil); err != nil ||
 		!strings.Contains(text, `lattice_router_requests_total{app="hello",code="2xx"} `) {
 		t.Errorf("the cell's own metrics: %v\n%s", err, text)
 	}
+
 	eventually(t, time.Minute, "the app's log has the requests", func() string {
 		lines := brain.ltc("logs", "hello", "--no-follow", "-n", "5000")
 		if strings.Count(lines, "RTR") < 10 || !strings.Contains(lines, `"TCP :7100"`) {
@@ -200,14 +215,17 @@ func seenFromTheBrain(t *testing.T, brain, gate *host) {
 		}
 		return ""
 	})
+
 	conn, err := brain.dial(context.Background(), "tcp", gate.addr+":7100")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	if err := again(conn, "/index"); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, time.Minute, "ltc routes has the connection", func() string {
 		out := brain.ltc("routes", "hello")
 		for line := range strings.Lines(out) {
@@ -217,10 +235,12 @@ func seenFromTheBrain(t *testing.T, brain, gate *host) {
 		}
 		return out
 	})
+
 	var cells []app.Cell
 	if err := json.Unmarshal([]byte(brain.ltc("cells", "-o", "json")), &cells); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range cells {
 		if c.RunsRouter != (c.ID == "c1") {
 			t.Errorf("cell %s is said to be a router: %t", c.ID, c.RunsRouter)

@@ -57,8 +57,10 @@ func (tr *traffic) one(get func() (int, error)) {
 	start := time.Now()
 	code, err := get()
 	took := time.Since(start)
+
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
+
 	tr.sent++
 	tr.longest = max(tr.longest, took)
 	if err != nil {
@@ -73,10 +75,12 @@ func (tr *traffic) end(t *testing.T, during string) {
 	t.Helper()
 	close(tr.stop)
 	tr.done.Wait()
+
 	n := 0
 	for _, k := range tr.failed {
 		n += k
 	}
+
 	t.Logf("%s: %d requests, %d failed, longest took %v", during, tr.sent, n, tr.longest.Round(time.Millisecond))
 	if n > 0 {
 		t.Errorf("%s: %d of %d requests failed: %v", during, n, tr.sent, tr.failed)
@@ -121,6 +125,7 @@ func TestLostHostIsReplaced(t *testing.T) {
 		if took > 5*time.Second {
 			t.Errorf("it took %v, want at most 5 s", took)
 		}
+
 		l.run("ip", "-n", c2.ns, "link", "set", "eth0", "up")
 		l.run("ip", "-n", c2.ns, "route", "replace", "default", "via", "10.99.0.254")
 		t.Logf("cable in to the surplus gone: %v", c2.emptied(brain).Round(time.Millisecond))
@@ -159,6 +164,7 @@ func TestPartition(t *testing.T) {
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1", "c2")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "4")
+
 	c2 := l.host("c2")
 	for _, cut := range []struct{ name, hook string }{{"from the cell", "output"}, {"to the cell", "input"}, {"both ways", "both"}} {
 		for _, hook := range []string{"input", "output"} {
@@ -168,6 +174,7 @@ func TestPartition(t *testing.T) {
 				c2.nft("add", "rule", "ip", "cut", hook, "ip", map[string]string{"input": "saddr", "output": "daddr"}[hook], brain.addr, "drop")
 			}
 		}
+
 		time.Sleep(8 * time.Second) // longer than it takes to find a cell dead; what happens meanwhile is open
 		c2.nft("delete", "table", "ip", "cut")
 		took := brain.running("hello", 4, anywhere)
@@ -187,6 +194,7 @@ func TestBrainIsKilledInABurst(t *testing.T) {
 	before := guids(brain.status("keeper"))
 	p := brain.procs[0]
 	apps := map[string]int{"keeper": 2} // acknowledged, with instances; the others have none so that many can be made
+
 	for round := range 50 {
 		b := burst{h: brain, apps: apps, round: round}
 		var done sync.WaitGroup
@@ -199,6 +207,7 @@ func TestBrainIsKilledInABurst(t *testing.T) {
 		b.check()
 		apps = b.apps
 	}
+
 	brain.ltc("scale", "keeper", "2")
 	if after := guids(brain.status("keeper")); !maps.Equal(before, after) {
 		t.Errorf("containers before: %v, after: %v", before, after)
@@ -222,11 +231,13 @@ func (b *burst) run() {
 		if !b.do("keeper", "PUT", "/api/v1/apps/keeper/instances", fmt.Sprintf(`{"instances":%d}`, n)) {
 			return
 		}
+
 		b.apps["keeper"] = n
 		name := fmt.Sprintf("b%d-%d", b.round, i)
 		if !b.do(name, "POST", "/api/v1/apps", fmt.Sprintf(`{"name":%q,"image":"lattice/hello","instances":0}`, name)) {
 			return
 		}
+
 		b.apps[name] = 0
 		if i%2 == 0 {
 			if !b.do(name, "DELETE", "/api/v1/apps/"+name, "") {
@@ -259,15 +270,18 @@ func (b *burst) check() {
 	if err != nil {
 		b.h.t.Fatalf("round %d: list apps: %v", b.round, err)
 	}
+
 	there := map[string]int{}
 	for _, st := range sts {
 		there[st.App.Name] = st.App.Instances
 	}
+
 	for name, n := range b.apps {
 		if got, ok := there[name]; name != b.doubt && (!ok || got != n) {
 			b.h.t.Fatalf("round %d: app %s with %d instances was acknowledged; there: %t, with %d", b.round, name, n, ok, got)
 		}
 	}
+
 	for name := range there {
 		if _, ok := b.apps[name]; !ok && name != b.doubt {
 			b.h.t.Fatalf("round %d: app %s was removed, acknowledged, and is there", b.round, name)
@@ -286,6 +300,7 @@ func TestLifeWithoutTheBrain(t *testing.T) {
 	c1 := l.host("c1")
 	brain.procs[0].kill()
 	c1.crashInstance("hello")
+
 	eventually(t, 10*time.Second, "the cell restarted it by itself", func() string {
 		if n := len(c1.containers()); n != 2 {
 			return fmt.Sprint(n, " containers")
@@ -301,6 +316,7 @@ func TestLifeWithoutTheBrain(t *testing.T) {
 	if err := os.Remove(filepath.Join(brain.data(), "brain", "brain.db")); err != nil {
 		t.Fatal(err)
 	}
+
 	ran := c1.containers()
 	brain.waitReady(brain.start("brain"))
 	eventually(t, 15*time.Second, "two strays", func() string {
@@ -310,6 +326,7 @@ func TestLifeWithoutTheBrain(t *testing.T) {
 		}
 		return out
 	})
+
 	brain.ltc("adopt", "hello")
 	brain.running("hello", 2, on("c1"))
 	if now := c1.containers(); strings.Join(now, " ") != strings.Join(ran, " ") {
@@ -318,6 +335,7 @@ func TestLifeWithoutTheBrain(t *testing.T) {
 	if got := brain.indices("hello", 8); len(got) != 2 {
 		t.Errorf("answers came from %v", got)
 	}
+
 	brain.ltc("remove", "hello")
 	if left := c1.containers(); len(left) != 0 {
 		t.Errorf("after remove: %v", left)
@@ -332,12 +350,14 @@ func (h *host) crashInstance(name string) {
 	if err != nil || len(records) == 0 {
 		h.t.Fatalf("no instances on %s: %v", h.name, err)
 	}
+
 	var rec struct {
 		Lease struct {
 			IP    string
 			Ports []app.PortMapping
 		}
 	}
+
 	data, err := os.ReadFile(records[0])
 	if err == nil {
 		err = json.Unmarshal(data, &rec)
@@ -345,6 +365,7 @@ func (h *host) crashInstance(name string) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		h.t.Fatal(err)
 	}
+
 	addr := fmt.Sprintf("%s:%d", rec.Lease.IP, rec.Lease.Ports[0].Container)
 	out, err := h.command("curl", "-s", "-m", "5", "http://"+addr+"/exit").CombinedOutput()
 	if err != nil && !strings.Contains(err.Error(), "exit status 52") { // 52: it died before the answer was whole

@@ -30,6 +30,7 @@ func (h *host) atTheirAddresses(cells ...*host) string {
 	for _, c := range query[[]api.CellStatus](h, "/cells") {
 		shown[c.ID] = fmt.Sprint(c.State, " at ", c.Address)
 	}
+
 	for _, c := range cells {
 		if shown[c.name] != "ALIVE at "+c.addr {
 			return fmt.Sprint(shown)
@@ -41,7 +42,9 @@ func (h *host) atTheirAddresses(cells ...*host) string {
 func TestNodesFollowTheirAddresses(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "clone")
-	brain, c1, clone := l.host("brain"), l.host("c1"), l.host("clone")
+	brain := l.host("brain")
+	c1 := l.host("c1")
+	clone := l.host("clone")
 	brain.dropAddress() // a laptop that starts without a network
 	brain.up("--zone", "z1")
 	brain.setAddress("10.99.0.1")
@@ -54,6 +57,7 @@ func TestNodesFollowTheirAddresses(t *testing.T) {
 		brain.ltc(append([]string{"create", name, "10.99.0.1:5000/box:1", "-m", "32", "-p", "5432", "--no-routes", "--no-check", "--zone", zone},
 			saying(name)...)...)
 	}
+
 	brain.ltc("create", "web", "lattice/hello", "--zone", "z2", "-v", "data:/data")
 	container := guids(brain.status("web"))[0]
 	works := func(when string) {
@@ -69,6 +73,7 @@ func TestNodesFollowTheirAddresses(t *testing.T) {
 			if code, _, err := brain.get("web."+domain, "/"); code != 200 {
 				return fmt.Sprint("the router: ", code, err)
 			}
+
 			for from, to := range map[string]string{"near": "far", "far": "near"} { // needs the cell's connections to the brain, too
 				if got := brain.answerFrom(from, to); got != to {
 					return fmt.Sprintf("%s asked %s: %s", from, to, got)
@@ -78,11 +83,13 @@ func TestNodesFollowTheirAddresses(t *testing.T) {
 		})
 		t.Logf("everything works %s: after %v", when, time.Since(began).Round(time.Millisecond))
 	}
+
 	works("at first")
 	c1.setAddress("10.99.0.22")
 	works("after the cell has moved")
 	brain.setAddress("10.99.0.11")
 	works("after the brain has moved")
+
 	ca := filepath.Join(brain.data(), "brain", "ca.crt")
 	if err := c1.in.Run("curl", "-fsS", "--cacert", ca, "https://10.99.0.11:7443/api/v1/ping"); err != nil {
 		t.Errorf("the API's certificate at the new address: %v", err)
@@ -126,11 +133,14 @@ func TestNodesFollowTheirAddresses(t *testing.T) {
 func TestCloneOfAnAbsentCell(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "clone")
-	brain, c1, clone := l.host("brain"), l.host("c1"), l.host("clone")
+	brain := l.host("brain")
+	c1 := l.host("c1")
+	clone := l.host("clone")
 	brain.up()
 	token := func() string { return strings.TrimSpace(brain.ltc("token")) }
 	cell := c1.start("cell", "--join", brain.addr, "--token", token())
 	c1.waitReady(cell)
+
 	shown := func(state string) {
 		t.Helper()
 		eventually(t, time.Minute, "c1 is "+state, func() string {

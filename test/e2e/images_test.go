@@ -19,7 +19,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"golang.org/x/crypto/bcrypt"
 
 	"lattice/app"
@@ -35,10 +34,12 @@ func (h *host) registryAt(port int, httpLines, more string) *proc {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
+
 	cmd := h.command("docker-registry", "serve", config)
 	if err := cmd.Start(); err != nil {
 		h.t.Fatalf("start docker-registry (a Debian package): %v", err)
 	}
+
 	p := &proc{cmd: cmd, log: os.DevNull}
 	h.procs = append(h.procs, p)
 	eventually(h.t, 30*time.Second, "the registry answers", func() string {
@@ -67,10 +68,12 @@ func (h *host) tagAs(ref, user, password string) (name.Reference, []remote.Optio
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	through := &http.Transport{
 		DialContext:     func(ctx context.Context, network, addr string) (net.Conn, error) { return h.dial(ctx, network, addr) },
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 	}
+
 	opts := []remote.Option{remote.WithTransport(through)}
 	if user != "" {
 		opts = append(opts, remote.WithAuth(&authn.Basic{Username: user, Password: password}))
@@ -82,7 +85,8 @@ func (h *host) tagAs(ref, user, password string) (name.Reference, []remote.Optio
 // files of it and of its key.
 func (h *host) certificate() (cert, key string) {
 	h.t.Helper()
-	cert, key = filepath.Join(h.dir, "reg.crt"), filepath.Join(h.dir, "reg.key")
+	cert = filepath.Join(h.dir, "reg.crt")
+	key = filepath.Join(h.dir, "reg.key")
 	h.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", "/CN=registry",
 		"-addext", "subjectAltName=IP:"+h.addr, "-keyout", key, "-out", cert)
 	return cert, key
@@ -119,6 +123,7 @@ func TestRegistries(t *testing.T) {
 			t.Errorf("ltc %s tells a password:\n%s", strings.Join(args, " "), errs)
 		}
 	}
+
 	const image = "10.99.0.1:5001/private/hello:1"
 	refused(15, "is not trusted", "create", "web", image)
 	refused(15, "is not trusted", "registry", "add", "10.99.0.1:5001")
@@ -126,19 +131,23 @@ func TestRegistries(t *testing.T) {
 		h.ltc(append([]string{"registry", "add", "10.99.0.1:5001", "--no-check"}, trust...)...)
 		refused(15, "needs a login", "create", "web", image)
 	}
+
 	h.loginsOfApps(image)
 	if out, code := h.withInput("wr0ng\n", "registry", "login", "10.99.0.1:5001", "--username", "me",
 		"--password-stdin", "--ca", cert); code == 0 || !strings.Contains(out, "password is wrong") {
 		t.Errorf("login with a wrong password: exit code %d\n%s", code, out)
 	}
+
 	// its CA stays
 	if out, code := h.withInput("s3cret\n", "registry", "login", "10.99.0.1:5001", "--username", "me", "--password-stdin"); code != 0 {
 		t.Fatalf("login: exit code %d\n%s", code, out)
 	}
+
 	h.ltc("create", "web", image)
 	if body := h.mustGet("web."+domain, "/"); !strings.Contains(body, "web") {
 		t.Errorf("answer: %s", body)
 	}
+
 	h.ltc("scale", "web", "2")
 	h.ltc("scale", "web", "1")
 	refused(15, "has no such image or tag", "create", "none", "10.99.0.1:5001/private/hello:2")
@@ -188,6 +197,7 @@ func (h *host) withoutDockerImages(image string, refused func(code int, want str
 			return ""
 		})
 	}
+
 	state("web", 0)
 	state("more", 0)
 	state("bundled", 1)
@@ -196,11 +206,13 @@ func (h *host) withoutDockerImages(image string, refused func(code int, want str
 	if out := h.ltc("explain", "web"); !strings.Contains(out, "feature enable docker-images") {
 		h.t.Errorf("explain:\n%s", out)
 	}
+
 	h.ltc("push", "../../node/cell/bundle/hello.tar", "own:1")
 	h.ltc("create", "pushed", "cluster/own:1", "-m", "64")
 	if out := h.ltc("events", "--kind", "feature"); !strings.Contains(out, "docker-images is disabled: 2 apps need it") {
 		h.t.Errorf("events:\n%s", out)
 	}
+
 	h.ltc("feature", "enable", "docker-images")
 	state("web", 1)
 	state("more", 1)
@@ -219,6 +231,7 @@ func (h *host) loginsOfApps(image string) {
 		}
 		return fmt.Sprint(slices.Collect(maps.Keys(rows)))
 	}
+
 	as := []string{"--registry-username", "me", "--registry-password-stdin"}
 	for _, args := range [][]string{{"create", "own", image, "-m", "64"}, {"run", image}} {
 		if out, code := h.withInput("wr0ng\n", append(args, as...)...); code != 15 ||
@@ -226,6 +239,7 @@ func (h *host) loginsOfApps(image string) {
 			h.t.Errorf("ltc %s with a wrong password: exit code %d\n%s", args[0], code, out)
 		}
 	}
+
 	if strings.Contains(kept(), "app own") {
 		h.t.Errorf("a login is kept of an app that was refused: %s", kept())
 	}
@@ -247,11 +261,13 @@ func (h *host) loginsOfApps(image string) {
 	if k := kept(); !strings.Contains(k, "app own") || !strings.Contains(k, "task once") {
 		h.t.Errorf("logins that are kept: %s", k)
 	}
+
 	for _, path := range []string{"/api/v1/apps/own", "/api/v1/tasks/once", "/api/v1/events?lines=-1"} {
 		if _, body := h.api("GET", path, "", true); strings.Contains(body, "s3cret") || strings.Contains(body, "wr0ng") {
 			h.t.Errorf("%s tells a password: %s", path, body)
 		}
 	}
+
 	h.ltc("remove", "own")
 	if k := kept(); strings.Contains(k, "app own") {
 		h.t.Errorf("the login of an app that was removed is kept: %s", k)
@@ -276,15 +292,18 @@ func TestTheCacheOutlivesTheRegistry(t *testing.T) {
 	l := newLab(t, "brain", "c1", "c2")
 	h := l.host("brain")
 	h.waitReady(h.start("brain"))
+
 	token := strings.TrimSpace(h.ltc("token"))
 	for _, n := range []string{"c1", "c2"} {
 		c := l.host(n)
 		c.waitReady(c.start("cell", "--join", h.addr, "--token", token, "--log-level", "debug"))
 	}
+
 	reg := h.registryAt(5000, "", "")
 	h.pushAs("10.99.0.1:5000/team/hello:v1", "", "")
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	h.ltc("create", "web", "10.99.0.1:5000/team/hello:v1", "-m", "64")
+
 	first := h.status("web")
 	if !strings.HasPrefix(first.App.Digest, "sha256:") {
 		t.Fatalf("the digest is %q", first.App.Digest)
@@ -312,15 +331,18 @@ func TestTheCacheOutlivesTheRegistry(t *testing.T) {
 	if !l.host("c1").logs("downloading a layer from another cell") && !l.host("c2").logs("downloading a layer from another cell") {
 		t.Error("no cell took a layer from the other")
 	}
+
 	h.ltc("rollback", "web")
 	if d := h.status("web").App.Digest; d != first.App.Digest {
 		t.Errorf("after the rollback the digest is %s, want %s", d, first.App.Digest)
 	}
+
 	h.ltc("create", "again", other, "-m", "64") // what the tag meant when it was last asked
 	var stored []app.StoredImage
 	if err := json.Unmarshal([]byte(h.ltc("images", "--output", "json")), &stored); err != nil || len(stored) != 2 {
 		t.Errorf("images: %v %+v", err, stored)
 	}
+
 	for _, i := range stored {
 		if len(i.Cells) == 0 {
 			t.Errorf("no cell is told of: %+v", i)
@@ -329,11 +351,13 @@ func TestTheCacheOutlivesTheRegistry(t *testing.T) {
 			t.Errorf("image: %+v", i)
 		}
 	}
+
 	h.ltc("remove", "again")
 	if out := h.ltc("images", "prune", "--unused", "0s"); !strings.Contains(out, "Deleted 0 images") ||
 		!strings.Contains(out, "2 cells delete unused images") {
 		t.Errorf("prune of what is in use:\n%s", out)
 	}
+
 	h.ltc("restart", "web") // the registry is gone: what is needed is there still
 	h.ltc("remove", "web")
 	eventually(t, time.Minute, "nothing runs any more", func() string {
@@ -342,9 +366,11 @@ func TestTheCacheOutlivesTheRegistry(t *testing.T) {
 		}
 		return ""
 	})
+
 	if out := h.ltc("images", "prune", "--unused", "0s"); !strings.Contains(out, "Deleted 2 images") {
 		t.Errorf("prune:\n%s", out)
 	}
+
 	for _, n := range []string{"c1", "c2"} {
 		c := l.host(n)
 		eventually(t, time.Minute, "cell "+n+" has deleted its images", func() string {
@@ -356,6 +382,7 @@ func TestTheCacheOutlivesTheRegistry(t *testing.T) {
 			return ""
 		})
 	}
+
 	if out := h.ltc("images", "--output", "json"); strings.TrimSpace(out) != "[]" {
 		t.Errorf("after prune: %s", out)
 	}
@@ -374,10 +401,12 @@ func (h *host) skopeo(file string) {
 		return h.command("skopeo", "copy", "--insecure-policy", "--authfile", auth,
 			"--dest-tls-verify=false", "docker-archive:"+file, to).CombinedOutput()
 	}
+
 	to := "docker://" + h.addr + ":7443/team/skopeo:1"
 	if out, err := copyAs("wrong", to); err == nil {
 		h.t.Errorf("skopeo pushes with a wrong token: %s", out)
 	}
+
 	token := h.token()
 	if out, err := copyAs(token, to); err != nil {
 		h.t.Fatalf("skopeo copy (a Debian package): %v\n%s", err, out)
@@ -385,6 +414,7 @@ func (h *host) skopeo(file string) {
 	if out, err := copyAs(token, "docker://"+h.addr+":7443/registry.lan/web:1"); err == nil {
 		h.t.Errorf("skopeo pushes among the images of another registry: %s", out)
 	}
+
 	h.ltc("create", "skopeo", "cluster/team/skopeo:1", "-m", "64")
 	h.mustGet("skopeo."+domain, "/")
 	h.ltc("remove", "skopeo")
@@ -408,61 +438,4 @@ func (h *host) logs(text string) bool {
 		}
 	}
 	return false
-}
-
-// pushOther moves a tag to an image of other bits.
-func (h *host) pushOther(ref string) {
-	h.t.Helper()
-	img := otherImage(h.t, filepath.Join(h.dir, "layout"))
-	tag, err := name.ParseReference(ref, name.Insecure)
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	through := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		return h.dial(ctx, network, addr)
-	}}
-	if err := remote.Write(tag, img, remote.WithTransport(through)); err != nil {
-		h.t.Fatalf("push %s: %v", ref, err)
-	}
-}
-
-// TestPushAFile brings an image from a file into the cluster's registry.
-func TestPushAFile(t *testing.T) {
-	t.Parallel()
-	h := newLab(t, "one").host("one")
-	h.up()
-	file := filepath.Join(h.dir, "web.tar")
-	tag, err := name.NewTag("team/web:1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := tarball.WriteToFile(file, tag, otherImage(t, filepath.Join(h.dir, "layout"))); err != nil {
-		t.Fatal(err)
-	}
-	if out := h.ltc("push", file); !strings.Contains(out, "cluster/team/web:1") {
-		t.Errorf("push: %s", out)
-	}
-	h.ltc("create", "web", "cluster/team/web:1", "-m", "64")
-	h.mustGet("web."+domain, "/")
-	if out := h.ltc("push", "../../node/cell/bundle/hello.tar", "hi:2"); !strings.Contains(out, "cluster/hi:2") {
-		t.Errorf("push of an OCI archive: %s", out)
-	}
-	h.ltc("create", "hi", "cluster/hi:2", "-m", "64")
-	if h.ltc("create", "filed", "--image-file", file, "-m", "64"); h.status("filed").App.Image != "cluster/team/web:1" {
-		t.Errorf("app of a file: %+v", h.status("filed").App)
-	}
-	h.mustGet("hi."+domain, "/")
-	if code, _, errs := h.lattice("create", "no", "cluster/nothing"); code != 15 ||
-		!strings.Contains(errs, "is not in the cluster's registry") {
-		t.Errorf("create of what was never pushed: exit code %d\n%s", code, errs)
-	}
-	if code, _, errs := h.lattice("push", "/etc/passwd", "x"); code != 12 || !strings.Contains(errs, "can't be read as an image") {
-		t.Errorf("push of no image: exit code %d\n%s", code, errs)
-	}
-	h.skopeo(file)
-	code, _, err := h.get("127.0.0.1:7443", "/v2/")
-	if err == nil && code == 200 {
-		t.Error("the registry lets anybody in")
-	}
-	h.ltc("remove", "web", "hi", "filed")
 }

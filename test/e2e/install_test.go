@@ -20,6 +20,7 @@ func TestInstallOnThreeMachines(t *testing.T) {
 	client := lab.host("client")
 	machines := make([]*machine, 3)
 	began := time.Now()
+
 	var boots sync.WaitGroup
 	for i, name := range []string{"m1", "m2", "m3"} {
 		boots.Go(func() { machines[i] = lab.host(name).boot() })
@@ -28,6 +29,7 @@ func TestInstallOnThreeMachines(t *testing.T) {
 	if t.Failed() {
 		return
 	}
+
 	t.Logf("three machines booted within %v", time.Since(began).Round(time.Millisecond))
 	brain := machines[0]
 	var before [3][]string
@@ -42,15 +44,18 @@ func TestInstallOnThreeMachines(t *testing.T) {
 		"/root/lattice install cell --join 10.99.0.1 --token-file /root/token" + wall,
 	}
 	t.Logf("install:\n%s", brain.sh(orders[0]))
+
 	token := brain.sh("ltc token create --uses 2 2>/dev/null")
 	for i, m := range machines[1:] {
 		m.write("/root/token", token)
 		t.Logf("install:\n%s", m.sh(orders[i+1]+"; rm /root/token"))
 	}
+
 	brain.sh("ltc create hello lattice/hello -i 4")
 	if out := brain.sh("ltc cells"); strings.Count(out, "ALIVE") != 2 || !strings.Contains(out, "z2") {
 		t.Fatalf("cells:\n%s", out)
 	}
+
 	for _, m := range machines[:2] {
 		rules := m.sh("nft list table inet lattice_firewall")
 		m.sh("systemctl restart nftables; nft delete table inet filter")
@@ -59,6 +64,7 @@ func TestInstallOnThreeMachines(t *testing.T) {
 			return either(now == rules, now)
 		})
 	}
+
 	checkFirewall(t, client, machines)
 	eventually(t, time.Minute, "the brain's router uses the private network", func() string {
 		out := brain.sh("ltc doctor || true; ltc status hello -o json")
@@ -110,14 +116,16 @@ func upgrade(t *testing.T, client *host, machines []*machine, orders []string, b
 	t.Helper()
 	brain := machines[0]
 	containers := brain.sh("ltc status hello -o json | grep guid")
-	fresh, kept := client.loadOn(brain.addr, true), client.loadOn(brain.addr, false)
+	fresh := client.loadOn(brain.addr, true)
+	kept := client.loadOn(brain.addr, false)
+
 	for i, m := range machines {
 		m.copyBinary(m.binary, behind)
 		was := m.sh("systemctl show lattice -p MainPID")
 		start := time.Now()
 		out := m.sh(orders[i])
 		t.Logf("%s: upgraded within %v", m.name, time.Since(start).Round(time.Millisecond))
-		if !strings.Contains(out, "wrote /usr/local/bin/lattice") || behind != "" && strings.Contains(out, "wrote /etc") {
+		if !strings.Contains(out, "wrote /usr/local/bin/lattice") || (behind != "" && strings.Contains(out, "wrote /etc")) {
 			t.Errorf("%s: upgrade:\n%s", m.name, out)
 		}
 		if m.sh("systemctl show lattice -p MainPID") == was {
@@ -125,12 +133,14 @@ func upgrade(t *testing.T, client *host, machines []*machine, orders []string, b
 		}
 		m.sh("cmp /root/lattice /proc/$(systemctl show lattice -p MainPID --value)/exe")
 	}
+
 	eventually(t, 30*time.Second, "the cells are back", func() string {
 		if out := brain.sh("ltc cells"); strings.Count(out, "ALIVE") != len(machines)-1 {
 			return "cells: " + out
 		}
 		return ""
 	})
+
 	fresh.end(t, "upgrade, a connection for each request")
 	kept.end(t, "upgrade, connections that are kept")
 	if now := brain.sh("ltc status hello -o json | grep guid"); now != containers {
@@ -149,6 +159,7 @@ func leave(t *testing.T, client *host, machines []*machine, before [3][]string) 
 		machines[i].sh("lattice uninstall") // data stay,
 		machines[i].sh("test -d /var/lib/lattice && cp /root/lattice /usr/local/bin/lattice && rm -r /var/lib/lattice /usr/local/bin/lattice")
 	}
+
 	for i, m := range machines {
 		sameLines(t, m.name+" after uninstall", before[i], m.files())
 		left := m.sh(`nft list tables; ip -o link | grep -v ': \(lo\|eth0\)' || true; find /sys/fs/cgroup -path '*lattice*'; ` +
@@ -175,6 +186,7 @@ func (h *host) requests(addr, hostname string, perSecond int, fresh bool) *traff
 		},
 	}}
 	h.t.Cleanup(c.CloseIdleConnections)
+
 	return load(perSecond, func() (int, error) {
 		resp, err := c.Get("http://" + hostname + "/index")
 		if err != nil {

@@ -36,7 +36,7 @@ func (h *host) newToken(args ...string) (id, token string) {
 func (h *host) refused(words string, args ...string) {
 	h.t.Helper()
 	code, _, errs := h.lattice(append([]string{"cell"}, args...)...)
-	if code != 10 && code != 13 || !strings.Contains(errs, words) {
+	if (code != 10 && code != 13) || !strings.Contains(errs, words) {
 		h.t.Errorf("exit code %d, want %q in:\n%s", code, words, errs)
 	}
 }
@@ -76,6 +76,7 @@ func (h *host) waitCells(limit time.Duration, ids ...string) {
 	for _, id := range ids {
 		want[id] = "ALIVE"
 	}
+
 	eventually(h.t, limit, fmt.Sprintf("the cells %v", ids), func() string {
 		if got := h.cellStates(); !maps.Equal(got, want) {
 			return fmt.Sprint(got)
@@ -87,7 +88,10 @@ func (h *host) waitCells(limit time.Duration, ids ...string) {
 func TestOnlyAGoodTokenLetsACellIn(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2", "liar")
-	brain, c1, c2, liar := l.host("brain"), l.host("c1"), l.host("c2"), l.host("liar")
+	brain := l.host("brain")
+	c1 := l.host("c1")
+	c2 := l.host("c2")
+	liar := l.host("liar")
 	brain.waitReady(brain.start("brain"))
 	liar.waitReady(liar.start("brain"))
 
@@ -98,12 +102,14 @@ func TestOnlyAGoodTokenLetsACellIn(t *testing.T) {
 	_, foreign := liar.newToken()
 	p := c1.start("cell", "--join", brain.addr, "--token", once)
 	c1.waitReady(p)
+
 	eventually(t, long, "the short token expires", func() string {
 		if !strings.Contains(brain.ltc("token", "list"), "expired") {
 			return "it is valid"
 		}
 		return ""
 	})
+
 	to := []string{"--join", brain.addr, "--token"}
 	c2.refused("was revoked on", append(to, revoked)...)
 	c2.refused("expired on", append(to, short)...)
@@ -152,6 +158,7 @@ func (h *host) identity() identity {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	cert, err := tls.X509KeyPair([]byte(j.Certificate), []byte(j.Key))
 	if err != nil {
 		h.t.Fatal(err)
@@ -170,6 +177,7 @@ func (i identity) ask(brain *host, token, method, path, body string) (int, strin
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	trust := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{i.cert}}
 	client := http.Client{
 		Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: i.dial, TLSClientConfig: trust},
@@ -179,6 +187,7 @@ func (i identity) ask(brain *host, token, method, path, body string) (int, strin
 		i.t.Fatalf("%s %s: %v", method, path, err)
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		i.t.Fatal(err)
@@ -198,6 +207,7 @@ func TestPrintedLineAddsACell(t *testing.T) {
 	if out, err := first.command("sh", "-c", ssh+line).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", line, err, out)
 	}
+
 	eventually(t, time.Minute, "the second cell is listed", func() string {
 		if cells := first.ltc("cells"); !strings.Contains(cells, "second") {
 			return cells
@@ -212,6 +222,7 @@ func TestACellSpeaksForItselfOnly(t *testing.T) {
 	_, token := brain.newToken()
 	c1 := l.host("c1").identity()
 	foreign := `{"cell":"c1","instances":[{"cell":"c2","app":"x","state":"RUNNING","host":"10.99.0.9"}]}`
+
 	for _, tt := range []struct {
 		name, token, method, path, body string
 		code                            int
@@ -234,6 +245,7 @@ func TestACellSpeaksForItselfOnly(t *testing.T) {
 			t.Errorf("%s: got %d %s, want %d with %q", tt.name, code, body, tt.code, tt.says)
 		}
 	}
+
 	if code, body := brain.api("GET", "/api/v1/cells/c1/work", "", true); code != 403 {
 		t.Errorf("a user takes a cell's work: %d %s", code, body)
 	}
@@ -252,6 +264,7 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 	brain.waitCells(10*time.Second, "brain", "c1")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "2")
 	before := guids(brain.status("hello"))
+
 	eventually(t, time.Minute, "three certificates later", func() string {
 		if got := brain.cellStates(); !maps.Equal(got, both) {
 			t.Errorf("cells: %v", got)
@@ -262,11 +275,13 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 		}
 		return ""
 	})
+
 	for _, p := range []*proc{bp, cp} {
 		if n := p.count("lost connection to the brain"); n > 0 {
 			t.Errorf("a cell lost the brain %d times", n)
 		}
 	}
+
 	brain.ltc("scale", "hello", "4") // work still comes, reports still go
 	if now := guids(brain.status("hello")); now[0] != before[0] || now[1] != before[1] || len(now) != 4 {
 		t.Errorf("got %v, before %v", now, before)
@@ -281,6 +296,7 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 		end := c1.identity().cert.Leaf.NotAfter
 		eventually(t, 30*time.Second, "the certificate runs out", func() string { return either(time.Since(end) > time.Second, "not yet") })
 	}
+
 	expire()
 	cp = c1.start("cell")
 	c1.waitReady(cp)
@@ -302,20 +318,24 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 	if got := perCell(brain.status("hello")); got["c2"] != 2 {
 		t.Fatalf("instances by cell: %v", got)
 	}
+
 	old := c2.identity()
 	start := time.Now()
 	t.Log(strings.TrimSpace(brain.ltc("cell", "revoke", "c2")))
+
 	eventually(t, 10*time.Second, "all four run on c1", func() string {
 		if got := perCell(brain.status("hello")); !maps.Equal(got, map[string]int{"c1": 4}) {
 			return fmt.Sprint(got)
 		}
 		return ""
 	})
+
 	t.Logf("revoke to all running elsewhere: %v", time.Since(start).Round(time.Millisecond))
 	brain.waitCells(5*time.Second, "c1")
 	if code, body := old.ask(brain, "", "POST", "/cells/c2/report", `{"cell":"c2"}`); code != 401 || !strings.Contains(body, "was removed") {
 		t.Errorf("a report with the revoked certificate: %d %s", code, body)
 	}
+
 	c2.waitLog(procs["c2"], 10*time.Second, "the cell c2 was removed from the cluster")
 	eventually(t, 20*time.Second, "c1 and c2 don't gossip any more", func() string {
 		if procs["c1"].count("msg=\"node died\"")+procs["c1"].count("msg=\"node left\"") == 0 {
@@ -323,6 +343,7 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 		}
 		return ""
 	})
+
 	t.Logf("revoke to out of gossip: %v", time.Since(start).Round(time.Millisecond))
 	if n := procs["c2"].count("node joined"); n == 0 {
 		t.Error("c2 never saw anybody")
@@ -336,12 +357,14 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 	c2.waitReady(back)
 	brain.waitCells(10*time.Second, "c1", "c2")
 	brain.ltc("scale", "hello", "8")
+
 	eventually(t, 20*time.Second, "c2 gets work", func() string {
 		if got := perCell(brain.status("hello")); got["c2"] < 1 || got["c1"]+got["c2"] != 8 {
 			return fmt.Sprint(got)
 		}
 		return ""
 	})
+
 	if code, _, errs := brain.lattice("cell", "revoke", "nobody"); code != 14 || !strings.Contains(errs, "nobody") {
 		t.Errorf("revoke of a stranger: %d %s", code, errs)
 	}
@@ -358,9 +381,11 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 	for range 3 {
 		t.Log(strings.TrimSpace(brain.ltc("gossip", "rotate")))
 	}
+
 	if key() == first || len(brain.ring().Keys) != 1 {
 		t.Error("the key is the same, or there are several")
 	}
+
 	watch := time.Now().Add(6 * time.Second) // longer than it takes to declare a node dead
 	eventually(t, 20*time.Second, "some time passes", func() string {
 		if got := brain.cellStates(); !maps.Equal(got, map[string]string{"c1": "ALIVE", "c2": "ALIVE"}) {
@@ -371,6 +396,7 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 		}
 		return ""
 	})
+
 	for _, p := range append(slices.Collect(maps.Values(procs)), brain.procs[0]) {
 		for _, words := range []string{"node died", "node left", "doesn't answer"} {
 			if n := p.count(words); n > 0 {
@@ -378,6 +404,7 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 			}
 		}
 	}
+
 	if now := guids(brain.status("hello")); !maps.Equal(now, before) {
 		t.Errorf("instances moved: %v, before %v", now, before)
 	}

@@ -64,6 +64,7 @@ func newLab(t *testing.T, names ...string) *lab {
 	if os.Getuid() != 0 {
 		t.Fatal("the end-to-end tests run real containers and need root")
 	}
+
 	bin, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BINARY"), binary))
 	if err != nil {
 		t.Fatal(err)
@@ -71,12 +72,15 @@ func newLab(t *testing.T, names ...string) *lab {
 	if _, err := os.Stat(bin); err != nil {
 		t.Fatalf("%v: run `make build` first", err)
 	}
+
 	network, err := testlab.New()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l := &lab{t: t, net: network, id: network.ID, dir: network.Dir, binary: bin, began: time.Now()}
 	t.Cleanup(l.tearDown)
+
 	for i, name := range names {
 		l.addHost(name, fmt.Sprintf("10.99.0.%d", i+1))
 	}
@@ -129,16 +133,19 @@ func (l *lab) tearDown() {
 			l.t.Errorf("%s: lattice down: exit code %d\n%s", h.name, code, stderr)
 		}
 	}
+
 	all := l.leftovers()
 	for end := time.Now().Add(10 * time.Second); len(all) > 0 && time.Now().Before(end); all = l.leftovers() {
 		time.Sleep(100 * time.Millisecond) // etcd outlives a killed brain for a moment, to hand over its leadership
 	}
+
 	for _, left := range all {
 		l.t.Errorf("left behind: %s", left)
 	}
 	if err := l.net.Close(); err != nil {
 		l.t.Errorf("remove the lab: %v", err)
 	}
+
 	result := "ok"
 	if l.t.Failed() {
 		result = "FAIL"
@@ -156,12 +163,14 @@ func (l *lab) leftovers() []string {
 			left = append(left, "mount "+strings.TrimSpace(line))
 		}
 	}
+
 	cmdlines, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, f := range cmdlines {
 		if b, _ := os.ReadFile(f); bytes.Contains(b, []byte(l.dir)) {
 			left = append(left, "process "+filepath.Base(filepath.Dir(f))+" "+strings.ReplaceAll(string(b), "\x00", " "))
 		}
 	}
+
 	for _, h := range l.hosts {
 		for line := range strings.Lines(l.run("ip", "-n", h.ns, "-o", "link")) {
 			if !strings.Contains(line, " lo:") && !strings.Contains(line, " eth0@") {
@@ -172,6 +181,7 @@ func (l *lab) leftovers() []string {
 			left = append(left, h.name+" nft "+tables)
 		}
 	}
+
 	return left
 }
 
@@ -193,9 +203,11 @@ func (h *host) nft(args ...string) string {
 func (h *host) lattice(args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	cmd := h.command(h.binary, args...)
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	timer := time.AfterFunc(3*time.Minute, func() { cmd.Process.Kill() })
 	defer timer.Stop()
+
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
 		h.t.Fatalf("run lattice: %v", err)
 	}
@@ -247,10 +259,13 @@ func (h *host) start(args ...string) *proc {
 		h.t.Fatal(err)
 	}
 	defer f.Close()
-	p.cmd.Stdout, p.cmd.Stderr = f, f
+
+	p.cmd.Stdout = f
+	p.cmd.Stderr = f
 	if err := p.cmd.Start(); err != nil {
 		h.t.Fatal(err)
 	}
+
 	h.procs = append(h.procs, p)
 	return p
 }
@@ -286,6 +301,7 @@ func (h *host) get(hostname, path string) (int, string, error) {
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return h.dial(ctx, network, h.addr+":80")
 		}}}
+
 	resp, err := client.Get("http://" + hostname + path)
 	if err != nil {
 		return 0, "", err

@@ -22,6 +22,7 @@ func TestVolumeHasOneWriter(t *testing.T) {
 		`trap 'echo stopped >>/data/state; exit' TERM; echo running >>/data/state; busybox httpd -f -p 8080 -h /data & wait`)
 	brain.ltc("volumes", "set", "db/data/0", "--copies", "2", "--failover", "auto")
 	v := brain.awaitProtected(token)
+
 	instance := func(what string, ok func(app.Instance) bool) (in app.Instance) {
 		t.Helper()
 		eventually(t, 2*time.Minute, what, func() string {
@@ -35,9 +36,12 @@ func TestVolumeHasOneWriter(t *testing.T) {
 		})
 		return in
 	}
+
 	serves := func(in app.Instance) bool { return in.StateText() == "RUNNING" }
-	old, machine := instance("it runs", serves), l.host(v.Cell)
+	old := instance("it runs", serves)
+	machine := l.host(v.Cell)
 	ask := func(in app.Instance) (string, error) { return l.host(in.Cell).bodyAt(in.IP+":8080", "http://db/state") }
+
 	answers := func(in app.Instance, want string) (body string) {
 		t.Helper()
 		eventually(t, time.Minute, "it answers on "+in.Cell, func() string {
@@ -47,6 +51,7 @@ func TestVolumeHasOneWriter(t *testing.T) {
 		})
 		return body
 	}
+
 	start := func(h *host) {
 		procs[h.name] = h.start("cell", "--join", brain.addr)
 		h.waitReady(procs[h.name])
@@ -77,6 +82,7 @@ func TestVolumeHasOneWriter(t *testing.T) {
 	done := make(chan struct{})
 	stopAsking := sync.OnceFunc(func() { close(done); asking.Wait() })
 	defer stopAsking()
+
 	asking.Go(func() {
 		for last := false; !last; {
 			select {
@@ -90,6 +96,7 @@ func TestVolumeHasOneWriter(t *testing.T) {
 			}
 		}
 	})
+
 	brain.awaitVolume(token, "the next epoch is stored", func(now app.VolumeStatus) bool { return now.Epoch > v.Epoch })
 	promoted := time.Now()
 	next := instance("it runs elsewhere", func(in app.Instance) bool { return serves(in) && in.Cell != old.Cell })
@@ -97,7 +104,8 @@ func TestVolumeHasOneWriter(t *testing.T) {
 	machine.setPort("master", "sw")
 	start(machine)
 	brain.awaitVolume(token, "what it wrote as it stopped is stranded", func(v app.VolumeStatus) bool { return hasStranded(v, old.Cell) })
-	if stopAsking(); lastAnswer.After(promoted) {
+	stopAsking()
+	if lastAnswer.After(promoted) {
 		t.Errorf("the old instance still answered %v after the failover", lastAnswer.Sub(promoted))
 	}
 

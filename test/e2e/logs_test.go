@@ -30,12 +30,17 @@ sleep 1000 & wait`
 func TestLogsLoseNothing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
-	brain, c1, shared := l.host("brain"), l.host("c1"), filepath.Join(l.dir, "sync")
+	brain := l.host("brain")
+	c1 := l.host("c1")
+
+	shared := filepath.Join(l.dir, "sync")
 	// containers can't write to directories of root
 	if err := errors.Join(os.Mkdir(shared, 0o777), os.Chmod(shared, 0o777), os.Chown(shared, 1000, 1000)); err != nil {
 		t.Fatal(err)
 	}
-	brainDisk, cellDisk := memoryDisk(t, brain.data()+"/brain/logs"), memoryDisk(t, c1.data()+"/cell/logs")
+
+	brainDisk := memoryDisk(t, brain.data()+"/brain/logs")
+	cellDisk := memoryDisk(t, c1.data()+"/cell/logs")
 	boss := brain.start("brain")
 	brain.waitReady(boss)
 	cell := c1.start("cell", "--join", brain.addr, "--token", strings.TrimSpace(brain.ltc("token")), "--allow-path", shared)
@@ -66,14 +71,17 @@ func TestLogsLoseNothing(t *testing.T) {
 	} {
 		brain.ltc("create", c.name, "cluster/box:1", "-i", fmt.Sprint(talkers), "-m", "16",
 			"--no-monitor", "--no-routes", "-v", shared+":/sync", "--", "sh", "-c", talkScript, c.name)
-		if containers[c.name] = guids(brain.status(c.name)); len(containers[c.name]) != talkers {
+		containers[c.name] = guids(brain.status(c.name))
+		if len(containers[c.name]) != talkers {
 			t.Fatalf("%s has the containers %v", c.name, containers[c.name])
 		}
+
 		brain.awaitTalk(c.name, containers[c.name], talkersLines/2)
 		c.fault()
 		if err := os.WriteFile(filepath.Join(shared, c.name), nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
+
 		eventually(t, 2*time.Minute, c.name+": all lines are printed", func() string {
 			if done, _ := filepath.Glob(filepath.Join(shared, c.name+".*")); len(done) < talkers {
 				return fmt.Sprint(len(done), " instances are done")
@@ -117,18 +125,23 @@ func (h *host) awaitTalk(name string, containers map[int]string, n int) {
 		}
 		return ""
 	})
+
 	if n < talkersLines {
 		return // they are checked with the others
 	}
+
 	var want []byte
 	for i := range n {
 		want = fmt.Appendln(want, i+1, "is the number of this line")
 	}
-	got, counts := map[string][]byte{}, map[string]int{}
+
+	got := map[string][]byte{}
+	counts := map[string]int{}
 	for _, l := range h.logLines(name) {
 		got[l.GUID] = fmt.Appendln(got[l.GUID], l.Text)
 		counts[l.GUID]++
 	}
+
 	for index, guid := range containers {
 		if counts[guid] != n || sha256.Sum256(got[guid]) != sha256.Sum256(want) {
 			h.t.Errorf("%s/%d: got %d lines with the checksum %x, want %d with %x",
@@ -152,16 +165,19 @@ func TestDashboardSearchesLogs(t *testing.T) {
 		t.Helper()
 		b.until("the status is "+pattern, "/^"+pattern+"$/.test(document.querySelector('.logbar [role=status]')?.innerText)")
 	}
+
 	choose := func(label, value string) {
 		t.Helper()
 		field := "document.querySelector(" + js("[aria-label='"+label+"']") + ")"
 		b.until("there is the field "+label, field)
 		eval[bool](b, field+".value = "+js(value)+"; "+field+".dispatchEvent(new Event('change'))")
 	}
+
 	press := func(selector string) {
 		t.Helper()
 		b.until("there is "+selector, "(e => e && !e.click())(document.querySelector("+js(selector)+"))")
 	}
+
 	b.open("/")
 	b.fill("input[type=password]", h.token())
 	b.click("Log in")

@@ -61,6 +61,7 @@ func TestAppsByFiles(t *testing.T) {
 	h.up()
 	t.Run("own files", func(t *testing.T) { h.ownFiles(t) })
 	t.Run("compose", func(t *testing.T) { h.composeFiles(t) })
+
 	t.Run("patterns", func(t *testing.T) {
 		h.ltc("create", "test-a", "lattice/hello", "--no-routes")
 		h.ltc("create", "test-b", "lattice/hello", "--no-routes")
@@ -68,12 +69,14 @@ func TestAppsByFiles(t *testing.T) {
 		has(t, h.ltc("remove", "test-*", "--force"), "test-a removed.", "test-b removed.")
 		has(t, h.ltc("list", "-q"), "mine\n", "web.shop\n")
 	})
+
 	t.Run("targets", func(t *testing.T) { h.severalTargets(t) })
 	t.Run("sync", func(t *testing.T) { h.syncs(t) })
 	t.Run("debug logs", func(t *testing.T) {
 		has(t, h.ltc("debug-logs", "--no-follow", "-n", "-1"), "["+h.name+"]")
 		has(t, h.fails(14, "logs", ".lattice", "--no-follow"), "not found")
 	})
+
 	t.Run("completion", func(t *testing.T) {
 		has(t, h.ltc("__complete", "status", ""), "mine\n", "web.shop\n")
 		has(t, h.ltc("__complete", "cell", "drain", ""), h.name+"\n")
@@ -91,6 +94,7 @@ name: extra
 image: lattice/hello
 no_routes: true
 `)
+
 	has(t, h.ltc("diff", "-f", file), "site would be created", "extra would be created")
 	has(t, h.ltc("apply", "-f", file, "--dry-run"), "start", "on "+h.name)
 	has(t, h.ltc("apply", "-f", file), "site created.", "extra created.")
@@ -103,18 +107,22 @@ no_routes: true
 	if strings.Contains(exported, "s3cr3t") {
 		t.Errorf("the export has a secret:\n%s", exported)
 	}
+
 	file = h.write("site/site.yaml", strings.Replace(exported, "instances: 2", "instances: 3\nmemory_mb: 64", 1))
 	_, out, errs := h.lattice("apply", "-f", filepath.Dir(file))
 	has(t, out, "site updated: revision 2.")
 	has(t, errs, "Instances  2 → 3", "Memory     128M → 64M")
+
 	st := h.status("site")
 	if count(st, app.Running) != 3 || st.App.Revision != 2 {
 		t.Errorf("got %+v", st)
 	}
+
 	has(t, h.ltc("status", "site", "--show-env"), `SECRET="s3cr3t"`)
 	if code := h.fails(1, "diff", "-f", file, "--prune", "--exit-code"); !strings.Contains(code, "there are differences") {
 		t.Errorf("got %s", code)
 	}
+
 	out = h.ltc("apply", "-f", file, "--prune")
 	has(t, out, "site unchanged.", "extra removed.")
 	if strings.Contains(h.ltc("list", "-q"), "extra") {
@@ -143,6 +151,7 @@ services:
     restart: always
     deploy: {replicas: 2, resources: {limits: {memory: 48M}}}
 `
+
 	h.write("shop/.env", "GREETING=hello\n")
 	file := h.write("shop/compose.yaml", web+`
     depends_on: [api]
@@ -152,11 +161,13 @@ services:
     volumes: ["data:/data", "/var/run/docker.sock:/var/run/docker.sock"]
 volumes: {data: {}}
 `)
+
 	has(t, h.fails(13, "apply", "-f", file), "there is no Docker here", "--skip-unsupported")
 	code, out, errs := h.lattice("apply", "-f", file, "--skip-unsupported")
 	if code != 0 {
 		t.Fatalf("exit code %d\n%s", code, errs)
 	}
+
 	has(t, out, "api.shop created.", "web.shop created.")
 	has(t, errs, "web.shop is at localhost:80, open to the network",
 		"web.shop is at http://web-shop."+domain, "web.shop is at "+domain+":5000, open to the network")
@@ -164,6 +175,7 @@ volumes: {data: {}}
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	conn.Close()
 	front, back := h.status("web.shop"), h.status("api.shop")
 	if count(front, app.Running) != 2 || front.App.MemoryMB != 48 || front.App.Env["GREETING"] == "" || front.App.ApplySet != "shop" {
@@ -172,16 +184,19 @@ volumes: {data: {}}
 	if ready, started := back.Instances[0].Since, front.Instances[0].StartedAt; ready.After(started) {
 		t.Errorf("web started at %v, before what it needs ran at %v", started, ready)
 	}
+
 	h.mustGet("web-shop."+domain, "/")
 	if len(back.URLs) > 0 { // a request for it would reach web, which has port 80
 		t.Errorf("what is only exposed is at %s", back.URLs)
 	}
+
 	h.write("shop/compose.yaml", web)
 	has(t, h.ltc("volumes"), "data.shop", "IN USE")
 	has(t, h.ltc("apply", "-f", file, "--prune"), "web.shop updated.", "api.shop removed.")
 	if now := h.status("web.shop").App; now.Revision != front.App.Revision || len(now.StopBefore) > 0 {
 		t.Errorf("without depends_on, web must keep its containers and lose its order of stopping: %+v", now)
 	}
+
 	has(t, h.ltc("volumes", "remove", "data.shop", "--force"), "data.shop removed")
 	h.ltc("status", "mine")
 }
@@ -194,8 +209,10 @@ func (h *host) severalTargets(t *testing.T) {
 	if err := json.Unmarshal([]byte(data), &config); err != nil {
 		t.Fatal(err)
 	}
+
 	own := config.Targets["default"]
-	token, ca := h.write("token", own.Token), h.write("ca.pem", own.CA)
+	token := h.write("token", own.Token)
+	ca := h.write("ca.pem", own.CA)
 	has(t, h.ltc("target", "add", "other", own.URL, "--token-file", token, "--ca", ca), "Target other added")
 	h.ltc("target", "use", "other")
 	has(t, h.ltc("list", "-q"), "web")
@@ -207,6 +224,7 @@ func (h *host) severalTargets(t *testing.T) {
 	if listed := h.ltc("target", "list", "-o", "json"); strings.Contains(listed, own.Token) {
 		t.Error("target list shows the token")
 	}
+
 	h.ltc("target", "use", "default")
 	h.ltc("target", "remove", "other")
 }
@@ -219,6 +237,7 @@ func (h *host) syncs(t *testing.T) {
 	if err := os.Chmod(path, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{"Installed the version of the brain", "is up to date"} {
 		out, err := h.command(path, "sync").CombinedOutput()
 		if err != nil {
@@ -226,6 +245,7 @@ func (h *host) syncs(t *testing.T) {
 		}
 		has(t, string(out), want)
 	}
+
 	if h.read(path) != program {
 		t.Error("it is not the brain's program after all")
 	}

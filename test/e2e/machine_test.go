@@ -48,9 +48,12 @@ func (h *host) bootTree(dir string) *machine {
 	if _, err := os.Stat(filepath.Join(tree, "lib/systemd/systemd")); err != nil {
 		h.t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
 	}
+
 	m := &machine{host: h, base: filepath.Join(h.dir, h.name+"-machine")}
-	m.root, m.log = filepath.Join(m.base, "root"), filepath.Join(h.dir, h.name+"-console.log")
+	m.root = filepath.Join(m.base, "root")
+	m.log = filepath.Join(h.dir, h.name+"-console.log")
 	h.t.Cleanup(m.off)
+
 	m.mount(tree)
 	m.makeGroups()
 	m.start()
@@ -127,6 +130,7 @@ func (m *machine) makeGroups() {
 		if err := os.Mkdir(g, 0o755); err != nil {
 			m.t.Fatal(err)
 		}
+
 		m.groups = append(m.groups, g)
 		for _, name := range []string{"cpuset.cpus", "cpuset.mems"} { // with v1 they begin empty
 			if b, err := os.ReadFile(filepath.Join(top, name)); err == nil {
@@ -147,18 +151,22 @@ func (m *machine) start() {
 		m.t.Fatal(err)
 	}
 	defer log.Close()
+
 	enter := `for g in ` + strings.Join(m.groups, " ") + `; do echo $$ > $g/cgroup.procs || exit 1; done; exec systemd-nspawn "$@"`
 	m.nspawn = exec.Command("sh", "-c", enter, "sh", "--quiet", "--boot", "--register=no", "--keep-unit",
 		"--machine="+m.id+"-"+m.name, "--hostname="+m.name, "--directory="+m.root, "--bind="+m.base+"/mem/lib:/var/lib",
 		"--network-namespace-path=/run/netns/"+m.ns, "--capability=all", "--console=pipe")
 	m.nspawn.Env = append(os.Environ(), "SYSTEMD_SECCOMP=0") // a machine has no filter
-	m.nspawn.Stdout, m.nspawn.Stderr = log, log
+	m.nspawn.Stdout = log
+	m.nspawn.Stderr = log
 	m.nspawn.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := m.nspawn.Start(); err != nil {
 		m.t.Fatal(err)
 	}
+
 	eventually(m.t, time.Minute, m.name+" boots", func() string {
-		if m.init = firstChild(m.nspawn.Process.Pid); m.init == 0 {
+		m.init = firstChild(m.nspawn.Process.Pid)
+		if m.init == 0 {
 			return "it has no init"
 		}
 		out, _ := m.try("systemctl", "is-system-running")
@@ -213,6 +221,7 @@ func (m *machine) off() {
 		m.try("sh", "-c", "systemctl stop lattice lattice-firewall-rules; nft flush ruleset; "+
 			"ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del")
 	}
+
 	if m.nspawn != nil {
 		if m.init != 0 {
 			syscall.Kill(m.init, syscall.SIGKILL)
@@ -221,11 +230,13 @@ func (m *machine) off() {
 		}
 		m.nspawn.Wait()
 	}
+
 	for _, dir := range []string{m.root, filepath.Join(m.base, "mem")} {
 		if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil {
 			m.t.Errorf("%v: %s", err, out)
 		}
 	}
+
 	os.RemoveAll("/run/systemd/nspawn/propagate/" + m.id + "-" + m.name)
 	for _, g := range m.groups {
 		eventually(m.t, 30*time.Second, g+" is gone", func() string { return removeGroup(g) })
@@ -242,6 +253,7 @@ func removeGroup(dir string) string {
 		}
 		return nil
 	})
+
 	for _, d := range slices.Backward(all) {
 		if err := os.Remove(d); err != nil {
 			return err.Error()
@@ -271,11 +283,13 @@ func sameLines(t *testing.T, what string, want, got []string) {
 			fmt.Fprintf(&b, "\n+ %s", l)
 		}
 	}
+
 	for _, l := range want {
 		if !slices.Contains(got, l) {
 			fmt.Fprintf(&b, "\n- %s", l)
 		}
 	}
+
 	if b.Len() > 0 {
 		t.Errorf("%s:%s", what, b.String())
 	}

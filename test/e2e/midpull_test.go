@@ -23,14 +23,17 @@ func TestRegistryDiesInMidPull(t *testing.T) {
 	l := newLab(t, "one", "reg")
 	h, far := l.host("one"), l.host("reg")
 	h.up()
+
 	layer, err := random.Layer(16<<20, types.OCILayer)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	img, err := mutate.AppendLayers(sampleImage(t, filepath.Join(far.dir, "layout")), layer)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reg := far.registryAt(5000, "", "")
 	image := far.addr + ":5000/team/large:1"
 	far.pushImage(image, img)
@@ -40,6 +43,7 @@ func TestRegistryDiesInMidPull(t *testing.T) {
 	if out := h.ltc("explain", "web"); !strings.Contains(out, far.addr+":5000 refuses connections") {
 		t.Errorf("explain:\n%s", out)
 	}
+
 	h.ltc("remove", "web")
 	h.ltc("images", "prune", "--unused", "0s")
 	eventually(t, time.Minute, "nothing of the image is left", func() string { return strings.Join(h.keptOfImages(), " ") })
@@ -64,10 +68,12 @@ func (h *host) breaksOff(name, image string, registry *proc) {
 			return ""
 		})
 	}
+
 	until("the image has begun to come", func(in app.Instance) bool { return in.Pull != nil && in.Pull.Done > 1<<20 })
 	if len(h.keptOfImages()) == 0 {
 		h.t.Error("nothing is kept of an image that comes")
 	}
+
 	registry.kill()
 	until("the reason is told", func(in app.Instance) bool { return strings.Contains(in.Reason, ":5000 refuses connections") })
 }

@@ -13,6 +13,7 @@ func TestMigration(t *testing.T) {
 	h.pushImage("10.99.0.1:5000/box:1", boxImage(t))
 	h.up()
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
+
 	file := func(version, code string) string {
 		return h.write("shop/compose.yaml", strings.NewReplacer("VERSION", version, "CODE", code).Replace(`
 services:
@@ -33,6 +34,7 @@ services:
     command: echo seeded
 `))
 	}
+
 	errs := h.fails(14, "apply", "-f", file("red", "3"))
 	has(t, errs, "to red", `service "migrate" didn't complete successfully: exit 3`)
 	if web := h.status("web.shop"); !web.App.Stopped {

@@ -41,16 +41,20 @@ func (h *host) pushIndex(ref string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	layers, err := sample.Layers()
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	config.RootFS.DiffIDs, config.History = nil, nil
+
+	config.RootFS.DiffIDs = nil
+	config.History = nil
 	ours, err := mutate.ConfigFile(
 		mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON), config)
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	for _, l := range layers {
 		packed, err := tarball.LayerFromOpener(l.Uncompressed,
 			tarball.WithCompression(compression.ZStd), tarball.WithMediaType(types.OCILayerZStd))
@@ -61,10 +65,12 @@ func (h *host) pushIndex(ref string) {
 			h.t.Fatal(err)
 		}
 	}
+
 	other, err := random.Image(1000, 1)
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	index := mutate.AppendManifests(mutate.IndexMediaType(empty.Index, types.OCIImageIndex),
 		mutate.IndexAddendum{Add: other, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: "s390x"}}},
 		mutate.IndexAddendum{Add: ours, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: runtime.GOARCH}}})

@@ -99,6 +99,7 @@ func (h *host) scaleUpAndDown() {
 			}
 			return fmt.Sprintf("%+v", st.Instances)
 		})
+
 		if got := h.indices("hello", 4*n); len(got) != n {
 			h.t.Errorf("scaled to %d: answers came from %v", n, got)
 		}
@@ -109,6 +110,7 @@ func (h *host) crashAndReturn() {
 	before := guids(h.status("hello"))
 	start := time.Now()
 	h.get("hello."+domain, "/exit") // the answer may or may not come through
+
 	eventually(h.t, 20*time.Second, "one instance crashed and all five run", func() string {
 		st := h.status("hello")
 		for _, in := range st.Instances {
@@ -142,6 +144,7 @@ func (h *host) killAndTakeOver(p *proc) *proc {
 	lines := h.lastSeq("hello")
 	p.kill()
 	p = h.up()
+
 	eventually(h.t, 10*time.Second, "all five run again", func() string {
 		st := h.status("hello")
 		if count(st, app.Running) == 5 {
@@ -149,12 +152,14 @@ func (h *host) killAndTakeOver(p *proc) *proc {
 		}
 		return fmt.Sprintf("%+v", st.Instances)
 	})
+
 	if after := guids(h.status("hello")); !maps.Equal(before, after) {
 		h.t.Errorf("containers before kill -9: %v, after: %v", before, after)
 	}
 	if got := h.indices("hello", 20); len(got) != 5 {
 		h.t.Errorf("after kill -9: answers came from %v", got)
 	}
+
 	eventually(h.t, 10*time.Second, "the logs go on without a gap", func() string { return h.logsGoOn(lines) })
 	return p
 }
@@ -174,6 +179,7 @@ func (h *host) logLines(name string) []app.LogLine {
 	if code != 200 {
 		h.t.Fatalf("logs of %s: %d %s", name, code, body)
 	}
+
 	var lines []app.LogLine
 	for dec := json.NewDecoder(strings.NewReader(body)); dec.More(); {
 		var l app.LogLine
@@ -194,6 +200,7 @@ func (h *host) logsGoOn(before map[string]uint64) string {
 		}
 		seen[l.GUID] = l.Seq
 	}
+
 	for _, guid := range guids(h.status("hello")) {
 		if seen[guid] <= before[guid] {
 			return fmt.Sprintf("container %s had %d lines before and has %d", guid, before[guid], seen[guid])
@@ -210,11 +217,13 @@ func (h *host) removeLeavesNothing() {
 	if code, body, err := h.get("hello."+domain, "/"); code != 404 || err != nil {
 		h.t.Errorf("route of a removed app: %d %v %s", code, err, body)
 	}
+
 	eventually(h.t, 10*time.Second, "nothing is left", func() string {
 		var left []string
 		if mounts, _ := os.ReadFile("/proc/self/mountinfo"); strings.Contains(string(mounts), h.dir+"/one/cell/") {
 			left = append(left, "mounts below "+h.dir)
 		}
+
 		var shims []string
 		processes, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 		for _, f := range processes {
@@ -222,6 +231,7 @@ func (h *host) removeLeavesNothing() {
 				shims = append(shims, "shim "+f)
 			}
 		}
+
 		if len(shims) > 1 { // one is the spare
 			left = append(left, shims...)
 		}
@@ -230,6 +240,7 @@ func (h *host) removeLeavesNothing() {
 				left = append(left, line)
 			}
 		}
+
 		if rules := strings.ReplaceAll(h.nft("list", "ruleset"), "61000-64999", ""); strings.Contains(rules, "6100") {
 			left = append(left, rules)
 		}

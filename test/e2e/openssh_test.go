@@ -24,17 +24,22 @@ func (h *host) openSSH(in io.Reader, password, program string, args ...string) (
 	if err := os.WriteFile(ask, []byte("#!/bin/sh\necho \"$TEST_PASSWORD\"\n"), 0o700); err != nil {
 		h.t.Fatal(err)
 	}
+
 	all := append([]string{"-F", "none", "-o", "UserKnownHostsFile=" + filepath.Join(h.dir, "known_hosts"), "-o", "StrictHostKeyChecking=yes",
 		"-o", "NumberOfPasswordPrompts=1", "-o", "IdentitiesOnly=yes"}, args...)
 	if id := filepath.Join(h.dir, "id"); exists(id) {
 		all = append([]string{"-o", "IdentityFile=" + id}, all...)
 	}
+
 	cmd := h.command(program, all...)
 	cmd.Env = append(cmd.Env, "SSH_ASKPASS="+ask, "SSH_ASKPASS_REQUIRE=force", "TEST_PASSWORD="+password, "DISPLAY=:0")
 	var out, errs bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, &out, &errs
+	cmd.Stdin = in
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	timer := time.AfterFunc(2*time.Minute, func() { cmd.Process.Kill() })
 	defer timer.Stop()
+
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
 		h.t.Fatal(err)
 	}
@@ -51,10 +56,12 @@ func plainSSH(h *host) {
 	if err := json.Unmarshal([]byte(h.ltc("ssh", "--fingerprint", "-o", "json")), &info); err != nil {
 		h.t.Fatal(err)
 	}
+
 	known := fmt.Sprintf("[127.0.0.1]:%d %s\n", info.Port, info.HostKey)
 	if err := os.WriteFile(filepath.Join(h.dir, "known_hosts"), []byte(known), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
+
 	token := h.adminToken()
 	host := []string{"-p", fmt.Sprint(info.Port), "-l", "box/1", "127.0.0.1"}
 	run := func(line string) (int, string, string) {
@@ -65,6 +72,7 @@ func plainSSH(h *host) {
 			h.t.Errorf("ssh %q: exit code %d, want %d: %s %s", line, code, want, out, errs)
 		}
 	}
+
 	if code, out, errs := run("cat; echo $INSTANCE_INDEX; echo two >&2"); code != 0 || out != "from here\n1\n" || errs != "two\n" {
 		h.t.Errorf("ssh with input: %d %q %q", code, out, errs)
 	}
@@ -75,10 +83,12 @@ func plainSSH(h *host) {
 		!strings.Contains(errs, "none") {
 		h.t.Errorf("unknown app: %d %s", code, errs)
 	}
+
 	h.keys(host)
 	h.plainTerminal(host)
 	h.scpAndSFTP(info.Port)
 	h.plainForwards(host)
+
 	if err := os.WriteFile(filepath.Join(h.dir, "known_hosts"),
 		[]byte(strings.Replace(known, info.HostKey, "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIbN1gUMMlXK0v9YDPmoBdQbbBQ9Zp3wXlZZlF2nLw3l", 1)),
 		0o600); err != nil {
@@ -118,6 +128,7 @@ func (h *host) keys(host []string) {
 	if code, _, errs := h.lattice("ssh-key", "add", id); code != 13 || !strings.Contains(errs, "private key") {
 		h.t.Errorf("a private key: %d %s", code, errs)
 	}
+
 	h.ltc("ssh-key", "remove", "laptop")
 	if code, _, errs := h.openSSH(nil, "wrong", "ssh", append(host, "exit 9")...); code != 255 {
 		h.t.Errorf("with a key that was removed: %d %s", code, errs)
@@ -149,21 +160,25 @@ func (h *host) scpAndSFTP(port int) {
 	if code, _, errs := h.openSSH(nil, "", "scp", "-r", src, at+"//home/ann/by-scp"); code != 0 {
 		h.t.Errorf("scp there: %d %s", code, errs)
 	}
+
 	back := filepath.Join(h.dir, "by-scp")
 	if code, _, errs := h.openSSH(nil, "", "scp", "-r", at+"//home/ann/by-scp", back); code != 0 {
 		h.t.Errorf("scp back: %d %s", code, errs)
 	}
+
 	a, err := os.ReadFile(filepath.Join(src, "deep/er/big.bin"))
 	b, err2 := os.ReadFile(filepath.Join(back, "deep/er/big.bin"))
 	if err != nil || err2 != nil || !bytes.Equal(a, b) {
 		h.t.Errorf("scp there and back: %d and %d bytes, %v %v", len(a), len(b), err, err2)
 	}
+
 	script := "put " + filepath.Join(src, "index.html") +
 		" /tmp/by-sftp\nrename /tmp/by-sftp /tmp/renamed\nls -l /tmp\nget /tmp/renamed " + filepath.Join(h.dir, "by-sftp") + "\n"
 	code, out, errs := h.openSSH(strings.NewReader(script), "", "sftp", "-b", "-", "-P", fmt.Sprint(port), "-o", "User=box/1", "127.0.0.1")
 	if got, _ := os.ReadFile(filepath.Join(h.dir, "by-sftp")); code != 0 || string(got) != "hi" || !strings.Contains(out, "renamed") {
 		h.t.Errorf("sftp: %d %q %s %s", code, got, out, errs)
 	}
+
 	code, out, errs = h.openSSH(strings.NewReader("get /bin/hello /dev/null\n"), "",
 		"sftp", "-b", "-", "-P", fmt.Sprint(port), "-o", "User=hello/0", "127.0.0.1")
 	if code != 0 {
@@ -188,6 +203,7 @@ func (h *host) plainForwards(host []string) {
 		cmd.Process.Kill()
 		cmd.Wait()
 	}()
+
 	said := bufio.NewReader(stderr)
 	for {
 		line, err := said.ReadString('\n')
@@ -198,6 +214,7 @@ func (h *host) plainForwards(host []string) {
 			break
 		}
 	}
+
 	go io.Copy(io.Discard, said)
 	var conns sync.WaitGroup
 	for i := range 20 {

@@ -26,6 +26,7 @@ func TestPicturesOfAPulledPlug(t *testing.T) {
 		film.add(command, string(out), time.Since(began))
 		return string(out)
 	}
+
 	sign := "curl -sfm 2 " + floating4 + ":8080/cgi-bin/index.cgi?"
 	show(m1, "ltc volumes set --cluster --copies 2 --failover auto")
 	g.sign("")

@@ -23,6 +23,7 @@ func TestPictures(t *testing.T) {
 	machines := map[string]*machine{}
 	var boots sync.WaitGroup
 	var mu sync.Mutex
+
 	for _, name := range []string{"brain", "cell-1", "cell-2"} {
 		boots.Go(func() {
 			m := lab.host(name).boot()
@@ -35,13 +36,16 @@ func TestPictures(t *testing.T) {
 	if t.Failed() {
 		return
 	}
+
 	acquaint(t, machines)
-	brain, client := machines["brain"], lab.host("client")
+	brain := machines["brain"]
+	client := lab.host("client")
 	brain.sh("cd /root; ./lattice install up --domain apps.example.com")
 	for _, cell := range []string{"cell-1", "cell-2"} {
 		brain.sh("cd /root; ltc token create --ttl 10m --uses 1 2>/dev/null | ssh " +
 			cell + " ./lattice install cell --join brain --token-file /dev/stdin")
 	}
+
 	brain.sh(`for app in "wiki -i 2" "blog -i 2" "api -i 4 -m 192" "search -m 256" "status" "mail --no-routes" "photos -i 2"; do
 			ltc create ${app%% *} lattice/hello $(echo "$app" | cut -s -d ' ' -f 2-)
 		done
@@ -60,6 +64,7 @@ func TestPictures(t *testing.T) {
 	b.open("/")
 	b.fill("input[type=password]", strings.TrimSpace(brain.sh("cat /etc/lattice/token")))
 	b.click("Log in")
+
 	for _, p := range []aPage{{"cluster", "/", "Memory"}, {"app", "/apps/api", "Instances"}} {
 		for _, colours := range []string{"light", "dark"} {
 			b.look(1120, 700, colours)
@@ -69,6 +74,7 @@ func TestPictures(t *testing.T) {
 			b.picture(filepath.Join(dir, p.name+"-"+colours+".png"))
 		}
 	}
+
 	for _, tr := range load {
 		tr.end(t, "the load of the pictures")
 	}
@@ -98,13 +104,16 @@ while sleep 0.02; do curl -s -o /dev/null -m 10 -w '%{http_code}\n' "$1"; done
 		}
 		film.add(command, out, time.Since(began))
 	}
+
 	last := film.lines[len(film.lines)-1].text
 	if !strings.HasSuffix(last, " 200") || strings.Count(brain.sh("sort /root/answers | uniq"), "\n") != 1 {
 		t.Errorf("a request failed: %s", last)
 	}
+
 	brain.sh("pkill requests.sh")
 	machines["cell-1"].sh("lattice uninstall --delete-data")
 	brain.sh("lattice uninstall --delete-data")
+
 	// The network of a machine that lost its power is still there.
 	if out, err := lab.host("cell-2").command("sh", "-c",
 		"nft flush ruleset; ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del").CombinedOutput(); err != nil {
@@ -143,7 +152,13 @@ func (r *recording) add(command, out string, took time.Duration) {
 // svg draws the recording as a picture that moves by CSS alone, and begins again
 // when it has ended. It follows the viewer's choice of light or dark.
 func (r *recording) svg() string {
-	const columns, rows, width, height = 84, 24, 8.0, 18
+	const (
+		columns = 84
+		rows    = 24
+		width   = 8.0
+		height  = 18
+	)
+
 	total := r.now + 4*time.Second
 	percent := func(at time.Duration) float64 { return 100 * at.Seconds() / total.Seconds() }
 	var style, text, scroll strings.Builder
@@ -160,16 +175,19 @@ func (r *recording) svg() string {
 				i, y-height+4, height, full, i, total.Seconds())
 			fmt.Fprintf(&text, `<g clip-path="url(#k%d)">`, i)
 		}
+
 		fmt.Fprintf(&text, `<text class="%s" y="%d" textLength="%.0f" style="animation:l%d %.1fs step-end infinite">%s</text>`,
 			class, y, float64(len([]rune(l.text)))*width, i, total.Seconds(), html.EscapeString(l.text))
 		if l.typed > 0 {
 			text.WriteString("</g>")
 		}
+
 		text.WriteString("\n")
 		if i+1 > rows {
 			fmt.Fprintf(&scroll, "%.2f%%{transform:translateY(%dpx)}\n", percent(l.at), -(i+1-rows)*height)
 		}
 	}
+
 	end := max(0, len(r.lines)-rows) * height
 	return fmt.Sprintf(
 		`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %d" font-family="ui-monospace,SFMono-Regular,Menlo,Consolas,monospace"

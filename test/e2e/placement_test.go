@@ -21,9 +21,11 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	if out := brain.ltc("rebalance", "--dry-run"); strings.Count(out, "c2") < 2 {
 		t.Errorf("to move:\n%s", out)
 	}
+
 	load := brain.load("hello", 200)
 	start := time.Now()
 	brain.ltc("rebalance")
+
 	eventually(t, 60*time.Second, "two on each cell", func() string {
 		if got := perCell(brain.status("hello")); got["c1"] != 2 || got["c2"] != 2 || len(brain.status("hello").Instances) != 4 {
 			return fmt.Sprint(got)

@@ -27,6 +27,7 @@ func (h *host) bodyAt(addr, url string) (string, error) {
 		return "", err
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", resp.Status, body)
@@ -69,10 +70,12 @@ func newGuestbook(t *testing.T) guestbook {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.client.registry()
 	c.client.pushImage(c.client.addr+":5000/library/postgres:15", img)
 	c.client.pushImage(c.client.addr+":5000/acme/guestbook:1", img)
 	c.machines[0].ltc("registry", "add", "docker.io", "--mirror", "http://"+c.client.addr+":5000")
+
 	file, err := filepath.Abs("testdata/plug/compose.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -86,16 +89,19 @@ func (g guestbook) sign(name string) []string {
 	names := make(chan string, 1)
 	var last sync.Map
 	var attempts sync.WaitGroup // they overlap, because one may hang until it times out
+
 	eventually(g.t, 2*time.Minute, "the site works", func() string {
 		attempts.Go(func() {
 			body, err := g.client.bodyAt(floating4+":8080", "http://guestbook/cgi-bin/index.cgi?"+name)
-			if last.Store("err", err); err == nil {
+			last.Store("err", err)
+			if err == nil {
 				select {
 				case names <- body:
 				default:
 				}
 			}
 		})
+
 		time.Sleep(250 * time.Millisecond)
 		err, _ := last.Load("err")
 		return either(len(names) > 0, fmt.Sprint(err))

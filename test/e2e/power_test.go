@@ -36,7 +36,8 @@ import (
 // $POWER_CUTS is the number of cuts, and $POWER_SEED chooses their moments; see `make power-test`.
 func TestPowerCuts(t *testing.T) {
 	t.Parallel()
-	cuts, seed := numberFromEnv(t, "POWER_CUTS", 8), numberFromEnv(t, "POWER_SEED", int(time.Now().Unix()))
+	cuts := numberFromEnv(t, "POWER_CUTS", 8)
+	seed := numberFromEnv(t, "POWER_SEED", int(time.Now().Unix()))
 	t.Logf("%d cuts, SEED=%d", cuts, seed)
 	p := &powerTest{disk: newDisk(t, 4096), random: rand.New(rand.NewPCG(uint64(seed), 0)), want: map[string]int{}}
 	p.host = newLab(t, "one").host("one")
@@ -44,6 +45,7 @@ func TestPowerCuts(t *testing.T) {
 	p.powerOn()
 	p.bring("box:1", boxImage(t))
 	p.setPassphrase()
+
 	kinds := []struct {
 		name  string
 		steps func(n int) []powerStep
@@ -51,16 +53,19 @@ func TestPowerCuts(t *testing.T) {
 	}{{name: "push", steps: p.push}, {name: "deploy", steps: p.deploy}, {name: "build", steps: p.build}, {name: "restore", steps: p.restore}}
 	for n := range cuts {
 		kind := &kinds[n%len(kinds)]
-		steps, delay := kind.steps(n), time.Hour
+		steps := kind.steps(n)
+		delay := time.Hour
 		if kind.took > 0 {
 			delay = time.Duration(p.random.Int64N(int64(kind.took * 5 / 4)))
 		}
+
 		done, took := p.runUntilCut(steps, delay)
 		if done == len(steps) {
 			kind.took = took
 		} else {
 			kind.took += kind.took / 20 // the machine may have become slower
 		}
+
 		t.Logf("cut %d: %s, after %v and %d of %d commands", n+1, kind.name, took.Round(time.Millisecond), done, len(steps))
 		p.powerOff()
 		p.powerOn()
@@ -97,11 +102,13 @@ func (p *powerTest) step(input string, args ...string) powerStep {
 		cmd := p.command(p.binary, args...)
 		cmd.Stdin = strings.NewReader(input)
 		var out bytes.Buffer
-		cmd.Stdout, cmd.Stderr = &out, &out
+		cmd.Stdout = &out
+		cmd.Stderr = &out
 		if err := cmd.Start(); err != nil {
 			return err
 		}
 		defer time.AfterFunc(3*time.Minute, func() { cmd.Process.Kill() }).Stop()
+
 		if err := cmd.Wait(); err != nil {
 			return fmt.Errorf("ltc %s: %w\n%s", strings.Join(args, " "), err, &out)
 		}
@@ -111,14 +118,17 @@ func (p *powerTest) step(input string, args ...string) powerStep {
 
 // files returns random files for round n. The file "sums" has their checksums, and "round" has n.
 func (p *powerTest) files(n int) map[string]string {
-	files, sums := map[string]string{"round": strconv.Itoa(n)}, ""
+	files := map[string]string{"round": strconv.Itoa(n)}
+	sums := ""
 	random := rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)})
 	for i := range 20 {
 		content := make([]byte, 1+i*i*200)
 		random.Read(content)
 		name := fmt.Sprintf("dir%d/file%d", i%3, i)
-		files[name], sums = string(content), sums+fmt.Sprintf("%x  %s\n", sha256.Sum256(content), name)
+		files[name] = string(content)
+		sums = sums + fmt.Sprintf("%x  %s\n", sha256.Sum256(content), name)
 	}
+
 	files["sums"] = sums
 	return files
 }
@@ -135,12 +145,15 @@ func (p *powerTest) apply(name string, n int, dir, condition, settings string, f
 
 // push deploys a new image, with a new volume that is filled from it.
 func (p *powerTest) push(n int) []powerStep {
-	ref, file := fmt.Sprint("pushed:", n), filepath.Join(p.dir, "pushed.tar")
+	ref := fmt.Sprint("pushed:", n)
+	file := filepath.Join(p.dir, "pushed.tar")
 	saveImage(p.t, file, ref, withLayerOf(p.t, boxImage(p.t), "files/", p.files(n)))
+
 	var leave []string
 	for earlier := range n {
 		leave = append(leave, fmt.Sprintf("--leave-data=pushed/v%d/0", earlier))
 	}
+
 	return []powerStep{
 		p.step("", "push", file, ref),
 		p.apply("pushed", n, "/files", "true", fmt.Sprintf("image: cluster/%s\nvolumes: [{source: v%d, path: /files/dir1}]", ref, n), leave...),
@@ -192,7 +205,9 @@ func (p *powerTest) restore(int) []powerStep {
 func (p *powerTest) runUntilCut(steps []powerStep, delay time.Duration) (done int, took time.Duration) {
 	var succeeded atomic.Int32
 	var isCut atomic.Bool
-	ended, began := make(chan error, 1), time.Now()
+	ended := make(chan error, 1)
+	began := time.Now()
+
 	go func() {
 		defer close(ended)
 		for _, step := range steps {
@@ -203,6 +218,7 @@ func (p *powerTest) runUntilCut(steps []powerStep, delay time.Duration) (done in
 			succeeded.Add(1)
 		}
 	}()
+
 	select {
 	case <-time.After(delay):
 	case err := <-ended:
@@ -210,10 +226,13 @@ func (p *powerTest) runUntilCut(steps []powerStep, delay time.Duration) (done in
 			p.t.Fatal(err)
 		}
 	}
-	done, took = int(succeeded.Load()), time.Since(began)
+
+	done = int(succeeded.Load())
+	took = time.Since(began)
 	isCut.Store(true)
 	p.disk.cutOff()
 	p.proc.kill()
+
 	for { // ltc may be waiting for the brain to come back
 		p.killProcesses()
 		select {
@@ -266,11 +285,13 @@ func (h *host) killProcesses() int {
 		groups, _ := filepath.Glob(filepath.Join(dir, "*"))
 		for _, group := range groups {
 			procs, _ := os.ReadFile(filepath.Join(group, "cgroup.procs"))
-			if list = append(list, procs...); len(procs) > 0 { // a container that is paused for a backup
+			list = append(list, procs...)
+			if len(procs) > 0 { // a container that is paused for a backup
 				_ = os.WriteFile(filepath.Join(group, "freezer.state"), []byte("THAWED"), 0) // v1 only
 			}
 		}
 	}
+
 	killed := 0
 	for _, text := range strings.Fields(string(list)) {
 		if pid, _ := strconv.Atoi(text); pid > 0 && pid != os.Getpid() { // one of our threads may be in the namespace
@@ -287,10 +308,12 @@ func (p *powerTest) powerOff() {
 	for _, dir := range p.controlGroups() {
 		eventually(p.t, long, dir+" is gone", func() string { return removeGroup(dir) })
 	}
+
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
 		p.t.Fatal(err)
 	}
+
 	for _, line := range slices.Backward(strings.Split(strings.TrimSpace(string(mounts)), "\n")) {
 		if at := strings.Fields(line)[1]; strings.HasPrefix(at, p.stateDir()+"/") || strings.HasPrefix(at+"/", p.disk.dir+"/") {
 			if err := unix.Unmount(at, unix.MNT_DETACH); err != nil {
@@ -298,15 +321,18 @@ func (p *powerTest) powerOff() {
 			}
 		}
 	}
+
 	if err := os.RemoveAll(p.stateDir()); err != nil {
 		p.t.Error(err)
 	}
+
 	p.nft("flush", "ruleset")
 	for line := range strings.Lines(p.run("ip", "-n", p.ns, "-brief", "link")) {
 		if name, _, _ := strings.Cut(strings.Fields(line)[0], "@"); name != "lo" && name != "eth0" {
 			_ = exec.Command("ip", "-n", p.ns, "link", "del", name).Run() // that of a container goes by itself
 		}
 	}
+
 	image := filepath.Join(filepath.Dir(p.disk.dir), "image")
 	// A mount namespace of another program may have a copy of the mount. Then we would get the same dead file system again.
 	for deadline := time.Now().Add(2 * time.Second); p.run("losetup", "--associated", image) != ""; time.Sleep(20 * time.Millisecond) {
@@ -342,6 +368,7 @@ func (p *powerTest) checkApps() {
 			return fmt.Sprintf("got %d %.100q %v, want %d; %s", code, body, err, n, status)
 		})
 	}
+
 	log, _ := os.ReadFile(p.proc.log)
 	for line := range strings.Lines(string(log)) {
 		damage := strings.Contains(line, "damaged") && !strings.Contains(line, "part=logs")

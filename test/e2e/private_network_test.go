@@ -31,7 +31,10 @@ func (h *host) answerFrom(from, to string) string {
 func TestPrivateNetwork(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2", "outside")
-	h, c1, c2, outside := l.host("brain"), l.host("c1"), l.host("c2"), l.host("outside")
+	h := l.host("brain")
+	c1 := l.host("c1")
+	c2 := l.host("c2")
+	outside := l.host("outside")
 	h.registry()
 	h.pushImage("10.99.0.1:5000/box:1", boxImage(t))
 	h.pushImage("10.99.0.1:5000/dns:1", dnsImage(t))
@@ -44,10 +47,12 @@ func TestPrivateNetwork(t *testing.T) {
 		h.ltc(append([]string{"create", name, "10.99.0.1:5000/box:1", "-m", "32", "-p", "5432", "--no-routes", "--no-monitor", "--zone", zone},
 			command...)...)
 	}
+
 	for _, project := range []string{"shop", "blog"} {
 		create("db."+project, "z2", saying(project))
 		create("web."+project, "z1", []string{"--", "sleep", "1d"})
 	}
+
 	h.ltc("create", "dns.shop", "10.99.0.1:5000/dns:1", "-m", "32", "--no-routes", "--no-monitor", "--zone", "z2")
 	answers := func(when string) {
 		t.Helper()
@@ -59,6 +64,7 @@ func TestPrivateNetwork(t *testing.T) {
 					}
 				}
 			}
+
 			if _, got, _ := h.lattice("ssh", "web.shop", "--",
 				"busybox nslookup printer.example dns || true"); !strings.Contains(got, "192.0.2.53") {
 				return "by UDP: " + got
@@ -66,6 +72,7 @@ func TestPrivateNetwork(t *testing.T) {
 			return ""
 		})
 	}
+
 	answers("through the tunnel")
 	address := h.status("db.shop").App.Address
 	db := h.status("db.shop").Instances[0]
@@ -74,6 +81,7 @@ func TestPrivateNetwork(t *testing.T) {
 			t.Errorf("another project gets an answer from %s: %s", to, got)
 		}
 	}
+
 	h.ltc("connect", "web.blog", "--to", "db.shop")
 	eventually(t, time.Minute, "another project gets in after connect", func() string {
 		if got := h.answerFrom("web.blog", "db.shop"); got != "shop" {
@@ -81,6 +89,7 @@ func TestPrivateNetwork(t *testing.T) {
 		}
 		return ""
 	})
+
 	h.ltc("disconnect", "web.blog", "--from", "db.shop")
 	eventually(t, time.Minute, "another project is out after disconnect", func() string {
 		if got := h.answerFrom("web.blog", address.String()); got == "shop" {
@@ -134,6 +143,7 @@ func TestPrivateNetwork(t *testing.T) {
 		}
 		return ""
 	})
+
 	for _, m := range []*host{h, c1} {
 		if out, err := m.command("ss", "-Hltn", "sport >= :61000 and sport <= :64999").CombinedOutput(); err != nil || len(out) > 0 {
 			t.Errorf("%s listens for instances: %s %v", m.name, out, err)
@@ -166,11 +176,13 @@ func TestClosedTunnel(t *testing.T) {
 	if got := perCell(h.status("hello")); got["c1"] != 1 {
 		t.Fatalf("instances by cell: %v", got)
 	}
+
 	load := h.loadOn(h.addr, true)
 	eventually(t, time.Minute, "doctor names the port", func() string {
 		_, out, _ := h.lattice("doctor")
 		return either(strings.Contains(out, "no connection between brain and c1") && strings.Contains(out, "open UDP port 51820"), out)
 	})
+
 	has(t, h.ltc("explain", "c1"), "no connection through the private network with brain: is UDP port 51820 open between them?")
 	hostPorts := func() (n int) {
 		for _, in := range h.status("hello").Instances {
@@ -180,9 +192,11 @@ func TestClosedTunnel(t *testing.T) {
 		}
 		return n
 	}
+
 	if n := hostPorts(); n != 1 {
 		t.Errorf("%d instances have host ports, want only the one on the other machine", n)
 	}
+
 	c1.nft("delete", "table", "ip", "wall")
 	eventually(t, time.Minute, "the host port is closed", func() string { return either(hostPorts() == 0, "it's open") })
 	load.end(t, "the tunnel opens")

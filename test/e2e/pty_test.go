@@ -32,6 +32,7 @@ func inTerminal(t *testing.T, cmd *exec.Cmd, cols, rows int) *terminal {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
 	if err == nil {
 		err = unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0)
@@ -39,22 +40,28 @@ func inTerminal(t *testing.T, cmd *exec.Cmd, cols, rows int) *terminal {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	x := &terminal{t: t, master: master, cmd: cmd}
 	x.resize(cols, rows)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
+	cmd.Stdin = slave
+	cmd.Stdout = slave
+	cmd.Stderr = slave
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	slave.Close()
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		master.Close()
 	})
+
 	go func() {
 		buf := make([]byte, 4096)
 		for {
@@ -122,6 +129,7 @@ func (x *terminal) end() int {
 		x.cmd.Wait()
 		close(done)
 	}()
+
 	select {
 	case <-done:
 		return x.cmd.ProcessState.ExitCode()

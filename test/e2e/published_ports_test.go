@@ -31,6 +31,7 @@ func tellClients(t *testing.T, marker string, ports ...int) {
 		return either(ns != nil, "no process has "+marker)
 	})
 	defer ns.Close()
+
 	for _, port := range ports {
 		var tcp net.Listener
 		var udp net.PacketConn
@@ -43,12 +44,14 @@ func tellClients(t *testing.T, marker string, ports ...int) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { tcp.Close(); udp.Close() })
+
 		go func() {
 			for conn, err := tcp.Accept(); err == nil; conn, err = tcp.Accept() {
 				fmt.Fprint(conn, conn.RemoteAddr())
 				go func() { _, _ = io.Copy(io.Discard, conn); conn.Close() }()
 			}
 		}()
+
 		go func() {
 			for _, from, err := udp.ReadFrom(make([]byte, 1)); err == nil; _, from, err = udp.ReadFrom(make([]byte, 1)) {
 				_, _ = udp.WriteTo([]byte(from.String()), from)
@@ -66,12 +69,13 @@ func (h *host) appearsAs(network, addr, want string) {
 			return err.Error()
 		}
 		defer conn.Close()
+
 		_ = conn.SetDeadline(time.Now().Add(3 * time.Second))
 		_, _ = conn.Write([]byte{0})
 		b := make([]byte, 100)
 		n, err := conn.Read(b)
 		got := string(b[:n])
-		return either(want == "" && got == conn.LocalAddr().String() || want != "" && strings.HasPrefix(got, want), got+errString(err))
+		return either((want == "" && got == conn.LocalAddr().String()) || (want != "" && strings.HasPrefix(got, want)), got+errString(err))
 	})
 }
 
@@ -79,7 +83,9 @@ func (h *host) appearsAs(network, addr, want string) {
 func TestPublishedPorts(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "outside")
-	h, c1, outside := l.host("brain"), l.host("c1"), l.host("outside")
+	h := l.host("brain")
+	c1 := l.host("c1")
+	outside := l.host("outside")
 	h.nft(`table inet wall {
 		chain in { type filter hook input priority 0; policy drop; iif lo accept; ct state established,related accept;
 			meta l4proto ipv6-icmp accept; th dport { 25, 80, 443, 7443, 7000-7100, 10000-19000 } accept; }
@@ -90,10 +96,12 @@ func TestPublishedPorts(t *testing.T) {
 	for i, on := range []*host{h, outside} {
 		l.run("ip", "-n", on.ns, "addr", "add", fmt.Sprintf("fd00:99::%d/64", i+1), "dev", "eth0", "nodad")
 	}
+
 	l.run("ip", "netns", "exec", h.ns, "sh", "-c", "cd /proc/sys/net/ipv4/conf/all && echo 1 | tee rp_filter src_valid_mark")
 	h.up()
 	h.bring("box:1", boxImage(t))
 	marker := strconv.FormatInt(time.Now().UnixNano(), 10)
+
 	file := h.write("post/compose.yaml", `
 services:
   mail:
@@ -102,6 +110,7 @@ services:
     command: [sh, -c, "busybox httpd -f -p 26; echo `+marker+`"]
     ports: ["25:25", "26:26", "80:80", "443:443", "443:443/udp", "7000-7100:8000-8100", "10000-20000:10000-20000/udp"]
 `)
+
 	up := func() string {
 		t.Helper()
 		code, out, errs := h.lattice("compose", "-f", file, "up", "-d")
@@ -110,10 +119,12 @@ services:
 		}
 		return errs
 	}
+
 	const warning = "doesn't see the address of a client"
 	if said := up(); strings.Contains(said, warning) || !strings.Contains(said, "241.0.0.0/8") {
 		t.Errorf("want only a warning about IPv6:\n%s", said)
 	}
+
 	check := func(ipv4, ipv6 string) {
 		t.Helper()
 		tellClients(t, marker, 25, 80, 443, 8050, 15000, 20000)

@@ -22,22 +22,26 @@ func TestGitPush(t *testing.T) {
 	if !found {
 		t.Fatalf("ssh-key add has no advice: %s%s", out, errs)
 	}
+
 	dir := h.folder("web", map[string]string{
 		"index.html": "one",
 		"Dockerfile": "FROM cluster/box:1\nCOPY index.html /www/\nEXPOSE 8080\nCMD exec /bin/busybox httpd -f -p 8080 -h /www\n",
 	})
 	sh := func(script string) (string, error) {
 		cmd := h.command("timeout", "180", "sh", "-ec", script)
-		cmd.Dir, cmd.Env = dir, append(cmd.Env, "GIT_CONFIG_GLOBAL="+os.DevNull,
+		cmd.Dir = dir
+		cmd.Env = append(cmd.Env, "GIT_CONFIG_GLOBAL="+os.DevNull,
 			"GIT_SSH_COMMAND=ssh -F none -i "+key+" -o StrictHostKeyChecking=accept-new -o UserKnownHostsFile="+key+".hosts")
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
+
 	out, err := sh("git init -q -b main; git config user.name Ann; git config user.email ann@lab; git add .; git commit -qm One\n" +
 		strings.ReplaceAll(advice, "NAME", "web"))
 	if err != nil || !strings.Contains(out, "COPY index.html") || !strings.Contains(out, "://web.") {
 		t.Fatalf("the first push: %v\n%s", err, out)
 	}
+
 	answers := func(want string) {
 		t.Helper()
 		if got := h.mustGet("web.lattice.localhost", "/"); got != want {

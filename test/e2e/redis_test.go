@@ -53,6 +53,7 @@ func redisImage(t *testing.T) v1.Image {
 			t.Fatal(err)
 		}
 	}
+
 	file := func(name string, mode int64, content []byte) {
 		put(tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: mode}, content)
 	}
@@ -63,10 +64,12 @@ func redisImage(t *testing.T) v1.Image {
 		}
 		file(strings.TrimPrefix(f, "/"), 0o755, data)
 	}
+
 	put(tar.Header{Name: "bin/sh", Typeflag: tar.TypeSymlink, Linkname: "dash", Mode: 0o777}, nil) // busybox prefers its own setpriv
 	for _, p := range strings.Fields("id find chown ls cat stat") {
 		put(tar.Header{Name: "bin/" + p, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
+
 	file("etc/passwd", 0o644, []byte("root:x:0:0::/root:/bin/sh\nredis:x:999:999::/home/redis:/bin/sh\n"))
 	file("etc/group", 0o644, []byte("root:x:0:\nredis:x:999:\n"))
 	file("usr/local/bin/docker-entrypoint.sh", 0o755, []byte(redisEntrypoint))
@@ -75,20 +78,26 @@ func redisImage(t *testing.T) v1.Image {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	img, err := mutate.AppendLayers(empty.Image, layer)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg, err := img.ConfigFile()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg = cfg.DeepCopy()
-	cfg.OS, cfg.Architecture = "linux", "amd64"
+	cfg.OS = "linux"
+	cfg.Architecture = "amd64"
+
 	cfg.Config = v1.Config{
 		ExposedPorts: map[string]struct{}{"6379/tcp": {}},
 		Volumes:      map[string]struct{}{"/data": {}},
@@ -96,6 +105,7 @@ func redisImage(t *testing.T) v1.Image {
 		Entrypoint:   []string{"docker-entrypoint.sh"},
 		Cmd:          []string{"redis-server", "--protected-mode", "no", "--appendonly", "yes", "--appendfsync", "always"},
 	}
+
 	if img, err = mutate.ConfigFile(img, cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -115,6 +125,7 @@ func withLibraries(t *testing.T, programs ...string) []string {
 			}
 		}
 	}
+
 	for _, p := range programs {
 		add(p)
 		libs, err := exec.Command("ldd", p).CombinedOutput()
@@ -130,6 +141,7 @@ func withLibraries(t *testing.T, programs ...string) []string {
 func (h *host) redis(port string, args ...string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
+
 	cmd := h.command("redis-cli", append([]string{"-h", h.addr, "-p", port}, args...)...)
 	kill := context.AfterFunc(ctx, func() {
 		if cmd.Process != nil {
@@ -137,6 +149,7 @@ func (h *host) redis(port string, args ...string) string {
 		}
 	})
 	defer kill()
+
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return err.Error() + " " + string(out)

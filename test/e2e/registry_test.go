@@ -27,10 +27,12 @@ func (h *host) registry() *proc {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
+
 	cmd := h.command("docker-registry", "serve", config)
 	if err := cmd.Start(); err != nil {
 		h.t.Fatalf("start docker-registry (a Debian package): %v", err)
 	}
+
 	p := &proc{cmd: cmd, log: os.DevNull}
 	h.procs = append(h.procs, p)
 	eventually(h.t, 10*time.Second, "the registry answers", func() string {
@@ -64,6 +66,7 @@ func sampleImage(t *testing.T, dir string) v1.Image {
 		t.Fatalf("%v: run `make build` first", err)
 	}
 	defer f.Close()
+
 	for tr := tar.NewReader(f); ; {
 		hdr, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -72,6 +75,7 @@ func sampleImage(t *testing.T, dir string) v1.Image {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		path := filepath.Join(dir, filepath.Clean("/"+hdr.Name))
 		if hdr.Typeflag == tar.TypeDir {
 			err = os.MkdirAll(path, 0o755)
@@ -85,14 +89,17 @@ func sampleImage(t *testing.T, dir string) v1.Image {
 			t.Fatal(err)
 		}
 	}
+
 	index, err := layout.ImageIndexFromPath(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	manifest, err := index.IndexManifest()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	img, err := index.Image(manifest.Manifests[0].Digest)
 	if err != nil {
 		t.Fatal(err)
@@ -119,10 +126,12 @@ func TestImageFromARegistry(t *testing.T) {
 		!strings.Contains(errs, "ltc registry add 10.99.0.1:5000 --plain-http") {
 		t.Errorf("without TLS: exit code %d, want 15:\n%s", code, errs)
 	}
+
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	if body := h.mustGet("near."+domain, "/"); !strings.Contains(body, "near") {
 		t.Errorf("answer: %s", body)
 	}
+
 	h.ltc("create", "far", "10.99.0.1:5000/team/hello:v1", "-m", "64", "-i", "2")
 	if got := h.indices("far", 8); !slices.Equal(got, []string{"0", "1"}) {
 		t.Errorf("answers came from %v", got)
@@ -130,6 +139,7 @@ func TestImageFromARegistry(t *testing.T) {
 	if got := perCell(h.status("far")); got["c1"] != 2 {
 		t.Errorf("instances by cell: %v, want two on c1", got)
 	}
+
 	code, _, errs := h.lattice("create", "none", "10.99.0.1:5000/team/hello:v9", "-m", "64")
 	if code != 15 || !strings.Contains(errs, "v9") {
 		t.Errorf("unknown tag: exit code %d, want 15:\n%s", code, errs)
@@ -145,6 +155,7 @@ func otherImage(t *testing.T, dir string) v1.Image {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	config := c.Config
 	config.Labels = map[string]string{"version": "2"}
 	if img, err = mutate.Config(img, config); err != nil {

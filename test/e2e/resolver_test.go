@@ -21,16 +21,19 @@ func (h *host) serveDNS(at, ip string) {
 		h.t.Fatal(err)
 	}
 	h.t.Cleanup(func() { pc.Close() })
+
 	go func() {
 		for buf := make([]byte, 1500); ; {
 			n, from, err := pc.ReadFrom(buf)
 			if err != nil {
 				return
 			}
+
 			end := 12 + bytes.IndexByte(buf[12:n], 0) + 5 // of the question, without what clients add
 			if n < end {
 				continue
 			}
+
 			reply := append([]byte{buf[0], buf[1], 0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0}, buf[12:end]...)
 			if buf[end-3] == 1 { // A
 				reply[7] = 1
@@ -54,6 +57,7 @@ func TestNamesResolveAsOnTheHost(t *testing.T) {
 	m.sh("/root/lattice up --detach && ln -s lattice /root/ltc && /root/ltc push /root/box.tar " +
 		"box && /root/ltc create box cluster/box --no-routes --no-monitor -- sleep 1d")
 	defer m.sh("/root/lattice down --delete-data")
+
 	for _, test := range []struct{ resolvConf, want string }{
 		{"nameserver 127.0.0.1\n", "198.51.100.1"},
 		{"nameserver ::1\n", "198.51.100.2"},

@@ -41,14 +41,17 @@ func TestSecretsStaySecret(t *testing.T) {
 	h.registry()
 	h.pushImage("10.99.0.1:5000/box:1", boxImage(t))
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
-	dir, values := t.TempDir(), []string{"hush-" + rand.Text(), "hush-" + rand.Text()}
+	dir := t.TempDir()
+	values := []string{"hush-" + rand.Text(), "hush-" + rand.Text()}
 	if err := os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(secretsCompose), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for i, value := range values {
 		if err := os.WriteFile(filepath.Join(dir, "password.txt"), []byte(value), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		h.ltc("apply", "-f", dir)
 		if got := h.ltc("exec", "db.shop", "--", "cat", "/run/secrets/password", "/etc/db/key"); got != value+value {
 			t.Errorf("the container has %q, want %q twice", got, value)
@@ -57,6 +60,7 @@ func TestSecretsStaySecret(t *testing.T) {
 			t.Errorf("after value %d the app is at revision %d", i, now)
 		}
 	}
+
 	if out := h.ltc("exec", "db.shop", "--", "ls", "-ln", "/etc/db/key", "/run/secrets/password"); !strings.Contains(out,
 		"-r--------    1 1000     0") || !strings.Contains(out, "-r--r--r--    1 0        0") {
 		t.Errorf("owners and modes:\n%s", out)
@@ -66,16 +70,19 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 
 	// All that shows or copies something, into the directory that is searched.
-	passphrase, saved := filepath.Join(h.home(), "passphrase"), filepath.Join(l.dir, "saved")
+	passphrase := filepath.Join(h.home(), "passphrase")
+	saved := filepath.Join(l.dir, "saved")
 	if err := os.WriteFile(passphrase, []byte("correct horse"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	h.ltc("backup", "--passphrase-file", passphrase, saved)
 	unpackBackup(t, saved)
 	h.ltc("support-bundle", "-o", filepath.Join(l.dir, "bundle.tar.gz"))
 	l.run("tar", "-C", l.dir, "-xzf", filepath.Join(l.dir, "bundle.tar.gz"))
 	viewer := strings.TrimSpace(h.ltc("user", "add", "vic"))
 	var shown bytes.Buffer
+
 	for _, path := range []string{"/apps", "/apps/db.shop", "/apps/db.shop/revisions",
 		"/apps/db.shop/logs?lines=-1", "/events?lines=-1", "/secrets", "/cells", "/store", "/debug-logs?lines=-1"} {
 		for _, token := range []string{viewer, h.token()} {
@@ -86,6 +93,7 @@ func TestSecretsStaySecret(t *testing.T) {
 			shown.WriteString(body)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(l.dir, "shown"), shown.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -122,14 +130,17 @@ func unpackBackup(t *testing.T, file string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	content, err := backup.Decrypt(f, func() (string, error) { return "correct horse", nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	z, err := gzip.NewReader(content)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	archive, err := io.ReadAll(z)
 	if err == nil {
 		err = os.WriteFile(file+".tar", archive, 0o600)
@@ -148,6 +159,7 @@ func (l *lab) placesOf(secret string) (found []string) {
 			found = append(found, path)
 		}
 	}
+
 	for _, root := range []string{l.dir, "/run/lattice"} {
 		err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 			var at unix.Statfs_t
@@ -161,12 +173,14 @@ func (l *lab) placesOf(secret string) (found []string) {
 			case d.Type().IsRegular():
 				search(path)
 			}
+
 			return nil
 		})
 		if err != nil {
 			l.t.Error(err)
 		}
 	}
+
 	for _, pattern := range []string{"/proc/[0-9]*/cmdline", "/proc/[0-9]*/environ"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {

@@ -20,12 +20,14 @@ func TestSelfTest(t *testing.T) {
 			t.Errorf("it left behind:\n%s", left)
 		}
 	}
+
 	t.Run("one machine", func(t *testing.T) {
 		t.Parallel()
 		h := newLab(t, "one").host("one")
 		h.up()
 		check(t, h)
 	})
+
 	t.Run("three machines", func(t *testing.T) {
 		t.Parallel()
 		_, brain, _ := cluster(t, "c1", "c2")

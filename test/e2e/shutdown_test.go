@@ -59,7 +59,8 @@ func TestShutdownStopsApps(t *testing.T) {
 	m.try("systemctl", "poweroff") // it may be killed before it returns
 	eventually(t, 3*long, "the machine is off", func() string { return either((&proc{cmd: m.nspawn}).hasEnded(), "it still runs") })
 	m.nspawn.Wait()
-	m.nspawn, m.init = nil, 0
+	m.nspawn = nil
+	m.init = 0
 	logs, _ := filepath.Glob(filepath.Join(m.base, "mem/lib/lattice/cell/volumes/*/log"))
 	if len(logs) != 1 {
 		t.Fatalf("the database has written %q", logs)

@@ -91,11 +91,13 @@ func (h *host) echoes(in app.Instance) net.Conn {
 	h.t.Helper()
 	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
 	defer cancel()
+
 	c, err := h.dial(ctx, "tcp", in.IP+":5432")
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	h.t.Cleanup(func() { c.Close() })
+
 	c.SetDeadline(time.Now().Add(time.Minute))
 	io.WriteString(c, "hello\n")
 	if got, err := bufio.NewReader(c).ReadString('\n'); got != "hello\n" {
@@ -188,6 +190,7 @@ func TestSleepKeepsWhatOthersNeed(t *testing.T) {
 	for _, name := range []string{"web.shop", "db.shop", "cache.shop"} {
 		h.asleep(name)
 	}
+
 	eventually(t, time.Minute, "web has saved its data", func() string {
 		if log := h.ltc("logs", "web.shop", "--no-follow"); !strings.Contains(log, "saved in db") || !strings.Contains(log, "saved in cache") {
 			return log
@@ -232,11 +235,13 @@ func TestSleepOfComposeServices(t *testing.T) {
 	compose("unpause")
 	bothSleep()
 	compose("stop")
+
 	for _, name := range []string{"frozen.shop", "stopped.shop"} {
 		if in := h.status(name).Instances[0]; in.LastExit == nil || in.LastExit.Code != 0 || in.Exits != 1 {
 			t.Errorf("%s hasn't ended once, on its signal: %+v, %+v", name, in, in.LastExit)
 		}
 	}
+
 	compose("start")
 	bothSleep()
 	h.echoes(h.asleep("stopped.shop")).Close()

@@ -31,6 +31,7 @@ func (d *disk) watch() (least func() float64) {
 		}
 	})
 	d.t.Cleanup(watching.Wait)
+
 	return func() float64 {
 		mu.Lock()
 		defer mu.Unlock()
@@ -64,6 +65,7 @@ func TestSmallDiskWithBuilds(t *testing.T) {
 		return h.folder("src", map[string]string{"Dockerfile": "FROM cluster/box:1\nUSER 0\nRUN " + step + "\nCMD [\"sleep\", \"9999\"]\n"})
 	}
 	least := d.watch()
+
 	for i := range 8 {
 		h.ltc("build", "web", source(fmt.Sprintf("echo %d && head -c 25000000 /dev/urandom >/assets", i)))
 		if i == 0 {
@@ -72,6 +74,7 @@ func TestSmallDiskWithBuilds(t *testing.T) {
 			h.ltc("update", "web", "--pull")
 		}
 	}
+
 	if low := least(); low < 5 {
 		t.Errorf("the builds have left only %.1f %% of the disk", low)
 	} else {
@@ -104,12 +107,14 @@ func TestSmallDiskWithBuilds(t *testing.T) {
 		}
 		return ""
 	})
+
 	free := disktest.Fill(t, d.dir, 150<<20)
 	least()
 	h.refuses("not enough disk space", "run", "cluster/zeros", "--", "true")
 	if low := least(); low < 4.5 {
 		t.Errorf("unpacking has left only %.1f %% of the disk", low)
 	}
+
 	eventually(t, 30*time.Second, "what was unpacked is deleted", func() string {
 		if s := diskspace.Measure(d.dir); s.Free < 140<<20 {
 			return fmt.Sprintf("%+v", s)
@@ -150,6 +155,7 @@ func TestSmallDiskWithVolumes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h.setPassphrase()
 	backup := strings.TrimSpace(h.ltc("volumes", "backups", "-q"))
 	disktest.Fill(t, brainDisk.dir, 50<<20)
@@ -166,6 +172,7 @@ func TestSmallDiskWithVolumes(t *testing.T) {
 	if brain, cell := leastOnBrain(), leastOnCell(); min(brain, cell) < 4.5 {
 		t.Errorf("only %.1f %% of the brain's disk and %.1f %% of the cell's were left", brain, cell)
 	}
+
 	for _, d := range []*disk{brainDisk, cellDisk} {
 		eventually(t, time.Minute, "no parts of the copies are left", func() string {
 			if s := diskspace.Measure(d.dir); s.Free < 48<<20 {
@@ -174,9 +181,11 @@ func TestSmallDiskWithVolumes(t *testing.T) {
 			return ""
 		})
 	}
+
 	if in := h.status("db").Instances[0]; in.GUID != before {
 		t.Errorf("the instance was replaced: %+v", in)
 	}
+
 	free()
 	h.ltc(restore...)
 }

@@ -55,18 +55,22 @@ func TestSnapshotsAndSafeUpdates(t *testing.T) {
 	for _, volume := range []string{"a", "b"} {
 		h.ltc("volumes", "rollback", "count/"+volume+"/0", name, "--as", "copy/"+volume+"/0")
 	}
+
 	h.ltc(append(append([]string{"create", "copy"}, box...), "exec sleep 9999")...)
 	lines := func(file string) int {
 		n, _ := strconv.Atoi(strings.TrimSpace(h.ltc("exec", "copy", "--", "sh", "-c", "wc -l <"+file)))
 		return n
 	}
+
 	if a, b := lines("/a/count"), lines("/b/count"); a == 0 || a < b || a > b+2 { // a restart may have left one behind
 		t.Errorf("the snapshots have %d and %d numbers", a, b)
 	}
+
 	h.ltc("volumes", "rollback", "count", name)
 	if got := h.ltc("volumes", "snapshots", "count"); strings.Count(got, "replaced") < 2 {
 		t.Errorf("the rollback hasn't kept what it has replaced:\n%s", got)
 	}
+
 	h.ltc("volumes", "snapshots", "remove", "count", name)
 	h.ltc("stop", "count")
 
@@ -79,6 +83,7 @@ func TestSnapshotsAndSafeUpdates(t *testing.T) {
 		t.Logf("version %d:\n%s%s", version, stdout, stderr)
 		return code == 0, stdout + stderr
 	}
+
 	serves := func(schema string) {
 		t.Helper()
 		eventually(t, 2*time.Minute, "it has the schema "+schema, func() string {
@@ -88,17 +93,20 @@ func TestSnapshotsAndSafeUpdates(t *testing.T) {
 			return ""
 		})
 	}
+
 	up(1)
 	serves("1")
 	if ok, output := up(2); !ok {
 		t.Fatalf("the update was given up while it was at work:\n%s", output)
 	}
+
 	serves("2")
 	ok, output := up(3)
 	advice := regexp.MustCompile(`'ltc (rollback \S+ --restore-data)'`).FindStringSubmatch(output)
 	if ok || advice == nil {
 		t.Fatalf("the failed update doesn't offer to restore the data:\n%s", output)
 	}
+
 	t.Log(h.ltc("status", "db.shop"), h.ltc(strings.Fields(advice[1])...))
 	serves("2")
 	if ok, output := up(4); ok || strings.Contains(output, "changed") {

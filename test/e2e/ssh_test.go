@@ -71,9 +71,12 @@ func (h *host) feed(in io.Reader, args ...string) (code int, stdout []byte, stde
 	h.t.Helper()
 	var out, errs bytes.Buffer
 	cmd := h.command(h.binary, args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, &out, &errs
+	cmd.Stdin = in
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	timer := time.AfterFunc(3*time.Minute, func() { cmd.Process.Kill() })
 	defer timer.Stop()
+
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
 		h.t.Fatal(err)
 	}
@@ -102,10 +105,11 @@ func exitCodes(h *host) {
 		{[]string{"exec", "box"}, 13, "a command"},
 	} {
 		code, out, errs := h.lattice(c.args...)
-		if code != c.code || c.says == "" && errs != "" || !strings.Contains(errs, c.says) {
+		if code != c.code || (c.says == "" && errs != "") || !strings.Contains(errs, c.says) {
 			h.t.Errorf("%s: exit code %d, want %d; %q, want %q; %s", strings.Join(c.args, " "), code, c.code, errs, c.says, out)
 		}
 	}
+
 	if out := h.ltc("exec", "box", "-i", "1", "-e", "MORE=x y", "--", "sh", "-c",
 		"echo $FROM_IMAGE $MORE $INSTANCE_INDEX"); out != "yes x y 1\n" {
 		h.t.Errorf("environment: %q", out)
@@ -120,18 +124,22 @@ func inputAndOutput(h *host) {
 	if code, out, _ := h.feed(nil, "exec", "box", "--", "cat"); code != 0 || len(out) != 0 {
 		h.t.Errorf("no input: %d %q", code, out)
 	}
+
 	big := make([]byte, 50<<20)
 	_, _ = rand.NewChaCha8([32]byte{7}).Read(big)
 	began := time.Now()
+
 	code, out, errs = h.feed(bytes.NewReader(big), "exec", "box", "--", "cat")
 	if code != 0 || sha256.Sum256(out) != sha256.Sum256(big) {
 		h.t.Errorf("50 MB both ways: exit code %d, %d bytes came back, %s", code, len(out), errs)
 	}
+
 	h.t.Logf("50 MB there and back took %v", time.Since(began))
 	code, out, _ = h.feed(bytes.NewReader(big), "exec", "box", "--", "true") // doesn't read
 	if code != 0 || len(out) != 0 {
 		h.t.Errorf("a program that does not read: %d %q", code, out)
 	}
+
 	cmd := h.command(h.binary, "exec", "box", "--", "sh", "-c", "trap 'echo got it; exit 5' INT; echo ready; while :; do sleep 1 & wait; done")
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
@@ -141,6 +149,7 @@ func inputAndOutput(h *host) {
 		h.t.Fatal(err)
 	}
 	defer cmd.Process.Kill()
+
 	lines := bufio.NewReader(pipe)
 	for _, want := range []string{"ready\n", "got it\n"} {
 		if line, err := lines.ReadString('\n'); line != want {
@@ -150,7 +159,9 @@ func inputAndOutput(h *host) {
 			cmd.Process.Signal(syscall.SIGINT)
 		}
 	}
-	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 5 {
+
+	_ = cmd.Wait()
+	if cmd.ProcessState.ExitCode() != 5 {
 		h.t.Errorf("Ctrl-C without a terminal: exit code %d, want 5", cmd.ProcessState.ExitCode())
 	}
 }
@@ -188,6 +199,7 @@ func confinedAsTheApp(h *host) {
 		keep := regexp.MustCompile(`(?m)^(Uid|Gid|Cap\w+|NoNewPrivs|Seccomp\w*|\d+):.*$`)
 		return strings.Join(keep.FindAllString(out, -1), "\n")
 	}
+
 	if session, instance := of("self"), of("1"); session != instance || !strings.Contains(session, "Seccomp:\t2") {
 		h.t.Errorf("a session has\n%s\nthe app has\n%s", session, instance)
 	}
@@ -198,6 +210,7 @@ func noShell(h *host) {
 	if code == 127 {
 		h.t.Errorf("its own program: %d %s %s", code, out, errs)
 	}
+
 	code, _, errs = h.lattice("ssh", "hello")
 	if code != 127 || !strings.Contains(errs, "no shell") || !strings.Contains(errs, "ltc exec") {
 		h.t.Errorf("shell: %d %s", code, errs)
@@ -222,9 +235,11 @@ func taskSession(h *host) {
 		}
 		return ""
 	})
+
 	if code, out, errs := h.lattice("ssh", "job", "--", "exit 6"); code != 6 {
 		h.t.Errorf("%d %s %s", code, out, errs)
 	}
+
 	h.ltc("cancel-task", "job")
 	if code, _, errs := h.lattice("exec", "job", "--", "true"); code != 14 || !strings.Contains(errs, "does not run") {
 		h.t.Errorf("a task that has ended: %d %s", code, errs)
@@ -237,6 +252,7 @@ func (h *host) site() (src string, big []byte) {
 	src = filepath.Join(h.dir, "site")
 	big = make([]byte, 20<<20)
 	_, _ = rand.NewChaCha8([32]byte{3}).Read(big)
+
 	for name, content := range map[string][]byte{"index.html": []byte("hi"), "deep/er/big.bin": big, "empty": nil} {
 		p := filepath.Join(src, name)
 		if err := os.MkdirAll(filepath.Dir(p), 0o755); err != nil {
@@ -246,6 +262,7 @@ func (h *host) site() (src string, big []byte) {
 			h.t.Fatal(err)
 		}
 	}
+
 	if link := filepath.Join(src, "link"); !exists(link) {
 		if err := os.Symlink("index.html", link); err != nil {
 			h.t.Fatal(err)
@@ -263,6 +280,7 @@ func copyFiles(h *host) {
 		"cat /home/ann/link /home/ann/other.html; ls -ln /tmp/site/index.html"); !strings.HasPrefix(out, "hihi-rw-r-----    1 1000     1000 ") {
 		h.t.Errorf("in the instance: %s", out)
 	}
+
 	back := filepath.Join(h.dir, "back")
 	h.ltc("cp", "box/1:/tmp/site", back)
 	sum := func(dir string) string {
@@ -275,13 +293,16 @@ func copyFiles(h *host) {
 		})
 		return b.String()
 	}
+
 	if a, b := sum(src), sum(back); strings.ReplaceAll(a, "site", "back") != strings.ReplaceAll(b, "site", "back") {
 		h.t.Errorf("there and back:\n%s\n%s", a, b)
 	}
+
 	code, out, _ := h.feed(nil, "cp", "box/1:/tmp/site", "-")
 	if code != 0 || len(out) < len(big) {
 		h.t.Errorf("as a stream: %d, %d bytes", code, len(out))
 	}
+
 	for _, c := range []struct {
 		args []string
 		code int
@@ -305,6 +326,7 @@ func (h *host) echoServer(addr, tag string) {
 	h.t.Helper()
 	ln := h.listen(addr)
 	h.t.Cleanup(func() { ln.Close() })
+
 	go func() {
 		for {
 			c, err := ln.Accept()
@@ -332,6 +354,7 @@ func forwardPorts(h *host) {
 		h.t.Fatal(err)
 	}
 	defer cmd.Process.Kill()
+
 	said := bufio.NewReader(stderr)
 	for range 4 {
 		line, err := said.ReadString('\n')
@@ -339,6 +362,7 @@ func forwardPorts(h *host) {
 			h.t.Fatalf("%q %v", line, err)
 		}
 	}
+
 	go io.Copy(io.Discard, said)
 	var conns sync.WaitGroup
 	began := time.Now()
@@ -360,12 +384,14 @@ func forwardPorts(h *host) {
 func (h *host) echoThrough(addr string, seed int) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+
 	c, err := h.dial(ctx, "tcp", addr)
 	if err != nil {
 		h.t.Error(err)
 		return
 	}
 	defer c.Close()
+
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	data := make([]byte, 256<<10)
 	_, _ = rand.NewChaCha8([32]byte{byte(seed)}).Read(data)
@@ -373,6 +399,7 @@ func (h *host) echoThrough(addr string, seed int) {
 		_, _ = c.Write(data)
 		_ = c.(*net.TCPConn).CloseWrite()
 	}()
+
 	got, err := io.ReadAll(c)
 	if want := "outside " + string(data); err != nil || string(got) != want {
 		h.t.Errorf("%s: %d bytes, %v, want %d bytes", addr, len(got), err, len(want))
@@ -386,11 +413,13 @@ func whoMay(h *host) {
 	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "ask an admin") {
 		h.t.Errorf("a viewer: %v %s", err, out)
 	}
+
 	admin := strings.TrimSpace(h.ltc("user", "add", "adam", "--role", "admin"))
 	cmd = h.command(h.binary, "exec", "box", "--", "sh", "-c", "echo ready; sleep 1000")
 	cmd.Env = append(cmd.Env, "LATTICE_TOKEN="+admin)
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		h.t.Fatal(err)
@@ -399,11 +428,14 @@ func whoMay(h *host) {
 		h.t.Fatal(err)
 	}
 	defer cmd.Process.Kill()
+
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
 		h.t.Fatalf("%q %v %s", line, err, errs.String())
 	}
+
 	h.ltc("user", "remove", "adam")
-	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 255 || !strings.Contains(errs.String(), "adam") {
+	_ = cmd.Wait()
+	if cmd.ProcessState.ExitCode() != 255 || !strings.Contains(errs.String(), "adam") {
 		h.t.Errorf("a user who was removed in mid-session: exit code %d, %s", cmd.ProcessState.ExitCode(), errs.String())
 	}
 	h.ltc("user", "remove", "vera")
@@ -419,6 +451,7 @@ func sessionsAreTold(h *host) {
 			h.t.Errorf("the journal lacks %q:\n%s", want, tail([]byte(events), 3000))
 		}
 	}
+
 	if strings.Contains(events, "kill -9") {
 		h.t.Error("the journal has more of a command than its first word")
 	}
@@ -428,6 +461,7 @@ func (h *host) cellIsKilled(cell *proc) {
 	cmd := h.command(h.binary, "exec", "box/0", "--", "sh", "-c", "echo ready; sleep 1000")
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		h.t.Fatal(err)
@@ -436,19 +470,24 @@ func (h *host) cellIsKilled(cell *proc) {
 		h.t.Fatal(err)
 	}
 	defer cmd.Process.Kill()
+
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
 		h.t.Fatalf("%q %v %s", line, err, errs.String())
 	}
+
 	cell.kill()
-	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 255 || !strings.Contains(errs.String(), "the cell c1") {
+	_ = cmd.Wait()
+	if cmd.ProcessState.ExitCode() != 255 || !strings.Contains(errs.String(), "the cell c1") {
 		h.t.Errorf("exit code %d, %s", cmd.ProcessState.ExitCode(), errs.String())
 	}
+
 	c1 := h.host("c1")
 	c1.waitReady(c1.start("cell"))
 	eventually(h.t, time.Minute, "the cell is back", func() string {
 		if n := count(h.status("box"), app.Running); n != 2 {
 			return fmt.Sprintf("%d instances run", n)
 		}
+
 		code, out, errs := h.lattice("exec", "box/0", "--", "ps")
 		if code != 0 {
 			return errs

@@ -32,6 +32,7 @@ func (h *host) call(from, to string) *call {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -40,6 +41,7 @@ func (h *host) call(from, to string) *call {
 		h.t.Fatal(err)
 	}
 	h.t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+
 	c := &call{h.t, in, make(chan string, 10)}
 	go func() {
 		defer close(c.lines)
@@ -95,6 +97,7 @@ func TestOnlyWhatIsGoneIsCut(t *testing.T) {
 	t.Parallel()
 	brain, c1, cell := twoApps(t, "-v", "data:/data")
 	db := brain.call("web", "db")
+
 	shown := func(state string) {
 		t.Helper()
 		eventually(t, time.Minute, "c1 is "+state, func() string {
@@ -103,18 +106,22 @@ func TestOnlyWhatIsGoneIsCut(t *testing.T) {
 			return either(strings.Contains(row, state), out)
 		})
 	}
+
 	for range 2 {
 		resume := cell.stall()
 		defer resume()
+
 		shown("SLOW")
 		time.Sleep(time.Second)
 		if _, out, _ := brain.lattice("explain", "db"); !strings.Contains(out, "is slow") {
 			t.Errorf("ltc explain db:\n%s", out)
 		}
+
 		db.works("during a stall")
 		resume()
 		shown("ALIVE")
 	}
+
 	resume := brain.procs[len(brain.procs)-1].stall()
 	time.Sleep(2 * detection)
 	resume()

@@ -18,6 +18,7 @@ func TestStops(t *testing.T) {
 	h.ltc("create", "db", "cluster/box:1", "--no-monitor", "--volume", "data:/data", "--", "sh", "-c", script)
 	h.ltc("update", "db", "-e", "X=1")
 	h.ltc("restart", "db")
+
 	eventually(t, long, "the app has saved its data twice", func() string {
 		_, out, errs := h.lattice("exec", "db", "--", "cat", "/data/log")
 		if out != "saved\nsaved\n" {

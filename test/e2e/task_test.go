@@ -65,6 +65,7 @@ func TestLifeOfTasks(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
 	h.up()
+
 	t.Run("exit code 0", func(t *testing.T) {
 		code, out, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "fine"}, hello("-times", "3", "-every", "10ms")...)...)
 		if code != 0 || strings.Count(out, "hello-task: hello") != 3 {
@@ -74,6 +75,7 @@ func TestLifeOfTasks(t *testing.T) {
 			t.Errorf("%+v", x)
 		}
 	})
+
 	t.Run("exit code 3", func(t *testing.T) {
 		code, out, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "three", "-e", "SECRET=sesame"},
 			hello("-exit", "3")...)...)
@@ -84,6 +86,7 @@ func TestLifeOfTasks(t *testing.T) {
 			t.Errorf("a secret is shown: %s", text)
 		}
 	})
+
 	t.Run("many lines, all of them", func(t *testing.T) {
 		code, out, _ := h.lattice(append([]string{"run", "lattice/hello", "--rm"}, hello("-times", "3000", "-every", "1us")...)...)
 		if n := strings.Count(out, "\n"); code != 0 || n != 3000 || !strings.Contains(out, "(3000 of 3000)") {
@@ -93,31 +96,36 @@ func TestLifeOfTasks(t *testing.T) {
 			t.Errorf("still there after --rm: %s", out)
 		}
 	})
+
 	t.Run("result", func(t *testing.T) {
 		h.ltc(append([]string{"run", "lattice/hello", "--name", "result", "--result-file", "/tmp/out"},
 			hello("-say", "42", "-write", "/tmp/out")...)...)
 		if x := h.task("result"); x.Result != "42" || x.Failed {
 			t.Errorf("%+v", x)
 		}
+
 		for size, says := range map[string]string{"20480": "", "20481": "(maximum 20480)"} {
 			code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "big" + size, "--result-file", "/tmp/out"},
 				hello("-write", "/tmp/out", "-size", size)...)...)
 			if x := h.task("big" + size); (code == 0) != (says == "") || x.Failed != (says != "") ||
-				!strings.Contains(errs, says) || says == "" && len(x.Result) != 20480 {
+				!strings.Contains(errs, says) || (says == "" && len(x.Result) != 20480) {
 				t.Errorf("%s bytes: exit code %d, %q, %d bytes", size, code, errs, len(x.Result))
 			}
 		}
+
 		if code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "none", "--result-file", "/tmp/out"},
 			hello()...)...); code != 125 || !strings.Contains(errs, "not found") {
 			t.Errorf("a result that isn't there: exit code %d, %q", code, errs)
 		}
 	})
+
 	t.Run("timeout", func(t *testing.T) {
 		code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "slow", "--timeout", "1s"}, hello("-times", "1000")...)...)
 		if code != 125 || !strings.Contains(errs, "did not end within 1s") {
 			t.Errorf("exit code %d, %q", code, errs)
 		}
 	})
+
 	t.Run("cancel and delete", func(t *testing.T) {
 		name := h.detach(hello("-times", "1000")...)
 		h.taskIs(name, app.Running)
@@ -128,11 +136,13 @@ func TestLifeOfTasks(t *testing.T) {
 		if code, _, errs := h.lattice("cancel-task", name); code != 14 || !strings.Contains(errs, "ended already") {
 			t.Errorf("cancelled twice: %d %q", code, errs)
 		}
+
 		h.ltc("delete-task", name)
 		if code, _, _ := h.lattice("task", name); code != 14 {
 			t.Errorf("a deleted task is there: %d", code)
 		}
 	})
+
 	t.Run("retries", func(t *testing.T) {
 		code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "again", "--retries", "2"}, hello("-exit", "1")...)...)
 		x := h.task("again")
@@ -140,11 +150,13 @@ func TestLifeOfTasks(t *testing.T) {
 			t.Errorf("exit code %d, %q, %+v", code, errs, x.Attempts)
 		}
 	})
+
 	t.Run("no such command", func(t *testing.T) {
 		if code, _, errs := h.lattice("run", "lattice/hello", "--", "/bin/nothing"); code != 125 || !strings.Contains(errs, "/bin/nothing") {
 			t.Errorf("exit code %d, %q", code, errs)
 		}
 	})
+
 	t.Run("no room, then room", func(t *testing.T) {
 		name := h.detach("--memory-mb", "16000000")
 		x := h.taskIs(name, app.Pending)
@@ -156,6 +168,7 @@ func TestLifeOfTasks(t *testing.T) {
 		})
 		h.ltc("cancel-task", name)
 	})
+
 	t.Run("names", func(t *testing.T) {
 		if code, _, errs := h.lattice("run", "lattice/hello", "--name", "fine"); code != 14 || !strings.Contains(errs, "already exists") {
 			t.Errorf("twice the same: %d %q", code, errs)
@@ -164,6 +177,7 @@ func TestLifeOfTasks(t *testing.T) {
 			t.Errorf("an app named as a task: %d %q", code, errs)
 		}
 	})
+
 	t.Run("ttl", func(t *testing.T) {
 		h.ltc(append([]string{"run", "lattice/hello", "--name", "brief", "--ttl", "1s"}, hello()...)...)
 		eventually(t, long, "it is forgotten", func() string {
@@ -173,6 +187,7 @@ func TestLifeOfTasks(t *testing.T) {
 			return ""
 		})
 	})
+
 	t.Run("callback", func(t *testing.T) { callbackIsMade(t, h) })
 	t.Run("schedule", func(t *testing.T) { scheduleMakesTasks(t, h) })
 	t.Run("submit", func(t *testing.T) {
@@ -186,6 +201,7 @@ func TestLifeOfTasks(t *testing.T) {
 			t.Errorf("%+v", x)
 		}
 	})
+
 	t.Run("nothing is left on the cell", func(t *testing.T) {
 		eventually(t, long, "no record and no container", func() string {
 			files, _ := filepath.Glob(filepath.Join(h.data(), "cell", "instances", "*"))
@@ -200,6 +216,7 @@ func callbackIsMade(t *testing.T, h *host) {
 	var mu sync.Mutex
 	var bodies []string
 	ln := h.listen("127.0.0.1:0")
+
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
 		mu.Lock()
@@ -208,8 +225,10 @@ func callbackIsMade(t *testing.T, h *host) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})}
+
 	go srv.Serve(ln)
 	defer srv.Close()
+
 	h.ltc(append([]string{
 		"run", "lattice/hello", "--name", "told", "-e", "SECRET=sesame", "--callback", "http://" + ln.Addr().String() + "/hook/sesame",
 	},
@@ -220,8 +239,10 @@ func callbackIsMade(t *testing.T, h *host) {
 		}
 		return ""
 	})
+
 	mu.Lock()
 	defer mu.Unlock()
+
 	var told app.Task
 	err := json.Unmarshal([]byte(bodies[len(bodies)-1]), &told)
 	if err != nil || len(bodies) != 2 || told.Name != "told" || told.State != app.Completed {
@@ -238,6 +259,7 @@ func scheduleMakesTasks(t *testing.T, h *host) {
 	h.ltc(append([]string{"schedule", "busy", "@every 1s", "lattice/hello", "--concurrency", "forbid"}, hello("-times", "1000")...)...)
 	h.ltc(append([]string{"schedule", "fresh", "* * * * * *", "lattice/hello", "--concurrency", "replace", "--time-zone", "Europe/Berlin"},
 		hello("-times", "1000")...)...)
+
 	eventually(t, long, "three tasks have run, of which two are kept", func() string {
 		s := h.schedule("tick")
 		kept := h.tasksOf("tick", app.Completed)
@@ -246,6 +268,7 @@ func scheduleMakesTasks(t *testing.T, h *host) {
 		}
 		return fmt.Sprintf("%+v, kept %d", s.History, len(kept))
 	})
+
 	eventually(t, long, "times were skipped", func() string {
 		s := h.schedule("busy")
 		skipped := slices.ContainsFunc(s.History, func(r app.ScheduleRun) bool {
@@ -256,6 +279,7 @@ func scheduleMakesTasks(t *testing.T, h *host) {
 		}
 		return fmt.Sprintf("%+v", s)
 	})
+
 	eventually(t, long, "tasks were replaced", func() string {
 		s := h.schedule("fresh")
 		for _, r := range s.History {
@@ -265,11 +289,13 @@ func scheduleMakesTasks(t *testing.T, h *host) {
 		}
 		return fmt.Sprintf("%+v", s)
 	})
+
 	h.ltc("unschedule", "busy", "fresh")
 	h.ltc("schedule", "tick", "--remove")
 	if out := h.ltc("schedules", "-o", "json"); strings.TrimSpace(out) != "[]" {
 		t.Errorf("left: %s", out)
 	}
+
 	for _, x := range append(h.tasksOf("busy", app.Running), h.tasksOf("fresh", app.Running)...) {
 		h.ltc("delete-task", x.Name)
 	}

@@ -23,22 +23,26 @@ func TestTaskSurvivesKilledProcesses(t *testing.T) {
 		hello("-times", "3", "-exit", "7", "-write", "/tmp/r")...)...)
 	h.taskIs(ending, app.Running)
 	p.kill()
+
 	eventually(t, long, "the task ends while nobody is there", func() string {
 		if strings.Contains(strings.ReplaceAll(processes(t), "\x00", " "), "hello task -times 3 -exit 7") {
 			return "it runs"
 		}
 		return ""
 	})
+
 	p = h.up()
 	if x := h.taskIs(ending, app.Completed); x.ExitCode == nil || *x.ExitCode != 7 || x.Result != "hello" {
 		t.Errorf("ended while lattice was away: %+v", x)
 	}
+
 	for i := range 6 { // at moments that nobody chose
 		name := h.detach(append([]string{"--name", fmt.Sprint("burst", i)}, hello("-times", "3", "-every", "100ms")...)...)
 		time.Sleep(time.Duration(i) * 20 * time.Millisecond)
 		p.kill()
 		p = h.up()
 		x := h.taskIs(name, app.Completed)
+
 		eventually(t, long, "its log", func() string {
 			containers, programs := h.starts(name)
 			if containers > 1 || programs > 1 {
@@ -51,6 +55,7 @@ func TestTaskSurvivesKilledProcesses(t *testing.T) {
 		})
 		t.Logf("killed %d ms after the task was submitted: %s %s", i*20, x.State, x.Reason)
 	}
+
 	x := h.taskIs(running, app.Completed)
 	containers, programs := h.starts(running)
 	if x.Failed || len(x.Attempts) != 1 || containers != 1 || programs != 1 {
@@ -111,10 +116,12 @@ func TestLostCellFailsItsTasks(t *testing.T) {
 			return fmt.Sprintf("%s %s", x.State, x.Reason)
 		}
 	})
+
 	t.Logf("kill -9 of the cell to failed: %v", time.Since(start).Round(time.Millisecond))
 	if x := brain.task("once"); !x.Failed || !strings.Contains(x.Reason, "cell c1 was lost") || len(x.Attempts) != 1 {
 		t.Errorf("%+v", x)
 	}
+
 	x := brain.taskIs("again", app.Running)
 	if len(x.Attempts) != 2 || x.Cell() != "c2" || !strings.Contains(x.Attempts[0].Reason, "cell c1 was lost") {
 		t.Errorf("%+v", x)
@@ -138,6 +145,7 @@ func TestDrainLetsTasksEnd(t *testing.T) {
 	name := brain.detach(hello("-times", "8")...)
 	on := brain.taskIs(name, app.Running).Cell()
 	brain.ltc("cell", "drain", on)
+
 	other := brain.taskIs(brain.detach(hello()...), app.Completed)
 	if other.Cell() == on || other.Failed {
 		t.Errorf("%+v, though %s drains", other, on)
@@ -151,14 +159,17 @@ func TestDrainLetsTasksEnd(t *testing.T) {
 func TestStrayTaskIsAdopted(t *testing.T) {
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1")
-	kept, lost := brain.detach(hello("-times", "20")...), brain.detach(hello("-times", "1000")...)
+	kept := brain.detach(hello("-times", "20")...)
+	lost := brain.detach(hello("-times", "1000")...)
 	for _, name := range []string{kept, lost} {
 		brain.taskIs(name, app.Running)
 	}
+
 	brain.procs[0].kill()
 	if err := os.Remove(filepath.Join(brain.data(), "brain", "brain.db")); err != nil {
 		t.Fatal(err)
 	}
+
 	brain.waitReady(brain.start("brain"))
 	// A brain that has just come may lose sight of the cell once more.
 	for _, args := range [][]string{{"adopt", kept}, {"adopt", lost, "--discard", "--yes"}} {
@@ -167,10 +178,12 @@ func TestStrayTaskIsAdopted(t *testing.T) {
 			return either(code == 0, out+errs)
 		})
 	}
+
 	x := brain.taskIs(kept, app.Completed)
 	if containers, _ := brain.starts(kept); x.Failed || len(x.Attempts) != 1 || containers > 1 {
 		t.Errorf("started %d times: %+v", containers, x)
 	}
+
 	eventually(t, long, "no strays are left", func() string {
 		if out := brain.ltc("list", "--strays", "-o", "json"); strings.TrimSpace(out) != "[]" {
 			return out
@@ -188,12 +201,14 @@ func TestTaskEndsWithoutItsBrain(t *testing.T) {
 	brain.taskIs(names[0], app.Running)
 	names = append(names, brain.detach(append([]string{"--result-file", "/tmp/r"}, hello("-exit", "5", "-write", "/tmp/r")...)...))
 	brain.procs[0].kill()
+
 	eventually(t, long, "the task ends without the brain", func() string {
 		if strings.Contains(strings.ReplaceAll(processes(t), "\x00", " "), "hello task -times 3 -exit 5") {
 			return "it runs"
 		}
 		return ""
 	})
+
 	brain.waitReady(brain.start("brain"))
 	for _, name := range names {
 		x := brain.taskIs(name, app.Completed)

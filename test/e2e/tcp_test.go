@@ -58,6 +58,7 @@ func TestTCPRoute(t *testing.T) {
 	if port < 20000 || port > 20999 {
 		t.Errorf("the automatic port is %d", port)
 	}
+
 	text := strings.Repeat("0123456789abcdef", 1<<14)
 	eventually(t, time.Minute, "all comes back after half of the connection is closed", func() string {
 		conn, err := h.dial(context.Background(), "tcp", net.JoinHostPort(h.addr, strconv.Itoa(port)))
@@ -65,11 +66,13 @@ func TestTCPRoute(t *testing.T) {
 			return err.Error()
 		}
 		defer conn.Close()
+
 		_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
 		go func() {
 			_, _ = io.WriteString(conn, text)
 			_ = conn.(*net.TCPConn).CloseWrite()
 		}()
+
 		b, err := io.ReadAll(conn)
 		if err != nil || string(b) != text {
 			return "not all came back: " + errString(err)

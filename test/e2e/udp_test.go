@@ -27,19 +27,23 @@ func dnsImage(t *testing.T) v1.Image {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+
 	content, err := os.ReadFile(program)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	if err := w.WriteHeader(&tar.Header{Name: "dnsd", Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(content))}); err != nil {
 		t.Fatal(err)
 	}
+
 	_, _ = w.Write(content) // Close returns the error
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +74,9 @@ func (h *host) occupy(args ...string) {
 func TestUDPRoute(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "outside")
-	h, c1, outside := l.host("brain"), l.host("c1"), l.host("outside")
+	h := l.host("brain")
+	c1 := l.host("c1")
+	outside := l.host("outside")
 	h.registry()
 	h.pushImage("10.99.0.1:5000/dns:1", dnsImage(t))
 	h.occupy("-u", "-s", "127.0.0.53", "-p", "53")
@@ -85,11 +91,13 @@ func TestUDPRoute(t *testing.T) {
 	if code != 0 {
 		t.Fatal(errs)
 	}
+
 	has(t, errs, "dns.dns is at "+domain+":53/udp, open to the network",
 		"dns.dns is at 127.0.0.1:5353/udp, open to programs on the router's machine")
 	if got := perCell(h.status("dns.dns")); got["c1"] != 1 {
 		t.Errorf("instances by cell: %v, want one on c1", got)
 	}
+
 	ask := func(from *host, network, at string) string {
 		resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return from.dial(ctx, network, at)
@@ -99,6 +107,7 @@ func TestUDPRoute(t *testing.T) {
 		ips, err := resolver.LookupHost(ctx, "printer.example.")
 		return fmt.Sprint(ips, err)
 	}
+
 	const found = "[192.0.2.53] <nil>"
 	for _, at := range []struct {
 		from          *host
@@ -111,6 +120,7 @@ func TestUDPRoute(t *testing.T) {
 			return ""
 		})
 	}
+
 	if got := ask(outside, "udp", h.addr+":5353"); got == found {
 		t.Error("a port at 127.0.0.1 answers another machine")
 	}

@@ -14,8 +14,11 @@ import (
 func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	t.Parallel()
 	base := olderBinary(t)
-	l, top := newLab(t, "brain"), t.TempDir()
-	h, now := l.host("brain"), l.binary
+	l := newLab(t, "brain")
+	top := t.TempDir()
+	h := l.host("brain")
+	now := l.binary
+
 	const db = "  db: {image: '10.99.0.1:5000/box:1', user: root, command: sleep 1d, stop_grace_period: 1ms, volumes: "
 	for name, text := range map[string]string{
 		"shop/Dockerfile": "FROM 10.99.0.1:5000/box:1\n",
@@ -33,6 +36,7 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	in := func(project string, args ...string) []string {
 		return append([]string{"compose", "-f", filepath.Join(top, project, "compose.yaml")}, args...)
 	}
@@ -46,10 +50,12 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	h.ltc(in("blog", "up", "-d")...)
 	h.ltc(in("wiki", "up", "-d")...)
 	h.ltc(in("wiki", "exec", "-T", "db", "sh", "-c", "echo mounted >/mounted/file")...)
+
 	before := map[string]string{}
 	for _, name := range []string{"db.shop", "web.shop", "db.blog"} {
 		before[name] = h.status(name).App.Digest
 	}
+
 	h.ltc(in("blog", "down")...)
 	newer, err := mutate.Append(boxImage(t), mutate.Addendum{History: v1.History{EmptyLayer: true, Comment: "newer"}})
 	if err != nil {
@@ -69,6 +75,7 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	for _, command := range []string{"top", "stop", "start", "up -d", "up -d"} {
 		h.ltc(in("shop", strings.Fields(command)...)...)
 	}
+
 	h.ltc(in("blog", "up", "-d")...)
 	for name, want := range before {
 		if got := h.status(name).App.Digest; got != want {

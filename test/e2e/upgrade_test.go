@@ -49,11 +49,13 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	if t.Failed() {
 		return
 	}
+
 	brain, cell := machines[0], machines[1]
 	orders := []string{"/root/lattice install brain", "/root/lattice install cell --join 10.99.0.1 --token-file /root/token"}
 	for _, m := range machines {
 		m.copyBinary(base, "")
 	}
+
 	brain.sh(orders[0])
 	cell.write("/root/token", brain.sh("ltc token create 2>/dev/null"))
 	cell.sh(orders[1])
@@ -64,6 +66,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		echo kept > /root/note && ltc cp /root/note notes:/data/note
 		ltc schedule nightly "30 3 * * *" lattice/hello -- /bin/hello task
 		ltc user add ann --role viewer > /root/ann`)
+
 	state := func() []string {
 		out := brain.sh(`ltc export hello notes --show-env
 			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done |
@@ -73,6 +76,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 			ltc cp notes:/data/note /root/back; cat /root/back; rm /root/back`)
 		return strings.Split(out, "\n")
 	}
+
 	before := state()
 	var printed string
 	eventually(t, time.Minute, "the old version has a line of the app", func() string {
@@ -94,6 +98,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		}
 		return ""
 	})
+
 	// The new version goes on with what the old one made.
 	out := brain.sh(`ltc logs hello --no-follow -n 1
 		ltc scale hello 3
@@ -104,6 +109,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	if !strings.Contains(out, "kept") {
 		t.Errorf("the volume's file is not there after a restart:\n%s", out)
 	}
+
 	cell.sh("lattice uninstall --delete-data")
 	brain.sh("lattice uninstall --delete-data")
 }
@@ -137,6 +143,7 @@ func TestUpgradeKeepsImageVolumes(t *testing.T) {
 	h.waitReady(boss)
 	node = c.start("cell")
 	c.waitReady(node)
+
 	eventually(t, time.Minute, "the app has a volume", func() string {
 		for _, v := range h.volumes() {
 			if v.VolumeKey.String() == "redis/path_data/0" {
@@ -145,15 +152,18 @@ func TestUpgradeKeepsImageVolumes(t *testing.T) {
 		}
 		return "none yet"
 	})
+
 	eventually(t, time.Minute, "the cell has reported it", func() string {
 		if st := h.status("redis"); count(st, app.Running) != 1 {
 			return fmt.Sprintf("%+v", st.Instances)
 		}
 		return ""
 	})
+
 	if in := h.status("redis").Instances[0]; in.GUID != before {
 		t.Errorf("the upgrade has restarted it: %+v", in)
 	}
+
 	h.ltc("restart", "redis")
 	eventually(t, time.Minute, "the data are there after the restart", func() string {
 		if got := h.redis("6379", "get", "colour"); got != "blue" {

@@ -19,18 +19,21 @@ func TestVagrantfile(t *testing.T) {
 		cmd.Env = append(os.Environ(), "VAGRANT_HOME="+filepath.Join(t.TempDir(), "home"),
 			"VAGRANT_DOTFILE_PATH="+filepath.Join(t.TempDir(), "state"),
 			"VAGRANT_DEFAULT_PROVIDER=libvirt", "VAGRANT_CHECKPOINT_DISABLE=1", setting)
+
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("vagrant %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 		return string(out)
 	}
+
 	if out := vagrant("LATTICE_BRAINS=3", "validate"); !strings.Contains(out, "validated successfully") {
 		t.Errorf("validate:\n%s", out)
 	}
 	if out := vagrant("LATTICE_BRAINS=3", "status"); strings.Count(out, "\nbrain") != 3 || strings.Contains(out, "\ncell-") {
 		t.Errorf("status with three brains:\n%s", out)
 	}
+
 	for cells, want := range map[string]int{"0": 0, "2": 2, "5": 5} {
 		out := vagrant("LATTICE_CELLS="+cells, "status")
 		if !strings.Contains(out, "brain ") || strings.Count(out, "\ncell-") != want {

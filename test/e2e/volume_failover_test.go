@@ -30,14 +30,17 @@ func TestVolumesMoveAndFailOver(t *testing.T) {
 	brain.registry()
 	brain.ltc("registry", "add", "docker.io", "--mirror", "http://"+brain.addr+":5000")
 	brain.pushImage(brain.addr+":5000/library/box", boxImage(t))
+
 	file := filepath.Join(t.TempDir(), "compose.yaml")
 	if err := os.WriteFile(file, []byte(diaryProject), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	brain.ltc("compose", "-f", file, "up", "-d")
 	brain.ltc("volumes", "set", "--project", "shop", "--copies", "1")
 	home := brain.volume("data.shop").Cell
 	other := map[string]string{"c1": "c2", "c2": "c1"}[home]
+
 	diaryOn := func(cell string) (diary string) {
 		t.Helper()
 		eventually(t, time.Minute, "it runs on "+cell, func() string {
@@ -72,7 +75,8 @@ func TestVolumesMoveAndFailOver(t *testing.T) {
 		return either(strings.Contains(out, "volumes failover"), out)
 	})
 	out, err := brain.command(brain.binary, "volumes", "failover", "data.shop").CombinedOutput()
-	if t.Log(string(out)); err == nil || brain.volume("data.shop").Cell != home {
+	t.Log(string(out))
+	if err == nil || brain.volume("data.shop").Cell != home {
 		t.Fatal("it has failed over without a confirmation")
 	}
 	has(t, string(out), "is lost", "--force", "switch it off")

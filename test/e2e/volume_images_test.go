@@ -31,10 +31,12 @@ func TestVolumeImage(t *testing.T) {
 		_, stdout, stderr := h.lattice("exec", "db", "--", "sh", "-c", script)
 		return stdout + stderr
 	}
+
 	await := func(what, script, want string) {
 		t.Helper()
 		eventually(t, 2*time.Minute, what, func() string { out := sh(script); return either(strings.Contains(out, want), "got "+out) })
 	}
+
 	devices := func() int {
 		out, err := exec.Command("losetup", "--list", "--output", "BACK-FILE").Output()
 		if err != nil {
@@ -49,6 +51,7 @@ func TestVolumeImage(t *testing.T) {
 	if mount := sh("cat /proc/mounts"); !strings.Contains(mount, " /data btrfs rw,nosuid,nodev,noatime") {
 		t.Errorf("its mounts are\n%s", mount)
 	}
+
 	guid := h.status("db").Instances[0].GUID
 	p.kill()
 	p = h.up()
@@ -57,6 +60,7 @@ func TestVolumeImage(t *testing.T) {
 		v := h.volume("db/data/0")
 		return either(strings.Contains(v.Problem, "size limit"), fmt.Sprintf("%+v", v))
 	})
+
 	h.ltc("volumes", "set", "db/data/0", "--size", "200M")
 	await("it has grown", "dd if=/dev/urandom of=/data/big bs=1M count=40 conv=fsync && echo written", "written")
 	if in := h.status("db").Instances[0]; in.GUID != guid || devices() != 1 {

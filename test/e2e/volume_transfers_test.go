@@ -41,18 +41,21 @@ func TestVolumeTransfers(t *testing.T) {
 		procs[name] = l.host(name).start("cell", "--join", h.addr, "--token", token)
 		l.host(name).waitReady(procs[name])
 	}
+
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	create := func(name string) {
 		t.Helper()
 		h.ltc("create", name, "10.99.0.1:5000/box:1", "-m", "64", "--no-routes",
 			"--no-monitor", "-v", "data:/data", "--", "sh", "-c", writeUnderLoad)
 	}
+
 	check := func(name string) {
 		t.Helper()
 		if out := h.ltc("exec", name, "--", "sh", "-c", checkPairs); !strings.HasPrefix(out, "ok ") {
 			t.Errorf("the volume of %s: %s", name, out)
 		}
 	}
+
 	create("db")
 	eventually(t, time.Minute, "it writes", func() string {
 		if out := h.ltc("logs", "db", "--no-follow"); !strings.Contains(out, "ready") {
@@ -66,6 +69,7 @@ func TestVolumeTransfers(t *testing.T) {
 	before := h.status("db").Instances[0].GUID
 	h.setPassphrase()
 	h.ltc("volumes", "backup", "db")
+
 	var backups []app.VolumeBackup
 	if err := json.Unmarshal([]byte(h.ltc("volumes", "backups", "-o", "json")), &backups); err != nil || len(backups) != 1 {
 		t.Fatalf("got %+v %v", backups, err)
@@ -73,11 +77,13 @@ func TestVolumeTransfers(t *testing.T) {
 	if now := h.status("db").Instances[0]; now.GUID != before || now.State != app.Running {
 		t.Errorf("the backup has disturbed the instance: %+v", now)
 	}
+
 	h.ltc("volumes", "restore", backups[0].Name, "--as", "copy/data/0", "--cell", other)
 	create("copy")
 	if in := h.status("copy").Instances[0]; in.Cell != other {
 		t.Errorf("the copy runs on %s, want %s", in.Cell, other)
 	}
+
 	check("copy")
 	h.ltc("remove", "copy", "--volumes")
 
@@ -89,17 +95,20 @@ func TestVolumeTransfers(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		eventually(t, time.Minute, "the other cell receives the volume", func() string {
 			if found, _ := filepath.Glob(filepath.Join(l.host(other).data(), "cell/volumes/.receive-*/big")); len(found) == 0 {
 				return "nothing yet"
 			}
 			return ""
 		})
+
 		kill()
 		if err := cmd.Wait(); err == nil {
 			t.Error("the move has succeeded before anything was killed: the volume is too small")
 		}
 	}
+
 	stays := func(after string) {
 		t.Helper()
 		eventually(t, time.Minute, "it runs again after "+after, func() string {
@@ -109,15 +118,18 @@ func TestVolumeTransfers(t *testing.T) {
 			}
 			return ""
 		})
+
 		if v := h.volume("db/data/0"); v.Cell != home {
 			t.Errorf("after %s the volume is on %s, want %s", after, v.Cell, home)
 		}
 		check("db")
 	}
+
 	interrupted(boss.kill)
 	boss = h.start("brain")
 	h.waitReady(boss)
 	stays("the brain was killed")
+
 	for _, name := range []string{other, home} {
 		interrupted(procs[name].kill)
 		procs[name] = l.host(name).start("cell")

@@ -43,6 +43,7 @@ func TestVolumes(t *testing.T) {
 	h.waitReady(boss)
 	token := strings.TrimSpace(h.ltc("token"))
 	procs := map[string]*proc{}
+
 	for _, name := range []string{"c1", "c2"} {
 		args := []string{"cell", "--join", h.addr, "--token", token}
 		if name == "c2" {
@@ -60,11 +61,13 @@ func TestVolumes(t *testing.T) {
 		}
 		return ""
 	})
+
 	home := h.status("redis").Instances[0].Cell
 	v := h.volume("redis/data/0")
 	if v.Cell != home || v.State != app.VolumeInUse {
 		t.Errorf("got %+v, want the volume on %s in use", v, home)
 	}
+
 	dir := filepath.Join(l.host(home).data(), v.Dir)
 	eventually(t, time.Minute, "the volume's directory is redis's on the disk, too", func() string {
 		st, err := os.Stat(filepath.Join(dir, "appendonlydir"))
@@ -76,6 +79,7 @@ func TestVolumes(t *testing.T) {
 		}
 		return ""
 	})
+
 	kept := func(after string) {
 		t.Helper()
 		eventually(t, time.Minute, "the data are there after "+after, func() string {
@@ -84,10 +88,12 @@ func TestVolumes(t *testing.T) {
 			}
 			return ""
 		})
+
 		if got := h.status("redis").Instances; len(got) != 1 || got[0].Cell != home {
 			t.Errorf("after %s: %+v, want one instance on %s", after, got, home)
 		}
 	}
+
 	before := h.status("redis").Instances[0].GUID
 	_ = h.redis("6379", "shutdown", "nosave")
 	h.waitFor(time.Minute, "redis", "runs again", func(in app.Instance) bool { return in.State == app.Running && in.GUID != before })
@@ -96,10 +102,12 @@ func TestVolumes(t *testing.T) {
 	kept("a restart")
 	h.ltc("update", "redis", "-m", "160")
 	kept("an update")
+
 	out := h.ltc("exec", "redis", "--", "id", "-u")
 	if strings.TrimSpace(out) != "0" {
 		t.Errorf("the image's user: %s", out)
 	}
+
 	for user, want := range map[string]string{"redis": "999:999", "999": "999:999", "1234:1235": "1234:1235", "root": "0:0"} {
 		got := h.ltc("run", "10.99.0.1:5000/redis:7", "--rm", "-u", user, "--", "sh", "-c", "echo $(id -u):$(id -g)")
 		if strings.TrimSpace(got) != want {
@@ -113,6 +121,7 @@ func TestVolumes(t *testing.T) {
 		procs[home].kill()
 		boss = h.start("brain")
 		h.waitReady(boss)
+
 		eventually(t, time.Minute, "it waits for its cell", func() string {
 			in := h.status("redis").Instances[0]
 			if in.State == app.Unclaimed && strings.Contains(in.Reason, "volume redis/data/0 is on cell "+
@@ -121,14 +130,17 @@ func TestVolumes(t *testing.T) {
 			}
 			return fmt.Sprintf("%+v", in)
 		})
+
 		if v := h.volume("redis/data/0"); !v.CellUnavailable || v.Cell != home {
 			t.Errorf("got %+v", v)
 		}
+
 		procs[home] = l.host(home).start("cell")
 		if home == "c2" {
 			procs[home].kill()
 			procs[home] = l.host(home).start("cell", "--allow-privileged")
 		}
+
 		l.host(home).waitReady(procs[home])
 		kept("the cell was gone")
 		if got := h.status("redis").Instances[0]; got.GUID != runs {
@@ -151,6 +163,7 @@ func TestVolumes(t *testing.T) {
 		if one.Cell == two.Cell || one.ID == two.ID {
 			t.Errorf("got %+v and %+v, want one on each cell", one, two)
 		}
+
 		h.ltc("scale", "redis", "1")
 		if v := h.volume("redis/data/1"); v.State == app.VolumeOrphan {
 			t.Errorf("got %+v, want it kept for the next scale", v)
@@ -162,6 +175,7 @@ func TestVolumes(t *testing.T) {
 		if code, _, errs := h.lattice("volumes", "remove", "redis/data/1"); code == 0 || !strings.Contains(errs, "confirm it with --force") {
 			t.Errorf("remove without --force: exit code %d\n%s", code, errs)
 		}
+
 		eventually(t, time.Minute, "the other is deleted", func() string {
 			if code, _, errs := h.lattice("volumes", "remove", "redis/data/1", "--force"); code != 0 && !strings.Contains(errs, "not found") {
 				return errs
@@ -178,9 +192,11 @@ func TestVolumes(t *testing.T) {
 		if v := h.volume("redis/data/0"); v.State != app.VolumeOrphan {
 			t.Errorf("got %+v, want an orphan", v)
 		}
+
 		h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "6379", "-v", "data:/data")
 		kept("the app was removed and created again")
 		h.ltc("remove", "redis", "--volumes")
+
 		eventually(t, time.Minute, "the volume goes with it", func() string {
 			if all := h.volumes(); len(all) != 0 {
 				return fmt.Sprintf("%+v", all)
@@ -210,6 +226,7 @@ volumes: {data: {}}
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		h.ltc("apply", "-f", dir)
 		for i, in := range h.status("reader.duo").Instances {
 			eventually(t, time.Minute, "the reader sees the file", func() string {
@@ -237,6 +254,7 @@ volumes: {data: {}}
 				return ""
 			})
 		}
+
 		h.ltc("restart", "cache")
 		get("a restart", "green")
 		h.ltc("update", "cache", "-m", "160")
@@ -244,6 +262,7 @@ volumes: {data: {}}
 		if v := h.volume("cache/path_data/0"); v.State != app.VolumeInUse {
 			t.Errorf("got %+v", v)
 		}
+
 		h.ltc("update", "cache", "-v", "none:/data")
 		get("an update without the volume", "")
 		h.ltc("remove", "cache")
@@ -272,10 +291,11 @@ volumes: {data: {}}
 		if out := h.ltc("cells"); !strings.Contains(out, "everything (privileged)") {
 			t.Errorf("cells:\n%s", out)
 		}
+
 		h.ltc("cell", "drain", "c2")
 		code, _, errs := h.lattice("create", "root", "10.99.0.1:5000/box:1", "--no-routes", "--no-monitor", "--privileged", "-t", "20s")
-		if code == 0 || !strings.Contains(errs, "1 does not allow privileged apps") &&
-			!strings.Contains(errs, "1 cell does not allow privileged apps") {
+		if code == 0 || (!strings.Contains(errs, "1 does not allow privileged apps") &&
+			!strings.Contains(errs, "1 cell does not allow privileged apps")) {
 			t.Errorf("exit code %d\n%s", code, errs)
 		}
 		h.ltc("remove", "root")
@@ -292,16 +312,19 @@ func (l *lab) moveVolume(t *testing.T, procs map[string]*proc) {
 	v := h.volume("notes/text/0")
 	h.ltc("stop", "notes")
 	name := filepath.Base(v.Dir)
-	source, target := filepath.Join(l.host(from).data(), "cell/volumes", name), filepath.Join(l.host(to).data(), "cell/volumes")
+	source := filepath.Join(l.host(from).data(), "cell/volumes", name)
+	target := filepath.Join(l.host(to).data(), "cell/volumes")
 	l.run("cp", "-a", source, filepath.Join(target, "."+name))
 	l.run("mv", filepath.Join(target, "."+name), filepath.Join(target, name))
 	l.run("rm", "-rf", source)
+
 	eventually(t, 2*time.Minute, "the volume is on the other cell", func() string {
 		if got := h.volume("notes/text/0"); got.Cell != to {
 			return fmt.Sprintf("%+v", got)
 		}
 		return ""
 	})
+
 	h.ltc("start", "notes")
 	if in := h.status("notes").Instances[0]; in.Cell != to {
 		t.Errorf("got %+v, want it on %s", in, to)

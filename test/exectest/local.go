@@ -39,9 +39,11 @@ func (l *Local) Exec(_ context.Context, guid string, cmd cells.Command) (cells.P
 			return nil, fmt.Errorf("%w: %v is not possible here", cells.ErrCommand, args)
 		}
 	}
+
 	if _, err := exec.LookPath(args[0]); err != nil {
 		return nil, fmt.Errorf("start command: %q is not in the image (%w)", args[0], cells.ErrCommand)
 	}
+
 	p := &process{cmd: exec.Command(args[0], args[1:]...), local: l, ended: make(chan struct{})}
 	p.cmd.Env = append([]string{"PATH=/usr/bin:/bin", "GUID=" + guid}, cmd.Env...)
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -49,7 +51,9 @@ func (l *Local) Exec(_ context.Context, guid string, cmd cells.Command) (cells.P
 	var out, errs *io.PipeWriter
 	p.out, out = io.Pipe()
 	p.err, errs = io.Pipe()
-	p.cmd.Stdout, p.cmd.Stderr = out, errs
+	p.cmd.Stdout = out
+	p.cmd.Stderr = errs
+
 	var err error
 	if p.in, err = p.cmd.StdinPipe(); err == nil {
 		err = p.cmd.Start()
@@ -57,6 +61,7 @@ func (l *Local) Exec(_ context.Context, guid string, cmd cells.Command) (cells.P
 	if err != nil {
 		return nil, err
 	}
+
 	l.Running.Add(1)
 	go func() {
 		_ = p.cmd.Wait() // ProcessState tells

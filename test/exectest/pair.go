@@ -15,7 +15,9 @@ const bufferedFrames = 16
 
 // Pair returns both ends of an in-memory connection.
 func Pair() (a, b sessions.Conn) {
-	x, y, over := make(chan frame, bufferedFrames), make(chan frame, bufferedFrames), &closeSignal{done: make(chan struct{})}
+	x := make(chan frame, bufferedFrames)
+	y := make(chan frame, bufferedFrames)
+	over := &closeSignal{done: make(chan struct{})}
 	return &conn{x, y, over}, &conn{y, x, over}
 }
 
@@ -60,6 +62,7 @@ func (e *conn) Send(ch sessions.Channel, data []byte) error {
 		return io.ErrClosedPipe
 	default:
 	}
+
 	select {
 	case e.out <- frame{ch, slices.Clone(data)}:
 		return nil

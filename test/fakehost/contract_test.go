@@ -23,6 +23,7 @@ func TestRuntimeContract(t *testing.T) {
 			<-p.Stopped
 			return 7
 		}
+
 		return 0
 	})
 

@@ -41,6 +41,7 @@ func (h *Host) Exec(ctx context.Context, guid string, cmd cells.Command) (cells.
 func (h *Host) admit(guid, command string) (*container, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	c, err := h.running(guid)
 	if err != nil {
 		return nil, err
@@ -49,6 +50,7 @@ func (h *Host) admit(guid, command string) (*container, error) {
 		c.observe(RefuseExec, command)
 		return nil, fmt.Errorf("exec in container %s: cannot exec in a paused container", guid)
 	}
+
 	c.observe(Exec, command)
 	return c, nil
 }

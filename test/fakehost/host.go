@@ -78,7 +78,8 @@ func New(cfg Config) *Host {
 func (h *Host) Open(logs string, registry func() (*url.URL, http.RoundTripper)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.logs, h.registry = logs, registry
+	h.logs = logs
+	h.registry = registry
 }
 
 // PowerOff kills all containers. Only images and kept files remain.

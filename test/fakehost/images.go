@@ -40,26 +40,31 @@ func (h *Host) Pull(ctx context.Context, ref string, _ func(app.PullProgress)) (
 
 	base, via := registry()
 	repo, own := strings.CutPrefix(ref, app.ClusterImagePrefix)
-	if host, path, _ := strings.Cut(ref, "/"); !own { // where the brain keeps the images of another registry
+	host, path, _ := strings.Cut(ref, "/")
+	if !own { // where the brain keeps the images of another registry
 		if !strings.ContainsAny(host, ".:") && host != "localhost" {
 			host, path = "docker.io", ref
 		}
 		repo = strings.Replace(host, ":", "_", 1) + "/" + path
 	}
+
 	from, err := name.ParseReference(base.Host + "/" + repo)
 	if err != nil {
 		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
 	}
+
 	_, arch, _ := strings.Cut(cmp.Or(h.Platform, "linux/amd64"), "/")
 	found, err := remote.Image(from, remote.WithContext(ctx), remote.WithTransport(via),
 		remote.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}))
 	if err != nil {
 		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
 	}
+
 	file, err := found.ConfigFile()
 	if err != nil {
 		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
 	}
+
 	img = cells.Image{Name: ref, Cmd: file.Config.Cmd, Env: file.Config.Env, Unpacked: true}
 	for port := range file.Config.ExposedPorts {
 		n, err := strconv.Atoi(strings.TrimSuffix(port, "/tcp"))

@@ -81,6 +81,7 @@ func (p *Process) whenThawed(do func()) bool {
 		case <-p.Killed:
 		}
 	}
+
 	return false
 }
 
@@ -153,19 +154,23 @@ func (p *Process) ReceiveBuild() (config app.BuilderConfig, err error) {
 		return config, err
 	}
 	defer ln.Close()
+
 	go func() {
 		<-p.Stopped
 		ln.Close()
 	}()
+
 	conn, err := ln.Accept()
 	if err != nil {
 		return config, err
 	}
 	defer conn.Close()
+
 	data, err := io.ReadAll(conn)
 	if err == nil {
 		line, source, _ := bytes.Cut(data, []byte("\n"))
-		p.Source, err = source, json.Unmarshal(line, &config)
+		p.Source = source
+		err = json.Unmarshal(line, &config)
 	}
 	if err == nil {
 		_, err = io.WriteString(conn, "ok\n")
@@ -197,5 +202,6 @@ func (p *Process) Serve(srv *http.Server, only ...int) error {
 		p.closers = append(p.closers, ln)
 		go srv.Serve(ln)
 	}
+
 	return nil
 }

@@ -38,6 +38,7 @@ func Serve(p *Process) int {
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, "%s from %s/%d", p.Getenv("GREETING"), p.App, p.Index)
 	})
+
 	mux.HandleFunc("/exit/{code}", func(_ http.ResponseWriter, r *http.Request) {
 		code, _ := strconv.Atoi(r.PathValue("code"))
 		select {
@@ -45,6 +46,7 @@ func Serve(p *Process) int {
 		default:
 		}
 	})
+
 	mux.HandleFunc("/print/{text}", func(_ http.ResponseWriter, r *http.Request) { p.Println(r.PathValue("text")) })
 	mux.HandleFunc("/sleep/{time}", func(w http.ResponseWriter, r *http.Request) {
 		d, _ := time.ParseDuration(r.PathValue("time"))
@@ -54,17 +56,20 @@ func Serve(p *Process) int {
 		}
 		fmt.Fprint(w, "awake")
 	})
+
 	srv := &http.Server{Handler: mux}
 	if err := p.Serve(srv); err != nil {
 		p.Println(err)
 		return 1
 	}
+
 	p.Println("listening")
 	select {
 	case code := <-ended:
 		return code
 	case <-p.Stopped:
 	}
+
 	_ = srv.Shutdown(p.alive)
 	return 0
 }
@@ -94,6 +99,7 @@ func cat(p *Process) int {
 	if len(p.Args) == 1 {
 		_, _ = io.Copy(p.stdout, p.stdin) // fails only if the process is killed
 	}
+
 	for _, path := range p.Args[1:] {
 		data, ok := p.ReadFile(path)
 		if !ok {

@@ -154,6 +154,7 @@ func (h *Host) Wait(ctx context.Context, guid string) (cells.Exit, error) {
 	if c == nil {
 		return cells.Exit{}, app.ErrNotFound
 	}
+
 	select {
 	case <-c.done:
 		return c.exit, nil
@@ -268,6 +269,7 @@ func (h *Host) RemoveKept(_ context.Context, id string) error {
 func (h *Host) Usage(_ context.Context, guid string) (cells.Usage, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	c, err := h.running(guid)
 	if err != nil {
 		return cells.Usage{}, err
@@ -292,10 +294,12 @@ func (h *Host) DiskIO(guid string) int64 {
 func (h *Host) DiskUsage(_ context.Context, guid string) (size int64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	c, err := h.running(guid)
 	if err != nil {
 		return 0, err
 	}
+
 	for _, data := range c.files {
 		size += int64(len(data))
 	}
@@ -311,6 +315,7 @@ func (h *Host) ReadFile(_ context.Context, guid, path string, most int64) ([]byt
 	if c == nil {
 		return nil, app.ErrNotFound
 	}
+
 	data, ok := c.main.ReadFile(path)
 	if !ok {
 		return nil, app.ErrNotFound

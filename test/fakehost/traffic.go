@@ -45,6 +45,7 @@ func (h *Host) Accepted(in cells.NetNS) ([]sockets.Connection, error) {
 		if !c.isRunning() || c.netNS() != in.PID {
 			continue
 		}
+
 		for open := range c.conns {
 			if open.client.IsValid() {
 				all = append(all, sockets.Connection{
@@ -57,6 +58,7 @@ func (h *Host) Accepted(in cells.NetNS) ([]sockets.Connection, error) {
 			}
 		}
 	}
+
 	return all, nil
 }
 
@@ -64,6 +66,7 @@ func (h *Host) Accepted(in cells.NetNS) ([]sockets.Connection, error) {
 func (h *Host) Hold(l cells.Attachment, _ int) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	e := h.endpointOf(l.GUID, l)
 	e.held = true
 	for _, port := range l.Ports {
@@ -138,6 +141,7 @@ func (*tap) File() *os.File   { return nil }
 func (t *tap) Close() error {
 	t.endpoint.host.mu.Lock()
 	defer t.endpoint.host.mu.Unlock()
+
 	if t.endpoint.tap == t {
 		t.endpoint.tap = nil
 	}

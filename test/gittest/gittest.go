@@ -45,11 +45,13 @@ func NewOn(t testing.TB, ln net.Listener) *Repo {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := t.TempDir()
 	r := &Repo{Dir: filepath.Join(root, "shop"), t: t}
 	if err := os.Mkdir(r.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	r.Git("init", "--initial-branch=main")
 	backend := &cgi.Handler{Path: program, Args: []string{"http-backend"}, Env: []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1"}}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -69,10 +71,12 @@ func NewOn(t testing.TB, ln net.Listener) *Repo {
 			backend.ServeHTTP(w, req)
 		}
 	}))
+
 	if ln != nil {
 		server.Listener.Close()
 		server.Listener = ln
 	}
+
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	r.URL, r.CA = server.URL+"/shop", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
@@ -83,7 +87,8 @@ func NewOn(t testing.TB, ln net.Listener) *Repo {
 func (r *Repo) Git(args ...string) string {
 	r.t.Helper()
 	cmd := exec.Command("git", append([]string{"-c", "user.name=Ann", "-c", "user.email=ann@example.com"}, args...)...)
-	cmd.Dir, cmd.Env = r.Dir, []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
+	cmd.Dir = r.Dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		r.t.Fatalf("git %s: %v\n%s", args, err, out)
@@ -101,6 +106,7 @@ func (r *Repo) Commit(name, content string) string {
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
+
 	r.Git("add", "--all")
 	r.Git("commit", "--allow-empty", "--message", "Change "+name)
 	return r.Git("rev-parse", "HEAD")

@@ -64,17 +64,21 @@ func (h *Host) Start(ready, name string, args ...string) (pid int, err error) {
 		return 0, err
 	}
 	defer log.Close()
+
 	cmd := h.Command(name, args...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
+
 	h.lab.Defer(func() error {
 		_ = cmd.Process.Signal(os.Interrupt) // it may have ended already
 		defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
 		_ = cmd.Wait() // the status of an interrupted command is irrelevant
 		return nil
 	})
+
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		printed, err := os.ReadFile(log.Name())
 		if err != nil || strings.Contains(string(printed), ready) {
@@ -151,10 +155,12 @@ func (h *Host) Client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
+
 	h.lab.Defer(ln.Close)
 	go h.relay(ln, strings.TrimPrefix(target.URL, "https://"))
 	return client.New(client.Config{URL: "https://" + ln.Addr().String(), Token: target.Token, CA: target.CA})
@@ -167,11 +173,13 @@ func (h *Host) relay(ln net.Listener, to string) {
 		if err != nil {
 			return
 		}
+
 		out, err := h.Dial(context.Background(), "tcp", to)
 		if err != nil {
 			in.Close()
 			continue
 		}
+
 		go func() { io.Copy(in, out); in.Close() }()
 		go func() { io.Copy(out, in); out.Close() }()
 	}

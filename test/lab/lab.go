@@ -34,6 +34,7 @@ func New() (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	id := strings.TrimPrefix(filepath.Base(dir), "lattice-lab-")
 	l := &Lab{Dir: dir, ID: id[max(0, len(id)-8):]}
 	l.Defer(func() error { return os.RemoveAll(dir) })
@@ -52,11 +53,13 @@ func (l *Lab) Add(name, addr string) (*Host, error) {
 	if addr == "" {
 		addr = fmt.Sprint("10.99.0.", l.hosts)
 	}
+
 	dir := filepath.Join(l.Dir, name)
 	h := &Host{Name: name, Namespace: l.namespace(name), Addr: addr, Data: dir, Home: dir + "-home", lab: l}
 	if err := errors.Join(os.Mkdir(h.Data, 0o700), os.Mkdir(h.Home, 0o700), l.addNamespace(h.Namespace)); err != nil {
 		return nil, err
 	}
+
 	sw, port := l.namespace("sw"), fmt.Sprint("p", l.hosts)
 	h.port = port
 	return h, errors.Join(

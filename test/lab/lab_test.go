@@ -15,26 +15,32 @@ func TestHostsReachEachOtherAndLeaveNothingBehind(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
+
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	l, err := lab.New()
 	must(err)
 	defer l.Close()
+
 	hosts, err := l.AddAll("a", "b")
 	must(err)
 	ln, err := hosts["b"].Listen(":7000")
 	must(err)
 	defer ln.Close()
+
 	c, err := hosts["a"].Dial(t.Context(), "tcp", hosts["b"].Addr+":7000")
 	must(err)
 	defer c.Close()
+
 	if got := c.LocalAddr().String(); !strings.HasPrefix(got, "10.99.0.1:") {
 		t.Errorf("connected from %s, want a's address", got)
 	}
+
 	pid, err := hosts["a"].Start("started", "sh", "-c", "echo started; exec sleep 100")
 	must(err)
 
@@ -56,6 +62,7 @@ func TestQuantile(t *testing.T) {
 			t.Errorf("quantile %v is %d, want %d", q, got, want)
 		}
 	}
+
 	if !slices.Equal(values, []int{40, 10, 30, 20}) {
 		t.Errorf("the values were changed to %v", values)
 	}
@@ -75,10 +82,12 @@ func TestCPUTimeAgreesWithGetrusage(t *testing.T) {
 		}
 		return sum
 	}
+
 	before := used()
 	for before < 200*time.Millisecond {
 		before = used()
 	}
+
 	got, err := lab.CPUTime(os.Getpid())
 	// Each of the four fields is rounded down.
 	if after := used(); err != nil || got < before-40*time.Millisecond || got > after {

@@ -35,6 +35,7 @@ func CPUTime(pids ...int) (sum time.Duration, err error) {
 		if err != nil {
 			return 0, err
 		}
+
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		for _, field := range fields[11:15] { // utime, stime, cutime and cstime in proc_pid_stat(5)
 			ticks, err := strconv.Atoi(field)
@@ -44,5 +45,6 @@ func CPUTime(pids ...int) (sum time.Duration, err error) {
 			sum += time.Duration(ticks) * 10 * time.Millisecond // USER_HZ is 100 wherever Go runs
 		}
 	}
+
 	return sum, nil
 }

@@ -58,6 +58,7 @@ func PostgresImage() (v1.Image, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("PostgreSQL is missing: install the package postgresql")
 	}
+
 	bin := filepath.Dir(slices.Max(servers))
 	var packed bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed)
@@ -65,10 +66,12 @@ func PostgresImage() (v1.Image, error) {
 	if err := errors.Join(writePostgres(w, bin), w.Close(), z.Close()); err != nil {
 		return nil, fmt.Errorf("pack PostgreSQL: %w", err)
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(packed.Bytes())), nil })
 	if err != nil {
 		return nil, err
 	}
+
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
 		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{
 			Cmd: []string{"start-postgres"}, StopSignal: "SIGINT", ExposedPorts: map[string]struct{}{"5432/tcp": {}},
@@ -90,17 +93,21 @@ func writePostgres(w *tar.Writer, bin string) error {
 		_, err := w.Write(content)
 		errs = append(errs, err)
 	}
+
 	files := []string{bin + "/../lib/plpgsql.so", bin + "/../lib/dict_snowball.so"}
 	for _, name := range strings.Fields("postgres initdb psql pg_isready pgbench") {
 		files = append(files, filepath.Join(bin, name))
 	}
+
 	libraries, err := Output(exec.Command("ldd", files...))
 	if err != nil {
 		return err
 	}
+
 	for _, m := range regexp.MustCompile(`(/\S+) \(0x`).FindAllStringSubmatch(libraries, -1) {
 		files = append(files, m[1])
 	}
+
 	share := filepath.Join("/usr/share/postgresql", filepath.Base(filepath.Dir(bin)))
 	errs = append(errs, filepath.WalkDir(share, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() && !strings.Contains(path, "/man/") {
@@ -108,18 +115,21 @@ func writePostgres(w *tar.Writer, bin string) error {
 		}
 		return err
 	}))
+
 	files = append(files, "/bin/busybox", "/usr/share/zoneinfo/UTC")
 	for _, file := range slices.Compact(slices.Sorted(slices.Values(files))) {
 		content, err := os.ReadFile(file)
 		errs = append(errs, err)
 		put(tar.Header{Name: filepath.Clean(file)[1:], Mode: 0o755}, content)
 	}
+
 	for _, name := range strings.Fields("sh cat chown dd httpd ls rm sleep start-stop-daemon su sync touch") {
 		put(tar.Header{Name: "bin/" + name, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
 	for name, script := range postgresScripts {
 		put(tar.Header{Name: name, Mode: 0o755}, []byte("#!/bin/sh\n"+script+"\n"))
 	}
+
 	put(tar.Header{Name: "etc/passwd", Mode: 0o644}, []byte("root:x:0:0::/:/bin/sh\npostgres:x:999:999::/:/bin/sh\n"))
 	put(tar.Header{Name: "etc/group", Mode: 0o644}, []byte("root:x:0:\npostgres:x:999:\n"))
 	put(tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)

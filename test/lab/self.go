@@ -28,6 +28,7 @@ func (l *Lab) AddSelf() error {
 	if os.Getenv(isolated) == "" {
 		return errors.New("this process has the machine's network")
 	}
+
 	h, err := l.Add("self", "")
 	if err != nil {
 		return err

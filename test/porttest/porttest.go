@@ -33,6 +33,7 @@ func Reserve(t testing.TB) int {
 			return port
 		}
 	}
+
 	t.Errorf("no port from %d to %d is free", first, first+count-1)
 	return 0
 }
@@ -43,6 +44,7 @@ func isFree(port int) bool {
 	// A child that is being forked would keep our sockets open for a moment.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
+
 	for _, kind := range []int{syscall.SOCK_STREAM, syscall.SOCK_DGRAM} {
 		fd, err := syscall.Socket(syscall.AF_INET, kind, 0)
 		if err != nil {
@@ -56,5 +58,6 @@ func isFree(port int) bool {
 			return false
 		}
 	}
+
 	return true
 }

@@ -12,11 +12,13 @@ func Silent(t testing.TB) (ln net.Listener, answer func()) {
 	t.Helper()
 	var plain net.ListenConfig
 	plain.SetMultipathTCP(false) // which knows no filters
+
 	ln, err := plain.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
+
 	keep := func(bytes uint32) { // of each packet
 		filter := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: bytes}}
 		raw, err := ln.(*net.TCPListener).SyscallConn()

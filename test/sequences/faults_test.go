@@ -62,10 +62,12 @@ func (r *run) crash(string) error {
 			victim = w
 		}
 	}
+
 	r.note("# instance %d exits, and does so at every start until it gets another variable or image", victim.Index)
 	r.witness.locked(func() { r.witness.crashing = &victim })
 	r.crashed.Store(true)
 	name := r.source.app()
+
 	r.leave(true, func() error {
 		r.note("# instance %d can start again", victim.Index)
 		r.witness.locked(func() { r.witness.crashing = nil })
@@ -191,6 +193,7 @@ func (r *run) failOver() error {
 	isCurrent := func(c app.CopyStatus) bool { return c.CurrentAt.After(marked) }
 	var names []string
 	r.note("# wait until the copies are current")
+
 	err := r.await("the copies are current", func() bool {
 		names = nil
 		for _, v := range r.volumes() {

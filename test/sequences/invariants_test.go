@@ -136,6 +136,7 @@ func (r *run) settle() error {
 			r.witness.confirm(reports)
 			r.crashed.Store(false)
 		}
+
 		return unrest == ""
 	})
 
@@ -232,6 +233,7 @@ func (r *run) visit(from *lab.Host, password string) int {
 	if err != nil {
 		return 0
 	}
+
 	resp.Body.Close()
 	return resp.StatusCode
 }

@@ -175,6 +175,7 @@ func (s source) file() string {
 	if s.has("checks") {
 		line("    healthcheck: {test: [CMD, /writer, check]},")
 	}
+
 	line("    environment: %s}", env)
 	if len(s.uses()) > 1 {
 		env, volumes := s.settings("cache")

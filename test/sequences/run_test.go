@@ -63,6 +63,7 @@ func (c *cluster) newRun(t traits) *run {
 	c.projects++
 	ln, err := c.machines[0].Listen("127.0.0.1:0")
 	must(c.t, err)
+
 	r := &run{
 		cluster:     c,
 		ctx:         c.t.Context(),
@@ -73,6 +74,7 @@ func (c *cluster) newRun(t traits) *run {
 		protections: map[string]bool{},
 		snapshots:   map[string]ledger{},
 	}
+
 	if t.has("members") {
 		r.source.instances = 3
 	}
@@ -87,6 +89,7 @@ func (c *cluster) newRun(t traits) *run {
 	for _, m := range c.machines {
 		r.note("# on %s: lattice %s", m.Name, m.Args)
 	}
+
 	if t.keepsData(onHost) {
 		const prepare = "umask 0; mkdir -p $SRV/db $SRV/outer/inner; touch $SRV/file.db; chown 1000 $SRV/file.db"
 		r.note("# on each machine: SRV=$LAB/srv/%s; %s", r.source.project, prepare)
@@ -94,6 +97,7 @@ func (c *cluster) newRun(t traits) *run {
 			must(c.t, lab.Run("env", "SRV="+filepath.Join(m.Disk(), r.source.project), "sh", "-ec", prepare))
 		}
 	}
+
 	if t.has("project-file") {
 		must(c.t, r.sh("touch file.db; git add file.db"))
 	}
@@ -113,6 +117,7 @@ func (r *run) close() {
 		for _, st := range apps {
 			_ = r.api.RemoveApp(r.ctx, st.App.Name, false) // tried again
 		}
+
 		for _, v := range volumes {
 			if !v.Removing {
 				_ = r.api.RemoveVolume(r.ctx, v.ID) // refused until its containers have stopped
@@ -120,6 +125,7 @@ func (r *run) close() {
 		}
 		return errApps == nil && errVolumes == nil && len(apps)+len(volumes) == 0
 	})
+
 	if err := errors.Join(ended, removed); err != nil {
 		r.t.Logf("giving up this cluster after %q: %v", r.done, err)
 		r.spoiled = true
@@ -216,7 +222,8 @@ func (r *run) take(s step, counts *tally) error {
 	began := time.Now()
 	r.done.steps = append(r.done.steps, s)
 	r.output = ""
-	r.inherited, r.left = r.left, nil
+	r.inherited = r.left
+	r.left = nil
 	r.note("\n# %s", s)
 
 	err := r.explain(r.perform(s))
@@ -278,7 +285,8 @@ func (r *run) perform(s step) error {
 
 // finish ends the last condition, and checks the invariants once more.
 func (r *run) finish() error {
-	r.inherited, r.left = r.left, nil
+	r.inherited = r.left
+	r.left = nil
 	return r.explain(r.check())
 }
 

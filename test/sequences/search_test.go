@@ -128,6 +128,7 @@ func (t *tally) best(project traits, previous string, candidates []step) []step 
 	for _, s := range candidates {
 		scores[s.operation] = 0
 	}
+
 	top := 0
 	for name := range scores {
 		if previous != "" && !t.pairs[[2]string{previous, name}] {
@@ -136,6 +137,7 @@ func (t *tally) best(project traits, previous string, candidates []step) []step 
 		if !t.met[[2]string{project[0], name}] {
 			scores[name] += len(scores) + 1
 		}
+
 		for next := range scores {
 			if !t.pairs[[2]string{name, next}] {
 				scores[name]++
@@ -143,6 +145,7 @@ func (t *tally) best(project traits, previous string, candidates []step) []step 
 		}
 		top = max(top, scores[name])
 	}
+
 	return slices.DeleteFunc(slices.Clone(candidates), func(s step) bool { return scores[s.operation] < top })
 }
 

@@ -137,6 +137,7 @@ func (c *cluster) replay(s sequence, counts *tally) (v *violation, refusals erro
 			refusals = errors.Join(refusals, err)
 		}
 	}
+
 	v, _ = errors.AsType[*violation](r.finish())
 	return v, refusals
 }

@@ -60,6 +60,7 @@ func (s *startup) record(err error, _, age time.Duration) Verdict {
 	case age >= s.longest:
 		return Verdict{Status: app.HealthStarting, Reason: "not healthy yet: " + err.Error(), Cause: app.CauseStarting}
 	}
+
 	return Verdict{}
 }
 
@@ -187,6 +188,7 @@ func (r *readiness) explain(err error, age time.Duration) (string, app.Cause) {
 	case r.delay >= min(startupInterval(r.check), r.interval()): // long enough for the user to notice
 		return "not ready: " + err.Error(), ""
 	}
+
 	return "", ""
 }
 
@@ -284,5 +286,6 @@ func (d *docker) explain(err error) (string, app.Cause) {
 	case d.neverHealthy:
 		return "unhealthy: " + err.Error(), app.CauseReadyTimeout
 	}
+
 	return "unhealthy: " + err.Error(), app.CauseUnready
 }

@@ -26,7 +26,8 @@ func TestHealthState(t *testing.T) {
 		{"the start period excuses failures", 3 * time.Second, "-----", "ssssu"},
 		{"a success ends the start period", time.Hour, "-+---", "shhhu"},
 	} {
-		h, got := docker{tally: tally{check: app.Check{StartPeriod: app.Duration(tt.startPeriod)}, status: app.HealthStarting}}, ""
+		h := docker{tally: tally{check: app.Check{StartPeriod: app.Duration(tt.startPeriod)}, status: app.HealthStarting}}
+		got := ""
 		for i, probe := range tt.probes {
 			age := time.Duration(i+1) * time.Second
 			h.record(map[rune]error{'-': errRefused}[probe], age, age)
@@ -45,6 +46,7 @@ func TestHealthInterval(t *testing.T) {
 	h.check.StartInterval = app.Duration(time.Second)
 	got = append(got, h.intervalAt(0))
 	h.record(nil, 0, 0)
+
 	got = append(got, h.intervalAt(0))
 	if want := []time.Duration{5 * time.Second, time.Minute, time.Second, time.Minute}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

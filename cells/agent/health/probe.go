@@ -42,17 +42,21 @@ func (p *Prober) Probe(ctx context.Context, c app.Check, a *app.App, l cells.Att
 	if c.Type == app.CheckNone {
 		return nil
 	}
+
 	done, err := p.acquireSlot(ctx, c.Type)
 	if err != nil {
 		return err
 	}
 	defer done()
+
 	timeout := time.Duration(c.Timeout)
 	if timeout <= 0 {
 		timeout = app.DefaultCheckTimeout
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	switch c.Type {
 	case app.CheckHTTP:
 		return p.probeHTTP(ctx, l.IP, Port(c, l), c, newRoutedRequest(a, c, l, domain))
@@ -69,11 +73,13 @@ func (p *Prober) acquireSlot(ctx context.Context, t app.CheckType) (done func(),
 	if t == app.CheckCommand {
 		slots = p.execSlots
 	}
+
 	select {
 	case slots <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	free := sync.OnceFunc(func() { <-slots })
 	timer := time.AfterFunc(slowProbeTime, free)
 	return func() { timer.Stop(); free() }, nil
@@ -103,12 +109,14 @@ func (p *Prober) probeHTTP(ctx context.Context, ip netip.Addr, port int, c app.C
 	if err != nil {
 		return err
 	}
+
 	path := cmp.Or(c.Path, "/")
 	resp, err := as.get(ctx, p.dial, netip.AddrPortFrom(ip, uint16(port)).String(), path, c.HTTPS)
 	if err != nil {
 		return fmt.Errorf("GET %s on port %d: %s", path, port, shortError(err))
 	}
 	defer resp.Body.Close()
+
 	if !accepted.Contains(resp.StatusCode) {
 		return fmt.Errorf("GET %s on port %d: answered %d, wanted %s", path, port, resp.StatusCode, accepted)
 	}
@@ -120,10 +128,12 @@ func (p *Prober) probeCommand(ctx context.Context, guid string, c app.Check) err
 	if len(args) == 0 {
 		args = []string{"/bin/sh", "-c", c.Command}
 	}
+
 	code, output, err := p.runtime.ExecSync(ctx, guid, args)
 	if errors.Is(err, cells.ErrCommand) && len(c.Exec) == 0 { // the image has no shell
 		code, output, err = p.runtime.ExecSync(ctx, guid, []string{cells.HelperPath, "shell", c.Command})
 	}
+
 	command := truncate(strings.Join(strings.Fields(c.CommandLine()), " "), maxShownCommand)
 	if err != nil {
 		return fmt.Errorf("the check %q: %s", command, strings.TrimPrefix(shortError(err), cells.ErrCommand.Error()+": "))

@@ -37,6 +37,7 @@ func TestProbeHTTP(t *testing.T) {
 			w.WriteHeader(http.StatusTeapot)
 		}
 	})
+
 	port := l.Ports[0].Container
 	p := NewProber(nil, nil)
 	for _, c := range []struct {
@@ -61,12 +62,14 @@ func TestProbePort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	at := netip.MustParseAddrPort(ln.Addr().String())
 	l := cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
 	p := NewProber(nil, nil)
 	if err := p.Probe(t.Context(), app.Check{Type: app.CheckPort}, &app.App{}, l, ""); err != nil {
 		t.Errorf("open port: %v", err)
 	}
+
 	ln.Close()
 	want := fmt.Sprintf("port %d: connection refused", at.Port())
 	if got := fmt.Sprint(p.Probe(t.Context(), app.Check{Type: app.CheckPort}, &app.App{}, l, "")); got != want {
@@ -89,15 +92,18 @@ func TestSlowProbesDoNotBlockOthers(t *testing.T) {
 	for range 2 * maxProbes {
 		all.Go(func() { p.Probe(ctx, check, &app.App{}, hang, "") })
 	}
+
 	start := time.Now()
 	for range 10 {
 		if err := p.Probe(t.Context(), check, &app.App{}, good, ""); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if took := time.Since(start); took > time.Minute { // the others hang for five
 		t.Errorf("ten probes took %[2]v while %[1]d others were hanging", 2*maxProbes, took)
 	}
+
 	stop()
 	all.Wait()
 	if len(p.probeSlots) != 0 {
@@ -114,17 +120,21 @@ func TestRoutedRequest(t *testing.T) {
 	})
 	open := map[net.Conn]bool{}
 	var mu sync.Mutex
+
 	server := func(tls bool, set func(*http.Protocols, bool)) cells.Attachment {
 		s := httptest.NewUnstartedServer(answer)
 		s.Config.Protocols = new(http.Protocols)
 		set(s.Config.Protocols, true)
+
 		s.Config.ConnState = func(c net.Conn, state http.ConnState) {
 			mu.Lock()
 			defer mu.Unlock()
-			if open[c] = true; state == http.StateClosed {
+			open[c] = true
+			if state == http.StateClosed {
 				delete(open, c)
 			}
 		}
+
 		if tls {
 			s.StartTLS()
 		} else {
@@ -134,9 +144,12 @@ func TestRoutedRequest(t *testing.T) {
 		at := netip.MustParseAddrPort(s.Listener.Addr().String())
 		return cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
 	}
-	http1, h2c, https := server(false, (*http.Protocols).SetHTTP1),
-		server(false, (*http.Protocols).SetUnencryptedHTTP2), server(true, (*http.Protocols).SetHTTP1)
+
+	http1 := server(false, (*http.Protocols).SetHTTP1)
+	h2c := server(false, (*http.Protocols).SetUnencryptedHTTP2)
+	https := server(true, (*http.Protocols).SetHTTP1)
 	asH2C := &app.RouteOptions{Protocol: app.ProtocolH2C}
+
 	for _, tt := range []struct {
 		name   string
 		at     cells.Attachment
@@ -159,7 +172,8 @@ func TestRoutedRequest(t *testing.T) {
 		{"started while the domain was unknown",
 			http1, app.Check{}, []app.Route{{Host: "a.x"}}, "", fmt.Sprintf("HTTP/1.1 %s:%d ", http1.IP, http1.Ports[0].Container)},
 	} {
-		tt.check.Type, tt.check.Timeout = app.CheckHTTP, app.Duration(10*time.Second)
+		tt.check.Type = app.CheckHTTP
+		tt.check.Timeout = app.Duration(10 * time.Second)
 		a := app.App{Name: "web.shop", Routing: app.Routing{Routes: tt.routes}}
 		if err := NewProber(nil, nil).Probe(t.Context(), tt.check, &a, tt.at, tt.domain); err != nil {
 			t.Errorf("%s: %v", tt.name, err)
@@ -167,6 +181,7 @@ func TestRoutedRequest(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 		}
 	}
+
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 		mu.Lock()
 		left := len(open)

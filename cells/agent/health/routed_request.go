@@ -24,7 +24,8 @@ type routedRequest struct {
 // newRoutedRequest returns how requests reach the port of the check: by its first route, else by the
 // app's. domain is the cluster's; empty: unknown.
 func newRoutedRequest(a *app.App, c app.Check, l cells.Attachment, domain string) routedRequest {
-	r, route := routedRequest{host: c.Host}, app.Route{Host: a.DefaultHost(0)}
+	r := routedRequest{host: c.Host}
+	route := app.Route{Host: a.DefaultHost(0)}
 	if len(a.Routes) > 0 {
 		i := slices.IndexFunc(a.Routes, func(to app.Route) bool { return cmp.Or(to.Port, l.Ports[0].Container) == Port(c, l) })
 		route = a.Routes[max(i, 0)]
@@ -45,6 +46,7 @@ func (r routedRequest) get(ctx context.Context, dial netstack.DialFunc, address,
 	if host == "" {
 		host = address
 	}
+
 	protocols := new(http.Protocols)
 	switch {
 	case https:
@@ -56,16 +58,19 @@ func (r routedRequest) get(ctx context.Context, dial netstack.DialFunc, address,
 	default:
 		protocols.SetHTTP1(true)
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+host+path, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("User-Agent", "lattice-check")
 	if r.host != "" {
 		req.Header.Set("X-Forwarded-For", "127.0.0.1")
 		req.Header.Set("X-Forwarded-Host", host)
 		req.Header.Set("X-Forwarded-Proto", "https")
 	}
+
 	return (&http.Transport{ // one for each request: the host says nothing about the instance
 		DialContext:            func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, "tcp", address) },
 		TLSClientConfig:        &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // nobody else has the instance's address

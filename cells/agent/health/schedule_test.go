@@ -25,6 +25,7 @@ func TestNextStartupDelay(t *testing.T) {
 			t.Errorf("delays between probes of type %q: %v, want %v growing to %v", c.check.Type, got, firstProbeDelay, app.DefaultStartupInterval)
 		}
 	}
+
 	if d := nextStartupDelay(app.Check{}, 0, time.Millisecond); d != time.Millisecond {
 		t.Errorf("first delay of a check that runs every ms: %v", d)
 	}
@@ -47,6 +48,7 @@ func TestProbeDefaults(t *testing.T) {
 			t.Errorf("%s: probed every %v, want %v", c.name, got, c.want)
 		}
 	}
+
 	if d := probeInterval(own, app.DefaultCheckInterval); d != time.Minute {
 		t.Errorf("own interval: %v", d)
 	}
@@ -126,6 +128,7 @@ func TestProbeJitter(t *testing.T) {
 			t.Fatalf("%v is not in the first %v", d, every)
 		}
 	}
+
 	if len(seen) < 900 {
 		t.Errorf("only %d of 1000 pauses differ", len(seen))
 	}

@@ -33,16 +33,19 @@ func TestRestartDelay(t *testing.T) {
 				count = count.afterCrash(end != 'f', healthy)
 				got = append(got, count.restartDelay(end != 'f').String())
 			}
+
 			if s := strings.Join(got, " "); s != c.want {
 				t.Errorf("got  %s\nwant %s", s, c.want)
 			}
 		})
 	}
+
 	for t1, want := range map[CrashCounter]bool{{}: false, {Crashes: 3}: false, {Crashes: 4}: true, {Crashes: 1, FailedStarts: 1}: true} {
 		if got := t1.LikelyToFail(); got != want {
 			t.Errorf("%+v: likely to fail %v, want %v", t1, got, want)
 		}
 	}
+
 	if got := (CrashCounter{Crashes: 1 << 30}).restartDelay(true); got != maxRestartDelay {
 		t.Errorf("after very many crashes: %v", got)
 	}
@@ -70,6 +73,7 @@ func TestClockChange(t *testing.T) {
 			t.Errorf("%s: was %v ago, want %v", c.name, got, c.since)
 		}
 	}
+
 	for _, jump := range []time.Duration{0, -time.Hour, time.Hour} { // how far the clock was moved while the cell was down
 		as := &wire.Assignment{}
 		s, _ := Restore(Record{Assignment: as, RetryAt: now.Add(20*time.Second - jump)}, Cell{}, FoundNothing, now)

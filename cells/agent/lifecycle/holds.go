@@ -82,10 +82,12 @@ func (s *State) Rule(n Need) (Rule, Hold) {
 		holds = append(holds, HoldSleep)
 	}
 
-	strictest, by := Proceed, Hold("")
+	strictest := Proceed
+	by := Hold("")
 	for _, h := range holds {
 		if rule := rules[n][h]; rule > strictest {
-			strictest, by = rule, h
+			strictest = rule
+			by = h
 		}
 	}
 

@@ -124,6 +124,7 @@ func (m *machine) needs(j Job) bool {
 	case JobReleaseTraffic:
 		return m.sleeper.traffic != trafficOpen && !m.SleepsStopped() && !m.runs(JobHoldTraffic)
 	}
+
 	if m.closing {
 		return false
 	}
@@ -147,6 +148,7 @@ func (m *machine) needs(j Job) bool {
 	case JobDelete:
 		return isDeletable && !m.runs(JobSave, JobReleaseVolumes) && m.sleeper.traffic == trafficOpen
 	}
+
 	return m.sleepNeeds(j)
 }
 

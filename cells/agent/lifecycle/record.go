@@ -124,5 +124,6 @@ func mergeVolumes(have, assigned []app.AssignedVolume) []app.AssignedVolume {
 		have[i].Files = v.Files
 		have[i].Epoch = max(have[i].Epoch, v.Epoch)
 	}
+
 	return have
 }

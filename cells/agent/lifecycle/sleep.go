@@ -159,6 +159,7 @@ func (m *machine) decideSleep() (state app.SleepState, keptAwakeBy string) {
 	case !m.Asleep() && (m.Container.Paused || m.lacksLease()):
 		return app.SleepIdle, "it is paused"
 	}
+
 	return app.SleepAsleep, ""
 }
 
@@ -327,6 +328,7 @@ func (s *State) sleepNeeds(j Job) bool {
 	case JobHoldTraffic:
 		return s.SleepsStopped() && z.traffic != trafficHeld && s.Saved()
 	}
+
 	return false
 }
 

@@ -17,6 +17,7 @@ func TestDecideSleep(t *testing.T) {
 	asleep := func(s *machine) { s.Sleep.GUID = s.GUID }
 	noBrain := func(s *machine) { s.sleeper.group.Connected = false }
 	const unknown = "the state of its project on other cells is unknown"
+
 	for name, c := range map[string]struct {
 		changes changes
 		state   app.SleepState
@@ -50,6 +51,7 @@ func TestDecideSleep(t *testing.T) {
 		for _, change := range c.changes {
 			change(&s)
 		}
+
 		if state, why := s.decideSleep(); state != c.state || why != c.why {
 			t.Errorf("%s: got %s, %q; want %s, %q", name, state, why, c.state, c.why)
 		}

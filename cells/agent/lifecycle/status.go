@@ -61,6 +61,7 @@ func (s *State) reportedState() (app.State, time.Time) {
 	case !s.RetryAt.IsZero() && !s.isSuspended():
 		return app.Crashed, time.Time{}
 	}
+
 	return app.Claimed, time.Time{}
 }
 
@@ -153,6 +154,7 @@ func (s *State) explain() (string, app.Cause) {
 	case s.closedPortsText() != "":
 		return s.closedPortsText(), app.CauseClosedPort
 	}
+
 	return s.Reason, s.Cause
 }
 

@@ -198,12 +198,14 @@ func (w *world) step() bool {
 			w.send(e)
 			return true
 		default:
-			if job.results = w.work(Job(i), job); job.results != nil {
+			job.results = w.work(Job(i), job)
+			if job.results != nil {
 				job.stage++
 				return true
 			}
 		}
 	}
+
 	return false
 }
 
@@ -221,6 +223,7 @@ func (w *world) advanceCapture() bool {
 	default:
 		return false
 	}
+
 	return true
 }
 
@@ -301,6 +304,7 @@ func (w *world) work(j Job, job *worldJob) []Event {
 		w.require(w.container == nil && !w.held && w.unwanted, "a record is deleted last, and only when asked")
 		w.disk = nil
 	}
+
 	return []Event{done}
 }
 
@@ -381,5 +385,6 @@ func (w *world) summary() string {
 	case !slices.Contains([]app.Cause{"", app.CauseStopped, app.CauseCompleted}, v.Cause):
 		return text + ":" + string(v.Cause)
 	}
+
 	return text
 }

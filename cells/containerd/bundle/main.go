@@ -39,7 +39,9 @@ func pack(dir string, files []string) error {
 		fmt.Fprintf(&list, "%x %d %s\n", sha256.Sum256(b), len(b), filepath.Base(f))
 		all.Write(b)
 	}
-	packed, index := filepath.Join(dir, "programs.zst"), filepath.Join(dir, "programs.txt")
+
+	packed := filepath.Join(dir, "programs.zst")
+	index := filepath.Join(dir, "programs.txt")
 	if old, _ := os.ReadFile(index); string(old) == list.String() {
 		if _, err := os.Stat(packed); err == nil {
 			return nil
@@ -48,18 +50,22 @@ func pack(dir string, files []string) error {
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
 		return err
 	}
+
 	// The window must reach back to the first program. Level 19 would save 2 MB of
 	// 15, and takes 45 s instead of 5.
 	size := all.Len()
 	cmd := exec.Command("zstd", "-12", "--long=26", "-q", fmt.Sprintf("--stream-size=%d", size), "-o", packed)
-	cmd.Stdin, cmd.Stderr = &all, os.Stderr
+	cmd.Stdin = &all
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("run zstd: %w", err)
 	}
+
 	info, err := os.Stat(packed)
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("  compressed from %.1f to %.1f MB\n", float64(size)/1e6, float64(info.Size())/1e6)
 	// This file comes last, because it marks the bundle as complete.
 	return os.WriteFile(index, []byte(list.String()), 0o644)

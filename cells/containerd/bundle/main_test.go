@@ -12,8 +12,12 @@ func TestPacksOnlyWhatHasChanged(t *testing.T) {
 	if _, err := exec.LookPath("zstd"); err != nil {
 		t.Skip("zstd is not installed: run make build")
 	}
-	dir, program := filepath.Join(t.TempDir(), "out"), filepath.Join(t.TempDir(), "program")
-	packed, longAgo := filepath.Join(dir, "programs.zst"), time.Unix(1e9, 0)
+
+	dir := filepath.Join(t.TempDir(), "out")
+	program := filepath.Join(t.TempDir(), "program")
+	packed := filepath.Join(dir, "programs.zst")
+	longAgo := time.Unix(1e9, 0)
+
 	for i, step := range []struct {
 		content string
 		packs   bool

@@ -15,6 +15,7 @@ func ReadAll(t testing.TB, dir string, after uint64) []app.LogLine {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var all []app.LogLine
 	for {
 		n := len(all)

@@ -73,6 +73,7 @@ func (t *Tunnel) Connected(now time.Time) []string {
 	if t == nil {
 		return nil
 	}
+
 	var all []string
 	for _, p := range t.Peers {
 		if now.Sub(p.LastHandshake) < sessionTime {

@@ -55,14 +55,17 @@ func (k *Keys) Announced() (string, error) {
 func (k *Keys) InUse(known string) (string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	if err := k.load(); err != nil {
 		return "", err
 	}
+
 	if k.next != nil && publicText(k.next) == known {
 		if err := os.Rename(k.nextFile(), k.file); err != nil {
 			return "", err
 		}
-		k.current, k.next = k.next, nil
+		k.current = k.next
+		k.next = nil
 	}
 	return base64.StdEncoding.EncodeToString(k.current.Bytes()), nil
 }
@@ -71,13 +74,16 @@ func (k *Keys) InUse(known string) (string, error) {
 func (k *Keys) renew(age time.Duration) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	if err := k.load(); err != nil || k.next != nil {
 		return err
 	}
+
 	info, err := os.Stat(k.file)
 	if err != nil || time.Since(info.ModTime()) < age {
 		return err
 	}
+
 	k.next, err = createKey(k.nextFile())
 	return err
 }
@@ -90,6 +96,7 @@ func (k *Keys) load() (err error) {
 	if k.next, err = readKey(k.nextFile()); err != nil {
 		return err
 	}
+
 	current, err := readKey(k.file)
 	if current == nil && err == nil {
 		current, err = createKey(k.file)

@@ -12,6 +12,7 @@ func TestDamagedTunnelKeyIsReplaced(t *testing.T) {
 	if err := os.WriteFile(file, []byte("short"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	first, err := NewKeys(file).InUse("")
 	if err != nil {
 		t.Fatal(err)
@@ -29,6 +30,7 @@ func TestTunnelKeyIsRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	private, err := k.InUse(public)
 	if err != nil {
 		t.Fatal(err)
@@ -39,15 +41,18 @@ func TestTunnelKeyIsRenewed(t *testing.T) {
 	if now, err := k.Announced(); err != nil || now != public {
 		t.Errorf("a new key was replaced: %v", err)
 	}
+
 	for _, age := range []time.Duration{0, 0} { // the second finds that there is one
 		if err := k.renew(age); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	next, err := k.Announced()
 	if err != nil || next == public {
 		t.Fatalf("the old key was not replaced: %v", err)
 	}
+
 	k = NewKeys(file)
 	if again, err := k.Announced(); err != nil || again != next {
 		t.Errorf("a restart changed the next key: %v", err)
@@ -55,10 +60,12 @@ func TestTunnelKeyIsRenewed(t *testing.T) {
 	if now, err := k.InUse(public); err != nil || now != private {
 		t.Errorf("the new key is used before others know it: %v", err)
 	}
+
 	changed, err := k.InUse(next)
 	if err != nil || changed == private {
 		t.Errorf("the new key isn't used: %v", err)
 	}
+
 	k = NewKeys(file)
 	if again, err := k.InUse(""); err != nil || again != changed {
 		t.Errorf("a restart brought back the old key: %v", err)

@@ -49,6 +49,7 @@ func (p *Process) Run(ctx context.Context) error {
 		} else {
 			p.Log.Error("can't start the name server and tunnel of the cell", "err", err)
 		}
+
 		if time.Since(began) > time.Minute {
 			retry.Reset()
 		}
@@ -56,6 +57,7 @@ func (p *Process) Run(ctx context.Context) error {
 			break
 		}
 	}
+
 	return nil
 }
 
@@ -79,6 +81,7 @@ func (p *Process) request(ctx context.Context, r Request) (s Status, err error) 
 		if conn, err = p.connect(); err != nil {
 			return s, err
 		}
+
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
 		s, err = ask(conn, r)
 		stop()
@@ -87,6 +90,7 @@ func (p *Process) request(ctx context.Context, r Request) (s Status, err error) 
 			return s, errors.Join(ctx.Err(), err)
 		}
 	}
+
 	return s, err
 }
 
@@ -106,6 +110,7 @@ func ask(conn *net.UnixConn, r Request) (s Status, err error) {
 func (p *Process) connect() (*net.UnixConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for deadline := time.Now().Add(replaceTimeout); ; {
 		conn, err := dial(p.Dir)
 		if p.Program == "" {
@@ -117,6 +122,7 @@ func (p *Process) connect() (*net.UnixConn, error) {
 			}
 			return dial(p.Dir)
 		}
+
 		current, err := p.isCurrent(conn)
 		if current {
 			return conn, nil
@@ -147,10 +153,12 @@ func (p *Process) isCurrent(conn *net.UnixConn) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	pid, err := peerPID(conn)
 	if err != nil {
 		return false, err
 	}
+
 	have, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil // it has just ended
@@ -164,33 +172,42 @@ func (p *Process) start() error {
 	if err := os.MkdirAll(p.Dir, 0o700); err != nil {
 		return err
 	}
+
 	path := socket(p.Dir)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		return err
 	}
+
 	ln.SetUnlinkOnClose(false)
 	defer ln.Close()
+
 	f, err := ln.File()
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	messages, err := os.Create(filepath.Join(p.Dir, "messages"))
 	if err != nil {
 		return err
 	}
 	defer messages.Close()
+
 	cmd := exec.Command(p.Program, p.Dir)
-	cmd.Dir, cmd.Env = "/", []string{FilesEnv + "=control=3"}
-	cmd.Stderr, cmd.ExtraFiles = messages, []*os.File{f}
+	cmd.Dir = "/"
+	cmd.Env = []string{FilesEnv + "=control=3"}
+	cmd.Stderr = messages
+	cmd.ExtraFiles = []*os.File{f}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	go func() {
 		err := cmd.Wait()
 		if err == nil {
@@ -199,6 +216,7 @@ func (p *Process) start() error {
 		text, _ := os.ReadFile(messages.Name()) // may be gone with the directory
 		p.Log.Warn("the name server and tunnel of the cell have ended", "err", err, "reason", string(text[:min(len(text), 2000)]))
 	}()
+
 	conn, err := dial(p.Dir)
 	if err != nil {
 		return err
@@ -215,6 +233,7 @@ func Stop(ctx context.Context, dir string) error {
 		return nil // none runs
 	}
 	defer conn.Close()
+
 	pid, err := peerPID(conn)
 	if err != nil {
 		return err
@@ -223,6 +242,7 @@ func Stop(ctx context.Context, dir string) error {
 		return fmt.Errorf("stop lattice-netd: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	if err := conn.SetReadDeadline(time.Now().Add(replaceTimeout)); err != nil {
 		return err
 	}
@@ -244,6 +264,7 @@ func peerPID(conn *net.UnixConn) (pid int, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var cred *unix.Ucred
 	e := raw.Control(func(fd uintptr) { cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
 	if e != nil || err != nil {

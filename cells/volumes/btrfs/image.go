@@ -47,12 +47,14 @@ func Check() error {
 			return err
 		}
 	}
+
 	if os.Geteuid() != 0 {
 		return errors.New("only root can mount btrfs images")
 	}
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		return errors.New("the machine has no loop devices: run 'modprobe loop', or, in a container, allow it to use them")
 	}
+
 	known, _ := os.ReadFile("/proc/filesystems")
 	if _, err := os.Stat("/dev/btrfs-control"); err != nil && !bytes.Contains(known, []byte("\tbtrfs\n")) { // the device stands for the module
 		return errors.New("the kernel has no btrfs: run 'modprobe btrfs', or use a kernel that has it")
@@ -75,9 +77,13 @@ func run(ctx context.Context, in io.Reader, out io.Writer, name string, args ...
 	if err != nil {
 		return err
 	}
+
 	stderr := tail.Buffer{Max: 400}
 	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, out, &stderr
+	cmd.Stdin = in
+	cmd.Stdout = out
+	cmd.Stderr = &stderr
+
 	switch err := cmd.Run(); {
 	case err == nil:
 		return nil
@@ -95,9 +101,11 @@ func Format(ctx context.Context, image string, size int64) error {
 		return err
 	}
 	defer f.Close()
+
 	if err := f.Truncate(size / blockSize * blockSize); err != nil {
 		return err
 	}
+
 	for tries := 1; ; tries++ {
 		err := run(ctx, nil, nil, "mkfs.btrfs", "-q", "-K", "-s", fmt.Sprint(blockSize), "-m", "single", image)
 		if err == nil {
@@ -122,11 +130,13 @@ func Mount(image, dir string) error {
 	if Mounted(dir) {
 		return nil
 	}
+
 	device, err := attach(image)
 	if err != nil {
 		return fmt.Errorf("attach %s to a loop device: %w", image, err)
 	}
 	defer device.Close() // the kernel detaches it after the last unmount
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -149,6 +159,7 @@ func Unmount(dir string) error {
 			return fmt.Errorf("unmount %s: %w", dir, err)
 		}
 	}
+
 	if err := os.Remove(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -177,11 +188,13 @@ func Grow(image, dir string, size int64) error {
 	if err := unix.Statfs(dir, &st); err != nil || int64(st.Blocks)*int64(st.Bsize) >= size {
 		return err
 	}
+
 	f, err := os.OpenFile(image, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err == nil && info.Size() < size {
 		err = errors.Join(f.Truncate(size), f.Sync())
@@ -189,11 +202,13 @@ func Grow(image, dir string, size int64) error {
 	if err != nil {
 		return err
 	}
+
 	device, err := attach(image)
 	if err != nil {
 		return err
 	}
 	defer device.Close()
+
 	if err := unix.IoctlSetInt(int(device.Fd()), unix.LOOP_SET_CAPACITY, 0); err != nil {
 		return fmt.Errorf("enlarge %s: %w", device.Name(), err)
 	}
@@ -206,8 +221,10 @@ func Send(ctx context.Context, subvolume, parent string, w io.Writer) error {
 	if parent != "" {
 		args = append(args, "-p", parent)
 	}
+
 	out := &errorWriter{w: w}
-	if err := run(ctx, nil, out, "btrfs", append(args, subvolume)...); out.err == nil {
+	err := run(ctx, nil, out, "btrfs", append(args, subvolume)...)
+	if out.err == nil {
 		return err
 	}
 	return out.err // it says more than the program's broken pipe
@@ -227,7 +244,8 @@ func (e *errorWriter) Write(p []byte) (n int, err error) {
 // subvolumes nor cleans up after an error. r must fail once ctx is done.
 func Receive(ctx context.Context, dir string, r io.Reader) error {
 	in := &errorReader{r: r}
-	if err := run(ctx, in, nil, "btrfs", "receive", "--chroot", dir); in.err == nil || in.err == io.EOF {
+	err := run(ctx, in, nil, "btrfs", "receive", "--chroot", dir)
+	if in.err == nil || in.err == io.EOF {
 		return err
 	}
 	return in.err

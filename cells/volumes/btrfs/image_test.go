@@ -27,10 +27,12 @@ func newImage(t *testing.T) (image string, at func(name string) string) {
 	if err := btrfs.Check(); err != nil {
 		t.Skip(err)
 	}
+
 	dir := t.TempDir()
 	image = filepath.Join(dir, "image")
 	must(t, btrfs.Format(t.Context(), image, 1<<30))
 	t.Cleanup(func() { must(t, btrfs.AwaitDetached(image)) })
+
 	return image, func(name string) string {
 		t.Cleanup(func() { must(t, btrfs.Unmount(filepath.Join(dir, name))) })
 		return filepath.Join(dir, name)
@@ -61,9 +63,11 @@ func TestImageNeverGetsASecondLoopDevice(t *testing.T) {
 	if out, err := exec.Command("losetup", "--associated", image).Output(); strings.Count(string(out), "\n") != 1 {
 		t.Errorf("its loop devices are %q (%v)", out, err)
 	}
+
 	f, err := os.Open(image)
 	must(t, err)
 	defer f.Close()
+
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
 		t.Errorf("an attached image isn't locked: %v", err)
 	}
@@ -76,13 +80,16 @@ func TestImageGrowsWhileItIsMounted(t *testing.T) {
 	for _, size := range []int64{3 << 30, 2 << 30} {
 		must(t, btrfs.Grow(image, dir, size))
 	}
+
 	if got := diskspace.Measure(dir).Total; got < 5<<29 {
 		t.Errorf("it has %d bytes", got)
 	}
+
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	must(t, err)
 	_, line, _ := strings.Cut(string(mounts), " "+dir+" ")
 	line, _, _ = strings.Cut(line, "\n")
+
 	for _, option := range []string{"flushoncommit", "noatime", "nodev", "discard=async"} {
 		if !strings.Contains(line, option) {
 			t.Errorf("it's mounted without %s: %s", option, line)

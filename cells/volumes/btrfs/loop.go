@@ -23,6 +23,7 @@ func attach(image string) (*os.File, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	for deadline := time.Now().Add(detachTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if device := findDevice(f); device != nil {
 			return device, nil
@@ -34,6 +35,7 @@ func attach(image string) (*os.File, error) {
 			return nil, fmt.Errorf("lock it: %w", err)
 		}
 	}
+
 	return nil, ErrInUse
 }
 
@@ -43,12 +45,14 @@ func findDevice(image *os.File) *os.File {
 	if unix.Fstat(int(image.Fd()), &st) != nil {
 		return nil
 	}
+
 	attached, _ := filepath.Glob("/sys/block/loop*/loop/backing_file") // the pattern is valid
 	for _, path := range attached {
 		// Compare only the base names, because the directory may be from another mount namespace.
 		if name, _ := os.ReadFile(path); filepath.Base(strings.TrimSpace(string(name))) != filepath.Base(image.Name()) {
 			continue
 		}
+
 		device, err := os.Open("/dev/" + strings.Split(path, "/")[3])
 		if err != nil {
 			continue
@@ -58,6 +62,7 @@ func findDevice(image *os.File) *os.File {
 		}
 		device.Close()
 	}
+
 	return nil
 }
 
@@ -67,6 +72,7 @@ func newDevice(image *os.File) (*os.File, error) {
 		return nil, err
 	}
 	defer control.Close()
+
 	// The kernel falls back to the page cache where the image's file system has no direct I/O.
 	config := unix.LoopConfig{Fd: uint32(image.Fd()), Size: blockSize}
 	config.Info.Flags = unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO
@@ -75,6 +81,7 @@ func newDevice(image *os.File) (*os.File, error) {
 		if err != nil {
 			return nil, fmt.Errorf("find a free device: %w", err)
 		}
+
 		device, err := os.OpenFile(fmt.Sprint("/dev/loop", n), os.O_RDWR, 0)
 		if err == nil {
 			if err = unix.IoctlLoopConfigure(int(device.Fd()), &config); err == nil {
@@ -100,6 +107,7 @@ func AwaitDetached(image string) error {
 		return err
 	}
 	defer f.Close()
+
 	for deadline := time.Now().Add(detachTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
 			return err

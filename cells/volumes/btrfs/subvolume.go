@@ -69,6 +69,7 @@ func Snapshot(from, to string, readOnly bool) error {
 		return err
 	}
 	defer source.Close()
+
 	args := struct { // btrfs_ioctl_vol_args_v2
 		fd, _, flags uint64
 		_            [4]uint64
@@ -88,6 +89,7 @@ func Delete(path string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	destroy := func() error {
 		return ioctl("delete a subvolume in", filepath.Dir(path), iocSnapDestroy, named(filepath.Base(path)))
 	}
@@ -122,6 +124,7 @@ func Stat(path string) (Info, error) {
 		ctransid                uint64
 		_                       [19]uint64
 	}
+
 	err := ioctl("inspect", path, iocGetSubvolInfo, &args)
 	return Info{
 		ID: args.id, Changed: args.ctransid, Written: args.generation,
@@ -139,13 +142,18 @@ func Touch(subvolume string) error { return os.Chtimes(subvolume, time.Time{}, t
 // SetLimit uses a classic quota group, because simple quotas ignore the data that a subvolume has inherited from a
 // snapshot.
 func SetLimit(subvolume string, bytes int64) error {
-	const enable, disable, maxReferenced = 1, 2, 1
+	const (
+		enable        = 1
+		disable       = 2
+		maxReferenced = 1
+	)
 	if bytes == 0 {
 		return ioctl("turn off quotas for", subvolume, iocQuotaCtl, &[2]uint64{disable})
 	}
 	if err := ioctl("turn on quotas for", subvolume, iocQuotaCtl, &[2]uint64{enable}); err != nil {
 		return err
 	}
+
 	// Since Linux 6.12, deleting a large snapshot otherwise ends all accounting. Usage repairs that where this fails.
 	if f, err := os.OpenFile(quotaFile(subvolume, "drop_subtree_threshold"), os.O_WRONLY, 0); err == nil {
 		_, _ = f.WriteString("7")
@@ -161,6 +169,7 @@ func Usage(subvolume string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	number := func(name string) int64 {
 		text, _ := os.ReadFile(quotaFile(subvolume, name))
 		n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
@@ -184,6 +193,7 @@ func quotaFile(dir, name string) string {
 	if ioctl("inspect", dir, iocFSInfo, &args) != nil {
 		return ""
 	}
+
 	id := args.id[:]
 	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/qgroups/%s", id[:4], id[4:6], id[6:8], id[8:10], id[10:], name)
 }

@@ -27,16 +27,19 @@ func build(program []byte, arch string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	packed, err := compress(layer)
 	if err != nil {
 		return nil, err
 	}
+
 	var l layout
 	layerDesc := l.blob(v1.MediaTypeImageLayerGzip, packed)
 	configDesc, err := l.json(v1.MediaTypeImageConfig, config(arch, digestOf(layer)))
 	if err != nil {
 		return nil, err
 	}
+
 	manifest, err := l.json(v1.MediaTypeImageManifest, v1.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: v1.MediaTypeImageManifest,
 		Config: configDesc, Layers: []v1.Descriptor{layerDesc},
@@ -44,6 +47,7 @@ func build(program []byte, arch string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	manifest.Platform = &v1.Platform{OS: "linux", Architecture: arch}
 	manifest.Annotations = map[string]string{v1.AnnotationRefName: imageName, "io.containerd.image.name": imageName}
 	return l.archive(manifest)
@@ -86,6 +90,7 @@ func rootfs(program []byte) ([]byte, error) {
 		{"home/hello/", 0o755, user, ""},
 		{"tmp/", 0o1777, 0, ""},
 	}
+
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, f := range files {
@@ -97,6 +102,7 @@ func rootfs(program []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
+
 	err := w.Close()
 	return b.Bytes(), err
 }
@@ -146,6 +152,7 @@ func (l *layout) archive(image v1.Descriptor) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	index, err := json.Marshal(v1.Index{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: v1.MediaTypeImageIndex,
 		Manifests: []v1.Descriptor{image},
@@ -153,6 +160,7 @@ func (l *layout) archive(image v1.Descriptor) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	type file struct {
 		name string
 		data []byte
@@ -161,6 +169,7 @@ func (l *layout) archive(image v1.Descriptor) ([]byte, error) {
 	for _, b := range l.blobs {
 		files = append(files, file{v1.ImageBlobsDir + "/sha256/" + b.digest.Encoded(), b.data})
 	}
+
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)
 	for _, f := range files {
@@ -169,6 +178,7 @@ func (l *layout) archive(image v1.Descriptor) ([]byte, error) {
 			return nil, err
 		}
 	}
+
 	err = w.Close()
 	return buf.Bytes(), err
 }

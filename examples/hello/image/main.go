@@ -32,14 +32,17 @@ func run(out, arch string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	binary := filepath.Join(dir, "hello")
 	if err := compile(binary, arch); err != nil {
 		return err
 	}
+
 	data, err := os.ReadFile(binary)
 	if err != nil {
 		return err
 	}
+
 	archive, err := build(data, arch)
 	if err != nil {
 		return fmt.Errorf("build the archive: %w", err)

@@ -20,7 +20,8 @@ import (
 // untar returns the headers and the contents of a tar file.
 func untar(t *testing.T, r io.Reader) (map[string]*tar.Header, map[string][]byte) {
 	t.Helper()
-	headers, data := map[string]*tar.Header{}, map[string][]byte{}
+	headers := map[string]*tar.Header{}
+	data := map[string][]byte{}
 	for tr := tar.NewReader(r); ; {
 		h, err := tr.Next()
 		if err == io.EOF {
@@ -29,7 +30,10 @@ func untar(t *testing.T, r io.Reader) (map[string]*tar.Header, map[string][]byte
 		if err != nil {
 			t.Fatal(err)
 		}
-		if headers[h.Name], data[h.Name] = h, nil; h.Size > 0 {
+
+		headers[h.Name] = h
+		data[h.Name] = nil
+		if h.Size > 0 {
 			if data[h.Name], err = io.ReadAll(tr); err != nil {
 				t.Fatal(err)
 			}
@@ -62,6 +66,7 @@ func TestSameSourceSameBytes(t *testing.T) {
 		if err := compile(path, runtime.GOARCH); err != nil {
 			t.Fatal(err)
 		}
+
 		var err error
 		if programs[i], err = os.ReadFile(path); err != nil {
 			t.Fatal(err)
@@ -70,6 +75,7 @@ func TestSameSourceSameBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if !bytes.Equal(programs[0], programs[1]) {
 		t.Error("two builds of the program differ")
 	}
@@ -97,25 +103,30 @@ func TestImage(t *testing.T) {
 	if version.Version != "1.0.0" {
 		t.Errorf("layout version is %q", version.Version)
 	}
+
 	var index v1.Index
 	decode(t, files["index.json"], &index)
 	if len(index.Manifests) != 1 {
 		t.Fatalf("%d images, want 1", len(index.Manifests))
 	}
+
 	for _, key := range []string{"org.opencontainers.image.ref.name", "io.containerd.image.name"} {
 		if got := index.Manifests[0].Annotations[key]; got != "docker.io/lattice/hello:latest" {
 			t.Errorf("%s is %q", key, got)
 		}
 	}
+
 	var manifest v1.Manifest
 	decode(t, blobOf(t, files, index.Manifests[0]), &manifest)
 	var image v1.Image
 	decode(t, blobOf(t, files, manifest.Config), &image)
 	checkConfig(t, image)
+
 	zr, err := gzip.NewReader(bytes.NewReader(blobOf(t, files, manifest.Layers[0])))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	layer, err := io.ReadAll(zr)
 	if err != nil {
 		t.Fatal(err)
@@ -151,18 +162,22 @@ func checkRootfs(t *testing.T, layer []byte) {
 			t.Errorf("%s is %s, want %s", name, got, want)
 		}
 	}
+
 	if !bytes.Contains(data["etc/passwd"], []byte("\nhello:x:1000:1000:")) || !bytes.Contains(data["etc/group"], []byte("\nhello:x:1000:")) {
 		t.Error("no user or no group hello")
 	}
+
 	f, err := elf.NewFile(bytes.NewReader(data["bin/hello"]))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP || p.Type == elf.PT_DYNAMIC {
 			t.Error("the program is not static")
 		}
 	}
+
 	if f.Section(".symtab") != nil || f.Section(".debug_info") != nil {
 		t.Error("the program is not stripped")
 	}

@@ -32,6 +32,7 @@ func Detach(t testing.TB, image, dir string) {
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 		t.Fatal(err)
 	}
+
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		out, err := exec.Command("losetup", "--associated", image).Output()
 		if err != nil || time.Now().After(deadline) {
@@ -51,6 +52,7 @@ func Fill(t testing.TB, dir string, leave int64) (free func()) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	if err := syscall.Fallocate(int(f.Fd()), 0, 0, diskspace.Measure(dir).Free-leave); err != nil {
 		t.Fatal(err)
 	}

@@ -17,10 +17,12 @@ func StallFreeing(t testing.TB, dir string) (unfreed func() []string) {
 	if diskspace.Measure(dir).Room() < 1<<30 {
 		t.Skip("the disk is nearly full")
 	}
+
 	f, err := os.CreateTemp(t.TempDir(), "")
 	if err != nil || os.Remove(f.Name()) != nil {
 		t.Fatal("can't create and delete a file:", err)
 	}
+
 	diskspace.Close(slowFile{f, t.Context().Done()})
 	return func() (paths []string) {
 		fds, _ := filepath.Glob("/proc/self/fd/*")

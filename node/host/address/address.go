@@ -37,6 +37,7 @@ func choose(last netip.Addr, n network) netip.Addr {
 	case len(n.all) == 0, slices.Contains(n.all, last):
 		return last
 	}
+
 	return n.all[0]
 }
 
@@ -46,6 +47,7 @@ func current(last netip.Addr, peers []string) netip.Addr {
 	if n.byDefault == last {
 		return last // the usual case, which needs none of the work below
 	}
+
 	for _, peer := range peers {
 		if to, err := netip.ParseAddrPort(peer); err == nil {
 			if from := source(to); from.IsValid() {
@@ -53,6 +55,7 @@ func current(last netip.Addr, peers []string) netip.Addr {
 			}
 		}
 	}
+
 	if !n.byDefault.IsValid() && len(n.toPeers) == 0 {
 		n.all = interfaceAddresses()
 	}
@@ -90,6 +93,7 @@ func interfaceAddresses() []netip.Addr {
 			}
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b netip.Addr) int { return cmp.Compare(a.BitLen(), b.BitLen()) })
 	return all
 }

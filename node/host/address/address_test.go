@@ -13,6 +13,7 @@ func TestChoose(t *testing.T) {
 		}
 		return all
 	}
+
 	for _, tt := range []struct{ name, last, byDefault, toPeers, all, want string }{
 		{"a new lease", "10.0.0.2", "10.0.0.9", "10.0.0.9", "10.0.0.9", "10.0.0.9"},
 		{"the old address lingers", "10.0.0.2", "10.1.0.9", "10.1.0.9", "10.0.0.2 10.1.0.9", "10.1.0.9"},

@@ -32,6 +32,7 @@ func Follow(ctx context.Context, n Node, log *slog.Logger) error {
 	}
 	defer news.Close()
 	defer context.AfterFunc(ctx, func() { news.Close() })()
+
 	for ; ctx.Err() == nil; await(news) {
 		if last, now := n.Host(), current(n.Host(), n.Peers()); now != last && !n.IsFloating(now) {
 			log.Info("this machine has a new address", "addr", now, "before", last)
@@ -49,6 +50,7 @@ func subscribe() (*os.File, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("open a netlink socket", err)
 	}
+
 	groups := uint32(unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV4_ROUTE)
 	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: groups}); err != nil {
 		unix.Close(fd)

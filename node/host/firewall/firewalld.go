@@ -29,11 +29,12 @@ func (z zones) of(from netip.Addr, link string) string {
 	names := slices.Sorted(maps.Keys(z.bound))
 	for _, name := range names {
 		for _, source := range z.bound[name]["sources"] {
-			if p, err := netip.ParsePrefix(source); source == from.String() || err == nil && p.Contains(from) {
+			if p, err := netip.ParsePrefix(source); source == from.String() || (err == nil && p.Contains(from)) {
 				return name
 			}
 		}
 	}
+
 	for _, name := range names {
 		if links := z.bound[name]["interfaces"]; len(links) > 0 && (interfaces{names: links}).match(link) {
 			return name
@@ -59,12 +60,14 @@ func (h *host) firewalldSettings(z zones, all []exception) (links []string, rule
 		if e.from.Is6() {
 			family = "ipv6"
 		}
+
 		zone := z.of(e.from, h.links[e.from])
 		for _, p := range e.ports {
 			rules[zone] = append(rules[zone], fmt.Sprintf(`%sfamily="%s" source address="%v" port port="%s" protocol="%s" accept`,
 				richRulePrefix(h.name), family, e.from, p.numbers("-"), p.Protocol))
 		}
 	}
+
 	return links, rules
 }
 
@@ -73,11 +76,13 @@ func (h *host) firewalldSettings(z zones, all []exception) (links []string, rule
 func (h *host) setFirewalld(ctx context.Context, all []exception) (zone string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
+
 	bus, err := dbus.ConnectSystemBus(dbus.WithContext(ctx))
 	if err != nil {
 		return "", fmt.Errorf("connect to firewalld: %w", err)
 	}
 	defer bus.Close()
+
 	call := func(result any, method string, args ...any) { // does nothing after an error
 		if err != nil {
 			return
@@ -87,12 +92,14 @@ func (h *host) setFirewalld(ctx context.Context, all []exception) (zone string, 
 			err = fmt.Errorf("firewalld: %s %v: %w", method, args, err)
 		}
 	}
+
 	set := func(kind, zone string, have, wanted []string, more ...any) {
 		for _, item := range wanted {
 			if !slices.Contains(have, item) {
 				call(new(string), "zone.add"+kind, append([]any{zone, item}, more...)...)
 			}
 		}
+
 		for _, item := range have {
 			isOurs := strings.HasPrefix(item, richRulePrefix(h.name)) || strings.Contains(item, "-"+h.name)
 			if isOurs && !slices.Contains(wanted, item) {
@@ -100,6 +107,7 @@ func (h *host) setFirewalld(ctx context.Context, all []exception) (zone string, 
 			}
 		}
 	}
+
 	var z zones
 	var names []string
 	call(&z.bound, "zone.getActiveZones")
@@ -107,6 +115,7 @@ func (h *host) setFirewalld(ctx context.Context, all []exception) (zone string, 
 	call(&names, "zone.getZones")
 	links, rules := h.firewalldSettings(z, all)
 	set("Interface", trustedZone, z.bound[trustedZone]["interfaces"], links)
+
 	for _, name := range names {
 		var have []string
 		call(&have, "zone.getRichRules", name)

@@ -45,11 +45,13 @@ func (h *host) allow(ctx context.Context, n Needs) (status app.Firewall, found b
 	if len(tables) == 0 {
 		return status, err != nil, err
 	}
+
 	n.Members = h.findLinks(n.Members)
 	var bridges []string
 	for _, t := range tables {
 		bridges = append(bridges, t.dockerBridges()...)
 	}
+
 	all := n.exceptions(h.name, slices.Compact(slices.Sorted(slices.Values(bridges))))
 	h.askManagers(ctx, tables, all)
 	errs := []error{err}
@@ -65,6 +67,7 @@ func (h *host) allow(ctx context.Context, n Needs) (status app.Firewall, found b
 		}
 		errs = append(errs, h.change(ctx, t, all, places))
 	}
+
 	status.Names = slices.Compact(slices.Sorted(slices.Values(status.Names)))
 	status.Closed = h.closedPorts(tables, n)
 	return status, true, errors.Join(errs...)
@@ -77,6 +80,7 @@ func readTables(ctx context.Context) (tables []*table, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the chains of nftables: %w", err)
 	}
+
 	var errs []error
 	add := func(t *table, err error, drops bool) {
 		if t != nil {
@@ -85,6 +89,7 @@ func readTables(ctx context.Context) (tables []*table, err error) {
 			errs = append(errs, err)
 		}
 	}
+
 	for _, id := range filterTables(chains) {
 		var t *table
 		if id.ofIptables {
@@ -95,6 +100,7 @@ func readTables(ctx context.Context) (tables []*table, err error) {
 		}
 		add(t, err, id.dropPolicy)
 	}
+
 	for _, family := range []string{"ip", "ip6"} {
 		if hasLegacyTable(family) {
 			state, _ := readLegacyState() // only needed if the program is missing
@@ -122,16 +128,20 @@ func filterTables(chains []*nftables.Chain) (tables []tableInfo) {
 		family, name := families[c.Table.Family], c.Table.Name
 		ofIptables := family != "inet" && slices.Contains([]string{"INPUT", "FORWARD", "OUTPUT"}, c.Name)
 		if family == "" || c.Type != nftables.ChainTypeFilter || c.Hooknum == nil || !slices.Contains(hooks, *c.Hooknum) ||
-			strings.HasPrefix(name, ownPrefix) || name == InstalledTable || ofIptables && (name == "mangle" || name == "raw") {
+			strings.HasPrefix(name, ownPrefix) || name == InstalledTable || (ofIptables && (name == "mangle" || name == "raw")) {
 			continue
 		}
+
 		i := slices.IndexFunc(tables, func(t tableInfo) bool { return t.family == family && t.name == name })
 		if i < 0 {
-			i, tables = len(tables), append(tables, tableInfo{family: family, name: name, ofIptables: name == "filter"})
+			i = len(tables)
+			tables = append(tables, tableInfo{family: family, name: name, ofIptables: name == "filter"})
 		}
+
 		tables[i].ofIptables = tables[i].ofIptables && ofIptables
-		tables[i].dropPolicy = tables[i].dropPolicy || c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop
+		tables[i].dropPolicy = tables[i].dropPolicy || (c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop)
 	}
+
 	return tables
 }
 
@@ -147,12 +157,14 @@ func (h *host) findLinks(members []netip.Addr) []netip.Addr {
 		}
 		return link, routes[0].Type == unix.RTN_LOCAL
 	}
+
 	h.uplink, _ = route(netip.MustParseAddr("203.0.113.1")) // reserved for examples, so it takes the default route
 	h.links = map[netip.Addr]string{}
 	return slices.DeleteFunc(slices.Clone(members), func(ip netip.Addr) bool {
 		link, local := route(ip)
 		if !local {
-			h.links[ip], h.uplink = link, cmp.Or(h.uplink, link)
+			h.links[ip] = link
+			h.uplink = cmp.Or(h.uplink, link)
 		}
 		return local
 	})
@@ -165,19 +177,24 @@ func (h *host) uplinks() []string {
 // askManagers has ufw and firewalld add the exceptions, if the tables show that these managers are in charge. If a
 // manager fails, that manager's tables are changed directly, like any other.
 func (h *host) askManagers(ctx context.Context, tables []*table, all []exception) {
-	h.ufw, h.firewalld = false, ""
+	h.ufw = false
+	h.firewalld = ""
 	if i := slices.IndexFunc(tables, func(t *table) bool { return t.chain("ufw-user-input") != nil }); i >= 0 && ufwEnabled() {
-		t, needed := tables[i], all
+		t := tables[i]
+		needed := all
 		if c := t.chain("OUTPUT"); c != nil {
 			if _, drops := t.dropsAt(c, nil); !drops {
 				needed = slices.DeleteFunc(slices.Clone(all), func(e exception) bool { return e.hook == output })
 			}
 		}
+
 		err := h.setUFW(ctx, needed)
-		if h.ufw = err == nil; !h.ufw {
+		h.ufw = err == nil
+		if !h.ufw {
 			h.log.Warn("ufw didn't take the rules, so they are added with iptables", "err", err)
 		}
 	}
+
 	if slices.ContainsFunc(tables, func(t *table) bool { return t.name == "firewalld" || t.chain("INPUT_ZONES") != nil }) {
 		if zone, err := h.setFirewalld(ctx, all); err == nil {
 			h.firewalld = zone
@@ -192,6 +209,7 @@ func (h *host) manager(t *table, c *chain) string {
 	if h.firewalld != "" && t.name == "firewalld" {
 		return "firewalld"
 	}
+
 	rules := c.foreign()
 	at, _ := t.dropsAt(c, h.uplinks())
 	for _, r := range rules[:min(at+1, len(rules))] {
@@ -211,6 +229,7 @@ func (h *host) change(ctx context.Context, t *table, all []exception, places map
 	if t.tool == "nft" {
 		s = nftSyntax(t.family + " " + t.name)
 	}
+
 	commands := t.changes(s, h.name, all, places)
 	switch {
 	case len(commands) == 0:
@@ -220,6 +239,7 @@ func (h *host) change(ctx context.Context, t *table, all []exception, places map
 	default:
 		err = writeIptables(ctx, t, commands)
 	}
+
 	if err == nil {
 		h.log.Info("changed a firewall", "addr", t.tool+" "+t.family+" "+t.name)
 	}
@@ -236,15 +256,18 @@ func (h *host) closedPorts(tables []*table, n Needs) (all []app.ClosedPorts) {
 				if c.hook != input || t.family == "ip6" {
 					continue
 				}
+
 				ports := slices.DeleteFunc(slices.Clone(public.Ports), func(p Port) bool {
 					v, _ := t.walk(c, packet{in: h.uplink, protocol: p.Protocol, port: p.First, invited: true, members: n.Members})
 					return v != drop
 				})
 				if len(ports) > 0 {
-					closed, commands = append(closed, ports...), append(commands, h.openCommands(t, c, ports)...)
+					closed = append(closed, ports...)
+					commands = append(commands, h.openCommands(t, c, ports)...)
 				}
 			}
 		}
+
 		if len(closed) > 0 {
 			c := app.ClosedPorts{For: public.For, Command: strings.Join(commands, " && ")}
 			for _, p := range sortedPorts(closed) {
@@ -253,6 +276,7 @@ func (h *host) closedPorts(tables []*table, n Needs) (all []app.ClosedPorts) {
 			all = append(all, c)
 		}
 	}
+
 	return all
 }
 
@@ -275,16 +299,22 @@ func command(ctx context.Context, stdin, program string, args ...string) (string
 		if _, err := exec.LookPath(name); err != nil {
 			continue
 		}
+
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout) // killing ufw could damage its files
 		defer cancel()
+
 		var out, errs bytes.Buffer
 		cmd := exec.CommandContext(ctx, name, args...)
-		cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = []string{"PATH=" + path, "LC_ALL=C"}, strings.NewReader(stdin), &out, &errs
+		cmd.Env = []string{"PATH=" + path, "LC_ALL=C"}
+		cmd.Stdin = strings.NewReader(stdin)
+		cmd.Stdout = &out
+		cmd.Stderr = &errs
 		if err := cmd.Run(); err != nil {
 			said := strings.Join(strings.Fields(cmp.Or(errs.String(), out.String())), " ")
 			return "", fmt.Errorf("%s %s: %w: %.300s", program, strings.Join(args, " "), err, said)
 		}
 		return out.String(), nil
 	}
+
 	return "", fmt.Errorf("install %s: %w", program, exec.ErrNotFound)
 }

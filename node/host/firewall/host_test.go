@@ -45,6 +45,7 @@ func onHost(t *testing.T, body func(*testing.T, *testHost)) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
+
 	t.Parallel()
 	pattern := "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$"
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", pattern, "-test.v", "-test.timeout=3m")
@@ -70,12 +71,14 @@ func newTestHost(t *testing.T) *testHost {
 	own, err := os.Open("/proc/thread-self/ns/net")
 	h.check(err)
 	defer own.Close()
+
 	h.check(sockets.InNamespace(own, func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			h.outside, err = os.Open("/proc/thread-self/ns/net")
 		}
 		return err
 	}))
+
 	h.sh(fmt.Sprintf(`ns=/proc/%d/fd/%d; ip link set lo up; ip link add eth0 type veth peer name eth0 netns $ns; ip link set eth0 up
 		ip addr add 192.0.2.1/24 dev eth0; ip addr add 2001:db8::1/64 dev eth0 nodad; ip route add default via 192.0.2.2
 		nsenter --net=$ns sh -ec 'ip link set eth0 up; ip addr add 192.0.2.2/24 dev eth0; ip addr add 192.0.2.3/24 dev eth0
@@ -85,6 +88,7 @@ func newTestHost(t *testing.T) *testHost {
 		h.check(err)
 		t.Cleanup(func() { ln.Close() })
 	}
+
 	h.net, err = network.Open(network.Config{Name: testName, Dir: t.TempDir()})
 	h.check(err)
 	h.check(h.net.Restore(t.Context(), nil))
@@ -93,6 +97,7 @@ func newTestHost(t *testing.T) *testHost {
 	}))
 	names, err := net.ListenPacket("udp4", "169.254.1.1:53")
 	h.check(err)
+
 	go func() {
 		for b := make([]byte, 512); ; {
 			if n, from, err := names.ReadFrom(b); err == nil {
@@ -153,6 +158,7 @@ func (h *testHost) connects(from string, port int, timeout time.Duration) bool {
 	if from == member6 {
 		to = "2001:db8::1"
 	}
+
 	return nil == sockets.InNamespace(h.outside, func() error {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: timeout}
 		c, err := d.Dial("tcp", net.JoinHostPort(to, fmt.Sprint(port)))
@@ -225,6 +231,7 @@ func TestPlainFirewalls(t *testing.T) {
 				if got := k.Wait(t.Context()); !reflect.DeepEqual(got, app.Firewall{}) || h.rules() != "" {
 					t.Errorf("without a firewall: %+v\n%s", got, h.rules())
 				}
+
 				for range 2 { // it starts after Lattice, and reloads
 					h.sh(load)
 					h.eventually("our rules are there", func() bool { return strings.Contains(h.rules(), "lattice-"+testName+"-forward") })
@@ -232,6 +239,7 @@ func TestPlainFirewalls(t *testing.T) {
 					h.open(memberIP, 7946)
 					h.appsConnect()
 				}
+
 				h.open(member6, 7946)
 				h.closed(otherIP, 7946)
 				h.closed(memberIP, 81)
@@ -244,7 +252,8 @@ func TestPlainFirewalls(t *testing.T) {
 				stop()
 				h.check(Remove(t.Context(), testName, h.log))
 				left := h.rules()
-				if h.sh(load); left != h.rules() {
+				h.sh(load)
+				if left != h.rules() {
 					t.Errorf("left:\n%s\nthe firewall's own rules:\n%s", left, h.rules())
 				}
 
@@ -278,8 +287,10 @@ func TestRulesThatBlockSomethingStillApply(t *testing.T) {
 func TestTwoInstallationsAgree(t *testing.T) {
 	onHost(t, func(t *testing.T, h *testHost) {
 		h.sh("iptables -A INPUT -j REJECT; nft 'table inet t { chain c { type filter hook forward priority 0; policy drop; }; }'")
-		a, b := host{name: testName, log: h.log}, host{name: "ffffffff", log: h.log}
+		a := host{name: testName, log: h.log}
+		b := host{name: "ffffffff", log: h.log}
 		var handles []string
+
 		for range 2 {
 			for _, x := range []host{a, b} {
 				_, _, err := x.allow(t.Context(), merge(h.needs()))
@@ -290,6 +301,7 @@ func TestTwoInstallationsAgree(t *testing.T) {
 		if handles[0] != handles[1] {
 			t.Errorf("the second round changed\n%s\nto\n%s", handles[0], handles[1])
 		}
+
 		h.check(Remove(t.Context(), b.name, h.log))
 		if rules := h.rules(); strings.Contains(rules, b.name) {
 			t.Errorf("left:\n%s", rules)
@@ -324,6 +336,7 @@ func TestDelegate(t *testing.T) {
 		brain := New(cfg)
 		brain.Add(h.needs)
 		h.run(brain)
+
 		for _, member := range []string{memberIP, otherIP} {
 			h.member.Store(member)
 			if status := brain.Wait(t.Context()); len(status.Closed) != 1 || !h.connects(member, 7946, 10*time.Second) {

@@ -59,6 +59,7 @@ func parseIptables(text string) []*chain {
 			}
 		}
 	}
+
 	return t.chains
 }
 
@@ -73,22 +74,27 @@ func parseIptablesRule(words []string) rule {
 			r.obscure = true
 			break
 		}
+
 		option, value := words[0], words[1]
 		words = words[2:]
 		switch {
 		case option == "-j" || option == "-g": // the rest are options of the target
-			if r.verdict = iptablesVerdicts[value]; r.verdict == next {
-				r.jump, r.final = value, option == "-g"
+			r.verdict = iptablesVerdicts[value]
+			if r.verdict == next {
+				r.jump = value
+				r.final = option == "-g"
 			}
 			return r
 		case option == "--tcp-flags" && !not && len(words) > 0 && words[0] == "SYN":
 			words = words[1:]
 		case strings.HasPrefix(value, "-") || value == "!": // an option without a value
-			r.obscure, words = true, slices.Insert(slices.Clone(words), 0, value)
+			r.obscure = true
+			words = slices.Insert(slices.Clone(words), 0, value)
 		default:
 			r.addIptablesCondition(option, value, not)
 		}
 	}
+
 	return r
 }
 
@@ -99,7 +105,7 @@ func (r *rule) addIptablesCondition(option, value string, not bool) {
 	case option == "-o":
 		r.out = interfaces{[]string{value}, not}
 	case not:
-		r.obscure = r.obscure || option != "-s" && option != "-d"
+		r.obscure = r.obscure || (option != "-s" && option != "-d")
 	case option == "-s":
 		r.sources = []string{value}
 	case option == "-p":
@@ -137,12 +143,14 @@ func (iptablesSyntax) rules(e exception) (rules []string) {
 	if e.out != "" {
 		match += "-o " + e.out + " "
 	}
+
 	switch {
 	case e.exclude:
 		return []string{match + "-j RETURN"}
 	case !e.from.IsValid():
 		return []string{match + "-j ACCEPT"}
 	}
+
 	for _, l := range portLists(e.ports, ":") {
 		rules = append(rules, fmt.Sprintf("-s %v -p %s -m multiport --dports %s -j ACCEPT", e.from, l.protocol, l.ports))
 	}

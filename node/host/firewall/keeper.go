@@ -142,6 +142,7 @@ func (k *Keeper) Wait(ctx context.Context) app.Firewall {
 	if k == nil {
 		return app.Firewall{}
 	}
+
 	asked := time.Now()
 	k.due.Notify()
 	for {
@@ -152,6 +153,7 @@ func (k *Keeper) Wait(ctx context.Context) app.Firewall {
 		if done || ctx.Err() != nil {
 			return k.Status()
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-ended:
@@ -165,9 +167,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+
 	changed := notify.NewSignal()
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
+
 	if !k.cfg.Delegate {
 		watcher.Go(func() {
 			network.WatchRules(ctx, k.cfg.Log, func(table string, _ uint32) {
@@ -177,14 +181,17 @@ func (k *Keeper) Run(ctx context.Context) error {
 			})
 		})
 	}
+
 	tick := time.NewTimer(backoff.UntilTick(pollInterval))
 	defer tick.Stop()
+
 	throttle := backoff.Throttle{Longest: pollInterval / 2}
 	for ctx.Err() == nil {
 		began := time.Now()
 		legacy, _ := readLegacyState() // after an error, the state differs from the next reading
 		r := k.round(ctx)
 		throttle.Sleep(ctx, began)
+
 		for due := false; !due; {
 			select {
 			case <-ctx.Done():
@@ -199,17 +206,19 @@ func (k *Keeper) Run(ctx context.Context) error {
 				due = now != legacy || k.isOutdated(r, time.Since(began))
 			}
 		}
+
 		select {
 		case <-changed: // the next round sees it
 		default:
 		}
 	}
+
 	return nil
 }
 
 // isOutdated reports whether another round is needed, given the result and age of the last round.
 func (k *Keeper) isOutdated(r result, age time.Duration) bool {
-	if k.cfg.Delegate || age > checkInterval || r.Failed && (r.Status.Problem == "" || age > 10*pollInterval) {
+	if k.cfg.Delegate || age > checkInterval || (r.Failed && (r.Status.Problem == "" || age > 10*pollInterval)) {
 		return true
 	}
 	if !r.Found {
@@ -223,6 +232,7 @@ func (k *Keeper) needs() (Needs, error) {
 	k.mu.Lock()
 	sources := k.sources
 	k.mu.Unlock()
+
 	var all []Needs
 	for _, source := range sources {
 		n, err := source()
@@ -239,10 +249,13 @@ func (k *Keeper) needs() (Needs, error) {
 func (k *Keeper) round(ctx context.Context) result {
 	began := time.Now()
 	k.mu.Lock()
-	before, onChange := k.last, k.onChange
+	before := k.last
+	onChange := k.onChange
 	k.mu.Unlock()
+
 	r, err := k.apply(ctx)
-	if r.Failed = err != nil; r.Failed && before.Failed && ctx.Err() == nil {
+	r.Failed = err != nil
+	if r.Failed && before.Failed && ctx.Err() == nil {
 		r.Status.Problem = strings.ReplaceAll(err.Error(), "\n", "; ")
 		if r.Status.Problem != before.Status.Problem {
 			k.cfg.Log.Error("can't let Lattice's traffic through another firewall, retrying", "err", err)
@@ -253,9 +266,12 @@ func (k *Keeper) round(ctx context.Context) result {
 			k.cfg.Log.Warn("can't save the state of the firewalls", "err", err)
 		}
 	}
+
 	k.mu.Lock()
-	k.last, k.began = r, began
+	k.last = r
+	k.began = began
 	k.mu.Unlock()
+
 	k.rounded.Notify()
 	if onChange != nil && !reflect.DeepEqual(r.Status, before.Status) {
 		onChange(r.Status)
@@ -269,6 +285,7 @@ func (k *Keeper) apply(ctx context.Context) (r result, err error) {
 			k.cfg.Log.Error("can't restore the rules of --firewall, retrying within a minute", "err", err)
 		}
 	}
+
 	r.Needs, err = k.needs()
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -278,6 +295,7 @@ func (k *Keeper) apply(ctx context.Context) (r result, err error) {
 	case k.cfg.Delegate:
 		return k.delegate(ctx, r.Needs)
 	}
+
 	r.Status, r.Found, err = k.host.allow(ctx, r.Needs)
 	return r, err
 }
@@ -290,9 +308,10 @@ func (k *Keeper) delegate(ctx context.Context, n Needs) (r result, err error) {
 			return r, err
 		}
 	}
+
 	for end := time.Now().Add(commandTimeout); ; {
 		r = readResult(k.cfg.Dir)
-		if reflect.DeepEqual(merge(r.Needs), n) || !r.Found && len(r.Needs.Cluster) > 0 {
+		if reflect.DeepEqual(merge(r.Needs), n) || (!r.Found && len(r.Needs.Cluster) > 0) {
 			return r, nil
 		}
 		if time.Now().After(end) || !backoff.Sleep(ctx, settleTime) {

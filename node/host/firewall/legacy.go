@@ -52,31 +52,37 @@ func readLegacyState() (s legacyState, err error) {
 	if !hasLegacyTable("ip") {
 		return s, nil
 	}
+
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return s, err
 	}
 	defer unix.Close(fd)
+
 	var info legacyInfo
 	copy(info.Name[:], "filter")
 	if err := getsockopt(fd, soGetInfo, unsafe.Pointer(&info), unsafe.Sizeof(info)); err != nil {
 		return s, fmt.Errorf("get the size of iptables-legacy's table: %w", err)
 	}
+
 	buf := make([]byte, entriesOffset+int(info.Size))
 	copy(buf, "filter")
 	binary.NativeEndian.PutUint32(buf[len(info.Name):], info.Size)
 	if err := getsockopt(fd, soGetEntries, unsafe.Pointer(&buf[0]), uintptr(len(buf))); err != nil {
 		return s, fmt.Errorf("get the rules of iptables-legacy: %w", err)
 	}
+
 	entries := buf[entriesOffset:]
 	for rest := entries; len(rest) >= entrySize; {
 		clear(rest[counterOffset:entrySize])
 		rest = rest[min(len(rest), max(entrySize, int(binary.NativeEndian.Uint16(rest[sizeOffset:])))):]
 	}
+
 	for _, hook := range []int{unix.NF_INET_LOCAL_IN, unix.NF_INET_FORWARD, unix.NF_INET_LOCAL_OUT} {
 		at := int(info.Underflow[hook]) + verdictOffset
-		s.dropPolicy = s.dropPolicy || at+4 <= len(entries) && int32(binary.NativeEndian.Uint32(entries[at:])) == verdictDrop
+		s.dropPolicy = s.dropPolicy || (at+4 <= len(entries) && int32(binary.NativeEndian.Uint32(entries[at:])) == verdictDrop)
 	}
+
 	s.checksum = crc32.ChecksumIEEE(entries)
 	return s, nil
 }

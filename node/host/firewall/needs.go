@@ -59,14 +59,18 @@ func merge(all ...Needs) Needs {
 				sum.Members = append(sum.Members, ip)
 			}
 		}
+
 		for _, p := range n.Public {
-			if p.Ports = sortedPorts(p.Ports); len(p.Ports) > 0 {
+			p.Ports = sortedPorts(p.Ports)
+			if len(p.Ports) > 0 {
 				sum.Public = append(sum.Public, p)
 			}
 		}
 	}
+
 	slices.SortFunc(sum.Members, netip.Addr.Compare)
-	sum.Members, sum.Cluster = slices.Compact(sum.Members), sortedPorts(sum.Cluster)
+	sum.Members = slices.Compact(sum.Members)
+	sum.Cluster = sortedPorts(sum.Cluster)
 	return sum
 }
 
@@ -106,6 +110,7 @@ func portLists(ports []Port, dash string) []portList {
 			lists = append(lists, portList{protocol, strings.Join(some, ",")})
 		}
 	}
+
 	return lists
 }
 
@@ -137,6 +142,7 @@ func (n Needs) exceptions(name string, dockerBridges []string) []exception {
 		all = append(all, exception{hook: forward, in: links}, exception{hook: forward, out: links},
 			exception{hook: input, in: links}, exception{hook: output, out: links})
 	}
+
 	if len(n.Members) == 0 || len(n.Cluster) == 0 {
 		return all
 	}

@@ -37,9 +37,11 @@ func parseNft(text []byte) ([]*chain, error) {
 			}
 		}
 	}
+
 	if err := json.Unmarshal(text, &list); err != nil {
 		return nil, err
 	}
+
 	var t table
 	for _, item := range list.Nftables {
 		if c := item.Chain; c != nil && c.Type == "filter" {
@@ -50,10 +52,12 @@ func parseNft(text []byte) ([]*chain, error) {
 		if item.Rule == nil || t.chain(item.Rule.Chain) == nil {
 			continue
 		}
+
 		r := rule{id: strconv.Itoa(item.Rule.Handle), comment: item.Rule.Comment}
 		c := t.chain(item.Rule.Chain)
 		c.rules = append(c.rules, parseNftRule(r, item.Rule.Expr)...)
 	}
+
 	return t.chains, nil
 }
 
@@ -65,7 +69,8 @@ func parseNftRule(r rule, statements []map[string]any) []rule {
 			case "accept", "drop", "reject", "return":
 				r.verdict = nftVerdicts[kind]
 			case "jump", "goto":
-				r.jump, r.final = fmt.Sprint(field(arg, "target")), kind == "goto"
+				r.jump = fmt.Sprint(field(arg, "target"))
+				r.final = kind == "goto"
 			case "match":
 				r.addNftCondition(field(arg, "left"), field(arg, "right"), field(arg, "op") == "!=")
 			case "limit":
@@ -78,6 +83,7 @@ func parseNftRule(r rule, statements []map[string]any) []rule {
 			}
 		}
 	}
+
 	return []rule{r}
 }
 
@@ -93,6 +99,7 @@ func parseNftMap(r rule, vmap any) (rules []rule) {
 		then, _ := pair[1].(map[string]any)
 		rules = append(rules, parseNftRule(one, []map[string]any{then})...)
 	}
+
 	return rules
 }
 
@@ -101,6 +108,7 @@ func (r *rule) addNftCondition(left, right any, not bool) {
 	for _, v := range values(right) {
 		names = append(names, strings.Replace(fmt.Sprint(v), "*", "+", 1))
 	}
+
 	payload := field(left, "payload")
 	switch meta, header := field(field(left, "meta"), "key"), field(payload, "field"); {
 	case meta == "iifname" || meta == "iif":
@@ -110,7 +118,7 @@ func (r *rule) addNftCondition(left, right any, not bool) {
 	case field(payload, "protocol") == "ip6":
 		r.obscure = true
 	case not:
-		r.obscure = r.obscure || header != "saddr" && header != "daddr"
+		r.obscure = r.obscure || (header != "saddr" && header != "daddr")
 	case header == "saddr":
 		r.sources = names
 	case meta == "l4proto" || header == "protocol":
@@ -139,6 +147,7 @@ func nftPorts(right any) []Port {
 		if ends := values(field(v, "range")); len(ends) == 2 {
 			first, last = ends[0], ends[1]
 		}
+
 		a, isNumber := first.(float64)
 		b, _ := last.(float64)
 		if !isNumber {
@@ -146,6 +155,7 @@ func nftPorts(right any) []Port {
 		}
 		ports = append(ports, Port{First: uint16(a), Last: uint16(b)})
 	}
+
 	return ports
 }
 
@@ -177,16 +187,19 @@ func (nftSyntax) rules(e exception) (rules []string) {
 	if e.out != "" {
 		match += fmt.Sprintf("oifname %q ", strings.Replace(e.out, "+", "*", 1))
 	}
+
 	switch {
 	case e.exclude:
 		return []string{match + "return"}
 	case !e.from.IsValid():
 		return []string{match + "accept"}
 	}
+
 	family := "ip"
 	if e.from.Is6() {
 		family = "ip6"
 	}
+
 	for _, l := range portLists(e.ports, "-") {
 		rules = append(rules, fmt.Sprintf("%s saddr %v %s dport { %s } accept", family, e.from, l.protocol, l.ports))
 	}

@@ -58,7 +58,7 @@ type interfaces struct {
 func (c interfaces) match(name string) bool {
 	return len(c.names) == 0 || c.not != slices.ContainsFunc(c.names, func(pattern string) bool {
 		prefix, open := strings.CutSuffix(pattern, "+")
-		return name == pattern || open && strings.HasPrefix(name, prefix)
+		return name == pattern || (open && strings.HasPrefix(name, prefix))
 	})
 }
 
@@ -86,7 +86,7 @@ func (r rule) matches(p packet) bool {
 func (p packet) isOutsider(source string) bool {
 	address, _, _ := strings.Cut(source, "/")
 	ip, err := netip.ParseAddr(address)
-	return err != nil || !ip.IsLoopback() && !slices.Contains(p.members, ip)
+	return err != nil || (!ip.IsLoopback() && !slices.Contains(p.members, ip))
 }
 
 // ownPrefix begins the names of the tables and chains of all installations.
@@ -112,12 +112,14 @@ func (t *table) walk(c *chain, p packet, visiting ...*chain) (verdict, int) {
 		if !r.matches(p) {
 			continue
 		}
+
 		v := r.verdict
 		if to := t.chain(r.jump); to != nil && to != c && !slices.Contains(visiting, to) {
 			if v, _ = t.walk(to, p, append(visiting, c)...); v == next && r.final {
 				v = leave
 			}
 		}
+
 		switch v {
 		case accept, drop:
 			return v, i
@@ -125,6 +127,7 @@ func (t *table) walk(c *chain, p packet, visiting ...*chain) (verdict, int) {
 			return c.policy, i
 		}
 	}
+
 	return c.policy, len(rules)
 }
 
@@ -135,15 +138,18 @@ func (t *table) dropsAt(c *chain, uplinks []string) (at int, drops bool) {
 	if c.hook == input {
 		from = append(from, uplinks...)
 	}
+
 	rules := c.foreign()
 	at = len(rules)
 	for _, in := range from {
 		for _, protocol := range protocols {
 			if v, i := t.walk(c, packet{in: in, protocol: protocol}); v == drop {
-				at, drops = min(at, i), true
+				at = min(at, i)
+				drops = true
 			}
 		}
 	}
+
 	for ; at > 0; at-- {
 		before := rules[at-1]
 		logs := before.verdict == next && t.chain(before.jump) == nil // it would report our packets as dropped
@@ -198,10 +204,14 @@ func (t *table) changesOfHook(s syntax, hook, own string, rules []string, places
 	var inserts, deletes []string
 	have := t.chain(own)
 	right := have != nil && len(have.rules) == len(rules)
+
 	for _, c := range t.chains {
 		place, wanted := places[c]
 		wanted = wanted && c.hook == hook && len(rules) > 0
-		before, foreign, jumps := 0, 0, 0
+		before := 0
+		foreign := 0
+		jumps := 0
+
 		for i, r := range c.rules {
 			switch {
 			case r.jump == own:
@@ -209,17 +219,20 @@ func (t *table) changesOfHook(s syntax, hook, own string, rules []string, places
 				right = right && wanted && foreign == place && r.comment == comment
 				deletes = append(deletes, s.deleteRule(c, r))
 			case !strings.HasPrefix(r.jump, ownPrefix):
-				if foreign++; foreign <= place {
+				foreign++
+				if foreign <= place {
 					before = i + 1 - jumps
 				}
 			}
 		}
+
 		if wanted {
 			right = right && jumps == 1
 			rest := &chain{name: c.name, rules: slices.DeleteFunc(slices.Clone(c.rules), func(r rule) bool { return r.jump == own })}
 			inserts = append(inserts, s.insertJump(rest, before, own, comment))
 		}
 	}
+
 	switch {
 	case len(inserts) > 0 && !right:
 		return slices.Concat(s.setChain(own, rules), deletes, inserts)

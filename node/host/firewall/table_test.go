@@ -36,6 +36,7 @@ func TestWhereAChainDrops(t *testing.T) {
 				text += "-A INPUT " + r + "\n"
 			}
 		}
+
 		filter := table{chains: parseIptables(text)}
 		got, drops := filter.dropsAt(filter.chain("INPUT"), []string{"eth0"})
 		if !drops {
@@ -61,12 +62,14 @@ ufw route allow out on lat-a+ comment 'lattice-a'
 ufw route deny in on lat-a+ out on br-1 comment 'lattice-a'
 ufw allow from 10.0.0.9 to any port 7946 proto udp comment 'lattice-a'
 `
+
 	want := []string{
 		"route prepend deny in on lat-a+ out on docker0 comment lattice-a",
 		"allow from 10.0.0.2 to any port 7946,61000:64999 proto tcp comment lattice-a",
 		"route delete deny in on lat-a+ out on br-1",
 		"delete allow from 10.0.0.9 to any port 7946 proto udp",
 	}
+
 	if got := ufwChanges(added, "a", ufwRules(n.exceptions("a", []string{"docker0"}))); !slices.Equal(got, want) {
 		t.Errorf("got\n%s", strings.Join(got, "\n"))
 	}
@@ -102,7 +105,8 @@ func FuzzTables(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		fromNft, _ := parseNft([]byte(text))
 		for _, chains := range [][]*chain{parseIptables(text), fromNft} {
-			filter, places := table{chains: chains}, map[*chain]int{}
+			filter := table{chains: chains}
+			places := map[*chain]int{}
 			for _, c := range chains {
 				places[c], _ = filter.dropsAt(c, nil)
 			}

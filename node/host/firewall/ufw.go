@@ -47,10 +47,12 @@ func ufwRules(all []exception) (rules []string) {
 		if !e.from.IsValid() {
 			rules = append(rules, r)
 		}
+
 		for _, l := range portLists(e.ports, ":") {
 			rules = append(rules, fmt.Sprintf("%s from %v to any port %s proto %s", r, e.from, l.ports, l.protocol))
 		}
 	}
+
 	return rules
 }
 
@@ -66,6 +68,7 @@ func ufwChanges(added, name string, wanted []string) (calls []string) {
 			stale = append(stale, strings.Replace("delete "+r, "delete route", "route delete", 1))
 		}
 	}
+
 	for _, r := range wanted {
 		calls = append(calls, strings.Replace(r, "route deny", "route prepend deny", 1)+" comment "+ownPrefix+name)
 	}
@@ -78,16 +81,19 @@ func (h *host) setUFW(ctx context.Context, all []exception) error {
 	if h.ufwDone == fmt.Sprint(wanted, ufwSaved()) { // ufw takes a quarter of a second to start
 		return nil
 	}
+
 	added, err := command(ctx, "", "ufw", "show", "added")
 	if err != nil {
 		return err
 	}
+
 	for _, call := range ufwChanges(added, h.name, wanted) {
 		if _, err := command(ctx, "", "ufw", strings.Fields(call)...); err != nil {
 			return err
 		}
 		h.log.Info("changed a firewall", "addr", "ufw", "reason", call)
 	}
+
 	h.ufwDone = fmt.Sprint(wanted, ufwSaved())
 	return nil
 }

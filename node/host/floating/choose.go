@@ -36,6 +36,7 @@ func (c condition) state() app.FloatingState {
 	case c.draining:
 		return app.FloatingReserve
 	}
+
 	return app.FloatingStandby
 }
 
@@ -75,5 +76,6 @@ func decide(self router, others []router) action {
 	case slices.ContainsFunc(others, func(r router) bool { return r.state.HandsOver() }):
 		return takeOver
 	}
+
 	return claim
 }

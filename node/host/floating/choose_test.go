@@ -64,6 +64,7 @@ func TestRoutersAgreeWithoutAGap(t *testing.T) {
 		for i := range all {
 			all[i] = condition{holds: r.IntN(2) == 0, able: r.IntN(4) > 0, draining: r.IntN(3) == 0, alone: r.IntN(3) == 0}
 		}
+
 		holders := func() []condition {
 			return slices.DeleteFunc(slices.Clone(all), func(c condition) bool { return !c.holds })
 		}
@@ -75,14 +76,16 @@ func TestRoutersAgreeWithoutAGap(t *testing.T) {
 				case takeOver:
 					all[i].holds = true
 				case release:
-					if all[i].holds = false; len(holders()) == 0 {
+					all[i].holds = false
+					if len(holders()) == 0 {
 						t.Fatalf("seed %d: the last holder let go: %+v", seed, all)
 					}
 				}
 			}
 		}
+
 		best := slices.MaxFunc(all, func(a, b condition) int { return int(fitness(a) - fitness(b)) })
-		if got := holders(); len(got) > 1 || best.able && (len(got) == 0 || fitness(got[0]) != fitness(best)) {
+		if got := holders(); len(got) > 1 || (best.able && (len(got) == 0 || fitness(got[0]) != fitness(best))) {
 			t.Fatalf("seed %d: ended with %+v", seed, all)
 		}
 	}

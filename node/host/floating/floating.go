@@ -80,6 +80,7 @@ func (k *Keeper) Held() map[string]bool {
 func (k *Keeper) Run(ctx context.Context, members *cluster.Cluster) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	var loops sync.WaitGroup
 	errs := make([]error, len(k.addresses))
 	for i, a := range k.addresses {
@@ -119,8 +120,10 @@ func (a *address) run(ctx context.Context) error {
 	if err := a.members.SetFloating(a.ip, app.FloatingUnable); err != nil {
 		return err
 	}
+
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
+
 	var deadline <-chan time.Time
 	for stop := ctx.Done(); ; {
 		news := a.members.Changed()
@@ -130,9 +133,12 @@ func (a *address) run(ctx context.Context) error {
 		if a.stopping && (!a.held.Load() || !slices.ContainsFunc(a.others, canServe)) {
 			return nil
 		}
+
 		select {
 		case <-stop:
-			a.stopping, stop, deadline = true, nil, time.After(handoverTimeout)
+			a.stopping = true
+			stop = nil
+			deadline = time.After(handoverTimeout)
 		case <-deadline:
 			a.log.Warn("no router has taken over the floating address in time")
 			return nil
@@ -155,6 +161,7 @@ func (a *address) step() error {
 	if was || err != nil {
 		a.unaware = time.Now()
 	}
+
 	c := condition{holds: holds, able: err == nil && a.keeper.serving.Load() && !a.stopping, draining: a.keeper.draining.Load()}
 	members := a.members.Members()
 	if !holds {
@@ -165,10 +172,13 @@ func (a *address) step() error {
 	if err != nil {
 		return err
 	}
+
 	self := router{a.members.Name(), c.state()}
 	if others := a.living(self, members); !slices.Equal(others, a.others) {
-		a.others, a.changed = others, time.Now()
+		a.others = others
+		a.changed = time.Now()
 	}
+
 	switch decide(self, a.others) {
 	case claim:
 		err = a.claim(l, members)
@@ -181,6 +191,7 @@ func (a *address) step() error {
 	case release:
 		err = a.yield(l, self)
 	}
+
 	c.holds = a.held.Load()
 	return errors.Join(err, a.members.SetFloating(a.ip, c.state()))
 }
@@ -207,9 +218,11 @@ func (a *address) living(self router, members []cluster.Member) (others []router
 	byName := map[string]cluster.Member{}
 	for _, m := range members {
 		if state, ok := m.Meta.Floating[a.ip]; ok && m.Name != self.name {
-			others, byName[m.Name] = append(others, router{m.Name, state}), m
+			others = append(others, router{m.Name, state})
+			byName[m.Name] = m
 		}
 	}
+
 	for {
 		chosen := choose(self, others)
 		if chosen == self || a.members.Answers(byName[chosen.name]) {
@@ -232,6 +245,7 @@ func (a *address) claim(l link, members []cluster.Member) error {
 	case time.Since(a.unaware) < gossipDelay:
 		return nil
 	}
+
 	return inUse(a.ip, by)
 }
 
@@ -253,10 +267,12 @@ func (a *address) keep(l link, alone bool) error {
 	if !alone && time.Since(a.changed) > calmAfter && time.Since(a.announced) < calmInterval {
 		return nil
 	}
+
 	by, err := l.ask(a.ip, 1)
 	if err != nil {
 		return err
 	}
+
 	if by != nil {
 		a.members.Rejoin() // probably a partition has ended
 		a.changed = time.Now()
@@ -268,6 +284,7 @@ func (a *address) keep(l link, alone bool) error {
 			err = inUse(a.ip, by)
 		}
 	}
+
 	a.announced = time.Now()
 	return errors.Join(err, l.announce(a.ip))
 }

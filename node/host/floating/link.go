@@ -33,10 +33,12 @@ func findLink(ip netip.Addr) (l link, holds bool, err error) {
 	if ip.Is4() {
 		family = netlink.FAMILY_V4
 	}
+
 	addrs, err := retryDump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, family) })
 	if err != nil {
 		return l, false, fmt.Errorf("list the addresses of this machine: %w", err)
 	}
+
 	l, err = connectedLink(ip, family)
 	for _, a := range addrs {
 		ones, bits := a.Mask.Size()
@@ -50,6 +52,7 @@ func findLink(ip netip.Addr) (l link, holds bool, err error) {
 			err = errors.Join(err, link{&netlink.LinkAttrs{Index: a.LinkIndex}}.remove(ip))
 		}
 	}
+
 	return l, holds, err
 }
 
@@ -59,6 +62,7 @@ func connectedLink(ip netip.Addr, family int) (link, error) {
 	if err != nil {
 		return link{}, fmt.Errorf("list the routes of this machine: %w", err)
 	}
+
 	routes = slices.DeleteFunc(routes, func(r netlink.Route) bool {
 		return r.Gw != nil || r.Via != nil || r.Dst == nil || r.Dst.IP.IsUnspecified() || !r.Dst.Contains(ip.AsSlice())
 	})
@@ -72,6 +76,7 @@ func connectedLink(ip netip.Addr, family int) (link, error) {
 			return link{l}, nil
 		}
 	}
+
 	return link{}, fmt.Errorf("no interface of this machine is connected to the network of %s: check the cable, and that "+
 		"the address is in the same subnet as the machine", ip)
 }
@@ -90,7 +95,9 @@ func retryDump[T any](list func() ([]T, error)) (all []T, err error) {
 // because the address has no subnet and is deprecated.
 func (l link) add(ip netip.Addr) error {
 	a := single(ip)
-	a.ValidLft, a.PreferedLft, a.Flags = lifetime, 0, unix.IFA_F_NOPREFIXROUTE
+	a.ValidLft = lifetime
+	a.PreferedLft = 0
+	a.Flags = unix.IFA_F_NOPREFIXROUTE
 	if ip.Is6() {
 		a.Flags |= unix.IFA_F_NODAD // claim has done that
 	}

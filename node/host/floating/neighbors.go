@@ -38,18 +38,23 @@ func (l link) ask(ip netip.Addr, tries int) (net.HardwareAddr, error) {
 		return nil, err
 	}
 	defer s.Close()
+
 	// An ARP probe (RFC 5227) has no sender address, so it changes no neighbor's cache.
-	question, group := arp(arpRequest, l.HardwareAddr, netip.IPv4Unspecified(), ip), netip.Addr{}
+	question := arp(arpRequest, l.HardwareAddr, netip.IPv4Unspecified(), ip)
+	group := netip.Addr{}
 	if ip.Is6() {
 		solicited := [16]byte{0: 0xff, 1: 2, 11: 1, 12: 0xff}
 		copy(solicited[13:], ip.AsSlice()[13:])
-		question, group = ndp(neighborSolicitation, 0, ip, sourceMACOption, l.HardwareAddr), netip.AddrFrom16(solicited)
+		question = ndp(neighborSolicitation, 0, ip, sourceMACOption, l.HardwareAddr)
+		group = netip.AddrFrom16(solicited)
 	}
+
 	packet := make([]byte, 256)
 	for range tries {
 		if err := errors.Join(l.send(s, question, group), s.SetReadDeadline(time.Now().Add(askTimeout))); err != nil {
 			return nil, fmt.Errorf("ask who has %s on %s: %w", ip, l.Name, err)
 		}
+
 		for n, err := s.Read(packet); !errors.Is(err, os.ErrDeadlineExceeded); n, err = s.Read(packet) {
 			if err != nil {
 				return nil, fmt.Errorf("ask who has %s on %s: %w", ip, l.Name, err)
@@ -59,6 +64,7 @@ func (l link) ask(ip netip.Addr, tries int) (net.HardwareAddr, error) {
 			}
 		}
 	}
+
 	return nil, nil
 }
 
@@ -75,6 +81,7 @@ func (l link) announce(ip netip.Addr) error {
 		return err
 	}
 	defer s.Close()
+
 	if ip.Is6() {
 		err = l.send(s, ndp(neighborAdvertisement, overrideFlag, ip, targetMACOption, l.HardwareAddr), netip.IPv6LinkLocalAllNodes())
 	} else { // some devices only accept one of the two forms
@@ -89,14 +96,20 @@ func (l link) announce(ip netip.Addr) error {
 
 // open returns a socket on the interface: for ARP if ip is an IPv4 address, and otherwise for ICMPv6.
 func (l link) open(ip netip.Addr) (*os.File, error) {
-	domain, kind, protocol := unix.AF_PACKET, unix.SOCK_DGRAM, 0
+	domain := unix.AF_PACKET
+	kind := unix.SOCK_DGRAM
+	protocol := 0
 	if ip.Is6() {
-		domain, kind, protocol = unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_ICMPV6
+		domain = unix.AF_INET6
+		kind = unix.SOCK_RAW
+		protocol = unix.IPPROTO_ICMPV6
 	}
+
 	fd, err := unix.Socket(domain, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
 	if err != nil {
 		return nil, fmt.Errorf("open a raw socket: %w", err)
 	}
+
 	if ip.Is6() {
 		err = errors.Join(unix.BindToDevice(fd, l.Name),
 			unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, 255), // neighbors ignore any other
@@ -117,10 +130,12 @@ func (l link) send(s *os.File, packet []byte, group netip.Addr) error {
 	if group.IsValid() {
 		to = &unix.SockaddrInet6{Addr: group.As16(), ZoneId: uint32(l.Index)}
 	}
+
 	raw, err := s.SyscallConn()
 	if err != nil {
 		return err
 	}
+
 	closed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), packet, 0, to) })
 	return errors.Join(closed, err)
 }
@@ -157,6 +172,7 @@ func owner(packet []byte, ip netip.Addr) net.HardwareAddr {
 	if len(packet) < 24 || packet[0] != neighborAdvertisement || !bytes.Equal(packet[8:24], ip.AsSlice()) {
 		return nil
 	}
+
 	for options := packet[24:]; len(options) >= 8 && options[1] > 0; options = options[min(8*int(options[1]), len(options)):] {
 		if options[0] == targetMACOption {
 			return options[2:8]

@@ -9,7 +9,8 @@ import (
 
 func FuzzOwner(f *testing.F) {
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
-	v4, v6 := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")
+	v4 := netip.MustParseAddr("192.0.2.1")
+	v6 := netip.MustParseAddr("2001:db8::1")
 	for _, tt := range []struct {
 		packet []byte
 		ip     netip.Addr
@@ -27,6 +28,7 @@ func FuzzOwner(f *testing.F) {
 		}
 		f.Add(tt.packet)
 	}
+
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		for _, ip := range []netip.Addr{v4, v6} {
 			if got := owner(packet, ip); got != nil && (len(got) != macSize || !bytes.Contains(packet, ip.AsSlice())) {

@@ -19,6 +19,7 @@ func (p Plan) config() string {
 			settings = append(settings, Setting{"token-file", TokenFile})
 		}
 	}
+
 	for _, s := range settings {
 		fmt.Fprintf(&b, "%s: %s\n", s.Key, strconv.Quote(s.Value)) // also valid in YAML
 	}

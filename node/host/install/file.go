@@ -42,11 +42,13 @@ func installBinary(from string) (changed bool, err error) {
 	if have, err := atomicfile.SHA256(Binary); err == nil && have == want {
 		return false, nil
 	}
+
 	src, err := os.Open(from)
 	if err != nil {
 		return false, err
 	}
 	defer src.Close()
+
 	if err := atomicfile.MkdirAll(filepath.Dir(Binary), 0o755); err != nil {
 		return false, err
 	}

@@ -58,12 +58,14 @@ func (f Firewall) rules(role string) string {
 	if role != RoleBrain {
 		allow(&in, `iifname "lat-*"`, `meta l4proto { tcp, udp } th dport 53 accept comment "names, for containers"`)
 	}
+
 	for _, from := range f.nodeMatches() {
 		allow(&in, from, fmt.Sprintf(`meta l4proto { tcp, udp } th dport %d accept comment "gossip"`, p.Gossip))
 		allow(&in, from, fmt.Sprintf(`udp dport %d accept comment "private network"`, p.Tunnel))
 		if p.Peer > 0 {
 			allow(&in, from, fmt.Sprintf(`tcp dport %d accept comment "other brains"`, p.Peer))
 		}
+
 		if role != RoleBrain {
 			allow(&in, from, fmt.Sprintf(`tcp dport %d-%d accept comment "apps, for routers"`, p.Apps[0], p.Apps[1]))
 			if p.Layers > 0 {
@@ -72,6 +74,7 @@ func (f Firewall) rules(role string) string {
 			allow(&forward, from, fmt.Sprintf("meta l4proto tcp ct original proto-dst %d-%d accept", p.Apps[0], p.Apps[1]))
 		}
 	}
+
 	text := `# Written by ` + "`lattice install`" + `. Open more ports with --open.
 table inet lattice_firewall
 delete table inet lattice_firewall
@@ -87,6 +90,7 @@ table inet lattice_firewall {
 		` + strings.Join(in, "\n\t\t") + `
 	}
 `
+
 	if len(forward) > 0 {
 		text += `	# Containers can be reached only through the ports of apps, and only by other nodes.
 	chain forward {
@@ -97,6 +101,7 @@ table inet lattice_firewall {
 	}
 `
 	}
+
 	return text + "}\n"
 }
 
@@ -105,6 +110,7 @@ func (f Firewall) nodeMatches() []string {
 	if len(f.Nodes) == 0 {
 		return []string{""}
 	}
+
 	var all []string
 	for _, p := range f.Nodes {
 		family := "ip"
@@ -134,6 +140,7 @@ func (f Firewall) unit() string {
 	if err != nil {
 		nft = "/usr/sbin/nft" // check reports the error before this is used
 	}
+
 	return `# Written by ` + "`lattice install --firewall`" + `.
 [Unit]
 Description=Firewall of lattice

@@ -73,6 +73,7 @@ func (p Plan) Check() error {
 	if os.Geteuid() != 0 {
 		return app.Invalid("installing a service needs root: use sudo")
 	}
+
 	have, err := installedRole()
 	if err != nil {
 		return err
@@ -126,11 +127,13 @@ func (p Plan) Apply(ctx context.Context, say func(format string, args ...any)) (
 			return false, err
 		}
 	}
+
 	for _, dir := range p.dataDirs() {
 		if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 			return false, fmt.Errorf("create the data directory: %w", err)
 		}
 	}
+
 	wrote, err := p.writeFiles(say)
 	if err != nil {
 		return false, err
@@ -145,11 +148,13 @@ func (p Plan) Apply(ctx context.Context, say func(format string, args ...any)) (
 			return true, err
 		}
 	}
+
 	for _, unit := range []string{tunnelUnit, rulesUnit} {
 		if err := p.startBesideBrain(ctx, unit, len(wrote) > 0); err != nil {
 			return true, err
 		}
 	}
+
 	started, err := p.startService(ctx,
 		slices.ContainsFunc(wrote, func(path string) bool { return path != firewallFile && path != firewallPath }), say)
 	return len(wrote) > 0 || started, err
@@ -159,19 +164,23 @@ func (p Plan) Apply(ctx context.Context, say func(format string, args ...any)) (
 // paths.
 func (p Plan) writeFiles(say func(string, ...any)) (wrote []string, err error) {
 	note := func(path string, changed bool, e error) {
-		if err = errors.Join(err, e); changed {
+		err = errors.Join(err, e)
+		if changed {
 			wrote = append(wrote, path)
 			say("wrote %s", path)
 		}
 	}
+
 	changed, e := installBinary(p.Binary)
 	note(Binary, changed, e)
 	changed, e = installSymlink(symlinkPath, filepath.Base(Binary))
 	note(symlinkPath, changed, e)
+
 	files := p.Files()
 	if p.Join != nil && p.Join.Token != "" {
 		files = append(files, File{Path: TokenFile, Mode: 0o600, Text: p.Join.Token + "\n"})
 	}
+
 	for _, f := range files {
 		changed, e := f.writeIfChanged()
 		note(f.Path, changed, e)
@@ -184,6 +193,7 @@ func (p Plan) startService(ctx context.Context, changed bool, say func(string, .
 	if err := systemctl(ctx, "enable", "--quiet", Unit); err != nil {
 		return false, err
 	}
+
 	verb := "start"
 	switch active := Active(ctx); {
 	case active && !changed:
@@ -194,6 +204,7 @@ func (p Plan) startService(ctx context.Context, changed bool, say func(string, .
 	default:
 		say("starting lattice")
 	}
+
 	if err := systemctl(ctx, verb, Unit); err != nil {
 		return true, fmt.Errorf("the service did not start: %w\n%s", err, lastLogs(ctx))
 	}
@@ -269,11 +280,13 @@ func Remove(ctx context.Context, say func(format string, args ...any)) error {
 		}
 		errs = append(errs, removeUnit(ctx, unit))
 	}
+
 	say("removing %s", ConfigDir)
 	errs = append(errs, os.RemoveAll(ConfigDir))
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	_ = systemctl(ctx, "reset-failed", Unit) // fails if the unit has not failed
 	return systemctl(ctx, "daemon-reload")
 }

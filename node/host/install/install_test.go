@@ -44,16 +44,19 @@ func TestUnitLetsContainersLive(t *testing.T) {
 				t.Errorf("%s: no %q", role, want)
 			}
 		}
+
 		for _, no := range append(namespaces, "SystemCallFilter", "MemoryDenyWriteExecute") {
 			if strings.Contains(unit, "\n"+no+"=") {
 				t.Errorf("%s has %s", role, no)
 			}
 		}
 	}
+
 	if tunnel := text(t, plan(RoleBrain), tunnelPath); !strings.Contains(tunnel, "\nCapabilityBoundingSet=CAP_NET_ADMIN\n") ||
 		!strings.Contains(tunnel, "ReadWritePaths=/var/lib/lattice /run\n") {
 		t.Errorf("the tunnel's unit is\n%s", tunnel)
 	}
+
 	unit := text(t, plan(RoleBrain), unitPath)
 	for _, want := range append(namespaces, "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\n",
 		"SystemCallFilter", "MemoryDenyWriteExecute", "ReadWritePaths=/var/lib/lattice\n") {
@@ -88,6 +91,7 @@ func TestFirewallOpensOnlyWhatIsNeeded(t *testing.T) {
 	const router = `tcp dport { 80, 443 } accept`
 	const tunnel = `ip saddr 10.0.0.0/24 udp dport 51820 accept`
 	const apps = `ip saddr 10.0.0.0/24 tcp dport 61000-64999 accept`
+
 	for _, c := range []struct {
 		role     string
 		has, not []string
@@ -108,6 +112,7 @@ func TestFirewallOpensOnlyWhatIsNeeded(t *testing.T) {
 				t.Errorf("%s: no %q in\n%s", c.role, s, got)
 			}
 		}
+
 		for _, s := range c.not {
 			if strings.Contains(got, s) {
 				t.Errorf("%s: %q in\n%s", c.role, s, got)
@@ -124,11 +129,13 @@ func TestFileIsWrittenOnce(t *testing.T) {
 			t.Errorf("changed %t %v, want %t", changed, err, want)
 		}
 	}
+
 	put(true)
 	old := time.Unix(1, 0)
 	if err := os.Chtimes(f.Path, old, old); err != nil {
 		t.Fatal(err)
 	}
+
 	put(false)
 	if info, err := os.Stat(f.Path); err != nil || !info.ModTime().Equal(old) || info.Mode() != 0o640 {
 		t.Errorf("%v %v", info, err)
@@ -136,6 +143,7 @@ func TestFileIsWrittenOnce(t *testing.T) {
 	if err := os.Chmod(f.Path, 0o666); err != nil {
 		t.Fatal(err)
 	}
+
 	put(true)
 	f.Text = "bye\n"
 	put(true)

@@ -30,6 +30,7 @@ func (p Plan) InstallPackages(ctx context.Context, say func(format string, args 
 	if len(missing) == 0 {
 		return nil
 	}
+
 	say("installing %s, for %s", strings.Join(missing, " and "), purposes(missing))
 	reason := "there is no apt-get, dnf or zypper"
 	apt := "apt-get -qq -o Acquire::Retries=0 -o Acquire::http::Timeout=15 -o DPkg::Lock::Timeout=60 "
@@ -44,6 +45,7 @@ func (p Plan) InstallPackages(ctx context.Context, say func(format string, args 
 		if m.refresh != "" {
 			runPackageManager(ctx, m.refresh) // if it fails, the old lists may still do
 		}
+
 		for _, name := range missing { // separately, because some systems don't offer every package
 			if failure := runPackageManager(ctx, m.install+" "+name); failure != "" {
 				reason = failure
@@ -51,9 +53,11 @@ func (p Plan) InstallPackages(ctx context.Context, say func(format string, args 
 		}
 		break
 	}
+
 	if missing = p.MissingPackages(); len(missing) == 0 {
 		return nil
 	}
+
 	return fmt.Errorf("can't install %s (%s). Everything else works; install the packages yourself if you want %s",
 		strings.Join(missing, " and "), reason, purposes(missing))
 }
@@ -67,6 +71,7 @@ func purposes(packages []string) string {
 	case slices.Contains(packages, "restic"):
 		all = append(all, "backups of volumes")
 	}
+
 	if slices.Contains(packages, "git") {
 		all = append(all, "deploys from Git")
 	}
@@ -79,13 +84,16 @@ func runPackageManager(ctx context.Context, command string) (failure string) {
 	if ctx.Err() != nil {
 		return context.Cause(ctx).Error()
 	}
+
 	args := strings.Fields(command)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive")
+
 	out, err := cmd.CombinedOutput()
 	if err == nil {
 		return ""
 	}
+
 	text := strings.TrimSpace(err.Error() + "\n" + string(out))
 	return text[strings.LastIndexByte(text, '\n')+1:]
 }

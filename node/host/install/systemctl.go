@@ -16,7 +16,8 @@ import (
 func systemctl(ctx context.Context, args ...string) error {
 	var said bytes.Buffer
 	cmd := exec.CommandContext(ctx, "systemctl", args...)
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout = &said
+	cmd.Stderr = &said
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(said.String()))
 	}
@@ -50,6 +51,7 @@ func installedRole() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	m := execLine.FindSubmatch(text)
 	if m == nil {
 		return "", fmt.Errorf("%s was not created by lattice: remove it first", unitPath)

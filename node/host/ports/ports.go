@@ -28,6 +28,7 @@ func Watch(ctx context.Context, in *ingress.Ingress, other func() int, log *slog
 	if in != nil {
 		finder.floating = in.FloatingAddresses()
 	}
+
 	var last *app.Node
 	for more := true; more; more = backoff.Tick(ctx, nodeInterval) {
 		n, err := finder.find()
@@ -37,6 +38,7 @@ func Watch(ctx context.Context, in *ingress.Ingress, other func() int, log *slog
 				n = n.Normalized()
 			}
 		}
+
 		switch {
 		case err != nil:
 			log.Error("can't find out which ports to close to containers, retrying", "err", err)
@@ -45,6 +47,7 @@ func Watch(ctx context.Context, in *ingress.Ingress, other func() int, log *slog
 			set(n)
 		}
 	}
+
 	return nil
 }
 
@@ -60,6 +63,7 @@ func (f *nodeFinder) find() (app.Node, error) {
 	if err != nil || len(ports) == 0 {
 		return app.Node{}, err
 	}
+
 	addresses, err := net.InterfaceAddrs()
 	n := app.Node{ControlPorts: ports, Addresses: slices.Clone(f.floating)}
 	for _, a := range addresses {
@@ -79,21 +83,26 @@ func (f *nodeFinder) controlPorts() ([]uint16, error) {
 		}
 		all = append(all, found...)
 	}
+
 	all = slices.DeleteFunc(all, func(s sockets.Socket) bool {
 		port := int(s.Address.Port())
 		isHostPort := s.Network == sockets.TCP && network.DefaultFirstPort <= port && port <= network.DefaultLastPort
 		return s.Address.Addr().IsLoopback() || isHostPort || f.forApps(s)
 	})
+
 	own, unknown := map[string]bool{}, map[string]bool{}
 	for _, s := range all {
 		isOwn, known := f.own[s.Inode]
-		if own[s.Inode] = isOwn; !known {
+		own[s.Inode] = isOwn
+		if !known {
 			unknown[s.Inode] = true
 		}
 	}
+
 	for inode := range sockets.Programs(unknown, []int{os.Getpid()}) { // slow with many connections, so only once for each
 		own[inode] = true
 	}
+
 	f.own = own
 	var ports []uint16
 	for _, s := range all {

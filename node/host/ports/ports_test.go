@@ -20,6 +20,7 @@ func TestEveryListenerIsAControlPort(t *testing.T) {
 		t.Cleanup(func() { ln.Close() })
 		return ln, uint16(ln.Addr().(*net.TCPAddr).Port)
 	}
+
 	_, route := listen("")
 	listen("127.0.0.1")
 	f := nodeFinder{forApps: func(s sockets.Socket) bool { return s.Network == sockets.TCP && s.Address.Port() == route }}
@@ -30,6 +31,7 @@ func TestEveryListenerIsAControlPort(t *testing.T) {
 			t.Errorf("got the ports %v, %v; want %v", n.ControlPorts, err, want)
 		}
 	}
+
 	expect()
 	ln, tcp := listen("")
 	packets, err := net.ListenPacket("udp", ":0")
@@ -37,6 +39,7 @@ func TestEveryListenerIsAControlPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer packets.Close()
+
 	udp := uint16(packets.LocalAddr().(*net.UDPAddr).Port)
 	expect(tcp, udp)
 	ln.Close()

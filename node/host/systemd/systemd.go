@@ -32,11 +32,13 @@ func notify(state string, fds []int) error {
 	if addr == "" {
 		return nil
 	}
+
 	conn, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("notify systemd: %w", err)
 	}
 	defer syscall.Close(conn)
+
 	var rights []byte
 	if len(fds) > 0 {
 		rights = syscall.UnixRights(fds...)
@@ -85,9 +87,11 @@ func (s *Sockets) Listen(name, addr string) (net.Listener, error) {
 			return k.ln, nil
 		}
 	}
+
 	if err := s.remove(name); err != nil { // it could still occupy the port
 		return nil, err
 	}
+
 	ln, err := s.Net.Listen("tcp", addr)
 	if err != nil {
 		return nil, err
@@ -118,6 +122,7 @@ func (s *Sockets) remove(name string) error {
 			rest = append(rest, k)
 		}
 	}
+
 	if len(rest) < len(s.stored) {
 		errs = append(errs, notify("FDSTOREREMOVE=1\nFDNAME="+name, nil))
 	}
@@ -130,10 +135,12 @@ func storeSocket(name string, ln net.Listener) error {
 	if !IsService() {
 		return nil
 	}
+
 	raw, err := ln.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return err
 	}
+
 	var told error
 	err = raw.Control(func(fd uintptr) { told = notify("FDSTORE=1\nFDNAME="+name, []int{int(fd)}) })
 	return errors.Join(err, told)
@@ -146,5 +153,5 @@ func listensOn(ln net.Listener, addr string) bool {
 	if !ok || err != nil || have.Port != want.Port {
 		return false
 	}
-	return have.IP.Equal(want.IP) || have.IP.IsUnspecified() && (want.IP == nil || want.IP.IsUnspecified())
+	return have.IP.Equal(want.IP) || (have.IP.IsUnspecified() && (want.IP == nil || want.IP.IsUnspecified()))
 }

@@ -33,6 +33,7 @@ func serve(addr string) error {
 	if err != nil {
 		return err
 	}
+
 	ln, err := s.Listen("web", addr)
 	if err != nil {
 		return err
@@ -43,6 +44,7 @@ func serve(addr string) error {
 	if err := systemd.Ready(); err != nil {
 		return err
 	}
+
 	fmt.Println(ln.Addr())
 	conn, err := ln.Accept()
 	if err != nil {
@@ -77,10 +79,13 @@ func (m *manager) run(name, addr string) (*exec.Cmd, string) {
 	m.t.Helper()
 	cmd := exec.Command(os.Args[0], addr)
 	cmd.Env = append(os.Environ(), "SERVICE="+name, "NOTIFY_SOCKET="+m.path)
+
 	var names []string
 	for n, f := range m.kept {
-		names, cmd.ExtraFiles = append(names, n), append(cmd.ExtraFiles, f)
+		names = append(names, n)
+		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
 	}
+
 	cmd.Env = append(cmd.Env, fmt.Sprint("LISTEN_FDS=", len(names)), "LISTEN_FDNAMES="+strings.Join(names, ":"))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -90,6 +95,7 @@ func (m *manager) run(name, addr string) (*exec.Cmd, string) {
 		m.t.Fatal(err)
 	}
 	m.t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+
 	for m.listen() != "READY=1" {
 	}
 	line, err := bufio.NewReader(out).ReadString('\n')
@@ -108,6 +114,7 @@ func (m *manager) listen() string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
+
 	what, name, _ := strings.Cut(string(b[:n]), "\nFDNAME=")
 	switch what {
 	case "FDSTORE=1":
@@ -124,6 +131,7 @@ func (m *manager) listen() string {
 		m.kept[name].Close()
 		delete(m.kept, name)
 	}
+
 	return what
 }
 
@@ -133,6 +141,7 @@ func TestSocketsOutliveTheProcess(t *testing.T) {
 	if len(m.kept) != 1 {
 		t.Fatalf("kept %v", m.kept)
 	}
+
 	first.Process.Kill()
 	first.Wait()
 	waiting, err := net.Dial("tcp", addr) // nobody is there to accept it
@@ -140,6 +149,7 @@ func TestSocketsOutliveTheProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer waiting.Close()
+
 	second, again := m.run("second", addr)
 	if again != addr {
 		t.Errorf("second listens on %s", again)
@@ -170,10 +180,12 @@ func TestWithoutSystemd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ln, err := s.Listen("web", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ln.Close()
 	if err := systemd.Ready(); err != nil {
 		t.Error(err)

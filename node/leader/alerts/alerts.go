@@ -81,9 +81,11 @@ func Open(cfg Config) (*Set, error) {
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
+
 	s.tracker.load(records)
 	_ = json.Unmarshal(leader["name"], &s.storedLeader) // without it, there was no failover
-	s.formerLeader, s.watching = s.storedLeader, len(s.receivers.All()) > 0
+	s.formerLeader = s.storedLeader
+	s.watching = len(s.receivers.All()) > 0
 	return s, nil
 }
 
@@ -123,20 +125,26 @@ func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration 
 	if len(s.receivers.All()) == 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+
 		for key := range s.tracker.records {
 			s.tracker.changed[key] = true
 		}
+
 		clear(s.tracker.records)
-		s.watching, s.tracker.pending = false, nil
+		s.watching = false
+		s.tracker.pending = nil
 		s.save("")
 		return 0
 	}
+
 	conditions, now := s.detect()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if ctx.Err() != nil { // what was seen may be the end of the term
 		return 0
 	}
+
 	receivers := s.receivers.All()
 	audience := func(a app.Alert) (names []string) {
 		for name, r := range receivers {
@@ -149,6 +157,7 @@ func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration 
 	for _, a := range s.tracker.update(now, conditions, !s.watching, audience) {
 		s.emit(a)
 	}
+
 	s.watching = true
 	s.save(s.cfg.Leader)
 	wait := checkInterval / s.tracker.speed
@@ -157,10 +166,12 @@ func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration 
 		case now.Before(l.next):
 			wait = min(wait, l.next.Sub(now))
 		case !l.busy:
-			l.busy, wait = true, min(wait, cmp.Or(time.Duration(r.Heartbeat), wait))
+			l.busy = true
+			wait = min(wait, cmp.Or(time.Duration(r.Heartbeat), wait))
 			sending.Go(func() { s.deliver(ctx, r, l) })
 		}
 	}
+
 	return wait
 }
 
@@ -168,7 +179,10 @@ func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration 
 func (s *Set) detect() ([]alertrules.Condition, time.Time) {
 	in := s.cfg.Observe()
 	s.mu.Lock()
-	in.Leader, in.FormerLeader, in.LeadsSince, in.Open = s.cfg.Leader, s.formerLeader, s.tracker.started, s.tracker.open()
+	in.Leader = s.cfg.Leader
+	in.FormerLeader = s.formerLeader
+	in.LeadsSince = s.tracker.started
+	in.Open = s.tracker.open()
 	s.mu.Unlock()
 	return alertrules.Detect(in), in.Now
 }
@@ -195,6 +209,7 @@ func (s *Set) save(leader string) {
 			b.Delete(kindRecord, key)
 		}
 	}
+
 	if leader != s.storedLeader {
 		err = errors.Join(err, b.Put(kindLeader, "name", leader))
 	}
@@ -209,8 +224,10 @@ func (s *Set) save(leader string) {
 // Alerts returns the open alerts, the newest first.
 func (s *Set) Alerts() []app.Alert {
 	s.mu.Lock()
-	all, watching := s.tracker.open(), s.watching
+	all := s.tracker.open()
+	watching := s.watching
 	s.mu.Unlock()
+
 	if !watching {
 		conditions, now := s.detect()
 		for _, c := range conditions {
@@ -220,9 +237,11 @@ func (s *Set) Alerts() []app.Alert {
 			}
 		}
 	}
+
 	for i, a := range all {
 		all[i].SilencedUntil = s.silencedUntil(a, time.Now())
 	}
+
 	slices.SortFunc(all, func(a, b app.Alert) int { return cmp.Or(b.Since.Compare(a.Since), cmp.Compare(a.ID, b.ID)) })
 	return all
 }
@@ -269,6 +288,7 @@ func (s *Set) AddSilence(add app.Silence) (app.Silence, error) {
 		if count >= app.MaxSilences {
 			return app.Conflict("there are %d silences already: use a pattern, or end some with 'ltc alert unsilence'", count)
 		}
+
 		changes[add.ID] = &add
 		return nil
 	})

@@ -27,6 +27,7 @@ func (s *Set) message(due []notice) (m messenger.Message) {
 	if len(due) == 0 {
 		return m
 	}
+
 	body := payload{Status: "firing", Cluster: s.cfg.Cluster}
 	var lines []string
 	for i, n := range due {
@@ -34,20 +35,28 @@ func (s *Set) message(due []notice) (m messenger.Message) {
 		if !n.over {
 			a.EndedAt = time.Time{} // a late message is followed by another message
 		} else { // it may have become another kind of trouble since the first message
-			a.Summary, a.Rule = cmp.Or(n.FirstSummary, a.Summary), cmp.Or(n.FirstRule, a.Rule)
+			a.Summary = cmp.Or(n.FirstSummary, a.Summary)
+			a.Rule = cmp.Or(n.FirstRule, a.Rule)
 		}
-		if body.Alerts = append(body.Alerts, a); i >= maxListed {
+
+		body.Alerts = append(body.Alerts, a)
+		if i >= maxListed {
 			continue
 		}
-		if lines = append(lines, "- "+a.Summary); !n.over {
+
+		lines = append(lines, "- "+a.Summary)
+		if !n.over {
 			lines = append(lines, "  "+strings.ReplaceAll(a.Cause, "\n", "\n  "), "  Run: "+a.Command)
 		}
 	}
+
 	a := body.Alerts[0]
-	m.Title, m.Resolved = a.Summary, due[0].over
+	m.Title = a.Summary
+	m.Resolved = due[0].over
 	switch {
 	case len(due) > 1:
-		if m.Title = fmt.Sprintf("%d alerts", len(due)); len(due) > maxListed {
+		m.Title = fmt.Sprintf("%d alerts", len(due))
+		if len(due) > maxListed {
 			lines = append(lines, fmt.Sprintf("- and %d more", len(due)-maxListed))
 		}
 		if !m.Resolved {
@@ -61,13 +70,18 @@ func (s *Set) message(due []notice) (m messenger.Message) {
 	default:
 		lines = []string{a.Cause, "", "Run: " + a.Command, a.Advice}
 	}
+
 	if len(due) == 1 {
-		body.Alert, body.Alerts = &a, nil
+		body.Alert = &a
+		body.Alerts = nil
 	}
 	if m.Resolved {
-		m.Title, body.Status = "Resolved: "+m.Title, "resolved"
+		m.Title = "Resolved: " + m.Title
+		body.Status = "resolved"
 	}
-	m.Text, m.JSON = strings.TrimSpace(strings.Join(lines, "\n"))+"\n\nCluster: "+s.cfg.Cluster, body
+
+	m.Text = strings.TrimSpace(strings.Join(lines, "\n")) + "\n\nCluster: " + s.cfg.Cluster
+	m.JSON = body
 	return m
 }
 

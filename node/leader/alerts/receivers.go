@@ -53,7 +53,10 @@ func (l *link) record(err error, now time.Time, speed time.Duration) {
 		*l = link{busy: l.busy, sentAt: now.UTC()}
 		return
 	}
-	l.problem, l.failingSince, l.retry = err.Error(), cmp.Or(l.failingSince, now.UTC()), min(max(firstRetry, 2*l.retry), longestRetry)
+
+	l.problem = err.Error()
+	l.failingSince = cmp.Or(l.failingSince, now.UTC())
+	l.retry = min(max(firstRetry, 2*l.retry), longestRetry)
 	l.next = now.Add(l.retry / speed)
 	if busy := new(messenger.BusyError); errors.As(err, &busy) {
 		l.next = now.Add(min(max(busy.RetryAfter, l.retry/speed), longestBusy))
@@ -65,26 +68,32 @@ func (s *Set) deliver(ctx context.Context, r storedReceiver, l *link) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer func() { l.busy = false }()
+
 	for ctx.Err() == nil && s.links[r.Name] == l {
 		begun := time.Now()
 		due := s.tracker.due(r.Name, func(a app.Alert) bool { return s.wants(r.AlertReceiver, a, begun) })
 		if len(due) == 0 && r.Heartbeat == 0 {
 			return
 		}
+
 		m := s.message(due)
 		s.mu.Unlock()
 		err := s.send(ctx, r, m)
+
 		s.mu.Lock()
 		if s.links[r.Name] != l { // it was removed
 			return
 		}
-		if l.record(err, time.Now(), s.tracker.speed); err != nil {
+
+		l.record(err, time.Now(), s.tracker.speed)
+		if err != nil {
 			return
 		}
 		if r.Heartbeat > 0 {
 			l.next = begun.Add(time.Duration(r.Heartbeat))
 			return
 		}
+
 		s.tracker.delivered(r.Name, due)
 		s.save(s.cfg.Leader)
 	}
@@ -99,6 +108,7 @@ func (s *Set) send(ctx context.Context, r storedReceiver, m messenger.Message) e
 	if r.Heartbeat > 0 {
 		return messenger.Ping(ctx, s.cfg.Dialer(r.AlertReceiver), string(address))
 	}
+
 	to, err := messenger.Parse(string(address))
 	if err != nil {
 		return err
@@ -113,11 +123,15 @@ func keyName(receiver string) string { return "alert receiver " + receiver }
 func (s *Set) Receivers() (all []app.AlertReceiver) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for name, r := range s.receivers.All() {
 		l := s.link(name)
-		r.SentAt, r.Problem, r.FailingSince = l.sentAt, l.problem, l.failingSince
+		r.SentAt = l.sentAt
+		r.Problem = l.problem
+		r.FailingSince = l.failingSince
 		all = append(all, r.AlertReceiver)
 	}
+
 	slices.SortFunc(all, func(a, b app.AlertReceiver) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
@@ -130,15 +144,18 @@ func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 		return r, err
 	}
 	defer s.checkSoon()
+
 	err = s.receivers.Change(func(changes map[string]*storedReceiver) error {
-		all, count := s.receivers.All(), 0
+		all := s.receivers.All()
+		count := 0
 		for name, other := range all {
-			if other.Project == r.Project || other.User == r.User && r.User != "" {
+			if other.Project == r.Project || (other.User == r.User && r.User != "") {
 				count++
 			}
 			if other.Project != r.Project {
 				continue
 			}
+
 			address, _ := s.cfg.Key.Decrypt(other.Encrypted, keyName(name)) // then it isn't the same
 			if string(address) != want.URL || cmp.Or(r.Name, name) != name || (other.Heartbeat > 0) != (r.Heartbeat > 0) {
 				continue
@@ -146,7 +163,9 @@ func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 			if other.User != r.User && r.User != "" { // nobody may test whether they've guessed a URL, or take over a receiver
 				continue
 			}
-			if r.Name = name; other.AlertReceiver != r {
+
+			r.Name = name
+			if other.AlertReceiver != r {
 				changes[name] = &storedReceiver{r, other.Encrypted}
 			}
 			return nil
@@ -157,11 +176,14 @@ func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 		if _, taken := all[r.Name]; taken {
 			return app.Conflict("the receiver %s exists already: choose another name, or run 'ltc alert remove %[1]s' first", r.Name)
 		}
+
 		for i := 1; r.Name == "" || all[r.Name].Name != ""; i++ {
-			if r.Name = app.JoinName(r.Kind, r.Project); i > 1 {
+			r.Name = app.JoinName(r.Kind, r.Project)
+			if i > 1 {
 				r.Name = app.JoinName(fmt.Sprint(r.Kind, "-", i), r.Project)
 			}
 		}
+
 		changes[r.Name] = &storedReceiver{r, s.cfg.Key.Encrypt([]byte(want.URL), keyName(r.Name))}
 		return nil
 	})
@@ -172,17 +194,21 @@ func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 func describe(want app.AlertReceiver) (app.AlertReceiver, error) {
 	r := app.AlertReceiver{Name: want.Name, Project: want.Project, Heartbeat: want.Heartbeat, User: want.User, Owner: want.Owner}
 	if r.Heartbeat > 0 {
-		if u, err := url.Parse(want.URL); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if u, err := url.Parse(want.URL); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return r, app.Invalid("the URL of a heartbeat must begin with https:// or http://")
 		}
-		r.Kind, r.URL = "heartbeat", messenger.Redact(want.URL)
+		r.Kind = "heartbeat"
+		r.URL = messenger.Redact(want.URL)
 		return r, nil
 	}
+
 	to, err := messenger.Parse(want.URL)
 	if err != nil {
 		return r, app.Invalid("%v", err)
 	}
-	r.Kind, r.URL = string(to.Kind()), to.String()
+
+	r.Kind = string(to.Kind())
+	r.URL = to.String()
 	return r, nil
 }
 
@@ -191,12 +217,14 @@ func describe(want app.AlertReceiver) (app.AlertReceiver, error) {
 func (s *Set) RemoveReceiver(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if _, ok := s.receivers.Get(name); !ok && !slices.Contains(s.receivers.Damaged(), name) {
 		return fmt.Errorf("receiver %.200q %w", name, app.ErrNotFound)
 	}
 	if err := s.receivers.Delete(name); err != nil {
 		return err
 	}
+
 	delete(s.links, name)
 	s.tracker.forget(name)
 	s.checkSoon()
@@ -223,6 +251,7 @@ func (s *Set) TestReceiver(ctx context.Context, name string) error {
 	if err := s.send(ctx, r, s.testMessage(r.AlertReceiver)); err != nil {
 		return app.Conflict("%s didn't take the message: %v", name, err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.link(name).record(nil, time.Now(), s.tracker.speed)
@@ -239,6 +268,7 @@ func (s *Set) Problems() (all []app.Problem) {
 			})
 		}
 	}
+
 	for _, name := range s.receivers.Damaged() {
 		all = append(all, app.Problem{
 			What: cantReach + name, Error: "its record is damaged", Since: s.tracker.started, Rule: app.AlertDelivery,

@@ -105,23 +105,31 @@ func (t *tracker) lasted(c alertrules.Condition, now time.Time) bool {
 // update opens and closes alerts, and returns the changed alerts. audience returns the receivers that would be told of
 // an alert now. With catchUp, conditions may have begun before watching started.
 func (t *tracker) update(now time.Time, all []alertrules.Condition, catchUp bool, audience func(app.Alert) []string) (changes []app.Alert) {
-	open, pending := map[string]*record{}, map[string]time.Time{}
+	open := map[string]*record{}
+	pending := map[string]time.Time{}
 	for _, r := range t.records {
 		if !r.ended() {
 			open[r.Alert.ID] = r
 		}
 	}
+
 	end := func(r *record, at time.Time, quiet bool) {
-		r.Alert.EndedAt, r.Quiet, r.Owed = at, quiet, audience(r.Alert)
+		r.Owed = audience(r.Alert)
+		r.Alert.EndedAt = at
+		r.Quiet = quiet
+
 		if quiet {
 			r.Owed = slices.DeleteFunc(r.Owed, func(name string) bool { return slices.Contains(r.Told, name) })
 		} else {
 			r.Owed = slices.Compact(slices.Sorted(slices.Values(append(r.Owed, r.Told...))))
 			t.flaps[r.Alert.ID] = flap{t.flaps[r.Alert.ID].count + 1, now}
 		}
-		t.changed[r.key()], changes = true, append(changes, r.Alert)
+
+		t.changed[r.key()] = true
+		changes = append(changes, r.Alert)
 		delete(open, r.Alert.ID)
 	}
+
 	for _, c := range all {
 		r := open[c.ID]
 		if r != nil {
@@ -131,25 +139,32 @@ func (t *tracker) update(now time.Time, all []alertrules.Condition, catchUp bool
 			continue
 		}
 		if r != nil && r.Occurrence == c.Occurrence {
-			c.Since, c.PartOf = r.Alert.Since, r.Alert.PartOf
+			c.Since = r.Alert.Since
+			c.PartOf = r.Alert.PartOf
 			r.Alert = c.Alert // only its texts change, which isn't worth a write
 			continue
 		}
+
 		first := cmp.Or(t.pending[c.ID], now)
-		if !t.passed(c.Hold, first, now) && !(catchUp && t.lasted(c, now)) || c.PartOf != "" && open[c.PartOf] == nil {
+		if (!t.passed(c.Hold, first, now) && !(catchUp && t.lasted(c, now))) || (c.PartOf != "" && open[c.PartOf] == nil) {
 			pending[c.ID] = first
 			continue
 		}
 		if r != nil {
 			end(r, now, true)
 		}
-		if c.Since.IsZero() || c.Rule == app.AlertAppDown && !catchUp { // an app's is only a guess: when its last instance started
+		if c.Since.IsZero() || (c.Rule == app.AlertAppDown && !catchUp) { // an app's is only a guess: when its last instance started
 			c.Since = first
 		}
+
 		c.Since = c.Since.UTC()
 		r = &record{Alert: c.Alert, OpenedAt: now, Occurrence: c.Occurrence, lastSeen: now}
-		open[c.ID], t.records[r.key()], t.changed[r.key()], changes = r, r, true, append(changes, r.Alert)
+		open[c.ID] = r
+		t.records[r.key()] = r
+		t.changed[r.key()] = true
+		changes = append(changes, r.Alert)
 	}
+
 	t.pending = pending
 	maps.DeleteFunc(t.flaps, func(id string, f flap) bool { return open[id] == nil && t.passed(flapWindow, f.last, now) })
 	for id, r := range open {
@@ -157,6 +172,7 @@ func (t *tracker) update(now time.Time, all []alertrules.Condition, catchUp bool
 		if alertrules.IsProblem(id) {
 			settle = problemSettleTime
 		}
+
 		switch {
 		case !r.Alert.Expires.IsZero() && !now.Before(r.Alert.Expires):
 			end(r, now, true)
@@ -165,6 +181,7 @@ func (t *tracker) update(now time.Time, all []alertrules.Condition, catchUp bool
 			end(r, cmp.Or(r.lastSeen, now).UTC(), false)
 		}
 	}
+
 	t.prune(now)
 	return changes
 }
@@ -201,16 +218,18 @@ func (t *tracker) due(receiver string, wants func(app.Alert) bool) []notice {
 	var all []notice
 	for _, r := range t.records {
 		told := slices.Contains(r.Told, receiver)
-		if slices.Contains(r.Owed, receiver) || !r.ended() && !told && wants(r.Alert) {
+		if slices.Contains(r.Owed, receiver) || (!r.ended() && !told && wants(r.Alert)) {
 			all = append(all, notice{r, told})
 		}
 	}
+
 	at := func(n notice) time.Time {
 		if n.over {
 			return n.Alert.EndedAt
 		}
 		return n.OpenedAt
 	}
+
 	slices.SortFunc(all, func(a, b notice) int { return cmp.Or(at(a).Compare(at(b)), cmp.Compare(a.Alert.ID, b.Alert.ID)) })
 	if i := slices.IndexFunc(all, func(n notice) bool { return n.over != all[0].over }); i >= 0 {
 		all = all[:i]
@@ -226,11 +245,13 @@ func (t *tracker) delivered(receiver string, all []notice) {
 	for _, n := range all {
 		if !n.over {
 			n.Told = append(n.Told, receiver)
-			n.FirstSummary, n.FirstRule = cmp.Or(n.FirstSummary, n.Alert.Summary), cmp.Or(n.FirstRule, n.Alert.Rule)
+			n.FirstSummary = cmp.Or(n.FirstSummary, n.Alert.Summary)
+			n.FirstRule = cmp.Or(n.FirstRule, n.Alert.Rule)
 			if n.ended() && !slices.Contains(n.Owed, receiver) { // it has ended on the way
 				n.Owed, t.records[n.key()] = append(n.Owed, receiver), n.record
 			}
 		}
+
 		if n.over || n.Quiet {
 			n.Owed = without(n.Owed, receiver)
 		}
@@ -242,7 +263,9 @@ func (t *tracker) delivered(receiver string, all []notice) {
 func (t *tracker) forget(receiver string) {
 	for key, r := range t.records {
 		if slices.Contains(r.Told, receiver) || slices.Contains(r.Owed, receiver) {
-			r.Told, r.Owed, t.changed[key] = without(r.Told, receiver), without(r.Owed, receiver), true
+			r.Told = without(r.Told, receiver)
+			r.Owed = without(r.Owed, receiver)
+			t.changed[key] = true
 		}
 	}
 }

@@ -44,8 +44,10 @@ func (s *story) pass(seconds int, all ...alertrules.Condition) {
 			s.sent = append(s.sent, text)
 			s.delivered("r", due)
 		}
+
 		for key := range s.changed {
-			if delete(s.stored, key); s.records[key] != nil {
+			delete(s.stored, key)
+			if s.records[key] != nil {
 				s.stored[key], _ = json.Marshal(s.records[key])
 			}
 		}
@@ -59,8 +61,13 @@ func (s *story) failOver() {
 }
 
 func TestMessages(t *testing.T) {
-	a, doubt, part := wrong("a"), wrong("a"), wrong("b")
-	doubt.Doubtful, part.PartOf, part.Hold = true, "a", 0
+	a := wrong("a")
+	doubt := wrong("a")
+	part := wrong("b")
+	doubt.Doubtful = true
+	part.PartOf = "a"
+	part.Hold = 0
+
 	failed := func(s *story, commit string) alertrules.Condition {
 		return alertrules.Condition{Alert: app.Alert{ID: "a", Expires: s.now.Add(time.Minute)}, Occurrence: commit}
 	}
@@ -102,18 +109,21 @@ func TestMessages(t *testing.T) {
 	} {
 		s := newStory()
 		c.tell(s)
-		if s.pass(600); strings.Join(s.sent, " ") != c.want || len(s.stored) > 0 {
+		s.pass(600)
+		if strings.Join(s.sent, " ") != c.want || len(s.stored) > 0 {
 			t.Errorf("%s: sent %q, want %q; %d records are left", name, s.sent, c.want, len(s.stored))
 		}
 	}
 }
 
 func TestTexts(t *testing.T) {
-	s, set := newStory(), &Set{}
+	s := newStory()
+	set := &Set{}
 	down := alertrules.Condition{Alert: app.Alert{ID: "a", Summary: "web is down", Cause: "no room", Command: "ltc explain web"}}
 	s.pass(1, down)
 	down.Summary = "web is in a crash loop"
 	s.pass(1, down)
+
 	for _, r := range s.records {
 		if m := set.message([]notice{{r, true}}); m.Title != "Resolved: web is down" {
 			t.Errorf("the all-clear is %q", m.Title)
@@ -126,9 +136,11 @@ func TestTexts(t *testing.T) {
 
 func TestEveryAlertHasOneAllClear(t *testing.T) {
 	for seed := range uint64(100) {
-		r, s := rand.New(rand.NewPCG(seed, 0)), newStory()
+		r := rand.New(rand.NewPCG(seed, 0))
+		s := newStory()
 		for range 30 {
-			s.broken, s.silenced = r.IntN(3) == 0, r.IntN(5) == 0
+			s.broken = r.IntN(3) == 0
+			s.silenced = r.IntN(5) == 0
 			if r.IntN(5) == 0 {
 				s.failOver()
 			}
@@ -136,6 +148,7 @@ func TestEveryAlertHasOneAllClear(t *testing.T) {
 				return r.IntN(2) == 0
 			})...)
 		}
+
 		s.broken = false
 		s.pass(600)
 		for _, id := range []string{"a", "b"} {

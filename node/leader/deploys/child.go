@@ -58,12 +58,15 @@ func childMain() error {
 	if err := confine(); err != nil {
 		return fmt.Errorf("enter the sandbox: %w", err)
 	}
+
 	var c child
 	if err := json.NewDecoder(os.Stdin).Decode(&c.job); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		if !c.final.Load() {
@@ -72,6 +75,7 @@ func childMain() error {
 		time.Sleep(cancelGrace)
 		os.Exit(1) // the brain may be gone, and then can't kill it
 	}()
+
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", "/"+socketName)
 	}
@@ -80,7 +84,9 @@ func childMain() error {
 	if err != nil {
 		return err
 	}
-	c.http, c.progress = &http.Client{Transport: transport}, &progress{out: os.Stdout, brain: brain}
+
+	c.http = &http.Client{Transport: transport}
+	c.progress = &progress{out: os.Stdout, brain: brain}
 	c.Engine = apply.Engine{Brain: brain, Progress: c.progress, Force: true, BeforePrune: c.commit}
 	c.checkout = filepath.Join(server.CheckoutDir, c.Deploy.Name)
 	if err := c.run(ctx); err != nil {
@@ -108,12 +114,15 @@ func (c *child) tell(path string, v any) error {
 	if err != nil {
 		return err
 	}
+
 	resp, err := c.http.Post(brainURL+path, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
+
+	text, _ := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %w", bytes.TrimSpace(text), app.ErrUnavailable)
 	}
 	return nil
@@ -123,10 +132,12 @@ func (c *child) run(ctx context.Context) error {
 	if err := c.unpack(os.NewFile(3, "files")); err != nil {
 		return fmt.Errorf("unpack the files: %w", err)
 	}
+
 	d, err := c.prepare(ctx)
 	if err != nil {
 		return err
 	}
+
 	var changed []string
 	for _, s := range d.Steps { // so that what the brain would refuse is known before anything has changed
 		if c.Preview {
@@ -140,6 +151,7 @@ func (c *child) run(ctx context.Context) error {
 	if err != nil || c.Preview {
 		return err
 	}
+
 	if len(changed) > 0 {
 		if err := c.tell(beginPath, changed); err != nil {
 			return err
@@ -155,6 +167,7 @@ func (c *child) unpack(files io.Reader) error {
 	if err := cmp.Or(os.MkdirAll(c.checkout, 0o755), os.Mkdir("/tmp", 0o755)); err != nil {
 		return err
 	}
+
 	end := &lastBytes{}
 	if err := tarball.Extract(io.TeeReader(files, end), c.checkout, tarball.Options{}); err != nil {
 		return err
@@ -179,6 +192,7 @@ func (c *child) rehearse(ctx context.Context, s apply.Step) error {
 		return app.Invalid("%s would be removed with its volumes when it ends, and a deploy on the brain never deletes a volume: "+
 			"remove auto_remove from the file", s.App)
 	}
+
 	for _, v := range s.Want.Volumes {
 		if key := v.Key(s.App, 0); s.Action == apply.Create && key.IsShared() && key.Project != c.Deploy.Project &&
 			c.Deploy.Project == app.DefaultProject {
@@ -186,6 +200,7 @@ func (c *child) rehearse(ctx context.Context, s apply.Step) error {
 				s.App, key, key.Project)
 		}
 	}
+
 	r, err := c.DryRun(ctx, s)
 	if errors.Is(err, app.ErrPortInUse) { // another step may free the port, and Run checks that before changing anything else
 		if c.Preview {
@@ -193,6 +208,7 @@ func (c *child) rehearse(ctx context.Context, s apply.Step) error {
 		}
 		return nil
 	}
+
 	if r != nil && c.Preview {
 		if full := apply.CheckRoom(*r); full != nil {
 			c.Progress.Warn("%v", full)
@@ -203,21 +219,25 @@ func (c *child) rehearse(ctx context.Context, s apply.Step) error {
 
 // prepare finds out what the files are, builds their images, and returns the plan.
 func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
-	d, dir := c.Deploy, filepath.Join(c.checkout, c.Path)
+	d := c.Deploy
+	dir := filepath.Join(c.checkout, c.Path)
 	src := apply.Source{
 		Dir: dir, Env: c.Env, Repository: c.checkout, Project: d.Project, CurrentProject: d.Project, Set: d.Name, Host: string(d.Trigger),
 	}
 	_, noDockerfile := os.Lstat(filepath.Join(dir, "Dockerfile"))
+
 	switch info, err := os.Stat(dir); {
 	case err != nil:
 		return nil, app.Invalid("the repository has no file or directory %q", c.Path)
 	case !info.IsDir():
-		src.Dir, src.Paths = filepath.Dir(dir), []string{dir}
+		src.Dir = filepath.Dir(dir)
+		src.Paths = []string{dir}
 		c.findVariables(ctx, apply.Source{Dir: src.Dir, Env: c.Env, ComposeFiles: src.Paths})
 	case apply.ComposeFilesIn(dir) != nil:
 		c.findVariables(ctx, src)
 	default:
-		if src.Paths = apply.AppFilesIn(dir); src.Paths != nil {
+		src.Paths = apply.AppFilesIn(dir)
+		if src.Paths != nil {
 			break
 		}
 		if noDockerfile != nil && !apply.NeedsBuildpacks(dir) {
@@ -226,15 +246,17 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		}
 		return c.PrepareSource(ctx, app.JoinName(d.Name, d.Project), dir, c.Env, c.Preview)
 	}
+
 	tooSlow := time.AfterFunc(loadTimeout, func() { panic("reading the files takes too long") })
 	files, err := apply.Load(ctx, src)
 	tooSlow.Stop()
 	for _, w := range files.Warnings {
 		c.Progress.Warn("%s", w)
 	}
+
 	if f, ok := errors.AsType[*apply.Failure](err); ok && strings.Contains(f.Hint, "--skip-unsupported") {
 		f.Hint = "remove them from the file"
-	} else if err != nil && !ok || ok && f.Hint == "" {
+	} else if (err != nil && !ok) || (ok && f.Hint == "") {
 		if strings.Contains(err.Error(), "no such file") || strings.Contains(err.Error(), "not found") {
 			err = fmt.Errorf("%w\nA deploy on the brain can only read the files that are in the repository", err)
 		}
@@ -242,6 +264,7 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, note := range files.Notes {
 		c.Progress.Info("note: %s", note)
 	}
@@ -258,10 +281,12 @@ func (c *child) findVariables(ctx context.Context, src apply.Source) {
 	if !c.Preview {
 		return
 	}
+
 	config, err := apply.LoadConfig(ctx, src, compose.ConfigOptions{NoInterpolate: true})
 	if err != nil {
 		return
 	}
+
 	env, _ := compose.WithDotEnv(nil, src.Dir, src.Env)
 	all := config.Variables()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -283,9 +308,11 @@ func errorText(err error, checkout string) string {
 				lines = append(lines, "  "+detail)
 			}
 		}
+
 		if f.Hint != "" && !strings.Contains(f.Hint, "'ltc explain ") { // that is about an app which is reverted
 			lines = append(lines, f.Hint)
 		}
 	}
+
 	return strings.ReplaceAll(strings.Join(lines, "\n"), checkout+"/", "")
 }

@@ -36,6 +36,7 @@ func newRunner(t *testing.T) *Runner {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		r.Serve(t.Context(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -52,9 +53,13 @@ func tarOf(files ...string) func(context.Context, io.Writer) error {
 	return func(_ context.Context, w io.Writer) error {
 		tw := tar.NewWriter(w)
 		for pair := range slices.Chunk(files, 2) {
-			h, content := &tar.Header{Name: pair[0], Mode: 0o644, Size: int64(len(pair[1]))}, pair[1]
+			h := &tar.Header{Name: pair[0], Mode: 0o644, Size: int64(len(pair[1]))}
+			content := pair[1]
 			if target, isLink := strings.CutPrefix(content, "-> "); isLink {
-				h.Typeflag, h.Linkname, h.Size, content = tar.TypeSymlink, target, 0, ""
+				h.Typeflag = tar.TypeSymlink
+				h.Linkname = target
+				h.Size = 0
+				content = ""
 			}
 			if err := tw.WriteHeader(h); err != nil {
 				return err
@@ -63,19 +68,23 @@ func tarOf(files ...string) func(context.Context, io.Writer) error {
 				return err
 			}
 		}
+
 		return tw.Flush()
 	}
 }
 
 func TestHostileRepository(t *testing.T) {
 	t.Setenv("BRAIN_SECRET", "hush")
-	r, dir := newRunner(t), t.TempDir()
-	env, yaml := filepath.Join(dir, "secret.env"), filepath.Join(dir, "secret.yaml")
+	r := newRunner(t)
+	dir := t.TempDir()
+	env := filepath.Join(dir, "secret.env")
+	yaml := filepath.Join(dir, "secret.yaml")
 	err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.WriteFile(env, []byte("BRAIN_SECRET=hush\n"), 0o644),
 		os.WriteFile(yaml, []byte("services: {hush: {hush: hush}}\n"), 0o644))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	service := func(more string) string { return "services: {web: {image: x, " + more + "}}\n" }
 	leak := service("environment: ['A=${MISSING:?it is ${BRAIN_SECRET:-unknown}}']")
 	for name, tt := range map[string]struct {
@@ -106,6 +115,7 @@ func TestHostileRepository(t *testing.T) {
 			t.Errorf("%s: it has ended as %s (temporary: %v), want a failure with %q:\n%s", name, d.State, d.Temporary, tt.want, text)
 		}
 	}
+
 	left, _ := os.ReadDir(r.cfg.Dir)
 	if outside, _ := os.ReadDir(dir); len(left) > 0 || len(outside) != 2 {
 		t.Errorf("got the files %v and %v, want none that are new", left, outside)
@@ -146,6 +156,7 @@ func TestUsersTakeTurns(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
+
 		for _, step := range []struct {
 			ends int // an index of end
 			want string
@@ -167,6 +178,7 @@ func TestPlanReversal(t *testing.T) {
 		}
 		return a
 	}
+
 	volume := func(a *app.App) { a.Volumes = []app.Volume{{Source: "data", Path: "/data"}} }
 	rolling := func(a *app.App) { a.Rollout = &app.Rollout{State: app.RolloutRunning} }
 	ran := before{App: new(version(1, "old")), Running: true}
@@ -188,13 +200,16 @@ func TestPlanReversal(t *testing.T) {
 		"still rolling out":       {ran, version(2, "new", volume, rolling), true, "back settings"},
 		"the same image, on data": {ran, version(2, "old", volume), true, "back settings"},
 	} {
-		r, got := planReversal(tt.before, tt.now, tt.ours), []string{}
+		r := planReversal(tt.before, tt.now, tt.ours)
+		got := []string{}
 		for word, is := range map[string]bool{"remove": r.remove, "back": r.rollBack, "settings": r.settings, "kept": r.kept != ""} {
 			if is {
 				got = append(got, word)
 			}
 		}
-		if slices.Sort(got); strings.Join(got, " ") != tt.want {
+
+		slices.Sort(got)
+		if strings.Join(got, " ") != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
 	}
@@ -211,6 +226,7 @@ func TestOutputKeepsItsEnd(t *testing.T) {
 		offset = part.Offset
 		followed.WriteString(part.Text)
 	}
+
 	loaded.load(o.saved())
 	first, rest, _ := strings.Cut(loaded.read(0).Text, "\n")
 	if !strings.Contains(first, "left out") || len(rest) > maxSavedOutput || !strings.HasPrefix(rest, "line ") ||

@@ -45,6 +45,7 @@ func requestFor(user string, r app.DeployRequest) (Request, error) {
 	if i := slices.IndexFunc(names, func(name string) bool { return !fs.ValidPath(name) || name == "." }); i >= 0 {
 		return Request{}, app.Invalid("invalid file name %.100q: use a relative path such as compose.yaml", names[i])
 	}
+
 	write := func(_ context.Context, w io.Writer) error {
 		tw := tar.NewWriter(w)
 		for _, name := range names {
@@ -63,8 +64,11 @@ func requestFor(user string, r app.DeployRequest) (Request, error) {
 // copyTar copies the files, directories and links of a tar stream, with the modes and times of a new checkout. The
 // error is an ErrInvalid if the files are too many or too large.
 func copyTar(w io.Writer, r io.Reader) error {
-	tr, tw, now := tar.NewReader(r), tar.NewWriter(w), time.Now()
+	tr := tar.NewReader(r)
+	tw := tar.NewWriter(w)
+	now := time.Now()
 	var total int64
+
 	for n := 0; ; n++ {
 		h, err := tr.Next()
 		if err == io.EOF {
@@ -76,12 +80,15 @@ func copyTar(w io.Writer, r io.Reader) error {
 		if err != nil {
 			return err
 		}
-		if total += min(h.Size, maxBytes+1); total > maxBytes || n >= maxFiles {
+
+		total += min(h.Size, maxBytes+1)
+		if total > maxBytes || n >= maxFiles {
 			return app.Invalid("a deploy can have at most %d files and 1 GiB: put large files into an image or a volume", maxFiles)
 		}
 		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeSymlink {
 			continue
 		}
+
 		mode := int64(0o644)
 		if h.Mode&0o100 != 0 || h.Typeflag == tar.TypeDir {
 			mode = 0o755

@@ -40,15 +40,20 @@ func (o *output) Write(p []byte) (int, error) {
 	defer o.changed.Notify()
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	for part := range bytes.Lines(p) {
 		line, whole := bytes.CutSuffix(part, []byte("\n"))
-		if o.partial = append(o.partial, line[:min(len(line), maxLineBytes-len(o.partial))]...); whole {
-			o.text, o.partial = append(append(o.text, excerpt(string(o.partial), maxLineBytes)...), '\n'), o.partial[:0]
+		o.partial = append(o.partial, line[:min(len(line), maxLineBytes-len(o.partial))]...)
+		if whole {
+			o.text = append(append(o.text, excerpt(string(o.partial), maxLineBytes)...), '\n')
+			o.partial = o.partial[:0]
 		}
 	}
+
 	if len(o.text) > maxLiveOutput {
 		kept := bytes.Clone(lastLines(o.text, maxLiveOutput/2))
-		o.dropped, o.text = o.dropped+int64(len(o.text)-len(kept)), kept
+		o.dropped = o.dropped + int64(len(o.text)-len(kept))
+		o.text = kept
 	}
 	return len(p), nil
 }
@@ -69,7 +74,8 @@ func (o *output) read(offset int64) app.DeployOutput {
 	defer o.mu.Unlock()
 	part := app.DeployOutput{Offset: o.dropped + int64(len(o.text)), Deploy: o.ended}
 	if offset < o.dropped {
-		part.Text, offset = fmt.Sprintf("[%s of output are left out]\n", human.Size(o.dropped-offset)), o.dropped
+		part.Text = fmt.Sprintf("[%s of output are left out]\n", human.Size(o.dropped-offset))
+		offset = o.dropped
 	}
 	part.Text += string(o.text[min(offset, part.Offset)-o.dropped:])
 	return part

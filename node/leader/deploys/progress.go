@@ -30,9 +30,12 @@ func (p *progress) Info(format string, args ...any) {
 	if strings.Contains(text, " continues. ") { // what the engine says after Ctrl-C isn't true here
 		return
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if fmt.Fprintln(p.out, text); strings.HasPrefix(text, "note: ") || strings.HasPrefix(text, "warning: ") {
+
+	fmt.Fprintln(p.out, text)
+	if strings.HasPrefix(text, "note: ") || strings.HasPrefix(text, "warning: ") {
 		p.notes = append(p.notes, strings.TrimPrefix(text, "warning: "))
 	}
 }
@@ -72,10 +75,12 @@ func (p *progress) StepEnded(ctx context.Context, s apply.Step) {
 	default:
 		p.Info("%s updated.", s.App)
 	}
+
 	now, err := p.brain.App(ctx, s.App)
 	if err != nil {
 		p.Warn("the addresses of %s are unknown: %v", s.App, err)
 	}
+
 	for _, url := range now.URLs {
 		p.Info("%s is at %s", s.App, url)
 	}

@@ -61,6 +61,7 @@ func (r *Runner) Deploys(project string) (all []app.Deploy) {
 			all = append(all, d)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b app.Deploy) int {
 		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), strings.Compare(a.ID, b.ID))
 	})
@@ -74,12 +75,14 @@ func (r *Runner) Output(ctx context.Context, id string, offset int64) (app.Deplo
 		if d.ID == "" {
 			return app.DeployOutput{}, api.Errorf(app.ErrNotFound, "there is no deploy %.100q", id)
 		}
+
 		out := &output{}
 		if l != nil {
 			out = &l.output
 		} else {
 			out.load(r.storedOutput(id))
 		}
+
 		changed := out.changed.Changed()
 		part := out.read(offset)
 		if part.Deploy.ID == "" {
@@ -88,6 +91,7 @@ func (r *Runner) Output(ctx context.Context, id string, offset int64) (app.Deplo
 		if part.Text != "" || part.Deploy.Ended() || ctx.Err() != nil {
 			return part, nil
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -108,16 +112,19 @@ func (r *Runner) storedOutput(id string) (text savedOutput) {
 
 // save stores a deploy with the output so far, and deletes the oldest deploys.
 func (r *Runner) save(rec record, out *output) error {
-	old, b := expired(r.Deploys("")), table.Batch{}
+	old := expired(r.Deploys(""))
+	b := table.Batch{}
 	for _, id := range old {
 		b.Delete(outputKind+id, "text")
 	}
+
 	if err := b.Put(outputKind+rec.ID, "text", out.saved()); err != nil {
 		return err
 	}
 	if err := r.cfg.Store.Write(b); err != nil {
 		return fmt.Errorf("record the deploy: %w", err)
 	}
+
 	return r.records.Change(func(changes map[string]*record) error {
 		for _, id := range old {
 			changes[id] = nil
@@ -129,7 +136,8 @@ func (r *Runner) save(rec record, out *output) error {
 
 // expired returns the IDs of the deploys that are no longer kept.
 func expired(newestFirst []app.Deploy) (ids []string) {
-	kept, total := map[string]int{}, 0
+	kept := map[string]int{}
+	total := 0
 	for _, d := range newestFirst {
 		if d.Ended() && (kept[d.Project] >= keptPerProject-1 || total >= keptInAll) { // leave room for the deploy that is being saved
 			ids = append(ids, d.ID)
@@ -143,16 +151,23 @@ func expired(newestFirst []app.Deploy) (ids []string) {
 
 // finish ends a deploy, which has succeeded if err is nil.
 func (r *Runner) finish(rec record, out *output, err error) app.Deploy {
-	rec.State, rec.EndedAt, rec.Before = app.DeploySucceeded, time.Now().UTC(), nil
+	rec.State = app.DeploySucceeded
+	rec.EndedAt = time.Now().UTC()
+	rec.Before = nil
+
 	if err != nil {
-		rec.State, rec.Error, rec.Temporary = app.DeployFailed, excerpt(err.Error(), maxErrorBytes), isTemporary(err)
+		rec.State = app.DeployFailed
+		rec.Error = excerpt(err.Error(), maxErrorBytes)
+		rec.Temporary = isTemporary(err)
 	}
+
 	switch {
 	case errors.Is(err, errCancelled):
 		rec.State = app.DeployCancelled
 	case errors.Is(err, errInterrupted):
 		rec.State = app.DeployInterrupted
 	}
+
 	if err := r.save(rec, out); err != nil && r.term.Err() == nil {
 		r.cfg.Log.Warn("can't record the end of a deploy", "deploy", rec.ID, "err", err)
 	}
@@ -160,10 +175,14 @@ func (r *Runner) finish(rec record, out *output, err error) app.Deploy {
 	if rec.Commit != "" {
 		what += " of the commit " + app.ShortCommit(rec.Commit)
 	}
+
 	e := app.Event{Kind: app.EventDeploySucceeded, App: app.JoinName(rec.Name, rec.Project), Index: app.NoIndex, Actor: rec.Actor()}
-	if e.Message = what + " has succeeded"; err != nil { // the error could quote a secret
-		e.Kind, e.Message = app.EventDeployFailed, fmt.Sprintf("%s has ended as %s: 'ltc deploys show %s' says why", what, rec.State, rec.ID)
+	e.Message = what + " has succeeded"
+	if err != nil { // the error could quote a secret
+		e.Kind = app.EventDeployFailed
+		e.Message = fmt.Sprintf("%s has ended as %s: 'ltc deploys show %s' says why", what, rec.State, rec.ID)
 	}
+
 	r.cfg.Emit(e)
 	out.end(rec.Deploy)
 	return rec.Deploy

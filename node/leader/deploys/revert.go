@@ -31,10 +31,13 @@ func (r *Runner) remember(apps []string) (known []before) {
 			has := func(state app.State) bool {
 				return slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.State == state })
 			}
-			b.App, b.Running, b.Done = &s.App, has(app.Running), has(app.Completed)
+			b.App = &s.App
+			b.Running = has(app.Running)
+			b.Done = has(app.Completed)
 		}
 		known = append(known, b)
 	}
+
 	return known
 }
 
@@ -63,6 +66,7 @@ func planReversal(b before, now app.App, ours bool) reversal {
 		!strings.HasPrefix(now.Image, app.ClusterImagePrefix): // such as a database, which has upgraded its files
 		return reversal{kept: "its new image has run, and may have changed the data in its volumes"}
 	}
+
 	return reversal{rollBack: true, settings: true}
 }
 
@@ -76,6 +80,7 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 	ctx := app.WithPrincipal(r.term, who)
 	var stay []before
 	plans := map[string]reversal{}
+
 	// New apps go first, because they may have taken over the data of the others.
 	created := slices.DeleteFunc(slices.Clone(rec.Before), func(b before) bool { return b.App != nil })
 	changed := slices.DeleteFunc(slices.Clone(rec.Before), func(b before) bool { return b.App == nil })
@@ -84,6 +89,7 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 		if err != nil || s.App.Image == "" {
 			continue
 		}
+
 		revisions, _ := r.cfg.Apps.Revisions(b.Name) // it fails if the app is gone
 		plan := planReversal(b, s.App, slices.ContainsFunc(revisions, func(x app.Revision) bool {
 			return x.App.Revision == s.App.Revision && x.Commit == rec.Commit
@@ -94,6 +100,7 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 		} else if plan.rollBack {
 			_, err = r.cfg.Apps.Rollback(ctx, b.Name, b.App.Revision)
 		}
+
 		switch {
 		case err != nil:
 			out.printf("warning: %s can't be reverted: %v", b.Name, err)
@@ -107,10 +114,13 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 			out.printf("%s goes back to revision %d.", b.Name, b.App.Revision)
 			rolling = append(rolling, b.Name)
 		}
+
 		if plan.settings || plan.kept != "" {
-			stay, plans[b.Name] = append(stay, b), plan
+			stay = append(stay, b)
+			plans[b.Name] = plan
 		}
 	}
+
 	for _, b := range stay { // before the settings, because any update gives an app the newest secrets
 		for _, secret := range slices.Sorted(maps.Keys(b.App.SecretVersions)) {
 			name := b.App.SecretName(secret)
@@ -121,6 +131,7 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 			}
 		}
 	}
+
 	// An app may have to wait for another app to release a port.
 	for _, b := range slices.DeleteFunc(stay, func(b before) bool { return r.restore(ctx, b, plans[b.Name].settings) == nil }) {
 		if err := r.restore(ctx, b, plans[b.Name].settings); err != nil {
@@ -164,8 +175,13 @@ func (r *Runner) restore(ctx context.Context, b before, settings bool) error {
 	if err != nil {
 		return err
 	}
+
 	want := s.App
-	want.Scale, want.Routing, want.Origin, want.Follow = b.App.Scale, b.App.Routing, b.App.Origin, b.App.Follow
+	want.Scale = b.App.Scale
+	want.Routing = b.App.Routing
+	want.Origin = b.App.Origin
+	want.Follow = b.App.Follow
+
 	want, _ = want.KeepProtections(s.App) // somebody may have set a password during the deploy
 	if settings && len(appdiff.Diff(s.App, want)) > 0 {
 		_, err = r.cfg.Apps.Update(ctx, want, app.RolloutOptions{}, false)
@@ -180,6 +196,7 @@ func (r *Runner) restore(ctx context.Context, b before, settings bool) error {
 func (r *Runner) awaitRollouts(apps []string) {
 	ctx, cancel := context.WithTimeout(r.term, revertTimeout)
 	defer cancel()
+
 	for _, name := range apps {
 		feed := r.cfg.Apps.Subscribe(changes.Key{Kind: changes.App, Name: name})
 		for ctx.Err() == nil {

@@ -121,8 +121,12 @@ func Open(cfg Config) (*Runner, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*live{}}
-	r.projects.PerKey, r.open.PerKey, r.planners.PerKey, r.plans.PerKey = 1, maxOpenPerUser, 1, maxPlans
+	r.projects.PerKey = 1
+	r.open.PerKey = maxOpenPerUser
+	r.planners.PerKey = 1
+	r.plans.PerKey = maxPlans
 	r.term, r.endTerm = context.WithCancelCause(context.Background())
 	return r, nil
 }
@@ -134,14 +138,17 @@ func (r *Runner) Serve(ctx context.Context, api http.Handler) {
 	if err := safefs.RemoveAll(r.cfg.Dir); err != nil {
 		r.cfg.Log.Warn("can't delete the files of earlier deploys", "err", err)
 	}
+
 	for id, rec := range r.records.All() {
 		if _, _, isLive := r.find(id); !rec.Ended() && !isLive {
 			r.recover(rec)
 		}
 	}
+
 	r.api = api
 	close(r.serving)
 	<-r.term.Done()
+
 	r.mu.Lock() // start sees that the term is over from here on
 	clear(r.running)
 	r.mu.Unlock()
@@ -157,6 +164,7 @@ func (r *Runner) recover(rec record) {
 	if r.term.Err() != nil {
 		return
 	}
+
 	r.finish(rec, &out, errInterrupted)
 	if len(rolling) == 0 {
 		return
@@ -204,6 +212,7 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 	if req.Path != "" && !filepath.IsLocal(req.Path) {
 		return d, app.Invalid("invalid path %.100q: use a relative path in the repository", req.Path)
 	}
+
 	d.UserID = req.UserID
 	who, err := r.caller(d)
 	d.UserID = who.ID
@@ -216,16 +225,22 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 func (r *Runner) Run(ctx context.Context, req Request, out io.Writer) (app.Deploy, error) {
 	d, l, err := r.start(req)
 	if err != nil {
-		d.ID, d.State, d.Error, d.Temporary = "", app.DeployFailed, err.Error(), isTemporary(err)
+		d.ID = ""
+		d.State = app.DeployFailed
+		d.Error = err.Error()
+		d.Temporary = isTemporary(err)
 		return d, err
 	}
 	defer context.AfterFunc(ctx, func() { l.cancel(errCancelled) })()
+
 	for offset := int64(0); ; {
 		changed := l.changed.Changed()
 		part := l.read(offset)
-		if offset = part.Offset; out != nil && part.Text != "" {
+		offset = part.Offset
+		if out != nil && part.Text != "" {
 			_, _ = io.WriteString(out, part.Text) // if the reader is gone, the caller ends ctx
 		}
+
 		switch {
 		case part.Deploy.State == app.DeploySucceeded:
 			return part.Deploy, nil
@@ -242,10 +257,12 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 	if err != nil {
 		return d, nil, err
 	}
+
 	release, ok := r.open.TryAcquire(d.User)
 	if !ok {
 		return d, nil, api.Errorf(api.ErrTooManyRequests, "%s has %d deploys that haven't ended: wait for them", d.User, maxOpenPerUser)
 	}
+
 	ctx, cancel := context.WithCancelCause(r.term)
 	l := &live{cancel: cancel}
 	r.mu.Lock()
@@ -258,6 +275,7 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 		release()
 		return d, nil, api.Errorf(app.ErrUnavailable, "the brain is stopping, or no longer leads: try again")
 	}
+
 	end := func() {
 		cancel(nil)
 		release()
@@ -266,10 +284,12 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 		r.mu.Unlock()
 		r.wg.Done()
 	}
+
 	if err := r.records.Put(d.ID, record{Deploy: d}); err != nil {
 		end()
 		return d, nil, fmt.Errorf("record the deploy: %w", err)
 	}
+
 	go func() {
 		defer end()
 		r.deploy(ctx, record{Deploy: d}, req, l)
@@ -285,20 +305,25 @@ func (r *Runner) deploy(ctx context.Context, rec record, req Request, l *live) {
 		r.finish(rec, &l.output, err)
 		return
 	}
+
 	r.mu.Lock()
 	l.started = true
 	r.mu.Unlock()
+
 	for _, w := range req.Warnings {
 		l.printf("warning: %s", w)
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, deployTimeout, fmt.Errorf("the deploy took more than %s", human.Age(deployTimeout)))
 	defer cancel()
+
 	res, err := r.runChild(ctx, rec.Deploy, req, &l.output, func(apps []string) error {
 		// The engine reads untrusted files, and revert has all rights.
 		if i := slices.IndexFunc(apps, func(name string) bool { return app.ProjectOf(name) != rec.Project }); i >= 0 {
 			return app.Forbidden("a deploy of the project %s can't change %.200q: remove that app from its files", rec.Project, apps[i])
 		}
-		if rec.Before = r.remember(apps); len(apps) > 0 {
+		rec.Before = r.remember(apps)
+		if len(apps) > 0 {
 			rec.Apps = apps
 		}
 		return r.save(rec, &l.output)
@@ -309,11 +334,15 @@ func (r *Runner) deploy(ctx context.Context, rec record, req Request, l *live) {
 	if err != nil && r.term.Err() == nil {
 		r.awaitRollouts(r.revert(rec, &l.output))
 	}
+
 	if err != nil && r.term.Err() != nil { // the next term recovers the unfinished deploy
-		rec.State, rec.Error, rec.Temporary = app.DeployInterrupted, errInterrupted.Error(), true
+		rec.State = app.DeployInterrupted
+		rec.Error = errInterrupted.Error()
+		rec.Temporary = true
 		l.end(rec.Deploy)
 		return
 	}
+
 	rec.URLs = res.URLs
 	r.finish(rec, &l.output, err)
 }
@@ -326,6 +355,7 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 			f()
 		}
 	}
+
 	hold := func(f func(), err error) bool {
 		if err == nil {
 			held = append(held, f)
@@ -333,10 +363,12 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 		return err == nil
 	}
 	defer time.AfterFunc(time.Second, func() { out.printf("Waiting for other deploys to end…") }).Stop()
+
 	select {
 	case <-r.serving:
 	case <-ctx.Done():
 	}
+
 	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.turns.acquire(ctx, d.User)) {
 		_, err := r.caller(d)
 		return release, err
@@ -348,7 +380,9 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 func (r *Runner) Fail(req Request, why error) app.Deploy {
 	d, err := r.describe(req)
 	if errors.Is(err, app.ErrInvalid) {
-		d.ID, d.State, d.Error = "", app.DeployFailed, err.Error()
+		d.ID = ""
+		d.State = app.DeployFailed
+		d.Error = err.Error()
 		return d
 	}
 	return r.finish(record{Deploy: d}, &output{}, why)
@@ -361,25 +395,30 @@ func (r *Runner) Plan(ctx context.Context, req Request) (app.DeployPlan, error) 
 	if err != nil {
 		return app.DeployPlan{}, err
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, planTimeout,
 		api.Errorf(app.ErrUnavailable, "the plan took more than %s: try again, or simplify the files", planTimeout))
 	defer cancel()
 	defer context.AfterFunc(r.term, cancel)()
+
 	select {
 	case <-r.serving:
 	case <-ctx.Done():
 		return app.DeployPlan{}, context.Cause(ctx)
 	}
+
 	releaseUser, err := r.planners.Acquire(ctx, d.User)
 	if err != nil {
 		return app.DeployPlan{}, context.Cause(ctx)
 	}
 	defer releaseUser()
+
 	release, err := r.plans.Acquire(ctx, struct{}{})
 	if err != nil {
 		return app.DeployPlan{}, context.Cause(ctx)
 	}
 	defer release()
+
 	res, err := r.runChild(ctx, d, req, io.Discard, nil)
 	if errors.Is(err, app.ErrInvalid) {
 		return app.DeployPlan{Error: err.Error()}, nil

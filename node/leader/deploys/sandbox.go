@@ -74,10 +74,12 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 			r.cfg.Log.Warn("can't delete the files of a deploy", "deploy", d.ID, "err", err)
 		}
 	}()
+
 	ln, err := makeRoot(root)
 	if err != nil {
 		return result{}, fmt.Errorf("create the directory of the deploy: %w", err)
 	}
+
 	link := &childLink{api: r.api, begin: begin}
 	requests := server.WithInternalCaller(volumes.KeepingData(r.term), func() (app.Principal, error) { return r.caller(d) })
 	srv := &http.Server{
@@ -89,10 +91,12 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	files, toChild, err := os.Pipe()
 	if err != nil {
 		return result{}, err
 	}
+
 	var sending sync.WaitGroup
 	sending.Go(func() {
 		defer toChild.Close()
@@ -100,11 +104,13 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 			cancel(err)
 		}
 	})
+
 	j := job{Deploy: d, Path: req.Path, Env: req.Env, Prune: req.Prune, Preview: begin == nil}
 	err = runProcess(ctx, root, j, files, out)
 	cause := context.Cause(ctx)
 	cancel(nil)
 	sending.Wait()
+
 	switch res := link.close(); {
 	case res != nil && (res.Error == "" || cause == nil):
 		return *res, nil
@@ -123,6 +129,7 @@ func (r *Runner) sendFiles(ctx context.Context, req Request, to io.Writer) error
 		w.CloseWithError(req.Tar(ctx, w))
 	}()
 	defer context.AfterFunc(ctx, func() { from.CloseWithError(ctx.Err()) })()
+
 	buffered := bufio.NewWriterSize(to, 64<<10)
 	err := copyTar(buffered, r.cfg.Disk.Reader(ctx, from, r.cfg.Dir))
 	if err == nil { // a stream that has failed must not look complete
@@ -144,6 +151,7 @@ func makeRoot(root string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Join(root, "etc"), 0o700); err != nil {
 		return nil, err
 	}
+
 	for _, name := range []string{"/etc/localtime", "/etc/timezone"} { // many Compose files mount these files, which aren't secret
 		if content, err := os.ReadFile(name); err == nil {
 			path := filepath.Join(root, name)
@@ -152,15 +160,18 @@ func makeRoot(root string) (net.Listener, error) {
 			}
 		}
 	}
+
 	dir, err := os.Open(root)
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
+
 	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), socketName)}) // root may be too long
 	if err != nil {
 		return nil, err
 	}
+
 	ln.SetUnlinkOnClose(false)
 	for _, name := range []string{socketName, "etc", "."} {
 		if os.Geteuid() == 0 {
@@ -176,28 +187,43 @@ func makeRoot(root string) (net.Listener, error) {
 
 // runProcess runs the child to its end, and closes files.
 func runProcess(ctx context.Context, root string, j job, files *os.File, out io.Writer) error {
-	cmd, crash := exec.CommandContext(ctx, "/proc/self/exe"), &firstBytes{}
-	cmd.Args, cmd.Env, cmd.Dir = []string{childName}, []string{}, root
-	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = out, crash, []*os.File{files}
+	cmd := exec.CommandContext(ctx, "/proc/self/exe")
+	crash := &firstBytes{}
+	cmd.Args = []string{childName}
+	cmd.Env = []string{}
+	cmd.Dir = root
+	cmd.Stdout = out
+	cmd.Stderr = crash
+	cmd.ExtraFiles = []*os.File{files}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: syscall.CLONE_NEWNET}
-	if uid, gid, attr := os.Geteuid(), os.Getegid(), cmd.SysProcAttr; uid != 0 {
-		attr.Cloneflags, attr.AmbientCaps = attr.Cloneflags|syscall.CLONE_NEWUSER, []uintptr{unix.CAP_SYS_CHROOT}
+	uid := os.Geteuid()
+	gid := os.Getegid()
+	attr := cmd.SysProcAttr
+
+	if uid != 0 {
+		attr.Cloneflags = attr.Cloneflags | syscall.CLONE_NEWUSER
+		attr.AmbientCaps = []uintptr{unix.CAP_SYS_CHROOT}
 		attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: uid, HostID: uid, Size: 1}}
 		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: gid, HostID: gid, Size: 1}}
 	}
+
 	stdin, err := cmd.StdinPipe()
 	if err == nil {
-		cmd.Cancel, cmd.WaitDelay = stdin.Close, cancelGrace
+		cmd.Cancel = stdin.Close
+		cmd.WaitDelay = cancelGrace
 		err = cmd.Start()
 	}
-	if files.Close(); err != nil {
+	files.Close()
+	if err != nil {
 		return fmt.Errorf("start the deploy engine in a sandbox, for which the brain needs root or user namespaces "+
 			"(under systemd, 'lattice install' brings its unit up to date): %w", err)
 	}
+
 	_ = json.NewEncoder(stdin).Encode(j) // if the child has ended, Wait says why
 	if err = cmd.Wait(); err == nil {
 		return nil
 	}
+
 	reason, _, _ := strings.Cut(strings.TrimSpace(string(*crash)), "\n")
 	if cmd.ProcessState.ExitCode() < 0 || strings.Contains(reason, "memory") {
 		return app.Invalid("reading the files takes too much memory or time (%v): simplify them", err)
@@ -235,8 +261,10 @@ func (l *childLink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		l.api.ServeHTTP(w, r)
 		return
 	}
+
 	var err error
-	switch body := json.NewDecoder(io.LimitReader(r.Body, 4<<20)); {
+	body := json.NewDecoder(io.LimitReader(r.Body, 4<<20))
+	switch {
 	case l.closed:
 		err = errors.New("the deploy has ended")
 	case !own:
@@ -268,18 +296,22 @@ func confine() error {
 	if err != nil {
 		return err
 	}
+
 	var dataKB uint64 // the race detector reserves a lot
 	if _, rest, _ := strings.Cut(string(status), "VmData:"); rest != "" {
 		_, _ = fmt.Sscan(rest, &dataKB)
 	}
+
 	debug.SetMemoryLimit(childMemory / 2)
 	limit := func(what int, n uint64) error { return unix.Setrlimit(what, &unix.Rlimit{Cur: n, Max: n}) }
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // the limit holds without it
+
 	err = cmp.Or(limit(unix.RLIMIT_DATA, dataKB<<10+childMemory), limit(unix.RLIMIT_CPU, uint64(childCPU.Seconds())),
 		limit(unix.RLIMIT_CORE, 0), syscall.Chroot("."), os.Chdir("/"))
 	if err != nil {
 		return err
 	}
+
 	syscall.Umask(0o022)
 	if os.Geteuid() == 0 {
 		return cmp.Or(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody))

@@ -26,7 +26,7 @@ func mayStart(user string, running []string) bool {
 			own++
 		}
 	}
-	return own < maxRunningPerUser && len(running) < maxRunning || own == 0 && len(running) < maxRunning+reservedTurns
+	return (own < maxRunningPerUser && len(running) < maxRunning) || (own == 0 && len(running) < maxRunning+reservedTurns)
 }
 
 // acquire waits until a deploy of the user may run, or ctx ends. Unless it fails, release must be called once.
@@ -43,6 +43,7 @@ func (t *turns) acquire(ctx context.Context, user string) (release func(), err e
 			}
 		})
 	}
+
 	select {
 	case <-own.begun:
 		return release, nil
@@ -56,6 +57,7 @@ func (t *turns) acquire(ctx context.Context, user string) (release func(), err e
 func (t *turns) change(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	f()
 	var left []*turn
 	for _, w := range t.waiting {

@@ -20,7 +20,7 @@ func interval(f app.Follow, image string, failed bool) time.Duration {
 	if strings.HasPrefix(image, app.ClusterImagePrefix) { // it costs no request
 		usual = app.MinFollowInterval
 	}
-	if f.Interval == 0 || failed && time.Duration(f.Interval) > usual { // or one lost packet would keep an alert open for days
+	if f.Interval == 0 || (failed && time.Duration(f.Interval) > usual) { // or one lost packet would keep an alert open for days
 		return usual
 	}
 	return time.Duration(f.Interval)
@@ -41,6 +41,7 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 	if obstacle := cmp.Or(a.FollowObstacle(f), migration(a, others), failedElsewhere(a, others)); obstacle != "" {
 		return app.HeldForPerson + obstacle
 	}
+
 	atWork := func(in app.Instance) bool {
 		return in.State != app.Completed && in.ContainerState() != app.ContainerPaused
 	}
@@ -64,6 +65,7 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 	case isRollingOut(*a), a.Compose && slices.ContainsFunc(others, func(o app.App) bool { return o.Compose && isRollingOut(o) }):
 		return "it waits for another update to end" // a service could fail only because its database is being replaced
 	}
+
 	return ""
 }
 
@@ -109,7 +111,8 @@ func restartsWith(s app.Status, updated *app.App) bool {
 func withError(s app.FollowStatus, err error, now time.Time) app.FollowStatus {
 	switch {
 	case err == nil:
-		s.Error, s.FailingAt = "", time.Time{}
+		s.Error = ""
+		s.FailingAt = time.Time{}
 	case s.Error == "":
 		s.FailingAt = now
 		fallthrough
@@ -117,5 +120,6 @@ func withError(s app.FollowStatus, err error, now time.Time) app.FollowStatus {
 		text := err.Error()
 		s.Error = strings.ToValidUTF8(text[:min(len(text), 1000)], "")
 	}
+
 	return s
 }

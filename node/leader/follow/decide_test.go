@@ -22,14 +22,18 @@ func TestHold(t *testing.T) {
 		{"until the app runs", func(s *app.Status, _ *app.Follow, _ *app.App) { s.Instances[0].State = app.Completed }},
 		{"", func(s *app.Status, _ *app.Follow, _ *app.App) { s.Instances[0].State = app.Crashed }},
 		{"has started", func(s *app.Status, _ *app.Follow, _ *app.App) {
-			s.App.Unproven, s.Instances[0].NotListening = true, true
+			s.App.Unproven = true
+			s.Instances[0].NotListening = true
 		}},
 		{"", func(s *app.Status, _ *app.Follow, _ *app.App) { s.App.Unproven = true }},
 		{"", func(s *app.Status, _ *app.Follow, _ *app.App) {
-			s.App.Unproven, s.Instances[0] = true, app.Instance{Crashes: 1}
+			s.App.Unproven = true
+			s.Instances[0] = app.Instance{Crashes: 1}
 		}},
 		{"", func(s *app.Status, _ *app.Follow, _ *app.App) {
-			s.App.Unproven, s.App.CreatedAt, s.Instances[0].Unready = true, noon.Add(-time.Hour), true
+			s.App.Unproven = true
+			s.App.CreatedAt = noon.Add(-time.Hour)
+			s.Instances[0].Unready = true
 		}},
 		{"a deploy", func(_ *app.Status, _ *app.Follow, o *app.App) { o.Stopped = true }}, // it stands for deploying
 		{"another update", func(s *app.Status, _ *app.Follow, _ *app.App) { s.App.Rollout = &app.Rollout{State: app.RolloutPaused} }},
@@ -46,25 +50,28 @@ func TestHold(t *testing.T) {
 			s.App.PortRoutes = []app.PortRoute{{ExternalPort: 5432}}
 		}},
 		{"rolled back in migrate", func(s *app.Status, _ *app.Follow, o *app.App) {
-			s.App.Following.Available.Digest, o.Following.Rejected = "sha256:2", []app.ImageVersion{{Digest: "sha256:2"}}
+			s.App.Following.Available.Digest = "sha256:2"
+			o.Following.Rejected = []app.ImageVersion{{Digest: "sha256:2"}}
 		}},
 		{"pre_start", func(s *app.Status, _ *app.Follow, _ *app.App) { s.App.PreStart = []app.Hook{{}} }},
 		{"migrate has to run", func(s *app.Status, _ *app.Follow, _ *app.App) { s.App.Origin.DependsOn = migrate }},
 		{"", func(s *app.Status, _ *app.Follow, o *app.App) { s.App.Origin.DependsOn, o.Image = migrate, "busybox" }},
 	} {
-		spec, f := app.Spec{Image: "shop:1", Compose: true}, app.Follow{Tags: app.FollowTag}
+		spec := app.Spec{Image: "shop:1", Compose: true}
+		f := app.Follow{Tags: app.FollowTag}
 		s := app.Status{App: app.App{Name: "web", Spec: spec, Scale: app.Scale{Instances: 1}}, Instances: []app.Instance{{State: app.Running}}}
 		other := app.App{Name: "migrate", Spec: spec}
 		s.App.CreatedAt = noon
 		tt.change(&s, &f, &other)
-		if got := hold(s, f, []app.App{other}, other.Stopped, noon); !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+		if got := hold(s, f, []app.App{other}, other.Stopped, noon); !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
 	}
 }
 
 func TestAFailedCheckIsRepeatedSoon(t *testing.T) {
-	weekly, often := app.Follow{Interval: app.Duration(app.MaxFollowInterval)}, app.Follow{Interval: app.Duration(time.Minute)}
+	weekly := app.Follow{Interval: app.Duration(app.MaxFollowInterval)}
+	often := app.Follow{Interval: app.Duration(time.Minute)}
 	got := [...]time.Duration{interval(weekly, "web", false), interval(weekly, "web", true), interval(often, "web", true)}
 	if want := [...]time.Duration{app.MaxFollowInterval, app.DefaultFollowInterval, time.Minute}; got != want {
 		t.Errorf("got %v, want %v", got, want)

@@ -68,33 +68,40 @@ type answer struct {
 func (f *Follower) Run(ctx context.Context) error {
 	var passes sync.WaitGroup
 	defer passes.Wait()
-	projects, again := map[string]*project{}, notify.NewSignal()
+
+	projects := map[string]*project{}
+	again := notify.NewSignal()
 	for more := true; more; more = backoff.Sleep(ctx, passPause) {
 		all, changed := f.Scheduler.FollowingApps()
 		apps := map[string][]app.App{}
 		for _, a := range all {
 			apps[app.ProjectOf(a.Name)] = append(apps[app.ProjectOf(a.Name)], a)
 		}
+
 		maps.DeleteFunc(projects, func(name string, p *project) bool { return apps[name] == nil && !p.busy.Load() })
 		for name, apps := range apps {
 			if projects[name] == nil {
 				projects[name] = &project{Follower: f, name: name, answers: map[question]*answer{}}
 			}
 			p := projects[name]
-			if p.missed.Store(true); p.busy.CompareAndSwap(false, true) {
+			p.missed.Store(true)
+			if p.busy.CompareAndSwap(false, true) {
 				p.missed.Store(false)
 				passes.Go(func() {
 					p.pass(ctx, apps)
-					if p.busy.Store(false); p.missed.Load() {
+					p.busy.Store(false)
+					if p.missed.Load() {
 						again.Notify()
 					}
 				})
 			}
 		}
+
 		var tick <-chan time.Time
 		if len(all) > 0 {
 			tick = time.After(app.MinFollowInterval)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -102,6 +109,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		case <-tick:
 		}
 	}
+
 	return nil
 }
 
@@ -112,6 +120,7 @@ func (p *project) pass(ctx context.Context, apps []app.App) {
 			p.Log.Warn("can't follow the tags of an image", "app", a.Name, "err", err)
 		}
 	}
+
 	for q, found := range p.answers {
 		if !found.used {
 			delete(p.answers, q)
@@ -122,11 +131,14 @@ func (p *project) pass(ctx context.Context, apps []app.App) {
 
 // step checks an app, and either starts an update or stores the reason for waiting.
 func (p *project) step(ctx context.Context, a app.App) error {
-	f, status := a.Follow, a.Following
-	if status.Inherited = (app.Follow{}); f.Tags == "" {
+	f := a.Follow
+	status := a.Following
+	status.Inherited = app.Follow{}
+	if f.Tags == "" {
 		f = p.Scheduler.Project(p.name).Follow
 		status.Inherited = f
 	}
+
 	ctx = app.WithPrincipal(ctx, app.Principal{Name: f.By}) // for events; check adds the rights
 	if status.Updating != 0 && (a.Revision != status.Updating || !isRollingOut(a)) {
 		if err := p.finish(ctx, &a); err != nil {
@@ -135,6 +147,7 @@ func (p *project) step(ctx context.Context, a app.App) error {
 		status.Updating = 0
 		return p.Scheduler.SetFollowStatus(a, status)
 	}
+
 	if f.IsOn() && a.HasTag() && !a.Origin.OneOff {
 		if err := p.forgetRejectedTags(&a); err != nil {
 			return err
@@ -153,6 +166,7 @@ func (p *project) step(ctx context.Context, a app.App) error {
 	if err := p.Scheduler.SetFollowStatus(a, status); err != nil {
 		return err
 	}
+
 	if v := status.Available; v.Digest != "" && v != a.Following.Available {
 		message := v.String() + " is available"
 		if status.Held != "" {
@@ -169,14 +183,17 @@ func (p *project) check(ctx context.Context, a app.App, f app.Follow, status *ap
 	if err != nil {
 		return false, err
 	}
+
 	found := p.ask(ctx, &a, f, rights)
 	if found.err != nil {
 		return false, found.err
 	}
 	if !isNew(&a, found.ImageVersion) {
-		status.Available, status.Held = app.ImageVersion{}, ""
+		status.Available = app.ImageVersion{}
+		status.Held = ""
 		return false, nil
 	}
+
 	if v := status.Available; v.Image != found.Image || v.Digest != found.Digest {
 		status.Available = found.ImageVersion
 	}
@@ -184,24 +201,29 @@ func (p *project) check(ctx context.Context, a app.App, f app.Follow, status *ap
 		status.Held = ""
 		return false, nil
 	}
+
 	s, err := p.Scheduler.Status(a.Name)
 	if err != nil {
 		return false, err
 	}
+
 	s.App.Following.Available = status.Available
 	deploying := slices.ContainsFunc(p.Deploys(p.name), func(d app.Deploy) bool { return !d.Ended() })
-	if status.Held = hold(s, f, p.services(&a), deploying, time.Now()); status.Held != "" {
+	status.Held = hold(s, f, p.services(&a), deploying, time.Now())
+	if status.Held != "" {
 		return false, nil
 	}
 	if reached := p.Scheduler.Mounts(p.name).Reach(&a); reached != "" && !f.HostAccess {
 		status.Held = a.HostAccessObstacle(reached)
 		return false, nil
 	}
+
 	if err = found.failed[a.Name]; err == nil {
 		err = p.update(p.withRights(ctx, rights, a.Image), a, found.ImageVersion)
 	}
 	if err != nil && !errors.Is(err, app.ErrConflict) {
-		found.failed[a.Name], status.Held = err, "the update couldn't begin"
+		found.failed[a.Name] = err
+		status.Held = "the update couldn't begin"
 	}
 	return err == nil, err
 }
@@ -215,15 +237,18 @@ func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.
 	if f.HasPattern() {
 		q.pattern = f.Tags
 	}
-	now, found := time.Now().UTC(), p.answers[q]
+
+	now := time.Now().UTC()
+	found := p.answers[q]
 	// After a rollout, the app may have a version that is newer than the answer.
 	if found == nil || now.Sub(found.At).Abs() >= interval(f, a.Image, found.err != nil || found.failed[a.Name] != nil) ||
-		found.At.Before(f.Since) && f.Since.Before(now) ||
-		found.Digest != a.Digest && found.At.Before(changedAt(a)) && changedAt(a).Before(now) {
+		(found.At.Before(f.Since) && f.Since.Before(now)) ||
+		(found.Digest != a.Digest && found.At.Before(changedAt(a)) && changedAt(a).Before(now)) {
 		found = &answer{failed: map[string]error{}}
 		found.ImageVersion, found.err = p.Images.Newest(p.withRights(ctx, rights, a.Image), p.name, q.image, q.pattern)
 		found.At, p.answers[q] = now, found
 	}
+
 	found.used = true
 	return found
 }
@@ -254,6 +279,7 @@ func (p *project) update(ctx context.Context, a app.App, v app.ImageVersion) err
 	if err := next.CheckPlatform(p.Scheduler.Cells()); err != nil {
 		return err
 	}
+
 	if a.IsFromCompose() { // first, or 'compose up' could go back to the old version
 		if err := p.Images.Registry.SetProjectTag(p.name, v); err != nil {
 			return err
@@ -268,6 +294,7 @@ func (p *project) finish(ctx context.Context, a *app.App) error {
 	if a.Revision != a.Following.Updating {
 		return nil // it was rolled back, or replaced by another update
 	}
+
 	for _, other := range p.services(a) {
 		if s, err := p.Scheduler.Status(other.Name); err == nil && restartsWith(s, a) {
 			if _, err := p.Scheduler.Order(ctx, other.Name, app.Order{Action: app.OrderRestart}); err != nil {
@@ -275,6 +302,7 @@ func (p *project) finish(ctx context.Context, a *app.App) error {
 			}
 		}
 	}
+
 	p.Emit(app.Event{Kind: app.EventFollowUpdated, App: a.Name, Index: app.NoIndex, Actor: app.ActorFromContext(ctx),
 		Message: "it runs " + app.ImageVersion{Image: a.Image, Digest: a.Digest}.String()})
 	return nil
@@ -290,13 +318,16 @@ func (p *project) forgetRejectedTags(a *app.App) error {
 			slices.ContainsFunc(p.services(a), func(o app.App) bool { return o.Digest == v.Digest }) {
 			continue
 		}
-		if t.Digest = ""; v.Image == a.Image {
+
+		t.Digest = ""
+		if v.Image == a.Image {
 			t.Digest = a.Digest
 		}
 		if err := p.Images.Registry.SetProjectTag(p.name, t); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -58,12 +58,14 @@ func (h *History) since(t time.Time) update {
 func (h *History) apply(u update, onlyNew bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if u.Final {
 		h.remove(func(of server.MetricsSubject, _ *series) bool { return u.Series[of] == nil })
 	}
 	if u.Final || u.At.After(h.measuredAt) {
 		h.measuredAt = u.At
 	}
+
 	for of, other := range u.Series {
 		if have := h.series[of]; !u.Final && have != nil && have.Created.After(other.Created) {
 			continue // it's about an earlier app
@@ -91,6 +93,7 @@ func readUpdate(r io.Reader) (u update, size int64, err error) {
 	if err := binary.Read(r, binary.BigEndian, &head); err != nil {
 		return u, 0, err
 	}
+
 	data, err := io.ReadAll(io.LimitReader(r, int64(head.Length)))
 	if err != nil {
 		return u, 0, err
@@ -116,6 +119,7 @@ func (h *History) load() error {
 		return err
 	}
 	defer f.Close()
+
 	var file fileState
 	for r := bufio.NewReader(f); ; {
 		u, size, err := readUpdate(r)
@@ -125,8 +129,11 @@ func (h *History) load() error {
 		} else if err != nil {
 			return err
 		}
+
 		h.apply(u, true)
-		if file.savedAt, file.size = u.At, file.size+size; file.first == 0 {
+		file.savedAt = u.At
+		file.size = file.size + size
+		if file.first == 0 {
 			file.first = size
 		}
 	}
@@ -157,16 +164,20 @@ func (h *History) save() (err error) {
 		h.file = fileState{}
 	}
 	u := h.since(h.file.savedAt)
-	h.rewrite, u.Final = false, true
+	h.rewrite = false
+	u.Final = true
 	h.mu.Unlock()
 
 	data := u.encode()
 	if h.file.size == 0 {
-		h.file.first, err = int64(len(data)), atomicfile.WriteFile(h.cfg.File, data)
+		h.file.first = int64(len(data))
+		err = atomicfile.WriteFile(h.cfg.File, data)
 	} else {
 		err = appendTo(h.cfg.File, data)
 	}
-	if h.file.savedAt, h.file.size = u.At, h.file.size+int64(len(data)); err != nil {
+	h.file.savedAt = u.At
+	h.file.size = h.file.size + int64(len(data))
+	if err != nil {
 		h.file = fileState{}
 	}
 	return err
@@ -189,6 +200,7 @@ func (h *History) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	h.mu.Lock()
 	u := h.since(t)
 	h.mu.Unlock()
@@ -198,19 +210,23 @@ func (h *History) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *History) fetch(ctx context.Context, from app.Brain, since time.Time) (update, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, peer.URL(from, Path),
 		bytes.NewReader(since.AppendFormat(nil, time.RFC3339Nano)))
 	if err != nil {
 		return update{}, err
 	}
+
 	resp, err := h.cfg.Client.Do(req)
 	if err != nil {
 		return update{}, err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
 		return update{}, fmt.Errorf("%s responded with %s", from.Name, resp.Status)
 	}
+
 	u, _, err := readUpdate(resp.Body)
 	return u, err
 }
@@ -218,8 +234,10 @@ func (h *History) fetch(ctx context.Context, from app.Brain, since time.Time) (u
 // follow copies new data from the leader, and everything from a new leader.
 func (h *History) follow(ctx context.Context, leader app.Brain) error {
 	if leader.Name != h.followed {
-		h.followed, h.copiedAt = leader.Name, time.Time{}
+		h.followed = leader.Name
+		h.copiedAt = time.Time{}
 	}
+
 	u, err := h.fetch(ctx, leader, h.copiedAt)
 	if err != nil {
 		return err
@@ -228,6 +246,7 @@ func (h *History) follow(ctx context.Context, leader app.Brain) error {
 		h.copiedAt = time.Time{}
 		return nil
 	}
+
 	h.apply(u, !h.copiedAt.IsZero())
 	h.copiedAt = u.At
 	return nil
@@ -237,12 +256,14 @@ func (h *History) follow(ctx context.Context, leader app.Brain) error {
 func (h *History) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
+
 	var fetching sync.WaitGroup
 	all, _ := h.cfg.Brains()
 	for _, b := range all {
 		if b.Name == h.cfg.Name {
 			continue
 		}
+
 		fetching.Go(func() {
 			u, err := h.fetch(ctx, b, time.Time{})
 			if err != nil {

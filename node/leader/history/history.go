@@ -69,12 +69,13 @@ func (h *History) Run(ctx context.Context) error {
 				h.cfg.Log.Warn("can't copy the charts from the leader", "brain", leader.Name, "err", err)
 			}
 		}
-		if !more || i%saveEvery == 0 && h.worthSaving() {
+		if !more || (i%saveEvery == 0 && h.worthSaving()) {
 			if err := h.save(); err != nil {
 				h.cfg.Log.Warn("can't save the charts", "err", err)
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -93,10 +94,12 @@ func (h *History) Series(of server.MetricsSubject, span time.Duration) api.Metri
 func (h *History) Latest() api.LatestMetrics {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	out := api.LatestMetrics{Apps: map[string]api.MetricsPoint{}, Cells: map[string]api.MetricsPoint{}}
 	if !h.leading {
 		return out
 	}
+
 	out.At = h.measuredAt.Round(interval)
 	for of, s := range h.series {
 		for _, p := range s.recent(0, h.measuredAt, interval) {
@@ -114,6 +117,7 @@ func (h *History) Latest() api.LatestMetrics {
 func (h *History) Trends(n int) map[string][]api.MetricsPoint {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	all := map[string][]api.MetricsPoint{}
 	for of, s := range h.series {
 		if of.App == "" {
@@ -138,6 +142,7 @@ func (h *History) seriesOf(of server.MetricsSubject, created time.Time) *series 
 	case len(h.series) >= maxSeries:
 		return nil
 	}
+
 	h.series[of] = &series{Created: created}
 	return h.series[of]
 }

@@ -98,7 +98,8 @@ func using(cpuPercent float32, deploys ...time.Time) samples {
 // cpuOf returns the CPU values of a series, with -1 for a gap.
 func cpuOf(s api.MetricsSeries) (all []float64) {
 	for _, p := range s.Points {
-		if all = append(all, -1); p != nil {
+		all = append(all, -1)
+		if p != nil {
 			all[len(all)-1] = p[cpu]
 		}
 	}
@@ -135,6 +136,7 @@ func TestSeriesEndWithTheirApps(t *testing.T) {
 	if s := b.view(web, time.Hour); len(s.Points) != 1 || len(s.Deploys) != 0 {
 		t.Errorf("a new app has %d points and the deploys %v", len(s.Points), s.Deploys)
 	}
+
 	b.mustSave()
 	b.run(interval, nil)
 	b.mustSave()
@@ -144,8 +146,10 @@ func TestSeriesEndWithTheirApps(t *testing.T) {
 	if len(b.view(cell, time.Hour).Points) != 6 {
 		t.Error("a cell that is away has lost its points")
 	}
+
 	b.now = b.now.Add(maxAge)
-	if b.run(interval, nil); len(b.series) != 0 {
+	b.run(interval, nil)
+	if len(b.series) != 0 {
 		t.Error("a cell is kept after 30 days")
 	}
 }
@@ -161,11 +165,13 @@ func TestAWrongClockCostsLittle(t *testing.T) {
 		b.mustSave()
 		b.now = right
 		b.run(time.Hour, using(1))
+
 		for i, want := range []int{360, 36, 2} {
 			if got := cpuOf(b.view(web, spans[i])); !slices.Equal(got, slices.Repeat([]float64{1}, want)) {
 				t.Errorf("%v after the clock said %v: got %v", spans[i], wrong, got)
 			}
 		}
+
 		b.mustSave()
 		b.restarted().mustShowTheSameAs(b)
 	}
@@ -183,23 +189,30 @@ func TestAnAppTakesLessThanAMegabyte(t *testing.T) {
 		b.record(b.now, samples{of: s})
 		b.now = b.now.Add(step)
 	}
+
 	for range 40 * 24 * 12 {
 		measure(5 * time.Minute)
 	}
+
 	var largest int64
 	for i := range 2 * 360 {
-		if measure(interval); i%saveEvery == 0 {
+		measure(interval)
+		if i%saveEvery == 0 {
 			largest = max(largest, b.mustSave())
 		}
 	}
+
 	s := b.series[of]
 	inMemory := cap(s.Deploys) * int(reflect.TypeFor[api.MetricsDeploy]().Size())
 	for i, ps := range s.Points {
-		if inMemory += cap(ps) * int(reflect.TypeFor[point]().Size()); len(b.view(of, spans[i]).Points) != resolutions[i].points() {
+		inMemory += cap(ps) * int(reflect.TypeFor[point]().Size())
+		if len(b.view(of, spans[i]).Points) != resolutions[i].points() {
 			t.Errorf("%v has %d points", spans[i], len(b.view(of, spans[i]).Points))
 		}
 	}
-	if t.Logf("%d bytes on disk, %d in memory", largest, inMemory); largest+int64(inMemory) > 500_000 {
+
+	t.Logf("%d bytes on disk, %d in memory", largest, inMemory)
+	if largest+int64(inMemory) > 500_000 {
 		t.Error("that is too close to the limit of 1 MB")
 	}
 }
@@ -210,6 +223,7 @@ func TestAnIdleClusterSavesSeldom(t *testing.T) {
 		s.values[value] = n
 		return samples{web: s, cell: {values: [valueCount]float32{cpu: 50}}}
 	}
+
 	idle := with(memory, 1<<20)
 	for name, tt := range map[string]struct {
 		then samples
@@ -225,11 +239,14 @@ func TestAnIdleClusterSavesSeldom(t *testing.T) {
 		"removed":       {nil, interval, true},
 	} {
 		b := newBrain(t)
-		if b.run(time.Minute, idle); !b.worthSaving() {
+		b.run(time.Minute, idle)
+		if !b.worthSaving() {
 			t.Fatal("the first measurements aren't saved")
 		}
+
 		b.mustSave()
-		if b.run(tt.d, tt.then); b.worthSaving() != tt.want {
+		b.run(tt.d, tt.then)
+		if b.worthSaving() != tt.want {
 			t.Errorf("%s: worth saving: %v", name, !tt.want)
 		}
 	}
@@ -242,6 +259,7 @@ func TestADamagedFileKeepsItsBeginning(t *testing.T) {
 		b.run(time.Minute, using(float32(i), b.now))
 		ends = append(ends, int(b.mustSave()))
 	}
+
 	b.restarted().mustShowTheSameAs(b)
 	whole, _ := os.ReadFile(b.cfg.File)
 	for at := 0; at < len(whole); at += 61 {
@@ -257,6 +275,7 @@ func TestADamagedFileKeepsItsBeginning(t *testing.T) {
 			}
 		}
 	}
+
 	b = b.restarted()
 	b.run(time.Minute, using(7))
 	b.mustSave()
@@ -265,7 +284,8 @@ func TestADamagedFileKeepsItsBeginning(t *testing.T) {
 	if err := os.Remove(b.cfg.File); err != nil {
 		t.Fatal(err)
 	}
-	if b.run(time.Minute, using(8)); b.save() == nil {
+	b.run(time.Minute, using(8))
+	if b.save() == nil {
 		t.Error("appending to a deleted file is no error")
 	}
 	b.mustSave()
@@ -273,7 +293,10 @@ func TestADamagedFileKeepsItsBeginning(t *testing.T) {
 }
 
 func TestFailover(t *testing.T) {
-	first, second, third := newBrain(t), newBrain(t), newBrain(t)
+	first := newBrain(t)
+	second := newBrain(t)
+	third := newBrain(t)
+
 	follow := func(b *brain, leader app.Brain) {
 		t.Helper()
 		if err := b.follow(t.Context(), leader); err != nil {
@@ -281,11 +304,13 @@ func TestFailover(t *testing.T) {
 		}
 		b.mustSave()
 	}
+
 	leader := first.serve("first", second)
 	for i := range 4 {
 		first.run(4*time.Minute, using(float32(i), first.now))
 		follow(second, leader)
 	}
+
 	second.mustShowTheSameAs(first)
 	second.restarted().mustShowTheSameAs(first)
 

@@ -35,13 +35,18 @@ func (h *History) Lead(ctx context.Context, c Cluster, totals func() map[string]
 		defer h.mu.Unlock()
 		h.leading = false
 	}()
+
 	h.catchUp(ctx)
-	lastTotals, lastAt := totals(), time.Now()
+	lastTotals := totals()
+	lastAt := time.Now()
+
 	// Measurements are on multiples of the interval, so that none falls between two steps. The first waits for the cells' reports.
 	for backoff.Sleep(ctx, time.Until(time.Now().Add(interval*3/2).Truncate(interval))) {
-		nowTotals, now := totals(), time.Now()
+		nowTotals := totals()
+		now := time.Now()
 		h.record(now.UTC(), measure(c, requestsSince(nowTotals, lastTotals), now.Sub(lastAt)))
-		lastTotals, lastAt = nowTotals, now
+		lastTotals = nowTotals
+		lastAt = now
 	}
 	return nil
 }
@@ -53,15 +58,20 @@ func measure(c Cluster, traffic map[string]router.Totals, took time.Duration) ma
 	for r := range c.EachRevision {
 		deploys[r.App.Name] = append(deploys[r.App.Name], api.MetricsDeploy{At: r.At, Revision: r.App.Revision, Cause: r.Cause})
 	}
+
 	all := make(map[server.MetricsSubject]sample, len(byApp)+len(byCell))
 	for name, st := range c.AppStatuses() {
-		t, values := traffic[name], valuesOf(byApp[name])
-		values[requests], values[failures] = float32(float64(t.Requests)/took.Seconds()), float32(float64(t.Errors)/took.Seconds())
+		t := traffic[name]
+		values := valuesOf(byApp[name])
+		values[requests] = float32(float64(t.Requests) / took.Seconds())
+		values[failures] = float32(float64(t.Errors) / took.Seconds())
 		if t.Requests > 0 {
-			values[median], values[p95] = float32(t.Quantile(0.5).Seconds()*1000), float32(t.Quantile(0.95).Seconds()*1000)
+			values[median] = float32(t.Quantile(0.5).Seconds() * 1000)
+			values[p95] = float32(t.Quantile(0.95).Seconds() * 1000)
 		}
 		all[server.MetricsSubject{App: name}] = sample{st.CreatedAt, values, withRollbacks(deploys[name], st.Rollout)}
 	}
+
 	for _, cell := range c.Cells() {
 		if cell.State == app.CellAlive && cell.HostStatus != nil {
 			all[server.MetricsSubject{Cell: cell.ID}] = sample{values: valuesOf(machineUsage(*cell.HostStatus, byCell[cell.ID]))}
@@ -79,7 +89,8 @@ func valuesOf(u app.InstanceUsage) [valueCount]float32 {
 func machineUsage(host app.HostStatus, instances app.InstanceUsage) app.InstanceUsage {
 	u := instances
 	if host.Usage.Cores > 0 {
-		u.CPUPercent, u.MemoryBytes = host.Usage.CPUPercent, host.Usage.MemoryBytes
+		u.CPUPercent = host.Usage.CPUPercent
+		u.MemoryBytes = host.Usage.MemoryBytes
 	}
 	u.DiskBytes = int64(host.DiskTotalMB-host.DiskFreeMB) << 20
 	return u
@@ -90,6 +101,7 @@ func withRollbacks(revisions []api.MetricsDeploy, r *app.Rollout) []api.MetricsD
 	if r == nil {
 		return revisions
 	}
+
 	existed := func(d api.MetricsDeploy) bool { return d.Revision == r.To && r.StartedAt.Sub(d.At) > interval }
 	if r.To < r.From || slices.ContainsFunc(revisions, existed) {
 		revisions = append(revisions, api.MetricsDeploy{At: r.StartedAt, Revision: r.To, Cause: "rollback"})
@@ -121,15 +133,19 @@ func requestsSince(now, before map[string]map[string]router.Totals) map[string]r
 func (h *History) record(now time.Time, samples map[server.MetricsSubject]sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.remove(func(of server.MetricsSubject, s *series) bool {
 		_, measured := samples[of]
 		return !measured && (of.App != "" || len(s.recent(len(resolutions)-1, now, maxAge)) == 0)
 	})
+
 	for of, m := range samples {
 		if s := h.seriesOf(of, m.created); s != nil {
 			s.add(now, m.values)
 			s.addDeploys(now, m.deploys)
 		}
 	}
-	h.measuredAt, h.leading = now, true
+
+	h.measuredAt = now
+	h.leading = true
 }

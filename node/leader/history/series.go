@@ -75,6 +75,7 @@ func (ps points) with(p point, replace bool, limit int, now int64) points {
 	case !found:
 		ps = slices.Insert(ps, i, p)
 	}
+
 	switch {
 	case len(ps) <= limit:
 		return ps
@@ -94,6 +95,7 @@ func (ps points) mean() (out [valueCount]float32) {
 			sums[i] += float64(v)
 		}
 	}
+
 	for i, sum := range sums {
 		n := float64(len(ps))
 		if i == median || i == p95 {
@@ -134,7 +136,9 @@ func (s *series) addDeploys(now time.Time, all []api.MetricsDeploy) {
 		if found || now.Sub(d.At) > maxAge {
 			continue
 		}
-		if s.Deploys, s.deploysChanged = slices.Insert(s.Deploys, i, d), now; len(s.Deploys) > maxDeploys {
+		s.Deploys = slices.Insert(s.Deploys, i, d)
+		s.deploysChanged = now
+		if len(s.Deploys) > maxDeploys {
 			s.Deploys = slices.Delete(s.Deploys, 0, 1)
 		}
 	}
@@ -167,7 +171,8 @@ func (s *series) since(t time.Time) *series {
 func (s *series) idleSince(t time.Time) bool {
 	ps := s.Points[0].between(t.Round(interval).Unix(), math.MaxInt64)
 	for i := 1; i < len(ps); i++ {
-		was, v := ps[0].Values[memory], ps[i].Values
+		was := ps[0].Values[memory]
+		v := ps[i].Values
 		if v[requests] > 0 || v[cpu] >= 5 || max(v[memory]-was, was-v[memory]) > max(was/10, 16<<20) {
 			return false
 		}
@@ -188,11 +193,13 @@ func (s *series) view(now time.Time, span time.Duration) api.MetricsSeries {
 	if ps := s.recent(i, now, span); len(ps) > 0 {
 		index := func(p point) int { return int(p.At-ps[0].At) / out.Step }
 		last := ps[len(ps)-1]
-		out.At, out.Points = time.Unix(int64(last.At), 0).UTC(), make([]*api.MetricsPoint, index(last)+1)
+		out.At = time.Unix(int64(last.At), 0).UTC()
+		out.Points = make([]*api.MetricsPoint, index(last)+1)
 		for _, p := range ps {
 			out.Points[index(p)] = new(p.rounded())
 		}
 	}
+
 	for _, d := range s.Deploys {
 		if now.Sub(d.At) <= span {
 			out.Deploys = append(out.Deploys, d)

@@ -32,11 +32,13 @@ type Images struct {
 // Open opens the registry, and sets cfg.Peers, cfg.InUse and cfg.Project itself.
 func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]func() (io.ReadCloser, error)) (im *Images, err error) {
 	im = &Images{upstreams: cfg.Upstreams, sched: sched, bundled: bundled, log: cfg.Log}
-	cfg.Peers, cfg.InUse = im.layerPeers, im.imagesInUse
+	cfg.Peers = im.layerPeers
+	cfg.InUse = im.imagesInUse
 	cfg.Project = sched.Project
 	if im.Registry, err = registry.Open(cfg); err != nil {
 		return nil, err
 	}
+
 	im.deleteUnusedLogins()
 	if err := im.adoptTags(); err != nil {
 		im.log.Warn("can't record the image tags of older Compose services, retrying at the next start", "err", err)
@@ -54,12 +56,14 @@ func (im *Images) imagesInUse() map[string][]string {
 			by[key] = append(by[key], name)
 		}
 	}
+
 	add := func(name string, a app.App) {
 		addImage(name, a.Image, a.Digest)
 		for _, digest := range a.FileDigests() {
 			addImage(name, app.ClusterImagePrefix+app.FilesRepo, digest)
 		}
 	}
+
 	for _, s := range im.sched.Statuses() {
 		add(s.App.Name, s.App)
 		revisions, err := im.sched.Revisions(s.App.Name)
@@ -70,12 +74,14 @@ func (im *Images) imagesInUse() map[string][]string {
 			add(s.App.Name, r.App)
 		}
 	}
+
 	for _, as := range im.sched.StrayAssignments() { // they can be adopted
 		add(as.App.Name, as.App)
 	}
 	for _, t := range im.sched.Tasks() {
 		add(t.Name, t.App)
 	}
+
 	for _, s := range im.sched.Schedules() {
 		add(s.Name, s.Task.App)
 	}
@@ -120,6 +126,7 @@ func (im *Images) PinTrusted(ctx context.Context, owner string, a app.App) (_ ap
 	if err := im.UseFiles(ctx, app.ProjectOf(owner), a); err != nil {
 		return a, undo, err
 	}
+
 	as := app.PullCredentialsFromContext(ctx)
 	if im.isBundled(a.Image) {
 		if as.Username != "" {
@@ -128,6 +135,7 @@ func (im *Images) PinTrusted(ctx context.Context, owner string, a app.App) (_ ap
 		a.Digest, a.ImagePlatforms = "", nil // each cell has its own
 		return a, undo, nil
 	}
+
 	resolve := im.Registry.Resolve
 	if a.IsFromCompose() {
 		resolve = im.Registry.ResolveTag
@@ -135,6 +143,7 @@ func (im *Images) PinTrusted(ctx context.Context, owner string, a app.App) (_ ap
 	if a.Digest, a.ImagePlatforms, err = im.resolve(ctx, resolve, owner, a.Image); err != nil || as.Username == "" {
 		return a, undo, err
 	}
+
 	back, err := im.upstreams.SetLogin(owner, a.Image, as)
 	return a, func() {
 		if err := back(); err != nil {
@@ -164,8 +173,10 @@ func (im *Images) WithPlatforms(ctx context.Context, a app.App) app.App {
 	if im.isBundled(a.Image) || im.checkImageAllowed(a.Image) != nil {
 		return a
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
 	defer cancel()
+
 	resolve := im.Registry.Resolve // a dry run gives the project no tag
 	if tags, _ := im.Registry.Tags(ctx, app.ProjectOf(a.Name), a.Image); a.IsFromCompose() && len(tags) > 0 {
 		resolve = im.Registry.ResolveTag
@@ -202,12 +213,14 @@ func (im *Images) deleteUnusedLogins() {
 	for _, s := range im.sched.Statuses() {
 		exists[OwnerApp+s.App.Name] = true
 	}
+
 	for _, t := range im.sched.Tasks() {
 		exists[OwnerTask+t.Name] = true
 	}
 	for _, s := range im.sched.Schedules() {
 		exists[OwnerSchedule+s.Name] = true
 	}
+
 	if err := im.upstreams.PruneLogins(func(owner string) bool { return exists[owner] }); err != nil {
 		im.log.Warn("can't delete unused registry logins", "err", err)
 	}
@@ -222,6 +235,7 @@ func (im *Images) layerPeers(cells []string) (places []string) {
 			at[c.ID] = net.JoinHostPort(c.Address, strconv.Itoa(c.HostStatus.LayersPort))
 		}
 	}
+
 	for _, c := range cells {
 		if at[c] != "" {
 			places = append(places, at[c])
@@ -258,12 +272,14 @@ func (im *Images) Images(ctx context.Context) ([]app.StoredImage, error) {
 		repo, own := app.ClusterRepo(i.Name)
 		return own && app.IsFilesRepo(repo)
 	})
+
 	at := map[string][]string{}
 	for pulled, cells := range im.sched.ImageLocations() {
 		name, dgst, _ := strings.Cut(pulled, "@")
 		key := registry.ImageKey(name, dgst)
 		at[key] = slices.Compact(slices.Sorted(slices.Values(append(at[key], cells...))))
 	}
+
 	for i := range all {
 		all[i].Cells = at[registry.ImageKey(all[i].Name, all[i].Digest)]
 	}
@@ -277,11 +293,13 @@ func (im *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResul
 	if err != nil || r.Image != "" {
 		return p, err
 	}
+
 	for _, c := range im.sched.Cells() {
 		if c.State == app.CellAlive {
 			p.Cells = append(p.Cells, c.ID)
 		}
 	}
+
 	if !r.DryRun {
 		im.sched.PruneImages(time.Duration(r.UnusedFor), r.BuildCache)
 	}
@@ -293,6 +311,7 @@ func (im *Images) PruneProject(ctx context.Context, project string, r api.PruneR
 	if err := app.PrincipalFromContext(ctx).CheckEdit(project); err != nil {
 		return app.PruneResult{}, err
 	}
+
 	switch {
 	case r.UnusedFor < 0:
 		return app.PruneResult{}, app.Invalid("unused is %v: it can't be negative", r.UnusedFor)
@@ -325,6 +344,7 @@ func (im *Images) WithConfig(ctx context.Context, a app.App) (app.App, error) {
 		return a, nil
 	}
 	c, err := im.Registry.ImageConfig(ctx, a.Image, a.Digest, OwnerApp+a.Name, app.PullCredentialsFromContext(ctx))
-	a.ImageVolumes, a.ImageCheck = c.Volumes, c.Check
+	a.ImageVolumes = c.Volumes
+	a.ImageCheck = c.Check
 	return a, err
 }

@@ -19,11 +19,14 @@ func (im *Images) adoptTags() error {
 	for _, s := range im.sched.Statuses() {
 		apps = append(apps, s.App)
 	}
+
 	for _, t := range im.sched.Tasks() {
-		if t.App.Name = t.Name; t.App.ApplySet != "" {
+		t.App.Name = t.Name
+		if t.App.ApplySet != "" {
 			apps = append(apps, t.App)
 		}
 	}
+
 	apps = slices.DeleteFunc(apps, func(a app.App) bool { return !a.IsFromCompose() })
 	slices.SortStableFunc(apps, func(a, b app.App) int { return cmp.Compare(len(b.MountedVolumes()), len(a.MountedVolumes())) })
 	return im.Registry.AdoptTags(apps)
@@ -40,6 +43,7 @@ func (im *Images) Tags(ctx context.Context, project string, names []string) (tag
 	if len(others) > 0 || len(names) == 0 {
 		tags, err = im.Registry.Tags(ctx, project, others...)
 	}
+
 	for _, name := range names {
 		if im.isBundled(name) {
 			tags = append(tags, app.ImageTag{Name: name, Image: name})
@@ -51,7 +55,7 @@ func (im *Images) Tags(ctx context.Context, project string, names []string) (tag
 // HasMovedTo reports whether the tag of an app's image now stands for a digest, as far as that can be told without asking
 // another registry.
 func (im *Images) HasMovedTo(ctx context.Context, a app.App, digest string) bool {
-	if _, own := app.ClusterRepo(a.Image); digest == "" || digest == a.Digest || !own && !a.IsFromCompose() {
+	if _, own := app.ClusterRepo(a.Image); digest == "" || digest == a.Digest || (!own && !a.IsFromCompose()) {
 		return false
 	}
 	tags, _ := im.Tags(ctx, app.ProjectOf(a.Name), []string{a.Image}) // the name is valid
@@ -77,6 +81,7 @@ func (im *Images) Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, er
 	if err := im.checkImageAllowed(r.Name); err != nil {
 		return app.ImageTag{}, err
 	}
+
 	o := registry.PullOptions{OrCached: r.OrCached, Stay: r.OrCached && im.wasDownBeforeTags(r.Project)}
 	for _, c := range im.sched.Cells() {
 		if r.Layers {

@@ -23,7 +23,9 @@ func sumUp(s *app.Status) appState {
 		a.usage.CPUPercent += in.CPUPercent
 		a.usage.MemoryBytes += in.MemoryBytes
 		a.usage.DiskBytes += in.DiskBytes
-		a.largest, a.crashes = max(a.largest, in.MemoryBytes), max(a.crashes, in.Crashes)
+		a.largest = max(a.largest, in.MemoryBytes)
+		a.crashes = max(a.crashes, in.Crashes)
+
 		switch {
 		case !in.IsDesired(s.App):
 		case in.Ready():
@@ -32,7 +34,9 @@ func sumUp(s *app.Status) appState {
 			ended[in.Index] = true
 		}
 	}
-	a.desired, a.ready = max(0, a.desired-len(ended)), len(ready)
+
+	a.desired = max(0, a.desired-len(ended))
+	a.ready = len(ready)
 	return a
 }
 
@@ -41,6 +45,7 @@ func writeApps(w io.Writer, statuses []app.Status) {
 	for i := range statuses {
 		all = append(all, sumUp(&statuses[i]))
 	}
+
 	gauge := gauges(w, all, func(a appState) []string { return []string{"app", a.app.Name, "project", app.ProjectOf(a.app.Name)} })
 	gauge("lattice_app_instances_desired", "Instances that should run, without those that were stopped or have completed.",
 		func(a appState, add sample) { add(a.desired) })
@@ -56,6 +61,7 @@ func writeApps(w io.Writer, statuses []app.Status) {
 	gauge("lattice_app_disk_used_bytes", "What all instances have written outside of volumes.",
 		func(a appState, add sample) { add(a.usage.DiskBytes) })
 	gauge("lattice_app_instance_memory_max_bytes", "The most memory that one instance uses.", func(a appState, add sample) { add(a.largest) })
+
 	gauge("lattice_app_instance_memory_limit_bytes", "The memory limit of each instance.", func(a appState, add sample) {
 		if a.app.MemoryMB > 0 {
 			add(mebibytes(a.app.MemoryMB))

@@ -21,9 +21,11 @@ const (
 func everything(now time.Time) State {
 	status := func(name string, instances ...app.Instance) app.Status {
 		s := app.Status{App: app.App{Name: name}, Instances: instances}
-		s.App.Instances, s.App.MemoryMB = 3, 64
+		s.App.Instances = 3
+		s.App.MemoryMB = 64
 		return s
 	}
+
 	volume := func(project string) app.VolumeStatus {
 		return app.VolumeStatus{
 			StoredVolume: app.StoredVolume{VolumeKey: app.VolumeKey{Name: "data", Project: project}, Cell: "a"},
@@ -31,6 +33,7 @@ func everything(now time.Time) State {
 			CopyStatus: []app.CopyStatus{{Cell: "b", CurrentAt: now}},
 		}
 	}
+
 	host := &app.HostStatus{DiskFreeMB: 1, DiskTotalMB: 2, Usage: app.HostUsage{Cores: 2, CPUPercent: 150}}
 	return State{
 		Brains: []app.Brain{{Name: "a", Role: app.BrainLeader, Healthy: true}},
@@ -75,6 +78,7 @@ func TestValues(t *testing.T) {
 			t.Errorf("%s is missing from:\n%s", want, got)
 		}
 	}
+
 	if strings.Contains(got, `lattice_cell_disk_free_bytes{cell="b"}`) {
 		t.Error("a dead cell has its last values")
 	}
@@ -87,6 +91,7 @@ func TestLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 			t.Errorf("%s is in:\n%s", hidden, got)
 		}
 	}
+
 	for _, own := range []string{`code="5xx"`, `lattice_app_revision{app="web.shop"`, `volume="data.shop"`, `id="app/web.shop"`} {
 		if !strings.Contains(got, own) {
 			t.Errorf("%s is missing from:\n%s", own, got)
@@ -121,6 +126,7 @@ func TestPromtool(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it needs promtool")
 	}
+
 	for _, args := range [][]string{{"check", "rules", "--lint-fatal", rulesFile}, {"test", "rules", casesFile}, {"check", "metrics"}} {
 		cmd := exec.CommandContext(t.Context(), "../../../build/promtool", args...)
 		cmd.Stdin = strings.NewReader(written(t, app.AdminToken()))
@@ -128,6 +134,7 @@ func TestPromtool(t *testing.T) {
 			t.Errorf("promtool %s, which `make test-deps` installs: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
+
 	// promtool doesn't mind a rule that never fires.
 	firing := strings.Join(matches(t, casesFile, `alertname: (\w+)\n.*\n *exp_alerts:\n *- `), " ") + " "
 	for _, name := range matches(t, rulesFile, `- alert: (\w+)`) {

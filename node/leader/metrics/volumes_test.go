@@ -17,12 +17,14 @@ func TestVolumeMetrics(t *testing.T) {
 	}
 	var out strings.Builder
 	writeVolumes(&out, []app.VolumeStatus{v, {State: app.VolumeSpare, StoredVolume: v.StoredVolume}}, now)
+
 	var got string
 	for line := range strings.Lines(out.String()) {
 		if !strings.HasPrefix(line, "#") {
 			got += line
 		}
 	}
+
 	const want = `lattice_volume_bytes{volume="data.shop",cell="a"} 0
 lattice_volume_copies_missing{volume="data.shop",cell="a"} 1
 lattice_volume_copy_age_seconds{volume="data.shop",cell="a",copy="b"} 2.5

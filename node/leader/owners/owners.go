@@ -130,6 +130,7 @@ func (k *Keeper) release(ctx context.Context, selected func(app.Work) bool) erro
 			Message: fmt.Sprintf("%s %s, because %s no longer has the rights for it", w, result, w.Owner.Name),
 		})
 	}
+
 	return errors.Join(failures...)
 }
 
@@ -148,5 +149,6 @@ func (k *Keeper) Findings(who app.Principal) []app.Finding {
 		}
 		all = append(all, app.Finding{Check: "records without an owner", State: app.FindingWarning, Message: message, Fix: w.Advice()})
 	}
+
 	return all
 }

@@ -57,6 +57,7 @@ func (s *Server) open(ctx context.Context, t target, commit string) (repo git.Re
 			return repo, false, err
 		}
 	}
+
 	if repo, err = git.Init(ctx, s.dir(t)); err == nil {
 		err = repo.WriteFile("hooks/pre-receive", []byte(hook), 0o700)
 	}
@@ -76,6 +77,7 @@ func names(dir, sub string) (all []string) {
 			return err
 		}
 		defer inner.Close()
+
 		f, err := inner.File()
 		if err != nil {
 			return err
@@ -94,11 +96,13 @@ func (s *Server) tidy(t target) {
 	if s.deployed(t, t.projects()).Commit == "" {
 		err = safefs.RemoveAll(s.dir(t))
 	}
+
 	for _, name := range names(s.dir(t), "objects") {
 		if strings.Contains(name, "incoming-") {
 			err = errors.Join(err, safefs.In(s.dir(t), func(d *safefs.Dir) error { return d.RemoveAll("objects/" + name) }))
 		}
 	}
+
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.cfg.Log.Warn("can't clean up a Git repository", "repository", t.String(), "err", err)
 	}
@@ -119,5 +123,6 @@ func (s *Server) Run(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }

@@ -72,6 +72,7 @@ func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
 	if err != nil {
 		return err
 	}
+
 	c := call{GitSession: session, target: t}
 	for _, project := range t.projects() {
 		if refusal := s.cfg.Deploys.Check(c.User, project); refusal == nil {
@@ -86,11 +87,13 @@ func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
 	if err := git.Installed(); err != nil {
 		return err
 	}
+
 	release, err := s.perUser.Acquire(ctx, c.User)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	if c.Push {
 		return s.push(ctx, c)
 	}
@@ -101,6 +104,7 @@ func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
 func (s *Server) fetch(ctx context.Context, c call) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, transferTimeout, fmt.Errorf("the fetch took more than %v", transferTimeout))
 	defer cancel()
+
 	repo := git.Repo{Dir: s.dir(c.target)}
 	if last := s.deployed(c.target, c.allowed); !s.isCurrent(ctx, c.target, last.Commit) {
 		if last.Commit != "" {
@@ -133,14 +137,17 @@ func (s *Server) push(ctx context.Context, c call) error {
 	}
 	defer unlock()
 	defer s.tidy(c.target)
+
 	if err := s.cfg.Disk.Need(ctx, s.cfg.Dir, 1<<20); err != nil {
 		return err
 	}
+
 	last := s.deployed(c.target, c.allowed)
 	repo, kept, err := s.open(ctx, c.target, last.Commit)
 	if err != nil {
 		return fmt.Errorf("open the repository on the brain: %w", err)
 	}
+
 	c.Stdin = s.cfg.Disk.Reader(ctx, c.Stdin, s.cfg.Dir)
 	var branch string
 	err = receive(ctx, repo, c.GitSession, func(ctx context.Context, incoming git.Repo, updates []string, out io.Writer) error {
@@ -151,6 +158,7 @@ func (s *Server) push(ctx context.Context, c call) error {
 		if err != nil {
 			return err
 		}
+
 		if !kept && last.Commit != "" { // the client couldn't check this
 			if _, missing := incoming.Output(ctx, "cat-file", "-e", last.Commit); missing != nil {
 				fmt.Fprintf(out, "Warning: this push replaces commit %s, which %s has deployed, and doesn't include it.\n",
@@ -177,19 +185,23 @@ func (s *Server) deploy(ctx context.Context, c call, repo git.Repo, hash, lastPr
 	if commit.ID != hash {
 		return app.Invalid("a tag can't be a branch: add ^{commit} to its name, as in 'git push lattice v1^{commit}:refs/heads/main'")
 	}
+
 	files, err := repo.Output(ctx, "ls-tree", "--name-only", "-z", hash)
 	if err != nil {
 		return err
 	}
+
 	for _, project := range c.allowed {
 		if lastProject == "" && s.cfg.HasApps(project, c.name) { // from ltc, or from a deploy that is no longer listed
 			lastProject = project
 		}
 	}
+
 	project := c.chooseProject(c.allowed, lastProject, deploys.IsCompose(strings.Split(string(files), "\x00")), s.cfg.IsProject(c.name))
 	for _, warning := range commit.Warnings {
 		fmt.Fprintln(out, "Warning:", warning)
 	}
+
 	request := deploys.Request{
 		Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true,
 		Repository: c.target.String(), Commit: hash, Subject: commit.Subject,
@@ -214,11 +226,13 @@ func (s *Server) deploy(ctx context.Context, c call, repo git.Repo, hash, lastPr
 func runGit(ctx context.Context, repo git.Repo, c git.Command) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	r, w, err := os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+
 	go func(in io.Reader) { // ends with the SSH channel
 		defer w.Close()
 		if _, err := io.Copy(struct{ io.Writer }{w}, in); err != nil {

@@ -53,13 +53,16 @@ func receive(ctx context.Context, repo git.Repo, session sshd.GitSession, decide
 	}
 	defer questions.Close()
 	defer hookOut.Close()
+
 	hookIn, answers, err := os.Pipe()
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	slow := time.AfterFunc(transferTimeout, func() { cancel(fmt.Errorf("the push didn't arrive within %v", transferTimeout)) })
 	defer slow.Stop()
+
 	var answering sync.WaitGroup
 	answering.Go(func() {
 		defer answers.Close()
@@ -76,10 +79,12 @@ func receive(ctx context.Context, repo git.Repo, session sshd.GitSession, decide
 			_, _ = answers.WriteString("ok\n") // it fails if git has ended, which runGit reports
 		}
 	})
+
 	var args []string
 	for _, setting := range receiveSettings {
 		args = append(args, "-c", "receive."+setting)
 	}
+
 	err = runGit(ctx, repo, git.Command{
 		Args: append(args, "receive-pack", "."), Stdin: session.Stdin, Stdout: session.Stdout, Files: []*os.File{hookOut, hookIn},
 	})
@@ -97,6 +102,7 @@ func readHook(repo git.Repo, from io.ReadCloser) (incoming git.Repo, updates []s
 	if lines.Scan() && lines.Text() != "" { // a push that only deletes has no objects
 		repo.Env = []string{"GIT_ALTERNATE_OBJECT_DIRECTORIES=objects/" + path.Base(lines.Text())}
 	}
+
 	for lines.Scan() {
 		if lines.Text() == "" {
 			return repo, updates, nil
@@ -118,6 +124,7 @@ func (w *hookWriter) Write(p []byte) (int, error) {
 	for line := range strings.Lines(string(p)) {
 		text.WriteString(">" + strings.TrimSuffix(line, "\n") + "\n")
 	}
+
 	_ = w.to.SetWriteDeadline(time.Now().Add(stallTimeout)) // pipes have deadlines
 	if _, err := w.to.Write(text.Bytes()); err != nil {
 		w.failed(errors.New("the client has stopped reading"))

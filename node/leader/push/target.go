@@ -20,7 +20,7 @@ func parseTarget(path string) (target, error) {
 	if !two {
 		name, project, two = strings.Cut(text, ".")
 	}
-	if !app.IsProjectName(name) || two && !app.IsProjectName(project) {
+	if !app.IsProjectName(name) || (two && !app.IsProjectName(project)) {
 		return target{}, app.Invalid("invalid repository %.100q: end the remote's URL with /NAME or /PROJECT/NAME, "+
 			"in lower-case letters, digits and dashes", path)
 	}
@@ -52,6 +52,7 @@ func (t target) chooseProject(allowed []string, last string, compose, nameIsProj
 	case nameIsProject:
 		return allowed[0]
 	}
+
 	return allowed[len(allowed)-1]
 }
 
@@ -63,7 +64,8 @@ const (
 // chooseUpdate returns the branch and commit to deploy. updates are the lines of a pre-receive hook's input: OLD NEW REF. master only
 // counts while there is no main, or 'git push --all' could deploy a forgotten branch.
 func chooseUpdate(updates []string, hasMain func() bool) (branch, commit string, err error) {
-	pushed, other := map[string]string{}, "HEAD"
+	pushed := map[string]string{}
+	other := "HEAD"
 	for _, line := range updates {
 		if f := strings.Split(line, " "); len(f) == 3 {
 			pushed[f[2]] = f[1]
@@ -72,6 +74,7 @@ func chooseUpdate(updates []string, hasMain func() bool) (branch, commit string,
 			}
 		}
 	}
+
 	for _, branch := range []string{mainBranch, masterBranch} {
 		switch commit, ok := pushed[branch]; {
 		case !ok, branch == masterBranch && hasMain():
@@ -81,6 +84,7 @@ func chooseUpdate(updates []string, hasMain func() bool) (branch, commit string,
 			return branch, commit, nil
 		}
 	}
+
 	return "", "", app.Invalid("nothing was deployed or stored, because only main is deployed, or master if there is no main: "+
 		"to deploy something else, run 'git push lattice %s:refs/heads/main'", other)
 }

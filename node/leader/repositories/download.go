@@ -71,6 +71,7 @@ func explain(r record, err error) error {
 	case errors.Is(err, gitremote.ErrRefused):
 		advice = ": check the URL, and for a private repository give a token that may read it, with --token-file"
 	}
+
 	return app.Invalid("can't read %s: %v%s", r.URL, err, advice)
 }
 
@@ -81,8 +82,10 @@ func (s *Set) download(ctx context.Context, r record, sec secrets) (_ *download,
 		return nil, err
 	}
 	defer release()
+
 	ctx, cancel := context.WithTimeoutCause(ctx, downloadTimeout, fmt.Errorf("the download took more than %v", downloadTimeout))
 	defer cancel()
+
 	dir := filepath.Join(s.cfg.Dir, rand.Text())
 	d := &download{remove: func() {
 		if err := safefs.RemoveAll(dir); err != nil {
@@ -94,10 +97,12 @@ func (s *Set) download(ctx context.Context, r record, sec secrets) (_ *download,
 			d.remove()
 		}
 	}()
+
 	repo, err := git.Init(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
+
 	head, err := s.receive(ctx, s.remote(r, sec), r.Branch, repo)
 	d.request = deploys.Request{
 		Project: r.Project, User: r.User, UserID: r.UserID, Trigger: app.TriggerGit, Repository: r.URL, Commit: head.Commit,
@@ -110,11 +115,14 @@ func (s *Set) download(ctx context.Context, r record, sec secrets) (_ *download,
 	if err != nil {
 		return nil, explain(r, err)
 	}
+
 	commit, err := repo.Commit(ctx, head.Commit)
 	if err != nil {
 		return nil, explain(r, err)
 	}
-	d.request.Subject, d.request.Warnings = commit.Subject, commit.Warnings
+
+	d.request.Subject = commit.Subject
+	d.request.Warnings = commit.Warnings
 	d.request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, commit.ID, w) }
 	return d, nil
 }
@@ -130,6 +138,7 @@ func (s *Set) receive(ctx context.Context, remote gitremote.Remote, branch strin
 		from.CloseWithError(err)
 		indexed <- err
 	}()
+
 	head, err := remote.Fetch(ctx, branch, &limitedWriter{to, maxPackBytes, func(n int64) error { return s.cfg.Disk.Need(ctx, repo.Dir, n) }})
 	to.Close()
 	return head, cmp.Or(err, <-indexed)
@@ -142,7 +151,8 @@ type limitedWriter struct {
 }
 
 func (l *limitedWriter) Write(p []byte) (int, error) {
-	if l.left -= len(p); l.left < 0 {
+	l.left -= len(p)
+	if l.left < 0 {
 		return 0, errTooLarge
 	}
 	if err := l.room(int64(len(p))); err != nil {

@@ -35,6 +35,7 @@ func (s *Set) Run(ctx context.Context) error {
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	for {
 		wanted := s.records.All()
 		s.mu.Lock()
@@ -44,6 +45,7 @@ func (s *Set) Run(ctx context.Context) error {
 				delete(s.followers, project)
 			}
 		}
+
 		for project, r := range wanted {
 			if s.followers[project] == nil {
 				ctx, stop := context.WithCancel(ctx)
@@ -53,6 +55,7 @@ func (s *Set) Run(ctx context.Context) error {
 			}
 		}
 		s.mu.Unlock()
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -89,29 +92,38 @@ func (s *Set) follow(ctx context.Context, project string, f *follower) {
 		if r.ID != f.id {
 			return
 		}
-		began, wait := time.Now(), time.Duration(r.Interval)
+
+		began := time.Now()
+		wait := time.Duration(r.Interval)
 		err := s.round(ctx, r)
 		if ctx.Err() != nil {
 			return
 		}
-		if failures++; err == nil || errors.Is(err, errReplaced) {
-			failures, err = 0, nil
+
+		failures++
+		if err == nil || errors.Is(err, errReplaced) {
+			failures = 0
+			err = nil
 		} else {
 			wait = pauseAfter(failures, wait, time.Since(began))
 		}
 		if failures == 1 { // not worded "can't", because Problems reports it, and to the project's users
 			s.cfg.Log.Warn("repository not deployed, will retry", "project", project, "err", err)
 		}
+
 		s.observe(r, func(o *observation) {
-			if o.setProblem(err, time.Now()); !o.retryAt.IsZero() && err == nil {
+			o.setProblem(err, time.Now())
+			if !o.retryAt.IsZero() && err == nil {
 				wait = min(wait, time.Until(o.retryAt))
 			}
 		})
+
 		select {
 		case <-ctx.Done():
 		case <-f.wake:
 		case <-time.After(wait):
 		}
+
 		if !backoff.Sleep(ctx, minPause-time.Since(began)) || ctx.Err() != nil {
 			return
 		}
@@ -131,11 +143,13 @@ func (s *Set) look(ctx context.Context, r record) (commit string, sec secrets, e
 	if sec, err = s.unseal(r); err != nil {
 		return "", sec, err
 	}
+
 	asked := time.Now()
 	head, err := s.head(ctx, r, sec)
 	if err != nil {
 		return "", sec, err
 	}
+
 	s.observe(r, func(o *observation) { o.saw(head.Commit, asked) })
 	return head.Commit, sec, nil
 }
@@ -147,10 +161,12 @@ func (s *Set) round(ctx context.Context, r record) error {
 			return err
 		}
 	}
+
 	commit, sec, err := s.look(ctx, r)
-	if err != nil || commit == r.Commit && r.Done {
+	if err != nil || (commit == r.Commit && r.Done) {
 		return err
 	}
+
 	due := false
 	s.observe(r, func(o *observation) {
 		if due = !time.Now().Before(o.retryAt); due {
@@ -160,12 +176,14 @@ func (s *Set) round(ctx context.Context, r record) error {
 	if !due {
 		return nil
 	}
+
 	asked := time.Now()
 	d, err := s.download(ctx, r, sec)
 	if err != nil {
 		return err
 	}
 	defer d.remove()
+
 	s.observe(r, func(o *observation) { o.saw(d.request.Commit, asked); o.setProblem(nil, asked) })
 	if d.request.Commit == r.Commit && r.Done { // the branch has moved back meanwhile
 		return nil
@@ -190,6 +208,7 @@ func (s *Set) deploy(ctx context.Context, r record, d *download) (err error) {
 	if err := s.advance(&r, r.after(result)); err != nil || r.Done {
 		return err
 	}
+
 	s.observe(r, func(o *observation) {
 		if o.head == r.Commit {
 			o.retryAt = time.Now().Add(backoff.Delay(r.Tries, firstDeployRetry, maxDeployRetry))

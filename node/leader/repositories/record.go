@@ -54,6 +54,7 @@ func (had secrets) keep(want app.Repository) (sec secrets, err error) {
 		}
 		return stored
 	}
+
 	sec.Token = choose("the token", want.Token, had.Token, had.Token != "")
 	sec.SSHKey = choose("the SSH key (or an empty one, for a new deploy key)", want.SSHKey, had.SSHKey, had.SSHKey != "")
 	sec.Variables = map[string]string{}
@@ -98,11 +99,14 @@ func (p progress) begin(commit string, newestFirst []app.Deploy) progress {
 
 // after returns the progress given the deploy of the last try. It isn't Done if another try makes sense.
 func (p progress) after(d app.Deploy) progress {
-	mayPass := d.State == app.DeployInterrupted || d.State == app.DeployFailed && d.Temporary
-	if p.Done || d.ID == "" || !d.Ended() || mayPass && p.Tries < maxTries {
+	mayPass := d.State == app.DeployInterrupted || (d.State == app.DeployFailed && d.Temporary)
+	if p.Done || d.ID == "" || !d.Ended() || (mayPass && p.Tries < maxTries) {
 		return p
 	}
-	p.Done, p.Deploy, p.Error = true, d.ID, d.Error
+
+	p.Done = true
+	p.Deploy = d.ID
+	p.Error = d.Error
 	if d.State != app.DeploySucceeded && p.Error == "" {
 		p.Error = "the deploy was " + string(d.State)
 	}
@@ -135,15 +139,18 @@ func (o *observation) saw(head string, at time.Time) {
 		o.retryAt = time.Time{}
 		o.setProblem(nil, at)
 	}
-	o.head, o.at = head, at
+	o.head = head
+	o.at = at
 }
 
 func (o *observation) setProblem(err error, now time.Time) {
 	if err == nil {
-		o.problem, o.problemSince = "", time.Time{}
+		o.problem = ""
+		o.problemSince = time.Time{}
 		return
 	}
-	if o.problem = err.Error(); o.problemSince.IsZero() {
+	o.problem = err.Error()
+	if o.problemSince.IsZero() {
 		o.problemSince = now.UTC()
 	}
 }

@@ -17,6 +17,7 @@ func TestWhatIsTriedAgain(t *testing.T) {
 	if begun.after(begun.deployIn([]app.Deploy{earlier})).Done {
 		t.Error("a deploy with earlier settings counts")
 	}
+
 	for _, c := range []struct {
 		state           app.DeployState
 		temporary       bool
@@ -97,7 +98,8 @@ func TestPauseAfter(t *testing.T) {
 func TestLateAnswerIsIgnored(t *testing.T) {
 	var o observation
 	o.saw("new", time.Unix(2, 0))
-	if o.saw("old", time.Unix(1, 0)); o.head != "new" {
+	o.saw("old", time.Unix(1, 0))
+	if o.head != "new" {
 		t.Errorf("got %+v", o)
 	}
 }

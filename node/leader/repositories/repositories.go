@@ -119,15 +119,21 @@ func (s *Set) status(r record) app.RepositoryStatus {
 	if !r.Done {
 		st.Deploy = r.deployIn(s.cfg.Deployer.Deploys(r.Project)).ID
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if f := s.followers[r.Project]; f != nil && f.seen.version == r.Version {
-		st.Head, st.CheckedAt, st.Problem, st.ProblemSince = f.seen.head, f.seen.at.UTC(), f.seen.problem, f.seen.problemSince
+		st.Head = f.seen.head
+		st.CheckedAt = f.seen.at.UTC()
+		st.Problem = f.seen.problem
+		st.ProblemSince = f.seen.problemSince
 		if st.Problem == "" && !f.seen.retryAt.IsZero() { // without the deploy's error, which could quote a secret
 			st.Problem = fmt.Sprintf("the deploy of the commit %s has failed, and will be tried again: 'ltc deploys show %s' says why",
 				app.ShortCommit(r.Commit), st.Deploy)
 		}
 	}
+
 	return st
 }
 
@@ -141,6 +147,7 @@ func (s *Set) Problems(now time.Time) (all []app.Problem) {
 			})
 		}
 	}
+
 	for _, project := range s.records.Damaged() {
 		all = append(all, app.Problem{
 			What: "can't deploy the project " + project + " from its repository", Error: "its record in the store is damaged",
@@ -159,18 +166,23 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 	if err != nil {
 		return app.RepositoryStatus{}, err
 	}
+
 	sec.Webhook = cmp.Or(had.Webhook, rand.Text())
 	plain, err := json.Marshal(sec)
 	if err != nil {
 		return app.RepositoryStatus{}, err
 	}
+
 	next.Sealed = s.cfg.Key.Encrypt(plain, sealName(want.Project))
 	err = s.records.Change(func(changes map[string]*record) error {
 		now, exists := s.records.Get(want.Project)
-		next.ID, next.Version = cmp.Or(now.ID, rand.Text()), rand.Text()
+		next.ID = cmp.Or(now.ID, rand.Text())
+		next.Version = rand.Text()
 		if exists && now.Version == old.Version && now.deploysLike(next) && maps.Equal(had.Variables, sec.Variables) {
-			next.Version, next.progress = now.Version, now.progress
+			next.Version = now.Version
+			next.progress = now.progress
 		}
+
 		own := 0
 		for project, r := range s.records.Each {
 			if r.User == user && project != want.Project {
@@ -188,6 +200,7 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 	if err != nil {
 		return app.RepositoryStatus{}, err
 	}
+
 	s.changed.Notify()
 	s.wake(next.Project)
 	return s.status(next), nil
@@ -198,6 +211,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	if err := s.cfg.Deployer.Check(user, want.Project); err != nil {
 		return r, sec, err
 	}
+
 	var had secrets
 	old, _ := s.records.Get(want.Project)
 	if old.URL == want.URL {
@@ -209,6 +223,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	if sec, err = had.keep(want); err != nil {
 		return r, sec, err
 	}
+
 	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID}
 	if address, _ := app.ParseGitAddress(want.URL); address.SSH {
 		if sec.SSHKey == "" { // derived, so that the key the user registers with the server stays valid although nothing is stored yet
@@ -218,15 +233,20 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 				return r, sec, err
 			}
 		}
+
 		if r.DeployKey, err = gitremote.PublicKey(sec.SSHKey); err != nil {
 			return r, sec, app.Invalid("%v", err)
 		}
 	}
+
 	head, err := s.head(ctx, r, sec)
 	if err != nil {
 		return r, sec, err
 	}
-	r.Branch, r.HostKey, r.SSHKey = head.Branch, head.HostKey, sec.SSHKey
+
+	r.Branch = head.Branch
+	r.HostKey = head.HostKey
+	r.SSHKey = sec.SSHKey
 	err = r.Validate() // the server has chosen the default branch
 	r.Repository = redact.HideSecrets(r.Repository)
 	return r, sec, err
@@ -238,14 +258,17 @@ func (s *Set) Plan(ctx context.Context, user string, want app.Repository) (plan 
 	if err != nil {
 		return plan, err
 	}
+
 	d, err := s.download(ctx, r, sec)
 	if err != nil {
 		return plan, err
 	}
 	defer d.remove()
+
 	if d.unusable != nil {
 		return app.DeployPlan{Error: d.unusable.Error()}, nil
 	}
+
 	plan, err = s.cfg.Deployer.Plan(ctx, d.request)
 	plan.Warnings = append(plan.Warnings, d.request.Warnings...)
 	return plan, err
@@ -280,22 +303,27 @@ func (s *Set) Sync(ctx context.Context, project string, again bool) (app.Reposit
 	if _, _, err := s.look(ctx, r); err != nil {
 		return app.RepositoryStatus{}, err
 	}
+
 	if again {
 		if err := s.update(r, func(r *record) { r.Version, r.progress = rand.Text(), progress{} }); err != nil {
 			return app.RepositoryStatus{}, err
 		}
 	}
+
 	s.mu.Lock()
 	if f := s.followers[project]; f != nil {
-		f.seen.retryAt, f.seen.problem = time.Time{}, ""
+		f.seen.retryAt = time.Time{}
+		f.seen.problem = ""
 	}
 	s.mu.Unlock()
+
 	s.wake(project)
 	ctx, cancel := context.WithTimeout(ctx, syncWait)
 	defer cancel()
+
 	for {
 		st, err := s.Repository(project)
-		if err != nil || st.IsSettled() || st.Commit == st.Head && st.Deploy != "" || !backoff.Sleep(ctx, 50*time.Millisecond) {
+		if err != nil || st.IsSettled() || (st.Commit == st.Head && st.Deploy != "") || !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return st, err
 		}
 	}

@@ -35,6 +35,7 @@ func (s *Set) Notify(project string, h http.Header, body io.Reader) error {
 	if !ok {
 		return app.Unauthorized("the webhook has the wrong URL or secret: 'ltc repository webhook PROJECT' shows both")
 	}
+
 	s.wake(project)
 	return nil
 }

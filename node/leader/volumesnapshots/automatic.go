@@ -25,11 +25,13 @@ const (
 func (k *Keeper) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	var active sync.Map // what is being done, or has just failed
 	start := func(what, subject string, do func() error) {
 		if _, already := active.LoadOrStore(what+subject, true); already {
 			return
 		}
+
 		running.Go(func() {
 			defer active.Delete(what + subject)
 			if err := do(); err != nil && ctx.Err() == nil {
@@ -38,19 +40,23 @@ func (k *Keeper) Run(ctx context.Context) error {
 			}
 		})
 	}
+
 	var checked sync.Map // by volume ID: when its schedule was last carried out in this term
 	for backoff.Tick(ctx, checkInterval) {
 		images := k.volumes.WithSnapshots()
 		if len(images) == 0 {
 			continue
 		}
+
 		for _, name := range k.sched.AppsToRestore() {
 			start("can't restore the data after a failed update", name, func() error {
 				_, err := k.RestoreData(ctx, name, func(string) bool { return true })
 				return err
 			})
 		}
-		now, needed := time.Now(), k.sched.NeededSnapshots()
+
+		now := time.Now()
+		needed := k.sched.NeededSnapshots()
 		for _, v := range images {
 			last, _ := checked.Load(v.ID)
 			if at, _ := last.(time.Time); isDue(v, at, now) {
@@ -61,6 +67,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -73,6 +80,7 @@ func isDue(v volumes.SnapshotVolume, checked, now time.Time) bool {
 	if v.Replaced != nil { // a new snapshot would push out a snapshot that the restore has promised to keep
 		return false
 	}
+
 	if its := ofKind(v.Snapshots, app.SnapshotScheduled); checked.IsZero() && len(its) > 0 {
 		checked = its[len(its)-1].At
 	} else if checked.IsZero() {
@@ -90,15 +98,18 @@ func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, 
 			ids = append(ids, v.ID)
 		}
 	}
+
 	group, err := k.withGroups(ids)
 	if err != nil || !k.tryLock(group) { // another volume of the group may be due, too
 		return err
 	}
 	defer k.unlock(group)
+
 	now := time.Now()
 	if last, _ := checked.Load(due.ID); last != nil && !isDue(due, last.(time.Time), now) {
 		return nil
 	}
+
 	kind := app.SnapshotScheduled
 	changed, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.FindChanged, Snapshot: app.Snapshot{Kind: kind}})
 	if err == nil && len(changed) > 0 {
@@ -107,6 +118,7 @@ func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, 
 	if err != nil {
 		return err
 	}
+
 	for _, v := range group {
 		checked.Store(v.ID, now)
 	}
@@ -116,19 +128,23 @@ func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, 
 // surplus returns the names of the automatic snapshots to delete. The newest keep scheduled snapshots stay, as do the
 // newest keep pre-update snapshots of each app, and all needed snapshots.
 func surplus(oldestFirst []app.Snapshot, keep int, needed map[string]string) (names []string) {
-	newer, ofKind := map[string]int{}, map[app.SnapshotKind]int{}
+	newer := map[string]int{}
+	ofKind := map[app.SnapshotKind]int{}
 	for _, s := range slices.Backward(oldestFirst) {
 		if s.Kind != app.SnapshotScheduled && s.Kind != app.SnapshotUpdate {
 			continue
 		}
+
 		series := string(s.Kind) + " " + s.App
 		if needed[s.Name] == "" && (newer[series] >= max(keep, 1) || ofKind[s.Kind] >= max(keep, app.MaxSnapshots)) {
 			names = append(names, s.Name)
 			continue
 		}
+
 		newer[series]++
 		ofKind[s.Kind]++
 	}
+
 	return names
 }
 
@@ -138,6 +154,7 @@ func (k *Keeper) prune(ctx context.Context, v app.StoredVolume, names []string) 
 		return nil
 	}
 	defer k.unlock(group)
+
 	for _, name := range names {
 		if failure := k.remove(ctx, group, name); failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", name, failure))

@@ -36,10 +36,12 @@ func TestSurplus(t *testing.T) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
+
 	var many []app.Snapshot
 	for i := range app.MaxSnapshots + 1 {
 		many = append(many, app.Snapshot{Name: strconv.Itoa(i), Kind: app.SnapshotUpdate, App: strconv.Itoa(i)})
 	}
+
 	if got := surplus(many, 7, nil); !slices.Equal(got, []string{"0"}) {
 		t.Errorf("with ever new apps: got %v", got)
 	}

@@ -25,12 +25,15 @@ func (k *Keeper) order(ctx context.Context, volumes []app.StoredVolume, o sessio
 		ctx, cancel = context.WithTimeout(ctx, orderTimeout)
 		defer cancel()
 	}
+
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
+
 	byCell := map[string][]app.StoredVolume{}
 	for _, v := range volumes {
 		byCell[v.Cell] = append(byCell[v.Cell], v)
 	}
+
 	var mu sync.Mutex // guards answer and err
 	var running sync.WaitGroup
 	all := &barrier{size: len(byCell), open: make(chan struct{})}
@@ -39,8 +42,11 @@ func (k *Keeper) order(ctx context.Context, volumes []app.StoredVolume, o sessio
 			ids, failure := k.orderCell(ctx, its, o, all)
 			mu.Lock()
 			defer mu.Unlock()
-			if answer = append(answer, ids...); failure != nil && err == nil {
-				if err = fmt.Errorf("%s on cell %s: %w", namesOf(its), cell, failure); o.Together {
+
+			answer = append(answer, ids...)
+			if failure != nil && err == nil {
+				err = fmt.Errorf("%s on cell %s: %w", namesOf(its), cell, failure)
+				if o.Together {
 					giveUp(err) // the others resume their instances at once
 				}
 			}
@@ -64,6 +70,7 @@ func (k *Keeper) orderCell(
 		return nil, err
 	}
 	defer link.Close()
+
 	for {
 		ch, data, err := link.Receive()
 		switch {
@@ -100,11 +107,14 @@ type barrier struct {
 func (b *barrier) wait(ctx context.Context) error {
 	b.mu.Lock()
 	open := b.open
-	if b.waiting++; b.waiting == b.size {
+	b.waiting++
+	if b.waiting == b.size {
 		close(open)
-		b.waiting, b.open = 0, make(chan struct{})
+		b.waiting = 0
+		b.open = make(chan struct{})
 	}
 	b.mu.Unlock()
+
 	select {
 	case <-open:
 		return nil
@@ -118,6 +128,7 @@ func (b *barrier) wait(ctx context.Context) error {
 func (k *Keeper) awaitReports(ctx context.Context, volumes []app.StoredVolume, name string, exists bool) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
+
 	for len(volumes) > 0 && ctx.Err() == nil {
 		changed := k.sched.Changed()
 		if _, ok := k.volumes.ReportedSnapshot(volumes[0].ID, name)[volumes[0].Cell]; ok == exists {

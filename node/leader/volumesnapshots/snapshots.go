@@ -88,7 +88,8 @@ func (k *Keeper) newName(kind app.SnapshotKind) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now().Truncate(time.Millisecond)
-	if k.named = k.named.Add(time.Millisecond); now.After(k.named) {
+	k.named = k.named.Add(time.Millisecond)
+	if now.After(k.named) {
 		k.named = now
 	}
 	return app.KeptSnapshotName(k.named, kind)
@@ -97,7 +98,8 @@ func (k *Keeper) newName(kind app.SnapshotKind) string {
 // withGroups returns the volumes with these IDs and the other images of their groups, in order. The error says why a
 // requested volume can't have snapshots now.
 func (k *Keeper) withGroups(ids []string) (all []app.StoredVolume, err error) {
-	images, chosen := k.volumes.WithSnapshots(), map[string]bool{}
+	images := k.volumes.WithSnapshots()
+	chosen := map[string]bool{}
 	for _, id := range ids {
 		v, err := k.volumes.Find(id, app.VolumeKey{})
 		if err != nil {
@@ -112,6 +114,7 @@ func (k *Keeper) withGroups(ids []string) (all []app.StoredVolume, err error) {
 			}
 		}
 	}
+
 	for _, v := range images {
 		if chosen[v.ID] {
 			all = append(all, v.StoredVolume)
@@ -133,6 +136,7 @@ func (k *Keeper) notAnImage(v app.StoredVolume) error {
 			return app.Invalid("volume %s isn't ready for snapshots yet: try again when 'ltc volumes' shows them", v.VolumeKey)
 		}
 	}
+
 	return app.Invalid("volume %s is a plain directory, which has no snapshots: 'ltc volumes set %s --snapshots on' converts it, "+
 		"with a short pause", v.VolumeKey, v.VolumeKey)
 }
@@ -155,19 +159,23 @@ func (k *Keeper) TakeSnapshots(ctx context.Context, ids []string, may func(owner
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
+
 	group = slices.DeleteFunc(group, func(v app.StoredVolume) bool { return !may(v.Owner()) })
 	unlock, err := k.lock(ctx, group...)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
 	defer unlock()
+
 	if err := k.checkLimit(group, app.SnapshotManual); err != nil {
 		return app.SnapshotSet{}, err
 	}
+
 	name, err := k.takeSet(ctx, group, app.SnapshotManual)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
+
 	k.emitEach(ctx, app.EventVolumeSnapshot, group, "has the new snapshot "+name)
 	return setOf(name, group), nil
 }
@@ -194,11 +202,13 @@ func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
 	if err != nil {
 		return err
 	}
+
 	unlock, err := k.lock(ctx, v)
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	var places []app.StoredVolume
 	for cell, s := range k.volumes.ReportedSnapshot(id, name) {
 		if cell == v.Cell || s.Kind == app.SnapshotStranded {
@@ -211,6 +221,7 @@ func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
 	if err := k.remove(ctx, places, name); err != nil {
 		return err
 	}
+
 	k.emitEach(ctx, app.EventVolumeSnapshot, places, "no longer has the snapshot "+name)
 	return nil
 }
@@ -221,11 +232,13 @@ func (k *Keeper) remove(ctx context.Context, group []app.StoredVolume, name stri
 		return app.Invalid("the snapshot %s is from before an update of %s that hasn't succeeded yet: it can be deleted when "+
 			"the app runs again", name, user)
 	}
+
 	for _, v := range k.volumes.WithSnapshots() {
 		if v.Busy && v.Base == name && slices.Contains(idsOf(group), v.ID) {
 			return fmt.Errorf("volume %s is going back to the snapshot %s: %w", v.VolumeKey, name, app.ErrUnavailable)
 		}
 	}
+
 	_, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: app.Snapshot{Name: name}})
 	if err == nil {
 		k.awaitReports(ctx, group, name, false)
@@ -240,6 +253,7 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
+
 	found := k.volumes.ReportedSnapshot(id, name)
 	if len(found) == 0 {
 		return app.SnapshotSet{}, notFound(v, name)
@@ -250,12 +264,14 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 	if _, err := k.volumes.Find("", key); err == nil {
 		return app.SnapshotSet{}, fmt.Errorf("volume %s %w: choose another name", key, app.ErrExists)
 	}
+
 	made := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: v.Cell, Settings: app.VolumeSettings{SizeMB: v.Settings.SizeMB}}
 	unreserve, err := k.volumes.Reserve(made)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
 	defer unreserve()
+
 	_, err = k.order(ctx, []app.StoredVolume{v}, sessions.SnapshotOrder{
 		Action: sessions.CloneSnapshot, Snapshot: app.Snapshot{Name: name}, New: &app.VolumeTransfer{ID: made.ID, Key: key},
 	})
@@ -273,10 +289,12 @@ func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string,
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
+
 	for _, v := range group {
 		if !slices.Contains(ids, v.ID) {
 			continue
 		}
+
 		found := k.volumes.ReportedSnapshot(v.ID, name)
 		if _, ok := found[v.Cell]; !ok && len(found) > 0 {
 			return app.SnapshotSet{}, app.Invalid("the snapshot %s isn't on cell %s, which has volume %s now: "+
@@ -285,6 +303,7 @@ func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string,
 			return app.SnapshotSet{}, notFound(v, name)
 		}
 	}
+
 	return k.rollBack(ctx, group, name, may, func(set []app.StoredVolume) error {
 		if slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(idsOf(set), id) }) {
 			return fmt.Errorf("the snapshot %s was %w", name, app.ErrConflict)
@@ -323,6 +342,7 @@ func (k *Keeper) rollBack(
 		return app.SnapshotSet{}, err
 	}
 	defer unlock()
+
 	// Reports may be out of date, and a volume whose next epoch has no base would be stuck.
 	have, err := k.order(ctx, candidates, sessions.SnapshotOrder{Action: sessions.FindSnapshot, Snapshot: app.Snapshot{Name: name}})
 	set := slices.DeleteFunc(slices.Clone(candidates), func(v app.StoredVolume) bool { return !slices.Contains(have, v.ID) })
@@ -335,14 +355,17 @@ func (k *Keeper) rollBack(
 	default:
 		err = k.checkLimit(set, app.SnapshotReplaced)
 	}
+
 	if err == nil {
 		err = k.whileHeld(ctx, set, func() error { return commit(set) })
 	}
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
+
 	if err := k.volumes.WaitEpoch(ctx, idsOf(set)...); err != nil {
 		return app.SnapshotSet{}, fmt.Errorf("the rollback is saved, but its cell hasn't carried it out yet; 'ltc volumes' says why: %w", err)
 	}
@@ -358,6 +381,7 @@ func (k *Keeper) whileHeld(ctx context.Context, group []app.StoredVolume, do fun
 		}
 		defer release()
 	}
+
 	for _, v := range group {
 		if err := k.volumes.WaitFree(ctx, v.ID); err != nil {
 			return err

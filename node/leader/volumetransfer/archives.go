@@ -29,6 +29,7 @@ func (b *Backups) archive(ctx context.Context, id string, p app.VolumeBackupPlan
 	if err != nil {
 		return backup, err
 	}
+
 	backup = app.VolumeBackup{Volume: v.VolumeKey, At: time.Now().UTC(), Cell: v.Cell, Bytes: b.vc.measure(ctx, v)}.Named()
 	backup.ProjectOwned = p.ProjectOwned
 	if p.Stop {
@@ -38,6 +39,7 @@ func (b *Backups) archive(ctx context.Context, id string, p app.VolumeBackupPlan
 		}
 		defer release()
 	}
+
 	err = b.vc.send(ctx, v, !p.Stop, func(app.VolumeProgress) {}, func(r io.Reader) error {
 		backup, err = b.repos.SaveArchive(ctx, backup, r)
 		return err
@@ -51,6 +53,7 @@ func (b *Backups) archiveAsPlanned(ctx context.Context, s *source) error {
 	if _, err := b.archive(ctx, s.volumeID, s.retention); err != nil {
 		return err
 	}
+
 	all, err := b.List(ctx)
 	all = slices.DeleteFunc(all, func(other app.VolumeBackup) bool {
 		return other.Volume != s.Volume || other.Snapshot != "" || other.ProjectOwned != s.retention.ProjectOwned

@@ -19,7 +19,8 @@ func (s *source) problem(since time.Time) app.Problem {
 		Command: "volumes backup " + app.BackupScope{Project: s.Project, Cluster: s.State}.Flag(),
 	}
 	if s.volumeID != "" {
-		p.What, p.Command = "can't back up the volume "+s.Source(), "volumes backup "+s.Source()
+		p.What = "can't back up the volume " + s.Source()
+		p.Command = "volumes backup " + s.Source()
 	}
 	return p
 }
@@ -32,9 +33,11 @@ func (b *Backups) recordResults(sources []*source, failures bool) {
 		for id := range before {
 			changes[id] = nil
 		}
+
 		for _, s := range b.failedSources(before) {
 			delete(changes, s.id())
 		}
+
 		for _, s := range sources {
 			if p, had := before[s.id()]; s.err == nil && had {
 				changes[s.id()] = nil

@@ -117,12 +117,14 @@ func (b *Backups) Problems() []app.Problem {
 			all = append(all, p)
 		}
 	}
+
 	for _, name := range b.plans.Damaged() {
 		all = append(all, app.Problem{
 			What: "can't make the planned backups of " + name, Error: "their plan is damaged", Since: b.opened,
 			Command: "volumes backup " + name + " --every @daily", Advice: "replaces it", Rule: app.AlertBackup,
 		})
 	}
+
 	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // the plans are from before 0.2.0
 		all = append(all, app.Problem{
 			What: "can't encrypt planned backups", Since: b.opened,
@@ -137,6 +139,7 @@ func (b *Backups) Problems() []app.Problem {
 func (b *Backups) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	var busy sync.Map // names of the jobs that run
 	start := func(name string, job func() error) {
 		if _, already := busy.LoadOrStore(name, true); !already {
@@ -149,6 +152,7 @@ func (b *Backups) Run(ctx context.Context) error {
 			})
 		}
 	}
+
 	if b.repos.HasPassphrase() || b.vc.volumes.HasBackupPlans() {
 		running.Go(func() { b.learnLastBackups(ctx) })
 	}
@@ -159,25 +163,30 @@ func (b *Backups) Run(ctx context.Context) error {
 		for _, set := range b.vc.volumes.DueBackups(now) {
 			start("volumes of "+app.ProjectOf(set[0].Owner()), func() error { return b.backUpVolumes(ctx, app.ProjectOf(set[0].Owner())) })
 		}
+
 		for _, p := range b.scopePlans() {
 			if !cron.IsDue(p.NextAt, now) {
 				continue
 			}
+
 			name := p.BackupScope.String()
 			if p.Cluster {
 				if _, still := busy.Load(fmt.Sprint(name, ", round ", round)); !still || overtakes(p.VolumeBackupPlan, began, now) {
-					round, began = round+1, now
+					round = round + 1
+					began = now
 				}
 				name = fmt.Sprint(name, ", round ", round)
 			}
 			start(name, func() error { return b.backUpScope(ctx, p.BackupScope) })
 		}
+
 		for _, r := range b.repos.Repositories() {
 			if b.repos.NeedsUpkeep(r.Project, now) {
 				start("upkeep of "+repositoryName(r.Project), func() error { return b.upkeep(ctx, r.Project) })
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -226,29 +235,40 @@ func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error)
 		if app.ProjectOf(set[0].Owner()) != project {
 			continue
 		}
+
 		var req api.BackupRequest
-		plans, results := map[app.VolumeKey]app.VolumeBackupPlan{}, map[app.VolumeKey]error{}
+		plans := map[app.VolumeKey]app.VolumeBackupPlan{}
+		results := map[app.VolumeKey]error{}
 		for _, v := range set {
-			req.Volumes, plans[v.VolumeKey] = append(req.Volumes, v.ID), *v.Backups
+			req.Volumes = append(req.Volumes, v.ID)
+			plans[v.VolumeKey] = *v.Backups
 		}
+
 		sources := b.sources(req)
 		if b.awaitsCells(set[0].Backups.NextAt, sources) {
 			continue
 		}
+
 		for _, s := range sources {
 			s.retention = plans[s.Volume]
 		}
-		if _ = b.runPlan(ctx, "volume", set[0].Backups.BackupOptions, sources); ctx.Err() != nil {
+
+		_ = b.runPlan(ctx, "volume", set[0].Backups.BackupOptions, sources)
+		if ctx.Err() != nil {
 			return nil
 		}
+
 		var keys []app.VolumeKey
 		for _, s := range sources {
-			keys, results[s.Volume] = append(keys, s.Volume), s.err
+			keys = append(keys, s.Volume)
+			results[s.Volume] = s.err
 		}
+
 		err = cmp.Or(err, b.vc.volumes.ChangeBackupPlans(keys, func(k app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
 			return volumes.AfterPlannedBackup(p, results[k], time.Now())
 		}))
 	}
+
 	return err
 }
 
@@ -258,20 +278,25 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 	if !ok || !cron.IsDue(p.NextAt, time.Now()) {
 		return nil
 	}
-	sources, kind := b.sources(api.BackupRequest{BackupScope: scope}), "project"
+
+	sources := b.sources(api.BackupRequest{BackupScope: scope})
+	kind := "project"
 	if b.awaitsCells(p.NextAt, sources) {
 		return nil
 	}
 	if scope.Cluster {
 		kind = "cluster"
 	}
+
 	for _, s := range sources {
 		s.retention = p.VolumeBackupPlan
 	}
+
 	failure := b.runPlan(ctx, kind, p.BackupOptions, sources)
 	if ctx.Err() != nil {
 		return nil
 	}
+
 	return b.changePlan(scope, func(p app.VolumeBackupPlan) app.VolumeBackupPlan {
 		return volumes.AfterPlannedBackup(p, failure, time.Now())
 	})
@@ -286,6 +311,7 @@ func (b *Backups) runPlan(ctx context.Context, kind string, o app.BackupOptions,
 			s.err = b.archiveAsPlanned(ctx, s)
 		}
 	}
+
 	b.recordResults(sources, false) // the plan has its own failures
 	for _, s := range sources {
 		if s.err != nil && ctx.Err() == nil {
@@ -299,5 +325,6 @@ func (b *Backups) runPlan(ctx context.Context, kind string, o app.BackupOptions,
 			})
 		}
 	}
+
 	return failures(sources)
 }

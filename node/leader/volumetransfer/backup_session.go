@@ -29,6 +29,7 @@ func (m *meeting) join() (meet func(step int), leave func()) {
 		m[i].Add(1)
 		arrive[i] = sync.OnceFunc(m[i].Done)
 	}
+
 	return func(step int) { arrive[step](); m[step].Wait() }, func() {
 		for _, done := range arrive {
 			done()
@@ -51,19 +52,24 @@ func (r run) backUpProject(ctx context.Context, sources []*source) error {
 	earlier, _ := r.repos.ListProject(ctx, project) // without them, restic reads all files
 	var m meeting
 	shares := map[string]*share{}
+
 	for _, s := range sources {
 		if shares[s.Cell] == nil {
 			sh := &share{run: r, order: sessions.BackupOrder{Project: project, Stop: r.Stop, MaxPause: r.MaxPause}}
 			sh.meet, sh.leave = m.join()
 			shares[s.Cell] = sh
 		}
+
 		o := sessions.BackupSource{ID: s.volumeID, Key: s.Volume, Directory: s.directory, Tags: volumebackup.Tags(s.VolumeBackup)}
 		if i := slices.IndexFunc(earlier, func(b app.VolumeBackup) bool { return b.Source() == s.Source() }); i >= 0 {
 			o.Parent = earlier[i].Snapshot
 		}
+
 		sh := shares[s.Cell]
-		sh.sources, sh.order.Sources = append(sh.sources, s), append(sh.order.Sources, o)
+		sh.sources = append(sh.sources, s)
+		sh.order.Sources = append(sh.order.Sources, o)
 	}
+
 	var cells sync.WaitGroup
 	for _, sh := range shares {
 		sh.order.Together = len(shares) > 1
@@ -80,16 +86,19 @@ func (sh *share) backUp(ctx context.Context) error {
 		return err
 	}
 	defer access.Close()
+
 	if access.Warning != "" {
 		sh.warn(sh.order.Project, access.Warning)
 	}
 	if err := sh.serve(access); err != nil {
 		return access.Explain(err)
 	}
+
 	var expected []app.VolumeBackup
 	for _, s := range sh.sources {
 		expected = append(expected, s.VolumeBackup)
 	}
+
 	saved, err := access.Commit(expected)
 	for _, b := range saved {
 		sh.progress(app.VolumeProgress{Done: b.Bytes, Total: b.Bytes, Backup: &b})
@@ -102,25 +111,31 @@ func (sh *share) serve(access *volumebackup.Access) error {
 	var conducting sync.WaitGroup
 	defer conducting.Wait()
 	defer sh.leave()
+
 	ctx, cancel := context.WithCancelCause(access.Context())
 	defer cancel(nil)
+
 	sh.order.Password = access.Password
 	link, err := sh.openSession(ctx, sh.sources[0].Cell, sessions.Request{Kind: sessions.KindBackUp, Backup: &sh.order})
 	if err != nil {
 		return err
 	}
 	defer link.Close()
+
 	waiting := make(chan struct{}, 2)
 	capturing, captured := context.WithCancel(ctx)
 	defer captured()
+
 	conducting.Go(func() {
 		if err := sh.conduct(capturing, link, waiting); err != nil && capturing.Err() == nil {
 			cancel(err)
 		}
 	})
+
 	heard := false
 	err = sessions.ServeBackupLink(ctx, link, access, func(r sessions.BackupReport) {
-		switch heard = true; {
+		heard = true
+		switch {
 		case r.Waiting && len(waiting) < cap(waiting):
 			waiting <- struct{}{}
 		case r.Captured:
@@ -152,6 +167,7 @@ func (sh *share) conduct(ctx context.Context, link sessions.Conn, waiting <-chan
 	if !await(stepCopied) {
 		return nil
 	}
+
 	if sh.Stop {
 		var ids []string
 		for _, s := range sh.sources {
@@ -159,12 +175,14 @@ func (sh *share) conduct(ctx context.Context, link sessions.Conn, waiting <-chan
 				ids = append(ids, s.volumeID)
 			}
 		}
+
 		release, err := sh.holdAll(ctx, ids, "is being backed up")
 		if err != nil {
 			return err
 		}
 		defer release()
 	}
+
 	sh.meet(stepStopped)
 	err := sessions.SendBackupReport(link, sessions.BackupReport{Proceed: true})
 	if err == nil && await(stepPaused) {
@@ -182,6 +200,7 @@ func (b *Backups) holdAll(ctx context.Context, ids []string, why string) (releas
 			r()
 		}
 	}
+
 	for _, id := range ids {
 		r, err := b.vc.volumes.Hold(id, why)
 		if err != nil {
@@ -190,6 +209,7 @@ func (b *Backups) holdAll(ctx context.Context, ids []string, why string) (releas
 		}
 		releases = append(releases, r)
 	}
+
 	for _, id := range ids {
 		if err := b.vc.volumes.WaitFree(ctx, id); err != nil {
 			release()

@@ -60,7 +60,8 @@ func OpenBackups(cfg BackupConfig) (*Backups, error) {
 	}
 	failed, err := table.Open[app.Problem](cfg.Store, "backup-failures")
 	b := &Backups{cfg: cfg, vc: cfg.Copier, repos: cfg.Repositories, plans: plans, failed: failed, opened: time.Now()}
-	b.turns.PerKey, b.upkeeps.PerKey = 1, 2
+	b.turns.PerKey = 1
+	b.upkeeps.PerKey = 2
 	return b, err
 }
 
@@ -101,19 +102,23 @@ func (b *Backups) Check(ctx context.Context, scope app.BackupScope) (err error) 
 	if err = cmp.Or(b.repos.Ready(), err); err != nil {
 		return err
 	}
+
 	projects := map[string]bool{}
 	for _, backup := range all {
 		if backup.Snapshot != "" {
 			projects[backup.Project] = true
 		}
 	}
+
 	for _, r := range b.repos.Repositories() {
 		projects[r.Project] = true
 	}
+
 	maps.DeleteFunc(projects, func(project string, _ bool) bool { return !scope.Cluster && project != scope.Project })
 	if len(projects) == 0 {
 		return app.Invalid("%s has no backups to check", scope)
 	}
+
 	for _, project := range slices.Sorted(maps.Keys(projects)) {
 		if failure := b.repos.Check(ctx, project); failure != nil {
 			err = errors.Join(err, fmt.Errorf("the backups of %s: %w", repositoryName(project), failure))
@@ -155,20 +160,24 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 	if err := b.repos.Ready(); err != nil {
 		return err
 	}
+
 	for _, id := range req.Volumes {
 		if !slices.ContainsFunc(sources, func(s *source) bool { return s.volumeID == id }) {
 			return fmt.Errorf("volume %q %w", id, app.ErrNotFound)
 		}
 	}
+
 	if len(sources) == 0 {
 		return app.Invalid("there is nothing to back up: no volume, and no mounted directory that an app writes to")
 	}
+
 	var mu sync.Mutex
 	r := run{b, req.BackupOptions, "", func(p app.VolumeProgress) {
 		mu.Lock()
 		defer mu.Unlock()
 		progress(p)
 	}}
+
 	err := r.backUp(ctx, sources)
 	b.recordResults(sources, ctx.Err() == nil)
 	var saved []app.VolumeKey
@@ -177,6 +186,7 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 			saved = append(saved, s.Volume)
 		}
 	}
+
 	if err == nil {
 		err = b.changePlan(req.BackupScope, func(p app.VolumeBackupPlan) app.VolumeBackupPlan { return p.WithResult(nil, time.Now()) })
 	}
@@ -193,24 +203,31 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 		inScope := covers(v.Owner()) && v.Provisioned && !v.IsSetAside()
 		if exists && (slices.Contains(req.Volumes, v.ID) || inScope) {
 			s := &source{volumeID: v.ID, apps: v.Apps}
-			s.Volume, s.Project, s.Cell = v.VolumeKey, app.ProjectOf(v.Owner()), v.Cell
+			s.Volume = v.VolumeKey
+			s.Project = app.ProjectOf(v.Owner())
+			s.Cell = v.Cell
 			if v.State == app.VolumeLost {
 				s.err = app.Conflict("cell %s no longer has it", v.Cell)
 			}
 			all = append(all, s)
 		}
 	}
+
 	seen := map[string]bool{}
 	for _, st := range b.vc.sched.Statuses() {
 		for _, d := range st.App.WrittenData(0) {
 			m := d.Mount
 			s := &source{directory: m}
-			s.Directory, s.Project, s.Cell = m.Source, app.ProjectOf(st.App.Name), st.App.PlacementRules.Cell
+			s.Directory = m.Source
+			s.Project = app.ProjectOf(st.App.Name)
+			s.Cell = st.App.PlacementRules.Cell
 			if m.IsGranted() && !seen[s.Source()] && (covers(st.App.Name) || slices.Contains(req.Apps, st.App.Name)) {
-				seen[s.Source()], all = true, append(all, s)
+				seen[s.Source()] = true
+				all = append(all, s)
 			}
 		}
 	}
+
 	if req.Cluster {
 		all = append(all, &source{VolumeBackup: app.VolumeBackup{State: true}})
 	}
@@ -230,6 +247,7 @@ func (r run) backUp(ctx context.Context, sources []*source) error {
 			byProject[s.Project] = append(byProject[s.Project], s)
 		}
 	}
+
 	var projects errgroup.Group
 	projects.SetLimit(4)
 	for project, some := range byProject {
@@ -237,6 +255,7 @@ func (r run) backUp(ctx context.Context, sources []*source) error {
 			projects.Go(func() error { r.inTurn(ctx, project, some, r.backUpProject); return nil })
 		}
 	}
+
 	_ = projects.Wait()
 	if state := byProject[""]; state != nil {
 		r.inTurn(ctx, "", state, r.backUpState)
@@ -263,6 +282,7 @@ func failures(sources []*source) error {
 			names[s.err.Error()] = append(names[s.err.Error()], s.Source())
 		}
 	}
+
 	for i, err := range errs {
 		if len(sources) > 1 {
 			errs[i] = fmt.Errorf("%s: %w", strings.Join(names[err.Error()], ", "), err)
@@ -287,21 +307,27 @@ func (r run) inTurn(ctx context.Context, project string, sources []*source, save
 		}
 		defer r.inClusterPlan.Delete(project)
 	}
+
 	release, err := r.turns.Acquire(ctx, project)
 	if err != nil {
 		fail(sources, err)
 		return
 	}
 	defer release()
+
 	at := time.Now().UTC().Truncate(time.Millisecond)
 	for _, s := range sources {
-		s.At, s.Plan = at, r.plan
+		s.At = at
+		s.Plan = r.plan
 		s.ProjectOwned = s.retention.ProjectOwned
 		s.VolumeBackup = s.Named()
 	}
-	if fail(sources, save(ctx, sources)); r.plan == "" || r.repos.MayBeDamaged(project) {
+
+	fail(sources, save(ctx, sources))
+	if r.plan == "" || r.repos.MayBeDamaged(project) {
 		return
 	}
+
 	for _, s := range sources {
 		if s.err == nil {
 			if err := r.deleteSurplus(ctx, s); err != nil {
@@ -341,7 +367,8 @@ func (r run) backUpState(ctx context.Context, sources []*source) error {
 
 // warn says what a backup leaves out: to the user, or for a plan in an event.
 func (r run) warn(project, text string) {
-	if r.progress(app.VolumeProgress{Warning: text}); r.plan != "" {
+	r.progress(app.VolumeProgress{Warning: text})
+	if r.plan != "" {
 		r.cfg.Emit(app.Event{Kind: app.EventBrainWarning, Message: "the backup of " + repositoryName(project) + ": " + text})
 	}
 }

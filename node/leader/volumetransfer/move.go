@@ -72,11 +72,13 @@ func (vc Copier) receive(ctx context.Context, v app.StoredVolume, content io.Rea
 		return err
 	}
 	defer link.Close()
+
 	ended := make(chan error, 1)
 	go func() {
 		ended <- sessions.WaitEnd(link)
 		link.Close() // if the cell gives up early, for example because its disk is full, sending ends
 	}()
+
 	if err := sessions.SendStream(link, sessions.ChanStdin, content); err != nil {
 		select {
 		case why := <-ended:
@@ -104,6 +106,7 @@ func (vc Copier) makeRoom(ctx context.Context, v app.StoredVolume, bytes int64) 
 		return err
 	}
 	defer link.Close()
+
 	_, err = sessions.WaitOpened(link)
 	if end, ok := errors.AsType[*sessions.RefusedError](err); ok && end.Code == sessions.NoRoomCode {
 		return app.DiskFull("volume %s doesn't fit on %s", v.VolumeKey, end.Reason)
@@ -113,7 +116,8 @@ func (vc Copier) makeRoom(ctx context.Context, v app.StoredVolume, bytes int64) 
 
 // open starts a session about v on v's cell, and sets t.ID and t.Key.
 func (vc Copier) open(ctx context.Context, v app.StoredVolume, kind sessions.Kind, t app.VolumeTransfer) (*exec.Session, error) {
-	t.ID, t.Key = v.ID, v.VolumeKey
+	t.ID = v.ID
+	t.Key = v.VolumeKey
 	return vc.broker.Open(ctx, ctx, sessions.Spec{
 		Actor: app.ActorFromContext(ctx), NoEvents: true,
 		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},

@@ -33,11 +33,13 @@ func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(
 	if err := vc.checkCell(cell); err != nil {
 		return err
 	}
+
 	m, err := vc.volumes.BeginMove(id, cell)
 	if err != nil {
 		return err
 	}
 	defer m.End()
+
 	moving, cancel := context.WithCancel(ctx)
 	failure := make(chan error)
 	go func() {
@@ -45,6 +47,7 @@ func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(
 		cancel()
 		failure <- err
 	}()
+
 	err = vc.move(moving, m, cell, progress)
 	cancel()
 	if why := <-failure; why != nil && err != nil && !errors.Is(err, errMayBeStored) {
@@ -52,12 +55,15 @@ func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(
 	} else if err != nil {
 		return err
 	}
+
 	var ids []string
 	for _, v := range m.Images {
 		ids = append(ids, v.ID)
 	}
+
 	ctx, stop := context.WithTimeout(ctx, epochTimeout)
 	defer stop()
+
 	if err := vc.volumes.WaitEpoch(ctx, ids...); err != nil {
 		return fmt.Errorf("the data is on cell %s now, but %w", cell, err)
 	}
@@ -70,13 +76,15 @@ func (vc Copier) move(ctx context.Context, m *volumes.Move, cell string, progres
 	var plainBytes int64
 	for _, v := range m.Plain {
 		moved := v
-		moved.ID, moved.Cell = app.NewGUID(), cell
+		moved.ID = app.NewGUID()
+		moved.Cell = cell
 		plainBytes += vc.measure(ctx, v)
 		if err := vc.makeRoom(ctx, moved, plainBytes); err != nil { // before its instances are stopped
 			return err
 		}
 		next = append(next, volumes.NewEpoch{Volume: v, Cell: cell, Replacement: moved.ID})
 	}
+
 	if len(m.Images) > 0 {
 		if err := vc.catchUp(ctx, m, cell, progress); err != nil {
 			return err
@@ -93,6 +101,7 @@ func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, prog
 		if err != nil {
 			return err
 		}
+
 		if round == 0 {
 			pulling, cancel := context.WithTimeout(ctx, appImageTimeout)
 			_ = m.WaitForAppImages(pulling) // if it's ctx that has ended, the next round fails
@@ -102,6 +111,7 @@ func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, prog
 		}
 		before = sent
 	}
+
 	return nil
 }
 
@@ -120,14 +130,17 @@ func (vc Copier) handOver(
 		defer release()
 		names = append(names, v.VolumeKey.String())
 	}
+
 	for _, v := range all {
 		if err := vc.volumes.WaitFree(ctx, v.ID); err != nil {
 			return err
 		}
 	}
+
 	for _, e := range next {
 		moved := e.Volume
-		moved.ID, moved.Cell = e.Replacement, cell
+		moved.ID = e.Replacement
+		moved.Cell = cell
 		if err := vc.send(ctx, e.Volume, false, progress, func(r io.Reader) error { return vc.receive(ctx, moved, r) }); err != nil {
 			return err
 		}
@@ -137,6 +150,7 @@ func (vc Copier) handOver(
 			}
 		}()
 	}
+
 	if len(m.Images) > 0 {
 		base, _, err := vc.syncCopy(ctx, m.Images, sessions.VolumeSync{Cell: cell, Final: true}, progress)
 		if err != nil {
@@ -146,6 +160,7 @@ func (vc Copier) handOver(
 			next = append(next, volumes.NewEpoch{Volume: v, Cell: cell, Base: base})
 		}
 	}
+
 	message := fmt.Sprintf("volume %s was moved from cell %s to cell %s", names[0], all[0].Cell, cell)
 	if len(names) > 1 {
 		message += ", with " + strings.Join(names[1:], ", ")
@@ -170,6 +185,7 @@ func (vc Copier) syncCopy(
 	for _, o := range group {
 		total += vc.size(o.ID)
 	}
+
 	link, err := vc.broker.Open(ctx, ctx, sessions.Spec{
 		Actor: app.ActorFromContext(ctx), NoEvents: true,
 		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
@@ -179,6 +195,7 @@ func (vc Copier) syncCopy(
 		return "", 0, err
 	}
 	defer link.Close()
+
 	err = sessions.WaitEnd(controlConn{link, func(c sessions.Control) {
 		if c.Synced != "" {
 			snapshot = c.Synced
@@ -227,10 +244,12 @@ type drainMove struct {
 func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	moves := map[string]drainMove{} // by the cell that is draining
 	tried := map[string]time.Time{} // by ID
 	for {
-		changed, due := vc.sched.Changed(), vc.volumes.Drains()
+		changed := vc.sched.Changed()
+		due := vc.volumes.Drains()
 		for from, m := range moves {
 			if !slices.ContainsFunc(due, func(d volumes.Drain) bool { return d.ID == m.id && d.From == from }) {
 				m.cancel() // it has moved, or the drain was cancelled
@@ -241,15 +260,19 @@ func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 			default:
 			}
 		}
+
 		// A move that keeps failing must not hold up the others.
 		slices.SortStableFunc(due, func(a, b volumes.Drain) int { return tried[a.ID].Compare(tried[b.ID]) })
 		for _, d := range due {
 			if _, busy := moves[d.From]; busy || d.Err != nil {
 				continue
 			}
+
 			moving, cancel := context.WithCancel(ctx)
 			m := drainMove{d.ID, cancel, make(chan struct{})}
-			moves[d.From], tried[d.ID] = m, time.Now()
+			moves[d.From] = m
+			tried[d.ID] = time.Now()
+
 			running.Go(func() {
 				defer close(m.done)
 				defer cancel()
@@ -259,6 +282,7 @@ func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 				}
 			})
 		}
+
 		if len(due) == 0 && len(moves) == 0 {
 			clear(tried)
 			select {
@@ -266,6 +290,7 @@ func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 			case <-ctx.Done():
 			}
 		}
+
 		if !backoff.Sleep(ctx, drainInterval) {
 			return nil
 		}

@@ -30,15 +30,19 @@ func (b *Backups) Restore(
 		if slices.ContainsFunc(all, func(o volumes.Restored) bool { return o.VolumeKey == v.VolumeKey }) {
 			return result, app.Invalid("two of the backups would become the volume %s: choose one", v.VolumeKey)
 		}
+
 		unreserve, err := b.reserve(v)
 		if err != nil {
 			return result, err
 		}
 		defer unreserve()
-		if all = append(all, v); v.Replaces != "" {
+
+		all = append(all, v)
+		if v.Replaces != "" {
 			replaced = append(replaced, v.Replaces)
 		}
 	}
+
 	received := 0
 	defer func() {
 		for _, v := range all[:received] {
@@ -48,6 +52,7 @@ func (b *Backups) Restore(
 			}
 		}
 	}()
+
 	for i, v := range all {
 		err := b.receive(ctx, backups[i], v.StoredVolume, progress)
 		if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
@@ -59,11 +64,13 @@ func (b *Backups) Restore(
 		}
 		received++
 	}
+
 	for _, backup := range backups { // that has taken a while
 		if v, err := b.planRestore(backup, req); err != nil && slices.Contains(replaced, v.Replaces) {
 			return result, err
 		}
 	}
+
 	release, err := b.holdAll(ctx, replaced, "is being restored")
 	if err != nil {
 		return result, err
@@ -110,7 +117,10 @@ func (b *Backups) reserve(v volumes.Restored) (release func(), err error) {
 // planRestore returns the volume to make from a backup.
 func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequest) (v volumes.Restored, err error) {
 	v = volumes.Restored{Backup: backup.Name, OnlyLost: req.OnlyLost, DeleteReplaced: req.DeleteCurrent}
-	v.ID, v.VolumeKey, v.Cell = app.NewGUID(), backup.Volume, backup.Cell
+	v.ID = app.NewGUID()
+	v.VolumeKey = backup.Volume
+	v.Cell = backup.Cell
+
 	switch {
 	case backup.Problem != "":
 		return v, app.Invalid("%s can't be restored: %s", backup.Name, backup.Problem)
@@ -124,15 +134,20 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 		return v, app.Invalid("%s is of a mounted directory, which Lattice doesn't overwrite: make a volume of it with --as, or use restic",
 			backup.Name)
 	}
+
 	for _, old := range b.vc.volumes.List() {
 		if old.VolumeKey != v.VolumeKey || old.State == app.VolumeRemoving || old.State == app.VolumeSpare {
 			continue
 		}
-		v.Replaces, v.Cell = old.ID, old.Cell
+
+		v.Replaces = old.ID
+		v.Cell = old.Cell
 		v.StoredVolume = v.InPlaceOf(old.StoredVolume)
-		v.Settings, v.AppSettings = old.Settings, old.AppSettings
+		v.Settings = old.Settings
+		v.AppSettings = old.AppSettings
+
 		stranded := len(old.Stranded) > 0 ||
-			old.Image != nil && slices.ContainsFunc(old.Image.Snapshots, func(s app.Snapshot) bool { return s.Kind == app.SnapshotStranded })
+			(old.Image != nil && slices.ContainsFunc(old.Image.Snapshots, func(s app.Snapshot) bool { return s.Kind == app.SnapshotStranded }))
 		switch {
 		case old.IsLost():
 		case req.OnlyLost:
@@ -141,6 +156,7 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 			return v, app.Conflict("volume %s has stranded snapshots, which would be deleted with it: remove them first, or use --as", v.VolumeKey)
 		}
 	}
+
 	v.Cell = cmp.Or(req.Cell, v.Cell)
 	return v, b.vc.checkCell(v.Cell)
 }
@@ -150,6 +166,7 @@ func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.St
 	if err := b.vc.makeRoom(ctx, v, backup.Bytes); err != nil {
 		return err
 	}
+
 	if backup.Snapshot == "" {
 		_, archive, err := b.repos.OpenArchive(ctx, backup.Name)
 		if err != nil {
@@ -158,11 +175,13 @@ func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.St
 		defer archive.Close()
 		return b.vc.receive(ctx, v, &progressReader{archive, progress, 0, backup.ArchiveBytes})
 	}
+
 	access, err := b.repos.Read(ctx, backup.Project)
 	if err != nil {
 		return err
 	}
 	defer access.Close()
+
 	link, err := b.openSession(access.Context(), v.Cell, sessions.Request{
 		Kind: sessions.KindRestore, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes},
 		Backup: &sessions.BackupOrder{
@@ -173,6 +192,7 @@ func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.St
 		return err
 	}
 	defer link.Close()
+
 	err = sessions.ServeBackupLink(access.Context(), link, access, func(r sessions.BackupReport) {
 		progress(app.VolumeProgress{Done: r.Done, Total: cmp.Or(r.Total, backup.Bytes)})
 	})
@@ -191,8 +211,10 @@ type progressReader struct {
 
 func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	if before := r.done; n > 0 {
-		if r.done += int64(n); r.done>>22 != before>>22 {
+	before := r.done
+	if n > 0 {
+		r.done += int64(n)
+		if r.done>>22 != before>>22 {
 			r.progress(app.VolumeProgress{Done: r.done, Total: r.total})
 		}
 	}

@@ -97,6 +97,7 @@ func writeTar(
 	if err != nil {
 		return Info{}, err
 	}
+
 	offer, _ := state.ReadAccess(cfg) // only for the description
 	label := Info{
 		Format: backupFormat, CreatedAt: time.Now().UTC().Truncate(time.Second), Version: version, Host: host,
@@ -106,11 +107,13 @@ func writeTar(
 	if err != nil {
 		return Info{}, err
 	}
+
 	label.MissingImages = c.missing
 	text, err := json.Marshal(label)
 	if err != nil {
 		return Info{}, err
 	}
+
 	t := tar.NewWriter(w)
 	err = addFile(t, backupInfoFile, text)
 	if err == nil {
@@ -134,11 +137,13 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 		if err != nil {
 			return nil, err
 		}
+
 		client, err := client.New(client.Config{URL: offer.LocalAPI, Token: offer.Token, CA: offer.CA, Net: cfg.Net})
 		if err != nil {
 			return nil, err
 		}
 		defer client.Close()
+
 		err = client.Snapshot(ctx, &b)
 		if errors.Is(err, app.ErrNoLeader) {
 			return nil, fmt.Errorf("%w; to back up what this brain has, stop Lattice on it and try again", err)
@@ -148,6 +153,7 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 		}
 		return b.Bytes(), nil
 	}
+
 	var err error
 	if dir := filepath.Join(cfg.DataDir, "brain"); quorum.Several(dir) {
 		err = quorum.Snapshot(ctx, dir, containerd.UnpackEtcd, &b)
@@ -165,10 +171,12 @@ func addDir(t *tar.Writer, dir string) error {
 		if d != nil && d.IsDir() && (name == state.ImagesDir || name == state.LogsDir || strings.HasPrefix(name, quorum.EtcdDir)) {
 			return fs.SkipDir
 		}
+
 		skipped := name == storeFile || name == state.HistoryFile || name == state.CopyFile || name == quorum.MemberFile
 		if err = errors.Join(err, relErr); err != nil || !d.Type().IsRegular() || skipped || strings.HasPrefix(d.Name(), ".") {
 			return err
 		}
+
 		data, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -201,6 +209,7 @@ func addLargeFile(t *tar.Writer, dir, name string) error {
 		return err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		return err
@@ -208,6 +217,7 @@ func addLargeFile(t *tar.Writer, dir, name string) error {
 	if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: filepath.ToSlash(name), Mode: 0o600, Size: info.Size()}); err != nil {
 		return err
 	}
+
 	_, err = io.CopyN(t, f, info.Size())
 	return err
 }

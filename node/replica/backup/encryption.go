@@ -36,14 +36,17 @@ func Decrypt(r io.Reader, passphrase func() (string, error)) (io.Reader, error) 
 		return nil, app.Invalid("this is not an encrypted backup: if an early build wrote it, " +
 			"restore it with that build, and upgrade by way of 0.2.0")
 	}
+
 	text, err := passphrase()
 	if err != nil {
 		return nil, err
 	}
+
 	identity, err := age.NewScryptIdentity(text)
 	if err != nil {
 		return nil, app.Invalid("the passphrase is empty")
 	}
+
 	content, err := age.Decrypt(b, identity)
 	if errors.Is(err, age.ErrIncorrectIdentity) {
 		return nil, app.Invalid("the passphrase is wrong")

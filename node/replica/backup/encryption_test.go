@@ -18,10 +18,12 @@ func TestEncryptedBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = w.Write(plain)
 	if err := errors.Join(err, w.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	saved := b.Bytes()
 	type result struct {
 		apps  int
@@ -35,9 +37,11 @@ func TestEncryptedBackup(t *testing.T) {
 			return r
 		}
 		done, err := Restore(config.Common{DataDir: t.TempDir()}, content, false)
-		r.apps, r.err = done.Apps, err
+		r.apps = done.Apps
+		r.err = err
 		return r
 	}
+
 	if r := restore(saved, "correct horse"); r.err != nil || r.apps != 1 {
 		t.Errorf("got %+v", r)
 	}

@@ -38,6 +38,7 @@ func takeContent(ctx context.Context, cfg config.BrainConfig, pushed bool, snaps
 			c.images, err = registry.BackupFiles(filepath.Join(dir, state.ImagesDir), pushed)
 			return c, err
 		}
+
 		c.images, c.missing, err = namedFiles(dir, c.store, pushed)
 		if err != nil || len(c.missing) == 0 || run.LockOwner(cfg.DataDir) == 0 || time.Now().After(deadline) {
 			return c, err
@@ -55,15 +56,18 @@ func namedFiles(dir string, snapshot []byte, pushed bool) (files, missing []stri
 		return nil, nil, err
 	}
 	defer os.RemoveAll(tmp)
+
 	key, err := filepath.Abs(filepath.Join(dir, store.KeyFile))
 	if err := errors.Join(err, os.Symlink(key, filepath.Join(tmp, store.KeyFile)),
 		os.WriteFile(filepath.Join(tmp, storeFile), snapshot, 0o600)); err != nil {
 		return nil, nil, err
 	}
+
 	s, err := store.Open(filepath.Join(tmp, storeFile))
 	if err != nil {
 		return nil, nil, err
 	}
+
 	files, missing, err = registry.NamedFiles(filepath.Join(dir, state.ImagesDir), s, pushed)
 	return files, missing, errors.Join(err, s.Close())
 }

@@ -55,20 +55,24 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 		return RestoreResult{}, err
 	}
 	defer release()
+
 	dir := filepath.Join(cfg.DataDir, "brain")
 	_, err = os.Stat(filepath.Join(dir, storeFile))
 	if (err == nil || quorum.Several(dir)) && !replace {
 		return RestoreResult{}, fmt.Errorf("a brain with data in %s %w", dir, app.ErrExists)
 	}
+
 	err = quorum.CheckNoLeader(context.Background(), dir, "a restore", "stop Lattice on all brains first")
 	if errors.Is(err, app.ErrInvalid) { // other errors may only mean that the brain's own files are damaged
 		return RestoreResult{}, err
 	}
+
 	fresh := filepath.Join(cfg.DataDir, ".restore") // a restore that was interrupted has left one behind
 	if err := errors.Join(os.RemoveAll(fresh), os.Mkdir(fresh, 0o700)); err != nil {
 		return RestoreResult{}, err
 	}
 	defer os.RemoveAll(fresh)
+
 	var done RestoreResult
 	if done.Info, err = extract(r, fresh); err != nil {
 		return RestoreResult{}, fmt.Errorf("read the backup: %w", err)
@@ -77,10 +81,12 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 		return RestoreResult{}, app.Invalid("the backup is from a version of Lattice before 0.2.0: " +
 			"restore it with version 0.2.0 (commit 8863a4f7), start that once, and then upgrade to this version")
 	}
+
 	done.Several = done.Several || quorum.Several(dir)
 	if done.Apps, err = verifyBackup(fresh, done.Several); err != nil {
 		return RestoreResult{}, fmt.Errorf("the backup is invalid: %w", err)
 	}
+
 	s, err := store.Open(filepath.Join(fresh, storeFile))
 	if err == nil {
 		err = errors.Join(quorum.PrepareRestore(context.Background(), dir, s), s.Close())
@@ -88,6 +94,7 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 	if err != nil {
 		return RestoreResult{}, err
 	}
+
 	if token, err := os.ReadFile(filepath.Join(dir, quorum.JoinedFile)); err == nil { // so that the same command still starts it
 		if err := atomicfile.WriteFile(filepath.Join(fresh, quorum.JoinedFile), token); err != nil {
 			return RestoreResult{}, err
@@ -111,6 +118,7 @@ func replaceDir(dir, fresh, previous string) error {
 	if unix.Renameat2(unix.AT_FDCWD, previous, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE) == nil {
 		return nil
 	}
+
 	for _, move := range [][2]string{{previous, fresh}, {dir, previous}, {fresh, dir}} {
 		if err := os.Rename(move[0], move[1]); err != nil {
 			return err
@@ -130,12 +138,14 @@ func extract(r io.Reader, dir string) (Info, error) {
 			return Info{}, app.Invalid("this is not a backup: %v", err)
 		}
 	}
+
 	limited := &io.LimitedReader{R: z, N: maxBackup}
 	t := tar.NewReader(limited)
 	label, err := readBackupInfo(t)
 	if err != nil {
 		return Info{}, err
 	}
+
 	space := room{dir: dir}
 	for range maxBackupFiles {
 		h, err := t.Next()
@@ -147,6 +157,7 @@ func extract(r io.Reader, dir string) (Info, error) {
 		case h.Typeflag != tar.TypeReg || !filepath.IsLocal(h.Name):
 			return Info{}, app.Invalid("it contains %q, which is never part of a backup", h.Name)
 		}
+
 		if err := space.reserve(h.Size); err != nil {
 			return Info{}, err
 		}
@@ -154,6 +165,7 @@ func extract(r io.Reader, dir string) (Info, error) {
 			return Info{}, err
 		}
 	}
+
 	return Info{}, app.Invalid("it contains more than %d files", maxBackupFiles)
 }
 
@@ -184,6 +196,7 @@ func extractFile(from io.Reader, path string) error {
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
+
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return app.Invalid("it contains %s twice", filepath.Base(path))
@@ -191,6 +204,7 @@ func extractFile(from io.Reader, path string) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = io.Copy(f, from)
 	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(path)))
 }
@@ -202,15 +216,18 @@ func verifyBackup(dir string, several bool) (apps int, err error) {
 	if _, err := os.Stat(filepath.Join(dir, storeFile)); err != nil {
 		return 0, app.Invalid("it doesn't contain %s", storeFile)
 	}
+
 	s, err := store.Open(filepath.Join(dir, storeFile))
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
+
 	saved, err := checkTrust(s)
 	if err != nil {
 		return 0, err
 	}
+
 	logins := table.Batch{} // some may have been ended since the backup
 	if err := logins.DeleteAll(s, server.KindLogins); err != nil {
 		return 0, err
@@ -218,6 +235,7 @@ func verifyBackup(dir string, several bool) (apps int, err error) {
 	if err := registry.ForgetMissingImages(filepath.Join(dir, state.ImagesDir), s); err != nil {
 		return 0, err
 	}
+
 	renewID := s.RenewID
 	if several {
 		renewID = s.Supersede
@@ -235,6 +253,7 @@ func checkTrust(s *store.Store) (state.Copy, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	_, err1 := auth.ReadCA(saved)
 	_, err2 := auth.ReadAdmin(saved)
 	return saved, errors.Join(err1, err2)

@@ -30,12 +30,14 @@ func newBrainDir(t *testing.T) (config.BrainConfig, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err1 := auth.OpenCA(s)
 	_, err2 := auth.OpenSecrets(s)
 	saved, err3 := state.NewCopy(s)
 	if err := errors.Join(err1, err2, err3, saved.Save(dir)); err != nil {
 		t.Fatal(err)
 	}
+
 	a := app.App{Name: "web", AppStatus: app.AppStatus{Revision: 1}}
 	if err := errors.Join(
 		s.Commit(app.StoreChange{PutApps: []app.App{a}, PutRevisions: []app.Revision{{App: a}}}), s.Close(),
@@ -64,6 +66,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if err != nil || done.Apps != 1 || done.Domain != "lab" || done.Version != "v1" || done.PreviousDir != "" {
 		t.Fatalf("%+v %v", done, err)
 	}
+
 	for _, name := range []string{"store.key", "ca.crt", "events/1"} {
 		want, err1 := os.ReadFile(filepath.Join(cfg.DataDir, "brain", name))
 		got, err2 := os.ReadFile(filepath.Join(other.DataDir, "brain", name))
@@ -71,17 +74,20 @@ func TestBackupAndRestore(t *testing.T) {
 			t.Errorf("%s is another one: %v", name, err)
 		}
 	}
+
 	err = filepath.WalkDir(other.DataDir, func(path string, d fs.DirEntry, err error) error {
 		if info, _ := d.Info(); err == nil && info.Mode().Perm()&0o077 != 0 && path != other.DataDir {
 			t.Errorf("%s has mode %v", path, info.Mode())
 		}
 		return err
 	})
+
 	s, err2 := store.Open(filepath.Join(other.DataDir, "brain", storeFile))
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	if s.ID() == id {
 		t.Error("the store has its old ID: cells would stop what is newer than the backup")
 	}
@@ -115,6 +121,7 @@ func TestRestoreRefuses(t *testing.T) {
 			t.Errorf("%s: left %v %v", what, left, hidden)
 		}
 	}
+
 	s, err := store.Open(filepath.Join(cfg.DataDir, "brain", storeFile))
 	if err != nil || s.ID() != id {
 		t.Fatal("the brain has changed", err)
@@ -141,11 +148,13 @@ func FuzzRestore(f *testing.F) {
 		for range r.IntN(8) {
 			saved[r.IntN(len(saved))] = byte(r.Uint32())
 		}
+
 		outside := t.TempDir()
 		for _, in := range [][]byte{b, saved, append(slices.Clone(saved), b...)} {
 			dir := filepath.Join(outside, "data")
 			_, _ = Restore(config.Common{DataDir: dir}, bytes.NewReader(in), true)
 		}
+
 		if all, _ := os.ReadDir(outside); len(all) > 1 {
 			t.Errorf("wrote %v", all)
 		}

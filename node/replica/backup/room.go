@@ -26,7 +26,8 @@ type room struct {
 
 // reserve returns a diskspace.ErrFull unless n more bytes fit.
 func (r *room) reserve(n int64) error {
-	if r.taken += n; r.taken <= smallBackup {
+	r.taken += n
+	if r.taken <= smallBackup {
 		return nil
 	}
 	return (*diskspace.Keeper)(nil).Need(context.Background(), r.dir, n)

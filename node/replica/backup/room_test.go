@@ -19,10 +19,12 @@ func TestOnlySmallBackupsUseTheReserve(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(cfg.DataDir, "brain", "large"), make([]byte, 39<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	to := config.Common{DataDir: disktest.New(t, 40)}
 	if _, err := Restore(to, bytes.NewReader(backupOf(t, cfg)), false); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("a large restore: got %v", err)
 	}
+
 	disktest.Fill(t, to.DataDir, 1<<20)
 	w := LeaveRoom(io.Discard, to.DataDir)
 	_, first := w.Write(make([]byte, smallBackup))
@@ -41,6 +43,7 @@ func TestRestoreDeletesWhatAnInterruptedOneHasLeft(t *testing.T) {
 	if err := errors.Join(os.Mkdir(left, 0o700), os.WriteFile(filepath.Join(left, "ca.key"), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := Restore(to, bytes.NewReader(backupOf(t, cfg)), false)
 	if _, there := os.Stat(left); err != nil || there == nil {
 		t.Errorf("got %v, and %v for the directory", err, there)

@@ -31,6 +31,7 @@ func (p *Ports) Handler(h http.Handler) http.Handler {
 			}
 			w.Header().Set(api.BrainsHeader, strings.Join(addresses, ", "))
 		}
+
 		if r.URL.Path == api.LeaderPath {
 			w.Header().Set("Cache-Control", "no-store")
 			w.WriteHeader(http.StatusNoContent)
@@ -53,10 +54,12 @@ func whyNoLeader(self string, all []app.Brain) string {
 		if b.Role == app.BrainLearner {
 			continue
 		}
-		if voters++; !b.Healthy && b.Name != self {
+		voters++
+		if !b.Healthy && b.Name != self {
 			missing = append(missing, fmt.Sprintf("%s (%s)", b.Name, b.API))
 		}
 	}
+
 	switch leader := Leader(all); {
 	case leader.Name == self:
 		return fmt.Sprintf("the brain %s is just beginning or ending its term as the leader: try again, and if this goes on, read its log", self)
@@ -67,6 +70,7 @@ func whyNoLeader(self string, all []app.Brain) string {
 		return "the brains have no leader yet, so nothing can be changed, but apps keep running: try again, and if this goes on, " +
 			"read the log of " + self
 	}
+
 	return fmt.Sprintf("the brains have no majority, because %s can't reach %s, so nothing can be changed, but apps keep running: "+
 		"start or reconnect the missing machines, or if they are lost for good, run `sudo lattice recover` on %[1]s",
 		self, strings.Join(missing, " and "))
@@ -91,6 +95,7 @@ func (p *Ports) refuse(w http.ResponseWriter, r *http.Request, since string) {
 			"error":  "temporarily_unavailable", "error_description": why,
 		}
 	}
+
 	h := w.Header()
 	h.Set("Connection", "close") // the next connection may find a leader
 	h.Set("Cache-Control", "no-store")
@@ -100,6 +105,7 @@ func (p *Ports) refuse(w http.ResponseWriter, r *http.Request, since string) {
 	if body == nil {
 		h.Set("Content-Type", "text/html; charset=utf-8")
 	}
+
 	w.WriteHeader(http.StatusServiceUnavailable)
 	if body == nil {
 		text := html.EscapeString(strings.ToUpper(why[:1]) + why[1:])
@@ -118,7 +124,13 @@ const noLeaderPage = `<!doctype html>
 
 // refuseSSH ends an SSH connection before its key exchange, with a message that clients print (RFC 4253, 6 and 11.1).
 func refuseSSH(c net.Conn, why string) {
-	const disconnect, serviceNotAvailable, blockSize, minPadding = 1, 7, 8, 4
+	const (
+		disconnect          = 1
+		serviceNotAvailable = 7
+		blockSize           = 8
+		minPadding          = 4
+	)
+
 	be := binary.BigEndian
 	payload := be.AppendUint32([]byte{disconnect}, serviceNotAvailable)
 	payload = append(be.AppendUint32(payload, uint32(len(why))), why...)

@@ -28,12 +28,15 @@ func (p *Ports) dial(ctx context.Context, address, protocol string) (*tls.Conn, 
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+
 	raw, err := p.cfg.Dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
+
 	secure := tls.Client(raw, cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		raw.Close()
@@ -48,7 +51,8 @@ func (p *Ports) tlsConfig(protocols ...string) (*tls.Config, error) {
 		return nil, err
 	}
 	cfg = cfg.Clone()
-	cfg.NextProtos, cfg.SessionTicketsDisabled = protocols, true
+	cfg.NextProtos = protocols
+	cfg.SessionTicketsDisabled = true
 	return cfg, nil
 }
 
@@ -57,13 +61,16 @@ func (p *Ports) tlsConfig(protocols ...string) (*tls.Config, error) {
 func (p *Ports) pass(v *view, c *conn, ssh bool, until time.Time) error {
 	ctx, cancel := context.WithDeadline(v.ctx, until)
 	defer cancel()
+
 	secure, err := p.dial(ctx, v.leader.API, passProtocol)
 	if err != nil {
 		return err
 	}
+
 	leader := secure.NetConn()
 	defer leader.Close()
 	defer context.AfterFunc(v.ctx, func() { leader.Close() })()
+
 	_ = leader.SetDeadline(until) // never fails for TCP
 	header := passHeader{SSH: ssh, Client: addrPort(c.RemoteAddr()), Server: addrPort(c.LocalAddr())}
 	if err := json.NewEncoder(secure).Encode(header); err != nil {
@@ -75,15 +82,18 @@ func (p *Ports) pass(v *view, c *conn, ssh bool, until time.Time) error {
 	if _, err := leader.Write(append([]byte{1}, c.unread...)); err != nil {
 		return err
 	}
+
 	_ = leader.SetDeadline(time.Time{})
 	c.unread = nil
 	c.counted.Exempt() // the leader applies the client's connection limit
 	defer context.AfterFunc(v.ctx, func() { c.Close() })()
+
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
 		relay(leader, c)
 	}()
+
 	relay(c, leader)
 	<-sent
 	return nil
@@ -93,6 +103,7 @@ func (p *Ports) pass(v *view, c *conn, ssh bool, until time.Time) error {
 func relay(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()
+
 	// Most connections are idle streams, so the buffer is small until it's filled. io.Copy would keep two pipes open for each.
 	buf := make([]byte, 2<<10)
 	for {
@@ -113,16 +124,19 @@ func (p *Ports) servePeer(ctx context.Context, c *conn) bool {
 		p.cfg.Log.Warn("can't accept the connection of another brain", "err", err)
 		return false
 	}
+
 	secure := tls.Server(c, cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		p.cfg.Log.Debug("handshake of another brain failed", "addr", c.RemoteAddr(), "err", err)
 		return false
 	}
+
 	c.counted.Exempt()
 	if secure.ConnectionState().NegotiatedProtocol != passProtocol {
 		_ = c.SetDeadline(time.Time{})
 		return hand(ctx, p.calls, secure)
 	}
+
 	var header passHeader
 	v := p.view.Load()
 	if json.NewDecoder(io.LimitReader(secure, 1<<10)).Decode(&header) != nil || v.leader.Name != p.cfg.Name {
@@ -134,13 +148,16 @@ func (p *Ports) servePeer(ctx context.Context, c *conn) bool {
 	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
 		return false
 	}
+
 	_ = c.SetDeadline(time.Time{})
 	c.local = net.TCPAddrFromAddrPort(header.Server)
 	if !header.Client.Addr().IsLoopback() || addrPort(c.RemoteAddr()).Addr().IsLoopback() { // else the client is the standby's machine
 		c.remote = net.TCPAddrFromAddrPort(header.Client)
 	}
+
 	wait, cancel := context.WithTimeout(v.ctx, leaderWait)
 	defer cancel()
+
 	if header.SSH {
 		return hand(wait, p.ssh, c)
 	}

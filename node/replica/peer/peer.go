@@ -106,6 +106,7 @@ func New(cfg Config) *Ports {
 			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3},
 		})
 	}
+
 	p := &Ports{
 		cfg: cfg, Mux: http.NewServeMux(), waiting: &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024},
 		api: make(chan net.Conn), ssh: make(chan net.Conn), calls: make(chan net.Conn), refused: make(chan net.Conn),
@@ -114,6 +115,7 @@ func New(cfg Config) *Ports {
 		const perCell = 8
 		p.waiting.Extra = func() int { return perCell * cfg.Cells() }
 	}
+
 	p.Client = &http.Client{Transport: &http.Transport{
 		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return p.dial(ctx, address, "http/1.1")
@@ -144,6 +146,7 @@ func (p *Ports) Lead() (apiLn, sshLn net.Listener) {
 func (p *Ports) Run(ctx context.Context) error {
 	defer p.Client.CloseIdleConnections()
 	defer p.open.Wait()
+
 	changed, announced := p.look(ctx)
 	g := &run.Group{}
 	g.Add("leader", func(ctx context.Context) error {
@@ -158,6 +161,7 @@ func (p *Ports) Run(ctx context.Context) error {
 			changed, announced = p.look(ctx)
 		}
 	})
+
 	g.Add("calls of other brains", p.serveHTTP(p.calls, p.Mux))
 	g.Add("refusals", p.serveHTTP(p.refused, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, api.NoLeaderWaited)
@@ -172,7 +176,9 @@ func (p *Ports) Run(ctx context.Context) error {
 // look replaces the view if another brain leads, and returns when to look again.
 func (p *Ports) look(ctx context.Context) (changed, announced <-chan struct{}) {
 	all, changed := p.cfg.Brains()
-	leader, old := Leader(all), p.view.Load()
+	leader := Leader(all)
+	old := p.view.Load()
+
 	if leader.Name == "" && p.cfg.Announced != nil {
 		var name string
 		name, announced = p.cfg.Announced()
@@ -181,9 +187,11 @@ func (p *Ports) look(ctx context.Context) (changed, announced <-chan struct{}) {
 	if old != nil && old.leader.Name == leader.Name && old.leader.API == leader.API {
 		return changed, announced
 	}
+
 	v := &view{leader: leader, since: time.Now()}
 	v.ctx, v.end = context.WithCancel(ctx)
-	if p.view.Store(v); old != nil {
+	p.view.Store(v)
+	if old != nil {
 		old.end()
 	}
 	return changed, announced
@@ -232,6 +240,7 @@ func (p *Ports) accept(ctx context.Context, ln net.Listener, serve func(context.
 				}
 			})
 		}
+
 		switch {
 		case ctx.Err() != nil:
 			ln.Close()
@@ -251,14 +260,17 @@ func (p *Ports) serveAPI(ctx context.Context, c *conn) bool {
 	if c.unread, err = firstRecord(c.counted); err != nil {
 		return false
 	}
+
 	// It's the server name in the hello. Whatever else has these bytes fails the handshake.
 	if bytes.Contains(c.unread, []byte(auth.PeerName)) {
 		return p.servePeer(ctx, c)
 	}
+
 	_ = c.SetDeadline(time.Time{})
 	if p.route(ctx, c, p.api) {
 		return true
 	}
+
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	return hand(ctx, p.refused, tls.Server(c, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: p.cfg.Certificate}))
 }
@@ -276,15 +288,21 @@ func (p *Ports) serveSSH(ctx context.Context, c *conn) bool {
 
 // firstRecord reads the first TLS record of a connection. If that isn't a handshake, it returns only the first bytes.
 func firstRecord(r io.Reader) ([]byte, error) {
-	const headerSize, handshake, maxRecord = 5, 22, 16 << 10
+	const (
+		headerSize = 5
+		handshake  = 22
+		maxRecord  = 16 << 10
+	)
 	record := make([]byte, headerSize)
 	if _, err := io.ReadFull(r, record); err != nil {
 		return nil, err
 	}
+
 	size := int64(binary.BigEndian.Uint16(record[3:]))
 	if record[0] != handshake || size > maxRecord {
 		return record, nil
 	}
+
 	body, err := io.ReadAll(io.LimitReader(r, size))
 	return append(record, body...), err
 }
@@ -305,22 +323,27 @@ func (p *Ports) route(ctx context.Context, c *conn, local chan net.Conn) bool {
 		if !time.Now().Before(until) {
 			return false
 		}
+
 		if v.leader.Name == "" || v.leader.Name == p.cfg.Name {
 			wait, cancel := context.WithDeadline(v.ctx, until)
 			taken := hand(wait, local, c)
-			if cancel(); taken {
+			cancel()
+			if taken {
 				c.counted.Exempt() // the term has limits of its own
 				return true
 			}
 			continue
 		}
+
 		err := p.pass(v, c, local == p.ssh, until)
 		if err == nil {
 			return true
 		}
+
 		p.cfg.Log.Debug("can't pass a connection to the leader", "leader", v.leader.Name, "err", err)
 		backoff.Sleep(v.ctx, 200*time.Millisecond)
 	}
+
 	return false
 }
 

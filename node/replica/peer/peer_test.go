@@ -105,6 +105,7 @@ func newCluster(t *testing.T) *testCluster {
 	der := must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))
 	c := &testCluster{t: t, cert: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}}
 	c.ca = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+
 	peers := peerConfig(t)
 	for _, name := range []string{"a", "b", "c"} {
 		b := &testBrain{name: name, cable: &cable{Listener: must(net.Listen("tcp", "127.0.0.1:0"))}, endTerm: func() {}}
@@ -120,16 +121,19 @@ func newCluster(t *testing.T) *testCluster {
 		})
 		c.brains = append(c.brains, b)
 	}
+
 	c.elect("a", "a b c")
 	for _, b := range c.brains {
 		done := make(chan error)
 		go func() { done <- b.Run(t.Context()) }()
 		t.Cleanup(func() {
-			if b.endTerm(); <-done != nil {
+			b.endTerm()
+			if <-done != nil {
 				t.Error("Run failed")
 			}
 		})
 	}
+
 	return c
 }
 
@@ -144,6 +148,7 @@ func (c *testCluster) elect(leader, group string) {
 			all[len(all)-1].Role = app.BrainLeader
 		}
 	}
+
 	for _, b := range c.brains {
 		if strings.Contains(group, b.name) {
 			b.endTerm()
@@ -176,6 +181,7 @@ func (c *testCluster) lead(b *testBrain) {
 			json.NewEncoder(w).Encode(api.Info{Cluster: b.name, Domain: r.RemoteAddr, Protocol: app.CurrentProtocol})
 		}
 	}))
+
 	go srv.Serve(tls.NewListener(apiLn, &tls.Config{Certificates: []tls.Certificate{c.cert}}))
 	go func() {
 		for conn, err := sshLn.Accept(); err == nil; conn, err = sshLn.Accept() {
@@ -193,7 +199,8 @@ func (c *testCluster) lead(b *testBrain) {
 func (c *testCluster) client(first int) *client.Client {
 	cl := must(client.New(client.Config{URL: c.brains[first].url, CA: c.ca, OnBrains: func([]string) {}, WatchStreams: true}))
 	c.t.Cleanup(cl.Close)
-	if must(cl.Info(c.t.Context())); len(cl.Addresses()) != 3 {
+	must(cl.Info(c.t.Context()))
+	if len(cl.Addresses()) != 3 {
 		c.t.Fatalf("the client knows %v", cl.Addresses())
 	}
 	return cl
@@ -229,12 +236,15 @@ func TestPassedConnectionsAreIntactAndEndWithTheLeader(t *testing.T) {
 	c := newCluster(t)
 	conn := must(net.Dial("tcp", c.brains[1].cfg.SSH.Addr().String()))
 	defer conn.Close()
+
 	sent, got := make([]byte, 4<<20), make([]byte, 1+4<<20)
 	rand.Read(sent)
 	go conn.Write(sent)
-	if must(io.ReadFull(conn, got)); got[0] != 'a' || !bytes.Equal(got[1:], sent) {
+	must(io.ReadFull(conn, got))
+	if got[0] != 'a' || !bytes.Equal(got[1:], sent) {
 		t.Fatal("the data has changed")
 	}
+
 	c.brains[0].cable.pulled.Store(true)
 	c.elect("c", "b c")
 	if _, err := conn.Read(got); err == nil {
@@ -248,12 +258,14 @@ func TestOnlyBrainsCallEachOtherAndPassConnections(t *testing.T) {
 	b := (*c.brains[0].sees.Load())[1]
 	resp := must(c.brains[2].Client.Get(URL(b, "/who")))
 	defer resp.Body.Close()
+
 	if who := string(must(io.ReadAll(resp.Body))); who != "some-brain" {
 		t.Errorf("the caller is %q", who)
 	}
 	if _, body := c.get(1, "127.0.0.1", "/who", ""); strings.Contains(body, "some-brain") {
 		t.Error("a client has reached the mux")
 	}
+
 	for _, certs := range [][]tls.Certificate{nil, {c.cert}, peerConfig(t).Certificates} {
 		for protocol, request := range map[string]string{passProtocol: "{}\n", "http/1.1": "GET /who HTTP/1.0\r\n\r\n"} {
 			cfg := &tls.Config{ServerName: auth.PeerName, InsecureSkipVerify: true, Certificates: certs, NextProtos: []string{protocol}}
@@ -273,19 +285,23 @@ func TestWithoutAMajorityEveryProtocolSaysWhy(t *testing.T) {
 	c.brains[0].cable.pulled.Store(true)
 	c.brains[1].cable.pulled.Store(true)
 	c.elect("", "c")
+
 	want := "the brains have no majority, because c can't reach a (" + c.brains[0].cable.Addr().String() + ") and b"
 	if _, err := cl.Info(t.Context()); !errors.Is(err, app.ErrNoLeader) || !strings.Contains(err.Error(), want) {
 		t.Errorf("the client got %v", err)
 	}
+
 	for path, field := range map[string]string{"/v2/": "message", "/v3/apps": "detail", "/oauth/token": "error_description"} {
 		resp, body := c.get(2, "127.0.0.1", path, "*/*")
 		if resp.StatusCode != http.StatusServiceUnavailable || !strings.Contains(body, `"`+field+`":"`+want) {
 			t.Errorf("%s: %s: %s", path, resp.Status, body)
 		}
 	}
+
 	if _, body := c.get(2, "127.0.0.1", "/", "text/html"); !strings.Contains(body, "<p>The brains have no majority") {
 		t.Errorf("a browser got %s", body)
 	}
+
 	_, err := ssh.Dial("tcp", c.brains[2].cfg.SSH.Addr().String(), &ssh.ClientConfig{HostKeyCallback: ssh.InsecureIgnoreHostKey()})
 	if !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("SSH got %v", err)
@@ -303,6 +319,7 @@ func TestConnectionsWaitForAnElection(t *testing.T) {
 			}
 		})
 	}
+
 	time.Sleep(100 * time.Millisecond)
 	c.elect("b", "a b c")
 	wg.Wait()
@@ -318,13 +335,15 @@ func TestAStreamGoesOnWhenACableIsPulled(t *testing.T) {
 			cl := c.client(tt.pulled)
 			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second) // before any timeout of the client
 			defer cancel()
+
 			var from []string
 			client.RetryStream(ctx, func(ctx context.Context) error {
 				return cl.Events(ctx, app.EventQuery{}, true, func(e app.Event) error {
 					if from = append(from, e.Message); len(from) == 2 {
 						return client.ErrDone
 					}
-					if c.brains[tt.pulled].cable.pulled.Store(true); tt.leader != "a" {
+					c.brains[tt.pulled].cable.pulled.Store(true)
+					if tt.leader != "a" {
 						c.elect(tt.leader, tt.rest)
 					}
 					return nil
@@ -344,13 +363,16 @@ func TestOnlyChangesWithoutEffectAreSentAgain(t *testing.T) {
 	if err := write(t.Context(), connected); err != nil || c.writes.Load() != 1 {
 		t.Fatalf("after refusals: %v, %d writes", err, c.writes.Load())
 	}
+
 	fresh := must(client.New(client.Config{URL: connected.URL(), Brains: connected.Addresses(), CA: c.ca}))
 	defer fresh.Close()
+
 	c.brains[0].cable.pulled.Store(true)
 	c.elect("b", "b c")
 	if err := write(t.Context(), fresh); err != nil || c.writes.Load() != 2 {
 		t.Fatalf("a change that was never sent: %v, %d writes", err, c.writes.Load())
 	}
+
 	err := write(t.Context(), connected)
 	if !errors.Is(err, app.ErrUnavailable) || errors.Is(err, app.ErrNoLeader) || c.writes.Load() != 2 {
 		t.Fatalf("a change without an answer: %v, %d writes", err, c.writes.Load())
@@ -381,6 +403,7 @@ func TestSilentClientsLockNobodyOut(t *testing.T) {
 			ended <- struct{}{}
 		}()
 	}
+
 	c.client(1)
 	for range cap(ended) - 256 {
 		select {

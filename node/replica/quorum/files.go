@@ -101,19 +101,23 @@ func Retire(dir string) (movedTo string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	f.Removed = true
 	if err := f.write(dir); err != nil {
 		return "", err
 	}
+
 	entries, err := os.ReadDir(dir)
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == MemberFile || e.Name() == JoinedFile })
 	if err != nil || len(entries) == 0 {
 		return "", err
 	}
+
 	movedTo = dir + ".removed-" + time.Now().UTC().Format("20060102T150405.000")
 	if err := atomicfile.MkdirAll(movedTo, 0o700); err != nil {
 		return "", err
 	}
+
 	f.Removed = false // so that the state there can be backed up
 	err = f.write(movedTo)
 	for _, e := range entries {
@@ -124,7 +128,8 @@ func Retire(dir string) (movedTo string, err error) {
 
 // removeUnusedStore deletes the copy of the state that isn't in use, which a move of the store leaves behind.
 func removeUnusedStore(dir string) error {
-	file, member := filepath.Join(dir, StoreFile), filepath.Join(dir, EtcdDir)
+	file := filepath.Join(dir, StoreFile)
+	member := filepath.Join(dir, EtcdDir)
 	switch {
 	case !exists(file) && !Several(dir) && exists(member):
 		return fmt.Errorf("this is one of several brains, but %s is missing: %s", filepath.Join(dir, MemberFile), rejoinAdvice(dir))

@@ -14,6 +14,7 @@ func listing(t *testing.T, dir string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var names []string
 	for _, e := range found {
 		names = append(names, e.Name())

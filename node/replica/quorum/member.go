@@ -37,24 +37,29 @@ func (q *Quorum) startMember(others []api.BrainEntry) (*member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the store's key, which is the same on all brains: %w", err)
 	}
+
 	peer, err := auth.NewPeer(key, q.cfg.Name)
 	if err != nil {
 		return nil, err
 	}
+
 	cfg := etcd.Config{
 		Dir: filepath.Join(q.cfg.Dir, EtcdDir), Name: q.cfg.Name, Unpack: q.cfg.Unpack, Log: q.cfg.Log,
 		Listen: q.cfg.Peer, Address: func() string { return q.self("").Peer }, New: others == nil,
 		TLS: etcd.TLS{CA: peer.CA, Certificate: peer.Certificate, Key: []byte(peer.Key), ServerName: auth.PeerName},
 	}
+
 	for _, e := range others {
 		if e.Name != q.cfg.Name {
 			cfg.Join = append(cfg.Join, e.Peer)
 		}
 	}
+
 	opened, err := etcd.Open(cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, end := context.WithCancelCause(context.Background())
 	go func() { end(opened.Run(ctx)) }()
@@ -84,10 +89,13 @@ func (q *Quorum) Run(ctx context.Context) error {
 		m, _ := q.current()
 		m.stop()
 	}()
+
 	var watching sync.WaitGroup
 	defer watching.Wait()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	watching.Go(func() { q.followRecords(ctx) })
 	watching.Go(func() { q.askWhenInDoubt(ctx) })
 	for {
@@ -96,10 +104,12 @@ func (q *Quorum) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		var changed <-chan struct{}
 		if m != nil {
 			_, changed = m.Status()
 		}
+
 		q.brainsChanged.Notify()
 		select {
 		case <-ctx.Done():
@@ -125,6 +135,7 @@ func (q *Quorum) fail(err error) {
 func (q *Quorum) keepMember() (*member, error) {
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()
+
 	m, saved := q.current()
 	if m == nil && saved.ID != "" {
 		var err error
@@ -155,6 +166,7 @@ func (q *Quorum) followRecords(ctx context.Context) {
 				q.remember(m, records)
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-replaced:
@@ -180,10 +192,12 @@ func (q *Quorum) readRecords(ctx context.Context, m *member) (map[string]record,
 func (q *Quorum) remember(m *member, records map[string]record) {
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()
+
 	now, saved := q.current()
 	if now != m || saved.Removed {
 		return
 	}
+
 	status, _ := m.Status()
 	all := current(records)
 	for _, e := range saved.Brains {
@@ -191,12 +205,14 @@ func (q *Quorum) remember(m *member, records map[string]record) {
 			all = append(all, e)
 		}
 	}
+
 	if self := peerOf(status.Peers, q.cfg.Name); usable(self) {
 		_ = os.RemoveAll(filepath.Join(q.cfg.Dir, formerEtcdDir)) // tried again at the next change
 	}
 	if slices.Equal(all, saved.Brains) {
 		return
 	}
+
 	saved.Brains = all
 	q.set(m, saved)
 	if err := saved.write(q.cfg.Dir); err != nil {
@@ -208,19 +224,24 @@ func (q *Quorum) remember(m *member, records map[string]record) {
 func (q *Quorum) joinAgain(m *member, others []api.BrainEntry) error {
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()
+
 	now, saved := q.current()
 	if now != m || saved.Removed {
 		return nil
 	}
+
 	q.cfg.Log.Info("this brain has no vote while the number of brains is even, and copies the state again")
 	saved.Brains = others
-	dir, former := filepath.Join(q.cfg.Dir, EtcdDir), filepath.Join(q.cfg.Dir, formerEtcdDir)
+	dir := filepath.Join(q.cfg.Dir, EtcdDir)
+
+	former := filepath.Join(q.cfg.Dir, formerEtcdDir)
 	if err := errors.Join(saved.write(q.cfg.Dir), os.RemoveAll(former)); err != nil {
 		return err
 	}
 	if err := errors.Join(os.Rename(dir, former), atomicfile.SyncDir(q.cfg.Dir)); err != nil {
 		return err
 	}
+
 	q.set(nil, saved)
 	return nil
 }

@@ -19,10 +19,12 @@ func (r *Roster) moveToEtcd(ctx context.Context) (err error) {
 	q := r.q
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()
+
 	self := q.self(app.NewGUID())
 	if err := CheckPort(q.cfg.Peer); err != nil {
 		return fmt.Errorf("on the brain %s: %w", self.Name, err)
 	}
+
 	err = r.records.Change(func(changes map[string]*record) error {
 		for id, rec := range r.records.All() {
 			changes[id] = &record{rec.BrainEntry, true}
@@ -30,15 +32,19 @@ func (r *Roster) moveToEtcd(ctx context.Context) (err error) {
 		changes[self.ID] = &record{BrainEntry: self}
 		return nil
 	})
+
 	if err = errors.Join(err, removeUnusedStore(q.cfg.Dir)); err != nil {
 		return err
 	}
+
 	m, err := q.startMember(nil)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+
 	saved := memberFile{ID: self.ID, Name: self.Name, Brains: []api.BrainEntry{self}}
 	backend, err := m.campaign(ctx)
 	if err == nil {
@@ -50,6 +56,7 @@ func (r *Roster) moveToEtcd(ctx context.Context) (err error) {
 		m.stop()
 		return fmt.Errorf("move the store of the brain %s to etcd: %w", self.Name, errors.Join(err, r.cleanUpAfterFailure(false)))
 	}
+
 	q.set(m, saved)
 	r.finishMove("the store is now in etcd, for several brains")
 	return nil
@@ -60,9 +67,11 @@ func (r *Roster) moveToFile() error {
 	q := r.q
 	q.switchMu.Lock()
 	defer q.switchMu.Unlock()
+
 	if err := removeUnusedStore(q.cfg.Dir); err != nil {
 		return err
 	}
+
 	file, err := store.OpenFile(filepath.Join(q.cfg.Dir, StoreFile))
 	if err == nil {
 		err = r.store.Move(file, func() error { return q.commitMove(false, removeMemberFile(q.cfg.Dir)) })
@@ -70,6 +79,7 @@ func (r *Roster) moveToFile() error {
 	if err != nil {
 		return errors.Join(err, r.cleanUpAfterFailure(true))
 	}
+
 	m, _ := q.current()
 	q.set(nil, memberFile{})
 	m.stop()

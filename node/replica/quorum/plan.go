@@ -38,7 +38,7 @@ func nextStep(self string, wanted []api.BrainEntry, peers []etcd.Peer) step {
 	ready := filter(learners, usable)
 	stays := func(p etcd.Peer) bool { return entryOf(wanted, p.Name).Name != "" }
 	leaving := filter(peers, func(p etcd.Peer) bool {
-		return p.Name != self && (!stays(p) || !p.Started && p.Address != entryOf(wanted, p.Name).Peer)
+		return p.Name != self && (!stays(p) || (!p.Started && p.Address != entryOf(wanted, p.Name).Peer))
 	})
 	missing := slices.IndexFunc(wanted, func(e api.BrainEntry) bool { return peerOf(peers, e.Name).Name == "" })
 	followers := filter(voters, func(p etcd.Peer) bool { return p.Name != self })
@@ -61,6 +61,7 @@ func nextStep(self string, wanted []api.BrainEntry, peers []etcd.Peer) step {
 	case len(wanted) == 1:
 		return step{moveToFile, self}
 	}
+
 	return step{}
 }
 
@@ -69,6 +70,7 @@ func checkRemoval(name string, wanted []api.BrainEntry, peers []etcd.Peer) error
 	if len(wanted) == 1 {
 		return app.Invalid("%s is the only brain, and a cluster needs one: add another one first", name)
 	}
+
 	rest := filter(peers, func(p etcd.Peer) bool { return p.Name != name && entryOf(wanted, p.Name).Name != "" })
 	voters, learners := split(rest)
 	if len(voters) == 0 {

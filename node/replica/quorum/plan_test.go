@@ -66,6 +66,7 @@ func TestNextStep(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", tt.what, got, tt.want)
 		}
 	}
+
 	moved := entries("ab")
 	moved[1].Peer = "10.0.0.9:7444"
 	if got := nextStep("a", moved, peers("A b?")); got != (step{remove, "b"}) {
@@ -78,7 +79,10 @@ func TestNextStep(t *testing.T) {
 func TestStepsConverge(t *testing.T) {
 	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		leader, wanted, members := "a", entries("a"), peers("A")
+		leader := "a"
+		wanted := entries("a")
+		members := peers("A")
+
 		take := func() bool {
 			s := nextStep(leader, wanted, members)
 			i := slices.IndexFunc(members, func(p etcd.Peer) bool { return p.Name == s.brain })
@@ -95,11 +99,13 @@ func TestStepsConverge(t *testing.T) {
 			default:
 				return false
 			}
+
 			if _, learners := split(members); len(learners) > maxLearners || peerOf(members, leader).Learner {
 				t.Fatalf("seed %d: %v led to %v", seed, s, members)
 			}
 			return true
 		}
+
 		for range 20 {
 			e := entryAt(string(rune('a' + r.IntN(maxBrains))))
 			if i := slices.Index(wanted, e); i < 0 && checkNewBrain(leader, e, wanted, members) == nil {
@@ -111,11 +117,13 @@ func TestStepsConverge(t *testing.T) {
 				take()
 			}
 		}
+
 		for steps := 0; take(); steps++ {
 			if steps > 50 {
 				t.Fatalf("seed %d: the steps don't end: %v", seed, members)
 			}
 		}
+
 		voters, _ := split(members)
 		strangers := filter(members, func(p etcd.Peer) bool { return entryOf(wanted, p.Name).Name == "" })
 		if len(members) != len(wanted) || len(strangers) > 0 || len(voters) != (len(wanted)-1)|1 {
@@ -162,7 +170,7 @@ func TestCheckNewBrain(t *testing.T) {
 
 func checkError(t *testing.T, what string, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("%s: got %v, want %q", what, err, want)
 	}
 }

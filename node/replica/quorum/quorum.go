@@ -109,10 +109,12 @@ func (q *Quorum) Campaign(ctx context.Context) (*store.Store, error) {
 	if single {
 		return store.Open(filepath.Join(q.cfg.Dir, StoreFile))
 	}
+
 	key, err := keyfile.Read(filepath.Join(q.cfg.Dir, store.KeyFile))
 	if err != nil {
 		return nil, fmt.Errorf("read the store's key: %w", err)
 	}
+
 	for {
 		replaced := q.replaced.Changed()
 		if m, _ := q.current(); m != nil {
@@ -124,6 +126,7 @@ func (q *Quorum) Campaign(ctx context.Context) (*store.Store, error) {
 				return nil, err
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -140,6 +143,7 @@ func (q *Quorum) Brains() ([]app.Brain, <-chan struct{}) {
 	if saved.ID == "" {
 		return []app.Brain{{Name: q.cfg.Name, API: q.cfg.API(), Role: app.BrainLeader, Healthy: true, Version: q.cfg.Version}}, changed
 	}
+
 	status := etcd.Status{Problem: "etcd hasn't started yet"}
 	if m != nil {
 		status, _ = m.Status()
@@ -160,11 +164,14 @@ func describe(self api.BrainEntry, recorded []api.BrainEntry, status etcd.Status
 			peers = append(peers, etcd.Peer{Name: e.Name, Learner: true, Problem: "it hasn't finished joining"})
 		}
 	}
+
 	for _, p := range peers {
 		e := entryOf(recorded, p.Name)
 		if p.Name == self.Name {
-			e, p.Problem = self, cmp.Or(status.Problem, p.Problem)
+			e = self
+			p.Problem = cmp.Or(status.Problem, p.Problem)
 		}
+
 		b := app.Brain{Name: p.Name, API: e.API, Role: app.BrainFollower, Healthy: usable(p), Problem: p.Problem, Lag: p.Lag, Version: e.Version}
 		if p.Learner {
 			b.Role = app.BrainLearner
@@ -173,6 +180,7 @@ func describe(self api.BrainEntry, recorded []api.BrainEntry, status etcd.Status
 		}
 		all = append(all, b)
 	}
+
 	slices.SortFunc(all, func(a, b app.Brain) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
@@ -194,7 +202,8 @@ func (q *Quorum) current() (*member, memberFile) {
 func (q *Quorum) set(m *member, saved memberFile) {
 	q.mu.Lock()
 	replaced := m != q.member
-	q.member, q.saved = m, saved
+	q.member = m
+	q.saved = saved
 	q.mu.Unlock()
 	if replaced {
 		q.replaced.Notify()

@@ -25,10 +25,12 @@ func CheckNoLeader(ctx context.Context, dir, what, advice string) error {
 	if err != nil || saved.ID == "" {
 		return err
 	}
+
 	key, err := keyfile.Read(filepath.Join(dir, store.KeyFile))
 	if err != nil {
 		return err
 	}
+
 	working, err := workingBrains(ctx, key, saved.Brains)
 	if len(working) > 0 {
 		return app.Invalid("the cluster has a leader, %s, and %s would split it in two: %s", working[0].Name, what, advice)
@@ -44,17 +46,20 @@ func PrepareRestore(ctx context.Context, dir string, backup *store.Store) error 
 	if err != nil {
 		return err
 	}
+
 	saved, _ := readMemberFile(dir) // the member file itself may be damaged
 	working, err := workingBrains(ctx, backup.Key(), append(current(records.All()), saved.Brains...))
 	if err != nil {
 		return err
 	}
+
 	for _, e := range working {
 		if CheckPort(e.API) == nil {
 			return app.Invalid("the cluster has a leader, %s, and a restore would split it in two: if only this brain has lost its data, "+
 				"run `ltc brains remove %s` and let it join again; otherwise stop Lattice on all brains first", working[0].Name, e.Name)
 		}
 	}
+
 	return records.Change(func(changes map[string]*record) error {
 		for _, e := range saved.Brains { // brains that joined after the backup must be told, too
 			changes[e.ID] = &record{e, true}
@@ -70,10 +75,12 @@ func workingBrains(ctx context.Context, key *keyfile.Key, some []api.BrainEntry)
 	if err != nil {
 		return nil, err
 	}
+
 	config, err := peer.TLSConfig()
 	if err != nil {
 		return nil, err
 	}
+
 	config.NextProtos = []string{"http/1.1"}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 	s, _ := askAll(ctx, client, some, api.BrainEntry{})
@@ -91,6 +98,7 @@ func MakeSingle(ctx context.Context, dir string, unpack etcd.Unpack, prepare fun
 	if saved.ID == "" || saved.Removed {
 		return changed, app.Invalid("%s is not the directory of one of several brains", dir)
 	}
+
 	newest, err := newestCopy(ctx, dir, saved.ID, unpack)
 	if err != nil {
 		return changed, err
@@ -117,10 +125,12 @@ func Snapshot(ctx context.Context, dir string, unpack etcd.Unpack, w io.Writer) 
 	if saved.Removed {
 		return app.Invalid("this machine was removed from the brains of its cluster: use one of those")
 	}
+
 	key, err := keyfile.Read(filepath.Join(dir, store.KeyFile))
 	if err != nil {
 		return err
 	}
+
 	newest, err := newestCopy(ctx, dir, saved.ID, unpack)
 	if err != nil {
 		return err
@@ -136,13 +146,15 @@ func newestCopy(ctx context.Context, dir, id string, unpack etcd.Unpack) (newest
 			continue
 		}
 		c, unreadable := etcd.Read(ctx, filepath.Join(dir, name), unpack)
-		if err = errors.Join(err, unreadable); unreadable == nil && c.Values[kindBrains+"/"+id] != nil && !c.Changed.Before(newest.Changed) {
+		err = errors.Join(err, unreadable)
+		if unreadable == nil && c.Values[kindBrains+"/"+id] != nil && !c.Changed.Before(newest.Changed) {
 			newest = c
 		}
 	}
 	if newest.Values != nil {
 		return newest, nil
 	}
+
 	return newest, errors.Join(err, app.Invalid("this brain has no complete copy of the state: "+
 		"recover another brain, or restore a backup with `lattice restore --force FILE`"))
 }
@@ -155,6 +167,7 @@ func writeStore(path string, values map[string][]byte, prepare func(*store.Store
 	if err := store.Fill(file, values); err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", path, err), file.Close())
 	}
+
 	s, err := store.New(file, file.Key())
 	if err != nil {
 		return err

@@ -109,6 +109,7 @@ func (r *Roster) Add(ctx context.Context, e api.BrainEntry, admit func() (api.Jo
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.changed.Notify() // also moves the store back if this fails
+
 	e.ID = app.NewGUID()
 	wanted := r.wanted()
 	if r.q.Single() {
@@ -117,6 +118,7 @@ func (r *Roster) Add(ctx context.Context, e api.BrainEntry, admit func() (api.Jo
 	if err := checkNewBrain(r.q.cfg.Name, e, wanted, r.peers()); err != nil {
 		return api.BrainJoinResponse{}, err
 	}
+
 	key, err := os.ReadFile(filepath.Join(r.q.cfg.Dir, store.KeyFile))
 	if err == nil && r.q.Single() {
 		err = r.moveToEtcd(ctx)
@@ -124,10 +126,12 @@ func (r *Roster) Add(ctx context.Context, e api.BrainEntry, admit func() (api.Jo
 	if err != nil {
 		return api.BrainJoinResponse{}, err
 	}
+
 	admitted, err := admit()
 	if err != nil {
 		return api.BrainJoinResponse{}, err
 	}
+
 	err = r.records.Change(func(changes map[string]*record) error {
 		if old := entryOf(r.wanted(), e.Name); old.ID != "" {
 			changes[old.ID] = &record{old, true}
@@ -138,6 +142,7 @@ func (r *Roster) Add(ctx context.Context, e api.BrainEntry, admit func() (api.Jo
 	if err != nil {
 		return api.BrainJoinResponse{}, err
 	}
+
 	m, _ := r.q.current()
 	r.q.remember(m, r.records.All()) // at once, so that the firewall lets it in
 	r.Emit(app.Event{Kind: app.EventBrainJoined, Index: app.NoIndex, Message: e.Name + " at " + e.API})
@@ -151,12 +156,14 @@ func checkNewBrain(self string, e api.BrainEntry, wanted []api.BrainEntry, peers
 			return app.Invalid("%.100q is not an address at which other brains could reach %s: check --advertise, --api and --peer", text, e.Name)
 		}
 	}
+
 	others := slices.DeleteFunc(slices.Clone(wanted), func(o api.BrainEntry) bool { return o.Name == e.Name })
 	for _, o := range others {
 		if o.API == e.API || o.Peer == e.Peer {
 			return app.Invalid("the brain %s has the same address: if it no longer exists, run `ltc brains remove %s` first", o.Name, o.Name)
 		}
 	}
+
 	_, learners := split(peers)
 	stuck := filter(learners, func(p etcd.Peer) bool { return !usable(p) && p.Name != e.Name })
 	switch started := peerOf(peers, e.Name).Started; {
@@ -170,6 +177,7 @@ func checkNewBrain(self string, e api.BrainEntry, wanted []api.BrainEntry, peers
 		return app.Invalid("the brains %s and %s haven't caught up: wait for them, or remove one with `ltc brains remove NAME`",
 			stuck[0].Name, stuck[1].Name)
 	}
+
 	return nil
 }
 
@@ -184,8 +192,10 @@ func (r *Roster) Remove(ctx context.Context, name string) error {
 			return fmt.Errorf("copy all images to the other brains first: %w", err)
 		}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	e, err := r.removable(name)
 	if err != nil || e.ID == "" {
 		return err
@@ -193,6 +203,7 @@ func (r *Roster) Remove(ctx context.Context, name string) error {
 	if err := r.records.Put(e.ID, record{e, true}); err != nil {
 		return err
 	}
+
 	r.Emit(app.Event{Kind: app.EventBrainRemoved, Index: app.NoIndex, Actor: app.ActorFromContext(ctx), Message: name})
 	r.changed.Notify()
 	return nil
@@ -204,8 +215,9 @@ func (r *Roster) awaitRemovable(ctx context.Context, name string) error {
 	const limit = 10 * time.Second
 	isCopying := func(e api.BrainEntry) bool {
 		p := peerOf(r.peers(), e.Name)
-		return e.Name != name && (!p.Started || p.Learner && !usable(p))
+		return e.Name != name && (!p.Started || (p.Learner && !usable(p)))
 	}
+
 	for end := time.Now().Add(limit); ; {
 		waiting := slices.ContainsFunc(r.wanted(), isCopying) && !r.q.Single() && time.Now().Before(end)
 		_, err := r.removable(name)
@@ -217,10 +229,12 @@ func (r *Roster) awaitRemovable(ctx context.Context, name string) error {
 
 // removable returns the entry of a brain that can be removed. The entry is zero if the removal has begun.
 func (r *Roster) removable(name string) (api.BrainEntry, error) {
-	wanted, peers := r.wanted(), r.peers()
+	wanted := r.wanted()
+	peers := r.peers()
 	if r.q.Single() {
 		wanted = []api.BrainEntry{r.q.self("")}
 	}
+
 	switch e := entryOf(wanted, name); {
 	case e.Name != "":
 		return e, checkRemoval(name, wanted, peers)
@@ -236,14 +250,18 @@ func (r *Roster) removable(name string) (api.BrainEntry, error) {
 func (r *Roster) standingOf(asker api.BrainEntry) (standing, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	rec, known := r.records.Get(asker.ID)
-	wanted, peer := r.wanted(), peerOf(r.peers(), asker.Name)
+	wanted := r.wanted()
+	peer := peerOf(r.peers(), asker.Name)
+
 	s := standing{Removed: rec.Removed || r.q.Single(), Brains: []api.BrainEntry{r.q.self("")}}
 	for _, e := range wanted {
 		if e.Name != r.q.cfg.Name {
 			s.Brains = append(s.Brains, e)
 		}
 	}
+
 	switch {
 	case asker.ID == "": // a recovery or a restore only wants to know who leads
 	case !known || rec.Name != asker.Name: // this brain itself may be out of date, such as after a rollback of the machine
@@ -256,6 +274,7 @@ func (r *Roster) standingOf(asker api.BrainEntry) (standing, error) {
 		defer r.changed.Notify()
 		return s, r.records.Put(asker.ID, record{BrainEntry: asker})
 	}
+
 	return s, nil
 }
 
@@ -263,20 +282,27 @@ func (r *Roster) standingOf(asker api.BrainEntry) (standing, error) {
 func (r *Roster) Run(ctx context.Context) error {
 	r.q.roster.Store(r)
 	defer r.q.roster.Store(nil)
+
 	var failingSince time.Time
 	for failures := 0; ctx.Err() == nil; {
 		_, changed := r.q.Brains()
 		s := r.next()
 		err := r.take(ctx, s)
 		if err == nil {
-			failures, failingSince = 0, time.Now()
-		} else if failures++; time.Since(failingSince) > patience && failures > 1 && ctx.Err() == nil {
-			r.q.cfg.Log.Warn("can't change the group of brains, retrying", "host", s.brain, "reason", string(s.action), "err", err)
+			failures = 0
+			failingSince = time.Now()
+		} else {
+			failures++
+			if time.Since(failingSince) > patience && failures > 1 && ctx.Err() == nil {
+				r.q.cfg.Log.Warn("can't change the group of brains, retrying", "host", s.brain, "reason", string(s.action), "err", err)
+			}
 		}
+
 		if err != nil || s != (step{}) { // the pause lets etcd's status follow
 			backoff.Sleep(ctx, backoff.Delay(failures+1, 50*time.Millisecond, 2*time.Second))
 			continue
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -284,6 +310,7 @@ func (r *Roster) Run(ctx context.Context) error {
 		}
 		failingSince = time.Now()
 	}
+
 	return nil
 }
 
@@ -300,6 +327,7 @@ func (r *Roster) Damaged() error {
 	if len(r.records.Damaged()) == 0 {
 		return nil
 	}
+
 	records := slices.Collect(maps.Values(r.records.All()))
 	for _, p := range r.peers() {
 		if !slices.ContainsFunc(records, func(rec record) bool { return rec.Name == p.Name }) {
@@ -318,14 +346,18 @@ func (r *Roster) take(ctx context.Context, s step) error {
 			return err
 		}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	m := r.q.Member()
 	if m == nil || s != r.next() {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+
 	switch s.action {
 	case addLearner:
 		return m.AddLearner(ctx, s.brain, entryOf(r.wanted(), s.brain).Peer)
@@ -338,5 +370,6 @@ func (r *Roster) take(ctx context.Context, s step) error {
 	case moveToFile:
 		return r.moveToFile()
 	}
+
 	return nil
 }

@@ -41,9 +41,12 @@ func (q *Quorum) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	s, err := standing{}, error(app.ErrNoLeader)
+
+	s := standing{}
+	err := error(app.ErrNoLeader)
 	all, _ := q.Brains()
 	leader := slices.IndexFunc(all, func(b app.Brain) bool { return b.Role == app.BrainLeader && b.Name != q.cfg.Name })
+
 	if r := q.roster.Load(); r != nil {
 		s, err = r.standingOf(asker)
 	} else if leader >= 0 && !req.URL.Query().Has(passedOn) {
@@ -69,14 +72,17 @@ func (q *Quorum) askWhenInDoubt(ctx context.Context) {
 			}
 			continue
 		}
+
 		status, _ := m.Status()
-		self, r := q.self(saved.ID), q.roster.Load()
+		self := q.self(saved.ID)
+		r := q.roster.Load()
 		inDoubt := leaderOf(status, self.Name) == "" || entryOf(saved.Brains, self.Name) != self
 		if inDoubt && r != nil {
 			_, _ = r.standingOf(self) // tried again
 		}
+
 		q.askOthers(ctx, m, slices.DeleteFunc(slices.Clone(saved.Brains), func(e api.BrainEntry) bool {
-			return e.Name == self.Name || !inDoubt && usable(peerOf(status.Peers, e.Name))
+			return e.Name == self.Name || (!inDoubt && usable(peerOf(status.Peers, e.Name)))
 		}))
 	}
 }
@@ -112,6 +118,7 @@ func (q *Quorum) askOthers(ctx context.Context, m *member, others []api.BrainEnt
 func askAll(ctx context.Context, client *http.Client, brains []api.BrainEntry, self api.BrainEntry) (s standing, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
 	defer cancel()
+
 	var first sync.Once
 	var all sync.WaitGroup
 	for _, to := range brains {
@@ -130,18 +137,22 @@ func ask(ctx context.Context, client *http.Client, address, query string, self a
 	if err != nil {
 		return s, err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+Path+query, bytes.NewReader(body))
 	if err != nil {
 		return s, err
 	}
+
 	resp, err := client.Do(req)
 	if err != nil {
 		return s, err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
 		return s, fmt.Errorf("%s answers %s", address, resp.Status)
 	}
+
 	err = json.NewDecoder(io.LimitReader(resp.Body, maxMessage)).Decode(&s)
 	return s, err
 }

@@ -54,6 +54,7 @@ func serve(sendAll sender) http.HandlerFunc {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
+
 		_, _ = io.Copy(io.Discard, req.Body) // only then does the server notice that a client has gone
 		var mu sync.Mutex
 		out := gob.NewEncoder(w)
@@ -65,7 +66,9 @@ func serve(sendAll sender) http.HandlerFunc {
 			}
 			return http.NewResponseController(w).Flush()
 		}
-		err, end := send(message{}), message{End: true}
+
+		err := send(message{})
+		end := message{End: true}
 		if err == nil {
 			err = sendAll(req.Context(), r, send)
 		}
@@ -83,8 +86,10 @@ func (c *Copier) sendEvents(ctx context.Context, r request, send func(message) e
 func (c *Copier) sendLogs(ctx context.Context, r request, send func(message) error) error {
 	var sending sync.WaitGroup
 	defer sending.Wait()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	sending.Go(func() {
 		var sent map[string]drain.State
 		for more := true; more; more = r.Follow && backoff.Sleep(ctx, drainsInterval) {
@@ -103,10 +108,12 @@ func post(ctx context.Context, client *http.Client, url string, r request) (io.R
 	if err := gob.NewEncoder(&body).Encode(r); err != nil {
 		return nil, err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, &body)
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err

@@ -74,6 +74,7 @@ func (c *Copier) others() []app.Brain {
 func (c *Copier) Run(ctx context.Context) error {
 	var following sync.WaitGroup
 	defer following.Wait()
+
 	var from app.Brain
 	stop := func() {}
 	for {
@@ -81,8 +82,10 @@ func (c *Copier) Run(ctx context.Context) error {
 		if now := peer.Leader(all); now.Name != from.Name || now.API != from.API {
 			stop()
 			following.Wait()
-			from, stop = now, c.follow(ctx, now, &following)
+			from = now
+			stop = c.follow(ctx, now, &following)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -97,6 +100,7 @@ func (c *Copier) follow(ctx context.Context, leader app.Brain, running *sync.Wai
 	if leader.Name == "" || leader.Name == c.Name {
 		return stop
 	}
+
 	saveDrains := func(states map[string]drain.State) error { return atomicfile.WriteJSON(c.DrainsFile, states) }
 	for _, path := range []string{logsPath, eventsPath} {
 		running.Go(func() {
@@ -107,6 +111,7 @@ func (c *Copier) follow(ctx context.Context, leader app.Brain, running *sync.Wai
 				if ctx.Err() != nil {
 					return
 				}
+
 				c.Log.Warn("can't copy logs and events from the leader, retrying", "brain", leader.Name, "err", err)
 				if time.Since(began) > longestRetry {
 					retry.Reset()
@@ -117,6 +122,7 @@ func (c *Copier) follow(ctx context.Context, leader app.Brain, running *sync.Wai
 			}
 		})
 	}
+
 	return stop
 }
 
@@ -126,10 +132,12 @@ func (c *Copier) Lead(ctx context.Context, st table.Store, drains *drain.Set) er
 	defer c.pause()
 	var fetchingLogs sync.WaitGroup
 	defer fetchingLogs.Wait()
+
 	fetchingLogs.Go(func() {
 		c.catchUp(ctx, logsPath, drains)
 		c.Logs.Resume()
 	})
+
 	c.catchUp(ctx, eventsPath, drains)
 	c.Events.Resume(c.reserveNumbers(st))
 	<-ctx.Done()
@@ -141,6 +149,7 @@ func (c *Copier) catchUp(ctx context.Context, path string, drains *drain.Set) {
 		drains.Advance(states)
 		return nil
 	}
+
 	var all sync.WaitGroup
 	for _, b := range c.others() {
 		all.Go(func() {
@@ -162,6 +171,7 @@ func (c *Copier) reserveNumbers(st table.Store) (floor uint64) {
 			return 0 // a single brain knows all its events
 		}
 	}
+
 	floor = c.Events.NextFloor(floor)
 	if err == nil {
 		err = floors.Put(rowFloor, floor)
@@ -176,13 +186,17 @@ func (c *Copier) reserveNumbers(st table.Store) (floor uint64) {
 func (c *Copier) fetch(ctx context.Context, from app.Brain, path string, follow bool, setDrains func(map[string]drain.State) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	stalled := time.AfterFunc(responseTimeout, cancel)
 	defer stalled.Stop()
+
 	alive := func() {
-		if stalled.Reset(stallTimeout); follow { // a quiet cluster sends nothing
+		stalled.Reset(stallTimeout)
+		if follow { // a quiet cluster sends nothing
 			stalled.Stop()
 		}
 	}
+
 	if follow {
 		stalled.Reset(stallTimeout)
 	}
@@ -190,22 +204,26 @@ func (c *Copier) fetch(ctx context.Context, from app.Brain, path string, follow 
 	if path == logsPath {
 		r.LogEnds = c.Logs.Ends()
 	}
+
 	body, err := post(ctx, c.Client, peer.URL(from, path), r)
 	if err != nil {
 		return err
 	}
 	defer body.Close()
+
 	for in := gob.NewDecoder(body); ; {
 		alive()
 		var m message
 		if err := in.Decode(&m); err != nil {
 			return fmt.Errorf("read from %s: %w", from.Name, err)
 		}
+
 		c.Events.Import(m.Events)
 		err := c.Logs.Import(m.Logs)
 		if err == nil && m.HasDrains {
 			err = setDrains(m.Drains)
 		}
+
 		switch {
 		case err != nil:
 			return err

@@ -34,10 +34,12 @@ func ReadAccess(c config.BrainConfig) (Access, error) {
 	if err != nil {
 		return Access{}, err
 	}
+
 	ca, err := auth.ReadCA(saved)
 	if err != nil {
 		return Access{}, err
 	}
+
 	admin, err := auth.ReadAdmin(saved)
 	if err != nil {
 		return Access{}, err
@@ -45,14 +47,17 @@ func ReadAccess(c config.BrainConfig) (Access, error) {
 	if settings, _ := ReadSettings(saved); settings.Cluster != nil {
 		c, _ = c.WithClusterOptions(settings.Cluster) // the leader reports invalid options
 	}
+
 	host, port, err := net.SplitHostPort(c.API)
 	if err != nil {
 		return Access{}, err
 	}
+
 	local := host
 	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
 		host, local = c.Advertise, "127.0.0.1"
 	}
+
 	return Access{
 		LocalAPI: "https://" + net.JoinHostPort(local, port),
 		API:      "https://" + net.JoinHostPort(host, port), CA: string(ca.PEM()), Token: string(admin),

@@ -51,10 +51,12 @@ func ReadCopy(dir string) (Copy, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := keyfile.Read(filepath.Join(dir, store.KeyFile))
 	if err != nil {
 		return nil, err
 	}
+
 	var c Copy
 	if data, err = key.Decrypt(data, CopyFile); err != nil || json.Unmarshal(data, &c) != nil {
 		return nil, fmt.Errorf("%s is damaged: start the brain, which replaces it", path)
@@ -86,11 +88,13 @@ func (c Copy) Save(dir string) error {
 			return err
 		}
 	}
+
 	for name, read := range map[string]func(table.Store) (*auth.CA, error){caFile: auth.ReadCA, appsCAFile: auth.ReadAppsCA} {
 		ca, err := read(c)
 		if err != nil {
 			continue // the first term creates it
 		}
+
 		path := filepath.Join(dir, name)
 		if old, _ := os.ReadFile(path); string(old) != string(ca.PEM()) {
 			if err := atomicfile.WriteFile(path, ca.PEM()); err != nil {
@@ -98,5 +102,6 @@ func (c Copy) Save(dir string) error {
 			}
 		}
 	}
+
 	return nil
 }

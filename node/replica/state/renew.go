@@ -25,18 +25,22 @@ func RenewCredentials(dir string) error {
 	if _, err := os.Stat(path); err != nil {
 		return err
 	}
+
 	s, err := store.Open(path)
 	if err != nil {
 		return err
 	}
+
 	err = Prepare(s, dir)
 	if err := errors.Join(err, s.Close()); err != nil {
 		return err
 	}
+
 	// First, or after a crash the router would put its copies into the new store.
 	if err := errors.Join(os.RemoveAll(filepath.Join(dir, certs.ACMEDir)), atomicfile.SyncDir(dir)); err != nil {
 		return err
 	}
+
 	var saved Copy
 	err = store.ReplaceKey(path, func(s *store.Store) (err error) {
 		if err = renew(s); err == nil {
@@ -62,10 +66,12 @@ func renew(s *store.Store) error {
 	if err := table.WriteInParts(s, old); err != nil {
 		return err
 	}
+
 	for id, c := range stored.Network.Cells {
 		c.Tunnel = app.Tunnel{}
 		stored.Network.Cells[id] = c
 	}
+
 	_, err1 := auth.OpenCA(s)
 	_, err2 := auth.OpenSecrets(s)
 	return errors.Join(err1, err2, s.Commit(app.StoreChange{PutNetwork: &stored.Network}))

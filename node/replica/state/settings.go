@@ -43,14 +43,17 @@ func (s Settings) Merge(brain string, options map[string]string, isBrain func(na
 	last, known := next.Brains[brain]
 	joins := !known && len(next.Brains) > 0
 	next.Brains[brain] = map[string]string{}
-	if maps.Copy(next.Brains[brain], options); joins {
+	maps.Copy(next.Brains[brain], options)
+	if joins {
 		return next
 	}
+
 	for key, value := range options {
 		if before, had := last[key]; !had || value != before {
 			next.Cluster[key] = value
 		}
 	}
+
 	for key, before := range last {
 		if _, stays := options[key]; !stays && before == next.Cluster[key] && !next.isGiven(key) {
 			delete(next.Cluster, key)
@@ -76,7 +79,9 @@ func UpdateSettings(store table.Store, brain string, options map[string]string, 
 	if err != nil {
 		return old, err
 	}
-	next, b := old.Merge(brain, options, isBrain), table.Batch{}
+
+	next := old.Merge(brain, options, isBrain)
+	b := table.Batch{}
 	if reflect.DeepEqual(old, next) {
 		return next, nil
 	}

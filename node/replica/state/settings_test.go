@@ -30,18 +30,23 @@ func TestSettings(t *testing.T) {
 		"a brain that was removed doesn't hold it": {"a=x b=x -a b=", ""},
 		"an old value's removal keeps an orphan's": {"a=x b=y -a b=", "x"},
 	} {
-		db, removed := storetest.Open(t), map[string]bool{}
+		db := storetest.Open(t)
+		removed := map[string]bool{}
 		isBrain := func(name string) bool { return !removed[name] }
 		var got state.Settings
 		var err error
 		var brain string
 		var options map[string]string
+
 		for step := range strings.FieldsSeq(tt.steps) {
 			if gone, ok := strings.CutPrefix(step, "-"); ok {
 				removed[gone] = true
 				continue
 			}
-			if brain, options = step[:1], nil; step[2:] != "" {
+
+			brain = step[:1]
+			options = nil
+			if step[2:] != "" {
 				options = map[string]string{"domain": step[2:]}
 			}
 			if got, err = state.UpdateSettings(db, brain, options, isBrain); err != nil {
@@ -51,6 +56,7 @@ func TestSettings(t *testing.T) {
 		if got.Cluster["domain"] != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got.Cluster["domain"], tt.want)
 		}
+
 		db.End(errors.New("no more writes"))
 		if _, err := state.UpdateSettings(db, brain, options, isBrain); err != nil {
 			t.Errorf("%s: the same options were written again: %v", name, err)

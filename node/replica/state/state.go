@@ -21,6 +21,7 @@ func Prepare(store table.Store, dir string) error {
 	if err := repair(store, dir); err != nil {
 		return fmt.Errorf("repair the store: %w", err)
 	}
+
 	public := filepath.Join(dir, caFile)
 	if _, err := os.Stat(public); err == nil {
 		if _, err := auth.ReadCA(store); errors.Is(err, app.ErrNotFound) {
@@ -38,24 +39,29 @@ func repair(store table.Store, dir string) error {
 	if err != nil {
 		return nil // there is nothing to repair with, and the next Save replaces it
 	}
+
 	trust, err := store.Rows(auth.KindTrust)
 	if err != nil {
 		return err
 	}
+
 	b := table.Batch{}
 	for kind, rows := range saved {
 		if kind == auth.KindCells && len(trust) > 0 { // a damaged row may have said that its cell is revoked
 			continue
 		}
+
 		have, err := store.Rows(kind)
 		if err != nil {
 			return err
 		}
+
 		for name, value := range rows {
 			if now, exists := have[name]; now == nil && (exists || len(trust) == 0) {
 				b[kind+"/"+name] = value
 			}
 		}
 	}
+
 	return table.WriteInParts(store, b) // the rows of KindTrust sort last
 }

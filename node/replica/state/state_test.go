@@ -129,16 +129,20 @@ func TestRenewCredentials(t *testing.T) {
 	var stolen []string
 	var stolenKey, secret []byte
 	start(t, dir, func(db *store.Store) {
-		stolen, stolenKey, secret = populated(t, db).credentials(), db.Key().Bytes(), db.SecretsKey().Encrypt([]byte("password"), "s")
+		stolen = populated(t, db).credentials()
+		stolenKey = db.Key().Bytes()
+		secret = db.SecretsKey().Encrypt([]byte("password"), "s")
 		network := app.ClusterNetwork{
 			Range: netip.MustParsePrefix("10.0.0.0/11"), Cells: map[string]app.NetworkCell{"c1": {Tunnel: app.Tunnel{PublicKey: "key"}}},
 		}
 		must(t, db.Commit(app.StoreChange{PutNetwork: &network}), db.Write(table.Batch{"logins/x": []byte("{}"), "acme/x": []byte("{}")}))
 	})
+
 	must(t, os.MkdirAll(filepath.Join(dir, "acme/certificates"), 0o700), state.RenewCredentials(dir), state.RenewCredentials(dir))
 	if _, err := os.Stat(filepath.Join(dir, "acme")); err == nil {
 		t.Error("the router still has its ACME keys")
 	}
+
 	saved, err := state.ReadCopy(dir)
 	must(t, err)
 	start(t, dir, func(db *store.Store) {
@@ -148,6 +152,7 @@ func TestRenewCredentials(t *testing.T) {
 				t.Errorf("credential %d is still valid", i)
 			}
 		}
+
 		stored, err1 := db.Load()
 		logins, err2 := db.Rows("logins")
 		admin, err3 := auth.ReadAdmin(saved)

@@ -26,6 +26,7 @@ func newAccessFormat(text string) (accessFormat, error) {
 	case "combined":
 		text = combinedFormat
 	}
+
 	var parts []accessFormat
 	for text != "" {
 		plain, rest, found := strings.Cut(text, "{")
@@ -33,14 +34,17 @@ func newAccessFormat(text string) (accessFormat, error) {
 		if !found {
 			break
 		}
+
 		name, after, closed := strings.Cut(rest, "}")
 		field := accessFields()[name]
 		if !closed || field == nil {
 			return nil, app.Invalid("unknown field {%s in the access log format: see 'lattice brain --help' for a list", name)
 		}
+
 		parts = append(parts, func(b []byte, a *router.AccessEntry) []byte { return append(b, escape(field(a))...) })
 		text = after
 	}
+
 	return func(b []byte, a *router.AccessEntry) []byte {
 		for _, p := range parts {
 			b = p(b, a)

@@ -23,15 +23,18 @@ func TestAccessFormats(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", format, got, want)
 		}
 	}
+
 	form, err := newAccessFormat("json")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got map[string]any
 	if err := json.Unmarshal(form(nil, access("web", at)), &got); err != nil ||
 		got["target"] != access("web", at).Target || got["code"] != 200.0 {
 		t.Errorf("json: got %v, %v", got, err)
 	}
+
 	for _, bad := range []string{"{colour}", "{code", "{}"} {
 		if _, err := newAccessFormat(bad); err == nil || !strings.Contains(err.Error(), "unknown field") {
 			t.Errorf("%s: got %v", bad, err)

@@ -57,6 +57,7 @@ func (l *accessLog) add(a *router.AccessEntry) {
 	done := a.Time.Add(a.Duration)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	s := l.apps[a.App]
 	if s == nil {
 		l.guids++
@@ -71,6 +72,7 @@ func (l *accessLog) add(a *router.AccessEntry) {
 		s.skipped++
 		return
 	}
+
 	l.addSkippedNotice(a.App, s, done)
 	s.seq++
 	l.pending = append(l.pending, app.LogLine{
@@ -97,6 +99,7 @@ func (l *accessLog) addSkippedNotice(name string, s *appAccess, at time.Time) {
 func (l *accessLog) Run(ctx context.Context) error {
 	wait := time.NewTimer(0)
 	defer wait.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -104,6 +107,7 @@ func (l *accessLog) Run(ctx context.Context) error {
 			return nil
 		case <-l.wake:
 		}
+
 		wait.Reset(accessFlushInterval)
 		select {
 		case <-ctx.Done():
@@ -125,6 +129,7 @@ func (l *accessLog) flush(now time.Time) {
 	lines := l.pending
 	l.pending = nil
 	l.mu.Unlock()
+
 	if len(lines) > 0 {
 		l.queue.Append(lines)
 	}
@@ -146,12 +151,14 @@ func appendAccessText(b []byte, a *router.AccessEntry) []byte {
 		b = append(b, ' ')
 		b = append(b, numberOrDash(int(a.BytesSent), a.BytesSent >= 0)...)
 	}
+
 	b = fmt.Appendf(b, " %.4fs to ", a.Duration.Seconds())
 	if a.Index >= 0 {
 		b = fmt.Appendf(b, "%d@%s", a.Index, a.Addr)
 	} else {
 		b = append(b, '-')
 	}
+
 	for _, f := range [][2]string{
 		{"referer", a.Referer}, {"agent", a.UserAgent}, {"forwarded_for", a.ForwardedFor}, {"request_id", a.ID}, {"failure", a.Error},
 	} {
@@ -162,6 +169,7 @@ func appendAccessText(b []byte, a *router.AccessEntry) []byte {
 			b = appendQuoted(b, f[1])
 		}
 	}
+
 	return b
 }
 

@@ -41,26 +41,31 @@ func TestAccessLog(t *testing.T) {
 		for range 5000 {
 			l.add(access("web", time.Now()))
 		}
+
 		l.add(access("calm", time.Now()))
 		time.Sleep(time.Second)
 		stop()
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
+
 		got = logstest.All(t, store, "web")
 		loss := got[len(got)-1]
 		if len(got) != accessBurst+2 || !loss.IsDropNotice() ||
 			loss.Text != fmt.Sprintf("%d requests not logged: the limit is 100 per second", 5000-accessBurst) {
 			t.Errorf("%d lines; the last is %q", len(got), loss.Text)
 		}
+
 		for i := 1; i < len(got); i++ {
 			if got[i].Seq <= got[i-1].Seq || strings.Contains(got[i].Text, "missing") {
 				t.Fatalf("line %d after %d: %q", got[i].Seq, got[i-1].Seq, got[i].Text)
 			}
 		}
+
 		if n := len(logstest.All(t, store, "calm")); n != 1 {
 			t.Errorf("another app has %d lines", n)
 		}
+
 		l.flush(time.Now().Add(accessIdleTimeout + time.Second))
 		if len(l.apps) != 0 {
 			t.Errorf("%d apps are remembered", len(l.apps))

@@ -30,6 +30,7 @@ func (in *Ingress) openCertificates(dir string, own func(name string) (*tls.Cert
 	for _, file := range in.cfg.Certificates {
 		cfg.Files = append(cfg.Files, certs.KeyPair(file))
 	}
+
 	if in.cfg.ACMEURL != "" {
 		var err error
 		if cfg.ACME, err = in.acmeConfig(filepath.Join(dir, certs.ACMEDir)); err != nil {
@@ -45,10 +46,12 @@ func (in *Ingress) Problems() []app.Problem {
 	if in.Router == nil { // not open yet
 		return nil
 	}
+
 	all := in.Router.Conns.Problems(time.Now())
 	if in.https.certs == nil {
 		return all
 	}
+
 	for _, f := range in.https.certs.Failures() {
 		p := app.Problem{
 			What: "can't get a certificate for " + f.Host, Error: f.Error, Since: f.Since, Rule: app.AlertCertificate,
@@ -57,15 +60,19 @@ func (in *Ingress) Problems() []app.Problem {
 		if in.cfg.ACMEDNS != "" {
 			p.Advice = "check the options --acme-dns, --acme-dns-credentials and --acme-dns-resolver of the brains; then visit the host again"
 		}
+
 		apps := in.Router.AppsOf(f.Host)
 		if len(apps) == 0 {
 			all = append(all, p)
 		}
+
 		for _, name := range apps {
-			p.Apps, p.Project = []string{name}, app.ProjectOf(name)
+			p.Apps = []string{name}
+			p.Project = app.ProjectOf(name)
 			all = append(all, p)
 		}
 	}
+
 	for _, cert := range in.https.certs.FromFiles() {
 		name := cmp.Or(strings.Join(cert.DNSNames[:min(3, len(cert.DNSNames))], ", "), cert.Subject.CommonName)
 		if f := doctor.Certificate(name, cert.NotAfter, time.Now(), "replace its files; the router reads them again by itself"); f.Rule != "" {
@@ -87,6 +94,7 @@ func (in *Ingress) acmeConfig(dir string) (*certs.ACME, error) {
 			return nil, fmt.Errorf("read the CAs for the ACME directory: %w", err)
 		}
 	}
+
 	acme := &certs.ACME{
 		URL: in.cfg.ACMEURL, Email: in.cfg.ACMEEmail, Roots: roots, Dir: dir,
 		Exchange: func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
@@ -95,6 +103,7 @@ func (in *Ingress) acmeConfig(dir string) (*certs.ACME, error) {
 		HTTPPort: run.Port(in.httpLn), HTTPSPort: run.Port(in.https.ln),
 		HasRoute: in.hasRoute,
 	}
+
 	if in.cfg.ACMEDNS != "" {
 		acme.DNSDomain = in.clusterDomain
 	}
@@ -107,7 +116,7 @@ func (in *Ingress) clusterDomain() string {
 }
 
 func (in *Ingress) hasRoute(host string) bool {
-	return in.Router.HasHost(host) || in.Router.IsOwnHost(host) || strings.HasPrefix(host, "*.") && len(in.Router.AppsOf(host)) > 0
+	return in.Router.HasHost(host) || in.Router.IsOwnHost(host) || (strings.HasPrefix(host, "*.") && len(in.Router.AppsOf(host)) > 0)
 }
 
 // NeedsCertificate reports whether routers with the DNS challenge ask for a certificate with exactly this name.
@@ -127,11 +136,13 @@ func (in *Ingress) listenHTTPS(sockets *systemd.Sockets, addr string) (ln net.Li
 		}
 		return ln, "", nil
 	}
+
 	host, _, _ := net.SplitHostPort(in.cfg.HTTP) // it may be empty
 	ln, err = sockets.Listen("https-443", net.JoinHostPort(host, "443"))
 	if err == nil {
 		return ln, "", nil
 	}
+
 	why := "in use"
 	if errors.Is(err, syscall.EACCES) {
 		why = "not permitted"

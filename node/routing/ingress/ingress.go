@@ -110,10 +110,12 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 	if err != nil {
 		return err
 	}
+
 	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies,
 		ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts(), ConnLimits: limits}
 	o.Net = in.net
-	o.OwnHost, o.OwnHandler = in.OwnHost, in.OwnHandler
+	o.OwnHost = in.OwnHost
+	o.OwnHandler = in.OwnHandler
 	o.Webhook = func(w http.ResponseWriter, r *http.Request) { in.Webhook(w, r) }
 	if in.https.ln != nil {
 		o.ACMEChallenge = in.https.certs.Challenge
@@ -123,6 +125,7 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 			in.leaveOut(err)
 		}
 	}
+
 	ports := l4proxy.Config{Host: listenHost(in.httpLn), Ports: in.RouterPorts(), Local: in.IsLocal, Floating: in.cfg.FloatingAddresses,
 		OnUnreachable: in.OnUnreachable, Log: in.log.With("part", "TCP and UDP routes")}
 	if in.cfg.AccessLog {
@@ -131,11 +134,16 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 			return err
 		}
 		in.accessLog = newAccessLog(to, format)
-		o.OnAccess, ports.OnConnectionClosed = in.accessLog.add, in.accessLog.add
+		o.OnAccess = in.accessLog.add
+		ports.OnConnectionClosed = in.accessLog.add
 	}
+
 	in.Router = router.New(o)
-	ports.Peer, ports.IsContainer, ports.ServesHost = in.Router.Peer, in.Router.IsContainer, in.Router.ServesHost
-	ports.Conns, ports.LimitedClient = in.Router.Conns, in.Router.LimitedClient
+	ports.Peer = in.Router.Peer
+	ports.IsContainer = in.Router.IsContainer
+	ports.ServesHost = in.Router.ServesHost
+	ports.Conns = in.Router.Conns
+	ports.LimitedClient = in.Router.LimitedClient
 	in.L4 = l4proxy.New(ports)
 	in.Router.Passthrough = in.L4
 	in.httpProxy = httpproxy.New(in.Router)
@@ -177,6 +185,7 @@ func (in *Ingress) Listen(sockets *systemd.Sockets) (err error) {
 	if in.httpLn, in.Note, err = listenHTTP(sockets, in.cfg.HTTP); err != nil {
 		return err
 	}
+
 	note := ""
 	if in.https.ln, note, err = in.listenHTTPS(sockets, in.cfg.HTTPS); err != nil {
 		return err
@@ -201,10 +210,12 @@ func listenHTTP(sockets *systemd.Sockets, addr string) (ln net.Listener, note st
 		}
 		return ln, "", nil
 	}
+
 	ln, err = sockets.Listen("http-80", ":80")
 	if err == nil {
 		return ln, "", nil
 	}
+
 	why := "in use"
 	if errors.Is(err, syscall.EACCES) {
 		why = "not permitted"
@@ -224,6 +235,7 @@ func (in *Ingress) AddParts(g *run.Group, metrics func() map[string]app.RouterSt
 	if in.metricsLn != nil {
 		g.Add("metrics", func(ctx context.Context) error { return in.serveMetrics(ctx, metrics) })
 	}
+
 	g.Add("router", in.serveHTTP)
 	g.Add("TCP and UDP routes", in.servePortRoutes)
 	if in.https.ln != nil {
@@ -295,7 +307,8 @@ func (in *Ingress) serveMetrics(ctx context.Context, counts func() map[string]ap
 // Counts returns the request and connection counts of this router.
 func (in *Ingress) Counts() app.RouterStats {
 	c := in.Router.Counts()
-	c.PortRoutes, c.Floating = in.L4.Counts(), in.Floating.Held()
+	c.PortRoutes = in.L4.Counts()
+	c.Floating = in.Floating.Held()
 	c.Reclaimed += in.L4.EvictedSessions()
 	c.Backends = append(c.Backends, in.L4.Backends()...)
 	return c

@@ -49,11 +49,13 @@ func (c *appsCertificate) load() error {
 	if err == nil && k.Certificate == "" {
 		return nil
 	}
+
 	cert, err := auth.KeyPair([]byte(k.Certificate), auth.Secret(k.Key))
 	if err != nil {
 		c.log.Error("the router's certificate is damaged, requesting a new one", "file", c.path, "err", err)
 		return nil
 	}
+
 	c.current.Store(cert)
 	return nil
 }
@@ -119,10 +121,12 @@ func (rs *Sync) requestCertificate(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
+
 	pem, err := rs.client.AppsCertificate(ctx, rs.id, csr)
 	if err != nil {
 		return err
 	}
+
 	cert, err := auth.KeyPair(pem, key)
 	if err != nil {
 		return err
@@ -130,6 +134,7 @@ func (rs *Sync) requestCertificate(ctx context.Context, names []string) error {
 	if err := atomicfile.WriteJSON(rs.certificate.path, certificateFile{string(pem), string(key)}); err != nil {
 		return err
 	}
+
 	rs.certificate.current.Store(cert)
 	rs.log.Info("received a certificate for the router", "names", names, "until", cert.Leaf.NotAfter)
 	return nil
@@ -141,6 +146,7 @@ func (rs *Sync) requestCertificate(ctx context.Context, names []string) error {
 func (rs *Sync) certificateNames() []string {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	domain := rs.domain
 	parents := []string{domain}
 	for _, a := range rs.apps {
@@ -151,6 +157,7 @@ func (rs *Sync) certificateNames() []string {
 			}
 		}
 	}
+
 	slices.Sort(parents[1:])
 	var names []string
 	for _, p := range parents {

@@ -32,6 +32,7 @@ func (rs *Sync) loadTable(log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("read the cached routes: %w", err)
 	}
+
 	var saved struct {
 		wire.RouteUpdate
 		Apps salvage.List[wire.RouteConfig] `json:"apps"`
@@ -41,10 +42,13 @@ func (rs *Sync) loadTable(log *slog.Logger) error {
 		log.Error("the cached routes are damaged, waiting for the brain", "file", rs.tableFile(), "err", err)
 		return nil
 	}
+
 	was := saved.RouteUpdate
-	if was.Apps = saved.Apps.All; len(saved.Apps.Damaged) > 0 {
+	was.Apps = saved.Apps.All
+	if len(saved.Apps.Damaged) > 0 {
 		log.Error("the cached routes of some apps are damaged, waiting for the brain", "file", rs.tableFile(), "apps", len(saved.Apps.Damaged))
 	}
+
 	rs.kept = saved.Kept
 	rs.Network.setCell(was.Network)
 	was.Version = 0 // this process has not received any update yet
@@ -63,14 +67,17 @@ func (rs *Sync) persistTable(ctx context.Context) error {
 			return rs.saveTable()
 		case <-rs.tableChanged:
 		}
+
 		for rs.needsNoCache() && rs.saveTable() == nil && ctx.Err() == nil {
 			backoff.Sleep(ctx, time.Second) // until another brain joins
 		}
+
 		began := time.Now()
 		if err := rs.saveTable(); err != nil {
 			rs.log.Error("can't save the routes: after a restart without the brain, older ones would be used", "err", err)
 			rs.tableChanged.Notify()
 		}
+
 		took := time.Since(began) // a large table takes a second of CPU time
 		_ = backoff.Sleep(ctx, max(saveInterval, 4*took, min(20*took, maxSaveInterval)))
 	}
@@ -83,11 +90,13 @@ func (rs *Sync) saveTable() error {
 	if rs.needsNoCache() {
 		return os.RemoveAll(rs.tableFile()) // it would get stale
 	}
+
 	rs.mu.Lock()
 	was := wire.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain,
 		Apps: slices.Collect(maps.Values(rs.apps)), Peers: rs.peers, Network: rs.Network.cell()}
 	kept := rs.kept
 	rs.mu.Unlock()
+
 	return atomicfile.WriteJSON(rs.tableFile(), struct {
 		wire.RouteUpdate
 		Kept []cells.KeptAddress `json:"kept,omitempty"`

@@ -19,25 +19,30 @@ func composeInstances(a wire.RouteConfig, address func(wire.RouteInstance) (neti
 		_, ok := address(in)
 		return !ok || !in.Instance().Active()
 	})
+
 	current := map[int]wire.RouteInstance{}
 	for _, in := range started {
 		if other, ok := current[in.Index]; !isLeaving(in) && (!ok || takesOver(in, other)) {
 			current[in.Index] = in
 		}
 	}
+
 	listens := func(in wire.RouteInstance) bool { return in.Instance().Accepting() }
-	anyHealthy, anyListens := slices.ContainsFunc(started, isHealthy), slices.ContainsFunc(started, listens)
+	anyHealthy := slices.ContainsFunc(started, isHealthy)
+	anyListens := slices.ContainsFunc(started, listens)
 	var all []cells.ServiceInstance
+
 	for _, in := range started {
 		ip, _ := address(in)
 		first, ok := current[in.Index]
 		isCurrent := ok && first.ID == in.ID
-		unready := !isCurrent || anyHealthy && !isHealthy(in) || anyListens && !listens(in)
+		unready := !isCurrent || (anyHealthy && !isHealthy(in)) || (anyListens && !listens(in))
 		all = append(all, cells.ServiceInstance{
 			Index: in.Index, IP: ip, Unready: unready,
 			ID: in.ID, Current: isCurrent, Draining: in.Draining && !in.Stopping,
 		})
 	}
+
 	return all
 }
 
@@ -74,6 +79,7 @@ func composeNames(a wire.RouteConfig) *cells.ComposeNames {
 		}
 		names.Containers[ip] = all
 	}
+
 	return names
 }
 
@@ -82,10 +88,12 @@ func composeNames(a wire.RouteConfig) *cells.ComposeNames {
 func withSeparateServices(apps map[string]wire.RouteConfig) map[string]wire.RouteConfig {
 	seen, separate := map[string][][]string{}, map[string]bool{} // by project
 	for name, a := range apps {
-		project, own := app.ProjectOf(name), app.JoinedNetworks(name, a.Networks)
+		project := app.ProjectOf(name)
+		own := app.JoinedNetworks(name, a.Networks)
 		if !a.Compose || a.NoAddress || slices.ContainsFunc(seen[project], func(other []string) bool { return slices.Equal(own, other) }) {
 			continue
 		}
+
 		for _, other := range seen[project] {
 			if !slices.ContainsFunc(own, func(network string) bool { return slices.Contains(other, network) }) {
 				separate[project] = true
@@ -93,9 +101,11 @@ func withSeparateServices(apps map[string]wire.RouteConfig) map[string]wire.Rout
 		}
 		seen[project] = append(seen[project], own)
 	}
+
 	if len(separate) == 0 {
 		return apps
 	}
+
 	apps = maps.Clone(apps)
 	for name, a := range apps {
 		if a.Compose && !a.NoAddress && separate[app.ProjectOf(name)] {

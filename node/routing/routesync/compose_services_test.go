@@ -26,12 +26,16 @@ func composeService(replicas int, instances string) cells.Service {
 		in := wire.RouteInstance{ID: text, Cell: "a", State: app.Running, IP: "10.0.0." + n}
 		in.Index, _ = strconv.Atoi(index)
 		in.Revision, _ = strconv.ParseUint(n, 10, 64)
-		in.Unready, in.Draining, in.Stopping = state == "unhealthy", state == "draining", state == "stopping"
+		in.Unready = state == "unhealthy"
+		in.Draining = state == "draining"
+		in.Stopping = state == "stopping"
 		if state == "crashed" {
-			in.State, in.IP = app.Crashed, ""
+			in.State = app.Crashed
+			in.IP = ""
 		}
 		s.Instances = append(s.Instances, in.Instance())
 	}
+
 	return (&PrivateNetwork{id: "a"}).serviceOf(wire.NewRouteConfig(s), nil)
 }
 
@@ -55,7 +59,8 @@ func TestKeptAddresses(t *testing.T) {
 		{"its peers reach it while it stops", 0, "0@4:stopping", "1 3 2 4"},
 		{"up again", 1, "0@1", "3>1 2>1 4>1 1"},
 	} {
-		s, users := composeService(step.replicas, step.instances), map[netip.Addr]string{}
+		s := composeService(step.replicas, step.instances)
+		users := map[netip.Addr]string{}
 		for _, in := range s.Instances {
 			users[in.IP] = s.App
 		}
@@ -64,6 +69,7 @@ func TestKeptAddresses(t *testing.T) {
 			t.Fatalf("%s: got %q, want %q", step.what, got, step.want)
 		}
 	}
+
 	kept = keepAddresses(kept, nil, map[netip.Addr]string{netip.MustParseAddr("10.0.0.2"): "other"})
 	if got, want := keptText(kept), "3 4 1"; got != want {
 		t.Errorf("after down, and with one address in use by another app: got %q, want %q", got, want)
@@ -91,6 +97,7 @@ func TestOneProjectCannotPushOutTheAddressesOfOthers(t *testing.T) {
 	for i := 1; i <= 600; i++ {
 		kept = append(kept, cells.KeptAddress{IP: at(1, i), App: "loop.busy"})
 	}
+
 	want = append(want, kept[len(kept)-maxFormerAddresses+1:]...)
 	if got := keepAddresses(kept, nil, nil); !slices.Equal(got, want) {
 		t.Errorf("got %d addresses, beginning with %v; want %d, beginning with %v", len(got), got[:3], len(want), want[:3])
@@ -108,7 +115,9 @@ func TestFilesThatShareAProject(t *testing.T) {
 			isolated = append(isolated, name)
 		}
 	}
-	if slices.Sort(isolated); !slices.Equal(isolated, []string{"db.shop", "web.shop"}) {
+
+	slices.Sort(isolated)
+	if !slices.Equal(isolated, []string{"db.shop", "web.shop"}) {
 		t.Errorf("got %v, want only the services of shop", isolated)
 	}
 }

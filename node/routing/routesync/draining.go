@@ -30,9 +30,11 @@ func (rs *Sync) isDrainingHere(in wire.RouteInstance) bool { return in.Draining 
 // openByName returns the connections that other apps have open at each draining instance of this cell, by GUID.
 // Instances without anything are included, so that reports stay frequent. The result is never nil.
 func (rs *Sync) openByName(ctx context.Context) map[string]app.OpenRequests {
-	open, before := map[string]app.OpenRequests{}, rs.draining
+	open := map[string]app.OpenRequests{}
+	before := rs.draining
 	rs.draining = map[string]*drainingContainer{}
 	instances, isApp := rs.drainingHere()
+
 	for _, in := range instances {
 		d := before[in.GUID]
 		if d == nil {
@@ -44,6 +46,7 @@ func (rs *Sync) openByName(ctx context.Context) map[string]app.OpenRequests {
 			d.warned = true
 			rs.log.Warn("can't wait for the connections of other apps", "app", in.App, "instance", in.Index, "err", err)
 		}
+
 		var sum app.OpenRequests
 		for _, c := range conns {
 			if isApp(c.Client.Addr()) {
@@ -52,6 +55,7 @@ func (rs *Sync) openByName(ctx context.Context) map[string]app.OpenRequests {
 		}
 		open[in.GUID] = sum
 	}
+
 	return open
 }
 
@@ -61,9 +65,11 @@ func (rs *Sync) drainingHere() (all []wire.RouteInstance, isApp func(netip.Addr)
 	member := rs.Network.cell()
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	if member == nil || len(rs.leaving) == 0 {
 		return nil, nil
 	}
+
 	for name := range rs.leaving {
 		for _, in := range rs.apps[name].Instances {
 			if ip, err := netip.ParseAddr(in.IP); err == nil && rs.isDrainingHere(in) && member.Range.Contains(ip) {
@@ -71,24 +77,27 @@ func (rs *Sync) drainingHere() (all []wire.RouteInstance, isApp func(netip.Addr)
 			}
 		}
 	}
+
 	machines := map[netip.Addr]bool{member.Subnet.Addr().Next(): true}
 	for _, p := range rs.peers {
 		machines[p.Subnet.Addr().Next()] = true
 	}
+
 	fixed := map[string]bool{} // Compose services connect from these
 	for _, a := range rs.apps {
 		if a.Compose && len(a.Addresses) == 1 {
 			fixed[a.Addresses[0]] = true
 		}
 	}
-	return all, func(ip netip.Addr) bool { return member.Range.Contains(ip) && !machines[ip] || fixed[ip.String()] }
+	return all, func(ip netip.Addr) bool { return (member.Range.Contains(ip) && !machines[ip]) || fixed[ip.String()] }
 }
 
 // classify returns how to count a connection at an instance that has been draining for some time. Without knowing the
 // protocol, data that flows one way is taken for a transfer, which ends by itself. If data still flows both ways, the
 // client keeps using the connection, and may never hang up.
 func classify(c sockets.Connection, draining time.Duration) app.OpenRequests {
-	sent, received := c.SinceSent < draining-settleTime, c.SinceReceived < draining-settleTime
+	sent := c.SinceSent < draining-settleTime
+	received := c.SinceReceived < draining-settleTime
 	switch {
 	case !c.Unanswered && !c.Sending && min(c.SinceSent, c.SinceReceived) >= idleAfter:
 		return app.OpenRequests{}
@@ -99,5 +108,6 @@ func classify(c sockets.Connection, draining time.Duration) app.OpenRequests {
 	case sent || c.Sending:
 		return app.OpenRequests{Downloads: 1}
 	}
+
 	return app.OpenRequests{Connections: 1}
 }

@@ -25,7 +25,8 @@ func TestHowLongConnectionsHoldUpAnInstance(t *testing.T) {
 		"download":            {sockets.Connection{SinceReceived: 60 * s}, app.TransferDrainTimeout},
 		"download that waits": {sockets.Connection{SinceSent: 30 * s, SinceReceived: 60 * s, Sending: true}, app.TransferDrainTimeout},
 	} {
-		open, got := classify(test.conn, draining), time.Duration(0)
+		open := classify(test.conn, draining)
+		got := time.Duration(0)
 		if open.Total() > 0 {
 			got = app.Scale{}.DrainLimit(open, false)
 		}
@@ -37,11 +38,13 @@ func TestHowLongConnectionsHoldUpAnInstance(t *testing.T) {
 
 func TestDropsAreReportedOnce(t *testing.T) {
 	var r dropReporter
-	ip, start := netip.MustParseAddr("10.1.0.2"), time.Now()
+	ip := netip.MustParseAddr("10.1.0.2")
+	start := time.Now()
 	var got []uint64
 	for _, status := range []struct{ second, count uint64 }{{0, 7}, {3, 7}, {6, 10}, {9, 20}, {18, 25}, {30, 25}, {33, 2}} {
 		got = append(got, r.next(map[netip.Addr]uint64{ip: status.count}, start.Add(time.Duration(status.second)*time.Second))[ip])
 	}
+
 	if want := "[0 0 3 0 15 0 2]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)
 	}

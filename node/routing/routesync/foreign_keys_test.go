@@ -21,6 +21,7 @@ func TestKeysOfAnotherCAAreDropped(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := rs.dropForeignKeys(step.cluster); err != nil {
 			t.Fatal(err)
 		}

@@ -17,18 +17,21 @@ const maxFormerAddresses = 500
 // their cell's name server. users has the app of each container's address.
 func keepAddresses(kept []cells.KeptAddress, services []cells.Service, users map[netip.Addr]string) []cells.KeptAddress {
 	var current, former []cells.KeptAddress
-	byName, isCurrent := map[string]cells.Service{}, map[netip.Addr]bool{}
+	byName := map[string]cells.Service{}
+	isCurrent := map[netip.Addr]bool{}
 	for _, s := range services {
 		byName[s.App] = s
 		for _, in := range s.Instances {
 			if in.Current && !s.Compose.NoAddress {
-				current, isCurrent[in.IP] = append(current, cells.KeptAddress{IP: in.IP, App: s.App, Index: in.Index, ID: in.ID}), true
+				current = append(current, cells.KeptAddress{IP: in.IP, App: s.App, Index: in.Index, ID: in.ID})
+				isCurrent[in.IP] = true
 			}
 		}
 	}
+
 	for _, k := range kept {
 		s := byName[k.App]
-		if user, inUse := users[k.IP]; !isCurrent[k.IP] && (!inUse || user == k.App && s.Compose != nil) {
+		if user, inUse := users[k.IP]; !isCurrent[k.IP] && (!inUse || (user == k.App && s.Compose != nil)) {
 			k.Successor = successor(k, s)
 			former = append(former, k)
 		}
@@ -50,8 +53,9 @@ func successor(k cells.KeptAddress, s cells.Service) netip.Addr {
 		case !in.Unready:
 			ready = append(ready, in.IP)
 		}
-		draining = draining || in.IP == k.IP && in.Draining
+		draining = draining || (in.IP == k.IP && in.Draining)
 	}
+
 	switch {
 	case len(ready) > 0 && (s.Compose == nil || k.Index >= s.Compose.Replicas):
 		return ready[k.Index%len(ready)]
@@ -67,21 +71,26 @@ func limitFormer(former []cells.KeptAddress) []cells.KeptAddress {
 	if len(former) <= maxFormerAddresses {
 		return former
 	}
+
 	bySubnet := map[netip.Prefix]map[string][]netip.Addr{}
 	excess := map[netip.Prefix]int{}
 	for _, k := range former {
-		subnet, project := netip.PrefixFrom(k.IP, app.CellSubnetBits).Masked(), app.ProjectOf(k.App)
+		subnet := netip.PrefixFrom(k.IP, app.CellSubnetBits).Masked()
+		project := app.ProjectOf(k.App)
 		if bySubnet[subnet] == nil {
-			bySubnet[subnet], excess[subnet] = map[string][]netip.Addr{}, -maxFormerAddresses
+			bySubnet[subnet] = map[string][]netip.Addr{}
+			excess[subnet] = -maxFormerAddresses
 		}
 		bySubnet[subnet][project] = append(bySubnet[subnet][project], k.IP)
 		excess[subnet]++
 	}
+
 	dropped := map[netip.Addr]bool{}
 	for subnet, projects := range bySubnet {
 		for range excess[subnet] {
 			most := slices.MaxFunc(slices.Sorted(maps.Keys(projects)), func(a, b string) int { return len(projects[a]) - len(projects[b]) })
-			dropped[projects[most][0]], projects[most] = true, projects[most][1:]
+			dropped[projects[most][0]] = true
+			projects[most] = projects[most][1:]
 		}
 	}
 	return slices.DeleteFunc(former, func(k cells.KeptAddress) bool { return dropped[k.IP] })

@@ -34,11 +34,14 @@ func (rs *Sync) readInstances() {
 func (rs *Sync) mayBeBehind(r wire.RouteUpdate) bool {
 	rs.cellMu.Lock() // the first reading may be under way
 	defer rs.cellMu.Unlock()
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	if !rs.localKnown {
 		return false
 	}
+
 	for _, a := range r.Apps {
 		for i := range a.Instances {
 			sent := &a.Instances[i]
@@ -51,34 +54,43 @@ func (rs *Sync) mayBeBehind(r wire.RouteUpdate) bool {
 			}
 		}
 	}
+
 	return false
 }
 
 // applyInstances updates the apps whose local instances have changed.
 func (rs *Sync) applyInstances(all []app.Instance) {
-	here, changed := make(map[string]app.Instance, len(all)), map[string]bool{}
+	here := make(map[string]app.Instance, len(all))
+	changed := map[string]bool{}
 	for _, in := range all {
 		here[in.ID] = in
 	}
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	for id, in := range here {
 		if was := rs.local[id]; !in.SameRoutes(&was) {
 			changed[in.App] = true
 		}
 	}
+
 	for id, in := range rs.local {
 		if _, ok := here[id]; !ok {
 			changed[in.App] = true
 		}
 	}
+
 	first := !rs.localKnown
-	rs.local, rs.localKnown = here, true
+	rs.local = here
+	rs.localKnown = true
+
 	for name, a := range rs.apps {
 		if first || changed[name] {
 			rs.setApp(a)
 		}
 	}
+
 	if len(rs.apps) > 0 && rs.Ingress != nil {
 		rs.swapTable()
 	} else {

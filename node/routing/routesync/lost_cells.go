@@ -26,13 +26,15 @@ func (rs *Sync) followGossip(ctx context.Context) error {
 		var gossiped <-chan struct{}
 		var present map[string]bool
 		if !rs.following.Load() && len(rs.client.Addresses()) > 1 {
-			gossiped, present = members.Changed(), map[string]bool{rs.id: true}
+			gossiped = members.Changed()
+			present = map[string]bool{rs.id: true}
 			for _, m := range slices.Concat(members.Members(), members.Gone()) {
 				if m.State != app.CellDead || m.Left { // the containers of a cell that has left keep running
 					present[m.Meta.Cell] = true
 				}
 			}
 		}
+
 		rs.setPresent(present)
 		select {
 		case <-ctx.Done():
@@ -60,6 +62,7 @@ func avoidLostCells(instances []wire.RouteInstance, present map[string]bool) []w
 	}) {
 		return instances
 	}
+
 	instances = slices.Clone(instances)
 	for i, in := range instances {
 		instances[i].Draining = in.Draining || !present[in.Cell]

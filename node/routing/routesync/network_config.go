@@ -19,11 +19,14 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	routes := p.routes
 	routes.mu.Lock()
 	defer routes.mu.Unlock()
+
 	n := cells.PrivateNetwork{
 		Range: member.Range, Subnet: member.Subnet, Nodes: p.nodes(routes), NoHostPorts: member.NoHostPorts, Egress: member.Egress,
 	}
 	closed := app.MergeNodes(member.Nodes, p.Node(), app.Node{Addresses: n.Nodes, ControlPorts: p.knownPorts(routes)})
-	n.ControlPorts, n.Machines = closed.ControlPorts, closed.Addresses
+	n.ControlPorts = closed.ControlPorts
+	n.Machines = closed.Addresses
+
 	subnets := map[string]netip.Prefix{}
 	for _, c := range routes.peers {
 		if c.Cell != p.id {
@@ -31,14 +34,16 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 			subnets[c.Cell] = c.Subnet
 		}
 	}
+
 	hosts := map[string][]string{} // by the project in which they resolve to the router; "": all
 	members := withSeparateServices(routes.networkMembers())
 	shared := sharedNetworks(members)
 	confine(&n, members)
 	processes := processesOf(routes.apps)
 	here := slices.AppendSeq(make([]app.Instance, 0, len(routes.local)), maps.Values(routes.local))
-	users, listed := map[netip.Addr]string{}, map[string]bool{}  // apps by the addresses of their containers; IDs of instances
-	chosen := map[string]string{}                                // virtual addresses, by project and user-chosen address
+	users, listed := map[netip.Addr]string{}, map[string]bool{} // apps by the addresses of their containers; IDs of instances
+	chosen := map[string]string{}                               // virtual addresses, by project and user-chosen address
+
 	for _, name := range slices.Sorted(maps.Keys(routes.apps)) { // so that no difference appears where there is none
 		a := routes.withLocal(routes.apps[name])
 		for _, in := range a.Instances {
@@ -50,6 +55,7 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 			}
 			listed[in.ID] = true
 		}
+
 		for _, host := range a.RoutedHosts(member.Domains) {
 			project := ""
 			if slices.Contains(a.ProjectHosts, host) {
@@ -57,6 +63,7 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 			}
 			hosts[project] = append(hosts[project], host)
 		}
+
 		if n.Range.Contains(a.Address) { // it may not be known yet, or be from an earlier range
 			a.Clients = clientsOf(a, routes.apps, processes)
 			s := p.serviceOf(a, subnets)
@@ -67,11 +74,16 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 			n.Services = append(n.Services, s)
 		}
 	}
-	local, servers, ownSearch := map[netip.Addr]string{}, map[netip.Addr][]string{}, map[netip.Addr]bool{}
+
+	local := map[netip.Addr]string{}
+	servers := map[netip.Addr][]string{}
+	ownSearch := map[netip.Addr]bool{}
 	unlisted := map[netip.Addr]time.Time{}
+
 	for _, in := range here {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && !in.SharesNetwork {
-			local[ip], users[ip] = app.ClientName(in.App), in.App
+			local[ip] = app.ClientName(in.App)
+			users[ip] = in.App
 			if !listed[in.ID] && in.Task == nil {
 				unlisted[ip] = in.Since
 			}
@@ -86,13 +98,17 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 			}
 		}
 	}
-	if n.Kept = keepAddresses(routes.kept, n.Services, users); !slices.Equal(n.Kept, routes.kept) {
+
+	n.Kept = keepAddresses(routes.kept, n.Services, users)
+	if !slices.Equal(n.Kept, routes.kept) {
 		routes.kept = n.Kept
 		routes.tableChanged.Notify()
 	}
+
 	for project, list := range hosts {
 		hosts[project] = slices.Compact(slices.Sorted(slices.Values(list)))
 	}
+
 	forAll := hosts[""]
 	delete(hosts, "")
 	return control.Config{
@@ -112,9 +128,11 @@ func (rs *Sync) networkMembers() map[string]wire.RouteConfig {
 			more[in.App] = wire.RouteConfig{Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress}
 		}
 	}
+
 	if len(more) == 0 {
 		return rs.apps
 	}
+
 	maps.Copy(more, rs.apps)
 	return more
 }
@@ -128,6 +146,7 @@ func processesOf(apps map[string]wire.RouteConfig) map[string][]string {
 			all[of] = append(all[of], app.ClientName(name))
 		}
 	}
+
 	for _, list := range all {
 		slices.Sort(list)
 	}
@@ -140,6 +159,7 @@ func clientsOf(a wire.RouteConfig, apps map[string]wire.RouteConfig, processes m
 	if len(processes) == 0 {
 		return a.Clients
 	}
+
 	clients := slices.Concat(a.Clients, apps[a.ProcessOf].Clients)
 	for _, c := range app.ParseClients(clients) {
 		for _, name := range processes[c.Name] {
@@ -151,7 +171,8 @@ func clientsOf(a wire.RouteConfig, apps map[string]wire.RouteConfig, processes m
 
 // confine adds the limits set on individual apps and tasks to n.
 func confine(n *cells.PrivateNetwork, members map[string]wire.RouteConfig) {
-	n.Isolated, n.NoEgress = map[string][]string{}, map[string]bool{}
+	n.Isolated = map[string][]string{}
+	n.NoEgress = map[string]bool{}
 	for name, a := range members {
 		if a.NoEgress {
 			n.NoEgress[name] = true
@@ -168,13 +189,14 @@ func sharedNetworks(apps map[string]wire.RouteConfig) map[string][]string {
 	for name, a := range apps {
 		project := app.ProjectOf(name)
 		for _, network := range app.JoinedNetworks(name, a.Networks) {
-			if other, ok := projects[network]; ok && other != project || a.Isolated {
+			if other, ok := projects[network]; (ok && other != project) || a.Isolated {
 				projects[network] = ""
 			} else {
 				projects[network] = project
 			}
 		}
 	}
+
 	shared := map[string][]string{}
 	for name, a := range apps {
 		for _, network := range app.JoinedNetworks(name, a.Networks) {
@@ -200,25 +222,30 @@ func (p *PrivateNetwork) serviceOf(a wire.RouteConfig, subnets map[string]netip.
 			s.PortClients = append(s.PortClients, c)
 		}
 	}
+
 	for _, text := range a.Addresses {
 		if ip, err := netip.ParseAddr(text); err == nil {
 			s.Addresses = append(s.Addresses, ip)
 		}
 	}
+
 	address := func(in wire.RouteInstance) (netip.Addr, bool) {
 		ip, err := netip.ParseAddr(in.IP)
 		return ip, err == nil && !in.Stray && (in.Cell == p.id || subnets[in.Cell].Contains(ip))
 	}
+
 	if a.Compose {
-		s.Instances, s.Compose = composeInstances(a, address), composeNames(a)
+		s.Instances = composeInstances(a, address)
+		s.Compose = composeNames(a)
 		return s
 	}
+
 	healthy := slices.ContainsFunc(a.Instances, isHealthy)
 	for _, in := range a.Instances {
 		instance := in.Instance()
 		started := instance.Started() || (!healthy && instance.HasProcess())
 		if ip, ok := address(in); ok && started {
-			s.Instances = append(s.Instances, cells.ServiceInstance{Index: in.Index, IP: ip, Unready: healthy && in.Unready || isLeaving(in)})
+			s.Instances = append(s.Instances, cells.ServiceInstance{Index: in.Index, IP: ip, Unready: (healthy && in.Unready) || isLeaving(in)})
 		}
 	}
 	return s

@@ -100,7 +100,8 @@ func (p *PrivateNetwork) setCell(n *wire.CellNetwork) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n != nil && !reflect.DeepEqual(p.member, n) {
-		p.member, p.isNew = n, true
+		p.member = n
+		p.isNew = true
 		if in := p.routes.Ingress; in != nil {
 			in.Router.SetContainerSources(n.Sources)
 		}
@@ -172,11 +173,13 @@ func (p *PrivateNetwork) Tunnel() app.Tunnel {
 	if p.netd == nil || p.cell() == nil {
 		return app.Tunnel{}
 	}
+
 	key, err := p.keys.Announced()
 	if err != nil {
 		p.log.Error("can't read the key of the private network", "err", err)
 		return app.Tunnel{}
 	}
+
 	return app.Tunnel{
 		Endpoint: netip.AddrPortFrom(p.members.Host(), app.TunnelPort), PublicKey: key,
 		Blocked: p.net.ForwardBlocked(),
@@ -208,6 +211,7 @@ func (p *PrivateNetwork) run(ctx context.Context) error {
 	throttle := backoff.Throttle{Interval: minNetworkInterval, Longest: time.Second}
 	failures := 0
 	joined := p.members.Changed()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -216,6 +220,7 @@ func (p *PrivateNetwork) run(ctx context.Context) error {
 		case <-joined:
 		case <-retry:
 		}
+
 		joined = p.members.Changed()
 		began := time.Now()
 		if err := p.apply(ctx); err != nil && ctx.Err() == nil {
@@ -223,7 +228,8 @@ func (p *PrivateNetwork) run(ctx context.Context) error {
 			failures++
 			retry = time.After(backoff.Jitter(backoff.Delay(failures, 100*time.Millisecond, 10*time.Second)))
 		} else {
-			failures, retry = 0, nil
+			failures = 0
+			retry = nil
 		}
 		throttle.Sleep(ctx, began)
 	}
@@ -267,9 +273,11 @@ func (p *PrivateNetwork) nodes(routes *Sync) []netip.Addr {
 			all = append(all, ip)
 		}
 	}
+
 	for _, c := range routes.peers {
 		all = append(all, c.Endpoint.Addr())
 	}
+
 	brain, _ := routes.client.RegistryEndpoint()
 	if ip, err := netip.ParseAddr(brain.Hostname()); err == nil {
 		all = append(all, ip)
@@ -296,16 +304,20 @@ func (p *PrivateNetwork) routerAddress(routes *Sync) netip.Addr {
 func (p *PrivateNetwork) apply(ctx context.Context) error {
 	p.applyMu.Lock()
 	defer p.applyMu.Unlock()
-	version, member := p.routes.tableVersion(), p.cell()
+
+	version := p.routes.tableVersion()
+	member := p.cell()
 	if member == nil || !p.hasCell() {
 		p.routes.confirm(version)
 		return nil
 	}
+
 	c := p.config(*member)
 	services := c.Services
 	p.mu.Lock()
 	p.appAt = sync.OnceValue(func() map[appAddress]string { return appsByAddress(services) }) // only sleeping apps need it
 	p.mu.Unlock()
+
 	err := p.net.SetPrivateNetwork(ctx, c.PrivateNetwork)
 	p.routes.confirm(version) // also after an error: one cell's trouble must not hold up all updates
 	if err != nil || p.netd == nil {
@@ -314,10 +326,12 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 	if c.PrivateKey, err = p.keys.InUse(p.routes.tunnelKey()); err != nil {
 		return fmt.Errorf("read the cell's key: %w", err)
 	}
+
 	status, err := p.netd.Apply(ctx, c)
 	p.mu.Lock()
 	p.noNames = status.Error != "" && !status.Names
 	p.mu.Unlock()
+
 	if status.Tunnel != nil {
 		p.net.SetMTU(status.Tunnel.MTU)
 	}
@@ -333,6 +347,7 @@ func (p *PrivateNetwork) followTunnels(ctx context.Context) error {
 		if err != nil {
 			continue // it is starting again
 		}
+
 		p.routes.setTunnels(status.Tunnel.Connected(time.Now()))
 		for ip, n := range drops.next(status.Dropped, time.Now()) {
 			if in, ok := p.routes.localByAddress()[ip.String()]; ok {
@@ -340,6 +355,7 @@ func (p *PrivateNetwork) followTunnels(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -354,6 +370,7 @@ func (p *PrivateNetwork) addParts(group *run.Group) {
 		p.routes.setTunnels(nil)
 		return
 	}
+
 	if p.hasCell() {
 		group.Add("name server and tunnel", p.netd.Run)
 		group.Add("state of the tunnel", p.followTunnels)

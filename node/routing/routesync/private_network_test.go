@@ -38,6 +38,7 @@ func TestSharedNetworks(t *testing.T) {
 		"web.shop":   {Networks: []string{"shop_back", "shop_front", "web"}},
 		"alone":      {Networks: []string{"other"}},
 	})
+
 	want := map[string][]string{"proxy": {"web", "wiki_default"}, "notes.wiki": {"web"}, "db.wiki": {"wiki_default"}, "web.shop": {"web"}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -51,7 +52,9 @@ func TestStartingInstances(t *testing.T) {
 		change(&x)
 		return x
 	}
-	as, unready := func(*wire.RouteInstance) {}, func(x *wire.RouteInstance) { x.Unready = true }
+
+	as := func(*wire.RouteInstance) {}
+	unready := func(x *wire.RouteInstance) { x.Unready = true }
 	stops := func(x *wire.RouteInstance) { x.Stopping = true }
 	for name, tt := range map[string]struct {
 		instances []wire.RouteInstance
@@ -70,6 +73,7 @@ func TestStartingInstances(t *testing.T) {
 			}
 			got = append(got, text)
 		}
+
 		if got := strings.Join(got, " "); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
@@ -84,10 +88,12 @@ func TestJoinAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer members.Close()
+
 	brain, err := client.New(client.Config{URL: "127.0.0.1"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	net := &recordingNetwork{}
 	rs := &Sync{id: "a", client: brain, apps: map[string]wire.RouteConfig{}, tableChanged: notify.NewSignal(), reportDue: notify.NewSignal()}
 	p := &PrivateNetwork{net: net, id: "a", changed: notify.NewSignal(), members: members, routes: rs}
@@ -95,6 +101,7 @@ func TestJoinAfterRestart(t *testing.T) {
 	on := func(cell, ip string) wire.RouteInstance {
 		return wire.RouteInstance{ID: cell + ip, App: "db.shop", Cell: cell, State: app.Running, IP: ip}
 	}
+
 	rs.applyUpdate(wire.RouteUpdate{Full: true, Apps: []wire.RouteConfig{
 		{Name: "db.shop", Address: netip.MustParseAddr("10.192.0.7"), Instances: []wire.RouteInstance{
 			on("a", "172.30.0.2"), on("b", "10.194.8.2"), // as they should be; the first is older than the private network
@@ -102,10 +109,12 @@ func TestJoinAfterRestart(t *testing.T) {
 		}},
 		{Name: "old.shop", Address: netip.MustParseAddr("10.160.0.7")}, // of another range
 	}, Peers: []app.NetworkPeer{{Cell: "b", NetworkCell: app.NetworkCell{Subnet: netip.MustParsePrefix("10.194.8.0/22")}}}})
+
 	member := wire.CellNetwork{Range: netip.MustParsePrefix("10.192.0.0/11"), Subnet: netip.MustParsePrefix("10.194.4.0/22")}
 	p.setCell(&member) // from the cached table, but the network may have been removed with the containers
 	again := member
 	p.Join(t.Context(), &again)
+
 	var ips []string
 	for _, s := range net.set.Services {
 		for _, in := range s.Instances {
@@ -131,6 +140,7 @@ func TestAppsAndTasksWithFewerRights(t *testing.T) {
 			"2": {App: "own.shop", Routing: &back}, // its routes are newer
 		},
 	}
+
 	var n cells.PrivateNetwork
 	confine(&n, routes.networkMembers())
 	want := cells.PrivateNetwork{

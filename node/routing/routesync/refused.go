@@ -26,6 +26,7 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 		if err != nil {
 			p.log.Warn("can't log refused connections", "err", err)
 		}
+
 		from := p.routes.localByAddress()
 		lines := map[string]int{}
 		for _, c := range all {
@@ -33,16 +34,19 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 			if !ok || lines[in.ID] == maxRefusedLines {
 				continue
 			}
+
 			lines[in.ID]++
 			if c.To == netip.AddrPortFrom(control.NameServer, 53) {
 				p.logDropped(in, "DNS queries")
 				continue
 			}
+
 			project := app.ProjectOf(in.App)
 			p.logEvent(in.ID, in.App, in.Index, app.SourceCell,
 				fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project))
 		}
 	}
+
 	return nil
 }
 
@@ -57,15 +61,18 @@ func (r *dropReporter) next(counts map[netip.Addr]uint64, now time.Time) map[net
 	if now.Sub(r.toldAt) < droppedInterval {
 		return nil
 	}
+
 	fresh := map[netip.Addr]uint64{}
 	for ip, n := range counts {
 		if n >= r.told[ip] { // otherwise lattice-netd has restarted
 			n -= r.told[ip]
 		}
 		if n > 0 && r.told != nil { // an earlier process has reported the first drops
-			fresh[ip], r.toldAt = n, now
+			fresh[ip] = n
+			r.toldAt = now
 		}
 	}
+
 	r.told = map[netip.Addr]uint64{}
 	maps.Copy(r.told, counts)
 	return fresh
@@ -99,6 +106,7 @@ func (p *PrivateNetwork) limitConnections(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }
 

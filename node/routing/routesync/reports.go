@@ -17,6 +17,7 @@ import (
 func (rs *Sync) sendReports(ctx context.Context) error {
 	tick := time.NewTicker(countsInterval)
 	defer tick.Stop()
+
 	var leaving <-chan time.Time
 	for {
 		full := false
@@ -28,11 +29,13 @@ func (rs *Sync) sendReports(ctx context.Context) error {
 		case <-tick.C:
 			full = !rs.IsLeader()
 		}
+
 		report := rs.report(ctx, full)
 		if err := rs.leader().SendRouterReport(ctx, report); err != nil && ctx.Err() == nil {
 			rs.log.Debug("can't send the router's report", "err", err)
 		}
-		if leaving = nil; len(report.Draining) > 0 {
+		leaving = nil
+		if len(report.Draining) > 0 {
 			leaving = time.After(drainingInterval)
 		}
 	}
@@ -46,20 +49,25 @@ func (rs *Sync) report(ctx context.Context, full bool) wire.RouterReport {
 		r.Tunnels = slices.AppendSeq([]string{}, maps.Keys(rs.reached))
 	}
 	rs.mu.Unlock()
+
 	if rs.brain != nil {
-		if r.Brain = new(rs.brain.Report()); !rs.Network.hasCell() {
+		r.Brain = new(rs.brain.Report())
+		if !rs.Network.hasCell() {
 			r.Brain.Tunnel, r.Brain.Node = rs.Network.machine()
 		}
 	}
+
 	r.Draining = rs.openByName(ctx) // after reading the version, to include every instance that this version removed
 	if rs.Ingress == nil {
 		return r
 	}
+
 	for _, more := range []map[string]app.OpenRequests{rs.Ingress.Router.Draining(), rs.Ingress.L4.Draining()} {
 		for instance, open := range more {
 			r.Draining[instance] = r.Draining[instance].Add(open)
 		}
 	}
+
 	if full {
 		counts := router.WithoutIdle(rs.Ingress.Counts())
 		var err error

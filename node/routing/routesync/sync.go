@@ -136,16 +136,22 @@ func Open(c Config) (*Sync, error) {
 	if rs.Ingress == nil {
 		return rs, rs.loadTable(log)
 	}
-	rs.logQueue, rs.certificate = logship.NewQueue(), appsCertificate{path: filepath.Join(rs.dir, "certificate.json"), log: log}
-	acmeDir, certificate := rs.dir, rs.certificate.certificate
+
+	rs.logQueue = logship.NewQueue()
+	rs.certificate = appsCertificate{path: filepath.Join(rs.dir, "certificate.json"), log: log}
+	acmeDir := rs.dir
+	certificate := rs.certificate.certificate
+
 	if c.Brain != nil {
-		acmeDir, certificate = c.Brain.ACMEDir, c.Brain.Certificate
+		acmeDir = c.Brain.ACMEDir
+		certificate = c.Brain.Certificate
 	} else if err := cmp.Or(rs.dropForeignKeys(c.Cluster), rs.certificate.load()); err != nil {
 		return rs, err
 	}
 	if err := rs.Ingress.Open(acmeDir, certificate, rs.logQueue); err != nil {
 		return rs, err
 	}
+
 	rs.builder = rs.Ingress.NewTable(c.Domain)
 	return rs, rs.loadTable(log)
 }
@@ -176,7 +182,9 @@ func (rs *Sync) Reached(node string) netip.Prefix {
 func (rs *Sync) Connect(brain *client.Client, members *cluster.Cluster, logEvent func(
 	stream, name string, index int, source, text string,
 )) {
-	rs.client, rs.Network.members, rs.Network.logEvent = brain, members, logEvent
+	rs.client = brain
+	rs.Network.members = members
+	rs.Network.logEvent = logEvent
 	if rs.Ingress != nil {
 		rs.Ingress.Members = members
 	}
@@ -191,12 +199,14 @@ func (rs *Sync) AddParts(group *run.Group, instances func() []app.Instance, logs
 	if instances != nil {
 		group.Add("routes of the cell", rs.followInstances)
 	}
+
 	group.Add("routes without a leader", rs.followGossip)
 	group.Add("routes on disk", rs.persistTable)
 	group.Add("report of the router", rs.sendReports)
 	if rs.Ingress == nil {
 		return
 	}
+
 	group.Add("log of the router", func(ctx context.Context) error { return rs.logQueue.Ship(ctx, logs) })
 	rs.Ingress.Webhook = rs.webhookHandler()
 	rs.Ingress.ACMEExchange = func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
@@ -226,6 +236,7 @@ func (rs *Sync) followRoutes(ctx context.Context) error {
 			rs.setFollowing(true)
 			return nil
 		})
+
 		rs.setFollowing(false)
 		if errors.Is(err, app.ErrUnauthorized) { // the node was revoked, and the routes will only get worse
 			rs.setServing(false)
@@ -233,6 +244,7 @@ func (rs *Sync) followRoutes(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+
 		log.Log(ctx, level, "lost connection to the brain, using cached routes", "err", err)
 		level = slog.LevelDebug // log an outage only once
 		if !retry.Sleep(ctx) {
@@ -260,27 +272,33 @@ func (rs *Sync) applyUpdate(r wire.RouteUpdate) {
 	if rs.mayBeBehind(r) {
 		rs.readInstances()
 	}
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	if r.Full {
 		rs.setDomain(r.Domain)
 		keep := map[string]bool{}
 		for _, a := range r.Apps {
 			keep[a.Name] = true
 		}
+
 		for name := range rs.apps {
 			if !keep[name] {
 				r.RemovedApps = append(r.RemovedApps, name)
 			}
 		}
 	}
+
 	for _, a := range r.Apps {
 		rs.apps[a.Name] = a
-		if delete(rs.leaving, a.Name); slices.ContainsFunc(a.Instances, rs.isDrainingHere) {
+		delete(rs.leaving, a.Name)
+		if slices.ContainsFunc(a.Instances, rs.isDrainingHere) {
 			rs.leaving[a.Name] = true
 		}
 		rs.setApp(a)
 	}
+
 	for _, name := range r.RemovedApps {
 		delete(rs.apps, name)
 		delete(rs.leaving, name)
@@ -289,6 +307,7 @@ func (rs *Sync) applyUpdate(r wire.RouteUpdate) {
 			rs.Ingress.L4.Remove(name)
 		}
 	}
+
 	if r.Full || len(r.Peers) > 0 {
 		rs.peers = r.Peers
 	}
@@ -296,6 +315,7 @@ func (rs *Sync) applyUpdate(r wire.RouteUpdate) {
 		rs.Network.setCell(r.Network)
 		rs.Network.peersChanged.Notify()
 	}
+
 	rs.version = r.Version
 	rs.swapTable()
 	rs.tableChanged.Notify()
@@ -307,7 +327,8 @@ func (rs *Sync) setDomain(domain string) {
 	if domain == rs.domain {
 		return
 	}
-	if rs.domain = domain; rs.Ingress != nil {
+	rs.domain = domain
+	if rs.Ingress != nil {
 		rs.builder = rs.Ingress.NewTable(domain)
 	}
 }
@@ -379,15 +400,18 @@ func (rs *Sync) confirm(version uint64) {
 func (rs *Sync) setTunnels(connected []string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	reached := map[string]netip.Prefix{}
 	for _, c := range rs.peers {
 		if c.Cell != rs.id && !c.Blocked && slices.Contains(connected, c.Cell) {
 			reached[c.Cell] = c.Subnet
 		}
 	}
+
 	if rs.reached != nil && maps.Equal(reached, rs.reached) {
 		return
 	}
+
 	rs.reached = reached
 	rs.setAllApps()
 	rs.reportDue.Notify()

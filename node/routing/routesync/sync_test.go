@@ -19,10 +19,12 @@ func TestLocalInstancesOverrideBrain(t *testing.T) {
 			in("p1", "c1", "old"), in("p2", "c2", "g2"), in("p3", "c1", "gone"), {App: "web", Index: 3, State: app.Unclaimed},
 		}}
 	status.Instances[0].Draining = true
+
 	r := wire.NewRouteConfig(status)
 	if len(r.Instances) != 3 || r.Status(nil).App.Env != nil || r.Status(nil).App.Ports[0] != 8080 {
 		t.Errorf("routers go by %+v", r)
 	}
+
 	now := in("p1", "c1", "new")
 	now.Unready = true
 	got := r.WithLocalInstances("c1", map[string]app.Instance{"p1": now, "p9": in("p9", "c1", "other")}).Instances

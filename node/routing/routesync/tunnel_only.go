@@ -34,6 +34,7 @@ func (p *PrivateNetwork) machine() (app.Tunnel, app.Node) {
 func (p *PrivateNetwork) keepTunnel(ctx context.Context) error {
 	tick := time.NewTicker(control.StatusInterval)
 	defer tick.Stop()
+
 	var applied control.Config
 	for {
 		status, err := p.updateTunnel(ctx, &applied)
@@ -43,9 +44,11 @@ func (p *PrivateNetwork) keepTunnel(ctx context.Context) error {
 		if before := p.TunnelProblem(); err != nil && (before == nil || before.Error() != err.Error()) {
 			p.log.Warn("the router can't use the private network, so cells keep ports open for it", "err", err)
 		}
+
 		p.mu.Lock()
 		p.problem = err
 		p.mu.Unlock()
+
 		p.routes.setTunnels(status.Tunnel.Connected(time.Now()))
 		select {
 		case <-ctx.Done():
@@ -62,18 +65,22 @@ func (p *PrivateNetwork) updateTunnel(ctx context.Context, applied *control.Conf
 	if status, err = p.netd.Status(ctx); err != nil {
 		return status, err // others needn't know of it
 	}
+
 	key, err := p.keys.Announced()
 	if err != nil {
 		return status, err
 	}
+
 	p.announce(app.Tunnel{Endpoint: netip.AddrPortFrom(p.members.Host(), app.TunnelPort), PublicKey: key})
 	n := p.cell()
 	if n == nil || !n.Subnet.IsValid() {
 		return status, nil // not yet
 	}
+
 	c := control.Config{
 		PrivateNetwork: cells.PrivateNetwork{Range: n.Range, Subnet: n.Subnet}, NoNames: true, Interface: p.tunnelName, Port: app.TunnelPort,
 	}
+
 	p.routes.mu.Lock()
 	for _, other := range p.routes.peers {
 		if other.Cell != p.id {
@@ -81,6 +88,7 @@ func (p *PrivateNetwork) updateTunnel(ctx context.Context, applied *control.Conf
 		}
 	}
 	p.routes.mu.Unlock()
+
 	if c.PrivateKey, err = p.keys.InUse(p.routes.tunnelKey()); err != nil || reflect.DeepEqual(c, *applied) {
 		return status, err
 	}

@@ -21,9 +21,11 @@ const (
 // because the API's port is often closed to Git servers, and has a certificate that these servers don't trust.
 func (rs *Sync) webhookHandler() http.HandlerFunc {
 	failures := &ratelimit.Limiter[netip.Prefix]{Burst: 30, Every: time.Second}
-	ofClient, ofAll := &ratelimit.Slots[netip.Prefix]{PerKey: maxWebhooks / 4}, &ratelimit.Slots[struct{}]{PerKey: maxWebhooks}
+	ofClient := &ratelimit.Slots[netip.Prefix]{PerKey: maxWebhooks / 4}
+	ofAll := &ratelimit.Slots[struct{}]{PerKey: maxWebhooks}
 	pass := func(w http.ResponseWriter, r *http.Request) int {
-		project, from := strings.Trim(strings.TrimPrefix(r.URL.Path, app.WebhookPath), "/"), ratelimit.Client(r.RemoteAddr)
+		project := strings.Trim(strings.TrimPrefix(r.URL.Path, app.WebhookPath), "/")
+		from := ratelimit.Client(r.RemoteAddr)
 		switch {
 		case r.Method != http.MethodPost:
 			w.Header().Set("Allow", http.MethodPost)
@@ -33,17 +35,21 @@ func (rs *Sync) webhookHandler() http.HandlerFunc {
 		case failures.Take(from, time.Now()) > 0:
 			return http.StatusTooManyRequests
 		}
+
 		ctx, cancel := context.WithTimeout(r.Context(), webhookTimeout)
 		defer cancel()
+
 		release, err := ofClient.Acquire(ctx, from)
 		if err != nil {
 			return http.StatusTooManyRequests
 		}
 		defer release()
+
 		if release, err = ofAll.Acquire(ctx, struct{}{}); err != nil {
 			return http.StatusTooManyRequests
 		}
 		defer release()
+
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(webhookTimeout))
 		status, err := rs.client.PassWebhook(ctx, project, r.Header, http.MaxBytesReader(nil, r.Body, api.MaxWebhookBytes))
 		if err != nil {
@@ -54,6 +60,7 @@ func (rs *Sync) webhookHandler() http.HandlerFunc {
 		}
 		return status
 	}
+
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch status := pass(w, r); status {
 		case http.StatusNoContent:

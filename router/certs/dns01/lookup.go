@@ -43,6 +43,7 @@ func (c Config) locate(ctx context.Context, name string) (place, error) {
 	if !aliasSyntax.MatchString(name) {
 		return place{}, fmt.Errorf("its CNAME record points to %.100q, which is not a host name", name)
 	}
+
 	for _, start := range dns.Split(name) {
 		var found []dns.RR
 		if err == nil {
@@ -52,6 +53,7 @@ func (c Config) locate(ctx context.Context, name string) (place, error) {
 			return place{name, name[start:], propagationTimeout}, nil
 		}
 	}
+
 	if strings.HasPrefix(c.Provider, "exec:") { // the program gets the whole name, and finds the zone itself
 		_, parent, _ := strings.Cut(name, ".")
 		return place{name, cmp.Or(parent, "."), blindTimeout}, nil
@@ -71,11 +73,13 @@ func (c Config) followAliases(ctx context.Context, name string) (string, error) 
 		}
 		return dns.CanonicalName(found[0].(*dns.CNAME).Target), nil
 	}
+
 	for range maxAliases {
 		next, err := target(name)
 		if next == "" || next == "." {
 			return name, err
 		}
+
 		// A wildcard, such as *.lab CNAME home.example.net, delegates nothing: our record will take precedence over it.
 		_, parent, _ := strings.Cut(name, ".")
 		if other, err := target("_" + strings.ToLower(rand.Text()) + "." + parent); other == next || err != nil {
@@ -83,6 +87,7 @@ func (c Config) followAliases(ctx context.Context, name string) (string, error) 
 		}
 		name = next
 	}
+
 	return name, fmt.Errorf("the CNAME records of %s form a loop", name)
 }
 
@@ -104,10 +109,12 @@ func (c Config) servers() (all []string) {
 	if c.Resolver != "" {
 		return append(all, withPort(c.Resolver))
 	}
+
 	own, err := dns.ClientConfigFromFile("/etc/resolv.conf")
 	if err != nil || len(own.Servers) == 0 {
 		return append(all, "127.0.0.1:53") // as the C library does
 	}
+
 	for _, server := range own.Servers {
 		all = append(all, withPort(server))
 	}
@@ -118,6 +125,7 @@ func (c Config) servers() (all []string) {
 func (c Config) await(ctx context.Context, at place, value string) {
 	ctx, cancel := context.WithTimeout(ctx, at.wait)
 	defer cancel()
+
 	servers := c.nameServers(ctx, at.zone)
 	hasValue := func(rr dns.RR) bool { return strings.Join(rr.(*dns.TXT).Txt, "") == value }
 	for backoff.Sleep(ctx, propagationCheck) {
@@ -129,6 +137,7 @@ func (c Config) await(ctx context.Context, at place, value string) {
 				lack = true
 			}
 		}
+
 		if !have && !lack { // only the last resort, because a resolver remembers that a name is missing
 			found, _ := c.lookUp(ctx, at.name, dns.TypeTXT)
 			have = slices.ContainsFunc(found, hasValue)
@@ -157,6 +166,7 @@ func ask(ctx context.Context, server, name string, kind uint16) ([]dns.RR, error
 	if err != nil || reply.Truncated {
 		reply, err = exchange(ctx, &dns.Client{Net: "tcp", Timeout: queryTimeout}, m, server)
 	}
+
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("look up %s: %w", name, err)
@@ -165,6 +175,7 @@ func ask(ctx context.Context, server, name string, kind uint16) ([]dns.RR, error
 	case !reply.Authoritative && !reply.RecursionAvailable && len(reply.Answer) == 0:
 		return nil, fmt.Errorf("look up %s: %s doesn't have its zone", name, server)
 	}
+
 	return slices.DeleteFunc(reply.Answer, func(rr dns.RR) bool {
 		return rr.Header().Rrtype != kind || !strings.EqualFold(rr.Header().Name, name)
 	}), nil

@@ -48,6 +48,7 @@ func (c Config) open() (provider, error) {
 	} else if !isHook {
 		return nil, fmt.Errorf("--acme-dns %s needs --acme-dns-credentials", c.Provider)
 	}
+
 	switch server := c.updateServer(); {
 	case isHook:
 		return newHook(program, credentials)
@@ -61,6 +62,7 @@ func (c Config) open() (provider, error) {
 	case !tokenSyntax.MatchString(credentials):
 		return nil, fmt.Errorf("%s must have nothing but an API token of Cloudflare", c.Credentials)
 	}
+
 	transport := egress.Dialer{}.Transport(func(t *http.Transport) { t.DisableKeepAlives = true })
 	return &cloudflare.Provider{APIToken: credentials, HTTPClient: &http.Client{Transport: transport, Timeout: time.Minute}}, nil
 }
@@ -89,6 +91,7 @@ func parseKey(text string) (k tsigKey, ok bool) {
 		}
 		return ""
 	}
+
 	k.algorithm = dns.CanonicalName(cmp.Or(find(shortKey, 1), find(keyAlgorithm, 1)))
 	k.name = dns.CanonicalName(cmp.Or(find(shortKey, 2), find(keyName, 1)))
 	k.secret = cmp.Or(find(shortKey, 3), find(keySecret, 1))
@@ -114,10 +117,12 @@ func (p rfc2136) DeleteRecords(ctx context.Context, zone string, records []libdn
 func (p rfc2136) update(ctx context.Context, zone string, records []libdns.Record, change func(*dns.Msg, []dns.RR)) error {
 	m := new(dns.Msg).SetUpdate(zone)
 	for _, r := range records {
-		rr, ttl := r.RR(), uint32(r.RR().TTL.Seconds())
+		rr := r.RR()
+		ttl := uint32(r.RR().TTL.Seconds())
 		header := dns.RR_Header{Name: libdns.AbsoluteName(rr.Name, zone), Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: ttl}
 		change(m, []dns.RR{&dns.TXT{Hdr: header, Txt: []string{rr.Data}}})
 	}
+
 	m.SetTsig(p.key.name, p.key.algorithm, 300, time.Now().Unix())
 	reply, err := exchange(ctx, &dns.Client{Net: "tcp", Timeout: 30 * time.Second, TsigSecret: map[string]string{p.key.name: p.key.secret}},
 		m, p.server)
@@ -129,6 +134,7 @@ func (p rfc2136) update(ctx context.Context, zone string, records []libdns.Recor
 		return fmt.Errorf("%s refused the update with %s: check the key %s, its rights in the zone, and both clocks",
 			p.server, code, strings.TrimSuffix(p.key.name, "."))
 	}
+
 	if err != nil {
 		return fmt.Errorf("send the update to %s: %w", p.server, err)
 	}
@@ -145,11 +151,13 @@ func newHook(program, credentials string) (provider, error) {
 	if _, err := exec.LookPath(program); err != nil {
 		return nil, fmt.Errorf("--acme-dns: %w", err)
 	}
+
 	h := hook{program: program}
 	for line := range strings.Lines(credentials) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
+
 		name, value, ok := strings.Cut(line, "=")
 		if !ok || !tokenSyntax.MatchString(name) {
 			return nil, errors.New("for a program, --acme-dns-credentials must have lines of the form NAME=VALUE")
@@ -159,6 +167,7 @@ func newHook(program, credentials string) (provider, error) {
 		}
 		h.env = append(h.env, name+"="+value)
 	}
+
 	return h, nil
 }
 
@@ -174,7 +183,9 @@ func (h hook) run(ctx context.Context, action, zone string, records []libdns.Rec
 	for _, r := range records {
 		cmd := exec.CommandContext(ctx, h.program, action, libdns.AbsoluteName(r.RR().Name, zone), r.RR().Data)
 		inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LATTICE_") }) // may have tokens
-		cmd.Env, cmd.WaitDelay = append(inherited, h.env...), time.Second
+		cmd.Env = append(inherited, h.env...)
+		cmd.WaitDelay = time.Second
+
 		_, err := cmd.Output()
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(exit.Stderr) > 0 {
 			err = fmt.Errorf("%w: %.300s", err, h.lastLine(exit.Stderr))
@@ -183,6 +194,7 @@ func (h hook) run(ctx context.Context, action, zone string, records []libdns.Rec
 			return fmt.Errorf("%s %s: %w", h.program, action, err)
 		}
 	}
+
 	return nil
 }
 

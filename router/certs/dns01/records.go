@@ -83,18 +83,22 @@ var digestSyntax = regexp.MustCompile(`^[-_A-Za-z0-9]{43}$`)
 // error is app.ErrInvalid if the record is refused for good, also by the provider. The lack of a route is another
 // error, because the router that asks may have been the first to hear of the route.
 func (r *Records) Do(ctx context.Context, req wire.ACMERequest) (resp wire.ACMEResponse, err error) {
-	rec, present := record{req.Name, req.Value}, req.Operation == wire.ACMEPresent
+	rec := record{req.Name, req.Value}
+	present := req.Operation == wire.ACMEPresent
 	j, err := r.job(rec, present)
 	if err != nil {
 		return resp, err
 	}
+
 	done := j.ready
 	if !present {
 		j.release()
 		done = j.removed
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
+
 	select {
 	case <-ctx.Done():
 		resp.Pending = true
@@ -106,6 +110,7 @@ func (r *Records) Do(ctx context.Context, req wire.ACMERequest) (resp wire.ACMER
 			return resp, app.Invalid("%v", j.err)
 		}
 	}
+
 	return resp, nil
 }
 
@@ -113,6 +118,7 @@ func (r *Records) Do(ctx context.Context, req wire.ACMERequest) (resp wire.ACMER
 func (r *Records) job(rec record, add bool) (*job, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	switch j := r.jobs[rec]; {
 	case j != nil:
 		return j, nil
@@ -127,9 +133,11 @@ func (r *Records) job(rec record, add bool) (*job, error) {
 	case len(r.jobs) >= maxRecords:
 		return nil, fmt.Errorf("%d DNS challenges are under way, which is the limit", maxRecords)
 	}
+
 	needed, release := context.WithTimeout(r.ctx, recordLife)
 	j := &job{ready: make(chan struct{}), release: release, removed: make(chan struct{})}
 	r.jobs[rec] = j
+
 	r.working.Go(func() {
 		defer close(j.removed)
 		defer release()
@@ -150,6 +158,7 @@ func (r *Records) keep(needed context.Context, rec record, j *job, add bool) err
 	if err == nil {
 		at, err = r.cfg.locate(r.ctx, "_acme-challenge."+rec.domain+".")
 	}
+
 	change := func(do func(context.Context, string, []libdns.Record) ([]libdns.Record, error)) error {
 		ctx, cancel := context.WithTimeout(r.ctx, providerTimeout)
 		defer cancel()
@@ -159,16 +168,20 @@ func (r *Records) keep(needed context.Context, rec record, j *job, add bool) err
 		}
 		return nil
 	}
+
 	if err == nil && add {
 		if err = change(p.AppendRecords); err == nil {
 			r.cfg.await(needed, at, rec.value)
 		}
 	}
+
 	j.err = err
 	close(j.ready)
-	if <-needed.Done(); at.zone == "" || r.ctx.Err() != nil {
+	<-needed.Done()
+	if at.zone == "" || r.ctx.Err() != nil {
 		return nil
 	}
+
 	failed := change(p.DeleteRecords) // also after an error, which may have been a lost answer
 	if err == nil {
 		return failed

@@ -62,11 +62,13 @@ func TestRecordsAtARealNameServer(t *testing.T) {
 		"home.example.com": "_acme-challenge.home.example.com", // not where the wildcard points to
 		"shop.example.org": "shop.acme.example.com",
 	}
+
 	for domain := range places { // so that they wait together
 		if _, err := r.job(record{domain, value}, true); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for domain, name := range places {
 		if err := do(r, wire.ACMEPresent, domain, value); err != nil || !slices.Contains(knot.TXT(name), value) {
 			t.Errorf("%s: got %v, and %s has %q", domain, err, name, knot.TXT(name))
@@ -102,7 +104,7 @@ func TestRefusalsSayWhy(t *testing.T) {
 		{"", "", "example.com", value, "--acme-dns"},
 	} {
 		err := do(start(t, c.provider, c.credentials, knot), wire.ACMEPresent, c.domain, c.value)
-		final := errors.Is(err, app.ErrInvalid) || c.want == "has no route" && errors.Is(err, app.ErrForbidden)
+		final := errors.Is(err, app.ErrInvalid) || (c.want == "has no route" && errors.Is(err, app.ErrForbidden))
 		if !final || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "SECRET00") {
 			t.Errorf("%+v: got %v", c, err)
 		}
@@ -112,7 +114,8 @@ func TestRefusalsSayWhy(t *testing.T) {
 // It isn't parallel, because a program can't be run while a child of another test has inherited it for writing.
 func TestHook(t *testing.T) {
 	t.Setenv("LATTICE_TOKEN", "admin")
-	knot, calls := startKnot(t), filepath.Join(t.TempDir(), "calls")
+	knot := startKnot(t)
+	calls := filepath.Join(t.TempDir(), "calls")
 	program := acmetest.WriteFile(t, `#!/bin/sh
 echo "$* $TOKEN$LATTICE_TOKEN" >>`+calls+`
 case $2 in *.net.) echo "first" >&2; echo "$TOKEN is wrong" >&2; exit 3; esac`)
@@ -121,6 +124,7 @@ case $2 in *.net.) echo "first" >&2; echo "$TOKEN is wrong" >&2; exit 3; esac`)
 	if err = errors.Join(err, do(r, wire.ACMECleanUp, "shop.example.org", value)); err != nil {
 		t.Fatal(err)
 	}
+
 	got, _ := os.ReadFile(calls)
 	if want := fmt.Sprintf("present %[1]s\ncleanup %[1]s\n", "shop.acme.example.com. "+value+" s3 cret"); string(got) != want {
 		t.Errorf("got\n%swant\n%s", got, want)
@@ -133,7 +137,8 @@ case $2 in *.net.) echo "first" >&2; echo "$TOKEN is wrong" >&2; exit 3; esac`)
 type redirect struct{ host string }
 
 func (r redirect) Do(req *http.Request) (*http.Response, error) {
-	req.URL.Scheme, req.URL.Host = "http", r.host
+	req.URL.Scheme = "http"
+	req.URL.Host = r.host
 	return http.DefaultClient.Do(req)
 }
 
@@ -150,10 +155,12 @@ func TestCloudflareRequests(t *testing.T) {
 		fmt.Fprintf(w, `{"success": true, "result": %s}`, body)
 	}))
 	defer api.Close()
+
 	p, err := Config{Provider: "cloudflare", Credentials: acmetest.WriteFile(t, "t0ken\n")}.open()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.(*cloudflare.Provider).HTTPClient = redirect{api.Listener.Addr().String()}
 	if _, err = p.AppendRecords(t.Context(), "example.com.", []libdns.Record{libdns.TXT{Name: "_acme-challenge", Text: value}}); err != nil {
 		t.Fatal(err)
@@ -172,6 +179,7 @@ func FuzzParseKey(f *testing.F) {
 		}
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		if k, ok := parseKey(text); ok && !strings.Contains(text, k.secret) {
 			t.Errorf("%q: got %v", text, k)

@@ -6,6 +6,7 @@ func EqualFold(b []byte, lower string) bool {
 	if len(b) != len(lower) {
 		return false
 	}
+
 	for i, c := range b {
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
@@ -36,7 +37,7 @@ func charSet(chars string) (t [256]bool) {
 
 func fieldValueChars() (t [256]bool) {
 	for c := range t {
-		t[c] = c >= ' ' && c != 0x7f || c == '\t'
+		t[c] = (c >= ' ' && c != 0x7f) || c == '\t'
 	}
 	return t
 }

@@ -42,11 +42,13 @@ func (c *ChunkedParser) Done() bool { return c.state == bodyEnd }
 func (c *ChunkedParser) Next(p []byte) (n int, isData bool, err error) {
 	if c.state == inData && len(p) > 0 {
 		n = int(min(int64(len(p)), c.dataLeft))
-		if c.dataLeft -= int64(n); c.dataLeft == 0 {
+		c.dataLeft -= int64(n)
+		if c.dataLeft == 0 {
 			c.state = wantDataCR
 		}
 		return n, true, nil
 	}
+
 	for n < len(p) && c.state != bodyEnd && c.state != inData {
 		if err := c.parseByte(p[n]); err != nil {
 			return n, false, err
@@ -81,7 +83,8 @@ func (c *ChunkedParser) parseByte(b byte) error {
 		}
 		return c.countOverhead()
 	case wantSizeLF:
-		if c.state = inData; c.dataLeft == 0 {
+		c.state = inData
+		if c.dataLeft == 0 {
 			c.state = inTrailerStart
 		}
 		return expectByte(b, '\n')
@@ -89,14 +92,16 @@ func (c *ChunkedParser) parseByte(b byte) error {
 		c.state = wantDataLF
 		return expectByte(b, '\r')
 	case wantDataLF:
-		c.state, c.tokenLen = inSizeStart, 0
+		c.state = inSizeStart
+		c.tokenLen = 0
 		return expectByte(b, '\n')
 	case inTrailerStart:
 		if b == '\r' {
 			c.state = wantFinalLF
 			return nil
 		}
-		c.state, c.tokenLen = inTrailerName, 0
+		c.state = inTrailerName
+		c.tokenLen = 0
 		return c.parseTrailerName(b)
 	case inTrailerName:
 		return c.parseTrailerName(b)
@@ -121,7 +126,8 @@ func (c *ChunkedParser) parseSize(b byte) error {
 	digit := unhex(b)
 	switch {
 	case digit >= 0:
-		if c.tokenLen++; c.tokenLen > 15 {
+		c.tokenLen++
+		if c.tokenLen > 15 {
 			return malformed("the chunk size is too large")
 		}
 		c.dataLeft = c.dataLeft<<4 | int64(digit)
@@ -135,6 +141,7 @@ func (c *ChunkedParser) parseSize(b byte) error {
 	default:
 		return malformed("the chunk size is not a hexadecimal number")
 	}
+
 	return nil
 }
 
@@ -149,6 +156,7 @@ func (c *ChunkedParser) parseTrailerName(b byte) error {
 		c.tokenLen++
 		return c.countOverhead()
 	}
+
 	c.state = inTrailerValue
 	if c.tokenLen == 0 {
 		return malformed("a trailer has no name")
@@ -156,6 +164,7 @@ func (c *ChunkedParser) parseTrailerName(b byte) error {
 	if c.tokenLen > len(c.name) {
 		return nil
 	}
+
 	switch headerID(c.name[:c.tokenLen]) {
 	case Other, Date, RequestID, RequestStart:
 		return nil
@@ -164,7 +173,8 @@ func (c *ChunkedParser) parseTrailerName(b byte) error {
 }
 
 func (c *ChunkedParser) countOverhead() error {
-	if c.overhead++; c.overhead > maxChunkOverhead {
+	c.overhead++
+	if c.overhead > maxChunkOverhead {
 		return malformed("the chunk extensions and trailers of the body are larger than 64 KiB")
 	}
 	return nil

@@ -9,15 +9,18 @@ func (h *Head) parseFields(p []byte, pos int, strict bool) error {
 		if err != nil {
 			return err
 		}
+
 		pos = next
 		if len(line) == 0 {
 			h.Size = pos
 			return nil
 		}
+
 		f, err := parseField(line)
 		if err != nil {
 			return err
 		}
+
 		h.Fields = append(h.Fields, f)
 		if f.ID != Other {
 			if err := h.applyField(f, strict); err != nil {
@@ -31,14 +34,17 @@ func parseField(line []byte) (Field, error) {
 	if line[0] == ' ' || line[0] == '\t' {
 		return Field{}, malformed("a header field continues on a second line, which is no longer allowed")
 	}
+
 	colon := bytes.IndexByte(line, ':')
 	if colon <= 0 || !isToken(line[:colon]) {
 		return Field{}, malformed("the name of a header field is missing or contains a space or another invalid character")
 	}
+
 	value := trimSpace(line[colon+1:])
 	if !isFieldValue(value) {
 		return Field{}, malformed("the value of a header field contains a control character")
 	}
+
 	name := line[:colon]
 	return Field{name, value, headerID(name)}, nil
 }
@@ -64,6 +70,7 @@ func (h *Head) applyField(f Field, strict bool) error {
 	case Connection:
 		h.parseConnection(f.Value)
 	}
+
 	return nil
 }
 
@@ -73,6 +80,7 @@ func (h *Head) parseContentLength(v []byte, strict bool) error {
 	if len(v) == 0 || len(v) > 18 {
 		return malformed("Content-Length is empty or too long")
 	}
+
 	var n int64
 	for _, c := range v {
 		if !isDigit(c) {
@@ -83,6 +91,7 @@ func (h *Head) parseContentLength(v []byte, strict bool) error {
 	if h.ContentLength >= 0 && (strict || h.ContentLength != n) {
 		return malformed("there is more than one Content-Length header")
 	}
+
 	h.ContentLength = n
 	return nil
 }
@@ -95,6 +104,7 @@ func (h *Head) parseConnection(v []byte) {
 		} else {
 			token, v = trimSpace(v), nil
 		}
+
 		switch {
 		case EqualFold(token, "close"):
 			h.Close = true

@@ -61,6 +61,7 @@ func (h *Head) ParseRequest(p []byte, scanned int) error {
 	if !bytes.Contains(p[max(0, scanned-3):], []byte("\r\n\r\n")) {
 		return checkIncomplete(p, scanned)
 	}
+
 	h.reset()
 	line, pos, err := nextLine(p, 0, true)
 	if err != nil {
@@ -111,7 +112,9 @@ func nextLine(p []byte, pos int, strict bool) (line []byte, next int, err error)
 	if n < 0 {
 		return nil, 0, ErrIncomplete
 	}
-	line, next = p[pos:pos+n], pos+n+1
+
+	line = p[pos : pos+n]
+	next = pos + n + 1
 	if n > 0 && line[n-1] == '\r' {
 		return line[:n-1], next, nil
 	}
@@ -127,10 +130,13 @@ func (h *Head) parseRequestLine(line []byte) error {
 	if first <= 0 || last <= first+1 {
 		return malformed("the request line must be METHOD TARGET HTTP/1.1")
 	}
-	h.Method, h.Target = line[:first], line[first+1:last]
+
+	h.Method = line[:first]
+	h.Target = line[first+1 : last]
 	if !isToken(h.Method) {
 		return malformed("the request method contains an invalid character")
 	}
+
 	for _, c := range h.Target {
 		if c <= ' ' || c == 0x7f {
 			return malformed("the request target contains a space or a control character")
@@ -151,14 +157,16 @@ func (h *Head) parseVersion(v []byte) error {
 		}
 		return malformed("the request line must end with HTTP/1.1 or HTTP/1.0")
 	}
+
 	return nil
 }
 
 // parseStatusLine parses a line such as "HTTP/1.1 200 OK". The reason is optional.
 func (h *Head) parseStatusLine(line []byte) error {
-	if len(line) < 12 || line[8] != ' ' || len(line) > 12 && line[12] != ' ' {
+	if len(line) < 12 || line[8] != ' ' || (len(line) > 12 && line[12] != ' ') {
 		return malformed("the response does not begin with a status line")
 	}
+
 	switch string(line[:8]) {
 	case "HTTP/1.1":
 		h.Minor = 1
@@ -166,6 +174,7 @@ func (h *Head) parseStatusLine(line []byte) error {
 	default:
 		return malformed("the response is not HTTP/1.1")
 	}
+
 	for _, c := range line[9:12] {
 		if !isDigit(c) {
 			return malformed("the response status is not a number")
@@ -175,6 +184,7 @@ func (h *Head) parseStatusLine(line []byte) error {
 	if h.Status < 100 {
 		return malformed("the response status is below 100")
 	}
+
 	if len(line) > 13 {
 		h.Reason = line[13:]
 	}
@@ -194,6 +204,7 @@ func (h *Head) checkRequest() error {
 	case h.Host == nil && h.Minor == 1:
 		return malformed("the request has no Host header: send one")
 	}
+
 	for _, c := range h.Host {
 		if !hostChars[c] {
 			return malformed("the Host header contains an invalid character")

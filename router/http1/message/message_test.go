@@ -61,6 +61,7 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 			t.Errorf("%s: got %v, want a MalformedError", name, err)
 		}
 	}
+
 	for text, want := range map[string]error{
 		"GET / HTTP/2.0\r\nHost: a\r\n\r\n":                                      ErrVersion,
 		"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n": ErrTransferEncoding,
@@ -96,6 +97,7 @@ func TestRequestHead(t *testing.T) {
 	if !h.IsHopByHop(&h.Fields[3]) || h.IsHopByHop(&h.Fields[1]) {
 		t.Error("IsHopByHop ignores the Connection header")
 	}
+
 	p := []byte(text)
 	if n := testing.AllocsPerRun(100, func() { _ = h.ParseRequest(p, 0) }); n > 0 {
 		t.Errorf("%v allocations", n)
@@ -120,6 +122,7 @@ func TestHeadByteByByte(t *testing.T) {
 			t.Fatalf("%q: got %v", text[:n], err)
 		}
 	}
+
 	if err := h.ParseRequest([]byte(text), len(text)-1); err != nil {
 		t.Error(err)
 	}
@@ -153,7 +156,7 @@ func TestChunkedParser(t *testing.T) {
 	} {
 		for _, step := range []int{1, 2, len(text)} {
 			got, err := parseChunked(text, step)
-			if want == "" && err == nil || want != "" && (err != nil || got != want) {
+			if (want == "" && err == nil) || (want != "" && (err != nil || got != want)) {
 				t.Errorf("%.40q by %d: got %q, %v; want %q", text, step, got, err, want)
 			}
 		}
@@ -176,9 +179,11 @@ func parseChunked(text string, step int) (string, error) {
 			if is {
 				data = append(data, p[:n]...)
 			}
-			p, pos = p[n:], pos+n
+			p = p[n:]
+			pos = pos + n
 		}
 	}
+
 	if !c.Done() {
 		return "", io.ErrUnexpectedEOF
 	}
@@ -191,14 +196,17 @@ func FuzzRequest(f *testing.F) {
 	for _, text := range malformedRequests {
 		f.Add([]byte(text))
 	}
+
 	f.Add([]byte("POST /a%20b?c HTTP/1.1\r\nHost: a.lab:80\r\nContent-Length: 3\r\nX: y\r\n\r\nabcGET"))
 	f.Add([]byte("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: Chunked\r\nTrailer: X\r\n\r\n3;x\r\nabc\r\n0\r\nX: y\r\n\r\nGET"))
 	f.Add([]byte("GET http://a/b HTTP/1.0\r\nConnection: keep-alive\r\n\r\n"))
+
 	f.Fuzz(func(t *testing.T, p []byte) {
 		var h Head
 		if h.ParseRequest(p, 0) != nil {
 			return
 		}
+
 		src := bytes.NewReader(p)
 		br := bufio.NewReaderSize(src, 16)
 		req, err := http.ReadRequest(br)
@@ -228,7 +236,8 @@ func compareBody(t *testing.T, h *Head, p []byte, req *http.Request) {
 		}
 		return
 	}
-	if n := int64(len(p) - h.Size); err == nil && int64(len(theirs)) != max(h.ContentLength, 0) || err != nil && n >= h.ContentLength {
+
+	if n := int64(len(p) - h.Size); (err == nil && int64(len(theirs)) != max(h.ContentLength, 0)) || (err != nil && n >= h.ContentLength) {
 		t.Fatalf("%q: length %d, they read %d: %v", p, h.ContentLength, len(theirs), err)
 	}
 }
@@ -239,11 +248,13 @@ func FuzzResponse(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 3\r\nContent-Length: 3\r\n\r\nabc"))
 	f.Add([]byte("HTTP/1.0 404\nX: y\n\nabc"))
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n"))
+
 	f.Fuzz(func(t *testing.T, p []byte) {
 		var h Head
 		if h.ParseResponse(p) != nil {
 			return
 		}
+
 		res, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(p)), nil)
 		if err != nil {
 			t.Fatalf("we accept what net/http rejects: %q: %v", p, err)

@@ -34,6 +34,7 @@ func parseProxyV1(p []byte) (src netip.AddrPort, n int, err error) {
 	if !bytes.HasPrefix(p[:min(len(p), len(begin))], []byte(begin)[:min(len(p), len(begin))]) {
 		return src, 0, malformed("the connection does not begin with a PROXY protocol header")
 	}
+
 	end := bytes.Index(p[:min(len(p), maxProxyV1Size)], []byte("\r\n"))
 	if end < 0 {
 		if len(p) >= maxProxyV1Size {
@@ -41,13 +42,15 @@ func parseProxyV1(p []byte) (src netip.AddrPort, n int, err error) {
 		}
 		return src, 0, ErrIncomplete
 	}
+
 	words := bytes.Split(p[:end], []byte(" "))
 	if string(words[1]) == "UNKNOWN" {
 		return src, end + 2, nil
 	}
-	if len(words) != 6 || string(words[1]) != "TCP4" && string(words[1]) != "TCP6" {
+	if len(words) != 6 || (string(words[1]) != "TCP4" && string(words[1]) != "TCP6") {
 		return src, 0, malformed("the PROXY protocol header must be PROXY TCP4 or TCP6, two addresses and two ports")
 	}
+
 	from, err1 := parseProxyAddr(words[2], words[4])
 	to, err2 := parseProxyAddr(words[3], words[5])
 	is4 := string(words[1]) == "TCP4"
@@ -75,6 +78,7 @@ func parseProxyV2(p []byte) (src netip.AddrPort, n int, err error) {
 	if len(p) < fixed {
 		return src, 0, ErrIncomplete
 	}
+
 	command, family := p[12], p[13]
 	size := int(binary.BigEndian.Uint16(p[14:16]))
 	switch {
@@ -87,7 +91,9 @@ func parseProxyV2(p []byte) (src netip.AddrPort, n int, err error) {
 	case command == 0x20: // opened by the proxy itself
 		return src, fixed + size, nil
 	}
-	body, width := p[fixed:fixed+size], 0
+
+	body := p[fixed : fixed+size]
+	width := 0
 	switch family {
 	case 0x11:
 		width = 4
@@ -99,6 +105,7 @@ func parseProxyV2(p []byte) (src netip.AddrPort, n int, err error) {
 	if size < 2*width+4 {
 		return src, 0, malformed("the PROXY protocol header is too short for its addresses")
 	}
+
 	a, _ := netip.AddrFromSlice(body[:width])
 	return netip.AddrPortFrom(a, binary.BigEndian.Uint16(body[2*width:])), fixed + size, nil
 }

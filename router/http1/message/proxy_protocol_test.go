@@ -64,6 +64,7 @@ func FuzzProxy(f *testing.F) {
 		if n == 0 || n > len(p) {
 			t.Fatalf("%q: got a header of %d bytes", p, n)
 		}
+
 		for i := range n {
 			if _, _, err := ParseProxyHeader(p[:i]); !errors.Is(err, ErrIncomplete) {
 				t.Fatalf("%q: the first %d bytes: got %v, want ErrIncomplete", p, i, err)

@@ -21,6 +21,7 @@ func peers(words string) (all []control.Peer) {
 		}
 		all = append(all, p)
 	}
+
 	return all
 }
 
@@ -46,12 +47,14 @@ func TestDecisionsOfMemberA(t *testing.T) {
 		{"ok dead dead", "", "", "[]"},
 		{"ok ok ok dead dead", "de", "b", "[]"},
 	} {
-		all, removable := peers(c.peers), ""
+		all := peers(c.peers)
+		removable := ""
 		for i, p := range all {
 			if mayRemove(all, i) == nil {
 				removable += p.Name
 			}
 		}
+
 		next, _ := successor(all, "a")
 		if full := fmt.Sprint(tooFull(all)); removable != c.removable || next.Name != c.successor || full != c.tooFull {
 			t.Errorf("got %q %q %s, want %+v", removable, next.Name, full, c)

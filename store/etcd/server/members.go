@@ -37,6 +37,7 @@ func (s *Server) firstMembers() (types.URLsMap, error) {
 	if s.cfg.New {
 		return types.URLsMap{s.cfg.Name: peerURLs(self)}, nil
 	}
+
 	var members []*membership.Member
 	err := fmt.Errorf("%s has no data, and there is no member to join", s.cfg.Dir)
 	for _, other := range s.cfg.Join {
@@ -50,6 +51,7 @@ func (s *Server) firstMembers() (types.URLsMap, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all := types.URLsMap{}
 	for _, m := range members {
 		// The member may have voted and acknowledged changes, and must not come back without that history.
@@ -58,6 +60,7 @@ func (s *Server) firstMembers() (types.URLsMap, error) {
 		}
 		all[m.Name] = peerURLs(address(m))
 	}
+
 	if all[s.cfg.Name] == nil {
 		return nil, fmt.Errorf("the cluster has no member named %s", s.cfg.Name)
 	}
@@ -69,11 +72,14 @@ func (s *Server) change(name string, f func(ctx context.Context, all []control.P
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
 	defer s.changed.Notify()
+
 	ctx, cancel := s.request()
 	defer cancel()
+
 	if err := s.etcd.LinearizableReadNotify(ctx); err != nil {
 		return err
 	}
+
 	all := s.status().Peers
 	return f(ctx, all, slices.IndexFunc(all, func(p control.Peer) bool { return p.Name == name }))
 }
@@ -83,6 +89,7 @@ func (s *Server) AddLearner(p control.Peer, _ *struct{}) error {
 	if _, err := types.NewURLs([]string{"https://" + p.Address}); err != nil || p.Name == "" { // etcd would panic, on all members
 		return fmt.Errorf("a member needs a name and an address with a port, not %q and %q", p.Name, p.Address)
 	}
+
 	return s.change(p.Name, func(ctx context.Context, all []control.Peer, i int) error {
 		if i >= 0 && all[i].Address == p.Address && all[i].Learner && !all[i].Started {
 			return nil
@@ -92,6 +99,7 @@ func (s *Server) AddLearner(p control.Peer, _ *struct{}) error {
 				return fmt.Errorf("the brain %s at %s is already a member", other.Name, other.Address)
 			}
 		}
+
 		_, err := s.etcd.AddMember(ctx, membership.Member{
 			ID:             types.ID(rand.Uint64() | 1), // never 0
 			RaftAttributes: membership.RaftAttributes{PeerURLs: peerURLs(p.Address).StringSlice(), IsLearner: true},
@@ -116,6 +124,7 @@ func (s *Server) Promote(name string, _ *struct{}) error {
 		case all[i].Lag > maxPromoteLag:
 			return fmt.Errorf("it is still %d changes behind", all[i].Lag)
 		}
+
 		_, err := s.etcd.PromoteMember(ctx, all[i].ID)
 		return err
 	})
@@ -132,11 +141,13 @@ func (s *Server) Remove(name string, _ *struct{}) error {
 		if err := mayRemove(all, i); err != nil {
 			return err
 		}
+
 		if name == s.cfg.Name {
 			if err := s.handOver(); err != nil {
 				return err
 			}
 		}
+
 		_, err := s.etcd.RemoveMember(ctx, all[i].ID)
 		if name == s.cfg.Name && errors.Is(err, etcderrors.ErrStopped) {
 			return nil // the others already refuse its messages
@@ -150,6 +161,7 @@ func mayRemove(all []control.Peer, i int) error {
 	if all[i].Learner {
 		return nil
 	}
+
 	voters := votersOf(slices.Delete(slices.Clone(all), i, i+1))
 	var unhealthy []string
 	for _, p := range voters {
@@ -157,6 +169,7 @@ func mayRemove(all []control.Peer, i int) error {
 			unhealthy = append(unhealthy, p.Name)
 		}
 	}
+
 	switch {
 	case len(voters) == 0:
 		return errors.New("no other brain has a vote")
@@ -173,7 +186,8 @@ func votersOf(all []control.Peer) []control.Peer {
 // tooFull returns the voters whose disks are nearly full, if a majority can't do without them. etcd exits when a write
 // fails, so from then on nothing could even be read.
 func tooFull(all []control.Peer) (full []string) {
-	voters, healthy := votersOf(all), 0
+	voters := votersOf(all)
+	healthy := 0
 	for _, p := range voters {
 		if p.Full {
 			full = append(full, p.Name)
@@ -193,8 +207,9 @@ func successor(all []control.Peer, self string) (best control.Peer, ok bool) {
 		if p.Name == self || p.Problem != "" {
 			continue
 		}
-		if !ok || p.Willing && !best.Willing || p.Willing == best.Willing && p.Lag < best.Lag {
-			best, ok = p, true
+		if !ok || (p.Willing && !best.Willing) || (p.Willing == best.Willing && p.Lag < best.Lag) {
+			best = p
+			ok = true
 		}
 	}
 	return best, ok
@@ -217,12 +232,15 @@ func (s *Server) tryHandOver() error {
 	if !s.leads() {
 		return nil
 	}
+
 	next, ok := successor(s.status().Peers, s.cfg.Name)
 	if !ok {
 		return errors.New("no other brain can lead")
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 2*electionTicks*tick)
 	defer cancel()
+
 	if err := s.etcd.MoveLeader(ctx, uint64(s.etcd.MemberID()), next.ID); err != nil && s.leads() {
 		return fmt.Errorf("%s didn't take over: %w", next.Name, err)
 	}
@@ -232,7 +250,7 @@ func (s *Server) tryHandOver() error {
 // yieldIfUnfit hands the leadership over if this member's brain hangs or the disk is nearly full, and another member is
 // fit.
 func (s *Server) yieldIfUnfit() {
-	if self := s.report(); !s.leads() || self.Willing && !self.Full {
+	if self := s.report(); !s.leads() || (self.Willing && !self.Full) {
 		return
 	}
 	if next, ok := successor(s.status().Peers, s.cfg.Name); ok && next.Willing {
@@ -249,11 +267,13 @@ func (s *Server) followAddress() {
 	s.mu.Lock()
 	want := s.address
 	s.mu.Unlock()
+
 	self := s.etcd.Cluster().Member(s.etcd.MemberID())
 	urls, err := types.NewURLs([]string{"https://" + want})
 	if err != nil || self == nil || address(self) == want || s.etcd.Leader() == 0 {
 		return
 	}
+
 	self.PeerURLs = urls.StringSlice()
 	err = s.change(s.cfg.Name, func(ctx context.Context, _ []control.Peer, _ int) error {
 		_, err := s.etcd.UpdateMember(ctx, *self)

@@ -35,6 +35,7 @@ func (s *Server) Read(dir string, c *control.Copy) error {
 	if err != nil || len(snapshots) == 0 {
 		return fmt.Errorf("find the beginning of the log: %w", cmp.Or(err, wal.ErrSnapshotNotFound))
 	}
+
 	last := snapshots[len(snapshots)-1]
 	db, err := readDatabase(datadir.ToBackendFileName(dir))
 	if err == nil && db.index < last.GetIndex() { // the member stopped between receiving and applying a snapshot
@@ -46,23 +47,28 @@ func (s *Server) Read(dir string, c *control.Copy) error {
 	if err != nil {
 		return fmt.Errorf("read the database: %w", err)
 	}
+
 	log, err := wal.OpenForRead(s.log, datadir.ToWALDir(dir), last)
 	if err != nil {
 		return fmt.Errorf("open the log: %w", err)
 	}
 	defer log.Close()
+
 	_, _, entries, err := log.ReadAll()
 	if err != nil {
 		return fmt.Errorf("read the log: %w", err)
 	}
+
 	for _, e := range entries {
 		if err := db.apply(e); err != nil {
 			return fmt.Errorf("read entry %d of the log: %w", e.GetIndex(), err)
 		}
 	}
+
 	c.Changed, _ = time.Parse(time.RFC3339, string(db.values[keyChanged])) // zero without a commit
 	maps.DeleteFunc(db.values, func(key string, _ []byte) bool { return !strings.Contains(key, "/") })
-	c.Values, c.Members = db.values, slices.Sorted(maps.Values(db.members))
+	c.Values = db.values
+	c.Members = slices.Sorted(maps.Values(db.members))
 	return nil
 }
 
@@ -79,6 +85,7 @@ func readDatabase(path string) (*database, error) {
 		return nil, err
 	}
 	defer file.Close()
+
 	db := &database{values: map[string][]byte{}, members: map[uint64]string{}}
 	return db, file.View(func(tx *bbolt.Tx) error {
 		each := func(bucket []byte, f func(k, v []byte) error) error {
@@ -106,7 +113,8 @@ func (db *database) addMeta(key, value []byte) error {
 func (db *database) addRevision(revision, value []byte) error {
 	var kv mvccpb.KeyValue
 	err := proto.Unmarshal(value, &kv)
-	if db.values[string(kv.Key)] = kv.Value; mvcc.IsTombstone(revision) {
+	db.values[string(kv.Key)] = kv.Value
+	if mvcc.IsTombstone(revision) {
 		delete(db.values, string(kv.Key))
 	}
 	return err
@@ -127,6 +135,7 @@ func (db *database) apply(e *raftpb.Entry) error {
 	if e.GetIndex() <= db.index || e.GetTerm() < db.term {
 		return nil
 	}
+
 	if e.GetType() == raftpb.EntryConfChange {
 		var change raftpb.ConfChange
 		if err := proto.Unmarshal(e.Data, &change); err != nil || change.GetType() == raftpb.ConfChangeRemoveNode {
@@ -135,15 +144,18 @@ func (db *database) apply(e *raftpb.Entry) error {
 		}
 		return db.addMember(nil, change.Context)
 	}
+
 	var r pb.InternalRaftRequest
 	if err := proto.Unmarshal(e.Data, &r); err != nil {
 		return err
 	}
+
 	for _, fence := range r.GetTxn().GetCompare() {
 		if string(db.values[string(fence.Key)]) != string(fence.GetValue()) {
 			return nil
 		}
 	}
+
 	for _, op := range r.GetTxn().GetSuccess() {
 		if p := op.GetRequestPut(); p != nil {
 			db.values[string(p.Key)] = p.Value

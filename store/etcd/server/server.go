@@ -92,6 +92,7 @@ func Main() {
 	if err := calls.Register(s); err != nil {
 		s.log.Fatal("can't serve the brain", zap.Error(err))
 	}
+
 	calls.ServeConn(brainConn{os.NewFile(control.SocketFD, "brain"), s.stop})
 	s.stop()
 }
@@ -139,15 +140,19 @@ func (s *Server) warn(message string, err error) {
 // Start starts the member without waiting for a majority.
 func (s *Server) Start(cfg control.Start, _ *struct{}) error {
 	raisePriority()
-	s.cfg, s.address = cfg, cfg.Self.Address
+	s.cfg = cfg
+	s.address = cfg.Self.Address
+
 	tlsInfo, err := peerTLS(cfg.TLS)
 	if err != nil {
 		return err
 	}
+
 	tr, err := transport.NewTransport(tlsInfo, probeTimeout)
 	if err != nil {
 		return err
 	}
+
 	s.peers = &http.Client{Transport: tr, Timeout: probeTimeout}
 	c := s.config(tlsInfo)
 	if !wal.Exist(datadir.ToWALDir(cfg.Dir)) {
@@ -158,17 +163,20 @@ func (s *Server) Start(cfg control.Start, _ *struct{}) error {
 			return err
 		}
 	}
+
 	if s.etcd, err = etcdserver.NewServer(c); err != nil {
 		return err
 	}
 	if s.etcd.IsIDRemoved(uint64(s.etcd.MemberID())) {
 		os.Exit(control.ExitRemoved)
 	}
+
 	// Only now, or two members that join at once would wait for each other's version.
 	ln, err := listen(cfg.Listen, tlsInfo)
 	if err != nil {
 		return err
 	}
+
 	s.etcd.Start()
 	close(s.started)
 	go s.servePeers(ln)
@@ -221,10 +229,12 @@ func listen(address string, tlsInfo transport.TLSInfo) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ln, err := transport.NewListenerWithOpts(address, "http", transport.WithTimeout(rafthttp.ConnReadTimeout, rafthttp.ConnWriteTimeout))
 	if err != nil {
 		return nil, err
 	}
+
 	strangers := &ratelimit.ConnLimiter{PerAddress: 128, Anonymous: 512}
 	return tls.NewListener(strangers.Listener(ln), secure), nil
 }
@@ -234,6 +244,7 @@ func (s *Server) servePeers(ln net.Listener) {
 	mux.Handle("/", etcdhttp.NewPeerHandler(s.log, s.etcd))
 	mux.HandleFunc("GET "+reportPath, s.serveReport)
 	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(io.Discard, "", 0)}
+
 	srv.ConnState = func(c net.Conn, state http.ConnState) {
 		if state == http.StateActive {
 			c.(*tls.Conn).NetConn().(*ratelimit.Conn).Exempt()
@@ -253,6 +264,7 @@ func peerTLS(t control.TLS) (transport.TLSInfo, error) {
 		errs = append(errs, err)
 		return "/proc/self/fd/" + strconv.Itoa(fd)
 	}
+
 	info := transport.TLSInfo{
 		TrustedCAFile: file(t.CA), CertFile: file(t.Certificate), KeyFile: file(t.Key), ServerName: t.ServerName,
 		ClientCertAuth: true, SkipClientSANVerify: true, // certificates name no addresses, since addresses change

@@ -71,6 +71,7 @@ func (s *Server) get(address, path string, v any) error {
 		return err
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
 		return err
@@ -102,6 +103,7 @@ func (s *Server) probe(m *membership.Member, ahead uint64) {
 	} else if s.get(address(m), reportPath, &r) != nil {
 		r = report{}
 	}
+
 	s.mu.Lock()
 	s.seen[m.ID] = s.seen[m.ID].next(r, r.ID == m.ID, ahead, time.Now())
 	s.mu.Unlock()
@@ -135,6 +137,7 @@ func (v sighting) problem(started bool, now time.Time) string {
 	case v.lag > 0 && now.Sub(v.progress) > patience:
 		return "it doesn't keep up with the leader"
 	}
+
 	return ""
 }
 
@@ -142,21 +145,28 @@ func (s *Server) status() control.Status {
 	revision := s.etcd.KV().Rev() // can wait for the disk
 	s.statusMu.Lock()
 	defer s.statusMu.Unlock()
+
 	s.serial++
 	st := control.Status{Serial: s.serial, RaftTerm: s.etcd.Term(), Revision: revision}
-	leader, members, now := s.etcd.Leader(), s.etcd.Cluster().Members(), time.Now()
+	leader := s.etcd.Leader()
+	members := s.etcd.Cluster().Members()
+	now := time.Now()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, m := range members {
 		if m.ID == leader {
 			st.Leader = m.Name
 		}
-		v, started := s.seen[m.ID], len(m.ClientURLs) > 0
+		v := s.seen[m.ID]
+		started := len(m.ClientURLs) > 0
 		st.Peers = append(st.Peers, control.Peer{
 			ID: uint64(m.ID), Name: m.Name, Address: address(m), Learner: m.IsLearner, Started: started,
 			Problem: v.problem(started, now), Lag: v.lag, Willing: v.Willing && !v.silent, Full: v.Full && !v.silent,
 		})
 	}
+
 	slices.SortFunc(st.Peers, func(a, b control.Peer) int { return strings.Compare(a.Name, b.Name) })
 	return st
 }
@@ -166,15 +176,19 @@ func (s *Server) Watch(w control.Watch, st *control.Status) error {
 	s.mu.Lock()
 	s.address = w.Self.Address
 	s.mu.Unlock()
+
 	if w.Self.Willing {
 		s.noteWilling()
 	}
+
 	for timeout := time.After(control.WatchTimeout); ; {
-		changed, elected := s.changed.Changed(), s.etcd.LeaderChangedNotify()
+		changed := s.changed.Changed()
+		elected := s.etcd.LeaderChangedNotify()
 		*st = s.status()
 		if k := w.Known; st.Leader != k.Leader || st.RaftTerm != k.RaftTerm || st.Revision != k.Revision || !slices.Equal(st.Peers, k.Peers) {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-elected:

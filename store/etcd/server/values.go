@@ -35,6 +35,7 @@ func (s *Server) Begin(_ struct{}, begun *control.Begun) error {
 	s.noteWilling() // the next Watch would be too late to keep yieldIfUnfit from ending the new term
 	ctx, cancel := s.request()
 	defer cancel()
+
 	// etcd forwards a follower's writes, so a member that wrongly considers itself the leader would end the real
 	// leader's term.
 	if err := s.etcd.LinearizableReadNotify(ctx); err != nil {
@@ -43,16 +44,19 @@ func (s *Server) Begin(_ struct{}, begun *control.Begun) error {
 	if !s.leads() {
 		return errNotLeader
 	}
+
 	begun.Term = control.Term(rand.Text())
 	if _, err := s.etcd.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{put(keyLeader, []byte(begun.Term))}}); err != nil {
 		return err
 	}
+
 	// etcd answers before recording the entry as applied, and a sole voter's read doesn't wait for the voter's own Raft
 	// term.
 	select {
 	case <-s.etcd.ApplyWaitCommit():
 	case <-ctx.Done():
 	}
+
 	begun.RaftTerm = s.etcd.Term()
 	return ctx.Err()
 }
@@ -77,10 +81,12 @@ func (s *Server) Load(prefix string, values *map[string][]byte) error {
 	if kind, _, ok := strings.Cut(prefix, "/"); ok {
 		from, to = prefix, kind+"0"
 	}
+
 	r, err := s.etcd.Range(context.Background(), &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(to), Serializable: true})
 	if err != nil {
 		return err
 	}
+
 	for _, kv := range r.Kvs {
 		if key := string(kv.Key); strings.HasPrefix(key, prefix) && strings.Contains(key, "/") {
 			(*values)[key] = kv.Value
@@ -92,22 +98,29 @@ func (s *Server) Load(prefix string, values *map[string][]byte) error {
 // Commit applies a change if the change's term is still current. After an error, the change may yet be applied.
 func (s *Server) Commit(c control.Commit, result *control.Committed) error {
 	if len(c.Puts) > 0 { // deleting must remain possible, since that is how users make room
-		if result.Full = tooFull(s.status().Peers); result.Full != nil {
+		result.Full = tooFull(s.status().Peers)
+		if result.Full != nil {
 			return nil
 		}
 	}
-	ops, size := []*pb.RequestOp{put(keyChanged, time.Now().UTC().AppendFormat(nil, time.RFC3339))}, 0
+
+	ops := []*pb.RequestOp{put(keyChanged, time.Now().UTC().AppendFormat(nil, time.RFC3339))}
+	size := 0
 	for key, value := range c.Puts {
-		ops, size = append(ops, put(key, value)), size+len(key)+len(value)
+		ops = append(ops, put(key, value))
+		size = size + len(key) + len(value)
 	}
+
 	for _, key := range c.Deletes {
 		ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte(key)}}})
 	}
+
 	fence := &pb.Compare{
 		Key: []byte(keyLeader), Target: pb.Compare_VALUE, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_Value{Value: []byte(c.Term)},
 	}
 	ctx, cancel := s.request()
 	defer cancel()
+
 	r, err := s.etcd.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{fence}, Success: ops})
 	if err != nil {
 		return err
@@ -115,6 +128,7 @@ func (s *Server) Commit(c control.Commit, result *control.Committed) error {
 	if !r.Succeeded {
 		return errFenced
 	}
+
 	s.changed.Notify()
 	due := s.garbage.Add(int64(size)) > compactBytes || r.Header.Revision-s.etcd.KV().FirstRev() > compactCommits
 	if due && s.compacting.CompareAndSwap(false, true) {
@@ -140,7 +154,8 @@ func (s *Server) compact(revision int64) {
 
 // defragment rewrites this member's file if mostly unused, since the whole file is mapped into memory.
 func (s *Server) defragment() {
-	size, used := s.etcd.Backend().Size(), s.etcd.Backend().SizeInUse()
+	size := s.etcd.Backend().Size()
+	used := s.etcd.Backend().SizeInUse()
 	if size-used < max(used, 4*compactBytes) || diskspace.Measure(s.cfg.Dir).Free < used+minFreeBytes {
 		return
 	}

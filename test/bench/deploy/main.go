@@ -36,7 +36,8 @@ func main() {
 	want := flag.String("want", "", "the page's new text")
 	flag.Parse()
 	r, err := measure(*url, *host, *want, exec.Command(flag.Arg(0), flag.Args()[1:]...))
-	if r.Name = *name; err == nil {
+	r.Name = *name
+	if err == nil {
 		err = json.NewEncoder(os.Stdout).Encode(r)
 	}
 	if err != nil {
@@ -50,8 +51,12 @@ func measure(url, host, want string, cmd *exec.Cmd) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
-	request.Host, request.Close = host, true
-	began, ended := time.Now(), make(chan error, 1)
+
+	request.Host = host
+	request.Close = true
+	began := time.Now()
+	ended := make(chan error, 1)
+
 	go func() {
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -59,6 +64,7 @@ func measure(url, host, want string, cmd *exec.Cmd) (r result, err error) {
 		}
 		ended <- err
 	}()
+
 	for time.Since(began) < patience {
 		select {
 		case err := <-ended:
@@ -68,6 +74,7 @@ func measure(url, host, want string, cmd *exec.Cmd) (r result, err error) {
 			r.CommandMS = time.Since(began).Milliseconds()
 		case <-time.After(interval):
 		}
+
 		r.Requests++
 		switch text, ok := get(request); {
 		case !ok:
@@ -79,6 +86,7 @@ func measure(url, host, want string, cmd *exec.Cmd) (r result, err error) {
 			return r, nil
 		}
 	}
+
 	return r, fmt.Errorf("not done after %v: %+v", patience, r)
 }
 

@@ -38,6 +38,7 @@ func startLattice(ctx context.Context, l *lab.Lab, binary string) (*lattice, err
 	if err != nil {
 		return nil, err
 	}
+
 	c := &lattice{hosts: hosts}
 	up := []string{"up", "--floating-address", floatingAddress}
 	if _, err := hosts[0].StartLattice(binary, append(up, "--domain", domain)...); err != nil {
@@ -46,6 +47,7 @@ func startLattice(ctx context.Context, l *lab.Lab, binary string) (*lattice, err
 	if c.config, err = hosts[0].Target(); err != nil {
 		return nil, err
 	}
+
 	for _, h := range hosts[1:] {
 		file := filepath.Join(h.Home, "token")
 		err := c.call(hosts[0], func(cl *client.Client) error {
@@ -59,6 +61,7 @@ func startLattice(ctx context.Context, l *lab.Lab, binary string) (*lattice, err
 			return nil, err
 		}
 	}
+
 	return c, nil
 }
 
@@ -97,10 +100,12 @@ func (c *lattice) leader(ctx context.Context, cl *client.Client) (*lab.Host, err
 	if err != nil {
 		return nil, err
 	}
+
 	cells, err := cl.Cells(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	cells = slices.DeleteFunc(cells, func(c api.CellStatus) bool { return c.State != app.CellAlive || len(c.Unreachable) > 0 })
 	i := slices.IndexFunc(brains, func(b app.Brain) bool { return b.Role == app.BrainLeader })
 	if i < 0 || app.SpareBrains(brains) < 1 || len(cells) < len(c.hosts) {
@@ -120,6 +125,7 @@ func (c *lattice) spread(ctx context.Context, cl *client.Client, leader *lab.Hos
 	if err != nil {
 		return 0, err
 	}
+
 	on := map[string]int{}
 	for _, in := range st.Instances {
 		if !in.Up() {
@@ -127,6 +133,7 @@ func (c *lattice) spread(ctx context.Context, cl *client.Client, leader *lab.Hos
 		}
 		on[in.Cell] = in.Index
 	}
+
 	if len(on) == len(c.hosts) {
 		return on[leader.Name], nil
 	}
@@ -187,12 +194,15 @@ func (c *lattice) lostWrites(ctx context.Context) (lost int, err error) {
 			return err
 		})
 	})
+
 	acknowledged := 0
 	for name := range c.acknowledged.Range {
-		if acknowledged++; !slices.ContainsFunc(stored, func(s app.Secret) bool { return s.Name == name }) {
+		acknowledged++
+		if !slices.ContainsFunc(stored, func(s app.Secret) bool { return s.Name == name }) {
 			lost++
 		}
 	}
+
 	fmt.Printf("%d of %d changes were acknowledged, and %d of those are lost\n", acknowledged, c.writes.Load(), lost)
 	return lost, err
 }

@@ -32,9 +32,11 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	if err := lab.Isolate(); err != nil {
 		log.Fatal("bench-failover: ", err)
 	}
+
 	r, err := run(ctx, *cuts, *nomad, *logs)
 	if err == nil {
 		err = json.NewEncoder(os.Stdout).Encode(r)
@@ -67,6 +69,7 @@ func run(ctx context.Context, cuts int, nomadBinary, logs string) (r result, err
 		return r, err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
+
 	if logs != "" {
 		defer func() { err = errors.Join(err, lab.Run("sh", "-c", `cp "$0"/*.log "$1"`, l.Dir, logs)) }()
 	}
@@ -83,6 +86,7 @@ func run(ctx context.Context, cuts int, nomadBinary, logs string) (r result, err
 	if b.lattice, err = startLattice(ctx, l, "bin/lattice"); err != nil {
 		return r, err
 	}
+
 	const row = "%-8v %8.2f %8.2f %8.2f %8.2f %11.2f\n"
 	fmt.Printf("%-8s %8s %8s %8s %8s %11s\n", "seconds", "change", "address", "apps", "Nomad", "keepalived")
 	var all []result
@@ -93,6 +97,7 @@ func run(ctx context.Context, cuts int, nomadBinary, logs string) (r result, err
 		fmt.Printf(row, i+1, r.Change, r.Address, r.Apps, r.NomadChange, r.Keepalived)
 		all = append(all, r)
 	}
+
 	r = quantile(all, 1)
 	fmt.Printf(row, "worst", r.Change, r.Address, r.Apps, r.NomadChange, r.Keepalived)
 	r = quantile(all, 0.5)
@@ -109,6 +114,7 @@ func quantile(all []result, q float64) result {
 		}
 		return lab.Round(lab.Quantile(values, q))
 	}
+
 	return result{
 		Change: of(func(r result) float64 { return r.Change }), Address: of(func(r result) float64 { return r.Address }),
 		Apps: of(func(r result) float64 { return r.Apps }), NomadChange: of(func(r result) float64 { return r.NomadChange }),
@@ -122,19 +128,24 @@ func (b *bench) round(ctx context.Context) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	nomadLeader, err := b.nomad.settle(ctx)
 	if err != nil {
 		return r, err
 	}
+
 	holder, err := holderOf(ctx, floatingAddress, b.lattice.hosts)
 	if err != nil {
 		return r, err
 	}
+
 	master, err := holderOf(ctx, keepalivedAddress, b.keepalived)
 	if err != nil {
 		return r, err
 	}
-	address, keepalived := probe{holder, &r.Address, connect(floatingAddress)}, probe{master, &r.Keepalived, connect(keepalivedAddress)}
+
+	address := probe{holder, &r.Address, connect(floatingAddress)}
+	keepalived := probe{master, &r.Keepalived, connect(keepalivedAddress)}
 	probes := []probe{
 		{leader, &r.Change, b.lattice.change(leader)}, {leader, &r.Apps, b.lattice.reach(leader, index)},
 		{nomadLeader, &r.NomadChange, b.nomad.change(nomadLeader)},
@@ -148,7 +159,9 @@ func (b *bench) round(ctx context.Context) (r result, err error) {
 	if leader, index, err = b.lattice.settle(ctx); err != nil {
 		return r, err
 	}
-	probes[0], probes[1] = probe{leader, &r.Change, b.lattice.change(leader)}, probe{leader, &r.Apps, b.lattice.reach(leader, index)}
+
+	probes[0] = probe{leader, &r.Change, b.lattice.change(leader)}
+	probes[1] = probe{leader, &r.Apps, b.lattice.reach(leader, index)}
 	return r, cut(ctx, probes)
 }
 
@@ -170,6 +183,7 @@ func cut(ctx context.Context, probes []probe) error {
 	errs := make([]error, len(probes))
 	pulled := map[*lab.Host]func() (time.Time, error){}
 	lead := time.Second + rand.N(time.Second) // so that the cut has no fixed phase to any heartbeat
+
 	for i, p := range probes {
 		if pulled[p.victim] == nil {
 			pulled[p.victim] = sync.OnceValues(func() (time.Time, error) {
@@ -193,8 +207,10 @@ func cut(ctx context.Context, probes []probe) error {
 func (p probe) run(ctx context.Context, pull func() (time.Time, error)) error {
 	var attempts sync.WaitGroup
 	defer attempts.Wait()
+
 	ctx, end := context.WithTimeout(ctx, patience)
 	defer end()
+
 	var mu sync.Mutex // guards what follows
 	var pulledAt time.Time
 	last := errors.New("no attempt has ended")
@@ -202,23 +218,27 @@ func (p probe) run(ctx context.Context, pull func() (time.Time, error)) error {
 		at, err := pull()
 		mu.Lock()
 		defer mu.Unlock()
-		if pulledAt = at; err != nil {
+		pulledAt = at
+		if err != nil {
 			last = err
 			end()
 		}
 	})
+
 	for n := 0; ctx.Err() == nil; n++ {
 		attempts.Go(func() {
 			began := time.Now()
 			err := p.attempt(ctx, n)
 			mu.Lock()
 			defer mu.Unlock()
+
 			switch {
 			case ctx.Err() != nil:
 			case err != nil:
 				last = err
 			case !pulledAt.IsZero() && began.After(pulledAt):
-				*p.seconds, last = time.Since(pulledAt).Seconds(), nil
+				*p.seconds = time.Since(pulledAt).Seconds()
+				last = nil
 				end()
 			}
 		})
@@ -236,7 +256,8 @@ func until(ctx context.Context, check func(context.Context) error) error {
 	for deadline := time.Now().Add(2 * patience); ; time.Sleep(200 * time.Millisecond) {
 		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 		err := check(limited)
-		if cancel(); err == nil || ctx.Err() != nil || time.Now().After(deadline) {
+		cancel()
+		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
 			return err
 		}
 	}

@@ -37,23 +37,28 @@ func startKeepalived(l *lab.Lab) ([]*lab.Host, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, h := range hosts {
 		file := func(name string) string { return filepath.Join(h.Data, name) }
 		if err := os.WriteFile(file("conf"), []byte(keepalivedConfig), 0o600); err != nil {
 			return nil, err
 		}
+
 		_, err := h.Start("Entering BACKUP STATE", "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp",
 			"--use-file", file("conf"), "--pid", file("pid"), "--vrrp_pid", file("vrrp.pid"))
 		if err != nil {
 			return nil, err
 		}
+
 		ln, err := h.Listen(":80")
 		if err != nil {
 			return nil, err
 		}
+
 		l.Defer(ln.Close)
 		go func() { _ = http.Serve(ln, http.NotFoundHandler()) }() // ends with ln
 	}
+
 	return hosts, nil
 }
 
@@ -69,7 +74,8 @@ func holderOf(ctx context.Context, address string, hosts []*lab.Host) (holder *l
 		case len(holders) != 1:
 			holder = nil
 		case holders[0] != holder:
-			holder, since = holders[0], time.Now()
+			holder = holders[0]
+			since = time.Now()
 		case time.Since(since) > 2*time.Second:
 			return nil
 		}
@@ -97,6 +103,7 @@ func startNomad(l *lab.Lab, binary string) (*nomad, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, h := range hosts {
 		config := filepath.Join(h.Home, "nomad.hcl")
 		if err := os.WriteFile(config, []byte("disable_update_check = true\n"), 0o600); err != nil {
@@ -108,6 +115,7 @@ func startNomad(l *lab.Lab, binary string) (*nomad, error) {
 			return nil, err
 		}
 	}
+
 	return &nomad{hosts}, nil
 }
 
@@ -121,9 +129,11 @@ func (n *nomad) settle(ctx context.Context) (leader *lab.Host, err error) {
 				Healthy, Voter, Leader bool
 			}
 		}
+
 		if err := errors.Join(err, json.Unmarshal([]byte(body), &health)); err != nil {
 			return err
 		}
+
 		voters := 0
 		for _, s := range health.Servers {
 			if s.Healthy && s.Voter {
@@ -157,12 +167,14 @@ func request(ctx context.Context, method, url, host, body string) (string, error
 	if err != nil {
 		return "", err
 	}
+
 	req.Host, req.Close = host, true // a kept connection may be to a machine that was cut off
 	resp, err := new(http.Transport).RoundTrip(req)
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s: %.200s", url, resp.Status, text)

@@ -34,11 +34,13 @@ func (l *lattice) up() error {
 	if _, err := brain.StartLattice("bin/lattice", "brain"); err != nil {
 		return err
 	}
+
 	token, err := brain.Output("bin/lattice", "token")
 	file := filepath.Join(l.dir, "token")
 	if err := errors.Join(err, os.WriteFile(file, []byte(token), 0o600)); err != nil {
 		return err
 	}
+
 	for _, name := range cells {
 		pid, err := l.hosts[name].StartLattice("bin/lattice", "cell", "--join", brain.Addr, "--token-file", file)
 		if err != nil {
@@ -46,9 +48,11 @@ func (l *lattice) up() error {
 		}
 		l.pids = append(l.pids, pid)
 	}
+
 	if err := brain.Run("bin/lattice", "registry", "add", l.hosts["reg"].Addr+":5000", "--plain-http", "--no-check"); err != nil {
 		return err
 	}
+
 	l.client, err = brain.Client()
 	return err
 }
@@ -58,12 +62,14 @@ var errPulled = errors.New("pulled")
 func (l *lattice) pull(image string, hosts int) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
+
 	began := time.Now()
 	a := app.App{Name: "bench", Spec: app.Spec{Image: image, MemoryMB: 32, PlacementRules: app.PlacementRules{OnePerCell: true}},
 		Scale: app.Scale{Instances: hosts}}
 	if _, err := l.client.CreateApp(ctx, a); err != nil {
 		return 0, err
 	}
+
 	err := l.client.WatchApp(ctx, "bench", func(s app.Status) error {
 		done := 0
 		for _, in := range s.Instances {
@@ -88,6 +94,7 @@ func (l *lattice) pull(image string, hosts int) (time.Duration, error) {
 func (l *lattice) forget(string, int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+
 	err := l.client.RemoveApp(ctx, "bench", false)
 	for err == nil {
 		if _, err = l.client.App(ctx, "bench"); err == nil {
@@ -97,6 +104,7 @@ func (l *lattice) forget(string, int) error {
 	if !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
+
 	_, err = l.client.PruneImages(ctx, api.PruneRequest{})
 	for _, name := range cells {
 		for err == nil {
@@ -109,6 +117,7 @@ func (l *lattice) forget(string, int) error {
 			}
 		}
 	}
+
 	return err
 }
 
@@ -126,6 +135,7 @@ func (c *ctr) up() error {
 	if err := lab.BuildContainerd(c.bin); err != nil {
 		return err
 	}
+
 	for _, name := range cells {
 		pid, err := c.hosts[name].StartContainerd(c.bin)
 		if err != nil {

@@ -59,21 +59,26 @@ func bench(rounds int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
+
 	hosts, err := l.AddAll("brain", "c1", "c2", "c3", "reg")
 	if err != nil {
 		return err
 	}
+
 	reg, err := newRegistry(hosts["reg"])
 	if err != nil {
 		return err
 	}
+
 	fmt.Println("building ctr and containerd, starting a brain and three cells")
-	ours, peer := &lattice{dir: l.Dir, hosts: hosts}, &ctr{bin: filepath.Join(l.Dir, "bin"), hosts: hosts}
+	ours := &lattice{dir: l.Dir, hosts: hosts}
+	peer := &ctr{bin: filepath.Join(l.Dir, "bin"), hosts: hosts}
 	for _, c := range []contender{ours, peer} {
 		if err := c.up(); err != nil {
 			return err
 		}
 	}
+
 	took, busy := map[string][]float64{}, map[string][]float64{}
 	var upstream []float64
 	for round := range rounds {
@@ -83,6 +88,7 @@ func bench(rounds int) (err error) {
 				if err != nil {
 					return err
 				}
+
 				before, err1 := lab.CPUTime(c.cell())
 				t, err := c.pull(image, n)
 				after, err2 := lab.CPUTime(c.cell())
@@ -90,6 +96,7 @@ func bench(rounds int) (err error) {
 				if err = errors.Join(err, err1, err2, c.forget(image, n)); err != nil {
 					return fmt.Errorf("%s on %d: %w", c.name(), n, err)
 				}
+
 				left := float64(reg.left.Load()) / float64(size)
 				fmt.Printf("round %d: %-7s on %d: %6.2f s, %.2f s of processor on the first, %.2f of the image left the registry\n",
 					round+1, c.name(), n, t.Seconds(), cpu.Seconds(), left)
@@ -103,9 +110,12 @@ func bench(rounds int) (err error) {
 			}
 		}
 	}
+
 	r := result{One: lab.Median(took["lattice1"]), CtrOne: lab.Median(took["ctr1"]),
 		Three: lab.Median(took["lattice3"]), CtrThree: lab.Median(took["ctr3"]), Upstream: lab.Median(upstream)}
-	r.PullRatio, r.ThreeRatio, r.CPURatio = r.One/r.CtrOne, r.Three/r.CtrThree, lab.Median(busy["lattice"])/lab.Median(busy["ctr"])
+	r.PullRatio = r.One / r.CtrOne
+	r.ThreeRatio = r.Three / r.CtrThree
+	r.CPURatio = lab.Median(busy["lattice"]) / lab.Median(busy["ctr"])
 	fmt.Println()
 	return json.NewEncoder(os.Stdout).Encode(r)
 }

@@ -29,6 +29,7 @@ func newRegistry(h *lab.Host) (*registry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	go func() {
 		log.Println(http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 			if req.Method == http.MethodGet && strings.Contains(req.URL.Path, "/blobs/") {
@@ -58,8 +59,10 @@ func (r *registry) fresh(repo string) (image string, size int64, err error) {
 	if err != nil {
 		return "", 0, err
 	}
+
 	srv := httptest.NewServer(h)
 	defer srv.Close()
+
 	ref, err := name.ParseReference(strings.TrimPrefix(srv.URL, "http://") + "/" + repo + ":1")
 	if err != nil {
 		return "", 0, err
@@ -67,14 +70,17 @@ func (r *registry) fresh(repo string) (image string, size int64, err error) {
 	if err := remote.Write(ref, img); err != nil {
 		return "", 0, err
 	}
+
 	m, err := img.Manifest()
 	if err != nil {
 		return "", 0, err
 	}
+
 	size = m.Config.Size
 	for _, l := range m.Layers {
 		size += l.Size
 	}
+
 	r.now.Store(&h)
 	r.left.Store(0)
 	return r.host.Addr + ":5000/" + repo + ":1", size, nil

@@ -40,12 +40,14 @@ func (l *lattice) ship(*result) error {
 	if err := l.create("shop", "bursts"); err != nil {
 		return err
 	}
+
 	var shim int
 	err := waitUntil("the shim runs", func() bool {
 		out, _ := l.Output("pgrep", "--oldest", "-f", l.Data+"/.*/lattice-shim") // the other is the spare
 		shim, _ = strconv.Atoi(strings.TrimSpace(out))
 		return shim > 0
 	})
+
 	var rates []float64
 	for i := 0; err == nil && i < *bursts; i++ {
 		before, err1 := lab.CPUTime(l.pid, shim)
@@ -61,9 +63,11 @@ func (l *lattice) ship(*result) error {
 	if err != nil {
 		return err
 	}
+
 	l.rate = printRate("lattice", rates)
 	sizes, err := l.Output("du", "-sB", "MB", filepath.Join(l.shared, "all"), filepath.Join(l.Data, "brain", "logs"))
-	if f := strings.Fields(sizes); err == nil {
+	f := strings.Fields(sizes)
+	if err == nil {
 		fmt.Printf("%s of lines take %s on the brain\n", f[0], f[2])
 	}
 	return err
@@ -77,6 +81,7 @@ func (l *lattice) eachLine(args []string, fn func(text []byte) bool) error {
 	if err := errors.Join(err, cmd.Start()); err != nil {
 		return err
 	}
+
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if _, text, _ := bytes.Cut(lines.Bytes(), []byte("] ")); !fn(text) {
 			defer cmd.Wait()
@@ -93,6 +98,7 @@ func (l *lattice) countLost(r *result) error {
 		return err
 	}
 	defer f.Close()
+
 	want := bufio.NewScanner(f)
 	r.Lost = *bursts * burstLines
 	return l.eachLine([]string{"shop", "--no-follow", "-n", "-1"}, func(text []byte) bool {
@@ -115,6 +121,7 @@ func (l *lattice) search(r *result) error {
 	if err != nil {
 		return err
 	}
+
 	var ours, theirs, ratios []float64
 	var ourSum, theirSum float64
 	worst := ""
@@ -123,25 +130,36 @@ func (l *lattice) search(r *result) error {
 		if strings.Contains(piece, "\n") {
 			continue
 		}
+
 		began := time.Now()
 		want, err := l.Output("rg", "--no-config", "-F", "-m", "101", "-e", piece, path)
-		rg, n := time.Since(began).Seconds(), strings.Count(want, "\n")
+		rg := time.Since(began).Seconds()
+
+		n := strings.Count(want, "\n")
 		if err != nil {
 			return err
 		} else if n > 100 {
 			continue
 		}
+
 		began = time.Now()
 		got, err := l.Output(*binary, "logs", "shop", "--no-follow", "-n", "-1", "--source", "APP", "--grep", regexp.QuoteMeta(piece))
 		ltc := time.Since(began).Seconds()
 		if err != nil || strings.Count(got, "\n") != n {
 			return errors.Join(err, fmt.Errorf("%q: found %d lines, but rg %d", piece, strings.Count(got, "\n"), n))
 		}
-		ours, theirs, ratios, ourSum, theirSum = append(ours, ltc), append(theirs, rg), append(ratios, ltc/rg), ourSum+ltc, theirSum+rg
+
+		ours = append(ours, ltc)
+		theirs = append(theirs, rg)
+		ratios = append(ratios, ltc/rg)
+		ourSum = ourSum + ltc
+		theirSum = theirSum + rg
 		if ltc/rg > r.WorstSearchRatio {
-			r.WorstSearchRatio, worst = lab.Round(ltc/rg), piece
+			r.WorstSearchRatio = lab.Round(ltc / rg)
+			worst = piece
 		}
 	}
+
 	r.SearchRatio = lab.Round(ourSum / theirSum)
 	fmt.Printf("search: median %.0f ms, rg %.0f ms; ratio for 9 of 10 at most %.2f, worst %.2f for %q\n",
 		1000*lab.Quantile(ours, 0.5), 1000*lab.Quantile(theirs, 0.5), lab.Quantile(ratios, 0.9), r.WorstSearchRatio, worst)
@@ -172,16 +190,19 @@ func (l *lattice) delay(name string, rate int) (ms []float64, err error) {
 	if err := l.create(name, strconv.Itoa(rate)); err != nil {
 		return nil, err
 	}
+
 	longestStall := watchStalls()
 	err = l.eachLine([]string{name, "-f", "-n", "0"}, func(text []byte) bool {
 		written, _ := strconv.ParseInt(string(text[bytes.LastIndexByte(text, ' ')+1:]), 10, 64) // otherwise the delay is decades
 		ms = append(ms, 1000*time.Since(time.Unix(0, written)).Seconds())
 		return len(ms) < 16*rate
 	})
+
 	stall := longestStall()
 	if err != nil {
 		return nil, err
 	}
+
 	ms = ms[rate:]
 	fmt.Printf("%s, %d lines a second: median %.1f ms, p99 %.1f ms, longest %.1f ms; a timer was up to %d ms late\n",
 		name, rate, lab.Quantile(ms, 0.5), lab.Quantile(ms, 0.99), lab.Quantile(ms, 1), stall.Milliseconds())

@@ -26,12 +26,15 @@ func generate(dir string) error {
 	if err := errors.Join(err, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "write"), self, 0o755)); err != nil {
 		return err
 	}
+
 	all, err := os.Create(filepath.Join(dir, "all"))
 	if err != nil {
 		return err
 	}
 	defer all.Close()
-	r, at := rand.New(rand.NewPCG(1, 2)), time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
+
+	r := rand.New(rand.NewPCG(1, 2))
+	at := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	var b []byte
 	for i := range *bursts {
 		b = b[:0]
@@ -44,14 +47,18 @@ func generate(dir string) error {
 			return err
 		}
 	}
+
 	return lab.Run("sync", "-f", dir)
 }
 
 // appendLine appends a line of a web shop: JSON, an access log, or text.
 func appendLine(b []byte, r *rand.Rand, at time.Time) []byte {
 	pick := func(words ...string) string { return words[min(r.IntN(len(words)), r.IntN(len(words)))] }
-	thing, method := pick("orders", "items", "users", "carts", "payments", "reviews"), pick("GET", "GET", "POST", "PUT", "DELETE")
-	status, stamp := pick("200", "200", "200", "201", "304", "404", "500"), at.Format("2006-01-02T15:04:05.000Z")
+	thing := pick("orders", "items", "users", "carts", "payments", "reviews")
+	method := pick("GET", "GET", "POST", "PUT", "DELETE")
+	status := pick("200", "200", "200", "201", "304", "404", "500")
+	stamp := at.Format("2006-01-02T15:04:05.000Z")
+
 	switch r.IntN(3) {
 	case 0:
 		return fmt.Appendf(b,
@@ -63,6 +70,7 @@ func appendLine(b []byte, r *rand.Rand, at time.Time) []byte {
 			at.Format("02/Jan/2006:15:04:05 -0700"), method, thing, r.IntN(1e6), status, r.IntN(5e4),
 			pick("Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Firefox/140.0", "Mozilla/5.0 (iPhone) Safari/604.1", "curl/8.14.1"))
 	}
+
 	return fmt.Appendf(b, "%s %s [worker-%d] com.example.shop.%s: %s user=%d job=%08x\n",
 		stamp, pick("INFO", "DEBUG", "WARN"), r.IntN(16), thing,
 		pick("loaded from the cache", "saved to the database", "sent a confirmation", "will try again later"), r.IntN(1e5), r.Uint32())
@@ -78,11 +86,13 @@ func write(mode string) error {
 		}
 		return err
 	}
+
 	for i := 0; ; i++ {
 		path := burstFile(mountPoint, 0)
 		if mode == "bursts" {
 			path = burstFile(mountPoint, i) + ".now"
 		}
+
 		f, err := os.Open(path)
 		for ; os.IsNotExist(err); f, err = os.Open(path) {
 			time.Sleep(50 * time.Millisecond)
@@ -90,6 +100,7 @@ func write(mode string) error {
 		if err != nil {
 			return err
 		}
+
 		_, err = io.Copy(os.Stdout, f)
 		if err := errors.Join(err, f.Close()); err != nil {
 			return err

@@ -53,14 +53,17 @@ func run() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, hosts.Close()) }()
+
 	h, err := hosts.Add("bench", "")
 	if err != nil {
 		return err
 	}
+
 	l := &lattice{Host: h, shared: filepath.Join(hosts.Dir, "shared")}
 	if err := errors.Join(os.Chmod(hosts.Dir, 0o755), generate(l.shared)); err != nil {
 		return err
 	}
+
 	var r result
 	if *flood {
 		if err := l.up(&r); err != nil {
@@ -68,15 +71,18 @@ func run() (err error) {
 		}
 		return l.delayBesideFlood(&r)
 	}
+
 	best, err := bestPeer(h, hosts.Dir, burstFile(l.shared, 0))
 	if err != nil {
 		return err
 	}
+
 	for _, step := range []func(*result) error{l.up, l.ship, l.countLost, l.search, l.delayAlone, l.delayBesideFlood} {
 		if err := step(&r); err != nil {
 			return err
 		}
 	}
+
 	r.LinesRatio = lab.Round(l.rate / best)
 	return json.NewEncoder(os.Stdout).Encode(r)
 }

@@ -76,10 +76,12 @@ func (p peer) ship(h *lab.Host, dir, input string) (float64, error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
+
 	if _, err := h.Output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes",
 		"-subj", "/CN=bench", "-keyout", dir+"/key", "-out", dir+"/cert"); err != nil {
 		return 0, err
 	}
+
 	var pids []int
 	for i, text := range []string{p.receiver, p.sender} {
 		conf := fmt.Sprint(dir, "/conf", i)
@@ -90,11 +92,13 @@ func (p peer) ship(h *lab.Host, dir, input string) (float64, error) {
 			return 0, err
 		}
 		defer func() { cmd.Process.Kill(); cmd.Wait() }()
+
 		pids = append(pids, cmd.Process.Pid)
 		if err := waitUntil("it listens", func() bool { out, _ := h.Output("ss", "-Hltn", "sport = 6514"); return out != "" }); err != nil {
 			return 0, err
 		}
 	}
+
 	err = waitUntil("all lines have arrived", func() bool {
 		got, err := os.Stat(dir + "/out")
 		return err == nil && got.Size() >= want.Size()

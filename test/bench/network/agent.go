@@ -38,10 +38,12 @@ func serve() error {
 	if err != nil {
 		return err
 	}
+
 	reply, err := net.Listen("tcp4", replyPort)
 	if err != nil {
 		return err
 	}
+
 	go accept(reply, func(c net.Conn) { io.Copy(c, c) })
 	return accept(data, func(c net.Conn) {
 		buf := make([]byte, 256<<10)
@@ -77,6 +79,7 @@ func measure(hosts []string, each time.Duration) (s sample) {
 		}
 		addrs = append(addrs, all[0])
 	}
+
 	err := errors.Join(s.send(addrs[0], each), s.exchange(addrs[0]), s.dial(addrs), s.lookUp(hosts[0]))
 	if err != nil {
 		s.Error = err.Error()
@@ -90,7 +93,9 @@ func (s *sample) send(addr string, each time.Duration) error {
 		return err
 	}
 	defer c.Close()
-	buf, sent := make([]byte, 256<<10), 0
+
+	buf := make([]byte, 256<<10)
+	sent := 0
 	began := time.Now()
 	for time.Since(began) < each {
 		n, err := c.Write(buf)
@@ -99,9 +104,11 @@ func (s *sample) send(addr string, each time.Duration) error {
 		}
 		sent += n
 	}
+
 	if err := c.CloseWrite(); err != nil {
 		return err
 	}
+
 	_, err = c.Read(buf)
 	s.Mbit = float64(sent) * 8 / 1e6 / time.Since(began).Seconds()
 	return err
@@ -113,6 +120,7 @@ func (s *sample) exchange(addr string) error {
 		return err
 	}
 	defer c.Close()
+
 	b := make([]byte, 1)
 	s.ReplyUS, err = typical(exchanges, func() error {
 		if _, err := c.Write(b); err != nil {
@@ -139,6 +147,7 @@ func (s *sample) dial(addrs []string) error {
 			c.Close()
 		}
 	}
+
 	for _, t := range times {
 		s.ConnectUS = append(s.ConnectUS, medianUS(t))
 	}

@@ -59,10 +59,12 @@ func (l *setup) startDocker() ([]client, error) {
 		"--data-root", dir+"/data", "--exec-root", dir+"/exec", "--pidfile", dir+"/pid", "--storage-driver", "vfs"); err != nil {
 		return nil, err
 	}
+
 	l.Defer(func() error {
 		_, err := run(docker("rm", "-f", "server", "client"))
 		return err
 	})
+
 	archive := filepath.Join(dir, "image.tar")
 	if err := lab.Run("tar", "-C", filepath.Dir(l.agent), "-cf", archive, filepath.Base(l.agent)); err != nil {
 		return nil, err
@@ -70,11 +72,13 @@ func (l *setup) startDocker() ([]client, error) {
 	if _, err := run(docker("import", archive, "agent")); err != nil {
 		return nil, err
 	}
+
 	for _, name := range []string{"server", "client"} {
 		if _, err := run(docker("run", "-d", "--name", name, "agent", "/agent", "serve")); err != nil {
 			return nil, err
 		}
 	}
+
 	ip, err := run(docker("inspect", "-f", "{{.NetworkSettings.IPAddress}}", "server"))
 	return []client{{dockerBridge, func(args ...string) *exec.Cmd {
 		return docker(append([]string{"exec", "client", "/agent"}, args...)...)
@@ -88,10 +92,12 @@ func (l *setup) startLattice() ([]client, error) {
 	if _, err := l.hosts["a"].StartLattice("bin/lattice", "up", "--zone", "a", "--advertise", "10.99.1.1"); err != nil {
 		return nil, err
 	}
+
 	token, err := run(lattice("token", "--quiet"))
 	if err != nil {
 		return nil, err
 	}
+
 	file := filepath.Join(l.Dir, "token")
 	if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
 		return nil, err
@@ -100,6 +106,7 @@ func (l *setup) startLattice() ([]client, error) {
 		"--zone", "b", "--advertise", "10.99.1.2"); err != nil {
 		return nil, err
 	}
+
 	for name, zone := range map[string]string{"server": "a", "client": "a", "far": "b"} {
 		if _, err := run(lattice("create", name, "lattice/hello", "--no-routes", "--user", "root", "--zone", zone)); err != nil {
 			return nil, err
@@ -108,17 +115,21 @@ func (l *setup) startLattice() ([]client, error) {
 			return nil, err
 		}
 	}
+
 	if _, err := l.hosts["a"].Start("", "bin/lattice", "exec", "--no-tty", "server", "--", "/agent", "serve"); err != nil {
 		return nil, err
 	}
+
 	text, err := run(lattice("status", "server", "--output", "json"))
 	if err != nil {
 		return nil, err
 	}
+
 	var status app.Status
 	if err := json.Unmarshal([]byte(text), &status); err != nil {
 		return nil, err
 	}
+
 	targets := []string{"server", status.Instances[0].IP}
 	on := func(name string) func(args ...string) *exec.Cmd {
 		return func(args ...string) *exec.Cmd {

@@ -26,6 +26,7 @@ func main() {
 	rounds := flag.Int("rounds", 21, "how often each is measured")
 	each := flag.Duration("each", 700*time.Millisecond, "how long data is sent in each round")
 	flag.Parse()
+
 	var err error
 	switch args := flag.Args(); {
 	case len(args) == 1 && args[0] == "serve":
@@ -61,14 +62,17 @@ func bench(rounds int, each time.Duration) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
+
 	if l.hosts, err = l.AddAll("a", "b", "c", "docker"); err != nil {
 		return err
 	}
+
 	l.agent = filepath.Join(l.Dir, "agent")
 	build := lab.Run("env", "CGO_ENABLED=0", "go", "build", "-o", l.agent, "./test/bench/network")
 	if err := errors.Join(build, l.cable("b", 1), l.cable("c", 2)); err != nil {
 		return err
 	}
+
 	fmt.Println("starting two cells and Docker")
 	var clients []client
 	for _, start := range []func() ([]client, error){l.startBare, l.startDocker, l.startLattice} {
@@ -78,6 +82,7 @@ func bench(rounds int, each time.Duration) (err error) {
 		}
 		clients = append(clients, more...)
 	}
+
 	all := map[string][]sample{}
 	for range rounds {
 		for _, c := range clients {
@@ -89,11 +94,13 @@ func bench(rounds int, each time.Duration) (err error) {
 			all[c.name] = append(all[c.name], s)
 		}
 	}
+
 	fmt.Printf("\n%-34s %10s %10s %10s\n", fmt.Sprintf("medians of %d rounds", rounds), "Mbit/s", "reply µs", "connect µs")
 	for _, c := range clients {
 		fmt.Printf("%-34s %10.0f %10.1f %10.1f\n", c.name, medianOf(all[c.name], sample.mbit),
 			medianOf(all[c.name], sample.reply), medianOf(all[c.name], sample.connect))
 	}
+
 	same := all[sameCell]
 	r := result{Tunnel: medianOf(all[twoCells], sample.mbit), Lookup: medianOf(same, func(s sample) float64 { return s.LookupUS })}
 	r.SameCell = medianOf(same, sample.mbit) / medianOf(all[dockerBridge], sample.mbit)

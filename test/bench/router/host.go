@@ -32,10 +32,12 @@ func (h *host) backend() (string, error) {
 	if err := os.WriteFile(filepath.Join(root, "large"), make([]byte, 64<<10), 0o644); err != nil {
 		return "", err
 	}
+
 	addr, err := freeAddr()
 	if err != nil {
 		return "", err
 	}
+
 	conf := fmt.Sprintf(nginxFrame, filepath.Join(h.dir, "origin.pid"), fmt.Sprintf(`
     server { listen %s backlog=4096; root %s; sendfile on;
       location = /small { default_type text/plain; return 200 "%s"; } }`, addr, root, strings.Repeat("x", 100)))
@@ -50,17 +52,21 @@ func (h *host) start(all []*contender, backend string, routes int) error {
 		if err != nil {
 			return err
 		}
+
 		conf, err := c.conf(h.dir, addr, backend, routes)
 		if err != nil {
 			return err
 		}
+
 		args := func(file string) []string { return c.args(file, addr, backend, routes) }
 		if c.cmd, err = h.run(c.name, conf, addr, args); err != nil {
 			return err
 		}
+
 		c.addr = addr
 		h.proxies = append(h.proxies, c)
 	}
+
 	return nil
 }
 
@@ -70,25 +76,30 @@ func (h *host) run(name, conf, addr string, args func(file string) []string) (*e
 	if err := os.WriteFile(file, []byte(conf), 0o644); err != nil {
 		return nil, err
 	}
+
 	out, err := os.Create(filepath.Join(h.dir, name+".out"))
 	if err != nil {
 		return nil, err
 	}
 	defer out.Close()
+
 	argv := args(file)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), "HOME="+h.dir)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	for range 600 { // a table of 100,000 routes takes some seconds to load
 		if c, err := net.Dial("tcp", addr); err == nil {
 			return cmd, c.Close()
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
+
 	end(cmd)
 	said, _ := os.ReadFile(out.Name())
 	return nil, fmt.Errorf("%s did not come up: %s", name, said)

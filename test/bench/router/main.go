@@ -32,6 +32,7 @@ func main() {
 	backend := flag.String("backend", "", "with -part: the backend's address")
 	routes := flag.Int("routes", 1, "with -part: the number of routes")
 	flag.Parse()
+
 	var err error
 	if *part != "" {
 		err = serve(*part, *listen, *backend, *routes)
@@ -77,33 +78,40 @@ func bench(o settings) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	h := &host{dir: dir}
 	defer h.stop()
+
 	backend, err := h.backend()
 	if err != nil {
 		return err
 	}
+
 	all := contenders(o.only, o.base)
 	results := make(map[scenario]samples)
 	for _, routes := range []int{1, 100_000} {
 		if err := h.start(all, backend, routes); err != nil {
 			return err
 		}
+
 		for _, s := range scenarios(routes, o.quick) {
 			rounds := 1
 			if s == plain || s == post || s == options || s == many {
 				rounds = o.rounds
 			}
+
 			participants := s.participants(all)
 			got, err := race(participants, s, o.each, rounds)
 			if err != nil {
 				return err
 			}
+
 			table(participants, s, got)
 			results[s] = got
 		}
 		h.stopProxies()
 	}
+
 	return json.NewEncoder(os.Stdout).Encode(summary(results))
 }
 
@@ -130,6 +138,7 @@ func summary(results map[scenario]samples) result {
 	for _, s := range got["lattice"] {
 		cpu = append(cpu, s.cpu)
 	}
+
 	return result{
 		HAProxy: got.ratio("haproxy", rate), Caddy: got.ratio("caddy", rate), Stdlib: got.ratio("stdlib", rate), Nginx: got.ratio("nginx", rate),
 		PostHAProxy: results[post].ratio("haproxy", rate), PostStdlib: results[post].ratio("stdlib", rate),

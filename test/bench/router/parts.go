@@ -27,22 +27,26 @@ import (
 func serve(part, listen, backend string, routes int) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+
 	if part == "stdlib" {
 		srv := &http.Server{Handler: reverseProxy(backend, routes)}
 		ln, err := net.Listen("tcp", listen)
 		if err != nil {
 			return err
 		}
+
 		context.AfterFunc(ctx, func() { _ = srv.Close() })
 		if err := srv.Serve(ln); err != http.ErrServerClosed {
 			return err
 		}
 		return nil
 	}
+
 	table, _, err := routed(backend, routes)
 	if err != nil {
 		return err
 	}
+
 	r := router.New(router.Options{})
 	r.Swap(table)
 	ln, err := net.Listen("tcp", listen) // now: the benchmark begins when it can connect
@@ -67,13 +71,17 @@ func reverseProxy(backend string, routes int) http.Handler {
 	for i := range routes {
 		table[hostName(i)] = target
 	}
+
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, 1024
+	transport.MaxIdleConns = 0
+	transport.MaxIdleConnsPerHost = 1024
+
 	proxy := &httputil.ReverseProxy{Transport: transport, Rewrite: func(p *httputil.ProxyRequest) {
 		p.SetURL(table[p.In.Host])
 		p.Out.Host = p.In.Host
 		p.SetXForwarded()
 	}}
+
 	withOptions := handleOptions(target, transport)
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if req.Host == optionsHost {
@@ -99,6 +107,7 @@ func handleOptions(target *url.URL, transport http.RoundTripper) http.Handler {
 		p.Out.Header.Set("X-Env", "bench")
 		p.Out.Header.Del("X-Debug")
 	}}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		client, err := netip.ParseAddrPort(req.RemoteAddr)
 		if err != nil || !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(client.Addr()) }) {
@@ -120,10 +129,12 @@ func routed(backend string, routes int) (*router.Table, *router.TableBuilder, er
 	if err != nil {
 		return nil, nil, err
 	}
+
 	port, err := strconv.Atoi(p)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	b := router.NewTableBuilder("lab", router.Ports{}, nil)
 	for i := range routes + 1 {
 		name := "app-" + strconv.Itoa(i)
@@ -131,6 +142,7 @@ func routed(backend string, routes int) (*router.Table, *router.TableBuilder, er
 		if i == routes {
 			route = app.Route{Host: optionsHost, Options: routeOptions}
 		}
+
 		b.Set(&app.Status{
 			App: app.App{Name: name, Spec: app.Spec{Ports: []int{8080}}, Routing: app.Routing{Routes: []app.Route{route}}},
 			Instances: []app.Instance{{
@@ -139,6 +151,7 @@ func routed(backend string, routes int) (*router.Table, *router.TableBuilder, er
 			}},
 		})
 	}
+
 	return b.Table(), b, nil
 }
 
@@ -150,6 +163,7 @@ func bytesPerRoute(n int) float64 {
 	if err != nil {
 		panic(err) // the address is valid
 	}
+
 	r.Swap(table)
 	after := heap()
 	runtime.KeepAlive(r)

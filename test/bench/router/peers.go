@@ -32,6 +32,7 @@ func contenders(only, base string) []*contender {
 		}},
 		{name: "stdlib", conf: none, args: goProxy("/proc/self/exe", "stdlib")},
 	}
+
 	if only != "" {
 		all = slices.DeleteFunc(all, func(c *contender) bool { return !slices.Contains(strings.Split(only, ","), c.name) })
 	}
@@ -75,6 +76,7 @@ func nginx(dir, addr, backend string, routes int) (string, error) {
 	for i := range routes {
 		fmt.Fprintf(&table, "      %s app;\n", hostName(i))
 	}
+
 	http := fmt.Sprintf(`
     map_hash_max_size 262144;
     map_hash_bucket_size 128;
@@ -115,13 +117,16 @@ func haproxyConf(dir, addr, backend string, routes, apps int) (string, error) {
 	for i := range routes {
 		fmt.Fprintf(&table, "%s app%d\n", hostName(i), i%apps)
 	}
+
 	for i := range apps {
 		fmt.Fprintf(&backends, "backend app%d\n    server one %s\n", i, backend)
 	}
+
 	file := filepath.Join(dir, fmt.Sprintf("hosts-%d.map", apps))
 	if err := os.WriteFile(file, []byte(table.String()), 0o644); err != nil {
 		return "", err
 	}
+
 	return fmt.Sprintf(`
 global
     maxconn 8000
@@ -150,6 +155,7 @@ func caddy(_, addr, backend string, routes int) (string, error) {
 	for i := range names {
 		names[i] = hostName(i)
 	}
+
 	type m map[string]any
 	conf, err := json.Marshal(m{
 		"admin":   m{"disabled": true},

@@ -47,7 +47,7 @@ func (s scenario) String() string {
 // participants returns the contenders that take part.
 func (s scenario) participants(all []*contender) []*contender {
 	return slices.DeleteFunc(slices.Clone(all), func(c *contender) bool {
-		return c.name == haproxyApps && s != many || s.peers != "" && !slices.Contains(strings.Fields(s.peers), c.name)
+		return (c.name == haproxyApps && s != many) || (s.peers != "" && !slices.Contains(strings.Fields(s.peers), c.name))
 	})
 }
 
@@ -59,6 +59,7 @@ func scenarios(routes int, quick bool) []scenario {
 	if quick {
 		return all
 	}
+
 	for _, path := range []string{"/small", "/large"} {
 		for _, conns := range []int{1, 32, 256} {
 			if s := (scenario{conns: conns, path: path, routes: routes}); s != plain && s != many {
@@ -95,14 +96,17 @@ func (c *contender) measure(s scenario, each time.Duration) (sample, error) {
 	if _, err := wrk(c.addr, s, time.Second); err != nil { // warm
 		return sample{}, err
 	}
+
 	before, err := lab.CPUTime(family(c.cmd.Process.Pid)...)
 	if err != nil {
 		return sample{}, err
 	}
+
 	out, err := wrk(c.addr, s, each)
 	if err != nil {
 		return sample{}, err
 	}
+
 	after, err := lab.CPUTime(family(c.cmd.Process.Pid)...)
 	if err != nil {
 		return sample{}, err
@@ -145,12 +149,14 @@ func wrk(addr string, s scenario, d time.Duration) (string, error) {
 			return "", err
 		}
 		defer os.RemoveAll(dir)
+
 		file := filepath.Join(dir, "requests.lua")
 		if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 			return "", err
 		}
 		args = append(args, "-s", file)
 	}
+
 	out, err := exec.Command("wrk", append(args, "http://"+addr+s.path)...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("wrk: %w: %s", err, out)
@@ -163,19 +169,23 @@ func parse(out string, cpu time.Duration) (sample, error) {
 	if strings.Contains(out, "Non-2xx") || strings.Contains(out, "Socket errors") {
 		return sample{}, fmt.Errorf("not every answer was good: %s", out)
 	}
+
 	var s sample
 	var err error
 	if s.rate, err = number(out, `Requests/sec:\s+([\d.]+)`); err != nil {
 		return sample{}, err
 	}
+
 	total, err := number(out, `(\d+) requests in`)
 	if err != nil {
 		return sample{}, err
 	}
+
 	s.cpu = float64(cpu.Microseconds()) / total
 	if s.p50, err = percentile(out, "50"); err != nil {
 		return sample{}, err
 	}
+
 	s.p99, err = percentile(out, "99")
 	return s, err
 }

@@ -47,10 +47,12 @@ func startBrain(dir, ip string, flags ...string) (*brain, error) {
 	if err := errors.Join(os.MkdirAll(data, 0o700), config.Names{Brain: "brain-" + strings.ReplaceAll(ip, ".", "-")}.Save(data)); err != nil {
 		return nil, err
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
+
 	b := &brain{proc: exec.Command(self, append([]string{"brain", "--data-dir", data, "--state-dir", filepath.Join(dir, "state"),
 		"--advertise", ip, "--api", ip + ":0", "--gossip", ip + ":0", "--http", ip + ":0", "--log-level", "warn"}, flags...)...)}
 	log, err := os.Create(filepath.Join(dir, "brain.log"))
@@ -58,26 +60,33 @@ func startBrain(dir, ip string, flags ...string) (*brain, error) {
 		return nil, err
 	}
 	defer log.Close()
+
 	b.proc.Stderr = log
 	out, err := b.proc.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
+
 	in, err := b.proc.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	b.in, b.crowd = in, json.NewEncoder(in)
+
+	b.in = in
+	b.crowd = json.NewEncoder(in)
 	if err := b.proc.Start(); err != nil {
 		return nil, fmt.Errorf("start the brain: %w", err)
 	}
+
 	var at brainserver.Ready
 	if err := json.NewDecoder(out).Decode(&at); err != nil {
 		b.stop()
 		said, _ := os.ReadFile(filepath.Join(dir, "brain.log"))
 		return nil, fmt.Errorf("the brain doesn't come up: %w: %s", err, said)
 	}
-	b.url, b.ca = at.API, at.CA
+
+	b.url = at.API
+	b.ca = at.CA
 	b.client, err = client.New(client.Config{URL: at.API, Token: at.Token, CA: at.CA})
 	return b, err
 }
@@ -93,10 +102,12 @@ func runBrain(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+
 	cfg, err := config.Brain(flags, "")
 	if err != nil {
 		return err
 	}
+
 	if path := os.Getenv(profileTo); path != "" {
 		f, err := os.Create(fmt.Sprint(path, ".", os.Getpid()))
 		if err != nil {
@@ -108,6 +119,7 @@ func runBrain(ctx context.Context, args []string) error {
 		}
 		defer pprof.StopCPUProfile()
 	}
+
 	signal.Ignore(os.Interrupt, syscall.SIGTERM) // the parent process stops it
 	ctx, stop := context.WithCancel(ctx)
 	c := new(listed)
@@ -132,6 +144,7 @@ func (l *listed) read(from io.Reader) {
 		if d.Decode(&c) != nil {
 			return
 		}
+
 		l.mu.Lock()
 		i, found := slices.BinarySearchFunc(l.cells, c.ID, func(c app.Cell, id string) int { return strings.Compare(c.ID, id) })
 		if found {
@@ -165,7 +178,8 @@ func (b *brain) stop() {
 
 // rss returns the resident memory in MB, including etcd's.
 func (b *brain) rss() float64 {
-	pid, sum := strconv.Itoa(b.proc.Process.Pid), 0.0
+	pid := strconv.Itoa(b.proc.Process.Pid)
+	sum := 0.0
 	all, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
 	for _, file := range all {
 		data, _ := os.ReadFile(file) // the process may have ended
@@ -196,12 +210,15 @@ func (b *brain) until(ctx context.Context, what string, ok func(seen) bool) erro
 		if err != nil {
 			return err
 		}
+
 		var s seen
 		for _, c := range cells {
-			if s.running += c.Running; c.State == app.CellAlive {
+			s.running += c.Running
+			if c.State == app.CellAlive {
 				s.alive++
 			}
 		}
+
 		if ok(s) {
 			return nil
 		}
@@ -220,8 +237,10 @@ func appName(i int) string { return fmt.Sprintf("app-%05d", i) }
 // create creates n apps, from number first on.
 func (b *brain) create(ctx context.Context, first, n, instances int) error {
 	const atOnce = 16
-	todo, failed := make(chan int), make(chan error, atOnce)
+	todo := make(chan int)
+	failed := make(chan error, atOnce)
 	var workers sync.WaitGroup
+
 	for range atOnce {
 		workers.Go(func() {
 			for i := range todo {
@@ -234,6 +253,7 @@ func (b *brain) create(ctx context.Context, first, n, instances int) error {
 			}
 		})
 	}
+
 	var err error
 	for i := first; i < first+n && err == nil; i++ {
 		select {

@@ -48,6 +48,7 @@ func (c *crowd) join(ctx context.Context, n int) error {
 			}
 			token = t.Token
 		}
+
 		var group sync.WaitGroup
 		failed := make(chan error, atOnce)
 		for range min(atOnce, n-i, perToken-i%perToken) {
@@ -66,6 +67,7 @@ func (c *crowd) join(ctx context.Context, n int) error {
 			}
 		}
 	}
+
 	for _, one := range c.cells {
 		ctx, end := context.WithCancel(context.Background())
 		c.ends = append(c.ends, end)
@@ -99,6 +101,7 @@ func (c *crowd) crash(perMinute int) (stop func()) {
 	done.Go(func() {
 		tick := time.NewTicker(time.Minute / time.Duration(max(1, perMinute)))
 		defer tick.Stop()
+
 		for {
 			select {
 			case <-ctx.Done():
@@ -130,15 +133,18 @@ func (c *cell) join(ctx context.Context, b *brain, token string) error {
 	if err != nil {
 		return err
 	}
+
 	t, err := auth.ParseToken(token)
 	if err != nil {
 		return err
 	}
+
 	stranger, err := client.New(client.Config{URL: b.url, CA: b.ca, Token: string(t.Secret)})
 	if err != nil {
 		return err
 	}
 	defer stranger.Close()
+
 	reply, err := stranger.Join(ctx, api.JoinRequest{Cell: c.id, Version: "bench", CSR: string(csr)})
 	if err != nil {
 		return err
@@ -165,6 +171,7 @@ func (c *cell) run(ctx context.Context) {
 	parts.Go(func() {
 		c.follow(ctx, func() error { return c.client.WatchDesiredState(ctx, c.id, c.applyDesiredState) })
 	})
+
 	parts.Go(func() {
 		c.follow(ctx, func() error {
 			return c.client.WatchMembership(ctx, c.id, func(m api.Membership) error {
@@ -190,20 +197,24 @@ func (c *cell) follow(ctx context.Context, stream func() error) {
 func (c *cell) applyDesiredState(w wire.CellDesiredState) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.reportInterval.Store(int64(w.ReportInterval))
 	wanted := make(map[string]bool, len(w.Assignments))
 	for _, as := range w.Assignments {
-		if wanted[as.ID] = true; c.instances[as.ID] == nil {
+		wanted[as.ID] = true
+		if c.instances[as.ID] == nil {
 			c.instances[as.ID] = &app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, Cell: c.id,
 				MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, Host: "127.0.0.1"}
 			c.start(as.ID)
 		}
 	}
+
 	for id := range c.instances {
 		if !wanted[id] {
 			delete(c.instances, id)
 		}
 	}
+
 	c.dirty.Notify()
 	return nil
 }
@@ -211,13 +222,21 @@ func (c *cell) applyDesiredState(w wire.CellDesiredState) error {
 // start simulates the start of a container. The caller holds c.mu.
 func (c *cell) start(id string) {
 	in := c.instances[id]
-	in.State, in.Since, in.GUID, in.IP = app.Claimed, time.Now().UTC(), "", ""
+	in.State = app.Claimed
+	in.Since = time.Now().UTC()
+	in.GUID = ""
+	in.IP = ""
+
 	time.AfterFunc(startTime, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
+
 		if in := c.instances[id]; in != nil {
-			in.State, in.Since, in.GUID = app.Running, time.Now().UTC(), app.NewGUID()
-			in.IP, in.Ports = fmt.Sprintf("10.%d.%d.%d", rand.IntN(250), rand.IntN(250), rand.IntN(250)), []app.PortMapping{
+			in.State = app.Running
+			in.Since = time.Now().UTC()
+			in.GUID = app.NewGUID()
+			in.IP = fmt.Sprintf("10.%d.%d.%d", rand.IntN(250), rand.IntN(250), rand.IntN(250))
+			in.Ports = []app.PortMapping{
 				{Container: 8080, Host: 20_000 + rand.IntN(40_000)},
 			}
 			c.dirty.Notify()
@@ -229,12 +248,18 @@ func (c *cell) start(id string) {
 func (c *cell) crash() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for id, in := range c.instances {
 		if !in.Started() {
 			continue
 		}
-		in.State, in.Since, in.Crashes, in.Reason = app.Crashed, time.Now().UTC(), in.Crashes+1, "exited with code 1"
+
+		in.State = app.Crashed
+		in.Since = time.Now().UTC()
+		in.Crashes = in.Crashes + 1
+		in.Reason = "exited with code 1"
 		c.dirty.Notify()
+
 		time.AfterFunc(crashPause, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -255,6 +280,7 @@ func (c *cell) report(ctx context.Context) {
 			backoff.Sleep(ctx, time.Second)
 			c.dirty.Notify()
 		}
+
 		backoff.Sleep(ctx, reportPause)
 		every := max(wire.MinReportInterval, time.Duration(c.reportInterval.Load()))
 		select {
@@ -269,12 +295,15 @@ func (c *cell) report(ctx context.Context) {
 func (c *cell) whole() wire.CellReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	r := wire.CellReport{Cell: c.id, Instances: make([]app.Instance, 0, len(c.instances)), Images: []string{"lattice/hello"}}
 	for _, in := range c.instances {
 		one := *in
-		one.MemoryBytes, one.CPUPercent = 20<<20+rand.Int64N(1<<20), rand.Float64()
+		one.MemoryBytes = 20<<20 + rand.Int64N(1<<20)
+		one.CPUPercent = rand.Float64()
 		r.Instances = append(r.Instances, one)
 	}
+
 	slices.SortFunc(r.Instances, func(a, b app.Instance) int {
 		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
 	})

@@ -33,6 +33,7 @@ func main() {
 		}
 		return
 	}
+
 	var b bench
 	flag.IntVar(&b.cells, "cells", 1000, "how many cells there are")
 	flag.IntVar(&b.first, "instances", 50_000, "how many instances are placed and measured")
@@ -45,6 +46,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	if err := b.run(ctx); err != nil {
 		log.Fatal("bench-scale: ", err)
 	}
@@ -100,6 +102,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 			return fmt.Errorf("the older build: %w", err)
 		}
 	}
+
 	b.began = time.Now()
 	dir, err := os.MkdirTemp("", "lattice-scale-")
 	if err != nil {
@@ -112,6 +115,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
+
 	emptyMB, err := b.runOne(ctx, filepath.Join(dir, "one"))
 	if err == nil && b.three {
 		err = b.runThree(ctx, dir, emptyMB)
@@ -119,8 +123,12 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if r := &b.result; b.base != "" {
-		r.BaseRSS, r.BaseIdleCPU, r.BasePlace = r.RSSMB/older.RSSMB, r.IdleCPU/older.IdleCPU, r.PlaceS/older.PlaceS
+
+	r := &b.result
+	if b.base != "" {
+		r.BaseRSS = r.RSSMB / older.RSSMB
+		r.BaseIdleCPU = r.IdleCPU / older.IdleCPU
+		r.BasePlace = r.PlaceS / older.PlaceS
 	}
 	return json.NewEncoder(os.Stdout).Encode(b.result)
 }
@@ -131,12 +139,16 @@ func (b *bench) runOne(ctx context.Context, dir string) (emptyMB float64, err er
 		return 0, err
 	}
 	defer b.brain.stop()
+
 	time.Sleep(settleTime)
-	emptyMB, b.crowd = b.brain.rss(), &crowd{brain: b.brain}
+	emptyMB = b.brain.rss()
+	b.crowd = &crowd{brain: b.brain}
 	defer b.crowd.stop()
+
 	if b.result.JoinS, err = b.join(ctx); err != nil {
 		return 0, err
 	}
+
 	b.result.Cells = b.cells
 	return emptyMB, b.steps(ctx)
 }
@@ -147,10 +159,12 @@ func (b *bench) runBase() (r result, err error) {
 	var out bytes.Buffer
 	cmd := exec.Command(b.base, fmt.Sprint("-cells=", b.cells), fmt.Sprint("-instances=", b.first),
 		fmt.Sprint("-most=", b.first), fmt.Sprint("-window=", b.window))
-	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &out), os.Stderr
+	cmd.Stdout = io.MultiWriter(os.Stdout, &out)
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return r, err
 	}
+
 	fmt.Println("\nthis build:")
 	text := bytes.TrimSpace(out.Bytes())
 	err = json.Unmarshal(text[bytes.LastIndexByte(text, '\n')+1:], &r)
@@ -166,6 +180,7 @@ func (b *bench) join(ctx context.Context) (seconds float64, err error) {
 	if err := b.brain.until(ctx, "all cells are alive", func(s seen) bool { return s.alive == b.cells }); err != nil {
 		return 0, err
 	}
+
 	seconds = time.Since(start).Seconds()
 	fmt.Printf("%d cells joined and alive after %.1f s; brain %.0f MB\n", b.cells, seconds, b.brain.rss())
 	return seconds, nil
@@ -180,29 +195,44 @@ func (b *bench) steps(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		have += step
 		m, err := b.measure(ctx, have)
 		if err != nil {
 			return err
 		}
+
 		fmt.Printf("%d instances: all placed and reported after %.1f s; brain %.0f MB; "+
 			"idle %.1f %% of a core, API p99 %.1f ms; 1 %% crash a minute: %.1f %%, p99 %.1f ms\n",
 			have, place, m.rss, m.idle.cpu, m.idle.p99, m.churn.cpu, m.churn.p99)
 		r := &b.result
-		r.Most, r.MostPlaceS, r.MostRSSMB, r.MostIdle, r.MostChurn, r.MostP99 = have, place, m.rss, m.idle.cpu, m.churn.cpu, m.churn.p99
+		r.Most = have
+		r.MostPlaceS = place
+		r.MostRSSMB = m.rss
+		r.MostIdle = m.idle.cpu
+		r.MostChurn = m.churn.cpu
+		r.MostP99 = m.churn.p99
+
 		if have == step {
-			r.Instances, r.PlaceS, r.RSSMB = have, place, m.rss
-			r.IdleCPU, r.IdleP99, r.ChurnCPU, r.ChurnP99 = m.idle.cpu, m.idle.p99, m.churn.cpu, m.churn.p99
+			r.Instances = have
+			r.PlaceS = place
+			r.RSSMB = m.rss
+			r.IdleCPU = m.idle.cpu
+			r.IdleP99 = m.idle.p99
+			r.ChurnCPU = m.churn.cpu
+			r.ChurnP99 = m.churn.p99
 			b.measureQuiet()
 			if err := b.lose(ctx, have); err != nil {
 				return err
 			}
 		}
+
 		if left := b.limit - time.Since(b.began); left < time.Since(start)*3/2 {
 			fmt.Printf("no time is left for another %d\n", step)
 			break
 		}
 	}
+
 	return nil
 }
 
@@ -246,7 +276,9 @@ func (b *bench) measure(ctx context.Context, have int) (m measured, err error) {
 // watch measures a period in which the status of an app is requested 20 times a second.
 func (b *bench) watch(ctx context.Context, have int) (load, error) {
 	var took []time.Duration
-	start, cpu := time.Now(), b.brain.cpu()
+	start := time.Now()
+	cpu := b.brain.cpu()
+
 	for i := 0; time.Since(start) < b.window; i++ {
 		asked := time.Now()
 		if _, err := b.brain.client.App(ctx, appName(i*7919%(have/perApp))); err != nil {
@@ -255,6 +287,7 @@ func (b *bench) watch(ctx context.Context, have int) (load, error) {
 		took = append(took, time.Since(asked))
 		time.Sleep(50*time.Millisecond - time.Since(asked))
 	}
+
 	used := b.brain.cpu() - cpu
 	slices.Sort(took)
 	return load{100 * used.Seconds() / time.Since(start).Seconds(), float64(took[len(took)*99/100].Microseconds()) / 1000}, nil
@@ -262,7 +295,8 @@ func (b *bench) watch(ctx context.Context, have int) (load, error) {
 
 // measureQuiet measures a period in which only the cells talk to the brain.
 func (b *bench) measureQuiet() {
-	start, cpu := time.Now(), b.brain.cpu()
+	start := time.Now()
+	cpu := b.brain.cpu()
 	time.Sleep(b.window)
 	b.result.QuietCPU = 100 * (b.brain.cpu() - cpu).Seconds() / time.Since(start).Seconds()
 	fmt.Printf("without requests of users: %.1f %% of a core\n", b.result.QuietCPU)

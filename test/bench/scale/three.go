@@ -22,6 +22,7 @@ func (b *bench) runThree(ctx context.Context, dir string, oneMB float64) (err er
 			x.stop()
 		}
 	}()
+
 	for i := range 3 {
 		ip := fmt.Sprint("127.0.30.", i+1)
 		flags := []string{"--api", ip + ":7443", "--peer", ip + ":7444", "--ssh", ip + ":0", "--https", ip + ":0"}
@@ -32,26 +33,31 @@ func (b *bench) runThree(ctx context.Context, dir string, oneMB float64) (err er
 			}
 			flags = append(flags, "--join", strings.TrimPrefix(all[0].url, "https://"), "--token", token.Token)
 		}
+
 		next, err := startBrain(filepath.Join(dir, ip), ip, flags...)
 		if err != nil {
 			return err
 		}
 		all = append(all, next)
 	}
+
 	if b.brain, err = awaitLeader(ctx, all); err != nil {
 		return err
 	}
+
 	time.Sleep(settleTime)
 	r := &b.result
 	r.ThreeExtraMB = lab.Round(max(all[0].rss(), all[1].rss(), all[2].rss()) - oneMB)
 	b.crowd = &crowd{brain: b.brain}
 	defer b.crowd.stop()
+
 	if _, err := b.join(ctx); err != nil {
 		return err
 	}
 	if r.ThreePlaceS, err = b.place(ctx, 0, r.Instances); err != nil {
 		return err
 	}
+
 	time.Sleep(2 * settleTime) // as long as a single brain has before its memory is measured
 	r.ThreeSpeed = lab.Round(r.PlaceS / r.ThreePlaceS)
 	fmt.Printf("%d instances: all placed and reported after %.1f s; the brains with their etcd %.0f, %.0f and %.0f MB\n",
@@ -70,6 +76,7 @@ func awaitLeader(ctx context.Context, all []*brain) (*brain, error) {
 				return x, nil
 			}
 		}
+
 		if time.Now().After(deadline) {
 			return nil, fmt.Errorf("the brains don't all vote after a minute: %+v, %v", brains, err)
 		}

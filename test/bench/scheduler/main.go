@@ -49,10 +49,12 @@ func bench(runs int) error {
 	if err := scenarios(runs, &r); err != nil {
 		return err
 	}
+
 	fmt.Println()
 	if err := clusters(runs, &r); err != nil {
 		return err
 	}
+
 	fmt.Println()
 	changes(runs, &r)
 	return json.NewEncoder(os.Stdout).Encode(r)
@@ -93,11 +95,14 @@ func scenarios(runs int, r *result) error {
 			return err
 		}
 		if ref.name == "8,200 on 100, mixed" {
-			r.Place8200, r.CV8200 = ms(took), st.All.Memory.CV()
+			r.Place8200 = ms(took)
+			r.CV8200 = st.All.Memory.CV()
 		}
+
 		fmt.Fprintf(t, "%s\t%d/%d\t%s\t%s\t%s\t%.1f ms\n",
 			ref.name, st.Placed, st.Wanted, ref.spread, spread(ref.scenario, st), ref.took, ms(took))
 	}
+
 	return t.Flush()
 }
 
@@ -107,6 +112,7 @@ func try(s simulate.Scenario, runs int) (simulate.Stage, time.Duration, error) {
 	if err != nil {
 		return simulate.Stage{}, 0, err
 	}
+
 	f := w.PlanInput()
 	took, _ := plan(f, runs)
 	stages, err := w.Run("", nil)
@@ -124,6 +130,7 @@ func spread(s simulate.Scenario, st simulate.Stage) string {
 			had[c.Name] = run.Count
 		}
 	}
+
 	least, most := 1<<30, 0
 	for _, c := range st.Cells {
 		name := c.ID
@@ -135,9 +142,11 @@ func spread(s simulate.Scenario, st simulate.Stage) string {
 				}
 			}
 		}
+
 		n := c.Used.Containers - had[name]
 		least, most = min(least, n), max(most, n)
 	}
+
 	return fmt.Sprintf("%d-%d new a cell, cv %.4f", least, most, st.All.Memory.CV())
 }
 
@@ -149,22 +158,28 @@ func clusters(runs int, r *result) error {
 	for _, n := range []struct{ cells, apps, each int }{
 		{100, 5000, 10}, {1000, 5000, 10}, {5000, 5000, 10}, {5000, 25_000, 10}, {1000, 25_000, 10}, {1000, 12_500, 20},
 	} {
-		f, all := empty(n.cells, n.apps, n.each), n.apps*n.each
+		f := empty(n.cells, n.apps, n.each)
+		all := n.apps * n.each
 		if placed := len(placement.Plan(f).Start); placed != all {
 			return fmt.Errorf("%d of %d instances were placed", placed, all)
 		}
+
 		took, mallocs := plan(f, runs)
-		each, allocs := float64(took.Nanoseconds())/float64(all), float64(mallocs)/float64(all)
+		each := float64(took.Nanoseconds()) / float64(all)
+		allocs := float64(mallocs) / float64(all)
 		fmt.Fprintf(t, "%d\t%d\t%.1f ms\t%.0f\t%.2f µs\t%.2f\t\n", n.cells, all, ms(took), 1e9/each, each/1000, allocs)
+
 		switch {
 		case n.each == 20:
 			r.AllocsMore = max(0, 2*allocs-r.AllocsEach) // twice as many of half as many apps
 		case all == 250_000 && n.cells == 1000:
-			r.Place250k, r.AllocsEach = took.Seconds(), allocs
+			r.Place250k = took.Seconds()
+			r.AllocsEach = allocs
 		case all == 50_000: // the same for each
 			cost[n.cells] = each
 		}
 	}
+
 	r.CostRatio = cost[5000] / cost[100]
 	return t.Flush()
 }
@@ -184,6 +199,7 @@ func plan(f placement.Input, runs int) (best time.Duration, mallocs uint64) {
 		}
 		mallocs = after.Mallocs - before.Mallocs
 	}
+
 	return best, mallocs
 }
 
@@ -204,6 +220,7 @@ func empty(cells, apps, each int) placement.Input {
 		f.Cells = append(f.Cells, app.Cell{ID: fmt.Sprintf("cell-%05d", i), Zone: fmt.Sprint("z", i%3), State: app.CellAlive,
 			Capacity: app.Resources{MemoryMB: 256 << 10, DiskMB: 1 << 20, Containers: 600, CPUMilli: 64_000}})
 	}
+
 	for i := range apps {
 		f.Apps = append(f.Apps, app.App{Name: fmt.Sprintf("app-%05d", i), Scale: app.Scale{Instances: each},
 			Spec: app.Spec{MemoryMB: 128 << (i % 3), DiskMB: 100}, AppStatus: app.AppStatus{Revision: 1}})
@@ -221,11 +238,13 @@ func changes(runs int, r *result) {
 		p.ID = fmt.Sprint(i)
 		placed[p.App] = append(placed[p.App], placement.Instance{Placement: p, Health: placement.Healthy, Busy: true})
 	}
+
 	p := placement.NewPlanner(f.Options, nil)
 	p.SetCells(f.Cells, nil)
 	for i := range f.Apps {
 		p.SetApp(f.Apps[i].Name, &f.Apps[i], placed[f.Apps[i].Name])
 	}
+
 	p.Plan(nil)
 	best := func(do func()) float64 {
 		least := 0.0
@@ -239,6 +258,7 @@ func changes(runs int, r *result) {
 		}
 		return least
 	}
+
 	r.Unchanged = best(func() {})
 	one := f.Apps[7]
 	r.OneMore = best(func() {

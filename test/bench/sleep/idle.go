@@ -29,11 +29,13 @@ func (m *machine) idle(ctx context.Context, o options, images []string, apps []t
 	if err := m.setSleepAfter(ctx, apps[inUse:], nap); err != nil {
 		return err
 	}
+
 	for _, t := range apps[inUse:] {
 		if err := m.await(ctx, t, "in swap", isSwapped); err != nil {
 			return err
 		}
 	}
+
 	slept := time.Now()
 	if o.has("cpu") {
 		err = withMachine(o.base, func(older *machine) error { return m.compareCPU(ctx, o, older, images, r) })
@@ -43,15 +45,18 @@ func (m *machine) idle(ctx context.Context, o options, images []string, apps []t
 	if err != nil {
 		return err
 	}
+
 	asleep, err := m.memory(ctx, apps)
 	if err != nil {
 		return err
 	}
+
 	for _, t := range apps[inUse:] {
 		if in, err := m.instance(ctx, t); err != nil || !isSwapped(in) || in.Sleep.Since.After(slept) {
 			return errors.Join(err, fmt.Errorf("%s hasn't slept through: %+v", t.name, in.Sleep))
 		}
 	}
+
 	if o.has("memory") {
 		r.Memory = new(compare("MiB", "all awake", fmt.Sprint(len(apps)-inUse, " asleep"), awake, asleep))
 	}
@@ -63,17 +68,20 @@ func (m *machine) compareCPU(ctx context.Context, o options, older *machine, ima
 	if _, err := older.createPrograms(ctx, images, o.apps); err != nil {
 		return err
 	}
+
 	backoff.Sleep(ctx, settling)
 	olderUsed, olderErr := older.watchCPU()
 	used, err := m.watchCPU()
 	if err := errors.Join(err, olderErr); err != nil || !backoff.Sleep(ctx, o.idle) {
 		return errors.Join(err, ctx.Err())
 	}
+
 	before, olderErr := olderUsed()
 	now, err := used()
 	if err := errors.Join(err, olderErr); err != nil {
 		return err
 	}
+
 	r.IdleCPU = new(compare(fmt.Sprint("ms of CPU in ", o.idle), "older, all awake", fmt.Sprint(o.apps-inUse, " asleep"), before, now))
 	return nil
 }
@@ -88,6 +96,7 @@ func compare(unit, firstTitle, secondTitle string, first, second map[string]floa
 		fmt.Printf("%-20s %10.1f %10.1f\n", row, first[row], second[row])
 		firstSum, secondSum = firstSum+first[row], secondSum+second[row]
 	}
+
 	fmt.Printf("%-20s %10.1f %10.1f\n", "sum", firstSum, secondSum)
 	return lab.Round(secondSum / firstSum)
 }

@@ -43,6 +43,7 @@ func withMachine(binary string, use func(*machine) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.lab.Close()) }()
+
 	if m.Host, err = m.lab.Add("a", ""); err != nil {
 		return err
 	}
@@ -64,11 +65,13 @@ func (m *machine) createPrograms(ctx context.Context, images []string, n int) ([
 			return nil, err
 		}
 	}
+
 	apps, err := m.create(ctx, programs, n, "-m", "0")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { fmt.Printf("%s has %d apps after %.0f s\n", m.binary, n, time.Since(began).Seconds()) }()
+
 	return apps, each(ctx, apps, func(ctx context.Context, _ int, t target) (err error) {
 		for i := 0; i < warmUp && err == nil; i++ {
 			_, err = m.visit(ctx, t)
@@ -86,6 +89,7 @@ func (m *machine) create(ctx context.Context, programs []program, n int, flags .
 		if err := m.Run(m.binary, slices.Concat([]string{"create", t.name}, flags, strings.Fields(p.args))...); err != nil {
 			return err
 		}
+
 		switch s, err := m.client.App(ctx, t.name); {
 		case len(s.URLs) > 0:
 			t.url = s.URLs[0]
@@ -94,6 +98,7 @@ func (m *machine) create(ctx context.Context, programs []program, n int, flags .
 		default:
 			return errors.Join(err, fmt.Errorf("%s has no route", t.name))
 		}
+
 		apps[i] = t
 		return m.awaitAnswer(ctx, t)
 	})

@@ -53,13 +53,16 @@ func main() {
 	flag.DurationVar(&o.idle, "idle", 2*time.Minute, "how long CPU time is measured; an idle Go program collects garbage every 2m")
 	flag.IntVar(&o.requests, "requests", 10000, "how many requests go to apps that freeze; apps that stop get a twentieth")
 	flag.Parse()
+
 	unknown := func(part string) bool { return !slices.Contains(strings.Split(parts, ","), part) }
 	if o.layer == "" || o.apps < len(programs) || o.rounds < 1 || slices.ContainsFunc(strings.Split(o.only, ","), unknown) {
 		flag.Usage()
 		os.Exit(2)
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
 	defer stop()
+
 	var r result
 	err := o.run(ctx, &r)
 	if err := errors.Join(err, json.NewEncoder(os.Stdout).Encode(r)); err != nil {
@@ -76,6 +79,7 @@ func (o options) run(ctx context.Context, r *result) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, swap.remove()) }() // after the apps, or their memory would be read back first
+
 	if o.has("thaw") || o.has("wake") || o.has("memory") || o.has("cpu") {
 		err = withMachine(binary, func(m *machine) error { return o.measurePrograms(ctx, m, swap, r) })
 	}
@@ -94,10 +98,12 @@ func (o options) measurePrograms(ctx context.Context, m *machine, swap swapFile,
 	if err != nil {
 		return err
 	}
+
 	apps, err := m.createPrograms(ctx, images, o.apps)
 	if err != nil {
 		return err
 	}
+
 	oneOfEach := apps[:len(programs)]
 	if o.has("thaw") {
 		extra, err := m.thaw(ctx, oneOfEach, o.rounds)
@@ -106,6 +112,7 @@ func (o options) measurePrograms(ctx context.Context, m *machine, swap swapFile,
 		}
 		r.Thaw = new(lab.Round(extra))
 	}
+
 	if o.has("wake") || o.has("memory") || o.has("cpu") {
 		if err := swap.turnOn(); err != nil {
 			return err
@@ -116,6 +123,7 @@ func (o options) measurePrograms(ctx context.Context, m *machine, swap swapFile,
 			return fmt.Errorf("idle apps: %w", err)
 		}
 	}
+
 	if o.has("wake") {
 		ratio, err := m.wake(ctx, oneOfEach, o.rounds)
 		if err != nil {

@@ -80,6 +80,7 @@ func saveImages(dir, layerFile string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
 		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"}, Config: v1.Config{Env: []string{"PATH=/usr/bin:/bin"}},
 	})
@@ -89,10 +90,12 @@ func saveImages(dir, layerFile string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	debian, err := saveImage(dir, "debian", img, debianFiles)
 	if err != nil {
 		return nil, err
 	}
+
 	postgres, err := savePostgres(dir)
 	return []string{debian, postgres}, err
 }
@@ -115,9 +118,11 @@ func saveImage(dir, repository string, img v1.Image, files map[string]string) (s
 			return "", errors.Join(err, written)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		return "", err
 	}
+
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(packed.Bytes())), nil })
 	if err == nil {
 		img, err = mutate.AppendLayers(img, layer)
@@ -125,10 +130,12 @@ func saveImage(dir, repository string, img v1.Image, files map[string]string) (s
 	if err != nil {
 		return "", err
 	}
+
 	tag, err := name.NewTag(repository + ":latest")
 	if err != nil {
 		return "", err
 	}
+
 	path := filepath.Join(dir, repository+".tar")
 	return path, tarball.WriteToFile(path, tag, img)
 }

@@ -41,15 +41,18 @@ func (m *machine) requests(ctx context.Context, o options, r *result) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("\n%-10s %10s %10s %10s %10s %10s\n", "requests", "sent", "asleep", "failed", "median ms", "slowest")
 	frozen, err := m.raceWith(ctx, app.SleepFreeze, 2*o.apps, o.requests)
 	if err != nil {
 		return fmt.Errorf("requests to apps that freeze: %w", err)
 	}
+
 	stopped, err := m.raceWith(ctx, app.SleepStop, o.apps/5+1, o.requests/20)
 	if err != nil {
 		return fmt.Errorf("requests to apps that stop: %w", err)
 	}
+
 	r.Failed = new(frozen + stopped)
 	return nil
 }
@@ -64,15 +67,18 @@ func (m *machine) raceWith(ctx context.Context, mode app.SleepMode, apps, reques
 	if err != nil {
 		return 0, err
 	}
+
 	var sum tally
 	sum.wanted.Store(int64(requests))
 	g, racing := errgroup.WithContext(ctx)
 	for _, t := range targets {
 		g.Go(func() error { return m.race(racing, t, &sum) })
 	}
+
 	if err := g.Wait(); err != nil {
 		return 0, err
 	}
+
 	fmt.Printf("%-10s %10d %10d %10d %10.0f %10.0f\n", mode, len(sum.took), sum.asleep, len(sum.failed),
 		milliseconds(lab.Median(sum.took)), milliseconds(lab.Quantile(sum.took, 1)))
 	for _, err := range sum.failed[:min(len(sum.failed), 10)] {
@@ -88,26 +94,31 @@ func (m *machine) race(ctx context.Context, t target, sum *tally) error {
 	if err != nil {
 		return err
 	}
+
 	backoff.Sleep(ctx, rand.N(app.MinSleepAfter)) // or all apps would keep in step
 	if _, err := m.visit(ctx, t); err != nil {
 		return err
 	}
+
 	dir, v2, err := cgroup("freezer", in.GUID)
 	if err != nil {
 		return err
 	}
+
 	var pause time.Duration
 	for began := time.Now(); !isAsleep(dir, v2); pause = time.Since(began) {
 		if !backoff.Sleep(ctx, maxStep) || pause > patience {
 			return cmp.Or(ctx.Err(), fmt.Errorf("%s doesn't fall asleep", t.name))
 		}
 	}
+
 	for sum.wanted.Add(-2) >= 0 && ctx.Err() == nil {
 		asleep := isAsleep(dir, v2)
 		var both sync.WaitGroup
 		both.Go(func() { m.send(ctx, t, http.MethodGet, asleep, sum) })
 		both.Go(func() { m.send(ctx, t, http.MethodPost, asleep, sum) })
 		both.Wait()
+
 		if asleep {
 			pause -= rand.N(maxStep)
 		} else {
@@ -115,6 +126,7 @@ func (m *machine) race(ctx context.Context, t target, sum *tally) error {
 		}
 		backoff.Sleep(ctx, pause)
 	}
+
 	return ctx.Err()
 }
 
@@ -124,17 +136,21 @@ func (m *machine) send(ctx context.Context, t target, method string, asleep bool
 	if method == http.MethodPost {
 		body = app.NewGUID()
 	}
+
 	path, want := "/cgi-bin/echo", body
 	if strings.HasPrefix(t.name, "hello") {
 		path, want = "/index", "0"
 	}
+
 	began := time.Now()
 	answer, err := m.request(ctx, method, t.url+path, body)
 	if err == nil && strings.TrimSpace(answer) != want {
 		err = fmt.Errorf("%s %s: got %q, want %q", method, t.url+path, answer, want)
 	}
+
 	sum.mu.Lock()
 	defer sum.mu.Unlock()
+
 	sum.took = append(sum.took, time.Since(began))
 	if asleep {
 		sum.asleep++

@@ -33,6 +33,7 @@ func claimSwapFile() (swapFile, error) {
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return swapFile{}, errors.Join(fmt.Errorf("another run of this benchmark uses %s: %w", swapPath, err), f.Close())
 	}
+
 	s := swapFile{f}
 	return s, errors.Join(s.turnOff(), os.Truncate(swapPath, 0))
 }

@@ -27,6 +27,7 @@ func (m *machine) memory(ctx context.Context, apps []target) (map[string]float64
 		}
 		sums[t.program] += float64(bytes) / (1 << 20)
 	}
+
 	for pid, name := range m.processes() {
 		kib, err := number(fmt.Sprintf("/proc/%d/smaps_rollup", pid), "Pss:")
 		if err != nil && unix.Kill(pid, 0) == nil {
@@ -44,10 +45,12 @@ func containerMemory(guid string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	file := "/memory.usage_in_bytes"
 	if v2 {
 		file = "/memory.current"
 	}
+
 	all, err := number(dir+file, "")
 	active, activeErr := number(dir+"/memory.stat", "active_file ")
 	inactive, inactiveErr := number(dir+"/memory.stat", "inactive_file ")
@@ -57,7 +60,8 @@ func containerMemory(guid string) (int64, error) {
 // cgroup returns the directory of a container's cgroup. controller only matters with cgroups v1.
 func cgroup(controller, guid string) (dir string, v2 bool, err error) {
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err == nil {
-		controller, v2 = "", true
+		controller = ""
+		v2 = true
 	}
 	dirs, _ := filepath.Glob(filepath.Join("/sys/fs/cgroup", controller, "lattice", "*", guid))
 	if len(dirs) != 1 || guid == "" {
@@ -93,6 +97,7 @@ func (m *machine) watchCPU() (func() (map[string]float64, error), error) {
 			return nil, err
 		}
 	}
+
 	return func() (map[string]float64, error) {
 		sums := map[string]float64{}
 		for pid, name := range m.processes() {
@@ -111,10 +116,12 @@ func cpuTime(pid int) (time.Duration, error) {
 	if err := unix.ClockGettime(int32(^pid<<3|2), &own); err != nil { // the ID that clock_getcpuclockid(3) returns
 		return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
 	}
+
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
 	}
+
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	var user, system time.Duration // of its children, in ticks
 	_, err = fmt.Sscan(fields[13]+" "+fields[14], &user, &system)

@@ -44,12 +44,14 @@ func (m *machine) request(ctx context.Context, method, url, body string) (string
 	if err != nil {
 		return "", err
 	}
+
 	c := http.Client{Timeout: patience, Transport: &http.Transport{DialContext: m.dialRouter, DisableKeepAlives: true}}
 	res, err := c.Do(req)
 	if err != nil {
 		return "", err
 	}
 	defer res.Body.Close()
+
 	answer, err := io.ReadAll(res.Body)
 	if err == nil && res.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s %s: %s: %.200q", method, url, res.Status, answer)
@@ -64,21 +66,26 @@ func (m *machine) query(ctx context.Context, addr string) error {
 		return err
 	}
 	defer c.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+
 	context.AfterFunc(ctx, func() { c.Close() })
 	message := func(kind, body string) string {
 		return kind + string(bin.BigEndian.AppendUint32(nil, uint32(4+len(body)))) + body
 	}
-	startup, query := message("", "\x00\x03\x00\x00user\x00postgres\x00\x00"), message("Q", "select count(*) from visits\x00")
+	startup := message("", "\x00\x03\x00\x00user\x00postgres\x00\x00")
+	query := message("Q", "select count(*) from visits\x00")
 	if _, err := io.WriteString(c, startup+query+message("X", "")); err != nil {
 		return err
 	}
+
 	for r := bufio.NewReader(c); ; {
 		var head [5]byte
 		if _, err := io.ReadFull(r, head[:]); err != nil {
 			return err
 		}
+
 		body, err := io.ReadAll(io.LimitReader(r, int64(bin.BigEndian.Uint32(head[1:]))-4))
 		switch {
 		case err != nil || head[0] == 'C': // CommandComplete

@@ -23,6 +23,7 @@ func (m *machine) thaw(ctx context.Context, apps []target, rounds int) (float64,
 	if err != nil {
 		return 0, err
 	}
+
 	worst := math.Inf(-1)
 	fmt.Printf("\n%-10s %10s %10s %10s\n", "ms", "awake", "frozen", "slowest")
 	for i, t := range apps {
@@ -38,6 +39,7 @@ func (m *machine) wake(ctx context.Context, apps []target, rounds int) (float64,
 	if err != nil {
 		return 0, err
 	}
+
 	var worst float64
 	fmt.Printf("\n%-10s %10s %10s %10s %10s\n", "ms", "cold start", "from swap", "slowest", "ratio")
 	for i, t := range apps {
@@ -49,10 +51,12 @@ func (m *machine) wake(ctx context.Context, apps []target, rounds int) (float64,
 			}
 			cold = append(cold, milliseconds(took))
 		}
+
 		ratio := lab.Median(swapped[i]) / lab.Median(cold)
 		fmt.Printf("%-10s %10.0f %10.0f %10.0f %10.2f\n", t.program, lab.Median(cold), lab.Median(swapped[i]), slices.Max(swapped[i]), ratio)
 		worst = max(worst, ratio)
 	}
+
 	return worst, nil
 }
 
@@ -64,7 +68,9 @@ func (m *machine) visitSleepers(ctx context.Context, apps []target, rounds int, 
 	if err := m.setSleepAfter(ctx, apps, nap); err != nil {
 		return nil, nil, err
 	}
-	asleep, awake = make([][]float64, len(apps)), make([][]float64, len(apps))
+
+	asleep = make([][]float64, len(apps))
+	awake = make([][]float64, len(apps))
 	visited := make([]time.Time, len(apps))
 	for range rounds {
 		for i, t := range apps { // wait for all apps first, so that no app is being swapped out during a visit
@@ -73,6 +79,7 @@ func (m *machine) visitSleepers(ctx context.Context, apps []target, rounds int, 
 				return nil, nil, err
 			}
 		}
+
 		for i, t := range apps {
 			visited[i] = time.Now()
 			first, err := m.visit(ctx, t)
@@ -84,6 +91,7 @@ func (m *machine) visitSleepers(ctx context.Context, apps []target, rounds int, 
 			asleep[i], awake[i] = append(asleep[i], milliseconds(first)), append(awake[i], milliseconds(second))
 		}
 	}
+
 	return asleep, awake, m.setSleepAfter(ctx, apps, 0)
 }
 
@@ -95,10 +103,12 @@ func (m *machine) coldStart(ctx context.Context, t target) (time.Duration, error
 	if err := m.await(ctx, t, "stopped", func(in app.Instance) bool { return in.State == "" }); err != nil {
 		return 0, err
 	}
+
 	began := time.Now()
 	if _, err := m.client.SetStopped(ctx, t.name, false); err != nil {
 		return 0, err
 	}
+
 	err := m.awaitAnswer(ctx, t)
 	return time.Since(began), err
 }

@@ -49,6 +49,7 @@ func (l *lattice) start(i int) (time.Duration, error) {
 		app.App{Name: name, Spec: app.Spec{Image: "lattice/hello", MemoryMB: 64}, Scale: app.Scale{Instances: 1}}); err != nil {
 		return 0, err
 	}
+
 	err := until200(l.router, "http://"+name+".lattice.localhost/index")
 	took := time.Since(began)
 	return took, errors.Join(err, l.remove(name))
@@ -59,6 +60,7 @@ func (l *lattice) remove(name string) error {
 	if err := l.client.RemoveApp(ctx, name, false); err != nil {
 		return err
 	}
+
 	for {
 		if _, err := l.client.App(ctx, name); errors.Is(err, app.ErrNotFound) {
 			return nil
@@ -113,6 +115,7 @@ func (l *lattice) perContainer(apps, instances int, scale func(name string) erro
 	if err != nil {
 		return 0, err
 	}
+
 	for i := range apps {
 		name := fmt.Sprint("many", i)
 		if err := l.Run(l.binary, "create", name, "lattice/hello", "-m", "64M"); err != nil {
@@ -123,10 +126,12 @@ func (l *lattice) perContainer(apps, instances int, scale func(name string) erro
 			return 0, err
 		}
 	}
+
 	after, err := l.idle("Anonymous:")
 	if err != nil {
 		return 0, err
 	}
+
 	helpers, err := l.helpers()
 	return (max(0, after-before) + helpers) / float64(apps*instances), err
 }
@@ -145,6 +150,7 @@ func (l *lattice) helpers() (sum float64, err error) {
 			sum += mb
 		}
 	}
+
 	return sum, err
 }
 
@@ -155,6 +161,7 @@ func memory(pid int, field string) (float64, error) {
 		return 0, err
 	}
 	defer f.Close()
+
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		if fields := strings.Fields(lines.Text()); len(fields) == 3 && fields[0] == field {
 			kb, err := strconv.ParseFloat(fields[1], 64)
@@ -176,20 +183,24 @@ func (c *ctr) up() (err error) {
 	if err := lab.BuildContainerd(c.bin); err != nil {
 		return err
 	}
+
 	// With the flags of containerd's releases.
 	const shim = "containerd-shim-runc-v2"
 	if err := lab.Run("env", "GOFLAGS=-trimpath -gcflags=all=-dwarf=false", "CGO_ENABLED=0", "go", "build", "-tags", "no_grpc",
 		"-ldflags", "-s -w", "-o", filepath.Join(c.bin, shim), "github.com/containerd/containerd/v2/cmd/"+shim); err != nil {
 		return err
 	}
+
 	archive := filepath.Join(c.bin, "hello.tar")
 	if err := lab.Run("go", "run", "-trimpath", "./examples/hello/image", "-o", archive); err != nil {
 		return err
 	}
+
 	helpers, err := filepath.Glob(filepath.Join(c.Data, "cell", "bin", "*", "runc"))
 	if err != nil || len(helpers) != 1 {
 		return fmt.Errorf("lattice's runc: found %v %w", helpers, err)
 	}
+
 	os.Setenv("PATH", c.bin+":"+filepath.Dir(helpers[0])+":"+os.Getenv("PATH"))
 	if _, err := c.StartContainerd(c.bin); err != nil {
 		return err
@@ -208,6 +219,7 @@ func (c *ctr) start(i int) (time.Duration, error) {
 	if err := c.ctr("run", "-d", "--net-host", "--env", "PORT="+port, ctrImage, name); err != nil {
 		return 0, err
 	}
+
 	client := clientOf(c.Host, "127.0.0.1:"+port)
 	err := until200(client, "http://ctr/index")
 	took := time.Since(began)
@@ -246,6 +258,7 @@ func until200(c *http.Client, url string) error {
 			}
 			err = errors.New(resp.Status)
 		}
+
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s: no 200 within 30 s: %w", url, err)
 		}

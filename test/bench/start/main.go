@@ -60,61 +60,78 @@ func bench(runs int, base string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
+
 	hosts, err := l.AddAll("bench", "base")
 	if err != nil {
 		return err
 	}
+
 	fmt.Println("building ctr, containerd and the image")
-	ours, peer := &lattice{Host: hosts["bench"], binary: "bin/lattice"}, &ctr{Host: hosts["bench"], bin: filepath.Join(l.Dir, "bin")}
+	ours := &lattice{Host: hosts["bench"], binary: "bin/lattice"}
+	peer := &ctr{Host: hosts["bench"], bin: filepath.Join(l.Dir, "bin")}
 	contenders := []contender{ours, peer}
 	older := &lattice{Host: hosts["base"], binary: base}
 	if base != "" {
 		contenders = append(contenders, older)
 	}
+
 	for _, c := range contenders {
 		if err := c.up(); err != nil {
 			return err
 		}
 	}
+
 	var r result
 	if r.IdleMB, err = ours.idle("Rss:"); err != nil {
 		return err
 	}
+
 	times, err := race(contenders, runs)
 	if err != nil {
 		return err
 	}
-	r.P50, r.P95 = at(times[0], 50), at(times[0], 95)
-	r.CtrP50, r.CtrP95 = at(times[1], 50), at(times[1], 95)
+
+	r.P50 = at(times[0], 50)
+	r.P95 = at(times[0], 95)
+	r.CtrP50 = at(times[1], 50)
+	r.CtrP95 = at(times[1], 95)
 	r.Ratio = r.P50 / r.CtrP50
 	fmt.Printf("\n%-34s %8s %8s\n", fmt.Sprintf("%d runs, milliseconds", runs), "p50", "p95")
 	fmt.Printf("%-34s %8.0f %8.0f\n", "lattice: create to 200 by router", r.P50, r.P95)
 	fmt.Printf("%-34s %8.0f %8.0f\n", "ctr run to 200", r.CtrP50, r.CtrP95)
+
 	if base != "" {
 		r.BaseP50 = at(times[2], 50)
 		r.BaseRatio = r.P50 / r.BaseP50
 		fmt.Printf("%-34s %8.0f %8.0f\n", "older build: create to 200", r.BaseP50, at(times[2], 95))
 	}
+
 	fmt.Printf("\nidle: %.0f MB resident\n", r.IdleMB)
 	now, err := ours.crowd()
 	if err != nil {
 		return err
 	}
+
 	now.print("lattice")
-	r.OneAppMB, r.ContainerMB = now.oneAppMB, now.manyAppsMB
+	r.OneAppMB = now.oneAppMB
+	r.ContainerMB = now.manyAppsMB
 	scalers := []contender{scaler{ours}}
+
 	if base != "" {
 		then, err := older.crowd()
 		if err != nil {
 			return err
 		}
 		then.print("older build")
-		r.BaseOneApp, r.BaseContainer = r.OneAppMB/then.oneAppMB, r.ContainerMB/then.manyAppsMB
+		r.BaseOneApp = r.OneAppMB / then.oneAppMB
+		r.BaseContainer = r.ContainerMB / then.manyAppsMB
 		scalers = append(scalers, scaler{older})
 	}
+
 	if times, err = race(scalers, scaleRuns); err != nil {
 		return err
 	}
+
 	r.ScaleS = at(times[0], 50) / 1000
 	fmt.Printf("lattice: from 1 to 100 instances in %.1f s\n", r.ScaleS)
 	if base != "" {
@@ -152,6 +169,7 @@ func race(all []contender, runs int) ([][]time.Duration, error) {
 			}
 		}
 	}
+
 	return times, nil
 }
 

@@ -42,11 +42,13 @@ func measureFailovers(ctx context.Context, binary string, rounds int) (failoverS
 		return 0, 0, err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
+
 	t, err := startTrio(l, binary)
 	if err != nil {
 		return 0, 0, err
 	}
 	defer t.client.Close()
+
 	var failovers []float64
 	for i := range rounds {
 		failover, lost, err := t.failOver(ctx)
@@ -54,7 +56,8 @@ func measureFailovers(ctx context.Context, binary string, rounds int) (failoverS
 			return 0, 0, fmt.Errorf("cut %d: %w", i+1, err)
 		}
 		fmt.Printf("cut %d: PostgreSQL answers after %.1f s, and lacks %.1f s of writes\n", i+1, failover.Seconds(), lost.Seconds())
-		failovers, lostS = append(failovers, failover.Seconds()), max(lostS, lost.Seconds())
+		failovers = append(failovers, failover.Seconds())
+		lostS = max(lostS, lost.Seconds())
 	}
 	return lab.Median(failovers), lostS, nil
 }
@@ -64,11 +67,14 @@ func startTrio(l *lab.Lab, binary string) (*trio, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := &trio{hosts: []*lab.Host{hosts["m1"], hosts["m2"], hosts["m3"]}}
-	first, file := t.hosts[0], filepath.Join(l.Dir, "file")
+	first := t.hosts[0]
+	file := filepath.Join(l.Dir, "file")
 	if _, err := first.StartLattice(binary, "up", "--domain", "bench.test"); err != nil {
 		return nil, err
 	}
+
 	for _, h := range t.hosts[1:] {
 		token, err := first.Output(binary, "token", "create", "--brain")
 		if err := errors.Join(err, os.WriteFile(file, []byte(token), 0o600)); err != nil {
@@ -78,10 +84,12 @@ func startTrio(l *lab.Lab, binary string) (*trio, error) {
 			return nil, err
 		}
 	}
+
 	img, err := lab.PostgresImage()
 	if err == nil {
 		err = tarball.WriteToFile(file, name.MustParseReference("postgres:bench"), img)
 	}
+
 	for _, args := range [][]string{
 		{"create", "db", "--image-file", file, "-m", "0", "--no-routes", "-v", "data:" + lab.PostgresData},
 		{"create", "site", "--image-file", file, "--global", "--ports", "80", "--", "guestbook"},
@@ -91,6 +99,7 @@ func startTrio(l *lab.Lab, binary string) (*trio, error) {
 			err = first.Run(binary, args...)
 		}
 	}
+
 	if err == nil {
 		t.client, err = first.Client()
 	}
@@ -101,12 +110,14 @@ func startTrio(l *lab.Lab, binary string) (*trio, error) {
 func (t *trio) database(ctx context.Context) (in app.Instance, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	brains, err1 := t.client.Brains(ctx)
 	volumes, err2 := t.client.Volumes(ctx)
 	db, err3 := t.client.App(ctx, "db")
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return in, err
 	}
+
 	behind := func(c app.CopyStatus) bool { return time.Since(c.CurrentAt) > 2*app.CopyInterval }
 	if app.SpareBrains(brains) < 1 || len(db.Instances) != 1 || db.Instances[0].StateText() != "RUNNING" || len(volumes) != 1 ||
 		!volumes[0].Handover.Leased || len(volumes[0].CopyStatus) != 2 || slices.ContainsFunc(volumes[0].CopyStatus, behind) {
@@ -119,25 +130,30 @@ func (t *trio) database(ctx context.Context) (in app.Instance, err error) {
 func (t *trio) failOver(ctx context.Context) (took, lost time.Duration, err error) {
 	db, err := t.database(ctx)
 	for attempt := 0; err != nil; db, err = t.database(ctx) {
-		if attempt++; attempt > 120 || !backoff.Sleep(ctx, time.Second) {
+		attempt++
+		if attempt > 120 || !backoff.Sleep(ctx, time.Second) {
 			return 0, 0, err
 		}
 	}
+
 	i := slices.IndexFunc(t.hosts, func(h *lab.Host) bool { return h.Name == db.Cell })
 	victim, other := t.hosts[i], t.hosts[(i+1)%len(t.hosts)]
 	stop, err := writeRows(other, db.IP)
 	if err != nil {
 		return 0, 0, err
 	}
+
 	backoff.Sleep(ctx, app.CopyInterval+rand.N(app.CopyInterval)) // so that the cut has no fixed phase to the copies
 	err = victim.SetCable(false)
 	cut := time.Now()
 	defer func() { err = errors.Join(err, victim.SetCable(true)) }()
+
 	last, answered, failed := firstAnswer(ctx, other)
 	acknowledged := stop()
 	if err := errors.Join(err, failed); err != nil {
 		return 0, 0, err
 	}
+
 	kept := slices.IndexFunc(acknowledged, func(r row) bool { return r.id > last }) // the first lost row
 	switch {
 	case len(acknowledged) == 0 || kept == 0:
@@ -154,6 +170,7 @@ func lastRow(ctx context.Context, h *lab.Host) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return h.Dial(ctx, network, h.Addr+":80")
 	}}).RoundTrip(req)
@@ -169,6 +186,7 @@ func lastRow(ctx context.Context, h *lab.Host) (int, error) {
 func firstAnswer(ctx context.Context, h *lab.Host) (last int, at time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
+
 	var attempts sync.WaitGroup
 	var mu sync.Mutex // guards the results
 	err = errors.New("no attempt has ended")
@@ -177,10 +195,15 @@ func firstAnswer(ctx context.Context, h *lab.Host) (last int, at time.Time, err 
 			id, failed := lastRow(ctx, h)
 			mu.Lock()
 			defer mu.Unlock()
+
 			if ctx.Err() != nil {
 				return
 			}
-			if last, at, err = id, time.Now(), failed; err == nil {
+
+			last = id
+			at = time.Now()
+			err = failed
+			if err == nil {
 				cancel()
 			}
 		})
@@ -203,6 +226,7 @@ func writeRows(from *lab.Host, ip string) (stop func() []row, err error) {
 	if err := errors.Join(err1, err2, psql.Start()); err != nil {
 		return nil, err
 	}
+
 	var rows []row
 	var writing sync.WaitGroup
 	writing.Go(func() {
@@ -216,6 +240,7 @@ func writeRows(from *lab.Host, ip string) (stop func() []row, err error) {
 			rows = append(rows, row{id, time.Now()})
 		}
 	})
+
 	return func() []row {
 		_ = psql.Process.Kill() // psql may have lost the connection already
 		writing.Wait()

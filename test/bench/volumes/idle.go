@@ -25,6 +25,7 @@ func (p *pair) idle(ctx context.Context, o options, r *result) error {
 	if err != nil {
 		return err
 	}
+
 	err = p.ltc(
 		[]string{"volumes", "set", "--cluster", "--copies", "1"},
 		[]string{"create", "idle", "--image-file", file, "-m", "32", "-i", strconv.Itoa(idleVolumes), "-v", "data:/data",
@@ -34,14 +35,17 @@ func (p *pair) idle(ctx context.Context, o options, r *result) error {
 	if err != nil || !backoff.Sleep(ctx, settling) {
 		return err
 	}
+
 	images, processes, err := p.written()
 	if err != nil || !backoff.Sleep(ctx, o.idle) {
 		return err
 	}
+
 	imagesAfter, processesAfter, err := p.written()
 	if err != nil {
 		return err
 	}
+
 	images, processes = imagesAfter-images, processesAfter-processes
 	fmt.Printf("%d idle volumes in %s: %d bytes written to their images, and %d by Lattice\n", idleVolumes, o.idle, images, processes)
 	r.IdleWriteBytes = new(images + processes)
@@ -58,12 +62,14 @@ func (p *pair) written() (images, processes int64, err error) {
 			if err != nil {
 				return 0, 0, err
 			}
-			found, images = found+1, images+512*sectors
+			found = found + 1
+			images = images + 512*sectors
 		}
 	}
 	if found != 2*idleVolumes {
 		return 0, 0, fmt.Errorf("found %d images instead of %d", found, 2*idleVolumes)
 	}
+
 	for _, pid := range p.pids {
 		bytes, err := field(fmt.Sprintf("/proc/%d/io", pid), 11) // write_bytes
 		if err != nil {

@@ -33,6 +33,7 @@ func (p *pair) large(ctx context.Context, o options, r *result) error {
 		if err != nil {
 			return err
 		}
+
 		dir, err := p.dataDir(ctx, name)
 		if err != nil {
 			return err
@@ -41,6 +42,7 @@ func (p *pair) large(ctx context.Context, o options, r *result) error {
 			return err
 		}
 	}
+
 	if o.has("sync") {
 		if err := p.syncCPU(ctx, o, r); err != nil {
 			return err
@@ -65,6 +67,7 @@ func fill(dir string, mb int) error {
 			return err
 		}
 	}
+
 	for i := range 10 * mb {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(smallFile(dir, i)), 0o755), write(smallFile(dir, i), 0, smallFileBytes)); err != nil {
 			return err
@@ -102,6 +105,7 @@ func (p *pair) syncCPU(ctx context.Context, o options, r *result) error {
 	if err != nil {
 		return err
 	}
+
 	rounds := 3 * o.rounds
 	cpu := func(each func(round int) error) (times []time.Duration, err error) {
 		for round := 0; round < rounds && err == nil; round++ {
@@ -109,23 +113,29 @@ func (p *pair) syncCPU(ctx context.Context, o options, r *result) error {
 			err = errors.Join(gone, each(round))
 			backoff.Sleep(ctx, app.CopyInterval)
 			after, gone := lab.CPUTime(p.pids...)
-			times, err = append(times, after-before), errors.Join(err, gone, ctx.Err())
+			times = append(times, after-before)
+			err = errors.Join(err, gone, ctx.Err())
 		}
 		return times, err
 	}
+
 	busy, err := cpu(func(round int) error { return change(dir, round) })
 	if err != nil {
 		return err
 	}
+
 	idle, err := cpu(func(int) error { return nil })
 	if err := errors.Join(err, p.awaitCopy(ctx, "large")); err != nil {
 		return err
 	}
+
 	peer := filepath.Join(p.lab.Dir, "rsync")
 	defer os.RemoveAll(peer)
+
 	if err := lab.Run("cp", "-a", dir, peer); err != nil {
 		return err
 	}
+
 	var times []time.Duration
 	for round := range min(o.rounds, 3) {
 		rsync := exec.CommandContext(ctx, "rsync", "-a", "--inplace", "--no-whole-file", "--modify-window=-1", dir+"/", peer)
@@ -134,7 +144,9 @@ func (p *pair) syncCPU(ctx context.Context, o options, r *result) error {
 		}
 		times = append(times, rsync.ProcessState.UserTime()+rsync.ProcessState.SystemTime())
 	}
-	ours, theirs := max(lab.Median(busy)-lab.Median(idle), time.Millisecond), lab.Median(times)
+
+	ours := max(lab.Median(busy)-lab.Median(idle), time.Millisecond)
+	theirs := lab.Median(times)
 	fmt.Printf("CPU in each round: %v with a change, %v without\n", busy, idle)
 	fmt.Printf("CPU for a small change in %d MB: %s; rsync: %s\n", o.largeMB, ours, theirs)
 	r.SyncCPUToRsync = new(math.Round(1e4*ours.Seconds()/theirs.Seconds()) / 1e4)
@@ -149,14 +161,17 @@ func (p *pair) moves(ctx context.Context, o options, r *result) error {
 			if err := p.awaitCopy(ctx, name); err != nil {
 				return err
 			}
+
 			v, err := p.volume(ctx, name)
 			if err != nil {
 				return err
 			}
+
 			dir, err := p.dataDir(ctx, name)
 			if err != nil {
 				return err
 			}
+
 			pause, err := p.longestPause(ctx, name, func() error {
 				return errors.Join(change(dir, 100+round), p.ltc([]string{"volumes", "move", name, "--to", v.CopyStatus[0].Cell}))
 			})
@@ -166,10 +181,12 @@ func (p *pair) moves(ctx context.Context, o options, r *result) error {
 			pauses[name] = append(pauses[name], pause)
 		}
 	}
+
 	restart, err := p.longestPause(ctx, "small", func() error { return p.ltc([]string{"restart", "small"}) })
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("pauses of moves: %v with %d MB, %v with %d MB; of a restart: %v\n",
 		pauses["large"], o.largeMB, pauses["small"], smallMB, restart)
 	r.MovePause = new(lab.Round(lab.Median(pauses["large"]).Seconds() / lab.Median(pauses["small"]).Seconds()))
@@ -184,6 +201,7 @@ func (p *pair) longestPause(ctx context.Context, name string, do func() error) (
 		},
 	}}
 	defer web.CloseIdleConnections()
+
 	done := make(chan error, 1)
 	go func() { done <- do() }()
 	for last, ended := time.Now(), false; backoff.Sleep(ctx, 5*time.Millisecond); {
@@ -192,6 +210,7 @@ func (p *pair) longestPause(ctx context.Context, name string, do func() error) (
 			ended = true
 		default:
 		}
+
 		resp, failed := web.Get("http://" + name + ".lattice.localhost/index")
 		if failed == nil {
 			_, _ = io.Copy(io.Discard, resp.Body)
@@ -200,11 +219,15 @@ func (p *pair) longestPause(ctx context.Context, name string, do func() error) (
 		if err != nil || time.Since(last) > time.Minute {
 			return 0, errors.Join(err, fmt.Errorf("%s last answered %s ago", name, time.Since(last)))
 		}
+
 		if failed == nil && resp.StatusCode == http.StatusOK {
-			if longest, last = max(longest, time.Since(last)), time.Now(); ended {
+			longest = max(longest, time.Since(last))
+			last = time.Now()
+			if ended {
 				return longest.Round(time.Millisecond), nil
 			}
 		}
 	}
+
 	return 0, ctx.Err()
 }

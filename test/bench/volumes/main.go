@@ -57,10 +57,12 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	err := lab.Isolate()
 	if err == nil {
 		err = lab.Run("ip", "link", "set", "lo", "up") // for the relays of clients
 	}
+
 	var r result
 	if err == nil {
 		err = o.run(ctx, &r)
@@ -83,15 +85,18 @@ func (o options) run(ctx context.Context, r *result) error {
 			}
 		}
 	}
+
 	part("idle", o.has("idle"), func(p *pair) error { return p.idle(ctx, o, r) })
 	part("pgbench", o.has("pgbench"), func(p *pair) error { return p.pgbench(ctx, o, r) })
 	part("large volume", o.has("sync") || o.has("move"), func(p *pair) error { return p.large(ctx, o, r) })
+
 	if o.has("failover") && ctx.Err() == nil {
 		failover, lost, err := measureFailovers(ctx, binary, o.failovers)
 		if err != nil {
 			return errors.Join(append(errs, fmt.Errorf("failover: %w", err))...)
 		}
-		r.Failover, r.Lost = new(lab.Round(failover)), new(lab.Round(lost))
+		r.Failover = new(lab.Round(failover))
+		r.Lost = new(lab.Round(lost))
 	}
 	return errors.Join(append(errs, ctx.Err())...)
 }

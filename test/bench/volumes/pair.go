@@ -31,9 +31,11 @@ func withPair(ctx context.Context, use func(*pair) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.lab.Close()) }()
+
 	if p.hosts, err = p.lab.AddAll("a", "b"); err != nil {
 		return err
 	}
+
 	p.brain = p.hosts["a"]
 	first, err := p.brain.StartLattice(binary, "up")
 	if err != nil {
@@ -43,15 +45,18 @@ func withPair(ctx context.Context, use func(*pair) error) (err error) {
 		return err
 	}
 	defer p.client.Close()
+
 	token, err := p.client.CreateJoinToken(ctx, api.JoinTokenRequest{})
 	file := filepath.Join(p.lab.Dir, "token")
 	if err := errors.Join(err, os.WriteFile(file, []byte(token.Token), 0o600)); err != nil {
 		return err
 	}
+
 	second, err := p.hosts["b"].StartLattice(binary, "cell", "--join", p.brain.Addr, "--token-file", file)
 	if err != nil {
 		return err
 	}
+
 	p.pids = []int{first, second}
 	return use(p)
 }
@@ -80,7 +85,7 @@ func (p *pair) awaitCopy(ctx context.Context, of string) error {
 	start := time.Now()
 	for backoff.Sleep(ctx, time.Second) {
 		v, err := p.volume(ctx, of)
-		if err != nil || len(v.CopyStatus) > 0 && v.CopyStatus[0].CurrentAt.After(start) {
+		if err != nil || (len(v.CopyStatus) > 0 && v.CopyStatus[0].CurrentAt.After(start)) {
 			return err
 		}
 		if time.Since(start) > 15*time.Minute {

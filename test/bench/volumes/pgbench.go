@@ -22,6 +22,7 @@ func (p *pair) pgbench(ctx context.Context, o options, r *result) error {
 	if err != nil {
 		return err
 	}
+
 	servers := []string{"plain", "snapshots", "copies"}
 	pgbench := func(server string, args ...string) []string {
 		return append([]string{"exec", server, "--", "pgbench", "-h", "/tmp", "-U", "postgres"}, append(args, "postgres")...)
@@ -31,6 +32,7 @@ func (p *pair) pgbench(ctx context.Context, o options, r *result) error {
 		if setting := map[string]string{"snapshots": "--snapshots=on", "copies": "--copies=1"}[server]; err == nil && setting != "" {
 			err = p.ltc([]string{"volumes", "set", server, setting})
 		}
+
 		for attempt := 0; err == nil; attempt++ { // it may still be starting
 			failed := p.ltc(pgbench(server, "-i", "-s", strconv.Itoa(o.scale)),
 				[]string{"exec", server, "--", "psql", "-h", "/tmp", "-U", "postgres", "-c", "checkpoint"})
@@ -44,12 +46,14 @@ func (p *pair) pgbench(ctx context.Context, o options, r *result) error {
 			return err
 		}
 	}
+
 	var toPlain, toNoCopies []float64
 	fmt.Printf("%-10s %10s %10s %10s\n", "tps", servers[0], servers[1], servers[2])
 	for round := range o.rounds {
 		if err := p.awaitCopy(ctx, "copies"); err != nil { // or the rest of its work would slow down the next server
 			return err
 		}
+
 		var tps []float64
 		for _, server := range servers {
 			seconds := strconv.Itoa(int(max(o.slice, app.CopyInterval).Seconds()))
@@ -61,10 +65,14 @@ func (p *pair) pgbench(ctx context.Context, o options, r *result) error {
 			n, _ := strconv.ParseFloat(m[1], 64)
 			tps = append(tps, n)
 		}
+
 		fmt.Printf("%-10d %10.0f %10.0f %10.0f\n", round+1, tps[0], tps[1], tps[2])
-		toPlain, toNoCopies = append(toPlain, tps[2]/tps[0]), append(toNoCopies, tps[2]/tps[1])
+		toPlain = append(toPlain, tps[2]/tps[0])
+		toNoCopies = append(toNoCopies, tps[2]/tps[1])
 	}
-	r.PgbenchToPlain, r.PgbenchToNoCopies = new(lab.Round(lab.Median(toPlain))), new(lab.Round(lab.Median(toNoCopies)))
+
+	r.PgbenchToPlain = new(lab.Round(lab.Median(toPlain)))
+	r.PgbenchToNoCopies = new(lab.Round(lab.Median(toNoCopies)))
 	return nil
 }
 

@@ -159,7 +159,10 @@ func main() {
 // child starts this program again, in its own session.
 func child(args []string, in, out *os.File) *exec.Cmd {
 	c := exec.Command("/proc/self/exe", args...)
-	c.Stdin, c.Stdout, c.Stderr, c.SysProcAttr = in, out, os.Stderr, &syscall.SysProcAttr{Setsid: true}
+	c.Stdin = in
+	c.Stdout = out
+	c.Stderr = os.Stderr
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := c.Start(); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
@@ -174,10 +177,12 @@ func results() {
 			os.Exit(1)
 		}
 	}
+
 	must(os.MkdirAll("/out/dir", 0o700))
 	must(os.WriteFile("/out/plain", []byte("plain"), 0o600))
 	must(os.WriteFile("/data/volume", []byte("volume"), 0o600))
 	must(syscall.Mkfifo("/out/pipe", 0o600))
+
 	for name, target := range map[string]string{
 		"relative": "plain", "absolute": "/out/plain", "outside": "../../../../../../../../etc/passwd",
 		"covered": "/data/volume", "loop": "loop", "nowhere": "/nowhere", "disk": "/dev/sda",
@@ -199,6 +204,7 @@ func describe(files []string) {
 		"uid": os.Getuid(), "gid": os.Getgid(), "groups": groups, "dir": dir, "env": os.Environ(), "hostname": host,
 		"status": string(status), "uid_map": strings.TrimSpace(string(uidMap)), "hosts": string(hosts),
 	}
+
 	owners := map[string]string{}
 	for _, f := range files {
 		_ = filepath.Walk(f, func(path string, st os.FileInfo, err error) error {
@@ -211,6 +217,7 @@ func describe(files []string) {
 			return nil
 		})
 	}
+
 	d["owners"] = owners
 	// As images do that link their log files to it.
 	out, err := os.OpenFile("/dev/stdout", os.O_WRONLY, 0)
@@ -218,6 +225,7 @@ func describe(files []string) {
 		d["stdout"] = err.Error()
 		out = os.Stdout
 	}
+
 	b, _ := json.Marshal(d)
 	_, _ = io.WriteString(out, string(b)+"\n")
 	time.Sleep(time.Hour)

@@ -9,7 +9,14 @@ import (
 )
 
 func main() {
-	const cwd, fchmodat2, openat2, ioUringSetup, tmpfile = -100, 452, 437, 425, 0x400000 | syscall.O_DIRECTORY
+	const (
+		cwd          = -100
+		fchmodat2    = 452
+		openat2      = 437
+		ioUringSetup = 425
+		tmpfile      = 0x400000 | syscall.O_DIRECTORY
+	)
+
 	raw := func(number uintptr, name string, a, b uintptr) error {
 		at := cwd
 		p, _ := syscall.BytePtrFromString(name)
@@ -18,15 +25,19 @@ func main() {
 		}
 		return nil
 	}
+
 	open := func(name string, flags int, mode uint32) error { _, err := syscall.Open(name, flags, mode); return err }
 	fd, err := syscall.Open("new", syscall.O_CREAT|syscall.O_RDWR, 0o755)
 	if err != nil || syscall.Chmod("new", 0o1755) != nil || open("new", syscall.O_RDONLY, 0o7777) != nil {
 		fmt.Println("harmless calls fail")
 	}
-	how, params := &[3]uint64{syscall.O_CREAT | syscall.O_RDWR, 0o4755}, &[120]byte{}
+
+	how := &[3]uint64{syscall.O_CREAT | syscall.O_RDWR, 0o4755}
+	params := &[120]byte{}
 	const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" +
 		"\x04\x00\x05\x00\xff\xff\xff\xff" + "\x20\x00\x05\x00\xff\xff\xff\xff" // 0755
 	_, _, ring := syscall.Syscall(ioUringSetup, 1, uintptr(unsafe.Pointer(params)), 0)
+
 	for name, succeeded := range map[string]bool{
 		"chmod":      syscall.Chmod("new", 0o4755) == nil,
 		"fchmod":     syscall.Fchmod(fd, 0o2755) == nil,

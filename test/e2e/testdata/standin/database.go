@@ -28,6 +28,7 @@ func databaseCommand(f *flag.FlagSet) func() error {
 	dir := f.String("dir", "/data", "where the values are")
 	variable := f.String("password", "", "the variable with the password; it must be set")
 	uid := f.Int("uid", 999, "the user, if it's started as root")
+
 	return func() error {
 		db := &database{dir: *dir}
 		if *variable != "" {
@@ -38,13 +39,16 @@ func databaseCommand(f *flag.FlagSet) func() error {
 				return fmt.Errorf("%s is not set", *variable)
 			}
 		}
+
 		if err := db.prepare(*uid); err != nil {
 			return err
 		}
+
 		l, err := net.Listen("tcp", ":"+strconv.Itoa(*port))
 		if err != nil {
 			return err
 		}
+
 		fmt.Println("ready to accept connections")
 		for {
 			c, err := l.Accept()
@@ -64,10 +68,12 @@ func (db *database) prepare(uid int) error {
 	if there, err := os.ReadDir(db.dir); err != nil || len(there) > 0 {
 		return err
 	}
+
 	scripts, err := filepath.Glob("/docker-entrypoint-initdb.d/*")
 	if err != nil {
 		return err
 	}
+
 	for _, name := range scripts {
 		script, err := os.ReadFile(name)
 		if err != nil {
@@ -101,6 +107,7 @@ func (db *database) serve(c net.Conn) {
 		fmt.Fprintln(c, "wrong password")
 		return
 	}
+
 	for lines.Scan() {
 		fmt.Fprintln(c, db.do(strings.Fields(lines.Text())))
 	}
@@ -110,10 +117,12 @@ func (db *database) serve(c net.Conn) {
 func (db *database) do(request []string) string {
 	db.mu.Lock()
 	defer db.mu.Unlock()
+
 	verb := ""
 	if len(request) > 0 {
 		verb = request[0]
 	}
+
 	file := func() string { return filepath.Join(db.dir, filepath.Base(request[1])) }
 	switch {
 	case verb == "PING":
@@ -134,6 +143,7 @@ func (db *database) do(request []string) string {
 		}
 		return first
 	}
+
 	return "no such request"
 }
 
@@ -151,12 +161,14 @@ func queryDatabase(address, password, request string) (string, error) {
 		return "", err
 	}
 	defer c.Close()
+
 	if err := c.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
 		return "", err
 	}
 	if _, err := fmt.Fprintf(c, "%s\n%s\n", password, request); err != nil {
 		return "", err
 	}
+
 	answer, err := bufio.NewReader(c).ReadString('\n')
 	return strings.TrimSuffix(answer, "\n"), err
 }
@@ -171,6 +183,7 @@ func queryCommand(f *flag.FlagSet) func() error {
 		if err != nil {
 			return err
 		}
+
 		answer, err := queryDatabase(*address, password, strings.Join(f.Args(), " "))
 		if err == nil && *want != "" && answer != *want {
 			err = fmt.Errorf("the answer is %q, not %q", answer, *want)

@@ -16,12 +16,14 @@ func dnsCommand(f *flag.FlagSet) func() error {
 		if err != nil {
 			return err
 		}
+
 		addresses := map[string]string{}
 		for line := range strings.Lines(string(b)) {
 			if name, address, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
 				addresses[dns.Fqdn(name)] = address
 			}
 		}
+
 		answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 			m := new(dns.Msg).SetReply(q)
 			for _, question := range q.Question {
@@ -33,6 +35,7 @@ func dnsCommand(f *flag.FlagSet) func() error {
 			}
 			_ = w.WriteMsg(m)
 		})
+
 		ended := make(chan error)
 		for _, network := range []string{"udp", "tcp"} {
 			go func() { ended <- (&dns.Server{Addr: ":53", Net: network, Handler: answer}).ListenAndServe() }()

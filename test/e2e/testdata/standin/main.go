@@ -39,11 +39,13 @@ func run(args []string) error {
 	if len(args) == 0 || commands[args[0]] == nil {
 		return fmt.Errorf("no such command: %s", strings.Join(args, " "))
 	}
+
 	flags := flag.NewFlagSet(args[0], flag.ExitOnError)
 	do := commands[args[0]](flags)
 	for i := range args {
 		args[i] = os.ExpandEnv(args[i])
 	}
+
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
 	}

@@ -26,11 +26,13 @@ func webCommand(f *flag.FlagSet) func() error {
 	files := f.String("files", "/", "a directory to show")
 	uid := f.String("uid", "", "the user who gets the directory and runs the app, if it's started as root")
 	name := f.String("name", "", "what / answers; default: the host name")
+
 	return func() error {
 		password, err := setting(*variable)
 		if err != nil {
 			return err
 		}
+
 		if *uid != "" {
 			id, err := strconv.Atoi(*uid)
 			if err == nil {
@@ -40,6 +42,7 @@ func webCommand(f *flag.FlagSet) func() error {
 				return err
 			}
 		}
+
 		if !strings.Contains(*address, ":") {
 			*address += ":" + *defaultPort
 		}
@@ -51,10 +54,12 @@ func webCommand(f *flag.FlagSet) func() error {
 			}
 			fmt.Fprintln(w, answer)
 		}
+
 		hostname, err := os.Hostname()
 		if err != nil {
 			return err
 		}
+
 		http.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, cmp.Or(*name, hostname)) })
 		http.HandleFunc("/metrics", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "up 1") })
 		http.HandleFunc("/get/{key}", func(w http.ResponseWriter, r *http.Request) { database(w, "GET "+r.PathValue("key")) })
@@ -83,6 +88,7 @@ func fetch(address string) string {
 		return err.Error()
 	}
 	defer answer.Body.Close()
+
 	body, err := io.ReadAll(io.LimitReader(answer.Body, 1<<16))
 	if err != nil {
 		return err.Error()
@@ -104,6 +110,7 @@ func proxyCommand(f *flag.FlagSet) func() error {
 		if err != nil {
 			return err
 		}
+
 		port := "80"
 		if m := listenLine.FindSubmatch(b); m != nil {
 			port = string(m[1])
@@ -111,18 +118,22 @@ func proxyCommand(f *flag.FlagSet) func() error {
 		if m := rootLine.FindSubmatch(b); m != nil {
 			http.Handle("/", http.FileServer(http.Dir(string(m[1]))))
 		}
+
 		for _, m := range locationLine.FindAllSubmatch(b, -1) {
 			to, err := url.Parse(string(m[2]))
 			if err != nil {
 				return err
 			}
+
 			// Like nginx, it doesn't start if the name of a backend leads nowhere.
 			if _, err := net.LookupHost(to.Hostname()); err != nil {
 				return fmt.Errorf("host not found in upstream: %w", err)
 			}
+
 			path := string(m[1])
 			http.Handle(path, http.StripPrefix(strings.TrimSuffix(path, "/"), httputil.NewSingleHostReverseProxy(to)))
 		}
+
 		return http.ListenAndServe(":"+port, nil)
 	}
 }
@@ -137,6 +148,7 @@ func monitorCommand(f *flag.FlagSet) func() error {
 		if err != nil {
 			return err
 		}
+
 		http.HandleFunc("/targets", func(w http.ResponseWriter, _ *http.Request) {
 			for _, t := range target.FindAllString(string(b), -1) {
 				fmt.Fprintln(w, t, fetch("http://"+t+"/metrics"))
@@ -154,10 +166,12 @@ func echoCommand(f *flag.FlagSet) func() error {
 		if _, err := os.Stat(*needs); err != nil {
 			return err
 		}
+
 		packets, err := net.ListenPacket("udp", ":"+*port)
 		if err != nil {
 			return err
 		}
+
 		go func() {
 			b := make([]byte, 1<<16)
 			for {
@@ -166,10 +180,12 @@ func echoCommand(f *flag.FlagSet) func() error {
 				}
 			}
 		}()
+
 		l, err := net.Listen("tcp", ":"+*port)
 		if err != nil {
 			return err
 		}
+
 		for {
 			c, err := l.Accept()
 			if err != nil {

@@ -62,6 +62,7 @@ func main() {
 		Variable: os.Getenv("VARIABLE"),
 		Image:    os.Getenv("IMAGE"),
 	}
+
 	for _, field := range strings.Fields(os.Getenv("STORES")) {
 		name, path, _ := strings.Cut(field, "=")
 		if strings.HasSuffix(path, "/") {
@@ -90,6 +91,7 @@ func main() {
 			r.send()
 			time.Sleep(300 * time.Millisecond) // a database also writes while it shuts down
 		}
+
 		if !next.Idle {
 			r.write()
 		}
