@@ -4806,7 +4806,7 @@ components:
   schemas:
     ACMEOperation:
       description: |-
-        An ACMEOperation is something that a router does with the ACME items that all routers share. An item is a set of files that belong together: an account, a certificate with its key, or a pending challenge.
+        An ACMEOperation is an operation on the ACME items that all routers share. An item is a set of related files: an account, a certificate and key, or a pending challenge.
 
         - `get`
         - `put`
@@ -4814,12 +4814,12 @@ components:
         - `list`
         - `lock`
         - `unlock`
-        - `present`: The leader adds the TXT record of a DNS challenge, which may take several requests, and removes it.
+        - `present`: The leader adds and removes the TXT record of a DNS challenge. Adding the record may take several requests.
         - `cleanup`
       type: string
       enum: [get, put, delete, list, lock, unlock, present, cleanup, ""]
     ACMERequest:
-      description: An ACMERequest is an operation with its arguments. It is a secret.
+      description: An ACMERequest holds an ACME operation and the operation's arguments. Requests contain secrets.
       type: object
       properties:
         operation:
@@ -4837,13 +4837,13 @@ components:
           type: string
           format: date-time
         revision:
-          description: 'for list: wait up to 20 s for another revision than this one.'
+          description: 'for list: wait up to 20 s for the revision to differ from this value.'
           type: string
         value:
           description: 'for present and cleanup: the text of the TXT record.'
           type: string
     ACMEResponse:
-      description: An ACMEResponse is the result of an ACMERequest. It is a secret.
+      description: An ACMEResponse is the result of an ACMERequest. Responses contain secrets.
       type: object
       properties:
         files:
@@ -4864,7 +4864,7 @@ components:
           description: 'for present: the name servers don''t have the record yet, so ask again.'
           type: boolean
     AccessRules:
-      description: AccessRules apply to all HTTP routes of an app, also to those that it gets later. They protect what is in its image, so they are part of its revision. The zero value has none.
+      description: AccessRules apply to all HTTP routes of an app, including routes added later. The rules protect the content of the app's image, so they are part of the revision. The zero value has no rules.
       type: object
       properties:
         basic_auth:
@@ -4875,7 +4875,7 @@ components:
           description: redirect HTTP requests to HTTPS.
           type: boolean
         hsts:
-          description: 'value of the header Strict-Transport-Security in responses; empty: the app''s.'
+          description: '`hsts` is the value of the Strict-Transport-Security response header. If empty, the app''s own header is kept.'
           type: string
     Alert:
       description: An Alert is something that needs a person's attention.
@@ -4892,10 +4892,10 @@ components:
           description: unique name of the app, task, machine, volume or project.
           type: string
         project:
-          description: 'whose users can see it; empty: only users who aren''t limited to projects can.'
+          description: '`project` is the project whose users can see the alert. If empty, only users who aren''t limited to projects can.'
           type: string
         cell:
-          description: the machine that has reported it, if any.
+          description: the machine that reported the problem, if any.
           type: string
         summary:
           description: such as "web is down".
@@ -4907,40 +4907,40 @@ components:
           description: the ltc command to type.
           type: string
         advice:
-          description: what `command` does, or what else to do.
+          description: an explanation of `command`, or other steps to take.
           type: string
         since:
-          description: 'when it began; zero: unknown.'
+          description: when the problem began; zero if unknown.
           type: string
           format: date-time
         ended_at:
-          description: 'when it was over; zero: it''s open.'
+          description: when the problem ended; zero while the alert is open.
           type: string
           format: date-time
         expires:
-          description: '`expires` is set for something that has happened once, at `since`. If it''s still open at this time, it''s closed without a message.'
+          description: '`expires` is set for an alert about a single event, which happened at `since`. An alert that is still open at this time is closed without a message.'
           type: string
           format: date-time
         part_of:
-          description: '`part_of` is the ID of the alert about the lost machine that has caused this one. Those who get that alert don''t get this one.'
+          description: '`part_of` is the ID of the alert about the lost machine that caused this problem. Receivers of the machine''s alert don''t get this alert as well.'
           type: string
         silenced_until:
-          description: no message about it is sent before this time.
+          description: no message about the alert is sent before this time.
           type: string
           format: date-time
     AlertReceiver:
-      description: An AlertReceiver gets a message when an alert begins, and one when it's over.
+      description: An AlertReceiver is notified when an alert begins and when it ends.
       type: object
       required: [url]
       properties:
         name:
-          description: 'unique: NAME or NAME.PROJECT; empty in a request: the brain chooses one.'
+          description: 'unique: NAME or NAME.PROJECT; chosen by the brain if empty in a request.'
           type: string
         url:
-          description: where messages go; responses leave out its secrets.
+          description: where messages are sent; secrets are omitted in responses.
           type: string
         project:
-          description: '`project` is the project whose alerts it gets. Empty: all alerts, also those about machines, which is only for admins.'
+          description: '`project` is the project whose alerts the receiver gets. If empty, the receiver gets all alerts, including alerts about machines; only admins can choose that.'
           type: string
         heartbeat:
           description: '`heartbeat`, if set, is how often the leader requests URL, which then gets no alerts. Only for admins.'
@@ -4950,29 +4950,29 @@ components:
           description: webhook, email, ntfy, slack, discord, telegram or heartbeat.
           type: string
         user:
-          description: '`user` has added it, unless an admin did. It follows the project''s rules for outgoing connections.'
+          description: '`user` is the user who added the receiver, or empty for an admin. If set, the project''s rules for outgoing connections apply to the receiver.'
           type: string
         owner:
-          description: who has added it; it is removed when they lose the rights for that.
+          description: '`owner` is the user who added the receiver. The receiver is removed when this user loses the necessary rights.'
           $ref: '#/components/schemas/Owner'
         sent_at:
-          description: when it last took a message from the current leader.
+          description: when the current leader last delivered a message.
           type: string
           format: date-time
         problem:
-          description: 'why the last attempt failed; empty: it didn''t.'
+          description: why the last attempt failed; empty after a success.
           type: string
         failing_since:
-          description: the first of the failures in a row.
+          description: when the current series of failures began.
           type: string
           format: date-time
     AlertRule:
       description: |-
-        An AlertRule is a kind of trouble that Lattice tells its users about.
+        An AlertRule is a kind of problem that Lattice alerts users to.
 
         - `app-down`
         - `crash-loop`
-        - `machine-lost`: its cell, its brain, or both.
+        - `machine-lost`: the machine's cell, brain or both are lost.
         - `disk-full`
         - `memory-full`: of a machine or an app.
         - `volume-full`
@@ -4997,7 +4997,7 @@ components:
           type: [array, "null"]
           items: {type: string}
     App:
-      description: An App is what the user wants to run, and what the brain knows about it. Which of its parts a field belongs to decides what happens when it changes.
+      description: An App describes a workload that the user wants to run, along with the status that the brain maintains. The effect of changing a field depends on the part of the App that the field belongs to.
       type: object
       required: [image]
       properties:
@@ -5008,18 +5008,18 @@ components:
           description: Docker image reference, or a bundled image such as lattice/hello.
           type: string
         digest:
-          description: '`digest` pins `image` to the digest (sha256:…) it resolved to when the app was created or updated. Set by the brain; empty for bundled images. An update may name the digest to which the tag has moved in the cluster''s registry or in the project, to deploy that.'
+          description: '`digest` is the digest (sha256:…) that `image` resolved to when the app was created or updated, and pins the image. Set by the brain; empty for bundled images. If the tag has moved in the cluster''s registry or in the project, an update may name the new digest to deploy that image.'
           type: string
         image_volumes:
-          description: '`image_volumes` are the clean paths that the image with that digest declares as volumes, and those that the app keeps from its earlier versions. The brain sets them.'
+          description: '`image_volumes` lists the clean paths that the pinned image declares as volumes, plus the paths that the app keeps from earlier versions. Set by the brain.'
           type: array
           items: {type: string}
         image_platforms:
-          description: '`image_platforms` are the platforms that the image with that digest is built for, such as linux/arm64, in order. The brain sets them. If there are none, every cell may try the image.'
+          description: '`image_platforms` is the sorted list of platforms that the pinned image is built for, such as linux/arm64. Set by the brain. If the list is empty, every cell may try the image.'
           type: array
           items: {type: string}
         compose:
-          description: '`compose` marks a service of a `compose` file. Its containers behave as Docker''s do, rather than by Lattice''s conventions; docs/from-compose.md says how.'
+          description: '`compose` marks a service of a `compose` file. The service''s containers follow Docker''s conventions rather than Lattice''s, as described in docs/from-compose.md.'
           type: boolean
         command:
           description: 'replaces the image''s ENTRYPOINT and CMD; empty: use the image''s.'
@@ -5049,33 +5049,33 @@ components:
           description: 1 to 100, relative to other instances on the same cell.
           type: integer
         cpu_milli:
-          description: '`cpu_milli` reserves CPU on the cell, in thousandths of a core. It affects scheduling only and is not a limit; 0 reserves nothing.'
+          description: '`cpu_milli` reserves CPU on the cell, in thousandths of a core. The reservation only affects scheduling and is not a limit; 0 reserves nothing.'
           type: integer
         rules:
-          description: which cells may run it.
+          description: which cells may run the app.
           $ref: '#/components/schemas/PlacementRules'
         ports:
           description: '`ports` are the TCP ports the app listens on; the first is the primary port. Empty: the image''s EXPOSE ports in ascending order, or 8080.'
           type: array
           items: {type: integer}
         check:
-          description: '`check` is the liveness check: an instance that fails it is restarted. Unless `startup` is set, it also decides when a starting instance is healthy, and then runs every 250ms.'
+          description: '`check` is the liveness check: a failing instance is restarted. Unless `startup` is set, this check also decides when a starting instance is healthy, and runs every 250ms until then.'
           $ref: '#/components/schemas/Check'
         startup:
           description: 'decides when a starting instance is healthy; omitted: use `check`.'
           $ref: '#/components/schemas/Check'
         readiness:
-          description: '`readiness` is the readiness check: an instance that fails it gets no requests, but keeps running. Omitted: the HEALTHCHECK of the image, if it has one.'
+          description: '`readiness` is the readiness check: a failing instance gets no requests, but keeps running. The default is the image''s HEALTHCHECK, if any.'
           $ref: '#/components/schemas/Check'
         image_check:
-          description: '`image_check` is the HEALTHCHECK of the image with that digest. The brain sets it when an app gets an image; omitted: there is none.'
+          description: '`image_check` is the HEALTHCHECK of the pinned image, if any. Set by the brain whenever the app gets an image.'
           $ref: '#/components/schemas/Check'
         pre_start:
-          description: '''ltc compose'' runs them in order, as one-off containers, before it starts the service.'
+          description: '`pre_start` lists the hooks that ''ltc compose'' runs in order, as one-off containers, before starting the service.'
           type: array
           items: {$ref: '#/components/schemas/Hook'}
         post_start:
-          description: run in order after each start; the instance is Running when they have ended.
+          description: '`post_start` lists the hooks that run in order after each start. The instance is Running after the last hook has ended.'
           type: array
           items: {$ref: '#/components/schemas/Hook'}
         pre_stop:
@@ -5095,7 +5095,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/SecretFile'}
         services:
-          description: in VCAP_SERVICES.
+          description: the services listed in VCAP_SERVICES.
           type: array
           items: {$ref: '#/components/schemas/ServiceBinding'}
         secret_versions:
@@ -5103,13 +5103,13 @@ components:
           type: object
           additionalProperties: {type: string}
         privileged:
-          description: '`privileged` runs instances without user namespaces and with all capabilities, so root in an instance is root on the cell. Only cells that allow it run such apps.'
+          description: '`privileged` runs instances without user namespaces and with all capabilities, so root in an instance is root on the cell. Such apps only run on cells that allow privileged apps.'
           type: boolean
         host_network:
-          description: '`host_network` runs instances in the network of their cell, where each of their ports is one of the cell. Apps with names can''t find them, nor they others. Only cells that allow it run such apps.'
+          description: '`host_network` runs instances in their cell''s network, so the app''s ports are ports of the cell. The app can''t find other apps by name, or be found by name. Such apps only run on cells that allow host networking.'
           type: boolean
         network_of:
-          description: '`network_of` is another app of the project whose network the instances use: instance N has the address of instance N there, and both reach each other at localhost. They run on the same cell, and start again together. Empty: they have their own network.'
+          description: '`network_of` names another app in the project whose network this app shares. `instances` with the same index share an address, reach each other at localhost, run on the same cell, and restart together. If empty, each instance has a separate network.'
           type: string
         extra_hosts:
           description: 'for /etc/hosts: IP addresses or `host-gateway` by name, separated by commas.'
@@ -5140,7 +5140,7 @@ components:
           description: 'inside the container; empty: APP-INDEX, or a `compose` container''s short ID.'
           type: string
         domain_name:
-          description: follows the host name in /etc/hosts, where 'hostname -f' finds it.
+          description: appended to the host name in /etc/hosts, for 'hostname -f'.
           type: string
         dns_search:
           description: domains in which short names are also looked up.
@@ -5162,22 +5162,22 @@ components:
           description: 'processes and threads; 0: 1024.'
           type: integer
         cpu_limit:
-          description: 'CPU time that it gets at most, in thousandths of a core; 0: no limit.'
+          description: 'the maximum CPU use, in thousandths of a core; 0: no limit.'
           type: integer
         cpu_set:
-          description: 'the CPUs of its cell that it may use, such as 0-3,8; empty: all.'
+          description: 'the CPUs that the container may use, such as 0-3,8; empty: all.'
           type: string
         oom_score_adj:
-          description: '0 to 1000: how much sooner than others it''s killed if memory runs out.'
+          description: 0 to 1000; higher values are killed sooner if memory runs out.
           type: integer
         log_rate_limit:
           description: '`log_rate_limit` is how many bytes of output are logged in a second; further lines are dropped and counted. Omitted: no limit; 0: nothing is logged.'
           type: integer
         no_network:
-          description: the container reaches nothing but itself, and nothing reaches it.
+          description: blocks all traffic to and from the container, except loopback.
           type: boolean
         init:
-          description: '`init` starts a small process before the app that passes signals on and collects orphaned processes. Omitted means yes, unless the image has one. `stdin_open` and TTY need it: the input of the app never ends, or is a terminal.'
+          description: '`init` runs the app under a small init process that forwards signals and reaps orphaned processes. The default is true, unless the image already has an init. The init process is required for `stdin_open`, which keeps the app''s input open, and for TTY, which makes the input a terminal.'
           type: boolean
         stdin_open:
           description: keep standard input open.
@@ -5194,7 +5194,7 @@ components:
           type: array
           items: {type: string}
         apparmor:
-          description: '`apparmor` is Unconfined, or a profile that must be loaded on the cell; empty: Lattice''s own, where the cell has `apparmor`. Any other profile may allow more, so it needs a cell that allows privileged apps.'
+          description: '`apparmor` is Unconfined, or a profile that must be loaded on the cell. The default is Lattice''s own profile, on cells with `apparmor`. Any other profile may allow more, and so requires a cell that allows privileged apps.'
           type: string
         devices:
           description: devices of the cell.
@@ -5202,46 +5202,46 @@ components:
           items: {type: string}
         access: {$ref: '#/components/schemas/AccessRules'}
         start_timeout:
-          description: '`start_timeout` is the time from process start to healthy. With the default of 1m, an instance that can write to a volume gets up to 6 hours while it''s visibly at work.'
+          description: '`start_timeout` limits the time from process start to healthy. With the default of 1m, an instance that can write to a volume gets up to 6 hours while visibly making progress.'
           type: string
           examples: [1m30s]
         instances:
-          description: 0 stops the app but keeps its configuration.
+          description: 0 stops the app but keeps the configuration.
           type: integer
         global:
-          description: one instance on each cell that may run the app, also on those that join later; the brain sets `instances`.
+          description: '`global` runs an instance on every eligible cell, including cells that join later. The brain sets `instances`.'
           type: boolean
         stop_grace:
-          description: from the stop signal to SIGKILL.
+          description: the time between the stop signal and SIGKILL.
           type: string
           examples: [1m30s]
         drain_timeout:
-          description: '`drain_timeout` is how long a draining instance may finish its open requests before it gets the stop signal. 0: it depends on what is open.'
+          description: '`drain_timeout` is how long a draining instance has to finish open requests before getting the stop signal. If 0, the limit depends on the kinds of open requests.'
           type: string
           examples: [1m30s]
         restart: {$ref: '#/components/schemas/RestartPolicy'}
         sleep_after:
-          description: '`sleep_after` is how long the app must be idle before it sleeps; 0: as its project says, which by default is never.'
+          description: '`sleep_after` is how long the app must be idle before sleeping. If 0, the project''s setting applies, which defaults to never.'
           type: string
           examples: [1m30s]
         sleep_mode:
-          description: 'freeze, stop or never; empty: as its project says, or else freeze.'
+          description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
         sleep_in_file:
-          description: '`sleep_in_file` is set if the settings for sleep come from a file, so that they go when the file no longer has them.'
+          description: '`sleep_in_file` is set if the sleep settings come from a file. Such settings are cleared when removed from the file.'
           type: boolean
         auto_restore_data:
-          description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
+          description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
           type: boolean
         allow_overlap:
-          description: '`allow_overlap` lets a new container start while the one that it replaces still writes to the same data. That avoids the gap in an update, and destroys most databases.'
+          description: '`allow_overlap` lets a new container start while the old container still writes to the same data. Overlapping avoids downtime during an update, but destroys most databases.'
           type: boolean
         stop_before:
-          description: '`stop_before` are other apps of the project that this one needs until it has ended. When a machine shuts down, their instances there are stopped after its own. They need not exist.'
+          description: '`stop_before` lists other apps in the project that this app needs while stopping. When a machine shuts down, this app''s instances are stopped first. The listed apps need not exist.'
           type: array
           items: {type: string}
         volume_settings:
-          description: '`volume_settings` are for its named volumes, by `Volume.source`, and under "*" for all of them.'
+          description: '`volume_settings` holds the settings of the app''s named volumes, keyed by `Volume.source`. The key "*" applies to all the named volumes.'
           type: object
           additionalProperties: {$ref: '#/components/schemas/VolumeSettings'}
         routes:
@@ -5249,26 +5249,26 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Route'}
         no_routes:
-          description: no routes at all, not even the default ones.
+          description: disables all routes, including the default routes.
           type: boolean
         tcp_routes:
           description: in addition to `routes`; the JSON name is older than UDP routes.
           type: array
           items: {$ref: '#/components/schemas/PortRoute'}
         aliases:
-          description: host names by which other apps of the project also reach it.
+          description: additional host names by which apps in the project reach this app.
           type: array
           items: {type: string}
         addresses:
-          description: IPv4 addresses, chosen by the user, at which other apps of the project also reach it.
+          description: '`addresses` lists additional IPv4 addresses, chosen by the user, at which apps in the project reach this app.'
           type: array
           items: {type: string}
         clients:
-          description: apps of other projects that may connect to it.
+          description: the apps in other projects that may connect to this app.
           type: array
           items: {type: string}
         networks:
-          description: 'shared networks, whose apps reach each other by name across projects; empty: its project''s.'
+          description: '`networks` lists the shared networks that the app joins. Apps in a network reach each other by name across projects. The default is the project''s network.'
           type: array
           items: {type: string}
         file_protections:
@@ -5276,41 +5276,41 @@ components:
           type: array
           items: {type: string}
         alias_networks:
-          description: '`alias_networks` limits some `aliases` of a `compose` service to some of its `networks`. The others count in all of them.'
+          description: '`alias_networks` restricts `aliases` of a `compose` service to particular `networks`. An unlisted alias is valid in all of the service''s networks.'
           type: object
           additionalProperties: {type: array, items: {type: string}}
         links:
-          description: '`links` are further names by which a `compose` service finds others, each with the name that it stands for.'
+          description: '`links` maps additional names, by which a `compose` service finds other services, to the real names.'
           type: object
           additionalProperties: {type: string}
         isolated:
-          description: '`isolated` apps only reach those that are in one of their networks, or have them as `clients`. Others reach all apps of their project.'
+          description: '`isolated` restricts the app to reaching apps that share a network with it or list it in `clients`. By default, an app reaches all apps in the project.'
           type: boolean
         process_of:
-          description: '`process_of` is the unique name of another app of the project that this one is a further process of, such as its worker. It has the `clients` of that app, may connect to the same apps of other projects, and is removed with it. `cf push` sets it.'
+          description: '`process_of` marks this app as an additional process, such as a worker, and is the unique name of the main app in the same project. The process shares the main app''s `clients`, may connect to the same apps in other projects, and is removed with the main app. Set by `cf push`.'
           type: string
         no_egress:
-          description: '`no_egress` keeps the app from connecting to anything outside of the private network, whatever its project may.'
+          description: '`no_egress` blocks the app''s connections to anything outside the private network, regardless of the project''s rules.'
           type: boolean
         sleep_paths:
-          description: '`sleep_paths` are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that monitors neither wake it nor keep it awake.'
+          description: '`sleep_paths` are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that monitors don''t wake the app or prevent sleep.'
           type: array
           items: {type: string}
         set:
-          description: '`set` names the set of apps managed by one `ltc apply`. A later apply of the same set may delete apps that are missing from its files. Empty: never pruned.'
+          description: '`set` names the set of apps that `ltc apply` manages together. A later apply of the same set may delete apps that are missing from the files. An app without a set is never pruned.'
           type: string
         applied_from:
           description: '`applied_from` is the directory of the `compose` project that describes the app, as HOST:PATH. Another directory changes the app only if the user agrees.'
           type: string
         data_peers:
-          description: '`data_peers` are the apps that the files let write to the same data as this one, including itself. Another app of its set that writes there, such as the service before a rename, can''t run beside it. Empty: the files are unknown.'
+          description: '`data_peers` lists this app and the apps that the files allow to write to the same data. Any other app in the set that writes to this data, such as the service before a rename, can''t run at the same time. The list is empty if the files are unknown.'
           type: array
           items: {type: string}
         origin:
-          description: zero unless it was made from a `compose` file.
+          description: zero unless the app comes from a `compose` file.
           $ref: '#/components/schemas/ComposeOrigin'
         follow:
-          description: 'automatic updates of its image; zero: as its project says.'
+          description: automatic image updates; zero means the project's settings.
           $ref: '#/components/schemas/Follow'
         revision:
           description: the revision all instances should run; see type `revision`.
@@ -5320,36 +5320,36 @@ components:
           description: no instances run; `instances` is the count to restore on start.
           type: boolean
         held:
-          description: the disabled feature this app requires; no instances run until it is enabled again.
+          description: '`held` names a disabled feature that the app requires. No instances run until the feature is enabled again.'
           type: string
         rollout:
-          description: 'the latest rollout; omitted: there has been none.'
+          description: the latest rollout, if any.
           $ref: '#/components/schemas/Rollout'
         created_at:
           description: When it was created.
           type: string
           format: date-time
         orders:
-          description: for the containers of a `compose` service.
+          description: the latest orders for the containers of a `compose` service.
           $ref: '#/components/schemas/Orders'
         following:
-          description: new versions of its image, and those that were rolled back.
+          description: new and rolled-back versions of the image.
           $ref: '#/components/schemas/FollowStatus'
         unproven:
-          description: '`unproven` is set until an instance has been healthy for a while. If a new app fails before, it can be created again.'
+          description: '`unproven` is set until an instance has been healthy for a while. A new app that fails before then can be created again.'
           type: boolean
         takeover_snapshot:
-          description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. Empty: none are.'
+          description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. If empty, no snapshots are taken.'
           type: string
         host_label:
-          description: '`host_label` replaces NAME-PROJECT in the host names of the default routes, because another project had that host name already. Empty: it is free.'
+          description: '`host_label` replaces NAME-PROJECT in the host names of the default routes. The label is only set if another project already had the usual host name.'
           type: string
         project_hosts:
-          description: '`project_hosts` are the hosts of `routes` outside of the cluster''s domain that a user who is limited to projects has added, in order. Inside containers, they resolve to the routers only in the app''s project.'
+          description: '`project_hosts` is the sorted list of hosts in `routes` that are outside the cluster''s domain and were added by a user who is limited to projects. These hosts resolve to the routers only for containers in the app''s project.'
           type: array
           items: {type: string}
         router_ports:
-          description: '`router_ports` are the ports of `tcp_routes` that the brain''s router uses itself, with when the app asked for them. There, requests for localhost go to the first app that did.'
+          description: '`router_ports` records when the app requested each port in `tcp_routes` that the brain''s router itself uses. On these ports, requests for localhost go to the app that asked first.'
           type: object
           additionalProperties: {type: string, format: date-time}
         chosen_ports:
@@ -5357,7 +5357,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/PortRoute'}
         address:
-          description: '`address` is where other apps reach this one, whichever instances it has. It stays the same for the life of the app.'
+          description: '`address` is the virtual IP address at which other apps reach this app. The address stays the same for the life of the app, even as instances change.'
           type: string
           examples: [10.0.0.7]
     AssignedVolume:
@@ -5371,17 +5371,17 @@ components:
           description: '`Volume.source`.'
           type: string
         made:
-          description: fail if the volume is missing instead of creating an empty one, which would hide a loss of data.
+          description: '`made` makes a missing volume an error. Creating an empty volume instead would hide a loss of data.'
           type: boolean
         epoch:
-          description: VolumeAssignment.Epoch; the instance waits until its cell has begun it.
+          description: VolumeAssignment.Epoch; the instance waits until the cell has begun this epoch.
           type: integer
           format: int64
         files:
-          description: '`files` is `Volume.files` of the app that was changed last, of all that have the volume.'
+          description: '`files` is `Volume.files` of the most recently changed app that has the volume.'
           type: string
     Assignment:
-      description: An Assignment is a Placement as the cell receives it, with the complete `app`.
+      description: An Assignment is a Placement as sent to the cell, with the complete `app`.
       type: object
       properties:
         id:
@@ -5405,13 +5405,13 @@ components:
           description: '`Placement.ended`: the container is kept, but must not be started.'
           $ref: '#/components/schemas/Instance'
         suspended:
-          description: '`suspended` says why a kept container must not run for now, such as that its volume is being backed up. Its process is stopped, and started again when this is empty.'
+          description: '`suspended` is the reason why a kept container must not run for now, such as a volume backup. The container''s process is stopped, and started again when the reason is cleared.'
           type: string
         sleep:
-          description: 'omitted: it never sleeps.'
+          description: 'omitted: the instance never sleeps.'
           $ref: '#/components/schemas/SleepOrder'
     Attempt:
-      description: An Attempt is one run of a task on a cell.
+      description: An Attempt is a single run of a task on a cell.
       type: object
       properties:
         id:
@@ -5421,7 +5421,7 @@ components:
           description: The cell's ID.
           type: string
         at:
-          description: when it was placed.
+          description: when the attempt was placed.
           type: string
           format: date-time
         started_at:
@@ -5445,7 +5445,7 @@ components:
           description: of the container.
           type: string
         log_lines:
-          description: 'Seq of its last log line; 0: unknown or none.'
+          description: Seq of the last log line; 0 if unknown or the log is empty.
           type: integer
           format: int64
     AttemptStatus:
@@ -5470,11 +5470,11 @@ components:
           description: content of the task's result file.
           type: string
         log_lines:
-          description: Seq of its last log line.
+          description: Seq of the attempt's last log line.
           type: integer
           format: int64
     Backend:
-      description: A Backend is a port of an instance, as a router sees it.
+      description: A Backend is a router's view of a port of an instance.
       type: object
       properties:
         app:
@@ -5484,7 +5484,7 @@ components:
           description: The instance's index, from 0.
           type: integer
         instance:
-          description: 'unique per container: its GUID, or the ID of the placement if it has none.'
+          description: 'unique per container: the GUID, or else the ID of the placement.'
           type: string
         port:
           description: of the container.
@@ -5494,7 +5494,7 @@ components:
           type: string
         protocol: {$ref: '#/components/schemas/Transport'}
         stops_when_idle:
-          description: connecting to it may take as long as a start.
+          description: connecting may take as long as starting the instance.
           type: boolean
     BackendStatus:
       description: A BackendStatus is the current state of a Backend in one or more routers.
@@ -5507,7 +5507,7 @@ components:
           description: The instance's index, from 0.
           type: integer
         instance:
-          description: 'unique per container: its GUID, or the ID of the placement if it has none.'
+          description: 'unique per container: the GUID, or else the ID of the placement.'
           type: string
         port:
           description: of the container.
@@ -5517,24 +5517,24 @@ components:
           type: string
         protocol: {$ref: '#/components/schemas/Transport'}
         stops_when_idle:
-          description: connecting to it may take as long as a start.
+          description: connecting may take as long as starting the instance.
           type: boolean
         in_flight:
           description: open requests and connections.
           type: integer
         ejected:
-          description: 'outlier ejection: gets no requests because connections to it failed.'
+          description: 'outlier ejection: the backend gets no requests because connections failed.'
           type: boolean
         ejected_by:
-          description: cells whose routers have ejected it.
+          description: the cells whose routers have ejected the backend.
           type: array
           items: {type: string}
     BackupOrder:
-      description: A BackupOrder tells a cell what to back up or restore.
+      description: A BackupOrder tells a cell which data to back up or restore.
       type: object
       properties:
         project:
-          description: whose repository it is.
+          description: the project that owns the repository.
           type: string
         password:
           description: opens that repository, and no other.
@@ -5546,7 +5546,7 @@ components:
           description: 'for `restore`: the new volume can have snapshots.'
           type: boolean
         sources:
-          description: what to back up, all at one moment.
+          description: the data to back up, all at the same point in time.
           type: array
           items: {$ref: '#/components/schemas/BackupSource'}
         max_pause:
@@ -5560,31 +5560,31 @@ components:
           description: other cells back up their volumes at the same moment.
           type: boolean
     BackupPassphrase:
-      description: BackupPassphrase is the passphrase of all backups. Sending it confirms that it's saved somewhere else.
+      description: BackupPassphrase is the passphrase of all backups. By sending the passphrase, the user confirms having saved a copy elsewhere.
       type: object
       properties:
         passphrase:
-          description: one line of at least 12 characters.
+          description: a single line of at least 12 characters.
           type: string
     BackupPlan:
-      description: A BackupPlan is a plan with the volume or the scope that it covers.
+      description: A BackupPlan is a plan together with the volume or scope to back up.
       type: object
       required: [cron]
       properties:
         project:
-          description: its volumes, and the directories that its apps write to.
+          description: selects a project's volumes and the directories that the project's apps write to.
           type: string
         cluster:
           description: all projects, and the cluster's state.
           type: boolean
         volume:
-          description: set for the plan of one volume of `project`.
+          description: set if the plan covers a single volume of `project`.
           $ref: '#/components/schemas/VolumeKey'
         cron:
           description: as in Schedule, in UTC.
           type: string
         stop:
-          description: stop the instances that use a volume instead of pausing them.
+          description: stop, rather than pause, the instances that use a volume.
           type: boolean
         max_pause:
           description: 'how long instances may be paused, up to 24 hours; 0: 10 seconds.'
@@ -5594,26 +5594,26 @@ components:
           description: how many of the newest backups to keep.
           type: integer
         keep_daily:
-          description: of how many days with a backup to keep the last one, too.
+          description: '`keep_daily` is the number of days for which the day''s last backup is kept as well. Days without a backup don''t count.'
           type: integer
         keep_weekly:
-          description: the same for weeks.
+          description: like `keep_daily`, for weeks.
           type: integer
         keep_monthly:
-          description: and for months.
+          description: like `keep_daily`, for months.
           type: integer
         project_owned:
-          description: '`project_owned` says that an editor has set the plan, so that all editors of its project can change it and delete its backups. Otherwise it''s the cluster''s, like all plans of version 0.2.0, and only admins can. Either way, it outlasts its user.'
+          description: '`project_owned` means that an editor set the plan, so all editors of the project can change the plan and delete its backups. Other plans, including all plans from version 0.2.0, belong to the cluster and are managed only by admins. In both cases, the plan outlasts the user.'
           type: boolean
         next_at:
           description: when the next backup is due.
           type: string
           format: date-time
         error:
-          description: why the last planned backup failed, until one succeeds.
+          description: why the last planned backup failed; cleared by the next success.
           type: string
         failing_since:
-          description: the first of the failures in a row.
+          description: when the current series of failures began.
           type: string
           format: date-time
     BackupPlanRequest:
@@ -5621,13 +5621,13 @@ components:
       type: object
       properties:
         project:
-          description: its volumes, and the directories that its apps write to.
+          description: selects a project's volumes and the directories that the project's apps write to.
           type: string
         cluster:
           description: all projects, and the cluster's state.
           type: boolean
         plan:
-          description: without a schedule, it ends the plan.
+          description: an empty schedule ends the plan.
           $ref: '#/components/schemas/VolumeBackupPlan'
     BackupRepository:
       description: A BackupRepository is the state of the restic repository of a project, or of the cluster's state.
@@ -5644,7 +5644,7 @@ components:
           description: why the last check or prune failed.
           type: string
         failing_since:
-          description: the first of the failures in a row.
+          description: when the current series of failures began.
           type: string
           format: date-time
     BackupRequest:
@@ -5652,7 +5652,7 @@ components:
       type: object
       properties:
         project:
-          description: its volumes, and the directories that its apps write to.
+          description: selects a project's volumes and the directories that the project's apps write to.
           type: string
         cluster:
           description: all projects, and the cluster's state.
@@ -5662,11 +5662,11 @@ components:
           type: array
           items: {type: string}
         apps:
-          description: and the apps whose mounted directories to back up with them.
+          description: the apps whose mounted directories to back up along with `volumes`.
           type: array
           items: {type: string}
         stop:
-          description: stop the instances that use a volume instead of pausing them.
+          description: stop, rather than pause, the instances that use a volume.
           type: boolean
         max_pause:
           description: 'how long instances may be paused, up to 24 hours; 0: 10 seconds.'
@@ -5677,7 +5677,7 @@ components:
       type: object
       properties:
         project:
-          description: its volumes, and the directories that its apps write to.
+          description: selects a project's volumes and the directories that the project's apps write to.
           type: string
         cluster:
           description: all projects, and the cluster's state.
@@ -5693,7 +5693,7 @@ components:
           description: of the volume.
           $ref: '#/components/schemas/VolumeKey'
         directory:
-          description: as an app of the project mounts it, with its Grant.
+          description: the directory as mounted by an app in the project, including the Grant.
           $ref: '#/components/schemas/Volume'
         tags:
           description: for restic's --tag.
@@ -5708,7 +5708,7 @@ components:
       required: [passphrase, plans, repositories]
       properties:
         passphrase:
-          description: it's set, so backups can be made.
+          description: a passphrase is set, so backups can be made.
           type: boolean
         plans:
           description: of the cluster, projects and volumes, in that order.
@@ -5719,39 +5719,42 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/BackupRepository'}
     Brain:
-      description: A Brain is one of the cluster's brains, as the leader sees it.
+      description: A Brain is the leader's view of a brain in the cluster.
       type: object
       required: [name, api, role, healthy, lag]
       properties:
         name:
-          description: its name in gossip, which is the ID of its cell if it has one.
+          description: the name in gossip, which is also the cell ID if the brain runs a cell.
           type: string
         api:
-          description: host:port of its `api`.
+          description: host:port of the brain's `api`.
           type: string
         role:
           description: leader, follower or learner.
           $ref: '#/components/schemas/BrainRole'
         healthy:
-          description: it responds and can store changes.
+          description: the brain responds and can store changes.
           type: boolean
         problem:
-          description: why it isn't healthy.
+          description: why the brain isn't healthy.
           type: string
         lag:
-          description: how many of the leader's changes it hasn't stored yet.
+          description: how many of the leader's changes the brain hasn't stored yet.
           type: integer
           format: int64
         version:
           description: of Lattice; empty if unknown.
           type: string
+        protocol:
+          description: the protocol number of that version; 0 if unknown.
+          $ref: '#/components/schemas/PeerProtocol'
     BrainEntry:
       description: A BrainEntry says where a brain is.
       type: object
       required: [id, name, api, peer, version]
       properties:
         id:
-          description: random; a machine that joins again gets a new one.
+          description: random; changes when a machine joins again.
           type: string
         name:
           description: The name.
@@ -5766,7 +5769,7 @@ components:
           description: of Lattice.
           type: string
     BrainJoinRequest:
-      description: A BrainJoinRequest asks to admit a brain to the cluster. Its node is enrolled like a cell, under the brain's name.
+      description: A BrainJoinRequest asks to admit a brain to the cluster. The node is enrolled like a cell, under the brain's name.
       type: object
       properties:
         cell:
@@ -5779,16 +5782,16 @@ components:
           description: certificate signing request (PEM).
           type: string
         api:
-          description: ip:port of its `api`.
+          description: ip:port of the brain's `api`.
           type: string
         peer:
-          description: ip:port at which it exchanges the store's changes with other brains.
+          description: ip:port for replicating the store with other brains.
           type: string
         id:
-          description: under which it has joined before.
+          description: the `id` under which the brain has joined before, if any.
           type: string
     BrainJoinResponse:
-      description: A BrainJoinResponse has what a brain needs to take part in the cluster. It gives access to every secret of the cluster. If the ID of the request is still a brain's, only ID is set, and the token isn't used up.
+      description: A BrainJoinResponse holds everything that a brain needs to take part in the cluster, and gives access to all of the cluster's secrets. If the ID in the request still belongs to a brain, only ID is set, and the token isn't used up.
       type: object
       required: [certificate, cluster, domain, gossip, ring, id, key, brains, copy]
       properties:
@@ -5820,27 +5823,27 @@ components:
           type: [string, "null"]
           contentEncoding: base64
         brains:
-          description: all, including the new one.
+          description: all brains, including the new brain.
           type: [array, "null"]
           items: {$ref: '#/components/schemas/BrainEntry'}
         copy:
-          description: the cluster's settings, CAs and tokens, with which it starts; in base64.
+          description: the initial copy of the cluster's settings, CAs and tokens; in base64.
           type: [string, "null"]
           contentEncoding: base64
     BrainReport:
-      description: A BrainReport is what a brain says about itself, as far as the leader has no other way to know it.
+      description: A BrainReport holds the facts about a brain that the leader can't learn in any other way.
       type: object
       properties:
         tunnel:
-          description: 'These two are only set by a brain without a cell. A cell has them in its CellReport. zero: it has none.'
+          description: '`tunnel` and `node` are only set by a brain without a cell. Cells send both in their CellReport. zero if the brain has no tunnel.'
           $ref: '#/components/schemas/Tunnel'
         node: {$ref: '#/components/schemas/Node'}
         problems:
-          description: These two are only set by a brain that doesn't lead. work that keeps failing there.
+          description: '`problems` and `unreachable` are only set by a brain that doesn''t lead. work that keeps failing there.'
           type: array
           items: {$ref: '#/components/schemas/Problem'}
         unreachable:
-          description: to which its router has repeatedly failed to connect since the last report.
+          description: '`unreachable` lists the backends to which the router has repeatedly failed to connect since the last report.'
           type: array
           items: {$ref: '#/components/schemas/Backend'}
     BrainRole:
@@ -5853,7 +5856,7 @@ components:
       type: string
       enum: [leader, follower, learner]
     Build:
-      description: A Build describes how to build an image from source. It runs as a task.
+      description: A Build describes how to build an image from source. Builds run as tasks.
       type: object
       properties:
         image:
@@ -5869,7 +5872,7 @@ components:
           description: content of the `dockerfile`, in place of a file in the source.
           type: string
         target:
-          description: 'build stage to stop at; empty: the last one.'
+          description: the build stage to stop at; defaults to the last stage.
           type: string
         args:
           description: build arguments, or the environment of buildpacks.
@@ -5887,24 +5890,24 @@ components:
           type: object
           additionalProperties: {type: string}
         contexts:
-          description: '`contexts` are what FROM and COPY --from get by these names: docker-image://IMAGE, or local:NUMBER for the directory in the source whose name is `.lattice-context-` and that number.'
+          description: '`contexts` holds the named build contexts for FROM and COPY --from. A value is docker-image://IMAGE, or local:NUMBER for the directory in the source whose name is `.lattice-context-` followed by that number.'
           type: object
           additionalProperties: {type: string}
         project_tags:
-          description: '`project_tags` lets the names of base images stand for the project''s image tags, where it has them.'
+          description: '`project_tags` resolves the names of base images to the project''s image tags, where such tags exist.'
           type: boolean
         projects:
-          description: '`projects` are those whose images and cache the build can use, because its user is limited to them; empty: all. Set by the brain.'
+          description: '`projects` lists the projects that the build''s user is limited to, and whose images and cache the build can use. An empty list means all projects. Set by the brain.'
           type: array
           items: {type: string}
         common_images:
-          description: '`common_images` lets it also pull the cluster''s images that belong to no project. Set by the brain.'
+          description: '`common_images` also lets the build pull cluster images that belong to no project. Set by the brain.'
           type: boolean
         builder:
           description: 'buildpack builder image; empty: build a `dockerfile`.'
           type: string
         buildpacks:
-          description: 'ID[@VERSION] of the builder''s buildpacks, in order; empty: detect them.'
+          description: ID[@VERSION] of the builder's buildpacks, in order; detected if empty.
           type: array
           items: {type: string}
         services:
@@ -5912,7 +5915,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ServiceBinding'}
         cloudfoundry:
-          description: '`cloudfoundry` makes a builder''s image as `cf push` needs it: the app is in /home/vcap/app and can write there, it has HOME, LANG and the like, and its processes run after its profile scripts. The output of any build then has the usual lines of staging.'
+          description: '`cloudfoundry` prepares a buildpack image for `cf push`: the app is in /home/vcap/app and can write there, variables such as HOME and LANG are set, and profile scripts run before the processes. The output of any kind of build then includes the usual staging lines.'
           type: boolean
     BuildInfo:
       description: BuildInfo records how an image in the cluster's registry was built.
@@ -5936,7 +5939,7 @@ components:
           description: name of the build's task.
           type: string
     BuildRequest:
-      description: A BuildRequest is a Build with its resources. Zero values mean the defaults.
+      description: A BuildRequest is a Build with resource limits. Zero values select the defaults.
       type: object
       required: [image]
       properties:
@@ -5953,7 +5956,7 @@ components:
           description: content of the `dockerfile`, in place of a file in the source.
           type: string
         target:
-          description: 'build stage to stop at; empty: the last one.'
+          description: the build stage to stop at; defaults to the last stage.
           type: string
         args:
           description: build arguments, or the environment of buildpacks.
@@ -5971,24 +5974,24 @@ components:
           type: object
           additionalProperties: {type: string}
         contexts:
-          description: '`contexts` are what FROM and COPY --from get by these names: docker-image://IMAGE, or local:NUMBER for the directory in the source whose name is `.lattice-context-` and that number.'
+          description: '`contexts` holds the named build contexts for FROM and COPY --from. A value is docker-image://IMAGE, or local:NUMBER for the directory in the source whose name is `.lattice-context-` followed by that number.'
           type: object
           additionalProperties: {type: string}
         project_tags:
-          description: '`project_tags` lets the names of base images stand for the project''s image tags, where it has them.'
+          description: '`project_tags` resolves the names of base images to the project''s image tags, where such tags exist.'
           type: boolean
         projects:
-          description: '`projects` are those whose images and cache the build can use, because its user is limited to them; empty: all. Set by the brain.'
+          description: '`projects` lists the projects that the build''s user is limited to, and whose images and cache the build can use. An empty list means all projects. Set by the brain.'
           type: array
           items: {type: string}
         common_images:
-          description: '`common_images` lets it also pull the cluster''s images that belong to no project. Set by the brain.'
+          description: '`common_images` also lets the build pull cluster images that belong to no project. Set by the brain.'
           type: boolean
         builder:
           description: 'buildpack builder image; empty: build a `dockerfile`.'
           type: string
         buildpacks:
-          description: 'ID[@VERSION] of the builder''s buildpacks, in order; empty: detect them.'
+          description: ID[@VERSION] of the builder's buildpacks, in order; detected if empty.
           type: array
           items: {type: string}
         services:
@@ -5996,7 +5999,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ServiceBinding'}
         cloudfoundry:
-          description: '`cloudfoundry` makes a builder''s image as `cf push` needs it: the app is in /home/vcap/app and can write there, it has HOME, LANG and the like, and its processes run after its profile scripts. The output of any build then has the usual lines of staging.'
+          description: '`cloudfoundry` prepares a buildpack image for `cf push`: the app is in /home/vcap/app and can write there, variables such as HOME and LANG are set, and profile scripts run before the processes. The output of any kind of build then includes the usual staging lines.'
           type: boolean
         project:
           description: 'of the task; empty: `default`.'
@@ -6008,7 +6011,7 @@ components:
           description: 'memory limit in MiB; 0: the default.'
           type: integer
         disk_mb:
-          description: for the source and the layers it produces.
+          description: the disk space for the source and the new layers, in MiB.
           type: integer
         cpu_weight:
           description: '1 to 100; 0: the default.'
@@ -6045,7 +6048,7 @@ components:
           description: delivery attempts so far.
           type: integer
         done:
-          description: the receiver accepted it.
+          description: the receiver accepted the webhook.
           type: boolean
         gave_up:
           description: failed for good, without further retries.
@@ -6059,35 +6062,35 @@ components:
           format: date-time
     Cause:
       description: |-
-        Cause classifies `Instance.reason`. Reason is for people and its wording may change; programs decide by Cause. It may be empty or unknown, since cells and brains of other versions know other causes.
+        Cause classifies `Instance.reason`. Reason is for people and may be reworded; programs should use Cause. The cause may be empty or unknown, since cells and brains of other versions know other causes.
 
         - `image`: the image can't be pulled.
         - `command`: the start command doesn't exist or can't be executed.
-        - `starting`: the container runs, but its health check hasn't passed yet.
-        - `at-work`: it isn't healthy in time, but gets more time; it has a volume and is visibly at work.
-        - `data-changed`: it isn't started, because a failed update has changed its volumes.
+        - `starting`: the container runs, but the health check hasn't passed yet.
+        - `at-work`: not healthy in time, but gets longer: the instance has a volume and is visibly busy.
+        - `data-changed`: not started, because a failed update has changed the volumes.
         - `start-timeout`: the health check didn't pass within `App.start_timeout`.
-        - `unhealthy`: the health check fails after it had passed.
-        - `unready`: it runs, but its readiness check fails, so it gets no requests.
+        - `unhealthy`: the health check fails after having passed.
+        - `unready`: the readiness check fails, so the running instance gets no requests.
         - `ready-timeout`: the readiness check has never passed, although there was plenty of time.
         - `completed`: the process ended by itself, with exit code 0.
-        - `memory`: the instance exceeded its memory limit.
-        - `disk`: the instance exceeded its disk limit.
+        - `memory`: the instance exceeded the memory limit.
+        - `disk`: the instance exceeded the disk limit.
         - `cell-disk`: the disk of the cell is full.
         - `killed`: the instance was stopped, and had to be killed after `App.stop_grace`.
-        - `stopped`: a user has stopped the container of a Compose service, or not started it yet.
-        - `lease`: it's frozen, or not started, because its cell has no lease for one of its volumes.
-        - `closed-port`: the instance is healthy, but doesn't listen on one of its ports.
-        - `room`: no cell has room for the instance, or none that its rules allow.
-        - `turn`: there is room, but too many instances are starting already.
-        - `volume`: the cell that has its volume can't run it now; or, set by the cell, another instance still uses the volume.
-        - `host-path`: the cell on which it has written to a host path can't run it now.
-        - `peer`: a rollout doesn't stop it while another instance of its app is down.
-        - `platform`: no cell has a platform that its image and its rules allow.
-        - `network`: it waits for the instance whose network it uses; also set by the cell.
+        - `stopped`: a user has stopped, or not yet started, the container of a Compose service.
+        - `lease`: frozen or not started, because the cell lacks the lease for a volume.
+        - `closed-port`: the instance is healthy, but doesn't listen on an expected port.
+        - `room`: no cell that the placement rules allow has room for the instance.
+        - `turn`: will start later: too many instances are starting, or the volume is being copied.
+        - `volume`: `volume` means that the cell with the volume can't run the instance now. Cells also set this cause while another instance still uses the volume.
+        - `host-path`: the cell with the instance's host path can't run it now.
+        - `peer`: a rollout won't stop the instance while another instance of the app is down.
+        - `platform`: no cell has a platform that the image and the placement rules allow.
+        - `network`: waiting for the instance that owns the shared network; also set by the cell.
       type: string
     CellDesiredState:
-      description: CellDesiredState is everything that a cell should run. The cell reconciles its containers with it. It is always complete, so losing or repeating one does no harm.
+      description: CellDesiredState is everything that a cell should run, and the state that the cell reconciles containers against. Each message is complete, so a lost or repeated message does no harm.
       type: object
       required: [store, domain, assigned]
       properties:
@@ -6110,7 +6113,7 @@ components:
           type: array
           items: {type: string}
         stopped:
-          description: '`stopped` are the containers of Compose services that are kept, but don''t run. Cells of earlier versions ignore them, and so remove them.'
+          description: '`stopped` are the containers of Compose services that are kept, but don''t run.'
           type: array
           items: {$ref: '#/components/schemas/Assignment'}
         drop_volumes:
@@ -6118,18 +6121,18 @@ components:
           type: array
           items: {type: string}
         volumes:
-          description: by ID; what isn't listed stays as it is.
+          description: by ID; unlisted volumes are left unchanged.
           type: array
           items: {$ref: '#/components/schemas/DesiredVolume'}
         standby_images:
-          description: '`standby_images` are the images of the apps whose volumes have a copy on the cell. It keeps them, so that they start quickly.'
+          description: '`standby_images` are the images of the apps whose volumes have a copy on the cell. The cell keeps these images so that the apps can start quickly.'
           type: array
           items: {type: string}
         draining:
-          description: the cell is draining, so its router hands over its floating addresses.
+          description: the cell is draining, so the cell's router hands over floating addresses.
           type: boolean
         prune:
-          description: 'the latest request; omitted: none recently.'
+          description: 'the latest request; omitted: no recent request.'
           $ref: '#/components/schemas/ImagePrune'
         network:
           description: 'omitted: the cell is in no private network.'
@@ -6163,13 +6166,13 @@ components:
           type: object
           additionalProperties: {$ref: '#/components/schemas/Egress'}
         nodes:
-          description: 'all of the cluster, merged: closed to containers.'
+          description: all nodes of the cluster, merged; closed to containers.
           $ref: '#/components/schemas/Node'
         sources:
           description: for the cell's router.
           $ref: '#/components/schemas/ContainerSources'
     CellReport:
-      description: A CellReport is everything that runs on a cell. Like CellDesiredState it is always complete, so the latest one replaces all others.
+      description: A CellReport lists everything that runs on a cell. Like CellDesiredState, a report is always complete, so the latest report replaces all earlier reports.
       type: object
       properties:
         cell:
@@ -6180,7 +6183,7 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Instance'}
         strays:
-          description: assignments of its strays, so that the brain can adopt them.
+          description: the assignments of stray instances, for the brain to adopt.
           type: array
           items: {$ref: '#/components/schemas/Assignment'}
         images:
@@ -6188,10 +6191,10 @@ components:
           type: array
           items: {type: string}
         vitals:
-          description: 'omitted: the cell''s version doesn''t report it.'
+          description: 'omitted: not reported by the cell''s version.'
           $ref: '#/components/schemas/HostStatus'
         problems:
-          description: what keeps failing on the cell; the brain sets their `cell`.
+          description: persistent failures on the cell; the brain sets their `cell`.
           type: array
           items: {$ref: '#/components/schemas/Problem'}
         volumes:
@@ -6199,31 +6202,31 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/ReportedVolume'}
         fences:
-          description: that it has carried out, as a copy or a witness.
+          description: the fences that the cell has carried out, as a copy or a witness.
           type: array
           items: {$ref: '#/components/schemas/VolumeFence'}
         leases:
-          description: that it enforces, as the primary; a missing one revokes nothing.
+          description: the leases that the cell enforces as the primary; omitting a lease revokes nothing.
           type: array
           items: {$ref: '#/components/schemas/VolumeLease'}
         lapses:
-          description: as a witness.
+          description: the lapses that the cell reports as a witness.
           type: array
           items: {$ref: '#/components/schemas/VolumeLapse'}
         snapshots:
-          description: it follows `CellDesiredState.volumes`.
+          description: the cell follows `CellDesiredState.volumes`.
           type: boolean
         no_snapshots:
-          description: why it can't, and what to do; empty if its version is too old.
+          description: why snapshots are unavailable, with advice.
           type: string
         host: {$ref: '#/components/schemas/HostResources'}
         keeps_containers:
-          description: 'it takes Orders; false: its version doesn''t.'
+          description: always true; only brains of Protocol2 read it.
           type: boolean
         tunnel: {$ref: '#/components/schemas/Tunnel'}
         node: {$ref: '#/components/schemas/Node'}
         checksum:
-          description: '`checksum` identifies `instances` apart from their usage. While it stays the same, a cell may send `usage` instead of `instances`, in the same order. The API''s client sets both.'
+          description: '`checksum` identifies `instances`, ignoring their usage. While the checksum is unchanged, a cell may send `usage` instead of `instances`, in the same order. The API client sets both fields.'
           type: string
         usage:
           description: replaces `instances` if only their usage has changed.
@@ -6238,7 +6241,7 @@ components:
           description: The cell's ID.
           type: string
         tokens:
-          description: IDs of join tokens that were revoked because the cell could have used them again.
+          description: IDs of join tokens that were revoked so that the cell can't rejoin.
           type: [array, "null"]
           items: {type: string}
     CellState:
@@ -6246,12 +6249,12 @@ components:
         CellState is the brain's view of a cell's health.
 
         - `ALIVE`
-        - `SUSPECT`: not responding: keeps its routes but gets no new instances.
-        - `DEAD`: its instances are replaced on other cells.
+        - `SUSPECT`: not responding; routes are kept, but the cell gets no new instances.
+        - `DEAD`: the cell's instances are replaced on other cells.
       type: string
       enum: [ALIVE, SUSPECT, DEAD]
     CellStatus:
-      description: CellStatus is a cell with its numbers of instances.
+      description: CellStatus is a cell with instance counts.
       type: object
       required: [id, zone, address, state, version, capacity, used, running, claimed]
       properties:
@@ -6270,11 +6273,11 @@ components:
           type: string
         state: {$ref: '#/components/schemas/CellState'}
         slow_until:
-          description: '`slow_until` is set while a suspect cell is only slow: its machine still accepts connections for it. It is considered dead at that time, unless it responds before.'
+          description: '`slow_until` is set while a suspect cell is merely slow, meaning that the cell''s machine still accepts connections. A cell that hasn''t responded by this time is considered dead.'
           type: string
           format: date-time
         draining:
-          description: gets no new instances, and its instances are moved to other cells.
+          description: '`draining` means that the cell gets no new instances, and existing instances are moved to other cells.'
           type: boolean
         allows_privileged:
           description: runs apps with `App.privileged`.
@@ -6282,11 +6285,14 @@ components:
         version:
           description: The version of Lattice.
           type: string
+        protocol:
+          description: the protocol number of that version; 0 if unknown.
+          $ref: '#/components/schemas/PeerProtocol'
         platform:
-          description: such as linux/arm64; empty if the cell's version doesn't report it.
+          description: such as linux/arm64; empty if the cell's labels leave no room in gossip.
           type: string
         router:
-          description: it also runs a router.
+          description: the cell also runs a router.
           type: boolean
         capacity: {$ref: '#/components/schemas/Resources'}
         used:
@@ -6297,18 +6303,18 @@ components:
           type: integer
         host: {$ref: '#/components/schemas/HostResources'}
         vitals:
-          description: 'from the latest report; omitted: none yet.'
+          description: from the latest report, if any.
           $ref: '#/components/schemas/HostStatus'
         unreachable:
-          description: '`unreachable` has the IDs of alive cells that it doesn''t reach through the private network, although no firewall of theirs is known to block it.'
+          description: '`unreachable` lists the IDs of live cells that this cell can''t reach through the private network, although no firewall there is known to block the traffic.'
           type: array
           items: {type: string}
         floating_addresses:
-          description: that its router holds now.
+          description: the addresses that the cell's router holds now.
           type: array
           items: {type: string, examples: [10.0.0.7]}
         no_snapshots:
-          description: why its volumes can't have snapshots, and what to do.
+          description: why the cell doesn't support snapshots, with advice.
           type: string
         running:
           description: running instances.
@@ -6327,12 +6333,12 @@ components:
           description: in the response.
           type: string
     Change:
-      description: A Change is one setting in which two apps differ. Its texts never contain secrets.
+      description: A Change is a setting in which two apps differ. The texts never contain secrets.
       type: object
       required: [what, from, to, effect]
       properties:
         what:
-          description: the label of a Field, or of a part of it, such as "Env HOME".
+          description: the label of a Field or of part of a Field, such as "Env HOME".
           type: string
         from:
           description: the old value, as text.
@@ -6342,9 +6348,9 @@ components:
           type: string
         effect: {$ref: '#/components/schemas/Effect'}
     Check:
-      description: A Check is a health check of an instance. Its field in Spec says what it decides.
+      description: A Check is a health check of an instance. The effect of a check depends on the field of Spec that holds the check.
       type: object
-      properties: {type: {$ref: '#/components/schemas/CheckType'}, port: {description: '0: the primary port.', type: integer}, path: {description: For `http`. The request looks like one that the router has received by HTTPS. starts with /., type: string}, host: {description: defaults to the host of the app's first route to the port., type: string}, https: {description: the instance itself speaks TLS; its certificate isn't verified., type: boolean}, statuses: {description: 'accepted codes, such as "200-299,401"; empty: 200-399.', type: string}, command: {description: 'For `command`, set either `command` or `exec`. run with /bin/sh -c.', type: string}, exec: {description: 'a program and its arguments, run without a shell.', type: array, items: {type: string}}, timeout: {description: for each attempt., type: string, examples: [1m30s]}, interval: {description: 'between attempts; 0: 5s, or 250ms for `App.startup`.', type: string, examples: [1m30s]}, failures: {description: '`failures` is how many attempts in a row must fail; 0: 3. Not used by `App.startup`, which fails only when StartTimeout expires.', type: integer}, start_period: {description: 'For the readiness check of a Compose service. Until it has passed once, failures within `start_period` don''t count, and `start_interval` replaces `interval`; 0: 5 seconds.', type: string, examples: [1m30s]}, start_interval: {description: see `start_period`., type: string, examples: [1m30s]}}
+      properties: {type: {$ref: '#/components/schemas/CheckType'}, port: {description: '0: the primary port.', type: integer}, path: {description: For `http`. The request looks as if the router had received it over HTTPS. starts with /., type: string}, host: {description: defaults to the host of the app's first route to the port., type: string}, https: {description: the instance itself speaks TLS; the certificate isn't verified., type: boolean}, statuses: {description: 'accepted codes, such as "200-299,401"; empty: 200-399.', type: string}, command: {description: 'For `command`, set either `command` or `exec`. run with /bin/sh -c.', type: string}, exec: {description: 'a program with arguments, run without a shell.', type: array, items: {type: string}}, timeout: {description: for each attempt., type: string, examples: [1m30s]}, interval: {description: 'between attempts; 0: 5s, or 250ms for `App.startup`.', type: string, examples: [1m30s]}, failures: {description: '`failures` is how many attempts in a row must fail; 0: 3. Not used by `App.startup`, which fails only when StartTimeout expires.', type: integer}, start_period: {description: '`start_period` applies to the readiness check of a Compose service. Until the check first passes, failures within this period don''t count, and `start_interval` (5 seconds if 0) replaces `interval`.', type: string, examples: [1m30s]}, start_interval: {description: see `start_period`., type: string, examples: [1m30s]}}
     CheckType:
       description: |-
         CheckType is the kind of a health check.
@@ -6353,7 +6359,7 @@ components:
         - `http`: GET returns an accepted status code.
         - `command`: a command run inside the instance exits with 0.
         - `none`: passes as long as the process runs.
-        - `image`: the HEALTHCHECK of the image, or none; only for `App.readiness`.
+        - `image`: the image's HEALTHCHECK, if any; only for `App.readiness`.
       type: string
       enum: [port, http, command, none, image, ""]
     ClosedPort:
@@ -6364,7 +6370,7 @@ components:
           description: The port number.
           type: integer
         instead:
-          description: 'the one that is probably meant for it; zero: the instance listens nowhere else.'
+          description: the listener probably meant for this port; zero if there is no other listener.
           $ref: '#/components/schemas/Listener'
     ClosedPorts:
       description: ClosedPorts are ports that a firewall closes to clients outside of the cluster.
@@ -6378,10 +6384,10 @@ components:
           type: [array, "null"]
           items: {type: string}
         command:
-          description: opens them, if root runs it on that machine.
+          description: the command that opens the ports, to be run as root on that machine.
           type: string
     ComparedRevision:
-      description: A ComparedRevision is a revision with its changes from the one before it.
+      description: A ComparedRevision is a revision together with the changes since the previous revision.
       type: object
       required: [app, at, cause, changes]
       properties:
@@ -6396,7 +6402,7 @@ components:
           description: '"create", "update", "restart", "secret", "service", "quota", "follow".'
           type: string
         commit:
-          description: 'the hash of the commit that was deployed; empty: the change didn''t come from one.'
+          description: the hash of the deployed commit, if the change came from a commit.
           type: string
         changes:
           description: never nil; empty for the oldest.
@@ -6416,10 +6422,10 @@ components:
           description: 'the file says required: false.'
           type: boolean
         restart:
-          description: restarting that service restarts this one.
+          description: restarting the dependency also restarts this service.
           type: boolean
     ComposeOrigin:
-      description: A ComposeOrigin says which Compose service an app was made from, so that 'ltc compose' can describe it without the files. Changing it makes no new containers.
+      description: A ComposeOrigin records which Compose service an app was made from, so that 'ltc compose' can describe the service without the files. Changing the origin doesn't replace containers.
       type: object
       properties:
         service:
@@ -6429,7 +6435,7 @@ components:
           description: 'empty: see App.ContainerName.'
           type: string
         image:
-          description: its name in the files, if it was built and `App.image` is another.
+          description: the name of a built image in the files, if different from `App.image`.
           type: string
         files:
           description: absolute paths on the machine of `App.applied_from`.
@@ -6444,17 +6450,17 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ComposeDependency'}
         one_off:
-          description: '`one_off` marks a container of ''compose run''. It runs once, beside the service''s own.'
+          description: '`one_off` marks a container of ''compose run'', which runs once, alongside the service''s own containers.'
           type: boolean
         auto_remove:
-          description: the brain removes the one-off container when it has ended.
+          description: the brain removes the one-off container on exit.
           type: boolean
         attached:
-          description: its cell keeps its first output for a `attach`, whose end closes its input.
+          description: '`attached` makes the cell keep the container''s first output for a `attach`. The container''s input is closed when that session ends.'
           type: boolean
     ConcurrencyPolicy:
       description: |-
-        ConcurrencyPolicy is what a schedule does when its previous task is still running.
+        A ConcurrencyPolicy says how a schedule behaves when the previous task is still running.
 
         - `allow`: run both.
         - `forbid`: skip this run.
@@ -6472,7 +6478,7 @@ components:
           description: '`digest` identifies the content in the cluster''s registry.'
           type: string
         source:
-          description: '`source` is the file or directory to copy on the user''s machine. If it is empty and there is no `digest`, the file contains the text in `content`. The client uploads them and sets the `digest` instead; the brain knows only that.'
+          description: '`source` is the file or directory to copy from the user''s machine. If `source` and `digest` are both empty, the file contains the text in `content`. The client uploads the data and sends the brain only the `digest`.'
           type: string
         content:
           description: text of the file; only in app files.
@@ -6484,10 +6490,10 @@ components:
           description: 'owner, in the format of `App.user`; empty: the user that the app runs as.'
           type: string
         writable:
-          description: '`writable` lets a container change its copy, which is deleted with it. Else it is read-only.'
+          description: '`writable` lets a container change its copy, which is deleted with the container. By default, the copy is read-only.'
           type: boolean
     ContainerSources:
-      description: ContainerSources is how a router recognizes the connections of containers. The zero value recognizes none.
+      description: ContainerSources lets a router recognize connections from containers. The zero value matches no connections.
       type: object
       properties:
         range:
@@ -6495,11 +6501,11 @@ components:
           type: string
           examples: [10.0.0.0/24]
         cells:
-          description: '`cells` has the private address of each other cell, by the addresses of its machine.'
+          description: '`cells` maps the machine addresses of every other cell to that cell''s private address.'
           type: object
           additionalProperties: {type: string, examples: [10.0.0.7]}
     CopyStatus:
-      description: A CopyStatus is the state of one copy of a volume.
+      description: A CopyStatus is the state of a copy of a volume.
       type: object
       required: [cell]
       properties:
@@ -6507,22 +6513,22 @@ components:
           description: The cell's ID.
           type: string
         current_at:
-          description: '`VolumeImage.current_at`; zero: it''s incomplete.'
+          description: '`VolumeImage.current_at`; zero for an incomplete copy.'
           type: string
           format: date-time
         problem:
-          description: why it isn't updated.
+          description: why the copy isn't being updated.
           type: string
     DataChoice:
       description: |-
-        DataChoice says what a rollback of an app does about its volumes.
+        A DataChoice says how a rollback treats the app's volumes.
 
         - `restore`: roll the volumes back to their snapshots from before the last update, too.
         - `keep`: start the instances that wait because a failed update has changed their volumes.
       type: string
       enum: [restore, keep, ""]
     Deploy:
-      description: A Deploy is one run of the deploy engine on the brain, for a commit or for files that were sent to the API.
+      description: A Deploy is a run of the deploy engine on the brain, for a commit or for files that were sent to the API.
       type: object
       required: [id, project, name, trigger, user, state, created_at]
       properties:
@@ -6530,16 +6536,16 @@ components:
           description: unique in the cluster.
           type: string
         project:
-          description: the only one that it can change.
+          description: the only project that the deploy can change.
           type: string
         name:
           description: of the set of apps, and of the app if the source is a Dockerfile or for buildpacks.
           type: string
         trigger:
-          description: what has started it.
+          description: how the deploy was started.
           $ref: '#/components/schemas/DeployTrigger'
         user:
-          description: whose rights it has.
+          description: the user whose rights the deploy has.
           type: string
         user_id:
           description: empty before users had IDs.
@@ -6555,17 +6561,17 @@ components:
           type: string
         state: {$ref: '#/components/schemas/DeployState'}
         error:
-          description: why it didn't succeed, and what to do; may have several lines.
+          description: why the deploy didn't succeed, with advice; may have several lines.
           type: string
         temporary:
           description: the failure may not be the fault of the files, so another attempt makes sense.
           type: boolean
         apps:
-          description: that it has created, changed or removed, or tried to.
+          description: the apps that the deploy created, changed or removed, or tried to.
           type: array
           items: {type: string}
         urls:
-          description: of its apps, if it has succeeded.
+          description: the `urls` of the apps, after a successful deploy.
           type: array
           items: {type: string}
         created_at:
@@ -6573,11 +6579,11 @@ components:
           type: string
           format: date-time
         ended_at:
-          description: zero while it is queued or running.
+          description: zero while the deploy is queued or running.
           type: string
           format: date-time
     DeployOutput:
-      description: A DeployOutput is a part of what a `deploy` has printed.
+      description: A DeployOutput is a part of the output of a `deploy`.
       type: object
       required: [text, offset, deploy]
       properties:
@@ -6589,14 +6595,14 @@ components:
           type: integer
           format: int64
         deploy:
-          description: if it has ended, there is no next part.
+          description: once the deploy has ended, there is no next part.
           $ref: '#/components/schemas/Deploy'
     DeployPlan:
-      description: A DeployPlan says what a Deploy would do.
+      description: A DeployPlan describes the changes that a Deploy would make.
       type: object
       properties:
         variables:
-          description: that the Compose files use, sorted by name.
+          description: the variables that the Compose files use, sorted by name.
           type: array
           items: {$ref: '#/components/schemas/DeployVariable'}
         steps:
@@ -6604,17 +6610,17 @@ components:
           type: array
           items: {$ref: '#/components/schemas/DeployStep'}
         warnings:
-          description: and notes.
+          description: warnings and notes.
           type: array
           items: {type: string}
         error:
-          description: why it would fail, and what to do.
+          description: why the deploy would fail, with advice.
           type: string
         refused:
-          description: '`error` is a conflict with what the project has, such as its data.'
+          description: '`error` is a conflict with the project''s current state, such as existing data.'
           type: boolean
     DeployRequest:
-      description: A DeployRequest deploys files that are part of the request. It removes no apps.
+      description: A DeployRequest deploys files that are part of the request, and never removes apps.
       type: object
       properties:
         project:
@@ -6635,16 +6641,16 @@ components:
       description: |-
         DeployState is the state of a Deploy.
 
-        - `queued`: it waits for other deploys.
+        - `queued`: waiting for other deploys.
         - `running`
         - `succeeded`
         - `failed`
         - `cancelled`
-        - `interrupted`: its brain has stopped, or no longer leads.
+        - `interrupted`: the brain that ran the deploy has stopped, or no longer leads.
       type: string
       enum: [queued, running, succeeded, failed, cancelled, interrupted]
     DeployStep:
-      description: A DeployStep is what a Deploy would do with one app.
+      description: A DeployStep is the action that a Deploy would take for an app.
       type: object
       required: [app, action]
       properties:
@@ -6663,7 +6669,7 @@ components:
           items: {$ref: '#/components/schemas/Change'}
     DeployTrigger:
       description: |-
-        A DeployTrigger says what has started a Deploy.
+        A DeployTrigger says how a Deploy was started.
 
         - `push`: git push.
         - `git`: a new commit on a branch that is followed.
@@ -6685,10 +6691,10 @@ components:
           description: as in ${NAME:?message}.
           type: boolean
         set:
-          description: the request has a value for it.
+          description: the request has a value for the variable.
           type: boolean
     DesiredVolume:
-      description: A DesiredVolume is a volume that has snapshots, or should get or lose them. Its primary, its copies, its witnesses and any other cell that has it get the same.
+      description: A DesiredVolume is a volume for which snapshots are enabled, or are being turned on or off. The same description goes to the primary, the copies, the witnesses and any other cell that has the volume.
       type: object
       required: [id, app, name, index, primary, group]
       properties:
@@ -6719,7 +6725,7 @@ components:
           type: array
           items: {type: string}
         witnesses:
-          description: 'the cells from any of which the primary needs a lease; empty: it needs none.'
+          description: 'the primary needs a lease from any of these cells; empty: no lease is needed.'
           type: array
           items: {type: string}
         witness_version:
@@ -6727,58 +6733,58 @@ components:
           type: integer
           format: int64
         fence:
-          description: '`fence` identifies an attempt to fail over, and is never used again; 0: there is none. Meanwhile other cells neither accept the primary''s snapshots nor grant it leases.'
+          description: '`fence` identifies the failover attempt in progress, or is 0. Values are never reused. During the attempt, other cells neither accept the primary''s snapshots nor grant the primary leases.'
           type: integer
           format: int64
         primary:
           description: StoredVolume.Cell.
           type: string
         policy:
-          description: 'zero: turn it into a plain directory.'
+          description: 'zero: turn the volume into a plain directory.'
           $ref: '#/components/schemas/VolumePolicy'
         group:
-          description: '`group` is the same for volumes that an instance uses together, directly or through others. They are on one cell, get their snapshots at one moment and under one name, and move and fail over together.'
+          description: '`group` is the same for volumes that an instance uses together, directly or through other volumes. The volumes of a group share a cell, get their snapshots at the same moment and under the same name, and move and fail over together.'
           type: string
         discard:
-          description: this cell's copy is no longer needed; it's deleted unless it has the only copy of anything.
+          description: '`discard` means that this cell''s copy is no longer needed. The copy is deleted, unless some of the data exists nowhere else.'
           type: boolean
         stays:
-          description: this cell is its primary and is draining, but can't give it away.
+          description: this cell is the primary and is draining, but can't hand the volume over.
           type: boolean
         inherited:
-          description: '`inherited` is set with `discard`. It names the permanent snapshots from earlier epochs that the primary has.'
+          description: '`inherited` is set with `discard`, and names the primary''s permanent snapshots from earlier epochs.'
           type: array
           items: {type: string}
     DirectoryUse:
-      description: 'A DirectoryUse records where the data of a Compose project''s directory or file is: on a cell''s machine if it was mounted, or in a volume if it was copied. It outlasts the service, so that a deploy finds the data after ''compose down'' and from another checkout.'
+      description: 'A DirectoryUse records where the data of a Compose project''s directory or file is: on a cell''s machine if mounted, or in a volume if copied. The record outlasts the service, so that a deploy finds the data after ''compose down'' and from another checkout.'
       type: object
       properties:
         name:
           description: as in `Volume.copy_of`; empty for a copy that version 0.2.0 has made.
           type: string
         file:
-          description: it is a regular file.
+          description: the source is a regular file.
           type: boolean
         set:
           description: see App.DirectorySet.
           type: string
         app:
-          description: the service; empty if it has been deployed without the directory since.
+          description: the service; cleared when the service is deployed without the directory.
           type: string
         path:
           description: in the containers of `app`.
           type: string
         volume:
-          description: the Source of the shared volume with the copy; empty if it was mounted.
+          description: the Source of the shared volume with the copy; empty for a mount.
           type: string
         cell:
-          description: on which it was mounted.
+          description: the cell on which the directory was mounted.
           type: string
         project_directory:
           description: on that cell's machine.
           type: string
         moved_from:
-          description: '`moved_from` is the `App.applied_from` of the deploy that has moved a mounted file into the volume. It is empty for other copies.'
+          description: '`moved_from` is the `App.applied_from` of the deploy that moved a mounted file into the volume, or empty for other copies.'
           type: string
     DrainRequest:
       description: A DrainRequest moves all instances off a cell.
@@ -6793,7 +6799,7 @@ components:
       required: [app, stop, start, keep, refused]
       properties:
         app:
-          description: as it would be stored.
+          description: the app that would be stored.
           $ref: '#/components/schemas/App'
         stop:
           description: instances that would stop.
@@ -6811,11 +6817,11 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Unplaceable'}
         partly:
-          description: there would be more changes, but the simulation hit its time limit.
+          description: there would be more changes, but the simulation timed out.
           type: boolean
     Effect:
       description: |-
-        An Effect is what a Change does to running instances.
+        An Effect says how a Change affects running instances.
 
         - `new containers`: the field is part of Spec, so the change makes a new revision.
         - `in place`
@@ -6834,11 +6840,11 @@ components:
           type: boolean
     Elsewhere:
       description: |-
-        Elsewhere is the state of a group's instances on other cells. Empty: there are none.
+        Elsewhere is the state of a group's instances on other cells, or empty if there are no such instances.
 
         - `idle`: all are idle or asleep.
-        - `busy`: one keeps the group awake.
-        - `unknown`: a cell hasn't reported: what sleeps goes on sleeping, and the rest stays awake.
+        - `busy`: an instance keeps the group awake.
+        - `unknown`: a cell hasn't reported: sleeping instances stay asleep, and the rest stay awake.
       type: string
       enum: [idle, busy, unknown, ""]
     ErrorBody:
@@ -6848,7 +6854,7 @@ components:
       properties:
         error: {$ref: '#/components/schemas/ErrorDetail'}
     ErrorDetail:
-      description: An ErrorDetail says what went wrong.
+      description: An ErrorDetail describes an error.
       type: object
       required: [code, message]
       properties:
@@ -6893,19 +6899,19 @@ components:
           description: index of the instance, or -1.
           type: integer
         guid:
-          description: of the container, as in its log lines.
+          description: identifies the container in log lines.
           type: string
         actor:
-          description: 'user or token that caused it; empty: lattice itself.'
+          description: the user or token that caused the event; empty for Lattice itself.
           type: string
         message:
-          description: one sentence in plain English, without secrets.
+          description: a sentence in plain English, without secrets.
           type: string
         count:
-          description: 'number of similar events this one stands for; 0 and 1: only itself.'
+          description: the number of similar events merged into this event; 0 means 1.
           type: integer
         actions:
-          description: '`actions` are what Docker would call the changes of a Compose service''s container, in order.'
+          description: '`actions` lists the changes to a Compose service''s container in order, in Docker''s terms.'
           type: array
           items: {type: string}
         exit_code:
@@ -6916,23 +6922,23 @@ components:
       type: object
       properties:
         code:
-          description: 128+n after signal n; 255 if it isn't known.
+          description: 128+n after signal n; 255 if unknown.
           type: integer
         at:
           description: When it happened.
           type: string
           format: date-time
         oom_killed:
-          description: it exceeded its memory limit.
+          description: the process exceeded the memory limit.
           type: boolean
         guid:
-          description: of the process, as in its log lines.
+          description: identifies the process in log lines.
           type: string
         log_done:
-          description: its log is complete, which is reported a moment after the exit.
+          description: the log is complete, which is reported a moment after the exit.
           type: boolean
         log_seq:
-          description: 'of the last line, once `log_done` is set; 0: there is none.'
+          description: the number of the last line, once `log_done` is set; 0 if the log is empty.
           type: integer
           format: int64
     Feature:
@@ -6944,17 +6950,17 @@ components:
           description: The name.
           type: string
         enabled:
-          description: 'false: an admin has disabled it.'
+          description: false if an admin has disabled the feature.
           type: boolean
         about:
-          description: what it enables, in one sentence.
+          description: a sentence that describes the feature.
           type: string
         changed_at:
           description: 'zero: never changed.'
           type: string
           format: date-time
         changed_by:
-          description: user who last changed it.
+          description: the user who made the last change.
           type: string
     FeatureRequest:
       description: A FeatureRequest enables or disables a feature.
@@ -6965,25 +6971,25 @@ components:
           description: false disables the feature.
           type: boolean
     Finding:
-      description: A Finding is the result of one health check of a host or of the cluster, as `ltc doctor` shows it.
+      description: A Finding is the result of a health check of a host or of the cluster, as shown by `ltc doctor`.
       type: object
       required: [check, state, says]
       properties:
         check:
-          description: what was checked, such as "kernel" or "clock of cell-1".
+          description: the subject of the check, such as "kernel" or "clock of cell-1".
           type: string
         state: {$ref: '#/components/schemas/FindingState'}
         says:
-          description: what was found.
+          description: the result of the check.
           type: string
         mend:
-          description: 'what to do or which command to run; empty: nothing.'
+          description: advice or a command to run, if any.
           type: string
         rule:
-          description: 'of the alert that it raises if it lasts; empty: none.'
+          description: 'the rule of the alert raised if the problem persists; empty: no alert.'
           $ref: '#/components/schemas/AlertRule'
         loss:
-          description: only in the findings that say what each machine would take with it.
+          description: set only in findings about the effects of losing a machine.
           $ref: '#/components/schemas/MachineLoss'
     FindingState:
       description: |-
@@ -6991,7 +6997,7 @@ components:
 
         - `ok`
         - `unknown`: the check could not run; Message says why.
-        - `warning`: works, but will cause trouble later or performs worse than it could.
+        - `warning`: works, but will cause trouble later or reduces performance.
         - `broken`
       type: string
       enum: [ok, unknown, warning, broken]
@@ -7000,18 +7006,18 @@ components:
       type: object
       properties:
         names:
-          description: of those that drop packets by default, such as ufw.
+          description: the firewalls that drop packets by default, such as ufw.
           type: array
           items: {type: string}
         problem:
-          description: 'why Lattice can''t add its rules; empty: it has.'
+          description: why Lattice can't add firewall rules; empty on success.
           type: string
         closed:
           description: ports that only the user opens.
           type: array
           items: {$ref: '#/components/schemas/ClosedPorts'}
     Follow:
-      description: Follow says how an app is kept up to date with its image's registry. An app with the zero value has its project's settings.
+      description: Follow configures automatic updates of an app from the image's registry. The zero value inherits the project's settings.
       type: object
       properties:
         tags:
@@ -7028,39 +7034,39 @@ components:
           description: only report new versions.
           type: boolean
         host_access:
-          description: '`host_access` lets new versions from the image''s repository run unasked although the app has access to its cell, such as privileged mode or host paths. Only admins can grant it.'
+          description: '`host_access` lets new versions from the image''s repository run without approval even though the app has access to the cell, such as privileged mode or host paths. Only admins can enable this setting.'
           type: boolean
         by:
-          description: '`by` is the user with whose rights it runs. The brain sets it to the caller if the settings change, or if it''s sent empty.'
+          description: '`by` is the user with whose rights the updates run. The brain fills in the caller if the settings change or the field is empty.'
           type: string
         since:
-          description: when `by` set it up; set by the brain.
+          description: when `by` set the updates up; set by the brain.
           type: string
           format: date-time
         owner:
           description: identifies `by`; set by the brain.
           $ref: '#/components/schemas/Owner'
         in_file:
-          description: it comes from a file, and ends when it's removed there; set by apply.
+          description: '`in_file` means that the settings come from a file, and are cleared when removed from the file. Set by apply.'
           type: boolean
     FollowStatus:
-      description: A FollowStatus is what the brain knows about new versions of an app's image.
+      description: A FollowStatus is the brain's record of new versions of an app's image.
       type: object
       properties:
         inherited:
-          description: the project's settings, if they apply to the app.
+          description: the project's settings, if in effect for the app.
           $ref: '#/components/schemas/Follow'
         available:
-          description: 'a new version that isn''t deployed; zero: there is none.'
+          description: a new version that isn't deployed yet, if any.
           $ref: '#/components/schemas/ImageVersion'
         held:
-          description: why not, such as "it waits for the window 02:00-04:00".
+          description: why `available` isn't deployed, such as "it waits for the window 02:00-04:00".
           type: string
         error:
-          description: 'why the last check or update failed; empty: it didn''t.'
+          description: why the last check or update failed; empty after a success.
           type: string
         failing_at:
-          description: the first of the failures in a row.
+          description: when the current series of failures began.
           type: string
           format: date-time
         rejected:
@@ -7068,15 +7074,15 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ImageVersion'}
         updating:
-          description: 'the revision of an automatic update that has yet to be finished; 0: none.'
+          description: the revision of an unfinished automatic update, or 0.
           type: integer
           format: int64
     ForgetPathRequest:
-      description: A ForgetPathRequest lets the apps of a project leave the cell on which they have written to a host path.
+      description: A ForgetPathRequest releases the apps of a project from the cell that has their data in a host path.
       type: object
       properties:
         path:
-          description: clean and absolute; paths below it are included.
+          description: clean and absolute; subdirectories and files are included.
           type: string
         cell:
           description: the cell that has the data.
@@ -7091,7 +7097,7 @@ components:
           type: [array, "null"]
           items: {type: string}
         missing:
-          description: cells that did not confirm in time; they get the key when they return.
+          description: cells that did not confirm in time, and will get the key on their return.
           type: [array, "null"]
           items: {type: string}
         took:
@@ -7099,25 +7105,25 @@ components:
           type: string
           examples: [1m30s]
     Grant:
-      description: A Grant lets the apps of one project mount a file or directory of a Compose project from one cell, without --allow-path. The cell issues it to a local user who can write there, and checks it each time it starts a container.
+      description: A Grant lets a project's apps mount a file or directory of a Compose project on a particular cell, without --allow-path. The cell issues the grant to a local user who can write there, and checks the grant at every container start.
       type: object
       properties:
         project_directory:
-          description: without links; `Volume.source` is this directory or in it.
+          description: the directory that is or contains `Volume.source`, with links resolved.
           type: string
         uid:
           description: the user of the host that the container's root acts as.
           type: integer
           format: int64
         gid:
-          description: and the group.
+          description: the group of the host that the container's root acts as.
           type: integer
           format: int64
         file:
           description: '`Volume.source` is a regular file.'
           type: boolean
         proof:
-          description: '`proof` is the cell''s signature of the other fields, the project, `Volume.source` and `Volume.read_only`. It is no secret: only those who may enter the project''s services can use it.'
+          description: '`proof` is the cell''s signature of the other fields, the project, `Volume.source` and `Volume.read_only`. The proof is not a secret, being useful only to users who may enter the project''s services.'
           type: string
     HeaderRules:
       description: HeaderRules modify the header fields of requests or responses. `remove` is applied first.
@@ -7141,7 +7147,7 @@ components:
 
         - `starting`: the check has neither passed nor failed often enough yet.
         - `healthy`
-        - `unhealthy`: it has failed `Check.failures` times in a row; it may pass again.
+        - `unhealthy`: the check has failed `Check.failures` times in a row, but may pass again.
       type: string
       enum: [starting, healthy, unhealthy, ""]
     Holder:
@@ -7156,14 +7162,14 @@ components:
           description: Lattice runs there, but doesn't respond.
           type: boolean
     Hook:
-      description: 'A Hook is a command that runs when a Compose service starts or stops. The cell runs it in the service''s container, unless it is one of `App.pre_start`: that gets its own container, where the defaults of `command`, `user` and `dir` are the image''s.'
+      description: A Hook is a command that runs in a Compose service's container when the service starts or stops. Hooks in `App.pre_start` get a separate container instead, where `command`, `user` and `dir` default to the image's values.
       type: object
       properties:
         image:
           description: 'only for `App.pre_start`; empty: the app''s.'
           type: string
         command:
-          description: a program and its arguments.
+          description: a program with arguments.
           type: [array, "null"]
           items: {type: string}
         user:
@@ -7177,7 +7183,7 @@ components:
           type: object
           additionalProperties: {type: string}
     HostPath:
-      description: A HostPath records that a project has data at a path of one cell's machine. It is stored with the first placement that can write there, and outlasts the app, so that the next version finds the data whatever its name is.
+      description: A HostPath records that a project has data at a path on a cell's machine. The record is stored with the first placement that can write there, and outlasts the app, so that the next version finds the data even after a rename.
       type: object
       required: [project, path, cell]
       properties:
@@ -7209,11 +7215,11 @@ components:
           description: The instance's index, from 0.
           type: integer
     HostResources:
-      description: HostResources are what a cell lets apps use of its host.
+      description: HostResources are the parts of the host that a cell lets apps use.
       type: object
       properties:
         paths:
-          description: directories, devices and files, each with what is in it; with :ro only for reading.
+          description: directories with their contents, devices and files; read-only with :ro.
           type: array
           items: {type: string}
         devices:
@@ -7228,7 +7234,7 @@ components:
           type: array
           items: {type: string}
         socket:
-          description: '`socket` is the abstract Unix socket on which the cell answers each GrantRequest; empty: it grants nothing.'
+          description: '`socket` is the abstract Unix socket on which the cell answers each GrantRequest, or empty if the cell issues no grants.'
           type: string
     HostStatus:
       description: HostStatus is the state of a cell's host, sent with every report.
@@ -7263,41 +7269,41 @@ components:
           description: 'MiB; 0: both are unknown.'
           type: integer
         swap_mb:
-          description: 'MiB of swap that the machine has in total; 0: none.'
+          description: the machine's total swap space, in MiB.
           type: integer
         firewall:
           description: other firewalls on the host.
           $ref: '#/components/schemas/Firewall'
         usage:
-          description: 'zero: the cell''s version doesn''t report it.'
+          description: zero if not reported by the cell's version.
           $ref: '#/components/schemas/HostUsage'
         no_restic:
-          description: it lacks the program restic, which backups need.
+          description: the host lacks restic, which backups need.
           type: boolean
         layers_port:
-          description: 'port that serves image layers to other cells; 0: none.'
+          description: the port that serves image layers to other cells, or 0.
           type: integer
         ahead:
-          description: '`ahead` is how far the cell''s clock is ahead of the brain''s; negative if it is behind. The brain sets it when a report arrives, so its error is at most the time a report takes.'
+          description: '`ahead` is how far the cell''s clock is ahead of the brain''s, or negative for a clock that is behind. The brain measures the skew when a report arrives, so the error is at most the report''s transit time.'
           type: string
           examples: [1m30s]
     HostUsage:
-      description: HostUsage is what all processes of a machine use, including those outside of Lattice.
+      description: HostUsage is the resource usage of all processes on a machine, including processes outside Lattice.
       type: object
       properties:
         cpu_percent:
-          description: of one core, since the previous measurement.
+          description: the CPU use since the previous measurement; 100 is a full core.
           type: number
           format: double
         cores:
-          description: how many the machine has.
+          description: the number of CPU cores.
           type: integer
         memory_bytes:
           description: in use, without caches that the kernel can drop.
           type: integer
           format: int64
         memory_total_bytes:
-          description: how much the machine has.
+          description: the machine's total memory.
           type: integer
           format: int64
     ImagePrune:
@@ -7317,7 +7323,7 @@ components:
           description: also empty the cache of Dockerfile builds.
           type: boolean
     ImageTag:
-      description: An ImageTag says which image a name stands for in the Compose services of a project. Like a tag in Docker's own store, it moves only when the image is pulled or built. The tags of the cluster's registry also move with a push.
+      description: An ImageTag maps a name to an image for the Compose services of a project. As in Docker's own store, the tag moves only when the image is pulled or built. The tags of the cluster's registry also move with a push.
       type: object
       required: [name, image]
       properties:
@@ -7325,30 +7331,30 @@ components:
           description: as in a Compose file, such as postgres:17 or shop-web.
           type: string
         image:
-          description: 'for `App.image`: `name`, or cluster/NAME@DIGEST if it was built.'
+          description: 'the value for `App.image`: `name`, or cluster/NAME@DIGEST for a built image.'
           type: string
         digest:
           description: sha256:…; empty for bundled images.
           type: string
         at:
-          description: 'when it was pulled or built; zero: unknown.'
+          description: when the image was pulled or built; zero if unknown.
           type: string
           format: date-time
         built:
-          description: by this project.
+          description: the image was built by this project.
           type: boolean
     ImageVersion:
-      description: An ImageVersion is what a tag stood for at some time.
+      description: An ImageVersion is the image that a tag pointed to at some time.
       type: object
       properties:
         image:
-          description: with its tag.
+          description: the image name, including the tag.
           type: string
         digest:
           description: sha256:….
           type: string
         at:
-          description: when it was found, or rolled back.
+          description: when the version was found or rolled back.
           type: string
           format: date-time
     Info:
@@ -7375,19 +7381,22 @@ components:
           description: ID of the store.
           type: string
         ssh: {$ref: '#/components/schemas/SSH'}
+        protocol:
+          description: '`protocol` is the protocol number of the brain''s version. `version` 0.2.0 omits this field.'
+          $ref: '#/components/schemas/PeerProtocol'
         reserved_ports:
-          description: '`reserved_ports` are those that TCP and UDP routes can''t have, with what uses them.'
+          description: '`reserved_ports` lists the ports that TCP and UDP routes can''t have, with the purpose of each.'
           type: object
           additionalProperties: {type: string}
         router_ports:
-          description: '`router_ports` are the HTTP router''s ports. Several apps can have TCP routes to them.'
+          description: '`router_ports` are the HTTP router''s ports. Several apps can have TCP routes on these ports.'
           type: array
           items: {type: integer}
         backups_on:
-          description: '`backups_on` is the name of the brain on whose own disk the backups of volumes are. Empty: they are somewhere else.'
+          description: '`backups_on` is the name of the brain whose own disk holds the backups of volumes, or empty if backups are stored elsewhere.'
           type: string
     Instance:
-      description: An Instance is the state of one running copy of an app, as its cell reports it. The brain adds the instances that have no cell yet.
+      description: An Instance is the state of a running copy of an app, as reported by the cell. The brain adds the instances that have no cell yet.
       type: object
       properties:
         id:
@@ -7404,7 +7413,7 @@ components:
           type: integer
           format: int64
         guid:
-          description: every start of a process gets a new one.
+          description: changes with every start of a process.
           type: string
         cell:
           description: The cell's ID.
@@ -7415,10 +7424,10 @@ components:
           type: string
           format: date-time
         unready:
-          description: 'Running, but its readiness check fails: gets no new requests.'
+          description: Running, but gets no new requests because the readiness check fails.
           type: boolean
         draining:
-          description: Running, but gets no new requests; stopped when its open requests have finished.
+          description: Running, but gets no new requests; stopped when the open requests have finished.
           type: boolean
         stopping:
           description: gets no requests and no longer counts as running.
@@ -7427,45 +7436,45 @@ components:
           description: running, but unknown to this brain's store.
           type: boolean
         not_listening:
-          description: '`not_listening` is set for a Running instance of a Compose service until it accepts connections, for 30s at most. Until then requests wait for it, and it doesn''t replace an instance that listens.'
+          description: '`not_listening` is set while a Running instance of a Compose service doesn''t accept connections yet, for at most 30s. Meanwhile requests wait, and the instance doesn''t replace a listening instance.'
           type: boolean
         health:
-          description: '`health` is set for a Running instance of a Compose service with a health check. Unless it''s healthy, the instance is `unready`, but gets requests while no other one is ready.'
+          description: '`health` is set for a Running instance of a Compose service with a health check. An instance that isn''t healthy is `unready`, but still gets requests while no other instance is ready.'
           $ref: '#/components/schemas/HealthStatus'
         paused_for:
-          description: '`paused_for` says why its cell has paused it for a moment, such as "a backup". Requests wait meanwhile, and it isn''t checked.'
+          description: '`paused_for` is the reason why the cell has briefly paused the instance, such as "a backup". Meanwhile requests wait, and health checks are suspended.'
           type: string
         sleep:
-          description: nil unless it is Running, and its app sleeps when idle.
+          description: set only for a Running instance of an app that sleeps when idle.
           $ref: '#/components/schemas/SleepStatus'
         hook_failure:
           description: why a hook of `App.post_start` has failed; the container keeps running.
           type: string
         open_requests:
-          description: '`open_requests` are what a `draining` instance waits for, until `drain_until` at most.'
+          description: '`open_requests` counts the requests that a `draining` instance is waiting for, until `drain_until` at the latest.'
           $ref: '#/components/schemas/OpenRequests'
         drain_until:
-          description: 'while it drains: when it is stopped at the latest.'
+          description: the deadline for stopping a draining instance.
           type: string
           format: date-time
         crashes:
           description: in a row; reset after it has run for a while.
           type: integer
         reason:
-          description: why it last crashed, or what it is waiting for.
+          description: why the instance last crashed, or is waiting.
           type: string
         cause:
-          description: of `reason`.
+          description: classifies `reason`.
           $ref: '#/components/schemas/Cause'
         retry_at:
           description: when a Crashed instance restarts.
           type: string
           format: date-time
         pull:
-          description: set while its image is being pulled.
+          description: set while the image is being pulled.
           $ref: '#/components/schemas/PullProgress'
         memory_mb:
-          description: 'limits, in MiB; 0: none.'
+          description: 'limits, in MiB; 0: unlimited.'
           type: integer
         disk_mb:
           description: The disk limit in MiB.
@@ -7481,11 +7490,11 @@ components:
           type: array
           items: {$ref: '#/components/schemas/PortMapping'}
         listeners:
-          description: '`listeners` are where its processes accept connections, in order, at most 16. Omitted: not known yet, or the cell''s version doesn''t report it.'
+          description: '`listeners` lists, in order, up to 16 addresses at which the instance accepts connections. Omitted: not known yet, or not reported by the cell''s version.'
           type: array
           items: {$ref: '#/components/schemas/Listener'}
         closed_ports:
-          description: on which it should listen and doesn't.
+          description: the ports on which the instance should listen but doesn't.
           type: array
           items: {$ref: '#/components/schemas/ClosedPort'}
         memory_bytes:
@@ -7493,7 +7502,7 @@ components:
           type: integer
           format: int64
         cpu_percent:
-          description: of one core.
+          description: 100 is a full core.
           type: number
           format: double
         disk_bytes:
@@ -7505,23 +7514,23 @@ components:
           type: string
           format: date-time
         started_at:
-          description: 'of its last process; zero: the last start is under way or has failed, or there was none.'
+          description: '`started_at` is when the last process started. The time is zero before the first start, during a start, and after a failed start.'
           type: string
           format: date-time
         command:
-          description: of that process, with the image's defaults; at most 1,000 characters.
+          description: the command of the last process, with the image's defaults; at most 1,000 characters.
           type: string
         paused:
-          description: a user has frozen its processes.
+          description: a user has frozen the container's processes.
           type: boolean
         exits:
-          description: how many of its processes have ended.
+          description: how many times the container has exited.
           type: integer
         last_exit:
-          description: 'also while it runs again; omitted: there was none.'
+          description: the most recent exit, if any; kept while the container runs again.
           $ref: '#/components/schemas/Exit'
         order:
-          description: the last one that its cell has taken, see Orders.
+          description: the last order that the cell has accepted, see Orders.
           type: integer
           format: int64
         task:
@@ -7541,7 +7550,7 @@ components:
           description: certificate signing request (PEM).
           type: string
     JoinResponse:
-      description: A JoinResponse has what a cell needs to take part in the cluster. It is secret.
+      description: A JoinResponse holds everything that a cell needs to take part in the cluster, including secrets.
       type: object
       required: [certificate, cluster, domain, gossip, ring]
       properties:
@@ -7577,15 +7586,15 @@ components:
           description: 'number of cells that can join; 0: no limit.'
           type: integer
         brain:
-          description: '`brain` asks for a token with which one brain can join, and no cell. It is valid for at most 10 minutes.'
+          description: '`brain` asks for a token that admits a single brain and no cells. The token is valid for at most 10 minutes.'
           type: boolean
     JoinTokenStatus:
-      description: A JoinTokenStatus is a join token without its secret.
+      description: A JoinTokenStatus is a join token without the secret.
       type: object
       required: [id, state, created_at, expires_at, uses, used, cells]
       properties:
         owner:
-          description: it is revoked when this user is no longer an admin.
+          description: the token is revoked when this user is no longer an admin.
           $ref: '#/components/schemas/Owner'
         id:
           description: The unique ID.
@@ -7608,11 +7617,11 @@ components:
           description: number of cells that have joined.
           type: integer
         cells:
-          description: cells that joined with it.
+          description: the cells that joined with the token.
           type: [array, "null"]
           items: {type: string}
         brain:
-          description: it is for a brain.
+          description: the token is for a brain.
           type: boolean
     Keyring:
       description: A Keyring has the encryption keys for gossip (AES-256). The first key encrypts; all keys decrypt.
@@ -7636,11 +7645,11 @@ components:
           type: integer
           format: int64
     LateRenewal:
-      description: A LateRenewal asks for a new certificate without a valid one. The cell proves with a signature that it has the key of its last certificate.
+      description: A LateRenewal asks for a new certificate when the cell has no valid certificate. A signature proves that the cell has the key of the last certificate.
       type: object
       properties:
         certificate:
-          description: the last one (PEM).
+          description: the last certificate (PEM).
           type: string
         csr:
           description: certificate signing request for a new key (PEM).
@@ -7681,7 +7690,7 @@ components:
           description: name of the listening process.
           type: string
     LiveApp:
-      description: A LiveApp is an app without its instances. Of its environment, it has only the names.
+      description: A LiveApp is an app without instances, and with only the names of the environment variables.
       type: object
       required: [name, image, memory_mb, disk_mb, cpu_weight, check, start_timeout, instances, stop_grace, revision, created_at, urls]
       properties:
@@ -7692,18 +7701,18 @@ components:
           description: Docker image reference, or a bundled image such as lattice/hello.
           type: string
         digest:
-          description: '`digest` pins `image` to the digest (sha256:…) it resolved to when the app was created or updated. Set by the brain; empty for bundled images. An update may name the digest to which the tag has moved in the cluster''s registry or in the project, to deploy that.'
+          description: '`digest` is the digest (sha256:…) that `image` resolved to when the app was created or updated, and pins the image. Set by the brain; empty for bundled images. If the tag has moved in the cluster''s registry or in the project, an update may name the new digest to deploy that image.'
           type: string
         image_volumes:
-          description: '`image_volumes` are the clean paths that the image with that digest declares as volumes, and those that the app keeps from its earlier versions. The brain sets them.'
+          description: '`image_volumes` lists the clean paths that the pinned image declares as volumes, plus the paths that the app keeps from earlier versions. Set by the brain.'
           type: array
           items: {type: string}
         image_platforms:
-          description: '`image_platforms` are the platforms that the image with that digest is built for, such as linux/arm64, in order. The brain sets them. If there are none, every cell may try the image.'
+          description: '`image_platforms` is the sorted list of platforms that the pinned image is built for, such as linux/arm64. Set by the brain. If the list is empty, every cell may try the image.'
           type: array
           items: {type: string}
         compose:
-          description: '`compose` marks a service of a `compose` file. Its containers behave as Docker''s do, rather than by Lattice''s conventions; docs/from-compose.md says how.'
+          description: '`compose` marks a service of a `compose` file. The service''s containers follow Docker''s conventions rather than Lattice''s, as described in docs/from-compose.md.'
           type: boolean
         command:
           description: 'replaces the image''s ENTRYPOINT and CMD; empty: use the image''s.'
@@ -7729,33 +7738,33 @@ components:
           description: 1 to 100, relative to other instances on the same cell.
           type: integer
         cpu_milli:
-          description: '`cpu_milli` reserves CPU on the cell, in thousandths of a core. It affects scheduling only and is not a limit; 0 reserves nothing.'
+          description: '`cpu_milli` reserves CPU on the cell, in thousandths of a core. The reservation only affects scheduling and is not a limit; 0 reserves nothing.'
           type: integer
         rules:
-          description: which cells may run it.
+          description: which cells may run the app.
           $ref: '#/components/schemas/PlacementRules'
         ports:
           description: '`ports` are the TCP ports the app listens on; the first is the primary port. Empty: the image''s EXPOSE ports in ascending order, or 8080.'
           type: array
           items: {type: integer}
         check:
-          description: '`check` is the liveness check: an instance that fails it is restarted. Unless `startup` is set, it also decides when a starting instance is healthy, and then runs every 250ms.'
+          description: '`check` is the liveness check: a failing instance is restarted. Unless `startup` is set, this check also decides when a starting instance is healthy, and runs every 250ms until then.'
           $ref: '#/components/schemas/Check'
         startup:
           description: 'decides when a starting instance is healthy; omitted: use `check`.'
           $ref: '#/components/schemas/Check'
         readiness:
-          description: '`readiness` is the readiness check: an instance that fails it gets no requests, but keeps running. Omitted: the HEALTHCHECK of the image, if it has one.'
+          description: '`readiness` is the readiness check: a failing instance gets no requests, but keeps running. The default is the image''s HEALTHCHECK, if any.'
           $ref: '#/components/schemas/Check'
         image_check:
-          description: '`image_check` is the HEALTHCHECK of the image with that digest. The brain sets it when an app gets an image; omitted: there is none.'
+          description: '`image_check` is the HEALTHCHECK of the pinned image, if any. Set by the brain whenever the app gets an image.'
           $ref: '#/components/schemas/Check'
         pre_start:
-          description: '''ltc compose'' runs them in order, as one-off containers, before it starts the service.'
+          description: '`pre_start` lists the hooks that ''ltc compose'' runs in order, as one-off containers, before starting the service.'
           type: array
           items: {$ref: '#/components/schemas/Hook'}
         post_start:
-          description: run in order after each start; the instance is Running when they have ended.
+          description: '`post_start` lists the hooks that run in order after each start. The instance is Running after the last hook has ended.'
           type: array
           items: {$ref: '#/components/schemas/Hook'}
         pre_stop:
@@ -7775,7 +7784,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/SecretFile'}
         services:
-          description: in VCAP_SERVICES.
+          description: the services listed in VCAP_SERVICES.
           type: array
           items: {$ref: '#/components/schemas/ServiceBinding'}
         secret_versions:
@@ -7783,13 +7792,13 @@ components:
           type: object
           additionalProperties: {type: string}
         privileged:
-          description: '`privileged` runs instances without user namespaces and with all capabilities, so root in an instance is root on the cell. Only cells that allow it run such apps.'
+          description: '`privileged` runs instances without user namespaces and with all capabilities, so root in an instance is root on the cell. Such apps only run on cells that allow privileged apps.'
           type: boolean
         host_network:
-          description: '`host_network` runs instances in the network of their cell, where each of their ports is one of the cell. Apps with names can''t find them, nor they others. Only cells that allow it run such apps.'
+          description: '`host_network` runs instances in their cell''s network, so the app''s ports are ports of the cell. The app can''t find other apps by name, or be found by name. Such apps only run on cells that allow host networking.'
           type: boolean
         network_of:
-          description: '`network_of` is another app of the project whose network the instances use: instance N has the address of instance N there, and both reach each other at localhost. They run on the same cell, and start again together. Empty: they have their own network.'
+          description: '`network_of` names another app in the project whose network this app shares. `instances` with the same index share an address, reach each other at localhost, run on the same cell, and restart together. If empty, each instance has a separate network.'
           type: string
         extra_hosts:
           description: 'for /etc/hosts: IP addresses or `host-gateway` by name, separated by commas.'
@@ -7820,7 +7829,7 @@ components:
           description: 'inside the container; empty: APP-INDEX, or a `compose` container''s short ID.'
           type: string
         domain_name:
-          description: follows the host name in /etc/hosts, where 'hostname -f' finds it.
+          description: appended to the host name in /etc/hosts, for 'hostname -f'.
           type: string
         dns_search:
           description: domains in which short names are also looked up.
@@ -7842,22 +7851,22 @@ components:
           description: 'processes and threads; 0: 1024.'
           type: integer
         cpu_limit:
-          description: 'CPU time that it gets at most, in thousandths of a core; 0: no limit.'
+          description: 'the maximum CPU use, in thousandths of a core; 0: no limit.'
           type: integer
         cpu_set:
-          description: 'the CPUs of its cell that it may use, such as 0-3,8; empty: all.'
+          description: 'the CPUs that the container may use, such as 0-3,8; empty: all.'
           type: string
         oom_score_adj:
-          description: '0 to 1000: how much sooner than others it''s killed if memory runs out.'
+          description: 0 to 1000; higher values are killed sooner if memory runs out.
           type: integer
         log_rate_limit:
           description: '`log_rate_limit` is how many bytes of output are logged in a second; further lines are dropped and counted. Omitted: no limit; 0: nothing is logged.'
           type: integer
         no_network:
-          description: the container reaches nothing but itself, and nothing reaches it.
+          description: blocks all traffic to and from the container, except loopback.
           type: boolean
         init:
-          description: '`init` starts a small process before the app that passes signals on and collects orphaned processes. Omitted means yes, unless the image has one. `stdin_open` and TTY need it: the input of the app never ends, or is a terminal.'
+          description: '`init` runs the app under a small init process that forwards signals and reaps orphaned processes. The default is true, unless the image already has an init. The init process is required for `stdin_open`, which keeps the app''s input open, and for TTY, which makes the input a terminal.'
           type: boolean
         stdin_open:
           description: keep standard input open.
@@ -7874,7 +7883,7 @@ components:
           type: array
           items: {type: string}
         apparmor:
-          description: '`apparmor` is Unconfined, or a profile that must be loaded on the cell; empty: Lattice''s own, where the cell has `apparmor`. Any other profile may allow more, so it needs a cell that allows privileged apps.'
+          description: '`apparmor` is Unconfined, or a profile that must be loaded on the cell. The default is Lattice''s own profile, on cells with `apparmor`. Any other profile may allow more, and so requires a cell that allows privileged apps.'
           type: string
         devices:
           description: devices of the cell.
@@ -7882,46 +7891,46 @@ components:
           items: {type: string}
         access: {$ref: '#/components/schemas/AccessRules'}
         start_timeout:
-          description: '`start_timeout` is the time from process start to healthy. With the default of 1m, an instance that can write to a volume gets up to 6 hours while it''s visibly at work.'
+          description: '`start_timeout` limits the time from process start to healthy. With the default of 1m, an instance that can write to a volume gets up to 6 hours while visibly making progress.'
           type: string
           examples: [1m30s]
         instances:
-          description: 0 stops the app but keeps its configuration.
+          description: 0 stops the app but keeps the configuration.
           type: integer
         global:
-          description: one instance on each cell that may run the app, also on those that join later; the brain sets `instances`.
+          description: '`global` runs an instance on every eligible cell, including cells that join later. The brain sets `instances`.'
           type: boolean
         stop_grace:
-          description: from the stop signal to SIGKILL.
+          description: the time between the stop signal and SIGKILL.
           type: string
           examples: [1m30s]
         drain_timeout:
-          description: '`drain_timeout` is how long a draining instance may finish its open requests before it gets the stop signal. 0: it depends on what is open.'
+          description: '`drain_timeout` is how long a draining instance has to finish open requests before getting the stop signal. If 0, the limit depends on the kinds of open requests.'
           type: string
           examples: [1m30s]
         restart: {$ref: '#/components/schemas/RestartPolicy'}
         sleep_after:
-          description: '`sleep_after` is how long the app must be idle before it sleeps; 0: as its project says, which by default is never.'
+          description: '`sleep_after` is how long the app must be idle before sleeping. If 0, the project''s setting applies, which defaults to never.'
           type: string
           examples: [1m30s]
         sleep_mode:
-          description: 'freeze, stop or never; empty: as its project says, or else freeze.'
+          description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
         sleep_in_file:
-          description: '`sleep_in_file` is set if the settings for sleep come from a file, so that they go when the file no longer has them.'
+          description: '`sleep_in_file` is set if the sleep settings come from a file. Such settings are cleared when removed from the file.'
           type: boolean
         auto_restore_data:
-          description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
+          description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
           type: boolean
         allow_overlap:
-          description: '`allow_overlap` lets a new container start while the one that it replaces still writes to the same data. That avoids the gap in an update, and destroys most databases.'
+          description: '`allow_overlap` lets a new container start while the old container still writes to the same data. Overlapping avoids downtime during an update, but destroys most databases.'
           type: boolean
         stop_before:
-          description: '`stop_before` are other apps of the project that this one needs until it has ended. When a machine shuts down, their instances there are stopped after its own. They need not exist.'
+          description: '`stop_before` lists other apps in the project that this app needs while stopping. When a machine shuts down, this app''s instances are stopped first. The listed apps need not exist.'
           type: array
           items: {type: string}
         volume_settings:
-          description: '`volume_settings` are for its named volumes, by `Volume.source`, and under "*" for all of them.'
+          description: '`volume_settings` holds the settings of the app''s named volumes, keyed by `Volume.source`. The key "*" applies to all the named volumes.'
           type: object
           additionalProperties: {$ref: '#/components/schemas/VolumeSettings'}
         routes:
@@ -7929,26 +7938,26 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Route'}
         no_routes:
-          description: no routes at all, not even the default ones.
+          description: disables all routes, including the default routes.
           type: boolean
         tcp_routes:
           description: in addition to `routes`; the JSON name is older than UDP routes.
           type: array
           items: {$ref: '#/components/schemas/PortRoute'}
         aliases:
-          description: host names by which other apps of the project also reach it.
+          description: additional host names by which apps in the project reach this app.
           type: array
           items: {type: string}
         addresses:
-          description: IPv4 addresses, chosen by the user, at which other apps of the project also reach it.
+          description: '`addresses` lists additional IPv4 addresses, chosen by the user, at which apps in the project reach this app.'
           type: array
           items: {type: string}
         clients:
-          description: apps of other projects that may connect to it.
+          description: the apps in other projects that may connect to this app.
           type: array
           items: {type: string}
         networks:
-          description: 'shared networks, whose apps reach each other by name across projects; empty: its project''s.'
+          description: '`networks` lists the shared networks that the app joins. Apps in a network reach each other by name across projects. The default is the project''s network.'
           type: array
           items: {type: string}
         file_protections:
@@ -7956,41 +7965,41 @@ components:
           type: array
           items: {type: string}
         alias_networks:
-          description: '`alias_networks` limits some `aliases` of a `compose` service to some of its `networks`. The others count in all of them.'
+          description: '`alias_networks` restricts `aliases` of a `compose` service to particular `networks`. An unlisted alias is valid in all of the service''s networks.'
           type: object
           additionalProperties: {type: array, items: {type: string}}
         links:
-          description: '`links` are further names by which a `compose` service finds others, each with the name that it stands for.'
+          description: '`links` maps additional names, by which a `compose` service finds other services, to the real names.'
           type: object
           additionalProperties: {type: string}
         isolated:
-          description: '`isolated` apps only reach those that are in one of their networks, or have them as `clients`. Others reach all apps of their project.'
+          description: '`isolated` restricts the app to reaching apps that share a network with it or list it in `clients`. By default, an app reaches all apps in the project.'
           type: boolean
         process_of:
-          description: '`process_of` is the unique name of another app of the project that this one is a further process of, such as its worker. It has the `clients` of that app, may connect to the same apps of other projects, and is removed with it. `cf push` sets it.'
+          description: '`process_of` marks this app as an additional process, such as a worker, and is the unique name of the main app in the same project. The process shares the main app''s `clients`, may connect to the same apps in other projects, and is removed with the main app. Set by `cf push`.'
           type: string
         no_egress:
-          description: '`no_egress` keeps the app from connecting to anything outside of the private network, whatever its project may.'
+          description: '`no_egress` blocks the app''s connections to anything outside the private network, regardless of the project''s rules.'
           type: boolean
         sleep_paths:
-          description: '`sleep_paths` are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that monitors neither wake it nor keep it awake.'
+          description: '`sleep_paths` are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that monitors don''t wake the app or prevent sleep.'
           type: array
           items: {type: string}
         set:
-          description: '`set` names the set of apps managed by one `ltc apply`. A later apply of the same set may delete apps that are missing from its files. Empty: never pruned.'
+          description: '`set` names the set of apps that `ltc apply` manages together. A later apply of the same set may delete apps that are missing from the files. An app without a set is never pruned.'
           type: string
         applied_from:
           description: '`applied_from` is the directory of the `compose` project that describes the app, as HOST:PATH. Another directory changes the app only if the user agrees.'
           type: string
         data_peers:
-          description: '`data_peers` are the apps that the files let write to the same data as this one, including itself. Another app of its set that writes there, such as the service before a rename, can''t run beside it. Empty: the files are unknown.'
+          description: '`data_peers` lists this app and the apps that the files allow to write to the same data. Any other app in the set that writes to this data, such as the service before a rename, can''t run at the same time. The list is empty if the files are unknown.'
           type: array
           items: {type: string}
         origin:
-          description: zero unless it was made from a `compose` file.
+          description: zero unless the app comes from a `compose` file.
           $ref: '#/components/schemas/ComposeOrigin'
         follow:
-          description: 'automatic updates of its image; zero: as its project says.'
+          description: automatic image updates; zero means the project's settings.
           $ref: '#/components/schemas/Follow'
         revision:
           description: the revision all instances should run; see type `revision`.
@@ -8000,36 +8009,36 @@ components:
           description: no instances run; `instances` is the count to restore on start.
           type: boolean
         held:
-          description: the disabled feature this app requires; no instances run until it is enabled again.
+          description: '`held` names a disabled feature that the app requires. No instances run until the feature is enabled again.'
           type: string
         rollout:
-          description: 'the latest rollout; omitted: there has been none.'
+          description: the latest rollout, if any.
           $ref: '#/components/schemas/Rollout'
         created_at:
           description: When it was created.
           type: string
           format: date-time
         orders:
-          description: for the containers of a `compose` service.
+          description: the latest orders for the containers of a `compose` service.
           $ref: '#/components/schemas/Orders'
         following:
-          description: new versions of its image, and those that were rolled back.
+          description: new and rolled-back versions of the image.
           $ref: '#/components/schemas/FollowStatus'
         unproven:
-          description: '`unproven` is set until an instance has been healthy for a while. If a new app fails before, it can be created again.'
+          description: '`unproven` is set until an instance has been healthy for a while. A new app that fails before then can be created again.'
           type: boolean
         takeover_snapshot:
-          description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. Empty: none are.'
+          description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. If empty, no snapshots are taken.'
           type: string
         host_label:
-          description: '`host_label` replaces NAME-PROJECT in the host names of the default routes, because another project had that host name already. Empty: it is free.'
+          description: '`host_label` replaces NAME-PROJECT in the host names of the default routes. The label is only set if another project already had the usual host name.'
           type: string
         project_hosts:
-          description: '`project_hosts` are the hosts of `routes` outside of the cluster''s domain that a user who is limited to projects has added, in order. Inside containers, they resolve to the routers only in the app''s project.'
+          description: '`project_hosts` is the sorted list of hosts in `routes` that are outside the cluster''s domain and were added by a user who is limited to projects. These hosts resolve to the routers only for containers in the app''s project.'
           type: array
           items: {type: string}
         router_ports:
-          description: '`router_ports` are the ports of `tcp_routes` that the brain''s router uses itself, with when the app asked for them. There, requests for localhost go to the first app that did.'
+          description: '`router_ports` records when the app requested each port in `tcp_routes` that the brain''s router itself uses. On these ports, requests for localhost go to the app that asked first.'
           type: object
           additionalProperties: {type: string, format: date-time}
         chosen_ports:
@@ -8037,7 +8046,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/PortRoute'}
         address:
-          description: '`address` is where other apps reach this one, whichever instances it has. It stays the same for the life of the app.'
+          description: '`address` is the virtual IP address at which other apps reach this app. The address stays the same for the life of the app, even as instances change.'
           type: string
           examples: [10.0.0.7]
         env:
@@ -8054,7 +8063,7 @@ components:
       required: [id, app, index, state]
       properties:
         id:
-          description: '`Placement.id`, or APP/INDEX if it has none.'
+          description: '`Placement.id`, or APP/INDEX for an unplaced instance.'
           type: string
         app:
           description: The app's name.
@@ -8074,39 +8083,42 @@ components:
           type: string
         state: {$ref: '#/components/schemas/State'}
         since:
-          description: when it entered its state.
+          description: when the instance entered the current state.
           type: integer
           format: int64
         unready:
-          description: its readiness check fails.
+          description: the readiness check fails.
           type: boolean
         health:
           description: of a Compose service with a health check.
           $ref: '#/components/schemas/HealthStatus'
         paused:
-          description: a user or a backup has frozen its processes.
+          description: a user or a backup has frozen the processes.
+          type: boolean
+        resumes:
+          description: the instance is only paused briefly, as for a backup, and counts as running.
           type: boolean
         sleeping:
-          description: '"frozen", "in swap" or "stopped" while it sleeps; `since` is when it fell asleep.'
+          description: '"frozen", "in swap" or "stopped" during sleep; `since` is then when sleep began.'
           type: string
         woken_by:
-          description: what ended its last sleep, while it is awake.
+          description: the cause of the last wake-up; set only while awake.
           type: string
         draining:
-          description: it gets no new requests.
+          description: the instance gets no new requests.
           type: boolean
         stopping:
-          description: it is being stopped.
+          description: the instance is being stopped.
           type: boolean
         crashes:
-          description: in a row.
+          description: the number of consecutive crashes.
           type: integer
         reason:
           description: The reason, in words.
           type: string
         cause: {$ref: '#/components/schemas/Cause'}
         retry_at:
-          description: when it is restarted after a crash.
+          description: when a crashed instance restarts.
           type: integer
           format: int64
         pull: {$ref: '#/components/schemas/PullProgress'}
@@ -8117,7 +8129,7 @@ components:
           description: The disk limit in MiB.
           type: integer
     LiveRemoved:
-      description: LiveRemoved lists what no longer exists.
+      description: LiveRemoved lists the apps, instances and cells that no longer exist.
       type: object
       properties:
         apps:
@@ -8133,7 +8145,7 @@ components:
           type: array
           items: {type: string}
     LiveState:
-      description: 'A LiveState is an event of GET /live: the complete state or what changed since the previous event. The complete state starts with an event with `reset` and ends with one with `complete`. Each value replaces the previous one with the same name or ID.'
+      description: A LiveState is an event of GET /live, with either the complete state or the changes since the previous event. The complete state spans a series of events, of which the first has `reset` and the last has `complete`. Each value replaces any earlier value with the same name or ID.
       type: object
       properties:
         reset:
@@ -8155,7 +8167,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/CellStatus'}
         gone:
-          description: '`gone` has the names and IDs of what no longer exists.'
+          description: '`gone` has the names and IDs of the objects that no longer exist.'
           $ref: '#/components/schemas/LiveRemoved'
         usage:
           description: '`usage` has memory in bytes, CPU in percent of a core and disk in bytes by instance ID.'
@@ -8173,8 +8185,8 @@ components:
         LoadBalancing is the router's load balancer policy: which instance gets a request.
 
         - `round-robin`
-        - `least-connections`: requests and tunnels count until they end.
-        - `hash`: `hash` is consistent hashing with bounded load: requests with the same HashOn value go to the same instance unless it has 25 % more than its fair share.
+        - `least-connections`: counts open requests and tunnels.
+        - `hash`: `hash` is consistent hashing with bounded load: requests with the same HashOn value go to the same instance, unless that instance has 25 % more than a fair share.
       type: string
       enum: [round-robin, least-connections, hash, ""]
     LogDrain:
@@ -8186,33 +8198,33 @@ components:
           description: 'unique: NAME or NAME.PROJECT.'
           type: string
         apps:
-          description: '`apps` are the unique names of the apps and tasks whose lines it forwards, all in its project. Empty: all of the project.'
+          description: '`apps` lists the unique names of the apps and tasks whose lines are forwarded. All must be in the drain''s project; an empty list means the whole project.'
           type: array
           items: {type: string}
         all_projects:
           description: all apps and tasks of the cluster; `apps` is empty.
           type: boolean
         set:
-          description: '`set` names the set of apps whose `ltc apply` made the drain, and removes it when the files have it no more. Empty: somebody added it.'
+          description: '`set` names the set of apps whose `ltc apply` created the drain. A later apply removes the drain if the files no longer have it. The name is empty for a drain that was added by hand.'
           type: string
         restricted:
           description: '`restricted` is set by the brain unless an admin has set the receiver: the drain then follows the project''s rules for outgoing connections.'
           type: boolean
         owner:
-          description: set by the brain; the drain is removed when this user loses the rights for it.
+          description: set by the brain; the drain is removed when this user loses the necessary rights.
           $ref: '#/components/schemas/Owner'
         url:
-          description: '`url` is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or one with http or https.'
+          description: '`url` is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or an http or https address.'
           type: string
         format:
-          description: 'empty: what the URL suggests.'
+          description: inferred from the URL if empty.
           $ref: '#/components/schemas/LogFormat'
         headers:
           description: of HTTP requests.
           type: object
           additionalProperties: {type: string}
         ca:
-          description: 'PEM certificates that sign the receiver''s; empty: the system''s CAs.'
+          description: '`ca` holds the PEM certificates used to verify the receiver. The default is the system''s CAs.'
           type: string
         client_cert:
           description: certificate and key in PEM that the receiver asks for.
@@ -8226,10 +8238,10 @@ components:
       required: [changed]
       properties:
         changed:
-          description: 'false: it was the same already.'
+          description: false if the drain already had these settings.
           type: boolean
     LogDrainStatus:
-      description: A LogDrainStatus is a log drain with what it does. Its secrets are hidden.
+      description: A LogDrainStatus is a log drain with delivery statistics. Secrets are hidden.
       type: object
       required: [name, url, sent, dropped]
       properties:
@@ -8237,33 +8249,33 @@ components:
           description: 'unique: NAME or NAME.PROJECT.'
           type: string
         apps:
-          description: '`apps` are the unique names of the apps and tasks whose lines it forwards, all in its project. Empty: all of the project.'
+          description: '`apps` lists the unique names of the apps and tasks whose lines are forwarded. All must be in the drain''s project; an empty list means the whole project.'
           type: array
           items: {type: string}
         all_projects:
           description: all apps and tasks of the cluster; `apps` is empty.
           type: boolean
         set:
-          description: '`set` names the set of apps whose `ltc apply` made the drain, and removes it when the files have it no more. Empty: somebody added it.'
+          description: '`set` names the set of apps whose `ltc apply` created the drain. A later apply removes the drain if the files no longer have it. The name is empty for a drain that was added by hand.'
           type: string
         restricted:
           description: '`restricted` is set by the brain unless an admin has set the receiver: the drain then follows the project''s rules for outgoing connections.'
           type: boolean
         owner:
-          description: set by the brain; the drain is removed when this user loses the rights for it.
+          description: set by the brain; the drain is removed when this user loses the necessary rights.
           $ref: '#/components/schemas/Owner'
         url:
-          description: '`url` is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or one with http or https.'
+          description: '`url` is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or an http or https address.'
           type: string
         format:
-          description: 'empty: what the URL suggests.'
+          description: inferred from the URL if empty.
           $ref: '#/components/schemas/LogFormat'
         headers:
           description: of HTTP requests.
           type: object
           additionalProperties: {type: string}
         ca:
-          description: 'PEM certificates that sign the receiver''s; empty: the system''s CAs.'
+          description: '`ca` holds the PEM certificates used to verify the receiver. The default is the system''s CAs.'
           type: string
         client_cert:
           description: certificate and key in PEM that the receiver asks for.
@@ -8276,18 +8288,18 @@ components:
           type: integer
           format: int64
         dropped:
-          description: lines that it will never get.
+          description: lines that the receiver will never get.
           type: integer
           format: int64
         dropped_at:
-          description: the last time.
+          description: when lines were last dropped.
           type: string
           format: date-time
         reason:
           description: why lines were dropped the last time.
           type: string
         problem:
-          description: 'why lines have to wait now; empty: they don''t.'
+          description: why lines are being held up; empty if delivery works.
           type: string
         waits_from:
           description: time of the oldest line that has to wait.
@@ -8305,7 +8317,7 @@ components:
       type: string
       enum: [syslog, syslog-newline, json, otlp, loki, ""]
     LogLine:
-      description: A LogLine is one line of an instance's log.
+      description: A LogLine is a line of an instance's log.
       type: object
       required: [app, index, guid, seq, at, stream, source, text]
       properties:
@@ -8338,7 +8350,7 @@ components:
           description: without the trailing newline.
           type: string
         partial:
-          description: the line continues in the next one.
+          description: the text continues in the next line.
           type: boolean
     LoginLink:
       description: A LoginLink logs a browser in once, at DASHBOARD/#login=CODE.
@@ -8391,18 +8403,18 @@ components:
           description: the session's bearer token; only in the response to a login.
           type: string
     MachineLoss:
-      description: A MachineLoss says what would happen if a machine died now. An app with other instances is only listed, as APP/INDEX, if that instance wouldn't come back by itself.
+      description: A MachineLoss describes the consequences if a machine died now. An app with other instances is only listed, as APP/INDEX, if that instance wouldn't come back by itself.
       type: object
       required: [machine]
       properties:
         machine:
-          description: the name of its cell or brain.
+          description: the name of the machine's cell or brain.
           type: string
         brain:
           description: no brain would lead any more, so that nothing is moved.
           type: boolean
         backups:
-          description: the backups are on its disk.
+          description: the backups are on the machine's disk.
           type: boolean
         stops:
           description: apps that can't run anywhere else.
@@ -8421,7 +8433,7 @@ components:
           type: array
           items: {type: string}
     Membership:
-      description: A Membership has what a cell needs to communicate with other members. It is secret.
+      description: A Membership holds everything that a cell needs to communicate with other members, including secrets.
       type: object
       required: [cluster, domain, gossip, ring]
       properties:
@@ -8459,13 +8471,13 @@ components:
           description: the revision's cause, or "rollback".
           type: string
     MetricsPoint:
-      description: 'A MetricsPoint has the metrics of one interval: CPU in percent of a core, memory in bytes, requests per second, their median and 95th percentile latency in milliseconds, failed requests (5xx) per second, and disk space in bytes. For a cell they are about the whole machine, and there are no requests.'
+      description: 'A MetricsPoint has the metrics of an interval: CPU in percent of a core, memory in bytes, requests per second, their median and 95th percentile latency in milliseconds, failed requests (5xx) per second, and disk space in bytes. A cell''s metrics cover the whole machine, and include no requests.'
       type: array
       items: {type: number, format: double}
       minItems: 7
       maxItems: 7
     MetricsSeries:
-      description: A MetricsSeries has the points of a range of time, oldest first. `at` is the time of the last one.
+      description: A MetricsSeries has the points of a time range, oldest first. `at` is the time of the last point.
       type: object
       required: [at, step, points]
       properties:
@@ -8493,7 +8505,7 @@ components:
           description: The cell's ID.
           type: string
         subnet:
-          description: for its containers.
+          description: the addresses of the cell's containers.
           type: string
           examples: [10.0.0.0/24]
         endpoint:
@@ -8504,18 +8516,18 @@ components:
           description: base64.
           type: string
         blocked:
-          description: '`blocked` is set if a firewall on the cell drops what comes through the tunnel for its containers.'
+          description: '`blocked` is set if a firewall on the cell drops tunnel traffic for the cell''s containers.'
           type: boolean
         no_host_ports:
           description: '`no_host_ports` is set while all routers reach the cell''s containers at their own addresses, so that these need no ports on the host.'
           type: boolean
     NewJoinToken:
-      description: A NewJoinToken is a join token with its secret, which can't be retrieved again.
+      description: A NewJoinToken is a join token including the secret, which can't be retrieved again.
       type: object
       required: [id, state, created_at, expires_at, uses, used, cells, token]
       properties:
         owner:
-          description: it is revoked when this user is no longer an admin.
+          description: the token is revoked when this user is no longer an admin.
           $ref: '#/components/schemas/Owner'
         id:
           description: The unique ID.
@@ -8538,11 +8550,11 @@ components:
           description: number of cells that have joined.
           type: integer
         cells:
-          description: cells that joined with it.
+          description: the cells that joined with the token.
           type: [array, "null"]
           items: {type: string}
         brain:
-          description: it is for a brain.
+          description: the token is for a brain.
           type: boolean
         token:
           description: the secret.
@@ -8577,18 +8589,18 @@ components:
           type: string
           format: date-time
         token:
-          description: 'empty: it hasn''t changed.'
+          description: empty if the token hasn't changed.
           type: string
         work:
-          description: what the user has set up, and no longer has the rights for.
+          description: work that the user set up, and no longer has the rights for.
           type: array
           items: {$ref: '#/components/schemas/Work'}
     Node:
-      description: A Node is where a brain or cell accepts connections that are not for apps. It is zero for one that only listens on loopback, or whose version doesn't report it.
+      description: A Node lists the addresses and ports at which a brain or cell accepts connections that are not for apps. The value is zero if the node only listens on loopback, or is too old to report addresses.
       type: object
       properties:
         addresses:
-          description: IPv4, of its machine, without loopback; in order.
+          description: the machine's IPv4 addresses, sorted and without loopback.
           type: array
           items: {type: string, examples: [10.0.0.7]}
         control_ports:
@@ -8600,7 +8612,7 @@ components:
       type: object
       properties:
         requests:
-          description: the app hasn't answered yet.
+          description: requests that the app hasn't answered yet.
           type: integer
         uploads:
           description: like `requests`, but the client is still sending.
@@ -8609,7 +8621,7 @@ components:
           description: the response is still being sent.
           type: integer
         websockets:
-          description: or other tunnels.
+          description: WebSocket connections and other tunnels.
           type: integer
         event_streams:
           description: server-sent events.
@@ -8634,42 +8646,42 @@ components:
           examples: [1m30s]
     OrderAction:
       description: |-
-        An OrderAction is what an Order asks for.
+        An OrderAction is the action that an Order requests.
 
-        - `start`: also those that have exited, or wait for their next start.
+        - `start`: includes containers that have exited or are waiting to restart.
         - `stop`: until the next start or restart.
-        - `restart`: stop those that run, and start all.
+        - `restart`: stop the running containers, then start all containers.
         - `kill`: send a signal; SIGKILL also stops the service.
         - `pause`: freeze their processes.
         - `unpause`
       type: string
       enum: [start, stop, restart, kill, pause, unpause, ""]
     Orders:
-      description: 'Orders are the latest orders of each kind for a Compose service, by their numbers; 0: none. A cell acts on those that are higher than ContainerStatus.Order. So it doesn''t matter how often it gets them, and those before a container don''t concern it.'
+      description: Orders holds the number of the latest order of each kind for a Compose service, or 0 if there was no such order. A cell acts on numbers higher than ContainerStatus.Order. Repeated delivery is therefore harmless, and orders older than a container have no effect on that container.
       type: object
       properties:
         last:
-          description: of any kind.
+          description: the latest order of any kind.
           type: integer
           format: int64
         start:
-          description: also a restart.
+          description: the latest start or restart.
           type: integer
           format: int64
         restart:
-          description: concerns running containers, too.
+          description: the latest restart, which also affects running containers.
           type: integer
           format: int64
         kill:
-          description: with any signal.
+          description: the latest kill, with any signal.
           type: integer
           format: int64
         pause:
-          description: 0 after whatever ends a pause.
+          description: the latest pause; reset to 0 when the pause ends.
           type: integer
           format: int64
         signal:
-          description: of `kill`.
+          description: the signal of the latest kill.
           type: string
         timeout:
           description: 'of the last stop or restart; omitted: `App.stop_grace`.'
@@ -8677,15 +8689,15 @@ components:
           examples: [1m30s]
     Outcome:
       description: |-
-        An Outcome is what becomes of Work when its owner no longer has the rights for it.
+        An Outcome is the fate of Work whose owner has lost the necessary rights.
 
-        - `ends`: it is deleted or revoked.
-        - `pauses`: it keeps its settings, but does nothing until somebody takes it over.
-        - `stays`: it passes to its project, and goes on.
+        - `ends`: the work is deleted or revoked.
+        - `pauses`: the settings are kept, but nothing runs until somebody takes over.
+        - `stays`: the work passes to the project, and continues.
       type: string
       enum: [ends, pauses, stays]
     Owner:
-      description: An Owner is how a stored record names its Principal. Its rights are looked up whenever the record acts. The zero value means that an earlier version has stored the record without saying for whom.
+      description: An Owner identifies the Principal of a stored record. The owner's rights are looked up whenever the record acts. The zero value means that an earlier version stored the record without an owner.
       type: object
       properties:
         id:
@@ -8695,10 +8707,13 @@ components:
           description: 'of the user; empty: the record has passed to `project`.'
           type: string
         project:
-          description: '`project`, if set, limits the record to the rights of an editor of that project: a deploy has made it, or its user has left.'
+          description: '`project`, if set, limits the record to the rights of an editor of that project, because a deploy created the record or the user has left.'
           type: string
+    PeerProtocol:
+      description: 'A PeerProtocol is a number that identifies the capabilities of a machine''s version of Lattice. This number is the only way to recognize an old peer: never compare versions, or look at the text of an error. Zero means unknown, as for a machine that gossip hasn''t seen, and holds nothing up.'
+      type: integer
     PendingSession:
-      description: A PendingSession is a session that is waiting for its cell to connect.
+      description: PendingSession describes a session that is waiting for the cell to connect.
       type: object
       required: [id, app, guid, request]
       properties:
@@ -8717,11 +8732,11 @@ components:
           type: string
     Permission:
       description: |-
-        A Permission lets editors use something outside of their containers in a project. Admins need none.
+        A Permission lets the editors of a project use something outside their containers. Admins need no permissions.
 
         - `ports`: publish ports on the routers.
         - `passthrough`: get the connections to the HTTP router's ports for hosts without a route.
-        - `folders`: mount directories of cells and NFS servers; ltc calls it "directories".
+        - `folders`: mount directories of cells and NFS servers; called "directories" in ltc.
         - `devices`: use devices of cells.
         - `host-network`: use the network of cells.
         - `privileged`: run privileged containers.
@@ -8756,10 +8771,10 @@ components:
           type: string
           format: date-time
         withheld:
-          description: '`withheld` means that its cell isn''t told of it yet, because a container on another cell still writes to its data.'
+          description: '`withheld` means that the placement isn''t sent to the cell yet, because a container on another cell still writes to the same data.'
           type: boolean
         ended:
-          description: '`ended` is the instance as it was last reported, once it is Completed. It then needs no cell, unless its container is kept.'
+          description: '`ended` is the last report of a Completed instance. Such an instance needs no cell, unless the container is kept.'
           $ref: '#/components/schemas/Instance'
     PlacementRules:
       description: 'PlacementRules constrain which cells run an app: node affinity (`require`, `prefer`, `zones`, `platform`) and anti-affinity (`avoid`, `one_per_cell`).'
@@ -8785,10 +8800,10 @@ components:
           type: array
           items: {type: string}
         one_per_cell:
-          description: at most one instance per cell, except while it is being replaced.
+          description: at most one instance per cell, except during a replacement.
           type: boolean
         cell:
-          description: 'ID of the only cell that may run it; empty: any.'
+          description: 'the ID of the only cell that may run the app; empty: any.'
           type: string
     PortAddress:
       description: A PortAddress is the public address of a PortRoute.
@@ -8806,7 +8821,7 @@ components:
           description: 'of the app; 0: the primary port.'
           type: integer
         problem:
-          description: why it is unavailable.
+          description: why the address is unavailable.
           type: string
         warning:
           description: which clients the app doesn't see with their own address.
@@ -8820,14 +8835,14 @@ components:
           type: integer
         protocol: {$ref: '#/components/schemas/Transport'}
         address:
-          description: '`address` is where the program has it. 0.0.0.0 means all addresses. The zero value concerns routes to all addresses, which have too few left.'
+          description: '`address` is the address that the program has bound; 0.0.0.0 means all addresses. The zero value only affects routes to all addresses, and means that too few addresses are left for such a route.'
           type: string
           examples: [10.0.0.7]
         by:
           description: 'the program; empty: not known.'
           type: string
     PortMapping:
-      description: A PortMapping is a port of a container. Routers that can't use the private network reach it at a port of its cell.
+      description: A PortMapping maps a container port to a port on the cell, for routers that can't use the private network.
       type: object
       properties:
         container:
@@ -8841,29 +8856,29 @@ components:
       type: object
       properties:
         external:
-          description: '`external` is the routers'' port. Apps can share a port only if all its routes have an SNI. 0 lets the brain choose a free port, which it stores here.'
+          description: '`external` is the routers'' port. Apps can share a port only if all routes on the port have an SNI. If 0, the brain fills in a free port.'
           type: integer
         port:
           description: '0: the primary port; for UDP, the same as `external`.'
           type: integer
         protocol: {$ref: '#/components/schemas/Transport'}
         last_external:
-          description: '`last_external` and `last_port` make it a range of ports, each of which is forwarded to the one at the same position. With `per_instance`, `last_external` alone limits the ports that the brain chooses from. 0: a single port.'
+          description: '`last_external` and `last_port` turn the route into a range, in which each external port is forwarded to the app''s port at the same offset. With `per_instance`, `last_external` alone limits the ports that the brain chooses from. 0 means a single port.'
           type: integer
         last_port:
           description: 'the end of the range that `port` begins; 0: a single port.'
           type: integer
         per_instance:
-          description: '`per_instance` gives each instance a port of its own, which the brain chooses and stores in ChosenPorts.'
+          description: '`per_instance` gives each instance a separate port, which the brain chooses and stores in ChosenPorts.'
           type: boolean
         index:
           description: of the instance; only in ChosenPorts.
           type: integer
         passthrough:
-          description: '`passthrough` is for the ports of the HTTP router. The app gets all connections as they are, except those for hosts that have a route, and no other app can have the port.'
+          description: '`passthrough` applies to the ports of the HTTP router. The app gets all connections unchanged, except connections for hosts that have a route, and no other app can have the port.'
           type: boolean
         address:
-          description: '`address` limits the route to one address of the routers'' machines, such as 127.0.0.1. Routers that don''t have it don''t open the port. The zero value means all addresses.'
+          description: '`address` limits the route to a single address of the routers'' machines, such as 127.0.0.1. Routers without that address don''t open the port. The zero value means all addresses.'
           type: string
           examples: [10.0.0.7]
         sni:
@@ -8877,7 +8892,7 @@ components:
           type: string
           examples: [1m30s]
     PortRouteStats:
-      description: 'PortRouteStats are the connection counters of a PortRoute. The connections of a UDP route are its sessions: the packets from and to the same port of a client.'
+      description: PortRouteStats are the connection counters of a PortRoute. For a UDP route, the packets from and to the same client port count as a connection.
       type: object
       properties:
         external:
@@ -8905,7 +8920,7 @@ components:
           type: integer
           format: int64
         failed:
-          description: no instance accepted them, or the connection limit was reached.
+          description: connections that no instance accepted, or that exceeded the limit.
           type: integer
           format: int64
         received:
@@ -8917,40 +8932,40 @@ components:
           type: integer
           format: int64
     Problem:
-      description: A Problem is work in the background that keeps failing, such as renewing a certificate or making a planned backup. It goes away by itself when the work succeeds.
+      description: A Problem is background work that keeps failing, such as renewing a certificate or making a planned backup. The problem clears automatically when the work succeeds.
       type: object
       properties:
         what:
-          description: such as "can't back up the volume db/data/0"; with `cell` and `apps`, it identifies the problem.
+          description: such as "can't back up the volume db/data/0"; identifies the problem, with `cell` and `apps`.
           type: string
         error:
           description: why the last attempt failed, without secrets.
           type: string
         since:
-          description: the first of the failures in a row, as far as it is known.
+          description: when the current series of failures began, as far as is known.
           type: string
           format: date-time
         cell:
-          description: 'where it fails; empty: on the brain.'
+          description: the cell where the work fails; empty for the brain.
           type: string
         apps:
-          description: unique names of the apps, or the schedule, that it affects.
+          description: the unique names of the affected apps or schedule.
           type: array
           items: {type: string}
         project:
-          description: '`project` is the project whose users can see it. Empty: only users who aren''t limited to projects can.'
+          description: '`project` is the project whose users can see the problem. If empty, only users who aren''t limited to projects can.'
           type: string
         rule:
-          description: 'of the alert that it raises; empty: background-work.'
+          description: 'the rule of the resulting alert; empty: background-work.'
           $ref: '#/components/schemas/AlertRule'
         command:
-          description: 'arguments of an ltc command that helps; empty: none does.'
+          description: the arguments of an ltc command that helps, if any.
           type: string
         advice:
-          description: what `command` does, or what to do instead.
+          description: an explanation of `command`, or other steps to take.
           type: string
     Project:
-      description: 'A Project has the settings of a project. The zero value, apart from `name`, has the defaults: they apply to every project that was never changed. Settings outlive the project''s apps.'
+      description: A Project holds the settings of a project. Apart from `name`, zero values are the defaults, which apply to every project that was never changed. Settings outlive the project's apps.
       type: object
       required: [name]
       properties:
@@ -8958,18 +8973,18 @@ components:
           description: The name.
           type: string
         allowed:
-          description: what editors may use, in order.
+          description: the permissions of editors, sorted.
           type: array
           items: {$ref: '#/components/schemas/Permission'}
         egress:
           description: 'omitted: apps may connect to everything outside.'
           $ref: '#/components/schemas/Egress'
         repositories:
-          description: '`repositories` has what deploys from a repository may use, in order, by `Deploy.repository`.'
+          description: '`repositories` holds the sorted permissions of deploys from each repository, keyed by `Deploy.repository`.'
           type: object
           additionalProperties: {type: array, items: {$ref: '#/components/schemas/Permission'}}
         domains:
-          description: '`domains` are those in which users who are limited to projects may add routes, in order. Each includes the names below it.'
+          description: '`domains` is the sorted list of domains, including their subdomains, in which users who are limited to projects may add routes.'
           type: array
           items: {type: string}
         quota: {$ref: '#/components/schemas/Quota'}
@@ -8978,20 +8993,20 @@ components:
           description: 'MiB, for apps without a limit under a memory quota; 0: 128.'
           type: integer
         volume_settings:
-          description: for all of its volumes.
+          description: the settings for all volumes in the project.
           $ref: '#/components/schemas/VolumeSettings'
         follow:
-          description: for its apps that have no such settings of their own.
+          description: the default for apps that have no such settings of their own.
           $ref: '#/components/schemas/Follow'
         sleep_after:
-          description: '`sleep_after` and `sleep_mode` are for its apps that don''t set their own.'
+          description: '`sleep_after` and `sleep_mode` are the defaults for apps in the project.'
           type: string
           examples: [1m30s]
         sleep_mode:
           description: 'freeze, stop or never; empty: freeze.'
           $ref: '#/components/schemas/SleepMode'
         directories:
-          description: '`directories` says where the directories of its Compose files have their data. The brain sets it as services change.'
+          description: '`directories` records where the directories in the project''s Compose files have their data. The brain updates the list as services change.'
           type: array
           items: {$ref: '#/components/schemas/DirectoryUse'}
         usage:
@@ -9006,7 +9021,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Permission'}
         disallow:
-          description: removed from it.
+          description: removed from `Project.allowed`.
           type: array
           items: {$ref: '#/components/schemas/Permission'}
         repository:
@@ -9020,7 +9035,7 @@ components:
           type: array
           items: {type: string}
         remove_domains:
-          description: removed from it.
+          description: removed from `Project.domains`.
           type: array
           items: {type: string}
         quota: {$ref: '#/components/schemas/QuotaChange'}
@@ -9057,10 +9072,10 @@ components:
           description: also empty the cells' caches of Dockerfile builds.
           type: boolean
         dry_run:
-          description: only report what would be deleted.
+          description: only report which images would be deleted.
           type: boolean
     PruneResult:
-      description: A PruneResult lists what was deleted by pruning images.
+      description: A PruneResult lists the images that pruning deleted.
       type: object
       required: [images, bytes, cells]
       properties:
@@ -9077,7 +9092,7 @@ components:
           type: [array, "null"]
           items: {type: string}
     PullProgress:
-      description: PullProgress is the progress of an image pull, in bytes. `total` is 0 until it is known.
+      description: PullProgress is the progress of an image pull, in bytes. `total` is 0 until the size is known.
       type: object
       properties:
         done:
@@ -9089,23 +9104,23 @@ components:
           type: integer
           format: int64
     PullRequest:
-      description: A PullRequest moves a project's tag to the image that its registry has now.
+      description: A PullRequest moves a project's tag to the registry's current image.
       type: object
       properties:
         project:
-          description: whose tag it is.
+          description: the project that owns the tag.
           type: string
         name:
           description: as in a Compose file, such as postgres:17.
           type: string
         layers:
-          description: also download the layers, so that the image can start while its registry is down.
+          description: also download the layers, so that the image can start while the registry is down.
           type: boolean
         or_cached:
           description: if the registry is down, take the last version that the cluster has seen.
           type: boolean
     Quota:
-      description: A Quota limits what a project can use. A nil field has no limit; 0 allows nothing.
+      description: A Quota limits the resources that a project can use. A nil field has no limit; 0 allows nothing.
       type: object
       properties:
         memory_mb:
@@ -9115,10 +9130,10 @@ components:
           description: of apps that aren't stopped, and tasks and builds that haven't ended.
           type: integer
         volumes:
-          description: named volumes, including those that no app uses.
+          description: named volumes, including unused volumes.
           type: integer
         volume_mb:
-          description: MiB; the sum of the size limits of `volumes`, which must all have one.
+          description: MiB; the sum of the size limits of `volumes`, which must all have a limit.
           type: integer
         image_mb:
           description: MiB; images and uploaded files in the cluster's registry.
@@ -9146,7 +9161,7 @@ components:
           description: -1 means Lattice's default.
           type: integer
     QuotaUsage:
-      description: QuotaUsage is what counts against a Quota.
+      description: QuotaUsage is the resource usage that counts against a Quota.
       type: object
       required: [memory_mb, instances, volumes]
       properties:
@@ -9160,7 +9175,7 @@ components:
           description: named volumes.
           type: integer
         unlimited:
-          description: '`unlimited` is how many of the instances have no memory limit. They count with the project''s default limit, and under a memory quota their number can''t grow.'
+          description: '`unlimited` is the number of instances without a memory limit. Each is counted at the project''s default limit, and under a memory quota their number can''t grow.'
           type: integer
         volume_mb:
           description: sum of the size limits of volumes, in MiB.
@@ -9186,13 +9201,13 @@ components:
           description: '`Placement.id` that ends.'
           type: string
         from:
-          description: ID of its cell.
+          description: ID of the current cell.
           type: string
         to:
           description: ID of the new cell.
           type: string
         why:
-          description: why it would move.
+          description: why the instance would move.
           type: string
     RebalanceRequest:
       description: RebalanceRequest is the body of POST /rebalance.
@@ -9202,7 +9217,7 @@ components:
           description: 'instances moved at the same time; 0: 4.'
           type: integer
     RebalanceStatus:
-      description: RebalanceStatus is the progress of rebalancing, or what it would do.
+      description: RebalanceStatus is the progress of rebalancing, or a preview of the moves.
       type: object
       required: [running, moving, moves]
       properties:
@@ -9230,19 +9245,19 @@ components:
           description: 'write-only: never returned by the API.'
           type: string
         plain_http:
-          description: use HTTP; loopback addresses fall back to it anyway.
+          description: use HTTP; loopback addresses fall back to HTTP anyway.
           type: boolean
         insecure:
           description: don't verify the registry's certificate.
           type: boolean
         ca:
-          description: 'PEM certificates that sign the registry''s; empty: the system''s CAs.'
+          description: 'PEM certificates used to verify the registry; empty: the system''s CAs.'
           type: string
         mirror:
-          description: URL of a mirror to try first; `username` and `password` then apply to it.
+          description: '`mirror` is the URL of a mirror to try first. `username` and `password` then apply to the mirror.'
           type: string
     RemovedUser:
-      description: A RemovedUser says what the removal of a user does.
+      description: A RemovedUser describes the effects of removing a user.
       type: object
       required: [name, work]
       properties:
@@ -9250,28 +9265,28 @@ components:
           description: The name.
           type: string
         work:
-          description: what the user has set up.
+          description: the work that the user set up.
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Work'}
     ReplacePolicy:
       description: |-
-        A ReplacePolicy says what becomes of a finished task when another one of the same name is created.
+        A ReplacePolicy says how to handle a finished task when a new task with the same name is created.
 
-        - `""`: creating the new one fails, unless the old one has failed.
-        - `finished`: it is deleted first.
-        - `changed`: replace a finished task, unless it succeeded and is equal; then return it instead.
+        - `""`: creating the new task fails, unless the old task has failed.
+        - `finished`: the finished task is deleted first.
+        - `changed`: replace a finished task, but return an equal, successful task instead.
       type: string
       enum: ["", finished, changed]
     ReplacedVolume:
-      description: A ReplacedVolume says what a volume was until a restore took its place.
+      description: A ReplacedVolume records the former identity of a volume that a restore has replaced.
       type: object
       required: [volume, at]
       properties:
         volume:
-          description: the name that it had.
+          description: the former name.
           $ref: '#/components/schemas/VolumeKey'
         at:
-          description: when it was replaced; the same for all volumes of one restore.
+          description: when the volume was replaced; the same for all volumes of a restore.
           type: string
           format: date-time
     ReportedVolume:
@@ -9298,10 +9313,10 @@ components:
           type: integer
           format: int64
         image:
-          description: 'omitted: it''s a plain directory.'
+          description: 'omitted: the volume is a plain directory.'
           $ref: '#/components/schemas/VolumeImage'
         problem:
-          description: why it isn't as desired, or can't be written to.
+          description: why the volume isn't in the desired state, or isn't writable.
           type: string
         copy_problems:
           description: 'from the primary: why a copy isn''t updated, by cell.'
@@ -9312,23 +9327,23 @@ components:
           type: array
           items: {type: string}
     Repository:
-      description: A Repository is the branch of a Git repository that a project is deployed from. A project has at most one. In a request, `(hidden)` in place of a secret keeps the stored one.
+      description: A Repository is the branch of a Git repository that a project is deployed from. A project has at most one repository. In a request, `(hidden)` in place of a secret keeps the stored secret.
       type: object
       properties:
         project:
-          description: that is deployed; in a request, the one in the path counts.
+          description: the project to deploy; in a request, taken from the path.
           type: string
         url:
           description: '`url` is https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH. Credentials in an HTTPS `url` are moved to `token`.'
           type: string
         branch:
-          description: 'empty: the repository''s default branch when it is added.'
+          description: 'empty: the default branch at the time when the repository is added.'
           type: string
         path:
-          description: 'of the directory or file to deploy, in the repository; empty: its root.'
+          description: 'the directory or file in the repository to deploy; empty: the root.'
           type: string
         interval:
-          description: 'between looks for new commits, from 1 second to 24 hours; 0: 1 minute.'
+          description: 'the time between checks for new commits, from 1 second to 24 hours; 0: 1 minute.'
           type: string
           examples: [1m30s]
         variables:
@@ -9342,30 +9357,30 @@ components:
           description: 'for HTTPS: certificates (PEM) to trust besides the system''s.'
           type: string
         ssh_key:
-          description: 'for SSH: a private key without a passphrase; empty: the cluster makes one.'
+          description: 'for SSH: a private key without a passphrase; generated if empty.'
           type: string
         host_key:
-          description: '`host_key` is the fingerprint of the SSH server''s key, as SHA256:…. Empty: the key that it has when the repository is added.'
+          description: '`host_key` is the fingerprint of the SSH server''s key, as SHA256:…. The default is the key that the server presents when the repository is added.'
           type: string
     RepositoryStatus:
-      description: A RepositoryStatus is a Repository without its secrets, and how far its project has got.
+      description: A RepositoryStatus is a Repository without secrets, along with the progress of the project's deploys.
       type: object
       required: [project, url, user, done]
       properties:
         project:
-          description: that is deployed; in a request, the one in the path counts.
+          description: the project to deploy; in a request, taken from the path.
           type: string
         url:
           description: '`url` is https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH. Credentials in an HTTPS `url` are moved to `token`.'
           type: string
         branch:
-          description: 'empty: the repository''s default branch when it is added.'
+          description: 'empty: the default branch at the time when the repository is added.'
           type: string
         path:
-          description: 'of the directory or file to deploy, in the repository; empty: its root.'
+          description: 'the directory or file in the repository to deploy; empty: the root.'
           type: string
         interval:
-          description: 'between looks for new commits, from 1 second to 24 hours; 0: 1 minute.'
+          description: 'the time between checks for new commits, from 1 second to 24 hours; 0: 1 minute.'
           type: string
           examples: [1m30s]
         variables:
@@ -9379,13 +9394,13 @@ components:
           description: 'for HTTPS: certificates (PEM) to trust besides the system''s.'
           type: string
         ssh_key:
-          description: 'for SSH: a private key without a passphrase; empty: the cluster makes one.'
+          description: 'for SSH: a private key without a passphrase; generated if empty.'
           type: string
         host_key:
-          description: '`host_key` is the fingerprint of the SSH server''s key, as SHA256:…. Empty: the key that it has when the repository is added.'
+          description: '`host_key` is the fingerprint of the SSH server''s key, as SHA256:…. The default is the key that the server presents when the repository is added.'
           type: string
         user:
-          description: who added it; deploys have this user's rights.
+          description: the user who added the repository, and whose rights deploys have.
           type: string
         deploy_key:
           description: the public key with which the brain logs in over SSH.
@@ -9394,30 +9409,30 @@ components:
           description: 'the commit that the branch was last seen at; empty: not yet.'
           type: string
         commit:
-          description: 'the last one that was tried; empty: none yet.'
+          description: the last commit that was tried, if any.
           type: string
         deploy:
-          description: 'the ID of its deploy; empty: it didn''t get that far.'
+          description: the ID of that commit's deploy; empty if no deploy was started.
           type: string
         done:
           description: the commit has been deployed or has failed, and isn't tried again.
           type: boolean
         error:
-          description: why it has failed.
+          description: why the commit failed to deploy.
           type: string
         checked_at:
           description: 'when the leader last read the branch; zero: not yet.'
           type: string
           format: date-time
         problem:
-          description: why it can't read the branch or deploy it; it keeps trying.
+          description: why the branch can't be read or deployed; the brain keeps trying.
           type: string
         problem_since:
-          description: when that began.
+          description: when the problem began.
           type: string
           format: date-time
     RepositoryWebhook:
-      description: A RepositoryWebhook is what a Git server needs to announce new commits.
+      description: A RepositoryWebhook holds the settings that a Git server needs to announce new commits.
       type: object
       required: [url, secret]
       properties:
@@ -9446,7 +9461,7 @@ components:
           type: number
           format: double
     Resources:
-      description: Resources are the resources of a cell, or those an instance needs.
+      description: Resources describes the capacity of a cell, or the needs of an instance.
       type: object
       required: [memory_mb, disk_mb, containers]
       properties:
@@ -9464,7 +9479,7 @@ components:
           type: integer
     RestartPolicy:
       description: |-
-        A RestartPolicy says whether an instance is started again when its process has ended. One whose container is lost together with its cell, or that is unhealthy, is always replaced.
+        A RestartPolicy says whether an instance is restarted when the process exits. An instance that is unhealthy, or lost along with a cell, is always replaced.
 
         - `""`
         - `on-failure`: unless the exit code is 0.
@@ -9482,11 +9497,11 @@ components:
       type: object
       properties:
         revision:
-          description: '0: the one before the current.'
+          description: '0: the previous revision.'
           type: integer
           format: int64
         data:
-          description: 'needs `revision` 0; empty: the volumes stay as they are.'
+          description: requires `revision` 0; if empty, the volumes are unchanged.
           $ref: '#/components/schemas/DataChoice'
     Rollout:
       description: A Rollout is the latest replacement of an app's instances by another revision.
@@ -9496,13 +9511,13 @@ components:
           description: 'empty: Rolling.'
           $ref: '#/components/schemas/Strategy'
         max_in_flight:
-          description: 'instances replaced at the same time; 0: a quarter of them, at least 1.'
+          description: 'instances replaced at the same time; 0: a quarter of all instances, at least 1.'
           type: integer
         renew_volumes:
           description: '`renew_volumes` gives a Compose service new containers with new anonymous volumes. The old volumes become orphans.'
           type: boolean
         ignore_down:
-          description: '`ignore_down` replaces healthy instances without waiting for those that are down. It also applies to a rollout that is under way.'
+          description: '`ignore_down` replaces healthy instances without waiting for instances that are down. The option also applies to a rollout in progress.'
           type: boolean
         from:
           description: previous revision.
@@ -9514,7 +9529,7 @@ components:
           format: int64
         state: {$ref: '#/components/schemas/RolloutState'}
         reason:
-          description: why it failed.
+          description: why the rollout failed.
           type: string
         started_at:
           description: When it started.
@@ -9526,18 +9541,18 @@ components:
           format: date-time
         data: {$ref: '#/components/schemas/RolloutData'}
         down:
-          description: '`down` are the indexes of the instances that were down when it began, or when `ignore_down` was set, while others were healthy.'
+          description: '`down` lists the indexes of the instances that were down, while others were healthy, when the rollout began or `ignore_down` was set.'
           type: array
           items: {type: integer}
         from_instances:
-          description: '`from_instances` is how many instances the app had at the revision `from`, if a memory quota might not allow more of them. 0: a failure leaves the number as it is.'
+          description: '`from_instances` is the number of instances that the app had at the revision `from`, recorded if a memory quota might not allow more at that revision. If 0, a failure leaves the number of instances unchanged.'
           type: integer
     RolloutData:
-      description: RolloutData is what a Rollout knows about the data in the app's volumes.
+      description: RolloutData tracks the state of the data in an app's volumes during a Rollout.
       type: object
       properties:
         snapshot:
-          description: '`snapshot` names the snapshots that are taken before the new revision first uses a volume. Empty: none are.'
+          description: '`snapshot` names the snapshots that are taken before the new revision first uses a volume. If empty, no snapshots are taken.'
           type: string
         pending:
           description: '`pending` are the indexes at which no instance of the app''s current revision is known to have started, in order.'
@@ -9563,7 +9578,7 @@ components:
       type: string
       enum: [RUNNING, PAUSED, DONE, FAILED, ""]
     Route:
-      description: A Route sends HTTP requests for a host and path to one port of an app.
+      description: A Route sends HTTP requests for a host and path to a port of an app.
       type: object
       properties:
         host:
@@ -9579,7 +9594,7 @@ components:
           description: 'omitted: defaults.'
           $ref: '#/components/schemas/RouteOptions'
     RouteConfig:
-      description: RouteConfig is what routers need to know of an app. Its only secrets are the password hashes for basic authentication.
+      description: RouteConfig is the part of an app that routers need. The only secrets included are the password hashes for basic authentication.
       type: object
       required: [name]
       properties:
@@ -9646,14 +9661,10 @@ components:
           description: only with `compose`.
           $ref: '#/components/schemas/ServiceNames'
         no_address:
-          description: it uses the network of its cell or of another app, or none.
+          description: the app uses the cell's network, another app's network, or no network.
           type: boolean
         port_routes:
           description: As in `App`.
-          type: array
-          items: {$ref: '#/components/schemas/PortRoute'}
-        tcp_routes:
-          description: 'only read: 0.1.0 sends and saves plain TCP routes here.'
           type: array
           items: {$ref: '#/components/schemas/PortRoute'}
         ports_closed:
@@ -9679,7 +9690,7 @@ components:
           type: array
           items: {type: string}
     RouteInstance:
-      description: A RouteInstance is what routers need to know of an Instance. Every node keeps one for each instance of the cluster, and it has a third of the size.
+      description: A RouteInstance is the part of an Instance that routers need, at a third of the size. Every node keeps a RouteInstance for each instance in the cluster.
       type: object
       required: [app, index, revision, state, since]
       properties:
@@ -9757,7 +9768,7 @@ components:
           description: 'name of the cookie the router sets for session affinity (sticky sessions); true: `lattice-instance`.'
           type: string
         slow_start:
-          description: time in which a new instance ramps up to its full share of requests.
+          description: the time in which a new instance ramps up to a full share of requests.
           type: string
           examples: [1m30s]
         max_connections:
@@ -9789,7 +9800,7 @@ components:
           description: requests allowed at once; defaults to one second's worth, at least 1.
           type: integer
         client_rate_limit:
-          description: the same per client address.
+          description: like `rate_limit`, but for each client address.
           type: string
         client_rate_burst:
           description: requests that a client may send at once; see `client_rate_limit`.
@@ -9859,7 +9870,7 @@ components:
       required: [version]
       properties:
         version:
-          description: increases; routers report the version they use.
+          description: increases with each update; routers report the version in use.
           type: integer
           format: int64
         whole:
@@ -9877,7 +9888,7 @@ components:
           type: array
           items: {type: string}
         peers:
-          description: of the private network; all of them, or none if unchanged.
+          description: all peers in the private network; empty if unchanged.
           type: array
           items: {$ref: '#/components/schemas/NetworkPeer'}
         network:
@@ -9891,18 +9902,18 @@ components:
           description: The cell's ID.
           type: string
         version:
-          description: 'latest `RouteUpdate.version` applied; 0: none since the router started.'
+          description: the latest `RouteUpdate.version` applied since the router started, or 0.
           type: integer
           format: int64
         draining:
-          description: '`draining` has the open requests of instances that get no new ones, by container GUID: those through the cell''s router, and those that other apps have sent to instances on the cell.'
+          description: '`draining` holds the open requests of draining instances, by container GUID. The counts cover requests through the cell''s router, and requests from other apps to instances on the cell.'
           type: object
           additionalProperties: {$ref: '#/components/schemas/OpenRequests'}
         counts:
           description: 'omitted: unchanged.'
           $ref: '#/components/schemas/RouterStats'
         tunnels:
-          description: '`tunnels` has the other cells whose containers this one reaches through the private network. Its router uses no host ports of these. Omitted: not known yet.'
+          description: '`tunnels` lists the other cells whose containers this cell reaches through the private network. The router uses no host ports on these cells. Omitted: not known yet.'
           type: [array, "null"]
           items: {type: string}
         brain:
@@ -9963,7 +9974,7 @@ components:
           type: object
           additionalProperties: {$ref: '#/components/schemas/RequestStats'}
         backends:
-          description: those with open requests or connections, or ejected.
+          description: the backends that are ejected or have open requests or connections.
           type: array
           items: {$ref: '#/components/schemas/BackendStatus'}
         tcp:
@@ -9975,11 +9986,11 @@ components:
           type: array
           items: {$ref: '#/components/schemas/PortInUse'}
         floating:
-          description: whether it holds each of its floating addresses.
+          description: whether the router holds each configured floating address.
           type: object
           additionalProperties: {type: boolean}
     SSH:
-      description: SSH describes the SSH port, if it is enabled.
+      description: SSH describes the SSH port, if enabled.
       type: object
       required: [port, host_key, fingerprint]
       properties:
@@ -9996,7 +10007,7 @@ components:
       description: An SSHKey is a public key that gives access to the SSH port.
       type: object
       required: [name, fingerprint, type, user, created_at]
-      properties: {name: {description: The name., type: string}, fingerprint: {description: 'SHA256:….', type: string}, type: {description: such as ssh-ed25519., type: string}, user: {description: user who added it and on whose behalf it is used., type: string}, created_at: {description: When it was created., type: string, format: date-time}}
+      properties: {name: {description: The name., type: string}, fingerprint: {description: 'SHA256:….', type: string}, type: {description: such as ssh-ed25519., type: string}, user: {description: 'the user who added the key, and on whose behalf the key acts.', type: string}, created_at: {description: When it was created., type: string, format: date-time}}
     SSHKeyRequest:
       description: An SSHKeyRequest adds an SSH key.
       type: object
@@ -10037,7 +10048,7 @@ components:
           description: 'finished tasks to keep; 0: 5.'
           type: integer
         task:
-          description: template; its tasks are named NAME-1, NAME-2, ….
+          description: the template for the tasks, which are named NAME-1, NAME-2, ….
           $ref: '#/components/schemas/Task'
         created_at:
           description: When it was created.
@@ -10060,10 +10071,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ScheduleRun'}
         newer_image:
-          description: '`newer_image` says that the tag of its image has moved in the cluster''s registry. Its tasks still run the former image.'
+          description: '`newer_image` means that the image''s tag has moved in the cluster''s registry. The schedule''s tasks still run the former image.'
           type: boolean
     ScheduleRun:
-      description: A ScheduleRun is the outcome of one scheduled time.
+      description: A ScheduleRun is the outcome of a scheduled run.
       type: object
       properties:
         at:
@@ -10071,25 +10082,25 @@ components:
           type: string
           format: date-time
         task:
-          description: 'name of the created task; empty: none.'
+          description: the name of the created task, if any.
           type: string
         missed:
           description: scheduled times before `at` that were missed while the brain was down.
           type: integer
         note:
-          description: why no task was created, or what happened to the previous one.
+          description: why no task was created, or how the previous task was handled.
           type: string
         state:
-          description: 'of the task; empty: it was deleted before it finished.'
+          description: the task's state; empty if the task was deleted before finishing.
           $ref: '#/components/schemas/State'
         failed:
           description: Whether it has failed.
           type: boolean
         reason:
-          description: why it failed.
+          description: why the task failed.
           type: string
     Secret:
-      description: A Secret describes a secret without its content, which only the containers that use it can read.
+      description: A Secret is the metadata of a secret. Only the containers that use the secret can read the content.
       type: object
       required: [name, changed_at, used_by]
       properties:
@@ -10110,14 +10121,14 @@ components:
       required: [changed, apps]
       properties:
         changed:
-          description: 'false: it had this content already.'
+          description: false if the content was already the same.
           type: boolean
         apps:
-          description: their containers are replaced, so that they get the new content.
+          description: the apps whose containers are replaced to get the new content.
           type: [array, "null"]
           items: {type: string}
     SecretContent:
-      description: SecretContent is what a secret contains. Only cells receive it.
+      description: SecretContent is the content of a secret, which only cells can retrieve.
       type: object
       required: [content]
       properties:
@@ -10126,7 +10137,7 @@ components:
           type: string
           contentEncoding: base64
     SecretFile:
-      description: A SecretFile is a read-only file in each container of an app that has the content of a secret. It is only in memory.
+      description: A SecretFile is a read-only, in-memory file that holds a secret in each container of an app.
       type: object
       properties:
         secret:
@@ -10142,7 +10153,7 @@ components:
           description: 'owner, in the format of `App.user`; empty: root.'
           type: string
     Service:
-      description: A Service is what apps need to know to use a database or the like. Apps that are bound to it find it in the variable VCAP_SERVICES, as in Cloud Foundry.
+      description: A Service holds the details that apps need to use a database or the like. Bound apps find the service in the variable VCAP_SERVICES, as in Cloud Foundry.
       type: object
       required: [name, changed_at, used_by]
       properties:
@@ -10154,17 +10165,17 @@ components:
           type: object
           additionalProperties: {}
         tags:
-          description: by which libraries find it, such as postgres.
+          description: tags by which libraries find the service, such as postgres.
           type: array
           items: {type: string}
         display_name:
-          description: any text that replaces its name in VCAP_SERVICES and for cf.
+          description: '`display_name` is arbitrary text that replaces the service''s name in VCAP_SERVICES and for cf.'
           type: string
         app:
-          description: 'the app of the same project that is the service, without .PROJECT; empty: none.'
+          description: the app in the same project that provides the service, if any, without .PROJECT.
           type: string
         port:
-          description: 'of `app`; 0: the brain sets its primary port.'
+          description: a port of `app`; if 0, the brain fills in the primary port.
           type: integer
         changed_at:
           description: When it was last changed.
@@ -10175,7 +10186,7 @@ components:
           type: [array, "null"]
           items: {type: string}
         problem:
-          description: 'why the ServiceSpec can''t be read; empty: it can.'
+          description: why the ServiceSpec can't be read; normally empty.
           type: string
     ServiceBinding:
       description: A ServiceBinding gives an app the credentials of a service.
@@ -10185,14 +10196,14 @@ components:
           description: name of a service of the app's project.
           type: string
         name:
-          description: under which the app finds it; defaults to the service's name.
+          description: the name under which the app finds the service; defaults to the service's name.
           type: string
     ServiceNames:
-      description: ServiceNames is what name servers must know of a Compose service, besides what they know of every app.
+      description: ServiceNames holds the additional information that name servers need for a Compose service.
       type: object
       properties:
         origin:
-          description: only the names of the service and its container.
+          description: only the service name and the container name.
           $ref: '#/components/schemas/ComposeOrigin'
         alias_networks:
           description: see Routing.
@@ -10206,10 +10217,10 @@ components:
           description: App.DesiredInstances.
           type: integer
         down:
-          description: 'no container is going to start: it is stopped, or all of them have ended.'
+          description: 'no container is going to start: the service is stopped, or all containers have ended.'
           type: boolean
     ServiceSpec:
-      description: A ServiceSpec is the part of a Service that users set. It is stored and sent to cells as a secret.
+      description: A ServiceSpec is the part of a Service that users set. The spec is stored and sent to cells as a secret.
       type: object
       properties:
         credentials:
@@ -10217,20 +10228,20 @@ components:
           type: object
           additionalProperties: {}
         tags:
-          description: by which libraries find it, such as postgres.
+          description: tags by which libraries find the service, such as postgres.
           type: array
           items: {type: string}
         display_name:
-          description: any text that replaces its name in VCAP_SERVICES and for cf.
+          description: '`display_name` is arbitrary text that replaces the service''s name in VCAP_SERVICES and for cf.'
           type: string
         app:
-          description: 'the app of the same project that is the service, without .PROJECT; empty: none.'
+          description: the app in the same project that provides the service, if any, without .PROJECT.
           type: string
         port:
-          description: 'of `app`; 0: the brain sets its primary port.'
+          description: a port of `app`; if 0, the brain fills in the primary port.
           type: integer
     SessionAccepted:
-      description: SessionAccepted announces a connection. It must be accepted soon with a `accept` session.
+      description: SessionAccepted announces a connection, which must be accepted soon with a `accept` session.
       type: object
       required: [conn, from]
       properties:
@@ -10276,12 +10287,12 @@ components:
           type: string
     SessionKind:
       description: |-
-        SessionKind is what a session does inside an instance.
+        A SessionKind is the operation that a session performs inside an instance.
 
-        - `back-up`: `back-up` saves each of `BackupOrder.sources` as one snapshot of restic. The cell 1. copies what it can while the instances run, and calls BackupLink.Await; 2. with Stop, waits until no container uses the volumes; otherwise it pauses their users, if it has to or Together is set; 3. with Together, calls BackupLink.Await again, for no longer than MaxPause; 4. takes its snapshots or copies the rest, resumes the instances, and reports Captured; 5. runs restic for each source. The brain adds the snapshots to the repository only when the session has ended without an error.
+        - `back-up`: `back-up` saves each of `BackupOrder.sources` as a restic snapshot. The cell 1. copies as much as possible while the instances run, and calls BackupLink.Await; 2. with Stop, waits until no container uses the volumes; otherwise pauses their users, if necessary or if Together is set; 3. with Together, calls BackupLink.Await again, for no longer than MaxPause; 4. takes snapshots or copies the rest, resumes the instances, and reports Captured; 5. runs restic for each source. The brain adds the snapshots to the repository only when the session has ended without an error.
         - `restore`: `restore` makes the new volume `SessionRequest.volume` from `BackupOrder.snapshot`, completely or not at all.
         - `exec`: run `command` without a shell.
-        - `shell`: run `line` in a shell, or an interactive shell if it is empty.
+        - `shell`: run `line` in a shell; without `line`, run an interactive shell.
         - `sftp`: serve SFTP.
         - `read`: send `path` as a tar stream on channel 1.
         - `write`: unpack the tar stream from channel 0 to `path`.
@@ -10293,9 +10304,9 @@ components:
         - `send-volume`: send `volume` on channel 1, packed.
         - `receive-volume`: make `volume` from channel 0.
         - `measure-volume`: report the size of `volume` as `SessionControl.progress`.
-        - `rename-volume`: name the directory of `volume` after its key.
+        - `rename-volume`: rename the directory of `volume` to match the volume's key.
         - `make-room`: end with 28 unless `volume` fits on the disk.
-        - `check-connections`: `check-connections` is opened once other cells can connect to the cell's stand-ins for containers. It then reads their subnets by ID from channel 0, and sends a ConnectionCheck on channel 1, both as JSON.
+        - `check-connections`: `check-connections` opens once other cells can connect to the cell's stand-ins for containers. The cell then reads the other cells' subnets, by ID, from channel 0, and sends a ConnectionCheck on channel 1, both as JSON.
         - `snapshots`
         - `sync-volumes`
       type: string
@@ -10308,13 +10319,13 @@ components:
           description: port a `listen` session listens on.
           type: integer
     SessionRequest:
-      description: A SessionRequest describes what a session should do.
+      description: A SessionRequest describes the operation that a session should perform.
       type: object
       required: [kind]
       properties:
         kind: {$ref: '#/components/schemas/SessionKind'}
         command:
-          description: 'for `exec`: the program and its arguments.'
+          description: 'for `exec`: the program and arguments.'
           type: array
           items: {type: string}
         line:
@@ -10327,13 +10338,13 @@ components:
           description: 'for `write`: keep the tar stream''s owners; false: the app''s user owns all.'
           type: boolean
         changes:
-          description: 'for `write`: the stream has changes to absolute paths, as watch sends them.'
+          description: 'for `write`: the stream holds changes to absolute paths, as sent by watch.'
           type: boolean
         link:
-          description: 'for copies: if the source is a symbolic link, copy it instead of its target.'
+          description: 'for copies: don''t follow a source that is a symbolic link.'
           type: boolean
         detach:
-          description: 'for `exec`: end once the command has started, and discard its output.'
+          description: 'for `exec`: end once the command has started, and discard the output.'
           type: boolean
         env:
           description: NAME=value, in addition to the app's own.
@@ -10372,7 +10383,7 @@ components:
           description: for `back-up` and `restore`.
           $ref: '#/components/schemas/BackupOrder'
     Setting:
-      description: A Setting is a field of an app as people read it.
+      description: A Setting is a field of an app in human-readable form.
       type: object
       required: [label, lines]
       properties:
@@ -10380,15 +10391,15 @@ components:
           description: such as Memory.
           type: string
         lines:
-          description: at least one.
+          description: the value as text; never empty.
           type: [array, "null"]
           items: {type: string}
     SharedQuota:
-      description: A SharedQuota limits the sum of all projects that have one with its name, like the quota of an organization in Cloud Foundry.
+      description: A SharedQuota limits the total usage of all projects whose shared quota has the same name, like the quota of an organization in Cloud Foundry.
       type: object
       properties:
         name:
-          description: 'empty: there is none.'
+          description: empty if there is no shared quota.
           type: string
         memory_mb:
           description: MiB; the sum of the memory limits of `instances`.
@@ -10397,10 +10408,10 @@ components:
           description: of apps that aren't stopped, and tasks and builds that haven't ended.
           type: integer
         volumes:
-          description: named volumes, including those that no app uses.
+          description: named volumes, including unused volumes.
           type: integer
         volume_mb:
-          description: MiB; the sum of the size limits of `volumes`, which must all have one.
+          description: MiB; the sum of the size limits of `volumes`, which must all have a limit.
           type: integer
         image_mb:
           description: MiB; images and uploaded files in the cluster's registry.
@@ -10414,20 +10425,20 @@ components:
           description: set by the brain; the same for the same `match` and `project`.
           type: string
         match:
-          description: '`match` is the ID, rule or subject of an alert, or a pattern for one such as web-*. Empty: all alerts.'
+          description: '`match` is the ID, rule or subject of an alert, or a pattern such as web-*. An empty value matches all alerts.'
           type: string
         project:
           description: 'only this project''s alerts; empty: all, which is only for admins.'
           type: string
         until:
-          description: when it ends.
+          description: when the silence ends.
           type: string
           format: date-time
         reason:
           description: a note for other users.
           type: string
         user:
-          description: who added it; set by the brain.
+          description: the user who added the silence; set by the brain.
           type: string
     SleepChange:
       description: A SleepChange changes when and how the apps of a project sleep. Omitted fields change nothing.
@@ -10442,26 +10453,26 @@ components:
           $ref: '#/components/schemas/SleepMode'
     SleepMode:
       description: |-
-        A SleepMode says what happens to an idle app. Empty: what its project says, or else `freeze`.
+        A SleepMode says how an idle app sleeps. The empty value selects the project's mode, or else `freeze`.
 
-        - `freeze`: its processes are frozen, and later moved to swap if the cell has some.
-        - `stop`: its container is stopped, and started again at the same address.
-        - `never`: it stays awake, whatever its project says.
+        - `freeze`: the processes are frozen, and later moved to swap if the cell has swap.
+        - `stop`: the container is stopped, and started again at the same address.
+        - `never`: the app stays awake, regardless of the project's settings.
       type: string
       enum: [freeze, stop, never, ""]
     SleepOrder:
-      description: A SleepOrder tells a cell when an instance may sleep. The cell judges the instances of the group that it runs itself.
+      description: A SleepOrder tells a cell when an instance may sleep. The cell itself decides whether the group's local instances are idle.
       type: object
       properties:
         after:
-          description: without use from outside of its group.
+          description: the time without use from outside the group before sleeping.
           type: string
           examples: [1m30s]
         stop:
           description: '`stop`, and not `freeze`.'
           type: boolean
         group:
-          description: unique names of the apps that sleep together, in order, including this one.
+          description: the sorted unique names of the apps that sleep together, including this app.
           type: [array, "null"]
           items: {type: string}
         elsewhere: {$ref: '#/components/schemas/Elsewhere'}
@@ -10472,17 +10483,17 @@ components:
       description: |-
         A SleepState is how far an instance is from sleeping.
 
-        - `awake`: it is starting or in use, or was used less than SleepPolicy.After ago.
-        - `idle`: it would sleep, but something else keeps it awake.
+        - `awake`: starting, in use, or used less than SleepPolicy.After ago.
+        - `idle`: ready to sleep, but kept awake by something else.
         - `asleep`
       type: string
       enum: [awake, idle, asleep, ""]
     SleepStatus:
-      description: A SleepStatus is what a cell reports about an instance with a SleepOrder. A sleeping instance is Running, and keeps its address and its routes. Reports share the value, so it's replaced and never changed.
+      description: A SleepStatus is a cell's report about an instance with a SleepOrder. A sleeping instance is Running, with the same address and routes. Reports share the value, which must be replaced rather than modified.
       type: object
       properties:
         after:
-          description: without use from outside of its group.
+          description: the time without use from outside the group before sleeping.
           type: string
           examples: [1m30s]
         stop:
@@ -10490,31 +10501,31 @@ components:
           type: boolean
         state: {$ref: '#/components/schemas/SleepState'}
         since:
-          description: 'when it last fell asleep or woke; zero: it has never slept.'
+          description: when the instance last fell asleep or woke; zero before the first sleep.
           type: string
           format: date-time
         woken_by:
-          description: '`woken_by` and `used_by` are nouns such as "a request through a router" or "a connection from api.shop". what ended its last sleep.'
+          description: '`woken_by` and `used_by` are nouns such as "a request through a router" or "a connection from api.shop". the cause of the last wake-up.'
           type: string
         used_by:
-          description: 'its last use; empty: none since it was started, or since Lattice was.'
+          description: the last use; empty if unused since the instance or Lattice started.
           type: string
         used_at:
           description: the time from which `after` counts; may be as old as the last report.
           type: string
           format: date-time
         kept_awake_by:
-          description: '`kept_awake_by` is set while it''s `idle`, or something is open. It is a clause such as "web.shop/0 is in use" or "a session is open".'
+          description: '`kept_awake_by` is a clause such as "web.shop/0 is in use" or "a session is open", set while the state is `idle` or something is open.'
           type: string
         swapped:
-          description: it is asleep, and its memory was moved to swap.
+          description: the sleeping instance's memory was moved to swap.
           type: boolean
         awake_bytes:
-          description: the largest `Instance.memory_bytes` with which it has fallen asleep.
+          description: the largest `Instance.memory_bytes` measured when falling asleep.
           type: integer
           format: int64
     Snapshot:
-      description: A Snapshot is the read-only content of a volume at one moment.
+      description: A Snapshot is the read-only content of a volume at a point in time.
       type: object
       properties:
         name:
@@ -10522,11 +10533,11 @@ components:
           type: string
         kind: {$ref: '#/components/schemas/SnapshotKind'}
         at:
-          description: when it was taken, by the primary's clock.
+          description: when the snapshot was taken, by the primary's clock.
           type: string
           format: date-time
         epoch:
-          description: in which it was taken.
+          description: the epoch in which the snapshot was taken.
           type: integer
           format: int64
         app:
@@ -10538,13 +10549,13 @@ components:
           format: int64
     SnapshotAction:
       description: |-
-        SnapshotAction is what a SnapshotOrder asks for.
+        A SnapshotAction is the action that a SnapshotOrder requests.
 
         - `take`
         - `delete`
         - `clone`: make the volume New from the snapshot of the only volume.
         - `find`: answer with the volumes that have the snapshot.
-        - `changed`: answer with the volumes that differ from all their snapshots of its kind.
+        - `changed`: answer with the volumes that differ from all their snapshots of the given kind.
       type: string
       enum: [take, delete, clone, find, changed, ""]
     SnapshotCloneRequest:
@@ -10559,28 +10570,28 @@ components:
       description: |-
         SnapshotKind says why a snapshot was taken.
 
-        - `transient`: for a copy or a backup; users don't see it.
+        - `transient`: for a copy or a backup; hidden from users.
         - `scheduled`
         - `update`: before a new revision first used the volume.
         - `manual`: on request.
-        - `replaced`: what a rollback has replaced.
-        - `stranded`: what a former primary had written and no copy got before a failover.
+        - `replaced`: the data that a rollback replaced.
+        - `stranded`: a former primary's writes that reached no copy before a failover.
       type: string
       enum: [transient, scheduled, update, manual, replaced, stranded, ""]
     SnapshotOrder:
-      description: A SnapshotOrder tells a cell to do something with one snapshot of each of some volumes.
+      description: A SnapshotOrder tells a cell to perform an action on a snapshot of each listed volume.
       type: object
       properties:
         action: {$ref: '#/components/schemas/SnapshotAction'}
         volumes:
-          description: their IDs.
+          description: the IDs of the volumes.
           type: [array, "null"]
           items: {type: string}
         snapshot:
-          description: its name and kind.
+          description: the snapshot's name and kind.
           $ref: '#/components/schemas/Snapshot'
         together:
-          description: '`together` means that other cells take their snapshots at the same moment. The cell waits for them twice, before and after it has paused the volumes'' users: it sends an empty frame on channel 1, and goes on when it gets one on channel 0.'
+          description: '`together` means that other cells take their snapshots at the same moment. The cells synchronize twice, before and after pausing the volumes'' users: each cell sends an empty frame on channel 1, and waits for an empty frame on channel 0.'
           type: boolean
         new:
           description: for `clone`.
@@ -10590,11 +10601,11 @@ components:
       type: object
       properties:
         with:
-          description: their IDs; volumes that an instance uses together are always included.
+          description: the IDs of the further volumes; volumes that an instance uses together are always included.
           type: array
           items: {type: string}
     SnapshotSet:
-      description: A SnapshotSet is the snapshots of several volumes that have one name.
+      description: A SnapshotSet is a set of snapshots of several volumes, all with the same name.
       type: object
       required: [name, volumes]
       properties:
@@ -10602,7 +10613,7 @@ components:
           description: of the snapshots.
           type: string
         volumes:
-          description: their names, in order.
+          description: the names of the volumes, sorted.
           type: [array, "null"]
           items: {type: string}
     State:
@@ -10611,9 +10622,9 @@ components:
 
         - `UNCLAIMED`: not placed on a cell yet.
         - `CLAIMED`: placed on a cell and starting.
-        - `RUNNING`: healthy and routable.
+        - `RUNNING`: started; the flags decide whether the instance gets requests.
         - `CRASHED`: waiting to be restarted.
-        - `PENDING`: waiting for a cell or for its next attempt.
+        - `PENDING`: waiting for a cell or for the next attempt.
         - `COMPLETED`: finished, successfully or not.
       type: string
       enum: [UNCLAIMED, CLAIMED, RUNNING, CRASHED, PENDING, COMPLETED, ""]
@@ -10630,22 +10641,22 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Instance'}
         awaited:
-          description: '`awaited` means that no instance can take requests, but one will soon: routers let them wait.'
+          description: '`awaited` means that no instance can take requests yet, but an instance soon will, so routers hold the requests.'
           type: boolean
         urls:
           description: public `urls` of the app, such as http://web.lattice.localhost:8080.
           type: [array, "null"]
           items: {type: string}
         tcp:
-          description: public addresses of its PortRoutes.
+          description: the public addresses of the app's PortRoutes.
           type: array
           items: {$ref: '#/components/schemas/PortAddress'}
         host_paths:
-          description: the cells on which its project has written to the host paths that it mounts.
+          description: the cells on which the project has written to the app's host paths.
           type: array
           items: {$ref: '#/components/schemas/HostPath'}
         ports_closed:
-          description: '`ports_closed` means that it is a Compose service of which nothing runs, so that others may have its ports.'
+          description: '`ports_closed` is set for a Compose service with no running containers, whose ports other apps may take.'
           type: boolean
     StoredImage:
       description: A StoredImage is an image in the brain's registry.
@@ -10659,31 +10670,31 @@ components:
           description: sha256:….
           type: string
         tags:
-          description: tags that point to it.
+          description: the tags that point to the image.
           type: array
           items: {type: string}
         bytes:
-          description: compressed size of its layers, including layers shared with other images.
+          description: the compressed size of the layers, including layers shared with other images.
           type: integer
           format: int64
         used_at:
-          description: when a cell or user last requested it.
+          description: when a cell or user last requested the image.
           type: string
           format: date-time
         used_by:
-          description: apps that run it or can be rolled back to it.
+          description: the apps that run the image or can be rolled back to it.
           type: array
           items: {type: string}
         tagged_in:
-          description: projects whose Compose services get it by a name; see ImageTag.
+          description: the projects that have a tag for the image; see ImageTag.
           type: array
           items: {type: string}
         created_at:
-          description: 'as its configuration says; zero: unknown.'
+          description: from the image's configuration; zero if unknown.
           type: string
           format: date-time
         cached:
-          description: copy of an image in another registry, so it can be pulled again.
+          description: a copy of an image in another registry, which can be pulled again.
           type: boolean
         built:
           description: 'omitted: not built by this cluster.'
@@ -10692,7 +10703,7 @@ components:
           description: some layers are missing because no cell has requested them.
           type: boolean
         cells:
-          description: cells that have it, among the images they used last.
+          description: the cells that have this image among their most recently used.
           type: array
           items: {type: string}
     StrandedSnapshot:
@@ -10705,11 +10716,11 @@ components:
           type: string
         kind: {$ref: '#/components/schemas/SnapshotKind'}
         at:
-          description: when it was taken, by the primary's clock.
+          description: when the snapshot was taken, by the primary's clock.
           type: string
           format: date-time
         epoch:
-          description: in which it was taken.
+          description: the epoch in which the snapshot was taken.
           type: integer
           format: int64
         app:
@@ -10720,14 +10731,14 @@ components:
           type: integer
           format: int64
         cell:
-          description: that has it.
+          description: the cell that has the snapshot.
           type: string
     Strategy:
       description: |-
         Strategy is how an app's instances are replaced in a rollout.
 
-        - `rolling`: start new instances before stopping old ones, a few at a time.
-        - `recreate`: stop all old instances before starting new ones.
+        - `rolling`: start new instances before stopping old instances, a few at a time.
+        - `recreate`: stop all old instances before starting new instances.
         - `canary`: like `rolling`, but pause after the first instance until promoted.
       type: string
       enum: [rolling, recreate, canary, ""]
@@ -10748,11 +10759,11 @@ components:
       type: string
       enum: [out, err, event]
     TagName:
-      description: A TagName names one of a project's image tags.
+      description: A TagName names an image tag of a project.
       type: object
       properties:
         project:
-          description: whose tag it is.
+          description: the project that owns the tag.
           type: string
         name:
           description: as in a Compose file, such as postgres:17.
@@ -10762,7 +10773,7 @@ components:
       type: object
       properties:
         project:
-          description: whose tag it is.
+          description: the project that owns the tag.
           type: string
         name:
           description: as in a Compose file, such as postgres:17.
@@ -10771,7 +10782,7 @@ components:
           description: cluster/NAME@DIGEST.
           type: string
     Task:
-      description: A Task is a container that runs once to completion, with its outcome. An attempt is never started twice, even if it is unclear whether it started. A failed task gets another attempt only if `retries` allows it.
+      description: A Task is a container that runs once to completion, together with the outcome. An attempt is never started twice, even if the result of the first start is unknown. A failed task gets another attempt only if `retries` allows.
       type: object
       required: [spec]
       properties:
@@ -10779,10 +10790,10 @@ components:
           description: unique among apps and tasks.
           type: string
         spec:
-          description: what to run; has the task's name, one instance, no checks and no routes.
+          description: the workload; has the task's name, a single instance, no checks and no routes.
           $ref: '#/components/schemas/App'
         timeout:
-          description: 'per attempt; 0: none.'
+          description: 'per attempt; 0: no limit.'
           type: string
           examples: [1m30s]
         retries:
@@ -10802,26 +10813,26 @@ components:
           description: the task builds an image; only the builds API may set this.
           $ref: '#/components/schemas/Build'
         replace:
-          description: what to do if there is a finished task of this name.
+          description: how to handle a finished task with the same name.
           $ref: '#/components/schemas/ReplacePolicy'
         restricted:
-          description: '`restricted` is set by the brain unless an admin has created the task: its callback, and the pulls of a build, then follow the project''s rules for outgoing connections.'
+          description: '`restricted` is set by the brain unless an admin created the task. The callback, and the pulls of a build, then follow the project''s rules for outgoing connections.'
           type: boolean
         owner:
-          description: set by the brain; the callback ends when this user loses the rights for it.
+          description: set by the brain; the callback ends when this user loses the necessary rights.
           $ref: '#/components/schemas/Owner'
         schedule:
-          description: 'schedule that created it; empty: a user did.'
+          description: the schedule that created the task; empty if a user did.
           type: string
         state: {$ref: '#/components/schemas/State'}
         failed:
-          description: Completed with an exit code other than 0, or without one.
+          description: Completed with a nonzero exit code, or without an exit code.
           type: boolean
         cancelled:
-          description: a user has canceled it.
+          description: a user has canceled the task.
           type: boolean
         reason:
-          description: why it failed, or what it is waiting for.
+          description: why the task failed, or is waiting.
           type: string
         exit_code:
           description: 'of the latest attempt; omitted: the process did not exit by itself.'
@@ -10842,7 +10853,7 @@ components:
           type: string
           format: date-time
         ended_at:
-          description: when it was Completed.
+          description: when the task became Completed.
           type: string
           format: date-time
         retry_at:
@@ -10853,14 +10864,14 @@ components:
           description: 'delivery of the webhook; omitted: not requested, or not due yet.'
           $ref: '#/components/schemas/CallbackStatus'
         run:
-          description: '`run` is the latest attempt as its cell reports it. It is never stored.'
+          description: '`run` is the latest attempt as reported by the cell, and is never stored.'
           $ref: '#/components/schemas/Instance'
     TaskAssignment:
       description: TaskAssignment is the additional part of an Assignment that is an attempt of a task.
       type: object
       properties:
         timeout:
-          description: 'per attempt; 0: none.'
+          description: 'per attempt; 0: no limit.'
           type: string
           examples: [1m30s]
         retries:
@@ -10880,16 +10891,16 @@ components:
           description: the task builds an image; only the builds API may set this.
           $ref: '#/components/schemas/Build'
         replace:
-          description: what to do if there is a finished task of this name.
+          description: how to handle a finished task with the same name.
           $ref: '#/components/schemas/ReplacePolicy'
         restricted:
-          description: '`restricted` is set by the brain unless an admin has created the task: its callback, and the pulls of a build, then follow the project''s rules for outgoing connections.'
+          description: '`restricted` is set by the brain unless an admin created the task. The callback, and the pulls of a build, then follow the project''s rules for outgoing connections.'
           type: boolean
         owner:
-          description: set by the brain; the callback ends when this user loses the rights for it.
+          description: set by the brain; the callback ends when this user loses the necessary rights.
           $ref: '#/components/schemas/Owner'
         started:
-          description: 'it already started: a cell that doesn''t know it must not start it again.'
+          description: the attempt must not be started again, even if unknown to the cell.
           type: boolean
     TerminalSize:
       description: 'TerminalSize is the size of a terminal in characters; 0: unknown.'
@@ -10909,7 +10920,7 @@ components:
         - `udp`
       type: string
     Tunnel:
-      description: A Tunnel is where a cell can be reached by WireGuard. It is zero for a cell that can't, or that was revoked.
+      description: A Tunnel is the WireGuard endpoint of a cell. The value is zero if the cell has no such endpoint or was revoked.
       type: object
       properties:
         endpoint:
@@ -10920,7 +10931,7 @@ components:
           description: base64.
           type: string
         blocked:
-          description: '`blocked` is set if a firewall on the cell drops what comes through the tunnel for its containers.'
+          description: '`blocked` is set if a firewall on the cell drops tunnel traffic for the cell''s containers.'
           type: boolean
     Ulimit:
       description: A Ulimit limits a resource of each process; -1 means unlimited.
@@ -10931,7 +10942,7 @@ components:
           type: integer
           format: int64
         hard:
-          description: how far a process may raise it.
+          description: the ceiling to which a process may raise the soft limit.
           type: integer
           format: int64
     Unplaceable:
@@ -10966,32 +10977,32 @@ components:
           description: 'empty: Rolling.'
           $ref: '#/components/schemas/Strategy'
         max_in_flight:
-          description: 'instances replaced at the same time; 0: a quarter of them, at least 1.'
+          description: 'instances replaced at the same time; 0: a quarter of all instances, at least 1.'
           type: integer
         renew_volumes:
           description: '`renew_volumes` gives a Compose service new containers with new anonymous volumes. The old volumes become orphans.'
           type: boolean
         ignore_down:
-          description: '`ignore_down` replaces healthy instances without waiting for those that are down. It also applies to a rollout that is under way.'
+          description: '`ignore_down` replaces healthy instances without waiting for instances that are down. The option also applies to a rollout in progress.'
           type: boolean
         pull:
           description: ask the registry again which digest the image's tag refers to.
           type: boolean
     UpdateSnapshot:
-      description: An UpdateSnapshot says what a cell does before it first starts an instance, with each of its writable volumes that has snapshots.
+      description: An UpdateSnapshot tells a cell how to treat an instance's writable, snapshot-enabled volumes before the instance first starts.
       type: object
       properties:
         name:
           description: '`RolloutData.snapshot`; empty: nothing.'
           type: string
         take:
-          description: take it, unless it exists.
+          description: take the snapshot if missing.
           type: boolean
         guard:
-          description: wait while a volume differs from it.
+          description: wait while a volume differs from the snapshot.
           type: boolean
     UserChange:
-      description: A UserChange changes the rights of a user, if `rights` is set, or else the password. If that is empty, it creates a new token.
+      description: A UserChange changes the rights of a user if `rights` is set, or else the password. If the password is empty too, a new token is created.
       type: object
       properties:
         rights: {$ref: '#/components/schemas/UserRights'}
@@ -11057,44 +11068,44 @@ components:
           type: string
           format: date-time
     Volume:
-      description: A Volume is a directory whose content survives its containers.
+      description: A Volume is a directory whose content outlives containers.
       type: object
       properties:
         source:
-          description: '`source` is a name, nfs://HOST[:PORT]/PATH, an absolute path, or `none`. With a name, each instance index gets its own directory on its cell''s disk, and the instance stays on that cell. An NFS directory is shared by all instances. A path is on a cell that allows apps to use it.'
+          description: '`source` is a name, nfs://HOST[:PORT]/PATH, an absolute path, or `none`. With a name, each instance index gets a separate directory on a cell''s disk, and the instance stays on that cell. An NFS directory is shared by all instances. An absolute path refers to the cell''s machine, and must be allowed by the cell.'
           type: string
         path:
           description: in the container.
           type: string
         read_only:
-          description: containers can't write to it.
+          description: containers can't write to the volume.
           type: boolean
         shared:
-          description: '`shared` makes a named volume belong to the project, as in Compose: all instances of all apps that name it use the same directory, on one cell. `source` may then be NAME.PROJECT for a volume of another project.'
+          description: '`shared` makes a named volume belong to the project, as in Compose: all instances of all apps that name the volume use the same directory on the same cell. `source` may then be NAME.PROJECT for a volume of another project.'
           type: boolean
         compose_name:
-          description: '`compose_name` is what Docker would call the volume, such as shop_data, if a Compose file declares it and doesn''t call it external. Only such volumes are deleted by ''compose down --volumes''.'
+          description: '`compose_name` is Docker''s name, such as shop_data, for a non-external volume that a Compose file declares. Only such volumes are deleted by ''compose down --volumes''.'
           type: string
         files:
-          description: '`files` is the digest of the user''s files in the cluster''s registry. A new volume starts with them. If they change, the changed ones are copied, except those that the app has changed as well. Empty: it starts with what the image has at `path`.'
+          description: '`files` is the digest of the user''s files in the cluster''s registry. A new volume starts with these files. Later changes are copied too, except to files that the app has also changed. If empty, the volume starts with the image''s content at `path`.'
           type: string
         directory:
-          description: '`directory` is the directory with the files on the user''s machine. The client uploads them and sets `files` instead; the brain knows only that.'
+          description: '`directory` is the directory with the files on the user''s machine. The client uploads the directory and sends the brain only `files`.'
           type: string
         copy_of:
-          description: '`copy_of` is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data. The brain remembers it in `Project.directories`. Empty: none, or version 0.2.0 has deployed the app.'
+          description: '`copy_of` is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data. The brain records the copy in `Project.directories`. Empty for other volumes, and for apps deployed by version 0.2.0.'
           type: string
         subpath:
-          description: '`subpath` is the file or directory in the volume that is mounted, such as logs/web. It must exist. Empty: all of it.'
+          description: '`subpath` is an existing file or directory in the volume to mount, such as logs/web. If empty, the whole volume is mounted.'
           type: string
         no_copy:
           description: an empty volume doesn't get the files that the image has at `path`.
           type: boolean
         grant:
-          description: 'for a path of the cell; zero: the cell must allow it.'
+          description: for a host path; without a grant, the cell must allow the path.
           $ref: '#/components/schemas/Grant'
     VolumeBackup:
-      description: A VolumeBackup is a copy of a volume, of a mounted directory or of the cluster's state, outside of the cells. It's a snapshot in a restic repository, or if version 0.1.0 has made it, a tar archive with this description as JSON beside it.
+      description: A VolumeBackup is a copy, kept outside the cells, of a volume, a mounted directory or the cluster's state. A backup is a snapshot in a restic repository. Backups made without restic are tar archives, each accompanied by this description as JSON.
       type: object
       required: [name, volume, at, cell, bytes]
       properties:
@@ -11105,20 +11116,20 @@ components:
           description: zero for a directory and for the cluster's state.
           $ref: '#/components/schemas/VolumeKey'
         directory:
-          description: the path of a mounted directory on its cell.
+          description: the path of a mounted directory on the cell.
           type: string
         state:
-          description: it has the cluster's state, for 'lattice restore'.
+          description: the backup holds the cluster's state, for 'lattice restore'.
           type: boolean
         at:
-          description: when it began; the same for all that were made together.
+          description: when the backup began; the same for backups made together.
           type: string
           format: date-time
         cell:
           description: where the volume was.
           type: string
         bytes:
-          description: 'of the volume, as it was last measured; 0: unknown.'
+          description: the last measured size of the volume; 0 if unknown.
           type: integer
           format: int64
         snapshot:
@@ -11128,10 +11139,10 @@ components:
           description: whose repository has the snapshot; empty for the cluster's state.
           type: string
         plan:
-          description: 'volume, project or cluster: the plan that has made it, and deletes it; empty: a user.'
+          description: '`plan` names the plan that made the backup and will delete it: volume, project or cluster. Empty for a manual backup.'
           type: string
         project_owned:
-          description: '`project_owned` says that a plan of the project''s editors has made it, or for an archive, an editor.'
+          description: '`project_owned` means that the backup was made by a plan of the project''s editors or, for an archive, by an editor.'
           type: boolean
         archive_bytes:
           description: size of an archive.
@@ -11141,7 +11152,7 @@ components:
           description: of an archive, in hexadecimal.
           type: string
         problem:
-          description: why nothing else is known of it, such as a damaged description.
+          description: why nothing else is known about the backup, such as a damaged description.
           type: string
     VolumeBackupPlan:
       description: A VolumeBackupPlan says when to back up a volume, a project or the cluster. If all numbers to keep are 0, all backups are kept.
@@ -11151,7 +11162,7 @@ components:
           description: as in Schedule, in UTC.
           type: string
         stop:
-          description: stop the instances that use a volume instead of pausing them.
+          description: stop, rather than pause, the instances that use a volume.
           type: boolean
         max_pause:
           description: 'how long instances may be paused, up to 24 hours; 0: 10 seconds.'
@@ -11161,26 +11172,26 @@ components:
           description: how many of the newest backups to keep.
           type: integer
         keep_daily:
-          description: of how many days with a backup to keep the last one, too.
+          description: '`keep_daily` is the number of days for which the day''s last backup is kept as well. Days without a backup don''t count.'
           type: integer
         keep_weekly:
-          description: the same for weeks.
+          description: like `keep_daily`, for weeks.
           type: integer
         keep_monthly:
-          description: and for months.
+          description: like `keep_daily`, for months.
           type: integer
         project_owned:
-          description: '`project_owned` says that an editor has set the plan, so that all editors of its project can change it and delete its backups. Otherwise it''s the cluster''s, like all plans of version 0.2.0, and only admins can. Either way, it outlasts its user.'
+          description: '`project_owned` means that an editor set the plan, so all editors of the project can change the plan and delete its backups. Other plans, including all plans from version 0.2.0, belong to the cluster and are managed only by admins. In both cases, the plan outlasts the user.'
           type: boolean
         next_at:
           description: when the next backup is due.
           type: string
           format: date-time
         error:
-          description: why the last planned backup failed, until one succeeds.
+          description: why the last planned backup failed; cleared by the next success.
           type: string
         failing_since:
-          description: the first of the failures in a row.
+          description: when the current series of failures began.
           type: string
           format: date-time
     VolumeBackupRequest:
@@ -11188,7 +11199,7 @@ components:
       type: object
       properties:
         stop:
-          description: stop the instances that use a volume instead of pausing them.
+          description: stop, rather than pause, the instances that use a volume.
           type: boolean
         max_pause:
           description: 'how long instances may be paused, up to 24 hours; 0: 10 seconds.'
@@ -11198,7 +11209,7 @@ components:
           description: '`or_archive` makes an unencrypted archive instead, if restic or the passphrase is missing.'
           type: boolean
     VolumeFailover:
-      description: A VolumeFailover says what a failover does, and what it loses.
+      description: A VolumeFailover describes a failover and the resulting loss of data.
       type: object
       required: [volumes, from, to, snapshot, current_at]
       properties:
@@ -11213,18 +11224,18 @@ components:
           description: the cell with the copy.
           type: string
         snapshot:
-          description: with which the volumes go on.
+          description: the snapshot that the volumes continue from.
           type: string
         current_at:
           description: the copy has everything that was written until then.
           type: string
           format: date-time
         lost_at:
-          description: 'when the lease of `from` ended, or else when its next report was due; zero: unknown.'
+          description: when the lease of `from` ended, or else when the next report was due; zero if unknown.
           type: string
           format: date-time
         stops:
-          description: the instances on `from` stopped at `lost_at`; otherwise they may have gone on writing.
+          description: the instances on `from` stopped at `lost_at`; if false, writes may have continued.
           type: boolean
         warnings:
           description: other risks, in whole sentences.
@@ -11242,7 +11253,7 @@ components:
           type: string
           format: date-time
     VolumeFence:
-      description: 'A VolumeFence reports that a cell has carried out VolumeAssignment.Fence: it has saved that, its snapshots of the volume no longer change, and all leases that it has granted have ended.'
+      description: 'A VolumeFence reports that a cell has carried out VolumeAssignment.Fence: the fence is saved, the cell''s snapshots of the volume no longer change, and all leases granted by the cell have ended.'
       type: object
       properties:
         id:
@@ -11253,11 +11264,11 @@ components:
           type: integer
           format: int64
     VolumeHandover:
-      description: A VolumeHandover is what the brain has to remember while cells catch up with a VolumeAssignment. Cells don't get it.
+      description: A VolumeHandover is the state that the brain keeps while cells catch up with a VolumeAssignment. This state is not sent to cells.
       type: object
       properties:
         leased:
-          description: '`leased` means that the primary has confirmed that, in this epoch, it stops without a lease from one of the witnesses or `former_witnesses`. Without it, no failover is automatic.'
+          description: '`leased` means that the primary has promised, for this epoch, to stop without a lease from a current witness or a cell in `former_witnesses`. No failover is automatic without this promise.'
           type: boolean
         store:
           description: '`store` is the ID of the store that knows all epochs of the volume. A restored store has another ID, and so believes the cells.'
@@ -11267,7 +11278,7 @@ components:
           type: integer
           format: int64
         former_witnesses:
-          description: they count until the primary has confirmed the current ones.
+          description: '`former_witnesses` still count as witnesses until the primary has confirmed the current list.'
           type: array
           items: {type: string}
         former_copies:
@@ -11279,30 +11290,30 @@ components:
           type: array
           items: {type: string}
     VolumeImage:
-      description: A VolumeImage is the state of a volume with snapshots on one cell.
+      description: A VolumeImage is the state of a volume with snapshots on a particular cell.
       type: object
       properties:
         epoch:
-          description: the highest that the cell has carried out.
+          description: the highest epoch that the cell has carried out.
           type: integer
           format: int64
         live:
-          description: 'it has writable data, as the primary of `epoch`; false: it''s a copy.'
+          description: the cell has writable data, as the primary of `epoch`; false for a copy.
           type: boolean
         snapshots:
-          description: that are complete and on the disk, oldest first.
+          description: the complete snapshots on the disk, oldest first.
           type: array
           items: {$ref: '#/components/schemas/Snapshot'}
         current_at:
-          description: '`current_at` is, for a copy, the last moment at which the primary is known to have had nothing newer. Zero: it''s incomplete.'
+          description: '`current_at` is the last time at which a copy is known to have been up to date with the primary, or zero for an incomplete copy.'
           type: string
           format: date-time
         image_bytes:
-          description: what it takes of the cell's disk, with all snapshots.
+          description: the space used on the cell's disk, including all snapshots.
           type: integer
           format: int64
     VolumeKey:
-      description: A VolumeKey identifies a named volume. It belongs to one instance index of an app, to a task (with `index` 0), or to a project.
+      description: A VolumeKey identifies a named volume, which belongs to an instance index of an app, to a task (with `index` 0), or to a project.
       type: object
       properties:
         app:
@@ -11318,18 +11329,18 @@ components:
           description: empty for a volume of an app.
           type: string
     VolumeLapse:
-      description: A VolumeLapse is a witness's report that all leases that it has granted for a volume have ended.
+      description: A VolumeLapse reports that all leases that a witness has granted for a volume have ended.
       type: object
       properties:
         id:
           description: of the volume.
           type: string
         at:
-          description: 'when the last one ended, by the witness''s clock; zero: unknown.'
+          description: when the last lease ended, by the witness's clock; zero if unknown.
           type: string
           format: date-time
     VolumeLease:
-      description: A VolumeLease is a primary's promise that, in `epoch`, the users of a volume only run while it has a lease from one of `witnesses`. It has saved that, its kernel enforces it, and all leases from other cells have ended.
+      description: A VolumeLease is a primary's promise that, in `epoch`, the users of a volume only run while the primary has a lease from a cell in `witnesses`. The promise is saved and enforced by the kernel, and all leases from other cells have ended.
       type: object
       properties:
         id:
@@ -11360,10 +11371,10 @@ components:
       type: object
       properties:
         snapshots:
-          description: it's a btrfs image, which all other fields imply.
+          description: the volume is a btrfs image; implied by all other fields.
           type: boolean
         snapshot_schedule:
-          description: 'empty: none.'
+          description: 'empty: no scheduled snapshots.'
           type: string
         keep_snapshots:
           description: how many automatic snapshots of each kind are kept.
@@ -11372,13 +11383,13 @@ components:
           description: at least 1 with `auto_failover`.
           type: integer
         auto_failover:
-          description: its instances only run while its cell has a lease.
+          description: the volume's instances only run while the cell has a lease.
           type: boolean
         size_mb:
           description: 'MiB; 0: no limit.'
           type: integer
     VolumeProgress:
-      description: A VolumeProgress is how far a backup, a restore or a move is. `total` is 0 if it is unknown.
+      description: A VolumeProgress is the progress of a backup, a restore or a move. `total` is 0 if unknown.
       type: object
       required: [done, total]
       properties:
@@ -11391,10 +11402,10 @@ components:
           type: integer
           format: int64
         backup:
-          description: a new one that is complete.
+          description: a newly completed backup.
           $ref: '#/components/schemas/VolumeBackup'
         warning:
-          description: what a backup leaves out.
+          description: describes data left out of a backup.
           type: string
         cell:
           description: where a moved or restored volume is now.
@@ -11411,30 +11422,30 @@ components:
       type: object
       properties:
         volume:
-          description: 'APP/NAME/INDEX or NAME.PROJECT; empty: the one that was backed up.'
+          description: 'APP/NAME/INDEX or NAME.PROJECT; empty: the volume that was backed up.'
           type: string
         cell:
           description: 'empty: where the volume is, or was.'
           type: string
         with:
-          description: other backups to restore at the same moment, each to its own volume.
+          description: other backups to restore at the same moment, each to the original volume.
           type: array
           items: {type: string}
         only_lost:
-          description: refuse to replace a volume that its cell has.
+          description: refuse to replace a volume that still exists on the cell.
           type: boolean
         delete_current:
-          description: '`delete_current` deletes the replaced volumes with their snapshots. Otherwise they are kept under other names.'
+          description: '`delete_current` deletes the replaced volumes with their snapshots. By default, the volumes are kept under other names.'
           type: boolean
     VolumeSettings:
-      description: VolumeSettings say how named volumes are protected and limited. The cluster, a project, an app and a single volume can each have them. For every field, the most specific of these that isn't nil applies.
+      description: VolumeSettings say how named volumes are protected and limited. Settings can be made for the cluster, a project, an app and a single volume. For every field, the most specific value that is set applies.
       type: object
       properties:
         snapshots:
-          description: allow snapshots, and take one before each update.
+          description: allow snapshots, and take a snapshot before each update.
           type: boolean
         snapshot_schedule:
-          description: 'when to take more, as in Schedule, in UTC; empty: never.'
+          description: 'when to take scheduled snapshots, as in Schedule, in UTC; empty: never.'
           type: string
         keep_snapshots:
           description: how many automatic snapshots of each kind to keep.
@@ -11446,24 +11457,24 @@ components:
           description: start on a copy by itself when the volume's cell is lost.
           type: boolean
         size_mb:
-          description: 'the size limit in MiB; 0: none.'
+          description: 'the size limit in MiB; 0: no limit.'
           type: integer
     VolumeSettingsChange:
       description: 'A VolumeSettingsChange changes the settings of some volumes, of a project or of the cluster: exactly one of these.'
       type: object
       properties:
         volumes:
-          description: their IDs.
+          description: the IDs of the volumes.
           type: array
           items: {type: string}
         project:
-          description: its name.
+          description: the name of the project.
           type: string
         cluster:
-          description: only admins can change it.
+          description: change the cluster's settings; only for admins.
           type: boolean
         set:
-          description: the new values; a missing one stays as it is.
+          description: the new values; omitted settings are unchanged.
           $ref: '#/components/schemas/VolumeSettings'
         inherit:
           description: '`inherit` names the settings to clear: snapshots, snapshot-every, keep-snapshots, copies, failover or size.'
@@ -11477,11 +11488,11 @@ components:
         VolumeState is the state of a named volume.
 
         - `IN USE`: used by an instance.
-        - `KEPT`: reserved for its app until that has enough running instances again.
-        - `ORPHAN`: its app no longer exists.
-        - `SPARE`: outdated copy: another cell has the current one.
-        - `LOST`: missing on its cell.
-        - `REMOVING`: waiting to be deleted by its cell.
+        - `KEPT`: reserved until the app has enough running instances again.
+        - `ORPHAN`: the volume's app no longer exists.
+        - `SPARE`: an outdated copy; another cell has the current data.
+        - `LOST`: missing from the cell.
+        - `REMOVING`: waiting to be deleted by the cell.
       type: string
       enum: [IN USE, KEPT, ORPHAN, SPARE, LOST, REMOVING]
     VolumeStatus:
@@ -11512,22 +11523,22 @@ components:
           type: string
           format: date-time
         before:
-          description: '`before` is the key of the volume before it became one of a project. An earlier revision of its app still finds it by that.'
+          description: '`before` is the key that the volume had before becoming a project volume. Earlier revisions of the app still find the volume by this key.'
           $ref: '#/components/schemas/VolumeKey'
         compose_name:
-          description: '`compose_name` is `Volume.compose_name` of the first app that mounted it with one. Like `directory`, it outlasts the app.'
+          description: '`compose_name` is the first non-empty `Volume.compose_name` with which the volume was mounted. Like `directory`, the name outlasts the app.'
           type: string
         directory:
-          description: '`directory` means that it has stood in for a user''s directory (`Volume.files`). What apps wrote there exists nowhere else.'
+          description: '`directory` means that the volume has stood in for a user''s directory (`Volume.files`). The data that apps wrote there exists nowhere else.'
           type: boolean
         settings:
           description: of this volume alone.
           $ref: '#/components/schemas/VolumeSettings'
         app_settings:
-          description: what `App.volume_settings` say about it; they outlast the apps.
+          description: the settings from `App.volume_settings`, which outlast the apps.
           $ref: '#/components/schemas/VolumeSettings'
         drop_snapshots:
-          description: '`drop_snapshots` means that a user has asked to turn it back into a plain directory, which isn''t done yet. No change of settings does that by itself.'
+          description: '`drop_snapshots` means that a user''s request to turn the volume back into a plain directory is pending. A change of settings alone never has that effect.'
           type: boolean
         epoch:
           description: counts rollbacks, moves and failovers.
@@ -11541,7 +11552,7 @@ components:
           type: array
           items: {type: string}
         witnesses:
-          description: 'the cells from any of which the primary needs a lease; empty: it needs none.'
+          description: 'the primary needs a lease from any of these cells; empty: no lease is needed.'
           type: array
           items: {type: string}
         witness_version:
@@ -11549,26 +11560,26 @@ components:
           type: integer
           format: int64
         fence:
-          description: '`fence` identifies an attempt to fail over, and is never used again; 0: there is none. Meanwhile other cells neither accept the primary''s snapshots nor grant it leases.'
+          description: '`fence` identifies the failover attempt in progress, or is 0. Values are never reused. During the attempt, other cells neither accept the primary''s snapshots nor grant the primary leases.'
           type: integer
           format: int64
         handover:
-          description: what the brain remembers of earlier assignments.
+          description: the brain's record of earlier assignments.
           $ref: '#/components/schemas/VolumeHandover'
         backups:
           description: 'omitted: not backed up by itself.'
           $ref: '#/components/schemas/VolumeBackupPlan'
         replaced:
-          description: nil unless a restore has taken its place.
+          description: set if a restore has replaced the volume.
           $ref: '#/components/schemas/ReplacedVolume'
         made:
           description: the cell has reported that the volume exists.
           type: boolean
         removing:
-          description: a user deleted it; it no longer belongs to any app.
+          description: deleted by a user, and no longer part of any app.
           type: boolean
         apps:
-          description: the apps and tasks that have it, by name.
+          description: the names of the apps and tasks that have the volume.
           type: array
           items: {type: string}
         state: {$ref: '#/components/schemas/VolumeState'}
@@ -11577,30 +11588,30 @@ components:
           type: integer
           format: int64
         away:
-          description: its cell doesn't respond.
+          description: the volume's cell doesn't respond.
           type: boolean
         folder:
-          description: on the cell, relative to its data directory.
+          description: the volume's path, relative to the cell's data directory.
           type: string
         conflicts:
           description: files that both the user and the app have changed.
           type: array
           items: {type: string}
         policy:
-          description: what all settings that apply to it result in.
+          description: the result of all applicable settings.
           $ref: '#/components/schemas/VolumePolicy'
         image:
-          description: 'on its cell, without transient snapshots; omitted: it''s a plain directory.'
+          description: 'the state on the cell, without transient snapshots; omitted: a plain directory.'
           $ref: '#/components/schemas/VolumeImage'
         copy_status:
           description: for each of `copies`.
           type: array
           items: {$ref: '#/components/schemas/CopyStatus'}
         problem:
-          description: why it isn't as its `policy` says, or can't be written to.
+          description: why the volume doesn't match `policy`, or isn't writable.
           type: string
         last_backup:
-          description: 'the moment that its newest backup shows; zero: none is known.'
+          description: the time captured by the newest backup; zero if no backup is known.
           type: string
           format: date-time
         group:
@@ -11611,20 +11622,20 @@ components:
           type: array
           items: {$ref: '#/components/schemas/StrandedSnapshot'}
         leaving:
-          description: its cell is draining, and it's going to be moved.
+          description: the volume is going to be moved off a draining cell.
           type: boolean
         restricted:
-          description: '`restricted` means that its project has editors who are limited to projects. They choose `compose_name`, so other projects must not find the volume by it.'
+          description: '`restricted` means that the volume''s project has editors who are limited to projects. These editors choose `compose_name`, so other projects must not find the volume by that name.'
           type: boolean
     VolumeSync:
-      description: A VolumeSync says what a `sync-volumes` does.
+      description: A VolumeSync holds the parameters of a `sync-volumes` session.
       type: object
       properties:
         id:
           description: of any volume of the group.
           type: string
         cell:
-          description: one of its Copies.
+          description: the cell with the copy to update.
           type: string
         final:
           description: first wait until no container uses the volumes.
@@ -11638,14 +11649,14 @@ components:
           type: string
         key: {$ref: '#/components/schemas/VolumeKey'}
         pause:
-          description: '`pause` lets containers keep the volume while it is sent, but they are paused. Otherwise the cell waits until none uses it.'
+          description: '`pause` pauses the containers that use the volume during the transfer. Otherwise the cell waits until the volume is unused.'
           type: boolean
         bytes:
           description: 'for `make-room`: the size of the volume.'
           type: integer
           format: int64
     VolumeUndoRequest:
-      description: VolumeUndoRequest asks to put a volume that a restore has replaced back in its place.
+      description: VolumeUndoRequest asks to put back a volume that a restore has replaced.
       type: object
       properties:
         with:
@@ -11664,20 +11675,20 @@ components:
           description: unique within `kind`.
           type: string
         project:
-          description: 'empty: it belongs to none.'
+          description: empty if the work belongs to no project.
           type: string
         owner:
-          description: who has set it up.
+          description: the user who set the work up.
           $ref: '#/components/schemas/Owner'
         since:
-          description: 'when; zero: unknown.'
+          description: when the work was set up; zero if unknown.
           type: string
           format: date-time
         outcome:
-          description: 'what becomes of it without its owner''s rights: ends, pauses or stays.'
+          description: whether the work ends, pauses or stays without the owner's rights.
           $ref: '#/components/schemas/Outcome'
         needs_admin:
-          description: it does what only admins may, such as connecting to any address.
+          description: the work needs admin rights, for example to connect to any address.
           type: boolean
     WorkKind:
       description: |-
