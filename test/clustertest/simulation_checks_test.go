@@ -36,6 +36,20 @@ func (s *simulation) settle() {
 			s.witness.violation("%s after the last repair, %v:\n%s", settleTimeout, problem, must(json.Marshal(apps))(s.t))
 		default:
 			calm = 0
+			s.unpauseReplacements(apps)
+		}
+	}
+}
+
+// unpauseReplacements unpauses the services that were paused while their containers were being replaced. A rollout or a
+// drain rightly waits for a new container that was paused before it was ready.
+func (s *simulation) unpauseReplacements(apps []app.Status) {
+	for _, status := range apps {
+		a := status.App
+		rollsOut := a.Rollout != nil && a.Rollout.EndedAt.IsZero()
+		if a.Orders.Pause > 0 && (rollsOut || len(status.Instances) > a.Instances) {
+			s.witness.logf("UNPAUSE %s", a.Name)
+			must(0, orderApp(app.OrderUnpause)(s, target{app: a}))(s.t)
 		}
 	}
 }
