@@ -147,9 +147,14 @@ func (a *Agent) WhilePaused(ctx context.Context, volumes []string, why string, l
 		return err
 	}
 
-	stop := context.AfterFunc(ctx, resume)
+	resumed := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		resume()
+		close(resumed)
+	})
 	err = do(ctx)
 	if !stop() {
+		<-resumed // the deferred call would wait on a mutex, which stops the clock of tests in virtual time
 		return context.Cause(ctx)
 	}
 	return err

@@ -272,6 +272,13 @@ func TestBackupEndsItsPauseWhateverHappens(t *testing.T) {
 		})
 		c.want("the backup fails", errors.Is(err, cells.ErrPauseTooLong))
 
+		err = c.agent.WhilePaused(c.Context(), []string{volumeID}, "a backup", time.Second, func(ctx context.Context) error {
+			<-ctx.Done()
+			time.Sleep(time.Nanosecond) // the thaw is under way
+			return nil
+		})
+		c.want("the container runs when the backup has failed", err != nil && !p.frozen())
+
 		c.host.FailNext(fakehost.Pause, syscall.EBUSY)
 		_ = c.agent.WhilePaused(c.Context(), []string{volumeID}, "a backup", time.Minute, func(context.Context) error {
 			c.want("a backup only begins once the container is frozen", p.frozen())
