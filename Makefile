@@ -253,7 +253,8 @@ RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -timeout 30m
 
 # Neither these packages nor their tests start goroutines, so the race detector would only slow them down.
 SEQUENTIAL = lattice $(addprefix lattice/,app app/appdiff app/buildpacks app/ownership app/vcap app/wire apply/manifest apply/yaml \
-  diagnose/alertrules diagnose/explain examples/hello/image router/http1/message scheduler/cron scheduler/placement scheduler/simulate)
+  cells/agent/lifecycle diagnose/alertrules diagnose/explain \
+  examples/hello/image router/http1/message scheduler/cron scheduler/placement scheduler/simulate)
 RACE_TESTS = $$(printf '%s\n' $(UNIT_TESTS) | grep -vx $(addprefix -e ,$(SEQUENTIAL) lattice/test/clustertest))
 
 # This fills Go's build cache for test-race.

@@ -23,7 +23,7 @@ const anotherValue = "another value"
 
 // SecretChange returns the Change of an app whose secret, named without the project, gets new content.
 func SecretChange(name string) app.Change {
-	return app.Change{secretLabel(name), app.HiddenValue, anotherValue, NewContainers}
+	return app.Change{What: secretLabel(name), From: app.HiddenValue, To: anotherValue, Effect: NewContainers}
 }
 
 // Diff returns the settings in which two apps differ, in the order of Fields. Diff compares values rather than their

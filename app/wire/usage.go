@@ -44,7 +44,11 @@ func (l *UsageList) UnmarshalText(text []byte) error {
 	*l = make(UsageList, 0, len(data)/usageBytes)
 	number := binary.BigEndian.Uint64
 	for b := range slices.Chunk(data, usageBytes) {
-		u := app.InstanceUsage{int64(number(b)), math.Float64frombits(number(b[8:])), int64(number(b[16:]))}
+		u := app.InstanceUsage{
+			MemoryBytes: int64(number(b)),
+			CPUPercent:  math.Float64frombits(number(b[8:])),
+			DiskBytes:   int64(number(b[16:])),
+		}
 		if math.IsNaN(u.CPUPercent) || math.IsInf(u.CPUPercent, 0) {
 			return app.Invalid("the CPU usage of an instance is not a number")
 		}

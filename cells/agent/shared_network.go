@@ -43,7 +43,7 @@ func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (
 
 		if !waiting {
 			waiting = true
-			in.note(fmt.Sprintf("waiting for %s/%d, whose network it uses", owner, as.Index), app.CauseNetwork)
+			in.reportWait(fmt.Sprintf("waiting for %s/%d, whose network it uses", owner, as.Index), app.CauseNetwork)
 		}
 
 		select {

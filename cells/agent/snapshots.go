@@ -133,7 +133,7 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 		in.agent.releaseVolumes(as.ID)
 		why := fmt.Sprintf("it isn't started, because the update has changed volume %s: %s",
 			strings.Join(written, ", "), app.DataChangedAdvice(as.App.Name))
-		in.note(why, app.CauseDataChanged)
+		in.reportWait(why, app.CauseDataChanged)
 		_, err := in.await(ctx, func(s *lifecycle.State) bool { return s.Assignment != before.Assignment })
 		return false, err
 	}

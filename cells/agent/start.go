@@ -45,9 +45,9 @@ func (in *instance) start(ctx context.Context, s *lifecycle.State) error {
 
 // prepare returns the image and the mounts, once the instance may start on the data of its volumes.
 func (in *instance) prepare(ctx context.Context, s *lifecycle.State) (img cells.Image, p runtimeInfo, err error) {
-	err = in.awaitLease(ctx, func(reason string) { in.note("waiting: "+reason, app.CauseLease) })
+	err = in.awaitLease(ctx, func(reason string) { in.reportWait("waiting: "+reason, app.CauseLease) })
 	for mayStart := false; err == nil && !mayStart; {
-		in.note("", "")
+		in.reportWait("", "")
 		if img, p, err = in.prepareFiles(ctx, s.Assignment.App); err != nil || s.Asleep() {
 			break
 		}
@@ -56,8 +56,8 @@ func (in *instance) prepare(ctx context.Context, s *lifecycle.State) (img cells.
 	return img, p, err
 }
 
-// note reports what the instance is waiting for. An empty reason withdraws the note.
-func (in *instance) note(reason string, cause app.Cause) {
+// reportWait reports what the instance is waiting for. An empty reason withdraws the note.
+func (in *instance) reportWait(reason string, cause app.Cause) {
 	in.send(lifecycle.Noted{Reason: reason, Cause: cause})
 }
 

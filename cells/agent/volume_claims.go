@@ -214,7 +214,7 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 	in.agent.volumeClaims.keepOnly(as.ID, claimsOf(as)) // a volume may have been replaced since the last container
 	for _, c := range claimsOf(as) {
 		err := in.agent.volumeClaims.acquire(ctx, c, as.ID, func() {
-			in.note("waiting for the previous instance to release "+c.data.String(), app.CauseVolume)
+			in.reportWait("waiting for the previous instance to release "+c.data.String(), app.CauseVolume)
 		})
 		if err != nil {
 			return nil, err

@@ -116,7 +116,7 @@ func (in *instance) useVolumes(ctx context.Context) error {
 			}
 		}
 		if reason == "" && a.volumeClaims.tryUse(as.ID, volumeIDs(as.Volumes)) {
-			in.note("", "")
+			in.reportWait("", "")
 			return nil
 		}
 
@@ -125,7 +125,7 @@ func (in *instance) useVolumes(ctx context.Context) error {
 		}
 		if reason != told {
 			told = reason
-			in.note(reason, app.CauseVolume)
+			in.reportWait(reason, app.CauseVolume)
 		}
 
 		select {

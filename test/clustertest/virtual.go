@@ -26,7 +26,7 @@ const (
 	lingerTime = 5 * time.Minute
 
 	// stallTimeout is the real time after which a test counts as hung if its virtual clock hasn't moved.
-	stallTimeout = 5 * time.Minute
+	stallTimeout = 2 * time.Minute
 )
 
 // Virtual runs test in virtual time, in parallel with other tests. Its clusters use a network in memory, whose delays

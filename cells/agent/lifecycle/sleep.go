@@ -173,7 +173,7 @@ func (m *machine) followSleep() {
 
 	// An instance that is stopped for good may need its group until it has ended.
 	if m.mustEnd() || m.isOrderedToStop() || (m.Phase != Running && !m.Asleep()) {
-		z.show(app.SleepAwake, "")
+		z.setDecision(app.SleepAwake, "")
 		return
 	}
 
@@ -194,18 +194,18 @@ func (m *machine) followSleep() {
 	switch {
 	case m.Asleep() && state == app.SleepAsleep:
 	case m.Asleep():
-		z.show(state, keptAwakeBy)
+		z.setDecision(state, keptAwakeBy)
 		m.beginWaking(m.wokenBy(state))
 	case state != app.SleepAwake && z.inspection == nil:
 		z.drowsy = z.tapOpen
 	case state != app.SleepAsleep:
-		z.show(state, keptAwakeBy)
+		z.setDecision(state, keptAwakeBy)
 	default:
 		m.fallAsleep()
 	}
 }
 
-func (z *sleeper) show(state app.SleepState, keptAwakeBy string) {
+func (z *sleeper) setDecision(state app.SleepState, keptAwakeBy string) {
 	z.state = state
 	z.keptAwakeBy = keptAwakeBy
 }
@@ -226,7 +226,7 @@ func (m *machine) stopsFirst() string {
 func (m *machine) fallAsleep() {
 	z := &m.sleeper
 	if first := m.stopsFirst(); first != "" {
-		z.show(app.SleepIdle, first+" stops first")
+		z.setDecision(app.SleepIdle, first+" stops first")
 		return
 	}
 	if m.freezer.operations > 0 || z.traffic != trafficOpen {
