@@ -90,6 +90,14 @@ func (c *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool 
 	return now.Sub(since) >= stableAfter
 }
 
+// isOnTrial reports whether an instance belongs to an automatic update, or to a revision that has been rolled back.
+// The app gets over such an instance's crashes without the user's help.
+func isOnTrial(in app.Instance, a *app.App) bool {
+	isAutomatic := a.Following.Updating != 0 && in.Revision == a.Following.Updating
+	isRolledBack := a.Rollout != nil && in.Revision == a.Rollout.To && in.Revision > a.Revision
+	return isAutomatic || isRolledBack
+}
+
 // crashError returns an error if an instance keeps crashing, or can't start because the image or command is wrong.
 func crashError(s app.Status) error {
 	if err := hookError(s); err != nil {
@@ -97,6 +105,9 @@ func crashError(s app.Status) error {
 	}
 
 	for _, in := range s.Instances {
+		if isOnTrial(in, &s.App) {
+			continue
+		}
 		if (in.Failed() || in.Halted()) && in.IsDesired(s.App) && in.Revision == s.App.Revision {
 			return fail(Failed, fmt.Errorf("%s failed: %s", in.Name(), in.Reason))
 		}

@@ -162,3 +162,25 @@ func TestServiceWhoseUpdateFitsNowhere(t *testing.T) {
 		}
 	}
 }
+
+func TestCrashesOfAnAutomaticUpdateFailNoWait(t *testing.T) {
+	for _, tt := range []struct {
+		name               string
+		revision, updating uint64
+		fails              bool
+	}{
+		{"a user's update", 2, 0, true},
+		{"an automatic update", 2, 2, false},
+		{"rolled back", 1, 0, false},
+	} {
+		s := app.Status{Instances: []app.Instance{{Revision: 2, State: app.Crashed, Crashes: app.CrashLoop}}}
+		s.App.Instances = 1
+		s.App.Revision = tt.revision
+		s.App.Following.Updating = tt.updating
+		s.App.Rollout = &app.Rollout{From: 1, To: 2}
+
+		if err := crashError(s); (err != nil) != tt.fails {
+			t.Errorf("%s: got %v", tt.name, err)
+		}
+	}
+}

@@ -384,6 +384,10 @@ services:
 
 	for _, when := range []string{"the unchanged file", "down and up"} {
 		f.applies(dir, "compose.yaml", file)
+		if when == "down and up" { // the new app tries the broken version once more
+			f.mustFollow("web.shop", again)
+			f.waitFor("web.shop", "is rolled back again", func(a app.App) bool { return len(a.Following.Rejected) == 1 })
+		}
 		if a, b := f.Status("db.shop").App, f.Status("web.shop").App; a.Digest != db || b.Digest != web || b.Revision > 2 {
 			t.Errorf("after %s: db runs %s, and web is at revision %d with %s", when, a.PinnedImage(), b.Revision, b.Digest)
 		}
