@@ -9,14 +9,14 @@ import (
 func TestRuntimeContract(t *testing.T) {
 	var programs Programs
 	programs.Add(runtimetest.Program, func(p *Process) int {
-		p.Args = p.Args[1:]
-		switch p.Args[0] {
+		args := p.Args[2:]
+		switch p.Args[1] {
 		case "exit":
-			return exit(p)
+			return exitWith(p, args)
 		case "cat":
-			return cat(p)
+			return printFiles(p, args)
 		case "write":
-			p.WriteFile(p.Args[1], []byte(p.Args[2]))
+			p.WriteFile(args[0], []byte(args[1]))
 		case "stubborn":
 			<-p.Killed
 		case "run":

@@ -75,9 +75,11 @@ func Serve(p *Process) int {
 }
 
 // exit prints its other arguments and exits with the code in the first.
-func exit(p *Process) int {
-	code, _ := strconv.Atoi(p.Args[1])
-	p.Println(strings.Join(p.Args[2:], " "))
+func exit(p *Process) int { return exitWith(p, p.Args[1:]) }
+
+func exitWith(p *Process, args []string) int {
+	code, _ := strconv.Atoi(args[0])
+	p.Println(strings.Join(args[1:], " "))
 	return code
 }
 
@@ -95,12 +97,14 @@ func sleep(p *Process) int {
 }
 
 // cat prints the files that its arguments name, or else its input.
-func cat(p *Process) int {
-	if len(p.Args) == 1 {
+func cat(p *Process) int { return printFiles(p, p.Args[1:]) }
+
+func printFiles(p *Process, paths []string) int {
+	if len(paths) == 0 {
 		_, _ = io.Copy(p.stdout, p.stdin) // fails only if the process is killed
 	}
 
-	for _, path := range p.Args[1:] {
+	for _, path := range paths {
 		data, ok := p.ReadFile(path)
 		if !ok {
 			p.Println(path + ": no such file")
