@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -52,6 +53,10 @@ func child(dir string) int {
 		}
 	}
 
+	// The test closes our input once the container to pause has installed its signal handler.
+	fmt.Println("started")
+	_, _ = io.Copy(io.Discard, os.Stdin)
+
 	if err := r.Pause(ctx, "paused"); err != nil {
 		fmt.Println(err)
 		return 1
@@ -76,10 +81,14 @@ func TestSurvivesCrash(t *testing.T) {
 	cfg := config(t)
 	net := &recordingNetwork{}
 	cfg.Network = net
-	cmd := exec.Command(os.Args[0])
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), "LATTICE_TEST_CHILD="+filepath.Dir(cfg.Root), "LATTICE_TEST_STATE="+cfg.State, "LATTICE_TEST_BIN="+bin)
 	cmd.Stderr = os.Stderr
 
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +98,12 @@ func TestSurvivesCrash(t *testing.T) {
 	}
 
 	s := bufio.NewScanner(stdout)
-	if !s.Scan() || s.Text() != "ready" {
+	if s.Scan() && s.Text() == "started" {
+		outputReader(t, cfg, "paused", "running\n")
+		stdin.Close()
+		s.Scan()
+	}
+	if s.Text() != "ready" {
 		t.Errorf("the first process says %q", s.Text())
 	}
 	if err := cmd.Process.Kill(); err != nil {
@@ -99,6 +113,10 @@ func TestSurvivesCrash(t *testing.T) {
 
 	r := open(t, cfg)
 	before := lines(t, cfg, "counts")
+	if e := wait(t, r, "ends"); e.Code != 4 {
+		t.Errorf("got %+v, want code 4", e)
+	}
+
 	all, err := r.List(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -136,9 +154,6 @@ func TestSurvivesCrash(t *testing.T) {
 	}
 	if err := r.Resume(t.Context(), "paused"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("resuming a container that has ended: got %v", err)
-	}
-	if e := wait(t, r, "ends"); e.Code != 4 {
-		t.Errorf("got %+v, want code 4", e)
 	}
 
 	// The output continues without a gap.
