@@ -130,10 +130,10 @@ func TestCreateIgnoresLogsOfDeletedApp(t *testing.T) {
 	b.addLine("web", app.LogLine{GUID: "old", Text: "from the grave", At: time.Now().Add(-time.Minute)})
 	b.plays["create"] = []step{
 		{Lines: []app.LogLine{{GUID: "new", Text: "alive"}}},
-		{After: app.Duration(200 * time.Millisecond), Instances: []app.Instance{{State: app.Running, GUID: "new"}}},
 	}
 	r := start(t, "create", "web", "lattice/hello")
 	r.err.await(t, "[APP|0] alive")
+	b.runStep("web", step{Instances: []app.Instance{{State: app.Running, GUID: "new"}}})
 	r.end(t, cmdutil.ExitOK)
 	if strings.Contains(r.err.String(), "grave") {
 		t.Errorf("got %s", r.err)

@@ -53,7 +53,7 @@ type fakeBrain struct {
 	program    fakeProgram
 	plays      map[string][]step // by what was asked: create, scale, remove, update, …
 	playing    sync.WaitGroup
-	lockstep   *lockstep // nil: steps only wait for their time
+	holds      []hold // for the next play
 	stop       chan struct{}
 	journal    *events.Journal
 	findings   []app.Finding
@@ -218,18 +218,17 @@ func (b *fakeBrain) play(moment, name string) {
 		steps = b.defaultSteps(moment, name)
 	}
 
-	pace := b.lockstep
+	holds := b.holds
+	b.holds = nil
 	b.playing.Go(func() {
-		for _, st := range steps {
+		for i, st := range steps {
 			select {
 			case <-time.After(time.Duration(st.After)):
 			case <-b.stop:
 				return
 			}
+			b.awaitHolds(holds, i+1)
 			b.runStep(cmp.Or(st.App, name), st)
-			if pace != nil {
-				b.awaitWatcher(pace)
-			}
 		}
 	})
 }
@@ -350,7 +349,6 @@ func (b *fakeBrain) Create(ctx context.Context, a app.App) (app.App, error) {
 func (b *fakeBrain) Status(name string) (app.Status, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.lockstep.noteRead()
 	if s, ok := b.apps[name]; ok {
 		return *s, nil
 	}

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 //
 //	brain FILE            gives the fake brain its apps, cells and steps
 //	exits CODE ARGS...    runs a program that must end with CODE
-//	[!] lockstep          lets the fake brain wait until a command has seen each step
+//	hold STEP TEXT        delays a step of the fake brain until the next "exits" has TEXT on its standard error
 //	perm PATH MODE        checks the permission of a file
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
@@ -55,10 +55,10 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"brain":    loadBrain,
-			"exits":    exits,
-			"lockstep": setLockstep,
-			"perm":     perm,
+			"brain": loadBrain,
+			"exits": exits,
+			"hold":  addHold,
+			"perm":  perm,
 		},
 	})
 }
@@ -73,7 +73,7 @@ func loadBrain(ts *testscript.TestScript, _ bool, args []string) {
 func exits(ts *testscript.TestScript, _ bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
-	err = ts.Exec(args[1], args[2:]...)
+	err = execWithHolds(ts, args[1:])
 	got := 0
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
