@@ -156,7 +156,11 @@ func TestUnreachableBrain(t *testing.T) {
 		conn.Close()
 	}
 
-	if err := c.Ping(t.Context()); !errors.Is(err, app.ErrUnavailable) ||
+	patient, err := client.New(client.Config{URL: addr})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := patient.Ping(t.Context()); !errors.Is(err, app.ErrUnavailable) ||
 		!strings.Contains(err.Error(), "can't reach the brain at https://"+addr+": check that it is running") {
 		t.Errorf("nobody listens: got %v", err)
 	}
