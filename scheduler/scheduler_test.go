@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
@@ -147,17 +148,19 @@ func TestRestartMovesNothing(t *testing.T) {
 }
 
 func TestMissingCellReplacedAfterGrace(t *testing.T) {
-	st := storetest.Open(t)
-	if err := st.Commit(app.StoreChange{PutApps: []app.App{webApp(1)}, PutRevisions: []app.Revision{{App: webApp(1)}},
-		PutPlacements: []app.Placement{{ID: "p", App: "web", Cell: "lost", Revision: 1}}}); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		st := storetest.Open(t)
+		if err := st.Commit(app.StoreChange{PutApps: []app.App{webApp(1)}, PutRevisions: []app.Revision{{App: webApp(1)}},
+			PutPlacements: []app.Placement{{ID: "p", App: "web", Cell: "lost", Revision: 1}}}); err != nil {
+			t.Fatal(err)
+		}
 
-	s := start(t, st, newFakeMembers(aliveCell("a", 512)), 300*time.Millisecond)
-	if on := placedOn(s, "web"); on != "lost" {
-		t.Errorf("at once: placed on %q, want lost", on)
-	}
-	until(t, s, "moved after the grace", func() bool { return placedOn(s, "web") == "a" })
+		s := start(t, st, newFakeMembers(aliveCell("a", 512)), 300*time.Millisecond)
+		if on := placedOn(s, "web"); on != "lost" {
+			t.Errorf("at once: placed on %q, want lost", on)
+		}
+		until(t, s, "moved after the grace", func() bool { return placedOn(s, "web") == "a" })
+	})
 }
 
 func TestStraysListedButNotCounted(t *testing.T) {
