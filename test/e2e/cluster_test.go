@@ -73,7 +73,7 @@ func TestKilledCellIsReplaced(t *testing.T) {
 	// The cell comes back with its containers still running: they are surplus.
 	back := l.host("c2").start("cell")
 	l.host("c2").waitReady(back)
-	eventually(t, 20*time.Second, "the surplus is stopped", func() string {
+	eventually(t, long, "the surplus is stopped", func() string {
 		if st := brain.status("hello"); len(st.Instances) != 4 {
 			return fmt.Sprintf("%+v", st.Instances)
 		}

@@ -306,7 +306,7 @@ var composeCases = []composeCase{
 	}},
 	{dir: "smart-home", check: func(p composeProject) { p.exec("homeassistant", "echo a >/config/a; ip link", "eth0") }},
 	{dir: "vpn", check: func(p composeProject) {
-		p.exec("vpn", "ip addr; cat /proc/sys/net/ipv4/conf/all/src_valid_mark", "10.13.13.1")
+		p.prints("10.13.13.1", p.binary, "ssh", "vpn."+p.name, "--", "ip addr; cat /proc/sys/net/ipv4/conf/all/src_valid_mark")
 	}},
 	{dir: "vpn-sidecar", check: func(p composeProject) {
 		check := func() {
@@ -328,7 +328,7 @@ var composeCases = []composeCase{
 		p.exec("es01", "touch /usr/share/elasticsearch/data/node.lock && echo ok", "ok")
 	}},
 	{dir: "init-scripts", check: func(p composeProject) {
-		p.exec("postgres", "standin query -password POSTGRES_PASSWORD GET alice", "admin")
+		p.prints("admin", p.binary, "ssh", "postgres."+p.name, "--", "standin query -password POSTGRES_PASSWORD GET alice")
 	}},
 	{dir: "identity", check: func(p composeProject) {
 		p.curl("http://localhost:8083/files/data/import/realm.json", "acme")

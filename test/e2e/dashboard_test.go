@@ -309,7 +309,7 @@ func (b *browser) terminal(brain *host) {
 	b.typeLine(`echo -e '\e[38;2;1;200;3mgreen'`)
 	b.until("a colour of its own", `[...document.querySelectorAll('.xterm-rows span')].some((s) => s.style.color === 'rgb(1, 200, 3)')`)
 	rows := eval[int](b, termRows+".length")
-	b.typeLine("while sleep 1; do stty size; done")
+	b.typeLine("(while sleep 1; do stty size; done)") // without the subshell, a Ctrl-C between two commands can get lost
 	eval[bool](b, "!!(document.querySelector('.term').style.height = '340px')")
 	b.until("the shell knows the new size",
 		fmt.Sprintf("%[1]s.length !== %[2]d && %[1]s.some((r) => r.startsWith(%[1]s.length + ' '))", termRows, rows))

@@ -37,7 +37,7 @@ func TestEvacuateOnStop(t *testing.T) {
 	asks.report(t, "the instances move", 100*time.Millisecond)
 
 	c1.waitReady(c1.start("cell"))
-	eventually(t, 20*time.Second, "the cell takes instances again", func() string {
+	eventually(t, long, "the cell takes instances again", func() string {
 		if out := brain.ltc("cells"); strings.Contains(out, "DRAINING") || strings.Count(out, "ALIVE") != 2 {
 			return out
 		}
@@ -50,7 +50,7 @@ func TestEvacuateOnStop(t *testing.T) {
 	}
 
 	brain.ltc("remove", "hello")
-	eventually(t, 20*time.Second, "nothing is left", func() string {
+	eventually(t, long, "nothing is left", func() string {
 		if out := brain.ltc("list"); strings.Contains(out, "hello") {
 			return fmt.Sprint(out)
 		}

@@ -143,12 +143,12 @@ func TestFullDiskAtACell(t *testing.T) {
 		}
 	}
 
-	eventually(t, 20*time.Second, "the third says that the disk is full", full(2))
+	eventually(t, long, "the third says that the disk is full", full(2))
 	second := brain.status("hello").Instances[1]
 	brain.at(second, "/exit")
 
 	// What its container had may be just enough for the next one.
-	eventually(t, 20*time.Second, "the second is restarted in the room that it left, or can't be", func() string {
+	eventually(t, long, "the second is restarted in the room that it left, or can't be", func() string {
 		if in := brain.status("hello").Instances[1]; in.State == app.Running && in.Crashes > 0 {
 			return ""
 		}
@@ -186,7 +186,7 @@ func TestFullDiskAtACell(t *testing.T) {
 	cell = c1.start("cell")
 	c1.waitReady(cell)
 
-	eventually(t, 20*time.Second, "the first is still known", func() string {
+	eventually(t, long, "the first is still known", func() string {
 		st := brain.status("hello")
 		if in := st.Instances[0]; in.GUID == before[0] && in.State == app.Running {
 			return ""

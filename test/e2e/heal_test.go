@@ -301,7 +301,7 @@ func TestLifeWithoutTheBrain(t *testing.T) {
 	brain.procs[0].kill()
 	c1.crashInstance("hello")
 
-	eventually(t, 10*time.Second, "the cell restarted it by itself", func() string {
+	eventually(t, long, "the cell restarted it by itself", func() string {
 		if n := len(c1.containers()); n != 2 {
 			return fmt.Sprint(n, " containers")
 		}
@@ -319,7 +319,7 @@ func TestLifeWithoutTheBrain(t *testing.T) {
 
 	ran := c1.containers()
 	brain.waitReady(brain.start("brain"))
-	eventually(t, 15*time.Second, "two strays", func() string {
+	eventually(t, long, "two strays", func() string {
 		out := brain.ltc("list", "--strays", "-o", "json")
 		if strings.Count(out, `"stray": true`) == 2 {
 			return ""

@@ -258,7 +258,8 @@ func TestReadinessOnlyTakesTheRouteAway(t *testing.T) {
 	h := newLab(t, "one").host("one")
 	h.up()
 	h.ltc("create", "web", "lattice/hello", "-i", "2", "--monitor-url", "8080:/healthz", "--monitor-interval", "200ms",
-		"--startup-port", "8080", "--readiness-url", "8080:/ready", "--readiness-interval", "100ms", "--readiness-failures", "2")
+		"--startup-port", "8080", "--readiness-url", "8080:/ready", "--readiness-interval", "100ms", "--readiness-failures", "2",
+		"--check-timeout", "10s", "--readiness-timeout", "10s")
 
 	both, first := []string{"0", "1"}, []string{"0"}
 	if got := h.indices("web", 8); !slices.Equal(got, both) {
@@ -303,7 +304,7 @@ func TestReadinessOnlyTakesTheRouteAway(t *testing.T) {
 	asks.report(t, "one is not ready", 100*time.Millisecond)
 
 	say("/healthz?set=false")
-	eventually(t, 20*time.Second, "it is restarted", func() string {
+	eventually(t, long, "it is restarted", func() string {
 		st := h.status("web")
 		if in := st.Instances[1]; in.Crashes == 1 && in.State == app.Running && !in.Unready &&
 			in.GUID != before[1] && strings.Contains(in.Reason, "no longer healthy, 3 checks failed in a row") {

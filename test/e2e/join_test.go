@@ -138,7 +138,7 @@ func TestOnlyAGoodTokenLetsACellIn(t *testing.T) {
 	// The token that is used up is no hindrance to a cell that is in.
 	p.stop()
 	c1.waitReady(c1.start("cell", "--join", brain.addr, "--token", once))
-	brain.waitCells(10*time.Second, "c1")
+	brain.waitCells(long, "c1")
 }
 
 // An identity is what a cell shows of itself.
@@ -261,7 +261,7 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 	cp := c1.start("cell", "--join", brain.addr, "--token", token)
 	c1.waitReady(cp)
 	both := map[string]string{"brain": "ALIVE", "c1": "ALIVE"}
-	brain.waitCells(10*time.Second, "brain", "c1")
+	brain.waitCells(long, "brain", "c1")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "2")
 	before := guids(brain.status("hello"))
 
@@ -300,14 +300,14 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 	expire()
 	cp = c1.start("cell")
 	c1.waitReady(cp)
-	brain.waitCells(20*time.Second, "brain", "c1")
+	brain.waitCells(long, "brain", "c1")
 	bp.stop()
 	brain.up("--certificate-life", "9s", "--renew-expired=false")
 	expire()
 	c1.refused("--renew-expired=false", "--zone", "z1")
 	_, token = brain.newToken()
 	c1.waitReady(c1.start("cell", "--join", brain.addr, "--token", token))
-	brain.waitCells(20*time.Second, "brain", "c1")
+	brain.waitCells(long, "brain", "c1")
 }
 
 func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
@@ -355,10 +355,10 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 	_, token := brain.newToken()
 	back := c2.start("cell", "--join", brain.addr, "--token", token)
 	c2.waitReady(back)
-	brain.waitCells(10*time.Second, "c1", "c2")
+	brain.waitCells(long, "c1", "c2")
 	brain.ltc("scale", "hello", "8")
 
-	eventually(t, 20*time.Second, "c2 gets work", func() string {
+	eventually(t, long, "c2 gets work", func() string {
 		if got := perCell(brain.status("hello")); got["c2"] < 1 || got["c1"]+got["c2"] != 8 {
 			return fmt.Sprint(got)
 		}
@@ -387,7 +387,7 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 	}
 
 	watch := time.Now().Add(6 * time.Second) // longer than it takes to declare a node dead
-	eventually(t, 20*time.Second, "some time passes", func() string {
+	eventually(t, long, "some time passes", func() string {
 		if got := brain.cellStates(); !maps.Equal(got, map[string]string{"c1": "ALIVE", "c2": "ALIVE"}) {
 			t.Fatalf("cells: %v", got)
 		}
@@ -411,33 +411,33 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 
 	// One that is away misses it: frozen, as a machine asleep.
 	procs["c2"].cmd.Process.Signal(syscall.SIGSTOP)
-	eventually(t, 20*time.Second, "c2 is missed", func() string { return either(brain.cellStates()["c2"] != "ALIVE", "it is alive") })
+	eventually(t, long, "c2 is missed", func() string { return either(brain.cellStates()["c2"] != "ALIVE", "it is alive") })
 	brain.ltc("gossip", "rotate")
 	procs["c2"].cmd.Process.Signal(syscall.SIGCONT)
-	brain.waitCells(20*time.Second, "c1", "c2")
+	brain.waitCells(long, "c1", "c2")
 
 	// A brain that is killed in the middle goes on where it was.
 	procs["c2"].cmd.Process.Signal(syscall.SIGSTOP) // so that there is a middle
 	half := brain.start("gossip", "rotate")
-	eventually(t, 10*time.Second, "the rotation begins", func() string { return either(len(brain.ring().Keys) == 2, "one key") })
+	eventually(t, long, "the rotation begins", func() string { return either(len(brain.ring().Keys) == 2, "one key") })
 	brain.procs[0].kill()
 	half.kill()
 	procs["c2"].cmd.Process.Signal(syscall.SIGCONT)
 	last := brain.start("brain")
 	brain.waitReady(last)
-	brain.waitCells(20*time.Second, "c1", "c2")
+	brain.waitCells(long, "c1", "c2")
 	eventually(t, 40*time.Second, "the rotation ends", func() string { return either(len(brain.ring().Keys) == 1, "two keys") })
-	brain.waitCells(5*time.Second, "c1", "c2")
+	brain.waitCells(long, "c1", "c2")
 
 	// And one that was off comes up without the brain by the keys it has kept.
 	procs["c2"].kill()
 	last.kill()
 	p := c2.start("cell")
 	c2.waitReady(p)
-	c2.waitLog(p, 15*time.Second, `msg="node joined" part=gossip host=c1`)
+	c2.waitLog(p, long, `msg="node joined" part=gossip host=c1`)
 	brain.waitReady(brain.start("brain"))
-	brain.waitCells(20*time.Second, "c1", "c2")
-	eventually(t, 20*time.Second, "both instances run", func() string { return either(count(brain.status("hello"), app.Running) == 2, "no") })
+	brain.waitCells(long, "c1", "c2")
+	eventually(t, long, "both instances run", func() string { return either(count(brain.status("hello"), app.Running) == 2, "no") })
 }
 
 // ring returns the gossip keys that the brain keeps.

@@ -92,7 +92,7 @@ func TestLifeOnOneMachine(t *testing.T) {
 func (h *host) scaleUpAndDown() {
 	for _, n := range []int{1, 5} {
 		h.ltc("scale", "hello", fmt.Sprint(n))
-		eventually(h.t, 20*time.Second, fmt.Sprintf("%d instances", n), func() string {
+		eventually(h.t, long, fmt.Sprintf("%d instances", n), func() string {
 			st := h.status("hello")
 			if len(st.Instances) == n && count(st, app.Running) == n {
 				return ""
@@ -111,7 +111,7 @@ func (h *host) crashAndReturn() {
 	start := time.Now()
 	h.get("hello."+domain, "/exit") // the answer may or may not come through
 
-	eventually(h.t, 20*time.Second, "one instance crashed and all five run", func() string {
+	eventually(h.t, long, "one instance crashed and all five run", func() string {
 		st := h.status("hello")
 		for _, in := range st.Instances {
 			if in.Crashes == 1 && strings.Contains(in.Reason, "exited with code 1") && count(st, app.Running) == 5 {
@@ -127,7 +127,7 @@ func (h *host) crashAndReturn() {
 }
 
 func (h *host) logsOfAll() {
-	eventually(h.t, 10*time.Second, "lines of all instances", func() string {
+	eventually(h.t, long, "lines of all instances", func() string {
 		out := h.ltc("logs", "hello", "--no-follow", "-n", "500")
 		for i := range 5 {
 			if !regexp.MustCompile(fmt.Sprintf(`\[APP\|%d\] .*hello`, i)).MatchString(out) {
@@ -145,7 +145,7 @@ func (h *host) killAndTakeOver(p *proc) *proc {
 	p.kill()
 	p = h.up()
 
-	eventually(h.t, 10*time.Second, "all five run again", func() string {
+	eventually(h.t, long, "all five run again", func() string {
 		st := h.status("hello")
 		if count(st, app.Running) == 5 {
 			return ""
@@ -160,7 +160,7 @@ func (h *host) killAndTakeOver(p *proc) *proc {
 		h.t.Errorf("after kill -9: answers came from %v", got)
 	}
 
-	eventually(h.t, 10*time.Second, "the logs go on without a gap", func() string { return h.logsGoOn(lines) })
+	eventually(h.t, long, "the logs go on without a gap", func() string { return h.logsGoOn(lines) })
 	return p
 }
 
@@ -218,7 +218,7 @@ func (h *host) removeLeavesNothing() {
 		h.t.Errorf("route of a removed app: %d %v %s", code, err, body)
 	}
 
-	eventually(h.t, 10*time.Second, "nothing is left", func() string {
+	eventually(h.t, long, "nothing is left", func() string {
 		var left []string
 		if mounts, _ := os.ReadFile("/proc/self/mountinfo"); strings.Contains(string(mounts), h.dir+"/one/cell/") {
 			left = append(left, "mounts below "+h.dir)

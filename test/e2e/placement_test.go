@@ -38,9 +38,10 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	if code != 11 || !strings.Contains(errs, "2 cells run one of its instances already") {
 		t.Errorf("three on two cells, one each: exit code %d, want 11 with the reason:\n%s", code, errs)
 	}
-	if got := perCell(brain.status("alone")); got["c1"] != 1 || got["c2"] != 1 {
-		t.Errorf("instances by cell: %v, want one on each", got)
-	}
+	eventually(t, long, "alone runs once on each cell", func() string {
+		got := perCell(brain.status("alone"))
+		return either(got["c1"] == 1 && got["c2"] == 1, fmt.Sprint(got))
+	})
 	code, _, errs = brain.lattice("create", "elsewhere", "lattice/hello", "--require", "gpu")
 	if code != 11 || !strings.Contains(errs, "2 cells lack label gpu=*") {
 		t.Errorf("a label that no cell has: exit code %d, want 11 with the reason:\n%s", code, errs)

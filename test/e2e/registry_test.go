@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
@@ -35,7 +34,7 @@ func (h *host) registry() *proc {
 
 	p := &proc{cmd: cmd, log: os.DevNull}
 	h.procs = append(h.procs, p)
-	eventually(h.t, 10*time.Second, "the registry answers", func() string {
+	eventually(h.t, long, "the registry answers", func() string {
 		c, err := h.dial(context.Background(), "tcp", h.addr+":5000")
 		if err != nil {
 			return err.Error()

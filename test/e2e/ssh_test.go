@@ -176,7 +176,7 @@ func terminalSession(h *host) {
 	x.expect("30 90\r\nvt100")
 	x.resize(121, 41)
 	x.hasSize("41 121")
-	x.say("echo start; sleep 1000\n")
+	x.say("(echo start; sleep 1000)\n") // the subshell is in the foreground before it prints, so it gets the Ctrl-C
 	x.expect("\nstart\r\n")
 	x.say("\x03")
 	x.say("echo code=$?\n")

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -14,18 +15,13 @@ func TestStops(t *testing.T) {
 	h := newLab(t, "one").host("one")
 	h.up()
 	h.bring("box:1", boxImage(t))
-	const script = `sh -c 'trap "sleep 1; echo saved >>/data/log; exit 0" TERM; while :; do sleep 0.1; done'; echo never`
+	const script = `sh -c 'trap "sleep 1; echo saved >>/data/log; exit 0" TERM; touch /tmp/trapped; while :; do sleep 0.1; done'; echo never`
 	h.ltc("create", "db", "cluster/box:1", "--no-monitor", "--volume", "data:/data", "--", "sh", "-c", script)
+	h.awaitFile("db", "/tmp/trapped", "")
 	h.ltc("update", "db", "-e", "X=1")
+	h.awaitFile("db", "/tmp/trapped", "")
 	h.ltc("restart", "db")
-
-	eventually(t, long, "the app has saved its data twice", func() string {
-		_, out, errs := h.lattice("exec", "db", "--", "cat", "/data/log")
-		if out != "saved\nsaved\n" {
-			return out + errs
-		}
-		return ""
-	})
+	h.awaitFile("db", "/data/log", "saved\nsaved\n")
 
 	h.ltc("create", "deaf", "cluster/box:1", "--no-monitor", "--", "sleep", "1000")
 	h.ltc("restart", "deaf")
@@ -44,6 +40,15 @@ func TestStops(t *testing.T) {
 	if out := h.ltc("explain", "old"); lacks(out, "had to be killed", " update old --stop-grace 30s") != "" {
 		t.Errorf("explain says\n%s", out)
 	}
+}
+
+// awaitFile waits until a file in an app's container exists and has the content want.
+func (h *host) awaitFile(name, path, want string) {
+	h.t.Helper()
+	eventually(h.t, long, fmt.Sprintf("%s in %s has %q", path, name, want), func() string {
+		code, out, errs := h.lattice("exec", name, "--", "cat", path)
+		return either(code == 0 && out == want, fmt.Sprintf("exit code %d: %q %s", code, out, errs))
+	})
 }
 
 // lacks returns what text doesn't contain of the parts, and the text.

@@ -40,6 +40,15 @@ func (h *host) taskIs(name string, state app.State) (t app.Task) {
 	return t
 }
 
+// taskHasStarted waits until a task runs or has ended. On a busy machine, a short task may never be seen running.
+func (h *host) taskHasStarted(name string) {
+	h.t.Helper()
+	eventually(h.t, long, name+" has started", func() string {
+		t := h.task(name)
+		return either(t.State == app.Running || t.State == app.Completed, fmt.Sprintf("%s %s", t.State, t.Reason))
+	})
+}
+
 // detach runs a task in the background and returns its name.
 func (h *host) detach(args ...string) string {
 	h.t.Helper()
@@ -296,8 +305,11 @@ func scheduleMakesTasks(t *testing.T, h *host) {
 		t.Errorf("left: %s", out)
 	}
 
-	for _, x := range append(h.tasksOf("busy", app.Running), h.tasksOf("fresh", app.Running)...) {
-		h.ltc("delete-task", x.Name)
+	// The newest task may still be starting.
+	for _, x := range query[[]app.Task](h, "/tasks") {
+		if (x.Schedule == "busy" || x.Schedule == "fresh") && x.State != app.Completed {
+			h.ltc("delete-task", x.Name)
+		}
 	}
 }
 

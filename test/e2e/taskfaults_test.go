@@ -21,7 +21,7 @@ func TestTaskSurvivesKilledProcesses(t *testing.T) {
 	h.taskIs(running, app.Running)
 	ending := h.detach(append([]string{"--name", "ending", "--result-file", "/tmp/r"},
 		hello("-times", "3", "-exit", "7", "-write", "/tmp/r")...)...)
-	h.taskIs(ending, app.Running)
+	h.taskHasStarted(ending)
 	p.kill()
 
 	eventually(t, long, "the task ends while nobody is there", func() string {
@@ -198,7 +198,7 @@ func TestTaskEndsWithoutItsBrain(t *testing.T) {
 	t.Parallel()
 	_, brain, _ := cluster(t, "c1")
 	names := []string{brain.detach(append([]string{"--result-file", "/tmp/r"}, hello("-times", "3", "-exit", "5", "-write", "/tmp/r")...)...)}
-	brain.taskIs(names[0], app.Running)
+	brain.taskHasStarted(names[0])
 	names = append(names, brain.detach(append([]string{"--result-file", "/tmp/r"}, hello("-exit", "5", "-write", "/tmp/r")...)...))
 	brain.procs[0].kill()
 

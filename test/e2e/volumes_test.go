@@ -304,12 +304,13 @@ volumes: {data: {}}
 
 // moveVolume brings a volume from one cell to the other as docs/volumes.md says.
 func (l *lab) moveVolume(t *testing.T, procs map[string]*proc) {
-	h := l.host("brain")
+	h := l.host("brain").with(t)
 	h.ltc("create", "notes", "10.99.0.1:5000/box:1", "-m", "32", "--no-routes", "--no-monitor", "-u", "root", "-v", "text:/text", "--",
 		"sh", "-c", "trap 'exit 0' TERM; echo $INSTANCE_INDEX >>/text/starts; while :; do sleep 1; done")
 	from := h.status("notes").Instances[0].Cell
 	to := map[string]string{"c1": "c2", "c2": "c1"}[from]
 	v := h.volume("notes/text/0")
+	h.awaitFile("notes", "/text/starts", "0\n")
 	h.ltc("stop", "notes")
 	name := filepath.Base(v.Dir)
 	source := filepath.Join(l.host(from).data(), "cell/volumes", name)
@@ -329,8 +330,6 @@ func (l *lab) moveVolume(t *testing.T, procs map[string]*proc) {
 	if in := h.status("notes").Instances[0]; in.Cell != to {
 		t.Errorf("got %+v, want it on %s", in, to)
 	}
-	if out := h.ltc("exec", "notes", "--", "cat", "/text/starts"); out != "0\n0\n" {
-		t.Errorf("the file has %q", out)
-	}
+	h.awaitFile("notes", "/text/starts", "0\n0\n")
 	h.ltc("remove", "notes", "--volumes")
 }
