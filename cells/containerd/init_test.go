@@ -91,6 +91,7 @@ func TestWhoIsProcess1(t *testing.T) {
 		"gosu":    {func(s *cells.Spec) { s.CapDrop, s.CapAdd = []string{"ALL"}, []string{"SETUID", "SETGID"} }, false},
 	} {
 		start(t, r, guid, tt.change, "run")
+		outputReader(t, cfg, guid, "running\n") // until then, process 1 may still be runc
 		_, out, err := r.ExecSync(t.Context(), guid, []string{"/bin/app", "cat", "/proc/1/cmdline"})
 		if err != nil || strings.Contains(out, "lattice-init") != tt.init {
 			t.Errorf("%s: process 1 is %q, %v", guid, out, err)

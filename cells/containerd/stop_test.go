@@ -81,8 +81,8 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	if _, _, err := r.ExecSync(t.Context(), "gone-1", []string{"/bin/app", "write", "/file", "x"}); err != nil {
 		t.Fatal(err)
 	}
-	if left := leftovers(t, r, cfg); len(left) == 0 {
-		t.Error("leftovers does not detect a running container")
+	if left := containerTraces(t, r, cfg); len(left) == 0 {
+		t.Error("containerTraces does not detect a running container")
 	}
 
 	for _, guid := range []string{"gone-1", "gone-2", "gone-2", "never-was"} {
@@ -101,9 +101,23 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	}
 }
 
-// leftovers returns everything that would remain of containers without a
-// cleanup.
+// leftovers returns what remains after all containers were removed. A shim ends by itself after its last container,
+// and Remove doesn't wait for that, so the shims get time to end.
 func leftovers(t *testing.T, r *containerd.Runtime, cfg containerd.Config) []string {
+	t.Helper()
+	r.StopSpareShim()
+
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		sockets, _ := os.ReadDir(filepath.Join(cfg.State, "s"))
+		if len(sockets) == 0 && len(shims(cfg)) == 0 {
+			break
+		}
+	}
+	return containerTraces(t, r, cfg)
+}
+
+// containerTraces returns everything that would remain of containers without a cleanup.
+func containerTraces(t *testing.T, r *containerd.Runtime, cfg containerd.Config) []string {
 	t.Helper()
 	r.StopSpareShim()
 	var out []string
