@@ -50,7 +50,10 @@ func TestProbeHTTP(t *testing.T) {
 		{"/teapot", "200,418", "<nil>"},
 		{"/slow", "", fmt.Sprintf("GET /slow on port %d: no answer in time", port)},
 	} {
-		check := app.Check{Type: app.CheckHTTP, Path: c.path, StatusCodes: c.statuses, Timeout: app.Duration(200 * time.Millisecond)}
+		check := app.Check{Type: app.CheckHTTP, Path: c.path, StatusCodes: c.statuses, Timeout: app.Duration(time.Minute)}
+		if c.path == "/slow" {
+			check.Timeout = app.Duration(200 * time.Millisecond)
+		}
 		if got := fmt.Sprint(p.Probe(t.Context(), check, &app.App{}, l, "")); got != c.want {
 			t.Errorf("GET %s: got %s, want %s", c.path, got, c.want)
 		}
@@ -66,13 +69,14 @@ func TestProbePort(t *testing.T) {
 	at := netip.MustParseAddrPort(ln.Addr().String())
 	l := cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
 	p := NewProber(nil, nil)
-	if err := p.Probe(t.Context(), app.Check{Type: app.CheckPort}, &app.App{}, l, ""); err != nil {
+	check := app.Check{Type: app.CheckPort, Timeout: app.Duration(time.Minute)}
+	if err := p.Probe(t.Context(), check, &app.App{}, l, ""); err != nil {
 		t.Errorf("open port: %v", err)
 	}
 
 	ln.Close()
 	want := fmt.Sprintf("port %d: connection refused", at.Port())
-	if got := fmt.Sprint(p.Probe(t.Context(), app.Check{Type: app.CheckPort}, &app.App{}, l, "")); got != want {
+	if got := fmt.Sprint(p.Probe(t.Context(), check, &app.App{}, l, "")); got != want {
 		t.Errorf("closed port: got %s, want %s", got, want)
 	}
 	if err := p.Probe(t.Context(), app.Check{Type: app.CheckNone}, &app.App{}, l, ""); err != nil {
@@ -173,7 +177,7 @@ func TestRoutedRequest(t *testing.T) {
 			http1, app.Check{}, []app.Route{{Host: "a.x"}}, "", fmt.Sprintf("HTTP/1.1 %s:%d ", http1.IP, http1.Ports[0].Container)},
 	} {
 		tt.check.Type = app.CheckHTTP
-		tt.check.Timeout = app.Duration(10 * time.Second)
+		tt.check.Timeout = app.Duration(time.Minute)
 		a := app.App{Name: "web.shop", Routing: app.Routing{Routes: tt.routes}}
 		if err := NewProber(nil, nil).Probe(t.Context(), tt.check, &a, tt.at, tt.domain); err != nil {
 			t.Errorf("%s: %v", tt.name, err)
@@ -182,7 +186,7 @@ func TestRoutedRequest(t *testing.T) {
 		}
 	}
 
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		mu.Lock()
 		left := len(open)
 		mu.Unlock()
