@@ -91,7 +91,7 @@ func TestTableComesBackAfterAFlush(t *testing.T) {
 		go func() { done <- n.KeepTable(ctx) }()
 		restored("a flush before the start")
 		check(t, n.Repair(ctx)) // waits for the repair that is under way
-		if answer, err := other.ask("use", intruder); err == nil {
+		if answer, err := other.ask("try-use", intruder); err == nil {
 			t.Errorf("a connection from another project still works: %q", answer)
 		}
 

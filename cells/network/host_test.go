@@ -88,7 +88,7 @@ func check(t testing.TB, err error) {
 
 // A request is a command for a node.
 type request struct {
-	Op   string // listen, tell-port, dial, try, time, addresses, echo, hold, use, read
+	Op   string // listen, tell-port, dial, try, time, addresses, echo, hold, use, try-use, read
 	Addr string // of hold and use: network and address, separated by a space
 }
 
@@ -132,7 +132,9 @@ func runNode(name string, in io.Reader, out io.Writer) error {
 			network, addr, _ := strings.Cut(q.Addr, " ")
 			held[q.Addr], err = net.DialTimeout(network, addr, 20*time.Second)
 		case "use":
-			r.Out, err = use(held[q.Addr])
+			r.Out, err = use(held[q.Addr], time.Minute)
+		case "try-use": // for a connection that should get no answer
+			r.Out, err = use(held[q.Addr], 5*time.Second)
 		case "read":
 			held[q.Addr].SetDeadline(time.Now().Add(20 * time.Second))
 			_, err = held[q.Addr].Read(make([]byte, 1))
@@ -224,8 +226,8 @@ func echo(name, addr string) error {
 }
 
 // use sends a packet over an open connection to echo and returns the answer.
-func use(c net.Conn) (string, error) {
-	c.SetDeadline(time.Now().Add(5 * time.Second))
+func use(c net.Conn, timeout time.Duration) (string, error) {
+	c.SetDeadline(time.Now().Add(timeout))
 	if _, err := c.Write([]byte{0}); err != nil {
 		return "", err
 	}

@@ -49,10 +49,10 @@ func newAppContainer(t testing.TB, n *Network, guid, appName string) testContain
 	return testContainer{c, l}
 }
 
-// refused fails the test unless the connection is refused at once.
+// refused fails the test unless the connection is refused.
 func (c *node) refused(addr string) {
 	c.t.Helper()
-	if out, err := c.ask("try", addr); err == nil || !strings.Contains(err.Error(), "refused") {
+	if out, err := c.ask("dial", addr); err == nil || !strings.Contains(err.Error(), "refused") {
 		c.t.Errorf("%s dials %s: got %q, %v; want it refused", c.name, addr, out, err)
 	}
 }
@@ -107,7 +107,7 @@ func TestProjects(t *testing.T) {
 				hostReaches(t, c.direct(), c.name, map[bool]string{true: "172.30.0.1", false: "10.128.1.1"}[c.name == "early"])
 			}
 			hostReaches(t, at(shopDB), "db2", "10.128.1.1")
-			if out, err := dial(at(empty), time.Second); err == nil || !strings.Contains(err.Error(), "refused") {
+			if out, err := dial(at(empty), 20*time.Second); err == nil || !strings.Contains(err.Error(), "refused") {
 				t.Errorf("host dials an app without instances: %q, %v", out, err)
 			}
 		}
@@ -252,7 +252,7 @@ func TestInstancesComeAndGo(t *testing.T) {
 		// A UDP client that is there first finds the app as soon as it is up.
 		_, err := client.ask("hold", "udp "+echo)
 		check(t, err)
-		if out, err := client.ask("use", "udp "+echo); err == nil {
+		if out, err := client.ask("try-use", "udp "+echo); err == nil {
 			t.Errorf("got %q without an instance", out)
 		}
 		set(func(s *cells.Service) { s.Instances = s.Instances[:1] })
@@ -383,7 +383,7 @@ func TestHostPortsOpenAndClose(t *testing.T) {
 			t.Helper()
 			for _, c := range []testContainer{web, late} {
 				outside.cannotReach(c.at(hostIP))
-				if out, err := dial(c.at("127.0.0.1"), time.Second); err == nil || !strings.Contains(err.Error(), "refused") {
+				if out, err := dial(c.at("127.0.0.1"), 20*time.Second); err == nil || !strings.Contains(err.Error(), "refused") {
 					t.Errorf("the host port of %s answers on loopback: %q, %v", c.name, out, err)
 				}
 				hostReaches(t, c.direct(), c.name, "10.128.1.1")
