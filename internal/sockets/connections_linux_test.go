@@ -45,8 +45,10 @@ func TestAcceptedKnowsWhoWasLast(t *testing.T) {
 			case '.':
 				time.Sleep(60 * time.Millisecond)
 			case 'F':
-				server.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
-				server.Write(make([]byte, 64<<20))
+				go server.Write(make([]byte, 64<<20)) // blocks until the connection is closed
+				if _, err := client.Read([]byte{0}); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
 		defer func() { // all together, after one pause
