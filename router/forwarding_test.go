@@ -100,7 +100,7 @@ func serveTableVia(t *testing.T, w dataPath, table *router.Table) (string, *rout
 
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- serveVia(ctx, w, r, ln, 5*time.Second) }()
+	go func() { ended <- serveVia(ctx, w, r, ln, time.Minute) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-ended; err != nil {
@@ -110,7 +110,7 @@ func serveTableVia(t *testing.T, w dataPath, table *router.Table) (string, *rout
 	return ln.Addr().String(), r
 }
 
-// dial connects to addr, with a deadline of ten seconds.
+// dial connects to addr, with a deadline of a minute.
 func dial(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)

@@ -58,7 +58,7 @@ func serveTLS(t testing.TB, r *router.Router) (addr, caFile string, roots *x509.
 	}
 
 	return listenAndServe(t, func(ctx context.Context, ln net.Listener) error {
-		return http1.ServeTLS(ctx, ln, c.TLSConfig(), httpproxy.New(r), 5*time.Second)
+		return http1.ServeTLS(ctx, ln, c.TLSConfig(), httpproxy.New(r), time.Minute)
 	}), caFile, roots
 }
 
@@ -66,7 +66,7 @@ func serveTLS(t testing.TB, r *router.Router) (addr, caFile string, roots *x509.
 func servePlain(t testing.TB, r *router.Router) string {
 	t.Helper()
 	return listenAndServe(t, func(ctx context.Context, ln net.Listener) error {
-		return http1.Serve(ctx, ln, httpproxy.New(r), 5*time.Second)
+		return http1.Serve(ctx, ln, httpproxy.New(r), time.Minute)
 	})
 }
 

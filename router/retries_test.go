@@ -1,19 +1,18 @@
 package router_test
 
 import (
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"lattice/app"
 	"lattice/router"
+	"lattice/test/porttest"
 )
 
 func TestDeadInstanceIsEjected(t *testing.T) {
@@ -104,47 +103,13 @@ func TestRetryUsesInstanceAddedMeanwhile(t *testing.T) {
 }
 
 func TestConnectTimeoutIs504(t *testing.T) {
-	_, client := startRouter(t, tableFor("web", unresponsiveAddr(t)))
+	silent, _ := porttest.Silent(t)
+	_, client := startRouter(t, tableFor("web", silent.Addr().String()))
 	start := time.Now()
 	res, _ := get(t, client, "http://web.lab/")
 	if res.StatusCode != 504 || time.Since(start) > 20*time.Second {
 		t.Errorf("got %d after %v, want 504 within seconds", res.StatusCode, time.Since(start))
 	}
-}
-
-// unresponsiveAddr returns an address at which connections are neither accepted nor
-// refused: a listener whose backlog is full.
-func unresponsiveAddr(t *testing.T) string {
-	t.Helper()
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { syscall.Close(fd) })
-
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Listen(fd, 0); err != nil {
-		t.Fatal(err)
-	}
-
-	name, err := syscall.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	addr := fmt.Sprintf("127.0.0.1:%d", name.(*syscall.SockaddrInet4).Port)
-	for range 10 {
-		c, err := net.DialTimeout("tcp", addr, 200*time.Millisecond)
-		if err != nil {
-			return addr
-		}
-		t.Cleanup(func() { c.Close() })
-	}
-
-	t.Skip("the backlog of the listener doesn't fill up with this kernel")
-	return ""
 }
 
 func TestInstanceKilledUnderLoad(t *testing.T) {

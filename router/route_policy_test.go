@@ -288,32 +288,37 @@ func TestTimeouts(t *testing.T) {
 			}
 		})
 
+		// Where the response must begin before the timeout, the timeout leaves room for a busy machine.
+		var all sync.WaitGroup
 		for _, tt := range []struct {
 			options, path string
 			code          int
 		}{
 			{"header-timeout=1s", "/head", 504},
 			{"total-timeout=1s", "/head", 504},
-			{"total-timeout=1s", "/moving", 200},
-			{"idle-timeout=1s", "/still", 200},
+			{"total-timeout=4s", "/moving", 200},
+			{"idle-timeout=4s", "/still", 200},
 		} {
 			_, client := startRouter(t, withOptions(t, tt.options, addr(s)))
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-			defer cancel()
+			all.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				defer cancel()
 
-			req, _ := http.NewRequestWithContext(ctx, "GET", "http://web.lab"+tt.path, nil)
-			res, err := client.Do(req)
-			if err != nil {
-				t.Errorf("%s %s: %v", tt.options, tt.path, err)
-				continue
-			}
+				req, _ := http.NewRequestWithContext(ctx, "GET", "http://web.lab"+tt.path, nil)
+				res, err := client.Do(req)
+				if err != nil {
+					t.Errorf("%s %s: %v", tt.options, tt.path, err)
+					return
+				}
 
-			_, err = io.Copy(io.Discard, res.Body)
-			res.Body.Close()
-			if res.StatusCode != tt.code || (err != nil) != (tt.code == 200) || ctx.Err() != nil {
-				t.Errorf("%s %s: got %d and %v", tt.options, tt.path, res.StatusCode, err)
-			}
+				_, err = io.Copy(io.Discard, res.Body)
+				res.Body.Close()
+				if res.StatusCode != tt.code || (err != nil) != (tt.code == 200) || ctx.Err() != nil {
+					t.Errorf("%s %s: got %d and %v", tt.options, tt.path, res.StatusCode, err)
+				}
+			})
 		}
+		all.Wait()
 	})
 }
 

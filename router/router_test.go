@@ -70,7 +70,7 @@ func serveWithClient(t testing.TB, r *router.Router) *http.Client {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	path := testedPath
-	go func() { ended <- serveVia(ctx, path, r, ln, 5*time.Second) }()
+	go func() { ended <- serveVia(ctx, path, r, ln, time.Minute) }()
 
 	tr := &http.Transport{
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {

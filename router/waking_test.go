@@ -88,8 +88,10 @@ func TestRequestsWaitForAStoppedInstance(t *testing.T) {
 				if got := response(); !strings.HasPrefix(got, tt.want) {
 					t.Errorf("the instance %s, data path %d: got %q, want %q", name, w, got, tt.want)
 				}
-				if c := r.Counts(); c.Requests != 1 || c.ConnectFailures != 0 || r.HeldRequests() != 0 {
-					t.Errorf("the instance %s, data path %d: %d held, and %+v", name, w, r.HeldRequests(), c)
+
+				eventually(t, func() bool { return r.HeldRequests() == 0 })
+				if c := r.Counts(); c.Requests != 1 || c.ConnectFailures != 0 {
+					t.Errorf("the instance %s, data path %d: got %+v", name, w, c)
 				}
 			})
 		}

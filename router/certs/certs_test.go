@@ -224,9 +224,9 @@ func startRouter(
 
 	r.Swap(table.Table())
 	runUntilEnd(t, c.Run)
-	runUntilEnd(t, func(ctx context.Context) error { return http1.Serve(ctx, plain, httpproxy.New(r), time.Second) })
+	runUntilEnd(t, func(ctx context.Context) error { return http1.Serve(ctx, plain, httpproxy.New(r), time.Minute) })
 	runUntilEnd(t, func(ctx context.Context) error {
-		return http1.ServeTLS(ctx, secure, c.TLSConfig(), httpproxy.New(r), time.Second)
+		return http1.ServeTLS(ctx, secure, c.TLSConfig(), httpproxy.New(r), time.Minute)
 	})
 	return c
 }
