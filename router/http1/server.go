@@ -25,8 +25,8 @@ import (
 const drainGracePeriod = 300 * time.Millisecond
 
 // Serve handles requests on ln until ctx is done. Serve then closes ln, waits up to drain for open requests, and closes
-// the remaining connections, including tunnels. An error means that requests had to be aborted. p serves the requests
-// that the event loops can't, and may be used for several listeners.
+// the remaining connections, including tunnels. If requests had to be aborted, the error matches context.DeadlineExceeded.
+// p serves the requests that the event loops can't, and may be used for several listeners.
 func Serve(ctx context.Context, ln net.Listener, p *httpproxy.Proxy, drain time.Duration) error {
 	return ServeTLS(ctx, ln, nil, p, drain)
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -209,5 +210,25 @@ func TestPortInUse(t *testing.T) {
 			return errors.Is(err, app.ErrPortInUse) && strings.Contains(err.Error(),
 				strconv.Itoa(port)+" is used by clustertest") && strings.Contains(err.Error(), " on "+machine)
 		})
+	}
+}
+
+func TestStopDuringALongRequest(t *testing.T) { clustertest.Virtual(t, testStopDuringALongRequest) }
+
+func testStopDuringALongRequest(t *testing.T) {
+	c := clustertest.New(t)
+	c.AddCell("a")
+	c.Create("web", 1, app.Spec{})
+
+	ended := make(chan int, 1)
+	go func() {
+		status, _ := c.Get("web", "/sleep/20s")
+		ended <- status
+	}()
+	time.Sleep(time.Second)
+
+	c.Brain.Stop() // fails the test if the brain returns an error
+	if status := <-ended; status == http.StatusOK {
+		t.Error("the request ended before the router had to abort it")
 	}
 }

@@ -271,7 +271,7 @@ func (s *simulation) restartNode(n *clustertest.Node) error {
 	if s.repairs[n] != nil {
 		return errNotNow
 	}
-	s.beforeFault(n)
+	s.beforeFault()
 	n.Stop()
 	n.Start()
 	return nil
@@ -303,7 +303,7 @@ func (s *simulation) harm(n *clustertest.Node, cause, repair func()) error {
 	if s.repairs[n] != nil {
 		return errNotNow
 	}
-	s.beforeFault(n)
+	s.beforeFault()
 	s.witness.excuse(n.Name, mayEnd)
 	cause()
 	s.repairs[n] = repair
@@ -311,11 +311,7 @@ func (s *simulation) harm(n *clustertest.Node, cause, repair func()) error {
 }
 
 // beforeFault excuses what the fault of any machine can cause.
-func (s *simulation) beforeFault(n *clustertest.Node) {
-	if n == s.Brain { // a router that has to drop a request when it stops reports an error
-		s.requests.Wait()
-	}
-
+func (s *simulation) beforeFault() {
 	s.witness.excuse(everything, mayFail)
 	if s.hasImages {
 		s.witness.excuse("store", mayFreeze) // the machine may be the one that renews its lease

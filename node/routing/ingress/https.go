@@ -156,5 +156,5 @@ func (in *Ingress) listenHTTPS(sockets *systemd.Sockets, addr string) (ln net.Li
 // serveHTTPS serves apps over HTTPS once the route table is ready.
 func (in *Ingress) serveHTTPS(ctx context.Context) error {
 	in.WaitForTable(ctx)
-	return http1.ServeTLS(ctx, in.https.ln, in.https.certs.TLSConfig(), in.httpProxy, run.DrainTimeout)
+	return in.warnOfLateRequests(http1.ServeTLS(ctx, in.https.ln, in.https.certs.TLSConfig(), in.httpProxy, run.DrainTimeout))
 }

@@ -259,7 +259,17 @@ func (in *Ingress) Close() {
 // serveHTTP serves apps over HTTP once the route table is ready.
 func (in *Ingress) serveHTTP(ctx context.Context) error {
 	in.WaitForTable(ctx)
-	return http1.Serve(ctx, in.httpLn, in.httpProxy, run.DrainTimeout)
+	return in.warnOfLateRequests(http1.Serve(ctx, in.httpLn, in.httpProxy, run.DrainTimeout))
+}
+
+// warnOfLateRequests logs that a server had to abort requests when it stopped, and returns all other errors. An app's
+// long download or event stream must not turn an orderly stop into a failure.
+func (in *Ingress) warnOfLateRequests(err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	in.log.Warn("closed requests to apps that were still open at shutdown", "waited", run.DrainTimeout)
+	return nil
 }
 
 // servePortRoutes serves TCP and UDP routes once the route table is ready.
