@@ -44,6 +44,7 @@ func TestScripts(t *testing.T) {
 			}
 
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // else each command takes a second
+			env.Setenv("GOGC", "800")                 // most commands then end before their first garbage collection
 			env.Setenv("URL", url)
 			env.Setenv("WEBHOOK", startWebhook(env.Defer))
 			env.Setenv("TOKEN", testToken)
