@@ -210,15 +210,15 @@ test-long-deps: test-deps
 	@$(MAKE) --silent $(LONG_TEST_TOOLS)
 	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(FIREWALLS) build/firewalls && ln -sfn $(CACHE)/base build/base
 
-# The end-to-end tests that test/e2e/long.txt matches run in test-long, and all others in test.
-LONG_TESTS = ^($(shell sed 's/\#.*//' test/e2e/long.txt | xargs | tr ' ' '|'))$$
+# $(call long,DIRECTORY) matches the tests in test/DIRECTORY/long.txt, which only test-long runs.
+long = ^($(shell sed 's/\#.*//' test/$(1)/long.txt | xargs | tr ' ' '|'))$$
 
 # Go's tools are faster if they collect garbage less often. The tests themselves keep the default.
 GO_TEST = GOGC=400 $(GO) test -exec 'env -u GOGC' -count=1 -vet=off
 
-# All packages but test/e2e and test/sequences. The slowest start first.
-SLOWEST    = ./test/clustertest ./cli ./cells/containerd ./router ./registry ./cloudfoundry ./logs/drain ./store/volumebackup
-UNIT_TESTS = $$($(GO) list $(SLOWEST) ./... | grep -v -e /test/e2e -e /test/sequences)
+# All packages that have no target of their own. The slowest start first.
+SLOWEST    = ./cells/containerd ./cli ./router ./registry ./cloudfoundry ./logs/drain ./store/volumebackup ./store/etcd ./router/certs
+UNIT_TESTS = $$($(GO) list $(SLOWEST) ./... | grep -v -e /test/clustertest -e /test/e2e -e /test/sequences)
 
 .PHONY: test
 test: ## lint, unit tests, and end-to-end tests of the main features with real containers
@@ -227,8 +227,9 @@ test: ## lint, unit tests, and end-to-end tests of the main features with real c
 	@tool/meanwhile '$(MAKE) lint' $(MAKE) test-main
 
 .PHONY: test-main
-test-main: test-unit
-	@$(MAKE) --jobs=3 test-e2e test-sequences
+test-main:
+	@$(MAKE) --jobs=2 test-unit test-clusters
+	@$(MAKE) --jobs=2 test-e2e test-sequences
 
 .PHONY: test-long
 test-long: ## the other tests: race detector, upgrades, machines with systemd, long faults, other systems
@@ -248,6 +249,10 @@ test-fast: ## vet and the tests that need neither root nor containers
 test-unit:
 	@$(call timed,unit tests,$(GO_TEST) -p 6 -parallel 4 -timeout 20m $(UNIT_TESTS))
 
+.PHONY: test-clusters
+test-clusters:
+	@$(call timed,cluster tests,$(GO_TEST) -parallel 4 -timeout 20m -skip '$(call long,clustertest)' ./test/clustertest)
+
 # By default, the race detector makes every process sleep for a second before it exits.
 RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -timeout 30m
 
@@ -255,7 +260,7 @@ RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -timeout 30m
 SEQUENTIAL = lattice $(addprefix lattice/,app app/appdiff app/buildpacks app/ownership app/vcap app/wire apply/manifest apply/yaml \
   cells/agent/lifecycle diagnose/alertrules diagnose/explain \
   examples/hello/image router/http1/message scheduler/cron scheduler/placement scheduler/simulate)
-RACE_TESTS = $$(printf '%s\n' $(UNIT_TESTS) | grep -vx $(addprefix -e ,$(SEQUENTIAL) lattice/test/clustertest))
+RACE_TESTS = $$(printf '%s\n' $(UNIT_TESTS) | grep -vx $(addprefix -e ,$(SEQUENTIAL)))
 
 # This fills Go's build cache for test-race.
 .PHONY: compile-race
@@ -303,26 +308,22 @@ build/e2e.test build/sequences.test build/clustertest.test: build/%.test: FORCE
 
 E2E = env -C test/e2e ../../build/e2e.test -test.timeout 45m
 
-# Parallel tests start in no particular order. The longest gets its own process, so that it can't start last.
-.PHONY: test-e2e test-e2e-compose test-e2e-others
-test-e2e: test-e2e-compose test-e2e-others
+.PHONY: test-e2e
+test-e2e: build/e2e.test
+	@$(call timed,end-to-end tests,$(E2E) -test.parallel 6 -test.skip '$(call long,e2e)')
 
-test-e2e-compose: build/e2e.test
-	@$(E2E) -test.run '^TestComposeFiles$$'
+# Parallel tests start in no particular order. The longest get their own process, so that they can't start last.
+LONGEST = ^Test(DeploysLoseNoRows|ComposeFiles)$$
 
-test-e2e-others: build/e2e.test
-	@$(call timed,end-to-end tests,$(E2E) -test.parallel 5 -test.skip '^TestComposeFiles$$|$(LONG_TESTS)')
-
-# The same goes for the longest of the long tests, which mostly waits.
-.PHONY: test-e2e-long test-e2e-long-rows test-e2e-long-others
+.PHONY: test-e2e-long test-e2e-longest test-e2e-long-others
 test-e2e-long:
-	@$(call timed,long end-to-end tests,$(MAKE) --jobs=2 test-e2e-long-rows test-e2e-long-others)
+	@$(call timed,long end-to-end tests,$(MAKE) --jobs=2 test-e2e-longest test-e2e-long-others)
 
-test-e2e-long-rows: build/e2e.test
-	@$(E2E) -test.run '^TestDeploysLoseNoRows$$'
+test-e2e-longest: build/e2e.test
+	@$(E2E) -test.parallel 1 -test.run '$(LONGEST)'
 
 test-e2e-long-others: build/e2e.test
-	@$(E2E) -test.parallel 6 -test.run '$(LONG_TESTS)' -test.skip '^TestDeploysLoseNoRows$$'
+	@$(E2E) -test.parallel 6 -test.run '$(call long,e2e)' -test.skip '$(LONGEST)'
 
 SEQUENCES = env -C test/sequences PATH="$$($(GO) env GOROOT)/bin:$$PATH" ../../build/sequences.test
 
