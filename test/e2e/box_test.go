@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -16,7 +15,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	testlab "lattice/test/lab"
 )
 
 // boxPrograms are the names that busybox gets in the image.
@@ -57,7 +57,7 @@ func boxImage(t *testing.T) v1.Image {
 		t.Fatal(err)
 	}
 
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
+	layer, err := testlab.Layer(b.Bytes())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"lattice/app"
+	testlab "lattice/test/lab"
 )
 
 // lifecycle is the directory of the programs of Cloud Native Buildpacks; `make
@@ -50,7 +50,7 @@ func withFiles(t *testing.T, img v1.Image, env []string, files ...imageFile) v1.
 		t.Fatal(err)
 	}
 
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
+	layer, err := testlab.Layer(b.Bytes())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +15,8 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	testlab "lattice/test/lab"
 )
 
 // A standIn is an image of the program in testdata/standin, with the configuration of the image that it
@@ -141,7 +141,7 @@ func (s standIn) image(t *testing.T, layer v1.Layer) v1.Image {
 func standInLayer(t *testing.T) v1.Layer {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "standin")
-	build := exec.Command("go", "build", "-trimpath", "-o", program, "./testdata/standin")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "./testdata/standin")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build standin: %v\n%s", err, out)
@@ -188,7 +188,7 @@ func standInLayer(t *testing.T) v1.Layer {
 		t.Fatal(err)
 	}
 
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
+	layer, err := testlab.Layer(b.Bytes())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -128,7 +128,7 @@ func TestMountedDirectories(t *testing.T) {
 		mkdir -p shop/out && cd shop && cp /bin/busybox out/old && chmod 4755 out/old
 		echo 'services: {web: {image: "10.99.0.1:5000/box:1", user: root, init: true, command: sleep 1d, volumes: [./out:/out]}}' >compose.yaml
 		cp -r . ../blog && chown -R 4321:4321 ../blog && echo secret >../blog/out/roots && chmod 600 ../blog/out/roots`, top, h.binary, h.data())
-	build := exec.Command("go", "build", "-trimpath", "-o", filepath.Join(dir, "out/setid"), "./testdata/setid")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, "out/setid"), "./testdata/setid")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build setid: %v\n%s", err, out)

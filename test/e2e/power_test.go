@@ -23,10 +23,10 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	testlab "lattice/test/lab"
 )
 
 // TestPowerCuts cuts the power of a machine during deploys, pushes, builds and restores. Afterwards, only the commands
@@ -390,7 +390,7 @@ func withLayerOf(t *testing.T, img v1.Image, dir string, files map[string]string
 		io.WriteString(w, files[name])
 	}
 	w.Close()
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil })
+	layer, err := testlab.Layer(b.Bytes())
 	if err == nil {
 		img, err = mutate.AppendLayers(img, layer)
 	}

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -37,8 +36,7 @@ var writerLayer = sync.OnceValues(func() (v1.Layer, error) {
 	if err := errors.Join(w.AddFS(os.DirFS(dir)), w.Close()); err != nil {
 		return nil, err
 	}
-	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(packed.Bytes())), nil }
-	return tarball.LayerFromOpener(open, tarball.WithCompressedCaching)
+	return lab.Layer(packed.Bytes())
 })
 
 // pushImage pushes a new build of the writer under a name.

@@ -123,7 +123,7 @@ func saveImage(dir, repository string, img v1.Image, files map[string]string) (s
 		return "", err
 	}
 
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(packed.Bytes())), nil })
+	layer, err := lab.Layer(packed.Bytes())
 	if err == nil {
 		img, err = mutate.AppendLayers(img, layer)
 	}
