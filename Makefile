@@ -10,7 +10,7 @@ LDFLAGS := -s -w -X lattice/cli/cmdutil.version=$(VERSION)
 # Builds, lint and tests share these flags, because every other set of flags compiles all libraries again.
 # Without a Git stamp, a commit doesn't change the bundled programs. We don't use gin's MessagePack, which takes 30 s to compile.
 export CGO_ENABLED = 0
-export GOFLAGS += -trimpath -buildvcs=false -tags=nomsgpack
+COMMON_FLAGS := -trimpath -buildvcs=false -tags=nomsgpack
 
 # Compiling is faster without debug information, which the linker would strip anyway, and without
 # inlining in large libraries that rarely or never run.
@@ -18,7 +18,10 @@ COLD_LIBRARIES := github.com/moby/buildkit github.com/containerd/containerd/api 
   go.opentelemetry.io/otel go.opentelemetry.io/contrib google.golang.org/grpc go.mongodb.org go.uber.org \
   github.com/redis github.com/quic-go github.com/prometheus github.com/ProtonMail github.com/cloudflare github.com/felixge \
   github.com/minio/minio-go github.com/tinylib github.com/goccy github.com/fxamacker github.com/pelletier github.com/caddyserver
-GOFLAGS += -gcflags=all=-dwarf=false $(foreach l,$(COLD_LIBRARIES),'-gcflags=$(l)/...=-dwarf=false -l')
+COMMON_FLAGS += -gcflags=all=-dwarf=false $(foreach l,$(COLD_LIBRARIES),'-gcflags=$(l)/...=-dwarf=false -l')
+
+# A nested make must not repeat the flags: the go command compiles each pattern again for each package.
+export GOFLAGS := $(strip $(subst $(COMMON_FLAGS),,$(GOFLAGS)) $(COMMON_FLAGS))
 
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
