@@ -201,13 +201,15 @@ func (h *testHost) appsConnect() {
 }
 
 func TestPlainFirewalls(t *testing.T) {
-	const policy = `$T -F; $T -X; $T -P INPUT DROP; $T -P FORWARD DROP; $T -P OUTPUT DROP
+	// The flush is one transaction, because a busy machine can stall for any time between -F and -X.
+	const flush = `printf '*filter\nCOMMIT\n' | `
+	const policy = flush + `$T-restore; $T -P INPUT DROP; $T -P FORWARD DROP; $T -P OUTPUT DROP
 		for c in INPUT OUTPUT; do $T -A $c -m conntrack --ctstate ESTABLISHED -j ACCEPT; done; $T -A INPUT -j LOG`
 	for name, load := range map[string]string{
-		"Iptables": strings.ReplaceAll(policy, "$T", "iptables") + "; ip6tables -F; ip6tables -X; ip6tables -P INPUT DROP" +
+		"Iptables": strings.ReplaceAll(policy, "$T", "iptables") + "; " + flush + "ip6tables-restore; ip6tables -P INPUT DROP" +
 			"; ip6tables -A INPUT -p icmpv6 -j ACCEPT",
 		"Legacy": strings.ReplaceAll(policy, "$T", "iptables-legacy"),
-		"LastRules": `iptables -F; iptables -X; iptables -N LOGDROP; iptables -A LOGDROP -m limit --limit 1/s -j LOG --log-prefix "a -j b"
+		"LastRules": flush + `iptables-restore; iptables -N LOGDROP; iptables -A LOGDROP -m limit --limit 1/s -j LOG --log-prefix "a -j b"
 			iptables -A LOGDROP -j DROP; iptables -A INPUT -m state --state ESTABLISHED -j ACCEPT
 			iptables -A INPUT -i eth0 -p tcp --syn -j REJECT; iptables -A INPUT -p udp -j LOGDROP; iptables -A FORWARD -j LOGDROP`,
 		"Nftables": `nft 'add table inet wall; delete table inet wall; table inet wall {

@@ -28,6 +28,7 @@ const (
 	pollInterval  = time.Second            // for changes of the needs and of iptables-legacy
 	checkInterval = time.Minute            // for changes that nothing announces
 	settleTime    = 100 * time.Millisecond // firewalls load their rules in several steps
+	settleLimit   = 2 * time.Second        // for rules that never stop changing
 	syncTimeout   = 3 * time.Second        // less than a cell waits for the brain's response
 )
 
@@ -199,7 +200,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 			case <-k.due:
 				due = true
 			case <-changed:
-				due = backoff.Sleep(ctx, settleTime)
+				waitUntilSettled(ctx, changed)
+				due = true
 			case <-tick.C:
 				tick.Reset(backoff.UntilTick(pollInterval))
 				now, _ := readLegacyState()
@@ -214,6 +216,21 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 
 	return nil
+}
+
+// waitUntilSettled returns when no rule has changed for settleTime, or after settleLimit. A script that reloads a firewall
+// fails if Lattice's rules return between 'iptables -F' and 'iptables -X'.
+func waitUntilSettled(ctx context.Context, changed notify.Signal) {
+	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	defer cancel()
+
+	for backoff.Sleep(ctx, settleTime) {
+		select {
+		case <-changed:
+		default:
+			return
+		}
+	}
 }
 
 // isOutdated reports whether another round is needed, given the result and age of the last round.
