@@ -144,6 +144,25 @@ func (b *brain) campaign() store.Backend {
 	return term
 }
 
+// standBy campaigns in the background, as a real follower does. A member whose brain doesn't campaign hands the
+// leadership straight back.
+func (b *brain) standBy() {
+	b.c.t.Helper()
+	ctx := b.c.t.Context()
+	member := b.Member
+
+	var campaign sync.WaitGroup
+	campaign.Go(func() {
+		if term, err := member.Campaign(ctx); err == nil {
+			<-ctx.Done()
+			term.Close()
+		}
+	})
+	b.c.t.Cleanup(campaign.Wait)
+
+	b.awaitPeer(b, func(p etcd.Peer) bool { return p.Willing })
+}
+
 // move gives the brain a new address, and closes the old one for new connections.
 func (b *brain) move() {
 	peer, err := auth.NewPeer(b.c.key, "proxy")

@@ -63,6 +63,7 @@ func TestGrowAndShrink(t *testing.T) {
 	check(t, a.Remove(ctx, "c"))
 	await(t, "a removed member that returns to end", third.start().ended)
 
+	b.standBy()
 	check(t, a.Remove(ctx, "a"))
 	await(t, "the term to end", term.Lost())
 	await(t, "the removed leader to end", a.ended)
