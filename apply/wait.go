@@ -268,7 +268,7 @@ func (w *waiter) addCause(ctx context.Context, s app.Status, err error) error {
 }
 
 // lastLogLines returns the last log lines of in that pass the filter only, which may be
-// nil. It gives up quickly, because the error at hand is more important.
+// nil. The wait is limited, because the error at hand is more important.
 func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(app.LogLine) bool) []string {
 	ctx, stop := context.WithTimeout(ctx, 10*time.Second)
 	defer stop()
