@@ -126,19 +126,25 @@ func watchable[Out any](e api.Endpoint[api.None, Out], handle func(*gin.Context)
 			out, err := handle(c)
 			return emptyIfNil(visible(c, e, out)), err
 		}
-		if !boolQuery(c, "watch") {
-			out, err := get()
-			s.respond(c, e.Status, out, err)
-			return
-		}
-
-		var keys []changes.Key
-		for _, kind := range kinds {
-			keys = append(keys, changes.Key{Kind: kind, Name: c.Param("name")})
-		}
-		feed := s.cfg.Apps.Subscribe(keys...)
-		s.watch(c, s.stream, watchSource{changed: feed.Changed, get: get, interval: viewInterval, release: feed.Close})
+		s.respondOrWatch(c, e.Status, get, kinds)
 	})
+}
+
+// respondOrWatch sends the result of get once, or with watch=true after each change. Inside watchable, the compiler would
+// inline get, and every watcher's stack would keep room for several copies of the result.
+func (s *server) respondOrWatch(c *gin.Context, status int, get func() (any, error), kinds []changes.Kind) {
+	if !boolQuery(c, "watch") {
+		out, err := get()
+		s.respond(c, status, out, err)
+		return
+	}
+
+	var keys []changes.Key
+	for _, kind := range kinds {
+		keys = append(keys, changes.Key{Kind: kind, Name: c.Param("name")})
+	}
+	feed := s.cfg.Apps.Subscribe(keys...)
+	s.watch(c, s.stream, watchSource{changed: feed.Changed, get: get, interval: viewInterval, release: feed.Close})
 }
 
 // A job is work that can outlast the timeout of a request. A job may report progress before returning a result.
