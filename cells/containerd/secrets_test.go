@@ -1,6 +1,7 @@
 package containerd_test
 
 import (
+	"errors"
 	"io/fs"
 	"maps"
 	"os"
@@ -51,10 +52,14 @@ func TestSecrets(t *testing.T) {
 	}
 
 	err := filepath.WalkDir(cfg.Root, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() {
-			return err
+		var b []byte
+		if err == nil && e.Type().IsRegular() {
+			b, err = os.ReadFile(path)
 		}
-		b, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) && path != cfg.Root { // containerd deletes unused snapshots in the background
+			return nil
+		}
+
 		if strings.Contains(string(b), secret) {
 			t.Errorf("%s contains the secret", path)
 		}
