@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
@@ -115,4 +116,21 @@ func TestMissingProgramNamesItsPackage(t *testing.T) {
 	if err := btrfs.Check(); err == nil || !strings.Contains(err.Error(), "btrfs-progs") {
 		t.Errorf("got %v", err)
 	}
+}
+
+// Cluster tests use real images in virtual time, while other processes, such as mkfs.btrfs, briefly keep them attached.
+func TestAwaitDetachedWaitsForAProcessInVirtualTime(t *testing.T) {
+	image, at := newImage(t)
+	dir := at("mount")
+	must(t, btrfs.Mount(image, dir))
+
+	holder := exec.Command("sleep", "0.5")
+	holder.Dir = dir
+	must(t, holder.Start())
+	defer func() { must(t, holder.Wait()) }()
+	must(t, btrfs.Unmount(dir))
+
+	synctest.Test(t, func(t *testing.T) {
+		must(t, btrfs.AwaitDetached(image))
+	})
 }

@@ -16,6 +16,17 @@ import (
 // flock before being attached. The lock belongs to the open file, which the loop device keeps: the lock lasts exactly
 // as long as the image is attached, whatever happens to this process, and counts in every namespace.
 
+// pollInterval is the time between attempts to lock an image.
+const pollInterval = 10 * time.Millisecond
+
+// waitForKernel sleeps for d, half of it in the kernel. Under testing/synctest, time.Sleep alone takes no real time, so
+// a timeout would expire before the kernel or another process could release a device.
+func waitForKernel(d time.Duration) {
+	half := unix.NsecToTimespec(int64(d / 2))
+	_ = unix.Nanosleep(&half, nil) // a signal only brings the next attempt forward
+	time.Sleep(d / 2)
+}
+
 // attach returns the loop device of an image, setting up a device if necessary.
 func attach(image string) (*os.File, error) {
 	f, err := os.OpenFile(image, os.O_RDWR, 0)
@@ -24,7 +35,7 @@ func attach(image string) (*os.File, error) {
 	}
 	defer f.Close()
 
-	for deadline := time.Now().Add(detachTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(detachTimeout); time.Now().Before(deadline); waitForKernel(pollInterval) {
 		if device := findDevice(f); device != nil {
 			return device, nil
 		}
@@ -92,7 +103,7 @@ func newDevice(image *os.File) (*os.File, error) {
 		if taken := errors.Is(err, unix.EBUSY) || errors.Is(err, unix.ENXIO); !taken || try == 1000 {
 			return nil, err
 		}
-		time.Sleep(time.Millisecond)
+		waitForKernel(time.Millisecond)
 	}
 }
 
@@ -108,7 +119,7 @@ func AwaitDetached(image string) error {
 	}
 	defer f.Close()
 
-	for deadline := time.Now().Add(detachTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(detachTimeout); time.Now().Before(deadline); waitForKernel(pollInterval) {
 		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
 			return err
 		}
