@@ -70,7 +70,7 @@ func removeIfUnwritten(dir string) bool {
 	if err != nil {
 		return false
 	}
-	defer owner.Close()
+	defer unlockDir(owner)
 	data, err := os.ReadFile(filepath.Join(dir, metaName))
 	return err == nil && strings.Trim(string(data), "\x00") == "" && os.RemoveAll(dir) == nil
 }
@@ -101,7 +101,7 @@ func (m meta) ensure(dir string) error {
 	}
 }
 
-// lockDir makes the caller the only owner of the log in dir until the returned file is closed or the process ends.
+// lockDir makes the caller the only owner of the log in dir until unlockDir is called or the process ends.
 // lockDir doesn't wait: if the log is locked, the error is app.ErrConflict.
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.Open(dir)
@@ -117,4 +117,11 @@ func lockDir(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("lock log %s: %w", dir, err)
 	}
 	return f, nil
+}
+
+// unlockDir releases and closes the result of lockDir. Closing alone would leave the log locked while a child process
+// that is being started has a copy of the file.
+func unlockDir(owner *os.File) error {
+	err := syscall.Flock(int(owner.Fd()), syscall.LOCK_UN)
+	return errors.Join(err, owner.Close())
 }

@@ -132,7 +132,7 @@ func truncateAfter(dir string, after uint64, why string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer owner.Close()
+	defer unlockDir(owner)
 
 	segs, err := segments(dir)
 	if err != nil || len(segs) == 0 {

@@ -67,7 +67,7 @@ func Open(dir string, id ID, limit int64) (*Writer, error) {
 		err = w.recoverEnd()
 	}
 	if err != nil {
-		owner.Close()
+		_ = unlockDir(owner)
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	return w, nil
@@ -115,7 +115,7 @@ func (w *Writer) Close() error {
 	if w.file != nil {
 		err = errors.Join(err, w.file.Close())
 	}
-	return errors.Join(err, w.lockFile.Close())
+	return errors.Join(err, unlockDir(w.lockFile))
 }
 
 // recoverEnd finds the end of the log and cuts off an incomplete line.
