@@ -16,11 +16,15 @@ COMMON_FLAGS := -trimpath -buildvcs=false -tags=nomsgpack
 # inlining in large libraries that rarely or never run.
 COLD_LIBRARIES := github.com/moby/buildkit github.com/containerd/containerd/api github.com/containerd/stargz-snapshotter \
   go.opentelemetry.io/otel go.opentelemetry.io/contrib google.golang.org/grpc go.mongodb.org go.uber.org \
-  github.com/redis github.com/quic-go github.com/prometheus github.com/ProtonMail github.com/cloudflare github.com/felixge \
+  github.com/redis github.com/quic-go github.com/prometheus github.com/!proton!mail github.com/cloudflare github.com/felixge \
   github.com/minio/minio-go github.com/tinylib github.com/goccy github.com/fxamacker github.com/pelletier github.com/caddyserver
-COMMON_FLAGS += -gcflags=all=-dwarf=false $(foreach l,$(COLD_LIBRARIES),'-gcflags=$(l)/...=-dwarf=false -l')
 
-# A nested make must not repeat the flags: the go command compiles each pattern again for each package.
+# The libraries are matched by their directories in the module cache. Go 1.26 compiles a pattern of import paths again for each
+# package, which adds 20 seconds of CPU time to `go test ./...`. Patterns of directories must be relative, so these climb to the root.
+ANY_DIRECTORY := ../../../../../../../../../../../../../../../../...
+COMMON_FLAGS += -gcflags=all=-dwarf=false $(foreach l,$(COLD_LIBRARIES),'-gcflags=$(ANY_DIRECTORY)/$(l)...=-dwarf=false -l')
+
+# A nested make must not repeat the flags.
 export GOFLAGS := $(strip $(subst $(COMMON_FLAGS),,$(GOFLAGS)) $(COMMON_FLAGS))
 
 .DEFAULT_GOAL := help
