@@ -217,8 +217,8 @@ test-long-deps: test-deps
 	@$(MAKE) --silent $(LONG_TEST_TOOLS)
 	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(FIREWALLS) build/firewalls && ln -sfn $(CACHE)/base build/base
 
-# $(call long,DIRECTORY) matches the tests in test/DIRECTORY/long.txt, which only test-long runs.
-long = ^($(shell sed 's/\#.*//' test/$(1)/long.txt | xargs | tr ' ' '|'))$$
+# $(call long,DIRECTORY) matches the tests in DIRECTORY/long.txt, which only test-long runs.
+long = ^($(shell sed 's/\#.*//' $(1)/long.txt | xargs | tr ' ' '|'))$$
 
 # Go's tools are faster if they collect garbage less often. The tests themselves keep the default.
 GO_TEST = GOGC=400 $(GO) test -exec 'env -u GOGC' -count=1 -vet=off
@@ -254,11 +254,11 @@ test-fast: ## vet and the tests that need neither root nor containers
 # Many tests mostly wait, so more run at once than there may be cores. Some need root and real containers.
 .PHONY: test-unit
 test-unit:
-	@$(call timed,unit tests,$(GO_TEST) -p 6 -parallel 4 -timeout 20m $(UNIT_TESTS))
+	@$(call timed,unit tests,$(GO_TEST) -p 6 -parallel 4 -timeout 20m -skip '$(call long,test)' $(UNIT_TESTS))
 
 .PHONY: test-clusters
 test-clusters:
-	@$(call timed,cluster tests,$(GO_TEST) -parallel 4 -timeout 20m -skip '$(call long,clustertest)' ./test/clustertest)
+	@$(call timed,cluster tests,$(GO_TEST) -parallel 4 -timeout 20m -skip '$(call long,test)' ./test/clustertest)
 
 # By default, the race detector makes every process sleep for a second before it exits.
 RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -timeout 30m
@@ -317,7 +317,7 @@ E2E = env -C test/e2e ../../build/e2e.test -test.timeout 45m
 
 .PHONY: test-e2e
 test-e2e: build/e2e.test
-	@$(call timed,end-to-end tests,$(E2E) -test.parallel 6 -test.skip '$(call long,e2e)')
+	@$(call timed,end-to-end tests,$(E2E) -test.parallel 6 -test.skip '$(call long,test/e2e)')
 
 # Parallel tests start in no particular order. The longest get their own process, so that they can't start last.
 LONGEST = ^Test(DeploysLoseNoRows|ComposeFiles)$$
@@ -330,7 +330,7 @@ test-e2e-longest: build/e2e.test
 	@$(E2E) -test.parallel 1 -test.run '$(LONGEST)'
 
 test-e2e-long-others: build/e2e.test
-	@$(E2E) -test.parallel 6 -test.run '$(call long,e2e)' -test.skip '$(LONGEST)'
+	@$(E2E) -test.parallel 6 -test.run '$(call long,test/e2e)' -test.skip '$(LONGEST)'
 
 SEQUENCES = env -C test/sequences PATH="$$($(GO) env GOROOT)/bin:$$PATH" ../../build/sequences.test
 
