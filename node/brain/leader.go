@@ -158,12 +158,12 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	l.broker = exec.New(exec.Config{
 		Cells: l.sched.Cells, CellsChanged: l.sched.Changed, Emit: l.journal.Emit, Log: log.With("part", "sessions"),
 	})
-	l.volumes = volumetransfer.New(l.sched, l.broker)
+	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.journal.Emit, log.With("part", "snapshots"))
+	l.volumes = volumetransfer.New(l.sched, l.broker, l.snapshots)
 	if err = l.openBackups(); err != nil {
 		return nil, err
 	}
 
-	l.snapshots = volumesnapshots.New(l.sched, l.broker, l.journal.Emit, log.With("part", "snapshots"))
 	if err = l.openRegistry(dir); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -308,4 +309,52 @@ func testAnUpdateThatTurnsSnapshotsOnGetsOne(t *testing.T) {
 	waitForChoice(t, c, "db")
 	must(c.RollbackData(t.Context(), "db", app.RestoreData))(t)
 	waitForNotes(c, "db", "/", "good;")
+}
+
+// The brain records a move before the new cell has opened the volumes.
+func TestSnapshotRightAfterAMove(t *testing.T) { clustertest.Virtual(t, testSnapshotRightAfterAMove) }
+
+func testSnapshotRightAfterAMove(t *testing.T) {
+	c, _ := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})
+	waitForCopies(t, c)
+	id := findVolume(t, c, "data").ID
+
+	must(0, c.Drain(t.Context(), "a", 1))(t)
+	for began := time.Now(); findVolume(t, c, "data").Cell != "b"; time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("the volume hasn't moved")
+		}
+	}
+
+	if set := must(c.TakeSnapshots(t.Context(), id))(t); len(set.Volumes) != 2 {
+		t.Errorf("the snapshot has %v, want both volumes", set.Volumes)
+	}
+}
+
+// The delays cover the last round of a move, after which the old cell must not take a snapshot.
+func TestSnapshotsDuringMoves(t *testing.T) { clustertest.Virtual(t, testSnapshotsDuringMoves) }
+
+func testSnapshotsDuringMoves(t *testing.T) {
+	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})
+	ctx := t.Context()
+	for delay := 40 * time.Millisecond; delay < 100*time.Millisecond; delay += 4 * time.Millisecond {
+		to := waitForCopies(t, c)
+		v := findVolume(t, c, "data")
+		must(0, c.Drain(ctx, v.Cell, 1))(t)
+		for began := time.Now(); len(nodes[v.Cell].Processes()) > 0; time.Sleep(time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				t.Fatal("the instance hasn't stopped")
+			}
+		}
+
+		time.Sleep(delay)
+		set := must(c.TakeSnapshots(ctx, v.ID))(t)
+		c.Wait("it runs on the other cell", func() bool { return runningOn(c, "db")[to] == 1 })
+		for _, name := range []string{"data", "wal"} {
+			if got := snapshotNames(t, c, name, app.SnapshotManual); !slices.Contains(got, set.Name) {
+				t.Errorf("%v after the stop, %s was taken, but %s has %v", delay, set.Name, name, got)
+			}
+		}
+		must(0, c.Undrain(ctx, v.Cell))(t)
+	}
 }

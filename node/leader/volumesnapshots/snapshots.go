@@ -46,9 +46,9 @@ func New(s *scheduler.Scheduler, broker *exec.Broker, emit func(app.Event), log 
 	return &Keeper{sched: s, volumes: s.Volumes(), broker: broker, emit: emit, log: log, locked: map[string]bool{}}
 }
 
-// lock waits until nothing else is done with the snapshots of any of the volumes. So a snapshot can't be deleted during
-// a rollback.
-func (k *Keeper) lock(ctx context.Context, group ...app.StoredVolume) (unlock func(), err error) {
+// Lock waits until nothing else is done with the snapshots of any of the volumes, and keeps it that way until unlock
+// is called. So a snapshot can't be deleted during a rollback, or be left behind by a move. Lock fails only if ctx ends.
+func (k *Keeper) Lock(ctx context.Context, group []app.StoredVolume) (unlock func(), err error) {
 	for {
 		unlocked := k.unlocked.Changed()
 		if k.tryLock(group) {
@@ -60,6 +60,23 @@ func (k *Keeper) lock(ctx context.Context, group ...app.StoredVolume) (unlock fu
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// lockAndLocate is Lock, and also updates the elements of group that have moved to another cell during the wait.
+func (k *Keeper) lockAndLocate(ctx context.Context, group []app.StoredVolume) (unlock func(), err error) {
+	unlock, err = k.Lock(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+
+	for i, v := range group {
+		current, err := k.volumes.Find(v.ID, app.VolumeKey{})
+		if err == nil && current.Cell != v.Cell {
+			group[i] = current
+			k.awaitArrival(ctx, []string{v.ID})
+		}
+	}
+	return unlock, nil
 }
 
 func (k *Keeper) tryLock(group []app.StoredVolume) bool {
@@ -123,6 +140,27 @@ func (k *Keeper) withGroups(ids []string) (all []app.StoredVolume, err error) {
 	return all, nil
 }
 
+// awaitArrival waits for volumes that have just moved or failed over, and for the rest of their groups, until their new
+// cells have opened them. awaitArrival gives up after reportTimeout.
+func (k *Keeper) awaitArrival(ctx context.Context, ids []string) {
+	wanted := slices.Clone(ids)
+	for _, id := range ids {
+		wanted = append(wanted, idsOf(k.volumes.Group(id))...)
+	}
+
+	var arriving []string
+	for _, v := range k.volumes.List() {
+		isStillACopy := v.Image != nil && !v.Image.Live
+		if isStillACopy && !v.CellUnavailable && slices.Contains(wanted, v.ID) {
+			arriving = append(arriving, v.ID)
+		}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	_ = k.volumes.WaitEpoch(ctx, arriving...) // withGroups says why a volume isn't ready
+}
+
 // notAnImage returns why no snapshots can be taken of a volume.
 func (k *Keeper) notAnImage(v app.StoredVolume) error {
 	for _, st := range k.volumes.List() {
@@ -155,13 +193,14 @@ func (k *Keeper) checkLimit(group []app.StoredVolume, kind app.SnapshotKind) err
 // TakeSnapshots takes simultaneous snapshots of volumes, including other volumes of the same groups whose owner is
 // accepted by may. After a failure, the snapshots already taken are deleted on all cells that answer.
 func (k *Keeper) TakeSnapshots(ctx context.Context, ids []string, may func(owner string) bool) (app.SnapshotSet, error) {
+	k.awaitArrival(ctx, ids)
 	group, err := k.withGroups(ids)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
 
 	group = slices.DeleteFunc(group, func(v app.StoredVolume) bool { return !may(v.Owner()) })
-	unlock, err := k.lock(ctx, group...)
+	unlock, err := k.lockAndLocate(ctx, group)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
@@ -203,11 +242,13 @@ func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
 		return err
 	}
 
-	unlock, err := k.lock(ctx, v)
+	locked := []app.StoredVolume{v}
+	unlock, err := k.lockAndLocate(ctx, locked)
 	if err != nil {
 		return err
 	}
 	defer unlock()
+	v = locked[0]
 
 	var places []app.StoredVolume
 	for cell, s := range k.volumes.ReportedSnapshot(id, name) {
@@ -285,6 +326,7 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 // Their instances are stopped meanwhile, and the replaced data is kept as another snapshot. The rollback is all or
 // nothing, and fails unless may accepts every volume's owner.
 func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string, may func(owner string) bool) (app.SnapshotSet, error) {
+	k.awaitArrival(ctx, ids)
 	group, err := k.withGroups(ids)
 	if err != nil {
 		return app.SnapshotSet{}, err
@@ -337,7 +379,7 @@ func (k *Keeper) KeepData(ctx context.Context, name string) (app.App, error) {
 func (k *Keeper) rollBack(
 	ctx context.Context, candidates []app.StoredVolume, name string, may func(string) bool, commit func([]app.StoredVolume) error,
 ) (app.SnapshotSet, error) {
-	unlock, err := k.lock(ctx, candidates...)
+	unlock, err := k.lockAndLocate(ctx, candidates)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}

@@ -13,20 +13,22 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/exec"
+	"lattice/node/leader/volumesnapshots"
 	"lattice/scheduler"
 	"lattice/scheduler/volumes"
 )
 
 // A Copier implements server.VolumeTransfers, and is safe for concurrent use.
 type Copier struct {
-	sched   *scheduler.Scheduler
-	volumes *volumes.Controller
-	broker  *exec.Broker
+	sched     *scheduler.Scheduler
+	volumes   *volumes.Controller
+	broker    *exec.Broker
+	snapshots *volumesnapshots.Keeper
 }
 
 // New returns a Copier that reaches cells through broker.
-func New(s *scheduler.Scheduler, broker *exec.Broker) Copier {
-	return Copier{sched: s, volumes: s.Volumes(), broker: broker}
+func New(s *scheduler.Scheduler, broker *exec.Broker, snapshots *volumesnapshots.Keeper) Copier {
+	return Copier{sched: s, volumes: s.Volumes(), broker: broker, snapshots: snapshots}
 }
 
 // size returns the approximate size of a volume, 0 if it is unknown.

@@ -120,6 +120,12 @@ func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, prog
 func (vc Copier) handOver(
 	ctx context.Context, m *volumes.Move, next []volumes.NewEpoch, cell string, progress func(app.VolumeProgress),
 ) (err error) {
+	unlock, err := vc.snapshots.Lock(ctx, m.Images) // a snapshot after the last round would be stranded on the old cell
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
 	all := slices.Concat(m.Images, m.Plain)
 	var names []string
 	for _, v := range all {
