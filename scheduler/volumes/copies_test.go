@@ -381,3 +381,27 @@ func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 		t.Errorf("without its target: got %v", err)
 	}
 }
+
+// A cell that skipped the epoch of the move would have no live data to keep as the "replaced" snapshot.
+func TestNoRollbackBeforeTheNewCellHasOpenedTheVolume(t *testing.T) {
+	r := newCopiedApp(t, false)
+	beginOnB := func(event string) error {
+		var all []volumes.NewEpoch
+		for _, v := range r.Volumes().List() {
+			all = append(all, volumes.NewEpoch{Volume: v.StoredVolume, Cell: "b", Base: "s"})
+		}
+		return r.Volumes().BeginEpoch(asAdmin(t), all, event, "")
+	}
+
+	if err := beginOnB(app.EventVolumeMoved); err != nil {
+		t.Fatal(err)
+	}
+	if err := beginOnB(app.EventVolumeRolledBack); !errors.Is(err, app.ErrConflict) {
+		t.Fatalf("while b only has copies: got %v", err)
+	}
+
+	r.obey("b", &app.VolumeImage{Epoch: 1, Live: true})
+	if err := beginOnB(app.EventVolumeRolledBack); err != nil {
+		t.Errorf("after b has opened the volumes: %v", err)
+	}
+}

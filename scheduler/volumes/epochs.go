@@ -19,7 +19,8 @@ type NewEpoch struct {
 }
 
 // BeginEpoch atomically stores new epochs for volumes, and emits a single event. The volumes must be held and free. The
-// error is app.ErrConflict if a volume has moved, has begun another epoch or has started to fail over in the meantime.
+// error is app.ErrConflict if a volume has moved, has begun another epoch or has started to fail over in the meantime,
+// or if the volume's cell still has only a copy.
 func (vc *Controller) BeginEpoch(ctx context.Context, all []NewEpoch, eventKind, message string) error {
 	vc.cfg.WriteMu.Lock()
 	defer vc.cfg.WriteMu.Unlock()
@@ -48,6 +49,10 @@ func (s *State) AddEpochs(c *app.StoreChange, all []NewEpoch) error {
 		if !ok || v.Removing || v.VolumeKey != e.Volume.VolumeKey || v.Cell != e.Volume.Cell || v.Epoch != e.Volume.Epoch || v.Fence != 0 {
 			return app.Conflict("volume %s was changed, moved or deleted in the meantime: try again", e.Volume.VolumeKey)
 		}
+		if image := s.ImageOf(v); image != nil && !image.Live { // the cell would have no live data to keep as a snapshot
+			return app.Conflict("cell %s hasn't opened volume %s yet: 'ltc volumes' says why", v.Cell, v.VolumeKey)
+		}
+
 		if e.Replacement == "" {
 			s.putVolume(c, s.observedVolume(v).WithEpoch(e.Cell, e.Base, s.groupPolicy(v).Copies > 0, time.Now()))
 			continue

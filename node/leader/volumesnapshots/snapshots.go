@@ -62,7 +62,7 @@ func (k *Keeper) Lock(ctx context.Context, group []app.StoredVolume) (unlock fun
 	}
 }
 
-// lockAndLocate is Lock, and also updates the elements of group that have moved to another cell during the wait.
+// lockAndLocate calls Lock, updates the elements of group that have moved meanwhile, and waits for their new cells.
 func (k *Keeper) lockAndLocate(ctx context.Context, group []app.StoredVolume) (unlock func(), err error) {
 	unlock, err = k.Lock(ctx, group)
 	if err != nil {
@@ -73,9 +73,10 @@ func (k *Keeper) lockAndLocate(ctx context.Context, group []app.StoredVolume) (u
 		current, err := k.volumes.Find(v.ID, app.VolumeKey{})
 		if err == nil && current.Cell != v.Cell {
 			group[i] = current
-			k.awaitArrival(ctx, []string{v.ID})
 		}
 	}
+
+	k.awaitArrival(ctx, idsOf(group))
 	return unlock, nil
 }
 
@@ -158,7 +159,7 @@ func (k *Keeper) awaitArrival(ctx context.Context, ids []string) {
 
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	_ = k.volumes.WaitEpoch(ctx, arriving...) // withGroups says why a volume isn't ready
+	_ = k.volumes.WaitEpoch(ctx, arriving...) // the next step refuses a volume that isn't ready
 }
 
 // notAnImage returns why no snapshots can be taken of a volume.

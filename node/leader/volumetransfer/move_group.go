@@ -24,6 +24,7 @@ const (
 	smallRound       = 1 << 20         // bytes; a round like this is about as quick as any
 	appImageTimeout  = 2 * time.Minute // after this time, the instances pull their images themselves, and report any errors
 	epochTimeout     = time.Minute
+	lockTimeout      = 30 * time.Second // after this time, a drain goes on with other volumes
 )
 
 // MoveVolume moves a volume to another cell, along with the rest of the volume's group. Their instances are stopped,
@@ -120,7 +121,7 @@ func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, prog
 func (vc Copier) handOver(
 	ctx context.Context, m *volumes.Move, next []volumes.NewEpoch, cell string, progress func(app.VolumeProgress),
 ) (err error) {
-	unlock, err := vc.snapshots.Lock(ctx, m.Images) // a snapshot after the last round would be stranded on the old cell
+	unlock, err := vc.lockSnapshots(ctx, m.Images)
 	if err != nil {
 		return err
 	}
@@ -175,6 +176,28 @@ func (vc Copier) handOver(
 		return fmt.Errorf("%w: %w", errMayBeStored, err)
 	}
 	return err
+}
+
+// lockSnapshots holds back snapshots of images, which would be stranded on the old cell after the last round of a move.
+// The error is app.ErrConflict if the images stay busy for lockTimeout, or have begun another epoch since the move began.
+func (vc Copier) lockSnapshots(ctx context.Context, images []app.StoredVolume) (unlock func(), err error) {
+	busy := app.Conflict("the volume wasn't moved, because a snapshot or rollback is in progress: try again when that's done")
+	ctx, cancel := context.WithTimeoutCause(ctx, lockTimeout, busy)
+	defer cancel()
+
+	unlock, err = vc.snapshots.Lock(ctx, images)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, v := range images {
+		current, err := vc.volumes.Find(v.ID, app.VolumeKey{})
+		if err != nil || current.Epoch != v.Epoch {
+			unlock()
+			return nil, app.Conflict("volume %s was changed or deleted during its move: try again", v.VolumeKey)
+		}
+	}
+	return unlock, nil
 }
 
 // errMayBeStored is returned when a write to the store has failed, which doesn't prove that it's not there.
