@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"syscall"
 	"time"
 
@@ -30,7 +31,12 @@ func (in *instance) holdTraffic(ctx context.Context, s *lifecycle.State) error {
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
-	if err := cfg.Traffic.Hold(s.Attachment, ns.PID); err != nil {
+
+	err = cfg.Traffic.Hold(s.Attachment, ns.PID)
+	if errors.Is(err, fs.ErrNotExist) { // the process has exited, but its container hasn't been removed yet
+		return cfg.Traffic.Hold(s.Attachment, 0)
+	}
+	if err != nil {
 		return err
 	}
 
