@@ -49,6 +49,7 @@ var fixedSequences = [][]string{
 		"1 project-dir project-file checks: up auto-update follow",
 		"1 namesakes: apply pause",
 		"1 members: apply crash variable/dashboard",
+		"1 namesakes checks: up sleep/stop kill/brain sleep/stop kill/brain",
 	},
 	{
 		"3 host-dir checks: up drain image/up lose/home apply",
