@@ -58,6 +58,11 @@ func (in Instance) Active() bool { return in.State == Claimed || in.State == Run
 // HasProcess reports whether the instance's container has been given a process, healthy or not.
 func (in Instance) HasProcess() bool { return in.Active() && in.GUID != "" }
 
+// Launching reports whether a cell is about to give the instance a process, or has just done so and has yet to report it.
+func (in Instance) Launching() bool {
+	return in.State == Claimed && in.GUID == "" && in.Pull == nil && !in.Stopping
+}
+
 // OnItsWay reports whether the instance is at any step before its first request, and nothing has gone wrong so far.
 func (in Instance) OnItsWay() bool {
 	switch {

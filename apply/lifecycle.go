@@ -2,8 +2,10 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"lattice/app"
 )
@@ -18,6 +20,33 @@ func (e *Engine) existing(ctx context.Context, p ComposeProject) ([]app.Status, 
 		return nil, fmt.Errorf("list the services: %w", err)
 	}
 	return slices.DeleteFunc(apps, func(s app.Status) bool { return s.App.ApplySet == "" || app.ProjectOf(s.App.Name) != p.Name }), nil
+}
+
+// launchTimeout is how long a command waits for containers that are being started.
+const launchTimeout = 10 * time.Second
+
+// awaitLaunches waits until no container of the chosen services is being started, and updates their statuses in place. A container's
+// first output can overtake its cell's report, and a script that has seen the output expects to find the container running.
+// A service that takes longer than launchTimeout, or is removed meanwhile, keeps the status that it had.
+func (e *Engine) awaitLaunches(ctx context.Context, p ComposeProject, services []string, all []app.Status) error {
+	isLaunching := func(s app.Status) bool { return slices.ContainsFunc(s.Instances, app.Instance.Launching) }
+	hasLaunched := func(s app.Status, _ time.Time) (bool, error) { return !isLaunching(s), nil }
+	deadline := time.Now().Add(launchTimeout)
+
+	for i, s := range all {
+		if app.ProjectOf(s.App.Name) != p.Name || !p.chooses(services, &s.App) || !isLaunching(s) {
+			continue
+		}
+
+		now, err := e.awaitStatus(ctx, s.App.Name, time.Until(deadline), hasLaunched)
+		switch {
+		case err == nil:
+			all[i] = now
+		case !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, app.ErrNotFound):
+			return fmt.Errorf("wait for %s to start: %w", s.App.Name, err)
+		}
+	}
+	return nil
 }
 
 // chooses reports whether a command for the given services applies to a, which is a service or a one-off container. An
@@ -61,11 +90,18 @@ func (e *Engine) StopProject(ctx context.Context, p ComposeProject, services []s
 // running.
 func (e *Engine) Kill(ctx context.Context, p ComposeProject, services []string, signal string, orphans bool) (found bool, err error) {
 	all, err := e.existing(ctx, p)
+	if err != nil {
+		return false, err
+	}
+	if err := e.awaitLaunches(ctx, p, services, all); err != nil {
+		return false, err
+	}
+
 	all = slices.DeleteFunc(all, func(s app.Status) bool {
 		return !isLive(s) || (!p.chooses(services, &s.App) && (!orphans || len(services) > 0))
 	})
-	if err != nil || len(all) == 0 {
-		return false, err
+	if len(all) == 0 {
+		return false, nil
 	}
 
 	return true, inOrder(ctx, all, unordered, func(s app.Status) error {
@@ -78,6 +114,9 @@ func (e *Engine) Kill(ctx context.Context, p ComposeProject, services []string, 
 func (e *Engine) Pause(ctx context.Context, p ComposeProject, services []string, paused bool) error {
 	all, err := e.existing(ctx, p)
 	if err != nil {
+		return err
+	}
+	if err := e.awaitLaunches(ctx, p, services, all); err != nil {
 		return err
 	}
 

@@ -262,8 +262,14 @@ func (e *Engine) PublishedPort(ctx context.Context, p ComposeProject, ask Compos
 		return app.PublishedPort{}, err
 	}
 
+	latest := []app.Status{s}
+	if err := e.awaitLaunches(ctx, p, []string{ask.Service}, latest); err != nil {
+		return app.PublishedPort{}, err
+	}
+	s = latest[0]
+
 	for _, in := range s.Instances {
-		if !in.Started() || (ask.Number != 0 && in.Index != ask.Number-1) {
+		if !in.HasProcess() || (ask.Number != 0 && in.Index != ask.Number-1) {
 			continue
 		}
 		for _, published := range s.App.PublishedPorts(in.Index) {

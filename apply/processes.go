@@ -34,10 +34,14 @@ func (c ServiceContainer) Runs() bool {
 
 // ServiceContainers returns the containers of the named services, or of all services. Each service's containers are
 // ordered by number, and one-off containers come last. Each number appears only once, even during an update.
+// Containers that are being started are waited for, up to 10 seconds.
 func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, services ...string) ([]ServiceContainer, error) {
 	apps, err := e.Brain.Apps(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the services: %w", err)
+	}
+	if err := e.awaitLaunches(ctx, p, services, apps); err != nil {
+		return nil, err
 	}
 
 	var own, oneOffs []ServiceContainer
