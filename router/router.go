@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 	"weak"
 
 	"lattice/app"
@@ -40,6 +41,10 @@ type Options struct {
 	ProxyProtocol bool
 
 	ConnLimits connlimit.Limits // zero means no limits
+
+	// FirstRequestGrace is how long a router that is stopping waits for a new connection's first request, counted from when the
+	// connection was accepted. Clients repeat a request if a reused connection is closed, but not if a new one is.
+	FirstRequestGrace time.Duration
 
 	// Ports are where clients reach the router. Redirects point to the HTTPS port; 0 is 443.
 	Ports Ports

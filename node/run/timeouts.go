@@ -7,4 +7,6 @@ const (
 	StopTimeout = 20 * time.Second
 	// DrainTimeout is how long open requests may take when a server shuts down.
 	DrainTimeout = 5 * time.Second
+	// FirstRequestGrace is the router's option of that name. It comes before DrainTimeout, and both fit into StopTimeout.
+	FirstRequestGrace = 3 * time.Second
 )

@@ -3,6 +3,7 @@ package connlimit
 import (
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,7 @@ type Slot struct {
 	client  netip.Addr // zero: a proxy
 	since   time.Time
 	idle    atomic.Bool
+	unused  atomic.Bool
 
 	inAll, inClient int // the slot's indexes in the Limiter's lists
 	removed         bool
@@ -190,6 +192,25 @@ func (s *Slot) Client() netip.Addr { return s.client }
 
 // SetIdle says whether the connection can be closed without cutting off a request. A new slot isn't idle.
 func (s *Slot) SetIdle(idle bool) { s.idle.Store(idle) }
+
+// SetUnused says whether the connection's first HTTP request has yet to arrive. A new slot doesn't expect one.
+func (s *Slot) SetUnused(unused bool) { s.unused.Store(unused) }
+
+// AwaitFirstRequests waits until each connection that is unused now has had a request, is closed, or has reached maxAge.
+func (l *Limiter) AwaitFirstRequests(maxAge time.Duration) {
+	isSettled := func(s *Slot) bool { return s.removed || !s.unused.Load() || time.Since(s.since) >= maxAge }
+
+	l.mu.Lock()
+	waiting := slices.DeleteFunc(slices.Clone(l.all), isSettled)
+	l.mu.Unlock()
+
+	for len(waiting) > 0 {
+		time.Sleep(10 * time.Millisecond)
+		l.mu.Lock()
+		waiting = slices.DeleteFunc(waiting, isSettled)
+		l.mu.Unlock()
+	}
+}
 
 // OnEvict sets how the connection is closed on eviction; each new owner of the connection calls OnEvict. If the slot is
 // already lost, OnEvict calls closeConn at once. closeConn may run in any goroutine, and must not block.

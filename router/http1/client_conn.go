@@ -239,6 +239,8 @@ func (l *eventLoop) checkRequest(c *clientConn, errResp *router.ErrorResponse) {
 		l.handOff(c)
 		return
 	}
+
+	c.slot.SetUnused(false)
 	if c.proxyReq.Backend == nil { // otherwise it has started over
 		l.router.CountRequest()
 	}

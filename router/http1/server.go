@@ -24,8 +24,9 @@ import (
 // drainGracePeriod is for requests that are already in transit when draining begins.
 const drainGracePeriod = 300 * time.Millisecond
 
-// Serve handles requests on ln until ctx is done. Serve then closes ln, waits up to drain for open requests, and closes
-// the remaining connections, including tunnels. If requests had to be aborted, the error matches context.DeadlineExceeded.
+// Serve handles requests on ln until ctx is done. Serve then closes ln, gives new connections the router's FirstRequestGrace,
+// waits up to drain for open requests, and closes the remaining connections, including tunnels.
+// If requests had to be aborted, the error matches context.DeadlineExceeded.
 // p serves the requests that the event loops can't, and may be used for several listeners.
 func Serve(ctx context.Context, ln net.Listener, p *httpproxy.Proxy, drain time.Duration) error {
 	return ServeTLS(ctx, ln, nil, p, drain)
@@ -57,6 +58,7 @@ func ServeTLS(ctx context.Context, ln net.Listener, cfg *tls.Config, p *httpprox
 	case <-ctx.Done():
 		ln.Close()
 		<-ended
+		s.router.Conns.AwaitFirstRequests(s.router.FirstRequestGrace)
 	}
 
 	late := s.drain(drain)
@@ -171,6 +173,7 @@ func (s *server) admit(conn net.Conn, client netip.Addr) *connlimit.Slot {
 	}
 
 	slot.SetIdle(true)
+	slot.SetUnused(true)
 	slot.OnEvict(func() { conn.Close() })
 	return slot
 }

@@ -69,6 +69,7 @@ func (s *Server) connState(conn net.Conn, state http.ConnState) {
 // separate slot, because each request takes a connection to an instance.
 func (s *Server) serveWithinLimits(w http.ResponseWriter, req *http.Request) {
 	c := req.Context().Value(clientConnKey{}).(*clientConn)
+	c.slot.SetUnused(false)
 	if c.slotUsed.CompareAndSwap(false, true) {
 		defer c.endRequest()
 		s.proxy.ServeHTTP(w, req)

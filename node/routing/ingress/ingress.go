@@ -114,6 +114,7 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies,
 		ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts(), ConnLimits: limits}
 	o.Net = in.net
+	o.FirstRequestGrace = run.FirstRequestGrace
 	o.OwnHost = in.OwnHost
 	o.OwnHandler = in.OwnHandler
 	o.Webhook = func(w http.ResponseWriter, r *http.Request) { in.Webhook(w, r) }
