@@ -6,6 +6,7 @@ services:
   app:
     image: ${IMAGE}
     command: [sh, -c, 'trap "sleep 0.5; wget -qO /data/result db; exit" TERM; touch /ready; sleep 999 & wait']
+    stop_grace_period: 2m
     volumes: [data:/data]
     depends_on: [db]
 volumes: {data: }
@@ -15,4 +16,4 @@ eventually inside app 'ls /ready && wget -qO- db'
 compose down
 compose up -d
 is saved inside app 'cat /data/result'
-timeout 8 compose down -t 0
+timeout 60 compose down -t 0

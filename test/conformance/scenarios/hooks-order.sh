@@ -6,7 +6,7 @@ services:
     image: "${IMAGE}"
     user: "1000"
     environment: {A: service}
-    command: [sh, -c, 'trap "echo term >>/data/log; exit" TERM; while sleep 0.1; do :; done']
+    command: [sh, -c, 'trap "echo term >>/data/log; exit" TERM; touch /tmp/ready; while sleep 0.1; do :; done']
     volumes: [data:/data]
     pre_start:
       - command: [sh, -c, 'echo "pre $$(id -u) $$A $$B" >>/data/log; chmod 666 /data/log']
@@ -22,8 +22,10 @@ log() { inside web 'cat /data/log; : >/data/log' | paste -sd ,; }
 compose up -d
 is 'pre 0 service hook,post 0 /tmp,post 1000 own' log
 compose up -d
+eventually inside web 'rm /tmp/ready'
 compose restart
 is 'stop,term,post 0 /tmp,post 1000 own' log
+eventually inside web 'rm /tmp/ready'
 compose stop
 compose start
 is 'stop,term,pre 0 service hook,post 0 /tmp,post 1000 own' log

@@ -5,13 +5,13 @@ services:
   job:
     image: "${IMAGE}"
     restart: "no"
-    command: sh -c "echo first; until [ -e /tmp/go ]; do sleep 0.1; done; sleep 0.3; seq 2000; exit 4"
+    command: sh -c "echo first; until [ -e /tmp/go ]; do sleep 0.1; done; seq 2000; exit 4"
 END
 compose up -d
 compose logs -f >out &
 following=$!
 eventually has first cat out
-inside job 'touch /tmp/go'
+inside job 'touch /tmp/go' || true # the command may end with the container
 wait $following
 is 2001 grep -c '^job-1  | ' out
 has 'job-1 exited with code 4' cat out

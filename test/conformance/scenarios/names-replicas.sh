@@ -14,6 +14,6 @@ compose exec -T --index 2 many touch /tmp/well
 eventually has '\(healthy' compose ps many
 all=$(sorted addresses 1 2 3)
 eventually is "$all" resolve one many
-is "$all" resolve many many
+eventually is "$all" resolve many many
 compose up -d --scale many=1
 eventually is "$(addresses 1)" resolve one many

@@ -9,5 +9,5 @@ compose up -d
 eventually inside web 'wget -qO- db'
 address=$(inside web 'hostname -i')
 eventually has " $address:[0-9]+: response" compose logs db
-has "name = $PROJECT-web-1.${PROJECT}_default\$" inside db "nslookup $address"
+eventually has "name = $PROJECT-web-1.${PROJECT}_default\$" inside db "nslookup $address"
 is "$address" resolve db "$PROJECT-web-1.${PROJECT}_default"

@@ -9,6 +9,7 @@ END
 compose up -d
 eventually is exited state once
 eventually is '' resolve web once
+eventually has . resolve web db
 compose pause db
 has . resolve web db
 compose unpause db

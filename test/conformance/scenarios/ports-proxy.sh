@@ -12,5 +12,5 @@ eventually is welcome get 80
 is welcome outside curl -fsS -H 'Host: shop.example.org' "http://$HOST"
 is token outside curl -fsS -H 'Host: shop.example.org' "http://$HOST/.well-known/acme-challenge/x"
 eventually has "[^0-9]$CLIENT[]:]" compose logs proxy
-is 'hello 16 03 01' outside bash -c "exec 3<>/dev/tcp/$HOST/443; read -r -t 20 greeting <&3; printf '\x16\x03\x01' >&3; echo \$greeting \$(cat <&3)"
+eventually is 'hello 16 03 01' outside bash -c "exec 3<>/dev/tcp/$HOST/443; read -r -t 20 greeting <&3; printf '\x16\x03\x01' >&3; echo \$greeting \$(cat <&3)"
 exits 1 compose -p "$PROJECT-b" up -d

@@ -6,6 +6,7 @@ END
 env --default-signal=HUP compose up >log 2>&1 &
 eventually has 'web-1 +\| ready' cat log
 has '^Attaching to web-1$' cat log
+eventually is running state web
 kill -HUP $!
 fails wait $!
 is running state web

@@ -11,6 +11,7 @@ services:
 volumes: {data: }
 END
 compose up -d
+eventually is rows get "$PORT1"
 inside db 'touch /data/lock'
 compose restart
 eventually has 'stale lock' compose logs db
