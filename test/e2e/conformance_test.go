@@ -112,7 +112,8 @@ func startSite(t *testing.T, cells int) string {
 			result = "FAIL"
 			for _, host := range []string{"a", "b"}[:cells] {
 				log, _ := os.ReadFile(filepath.Join(site, host+".log")) // missing if the host never started
-				t.Logf("--- %s:\n%s", host, tail(log, 12<<10))
+				log = regexp.MustCompile(`(?m)^.* level=INFO .*\n`).ReplaceAll(log, nil)
+				t.Logf("--- warnings and errors of %s:\n%s", host, tail(log, 4<<10))
 			}
 		}
 

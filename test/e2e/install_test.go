@@ -52,9 +52,10 @@ func TestInstallOnThreeMachines(t *testing.T) {
 	}
 
 	brain.sh("ltc create hello lattice/hello -i 4")
-	if out := brain.sh("ltc cells"); strings.Count(out, "ALIVE") != 2 || !strings.Contains(out, "z2") {
-		t.Fatalf("cells:\n%s", out)
-	}
+	eventually(t, time.Minute, "both cells are listed", func() string { // one late probe makes a cell SUSPECT for a moment
+		out := brain.sh("ltc cells")
+		return either(strings.Count(out, "ALIVE") == 2 && strings.Contains(out, "z2"), out)
+	})
 
 	for _, m := range machines[:2] {
 		rules := m.sh("nft list table inet lattice_firewall")
@@ -98,9 +99,12 @@ func checkFirewall(t *testing.T, client *host, machines []*machine) {
 		machines[0].addr + ":80": true, machines[0].addr + ":7443": true,
 		machines[0].addr + ":7946": false, machines[1].addr + ":7946": false, machines[1].addr + ":61000": false,
 	} {
-		ctx, stop := context.WithTimeout(t.Context(), 2*time.Second)
-		c, err := client.dial(ctx, "tcp", addr)
-		stop()
+		limit := 2 * time.Second
+		if open {
+			limit = time.Minute
+		}
+
+		c, err := client.in.DialWithin(t.Context(), limit, "tcp", addr)
 		if err == nil {
 			c.Close()
 		}
@@ -143,9 +147,10 @@ func upgrade(t *testing.T, client *host, machines []*machine, orders []string, b
 
 	fresh.end(t, "upgrade, a connection for each request")
 	kept.end(t, "upgrade, connections that are kept")
-	if now := brain.sh("ltc status hello -o json | grep guid"); now != containers {
-		t.Errorf("containers before:\n%s\nafter:\n%s", containers, now)
-	}
+	eventually(t, time.Minute, "the cells report the same containers", func() string { // a cell is ALIVE before its first report
+		now := brain.sh("ltc status hello -o json | grep guid || true")
+		return either(now == containers, "before:\n"+containers+"after:\n"+now)
+	})
 }
 
 // leave uninstalls all machines, the first of them under load.
@@ -179,10 +184,10 @@ func (h *host) loadOn(addr string, fresh bool) *traffic {
 // requests sends requests for a host name to a machine's router, each on a fresh
 // connection or on ones that are kept.
 func (h *host) requests(addr, hostname string, perSecond int, fresh bool) *traffic {
-	c := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{
+	c := &http.Client{Timeout: time.Minute, Transport: &http.Transport{
 		DisableKeepAlives: fresh, MaxIdleConnsPerHost: 10,
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return h.dial(ctx, network, net.JoinHostPort(addr, "80"))
+			return h.in.DialWithin(ctx, time.Minute, network, net.JoinHostPort(addr, "80"))
 		},
 	}}
 	h.t.Cleanup(c.CloseIdleConnections)

@@ -118,9 +118,14 @@ func (h *Host) InNetwork(fn func() error) error {
 
 // Dial connects from inside the host's network, within five seconds. addr must not have a host name, which would be
 // resolved outside.
-func (h *Host) Dial(ctx context.Context, network, addr string) (c net.Conn, err error) {
+func (h *Host) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return h.DialWithin(ctx, 5*time.Second, network, addr)
+}
+
+// DialWithin is Dial with another time limit.
+func (h *Host) DialWithin(ctx context.Context, limit time.Duration, network, addr string) (c net.Conn, err error) {
 	err = h.InNetwork(func() (err error) {
-		c, err = (&net.Dialer{Timeout: 5 * time.Second, FallbackDelay: -1}).DialContext(ctx, network, addr)
+		c, err = (&net.Dialer{Timeout: limit, FallbackDelay: -1}).DialContext(ctx, network, addr)
 		return err
 	})
 	return c, err
