@@ -228,6 +228,7 @@ func (s *Scheduler) trackDeadCells(cells []app.Cell, now time.Time) {
 		for name := range s.tasks.active {
 			s.changes.Publish(changes.Task, name) // its Reason may have changed
 		}
+		s.changed.Notify()
 	}
 }
 
