@@ -104,7 +104,8 @@ TEST_PACKAGES := apparmor musl-tools docker-registry nftables iptables iproute2 
   busybox-static jq redis-server redis-tools skopeo rsyslog rsyslog-openssl shellcheck $(if $(shell command -v npm),,npm)
 
 # The long tests also need Vagrant, machines with systemd as init, and real programs for Compose services.
-LONG_TEST_PACKAGES := debootstrap systemd-container vagrant vagrant-libvirt nginx-light iputils-ping libcap2-bin postgresql
+LONG_TEST_PACKAGES := debootstrap systemd-container vagrant vagrant-libvirt nginx-light iputils-ping libcap2-bin postgresql \
+  python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources
 
 # Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
 # accessibility checker and Prettier from npm, a Debian with systemd, receivers for logs, an S3 server, and an
@@ -244,7 +245,7 @@ test-long: ## the other tests: race detector, upgrades, machines with systemd, l
 	@[ -e $(OLDER) ] || $(call need-revision,$(OLDER:$(CACHE)/base/%/bin/lattice=%))
 	@$(call timed,dependencies and build,$(MAKE) --jobs=2 test-long-deps build)
 	@tool/meanwhile '$(MAKE) compile-race test-clients' $(MAKE) test-e2e-long
-	@$(MAKE) --jobs=3 test-s3 test-gitea test-bundle
+	@$(MAKE) --jobs=3 test-s3 test-scripts test-gitea test-bundle
 	@$(MAKE) test-race
 
 .PHONY: test-fast
@@ -264,8 +265,8 @@ test-clusters:
 RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -timeout 30m
 
 # Neither these packages nor their tests start goroutines, so the race detector would only slow them down.
-SEQUENTIAL = lattice $(addprefix lattice/,app app/appdiff app/buildpacks app/ownership app/vcap app/wire apply/manifest apply/yaml \
-  cells/agent/lifecycle diagnose/alertrules diagnose/explain \
+SEQUENTIAL = lattice $(addprefix lattice/,app app/appdiff app/buildpacks app/merge app/ownership app/vcap app/wire \
+  apply/manifest apply/yaml cells/agent/lifecycle diagnose/alertrules diagnose/explain \
   examples/hello/image router/http1/message scheduler/cron scheduler/placement scheduler/simulate)
 RACE_TESTS = $$(printf '%s\n' $(UNIT_TESTS) | grep -vx $(addprefix -e ,$(SEQUENTIAL)))
 
@@ -274,16 +275,25 @@ RACE_TESTS = $$(printf '%s\n' $(UNIT_TESTS) | grep -vx $(addprefix -e ,$(SEQUENT
 compile-race:
 	@$(call timed,compiling for the race detector,CGO_ENABLED=1 GOGC=400 $(GO) list -race -test -export $(RACE_TESTS) ./test/clustertest >/dev/null)
 
+# The cluster tests that get the race detector: the long ones, and a cross-section of what `make test` has run without it.
+# `make test-race RACE_CLUSTERS=.` runs them all.
+RACE_CLUSTERS ?= $(call long,test)|^Test(Simulation|VolumeSoak|VolumeTransfers|Releases|DeploysOnTheBrain|Sessions|Alerts|LogsAndEvents)$$
+
 # The clusters in real time need their share of the CPUs, so they run last. Their etcd runs without the race detector, which checks it in
 # store/etcd. TestProjectsAreIsolated makes one request after another, which would take it over ten minutes.
 .PHONY: test-race test-race-clusters
 test-race:
-	@$(call timed,unit tests with the race detector,$(RACE_TEST) -p 4 $(RACE_TESTS))
+	@$(call timed,unit tests with the race detector,$(RACE_TEST) -p 4 -skip '^TestScripts$$' $(RACE_TESTS))
 	@$(MAKE) test-race-clusters
 
 test-race-clusters: export LATTICE_TEST_ETCD = $(abspath $(BUNDLE_BIN)/lattice-etcd)
 test-race-clusters: $(BUNDLE_BIN)/lattice-etcd
-	@$(call timed,clusters with the race detector,$(RACE_TEST) -parallel 3 -skip '^TestProjectsAreIsolated$$' ./test/clustertest)
+	@$(call timed,clusters with the race detector,$(RACE_TEST) -parallel 3 -run '$(RACE_CLUSTERS)' -skip '^TestProjectsAreIsolated$$' ./test/clustertest)
+
+# The scripts start ltc over a thousand times, which is slow with the race detector.
+.PHONY: test-scripts
+test-scripts:
+	@$(call timed,the CLI scripts,$(GO_TEST) -parallel 4 -timeout 20m -run '^TestScripts$$' ./cli)
 
 .PHONY: test-s3
 test-s3: $(S3_SERVER)
@@ -329,7 +339,8 @@ test-e2e-long:
 test-e2e-longest: build/e2e.test
 	@$(E2E) -test.parallel 1 -test.run '$(LONGEST)'
 
-test-e2e-long-others: build/e2e.test
+test-e2e-long-others: export LATTICE_TEST_MINIO = $(S3_SERVER)
+test-e2e-long-others: build/e2e.test $(S3_SERVER)
 	@$(E2E) -test.parallel 6 -test.run '$(call long,test/e2e)' -test.skip '$(LONGEST)'
 
 SEQUENCES = env -C test/sequences PATH="$$($(GO) env GOROOT)/bin:$$PATH" ../../build/sequences.test
@@ -417,6 +428,12 @@ linearizability: ## check what concurrent clients of three brains see during FAU
 	HISTORY_FAULTS=$(FAULTS) $(GO) test -count=1 -timeout 0 -run '^TestHistoriesAreLinearizable$$' ./test/clustertest
 
 CLUSTERS ?= 3
+
+.PHONY: backup-soak
+backup-soak: BACKUPS = 200
+backup-soak: ## BACKUPS (default 200) backups of a volume whose files keep changing; each must restore to one moment
+	@$(call apt,restic e2fsprogs)
+	cd cells/backup && BACKUPS=$(BACKUPS) $(GO) test -exec 'unshare --mount' -count=1 -timeout 0 -v -run '^TestBackupsOfAChangingVolume$$'
 
 .PHONY: volume-soak
 volume-soak: FAULTS = 1000

@@ -41,6 +41,7 @@ func mayDial() map[string]string {
 		"cells/builder":                   "runs in a container",
 		"cells/helper":                    "runs in a container",
 		"node/brain/api_doctor.go":        "to the brain's own router",
+		"node/brain/restore_cluster.go":   "to the former cells, and sends nothing",
 		"node/leader/deploys/child.go":    "to the brain's socket, from a sandbox without a network",
 		"node/host/address":               "sends nothing",
 		"node/replica/peer":               "to other brains",

@@ -111,7 +111,7 @@ var importers = map[string]string{
 	"github.com/wneessen/go-mail":           "internal/messenger",
 	"github.com/miekg/dns":                  "cells/netd router/certs/dns01",
 	"github.com/libdns/":                    "router/certs/dns01",
-	"github.com/minio/minio-go":             "store/volumebackup",
+	"github.com/minio/minio-go":             "store/volumebackup test/s3test",
 	"golang.zx2c4.com/wireguard":            "cells/netd",
 	"golang.org/x/crypto/ssh":               "exec/sshd internal/gitremote store/volumebackup",
 	"github.com/pkg/sftp":                   "cells/helper store/volumebackup",

@@ -54,6 +54,7 @@ var recordRules = map[string]recordRule{
 	"records/package":    {rights: "its builds have at most its uploader's", leaving: "they have at most its project's"},
 	"records/role":       {rights: "none: the user's account decides", leaving: "it is deleted before the name is used again"},
 	"records/service":    {rights: "its drain has those of the user who has set the URL", leaving: "its drain ends"},
+	"variables":          {rights: "its project's; only an admin's value can choose access to a machine", leaving: "it stays, as an editor's"},
 	"users":              {rights: "the user's", leaving: "it is deleted"},
 
 	"acme":                   ofCluster,
@@ -88,6 +89,7 @@ var recordRules = map[string]recordRule{
 	"records/space":       ofProject,
 	"records/task":        ofProject,
 	"registry-logins":     ofProject,
+	"release/":            ofProject,
 	"revisions":           ofProject,
 	"secrets":             ofProject,
 	"volumes":             ofProject,
@@ -186,11 +188,11 @@ func kindIn(node ast.Node) (prefix, expr string) {
 
 // allRights lists the files that may act with all rights without a user, and why.
 var allRights = map[string]string{
-	"app/ownership/claim.go":        "it checks names that a project already has, and those of adopted apps",
-	"auth/access/users.go":          "it identifies the admin token",
-	"node/brain/metrics.go":         "the port for metrics shows all projects",
-	"node/leader/deploys/revert.go": "it only brings back what was there before a deploy",
-	"scheduler/hosts.go":            "it judges the names in projects that have no limited editors",
+	"app/ownership/claim.go":      "it checks names that a project already has, and those of adopted apps",
+	"auth/access/users.go":        "it identifies the admin token",
+	"node/brain/metrics.go":       "the port for metrics shows all projects",
+	"node/leader/deploys/undo.go": "it only brings back what was there before a deploy",
+	"scheduler/hosts.go":          "it judges the names in projects that have no limited editors",
 
 	"scheduler/schedulertest/schedulertest.go": "only tests use it",
 }

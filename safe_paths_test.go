@@ -58,7 +58,7 @@ func trustedPaths() map[string]string {
 			apply/build_builder.go:languagesIn apply/file_events.go:add apply/watch_rules.go:files`,
 
 		"runs inside of a container, with its rights": `
-			node/leader/deploys/child.go
+			node/leader/deploys/child.go node/leader/deploys/hold.go:digestOfTree
 			cells/helper internal/tarball/changes.go cells/builder cells/buildcontext/oom.go cells/buildcontext/source.go:WriteResult`,
 
 		"uses the host's configuration, /proc and /sys": `
@@ -71,14 +71,14 @@ func trustedPaths() map[string]string {
 			cells/containerd/start.go:chownOutput cells/containerd/devices.go:withoutNeedlessIDMaps cells/containerd/usage.go:memoryUsage
 			cells/containerd/granted_mounts.go:isPrivileged cells/grants/issuer_linux.go:hardLinksProtected
 			cells/grants/issuer_linux.go:Open cells/grants/issuer_linux.go:owner cells/grants/issuer_linux.go:proof
-			cells/volumes/nfs.go:kernelHasNFS cells/volumes/nfs.go:isMount`,
+			cells/volumes/nfs.go:kernelHasNFS cells/volumes/nfs.go:isMount cells/backup/preload.go:mountID`,
 
 		"keeps files under names of its own, in directories that no container has": `
 			internal/atomicfile internal/boltcheck internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
 			node/replica/backup node/routing/routesync api/downloads logs/drain/set.go node/replica/standby node/leader/history
 			internal/diskspace/remove.go
 			store store/etcd/... cluster events logs registry cloudfoundry/packages.go:receiveBits
-			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
+			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go cells/agent/newer_data.go
 			apply/build_services.go:buildFromSource node/leader/deploys/sandbox.go node/replica/state
 			node/replica/quorum cells/lease
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go
@@ -89,6 +89,7 @@ func trustedPaths() map[string]string {
 			cells/containerd/keep_volume.go:stageImageVolume cells/containerd/recovery.go cells/containerd/kept.go
 			cells/volumes/volumes.go:Open cells/volumes/volumes.go:sync cells/volumes/volumes.go:openImage cells/volumes/btrfs
 			cells/volumes/image.go cells/volumes/desired.go cells/volumes/space.go cells/volumes/convert.go:move cells/volumes/convert.go:retire
+			cells/volumes/disk_probe.go
 			cells/volumes/snapshots.go:snapshot cells/volumes/snapshots.go:beginReceive cells/volumes/snapshots.go:receive`,
 
 		"names one element of a path, in a directory that is open": `cells/grants/issuer_linux.go:createDir`,

@@ -49,6 +49,9 @@ type ProjectChange struct {
 	AddDomains    []string `json:"add_domains,omitempty"`    // added to app.Project.Domains
 	RemoveDomains []string `json:"remove_domains,omitempty"` // removed from app.Project.Domains
 
+	AllowNetworks    []string `json:"allow_networks,omitempty"`    // added to app.Project.Networks
+	DisallowNetworks []string `json:"disallow_networks,omitempty"` // removed from app.Project.Networks
+
 	Quota       *QuotaChange     `json:"quota,omitempty"`
 	SharedQuota *app.SharedQuota `json:"shared_quota,omitempty"` // replaces app.Project.SharedQuota
 }
@@ -64,6 +67,8 @@ func (c ProjectChange) Apply(p app.Project) app.Project {
 	if c.Egress != nil {
 		p = p.WithEgress(*c.Egress)
 	}
+
+	p = p.WithNetworks(c.AllowNetworks, c.DisallowNetworks)
 	if c.Repository != "" {
 		return p.WithRepositoryPermissions(c.Repository, c.Allow, c.Disallow).WithDomains(c.AddDomains, c.RemoveDomains)
 	}

@@ -175,8 +175,13 @@ func TestInvalidChanges(t *testing.T) {
 	}
 }
 
+func statusOfAnyApp(name string) (app.Status, error) {
+	return app.Status{App: app.App{Name: name}}, nil
+}
+
 func TestUpdateConflict(t *testing.T) {
-	b := start(t, &fakeBackend{change: func(string, ...any) error { return fmt.Errorf("app \"web\" %w", app.ErrConflict) }})
+	conflict := func(string, ...any) error { return fmt.Errorf("app \"web\" %w", app.ErrConflict) }
+	b := start(t, &fakeBackend{status: statusOfAnyApp, change: conflict})
 	_, err := b.user.UpdateApp(t.Context(),
 		app.App{Name: "web", Spec: app.Spec{Image: "nginx"}, AppStatus: app.AppStatus{Revision: 1}}, app.RolloutOptions{}, false)
 	if err == nil || err.Error() != `app "web" changed by somebody else` {

@@ -60,7 +60,7 @@ var (
 		Summary: "Get an app's settings as text", Returns: "The main settings, and all others that don't have their default value.",
 	})
 	ListRevisions = declare[None, []appdiff.ComparedRevision]("apps.listRevisions", "GET /apps/:name/revisions", Operation{
-		Role: Viewers, Scope: ByName,
+		Role: Viewers, Scope: ByName, Deploys: true,
 		Summary: "List an app's revisions", Returns: "The revisions with their changes, newest first.",
 	})
 	RollBackApp = declare[RollbackRequest, app.App]("apps.rollBackApp", "POST /apps/:name/rollback", Operation{
@@ -106,7 +106,7 @@ var (
 		Summary: "Run a task. Its `spec` is an app without instances, health checks and routes. The name is optional. Responses never " +
 			"include the values of a task's environment, and only the host of its `callback_url`.",
 		Returns: "The new task.",
-	}).naming(func(r app.Task) Subjects { return creates(cmp.Or(r.Name, r.App.Name)) })
+	}).naming(func(r app.Task) Subjects { return creates(cmp.Or(r.Name, r.App.Name, r.As)) })
 	ListTasks = declare[None, []app.Task]("tasks.listTasks", "GET /tasks", Operation{
 		Role: Viewers, Scope: ByFilter, Params: []Param{watchParam},
 		Summary: "List tasks", Returns: "The tasks without their results, newest first.",

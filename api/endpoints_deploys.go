@@ -6,11 +6,14 @@ import (
 	"lattice/app"
 )
 
+// ReleaseHeader has the app.ReleaseRequest.Key of the release to which a request belongs.
+const ReleaseHeader = "Lattice-Release"
+
 // The endpoints for deploys.
 var (
 	ListDeploys = declare[None, []app.Deploy]("logs.listDeploys", "GET /deploys", Operation{
 		Role: Viewers, Scope: ByFilter,
-		Summary: "List the deploys that the brain has run", Returns: "The last deploys, newest first.",
+		Summary: "List the releases", Returns: "The last deploys, newest first.",
 		Params: []Param{param[string](InQuery, "project", "Only the deploys of this project.")},
 	}).filtered(byProject(func(v app.Deploy) string { return v.Project }))
 	StartDeploy = declare[app.DeployRequest, app.Deploy]("logs.startDeploy", "POST /deploys", Operation{
@@ -38,6 +41,20 @@ var (
 		Role: Editors, Scope: ByDeploy,
 		Summary: "Cancel a deploy", Returns: "The deploy stops, and its changes are reverted.",
 	})
+	BeginRelease = declare[app.ReleaseRequest, app.Deploy]("logs.beginRelease", "POST /deploys/begin", Operation{
+		Role: Editors, Scope: ByBody, Deploys: true, Audit: Unaudited,
+		Summary: "Begin a release whose changes the client makes. The brain undoes them if the release fails.",
+		Returns: "The release. Its ID is empty if it would change neither an app nor the source.",
+	}).naming(func(r app.ReleaseRequest) Subjects { return worksIn(r.Project) })
+	ReportRelease = declare[app.ReleaseReport, None]("logs.reportRelease", "POST /deploys/:id/report", Operation{
+		Role: Editors, Scope: ByDeploy, Audit: Unaudited,
+		Summary: "Report on a release that the client has begun. After 30 seconds without a report, the release counts as abandoned.",
+		Returns: "The report was accepted.",
+	})
+	RollBackProject = declare[app.ProjectRollback, app.Deploy]("logs.rollBackProject", "POST /deploys/rollback", Operation{
+		Role: Editors, Scope: ByBody, Status: http.StatusAccepted,
+		Summary: "Roll a project back to an earlier release", Returns: "The new release, which goes on in the background.",
+	}).naming(func(r app.ProjectRollback) Subjects { return worksIn(r.Project) })
 )
 
 // The endpoints for repositories.
@@ -64,7 +81,10 @@ var (
 	SyncRepository = declare[None, app.RepositoryStatus]("repositories.syncRepository", "POST /repositories/:project/sync", Operation{
 		Role: Editors, Scope: ByProject,
 		Summary: "Look for a new commit now", Returns: "The repository, once a deploy has begun, or after five seconds.",
-		Params: []Param{param[bool](InQuery, "force", "Deploy the newest commit even if it has been deployed or has failed.")},
+		Params: []Param{
+			param[bool](InQuery, "force", "Deploy the newest commit even if it has been deployed or has failed."),
+			param[bool](InQuery, "reset", "Like force, and undo the settings made by hand. Only for admins and the repository's user."),
+		},
 	})
 	GetWebhook = declare[None, app.RepositoryWebhook]("repositories.getWebhook", "GET /repositories/:project/webhook", Operation{
 		Role: Editors, Scope: ByProject,

@@ -113,4 +113,16 @@ var (
 		Role: Admins, Scope: WholeCluster,
 		Summary: "Set the passphrase of backups. It can't be read back.", Returns: "The passphrase was saved.",
 	})
+	ChangeBackupPassphrase = declare[BackupPassphrase, app.VolumeProgress](
+		"volumes.changeBackupPassphrase", "POST /backup-passphrase/change", Operation{
+			Role: Admins, Scope: WholeCluster, Produces: JSONLines,
+			Summary: "Give all backups a new passphrase",
+			Returns: "A stream of progress reports, which count steps. The last line is the result, or an `ErrorBody`.",
+		})
+	ChangeBackupLocation = declare[BackupLocationRequest, app.VolumeProgress](
+		"volumes.changeBackupLocation", "POST /backup-location", Operation{
+			Role: Admins, Scope: WholeCluster, Produces: JSONLines,
+			Summary: "Change where backups go, and copy the existing ones there",
+			Returns: "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
+		})
 )

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"math"
 	"time"
 
 	"lattice/app"
@@ -92,6 +93,20 @@ type MetricsSeries struct {
 	Step    int             `json:"step"`              // seconds between points
 	Points  []*MetricsPoint `json:"points"`            // oldest first; null where nothing was measured
 	Deploys []MetricsDeploy `json:"deploys,omitempty"` // of an app, oldest first
+}
+
+// Requests returns the intervals in which an app had requests, oldest first.
+func (s MetricsSeries) Requests() (all []app.RequestCount) {
+	const requests, failures = 2, 5 // in a MetricsPoint
+
+	count := func(perSecond float64) int { return int(math.Round(perSecond * float64(s.Step))) }
+	for i, p := range s.Points {
+		if p != nil && p[requests] > 0 {
+			age := time.Duration((len(s.Points)-i)*s.Step) * time.Second
+			all = append(all, app.RequestCount{Start: s.At.Add(-age), Total: count(p[requests]), Failed: count(p[failures])})
+		}
+	}
+	return all
 }
 
 // A MetricsDeploy is a moment at which an app began to change to a revision.

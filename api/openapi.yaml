@@ -2836,6 +2836,60 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /backup-passphrase/change:
+    post:
+      tags: [volumes]
+      operationId: changeBackupPassphrase
+      summary: Give all backups a new passphrase
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/BackupPassphrase'}
+      responses:
+        "200":
+          description: A stream of progress reports, which count steps. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/VolumeProgress'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /backup-location:
+    post:
+      tags: [volumes]
+      operationId: changeBackupLocation
+      summary: Change where backups go, and copy the existing ones there
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/BackupLocationRequest'}
+      responses:
+        "200":
+          description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/VolumeProgress'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /backup-passphrase:
     put:
       tags: [volumes]
@@ -2857,6 +2911,107 @@ paths:
         "204":
           description: The passphrase was saved.
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /variables:
+    get:
+      tags: [secrets]
+      operationId: listVariables
+      summary: List the variables of projects
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: The variables without their values, sorted by project and name.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Variable'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+  /variables/{project}:
+    get:
+      tags: [secrets]
+      operationId: getVariables
+      summary: Get the values of a project's variables
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: project
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The values, also those that are remembered from local deploys.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ProjectVariables'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      tags: [secrets]
+      operationId: changeVariables
+      summary: Set and remove variables of a project
+      description: |-
+        The project need not have apps yet.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: project
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/VariablesChange'}
+      responses:
+        "200":
+          description: The releases, which go on in the background. The change is stored when one succeeds, or at once if there are none.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Deploy'}}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      tags: [secrets]
+      operationId: purgeVariables
+      summary: Delete all variables of a project without apps, and its releases, which contain their values
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      parameters:
+        - name: project
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      responses:
+        "204":
+          description: They were deleted.
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -3049,7 +3204,7 @@ paths:
     get:
       tags: [logs]
       operationId: listDeploys
-      summary: List the deploys that the brain has run
+      summary: List the releases
       description: For viewers, editors and admins.
       x-role: viewer
       security:
@@ -3202,6 +3357,96 @@ paths:
       responses:
         "204":
           description: The deploy stops, and its changes are reverted.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /deploys/begin:
+    post:
+      tags: [logs]
+      operationId: beginRelease
+      summary: Begin a release whose changes the client makes
+      description: |-
+        The brain undoes them if the release fails.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ReleaseRequest'}
+      responses:
+        "200":
+          description: The release. Its ID is empty if it would change neither an app nor the source.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Deploy'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /deploys/{id}/report:
+    post:
+      tags: [logs]
+      operationId: reportRelease
+      summary: Report on a release that the client has begun
+      description: |-
+        After 30 seconds without a report, the release counts as abandoned.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The deploy's ID.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ReleaseReport'}
+      responses:
+        "204":
+          description: The report was accepted.
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /deploys/rollback:
+    post:
+      tags: [logs]
+      operationId: rollBackProject
+      summary: Roll a project back to an earlier release
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ProjectRollback'}
+      responses:
+        "202":
+          description: The new release, which goes on in the background.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Deploy'}
+        "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -3415,6 +3660,10 @@ paths:
         - name: force
           in: query
           description: Deploy the newest commit even if it has been deployed or has failed.
+          schema: {type: boolean}
+        - name: reset
+          in: query
+          description: Like force, and undo the settings made by hand. Only for admins and the repository's user.
           schema: {type: boolean}
       responses:
         "200":
@@ -4972,8 +5221,12 @@ components:
 
         - `app-down`
         - `crash-loop`
+        - `port-closed`
+        - `requests-failing`
+        - `out-of-memory`: the kernel keeps killing processes of an app.
         - `machine-lost`: the machine's cell, brain or both are lost.
         - `disk-full`
+        - `disk-failed`: it returns errors or doesn't respond.
         - `memory-full`: of a machine or an app.
         - `volume-full`
         - `certificate`
@@ -4987,7 +5240,7 @@ components:
         - `receiver-failing`
         - `background-work`: any other Problem.
       type: string
-      enum: [app-down, crash-loop, machine-lost, disk-full, memory-full, volume-full, certificate, task-failed, backup-failed, deploy-failed, copy-behind, failover, rollback, new-version, receiver-failing, background-work, ""]
+      enum: [app-down, crash-loop, port-closed, requests-failing, out-of-memory, machine-lost, disk-full, disk-failed, memory-full, volume-full, certificate, task-failed, backup-failed, deploy-failed, copy-behind, failover, rollback, new-version, receiver-failing, background-work, ""]
     AllowedImages:
       description: AllowedImages lists which images may run.
       type: object
@@ -5048,6 +5301,10 @@ components:
         cpu_weight:
           description: 1 to 100, relative to other instances on the same cell.
           type: integer
+        remove_env:
+          description: '`remove_env` names the variables of the image that containers don''t get. A value in `env` still applies.'
+          type: array
+          items: {type: string}
         cpu_milli:
           description: '`cpu_milli` reserves CPU on the cell, in thousandths of a core. The reservation only affects scheduling and is not a limit; 0 reserves nothing.'
           type: integer
@@ -5228,13 +5485,16 @@ components:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
         sleep_in_file:
-          description: '`sleep_in_file` is set if the sleep settings come from a file. Such settings are cleared when removed from the file.'
+          description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
           type: boolean
         auto_restore_data:
           description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
           type: boolean
         allow_overlap:
           description: '`allow_overlap` lets a new container start while the old container still writes to the same data. Overlapping avoids downtime during an update, but destroys most databases.'
+          type: boolean
+        no_implied_checks:
+          description: '`no_implied_checks` accepts a new version that doesn''t open the ports or answer HTTP as the old version did, and keeps a release although the app crashes in its first minute.'
           type: boolean
         stop_before:
           description: '`stop_before` lists other apps in the project that this app needs while stopping. When a machine shuts down, this app''s instances are stopped first. The listed apps need not exist.'
@@ -5271,10 +5531,6 @@ components:
           description: '`networks` lists the shared networks that the app joins. Apps in a network reach each other by name across projects. The default is the project''s network.'
           type: array
           items: {type: string}
-        file_protections:
-          description: '`file_protections` are fingerprints of the passwords and allow lists that the app''s file has set. A deploy removes no others.'
-          type: array
-          items: {type: string}
         alias_networks:
           description: '`alias_networks` restricts `aliases` of a `compose` service to particular `networks`. An unlisted alias is valid in all of the service''s networks.'
           type: object
@@ -5287,7 +5543,7 @@ components:
           description: '`isolated` restricts the app to reaching apps that share a network with it or list it in `clients`. By default, an app reaches all apps in the project.'
           type: boolean
         process_of:
-          description: '`process_of` marks this app as an additional process, such as a worker, and is the unique name of the main app in the same project. The process shares the main app''s `clients`, may connect to the same apps in other projects, and is removed with the main app. Set by `cf push`.'
+          description: '`process_of` marks this app as an additional process, such as a worker, and is the unique name of the main app in the same project. The process shares the main app''s `clients`, may connect to the same apps in other projects, and is removed with the main app. Set by `cf push`, and for a task that runs as an app.'
           type: string
         no_egress:
           description: '`no_egress` blocks the app''s connections to anything outside the private network, regardless of the project''s rules.'
@@ -5312,6 +5568,9 @@ components:
         follow:
           description: automatic image updates; zero means the project's settings.
           $ref: '#/components/schemas/Follow'
+        declared:
+          description: '`declared` is what the app''s source said at the last deploy; nil if that is unknown. An update without it keeps it.'
+          $ref: '#/components/schemas/Declared'
         revision:
           description: the revision all instances should run; see type `revision`.
           type: integer
@@ -5341,6 +5600,18 @@ components:
         takeover_snapshot:
           description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. If empty, no snapshots are taken.'
           type: string
+        restore_point:
+          description: '`restore_point` is set if the app''s last update was part of a release that may have changed data outside the app''s own containers.'
+          $ref: '#/components/schemas/RestorePoint'
+        restored_by:
+          description: the ID of the last release that has rolled the app's data back.
+          type: string
+        delayed_start:
+          description: set when the data of its dependencies is restored.
+          $ref: '#/components/schemas/DelayedStart'
+        files_change:
+          description: decides whether cells delete files from copied directories.
+          $ref: '#/components/schemas/FilesChange'
         host_label:
           description: '`host_label` replaces NAME-PROJECT in the host names of the default routes. The label is only set if another project already had the usual host name.'
           type: string
@@ -5360,6 +5631,28 @@ components:
           description: '`address` is the virtual IP address at which other apps reach this app. The address stays the same for the life of the app, even as instances change.'
           type: string
           examples: [10.0.0.7]
+    AppInputs:
+      description: AppInputs describe what an app got from files that a ReleaseSource doesn't have.
+      type: object
+      properties:
+        mounts:
+          description: a digest of the paths that are mounted or copied.
+          type: string
+        build:
+          description: a digest of the build's options.
+          type: string
+        image:
+          description: a digest of the name of the image in the files.
+          type: string
+        cell:
+          description: the cell that the app is bound to, such as by a mounted directory.
+          type: string
+        edition:
+          description: the `Declared.edition` that the files describe.
+          type: string
+        skipped:
+          description: the files change more than its image, but the deploy has left it out.
+          type: boolean
     AssignedVolume:
       description: An AssignedVolume is a named volume in an Assignment.
       type: object
@@ -5380,6 +5673,7 @@ components:
         files:
           description: '`files` is `Volume.files` of the most recently changed app that has the volume.'
           type: string
+        files_origin: {$ref: '#/components/schemas/FilesOrigin'}
     Assignment:
       description: An Assignment is a Placement as sent to the cell, with the complete `app`.
       type: object
@@ -5400,7 +5694,21 @@ components:
           description: the named volumes of `App.volumes`.
           type: array
           items: {$ref: '#/components/schemas/AssignedVolume'}
+        changed_at:
+          description: '`changed_at` is when the app got its current revision. A cell keeps the first value that it gets for an instance. It''s zero for tasks, and with version 0.2.0.'
+          type: string
+          format: date-time
         update: {$ref: '#/components/schemas/UpdateSnapshot'}
+        trial:
+          description: '`trial` is set while the instance''s revision is being rolled out, and says what the instance must do before it gets requests.'
+          $ref: '#/components/schemas/Baseline'
+        outdated:
+          description: '`outdated` means that the app has another revision now. The instance keeps its last `trial`, so that a version that has failed gets no requests on its way out.'
+          type: boolean
+        survey:
+          description: 'the revision whose rollout waits for a survey of this instance; 0: none.'
+          type: integer
+          format: int64
         ended:
           description: '`Placement.ended`: the container is kept, but must not be started.'
           $ref: '#/components/schemas/Instance'
@@ -5529,6 +5837,31 @@ components:
           description: the cells whose routers have ejected the backend.
           type: array
           items: {type: string}
+    BackupLocationRequest:
+      description: BackupLocationRequest changes where backups go. Its files are absolute paths on the brains. An empty field means the default of the brain's option with that name, not the value that is in use.
+      type: object
+      properties:
+        location:
+          description: a directory, s3://BUCKET/PREFIX or sftp://USER@HOST[:PORT]/PATH.
+          type: string
+        s3_endpoint:
+          description: the URL of the S3 service.
+          type: string
+        s3_credentials:
+          description: a file in the format of ~/.aws/credentials.
+          type: string
+        sftp_key:
+          description: a file with a private SSH key.
+          type: string
+        sftp_known_hosts:
+          description: a file with the server's host key.
+          type: string
+        no_copy:
+          description: leave the existing backups behind.
+          type: boolean
+        start_over:
+          description: '`start_over` keeps the location, and lets new repositories take the place of those that are missing. It excludes the other fields.'
+          type: boolean
     BackupOrder:
       description: A BackupOrder tells a cell which data to back up or restore.
       type: object
@@ -5647,6 +5980,10 @@ components:
           description: when the current series of failures began.
           type: string
           format: date-time
+        missing_since:
+          description: when it was found to be gone from the location; no backups are made then.
+          type: string
+          format: date-time
     BackupRequest:
       description: BackupRequest asks for backups of several volumes.
       type: object
@@ -5718,6 +6055,24 @@ components:
           description: by project.
           type: [array, "null"]
           items: {$ref: '#/components/schemas/BackupRepository'}
+        location:
+          description: '`location` is where backups go: a directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH. Only admins get it.'
+          type: string
+    Baseline:
+      description: A Baseline is what an app did before an update. Without a health check, the new version must do the same on the ports that it still declares. The zero value asks for nothing.
+      type: object
+      properties:
+        ports:
+          description: the declared TCP ports that were open.
+          type: array
+          items: {type: integer}
+        http:
+          description: the ports among them that answered an `http` request, with any status.
+          type: array
+          items: {type: integer}
+        surveying:
+          description: '`surveying` is the ID of the old instance whose cell has yet to report a Survey. It is empty once the lists are final.'
+          type: string
     Brain:
       description: A Brain is the leader's view of a brain in the cluster.
       type: object
@@ -6069,6 +6424,7 @@ components:
         - `starting`: the container runs, but the health check hasn't passed yet.
         - `at-work`: not healthy in time, but gets longer: the instance has a volume and is visibly busy.
         - `data-changed`: not started, because a failed update has changed the volumes.
+        - `newer-data`: not started, because the data is newer than the records of a restored brain.
         - `start-timeout`: the health check didn't pass within `App.start_timeout`.
         - `unhealthy`: the health check fails after having passed.
         - `unready`: the readiness check fails, so the running instance gets no requests.
@@ -6201,6 +6557,9 @@ components:
           description: 'on the cell''s disk; null: unknown.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/ReportedVolume'}
+        disk_fault:
+          description: zero if the disk with the volumes works.
+          $ref: '#/components/schemas/DiskFault'
         fences:
           description: the fences that the cell has carried out, as a copy or a witness.
           type: array
@@ -6305,6 +6664,9 @@ components:
         vitals:
           description: from the latest report, if any.
           $ref: '#/components/schemas/HostStatus'
+        disk_fault:
+          description: why the cell can't write to its disk; zero if it can.
+          $ref: '#/components/schemas/DiskFault'
         unreachable:
           description: '`unreachable` lists the IDs of live cells that this cell can''t reach through the private network, although no firewall there is known to block the traffic.'
           type: array
@@ -6372,6 +6734,10 @@ components:
         instead:
           description: the listener probably meant for this port; zero if there is no other listener.
           $ref: '#/components/schemas/Listener'
+        since:
+          description: when the cell noticed that the port had closed; zero if it never saw the port open.
+          type: string
+          format: date-time
     ClosedPorts:
       description: ClosedPorts are ports that a firewall closes to clients outside of the cluster.
       type: object
@@ -6399,7 +6765,7 @@ components:
           type: string
           format: date-time
         cause:
-          description: '"create", "update", "restart", "secret", "service", "quota", "follow".'
+          description: '"create", "update", "restart", "secret", "service", "quota", "follow", "rollback".'
           type: string
         commit:
           description: the hash of the deployed commit, if the change came from a commit.
@@ -6527,8 +6893,346 @@ components:
         - `keep`: start the instances that wait because a failed update has changed their volumes.
       type: string
       enum: [restore, keep, ""]
+    DataUse:
+      description: A DataUse says which data the new version of an app can change during a release.
+      type: object
+      properties:
+        app:
+          description: it may not exist yet.
+          type: string
+        needs:
+          description: the apps that the new version depends on directly.
+          type: array
+          items: {type: string}
+        pre_start:
+          description: a hook runs on its volumes before the update.
+          type: boolean
+    Declared:
+      description: Declared records what an app's source said at the last deploy. Wherever the app differs from the record, somebody has changed it by hand. The record is only used for comparisons, and its secrets are hidden like the app's. Copies of an app share the record, so it must not be modified.
+      type: object
+      properties:
+        image:
+          description: Docker image reference, or a bundled image such as lattice/hello.
+          type: string
+        digest:
+          description: '`digest` is the digest (sha256:…) that `image` resolved to when the app was created or updated, and pins the image. Set by the brain; empty for bundled images. If the tag has moved in the cluster''s registry or in the project, an update may name the new digest to deploy that image.'
+          type: string
+        image_volumes:
+          description: '`image_volumes` lists the clean paths that the pinned image declares as volumes, plus the paths that the app keeps from earlier versions. Set by the brain.'
+          type: array
+          items: {type: string}
+        image_platforms:
+          description: '`image_platforms` is the sorted list of platforms that the pinned image is built for, such as linux/arm64. Set by the brain. If the list is empty, every cell may try the image.'
+          type: array
+          items: {type: string}
+        compose:
+          description: '`compose` marks a service of a `compose` file. The service''s containers follow Docker''s conventions rather than Lattice''s, as described in docs/from-compose.md.'
+          type: boolean
+        command:
+          description: 'replaces the image''s ENTRYPOINT and CMD; empty: use the image''s.'
+          type: array
+          items: {type: string}
+        args:
+          description: replaces the image's CMD; appended to `command` or the image's ENTRYPOINT.
+          type: array
+          items: {type: string}
+        dir:
+          description: 'working directory; empty: the image''s, or /.'
+          type: string
+        user:
+          description: 'name[:group] or uid[:gid]; empty: the image''s.'
+          type: string
+        env:
+          description: the values must never be logged.
+          type: object
+          additionalProperties: {type: string}
+        memory_mb:
+          description: 'MiB; 0: no limit.'
+          type: integer
+        disk_mb:
+          description: 'MiB; 0: no limit.'
+          type: integer
+        cpu_weight:
+          description: 1 to 100, relative to other instances on the same cell.
+          type: integer
+        remove_env:
+          description: '`remove_env` names the variables of the image that containers don''t get. A value in `env` still applies.'
+          type: array
+          items: {type: string}
+        cpu_milli:
+          description: '`cpu_milli` reserves CPU on the cell, in thousandths of a core. The reservation only affects scheduling and is not a limit; 0 reserves nothing.'
+          type: integer
+        rules:
+          description: which cells may run the app.
+          $ref: '#/components/schemas/PlacementRules'
+        ports:
+          description: '`ports` are the TCP ports the app listens on; the first is the primary port. Empty: the image''s EXPOSE ports in ascending order, or 8080.'
+          type: array
+          items: {type: integer}
+        check:
+          description: '`check` is the liveness check: a failing instance is restarted. Unless `startup` is set, this check also decides when a starting instance is healthy, and runs every 250ms until then.'
+          $ref: '#/components/schemas/Check'
+        startup:
+          description: 'decides when a starting instance is healthy; omitted: use `check`.'
+          $ref: '#/components/schemas/Check'
+        readiness:
+          description: '`readiness` is the readiness check: a failing instance gets no requests, but keeps running. The default is the image''s HEALTHCHECK, if any.'
+          $ref: '#/components/schemas/Check'
+        image_check:
+          description: '`image_check` is the HEALTHCHECK of the pinned image, if any. Set by the brain whenever the app gets an image.'
+          $ref: '#/components/schemas/Check'
+        pre_start:
+          description: '`pre_start` lists the hooks that ''ltc compose'' runs in order, as one-off containers, before starting the service.'
+          type: array
+          items: {$ref: '#/components/schemas/Hook'}
+        post_start:
+          description: '`post_start` lists the hooks that run in order after each start. The instance is Running after the last hook has ended.'
+          type: array
+          items: {$ref: '#/components/schemas/Hook'}
+        pre_stop:
+          description: run in order before the stop signal.
+          type: array
+          items: {$ref: '#/components/schemas/Hook'}
+        volumes:
+          description: mounted into each container.
+          type: array
+          items: {$ref: '#/components/schemas/Volume'}
+        config_files:
+          description: copied into each container.
+          type: array
+          items: {$ref: '#/components/schemas/ConfigFile'}
+        secrets:
+          description: mounted as files.
+          type: array
+          items: {$ref: '#/components/schemas/SecretFile'}
+        services:
+          description: the services listed in VCAP_SERVICES.
+          type: array
+          items: {$ref: '#/components/schemas/ServiceBinding'}
+        secret_versions:
+          description: '`secret_versions` are the versions of all secrets that the app uses, by name. Set by the brain.'
+          type: object
+          additionalProperties: {type: string}
+        privileged:
+          description: '`privileged` runs instances without user namespaces and with all capabilities, so root in an instance is root on the cell. Such apps only run on cells that allow privileged apps.'
+          type: boolean
+        host_network:
+          description: '`host_network` runs instances in their cell''s network, so the app''s ports are ports of the cell. The app can''t find other apps by name, or be found by name. Such apps only run on cells that allow host networking.'
+          type: boolean
+        network_of:
+          description: '`network_of` names another app in the project whose network this app shares. `instances` with the same index share an address, reach each other at localhost, run on the same cell, and restart together. If empty, each instance has a separate network.'
+          type: string
+        extra_hosts:
+          description: 'for /etc/hosts: IP addresses or `host-gateway` by name, separated by commas.'
+          type: object
+          additionalProperties: {type: string}
+        stop_signal:
+          description: 'such as SIGINT; empty: the image''s, or SIGTERM.'
+          type: string
+        shm_mb:
+          description: 'size of /dev/shm in MiB, part of `memory_mb`; 0: `memory_mb`.'
+          type: integer
+        tmpfs:
+          description: 'empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755.'
+          type: array
+          items: {type: string}
+        ulimits:
+          description: by name, such as nofile.
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Ulimit'}
+        read_only:
+          description: only volumes and `tmpfs` are writable.
+          type: boolean
+        sysctls:
+          description: kernel parameters that each container has for itself.
+          type: object
+          additionalProperties: {type: string}
+        hostname:
+          description: 'inside the container; empty: APP-INDEX, or a `compose` container''s short ID.'
+          type: string
+        domain_name:
+          description: appended to the host name in /etc/hosts, for 'hostname -f'.
+          type: string
+        dns_search:
+          description: domains in which short names are also looked up.
+          type: array
+          items: {type: string}
+        dns_options:
+          description: for /etc/resolv.conf, such as ndots:2.
+          type: array
+          items: {type: string}
+        dns:
+          description: '`dns` are the IP addresses of the servers that resolve names outside the cluster, in order of preference. The default is the cell''s `dns` servers.'
+          type: array
+          items: {type: string}
+        group_add:
+          description: further groups of the user, by name or number.
+          type: array
+          items: {type: string}
+        pids_limit:
+          description: 'processes and threads; 0: 1024.'
+          type: integer
+        cpu_limit:
+          description: 'the maximum CPU use, in thousandths of a core; 0: no limit.'
+          type: integer
+        cpu_set:
+          description: 'the CPUs that the container may use, such as 0-3,8; empty: all.'
+          type: string
+        oom_score_adj:
+          description: 0 to 1000; higher values are killed sooner if memory runs out.
+          type: integer
+        log_rate_limit:
+          description: '`log_rate_limit` is how many bytes of output are logged in a second; further lines are dropped and counted. Omitted: no limit; 0: nothing is logged.'
+          type: integer
+        no_network:
+          description: blocks all traffic to and from the container, except loopback.
+          type: boolean
+        init:
+          description: '`init` runs the app under a small init process that forwards signals and reaps orphaned processes. The default is true, unless the image already has an init. The init process is required for `stdin_open`, which keeps the app''s input open, and for TTY, which makes the input a terminal.'
+          type: boolean
+        stdin_open:
+          description: keep standard input open.
+          type: boolean
+        tty:
+          description: allocate a terminal.
+          type: boolean
+        cap_add:
+          description: '`cap_add` and `cap_drop` change the capabilities of root, such as CHOWN. `cap_drop` may contain ALL; `cap_add` wins. Some capabilities need a cell that allows privileged apps.'
+          type: array
+          items: {type: string}
+        cap_drop:
+          description: capabilities to drop, or ALL.
+          type: array
+          items: {type: string}
+        apparmor:
+          description: '`apparmor` is Unconfined, or a profile that must be loaded on the cell. The default is Lattice''s own profile, on cells with `apparmor`. Any other profile may allow more, and so requires a cell that allows privileged apps.'
+          type: string
+        devices:
+          description: devices of the cell.
+          type: array
+          items: {type: string}
+        access: {$ref: '#/components/schemas/AccessRules'}
+        start_timeout:
+          description: '`start_timeout` limits the time from process start to healthy. With the default of 1m, an instance that can write to a volume gets up to 6 hours while visibly making progress.'
+          type: string
+          examples: [1m30s]
+        instances:
+          description: 0 stops the app but keeps the configuration.
+          type: integer
+        global:
+          description: '`global` runs an instance on every eligible cell, including cells that join later. The brain sets `instances`.'
+          type: boolean
+        stop_grace:
+          description: the time between the stop signal and SIGKILL.
+          type: string
+          examples: [1m30s]
+        drain_timeout:
+          description: '`drain_timeout` is how long a draining instance has to finish open requests before getting the stop signal. If 0, the limit depends on the kinds of open requests.'
+          type: string
+          examples: [1m30s]
+        restart: {$ref: '#/components/schemas/RestartPolicy'}
+        sleep_after:
+          description: '`sleep_after` is how long the app must be idle before sleeping. If 0, the project''s setting applies, which defaults to never.'
+          type: string
+          examples: [1m30s]
+        sleep_mode:
+          description: freeze, stop or never; defaults to the project's mode, or else freeze.
+          $ref: '#/components/schemas/SleepMode'
+        sleep_in_file:
+          description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
+          type: boolean
+        auto_restore_data:
+          description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
+          type: boolean
+        allow_overlap:
+          description: '`allow_overlap` lets a new container start while the old container still writes to the same data. Overlapping avoids downtime during an update, but destroys most databases.'
+          type: boolean
+        no_implied_checks:
+          description: '`no_implied_checks` accepts a new version that doesn''t open the ports or answer HTTP as the old version did, and keeps a release although the app crashes in its first minute.'
+          type: boolean
+        stop_before:
+          description: '`stop_before` lists other apps in the project that this app needs while stopping. When a machine shuts down, this app''s instances are stopped first. The listed apps need not exist.'
+          type: array
+          items: {type: string}
+        volume_settings:
+          description: '`volume_settings` holds the settings of the app''s named volumes, keyed by `Volume.source`. The key "*" applies to all the named volumes.'
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/VolumeSettings'}
+        routes:
+          description: 'empty: NAME.domain for the primary port and NAME-PORT.domain for every port.'
+          type: array
+          items: {$ref: '#/components/schemas/Route'}
+        no_routes:
+          description: disables all routes, including the default routes.
+          type: boolean
+        tcp_routes:
+          description: in addition to `routes`; the JSON name is older than UDP routes.
+          type: array
+          items: {$ref: '#/components/schemas/PortRoute'}
+        aliases:
+          description: additional host names by which apps in the project reach this app.
+          type: array
+          items: {type: string}
+        addresses:
+          description: '`addresses` lists additional IPv4 addresses, chosen by the user, at which apps in the project reach this app.'
+          type: array
+          items: {type: string}
+        clients:
+          description: the apps in other projects that may connect to this app.
+          type: array
+          items: {type: string}
+        networks:
+          description: '`networks` lists the shared networks that the app joins. Apps in a network reach each other by name across projects. The default is the project''s network.'
+          type: array
+          items: {type: string}
+        alias_networks:
+          description: '`alias_networks` restricts `aliases` of a `compose` service to particular `networks`. An unlisted alias is valid in all of the service''s networks.'
+          type: object
+          additionalProperties: {type: array, items: {type: string}}
+        links:
+          description: '`links` maps additional names, by which a `compose` service finds other services, to the real names.'
+          type: object
+          additionalProperties: {type: string}
+        isolated:
+          description: '`isolated` restricts the app to reaching apps that share a network with it or list it in `clients`. By default, an app reaches all apps in the project.'
+          type: boolean
+        process_of:
+          description: '`process_of` marks this app as an additional process, such as a worker, and is the unique name of the main app in the same project. The process shares the main app''s `clients`, may connect to the same apps in other projects, and is removed with the main app. Set by `cf push`, and for a task that runs as an app.'
+          type: string
+        no_egress:
+          description: '`no_egress` blocks the app''s connections to anything outside the private network, regardless of the project''s rules.'
+          type: boolean
+        sleep_paths:
+          description: '`sleep_paths` are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that monitors don''t wake the app or prevent sleep.'
+          type: array
+          items: {type: string}
+        follow:
+          description: without the owner and host access.
+          $ref: '#/components/schemas/Follow'
+        variables:
+          description: '`variables` lists the names in `env` that came with a Dockerfile or with source for buildpacks, sorted.'
+          type: array
+          items: {type: string}
+        estimated:
+          description: '`estimated` is set if version 0.2.0 made the last deploy, so that the record may include settings made by hand.'
+          type: boolean
+        edition:
+          description: '`edition` is a random text that changes when a deploy of files changes the Spec, apart from its image. A change of the project''s variables keeps it, and a rollback restores it. It is empty at first.'
+          type: string
+    DelayedStart:
+      description: A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts. The zero value delays nothing.
+      type: object
+      properties:
+        needs:
+          description: the apps to wait for.
+          type: [array, "null"]
+          items: {type: string}
+        until:
+          description: when the wait ends at the latest.
+          type: string
+          format: date-time
     Deploy:
-      description: A Deploy is a run of the deploy engine on the brain, for a commit or for files that were sent to the API.
+      description: 'A Deploy is a release of a project, without its secrets: a change of its apps that succeeds or fails as a whole.'
       type: object
       required: [id, project, name, trigger, user, state, created_at]
       properties:
@@ -6547,6 +7251,9 @@ components:
         user:
           description: the user whose rights the deploy has.
           type: string
+        number:
+          description: counts the releases of the project from 1; 0 for a deploy of version 0.2.0.
+          type: integer
         user_id:
           description: empty before users had IDs.
           type: string
@@ -6574,6 +7281,22 @@ components:
           description: the `urls` of the apps, after a successful deploy.
           type: array
           items: {type: string}
+        unattended:
+          description: it has failed after its command had returned.
+          type: boolean
+        rollback_to:
+          description: 'of a rollback: the number of the release that it restores.'
+          type: integer
+        held:
+          description: apps that were rolled back, and stay so until a commit changes them.
+          type: array
+          items: {type: string}
+        snapshot:
+          description: of the data that the release could change, from before it did.
+          $ref: '#/components/schemas/ReleaseSnapshot'
+        restored_data:
+          description: 'of a rollback: volumes went back to their snapshots, too.'
+          type: boolean
         created_at:
           description: When it was created.
           type: string
@@ -6634,9 +7357,12 @@ components:
           type: [object, "null"]
           additionalProperties: {type: string}
         variables:
-          description: for ${NAME} in the files.
+          description: become the project's if the deploy succeeds.
           type: object
           additionalProperties: {type: string}
+        reset:
+          description: undo the settings that were made by hand.
+          type: boolean
     DeployState:
       description: |-
         DeployState is the state of a Deploy.
@@ -6646,7 +7372,7 @@ components:
         - `succeeded`
         - `failed`
         - `cancelled`
-        - `interrupted`: the brain that ran the deploy has stopped, or no longer leads.
+        - `interrupted`: the brain or the client that ran the deploy has stopped.
       type: string
       enum: [queued, running, succeeded, failed, cancelled, interrupted]
     DeployStep:
@@ -6674,8 +7400,13 @@ components:
         - `push`: git push.
         - `git`: a new commit on a branch that is followed.
         - `api`: a DeployRequest, such as the dashboard sends.
+        - `up`: ltc compose up.
+        - `apply`: ltc apply.
+        - `rollback`: a ProjectRollback.
+        - `update`: an automatic update.
+        - `variables`: a VariablesChange.
       type: string
-      enum: [push, git, api]
+      enum: [push, git, api, up, apply, rollback, update, variables, ""]
     DeployVariable:
       description: A DeployVariable is a variable that a Compose file uses.
       type: object
@@ -6691,7 +7422,7 @@ components:
           description: as in ${NAME:?message}.
           type: boolean
         set:
-          description: the request has a value for the variable.
+          description: the request or the project has a value for the variable.
           type: boolean
     DesiredVolume:
       description: A DesiredVolume is a volume for which snapshots are enabled, or are being turned on or off. The same description goes to the primary, the copies, the witnesses and any other cell that has the volume.
@@ -6783,9 +7514,34 @@ components:
         project_directory:
           description: on that cell's machine.
           type: string
+        conversion:
+          description: '`conversion` is the volume''s ComposeName if the directory was turned into it, and otherwise empty.'
+          type: string
         moved_from:
           description: '`moved_from` is the `App.applied_from` of the deploy that moved a mounted file into the volume, or empty for other copies.'
           type: string
+    DiskFault:
+      description: A DiskFault says that a cell can't write to the disk with its volumes. The zero value means that no fault is known.
+      type: object
+      properties:
+        kind: {$ref: '#/components/schemas/DiskFaultKind'}
+        since:
+          description: when writes stopped working, by the cell's clock.
+          type: string
+          format: date-time
+        error:
+          description: 'for a failing disk: the system''s error, such as "input/output error".'
+          type: string
+    DiskFaultKind:
+      description: |-
+        DiskFaultKind says why a disk takes no writes. Consumers must accept unknown kinds.
+
+        - `failing`: it keeps returning errors.
+        - `hanging`: a write is stuck, and the device completes no request at all.
+        - `stalled`: a write is stuck, but the device may only be slow or busy.
+        - `full`: it has run out of space or inodes, and little has been freed since.
+      type: string
+      enum: [failing, hanging, stalled, full, ""]
     DrainRequest:
       description: A DrainRequest moves all instances off a cell.
       type: object
@@ -6970,6 +7726,40 @@ components:
         enabled:
           description: false disables the feature.
           type: boolean
+    FilesChange:
+      description: A FilesChange is an app's latest change from one revision's `Volume.files` to another's. The zero value means that the two may come from different sources.
+      type: object
+      properties:
+        from:
+          description: the former `Volume.files`, by `Volume.source`.
+          type: object
+          additionalProperties: {type: string}
+        rollback:
+          description: the app has gone back to an earlier revision.
+          type: boolean
+        withdrawn:
+          description: '`withdrawn` means that the app''s release was undone, although the app stays at its revision, as a migration does. Shared volumes then have the files of their other apps, until a release includes the app again, at `renewed_at`.'
+          type: boolean
+        renewed_at:
+          description: 'zero: never.'
+          type: string
+          format: date-time
+    FilesOrigin:
+      description: A FilesOrigin tells a cell where the files for a volume come from. With the zero value, the cell deletes no file.
+      type: object
+      properties:
+        source:
+          description: '`App.applied_from`.'
+          type: string
+        replaces:
+          description: the digest in `FilesChange.from`.
+          type: string
+        rollback:
+          description: '`FilesChange.rollback`.'
+          type: boolean
+        at_once:
+          description: the files are copied even if no container starts.
+          type: boolean
     Finding:
       description: A Finding is the result of a health check of a host or of the cluster, as shown by `ltc doctor`.
       type: object
@@ -7047,7 +7837,7 @@ components:
           description: identifies `by`; set by the brain.
           $ref: '#/components/schemas/Owner'
         in_file:
-          description: '`in_file` means that the settings come from a file, and are cleared when removed from the file. Set by apply.'
+          description: '`in_file` is set if version 0.2.0 took the settings from a file. It only matters without `App.declared`.'
           type: boolean
     FollowStatus:
       description: A FollowStatus is the brain's record of new versions of an app's image.
@@ -7069,6 +7859,9 @@ components:
           description: when the current series of failures began.
           type: string
           format: date-time
+        skipped:
+          description: '`skipped` names the highest version that the last check has left out, and says why. Empty if there is no such version.'
+          type: string
         rejected:
           description: the last 20 versions that were rolled back, which aren't tried again.
           type: array
@@ -7357,6 +8150,10 @@ components:
           description: when the version was found or rolled back.
           type: string
           format: date-time
+    InSyncCopies:
+      description: 'InSyncCopies names the cells whose copies will be at most 30s behind when a lease ends, according to the primary. The value is the name of a transient snapshot: the cell has that one, or a later one.'
+      type: object
+      additionalProperties: {type: string}
     Info:
       description: Info is general information about the brain.
       type: object
@@ -7436,8 +8233,17 @@ components:
           description: running, but unknown to this brain's store.
           type: boolean
         not_listening:
-          description: '`not_listening` is set while a Running instance of a Compose service doesn''t accept connections yet, for at most 30s. Meanwhile requests wait, and the instance doesn''t replace a listening instance.'
+          description: '`not_listening` is set while a Running instance of a Compose service doesn''t accept connections yet, for at most 30s, or in an update until it meets the Baseline. Meanwhile requests wait, and the instance doesn''t replace a listening instance.'
           type: boolean
+        settling:
+          description: '`settling` is set for a Running instance of a Compose service without a health check, until its cell has seen it run for half a second. In an update, it must run for 3 seconds and meet the Baseline.'
+          type: boolean
+        no_clients:
+          description: '`no_clients` is set with `data-changed` if the cell has watched every container of the failed version from start to end, and no client has sent it anything.'
+          type: boolean
+        survey:
+          description: set for an old instance while an update waits for its Baseline.
+          $ref: '#/components/schemas/Survey'
         health:
           description: '`health` is set for a Running instance of a Compose service with a health check. An instance that isn''t healthy is `unready`, but still gets requests while no other instance is ready.'
           $ref: '#/components/schemas/HealthStatus'
@@ -7473,6 +8279,9 @@ components:
         pull:
           description: set while the image is being pulled.
           $ref: '#/components/schemas/PullProgress'
+        recent_failures:
+          description: unlike `crashes`, only reset after an hour.
+          $ref: '#/components/schemas/RecentFailures'
         memory_mb:
           description: 'limits, in MiB; 0: unlimited.'
           type: integer
@@ -7737,6 +8546,10 @@ components:
         cpu_weight:
           description: 1 to 100, relative to other instances on the same cell.
           type: integer
+        remove_env:
+          description: '`remove_env` names the variables of the image that containers don''t get. A value in `env` still applies.'
+          type: array
+          items: {type: string}
         cpu_milli:
           description: '`cpu_milli` reserves CPU on the cell, in thousandths of a core. The reservation only affects scheduling and is not a limit; 0 reserves nothing.'
           type: integer
@@ -7917,13 +8730,16 @@ components:
           description: freeze, stop or never; defaults to the project's mode, or else freeze.
           $ref: '#/components/schemas/SleepMode'
         sleep_in_file:
-          description: '`sleep_in_file` is set if the sleep settings come from a file. Such settings are cleared when removed from the file.'
+          description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
           type: boolean
         auto_restore_data:
           description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
           type: boolean
         allow_overlap:
           description: '`allow_overlap` lets a new container start while the old container still writes to the same data. Overlapping avoids downtime during an update, but destroys most databases.'
+          type: boolean
+        no_implied_checks:
+          description: '`no_implied_checks` accepts a new version that doesn''t open the ports or answer HTTP as the old version did, and keeps a release although the app crashes in its first minute.'
           type: boolean
         stop_before:
           description: '`stop_before` lists other apps in the project that this app needs while stopping. When a machine shuts down, this app''s instances are stopped first. The listed apps need not exist.'
@@ -7960,10 +8776,6 @@ components:
           description: '`networks` lists the shared networks that the app joins. Apps in a network reach each other by name across projects. The default is the project''s network.'
           type: array
           items: {type: string}
-        file_protections:
-          description: '`file_protections` are fingerprints of the passwords and allow lists that the app''s file has set. A deploy removes no others.'
-          type: array
-          items: {type: string}
         alias_networks:
           description: '`alias_networks` restricts `aliases` of a `compose` service to particular `networks`. An unlisted alias is valid in all of the service''s networks.'
           type: object
@@ -7976,7 +8788,7 @@ components:
           description: '`isolated` restricts the app to reaching apps that share a network with it or list it in `clients`. By default, an app reaches all apps in the project.'
           type: boolean
         process_of:
-          description: '`process_of` marks this app as an additional process, such as a worker, and is the unique name of the main app in the same project. The process shares the main app''s `clients`, may connect to the same apps in other projects, and is removed with the main app. Set by `cf push`.'
+          description: '`process_of` marks this app as an additional process, such as a worker, and is the unique name of the main app in the same project. The process shares the main app''s `clients`, may connect to the same apps in other projects, and is removed with the main app. Set by `cf push`, and for a task that runs as an app.'
           type: string
         no_egress:
           description: '`no_egress` blocks the app''s connections to anything outside the private network, regardless of the project''s rules.'
@@ -8001,6 +8813,9 @@ components:
         follow:
           description: automatic image updates; zero means the project's settings.
           $ref: '#/components/schemas/Follow'
+        declared:
+          description: '`declared` is what the app''s source said at the last deploy; nil if that is unknown. An update without it keeps it.'
+          $ref: '#/components/schemas/Declared'
         revision:
           description: the revision all instances should run; see type `revision`.
           type: integer
@@ -8030,6 +8845,18 @@ components:
         takeover_snapshot:
           description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. If empty, no snapshots are taken.'
           type: string
+        restore_point:
+          description: '`restore_point` is set if the app''s last update was part of a release that may have changed data outside the app''s own containers.'
+          $ref: '#/components/schemas/RestorePoint'
+        restored_by:
+          description: the ID of the last release that has rolled the app's data back.
+          type: string
+        delayed_start:
+          description: set when the data of its dependencies is restored.
+          $ref: '#/components/schemas/DelayedStart'
+        files_change:
+          description: decides whether cells delete files from copied directories.
+          $ref: '#/components/schemas/FilesChange'
         host_label:
           description: '`host_label` replaces NAME-PROJECT in the host names of the default routes. The label is only set if another project already had the usual host name.'
           type: string
@@ -8987,6 +9814,10 @@ components:
           description: '`domains` is the sorted list of domains, including their subdomains, in which users who are limited to projects may add routes.'
           type: array
           items: {type: string}
+        networks:
+          description: '`networks` is the sorted list of shared networks, besides the project''s own, that its editors and deploys may let apps join.'
+          type: array
+          items: {type: string}
         quota: {$ref: '#/components/schemas/Quota'}
         shared_quota: {$ref: '#/components/schemas/SharedQuota'}
         default_memory_mb:
@@ -9038,10 +9869,47 @@ components:
           description: removed from `Project.domains`.
           type: array
           items: {type: string}
+        allow_networks:
+          description: added to `Project.networks`.
+          type: array
+          items: {type: string}
+        disallow_networks:
+          description: removed from `Project.networks`.
+          type: array
+          items: {type: string}
         quota: {$ref: '#/components/schemas/QuotaChange'}
         shared_quota:
           description: replaces `Project.shared_quota`.
           $ref: '#/components/schemas/SharedQuota'
+    ProjectRollback:
+      description: A ProjectRollback asks for a new release with the apps of an earlier release.
+      type: object
+      properties:
+        project:
+          description: such as default.
+          type: string
+        release:
+          description: 'a `Deploy.number`; 0: the release before the last change.'
+          type: integer
+        restore_data:
+          description: also roll the volumes back to their snapshots.
+          type: boolean
+    ProjectVariables:
+      description: ProjectVariables are the values that deploys of a project can use. The zero value has none. Methods never change the maps.
+      type: object
+      properties:
+        values:
+          description: the project's own variables, by name.
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Variable'}
+        remembered:
+          description: by set of apps; a set has no entry before its first release.
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Remembered'}
+        removed:
+          description: who has removed a variable that wasn't set again, by name.
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Variable'}
     Protocol:
       description: |-
         Protocol is the protocol between the router and instances.
@@ -9231,6 +10099,27 @@ components:
           description: remaining moves; never null.
           type: [array, "null"]
           items: {$ref: '#/components/schemas/RebalanceMove'}
+    RecentFailures:
+      description: 'RecentFailures counts the failures of an instance that are too far apart for a crash loop: crashes after at least a minute of health, and out-of-memory kills that the container survives. Failures within a minute count once, and an hour without any starts a new count. The zero value means that there were none, or that the cell''s version doesn''t report them.'
+      type: object
+      properties:
+        count:
+          description: of both kinds.
+          type: integer
+        oom_kills:
+          description: the part of `count` in which memory ran out.
+          type: integer
+        first:
+          description: when the count began.
+          type: string
+          format: date-time
+        last:
+          description: when the count last grew.
+          type: string
+          format: date-time
+        reason:
+          description: of the last failure.
+          type: string
     Registry:
       description: A Registry holds the brain's settings for an external image registry.
       type: object
@@ -9256,6 +10145,134 @@ components:
         mirror:
           description: '`mirror` is the URL of a mirror to try first. `username` and `password` then apply to the mirror.'
           type: string
+    ReleaseProgress:
+      description: |-
+        ReleaseProgress says how far a client has come with a release.
+
+        - `working`: renews the 30s.
+        - `succeeded`: all apps run.
+        - `failed`: the brain undoes the changes.
+        - `sent`: all changes were sent, and their rollouts decide.
+        - `abandoned`: like sent if no change is missing, and otherwise like failed.
+        - `stopped`: like abandoned, but the client stops the services, so a partial release stays.
+      type: string
+      enum: [working, succeeded, failed, sent, abandoned, stopped, ""]
+    ReleaseReport:
+      description: A ReleaseReport is a client's message about the release that it carries out.
+      type: object
+      properties:
+        progress:
+          description: how far the client has come.
+          $ref: '#/components/schemas/ReleaseProgress'
+        error:
+          description: why the release has failed.
+          type: string
+    ReleaseRequest:
+      description: A ReleaseRequest tells the brain what the deploy engine is about to change in one project.
+      type: object
+      properties:
+        project:
+          description: such as default.
+          type: string
+        name:
+          description: 'see `Deploy.name`; empty: the project''s.'
+          type: string
+        trigger:
+          description: up or apply.
+          $ref: '#/components/schemas/DeployTrigger'
+        key:
+          description: '`key` is a random text. The user''s requests belong to the release if they have it in the header Lattice-Release.'
+          type: string
+        apps:
+          description: all apps that the source describes.
+          type: array
+          items: {type: string}
+        changed:
+          description: the apps that will be created or updated.
+          type: array
+          items: {type: string}
+        removed:
+          description: the apps that will be removed.
+          type: array
+          items: {type: string}
+        source:
+          description: nil if the release can't be made again.
+          $ref: '#/components/schemas/ReleaseSource'
+        data:
+          description: for each app that will get new containers, or run again.
+          type: array
+          items: {$ref: '#/components/schemas/DataUse'}
+    ReleaseSnapshot:
+      description: A ReleaseSnapshot names the snapshots that were taken at one moment before a release changed anything. They cover the apps that the release starts, and the services that those depend on. The zero value means that none were taken.
+      type: object
+      properties:
+        name:
+          description: The name.
+          type: string
+        volumes:
+          description: their IDs.
+          type: [array, "null"]
+          items: {type: string}
+    ReleaseSource:
+      description: 'A ReleaseSource is what a release was made from: enough to load the apps again with other variables. It has no build contexts, no files of secrets, and nothing that services mount. Paths are absolute, with slashes, and as they were on the machine that had the files.'
+      type: object
+      properties:
+        set:
+          description: see `App.set`.
+          type: string
+        app:
+          description: the only app, if the source is a Dockerfile or for buildpacks; then there are no files.
+          type: string
+        author:
+          description: set by the brain.
+          $ref: '#/components/schemas/SourceAuthor'
+        parts:
+          description: in the order of loading.
+          type: array
+          items: {$ref: '#/components/schemas/SourcePart'}
+        files:
+          description: the files that the parts refer to.
+          type: array
+          items: {$ref: '#/components/schemas/SourceFile'}
+        apps:
+          description: by name.
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/AppInputs'}
+        home:
+          description: the directory that ~ stands for.
+          type: string
+        log_drains:
+          description: a digest of the log drains in the files.
+          type: string
+        skip_unsupported:
+          description: unsupported parts of Compose files were ignored.
+          type: boolean
+        too_large:
+          description: the files exceed 524288, and were left out.
+          type: boolean
+        variables:
+          description: the sorted names of the variables that the source uses; * stands for all.
+          type: array
+          items: {type: string}
+        build_args:
+          description: likewise, for the build of `app`.
+          type: array
+          items: {type: string}
+        remembered:
+          description: '`remembered` moves to the project''s variables when the release succeeds. Omitted leaves them as they are.'
+          $ref: '#/components/schemas/Remembered'
+    Remembered:
+      description: Remembered is what the releases of a set of apps have found out about its variables.
+      type: object
+      properties:
+        values:
+          description: what local deploys took from the shell and from uncommitted files.
+          type: array
+          items: {$ref: '#/components/schemas/Variable'}
+        unset:
+          description: the sorted names of the variables that are known to have no value.
+          type: array
+          items: {type: string}
     RemovedUser:
       description: A RemovedUser describes the effects of removing a user.
       type: object
@@ -9318,6 +10335,13 @@ components:
         problem:
           description: why the volume isn't in the desired state, or isn't writable.
           type: string
+        unwritable:
+          description: '`unwritable` means that writes to a primary''s image have failed on a disk that is still almost full, or that the image can''t be mounted again. The volume''s own size limit never causes that.'
+          type: boolean
+        writes_ended_at:
+          description: '`writes_ended_at` is since when no container can have written, after a failure in the volume''s group. It''s by the cell''s clock, and zero if containers may write.'
+          type: string
+          format: date-time
         copy_problems:
           description: 'from the primary: why a copy isn''t updated, by cell.'
           type: object
@@ -9347,9 +10371,13 @@ components:
           type: string
           examples: [1m30s]
         variables:
-          description: for the files, by name.
+          description: '`variables` are the project''s, by name. A request sets those that it has, and removes those in `unset_variables`.'
           type: object
           additionalProperties: {type: string}
+        unset_variables:
+          description: names; only in a request.
+          type: array
+          items: {type: string}
         token:
           description: 'for HTTPS: an access token, or USER:PASSWORD.'
           type: string
@@ -9384,9 +10412,13 @@ components:
           type: string
           examples: [1m30s]
         variables:
-          description: for the files, by name.
+          description: '`variables` are the project''s, by name. A request sets those that it has, and removes those in `unset_variables`.'
           type: object
           additionalProperties: {type: string}
+        unset_variables:
+          description: names; only in a request.
+          type: array
+          items: {type: string}
         token:
           description: 'for HTTPS: an access token, or USER:PASSWORD.'
           type: string
@@ -9431,6 +10463,10 @@ components:
           description: when the problem began.
           type: string
           format: date-time
+        conflicts:
+          description: for each volume, the files whose changes haven't arrived because an app changed them too.
+          type: array
+          items: {type: string}
     RepositoryWebhook:
       description: A RepositoryWebhook holds the settings that a Git server needs to announce new commits.
       type: object
@@ -9492,6 +10528,20 @@ components:
         index:
           description: 'of the instance; omitted: all instances, a few at a time.'
           type: integer
+    RestorePoint:
+      description: A RestorePoint is an app's part of a ReleaseSnapshot.
+      type: object
+      properties:
+        snapshot:
+          description: only with the volumes of the app and of its dependencies.
+          $ref: '#/components/schemas/ReleaseSnapshot'
+        revision:
+          description: the app's revision before the release.
+          type: integer
+          format: int64
+        restored:
+          description: the volumes were rolled back to `snapshot`.
+          type: boolean
     RollbackRequest:
       description: A RollbackRequest returns to an earlier revision.
       type: object
@@ -9540,6 +10590,9 @@ components:
           type: string
           format: date-time
         data: {$ref: '#/components/schemas/RolloutData'}
+        baseline:
+          description: zero if the new revision has a health check, and for a rollback.
+          $ref: '#/components/schemas/Baseline'
         down:
           description: '`down` lists the indexes of the instances that were down, while others were healthy, when the rollout began or `ignore_down` was set.'
           type: array
@@ -9566,6 +10619,9 @@ components:
           type: boolean
         unprotected:
           description: the revision that failed may have changed data that has no snapshots.
+          type: boolean
+        unattended:
+          description: '`unattended` means that nobody watches the update, and that only the new revision itself can have written to the volumes since `snapshot`: it hasn''t got ready, and no other app writes to them. A failure then restores the data, if the cells confirm `Instance.no_clients`.'
           type: boolean
     RolloutState:
       description: |-
@@ -10289,7 +11345,7 @@ components:
       description: |-
         A SessionKind is the operation that a session performs inside an instance.
 
-        - `back-up`: `back-up` saves each of `BackupOrder.sources` as a restic snapshot. The cell 1. copies as much as possible while the instances run, and calls BackupLink.Await; 2. with Stop, waits until no container uses the volumes; otherwise pauses their users, if necessary or if Together is set; 3. with Together, calls BackupLink.Await again, for no longer than MaxPause; 4. takes snapshots or copies the rest, resumes the instances, and reports Captured; 5. runs restic for each source. The brain adds the snapshots to the repository only when the session has ended without an error.
+        - `back-up`: `back-up` saves each of `BackupOrder.sources` as a restic snapshot. The cell 1. uploads or copies as much as possible while the instances run, and calls BackupLink.Await; 2. with Stop, waits until no container uses the volumes; otherwise pauses their users, if necessary or if Together is set; 3. with Together, calls BackupLink.Await again, for no longer than MaxPause; 4. takes snapshots or copies the rest, resumes the instances, and reports Captured; 5. runs restic for each source. The brain adds the snapshots to the repository only when the session has ended without an error.
         - `restore`: `restore` makes the new volume `SessionRequest.volume` from `BackupOrder.snapshot`, completely or not at all.
         - `exec`: run `command` without a shell.
         - `shell`: run `line` in a shell; without `line`, run an interactive shell.
@@ -10541,7 +11597,7 @@ components:
           type: integer
           format: int64
         app:
-          description: 'for `update`: the app that was updated.'
+          description: 'for `update`: the app that was updated; empty for a ReleaseSnapshot.'
           type: string
         revision:
           description: 'for `update`: the revision that was about to start.'
@@ -10616,6 +11672,53 @@ components:
           description: the names of the volumes, sorted.
           type: [array, "null"]
           items: {type: string}
+    SourceAuthor:
+      description: A SourceAuthor says who chose the content of a ReleaseSource. Deploying the source again gives it no more rights than they have.
+      type: object
+      properties:
+        user:
+          description: see Deploy.
+          type: string
+        user_id:
+          description: see Deploy.
+          type: string
+        trigger:
+          description: how the source came to the brain.
+          $ref: '#/components/schemas/DeployTrigger'
+        repository:
+          description: see Deploy.
+          type: string
+        commit:
+          description: see Deploy.
+          type: string
+    SourceFile:
+      description: A SourceFile is a file or directory of a ReleaseSource.
+      type: object
+      properties:
+        path:
+          description: see ReleaseSource.
+          type: string
+        content:
+          description: empty if loading only needs the file to exist.
+          type: string
+        is_dir:
+          description: the content of a directory is never kept.
+          type: boolean
+    SourcePart:
+      description: A SourcePart is an app file, or the `compose` files that are merged into one project.
+      type: object
+      properties:
+        dir:
+          description: where relative paths start.
+          type: string
+        files:
+          description: later files override earlier files.
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/SourceFile'}
+        compose:
+          description: options such as COMPOSE_PROFILES; empty for an app file.
+          type: object
+          additionalProperties: {type: string}
     State:
       description: |-
         State is the lifecycle state of an instance or task.
@@ -10724,7 +11827,7 @@ components:
           type: integer
           format: int64
         app:
-          description: 'for `update`: the app that was updated.'
+          description: 'for `update`: the app that was updated; empty for a ReleaseSnapshot.'
           type: string
         revision:
           description: 'for `update`: the revision that was about to start.'
@@ -10758,6 +11861,15 @@ components:
         - `event`: written by lattice, not by the app.
       type: string
       enum: [out, err, event]
+    Survey:
+      description: A Survey is the `baseline` that a cell has measured on an old instance.
+      type: object
+      properties:
+        revision:
+          description: the new revision, for which the brain has asked.
+          type: integer
+          format: int64
+        baseline: {$ref: '#/components/schemas/Baseline'}
     TagName:
       description: A TagName names an image tag of a project.
       type: object
@@ -10792,6 +11904,9 @@ components:
         spec:
           description: the workload; has the task's name, a single instance, no checks and no routes.
           $ref: '#/components/schemas/App'
+        as:
+          description: '`as` is the unique name of an app in the same project, whose image, variables, secrets, services, files and network the task gets. A schedule looks them up at each run. The spec then needs a command and has no image, and a memory or disk limit of 0 stands for the app''s limit.'
+          type: string
         timeout:
           description: 'per attempt; 0: no limit.'
           type: string
@@ -10870,6 +11985,9 @@ components:
       description: TaskAssignment is the additional part of an Assignment that is an attempt of a task.
       type: object
       properties:
+        as:
+          description: '`as` is the unique name of an app in the same project, whose image, variables, secrets, services, files and network the task gets. A schedule looks them up at each run. The spec then needs a command and has no image, and a memory or disk limit of 0 stands for the app''s limit.'
+          type: string
         timeout:
           description: 'per attempt; 0: no limit.'
           type: string
@@ -11001,6 +12119,9 @@ components:
         guard:
           description: wait while a volume differs from the snapshot.
           type: boolean
+        unattended:
+          description: '`RolloutData.unattended`: watch for clients, see `Instance.no_clients`.'
+          type: boolean
     UserChange:
       description: A UserChange changes the rights of a user if `rights` is set, or else the password. If the password is empty too, a new token is created.
       type: object
@@ -11067,6 +12188,62 @@ components:
           description: last change of password, token or rights.
           type: string
           format: date-time
+    Variable:
+      description: A Variable is a value of a project, which a user has set or a local deploy has used.
+      type: object
+      properties:
+        name:
+          description: empty for the remembered fact that `file` exists.
+          type: string
+        value:
+          description: never in lists.
+          type: string
+        project:
+          description: only in lists.
+          type: string
+        user:
+          description: who chose the value; set by the brain.
+          type: string
+        updated_at:
+          description: set by the brain.
+          type: string
+          format: date-time
+        foreign:
+          description: 'in responses: `user` is neither the caller nor an admin.'
+          type: boolean
+        user_id:
+          description: of `user`.
+          type: string
+        repository:
+          description: '`repository` is the URL of the repository for which version 0.2.0 has stored the value. Until it is set again, only that repository''s files get it, and not through env_file.'
+          type: string
+        from:
+          description: 'of a remembered value: the HOST:DIRECTORY of the deploy.'
+          type: string
+        file:
+          description: 'the env file that had the value, relative to `from`; empty: the shell.'
+          type: string
+        line:
+          description: the definition in `file`, if it refers to other variables.
+          type: string
+        replaces:
+          description: the value in the committed version of `file`.
+          type: string
+    VariablesChange:
+      description: A VariablesChange sets and removes variables of a project.
+      type: object
+      properties:
+        set:
+          description: values by name.
+          type: object
+          additionalProperties: {type: string}
+        unset:
+          description: names; their remembered values are removed, too.
+          type: array
+          items: {type: string}
+        no_deploy:
+          description: 'make no release: the next deploy uses the variables.'
+          type: boolean
     Volume:
       description: A Volume is a directory whose content outlives containers.
       type: object
@@ -11093,7 +12270,7 @@ components:
           description: '`directory` is the directory with the files on the user''s machine. The client uploads the directory and sends the brain only `files`.'
           type: string
         copy_of:
-          description: '`copy_of` is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data. The brain records the copy in `Project.directories`. Empty for other volumes, and for apps deployed by version 0.2.0.'
+          description: '`copy_of` is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data. The brain records the copy in `Project.directories`. Empty for other volumes, and for apps deployed by version 0.2.0. For a host path that was turned into a volume, it is that path.'
           type: string
         subpath:
           description: '`subpath` is an existing file or directory in the volume to mount, such as logs/web. If empty, the whole volume is mounted.'
@@ -11104,6 +12281,9 @@ components:
         grant:
           description: for a host path; without a grant, the cell must allow the path.
           $ref: '#/components/schemas/Grant'
+        keep_mounted:
+          description: '`keep_mounted` means that the user wants this read-only mount with a `grant`, although a copy would let the app fail over.'
+          type: boolean
     VolumeBackup:
       description: A VolumeBackup is a copy, kept outside the cells, of a volume, a mounted directory or the cluster's state. A backup is a snapshot in a restic repository. Backups made without restic are tar archives, each accompanied by this description as JSON.
       type: object
@@ -11144,6 +12324,9 @@ components:
         project_owned:
           description: '`project_owned` means that the backup was made by a plan of the project''s editors or, for an archive, by an editor.'
           type: boolean
+        rights:
+          description: '`rights` is a digest of the grant with which a directory was mounted. It is empty in backups of version 0.2.0.'
+          type: string
         archive_bytes:
           description: size of an archive.
           type: integer
@@ -11237,6 +12420,9 @@ components:
         stops:
           description: the instances on `from` stopped at `lost_at`; if false, writes may have continued.
           type: boolean
+        cause:
+          description: why `from` can't write the volumes, as a clause; empty if `from` is lost.
+          type: string
         warnings:
           description: other risks, in whole sentences.
           type: array
@@ -11273,6 +12459,13 @@ components:
         store:
           description: '`store` is the ID of the store that knows all epochs of the volume. A restored store has another ID, and so believes the cells.'
           type: string
+        epoch_at:
+          description: '`epoch_at` is when the epoch was stored, by the brain''s clock, so nothing was written on top of its base before. Zero if unknown.'
+          type: string
+          format: date-time
+        unplaced:
+          description: '`unplaced` means that the volume has failed over, and some of its instances have had no place since. If they don''t fit on the new cell, the volume moves on.'
+          type: boolean
         last_fence:
           description: the latest VolumeAssignment.Fence that was not 0.
           type: integer
@@ -11339,6 +12532,9 @@ components:
           description: when the last lease ended, by the witness's clock; zero if unknown.
           type: string
           format: date-time
+        in_sync:
+          description: as of the last lease; unlike `at`, this survives a restart of the witness.
+          $ref: '#/components/schemas/InSyncCopies'
     VolumeLease:
       description: A VolumeLease is a primary's promise that, in `epoch`, the users of a volume only run while the primary has a lease from a cell in `witnesses`. The promise is saved and enforced by the kernel, and all leases from other cells have ended.
       type: object
@@ -11382,6 +12578,9 @@ components:
         copies:
           description: at least 1 with `auto_failover`.
           type: integer
+        extra_copy:
+          description: a second copy is kept if a cell has room, but isn't required.
+          type: boolean
         auto_failover:
           description: the volume's instances only run while the cell has a lease.
           type: boolean
@@ -11622,7 +12821,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/StrandedSnapshot'}
         leaving:
-          description: the volume is going to be moved off a draining cell.
+          description: the volume is going to be moved off its cell.
           type: boolean
         restricted:
           description: '`restricted` means that the volume''s project has editors who are limited to projects. These editors choose `compose_name`, so other projects must not find the volume by that name.'

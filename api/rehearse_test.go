@@ -14,7 +14,7 @@ import (
 func TestDryRun(t *testing.T) {
 	var got []string
 	j := fakeEvents{emitted: make(chan app.Event, 10)}
-	b := start(t, &fakeBackend{change: func(what string, args ...any) error {
+	b := start(t, &fakeBackend{status: statusOfAnyApp, change: func(what string, args ...any) error {
 		got = append(got, fmt.Sprint(append([]any{what}, args...)...))
 		return nil
 	}}, func(c *server.Config) { c.Events = j })

@@ -1,6 +1,12 @@
 package api
 
-import "lattice/app"
+import (
+	"net/url"
+	"path"
+	"strings"
+
+	"lattice/app"
+)
 
 // VolumeBackupRequest asks for a backup of a volume.
 type VolumeBackupRequest struct {
@@ -28,6 +34,43 @@ type BackupPlanRequest struct {
 // elsewhere.
 type BackupPassphrase struct {
 	Passphrase string `json:"passphrase"` // a single line of at least 12 characters
+}
+
+// BackupLocationRequest changes where backups go. Its files are absolute paths on the brains. An empty field means the default of
+// the brain's option with that name, not the value that is in use.
+type BackupLocationRequest struct {
+	Location       string `json:"location,omitempty"`         // a directory, s3://BUCKET/PREFIX or sftp://USER@HOST[:PORT]/PATH
+	S3Endpoint     string `json:"s3_endpoint,omitempty"`      // the URL of the S3 service
+	S3Credentials  string `json:"s3_credentials,omitempty"`   // a file in the format of ~/.aws/credentials
+	SFTPKey        string `json:"sftp_key,omitempty"`         // a file with a private SSH key
+	SFTPKnownHosts string `json:"sftp_known_hosts,omitempty"` // a file with the server's host key
+	NoCopy         bool   `json:"no_copy,omitempty"`          // leave the existing backups behind
+
+	// StartOver keeps the location, and lets new repositories take the place of those that are missing. It excludes the other fields.
+	StartOver bool `json:"start_over,omitempty"`
+}
+
+// Validate returns an app.ErrInvalid if the fields don't go together, a path is relative, or the location has a password.
+func (r BackupLocationRequest) Validate() error {
+	if r == (BackupLocationRequest{StartOver: true}) {
+		return nil
+	}
+	if r.StartOver || r.Location == "" {
+		return app.Invalid("give either a location with its options, or only --start-over")
+	}
+
+	if !path.IsAbs(r.Location) {
+		u, err := url.Parse(r.Location)
+		if err != nil || u.Host == "" || strings.Contains(u.User.String(), ":") {
+			return app.Invalid("the location must be an absolute path, s3://BUCKET/PREFIX, or sftp://USER@HOST[:PORT]/PATH without a password")
+		}
+	}
+	for _, file := range []string{r.S3Credentials, r.SFTPKey, r.SFTPKnownHosts} {
+		if file != "" && !path.IsAbs(file) {
+			return app.Invalid("the brain reads credentials and keys from files on its own machine: give their absolute paths")
+		}
+	}
+	return nil
 }
 
 // VolumeMoveRequest asks for a volume on another cell.

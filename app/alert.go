@@ -12,8 +12,12 @@ type AlertRule string
 const (
 	AlertAppDown     AlertRule = "app-down"
 	AlertCrashLoop   AlertRule = "crash-loop"
-	AlertMachineLost AlertRule = "machine-lost" // the machine's cell, brain or both are lost
+	AlertClosedPort  AlertRule = "port-closed"
+	AlertRequests    AlertRule = "requests-failing"
+	AlertOutOfMemory AlertRule = "out-of-memory" // the kernel keeps killing processes of an app
+	AlertMachineLost AlertRule = "machine-lost"  // the machine's cell, brain or both are lost
 	AlertDisk        AlertRule = "disk-full"
+	AlertDiskFailed  AlertRule = "disk-failed" // it returns errors or doesn't respond
 	AlertMemory      AlertRule = "memory-full" // of a machine or an app
 	AlertVolume      AlertRule = "volume-full"
 	AlertCertificate AlertRule = "certificate"

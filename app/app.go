@@ -53,6 +53,9 @@ type App struct {
 
 	Follow Follow `json:"follow,omitzero"` // automatic image updates; zero means the project's settings
 
+	// Declared is what the app's source said at the last deploy; nil if that is unknown. An update without it keeps it.
+	Declared *Declared `json:"declared,omitempty"`
+
 	AppStatus // set by the brain
 }
 
@@ -86,6 +89,9 @@ type Spec struct {
 	MemoryMB  int               `json:"memory_mb"`                    // MiB; 0: no limit
 	DiskMB    int               `json:"disk_mb"`                      // MiB; 0: no limit
 	CPUWeight int               `json:"cpu_weight"`                   // 1 to 100, relative to other instances on the same cell
+
+	// RemoveEnv names the variables of the image that containers don't get. A value in Env still applies.
+	RemoveEnv []string `json:"remove_env,omitempty"`
 
 	// CPUMilli reserves CPU on the cell, in thousandths of a core. The reservation only affects scheduling and is not a
 	// limit; 0 reserves nothing.
@@ -180,7 +186,7 @@ type Scale struct {
 	// to never.
 	SleepAfter Duration  `json:"sleep_after,omitzero"`
 	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; defaults to the project's mode, or else freeze
-	// SleepInFile is set if the sleep settings come from a file. Such settings are cleared when removed from the file.
+	// SleepInFile is set if version 0.2.0 took the sleep settings from a file. It only matters without App.Declared.
 	SleepInFile bool `json:"sleep_in_file,omitempty"`
 
 	// AutoRestoreData automatically rolls volumes that a failed update has changed back to their snapshots.
@@ -189,6 +195,10 @@ type Scale struct {
 	// AllowOverlap lets a new container start while the old container still writes to the same data. Overlapping avoids
 	// downtime during an update, but destroys most databases.
 	AllowOverlap bool `json:"allow_overlap,omitempty"`
+
+	// NoImpliedChecks accepts a new version that doesn't open the ports or answer HTTP as the old version did, and keeps a
+	// release although the app crashes in its first minute.
+	NoImpliedChecks bool `json:"no_implied_checks,omitempty"`
 
 	// StopBefore lists other apps in the project that this app needs while stopping. When a machine shuts down, this
 	// app's instances are stopped first. The listed apps need not exist.
@@ -212,9 +222,6 @@ type Routing struct {
 	// projects. The default is the project's network.
 	Networks []string `json:"networks,omitempty"`
 
-	// FileProtections are fingerprints of the passwords and allow lists that the app's file has set. A deploy removes no others.
-	FileProtections []string `json:"file_protections,omitempty" secret:"value"`
-
 	// AliasNetworks restricts Aliases of a Compose service to particular Networks. An unlisted alias is valid in all of
 	// the service's networks.
 	AliasNetworks map[string][]string `json:"alias_networks,omitempty"`
@@ -228,7 +235,7 @@ type Routing struct {
 
 	// ProcessOf marks this app as an additional process, such as a worker, and is the unique name of the main app in
 	// the same project. The process shares the main app's Clients, may connect to the same apps in other projects, and
-	// is removed with the main app. Set by `cf push`.
+	// is removed with the main app. Set by `cf push`, and for a task that runs as an app.
 	ProcessOf string `json:"process_of,omitempty"`
 
 	// NoEgress blocks the app's connections to anything outside the private network, regardless of the project's rules.
@@ -259,6 +266,15 @@ type AppStatus struct {
 	// TakeoverSnapshot names the snapshots that are taken before a new service first uses volumes that already have
 	// data, as after a rename. If empty, no snapshots are taken.
 	TakeoverSnapshot string `json:"takeover_snapshot,omitempty"`
+
+	// RestorePoint is set if the app's last update was part of a release that may have changed data outside the app's
+	// own containers.
+	RestorePoint *RestorePoint `json:"restore_point,omitempty"`
+
+	RestoredBy   string       `json:"restored_by,omitempty"`  // the ID of the last release that has rolled the app's data back
+	DelayedStart DelayedStart `json:"delayed_start,omitzero"` // set when the data of its dependencies is restored
+
+	FilesChange FilesChange `json:"files_change,omitzero"` // decides whether cells delete files from copied directories
 
 	// HostLabel replaces NAME-PROJECT in the host names of the default routes. The label is only set if another project
 	// already had the usual host name.

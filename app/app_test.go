@@ -12,7 +12,7 @@ import (
 // must be in one of them.
 func TestAppHasOnlyParts(t *testing.T) {
 	for f := range reflect.TypeFor[app.App]().Fields() {
-		if !f.Anonymous && !slices.Contains([]string{"Name", "ApplySet", "AppliedFrom", "DataPeers", "Origin", "Follow"}, f.Name) {
+		if !f.Anonymous && !slices.Contains([]string{"Name", "ApplySet", "AppliedFrom", "DataPeers", "Origin", "Follow", "Declared"}, f.Name) {
 			t.Errorf("App.%s belongs in Spec if it needs new containers, otherwise in Scale, Routing or AppStatus", f.Name)
 		}
 	}
@@ -55,7 +55,7 @@ func TestSpecEqual(t *testing.T) {
 			ImageCheck: &app.Check{}, Volumes: []app.Volume{{Path: "/v"}},
 			ConfigFiles: []app.ConfigFile{{Path: "/f"}}, Secrets: []app.SecretFile{{Secret: "s"}}, Services: []app.ServiceBinding{{Service: "db"}},
 			SecretVersions: map[string]string{"s": "1"}, Privileged: true, HostNetwork: true, NetworkOf: "vpn", StartTimeout: 1,
-			Access: app.AccessRules{RedirectHTTPS: true}, Compose: true,
+			Access: app.AccessRules{RedirectHTTPS: true}, Compose: true, RemoveEnv: []string{"C"},
 			ContainerOptions: app.ContainerOptions{
 				ExtraHosts: map[string]string{"db": "10.0.0.1"}, StopSignal: "SIGINT",
 				ShmMB: 128, Tmpfs: []string{"/run"}, Ulimits: map[string]app.Ulimit{"core": {}},

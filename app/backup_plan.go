@@ -142,6 +142,9 @@ type BackupStatus struct {
 	Passphrase   bool               `json:"passphrase"`   // a passphrase is set, so backups can be made
 	Plans        []BackupPlan       `json:"plans"`        // of the cluster, projects and volumes, in that order
 	Repositories []BackupRepository `json:"repositories"` // by project
+
+	// Location is where backups go: a directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH. Only admins get it.
+	Location string `json:"location,omitempty"`
 }
 
 // A BackupPlan is a plan together with the volume or scope to back up.
@@ -157,6 +160,7 @@ type BackupRepository struct {
 	CheckedAt    time.Time `json:"checked_at,omitzero"`    // when a check last read data back and found no damage
 	Error        string    `json:"error,omitempty"`        // why the last check or prune failed
 	FailingSince time.Time `json:"failing_since,omitzero"` // when the current series of failures began
+	MissingSince time.Time `json:"missing_since,omitzero"` // when it was found to be gone from the location; no backups are made then
 }
 
 // IsLost reports whether the volume is missing from its cell, or the cell doesn't respond.

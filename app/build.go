@@ -31,7 +31,7 @@ const (
 	BuildImage      = "lattice/builder"              // bundled image that builds Dockerfiles
 	BuildResultFile = "/build.json"                  // path of the BuildResult in the container
 	BuildProgram    = "/dev/lattice/lattice-builder" // path of the Dockerfile builder in the container
-	HelperProgram   = "/dev/lattice-helper"          // path of the buildpack runner in the container
+	HelperProgram   = "/dev/lattice-helper"          // in every container; runs buildpacks and copies files
 	BuildCacheLock  = "lock"                         // the file in the build cache that is locked with flock while the cache is in use
 	RegistrySocket  = "/run/lattice/registry.sock"
 	BuildHeader     = "X-Lattice-Build" // marks registry requests from a build, which are authorized only by the build's token

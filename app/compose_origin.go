@@ -38,6 +38,11 @@ type ComposeDependency struct {
 	Restart   bool   `json:"restart,omitempty"`  // restarting the dependency also restarts this service
 }
 
+// AwaitsCompletion reports whether the dependency is a job that has to end, such as a migration.
+func (d ComposeDependency) AwaitsCompletion() bool {
+	return d.Condition == "service_completed_successfully"
+}
+
 func (o ComposeOrigin) String() string {
 	if o.Service == "" {
 		return "none"

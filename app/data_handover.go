@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // The rules in this file keep an old and a new container off the same data. The deploy engine uses the rules to order
@@ -36,6 +37,18 @@ func (a *App) MustHandOver(next *App, allowOverlap bool) bool {
 
 	needed := next.Data(0)
 	return slices.ContainsFunc(a.Data(0), func(d Data) bool { return slices.ContainsFunc(needed, d.Excludes) })
+}
+
+// ChangedAt returns when the app got its current revision, by the brain's clock. Unlike the revision's number, it grows with
+// a rollback, and can be compared after a restore of the brain.
+func (a AppStatus) ChangedAt() time.Time {
+	switch {
+	case a.Rollout == nil:
+		return a.CreatedAt
+	case a.Rollout.State == RolloutFailed: // going back was a change, too
+		return a.Rollout.EndedAt
+	}
+	return a.Rollout.StartedAt
 }
 
 // CommonData returns data that two different apps can both write to. found reports whether there is such data.

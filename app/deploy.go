@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Deploy is a run of the deploy engine on the brain, for a commit or for files that were sent to the API.
+// A Deploy is a release of a project, without its secrets: a change of its apps that succeeds or fails as a whole.
 type Deploy struct {
 	ID      string        `json:"id"`      // unique in the cluster
 	Project string        `json:"project"` // the only project that the deploy can change
@@ -16,6 +16,7 @@ type Deploy struct {
 	Trigger DeployTrigger `json:"trigger"` // how the deploy was started
 	User    string        `json:"user"`    // the user whose rights the deploy has
 
+	Number int    `json:"number,omitempty"`  // counts the releases of the project from 1; 0 for a deploy of version 0.2.0
 	UserID string `json:"user_id,omitempty"` // empty before users had IDs
 
 	Repository string `json:"repository,omitempty"` // a URL without credentials, or the name that was pushed to
@@ -27,6 +28,13 @@ type Deploy struct {
 	Temporary bool        `json:"temporary,omitempty"` // the failure may not be the fault of the files, so another attempt makes sense
 	Apps      []string    `json:"apps,omitempty"`      // the apps that the deploy created, changed or removed, or tried to
 	URLs      []string    `json:"urls,omitempty"`      // the URLs of the apps, after a successful deploy
+
+	Unattended bool     `json:"unattended,omitempty"`  // it has failed after its command had returned
+	RollbackTo int      `json:"rollback_to,omitempty"` // of a rollback: the number of the release that it restores
+	Held       []string `json:"held,omitempty"`        // apps that were rolled back, and stay so until a commit changes them
+
+	Snapshot     ReleaseSnapshot `json:"snapshot,omitzero"`       // of the data that the release could change, from before it did
+	RestoredData bool            `json:"restored_data,omitempty"` // of a rollback: volumes went back to their snapshots, too
 
 	CreatedAt time.Time `json:"created_at"`
 	EndedAt   time.Time `json:"ended_at,omitzero"` // zero while the deploy is queued or running
@@ -40,6 +48,13 @@ const (
 	TriggerPush DeployTrigger = "push" // git push
 	TriggerGit  DeployTrigger = "git"  // a new commit on a branch that is followed
 	TriggerAPI  DeployTrigger = "api"  // a DeployRequest, such as the dashboard sends
+
+	TriggerUp       DeployTrigger = "up"       // ltc compose up
+	TriggerApply    DeployTrigger = "apply"    // ltc apply
+	TriggerRollback DeployTrigger = "rollback" // a ProjectRollback
+	TriggerUpdate   DeployTrigger = "update"   // an automatic update
+
+	TriggerVariables DeployTrigger = "variables" // a VariablesChange
 )
 
 // DeployState is the state of a Deploy.
@@ -52,7 +67,7 @@ const (
 	DeploySucceeded   DeployState = "succeeded"
 	DeployFailed      DeployState = "failed"
 	DeployCancelled   DeployState = "cancelled"
-	DeployInterrupted DeployState = "interrupted" // the brain that ran the deploy has stopped, or no longer leads
+	DeployInterrupted DeployState = "interrupted" // the brain or the client that ran the deploy has stopped
 )
 
 // Ended reports whether d is over, successfully or not.
@@ -75,7 +90,8 @@ type DeployRequest struct {
 	Project   string            `json:"project"`                            // such as default
 	Name      string            `json:"name,omitempty"`                     // see Deploy.Name; empty: the project's
 	Files     map[string]string `json:"files" secret:"value"`               // contents by relative path, such as compose.yaml
-	Variables map[string]string `json:"variables,omitempty" secret:"value"` // for ${NAME} in the files
+	Variables map[string]string `json:"variables,omitempty" secret:"value"` // become the project's if the deploy succeeds
+	Reset     bool              `json:"reset,omitempty"`                    // undo the settings that were made by hand
 }
 
 // A DeployOutput is a part of the output of a Deploy.
@@ -99,7 +115,7 @@ type DeployVariable struct {
 	Name     string `json:"name"`
 	Default  string `json:"default,omitempty"`  // as in ${NAME:-default}
 	Required bool   `json:"required,omitempty"` // as in ${NAME:?message}
-	Set      bool   `json:"set,omitempty"`      // the request has a value for the variable
+	Set      bool   `json:"set,omitempty"`      // the request or the project has a value for the variable
 }
 
 // A DeployStep is the action that a Deploy would take for an app.
@@ -133,7 +149,7 @@ const maxRepositoryBytes = 1000
 func (p Project) validateRepositories() error {
 	for repository, allowed := range p.Repositories {
 		if repository == "" || len(repository) > maxRepositoryBytes || strings.ContainsFunc(repository, isControl) {
-			return Invalid("invalid repository %s: write it as 'ltc deploys --output json' shows it", quote(repository))
+			return Invalid("invalid repository %s: write it as 'ltc releases --output json' shows it", quote(repository))
 		}
 		for _, perm := range allowed {
 			if !slices.Contains(Permissions(), perm) {
@@ -164,9 +180,19 @@ func (p Project) CheckRepository(repository string, a App) error {
 	return nil
 }
 
+// CheckDeploy is CheckRepository for the caller d. Files from a user's own machine have the rights of an editor when they
+// are deployed again, so their apps keep the access that they have.
+func (p Project) CheckDeploy(d DeployRights, a App) error {
+	if d.Trigger.IsLocal() {
+		return nil
+	}
+	return p.CheckRepository(d.Repository, a)
+}
+
 // For returns p with the effective permissions of who. A deploy has the project's permissions, and also:
 //
 //   - the permissions granted to the repository, although host access only counts if the deploy's user is an admin;
+//   - directories, if an admin changes the variables of files from an admin's machine;
 //   - the routers' ports, if an admin pushed or sent the files;
 //   - the connections for hosts without a route, if an admin sent the files; a commit never gets these without a grant.
 func (p Project) For(who Principal) Project {
@@ -186,6 +212,8 @@ func (p Project) For(who Principal) Project {
 		more = append(more, PermissionPorts)
 	case d.OfAdmin && d.Trigger == TriggerAPI:
 		more = append(more, PermissionPorts, PermissionPassthrough)
+	case d.OfAdmin && d.Trigger.IsLocal():
+		more = append(more, PermissionPorts, PermissionPassthrough, PermissionFolders)
 	}
 	return p.WithPermissions(more, nil)
 }

@@ -22,6 +22,9 @@ type DirectoryUse struct {
 	Cell string `json:"cell,omitempty"`              // the cell on which the directory was mounted
 	Dir  string `json:"project_directory,omitempty"` // on that cell's machine
 
+	// Conversion is the volume's ComposeName if the directory was turned into it, and otherwise empty.
+	Conversion string `json:"conversion,omitempty"`
+
 	// MovedFrom is the App.AppliedFrom of the deploy that moved a mounted file into the volume, or empty for other
 	// copies.
 	MovedFrom string `json:"moved_from,omitempty"`
@@ -67,14 +70,17 @@ func (a *App) DirectoryUses() (uses []DirectoryUse) {
 
 		switch {
 		case v.IsGranted() && !v.ReadOnly:
-			u.Name = "." + strings.TrimPrefix(v.Source, strings.TrimSuffix(v.Grant.Dir, "/"))
+			u.Name = v.nameInProject()
 			u.Cell = a.PlacementRules.Cell
 			u.Dir = v.Grant.Dir
 			u.File = v.Grant.File
-		case v.Files != "" && v.Shared && a.AppliedFrom != "":
+		case (v.Files != "" || v.CopyOf != "") && v.Shared && a.AppliedFrom != "":
 			u.Name = v.CopyOf
 			u.Volume = v.Source
 			u.File = path.Dir(v.Subpath) == SingleFileDir
+			if IsConversionName(v.ComposeName) {
+				u.Conversion = v.ComposeName
+			}
 		default:
 			continue
 		}
@@ -82,6 +88,11 @@ func (a *App) DirectoryUses() (uses []DirectoryUse) {
 	}
 
 	return uses
+}
+
+// nameInProject returns the source of a granted mount relative to the project's directory, such as ./data.
+func (v Volume) nameInProject() string {
+	return "." + strings.TrimPrefix(v.Source, strings.TrimSuffix(v.Grant.Dir, "/"))
 }
 
 // RecordDirectories returns a project's records, newest last, after an app has changed from before to after. before is
@@ -102,6 +113,11 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 			case old.App == after.Name:
 				old.App = ""
 				old.Path = ""
+			}
+
+			isOriginal := func(v Volume) bool { return v.Source == old.Name || (v.IsGranted() && v.nameInProject() == old.Name) }
+			if slices.ContainsFunc(after.Volumes, isOriginal) {
+				old.Conversion = ""
 			}
 		}
 

@@ -49,7 +49,7 @@ type Follow struct {
 	By    string    `json:"by,omitempty"`
 	Since time.Time `json:"since,omitzero"` // when By set the updates up; set by the brain
 	Owner Owner     `json:"owner,omitzero"` // identifies By; set by the brain
-	// InFile means that the settings come from a file, and are cleared when removed from the file. Set by apply.
+	// InFile is set if version 0.2.0 took the settings from a file. It only matters without App.Declared.
 	InFile bool `json:"in_file,omitempty"`
 }
 
@@ -61,6 +61,9 @@ type FollowStatus struct {
 	Held      string       `json:"held,omitempty"`      // why Available isn't deployed, such as "it waits for the window 02:00-04:00"
 	Error     string       `json:"error,omitempty"`     // why the last check or update failed; empty after a success
 	FailingAt time.Time    `json:"failing_at,omitzero"` // when the current series of failures began
+
+	// Skipped names the highest version that the last check has left out, and says why. Empty if there is no such version.
+	Skipped string `json:"skipped,omitempty"`
 
 	Rejected []ImageVersion `json:"rejected,omitempty"` // the last 20 versions that were rolled back, which aren't tried again
 
@@ -162,6 +165,25 @@ func (p *problems) follow(f Follow) {
 // HasTag reports whether a's image is named by a tag in a registry. Bundled images and images named by digest never
 // change.
 func (a *App) HasTag() bool { return a.Digest != "" && !strings.Contains(a.Image, "@") }
+
+// SharesImage reports whether a and other are Compose services that are deployed together, and name the same image and tag.
+func (a *App) SharesImage(other *App) bool {
+	return a.Compose && other.Compose && a.IsSibling(other) && a.Image == other.Image
+}
+
+// LeavesBehind reports whether a gets automatic updates that other, with the same image, misses only because nobody has
+// turned them on or off for it. inherited are the project's settings.
+func (a *App) LeavesBehind(other *App, inherited Follow) bool {
+	isUpdated := a.Follow.IsOn() && !a.Follow.Notify && !strings.Contains(a.Image, "@")
+	isUndecided := other.Follow.Tags == "" && !inherited.IsOn()
+	return isUpdated && isUndecided && a.SharesImage(other)
+}
+
+// LeftBehindWarning returns the warning about an app that a leaves behind.
+func (a *App) LeftBehindWarning(other string) string {
+	return fmt.Sprintf("%s has the same image as %s, but doesn't follow it: 'ltc update %[1]s --follow=%[3]s' updates them together, "+
+		"and --follow=off ends this warning", other, a.Name, a.Follow.Tags)
+}
 
 // Follows returns the settings that apply to a, as of the brain's last check.
 func (a *App) Follows() Follow { return cmp.Or(a.Follow, a.Following.Inherited) }

@@ -32,6 +32,18 @@ func (h Hook) Environ() []string {
 	return env
 }
 
+// hookOutputPrefix matches the text with which a cell begins each log line that a hook has printed.
+var hookOutputPrefix = lazyRegexp(`^(post_start|pre_stop) hook \d+: `)
+
+// HookOutput returns the text that a post_start or pre_stop hook has printed. ok is false for all other lines.
+func (l LogLine) HookOutput() (text string, ok bool) {
+	if l.Source != SourceCell {
+		return "", false
+	}
+	prefix := hookOutputPrefix().FindString(l.Text)
+	return l.Text[len(prefix):], prefix != ""
+}
+
 func cloneHooks(hooks []Hook) []Hook {
 	hooks = slices.Clone(hooks)
 	for i, h := range hooks {

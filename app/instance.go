@@ -35,7 +35,7 @@ const (
 	HealthUnhealthy HealthStatus = "unhealthy" // the check has failed Check.Failures times in a row, but may pass again
 )
 
-// ListenTimeout is how long an Instance is NotListening at most.
+// ListenTimeout is how long an Instance is NotListening at most, unless it has a Baseline to meet.
 const ListenTimeout = 30 * time.Second
 
 // Cause classifies Instance.Reason. Reason is for people and may be reworded; programs should use Cause. The cause may
@@ -50,6 +50,7 @@ const (
 	CauseStarting     Cause = "starting"      // the container runs, but the health check hasn't passed yet
 	CauseAtWork       Cause = "at-work"       // not healthy in time, but gets longer: the instance has a volume and is visibly busy
 	CauseDataChanged  Cause = "data-changed"  // not started, because a failed update has changed the volumes
+	CauseNewerData    Cause = "newer-data"    // not started, because the data is newer than the records of a restored brain
 	CauseStartTimeout Cause = "start-timeout" // the health check didn't pass within App.StartTimeout
 	CauseUnhealthy    Cause = "unhealthy"     // the health check fails after having passed
 	CauseUnready      Cause = "unready"       // the readiness check fails, so the running instance gets no requests
@@ -114,8 +115,19 @@ type Instance struct {
 	Stray    bool      `json:"stray,omitempty"`    // running, but unknown to this brain's store
 
 	// NotListening is set while a Running instance of a Compose service doesn't accept connections yet, for at most
-	// ListenTimeout. Meanwhile requests wait, and the instance doesn't replace a listening instance.
+	// ListenTimeout, or in an update until it meets the Baseline. Meanwhile requests wait, and the instance doesn't replace
+	// a listening instance.
 	NotListening bool `json:"not_listening,omitempty"`
+
+	// Settling is set for a Running instance of a Compose service without a health check, until its cell has seen it run for
+	// half a second. In an update, it must run for 3 seconds and meet the Baseline.
+	Settling bool `json:"settling,omitempty"`
+
+	// NoClients is set with CauseDataChanged if the cell has watched every container of the failed version from start to
+	// end, and no client has sent it anything.
+	NoClients bool `json:"no_clients,omitempty"`
+
+	Survey *Survey `json:"survey,omitempty"` // set for an old instance while an update waits for its Baseline
 
 	// SharesNetwork means that IP belongs to an instance of another app; see Spec.NetworkOf. Known only on the cell.
 	SharesNetwork bool `json:"-"`
@@ -141,6 +153,8 @@ type Instance struct {
 	Cause   Cause         `json:"cause,omitempty"`   // classifies Reason
 	RetryAt time.Time     `json:"retry_at,omitzero"` // when a Crashed instance restarts
 	Pull    *PullProgress `json:"pull,omitempty"`    // set while the image is being pulled
+
+	RecentFailures RecentFailures `json:"recent_failures,omitzero"` // unlike Crashes, only reset after an hour
 
 	MemoryMB int `json:"memory_mb,omitempty"` // limits, in MiB; 0: unlimited
 	DiskMB   int `json:"disk_mb,omitempty"`
@@ -227,7 +241,8 @@ type Cell struct {
 	Used             Resources     `json:"used"`                   // by placements; set by the brain
 	UnlimitedMB      int           `json:"unlimited_mb,omitempty"` // the part of Used.MemoryMB that instances and tasks without a limit use
 	HostResources    HostResources `json:"host,omitzero"`
-	HostStatus       *HostStatus   `json:"vitals,omitempty"` // from the latest report, if any
+	HostStatus       *HostStatus   `json:"vitals,omitempty"`    // from the latest report, if any
+	DiskFault        DiskFault     `json:"disk_fault,omitzero"` // why the cell can't write to its disk; zero if it can
 
 	// Unreachable lists the IDs of live cells that this cell can't reach through the private network, although no
 	// firewall there is known to block the traffic.

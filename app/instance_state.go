@@ -49,6 +49,9 @@ func (in Instance) Routable(transport Transport) bool {
 // traffic.
 func (in Instance) Accepting() bool { return in.InService() && !in.NotListening }
 
+// MayServe reports whether the instance is past its start, and may be at work for others even if it fails its checks.
+func (in Instance) MayServe() bool { return in.Started() && !in.NotListening }
+
 // AwaitsReadiness reports whether the instance has started, but its readiness check fails or has yet to pass.
 func (in Instance) AwaitsReadiness() bool { return in.Started() && in.Unready }
 
@@ -239,6 +242,8 @@ func (in Instance) ReasonText(now time.Time) string {
 	case in.State == Crashed && in.RetryAt.After(now):
 		return in.Reason + ", restart in " + human.Age(in.RetryAt.Sub(now))
 	case in.WaitsForRoom(), in.Unready, in.Cause == CauseClosedPort, in.Cause == CauseTurn, in.Cause == CausePeer, in.Cause == CauseAtWork:
+		return in.Reason
+	case in.Settling && (in.Cause == CauseStarting || in.Cause == CauseReadyTimeout):
 		return in.Reason
 	case in.State == Running && in.KeepsCrashing(now):
 		return fmt.Sprintf("crashed %d times, last: %s", in.Crashes, in.Reason)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 )
 
 // MaxListeners is the maximum number of Listeners that a cell reports for an instance.
@@ -42,7 +43,12 @@ func (l Listener) Compare(o Listener) int {
 type ClosedPort struct {
 	Port    int      `json:"port"`
 	Instead Listener `json:"instead,omitzero"` // the listener probably meant for this port; zero if there is no other listener
+
+	Since time.Time `json:"since,omitzero"` // when the cell noticed that the port had closed; zero if it never saw the port open
 }
+
+// WasOpen reports whether the instance has listened on the port before.
+func (c ClosedPort) WasOpen() bool { return !c.Since.IsZero() }
 
 // String describes the closed port, and which process listens elsewhere instead.
 func (c ClosedPort) String() string {
@@ -58,9 +64,15 @@ func (c ClosedPort) String() string {
 	}
 }
 
-// findClosedPorts returns the subset of ports on which nobody can connect to an instance with these
+// IsMisplaced reports whether the server seems to be up, but on another port or only for localhost. Other private listeners
+// don't count, because servers often have them while they start.
+func (c ClosedPort) IsMisplaced() bool {
+	return c.Instead.Address.IsValid() && (c.Instead.IsPublic() || int(c.Instead.Address.Port()) == c.Port)
+}
+
+// FindClosedPorts returns the subset of ports on which nobody can connect to an instance with these
 // listeners.
-func findClosedPorts(ports []int, listeners []Listener) []ClosedPort {
+func FindClosedPorts(ports []int, listeners []Listener) []ClosedPort {
 	spare := slices.DeleteFunc(slices.Clone(listeners), func(l Listener) bool {
 		return l.IsPublic() && slices.Contains(ports, int(l.Address.Port()))
 	})
@@ -101,6 +113,19 @@ func (a App) ClosedPorts(primary int, listeners []Listener) []ClosedPort {
 		}
 	}
 
+	ports = append(ports, a.routeTargets(primary)...)
+	if a.Check.Type == CheckPort || a.Check.Type == CheckHTTP {
+		ports = append(ports, cmp.Or(a.Check.Port, primary))
+	}
+	if len(a.Routes) == 0 && !a.NoRoutes && len(ports)+len(listeners) > 0 {
+		ports = append(ports, primary)
+	}
+	slices.Sort(ports)
+	return FindClosedPorts(slices.Compact(ports), listeners)
+}
+
+// routeTargets returns the container's TCP ports behind the routes that a user has set, except for ranges.
+func (a App) routeTargets(primary int) (ports []int) {
 	for _, r := range a.PortRoutes {
 		if r.Protocol == TCP && r.Size() == 1 {
 			ports = append(ports, cmp.Or(r.Port, primary))
@@ -110,12 +135,18 @@ func (a App) ClosedPorts(primary int, listeners []Listener) []ClosedPort {
 	for _, r := range a.Routes {
 		ports = append(ports, cmp.Or(r.Port, primary))
 	}
-	if a.Check.Type == CheckPort || a.Check.Type == CheckHTTP {
-		ports = append(ports, cmp.Or(a.Check.Port, primary))
+	return ports
+}
+
+// ClosesPublishedPorts reports whether a user has given the app HTTP or TCP routes, and the instance listens for none of them.
+func (in Instance) ClosesPublishedPorts(a App) bool {
+	if len(in.Ports) == 0 {
+		return false
 	}
-	if len(a.Routes) == 0 && !a.NoRoutes && len(ports)+len(listeners) > 0 {
-		ports = append(ports, primary)
+
+	targets := a.routeTargets(in.Ports[0].Container)
+	isOpen := func(port int) bool {
+		return !slices.ContainsFunc(in.ClosedPorts, func(c ClosedPort) bool { return c.Port == port })
 	}
-	slices.Sort(ports)
-	return findClosedPorts(slices.Compact(ports), listeners)
+	return len(targets) > 0 && !slices.ContainsFunc(targets, isOpen)
 }

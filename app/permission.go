@@ -60,6 +60,9 @@ type Project struct {
 	// add routes.
 	Domains []string `json:"domains,omitempty"`
 
+	// Networks is the sorted list of shared networks, besides the project's own, that its editors and deploys may let apps join.
+	Networks []string `json:"networks,omitempty"`
+
 	Quota           Quota       `json:"quota,omitzero"`
 	SharedQuota     SharedQuota `json:"shared_quota,omitzero"`
 	DefaultMemoryMB int         `json:"default_memory_mb,omitempty"` // MiB, for apps without a limit under a memory quota; 0: 128
@@ -106,7 +109,7 @@ func (p Project) Validate() error {
 	var sleep problems
 	sleep.sleep(p.SleepAfter, p.SleepMode)
 	if err := cmp.Or(p.Quota.validate(), p.SharedQuota.validate(), p.VolumeSettings.Validate(), p.validateRepositories(),
-		p.Follow.Validate(), sleep.err()); err != nil {
+		p.validateNetworks(), p.Follow.Validate(), sleep.err()); err != nil {
 		return err
 	}
 	if p.Follow.HostAccess {
@@ -127,6 +130,25 @@ func (p Project) WithPermissions(allow, disallow []Permission) Project {
 	slices.Sort(all)
 	p.Allowed = slices.DeleteFunc(slices.Compact(all), func(x Permission) bool { return slices.Contains(disallow, x) })
 	return p
+}
+
+// WithNetworks returns p with other Networks.
+func (p Project) WithNetworks(allow, disallow []string) Project {
+	all := slices.DeleteFunc(slices.Concat(p.Networks, allow), func(name string) bool { return slices.Contains(disallow, name) })
+	p.Networks = slices.Compact(slices.Sorted(slices.Values(all)))
+	return p
+}
+
+func (p Project) validateNetworks() error {
+	if len(p.Networks) > MaxConnections {
+		return Invalid("too many shared networks: %d (maximum %d)", len(p.Networks), MaxConnections)
+	}
+	for _, name := range p.Networks {
+		if !networkName().MatchString(name) {
+			return Invalid("invalid network %s: use letters, digits, dots, - and _, such as proxy", quote(name))
+		}
+	}
+	return nil
 }
 
 func joinPermissions(all []Permission) string {
@@ -201,7 +223,11 @@ func (p Project) CheckPermissions(before, after App) error {
 	if err := cmp.Or(p.CheckEntry(before), p.CheckEntry(after)); err != nil {
 		return err
 	}
+	return p.CheckNewAccess(before, after)
+}
 
+// CheckNewAccess returns an ErrForbidden if after uses something that before doesn't, and p lacks the permission for it.
+func (p Project) CheckNewAccess(before, after App) error {
 	had := before.permissionsNeeded()
 	uses := after.permissionsNeeded()
 	for _, r := range before.PortRoutes {

@@ -76,7 +76,7 @@ func (who Principal) ForDeploy(d Deploy) (Principal, error) {
 		return Principal{}, err
 	}
 
-	chosenByUser := d.Trigger == TriggerAPI || d.Trigger == TriggerPush
+	chosenByUser := d.Trigger == TriggerAPI || d.Trigger == TriggerPush || d.Trigger.IsLocal()
 	who.Deploy = &DeployRights{
 		Deploy:       d,
 		OfAdmin:      who.IsAdmin(),
@@ -86,6 +86,24 @@ func (who Principal) ForDeploy(d Deploy) (Principal, error) {
 	who.Role = RoleEditor
 	who.Projects = []string{d.Project}
 	return who, nil
+}
+
+// ForStoredSource is ForDeploy for the source of an earlier release. The result has the rights of the way by which the
+// source came, as far as both who and author have them. author is the zero value if that user has left.
+func (who Principal) ForStoredSource(d Deploy, source SourceAuthor, author Principal) (Principal, error) {
+	if err := who.CheckEdit(d.Project); err != nil {
+		return Principal{}, err
+	}
+	if author.CheckEdit(d.Project) != nil {
+		author = ProjectPrincipal(d.Project)
+	}
+
+	d.Repository = source.Repository
+	d.Commit = source.Commit
+	if source.Trigger != TriggerGit { // that adds no rights, and events would name the repository instead of who
+		d.Trigger = source.Trigger
+	}
+	return who.LimitedTo(author).ForDeploy(d)
 }
 
 // LimitedTo returns who reduced to the role and projects shared with other, for work that who starts and other has

@@ -15,9 +15,10 @@ const (
 	Protocol1 PeerProtocol = 1 // everything before version 0.2.0
 	Protocol2 PeerProtocol = 2 // version 0.2.0
 	Protocol3 PeerProtocol = 3 // handovers of data, undoing restores, quotas for images, and IDs of users
+	Protocol4 PeerProtocol = 4 // releases, and implied checks
 
 	OldestProtocol  = Protocol2 // older peers are refused
-	CurrentProtocol = Protocol3
+	CurrentProtocol = Protocol4
 )
 
 // UpgradePath tells the user how to upgrade a machine that is older than OldestProtocol.

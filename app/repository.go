@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"net/url"
 	"path"
@@ -34,7 +35,9 @@ type Repository struct {
 	Path     string   `json:"path,omitempty"`     // the directory or file in the repository to deploy; empty: the root
 	Interval Duration `json:"interval,omitempty"` // the time between checks for new commits, from 1 second to 24 hours; 0: 1 minute
 
-	Variables map[string]string `json:"variables,omitempty" secret:"value"` // for the files, by name
+	// Variables are the project's, by name. A request sets those that it has, and removes those in UnsetVariables.
+	Variables      map[string]string `json:"variables,omitempty" secret:"value"`
+	UnsetVariables []string          `json:"unset_variables,omitempty"` // names; only in a request
 
 	Token  string `json:"token,omitempty" secret:"value"`   // for HTTPS: an access token, or USER:PASSWORD
 	CA     string `json:"ca,omitempty"`                     // for HTTPS: certificates (PEM) to trust besides the system's
@@ -61,6 +64,8 @@ type RepositoryStatus struct {
 	CheckedAt    time.Time `json:"checked_at,omitzero"`    // when the leader last read the branch; zero: not yet
 	Problem      string    `json:"problem,omitempty"`      // why the branch can't be read or deployed; the brain keeps trying
 	ProblemSince time.Time `json:"problem_since,omitzero"` // when the problem began
+
+	Conflicts []string `json:"conflicts,omitempty"` // for each volume, the files whose changes haven't arrived because an app changed them too
 }
 
 // IsSettled reports whether the brain has nothing to do for now, because the branch's newest commit has been handled or
@@ -131,6 +136,13 @@ func ParseGitAddress(text string) (GitAddress, error) {
 // Name returns the repository's own name, such as shop for https://example.com/team/shop.git.
 func (a GitAddress) Name() string { return strings.TrimSuffix(path.Base(a.Path), ".git") }
 
+// VariablesChange returns how a request changes the project's variables.
+func (r Repository) VariablesChange() VariablesChange {
+	c := VariablesChange{Set: maps.Clone(r.Variables), Unset: r.UnsetVariables}
+	maps.DeleteFunc(c.Set, func(_, value string) bool { return value == HiddenValue })
+	return c
+}
+
 // WithDefaults returns r with the default interval, a clean path, and any credentials moved from URL to Token.
 func (r Repository) WithDefaults() Repository {
 	r.Interval = cmp.Or(r.Interval, DefaultRepositoryInterval)
@@ -191,4 +203,10 @@ func (r Repository) Validate() error {
 		return Invalid("the variables, keys and certificates of a repository can't be larger than 64 KiB together")
 	}
 	return nil
+}
+
+// SyncOptions say what to do with the newest commit of a Repository. With the zero value, it's only deployed if it is new.
+type SyncOptions struct {
+	Force bool // deploy it even if it has been deployed or has failed
+	Reset bool // like Force, and that deploy undoes the settings made by hand
 }

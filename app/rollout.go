@@ -61,6 +61,8 @@ type Rollout struct {
 
 	Data RolloutData `json:"data,omitzero"`
 
+	Baseline Baseline `json:"baseline,omitzero"` // zero if the new revision has a health check, and for a rollback
+
 	// Down lists the indexes of the instances that were down, while others were healthy, when the rollout began or
 	// IgnoreDown was set.
 	Down []int `json:"down,omitempty"`
@@ -104,7 +106,7 @@ func (r *Rollout) SwitchesToRecreate(o RolloutOptions) bool {
 type Revision struct {
 	App   App       `json:"app"` // App.Revision is the revision's number
 	At    time.Time `json:"at"`
-	Cause string    `json:"cause"` // "create", "update", "restart", "secret", "service", "quota", "follow"
+	Cause string    `json:"cause"` // "create", "update", "restart", "secret", "service", "quota", "follow", "rollback"
 
 	Commit string `json:"commit,omitempty"` // the hash of the deployed commit, if the change came from a commit
 }

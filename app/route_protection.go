@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,12 +41,6 @@ func (p protection) with(values []string) Route {
 	return p.route
 }
 
-// fingerprint identifies p with its values, so a protection that somebody changes by hand no longer counts as the file's.
-func (p protection) fingerprint() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", p.route.Host, p.route.Path, p.option, p.values()))
-	return fmt.Sprintf("%x", sum[:8])
-}
-
 func (p protection) noun() string {
 	if p.option == passwordOption {
 		return "password"
@@ -71,20 +64,19 @@ func (a App) accessPassword() protection {
 	return protection{Route{Options: &RouteOptions{BasicAuth: a.Access.BasicAuth}}, passwordOption}
 }
 
-// WithFileProtections returns a, which comes from a file, with all passwords and allow lists recorded in
-// FileProtections.
-func (a App) WithFileProtections() App {
-	a.FileProtections = nil
-	for _, p := range protectionsOf(append(slices.Clone(a.Routes), a.accessPassword().route)...) {
-		a.FileProtections = append(a.FileProtections, p.fingerprint())
-	}
-	return a
-}
-
 // isFromFile reports whether the file of a has set p, or implies it by publishing the port at loopback only.
 func (a App) isFromFile(p protection) bool {
-	implied := slices.Equal(p.values(), LoopbackClients().AllowedIPs) && a.isLoopbackOnly(p.route.Port, cmp.Or(a.Ports...))
-	return implied || slices.Contains(a.FileProtections, p.fingerprint())
+	implied := p.isImplied() && a.isLoopbackOnly(p.route.Port, cmp.Or(a.Ports...))
+	if implied || a.Declared == nil {
+		return implied
+	}
+	if p.route.Host == "" {
+		return slices.Equal(p.values(), a.Declared.Access.BasicAuth)
+	}
+
+	return slices.ContainsFunc(a.Declared.Routes, func(r Route) bool {
+		return r.Host == p.route.Host && r.Path == p.route.Path && slices.Equal(p.values(), protection{r, p.option}.values())
+	})
 }
 
 // manualProtections returns the protections of a's routes that no file is known to have set.
@@ -184,11 +176,12 @@ func (a App) hostAfterRename(r Route, now App) string {
 func (a App) portOf(r Route) int { return cmp.Or(r.Port, cmp.Or(a.Ports...)) }
 
 // hostsToProtect returns the hosts of a that need p, a protection of now: the protected host, any host that would be a
-// new way to the protected port, and all new hosts if the protected host is gone.
+// new way to the protected port, and all new hosts if the protected host is gone or is routed to another port.
 func (a App) hostsToProtect(p protection, now App) (hosts []string) {
 	own := a.hostAfterRename(p.route, now)
 	isGone := !slices.ContainsFunc(a.Routes, func(r Route) bool { return r.Host == own })
 	port := now.portOf(p.route)
+	hasMoved := a.portOf(p.route) != port
 
 	for _, r := range a.Routes {
 		former := a.formerRoutes(r.Host, now)
@@ -196,7 +189,7 @@ func (a App) hostsToProtect(p protection, now App) (hosts []string) {
 		mayLeadToPort := a.portOf(r) == port || a.portOf(r) == 0 || port == 0
 		isUnchanged := slices.ContainsFunc(former, func(o Route) bool { return now.portOf(o) == a.portOf(r) })
 		isNewWay := mayLeadToPort && !ledToPort && !isUnchanged
-		if r.Host == own || isNewWay || (isGone && len(former) == 0) {
+		if r.Host == own || isNewWay || ((isGone || hasMoved) && len(former) == 0) {
 			hosts = append(hosts, r.Host)
 		}
 	}
@@ -266,3 +259,60 @@ func (a App) protectionNotes() (notes []string) {
 
 	return notes
 }
+
+// BypassWarnings describes how clients can get around the password or the allow list of a route: through a published
+// port, or through a route that was added by hand although the source protects the whole site.
+func (a App) BypassWarnings() (warnings []string) {
+	all := slices.DeleteFunc(protectionsOf(a.Routes...), protection.isImplied)
+	for _, r := range a.PortRoutes {
+		first := a.portOf(Route{Port: r.Port})
+		i := slices.IndexFunc(all, func(p protection) bool {
+			port := a.portOf(p.route)
+			return port == 0 || first == 0 || (first <= port && port < first+r.Size())
+		})
+		if i < 0 || r.Protocol != TCP || r.Address.IsLoopback() {
+			continue
+		}
+
+		advice := "remove that TCP route, or open it at 127.0.0.1 only"
+		if a.Compose {
+			advice = "move it from ports to expose and name the route in x-lattice.routes, or publish it at 127.0.0.1 only"
+		}
+		warnings = append(warnings, fmt.Sprintf("%s: the published port %s bypasses the %s of %s: %s",
+			a.Name, r, all[i].noun(), all[i].route.Host+all[i].route.Path, advice))
+	}
+
+	for _, r := range a.Routes {
+		i := slices.IndexFunc(all, func(p protection) bool {
+			return p.route.Path == "" && a.portOf(p.route) == a.portOf(r) && a.isFromFile(p)
+		})
+		isOpen := len(protectionsOf(r)) == 0 && len(a.Access.BasicAuth) == 0
+		if i >= 0 && isOpen && !slices.ContainsFunc(a.Declared.Routes, func(o Route) bool { return o.Host == r.Host }) {
+			warnings = append(warnings, fmt.Sprintf("%s: the route %s was added by hand, and lacks the %s of %s: put it into the file",
+				a.Name, r.Host+r.Path, all[i].noun(), all[i].route.Host))
+		}
+	}
+	return warnings
+}
+
+// OpenRouteWarnings names the routes of a that before lacks, and that serve a protected site without any protection. It leaves
+// the protections that come from a file to BypassWarnings.
+func (a App) OpenRouteWarnings(before App) (warnings []string) {
+	all := protectionsOf(before.Routes...)
+	for _, r := range a.Routes {
+		isNew := !slices.ContainsFunc(before.Routes, func(o Route) bool { return o.Host == r.Host })
+		isOpen := len(protectionsOf(r)) == 0 && len(a.Access.BasicAuth) == 0
+		i := slices.IndexFunc(all, func(p protection) bool {
+			return p.route.Path == "" && before.portOf(p.route) == a.portOf(r) && !p.isImplied() && !before.isFromFile(p)
+		})
+
+		if isNew && isOpen && i >= 0 {
+			warnings = append(warnings, fmt.Sprintf("%s: the new route %s lacks the %s of %s: set it with --route-option",
+				a.Name, r.Host+r.Path, all[i].noun(), all[i].route.Host))
+		}
+	}
+	return warnings
+}
+
+// isImplied reports whether p is the allow list that Lattice adds for a port that is only published on localhost.
+func (p protection) isImplied() bool { return slices.Equal(p.values(), LoopbackClients().AllowedIPs) }

@@ -52,6 +52,11 @@ type Task struct {
 
 // TaskOptions are the settings that a task has in addition to an App.
 type TaskOptions struct {
+	// As is the unique name of an app in the same project, whose image, variables, secrets, services, files and network the
+	// task gets. A schedule looks them up at each run. The spec then needs a command and has no image, and a memory or
+	// disk limit of 0 stands for the app's limit.
+	As string `json:"as,omitempty"`
+
 	Timeout     Duration `json:"timeout,omitzero"`                    // per attempt; 0: no limit
 	Retries     int      `json:"retries,omitempty"`                   // additional attempts after a failure
 	ResultFile  string   `json:"result_file,omitempty"`               // absolute path in the container, read when the process has exited

@@ -34,6 +34,76 @@ type RolloutData struct {
 
 	Restored    bool `json:"restored,omitempty"`    // volumes were rolled back to Snapshot
 	Unprotected bool `json:"unprotected,omitempty"` // the revision that failed may have changed data that has no snapshots
+
+	// Unattended means that nobody watches the update, and that only the new revision itself can have written to the
+	// volumes since Snapshot: it hasn't got ready, and no other app writes to them. A failure then restores the data, if
+	// the cells confirm Instance.NoClients.
+	Unattended bool `json:"unattended,omitempty"`
+}
+
+// A ReleaseSnapshot names the snapshots that were taken at one moment before a release changed anything. They cover the
+// apps that the release starts, and the services that those depend on. The zero value means that none were taken.
+type ReleaseSnapshot struct {
+	Name    string   `json:"name"`
+	Volumes []string `json:"volumes"` // their IDs
+}
+
+// A RestorePoint is an app's part of a ReleaseSnapshot.
+type RestorePoint struct {
+	Snapshot ReleaseSnapshot `json:"snapshot"`           // only with the volumes of the app and of its dependencies
+	Revision uint64          `json:"revision"`           // the app's revision before the release
+	Restored bool            `json:"restored,omitempty"` // the volumes were rolled back to Snapshot
+}
+
+// A DataUse says which data the new version of an app can change during a release.
+type DataUse struct {
+	App      string   `json:"app"`                 // it may not exist yet
+	Needs    []string `json:"needs,omitempty"`     // the apps that the new version depends on directly
+	PreStart bool     `json:"pre_start,omitempty"` // a hook runs on its volumes before the update
+}
+
+// DataUse returns the DataUse of a as a new version.
+func (a *App) DataUse() DataUse {
+	u := DataUse{App: a.Name, PreStart: len(a.PreStart) > 0}
+	for _, name := range a.StopBefore {
+		u.Needs = append(u.Needs, JoinName(name, ProjectOf(a.Name)))
+	}
+	return u
+}
+
+// Dependencies returns the apps of its own project that u.App needs, directly or not. needsOf returns the direct
+// dependencies of another app.
+func (u DataUse) Dependencies(needsOf func(name string) []string) (all []string) {
+	seen := map[string]bool{u.App: true}
+	for queue := slices.Clone(u.Needs); len(queue) > 0; queue = queue[1:] {
+		name := queue[0]
+		if seen[name] || ProjectOf(name) != ProjectOf(u.App) {
+			continue
+		}
+
+		seen[name] = true
+		all = append(all, name)
+		queue = append(queue, needsOf(name)...)
+	}
+	return all
+}
+
+// A DelayedStart makes the new instances of an app wait for the dependencies that a restore of their data restarts. The zero
+// value delays nothing.
+type DelayedStart struct {
+	Needs []string  `json:"needs"` // the apps to wait for
+	Until time.Time `json:"until"` // when the wait ends at the latest
+}
+
+// DataRevision returns the revision at which RestoreData leaves a.
+func (a App) DataRevision() uint64 {
+	switch {
+	case a.RestorePoint != nil:
+		return a.RestorePoint.Revision
+	case a.Rollout != nil && !a.Rollout.Data.Guarded:
+		return a.Rollout.From
+	}
+	return a.Revision
 }
 
 // GuardsData reports whether instances of a have yet to find out, or have found, that a failed update has changed their volumes.
@@ -45,7 +115,8 @@ func (a App) GuardsData() bool {
 // RestoresData reports whether the brain would restore the data of a automatically. That only happens within an hour of
 // the failure, because by the time of a later start, other apps may have long been using the volumes.
 func (a App) RestoresData(now time.Time) bool {
-	return a.AutoRestoreData && a.GuardsData() && min(now.Sub(a.Rollout.StartedAt), now.Sub(a.Rollout.EndedAt)) < time.Hour
+	isWanted := a.GuardsData() && (a.AutoRestoreData || a.Rollout.Data.Unattended)
+	return isWanted && min(now.Sub(a.Rollout.StartedAt), now.Sub(a.Rollout.EndedAt)) < time.Hour
 }
 
 // An UpdateSnapshot tells a cell how to treat an instance's writable, snapshot-enabled volumes before the instance
@@ -54,6 +125,8 @@ type UpdateSnapshot struct {
 	Name  string `json:"name,omitempty"`  // RolloutData.Snapshot; empty: nothing
 	Take  bool   `json:"take,omitempty"`  // take the snapshot if missing
 	Guard bool   `json:"guard,omitempty"` // wait while a volume differs from the snapshot
+
+	Unattended bool `json:"unattended,omitempty"` // RolloutData.Unattended: watch for clients, see Instance.NoClients
 }
 
 // A DataChoice says how a rollback treats the app's volumes.

@@ -44,6 +44,7 @@ func (a App) Validate() error {
 	p.ports(a.Ports)
 	p.checks(a)
 	p.env(a.Env, a.Compose)
+	p.removeEnv(a.RemoveEnv)
 	p.routes(a)
 	p.access(a)
 	p.connections(a.Routing)
@@ -279,6 +280,14 @@ func (p *problems) env(env map[string]string, compose bool) {
 		p.add("the environment is too large: %d bytes (maximum %d); put large values into the image or download them at startup",
 			total, MaxEnvBytes)
 	}
+}
+
+func (p *problems) removeEnv(names []string) {
+	env := map[string]string{}
+	for _, name := range names {
+		env[name] = ""
+	}
+	p.env(env, true) // an image can have any name that Docker allows
 }
 
 func (p *problems) routes(a App) {

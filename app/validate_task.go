@@ -45,6 +45,10 @@ func (s Schedule) Validate() error {
 }
 
 func (p *problems) task(t Task) {
+	if t.As != "" {
+		p.runsAs(t)
+		t.App.Image = t.As // stands in for the app's image
+	}
 	if err := t.App.Validate(); err != nil {
 		*p = append(*p, strings.Split(err.Error(), "\n")...)
 	}

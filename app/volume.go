@@ -44,7 +44,7 @@ type Volume struct {
 
 	// CopyOf is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or
 	// ~/data. The brain records the copy in Project.Directories. Empty for other volumes, and for apps deployed by
-	// version 0.2.0.
+	// version 0.2.0. For a host path that was turned into a volume, it is that path.
 	CopyOf string `json:"copy_of,omitempty"`
 
 	// Subpath is an existing file or directory in the volume to mount, such as logs/web. If empty, the whole volume is
@@ -54,6 +54,9 @@ type Volume struct {
 	NoCopy bool `json:"no_copy,omitempty"` // an empty volume doesn't get the files that the image has at Path
 
 	Grant Grant `json:"grant,omitzero"` // for a host path; without a grant, the cell must allow the path
+
+	// KeepMounted means that the user wants this read-only mount with a Grant, although a copy would let the app fail over.
+	KeepMounted bool `json:"keep_mounted,omitempty"`
 }
 
 const nfsScheme = "nfs://"
@@ -243,7 +246,7 @@ func (v StoredVolume) Is(k VolumeKey) bool { return v.VolumeKey == k || v.Before
 // MountedAs returns v with ComposeName and Directory updated to record the mount m.
 func (v StoredVolume) MountedAs(m Volume) StoredVolume {
 	v.ComposeName = cmp.Or(v.ComposeName, m.ComposeName)
-	v.Directory = v.Directory || m.Files != ""
+	v.Directory = v.Directory || m.Files != "" || m.CopyOf != ""
 	return v
 }
 
@@ -257,7 +260,8 @@ type AssignedVolume struct {
 	Epoch uint64 `json:"epoch,omitempty"` // VolumeAssignment.Epoch; the instance waits until the cell has begun this epoch
 
 	// Files is Volume.Files of the most recently changed app that has the volume.
-	Files string `json:"files,omitempty"`
+	Files       string      `json:"files,omitempty"`
+	FilesOrigin FilesOrigin `json:"files_origin,omitzero"`
 }
 
 // A ReportedVolume is a named volume on a cell's disk.
@@ -268,6 +272,14 @@ type ReportedVolume struct {
 
 	Image   *VolumeImage `json:"image,omitempty"`   // nil: the volume is a plain directory
 	Problem string       `json:"problem,omitempty"` // why the volume isn't in the desired state, or isn't writable
+
+	// Unwritable means that writes to a primary's image have failed on a disk that is still almost full, or that the image can't be
+	// mounted again. The volume's own size limit never causes that.
+	Unwritable bool `json:"unwritable,omitempty"`
+
+	// WritesEndedAt is since when no container can have written, after a failure in the volume's group. It's by the cell's clock,
+	// and zero if containers may write.
+	WritesEndedAt time.Time `json:"writes_ended_at,omitzero"`
 
 	CopyProblems map[string]string `json:"copy_problems,omitempty"` // from the primary: why a copy isn't updated, by cell
 
@@ -311,7 +323,7 @@ type VolumeStatus struct {
 
 	Group    string             `json:"group,omitempty"`    // the same for volumes that are used together, and so move together
 	Stranded []StrandedSnapshot `json:"stranded,omitempty"` // on all cells that respond
-	Leaving  bool               `json:"leaving,omitempty"`  // the volume is going to be moved off a draining cell
+	Leaving  bool               `json:"leaving,omitempty"`  // the volume is going to be moved off its cell
 
 	// Restricted means that the volume's project has editors who are limited to projects. These editors choose
 	// ComposeName, so other projects must not find the volume by that name.

@@ -41,6 +41,9 @@ type VolumeBackup struct {
 	// ProjectOwned means that the backup was made by a plan of the project's editors or, for an archive, by an editor.
 	ProjectOwned bool `json:"project_owned,omitempty"`
 
+	// Rights is a digest of the grant with which a directory was mounted. It is empty in backups of version 0.2.0.
+	Rights string `json:"rights,omitempty"`
+
 	ArchiveBytes int64  `json:"archive_bytes,omitempty"` // size of an archive
 	SHA256       string `json:"sha256,omitempty"`        // of an archive, in hexadecimal
 

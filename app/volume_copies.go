@@ -83,7 +83,7 @@ type Snapshot struct {
 	At    time.Time    `json:"at"`              // when the snapshot was taken, by the primary's clock
 	Epoch uint64       `json:"epoch,omitempty"` // the epoch in which the snapshot was taken
 
-	App      string `json:"app,omitempty"`      // for SnapshotUpdate: the app that was updated
+	App      string `json:"app,omitempty"`      // for SnapshotUpdate: the app that was updated; empty for a ReleaseSnapshot
 	Revision uint64 `json:"revision,omitempty"` // for SnapshotUpdate: the revision that was about to start
 }
 
@@ -127,7 +127,13 @@ type VolumeLease struct {
 type VolumeLapse struct {
 	ID string    `json:"id"`          // of the volume
 	At time.Time `json:"at,omitzero"` // when the last lease ended, by the witness's clock; zero if unknown
+
+	InSync InSyncCopies `json:"in_sync,omitempty"` // as of the last lease; unlike At, this survives a restart of the witness
 }
+
+// InSyncCopies names the cells whose copies will be at most MaxFailoverLag behind when a lease ends, according to the primary. The
+// value is the name of a transient snapshot: the cell has that one, or a later one.
+type InSyncCopies map[string]string
 
 // A CopyStatus is the state of a copy of a volume.
 type CopyStatus struct {

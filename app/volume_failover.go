@@ -22,6 +22,13 @@ type VolumeHandover struct {
 	// Store is the ID of the store that knows all epochs of the volume. A restored store has another ID, and so believes the cells.
 	Store string `json:"store,omitempty"`
 
+	// EpochAt is when the epoch was stored, by the brain's clock, so nothing was written on top of its base before. Zero if unknown.
+	EpochAt time.Time `json:"epoch_at,omitzero"`
+
+	// Unplaced means that the volume has failed over, and some of its instances have had no place since. If they don't fit on
+	// the new cell, the volume moves on.
+	Unplaced bool `json:"unplaced,omitempty"`
+
 	LastFence uint64 `json:"last_fence,omitempty"` // the latest VolumeAssignment.Fence that was not 0
 
 	// FormerWitnesses still count as witnesses until the primary has confirmed the current list.
@@ -48,6 +55,8 @@ type VolumeFailover struct {
 
 	Stops bool `json:"stops,omitempty"` // the instances on From stopped at LostAt; if false, writes may have continued
 
+	Cause string `json:"cause,omitempty"` // why From can't write the volumes, as a clause; empty if From is lost
+
 	Warnings []string `json:"warnings,omitempty"` // other risks, in whole sentences
 }
 
@@ -59,6 +68,11 @@ func (f VolumeFailover) LossText() string {
 	}
 
 	lost := max(f.LostAt.Sub(f.CurrentAt), 0).Truncate(time.Second) + time.Second
+	if f.Cause != "" {
+		return fmt.Sprintf("everything that was written after %s is lost: up to %v of writes until cell %s could save no more",
+			since, lost, f.From)
+	}
+
 	text := fmt.Sprintf("everything that was written after %s is lost: up to %v of writes until cell %s went silent", since, lost, f.From)
 	if !f.Stops {
 		text += ", and any that it has accepted since"

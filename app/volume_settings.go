@@ -178,6 +178,7 @@ type VolumePolicy struct {
 	SnapshotSchedule string `json:"snapshot_schedule,omitempty"` // empty: no scheduled snapshots
 	KeepSnapshots    int    `json:"keep_snapshots,omitempty"`    // how many automatic snapshots of each kind are kept
 	Copies           int    `json:"copies,omitempty"`            // at least 1 with AutoFailover
+	ExtraCopy        bool   `json:"extra_copy,omitempty"`        // a second copy is kept if a cell has room, but isn't required
 	AutoFailover     bool   `json:"auto_failover,omitempty"`     // the volume's instances only run while the cell has a lease
 	SizeMB           int    `json:"size_mb,omitempty"`           // MiB; 0: no limit
 }
@@ -195,6 +196,7 @@ func ResolveVolumeSettings(levels ...VolumeSettings) VolumePolicy {
 	}
 	if p.AutoFailover && s.Copies == nil {
 		p.Copies = 1
+		p.ExtraCopy = true
 	}
 	p.AutoFailover = p.AutoFailover && p.Copies > 0
 	p.Snapshots = valueOrZero(s.Snapshots) || p != (VolumePolicy{})

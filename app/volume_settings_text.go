@@ -36,7 +36,7 @@ func VolumeSettingsTable() []VolumeSetting {
 			}),
 		volumeSetting("keep-snapshots", fmt.Sprintf("keep `N` automatic snapshots of each kind (default: %d)", DefaultKeepSnapshots),
 			func(s *VolumeSettings) **int { return &s.KeepSnapshots }, parseWholeNumber, strconv.Itoa),
-		volumeSetting("copies", fmt.Sprintf("keep copies on `N` other cells, 0 to %d", MaxVolumeCopies),
+		volumeSetting("copies", fmt.Sprintf("keep copies on `N` other cells, 0 to %d (--failover auto: 2 if there is room)", MaxVolumeCopies),
 			func(s *VolumeSettings) **int { return &s.Copies }, parseWholeNumber, strconv.Itoa),
 		volumeSetting("failover", "when the volume's machine is lost, start on a copy by itself or on request: `MODE` is auto or manual",
 			func(s *VolumeSettings) **bool { return &s.AutoFailover }, eitherWord("auto", "manual"), wordFor("auto", "manual")),
@@ -136,7 +136,9 @@ func (p VolumePolicy) String() string {
 	if p.SnapshotSchedule != "" {
 		text += " (" + p.SnapshotSchedule + ")"
 	}
-	if p.Copies > 0 {
+	if p.ExtraCopy {
+		text += ", copies on up to 2 other cells"
+	} else if p.Copies > 0 {
 		text += fmt.Sprint(", copies on ", human.Count(p.Copies, "other cell"))
 	}
 	if p.AutoFailover {

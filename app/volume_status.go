@@ -22,8 +22,9 @@ func (v VolumeStatus) Pending() string {
 		return "is being converted"
 	}
 
+	hasEnough := len(v.CompleteCopies()) >= v.Policy.Copies
 	for _, c := range v.CopyStatus {
-		if c.CurrentAt.IsZero() {
+		if c.CurrentAt.IsZero() && (c.Problem == "" || !hasEnough) {
 			return "is being copied to " + c.Cell
 		}
 	}

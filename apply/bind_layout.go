@@ -139,6 +139,9 @@ func (b *binder) findCopies() {
 // adopt gives d the volume with a source, and reports whether that exists and hasn't become a named volume of the files.
 func (b *binder) adopt(d *directory, source string) bool {
 	v := findVolume(b.state.Volumes, d.key(source))
+	if isTurned(v) && isUnfinished(v, v.ComposeName) { // the record is from an earlier conversion
+		return false
+	}
 	if v.ID == "" || (v.ComposeName != "" && !isTurned(v) && b.isDeclared(v.VolumeKey)) {
 		return false
 	}
@@ -190,7 +193,7 @@ func (b *binder) nameVolume(d *directory) error {
 	for _, source := range b.namesFor(d) {
 		key := d.key(source)
 		v := findVolume(b.state.Volumes, key)
-		unfinished := d.turned && v.ComposeName == turnedName(d.Bind) && !v.Directory && len(v.Apps) == 0
+		unfinished := d.turned && isUnfinished(v, d.turnedName())
 		planned := slices.ContainsFunc(b.directories, func(o *directory) bool { return o.volume != "" && o.key(o.volume) == key })
 		recorded := slices.ContainsFunc(b.records[d.project], func(r app.DirectoryUse) bool {
 			return r.Volume == source && r.Name != d.name && r.Name != ""
@@ -245,7 +248,7 @@ func (b *binder) mountsFor(d *directory, u bindUse) (mounts []app.Volume, holder
 			v.CopyOf = holder.name
 		}
 		if holder.turned {
-			v.ComposeName = turnedName(holder.Bind)
+			v.ComposeName = holder.turnedName()
 		}
 		mounts = append(mounts, v)
 		holders = append(holders, holder)

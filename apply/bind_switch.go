@@ -21,6 +21,8 @@ type copySwitch struct {
 	cell   string
 	app    string // an app that uses the copy
 	file   string // if the copy is of a single file: its name in from and to
+
+	privileged bool // as in directoryTurn
 }
 
 // planSwitch adds a copySwitch to the files, for a directory whose copy is in the volume of holder.
@@ -42,12 +44,8 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 		}
 	}
 
-	kept := func(s app.Snapshot) bool { return s.Kind != app.SnapshotTransient }
-	if stored.Image != nil && slices.ContainsFunc(stored.Image.Snapshots, kept) {
-		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("mounting %s would delete the snapshots of the volume %s", u.Name(), stored.VolumeKey),
-			Hint: fmt.Sprintf("remove them first: 'ltc volumes snapshots %s' lists them", stored.VolumeKey),
-		}
+	if err := checkNoSnapshots(stored, u.Name()); err != nil {
+		return err
 	}
 
 	s := copySwitch{stored: stored, from: app.Volume{Source: d.volume, Shared: true}, cell: m.cell, app: u.app.Name}
@@ -68,6 +66,18 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 	b.switches = append(b.switches, s)
 	b.local.carried = append(b.local.carried, app.Data{Kind: app.DataVolume, Volume: d.key(d.volume), Path: "/"})
 	return err
+}
+
+// checkNoSnapshots returns an error if mounting the named directory in place of a volume would delete snapshots.
+func checkNoSnapshots(stored app.VolumeStatus, name string) error {
+	kept := func(s app.Snapshot) bool { return s.Kind != app.SnapshotTransient }
+	if stored.Image == nil || !slices.ContainsFunc(stored.Image.Snapshots, kept) {
+		return nil
+	}
+	return &Failure{
+		Kind: BadInput, Err: fmt.Errorf("mounting %s would delete the snapshots of the volume %s", name, stored.VolumeKey),
+		Hint: fmt.Sprintf("remove them first: 'ltc volumes snapshots %s' lists them", stored.VolumeKey),
+	}
 }
 
 // switchCopies carries out the switches of d, and leaves their apps stopped. The operation may be interrupted and
@@ -149,17 +159,19 @@ func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) e
 	s.from.Path = "/from"
 	s.to.Path = "/to"
 	name := app.JoinName("switch-"+s.stored.ID[:8], app.ProjectOf(s.app))
-	a := app.App{Name: name, Spec: app.Spec{
-		Image: "lattice/hello", User: "0:0", Volumes: []app.Volume{s.from, s.to}, PlacementRules: app.PlacementRules{Cell: s.cell},
-		Command: []string{helperPath, "mirror", s.from.Path, s.to.Path, fmt.Sprintf("%d:%d", s.to.Grant.UID, s.to.Grant.GID)},
-	}}
+	owner := fmt.Sprintf("%d:%d", s.to.Grant.UID, s.to.Grant.GID)
+	if !s.to.IsGranted() && !s.privileged {
+		owner = "65534:65534" // the machine's root has this ID in the volume, and no container can give files to it
+	}
+	a := helperApp(name, s.cell, []app.Volume{s.from, s.to}, "mirror", s.from.Path, s.to.Path, owner)
+	a.Privileged = s.privileged
 	if s.file != "" {
 		a.Command = append(a.Command, s.file)
 	}
 	if err := e.Upload(ctx, uploads, a); err != nil {
 		return err
 	}
-	if err := e.runHelper(ctx, a); err != nil {
+	if _, err := e.runHelper(ctx, a, ""); err != nil {
 		return err
 	}
 
@@ -173,9 +185,9 @@ func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) e
 	return err
 }
 
-// runHelper runs a as a task, and deletes that afterwards.
-func (e *Engine) runHelper(ctx context.Context, a app.App) error {
-	t := app.Task{Name: a.Name, App: a, TaskOptions: app.TaskOptions{Replace: app.ReplaceFinished}}
+// runHelper runs a as a task, and deletes that afterwards. It returns the content of resultFile, unless that is empty.
+func (e *Engine) runHelper(ctx context.Context, a app.App, resultFile string) (string, error) {
+	t := app.Task{Name: a.Name, App: a, TaskOptions: app.TaskOptions{Replace: app.ReplaceFinished, ResultFile: resultFile}}
 	t, err := e.Brain.CreateTask(ctx, t.WithDefaults())
 	if err == nil {
 		t, err = e.FollowTask(ctx, a.Name)
@@ -184,10 +196,15 @@ func (e *Engine) runHelper(ctx context.Context, a app.App) error {
 		err = e.Brain.DeleteTask(ctx, a.Name)
 	}
 	if t.Failed {
-		return errors.New(t.Reason)
+		return "", errors.New(t.Reason)
 	}
-	return err
+	return t.Result, err
 }
 
-// helperPath is where each container has the program in cells/helper.
-const helperPath = "/dev/lattice-helper"
+// helperApp returns the workload of a task that runs the program in cells/helper.
+func helperApp(name, cell string, mounts []app.Volume, args ...string) app.App {
+	return app.App{Name: name, Spec: app.Spec{
+		Image: "lattice/hello", User: "0:0", Volumes: mounts, PlacementRules: app.PlacementRules{Cell: cell},
+		Command: append([]string{app.HelperProgram}, args...),
+	}}
+}

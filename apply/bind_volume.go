@@ -7,28 +7,78 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"lattice/app"
-	"lattice/apply/manifest"
 )
 
 // A directoryTurn copies a mounted directory into a new volume, which the services use from then on.
 type directoryTurn struct {
-	from, to app.Volume
-	cell     string
-	project  string
-	users    []string // the apps that mount the directory
-	leftover string   // the ID of the volume of an attempt that didn't get to the end; empty: none
+	name       string // as in app.Conversion
+	from, to   app.Volume
+	cell       string
+	project    string
+	privileged bool             // only the machine's root may be able to read the files
+	users      []string         // the apps that mount the directory
+	leftover   app.VolumeStatus // the volume of an attempt that didn't get to the end; zero: none
 }
 
-// turnedName returns the ComposeName of the volume that a directory was turned into; no declared volume has such a name. The volume
-// only counts once StoredVolume.Directory is set, which happens when the first service is changed to use it, after the copy is complete.
-func turnedName(bind manifest.Bind) string { return turnedPrefix + bind.Name() }
+func (t directoryTurn) key() app.VolumeKey { return (&directory{project: t.project}).key(t.to.Source) }
 
-const turnedPrefix = "directory "
+// helper returns the workload of a task on the directory's cell.
+func (t directoryTurn) helper(mounts []app.Volume, args ...string) app.App {
+	a := helperApp(app.JoinName("switch-"+app.NewGUID()[:8], t.project), t.cell, mounts, args...)
+	a.Privileged = t.privileged
+	return a
+}
 
-func isTurned(v app.VolumeStatus) bool { return strings.HasPrefix(v.ComposeName, turnedPrefix) }
+// turnedName returns the ComposeName of the volume that d is turned into.
+func (d *directory) turnedName() string {
+	return cmp.Or(d.stored.ComposeName, app.Conversion{Name: d.name}.ComposeName())
+}
+
+func isTurned(v app.VolumeStatus) bool { return app.IsConversionName(v.ComposeName) }
+
+// isUnfinished reports whether v was made for a conversion with this ComposeName, and no app has ever had it.
+func isUnfinished(v app.VolumeStatus, composeName string) bool {
+	return v.ComposeName == composeName && !v.Directory && len(v.Apps) == 0
+}
+
+// recallConversions looks for converted directories whose volumes were removed. A volume that has been restored since
+// counts again, and is marked in b.state. Otherwise the user is told that the original is out of date.
+func (b *binder) recallConversions() {
+	for _, project := range slices.Sorted(maps.Keys(b.records)) {
+		for _, r := range b.records[project] {
+			if r.Conversion == "" {
+				continue
+			}
+
+			key := (&directory{project: project}).key(r.Volume)
+			id := findVolume(b.state.Volumes, key).ID
+			i := slices.IndexFunc(b.state.Volumes, func(v app.VolumeStatus) bool { return v.ID == id && v.State != app.VolumeSpare })
+			switch {
+			case i < 0 && r.App != "":
+				b.remind("%s may be out of date: it was turned into the volume %s, which has been removed", r.Name, key)
+			case i >= 0 && b.state.Volumes[i].ComposeName == "":
+				b.state.Volumes[i].ComposeName = r.Conversion
+				b.state.Volumes[i].Directory = true
+			}
+		}
+	}
+}
+
+// remindOfUnconverted says why VolumeDirectories leaves written parts of the project's directory mounted.
+func (b *binder) remindOfUnconverted() {
+	for _, d := range b.directories {
+		switch {
+		case b.source.Directories != VolumeDirectories || d.cell == "" || !d.isWritten() || b.keepsMounted(d.name) || b.leaves(d.name):
+		case d.file:
+			b.remind("%s stays mounted, because it is a single file: 'ltc compose stop' and 'ltc compose up -d --directories copy' "+
+				"move it into a volume", d.name)
+		default:
+			b.remind("%s stays mounted, because %s", d.name, notMountedYet)
+		}
+	}
+}
 
 // checkTurned returns an error if either a directory or the volume made from that directory could have the newer data.
 // That is the case if 'up' was interrupted between two services, or a service was rolled back.
@@ -47,14 +97,15 @@ func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted boo
 // shouldTurn reports whether the mode asks for a volume in place of the mounted directory recorded in last. An upload
 // would lose the owners of the files, and any data that the services write before being replaced.
 func (b *binder) shouldTurn(d *directory, last app.DirectoryUse) bool {
-	if d.file || !d.isWritten() || b.leaves(last.Name) {
+	if d.file || !d.isWritten() || b.leaves(last.Name) || b.keepsMounted(d.name) {
 		return false
 	}
 	isHere := last.Cell == b.local.cell && last.Dir == d.checkout
 	return b.source.Directories == VolumeDirectories || (b.source.Directories == CopyDirectories && isHere)
 }
 
-// planTurn adds a directoryTurn to the files. The directories in d become parts of its volume.
+// planTurn adds a directoryTurn to the files and sets d.turned, unless the user declines.
+// The directories in d become parts of its volume.
 func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 	refuse := func(format string, args ...any) error {
 		return fail(BadInput, fmt.Errorf("can't turn %s into a volume: %s", d.name, fmt.Sprintf(format, args...)))
@@ -63,6 +114,11 @@ func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 		return refuse("the volume %s has an older copy: if you no longer need it, run 'ltc volumes remove %[1]s'", d.stored.VolumeKey)
 	}
 	for _, outer := range b.directories {
+		if outer.contains(d) && outer.cell != "" && b.keepsMounted(outer.name) {
+			b.declined = append(b.declined, d.name)
+			b.remind("%s stays mounted, because it is in %s, which stays mounted", d.name, outer.name)
+			return nil
+		}
 		if outer.contains(d) && outer.cell != "" {
 			return refuse("it is in %s, which would stay mounted: use --directories copy", outer.name)
 		}
@@ -84,38 +140,56 @@ func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 		return err
 	}
 
-	t := directoryTurn{
-		from: m.volumes[true],
-		to:   app.Volume{Source: d.volume, Path: "/to", Shared: true, NoCopy: true, ComposeName: turnedName(d.Bind)},
-		cell: last.Cell, project: d.project,
-		leftover: findVolume(b.state.Volumes, d.key(d.volume)).ID,
+	d.turned, err = b.offerTurn(directoryTurn{
+		name: d.name, cell: last.Cell, project: d.project,
+		from: m.volumes[true], to: app.Volume{Source: d.volume, ComposeName: d.turnedName()},
+	})
+	if !d.turned {
+		d.volume = ""
+	}
+	return err
+}
+
+// offerTurn completes t, and adds it to the files if the user agrees.
+func (b *binder) offerTurn(t directoryTurn) (chosen bool, err error) {
+	t.from.Path = "/from"
+	t.to.Path = "/to"
+	t.to.Shared = true
+	t.to.NoCopy = true
+	t.leftover = findVolume(b.state.Volumes, t.key())
+	for _, name := range slices.Sorted(maps.Keys(b.live)) {
+		a := b.live[name]
+		isConcerned := a.HasGrants() || app.ProjectOf(name) == t.project
+		if isConcerned && mountsPath(a, t.from.Source) {
+			t.users = append(t.users, name)
+		}
 	}
 
-	t.from.Path = "/from"
-	for _, name := range slices.Sorted(maps.Keys(b.live)) {
-		if slices.ContainsFunc(b.live[name].Volumes, func(v app.Volume) bool { return v.IsGranted() && app.PathsOverlap(v.Source, source) }) {
-			t.users = append(t.users, name)
+	if b.source.Directories == VolumeDirectories {
+		if chosen, err := b.choose(t); !chosen {
+			b.declined = append(b.declined, t.name)
+			return false, err
 		}
 	}
 
 	b.turns = append(b.turns, t)
 	b.local.carried = append(b.local.carried, t.from.Data("", 0))
 	b.note("%s is turned into the volume %s; the directory is left as it is, and changes to it no longer reach the services",
-		d.name, d.key(d.volume))
-	return nil
+		t.name, t.key())
+	b.note("'%s up -d --directories mount' moves the data back", composeCommand(t.project))
+	return true, nil
 }
 
 // turnIntoVolume lets a task copy a directory whose users are stopped.
 func (e *Engine) turnIntoVolume(ctx context.Context, t directoryTurn) error {
 	e.Progress.Info("Copying %s into the volume %s", t.from.Source, t.to.Source)
-	if t.leftover != "" {
-		if err := e.Brain.RemoveVolume(ctx, t.leftover); err != nil {
+	if t.leftover.ID != "" {
+		if err := e.Brain.RemoveVolume(ctx, t.leftover.ID); err != nil {
 			return err
 		}
 	}
 
-	return e.runHelper(ctx, app.App{Name: app.JoinName("switch-"+app.NewGUID()[:8], t.project), Spec: app.Spec{
-		Image: "lattice/hello", User: "0:0", Volumes: []app.Volume{t.from, t.to}, PlacementRules: app.PlacementRules{Cell: t.cell},
-		Command: []string{helperPath, "copy", t.from.Path, t.to.Path, fmt.Sprintf("%d:%d", t.from.Grant.UID, t.from.Grant.GID)},
-	}})
+	owner := fmt.Sprintf("%d:%d", t.from.Grant.UID, t.from.Grant.GID)
+	_, err := e.runHelper(ctx, t.helper([]app.Volume{t.from, t.to}, "copy", t.from.Path, t.to.Path, owner), "")
+	return err
 }

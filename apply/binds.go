@@ -26,7 +26,7 @@ const (
 	MountDirectories DirectoryMode = "mount" // move the data from the copies to the directories, and mount the directories
 	CopyDirectories  DirectoryMode = "copy"  // mount nothing; the mounted directories that services write to are turned into volumes
 
-	VolumeDirectories DirectoryMode = "volume" // like auto, but turn the mounted directories that services write to into volumes
+	VolumeDirectories DirectoryMode = "volume" // like auto, but turn the directories and host paths that services write to into volumes
 )
 
 // deferBinds replaces the copies of a spec's binds with empty copies, and returns the original app. Reading the files
@@ -63,7 +63,11 @@ type binder struct {
 	state State
 	cell  *localCell // nil: this machine has none, or the user may not mount anything
 
+	clusterSettings app.VolumeSettings                // only set with cell
+	choose          func(directoryTurn) (bool, error) // for VolumeDirectories; see turnChooser
+
 	// Set by place:
+	declined    []string // the names of the directories that choose has left out
 	live        map[string]app.App
 	directories []*directory
 	records     map[string][]app.DirectoryUse // by project
@@ -78,22 +82,23 @@ type mounting struct {
 }
 
 // placeBinds confines the files of f, and completes the apps that have binds. Nothing outside f is changed.
-func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err error) {
+func (e *Engine) placeBinds(ctx context.Context, f *Files, state State, preview bool) (err error) {
 	if err := confine(f.source.reader, writtenDirectories(state)); err != nil {
 		return err
 	}
-	if len(f.deferred) == 0 {
-		return nil
-	}
 
-	b := binder{Files: f, state: state}
-	if f.source.Directories != "" {
+	chooser := turnChooser{e, preview, map[string]int64{}}
+	b := binder{Files: f, state: state, choose: func(t directoryTurn) (bool, error) { return chooser.choose(ctx, t) }}
+	if f.source.Directories != "" && len(f.deferred) > 0 {
 		if b.cell, err = e.findLocalCell(ctx); err != nil {
 			return err
 		}
 	}
 	if b.cell != nil {
 		defer b.cell.conn.Close()
+		if b.clusterSettings, err = e.Brain.ClusterVolumeSettings(ctx); err != nil {
+			return fmt.Errorf("read the cluster's settings for volumes: %w", err)
+		}
 	}
 	return b.place()
 }
@@ -101,11 +106,18 @@ func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err err
 func (b *binder) place() (err error) {
 	b.live = liveApps(b.state.Apps)
 	b.digests = map[*directory]string{}
-	b.uploads.Warn = b.note
 	b.findDirectories()
+	b.recallConversions()
 	b.findCopies()
 	b.inspect()
+	if err := b.checkKeepMounted(); err != nil {
+		return err
+	}
+	if err := b.placeHostPaths(); err != nil || len(b.deferred) == 0 {
+		return err
+	}
 
+	b.uploads.Warn = b.note
 	for _, d := range b.directories {
 		if d.mounting, err = b.decide(d); err != nil {
 			return err
@@ -122,6 +134,8 @@ func (b *binder) place() (err error) {
 		}
 	}
 
+	b.copyForFailover()
+	b.remindOfUnconverted()
 	for _, d := range b.directories {
 		if d.cell == "" {
 			if err := cmp.Or(b.checkCopy(d), b.copyDirectory(d)); err != nil {
@@ -186,7 +200,9 @@ func (b *binder) note(format string, args ...any) {
 
 // remind is like note, for messages that are reported even if nothing changes.
 func (b *binder) remind(format string, args ...any) {
-	b.reminders = append(b.reminders, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(b.reminders, text) {
+		b.reminders = append(b.reminders, text)
+	}
 }
 
 // decide returns how a directory is mounted. The parent directories have already been decided. A project never goes
@@ -210,13 +226,16 @@ func (b *binder) decide(d *directory) (mounting, error) {
 	case holder != nil && holder.turned && mode != MountDirectories:
 		return mounting{}, nil
 	case wasMounted && b.shouldTurn(d, last):
-		return mounting{turned: true}, b.planTurn(d, last)
+		if err := b.planTurn(d, last); err != nil || d.turned {
+			return d.mounting, err
+		}
 	case mode == CopyDirectories || mode == "":
 		return mounting{}, nil
 	}
 
 	isMounted := mounted.cell != "" || wasMounted
-	if !isMounted && mode != MountDirectories && b.staysCopy(d) {
+	wantsMount := mode == MountDirectories || (b.keepsMounted(d.name) && !d.hasData && holder == nil)
+	if !isMounted && !wantsMount && b.staysCopy(d) {
 		return mounting{}, nil
 	}
 
@@ -253,6 +272,8 @@ func (b *binder) staysCopy(d *directory) bool {
 		b.remind("%s stays a copy, with its data: %s moves that into it, and mounts it", d.Name(), mount)
 	case d.isWritten():
 		b.remind("%s stays a copy: save a service's changes with 'ltc compose cp SERVICE:PATH FILE', and then %s mounts it", d.Name(), mount)
+	case slices.ContainsFunc(d.uses, b.mayFailOver):
+		b.remindOfFollowing(d)
 	default:
 		b.remind("%s stays a copy: %s mounts it", d.Name(), mount)
 	}

@@ -93,7 +93,12 @@ func (e *Engine) buildWith(
 		err = src.addContext(contexts[i])
 	}
 	if err != nil {
+		e.warnOfSubmodules(dir, includeAll) // they may be why there is no Dockerfile
 		return made, err
+	}
+
+	for _, s := range append([]*buildSource{src}, src.contexts...) {
+		e.warnOfPlaceholders(reader, s.dir, s.include)
 	}
 
 	who, err := e.Brain.Session(ctx)

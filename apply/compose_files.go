@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"lattice/app"
 	"lattice/apply/compose"
@@ -82,6 +83,16 @@ func OpenProject(ctx context.Context, src Source) (ComposeProject, error) {
 	return p, err
 }
 
+// ProjectIn returns the name of the Compose project in src.Dir, or "" if there is none. Its variables need not be set.
+func ProjectIn(src Source) string {
+	src.reader = &safefs.Reader{Written: src.Written}
+	dir, files, err := src.readComposeFiles()
+	if err != nil || ComposeFilesIn(src.Dir) == nil {
+		return ""
+	}
+	return compose.NameOf(src.reader, dir, files, src.composeEnv())
+}
+
 // OpenFiles is OpenProject for commands that need the files, even if the project is named.
 func OpenFiles(ctx context.Context, src Source) (ComposeProject, error) { return src.openFiles(ctx) }
 
@@ -92,7 +103,15 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 		return ComposeProject{}, err
 	}
 
-	p, err := compose.Describe(ctx, src.reader, dir, files, src.composeEnv(), src.Services...)
+	o := compose.Options{Services: src.Services, Describe: true}
+	p, err := compose.LoadWith(ctx, src.reader, dir, files, src.composeEnv(), o)
+	hasBuilds := slices.ContainsFunc(p.Specs, func(s manifest.Spec) bool { return s.Build != nil }) // the loader drops args without a value
+	if err != nil || len(p.Variables.Unknown) > 0 || hasBuilds {
+		o.Stored = src.storedFor(ctx, dir, files).stored // if the cluster can't be asked, the command says so
+	}
+	if len(o.Stored.Own)+len(o.Stored.Remembered) > 0 {
+		p, err = compose.LoadWith(ctx, src.reader, dir, files, src.composeEnv(), o)
+	}
 	if err != nil {
 		return ComposeProject{}, cmp.Or(src.checkLinks(), composeError(files, err))
 	}
@@ -113,6 +132,10 @@ func LoadConfig(ctx context.Context, src Source, o compose.ConfigOptions) (*comp
 		return nil, err
 	}
 
+	asking, cancel := context.WithTimeout(ctx, 3*time.Second) // this works without a cluster, too
+	defer cancel()
+
+	o.Stored = src.storedFor(asking, dir, files).stored
 	c, err := compose.LoadConfig(ctx, src.reader, dir, files, src.composeEnv(), o)
 	if refusal := src.checkLinks(); refusal != nil {
 		return nil, refusal
@@ -144,7 +167,7 @@ func composeError(files []compose.File, err error) error {
 func (src *Source) composeEnv() map[string]string {
 	env := map[string]string{}
 	maps.Copy(env, src.Env)
-	if src.Project != "" && src.Project != app.DefaultProject {
+	if src.Project != "" && src.Project != app.DefaultProject && src.again == nil {
 		env["COMPOSE_PROJECT_NAME"] = src.Project
 	}
 	return env
@@ -184,7 +207,10 @@ func (src *Source) readComposeFiles() (dir string, files []compose.File, err err
 	} else if i := slices.IndexFunc(paths, func(path string) bool { return path != "-" }); i >= 0 {
 		dir = filepath.Dir(absPath(paths[i], src.Dir))
 	}
-	if err := src.readEnvFiles(cmp.Or(dir, src.Dir)); err != nil { // they may set COMPOSE_FILE
+
+	shell := src.Env
+	envDir := cmp.Or(dir, src.Dir)
+	if err := src.readEnvFiles(envDir); err != nil { // they may set COMPOSE_FILE
 		return "", nil, fail(BadFile, err)
 	}
 
@@ -211,6 +237,13 @@ func (src *Source) readComposeFiles() (dir string, files []compose.File, err err
 	if dir, err = filepath.Abs(cmp.Or(dir, src.Dir)); err != nil {
 		return "", nil, fail(BadFile, err)
 	}
+
+	if storedPath(envDir) == storedPath(dir) && !compose.IsTrue(src.Env["COMPOSE_DISABLE_ENV_FILE"]) { // the loader reads that .env again
+		maps.DeleteFunc(src.Env, func(name, _ string) bool {
+			_, inShell := shell[name]
+			return !inShell && !compose.IsOption(name)
+		})
+	}
 	return dir, files, nil
 }
 
@@ -223,9 +256,11 @@ func (src *Source) readEnvFiles(dir string) (err error) {
 
 	env := map[string]string{}
 	if len(paths) == 0 {
-		if env, err = compose.WithDotEnv(src.reader, dir, src.Env); err != nil {
+		found, err := compose.WithDotEnv(src.reader, dir, src.Env)
+		if err != nil && !src.isOnBrain() { // there it may require stored values, and the loader reads it with those
 			return err
 		}
+		maps.Copy(env, found)
 	}
 
 	for _, path := range paths {

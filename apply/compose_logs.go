@@ -14,15 +14,26 @@ import (
 
 // LogOptions select the output for Engine.Logs.
 type LogOptions struct {
+	Project  ComposeProject
+	Services []string // by their names in the files; empty: all, except with 'attach: false'
+
 	Lines        int       // the number of latest lines per container; client.AllLines: all
 	Since, Until time.Time // zero: no limit
 	Index        int       // only the container with this number, from 1; 0: all
 
-	// Follow continues with new lines, including lines from replacement containers, until no container is running.
+	// Follow continues with new lines, including lines from replacement containers and new services, until no container is running.
 	Follow bool
 
 	Line   func(Container, app.LogLine) error
 	Exited func(Container) // with Follow, after the last line of each process that ends; may be nil
+}
+
+// Shows reports whether o asks for the output of a.
+func (o LogOptions) Shows(a *app.App) bool {
+	p := o.Project
+	isService := a.ApplySet != "" && !a.Origin.OneOff && app.ProjectOf(a.Name) == p.Name
+	isAttached := len(o.Services) > 0 || p.Files == nil || p.Files.Attaches(a.ServiceName())
+	return isService && isAttached && p.chooses(o.Services, a)
 }
 
 // Logs passes on the output of the services' current containers, container by container. The callbacks aren't called
@@ -55,6 +66,8 @@ type logReader struct {
 	position uint64            // in the brain's logs, up to which they have been read; 0: not known yet
 	seen     map[string]uint64 // by GUID: the last line that has arrived
 	exits    map[string]int    // by placement: how many exits have been reported
+
+	known map[string]*app.App // by name, including services that were removed meanwhile; nil for an app or task that isn't shown
 }
 
 func (r *logReader) containers() []Container {
@@ -124,41 +137,31 @@ func (r *logReader) follow(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
-	var names []string
-	for _, s := range r.services {
-		names = append(names, s.App.Name)
-	}
+	r.known = map[string]*app.App{}
+	r.setServices(r.services)
 
 	lines := make(chan app.LogLine)
 	statuses := make(chan []app.Status)
 	failed := make(chan error, 2)
-	go func(position uint64) { failed <- r.streamLines(ctx, names, position, lines) }(r.position)
+	go func(position uint64) { failed <- r.streamLines(ctx, position, lines) }(r.position)
 
 	go func() {
 		failed <- client.RetryStream(ctx, func(ctx context.Context) error {
-			return r.Brain.WatchApps(ctx, func(all []app.Status) error {
-				others := func(s app.Status) bool { return !slices.Contains(names, s.App.Name) }
-				return client.SendTo(ctx, statuses, slices.DeleteFunc(slices.Clone(all), others))
-			})
+			return r.Brain.WatchApps(ctx, func(all []app.Status) error { return client.SendTo(ctx, statuses, slices.Clone(all)) })
 		}, func(error) {})
 	}()
 
-	known := slices.Clone(r.services) // includes services that are removed meanwhile
 	for tick := time.Tick(tickInterval); ; {
 		select {
 		case l := <-lines:
-			i := slices.IndexFunc(known, func(s app.Status) bool { return s.App.Name == l.App })
-			if i < 0 || (r.Index > 0 && l.Index != r.Index-1) || (l.GUID != "" && l.Seq <= r.seen[l.GUID]) {
-				continue
-			}
-			r.seen[l.GUID] = l.Seq
-			if err := r.Line(Container{&known[i].App, app.Instance{App: l.App, Index: l.Index}}, l); err != nil {
+			if err := r.passOn(ctx, l); err != nil {
 				return err
 			}
 			continue
 		case err := <-failed:
 			return err
-		case r.services = <-statuses:
+		case all := <-statuses:
+			r.setServices(all)
 		case <-tick:
 		}
 
@@ -168,17 +171,62 @@ func (r *logReader) follow(ctx context.Context) error {
 	}
 }
 
-// streamLines sends the lines of apps after a position, and resumes when the connection breaks.
-func (r *logReader) streamLines(ctx context.Context, apps []string, position uint64, lines chan<- app.LogLine) error {
+// setServices keeps the statuses of the services that are shown.
+func (r *logReader) setServices(all []app.Status) {
+	r.services = nil
+	for _, s := range all {
+		if r.Shows(&s.App) {
+			r.known[s.App.Name] = &s.App
+		}
+		if r.known[s.App.Name] != nil {
+			r.services = append(r.services, s)
+		}
+	}
+}
+
+// passOn calls Line if l is a new line of a container that is shown.
+func (r *logReader) passOn(ctx context.Context, l app.LogLine) error {
+	service, known := r.known[l.App]
+	if !known { // the first line of a new service can overtake its status
+		s, err := r.Brain.App(ctx, l.App)
+		if ignoreNotFound(err) != nil {
+			return fmt.Errorf("look up %s: %w", l.App, err)
+		}
+		if r.Shows(&s.App) {
+			service = &s.App
+		}
+		r.known[l.App] = service
+	}
+
+	isShown := service != nil && (r.Index == 0 || l.Index == r.Index-1)
+	isRepeated := l.GUID != "" && l.Seq <= r.seen[l.GUID]
+	if !isShown || isRepeated {
+		return nil
+	}
+	r.seen[l.GUID] = l.Seq
+	return r.Line(Container{service, app.Instance{App: l.App, Index: l.Index}}, l)
+}
+
+// streamLines sends the lines of the named services, or else of the project, after a position. It resumes when the connection breaks.
+func (r *logReader) streamLines(ctx context.Context, position uint64, lines chan<- app.LogLine) error {
+	var apps []string
+	for _, service := range r.LogOptions.Services {
+		apps = append(apps, r.Project.AppName(service))
+	}
+	send := func(l app.LogLine) error {
+		position = max(position, l.ID)
+		return client.SendTo(ctx, lines, l)
+	}
+
 	return client.RetryStream(ctx, func(ctx context.Context) error {
 		q := api.LogOptions{LogFilter: r.filter(), Follow: true, Position: position}
 		if position == 0 { // the brain had no lines at all, so every line is new
 			q.Lines = client.AllLines
 		}
-		return r.Brain.LogsOfApps(ctx, apps, q, func(l app.LogLine) error {
-			position = max(position, l.ID)
-			return client.SendTo(ctx, lines, l)
-		})
+		if len(apps) == 0 {
+			return r.Brain.LogsOfProject(ctx, r.Project.Name, q, send)
+		}
+		return r.Brain.LogsOfApps(ctx, apps, q, send)
 	}, func(error) {})
 }
 

@@ -20,7 +20,7 @@ func readAll(t *testing.T, dir string, state State) error {
 	if err != nil {
 		return err
 	}
-	if err := new(Engine).placeBinds(t.Context(), f, state); err != nil {
+	if err := new(Engine).placeBinds(t.Context(), f, state, false); err != nil {
 		return err
 	}
 

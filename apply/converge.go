@@ -26,6 +26,9 @@ type convergence struct {
 
 	restarting bool // containers that run are stopped, and started again
 
+	release  *release // only of Up
+	attached bool     // Up runs in the foreground
+
 	stopped []handover // whose predecessors this command has stopped
 
 	output sync.Mutex         // keeps the lines that announce a step together
@@ -46,6 +49,8 @@ type service struct {
 	launched bool   // containers were told to start, so Step.have is outdated
 	rollout  uint64 // the revision that replaces a running revision, or 0
 	startErr error
+
+	ports portWarnings
 }
 
 // errSkipped is the error of a service that didn't start because another one has failed, whose error says why.
@@ -64,7 +69,7 @@ func newConvergence(e *Engine, d *Deployment, applying bool) *convergence {
 
 	if applying {
 		c.AwaitHealth = !e.NoWait
-		c.startOnlyChanged()
+		c.startOnlyChanged(d.files != nil && d.files.source.again != nil)
 	}
 	return c
 }
@@ -73,8 +78,8 @@ func newConvergence(e *Engine, d *Deployment, applying bool) *convergence {
 func (c *convergence) leaves(s *Step) bool { return c.DepsOnly && s.named }
 
 // startOnlyChanged limits the starts to changed services, and to one-shot services that have failed or that a changed
-// service waits for.
-func (c *convergence) startOnlyChanged() {
+// service waits for. With keepStopped, only the latter is a reason to start a stopped service.
+func (c *convergence) startOnlyChanged(keepStopped bool) {
 	needed := map[string]bool{}
 	for _, s := range slices.Backward(c.services) {
 		failed := slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool { return !in.Succeeded() })
@@ -83,6 +88,10 @@ func (c *convergence) startOnlyChanged() {
 			return in.ContainerState() != app.ContainerCreated
 		})
 		s.start = s.start || neverRan // a dependency failed last time
+		if keepStopped && s.have.App.Stopped {
+			s.start = s.oneShot && needed[s.App]
+		}
+
 		for _, d := range s.dependsOn {
 			needed[d.App] = needed[d.App] || needed[s.App] || s.start
 		}
@@ -205,7 +214,7 @@ func (c *convergence) converge(ctx, patient context.Context, s *service) {
 	close(s.started)
 	s.Err = s.startErr
 	if s.rollout != 0 && !c.NoWait && (err == nil || errors.Is(err, errSkipped)) {
-		w := waiter{Engine: c.Engine, app: s.App, quiet: true, condition: &rolledOutCondition{revision: s.rollout}}
+		w := waiter{Engine: c.Engine, app: s.App, quiet: true, ports: &s.ports, condition: &rolledOutCondition{revision: s.rollout}}
 		_, s.Err = w.run(ctx)
 	}
 }
@@ -287,21 +296,22 @@ func (c *convergence) useStopTimeout(ctx context.Context, s *service) (restore f
 	s.Want.StopGrace = max(*c.StopTimeout, app.Duration(time.Millisecond)) // 0 is the default
 
 	return func() {
-		if err := c.changeScale(context.WithoutCancel(ctx), s.App, func(scale *app.Scale) { scale.StopGrace = usual }); err != nil {
-			c.Progress.Warn("%s keeps the timeout as its stop_grace_period until the next 'up': %v", s.App, err)
+		if err := c.changeScale(context.WithoutCancel(ctx), s.App, func(a *app.App) { a.StopGrace = usual }); err != nil {
+			c.Progress.Warn("%s keeps the timeout as its stop_grace_period until you run '%s update %[1]s --stop-grace %[3]s': %[4]v",
+				s.App, c.program(), usual, err)
 		}
 	}
 }
 
 // changeScale changes settings of an app that need no new containers. An app that is gone is no error.
-func (e *Engine) changeScale(ctx context.Context, name string, change func(*app.Scale)) error {
+func (e *Engine) changeScale(ctx context.Context, name string, change func(*app.App)) error {
 	now, err := e.Brain.App(ctx, name)
 	if err != nil || now.App.Image == "" { // it was removed
 		return ignoreNotFound(err)
 	}
 
 	want := now.App
-	change(&want.Scale)
+	change(&want)
 	if len(appdiff.Diff(now.App, want)) > 0 {
 		_, err = e.Brain.UpdateApp(ctx, want, app.RolloutOptions{}, false)
 	}
@@ -424,7 +434,8 @@ func (c *convergence) awaitWorking(ctx context.Context, s *service) error {
 		return c.awaitCondition(ctx, s, s.hasCompleted, "Exited")
 	}
 	if c.applying && s.rollout == 0 {
-		_, err := (&waiter{Engine: c.Engine, app: s.App, quiet: true, condition: &readyCondition{newApp: s.Action == Create}}).run(ctx)
+		w := waiter{Engine: c.Engine, app: s.App, quiet: true, ports: &s.ports, condition: &readyCondition{newApp: s.Action == Create}}
+		_, err := w.run(ctx)
 		return err
 	}
 	return c.awaitCondition(ctx, s, s.works(time.Now()), "Healthy")
@@ -448,7 +459,7 @@ func (c *convergence) awaitCondition(ctx context.Context, s *service, met check,
 
 // await waits until the status of a service passes a check, and returns it.
 func (e *Engine) await(ctx context.Context, s *service, met check) (app.Status, error) {
-	return (&waiter{Engine: e, app: s.App, quiet: true, condition: &serviceCondition{met: met}}).run(ctx)
+	return (&waiter{Engine: e, app: s.App, quiet: true, ports: &s.ports, condition: &serviceCondition{met: met}}).run(ctx)
 }
 
 // report says in Docker's words what has happened to the containers of a service.

@@ -29,7 +29,7 @@ func externalMounts(p compose.Project) (all []externalMount) {
 
 // useExternalVolumes resolves the external volumes that a mounts. Volumes that belong to no Compose project are in the
 // default project, and are visible to all projects.
-func useExternalVolumes(a *app.App, mounts []externalMount, volumes []app.VolumeStatus) (notes []string) {
+func useExternalVolumes(a *app.App, mounts []externalMount, state State) (notes []string) {
 	project := app.ProjectOf(a.Name)
 	for _, m := range mounts {
 		i := slices.IndexFunc(a.Volumes, func(v app.Volume) bool { return v.Path == path.Clean(m.path) })
@@ -37,7 +37,7 @@ func useExternalVolumes(a *app.App, mounts []externalMount, volumes []app.Volume
 			continue
 		}
 
-		source, exists := externalVolume(volumes, m.source, m.name, project)
+		source, exists := externalVolume(state.Volumes, m.source, m.name, project)
 		if !exists && a.Volumes[i].ComposeName != "" {
 			continue // the project creates it
 		}
@@ -45,7 +45,12 @@ func useExternalVolumes(a *app.App, mounts []externalMount, volumes []app.Volume
 			a.Volumes[i].Source = source
 			a.Volumes[i].ComposeName = ""
 		}
-		if !exists {
+		isVisible := len(state.UserProjects) == 0 || slices.Contains(state.UserProjects, a.Volumes[i].Key(a.Name, 0).Project)
+		switch {
+		case exists:
+		case !isVisible:
+			notes = append(notes, fmt.Sprintf("the external volume %s is in none of the projects that this deploy has access to", m.name))
+		default:
 			notes = append(notes, fmt.Sprintf("the external volume %s doesn't exist yet: it starts empty", m.name))
 		}
 	}

@@ -14,15 +14,9 @@ import (
 func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTag) (note string) {
 	repository, named := imagetag.Split(a.Image)
 	hadRepository, running := imagetag.Split(have.Image)
-	switch inFile := a.Follow.Tags != ""; {
-	case !inFile && !have.Follow.InFile: // 'ltc update --follow' is not undone
-		a.Follow = have.Follow
-	case inFile:
-		a.Follow.InFile = true
-		a.Follow.HostAccess = have.Follow.HostAccess
-		if a.Follow.Settings() == have.Follow.Settings() {
-			a.Follow = a.Follow.OwnedLike(have.Follow)
-		}
+	a.Follow.HostAccess = have.Follow.HostAccess
+	if a.Follow.Settings() == have.Follow.Settings() {
+		a.Follow = have.Follow // with its owner
 	}
 
 	a.Follow.HostAccess = a.Follow.HostAccess && a.Follow.IsOn() && repository == hadRepository // granted per repository
@@ -66,4 +60,20 @@ func checkDowngrade(a, have app.App) (note string, err error) {
 
 	return "", fmt.Errorf("%s would no longer follow %s, and go back to an older version that may not understand the data in its volumes: "+
 		"put %s into the file, or go back first with 'ltc update %[1]s --image %[4]s'", a.Name, f.Tags, have.Image, a.Image)
+}
+
+// followWarnings names the services that would stay behind when another service with their image is updated automatically.
+func (d *Deployment) followWarnings(state State) (warnings []string) {
+	if !d.hasNews() {
+		return nil
+	}
+
+	for _, s := range d.Steps {
+		inherited := state.project(app.ProjectOf(s.App)).Follow
+		i := slices.IndexFunc(d.Steps, func(other Step) bool { return other.Want.LeavesBehind(&s.Want, inherited) })
+		if i >= 0 && !s.oneShot {
+			warnings = append(warnings, d.Steps[i].Want.LeftBehindWarning(s.App))
+		}
+	}
+	return warnings
 }

@@ -120,7 +120,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	}
 
 	specs := slices.DeleteFunc(slices.Clone(f.specs), func(s manifest.Spec) bool {
-		return !slices.ContainsFunc(steps, func(step Step) bool { return step.App == s.App.Name })
+		return f.keepsCurrentImage(s.App) || !slices.ContainsFunc(steps, func(step Step) bool { return step.App == s.App.Name })
 	})
 	specs = withHookImages(specs)
 	if state.Images, err = e.knownTags(ctx, specs); err != nil || o.Preview {

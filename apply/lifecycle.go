@@ -28,20 +28,20 @@ const launchTimeout = 10 * time.Second
 // awaitLaunches waits until no container of the chosen services is being started, and updates their statuses in place. A container's
 // first output can overtake its cell's report, and a script that has seen the output expects to find the container running.
 // A service that takes longer than launchTimeout, or is removed meanwhile, keeps the status that it had.
-func (e *Engine) awaitLaunches(ctx context.Context, p ComposeProject, services []string, all []app.Status) error {
+func (e *Engine) awaitLaunches(ctx context.Context, chosen []app.Status) error {
 	isLaunching := func(s app.Status) bool { return slices.ContainsFunc(s.Instances, app.Instance.Launching) }
 	hasLaunched := func(s app.Status, _ time.Time) (bool, error) { return !isLaunching(s), nil }
 	deadline := time.Now().Add(launchTimeout)
 
-	for i, s := range all {
-		if app.ProjectOf(s.App.Name) != p.Name || !p.chooses(services, &s.App) || !isLaunching(s) {
+	for i, s := range chosen {
+		if !isLaunching(s) {
 			continue
 		}
 
 		now, err := e.awaitStatus(ctx, s.App.Name, time.Until(deadline), hasLaunched)
 		switch {
 		case err == nil:
-			all[i] = now
+			chosen[i] = now
 		case !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, app.ErrNotFound):
 			return fmt.Errorf("wait for %s to start: %w", s.App.Name, err)
 		}
@@ -93,13 +93,14 @@ func (e *Engine) Kill(ctx context.Context, p ComposeProject, services []string, 
 	if err != nil {
 		return false, err
 	}
-	if err := e.awaitLaunches(ctx, p, services, all); err != nil {
+
+	takesAll := orphans && len(services) == 0
+	all = slices.DeleteFunc(all, func(s app.Status) bool { return !takesAll && !p.chooses(services, &s.App) })
+	if err := e.awaitLaunches(ctx, all); err != nil {
 		return false, err
 	}
 
-	all = slices.DeleteFunc(all, func(s app.Status) bool {
-		return !isLive(s) || (!p.chooses(services, &s.App) && (!orphans || len(services) > 0))
-	})
+	all = slices.DeleteFunc(all, func(s app.Status) bool { return !isLive(s) })
 	if len(all) == 0 {
 		return false, nil
 	}
@@ -116,7 +117,9 @@ func (e *Engine) Pause(ctx context.Context, p ComposeProject, services []string,
 	if err != nil {
 		return err
 	}
-	if err := e.awaitLaunches(ctx, p, services, all); err != nil {
+
+	all = slices.DeleteFunc(all, func(s app.Status) bool { return s.App.Origin.OneOff || !p.chooses(services, &s.App) })
+	if err := e.awaitLaunches(ctx, all); err != nil {
 		return err
 	}
 
@@ -131,7 +134,7 @@ func (e *Engine) Pause(ctx context.Context, p ComposeProject, services []string,
 
 	return inOrder(ctx, all, unordered, func(s app.Status) error {
 		switch {
-		case s.App.Origin.OneOff || !p.chooses(services, &s.App) || !isLive(s):
+		case !isLive(s):
 			return nil
 		case !hasContainer(s, from) && !paused:
 			return fail(Failed, fmt.Errorf("container %s is not paused", s.App.ContainerName(0)))

@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -46,6 +47,9 @@ type Source struct {
 	// copied without asking a cell, which would grant access based on the rights of this process.
 	Directories DirectoryMode
 
+	// KeepMounted names mounts, such as ./media or /srv/media, that are neither turned into volumes nor copied for a failover.
+	KeepMounted []string
+
 	// LeaveData names the directories and volumes whose data the services may go on without. Plan's error has their names.
 	LeaveData []string
 
@@ -67,7 +71,12 @@ type Source struct {
 	// using the files.
 	Written func() []string
 
+	// Variables returns the values that the cluster has for a project; nil stands for none. Load goes on after an error,
+	// which Engine.Prepare then returns.
+	Variables func(ctx context.Context, project string) (app.ProjectVariables, error)
+
 	reader *safefs.Reader // opens all files; see confine
+	again  *storedLoad    // set by LoadStored
 }
 
 // Files holds the apps, secrets and log drains described in a set of files.
@@ -84,13 +93,22 @@ type Files struct {
 	logDrains   []app.LogDrain   // with unique names
 	external    []externalMount
 	unsupported []string
+	localPaths  []string // of all files and directories that the apps need
 	uploads     Uploads
 	deferred    map[string]app.App // by name: the apps with binds as they were described, until placeBinds has run
 	local       localData
 	switches    []copySwitch
 	turns       []directoryTurn
-	bindNotes   []string // from placeBinds
-	reminders   []string // notes from placeBinds that say why edits here have no effect, so they are always reported
+	watchRules  []*watchRule // from Prepare
+	paths       []string     // the absolute paths of the app files and Compose files, in order
+	bindNotes   []string     // from placeBinds
+	reminders   []string     // notes from placeBinds that say why edits here have no effect, so they are always reported
+
+	stored       app.ReleaseSource // see Deployment.Source
+	edition      string            // the app.Declared.Edition of the apps that these files change
+	variables    []loadedVariables // one for each Compose project
+	variablesErr error             // of Source.Variables
+	running      []string          // the existing apps that the files describe, in any profile; set by checkVariables
 }
 
 // Load reads and validates the files of src. Even with an error, the result has the warnings and notes so far.
@@ -103,13 +121,19 @@ func Load(ctx context.Context, src Source) (*Files, error) {
 	return files, err
 }
 
-func loadFiles(ctx context.Context, src Source) (*Files, error) {
+func newFiles(src Source) *Files {
 	d := &Files{source: src, uploads: Uploads{reader: src.reader}, deferred: map[string]app.App{}}
+	d.edition = rand.Text()
+	d.uploads.Warn = func(format string, args ...any) { d.Warnings = append(d.Warnings, fmt.Sprintf(format, args...)) }
+	return d
+}
+
+func loadFiles(ctx context.Context, src Source) (*Files, error) {
+	d := newFiles(src)
 	if err := checkDirectoryMode(src.Directories); err != nil {
 		return d, err
 	}
 
-	d.uploads.Warn = func(format string, args ...any) { d.Warnings = append(d.Warnings, fmt.Sprintf(format, args...)) }
 	if len(src.Paths) == 0 {
 		if err := d.addComposeFiles(ctx); err != nil {
 			return d, err
@@ -122,9 +146,15 @@ func loadFiles(ctx context.Context, src Source) (*Files, error) {
 		}
 	}
 
-	d.set = cmp.Or(src.Set, d.set)
-	if len(d.unsupported) > 0 && !src.SkipUnsupported {
-		return d, &Failure{
+	d.noteUnusedFiles()
+	return d, d.finish()
+}
+
+// finish completes and checks d after the last file.
+func (d *Files) finish() error {
+	d.set = cmp.Or(d.source.Set, d.set)
+	if len(d.unsupported) > 0 && !d.source.SkipUnsupported {
+		return &Failure{
 			Kind: BadInput, Err: errors.New("some parts are not supported"), Details: d.unsupported,
 			Hint: "remove them from the file, or ignore them with --skip-unsupported",
 		}
@@ -133,7 +163,7 @@ func loadFiles(ctx context.Context, src Source) (*Files, error) {
 	for _, u := range d.unsupported {
 		d.Warnings = append(d.Warnings, "ignored: "+u)
 	}
-	return d, d.validate()
+	return d.validate()
 }
 
 // validate checks each app by itself, and that names are unique.
@@ -141,7 +171,7 @@ func (d *Files) validate() error {
 	var problems []string
 	seen := map[string]bool{}
 	for _, s := range d.specs {
-		if err := s.App.Validate(); err != nil {
+		if err := withRouteOptions(s.App, app.App{}, s.RouteOptions).Validate(); err != nil {
 			problems = append(problems, s.App.Name+": "+strings.ReplaceAll(err.Error(), "\n", "\n"+s.App.Name+": "))
 		}
 		if seen[s.App.Name] {
@@ -265,7 +295,10 @@ func (d *Files) parse(ctx context.Context, dir string, file compose.File) error 
 		return app.JoinName(name, project)
 	}
 
+	d.paths = append(d.paths, fileNames([]compose.File{file})...)
 	renameApps(specs, inProject)
+	d.fillUnset(ctx, specs)
+	d.keepPart(dir, []compose.File{file}, nil)
 	renameLogDrains(drains, inProject)
 	d.logDrains = append(d.logDrains, drains...)
 	return d.addSpecs(specs, dir, sourceFiles(file))
@@ -278,11 +311,12 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 		return fail(BadFile, err)
 	}
 
-	p, err := d.source.loadProject(ctx, full, files)
+	p, err := d.loadProject(ctx, full, files)
 	if err != nil {
 		return composeError(files, err)
 	}
 
+	d.keepProject(full, files, p)
 	project := cmp.Or(d.source.Project, p.Name)
 	d.Compose = ComposeProject{Name: project, Dir: full, Files: &p, reader: d.source.reader}
 	if len(d.specs) == 0 && p.Name != "" {
@@ -303,19 +337,13 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 		p.Specs[i].App.Origin.Files = fileNames(files)
 	}
 
+	d.paths = append(d.paths, fileNames(files)...)
 	d.secrets = append(d.secrets, p.Secrets...)
 	d.logDrains = append(d.logDrains, p.LogDrains...)
 	d.Notes = append(d.Notes, p.Notes...)
 	d.Warnings = append(d.Warnings, p.Warnings...)
 	d.unsupported = append(d.unsupported, p.Unsupported...)
 	return d.addSpecs(p.Specs, full, append(sourceFiles(files...), p.LocalFiles...))
-}
-
-func (src Source) loadProject(ctx context.Context, dir string, files []compose.File) (compose.Project, error) {
-	if src.Override != nil {
-		return compose.LoadOverridden(ctx, src.reader, dir, files, src.composeEnv(), *src.Override)
-	}
-	return compose.Load(ctx, src.reader, dir, files, src.composeEnv(), src.Services...)
 }
 
 // sourceFiles returns where files were read from: they may be links.
@@ -331,8 +359,17 @@ func sourceFiles(files ...compose.File) (all []manifest.LocalFile) {
 // addSpecs adds apps whose files are in dir, after warning about any file outside dir that the apps need or that local
 // lists. A user who applies somebody else's project must notice if the project uploads ~/.ssh.
 func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.LocalFile) error {
+	if d.source.again != nil {
+		return d.addStoredSpecs(specs, dir)
+	}
+
 	for _, s := range specs {
+		d.keepInputs(s, dir)
 		local = append(local, s.LocalFiles()...)
+	}
+	d.localPaths = append(d.localPaths, absPath(".env", dir))
+	for _, f := range local {
+		d.localPaths = append(d.localPaths, absPath(f.Path, dir))
 	}
 	if root := d.source.Repository; root != "" {
 		if err := checkInRepository(root, dir, local); err != nil {

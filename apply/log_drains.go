@@ -26,6 +26,10 @@ func (e *Engine) PreviewLogDrains(ctx context.Context, d *Deployment) (int, erro
 // putLogDrains sets the log drains that the files describe, removes the set's other drains, and returns the number of
 // changes. With dryRun, the changes are only reported. Problems are warnings, because apps can run without log drains.
 func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (changed int, err error) {
+	if again := d.source.again; again != nil && again.source.LogDrains == digestOf(d.logDrains) { // they may need an admin
+		return 0, nil
+	}
+
 	all, err := e.Brain.LogDrains(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("list the log drains: %w", err)

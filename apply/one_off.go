@@ -45,6 +45,8 @@ func (o OneOff) of(service app.App) app.App {
 	a.Readiness = &app.Check{Type: app.CheckNone}
 	a.PreStart = nil
 	a.Follow = app.Follow{}
+	a.Declared = nil
+	a.NoRoutes = !a.HasDefaultRoutes() // default routes would lack the passwords of the service's routes
 	a.Routes = nil
 	a.Addresses = nil
 	a.Clients = nil

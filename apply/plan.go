@@ -11,6 +11,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/app/appdiff"
+	"lattice/app/merge"
 	"lattice/apply/manifest"
 )
 
@@ -31,10 +32,17 @@ type Step struct {
 	Action  Action       `json:"action"`
 	Changes []app.Change `json:"changes,omitempty"` // of Update
 
+	ByHand     []app.Change `json:"by_hand,omitempty"`    // the settings made by hand that stay; From is the source's value
+	Overridden []app.Change `json:"overridden,omitempty"` // the changes that undo settings made by hand
+
+	seen *app.App // the app that the plan is based on; nil for Create and Remove
+
 	Want app.App `json:"-"` // the desired app, with the revision used for the comparison
 
 	Stored app.App `json:"-"` // set by Run: the app as stored by the brain
 	Err    error   `json:"-"` // set by Run: why the step failed, or the app didn't become healthy
+
+	warnings []string // see upgradeWarnings
 
 	newSecret  bool // a secret that it uses changes
 	secretOnly bool // and nothing else does
@@ -66,11 +74,22 @@ type State struct {
 	RouterPorts   []int          // the ports of the brain's router, which apps can share
 	ReservedPorts map[int]string // the brain's other ports, with the purpose of each
 
-	NeedsPermissions bool // the user is no admin; only set if that matters for ports
+	NeedsPermissions bool     // the user is no admin; only set if that matters for ports
+	UserProjects     []string // the projects that the user is limited to, if any; only set if there are external volumes
 
 	Images map[api.TagName]app.ImageTag // the tags for the names in the files; apps without a tag keep their last build
 
 	ChangedSecrets map[string][]string // the secrets whose content differs from the files, with the apps using each
+
+	LastFromSource map[string]app.App // by name, for the apps whose record is estimated; see merge.LastFromSource
+}
+
+// project returns the named project, with default settings if it doesn't exist yet.
+func (s State) project(name string) app.Project {
+	if i := slices.IndexFunc(s.Projects, func(p app.Project) bool { return p.Name == name }); i >= 0 {
+		return s.Projects[i]
+	}
+	return app.Project{Name: name}
 }
 
 // Options select the scope of a deployment.
@@ -78,6 +97,7 @@ type Options struct {
 	Prune    bool     // remove the set's apps that are in no file
 	Services []string // only these Compose services and their dependencies; empty: all
 	NoDeps   bool     // leave out the dependencies of Services
+	Reset    bool     // undo the settings made by hand, except for passwords and allow lists
 	Preview  bool     // Prepare changes and builds nothing, Up only reports the plan, and Run must not be called
 
 	Images ImageOptions
@@ -97,6 +117,10 @@ type Deployment struct {
 	secrets []secretContent // that have changed
 
 	handovers []handover
+	skipped   []string          // see app.AppInputs.Skipped
+	editions  map[string]string // by app, including skipped apps; see app.Declared.Edition
+
+	releaseKey string // see app.ReleaseRequest
 }
 
 // Plan is a pure function that compares files with the state of the cluster.
@@ -105,7 +129,7 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 		return nil, fail(BadInput, errors.New("--prune with standard input needs --set NAME, which says whose apps to remove"))
 	}
 
-	d := &Deployment{files: f, options: o}
+	d := &Deployment{files: f, options: o, editions: map[string]string{}}
 	live := liveApps(state.Apps)
 	if f.isInDefault(live) {
 		return nil, &Failure{
@@ -124,8 +148,14 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 
 	var problems []string
 	for _, spec := range f.specs {
-		spec.App = d.resolve(spec.App, live[spec.App.Name], state)
-		s, err := planApp(spec, live, f.set, f.source.Env)
+		var err error
+		if spec.App, err = d.resolve(spec, live[spec.App.Name], state); err != nil {
+			problems = append(problems, err.Error())
+			continue
+		}
+
+		spec.HasInstances = spec.HasInstances || o.Reset
+		s, err := planApp(spec, live, f.set)
 		note, downgrade := checkDowngrade(spec.App, live[spec.App.Name])
 		if err = cmp.Or(err, downgrade); err != nil {
 			problems = append(problems, err.Error())
@@ -140,6 +170,13 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 				"and no longer PORT, VCAP_* and CF_*: add those that it needs to environment")
 		}
 
+		if s.seen != nil {
+			d.compareWithHand(&s, *s.seen)
+			d.setEdition(&s)
+		}
+		if known, ok := state.LastFromSource[s.App]; ok && s.seen != nil && !o.Reset && !spec.ImageOnly {
+			s.warnings = s.upgradeWarnings(known)
+		}
 		s.addSecretChanges(state.ChangedSecrets)
 		d.Steps = append(d.Steps, s)
 	}
@@ -201,15 +238,12 @@ func (d *Files) formerProject(live map[string]app.App) (former string) {
 
 // planApp decides whether an app is created, updated or kept. An update recreates its containers if appdiff.Diff finds a change
 // in a field of app.Spec.
-func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[string]string) (Step, error) {
+func planApp(spec manifest.Spec, live map[string]app.App, set string) (Step, error) {
 	want := spec.App
 	have, there := live[want.Name]
 	if there && have.ApplySet != "" && set != "" && have.ApplySet != set {
 		return Step{}, fmt.Errorf("%s belongs to the set %s: use --set %s, or rename one of the two apps",
 			want.Name, have.ApplySet, have.ApplySet)
-	}
-	if err := resolveUnset(&want, spec.UnsetEnv, have, env); err != nil {
-		return Step{}, err
 	}
 
 	s := Step{App: want.Name, Action: Create, dependsOn: spec.DependsOn, replicas: want.Instances, impliedRestart: spec.ImpliedRestart}
@@ -217,22 +251,17 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 	s.detached = spec.Detached
 
 	if there {
+		s.seen = new(have)
 		want.ApplySet = have.ApplySet
 		want.Revision = have.Revision
 		want.DataPeers = have.DataPeers // see planHandovers
 		want.AppliedFrom = cmp.Or(want.AppliedFrom, have.AppliedFrom)
-		if want.Clients == nil {
-			want.Clients = have.Clients // `ltc connect` is not undone
-		}
 		if !spec.HasInstances {
 			want.Instances = have.Instances
 		}
 
 		s.Action = Keep
 		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // a missing AppliedFrom is filled in with the app's next change
-		if len(have.FileProtections) == 0 {                           // likewise, so an exported file is no change
-			have.FileProtections = want.FileProtections
-		}
 		s.Changes = appdiff.Diff(have, want.Inherit(have))
 		if len(s.Changes) > 0 {
 			s.Action = Update
@@ -243,20 +272,38 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 	return s, nil
 }
 
-// resolve returns a copy of an app from the files, completed with the values that depend on the cluster. have is the
-// current app.
-func (d *Deployment) resolve(a, have app.App, state State) app.App {
-	a = withImage(a.WithDefaults(), have, state.Images)
-	project := app.Project{Name: app.ProjectOf(a.Name)}
-	if i := slices.IndexFunc(state.Projects, func(p app.Project) bool { return p.Name == project.Name }); i >= 0 {
-		project = state.Projects[i]
-		a.MemoryMB = cmp.Or(a.MemoryMB, project.DefaultLimitMB()) // as the brain would, so that it isn't a change
+// resolve returns the app of spec, completed with the values that depend on the cluster and with the settings made by
+// hand. have is the current app, or zero.
+func (d *Deployment) resolve(spec manifest.Spec, have app.App, state State) (app.App, error) {
+	if spec.ImageOnly {
+		if have.Name == "" {
+			have = spec.App.Blank()
+		}
+		return merge.DeployImage(spec.App.Image, spec.App.Env, have), nil
 	}
+
+	project := state.project(app.ProjectOf(spec.App.Name))
+	spec.App = withRouteOptions(d.fitToCluster(spec.App, have, state), have, spec.RouteOptions)
+	if err := resolveUnset(&spec.App, spec.UnsetEnv, have, d.files.source.Env); err != nil {
+		return app.App{}, err
+	}
+
+	if known, ok := state.LastFromSource[have.Name]; ok {
+		have.Declared = merge.RefineEstimate(have, known)
+	}
+
+	a := d.mergeSettings(spec, have, project)
+	a.Volumes = d.files.hostConversions(&a, state).Apply(project.Name, a.Volumes) // for mounts that were added by hand
 	if note := keepFollowed(&a, have, project, state.Images[api.TagName{Project: project.Name, Name: a.Image}]); note != "" {
 		d.Notes = append(d.Notes, note)
 	}
+	return d.keepProtections(a, have, state.Apps), checkMerged(spec.App, have, a)
+}
 
-	for _, note := range useExternalVolumes(&a, d.files.external, state.Volumes) {
+// fitToCluster returns a copy of an app from the files with the image, volumes and ports that it gets in this cluster.
+func (d *Deployment) fitToCluster(a, have app.App, state State) app.App {
+	a = withImage(a.WithDefaults(), have, d.files.imageTags(a, have, state))
+	for _, note := range useExternalVolumes(&a, d.files.external, state) {
 		if !slices.Contains(d.Notes, note) {
 			d.Notes = append(d.Notes, note)
 		}
@@ -273,21 +320,7 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 
 	d.fitPorts(&a, have, state)
 	keepEarlierDefaults(&a, have)
-	keepSleep(&a, have)
-	return d.keepProtections(a, have, state.Apps)
-}
-
-// keepSleep keeps files that say nothing about sleep from undoing 'ltc update --sleep-after'. have is the app so far.
-func keepSleep(a *app.App, have app.App) {
-	a.SleepInFile = a.SleepAfter != 0 || a.SleepMode != "" || len(a.SleepPaths) > 0
-	switch {
-	case a.SleepAfter == have.SleepAfter && a.SleepMode == have.SleepMode && slices.Equal(a.SleepPaths, have.SleepPaths):
-		a.SleepInFile = have.SleepInFile // an exported file is no change
-	case !a.SleepInFile && !have.SleepInFile && !a.HostNetwork:
-		a.SleepAfter = have.SleepAfter
-		a.SleepMode = have.SleepMode
-		a.SleepPaths = have.SleepPaths
-	}
+	return a
 }
 
 // keepEarlierDefaults lets a Compose service deployed by an earlier version still find its data. The service keeps the

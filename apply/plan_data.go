@@ -73,6 +73,8 @@ func (d *Deployment) refusal(losses []dataLoss) error {
 
 	how := "add " + strings.Join(flags, " ")
 	switch {
+	case d.files.source.again != nil:
+		how = "add --no-deploy, then deploy the files with ltc, and " + how
 	case d.files.source.Repository == "":
 	case d.files.Compose.Files == nil:
 		how = "deploy the files once with 'ltc apply', and " + how

@@ -7,6 +7,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/appdiff"
+	"lattice/app/merge"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 )
@@ -22,6 +23,8 @@ type UpOptions struct {
 
 	NoStart  bool // containers are only created
 	DepsOnly bool // Options.Services are left alone: Up returns when their dependencies are ready
+
+	Watch bool // Prepare records the state of the local files, for Engine.Watch
 
 	AwaitHealth bool          // return only when all services run and pass their health checks, if any
 	WaitTimeout time.Duration // limits AwaitHealth and the wait for each dependency; 0: no limit
@@ -48,7 +51,14 @@ func (d *Deployment) selectServices(apps []app.Status) error {
 		}
 	}
 
-	d.Steps = slices.DeleteFunc(d.Steps, func(s Step) bool { return len(o.Services) > 0 && !wanted[s.App] })
+	isLeftOut := func(s Step) bool { return len(o.Services) > 0 && !wanted[s.App] }
+	for _, s := range d.Steps {
+		if (isLeftOut(s) || o.NoRecreate) && s.hasEditedSettings(!isLeftOut(s)) {
+			d.skipped = append(d.skipped, s.App)
+		}
+	}
+
+	d.Steps = slices.DeleteFunc(d.Steps, isLeftOut)
 	for i := range d.Steps {
 		s := &d.Steps[i]
 		s.named = s.named || len(o.Services) == 0
@@ -69,6 +79,26 @@ func (d *Deployment) selectServices(apps []app.Status) error {
 
 	d.findOrphans(apps)
 	return nil
+}
+
+// hasEditedSettings reports whether the files say something new about an app, apart from its image. If the deploy scales
+// the app anyway, the number of instances doesn't count either.
+func (s *Step) hasEditedSettings(isScaled bool) bool {
+	if s.Action != Update {
+		return false
+	}
+
+	before := s.seen.LastDeclared()
+	now := s.Want.LastDeclared()
+	now.Image = before.Image
+	now.Estimated = before.Estimated
+	if isScaled || s.Want.Instances == s.seen.Instances {
+		now.Instances = before.Instances
+	}
+	if s.impliedRestart && before.Restart == app.RestartNever { // set by an 'up' in the foreground
+		now.Restart = before.Restart
+	}
+	return !merge.Equal(before, now)
 }
 
 // step returns the step of a Compose service, or nil.
@@ -168,10 +198,14 @@ func (d *Deployment) applyUpOptions(attached bool) {
 		if !scale.Global {
 			scale.Instances = s.replicas
 		}
-		if attached && s.impliedRestart {
+		endsForGood := attached && s.impliedRestart && scale.Restart == s.Want.LastDeclared().Restart
+		if endsForGood {
 			scale.Restart = app.RestartNever
 		}
 		s.setScale(scale)
+		if endsForGood {
+			changeAsSource(&s.Want, func(scale *app.Scale, _ *app.Routing) { scale.Restart = app.RestartNever })
+		}
 		s.forced = (s.Action != Create && ((s.named && (o.ForceRecreate || o.RenewVolumes)) || (!s.named && o.RecreateDeps))) || s.isRedefined()
 	}
 }

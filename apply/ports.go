@@ -98,7 +98,7 @@ func (d *Deployment) fitPorts(a *app.App, have app.App, state State) {
 			}
 		}
 
-		if restricted && r.Protocol == app.TCP && r.Address.IsValid() {
+		if restricted && r.Protocol == app.TCP && r.Address.IsValid() && a.HasDefaultRoutes() {
 			a.NoRoutes = true // its URL would be a way past the address
 		}
 		routes = append(routes, parts...)
@@ -237,8 +237,15 @@ func (e *Engine) releasePorts(ctx context.Context, steps []Step) error {
 			continue
 		}
 
-		a.NoRoutes = a.NoRoutes || slices.ContainsFunc(a.PortRoutes, func(r app.PortRoute) bool { return moves(r) && r.Address.IsLoopback() })
-		a.PortRoutes = slices.DeleteFunc(a.PortRoutes, moves)
+		release := func(_ *app.Scale, routing *app.Routing) {
+			limitsURL := slices.ContainsFunc(routing.PortRoutes, func(r app.PortRoute) bool { return moves(r) && r.Address.IsLoopback() })
+			routing.NoRoutes = routing.NoRoutes || (limitsURL && routing.HasDefaultRoutes())
+			routing.PortRoutes = slices.DeleteFunc(slices.Clone(routing.PortRoutes), moves)
+		}
+		changeAsSource(&a, release)
+		if s.seen != nil {
+			changeAsSource(s.seen, release)
+		}
 		if _, err := e.Brain.UpdateApp(ctx, a, app.RolloutOptions{}, false); err != nil {
 			return fmt.Errorf("close the ports of %s that another service gets: %w", s.App, err)
 		}
@@ -263,7 +270,7 @@ func (e *Engine) PublishedPort(ctx context.Context, p ComposeProject, ask Compos
 	}
 
 	latest := []app.Status{s}
-	if err := e.awaitLaunches(ctx, p, []string{ask.Service}, latest); err != nil {
+	if err := e.awaitLaunches(ctx, latest); err != nil {
 		return app.PublishedPort{}, err
 	}
 	s = latest[0]

@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,9 +19,13 @@ import (
 // Prepare reads the cluster's state and returns the resulting Plan. Unless o.Preview is set, Prepare first pulls and
 // builds the images that o.Images asks for, and sets the secrets that the builds need.
 func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment, error) {
+	if !f.source.AsCompose {
+		e.reportFiles(f)
+	}
+
 	state, err := e.readState(ctx, f)
 	if err == nil {
-		err = e.placeBinds(ctx, f, state)
+		err = e.placeBinds(ctx, f, state, o.Preview)
 	}
 	if err != nil {
 		return nil, err
@@ -28,6 +33,9 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 
 	first, err := Plan(f, state, o) // before anything changes
 	if err != nil {
+		return nil, err
+	}
+	if err := f.checkVariables(first.Steps, state); err != nil {
 		return nil, err
 	}
 	if err := e.checkProtocol(ctx, first.Steps); err != nil {
@@ -39,17 +47,23 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 			return nil, err
 		}
 	}
-	if err := e.provideImages(ctx, f, first.Steps, &state, o); err != nil {
+	if f.watchRules, err = e.findWatchRules(first); err != nil { // before the builds, so that edits during them are noticed
 		return nil, err
 	}
 
-	secrets, err := e.compareSecrets(ctx, f, &state)
+	key := rand.Text()
+	if err := e.provideImages(app.WithReleaseKey(ctx, key), f, first.Steps, &state, o); err != nil {
+		return nil, err
+	}
+
+	secrets, err := e.compareSecrets(ctx, f, first.Steps, &state)
 	if err != nil {
 		return nil, err
 	}
 
-	d, err := e.plan(f, state, o, secrets)
+	d, err := e.plan(ctx, f, state, o, secrets)
 	if err == nil && !o.Preview {
+		d.releaseKey = key
 		err = e.switchCopies(ctx, d)
 	}
 	return d, err
@@ -57,9 +71,19 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 
 // checkProtocol returns an error if the brain is too old for one of the steps, so that a deploy doesn't stop halfway.
 func (e *Engine) checkProtocol(ctx context.Context, steps []Step) error {
+	if slices.ContainsFunc(steps, func(s Step) bool { return s.Action != Keep && len(s.Want.RemoveEnv) > 0 }) {
+		return e.Brain.RequireProtocol(ctx, app.Protocol4, "a variable without a value")
+	}
+
+	for _, s := range steps {
+		if slices.ContainsFunc(s.Want.Volumes, func(v app.Volume) bool { return v.KeepMounted }) && s.Action != Keep {
+			return e.Brain.RequireProtocol(ctx, app.Protocol4, "keeping read-only files mounted")
+		}
+	}
+
 	for _, s := range steps {
 		hasCopy := slices.ContainsFunc(s.Want.Volumes, func(v app.Volume) bool { return v.CopyOf != "" })
-		hasNewFields := hasCopy || s.Want.AllowOverlap || len(s.Want.DataPeers) > 0 || len(s.Want.FileProtections) > 0
+		hasNewFields := hasCopy || s.Want.AllowOverlap || len(s.Want.DataPeers) > 0
 		if hasNewFields && s.Action != Keep {
 			return e.Brain.RequireProtocol(ctx, app.Protocol3, "deploying "+s.App+" with this version of "+e.program())
 		}
@@ -79,7 +103,10 @@ func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps
 
 	state, err := e.readState(ctx, f)
 	if err == nil {
-		err = e.placeBinds(ctx, f, state)
+		err = e.placeBinds(ctx, f, state, true)
+	}
+	if err == nil {
+		err = f.checkVariables(nil, state)
 	}
 	if err == nil && len(f.switches)+len(f.turns) > 0 {
 		err = fail(BadInput, fmt.Errorf("data has to move between directories and volumes first: use '%s apply'", e.program()))
@@ -97,13 +124,17 @@ func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps
 		return nil, err
 	}
 
-	secrets, err := e.compareSecrets(ctx, f, &state)
+	var all []Step
+	for _, s := range f.specs {
+		all = append(all, Step{Want: s.App})
+	}
+	secrets, err := e.compareSecrets(ctx, f, all, &state)
 	if err != nil {
 		return nil, err
 	}
 
 	state.Apps, state.ChangedSecrets = nil, nil // so that each step creates its app
-	d, err := e.plan(f, state, Options{}, secrets)
+	d, err := e.plan(ctx, f, state, Options{}, secrets)
 	if err != nil {
 		return nil, err
 	}
@@ -124,12 +155,15 @@ func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps
 }
 
 // plan calls Plan and reports its notes.
-func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent) (*Deployment, error) {
+func (e *Engine) plan(ctx context.Context, f *Files, state State, o Options, secrets []secretContent) (*Deployment, error) {
 	d, err := Plan(f, state, o)
 	if err != nil {
 		return nil, err
 	}
 
+	if f.source.AsCompose && d.hasNews() {
+		e.reportFiles(f)
+	}
 	for _, note := range d.notes() {
 		e.Progress.Info("note: %s", note)
 	}
@@ -142,22 +176,37 @@ func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent)
 		e.Progress.Warn("this leaves %s unused; its data is kept%s", data, advice)
 	}
 
+	if err := e.checkNewMounts(ctx, d, state); err != nil {
+		return nil, err
+	}
+
+	e.warnOfSettings(d)
+	for _, warning := range d.followWarnings(state) {
+		e.Progress.Warn("%s", warning)
+	}
+	e.omitRecordsIfUnsupported(ctx, d.Steps)
 	d.secrets = secrets
 	return d, nil
 }
 
 // notes returns the messages shown before the steps begin. See Source.AsCompose.
 func (d *Deployment) notes() []string {
-	notes := slices.Concat(d.files.reminders, d.files.bindNotes, d.Notes)
-	switch changed := func(s Step) bool { return s.Action != Keep && !(d.options.DepsOnly && s.named) }; {
+	notes := slices.Concat(d.files.reminders, d.files.bindNotes, d.Notes, d.portsToOpen())
+	switch {
 	case !d.files.source.AsCompose:
 		return notes
-	case d.options.Preview, slices.ContainsFunc(d.Steps, changed):
+	case d.hasNews():
 		return slices.Concat(d.files.Notes, notes)
 	case d.options.DepsOnly && slices.ContainsFunc(d.Steps, Step.getsCopies): // a one-off container's writes don't reach this machine
 		return notes
 	}
 	return d.files.reminders
+}
+
+// hasNews reports whether d is a preview or changes an app. Otherwise, the 'compose' commands keep their remarks to themselves.
+func (d *Deployment) hasNews() bool {
+	changes := func(s Step) bool { return s.Action != Keep && !(d.options.DepsOnly && s.named) }
+	return d.options.Preview || slices.ContainsFunc(d.Steps, changes)
 }
 
 // getsCopies reports whether the step gives a volume with the copy of a directory to an app that is new or changed.
@@ -176,11 +225,22 @@ func (e *Engine) readState(ctx context.Context, f *Files) (s State, err error) {
 	if s.Volumes, err = e.Brain.Volumes(ctx); err != nil {
 		return s, fmt.Errorf("list the volumes: %w", err)
 	}
+	if s.LastFromSource, err = e.readLastFromSource(ctx, f, s.Apps); err != nil {
+		return s, err
+	}
 
 	if slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return s.App.PlacementRules.Platform != "" }) {
 		if s.Cells, err = e.cells(ctx); err != nil {
 			return s, err
 		}
+	}
+
+	if len(f.external) > 0 {
+		user, err := e.Brain.Session(ctx)
+		if err != nil {
+			return s, fmt.Errorf("ask for your projects: %w", err)
+		}
+		s.UserProjects = user.Projects
 	}
 
 	err = e.readPorts(ctx, f, &s)

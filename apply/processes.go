@@ -40,17 +40,17 @@ func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, servic
 	if err != nil {
 		return nil, fmt.Errorf("list the services: %w", err)
 	}
-	if err := e.awaitLaunches(ctx, p, services, apps); err != nil {
+
+	apps = slices.DeleteFunc(apps, func(s app.Status) bool {
+		named := slices.ContainsFunc(services, func(name string) bool { return p.AppName(name) == s.App.Name || name == s.App.ServiceName() })
+		return app.ProjectOf(s.App.Name) != p.Name || s.App.Image == "" || (len(services) > 0 && !named)
+	})
+	if err := e.awaitLaunches(ctx, apps); err != nil {
 		return nil, err
 	}
 
 	var own, oneOffs []ServiceContainer
 	for _, s := range apps {
-		named := slices.ContainsFunc(services, func(name string) bool { return p.AppName(name) == s.App.Name || name == s.App.ServiceName() })
-		if app.ProjectOf(s.App.Name) != p.Name || s.App.Image == "" || (len(services) > 0 && !named) {
-			continue
-		}
-
 		for i, in := range s.Instances { // in the order of app.SortInstances
 			leaving := in.Stopping && !(in.IsKept() && s.App.Stopped) // a container that is only being stopped stays
 			c := ServiceContainer{s.App, in}

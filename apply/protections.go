@@ -6,6 +6,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/imagetag"
+	"lattice/app/merge"
 	"lattice/apply/manifest"
 )
 
@@ -15,7 +16,16 @@ func (d *Deployment) keepProtections(a, have app.App, apps []app.Status) app.App
 		have = d.protectedPredecessor(a, apps)
 	}
 
-	a, notes := a.WithFileProtections().KeepProtections(have)
+	var defaults []app.Route
+	if a.HasDefaultRoutes() && a.Name == have.Name { // only a rename carries domains over
+		defaults = writtenOutRoutes(a, have)
+		a.Routes = defaults
+	}
+
+	a, notes := a.KeepProtections(have)
+	if merge.Equal(a.Routes, defaults) {
+		a.Routes = nil
+	}
 	d.Notes = append(d.Notes, notes...)
 	return a
 }

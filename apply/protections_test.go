@@ -2,6 +2,7 @@ package apply
 
 import (
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -22,8 +23,8 @@ func routedApp(t *testing.T, routes string) app.App {
 
 		host, _, _ := strings.Cut(words[0], "/")
 		r := app.Route{Host: host, Path: words[0][len(host):], Options: &app.RouteOptions{}}
-		if strings.HasSuffix(host, "-80") {
-			r.Port = 80
+		if _, port, ok := strings.Cut(host, "-"); ok {
+			r.Port, _ = strconv.Atoi(port)
 		}
 		for _, option := range words[1:] {
 			key, value, _ := strings.Cut(option, "=")
@@ -35,6 +36,12 @@ func routedApp(t *testing.T, routes string) app.App {
 	}
 
 	return a.WithDefaults()
+}
+
+// deployed returns a as a deploy of its file leaves it.
+func deployed(a app.App) app.App {
+	a.Declared = app.Declare(a)
+	return a
 }
 
 func planOver(t *testing.T, have, file app.App) (step Step, notes string) {
@@ -53,6 +60,7 @@ func TestPlanOnlyRemovesProtectionsThatAFileHasSet(t *testing.T) {
 		lan  = " allow=10.0.0.0/8"
 		both = "web" + me + ", web-80" + me
 	)
+	otherPort := func(a *app.App) { a.Ports = []int{81} }
 	atLoopback := func(a *app.App) {
 		a.PortRoutes = []app.PortRoute{{ExternalPort: 8000, Port: 80, Address: netip.MustParseAddr("127.0.0.1")}}
 	}
@@ -71,20 +79,20 @@ func TestPlanOnlyRemovesProtectionsThatAFileHasSet(t *testing.T) {
 		"changed by hand":       {lastFile: "a" + me, have: "a" + you, file: "a" + me, want: "a" + you, note: "keeps"},
 		"changed in the file":   {have: "a" + me, file: "a" + you, want: "a" + you},
 		"removed by hand":       {lastFile: "a" + me, have: "a", file: "a" + me, want: "a" + me},
-		"another host":          {have: "a" + me, file: "b", want: "b" + me, note: "of b,"},
+		"another host":          {lastFile: "a", have: "a" + me, file: "b", want: "b" + me, note: "of b,"},
 		"a second host":         {have: "a" + me, file: "a, b", want: "a" + me + ", b" + me, note: "of a, b,"},
 		"what was open":         {have: "a" + me + ", a/pub, b", file: "a, a/pub, b", want: "a" + me + ", a/pub, b", note: "of a,"},
 		"a new path":            {have: "a" + me, file: "a, a/x", want: "a" + me + ", a/x" + me, note: "of a, a/x,"},
-		"a path by hand":        {have: "a, a/x" + me + lan, file: "b", want: "b, b/x" + me + lan, note: "of b/x,"},
+		"a path by hand":        {lastFile: "a", have: "a, a/x" + me, file: "b", want: "b, a/x" + me + ", b/x" + me, note: "b/x,"},
 		"beside the file's":     {have: "a" + me + ", b", file: "a, b" + you, want: "a" + me + ", b" + you, note: `"a:basic-auth="`},
-		"another port":          {have: both, change: func(a *app.App) { a.Ports = []int{81} }, want: "web" + me, note: "of web,"},
+		"another port":          {have: both, change: otherPort, want: "web" + me + ", web-81" + me, note: "of web,"},
 		"renamed":               {have: both, change: func(a *app.App) { a.Name = "x" }, want: "x" + me + ", x-80" + me, note: "x keeps"},
 		"no routes":             {have: both, change: func(a *app.App) { a.NoRoutes = true }, note: "set its password again"},
 		"loopback only":         {have: "web" + me, change: atLoopback, want: "web" + me + " allow=127.0.0.0/8 allow=::1", note: "keeps"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			have := routedApp(t, tt.have)
-			have.FileProtections = routedApp(t, tt.lastFile).WithFileProtections().FileProtections
+			have.Declared = app.Declare(routedApp(t, tt.lastFile))
 			file := routedApp(t, tt.file)
 			if tt.change != nil {
 				tt.change(&file)
@@ -126,7 +134,7 @@ func TestPlanKeepsThePasswordForAllRoutes(t *testing.T) {
 	}{
 		"of unknown origin": {protected, open, 1},
 		"an empty list":     {protected, emptied, 0},
-		"from the file":     {protected.WithFileProtections(), open, 0},
+		"from the file":     {deployed(protected), open, 0},
 	} {
 		if step, _ := planOver(t, tt.have, tt.file); len(step.Want.Access.BasicAuth) != tt.users {
 			t.Errorf("%s: got %v, want %d users", name, step.Want.Access, tt.users)
@@ -136,10 +144,10 @@ func TestPlanKeepsThePasswordForAllRoutes(t *testing.T) {
 
 // Otherwise the same allow list, set by hand later, would count as the file's.
 func TestPlanForgetsProtectionsThatHaveLeftTheFile(t *testing.T) {
-	have := routedApp(t, "a allow=10.0.0.0/8").WithFileProtections()
+	have := deployed(routedApp(t, "a allow=10.0.0.0/8"))
 	have.Routes[0].Options = nil
 
-	if step, _ := planOver(t, have, routedApp(t, "a")); step.Action != Update || len(step.Want.FileProtections) > 0 {
-		t.Errorf("got %s with %v, want an update without fingerprints", step.Action, step.Want.FileProtections)
+	if step, _ := planOver(t, have, routedApp(t, "a")); step.Want.Declared.Routes[0].Options != nil {
+		t.Error("the record still has the allow list")
 	}
 }

@@ -86,7 +86,7 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 
 // PrepareSource is like Prepare for a directory with a Dockerfile or with source for buildpacks. The directory is
 // built, and the plan gives the image and the variables in env to the app with the given full name. An existing app
-// keeps all other settings.
+// loses the variables that only an earlier call gave it, and keeps all other settings.
 func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[string]string, preview bool) (*Deployment, error) {
 	short, project := app.SplitName(name)
 	a, err := e.appOrDefault(ctx, name)
@@ -94,13 +94,21 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 		return nil, err
 	}
 
+	source := app.ReleaseSource{App: name, Variables: []string{"*"}, BuildArgs: buildArgsIn(dir)}
+	args := buildArgs(source, env)
+	source.Apps = map[string]app.AppInputs{name: {Build: digestOf(args)}}
+
 	image := app.ClusterImagePrefix + project + "/" + short
 	if !preview {
 		r := app.BuildRequest{Build: app.Build{Image: image, Source: filepath.Base(dir)}, Project: BuildProject(name)}
 		if _, err := safefs.InspectLink(filepath.Join(dir, "Dockerfile")); errors.Is(err, fs.ErrNotExist) {
 			r.Builder = buildpacks.AutoBuilder
+			e.Progress.Info("Using buildpacks, because there is no Compose file, app file or Dockerfile.")
+		} else {
+			e.Progress.Info("Using Dockerfile.")
 		}
 
+		r.Args = args
 		made, err := e.Build(ctx, r, dir, BuildTarget{Apps: []app.App{a}})
 		if err != nil {
 			return nil, err
@@ -110,33 +118,76 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 		}
 		image = untagged(made.Image) + "@" + made.Digest
 	}
+	return e.planImage(ctx, source, a, app.Spec{Image: image, Env: env}, preview)
+}
 
+// PrepareStoredApp is PrepareSource for the source of an earlier release. The app keeps its image.
+func (e *Engine) PrepareStoredApp(ctx context.Context, source app.ReleaseSource, env map[string]string) (*Deployment, error) {
+	s, err := e.Brain.App(ctx, source.App)
+	if err != nil {
+		return nil, err
+	}
+	if digestOf(buildArgs(source, env)) != source.Apps[source.App].Build {
+		e.Progress.Warn("%s", notRebuilt(source.App, source.Author.Trigger))
+	}
+	if commit, ok := s.App.Env[app.CommitVariable]; ok { // the app may have been rolled back
+		env = maps.Clone(env)
+		env[app.CommitVariable] = commit
+	}
+	return e.planImage(ctx, source, s.App, app.Spec{Image: s.App.Image, Env: env}, false)
+}
+
+var (
+	argWord        = regexp.MustCompile(`(\w[\w.-]*)(?:=(?:"(?:\\.|[^"])*"|'[^']*'|\S)*)?`) // NAME or NAME=DEFAULT
+	argInstruction = regexp.MustCompile(`(?im)^[ \t]*ARG[ \t]((?:.*\\\r?\n)*.*)`)
+)
+
+// buildArgsIn returns app.ReleaseSource.BuildArgs for a directory. A Dockerfile only gets the variables that it
+// declares, because builds act on some others, such as HTTP_PROXY.
+func buildArgsIn(dir string) (names []string) {
+	dockerfile, err := readFile(nil, filepath.Join(dir, "Dockerfile"))
+	if err != nil {
+		return []string{"*"}
+	}
+
+	for _, match := range argInstruction.FindAllSubmatch(dockerfile.Content, -1) {
+		for _, word := range argWord.FindAllSubmatch(match[1], -1) {
+			names = append(names, string(word[1]))
+		}
+	}
+	return sortedSet(names)
+}
+
+// buildArgs returns the variables in env that the build of source gets.
+func buildArgs(source app.ReleaseSource, env map[string]string) map[string]string {
+	args := map[string]string{}
+	for name, value := range env {
+		if slices.Contains(source.BuildArgs, name) || slices.Equal(source.BuildArgs, []string{"*"}) {
+			args[name] = value
+		}
+	}
+	return args
+}
+
+// planImage plans to give a, the current or default app, the image and the variables of want.
+func (e *Engine) planImage(
+	ctx context.Context, source app.ReleaseSource, a app.App, want app.Spec, preview bool,
+) (_ *Deployment, err error) {
 	var state State
 	if a.Image != "" {
 		state.Apps = []app.Status{{App: a}}
 	}
 
-	if a.Image != image {
-		a.Image = image
-		a.Digest = ""
-		a.ImageVolumes = nil
-		a.ImagePlatforms = nil
-		a.ImageCheck = nil
-		a.Origin.Image = ""
-	}
-
-	if len(env) > 0 {
-		all := map[string]string{}
-		maps.Copy(all, a.Env)
-		maps.Copy(all, env)
-		a.Env = all
-	}
 	if a.Compose { // starting the containers relies on information from Plan
 		if state, err = e.readState(ctx, &Files{}); err != nil {
 			return nil, err
 		}
 	}
-	return Plan(&Files{set: cmp.Or(a.ApplySet, short), specs: []manifest.Spec{{App: a}}}, state, Options{Preview: preview})
+
+	spec := manifest.Spec{App: app.App{Name: a.Name, Spec: want}, ImageOnly: true}
+	short, _ := app.SplitName(a.Name)
+	files := &Files{set: cmp.Or(a.ApplySet, short), specs: []manifest.Spec{spec}, stored: source}
+	return e.plan(ctx, files, state, Options{Preview: preview}, nil)
 }
 
 // appOrDefault returns the named app, or else a new app without an image.

@@ -12,8 +12,8 @@ import (
 	"lattice/app/redact"
 )
 
-// Run carries out the steps of d, sets their results, and waits until the apps run. A failed step only blocks the steps
-// of dependent apps, and prevents pruning. ran is false if Run gave up before the first step, or ctx has ended.
+// Run carries out the steps of d, sets their results, and waits until the apps run. If a step fails, the brain undoes
+// the whole release. ran is false if Run gave up before the first step, or ctx has ended.
 //
 // Unlike Up, Run keeps instance counts that the files don't set, and leaves stopped apps alone.
 func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
@@ -24,11 +24,23 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 		}
 	}
 
+	release, err := e.beginRelease(ctx, d, app.TriggerApply)
+	if err != nil {
+		return false, err
+	}
+
+	ctx = d.inRelease(ctx)
 	c := newConvergence(e, d, true)
+	var appsRun bool // then the release stays, even if pruning is declined or fails
 	defer func() {
 		if err != nil {
 			c.resumePredecessors(ctx)
 		}
+		progress := release.progressAfter(ctx, err)
+		if appsRun {
+			progress = release.progressAfter(ctx, nil)
+		}
+		err = release.end(ctx, progress, err)
 	}()
 
 	if err := c.setUp(ctx, d); err != nil {
@@ -63,6 +75,7 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 	}
 
 	e.reportSteps(ctx, append(begun, plain...))
+	appsRun = len(failed) == 0
 	if len(failed) > 0 && len(d.pruned()) > 0 {
 		e.Progress.Warn("no apps were removed, because some steps failed")
 	} else if err := e.prune(ctx, d.pruned(), confirmed); err != nil {
@@ -74,6 +87,9 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 // setUp makes the preparations for the first step.
 func (c *convergence) setUp(ctx context.Context, d *Deployment) (err error) {
 	err = c.checkPorts(ctx, slices.DeleteFunc(slices.Clone(d.Steps), func(s Step) bool { return c.NoStart || c.leaves(&s) }))
+	if err == nil {
+		err = c.recordSources(ctx, d)
+	}
 	if err == nil {
 		err = c.haltOutdated(ctx)
 	}
@@ -93,6 +109,7 @@ func (c *convergence) setUp(ctx context.Context, d *Deployment) (err error) {
 func (e *Engine) reportSteps(ctx context.Context, begun []*Step) {
 	for _, s := range begun {
 		e.Progress.StepEnded(ctx, *s)
+		e.reportPortsOfStep(ctx, s)
 		for _, d := range s.Stored.UnusedVolumes(&s.have.App) { // Plan knows of all others
 			if s.Stored.Name != "" && slices.Contains(s.have.App.ImplicitVolumes(), d.Mount) && volumeAt(s.Stored, d.Mount.Path) < 0 {
 				e.Progress.Warn("the new image of %s leaves %s unused; its data is kept", s.App, d)
@@ -184,8 +201,7 @@ func (e *Engine) update(ctx context.Context, s *Step, o app.RolloutOptions) (app
 		return now.App, nil
 	}
 
-	// Somebody may have set a password while images were built. That makes no new revision, so the brain would see no conflict.
-	s.Want, _ = s.Want.KeepProtections(now.App)
+	e.rebase(s, now.App)
 	return e.Brain.UpdateApp(ctx, s.Want, o, false)
 }
 
@@ -223,9 +239,7 @@ func (e *Engine) warnOfConflicts(ctx context.Context, begun []*Step) {
 
 	for _, v := range volumes {
 		if len(v.Conflicts) > 0 && slices.ContainsFunc(v.Apps, func(name string) bool { return users[name] }) {
-			e.Progress.Warn("volume %s: these files have changed here and in the volume, where they stay as they are: %s; "+
-				"'%s cp FILE APP:PATH' copies yours",
-				v.VolumeKey, strings.Join(v.Conflicts, ", "), e.program())
+			e.Progress.Warn("volume %s: %s; %s", v.VolumeKey, v.ConflictText(), app.ConflictAdvice)
 		}
 	}
 }

@@ -3,7 +3,9 @@ package apply
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	"lattice/app"
 	"lattice/apply/compose"
 )
 
@@ -14,10 +16,15 @@ type secretContent struct {
 	inUse   bool // apps have it, and get new containers
 }
 
-// compareSecrets returns the files' secrets that have changed, and records them in state.
-func (e *Engine) compareSecrets(ctx context.Context, f *Files, state *State) (changed []secretContent, err error) {
+// compareSecrets returns the secrets of the steps' apps that have changed in the files, and records them in state. Other secrets
+// aren't read. Builds set their own.
+func (e *Engine) compareSecrets(ctx context.Context, f *Files, steps []Step, state *State) (changed []secretContent, err error) {
 	state.ChangedSecrets = map[string][]string{}
 	for _, s := range f.secrets {
+		if !slices.ContainsFunc(steps, func(step Step) bool { return step.mountsSecret(s.Name) }) {
+			continue
+		}
+
 		content, err := readSecretOf(s)
 		if err != nil {
 			return nil, err
@@ -34,6 +41,11 @@ func (e *Engine) compareSecrets(ctx context.Context, f *Files, state *State) (ch
 	}
 
 	return changed, nil
+}
+
+// mountsSecret reports whether the app of s mounts the secret with a unique name.
+func (s Step) mountsSecret(name string) bool {
+	return slices.ContainsFunc(s.Want.Secrets, func(f app.SecretFile) bool { return s.Want.SecretName(f.Secret) == name })
 }
 
 func readSecretOf(s compose.Secret) ([]byte, error) {

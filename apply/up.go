@@ -49,21 +49,48 @@ func (e *Engine) beginUp(ctx context.Context, d *Deployment, attached bool) (*co
 		c.preview(orphans)
 		return c, nil
 	}
-	if err := e.removeWithDrains(ctx, orphans, c.StopTimeout, false); err != nil { // first, because others may need their ports
+
+	release, err := e.beginRelease(ctx, d, app.TriggerUp)
+	if err != nil {
 		return nil, err
 	}
-	return c, c.setUp(ctx, d)
+
+	ctx = d.inRelease(ctx)
+	c.release = release
+	c.attached = attached
+	err = e.removeWithDrains(ctx, orphans, c.StopTimeout, false) // first, because others may need their ports
+	if err == nil {
+		err = c.setUp(ctx, d)
+	}
+	if err != nil {
+		return nil, c.endUp(ctx, err)
+	}
+	return c, nil
 }
 
-// finishUp carries out the steps, and reports their results.
-func (c *convergence) finishUp(ctx context.Context, d *Deployment) error {
-	c.run(ctx)
+// endUp ends the release with the result of its steps, unless it has ended, and returns the command's error.
+func (c *convergence) endUp(ctx context.Context, err error) error {
+	progress := c.release.progressAfter(ctx, err)
+	if progress == app.ReleaseAbandoned && c.attached {
+		progress = app.ReleaseStopped
+	}
+	return c.release.end(ctx, progress, err)
+}
+
+// finishUp carries out the steps, reports their results, and ends the release.
+func (c *convergence) finishUp(ctx context.Context, d *Deployment) (err error) {
+	defer func() { err = c.endUp(ctx, err) }()
+
+	c.run(d.inRelease(ctx))
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	begun, failed := c.results()
 	if !c.NoStart {
 		c.reportSteps(context.WithoutCancel(ctx), begun) // a container that exits at once may end ctx
+	}
+	if !c.NoStart && !c.attached && len(failed) == 0 {
+		c.reportListeners(ctx)
 	}
 	return outcome(failed, len(c.services), "started")
 }

@@ -35,7 +35,8 @@ type Attachment struct {
 	// Leave, if not nil, is called when ctx ends, and reports whether the services should keep running.
 	Leave func() bool
 
-	// Line receives the containers' output, and Exited is then called for each exit. The calls are never concurrent.
+	// Line receives the output of the containers and their hooks (see app.LogLine.HookOutput), and Exited is then called for each
+	// exit. The calls are never concurrent.
 	Line   func(l app.LogLine) error
 	Exited func(in app.Instance, restarting bool)
 }
@@ -76,6 +77,7 @@ func (e *Engine) UpAttached(ctx context.Context, d *Deployment, a Attachment) (c
 	f := &foreground{
 		convergence: c, Attachment: a, shown: map[string]bool{}, latest: map[string]app.Status{}, exits: map[string]int{},
 		printed: map[string]uint64{}, lines: make(chan app.LogLine), statuses: make(chan app.Status), failures: make(chan error),
+		lastEvents: map[instanceKey]time.Time{},
 	}
 	for _, shown := range shown {
 		f.shown[shown.Name] = true
@@ -109,9 +111,17 @@ type foreground struct {
 	printed map[string]uint64     // by GUID: the sequence number of its last line
 	waiting map[string]time.Time  // by GUID: when the exit began to wait for the last log lines
 
+	lastEvents map[instanceKey]time.Time // when the cell wrote its latest line about the instance
+
 	code           int
 	aborted, coded bool // code comes from the container that caused the abort, or from ExitCodeFrom
 	abortsStarts   bool // services that haven't started yet never will
+}
+
+// An instanceKey is the app and the index of an instance.
+type instanceKey struct {
+	app   string
+	index int
 }
 
 // follow starts the services and shows their activity until the services have ended.
@@ -124,7 +134,7 @@ func (f *foreground) follow(ctx context.Context, d *Deployment) (err error) {
 	defer endStarts()
 
 	if err := f.openLogs(ctx, streaming, &all, d.files.Compose.Name); err != nil {
-		return err
+		return f.endUp(ctx, err)
 	}
 
 	started := make(chan error, 1)
@@ -250,7 +260,10 @@ func (f *foreground) openLogs(ctx, streaming context.Context, all *sync.WaitGrou
 func (f *foreground) watch(ctx context.Context, s *service) {
 	<-s.ordered
 	err := client.RetryStream(ctx, func(ctx context.Context) error {
-		return f.Brain.WatchApp(ctx, s.App, func(now app.Status) error { return client.SendTo(ctx, f.statuses, now) })
+		return f.Brain.WatchApp(ctx, s.App, func(now app.Status) error {
+			s.ports.update(f.Progress, now)
+			return client.SendTo(ctx, f.statuses, now)
+		})
 	}, func(error) {}) // the logs warn
 	if errors.Is(err, app.ErrNotFound) {
 		client.SendTo(ctx, f.statuses, app.Status{App: app.App{Name: s.App}})
@@ -270,11 +283,16 @@ func (f *foreground) refresh(ctx context.Context) {
 
 func (f *foreground) print(l app.LogLine) error {
 	f.printed[l.GUID] = l.Seq
+	if l.Source == app.SourceCell {
+		f.lastEvents[instanceKey{l.App, l.Index}] = l.At
+	}
+
+	_, isHook := l.HookOutput()
 	switch {
 	case !f.shown[l.App]:
 	case l.IsDropNotice():
 		f.Progress.Warn("%s: %s", l.App, l.Text)
-	case l.Source == app.SourceApp:
+	case l.Source == app.SourceApp, isHook:
 		return f.Line(l)
 	}
 	return nil
@@ -298,7 +316,7 @@ func (f *foreground) tellExits(now time.Time) {
 		f.decide(in)
 		x := in.LastExit
 		since := cmp.Or(waited[in.LastExit.GUID], now)
-		if f.shown[in.App] && (!x.LogDone || f.printed[x.GUID] < x.LogSeq) {
+		if f.shown[in.App] && !f.hasLastLines(in) {
 			if now.Sub(since) < lastLinesTimeout {
 				f.waiting[x.GUID] = since
 				continue
@@ -309,6 +327,18 @@ func (f *foreground) tellExits(now time.Time) {
 		f.exits[in.ID] = in.Exits
 		f.Exited(in, in.State != app.Completed)
 	}
+}
+
+// hasLastLines reports whether all output up to an instance's last exit has arrived. The output of hooks is among the cell's lines,
+// before the line about the exit.
+func (f *foreground) hasLastLines(in app.Instance) bool {
+	exit := in.LastExit
+	service := f.latest[in.App].App
+	hasHooks := len(service.PostStart)+len(service.PreStop) > 0
+	if hasHooks && f.lastEvents[instanceKey{in.App, in.Index}].Before(exit.At) {
+		return false
+	}
+	return exit.LogDone && f.printed[exit.GUID] >= exit.LogSeq
 }
 
 // decide records the effect of an exit on the command, and may be called repeatedly for the same exit.
@@ -386,9 +416,9 @@ func (c *convergence) restoreRestartPolicies(ctx context.Context) error {
 			continue
 		}
 
-		err := c.changeScale(ctx, s.App, func(scale *app.Scale) {
-			if scale.Restart == app.RestartNever {
-				scale.Restart = app.RestartOnFailure
+		err := c.changeScale(ctx, s.App, func(a *app.App) {
+			if a.Restart == app.RestartNever && a.LastDeclared().Restart == app.RestartNever {
+				changeAsSource(a, func(scale *app.Scale, _ *app.Routing) { scale.Restart = app.RestartOnFailure })
 			}
 		})
 		if err != nil {

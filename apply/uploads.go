@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,9 +24,10 @@ const maxUnasked = 100_000_000
 type Uploads struct {
 	Warn func(format string, args ...any) // required; told about files that are skipped, such as sockets
 
-	reader *safefs.Reader
-	packed map[string]upload // by digest
-	dirs   map[string]string // digests of the directories of volumes, which several apps may have, by path
+	reader  *safefs.Reader
+	packed  map[string]upload // by digest
+	dirs    map[string]string // digests of the directories of volumes, which several apps may have, by path
+	sources map[string]string // digests of all local files and directories that were packed, by path
 }
 
 type upload struct {
@@ -130,7 +132,13 @@ func (u *Uploads) read(path, dir, skip string) (archive.Files, error) {
 	if u.reader == nil {
 		u.reader = &safefs.Reader{}
 	}
-	return archive.PackFiles(u.reader, path, skip, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
+	if u.sources == nil {
+		u.sources = map[string]string{}
+	}
+
+	packed, err := archive.PackFiles(u.reader, path, skip, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
+	u.sources[path] = packed.Digest
+	return packed, err
 }
 
 // Upload uploads the files that apps need and the cluster doesn't have. The user is asked before more than 100 MB are
@@ -139,6 +147,12 @@ func (e *Engine) Upload(ctx context.Context, u *Uploads, apps ...app.App) error 
 	if u.reader.HasFollowedLinks() { // the registry refuses files that differ from those that were packed
 		if err := e.confineByCluster(ctx, u.reader); err != nil {
 			return err
+		}
+	}
+
+	for _, path := range slices.Sorted(maps.Keys(u.sources)) {
+		if slices.ContainsFunc(apps, func(a app.App) bool { return slices.Contains(a.FileDigests(), u.sources[path]) }) {
+			e.warnOfPlaceholders(u.reader, path, includeAll)
 		}
 	}
 

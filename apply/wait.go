@@ -62,6 +62,8 @@ type waiter struct {
 
 	// quiet shows neither states nor logs, so that several waiters can run at once.
 	quiet bool
+
+	ports *portWarnings // of a Compose service; nil for other apps, whose states name a wrong port
 }
 
 // A condition is the state that a waiter waits for.
@@ -143,6 +145,7 @@ func (w *waiter) watch(ctx context.Context, p Watcher, met check) (s app.Status,
 		select {
 		case s = <-statuses:
 			p.Update(s)
+			w.ports.update(w.Progress, s)
 			if in, waits := s.WaitsForPeer(); waits && !announced[in.Reason] {
 				announced[in.Reason] = true
 				p.Warn("the rollout of " + w.app + " " + in.Reason)

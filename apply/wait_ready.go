@@ -87,7 +87,7 @@ func (c *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool 
 		c.runningSince[in.GUID] = now
 		return false
 	}
-	return now.Sub(since) >= stableAfter
+	return now.Sub(since) >= stableAfter && !in.Settling
 }
 
 // isOnTrial reports whether an instance belongs to an automatic update, or to a revision that has been rolled back.

@@ -39,7 +39,7 @@ type rolledOutCondition struct {
 	revision uint64
 
 	newContainers map[string]bool // by container GUID: whether it belongs to the new revision
-	worstCrash    app.Instance    // the instance of the new revision with the most crashes
+	worstCrash    app.Instance    // the instance of the new revision with the most crashes, or that never became ready
 	updated       int             // running instances of the new revision at the last check
 	rollbackState string          // after a failure: state of the previous revision
 	failedAt      time.Time       // when the failure was first seen
@@ -83,7 +83,7 @@ func (c *rolledOutCondition) recordContainers(s app.Status) {
 
 	for _, in := range s.Instances {
 		c.newContainers[in.GUID] = in.Revision == c.revision
-		if in.Revision == c.revision && in.Crashes > c.worstCrash.Crashes {
+		if in.Revision == c.revision && (in.Crashes > c.worstCrash.Crashes || in.Cause == app.CauseReadyTimeout) {
 			c.worstCrash = in
 		}
 	}
@@ -123,7 +123,7 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 		if s.App.Rollout.Ignores(in.Index) {
 			continue
 		}
-		if (in.WaitsForRoom() || in.Unplaceable()) && !slices.Contains(reasons, in.Reason) {
+		if (in.WaitsForRoom() || lacksCell(in)) && !slices.Contains(reasons, in.Reason) {
 			reasons = append(reasons, in.Reason)
 		}
 	}
@@ -140,7 +140,7 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	return &Failure{
 		Kind: NoRoom,
 		Err: fmt.Errorf("no %s for revision %d of %s: %d of %s updated",
-			whatIsMissing(reasons), c.revision, s.App.Name, moved, human.Instances(s.App.DesiredInstances())),
+			whatIsMissing(reasons), c.revision, s.App.Name, moved, human.Instances(s.App.PlacedInstances())),
 		Details: append(reasons, rolloutContinues),
 	}
 }
@@ -170,7 +170,7 @@ func (c *rolledOutCondition) crashedInstance(s app.Status) (app.Instance, func(a
 	return c.worstCrash, func(l app.LogLine) bool {
 		fresh, seen := c.newContainers[l.GUID]
 		return fresh || (!seen && l.At.After(began))
-	}, c.worstCrash.Crashes > 0
+	}, c.worstCrash.Crashes > 0 || c.worstCrash.Cause == app.CauseReadyTimeout
 }
 
 func (c *rolledOutCondition) addAdvice(f *Failure, program, name string) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -25,7 +26,8 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 	}
 
 	if rollingOut(s.App) { // a rollout has a separate time limit, except for finding room
-		if !slices.ContainsFunc(s.Instances, needsHelp) {
+		cannotBeCreated := s.App.Stopped && slices.ContainsFunc(s.Instances, lacksCell)
+		if !cannotBeCreated && !slices.ContainsFunc(s.Instances, needsHelp) {
 			c.rollout.stalledSince = time.Time{}
 		}
 		c.rollout.revision = s.App.Revision
@@ -36,9 +38,15 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 	return false, c.placementError(s, now)
 }
 
+// lacksCell reports whether no cell takes a new instance, or the successor of a stopped one.
+func lacksCell(in app.Instance) bool {
+	return in.Unplaceable() || strings.HasPrefix(in.Reason, "can't be replaced: ")
+}
+
 // needsHelp reports whether an instance waits for something that doesn't end by itself, unlike a backup or a move of its volume.
 func needsHelp(in app.Instance) bool {
-	return in.Cause == app.CauseRoom || in.Cause == app.CausePlatform || in.Cause == app.CauseHostPath
+	onlyCellIsUnfit := strings.Contains(in.Reason, " and nowhere else: ") || strings.Contains(in.Reason, "it can only run with ")
+	return onlyCellIsUnfit || in.Cause == app.CauseRoom || in.Cause == app.CausePlatform || in.Cause == app.CauseHostPath
 }
 
 func (c *serviceCondition) addAdvice(f *Failure, program, name string) {
@@ -91,9 +99,10 @@ func ExitCode(in app.Instance) int {
 }
 
 // hasExited reports whether Docker would call a container exited. Docker doesn't restart a container without a restart
-// policy.
+// policy. In an update, the brain decides how many crashes are too many.
 func (s *service) hasExited(in app.Instance) bool {
-	return in.State == app.Completed || (s.impliedRestart && s.launched && newExits(s.have, in) > 0)
+	countsCrashes := s.impliedRestart && s.launched && s.rollout == 0
+	return in.State == app.Completed || (countsCrashes && newExits(s.have, in) > 0)
 }
 
 // count returns for how many of the service's current containers test is true, or its first error.
@@ -102,9 +111,10 @@ func (s *service) count(now app.Status, test func(in app.Instance, name string) 
 		return 0, errSkipped // the wait for the rollout says why
 	}
 
+	brainDecides := s.rollout != 0 && !now.App.Rollout.Ended()
 	for _, in := range currentContainers(now) {
 		passed, err := test(in, now.App.ContainerName(in.Index))
-		if err != nil && s.rollout == 0 { // else the brain decides
+		if err != nil && !brainDecides {
 			return n, err
 		}
 		if passed {
@@ -159,16 +169,13 @@ func (s *service) isUp(in app.Instance, name string) (bool, error) {
 	return in.Ready(), nil
 }
 
-// settleTime is how long a container without a health check must run to count as working. Docker Compose looks for the first
-// time after as long, so people rely on 'up --wait' to notice a program that fails at once.
-const settleTime = 500 * time.Millisecond
-
 // works returns the check of 'up --wait', for a service that had started at a time.
 func (s *service) works(started time.Time) check {
 	return func(now app.Status, at time.Time) (bool, error) {
 		n, err := s.count(now, s.isUp)
-		settled := !s.launched || s.rollout != 0 || now.App.ReadinessCheck() != nil || at.Sub(started) >= settleTime
-		return n >= now.App.Instances && settled, err
+		settled := !s.launched || s.rollout != 0 || now.App.ReadinessCheck() != nil || at.Sub(started) >= app.SettleTime
+		unconfirmed := slices.ContainsFunc(currentContainers(now), func(in app.Instance) bool { return in.Settling })
+		return n >= now.App.Instances && settled && !unconfirmed, err
 	}
 }
 

@@ -27,10 +27,15 @@ type watchSession struct {
 
 // Watch applies the rules of develop.watch for the services of d, and keeps their copies of files and directories up to
 // date, until ctx is done. Progress is reported to log. A failure after a change is only a warning.
+//
+// d must have been prepared with UpOptions.Watch. The changes since then are applied first.
 func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)) error {
-	w := &watchSession{Engine: e, options: d.options, files: d.files, log: log}
-	if err := w.findRules(ctx, d.Steps); err != nil {
-		return err
+	w := &watchSession{Engine: e, options: d.options, files: d.files, log: log, rules: d.files.watchRules}
+	if len(w.rules) == 0 {
+		return &Failure{
+			Kind: BadInput, Err: errors.New("none of the selected services is configured for watch"),
+			Hint: "add a 'develop' section; mounted directories show changes without it",
+		}
 	}
 
 	var paths []string
@@ -54,48 +59,46 @@ func (e *Engine) Watch(ctx context.Context, d *Deployment, log func(line string)
 		}
 	}
 
+	changed := changedSinceStart(w.rules)
 	log("Watch enabled")
 	for ctx.Err() == nil {
-		changed, err := events.next(ctx)
 		if err = errors.Join(err, w.handle(ctx, changed)); err != nil && ctx.Err() == nil {
 			e.Progress.Warn("not all changes were applied: %v", err)
 		}
+		changed, err = events.next(ctx)
 	}
 
 	log("Watch disabled")
 	return nil
 }
 
-func (w *watchSession) findRules(ctx context.Context, steps []Step) error {
-	apps, err := w.Brain.Apps(ctx)
-	if err != nil {
-		return fmt.Errorf("list the services: %w", err)
+// findWatchRules returns the rules for the services of d, or none without UpOptions.Watch.
+func (e *Engine) findWatchRules(d *Deployment) (all []*watchRule, err error) {
+	if !d.options.Watch {
+		return nil, nil
 	}
 
-	live := liveApps(apps)
-	for _, s := range w.files.specs {
-		if !slices.ContainsFunc(steps, func(step Step) bool { return step.App == s.App.Name }) {
+	for _, s := range d.files.specs {
+		step := d.step(s.App.ServiceName())
+		if step == nil {
 			continue
 		}
 
-		rules, warnings, err := watchRulesOf(w.files.source.reader, s, live[s.App.Name])
+		running := step.Want
+		if d.options.Preview || (d.options.NoRecreate && step.Action != Create) {
+			running = step.have.App
+		}
+		rules, warnings, err := watchRulesOf(d.files.source.reader, s, running)
 		if err != nil {
-			return err
+			return nil, err
 		}
 
 		for _, text := range warnings {
-			w.Progress.Warn("%s", text)
+			e.Progress.Warn("%s", text)
 		}
-		w.rules = append(w.rules, rules...)
+		all = append(all, rules...)
 	}
-
-	if len(w.rules) == 0 {
-		return &Failure{
-			Kind: BadInput, Err: errors.New("none of the selected services is configured for watch"),
-			Hint: "add a 'develop' section; mounted directories show changes without it",
-		}
-	}
-	return nil
+	return all, nil
 }
 
 // handle applies the rules to changed paths, in Docker Compose's order: rebuilds, copies, restarts, commands.

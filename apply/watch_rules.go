@@ -32,6 +32,15 @@ type watchRule struct {
 	// copied has the tarball.State of each local file as last copied to the volume. The map is nil unless the rule is
 	// for a volume, which has the only copy of the service's writes.
 	copied map[string]string
+
+	atStart map[string]fileStamp // by path: the local files when the rule was made
+}
+
+// A fileStamp changes when a file is edited. A directory's stamp only has the mode.
+type fileStamp struct {
+	mode     fs.FileMode
+	size     int64 // in bytes
+	modified int64 // Unix time in nanoseconds
 }
 
 // watchRulesOf returns the rules for a service that runs as live, and warnings.
@@ -71,8 +80,10 @@ func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules [
 		if err != nil {
 			return nil, nil, fail(BadInput, fmt.Errorf("service %s: develop.watch: %w", r.service, err))
 		}
+
+		r.atStart = r.stamps()
 		if r.copied != nil {
-			for _, name := range r.files() {
+			for name := range r.atStart {
 				r.copied[name] = tarball.State(r.reader, name)
 			}
 		}
@@ -153,6 +164,38 @@ func (r *watchRule) files() (all []string) {
 		return nil
 	})
 	return all
+}
+
+// stamps returns the stamps of the rule's files, by path.
+func (r *watchRule) stamps() map[string]fileStamp {
+	all := map[string]fileStamp{}
+	for _, name := range r.files() {
+		switch info, err := safefs.InspectLink(name); {
+		case err != nil: // it has just been removed
+		case info.IsDir():
+			all[name] = fileStamp{mode: fs.ModeDir}
+		default:
+			all[name] = fileStamp{info.Mode(), info.Size(), info.ModTime().UnixNano()}
+		}
+	}
+	return all
+}
+
+// changedSinceStart returns the sorted paths that were created, edited or removed since the rules were made.
+func changedSinceStart(rules []*watchRule) (paths []string) {
+	for _, r := range rules {
+		now := r.stamps()
+		for _, stamps := range []map[string]fileStamp{r.atStart, now} {
+			for name := range stamps {
+				if now[name] != r.atStart[name] {
+					paths = append(paths, name)
+				}
+			}
+		}
+	}
+
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
 // changes returns the changes to send to the containers, given the changed local paths that the rule applies to.

@@ -140,3 +140,12 @@ func addChanges[T any](b table.Batch, kind string, old, next map[string]T) error
 func RemoveCredentials(store table.Store, b table.Batch) error {
 	return errors.Join(b.DeleteAll(store, KindTrust), b.DeleteAll(store, kindTokens), b.DeleteAll(store, KindCells))
 }
+
+// ForgetCells deletes the enrollments in a store that isn't in use, so that every cell has to join again.
+func ForgetCells(store table.Store) error {
+	b := table.Batch{}
+	if err := b.DeleteAll(store, KindCells); err != nil {
+		return err
+	}
+	return table.WriteInParts(store, b)
+}

@@ -1,6 +1,7 @@
 package cells
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -27,6 +28,9 @@ type PrivateNetwork struct {
 
 	// Isolated has the networks of apps and tasks that don't reach their whole project, by unique name.
 	Isolated map[string][]string
+
+	// RunsAs has the apps that tasks on this cell run as, by unique names. Such a task reaches the same apps as its app does.
+	RunsAs map[string]string
 
 	// Containers can't connect to ControlPorts, over TCP and UDP, neither on this host nor on Machines, which are all
 	// addresses of all machines of the cluster. The range of host ports on these machines is closed to containers, too.
@@ -60,6 +64,7 @@ func (n PrivateNetwork) MayConnect(name, protocol string, to netip.AddrPort) boo
 
 // admits reports whether the app or task with a unique name may connect to a port of s.
 func (n PrivateNetwork) admits(s Service, name, protocol string, port uint16) bool {
+	name = cmp.Or(n.RunsAs[name], name)
 	client := app.ClientName(name)
 	project := app.ProjectOf(name)
 	other := app.ProjectOf(s.App)

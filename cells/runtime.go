@@ -38,6 +38,10 @@ type Runtime interface {
 	// never ran.
 	Start(ctx context.Context, s Spec) error
 
+	// UpdateFiles brings the user's files in a volume up to date, as Start does. It does nothing if no Start has copied
+	// files to the volume yet. The files must have been pulled.
+	UpdateFiles(ctx context.Context, m Mount) error
+
 	// Wait blocks until the container's process has ended and returns the exit status. The error is app.ErrNotFound if
 	// there is no such container.
 	Wait(ctx context.Context, guid string) (Exit, error)
@@ -167,6 +171,8 @@ type Mount struct {
 	Subpath  string // see app.Volume
 	NoCopy   bool   // see app.Volume
 	Btrfs    bool   // Dir is in the image of a volume with snapshots
+
+	FilesOrigin app.FilesOrigin
 }
 
 // A SecretFile is a file that must not be written to a disk.
@@ -223,6 +229,7 @@ type Exit struct {
 type Usage struct {
 	MemoryBytes int64         // without caches that the kernel can drop immediately
 	CPU         time.Duration // since the start
+	OOMKills    int64         // processes that the kernel has killed for lack of memory since the start
 }
 
 // A Container is an entry of Runtime.List.

@@ -38,6 +38,11 @@ type Traffic interface {
 	// Tap watches the packets to a connected container. ports are the ports on which the container is known to listen.
 	Tap(l Attachment, ports []int) (Tap, error)
 
+	// WatchClients watches a container from its first packet, and so must be called between Reserve and Attach. The caller must
+	// call end once, which may be after Release. It returns false only if no client has sent the container anything. Health
+	// checks and refused connections don't count.
+	WatchClients(l Attachment) (end func() (hadClients bool))
+
 	// Accepted returns the incoming TCP connections of a container.
 	Accepted(in NetNS) ([]sockets.Connection, error)
 

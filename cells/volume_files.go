@@ -16,6 +16,10 @@ type VolumeFiles struct {
 	Digest    string            // Volume.Files; empty if nothing was copied
 	Files     map[string]string // the state of each file, by path, in a format that the runtime defines
 	Conflicts []string          `json:"-"` // the files that were not copied again because of changes by the app
+
+	Source  string            `json:",omitempty"` // app.FilesOrigin.Source
+	Foreign map[string]bool   `json:",omitempty"` // the Files that are never deleted, such as those that were in the volume first
+	Wanted  map[string]string `json:",omitempty"` // for each conflict, the state that resolves it; "" if that is no file
 }
 
 // maxConflicts limits the conflicts that are reported.

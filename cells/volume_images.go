@@ -60,6 +60,10 @@ type VolumeImages interface {
 	// and epoch, and with neither Fence nor Discard. So once Desired shows a fence, no snapshot is added.
 	Receive(ctx context.Context, id, from string, epoch uint64, s app.Snapshot, r io.Reader) error
 
+	// PrepareMove makes the last snapshot of a move possible if any of the volumes is unwritable: it releases the room that
+	// is held back for that, and mounts failed images again. No container may use the volumes meanwhile.
+	PrepareMove(ids []string) error
+
 	// Strand changes the kind of a snapshot to app.SnapshotStranded.
 	Strand(id, name string) error
 

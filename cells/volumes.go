@@ -24,6 +24,10 @@ type Volumes interface {
 	SetDesired([]app.DesiredVolume) error
 	Run(ctx context.Context, stop StopUsers, log *slog.Logger)
 
+	// DiskFault returns what Run has found wrong with the disk, and never waits for the disk. Changed signals every change of the
+	// result.
+	DiskFault() app.DiskFault
+
 	// CanSnapshot returns nil if the cell supports volumes with snapshots, or else an error with the reason and a
 	// remedy.
 	CanSnapshot() error

@@ -35,7 +35,8 @@ func TestApplyGit(t *testing.T) {
 	u.says(add+" --force -e A=1 -e B=2", "web.shop created.", "The project shop is at the commit "+commit[:7], "exit 0")
 	u.says("ltc revisions web.shop", commit[:7])
 	u.says("ltc apply --git "+repo.URL+" --interval 2h", "is at the commit "+commit[:7], "exit 0") // it keeps the token
-	u.says("! ltc apply --git "+repo.URL+"2 --project shop -e B=3", "aren't kept for another URL: to have A, use", "exit 0")
+	u.says("! ltc env unset --project shop NONE", "there is no variable", "exit 0")
+	u.says("echo C=3 | ltc env import --project shop -", "web.shop unchanged.", "Changed C", "exit 0")
 
 	quiet := func(args, want string) {
 		t.Helper()
@@ -43,6 +44,11 @@ func TestApplyGit(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", args, got, want)
 		}
 	}
+
+	quiet("env set --project shop --no-deploy D=4", "shop")
+	quiet("env unset --project shop B", "shop")
+	u.says("ltc apply --git "+repo.URL+" --unset-env C", "exit 0")
+	quiet("env list", "A\nD")
 
 	for _, args := range []string{"repositories", "repository list", "repository status", "repository sync --force"} {
 		quiet(args, "shop")

@@ -65,7 +65,11 @@ func (c *fakeCopies) Restore(
 
 func (c *fakeCopies) PlanVolume(context.Context, string, app.VolumeBackupPlan) error { return nil }
 
-func (c *fakeCopies) Status() app.BackupStatus { return app.BackupStatus{Passphrase: true} }
+func (c *fakeCopies) Status() app.BackupStatus {
+	return app.BackupStatus{Passphrase: true, Location: "/backups"}
+}
+
+func (c *fakeCopies) OnBrain() string { return "" }
 
 func (c *fakeCopies) List(context.Context) ([]app.VolumeBackup, error) { return c.backups, nil }
 

@@ -16,11 +16,11 @@ var everydayCommands = []group{
 // topics has every command once.
 var topics = []group{
 	{"apps", "Run, change and inspect apps", "create update list status scale restart stop start revisions rollback remove"},
-	{"deploy", "Deploy from app files, Compose files and Git", "apply diff export deploys repository compose"},
+	{"deploy", "Deploy from app files, Compose files and Git", "apply diff export releases repository compose"},
 	{"debug", "Logs, shells and troubleshooting", "logs events explain exec ssh cp top log-drain doctor test debug-logs support-bundle"},
 	{"alerting", "Get told when something breaks", "alerts alert"},
 	{"network", "Routes, domains and connections between apps", "routes domain ca connect disconnect connections"},
-	{"data", "Volumes, secrets, services and config files", "volumes secret service config-files"},
+	{"data", "Volumes, secrets, services and config files", "volumes env secret service config-files"},
 	{"batch", "Tasks and schedules", "run tasks task cancel-task delete-task submit-task schedule schedules unschedule"},
 	{"builds", "Builds, images and registries", "build builders push images registry"},
 	{"access", "Users and projects", "user projects ssh-key"},
@@ -37,10 +37,10 @@ const maxUngroupedOptions = 18
 // appOptions groups the options of the commands that describe an app or a task.
 var appOptions = []group{
 	{title: "Common options", names: "image name instances memory-mb env unset-env env-file ports http-route volume secret file " +
-		"rm detach time-zone concurrency keep remove"},
+		"as rm detach time-zone concurrency keep remove"},
 	{title: "Image", names: "build builder image-file pull image-command registry-username registry-password-stdin"},
 	{title: "Task", names: "retries ttl result-file callback"},
-	{title: "Rollout", names: "strategy max-in-flight ignore-down allow-overlap promote"},
+	{title: "Rollout", names: "strategy max-in-flight ignore-down allow-overlap no-implied-checks promote"},
 	{title: "Automatic updates", names: "follow no-follow follow-window follow-interval follow-notify follow-host-access"},
 	{title: "Routes", names: "add-route remove-route default-routes no-routes route-option tcp-route no-tcp-routes udp-route no-udp-routes"},
 	{title: "Health check", names: "check-url check-port check-command check-interval check-timeout check-failures check-statuses no-check"},
@@ -59,7 +59,7 @@ var appOptions = []group{
 
 // applyOptions groups the options of apply.
 var applyOptions = []group{
-	{title: "Files", names: "file set prune skip-unsupported leave-data"},
+	{title: "Files", names: "file set prune reset skip-unsupported leave-data"},
 	{title: "Git repositories", names: "git branch path interval env env-file unset-env token-file ca ssh-key host-key"},
 	{title: "General options", names: "dry-run force no-wait timeout output project quiet help"},
 }

@@ -68,6 +68,7 @@ func TestQuiet(t *testing.T) {
 		{"volumes backups", "db.data.0.00000001-false"},
 		{"volumes restore db.data.0.00000001-false --force", "db.data.0.00000001-false"},
 		{"volumes backups remove db.data.0.00000001-false", "db.data.0.00000001-false"},
+		{"volumes backups location", "/backups"},
 		{"volumes move db --to cell-2", "db/data/0"},
 		{"volumes remove db --force", "db/data/0"},
 		{"diff -f " + apps, "api"},
@@ -171,12 +172,12 @@ func TestQuiet(t *testing.T) {
 	}
 
 	// Their output is data, or they need files, a terminal, this machine, a Git server or several brains.
-	// TestApplyGit has deploys and repository.
+	// TestApplyGit has releases and repository.
 	others := strings.Fields(
 		`backup brain build build-droplet ca compose completion config config-files cp dashboard debug-logs docs doctor down exec export
 		export-droplet firewall-rules import-droplet install launch-droplet login logout logs push registry-login remove-droplet restore
 		simulate ssh ssh-key-add ssh-key-remove support-bundle sync target-add target-remove target-use test tunnel uninstall up
-		user-passwd visualize recover brains-remove deploys repository
+		user-passwd visualize recover brains-remove releases repository env
 		volumes-backups-passphrase volumes-backups-check volumes-backups-status`)
 
 	var missing func(cmd *cobra.Command)

@@ -100,7 +100,7 @@ func TestAdviceForABrainAndTwoCellsHelps(t *testing.T) {
 	const set = "ltc volumes set --cluster --failover auto"
 	u.run(set + " --no-wait")
 	c.Wait("a third cell is missed", func() bool { return strings.Contains(u.volume().Problem, "three cells") })
-	u.says(set+" --no-wait", "'sudo lattice install up'", "'ltc cell drain CELL'")
+	u.says(set+" --no-wait", "'sudo lattice install up'", "'ltc cell drain CELL'", "protects nothing yet")
 
 	c.AddCellToBrain(clustertest.WithPeerPort)
 	u.run("ltc cell drain local")

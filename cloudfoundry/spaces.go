@@ -347,7 +347,11 @@ func (c *call) removeSpace(s spaceRecord) error {
 	reset.Quota = &api.QuotaChange{MemoryMB: none, Instances: none, Volumes: none, VolumeMB: none, ImageMB: none, DefaultMemoryMB: none}
 	reset.SharedQuota = &app.SharedQuota{}
 	reset.RemoveDomains = s.Domains
-	if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset); err != nil {
+	p, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset)
+	if err == nil && len(p.Networks) > 0 {
+		_, err = c.lattice.ChangeProject(c.r.Context(), s.Project, api.ProjectChange{DisallowNetworks: p.Networks})
+	}
+	if err != nil {
 		return err
 	}
 

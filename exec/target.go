@@ -41,7 +41,7 @@ func FindInstance(st app.Status, index int) (app.Instance, error) {
 		return all[i], nil
 	}
 	if why == nil {
-		why = fmt.Errorf("%s has no instances: scale or start it first: %w", name, app.ErrConflict)
+		why = app.Conflict("%s has no instances: scale or start it first", name)
 	}
 	return app.Instance{}, why
 }
@@ -72,15 +72,15 @@ func noSuchInstance(st app.Status) error {
 
 func notRunningError(in app.Instance) error {
 	if in.Reason != "" {
-		return fmt.Errorf("%s does not run, it is %s (%s): %w", in.Name(), in.State, in.Reason, app.ErrConflict)
+		return app.Conflict("%s does not run, it is %s (%s)", in.Name(), in.State, in.Reason)
 	}
-	return fmt.Errorf("%s does not run, it is %s: %w", in.Name(), in.State, app.ErrConflict)
+	return app.Conflict("%s does not run, it is %s", in.Name(), in.State)
 }
 
 // FindTask returns the running container of a task.
 func FindTask(t app.Task) (app.Instance, error) {
 	if t.Instance == nil || t.Instance.GUID == "" || t.State == app.Completed {
-		return app.Instance{}, fmt.Errorf("task %s does not run, it is %s: %w", t.Name, t.State, app.ErrConflict)
+		return app.Instance{}, app.Conflict("task %s does not run, it is %s", t.Name, t.State)
 	}
 	return *t.Instance, nil
 }

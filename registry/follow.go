@@ -24,17 +24,45 @@ const (
 	maxTagListBytes = 16 << 20
 )
 
-// Newest returns the version that an app of a project should have when following pattern, or the image's tag if pattern
-// is empty. Newest downloads and stores nothing, and never answers from the cache. ctx carries the user's
-// app.Principal. The error is an app.ErrImageUnavailable if the registry fails or has asked for a pause, or if no tag
-// matches.
-func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (v app.ImageVersion, err error) {
+// CurrentVersion returns the version that the tag of an image points to, for an app of a project. It downloads and stores
+// nothing, and never answers from the cache. ctx carries the user's app.Principal. The error is an
+// app.ErrImageUnavailable if the registry fails or has asked for a pause.
+func (r *Registry) CurrentVersion(ctx context.Context, project, image string) (app.ImageVersion, error) {
+	v := app.ImageVersion{Image: image}
+	err := r.poll(ctx, project, image, func(ctx context.Context, x ref, p puller) (err error) {
+		if x.host == "" {
+			v.Digest, err = r.Resolve(ctx, image, "", app.PullCredentials{})
+			return err
+		}
+
+		return r.lookUp(ctx, x, p, func(c *repoClient) (err error) {
+			v.Digest, err = c.digest(ctx, x.tag)
+			return err
+		})
+	})
+	return v, err
+}
+
+// TagsToFollow returns all tags of an image's repository. It fails like CurrentVersion, and if the pattern matches none of them.
+func (r *Registry) TagsToFollow(ctx context.Context, project, image, pattern string) (tags []string, err error) {
+	err = r.poll(ctx, project, image, func(ctx context.Context, x ref, p puller) (err error) {
+		tags, err = r.listTags(ctx, x, p)
+		if err == nil && imagetag.Newest(pattern, x.tag, tags) == "" {
+			return &pullError{x, "neither this tag nor a newer one in its registry matches " + pattern + "; check the pattern", app.ErrInvalid}
+		}
+		return err
+	})
+	return tags, err
+}
+
+// poll calls ask with a timeout, if the user of ctx may follow an image in a project.
+func (r *Registry) poll(ctx context.Context, project, image string, ask func(context.Context, ref, puller) error) error {
 	x, err := parseRef(image)
 	if err != nil {
-		return v, err
+		return err
 	}
 	if err := r.cfg.Upstreams.checkAllowed(x); err != nil {
-		return v, err
+		return err
 	}
 
 	ctx, cancel := context.WithTimeout(Polling(ctx), time.Minute)
@@ -42,43 +70,10 @@ func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (
 
 	p := newPuller(ctx, app.JoinName("follow", project), app.PullCredentials{})
 	if x.host == "" && !p.MayPull(x.repo) {
-		return v, app.Forbidden("the image %s can't be followed: of the cluster's images, only those named %s%s/NAME belong to the project",
+		return app.Forbidden("the image %s can't be followed: of the cluster's images, only those named %s%s/NAME belong to the project",
 			image, app.ClusterImagePrefix, project)
 	}
-
-	v.Image = image
-	if pattern != "" {
-		tags, err := r.listTags(ctx, x, p)
-		if err != nil {
-			return v, err
-		}
-
-		newest := imagetag.Newest(pattern, x.tag, tags)
-		if newest == "" {
-			return v, &pullError{x, "neither this tag nor a newer one in its registry matches " + pattern + "; check the pattern", app.ErrInvalid}
-		}
-
-		repository, _ := imagetag.Split(image)
-		if newest != x.tag {
-			v.Image = repository + ":" + newest
-		}
-		if x, err = parseRef(v.Image); err == nil { // the tag comes from the registry
-			err = r.cfg.Upstreams.checkAllowed(x)
-		}
-		if err != nil {
-			return v, err
-		}
-	}
-	if x.host == "" {
-		v.Digest, err = r.Resolve(ctx, v.Image, "", app.PullCredentials{})
-		return v, err
-	}
-
-	err = r.lookUp(ctx, x, p, func(c *repoClient) (err error) {
-		v.Digest, err = c.digest(ctx, x.tag)
-		return err
-	})
-	return v, err
+	return ask(ctx, x, p)
 }
 
 // IsRestricted reports whether an image is from another registry that only restricted users have chosen. Connections

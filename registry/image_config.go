@@ -147,17 +147,34 @@ func (r *Registry) readManifest(ctx context.Context, x ref, dgst string, as pull
 	return m, json.Unmarshal(payload, &m)
 }
 
-// readBlob returns a small blob.
-func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as puller) (data []byte, err error) {
+// readBlob returns a small blob, and stores it.
+func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as puller) ([]byte, error) {
+	data, downloaded, err := r.peekBlob(ctx, x, dgst, as)
+	if err != nil || !downloaded {
+		return data, err
+	}
+
 	repo, err := r.repository(ctx, x.localRepo())
 	if err != nil {
 		return nil, err
 	}
 
+	r.gcLock.RLock()
+	defer r.gcLock.RUnlock()
+	_, _ = repo.Blobs(ctx).Put(ctx, "application/octet-stream", data) // on a full disk, it is downloaded again when needed
+	return data, nil
+}
+
+// peekBlob returns a small blob from the storage, or else from its registry.
+func (r *Registry) peekBlob(ctx context.Context, x ref, dgst digest.Digest, as puller) (data []byte, downloaded bool, err error) {
+	repo, err := r.repository(ctx, x.localRepo())
+	if err != nil {
+		return nil, false, err
+	}
+
 	r.restore(ctx, x.localRepo(), blob{Digest: dgst})
-	blobs := repo.Blobs(ctx)
-	if data, err = blobs.Get(ctx, dgst); !errors.Is(err, distribution.ErrBlobUnknown) || x.host == "" {
-		return data, err
+	if data, err = repo.Blobs(ctx).Get(ctx, dgst); !errors.Is(err, distribution.ErrBlobUnknown) || x.host == "" {
+		return data, false, err
 	}
 
 	err = r.lookUp(ctx, x, as, func(u *repoClient) error {
@@ -175,12 +192,5 @@ func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as p
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-
-	r.gcLock.RLock()
-	defer r.gcLock.RUnlock()
-	_, _ = blobs.Put(ctx, "application/octet-stream", data) // on a full disk, it is downloaded again when needed
-	return data, nil
+	return data, true, err
 }

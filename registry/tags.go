@@ -299,7 +299,7 @@ func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 	case !found:
 		return fmt.Errorf("image %.200q %w", name, app.ErrNotFound)
 	case anyInProject(users, project) || (t.isBuilt() && len(users) > 0):
-		return fmt.Errorf("image %s is still in use: %w", name, app.ErrConflict)
+		return app.Conflict("image %s is still in use", name)
 	}
 
 	err = r.tags.update(func(all map[string]projectTag) error { delete(all, key); return nil })

@@ -320,7 +320,7 @@ func TestDeployFollowsWhatItMayPull(t *testing.T) {
 
 	for repo, want := range map[string]bool{"shop/web": true, "base": true, "bank/web": false} {
 		(&testRegistry{host: b.host}).release(t, repo)
-		if _, err := b.Newest(app.WithPrincipal(t.Context(), commit), "shop", "cluster/"+repo, ""); (err == nil) != want {
+		if _, err := b.CurrentVersion(app.WithPrincipal(t.Context(), commit), "shop", "cluster/"+repo); (err == nil) != want {
 			t.Errorf("following %s: got %v", repo, err)
 		}
 	}

@@ -1,8 +1,10 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"lattice/app"
@@ -31,6 +33,11 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 		if now.HasGrants() && !a.Compose { // it would go on with copies, or with no directories at all
 			return now, app.StoreChange{}, app.Invalid("%s mounts a part of its project's directory, which only a Compose service can: "+
 				"change it with its Compose file and an ltc that is as new as the brain", a.Name)
+		}
+
+		a.Declared = cmp.Or(a.Declared, now.Declared)
+		if a.Declared == nil && now.Compose { // from now on, changes by hand can be told from the file's settings
+			a.Declared = new(now.LastDeclared())
 		}
 
 		a.AppStatus = now.AppStatus
@@ -110,6 +117,9 @@ func (s *Scheduler) newRevision(now, a app.App, o app.RolloutOptions, cause stri
 	}
 	a.Rollout = s.newRollout(now, a.Revision, o)
 	a.Rollout.Data = s.rolloutData(now, a, cause == "restart")
+	a.RestorePoint = s.nextRestorePoint(now, a)
+	a.FilesChange = nextFilesChange(now, a)
+	a.Rollout.Baseline = s.newBaseline(now, a)
 	a.Following = a.Following.AfterChange(&now, &a, false, a.Rollout.StartedAt)
 	r := app.Revision{App: a, At: time.Now().UTC(), Cause: cause}
 	r.App.Rollout = nil
@@ -215,7 +225,7 @@ func (s *Scheduler) Promote(ctx context.Context, name string) (app.App, error) {
 }
 
 // applyRolloutChange returns an app with the new state of its rollout. If the rollout has
-// failed, the app is back at the revision before.
+// failed, the app is back at the revision before, unless its data has moved between a directory and a volume since.
 func (s *Scheduler) applyRolloutChange(t placement.RolloutChange) app.App {
 	a, _ := s.findApp(t.App)
 	r := *a.Rollout
@@ -228,7 +238,12 @@ func (s *Scheduler) applyRolloutChange(t placement.RolloutChange) app.App {
 	if t.State == app.RolloutFailed {
 		s.mu.Lock()
 		r.Data = s.dataAfterFailure(a)
-		if before, ok := s.specs[app.RevisionKey{App: a.Name, Number: r.From}]; ok {
+		switch before, ok := s.specs[app.RevisionKey{App: a.Name, Number: r.From}]; {
+		case !ok:
+		case !slices.Equal(before.Volumes, a.Volumes) && s.volumes.CheckConversions(before) != nil:
+			r.Reason += fmt.Sprintf("; revision %d isn't started again, because the data has moved since", r.From)
+			r.Data = a.Rollout.Data
+		default:
 			a = wentBack(a, *before)
 			a.Instances = r.InstancesAfterFailure(a.Instances)
 		}

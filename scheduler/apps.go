@@ -74,6 +74,9 @@ func (s *Scheduler) commitApp(a app.App, c app.StoreChange) (app.App, error) {
 	if err := s.checkDataConflicts(&a); err != nil {
 		return app.App{}, err
 	}
+	if err := s.checkConversions(&a); err != nil {
+		return app.App{}, err
+	}
 	c = s.withApp(c, a)
 	if err := s.commit(c); err != nil {
 		return app.App{}, err

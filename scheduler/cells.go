@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -47,7 +46,7 @@ func (s *Scheduler) Report(r wire.CellReport) error {
 	s.emitLimited(newWarnings(before, r))
 	s.reports[r.Cell] = r
 	if !heard || !sameHostStatus(before.HostStatus, r.HostStatus) || !r.HostResources.Equal(before.HostResources) ||
-		before.NoSnapshots != r.NoSnapshots {
+		before.NoSnapshots != r.NoSnapshots || before.DiskFault.Kind != r.DiskFault.Kind {
 		s.changes.Publish(changes.Cell, r.Cell)
 	}
 
@@ -57,6 +56,7 @@ func (s *Scheduler) Report(r wire.CellReport) error {
 	s.changed.Notify()
 
 	matters = matters || len(s.index.withheld) > 0 // any report may show that a writer has ended
+	matters = matters || (whole && len(r.Strays) > 0)
 	if matters || r.Tunnel != before.Tunnel || !r.Node.Equal(before.Node) || !r.HostResources.Equal(before.HostResources) {
 		s.planRequested.Notify()
 	}
@@ -86,9 +86,13 @@ func sameHostStatus(a, b *app.HostStatus) bool {
 
 // newWarnings returns an event for each problem of a cell that its last report didn't have.
 func newWarnings(before, after wire.CellReport) (es []app.Event) {
-	if after.HostStatus == nil {
-		return nil
+	if f := after.DiskFault; f.Kind != "" && f.Kind != before.DiskFault.Kind {
+		es = append(es, app.Event{Kind: app.EventCellWarning, Cell: after.Cell, Index: app.NoIndex, Message: f.Text(after.Cell)})
 	}
+	if after.HostStatus == nil {
+		return es
+	}
+
 	for _, w := range after.HostStatus.Warnings {
 		if before.HostStatus == nil || !slices.Contains(before.HostStatus.Warnings, w) {
 			es = append(es, app.Event{Kind: app.EventCellWarning, Cell: after.Cell, Index: app.NoIndex, Message: w})
@@ -127,16 +131,6 @@ func withClockSkew(v *app.HostStatus, now time.Time) *app.HostStatus {
 func (s *Scheduler) isNewInstance(id string, heard bool) bool {
 	p, placed := s.placements[id]
 	return placed && (heard || p.At.After(s.started))
-}
-
-// removeStoppedStrays drops discarded strays that the cell no longer reports. The caller
-// holds s.mu.
-func (s *Scheduler) removeStoppedStrays(r wire.CellReport) {
-	for id := range s.discardStrays[r.Cell] {
-		if !slices.ContainsFunc(r.Instances, func(in app.Instance) bool { return in.ID == id }) {
-			delete(s.discardStrays[r.Cell], id)
-		}
-	}
 }
 
 // Drain excludes a cell from scheduling and moves the cell's instances to other cells, at most maxInFlight at a time; 0
@@ -205,129 +199,6 @@ func (s *Scheduler) commitDrain(ctx context.Context, c app.StoreChange, e app.Ev
 	s.cfg.EmitEvent(e)
 	s.planRequested.Notify()
 	return nil
-}
-
-// Strays returns instances that cells run but this brain's store doesn't know, such as
-// instances started by a brain that was replaced.
-func (s *Scheduler) Strays() []app.Instance {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	strays := []app.Instance{}
-	for _, r := range s.reports {
-		for _, in := range r.Instances {
-			if _, placed := s.placements[in.ID]; in.Stray && !placed {
-				strays = append(strays, in)
-			}
-		}
-	}
-
-	slices.SortFunc(strays, func(a, b app.Instance) int {
-		return cmp.Or(strings.Compare(a.Cell, b.Cell), strings.Compare(a.ID, b.ID))
-	})
-	return strays
-}
-
-// Adopt adds the strays of an app, or all strays if name is empty, to the store. Their apps are restored from the
-// cells' records, and the instances keep running. Adopt returns the adopted instances. Strays whose app exists already
-// are skipped, with app.ErrExists.
-func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, error) {
-	s.writeMu.Lock()
-	defer s.writeMu.Unlock()
-
-	chosen, err := s.selectStrays(name)
-	if err != nil {
-		return nil, err
-	}
-
-	a := adoption{assignments: s.assignmentsOf(chosen), apps: map[string]app.App{}}
-	for _, in := range chosen {
-		a.add(in, s.checkNameFree(in.App) != nil)
-	}
-
-	names := s.names()
-	lost := map[string][]string{}
-	for name, adopted := range a.apps {
-		a.apps[name], lost[name] = names.Adopt(adopted)
-	}
-
-	if err := s.write(a.change()); err != nil {
-		return nil, err
-	}
-
-	s.pathsRecorded = false
-	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
-		s.emitAppEvent(ctx, app.EventAppCreated, name, "adopted with its running instances, which this brain did not know")
-		if hosts := lost[name]; hosts != nil {
-			s.emitAppEvent(ctx, app.EventAppUpdated, name, "it has lost its routes for %s, which another project has now", strings.Join(hosts, ", "))
-		}
-	}
-
-	s.planRequested.Notify()
-	return a.adopted, a.err
-}
-
-// selectStrays returns the strays of an app, or all strays if name is empty. The error is
-// app.ErrNotFound if there are none.
-func (s *Scheduler) selectStrays(name string) ([]app.Instance, error) {
-	strays := slices.DeleteFunc(s.Strays(), func(in app.Instance) bool { return (name != "" && in.App != name) || in.Stopping })
-	if len(strays) > 0 {
-		return strays, nil
-	}
-	if name == "" {
-		return nil, fmt.Errorf("strays %w", app.ErrNotFound)
-	}
-	return nil, fmt.Errorf("strays of app %q %w", name, app.ErrNotFound)
-}
-
-// StrayAssignments returns the assignments that cells report for their strays, by placement ID.
-func (s *Scheduler) StrayAssignments() map[string]wire.Assignment {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	orders := map[string]wire.Assignment{}
-	for _, r := range s.reports {
-		for _, as := range r.Strays {
-			orders[as.ID] = as
-		}
-	}
-	return orders
-}
-
-// assignmentsOf returns the assignments of strays. Each comes from the stray's own cell, and agrees with it.
-func (s *Scheduler) assignmentsOf(strays []app.Instance) map[reportKey]wire.Assignment {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	found := map[reportKey]wire.Assignment{}
-	for _, in := range strays {
-		for _, as := range s.reports[in.Cell].Strays {
-			isSameKind := in.Task != nil || (as.Task == nil && as.App.Revision == in.Revision)
-			if as.ID == in.ID && as.App.Name == in.App && isSameKind {
-				found[reportKey{in.Cell, in.ID}] = as
-			}
-		}
-	}
-	return found
-}
-
-// Discard stops the strays of an app, or all strays if name is empty, and returns the affected instances.
-func (s *Scheduler) Discard(_ context.Context, name string) ([]app.Instance, error) {
-	strays, err := s.selectStrays(name)
-	if err != nil {
-		return nil, err
-	}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	for _, in := range strays {
-		if s.discardStrays[in.Cell] == nil {
-			s.discardStrays[in.Cell] = map[string]bool{}
-		}
-		s.discardStrays[in.Cell][in.ID] = true
-		s.notifyCell(in.Cell)
-	}
-	return strays, nil
 }
 
 // IsDraining reports whether a cell was drained, even if the cell is gone.

@@ -38,6 +38,7 @@ func (s *Scheduler) emitRolloutStarted(ctx context.Context, a app.App) {
 // the values, which may be secret.
 func changedFields(a, b app.App) string {
 	a.AppStatus = b.AppStatus
+	a.Declared = b.Declared
 	x, y := reflect.ValueOf(a), reflect.ValueOf(b)
 	var names []string
 	for _, f := range reflect.VisibleFields(x.Type()) {
@@ -304,7 +305,7 @@ func cellEvent(c app.Cell, was app.CellState) (app.Event, bool) {
 	case c.State == app.CellSuspect:
 		e.Kind = app.EventCellSuspect
 		e.Message = "it does not answer: it keeps its routes and gets no new instances"
-	case c.State == app.CellDead && was != "":
+	case c.State == app.CellDead: // also at the start of a term, since the cell may have died with the previous leader
 		e.Kind = app.EventCellDead
 		e.Message = "it is gone: its instances are replaced"
 	default:

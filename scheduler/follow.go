@@ -31,7 +31,7 @@ func (s *Scheduler) concernsFollower(name string) bool {
 	a := s.apps[name]
 	f := a.Following
 	return a.Follow.IsOn() || s.projects[app.ProjectOf(name)].Follow.IsOn() ||
-		f.Inherited.IsOn() || f.Available.Digest != "" || f.Error != "" || f.Updating != 0
+		f.Inherited.IsOn() || f.Available.Digest != "" || f.Error != "" || f.Skipped != "" || f.Updating != 0
 }
 
 // withFollow returns a, which replaces before, with the user of ctx as the owner of the follow settings if that user
@@ -69,7 +69,22 @@ func (s *Scheduler) SetFollowStatus(seen app.App, status app.FollowStatus) error
 // UpdateFollowed starts the automatic update of an app to spec, which differs in the image. seen is the app that was
 // checked: the error is app.ErrConflict if the app has changed since.
 func (s *Scheduler) UpdateFollowed(ctx context.Context, seen app.App, spec app.Spec) error {
-	_, err := s.changeApp(seen.Name, func(now app.App) (app.App, app.StoreChange, error) {
+	_, err := s.changeApp(seen.Name, s.prepareFollowed(seen, spec), func(_, after app.App) {
+		s.emitAppEvent(ctx, app.EventAppUpdated, after.Name, "it follows its image to %s",
+			app.ImageVersion{Image: spec.Image, Digest: spec.Digest})
+		s.emitRolloutStarted(ctx, after)
+	})
+	return err
+}
+
+// CheckFollowed returns the error that UpdateFollowed would return, and changes nothing.
+func (s *Scheduler) CheckFollowed(seen app.App, spec app.Spec) error {
+	_, err := s.dryRunChange(seen.Name, s.prepareFollowed(seen, spec))
+	return err
+}
+
+func (s *Scheduler) prepareFollowed(seen app.App, spec app.Spec) func(app.App) (app.App, app.StoreChange, error) {
+	return func(now app.App) (app.App, app.StoreChange, error) {
 		if err := checkUnchanged(seen, now); err != nil {
 			return now, app.StoreChange{}, err
 		}
@@ -81,12 +96,7 @@ func (s *Scheduler) UpdateFollowed(ctx context.Context, seen app.App, spec app.S
 		a.Following.Error = ""
 		a.Following.FailingAt = time.Time{}
 		return a, c, err
-	}, func(_, after app.App) {
-		s.emitAppEvent(ctx, app.EventAppUpdated, after.Name, "it follows its image to %s",
-			app.ImageVersion{Image: spec.Image, Digest: spec.Digest})
-		s.emitRolloutStarted(ctx, after)
-	})
-	return err
+	}
 }
 
 // checkUnchanged returns app.ErrConflict if what was decided for seen may be wrong for now.
@@ -101,6 +111,8 @@ func checkUnchanged(seen, now app.App) error {
 // wentBack returns current at the revision of earlier, and remembers that its version was rolled back.
 func wentBack(current, earlier app.App) app.App {
 	a := withRevision(current, earlier)
+	a.FilesChange = filesChangeOfRollback(current, earlier)
+	a.Declared = current.DeclaredAt(earlier)
 	a.Following = current.Following.AfterChange(&current, &a, true, time.Now().UTC())
 	return a
 }

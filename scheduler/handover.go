@@ -139,7 +139,8 @@ func (s *Scheduler) withHandovers(c app.StoreChange) app.StoreChange {
 			c.PutWriters = append(c.PutWriters, app.StoppingWriter{ID: id, App: p.App, Index: p.Index, Cell: p.Cell, Data: data})
 		}
 	}
-	if len(c.PutWriters)+len(s.writers) == 0 {
+	isDelayed := func(p app.Placement) bool { return s.awaitedDependency(p.App) != "" }
+	if len(c.PutWriters)+len(s.writers) == 0 && !slices.ContainsFunc(c.PutPlacements, isDelayed) {
 		return c
 	}
 
@@ -153,7 +154,8 @@ func (s *Scheduler) withHandovers(c app.StoreChange) app.StoreChange {
 		}
 
 		spec := s.specOf(p)
-		c.PutPlacements[i].Withheld = slices.ContainsFunc(writers, func(w app.StoppingWriter) bool { return s.blocks(w, p, &spec) })
+		c.PutPlacements[i].Withheld = isDelayed(p) ||
+			slices.ContainsFunc(writers, func(w app.StoppingWriter) bool { return s.blocks(w, p, &spec) })
 	}
 	return c
 }
@@ -238,8 +240,12 @@ func (s *Scheduler) hasEnded(w stoppingWriter, cells []app.Cell) bool {
 	return heard && !isListed && s.reportedAt[w.Cell].After(w.trustedFrom)
 }
 
-// handoverReason says which writer a withheld placement waits for, or "" if there is none. The caller holds s.mu.
+// handoverReason says what a withheld placement waits for, or "" if it can start. The caller holds s.mu.
 func (s *Scheduler) handoverReason(p app.Placement) string {
+	if other := s.awaitedDependency(p.App); other != "" {
+		return "waiting for " + other + " to start on the restored data"
+	}
+
 	spec := s.specOf(p)
 	cell := ""
 	for _, w := range s.writers {
@@ -268,7 +274,7 @@ func (s *Scheduler) downIndexes(a app.App) []int {
 	healthy := map[int]bool{}
 	for p := range s.placementsOf(a.Name) {
 		in, known := s.reportedInstance(p)
-		justRestarted := in.Crashes > 0 && time.Since(in.Since) < updateWatch
+		justRestarted := in.Crashes > 0 && time.Since(in.Since) < app.UpdateSettleTime
 		if s.health(in, known) == placement.Healthy && !justRestarted {
 			healthy[p.Index] = true
 		}

@@ -124,6 +124,9 @@ func (s *Scheduler) putPlacement(p app.Placement) {
 // deletePlacement deletes a placement.
 func (s *Scheduler) deletePlacement(id string) {
 	p := s.placements.get(id)
+	if in := s.index.reportedByApp[p.App][reportKey{p.Cell, id}]; in != nil && in.Stray {
+		s.discard(*in) // its cell hasn't heard of the adoption, and would keep it running
+	}
 	s.expectLateReport(id, cellreport.Instance{Cell: p.Cell, App: p.App, Index: p.Index})
 	delete(s.placements, id)
 	delete(s.index.withheld, id)
@@ -263,8 +266,9 @@ func (s *Scheduler) publishDifference(was, is *app.Instance) {
 // samePlanInput reports whether a and b are the same for a plan.
 func samePlanInput(a, b app.Instance) bool {
 	return a.ID == b.ID && a.State == b.State && a.Unready == b.Unready && a.Health == b.Health && a.NotListening == b.NotListening &&
-		a.Stopping == b.Stopping && a.Crashes == b.Crashes && a.Stray == b.Stray &&
-		a.Order == b.Order
+		a.Stopping == b.Stopping && a.Crashes == b.Crashes && a.Stray == b.Stray && mayLoseWrites(a) == mayLoseWrites(b) &&
+		a.Order == b.Order && a.NoClients == b.NoClients && a.Settling == b.Settling && reflect.DeepEqual(a.Survey, b.Survey) &&
+		(a.Cause == app.CauseReadyTimeout) == (b.Cause == app.CauseReadyTimeout)
 }
 
 // reportedInstance returns the instance of a placement as reported by the cell.

@@ -12,10 +12,14 @@ import (
 // Mounts returns the settings and specs that decide who reaches the mounted directories of a project. The caller must
 // not modify the result.
 func (s *Scheduler) Mounts(project string) app.Mounts {
-	m := app.Mounts{Project: s.Project(project)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.mounts(project)
+}
 
+// mounts is Mounts for a caller that holds s.mu.
+func (s *Scheduler) mounts(project string) app.Mounts {
+	m := app.Mounts{Project: s.withDefaultEgress(s.project(project))}
 	specs := s.specsInUse(func(name string) bool { return app.ProjectOf(name) == project })
 	m.Specs = slices.SortedFunc(specs, func(a, b *app.App) int { return strings.Compare(a.Name, b.Name) })
 	return m

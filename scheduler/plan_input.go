@@ -93,9 +93,15 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 		if left := watchLeft(&a, in, now); left > 0 && x.Health == placement.Healthy {
 			x.Health = placement.Unhealthy
 			unsteady = true
-			if end := now.Add(left); s.watchEnds.IsZero() || end.Before(s.watchEnds) {
-				s.watchEnds = end
-			}
+			s.watchUntil(now.Add(left))
+		}
+		if in.Settling && isOnTrial(&a, p.Revision) && x.Health == placement.Healthy {
+			x.Health = placement.Unhealthy
+		}
+		if surveyed(&a) == p.ID {
+			x.Busy = true
+			unsteady = true
+			s.watchUntil(a.Rollout.StartedAt.Add(surveyTimeout))
 		}
 
 		unsteady = unsteady || x.Starting || draining || mayServe
@@ -197,7 +203,7 @@ func (s *Scheduler) isStarting(p app.Placement, in app.Instance, known bool, now
 	if now.Sub(p.At) > startingTimeout || s.knownCells[p.Cell].State == app.CellSuspect {
 		return false
 	}
-	return !known || (in.State == app.Claimed && in.Crashes == 0 && in.Cause != app.CauseDataChanged)
+	return !known || (in.State == app.Claimed && in.Crashes == 0 && in.Cause != app.CauseDataChanged && in.Cause != app.CauseNewerData)
 }
 
 // updateCells replaces the known cells, and deletes the reports of cells that have died.
@@ -314,8 +320,10 @@ func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
 
 	for i := range all {
 		c := &all[i]
+		c.DiskFault = s.reports[c.ID].DiskFault
 		c.Draining = s.drains[c.ID].Draining
 		c.HostResources = s.reports[c.ID].HostResources
+		c.HostStatus = s.reports[c.ID].HostStatus
 	}
 	return all
 }

@@ -46,6 +46,9 @@ func newFeature(c app.StoreChange, apps map[string]app.App, projects map[string]
 		if a.AllowOverlap && !apps[a.Name].AllowOverlap {
 			return "--allow-overlap", app.Protocol3
 		}
+		if a.NoImpliedChecks && !apps[a.Name].NoImpliedChecks {
+			return "--no-implied-checks", app.Protocol4
+		}
 		if ignoresDown(a.Rollout) && !ignoresDown(apps[a.Name].Rollout) {
 			return "--ignore-down", app.Protocol3
 		}
@@ -54,6 +57,9 @@ func newFeature(c app.StoreChange, apps map[string]app.App, projects map[string]
 	for _, p := range c.PutProjects {
 		if p.Quota.ImageMB != nil && projects[p.Name].Quota.ImageMB == nil {
 			return "a quota for images", app.Protocol3
+		}
+		if len(p.Networks) > 0 && len(projects[p.Name].Networks) == 0 {
+			return "allowing a shared network", app.Protocol4
 		}
 	}
 	return "", 0

@@ -157,6 +157,15 @@ func recordSizes(c app.StoreChange) map[recordKey]int {
 		put(hostPath(h), h)
 	}
 
+	for _, name := range c.DeleteApps {
+		sizes[recordKey{"sources", name, ""}] = 0
+	}
+	for _, a := range c.PutApps {
+		if a.Declared != nil {
+			put(recordKey{"sources", a.Name, ""}, a.Declared)
+		}
+	}
+
 	for _, r := range c.PutRevisions {
 		put(revision(r.App.Name, r.App.Revision), r)
 	}

@@ -39,6 +39,21 @@ func (s *Scheduler) Rollback(ctx context.Context, name string, revision uint64) 
 			return now, app.StoreChange{}, app.Invalid("app %q has gone back to revision %d already, and its data may have been changed: %s",
 				name, now.Revision, app.DataChangedAdvice(name))
 		}
+		to, err := s.rollbackTarget(now, revision)
+		if err != nil {
+			return now, app.StoreChange{}, err
+		}
+
+		if converted := s.WithConversions(to); !converted.Spec.Equal(to.Spec) { // which takes a revision of its own
+			if converted.Spec.Equal(now.Spec) {
+				return now, app.StoreChange{}, app.Invalid("revision %d of %s only differs in mounts that have been converted since: "+
+					"name an earlier revision, or move the data back with 'ltc compose up -d --directories mount'", to.Revision, name)
+			}
+			if err := s.Mounts(app.ProjectOf(name)).CheckEntry(app.PrincipalFromContext(ctx), &converted); err != nil {
+				return now, app.StoreChange{}, err
+			}
+			return s.restored(ctx, now, wentBack(now, converted))
+		}
 		a, err := s.rolledBack(ctx, now, revision)
 		return a, app.StoreChange{}, err
 	}, func(_, after app.App) {
@@ -68,6 +83,7 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 	triesAgain := now.Rollout.FailedWhileDown() && now.Rollout.To == to.Revision
 	a.Rollout = s.newRollout(now, to.Revision, app.RolloutOptions{IgnoreDown: triesAgain && now.Rollout.IgnoreDown})
 	a.Rollout.Data = s.rolloutData(now, a, false)
+	a.RestorePoint = s.nextRestorePoint(now, a)
 	return a, nil
 }
 

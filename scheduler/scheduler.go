@@ -62,6 +62,10 @@ type Config struct {
 	// apps.
 	EditedProjects func() []string
 
+	// Rights returns the current rights of the owner of a record that was stored at the time since, which may be zero. The
+	// function must return quickly, and must not call the Scheduler. It is only needed for tasks that run as an app.
+	Rights func(o app.Owner, since time.Time) app.Principal
+
 	RebalanceNewCells bool // move instances to cells that join, one at a time
 	// OpenRequests returns the open requests of an instance that was removed from the routers at the given time. Nil
 	// means no open requests.
@@ -156,9 +160,10 @@ type Scheduler struct {
 
 	hostPaths map[string]app.HostPaths  // by project
 	writers   map[string]stoppingWriter // by ID
+	releasing map[string]*openRelease   // by app
 
 	records   recordCounter
-	watchEnds time.Time // the earliest of all new instances, see watchLeft; zero: none is watched
+	watchEnds time.Time // see watchUntil; zero: no instance is watched or surveyed
 
 	unplaceableEvents map[string]unplaceableEvent // by app
 	reportDiffer      reportDiffer
@@ -221,6 +226,7 @@ func New(cfg Config) (*Scheduler, error) {
 		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
 		records: newRecordCounter(), heldBack: map[string]int{},
 		incomplete: len(desired.Damaged) > 0, unsupervised: map[string][]app.Instance{},
+		releasing: map[string]*openRelease{},
 		hostPaths: map[string]app.HostPaths{}, writers: map[string]stoppingWriter{}, checks: map[string]*reportChecks{},
 		tasks: newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
 	}
@@ -354,7 +360,13 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	if err := s.recordEnded(); err != nil {
 		return err
 	}
+	if err := s.recordBaselines(time.Now()); err != nil {
+		return err
+	}
 	if err := s.recordStarted(); err != nil {
+		return err
+	}
+	if err := s.recordOtherWriters(); err != nil {
 		return err
 	}
 	if err := s.removeEndedOneOffs(time.Now()); err != nil {
@@ -376,6 +388,9 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	}
 
 	s.planner.SetVolumeNotes(notes)
+	if err := s.settleStrays(); err != nil {
+		return err
+	}
 	if err := s.updateGlobalApps(cells); err != nil {
 		return err
 	}

@@ -25,6 +25,9 @@ func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.S
 	if err == nil {
 		err = s.checkTaskNames(ctx, sch.Name, sch.Task.App)
 	}
+	if err == nil {
+		_, err = s.resolveTask(sch.Task) // only to report mistakes now
+	}
 	if err != nil {
 		return app.Schedule{}, err
 	}
@@ -129,8 +132,14 @@ func (tx *taskTx) runSchedule(sch app.Schedule) {
 	}
 
 	running := slices.DeleteFunc(tx.tasksOf(sch.Name), func(t app.Task) bool { return t.State == app.Completed })
+	task := sch.Task
+	task.Schedule = sch.Name
+	task, err = tx.s.runAsApp(task)
 	off := disabledFeature(tx.s.features, sch.Task.App)
 	switch {
+	case err != nil:
+		tx.skipRun(sch, r, err.Error())
+		return
 	case off != "":
 		tx.skipRun(sch, r, "the feature "+off+" is disabled")
 		return
@@ -150,7 +159,7 @@ func (tx *taskTx) runSchedule(sch app.Schedule) {
 	}
 
 	runs := sch.Runs
-	t := tx.newScheduledTask(&sch)
+	t := tx.newScheduledTask(&sch, task)
 	if err := tx.admit(t); err != nil {
 		sch.Runs = runs
 		tx.skipRun(sch, r, err.Error())
@@ -176,10 +185,9 @@ func missedText(missed int) string {
 	return fmt.Sprintf("; %d earlier runs were missed", missed)
 }
 
-// newScheduledTask returns the next task of a schedule. Its name ends in the first free
+// newScheduledTask returns t as the next task of a schedule. Its name ends in the first free
 // number.
-func (tx *taskTx) newScheduledTask(sch *app.Schedule) app.Task {
-	t := sch.Task
+func (tx *taskTx) newScheduledTask(sch *app.Schedule, t app.Task) app.Task {
 	name, project := app.SplitName(sch.Name)
 	for {
 		sch.Runs++
@@ -190,10 +198,9 @@ func (tx *taskTx) newScheduledTask(sch *app.Schedule) app.Task {
 		}
 	}
 
-	t.App.SecretVersions = tx.s.newestSecrets(&t.App)
+	t.App.SecretVersions = tx.s.taskSecrets(t)
 	t.App.MemoryMB = cmp.Or(t.App.MemoryMB, tx.s.project(project).DefaultLimitMB())
 	t.App.Name = t.Name
-	t.Schedule = sch.Name
 	t.State = app.Pending
 	t.CreatedAt = tx.now
 	return t

@@ -185,24 +185,16 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 	return true, apps, nil
 }
 
-// RestoreSecret makes an earlier version of a secret the newest again, and reports whether the version was restored.
-// Nothing happens unless the secret has changed since the given time, and all apps that use the secret have that
-// version.
-func (s *Scheduler) RestoreSecret(ctx context.Context, name, version string, since time.Time) (restored bool, err error) {
-	s.mu.Lock()
-	versions := s.secrets[name]
-	s.mu.Unlock()
+// RestoreSecret makes an earlier version of a secret the newest again. Unlike SetSecret, it leaves the apps to the caller.
+func (s *Scheduler) RestoreSecret(v app.StoredSecret) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 
-	i := slices.IndexFunc(versions, func(v app.StoredSecret) bool { return v.Version == version })
-	if i < 0 || versions[len(versions)-1].At.Before(since) {
-		return false, nil
+	v.At = time.Now().UTC()
+	if newest, err := s.NewestSecret(v.Name); err == nil && !v.At.After(newest.At) { // the clock was set back
+		v.At = newest.At.Add(1)
 	}
-	if _, others, err := s.SetSecret(ctx, versions[i], true); err != nil || len(others) > 0 {
-		return false, err
-	}
-
-	restored, _, err = s.SetSecret(ctx, versions[i], false)
-	return restored, err
+	return s.commit(app.StoreChange{PutSecrets: []app.StoredSecret{v}})
 }
 
 // outdatedSecrets returns the keys of all versions that are neither the newest nor referred to by a

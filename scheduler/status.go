@@ -67,6 +67,7 @@ func isAwaited(a app.App, instances []app.Instance) bool {
 	for _, in := range instances {
 		switch {
 		case in.Stray || in.Index >= a.DesiredInstances(), in.Cause == app.CauseDataChanged && !a.RestoresData(time.Now()):
+		case in.Cause == app.CauseNewerData:
 		case in.Leaving(), in.OnItsWay():
 			awaited = true
 		case in.Routable(app.UDP): // whether it listens or not
@@ -151,9 +152,24 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		all = append(all, in)
 	}
 
+	if a.Compose && a.Stopped {
+		s.explainUnreplaced(all, a.Revision)
+	}
+
 	all = s.withUnclaimed(all, name)
 	app.SortInstances(all, a.Revision)
 	return all
+}
+
+// explainUnreplaced sets the Reason of stopped containers whose successors of a revision fit on no cell. The caller holds s.mu.
+func (s *Scheduler) explainUnreplaced(all []app.Instance, revision uint64) {
+	for i, in := range all {
+		r := s.unplaceable[instanceKey{in.App, in.Index}]
+		fitsNowhere := r.Reason != "" && r.Cause != app.CauseTurn && r.Cause != app.CausePeer
+		if fitsNowhere && in.State == app.Completed && in.Revision != revision {
+			all[i].Reason = "can't be replaced: " + r.Reason
+		}
+	}
 }
 
 // withUnclaimed adds the desired instances that have no cell, with the reason.
@@ -194,6 +210,7 @@ func (s *Scheduler) Cells() []app.Cell {
 		c.Used = s.usageOf(id).reserved
 		c.Draining = s.drains[id].Draining
 		c.HostStatus = s.reports[id].HostStatus
+		c.DiskFault = s.reports[id].DiskFault
 		c.HostResources = s.reports[id].HostResources
 		c.UnlimitedMB = s.usageOf(id).unlimitedMB
 		c.NoSnapshots = s.reports[id].NoSnapshots
@@ -317,6 +334,7 @@ func (s *Scheduler) specOf(p app.Placement) app.App {
 
 // forCells returns a without the fields that change although cells don't need them.
 func forCells(a app.App) app.App {
+	a.Declared = nil
 	a.Rollout = nil
 	a.Unproven = false
 	a.Follow = app.Follow{}
@@ -348,6 +366,8 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 
 		a := forCells(s.specOf(*p))
 		as := wire.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.volumes.Assigned(&a, p.Index), Ended: p.Ended}
+		as.ChangedAt = s.apps[p.App].ChangedAt()
+		addTrial(&as, s.apps[p.App])
 		if len(as.Volumes) > 0 {
 			as.Update = updateSnapshot(s.apps[p.App], *p)
 		}

@@ -19,9 +19,14 @@ func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error
 		return app.Task{}, err
 	}
 
+	t, err := s.resolveTask(t)
+	if err != nil {
+		return app.Task{}, err
+	}
+
 	t.App.MemoryMB = s.memoryLimit(&t.App)
 	if old, err := s.Task(t.Name); err == nil && old.State == app.Completed && (old.Failed || t.Replace != app.ReplaceNever) {
-		t.App.SecretVersions = s.currentSecrets(&t.App)
+		t.App.SecretVersions = s.currentTaskSecrets(t)
 		if t.Replace == app.ReplaceChanged && !old.Failed && old.App.Spec.Equal(t.App.Spec) {
 			return old, nil
 		}
@@ -40,7 +45,7 @@ func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error
 		return app.Task{}, err
 	}
 
-	t.App.SecretVersions = s.currentSecrets(&t.App)
+	t.App.SecretVersions = s.currentTaskSecrets(t)
 	if err := s.checkSecrets(&t.App); err != nil {
 		return app.Task{}, err
 	}
@@ -110,7 +115,7 @@ func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, erro
 		return app.Task{}, err
 	}
 	if t.State == app.Completed {
-		return app.Task{}, fmt.Errorf("task %q has ended already: %w", name, app.ErrConflict)
+		return app.Task{}, app.Conflict("task %q has ended already", name)
 	}
 
 	t.Instance = nil

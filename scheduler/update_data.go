@@ -31,7 +31,13 @@ func (s *Scheduler) protectedIndexes(a *app.App) (all []int) {
 func (s *Scheduler) rolloutData(now, a app.App, isRestart bool) app.RolloutData {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return nextRolloutData(now, a, s.protectedIndexes(&a), isRestart, time.Now())
+
+	d := nextRolloutData(now, a, s.protectedIndexes(&a), isRestart, time.Now())
+	isFresh := d.Snapshot != "" && (now.Rollout == nil || now.Rollout.Data.Snapshot != d.Snapshot)
+	if release := s.releasing[a.Name]; release != nil && release.unattended {
+		d.Unattended = isFresh || (d.Snapshot != "" && now.Rollout.Data.Unattended && s.isOnlyWriter(&now))
+	}
+	return d
 }
 
 // nextRolloutData is rolloutData for an app with these protectedIndexes.
@@ -62,6 +68,7 @@ func (s *Scheduler) dataAfterFailure(a app.App) app.RolloutData {
 	if d.Snapshot != "" {
 		d.Pending = placement.Union(s.protectedIndexes(&a), d.Pending)
 		d.Guarded = true
+		d.Unattended = d.Unattended && s.isOnlyWriter(&a)
 	}
 
 	ran := map[int]bool{}
@@ -82,6 +89,106 @@ func (s *Scheduler) dataAfterFailure(a app.App) app.RolloutData {
 	return d
 }
 
+// isOnlyWriter reports whether only the new revision of a can have written to its volumes during its rollout, and none of
+// its instances has got past its start. The caller holds s.mu.
+func (s *Scheduler) isOnlyWriter(a *app.App) bool {
+	if a.Rollout.State == app.RolloutDone || a.AllowOverlap {
+		return false
+	}
+
+	sharesWithOldInstances := a.Instances > 1 && slices.ContainsFunc(a.WrittenData(0), func(d app.Data) bool { return d.Mount.Shared })
+	if sharesWithOldInstances {
+		return false
+	}
+	for _, in := range s.instances(a.Name) {
+		if in.Revision == a.Revision && in.MayServe() {
+			return false
+		}
+	}
+	return !s.hasOtherWriters(a)
+}
+
+// hasOtherWriters reports whether another app or a task that shares data with a has run since the rollout of a began. The caller
+// holds s.mu.
+func (s *Scheduler) hasOtherWriters(a *app.App) bool {
+	since := a.Rollout.StartedAt
+	hasRun := func(in app.Instance) bool { return in.State != app.Completed || in.Since.After(since) }
+	for name, other := range s.apps {
+		if _, shares := a.CommonData(&other); shares && name != a.Name && slices.ContainsFunc(s.instances(name), hasRun) {
+			return true
+		}
+	}
+	for _, t := range s.tasks.byName {
+		if _, shares := a.CommonData(&t.App); shares && (t.EndedAt.IsZero() || t.EndedAt.After(since)) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayLoseWrites reports whether an instance waits on changed data, and its cell can't rule out that clients have changed it. Unlike
+// the router, the private network doesn't wait until an app's only instance passes its checks.
+func mayLoseWrites(in app.Instance) bool { return in.Cause == app.CauseDataChanged && !in.NoClients }
+
+// hadNoClients reports whether the cells have confirmed Instance.NoClients for every index that a restore would roll back.
+func hadNoClients(s app.Status) bool {
+	for _, index := range s.App.Rollout.Data.Pending {
+		confirms := func(in app.Instance) bool { return in.Index == index && in.NoClients && in.IsCurrent(s.App) }
+		if !slices.ContainsFunc(s.Instances, confirms) {
+			return false
+		}
+	}
+	return true
+}
+
+// staysUnattended reports whether app.RolloutData.Unattended still holds for a. The caller holds s.mu.
+func (s *Scheduler) staysUnattended(a *app.App) bool {
+	if !a.Rollout.Data.Guarded {
+		return s.isOnlyWriter(a)
+	}
+
+	lacksEvidence := slices.ContainsFunc(s.instances(a.Name), func(in app.Instance) bool { return in.IsCurrent(*a) && mayLoseWrites(in) })
+	lacksInstance := slices.ContainsFunc(a.Rollout.Data.Pending, func(index int) bool { return index >= a.Instances }) // to report any
+	return !lacksEvidence && !lacksInstance && !s.hasOtherWriters(a)
+}
+
+// recordOtherWriters clears app.RolloutData.Unattended as soon as it no longer holds, because a later crash leaves no
+// trace of having served. The caller holds s.writeMu.
+func (s *Scheduler) recordOtherWriters() error {
+	var c app.StoreChange
+	s.mu.Lock()
+	for name := range s.index.changedApps {
+		a := s.apps[name]
+		if r := a.Rollout; r != nil && r.Data.Unattended && !s.staysUnattended(&a) {
+			a.Rollout = new(*r)
+			a.Rollout.Data.Unattended = false
+			c.PutApps = append(c.PutApps, a)
+		}
+	}
+	s.mu.Unlock()
+	return s.writeEach(c)
+}
+
+// FailRollout treats the update of an app to a revision as failed, even if it had succeeded. The app goes back to the
+// revision before, which waits if its volumes differ from their snapshots. The error is app.ErrConflict unless that
+// update was the app's last.
+func (s *Scheduler) FailRollout(ctx context.Context, name string, revision uint64, reason string) error {
+	failure := placement.RolloutChange{App: name, State: app.RolloutFailed, Reason: reason}
+	_, err := s.changeApp(name, func(now app.App) (app.App, app.StoreChange, error) {
+		r := now.Rollout
+		if r == nil || r.To != revision || now.Revision != revision || r.From == revision {
+			return now, app.StoreChange{}, app.Conflict("%s was changed again after its update to revision %d", name, revision)
+		}
+
+		a := s.applyRolloutChange(failure)
+		return a, app.StoreChange{}, checkRollbackKeepsData(now, a)
+	}, func(_, after app.App) {
+		failure.Reason = after.FailureText()
+		s.emitAppEvent(ctx, app.EventRolloutFailed, name, "%s", rolloutText(failure))
+	})
+	return err
+}
+
 // updateSnapshot returns the snapshot work that the cell of a placement of a has to do before the first start. A
 // placement of another revision is about to be stopped, and must not get at the data meanwhile.
 func updateSnapshot(a app.App, p app.Placement) app.UpdateSnapshot {
@@ -92,7 +199,9 @@ func updateSnapshot(a app.App, p app.Placement) app.UpdateSnapshot {
 	if r == nil || !slices.Contains(r.Data.Pending, p.Index) {
 		return app.UpdateSnapshot{}
 	}
-	return app.UpdateSnapshot{Name: r.Data.Snapshot, Take: p.Revision != r.From, Guard: r.Data.Guarded || p.Revision != a.Revision}
+	return app.UpdateSnapshot{
+		Name: r.Data.Snapshot, Take: p.Revision != r.From, Guard: r.Data.Guarded || p.Revision != a.Revision, Unattended: r.Data.Unattended,
+	}
 }
 
 // recordStarted removes the indexes from app.RolloutData.Pending at which the current revision has started. From then on, it's
@@ -160,7 +269,7 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 		return "", nil, app.Invalid("no snapshot was taken before the last update of %s: 'ltc volumes snapshots %s' lists the others, "+
 			"and 'ltc rollback %s' only changes the revision", name, name, name)
 	case r.Data.Restored && !a.GuardsData():
-		return "", nil, app.Invalid("the data of %s was restored already: 'ltc volumes snapshots %s' lists its snapshots", name, name)
+		return "", nil, restoredAlready(name)
 	}
 
 	s.mu.Lock()
@@ -228,6 +337,9 @@ func (s *Scheduler) NeededSnapshots() map[string]string {
 		if r := a.Rollout; r != nil && r.Data.Snapshot != "" && (!r.Ended() || a.GuardsData()) {
 			needed[r.Data.Snapshot] = name
 		}
+		if a.RestorePoint != nil && (a.GuardsData() || s.releasing[name] != nil) {
+			needed[a.RestorePoint.Snapshot.Name] = name
+		}
 	}
 	return needed
 }
@@ -240,7 +352,9 @@ func (s *Scheduler) AppsToRestore() (names []string) {
 
 	for _, name := range slices.Sorted(maps.Keys(s.apps)) {
 		if a := s.apps[name]; a.RestoresData(time.Now()) {
-			if _, waits := s.status(a, name).WaitsForData(); waits {
+			st := s.status(a, name)
+			losesNothing := hadNoClients(st) && !s.hasOtherWriters(&a)
+			if _, waits := st.WaitsForData(); waits && (a.AutoRestoreData || losesNothing) {
 				names = append(names, name)
 			}
 		}

@@ -14,7 +14,7 @@ func TestWatchLeft(t *testing.T) {
 		want   time.Duration
 	}{
 		"new":             {func(*app.App, *app.Instance) {}, 2 * time.Second},
-		"has run":         {func(_ *app.App, in *app.Instance) { in.Since = now.Add(-updateWatch) }, 0},
+		"has run":         {func(_ *app.App, in *app.Instance) { in.Since = now.Add(-app.UpdateSettleTime) }, 0},
 		"clock far ahead": {func(_ *app.App, in *app.Instance) { in.Since = now.Add(time.Hour) }, 0},
 		"old version":     {func(_ *app.App, in *app.Instance) { in.Revision = 1 }, 0},
 		"first version":   {func(a *app.App, _ *app.Instance) { a.Rollout = nil }, 0},

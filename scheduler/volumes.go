@@ -114,15 +114,34 @@ func (h volumeHost) CanRun(spec *app.App, index int, c app.Cell) bool {
 	return true
 }
 
-func (h volumeHost) Fits(group []app.StoredVolume, cell string) bool {
-	var need app.Resources
-	for p := range h.s.placementsOn(group[0].Cell) {
-		if p.Ended == nil && slices.ContainsFunc(group, func(v app.StoredVolume) bool { return h.usesVolume(p, v) }) {
+func (h volumeHost) Needs(group []app.StoredVolume, name string) (placed, unplaced app.Resources) {
+	uses := func(p app.Placement) bool {
+		return slices.ContainsFunc(group, func(v app.StoredVolume) bool { return h.usesVolume(p, v) })
+	}
+
+	hasPlace := map[int]bool{}
+	for p := range h.s.placementsOf(name) {
+		hasPlace[p.Index] = true
+		if p.Cell == group[0].Cell && p.Ended == nil && uses(p) {
 			spec := h.s.specOf(p)
-			need.Add(spec.Resources(), 1)
+			placed.Add(spec.Resources(), 1)
 		}
 	}
-	return h.s.hasRoomToRun(cell, need)
+
+	a := h.s.apps[name]
+	for index := range a.DesiredInstances() {
+		if !hasPlace[index] && uses(app.Placement{App: name, Index: index, Revision: a.Revision}) {
+			unplaced.Add(a.Resources(), 1)
+		}
+	}
+	return placed, unplaced
+}
+
+func (h volumeHost) HasRoom(cell string, need app.Resources) bool {
+	has, used := h.s.knownCells[cell].Capacity, h.s.usageOf(cell).reserved
+	covers := func(has, used, need int) bool { return need == 0 || has == 0 || used+need <= has }
+	return h.s.hasRoomToRun(cell, need) &&
+		covers(has.DiskMB, used.DiskMB, need.DiskMB) && covers(has.Containers, used.Containers, need.Containers)
 }
 
 func (h volumeHost) Commit(c app.StoreChange) error      { return h.s.commit(c) }
@@ -135,6 +154,8 @@ func (h volumeHost) WriteSteps(steps []volumes.Step) error {
 		rest := steps
 		for _, step := range take(&rest, &limit) {
 			all.Change.PutVolumes = append(all.Change.PutVolumes, step.Change.PutVolumes...)
+			all.Change.DeleteVolumes = append(all.Change.DeleteVolumes, step.Change.DeleteVolumes...)
+			all.Change.PutPlacements = append(all.Change.PutPlacements, step.Change.PutPlacements...)
 			all.Change.DeletePlacements = append(all.Change.DeletePlacements, step.Change.DeletePlacements...)
 			all.Events = append(all.Events, step.Events...)
 		}

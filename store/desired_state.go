@@ -80,7 +80,29 @@ func loadAll[T any](s *Store, kind string, to *[]T, st *app.StoreState) error {
 }
 
 // Commit applies all of c or nothing, and returns when the change is durable. The errors are the same as for Write.
-func (s *Store) Commit(c app.StoreChange) error {
+func (s *Store) Commit(c app.StoreChange) error { return s.commit(c, s.Write) }
+
+// CommitInParts is Commit for a change of any size, in a store that isn't in use. After an error, a part may have been written.
+func (s *Store) CommitInParts(c app.StoreChange) error {
+	return s.commit(c, func(b table.Batch) error {
+		part, size := table.Batch{}, 0
+		for key, value := range b {
+			part[key] = value
+			size += len(key) + len(value)
+			if size < MaxWriteBytes/4 {
+				continue
+			}
+
+			if err := table.WriteInParts(s, part); err != nil {
+				return err
+			}
+			part, size = table.Batch{}, 0
+		}
+		return table.WriteInParts(s, part)
+	})
+}
+
+func (s *Store) commit(c app.StoreChange, write func(table.Batch) error) error {
 	b := table.Batch{}
 	err := errors.Join(
 		change(b, kindApps, c.PutApps, func(a app.App) string { return a.Name }, c.DeleteApps),
@@ -115,7 +137,7 @@ func (s *Store) Commit(c app.StoreChange) error {
 	if err != nil {
 		return err
 	}
-	return s.Write(b)
+	return write(b)
 }
 
 // revisionKey returns a key that sorts by app and then by number. Names contain

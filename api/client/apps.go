@@ -159,3 +159,10 @@ func (c *Client) SetProjectFollow(ctx context.Context, name string, f app.Follow
 func (c *Client) Routes(ctx context.Context) ([]app.RouteStatus, error) {
 	return call(ctx, c, api.ListRoutes, nil)
 }
+
+// Requests returns the HTTP requests of an app during the last hour, in intervals of ten seconds, oldest first. Intervals without
+// requests are left out, and the result is empty for an unknown app.
+func (c *Client) Requests(ctx context.Context, name string) ([]app.RequestCount, error) {
+	series, err := call(ctx, c, api.GetMetrics.With("app", name), nil)
+	return series.Requests(), err
+}

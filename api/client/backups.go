@@ -33,3 +33,21 @@ func (c *Client) BackupStatus(ctx context.Context) (app.BackupStatus, error) {
 func (c *Client) SetBackupPassphrase(ctx context.Context, passphrase string) error {
 	return send(ctx, c, api.SetBackupPassphrase, api.BackupPassphrase{Passphrase: passphrase})
 }
+
+// ChangeBackupPassphrase gives all backups a new passphrase. progress counts steps. After an error, either passphrase may be in use.
+func (c *Client) ChangeBackupPassphrase(ctx context.Context, passphrase string, progress func(app.VolumeProgress)) error {
+	if err := c.RequireProtocol(ctx, app.Protocol4, "that"); err != nil {
+		return err
+	}
+	_, err := copyVolume(ctx, c, api.ChangeBackupPassphrase, api.BackupPassphrase{Passphrase: passphrase}, progress)
+	return err
+}
+
+// ChangeBackupLocation changes where backups go. progress counts the bytes that are copied.
+func (c *Client) ChangeBackupLocation(ctx context.Context, r api.BackupLocationRequest, progress func(app.VolumeProgress)) error {
+	if err := c.RequireProtocol(ctx, app.Protocol4, "that"); err != nil {
+		return err
+	}
+	_, err := copyVolume(ctx, c, api.ChangeBackupLocation, r, progress)
+	return err
+}

@@ -240,6 +240,9 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
+	if key := app.ReleaseKeyFromContext(ctx); key != "" {
+		req.Header.Set(api.ReleaseHeader, key)
+	}
 
 	setPullCredentials(ctx, req)
 	resp, err := c.fence.send(c.http, req)

@@ -7,7 +7,7 @@ import (
 	"lattice/app"
 )
 
-// Deploys returns the last deploys that the brain has run in each project, newest first.
+// Deploys returns the last releases of each project, newest first.
 func (c *Client) Deploys(ctx context.Context) ([]app.Deploy, error) {
 	return call(ctx, c, api.ListDeploys, nil)
 }
@@ -48,4 +48,19 @@ func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text st
 // CancelDeploy cancels a queued or running deploy, without waiting for the changes to be reverted.
 func (c *Client) CancelDeploy(ctx context.Context, id string) error {
 	return send(ctx, c, api.CancelDeploy.At(id), nil)
+}
+
+// BeginRelease begins a release whose changes the caller makes with app.WithReleaseKey. The result is zero if no release is needed.
+func (c *Client) BeginRelease(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error) {
+	return call(ctx, c, api.BeginRelease, r)
+}
+
+// ReportRelease renews or ends a release from BeginRelease. The error is an ErrConflict if the brain has given it up.
+func (c *Client) ReportRelease(ctx context.Context, id string, r app.ReleaseReport) error {
+	return send(ctx, c, api.ReportRelease.At(id), r)
+}
+
+// RollBackProject begins a release that restores an earlier one, and returns without waiting for its end.
+func (c *Client) RollBackProject(ctx context.Context, r app.ProjectRollback) (app.Deploy, error) {
+	return call(ctx, c, api.RollBackProject, r)
 }

@@ -19,7 +19,7 @@ func unnumberedBrain(t *testing.T, p app.PeerProtocol) *Client {
 		switch {
 		case r.Method != http.MethodGet:
 			t.Errorf("an old brain has got %s %s", r.Method, r.URL)
-		case p == app.Protocol1 && r.URL.Path == api.ListBrains.Pattern:
+		case p == app.Protocol1 && r.URL.Path == api.ListBrains.Pattern, r.URL.Path == api.ListVariables.Pattern:
 			http.Error(w, `{"error": {"code": "not_found"}}`, http.StatusNotFound)
 		default:
 			fmt.Fprintln(w, "{}")
@@ -48,6 +48,12 @@ func TestUnsupportedBrainIsRefused(t *testing.T) {
 
 func TestOlderBrainGetsNoDryRunThatItWouldCarryOut(t *testing.T) {
 	if _, err := unnumberedBrain(t, app.Protocol2).DryRunRemoveUser(t.Context(), "ann"); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestOlderBrainHasNoVariables(t *testing.T) {
+	if _, err := unnumberedBrain(t, app.Protocol2).Variables(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -35,6 +35,14 @@ func (c *Client) SyncRepository(ctx context.Context, project string, force bool)
 	return call(ctx, c, api.SyncRepository.At(project).With("force", force), nil)
 }
 
+// ResetToRepository is SyncRepository with force, for a deploy that also undoes the settings made by hand.
+func (c *Client) ResetToRepository(ctx context.Context, project string) (app.RepositoryStatus, error) {
+	if err := c.RequireProtocol(ctx, app.Protocol4, "a reset"); err != nil {
+		return app.RepositoryStatus{}, err
+	}
+	return call(ctx, c, api.SyncRepository.At(project).With("reset", true), nil)
+}
+
 // RemoveRepository stops deploying a project from its repository. The apps stay.
 func (c *Client) RemoveRepository(ctx context.Context, project string) error {
 	return send(ctx, c, api.RemoveRepository.At(project), nil)

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"reflect"
 
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/app/appdiff"
+	"lattice/app/merge"
 	"lattice/app/redact"
 	"lattice/internal/changes"
 )
@@ -96,7 +99,7 @@ func (s *server) prepareApp(c *gin.Context, a *app.App) error {
 	stopped := a.Stopped && a.Compose // its containers are only created
 	*a = withAppDefaults(*a)
 	a.Stopped = stopped
-	if err := errors.Join(a.Validate(), validateImage(a.Image)); err != nil {
+	if err := errors.Join(a.Validate(), validateImage(a.Image), validateDeclared(*a)); err != nil {
 		return err
 	}
 	return s.checkChange(c, app.App{}, *a)
@@ -216,19 +219,26 @@ func (s *server) prepareUpdate(c *gin.Context, r *api.UpdateRequest) error {
 		return app.Invalid(`missing revision of the app: send the one you read, so that no concurrent change gets lost`)
 	}
 
+	isUnmerged := r.App.Declared == nil && r.App.CreatedAt.IsZero() // an edited copy of the stored app would have its status
 	seen := r.App.Revision
 	digest := r.App.Digest
 	r.App = withAppDefaults(r.App)
 	r.App.Revision = seen
 	r.App.Digest = digest
-	err := errors.Join(r.App.Validate(), validateImage(r.App.Image), r.RolloutOptions.Validate())
-	if err != nil || callerOf(c).IsAdmin() {
+	err := errors.Join(r.App.Validate(), validateImage(r.App.Image), validateDeclared(r.App), r.RolloutOptions.Validate())
+	if err != nil || (callerOf(c).IsAdmin() && !isUnmerged) {
 		return err
 	}
 
 	now, err := s.cfg.Apps.Status(name)
 	if err != nil {
 		return err
+	}
+	if isUnmerged {
+		r.App = merge.DeployOfOldClient(r.App, now.App)
+		if err := r.App.Validate(); err != nil {
+			return fmt.Errorf("the change conflicts with routes that were set by hand, which 'ltc status %s' lists: %w", name, err)
+		}
 	}
 	return s.checkChange(c, now.App, r.App)
 }
@@ -316,4 +326,26 @@ func (s *server) setFeature(c *gin.Context, r api.FeatureRequest) (app.Feature, 
 		return app.Feature{}, app.Invalid(`missing field "enabled": send {"enabled":true} or {"enabled":false}`)
 	}
 	return s.cfg.Apps.SetFeature(c.Request.Context(), c.Param("name"), *r.Enabled)
+}
+
+// maxDeclaredSurplus is how many more elements the lists and maps of app.App.Declared may have than the app's.
+const maxDeclaredSurplus = 5000
+
+// validateDeclared limits the record of an app's source, which a rollback merges while other changes wait.
+func validateDeclared(a app.App) error {
+	if a.Declared != nil && countElements(*a.Declared) > countElements(a)+maxDeclaredSurplus {
+		return app.Invalid("declared has far more settings than the app: send it as an empty object")
+	}
+	return nil
+}
+
+// countElements returns the total length of the lists and maps among the fields of a struct.
+func countElements(of any) (n int) {
+	v := reflect.ValueOf(of)
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		if kind := f.Type.Kind(); kind == reflect.Slice || kind == reflect.Map {
+			n += v.FieldByIndex(f.Index).Len()
+		}
+	}
+	return n
 }

@@ -32,6 +32,9 @@ type Backups interface {
 
 	Status() app.BackupStatus
 	SetPassphrase(ctx context.Context, passphrase string) error
+	ChangePassphrase(ctx context.Context, passphrase string, progress func(app.VolumeProgress)) error
+	ChangeLocation(ctx context.Context, r api.BackupLocationRequest, progress func(app.VolumeProgress)) error
+	OnBrain() string // api.Info.BackupsOn
 	Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) error
 	PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error
 }
@@ -159,13 +162,34 @@ func (s *server) checkBackups(_ *gin.Context, scope app.BackupScope) (job[app.Vo
 	}), nil
 }
 
-func (s *server) showBackupStatus(*gin.Context) (app.BackupStatus, error) {
+func (s *server) showBackupStatus(c *gin.Context) (app.BackupStatus, error) {
 	st := s.cfg.Backups.Status()
 	st.Plans = nonNil(st.Plans)
 	st.Repositories = nonNil(st.Repositories)
+	if !callerOf(c).IsAdmin() {
+		st.Location = ""
+	}
 	return st, nil
 }
 
 func (s *server) setBackupPassphrase(c *gin.Context, r api.BackupPassphrase) error {
 	return s.cfg.Backups.SetPassphrase(c.Request.Context(), r.Passphrase)
+}
+
+func (s *server) changeBackupPassphrase(_ *gin.Context, r api.BackupPassphrase) (job[app.VolumeProgress], error) {
+	if err := app.CheckBackupPassphrase(r.Passphrase); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+		return app.VolumeProgress{Complete: true}, s.cfg.Backups.ChangePassphrase(ctx, r.Passphrase, progress)
+	}, nil
+}
+
+func (s *server) changeBackupLocation(_ *gin.Context, r api.BackupLocationRequest) (job[app.VolumeProgress], error) {
+	if err := r.Validate(); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+		return app.VolumeProgress{Complete: true}, s.cfg.Backups.ChangeLocation(ctx, r, progress)
+	}, nil
 }

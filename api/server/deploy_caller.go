@@ -56,5 +56,5 @@ func (s *server) checkDeploy(who app.Principal, a app.App) (app.Project, error) 
 	if who.Deploy == nil {
 		return p, nil
 	}
-	return p.For(who), p.CheckRepository(who.Deploy.Repository, a)
+	return p.For(who), p.CheckDeploy(*who.Deploy, a)
 }

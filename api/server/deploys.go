@@ -7,11 +7,14 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"lattice/api"
 	"lattice/app"
 )
 
-// Deploys runs the deploy engine on the brain, and remembers the last runs. All methods can be called concurrently.
+// Deploys runs the deploy engine on the brain, and keeps the releases of projects. All methods can be called concurrently.
 type Deploys interface {
+	Variables
+
 	// StartFiles begins a deploy for a user in the background. PlanFiles returns the changes that the deploy would
 	// make.
 	StartFiles(user string, r app.DeployRequest) (app.Deploy, error)
@@ -24,11 +27,25 @@ type Deploys interface {
 	// ctx ends.
 	Output(ctx context.Context, id string, offset int64) (app.DeployOutput, error)
 
-	// Cancel returns ErrConflict if the deploy has ended.
-	Cancel(id string) error
+	// Cancel returns ErrConflict if the deploy has ended, and ErrForbidden if who may not undo it.
+	Cancel(who app.Principal, id string) error
+
+	// Begin begins a release whose changes the caller makes, or returns the zero value if nothing would change. Report
+	// returns ErrConflict if that release has ended without success.
+	Begin(ctx context.Context, r app.ReleaseRequest) (app.Deploy, error)
+	Report(ctx context.Context, id string, r app.ReleaseReport) error
+
+	// RollBack begins a rollback with the caller's rights. Before it returns, it calls check for each app that would change.
+	RollBack(ctx context.Context, r app.ProjectRollback, check func(before, after app.App) error) (app.Deploy, error)
+
+	// Hold keeps commits that don't change an app from undoing its rollback.
+	Hold(app string) error
 }
 
 func (s *server) listDeploys(c *gin.Context) ([]app.Deploy, error) {
+	if s.cfg.Deploys == nil {
+		return nil, nil
+	}
 	return s.cfg.Deploys.Deploys(c.Query("project")), nil
 }
 
@@ -56,5 +73,29 @@ func (s *server) planDeploy(c *gin.Context, r app.DeployRequest) (app.DeployPlan
 }
 
 func (s *server) cancelDeploy(c *gin.Context) error {
-	return s.cfg.Deploys.Cancel(c.Param("id"))
+	return s.cfg.Deploys.Cancel(callerOf(c), c.Param("id"))
+}
+
+func (s *server) beginRelease(c *gin.Context, r app.ReleaseRequest) (app.Deploy, error) {
+	if s.cfg.Deploys == nil {
+		return app.Deploy{}, nil
+	}
+	return s.cfg.Deploys.Begin(c.Request.Context(), r)
+}
+
+func (s *server) reportRelease(c *gin.Context, r app.ReleaseReport) error {
+	return s.cfg.Deploys.Report(c.Request.Context(), c.Param("id"), r)
+}
+
+func (s *server) rollBackProject(c *gin.Context, r app.ProjectRollback) (app.Deploy, error) {
+	return s.cfg.Deploys.RollBack(c.Request.Context(), r, func(before, after app.App) error { return s.checkChange(c, before, after) })
+}
+
+// rollBackAndHold rolls an app back, and keeps the next commit from undoing that.
+func (s *server) rollBackAndHold(c *gin.Context, r api.RollbackRequest) (app.App, error) {
+	a, err := s.rollbackApp(c, r)
+	if err != nil || s.cfg.Deploys == nil {
+		return a, err
+	}
+	return a, s.cfg.Deploys.Hold(a.Name)
 }

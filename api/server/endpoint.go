@@ -9,6 +9,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
+	"lattice/app"
 	"lattice/internal/changes"
 )
 
@@ -49,6 +50,9 @@ func (s *server) admit(c *gin.Context, op *api.Operation) error {
 			return err
 		}
 		c.Request = c.Request.WithContext(ctx)
+	}
+	if key := c.GetHeader(api.ReleaseHeader); key != "" {
+		c.Request = c.Request.WithContext(app.WithReleaseKey(c.Request.Context(), key))
 	}
 	return s.checkScope(c, op)
 }

@@ -18,6 +18,7 @@ import (
 func TestDeclarationsAreComplete(t *testing.T) {
 	const maxOwnChecks = 15
 	routes := new(server).routes()
+	unaudited := []*api.Operation{api.PlanDeploy.Operation, api.BeginRelease.Operation, api.ReportRelease.Operation}
 	var ownChecks []string
 	for _, op := range api.Operations() {
 		hasHandler := func(dryRun bool) bool {
@@ -34,7 +35,7 @@ func TestDeclarationsAreComplete(t *testing.T) {
 			"needs a reason in OwnCheck":     op.Scope == api.ByHandler && op.OwnCheck == "",
 			"has no :name for its scope":     op.Scope == api.ByName && !strings.Contains(op.Pattern, ":name"),
 			"must not be open to deploys":    op.Deploys && !forProjectUsers,
-			"must be audited":                op.Audit == api.Unaudited && op.Role != api.OwnCell && op != api.PlanDeploy.Operation,
+			"must be audited":                op.Audit == api.Unaudited && op.Role != api.OwnCell && !slices.Contains(unaudited, op),
 		} {
 			if found {
 				t.Errorf("%s %s", op.Route(), problem)

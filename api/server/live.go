@@ -343,6 +343,7 @@ func (f *liveFeed) snapshot() [][]byte {
 func newLiveApp(st app.Status) liveApp {
 	names := slices.Sorted(maps.Keys(st.App.Env))
 	st.App.Env = nil
+	st.App.Declared = nil
 	a := liveApp{
 		api.LiveApp{App: redact.ForViewer(st.App), Env: names, URLs: nonNil(st.URLs)},
 		make(map[string]api.LiveInstance, len(st.Instances)),

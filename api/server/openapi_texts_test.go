@@ -32,6 +32,7 @@ var pathParameters = map[string]string{
 	"volumes snapshot":     "The snapshot's `name`, from `GET /volumes`.",
 	"volumes id":           "The volume's `id`, from `GET /volumes`.",
 	"repositories project": "The project's name.",
+	"variables project":    "The project's name.",
 }
 
 // errorCodes describes the codes of api.ErrorBody.

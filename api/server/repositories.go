@@ -21,8 +21,8 @@ type Repositories interface {
 	Put(ctx context.Context, user string, r app.Repository) (app.RepositoryStatus, error)
 	Plan(ctx context.Context, user string, r app.Repository) (app.DeployPlan, error)
 
-	// Sync reads the branch now. With again, the newest commit is deployed even if already tried.
-	Sync(ctx context.Context, project string, again bool) (app.RepositoryStatus, error)
+	// Sync reads the branch now.
+	Sync(ctx context.Context, who app.Principal, project string, o app.SyncOptions) (app.RepositoryStatus, error)
 	Remove(project string) error
 
 	Webhook(project string) (app.RepositoryWebhook, error)
@@ -30,11 +30,18 @@ type Repositories interface {
 }
 
 func (s *server) listRepositories(*gin.Context) ([]app.RepositoryStatus, error) {
-	return s.cfg.Repositories.Repositories(), nil
+	all := s.cfg.Repositories.Repositories()
+	volumes := s.cfg.Volumes.List()
+	for i, r := range all {
+		all[i].Conflicts = app.FileConflicts(volumes, r.Project)
+	}
+	return all, nil
 }
 
 func (s *server) showRepository(c *gin.Context) (app.RepositoryStatus, error) {
-	return s.cfg.Repositories.Repository(c.Param("project"))
+	r, err := s.cfg.Repositories.Repository(c.Param("project"))
+	r.Conflicts = app.FileConflicts(s.cfg.Volumes.List(), r.Project)
+	return r, err
 }
 
 func (s *server) putRepository(c *gin.Context, r app.Repository) (app.RepositoryStatus, error) {
@@ -64,7 +71,8 @@ func prepareRepository(c *gin.Context, r *app.Repository) error {
 
 func (s *server) syncRepository(c *gin.Context) (app.RepositoryStatus, error) {
 	return inTurn(c, &s.limits.gitCalls, func(ctx context.Context) (app.RepositoryStatus, error) {
-		return s.cfg.Repositories.Sync(ctx, c.Param("project"), boolQuery(c, "force"))
+		o := app.SyncOptions{Force: boolQuery(c, "force"), Reset: boolQuery(c, "reset")}
+		return s.cfg.Repositories.Sync(ctx, callerOf(c), c.Param("project"), o)
 	})
 }
 

@@ -29,7 +29,7 @@ func (s *server) routes() []route {
 		outOnly(api.DisconnectApp, s.disconnectApp),
 		outOnly(api.GetAppSettings, s.showSettings),
 		outOnly(api.ListRevisions, s.listRevisions),
-		inOut(api.RollBackApp, s.rollbackApp),
+		inOut(api.RollBackApp, s.rollBackAndHold),
 		inOut(api.RestartApp, s.restartApp),
 		outOnly(api.StopApp, s.stopApp),
 		outOnly(api.StartApp, s.startApp),
@@ -122,8 +122,14 @@ func (s *server) routes() []route {
 		outOnly(api.GetBackupStatus, s.showBackupStatus),
 		inOnly(api.ScheduleBackups, s.planBackups),
 		longRunning(api.CheckBackups, s.checkBackups),
+		longRunning(api.ChangeBackupPassphrase, s.changeBackupPassphrase),
+		longRunning(api.ChangeBackupLocation, s.changeBackupLocation),
 		inOnly(api.SetBackupPassphrase, s.setBackupPassphrase),
 
+		outOnly(api.ListVariables, s.listVariables),
+		outOnly(api.GetVariables, s.showVariables),
+		inOut(api.ChangeVariables, s.changeVariables),
+		noBodies(api.PurgeVariables, s.purgeVariables),
 		outOnly(api.ListSecrets, s.listSecrets),
 		inOut(api.SetSecret, s.setSecret),
 		inOut(api.DryRunSetSecret, s.setSecret),
@@ -139,6 +145,9 @@ func (s *server) routes() []route {
 		outOnly(api.GetDeploy, s.findDeploy),
 		outOnly(api.GetDeployOutput, s.showDeployOutput),
 		noBodies(api.CancelDeploy, s.cancelDeploy),
+		inOut(api.BeginRelease, s.beginRelease),
+		inOnly(api.ReportRelease, s.reportRelease),
+		inOut(api.RollBackProject, s.rollBackProject),
 		outOnly(api.ListLogDrains, s.listLogDrains),
 		inOut(api.SetLogDrain, s.putLogDrain),
 		inOut(api.DryRunSetLogDrain, s.putLogDrain),
@@ -209,6 +218,9 @@ func (s *server) ping(*gin.Context) (struct{}, error) { return struct{}{}, nil }
 func (s *server) info(*gin.Context) (api.Info, error) {
 	info := s.cfg.Info
 	info.Protocol = app.CurrentProtocol
+	if s.cfg.Backups != nil {
+		info.BackupsOn = s.cfg.Backups.OnBrain()
+	}
 	return info, nil
 }
 

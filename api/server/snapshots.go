@@ -69,8 +69,8 @@ func (s *server) rollBackData(c *gin.Context, r api.RollbackRequest) (app.App, e
 	}
 
 	now, err := s.cfg.Apps.Status(name)
-	if rollout := now.App.Rollout; err == nil && rollout != nil && !rollout.Data.Guarded {
-		err = s.checkRollback(c, name, rollout.From)
+	if to := now.App.DataRevision(); err == nil && to != now.App.Revision {
+		err = s.checkRollback(c, name, to)
 	}
 	if err != nil {
 		return app.App{}, err

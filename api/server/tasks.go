@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -41,7 +40,7 @@ func (s *server) createTask(c *gin.Context, t app.Task) (app.Task, error) {
 		return app.Task{}, app.Invalid("a task can't build an image: use %s", api.CreateBuild.Route())
 	}
 
-	t.Name = cmp.Or(t.Name, t.App.Name, app.TaskName(t.App.Image))
+	t.Name = t.DefaultName()
 	t = t.WithDefaults()
 	if err := errors.Join(t.Validate(), validateImage(t.App.Image)); err != nil {
 		return app.Task{}, err

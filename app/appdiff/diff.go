@@ -27,8 +27,8 @@ func SecretChange(name string) app.Change {
 }
 
 // Diff returns the settings in which two apps differ, in the order of Fields. Diff compares values rather than their
-// texts, so the result is empty if and only if the apps are equal apart from AppStatus. Nil and empty lists and maps
-// are equal.
+// texts, so the result is empty if and only if the apps are equal apart from AppStatus and Declared. Nil and empty
+// lists and maps are equal.
 //
 // To preview an update, call WithDefaults on both apps, and Inherit on the new app.
 func Diff(from, to app.App) []app.Change {
@@ -46,6 +46,14 @@ func Diff(from, to app.App) []app.Change {
 		all = append(all, found...)
 	}
 	return all
+}
+
+// ByHand returns how an app differs from what its source said at the last deploy, or nil if that is unknown.
+func ByHand(a app.App) []app.Change {
+	if a.Declared == nil {
+		return nil
+	}
+	return Diff(a.AsDeclared(), a)
 }
 
 // A ComparedRevision is a revision together with the changes since the previous revision.

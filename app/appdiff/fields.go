@@ -86,7 +86,7 @@ func Fields() []Field {
 		{Name: "PostStart", Label: "After start"},
 		{Name: "PreStop", Label: "Before stop"},
 
-		{Name: "Routes", Label: "Routes", also: []string{"NoRoutes", "FileProtections"}, text: app.App.RoutesText, unshown: "secrets"},
+		{Name: "Routes", Label: "Routes", also: []string{"NoRoutes"}, text: app.App.RoutesText, unshown: "secrets"},
 		{Name: "Access", Label: "Access", unshown: "passwords"},
 		{Name: "PortRoutes", Label: "TCP and UDP routes", parts: portRouteParts},
 		{Name: "Aliases", Label: "Aliases"},
@@ -170,6 +170,8 @@ func Fields() []Field {
 			Help: "if a failed update has changed volumes that have snapshots, roll them back without asking"},
 		{Name: "AllowOverlap", Label: "Allow overlap", note: "old and new containers may write to its data at once", Flag: "allow-overlap",
 			Help: "start a new container before the old one stops, although both write to the same data; never use it for a database"},
+		{Name: "NoImpliedChecks", Label: "No implied checks", Flag: "no-implied-checks",
+			Help: "keep a new version even if it doesn't open the ports or answer HTTP as the old one did, or crashes in its first minute"},
 		{Name: "StopGrace", Label: "Stop grace", Flag: "stop-grace", Help: "kill an instance `DURATION` after the stop signal"},
 		{Name: "StopBefore", Unit: CommaList, Label: "Stop before", Flag: "stop-before",
 			Help: "when the machine shuts down, stop this app before `APP`, such as its database" + many},
@@ -179,9 +181,11 @@ func Fields() []Field {
 		{Name: "ProcessOf", Label: "Process of"},
 		{Name: "ApplySet", Label: "Set"},
 		{Name: "AppliedFrom", Label: "Applied from"},
+		{Name: "Declared"}, // not a setting; see ByHand
 		{Name: "DataPeers", Label: "Data peers", live: hidden},
 		{Name: "Origin", Label: "Compose service", text: func(a app.App) string { return a.Origin.String() }, unshown: "labels or depends_on"},
 		{Name: "Compose", Label: "Like Docker", note: "its containers behave as with Docker Compose"},
+		{Name: "RemoveEnv", Label: "Removed variables"},
 		{Name: "Env", Label: "Env", parts: envParts, live: hidden}, // listed by the callers, which may reveal the values
 		{Name: "SecretVersions", Label: "Secret versions", parts: secretParts, live: hidden, derived: true},
 	}

@@ -53,6 +53,11 @@ func Settings(s app.Status) (all []Setting) {
 		}
 	}
 
+	var byHand []string
+	for _, c := range ByHand(s.App) {
+		byHand = append(byHand, c.What)
+	}
+	add("Set by hand", byHand)
 	return all
 }
 
@@ -144,6 +149,10 @@ func volumeParts(a app.App) (all []part) {
 		if v.IsGranted() {
 			all = append(all, part{"Grant for " + v.Path, fmt.Sprint(v.Grant), fmt.Sprintf("user %d, %.8s", v.Grant.UID, v.Grant.Proof)})
 		}
+		if v.KeepMounted {
+			all = append(all, part{"Mount at " + v.Path, true, "is never copied"})
+		}
+		v.KeepMounted = false
 		v.Files = ""
 		v.Grant = app.Grant{}
 		mounts = append(mounts, v)
@@ -172,6 +181,11 @@ func liveNetwork(s app.Status) []string {
 // liveVolumes lists the mounts, and the cells that have their host paths.
 func liveVolumes(s app.Status) []string {
 	lines := items(reflect.ValueOf(slices.Concat(s.App.Volumes, s.App.ImplicitVolumes())))
+	for _, v := range s.App.Volumes {
+		if line := v.Source + " replaces the " + v.ComposeName; app.IsConversionName(v.ComposeName) && !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
 	for _, h := range s.HostPaths {
 		line := h.Path + " is on cell " + h.Cell
 		if h.Shared {
@@ -288,6 +302,9 @@ func liveFollow(s app.Status) []string {
 		lines = append(lines, "new versions are only reported, because "+obstacle)
 	}
 
+	if state.Skipped != "" {
+		lines = append(lines, state.Skipped)
+	}
 	if n := len(state.Rejected); n > 0 {
 		lines = append(lines, fmt.Sprintf("%s was rolled back, and isn't tried again", state.Rejected[n-1]))
 	}

@@ -13,6 +13,7 @@ type tagVersion struct {
 	prefix  string // v or empty
 	numbers []int  // anyNumber for x
 	suffix  string // from the first hyphen on; it names a variant, and isn't ordered
+	build   int    // the number of a suffix such as -ls230, which is then cut down to -ls; 0 if there is none
 }
 
 const (
@@ -26,7 +27,8 @@ func parseTagVersion(text string) (v tagVersion, ok bool) {
 		text = rest
 	}
 	if i := strings.IndexByte(text, '-'); i >= 0 {
-		text, v.suffix = text[:i], text[i:]
+		v.suffix, v.build = cutBuild(text[i:])
+		text = text[:i]
 	}
 
 	for part := range strings.SplitSeq(text, ".") {
@@ -41,6 +43,36 @@ func parseTagVersion(text string) (v tagVersion, ok bool) {
 	}
 
 	return v, true
+}
+
+// cutBuild splits a suffix into the part that stays the same from release to release, and a build number. Other build
+// numbers and commit hashes before that number are dropped, as in -r1-ls411 and -a0bfb8370-ls250.
+func cutBuild(suffix string) (stable string, build int) {
+	parts := strings.Split(suffix, "-")
+	last := len(parts) - 1
+	marker, build := parseBuild(parts[last])
+	if marker == "" {
+		return suffix, 0
+	}
+
+	parts = slices.DeleteFunc(parts[:last], func(part string) bool {
+		other, _ := parseBuild(part)
+		isHash := len(part) >= 7 && strings.Trim(part, "0123456789abcdef") == ""
+		return other != "" || isHash
+	})
+	return strings.Join(append(parts, marker), "-"), build
+}
+
+// parseBuild splits text such as ls230, or returns "". Only well-known markers count, because other numbers name a
+// variant (pg16, jdk21) or a prerelease (rc1).
+func parseBuild(text string) (marker string, build int) {
+	for _, marker := range []string{"ls", "r", "rev", "build"} {
+		digits, has := strings.CutPrefix(text, marker)
+		if n, err := strconv.ParseUint(digits, 10, strconv.IntSize-1); has && err == nil {
+			return marker, int(n)
+		}
+	}
+	return "", 0
 }
 
 func (v tagVersion) isPattern() bool { return slices.Contains(v.numbers, anyNumber) }
@@ -60,7 +92,7 @@ func IsPattern(text string) bool {
 //
 // Only tags with the pattern's suffix count, or else with the suffix of current: 1.x doesn't go from 1.2-alpine to 1.3,
 // or to 1.3-rc1. Among tags for the same release, such as 1.3 and 1.3.0, the tag that is written like current is
-// preferred.
+// preferred. A build number, as in 4.0.1-ls230, may change, and orders the tags of one release.
 func Newest(pattern, current string, tags []string) (newest string) {
 	p, _ := parseTagVersion(pattern)
 	now, isVersion := parseTagVersion(current)
@@ -79,6 +111,42 @@ func Newest(pattern, current string, tags []string) (newest string) {
 	return newest
 }
 
+// LeftOut returns the highest tag above newest, a result of Newest, that only fails to match the pattern because its suffix
+// has other numbers, such as 1.3-alpine3.21 after 1.2-alpine3.20. The result is "" if there is no such tag.
+func LeftOut(pattern, newest string, tags []string) (leftOut string) {
+	p, _ := parseTagVersion(pattern)
+	now, _ := parseTagVersion(newest)
+	letters := func(suffix string) string { return strings.Join(strings.FieldsFunc(suffix, unicode.IsDigit), "") }
+
+	best := now
+	for _, tag := range tags {
+		v, ok := parseTagVersion(tag)
+		p.suffix = v.suffix
+		isSimilar := v.suffix != now.suffix && letters(v.suffix) == letters(now.suffix)
+		if ok && isSimilar && p.matches(v, now) && v.compare(best) > 0 {
+			best = v
+			leftOut = tag
+		}
+	}
+	return leftOut
+}
+
+// Without returns tags without an unsuitable result of Newest. If that tag has another major version than current, the
+// whole major version is removed: an abandoned numbering can have hundreds of tags.
+func Without(tags []string, unsuitable, current string) []string {
+	major := func(tag string) int {
+		if v, ok := parseTagVersion(tag); ok {
+			return v.numbers[0]
+		}
+		return anyNumber
+	}
+
+	isOtherMajor := major(current) != anyNumber && major(current) != major(unsuitable)
+	return slices.DeleteFunc(slices.Clone(tags), func(tag string) bool {
+		return tag == unsuitable || (isOtherMajor && major(tag) == major(unsuitable))
+	})
+}
+
 // matches reports whether v is one of the versions that the pattern p stands for.
 func (p tagVersion) matches(v, now tagVersion) bool {
 	if v.isPattern() || v.suffix != p.suffix || len(v.numbers) < len(p.numbers) {
@@ -94,10 +162,14 @@ func (p tagVersion) matches(v, now tagVersion) bool {
 	return p.numbers[0] != anyNumber || v.numbers[0] < firstDate || usesDates // 20240101 would beat every release
 }
 
-// compare orders two versions by the numbers that both have.
+// compare orders two versions by the numbers that both have, and then by their builds.
 func (v tagVersion) compare(o tagVersion) int {
 	n := min(len(v.numbers), len(o.numbers))
-	return slices.Compare(v.numbers[:n], o.numbers[:n])
+	order := slices.Compare(v.numbers[:n], o.numbers[:n])
+	if order == 0 && v.suffix == o.suffix {
+		return cmp.Compare(v.build, o.build)
+	}
+	return order
 }
 
 // likeness ranks tags of the same release: first by having as many numbers as now, then by precision, then by prefix.

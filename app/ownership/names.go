@@ -167,19 +167,43 @@ func (n *Names) check(who app.Principal, a *app.App, c claim) error {
 			return app.Forbidden("another project has port %s of the routers: leave out the address, or use another port", c.name)
 		}
 	case networkClaim:
-		if !n.mayJoin(who, c.name) {
-			return app.Forbidden("%s can't join the shared network %s, in which it would reach other projects: ask an admin to add it, "+
-				"or use a network such as %s_backend", a.Name, c.name, project)
-		}
+		return n.checkNetwork(who, a, c.name)
 	case aliasClaim:
 		for _, network := range app.JoinedNetworks(a.Name, a.Networks) {
-			if slices.ContainsFunc(n.inNetwork[[2]string{network, c.name}], func(p string) bool { return !who.HasProject(p) }) {
+			if n.isOthersInNetwork(who, network, c.name) {
 				return app.Forbidden("the name %s belongs to another project in the shared network %s: use another alias", c.name, network)
 			}
 		}
 	}
 
 	return nil
+}
+
+// checkNetwork decides whether a limited user may let a join a shared network.
+func (n *Names) checkNetwork(who app.Principal, a *app.App, network string) error {
+	name, project := app.SplitName(a.Name)
+	allows := func(p app.Project) bool { return p.Name == project && slices.Contains(p.Networks, network) }
+	switch {
+	case n.mayJoin(who, network):
+		return nil
+	case !slices.ContainsFunc(n.projects, allows):
+		return app.Forbidden("%s can't join the shared network %s, in which it would reach other projects: "+
+			"ask an admin to run 'ltc projects allow %s --network %[2]s', or use a network such as %[3]s_backend", a.Name, network, project)
+	case who.DeployRights().CommonHosts: // the user could do the same with 'ltc apply'
+		return nil
+	}
+
+	for _, known := range append([]string{name}, a.Aliases...) { // it would get connections that are meant for the other app
+		if n.isOthersInNetwork(who, network, known) {
+			return app.Forbidden("the name %s belongs to another project in the shared network %s: use another name", known, network)
+		}
+	}
+	return nil
+}
+
+// isOthersInNetwork reports whether a project that who has no access to has an app with a name or alias in a shared network.
+func (n *Names) isOthersInNetwork(who app.Principal, network, name string) bool {
+	return slices.ContainsFunc(n.inNetwork[[2]string{network, name}], func(p string) bool { return !who.HasProject(p) })
 }
 
 // isTaken reports whether an app of another project has a host, or would share NAME-PORT hosts with it.

@@ -237,3 +237,28 @@ func TestRouteLimits(t *testing.T) {
 		t.Errorf("got %v for the cost 31, and %v for 12", slow, fine)
 	}
 }
+
+func TestAllowedNetworks(t *testing.T) {
+	projects := []app.Project{{Name: "shop", Networks: []string{"proxy"}}}
+	names := ownership.NewNames("apps.test", "", projects, slices.Values([]app.App{named("web.bank net=proxy alias=teller")}))
+	for _, c := range []struct {
+		trigger             app.DeployTrigger
+		before, after, want string
+	}{
+		{app.TriggerGit, "x.shop", "x.shop net=proxy", "<nil>"},
+		{app.TriggerGit, "x.shop", "x.shop net=mail", "'ltc projects allow shop --network mail'"},
+		{app.TriggerPush, "x.blog", "x.blog net=proxy", "'ltc projects allow blog --network proxy'"},
+		{app.TriggerGit, "web.shop", "web.shop net=proxy", "the name web belongs to another project"},
+		{app.TriggerPush, "web.shop", "web.shop net=proxy", "<nil>"},
+		{app.TriggerGit, "x.shop alias=teller", "x.shop alias=teller net=proxy", "the name teller belongs to another project"},
+	} {
+		after := named(c.after)
+		who, err := app.AdminToken().ForDeploy(app.Deploy{Project: app.ProjectOf(after.Name), Trigger: c.trigger})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := names.Claim(who, named(c.before), after); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s by %s: got %v, want %s", c.after, c.trigger, err, c.want)
+		}
+	}
+}

@@ -81,6 +81,7 @@ func TestSuspiciousFieldsAreMarked(t *testing.T) {
 		"SecretFile.Secret", "Build.Secrets", // names of secrets
 		"Spec.SecretVersions", // keyed digests
 		"Status.URLs",         // public
+		"Spec.RemoveEnv",      // names of variables
 	}
 	seen := map[reflect.Type]bool{}
 	var check func(reflect.Type)

@@ -18,7 +18,7 @@ import (
 const (
 	// KindBackUp saves each of BackupOrder.Sources as a restic snapshot. The cell
 	//
-	//   1. copies as much as possible while the instances run, and calls BackupLink.Await;
+	//   1. uploads or copies as much as possible while the instances run, and calls BackupLink.Await;
 	//   2. with Stop, waits until no container uses the volumes; otherwise pauses their users, if necessary or if Together is set;
 	//   3. with Together, calls BackupLink.Await again, for no longer than MaxPause;
 	//   4. takes snapshots or copies the rest, resumes the instances, and reports Captured;

@@ -17,7 +17,20 @@ type Assignment struct {
 
 	Volumes []app.AssignedVolume `json:"volumes,omitempty"` // the named volumes of App.Volumes
 
+	// ChangedAt is when the app got its current revision. A cell keeps the first value that it gets for an instance. It's zero for
+	// tasks, and with version 0.2.0.
+	ChangedAt time.Time `json:"changed_at,omitzero"`
+
 	Update app.UpdateSnapshot `json:"update,omitzero"`
+
+	// Trial is set while the instance's revision is being rolled out, and says what the instance must do before it gets requests.
+	Trial *app.Baseline `json:"trial,omitempty"`
+
+	// Outdated means that the app has another revision now. The instance keeps its last Trial, so that a version that has
+	// failed gets no requests on its way out.
+	Outdated bool `json:"outdated,omitempty"`
+
+	Survey uint64 `json:"survey,omitempty"` // the revision whose rollout waits for a survey of this instance; 0: none
 
 	Ended *app.Instance `json:"ended,omitempty"` // Placement.Ended: the container is kept, but must not be started
 
@@ -93,6 +106,8 @@ type CellReport struct {
 	Problems []app.Problem `json:"problems,omitempty"` // persistent failures on the cell; the brain sets their Cell
 
 	Volumes []app.ReportedVolume `json:"volumes"` // on the cell's disk; null: unknown
+
+	DiskFault app.DiskFault `json:"disk_fault,omitzero"` // zero if the disk with the volumes works
 
 	Fences []app.VolumeFence `json:"fences,omitempty"` // the fences that the cell has carried out, as a copy or a witness
 	Leases []app.VolumeLease `json:"leases,omitempty"` // the leases that the cell enforces as the primary; omitting a lease revokes nothing

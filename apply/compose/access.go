@@ -84,21 +84,34 @@ func hasSeparateServices(p *types.Project) bool {
 var guardLabel = regexp.MustCompile(`(?i)^(traefik|caddy|haproxy|easyhaproxy|nginx|bunkerweb|swag|proxy).*` +
 	`(auth|middlewares|whitelist|allowlist|allow_?ips?|remote_ip|client_ip|import|tls\.options|[._]abort|[._]deny)`)
 
+// guardingLabel returns the name of a label by which the service tells a proxy to keep clients out, or "".
+func (c converter) guardingLabel() string {
+	names := slices.Sorted(maps.Keys(allLabels(c.service)))
+	if i := slices.IndexFunc(names, guardLabel.MatchString); i >= 0 {
+		return names[i]
+	}
+	return ""
+}
+
+// allLabels returns the labels of a service, including those under deploy.
+func allLabels(s types.ServiceConfig) types.Labels {
+	labels := types.Labels{}
+	if s.Deploy != nil {
+		maps.Copy(labels, s.Deploy.Labels)
+	}
+	maps.Copy(labels, s.Labels)
+	return labels
+}
+
 // restrictURL removes a service's default URL if the URL would bypass a restriction. Published ports stay as open as
 // with Docker.
 func (c converter) restrictURL(a *app.App) {
-	if a.NoRoutes {
+	if a.NoRoutes || c.namesRoutes() {
 		return
 	}
 
-	labels := slices.Collect(maps.Keys(c.service.Labels))
-	if d := c.service.Deploy; d != nil {
-		labels = slices.AppendSeq(labels, maps.Keys(d.Labels))
-	}
-
-	slices.Sort(labels)
-	if i := slices.IndexFunc(labels, guardLabel.MatchString); i >= 0 {
-		c.addNote("it has no URL, because nothing would apply the label %s there: routes have their own passwords and allow lists", labels[i])
+	if label := c.guardingLabel(); label != "" {
+		c.addNote("it has no URL, because nothing would apply the label %s there: routes have their own passwords and allow lists", label)
 		a.NoRoutes = true
 		return
 	}

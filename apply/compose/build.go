@@ -119,3 +119,13 @@ func (c converter) checkContext(context string) {
 		c.addUnsupported("build: %s is not a directory", context)
 	}
 }
+
+// UsesDockerfile reports whether a service of any profile is built from the Dockerfile at an absolute path.
+func (p *Project) UsesDockerfile(path string) bool {
+	for _, s := range p.model.AllServices() {
+		if b := s.Build; b != nil && (b.Dockerfile == path || filepath.Join(b.Context, b.Dockerfile) == path) {
+			return true
+		}
+	}
+	return false
+}

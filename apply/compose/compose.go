@@ -49,6 +49,9 @@ type Project struct {
 
 	Env map[string]string // the variables for the files, also from .env, such as COMPOSE_REMOVE_ORPHANS
 
+	Variables VariableUse
+	Included  []string // the paths of the files that were read for include, extends and label_file
+
 	Secrets []Secret // the non-external secrets that services use
 
 	LogDrains []app.LogDrain // with names in the project
@@ -111,31 +114,43 @@ const maxNamed = 4 // services in a message
 func Load(
 	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services ...string,
 ) (Project, error) {
-	p, envErr, err := load(ctx, reader, dir, files, env, services, nil)
+	return LoadWith(ctx, reader, dir, files, env, Options{Services: services})
+}
+
+// Options configure LoadWith.
+type Options struct {
+	Services []string  // see Load
+	Override *Override // changes a service, which takes the place of Services; may be nil
+	Stored   Stored
+
+	// Describe is for commands that create no containers. The project may be empty, and the variables of an unreadable
+	// env_file are left out.
+	Describe bool
+}
+
+// LoadWith is Load with more options.
+func LoadWith(ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, o Options) (Project, error) {
+	if o.Override != nil {
+		o.Services = []string{o.Override.Service}
+	}
+
+	p, envErr, err := load(ctx, newResolver(reader, dir, env, o.Stored), files, o.Services, o.Override)
+	if o.Describe {
+		return p, err
+	}
 	if err = cmp.Or(err, envErr); err == nil && len(p.Specs) == 0 {
 		err = app.Invalid("no service is enabled in it")
 	}
 	return p, err
 }
 
-// Describe is like Load for commands that create no containers. The project may be empty, and the variables of an
-// unreadable env_file are left out.
-func Describe(
-	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services ...string,
-) (Project, error) {
-	p, _, err := load(ctx, reader, dir, files, env, services, nil)
-	return p, err
-}
-
-func load(
-	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services []string, o *Override,
-) (out Project, envErr, err error) {
-	details, err := configDetails(reader, dir, files, env)
+func load(ctx context.Context, vars *resolver, files []File, services []string, o *Override) (out Project, envErr, err error) {
+	details, err := configDetails(vars, files)
 	if err != nil {
 		return out, nil, err
 	}
 
-	r, named := newProjectLoader(reader, dir), details.Environment["COMPOSE_PROJECT_NAME"] != "" // the loader sets it
+	r, named := newProjectLoader(vars), details.Environment["COMPOSE_PROJECT_NAME"] != "" // the loader sets it
 	project, err := r.load(ctx, details, services, r.hideWatchPaths)
 	if err != nil {
 		return out, nil, err
@@ -143,7 +158,8 @@ func load(
 
 	r.restoreWatchPaths(project)
 	r.dropInherited(project)
-	envErr = resolveEnvironments(reader, project)
+	vars.recordPassed(project)
+	envErr = vars.resolveEnvironments(project)
 
 	if o != nil {
 		if err := r.applyOverride(project, *o); err != nil {
@@ -155,7 +171,12 @@ func load(
 	}
 
 	out = Project{Name: setName(project.Name), LocalFiles: r.loaded.files, Env: project.Environment, model: project,
-		reader: reader, NamedByVariable: named, Disabled: slices.Sorted(maps.Keys(project.DisabledServices))}
+		reader: vars.reader, NamedByVariable: named, Disabled: slices.Sorted(maps.Keys(project.DisabledServices))}
+	out.Variables = vars.result(r.unsetVars)
+	out.notes = vars.notes
+	for _, f := range r.loaded.files {
+		out.Included = append(out.Included, f.Path)
+	}
 	out.uses(".env", "read for variables")
 	r.addNotes(&out, project)
 
@@ -172,9 +193,9 @@ func load(
 }
 
 // configDetails checks files, and returns the loader's input.
-func configDetails(reader *safefs.Reader, dir string, files []File, env map[string]string) (types.ConfigDetails, error) {
-	vars, err := WithDotEnv(reader, dir, env)
-	details := types.ConfigDetails{WorkingDir: dir, Environment: vars}
+func configDetails(r *resolver, files []File) (types.ConfigDetails, error) {
+	vars, err := r.environment()
+	details := types.ConfigDetails{WorkingDir: r.dir, Environment: vars}
 	if err != nil {
 		return details, err
 	}
@@ -192,10 +213,10 @@ func configDetails(reader *safefs.Reader, dir string, files []File, env map[stri
 }
 
 // resolveEnvironments resolves the variables of all services, and returns the first error.
-func resolveEnvironments(reader *safefs.Reader, project *types.Project) (first error) {
+func (r *resolver) resolveEnvironments(project *types.Project) (first error) {
 	for _, name := range project.ServiceNames() {
 		s := project.Services[name]
-		if err := resolveEnvironment(reader, &s, project.Environment); err != nil && first == nil {
+		if err := r.resolveEnvironment(&s, project.Environment); err != nil && first == nil {
 			first = app.Invalid("service %s: env_file: %s", name, err)
 		}
 		project.Services[name] = s
@@ -244,12 +265,15 @@ type projectLoader struct {
 	loaded      loadedFiles
 	reader      *safefs.Reader
 	watchPaths  []string // see hideWatchPaths
+	vars        *resolver
+	lastText    string // the last text in which variables were substituted
+	lastForeign string // a variable in lastText whose value another user has chosen
 }
 
-func newProjectLoader(reader *safefs.Reader, dir string) *projectLoader {
+func newProjectLoader(vars *resolver) *projectLoader {
 	return &projectLoader{
-		unsetVars: map[string]bool{}, absolute: map[string]bool{}, hookValues: map[string]bool{}, loaded: loadedFiles{dirs: []string{dir}},
-		reader: reader,
+		unsetVars: map[string]bool{}, absolute: map[string]bool{}, hookValues: map[string]bool{},
+		loaded: loadedFiles{dirs: []string{vars.dir}}, reader: vars.reader, vars: vars,
 	}
 }
 
@@ -258,7 +282,7 @@ func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, s
 ) (*types.Project, error) {
 	silenceLoader()
 	start := time.Now()
-	p, err := loader.LoadWithContext(ctx, details, append(l.options(details), more...)...)
+	p, err := loader.LoadWithContext(ctx, details, append(append(l.options(details), more...), l.refuseForeign)...)
 	if err := cmp.Or(l.loaded.refusal, l.loaded.verify(l.reader, start), err); err != nil {
 		return nil, loaderError(err)
 	}
@@ -326,7 +350,16 @@ func (l *projectLoader) substitute(text string, lookup template.Mapping) (string
 		}
 		return value, err
 	}
-	return template.SubstituteWithOptions(text, lookup, template.WithoutLogging, template.WithReplacementFunction(note))
+
+	l.lastText = text
+	l.lastForeign = ""
+	watched := l.vars.recording(func(name string) (string, bool) {
+		if l.vars.foreign[name] {
+			l.lastForeign = name
+		}
+		return lookup(name)
+	})
+	return template.SubstituteWithOptions(text, watched, template.WithoutLogging, template.WithReplacementFunction(note))
 }
 
 // addNotes reports unsupported attributes and unset variables.
@@ -353,6 +386,37 @@ func (l *projectLoader) warnings() (all []string) {
 		all = append(all, fmt.Sprintf("The %q variable is not set. Defaulting to a blank string.", name))
 	}
 	return all
+}
+
+// NameOf returns the Project.Name that files will have, without loading them. If they can't be read, Load says why.
+func NameOf(reader *safefs.Reader, dir string, files []File, env map[string]string) string {
+	env, _ = WithDotEnv(reader, dir, env)
+	if chosen := env["COMPOSE_PROJECT_NAME"]; chosen != "" {
+		return setName(ProjectName(chosen))
+	}
+
+	name := ""
+	for _, f := range files {
+		docs, _ := yaml.Documents(f.Content)
+		for _, doc := range docs {
+			for _, field := range yaml.Fields(doc) {
+				if field.Key.Value == "name" {
+					name = cmp.Or(field.Value.Value, name)
+				}
+			}
+		}
+	}
+
+	name, _ = template.SubstituteWithOptions(name, types.Mapping(env).Resolve, template.WithoutLogging)
+	return setName(cmp.Or(loader.NormalizeProjectName(name), loader.NormalizeProjectName(filepath.Base(dir))))
+}
+
+// Options returns the variables with which the same files give the same services again.
+func (p Project) Options() map[string]string {
+	options := maps.Clone(p.Env)
+	maps.DeleteFunc(options, func(name, _ string) bool { return !IsOption(name) })
+	options["COMPOSE_PROJECT_NAME"] = p.model.Name
+	return options
 }
 
 // setName converts the project's name to a valid name of a set.

@@ -95,6 +95,7 @@ volumes:
 			Compose: true, Image: "nginx:1.29", Args: []string{"nginx", "-g", "daemon off;"}, Dir: "/srv", User: "1000:1000",
 			Ports: []int{80, 9090}, MemoryMB: 256, Check: app.Check{Type: app.CheckNone},
 			Env:       map[string]string{"OVER": "caller", "DOLLAR": "a$b", "DEFAULT": "fallback", "GONE": "", "FROM_CALLER": "yes"},
+			RemoveEnv: []string{"NOT_SET"},
 			Readiness: &app.Check{Type: app.CheckCommand, Command: "curl -f localhost", Interval: 30 * second, Timeout: 30 * second},
 		}, Scale: app.Scale{Instances: 3, StopGrace: 30 * second, Restart: app.RestartOnFailure, StopBefore: []string{"db"}},
 		Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: 8080, Port: 80}, {Port: 9090, PerInstance: true}}},
@@ -313,6 +314,8 @@ func FuzzLoad(f *testing.F) {
 	f.Add("services:\n  web:\n    image: x\n    ports: ['80-82:80-82', 9/udp]\n    healthcheck: {test: [CMD, x], interval: 1s}\n")
 	f.Add("name: x\nservices:\n  a: {image: '${A:-b}', command: a 'b c', depends_on: [b], deploy: {replicas: 0}}\n" +
 		"  b: {build: ., mem_limit: 1g, environment: [A, B=c]}\n")
+	f.Add("services: {a: {image: x, x-lattice: {routes: ['a.example/b:80', {host: c, options: {allow: [10.0.0.0/8]}}], route_options: {}}}}")
+	f.Add("services: {a: {image: x, labels: {traefik.http.routers.a.rule: '(Host(`a`) || Host(`b`)) && PathPrefix(`/c`)'}}}")
 	f.Add("services: &a\n  web: {<<: *a}\n")
 	dir := f.TempDir()
 

@@ -24,6 +24,7 @@ import (
 type ConfigOptions struct {
 	Services     []string // only these services and their dependencies; empty: all enabled services
 	AllResources bool     // keep volumes, networks, secrets and configs that no service uses
+	Stored       Stored
 
 	NoInterpolate, NoNormalize, NoPathResolution, NoConsistency, NoEnvResolution bool
 }
@@ -42,12 +43,13 @@ type Config struct {
 func LoadConfig(
 	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, o ConfigOptions,
 ) (*Config, error) {
-	details, err := configDetails(reader, dir, files, env)
+	vars := newResolver(reader, dir, env, o.Stored)
+	details, err := configDetails(vars, files)
 	if err != nil {
 		return nil, err
 	}
 
-	l := newProjectLoader(reader, dir)
+	l := newProjectLoader(vars)
 	c := &Config{}
 	options := func(lo *loader.Options) {
 		lo.SkipInterpolation = o.NoInterpolate
@@ -80,7 +82,7 @@ func LoadConfig(
 	}
 
 	if !o.NoEnvResolution {
-		c.envErr = resolveEnvironments(reader, c.project)
+		c.envErr = vars.resolveEnvironments(c.project)
 		for name, s := range c.project.Services {
 			s.EnvFiles = nil
 			c.project.Services[name] = s

@@ -2,9 +2,8 @@ package compose
 
 import (
 	"bufio"
-	"errors"
+	"bytes"
 	"io"
-	"io/fs"
 	"maps"
 	"regexp"
 	"strconv"
@@ -21,32 +20,55 @@ import (
 // to variables from earlier lines, or else from lookup. A name without a value is resolved with lookup, or left out.
 // Errors never contain values. reader may be nil.
 func ReadEnvFile(reader *safefs.Reader, path string, lookup func(string) (string, bool)) (map[string]string, error) {
-	return readEnvFile(reader, path, "", lookup)
-}
-
-func readEnvFile(reader *safefs.Reader, path, format string, lookup func(string) (string, bool)) (map[string]string, error) {
-	f, err := reader.Open(path)
+	content, err := reader.ReadFile(path, maxEnvFileBytes)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	return ParseEnvFile(path, content, lookup)
+}
 
+// ParseEnvFile is ReadEnvFile for content that has been read. name is for messages.
+func ParseEnvFile(name string, content []byte, lookup func(string) (string, bool)) (map[string]string, error) {
 	vars := map[string]string{}
-	if format == "raw" {
-		return vars, parseRawEnvFile(f, path, vars, lookup)
-	}
-
-	// The parser prefers lookup's results to earlier lines, so lookup has to know the earlier lines.
-	err = dotenv.ParseWithFormat(io.LimitReader(f, maxEnvFileBytes), path, vars, func(name string) (string, bool) {
-		if value, ok := vars[name]; ok {
-			return value, true
-		}
-		return lookup(name)
-	}, format)
-	if err != nil {
-		return nil, badEnvFile(path, lineOfError.FindString(err.Error()))
+	f := envFile{path: name, lookup: lookup}
+	if err := f.parse(content, vars, nil); err != nil {
+		return nil, err
 	}
 	return vars, nil
+}
+
+// An envFile is a file of variables. A reference is resolved with first, then with the earlier lines, and then with lookup.
+type envFile struct {
+	path, format string
+	first        types.Mapping
+	lookup       lookupFunc
+
+	content []byte
+	values  map[string]string
+}
+
+// parse adds the variables in content to vars. wrap, which may be nil, wraps the function that resolves references.
+func (f *envFile) parse(content []byte, vars map[string]string, wrap func(lookupFunc) lookupFunc) error {
+	lookup := func(name string) (string, bool) {
+		if value, ok := f.first[name]; ok {
+			return value, true
+		}
+		if value, ok := vars[name]; ok && f.format != "raw" {
+			return value, true
+		}
+		return f.lookup(name)
+	}
+	if wrap != nil {
+		lookup = wrap(lookup)
+	}
+
+	if f.format == "raw" {
+		return parseRawEnvFile(bytes.NewReader(content), f.path, vars, lookup)
+	}
+	if err := dotenv.ParseWithFormat(bytes.NewReader(content), f.path, vars, lookup, f.format); err != nil {
+		return badEnvFile(f.path, lineOfError.FindString(err.Error()))
+	}
+	return nil
 }
 
 const maxEnvFileBytes = 1 << 20
@@ -89,11 +111,11 @@ func parseRawEnvFile(r io.Reader, path string, vars map[string]string, lookup fu
 
 // resolveEnvironment merges env_file into environment, which takes precedence, and looks
 // up variables without a value in vars.
-func resolveEnvironment(reader *safefs.Reader, s *types.ServiceConfig, vars types.Mapping) error {
+func (r *resolver) resolveEnvironment(s *types.ServiceConfig, vars types.Mapping) error {
 	s.Environment = s.Environment.Resolve(vars.Resolve)
 	all := types.Mapping{}
 	for _, file := range s.EnvFiles {
-		more, err := readEnvFile(reader, file.Path, file.Format, func(name string) (string, bool) {
+		more, err := r.readServiceFile(file, func(name string) (string, bool) {
 			if value, ok := vars.Resolve(name); ok {
 				return value, true
 			}
@@ -103,9 +125,6 @@ func resolveEnvironment(reader *safefs.Reader, s *types.ServiceConfig, vars type
 			value, ok := all[name] // of the files before
 			return value, ok
 		})
-		if errors.Is(err, fs.ErrNotExist) && !bool(file.Required) {
-			continue
-		}
 		if err != nil {
 			return err
 		}
@@ -127,7 +146,7 @@ func resolveLabels(reader *safefs.Reader, project *types.Project) error {
 		for _, spec := range specs {
 			all := types.Mapping{}
 			for _, path := range spec.LabelFiles {
-				more, err := readEnvFile(reader, path, "", all.Resolve)
+				more, err := ReadEnvFile(reader, path, all.Resolve)
 				if err != nil {
 					return app.Invalid("service %s: label_file: %s", name, err)
 				}

@@ -147,6 +147,7 @@ func (c converter) localFiles() {
 		c.out.uses(f.Path, "uploaded as variables of "+c.service.Name)
 	}
 	for _, path := range c.service.LabelFiles {
+		c.out.Included = append(c.out.Included, path)
 		c.out.uses(path, "read for the labels of "+c.service.Name)
 	}
 }

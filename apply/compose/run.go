@@ -2,7 +2,6 @@ package compose
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -35,14 +34,6 @@ type Override struct {
 	Publish      []string // in the short syntax
 
 	TTY, StdinOpen bool // replace the service's settings
-}
-
-// LoadOverridden is like Load, with the override o applied to a service.
-func LoadOverridden(
-	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, o Override,
-) (Project, error) {
-	p, envErr, err := load(ctx, reader, dir, files, env, []string{o.Service}, &o)
-	return p, cmp.Or(err, envErr)
 }
 
 // applyOverride changes a service whose variables are resolved. Errors are app.ErrInvalid.
@@ -85,7 +76,7 @@ func (l *projectLoader) applyOverride(project *types.Project, o Override) error 
 func (o Override) setEnvironment(reader *safefs.Reader, s *types.ServiceConfig, vars types.Mapping) error {
 	given := types.NewMappingWithEquals(o.Env).Resolve(vars.Resolve).RemoveEmpty().ToMapping()
 	for _, file := range o.EnvFiles {
-		more, err := readEnvFile(reader, o.absolute(file), "", given.Resolve)
+		more, err := ReadEnvFile(reader, o.absolute(file), given.Resolve)
 		if err != nil {
 			return app.Invalid("--env-from-file: %s", err)
 		}

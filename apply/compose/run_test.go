@@ -35,7 +35,7 @@ volumes: {data: }`)}}
 		{compose.Override{Publish: []string{"http"}}, nil, "--publish http"},
 	} {
 		tt.o.Service = "web"
-		p, err := compose.LoadOverridden(t.Context(), nil, t.TempDir(), file, map[string]string{"B": "caller"}, tt.o)
+		p, err := compose.LoadWith(t.Context(), nil, t.TempDir(), file, map[string]string{"B": "caller"}, compose.Options{Override: &tt.o})
 		if (tt.part == nil && !strings.Contains(fmt.Sprint(err), tt.want)) || (tt.part != nil && err != nil) {
 			t.Errorf("%+v: got the error %v, want %s", tt.o, err, tt.want)
 		} else if tt.part != nil && fmt.Sprint(tt.part(p.Specs[0].App)) != tt.want {

@@ -24,6 +24,9 @@ type Secret struct {
 	value    *string // of variable; nil: it isn't set
 }
 
+// File returns the path of the file that has the content of s, or "" if a variable has it.
+func (s Secret) File() string { return s.file }
+
 // Read returns the content of s.
 func (s Secret) Read() ([]byte, error) {
 	switch {
@@ -84,6 +87,8 @@ func (p *Project) addSecret(name string, config types.SecretConfig, env types.Ma
 	s := Secret{Name: name, reader: p.reader, file: config.File, variable: config.Environment}
 	if value, ok := env[config.Environment]; ok {
 		s.value = &value
+	} else if config.Content != "" { // the loader has found it among the variables of an included file
+		s.value = &config.Content
 	}
 	p.Secrets = append(p.Secrets, s)
 	p.uses(s.file, "uploaded as the secret "+name)

@@ -41,6 +41,7 @@ func (c converter) spec() manifest.Spec {
 	}
 
 	a.Compose = true
+	a.RemoveEnv = withoutValue(s.Environment)
 	a.Origin = app.ComposeOrigin{Service: s.Name, ContainerName: s.ContainerName, Labels: s.Labels}
 	a.Aliases, a.AliasNetworks = c.aliases()
 	a.StopBefore = stopBefore(s, c.project.Services)
@@ -70,11 +71,15 @@ func (c converter) spec() manifest.Spec {
 	a.PreStop = c.hooks("pre_stop", s.PreStop)
 	c.logging()
 	c.restrictAccess(&a)
+	spec.RouteOptions = c.routes(&a)
 	spec.App = a
 	spec.Detached = s.Attach != nil && !*s.Attach
 	spec.ImpliedRestart = s.Restart == "" && (s.Deploy == nil || s.Deploy.RestartPolicy == nil)
 	if spec.ImpliedRestart && isOneShot(s.Name, c.project.Services) { // a migration that has failed must not run again by itself
 		spec.App.Restart = app.RestartNever
+	}
+	if !spec.ImpliedRestart {
+		spec.Stated = []string{"Restart"}
 	}
 	spec.App = spec.App.WithDefaults()
 	return spec
@@ -129,6 +134,16 @@ func environment(vars types.MappingWithEquals) map[string]string {
 		}
 	}
 	return env
+}
+
+// withoutValue returns the sorted names of the variables that have no value.
+func withoutValue(vars types.MappingWithEquals) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(vars)) {
+		if vars[name] == nil && name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // instances sets the number of instances and reports whether the file contains one.
@@ -226,6 +241,7 @@ func appendUnique(ports []int, port int) []int {
 // check restarts the instance.
 func (c converter) healthCheck(a *app.App) {
 	a.Check.Type = app.CheckNone
+	a.NoImpliedChecks = c.extensionBool("no_implied_checks")
 	h := c.service.HealthCheck
 	if h == nil {
 		return

@@ -159,11 +159,12 @@ func subpath(v types.ServiceVolumeConfig) string {
 func (c converter) addNamedVolume(a *app.App, v types.ServiceVolumeConfig) {
 	config := c.project.Volumes[v.Source]
 	source, nfs := nfsSource(config)
+	hasOptions := cmp.Or(slices.Collect(maps.Values(config.DriverOpts))...) != "" // unset variables leave them empty
 	switch {
 	case config.DriverOpts["type"] == "tmpfs":
 		c.addNote("volumes %s: it is on disk", v.Source)
 		source = c.projectVolume(v.Source, config)
-	case !nfs && ((config.Driver != "" && config.Driver != "local") || len(config.DriverOpts) > 0):
+	case !nfs && ((config.Driver != "" && config.Driver != "local") || hasOptions):
 		c.addUnsupported("volumes %s: the only supported driver is local with NFS (driver_opts: type: nfs, o: addr=HOST, device: :/PATH)",
 			v.Source)
 		return

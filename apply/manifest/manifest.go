@@ -23,6 +23,10 @@ type Spec struct {
 	// environment of the user who applies the file.
 	UnsetEnv []string
 
+	Stated       []string          // the fields of App that the file mentions; only needed for those with the default value
+	RouteOptions *app.RouteOptions // for all routes of App, including the default routes; may be nil
+	ImageOnly    bool              // the source is a Dockerfile or for buildpacks, and only describes App.Image and App.Env
+
 	HasInstances bool   // the file sets the number of instances; otherwise the number must not change
 	Build        *Build // how to build the image; nil for an existing image
 	Pull         Pull
@@ -126,6 +130,13 @@ func appendSpec(all []Spec, node *yaml.Node) ([]Spec, error) {
 		f.Tags = app.FollowTags(cmp.Or(f.Tags, app.FollowTag))
 	}
 
+	appType := reflect.TypeFor[app.App]()
+	for _, f := range yaml.JSONFields(appType) {
+		if yaml.HasField(node, f.Name) {
+			s.Stated = append(s.Stated, appType.FieldByIndex(f.Index).Name)
+		}
+	}
+
 	s.UnsetEnv = nullFields(node, "env")
 	for _, name := range s.UnsetEnv {
 		delete(s.App.Env, name)
@@ -140,7 +151,7 @@ var readOnlyFields = readOnly()
 
 func readOnly() []string {
 	names := []string{
-		"set", "applied_from", "data_peers", "process_of", "secret_versions", "image_volumes", "image_platforms", "image_check",
+		"set", "applied_from", "data_peers", "process_of", "secret_versions", "image_volumes", "image_platforms", "image_check", "declared",
 	}
 	for _, f := range yaml.JSONFields(reflect.TypeFor[app.AppStatus]()) {
 		names = append(names, f.Name)

@@ -56,7 +56,6 @@ func WriteJSON(apps []app.App, showEnv bool) ([]byte, error) {
 func encodeApp(a app.App, showEnv bool) ([]byte, error) {
 	a = a.WithDefaults()
 	a.SleepInFile = false
-	a.FileProtections = nil
 	a.Follow = a.Follow.Settings()
 	a.Follow.HostAccess = false                     // only an admin's command grants it
 	for _, name := range a.UnusedVolumeSettings() { // of volumes that an update or a rollback has unmounted

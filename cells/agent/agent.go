@@ -172,7 +172,9 @@ type Agent struct {
 
 	volumeClaims *volumeClaims
 	leases       leaseEnforcer
+	clients      clientLog
 
+	writersMu     sync.Mutex // held while a file of last writers is updated
 	secretFilesMu sync.Mutex // held while files in Config.SecretDir are written or deleted; lock it after mu
 }
 

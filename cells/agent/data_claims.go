@@ -75,7 +75,9 @@ func (a *Agent) retiredInstances(w wire.CellDesiredState) map[string]bool {
 
 	retired := map[string]bool{}
 	for id, in := range a.instances {
-		if s := in.state(); s.Store == w.StoreID && !s.IsTask() && !wanted[s.Assignment.App.Name] {
+		s := in.state()
+		mayHaveRival := s.Store == w.StoreID || len(s.Assignment.App.DataPeers) > 0 // a restored brain may know it by a former name
+		if mayHaveRival && !s.IsTask() && !wanted[s.Assignment.App.Name] {
 			retired[id] = true
 		}
 	}

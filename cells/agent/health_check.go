@@ -25,7 +25,7 @@ func (in *instance) monitorHealth(ctx context.Context, s *lifecycle.State) error
 	}
 
 	listeners := func(ctx context.Context, s *lifecycle.State) error { return in.watchListeners(ctx, s, isNew) }
-	return firstError(ctx, in.state(), in.watchLiveness, in.watchReadiness, listeners)
+	return firstError(ctx, in.state(), in.watchLiveness, in.watchReadiness, listeners, in.answerSurveys)
 }
 
 func (in *instance) finishStarting(ctx context.Context, s *lifecycle.State) error {
@@ -38,6 +38,9 @@ func (in *instance) finishStarting(ctx context.Context, s *lifecycle.State) erro
 	err := failedCheck(health.Watch(ctx, in.target(s), health.Startup(a), func(v health.Verdict) {
 		in.send(lifecycle.Noted{Reason: v.Reason, Cause: v.Cause})
 	}))
+	if err == nil {
+		err = in.awaitBaseline(ctx, s)
+	}
 	if err == nil {
 		in.send(lifecycle.Started{})
 	}
@@ -92,7 +95,7 @@ type target struct {
 	began     time.Time
 	frozenFor time.Duration // before began
 
-	scannedAt time.Time // see Explain
+	scannedAt time.Time // see Explain and scanSometimes
 	closed    []app.ClosedPort
 }
 

@@ -119,7 +119,7 @@ func (in *instance) logHookOutput(name string, r io.Reader) (last string) {
 
 		last = cmp.Or(health.LastLine(string(line)), last)
 		if n < maxHookLines {
-			in.logEvent(app.SourceCell, name+": "+string(line))
+			in.logEvent(app.SourceCell, name+": "+string(line)) // see app.LogLine.HookOutput
 		}
 	}
 }

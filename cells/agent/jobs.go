@@ -96,7 +96,7 @@ func (in *instance) watch(ctx context.Context, s *lifecycle.State) error {
 	if s.IsTask() {
 		return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchBuildRoom)
 	}
-	return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchNetwork, in.monitorHealth)
+	return firstError(ctx, s, in.enforceDiskQuota, in.watchVolumes, in.watchFiles, in.watchNetwork, in.watchUntilServing, in.monitorHealth)
 }
 
 func (in *instance) waitForExit(ctx context.Context, s *lifecycle.State) error {
@@ -177,6 +177,7 @@ func (in *instance) removeContainer(ctx context.Context, s *lifecycle.State) err
 		if err := cfg.Runtime.Remove(ctx, s.GUID); err != nil {
 			return err
 		}
+		in.agent.endClientWatch(s.GUID, false)
 		if cfg.LastLogSeq != nil && (s.IsTask() || s.IsKept()) {
 			removed.LogSeq = cfg.LastLogSeq(s.GUID)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"lattice/app"
@@ -22,20 +23,73 @@ const (
 
 // watchListeners keeps the reported listeners up to date until ctx is done. isNew says that the process has just started.
 func (in *instance) watchListeners(ctx context.Context, s *lifecycle.State, isNew bool) error {
-	if isNew && s.Assignment.App.Compose {
-		health.AwaitListener(ctx, in.target(s), app.ListenTimeout)
-		in.scanListeners(ctx, s, 0)
-		in.send(lifecycle.Listening{})
+	isStarting := s.OnTrial || (isNew && s.Assignment.App.Compose)
+	t := in.target(s)
+	if isStarting && in.awaitBaseline(ctx, s) != nil {
+		return ctx.Err()
+	}
+
+	var settling sync.WaitGroup
+	defer settling.Wait()
+	if s.Settling() {
+		settling.Go(func() { in.settle(ctx, s, t.began) })
+	}
+	if isStarting {
+		t.awaitListener(ctx)
 	}
 
 	delay := listenersDelay
 	if !isNew {
 		delay += health.RandomOffset(listenersInterval - listenersDelay)
 	}
+
+	wereClosed := 0
 	for ; backoff.Sleep(ctx, delay) && in.awaitAwake(ctx); delay = min(2*delay, listenersInterval) {
-		in.scanListeners(ctx, s, 0)
+		closed := len(in.scanListeners(ctx, s, 0))
+		if closed > wereClosed { // look again soon, so that a server that only reloads raises no alert
+			delay = listenersDelay
+		}
+		wereClosed = closed
 	}
 	return ctx.Err()
+}
+
+// awaitListener lets a new Compose service have requests once it listens, or after app.ListenTimeout.
+func (t *target) awaitListener(ctx context.Context) {
+	for ctx.Err() == nil && t.Age() < app.ListenTimeout {
+		if health.AwaitListener(ctx, t, min(t.Age()+listenersDelay, app.ListenTimeout)) {
+			break
+		}
+		t.scanSometimes(ctx)
+	}
+
+	t.in.send(lifecycle.Listening{})
+	t.in.scanListeners(ctx, t.s, 0)
+}
+
+// scanSometimes reports where a starting container listens, at most once in listenersDelay, so that a wrong port is named early.
+func (t *target) scanSometimes(ctx context.Context) {
+	if min(t.Age(), time.Since(t.scannedAt)) >= listenersDelay {
+		t.scannedAt = time.Now()
+		t.in.scanListeners(ctx, t.s, 0)
+	}
+}
+
+// settle confirms that a Compose service still runs some time after its start. It asks the runtime, because on a busy machine,
+// the news of an exit can be late.
+func (in *instance) settle(ctx context.Context, s *lifecycle.State, started time.Time) {
+	wait := app.SettleTime
+	if s.OnTrial {
+		wait = app.UpdateSettleTime
+	}
+
+	for wait -= time.Since(started); backoff.Sleep(ctx, wait); wait = app.SettleTime {
+		if _, err := in.agent.cfg.Runtime.Listeners(ctx, s.GUID); !errors.Is(err, app.ErrNotFound) {
+			in.scanListeners(ctx, s, 0) // 'up --wait' is about to end
+			in.send(lifecycle.Settled{})
+			return
+		}
+	}
 }
 
 // Explain says where the container listens, if that isn't where the check connects to.
@@ -66,10 +120,16 @@ func (t *target) Explain(ctx context.Context, c app.Check, err error) error {
 
 // Listens looks for a listener on one of the app's ports, or on any port if the app names no ports.
 func (t *target) Listens(ctx context.Context) bool {
-	return slices.ContainsFunc(t.in.agent.containersInNetwork(t.s.GUID), func(guid string) bool {
-		all, _ := t.in.agent.cfg.Runtime.Listeners(ctx, guid) // scanListeners reports errors
-		return hasPublicListener(all, t.s.Assignment.App.Ports)
-	})
+	return hasPublicListener(t.listeners(ctx), t.s.Assignment.App.Ports)
+}
+
+// listeners returns the listeners of all containers in the target's network.
+func (t *target) listeners(ctx context.Context) (all []app.Listener) {
+	for _, guid := range t.in.agent.containersInNetwork(t.s.GUID) {
+		found, _ := t.in.agent.cfg.Runtime.Listeners(ctx, guid) // scanListeners reports errors
+		all = append(all, found...)
+	}
+	return all
 }
 
 // hasPublicListener reports whether others can connect to one of the ports, or to any if there are none.
@@ -91,6 +151,11 @@ func (in *instance) scanListeners(ctx context.Context, s *lifecycle.State, refus
 	}
 
 	closed := in.state().Assignment.App.ClosedPorts(s.Attachment.Ports[0].Container, all)
+	if len(closed) > 0 && len(in.agent.containersInNetwork(s.GUID)) > 1 { // a VPN client publishes the ports of the services behind it
+		shared := in.target(s).listeners(ctx)
+		closed = slices.DeleteFunc(closed, func(c app.ClosedPort) bool { return hasPublicListener(shared, []int{c.Port}) })
+	}
+
 	i := slices.IndexFunc(all, func(l app.Listener) bool {
 		return int(l.Address.Port()) == refused && l.Address.Addr() == netip.IPv6Unspecified()
 	})

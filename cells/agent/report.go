@@ -20,6 +20,7 @@ const (
 	maxReportPause  = 500 * time.Millisecond // even if reports take longer
 	busyReportPause = 250 * time.Millisecond // while containers wait for their turn to start
 	maxReportWait   = 3 * time.Second        // for a report that must not be missed
+	stuckReportWait = 2 * time.Second        // see nextReport
 )
 
 // ReportSoon triggers a report, because something outside of the agent has changed.
@@ -42,6 +43,7 @@ func (a *Agent) report(ctx context.Context) {
 	wait := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	throttle := backoff.Throttle{Longest: maxReportPause}
 	volumesChanged := a.cfg.Volumes.Changed()
+	last := wire.CellReport{Cell: a.cfg.ID}
 	for {
 		select {
 		case <-ctx.Done():
@@ -53,21 +55,8 @@ func (a *Agent) report(ctx context.Context) {
 
 		start := time.Now()
 		volumesChanged = a.cfg.Volumes.Changed()
-		noSnapshots := ""
-		if err := a.cfg.Volumes.CanSnapshot(); err != nil {
-			noSnapshots = err.Error()
-		}
-
-		var leases wire.CellReport
-		a.cfg.Leases.AddTo(&leases) // before the volumes are listed
-		err := a.cfg.Brain.SendReport(ctx, wire.CellReport{
-			Fences: leases.Fences, Lapses: leases.Lapses, Leases: leases.Leases,
-			KeepsContainers: true,
-			Cell:            a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(),
-			Snapshots: noSnapshots == "", NoSnapshots: noSnapshots,
-			Volumes: a.reportedVolumes(), HostResources: a.cfg.HostResources(), Problems: a.cfg.Problems(),
-			Tunnel: a.cfg.PrivateNetwork.Tunnel(), Node: a.cfg.PrivateNetwork.Node(),
-		})
+		last = a.nextReport(ctx, last)
+		err := a.cfg.Brain.SendReport(ctx, last)
 		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Debug("can't send the report", "err", err)
 			wait.Sleep(ctx)
@@ -79,6 +68,58 @@ func (a *Agent) report(ctx context.Context) {
 		a.reported.Notify()
 		throttle.Sleep(ctx, start)
 		a.yieldToStarts(ctx)
+	}
+}
+
+// nextReport returns the current status. Collecting it can get stuck on a faulty disk, which the brain has to hear of. So
+// meanwhile, the last report is repeated with the fault, and without any claims about volumes.
+func (a *Agent) nextReport(ctx context.Context, last wire.CellReport) wire.CellReport {
+	collected := make(chan wire.CellReport, 1)
+	go func() { collected <- a.collectReport() }()
+
+	for {
+		select {
+		case r := <-collected:
+			r.DiskFault = a.cfg.Volumes.DiskFault()
+			return r
+		case <-time.After(stuckReportWait):
+		}
+
+		fault := a.cfg.Volumes.DiskFault()
+		isStuck := fault.IsBroken() || fault.Kind == app.DiskStalled
+		if !isStuck && !last.DiskFault.IsBroken() {
+			continue
+		}
+
+		last.DiskFault = fault
+		last.Volumes = nil
+		last.Fences = nil
+		last.Lapses = nil
+		last.Leases = nil
+		if last.HostStatus != nil {
+			last.HostStatus = new(*last.HostStatus)
+			last.HostStatus.At = time.Now().UTC() // or the cell's clock would seem to be behind
+		}
+		_ = a.cfg.Brain.SendReport(ctx, last) // it's repeated, and the log may be on that disk
+	}
+}
+
+// collectReport returns the status of the cell, except for DiskFault.
+func (a *Agent) collectReport() wire.CellReport {
+	noSnapshots := ""
+	if err := a.cfg.Volumes.CanSnapshot(); err != nil {
+		noSnapshots = err.Error()
+	}
+
+	var leases wire.CellReport
+	a.cfg.Leases.AddTo(&leases) // before the volumes are listed
+	return wire.CellReport{
+		Fences: leases.Fences, Lapses: leases.Lapses, Leases: leases.Leases,
+		KeepsContainers: true,
+		Cell:            a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(),
+		Snapshots: noSnapshots == "", NoSnapshots: noSnapshots,
+		Volumes: a.reportedVolumes(), HostResources: a.cfg.HostResources(), Problems: a.cfg.Problems(),
+		Tunnel: a.cfg.PrivateNetwork.Tunnel(), Node: a.cfg.PrivateNetwork.Node(),
 	}
 }
 

@@ -133,16 +133,22 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 		in.agent.releaseVolumes(as.ID)
 		why := fmt.Sprintf("it isn't started, because the update has changed volume %s: %s",
 			strings.Join(written, ", "), app.DataChangedAdvice(as.App.Name))
-		in.reportWait(why, app.CauseDataChanged)
+		in.send(lifecycle.Noted{Reason: why, Cause: app.CauseDataChanged, NoClients: in.agent.hadNoClients(as)})
 		_, err := in.await(ctx, func(s *lifecycle.State) bool { return s.Assignment != before.Assignment })
 		return false, err
 	}
 
 	if len(missing) > 0 && as.Update.Take {
+		// Our own copy must not pass for a write of the new version. It's undone by copying the old version's files.
+		if err := in.updateFiles(ctx, func(v app.AssignedVolume) bool { return slices.Contains(missing, v.ID) }); err != nil {
+			return false, err
+		}
+
 		s := app.Snapshot{Name: as.Update.Name, Kind: app.SnapshotUpdate, App: as.App.Name, Revision: as.App.Revision}
 		if err := in.agent.takeSnapshots(ctx, missing, s, nil); err != nil {
 			return false, fmt.Errorf("take a snapshot before the update: %w", err)
 		}
+		in.agent.beginClientLog(as, missing)
 		in.agent.volumeClaims.wake.Notify()
 		in.logEvent(app.SourceCell, "took the snapshot "+s.Name)
 	}

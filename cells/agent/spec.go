@@ -135,6 +135,10 @@ func withoutMounts(paths []string, a app.App, files []cells.File) []string {
 // fixed variables; later values win. The platform's names match Cloud Foundry's. Variables are ordered by their first
 // occurrence.
 func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
+	img.Env = slices.DeleteFunc(slices.Clone(img.Env), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return slices.Contains(a.RemoveEnv, name)
+	})
 	if a.Compose {
 		return serviceEnvironment(a, img, p), nil
 	}

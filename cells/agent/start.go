@@ -37,7 +37,10 @@ func (in *instance) start(ctx context.Context, s *lifecycle.State) error {
 	if p.attachment, err = in.reserveNetwork(ctx, p.guid, containerPorts(s, img)); err != nil {
 		return fmt.Errorf("allocate an address for the instance: %w", err)
 	}
+
+	in.agent.watchClients(in.assignment(), p.attachment)
 	if err := in.launch(ctx, s, img, p); err != nil {
+		in.agent.endClientWatch(p.guid, false)
 		return errors.Join(err, in.agent.cfg.Network.Release(context.WithoutCancel(ctx), p.guid))
 	}
 	return nil
@@ -45,6 +48,10 @@ func (in *instance) start(ctx context.Context, s *lifecycle.State) error {
 
 // prepare returns the image and the mounts, once the instance may start on the data of its volumes.
 func (in *instance) prepare(ctx context.Context, s *lifecycle.State) (img cells.Image, p runtimeInfo, err error) {
+	if err := in.awaitCurrentData(ctx); err != nil {
+		return img, p, err
+	}
+
 	err = in.awaitLease(ctx, func(reason string) { in.reportWait("waiting: "+reason, app.CauseLease) })
 	for mayStart := false; err == nil && !mayStart; {
 		in.reportWait("", "")
@@ -93,6 +100,7 @@ func (in *instance) launch(ctx context.Context, s *lifecycle.State, img cells.Im
 	if err != nil {
 		return err
 	}
+	agent.recordWriter(s)
 	if err := agent.closeGate(s); err != nil {
 		return err
 	}

@@ -231,50 +231,27 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 			continue // see hostMounts
 		}
 
-		dir := ""
-		files := ""
-		err := error(nil)
+		m := cells.Mount{
+			Path: v.Path, ReadOnly: v.ReadOnly, Shared: v.Shared, NFS: !v.IsNamed(), Subpath: v.Subpath, NoCopy: v.NoCopy,
+		}
+		var err error
 		if v.IsNamed() {
-			if dir, err = in.openVolume(v); err == nil {
-				files, err = in.pullVolumeFiles(ctx, v, dir)
-			}
+			err = in.openWithFiles(ctx, v, &m)
 		} else {
-			dir, err = in.agent.cfg.Volumes.Mount(ctx, v, as.ID)
+			m.Dir, err = in.agent.cfg.Volumes.Mount(ctx, v, as.ID)
 		}
 		if err != nil {
 			return nil, err
 		}
 
-		mounts = append(mounts, cells.Mount{
-			Dir: dir, Path: v.Path, ReadOnly: v.ReadOnly, Files: files, Shared: v.Shared, NFS: !v.IsNamed(),
-			Subpath: v.Subpath, NoCopy: v.NoCopy, Btrfs: in.isImage(v),
-		})
+		m.Btrfs = in.isImage(v)
+		mounts = append(mounts, m)
 	}
 
 	if len(as.Volumes) > 0 {
 		in.agent.volumeClaims.wake.Notify()
 	}
 	return mounts, nil
-}
-
-// pullVolumeFiles makes sure that the user's files for a volume are on the cell, if the files have to be copied, and
-// returns their digest.
-func (in *instance) pullVolumeFiles(ctx context.Context, v app.Volume, dir string) (string, error) {
-	as := in.assignment()
-	i := slices.IndexFunc(as.Volumes, func(o app.AssignedVolume) bool { return o.Name == v.Source })
-	files := as.Volumes[i].Files // openVolume has found it
-	if files == "" {
-		return "", nil
-	}
-
-	have, err := cells.ReadVolumeFiles(dir)
-	if err != nil || have.Digest == files {
-		return files, err
-	}
-	if _, err := in.agent.cfg.Runtime.Pull(ctx, app.FilesImage(files), nil); err != nil {
-		return "", fmt.Errorf("get the files for volume %s: %w", v.Source, err)
-	}
-	return files, nil
 }
 
 // assignedVolume returns the brain's assignment for a named volume of the instance.

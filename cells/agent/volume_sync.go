@@ -45,7 +45,7 @@ func (a *Agent) deleteVolumes() {
 		if !s.tryAcquire(claim{volume: id}, deletion) {
 			continue // the volume is deleted once no longer in use
 		}
-		if err := a.cfg.Volumes.Remove(id); err != nil {
+		if err := a.removeVolume(id); err != nil {
 			a.cfg.Log.Error("can't delete volume, will retry", "volume", id, "err", err)
 		}
 		s.dropClaims(deletion) // release would wake syncVolumes again for as long as the brain lists the volume

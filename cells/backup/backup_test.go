@@ -60,10 +60,11 @@ type rig struct {
 	dir     string // of the volumes
 	repo    string
 
-	mu       sync.Mutex
-	steps    []string // what has happened, in order
-	onPause  func()   // the app's last writes
-	onResume func()
+	mu        sync.Mutex
+	steps     []string // what has happened, in order
+	onPause   func()   // the app's last writes
+	onResume  func()
+	onRequest func(*http.Request) // may be nil
 }
 
 func newRig(t *testing.T, dir string) *rig {
@@ -126,6 +127,10 @@ func (r *rig) VolumesChanged() {}
 // ServeHTTP serves the repository in restic's default layout, so that tests can use and damage it directly.
 func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.step("network")
+	if r.onRequest != nil {
+		r.onRequest(req)
+	}
+
 	kind, id := path.Split(req.URL.Path)
 	file := filepath.Join(r.repo, req.URL.Path)
 	if kind == "/data/" && id != "" {

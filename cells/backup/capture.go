@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -19,8 +20,8 @@ import (
 	"lattice/app/human"
 	"lattice/app/sessions"
 	"lattice/cells"
+	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
-	"lattice/internal/du"
 	"lattice/internal/mirror"
 	"lattice/internal/safefs"
 )
@@ -30,15 +31,19 @@ type source struct {
 	sessions.BackupSource
 	image bool        // the source can have snapshots
 	live  *safefs.Dir // nil for an image
-	bytes int64       // roughly what a copy takes
+	bytes int64       // roughly what a restore takes
+	base  index       // the snapshot that has the content of the placeholders
 
 	mirror  *mirror.Mirror // nil: it isn't copied
 	only    string         // the name of a mounted file in live
 	skipped string         // one of the paths that the last pass has left out
 
 	// Once it is captured:
-	dir   string // doesn't change any more
-	files cells.VolumeFiles
+	dir             string // doesn't change any more
+	files           cells.VolumeFiles
+	takenAt         time.Time               // just before an image's snapshot
+	stable          map[mirror.Version]bool // for the next backup's base
+	hasPlaceholders bool
 }
 
 func (s *source) String() string {
@@ -66,16 +71,19 @@ func (w *Worker) BackUp(ctx context.Context, session sessions.Conn, o sessions.B
 			}
 		}()
 
+		preloadErr := c.preloadAll(ctx)
 		copied, err := w.cfg.Agent.UseVolumes(ctx, w.plainVolumes(o)) // after a conversion, the apps would write somewhere else
 		if err != nil {
 			return err
 		}
 		defer copied()
 
-		if err := c.prepare(ctx); err != nil {
+		if err := c.prepare(ctx); isTooLarge(err) {
+			return errors.Join(preloadErr, err)
+		} else if err != nil {
 			return err
 		}
-		if err := c.link.Await(ctx); err != nil {
+		if err := c.awaitOthers(ctx); err != nil {
 			return err
 		}
 
@@ -121,11 +129,12 @@ func (c *capture) names(of func(*source) bool) (names []string) {
 
 // prepare does all that can be done while the instances run.
 func (c *capture) prepare(ctx context.Context) error {
-	for _, order := range c.order.Sources {
-		s := &source{BackupSource: order}
-		c.sources = append(c.sources, s)
-		if err := c.open(ctx, s); err != nil {
+	for _, s := range c.sources {
+		if err := c.open(s); err != nil {
 			return fmt.Errorf("open %s: %w", s, err)
+		}
+		if !s.image {
+			c.cleanup = append(c.cleanup, func() { s.live.Close() })
 		}
 	}
 
@@ -169,8 +178,15 @@ func (c *capture) copyAll(ctx context.Context) error {
 		}
 	}
 
-	for _, s := range c.sources { // the first sources have changed while the others were copied
-		if s.mirror != nil && len(c.sources) > 1 {
+	if len(c.sources) == 1 {
+		return nil
+	}
+	return c.catchUp(ctx) // the first sources have changed while the others were copied
+}
+
+func (c *capture) catchUp(ctx context.Context) error {
+	for _, s := range c.sources {
+		if s.mirror != nil {
 			if err := s.mirror.CatchUp(ctx); err != nil {
 				return fmt.Errorf("copy %s: %w", s, err)
 			}
@@ -179,23 +195,31 @@ func (c *capture) copyAll(ctx context.Context) error {
 	return nil
 }
 
+// awaitOthers keeps the copies up to date until all cells are ready. Their uploads can take hours.
+func (c *capture) awaitOthers(ctx context.Context) error {
+	waiting, stop := context.WithCancel(ctx)
+	var copying sync.WaitGroup
+	defer copying.Wait()
+	defer stop()
+
+	copying.Go(func() {
+		for c.order.Together && backoff.Sleep(waiting, 15*time.Second) {
+			_ = c.catchUp(waiting) // an error that lasts is reported by the last pass
+		}
+	})
+	return c.link.Await(ctx)
+}
+
 func (c *capture) needsCopy(s *source) bool { return !s.image && !(c.inPlace && isPlain(s)) }
 
-func (c *capture) open(ctx context.Context, s *source) (err error) {
+// open sets s.live, which the caller must close, unless the source is an image.
+func (c *capture) open(s *source) (err error) {
 	if s.ID == "" {
 		err = c.openGranted(s)
 	} else if _, s.image = c.cfg.Volumes.Image(s.ID); s.image {
 		return nil
 	} else if s.dir, err = c.cfg.Volumes.Dir(s.ID); err == nil {
 		s.live, err = safefs.Open(s.dir)
-	}
-	if err != nil {
-		return err
-	}
-
-	c.cleanup = append(c.cleanup, func() { s.live.Close() })
-	if s.only == "" {
-		s.bytes, err = du.Of(ctx, s.live)
 	}
 	return err
 }
@@ -266,7 +290,11 @@ func (c *capture) checkRoom(ctx context.Context) error {
 	var need int64
 	for _, s := range c.sources {
 		if c.needsCopy(s) {
-			need += s.bytes
+			bytes, err := s.bytesToCopy(ctx)
+			if err != nil {
+				return fmt.Errorf("read %s: %w", s, err)
+			}
+			need += bytes
 		}
 	}
 	if need == 0 || c.hasReflinks() {
@@ -308,6 +336,9 @@ func (c *capture) beginCopy(ctx context.Context, s *source, name string) error {
 	s.dir = to.Path(".")
 	s.mirror = mirror.New(s.live, to)
 	s.mirror.Only = s.only
+	s.mirror.Stored = s.isStored
+	s.stable = map[mirror.Version]bool{}
+	s.mirror.Stable = func(v mirror.Version) { s.stable[v] = true }
 	s.mirror.Room = func(ctx context.Context, bytes int64) error { return c.cfg.Disk.Need(ctx, c.cfg.Dir, bytes) }
 
 	if s.ID == "" {
@@ -364,6 +395,7 @@ func (c *capture) maxPause() time.Duration {
 // finish captures some of the sources, which don't change meanwhile.
 func (c *capture) finish(ctx context.Context, which func(*source) bool) error {
 	var snapshot app.Snapshot
+	began := time.Now()
 	if ids := c.names(func(s *source) bool { return s.image && which(s) }); len(ids) > 0 {
 		taken, release, err := c.cfg.Volumes.Snapshot(ids, app.Snapshot{Kind: app.SnapshotTransient})
 		if err != nil {
@@ -378,6 +410,7 @@ func (c *capture) finish(ctx context.Context, which func(*source) bool) error {
 		switch {
 		case !which(s):
 		case s.image:
+			s.takenAt = began
 			err = c.pin(s, snapshot.Name)
 		default:
 			err = c.finishCopy(ctx, s)

@@ -57,6 +57,25 @@ func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.Volum
 	})
 }
 
+// Unpack restores a backup to an empty directory, without a cell or a brain. Others may rename the directories around it meanwhile.
+// scratch is a trusted path for temporary files, which Unpack deletes. The error is diskspace.ErrFull if the backup doesn't fit.
+func Unpack(ctx context.Context, repo restic.Repository, b app.VolumeBackup, scratch string, to *safefs.Dir) (err error) {
+	j := &job{Worker: &Worker{}, order: sessions.BackupOrder{Snapshot: b.Snapshot}, repo: repo}
+	if err := cmp.Or(safefs.RemoveAll(scratch), j.cfg.Disk.Need(ctx, to.Path("."), b.Bytes)); err != nil {
+		return err
+	}
+	if j.dir, err = safefs.Make(scratch, 0o700); err != nil {
+		return err
+	}
+	defer j.dir.Close()
+
+	n, err := j.prepareRestore(ctx)
+	if err == nil {
+		err = j.extract(ctx, n, to)
+	}
+	return errors.Join(err, safefs.RemoveAll(scratch))
+}
+
 // watchDisk returns a context that ends when the disk is full, because a backup may be larger than declared. Until stop
 // is called, watchDisk also reports by how much the disk has filled up: restic 0.14 doesn't tell how far a restore is.
 func (j *job) watchDisk(ctx context.Context, total int64) (watched context.Context, stop func()) {
@@ -80,16 +99,29 @@ func (j *job) watchDisk(ctx context.Context, total int64) (watched context.Conte
 
 // fill restores the snapshot to the empty directory of a new volume.
 func (j *job) fill(ctx context.Context, dir string) error {
-	// The snapshot could make restic write to its cache, so that isn't the project's.
-	if err := errors.Join(j.dir.Mkdir("cache", 0o700), j.dir.Mkdir("notes", 0o700), j.dir.Mkdir("out", 0o700)); err != nil {
-		return err
-	}
-
-	n, err := j.readNotes(ctx)
+	n, err := j.prepareRestore(ctx)
 	if err != nil {
 		return err
 	}
 
+	err = safefs.In(dir, func(volume *safefs.Dir) error { return j.extract(ctx, n, volume) })
+	if err != nil || n.Files.Digest == "" {
+		return err
+	}
+	return cells.WriteVolumeFiles(dir, n.Files)
+}
+
+// prepareRestore creates the job's directories, and returns the snapshot's notes.
+func (j *job) prepareRestore(ctx context.Context) (notes, error) {
+	// The snapshot could make restic write to its cache, so that isn't the project's.
+	if err := errors.Join(j.dir.Mkdir("cache", 0o700), j.dir.Mkdir("notes", 0o700), j.dir.Mkdir("out", 0o700)); err != nil {
+		return notes{}, err
+	}
+	return j.readNotes(ctx)
+}
+
+// extract writes the snapshot's files to an empty directory, whose path it doesn't trust.
+func (j *job) extract(ctx context.Context, n notes, volume *safefs.Dir) error {
 	args := []string{"--verify", "--exclude=" + notesPath}
 	if j.offers(ctx, "--sparse", "restore", "--help") {
 		args = append(args, "--sparse")
@@ -98,15 +130,15 @@ func (j *job) fill(ctx context.Context, dir string) error {
 
 	for _, f := range n.Sparse {
 		for _, p := range f.Paths {
-			args = append(args, "--exclude="+dataPath+"/"+literal(p))
+			args = append(args, exclude(string(p)))
 		}
 	}
 
-	volume, err := safefs.Open(dir)
+	handle, err := volume.File()
 	if err != nil {
 		return err
 	}
-	defer volume.Close()
+	defer handle.Close()
 
 	untouched := time.Unix(1, 23456789)
 	if err := volume.Chtimes(".", untouched, untouched); err != nil {
@@ -114,7 +146,8 @@ func (j *job) fill(ctx context.Context, dir string) error {
 	}
 
 	out := sandbox.Mount{From: j.dir.Path("out"), To: targetPath, Writable: true}
-	if err := j.restore(ctx, args, out, sandbox.Mount{From: dir, To: targetPath + dataPath, Writable: true}); err != nil {
+	data := sandbox.Mount{From: volume.Path("."), Dir: handle, To: targetPath + dataPath, Writable: true}
+	if err := j.restore(ctx, args, out, data); err != nil {
 		return err
 	}
 	if info, err := volume.Lstat("."); err != nil || (info.ModTime().Unix() == untouched.Unix() && isEmpty(volume)) {
@@ -126,11 +159,7 @@ func (j *job) fill(ctx context.Context, dir string) error {
 			return fmt.Errorf("restore %q: %w", f.Paths[0], err)
 		}
 	}
-
-	if n.Files.Digest == "" {
-		return nil
-	}
-	return cells.WriteVolumeFiles(dir, n.Files)
+	return nil
 }
 
 func isEmpty(d *safefs.Dir) bool {

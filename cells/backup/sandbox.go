@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -21,6 +22,8 @@ type view struct {
 	mounts []sandbox.Mount
 	cache  string // the directory for restic's cache
 	env    []string
+
+	repository http.Handler // nil: the job's
 }
 
 // restic runs the program in a sandbox, at a lower priority than Lattice has.
@@ -56,5 +59,8 @@ func (j *job) restic(ctx context.Context, box view, c restic.Command) error {
 
 	repo := j.repo
 	repo.CacheDir = "/.cache"
+	if box.repository != nil {
+		repo.Handler = box.repository
+	}
 	return sandbox.OnOwnThread(func() error { return repo.Run(ctx, c) })
 }

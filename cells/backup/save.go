@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -16,7 +15,6 @@ import (
 	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/mirror"
-	"lattice/internal/restic"
 	"lattice/internal/safefs"
 	"lattice/internal/sandbox"
 )
@@ -64,46 +62,41 @@ func (c *capture) save(ctx context.Context) error {
 	for i, s := range c.sources {
 		var err error
 		all[i].Files = s.files
-		if all[i].Sparse, s.bytes, sizes[i], err = survey(ctx, s.dir); err != nil {
+		if all[i].Sparse, s.bytes, sizes[i], err = s.survey(ctx); err != nil {
 			return fmt.Errorf("read %s: %w", s, err)
 		}
 		progress.Total += sizes[i]
 	}
 
+	// Each btrfs snapshot is another device, which would change all directories.
 	var env []string
-	if c.offers(ctx, "device-id-for-hardlinks", "features") { // each btrfs snapshot is another device, which would change all directories
+	if slices.ContainsFunc(c.sources, isImage) && c.offers(ctx, "device-id-for-hardlinks", "features") {
 		env = []string{"RESTIC_FEATURES=device-id-for-hardlinks"}
 	}
 
 	return c.withCache(ctx, func(cache string) error {
 		for i, s := range c.sources {
 			before := progress.Done
-			status := &statusWriter{done: func(n int64) {
+			u := upload{job: c.job, done: func(n int64) {
 				progress.Done = before + min(n, sizes[i])
 				_ = c.link.Report(progress) // restic fails, too
 			}}
 
-			box := view{cache: cache, env: env, mounts: []sandbox.Mount{{From: s.dir, To: dataPath}}}
-			if err := c.saveSource(ctx, s, all[i], box, status); err != nil {
+			u.box = view{cache: cache, env: env, mounts: []sandbox.Mount{{From: s.dir, To: dataPath}}}
+			if err := c.saveSource(ctx, s, all[i], u); err != nil {
 				return fmt.Errorf("back up %s: %w", s, err)
 			}
-			status.done(sizes[i])
+			u.done(sizes[i])
 		}
 
 		return nil
 	})
 }
 
-func (c *capture) saveSource(ctx context.Context, s *source, n notes, box view, status io.Writer) error {
-	args := []string{"backup", "--json", "--host=lattice", "--tag=" + sessions.BackupBytesTag + strconv.FormatInt(s.bytes, 10), dataPath}
+func (c *capture) saveSource(ctx context.Context, s *source, n notes, u upload) error {
+	u.args = []string{"--tag=" + sessions.BackupBytesTag + strconv.FormatInt(s.bytes, 10)}
 	for _, tag := range s.Tags {
-		args = append(args, "--tag="+tag)
-	}
-
-	if s.Parent != "" && s.mirror == nil {
-		args = append(args, "--parent="+s.Parent)
-	} else { // restic would choose another volume's snapshot. All files of a copy are new anyway; what is stored already isn't sent
-		args = append(args, "--force")
+		u.args = append(u.args, "--tag="+tag)
 	}
 
 	if n.Files.Digest != "" || len(n.Sparse) > 0 {
@@ -112,10 +105,27 @@ func (c *capture) saveSource(ctx context.Context, s *source, n notes, box view, 
 		if err := cmp.Or(err, c.dir.WriteFile(name, bytes.NewReader(data))); err != nil {
 			return err
 		}
-		args = append(args, notesPath)
-		box.mounts = append(box.mounts, sandbox.Mount{From: c.dir.Path(name), To: notesPath})
+		u.args = append(u.args, notesPath)
+		u.box.mounts = append(u.box.mounts, sandbox.Mount{From: c.dir.Path(name), To: notesPath})
 	}
-	return c.restic(ctx, box, restic.Command{Args: args, Stdout: status})
+
+	save := u.saveStopped
+	if s.image {
+		save = u.saveSnapshot
+	} else if s.mirror != nil {
+		save = u.saveMirror
+	}
+
+	d, next, err := save(ctx, s)
+	if err == nil {
+		err = c.publish(ctx, d)
+	}
+	if err == nil {
+		c.storeIndex(s, next)
+	} else if ctx.Err() == nil { // the previous backup may be what is wrong
+		c.storeIndex(s, index{})
+	}
+	return err
 }
 
 // offers reports whether a command of restic prints a word.
@@ -124,8 +134,9 @@ func (j *job) offers(ctx context.Context, word string, args ...string) bool {
 	return err == nil && bytes.Contains(out, []byte(word))
 }
 
-// survey returns the sparse files in a directory, the room that a restore takes, and the sum of the files' sizes, in bytes.
-func survey(ctx context.Context, dir string) (sparse []sparseFile, room, size int64, err error) {
+// survey returns the sparse files of a captured source, the room that a restore takes, and the sum of the files' sizes, in bytes.
+// It also sets s.hasPlaceholders.
+func (s *source) survey(ctx context.Context) (sparse []sparseFile, room, size int64, err error) {
 	const maxCandidates = 50 * maxSparsePaths
 	byInode := map[uint64]*sparseFile{}
 	candidates := 0
@@ -138,6 +149,11 @@ func survey(ctx context.Context, dir string) (sparse []sparseFile, room, size in
 		if !e.Mode().IsRegular() {
 			room += st.Blocks * 512
 			return context.Cause(ctx)
+		}
+
+		if blocks, ok := s.mirror.Placeholder(e); ok {
+			st.Blocks = blocks
+			s.hasPlaceholders = true
 		}
 
 		room = room + max(st.Size, st.Blocks*512)/max(1, int64(st.Nlink))
@@ -159,7 +175,7 @@ func survey(ctx context.Context, dir string) (sparse []sparseFile, room, size in
 		return context.Cause(ctx)
 	}
 
-	err = safefs.In(dir, func(d *safefs.Dir) error { return d.Walk(visit) })
+	err = safefs.In(s.dir, func(d *safefs.Dir) error { return d.Walk(visit) })
 	paths := 0
 	for _, f := range slices.SortedFunc(maps.Values(byInode), func(a, b *sparseFile) int { return cmp.Compare(b.holes, a.holes) }) {
 		paths += len(f.Paths)
@@ -186,31 +202,4 @@ func attributesOf(e safefs.Entry) (all [][2][]byte, size int, err error) {
 		size = size + len(name) + len(value) + 48
 	}
 	return all, size, err
-}
-
-// A statusWriter reads the progress from the output of restic's --json.
-type statusWriter struct {
-	done func(bytes int64)
-	line []byte
-}
-
-func (w *statusWriter) Write(p []byte) (int, error) {
-	for part := range bytes.Lines(p) {
-		if len(w.line) < 1<<20 {
-			w.line = append(w.line, part...)
-		}
-		if part[len(part)-1] != '\n' {
-			continue
-		}
-
-		var status struct {
-			Done int64 `json:"bytes_done"`
-		}
-		if i := bytes.IndexByte(w.line, '{'); i >= 0 && json.Unmarshal(w.line[i:], &status) == nil && status.Done > 0 {
-			w.done(status.Done)
-		}
-		w.line = w.line[:0]
-	}
-
-	return len(p), nil
 }

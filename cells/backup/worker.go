@@ -2,6 +2,9 @@
 // time, and runs restic on the result. A restore creates a new volume from a backup. The brain has the plans and the
 // repositories, see sessions.KindBackUp.
 //
+// A plain volume is captured as a mirror. Files whose content is in the repository already, because of the previous backup
+// or of preload, are only placeholders there. So nothing that the app does after the pause can affect the backup.
+//
 // Start reading at Worker.BackUp. A Worker is safe for concurrent use.
 package backup
 
@@ -51,7 +54,7 @@ type Config struct {
 // The directories in Config.Dir.
 const (
 	workDir  = "work"  // has one for each session
-	cacheDir = "cache" // has restic's cache of each project's repository, which is encrypted
+	cacheDir = "cache" // has restic's cache of each project's repository, which is encrypted, and the index of each source
 )
 
 // The caches are deleted when they have grown beyond this.
@@ -96,6 +99,8 @@ type job struct {
 	link  *sessions.BackupLink
 	repo  restic.Repository
 	dir   *safefs.Dir // the job's directory, which only root can enter
+
+	drafts map[string][]byte // the encrypted snapshots, by ID
 }
 
 // run calls do with a job, and cleans up after it. The context ends when the session breaks.
@@ -105,6 +110,7 @@ func (w *Worker) run(ctx context.Context, session sessions.Conn, o sessions.Back
 
 	link, ctx := sessions.CellBackupLink(ctx, session)
 	j := &job{Worker: w, order: o, link: link, repo: restic.Repository{Handler: link.Repository(), Password: o.Password}}
+	j.drafts = map[string][]byte{}
 	err := restic.Installed()
 	if err == nil {
 		dir := filepath.Join(w.cfg.Dir, workDir, app.NewGUID())

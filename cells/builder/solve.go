@@ -195,7 +195,8 @@ func (e *engine) solve(ctx context.Context, order app.BuilderConfig, dir string,
 	printed := make(chan error, 1)
 	go func() { printed <- e.printProgress(context.WithoutCancel(ctx), id, log, out) }()
 	done, err := e.solver.Solve(ctx, id, s.ID(), frontend.SolveRequest{Frontend: "dockerfile.v0", FrontendOpt: options(order)}, 0,
-		llbsolver.ExporterRequest{Exporters: []exporter.ExporterInstance{push}}, nil, nil, true, tagPolicy(order.Tags), "", false)
+		llbsolver.ExporterRequest{Exporters: []exporter.ExporterInstance{stableExporter{push}}},
+		nil, nil, true, tagPolicy(order.Tags), "", false)
 	printErr := <-printed
 	if err == nil {
 		err = printErr

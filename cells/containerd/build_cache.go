@@ -119,7 +119,7 @@ func withBuildCache(dir string, f func(*safefs.Dir) error) error {
 		defer lock.Close()
 
 		if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-			return fmt.Errorf("a build is using it: %w", app.ErrConflict)
+			return app.Conflict("a build is using it")
 		}
 		return f(cache)
 	})

@@ -107,6 +107,42 @@ func TestVolumeFiles(t *testing.T) {
 	}
 }
 
+func TestUpdateFilesWithoutAStart(t *testing.T) {
+	cfg, pull := fileRegistry(t)
+	r := open(t, cfg)
+	volume := filepath.Join(t.TempDir(), "web.data.0.0123456789")
+	writeFile(t, filepath.Join(volume, "log"), "of the app")
+
+	upload := func(name string) cells.Mount {
+		source := t.TempDir()
+		writeFile(t, filepath.Join(source, name), name)
+		_, digest, _ := strings.Cut(pull(r, source).Image, "@")
+		return cells.Mount{Dir: volume, Path: "/data", Files: digest, FilesOrigin: app.FilesOrigin{Source: "git"}}
+	}
+	update := func(m cells.Mount, fails bool, want ...string) {
+		t.Helper()
+		err := r.UpdateFiles(t.Context(), m)
+		var got []string
+		for _, e := range must(os.ReadDir(volume)) {
+			got = append(got, e.Name())
+		}
+		if (err != nil) != fails || !slices.Equal(got, want) {
+			t.Fatalf("got %v and the error %v, want %v", got, err, want)
+		}
+	}
+
+	first := upload("a")
+	second := upload("b")
+	update(first, false, "log") // only a start knows who is to own the files
+	run(t, r, "first", func(s *cells.Spec) { s.Mounts = []cells.Mount{first} }, "cat", "/data/a")
+	update(second, false, "b", "log")
+	update(second, false, "b", "log")
+
+	second.Files = "sha256:" + strings.Repeat("0", 64) // was never pulled
+	update(second, true, "b", "log")
+	update(first, false, "a", "log")
+}
+
 // TestFiles: each container has a copy of its files, with the owner and mode that were asked for.
 func TestFiles(t *testing.T) {
 	cfg, pull := fileRegistry(t)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"syscall"
 
 	"github.com/moby/sys/user"
@@ -133,9 +132,7 @@ func (r *Runtime) supportsIDMap(dir string) bool {
 // starts with owner. Where the image has nothing, a new volume belongs to the user of the container's process. A volume
 // with files of the user gets nothing of the image, like a directory mounted by Docker.
 func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m cells.Mount, u *user.ExecUser, owner uint32) error {
-	lock, _ := r.volumeLocks.LoadOrStore(m.Dir, &sync.Mutex{}) // other containers may use it, too
-	lock.(*sync.Mutex).Lock()
-	defer lock.(*sync.Mutex).Unlock()
+	defer r.lockVolume(m.Dir)()
 
 	dir, err := safefs.Open(m.Dir)
 	if err != nil {

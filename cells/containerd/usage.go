@@ -25,7 +25,9 @@ func (r *Runtime) Usage(_ context.Context, guid string) (cells.Usage, error) {
 	if err != nil {
 		return cells.Usage{}, fmt.Errorf("read usage of container %s: %w", guid, err)
 	}
-	return cells.Usage{MemoryBytes: mem, CPU: cpu}, nil
+
+	kills, _ := r.oomKills(guid) // the container has just ended, or the kernel doesn't count them
+	return cells.Usage{MemoryBytes: mem, CPU: cpu, OOMKills: kills}, nil
 }
 
 // memoryUsage excludes the page cache, except for files that processes have mapped. Without a memory limit, the cache

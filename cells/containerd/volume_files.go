@@ -8,11 +8,15 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
+	"time"
 
 	"github.com/moby/sys/user"
 
@@ -21,11 +25,11 @@ import (
 	"lattice/internal/safefs"
 )
 
-// copyFiles copies the user's files to a volume: all files to a new volume, and later the files that have changed on
-// the user's machine. Files that the app has changed as well are kept, and remembered as conflicts.
+// copyFiles copies the user's files to a volume: all files to a new volume, and later the changes in their source.
+// Files that the app has changed as well are kept, and remembered as conflicts.
 func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount, u *user.ExecUser) error {
 	before, err := cells.ReadVolumeFiles(m.Dir)
-	if err != nil || before.Digest == m.Files {
+	if err != nil {
 		return err
 	}
 
@@ -36,9 +40,45 @@ func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount
 			return err
 		}
 	}
+	return r.updateFiles(ctx, root, m, before)
+}
+
+// UpdateFiles implements cells.Runtime.
+func (r *Runtime) UpdateFiles(ctx context.Context, m cells.Mount) error {
+	ctx = r.context(ctx)
+	defer r.lockVolume(m.Dir)()
+
+	before, err := cells.ReadVolumeFiles(m.Dir)
+	if err != nil || before.Digest == "" {
+		return err
+	}
+
+	root, err := safefs.Open(m.Dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return r.updateFiles(ctx, root, m, before)
+}
+
+// lockVolume keeps the starts of other containers away from the volume in dir.
+func (r *Runtime) lockVolume(dir string) (unlock func()) {
+	lock, _ := r.volumeLocks.LoadOrStore(dir, &sync.Mutex{})
+	lock.(*sync.Mutex).Lock()
+	return lock.(*sync.Mutex).Unlock
+}
+
+// updateFiles changes a locked volume from the files in before to those of m.
+func (r *Runtime) updateFiles(ctx context.Context, root *safefs.Dir, m cells.Mount, before cells.VolumeFiles) error {
+	if before.Digest == m.Files {
+		if !resolveConflicts(ctx, root, &before) {
+			return nil
+		}
+		return cells.WriteVolumeFiles(m.Dir, before)
+	}
 
 	open := func() (io.ReadCloser, error) { return r.openFiles(ctx, app.QualifiedImage(app.FilesImage(m.Files))) }
-	after, err := mergeFiles(ctx, open, root, before.Files)
+	after, err := followSource(ctx, open, root, before, m.FilesOrigin)
 	if err != nil {
 		return fmt.Errorf("copy files to it: %w", err)
 	}
@@ -48,6 +88,25 @@ func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount
 
 	after.Digest = m.Files
 	return cells.WriteVolumeFiles(m.Dir, after)
+}
+
+// resolveTimeout is how long resolveConflicts may delay a start. The app's file may be a large database.
+const resolveTimeout = time.Second
+
+// resolveConflicts forgets the conflicts that the user has resolved in the volume, and reports whether there were any.
+func resolveConflicts(ctx context.Context, volume *safefs.Dir, record *cells.VolumeFiles) (resolved bool) {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+
+	for name, wanted := range record.Wanted {
+		if ctx.Err() == nil && stateInVolume(ctx, volume, name) == wanted {
+			record.Files[name] = wanted
+			delete(record.Wanted, name)
+			resolved = true
+		}
+	}
+	record.Conflicts = slices.Sorted(maps.Keys(record.Wanted))
+	return resolved
 }
 
 // What to do with a file when files are copied to a volume.
@@ -71,11 +130,13 @@ func mergeFile(base, user, volume string) fileAction {
 	return conflictingFile
 }
 
-// mergeFiles copies a stream of tarball.WriteContent to a volume. base describes the files copied before, by path.
+// mergeFiles copies the new and changed files in a stream of tarball.WriteContent to a volume. The result describes the
+// files in the stream.
 func mergeFiles(
-	ctx context.Context, open func() (io.ReadCloser, error), volume *safefs.Dir, base map[string]string,
+	ctx context.Context, open func() (io.ReadCloser, error), volume *safefs.Dir, before cells.VolumeFiles,
 ) (cells.VolumeFiles, error) {
-	after := cells.VolumeFiles{Files: map[string]string{}}
+	base := before.Files
+	after := cells.VolumeFiles{Files: map[string]string{}, Foreign: map[string]bool{}, Wanted: map[string]string{}}
 	toCopy := map[string]bool{}
 	err := eachFile(open, func(name string, h *tar.Header, content io.Reader) error {
 		user, err := fileState(h.FileInfo().Mode(), h.Linkname, content)
@@ -84,6 +145,9 @@ func mergeFiles(
 		}
 
 		after.Files[name] = user
+		if before.Foreign[name] || base[name] == "" {
+			after.Foreign[name] = true // unless it's copied below
+		}
 		if user == base[name] {
 			return nil // no need to read the app's file, however large it has become
 		}
@@ -91,8 +155,9 @@ func mergeFiles(
 		switch mergeFile(base[name], user, stateInVolume(ctx, volume, name)) {
 		case copyFile:
 			toCopy[name] = true
+			delete(after.Foreign, name)
 		case conflictingFile:
-			after.Conflicts = append(after.Conflicts, name)
+			after.Wanted[name] = user
 			after.Files[name] = base[name]
 		}
 		return ctx.Err()

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"lattice/app"
+	"lattice/cells"
 	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
@@ -46,11 +48,11 @@ func merge(t *testing.T, from, volume string, base map[string]string) (map[strin
 	}
 	defer root.Close()
 
-	after, err := mergeFiles(t.Context(), func() (io.ReadCloser, error) {
+	after, err := followSource(t.Context(), func() (io.ReadCloser, error) {
 		var b bytes.Buffer
 		err := tarball.WriteContent(&b, nil, from, "", func(string, string) {})
 		return io.NopCloser(&b), err
-	}, root, base)
+	}, root, cells.VolumeFiles{Files: base}, app.FilesOrigin{})
 	if err != nil {
 		t.Fatal(err)
 	}

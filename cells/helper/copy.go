@@ -5,11 +5,27 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"strconv"
 	"syscall"
 
+	"lattice/internal/du"
 	exact "lattice/internal/mirror"
 	"lattice/internal/safefs"
 )
+
+// runSize writes the bytes that dir takes up to the file result, or -1 if dir isn't a directory.
+func runSize(dir, result string) error {
+	size := int64(-1)
+	info, err := os.Stat(dir)
+	if err == nil && info.IsDir() {
+		size, err = du.Bytes(context.Background(), dir)
+	}
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(result, strconv.AppendInt(nil, size, 10), 0o644)
+}
 
 // runCopy makes an empty volume an exact and durable copy of a mounted directory. owner is the UID:GID on the machine
 // that is root in that directory. The owner's files get these IDs in the copy, which suits both a service that runs as

@@ -9,6 +9,7 @@
 //	lattice-helper sync
 //	lattice-helper mirror FROM TO UID:GID [FILE]
 //	lattice-helper copy FROM TO UID:GID
+//	lattice-helper size DIR RESULT
 //	lattice-helper top
 //	lattice-helper idle
 //	lattice-helper buildpacks
@@ -92,6 +93,8 @@ func run(args []string) error {
 		return runMirror(args[1], args[2], args[3], args[4])
 	case len(args) == 4 && args[0] == "copy":
 		return runCopy(args[1], args[2], args[3])
+	case len(args) == 3 && args[0] == "size":
+		return runSize(args[1], args[2])
 	case len(args) == 1 && args[0] == "sftp":
 		return serveFiles()
 	}

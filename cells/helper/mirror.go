@@ -39,7 +39,9 @@ func runMirror(from, to, owner, only string) error {
 		err = m.directory(".")
 	}
 	if err == nil && len(before) == 0 && only == "" {
-		err = m.copyAttributes(".")
+		if err = m.copyAttributes("."); errors.Is(err, fs.ErrPermission) { // the directory belongs to the machine's root
+			err = nil
+		}
 	}
 	if _, statErr := os.Stat(m.aside); statErr == nil {
 		fmt.Printf("Files that the services had changed or deleted are kept in %s there.\n", filepath.Base(m.aside))

@@ -210,6 +210,10 @@ func (l *Leases) renewWith(ctx context.Context, witness string, req request) err
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.Duration)
 	defer cancel()
 
+	for i, w := range req.Volumes {
+		req.Volumes[i].InSync = l.cfg.InSync(w.ID, w.Epoch, app.MaxFailoverLag-l.cfg.Duration)
+	}
+
 	body, err := json.Marshal(req)
 	if err != nil {
 		return err

@@ -42,7 +42,8 @@ const Path = "/leases"
 
 const (
 	renewals        = 5       // requests to each witness during one lease
-	maxMessageBytes = 4 << 20 // enough for 30,000 volumes
+	maxMessageBytes = 4 << 20 // enough for 15,000 volumes
+	maxInSyncBytes  = 1 << 10 // of the names that a primary can make a witness save for a volume
 )
 
 // Peers sends requests to other cells and verifies their identity.
@@ -64,6 +65,9 @@ type Config struct {
 	// Settled reports whether the cell's snapshots of a volume no longer change, because of a fence.
 	Settled func(id string, fence uint64) bool
 
+	// InSync returns the copies of this cell's volume that lack at most the writes of the last maxLag, in an epoch.
+	InSync func(id string, epoch uint64, maxLag time.Duration) app.InSyncCopies
+
 	Changed func() // is called when the result of Leases.AddTo has changed
 	Log     *slog.Logger
 
@@ -84,6 +88,10 @@ type volume struct {
 	// Armed means that this cell is the primary, and needs a lease. Armed is set when the first lease arrives, so that
 	// turning automatic failover on stops nothing. The brain doesn't rely on the lease before that.
 	Armed bool `json:"armed,omitempty"`
+
+	// InSync is what the primary said when it last got a lease from this cell, with this Epoch and Version. It's only saved when
+	// the set of cells changes, so that renewals cause no writes.
+	InSync app.InSyncCopies `json:"in_sync,omitempty"`
 
 	// Gone means that the brain no longer mentions the volume. That permits nothing: the brain may not know that this
 	// cell has the volume. The volume is forgotten once no instance uses it.
@@ -176,6 +184,11 @@ func (l *Leases) SetDesired(desired []app.DesiredVolume) {
 	for _, d := range desired {
 		old := l.state.Volumes[d.ID]
 		mine := d.Primary == l.cfg.Cell
+		var inSync app.InSyncCopies
+		if d.Epoch == old.Epoch && d.WitnessVersion == old.Version {
+			inSync = old.InSync
+		}
+
 		switch {
 		case d.Epoch < old.Epoch: // from a brain that was restored from a backup
 			all[d.ID] = old
@@ -184,7 +197,7 @@ func (l *Leases) SetDesired(desired []app.DesiredVolume) {
 			delete(all, d.ID)
 		default:
 			all[d.ID] = volume{
-				Epoch: d.Epoch, Primary: d.Primary, Witnesses: d.Witnesses, Version: d.WitnessVersion, Fence: d.Fence,
+				Epoch: d.Epoch, Primary: d.Primary, Witnesses: d.Witnesses, Version: d.WitnessVersion, Fence: d.Fence, InSync: inSync,
 				Armed: mine && len(d.Witnesses) > 0 && (old.Armed || l.unknown),
 			}
 		}
@@ -244,7 +257,7 @@ func (l *Leases) AddTo(r *wire.CellReport) {
 		}
 
 		if ended && slices.Contains(v.Witnesses, l.cfg.Cell) {
-			r.Lapses = append(r.Lapses, app.VolumeLapse{ID: id, At: last.endsAt})
+			r.Lapses = append(r.Lapses, app.VolumeLapse{ID: id, At: last.endsAt, InSync: v.InSync})
 		}
 		if ended && saved && v.Fence != 0 {
 			r.Fences = append(r.Fences, app.VolumeFence{ID: id, Fence: v.Fence})

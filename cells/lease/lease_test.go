@@ -74,7 +74,10 @@ func (w *world) start(id string) {
 	var l *Leases
 	l = Open(Config{
 		Cell: id, File: filepath.Join(w.dir, id), Peers: peers{w, id}, Changed: func() {}, Log: slog.New(slog.DiscardHandler),
-		Now:     func() time.Duration { return time.Since(w.began) + time.Duration(id[0])*time.Hour },
+		Now: func() time.Duration { return time.Since(w.began) + time.Duration(id[0])*time.Hour },
+		InSync: func(string, uint64, time.Duration) app.InSyncCopies {
+			return app.InSyncCopies{"b": app.SnapshotName(time.Now())}
+		},
 		Settled: func(string, uint64) (ok bool) { w.change(func() { ok = !w.unsettled }); return ok },
 		Enforce: func() (map[string]bool, error) {
 			used := map[string]bool{}

@@ -3,9 +3,12 @@ package lease
 import (
 	"crypto/rand"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
+
+	"lattice/app"
 )
 
 // A request asks a witness for leases.
@@ -21,6 +24,8 @@ type wish struct {
 	// Return is the token of a long lease that the primary no longer relies on. Each long lease has a new token, so a
 	// late request can't end a later lease.
 	Return string `json:"return,omitempty"`
+
+	InSync app.InSyncCopies `json:"in_sync,omitempty"` // for a lease of the ordinary duration
 }
 
 // A response grants leases.
@@ -78,11 +83,31 @@ func (l *Leases) grant(cell string, req request) response {
 			l.forgetLong(w.ID)
 		}
 
+		l.noteInSync(w)
 		l.granted[w.ID] = grant{l.endOf(l.cfg.Duration), time.Now().Add(resp.Duration).UTC()}
 		resp.Granted[w.ID] = l.state.Long[w.ID]
 	}
 
 	return resp
+}
+
+// noteInSync records which copies are in sync for a lease that is being granted. Nothing is copied during a long lease. The caller
+// must hold l.mu.
+func (l *Leases) noteInSync(w wish) {
+	v := l.state.Volumes[w.ID]
+	size := 0
+	for cell, snapshot := range w.InSync {
+		size += len(cell) + len(snapshot)
+	}
+	if w.Epoch != v.Epoch || l.state.Long[w.ID] != "" || size > maxInSyncBytes {
+		w.InSync = nil
+	}
+
+	if !maps.EqualFunc(v.InSync, w.InSync, func(_, _ string) bool { return true }) {
+		l.changes++
+	}
+	v.InSync = w.InSync
+	l.state.Volumes[w.ID] = v
 }
 
 // forgetLong ends the long lease for a volume. The caller must hold l.mu.

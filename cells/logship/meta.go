@@ -91,7 +91,7 @@ func (m meta) ensure(dir string) error {
 
 	switch have, err := readMeta(dir); {
 	case err == nil && have.ID != m.ID:
-		return fmt.Errorf("open log %s: it belongs to %s/%d: %w", dir, have.App, have.Index, app.ErrConflict)
+		return app.Conflict("open log %s: it belongs to %s/%d", dir, have.App, have.Index)
 	case err == nil && have == m:
 		return nil
 	case err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, app.ErrInvalid):

@@ -41,6 +41,7 @@ func (n *Network) Attach(ctx context.Context, l cells.Attachment, pid int) error
 		return fmt.Errorf("connect %s: %w", l.GUID, err)
 	}
 
+	n.beginClientWatch(h)
 	connected := time.Now()
 	if err := n.publishPorts(h); err != nil {
 		return errors.Join(fmt.Errorf("publish ports of %s: %w", l.GUID, err), n.detach(h))

@@ -61,6 +61,12 @@ func newGroups(p cells.PrivateNetwork) groups {
 		g.add(name, clients, p.Isolated[name])
 	}
 
+	for task, as := range p.RunsAs {
+		if group, ok := g.byApp[as]; ok {
+			g.byApp[task] = group
+		}
+	}
+
 	seen := map[portGroup]bool{}
 	counts := map[string]int{}
 	for _, s := range p.Services {

@@ -19,6 +19,7 @@ func TestWhoReachesWhom(t *testing.T) {
 		n := newNetwork(t, Config{})
 		p := privateNetwork()
 		p.Isolated = map[string][]string{"front.shop": {"f"}, "api.shop": {"f", "b"}, "db.shop": {"b"}, "task.shop": {"b"}}
+		p.RunsAs = map[string]string{"job.bank": "tcp.bank", "job.shop": "front.shop"}
 		p.NoEgress = map[string]bool{"db.shop": true}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 
@@ -29,11 +30,16 @@ func TestWhoReachesWhom(t *testing.T) {
 			"task.shop":  "api.shop db.shop outside",
 			"plain.shop": "front.shop api.shop db.shop plain.shop outside",
 			"tcp.bank":   "db.shop tcp.bank udp.bank outside",
+			"job.bank":   "db.shop tcp.bank udp.bank outside",
+			"job.shop":   "front.shop api.shop outside",
 			"udp.bank":   "tcp.bank udp.bank outside",
 		}
 
 		apps := []string{"front.shop", "api.shop", "db.shop", "plain.shop", "tcp.bank", "udp.bank"}
 		cs := map[string]testContainer{"task.shop": newAppContainer(t, n, "task", "task.shop")}
+		for name := range p.RunsAs {
+			cs[name] = newAppContainer(t, n, name, name)
+		}
 		for i, name := range apps {
 			cs[name] = newAppContainer(t, n, name, name)
 			s := service(name, i+1, cs[name])

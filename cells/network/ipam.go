@@ -77,6 +77,8 @@ type allocation struct {
 	attached   bool     // the interface exists and the ports should be published
 	released   bool     // the allocation's ports stay closed
 	held       *os.File // the network namespace that has the link during a hold; see hold.go
+
+	clients *clientWatch // for Attach to begin; nil: none
 }
 
 // markAttached starts the proxies and marks the container as connected. The

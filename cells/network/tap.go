@@ -47,7 +47,16 @@ type seenSYN struct {
 }
 
 // Tap implements cells.Traffic.
-func (n *Network) Tap(l cells.Attachment, ports []int) (_ cells.Tap, err error) {
+func (n *Network) Tap(l cells.Attachment, ports []int) (cells.Tap, error) {
+	t, err := n.openTap(l, tapFilter(ports))
+	if err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// openTap returns a tap for the packets on a container's link that a filter selects.
+func (n *Network) openTap(l cells.Attachment, instructions []bpf.Instruction) (_ *tap, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("watch the packets to %v: %w", l.IP, err)
@@ -59,7 +68,7 @@ func (n *Network) Tap(l cells.Attachment, ports []int) (_ cells.Tap, err error) 
 		return nil, err
 	}
 
-	program, err := bpf.Assemble(tapFilter(ports))
+	program, err := bpf.Assemble(instructions)
 	if err != nil {
 		return nil, err
 	}

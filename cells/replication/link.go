@@ -194,7 +194,13 @@ func (l *link) sync(ctx context.Context, final bool, progress func(int64)) (head
 	}
 
 	if final {
-		err = l.r.cfg.Users.WhileUnused(ctx, idsOf(l.g.volumes), send)
+		ids := idsOf(l.g.volumes)
+		err = l.r.cfg.Users.WhileUnused(ctx, ids, func() error {
+			if err := l.r.cfg.Volumes.PrepareMove(ids); err != nil {
+				return err
+			}
+			return send()
+		})
 	} else {
 		err = send()
 	}
@@ -294,6 +300,7 @@ func (l *link) learn(members []member, theirs answer) {
 
 // confirm tells the copy that a set is complete, so that both cells can delete the previous set.
 func (l *link) confirm(ctx context.Context, h head, currentAt time.Time, p purpose) error {
+	l.r.delivered.record(l.cell, l.g.volumes, h)
 	l.r.mu.Lock()
 	l.needs = []string{h.name} // it's on the copy's disk, whether or not the copy hears the rest
 	if p == forMove {

@@ -76,6 +76,7 @@ type Replicator struct {
 	requests    atomic.Uint64 // the same
 	fullStreams ratelimit.Slots[string]
 	comparisons ratelimit.Slots[struct{}]
+	delivered   deliveries
 
 	mu     sync.Mutex             // guards what follows, and the fields of groups and links that say so
 	groups map[string]*group      // that it sends, by DesiredVolume.Group
@@ -100,7 +101,7 @@ func New(cfg Config) *Replicator {
 	}
 
 	r := &Replicator{
-		cfg: cfg, process: app.NewGUID(),
+		cfg: cfg, process: app.NewGUID(), delivered: deliveries{heads: map[volumeEpoch]map[string]head{}},
 		fullStreams: ratelimit.Slots[string]{PerKey: maxFullStreams}, comparisons: ratelimit.Slots[struct{}]{PerKey: 1},
 		groups: map[string]*group{}, synced: map[string]syncedState{}, copies: map[string]*copyState{},
 	}
@@ -193,6 +194,7 @@ func (r *Replicator) Describe(volumes []app.ReportedVolume) {
 func (r *Replicator) follow(ctx context.Context, running *sync.WaitGroup) {
 	all, _ := r.cfg.Volumes.Desired()
 	wanted := groupsOf(all, r.cfg.Cell)
+	r.delivered.forgetOld()
 	r.mu.Lock()
 	groups := maps.Clone(r.groups)
 	maps.DeleteFunc(r.copies, func(id string, _ *copyState) bool { _, ok := r.cfg.Volumes.DesiredFor(id); return !ok })

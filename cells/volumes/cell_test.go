@@ -95,11 +95,7 @@ func (c *cell) restart() {
 
 // cutPower drops everything that hasn't reached the cell's disk, and fails all further writes.
 func (c *cell) cutPower() {
-	const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN
-	f, err := os.Open(filepath.Dir(c.dir))
-	c.must(err)
-	defer f.Close()
-	c.must(unix.IoctlSetPointerInt(int(f.Fd()), shutdown, noLogFlush))
+	c.must(disktest.Kill(filepath.Dir(c.dir)))
 }
 
 // boot follows cutPower.

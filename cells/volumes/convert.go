@@ -324,12 +324,15 @@ func (v *Volumes) retire(im *image, to string) error {
 		return err
 	}
 
+	var wasLast bool
 	v.update(func() {
 		delete(v.images, im.id)
-		if len(v.images) == 0 {
-			_ = os.Remove(v.reserveFile()) // there may be none
-		}
+		wasLast = len(v.images) == 0
 	})
+	if wasLast {
+		_ = os.Remove(filepath.Join(v.dir, userReserve)) // there may be none
+		_ = os.Remove(filepath.Join(v.dir, moveReserve))
+	}
 	return v.sync()
 }
 

@@ -44,9 +44,10 @@ type image struct {
 	damaged error // why the record can't be read, in which case the image is left alone; constant
 
 	// These are written with Volumes.mu held as well, so either lock is enough to read them.
-	rec    record
-	failed bool // read-only until mounted again
-	ruined bool // a copy that couldn't be mounted again, to be replaced by the next stream
+	rec     record
+	failed  bool // read-only until mounted again
+	ruined  bool // a copy that couldn't be mounted again, to be replaced by the next stream
+	trouble trouble
 
 	synced  bool // rec is known to be on the disk
 	swept   bool // the image has no leftovers
@@ -126,8 +127,13 @@ func (v *Volumes) loadImage(id string, entries []fs.DirEntry) *image {
 
 // lock locks volumes, whether they exist or not, for an operation that doesn't take long.
 func (v *Volumes) lock(ids ...string) (unlock func()) {
-	unlock, _ = acquireAll(context.Background(), &v.locks, ids) // only a context can make it fail
-	return unlock
+	release, _ := acquireAll(context.Background(), &v.locks, ids) // only a context can make it fail
+	since := new(time.Now())
+	v.lockedSince.Store(since, nil)
+	return func() {
+		v.lockedSince.Delete(since)
+		release()
+	}
 }
 
 // image returns the image of a locked volume, or nil if there is no image.
@@ -178,6 +184,8 @@ func (v *Volumes) mounted(id string) (*image, error) {
 			func(e error) bool { return errors.Is(err, e) })
 	if !im.failed && (refused || (err == nil && btrfs.Failed(im.dir.mount()))) {
 		v.update(func() { im.failed = true })
+		v.noteFailedWrite(im)
+		v.noteWritesEnded(im)
 	}
 	return im, err
 }
@@ -401,7 +409,7 @@ func (v *Volumes) Create(ctx context.Context, id string, k app.VolumeKey, asImag
 func (v *Volumes) checkAbsent(id string) error {
 	_, found, err := v.findPlain(id)
 	if found || v.lookup(id) != nil {
-		return fmt.Errorf("cell %s already has volume %s: %w", v.Cell, id, app.ErrConflict)
+		return app.Conflict("cell %s already has volume %s", v.Cell, id)
 	}
 	return err
 }

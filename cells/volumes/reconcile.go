@@ -77,6 +77,7 @@ func (v *Volumes) Run(ctx context.Context, stop cells.StopUsers, log *slog.Logge
 	var running sync.WaitGroup
 	defer running.Wait()
 
+	running.Go(func() { v.watchDisk(ctx) })
 	running.Go(func() { v.expireOldForms(ctx, log) })
 	for ctx.Err() == nil {
 		changed := v.Changed()
@@ -319,6 +320,7 @@ func (v *Volumes) beginEpoch(im *image, g goal) error {
 		}
 	}
 
+	v.setTrouble(im, trouble{})
 	sweep := func() error { return v.sweep(im) }
 	switch base := im.rec.snapshotIndex(g.base); {
 	case !g.primary:
@@ -364,7 +366,12 @@ func (v *Volumes) tend(g goal) error {
 		return err
 	}
 
-	v.keepReserve()
+	v.keepReserve(userReserve)
+	if d, _ := v.DesiredFor(g.id); im.rec.Live && d.Policy.Copies > 0 {
+		v.keepReserve(moveReserve)
+	}
+	v.endTrouble(im)
+
 	if !im.swept {
 		err = v.sweep(im)
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"lattice/app"
@@ -71,7 +72,7 @@ func (v *Volumes) Changed() <-chan struct{} { return v.changed.Changed() }
 func (v *Volumes) live(id string) (*image, error) {
 	im, err := v.writable(id)
 	if err == nil && !im.rec.Live {
-		err = fmt.Errorf("cell %s only has a copy of volume %s: %w", v.Cell, im.rec.Key, app.ErrConflict)
+		err = app.Conflict("cell %s only has a copy of volume %s", v.Cell, im.rec.Key)
 	}
 	return im, err
 }
@@ -143,7 +144,7 @@ func (v *Volumes) Snapshot(ids []string, s app.Snapshot) (app.Snapshot, func(), 
 
 		d, _ := v.DesiredFor(id)
 		if d.Epoch > im.rec.Epoch {
-			return s, nil, fmt.Errorf("volume %s is being rolled back or moved: %w", im.rec.Key, app.ErrConflict)
+			return s, nil, app.Conflict("volume %s is being rolled back or moved", im.rec.Key)
 		}
 		if s.Kind == app.SnapshotManual || s.Kind == app.SnapshotScheduled {
 			if err := checkRoomForSnapshot(im, d.Policy.SizeMB); err != nil {
@@ -207,6 +208,9 @@ func (v *Volumes) snapshot(images []*image, s app.Snapshot) (_ app.Snapshot, rel
 
 	if err := v.inOrder(append(take, record...)...); err != nil {
 		for _, im := range lacking {
+			if !errors.Is(err, syscall.EDQUOT) {
+				v.noteFailedWrite(im)
+			}
 			if im.rec.snapshotIndex(s.Name) >= 0 {
 				err = errors.Join(err, v.save(im, im.rec.without(s.Name)))
 			}
@@ -263,7 +267,7 @@ func (v *Volumes) DeleteSnapshot(id, name string) error {
 		pending := d.Epoch > im.rec.Epoch && (im.rec.Live || d.Primary == v.Cell)
 		fenced := d.Fence != 0 && !im.rec.Live && s.Kind != app.SnapshotStranded
 		if (im.isPinned(s.Dir) && s.Kind == app.SnapshotTransient) || (pending && d.Base == name) || fenced {
-			return fmt.Errorf("snapshot %s of volume %s is in use, so try again later: %w", name, im.rec.Key, app.ErrConflict)
+			return app.Conflict("snapshot %s of volume %s is in use, so try again later", name, im.rec.Key)
 		}
 		return v.save(im, im.rec.without(name))
 	})
@@ -325,7 +329,7 @@ func (v *Volumes) Receive(ctx context.Context, id, from string, epoch uint64, s 
 
 	release()
 	if v.lookup(id) != im {
-		return fmt.Errorf("the copy has been deleted meanwhile: %w", app.ErrConflict)
+		return app.Conflict("the copy has been deleted meanwhile")
 	}
 
 	if err == nil {
@@ -371,7 +375,7 @@ func (v *Volumes) acceptsStream(d app.DesiredVolume, rec record, from string, ep
 		return nil
 	}
 
-	return fmt.Errorf("cell %s refuses the snapshot, because %s: %w", v.Cell, why, app.ErrConflict)
+	return app.Conflict("cell %s refuses the snapshot, because %s", v.Cell, why)
 }
 
 // beginReceive creates and pins the directory for a snapshot, and the copy if there is none.
@@ -391,7 +395,7 @@ func (v *Volumes) beginReceive(ctx context.Context, id, from string, epoch uint6
 		return nil, nil, err
 	}
 	if i := rec.snapshotIndex(s.Name); i >= 0 && rec.Snapshots[i].Kind == app.SnapshotStranded {
-		return nil, nil, fmt.Errorf("cell %s has a stranded snapshot %s, which is never replaced: %w", v.Cell, s.Name, app.ErrConflict)
+		return nil, nil, app.Conflict("cell %s has a stranded snapshot %s, which is never replaced", v.Cell, s.Name)
 	}
 
 	if im != nil && im.ruined && !rec.hasStranded() { // the sender has just shown that the volume is alive

@@ -1,15 +1,18 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"lattice/app"
 	"lattice/app/human"
 	"lattice/cells"
 	"lattice/cells/volumes/btrfs"
@@ -51,29 +54,36 @@ func checkUsage(im *image) error {
 }
 
 // When the disk under an image is full, btrfs turns read-only, with everything that was synced intact. Mounting the
-// image again, and even deleting files there, takes a little room. So a cell with images holds some back in a file,
-// until a user may need the room.
+// image again, and even deleting files there, takes a little room. So a cell with images holds some back in files.
+const (
+	userReserve = ".reserve"      // until a user may need the room
+	moveReserve = ".reserve-move" // for the last snapshot of a move; separate, because a restarted app uses up the other one
+)
 
-func (v *Volumes) reserveFile() string { return filepath.Join(v.dir, ".reserve") }
+// reserveSize is in bytes. diskIsFull needs half of it to exceed what ext4 reports as free although not even root can use it: 2 % of
+// the disk, up to 16 MiB.
+func reserveSize(disk diskspace.Space) int64 { return min(48<<20, disk.Total/16) }
 
-func reserveSize(disk diskspace.Space) int64 { return min(32<<20, disk.Total/16) }
+// isRoomy reports whether a disk has clearly more room than both reserves take.
+func isRoomy(disk diskspace.Space) bool { return disk.FreeForRoot >= 4*reserveSize(disk) }
 
-// keepReserve creates the reserve if there is plenty of room. Images work without it, so errors are ignored.
-func (v *Volumes) keepReserve() {
+// keepReserve creates a reserve if there is plenty of room. Images work without it, so errors are ignored.
+func (v *Volumes) keepReserve(name string) {
+	file := filepath.Join(v.dir, name)
 	disk := diskspace.Measure(v.dir)
-	if info, err := os.Stat(v.reserveFile()); (err == nil && info.Size() > 0) || disk.Total == 0 || disk.Free < 4*reserveSize(disk) {
+	if info, err := os.Stat(file); (err == nil && info.Size() > 0) || disk.Total == 0 || disk.Free < 4*reserveSize(disk) {
 		return
 	}
-	if f, err := os.OpenFile(v.reserveFile(), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
+	if f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
 		_ = unix.Fallocate(int(f.Fd()), 0, 0, reserveSize(disk))
 		f.Close()
 	}
 }
 
-// releaseReserve gives up the reserve if the disk is full.
+// releaseReserve gives up userReserve if the disk is full.
 func (v *Volumes) releaseReserve() {
 	if v.diskIsFull() {
-		_ = os.Remove(v.reserveFile()) // it may be gone already
+		_ = os.Remove(filepath.Join(v.dir, userReserve)) // it may be gone already
 	}
 }
 
@@ -116,7 +126,12 @@ func (v *Volumes) failure() error {
 // writable, if the metadata still fits. That counts as a failure too, so that the problem is reported, and neither
 // snapshots nor copies get the gaps meanwhile.
 func (v *Volumes) checkSynced(im *image, err error) error {
-	if err == nil || !v.diskIsFull() {
+	if err == nil {
+		return nil
+	}
+
+	v.noteFailedWrite(im)
+	if !v.diskIsFull() {
 		return err
 	}
 	v.update(func() { im.failed = true })
@@ -150,25 +165,105 @@ func (p *pass) recover(ctx context.Context, g goal) error {
 			return nil // it has been deleted
 		}
 
-		err := v.inOrder(
-			func() error { return btrfs.Unmount(im.dir.mount()) },
-			func() error { return btrfs.AwaitDetached(im.dir.file()) },
-			func() error {
-				err := btrfs.Mount(im.dir.file(), im.dir.mount())
-				if err != nil && !im.ruined && !im.rec.Live && !v.diskIsFull() {
-					v.update(func() { im.ruined = true })
-				}
-				return err
-			},
-		)
-		if err != nil {
-			return errors.Join(v.failure(), err)
+		if !im.failed {
+			return nil // a move has mounted it
+		}
+		if err := v.remount(im); err != nil {
+			return err
 		}
 
-		im.swept = false
-		im.limitMB = -1
-		v.update(func() { im.failed, im.ruined = false, false })
 		p.log.Info("mounted a failed volume again", "volume", g.key.String())
 		return v.trim(im) // before its users need the room
 	})
+}
+
+// remount makes a locked, failed image writable. No container may use it.
+func (v *Volumes) remount(im *image) error {
+	err := v.inOrder(
+		func() error { return btrfs.Unmount(im.dir.mount()) },
+		func() error { return btrfs.AwaitDetached(im.dir.file()) },
+		func() error {
+			err := btrfs.Mount(im.dir.file(), im.dir.mount())
+			if err != nil {
+				v.markUnwritable(im)
+			}
+			if err != nil && !im.ruined && !im.rec.Live && !v.diskIsFull() {
+				v.update(func() { im.ruined = true })
+			}
+			return err
+		},
+	)
+	if err != nil {
+		return errors.Join(v.failure(), err)
+	}
+
+	im.swept = false
+	im.limitMB = -1
+	v.update(func() { im.failed, im.ruined = false, false })
+	return nil
+}
+
+// trouble is what a primary reports about failed writes to an image. See app.ReportedVolume for the fields.
+type trouble struct {
+	unwritable    bool
+	writesEndedAt time.Time
+}
+
+// setTrouble changes the trouble of a locked image. Copies have none.
+func (v *Volumes) setTrouble(im *image, t trouble) {
+	if im.rec.Live && t != im.trouble {
+		v.update(func() { im.trouble = t })
+	}
+}
+
+func (v *Volumes) markUnwritable(im *image) {
+	v.setTrouble(im, trouble{true, im.trouble.writesEndedAt})
+}
+
+// noteFailedWrite has the disk tested, and marks a locked image if the disk is full.
+func (v *Volumes) noteFailedWrite(im *image) {
+	v.writeFailed.Store(true)
+	if v.diskIsFull() || v.DiskFault().Kind == app.DiskOutOfSpace {
+		v.markUnwritable(im)
+	}
+	if v.diskIsFull() && im.trouble.unwritable && !im.trouble.writesEndedAt.IsZero() {
+		v.update(func() { im.failed = true }) // a container that started in vain would make the copies look old
+	}
+}
+
+// noteWritesEnded records that no container can write to a locked image before the next Open.
+func (v *Volumes) noteWritesEnded(im *image) {
+	v.setTrouble(im, trouble{im.trouble.unwritable, cmp.Or(im.trouble.writesEndedAt, time.Now().UTC())})
+}
+
+// endTrouble takes the mark off a locked, writable image once its disk has room again.
+func (v *Volumes) endTrouble(im *image) {
+	if im.trouble.unwritable && v.DiskFault().Kind == "" && isRoomy(diskspace.Measure(v.dir)) {
+		v.setTrouble(im, trouble{})
+	}
+}
+
+// PrepareMove is described in cells.VolumeImages.
+func (v *Volumes) PrepareMove(ids []string) (err error) {
+	defer v.lock(ids...)()
+	var images []*image
+	for _, id := range ids {
+		if im := v.lookup(id); im != nil {
+			images = append(images, im)
+		}
+	}
+	if !slices.ContainsFunc(images, func(im *image) bool { return im.trouble.unwritable }) {
+		return nil
+	}
+
+	if os.Remove(filepath.Join(v.dir, moveReserve)) == nil {
+		err = v.sync() // until then, the blocks can't be used again
+	}
+	for _, im := range images {
+		v.noteWritesEnded(im)
+		if im.failed {
+			err = errors.Join(err, v.remount(im))
+		}
+	}
+	return err
 }

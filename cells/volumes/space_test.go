@@ -58,6 +58,9 @@ func TestSizeLimitHoldsInEveryEpochAndGrowsInUse(t *testing.T) {
 	if err := c.Reconcile(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "size limit") {
 		t.Errorf("a full volume's problem is %v", err)
 	}
+	if all, err := c.List(); err != nil || all[0].Unwritable || all[1].Unwritable {
+		t.Errorf("a size limit makes the cell give up a volume: %+v (%v)", all, err)
+	}
 
 	c.follow(limited(32, 0, "")...)
 	expectFull(12, 20)

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lattice/app"
@@ -50,12 +51,18 @@ type Volumes struct {
 
 	changed notify.Broadcast
 
+	// Reasons to test the disk.
+	lockedSince sync.Map    // has a *time.Time as a key for each holder of locks
+	writeFailed atomic.Bool // since the last probe
+
 	mu       sync.Mutex // guards the fields below
 	holders  map[nfsMount]map[string]bool
 	images   map[string]*image   // by ID
 	problems map[string]string   // by ID
 	desired  []app.DesiredVolume // sorted by ID; never changed in place
 	unsaved  bool                // desired isn't on the disk
+
+	diskFault app.DiskFault
 }
 
 // Open returns the volumes in dir, which must survive a reboot. NFS volumes are
@@ -194,6 +201,8 @@ func (v *Volumes) openImage(id string, k app.VolumeKey) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("open volume %s: %w", k, err)
 	}
+
+	v.setTrouble(im, trouble{unwritable: im.trouble.unwritable}) // a container is about to write
 	return im.dir.data(), nil
 }
 
@@ -245,8 +254,10 @@ func (v *Volumes) List() ([]app.ReportedVolume, error) {
 	v.mu.Lock()
 	problems := maps.Clone(v.problems)
 	records := map[string]record{}
+	troubles := map[string]trouble{}
 	for id, im := range v.images {
 		records[id] = im.reported()
+		troubles[id] = im.trouble
 	}
 	v.mu.Unlock()
 
@@ -259,6 +270,8 @@ func (v *Volumes) List() ([]app.ReportedVolume, error) {
 	all := []app.ReportedVolume{}
 	for _, r := range byID {
 		r.Problem = problems[r.ID]
+		r.Unwritable = troubles[r.ID].unwritable
+		r.WritesEndedAt = troubles[r.ID].writesEndedAt
 		if r.Image == nil || r.Image.Live {
 			if r.Conflicts, err = cells.VolumeConflicts(v.dirOf(r)); err != nil { // the volume can be used all the same
 				r.Conflicts = []string{err.Error()}

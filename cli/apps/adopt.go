@@ -20,10 +20,12 @@ func newAdopt(st *cmdutil.Streams) *cobra.Command {
 		Use:   "adopt [APP]",
 		Short: "Adopt or stop instances that the brain doesn't know",
 		Long: `Adopt stray instances: running containers that the brain doesn't know, for example because
-it lost its data. Their app is recreated from the cells' records, and they keep running. 'list
---strays' shows them.
+it lost its data or was restored from a backup. 'list --strays' shows them. They keep running,
+with their volumes. If the brain lacks their app, or has an older version of it, the app gets
+the revision, routes and number of instances in the cells' records.
 
-With --discard they are stopped instead.`,
+With --discard they are stopped instead. That deletes no volume. An older image doesn't start
+on their data until you update or restart the app.`,
 		Example: st.Program + " adopt\n" + st.Program + " adopt web\n" + st.Program + " adopt --discard web",
 		Args:    cmdutil.RangeArgs(0, 1, "only one APP"),
 	}

@@ -13,6 +13,8 @@ import (
 	"lattice/cli/cmdutil"
 )
 
+const resetHelp = "undo the settings that were made by hand, except for the passwords and allow lists of routes"
+
 func newApply(st *cmdutil.Streams) *cobra.Command {
 	a := applyCmd{st: st}
 	var dry bool
@@ -29,6 +31,9 @@ Compose file, whose services become apps. New apps are created, changed ones are
 updated, and the rest is left alone. If a file doesn't set the
 number of instances, the current number is kept. A variable without a value keeps
 its current value, or is copied from your environment.
+
+Settings that were made by hand stay, unless a file has its own value for them.
+'diff' lists them, and --reset undoes them.
 
 A Compose file's apps get their own project, named after the name in the file, or else after its
 directory. Use --project to choose another one.
@@ -54,6 +59,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 	git.register(cmd)
 	a.wait.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove apps of the set that are no longer in any file")
+	cmd.Flags().BoolVar(&a.reset, "reset", false, resetHelp)
 	cmd.Flags().BoolVar(&a.force, "force", false,
 		"don't ask before removing apps, changing a project that was applied from another directory, or uploading more than 100 MB of files")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "show what would change and where instances would run, without doing it")
@@ -70,7 +76,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 			return err
 		}
 
-		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Preview: dry, Images: apply.ImageOptions{Build: true}})
+		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Reset: a.reset, Preview: dry, Images: apply.ImageOptions{Build: true}})
 		if err != nil {
 			return err
 		}
@@ -98,6 +104,7 @@ type applyCmd struct {
 	files fileFlags
 	wait  cmdutil.WaitFlags
 	prune bool
+	reset bool
 	force bool
 	out   *cmdutil.Format
 

@@ -37,7 +37,7 @@ func (g *gitFlags) register(cmd *cobra.Command) {
 	fl.StringVar(&g.path, "path", "", "deploy the directory or file at `PATH` in the repository (default: its root)")
 	fl.DurationVar(&g.interval, "interval", time.Duration(app.DefaultRepositoryInterval), "look for new commits every `DURATION`")
 	fl.StringArrayVarP(&g.env, "env", "e", nil,
-		"set the variable `NAME=VALUE` for the repository's files; NAME alone copies it from your environment; may be repeated")
+		"set the project's variable `NAME=VALUE`, as 'env set' does; NAME alone copies it from your environment; may be repeated")
 	fl.StringVar(&g.envFile, "env-file", "", "read such variables from `FILE`")
 	fl.StringArrayVar(&g.unsetEnv, "unset-env", nil, "remove the variable `NAME`; may be repeated")
 	fl.StringVar(&g.tokenFile, "token-file", "", "log in over HTTPS with the access token, or USER:PASSWORD, in `FILE`; - is standard input")
@@ -108,6 +108,7 @@ func (g *gitFlags) change(cmd *cobra.Command, st *cmdutil.Streams, r app.Reposit
 	}
 
 	r.Variables = all
+	r.UnsetVariables = g.unsetEnv
 	return r, nil
 }
 
@@ -155,13 +156,6 @@ func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
 		return cmdutil.AsSyntaxError(err)
 	}
 
-	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(old.Variables)), func(name string) bool {
-		_, has := want.Variables[name]
-		return has || slices.Contains(g.unsetEnv, name)
-	})
-	if len(lost) > 0 {
-		st.Warn("the variables of %s aren't kept for another URL: to have %s, use --env or --env-file", old.URL, strings.Join(lost, ", "))
-	}
 	if dry {
 		return a.planRepository(ctx, c, want)
 	}
@@ -178,11 +172,13 @@ func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
 	if now.HostKey != "" && now.HostKey != old.HostKey && want.HostKey == "" {
 		st.Info("The server's host key is %s, and no other will be accepted.", now.HostKey)
 	}
-	if old.URL == "" {
-		st.Info("It looks for new commits every %v. '%s repository webhook %s' shows how to deploy them at once.",
+
+	err = syncRepository(ctx, st, c, now, app.SyncOptions{Force: now.Error != ""}, a.wait, *a.out)
+	if err == nil && old.URL == "" { // after a failure, the only advice is how to repair it
+		st.Info("The brain looks for new commits every %v. '%s repository webhook %s' shows how to deploy them at once.",
 			now.Interval, st.Program, project)
 	}
-	return syncRepository(ctx, st, c, now, now.Error != "", a.wait, *a.out)
+	return err
 }
 
 // confirmRepository asks before a repository replaces another one, or removes apps that came from elsewhere. The project's name

@@ -61,9 +61,9 @@ func (c *composeCmd) logs() *cobra.Command {
 			return err
 		}
 
-		apps = slices.DeleteFunc(apps, func(s app.Status) bool {
-			return s.App.Origin.OneOff || (len(only) == 0 && p.Files != nil && !p.Files.Attaches(s.App.ServiceName()))
-		})
+		o.Project = p
+		o.Services = only
+		apps = slices.DeleteFunc(apps, func(s app.Status) bool { return !o.Shows(&s.App) })
 		o.Line = c.logPrinter(apps, style)
 		o.Exited = c.printExit
 		return e.Logs(cmd.Context(), apps, o)
@@ -92,7 +92,7 @@ func periodFlags(cmd *cobra.Command, what string) func() (since, until time.Time
 		for i, text := range texts {
 			if seconds, err := strconv.ParseFloat(*text, 64); err == nil && seconds >= 0 {
 				times[i] = time.UnixMicro(int64(seconds * 1e6))
-			} else if t, ok := parseLogTime(*text, time.Now()); ok || *text == "" {
+			} else if t, ok := cmdutil.ParseTime(*text, time.Now()); ok || *text == "" {
 				times[i] = t
 			} else {
 				return since, until, cmdutil.UsageError(cmd, "invalid time %s: write one"+forms, *text)
@@ -103,7 +103,11 @@ func periodFlags(cmd *cobra.Command, what string) func() (since, until time.Time
 }
 
 // A logStyle says how the output of services is printed.
-type logStyle struct{ NoColor, NoPrefix, Timestamps bool }
+type logStyle struct {
+	NoColor, NoPrefix, Timestamps bool
+
+	SplitStreams bool // the services' standard error goes to the command's
+}
 
 // serviceColors are given to services in turn.
 var serviceColors = []cmdutil.Style{cmdutil.Cyan, cmdutil.Yellow, cmdutil.Green, "35", "34"}
@@ -113,12 +117,15 @@ var serviceColors = []cmdutil.Style{cmdutil.Cyan, cmdutil.Yellow, cmdutil.Green,
 func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(apply.Container, app.LogLine) error {
 	width := 0
 	colors := map[string]cmdutil.Style{}
-	for i := range services {
-		last := apply.Container{Service: &services[i].App, Instance: app.Instance{Index: max(0, services[i].App.Instances-1)}}
-		width = max(width, len(last.ShortName())+1)
-		if !style.NoColor {
-			colors[services[i].App.Name] = serviceColors[i%len(serviceColors)]
+	makeRoom := func(service, name string) {
+		width = max(width, len(name)+1)
+		if _, known := colors[service]; !known && !style.NoColor {
+			colors[service] = serviceColors[len(colors)%len(serviceColors)]
 		}
+	}
+	for _, s := range services {
+		last := apply.Container{Service: &s.App, Instance: app.Instance{Index: max(0, s.App.Instances-1)}}
+		makeRoom(s.App.Name, last.ShortName())
 	}
 
 	begun := map[string]string{} // by process and stream: the parts of a long line so far
@@ -131,16 +138,28 @@ func (c *composeCmd) logPrinter(services []app.Status, style logStyle) func(appl
 			return nil
 		}
 
+		name := in.ShortName()
+		if output, isHook := l.HookOutput(); isHook {
+			name += " ->"
+			text = output
+		}
+		makeRoom(l.App, name)
+
+		out := c.st.Out
+		if style.SplitStreams && l.Stream == app.Stderr {
+			out = c.st.Err
+		}
+
 		var line strings.Builder
 		if !style.NoPrefix {
-			line.WriteString(c.st.Out.Paint(colors[l.App], fmt.Sprintf("%-*s | ", width, in.ShortName())))
+			line.WriteString(out.Paint(colors[l.App], fmt.Sprintf("%-*s | ", width, name)))
 		}
 		if style.Timestamps {
 			line.WriteString(l.At.UTC().Format("2006-01-02T15:04:05.000000000Z "))
 		}
 
-		line.WriteString(c.st.Out.Sanitize(text) + "\n")
-		_, err := io.WriteString(c.st.Out, line.String())
+		line.WriteString(out.Sanitize(text) + "\n")
+		_, err := io.WriteString(out, line.String())
 		return err
 	}
 }

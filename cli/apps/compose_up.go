@@ -29,7 +29,6 @@ type upCmd struct {
 
 	// Only for up:
 	detach      bool
-	watching    bool
 	waitSeconds int
 	attachment  apply.Attachment
 	logs        logStyle
@@ -43,6 +42,9 @@ func (c *composeCmd) up() *cobra.Command {
 		Long: `Create or update the services and those they depend on, and start those that don't run. A running service
 is updated without downtime, unless it writes to a volume or a directory: then it stops first.
 If its new version fails, the old one is kept and the command fails.
+
+With --directories volume, turn the directories that services write to into volumes, which can fail over. That includes host paths.
+It shows each one's size and asks, and keeps the original. --directories mount moves the data back.
 
 Without --detach, show their output until they have ended, or until Ctrl-C stops them. A second Ctrl-C kills them.`,
 		Example: c.st.Program + " compose up -d\n" + c.st.Program + " compose up -d --wait --scale web=3\n" +
@@ -126,6 +128,8 @@ func (u *upCmd) registerCreateFlags(cmd *cobra.Command) {
 	fl.BoolVar(&o.NoRecreate, "no-recreate", false, "keep existing containers even if the files have changed")
 	fl.BoolVar(&o.Prune, "remove-orphans", false, "remove the project's services that are in none of the files; their volumes are kept")
 	fl.StringArrayVar(&u.scales, "scale", nil, "run N containers of a service: `SERVICE=N`; may be repeated")
+	fl.StringArrayVar(&u.files.KeepMounted, "keep-mounted", nil,
+		"don't turn `PATH`, such as ./media or /srv/media, into a volume, or copy it for a failover; may be repeated")
 	u.registerLoadFlags(cmd)
 	imageFlags(cmd, &u.options.Images)
 }
@@ -134,7 +138,8 @@ func (u *upCmd) registerCreateFlags(cmd *cobra.Command) {
 func (u *upCmd) registerLoadFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.BoolVarP(&u.yes, "yes", "y", false,
-		"don't ask before changing a project that was applied from another directory, or uploading more than 100 MB of files")
+		"don't ask before changing a project that was applied from another directory, uploading more than 100 MB of files, "+
+			"or turning directories into volumes")
 	fl.BoolVar(&u.yes, "force", false, "the same as --yes")
 	u.files.registerLeaveData(cmd)
 }
@@ -147,7 +152,8 @@ func (u *upCmd) registerStartFlags(cmd *cobra.Command) {
 	fl.BoolVarP(&u.detach, "detach", "d", false, "return when the services have started, without showing their output")
 	fl.BoolVar(&o.AwaitHealth, "wait", false, "like --detach, but return when they run, and are healthy if they have a check")
 	fl.IntVar(&u.waitSeconds, "wait-timeout", 0, "fail if that, or the wait for a dependency, takes more than `SECONDS`")
-	fl.BoolVarP(&u.watching, "watch", "w", false, "also sync, restart or rebuild services when their files change, as 'watch' does")
+	fl.BoolVar(&o.Reset, "reset", false, resetHelp)
+	fl.BoolVarP(&o.Watch, "watch", "w", false, "also sync, restart or rebuild services when their files change, as 'watch' does")
 	fl.BoolVar(&o.NoStart, "no-start", false, "only create the containers")
 	fl.BoolVar(&o.NoDeps, "no-deps", false, "don't start the services that they depend on")
 	fl.BoolVar(&o.RecreateDeps, "always-recreate-deps", false, "replace the containers of the services that they depend on")
@@ -177,7 +183,7 @@ func (u *upCmd) checkFlags(cmd *cobra.Command) error {
 	case (u.detach || o.AwaitHealth) && (a.AbortOnExit || a.AbortOnFailure || a.Dependencies || len(a.Only) > 0):
 		return cmdutil.UsageError(cmd, "--detach and --wait can't be used with --abort-on-container-exit, --abort-on-container-failure, "+
 			"--exit-code-from, --attach or --attach-dependencies")
-	case u.watching && (u.detach || o.AwaitHealth || o.Images.NoBuild):
+	case o.Watch && (u.detach || o.AwaitHealth || o.Images.NoBuild):
 		return cmdutil.UsageError(cmd, "--watch can't be used with --detach, --wait or --no-build")
 	case a.Dependencies && len(a.Only) > 0:
 		return cmdutil.UsageError(cmd, "--attach and --attach-dependencies can't be used together")
@@ -257,12 +263,13 @@ func (u *upCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment
 		fmt.Fprintln(u.st.Out, "Attaching to", strings.Join(names, ", "))
 	}
 
+	u.logs.SplitStreams = true
 	show := u.logPrinter(services, u.logs)
 	a.Line = func(l app.LogLine) error {
 		return show(apply.Container{Service: byName[l.App], Instance: app.Instance{Index: l.Index}}, l)
 	}
 	a.Exited = func(in app.Instance, _ bool) { u.printExit(apply.Container{Service: byName[in.App], Instance: in}) }
-	if u.watching {
+	if u.options.Watch {
 		a.Meanwhile = func(ctx context.Context) error { return u.watchFiles(ctx, e, d) }
 	}
 

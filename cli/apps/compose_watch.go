@@ -27,6 +27,7 @@ files that a service has changed as well.`,
 	u.registerLoadFlags(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
+		u.options.Watch = true
 		u.options.Images.Build, u.dryRun = true, *noUp
 		e, d, err := u.prepare(cmd, services)
 		if err == nil && !*noUp {

@@ -172,7 +172,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	}
 
 	c.st.Info("Creating %s: %s of %s, %s memory each", a.Name, human.Instances(a.Instances), a.Image, cmdutil.LimitText(a.MemoryMB))
-	showPorts(ctx, c.st, c.brain, a)
+	c.st.Engine(c.brain).ReportPorts(ctx, a)
 	noteImageVolumes(c.st, a)
 	noteOwnVolumes(c.st, a)
 	warnIfNoTagMatches(ctx, c.st, c.brain, a.Follow, a)

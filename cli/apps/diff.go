@@ -2,6 +2,7 @@ package apps
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"lattice/apply"
@@ -18,7 +19,11 @@ func newDiff(st *cmdutil.Streams) *cobra.Command {
 		Short: "Show what 'apply' would change",
 		Long: `Show how apps differ from files, which is what 'apply' would change. Values of
 environment variables are not shown. Viewers can't read them, so for a viewer
-every variable counts as changed.`,
+every variable counts as changed.
+
+Settings that were made by hand, and that 'apply' keeps, are listed separately.
+They only count as differences with --reset. In JSON and YAML, an app that
+only has such settings has the action "keep".`,
 		Example: st.Program + " diff -f web.yaml\n" + st.Program + " diff -f apps/ --prune --exit-code",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
@@ -26,6 +31,7 @@ every variable counts as changed.`,
 	a.files.register(cmd)
 	a.files.registerSet(cmd)
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "also show what 'apply --prune' would remove")
+	cmd.Flags().BoolVar(&a.reset, "reset", false, "show what 'apply --reset' would change")
 	cmd.Flags().BoolVar(&code, "exit-code", false, "exit with 1 if there are differences")
 	a.out = cmdutil.FormatFlag(cmd)
 
@@ -34,7 +40,7 @@ every variable counts as changed.`,
 			return err
 		}
 
-		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Preview: true})
+		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Reset: a.reset, Preview: true})
 		if err != nil {
 			return err
 		}
@@ -44,30 +50,47 @@ every variable counts as changed.`,
 			return err
 		}
 
-		steps := slices.DeleteFunc(d.Steps, func(s apply.Step) bool { return s.Action == apply.Keep })
-		show := func(s []apply.Step) error {
-			for _, s := range s {
-				writeStep(st, s)
-			}
-			return nil
+		changed := slices.DeleteFunc(slices.Clone(d.Steps), func(s apply.Step) bool { return s.Action == apply.Keep })
+		listed := changed
+		if *a.out != cmdutil.AsTable {
+			listed = slices.DeleteFunc(slices.Clone(d.Steps), func(s apply.Step) bool { return s.Action == apply.Keep && len(s.ByHand) == 0 })
 		}
 
 		none := "No differences."
 		if drains > 0 {
 			none = "No differences of apps."
 		}
-		if *a.out != cmdutil.AsTable || len(steps) == 0 {
-			show = func(steps []apply.Step) error {
-				return cmdutil.PrintList(st, *a.out, steps, func(s apply.Step) string { return s.App }, nil, none)
+		if *a.out == cmdutil.AsTable && len(listed) > 0 {
+			for _, s := range listed {
+				writeStep(st, s)
 			}
-		}
-		if err := show(steps); err != nil {
+		} else if err := cmdutil.PrintList(st, *a.out, listed, func(s apply.Step) string { return s.App }, nil, none); err != nil {
 			return err
 		}
-		if code && len(steps)+drains > 0 {
+
+		if *a.out == cmdutil.AsTable && !st.Quiet {
+			writeByHand(st, d.Steps)
+		}
+		if code && len(changed)+drains > 0 {
 			return cmdutil.Fail(cmdutil.ExitFailed, errors.New("there are differences"))
 		}
 		return nil
 	}
 	return cmd
+}
+
+// writeByHand lists the settings made by hand that the steps keep.
+func writeByHand(st *cmdutil.Streams, steps []apply.Step) {
+	for _, s := range steps {
+		if len(s.ByHand) == 0 {
+			continue
+		}
+
+		fmt.Fprintf(st.Out, "%s keeps what was set by hand:\n", st.Out.Paint(cmdutil.Bold, s.App))
+		var t cmdutil.Table
+		for _, c := range s.ByHand {
+			t.Row("", c.What, fmt.Sprintf("%s  [file: %s]", c.To, c.From))
+		}
+		t.Write(st.Out)
+	}
 }

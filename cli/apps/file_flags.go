@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lattice/app"
 	"lattice/apply"
 	"lattice/apply/compose"
 	"lattice/cli/cmdutil"
@@ -57,7 +58,18 @@ func (f *fileFlags) source(st *cmdutil.Streams) apply.Source {
 
 	src.Directories = cmp.Or(src.Directories, apply.DirectoryMode(src.Env["LATTICE_DIRECTORIES"]), apply.AutoDirectories)
 	src.Written = writtenDirectories
+	src.Variables = projectVariables
 	return src
+}
+
+// projectVariables is apply.Source.Variables.
+func projectVariables(ctx context.Context, project string) (app.ProjectVariables, error) {
+	c, err := cmdutil.Client()
+	if err != nil {
+		return app.ProjectVariables{}, err
+	}
+	defer c.Close()
+	return c.VariableValues(ctx, project)
 }
 
 // writtenDirectories is apply.Source.Written. It gives up soon, because 'compose config' needs no cluster.

@@ -72,6 +72,20 @@ func (u *updateCmd) warnOfObstacles(ctx context.Context, p app.Project) error {
 	return nil
 }
 
+// warnIfAlone names the services that share the image of a, but wouldn't be updated with it.
+func (u *updateCmd) warnIfAlone(ctx context.Context, a app.App) {
+	if !a.Compose || !a.Follow.IsOn() || a.Follow.Notify {
+		return
+	}
+
+	apps, _ := u.brain.Apps(ctx) // without them there is no warning
+	for _, s := range apps {
+		if a.LeavesBehind(&s.App, s.App.Following.Inherited) {
+			u.st.Warn("%s", a.LeftBehindWarning(s.App.Name))
+		}
+	}
+}
+
 // firstCheckTimeout is how long a command waits for the brain to look for the tags of a pattern.
 const firstCheckTimeout = 20 * time.Second
 

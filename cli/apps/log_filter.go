@@ -39,7 +39,7 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 			if text == "" {
 				continue
 			}
-			t, ok := parseLogTime(text, now)
+			t, ok := cmdutil.ParseTime(text, now)
 			if !ok {
 				return app.LogFilter{},
 					fmt.Errorf(`--%s %s: write how long ago, like 15m or 2d, or a time like 14:30 or "2026-12-24 14:30"`, name, text)
@@ -49,22 +49,4 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 
 		return api.ParseLogFilter(v)
 	}
-}
-
-// parseLogTime parses a time in the zone of now, or a duration before now. A
-// time of day is one of today.
-func parseLogTime(text string, now time.Time) (time.Time, bool) {
-	if d := new(cmdutil.LongDuration); d.Set(text) == nil {
-		return now.Add(-time.Duration(*d)), *d >= 0
-	}
-	if !strings.Contains(text, "-") {
-		text = now.Format(time.DateOnly) + " " + text
-	}
-
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
-			return t, true
-		}
-	}
-	return time.Time{}, false
 }

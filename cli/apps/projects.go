@@ -23,9 +23,12 @@ type project struct {
 
 	AppliedFrom string `json:"applied_from,omitempty"` // see app.App
 
-	Allowed []app.Permission `json:"allowed,omitempty"` // see app.Project
-	Domains []string         `json:"domains,omitempty"` // see app.Project
-	Follow  app.Follow       `json:"follow,omitzero"`   // see app.Project
+	Conflicts []string `json:"conflicts,omitempty"` // see app.FileConflicts
+
+	Allowed  []app.Permission `json:"allowed,omitempty"`  // see app.Project
+	Domains  []string         `json:"domains,omitempty"`  // see app.Project
+	Networks []string         `json:"networks,omitempty"` // see app.Project
+	Follow   app.Follow       `json:"follow,omitzero"`    // see app.Project
 
 	Quota app.Quota      `json:"quota,omitzero"`
 	Usage app.QuotaUsage `json:"usage"`
@@ -75,7 +78,7 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 	for _, p := range settings {
 		all = append(all, project{
 			Name: p.Name, Apps: []string{}, Allowed: p.Allowed, Domains: p.Domains, Repositories: p.Repositories, Follow: p.Follow,
-			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode, Quota: p.Quota, Usage: p.Usage,
+			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode, Quota: p.Quota, Usage: p.Usage, Networks: p.Networks,
 		})
 	}
 
@@ -91,6 +94,14 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 		if name != app.DefaultProject {
 			all[i].AppliedFrom = cmp.Or(all[i].AppliedFrom, s.App.AppliedFrom)
 		}
+	}
+
+	volumes, err := c.Volumes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range all {
+		all[i].Conflicts = app.FileConflicts(volumes, p.Name)
 	}
 
 	slices.SortFunc(all, func(a, b project) int { return strings.Compare(a.Name, b.Name) })
@@ -110,6 +121,11 @@ func projectsTable(all []project) *cmdutil.Table {
 		columns = append(columns, "Images")
 	}
 
+	conflicts := slices.ContainsFunc(all, func(p project) bool { return len(p.Conflicts) > 0 })
+	if conflicts {
+		columns = append(columns, "Conflicts")
+	}
+
 	t.Header(columns...)
 	for _, p := range all {
 		var names []string
@@ -123,7 +139,7 @@ func projectsTable(all []project) *cmdutil.Table {
 			apps = fmt.Sprintf("%d: %s", len(names), strings.Join(names, ", "))
 		}
 
-		allowed := permissionsText(p.Allowed)
+		allowed := permissionsText(p.Allowed, p.Networks...)
 		for _, repository := range slices.Sorted(maps.Keys(p.Repositories)) {
 			allowed += "; for " + repository + ": " + permissionsText(p.Repositories[repository])
 		}
@@ -137,22 +153,30 @@ func projectsTable(all []project) *cmdutil.Table {
 		if images {
 			row = append(row, usedText(p.Usage.ImageMB, p.Quota.ImageMB, memoryText))
 		}
+		if conflicts {
+			row = append(row, cmdutil.Styled(strings.Join(p.Conflicts, "; "), cmdutil.Yellow))
+		}
 		t.Row(row...)
 	}
 
 	return &t
 }
 
-func permissionsText(all []app.Permission) string {
+func permissionsText(all []app.Permission, networks ...string) string {
 	names := make([]string, len(all))
 	for i, p := range all {
 		names[i] = p.String()
+	}
+	for _, network := range networks {
+		names = append(names, "the network "+network)
 	}
 	return strings.Join(names, ", ")
 }
 
 func newProjectsAllow(st *cmdutil.Streams) *cobra.Command {
-	cmd := permissionsCommand(st, "allow", func(given []app.Permission) api.ProjectChange { return api.ProjectChange{Allow: given} })
+	cmd := permissionsCommand(st, "allow", func(given app.Project) api.ProjectChange {
+		return api.ProjectChange{Allow: given.Allowed, AllowNetworks: given.Networks}
+	})
 	cmd.Short = "Grant a project's editors access to host resources"
 	cmd.Long = `Grant a project's editors access to host resources. Admins don't need permissions.
 PERMISSION is one of:
@@ -166,31 +190,46 @@ PERMISSION is one of:
 
 A deploy from Git gets the last four only if they were also granted for its repository, even an admin's.
 The error of a deploy that lacks one has the command, with the repository's name. A followed branch
-also needs 'ports' and 'passthrough', for the project or the repository, whoever has added it.`
+also needs 'ports' and 'passthrough', for the project or the repository, whoever has added it.
+
+With --network, the project's editors and deploys may let apps join a shared network, such as an external
+network of a Compose file. They then reach other projects' apps in that network.`
 	return cmd
 }
 
 func newProjectsDisallow(st *cmdutil.Streams) *cobra.Command {
-	cmd := permissionsCommand(st, "disallow", func(given []app.Permission) api.ProjectChange { return api.ProjectChange{Disallow: given} })
+	cmd := permissionsCommand(st, "disallow", func(given app.Project) api.ProjectChange {
+		return api.ProjectChange{Disallow: given.Allowed, DisallowNetworks: given.Networks}
+	})
 	cmd.Short = "Revoke permissions from a project's editors"
 	cmd.Long = "Revoke permissions from a project's editors. Existing apps keep what they already use."
 	return cmd
 }
 
 // permissionsCommand returns a command that changes a project's permissions.
-func permissionsCommand(st *cmdutil.Streams, verb string, change func(given []app.Permission) api.ProjectChange) *cobra.Command {
+func permissionsCommand(st *cmdutil.Streams, verb string, change func(given app.Project) api.ProjectChange) *cobra.Command {
 	var repository string
+	var networks []string
 	cmd := &cobra.Command{
-		Use:     verb + " PROJECT PERMISSION…",
-		Example: st.Program + " projects " + verb + " shop ports",
-		Args:    cmdutil.RangeArgs(2, -1, "PROJECT and at least one PERMISSION"),
+		Use:     verb + " PROJECT [PERMISSION…]",
+		Example: st.Program + " projects " + verb + " shop ports\n" + st.Program + " projects " + verb + " shop --network proxy",
+		Args:    cmdutil.RangeArgs(1, -1, "PROJECT and at least one PERMISSION"),
+		PreRunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(networks) == 0 && len(args) == 1:
+				return cmdutil.UsageError(cmd, "%s needs at least one PERMISSION, or --network", verb)
+			case len(networks) > 0 && repository != "":
+				return cmdutil.UsageError(cmd, "--network applies to the whole project: leave out --repository")
+			}
+			return nil
+		},
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			var given []app.Permission
+			given := app.Project{Name: args[0], Networks: networks}
 			for _, name := range args[1:] {
-				given = append(given, app.ParsePermission(name))
+				given.Allowed = append(given.Allowed, app.ParsePermission(name))
 			}
 
-			if err := (app.Project{Name: args[0], Allowed: given}).Validate(); err != nil {
+			if err := given.Validate(); err != nil {
 				return cmdutil.AsSyntaxError(err)
 			}
 
@@ -206,10 +245,12 @@ func permissionsCommand(st *cmdutil.Streams, verb string, change func(given []ap
 				return nil
 			}
 
-			st.Info("Editors of the project %s may use: %s", args[0], cmp.Or(permissionsText(p.Allowed), "nothing outside of containers"))
+			allowed := permissionsText(p.Allowed, p.Networks...)
+			st.Info("Editors of the project %s may use: %s", args[0], cmp.Or(allowed, "nothing outside of containers"))
 			return nil
 		}),
 	}
+	cmd.Flags().StringArrayVar(&networks, "network", nil, verb+" joining the shared `NETWORK`; may be repeated")
 	cmd.Flags().StringVar(&repository, "repository", "", "change the permissions of deploys from `REPOSITORY` instead of the editors'")
 	return cmd
 }

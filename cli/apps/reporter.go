@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"lattice/api/client"
-	"lattice/app"
 	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
@@ -51,8 +50,7 @@ func (r reporter) StepBegins(s apply.Step) {
 	changesTable(s.Changes).Write(r.InfoOutput())
 }
 
-// StepEnded prints the result of a step, the URLs of a changed app that is running, and the ports opened to the
-// network.
+// StepEnded prints the result of a step, and the URLs of a changed app that is running.
 func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
 	done := map[apply.Action]string{apply.Create: "created", apply.Update: "updated"}[s.Action]
 	if s.Action == apply.Update && s.NewRevision() {
@@ -63,7 +61,7 @@ func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
 	}
 
 	changed := s.Action == apply.Create || s.Action == apply.Update
-	if !changed && (!s.Want.Compose || len(s.Want.PortRoutes) == 0) {
+	if !changed || s.Err != nil {
 		return
 	}
 
@@ -72,15 +70,7 @@ func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
 		r.Warn("the addresses of %s are unknown: %v", s.App, err)
 		return
 	}
-	if !changed { // it may have moved, or a router may have joined
-		warnOfClientAddresses(r.Streams, now, app.IPv6Warning)
-		return
+	for _, url := range now.URLs {
+		r.Info("%s is at %s", s.App, url)
 	}
-
-	if s.Err == nil {
-		for _, url := range now.URLs {
-			r.Info("%s is at %s", s.App, url)
-		}
-	}
-	printPorts(r.Streams, now)
 }

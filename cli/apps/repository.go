@@ -93,6 +93,8 @@ func repositoryState(r app.RepositoryStatus) (string, cmdutil.Style) {
 		return "deploying", cmdutil.Yellow
 	case r.Error != "":
 		return "failed: " + r.Error, cmdutil.Red
+	case len(r.Conflicts) > 0:
+		return "deployed with conflicts\n" + strings.Join(r.Conflicts, "\n") + "\nTo resolve them, " + app.ConflictAdvice + ".", cmdutil.Yellow
 	}
 	return "deployed", cmdutil.Green
 }
@@ -168,7 +170,9 @@ that is shown, use another one, or an address.`,
 
 func newRepositorySync(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{Use: "sync [PROJECT]", Short: "Look for a new commit now, and wait until it is deployed"}
-	force := cmd.Flags().Bool("force", false, "deploy the newest commit even if it has been deployed or has failed")
+	var o app.SyncOptions
+	cmd.Flags().BoolVar(&o.Force, "force", false, "deploy the newest commit even if it has been deployed or has failed")
+	cmd.Flags().BoolVar(&o.Reset, "reset", false, resetHelp+"; implies --force")
 	var wait cmdutil.WaitFlags
 	wait.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	out := cmdutil.FormatFlag(cmd)
@@ -181,12 +185,12 @@ func newRepositorySync(st *cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return syncRepository(ctx, st, c, before, *force, wait, *out)
+		return syncRepository(ctx, st, c, before, o, wait, *out)
 	})
 }
 
 // syncRepository has the newest commit deployed, and shows the output. It fails if that commit has failed, also earlier.
-func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, before app.RepositoryStatus, force bool,
+func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, before app.RepositoryStatus, o app.SyncOptions,
 	wait cmdutil.WaitFlags, out cmdutil.Format,
 ) error {
 	project, shown := before.Project, ""
@@ -194,7 +198,13 @@ func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 		shown = before.Deploy
 	}
 
-	r, err := c.SyncRepository(ctx, project, force)
+	var r app.RepositoryStatus
+	var err error
+	if o.Reset {
+		r, err = c.ResetToRepository(ctx, project)
+	} else {
+		r, err = c.SyncRepository(ctx, project, o.Force)
+	}
 	if err == nil && !wait.NoWait {
 		ctx, cancel := context.WithTimeoutCause(ctx, wait.Timeout,
 			fmt.Errorf("the deploy hasn't ended after %v, and goes on: '%s repository status %s' shows its state",

@@ -1,9 +1,12 @@
 package apps
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,17 +22,22 @@ func newRollback(st *cmdutil.Streams) *cobra.Command {
 	var w cmdutil.WaitFlags
 	var restore, keep bool
 	cmd := &cobra.Command{
-		Use:     "rollback APP [REVISION]",
+		Use:     "rollback [APP] [REVISION]",
 		Aliases: []string{"rb"},
-		Short:   "Roll an app back to an earlier revision",
+		Short:   "Roll an app or a project back to an earlier version",
 		Long: `Roll an app back to an earlier revision, by default to the previous one.
 Routes and the number of instances don't change, and neither does the data in its volumes.
 
+With --project and without an app, roll the whole project back to the previous release, or to the release
+with the given number. What you have set by hand stays. Commits don't undo a rollback until they change its files.
+
 Volumes with snapshots get one before each update. --restore-data undoes the last update and rolls the
 volumes back to that snapshot; what it replaces is kept as another one. If a failed update has changed such
-a volume, the old version waits until you choose --restore-data or --keep-data.`,
-		Example: st.Program + " rollback web\n" + st.Program + " rollback web 3\n" + st.Program + " rollback db --restore-data",
-		Args:    cmdutil.RangeArgs(1, 2, "APP and REVISION"),
+a volume, the old version waits until you choose --restore-data or --keep-data.
+If the update was part of a release, --restore-data also covers the services that the app depends on.`,
+		Example: st.Program + " rollback web\n" + st.Program + " rollback web 3\n" + st.Program + " rollback db --restore-data\n" +
+			st.Program + " rollback --project shop\n" + st.Program + " rollback --project shop 12",
+		Args: cmdutil.RangeArgs(0, 2, "APP and REVISION"),
 	}
 
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
@@ -38,6 +46,15 @@ a volume, the old version waits until you choose --restore-data or --keep-data.`
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if number, ok := releaseArgument(cmd, args); ok {
+			if keep {
+				return cmdutil.UsageError(cmd, "--keep-data needs an APP")
+			}
+			return rollBackProject(cmd, st, app.ProjectRollback{Project: st.CurrentProject(), Release: number, RestoreData: restore}, w, *out)
+		}
+		if len(args) == 0 {
+			return cmdutil.UsageError(cmd, "missing APP: name one, or roll a whole project back with --project NAME")
+		}
 		if (restore && keep) || ((restore || keep) && len(args) == 2) {
 			return cmdutil.UsageError(cmd, "choose one of --restore-data, --keep-data and a REVISION")
 		}
@@ -71,17 +88,74 @@ a volume, the old version waits until you choose --restore-data or --keep-data.`
 			return fmt.Errorf("roll back %s: %w", args[0], err)
 		}
 
-		if restore {
+		if restore && a.RestorePoint != nil {
+			st.Info("Its volumes and those of the services that it depends on are back at the snapshot %s. "+
+				"What had changed is kept as another snapshot.", a.RestorePoint.Snapshot.Name)
+		} else if restore {
 			st.Info("Its volumes are back at the snapshot %s. What had changed is kept as another snapshot.", a.Rollout.Data.Snapshot)
 		} else if a.WritesData() && !a.Rollout.Data.Guarded {
 			st.Info("The data in its volumes isn't rolled back, and may have been changed by revision %d.", a.Rollout.From)
 		}
-		if (restore || keep) && a.Rollout.Ended() {
+		if (restore || keep) && (a.Rollout == nil || a.Rollout.Ended()) {
 			return awaitOldVersion(cmd.Context(), newEngine(st, b, w), a, resultPrinter(st, *out))
 		}
 		return awaitRollout(cmd.Context(), st, b, a, w, resultPrinter(st, *out))
 	}
 	return cmd
+}
+
+// releaseArgument reports whether the command is about a project, and returns the number of the release, or 0.
+func releaseArgument(cmd *cobra.Command, args []string) (number int, ok bool) {
+	if !cmd.Flags().Changed("project") || len(args) > 1 {
+		return 0, false
+	}
+	if len(args) == 0 {
+		return 0, true
+	}
+
+	typed, _ := app.SplitName(args[0]) // it was taken for an app, and has got the project's name
+	number, err := strconv.Atoi(typed)
+	return number, err == nil && number > 0
+}
+
+// rollBackProject begins the rollback of a project, and follows it.
+func rollBackProject(cmd *cobra.Command, st *cmdutil.Streams, r app.ProjectRollback, w cmdutil.WaitFlags, out cmdutil.Format) error {
+	b, err := cmdutil.Client()
+	if err = cmp.Or(w.Check(cmd), err); err != nil {
+		return err
+	}
+
+	e := newEngine(st, b, w)
+	ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(e.Timeout, apply.DefaultTimeout))
+	defer cancel()
+
+	d, err := b.RollBackProject(ctx, r)
+	if err != nil {
+		return fmt.Errorf("roll back the project %s: %w", r.Project, cmp.Or(b.RequireProtocol(ctx, app.Protocol4, "that"), err))
+	}
+
+	progress := fmt.Sprintf("'%s releases show %s' shows the progress", st.Program, d.ID)
+	if !e.NoWait {
+		d, err = b.FollowDeploy(ctx, d.ID, func(text string) {
+			for line := range strings.Lines(text) {
+				st.Info("%s", strings.TrimSpace(line))
+			}
+		})
+	}
+
+	switch {
+	case err != nil:
+		return fmt.Errorf("wait for the rollback: %w; %s", err, progress)
+	case d.Ended() && d.State != app.DeploySucceeded:
+		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(d.Error)}
+	case out != cmdutil.AsTable:
+		return out.Encode(st.Out, d)
+	case e.NoWait:
+		st.Success(d.ID, "%s goes back to release %d: %s.", d.Project, d.RollbackTo, progress)
+	default:
+		st.Success(d.ID, "%s is back at release %d, as release %d.", d.Project, d.RollbackTo, d.Number)
+	}
+	return nil
 }
 
 // awaitOldVersion waits for an app that was back at its revision already, after a failed update.

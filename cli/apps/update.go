@@ -210,11 +210,21 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	for _, d := range a.UnusedVolumes(&before.App) {
 		u.st.Warn("%s no longer mounts %s; its data is kept", name, d)
 	}
+	for _, warning := range a.BypassWarnings() {
+		if !slices.Contains(before.App.BypassWarnings(), warning) {
+			u.st.Warn("%s", warning)
+		}
+	}
+	for _, warning := range a.OpenRouteWarnings(before.App) {
+		u.st.Warn("%s", warning)
+	}
+
 	if !slices.Equal(a.PortRoutes, before.App.PortRoutes) {
-		showPorts(ctx, u.st, u.brain, a)
+		u.st.Engine(u.brain).ReportPorts(ctx, a)
 	}
 	if u.Follow.Given() {
 		warnIfNotFollowed(u.st, a, a.Follow)
+		u.warnIfAlone(ctx, a)
 		warnIfNoTagMatches(ctx, u.st, u.brain, a.Follow, a)
 	}
 	if resumes && !waits && a.Rollout != nil && a.Rollout.State == app.RolloutFailed {

@@ -233,7 +233,7 @@ func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 	}
 
 	for _, text := range f.removeRoutes {
-		r, err := cmdutil.ParseRoute(text)
+		r, err := app.ParseRoute(text)
 		if err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 	}
 
 	for _, text := range f.addRoutes {
-		r, err := cmdutil.ParseRoute(text)
+		r, err := app.ParseRoute(text)
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package apps
 import (
 	"io"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,12 +46,13 @@ func fullApp() app.App {
 		},
 		Scale: app.Scale{Instances: 3, StopGrace: app.Duration(time.Second), DrainTimeout: app.Duration(time.Hour), Restart: app.RestartNever,
 			StopBefore: []string{"cache"}, AutoRestoreData: true,
-			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, SleepInFile: true, AllowOverlap: true},
+			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, SleepInFile: true, AllowOverlap: true, NoImpliedChecks: true},
 		Routing: app.Routing{Routes: []app.Route{{Host: "a"}, {Host: "b", Path: "/x", Port: 81}}, PortRoutes: []app.PortRoute{
 			{ExternalPort: 5432},
 		}, Aliases: []string{"site"}, Clients: []string{"blog"}, Networks: []string{"proxy"}, Addresses: []string{"172.20.0.3"},
 			AliasNetworks: map[string][]string{"site": {"proxy"}}, Links: map[string]string{"sql": "db"}, ProcessOf: "shop",
-			SleepPaths: []string{"/ping"}, FileProtections: []string{"0123"}},
+			SleepPaths: []string{"/ping"}},
+		Declared: &app.Declared{},
 	}.WithDefaults()
 }
 
@@ -93,7 +95,9 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"readiness-interval": {"7s", "Readiness check"}, "readiness-failures": {"7", "Readiness check"},
 		"auto-restore-data": {"false", "Auto-restore data"}, "start-timeout": {"7s", "Start timeout"}, "stop-grace": {"7s", "Stop grace"},
 		"allow-overlap": {"false", "Allow overlap"},
-		"follow":        {"1.x", "Follow"}, "no-follow": {"true", "Follow"}, "follow-window": {"02:00-04:00", "Follow"},
+
+		"no-implied-checks": {"false", "No implied checks"},
+		"follow":            {"1.x", "Follow"}, "no-follow": {"true", "Follow"}, "follow-window": {"02:00-04:00", "Follow"},
 		"follow-interval": {"1h", "Follow"}, "follow-notify": {"true", "Follow"}, "follow-host-access": {"true", "Follow"},
 		"stop-before": {"db", "Stop before"}, "drain-timeout": {"7s", "Drain timeout"},
 		"sleep-after": {"10m", "Sleep after"}, "sleep-mode": {"stop", "Sleep mode"}, "sleep-path": {"/up", "Sleep paths"},
@@ -245,15 +249,11 @@ func TestNewPasswordIsADifference(t *testing.T) {
 
 // Whatever a user can ask for shows up when it differs.
 func TestDifferencesCoverAllFields(t *testing.T) {
-	unasked := map[string]bool{
-		"Name": true, "Env": true, "Digest": true, "SecretVersions": true, "Revision": true, "Stopped": true, "DisabledBy": true,
-		"Rollout": true, "CreatedAt": true, "Address": true, "HostLabel": true, "ProjectHosts": true,
-		"RouterPorts": true, "ImageVolumes": true, "ImagePlatforms": true, "ImageCheck": true, "Unproven": true,
-		"Orders": true, "ChosenPorts": true, "Following": true, "TakeoverSnapshot": true,
-	}
+	unasked := strings.Fields("Name Env Digest SecretVersions ImageVolumes ImagePlatforms ImageCheck Declared")
 
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.App]()) {
-		if f.Anonymous || unasked[f.Name] {
+		_, isStatus := reflect.TypeFor[app.AppStatus]().FieldByName(f.Name)
+		if f.Anonymous || isStatus || slices.Contains(unasked, f.Name) {
 			continue
 		}
 
@@ -261,6 +261,9 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 		reflect.ValueOf(&a).Elem().FieldByIndex(f.Index).SetZero()
 		if f.Name == "Compose" || f.Name == "NoRoutes" || f.Name == "Global" || f.Name == "Isolated" || f.Name == "NoEgress" {
 			reflect.ValueOf(&a).Elem().FieldByIndex(f.Index).SetBool(true)
+		}
+		if f.Name == "RemoveEnv" {
+			a.RemoveEnv = []string{"LANG"}
 		}
 		if f.Name == "VolumeSettings" {
 			a.VolumeSettings = map[string]app.VolumeSettings{"data": {Copies: new(0)}}

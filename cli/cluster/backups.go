@@ -31,7 +31,7 @@ func newVolumesBackup(st *cmdutil.Streams) *cobra.Command {
 		Long: `Back up volumes, a project (--project without VOLUME) or the whole cluster (--cluster).
 A project includes the directories that its Compose services mount and write to, and
 the cluster includes the brain's state. Backups are incremental and encrypted, and go to the
-directory, S3 bucket or SFTP server in the brain's --volume-backups. They need restic on the brain
+directory, S3 bucket or SFTP server of 'volumes backups location'. They need restic on the brain
 and the cells, and a passphrase: see 'volumes backups passphrase'.
 
 All that is backed up of one project shows one moment, as after a power cut. Plain volumes are
@@ -184,7 +184,7 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 		Args:    cmdutil.RangeArgs(1, -1, "at least one BACKUP"),
 		Example: st.Program + " volumes backups remove db.data.0.20261224t033000000z"}
 	remove.RunE = cmdutil.RemoveEach(st, "backups", (*client.Client).RemoveVolumeBackup, "%s deleted.")
-	cmd.AddCommand(remove, newBackupsPassphrase(st), newBackupsStatus(st), newBackupsCheck(st))
+	cmd.AddCommand(remove, newBackupsPassphrase(st), newBackupsLocation(st), newBackupsStatus(st), newBackupsCheck(st))
 
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.VolumeBackup]{
 		Items: "backups", Fetch: (*client.Client).VolumeBackups, Name: func(b app.VolumeBackup) string { return b.Name },
@@ -226,17 +226,22 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 
 func newBackupsPassphrase(st *cmdutil.Streams) *cobra.Command {
 	var from, to string
+	var change bool
 	cmd := &cobra.Command{
-		Use: "passphrase", Short: "Set the passphrase of backups", Args: cmdutil.RangeArgs(0, 0, ""),
+		Use: "passphrase", Short: "Set or change the passphrase of backups", Args: cmdutil.RangeArgs(0, 0, ""),
 		Long: `Set the passphrase that encrypts all backups. Without it nobody can restore them, and Lattice never
 shows it again, so keep it somewhere that outlasts the cluster, such as a password manager.
 
 On a terminal, this generates a passphrase and asks you to enter the copy that you saved.
-If there are backups in the brain's --volume-backups already, give theirs with --passphrase-file.`,
+If the location has backups already, give theirs with --passphrase-file.
+
+With --change, all backups at the location get a new passphrase, and the old one no longer opens them.
+You don't need to know the old one. Keep both until the command has succeeded.`,
 		Example: st.Program + " volumes backups passphrase\n" + st.Program + " volumes backups passphrase --save-to passphrase.txt\n" +
-			st.Program + " volumes backups passphrase --passphrase-file passphrase.txt",
+			st.Program + " volumes backups passphrase --passphrase-file passphrase.txt\n" + st.Program + " volumes backups passphrase --change",
 	}
 
+	cmd.Flags().BoolVar(&change, "change", false, "replace the passphrase, also for the existing backups")
 	cmd.Flags().StringVar(&from, "passphrase-file", "", "use the passphrase in `FILE`; a final line break is ignored")
 	cmd.Flags().StringVar(&to, "save-to", "", "generate a passphrase, and save it in the new `FILE`")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -248,14 +253,17 @@ If there are backups in the brain's --volume-backups already, give theirs with -
 		if err != nil {
 			return fmt.Errorf("set the passphrase: %w", err)
 		}
-		if status.Passphrase && from == "" {
+		if status.Passphrase && from == "" && !change {
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("backups have a passphrase already"),
-				Hint: "--passphrase-file FILE tests yours against the backups, or replaces it while there are none"}
+				Hint: "--passphrase-file FILE tests yours against the backups, and --change replaces it"}
 		}
 
 		passphrase, err := choosePassphrase(st, from, to)
 		if err != nil {
 			return err
+		}
+		if change && status.Passphrase {
+			return changePassphrase(ctx, st, c, passphrase, cmp.Or(from, to, "FILE"))
 		}
 		if err := c.SetBackupPassphrase(ctx, passphrase); err != nil && to != "" { // the file stays, because the brain may have it
 			return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("set the passphrase: %w", err),
@@ -268,6 +276,23 @@ If there are backups in the brain's --volume-backups already, give theirs with -
 		return nil
 	})
 	return cmd
+}
+
+// changePassphrase replaces the passphrase with the one that is saved in file.
+func changePassphrase(ctx context.Context, st *cmdutil.Streams, c *client.Client, passphrase, file string) error {
+	err := c.ChangeBackupPassphrase(ctx, passphrase, func(p app.VolumeProgress) {
+		if !p.Complete {
+			st.Info("Replacing the keys, step %d of %d…", p.Done+1, p.Total)
+		}
+	})
+	if err != nil {
+		return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("change the passphrase: %w", err),
+			Hint: "keep both passphrases for now, and try again with --change --passphrase-file " + file}
+	}
+
+	st.Success("passphrase", "The passphrase is changed. Keep a copy away from the cluster: you can't restore a backup without it.")
+	st.Info("Copies of the backups in other places still need the old one.")
+	return nil
 }
 
 // choosePassphrase returns a passphrase that the user has saved.
@@ -341,6 +366,9 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 			return out.Encode(st.Out, status)
 		}
 
+		if status.Location != "" {
+			st.Info("Backups go to %s.", status.Location)
+		}
 		if !status.Passphrase {
 			st.Warn("There is no passphrase yet. Set one: %s volumes backups passphrase", st.Program)
 		}
@@ -359,6 +387,9 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 			}
 			if !r.CheckedAt.IsZero() {
 				checked = cmdutil.LocalTime(r.CheckedAt)
+			}
+			if !r.MissingSince.IsZero() {
+				r.Error = "missing since " + cmdutil.LocalTime(r.MissingSince) + ": check that its disk is mounted"
 			}
 			t.Row(cmdutil.Styled(name, cmdutil.Bold), checked, cmdutil.Styled(r.Error, cmdutil.Red))
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,18 +22,22 @@ func newVolumesRestore(st *cmdutil.Streams) *cobra.Command {
 	var r api.VolumeRestoreRequest
 	var force, undo bool
 	cmd := &cobra.Command{
-		Use:   "restore [BACKUP…]",
+		Use:   "restore [VOLUME… WHEN | BACKUP…]",
 		Short: "Restore volumes from backups",
-		Long: `Restore backups that 'volumes backups' lists. Each replaces the volume that was backed up, or the one
-given by --as, and the instances that use it restart. Name the backups of an app's volumes together:
-they are replaced at once. If the restore is interrupted, nothing is changed.
+		Long: `Restore single volumes, or all volumes of an app or a project (--project without VOLUME) as they were
+at a time. You can also name backups that 'volumes backups' lists.
+
+Each backup replaces the volume that was backed up, or the one given by --as, and the instances that use
+it restart. All are replaced at once. If they don't fit or the restore is interrupted, nothing is changed.
 
 A replaced volume is kept under another name, with its snapshots, until you delete it with 'volumes
 remove'. To put it back, use --undo with that name in place of a BACKUP. That keeps the restored one.
 
 With --lost, restore the newest backup of each volume that is LOST or whose cell is offline, on the
-cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
-		Example: st.Program + " volumes restore db.data.0.20261224t033000000z\n" +
+cells that there are. If such a volume turns up again, it's kept as a SPARE.` + volumeArgumentHelp + whenHelp,
+		Example: st.Program + " volumes restore db latest\n" +
+			st.Program + " volumes restore --project shop '2026-12-24 14:30'\n" +
+			st.Program + " volumes restore db.data.0.20261224t033000000z\n" +
 			st.Program + " volumes restore db.data.0.20261224t033000000z --as copy/data/0 --cell cell-2\n" +
 			st.Program + " volumes restore --lost\n" +
 			st.Program + " volumes restore --undo db-3f9a1c20/data/0",
@@ -46,15 +51,21 @@ cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
 	cmd.Flags().BoolVar(&r.DeleteCurrent, "delete-current", false, "delete the replaced volumes and their snapshots instead of keeping them")
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		var until time.Time
+		byTime := false
+		if len(names) > 0 {
+			until, byTime = cmdutil.ParseUntil(names[len(names)-1], time.Now())
+		}
+
 		switch {
 		case undo && (len(names) == 0 || r.Volume != "" || r.Cell != "" || r.OnlyLost || r.DeleteCurrent):
 			return cmdutil.UsageError(cmd, "--undo needs the names of the replaced volumes, and no other options")
 		case undo:
 			return undoRestore(cmd.Context(), st, names)
 		case r.OnlyLost == (len(names) > 0):
-			return cmdutil.UsageError(cmd, "restore needs either a BACKUP or --lost")
-		case r.Volume != "" && len(names) != 1:
-			return cmdutil.UsageError(cmd, "--as is for one BACKUP")
+			return cmdutil.UsageError(cmd, "restore needs either a VOLUME and a time such as latest, or a BACKUP, or --lost")
+		case byTime && len(names) == 1 && st.Project == "":
+			return cmdutil.UsageError(cmd, "name a VOLUME or an app before the time, or use --project")
 		}
 
 		ctx := cmd.Context()
@@ -74,6 +85,15 @@ cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
 		}
 		if r.OnlyLost {
 			return restoreLost(ctx, st, c, volumes, backups, r.Cell, force)
+		}
+
+		if byTime {
+			if names, err = backupsAt(st, names[:len(names)-1], until, volumes, backups); err != nil {
+				return err
+			}
+		}
+		if r.Volume != "" && len(names) != 1 {
+			return cmdutil.UsageError(cmd, "--as is for one BACKUP or a single volume")
 		}
 
 		r.Volume = st.FullName(r.Volume)
@@ -170,7 +190,7 @@ func replacedBy(st *cmdutil.Streams, names []string, as string, volumes []app.Vo
 		i := slices.IndexFunc(backups, func(b app.VolumeBackup) bool { return b.Name == name })
 		if i < 0 {
 			return "", &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("backup %q %w", name, app.ErrNotFound), Hint: "'" +
-				st.Program + " volumes backups' lists the backups"}
+				st.Program + " volumes backups' lists the backups; after a volume or an app, add latest or a past time such as '2026-12-24 14:30'"}
 		}
 
 		key, _ := app.ParseVolumeKey(cmp.Or(as, backups[i].Volume.String())) // the brain reports an invalid one
@@ -211,6 +231,11 @@ func restoreLost(
 
 	lost := app.PlanLostVolumes(volumes, backups, cells, cell)
 	lost = cmdutil.InCurrentProject(st, lost, func(l app.LostVolume) string { return l.Volume.Owner() })
+	return RestoreLostVolumes(ctx, st, c, lost, force)
+}
+
+// RestoreLostVolumes carries out a result of app.PlanLostVolumes, and prints the progress. It asks first, unless force is set.
+func RestoreLostVolumes(ctx context.Context, st *cmdutil.Streams, c *client.Client, lost []app.LostVolume, force bool) error {
 	if len(lost) == 0 {
 		st.Info("No volume is lost.")
 		return nil

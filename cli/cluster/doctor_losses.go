@@ -19,6 +19,15 @@ func readProtection(ctx context.Context, c *client.Client, in *doctor.ClusterInp
 		return err
 	}
 
+	if slices.ContainsFunc(in.Apps, func(st app.Status) bool { return len(st.PinningMounts()) > 0 }) {
+		if in.Projects, err = c.Projects(ctx); err != nil {
+			return err
+		}
+		if in.VolumeSettings, err = c.ClusterVolumeSettings(ctx); err != nil {
+			return err
+		}
+	}
+
 	if slices.ContainsFunc(in.Apps, func(st app.Status) bool { return len(writtenDirectories(st.App)) > 0 }) {
 		listing, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()

@@ -136,8 +136,12 @@ func (ex *explainer) app(ctx context.Context, st app.Status, index int) (explain
 	if i := slices.IndexFunc(projects, func(p app.Project) bool { return p.Name == app.ProjectOf(st.App.Name) }); i >= 0 {
 		ex.facts.Project = projects[i]
 	}
-	if err == nil && st.App.SleepPolicy(ex.facts.Project).After != 0 {
+	if err == nil {
 		ex.facts.Apps, err = ex.brain.Apps(ctx)
+	}
+	if err == nil {
+		ex.facts.Requests = map[string][]app.RequestCount{}
+		ex.facts.Requests[st.App.Name], err = ex.brain.Requests(ctx, st.App.Name)
 	}
 	if err == nil && len(st.App.NamedVolumes()) > 0 {
 		ex.facts.Volumes, err = ex.brain.Volumes(ctx)

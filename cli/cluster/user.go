@@ -75,6 +75,7 @@ With --password-stdin the user can also log in to the dashboard with name and pa
 		if err != nil {
 			return fmt.Errorf("add the user %s: %w", args[0], err)
 		}
+		warnOfLeftovers(ctx, st, c, u.UserStatus)
 		return printUserToken(st, *out, u)
 	})
 	return cmd
@@ -147,9 +148,34 @@ func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 
 		st.Success(u.Name, result, u.Name, rightsText(u.UserStatus))
 		printWork(st, u.Work)
+		warnOfLeftovers(ctx, st, c, u.UserStatus)
 		return nil
 	})
 	return cmd
+}
+
+// warnOfLeftovers warns if an editor gets a project that others have used and left. It says nothing if that can't be told.
+func warnOfLeftovers(ctx context.Context, st *cmdutil.Streams, c *client.Client, u api.UserStatus) {
+	if app.Role(u.Role) != app.RoleEditor || len(u.Projects) == 0 {
+		return
+	}
+
+	apps, appsErr := c.Apps(ctx)
+	variables, variablesErr := c.Variables(ctx)
+	releases, releasesErr := c.Deploys(ctx)
+	if cmp.Or(appsErr, variablesErr, releasesErr) != nil {
+		return
+	}
+
+	for _, project := range u.Projects {
+		hasApps := slices.ContainsFunc(apps, func(s app.Status) bool { return app.ProjectOf(s.App.Name) == project && s.App.Image != "" })
+		hasVariables := slices.ContainsFunc(variables, func(v app.Variable) bool { return v.Project == project && v.User != u.Name })
+		hasReleases := slices.ContainsFunc(releases, func(d app.Deploy) bool { return d.Project == project && d.User != u.Name })
+		if !hasApps && (hasVariables || hasReleases) {
+			st.Warn("the project %s has no apps, but variables or releases of other users, which its editors can use: "+
+				"if they aren't meant for this team, 'ltc env purge %[1]s' deletes them", project)
+		}
+	}
 }
 
 // printUserToken prints a new token and how to use it.

@@ -17,12 +17,12 @@ func newVolumesFailover(st *cmdutil.Streams) *cobra.Command {
 	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "failover VOLUME…",
-		Short: "Switch to the copy of a volume whose cell is lost",
+		Short: "Switch to the copy of a volume whose cell or disk is lost",
 		Long: `Make the newest copy of a volume take over from its lost cell, and start the instances that use it there.
 The command first says how much is lost, and asks. Volumes that are used together fail over together.
 
 If the lost cell comes back, what the copy lacked is kept there as a stranded snapshot. It's never merged or
-deleted. For a cell that is up, use 'volumes move', which loses nothing.` + volumeArgumentHelp,
+deleted. For a cell that is up and can write to its disk, use 'volumes move', which loses nothing.` + volumeArgumentHelp,
 		Example: st.Program + " volumes failover db\n" + st.Program + " volumes failover db/data/0 --dry-run\n" +
 			st.Program + " volumes failover db/data/0 --to cell-2 --force",
 		Args: cmdutil.RangeArgs(1, -1, "at least one VOLUME"),

@@ -16,6 +16,7 @@ import (
 	"lattice/app"
 	"lattice/app/human"
 	"lattice/cli/cmdutil"
+	"lattice/diagnose/doctor"
 	"lattice/internal/backoff"
 )
 
@@ -137,8 +138,8 @@ func (s *volumesSet) directoryAdvice(a app.App, m app.Volume) (what, remedy stri
 	if !m.IsHostPath() {
 		return what, "its NFS server has to protect it"
 	}
-	if m.IsGranted() {
-		return what, "to turn it into a volume, run '" + s.st.Program + " compose up -d --directories volume' in the project's directory"
+	if a.Compose {
+		return what, "to turn it into a volume, " + app.ConversionAdvice(s.st.Program, app.ProjectOf(a.Name))
 	}
 	return what, fmt.Sprintf("to turn it into a volume, stop the app, and on that machine run '%s update %s --volume ./DIRECTORY:%s' "+
 		"with the relative path to it, and with the app's other volumes", s.st.Program, a.Name, m.Path)
@@ -167,6 +168,7 @@ func (s *volumesSet) run(ctx context.Context, c *client.Client) error {
 		return failure
 	}
 
+	s.noteFailoverGaps(ctx, c, all)
 	s.noteDirectories(ctx, c, all)
 	if *s.out != cmdutil.AsTable {
 		return cmp.Or(s.out.Encode(s.st.Out, all), failure)
@@ -189,7 +191,7 @@ func (s *volumesSet) run(ctx context.Context, c *client.Client) error {
 func (s *volumesSet) report(v app.VolumeStatus) {
 	key := v.VolumeKey.String()
 	switch pending := v.Pending(); {
-	case pending != "" && v.Problem != "":
+	case v.Problem != "" && (pending != "" || s.asksForFailover()):
 		s.st.Warn("%s: %s", key, v.Problem)
 	case pending != "":
 		s.st.Success(key, "%s should have %s, and %s.", key, v.Policy, pending)
@@ -201,6 +203,28 @@ func (s *volumesSet) report(v app.VolumeStatus) {
 
 	if v.Policy == (app.VolumePolicy{Snapshots: true, KeepSnapshots: v.Policy.KeepSnapshots}) && !s.asksForImage() {
 		s.st.Info("note: '%s volumes set %s --snapshots off' turns it back into a plain directory, which is faster", s.st.Program, key)
+	}
+}
+
+func (s *volumesSet) asksForFailover() bool {
+	return app.ResolveVolumeSettings(s.change.Set).AutoFailover
+}
+
+// noteFailoverGaps warns if the cluster lacks the machines for the automatic failover that the change asks for.
+func (s *volumesSet) noteFailoverGaps(ctx context.Context, c *client.Client, changed []app.VolumeStatus) {
+	if !s.asksForFailover() {
+		return
+	}
+
+	// The change is made anyway, and not every user may list the machines.
+	in := doctor.ClusterInput{Volumes: changed}
+	in.Brains, _ = c.Brains(ctx)
+	cells, _ := c.Cells(ctx)
+	for _, cell := range cells {
+		in.Cells = append(in.Cells, cell.Cell)
+	}
+	for _, gap := range doctor.FailoverGaps(in) {
+		s.st.Warn("%s", gap)
 	}
 }
 
@@ -224,10 +248,8 @@ func (s *volumesSet) noteDirectories(ctx context.Context, c *client.Client, chan
 			}
 
 			if app.ResolveVolumeSettings(s.change.Set).Copies > 0 && st.App.HasGrants() && len(writtenDirectories(st.App)) == 0 {
-				s.st.Warn("%s mounts files from cell %s, so it can't move or fail over: to give it copies of those files instead, "+
-					"run '%s compose up -d --directories copy' in the project's directory (if other services write to directories there, "+
-					"first use --directories volume)",
-					st.App.Name, st.App.PlacementRules.Cell, s.st.Program)
+				s.st.Warn("%s mounts files from cell %s, so it can't move or fail over: to give it copies of those files instead, %s",
+					st.App.Name, st.App.PlacementRules.Cell, app.ConversionAdvice(s.st.Program, app.ProjectOf(st.App.Name)))
 			}
 		}
 	}

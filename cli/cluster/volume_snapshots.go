@@ -116,10 +116,12 @@ func snapshotsTable(all []listedSnapshot) *cmdutil.Table {
 	t.Header("Volume", "Snapshot", "Kind", "Taken", "Cell")
 	for _, s := range all {
 		kind := cmdutil.Styled(string(s.Kind), cmdutil.Plain)
-		switch s.Kind {
-		case app.SnapshotUpdate:
+		switch {
+		case s.Kind == app.SnapshotUpdate && s.App == "":
+			kind.Text += " (before a release)"
+		case s.Kind == app.SnapshotUpdate:
 			kind.Text += fmt.Sprintf(" (%s, before revision %d)", s.App, s.Revision)
-		case app.SnapshotStranded:
+		case s.Kind == app.SnapshotStranded:
 			kind.Style = cmdutil.Yellow
 		}
 		t.Row(s.Volume, cmdutil.Styled(s.Name, cmdutil.Bold), kind, s.At.Local().Format(time.DateTime), s.Cell)
@@ -177,6 +179,16 @@ func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (
 		return nil, nil, err
 	}
 
+	isRollback := cmd.Name() == "rollback"
+	if isRollback && len(names) == 0 {
+		chosen = slices.DeleteFunc(chosen, app.VolumeStatus.IsSetAside)
+	}
+	if until, byTime := cmdutil.ParseUntil(name, time.Now()); byTime && isRollback {
+		if name, err = snapshotAt(st, chosen, until); err != nil {
+			return nil, nil, err
+		}
+	}
+
 	var without []string
 	for _, v := range chosen {
 		its := snapshotsOf([]app.VolumeStatus{v})
@@ -192,7 +204,7 @@ func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (
 	hint := "'" + st.Program + " volumes snapshots' lists the snapshots"
 	if len(found) == 0 {
 		err = fmt.Errorf("snapshot %q %w", name, app.ErrNotFound)
-	} else if len(without) > 0 && cmd.Name() == "rollback" {
+	} else if len(without) > 0 && isRollback {
 		err = fmt.Errorf("%s has no snapshot %s, so nothing was rolled back: name only the volumes that have it",
 			strings.Join(without, ", "), name)
 	}
@@ -220,7 +232,7 @@ func newVolumesSnapshotsRemove(st *cmdutil.Streams) *cobra.Command {
 			return err
 		}
 		if !force && slices.ContainsFunc(found, func(s listedSnapshot) bool { return s.Kind == app.SnapshotStranded }) {
-			if err := confirmDeletion(st, "the stranded snapshot "+found[0].Name+", whose newest data exists nowhere else"); err != nil {
+			if err := st.ConfirmDeletion("the stranded snapshot " + found[0].Name + ", whose newest data exists nowhere else"); err != nil {
 				return err
 			}
 		}
@@ -239,15 +251,17 @@ func newVolumesSnapshotsRemove(st *cmdutil.Streams) *cobra.Command {
 func newVolumesRollback(st *cmdutil.Streams) *cobra.Command {
 	var r api.SnapshotCloneRequest
 	cmd := &cobra.Command{
-		Use:   "rollback VOLUME… SNAPSHOT",
+		Use:   "rollback [VOLUME…] SNAPSHOT|WHEN",
 		Short: "Roll volumes back to a snapshot, or open it as a new volume",
 		Long: `Roll volumes back to a snapshot, and restart the instances that use them.
+With --project and no VOLUME, roll back all volumes of that project.
 Volumes that are used together with them go back, too, if they have the snapshot.
 Nothing is lost: their current data is kept as a snapshot of the kind "replaced".
 
 With --as, nothing is rolled back. The snapshot becomes a new volume instead, which an app of that name or
-project can mount. That also works for stranded snapshots.` + volumeArgumentHelp,
-		Example: st.Program + " volumes rollback db 20261224t033000000z-manual\n" +
+project can mount. That also works for stranded snapshots.` + volumeArgumentHelp + whenHelp,
+		Example: st.Program + " volumes rollback db latest\n" + st.Program + " volumes rollback --project shop 2h\n" +
+			st.Program + " volumes rollback db 20261224t033000000z-manual\n" +
 			st.Program + " volumes rollback db/data/0 20261224t033000000z-manual --as copy/data/0",
 		Args: cmdutil.RangeArgs(1, -1, "a VOLUME and a SNAPSHOT"),
 	}

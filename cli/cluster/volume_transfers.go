@@ -89,7 +89,7 @@ func showVolumeProgress(st *cmdutil.Streams, what string) func(app.VolumeProgres
 	return func(p app.VolumeProgress) {
 		switch {
 		case show == nil:
-		case p.Backup != nil || p.Cell != "":
+		case p.Backup != nil || p.Cell != "" || p.Complete:
 			fmt.Fprint(st.Err, "\r\x1b[K")
 		default:
 			show(p.Done, max(p.Done, p.Total)) // sizes may be a minute old

@@ -128,6 +128,9 @@ func volumeNote(v app.VolumeStatus) cmdutil.Field {
 		}
 		problem += fmt.Sprintf("stranded data on %s: see 'ltc volumes snapshots %s'", strings.Join(slices.Compact(cells), ", "), v.VolumeKey)
 	}
+	if problem == "" {
+		problem = v.ConflictText()
+	}
 	if problem != "" {
 		return cmdutil.Styled(problem, cmdutil.Yellow)
 	}
@@ -261,16 +264,5 @@ func confirmRemoveVolumes(st *cmdutil.Streams, chosen []app.VolumeStatus, force 
 	if len(chosen) == 1 {
 		what = "the volume " + texts[0] + " and all data in it"
 	}
-	return confirmDeletion(st, what)
-}
-
-// confirmDeletion returns an error unless the user agrees to delete something.
-func confirmDeletion(st *cmdutil.Streams, what string) error {
-	if !st.CanPrompt() {
-		return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: errors.New("this would delete " + what), Hint: "confirm it with --force"}
-	}
-	if !st.Confirm("Delete " + what + "?") {
-		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was deleted"))
-	}
-	return nil
+	return st.ConfirmDeletion(what)
 }

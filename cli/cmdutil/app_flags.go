@@ -149,7 +149,7 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 	}
 
 	for _, text := range f.routes {
-		r, err := ParseRoute(text)
+		r, err := app.ParseRoute(text)
 		if err != nil {
 			return app.App{}, err
 		}

@@ -86,7 +86,7 @@ func parseCheckURL(text string, c *app.Check) (ok bool) {
 	before, path, ok := strings.Cut(text, "/")
 	if before = strings.TrimSuffix(before, ":"); before != "" {
 		var err error
-		if c.Port, err = parsePort(before); err != nil {
+		if c.Port, err = app.ParsePort(before); err != nil {
 			ok = false
 		}
 	}

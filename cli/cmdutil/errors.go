@@ -187,7 +187,7 @@ func OnlyWith(cmd *cobra.Command, flag string, with ...string) error {
 }
 
 // explainedBy has words that are easily taken for commands, and the help page for each.
-var explainedBy = map[string]string{"git": "deploys", "follow": "update", "webhook": "repository webhook", "silence": "alert silence"}
+var explainedBy = map[string]string{"git": "releases", "follow": "update", "webhook": "repository webhook", "silence": "alert silence"}
 
 // UnknownCommand returns the error for a command that doesn't exist.
 func UnknownCommand(cmd *cobra.Command, name string) error {

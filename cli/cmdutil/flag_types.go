@@ -86,56 +86,11 @@ func (l *portList) Type() string   { return "PORTS" }
 // Set implements pflag.Value.
 func (l *portList) Set(s string) error {
 	for text := range strings.SplitSeq(s, ",") {
-		port, err := parsePort(strings.TrimSpace(text))
+		port, err := app.ParsePort(strings.TrimSpace(text))
 		if err != nil {
 			return err
 		}
 		*l = append(*l, port)
 	}
 	return nil
-}
-
-// parsePort parses a TCP port.
-func parsePort(s string) (int, error) {
-	port, err := strconv.ParseUint(s, 10, 16)
-	if err != nil || port == 0 {
-		return 0, fmt.Errorf("%q is not a port: must be 1 to 65535", s)
-	}
-	return int(port), nil
-}
-
-// ParseRoute parses HOST[/PATH][:PORT]. The port may also follow the host.
-func ParseRoute(s string) (app.Route, error) {
-	host, path, hasPath := strings.Cut(s, "/")
-	r := app.Route{}
-	var err error
-	if host, r.Port, err = cutPort(host, r.Port); err != nil {
-		return r, fmt.Errorf("route %q: %w", s, err)
-	}
-
-	if hasPath {
-		if path, r.Port, err = cutPort(path, r.Port); err != nil {
-			return r, fmt.Errorf("route %q: %w", s, err)
-		}
-		r.Path = "/" + path
-	}
-	if host == "" {
-		return r, fmt.Errorf("route %q has no host: write HOST[/PATH][:PORT]", s)
-	}
-
-	r.Host = strings.ToLower(host)
-	return r, nil
-}
-
-// cutPort removes the port from the end of s. A route can only have one.
-func cutPort(s string, before int) (rest string, port int, err error) {
-	i := strings.LastIndexByte(s, ':')
-	if i < 0 {
-		return s, before, nil
-	}
-	if before != 0 {
-		return "", 0, fmt.Errorf("there is more than one port")
-	}
-	port, err = parsePort(s[i+1:])
-	return s[:i], port, err
 }

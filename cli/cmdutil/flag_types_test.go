@@ -31,13 +31,13 @@ func TestParseRoute(t *testing.T) {
 		"web:9090/api":           {Host: "web", Path: "/api", Port: 9090},
 		"www.example.com/A/b:80": {Host: "www.example.com", Path: "/A/b", Port: 80},
 	} {
-		if got, err := ParseRoute(in); err != nil || got != want {
+		if got, err := app.ParseRoute(in); err != nil || got != want {
 			t.Errorf("%q: got %+v, %v, want %+v", in, got, err, want)
 		}
 	}
 
 	for _, in := range []string{"", ":80", "/path", "web:", "web:0", "web:65536", "web:x", "web/a:", "web:1/a:2", "http://web"} {
-		if got, err := ParseRoute(in); err == nil {
+		if got, err := app.ParseRoute(in); err == nil {
 			t.Errorf("%q: got %+v, want an error", in, got)
 		}
 	}
@@ -47,7 +47,7 @@ func FuzzParseRoute(f *testing.F) {
 	f.Add("web.example.com/a:80")
 	f.Add("a:1/b:2")
 	f.Fuzz(func(t *testing.T, text string) {
-		r, err := ParseRoute(text)
+		r, err := app.ParseRoute(text)
 		if err == nil && (r.Host == "" || r.Port < 0 || r.Port > 65535 || (r.Path != "" && r.Path[0] != '/')) {
 			t.Errorf("%q became %+v", text, r)
 		}

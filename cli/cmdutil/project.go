@@ -101,7 +101,7 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 
 		var err error
 		cmd.Flags().Visit(func(f *pflag.Flag) {
-			if kind, _ := pflag.UnquoteUsage(f); isProjectName([]string{kind}) {
+			if kind, _ := pflag.UnquoteUsage(f); isProjectName(withoutComposeServices(cmd, []string{kind})) {
 				err = cmp.Or(err, st.resolveFlag(f.Value))
 			}
 		})
@@ -188,7 +188,12 @@ func ArgKinds(cmd *cobra.Command, i int) []string {
 	if strings.Contains(cmd.Name(), "schedule") && slices.Equal(kinds, []string{"NAME"}) {
 		return []string{"SCHEDULE"}
 	}
-	if cmd.HasParent() && cmd.Parent().Name() == "compose" { // its services come from a Compose file
+	return withoutComposeServices(cmd, kinds)
+}
+
+// withoutComposeServices drops SERVICE from the kinds of an argument or flag of a 'compose' command, where it is a name in a file.
+func withoutComposeServices(cmd *cobra.Command, kinds []string) []string {
+	if cmd.HasParent() && cmd.Parent().Name() == "compose" {
 		return slices.DeleteFunc(kinds, func(k string) bool { return k == "SERVICE" })
 	}
 	return kinds

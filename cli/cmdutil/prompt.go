@@ -27,6 +27,17 @@ func (st *Streams) Confirm(question string) bool {
 	return answer == "y" || answer == "yes"
 }
 
+// ConfirmDeletion returns an error unless the user agrees to delete something.
+func (st *Streams) ConfirmDeletion(what string) error {
+	if !st.CanPrompt() {
+		return &Failure{Code: ExitSyntax, Err: errors.New("this would delete " + what), Hint: "confirm it with --force"}
+	}
+	if !st.Confirm("Delete " + what + "?") {
+		return Fail(ExitCommand, errors.New("nothing was deleted"))
+	}
+	return nil
+}
+
 // maxPassword limits a password on standard input, in bytes.
 const maxPassword = 4 << 10
 

@@ -63,7 +63,7 @@ func parseRouteOption(text string) (which *app.Route, key, value string, err err
 	}
 
 	if at := strings.LastIndexByte(key, ':'); at >= 0 {
-		r, err := ParseRoute(key[:at])
+		r, err := app.ParseRoute(key[:at])
 		if err != nil {
 			return nil, "", "", err
 		}

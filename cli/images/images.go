@@ -214,7 +214,7 @@ func newPush(st *cmdutil.Streams) *cobra.Command {
 archive. Only missing layers are uploaded. Apps refer to the image as cluster/NAME.
 'docker push' and skopeo work as well, with your token as the password.
 
-To deploy source code with 'git push', see '` + st.Program + ` help deploys'.`,
+To deploy source code with 'git push', see '` + st.Program + ` help releases'.`,
 		Example: "docker save web:1 -o web.tar && " + st.Program + " push web.tar && " + st.Program + " create web cluster/web:1",
 		Args:    cmdutil.RangeArgs(1, 2, "FILE and NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -12,15 +12,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lattice/app"
-	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/internal/atomicfile"
 	"lattice/internal/diskspace"
 	"lattice/node/config"
 	"lattice/node/host/install"
 	"lattice/node/replica/backup"
-	"lattice/store/volumebackup"
 )
 
 // nodeFlags select the Lattice installation on this machine.
@@ -33,19 +30,27 @@ func (f *nodeFlags) register(fs *pflag.FlagSet) {
 
 // read returns the settings of that installation.
 func (f *nodeFlags) read() (config.UpConfig, error) {
-	file := f.file
-	if _, err := os.Stat(install.ConfigFile); file == "" && err == nil {
-		file = install.ConfigFile
-	}
-
 	flags := pflag.NewFlagSet("machine", pflag.ContinueOnError)
 	config.AddUpFlags(flags)
+	return f.readWith(flags)
+}
+
+// configFile returns the installation's configuration file, or "".
+func (f *nodeFlags) configFile() string {
+	if _, err := os.Stat(install.ConfigFile); f.file == "" && err == nil {
+		return install.ConfigFile
+	}
+	return f.file
+}
+
+// readWith is read with the flags of up.
+func (f *nodeFlags) readWith(flags *pflag.FlagSet) (config.UpConfig, error) {
 	if f.dataDir != "" {
 		if err := flags.Set("data-dir", f.dataDir); err != nil {
 			return config.UpConfig{}, err
 		}
 	}
-	return config.Up(flags, file)
+	return config.Up(flags, f.configFile())
 }
 
 // registerPassphrase adds the flag for the passphrase of backups.
@@ -143,102 +148,6 @@ passphrase separately: you can't restore the backup without it. The file is in a
 		}
 
 		st.Success(args[0], "Backup saved to %s. Keep the passphrase somewhere else: you can't restore the backup without it.", args[0])
-		return nil
-	}
-	return cmd
-}
-
-func newRestore(st *cmdutil.Streams) *cobra.Command {
-	var f nodeFlags
-	var force bool
-	var passphraseFile string
-
-	cmd := &cobra.Command{
-		Use:   "restore FILE | LOCATION",
-		Short: "Restore the brain from a backup",
-		Long: `Restore the brain from a file that '` + st.Program + ` backup' wrote, on this machine or on
-another one that takes over its address. Stop Lattice first. Running instances are
-not affected: cells reconnect to the brain by its address. Apps created after the
-backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` adopt' takes them back or stops them.
-
-To restore a whole cluster from 'ltc volumes backup --cluster', name the directory, s3:// or sftp://
-LOCATION of --volume-backups instead. Then start Lattice, let the cells join, and get the
-volumes back with 'ltc volumes restore --lost'. Apps wait for them.
-
-The result is always a single brain. If the cluster has several, stop all of them first, and
-let them join again afterwards. If only one of them has lost its data, don't restore a backup:
-remove it with '` + st.Program + ` brains remove', and let it join again.`,
-		Example: "sudo systemctl stop lattice\nsudo " + st.Program +
-			" restore --force /root/lattice-2026-01-31.backup\nsudo systemctl start lattice\n" +
-			"sudo " + st.Program + " restore s3://backups/lattice --s3-endpoint https://s3.example.com --s3-credentials /etc/lattice/s3",
-		Args: cmdutil.RangeArgs(1, 1, "the FILE that backup wrote, or the LOCATION of backups"),
-	}
-
-	f.register(cmd.Flags())
-	registerPassphrase(cmd.Flags(), &passphraseFile)
-	cmd.Flags().BoolVar(&force, "force", false, "move an existing brain out of the way")
-	var place volumebackup.Config
-	var name string
-	cmd.Flags().StringVar(&name, "backup", "", "from a LOCATION, restore the backup `NAME` instead of the newest")
-	cmd.Flags().StringVar(&place.S3Endpoint, "s3-endpoint", "", "`URL` of the S3 service (default: as in the configuration)")
-	cmd.Flags().StringVar(&place.S3Credentials, "s3-credentials", "", "`FILE` with the S3 access key, in the format of ~/.aws/credentials")
-	cmd.Flags().StringVar(&place.SFTPKey, "sftp-key", "", "`FILE` with the private SSH key")
-	cmd.Flags().StringVar(&place.SFTPKnownHosts, "sftp-known-hosts", "", "`FILE` with the host key of the SFTP server")
-
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		cfg, err := f.read()
-		if err != nil {
-			return err
-		}
-
-		var done backup.RestoreResult
-		restore := func(content io.Reader) (err error) {
-			done, err = backup.Restore(cfg.Brain.Common, content, force)
-			return err
-		}
-
-		ask := func() (string, error) {
-			return readPassphrase(st, passphraseFile, func() (string, error) { return st.PromptPassword("Passphrase: ") })
-		}
-		info, _ := os.Stat(args[0])
-		whole := strings.Contains(args[0], "://") || (info != nil && info.IsDir())
-		if whole {
-			usual := backup.Location(cfg.Brain)
-			place.Location = args[0]
-			place.S3Endpoint = cmp.Or(place.S3Endpoint, usual.S3Endpoint)
-			place.S3Credentials = cmp.Or(place.S3Credentials, usual.S3Credentials)
-			place.SFTPKey = cmp.Or(place.SFTPKey, usual.SFTPKey)
-			place.SFTPKnownHosts = cmp.Or(place.SFTPKnownHosts, usual.SFTPKnownHosts)
-
-			var passphrase string
-			if passphrase, err = ask(); err == nil {
-				err = volumebackup.ReadState(cmd.Context(), place, passphrase, name, restore)
-			}
-		} else {
-			err = readBackupFile(args[0], cfg.Brain.DataDir, ask, restore)
-		}
-		if errors.Is(err, app.ErrExists) {
-			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "--force moves it out of the way and restores the backup"}
-		}
-		if err != nil {
-			return err
-		}
-
-		st.Success(done.Host, "Restored the brain of %s from %s with %s.",
-			done.Host, cmdutil.LocalTime(done.CreatedAt), human.Count(done.Apps, "app"))
-		if done.PreviousDir != "" {
-			st.Info("The previous brain is in %s.", done.PreviousDir)
-		}
-		if done.Several {
-			st.Info("This is now the only brain. Cells refuse the former ones; to use one again, let it join with a new token.")
-		}
-		if whole {
-			st.Info("\nNext: start Lattice with --volume-backups %s, let the cells join, then run '%s volumes restore --lost'.",
-				args[0], cmdutil.ClientProgram())
-			return nil
-		}
-
-		st.Info("\nNext: start Lattice, then run '%s cells' and '%s list --strays'.", st.Program, st.Program)
 		return nil
 	}
 	return cmd

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -197,10 +198,17 @@ func joinError(err error, isBrain bool) error {
 // logger returns the logger of a node, which writes to standard error.
 func logger(c config.Common) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: c.LogLevel}
-	if c.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(os.Stderr, opts))
+	newLogger := func(w io.Writer) *slog.Logger {
+		if c.LogFormat == "json" {
+			return slog.New(slog.NewJSONHandler(w, opts))
+		}
+		return slog.New(slog.NewTextHandler(w, opts))
 	}
-	return slog.New(slog.NewTextHandler(os.Stderr, opts))
+
+	w := newLogWriter()
+	direct := newLogger(os.Stderr)
+	go w.run(os.Stderr, func(n int64) { direct.Warn("this log was stuck, so lines are missing", "count", n) })
+	return newLogger(w)
 }
 
 // printReady returns a function that sets the client's target to the new brain, prints how to

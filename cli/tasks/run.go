@@ -29,12 +29,16 @@ func newRun(st *cmdutil.Streams) *cobra.Command {
 it failed without one, for example because of a timeout or a lost cell.
 
 A task is started at most once, unless --retries is given. If you leave with Ctrl-C, it
-keeps running, unless you use --rm.`,
+keeps running, unless you use --rm.
+
+With --as APP instead of IMAGE, the command runs with that app's image, variables, secrets,
+services, shared volumes and memory limit, in the app's project.`,
 		Example: st.Program + " run lattice/hello -- /bin/hello task\n" +
 			st.Program + " run alpine --rm -e GREETING=hello -- sh -c 'echo $GREETING'\n" +
+			st.Program + " run --as web --rm -- flask db upgrade\n" +
 			st.Program + " run team/migrate:v7 --name migrate --detach --timeout 10m --retries 2",
 		DisableFlagsInUseLine: true,
-		Args:                  cmdutil.ImageArgs(1, "IMAGE"),
+		Args:                  func(cmd *cobra.Command, got []string) error { return f.checkArgs(cmd, got, 0, "") },
 	}
 
 	f.register(cmd)
@@ -48,8 +52,9 @@ keeps running, unless you use --rm.`,
 			return err
 		}
 
-		f.name = st.FullName(cmp.Or(f.name, app.TaskName(args[0])))
-		ctx, b, t, err := f.prepare(cmd, st, args[0], args[1:])
+		as, _ := app.SplitName(f.as)
+		f.name = f.inAppsProject(st, cmp.Or(f.name, app.TaskName(cmp.Or(as, args[0]))))
+		ctx, b, t, err := f.prepare(cmd, st, args)
 		if err != nil {
 			return err
 		}

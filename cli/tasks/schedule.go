@@ -36,16 +36,20 @@ A daily task runs exactly once when daylight saving time changes. If its time is
 right after the change, and if its time occurs twice, it runs the first time.
 
 If runs were missed while the brain was down, a single task catches up. Tasks may
-overlap unless --concurrency says otherwise.`,
+overlap unless --concurrency says otherwise.
+
+With --as APP instead of IMAGE, each task gets the image, variables, secrets, services and
+shared volumes that the app has at that time. Runs are skipped while the app is stopped.`,
 		Example: st.Program + ` schedule backup "30 3 * * *" team/backup --time-zone Europe/Berlin --timeout 1h -- backup --all` + "\n" +
 			st.Program + ` schedule tick "@every 10m" lattice/hello --concurrency forbid -- /bin/hello task` + "\n" +
+			st.Program + ` schedule digest @daily --as web -- flask send-digest` + "\n" +
 			st.Program + ` schedule backup --remove`,
 		DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, got []string) error {
 			if remove {
 				return cmdutil.RangeArgs(1, 1, "NAME")(cmd, got)
 			}
-			return cmdutil.ImageArgs(3, "NAME, CRON in quotes, and IMAGE")(cmd, got)
+			return f.checkArgs(cmd, got, 2, "NAME, CRON in quotes, and ")
 		},
 	}
 
@@ -66,13 +70,14 @@ overlap unless --concurrency says otherwise.`,
 			return unschedule(cmd, st, args)
 		}
 
-		ctx, b, t, err := f.prepare(cmd, st, args[2], args[3:])
+		ctx, b, t, err := f.prepare(cmd, st, args[2:])
 		if err != nil {
 			return err
 		}
 
 		sch, err := b.CreateSchedule(ctx, app.Schedule{
-			Name: args[0], Cron: args[1], TimeZone: zone, Concurrency: app.ConcurrencyPolicy(concurrency), KeepTasks: keep, Task: t,
+			Name: f.inAppsProject(st, args[0]), Cron: args[1], TimeZone: zone,
+			Concurrency: app.ConcurrencyPolicy(concurrency), KeepTasks: keep, Task: t,
 		})
 		if err != nil {
 			return scheduleError(st, "schedule "+args[0], err)
@@ -173,6 +178,9 @@ func scheduleTable(all []app.Schedule) *cmdutil.Table {
 
 // scheduleImage returns the image of a schedule, with advice if the tag has moved.
 func scheduleImage(s app.Schedule) string {
+	if s.Task.As != "" {
+		return "as " + s.Task.As
+	}
 	if s.NewerImage {
 		return s.Task.App.Image + " (the tag has moved: create the schedule again to run the newer image)"
 	}

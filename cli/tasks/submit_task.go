@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -46,7 +45,8 @@ Task files for Diego's Receptor also work if they run a single command in a Dock
 		if len(ignored) > 0 {
 			st.Warn("ignoring unsupported fields: %s", strings.Join(ignored, ", "))
 		}
-		t.Name = st.FullName(cmp.Or(t.Name, t.App.Name, app.TaskName(t.App.Image)))
+		t.As = st.FullName(t.As)
+		t.Name = st.FullName(t.DefaultName())
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err

@@ -63,6 +63,9 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 		line("Exit code", *t.ExitCode)
 	}
 
+	if t.As != "" {
+		line("Runs as", t.As)
+	}
 	line("Image", t.App.Image)
 	if len(t.App.Command) > 0 {
 		line("Command", human.Command(t.App.Command))

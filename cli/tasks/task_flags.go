@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -18,6 +19,7 @@ type taskFlags struct {
 	app      cmdutil.AppFlags // only the flags that make sense for a task
 	login    cmdutil.LoginFlags
 	name     string
+	as       string
 	timeout  time.Duration
 	retries  int
 	result   string
@@ -39,6 +41,7 @@ func (f *taskFlags) register(cmd *cobra.Command) {
 	}
 
 	fl.Lookup("stop-grace").Usage = "kill the task `DURATION` after the stop signal"
+	fl.StringVar(&f.as, "as", "", "instead of an image, use the current image, variables, secrets and services of `APP`")
 	fl.DurationVar(&f.timeout, "timeout", 0, "fail the task after `DURATION` (default: never)")
 	fl.IntVar(&f.retries, "retries", 0, "retry up to `N` times if it fails")
 	fl.StringVar(&f.result, "result-file", "", "save the content of `FILE` in the container, up to 20 KiB, as the result")
@@ -47,18 +50,35 @@ func (f *taskFlags) register(cmd *cobra.Command) {
 	fl.DurationVar(&f.ttl, "ttl", app.DefaultTaskTTL, "delete the task `DURATION` after it ends")
 }
 
-// prepare returns the task that the flags describe, and a context and client to create it
-// with. The brain validates the rest.
-func (f *taskFlags) prepare(
-	cmd *cobra.Command, st *cmdutil.Streams, image string, command []string,
-) (context.Context, *client.Client, app.Task, error) {
-	if err := f.login.Check(cmd); err != nil {
+// checkArgs checks that the arguments before '--' are n others, which what names, and then an image unless --as is given.
+func (f *taskFlags) checkArgs(cmd *cobra.Command, got []string, n int, what string) error {
+	switch {
+	case f.as == "":
+		return cmdutil.ImageArgs(n+1, what+"IMAGE")(cmd, got)
+	case cmd.ArgsLenAtDash() != n || len(got) == n:
+		return cmdutil.UsageError(cmd, "%s --as takes no IMAGE, but needs %sa COMMAND after '--'", cmd.Name(), what)
+	}
+	return nil
+}
+
+// prepare returns the task that the flags describe, and a context and client to create it with. args are the image,
+// unless --as is given, and the command. The brain validates the rest.
+func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []string) (context.Context, *client.Client, app.Task, error) {
+	if err := cmp.Or(f.login.Check(cmd), cmdutil.MutuallyExclusive(cmd, "as", "registry-username")); err != nil {
 		return nil, nil, app.Task{}, err
+	}
+
+	image, command := "", args
+	if f.as == "" {
+		image, command = args[0], args[1:]
 	}
 
 	a, err := f.app.Spec(f.name, image, command)
 	if err != nil {
 		return nil, nil, app.Task{}, cmdutil.AsSyntaxError(err)
+	}
+	if f.as != "" && !cmd.Flags().Changed("memory-mb") {
+		a.MemoryMB = 0 // the app's limit
 	}
 
 	files := apply.Uploads{Warn: st.Warn}
@@ -74,8 +94,34 @@ func (f *taskFlags) prepare(
 		return nil, nil, app.Task{}, err
 	}
 
+	f.warnOfMissingVolumes(cmd.Context(), st, b)
 	ctx, err := f.login.WithLogin(cmd.Context(), st)
 	return ctx, b, app.Task{Name: f.name, App: a, TaskOptions: app.TaskOptions{
+		As:      f.as,
 		Timeout: app.Duration(f.timeout), Retries: f.retries, ResultFile: f.result, CallbackURL: f.callback, TTL: app.Duration(f.ttl),
 	}}, err
+}
+
+// inAppsProject returns the unique name of a task or schedule. With --as, a name in the current project moves to the app's project.
+func (f *taskFlags) inAppsProject(st *cmdutil.Streams, name string) string {
+	short, _ := app.SplitName(name)
+	if f.as == "" || st.FullName(short) != st.FullName(name) {
+		return st.FullName(name)
+	}
+	return app.JoinName(short, app.ProjectOf(f.as))
+}
+
+// warnOfMissingVolumes names the volumes of the app of --as that the task doesn't get.
+func (f *taskFlags) warnOfMissingVolumes(ctx context.Context, st *cmdutil.Streams, b *client.Client) {
+	if f.as == "" {
+		return
+	}
+
+	s, _ := b.App(ctx, f.as) // creating the task reports the error
+	for _, v := range s.App.NamedVolumes() {
+		if v.BelongsToInstance() {
+			st.Warn("the task doesn't get the data in %s, which belongs to an instance: '%s exec %s -- COMMAND' can use it",
+				v.Path, st.Program, f.as)
+		}
+	}
 }

@@ -175,6 +175,8 @@ func (v *clusterView) stateStyle(c cell) (lipgloss.Style, string) {
 		return v.warn, "SLOW"
 	case c.State == app.CellSuspect:
 		return v.warn, "SUSPECT"
+	case c.DiskFault.Kind != "":
+		return v.bad, "DISK FAULT"
 	case c.Draining:
 		return v.warn, "DRAINING"
 	}

@@ -203,7 +203,9 @@ func (d *detector) checkDeploys() {
 	decided := map[string]bool{}
 	for _, of := range d.Deploys {
 		id := of.Project + "/" + of.Name
-		if decided[id] || (of.State != app.DeployFailed && of.State != app.DeploySucceeded) {
+		isCommand := of.Trigger.IsLocal() || of.Trigger == app.TriggerVariables
+		wasSeen := of.State == app.DeployFailed && isCommand && !of.Unattended // by whoever ran the command
+		if decided[id] || wasSeen || (of.State != app.DeployFailed && of.State != app.DeploySucceeded) {
 			continue
 		}
 
@@ -224,7 +226,7 @@ func (d *detector) checkDeploys() {
 			c.Hold = longHold
 		}
 
-		c.Command = program + " deploys show " + of.ID
+		c.Command = program + " releases show " + of.ID
 		c.Advice = "This shows its output."
 		d.add(c)
 	}

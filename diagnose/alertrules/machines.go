@@ -201,6 +201,9 @@ func (d *detector) checkHosts() {
 		switch f.Rule {
 		case app.AlertDisk:
 			c.Summary = "the disk of " + name + " is nearly full"
+		case app.AlertDiskFailed:
+			c.Summary = "the disk of " + name + " can't be written to"
+			c.Hold = briefHold // the cell has waited already
 		case app.AlertMemory:
 			c.Summary = "the memory of " + name + " is nearly full"
 			c.Hold = longHold
@@ -226,6 +229,11 @@ func (d *detector) checkHosts() {
 	}
 }
 
+// hasFailedDisk reports whether a cell has an alert about its disk, which explains why copies from or to it are behind.
+func (d *detector) hasFailedDisk(cell string) bool {
+	return slices.ContainsFunc(d.found, func(c Condition) bool { return c.Rule == app.AlertDiskFailed && c.Cell == cell })
+}
+
 func (d *detector) checkVolumes() {
 	for _, v := range d.Volumes {
 		key := v.VolumeKey.String()
@@ -236,8 +244,8 @@ func (d *detector) checkVolumes() {
 			m.causes = append(m.causes, "volume "+key+": "+v.Problem)
 		}
 
-		unknown := v.CellUnavailable || (m != nil && m.away)
-		copyAway := slices.ContainsFunc(v.Copies, func(cell string) bool { return d.machine(cell) != nil })
+		unknown := v.CellUnavailable || (m != nil && m.away) || d.hasFailedDisk(v.Cell)
+		copyAway := slices.ContainsFunc(v.Copies, func(cell string) bool { return d.machine(cell) != nil || d.hasFailedDisk(cell) })
 		for _, f := range doctor.Volume(program, v, d.Now) {
 			c := about(string(f.Rule), key, f.Rule, "volume "+key+" is nearly full")
 			c.Project = app.ProjectOf(v.Owner())

@@ -44,6 +44,8 @@ type Input struct {
 	Findings map[string][]app.Finding // findings about each brain's machine, and for the leader also the cluster's certificates
 	Events   []app.Event              // the latest of the kind app.EventVolumeFailedOver
 
+	Requests map[string][]app.RequestCount // as in explain.Input; only needed for apps with failed requests
+
 	Leader       string    // the leader's name
 	FormerLeader string    // the previous leader, unless that brain shut down cleanly
 	LeadsSince   time.Time // the beginning of the leader's term
@@ -77,6 +79,7 @@ func Detect(in Input) []Condition {
 	d := &detector{Input: in, facts: explain.Input{Program: program, Now: in.Now, Cells: in.Cells, Brains: in.Brains, Volumes: in.Volumes}}
 	d.findMachines()
 	d.checkApps()
+	d.checkServing()
 	d.checkFailovers()
 	d.checkHosts()
 	d.checkVolumes()

@@ -111,7 +111,8 @@ func TestDetect(t *testing.T) {
 		"leader is back already":   {changes{tookOver}, "failover", "ltc brains"},
 		"volume fails over":        {changes{failedOver}, "failover", "3s are lost"},
 
-		"disk": {changes{func(in *input) { in.Cells[1].HostStatus.DiskFreeMB = 400 }}, "disk-full", "400 of 10000"},
+		"disk":      {changes{func(in *input) { in.Cells[1].HostStatus.DiskFreeMB = 400 }}, "disk-full", "400 of 10000"},
+		"dead disk": {changes{oldCopy, func(in *input) { in.Cells[1].DiskFault.Kind = app.DiskFailing }}, "disk-failed", "disk of cell b"},
 		"small and empty disk": {changes{func(in *input) {
 			*in.Cells[1].HostStatus = app.HostStatus{DiskFreeMB: 900, DiskTotalMB: 1000, InodesFree: 65000}
 		}}, "", ""},

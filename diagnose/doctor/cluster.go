@@ -26,6 +26,10 @@ type ClusterInput struct {
 	Brains  []app.Brain
 	Volumes []app.VolumeStatus
 
+	// Only needed if an app has app.Status.PinningMounts:
+	Projects       []app.Project
+	VolumeSettings app.VolumeSettings // of the cluster
+
 	BackupsOn        string               // the brain whose own disk has the backups; empty if stored elsewhere
 	DirectoryBackups map[string]time.Time // the newest of each mounted directory, by app.DirectoryName
 }
@@ -38,6 +42,7 @@ func Cluster(in ClusterInput) []app.Finding {
 	fs = append(fs, in.checkCellHosts()...)
 	fs = append(fs, in.checkTunnels()...)
 	fs = append(fs, in.checkApps()...)
+	fs = append(fs, in.checkMounts()...)
 	fs = slices.Concat(fs, in.checkSwap(), in.checkVolumePrograms(), in.checkVolumes(), in.checkProblems())
 	fs = append(fs, in.checkStrays(), in.checkLostEvents())
 	return fs
@@ -207,6 +212,10 @@ func CellHost(c app.Cell, now time.Time) []app.Finding {
 		Disk("disk of "+c.ID, "the disk with its data directory", v.DiskFreeMB, v.DiskTotalMB, v.InodesFree),
 		raises(app.AlertCertificate, checkCertificate(c, now)),
 	}
+	if f := c.DiskFault; f.IsBroken() || f.Kind == app.DiskStalled {
+		fix := "run 'dmesg' on its machine to see why; 'ltc volumes' shows which volumes are affected, and what helps"
+		found[1] = raises(app.AlertDiskFailed, broken("disk of "+c.ID, fix, "%s", f.Text(c.ID))) // its free space means nothing now
+	}
 	if v.MemoryTotalMB > 0 {
 		found = append(found, memory("memory of "+c.ID, v.MemoryFreeMB, v.MemoryTotalMB))
 	}
@@ -269,6 +278,9 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 			if what == "" && in.Cause == app.CauseClosedPort {
 				what = fmt.Sprintf("instance %d has a closed port: %s", in.Index, in.Reason)
 			}
+			if what == "" && in.Ready() && in.RecentFailures.Recur(now) {
+				what = fmt.Sprintf("instance %d %s", in.Index, in.RecentFailures)
+			}
 		case what != "", in.Cause == app.CauseTurn, in.Cause == app.CausePeer, in.Halted():
 		case st.App.Origin.OneOff: // the user has already seen the outcome
 		case in.State == app.Unclaimed && in.Reason != "":
@@ -279,7 +291,7 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 			what = fmt.Sprintf("instance %d crashed %d times: %s", in.Index, in.Crashes, in.Reason)
 		case in.State == app.Crashed && (in.Cause == app.CauseCommand || in.Cause == app.CauseImage):
 			what = fmt.Sprintf("instance %d can't be started: %s", in.Index, in.Reason)
-		case in.Cause == app.CauseDataChanged:
+		case in.Cause == app.CauseDataChanged, in.Cause == app.CauseNewerData:
 			what = fmt.Sprintf("instance %d: %s", in.Index, in.Reason)
 		case in.Unready:
 			what = fmt.Sprintf("instance %d gets no requests: %s", in.Index, in.Reason)

@@ -44,9 +44,7 @@ func Losses(in ClusterInput) (fs []app.Finding) {
 
 func (in ClusterInput) lossOf(machine string) app.MachineLoss {
 	loss := app.MachineLoss{Machine: machine}
-	loss.Brain = slices.ContainsFunc(in.Brains, func(b app.Brain) bool {
-		return b.Name == machine && b.Healthy && b.Role != app.BrainLearner
-	}) && app.SpareBrains(in.Brains) < 1
+	loss.Brain = in.needsBrainOn(machine)
 	loss.Backups = in.BackupsOn == machine && (len(in.DirectoryBackups) > 0 ||
 		slices.ContainsFunc(in.Volumes, func(v app.VolumeStatus) bool { return !v.LastBackup.IsZero() }))
 

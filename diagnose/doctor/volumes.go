@@ -33,6 +33,10 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 		fs = append(fs, warning(check, "'"+program+" volumes' shows its state", "%s", v.Problem))
 	}
 
+	if text := v.ConflictText(); text != "" {
+		fs = append(fs, warning(check, app.ConflictAdvice, "%s", text))
+	}
+
 	if limit := int64(v.Policy.SizeMB) << 20; limit > 0 && v.Bytes > limit/10*9 {
 		fs = append(fs, raises(app.AlertVolume, warning(check, fmt.Sprintf("%s volumes set %s --size %dM", program, key, 2*v.Policy.SizeMB),
 			"it holds %s, and its limit is %s", human.Size(v.Bytes), human.Size(limit))))

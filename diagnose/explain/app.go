@@ -18,7 +18,7 @@ func App(f Input, st app.Status, index int) Explanation {
 	ac := appContext{Input: f, status: st, instance: in}
 	s := Explanation{Subject: "app " + st.App.Name, History: truncate(ac.history(), f.Program, st.App.Name), Status: ac.currentStatus()}
 	s.Healthy, s.Summary, s.Suggestions = ac.diagnose()
-	s = ac.withSleep(s)
+	s = ac.withSleep(ac.withServing(s))
 	return f.withProblems(s, affects(st.App.Name))
 }
 
@@ -38,7 +38,12 @@ func worstInstance(st app.Status, index int, now time.Time) app.Instance {
 		if !in.Staying() || (index != AnyInstance && in.Index != index) {
 			continue
 		}
-		if n := severity(in, now); n > worst || (n == worst && in.Index == best.Index && in.Revision > best.Revision) {
+
+		n := 2 * severity(in, now)
+		if in.RecentFailures.Recur(now) {
+			n = max(n, 3) // worse than a past crash, and less urgent than anything current
+		}
+		if n > worst || (n == worst && in.Index == best.Index && in.Revision > best.Revision) {
 			best = in
 			worst = n
 		}
@@ -60,7 +65,7 @@ func severity(in app.Instance, now time.Time) int {
 		return 4
 	case !in.Started():
 		return 3
-	case in.Unready, in.Cause == app.CauseClosedPort:
+	case in.Unready, in.Cause == app.CauseClosedPort, in.Cause == app.CauseStarting:
 		return 2
 	case in.Crashes > 0 || in.Reason != "":
 		return 1

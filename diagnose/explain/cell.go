@@ -109,6 +109,8 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		return false, c.ID + " is no longer in the cluster", look
 	case !c.Protocol.IsSupported():
 		return false, c.ID + " gets no orders, because its version of Lattice is too old: " + app.UpgradePath, nil
+	case c.DiskFault.Kind != "":
+		return false, c.DiskFault.Text(c.ID), []Suggestion{{f.command("volumes"), "shows which volumes are affected, and what helps"}, look[0]}
 	case c.Draining && len(here) == 0:
 		return true, c.ID + " is drained: it has no instances and gets no new ones", []Suggestion{
 			{f.command("cell undrain %s", c.ID), "allows instances on it again"},

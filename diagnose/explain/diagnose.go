@@ -145,7 +145,9 @@ func (ac appContext) diagnoseInstance() (string, []Suggestion) {
 			{ac.command("rollback %s --restore-data", in.App), "restores the snapshot from before the update, and starts the old version"},
 			{ac.command("rollback %s --keep-data", in.App), "starts the old version on the changed data"},
 		}
-	case in.Cause == app.CauseAtWork:
+	case in.Cause == app.CauseNewerData:
+		return name + ": " + in.Reason, []Suggestion{{ac.command("list --strays"), "shows whether the newer version still runs"}}
+	case in.Cause == app.CauseAtWork, in.Settling && in.Cause == app.CauseStarting:
 		return fmt.Sprintf("%s is starting: %s", name, in.Reason), []Suggestion{logs}
 	case in.Unready:
 		return fmt.Sprintf("%s is running but gets no requests: %s",
@@ -200,7 +202,7 @@ func (ac appContext) diagnoseCrash(name string, logs Suggestion) (string, []Sugg
 		}
 		return verdict, next
 	case app.CauseMemory:
-		return verdict, []Suggestion{update(fmt.Sprintf("-m %dM", max(2*a.MemoryMB, app.DefaultMemoryMB)), "raises its memory limit"), logs}
+		return verdict, []Suggestion{ac.suggestMemory(), logs}
 	case app.CauseDisk:
 		return verdict, []Suggestion{update(fmt.Sprintf("-d %dM", 2*a.DiskMB), "raises its disk limit"), logs}
 	case app.CauseStartTimeout:
@@ -219,6 +221,11 @@ func (ac appContext) diagnoseCrash(name string, logs Suggestion) (string, []Sugg
 		next = append(next, Suggestion{ac.command("rollback %s", a.Name), "returns to the previous revision"})
 	}
 	return verdict, next
+}
+
+func (ac appContext) suggestMemory() Suggestion {
+	a := ac.status.App
+	return Suggestion{ac.command("update %s -m %dM", a.Name, max(2*a.MemoryMB, app.DefaultMemoryMB)), "raises its memory limit"}
 }
 
 // suggestCheck suggests what to do about a health check that fails, besides looking at the logs.

@@ -59,7 +59,9 @@ type Input struct {
 	Problems []app.Problem // of the whole cluster
 
 	Project app.Project  // of the app
-	Apps    []app.Status // must include the project's other apps if the app sleeps when idle
+	Apps    []app.Status // must include the project's other apps
+
+	Requests map[string][]app.RequestCount // of the last hour, by app, oldest first
 }
 
 const (

@@ -64,12 +64,14 @@ func ClosedPorts(program string, a app.App, in app.Instance) []Suggestion {
 	for _, c := range in.ClosedPorts {
 		next = append(next, openPort(program, a, in, c)...)
 	}
-	return next
+	return slices.Compact(next)
 }
 
 func openPort(program string, a app.App, in app.Instance, c app.ClosedPort) []Suggestion {
 	l := c.Instead
 	switch {
+	case c.WasOpen():
+		return []Suggestion{{fmt.Sprintf("%s restart %s -i %d", program, a.Name, in.Index), "starts its server again"}}
 	case l == app.Listener{}:
 		return nil // the log may say why
 	case l.Socket != "":

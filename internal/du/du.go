@@ -29,13 +29,18 @@ func Bytes(ctx context.Context, dir string) (total int64, err error) {
 // Of is Bytes for a directory that is open.
 func Of(ctx context.Context, d *safefs.Dir) (total int64, err error) {
 	err = d.Walk(func(e safefs.Entry) error {
-		st := e.Sys().(*syscall.Stat_t)
-		size := st.Blocks * blockBytes
-		if !e.IsDir() {
-			size /= max(1, int64(st.Nlink))
-		}
-		total += size
+		total += Share(e)
 		return ctx.Err()
 	})
 	return total, err
+}
+
+// Share returns the bytes that a file takes on the disk, divided by the number of its names.
+func Share(info fs.FileInfo) int64 {
+	st := info.Sys().(*syscall.Stat_t)
+	size := st.Blocks * blockBytes
+	if !info.IsDir() {
+		size /= max(1, int64(st.Nlink))
+	}
+	return size
 }

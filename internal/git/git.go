@@ -167,7 +167,7 @@ func (h *head) Write(p []byte) (int, error) {
 type Commit struct {
 	ID       string
 	Subject  string   // the first line of the message: at most 200 characters, all printable
-	Warnings []string // sentences about files that an Archive lacks
+	Warnings []string // about files that an Archive lacks, if the Archive itself doesn't show that
 }
 
 // Commit describes the commit that rev names. The commit's parents need not be present.
@@ -187,20 +187,33 @@ func (r Repo) Commit(ctx context.Context, rev string) (Commit, error) {
 	_, message, _ := strings.Cut(object, "\n\n")
 	subject, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
 	c := Commit{ID: fields[0], Subject: fmt.Sprintf("%.200s", printable.Line(subject))}
+	if path := r.undeclaredSubmodule(ctx, c.ID); path != "" {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%.200q is empty, because it was committed as a link to another Git repository: "+
+			"if the app needs its files, commit them instead", path))
+	}
+	return c, nil
+}
+
+// undeclaredSubmodule returns the path of a commit's first submodule that .gitmodules lacks, or "". 'git add' makes such a submodule
+// from a directory that has its own .git, and nothing in an Archive reveals it. Failures are left for Archive to report.
+func (r Repo) undeclaredSubmodule(ctx context.Context, commit string) string {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // a small repository can have billions of paths
 	defer cancel()
 
-	// It fails if nothing matches, and Archive reports all other failures.
-	// The patterns aren't plain text, because git would compile that to machine code, which systemd forbids a brain.
-	found, _ := r.Output(ctx, "grep", "-h", "-o", "-e", `^\[submodule`, "-e", "filter=lf[s]", c.ID,
-		"--", ".gitmodules", "*.gitattributes")
-	if bytes.Contains(found, []byte("submodule")) {
-		c.Warnings = append(c.Warnings, "Submodules aren't fetched, so their directories are empty. If the app needs their files, commit those.")
+	const submoduleMode = "160000 "
+	dirs, _ := r.Output(ctx, "ls-tree", "-r", "-d", "-z", commit)
+	if !bytes.Contains(dirs, []byte(submoduleMode)) {
+		return ""
 	}
-	if bytes.Contains(found, []byte("filter=lfs")) {
-		c.Warnings = append(c.Warnings, "Git LFS isn't supported, so its files hold pointers. If the app needs them, commit them without LFS.")
+
+	declared, _ := r.Output(ctx, "cat-file", "blob", commit+":.gitmodules")
+	for entry := range bytes.SplitSeq(dirs, []byte{0}) {
+		_, path, _ := bytes.Cut(entry, []byte("\t"))
+		if bytes.HasPrefix(entry, []byte(submoduleMode)) && !bytes.Contains(declared, path) {
+			return string(path)
+		}
 	}
-	return c, nil
+	return ""
 }
 
 // Archive writes the files of a commit, or of COMMIT:DIRECTORY, as a tar archive. A small repository can produce a huge

@@ -79,8 +79,9 @@ func TestCancelEndsGitsChildren(t *testing.T) {
 
 func TestArchiveEqualsACheckout(t *testing.T) {
 	source := exec.Command("sh", "-ec", `git init -q; echo 'Dockerfile export-ignore export-subst' >.gitattributes
-		echo '$Format:%H$' >Dockerfile; mkdir a; echo '*.png filter=lfs' >a/.gitattributes; echo '[submodule "x"]' >.gitmodules
-		git add .; git -c user.name=a -c user.email=a@b commit -qm "$(printf 'First\033[2J line\n\nSecond')"; git fast-export HEAD`)
+		echo '$Format:%H$' >Dockerfile; mkdir a; touch a/file; echo 'path = a/declared' >.gitmodules; git add .
+		for dir in a/declared a/nested; do git update-index --add --cacheinfo 160000,$(printf %040d 1),$dir; done
+		git -c user.name=a -c user.email=a@b commit -qm "$(printf 'First\033[2J line\n\nSecond')"; git fast-export HEAD`)
 	source.Dir = t.TempDir()
 	source.Env = []string{"PATH=" + os.Getenv("PATH")}
 
@@ -95,7 +96,7 @@ func TestArchiveEqualsACheckout(t *testing.T) {
 	}
 
 	c, err := r.Commit(t.Context(), "master")
-	if err != nil || len(c.ID) != 40 || c.Subject != "First [2J line" || len(c.Warnings) != 2 {
+	if err != nil || len(c.ID) != 40 || c.Subject != "First [2J line" || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "a/nested") {
 		t.Fatalf("got %+v, %v", c, err)
 	}
 	if c, err := r.Commit(t.Context(), "master:a"); err == nil {

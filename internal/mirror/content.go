@@ -61,8 +61,11 @@ func (p *pass) file(ctx context.Context, at place, n *node, exists bool) error {
 
 	n.stamp = stampOf(info)
 	settled := n.stamp.isSettled(now)
-	p.recent = p.recent || !settled
-	watched := settled && !p.last && watchWrites(src)
+	if !settled {
+		p.recent += max(info.Size(), fileCost)
+	}
+	stored := !exists && p.isStored(at.rel, info) // an existing copy may have other names, which need its content
+	watched := stored || (settled && !p.last && watchWrites(src))
 
 	if !exists {
 		if err := at.to.WriteFile(at.name, bytes.NewReader(nil)); err != nil {
@@ -75,10 +78,7 @@ func (p *pass) file(ctx context.Context, at place, n *node, exists bool) error {
 		return err
 	}
 
-	err = p.content(ctx, src, dst, info.Size())
-	if err == nil {
-		err = copyAttributes(at, info, src, dst)
-	}
+	err = p.fill(ctx, at, info, src, dst, stored)
 	if err = errors.Join(err, dst.Close()); err != nil {
 		return fmt.Errorf("copy %s: %w", at.rel, withoutPath(err))
 	}
@@ -96,8 +96,20 @@ func withoutPath(err error) error {
 }
 
 // watchWrites reports whether every later write to f will alter its ctime. A write to a mapped page only does if
-// the page is clean, so the file is written back first. That doesn't help on tmpfs, and may not on file systems we don't know.
+// the page is clean, so the file is written back first.
 func watchWrites(f *os.File) bool {
+	if !TracksWrites(f) {
+		return false
+	}
+
+	// A long write sets the time at the start. Seeking takes the file's lock, and so waits for the write to end.
+	_, _ = f.Seek(0, unix.SEEK_DATA)
+	return unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) == nil
+}
+
+// TracksWrites reports whether the file system of f is known to alter the ctime when a clean mapped page is written to.
+// tmpfs, for example, doesn't.
+func TracksWrites(f *os.File) bool {
 	const zfs = 0x2fc12fc1
 	var fs unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &fs) != nil {
@@ -106,9 +118,7 @@ func watchWrites(f *os.File) bool {
 
 	switch uint32(fs.Type) {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfs:
-		// A long write sets the time at the start. Seeking takes the file's lock, and so waits for the write to end.
-		_, _ = f.Seek(0, unix.SEEK_DATA)
-		return unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) == nil
+		return true
 	}
 	return false
 }

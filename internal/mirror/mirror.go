@@ -36,6 +36,8 @@ const (
 	maxPasses   = 5
 	shortEnough = 200 * time.Millisecond // another pass isn't worth it
 	roomStep    = 8 << 20                // bytes between calls of Room
+	worthAWait  = 32 << 20               // bytes that Finish would have to compare
+	fileCost    = 128 << 10              // bytes that can be compared in the time it takes to visit a file
 )
 
 // A Mirror copies a directory. A Mirror can be reused after any error, including a canceled context.
@@ -48,6 +50,14 @@ type Mirror struct {
 	Skip func(path string, info fs.FileInfo) bool
 	// Only, if not empty, is the only entry of the source that is copied. The directory's own attributes aren't.
 	Only string
+	// Stored, if not nil, reports whether the caller already has the content of a regular file's Version. The copy may
+	// then be a placeholder, which has the size and attributes, but only a hole. The answer must not change.
+	Stored func(path string, info fs.FileInfo) bool
+	// Stable, if not nil, is called by Finish for each regular file whose Version identifies the content that was copied
+	// or is stored.
+	Stable func(Version)
+
+	placeholders map[uint64]int64 // the blocks of the originals, by inode in the destination
 
 	from, to *safefs.Dir
 	root     node
@@ -65,7 +75,9 @@ type node struct {
 
 // New returns a Mirror between two directories, which the caller keeps open. Existing files in the destination are
 // compared, and then kept, changed or deleted.
-func New(from, to *safefs.Dir) *Mirror { return &Mirror{from: from, to: to} }
+func New(from, to *safefs.Dir) *Mirror {
+	return &Mirror{from: from, to: to, placeholders: map[uint64]int64{}}
+}
 
 // CatchUp copies in passes while the source is in use, until another pass wouldn't leave less for Finish.
 // The copy isn't consistent yet.
@@ -80,7 +92,7 @@ func (m *Mirror) CatchUp(ctx context.Context) error {
 		}
 
 		last = took
-		if i == 0 && p.recent { // what was written just before we began can be settled by the next pass
+		if i == 0 && p.recent > worthAWait { // what was written just before we began can be settled by the next pass
 			select {
 			case <-ctx.Done():
 			case <-time.After(settleTime - took):
@@ -103,17 +115,22 @@ type pass struct {
 	*Mirror
 	last    bool
 	began   time.Time
-	target  fileID            // of the destination, which is left out if it is inside of the source
-	linked  map[fileID]string // the first path of each file that has several
+	target  fileID               // of the destination, which is left out if it is inside of the source
+	linked  map[fileID]firstName // the first path of each file that has several
 	files   int
 	bytes   int64
-	recent  bool // some file had changed too recently to be settled
+	recent  int64 // bytes of the files that had changed too recently to be settled
 	buffers *buffers
+}
+
+type firstName struct {
+	path string
+	node *node
 }
 
 func (m *Mirror) run(ctx context.Context, last bool) (*pass, error) {
 	m.passes++
-	p := &pass{Mirror: m, last: last, began: time.Now(), linked: map[fileID]string{}, buffers: new(buffers)}
+	p := &pass{Mirror: m, last: last, began: time.Now(), linked: map[fileID]firstName{}, buffers: new(buffers)}
 	info, err := m.to.Lstat(".")
 	if err != nil {
 		return p, err
@@ -249,33 +266,51 @@ func (p *pass) entry(ctx context.Context, at place, n *node) error {
 
 	several := !info.IsDir() && stat(info).Nlink > 1
 	if first, ok := p.linked[s.fileID]; ok && several {
-		return p.link(at, n, first, s)
+		if err = p.link(ctx, at, n, first.path, info); err == nil {
+			p.reportStable(at, first.node, info)
+		}
+		return err
 	}
 	if !n.current || n.stamp != s {
-		err = p.update(ctx, at, n, info)
+		if err := p.update(ctx, at, n, info); err != nil {
+			return err
+		}
 	}
-	if err == nil && several {
-		p.linked[s.fileID] = at.rel
+	if several {
+		p.linked[s.fileID] = firstName{at.rel, n}
 		p.files += len(at.rel) / fileBytes
 	}
-	return err
+	p.reportStable(at, n, info)
+	return nil
+}
+
+func (p *pass) reportStable(at place, n *node, info fs.FileInfo) {
+	if p.last && p.Stable != nil && info.Mode().IsRegular() && n.current && n.stamp == stampOf(info) {
+		p.Stable(VersionOf(at.rel, info))
+	}
 }
 
 // link makes a name a hard link to a file that this pass has copied.
-func (p *pass) link(at place, n *node, first string, s stamp) error {
+func (p *pass) link(ctx context.Context, at place, n *node, first string, info fs.FileInfo) error {
 	want, err := p.to.Lstat(first)
 	if err != nil {
 		return err
 	}
 
-	*n = node{stamp: s}
-	if got, err := at.to.Lstat(at.name); err == nil && os.SameFile(got, want) {
-		return nil
+	*n = node{stamp: stampOf(info)}
+	if got, err := at.to.Lstat(at.name); err != nil || !os.SameFile(got, want) {
+		if err := at.to.RemoveAll(at.name); err != nil {
+			return err
+		}
+		if err := p.to.Link(first, at.rel); err != nil {
+			return err
+		}
 	}
-	if err := at.to.RemoveAll(at.name); err != nil {
-		return err
+
+	if _, ok := p.Placeholder(want); ok && !p.isStored(at.rel, info) { // it's only stored under its other names
+		return p.file(ctx, at, n, true)
 	}
-	return p.to.Link(first, at.rel)
+	return nil
 }
 
 func (p *pass) update(ctx context.Context, at place, n *node, info fs.FileInfo) error {

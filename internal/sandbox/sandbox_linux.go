@@ -15,6 +15,7 @@ import (
 // A Mount is a file or directory of the host in a sandbox.
 type Mount struct {
 	From, To string
+	Dir      *os.File // if not nil, the open directory is mounted, and From needn't be a trusted path
 	Writable bool
 	Device   bool // allows devices in the mount to be opened
 }
@@ -55,6 +56,20 @@ func Program(program string) []Mount {
 // the host, and so keeps no volume's image in use. root is any directory that no mount comes from. Enter needs root
 // privileges, and must be called within OnOwnThread.
 func Enter(root string, mounts []Mount) error {
+	trees := make([]int, len(mounts))
+	for i, m := range mounts {
+		if m.Dir == nil {
+			continue
+		}
+		// This only works in the namespace in which the directory was opened.
+		tree, err := unix.OpenTree(int(m.Dir.Fd()), "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH)
+		if err != nil {
+			return &fs.PathError{Op: "mount", Path: m.From, Err: err}
+		}
+		defer unix.Close(tree)
+		trees[i] = tree
+	}
+
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return os.NewSyscallError("unshare", err)
 	}
@@ -65,8 +80,14 @@ func Enter(root string, mounts []Mount) error {
 		return os.NewSyscallError("mount", err)
 	}
 
-	for _, m := range mounts {
-		if err := m.attach(filepath.Join(root, m.To)); err != nil {
+	for i, m := range mounts {
+		var err error
+		if m.Dir != nil {
+			err = m.attachTree(trees[i], filepath.Join(root, m.To))
+		} else {
+			err = m.attach(filepath.Join(root, m.To))
+		}
+		if err != nil {
 			return &fs.PathError{Op: "mount", Path: m.From, Err: err}
 		}
 	}
@@ -99,6 +120,20 @@ func (m Mount) attach(target string) error {
 	}
 	if err == nil {
 		err = unix.Mount(m.From, target, "", unix.MS_BIND, "")
+	}
+	if err == nil {
+		err = m.restrict(target)
+	}
+	return err
+}
+
+func (m Mount) attachTree(tree int, target string) error {
+	err := os.MkdirAll(target, 0o755)
+	if err == nil {
+		err = unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH)
+	}
+	if err == nil {
+		err = unix.Mount("", target, "", unix.MS_PRIVATE, "")
 	}
 	if err == nil {
 		err = m.restrict(target)

@@ -8,6 +8,7 @@ import (
 	"lattice/app"
 	"lattice/diagnose/alertrules"
 	"lattice/diagnose/doctor"
+	"lattice/diagnose/explain"
 	"lattice/internal/egress"
 	"lattice/node/leader/alerts"
 )
@@ -26,7 +27,7 @@ func (l *leader) openAlerts() (err error) {
 func (l *leader) observe() alertrules.Input {
 	in := alertrules.Input{
 		Now: time.Now(), Cells: l.sched.Cells(), Apps: l.sched.Statuses(), Tasks: l.sched.Tasks(), Volumes: l.sched.Volumes().List(),
-		Deploys: l.deploys.Deploys(""), Problems: doctorAPI{l}.Problems(),
+		Deploys: l.deploys.Deploys(""), Problems: doctorAPI{l}.Problems(), Requests: l.history.FailedRequests(explain.ErrorWindow),
 		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},
 	}
 	in.Brains, _ = l.quorum.Brains()

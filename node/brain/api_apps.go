@@ -162,14 +162,7 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 		return t, err
 	}
 
-	pin := s.l.images.Pin
-	if t.Build != nil && t.Build.Builder != "" {
-		if _, usual := buildpacks.FindBuilder(t.Build.Builder); usual || t.Build.Builder == s.l.cfg.CFBuilder {
-			pin = s.l.images.PinTrusted
-		}
-	}
-
-	spec, undo, err := pin(ctx, images.OwnerTask+t.Name, t.App)
+	spec, undo, err := s.pin(ctx, images.OwnerTask+t.Name, t)
 	if err != nil {
 		return t, err
 	}
@@ -192,6 +185,19 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	return t, nil
 }
 
+// pin is images.Images.Pin for a task.
+func (s tasksAPI) pin(ctx context.Context, owner string, t app.Task) (_ app.App, undo func(), _ error) {
+	if t.As != "" { // the scheduler adds the app's image, which is pinned
+		return t.App, func() {}, nil
+	}
+	if t.Build != nil && t.Build.Builder != "" {
+		if _, usual := buildpacks.FindBuilder(t.Build.Builder); usual || t.Build.Builder == s.l.cfg.CFBuilder {
+			return s.l.images.PinTrusted(ctx, owner, t.App)
+		}
+	}
+	return s.l.images.Pin(ctx, owner, t.App)
+}
+
 // CreateSchedule also pins the image, for all tasks of the schedule.
 func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Schedule, error) {
 	if err := s.l.checkEntry(ctx, x.Name, x.Task.App); err != nil {
@@ -201,7 +207,7 @@ func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Sched
 		return x, err
 	}
 
-	spec, undo, err := s.l.images.Pin(ctx, images.OwnerSchedule+x.Name, x.Task.App)
+	spec, undo, err := s.pin(ctx, images.OwnerSchedule+x.Name, x.Task)
 	if err != nil {
 		return x, err
 	}

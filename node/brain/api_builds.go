@@ -57,7 +57,7 @@ func (s buildsAPI) waitForContainer(ctx context.Context, name string) (app.Insta
 		case t.Build == nil:
 			return app.Instance{}, app.BuilderConfig{}, fmt.Errorf("build %s: %w", name, app.ErrNotFound)
 		case t.State == app.Completed:
-			return app.Instance{}, app.BuilderConfig{}, fmt.Errorf("build %s has already ended: %s: %w", name, t.Reason, app.ErrConflict)
+			return app.Instance{}, app.BuilderConfig{}, app.Conflict("build %s has already ended: %s", name, t.Reason)
 		}
 
 		target, err := execAPI{s.l.broker, s.l}.FindTask(name)

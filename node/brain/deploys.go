@@ -1,6 +1,7 @@
 package brain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -16,11 +17,21 @@ import (
 // openDeploys loads the deploys that the brain has run for users. serveAPI lets new deploys run.
 func (l *leader) openDeploys() (err error) {
 	l.deploys, err = deploys.Open(deploys.Config{
-		Dir: filepath.Join(l.cfg.DataDir, "deploys"), Disk: l.disk, Store: l.store, Apps: appsAPI{l.sched, l},
-		RestoreSecret: l.sched.RestoreSecret, GuardData: l.sched.GuardData,
-		Caller: l.directory.Caller, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
+		Dir: filepath.Join(l.cfg.DataDir, "deploys"), Disk: l.disk, Store: l.store, Apps: appsAPI{l.sched, l}, Snapshots: l.snapshots,
+		Term: l.store.Term(), Scheduler: l.sched, Registry: l.images.Registry, CheckApp: l.checkRestore, CheckSecret: l.checkSecretUsers,
+		Caller: l.directory.Caller, Users: l.directory.Users, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
 	})
+	if err == nil {
+		l.images.KeepFor(l.deploys)
+		l.snapshots.SetReleases(l.deploys)
+	}
 	return err
+}
+
+// checkRestore returns an error unless the principal of ctx can give an app an earlier state.
+func (l *leader) checkRestore(ctx context.Context, now, earlier app.App) error {
+	return cmp.Or(l.checkEntry(ctx, earlier.Name, earlier), l.checkNFSServers(ctx, earlier.Name, now.Volumes, earlier.Volumes),
+		l.images.CheckKept(ctx, earlier))
 }
 
 // serveDeploys lets deploys use the API until ctx or the term ends. stop interrupts them, and waits for that.

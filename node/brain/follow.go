@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/node/leader/deploys"
 	"lattice/node/leader/follow"
 )
 
@@ -13,9 +14,18 @@ import (
 func (l *leader) followTags(ctx context.Context) error {
 	f := follow.Follower{
 		Scheduler: l.sched, Images: l.images, Emit: l.journal.Emit, Log: l.log.With("part", "follow"),
-		Deploys: l.deploys.Deploys, Rights: l.followRights,
+		Deploys: l.deploys.Deploys, Release: l.releaseUpdate, Rights: l.followRights,
 	}
 	return f.Run(ctx)
+}
+
+// releaseUpdate is follow.Follower.Release.
+func (l *leader) releaseUpdate(ctx context.Context, a *app.App, v app.ImageVersion, apps []string, do func(context.Context) error) error {
+	who := app.PrincipalFromContext(ctx)
+	_, err := l.deploys.Change(ctx, deploys.Request{
+		Project: app.ProjectOf(a.Name), Name: a.ApplySet, User: who.Name, UserID: who.ID, Trigger: app.TriggerUpdate, Subject: v.String(),
+	}, apps, do)
+	return err
 }
 
 // followRights is follow.Follower.Rights.

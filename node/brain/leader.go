@@ -45,7 +45,6 @@ import (
 	"lattice/scheduler/placement"
 	"lattice/scheduler/webhook"
 	"lattice/store"
-	"lattice/store/volumebackup"
 	"lattice/web"
 )
 
@@ -139,6 +138,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		Brains:            l.brainsForPlans,
 		Joined:            l.joinedCells(),
 		EditedProjects:    l.editedProjects,
+		Rights:            l.directory.Resolve,
 		DefaultEgress:     l.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		Overcommit:        cfg.Overcommit,
@@ -312,7 +312,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 	defer endStreams()
 
 	log := l.log.With("part", "api")
-	handler := server.New(server.Config{
+	handler := server.New(l.deploys.Track(server.Config{
 		Snapshots: l.snapshots, Alerts: l.alerts, Repositories: l.repositories, WriteMetrics: l.writeMetricsFor,
 		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l},
 		Volumes: l.sched.Volumes(), VolumeTransfers: l.volumes,
@@ -323,13 +323,12 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Info: api.Info{
 			Version: l.version, Domain: l.cfg.Domain, RouterURL: l.ingress.HTTPURL(l.cfg.Domain), HTTPSURL: l.ingress.HTTPSURL(l.cfg.Domain),
 			AppsCA: string(l.appsCA.PEM()), Cluster: l.store.ID(), SSH: l.sshInfo(), ReservedPorts: l.reservedPorts(), RouterPorts: l.routerPorts(),
-			BackupsOn: map[bool]string{false: l.node}[volumebackup.IsShared(l.cfg.VolumeBackups)],
 		},
 		ExecSessions: execAPI{l.broker, l}, SSHKeys: access.SSHKeys{Keys: l.ssh.keys},
 		Events: l.journal, Routes: routesAPI{l}, CellRouters: routersAPI{l}, Doctor: doctorAPI{l}, Log: log, Done: streams,
 		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
 		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups,
-	})
+	}))
 	defer l.serveDeploys(ctx, handler)()
 
 	if l.cfg.CloudFoundry || l.cfg.Receptor {

@@ -20,7 +20,8 @@ func (l *leader) newPushes() *push.Server {
 			})
 		},
 		IsProject: func(name string) bool {
-			return slices.ContainsFunc(l.sched.Projects(), func(p app.Project) bool { return p.Name == name })
+			vars, _ := l.deploys.Variables(name) // a deploy reports the error
+			return len(vars.Values) > 0 || slices.ContainsFunc(l.sched.Projects(), func(p app.Project) bool { return p.Name == name })
 		},
 	})
 }

@@ -198,15 +198,18 @@ func (b *brain) group(n follower, debug *debuglog.Log, joined bool, ready func(R
 	return g
 }
 
-// waitForCell waits until instances can be placed on the cell of a single brain. A member of a group of brains doesn't
-// wait, because there may be no leader. The result is false if ctx is done first.
+// waitForCell waits until instances can be placed on the cell of a single brain, and for at most routesReadyTimeout until that cell has
+// reported what it runs. A member of a group of brains doesn't wait, because there may be no leader. The result is false if ctx is done
+// first.
 func (b *brain) waitForCell(ctx context.Context) bool {
 	isAlive := func(c app.Cell) bool { return c.ID == b.localCell && c.State == app.CellAlive }
+	began := time.Now()
 	for b.localCell != "" && b.quorum.Single() {
 		var changed <-chan struct{}
 		if l := b.leader.Load(); l != nil {
 			changed = l.sched.Changed()
-			if slices.ContainsFunc(l.sched.Cells(), isAlive) {
+			awaitsReport := slices.Contains(l.sched.CellsWithoutReport(), b.localCell) && time.Since(began) < routesReadyTimeout
+			if slices.ContainsFunc(l.sched.Cells(), isAlive) && !awaitsReport {
 				break
 			}
 		}

@@ -47,7 +47,7 @@ func (e execAPI) Open(ctx, in context.Context, o sessions.Spec) (sessions.Conn, 
 	}
 	if who.Deploy != nil { // the hooks of a commit run in this container
 		project := e.l.sched.Project(who.Deploy.Project)
-		if err := project.CheckRepository(who.Deploy.Repository, e.specOf(o.Target)); err != nil {
+		if err := project.CheckDeploy(*who.Deploy, e.specOf(o.Target)); err != nil {
 			return nil, err
 		}
 	}

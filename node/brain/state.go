@@ -86,6 +86,19 @@ func (l *leader) updateSettings(brain string, options map[string]string) (state.
 	})
 }
 
+// setOptions stores options of the cluster that the caller puts into effect without a new term. l.cfg keeps the old values.
+func (l *leader) setOptions(options map[string]string) error {
+	defer l.updateCopy()
+	l.shared.settingsMu.Lock()
+	defer l.shared.settingsMu.Unlock()
+
+	settings, err := state.SetOptions(l.store, options)
+	if err == nil {
+		l.settings = settings
+	}
+	return err
+}
+
 // openState loads the settings, and who may do what: the CAs, tokens, cells, users, logins and SSH keys.
 func (l *leader) openState() error {
 	err := state.Prepare(l.store, l.dir)
@@ -223,7 +236,15 @@ func (l *leader) applyOptions(brain string, options map[string]string) error {
 	if err != nil {
 		return err
 	}
-	if !maps.Equal(settings.Cluster, l.settings.Cluster) {
+
+	l.shared.settingsMu.Lock()
+	stored, err := state.ReadSettings(l.store) // setOptions may have run since
+	changed := !maps.Equal(stored.Cluster, l.settings.Cluster)
+	l.shared.settingsMu.Unlock()
+	if err != nil {
+		return err
+	}
+	if changed {
 		l.store.End(fmt.Errorf("the brain %s has changed the cluster's settings", brain))
 		return app.ErrNoLeader
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/node/leader/volumetransfer"
 	"lattice/node/replica/backup"
@@ -19,6 +21,7 @@ func (l *leader) openBackups() error {
 	place.Disk = l.disk
 	place.CacheDir = filepath.Join(l.cfg.DataDir, "backup-cache")
 	place.Log = log
+	place.Brain = l.node
 
 	repositories, err := volumebackup.Open(place, l.store)
 	if err != nil {
@@ -27,6 +30,7 @@ func (l *leader) openBackups() error {
 
 	l.backups, err = volumetransfer.OpenBackups(volumetransfer.BackupConfig{
 		Copier: l.volumes, Repositories: repositories, Store: l.store, Emit: l.journal.Emit, Log: log,
+		ResolveLocation: l.resolveBackupLocation,
 		WriteState: func(ctx context.Context, w io.Writer) ([]string, error) {
 			return backup.WriteState(ctx, l.cfg, l.version, l.store.Snapshot, w)
 		},
@@ -34,15 +38,30 @@ func (l *leader) openBackups() error {
 	return err
 }
 
+// resolveBackupLocation implements volumetransfer.BackupConfig.ResolveLocation.
+func (l *leader) resolveBackupLocation(r api.BackupLocationRequest) (volumebackup.Config, func() error, error) {
+	options := backup.LocationOptions(volumebackup.Config{
+		Location: r.Location, S3Endpoint: r.S3Endpoint, S3Credentials: r.S3Credentials, SFTPKey: r.SFTPKey, SFTPKnownHosts: r.SFTPKnownHosts,
+	})
+	given := maps.Clone(options)
+	maps.DeleteFunc(given, func(_, value string) bool { return value == "" })
+
+	cfg, err := l.shared.own.WithClusterOptions(given)
+	if err != nil {
+		return volumebackup.Config{}, nil, app.Invalid("%v", err)
+	}
+	return backup.Location(cfg), func() error { return l.setOptions(options) }, nil
+}
+
 // checkVolumeBackups warns if backups of volumes stay on the disk of whichever brain leads when they are made.
 func (l *leader) checkVolumeBackups() []app.Finding {
-	if brains, _ := l.quorum.Brains(); len(brains) < 2 || len(l.sched.Volumes().List()) == 0 || volumebackup.IsShared(l.cfg.VolumeBackups) {
+	if brains, _ := l.quorum.Brains(); len(brains) < 2 || len(l.sched.Volumes().List()) == 0 || l.backups.OnBrain() == "" {
 		return nil
 	}
 	return []app.Finding{{
 		Check: "volume backups", State: app.FindingWarning,
 		Message: fmt.Sprintf("each backup is only in %s on the brain that led when it was made, and only the leader's are listed",
-			l.cfg.VolumeBackups),
-		Fix: "give every brain --volume-backups with S3, SFTP or a network file system, and copy the existing files there",
+			l.backups.Status().Location),
+		Fix: "move them to S3, SFTP or a network file system with 'ltc volumes backups location LOCATION'",
 	}}
 }

@@ -67,7 +67,16 @@ func Down(ctx context.Context, cfg config.Common, deleteData bool, log *slog.Log
 	}
 
 	say("deleting %s", cfg.DataDir)
-	return errors.Join(err, os.RemoveAll(cfg.DataDir))
+	return errors.Join(err, removeDataDir(cfg.DataDir))
+}
+
+// removeDataDir deletes a directory. If it's the mount point of a disk, it's only emptied.
+func removeDataDir(dir string) error {
+	err := os.RemoveAll(dir)
+	if left, readErr := os.ReadDir(dir); errors.Is(err, syscall.EBUSY) && readErr == nil && len(left) == 0 {
+		return nil
+	}
+	return err
 }
 
 // stopProcess stops the process that uses the data directory, and kills it if

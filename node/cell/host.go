@@ -97,12 +97,11 @@ func Containerd(
 		return Host{}, err
 	}
 
-	key, err := openKey(dir(cfg.Common, "grants.key"), log)
+	issuer, err := openIssuer(cfg.Common, log)
 	if err != nil {
 		return Host{}, err
 	}
 
-	issuer := &grants.Issuer{Key: key, Own: []string{cfg.DataDir, cfg.StateDir}}
 	net, err := network.Open(network.Config{
 		Name: installationID(cfg.Common), Dir: dir(cfg.Common, "network"), Log: log.With("part", "network"),
 	})

@@ -23,6 +23,9 @@ func (c *Cell) openLeases() {
 		Cell: c.cfg.ID, File: c.dir("leases.json"), Peers: c.peers, Log: c.log.With("part", "leases"), Changed: c.reportSoon,
 		Duration: c.cfg.LeaseDuration, Now: c.uptime,
 		Enforce: func() (map[string]bool, error) { return c.agent.EnforceLeases() },
+		InSync: func(id string, epoch uint64, maxLag time.Duration) app.InSyncCopies {
+			return c.copies.InSync(id, epoch, maxLag)
+		},
 		Settled: func(id string, fence uint64) bool { // from then on, they neither take nor delete snapshots
 			v, ok := c.volumes.DesiredFor(id)
 			return ok && v.Fence == fence

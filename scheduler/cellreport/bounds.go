@@ -41,6 +41,8 @@ var limits = map[string]limit{
 	"HostStatus.InodesFree":  {exempt: true},
 
 	"AttemptStatus.Result": {length: 2 * app.MaxResultBytes}, // so that a task with a result that is too long still fails
+	"Baseline.HTTP":        {length: app.MaxListeners},
+	"Baseline.Ports":       {length: app.MaxListeners},
 	"CellReport.Problems":  {length: app.MaxProblems},
 	"HostStatus.Warnings":  {length: 100},
 	"Instance.ClosedPorts": {length: app.MaxPorts},

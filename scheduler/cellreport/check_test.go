@@ -138,19 +138,22 @@ func TestRouterCantCancelTheRequestsOfOthers(t *testing.T) {
 var decided = map[reflect.Type]struct{ checked, own string }{
 	reflect.TypeFor[wire.CellReport](): {
 		checked: "Cell Instances Strays Volumes Problems Tunnel",
-		own: "Images HostStatus Snapshots NoSnapshots HostResources KeepsContainers Node Checksum Usage " +
+		own: "Images HostStatus Snapshots NoSnapshots HostResources KeepsContainers Node Checksum Usage DiskFault " +
 			"Fences Leases Lapses", // only read from the cells that a volume's record names
 	},
 	reflect.TypeFor[app.Instance](): {
 		checked: "ID App Index Revision Cell State Stray IP Host Ports Task",
 		own: "GUID Since Unready Draining Stopping NotListening Health PausedFor Sleep HookFailure OpenRequests DrainUntil Crashes Reason " +
-			"Cause RetryAt Pull MemoryMB DiskMB Listeners ClosedPorts MemoryBytes CPUPercent DiskBytes ContainerStatus",
+			"Cause RetryAt Pull MemoryMB DiskMB Listeners ClosedPorts MemoryBytes CPUPercent DiskBytes ContainerStatus Settling Survey " +
+			"RecentFailures NoClients",
 	},
-	reflect.TypeFor[app.ReportedVolume](): {checked: "ID VolumeKey Image", own: "Bytes Problem CopyProblems Conflicts"},
-	reflect.TypeFor[app.VolumeImage]():    {checked: "Epoch Live", own: "Snapshots CurrentAt ImageBytes"},
-	reflect.TypeFor[app.Problem]():        {checked: "Project Rule Command", own: "What Error Since Cell Apps Advice"},
-	reflect.TypeFor[app.Tunnel]():         {checked: "PublicKey", own: "Endpoint Blocked"},
-	reflect.TypeFor[wire.RouterReport]():  {own: "Cell Version Draining Stats Tunnels Brain"}, // Brain is only read from brains
+	reflect.TypeFor[app.ReportedVolume](): {
+		checked: "ID VolumeKey Image", own: "Bytes Problem CopyProblems Conflicts Unwritable WritesEndedAt",
+	},
+	reflect.TypeFor[app.VolumeImage]():   {checked: "Epoch Live", own: "Snapshots CurrentAt ImageBytes"},
+	reflect.TypeFor[app.Problem]():       {checked: "Project Rule Command", own: "What Error Since Cell Apps Advice"},
+	reflect.TypeFor[app.Tunnel]():        {checked: "PublicKey", own: "Endpoint Blocked"},
+	reflect.TypeFor[wire.RouterReport](): {own: "Cell Version Draining Stats Tunnels Brain"}, // Brain is only read from brains
 }
 
 func TestEveryReportedFieldIsDecided(t *testing.T) {

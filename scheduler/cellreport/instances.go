@@ -39,7 +39,7 @@ func (o *Objections) checkInstances(r wire.CellReport, given Given) []app.Instan
 			fault = "belongs to another cell"
 		case known && (in.App != placed.App || in.Index != placed.Index || isTask != placed.IsTask):
 			fault = "has the ID of another instance"
-		case known && placed.Revision != 0 && in.Revision > placed.Revision:
+		case known && placed.Revision != 0 && in.Revision > placed.Revision && !in.Stray: // an adoption can change the number
 			fault = "has a newer revision than the cell was given"
 		case !known && !hasValidName:
 			fault = "has an invalid ID, name or index"

@@ -44,6 +44,7 @@ type cellCapacity struct {
 	starting    int
 	startingUse app.Resources // the part of Used that belongs to starting instances
 	tasks       int
+	pressure    diskPressure
 	movingAway  int // instances that are being moved because the cell is draining
 }
 
@@ -59,7 +60,7 @@ type reservation struct {
 func newClusterCapacity(cells []app.Cell, o Options) *clusterCapacity {
 	cluster := &clusterCapacity{Options: o, byID: make(map[string]*cellCapacity, len(cells)), startingByProject: map[string]int{}}
 	for _, c := range cells {
-		cell := &cellCapacity{Cell: c}
+		cell := &cellCapacity{Cell: c, pressure: pressureOf(c.HostStatus, 0)}
 		cell.Used = app.Resources{}
 		cluster.cells = append(cluster.cells, cell)
 		cluster.byID[c.ID] = cell
@@ -127,7 +128,7 @@ func (cc *clusterCapacity) startLimitReached() bool {
 
 // schedulable reports whether the cell takes new instances.
 func (c *cellCapacity) schedulable() bool {
-	return c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported()
+	return c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken()
 }
 
 // load returns the load of a cell, in which starting instances count 1+startingWeight

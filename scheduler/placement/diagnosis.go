@@ -79,6 +79,8 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 			why = "is dead|are dead"
 		case !cell.Protocol.IsSupported():
 			why = "must be upgraded|must be upgraded"
+		case cell.DiskFault.IsBroken():
+			why = "has a failed disk|have failed disks"
 		case cell.Draining:
 			why = "is draining|are draining"
 		case cc.unfitFor[cell.index] != "":

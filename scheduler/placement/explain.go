@@ -20,7 +20,7 @@ func NewExplainer(cells []app.Cell) *Explainer {
 	e := &Explainer{zones: map[string]string{}, counts: map[[2]string]int{}}
 	for _, c := range cells {
 		e.zones[c.ID] = c.Zone
-		if c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported() {
+		if c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported() && !c.DiskFault.IsBroken() {
 			e.candidates = append(e.candidates, c)
 		}
 	}

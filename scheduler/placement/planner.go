@@ -216,7 +216,7 @@ func (p *Planner) SetCells(cells []app.Cell, drains map[string]app.CellDrain) {
 func (p *Planner) cellChanged(c app.Cell) bool {
 	cell := p.capacity.byID[c.ID]
 	return cell == nil || cell.State != c.State || cell.Draining != c.Draining || cell.Zone != c.Zone || cell.Capacity != c.Capacity ||
-		cell.Platform != c.Platform ||
+		cell.Platform != c.Platform || cell.pressure != pressureOf(c.HostStatus, 0) || cell.DiskFault.Kind != c.DiskFault.Kind ||
 		cell.AllowsPrivileged != c.AllowsPrivileged || !cell.SameLabels(&c) || !cell.HostResources.Equal(c.HostResources)
 }
 

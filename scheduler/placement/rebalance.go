@@ -106,7 +106,7 @@ func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapaci
 	defer r.capacity.end()
 
 	to = r.capacity.best(from)
-	if to == nil || to == from {
+	if to == nil || to == from || to.pressure == diskFull {
 		return nil, ""
 	}
 
@@ -198,7 +198,7 @@ func (r *rebalancer) emptierCell(state *appState, inst *Instance) *cellCapacity 
 	defer r.capacity.end()
 
 	to := r.capacity.best(from)
-	if to == nil || to == from {
+	if to == nil || to == from || to.pressure == diskFull || to.pressure > from.pressure {
 		return nil
 	}
 

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,18 +9,28 @@ import (
 	"lattice/app"
 )
 
-// The cost of placing an instance on a cell is a single number, compared from the highest bits: the instances of the
-// same app there (for a task: the tasks), then the preferred labels that the cell lacks, then the load.
+// The cost of placing an instance on a cell is a single number, compared from the highest bits: a full disk, the instances of the
+// same app there (for a task: the tasks), the preferred labels that the cell lacks, a disk that is low on space, and the load.
 const (
-	loadBits = 40
-	missBits = 4 // of unmet preferences
+	loadBits = 40 // with lowDiskCost
+	missBits = 4  // of unmet preferences
 	maxMiss  = 1<<missBits - 1
-	maxLoad  = 1<<loadBits - 1
-	maxCount = 1<<(63-loadBits-missBits) - 1
+	maxLoad  = lowDiskCost - 1
+	maxCount = 1<<(62-loadBits-missBits) - 1
+
+	lowDiskCost  = 1 << (loadBits - 1)
+	fullDiskCost = 1 << 62
 )
 
-func cellCost(count, miss int, load uint64) uint64 {
-	return uint64(min(count, maxCount))<<(loadBits+missBits) | uint64(min(miss, maxMiss))<<loadBits | min(load, maxLoad)
+func cellCost(count, miss int, load uint64, disk diskPressure) uint64 {
+	cost := uint64(min(count, maxCount))<<(loadBits+missBits) | uint64(min(miss, maxMiss))<<loadBits | min(load, maxLoad)
+	switch disk {
+	case diskLow:
+		cost |= lowDiskCost
+	case diskFull:
+		cost |= fullDiskCost
+	}
+	return cost
 }
 
 // A cellSelector finds the best cell for each instance, one app at a time: begin, best and assign for each instance,
@@ -234,7 +245,7 @@ func (c *cellSelector) costNode(v *candidateCells, cell *cellCapacity) costNode 
 	case v.tasks:
 		count = cell.tasks
 	}
-	return costNode{cellCost(count, int(v.unmetPreferences[cell.index]), c.capacity.load(cell)), c.capacity.free(cell)}
+	return costNode{cellCost(count, int(v.unmetPreferences[cell.index]), c.capacity.load(cell), cell.pressure), c.capacity.free(cell)}
 }
 
 func (c *cellSelector) currentNode(cell *cellCapacity) costNode {
@@ -264,7 +275,7 @@ func (c *cellSelector) refresh(cell *cellCapacity) bool {
 
 // best returns the cell with the lowest cost in the zones that have the fewest instances of the app and room for
 // another instance, or nil. If old is not nil, the new instance replaces an instance on that cell, which is then not
-// counted.
+// counted. A cell with a full disk is the last resort, in any zone.
 func (c *cellSelector) best(old *cellCapacity) *cellCapacity {
 	if old != nil && c.perCell[old.index] > 0 {
 		c.perCell[old.index]--
@@ -286,15 +297,22 @@ func (c *cellSelector) best(old *cellCapacity) *cellCapacity {
 		return cell
 	}
 
+	var lastResort *cellCapacity
 	for level := int32(-1); ; {
 		next, found := c.nextZoneCount(level, need)
+		if !found && lastResort != nil {
+			return c.preferImage(lastResort, need)
+		}
 		if !found {
 			c.exhausted = c.exhausted || old == nil
 			return nil
 		}
-		if cell := c.bestOfZones(next, need); cell != nil {
+
+		cell := c.bestOfZones(next, need)
+		if cell != nil && cell.pressure != diskFull {
 			return c.preferImage(cell, need)
 		}
+		lastResort = cmp.Or(lastResort, cell)
 		level = next
 	}
 }
@@ -351,7 +369,7 @@ func (c *cellSelector) bestOfZones(level int32, need resourceVector) *cellCapaci
 		cost := t.nodes[c.candidates.leaves[cell.index]].cost
 		containers := c.capacity.zones[z].containers
 		if c.capacity.Pack {
-			cost = 0 // fill cells one by one, but spread over the zones
+			cost &= fullDiskCost // fill cells one by one, but spread over the zones
 		}
 		if best == nil || cost < lowest || (cost == lowest && containers < fewest) {
 			best = cell

@@ -189,6 +189,10 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 		return nil, rejection{
 			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which does not answer: it waits for the cell", volume, cell),
 		}
+	case target.DiskFault.IsBroken():
+		return nil, rejection{
+			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, whose disk has failed: 'ltc volumes' says what helps", volume, cell),
+		}
 	case target.Draining && p.volumeNotes[volume].isDrained() && pending.app != nil && pending.oldInstance == nil &&
 		pending.spec.UnmetConstraint(target.Cell) == "" && p.capacity.free(target).covers(toVector(pending.spec.Resources())):
 		return target, rejection{} // stopped for a failed move, and must not stay down until a move works

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
-	"time"
 
 	"lattice/app"
 )
@@ -14,20 +13,8 @@ import (
 // witnessCount is how many cells grant leases for a volume. One is enough to go on, and a failover needs both.
 const witnessCount = 2
 
-// CurrentAt returns the time up to which a cell's copy has all data of the group, by the brain's clock. The zero time
-// means that the copy is incomplete.
-func (g VolumeGroup) CurrentAt(cell string) (oldest time.Time) {
-	for _, v := range g.existing() {
-		image := v.ImageOn(cell)
-		if image == nil || image.Live || image.CurrentAt.IsZero() {
-			return time.Time{}
-		}
-		if oldest.IsZero() || image.CurrentAt.Before(oldest) {
-			oldest = image.CurrentAt
-		}
-	}
-	return g.Cells[cell].BrainTime(oldest)
-}
+// maxStuckCopies is the number of stuck copies at which no further cell is tried, because the fault is probably the primary's.
+const maxStuckCopies = 3
 
 // existing returns the volumes that any cell has created.
 func (g VolumeGroup) existing() []Volume {
@@ -56,16 +43,43 @@ func (g VolumeGroup) canRun(c VolumeCell) bool {
 
 func (g VolumeGroup) fits(cell string) bool { return g.Fits == nil || g.Fits(cell) }
 
-// hasRoom reports whether a cell has a copy already, or room for one.
-func (g VolumeGroup) hasRoom(c VolumeCell) bool {
-	var need int64
+// MissingBytes estimates how much more of a cell's disk a copy of the group takes until it's complete.
+func (g VolumeGroup) MissingBytes(cell string) (bytes int64) {
 	for _, v := range g.Volumes {
-		if r := v.On[v.Cell]; r != nil && v.On[c.ID] == nil {
-			need += r.Bytes
+		has := cmp.Or(v.ImageOn(cell), &app.VolumeImage{})
+		if r := v.On[v.Cell]; r != nil && len(has.Snapshots) == 0 {
+			size := max(r.Bytes, cmp.Or(r.Image, &app.VolumeImage{}).ImageBytes)
+			bytes += max(0, size-has.ImageBytes)
 		}
 	}
-	host := c.Report.HostStatus
-	return host == nil || need == 0 || need>>20 < int64(host.DiskFreeMB-host.DiskTotalMB/20)
+	return bytes
+}
+
+// pressureWithCopy returns how full a cell's disk would be with a complete copy.
+func (g VolumeGroup) pressureWithCopy(c VolumeCell) diskPressure {
+	if slices.Contains(g.listed(copiesOf), c.ID) {
+		return pressureOf(c.Report.HostStatus, g.MissingBytes(c.ID))
+	}
+	return pressureOf(c.Report.HostStatus, g.MissingBytes(c.ID)+c.IncomingBytes)
+}
+
+// CopyProblem returns why the copy of v on a cell isn't being updated, according to that cell or the primary, or "".
+func (v Volume) CopyProblem(cell string) string {
+	none := &app.ReportedVolume{}
+	return cmp.Or(cmp.Or(v.On[cell], none).Problem, cmp.Or(v.On[v.Cell], none).CopyProblems[cell])
+}
+
+func (g VolumeGroup) copyProblem(cell string) (problem string) {
+	for _, v := range g.Volumes {
+		problem = cmp.Or(problem, v.CopyProblem(cell))
+	}
+	return problem
+}
+
+// isStuck reports whether a cell is up, but its copy is behind because updates fail. Age alone doesn't count: every copy is old after
+// an outage, and a replacement wouldn't be faster than a slow one.
+func (g VolumeGroup) isStuck(cell string) bool {
+	return g.Cells[cell].isUp() && g.copyProblem(cell) != "" && !g.isCurrent(cell) && g.WriteProblem() == ""
 }
 
 // scatter orders cells differently for each group, so that copies spread over them without being counted.
@@ -81,8 +95,12 @@ func (g VolumeGroup) scatter(a, b string) int {
 // A copyCandidate is a cell with the facts that count in choosing copies.
 type copyCandidate struct {
 	VolumeCell
-	runs, listed, current, hasData, hasRoom bool
+	runs, listed, current, stuck, hasData bool
+	pressure                              diskPressure // with the copy
 }
+
+// works reports whether the cell is likely to keep a copy current.
+func (c copyCandidate) works() bool { return !c.stuck && (c.current || c.pressure != diskFull) }
 
 // copyCandidates returns the cells that can have a copy, or that have one and may be back soon.
 func (g VolumeGroup) copyCandidates() (all []copyCandidate) {
@@ -90,49 +108,98 @@ func (g VolumeGroup) copyCandidates() (all []copyCandidate) {
 	for id, c := range g.Cells {
 		has := slices.Contains(listed, id)
 		if id != g.Primary() && !c.Draining && !g.hasRival(id) && (c.CanKeepCopies() || (has && !c.isUp() && !c.Gone)) {
-			all = append(all, copyCandidate{c, g.canRun(c), has, has && g.isCurrent(id), g.hasData(id), g.hasRoom(c)})
+			all = append(all, copyCandidate{
+				VolumeCell: c, runs: g.canRun(c), listed: has, current: has && g.isCurrent(id), stuck: has && g.isStuck(id),
+				hasData: g.hasData(id), pressure: g.pressureWithCopy(c),
+			})
 		}
 	}
 	return all
 }
 
-// best returns the index of the best candidate. zones are the zones that have the data already.
-func (g VolumeGroup) best(all []copyCandidate, zones []string) int {
+// rank sorts candidates, the best first. zones are the zones that have the data already.
+func (g VolumeGroup) rank(all []copyCandidate, zones []string) {
 	order := g.listed(copiesOf)
-	best := slices.MinFunc(all, func(a, b copyCandidate) int {
-		if c := cmp.Or(preferring(a.runs, b.runs), preferring(a.listed, b.listed), preferring(a.current, b.current)); c != 0 {
+	slices.SortFunc(all, func(a, b copyCandidate) int {
+		c := cmp.Or(preferring(a.works(), b.works()), preferring(a.runs, b.runs),
+			preferring(a.listed, b.listed), preferring(a.current, b.current))
+		if c != 0 {
 			return c
 		}
 		if a.listed { // the older copy, so that a first copy isn't begun again and again
 			return cmp.Compare(slices.Index(order, a.ID), slices.Index(order, b.ID))
 		}
-		return cmp.Or(preferring(a.hasRoom, b.hasRoom), preferring(a.hasData, b.hasData),
+		return cmp.Or(cmp.Compare(a.pressure, b.pressure), preferring(a.hasData, b.hasData),
 			preferring(!slices.Contains(zones, a.Zone), !slices.Contains(zones, b.Zone)), g.scatter(a.ID, b.ID))
 	})
-	return slices.IndexFunc(all, func(c copyCandidate) bool { return c.ID == best.ID })
 }
 
-// chooseCopies returns the cells that should have a copy. The choice only changes for a reason: a cell is gone, is
-// draining, or can't run the instances while another cell can. A copy that is replaced stays until all others are
-// current.
+// suitsExtraCopy reports whether a cell should have a copy that isn't required. It takes more room to get one than to keep it.
+func (c copyCandidate) suitsExtraCopy() bool {
+	if c.listed {
+		return !c.stuck || c.pressure != diskFull
+	}
+	return c.runs && c.pressure == diskRoomy
+}
+
+// bestCopies returns the best cells for copies, which may be too few. If possible, the instances fit on the first.
+func (g VolumeGroup) bestCopies() (chosen []string) {
+	candidates := g.copyCandidates()
+	stuck := 0
+	for _, c := range candidates {
+		stuck += toInt(c.stuck)
+	}
+	if stuck >= maxStuckCopies {
+		candidates = slices.DeleteFunc(candidates, func(c copyCandidate) bool { return !c.listed })
+	}
+
+	zones := []string{g.Cells[g.Primary()].Zone}
+	for len(chosen) < g.Copies+toInt(g.ExtraCopy) && len(candidates) > 0 {
+		g.rank(candidates, zones)
+		i := 0
+		if len(chosen) == 0 {
+			i = max(0, slices.IndexFunc(candidates, func(c copyCandidate) bool { return c.works() && c.runs && g.fits(c.ID) }))
+		} else if len(chosen) == g.Copies {
+			i = slices.IndexFunc(candidates, copyCandidate.suitsExtraCopy)
+		}
+		if i < 0 {
+			break
+		}
+
+		chosen = append(chosen, candidates[i].ID)
+		zones = append(zones, candidates[i].Zone)
+		candidates = slices.Delete(candidates, i, i+1)
+	}
+	return chosen
+}
+
+// suitsAppBetter reports whether bestCopies would prefer a cell to one of best if that cell had no stuck copy.
+func (g VolumeGroup) suitsAppBetter(cell string, best []string) bool {
+	if len(best) == 0 || !g.isUsable(cell) {
+		return false
+	}
+	return slices.ContainsFunc(best, func(other string) bool { return !g.isUsable(other) }) || (g.fits(cell) && !g.fits(best[0]))
+}
+
+// chooseCopies returns the cells that should have a copy. The choice only changes for a reason: a cell is gone or draining, or it
+// can't update its copy or run the instances while another cell can. A copy that is replaced stays until all others are current.
 func (g VolumeGroup) chooseCopies() (chosen []string) {
 	listed := g.listed(copiesOf)
-	primary := g.Cells[g.Primary()]
-	if g.Copies > 0 && primary.Report.Snapshots {
-		candidates := g.copyCandidates()
-		zones := []string{primary.Zone}
-		for len(chosen) < g.Copies && len(candidates) > 0 {
-			i := g.best(candidates, zones)
-			chosen = append(chosen, candidates[i].ID)
-			zones = append(zones, candidates[i].Zone)
-			candidates = slices.Delete(candidates, i, i+1)
-		}
+	if g.Copies > 0 && g.Cells[g.Primary()].Report.Snapshots {
+		chosen = g.bestCopies()
 	}
-	if len(chosen) < g.Copies || slices.ContainsFunc(chosen, func(cell string) bool { return !g.isCurrent(cell) }) {
-		for _, cell := range listed {
-			if g.hasData(cell) || !g.Cells[cell].isUp() {
-				chosen = Union(chosen, []string{cell})
-			}
+
+	unfinished := len(chosen) < g.Copies || slices.ContainsFunc(chosen, func(cell string) bool { return !g.isCurrent(cell) })
+	best := chosen
+	for _, cell := range listed {
+		c := g.Cells[cell]
+		mayHaveData := g.hasData(cell) || !c.isUp()
+		// A stuck copy stays even if it's empty, or its cell would be chosen again. An extra copy that is away only needs the changes
+		// when it's back.
+		awaitsReplacement := unfinished && (mayHaveData || g.isStuck(cell))
+		isExtra := g.ExtraCopy && len(chosen) == g.Copies && !c.isUp() && !c.Draining
+		if awaitsReplacement || isExtra || (g.isStuck(cell) && g.suitsAppBetter(cell, best)) {
+			chosen = Union(chosen, []string{cell})
 		}
 	}
 
@@ -190,7 +257,9 @@ func (g VolumeGroup) chooseWitnesses(copies []string) []string {
 		return nil
 	}
 
-	works := func(c VolumeCell) bool { return c.CanKeepCopies() || (!c.isUp() && !c.isDead()) }
+	works := func(c VolumeCell) bool {
+		return c.CanKeepCopies() || (!c.isUp() && !c.isDead() && !c.DiskFault.IsBroken())
+	}
 	slices.SortFunc(all, func(a, b VolumeCell) int {
 		return cmp.Or(preferring(works(a), works(b)), preferring(!a.Draining, !b.Draining),
 			preferring(slices.Contains(copies, a.ID), slices.Contains(copies, b.ID)),
@@ -233,6 +302,8 @@ func (g VolumeGroup) withWitnesses(v app.StoredVolume, witnesses []string) app.S
 // CheckTarget returns why the group's images can't be moved to a cell, or nil.
 func (g VolumeGroup) CheckTarget(cell string) error {
 	switch c := g.Cells[cell]; {
+	case c.DiskFault.Kind != "":
+		return errors.New(c.DiskFault.Text(cell))
 	case !c.isUp():
 		return fmt.Errorf("cell %s doesn't answer", cell)
 	case !c.Report.Snapshots:
@@ -253,10 +324,20 @@ func (g VolumeGroup) CheckTarget(cell string) error {
 // MoveTarget returns the cell to which a drain should move the group, preferring a cell with a copy.
 func (g VolumeGroup) MoveTarget() (string, error) {
 	all := slices.DeleteFunc(g.copyCandidates(), func(c copyCandidate) bool {
-		return g.CheckTarget(c.ID) != nil || !c.hasRoom || !g.fits(c.ID)
+		return g.CheckTarget(c.ID) != nil || c.pressure == diskFull || !g.fits(c.ID)
 	})
 	if len(all) == 0 {
 		return "", errors.New("no other cell supports snapshots, has room for the volume, and can run its instances")
 	}
-	return all[g.best(all, nil)].ID, nil
+	g.rank(all, nil)
+	return all[0].ID, nil
+}
+
+// OnwardTarget returns the cell to which the group should move because its instances don't fit where it has failed over, or "".
+func (g VolumeGroup) OnwardTarget() string {
+	if !g.Unplaced || !g.isSettled() || g.fits(g.Primary()) {
+		return ""
+	}
+	to, _ := g.MoveTarget() // without one, the instances say what they wait for
+	return to
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -67,8 +68,8 @@ func (g VolumeGroup) PlanFailover(to string) (app.VolumeFailover, error) {
 
 // planFailover is PlanFailover limited to candidates, and may modify that slice.
 func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFailover, error) {
-	f := app.VolumeFailover{From: g.Primary()}
-	if g.hasPrimary() {
+	f := app.VolumeFailover{From: g.Primary(), Cause: g.WriteProblem()}
+	if g.hasPrimary() && f.Cause == "" {
 		return f, fmt.Errorf("its cell %s is up: 'ltc volumes move %s --to CELL' moves it without a loss", f.From, g.Volumes[0].VolumeKey)
 	}
 
@@ -79,20 +80,15 @@ func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFai
 		return f, g.whyNoCopy(to)
 	}
 
-	usable := func(cell string) bool { return !g.Cells[cell].Draining && g.canRun(g.Cells[cell]) }
-	f.To = slices.MinFunc(cells, func(a, b string) int {
-		return cmp.Or(preferring(usable(a), usable(b)), preferring(g.fits(a), g.fits(b)),
-			compareSets(g.newestSet(a), g.newestSet(b)), g.scatter(a, b))
-	})
-
+	f.To = g.failoverTarget(cells)
 	set := g.newestSet(f.To)
 	f.Snapshot = set.Name
-	f.CurrentAt = g.CurrentAt(f.To)
-	if f.CurrentAt.IsZero() || !set.ofEpoch {
-		f.CurrentAt = set.At
-	}
+	f.CurrentAt = g.failoverTime(f.To)
 
-	if at, _ := g.leaseEnd(); !at.IsZero() {
+	if f.Cause != "" {
+		f.LostAt = g.writesEndedAt()
+		f.Stops = !f.LostAt.IsZero()
+	} else if at, _ := g.leaseEnd(); !at.IsZero() {
 		f.LostAt = at
 		f.Stops = true
 		// The cell may have worked until the next report was due.
@@ -106,17 +102,69 @@ func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFai
 	if !set.ofEpoch {
 		f.Warnings = append(f.Warnings, "The copy is from before the last rollback, move or failover.")
 	}
-	if !usable(f.To) {
+	if !g.isUsable(f.To) {
 		f.Warnings = append(f.Warnings,
 			fmt.Sprintf("The instances can't run on cell %s: it's draining, their rules exclude it, or it lacks their host paths.", f.To))
 	} else if !g.fits(f.To) {
-		f.Warnings = append(f.Warnings, fmt.Sprintf("Cell %s lacks the memory or CPU for the instances, so they will wait for room.", f.To))
+		f.Warnings = append(f.Warnings, fmt.Sprintf("Cell %s lacks the memory, CPU or disk for the instances, "+
+			"so they will wait until it has room, or until the volume has moved on to a cell that does.", f.To))
+	}
+	if f.Cause != "" && !g.Cells[f.From].DiskFault.IsBroken() {
+		f.Warnings = append(f.Warnings, fmt.Sprintf("Cell %s may still be able to hand the data over: "+
+			"'ltc volumes move %s --to %s' would lose nothing.", f.From, g.Volumes[0].VolumeKey, f.To))
 	}
 	if g.checkLease() != nil && !g.Cells[f.From].isUp() {
 		f.Warnings = append(f.Warnings, fmt.Sprintf("If the machine of cell %s still runs, nothing stops its instances until it's back. "+
 			"They get no requests from the rest of the cluster, but switch it off if you can.", f.From))
 	}
 	return f, nil
+}
+
+// isUsable reports whether the instances may start on a cell, whatever room it has.
+func (g VolumeGroup) isUsable(cell string) bool {
+	return !g.Cells[cell].Draining && g.canRun(g.Cells[cell])
+}
+
+// failoverTarget returns the best of the cells with a complete copy. Room only decides between copies that are about equally new,
+// because the group can move on afterwards without a loss.
+func (g VolumeGroup) failoverTarget(cells []string) string {
+	byRules := func(a, b string) int {
+		return cmp.Or(preferring(g.isUsable(a), g.isUsable(b)), preferring(g.isRecent(a), g.isRecent(b)),
+			preferring(g.newestSet(a).ofEpoch, g.newestSet(b).ofEpoch))
+	}
+	byAge := func(a, b string) int { return cmp.Or(compareSets(g.newestSet(a), g.newestSet(b)), g.scatter(a, b)) }
+	newest := slices.MinFunc(cells, func(a, b string) int { return cmp.Or(byRules(a, b), byAge(a, b)) })
+
+	startsAtOnce := func(cell string) bool {
+		isClose := g.newestSet(cell).Name == g.newestSet(newest).Name || g.failoverTime(newest).Sub(g.failoverTime(cell)) <= 2*app.CopyInterval
+		return isClose && g.fits(cell) && !g.Cells[cell].isFull()
+	}
+	return slices.MinFunc(cells, func(a, b string) int {
+		return cmp.Or(byRules(a, b), preferring(startsAtOnce(a), startsAtOnce(b)), byAge(a, b))
+	})
+}
+
+// CheckStandby returns why the instances couldn't go on at any of the group's copies if the primary were lost now. The result is nil
+// if they could, if there are no copies, or if a copy merely has to catch up.
+func (g VolumeGroup) CheckStandby() error {
+	var reasons []string
+	for _, cell := range g.listed(copiesOf) {
+		switch {
+		case !g.isUsable(cell):
+			reasons = append(reasons, fmt.Sprintf("cell %s is draining or doesn't meet the app's placement rules", cell))
+		case g.isStuck(cell):
+			reasons = append(reasons, fmt.Sprintf("the copy on cell %s can't be updated (%s)", cell, g.copyProblem(cell)))
+		case !g.fits(cell):
+			reasons = append(reasons, fmt.Sprintf("cell %s lacks the memory, CPU or disk for the app", cell))
+		default:
+			return nil
+		}
+	}
+
+	if len(reasons) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(reasons, ", and "))
 }
 
 func (g VolumeGroup) whyNoCopy(to string) error {
@@ -141,16 +189,14 @@ func (g VolumeGroup) leaseEnd() (at time.Time, ended bool) {
 		}
 
 		for _, id := range grantorsOf(v) {
-			c := g.Cells[id]
-			i := slices.IndexFunc(c.Report.Lapses, func(l app.VolumeLapse) bool { return l.ID == v.ID })
-			if i < 0 {
+			lapse, ok := g.Cells[id].lapseOf(v)
+			if !ok {
 				return time.Time{}, false
 			}
 
-			end := c.BrainTime(c.Report.Lapses[i].At)
-			known = known && !end.IsZero()
-			if end.After(at) {
-				at = end
+			known = known && !lapse.At.IsZero()
+			if lapse.At.After(at) {
+				at = lapse.At
 			}
 		}
 	}
@@ -185,27 +231,29 @@ func (g VolumeGroup) AutomaticFailover() (f app.VolumeFailover, err error) {
 	case !g.AutoFailover:
 		return f, errors.New("that's turned off")
 	case primary.State == app.CellAlive:
-		return f, fmt.Errorf("cell %s is up", primary.ID)
+		if err := g.checkGivenUp(); err != nil {
+			return f, err
+		}
 	}
 
 	if err := g.checkLease(); err != nil {
 		return f, err
 	}
 
-	end, ended := g.leaseEnd()
-	if !ended && !primary.isDead() { // the instances may work, and the fence would stop them
+	_, ended := g.leaseEnd()
+	if !ended && primary.State == app.CellSuspect { // the instances may work, and the fence would stop them
 		return f, fmt.Errorf("cell %s still has its lease", primary.ID)
 	}
 	if f, err = g.planFailover("", g.listed(copiesOf)); err != nil { // any cell could claim to have a copy
 		return f, err
 	}
 
-	switch lag := cmp.Or(end, g.Now).Sub(f.CurrentAt); {
+	switch {
 	case !g.newestSet(f.To).ofEpoch:
 		return f, fmt.Errorf("the copy on cell %s is from before the last rollback, move or failover", f.To)
-	case g.Cells[f.To].Draining || !g.canRun(g.Cells[f.To]):
+	case !g.isUsable(f.To):
 		return f, fmt.Errorf("the instances can't run on cell %s, which has the copy", f.To)
-	case lag > app.MaxFailoverLag:
+	case !g.isRecent(f.To):
 		return f, fmt.Errorf("the copy on cell %s may be more than %v behind", f.To, app.MaxFailoverLag)
 	}
 	return f, nil
@@ -241,6 +289,7 @@ func (g VolumeGroup) FailOver(f app.VolumeFailover, automatic bool) (next []app.
 		case done:
 			next[i] = v.WithEpoch(f.To, f.Snapshot, true, g.Now)
 			next[i].Provisioned = true
+			next[i].Handover.Unplaced = true
 		case v.Fence == 0:
 			next[i].Fence = freshID(v.Handover.LastFence, g.Now)
 			next[i].Handover.LastFence = next[i].Fence

@@ -17,16 +17,20 @@ type VolumeGroup struct {
 	Now     time.Time
 
 	Copies       int  // the desired number of copies
+	ExtraCopy    bool // see app.VolumePolicy
 	AutoFailover bool // automatic failover is wanted, and a lease can stop all instances that use the group
 
 	MoveTo    string // the cell, if any, that needs a copy because the group is being moved there
 	Requested bool   // a user is waiting for a failover
+	Unplaced  bool   // app.VolumeHandover.Unplaced is set, and still true
+
+	MoveEndedAt     time.Time // when the last attempt to move the group ended; zero if there was none in this term
+	HasOtherTenants bool      // the cluster has editors who are limited to other projects
 
 	// CanRun reports whether the rules of all instances that use the group allow a cell. Nil allows every cell.
 	CanRun func(app.Cell) bool
 
-	// Fits reports whether a cell has the memory and CPU for the group's instances now. Nil means that every cell has
-	// room.
+	// Fits reports whether a cell has the resources for the group's instances now. Nil means that every cell has room.
 	Fits func(cell string) bool
 }
 
@@ -41,11 +45,15 @@ type VolumeCell struct {
 	app.Cell
 	Report     wire.CellReport
 	ReportedAt time.Time // also of a dead cell; zero: not in this term
-	Gone       bool      // dead for so long that the cell's copies are replaced
+	Gone       bool      // dead, or with a broken disk, for so long that the cell's copies are replaced
+
+	IncomingBytes int64 // the sum of VolumeGroup.MissingBytes for the copies that the cell has been given
 }
 
-// isUp reports whether the cell is alive and has said which volumes it has.
-func (c VolumeCell) isUp() bool { return c.State == app.CellAlive && c.Report.Volumes != nil }
+// isUp reports whether the cell is alive, has said which volumes it has, and its disk isn't broken.
+func (c VolumeCell) isUp() bool {
+	return c.State == app.CellAlive && c.Report.Volumes != nil && !c.DiskFault.IsBroken()
+}
 
 // CanKeepCopies reports whether the cell is up, and can have copies and grant leases.
 func (c VolumeCell) CanKeepCopies() bool {
@@ -161,6 +169,7 @@ func (g VolumeGroup) Next() ([]app.StoredVolume, *app.VolumeFailover) {
 	next := g.stored()
 	for i := range next {
 		next[i].Fence = 0
+		next[i].Handover.Unplaced = g.Unplaced
 	}
 
 	if !g.isSettled() { // every copy may be the last one, and no primary confirms other witnesses
@@ -203,6 +212,8 @@ func (v Volume) WithEpoch(cell, base string, keepCopy bool, now time.Time) app.S
 
 	next.Epoch = next.Epoch + 1
 	next.Base = base
+	next.Handover.EpochAt = now.UTC()
+	next.Handover.Unplaced = false
 	next.Fence = 0
 	return WithPrimary(next, cell, keepCopy, now)
 }

@@ -27,7 +27,8 @@ func newScene() *scene {
 }
 
 func capableReport() wire.CellReport {
-	return wire.CellReport{Volumes: []app.ReportedVolume{}, Snapshots: true, HostStatus: &app.HostStatus{LayersPort: 1, DiskFreeMB: 1000}}
+	host := &app.HostStatus{LayersPort: 1, DiskFreeMB: 1000, DiskTotalMB: 1000}
+	return wire.CellReport{Volumes: []app.ReportedVolume{}, Snapshots: true, HostStatus: host}
 }
 
 func (s *scene) addVolume() {

@@ -25,7 +25,7 @@ type Writer interface {
 
 // A Step is a change to a group of volumes, which must be committed as a whole.
 type Step struct {
-	Change app.StoreChange // has only PutVolumes and DeletePlacements
+	Change app.StoreChange // has only volumes and placements
 	Events []app.Event
 }
 

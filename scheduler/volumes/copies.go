@@ -131,13 +131,26 @@ func (s *State) desiredVolume(v app.StoredVolume, cell string) (app.DesiredVolum
 // WriteMu.
 func (vc *Controller) updateCopies() (map[app.VolumeKey]placement.VolumeNote, error) {
 	vc.cfg.Mu.Lock()
+	if vc.state.hasUnwritable() {
+		vc.cfg.Mu.Unlock()
+		edited := vc.cfg.EditedProjects()
+		vc.cfg.Mu.Lock()
+		vc.state.editedProjects = edited
+	}
+
 	groups := vc.state.managedGroups()
 	var steps []Step
 	if len(groups) > 0 {
 		cells := vc.state.volumeCellStates()
 		for _, g := range groups {
 			observed := vc.state.observedGroup(g, cells)
+			countIncoming(observed, nil, observed.Volumes[0].Copies)
+		}
+
+		for _, g := range groups {
+			observed := vc.state.observedGroup(g, cells)
 			next, failover := observed.Next()
+			countIncoming(observed, observed.Volumes[0].Copies, next[0].Copies)
 			if step := vc.state.newStep(observed, next, failover); !step.Change.Empty() {
 				steps = append(steps, step)
 			}
@@ -167,6 +180,16 @@ func (vc *Controller) updateCopies() (map[app.VolumeKey]placement.VolumeNote, er
 	return vc.state.volumeNotes(), nil
 }
 
+// countIncoming adds the copies that haven't been counted yet to g.Cells, so that other groups don't count on the same room.
+func countIncoming(g placement.VolumeGroup, counted, copies []string) {
+	for _, id := range copies {
+		if c, known := g.Cells[id]; known && !slices.Contains(counted, id) {
+			c.IncomingBytes += g.MissingBytes(id)
+			g.Cells[id] = c
+		}
+	}
+}
+
 // newStep returns the step that turns the volumes of g into next. failover is the failover that the step completes, or
 // nil.
 func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failover *app.VolumeFailover) (step Step) {
@@ -180,7 +203,8 @@ func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failov
 			event(app.EventVolumeFailedOver, "volume %s failed over from cell %s to its copy on cell %s, so %s; if cell %[2]s comes back, "+
 				"that is kept as a stranded snapshot", v.VolumeKey, was.Cell, v.Cell, failover.LossText())
 		case v.Fence != 0 && was.Fence == 0:
-			event(app.EventVolumeFenced, "volume %s is about to fail over, because cell %s is lost", v.VolumeKey, v.Cell)
+			event(app.EventVolumeFenced, "volume %s is about to fail over, because %s", v.VolumeKey,
+				cmp.Or(g.WriteProblem(), "cell "+v.Cell+" is lost"))
 		case v.Fence == 0 && was.Fence != 0:
 			_, why := g.AutomaticFailover()
 			event(app.EventVolumeUnfenced, "volume %s stays on cell %s, and doesn't fail over by itself: %v", v.VolumeKey, v.Cell, why)

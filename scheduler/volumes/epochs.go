@@ -41,6 +41,13 @@ func (vc *Controller) BeginEpoch(ctx context.Context, all []NewEpoch, eventKind,
 	return vc.cfg.Writer.WriteSteps([]Step{step})
 }
 
+// CheckEpochs returns the error that BeginEpoch would return now, and changes nothing.
+func (vc *Controller) CheckEpochs(all []NewEpoch) error {
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	return vc.state.AddEpochs(&app.StoreChange{}, all)
+}
+
 // AddEpochs adds to c the records that Controller.BeginEpoch would store, with the same errors. The caller holds WriteMu until c
 // is written.
 func (s *State) AddEpochs(c *app.StoreChange, all []NewEpoch) error {

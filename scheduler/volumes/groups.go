@@ -18,6 +18,7 @@ type group struct {
 	users []groupUser
 
 	copies       int // the highest wish of any member
+	extraCopy    bool
 	autoFailover bool
 }
 
@@ -41,7 +42,7 @@ func (s *State) groups() map[string]*group {
 			continue
 		}
 		p := s.Policy(v)
-		groups[id] = &group{ids: []string{id}, copies: p.Copies, autoFailover: p.AutoFailover}
+		groups[id] = &group{ids: []string{id}, copies: p.Copies, extraCopy: p.ExtraCopy, autoFailover: p.AutoFailover}
 		byKey[v.VolumeKey], byKey[v.Before] = id, cmp.Or(byKey[v.Before], id)
 		indices[v.App] = append(indices[v.App], v.Index)
 	}
@@ -89,6 +90,7 @@ func mergeGroups(groups map[string]*group, a, b string) *group {
 		g.ids = append(g.ids, other.ids...)
 		g.users = append(g.users, other.users...)
 		g.copies = max(g.copies, other.copies)
+		g.extraCopy = (g.extraCopy || other.extraCopy) && g.copies < app.MaxVolumeCopies
 		g.autoFailover = g.autoFailover || other.autoFailover
 		slices.Sort(g.ids)
 		for _, id := range other.ids {
@@ -130,6 +132,7 @@ func (s *State) groupPolicy(v app.StoredVolume) app.VolumePolicy {
 		p.Snapshots = true
 		p.KeepSnapshots = cmp.Or(p.KeepSnapshots, app.DefaultKeepSnapshots)
 		p.Copies = g.copies
+		p.ExtraCopy = g.extraCopy
 		p.AutoFailover = g.autoFailover
 	}
 	return p
@@ -176,19 +179,49 @@ func (s *State) observedVolume(v app.StoredVolume) placement.Volume {
 // valid while the caller holds Mu.
 func (s *State) observedGroup(g *group, cells map[string]placement.VolumeCell) placement.VolumeGroup {
 	observed := placement.VolumeGroup{
-		Cells: cells, Now: time.Now(), Copies: g.copies, AutoFailover: g.autoFailover && !g.usesHostNetwork(),
+		Cells: cells, Now: time.Now(), Copies: g.copies, ExtraCopy: g.extraCopy, AutoFailover: g.autoFailover && !g.usesHostNetwork(),
 		CanRun: func(c app.Cell) bool {
 			return !slices.ContainsFunc(g.users, func(u groupUser) bool { return !s.cluster.CanRun(u.spec, u.index, c) })
 		},
-		Fits: func(cell string) bool { return s.cluster.Fits(s.members(g), cell) },
+		Fits:     func(cell string) bool { return s.cluster.HasRoom(cell, s.needsOn(g, cell)) },
+		Unplaced: s.isUnplaced(g),
 	}
 
 	for _, id := range g.ids {
 		observed.Volumes = append(observed.Volumes, s.observedVolume(s.records[id]))
 		observed.MoveTo = cmp.Or(observed.MoveTo, s.moves[id])
 		observed.Requested = observed.Requested || s.failovers[id]
+
+		isOther := func(project string) bool { return project != app.ProjectOf(s.records[id].Owner()) }
+		observed.HasOtherTenants = observed.HasOtherTenants || slices.ContainsFunc(s.editedProjects, isOther)
+		observed.MoveEndedAt = cmp.Or(observed.MoveEndedAt, s.moveEndedAt[id])
 	}
 	return observed
+}
+
+// needsOn returns what the users of a group need on a cell, apart from what they have there already.
+func (s *State) needsOn(g *group, cell string) (need app.Resources) {
+	members := s.members(g)
+	counted := map[string]bool{}
+	for _, u := range g.users {
+		if counted[u.spec.Name] {
+			continue
+		}
+
+		counted[u.spec.Name] = true
+		placed, unplaced := s.cluster.Needs(members, u.spec.Name)
+		need.Add(unplaced, 1)
+		if cell != members[0].Cell {
+			need.Add(placed, 1)
+		}
+	}
+	return need
+}
+
+// isUnplaced reports whether a group has failed over, and some of its users have been waiting for a place ever since.
+func (s *State) isUnplaced(g *group) bool {
+	failedOver := slices.ContainsFunc(g.ids, func(id string) bool { return s.records[id].Handover.Unplaced })
+	return failedOver && s.needsOn(g, s.records[g.ids[0]].Cell) != app.Resources{}
 }
 
 // volumeCellStates returns all cells with their reports.
@@ -196,10 +229,14 @@ func (s *State) volumeCellStates() map[string]placement.VolumeCell {
 	cells := make(map[string]placement.VolumeCell, len(s.view().Cells))
 	for _, c := range s.cluster.Cells() {
 		heard := s.view().ReportedAt[c.ID]
-		cells[c.ID] = placement.VolumeCell{
-			Cell: c, Report: s.view().Reports[c.ID], ReportedAt: heard,
-			Gone: c.State == app.CellDead && time.Since(cmp.Or(heard, s.view().TermStart)) >= 2*s.view().RestartGrace,
+		cell := placement.VolumeCell{Cell: c, Report: s.view().Reports[c.ID], ReportedAt: heard}
+		patience := 2 * s.view().RestartGrace
+		if c.State == app.CellDead {
+			cell.Gone = time.Since(cmp.Or(heard, s.view().TermStart)) >= patience
+		} else if c.DiskFault.IsBroken() {
+			cell.Gone = time.Since(cell.BrainTime(c.DiskFault.Since)) >= patience
 		}
+		cells[c.ID] = cell
 	}
 	return cells
 }

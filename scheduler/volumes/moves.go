@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/scheduler/placement"
@@ -13,6 +14,7 @@ import (
 // A Move is a group of volumes being moved to another cell.
 type Move struct {
 	Images, Plain []app.StoredVolume // the volumes with and without snapshots
+	Unwritable    bool               // their cell can take no snapshot until their users have stopped
 
 	vc   *Controller
 	cell string
@@ -30,7 +32,7 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 		return nil, err
 	}
 
-	m := &Move{vc: vc, cell: cell}
+	m := &Move{vc: vc, cell: cell, Unwritable: g.IsUnwritable()}
 	key := vc.state.records[id].VolumeKey
 	for _, v := range g.Volumes {
 		switch task := vc.state.taskWithVolume(v.StoredVolume); {
@@ -56,6 +58,10 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 		err = errors.New("it's being moved already")
 	case from.State != app.CellAlive && len(vc.state.records[id].Copies) > 0:
 		err = fmt.Errorf("its cell %s doesn't answer: 'ltc volumes failover %s' goes on with a copy", from.ID, key)
+	case from.DiskFault.IsBroken() && len(vc.state.records[id].Copies) > 0:
+		err = fmt.Errorf("%s: 'ltc volumes failover %s' goes on with a copy", g.WriteProblem(), key)
+	case from.DiskFault.IsBroken() && from.Report.Volumes == nil:
+		err = errors.New(from.DiskFault.Text(from.ID))
 	case from.State != app.CellAlive || from.Report.Volumes == nil:
 		err = fmt.Errorf("its cell %s doesn't answer", from.ID)
 	case err != nil || len(m.Images) == 0:
@@ -84,6 +90,9 @@ func (m *Move) End() {
 	defer m.vc.cfg.Mu.Unlock()
 	for _, v := range slices.Concat(m.Images, m.Plain) {
 		delete(m.vc.state.moves, v.ID)
+		if m.Unwritable {
+			m.vc.state.moveEndedAt[v.ID] = time.Now()
+		}
 	}
 	m.vc.state.cluster.RequestPlan()
 }
@@ -123,30 +132,44 @@ func (m *Move) WaitForAppImages(ctx context.Context) error {
 	})
 }
 
-// A Drain is a group of volumes with snapshots on a draining cell.
+// A Drain is a group of volumes with snapshots on a cell that is draining, or can't write them.
 type Drain struct {
 	ID       string // the ID of a volume in the group
 	From, To string
 	Err      error // why no cell can take the group
 }
 
-// Drains returns the groups that have to leave draining cells, sorted by ID. Groups with a plain directory stay, and so do the
-// groups of global apps.
+// Drains returns the groups that have to leave their cells, sorted by ID. Groups with a plain directory stay, and so do the
+// groups of global apps. They are followed by the groups that move on after a failover.
 func (vc *Controller) Drains() []Drain {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
-	return vc.state.volumeDrains()
+	return append(vc.state.volumeDrains(), vc.state.onwardMoves()...)
+}
+
+// onwardMoves returns the groups that have failed over to a cell without room for their instances, if another cell has room.
+func (s *State) onwardMoves() (all []Drain) {
+	for id, g := range s.groups() {
+		if id != g.ids[0] || !s.isUnplaced(g) {
+			continue
+		}
+		if to := s.observedGroup(g, s.volumeCellStates()).OnwardTarget(); to != "" {
+			all = append(all, Drain{ID: id, From: s.records[id].Cell, To: to})
+		}
+	}
+	return all
 }
 
 func (s *State) volumeDrains() (all []Drain) {
-	if len(s.view().Drains) == 0 {
+	if len(s.view().Drains) == 0 && !s.hasUnwritable() {
 		return nil
 	}
 
 	cells := s.volumeCellStates()
 	for _, g := range s.managedGroups() {
 		d := Drain{ID: g.ids[0], From: s.records[g.ids[0]].Cell}
-		if c := cells[d.From]; !c.Draining || c.State != app.CellAlive ||
+		mustLeave := cells[d.From].Draining || s.observedGroup(g, cells).NeedsRescue()
+		if !mustLeave || cells[d.From].State != app.CellAlive ||
 			slices.ContainsFunc(g.ids, func(id string) bool { return s.ImageOf(s.records[id]) == nil }) ||
 			slices.ContainsFunc(g.users, func(u groupUser) bool { return u.spec.Global }) {
 			continue
@@ -156,4 +179,14 @@ func (s *State) volumeDrains() (all []Drain) {
 	}
 
 	return all
+}
+
+// hasUnwritable reports whether any cell can't write a volume.
+func (s *State) hasUnwritable() bool {
+	for _, r := range s.view().Reports {
+		if slices.ContainsFunc(r.Volumes, func(v app.ReportedVolume) bool { return v.Unwritable }) {
+			return true
+		}
+	}
+	return false
 }

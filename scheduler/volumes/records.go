@@ -94,16 +94,19 @@ func (s *State) Assigned(spec *app.App, index int) (all []app.AssignedVolume) {
 
 	sources := make(map[app.VolumeKey]string, len(named))
 	files := map[string]string{}
+	origins := map[string]app.FilesOrigin{}
 	for _, v := range named {
 		sources[v.Key(spec.Name, index)] = v.Source
 		if v.Files != "" {
-			files[v.Source] = s.filesOf(v, spec.Name)
+			files[v.Source], origins[v.Source] = s.filesOf(v, spec)
 		}
 	}
 
 	for _, v := range s.records {
 		if source := cmp.Or(sources[v.VolumeKey], sources[v.Before]); source != "" && !v.Removing {
-			all = append(all, app.AssignedVolume{ID: v.ID, Name: source, MustExist: v.Provisioned, Epoch: v.Epoch, Files: files[source]})
+			all = append(all, app.AssignedVolume{
+				ID: v.ID, Name: source, MustExist: v.Provisioned, Epoch: v.Epoch, Files: files[source], FilesOrigin: origins[source],
+			})
 		}
 	}
 
@@ -113,33 +116,63 @@ func (s *State) Assigned(spec *app.App, index int) (all []app.AssignedVolume) {
 
 // filesOf returns the digest of the files for a volume of an app. If several apps have files for it, the most recently changed app
 // wins; otherwise instances that restart would replace each other's.
-func (s *State) filesOf(v app.Volume, name string) string {
+func (s *State) filesOf(v app.Volume, spec *app.App) (files string, origin app.FilesOrigin) {
+	files = v.Files
+	origin = app.FilesOrigin{Source: spec.AppliedFrom}
+	current, isApp := s.view().Apps[spec.Name]
 	if !v.Shared {
-		return v.Files
+		if current.CopiedFiles()[v.Source] == files {
+			origin = filesOrigin(&current, v)
+		}
+		return files, origin
 	}
 
-	files := v.Files
-	newest := time.Time{}
-	_, isApp := s.view().Apps[name]
+	var newest, withdrawnAt time.Time
+	var withdrawn string
+	var isGuarded bool
 	for _, a := range s.view().Apps {
 		if a.Stopped && !isApp { // a task may bring the volume up to date
 			continue
 		}
 
-		at := a.CreatedAt
-		if a.Rollout != nil {
-			at = a.Rollout.StartedAt
-		}
-
 		for _, o := range a.Volumes {
-			if o.Files != "" && at.After(newest) && o.Key(a.Name, 0) == v.Key(name, 0) {
+			if o.Files == "" || o.Key(a.Name, 0) != v.Key(spec.Name, 0) {
+				continue
+			}
+
+			isGuarded = isGuarded || a.GuardsData()
+			switch at := filesChangedAt(&a); {
+			case a.FilesChange.Withdrawn && at.After(withdrawnAt):
+				withdrawn = o.Files
+				withdrawnAt = at
+			case !a.FilesChange.Withdrawn && at.After(newest):
 				files = o.Files
+				origin = filesOrigin(&a, o)
 				newest = at
 			}
 		}
 	}
 
-	return files
+	if withdrawnAt.After(newest) {
+		origin.Replaces = withdrawn
+		origin.Rollback = true
+	}
+	origin.AtOnce = origin.Rollback && !isGuarded // the copy would pass for a write of the failed version
+	return files, origin
+}
+
+// filesChangedAt returns when a last asked for its files.
+func filesChangedAt(a *app.App) time.Time {
+	at := a.ChangedAt()
+	if a.FilesChange.RenewedAt.After(at) {
+		return a.FilesChange.RenewedAt
+	}
+	return at
+}
+
+// filesOrigin returns the origin of the files that a has for its volume v.
+func filesOrigin(a *app.App, v app.Volume) app.FilesOrigin {
+	return app.FilesOrigin{Source: a.AppliedFrom, Replaces: a.FilesChange.From[v.Source], Rollback: a.FilesChange.Rollback}
 }
 
 // Prepare completes records that are about to be written. New volumes get their first settings, and volumes that the brain

@@ -16,10 +16,12 @@ import (
 func (s *State) ApplyReport(before, after wire.CellReport) {
 	s.indexVolumes(before, after)
 	if !slices.Equal(before.Fences, after.Fences) || !slices.EqualFunc(before.Lapses, after.Lapses, sameLapse) ||
-		!reflect.DeepEqual(before.Leases, after.Leases) || before.Snapshots != after.Snapshots {
+		!reflect.DeepEqual(before.Leases, after.Leases) || before.Snapshots != after.Snapshots ||
+		before.DiskFault.Kind != after.DiskFault.Kind {
 		s.cluster.RequestPlan()
 	}
-	if after.Volumes != nil && (before.Volumes == nil || !slices.EqualFunc(before.Volumes, after.Volumes, sameForPlans)) {
+	hasNewStrays := len(after.Strays) > len(before.Strays)
+	if after.Volumes != nil && (before.Volumes == nil || hasNewStrays || !slices.EqualFunc(before.Volumes, after.Volumes, sameForPlans)) {
 		s.reportsPending = true
 		s.cluster.RequestPlan()
 	}
@@ -60,6 +62,9 @@ func sameLapse(a, b app.VolumeLapse) bool { return a.ID == b.ID }
 
 // sameForPlans reports whether two reports of a volume are the same, apart from what changes with every update of a copy.
 func sameForPlans(a, b app.ReportedVolume) bool {
+	if a.Unwritable != b.Unwritable || !a.WritesEndedAt.Equal(b.WritesEndedAt) {
+		return false
+	}
 	if a.ID != b.ID || a.VolumeKey != b.VolumeKey || a.Image == nil || b.Image == nil {
 		return a.ID == b.ID && a.VolumeKey == b.VolumeKey && a.Image == b.Image && a.Disputed == b.Disputed
 	}
@@ -180,9 +185,16 @@ func (s *State) mayHaveVolume(v app.StoredVolume) bool {
 	return r.Volumes == nil || s.observedVolume(v).IsOnPrimary()
 }
 
-// catchUpWithCells stores the epochs that cells report and the store doesn't have. The caller holds WriteMu.
+// catchUpWithCells stores the successors and epochs that cells report and the store doesn't have. The caller holds WriteMu.
 func (vc *Controller) catchUpWithCells() error {
-	var steps []Step
+	vc.cfg.Mu.Lock()
+	steps := vc.state.followSuccessors()
+	vc.cfg.Mu.Unlock()
+	if err := vc.cfg.Writer.WriteSteps(steps); err != nil {
+		return err
+	}
+
+	steps = nil
 	vc.cfg.Mu.Lock()
 	for _, was := range vc.state.records {
 		if v, changed := vc.state.observedVolume(was).CatchUp(time.Now()); changed && !was.Removing {

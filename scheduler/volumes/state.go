@@ -44,8 +44,11 @@ type Cluster interface {
 	InstanceUsing(v app.StoredVolume, held bool) string
 	// CanRun reports whether the placement rules of an instance allow a cell, whatever room the cell has.
 	CanRun(spec *app.App, index int, c app.Cell) bool
-	// Fits reports whether a cell has the memory and CPU for the instances that use a group of volumes now.
-	Fits(group []app.StoredVolume, cell string) bool
+	// Needs returns the resources for the instances of an app that use a group of volumes: for those that are placed on the
+	// group's cell, and for those that wait for a place. Both are zero for an unknown app.
+	Needs(group []app.StoredVolume, name string) (placed, unplaced app.Resources)
+	// HasRoom reports whether a cell has these resources free.
+	HasRoom(cell string, need app.Resources) bool
 
 	// RequestPlan makes the scheduler plan, and so call Controller.Reconcile, soon.
 	RequestPlan()
@@ -74,6 +77,9 @@ type State struct {
 	moves     map[string]string           // the cell to which the volume is being moved
 	failovers map[string]bool             // a user waits for the volume's failover
 
+	moveEndedAt    map[string]time.Time // by ID, whether the volume has moved or not
+	editedProjects []string             // Config.EditedProjects; only kept up to date while a volume is unwritable
+
 	// Derived.
 	cachedGroups   map[string]*group         // see groups; nil: to be computed
 	desired        map[string]desiredVolumes // by cell, as of the last Reconcile
@@ -92,6 +98,7 @@ func NewState(cluster Cluster, clusterSettings app.VolumeSettings) *State {
 		held:            map[string]string{},
 		reserved:        map[string]app.StoredVolume{},
 		moves:           map[string]string{},
+		moveEndedAt:     map[string]time.Time{},
 		failovers:       map[string]bool{},
 	}
 }
@@ -114,6 +121,7 @@ func (s *State) Apply(c app.StoreChange) {
 		s.notifyCellsOf(s.records[id])
 		delete(s.records, id)
 		delete(s.currentAt, id)
+		delete(s.moveEndedAt, id)
 		s.changed = true
 	}
 	for _, v := range c.PutVolumes {

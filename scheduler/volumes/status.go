@@ -116,6 +116,9 @@ func (s *State) describeCopies(all []app.VolumeStatus) {
 			st.Image = withoutTransient(r.Image)
 			st.Problem = r.Problem
 		}
+		if fault := s.view().Reports[st.Cell].DiskFault; fault.IsBroken() {
+			st.Problem = fault.Text(st.Cell)
+		}
 		if !st.Policy.Snapshots && !s.isManaged(st.StoredVolume) {
 			continue
 		}
@@ -128,7 +131,7 @@ func (s *State) describeCopies(all []app.VolumeStatus) {
 		st.CopyStatus = s.copyStatus(v, cells)
 		st.Stranded = s.strandedSnapshots(v.ID)
 		st.Leaving = d.To != ""
-		st.Problem = cmp.Or(st.Problem, s.volumeProblem(v, g, cells))
+		st.Problem = cmp.Or(diskAdvice(v, s.observedGroup(g, cells), d), st.Problem, s.volumeProblem(v, g, cells))
 		if st.Problem == "" && d.Err != nil {
 			st.Problem = fmt.Sprintf("it can't leave cell %s, which is draining: %v", d.From, d.Err)
 		}
@@ -147,14 +150,12 @@ func withoutTransient(image *app.VolumeImage) *app.VolumeImage {
 // copyStatus returns the state of the copies of v, followed by any copies that no setting asks for.
 func (s *State) copyStatus(v placement.Volume, cells map[string]placement.VolumeCell) (all []app.CopyStatus) {
 	for _, cell := range v.Copies {
-		c := app.CopyStatus{Cell: cell, CurrentAt: cells[cell].BrainTime(s.currentAt[v.ID][cell])}
-		switch own, primary := v.On[cell], v.On[v.Cell]; {
-		case cells[cell].State != app.CellAlive:
+		lastKnown := cells[cell].BrainTime(s.currentAt[v.ID][cell])
+		c := app.CopyStatus{Cell: cell, CurrentAt: cmp.Or(v.CurrentAt(cells[cell]), lastKnown), Problem: v.CopyProblem(cell)}
+		if cells[cell].State != app.CellAlive {
 			c.Problem = fmt.Sprintf("cell %s doesn't answer", cell)
-		case own != nil && own.Problem != "":
-			c.Problem = own.Problem
-		case primary != nil:
-			c.Problem = primary.CopyProblems[cell]
+		} else if cells[cell].DiskFault.IsBroken() {
+			c.Problem = cells[cell].DiskFault.Text(cell)
 		}
 		all = append(all, c)
 	}
@@ -196,10 +197,12 @@ func (s *State) volumeProblem(v placement.Volume, g *group, cells map[string]pla
 		return "it can't fail over by itself, because an instance in the host's network can't be cut off"
 	case g.autoFailover && slices.ContainsFunc(g.users, s.needsItsMachine):
 		return "it can't fail over by itself, because a service that uses it mounts files from its machine: " +
-			"see 'Mounted directories' in docs/volumes.md"
+			"for a Compose service, " + app.ConversionAdvice("ltc", app.ProjectOf(v.Owner()))
 	case g.autoFailover && len(v.Witnesses) == 0 && countCopyCells(cells, v.Cell) < 2:
 		return "it can't fail over by itself, because that needs three cells that support snapshots: add one. " +
 			"If a machine only runs a brain, 'sudo lattice install up' there adds a cell, and 'ltc cell drain CELL' keeps apps off it"
+	case g.autoFailover:
+		return standbyProblem(s.observedGroup(g, cells))
 	}
 
 	return ""
@@ -212,6 +215,17 @@ func (s *State) needsItsMachine(u groupUser) bool {
 	})
 }
 
+// standbyProblem returns why automatic failover doesn't keep the users of a group running although it's set up, or "".
+func standbyProblem(g placement.VolumeGroup) string {
+	if to := g.OnwardTarget(); to != "" {
+		return fmt.Sprintf("it has failed over to a cell without room for its app, and is moving on to cell %s", to)
+	}
+	if err := g.CheckStandby(); err != nil {
+		return fmt.Sprintf("automatic failover can't protect it, because %v: fix that, or add a cell", err)
+	}
+	return ""
+}
+
 // countCopyCells returns how many cells other than primary can take a copy.
 func countCopyCells(cells map[string]placement.VolumeCell, primary string) (n int) {
 	for id, c := range cells {
@@ -220,6 +234,20 @@ func countCopyCells(cells map[string]placement.VolumeCell, primary string) (n in
 		}
 	}
 	return n
+}
+
+// diskAdvice says what becomes of a volume with copies that its cell can't write, or returns "" for any other volume.
+func diskAdvice(v placement.Volume, g placement.VolumeGroup, d Drain) string {
+	problem := g.WriteProblem()
+	switch {
+	case problem == "" || len(v.Copies) == 0:
+		return ""
+	case v.Fence != 0:
+		return problem + ", so it's failing over"
+	case d.Err != nil:
+		return fmt.Sprintf("%s, and %v; %s", problem, d.Err, failoverAdvice(v, g))
+	}
+	return problem + "; " + failoverAdvice(v, g)
 }
 
 // failoverAdvice returns advice for a volume that the primary can't provide, or "" if there are no copies.

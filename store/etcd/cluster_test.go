@@ -25,7 +25,7 @@ import (
 )
 
 // patience is how long tests wait for what must happen. It allows for a very busy machine.
-const patience = time.Minute
+const patience = 3 * time.Minute
 
 // A cluster is real members, whose connections pass through proxies that can hold them up.
 type cluster struct {

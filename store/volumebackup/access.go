@@ -72,7 +72,7 @@ func (s *Store) newAccess(ctx context.Context, r *repository, may rights) *Acces
 func (s *Store) Append(ctx context.Context, project string, n int, userWaits bool) (*Access, error) {
 	r := s.repository(project)
 	var held int64
-	if dir, ok := s.files.(directory); ok {
+	if dir, ok := s.files().(directory); ok {
 		held = s.sizeOf(ctx, r)
 		if _, err := io.ReadAll(s.cfg.Disk.FairReader(ctx, bytes.NewReader(nil), string(dir), held)); err != nil {
 			return nil, noRoom(err)
@@ -118,7 +118,8 @@ func (s *Store) forCell(ctx context.Context, r *repository, may rights, userWait
 	a.hideKey = ""
 	a.release = release
 	if vanished {
-		a.Warning = "the earlier backups aren't in " + s.place(r) + ", so a new repository was started: check that its disk is mounted"
+		a.Warning = "the earlier backups aren't in " + s.place(r) + ", because the location or the brain has changed, " +
+			"so a new repository was started"
 	}
 	return a, nil
 }
@@ -140,10 +141,18 @@ func (s *Store) enter(ctx context.Context, r *repository, weight int64) (leave f
 			return nil, context.Cause(ctx)
 		}
 	}
+	if err := s.inUse.Acquire(ctx, 1); err != nil {
+		r.use.Release(weight)
+		return nil, err
+	}
+	unlock := func() {
+		s.inUse.Release(1)
+		r.use.Release(weight)
+	}
 
 	release, err := s.setup.Acquire(ctx, r.dir)
 	if err != nil {
-		r.use.Release(weight)
+		unlock()
 		return nil, err
 	}
 	defer release()
@@ -155,15 +164,15 @@ func (s *Store) enter(ctx context.Context, r *repository, weight int64) (leave f
 		return r.users
 	}
 
-	leave = func() { count(-1); r.use.Release(weight) }
+	leave = func() { count(-1); unlock() }
 	if count(1) > 1 {
 		return leave, nil
 	}
 
-	locks, err := s.files.list(ctx, path.Join(r.dir, lockFiles), false)
+	locks, err := s.files().list(ctx, path.Join(r.dir, lockFiles), false)
 	if err != nil {
 		leave()
-		return nil, fmt.Errorf("reach the backups in %s: %w", s.where, err)
+		return nil, fmt.Errorf("reach the backups in %s: %w", s.where(), err)
 	}
 	if slices.ContainsFunc(locks, func(e entry) bool { return isID(e.name) }) {
 		a := s.newAccess(ctx, r, owning)
@@ -175,7 +184,7 @@ func (s *Store) enter(ctx context.Context, r *repository, weight int64) (leave f
 
 // sizeOf returns the size of a repository in bytes, or 0 if it can't be listed.
 func (s *Store) sizeOf(ctx context.Context, r *repository) (sum int64) {
-	all, _ := s.files.list(ctx, r.dir, true)
+	all, _ := s.files().list(ctx, r.dir, true)
 	for _, e := range all {
 		sum += e.size
 	}
@@ -217,15 +226,19 @@ func (a *Access) observe(request string, err error) {
 	case errors.Is(err, diskspace.ErrFull):
 		a.abort(noRoom(err))
 	case errors.Is(err, errStalled):
-		a.abort(fmt.Errorf("reach the backups in %s: %w", a.s.where, err))
+		a.abort(fmt.Errorf("reach the backups in %s: %w", a.s.where(), err))
 	case len(a.failures) < 100:
-		a.failures[request] = fmt.Errorf("use the backups in %s: %v", a.s.where, err)
+		a.failures[request] = fmt.Errorf("use the backups in %s: %v", a.s.where(), err)
 	}
 }
 
 // run runs restic on this machine.
 func (a *Access) run(c restic.Command) error {
-	return a.Explain(restic.Repository{Handler: a, Password: a.Password, CacheDir: a.cache}.Run(a.ctx, c))
+	err := restic.Repository{Handler: a, Password: a.Password, CacheDir: a.cache}.Run(a.ctx, c)
+	if errors.Is(err, restic.ErrWrongPassword) && a.s.cfg.Brain != "" { // as after a restore of the brain
+		err = fmt.Errorf("%w: if it has changed, give the new one with 'ltc volumes backups passphrase --passphrase-file FILE'", err)
+	}
+	return a.Explain(err)
 }
 
 func (a *Access) output(args ...string) ([]byte, error) {
@@ -266,8 +279,8 @@ func (a *Access) Commit(expected []app.VolumeBackup) (saved []app.VolumeBackup, 
 
 	for i, b := range saved {
 		data := files[b.Snapshot]
-		if err := a.s.files.put(a.ctx, a.file(snapshotFiles, b.Snapshot), bytes.NewReader(data), int64(len(data))); err != nil {
-			return saved[:i], fmt.Errorf("write the backup %s to %s: %w", b.Name, a.s.where, err)
+		if err := a.s.files().put(a.ctx, a.file(snapshotFiles, b.Snapshot), bytes.NewReader(data), int64(len(data))); err != nil {
+			return saved[:i], fmt.Errorf("write the backup %s to %s: %w", b.Name, a.s.where(), err)
 		}
 		a.s.changeKnown(a.repo, func(known map[string]app.VolumeBackup) { known[b.Snapshot] = b })
 	}
@@ -288,7 +301,7 @@ func (a *Access) Close() {
 	a.mu.Unlock()
 
 	for _, id := range locks {
-		if err := a.s.files.remove(ctx, a.file(lockFiles, id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := a.s.files().remove(ctx, a.file(lockFiles, id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			a.s.cfg.Log.Info("a lock stays in the repository until it's stale", "location", a.s.place(a.repo), "reason", err)
 		}
 	}

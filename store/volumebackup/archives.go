@@ -27,7 +27,12 @@ const (
 // SaveArchive writes an archive, and returns b with the size and checksum set. The error is app.ErrDiskFull as for
 // Append.
 func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.Reader) (app.VolumeBackup, error) {
-	if dir, ok := s.files.(directory); ok {
+	if err := s.inUse.Acquire(ctx, 1); err != nil {
+		return b, err
+	}
+	defer s.inUse.Release(1)
+
+	if dir, ok := s.files().(directory); ok {
 		var held int64
 		all, _ := s.archives(ctx) // if it fails, that is no reason to go without a backup
 		for _, other := range all {
@@ -39,11 +44,11 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 	}
 
 	r := &summedReader{r: archive, sum: sha256.New(), left: -1}
-	switch err := s.files.put(ctx, b.Name+archiveSuffix, r, -1); {
+	switch err := s.files().put(ctx, b.Name+archiveSuffix, r, -1); {
 	case errors.Is(err, diskspace.ErrFull):
 		return b, noRoom(err)
 	case err != nil:
-		return b, fmt.Errorf("write the backup %s to %s: %w", b.Name, s.where, err)
+		return b, fmt.Errorf("write the backup %s to %s: %w", b.Name, s.where(), err)
 	}
 
 	b.ArchiveBytes = -1 - r.left
@@ -52,11 +57,11 @@ func (s *Store) SaveArchive(ctx context.Context, b app.VolumeBackup, archive io.
 
 	data, err := json.MarshalIndent(b, "", "  ")
 	if err == nil {
-		err = s.files.put(ctx, b.Name+manifestSuffix, strings.NewReader(string(data)+"\n"), int64(len(data)+1))
+		err = s.files().put(ctx, b.Name+manifestSuffix, strings.NewReader(string(data)+"\n"), int64(len(data)+1))
 	}
 	if err != nil {
-		err = errors.Join(err, s.files.remove(context.WithoutCancel(ctx), b.Name+archiveSuffix))
-		return b, fmt.Errorf("write the description of backup %s to %s: %w", b.Name, s.where, err)
+		err = errors.Join(err, s.files().remove(context.WithoutCancel(ctx), b.Name+archiveSuffix))
+		return b, fmt.Errorf("write the description of backup %s to %s: %w", b.Name, s.where(), err)
 	}
 	return b, nil
 }
@@ -69,9 +74,9 @@ func (s *Store) OpenArchive(ctx context.Context, name string) (app.VolumeBackup,
 		return b, nil, err
 	}
 
-	f, _, err := s.files.open(ctx, name+archiveSuffix, 0, 0)
+	f, _, err := s.files().open(ctx, name+archiveSuffix, 0, 0)
 	if err != nil {
-		return b, nil, fmt.Errorf("read the backup %s from %s: %w", name, s.where, err)
+		return b, nil, fmt.Errorf("read the backup %s from %s: %w", name, s.where(), err)
 	}
 
 	return b, struct {
@@ -85,16 +90,16 @@ func (s *Store) manifest(ctx context.Context, name string) (b app.VolumeBackup, 
 		return b, fmt.Errorf("backup %.200q %w", name, app.ErrNotFound)
 	}
 
-	f, _, err := s.files.open(ctx, name+manifestSuffix, 0, 0)
+	f, _, err := s.files().open(ctx, name+manifestSuffix, 0, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return b, fmt.Errorf("backup %s %w in %s", name, app.ErrNotFound, s.where)
+		return b, fmt.Errorf("backup %s %w in %s", name, app.ErrNotFound, s.where())
 	}
 	if err == nil {
 		defer f.Close()
 		err = json.NewDecoder(io.LimitReader(f, maxManifest)).Decode(&b)
 	}
 	if err != nil {
-		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where, err)
+		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where(), err)
 	}
 
 	b.Name = name
@@ -105,9 +110,9 @@ func (s *Store) manifest(ctx context.Context, name string) (b app.VolumeBackup, 
 
 // archives returns all complete archives.
 func (s *Store) archives(ctx context.Context) ([]app.VolumeBackup, error) {
-	entries, err := s.files.list(ctx, "", false)
+	entries, err := s.files().list(ctx, "", false)
 	if err != nil {
-		return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
+		return nil, fmt.Errorf("list the backups in %s: %w", s.where(), err)
 	}
 
 	var names []string
@@ -145,12 +150,12 @@ func (s *Store) removeArchive(ctx context.Context, name string) error {
 		return err
 	}
 
-	err := s.files.remove(ctx, name+manifestSuffix) // first: from now on it doesn't exist
+	err := s.files().remove(ctx, name+manifestSuffix) // first: from now on it doesn't exist
 	if err == nil {
-		err = s.files.remove(ctx, name+archiveSuffix)
+		err = s.files().remove(ctx, name+archiveSuffix)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("delete the backup %s from %s: %w", name, s.where, err)
+		return fmt.Errorf("delete the backup %s from %s: %w", name, s.where(), err)
 	}
 	return nil
 }

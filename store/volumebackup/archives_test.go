@@ -30,7 +30,9 @@ func TestArchivesAreKeptAndNoticeDamage(t *testing.T) {
 			}
 
 			b = must(s.SaveArchive(ctx, b, bytes.NewReader(data)))(t)
-			put := func(name, text string) { must(0, s.files.put(ctx, name, strings.NewReader(text), int64(len(text))))(t) }
+			put := func(name, text string) {
+				must(0, s.files().put(ctx, name, strings.NewReader(text), int64(len(text))))(t)
+			}
 			put("bad.json", "{")
 			put("bad.tar.zst", "x")
 			put("incomplete.tar.zst", "x")

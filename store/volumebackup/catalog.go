@@ -38,6 +38,9 @@ func Tags(b app.VolumeBackup) []string {
 	if b.Plan != "" {
 		tags = append(tags, "plan="+b.Plan)
 	}
+	if b.Rights != "" {
+		tags = append(tags, "rights="+b.Rights)
+	}
 	if b.ProjectOwned {
 		tags = append(tags, "owner=project")
 	}
@@ -54,6 +57,7 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 
 	b := app.VolumeBackup{Snapshot: snapshot, Project: project, Plan: values["plan"], State: project == ""}
 	b.ProjectOwned = values["owner"] == "project"
+	b.Rights = values["rights"]
 	b.Cell, _ = url.QueryUnescape(values["cell"])
 	bytes, _ := strconv.ParseUint(values[strings.TrimSuffix(sessions.BackupBytesTag, "=")], 10, 62)
 	b.Bytes = int64(bytes)
@@ -99,6 +103,14 @@ func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
 	}
 	s.mu.Unlock()
 
+	for _, r := range s.recorded() {
+		if !slices.Contains(repos, r) {
+			if _, err := s.locate(ctx, r); errors.Is(err, errMissing) {
+				all = append(all, app.VolumeBackup{Name: r.dir, Problem: err.Error()})
+			}
+		}
+	}
+
 	for _, r := range repos {
 		some, err := s.ListProject(ctx, r.project)
 		if ctx.Err() != nil {
@@ -126,9 +138,9 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 	}
 	defer r.listing.Release(1)
 
-	entries, err := s.files.list(ctx, path.Join(r.dir, snapshotFiles), false)
+	entries, err := s.files().list(ctx, path.Join(r.dir, snapshotFiles), false)
 	if err != nil {
-		return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
+		return nil, fmt.Errorf("list the backups in %s: %w", s.where(), err)
 	}
 
 	s.mu.Lock()
@@ -145,7 +157,7 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			} else if err != nil {
-				return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
+				return nil, fmt.Errorf("list the backups in %s: %w", s.where(), err)
 			}
 
 			now[e.name] = app.VolumeBackup{
@@ -173,7 +185,7 @@ func (s *Store) ListProject(ctx context.Context, project string) ([]app.VolumeBa
 }
 
 func (s *Store) readSmall(ctx context.Context, name string) ([]byte, error) {
-	f, _, err := s.files.open(ctx, name, 0, 0)
+	f, _, err := s.files().open(ctx, name, 0, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -240,6 +252,11 @@ func (s *Store) Newest() map[string]time.Time {
 // Remove deletes a backup that List has returned. Data that no other backup needs is deleted by the next prune.
 // userWaits is as in Append.
 func (s *Store) Remove(ctx context.Context, b app.VolumeBackup, userWaits bool) error {
+	if err := s.inUse.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer s.inUse.Release(1)
+
 	if b.Snapshot == "" {
 		return s.removeArchive(ctx, b.Name)
 	}
@@ -261,8 +278,8 @@ func (s *Store) Remove(ctx context.Context, b app.VolumeBackup, userWaits bool) 
 	if err := s.wantPrune(r); err != nil {
 		return err
 	}
-	if err := s.files.remove(ctx, path.Join(r.dir, snapshotFiles, b.Snapshot)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("delete the backup %s from %s: %w", b.Name, s.where, err)
+	if err := s.files().remove(ctx, path.Join(r.dir, snapshotFiles, b.Snapshot)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("delete the backup %s from %s: %w", b.Name, s.where(), err)
 	}
 
 	s.changeKnown(r, func(known map[string]app.VolumeBackup) { delete(known, b.Snapshot) })

@@ -156,7 +156,7 @@ func TestFilesAreWrittenWholeOrNotAtAll(t *testing.T) {
 	for name, place := range places {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := open(t, place(t, &line{})).files
+			f := open(t, place(t, &line{})).files()
 			ctx := t.Context()
 			data := random(700_000)
 			if all, err := f.list(ctx, "a", true); err != nil || len(all) > 0 {
@@ -199,7 +199,7 @@ func TestSlowServersWorkAndStalledOnesFail(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var l line
-			f := open(t, places[name](t, &l)).files.(watched)
+			f := open(t, places[name](t, &l)).files().(watched)
 			ctx := t.Context()
 			data := random(4 << 20)
 			put := func() error { return f.put(ctx, "file", bytes.NewReader(data), int64(len(data))) }

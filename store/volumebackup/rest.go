@@ -106,7 +106,7 @@ func (a *Access) list(ctx context.Context, w http.ResponseWriter, kind string) e
 		Name string `json:"name"`
 		Size int64  `json:"size"`
 	}
-	entries, err := a.s.files.list(ctx, path.Join(a.repo.dir, kind), kind == dataFiles)
+	entries, err := a.s.files().list(ctx, path.Join(a.repo.dir, kind), kind == dataFiles)
 	if err != nil {
 		return err
 	}
@@ -146,14 +146,14 @@ func (a *Access) get(ctx context.Context, w http.ResponseWriter, r *http.Request
 	case !ok:
 		return refusal(http.StatusRequestedRangeNotSatisfiable)
 	case r.Method == http.MethodHead:
-		n, err := a.s.files.size(ctx, a.file(kind, id))
+		n, err := a.s.files().size(ctx, a.file(kind, id))
 		if err == nil {
 			w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 		}
 		return err
 	}
 
-	f, n, err := a.s.files.open(ctx, a.file(kind, id), offset, length)
+	f, n, err := a.s.files().open(ctx, a.file(kind, id), offset, length)
 	if err != nil {
 		return err
 	}
@@ -206,11 +206,11 @@ func (a *Access) put(ctx context.Context, r *http.Request, kind, id string) erro
 	})
 
 	var err error
-	if dir, ok := a.s.files.(directory); ok && large && a.rights == appending {
+	if dir, ok := a.s.files().(directory); ok && large && a.rights == appending {
 		body = a.s.cfg.Disk.FairReader(ctx, body, string(dir), a.held.Add(size)-size)
 	}
 	if large {
-		err = a.s.files.put(ctx, a.file(kind, id), body, size)
+		err = a.s.files().put(ctx, a.file(kind, id), body, size)
 	} else {
 		err = a.putSmall(ctx, kind, id, body)
 	}
@@ -226,14 +226,14 @@ func (a *Access) putSmall(ctx context.Context, kind, id string, body io.Reader) 
 		return err
 	}
 	if kind == configFile || kind == lockFiles { // so that it can neither replace the config nor adopt another's lock
-		if _, err := a.s.files.size(ctx, a.file(kind, id)); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := a.s.files().size(ctx, a.file(kind, id)); !errors.Is(err, fs.ErrNotExist) {
 			return cmp.Or(err, error(refusal(http.StatusForbidden)))
 		}
 	}
 	if store, err := a.admitFile(kind, id, data); !store {
 		return err
 	}
-	return a.s.files.put(ctx, a.file(kind, id), bytes.NewReader(data), int64(len(data)))
+	return a.s.files().put(ctx, a.file(kind, id), bytes.NewReader(data), int64(len(data)))
 }
 
 // admitFile records a file that restic uploads, and reports whether to store the file now. Too many snapshots or locks
@@ -273,7 +273,7 @@ func (a *Access) remove(ctx context.Context, kind, id string) error {
 		return nil
 	}
 
-	err := a.s.files.remove(ctx, a.file(kind, id))
+	err := a.s.files().remove(ctx, a.file(kind, id))
 	if own && (err == nil || errors.Is(err, fs.ErrNotExist)) {
 		a.mu.Lock()
 		defer a.mu.Unlock()

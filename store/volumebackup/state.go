@@ -48,17 +48,25 @@ func (s *Store) SaveState(ctx context.Context, b app.VolumeBackup, userWaits boo
 	return saved[0], nil
 }
 
-// ReadState calls use with the named backup of the cluster's state, or with the newest backup if name is empty.
-// ReadState needs no brain, and writes nothing. If the backup is damaged, reading fails before the end.
-func ReadState(ctx context.Context, cfg Config, passphrase, name string, use func(io.Reader) error) error {
+// OpenWithoutBrain returns a Store for ListProject, ReadState and WithRepository, which write nothing to the location.
+func OpenWithoutBrain(cfg Config, passphrase string) (*Store, error) {
 	s, err := Open(cfg, &table.Memory{})
-	if err == nil {
-		err = cmp.Or(restic.Installed(), s.records.Put(passphraseRow, record{Password: passphrase}))
-	}
 	if err != nil {
-		return err
+		return nil, err
 	}
+	return s, cmp.Or(restic.Installed(), s.records.Put(passphraseRow, record{Password: passphrase}))
+}
 
+// WithRepository calls use with a project's repository, which restic can only read, using --no-lock.
+func (s *Store) WithRepository(ctx context.Context, project string, use func(restic.Repository) error) error {
+	a := s.newAccess(ctx, s.repository(project), reading)
+	defer a.Close()
+	return a.Explain(use(restic.Repository{Handler: a, Password: a.Password}))
+}
+
+// ReadState calls use with the named backup of the cluster's state, or with the newest backup if name is empty.
+// If the backup is damaged, reading fails before the end.
+func (s *Store) ReadState(ctx context.Context, name string, use func(app.VolumeBackup, io.Reader) error) error {
 	all, err := s.ListProject(ctx, "")
 	if err != nil {
 		return err
@@ -66,7 +74,7 @@ func ReadState(ctx context.Context, cfg Config, passphrase, name string, use fun
 
 	i := slices.IndexFunc(all, func(b app.VolumeBackup) bool { return b.State && (name == "" || b.Name == name) })
 	if i < 0 {
-		return fmt.Errorf("a backup of the cluster's state was %w in %s: 'ltc volumes backup --cluster' makes one", app.ErrNotFound, s.where)
+		return fmt.Errorf("a backup of the cluster's state was %w in %s: 'ltc volumes backup --cluster' makes one", app.ErrNotFound, s.where())
 	}
 
 	a := s.newAccess(ctx, s.repository(""), reading)
@@ -77,7 +85,7 @@ func ReadState(ctx context.Context, cfg Config, passphrase, name string, use fun
 		w.CloseWithError(a.run(restic.Command{Args: []string{"dump", "--no-lock", all[i].Snapshot, "/" + stateFile}, Stdout: w}))
 	}()
 
-	err = use(r)
+	err = use(all[i], r)
 	r.Close()
 	a.Close()
 	<-ended

@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -41,6 +42,8 @@ type Config struct {
 
 	SFTPKey, SFTPKnownHosts string // files; empty: ~/.ssh/id_ed25519 and ~/.ssh/known_hosts
 
+	Brain string // the name of this brain, which tells its local directories from those of other brains
+
 	StallTimeout time.Duration // how long a server may make no progress; 0: a minute
 
 	Disk     *diskspace.Keeper // makes room for backups in a directory; may be nil
@@ -51,13 +54,13 @@ type Config struct {
 // A Store keeps backups, and is safe for concurrent use. In all methods, the empty project stands for the cluster's
 // state.
 type Store struct {
-	cfg   Config
-	files files
-	where string // for messages
+	cfg   Config // its location is only the first one
+	at    atomic.Pointer[location]
+	inUse *semaphore.Weighted // whatever may write to the location has 1, and a change of location has exclusive
 
 	// records has a row for each repository, by its directory, and passphraseRow.
 	records *table.Table[record]
-	setup   ratelimit.Slots[string] // by row: held while its key is made
+	setup   ratelimit.Slots[string] // by row: held while its key is made; see also changeSlot
 
 	mu       sync.Mutex // guards the fields below, and the fields of repositories
 	repos    map[string]*repository
@@ -69,11 +72,16 @@ type record struct {
 	Password string `json:"password"`         // of the key for cells
 	KeyID    string `json:"key_id,omitempty"` // the name of that key's file
 	upkeep
+	sighting
+
+	// Retired is, in passphraseRow, a passphrase whose keys have yet to be deleted.
+	Retired string `json:"retired,omitempty"`
 }
 
 const (
 	recordKind    = "backup-repositories"
-	passphraseRow = "passphrase" // only has a Password
+	passphraseRow = "passphrase" // only has Password and Retired
+	changeSlot    = "change"     // in Store.setup: held while the passphrase or the location changes
 	stateDir      = "cluster"
 	projectsDir   = "projects"
 )
@@ -94,29 +102,16 @@ const exclusive = 1 << 20
 // Open returns the backups at a location, without connecting yet. records keeps the passphrase and the keys, and must
 // be encrypted.
 func Open(cfg Config, records table.Store) (*Store, error) {
-	s, err := openLocation(cfg)
-	if err == nil {
-		s.records, err = table.Open[record](records, recordKind)
+	at, err := openLocation(cfg)
+	if err != nil {
+		return nil, err
 	}
-	return s, err
-}
 
-func openLocation(cfg Config) (s *Store, err error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	s = &Store{cfg: cfg, where: cfg.Location, repos: map[string]*repository{}}
+	s := &Store{cfg: cfg, inUse: semaphore.NewWeighted(exclusive), repos: map[string]*repository{}}
+	s.at.Store(at)
 	s.setup.PerKey = 1
-
-	switch scheme, rest, _ := strings.Cut(cfg.Location, "://"); scheme {
-	case "s3":
-		s.files, err = openS3(cfg, rest)
-	case "sftp":
-		s.files, err = openSFTP(cfg)
-	default:
-		s.files, err = openDirectory(cfg.Location)
-		return s, err
-	}
-
-	s.files = watched{s.files, cmp.Or(cfg.StallTimeout, time.Minute)}
+	s.records, err = table.Open[record](records, recordKind)
 	return s, err
 }
 
@@ -136,9 +131,9 @@ func (s *Store) repository(project string) *repository {
 
 // repositories returns the repositories that exist at the location.
 func (s *Store) repositories(ctx context.Context) (all []*repository, err error) {
-	dirs, err := s.files.list(ctx, projectsDir, false)
+	dirs, err := s.files().list(ctx, projectsDir, false)
 	if err != nil {
-		return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
+		return nil, fmt.Errorf("list the backups in %s: %w", s.where(), err)
 	}
 
 	for _, e := range append(dirs, entry{}) {
@@ -159,9 +154,9 @@ func (s *Store) repositories(ctx context.Context) (all []*repository, err error)
 }
 
 func (s *Store) exists(ctx context.Context, r *repository) (bool, error) {
-	_, err := s.files.size(ctx, path.Join(r.dir, configFile))
+	_, err := s.files().size(ctx, path.Join(r.dir, configFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, fmt.Errorf("reach the backups in %s: %w", s.where, err)
+		return false, fmt.Errorf("reach the backups in %s: %w", s.where(), err)
 	}
 	return err == nil, nil
 }
@@ -185,43 +180,8 @@ func (s *Store) Ready() error {
 	return nil
 }
 
-// SetPassphrase sets the passphrase. If the location has repositories already, the passphrase must open these
-// repositories; otherwise the error is app.ErrInvalid.
-func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
-	if err := app.CheckBackupPassphrase(passphrase); err != nil {
-		return err
-	}
-
-	release, err := s.setup.Acquire(ctx, passphraseRow)
-	if err != nil {
-		return err
-	}
-	defer release()
-
-	all, err := s.repositories(ctx)
-	for _, r := range all[:min(len(all), 5)] { // each takes half a second
-		a := s.newAccess(ctx, r, reading)
-		a.Password = passphrase
-		a.hideKey = s.keyID(r)
-		_, err := a.output("cat", "config", "--no-lock")
-		a.Close()
-
-		if errors.Is(err, restic.ErrWrongPassword) {
-			return app.Invalid("the backups in %s have another passphrase: give that one, or choose another place with --volume-backups",
-				s.place(r))
-		} else if err != nil {
-			return err
-		}
-	}
-
-	if err != nil {
-		return err
-	}
-	return s.records.Put(passphraseRow, record{Password: passphrase})
-}
-
 // place returns where a repository is, for messages.
-func (s *Store) place(r *repository) string { return strings.TrimSuffix(s.where, "/") + "/" + r.dir }
+func (s *Store) place(r *repository) string { return strings.TrimSuffix(s.where(), "/") + "/" + r.dir }
 
 func (s *Store) keyID(r *repository) string {
 	rec, _ := s.records.Get(r.dir)
@@ -229,7 +189,8 @@ func (s *Store) keyID(r *repository) string {
 }
 
 // prepare creates a repository if necessary, and adds a key for cells. prepare can be repeated after a crash at any
-// point. vanished means that this cluster had an earlier repository there.
+// point. vanished means that the project's earlier backups are at another location. If they should be at this
+// one, the error is errMissing.
 func (s *Store) prepare(ctx context.Context, r *repository) (rec record, vanished bool, err error) {
 	release, err := s.setup.Acquire(ctx, r.dir)
 	if err != nil {
@@ -238,17 +199,15 @@ func (s *Store) prepare(ctx context.Context, r *repository) (rec record, vanishe
 	defer release()
 
 	rec, had := s.records.Get(r.dir)
-	exists, err := s.exists(ctx, r)
+	exists, err := s.locate(ctx, r)
 	if err == nil && !exists {
-		if vanished = had; vanished {
-			s.cfg.Log.Warn("the earlier backups aren't there, so a new repository is started", "location", s.place(r))
-		}
+		vanished = had
 		err = s.create(ctx, r)
 	}
 	if err != nil {
 		return rec, false, err
 	}
-	if _, err := s.files.size(ctx, path.Join(r.dir, keyFiles, cmp.Or(rec.KeyID, "none"))); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := s.files().size(ctx, path.Join(r.dir, keyFiles, cmp.Or(rec.KeyID, "none"))); !errors.Is(err, fs.ErrNotExist) {
 		return rec, vanished, err
 	}
 
@@ -261,7 +220,9 @@ func (s *Store) prepare(ctx context.Context, r *repository) (rec record, vanishe
 		return rec, false, err
 	}
 
+	here := s.here()
 	err = s.update(r, func(now *record) {
+		now.sighting = here
 		now.Password = password
 		now.KeyID = a.addedKey
 		if now.CheckAt.IsZero() {
@@ -281,16 +242,18 @@ func (s *Store) create(ctx context.Context, r *repository) error {
 	}
 	defer release()
 
-	left, err := s.files.list(ctx, r.dir, true)
-	if err != nil {
-		return fmt.Errorf("reach the backups in %s: %w", s.where, err)
+	// If all other repositories are gone, this is probably an empty mount point.
+	if found, err := s.locateAll(ctx); found == 0 && err != nil {
+		return err
 	}
-	if slices.ContainsFunc(left, func(e entry) bool { return path.Dir(e.name) != keyFiles && !isTemporary(e.name) }) {
-		return fmt.Errorf("the repository %s is damaged, because its file config is missing: put it back, or move the rest away", s.place(r))
+
+	left, err := s.leftovers(ctx, r)
+	if err != nil {
+		return err
 	}
 
 	for _, e := range left {
-		if err := s.files.remove(ctx, path.Join(r.dir, e.name)); err != nil {
+		if err := s.files().remove(ctx, path.Join(r.dir, e.name)); err != nil {
 			return err
 		}
 	}
@@ -299,6 +262,19 @@ func (s *Store) create(ctx context.Context, r *repository) error {
 	defer a.Close()
 	_, err = a.output("init")
 	return err
+}
+
+// leftovers returns the files of a repository without a config. It fails if they may hold data.
+func (s *Store) leftovers(ctx context.Context, r *repository) ([]entry, error) {
+	left, err := s.files().list(ctx, r.dir, true)
+	if err != nil {
+		return nil, fmt.Errorf("reach the backups in %s: %w", s.where(), err)
+	}
+	if slices.ContainsFunc(left, func(e entry) bool { return path.Dir(e.name) != keyFiles && !isTemporary(e.name) }) {
+		return nil, fmt.Errorf("the repository %s is damaged, because its file config is missing: put it back, or move the rest away",
+			s.place(r))
+	}
+	return left, nil
 }
 
 // isTemporary reports whether files.put writes a file under that name until it's complete.

@@ -53,7 +53,7 @@ func TestLifeOfARepository(t *testing.T) {
 		t.Errorf("without a passphrase: %v", err)
 	}
 	must(0, s.SetPassphrase(ctx, passphrase))(t)
-	must(0, s.files.put(ctx, "projects/shop/keys/"+idOf([]byte("{}")), strings.NewReader("{}"), 2))(t) // of an init that was interrupted
+	must(0, s.files().put(ctx, "projects/shop/keys/"+idOf([]byte("{}")), strings.NewReader("{}"), 2))(t) // of an init that was interrupted
 
 	a := must(s.Append(ctx, "shop", 2, true))(t)
 	must(0, errors.Join(upload(a, newBackup(1), content), upload(a, newBackup(2), random(2<<20))))(t)
@@ -100,7 +100,7 @@ func TestLifeOfARepository(t *testing.T) {
 		t.Errorf("restic alone gets %d other bytes", len(got))
 	}
 
-	for _, e := range must(s.files.list(ctx, "projects/shop/data", true))(t) {
+	for _, e := range must(s.files().list(ctx, "projects/shop/data", true))(t) {
 		file := filepath.Join(dir, dataFiles, e.name)
 		if e.size > 200_000 {
 			data := must(os.ReadFile(file))(t)
@@ -120,12 +120,24 @@ func TestLifeOfARepository(t *testing.T) {
 		t.Errorf("a repository without its config is started again: %v", err)
 	}
 
+	// Nothing is written to a location that has lost its repositories, not even for a new project or after a check.
 	must(0, os.RemoveAll(dir))(t)
-	a = must(s.Append(ctx, "shop", 1, true))(t)
-	a.Close()
-	if a.Warning == "" {
-		t.Error("nobody is told that the repository is gone")
+	for _, project := range []string{"shop", "bank"} {
+		_ = s.Check(ctx, project)
+		if _, err := s.Append(ctx, project, 1, true); !errors.Is(err, errMissing) || len(must(s.files().list(ctx, "", true))(t)) > 0 {
+			t.Fatalf("a backup of %s into an empty location: %v", project, err)
+		}
 	}
+	for _, err := range []error{
+		s.SetPassphrase(ctx, newPassphrase), s.ChangePassphrase(ctx, newPassphrase, noProgress), s.Relocate(ctx, moveTo(newDirectory(t, nil))),
+	} {
+		if !errors.Is(err, errMissing) {
+			t.Errorf("a change while the repository is missing: %v", err)
+		}
+	}
+
+	must(0, s.StartOver(ctx))(t)
+	must(s.Append(ctx, "shop", 1, true))(t).Close()
 }
 
 func TestTheStateIsOnlySavedWhole(t *testing.T) {
@@ -151,14 +163,14 @@ func TestTheStateIsOnlySavedWhole(t *testing.T) {
 		t.Errorf("when writing it fails: %v", err)
 	}
 
-	s.files = watched{s.files.(watched).files, time.Second}
+	s.at.Load().files = watched{s.files().(watched).files, time.Second}
 	l.left.Store(1 << 20)
 	if err := save(3, random(4<<20), nil); err == nil || !strings.Contains(err.Error(), "stalled") {
 		t.Errorf("when the server stalls: %v", err)
 	}
 
 	l.left.Store(1 << 60)
-	must(0, ReadState(ctx, cfg, passphrase, "", func(r io.Reader) error {
+	must(0, must(OpenWithoutBrain(cfg, passphrase))(t).ReadState(ctx, "", func(_ app.VolumeBackup, r io.Reader) error {
 		got, err := io.ReadAll(r)
 		if !bytes.Equal(got, content) {
 			t.Errorf("got %d other bytes", len(got))
@@ -187,7 +199,7 @@ func TestACellCanOnlyAdd(t *testing.T) {
 
 	for _, kind := range kinds {
 		id, url := file(kind)
-		must(0, s.files.put(ctx, a.file(kind, id), bytes.NewReader(old), 3))(t)
+		must(0, s.files().put(ctx, a.file(kind, id), bytes.NewReader(old), 3))(t)
 		request(a, "POST "+url, old) // to make it its own
 		for _, attack := range []string{"POST " + url, "DELETE " + url, "PUT " + url, "DELETE /" + kind + "/"} {
 			if w := request(a, attack, fresh); w.Code < 400 {
@@ -214,7 +226,7 @@ func TestACellCanOnlyAdd(t *testing.T) {
 	a.Close()
 	for _, kind := range kinds {
 		id, _ := file(kind)
-		if got, err := read(t, s.files, a.file(kind, id), 0, 0); err != nil || !bytes.Equal(got, old) {
+		if got, err := read(t, s.files(), a.file(kind, id), 0, 0); err != nil || !bytes.Equal(got, old) {
 			t.Errorf("%s: %q, %v", kind, got, err)
 		}
 	}

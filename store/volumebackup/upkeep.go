@@ -80,6 +80,7 @@ func (s *Store) Repositories() (all []app.BackupRepository) {
 			u := rows[dir].upkeep
 			all = append(all, app.BackupRepository{
 				Project: project, CheckedAt: u.CheckedAt, Error: cmp.Or(u.CheckError, u.PruneError), FailingSince: u.FailingSince,
+				MissingSince: rows[dir].MissingSince,
 			})
 		}
 	}
@@ -94,7 +95,7 @@ func (s *Store) NeedsUpkeep(project string, now time.Time) bool {
 	check, prune := rec.due(now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return ok && (check || prune) && r.users == 0
+	return ok && (check || prune) && r.users == 0 && rec.MissingSince.IsZero()
 }
 
 // MayBeDamaged reports whether the last check of a repository has failed. Then any backup in the repository may be the
@@ -131,8 +132,9 @@ func (s *Store) Upkeep(ctx context.Context, project string, now time.Time) error
 		return a.check(fmt.Sprintf("--read-data-subset=%d/%d", rec.Checks%parts+1, parts))
 	})
 
+	_, used := s.records.Get(r.dir) // a change of location may have left it behind
 	switch {
-	case ctx.Err() != nil:
+	case !used, ctx.Err() != nil, errors.Is(err, errMissing):
 		return nil
 	case check:
 		return s.recordCheck(r, err)
@@ -159,10 +161,10 @@ func (s *Store) setInterrupt(r *repository, interrupt context.CancelFunc) {
 func (s *Store) Check(ctx context.Context, project string) error {
 	r := s.repository(project)
 	err := s.alone(ctx, r, func(a *Access) error { return a.check("--read-data") })
-	if _, used := s.records.Get(r.dir); ctx.Err() != nil || !used {
+	if _, used := s.records.Get(r.dir); ctx.Err() != nil || !used || errors.Is(err, errMissing) {
 		return err
 	}
-	if errors.Is(err, errNoRepository) { // a user has been told now, and may have moved it on purpose
+	if errors.Is(err, errNoRepository) { // it is at an earlier location, and a user has been told now
 		return errors.Join(err, s.records.Delete(r.dir))
 	}
 	return errors.Join(err, s.recordCheck(r, err))
@@ -196,14 +198,14 @@ func (s *Store) alone(ctx context.Context, r *repository, use func(*Access) erro
 	}
 	defer leave()
 
-	if exists, err := s.exists(ctx, r); !exists {
+	if exists, err := s.locate(ctx, r); !exists {
 		return cmp.Or(err, fmt.Errorf("%w in %s: mount or repair it, or make a new backup", errNoRepository, s.place(r)))
 	}
 
 	a := s.newAccess(ctx, r, owning)
 	defer a.Close()
 
-	if _, local := s.files.(directory); !local && s.cfg.CacheDir != "" {
+	if _, local := s.files().(directory); !local && s.cfg.CacheDir != "" {
 		a.cache = filepath.Join(s.cfg.CacheDir, r.dir)
 		if err := errors.Join(os.RemoveAll(a.cache), os.MkdirAll(a.cache, 0o700)); err != nil {
 			return err
@@ -220,17 +222,17 @@ func (a *Access) check(read string) error {
 
 func (a *Access) prune() error {
 	args := []string{"prune"}
-	if dir, ok := a.s.files.(directory); ok { // restic copies the used parts of a file before deleting the file
+	if dir, ok := a.s.files().(directory); ok { // restic copies the used parts of a file before deleting the file
 		args = append(args, fmt.Sprintf("--max-repack-size=%dk", max(0, diskspace.Measure(string(dir)).Room())>>11))
 	}
 	if _, err := a.output(args...); err != nil {
 		return err
 	}
 
-	all, err := a.s.files.list(a.ctx, a.repo.dir, true)
+	all, err := a.s.files().list(a.ctx, a.repo.dir, true)
 	for _, e := range all {
 		if base := path.Base(e.name); isTemporary(base) && len(base) > 65 && isID(base[1:65]) {
-			err = cmp.Or(err, a.s.files.remove(a.ctx, path.Join(a.repo.dir, e.name)))
+			err = cmp.Or(err, a.s.files().remove(a.ctx, path.Join(a.repo.dir, e.name)))
 		}
 	}
 	return err

@@ -1,7 +1,7 @@
 # Included from the top Makefile. The benchmarks install their peers from Debian, among them Docker, nginx and HAProxy.
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-sleep ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-backups bench-sleep ## run all benchmarks
 
 # An older revision to compare with: make bench-router BASE=8863a4f7
 BASE_DIR = $(CACHE)/base/$(BASE)
@@ -77,6 +77,13 @@ bench-volumes: build ## PostgreSQL on volumes with copies; small changes beside 
 	@$(call apt,btrfs-progs rsync postgresql busybox-static)
 	$(GO) build -o bin/bench-volumes ./test/bench/volumes
 	@bin/bench-volumes $(ARGS)
+
+# A quick run: make bench-backups MB=200 ROUNDS=1
+.PHONY: bench-backups
+bench-backups: build $(OLDER) ## time, room and pause of a plain volume's backups, beside restic alone and version 0.2.0
+	@$(call apt,restic sqlite3 busybox-static)
+	$(GO) build -o bin/bench-backups ./test/bench/backups
+	@bin/bench-backups -base $(OLDER) $(if $(MB),-mb $(MB)) $(if $(ROUNDS),-rounds $(ROUNDS))
 
 # A layer with the programs of bench-sleep. The packages are only unpacked, so Python's are compiled here.
 SLEEPERS := $(CACHE)/sleepers-1.tar.gz

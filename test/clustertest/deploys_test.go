@@ -168,8 +168,8 @@ volumes: {data: {}}`)
 	}
 
 	unchanged()
-	if n := len(must(c.Deploys(ctx))(t)); n > 20 {
-		t.Errorf("%d deploys are kept, want at most 20", n)
+	if n := len(must(c.Deploys(ctx))(t)); n > 22 {
+		t.Errorf("%d deploys are kept, want at most 20 and two successes", n)
 	}
 }
 

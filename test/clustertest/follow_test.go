@@ -187,7 +187,9 @@ func TestFollow(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a", "--allow-privileged")
-	for _, check := range []func(*following){followPattern, followHolds, followRights, followRateLimit, followInCompose, followOwnRegistry} {
+	for _, check := range []func(*following){
+		followPattern, followOnlyWhatIsNewer, followHolds, followRights, followRateLimit, followInCompose, followOwnRegistry,
+	} {
 		check(newFollowing(t, c))
 	}
 }

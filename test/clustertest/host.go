@@ -66,6 +66,9 @@ func (h *host) open(
 	return opened, nil
 }
 
+// FailNext makes the next calls of an operation on a cell's machine fail.
+func (n *Node) FailNext(op fakehost.Op, errs ...error) { n.host.FailNext(op, errs...) }
+
 // Processes returns the main processes of the containers that run on a cell's machine, oldest first.
 func (n *Node) Processes() []*Process { return n.host.Processes() }
 

@@ -88,12 +88,16 @@ var validBodies = map[string]string{
 	"POST /projects/:name/forget-path":   `{"path": "/", "cell": "a"}`,
 	"POST /projects/:name/prune-images":  `{"unused": "0s", "own": true}`,
 	"POST /backup-checks":                `{"project": "NAME"}`,
+	"PATCH /variables/:project":          `{"set": {"A": "mine"}}`,
 	"PUT /secrets/:name":                 `{"content": "bWluZQ=="}`,
 	"DELETE /secrets/:name":              ``,
 	"PUT /services/:name":                `{"tags": ["mine"]}`,
 	"DELETE /services/:name":             ``,
 	"POST /deploys":                      `{"project": "NAME", "files": {"compose.yaml": ""}}`,
 	"POST /deploys/plan":                 `{"project": "NAME", "files": {"compose.yaml": ""}}`,
+	"POST /deploys/begin":                `{"project": "NAME", "trigger": "up", "key": "k"}`,
+	"POST /deploys/rollback":             `{"project": "NAME"}`,
+	"POST /deploys/:id/report":           `{"progress": "failed"}`,
 	"POST /deploys/:id/cancel":           ``,
 	"PUT /log-drains/:name":              `{"url": "syslog://logs.invalid"}`,
 	"DELETE /log-drains/:name":           ``,
@@ -135,6 +139,7 @@ func newVictim(t *testing.T) *victim {
 	const image = "cluster/zebra/web"
 	must(0, c.PushImage(image, v.owner.token))(t)
 	must(c.ChangeProject(ctx, "zebra", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}))(t)
+	must(c.ChangeVariables(ctx, "zebra", app.VariablesChange{Set: map[string]string{"PASSWORD": "hush"}, NoDeploy: true}))(t)
 	must(c.SetSecret(ctx, "password.zebra", []byte("hush"), false))(t)
 	must(c.SetService(ctx, "db.zebra", app.ServiceSpec{Credentials: map[string]json.RawMessage{"password": []byte(`"hush"`)}}))(t)
 	must(c.PutLogDrain(ctx, app.LogDrain{Name: "vendor.zebra", LogReceiver: app.LogReceiver{URL: "https://logs.invalid/hush"}}, false))(t)

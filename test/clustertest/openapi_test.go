@@ -56,6 +56,11 @@ const webApp = `{"name": "web", "image": "cluster/test", "env": {"GREETING": "he
 	"services": [{"service": "db"}], "routes": [{"host": "web"}, {"host": "web.example.com", "path": "/api", "options": {}}]}`
 
 func (a *apiTour) apps() {
+	a.do(`PATCH /variables/demo {"set": {"A": "1"}}`)
+	a.do(`GET /variables/demo`)
+	a.do(`GET /variables`)
+	a.do(`PATCH /variables/unused {"set": {"A": "1"}}`)
+	a.do(`DELETE /variables/unused`)
 	a.do(`PUT /secrets/password?dry_run=true {"content": "aHVzaA=="}`)
 	a.do(`PUT /secrets/password {"content": "aHVzaA=="}`)
 	a.do(`PUT /services/db {"credentials": {"user": "ann", "port": 5432}, "tags": ["sql"]}`)
@@ -102,6 +107,9 @@ func (a *apiTour) tasks() {
 	}
 
 	must(a.c.FollowDeploy(a.t.Context(), deploy.ID, func(string) {}))(a.t)
+	deploy = decoded[app.Deploy](a.t, a.do(`POST /deploys/begin {"project": "default", "trigger": "apply", "key": "k", "apps": ["web"]}`))
+	a.do(`POST /deploys/` + deploy.ID + `/report {"progress": "succeeded"}`)
+	a.do(`POST /deploys/rollback {"project": "default", "release": 1}`)
 	a.c.Wait("the task runs", func() bool { return decoded[app.Task](a.t, a.do(`GET /tasks/job`)).State == app.Running })
 	a.do(`GET /tasks/job/exec`, upgrade...)
 	a.do(`POST /tasks/job/cancel`)
@@ -221,6 +229,8 @@ func (a *apiTour) volumes() {
 	a.c.WaitRunning("db.shop", 1)
 	volume := "/volumes/" + findVolume(a.t, a.c, "db.shop/data/0").ID
 	a.do(`PUT /backup-passphrase {"passphrase": "correct horse battery"}`)
+	a.do(`POST /backup-passphrase/change {"passphrase": "correct horse battery staple"}`)
+	a.do(`POST /backup-location {"start_over": true}`)
 	backup := decoded[app.VolumeProgress](a.t, a.do(`POST `+volume+`/backup {"stop": false}`)).Backup
 	a.do(`PUT ` + volume + `/backups {"cron": "@yearly"}`)
 	a.do(`GET /volume-backups`)

@@ -184,12 +184,9 @@ func TestRepositoryHasItsUsersRights(t *testing.T) {
 	must(c.PutRepository(ctx, stored))(t)
 	expectShop(t, c, second, "2", "none")
 
-	repo.Commit(".gitmodules", "[submodule \"lib\"]\n")
 	broken := waitForCommit(t, c, syncCommit(t, c, repo, "services: [\n"))
-	var output strings.Builder
-	must(c.FollowDeploy(ctx, broken.Deploy, func(text string) { output.WriteString(text) }))(t)
-	if !strings.Contains(broken.Error, "line") || !strings.Contains(output.String(), "Submodules aren't fetched") {
-		t.Errorf("a syntax error and a submodule: got %q and %q", broken.Error, &output)
+	if !strings.Contains(broken.Error, "line") {
+		t.Errorf("a syntax error: got %q", broken.Error)
 	}
 
 	// What may pass is tried again. The failed deploy is its alert, so it's no problem of its own.

@@ -59,6 +59,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /volume-backups
 	GET /backup-status
 	GET /logs
+	GET /variables
 	GET /secrets
 	GET /services
 	GET /repositories
@@ -117,10 +118,15 @@ admin editor shop-editor:
 	GET /services/:name
 	PUT /services/:name
 	DELETE /services/:name
+	GET /variables/:project
+	PATCH /variables/:project
 	PUT /secrets/:name
 	DELETE /secrets/:name
 	POST /deploys
 	POST /deploys/plan
+	POST /deploys/begin
+	POST /deploys/rollback
+	POST /deploys/:id/report
 	GET /deploys/:id/output
 	POST /deploys/:id/cancel
 	POST /alert-receivers
@@ -146,6 +152,7 @@ admin editor shop-editor:
 	PUT /builds/:name/source
 admin:
 	GET /support
+	DELETE /variables/:project
 	GET /debug-logs
 	POST /rebalance
 	DELETE /rebalance
@@ -170,6 +177,8 @@ admin:
 	DELETE /brains/:name
 	POST /gossip/rotate
 	PUT /backup-passphrase
+	POST /backup-passphrase/change
+	POST /backup-location
 	GET /store
 admin cell:
 	PUT /cells/:id/drain

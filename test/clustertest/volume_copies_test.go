@@ -133,13 +133,12 @@ func testDrainTakesVolumesAlong(t *testing.T) {
 	c.Restore(saved)
 	c.Brain.Start()
 	c.Wait("it runs with the newest data", func() bool {
-		_, _ = c.DiscardStrays(t.Context(), "") // the instance on b, once it's reported
 		_, got := c.Get("db", "/")
 		if strings.HasPrefix(got, "one") && !strings.Contains(got, "two") {
 			t.Fatalf("it has gone back to %q", got)
 		}
 		all, err := c.Volumes(t.Context())
-		return err == nil && len(all) == 2 && all[0].Cell == "b" && all[1].State == app.VolumeInUse && got == "one.two.;one.two.;"
+		return err == nil && len(all) == 2 && all[0].Cell == "b" && all[1].State == app.VolumeInUse && got == "one.two;one.two;"
 	})
 
 	if v := findVolume(t, c, "wal"); v.Epoch != 1 || len(v.Stranded) > 0 {

@@ -48,6 +48,7 @@ func newDrill(t *testing.T, c *clustertest.Cluster, autoFailover bool, cells ...
 	a.Image = clustertest.Image
 	a.Command = []string{"writer"}
 	a.Check.Type = app.CheckNone
+	a.MemoryMB = 64
 	a.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
 	settings := app.VolumeSettings{Copies: new(1), AutoFailover: &autoFailover}
 	c.Wait("the cells can have copies", func() bool {

@@ -198,6 +198,10 @@ type snapshotSum struct{ sum, dir string }
 // compareSnapshots checks that each snapshot has the same content on all cells and at all times, also after a power cut.
 func (s *soak) compareSnapshots() {
 	for _, n := range s.cells {
+		if _, dead := s.deadDisks.Load(n); dead {
+			continue
+		}
+
 		images, _ := filepath.Glob(filepath.Join(n.DataDir, "cell", "volumes", "*.image"))
 		for _, image := range images {
 			for name, dir := range recordedSnapshots(image) {

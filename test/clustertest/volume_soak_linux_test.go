@@ -29,8 +29,9 @@ const (
 	longestFault     = 4 * time.Second
 )
 
-// TestVolumeSoak is 'make volume-soak'. It cuts cells off, kills them and cuts their power, at random and several at a time,
-// while apps write to volumes that fail over by themselves. The brain, the cells, btrfs and the disks are real; the containers
+// TestVolumeSoak is 'make volume-soak'. It cuts cells off, kills them, cuts their power, and kills and fills their disks, at random
+// and several at a time, while apps write to volumes that fail over by themselves.
+// The brain, the cells, btrfs and the disks are real; the containers
 // and the firewall that enforces leases are clustertest's.
 func TestVolumeSoak(t *testing.T) {
 	faults, _ := strconv.Atoi(os.Getenv("VOLUME_FAULTS"))
@@ -58,8 +59,13 @@ func TestVolumeSoak(t *testing.T) {
 				}
 			}()
 
+			var backups [][]byte
 			for left := min(faultsPerCluster, faults-i*faultsPerCluster); left > 0 && !t.Failed(); left -= faultsPerRound {
+				backups = append(backups, s.Backup())
 				s.round(min(left, faultsPerRound))
+				if len(backups)%2 == 0 {
+					s.restoreBrain(backups[s.random.IntN(len(backups))])
+				}
 			}
 			s.counts["failovers"], s.counts["acknowledged writes"] = s.ledger.summary()
 		})
@@ -76,6 +82,8 @@ type soak struct {
 	ledger *ledger
 	sums   map[string]snapshotSum // by volume ID and snapshot
 	counts map[string]int
+
+	deadDisks sync.Map // the keys are the nodes whose disks return errors
 }
 
 // soakApps has the volumes and the number of copies of each app.
@@ -136,6 +144,9 @@ func (s *soak) round(faults int) {
 // harm causes a random fault on a node.
 func (s *soak) harm(n *clustertest.Node) {
 	kinds := []string{"cuts", "kills", "kills with a cut", "restarts", "power losses", "power losses", "power losses", "cuts"}
+	if n != s.Brain {
+		kinds = append(kinds, "dead disks", "full disks")
+	}
 	kind := kinds[s.random.IntN(len(kinds))]
 	if n == s.Brain && kind == "power losses" { // it has no disk of its own
 		kind = "kills with a cut"
@@ -148,6 +159,17 @@ func (s *soak) harm(n *clustertest.Node) {
 	case "cuts":
 		n.Disconnect()
 		s.repair[n] = n.Reconnect
+	case "dead disks":
+		must(0, disktest.Kill(n.DataDir))(s.t)
+		s.deadDisks.Store(n, nil)
+		s.watch(longestFault) // the cell needs a few seconds to be sure
+		s.repair[n] = func() {
+			s.cutPower(n)
+			s.deadDisks.Delete(n)
+			n.Start()
+		}
+	case "full disks":
+		s.repair[n] = disktest.Fill(s.t, n.DataDir, 0)
 	case "restarts":
 		n.Stop()
 	case "power losses":
@@ -167,6 +189,24 @@ func (s *soak) heal(n *clustertest.Node) {
 		delete(s.repair, n)
 		repair()
 	}
+}
+
+// restoreBrain puts the brain back to a time before some failovers. The apps must go on without a command.
+func (s *soak) restoreBrain(backup []byte) {
+	s.t.Logf("FAULT at %s: an old backup of the brain is restored", time.Now().Format(time.StampMilli))
+	s.counts["restores of the brain"]++
+	s.Brain.Stop()
+	s.Restore(backup)
+	s.Brain.Start()
+
+	for _, a := range soakApps {
+		s.WaitRunning(a.name, 1)
+	}
+	s.settle()
+	s.Wait("no stray is left", func() bool {
+		strays, err := s.Strays(s.t.Context())
+		return err == nil && len(strays) == 0
+	})
 }
 
 // watch keeps comparing snapshots for some time.
@@ -241,10 +281,8 @@ func (s *soak) giveDisk(n *clustertest.Node) {
 
 // cutPower switches a cell off, and loses all that isn't on its disk.
 func (s *soak) cutPower(n *clustertest.Node) {
-	const ext4Shutdown, noLogFlush = 0x8004587d, 2
 	n.Disconnect()
-	f := must(os.Open(n.DataDir))(s.t)
-	if err := errors.Join(unix.IoctlSetPointerInt(int(f.Fd()), ext4Shutdown, noLogFlush), f.Close()); err != nil {
+	if err := disktest.Kill(n.DataDir); err != nil && !errors.Is(err, unix.EIO) { // it may be dead already
 		s.t.Fatal(err)
 	}
 

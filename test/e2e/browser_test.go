@@ -263,14 +263,8 @@ func (b *browser) picture(name string) {
 // memory returns how many bytes the process of the page has for itself.
 func (b *browser) memory() (most int64) {
 	b.t.Helper()
-	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	for _, f := range files {
-		line, _ := os.ReadFile(f)
-		if !strings.Contains(string(line), "--type=renderer") || !strings.Contains(string(line), b.dir) {
-			continue
-		}
-
-		rollup, _ := os.ReadFile(filepath.Join(filepath.Dir(f), "smaps_rollup"))
+	for _, dir := range b.renderers() {
+		rollup, _ := os.ReadFile(filepath.Join(dir, "smaps_rollup"))
 		var private int64
 		for l := range strings.Lines(string(rollup)) {
 			var kib int64
@@ -285,6 +279,33 @@ func (b *browser) memory() (most int64) {
 		b.t.Fatal("the process of the page was not found")
 	}
 	return most
+}
+
+// renderers returns the directories in /proc of the processes that run pages.
+func (b *browser) renderers() (dirs []string) {
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, f := range files {
+		line, _ := os.ReadFile(f)
+		if strings.Contains(string(line), "--type=renderer") && strings.Contains(string(line), b.dir) {
+			dirs = append(dirs, filepath.Dir(f))
+		}
+	}
+	return dirs
+}
+
+// cpuTime returns the CPU time that the pages' main threads have used so far.
+func (b *browser) cpuTime() (total time.Duration) {
+	b.t.Helper()
+	for _, dir := range b.renderers() {
+		stat, _ := os.ReadFile(filepath.Join(dir, "schedstat"))
+		var used time.Duration
+		_, _ = fmt.Sscan(string(stat), &used)
+		total += used
+	}
+	if total == 0 {
+		b.t.Fatal("the page's CPU time is unknown")
+	}
+	return total
 }
 
 // js returns a text as JavaScript has it.

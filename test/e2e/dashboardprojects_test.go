@@ -38,7 +38,7 @@ func TestDashboardProjects(t *testing.T) {
 
 	b.logIn(brain.ltc("user", "add", "vic", "--role", "viewer", "--project", "shop"))
 	b.open("/projects/shop")
-	b.see("Last deploys")
+	b.see("Last releases")
 	b.until("a viewer is offered no changes", `!document.querySelector('main button, main a[href^="/deploy"]')`)
 	b.open(deployPage(brain, "shop"))
 	b.see("Viewers can't see the output")
@@ -161,7 +161,7 @@ func (b *browser) projectPages(brain *host) {
 	b.see("Its apps sleep after 24h without use.")
 	brain.ltc("update", "--project", "shop", "--sleep-after", "0")
 	b.click("shop")
-	for _, words := range []string{"3 instances running", "port 8080/tcp", "data.shop", "Last backup", "password", "Last deploys"} {
+	for _, words := range []string{"3 instances running", "port 8080/tcp", "data.shop", "Last backup", "password", "Last releases"} {
 		b.see(words)
 	}
 	b.until("each service is above those that it needs", `[...document.querySelectorAll('.graph a')].`+
@@ -221,7 +221,7 @@ func (b *browser) failAndCancel() {
 	b.click("Cancel deploy")
 	b.confirm()
 	b.see("cancelled")
-	b.click("Deploys")
+	b.click("Releases")
 	b.see("succeeded")
 	b.see("failed")
 	b.review("project-deploys")
@@ -300,8 +300,17 @@ func (b *browser) deployRepository(brain, server *host) {
 	b.open("/deploy?project=blog") // the stored CA and variable are kept
 	b.click("Show the plan")
 	b.until("nothing would change", "document.querySelector('.step .tag')?.textContent === 'keep'")
-	b.click("Compose file")
-	b.until("a pasted file doesn't get the repository's variables", `!document.querySelector('[aria-label="Value of TITLE"]')`)
+	b.open("/projects/blog")
+	b.click("Edit variables")
+	b.paste(`[aria-label="Value of TITLE"]`, "Essays")
+	b.see("ltc env set --project blog TITLE=…")
+	b.confirm()
+	b.see("change TITLE")
+	b.see("succeeded")
+	if got := query[app.Status](brain, "/apps/site.blog").App.Env["TITLE"]; got != "Essays" {
+		b.t.Errorf("got the title %q, want the new value", got)
+	}
+
 	b.open("/projects/blog")
 	b.click("Stop following")
 	b.confirm()

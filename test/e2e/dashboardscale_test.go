@@ -41,19 +41,23 @@ func TestDashboardOfManyCells(t *testing.T) {
 		const step = (now) => {
 			n++; worst = Math.max(worst, now - last); last = now;
 			map.scrollTop = (map.scrollHeight - map.clientHeight) * (0.5 + 0.5 * Math.sin(now / 700));
-			if (now - began < 5000) requestAnimationFrame(step); else done([n * 1000 / (now - began), worst]);
+			if (now - began < 5000) requestAnimationFrame(step); else done([n * 1000 / (now - began), worst, n]);
 		};
 		requestAnimationFrame(step);
 	})`
 
-	moving := eval[[2]float64](b, frames)
+	usedBefore := b.cpuTime()
+	moving := eval[[3]float64](b, frames)
+	perFrame := (b.cpuTime() - usedBefore) / time.Duration(moving[2]) // unlike the frame rate, this hardly depends on the load
+	t.Logf("a frame takes %v of CPU time", perFrame)
+
 	still := eval[[2]float64](b, "new Promise((done) => { let n = 0; const began = performance.now(); const step = (now) => { n++; "+
 		"if (now - began < 3000) requestAnimationFrame(step); else done([n * 1000 / (now - began), 0]); }; requestAnimationFrame(step); })")
 	heap := float64(b.memory()) / (1 << 20)
 	t.Logf("%d cells, %d instances: %.0f frames/s while it scrolls (the longest took %.0f ms), %.0f at rest, the page's process has %.0f MiB",
 		manyCells, manyCells*perMany, moving[0], moving[1], still[0], heap)
-	if moving[0] < 10 || heap > 200 {
-		t.Errorf("%.1f frames/s and %.0f MiB, want at least 10 (30 on an idle machine) and at most 200", moving[0], heap)
+	if perFrame > 100*time.Millisecond || heap > 200 {
+		t.Errorf("%v of CPU time for a frame and %.0f MiB, want at most 100ms and 200", perFrame, heap)
 	}
 
 	b.open("/apps")

@@ -55,6 +55,71 @@ func TestDirectoryBecomesAVolume(t *testing.T) {
 	l.run("grep", "-q", "back", dir+"/data/new")
 }
 
+// Once a host path and a directory of the project are volumes, nothing but the way back lets the service see the originals.
+func TestConversionHolds(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "brain")
+	h := l.host("brain")
+	h.registry()
+	h.pushImage("10.99.0.1:5000/box:1", boxImage(t))
+	srv := t.TempDir()
+	h.up("--allow-path", srv)
+	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
+
+	dir := filepath.Join(t.TempDir(), "shop")
+	l.run("sh", "-ec", `mkdir "$0" && cd "$0" && echo "$2" >compose.yaml && echo "SRV=$1" >.env
+		mkdir -m 777 "$1/db" && touch "$1/db/log" "$1/file" && chmod 666 "$1/db/log" && chown 999:0 "$1/file"`, dir, srv, `
+services:
+  db:
+    image: 10.99.0.1:5000/box:1
+    user: root
+    init: true
+    command: sleep 1d
+    environment: {WORD: "${WORD:-none}"}
+    volumes: ["./data:/data", "${SRV}/db:/db", "${SRV}/media:/media", "${SRV}/file:/file"]`)
+	compose := func(args ...string) []string { return append([]string{"compose", "--project-directory", dir}, args...) }
+	says := func(wantsSuccess bool, want string, args ...string) {
+		t.Helper()
+		if code, stdout, stderr := h.lattice(args...); (code == 0) != wantsSuccess || !strings.Contains(stdout+stderr, want) {
+			t.Fatalf("%q: exit code %d, want %q in:\n%s%s", args, code, want, stdout, stderr)
+		}
+	}
+
+	written := ""
+	write := func(text, word string) {
+		t.Helper()
+		written += text
+		script := "for d in data db media; do printf " + text + " >>/$d/log; cat /$d/log; done; printf $WORD"
+		if got := h.ltc("exec", "db.shop", "--", "sh", "-ec", script); got != strings.Repeat(written, 3)+word {
+			t.Fatalf("got %q, want %q in all three files, and %s", got, written, word)
+		}
+	}
+
+	h.ltc(compose("up", "-d")...)
+	says(true, srv+"/media on cell", compose("up", "-d", "--directories", "volume", "--dry-run")...)
+	write("a", "none")
+	says(true, "isn't a directory", compose("up", "-d", "--directories", "volume", "--keep-mounted", srv+"/media")...)
+	write("b", "none")
+	h.ltc("env", "set", "--project", "shop", "WORD=new")
+	write("c", "new")
+	h.ltc("rollback", "db.shop", "1")
+	write("d", "none")
+	h.ltc(compose("down", "-v")...)
+	h.ltc("rollback", "--project", "shop", "1")
+	write("e", "none")
+	h.ltc(compose("down")...)
+	h.ltc(compose("up", "-d")...)
+	write("f", "new")
+	says(false, "outdated files", "create", "other.shop", "10.99.0.1:5000/box:1", "-v", srv+"/db:/db")
+	l.run("sh", "-ec", `test "$(cat "$0/data/log" "$1/db/log" "$1/media/log")" = aaabcdef`, dir, srv)
+
+	h.ltc(compose("up", "-d", "--directories", "mount")...)
+	write("g", "new")
+	l.run("grep", "-qx", written, srv+"/db/log")
+	h.ltc(compose("down")...)
+	says(false, "without its data", "rollback", "--project", "shop", "2")
+}
+
 // What services write to a file, and to a directory inside another, goes with them from mounts to copies and back.
 func TestNestedDirectoriesAndFilesKeepTheirData(t *testing.T) {
 	t.Parallel()

@@ -184,9 +184,22 @@ func TestFloatingAddress(t *testing.T) {
 		}
 
 		cutOff.setPort("master", "sw")
-		served("a partition", cutOff)
+		holder = served("a partition", cutOff)
 		allReady()
 	}
+
+	// A firewall cuts the holder off from the other nodes, but not from the client or from ARP and NDP.
+	l.run("ip", "netns", "exec", holder.ns, "nft", fmt.Sprintf("add table ip cut; "+
+		"add chain ip cut in { type filter hook prerouting priority -300; }; "+
+		"add rule ip cut in iifname eth0 ip saddr { %s, %s, %s } drop", a.addr, b.addr, c.addr))
+	served("a wrong firewall rule", holder)
+
+	// Without the others, the router that is cut off is better than none.
+	others := slices.DeleteFunc([]*host{a, b, c}, func(h *host) bool { return h == holder })
+	for _, h := range others {
+		h.setPort("down")
+	}
+	served("the loss of the majority", others...)
 }
 
 // A brain without a cell runs in a sandbox, which must let it hold the address.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,10 +36,15 @@ func (h *host) load(name string, perSecond int) *traffic {
 	})
 }
 
-// load calls get at a steady rate until end is called.
+// maxOpenRequests bounds the requests of one load that wait, as they do while a router restarts. They all come from one address, and
+// a router that may open 20,000 files allows a client only 625 connections.
+const maxOpenRequests = 200
+
+// load calls get at a steady rate until end is called, except while maxOpenRequests calls are waiting.
 func load(perSecond int, get func() (int, error)) *traffic {
 	tr := &traffic{failed: map[string]int{}, stop: make(chan struct{})}
 	tick := time.NewTicker(time.Second / time.Duration(perSecond))
+	var open atomic.Int64
 	tr.done.Go(func() {
 		defer tick.Stop()
 		for {
@@ -46,7 +52,14 @@ func load(perSecond int, get func() (int, error)) *traffic {
 			case <-tr.stop:
 				return
 			case <-tick.C:
-				tr.done.Go(func() { tr.one(get) })
+			}
+
+			if open.Load() < maxOpenRequests {
+				open.Add(1)
+				tr.done.Go(func() {
+					defer open.Add(-1)
+					tr.one(get)
+				})
 			}
 		}
 	})
@@ -83,7 +96,7 @@ func (tr *traffic) end(t *testing.T, during string) {
 
 	t.Logf("%s: %d requests, %d failed, longest took %v", during, tr.sent, n, tr.longest.Round(time.Millisecond))
 	if n > 0 {
-		t.Errorf("%s: %d of %d requests failed: %v", during, n, tr.sent, tr.failed)
+		t.Errorf("%s: %d of %d requests failed: %.600s", during, n, tr.sent, fmt.Sprint(tr.failed))
 	}
 }
 

@@ -166,8 +166,16 @@ func TestSmallDiskWithVolumes(t *testing.T) {
 	restore := []string{"volumes", "restore", backup, "--as", "copy/data/0", "--cell", "c2"}
 	h.refuses("doesn't fit on cell c2", restore...)
 
+	// Two volumes that would each fit are refused before either is written.
+	archive := filepath.Join(h.data(), "volume-backups", backup)
+	for _, name := range []string{"one", "two"} {
+		l.run("sh", "-ec", `ln "$0.tar.zst" "$0$1.tar.zst"; sed "$2" "$0.json" >"$0$1.json"`, archive, name,
+			fmt.Sprintf(`s/"data"/%q/; s/"bytes": [0-9]*/"bytes": %d/`, name, diskspace.Measure(cellDisk.dir).Room()*3/4))
+	}
+	h.refuses("together with the others", "volumes", "restore", backup+"one", backup+"two", "--cell", "c2")
+
 	// Old archives may not know the size of their volume.
-	l.run("sed", "-i", `s/"bytes": [0-9]*/"bytes": 0/`, filepath.Join(h.data(), "volume-backups", backup+".json"))
+	l.run("sed", "-i", `s/bytes": [0-9]*/bytes": 0/`, archive+".json")
 	h.refuses("not enough disk space", restore...)
 	if brain, cell := leastOnBrain(), leastOnCell(); min(brain, cell) < 4.5 {
 		t.Errorf("only %.1f %% of the brain's disk and %.1f %% of the cell's were left", brain, cell)

@@ -66,7 +66,7 @@ func TestSnapshotsAndSafeUpdates(t *testing.T) {
 		t.Errorf("the snapshots have %d and %d numbers", a, b)
 	}
 
-	h.ltc("volumes", "rollback", "count", name)
+	h.ltc("volumes", "rollback", "count", "latest")
 	if got := h.ltc("volumes", "snapshots", "count"); strings.Count(got, "replaced") < 2 {
 		t.Errorf("the rollback hasn't kept what it has replaced:\n%s", got)
 	}

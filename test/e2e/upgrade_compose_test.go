@@ -51,6 +51,8 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	h.ltc(in("wiki", "up", "-d")...)
 	h.ltc(in("wiki", "exec", "-T", "db", "sh", "-c", "echo mounted >/mounted/file")...)
 
+	h.ltc("update", "db.wiki", "--memory-mb", "200", "-e", "HAND=1")
+
 	before := map[string]string{}
 	for _, name := range []string{"db.shop", "web.shop", "db.blog"} {
 		before[name] = h.status(name).App.Digest
@@ -86,4 +88,21 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 
 	h.ltc(in("wiki", "up", "-d")...)
 	has(t, h.ltc(in("wiki", "exec", "-T", "db", "cat", "/mounted/file")...), "mounted")
+	if a := h.status("db.wiki").App; a.MemoryMB != 200 || a.Env["HAND"] != "1" {
+		t.Errorf("what was set by hand is gone: got %d MiB and %v", a.MemoryMB, a.Env)
+	}
+
+	// The old client's deploy keeps a route and its protection, and its update can still remove that.
+	h.ltc("update", "db.blog", "--add-route", "blog.example.com:80", "--route-option", "allow=192.0.2.0/24")
+	l.binary = base
+	h.ltc(in("blog", "up", "-d")...)
+	h.ltc(in("blog", "up", "-d")...)
+	if a := h.status("db.blog").App; !a.HasManualProtections() {
+		t.Errorf("got the routes %v, want an allow list", a.Routes)
+	}
+	h.ltc("update", "db.blog", "--route-option", "allow=")
+	if h.status("db.blog").App.HasManualProtections() {
+		t.Error("the allow list is still there")
+	}
+	l.binary = now
 }

@@ -91,13 +91,19 @@ func TestVolumeTransfers(t *testing.T) {
 	l.run("tc", "-n", l.host(home).ns, "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "300mbit", "burst", "256k", "latency", "400ms")
 	interrupted := func(kill func()) {
 		t.Helper()
+		received := filepath.Join(l.host(other).data(), "cell/volumes/.receive-*/*")
+		earlier, _ := filepath.Glob(received)
+		isNew := func(path string) bool {
+			return !slices.ContainsFunc(earlier, func(old string) bool { return filepath.Dir(old) == filepath.Dir(path) })
+		}
+
 		cmd := h.command(h.binary, "volumes", "move", "db", "--to", other)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
 
 		eventually(t, time.Minute, "the other cell receives the volume", func() string {
-			if found, _ := filepath.Glob(filepath.Join(l.host(other).data(), "cell/volumes/.receive-*/big")); len(found) == 0 {
+			if found, _ := filepath.Glob(received); !slices.ContainsFunc(found, isNew) {
 				return "nothing yet"
 			}
 			return ""

@@ -22,6 +22,7 @@ type endpoint struct {
 	servers    map[int]*listener      // likewise
 	tap        *tap                   // nil: none is open
 	held       bool
+	hadClients bool
 	waiting    map[int][]net.Conn // for the end of the hold, by port
 }
 
@@ -77,6 +78,7 @@ func (e *endpoint) deliver(port int, c net.Conn) {
 	case server == nil:
 		c.Close()
 	default:
+		e.hadClients = true
 		server.enqueue(c)
 	}
 }

@@ -205,3 +205,13 @@ func (p *Process) Serve(srv *http.Server, only ...int) error {
 
 	return nil
 }
+
+// Bind listens on a port that the app need not declare, and accepts no connections.
+func (p *Process) Bind(port int) {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+
+	ln := &listener{process: p, port: port, queue: make(chan *conn, backlog)}
+	p.container.endpoint.servers[port] = ln
+	p.closers = append(p.closers, ln)
+}

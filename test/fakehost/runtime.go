@@ -148,6 +148,9 @@ func (h *Host) find(guid string) *container {
 	return h.containers[guid]
 }
 
+// UpdateFiles implements cells.Runtime. It has nothing to do, because Start copies no files.
+func (h *Host) UpdateFiles(context.Context, cells.Mount) error { return nil }
+
 // Wait implements cells.Runtime.
 func (h *Host) Wait(ctx context.Context, guid string) (cells.Exit, error) {
 	c := h.find(guid)

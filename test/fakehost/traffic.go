@@ -35,6 +35,19 @@ func (h *Host) DialProbe(_ context.Context, _, address string) (net.Conn, error)
 	return nil, syscall.ECONNREFUSED
 }
 
+// WatchClients implements cells.Traffic. Every accepted connection counts, except those of DialProbe.
+func (h *Host) WatchClients(l cells.Attachment) (end func() bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	e := h.endpoints[l.GUID]
+	return func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return e == nil || e.hadClients
+	}
+}
+
 // Accepted implements cells.Traffic. It leaves out the connections of DialProbe.
 func (h *Host) Accepted(in cells.NetNS) ([]sockets.Connection, error) {
 	h.mu.Lock()

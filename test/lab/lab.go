@@ -24,6 +24,9 @@ type Lab struct {
 	Dir string // a temporary directory, removed by Close
 	ID  string // unique on this machine, at most 8 characters
 
+	// DataDisks gives the machines that are added from now on an ext4 disk for their data directory.
+	DataDisks bool
+
 	hosts int
 	ends  []func() error // the cleanups that Close runs, last first
 }

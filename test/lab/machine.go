@@ -44,6 +44,12 @@ func (l *Lab) AddMachine(name, binary, args string) (*Machine, error) {
 	}
 
 	m := &Machine{Host: host, Args: args}
+	if l.DataDisks {
+		if err := Run("mkfs.ext4", "-q", "-m0", m.dataImage(), "8G"); err != nil {
+			return nil, err
+		}
+	}
+
 	l.Defer(m.Remove)
 	return m, m.PowerOn()
 }
@@ -74,6 +80,7 @@ const bootScript = `
 cut -d' ' -f2 /proc/mounts | grep -E "^(/run/(netns|lattice)|$(dirname "$0")/(lattice|Test))" | sort -r | xargs -r umount -lc || true
 mkdir -p -m 777 "$1"
 mount --bind "$1" "$0/srv"
+[ ! -e "$LATTICE_DATA_DIR.ext4" ] || mount -o loop,noinit_itable "$LATTICE_DATA_DIR.ext4" "$LATTICE_DATA_DIR"
 mount -t tmpfs -o mode=755 run /run
 mount --make-rshared /
 echo booted
@@ -82,6 +89,12 @@ exit`
 
 // PowerOn boots the machine and starts Lattice.
 func (m *Machine) PowerOn() error {
+	if m.lab.DataDisks {
+		if err := m.awaitDataDisk(); err != nil {
+			return err
+		}
+	}
+
 	m.boot = m.Command("unshare", "--mount", "--pid", "--fork", "--mount-proc", "sh", "-ec", bootScript, m.lab.Dir, m.Disk())
 	var stderr strings.Builder
 	m.boot.Stderr = &stderr

@@ -58,6 +58,7 @@ func newCluster(t *testing.T, machines int) *cluster {
 			_, err := lab.Output(m.Shell(l.Dir, `ltc token >token; ltc volumes backups passphrase --save-to passphrase
 				ssh-keygen -q -t ed25519 -N '' -f key; ltc ssh-key add key.pub`))
 			must(t, err)
+			l.DataDisks = *minutesFlag > 0 || *replayFlag != "" // no fixed sequence needs them
 			args = "cell --token-file $LAB/token --join " + m.Addr
 		}
 	}

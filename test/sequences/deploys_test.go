@@ -49,7 +49,10 @@ func (r *run) deploy(way string, next source) error {
 	}
 	r.way = way
 	r.source = next
-	r.source.broken = false
+	r.source.broken = ""
+	if next.broken == "" {
+		r.recordRelease()
+	}
 	return nil
 }
 
@@ -160,6 +163,33 @@ func (r *run) deployUnchanged(way string) error {
 	return r.deploy(way, r.source)
 }
 
+func (r *run) canConvert(string) bool {
+	hasDirectories := r.source.keepsData(onHost) || r.source.keepsData(inProject)
+	return hasDirectories && !r.source.has("project-file") && r.written == r.source.file()
+}
+
+// convert turns the service's directories into volumes, or mounts them again.
+func (r *run) convert(mode string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+	if err := r.sh("ltc compose up -d --remove-orphans --yes --directories %s", mode); err != nil {
+		return err
+	}
+
+	r.way = "up"
+	r.mounted = mode == "mount"
+	r.converted = mode == "volume"
+	r.backups = nil // they are of the other kind of storage
+	r.recordRelease()
+
+	isDirectory := func(d app.Data) bool { return d.Kind == app.DataHostPath && d.Mount.Path != "/host.db" }
+	if a := r.status().App; slices.ContainsFunc(a.WrittenData(0), isDirectory) != r.mounted {
+		return violated(settingLost, "after --directories %s, the service has %v", mode, a.Volumes)
+	}
+	return nil
+}
+
 func (r *run) changeVariable(way string) error {
 	next := r.source
 	next.variable++
@@ -197,6 +227,8 @@ func (r *run) renameTo(way, name string) error {
 	// The route and the volumes of instances belong to the former name.
 	r.formerName = former
 	clear(r.protections)
+	delete(r.settings, "domain")
+	delete(r.settings, "memory")
 	r.witness.allowRewind(nil, func(k storeKey) bool { return k.mount == "anonymous" && k.role == former })
 	if way == "dashboard" { // it removes no apps
 		if _, err := r.api.App(r.ctx, former+"."+next.project); err == nil {
@@ -211,16 +243,32 @@ func (r *run) renameTo(way, name string) error {
 	return nil
 }
 
-// deployBroken deploys a version that writes a record and exits. That only counts as refused if the deploy didn't begin.
-func (r *run) deployBroken(way string) error {
+// deployBroken deploys a version that writes a record and exits.
+func (r *run) deployBroken(way string) error { return r.deployFailing(way, "early") }
+
+// canCrashLate excludes projects with checks, because the writer's own check only opens a connection.
+func (r *run) canCrashLate(way string) bool { return r.canDeploy(way) && !r.source.has("checks") }
+
+// deployLateCrash deploys a version that opens its port, never answers, and exits some seconds later.
+func (r *run) deployLateCrash(way string) error { return r.deployFailing(way, "late") }
+
+// deployFailing only counts as refused if the deploy didn't begin.
+func (r *run) deployFailing(way, when string) error {
 	next := r.source
-	next.broken = true
+	next.broken = when
+	r.witness.locked(func() { r.witness.recovers = way == "follow" && next.has("snapshots") })
+
 	began := time.Now()
-	revision := r.status().App.Revision
+	before := r.status().App
 	err := r.deploy(way, next)
+	if wasServing := r.inherited == nil; wasServing {
+		if err := r.checkFailedRelease(before, err); err != nil {
+			return err
+		}
+	}
 
 	after := r.status().App
-	tried := after.Revision != revision || (after.Rollout != nil && after.Rollout.StartedAt.After(began))
+	tried := after.Revision != before.Revision || (after.Rollout != nil && after.Rollout.StartedAt.After(began))
 	if errors.Is(err, errRefused) && tried {
 		return nil
 	}

@@ -80,6 +80,21 @@ func (r *run) crash(string) error {
 	})
 }
 
+// failRequests asks for a broken page until 'ltc explain' has noticed. The alert would take another minute.
+func (r *run) failRequests(string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+
+	r.note("# request /error until 'ltc explain %s' reports the failed requests", r.source.app())
+	return r.await("the failed requests are reported", func() bool {
+		time.Sleep(time.Second)
+		r.visitPath(r.visitor, password, "/error")
+		out, _ := r.machines[0].Shell("/", "ltc explain -o json "+r.source.app()).CombinedOutput()
+		return strings.Contains(string(out), "failed with a status of 500")
+	})
+}
+
 // skipBackoff restarts the instance that crash has brought down. After three crashes, Lattice waits long before it tries
 // again, and commands watch the instance for a minute.
 func (r *run) skipBackoff(st app.Status) error {
@@ -138,6 +153,7 @@ func (r *run) canLose(which string) bool {
 		return len(r.machines) > 1
 	case "failover":
 		pinned := r.source.keepsData(onHost) || r.source.keepsData(inProject)
+		pinned = pinned && (!r.converted || r.source.has("host-file"))
 		return r.source.has("copies") && !pinned && r.home() != r.machines[0]
 	}
 	return true
@@ -181,14 +197,8 @@ func (r *run) switchOff(m *lab.Machine) error {
 	})
 }
 
-// failOver loses the service's machine and goes on with the copies, which must have all that they were said to have.
-func (r *run) failOver() error {
-	if err := r.recover(); err != nil {
-		return err
-	}
-
-	m := r.home()
-	mark := r.witness.mark()
+// awaitCopies waits until the volumes in use on a machine have a copy with all writes so far, and returns their names.
+func (r *run) awaitCopies(m *lab.Machine) ([]string, error) {
 	marked := time.Now()
 	isCurrent := func(c app.CopyStatus) bool { return c.CurrentAt.After(marked) }
 	var names []string
@@ -207,6 +217,18 @@ func (r *run) failOver() error {
 		}
 		return true
 	})
+	return names, err
+}
+
+// failOver loses the service's machine and goes on with the copies, which must have all that they were said to have.
+func (r *run) failOver() error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+
+	m := r.home()
+	mark := r.witness.mark()
+	names, err := r.awaitCopies(m)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"lattice/test/lab"
 )
 
-// A kind is a way to violate one of the four invariants.
+// A kind is a way to violate one of the five invariants.
 type kind string
 
 const (
@@ -35,6 +35,10 @@ const (
 	noRest         kind = "no rest"
 	healthyStopped kind = "healthy instance stopped first"
 	pauseNoticed   kind = "failure during a backup or sleep"
+
+	// 5. A release removes nothing that its source never set, and a failed release leaves the previous one serving.
+	settingLost  kind = "setting lost"
+	wrongRelease kind = "wrong release"
 )
 
 // A violation is the error of a step that has broken an invariant.
@@ -105,7 +109,7 @@ func (r *run) check() error {
 			return violated(protectionLost, "the route has lost its %s, and is open", protection)
 		}
 	}
-	return nil
+	return r.checkSettings()
 }
 
 // settle waits until all instances run, have shown their records to the witness, and serve. It does what Lattice leaves to the user.
@@ -224,12 +228,14 @@ const (
 )
 
 // visit requests the service's URL from a host, and returns the status code, or 0 without an answer.
-func (r *run) visit(from *lab.Host, password string) int {
+func (r *run) visit(from *lab.Host, password string) int { return r.visitPath(from, password, "/") }
+
+func (r *run) visitPath(from *lab.Host, password, path string) int {
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return from.Dial(ctx, network, r.machines[0].Addr+":80")
 	}
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
-	resp, err := client.Get(fmt.Sprintf("http://ann:%s@%s-%s.lattice.localhost/", password, r.source.service, r.source.project))
+	resp, err := client.Get(fmt.Sprintf("http://ann:%s@%s-%s.lattice.localhost%s", password, r.source.service, r.source.project, path))
 	if err != nil {
 		return 0
 	}

@@ -2,6 +2,7 @@ package sequences
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -33,17 +34,29 @@ func operations() []operation {
 		{name: "image", variants: ways, rolling: true, possible: (*run).canDeploy, do: (*run).changeImage},
 		{name: "rename", variants: ways, possible: (*run).canDeploy, do: (*run).rename},
 		{name: "broken", variants: ways, possible: (*run).canDeploy, do: (*run).deployBroken},
+		{name: "late-crash", variants: ways, possible: (*run).canCrashLate, do: (*run).deployLateCrash},
+		{name: "env", possible: (*run).isCompose, do: (*run).setProjectVariable},
+		{name: "by-hand", variants: []string{"domain", "memory"}, do: (*run).setByHand},
+		{name: "convert", variants: []string{"volume", "mount"}, possible: (*run).canConvert, do: (*run).convert},
+		{name: "run-as", do: (*run).runAsService},
 		{name: "protect", variants: []string{"password", "allow-list"}, do: (*run).protect},
 		{name: "scale", do: (*run).scale},
 		{name: "stop", do: (*run).stop},
-		{name: "rollback", variants: []string{"revision", "data", "name"}, possible: (*run).canRollBack, do: (*run).rollBack},
+		{name: "rollback", variants: []string{"revision", "data", "name", "project"}, possible: (*run).canRollBack, do: (*run).rollBack},
+		{name: "fire", possible: (*run).canBurn, do: (*run).burn},
 		{name: "backup", possible: (*run).canBackUp, do: (*run).backUp},
 		{name: "restore", possible: (*run).canRestore, do: (*run).restore},
+		{name: "restore-brain", variants: []string{"image", "restart"}, do: (*run).restoreBrain},
+		{name: "restore-latest", possible: (*run).canRestore, do: (*run).restoreLatest},
+		{name: "change-backups", variants: []string{"location", "passphrase"}, possible: (*run).canRestore, do: (*run).changeBackups},
 		{name: "sleep", variants: []string{"freeze", "stop"}, do: (*run).sleep},
 		{name: "wake", variants: []string{"freeze-request", "freeze-exec", "stop-request", "stop-exec"}, do: (*run).wake},
 		{name: "pause", possible: (*run).canPause, do: (*run).pause},
+		{name: "backup-at-rest", possible: (*run).canBackUp, do: (*run).backUpAtRest},
 		{name: "during-backup", variants: []string{"stop", "restart", "exec"}, possible: (*run).canMeetBackup, do: (*run).duringBackup},
 		{name: "colleague", variants: []string{"removed", "demoted"}, do: (*run).colleagueLeaves},
+		{name: "disk", variants: []string{"kill", "fill"}, possible: (*run).canHarmDisk, do: (*run).harmDisk},
+		{name: "errors", do: (*run).failRequests},
 		{name: "crash", do: (*run).crash},
 		{name: "drain", possible: (*run).canDrain, do: (*run).drain},
 		{name: "kill", variants: []string{"brain", "cell"}, do: (*run).kill},
@@ -133,6 +146,8 @@ func (r *run) stop(string) error {
 func (r *run) canRollBack(what string) bool {
 	a := r.status().App
 	switch what {
+	case "project":
+		return r.earlierRelease() != 0
 	case "name":
 		return r.formerName != "" && a.Rollout == nil
 	case "data":
@@ -154,7 +169,10 @@ func (r *run) earlierRevision() (number uint64) {
 }
 
 func (r *run) rollBack(what string) error {
+	r.forgetRevisionSettings()
 	switch what {
+	case "project":
+		return r.rollBackProject()
 	case "name": // a renamed service has no earlier revision, so the user reverts the file
 		return r.renameTo(r.way, r.formerName)
 	case "data":
@@ -195,10 +213,22 @@ func (r *run) restorable() (names []string) {
 
 func (r *run) canRestore(string) bool { return len(r.restorable()) > 0 }
 
-func (r *run) restore(string) error {
+func (r *run) changeBackups(what string) error {
+	name := fmt.Sprintf("%s/%s-%d", r.lab.Dir, what, time.Now().UnixNano())
+	if what == "location" {
+		return mustSucceed(r.sh("ltc volumes backups location %s", name))
+	}
+	return mustSucceed(r.sh("ltc volumes backups passphrase --change --save-to %s", name))
+}
+
+func (r *run) restore(string) error { return r.restoreWith(strings.Join(r.restorable(), " ")) }
+
+func (r *run) restoreLatest(string) error { return r.restoreWith(r.source.app() + " latest") }
+
+func (r *run) restoreWith(args string) error {
 	before := r.keptStates()
 	r.witness.allowRewind(r.backedUp, r.isVolume)
-	if err := r.sh("ltc volumes restore --force %s", strings.Join(r.restorable(), " ")); err != nil {
+	if err := r.sh("ltc volumes restore --force %s", args); err != nil {
 		return err
 	}
 	if err := errors.Join(r.inherited.stop(), r.settle()); err != nil {

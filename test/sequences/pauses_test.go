@@ -43,6 +43,19 @@ func (r *run) unpause(s source) error {
 	return r.await("the service is no longer paused", isResumed)
 }
 
+// backUpAtRest makes two backups while nothing is written, so that the second one takes the files from the first.
+func (r *run) backUpAtRest(string) error {
+	r.note("# the service writes nothing from a few seconds before these backups until they are done")
+	r.witness.locked(func() { r.witness.idle = true })
+	defer r.witness.locked(func() { r.witness.idle = false })
+	time.Sleep(3 * time.Second)
+
+	if err := r.backUp(""); err != nil {
+		return err
+	}
+	return r.backUp("")
+}
+
 // canMeetBackup leaves out volumes with snapshots, whose pause is too short to aim at.
 func (r *run) canMeetBackup(string) bool { return r.canBackUp("") && !r.source.has("snapshots") }
 

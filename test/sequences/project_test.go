@@ -102,7 +102,7 @@ type source struct {
 	variable  int
 	tag       int
 	instances int
-	broken    bool
+	broken    string // when the writer fails: early or late; empty: never
 }
 
 func (s source) app() string   { return s.service + "." + s.project }
@@ -139,8 +139,11 @@ func (s source) settings(service string) (env, volumes string) {
 	env = fmt.Sprintf("SERVICE: %s, STORES: %q", service, strings.Join(stores, " "))
 	if service == s.service {
 		env += fmt.Sprintf(", VARIABLE: v%d", s.variable)
-		if s.broken {
-			env += ", BROKEN: badly"
+		if !s.has("members") {
+			env += `, WORD: "\${WORD:-none}"`
+		}
+		if s.broken != "" {
+			env += ", BROKEN: " + s.broken
 		}
 	}
 	return "{" + env + "}", `["` + strings.Join(entries, `", "`) + `"]`

@@ -31,8 +31,11 @@ type run struct {
 	written     string             // the text of the file
 	way         string             // of the last deploy; empty: there was none
 	mounted     bool               // the first deploy was local, so the project's directories aren't copies
+	converted   bool               // the directories of the host have been turned into volumes
 	formerName  string             // of the service, if it was renamed
 	protections map[string]bool    // password and allow-list, if they were set by hand
+	settings    map[string]setting // domain, memory and variable, if they were set
+	releases    map[int]source     // by number
 	backups     []app.VolumeBackup // from the last backup
 	backedUp    ledger             // the records that those backups have at least
 	snapshots   map[string]ledger  // the same for the snapshots of updates, by name
@@ -72,6 +75,8 @@ func (c *cluster) newRun(t traits) *run {
 		done:        sequence{machines: len(c.machines), traits: t},
 		source:      source{traits: t, project: fmt.Sprint("shop", c.projects), service: "db", tag: 1, instances: 1},
 		protections: map[string]bool{},
+		settings:    map[string]setting{},
+		releases:    map[int]source{},
 		snapshots:   map[string]ledger{},
 	}
 
@@ -323,5 +328,5 @@ func (r *run) volumes() []app.VolumeStatus {
 // isVolume reports whether a store is in a volume, where restores and failovers affect it.
 func (r *run) isVolume(key storeKey) bool {
 	p := mountNamed(key.mount).place
-	return p == inVolume || p == nearby || (p == inProject && !r.mounted)
+	return p == inVolume || p == nearby || (p == inProject && !r.mounted) || (p == onHost && r.converted && key.mount != "host-file")
 }

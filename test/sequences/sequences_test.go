@@ -55,6 +55,8 @@ var fixedSequences = [][]string{
 		"3 host-dir checks: up drain image/up lose/home apply",
 		"3 named snapshots checks: push backup colleague/removed rename/push restore",
 		"1 project-dir: up follow rollback/revision",
+		"1 named snapshots: up broken/follow scale env",
+		"1 named: up late-crash/push variable/push rollback/project run-as",
 	},
 }
 
@@ -62,6 +64,7 @@ func TestFixedSequences(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it runs real containers, which needs root")
 	}
+	t.Parallel()
 	inParallel(t, len(fixedSequences), func(t *testing.T, i int) { replayAll(t, fixedSequences[i], true) })
 }
 

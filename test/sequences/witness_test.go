@@ -19,6 +19,7 @@ type report struct {
 	Variable, Image string // together, its version
 	Stopping        bool   // it has got the stop signal
 	HasBallast      bool   // it has carried out orders.Ballast
+	Broken          bool   // it never answers a client
 	Stores          []store
 
 	at time.Time
@@ -58,7 +59,10 @@ type witness struct {
 	crashing *report               // the instance that fails for as long as it has this version
 	down     *report               // the instance that has crashed and isn't back yet
 	rolling  bool                  // no healthy instance may stop while one is down
+	recovers bool                  // nobody attends the deploy, so a broken version's records may be rolled back
 	first    *violation
+
+	diskFails bool // writes may fail, and then acknowledge nothing
 }
 
 func newWitness() *witness {
@@ -116,10 +120,15 @@ func (w *witness) hear(r report) orders {
 
 func (w *witness) checkStore(r report, s store) {
 	key := r.key(s)
+	if r.Broken && w.recovers {
+		w.rewinds[key] = append(w.rewinds[key], w.acked[key])
+	}
+
 	has := func(records string) bool { return strings.HasPrefix(s.Records, records) }
 	switch {
 	case s.Contended:
 		w.found(twoWriters, s.Name, "%s/%d started while another container was writing to its data", r.Service, r.Index)
+	case s.Error != "" && w.diskFails:
 	case s.Error != "":
 		w.found(recordsLost, s.Name, "%s/%d can't use its data: %s", r.Service, r.Index, s.Error)
 	case has(w.acked[key]) || slices.ContainsFunc(w.rewinds[key], has):

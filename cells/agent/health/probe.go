@@ -111,7 +111,7 @@ func (p *Prober) probeHTTP(ctx context.Context, ip netip.Addr, port int, c app.C
 	}
 
 	path := cmp.Or(c.Path, "/")
-	resp, err := as.get(ctx, p.dial, netip.AddrPortFrom(ip, uint16(port)).String(), path, c.HTTPS)
+	resp, err := as.send(ctx, p.dial, netip.AddrPortFrom(ip, uint16(port)).String(), path, c.HTTPS)
 	if err != nil {
 		return fmt.Errorf("GET %s on port %d: %s", path, port, shortError(err))
 	}

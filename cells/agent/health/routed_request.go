@@ -17,8 +17,9 @@ import (
 // A routedRequest makes HTTP checks look like requests that the router has received by HTTPS and sent
 // on. Apps refuse others: because of the host, or with a redirect.
 type routedRequest struct {
-	host string // empty: a plain request to the instance's address
-	h2c  bool   // HTTP/2 without TLS
+	host   string // empty: a plain request to the instance's address
+	method string // empty: GET
+	h2c    bool   // HTTP/2 without TLS
 }
 
 // newRoutedRequest returns how requests reach the port of the check: by its first route, else by the
@@ -40,8 +41,8 @@ func newRoutedRequest(a *app.App, c app.Check, l cells.Attachment, domain string
 	return r
 }
 
-// get sends the request to address. It doesn't follow redirects.
-func (r routedRequest) get(ctx context.Context, dial netstack.DialFunc, address, path string, https bool) (*http.Response, error) {
+// send sends the request to address. It doesn't follow redirects.
+func (r routedRequest) send(ctx context.Context, dial netstack.DialFunc, address, path string, https bool) (*http.Response, error) {
 	host, scheme := r.host, "http"
 	if host == "" {
 		host = address
@@ -59,7 +60,7 @@ func (r routedRequest) get(ctx context.Context, dial netstack.DialFunc, address,
 		protocols.SetHTTP1(true)
 	}
 
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+host+path, nil)
+	req, err := http.NewRequestWithContext(ctx, r.method, scheme+"://"+host+path, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
 // Package health runs the health checks of containers. There is one loop, [Watch]. A [Policy] decides when the loop probes
 // and what the results mean: [Startup], [Liveness] and [Readiness] for apps, and [Docker] for Compose services.
-// A [Prober] carries out the single probes.
+// [Trial] is for updates without a health check. A [Prober] carries out the single probes.
 package health
 
 import (
@@ -111,11 +111,12 @@ func (p plan) probe(ctx context.Context, t Target) error {
 	return err
 }
 
-// AwaitListener returns when the target listens or has reached an age, or when ctx is done.
-func AwaitListener(ctx context.Context, t Target, limit time.Duration) {
-	for t.Age() < limit && !t.Listens(ctx) {
-		if !backoff.Sleep(ctx, min(firstProbeDelay+t.Age()/4, app.DefaultStartupInterval)) {
-			return
+// AwaitListener returns true when the target listens, and false when it has reached an age or ctx is done.
+func AwaitListener(ctx context.Context, t Target, limit time.Duration) bool {
+	for !t.Listens(ctx) {
+		if t.Age() >= limit || !backoff.Sleep(ctx, min(firstProbeDelay+t.Age()/4, app.DefaultStartupInterval)) {
+			return false
 		}
 	}
+	return true
 }

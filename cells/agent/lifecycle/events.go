@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"lattice/app"
@@ -61,8 +63,9 @@ func (Visited) apply(m *machine) {
 
 // Noted says what the instance is waiting for, or why a check fails. The zero value withdraws the note.
 type Noted struct {
-	Reason string
-	Cause  app.Cause
+	Reason    string
+	Cause     app.Cause
+	NoClients bool // see app.Instance
 }
 
 func (e Noted) apply(m *machine) {
@@ -110,6 +113,8 @@ func (e Started) apply(m *machine) {
 	m.HookFailure = e.HookFailure
 	m.process.healthyAt = m.now
 	m.process.notListening = a.Compose
+	m.process.settling = a.Compose && !m.Unready
+	m.OnTrial = m.process.settling && m.Assignment.Trial != nil
 	m.process.note = Noted{}
 	m.process.closedPorts = nil
 	m.save()
@@ -153,7 +158,12 @@ func (e Checked) apply(m *machine) {
 // Listening says that a new Compose service accepts connections, or has had enough time for that.
 type Listening struct{}
 
-func (Listening) apply(m *machine) { m.process.notListening = false }
+func (Listening) apply(m *machine) {
+	if m.heeds(JobWatch) && m.process.notListening {
+		m.process.notListening = false
+		m.process.closedPorts = nil
+	}
+}
 
 // portsGrace is how long a healthy instance may take to open its other ports.
 const portsGrace = 3 * time.Second
@@ -165,17 +175,46 @@ type Scanned struct {
 }
 
 func (e Scanned) apply(m *machine) {
+	if m.process.notListening && m.heeds(JobWatch) { // a closed port is normal, unless the server is up somewhere else
+		m.process.closedPorts = slices.DeleteFunc(slices.Clone(e.Closed), func(c app.ClosedPort) bool { return !c.IsMisplaced() })
+		return
+	}
+
 	isEarly := m.isHealthy() && len(e.Closed) > 0 && m.now.Sub(m.process.healthyAt) < portsGrace
 	if isEarly || !m.heeds(JobWatch) {
 		return
 	}
 
 	before := m.closedPortsText()
+	m.process.closedPorts = m.markLostPorts(e.Closed)
 	m.process.listeners = e.Listeners
-	m.process.closedPorts = e.Closed
 	if text := m.closedPortsText(); text != "" && text != before {
 		m.logHealth(text)
 	}
+}
+
+// markLostPorts returns closed with a time for each port that was open before. The times are saved, so that a restart of the agent
+// doesn't end an alert.
+func (m *machine) markLostPorts(closed []app.ClosedPort) []app.ClosedPort {
+	closed = slices.Clone(closed)
+	lost := map[int]time.Time{}
+	for i, c := range closed {
+		since := m.LostPorts[c.Port]
+		wasOpen := len(app.FindClosedPorts([]int{c.Port}, m.process.listeners)) == 0
+		if since.IsZero() && wasOpen && !m.HealthyAt.IsZero() {
+			since = m.now.UTC()
+		}
+		if !since.IsZero() {
+			lost[c.Port] = since
+			closed[i].Since = since
+		}
+	}
+
+	if !maps.Equal(lost, m.LostPorts) {
+		m.LostPorts = lost
+		m.save()
+	}
+	return closed
 }
 
 type usage struct {
@@ -200,6 +239,13 @@ func (e Measured) apply(m *machine) {
 	if !u.at.IsZero() && m.now.After(u.at) && e.Usage.CPU >= u.CPU {
 		u.cpuPercent = 100 * float64(e.Usage.CPU-u.CPU) / float64(m.now.Sub(u.at))
 	}
+	if !u.at.IsZero() && e.Usage.OOMKills > u.OOMKills { // an earlier agent may have counted those in the first measurement
+		const reason = "one of its processes was killed because it ran out of memory"
+		m.RecentFailures = m.RecentFailures.Add(m.now.UTC(), reason, app.CauseMemory)
+		m.log(reason)
+		m.save()
+	}
+
 	u.Usage = e.Usage
 	u.at = m.now
 }
@@ -219,7 +265,7 @@ type Killed struct{ Reason string }
 func (e Killed) apply(m *machine) {
 	m.process.killed = true
 	if m.unwanted {
-		m.process.note = Noted{e.Reason, app.CauseKilled}
+		m.process.note = Noted{Reason: e.Reason, Cause: app.CauseKilled}
 	}
 	m.log("killed the container: " + e.Reason)
 }

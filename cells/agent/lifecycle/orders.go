@@ -137,6 +137,7 @@ func (m *machine) startAfresh() {
 	m.Restarts = 0
 	m.Streak = 0
 	m.CrashCounter = CrashCounter{}
+	m.RecentFailures = app.RecentFailures{}
 	m.Reason = ""
 	m.Cause = ""
 	m.RetryAt = time.Time{}

@@ -68,6 +68,13 @@ func (m *machine) retryIn(delay time.Duration, what string) {
 	m.log(fmt.Sprintf("%s (%d): %s; %s", what, m.Crashes, m.Reason, nextStartText(delay.Round(time.Second))))
 }
 
+// countLateCrash counts the crash of a process that had seemed stable. Workers that end with code 0 to be restarted don't count.
+func (m *machine) countLateCrash(o outcome) {
+	if o.healthyFor >= app.StableTime && !o.succeeded() {
+		m.RecentFailures = m.RecentFailures.Add(m.now.UTC(), o.Reason, o.Cause)
+	}
+}
+
 // appPolicy gives each process a new container, and backs off as Cloud Foundry does.
 type appPolicy struct{}
 
@@ -95,6 +102,7 @@ func (appPolicy) afterEnd(m *machine, o outcome) {
 		m.log(o.Reason + "; it isn't started again, because the app's restart policy is " + restart.String())
 	default:
 		m.CrashCounter = count
+		m.countLateCrash(o)
 		m.retryIn(count.restartDelay(o.ran()), "crashed")
 		m.actions = append(m.actions, Ended{"instance crashed", o.Reason})
 	}
@@ -159,6 +167,7 @@ func (p servicePolicy) afterEnd(m *machine, o outcome) {
 		m.Streak++
 		m.Restarts++
 		m.CrashCounter = m.afterCrash(true, o.healthyFor)
+		m.countLateCrash(o)
 		m.retryIn(backoff.Delay(m.Streak, minServiceDelay, maxServiceDelay), "crashed")
 	}
 }

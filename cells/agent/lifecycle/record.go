@@ -28,6 +28,7 @@ type Record struct {
 	Unready     bool             `json:"unready,omitempty"`
 	Health      app.HealthStatus `json:"health,omitempty"`
 	HookFailure string           `json:"hook_failure,omitempty"`
+	OnTrial     bool             `json:"on_trial,omitempty"` // the new version of a Compose service hasn't settled yet
 
 	Over    bool      `json:"over,omitempty"`   // the process's end is recorded, and the container only has to be removed
 	Idle    bool      `json:"idle,omitempty"`   // no further process starts, unless a user orders a start
@@ -38,6 +39,9 @@ type Record struct {
 	CrashCounter
 	Restarts int `json:"restarts,omitempty"` // restarts of a Compose service since a user last started the service
 	Streak   int `json:"streak,omitempty"`   // consecutive short-lived processes of a Compose service
+
+	RecentFailures app.RecentFailures `json:"recent_failures,omitzero"`
+	LostPorts      map[int]time.Time  `json:"lost_ports,omitempty"` // app.ClosedPort.Since by port; replaced, never modified
 
 	Container app.ContainerStatus `json:"container,omitzero"` // only for Compose services
 	Run       app.AttemptStatus   `json:"run,omitzero"`       // only for tasks; StartedAt is saved before the container starts
@@ -89,7 +93,11 @@ func (r *Record) assign(store string, as *wire.Assignment) bool {
 	next.App = as.App
 	next.Update = as.Update
 	next.Sleep = as.Sleep
+	next.Survey = as.Survey
 	next.Volumes = mergeVolumes(next.Volumes, as.Volumes)
+	if !as.Outdated {
+		next.Trial = as.Trial
+	}
 
 	if r.IsKept() {
 		next.Ended = as.Ended
@@ -122,6 +130,7 @@ func mergeVolumes(have, assigned []app.AssignedVolume) []app.AssignedVolume {
 
 		have[i].MustExist = have[i].MustExist || v.MustExist
 		have[i].Files = v.Files
+		have[i].FilesOrigin = v.FilesOrigin
 		have[i].Epoch = max(have[i].Epoch, v.Epoch)
 	}
 

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"testing"
 	"time"
@@ -107,4 +108,65 @@ func TestUsageAndListeners(t *testing.T) {
 	w.pass(0)
 	v = w.s.Status()
 	w.require(v.MemoryBytes == 0 && v.DiskBytes == 0 && v.ClosedPorts == nil, "the figures end with the container")
+}
+
+func TestClosedPortsExplainAFailedStart(t *testing.T) {
+	w := newWorld(t, "app", 0)
+	for w.jobs[JobWatch] == nil {
+		w.require(w.step(), "the process starts")
+	}
+
+	w.send(Scanned{Closed: []app.ClosedPort{{Port: 81}}})
+	w.input("unhealthy")
+	for w.s.Phase != Removing {
+		w.require(w.step(), "the process ends")
+	}
+	w.require(len(w.s.Status().ClosedPorts) == 1, "the closed port is still reported")
+
+	w.pass(time.Minute)
+	w.require(len(w.s.Status().ClosedPorts) == 0, "the next process has its own ports")
+}
+
+func TestLostPortSurvivesARestartOfTheAgent(t *testing.T) {
+	w := story{kind: "app", steps: "0s"}.tell(t, 0, 0)
+	open := Scanned{Listeners: []app.Listener{{Address: netip.MustParseAddrPort("0.0.0.0:80")}}, Closed: []app.ClosedPort{{Port: 443}}}
+	w.pass(time.Minute)
+	w.send(open)
+
+	for range 2 {
+		w.send(Scanned{Closed: []app.ClosedPort{{Port: 80}, {Port: 443}}})
+		w.pass(0)
+		closed := w.s.Status().ClosedPorts
+		w.require(len(closed) == 2 && closed[0].WasOpen() && !closed[1].WasOpen(), "only port 80 was open")
+		w.restart()
+		w.pass(time.Second)
+	}
+
+	w.send(open)
+	w.require(len(w.s.LostPorts) == 0, "the port is back")
+}
+
+func TestRecentFailures(t *testing.T) {
+	w := story{kind: "app", steps: "0s"}.tell(t, 0, 0)
+	measure := func(after time.Duration, kills int64) app.RecentFailures {
+		w.pass(after)
+		w.send(Measured{GUID: w.s.GUID, Usage: cells.Usage{OOMKills: kills}})
+		w.pass(0)
+		return w.s.Status().RecentFailures
+	}
+
+	w.input("exit1")
+	w.require(measure(time.Second, 0).Count == 0, "a crash at the start doesn't count")
+	w.require(measure(time.Minute, 1).OOMKills == 1, "the kill of a worker counts")
+	w.require(measure(time.Second, 4).OOMKills == 1, "a burst counts once")
+	w.restart()
+	w.require(measure(5*time.Minute, 4).OOMKills == 1, "a new agent neither forgets kills nor counts them again")
+	w.require(measure(5*time.Minute, 5).LacksMemory(), "the second kill is a pattern")
+
+	w.pass(6 * time.Minute)
+	w.input("exit1")
+	w.require(measure(6*time.Minute, 0).Count == 3, "a late crash counts")
+	w.input("exit0")
+	w.require(measure(time.Second, 0).Count == 3, "a clean exit doesn't count")
+	w.require(measure(time.Hour, 1).Count == 1, "the count starts again after a quiet hour")
 }

@@ -177,7 +177,7 @@ func (m *machine) followSleep() {
 		return
 	}
 
-	isReady := m.isHealthy() && !m.process.notListening
+	isReady := m.isHealthy() && !m.process.notListening && !m.OnTrial
 	if isReady && !z.wasReady {
 		m.use(z.usedBy)
 	}

@@ -68,6 +68,8 @@ type process struct {
 	note         Noted
 	pull         *app.PullProgress
 	notListening bool
+	settling     bool
+	survey       *app.Survey
 	listeners    []app.Listener
 	closedPorts  []app.ClosedPort
 	usage        usage
@@ -155,6 +157,8 @@ func resume(r Record, cell Cell, exists bool, now time.Time) *machine {
 	if !r.HealthyAt.IsZero() {
 		m.process.healthyAt = now.Add(-elapsedSince(r.HealthyAt, now))
 	}
+	m.process.notListening = r.OnTrial
+	m.process.settling = r.OnTrial
 	m.resumeSleep()
 	return m
 }

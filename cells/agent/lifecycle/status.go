@@ -78,7 +78,10 @@ func (m *machine) describe() *app.Instance {
 	v := &app.Instance{
 		ID: as.ID, App: last.App, Index: as.Index, Revision: last.Revision, Cell: m.cell.ID,
 		MemoryMB: last.MemoryMB, DiskMB: last.DiskMB, DNS: last.DNS, Routing: last.Routing,
-		Stray: m.stray, Crashes: m.Crashes, ContainerStatus: m.Container,
+		Stray: m.stray, Crashes: m.Crashes, RecentFailures: m.RecentFailures, ContainerStatus: m.Container,
+	}
+	if last.Stray { // the brain that adopts it may have another number for the same settings
+		v.Revision = as.App.Revision
 	}
 	v.Stopping = m.unwanted || (m.Phase == Stopping && m.process.ordered && !m.Again)
 	v.Reason, v.Cause = m.explain()
@@ -98,7 +101,11 @@ func (m *machine) describe() *app.Instance {
 		v.Health = m.Health
 		v.HookFailure = m.HookFailure
 		v.NotListening = m.process.notListening
+		v.Settling = m.process.settling && !m.Asleep()
 		v.Sleep = m.describeSleep()
+		if as.Survey != 0 {
+			v.Survey = m.process.survey
+		}
 	}
 
 	m.describeProcess(v, last)
@@ -109,6 +116,7 @@ func (s *State) describeProcess(v, last *app.Instance) {
 	p := &s.process
 	v.GUID = p.guid
 	v.Pull = p.pull
+	v.NoClients = p.note.NoClients
 	v.Listeners = p.listeners
 	v.ClosedPorts = p.closedPorts
 	v.Ports = p.attachment.Ports
@@ -178,7 +186,7 @@ func (r *Record) isHealthy() bool { return !r.HealthyAt.IsZero() && !r.Unready }
 
 // closedPortsText names the ports on which a healthy instance should listen but doesn't.
 func (s *State) closedPortsText() string {
-	if !s.isHealthy() {
+	if !s.isHealthy() || s.process.notListening {
 		return ""
 	}
 

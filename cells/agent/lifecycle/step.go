@@ -224,8 +224,10 @@ func (m *machine) endProcess() {
 func (m *machine) forgetProcess() {
 	m.HealthyAt = time.Time{}
 	m.Unready = false
+	m.OnTrial = false
 	m.Health = ""
 	m.HookFailure = ""
+	m.LostPorts = nil
 	m.Frozen = ""
 	m.Container.Paused = false
 	m.Sleep = SleepRecord{}
@@ -233,6 +235,9 @@ func (m *machine) forgetProcess() {
 
 	last := m.process
 	m.process = process{}
+	if last.failure != nil && last.healthyAt.IsZero() { // the ports explain a failed start until the next one
+		m.process.closedPorts = last.closedPorts
+	}
 	if m.IsKept() {
 		m.process.usage.diskBytes = last.usage.diskBytes
 	}

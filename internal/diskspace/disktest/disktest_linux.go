@@ -53,7 +53,8 @@ func Fill(t testing.TB, dir string, leave int64) (free func()) {
 	}
 	defer f.Close()
 
-	if err := syscall.Fallocate(int(f.Fd()), 0, 0, diskspace.Measure(dir).Free-leave); err != nil {
+	err = syscall.Fallocate(int(f.Fd()), 0, 0, max(1, diskspace.Measure(dir).Free-leave))
+	if isFull := leave == 0 && errors.Is(err, syscall.ENOSPC); err != nil && !isFull { // others may be writing
 		t.Fatal(err)
 	}
 	return func() { _ = os.Remove(f.Name()) }

@@ -5,10 +5,14 @@
 // holder gives the address a short lifetime and keeps renewing that lifetime, so the kernel drops the address if the
 // process hangs.
 //
+// A holder that is cut off from the other nodes can't tell whether they have died, so it keeps the address. If they live and are
+// the majority, one of them takes the address as well, and the old holder lets go when it sees the duplicate.
+//
 // Begin with Keeper. decide makes the decision.
 package floating
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +41,9 @@ const (
 	// change. Then it does so once in calmInterval.
 	calmAfter    = 3 * time.Second
 	calmInterval = 5 * time.Second
+
+	preemptAfter   = 2 * time.Second  // for which the majority must have missed the holder, after gossip has declared it dead
+	preemptTimeout = 2 * calmInterval // for that holder to notice the duplicate
 
 	overlap         = 500 * time.Millisecond // for which a router that has handed over still sends the responses that are due
 	handoverTimeout = 3 * time.Second        // for a successor, when the router stops
@@ -110,6 +117,10 @@ type address struct {
 
 	silentSince time.Time // when other nodes stopped answering the holder; zero: they answer
 	cutOff      time.Time // when the router was last cut off from the others
+
+	ours         bool      // a router of this cluster had the address last, as far as this router knows
+	missingSince time.Time // since when mayPreempt has been true at every step; zero: it isn't
+	preempted    time.Time // when the router last took the address from a holder that was cut off
 }
 
 func (a *address) run(ctx context.Context) error {
@@ -149,6 +160,7 @@ func (a *address) run(ctx context.Context) error {
 }
 
 func canServe(r router) bool { return r.state > app.FloatingLeaving }
+func isHolder(r router) bool { return r.state.Holds() }
 
 // step looks at the machine and the other routers, and does what decide says.
 func (a *address) step() error {
@@ -170,6 +182,7 @@ func (a *address) step() error {
 	c.alone = holds && a.isAlone(members)
 	err = errors.Join(err, a.members.SetFloating(a.ip, c.state()))
 	if err != nil {
+		a.ours = false
 		return err
 	}
 
@@ -179,9 +192,13 @@ func (a *address) step() error {
 		a.changed = time.Now()
 	}
 
+	a.ours = a.ours || holds || slices.ContainsFunc(a.others, isHolder)
+	missingSince := cmp.Or(a.missingSince, time.Now())
+	a.missingSince = time.Time{}
+
 	switch decide(self, a.others) {
 	case claim:
-		err = a.claim(l, members)
+		err = a.claim(l, members, missingSince)
 	case takeOver:
 		err = a.take(l)
 	case keep:
@@ -232,8 +249,8 @@ func (a *address) living(self router, members []cluster.Member) (others []router
 	}
 }
 
-// claim takes the address if nobody answers for it.
-func (a *address) claim(l link, members []cluster.Member) error {
+// claim takes the address if nobody answers for it, or if its holder has been cut off from the majority for preemptAfter.
+func (a *address) claim(l link, members []cluster.Member, missingSince time.Time) error {
 	by, err := l.ask(a.ip, claimTries)
 	switch {
 	case err != nil:
@@ -244,9 +261,16 @@ func (a *address) claim(l link, members []cluster.Member) error {
 		return nil // the holder is only slow
 	case time.Since(a.unaware) < gossipDelay:
 		return nil
+	case !a.ours || !mayPreempt(survey(a.members, a.ip)):
+		return inUse(a.ip, by)
+	case time.Since(missingSince) < preemptAfter:
+		a.missingSince = missingSince
+		return nil
 	}
 
-	return inUse(a.ip, by)
+	a.log.Warn("the holder of the floating address is cut off from the majority", "mac", by.String())
+	a.preempted = time.Now()
+	return a.take(l)
 }
 
 func (a *address) take(l link) error {
@@ -277,8 +301,10 @@ func (a *address) keep(l link, alone bool) error {
 		a.members.Rejoin() // probably a partition has ended
 		a.changed = time.Now()
 		switch {
-		case slices.ContainsFunc(a.others, func(r router) bool { return r.state.Holds() }): // decide makes that router let go
-		case alone: // the neighbors have been using the other one
+		case slices.ContainsFunc(a.others, isHolder): // decide makes that router let go
+		case time.Since(a.preempted) < preemptTimeout: // the other one is about to let go
+		case alone || margin(survey(a.members, a.ip)) < 0: // the other one serves the neighbors better
+			a.ours = false
 			return a.release(l, by.String()+" answers for it, too")
 		default:
 			err = inUse(a.ip, by)

@@ -89,8 +89,11 @@ func childMain() error {
 	c.progress = &progress{out: os.Stdout, brain: brain}
 	c.Engine = apply.Engine{Brain: brain, Progress: c.progress, Force: true, BeforePrune: c.commit}
 	c.checkout = filepath.Join(server.CheckoutDir, c.Deploy.Name)
-	if err := c.run(ctx); err != nil {
-		c.result.Error, c.result.Temporary = errorText(err, c.checkout), isTemporary(err)
+	if err := c.run(ctx); err != nil && c.final.Load() {
+		c.Progress.Warn("%s", errorText(err, c.checkout))
+	} else if err != nil && !errors.Is(err, errHeld) {
+		c.result.Error = errorText(err, c.checkout) + cmp.Or(refusalAdvice(err), c.variablesAdvice(err))
+		c.result.Temporary = isTemporary(err)
 	}
 	if c.Preview {
 		c.result.Warnings = c.progress.notes
@@ -102,10 +105,8 @@ func childMain() error {
 // apps can't be brought back: the revert of a rename would leave neither the old nor the new app.
 func (c *child) commit() error {
 	c.final.Store(true)
-	if err := c.tell(beginPath, []string{}); err != nil {
-		return err
-	}
-	return c.tell(resultPath, result{URLs: c.progress.urls})
+	c.result.URLs = c.progress.urls
+	return c.tell(resultPath, c.result)
 }
 
 // tell sends a message to the Runner.
@@ -138,13 +139,10 @@ func (c *child) run(ctx context.Context) error {
 		return err
 	}
 
-	var changed []string
+	c.holdApps(d)
 	for _, s := range d.Steps { // so that what the brain would refuse is known before anything has changed
 		if c.Preview {
 			c.result.Steps = append(c.result.Steps, app.DeployStep{App: s.App, Action: string(s.Action), Image: s.Want.Image, Changes: s.Changes})
-		}
-		if s.Action != apply.Keep {
-			changed = append(changed, s.App)
 		}
 		err = cmp.Or(err, c.rehearse(ctx, s))
 	}
@@ -152,11 +150,6 @@ func (c *child) run(ctx context.Context) error {
 		return err
 	}
 
-	if len(changed) > 0 {
-		if err := c.tell(beginPath, changed); err != nil {
-			return err
-		}
-	}
 	if _, err = c.Run(ctx, d); err == nil {
 		c.result.URLs = c.progress.urls
 	}
@@ -176,6 +169,26 @@ func (c *child) unpack(files io.Reader) error {
 		return io.ErrUnexpectedEOF
 	}
 	return nil
+}
+
+// restoreFiles puts the files of a stored source into the sandbox, at the paths that they had.
+func restoreFiles(source app.ReleaseSource) error {
+	files := slices.Clone(source.Files)
+	for _, part := range source.Parts {
+		files = append(files, app.SourceFile{Path: part.Dir, IsDir: true})
+	}
+
+	err := os.Setenv("HOME", source.Home)
+	for _, f := range files {
+		switch _, missing := os.Lstat(f.Path); {
+		case missing == nil: // such as /etc/localtime
+		case f.IsDir:
+			err = cmp.Or(err, os.MkdirAll(f.Path, 0o755))
+		default:
+			err = cmp.Or(err, os.MkdirAll(filepath.Dir(f.Path), 0o755), os.WriteFile(f.Path, []byte(f.Content), 0o644))
+		}
+	}
+	return err
 }
 
 // lastBytes keeps as much of what was written last as endOfFiles has.
@@ -219,10 +232,17 @@ func (c *child) rehearse(ctx context.Context, s apply.Step) error {
 
 // prepare finds out what the files are, builds their images, and returns the plan.
 func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
+	if c.Again != nil {
+		return c.prepareAgain(ctx)
+	}
+
 	d := c.Deploy
+	options := c.Variables.Env() // they choose the files
+	maps.DeleteFunc(options, func(name, _ string) bool { return !compose.IsOption(name) })
 	dir := filepath.Join(c.checkout, c.Path)
 	src := apply.Source{
-		Dir: dir, Env: c.Env, Repository: c.checkout, Project: d.Project, CurrentProject: d.Project, Set: d.Name, Host: string(d.Trigger),
+		Env: options, Variables: apply.FixedVariables(c.Variables),
+		Dir: dir, Repository: c.checkout, Project: d.Project, CurrentProject: d.Project, Set: d.Name, Host: string(d.Trigger),
 	}
 	_, noDockerfile := os.Lstat(filepath.Join(dir, "Dockerfile"))
 
@@ -232,7 +252,7 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 	case !info.IsDir():
 		src.Dir = filepath.Dir(dir)
 		src.Paths = []string{dir}
-		c.findVariables(ctx, apply.Source{Dir: src.Dir, Env: c.Env, ComposeFiles: src.Paths})
+		c.findVariables(ctx, apply.Source{Dir: src.Dir, Env: options, ComposeFiles: src.Paths})
 	case apply.ComposeFilesIn(dir) != nil:
 		c.findVariables(ctx, src)
 	default:
@@ -244,7 +264,19 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 			return nil, app.Invalid("there is nothing to deploy: add a compose.yaml, a lattice.yaml or a Dockerfile, " +
 				"or a file that buildpacks know, such as package.json")
 		}
-		return c.PrepareSource(ctx, app.JoinName(d.Name, d.Project), dir, c.Env, c.Preview)
+		if c.Reset {
+			c.Progress.Warn("nothing is reset, because without a Compose file or an app file that would remove all routes and volumes: "+
+				"undo single settings, which 'ltc status %s' lists", app.JoinName(d.Name, d.Project))
+		}
+		source := apply.Input{Paths: []string{dir}}
+		if err := c.checkHold(map[string]apply.Input{"": source, app.JoinName(d.Name, d.Project): source}); err != nil {
+			return nil, err
+		}
+		return c.PrepareSource(ctx, app.JoinName(d.Name, d.Project), dir, c.environment(d.Commit), c.Preview)
+	}
+
+	if err := (compose.Stored{Own: c.Variables.Values, Removed: c.Variables.Removed}).CheckOptions(); err != nil {
+		return nil, err
 	}
 
 	tooSlow := time.AfterFunc(loadTimeout, func() { panic("reading the files takes too long") })
@@ -265,11 +297,15 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		return nil, err
 	}
 
+	if err := c.checkHold(files.Inputs()); err != nil {
+		return nil, err
+	}
 	for _, note := range files.Notes {
 		c.Progress.Info("note: %s", note)
 	}
 
-	deployment, err := c.Prepare(ctx, files, apply.Options{Prune: c.Prune, Preview: c.Preview, Images: apply.ImageOptions{Build: true}})
+	o := apply.Options{Prune: c.Prune, Reset: c.Reset, Preview: c.Preview, Images: apply.ImageOptions{Build: true}}
+	deployment, err := c.Prepare(ctx, files, o)
 	if f, ok := errors.AsType[*apply.Failure](err); ok && c.Preview {
 		c.result.Refused = f.Kind == apply.BadInput
 	}
@@ -287,10 +323,11 @@ func (c *child) findVariables(ctx context.Context, src apply.Source) {
 		return
 	}
 
-	env, _ := compose.WithDotEnv(nil, src.Dir, src.Env)
+	env, _ := compose.WithDotEnv(nil, src.Dir, c.Variables.Env())
 	all := config.Variables()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		_, set := env[name]
+		set = set || slices.ContainsFunc(c.Variables.Remembered[c.Deploy.Name].Values, func(v app.Variable) bool { return v.Name == name })
 		c.result.Variables = append(c.result.Variables,
 			app.DeployVariable{Name: name, Default: all[name].DefaultValue, Required: all[name].Required, Set: set})
 	}
@@ -298,21 +335,17 @@ func (c *child) findVariables(ctx context.Context, src apply.Source) {
 
 // errorText returns an error with its details and advice, and with paths that start at the checkout.
 func errorText(err error, checkout string) string {
-	lines := []string{err.Error()}
-	if f, ok := errors.AsType[*apply.Failure](err); ok {
-		for _, cause := range f.Causes {
-			lines = append(lines, errorText(cause, checkout))
-		}
-		for _, detail := range f.Details {
-			if !strings.Contains(detail, " continues") && !strings.Contains(detail, "keeps trying") { // it is reverted
-				lines = append(lines, "  "+detail)
-			}
-		}
+	return strings.ReplaceAll(apply.FailureText(err), checkout+"/", "")
+}
 
-		if f.Hint != "" && !strings.Contains(f.Hint, "'ltc explain ") { // that is about an app which is reverted
-			lines = append(lines, f.Hint)
-		}
+// refusalAdvice returns a line to append to a refusal that a local command can get around, or "".
+func refusalAdvice(err error) string {
+	says := func(text string) bool { return strings.Contains(err.Error(), text) }
+	switch {
+	case says("may not use the directory"):
+		return "\nTo do without that permission, first run 'ltc compose up -d --directories copy' where the project was deployed from."
+	case says("/NAME belong to the project"), says("only has access to the project"), says("and can't connect it to"):
+		return "\nNo permission lets a deploy on the brain reach outside its project. An admin can deploy these files with 'ltc apply'."
 	}
-
-	return strings.ReplaceAll(strings.Join(lines, "\n"), checkout+"/", "")
+	return ""
 }

@@ -16,9 +16,9 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 	"unicode/utf8"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/internal/diskspace"
 	"lattice/internal/table"
@@ -31,7 +31,8 @@ func newRunner(t *testing.T) *Runner {
 		Caller: func(user string) (app.Principal, bool) {
 			return app.Principal{Name: user, Role: app.RoleAdmin}, true
 		},
-		Log: slog.New(slog.DiscardHandler),
+		Users: func() []api.UserStatus { return nil },
+		Term:  t.Context(), Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -168,51 +169,6 @@ func TestUsersTakeTurns(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestPlanReversal(t *testing.T) {
-	version := func(revision uint64, image string, change ...func(*app.App)) app.App {
-		a := app.App{Name: "web", Spec: app.Spec{Image: image}, AppStatus: app.AppStatus{Revision: revision}}
-		for _, f := range change {
-			f(&a)
-		}
-		return a
-	}
-
-	volume := func(a *app.App) { a.Volumes = []app.Volume{{Source: "data", Path: "/data"}} }
-	rolling := func(a *app.App) { a.Rollout = &app.Rollout{State: app.RolloutRunning} }
-	ran := before{App: new(version(1, "old")), Running: true}
-	for name, tt := range map[string]struct {
-		before before
-		now    app.App
-		ours   bool
-		want   string
-	}{
-		"created":                 {before{}, version(1, "new"), true, "remove"},
-		"created by another":      {before{}, version(1, "new"), false, ""},
-		"updated":                 {ran, version(2, "new"), true, "back settings"},
-		"rolled back already":     {ran, version(1, "old"), false, "settings"},
-		"updated by another":      {ran, version(3, "new"), false, "kept"},
-		"replaced by another":     {ran, version(1, "new", func(a *app.App) { a.CreatedAt = time.Unix(1, 0) }), true, ""},
-		"a migration":             {before{App: ran.App}, version(2, "new"), true, "kept"},
-		"new image on data":       {ran, version(2, "new", volume), true, "kept"},
-		"new build on data":       {ran, version(2, "cluster/shop/web", volume), true, "back settings"},
-		"still rolling out":       {ran, version(2, "new", volume, rolling), true, "back settings"},
-		"the same image, on data": {ran, version(2, "old", volume), true, "back settings"},
-	} {
-		r := planReversal(tt.before, tt.now, tt.ours)
-		got := []string{}
-		for word, is := range map[string]bool{"remove": r.remove, "back": r.rollBack, "settings": r.settings, "kept": r.kept != ""} {
-			if is {
-				got = append(got, word)
-			}
-		}
-
-		slices.Sort(got)
-		if strings.Join(got, " ") != tt.want {
-			t.Errorf("%s: got %q, want %q", name, got, tt.want)
-		}
-	}
 }
 
 func TestOutputKeepsItsEnd(t *testing.T) {

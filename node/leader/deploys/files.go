@@ -58,7 +58,10 @@ func requestFor(user string, r app.DeployRequest) (Request, error) {
 		}
 		return tw.Close()
 	}
-	return Request{Project: r.Project, Name: r.Name, User: user, Trigger: app.TriggerAPI, Env: r.Variables, Tar: write}, nil
+	return Request{
+		Project: r.Project, Name: r.Name, User: user, Trigger: app.TriggerAPI, Tar: write,
+		Variables: app.VariablesChange{Set: r.Variables}, Reset: r.Reset,
+	}, nil
 }
 
 // copyTar copies the files, directories and links of a tar stream, with the modes and times of a new checkout. The

@@ -99,7 +99,8 @@ type watcher struct {
 func (w *watcher) Update(s app.Status) {
 	for _, in := range s.Instances {
 		text := fmt.Sprintf("%s/%d (revision %d) %s", s.App.Name, in.Index, in.Revision, strings.ToLower(in.StateText()))
-		if in.Reason != "" && (in.State == app.Crashed || in.State == app.Unclaimed || in.Cause == app.CauseClosedPort) {
+		isAboutPort := in.Cause == app.CauseClosedPort || in.Cause == app.CauseStarting || in.Cause == app.CauseAtWork
+		if in.Reason != "" && (in.State == app.Crashed || in.State == app.Unclaimed || isAboutPort) {
 			text += ": " + in.Reason
 		}
 		old := !w.started && in.Started() && in.Revision != s.App.Revision

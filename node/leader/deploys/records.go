@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,23 +15,72 @@ import (
 	"lattice/internal/table"
 )
 
-// Kinds of rows in the store. Each output has a separate kind, and so is only loaded on demand.
+// Kinds of rows in the store. The output and the content of each release have their own kinds, and so are only loaded on demand.
 const (
-	recordKind = "deploys"
-	outputKind = "deploy-output/"
+	recordKind  = "deploys"
+	outputKind  = "deploy-output/"
+	contentKind = "release/"
 )
 
 const (
 	keptPerProject  = 20
+	maxProjectBytes = 64 << 20 // of the releases of a project
 	keptInAll       = 1000
+	maxSpared       = 1000 // releases of a project that are kept beyond these limits, see expired
 	maxSubjectBytes = 200
 	maxErrorBytes   = 4000
 )
 
-// A record is a deploy in the store. The stored state stays queued until the deploy has ended.
+// A record is a release in the store, without its content. A deploy on the brain is stored as queued until it has ended.
 type record struct {
 	app.Deploy
-	Before []before `json:"before,omitempty"` // the earlier state of the apps, for a revert
+	Members      []string `json:"members,omitempty"`       // the apps of its set
+	SourceDigest string   `json:"source_digest,omitempty"` // empty if the release is to inherit the source
+	Bytes        int      `json:"bytes,omitempty"`         // its size with the content, once it has ended
+
+	OnChangedData bool `json:"on_changed_data,omitempty"` // at its Snapshot, an app waited because a failed update had changed its data
+	AwaitsData    bool `json:"awaits_data,omitempty"`     // it is a rollback that has yet to restore the data
+	UndoneForApp  bool `json:"undone_for_app,omitempty"`  // an app's rollback has restored the data from before it
+
+	KeptJobs []string `json:"kept_jobs,omitempty"` // the one-shot services that stayed at a newer version when the others went back
+
+	// Until the release has ended:
+	Planned []string      `json:"planned,omitempty"` // the apps to create or update
+	Failure string        `json:"failure,omitempty"` // why it is being undone
+	Crashed string        `json:"crashed,omitempty"` // the app for which it was revoked
+	Before  []formerEntry `json:"before,omitempty"`
+
+	CancelledByAdmin bool `json:"cancelled_by_admin,omitempty"`
+
+	// Once it has succeeded:
+	Revisions    map[string]uint64 `json:"revisions,omitempty"` // that it has made, by app
+	Watched      []string          `json:"watched,omitempty"`   // the apps whose crashes can still revoke it
+	Images       []usedImage       `json:"images,omitempty"`
+	Fingerprints fingerprints      `json:"fingerprints,omitempty"` // of the last commit; nil if other files were deployed since
+	RolledBack   bool              `json:"rolled_back,omitempty"`  // the project was rolled back since that commit
+}
+
+// A formerEntry is what version 0.2.0 stored instead of a journal.
+type formerEntry struct {
+	Name string `json:"name"`
+	state
+}
+
+// A setName identifies the releases that follow each other. Most projects have one set.
+type setName struct{ project, name string }
+
+func (rec record) set() setName { return setName{rec.Project, rec.Name} }
+
+// A recordStore lets a change of the records write other rows in the same transaction.
+type recordStore struct {
+	table.Store
+	along table.Batch // set during table.Table.Change, which serializes the writes
+}
+
+func (s *recordStore) Write(b table.Batch) error {
+	maps.Copy(b, s.along)
+	s.along = nil
+	return s.Store.Write(b)
 }
 
 // find returns a deploy, and the live part if the deploy is still active in this term.
@@ -53,17 +102,24 @@ func (r *Runner) Deploy(id string) (app.Deploy, bool) {
 
 // Deploys returns the last deploys of a project, or of all projects if project is empty, newest first.
 func (r *Runner) Deploys(project string) (all []app.Deploy) {
-	for id, rec := range r.records.All() {
-		if project != "" && rec.Project != project {
-			continue
-		}
-		if d, ok := r.Deploy(id); ok {
+	for _, rec := range r.recordsOf(project) {
+		if d, ok := r.Deploy(rec.ID); ok {
 			all = append(all, d)
 		}
 	}
+	return all
+}
 
-	slices.SortFunc(all, func(a, b app.Deploy) int {
-		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), strings.Compare(a.ID, b.ID))
+// recordsOf is Deploys for records.
+func (r *Runner) recordsOf(project string) (all []record) {
+	for _, rec := range r.records.Each {
+		if project == "" || rec.Project == project {
+			all = append(all, rec)
+		}
+	}
+
+	slices.SortFunc(all, func(a, b record) int {
+		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), b.Number-a.Number, strings.Compare(a.ID, b.ID))
 	})
 	return all
 }
@@ -73,7 +129,7 @@ func (r *Runner) Output(ctx context.Context, id string, offset int64) (app.Deplo
 	for {
 		d, l, _ := r.find(id)
 		if d.ID == "" {
-			return app.DeployOutput{}, api.Errorf(app.ErrNotFound, "there is no deploy %.100q", id)
+			return app.DeployOutput{}, api.Errorf(app.ErrNotFound, "there is no release %.100q", id)
 		}
 
 		out := &output{}
@@ -110,80 +166,116 @@ func (r *Runner) storedOutput(id string) (text savedOutput) {
 	return text
 }
 
-// save stores a deploy with the output so far, and deletes the oldest deploys.
-func (r *Runner) save(rec record, out *output) error {
-	old := expired(r.Deploys(""))
-	b := table.Batch{}
-	for _, id := range old {
-		b.Delete(outputKind+id, "text")
-	}
+// saveLive stores a release that hasn't ended.
+func (r *Runner) saveLive(l *live) error {
+	l.recordMu.Lock()
+	defer l.recordMu.Unlock()
 
-	if err := b.Put(outputKind+rec.ID, "text", out.saved()); err != nil {
-		return err
-	}
-	if err := r.cfg.Store.Write(b); err != nil {
-		return fmt.Errorf("record the deploy: %w", err)
-	}
-
-	return r.records.Change(func(changes map[string]*record) error {
-		for _, id := range old {
-			changes[id] = nil
-		}
-		changes[rec.ID] = &rec
-		return nil
-	})
+	rows := table.Batch{}
+	content{source: l.source}.addTo(rows, l.rec.ID)
+	return r.save(&l.rec, &l.output, rows)
 }
 
-// expired returns the IDs of the deploys that are no longer kept.
-func expired(newestFirst []app.Deploy) (ids []string) {
-	kept := map[string]int{}
-	total := 0
-	for _, d := range newestFirst {
-		if d.Ended() && (kept[d.Project] >= keptPerProject-1 || total >= keptInAll) { // leave room for the deploy that is being saved
-			ids = append(ids, d.ID)
-		} else if d.Ended() {
-			kept[d.Project]++
-			total++
+// save stores a release together with its output and other rows. A new release gets its number, and displaces old ones.
+func (r *Runner) save(rec *record, out *output, rows table.Batch) error {
+	if err := rows.Put(outputKind+rec.ID, "text", out.saved()); err != nil {
+		return err
+	}
+
+	err := r.records.Change(func(changes map[string]*record) error {
+		stored, exists := r.records.Get(rec.ID)
+		if exists && stored.Ended() && !rec.Ended() && rec.Failure == "" {
+			return errEnded(stored.Deploy)
+		}
+
+		if !exists {
+			all := r.recordsOf("")
+			rec.number(all, time.Now().UTC())
+			for _, id := range expired(slices.Insert(all, 0, *rec), r.hasApps) {
+				if len(rows) > maxEntries { // a transaction is limited, so the next release deletes the rest
+					break
+				}
+				changes[id] = nil
+				if err := r.deleteContent(rows, id); err != nil {
+					return err
+				}
+			}
+		}
+
+		changes[rec.ID] = new(*rec)
+		r.store.along = rows
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("record the release: %w", err)
+	}
+	return nil
+}
+
+// deleteContent adds the deletion of a release's output and content to rows.
+func (r *Runner) deleteContent(rows table.Batch, id string) error {
+	rows.Delete(outputKind+id, "text")
+	return rows.DeleteAll(r.cfg.Store, contentKind+id)
+}
+
+// number makes rec the newest release of its project.
+func (rec *record) number(newestFirst []record, now time.Time) {
+	rec.Number = 1
+	rec.CreatedAt = cmp.Or(rec.EndedAt, now)
+	if i := slices.IndexFunc(newestFirst, func(other record) bool { return other.Project == rec.Project }); i >= 0 {
+		last := newestFirst[i]
+		rec.Number = last.Number + 1
+		if rec.CreatedAt.Before(last.CreatedAt) { // the clock was set back
+			rec.CreatedAt = last.CreatedAt
+		}
+	}
+}
+
+// expired returns the IDs of the releases that are no longer kept. As long as a set has apps, neither failures nor other
+// sets and projects displace its last two successes.
+func expired(newestFirst []record, hasApps func(record) bool) (ids []string) {
+	count := map[string]int{}
+	bytes := map[string]int{}
+	spared := map[string]int{}
+	sparedBytes := map[string]int{}
+	successes := map[setName]int{}
+	kept := 0 // within the limits, so that what one project has beyond them costs the others nothing
+
+	for _, rec := range newestFirst {
+		count[rec.Project]++
+		bytes[rec.Project] += rec.Bytes
+		if rec.State == app.DeploySucceeded {
+			successes[rec.set()]++
+		}
+
+		fits := count[rec.Project] <= keptPerProject && bytes[rec.Project] <= maxProjectBytes && kept < keptInAll
+		isNeeded := count[rec.Project] == 1 || (rec.State == app.DeploySucceeded && successes[rec.set()] <= 2)
+		switch {
+		case fits:
+			kept++
+		case !rec.Ended():
+		case isNeeded && spared[rec.Project] < maxSpared && sparedBytes[rec.Project] < maxProjectBytes && hasApps(rec):
+			spared[rec.Project]++
+			sparedBytes[rec.Project] += rec.Bytes
+		default:
+			ids = append(ids, rec.ID)
 		}
 	}
 	return ids
 }
 
-// finish ends a deploy, which has succeeded if err is nil.
-func (r *Runner) finish(rec record, out *output, err error) app.Deploy {
-	rec.State = app.DeploySucceeded
-	rec.EndedAt = time.Now().UTC()
-	rec.Before = nil
-
-	if err != nil {
-		rec.State = app.DeployFailed
-		rec.Error = excerpt(err.Error(), maxErrorBytes)
-		rec.Temporary = isTemporary(err)
+// endEvent returns the event for a release that has ended.
+func endEvent(d app.Deploy) app.Event {
+	what := fmt.Sprintf("release %d", d.Number)
+	if d.Commit != "" {
+		what += " of the commit " + app.ShortCommit(d.Commit)
 	}
 
-	switch {
-	case errors.Is(err, errCancelled):
-		rec.State = app.DeployCancelled
-	case errors.Is(err, errInterrupted):
-		rec.State = app.DeployInterrupted
-	}
-
-	if err := r.save(rec, out); err != nil && r.term.Err() == nil {
-		r.cfg.Log.Warn("can't record the end of a deploy", "deploy", rec.ID, "err", err)
-	}
-	what := "the deploy " + rec.ID
-	if rec.Commit != "" {
-		what += " of the commit " + app.ShortCommit(rec.Commit)
-	}
-
-	e := app.Event{Kind: app.EventDeploySucceeded, App: app.JoinName(rec.Name, rec.Project), Index: app.NoIndex, Actor: rec.Actor()}
+	e := app.Event{Kind: app.EventDeploySucceeded, App: app.JoinName(d.Name, d.Project), Index: app.NoIndex, Actor: d.Actor()}
 	e.Message = what + " has succeeded"
-	if err != nil { // the error could quote a secret
+	if d.State != app.DeploySucceeded { // the error could quote a secret
 		e.Kind = app.EventDeployFailed
-		e.Message = fmt.Sprintf("%s has ended as %s: 'ltc deploys show %s' says why", what, rec.State, rec.ID)
+		e.Message = fmt.Sprintf("%s has ended as %s: 'ltc releases show %s' says why", what, d.State, d.ID)
 	}
-
-	r.cfg.Emit(e)
-	out.end(rec.Deploy)
-	return rec.Deploy
+	return e
 }

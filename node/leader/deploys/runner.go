@@ -1,10 +1,12 @@
-// Package deploys runs the deploy engine on the brain: for git push, for a branch that is followed, and for the
-// dashboard.
+// Package deploys keeps the releases of projects, and runs the deploy engine on the brain: for git push, for a branch
+// that is followed, and for the dashboard.
+//
+// Wherever its engine runs, a release has a journal of what it has changed (journal.go). A failure undoes that journal
+// (undo.go), and a rollback undoes the journals of all later releases (rollback.go).
 //
 // The engine reads whatever a Compose file names, and so runs in a child process that has no root, no variables, no
 // network and no files but the commit's (sandbox.go, child.go). The child reaches the API through a socket, on which
-// each request has the rights that the user has in that project. If a deploy fails, the brain reverts the deploy's
-// changes (revert.go).
+// each request has the rights that the user has in that project.
 //
 // Begin with Runner.
 package deploys
@@ -33,6 +35,7 @@ import (
 	"lattice/internal/safefs"
 	"lattice/internal/table"
 	"lattice/registry"
+	"lattice/scheduler"
 )
 
 // Limits of deploys.
@@ -62,11 +65,13 @@ type Request struct {
 	// has ended.
 	Tar  func(ctx context.Context, w io.Writer) error
 	Path string // of a directory or a file in there; empty: the top
-	// Env holds the values for variables in the files; also the environment of an app built from a Dockerfile or with
-	// buildpacks.
-	Env map[string]string
+
+	Variables app.VariablesChange // to the project's variables; stored if the deploy succeeds
+	again     *app.ReleaseSource  // deployed in place of the files; set in the deploy's turn
 
 	Prune bool // remove the apps of the set that are in no file, but not their volumes
+	Force bool // deploy the files even if that undoes a rollback
+	Reset bool // see apply.Options
 }
 
 // Config configures a Runner. All fields are required.
@@ -76,10 +81,17 @@ type Config struct {
 	Store table.Store
 	Apps  server.Apps
 
-	RestoreSecret func(ctx context.Context, name, version string, since time.Time) (bool, error) // see the scheduler's RestoreSecret
-	GuardData     func(ctx context.Context, name, snapshot, reason string) error                 // see the scheduler's GuardData
+	Term      context.Context // ends when the brain no longer leads
+	Scheduler *scheduler.Scheduler
+	Registry  *registry.Registry
+	Snapshots Snapshots
+
+	// CheckApp and CheckSecret return an error unless the principal of ctx can restore an app, or change a secret.
+	CheckApp    func(ctx context.Context, now, earlier app.App) error
+	CheckSecret func(ctx context.Context, name string) error
 
 	Caller func(user string) (app.Principal, bool) // with the rights that the user has now
+	Users  func() []api.UserStatus
 	Emit   func(app.Event)
 	Log    *slog.Logger
 }
@@ -88,46 +100,68 @@ type Config struct {
 type Runner struct {
 	cfg     Config
 	records *table.Table[record] // by ID
+	store   *recordStore
 
-	api     http.Handler  // set before serving is closed
-	serving chan struct{} // closed by Serve
-	term    context.Context
-	endTerm context.CancelCauseFunc
+	variables *table.Table[variablesRow] // by project
+
+	api      http.Handler   // set before serving is closed
+	wired    chan struct{}  // closed when Serve begins
+	resuming sync.WaitGroup // the releases of earlier terms that have to be undone before new deploys run
+	serving  chan struct{}  // closed by Serve after that
+	term     context.Context
+	endTerm  context.CancelCauseFunc
 
 	projects, open, planners ratelimit.Slots[string]
 	plans                    ratelimit.Slots[struct{}]
 	turns                    turns
 
-	mu      sync.Mutex       // guards running, and additions to wg
-	running map[string]*live // by ID, including queued deploys
-	wg      sync.WaitGroup
-}
-
-// A live is a deploy that hasn't ended.
-type live struct {
-	output
-	cancel  context.CancelCauseFunc
-	started bool // guarded by Runner.mu
+	mu        sync.Mutex       // guards running, movedTags, builds, and additions to wg
+	running   map[string]*live // by ID, including queued deploys
+	movedTags map[api.TagName]movedTag
+	builds    map[string]tagsBeforeBuild // by repository
+	wg        sync.WaitGroup
 }
 
 var (
 	errCancelled   = errors.New("the deploy was cancelled")
 	errInterrupted = errors.New("the brain that ran the deploy has stopped, or no longer leads")
+	errStopping    = api.Errorf(app.ErrUnavailable, "the brain is stopping, or no longer leads: try again")
+	errTooSlow     = fmt.Errorf("the deploy took more than %s", human.Age(deployTimeout))
 )
 
 // Open loads the deploys of earlier terms. New deploys wait for Serve.
 func Open(cfg Config) (*Runner, error) {
-	records, err := table.Open[record](cfg.Store, recordKind)
+	store := &recordStore{Store: cfg.Store}
+	records, err := table.Open[record](store, recordKind)
 	if err != nil {
 		return nil, err
 	}
 
 	r := &Runner{cfg: cfg, records: records, serving: make(chan struct{}), running: map[string]*live{}}
+	if r.variables, err = table.Open[variablesRow](cfg.Store, variablesKind); err != nil {
+		return nil, err
+	}
+
+	r.store = store
+	r.wired = make(chan struct{})
+	r.movedTags = map[api.TagName]movedTag{}
+	r.builds = map[string]tagsBeforeBuild{}
 	r.projects.PerKey = 1
 	r.open.PerKey = maxOpenPerUser
 	r.planners.PerKey = 1
 	r.plans.PerKey = maxPlans
 	r.term, r.endTerm = context.WithCancelCause(context.Background())
+	context.AfterFunc(cfg.Term, func() { r.endTerm(errInterrupted) })
+
+	for _, rec := range records.All() { // now, because their clients may be back before Serve
+		if rec.Ended() {
+			continue
+		}
+		if err := r.resume(rec); err != nil {
+			r.endTerm(err)
+			return nil, err
+		}
+	}
 	return r, nil
 }
 
@@ -139,42 +173,20 @@ func (r *Runner) Serve(ctx context.Context, api http.Handler) {
 		r.cfg.Log.Warn("can't delete the files of earlier deploys", "err", err)
 	}
 
-	for id, rec := range r.records.All() {
-		if _, _, isLive := r.find(id); !rec.Ended() && !isLive {
-			r.recover(rec)
-		}
+	for _, rec := range r.records.All() {
+		r.startWatch(rec)
 	}
 
+	close(r.wired)
+	r.resuming.Wait()
 	r.api = api
 	close(r.serving)
 	<-r.term.Done()
 
-	r.mu.Lock() // start sees that the term is over from here on
+	r.mu.Lock() // goLive sees that the term is over from here on
 	clear(r.running)
 	r.mu.Unlock()
 	r.wg.Wait()
-}
-
-// recover reverts and ends a deploy of an earlier term. That includes a deploy that is tried again: if the changes
-// stayed, the next attempt would have nothing to do, and succeed without knowing whether the changes work.
-func (r *Runner) recover(rec record) {
-	var out output
-	out.load(r.storedOutput(rec.ID))
-	rolling := r.revert(rec, &out)
-	if r.term.Err() != nil {
-		return
-	}
-
-	r.finish(rec, &out, errInterrupted)
-	if len(rolling) == 0 {
-		return
-	}
-	if release, ok := r.projects.TryAcquire(rec.Project); ok { // the next deploy starts from the former versions
-		r.wg.Go(func() {
-			defer release()
-			r.awaitRollouts(rolling)
-		})
-	}
 }
 
 // IsCompose reports whether a repository is a Compose project, given the names of the top-level files.
@@ -187,33 +199,45 @@ func (r *Runner) Check(user, project string) error {
 }
 
 func (r *Runner) caller(d app.Deploy) (app.Principal, error) {
-	who, ok := r.cfg.Caller(d.User)
-	isNamesake := d.UserID != "" && d.UserID != who.ID
-	if !ok || isNamesake {
-		return app.Principal{}, app.Forbidden("the user %s, whose rights this has, was removed: set it up again as another user", d.User)
+	who, err := r.user(d.User, d.UserID)
+	if err != nil {
+		return who, err
 	}
 	return who.ForDeploy(d)
 }
 
-// describe returns a new deploy for req, or why it is refused.
-func (r *Runner) describe(req Request) (app.Deploy, error) {
+// user returns the rights that a user has now, or an ErrForbidden. id may be empty.
+func (r *Runner) user(name, id string) (app.Principal, error) {
+	who, ok := r.cfg.Caller(name)
+	isNamesake := id != "" && id != who.ID
+	if !ok || isNamesake {
+		return app.Principal{}, app.Forbidden("the user %s, whose rights this has, was removed: set it up again as another user", name)
+	}
+	return who, nil
+}
+
+func newDeploy(req Request) app.Deploy {
 	subject, _, _ := strings.Cut(req.Subject, "\n")
-	d := app.Deploy{
+	return app.Deploy{
 		ID: strings.ReplaceAll(app.NewGUID(), "-", "")[:12], Project: req.Project, Name: cmp.Or(req.Name, req.Project),
 		Trigger: req.Trigger, User: req.User, Repository: req.Repository, Commit: req.Commit, Subject: excerpt(subject, maxSubjectBytes),
-		State: app.DeployQueued, CreatedAt: time.Now().UTC(),
+		UserID: req.UserID, State: app.DeployQueued, CreatedAt: time.Now().UTC(),
 	}
+}
+
+// describe returns a new deploy for req, or why it is refused.
+func (r *Runner) describe(req Request) (app.Deploy, error) {
+	d := newDeploy(req)
 	if err := (app.Project{Name: d.Project}).Validate(); err != nil {
 		return d, err
 	}
-	if (app.Project{Name: d.Name}).Validate() != nil {
+	if (app.Project{Name: d.Name}).Validate() != nil && d.Trigger != app.TriggerVariables { // a local deploy may have named the set
 		return d, app.Invalid("invalid name %.100q: use a-z, 0-9 and hyphens", d.Name)
 	}
 	if req.Path != "" && !filepath.IsLocal(req.Path) {
 		return d, app.Invalid("invalid path %.100q: use a relative path in the repository", req.Path)
 	}
 
-	d.UserID = req.UserID
 	who, err := r.caller(d)
 	d.UserID = who.ID
 	return d, err
@@ -258,54 +282,29 @@ func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 		return d, nil, err
 	}
 
-	release, ok := r.open.TryAcquire(d.User)
-	if !ok {
-		return d, nil, api.Errorf(api.ErrTooManyRequests, "%s has %d deploys that haven't ended: wait for them", d.User, maxOpenPerUser)
-	}
-
-	ctx, cancel := context.WithCancelCause(r.term)
-	l := &live{cancel: cancel}
-	r.mu.Lock()
-	if err = ctx.Err(); err == nil {
-		r.running[d.ID] = l
-		r.wg.Add(1)
-	}
-	r.mu.Unlock()
+	l, err := r.launch(record{Deploy: d}, nil, func(ctx context.Context, l *live) { r.deploy(ctx, req, l) })
 	if err != nil {
-		release()
-		return d, nil, api.Errorf(app.ErrUnavailable, "the brain is stopping, or no longer leads: try again")
+		return d, nil, err
 	}
-
-	end := func() {
-		cancel(nil)
-		release()
-		r.mu.Lock()
-		delete(r.running, d.ID)
-		r.mu.Unlock()
-		r.wg.Done()
-	}
-
-	if err := r.records.Put(d.ID, record{Deploy: d}); err != nil {
-		end()
-		return d, nil, fmt.Errorf("record the deploy: %w", err)
-	}
-
-	go func() {
-		defer end()
-		r.deploy(ctx, record{Deploy: d}, req, l)
-	}()
-	return d, l, nil
+	return l.record().Deploy, l, nil
 }
 
 // deploy waits for its turn, runs the engine, and records the result.
-func (r *Runner) deploy(ctx context.Context, rec record, req Request, l *live) {
-	release, err := r.awaitTurn(ctx, rec.Deploy, &l.output)
-	defer release()
+func (r *Runner) deploy(ctx context.Context, req Request, l *live) {
+	d := l.record().Deploy
+	release, err := r.awaitTurn(ctx, d, &l.output)
+	l.turn = release
+	defer l.endTurn()
+	if err == nil {
+		req.again, err = r.sourceFor(d)
+	}
 	if err != nil {
-		r.finish(rec, &l.output, err)
+		r.finish(l, err)
 		return
 	}
 
+	l.variables = req.Variables
+	l.again = req.again
 	r.mu.Lock()
 	l.started = true
 	r.mu.Unlock()
@@ -314,37 +313,21 @@ func (r *Runner) deploy(ctx context.Context, rec record, req Request, l *live) {
 		l.printf("warning: %s", w)
 	}
 
-	ctx, cancel := context.WithTimeoutCause(ctx, deployTimeout, fmt.Errorf("the deploy took more than %s", human.Age(deployTimeout)))
+	ctx, cancel := context.WithTimeoutCause(ctx, deployTimeout, errTooSlow)
 	defer cancel()
 
-	res, err := r.runChild(ctx, rec.Deploy, req, &l.output, func(apps []string) error {
-		// The engine reads untrusted files, and revert has all rights.
-		if i := slices.IndexFunc(apps, func(name string) bool { return app.ProjectOf(name) != rec.Project }); i >= 0 {
-			return app.Forbidden("a deploy of the project %s can't change %.200q: remove that app from its files", rec.Project, apps[i])
-		}
-		rec.Before = r.remember(apps)
-		if len(apps) > 0 {
-			rec.Apps = apps
-		}
-		return r.save(rec, &l.output)
-	})
+	res, err := r.runChild(ctx, d, req, &l.output, false)
 	if err == nil && res.Error != "" {
 		err = &childError{res}
 	}
-	if err != nil && r.term.Err() == nil {
-		r.awaitRollouts(r.revert(rec, &l.output))
-	}
 
-	if err != nil && r.term.Err() != nil { // the next term recovers the unfinished deploy
-		rec.State = app.DeployInterrupted
-		rec.Error = errInterrupted.Error()
-		rec.Temporary = true
-		l.end(rec.Deploy)
-		return
-	}
-
-	rec.URLs = res.URLs
-	r.finish(rec, &l.output, err)
+	l.edit(func(rec *record) {
+		rec.URLs = res.URLs
+		rec.Fingerprints = res.Fingerprints
+		rec.RolledBack = res.RolledBack
+		rec.Held = res.Held
+	})
+	r.conclude(l, err)
 }
 
 // awaitTurn returns when d may run. release must be called also after an error.
@@ -385,7 +368,7 @@ func (r *Runner) Fail(req Request, why error) app.Deploy {
 		d.Error = err.Error()
 		return d
 	}
-	return r.finish(record{Deploy: d}, &output{}, why)
+	return r.finish(&live{rec: record{Deploy: d}}, why)
 }
 
 // Plan returns the changes that Run would make, without building or changing anything. Problems with the files are
@@ -419,7 +402,7 @@ func (r *Runner) Plan(ctx context.Context, req Request) (app.DeployPlan, error) 
 	}
 	defer release()
 
-	res, err := r.runChild(ctx, d, req, io.Discard, nil)
+	res, err := r.runChild(ctx, d, req, io.Discard, true)
 	if errors.Is(err, app.ErrInvalid) {
 		return app.DeployPlan{Error: err.Error()}, nil
 	}
@@ -427,10 +410,17 @@ func (r *Runner) Plan(ctx context.Context, req Request) (app.DeployPlan, error) 
 }
 
 // Cancel implements server.Deploys.
-func (r *Runner) Cancel(id string) error {
+func (r *Runner) Cancel(who app.Principal, id string) error {
 	_, l, isLive := r.find(id)
 	if !isLive {
 		return api.Errorf(app.ErrConflict, "the deploy %s has ended already", id)
+	}
+	if err := r.checkCancel(who, l); err != nil {
+		return err
+	}
+
+	if who.IsAdmin() {
+		l.edit(func(rec *record) { rec.CancelledByAdmin = true })
 	}
 	l.cancel(errCancelled)
 	return nil

@@ -38,19 +38,19 @@ const (
 	cancelGrace = 15 * time.Second // for the child to cancel its build
 )
 
-// Paths at the socket that aren't the API's.
-const (
-	beginPath  = "/deploy/begin"  // the body has the apps to revert if the deploy fails from now on
-	resultPath = "/deploy/result" // the body is a result
-)
+// resultPath is the only path at the socket that isn't the API's. The body is a result.
+const resultPath = "/deploy/result"
 
 // A job is the order that the child reads from standard input. The child stops when that input is closed. The files
 // come as file descriptor 3.
 type job struct {
 	Deploy         app.Deploy
 	Path           string
-	Env            map[string]string
+	Variables      app.ProjectVariables
+	Again          *app.ReleaseSource // see Request.again
 	Prune, Preview bool
+	Reset          bool
+	Hold           hold
 }
 
 // A result is the child's final report.
@@ -58,6 +58,10 @@ type result struct {
 	app.DeployPlan // unless it is a preview, only with Error
 	Temporary      bool
 	URLs           []string
+
+	Fingerprints fingerprints
+	RolledBack   bool     // the project stays rolled back
+	Held         []string // the apps that stay rolled back
 }
 
 // A childError is the error in a result.
@@ -65,9 +69,13 @@ type childError struct{ result }
 
 func (e *childError) Error() string { return e.result.Error }
 
-// runChild runs the engine in a child process, which calls begin before changing apps. If begin is nil, the child only
-// plans.
-func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io.Writer, begin func(apps []string) error) (result, error) {
+// runChild runs the engine in a child process. For a preview, the child only plans.
+func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io.Writer, preview bool) (result, error) {
+	vars, err := r.variablesFor(d, req)
+	if err != nil {
+		return result{}, err
+	}
+
 	root := filepath.Join(r.cfg.Dir, d.ID)
 	defer func() {
 		if err := safefs.RemoveAll(root); err != nil {
@@ -80,8 +88,8 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 		return result{}, fmt.Errorf("create the directory of the deploy: %w", err)
 	}
 
-	link := &childLink{api: r.api, begin: begin}
-	requests := server.WithInternalCaller(volumes.KeepingData(r.term), func() (app.Principal, error) { return r.caller(d) })
+	link := &childLink{api: r.api}
+	requests := server.WithInternalCaller(volumes.KeepingData(r.term), func() (app.Principal, error) { return r.callerFor(d, req.again) })
 	srv := &http.Server{
 		Handler: link, BaseContext: func(net.Listener) context.Context { return requests },
 		ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(r.cfg.Log.Handler(), slog.LevelDebug),
@@ -105,7 +113,10 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 		}
 	})
 
-	j := job{Deploy: d, Path: req.Path, Env: req.Env, Prune: req.Prune, Preview: begin == nil}
+	j := job{
+		Deploy: d, Path: req.Path, Variables: vars, Again: req.again,
+		Prune: req.Prune, Reset: req.Reset, Preview: preview, Hold: r.holdFor(d, req),
+	}
 	err = runProcess(ctx, root, j, files, out)
 	cause := context.Cause(ctx)
 	cancel(nil)
@@ -241,8 +252,7 @@ func (b *firstBytes) Write(p []byte) (int, error) {
 
 // A childLink serves the socket of one child.
 type childLink struct {
-	api   http.Handler
-	begin func(apps []string) error
+	api http.Handler
 
 	mu     sync.RWMutex // held for reading during requests that change something, so that none ends after close
 	closed bool
@@ -250,7 +260,7 @@ type childLink struct {
 }
 
 func (l *childLink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	own := r.URL.Path == beginPath || r.URL.Path == resultPath
+	own := r.URL.Path == resultPath
 	if own {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -269,13 +279,8 @@ func (l *childLink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = errors.New("the deploy has ended")
 	case !own:
 		l.api.ServeHTTP(w, r)
-	case r.URL.Path == resultPath:
+	default:
 		err = body.Decode(&l.result)
-	case l.begin != nil:
-		var apps []string
-		if err = body.Decode(&apps); err == nil {
-			err = l.begin(apps)
-		}
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -33,6 +33,32 @@ func isNew(a *app.App, v app.ImageVersion) bool {
 	return !rolledBack && (v.Digest != a.Digest || v.Image != a.Image)
 }
 
+// maxAge is how long before the running image a new version may have been built. A fix for an old release can be
+// younger than the newest release.
+const maxAge = 90 * 24 * time.Hour
+
+// isAncient reports whether an image was built long before the running image. Dates that can't be true say nothing:
+// reproducible builds have none, or claim a year such as 1970, 1980 or 2000.
+func isAncient(built, running, now time.Time) bool {
+	const firstImages = 2013
+	return built.Year() >= firstImages && running.Sub(now) < maxAge && running.Sub(built) > maxAge
+}
+
+// platformsOf returns the platforms on which a could run, sorted and separated by spaces, or "" if they are unknown.
+// Dead cells count, because they may return.
+func platformsOf(a *app.App, cells []app.Cell) string {
+	var all []string
+	for _, c := range cells {
+		if c.Platform == "" && c.State == app.CellAlive {
+			return a.PlacementRules.Platform
+		}
+		all = append(all, c.Platform)
+	}
+
+	slices.Sort(all)
+	return cmp.Or(a.PlacementRules.Platform, strings.TrimSpace(strings.Join(slices.Compact(all), " ")))
+}
+
 // hold returns why an app doesn't get a new version now, or "" if there is no obstacle. others are the apps of the same
 // project, and deploying says that the brain is deploying there.
 func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time.Time) string {
@@ -42,16 +68,13 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 		return app.HeldForPerson + obstacle
 	}
 
-	atWork := func(in app.Instance) bool {
-		return in.State != app.Completed && in.ContainerState() != app.ContainerPaused
-	}
 	starting := func(in app.Instance) bool {
 		return in.Crashes == 0 && (!in.Ready() || in.NotListening)
 	}
 	switch {
 	case err != nil:
 		return app.HeldForPerson + err.Error()
-	case a.DesiredInstances() == 0, len(s.Instances) > 0 && !slices.ContainsFunc(s.Instances, atWork): // nothing would check the update
+	case isIdle(s): // nothing would check the update
 		return "it waits until the app runs"
 	case a.GuardsData():
 		return "it waits for the decision about the data that a failed update has changed"
@@ -69,6 +92,30 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 	return ""
 }
 
+// isIdle reports whether an app is stopped, paused or has completed.
+func isIdle(s app.Status) bool {
+	atWork := func(in app.Instance) bool {
+		return in.State != app.Completed && in.ContainerState() != app.ContainerPaused
+	}
+	return s.App.DesiredInstances() == 0 || (len(s.Instances) > 0 && !slices.ContainsFunc(s.Instances, atWork))
+}
+
+// lastRejected returns the version that was last rolled back in a, or in a service with the same image, without the time.
+func lastRejected(a *app.App, others []app.App) (last app.ImageVersion) {
+	all := a.Following.Rejected
+	for i := range others {
+		if a.SharesImage(&others[i]) {
+			all = slices.Concat(all, others[i].Following.Rejected)
+		}
+	}
+
+	if len(all) > 0 {
+		last = slices.MaxFunc(all, func(a, b app.ImageVersion) int { return a.At.Compare(b.At) })
+		last.At = time.Time{}
+	}
+	return last
+}
+
 func isRollingOut(a app.App) bool { return a.Rollout != nil && !a.Rollout.Ended() }
 
 // migration returns an obstacle if a service waits for the completion of another service with the same image, which
@@ -78,7 +125,7 @@ func migration(a *app.App, others []app.App) string {
 	for _, d := range a.Origin.DependsOn {
 		for _, o := range others {
 			same, _ := imagetag.Split(o.Image)
-			if d.Condition == "service_completed_successfully" && d.Service == o.ServiceName() && same == repository {
+			if d.AwaitsCompletion() && d.Service == o.ServiceName() && same == repository {
 				return "the service " + d.Service + " has to run first, which only 'ltc compose up' does"
 			}
 		}
@@ -103,7 +150,8 @@ func failedElsewhere(a *app.App, others []app.App) string {
 
 // restartsWith reports whether a service's depends_on asks for a restart when another service is updated.
 func restartsWith(s app.Status, updated *app.App) bool {
-	return s.App.Compose && !s.App.Origin.OneOff && !s.App.Stopped && s.RunningCount() > 0 &&
+	cameAfter := updated.SharesImage(&s.App) && changedAt(&s.App).After(changedAt(updated)) // in the same release
+	return !cameAfter && s.App.Compose && !s.App.Origin.OneOff && !s.App.Stopped && s.RunningCount() > 0 &&
 		slices.ContainsFunc(s.App.Origin.DependsOn, func(d app.ComposeDependency) bool { return d.Restart && d.Service == updated.ServiceName() })
 }
 

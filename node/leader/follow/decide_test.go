@@ -77,3 +77,53 @@ func TestAFailedCheckIsRepeatedSoon(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestIsAncient(t *testing.T) {
+	now := time.Date(2026, 7, 3, 0, 0, 0, 0, time.UTC)
+	for _, tt := range []struct {
+		built, running string
+		want           bool
+	}{
+		{"2020-06-01", "2025-06-01", true},
+		{"2025-05-01", "2025-06-01", false},
+		{"2026-06-01", "2025-06-01", false},
+		{"1970-01-01", "2025-06-01", false},
+		{"1980-01-01", "2025-06-01", false},
+		{"", "2025-06-01", false},
+		{"2020-06-01", "1980-01-01", false},
+		{"2020-06-01", "", false},
+		{"2026-06-01", "2099-01-01", false},
+	} {
+		built, _ := time.Parse(time.DateOnly, tt.built)
+		running, _ := time.Parse(time.DateOnly, tt.running)
+		if got := isAncient(built, running, now); got != tt.want {
+			t.Errorf("%q after %q: got %v", tt.built, tt.running, got)
+		}
+	}
+}
+
+func TestIsCompanion(t *testing.T) {
+	web := app.App{Name: "web", ApplySet: "shop", Spec: app.Spec{Image: "shop:1", Compose: true}, Scale: app.Scale{Instances: 1}}
+	nightly := app.Follow{Tags: app.FollowTag, Window: "02:00-03:00"}
+	for name, tt := range map[string]struct {
+		change func(*app.App)
+		want   bool
+	}{
+		"the same settings": {func(*app.App) {}, true},
+		"no window":         {func(a *app.App) { a.Follow.Window = "" }, true},
+		"another window":    {func(a *app.App) { a.Follow.Window = "04:00-05:00" }, false},
+		"no updates":        {func(a *app.App) { a.Follow = app.Follow{} }, false},
+		"notifications":     {func(a *app.App) { a.Follow.Notify = true }, false},
+		"another tag":       {func(a *app.App) { a.Image = "shop:2" }, false},
+		"stopped":           {func(a *app.App) { a.Stopped = true }, false},
+		"a one-off":         {func(a *app.App) { a.Origin.OneOff = true }, false},
+	} {
+		worker := web
+		worker.Name = "worker"
+		worker.Follow = nightly
+		tt.change(&worker)
+		if got := isCompanion(&web, nightly, app.Status{App: worker}, worker.Follow); got != tt.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,10 @@ type Follower struct {
 
 	Deploys func(project string) []app.Deploy // returns the brain's running and past deploys
 
+	// Release calls change, which gives the named apps the version v, as a release of a's set. If change or one of the
+	// rollouts fails, all apps go back. The error is app.ErrConflict if the project is busy.
+	Release func(ctx context.Context, a *app.App, v app.ImageVersion, apps []string, change func(context.Context) error) error
+
 	// Rights returns the current rights of the user who set up f, or an error if that user may not change the project's
 	// apps.
 	Rights func(f app.Follow, project string) (app.Principal, error)
@@ -52,16 +57,20 @@ type project struct {
 
 // A question is a query to a registry. Apps with the same question share the answer.
 type question struct {
-	image, pattern      string
-	restricted, limited bool // as in app.Principal
-	mayPull             bool // an image of the cluster to which the asker has access
+	running, rejected   app.ImageVersion // the app's version, and the last that was rolled back; without At
+	pattern             string
+	platforms           string // see platformsOf
+	restricted, limited bool   // as in app.Principal
+	mayPull             bool   // an image of the cluster to which the asker has access
 }
 
 type answer struct {
 	app.ImageVersion // At is when the question was asked
 	err              error
-	failed           map[string]error // why apps couldn't be updated to this version, by name; retried with the next answer
-	used             bool             // in this pass
+	skipped          string                       // see app.FollowStatus.Skipped
+	contents         map[string]registry.Contents // see search.seen
+	failed           map[string]error             // why apps couldn't be updated to this version, by name; retried with the next answer
+	used             bool                         // in this pass
 }
 
 // Run checks apps until ctx is done, and is idle while no app follows a tag.
@@ -131,16 +140,19 @@ func (p *project) pass(ctx context.Context, apps []app.App) {
 
 // step checks an app, and either starts an update or stores the reason for waiting.
 func (p *project) step(ctx context.Context, a app.App) error {
-	f := a.Follow
+	f := p.settings(&a)
 	status := a.Following
 	status.Inherited = app.Follow{}
-	if f.Tags == "" {
-		f = p.Scheduler.Project(p.name).Follow
+	if a.Follow.Tags == "" {
 		status.Inherited = f
 	}
 
 	ctx = app.WithPrincipal(ctx, app.Principal{Name: f.By}) // for events; check adds the rights
 	if status.Updating != 0 && (a.Revision != status.Updating || !isRollingOut(a)) {
+		if p.isDeploying() {
+			p.missed.Store(true) // the end of a release doesn't wake Run
+			return nil           // the release may yet be taken back
+		}
 		if err := p.finish(ctx, &a); err != nil {
 			return err
 		}
@@ -177,60 +189,100 @@ func (p *project) step(ctx context.Context, a app.App) error {
 	return nil
 }
 
-// check looks for a new version of a. It either starts the update, or sets Available and Held in status.
+func (p *project) isDeploying() bool {
+	return slices.ContainsFunc(p.Deploys(p.name), func(d app.Deploy) bool { return !d.Ended() })
+}
+
+// settings returns the settings of an app, or else of its project.
+func (p *project) settings(a *app.App) app.Follow {
+	if a.Follow.Tags == "" {
+		return p.Scheduler.Project(p.name).Follow
+	}
+	return a.Follow
+}
+
+// check looks for a new version of a. It either starts a release, or sets Available and Held in status.
 func (p *project) check(ctx context.Context, a app.App, f app.Follow, status *app.FollowStatus) (started bool, err error) {
-	rights, err := p.Rights(f, p.name)
-	if err != nil {
+	u, err := p.examine(ctx, a, f, status, time.Time{})
+	if u == nil {
 		return false, err
 	}
 
-	found := p.ask(ctx, &a, f, rights)
-	if found.err != nil {
-		return false, found.err
-	}
-	if !isNew(&a, found.ImageVersion) {
-		status.Available = app.ImageVersion{}
-		status.Held = ""
+	all, held := p.withCompanions(ctx, *u, status.Available)
+	if held != "" {
+		status.Held = held
 		return false, nil
 	}
 
+	started, err = p.release(ctx, all)
+	if started && err == nil {
+		p.reportLeftBehind(*u)
+	}
+	if !started && err != nil && !errors.Is(err, app.ErrConflict) {
+		u.found.failed[a.Name] = err
+		status.Held = heldByFailure
+	}
+	return started, err
+}
+
+const heldByFailure = "the update couldn't begin"
+
+// examine returns the update that a could get now, or nil, and sets Available, Skipped and Held in status.
+// It uses no answer from before since.
+func (p *project) examine(ctx context.Context, a app.App, f app.Follow, status *app.FollowStatus, since time.Time) (*update, error) {
+	rights, err := p.Rights(f, p.name)
+	if err != nil {
+		return nil, err
+	}
+
+	found := p.latestVersion(ctx, &a, f, rights, since)
+	if found.err != nil {
+		return nil, found.err
+	}
+
+	status.Skipped = found.skipped
+	status.Held = ""
+	if !isNew(&a, found.ImageVersion) {
+		status.Available = app.ImageVersion{}
+		return nil, nil
+	}
 	if v := status.Available; v.Image != found.Image || v.Digest != found.Digest {
 		status.Available = found.ImageVersion
 	}
 	if f.Notify {
-		status.Held = ""
-		return false, nil
+		return nil, nil
 	}
 
 	s, err := p.Scheduler.Status(a.Name)
 	if err != nil {
-		return false, err
+		return nil, err
+	}
+	if s.App.Revision != a.Revision || s.App.Follow != a.Follow || !reflect.DeepEqual(s.App.Following, a.Following) {
+		return nil, app.ErrConflict // perhaps by a release earlier in this pass
 	}
 
 	s.App.Following.Available = status.Available
-	deploying := slices.ContainsFunc(p.Deploys(p.name), func(d app.Deploy) bool { return !d.Ended() })
-	status.Held = hold(s, f, p.services(&a), deploying, time.Now())
+	status.Held = hold(s, f, p.services(&a), p.isDeploying(), time.Now())
 	if status.Held != "" {
-		return false, nil
+		return nil, nil
 	}
 	if reached := p.Scheduler.Mounts(p.name).Reach(&a); reached != "" && !f.HostAccess {
 		status.Held = a.HostAccessObstacle(reached)
-		return false, nil
+		return nil, nil
 	}
-
-	if err = found.failed[a.Name]; err == nil {
-		err = p.update(p.withRights(ctx, rights, a.Image), a, found.ImageVersion)
+	if err := found.failed[a.Name]; err != nil {
+		status.Held = heldByFailure
+		return nil, err
 	}
-	if err != nil && !errors.Is(err, app.ErrConflict) {
-		found.failed[a.Name] = err
-		status.Held = "the update couldn't begin"
-	}
-	return err == nil, err
+	return &update{app: a, rights: rights, found: found}, nil
 }
 
-// ask returns the newest version for a, from its registry if the last answer is too old.
-func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.Principal) *answer {
-	q := question{image: a.Image, restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects()}
+// latestVersion returns the newest version for a, from its registry if the last answer is too old or from before since.
+func (p *project) latestVersion(ctx context.Context, a *app.App, f app.Follow, rights app.Principal, since time.Time) *answer {
+	q := question{
+		running: app.ImageVersion{Image: a.Image, Digest: a.Digest}, platforms: platformsOf(a, p.Scheduler.Cells()),
+		rejected: lastRejected(a, p.services(a)), restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects(),
+	}
 	if repo, own := app.ClusterRepo(a.Image); own {
 		q.mayPull = rights.MayPull(repo)
 	}
@@ -240,16 +292,30 @@ func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.
 
 	now := time.Now().UTC()
 	found := p.answers[q]
+	predates := func(at time.Time) bool { return found.At.Before(at) && !at.After(now) }
 	// After a rollout, the app may have a version that is newer than the answer.
 	if found == nil || now.Sub(found.At).Abs() >= interval(f, a.Image, found.err != nil || found.failed[a.Name] != nil) ||
-		(found.At.Before(f.Since) && f.Since.Before(now)) ||
-		(found.Digest != a.Digest && found.At.Before(changedAt(a)) && changedAt(a).Before(now)) {
-		found = &answer{failed: map[string]error{}}
-		found.ImageVersion, found.err = p.Images.Newest(p.withRights(ctx, rights, a.Image), p.name, q.image, q.pattern)
+		predates(f.Since) || predates(since) || (found.Digest != a.Digest && predates(changedAt(a))) {
+		found = p.queryRegistry(p.withRights(ctx, rights, a.Image), q)
 		found.At, p.answers[q] = now, found
 	}
 
 	found.used = true
+	return found
+}
+
+// queryRegistry gets a new answer to q.
+func (p *project) queryRegistry(ctx context.Context, q question) *answer {
+	s := search{question: q, registry: p.Images.Registry, project: p.name, seen: map[string]registry.Contents{}}
+	if previous := p.answers[q]; previous != nil {
+		s.known = previous.contents
+	}
+
+	found := &answer{err: p.Images.CheckAllowed(q.running.Image), contents: s.seen, failed: map[string]error{}}
+	if found.err == nil {
+		found.ImageVersion, found.err = s.newest(ctx)
+		found.skipped = s.skipped
+	}
 	return found
 }
 
@@ -268,24 +334,6 @@ func changedAt(a *app.App) time.Time {
 		return a.Rollout.StartedAt
 	}
 	return a.CreatedAt
-}
-
-// update starts the rollout of a version.
-func (p *project) update(ctx context.Context, a app.App, v app.ImageVersion) error {
-	next, err := p.Images.WithVersion(ctx, a, v)
-	if err != nil {
-		return err
-	}
-	if err := next.CheckPlatform(p.Scheduler.Cells()); err != nil {
-		return err
-	}
-
-	if a.IsFromCompose() { // first, or 'compose up' could go back to the old version
-		if err := p.Images.Registry.SetProjectTag(p.name, v); err != nil {
-			return err
-		}
-	}
-	return p.Scheduler.UpdateFollowed(ctx, a, next.Spec)
 }
 
 // finish does the follow-up work after the rollout of an automatic update. After a failover, the work may be done
@@ -331,10 +379,13 @@ func (p *project) forgetRejectedTags(a *app.App) error {
 	return nil
 }
 
-// services returns the other Compose services of the project if a is one.
+// services returns the other Compose services of the project if a is one, sorted by name.
 func (p *project) services(a *app.App) []app.App {
 	if !a.Compose {
 		return nil
 	}
-	return slices.DeleteFunc(p.Scheduler.ComposeServices(p.name), func(o app.App) bool { return o.Name == a.Name })
+
+	all := slices.DeleteFunc(p.Scheduler.ComposeServices(p.name), func(o app.App) bool { return o.Name == a.Name })
+	slices.SortFunc(all, func(a, b app.App) int { return strings.Compare(a.Name, b.Name) })
+	return all
 }

@@ -10,6 +10,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -88,6 +89,21 @@ func (h *History) Series(of server.MetricsSubject, span time.Duration) api.Metri
 		return s.view(time.Now(), span)
 	}
 	return api.MetricsSeries{}
+}
+
+// FailedRequests returns the last hour's requests, by app, of the apps that have had a failed request during the last span.
+func (h *History) FailedRequests(span time.Duration) map[string][]app.RequestCount {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	now := time.Now()
+	all := map[string][]app.RequestCount{}
+	for of, s := range h.series {
+		if slices.ContainsFunc(s.recent(0, now, span), func(p point) bool { return p.Values[failures] > 0 }) {
+			all[of.App] = s.view(now, time.Hour).Requests()
+		}
+	}
+	return all
 }
 
 // Latest returns the points of this term's last measurement.

@@ -9,14 +9,6 @@ import (
 	"lattice/app/imagetag"
 )
 
-// Newest is registry.Registry.Newest, if the cluster's features allow the image.
-func (im *Images) Newest(ctx context.Context, project, image, pattern string) (app.ImageVersion, error) {
-	if err := im.checkImageAllowed(image); err != nil {
-		return app.ImageVersion{}, err
-	}
-	return im.Registry.Newest(ctx, project, image, pattern)
-}
-
 // WithVersion returns the app with exactly that version of an image, wherever the tag points now.
 func (im *Images) WithVersion(ctx context.Context, a app.App, v app.ImageVersion) (_ app.App, err error) {
 	repository, _ := imagetag.Split(v.Image)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"lattice/api"
@@ -27,6 +28,27 @@ type Images struct {
 	sched     *scheduler.Scheduler
 	bundled   map[string]func() (io.ReadCloser, error) // images that cells have without a registry
 	log       *slog.Logger
+	releases  atomic.Pointer[Releases]
+}
+
+// Releases knows the images and the uploaded files that rollbacks could need.
+type Releases interface {
+	EachImage(exists func(app string) bool, use func(app, image, digest string))
+}
+
+// KeepFor makes the images of releases count as used.
+func (im *Images) KeepFor(r Releases) { im.releases.Store(&r) }
+
+// CheckKept returns an error if the cluster has deleted the files or the built image of an earlier version of an app.
+func (im *Images) CheckKept(ctx context.Context, a app.App) error {
+	project := app.ProjectOf(a.Name)
+	if _, own := app.ClusterRepo(a.Image); own && a.Digest != "" {
+		viewer := app.WithPrincipal(ctx, app.Principal{Role: app.RoleViewer}) // the project has run the image
+		if tags, _ := im.Registry.Tags(viewer, project, app.ClusterImagePrefix+registry.ImageKey(a.Image, a.Digest)); len(tags) == 0 {
+			return app.Invalid("the image that %s had then was deleted: deploy the earlier files again", a.Name)
+		}
+	}
+	return im.UseFiles(ctx, project, a)
 }
 
 // Open opens the registry, and sets cfg.Peers, cfg.InUse and cfg.Project itself.
@@ -47,7 +69,7 @@ func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]fu
 }
 
 // imagesInUse returns the names of the apps, tasks and schedules that use each
-// image. Older revisions count, too, so that apps can roll back. It is
+// image. Older revisions and releases count, too, so that apps can roll back. It is
 // registry.Config.InUse.
 func (im *Images) imagesInUse() map[string][]string {
 	by := map[string][]string{}
@@ -64,7 +86,9 @@ func (im *Images) imagesInUse() map[string][]string {
 		}
 	}
 
+	exists := map[string]bool{}
 	for _, s := range im.sched.Statuses() {
+		exists[s.App.Name] = s.App.Image != ""
 		add(s.App.Name, s.App)
 		revisions, err := im.sched.Revisions(s.App.Name)
 		if err != nil {
@@ -75,6 +99,9 @@ func (im *Images) imagesInUse() map[string][]string {
 		}
 	}
 
+	if r := im.releases.Load(); r != nil {
+		(*r).EachImage(func(name string) bool { return exists[name] }, addImage)
+	}
 	for _, as := range im.sched.StrayAssignments() { // they can be adopted
 		add(as.App.Name, as.App)
 	}
@@ -113,7 +140,7 @@ func (im *Images) UseFiles(ctx context.Context, project string, a app.App) error
 // again, for use when the app can't be created.
 func (im *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, undo func(), err error) {
 	if !im.isBundled(a.Image) {
-		if err := im.checkImageAllowed(a.Image); err != nil {
+		if err := im.CheckAllowed(a.Image); err != nil {
 			return a, func() {}, err
 		}
 	}
@@ -170,7 +197,7 @@ const dryRunTimeout = 5 * time.Second
 // WithPlatforms adds the digest and the platforms of a's image for a dry run. Nothing is added if the image can't be
 // read, because the image may not have been built yet.
 func (im *Images) WithPlatforms(ctx context.Context, a app.App) app.App {
-	if im.isBundled(a.Image) || im.checkImageAllowed(a.Image) != nil {
+	if im.isBundled(a.Image) || im.CheckAllowed(a.Image) != nil {
 		return a
 	}
 
@@ -185,9 +212,9 @@ func (im *Images) WithPlatforms(ctx context.Context, a app.App) app.App {
 	return a
 }
 
-// checkImageAllowed returns an error if an image needs a feature that is
+// CheckAllowed returns an error if an image needs a feature that is
 // disabled.
-func (im *Images) checkImageAllowed(image string) error {
+func (im *Images) CheckAllowed(image string) error {
 	need := app.App{Spec: app.Spec{Image: image, Digest: "any"}}.RequiredFeature()
 	for _, f := range im.sched.Features() {
 		if f.Name == need && !f.Enabled {

@@ -78,7 +78,7 @@ func (im *Images) Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, er
 	if im.isBundled(r.Name) {
 		return app.ImageTag{Name: r.Name, Image: r.Name}, nil
 	}
-	if err := im.checkImageAllowed(r.Name); err != nil {
+	if err := im.CheckAllowed(r.Name); err != nil {
 		return app.ImageTag{}, err
 	}
 

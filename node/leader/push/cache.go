@@ -29,7 +29,9 @@ func (s *Server) dir(t target) string { return filepath.Join(s.cfg.Dir, t.name+"
 func (s *Server) deployed(t target, projects []string) (last app.Deploy) {
 	for _, project := range projects {
 		all := s.cfg.Deploys.Deploys(project)
-		i := slices.IndexFunc(all, func(d app.Deploy) bool { return d.Name == t.name && d.State == app.DeploySucceeded })
+		i := slices.IndexFunc(all, func(d app.Deploy) bool {
+			return d.Name == t.name && d.State == app.DeploySucceeded && d.Trigger.BringsSource()
+		})
 		if i >= 0 && all[i].CreatedAt.After(last.CreatedAt) && s.cfg.HasApps(project, t.name) {
 			last = all[i]
 		}

@@ -150,8 +150,8 @@ func (s *Server) push(ctx context.Context, c call) error {
 
 	c.Stdin = s.cfg.Disk.Reader(ctx, c.Stdin, s.cfg.Dir)
 	var branch string
-	err = receive(ctx, repo, c.GitSession, func(ctx context.Context, incoming git.Repo, updates []string, out io.Writer) error {
-		pushed, commit, err := chooseUpdate(updates, func() bool {
+	err = receive(ctx, repo, c.GitSession, func(ctx context.Context, incoming incomingPush, out io.Writer) error {
+		pushed, commit, err := chooseUpdate(incoming.updates, func() bool {
 			_, err := repo.Output(ctx, "rev-parse", "--verify", mainBranch)
 			return err == nil
 		})
@@ -160,7 +160,7 @@ func (s *Server) push(ctx context.Context, c call) error {
 		}
 
 		if !kept && last.Commit != "" { // the client couldn't check this
-			if _, missing := incoming.Output(ctx, "cat-file", "-e", last.Commit); missing != nil {
+			if _, missing := incoming.repo.Output(ctx, "cat-file", "-e", last.Commit); missing != nil {
 				fmt.Fprintf(out, "Warning: this push replaces commit %s, which %s has deployed, and doesn't include it.\n",
 					app.ShortCommit(last.Commit), last.User)
 			}
@@ -177,7 +177,8 @@ func (s *Server) push(ctx context.Context, c call) error {
 }
 
 // deploy deploys a commit. lastProject is where the target is deployed, if it is.
-func (s *Server) deploy(ctx context.Context, c call, repo git.Repo, hash, lastProject string, out io.Writer) error {
+func (s *Server) deploy(ctx context.Context, c call, incoming incomingPush, hash, lastProject string, out io.Writer) error {
+	repo := incoming.repo
 	commit, err := repo.Commit(ctx, hash)
 	if err != nil {
 		return err
@@ -203,7 +204,7 @@ func (s *Server) deploy(ctx context.Context, c call, repo git.Repo, hash, lastPr
 	}
 
 	request := deploys.Request{
-		Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true,
+		Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true, Reset: incoming.reset,
 		Repository: c.target.String(), Commit: hash, Subject: commit.Subject,
 		Tar: func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) },
 	}

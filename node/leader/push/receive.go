@@ -17,10 +17,20 @@ import (
 	"lattice/internal/git"
 )
 
-// hook is the pre-receive hook. On descriptor 3, the hook sends the directory of the new objects, the hook's input and
-// an empty line. On 4, the hook gets lines for the user, which begin with >, and then "ok" if the push is accepted.
+// hook is the pre-receive hook. On descriptor 3, the hook sends the directory of the new objects, a word for the
+// push options, the hook's input and an empty line. On 4, the hook gets lines for the user, which begin
+// with >, and then "ok" if the push is accepted.
 const hook = `#!/bin/sh
-{ echo "$GIT_QUARANTINE_PATH"; cat; echo; } >&3
+{
+	echo "$GIT_QUARANTINE_PATH"
+	case "${GIT_PUSH_OPTION_COUNT:-0} $GIT_PUSH_OPTION_0" in
+		'0 ') echo none ;;
+		'1 reset') echo reset ;;
+		*) echo unknown ;;
+	esac
+	cat
+	echo
+} >&3
 while IFS= read -r line; do
 	[ "$line" != ok ] || exit 0
 	printf '%s\n' "${line#>}"
@@ -38,12 +48,18 @@ var receiveSettings = []string{
 	"shallowUpdate=true", "autogc=false", "unpackLimit=1", fmt.Sprint("maxInputSize=", maxPushBytes), "fsckObjects=true",
 	"fsck.zeroPaddedFilemode=ignore", "fsck.zeroPaddedDate=ignore", "fsck.badTimezone=ignore", "fsck.badDate=ignore", "fsck.badEmail=ignore",
 	"fsck.badName=ignore", "fsck.missingEmail=ignore", "fsck.missingNameBeforeEmail=ignore", "fsck.missingSpaceBeforeEmail=ignore",
-	"fsck.missingSpaceBeforeDate=ignore",
+	"fsck.missingSpaceBeforeDate=ignore", "advertisePushOptions=true",
 }
 
-// A judge decides on a push: an error refuses it. incoming is the repository with the new objects, and updates has a line OLD NEW REF
-// for each branch and tag. The user sees out, and the error.
-type judge func(ctx context.Context, incoming git.Repo, updates []string, out io.Writer) error
+// An incomingPush has arrived, but isn't accepted yet.
+type incomingPush struct {
+	repo    git.Repo // with the new objects
+	updates []string // a line OLD NEW REF for each branch and tag
+	reset   bool     // it has the option reset
+}
+
+// A judge decides on a push: an error refuses it. The user sees out, and the error.
+type judge func(ctx context.Context, incoming incomingPush, out io.Writer) error
 
 // receive runs receive-pack, and calls decide if a push arrives in good order.
 func receive(ctx context.Context, repo git.Repo, session sshd.GitSession, decide judge) error {
@@ -67,10 +83,10 @@ func receive(ctx context.Context, repo git.Repo, session sshd.GitSession, decide
 	answering.Go(func() {
 		defer answers.Close()
 		out := &hookWriter{to: answers, failed: cancel}
-		incoming, updates, err := readHook(repo, questions)
+		p, err := readHook(repo, questions)
 		if err == nil {
 			slow.Stop()
-			err = decide(ctx, incoming, updates, out)
+			err = decide(ctx, p, out)
 			slow.Reset(transferTimeout)
 		}
 		if err != nil {
@@ -96,20 +112,28 @@ func receive(ctx context.Context, repo git.Repo, session sshd.GitSession, decide
 }
 
 // readHook reads what the hook sends.
-func readHook(repo git.Repo, from io.ReadCloser) (incoming git.Repo, updates []string, err error) {
+func readHook(repo git.Repo, from io.ReadCloser) (incomingPush, error) {
 	defer from.Close() // a hook that has more to say must not block
 	lines := bufio.NewScanner(io.LimitReader(from, maxHookInput))
 	if lines.Scan() && lines.Text() != "" { // a push that only deletes has no objects
 		repo.Env = []string{"GIT_ALTERNATE_OBJECT_DIRECTORIES=objects/" + path.Base(lines.Text())}
 	}
 
+	lines.Scan() // the word for the options; if the input ends here, the loop below reports that
+
+	var refusal error // only returned at the end, or the hook would die of a closed pipe
+	if lines.Text() == "unknown" {
+		refusal = errors.New("unknown push option: the only one is '-o reset', which undoes the settings that were made by hand")
+	}
+
+	p := incomingPush{repo: repo, reset: lines.Text() == "reset"}
 	for lines.Scan() {
 		if lines.Text() == "" {
-			return repo, updates, nil
+			return p, refusal
 		}
-		updates = append(updates, lines.Text())
+		p.updates = append(p.updates, lines.Text())
 	}
-	return repo, nil, errors.New("the push has too many branches and tags: push only main")
+	return p, errors.New("the push has too many branches and tags: push only main")
 }
 
 // A hookWriter sends lines to the hook. It's safe for concurrent use.

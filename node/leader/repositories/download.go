@@ -106,7 +106,7 @@ func (s *Set) download(ctx context.Context, r record, sec secrets) (_ *download,
 	head, err := s.receive(ctx, s.remote(r, sec), r.Branch, repo)
 	d.request = deploys.Request{
 		Project: r.Project, User: r.User, UserID: r.UserID, Trigger: app.TriggerGit, Repository: r.URL, Commit: head.Commit,
-		Path: r.Path, Env: sec.Variables, Prune: true,
+		Path: r.Path, Prune: true,
 	}
 	if errors.Is(err, errTooLarge) {
 		d.unusable = err

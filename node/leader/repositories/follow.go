@@ -162,6 +162,10 @@ func (s *Set) round(ctx context.Context, r record) error {
 		}
 	}
 
+	if err := s.moveVariables(r); err != nil {
+		return err
+	}
+
 	commit, sec, err := s.look(ctx, r)
 	if err != nil || (commit == r.Commit && r.Done) {
 		return err
@@ -197,6 +201,8 @@ func (s *Set) round(ctx context.Context, r record) error {
 // deploy runs the try that r has begun.
 func (s *Set) deploy(ctx context.Context, r record, d *download) (err error) {
 	var result app.Deploy
+	d.request.Force = r.Forced
+	d.request.Reset = r.Reset
 	if d.unusable != nil {
 		result = s.cfg.Deployer.Fail(d.request, d.unusable)
 	} else {

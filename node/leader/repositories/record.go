@@ -22,6 +22,8 @@ type record struct {
 	UserID    string `json:"user_id,omitempty"`
 	DeployKey string `json:"deploy_key,omitempty"`
 
+	VariablesMoved bool `json:"variables_moved,omitempty"` // the project has the variables; a leader with version 0.2.0 clears this
+
 	progress
 }
 
@@ -30,6 +32,8 @@ type progress struct {
 	Commit string `json:"commit,omitempty"`
 	Tries  int    `json:"tries,omitempty"`
 	Before string `json:"before,omitempty"` // the ID of the newest deploy from the repository before the last try
+	Forced bool   `json:"forced,omitempty"` // a user has asked for this deploy, so it also undoes a rollback
+	Reset  bool   `json:"reset,omitempty"`  // it also undoes the settings made by hand
 
 	Done   bool   `json:"done,omitempty"`
 	Deploy string `json:"deploy,omitempty"` // if Done
@@ -37,7 +41,7 @@ type progress struct {
 }
 
 type secrets struct {
-	Variables map[string]string `json:"variables,omitempty"`
+	Variables map[string]string `json:"variables,omitempty"` // a copy of the project's, which only a leader with version 0.2.0 deploys
 	Token     string            `json:"token,omitempty"`
 	SSHKey    string            `json:"ssh_key,omitempty"`
 	Webhook   string            `json:"webhook"`
@@ -57,11 +61,6 @@ func (had secrets) keep(want app.Repository) (sec secrets, err error) {
 
 	sec.Token = choose("the token", want.Token, had.Token, had.Token != "")
 	sec.SSHKey = choose("the SSH key (or an empty one, for a new deploy key)", want.SSHKey, had.SSHKey, had.SSHKey != "")
-	sec.Variables = map[string]string{}
-	for name, value := range want.Variables {
-		stored, ok := had.Variables[name]
-		sec.Variables[name] = choose("the variable "+name, value, stored, ok)
-	}
 	return sec, err
 }
 
@@ -90,10 +89,12 @@ func (p progress) deployIn(newestFirst []app.Deploy) app.Deploy {
 
 // begin returns the progress before a try of a commit.
 func (p progress) begin(commit string, newestFirst []app.Deploy) progress {
-	next := progress{Commit: commit, Tries: 1, Before: newestDeploy(newestFirst).ID}
+	next := progress{Commit: commit, Tries: 1, Before: newestDeploy(newestFirst).ID, Forced: p.Commit == ""}
 	if p.Commit == commit {
 		next.Tries += p.Tries
+		next.Forced = p.Forced
 	}
+	next.Reset = p.Reset && next.Forced
 	return next
 }
 

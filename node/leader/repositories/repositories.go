@@ -45,6 +45,11 @@ type Deployer interface {
 	Plan(ctx context.Context, r deploys.Request) (app.DeployPlan, error)
 	Fail(r deploys.Request, err error) app.Deploy
 	Deploys(project string) []app.Deploy
+
+	Variables(project string) (app.ProjectVariables, error)
+	CheckVariables(who app.Principal, project string, change app.VariablesChange) (app.ProjectVariables, error)
+	StoreVariables(by app.Owner, project string, change app.VariablesChange) error
+	AdoptVariables(by app.Owner, project, repository string, values map[string]string) error
 }
 
 // Config configures a Set. All fields are required.
@@ -82,7 +87,28 @@ func Open(cfg Config) (*Set, error) {
 	}
 	s := &Set{cfg: cfg, records: records, changed: notify.NewSignal(), followers: map[string]*follower{}}
 	s.downloads.PerKey = 2
+	for _, r := range records.All() {
+		if err := s.moveVariables(r); err != nil { // it is tried again before the next deploy
+			cfg.Log.Warn("can't move the variables of a repository to its project", "project", r.Project, "err", err)
+		}
+	}
 	return s, nil
+}
+
+// moveVariables gives a project the variables that version 0.2.0 has stored with its repository.
+func (s *Set) moveVariables(r record) error {
+	if r.VariablesMoved || len(r.Variables) == 0 {
+		return nil
+	}
+
+	sec, err := s.unseal(r)
+	if err != nil {
+		return err
+	}
+	if err := s.cfg.Deployer.AdoptVariables(r.work().Owner, r.Project, r.URL, sec.Variables); err != nil {
+		return err
+	}
+	return s.update(r, func(r *record) { r.VariablesMoved = true })
 }
 
 // Repositories returns all repositories, sorted by project.
@@ -116,6 +142,8 @@ func (s *Set) status(r record) app.RepositoryStatus {
 	st := app.RepositoryStatus{
 		Repository: r.Repository, User: r.User, DeployKey: r.DeployKey, Commit: r.Commit, Deploy: r.Deploy, Done: r.Done, Error: r.Error,
 	}
+	vars, _ := s.cfg.Deployer.Variables(r.Project) // a deploy reports the error
+	st.Variables = redact.HideSecrets(app.Repository{Variables: vars.Env()}).Variables
 	if !r.Done {
 		st.Deploy = r.deployIn(s.cfg.Deployer.Deploys(r.Project)).ID
 	}
@@ -129,7 +157,7 @@ func (s *Set) status(r record) app.RepositoryStatus {
 		st.Problem = f.seen.problem
 		st.ProblemSince = f.seen.problemSince
 		if st.Problem == "" && !f.seen.retryAt.IsZero() { // without the deploy's error, which could quote a secret
-			st.Problem = fmt.Sprintf("the deploy of the commit %s has failed, and will be tried again: 'ltc deploys show %s' says why",
+			st.Problem = fmt.Sprintf("the deploy of the commit %s has failed, and will be tried again: 'ltc releases show %s' says why",
 				app.ShortCommit(r.Commit), st.Deploy)
 		}
 	}
@@ -167,6 +195,7 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 		return app.RepositoryStatus{}, err
 	}
 
+	before, _ := s.cfg.Deployer.Variables(want.Project) // prepare has read them, too
 	sec.Webhook = cmp.Or(had.Webhook, rand.Text())
 	plain, err := json.Marshal(sec)
 	if err != nil {
@@ -178,7 +207,7 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 		now, exists := s.records.Get(want.Project)
 		next.ID = cmp.Or(now.ID, rand.Text())
 		next.Version = rand.Text()
-		if exists && now.Version == old.Version && now.deploysLike(next) && maps.Equal(had.Variables, sec.Variables) {
+		if exists && now.Version == old.Version && now.deploysLike(next) && maps.Equal(before.Env(), sec.Variables) {
 			next.Version = now.Version
 			next.progress = now.progress
 		}
@@ -195,7 +224,7 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 		if !reflect.DeepEqual(now, next) {
 			changes[want.Project] = &next
 		}
-		return nil
+		return s.cfg.Deployer.StoreVariables(next.work().Owner, want.Project, want.VariablesChange())
 	})
 	if err != nil {
 		return app.RepositoryStatus{}, err
@@ -224,7 +253,20 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 		return r, sec, err
 	}
 
-	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID}
+	vars, err := s.cfg.Deployer.CheckVariables(app.PrincipalFromContext(ctx), want.Project, want.VariablesChange())
+	if err != nil {
+		return r, sec, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(vars.Values)) {
+		if v := vars.Values[name]; !v.IsUsableBy(app.PrincipalFromContext(ctx), want.URL) {
+			return r, sec, app.Invalid("%s has stored the variable %s for their deploys from %s only: give its value again, or remove it",
+				v.User, name, v.Repository)
+		}
+	}
+	sec.Variables = vars.Env()
+	want.UnsetVariables = nil
+
+	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID, VariablesMoved: true}
 	if address, _ := app.ParseGitAddress(want.URL); address.SSH {
 		if sec.SSHKey == "" { // derived, so that the key the user registers with the server stays valid although nothing is stored yet
 			_, identity := s.cfg.User(user, want.Project)
@@ -269,6 +311,7 @@ func (s *Set) Plan(ctx context.Context, user string, want app.Repository) (plan 
 		return app.DeployPlan{Error: d.unusable.Error()}, nil
 	}
 
+	d.request.Variables = want.VariablesChange()
 	plan, err = s.cfg.Deployer.Plan(ctx, d.request)
 	plan.Warnings = append(plan.Warnings, d.request.Warnings...)
 	return plan, err
@@ -293,19 +336,22 @@ func (s *Set) Work() []app.Work {
 	return all
 }
 
-// Sync reads the branch now, and waits a few seconds for the deploy of a new commit to begin. With again, the newest
-// commit is deployed even after an earlier attempt.
-func (s *Set) Sync(ctx context.Context, project string, again bool) (app.RepositoryStatus, error) {
+// Sync reads the branch now, and waits a few seconds for the deploy of a new commit to begin.
+func (s *Set) Sync(ctx context.Context, who app.Principal, project string, o app.SyncOptions) (app.RepositoryStatus, error) {
 	r, err := s.record(project)
 	if err != nil {
 		return app.RepositoryStatus{}, err
+	}
+	if o.Reset && !who.IsAdmin() && who.Name != r.User {
+		return app.RepositoryStatus{}, app.Forbidden("the reset would have the rights of %s, who added the repository: "+
+			"ask that user or an admin", r.User)
 	}
 	if _, _, err := s.look(ctx, r); err != nil {
 		return app.RepositoryStatus{}, err
 	}
 
-	if again {
-		if err := s.update(r, func(r *record) { r.Version, r.progress = rand.Text(), progress{} }); err != nil {
+	if o.Force || o.Reset {
+		if err := s.update(r, func(r *record) { r.Version, r.progress = rand.Text(), progress{Reset: o.Reset} }); err != nil {
 			return app.RepositoryStatus{}, err
 		}
 	}

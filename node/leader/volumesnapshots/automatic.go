@@ -50,7 +50,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 		for _, name := range k.sched.AppsToRestore() {
 			start("can't restore the data after a failed update", name, func() error {
-				_, err := k.RestoreData(ctx, name, func(string) bool { return true })
+				_, err := k.restoreOwnData(ctx, name, func(string) bool { return true })
 				return err
 			})
 		}
@@ -62,7 +62,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			if at, _ := last.(time.Time); isDue(v, at, now) {
 				start("can't take a scheduled snapshot", v.Owner(), func() error { return k.takeScheduled(ctx, v, &checked) })
 			}
-			if names := surplus(v.Snapshots, v.Policy.KeepSnapshots, needed); len(names) > 0 && !v.Busy {
+			if names := k.prunable(v, needed); len(names) > 0 && !v.Busy {
 				start("can't delete an old snapshot", v.Owner(), func() error { return k.prune(ctx, v.StoredVolume, names) })
 			}
 		}
@@ -146,6 +146,17 @@ func surplus(oldestFirst []app.Snapshot, keep int, needed map[string]string) (na
 	}
 
 	return names
+}
+
+// prunable returns the surplus of a volume without the snapshots that a restore would go back to. Users may still delete those.
+func (k *Keeper) prunable(v volumes.SnapshotVolume, needed map[string]string) []string {
+	names := surplus(v.Snapshots, v.Policy.KeepSnapshots, needed)
+	if len(names) == 0 {
+		return nil
+	}
+
+	forRestores := k.releases.NeededSnapshots(app.ProjectOf(v.Owner()))
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(forRestores, name) })
 }
 
 func (k *Keeper) prune(ctx context.Context, v app.StoredVolume, names []string) (err error) {

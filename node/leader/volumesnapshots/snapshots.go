@@ -34,6 +34,8 @@ type Keeper struct {
 	emit    func(app.Event)
 	log     *slog.Logger
 
+	releases Releases
+
 	unlocked notify.Broadcast
 
 	mu     sync.Mutex      // guards the fields below
@@ -356,9 +358,8 @@ func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string,
 	})
 }
 
-// RestoreData returns an app to the revision before the last update, and the app's volumes to their snapshots from
-// then.
-func (k *Keeper) RestoreData(ctx context.Context, name string, may func(owner string) bool) (a app.App, err error) {
+// restoreOwnData is RestoreData without the volumes of dependencies.
+func (k *Keeper) restoreOwnData(ctx context.Context, name string, may func(owner string) bool) (a app.App, err error) {
 	snapshot, group, err := k.sched.UpdateVolumes(name)
 	if err != nil {
 		return a, err
@@ -402,17 +403,24 @@ func (k *Keeper) rollBack(
 	if err == nil {
 		err = k.whileHeld(ctx, set, func() error { return commit(set) })
 	}
+	if err == nil {
+		err = k.awaitRollback(ctx, set)
+	}
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
+	return setOf(name, set), nil
+}
 
+// awaitRollback waits until the cells of volumes have begun their new epochs.
+func (k *Keeper) awaitRollback(ctx context.Context, set []app.StoredVolume) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 
 	if err := k.volumes.WaitEpoch(ctx, idsOf(set)...); err != nil {
-		return app.SnapshotSet{}, fmt.Errorf("the rollback is saved, but its cell hasn't carried it out yet; 'ltc volumes' says why: %w", err)
+		return fmt.Errorf("the rollback is saved, but its cell hasn't carried it out yet; 'ltc volumes' says why: %w", err)
 	}
-	return setOf(name, set), nil
+	return nil
 }
 
 // whileHeld calls do when no instance uses the volumes, and keeps instances away until do returns.

@@ -69,6 +69,7 @@ func (b *Backups) changePlan(scope app.BackupScope, change func(app.VolumeBackup
 // Status returns the plans, and the state of the repositories.
 func (b *Backups) Status() app.BackupStatus {
 	st := app.BackupStatus{Passphrase: b.repos.HasPassphrase(), Plans: b.scopePlans(), Repositories: b.repos.Repositories()}
+	st.Location = b.repos.Location()
 	for _, v := range b.vc.volumes.List() {
 		if v.Backups != nil && v.State != app.VolumeRemoving {
 			scope := app.BackupScope{Project: app.ProjectOf(v.Owner())}
@@ -103,7 +104,7 @@ func (b *Backups) PlanProblems() (all []app.Problem) {
 // Problems returns the failed backups that users have started, the repositories that fail their check, and any problems
 // with the plans themselves.
 func (b *Backups) Problems() []app.Problem {
-	all := b.failedBackups()
+	all := append(b.failedBackups(), b.missingRepositories()...)
 	for _, r := range b.repos.Repositories() {
 		if r.Error != "" {
 			p := app.Problem{
@@ -153,6 +154,7 @@ func (b *Backups) Run(ctx context.Context) error {
 		}
 	}
 
+	running.Go(func() { b.watchLocation(ctx) })
 	if b.repos.HasPassphrase() || b.vc.volumes.HasBackupPlans() {
 		running.Go(func() { b.learnLastBackups(ctx) })
 	}
@@ -290,6 +292,11 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 
 	for _, s := range sources {
 		s.retention = p.VolumeBackupPlan
+	}
+
+	text := app.LeftOutOfBackups(b.appsOf(api.BackupRequest{BackupScope: scope}))
+	if said, _ := b.leftOut.Swap(scope, text); text != "" && said != text {
+		b.cfg.Emit(app.Event{Kind: app.EventBrainWarning, Message: text})
 	}
 
 	failure := b.runPlan(ctx, kind, p.BackupOptions, sources)

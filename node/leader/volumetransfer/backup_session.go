@@ -46,8 +46,23 @@ type share struct {
 	leave   func()
 }
 
-// backUpProject backs up sources of a project at the same moment. If a cell fails, the others go on.
+// backUpProject backs up sources of a project. Each read-only mount has a session of its own, so that it doesn't lengthen the pause,
+// and a file that was deleted doesn't fail the backup of the rest.
 func (r run) backUpProject(ctx context.Context, sources []*source) error {
+	isReadOnly := func(s *source) bool { return s.directory.ReadOnly }
+	if written := slices.DeleteFunc(slices.Clone(sources), isReadOnly); len(written) > 0 {
+		r.backUpTogether(ctx, written)
+	}
+	for _, s := range sources {
+		if isReadOnly(s) {
+			r.backUpTogether(ctx, []*source{s})
+		}
+	}
+	return nil
+}
+
+// backUpTogether backs up sources of a project at the same moment. If a cell fails, the others go on.
+func (r run) backUpTogether(ctx context.Context, sources []*source) {
 	project := sources[0].Project
 	earlier, _ := r.repos.ListProject(ctx, project) // without them, restic reads all files
 	var m meeting
@@ -76,7 +91,6 @@ func (r run) backUpProject(ctx context.Context, sources []*source) error {
 		cells.Go(func() { fail(sh.sources, sh.backUp(ctx)) })
 	}
 	cells.Wait()
-	return nil
 }
 
 func (sh *share) backUp(ctx context.Context) error {

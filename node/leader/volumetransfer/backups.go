@@ -31,6 +31,9 @@ type BackupConfig struct {
 	// WriteState writes the cluster's state, and returns the images that had to be left out.
 	WriteState func(context.Context, io.Writer) (missingImages []string, err error)
 
+	// ResolveLocation checks a new location, and returns it with a function that makes it the cluster's setting.
+	ResolveLocation func(api.BackupLocationRequest) (to volumebackup.Config, save func() error, err error)
+
 	Emit func(app.Event)
 	Log  *slog.Logger
 }
@@ -46,6 +49,7 @@ type Backups struct {
 	failed *table.Table[app.Problem] // backups that users have started, by source.id
 
 	inClusterPlan sync.Map // the projects that the cluster's plan is backing up
+	leftOut       sync.Map // by app.BackupScope: what its plan has last said that it leaves out
 	upkeeps       ratelimit.Slots[struct{}]
 	opened        time.Time
 
@@ -167,6 +171,9 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 		}
 	}
 
+	if text := app.LeftOutOfBackups(b.appsOf(req)); text != "" {
+		progress(app.VolumeProgress{Warning: text})
+	}
 	if len(sources) == 0 {
 		return app.Invalid("there is nothing to back up: no volume, and no mounted directory that an app writes to")
 	}
@@ -213,23 +220,26 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 		}
 	}
 
-	seen := map[string]bool{}
-	for _, st := range b.vc.sched.Statuses() {
-		for _, d := range st.App.WrittenData(0) {
-			m := d.Mount
-			s := &source{directory: m}
-			s.Directory = m.Source
-			s.Project = app.ProjectOf(st.App.Name)
-			s.Cell = st.App.PlacementRules.Cell
-			if m.IsGranted() && !seen[s.Source()] && (covers(st.App.Name) || slices.Contains(req.Apps, st.App.Name)) {
-				seen[s.Source()] = true
-				all = append(all, s)
-			}
+	for _, p := range app.MountedPaths(b.appsOf(req)) {
+		if !p.Mount.ReadOnly || len(req.Apps) == 0 {
+			s := &source{directory: p.Mount}
+			s.VolumeBackup = app.VolumeBackup{Directory: p.Mount.Source, Project: p.Project, Cell: p.Cell, Rights: p.Rights()}
+			all = append(all, s)
 		}
 	}
 
 	if req.Cluster {
 		all = append(all, &source{VolumeBackup: app.VolumeBackup{State: true}})
+	}
+	return all
+}
+
+// appsOf returns the apps that a request is about.
+func (b *Backups) appsOf(req api.BackupRequest) (all []app.App) {
+	for _, st := range b.vc.sched.Statuses() {
+		if req.Cluster || req.Project == app.ProjectOf(st.App.Name) || slices.Contains(req.Apps, st.App.Name) {
+			all = append(all, st.App)
+		}
 	}
 	return all
 }

@@ -49,7 +49,7 @@ func (vc Copier) checkCell(id string) error {
 	case i < 0:
 		return fmt.Errorf("cell %q %w: name another one", id, app.ErrNotFound)
 	case all[i].State != app.CellAlive:
-		return fmt.Errorf("cell %s doesn't answer: name another one, or wait until it's back: %w", id, app.ErrConflict)
+		return app.Conflict("cell %s doesn't answer: name another one, or wait until it's back", id)
 	}
 	return nil
 }

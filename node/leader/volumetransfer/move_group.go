@@ -86,7 +86,7 @@ func (vc Copier) move(ctx context.Context, m *volumes.Move, cell string, progres
 		next = append(next, volumes.NewEpoch{Volume: v, Cell: cell, Replacement: moved.ID})
 	}
 
-	if len(m.Images) > 0 {
+	if len(m.Images) > 0 && !m.Unwritable {
 		if err := vc.catchUp(ctx, m, cell, progress); err != nil {
 			return err
 		}
@@ -306,7 +306,7 @@ func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 				defer close(m.done)
 				defer cancel()
 				if err := vc.MoveVolume(moving, d.ID, d.To, func(app.VolumeProgress) {}); err != nil && moving.Err() == nil {
-					log.Warn("can't move a volume off a draining cell", "cell", d.From, "err", err)
+					log.Warn("can't move a volume off its cell", "cell", d.From, "err", err)
 					backoff.Sleep(moving, drainRetryDelay)
 				}
 			})

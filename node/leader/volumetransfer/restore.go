@@ -43,6 +43,10 @@ func (b *Backups) Restore(
 		}
 	}
 
+	if err := b.checkRoom(ctx, backups, all); err != nil {
+		return result, err
+	}
+
 	received := 0
 	defer func() {
 		for _, v := range all[:received] {
@@ -54,13 +58,8 @@ func (b *Backups) Restore(
 	}()
 
 	for i, v := range all {
-		err := b.receive(ctx, backups[i], v.StoredVolume, progress)
-		if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
-			return result, fmt.Errorf("%w; as a last resort, and only if 'ltc volumes' shows that the current data is large enough to make "+
-				"that room, delete it for good: stop its apps, run 'ltc volumes remove %s', and restore again", err, v.VolumeKey)
-		}
-		if err != nil {
-			return result, err
+		if err := b.receive(ctx, backups[i], v.StoredVolume, progress); err != nil {
+			return result, b.adviseOnRoom(v, err)
 		}
 		received++
 	}
@@ -82,6 +81,43 @@ func (b *Backups) Restore(
 	}
 	b.renameOnCells(ctx, replaced)
 	return app.VolumeProgress{Cell: all[0].Cell, Kept: b.keptNames(replaced)}, nil
+}
+
+// checkRoom returns app.ErrDiskFull unless each cell has room for all the volumes that it is to get from backups.
+func (b *Backups) checkRoom(ctx context.Context, backups []app.VolumeBackup, all []volumes.Restored) error {
+	bytes := map[string]int64{}
+	count := map[string]int{}
+	for i, v := range all {
+		size := cmp.Or(backups[i].Bytes, backups[i].ArchiveBytes) // old archives don't know the size of their volume
+		bytes[v.Cell] = min(bytes[v.Cell]+size, 1<<62)
+		count[v.Cell]++
+	}
+
+	for _, v := range all {
+		need, unchecked := bytes[v.Cell]
+		if !unchecked {
+			continue
+		}
+
+		delete(bytes, v.Cell)
+		err := b.vc.makeRoom(ctx, v.StoredVolume, need)
+		if errors.Is(err, app.ErrDiskFull) && count[v.Cell] > 1 {
+			err = fmt.Errorf("together with the others of this restore, %w", err)
+		}
+		if err != nil {
+			return b.adviseOnRoom(v, err)
+		}
+	}
+	return nil
+}
+
+// adviseOnRoom adds advice to an error from restoring v, if the current data may be what leaves no room.
+func (b *Backups) adviseOnRoom(v volumes.Restored, err error) error {
+	if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
+		return fmt.Errorf("%w; as a last resort, and only if 'ltc volumes' shows that the current data is large enough to make "+
+			"that room, delete it for good: stop its apps, run 'ltc volumes remove %s', and restore again", err, v.VolumeKey)
+	}
+	return err
 }
 
 // currentData returns the volume that v replaces, if that volume exists and isn't lost.
@@ -163,10 +199,6 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 
 // receive makes a volume on its cell.
 func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.StoredVolume, progress func(app.VolumeProgress)) error {
-	if err := b.vc.makeRoom(ctx, v, backup.Bytes); err != nil {
-		return err
-	}
-
 	if backup.Snapshot == "" {
 		_, archive, err := b.repos.OpenArchive(ctx, backup.Name)
 		if err != nil {

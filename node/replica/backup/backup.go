@@ -85,6 +85,14 @@ func Location(cfg config.BrainConfig) volumebackup.Config {
 	}
 }
 
+// LocationOptions is the inverse of Location, for state.SetOptions.
+func LocationOptions(c volumebackup.Config) map[string]string {
+	return map[string]string{
+		"volume-backups": c.Location, "s3-endpoint": c.S3Endpoint, "s3-credentials": c.S3Credentials,
+		"sftp-key": c.SFTPKey, "sftp-known-hosts": c.SFTPKnownHosts,
+	}
+}
+
 func writeTar(
 	ctx context.Context, cfg config.BrainConfig, version string, pushed bool, snapshot func() ([]byte, error), w io.Writer,
 ) (Info, error) {

@@ -46,6 +46,11 @@ type RestoreResult struct {
 // already a brain, the error is app.ErrExists, unless replace is set; the existing brain is then moved aside. Nothing
 // changes unless the whole backup is valid. The result is always a single brain.
 func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error) {
+	return RestoreWith(cfg, r, replace, func(*store.Store) error { return nil })
+}
+
+// RestoreWith is Restore, but lets prepare change the store of a valid backup before it becomes the brain's.
+func RestoreWith(cfg config.Common, r io.Reader, replace bool, prepare func(*store.Store) error) (RestoreResult, error) {
 	if err := run.CheckDataDir(cfg.DataDir); err != nil {
 		return RestoreResult{}, err
 	}
@@ -87,11 +92,7 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 		return RestoreResult{}, fmt.Errorf("the backup is invalid: %w", err)
 	}
 
-	s, err := store.Open(filepath.Join(fresh, storeFile))
-	if err == nil {
-		err = errors.Join(quorum.PrepareRestore(context.Background(), dir, s), s.Close())
-	}
-	if err != nil {
+	if err := prepareStore(dir, fresh, prepare); err != nil {
 		return RestoreResult{}, err
 	}
 
@@ -107,6 +108,28 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 		err = os.Rename(fresh, dir)
 	}
 	return done, errors.Join(err, atomicfile.SyncDir(cfg.DataDir))
+}
+
+// prepareStore makes the store in fresh ready to replace the brain in dir.
+func prepareStore(dir, fresh string, prepare func(*store.Store) error) (err error) {
+	s, err := store.Open(filepath.Join(fresh, storeFile))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+
+	if err := quorum.PrepareRestore(context.Background(), dir, s); err != nil {
+		return err
+	}
+	if err := prepare(s); err != nil {
+		return err
+	}
+
+	saved, err := state.NewCopy(s)
+	if err != nil {
+		return err
+	}
+	return saved.Save(fresh)
 }
 
 // replaceDir moves dir to previous, and fresh to dir. Where the file system can, there is no moment without dir: after

@@ -14,11 +14,14 @@ const (
 	rowSettings  = "options"
 )
 
-// Settings are the options that apply to the whole cluster, whichever brain leads. Both maps have only options that
+// Settings are the options that apply to the whole cluster, whichever brain leads. The maps have only options that
 // somebody has set, by key; see config.BrainConfig.ClusterOptions.
 type Settings struct {
 	Cluster map[string]string            `json:"cluster"` // the options in force
 	Brains  map[string]map[string]string `json:"brains"`  // the options with which each brain last started, by brain name
+
+	// Stored has the options that SetOptions has set. They stay in force although no brain has them.
+	Stored map[string]string `json:"stored,omitempty"`
 }
 
 // ReadSettings returns the settings in a store, or the zero value if the settings are missing or damaged.
@@ -37,6 +40,7 @@ func ReadSettings(store table.Store) (Settings, error) {
 // the cluster.
 func (s Settings) Merge(brain string, options map[string]string, isBrain func(name string) bool) Settings {
 	next := Settings{Cluster: map[string]string{}, Brains: map[string]map[string]string{}}
+	next.Stored = maps.Clone(s.Stored)
 	maps.Copy(next.Cluster, s.Cluster)
 	maps.Copy(next.Brains, s.Brains)
 	maps.DeleteFunc(next.Brains, func(name string, _ map[string]string) bool { return name != brain && !isBrain(name) })
@@ -62,8 +66,11 @@ func (s Settings) Merge(brain string, options map[string]string, isBrain func(na
 	return next
 }
 
-// isGiven reports whether a brain has an option with the value that is in force.
+// isGiven reports whether SetOptions or a brain has given an option the value that is in force.
 func (s Settings) isGiven(key string) bool {
+	if value, ok := s.Stored[key]; ok && value == s.Cluster[key] {
+		return true
+	}
 	for _, options := range s.Brains {
 		if value, ok := options[key]; ok && value == s.Cluster[key] {
 			return true
@@ -85,6 +92,36 @@ func UpdateSettings(store table.Store, brain string, options map[string]string, 
 	if reflect.DeepEqual(old, next) {
 		return next, nil
 	}
+	if err := b.Put(kindSettings, rowSettings, next); err != nil {
+		return old, err
+	}
+	return next, store.Write(b)
+}
+
+// SetOptions changes options of the cluster in a store, and returns the new settings. An empty value restores the default.
+// The values stay until a brain starts with an option that has changed. Calls must not overlap, also with UpdateSettings.
+func SetOptions(store table.Store, options map[string]string) (Settings, error) {
+	old, err := ReadSettings(store)
+	if err != nil {
+		return old, err
+	}
+
+	with := func(before map[string]string) map[string]string {
+		after := map[string]string{}
+		maps.Copy(after, before)
+		for key, value := range options {
+			after[key] = value
+			if value == "" {
+				delete(after, key)
+			}
+		}
+		return after
+	}
+
+	next := old
+	next.Cluster = with(old.Cluster)
+	next.Stored = with(old.Stored)
+	b := table.Batch{}
 	if err := b.Put(kindSettings, rowSettings, next); err != nil {
 		return old, err
 	}

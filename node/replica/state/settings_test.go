@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"lattice/internal/table"
 	"lattice/node/replica/state"
 	"lattice/store/storetest"
 )
@@ -62,4 +63,24 @@ func TestSettings(t *testing.T) {
 			t.Errorf("%s: the same options were written again: %v", name, err)
 		}
 	}
+}
+
+func TestOptionsSetByACommandOutlastRestarts(t *testing.T) {
+	store := &table.Memory{}
+	start := func(options map[string]string, want string) {
+		t.Helper()
+		s, err := state.UpdateSettings(store, "a", options, func(string) bool { return true })
+		if got := s.Cluster["x"] + "," + s.Cluster["y"] + "," + s.Cluster["z"]; err != nil || got != want {
+			t.Errorf("with %v: got %s, %v; want %s", options, got, err, want)
+		}
+	}
+
+	own := map[string]string{"x": "1", "y": "1", "z": "1"}
+	start(own, "1,1,1")
+	if _, err := state.SetOptions(store, map[string]string{"x": "2", "y": "1", "z": ""}); err != nil {
+		t.Fatal(err)
+	}
+	start(own, "2,1,")
+	start(nil, "2,1,")
+	start(map[string]string{"x": "3"}, "3,1,")
 }

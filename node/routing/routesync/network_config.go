@@ -39,6 +39,7 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	members := withSeparateServices(routes.networkMembers())
 	shared := sharedNetworks(members)
 	confine(&n, members)
+	n.RunsAs = routes.appsOfTasks()
 	processes := processesOf(routes.apps)
 	here := slices.AppendSeq(make([]app.Instance, 0, len(routes.local)), maps.Values(routes.local))
 	users, listed := map[netip.Addr]string{}, map[string]bool{} // apps by the addresses of their containers; IDs of instances
@@ -82,7 +83,7 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 
 	for _, in := range here {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && !in.SharesNetwork {
-			local[ip] = app.ClientName(in.App)
+			local[ip] = app.ClientName(cmp.Or(n.RunsAs[in.App], in.App))
 			users[ip] = in.App
 			if !listed[in.ID] && in.Task == nil {
 				unlisted[ip] = in.Since
@@ -135,6 +136,28 @@ func (rs *Sync) networkMembers() map[string]wire.RouteConfig {
 
 	maps.Copy(more, rs.apps)
 	return more
+}
+
+// appsOfTasks returns cells.PrivateNetwork.RunsAs. A task with stricter limits than its app keeps these limits instead.
+// The caller must hold rs.mu.
+func (rs *Sync) appsOfTasks() map[string]string {
+	var all map[string]string
+	for _, in := range rs.local {
+		if in.Task == nil || in.Routing == nil {
+			continue
+		}
+
+		as, known := rs.apps[in.Routing.ProcessOf]
+		isStricter := (in.Routing.Isolated && !as.Isolated) || (in.Routing.NoEgress && !as.NoEgress)
+		if !known || isStricter {
+			continue
+		}
+		if all == nil {
+			all = map[string]string{}
+		}
+		all[in.App] = in.Routing.ProcessOf
+	}
+	return all
 }
 
 // processesOf returns each app's other processes, see app.Routing.ProcessOf. All names come from app.ClientName.

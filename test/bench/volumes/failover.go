@@ -43,7 +43,13 @@ func measureFailovers(ctx context.Context, binary string, rounds int) (failoverS
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
 
-	t, err := startTrio(l, binary)
+	t, err := startTrio(l, binary, func(name string, args ...string) (*lab.Host, error) {
+		h, err := l.Add(name, "")
+		if err == nil {
+			_, err = h.StartLattice(binary, args...)
+		}
+		return h, err
+	})
 	if err != nil {
 		return 0, 0, err
 	}
@@ -62,27 +68,26 @@ func measureFailovers(ctx context.Context, binary string, rounds int) (failoverS
 	return lab.Median(failovers), lostS, nil
 }
 
-func startTrio(l *lab.Lab, binary string) (*trio, error) {
-	hosts, err := l.AddAll("m1", "m2", "m3")
+// startTrio calls start to add each machine and run Lattice on it.
+func startTrio(l *lab.Lab, binary string, start func(name string, args ...string) (*lab.Host, error)) (*trio, error) {
+	first, err := start("m1", "up", "--domain", "bench.test")
 	if err != nil {
 		return nil, err
 	}
 
-	t := &trio{hosts: []*lab.Host{hosts["m1"], hosts["m2"], hosts["m3"]}}
-	first := t.hosts[0]
+	t := &trio{hosts: []*lab.Host{first}}
 	file := filepath.Join(l.Dir, "file")
-	if _, err := first.StartLattice(binary, "up", "--domain", "bench.test"); err != nil {
-		return nil, err
-	}
-
-	for _, h := range t.hosts[1:] {
+	for _, name := range []string{"m2", "m3"} {
 		token, err := first.Output(binary, "token", "create", "--brain")
 		if err := errors.Join(err, os.WriteFile(file, []byte(token), 0o600)); err != nil {
 			return nil, err
 		}
-		if _, err := h.StartLattice(binary, "up", "--join", first.Addr, "--token-file", file); err != nil {
+
+		h, err := start(name, "up", "--join", first.Addr, "--token-file", file)
+		if err != nil {
 			return nil, err
 		}
+		t.hosts = append(t.hosts, h)
 	}
 
 	img, err := lab.PostgresImage()
@@ -126,14 +131,23 @@ func (t *trio) database(ctx context.Context) (in app.Instance, err error) {
 	return db.Instances[0], nil
 }
 
-// failOver measures one failover.
-func (t *trio) failOver(ctx context.Context) (took, lost time.Duration, err error) {
+// awaitDatabase repeats database for up to two minutes.
+func (t *trio) awaitDatabase(ctx context.Context) (app.Instance, error) {
 	db, err := t.database(ctx)
 	for attempt := 0; err != nil; db, err = t.database(ctx) {
 		attempt++
 		if attempt > 120 || !backoff.Sleep(ctx, time.Second) {
-			return 0, 0, err
+			return db, err
 		}
+	}
+	return db, nil
+}
+
+// failOver measures one failover.
+func (t *trio) failOver(ctx context.Context) (took, lost time.Duration, err error) {
+	db, err := t.awaitDatabase(ctx)
+	if err != nil {
+		return 0, 0, err
 	}
 
 	i := slices.IndexFunc(t.hosts, func(h *lab.Host) bool { return h.Name == db.Cell })

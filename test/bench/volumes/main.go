@@ -41,13 +41,15 @@ type result struct {
 	MovePause         *float64 `json:"move_pause_ratio_5g_to_50m"`
 	Failover          *float64 `json:"failover_s"`
 	Lost              *float64 `json:"lost_s"`
+	DeadDisk          *float64 `json:"dead_disk_s"`
+	HangingDisk       *float64 `json:"hanging_disk_s"`
 	IdleWriteBytes    *int64   `json:"idle_write_bytes"`
 }
 
 func main() {
 	log.SetFlags(0)
 	var o options
-	flag.StringVar(&o.only, "only", "idle,pgbench,sync,move,failover", "the parts to run")
+	flag.StringVar(&o.only, "only", "idle,pgbench,sync,move,dead-disk,hanging-disk,failover", "the parts to run")
 	flag.IntVar(&o.largeMB, "large-mb", 5000, "the size of the large volume; it takes three times as much of the disk")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often pgbench, the small change and the moves are repeated")
 	flag.DurationVar(&o.slice, "slice", 10*time.Second, "how long pgbench runs each time")
@@ -89,6 +91,21 @@ func (o options) run(ctx context.Context, r *result) error {
 	part("idle", o.has("idle"), func(p *pair) error { return p.idle(ctx, o, r) })
 	part("pgbench", o.has("pgbench"), func(p *pair) error { return p.pgbench(ctx, o, r) })
 	part("large volume", o.has("sync") || o.has("move"), func(p *pair) error { return p.large(ctx, o, r) })
+
+	diskFault := func(name string, hangs bool) *float64 {
+		if !o.has(name) || ctx.Err() != nil {
+			return nil
+		}
+
+		seconds, err := measureDiskFault(ctx, hangs)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", name, err))
+			return nil
+		}
+		return new(lab.Round(seconds))
+	}
+	r.DeadDisk = diskFault("dead-disk", false)
+	r.HangingDisk = diskFault("hanging-disk", true)
 
 	if o.has("failover") && ctx.Err() == nil {
 		failover, lost, err := measureFailovers(ctx, binary, o.failovers)

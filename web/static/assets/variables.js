@@ -75,7 +75,7 @@ export function changeVariables(spec, revealed) {
       html`<div class="stack tight"><${Variables} list=${f.list} set=${(list) => set('list', list)} /></div>
         <p>
           ${spec.compose ? 'Its containers are replaced.' : steps(spec.instances, spec)}
-          ${spec.set && 'The app comes from a file, whose next deploy sets its variables again.'}
+          ${spec.set && 'The app comes from a file, whose next deploy only resets its own variables.'}
         </p>`,
     run: async (f) => {
       valuesOf(f.list);

@@ -4,7 +4,7 @@
 //	STORES   NAME=PATH for each file, separated by spaces. A path that ends in / is a directory with a file for each instance.
 //	SERVICE  the name of the service
 //	WITNESS  the URL for reports. Without it, the writer only prints what it finds when it starts.
-//	BROKEN   makes it fail after its first write
+//	BROKEN   makes it fail after its first write; "late": after its port has been open for five seconds
 package main
 
 import (
@@ -29,7 +29,7 @@ import (
 // report, store and orders are documented in witness_test.go.
 type report struct {
 	Writer, Service, Index, Variable, Image string
-	Stopping, HasBallast                    bool
+	Stopping, HasBallast, Broken            bool
 	Stores                                  []*store
 }
 
@@ -46,6 +46,10 @@ type orders struct{ Crash, Idle, Ballast bool }
 var client = http.Client{Timeout: 10 * time.Second}
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "variable" {
+		fmt.Println("VARIABLE=" + os.Getenv("VARIABLE"))
+		return
+	}
 	if len(os.Args) > 1 { // the health check
 		if _, err := net.Dial("tcp", "127.0.0.1:8080"); err != nil {
 			log.Fatal(err)
@@ -61,6 +65,7 @@ func main() {
 		Index:    index(),
 		Variable: os.Getenv("VARIABLE"),
 		Image:    os.Getenv("IMAGE"),
+		Broken:   os.Getenv("BROKEN") != "",
 	}
 
 	for _, field := range strings.Fields(os.Getenv("STORES")) {
@@ -76,11 +81,20 @@ func main() {
 	r.send()
 	r.write()
 	next := r.send()
-	if os.Getenv("BROKEN") != "" {
+	if os.Getenv("BROKEN") == "late" {
+		ln, err := net.Listen("tcp", ":8080")
+		if err != nil {
+			log.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		ln.Close()
+	}
+	if r.Broken {
 		log.Fatal("this version is broken")
 	}
 
 	http.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, r.Writer) })
+	http.HandleFunc("/error", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
 	go func() { log.Fatal(http.ListenAndServe(":8080", nil)) }()
 
 	for !r.Stopping {

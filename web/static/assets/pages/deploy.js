@@ -8,24 +8,27 @@ import { mayChange, ownProject } from '../session.js';
 import { pageOf } from './deploys.js';
 import { repositoryPath } from './repository.js';
 
-const KEEP = '(hidden)'; // in place of a repository's secret, keeps the stored one
 const EXAMPLE = 'services:\n  web:\n    image: lattice/hello\n    ports: ["8080:8080"]';
 
 // pasted and repository each have the requests for one kind of source. apply returns the page that shows the result.
 const pasted = {
-  request: (f) => ({ project: f.project, files: { 'compose.yaml': f.text }, variables: valuesOf(f.variables) }),
+  request: (f) => ({
+    project: f.project,
+    files: { 'compose.yaml': f.text },
+    variables: valuesOf(f.variables),
+    reset: f.reset,
+  }),
   plan: (f) => call('POST', '/deploys/plan', pasted.request(f)),
   apply: async (f) => pageOf(f.project, (await call('POST', '/deploys', pasted.request(f))).id),
 };
 const repository = {
   request(f, stored) {
     const url = f.url.trim(),
-      { interval, token, ca, ssh_key, host_key } = stored?.url === url ? stored : {}, // never for another server
-      kept = f.variables.filter((v) => v.stored && stored).map((v) => [v.name, KEEP]);
+      { interval, token, ca, ssh_key, host_key } = stored?.url === url ? stored : {}; // never for another server
     return {
       ...{ url, branch: f.branch.trim(), path: f.path.trim(), interval, ssh_key, host_key },
       ...(url.startsWith('https:') && { token: f.token.trim() || token, ca: f.ca.trim() || ca }),
-      variables: { ...Object.fromEntries(kept), ...valuesOf(f.variables) },
+      variables: valuesOf(f.variables),
     };
   },
   plan: (f, stored) => call('PUT', repositoryPath(f.project) + '?dry_run=true', repository.request(f, stored)),
@@ -55,25 +58,12 @@ function blank(repositories) {
   const project = new URLSearchParams(location.search).get('project') ?? ownProject() ?? '',
     r = repositories.find((r) => r.project === project);
   const source = { git: !!r, text: '', url: r?.url ?? '', branch: r?.branch ?? '', path: r?.path ?? '' };
-  return withStored({ project, ...source, token: '', ca: '', variables: [] }, repositories);
-}
-
-// withStored gives a form the stored variables of its project's repository. A pasted file can't use them.
-function withStored(f, repositories) {
-  const own = f.variables.filter((v) => !v.stored || v.value !== undefined),
-    r = f.git && repositories.find((r) => r.project === f.project),
-    names = Object.keys(r?.variables ?? {}),
-    typed = own.filter((v) => v.value !== undefined || !names.includes(v.name)),
-    kept = names.filter((name) => !typed.some((v) => v.name.trim() === name));
-  return {
-    ...f,
-    variables: [...kept.map((name) => ({ name, fixed: true, stored: true, hint: 'unchanged' })), ...typed],
-  };
+  return { project, ...source, token: '', ca: '', variables: [] };
 }
 
 // withVariables adds the variables that a plan has found to a form.
 function withVariables(f, plan) {
-  const hint = (v) => (v.required ? 'required' : v.default ? 'default: ' + v.default : 'not set'),
+  const hint = (v) => (v.set ? 'unchanged' : v.required ? 'required' : v.default ? 'default: ' + v.default : 'not set'),
     added = (plan.variables ?? []).filter((v) => !f.variables.some((x) => x.name.trim() === v.name));
   return { ...f, variables: [...f.variables, ...added.map((v) => ({ name: v.name, fixed: true, hint: hint(v) }))] };
 }
@@ -82,11 +72,7 @@ function Form({ repositories }) {
   // A plan is only good for the form that it was made for, so every edit drops it.
   const [{ f, plan, error }, setState] = useState(() => ({ f: blank(repositories) })),
     [busy, setBusy] = useState(false),
-    set = (key, value) =>
-      setState((s) => {
-        const f = { ...s.f, [key]: value };
-        return { f: key === 'git' || key === 'project' ? withStored(f, repositories) : f };
-      }),
+    set = (key, value) => setState((s) => ({ f: { ...s.f, [key]: value } })),
     source = f.git ? repository : pasted,
     stored = repositories.find((r) => r.project === f.project);
   const attempt = (work) => async (e) => {
@@ -112,6 +98,7 @@ function Form({ repositories }) {
         <fieldset>
           <legend>Variables</legend>
           ${!f.variables.length && html`<span class="hint">The plan adds the variables that the file uses.</span>`}
+          ${f.variables.length > 0 && html`<span class="hint">The project keeps these values for later deploys.</span>`}
           <${Variables} list=${f.variables} set=${(list) => set('variables', list)} />
         </fieldset>
       </section>
@@ -171,6 +158,13 @@ function Fields({ f, set, stored }) {
               Compose file
               <textarea class="mono" rows="16" wrap="off" required placeholder=${EXAMPLE} ...${text('text')}></textarea>
             </label>`
+      }
+      ${
+        !f.git &&
+        html`<label class="field inline">
+          <input type="checkbox" checked=${f.reset} onChange=${(e) => set('reset', e.target.checked)} />
+          Undo the settings that were made by hand
+        </label>`
       }
     </fieldset>
   </section>`;

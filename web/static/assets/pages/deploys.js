@@ -1,13 +1,20 @@
-// The deploys of a project, and their output.
+// The releases of a project, and their output.
 import { html, useEffect, useLayoutEffect, useRef, useState } from '../lib.js';
 import { call, get } from '../api.js';
 import { usePolled } from '../watched.js';
-import { Commit, Empty, Link, Table, ask, useTick } from '../ui.js';
+import { Commit, Empty, Link, Table, ask, go, useTick } from '../ui.js';
 import { mayChange } from '../session.js';
 import { moment, since } from '../format.js';
 
 const kinds = { queued: 'warn', running: 'warn', succeeded: 'ok', failed: 'bad', interrupted: 'bad' };
-const triggers = { push: 'git push', git: 'repository', api: 'pasted files' };
+const triggers = {
+  push: 'git push',
+  git: 'repository',
+  api: 'pasted files',
+  up: 'ltc compose up',
+  apply: 'ltc apply',
+  update: 'automatic update',
+};
 const RETRY = 2000; // milliseconds
 
 export const pageOf = (project, id) => `/projects/${project}/deploys/${encodeURIComponent(id)}`;
@@ -22,11 +29,11 @@ export function Deploys({ project, last }) {
   if (last && !list?.length) return null;
   if (!list) return html`<p class="muted">Loading…</p>`;
   if (!list.length)
-    return html`<${Empty} title="No deploys yet">
-      <p>Deploys by <code>git push</code>, from a repository and from the dashboard are listed here.</p>
+    return html`<${Empty} title="No releases yet">
+      <p>Every deploy makes a release, whether it comes from <code>ltc</code>, from Git or from the dashboard.</p>
     <//>`;
-  return html`${last && html`<h2 class="section">Last deploys</h2>`}
-    <${Table} label="Deploys" columns=${['Deploy', 'State', 'Started', 'Took', 'By']}>
+  return html`${last && html`<h2 class="section">Last releases</h2>`}
+    <${Table} label="Releases" columns=${['Release', 'State', 'Started', 'Took', 'By']}>
       ${list.slice(0, last).map(
         (d) =>
           html`<tr key=${d.id}>
@@ -43,7 +50,12 @@ export function Deploys({ project, last }) {
     <//>`;
 }
 
-const Title = ({ d }) => (d.commit ? html`<${Commit} hash=${d.commit} /> ${d.subject}` : `Deploy ${d.id}`);
+const Title = ({ d }) => [
+  d.number ? `Release ${d.number} ` : `Deploy ${d.id} `,
+  d.rollback_to && `(back to ${d.rollback_to}) `,
+  d.commit && html`<${Commit} hash=${d.commit} />`,
+  d.subject && ` ${d.subject}`,
+];
 
 // useOutput returns { deploy, text, error }, and follows the deploy until it has ended, also across a failover.
 // A viewer gets no text.
@@ -80,11 +92,24 @@ const cancel = (d) =>
   ask({
     title: `Cancel the deploy of ${d.name}`,
     action: 'Cancel the deploy',
-    command: 'ltc deploys cancel ' + d.id,
+    command: 'ltc releases cancel ' + d.id,
     danger: true,
     body: html`<p>Updates that have begun are rolled back.</p>`,
     run: async () => {
       await call('POST', pathOf(d.id) + '/cancel');
+    },
+  });
+
+const rollBack = (d) =>
+  ask({
+    title: `Roll ${d.project} back to release ${d.number}`,
+    action: 'Roll back',
+    command: `ltc rollback --project ${d.project} ${d.number}`,
+    danger: true,
+    body: html`<p>Services that were added since are removed. Data and settings made by hand stay.</p>`,
+    run: async () => {
+      const made = await call('POST', '/deploys/rollback', { project: d.project, release: d.number });
+      go(pageOf(d.project, made.id));
     },
   });
 
@@ -93,17 +118,23 @@ export function OneDeploy({ id }) {
   useTick(1000);
   const problem = error && html`<div class="note bad above" role="alert">${error}</div>`;
   if (!d) return problem || html`<p class="muted">Loading…</p>`;
+  const canRestore = mayChange() && d.state === 'succeeded' && d.number > 0;
   return html`${problem}
     <div class="row">
       <h2 class="wrap"><${Title} d=${d} /></h2>
       <span role="status"><${State} d=${d} /></span>
       ${mayChange() && !d.ended_at && html`<button class="quiet danger" onClick=${() => cancel(d)}>Cancel deploy</button>`}
+      ${canRestore && html`<button class="quiet" onClick=${() => rollBack(d)}>Roll back to this release</button>`}
     </div>
     <p class="muted wrap">
       By ${d.user}, from ${d.trigger === 'git' ? d.repository : (triggers[d.trigger] ?? d.trigger)}, at
       ${moment(d.created_at)} (${took(d)})
     </p>
     ${d.error && html`<div class="note bad above" role="alert">${d.error}</div>`}
+    ${d.apps && html`<p class="muted wrap">Changes ${d.apps.join(', ')}</p>`}
+    ${d.snapshot && html`<p class="muted wrap">Snapshot from before it: <code>${d.snapshot.name}</code></p>`}
+    ${d.restored_data && html`<p class="muted wrap">The volumes were rolled back, too.</p>`}
+    ${d.held && html`<div class="note above">Rolled back until a commit changes them: ${d.held.join(', ')}</div>`}
     ${d.urls && html`<p class="row">${d.urls.map((url) => html`<${Link} url=${url} />`)}</p>`}
     ${
       mayChange()

@@ -10,12 +10,13 @@ import { count, moment, since } from '../format.js';
 import { OpenAlerts } from './alerts.js';
 import { Deploys, OneDeploy } from './deploys.js';
 import { Source } from './repository.js';
+import { ProjectVariables } from './variables.js';
 import { VolumesOf } from './volumes.js';
 
 const tabs = [
   ['', 'Overview'],
   ['logs', 'Logs'],
-  ['deploys', 'Deploys'],
+  ['deploys', 'Releases'],
 ];
 const MAX_DRAWN = 40, // services; a larger diagram helps nobody
   MAX_LISTED = 300;
@@ -44,6 +45,7 @@ export function Project({ name, tab = '', id }) {
       html`<${OpenAlerts} project=${name} />
         ${s.complete ? html`<${Services} apps=${apps} />` : html`<p class="muted">Loading…</p>`}
         <${VolumesOf} project=${name} />
+        <${ProjectVariables} project=${name} />
         <${Secrets} project=${name} />
         <${Deploys} project=${name} last=${3} />
         <${Source} project=${name} />`
@@ -121,13 +123,14 @@ function Service({ a, needs }) {
 }
 
 // Follows says which tags an app follows, and why a new version isn't deployed.
-function Follows({ spec: { follow, following: { inherited, available, held, error } = {} } }) {
+function Follows({ spec: { follow, following: { inherited, available, held, skipped, error } = {} } }) {
   const { tags, window, notify } = (follow?.tags ? follow : inherited) ?? {};
   if (!tags || tags === 'off') return null;
   return html`<div class="reason">
       ${[`follows ${tags === 'tag' ? 'its tag' : tags}`, window, notify && 'notify only'].filter(Boolean).join(', ')}
     </div>
     ${available && html`<div class="small warn">New version of ${available.image}${held && ': ' + held}</div>`}
+    ${skipped && html`<div class="small muted wrap">${skipped}</div>`}
     ${error && html`<div class="small bad wrap">${error}</div>`}`;
 }
 

@@ -26,7 +26,7 @@ function Usage({ project, resource: { key, label, text } }) {
 }
 
 // notes returns what the columns don't show.
-function notes({ quota, shared_quota: shared, usage, sleep_after: sleepAfter, sleep_mode: sleepMode }) {
+function notes({ quota, shared_quota: shared, usage, networks, sleep_after: sleepAfter, sleep_mode: sleepMode }) {
   const limits = resources
     .filter((r) => shared?.[r.key] !== undefined)
     .map((r) => `${r.flag} ${r.text(shared[r.key])}`);
@@ -36,6 +36,7 @@ function notes({ quota, shared_quota: shared, usage, sleep_after: sleepAfter, sl
     quota?.volume_mb !== undefined &&
       `The size limits of its volumes add up to ${memory(usage?.volume_mb ?? 0)} of ${memory(quota.volume_mb)}.`,
     unlimited && `${count(unlimited, 'instance')} without a memory limit, from before the quota.`,
+    networks && `Shared networks that its apps may join: ${networks.join(', ')}.`,
     sleepAfter &&
       sleepMode !== 'never' &&
       `Its apps sleep after ${sleepAfter.replace(/([hm])(0[ms])+$/, '$1')} without use.`,
@@ -130,7 +131,9 @@ export function Projects() {
     [{ value: deploys = [] }] = usePolled('/deploys', 30000),
     [{ value: repositories = [] }] = usePolled('/repositories', 30000);
   // A project whose first deploy has failed has no apps, but its page says why.
-  const others = new Set([...deploys, ...repositories].map((x) => x.project));
+  const newest = new Map(deploys.toReversed().map((d) => [d.project, d]));
+  const failed = [...newest.values()].filter((d) => d.state !== 'succeeded');
+  const others = new Set([...failed, ...repositories].map((x) => x.project));
   for (const p of known ?? []) others.delete(p.name);
   const list = known && [...known, ...[...others].sort().map((name) => ({ name }))];
   return html`<${Head} title="Projects" sub="What each project uses, and what its quota allows.">

@@ -32,13 +32,30 @@ const stopFollowing = (r, done) =>
     danger: true,
     command: `ltc repository remove ${r.project}`,
     body: html`<p>
-      New commits are no longer deployed, and the repository's variables and credentials are deleted. The services keep
-      running.
+      New commits are no longer deployed, and the repository's credentials are deleted. The services keep running, and
+      the project keeps its variables.
     </p>`,
     run: async () => {
       await call('DELETE', repositoryPath(r.project));
       done();
       return `${r.project} no longer follows its repository.`;
+    },
+  });
+
+const resetSettings = (r, done) =>
+  ask({
+    title: 'Undo the settings made by hand',
+    action: 'Reset settings',
+    danger: true,
+    command: `ltc repository sync ${r.project} --reset`,
+    body: html`<p>
+      The newest commit is deployed again, and the services lose the domains and other settings that aren't in its
+      files. The remaining routes keep their passwords and allow lists.
+    </p>`,
+    run: async () => {
+      await call('POST', repositoryPath(r.project) + '/sync?reset=true');
+      done();
+      return `${r.project} is being deployed.`;
     },
   });
 
@@ -63,7 +80,6 @@ function Repository({ r, load }) {
     ],
     ['Last checked', r.checked_at ? since(r.checked_at) + ' ago' : 'not yet'],
     ['Deploys as', r.user],
-    ['Variables', Object.keys(r.variables ?? {}).join(', ')],
     ['Deploy key', r.deploy_key && html`<code>${r.deploy_key}</code>`],
     ['Webhook', webhook && html`<code>${webhook.url}</code>`],
     ['Webhook secret', webhook && html`<code>${webhook.secret}</code>`],
@@ -75,10 +91,12 @@ function Repository({ r, load }) {
         html`<button class="quiet" onClick=${sync}>Check now</button>
           <a class="button quiet" href=${'/deploy?project=' + r.project}>Change</a>
           ${!webhook && html`<button class="quiet" onClick=${reveal}>Show webhook</button>`}
+          <button class="quiet danger" onClick=${() => resetSettings(r, load)}>Reset settings</button>
           <button class="quiet danger" onClick=${() => stopFollowing(r, load)}>Stop following</button>`
       }
     </div>
     ${[r.problem, r.error].map((text) => text && html`<div class="note bad above" role="status">${text}</div>`)}
+    ${r.conflicts?.map((text) => html`<div class="note above" role="status">Conflict in ${text}</div>`)}
     <dl class="card kv flush">
       ${rows.map(
         ([k, v]) =>

@@ -106,7 +106,7 @@ export function Schedules() {
                   <td><code>${s.cron}</code> <span class="muted small">${s.zone || 'UTC'}</span></td>
                   <td class="hide-s">${s.next_at ? moment(s.next_at) : 'never'}</td>
                   <td class="hide-s">
-                    <code>${s.task.spec.image}</code>
+                    <code>${s.task.as ? 'as ' + s.task.as : s.task.spec.image}</code>
                     ${s.newer_image && html`<div class="muted small">The tag has moved. Create the schedule again to run the newer image.</div>`}
                   </td>
                   <td>

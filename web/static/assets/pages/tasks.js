@@ -163,6 +163,7 @@ export function Task({ name }) {
     return html`<${Head} title=${name} crumb=${html`<a href="/tasks">Tasks</a>`} />
       <p class="muted">${state === 'connecting' ? 'Loading…' : state}</p>`;
   const rows = [
+    ['Runs as', t.as],
     ['Image', html`<code>${t.spec.image}</code>`],
     ['Command', t.spec.command && html`<code>${t.spec.command.join(' ')}</code>`],
     ['Exit code', t.exit_code],

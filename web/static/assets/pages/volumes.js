@@ -115,11 +115,15 @@ function Table({ list, load, always = [] }) {
   </div>`;
 }
 
+const conflictText = (v) => `Not updated, because the app has changed them too: ${v.conflicts.join(', ')}`;
+
 function Row({ v, shown, may, load }) {
   const [kind, word, means] = states[v.state] ?? ['', v.state, ''];
   return html`<tr>
     <td>
       <b>${name(v)}</b>${v.problem && html`<div class="small warn">${v.problem}</div>`}
+      ${v.conflicts && html`<div class="small warn">${conflictText(v)}</div>`}
+      ${v.compose_name?.startsWith('directory ') && html`<div class="small muted">${`made from the ${v.compose_name}`}</div>`}
       ${v.replaced && html`<div class="small muted">${`was ${name(v.replaced.volume)} until ${moment(v.replaced.at)}`}</div>`}
     </td>
     <td><span class="tag ${kind}" title=${means}>${word}</span></td>
@@ -170,6 +174,18 @@ export function VolumesOf({ app, cell, project }) {
     : null;
 }
 
+// BackupLocation says where backups go, and warns if the earlier ones are missing there.
+function BackupLocation() {
+  const [{ value: status }] = usePolled('/backup-status');
+  if (status?.repositories.some((r) => r.missing_since))
+    return html`<p class="note bad" role="alert">
+      ${`Backups are missing from ${status.location ?? 'their location'}, so no new ones are made. Check that its disk is mounted.`}
+    </p>`;
+  return status?.passphrase && status.location
+    ? html`<p class="muted" style="overflow-wrap: anywhere">Backups go to ${status.location}.</p>`
+    : null;
+}
+
 export function Volumes() {
   const [{ value: list, error }, load] = usePolled('/volumes');
   return html`<${Head}
@@ -181,6 +197,7 @@ export function Volumes() {
     >
       ${mayChange() && html`<button onClick=${() => restore(null, load)}>Restore a backup</button>`}
     <//>
+    <${BackupLocation} />
     ${error && html`<div class="note bad" role="alert" style="margin-bottom: 14px">${error}</div>`}
     ${
       !list

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"github.com/gin-gonic/gin"
+
+	"lattice/app"
+)
+
+// Variables manages the variables of projects. All methods can be called concurrently.
+type Variables interface {
+	ListVariables() []app.Variable // of all projects, without values
+
+	// VariablesFor returns the values of a project, and marks those that are foreign to who.
+	VariablesFor(who app.Principal, project string) (app.ProjectVariables, error)
+
+	// ChangeVariables begins the releases for a change, which is stored when one of them succeeds. If there are none, it
+	// is stored at once.
+	ChangeVariables(who app.Principal, project string, change app.VariablesChange) ([]app.Deploy, error)
+
+	// Purge deletes the variables and the releases of a project. The error is ErrConflict if it has apps, or is being deployed,
+	// and ErrNotFound if there is nothing to delete.
+	Purge(project string) error
+}
+
+func (s *server) listVariables(*gin.Context) ([]app.Variable, error) {
+	if s.cfg.Deploys == nil {
+		return nil, nil
+	}
+	return s.cfg.Deploys.ListVariables(), nil
+}
+
+func (s *server) showVariables(c *gin.Context) (app.ProjectVariables, error) {
+	if s.cfg.Deploys == nil {
+		return app.ProjectVariables{}, nil
+	}
+	return s.cfg.Deploys.VariablesFor(callerOf(c), c.Param("project"))
+}
+
+func (s *server) changeVariables(c *gin.Context, change app.VariablesChange) ([]app.Deploy, error) {
+	return s.cfg.Deploys.ChangeVariables(callerOf(c), c.Param("project"), change)
+}
+
+func (s *server) purgeVariables(c *gin.Context) error {
+	project := c.Param("project")
+	if _, err := s.cfg.Repositories.Repository(project); err == nil {
+		return app.Conflict("the project %s follows a repository, whose next commit would be deployed without its variables: "+
+			"run 'ltc repository remove %[1]s' first", project)
+	}
+	return s.cfg.Deploys.Purge(project)
+}

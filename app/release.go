@@ -1,0 +1,73 @@
+package app
+
+import (
+	"context"
+	"time"
+)
+
+// ReleaseLease is how long the brain waits for the next ReleaseReport before it takes a client for dead.
+const ReleaseLease = 30 * time.Second
+
+// A ReleaseRequest tells the brain what the deploy engine is about to change in one project.
+type ReleaseRequest struct {
+	Project string        `json:"project"`        // such as default
+	Name    string        `json:"name,omitempty"` // see Deploy.Name; empty: the project's
+	Trigger DeployTrigger `json:"trigger"`        // up or apply
+
+	// Key is a random text. The user's requests belong to the release if they have it in the header Lattice-Release.
+	Key string `json:"key"`
+
+	Apps    []string       `json:"apps,omitempty"`    // all apps that the source describes
+	Changed []string       `json:"changed,omitempty"` // the apps that will be created or updated
+	Removed []string       `json:"removed,omitempty"` // the apps that will be removed
+	Source  *ReleaseSource `json:"source,omitempty"`  // nil if the release can't be made again
+
+	Data []DataUse `json:"data,omitempty"` // for each app that will get new containers, or run again
+}
+
+// A ReleaseReport is a client's message about the release that it carries out.
+type ReleaseReport struct {
+	Progress ReleaseProgress `json:"progress"`        // how far the client has come
+	Error    string          `json:"error,omitempty"` // why the release has failed
+}
+
+// ReleaseProgress says how far a client has come with a release.
+type ReleaseProgress string
+
+// What a client can report. All but the first end the client's part.
+const (
+	ReleaseWorking   ReleaseProgress = "working"   // renews the ReleaseLease
+	ReleaseSucceeded ReleaseProgress = "succeeded" // all apps run
+	ReleaseFailed    ReleaseProgress = "failed"    // the brain undoes the changes
+	ReleaseSent      ReleaseProgress = "sent"      // all changes were sent, and their rollouts decide
+	ReleaseAbandoned ReleaseProgress = "abandoned" // like sent if no change is missing, and otherwise like failed
+	ReleaseStopped   ReleaseProgress = "stopped"   // like abandoned, but the client stops the services, so a partial release stays
+)
+
+// A ProjectRollback asks for a new release with the apps of an earlier release.
+type ProjectRollback struct {
+	Project     string `json:"project"`                // such as default
+	Release     int    `json:"release,omitempty"`      // a Deploy.Number; 0: the release before the last change
+	RestoreData bool   `json:"restore_data,omitempty"` // also roll the volumes back to their snapshots
+}
+
+// IsLocal reports whether the engine of such a deploy runs in a client, rather than on the brain.
+func (t DeployTrigger) IsLocal() bool { return t == TriggerUp || t == TriggerApply }
+
+// BringsSource reports whether such a deploy has its own source, rather than an earlier release's.
+func (t DeployTrigger) BringsSource() bool {
+	return t.IsLocal() || t == TriggerPush || t == TriggerGit || t == TriggerAPI
+}
+
+type releaseKey struct{}
+
+// WithReleaseKey returns a context for requests that belong to the releases with that ReleaseRequest.Key.
+func WithReleaseKey(ctx context.Context, key string) context.Context {
+	return context.WithValue(ctx, releaseKey{}, key)
+}
+
+// ReleaseKeyFromContext returns the key that ctx carries, or "".
+func ReleaseKeyFromContext(ctx context.Context) string {
+	key, _ := ctx.Value(releaseKey{}).(string)
+	return key
+}

@@ -1,0 +1,79 @@
+package apply
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"lattice/app"
+)
+
+func TestWhichHostPathsBecomeVolumes(t *testing.T) {
+	for _, c := range []struct {
+		name, mounts string
+		change       func(*binder)
+		want         string // the end of the reminders, the error and the converted paths
+	}{
+		{"written ones", "/s/a:/a, /s/a/in:/in, /s/b:/b, /s/c:/c:ro", nil, "[] <nil> [/s/a /s/b]"},
+		{"the machine's", "/run/dbus:/a", nil, "belongs to the machine] <nil> []"},
+		{"in a read-only one", "/s:/s:ro, /s/a:/a", nil, "in /s, which stays mounted] <nil> []"},
+		{"left out", "/s/a:/a, /s/a/in:/in, /s/b:/b", func(b *binder) { b.source.KeepMounted = []string{"/s/a/in/"} }, "<nil> [/s/b]"},
+		{"misspelled", "/s/a:/a", func(b *binder) { b.source.KeepMounted = []string{"/s/x"} }, "/srv/media []"},
+		{"declined", "/s/no:/a, /s/no/in:/in, /s/b:/b", nil, "<nil> [/s/b]"},
+		{"not asked for", "/s/a:/a", func(b *binder) { b.source.Directories = CopyDirectories }, "[] <nil> []"},
+		{"down", "/s/a:/a", func(b *binder) { b.state.Apps = nil }, "have started] <nil> []"},
+		{"shared", "/s/a:/a", func(b *binder) { b.state.Apps[0].HostPaths[0].Shared = true }, "cells share] <nil> []"},
+		{"another project's", "/s/a:/a", func(b *binder) { b.state.Apps[0].App.Name = "db.blog" }, "mounts it, too] <nil> []"},
+		{"on two cells", "/s/a:/a", func(b *binder) {
+			b.state.Apps[0].HostPaths = app.HostPaths{{Path: "/s/a", Cell: "a"}, {Path: "/s/a", Cell: "b"}}
+		}, "have data there] <nil> []"},
+	} {
+		b := loadBinds(t, VolumeDirectories, "services: {db: {image: box, volumes: ["+c.mounts+"]}}")
+		b.choose = func(t directoryTurn) (bool, error) { return t.name != "/s/no", nil }
+		a := b.specs[0].App
+		b.state.Apps = []app.Status{{App: a, HostPaths: app.HostPaths{}.Record(&a, 0, app.Cell{ID: "a"}, false)}}
+		if c.change != nil {
+			c.change(b)
+		}
+
+		err := b.place()
+		var names []string
+		for _, turn := range b.turns {
+			names = append(names, turn.name)
+		}
+		if got := fmt.Sprint(b.reminders, err, names); !strings.HasSuffix(got, c.want) {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestAConvertedHostPathStaysAVolume(t *testing.T) {
+	h := newHistory(t)
+	h.has("a", app.Volume{Source: "db", Shared: true, CopyOf: "/srv/db", ComposeName: "directory a:/srv/db"})
+	h.expect("a /srv/db:/d", "db")
+	h.down()
+	h.expect("renamed /srv/db/log:/e", "db/log")
+
+	h.down()
+	h.Volumes[0].StoredVolume = app.StoredVolume{ID: "restored", VolumeKey: h.Volumes[0].VolumeKey}
+	h.expect("a /srv/db:/d", "db")
+
+	b := loadBinds(t, MountDirectories, "services: {a: {image: box, volumes: [/srv/db:/d]}}")
+	b.state = h.State
+	b.state.Volumes[0].Cell = "b"
+	if err := b.place(); err == nil {
+		t.Error("the way back was planned on a cell that doesn't have the original")
+	}
+
+	b.state.Volumes = nil
+	if err := b.place(); err != nil || !strings.Contains(fmt.Sprint(b.reminders), "/srv/db may be out of date") {
+		t.Errorf("without the volume: got %q and %v", b.reminders, err)
+	}
+}
+
+func TestAConversionNeedsRoom(t *testing.T) {
+	c := app.Cell{HostStatus: &app.HostStatus{DiskFreeMB: 100, DiskTotalMB: 1000}}
+	if checkRoom(c, 80<<20) != nil || checkRoom(c, 99<<20) == nil {
+		t.Error("want 100 MiB to be enough for 80, but not for 99")
+	}
+}

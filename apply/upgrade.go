@@ -1,0 +1,58 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/merge"
+)
+
+// This file handles the first deploy of an app that version 0.2.0 has deployed, without a record of its source.
+
+// readLastFromSource returns State.LastFromSource.
+func (e *Engine) readLastFromSource(ctx context.Context, f *Files, apps []app.Status) (map[string]app.App, error) {
+	known := map[string]app.App{}
+	for _, s := range apps {
+		if !f.describes(s.App.Name) || !s.App.LastDeclared().Estimated {
+			continue
+		}
+
+		revisions, err := e.Brain.Revisions(ctx, s.App.Name)
+		if ignoreNotFound(err) != nil {
+			return nil, fmt.Errorf("list the revisions of %s: %w", s.App.Name, err)
+		}
+		known[s.App.Name] = merge.LastFromSource(s.App, revisions)
+	}
+	return known, nil
+}
+
+// upgradeWarnings says what s does to the settings that may have been made by hand. known is from State.LastFromSource.
+func (s Step) upgradeWarnings(known app.App) (warnings []string) {
+	const doubt = "which may have been set by hand before the upgrade"
+
+	var kept, flags []string
+	for _, c := range s.ByHand {
+		if name, isVariable := strings.CutPrefix(c.What, "Env "); isVariable {
+			kept = append(kept, c.What)
+			flags = append(flags, "--unset-env "+name)
+		}
+		if c.What == "Memory" {
+			kept = append(kept, c.What)
+			flags = append(flags, fmt.Sprintf("--memory-mb %d", s.Want.LastDeclared().MemoryMB))
+		}
+	}
+	if len(kept) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s keeps settings that aren't in the file, and %s (%s); 'ltc update %s %s' removes them",
+			s.App, doubt, strings.Join(kept, ", "), s.App, strings.Join(flags, " ")))
+	}
+
+	isReported := func(c app.Change) bool { return slices.Contains(s.Overridden, c) }
+	if replaced := slices.DeleteFunc(merge.PossiblyOverridden(known, *s.seen, s.Want), isReported); len(replaced) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s: this deploy replaces settings %s (%s); to keep a setting, put it into the source",
+			s.App, doubt, changesText(replaced)))
+	}
+	return warnings
+}

@@ -1,0 +1,133 @@
+package apply
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/apply/compose"
+)
+
+// checkVariables returns a Failure if the files lack variables that they need for these steps, or may not use some.
+func (f *Files) checkVariables(steps []Step, state State) error {
+	f.running = nil
+	for name := range liveApps(state.Apps) {
+		if f.describes(name) || f.Compose.disables(name) {
+			f.running = append(f.running, name)
+		}
+	}
+
+	err := cmp.Or(f.variablesErr, f.checkForeign(state))
+	for _, v := range f.variables {
+		err = cmp.Or(err, v.checkUnknown(steps))
+	}
+	return err
+}
+
+// checkUnknown returns a Failure if a step would replace a setting only because a variable's value is unknown.
+func (v loadedVariables) checkUnknown(steps []Step) error {
+	var names, apps []string
+	effects := map[string][]setting{}
+	for _, s := range steps {
+		suspects, suspectsFiles := v.suspects(s)
+		for _, name := range suspects {
+			changes := s.Changes
+			if slices.Contains(v.before.Unset, name) { // then only a person can have given the setting a value
+				changes = s.Overridden
+			}
+			if _, probed := effects[name]; !probed && len(changes) > 0 {
+				effects[name] = v.effectsOf(name)
+			}
+			if slices.ContainsFunc(effects[name], func(x setting) bool { return s.replaces(x, changes) }) {
+				names = append(names, name)
+				apps = append(apps, s.App)
+			}
+		}
+
+		for name, value := range s.have.App.Env {
+			if _, stays := s.Want.Env[name]; suspectsFiles && value != "" && !stays {
+				names = append(names, name)
+				apps = append(apps, s.App)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+
+	names = sortedSet(names)
+	return &Failure{
+		Kind: BadInput,
+		Err: fmt.Errorf("nothing was changed, because this deploy has no value for %s, and would replace the current values in %s",
+			strings.Join(names, ", "), strings.Join(sortedSet(apps), ", ")),
+		Hint: fmt.Sprintf("run '%s' or 'ltc env import --project %s --no-deploy .env', and deploy again; a value may be empty",
+			setCommand(v.project, names), v.project),
+	}
+}
+
+// suspects returns the variables that may have had a value when the app of s was deployed, and whether that goes for
+// the content of missing env files, too.
+func (v loadedVariables) suspects(s Step) (names []string, files bool) {
+	samePlace := s.have.App.AppliedFrom == v.place
+	switch {
+	case s.Action != Update:
+		return nil, false
+	case samePlace && !v.stored.OnBrain: // as with Docker, the shell and the files have the last word
+		return nil, false
+	case v.released: // a default is what the files ask for
+		return v.use.Blank, false
+	case samePlace && !strings.HasPrefix(v.place, string(app.TriggerAPI)+":"): // the previous commit had the same variables
+		return v.use.Blank, false
+	}
+	return v.use.Unknown, len(v.use.Missing) > 0
+}
+
+// A setting is a part of an app, named as in app.Change.What.
+type setting struct{ app, what string }
+
+// replaces reports whether one of the changes of s is to a setting that has a value.
+func (s Step) replaces(x setting, changes []app.Change) bool {
+	if x.app != s.App {
+		return false
+	}
+	isSetting := func(c app.Change) bool { return c.What == x.what }
+	return slices.ContainsFunc(changes, isSetting) && slices.ContainsFunc(appdiff.Diff(app.App{}, s.have.App), isSetting)
+}
+
+// effectsOf returns the settings that depend on a variable. The loader doesn't say where a value ends up, so the
+// variable is given values of several types until one makes a difference.
+func (v loadedVariables) effectsOf(name string) (effects []setting) {
+	base, err := v.load(nil)
+	if err != nil { // the files have just changed
+		return nil
+	}
+
+	for _, value := range []string{"4321", "true", "false", "43s", "43m", "/probe", "192.0.2.1", "always", "no"} {
+		if probed, err := v.load(map[string]string{name: value}); err == nil {
+			effects = v.differences(base, probed)
+		}
+		if len(effects) > 0 {
+			break
+		}
+	}
+	return effects
+}
+
+func (v loadedVariables) differences(from, to compose.Project) (all []setting) {
+	for _, a := range from.Specs {
+		for _, b := range to.Specs {
+			if a.App.Name != b.App.Name {
+				continue
+			}
+			before := withRouteOptions(a.App, app.App{}, a.RouteOptions)
+			after := withRouteOptions(b.App, app.App{}, b.RouteOptions)
+			for _, c := range appdiff.Diff(before, after) {
+				all = append(all, setting{app.JoinName(a.App.Name, v.project), c.What})
+			}
+		}
+	}
+	return all
+}

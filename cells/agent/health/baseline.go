@@ -1,0 +1,103 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/cells"
+)
+
+// maxBusyTrial is how long a busy instance without data may take to meet its baseline. The old version serves meanwhile.
+const maxBusyTrial = 5 * time.Minute
+
+// Servers that are never sent an HTTP request. They would log an error or an attack, block the sender, or print the request.
+var (
+	nonHTTPPorts = []int{
+		21, 22, 23, 25, 53, 110, 139, 143, 389, 445, 465, 514, 515, 587, 636, 993, 995, 1025, 1433, 1521, 1883, 2181, 2222, 3306, 4222,
+		4369, 5432, 5671, 5672, 6379, 6432, 8883, 9042, 9092, 9100, 9300, 11211, 25565, 25672, 26379, 27017, 33060,
+	}
+	nonHTTPPrograms = []string{
+		"postgres", "postmaster", "pgbouncer", "mysqld", "mariadbd", "sqlservr", "mongod", "mongos", "redis", "valkey", "keydb",
+		"memcached", "mosquitto", "sshd", "dropbear", "php-fpm",
+	}
+)
+
+// MaySpeakHTTP reports whether it's worth trying an HTTP request on a port of a container with these listeners.
+func MaySpeakHTTP(port int, listeners []app.Listener) bool {
+	for _, l := range listeners {
+		isKnown := slices.ContainsFunc(nonHTTPPrograms, func(name string) bool { return strings.HasPrefix(l.Process, name) })
+		if isKnown && int(l.Address.Port()) == port {
+			return false
+		}
+	}
+	return !slices.Contains(nonHTTPPorts, port)
+}
+
+// ProbeAnswer returns nil if a port answers an HTTP request with any status before ctx ends. The method is OPTIONS, which
+// most frameworks answer without rendering a page or using a database.
+func (p *Prober) ProbeAnswer(ctx context.Context, port int, a *app.App, l cells.Attachment, domain string) error {
+	r := newRoutedRequest(a, app.Check{Port: port}, l, domain)
+	r.method = http.MethodOptions
+	resp, err := r.send(ctx, p.dial, netip.AddrPortFrom(l.IP, uint16(port)).String(), "/", false)
+	if err != nil {
+		return fmt.Errorf("port %d is open, but doesn't answer HTTP", port) // err differs each time, and would flood the output
+	}
+
+	resp.Body.Close()
+	return nil
+}
+
+// RequiredPorts returns the ports of a baseline that a new version must open, given the ports that it declares and its listeners.
+func RequiredPorts(b app.Baseline, a *app.App, declared []app.PortMapping, listeners []app.Listener) []int {
+	// A port that only the image names, and to which nothing is routed, may have been changed in the program's own configuration.
+	mayMove := len(a.Ports) == 0 && a.NoRoutes && len(a.PortRoutes) == 0 && slices.ContainsFunc(listeners, app.Listener.IsPublic)
+	open := app.OpenPorts(declared, listeners)
+
+	return slices.DeleteFunc(slices.Clone(b.Ports), func(port int) bool {
+		isDeclared := slices.ContainsFunc(declared, func(p app.PortMapping) bool { return p.Container == port })
+		return !isDeclared || (mayMove && !slices.Contains(open, port))
+	})
+}
+
+// Trial returns the policy for a new version that has to meet a baseline. The only final verdict is healthy. After the start
+// timeout, the verdict is app.CauseReadyTimeout, which fails the rollout. A container that is visibly at work gets more time.
+func Trial(a *app.App) Policy {
+	t := &trial{hasData: a.WritesData()}
+	t.longest = app.DefaultStartupInterval
+	t.limit = StartTimeout(a)
+	if t.limit == app.DefaultStartTimeout {
+		t.work = &workWatch{noticed: true}
+	}
+	return t
+}
+
+type trial struct {
+	startup
+	hasData bool
+}
+
+func (t *trial) record(err error, _, age time.Duration) Verdict {
+	isLate := age > t.limit
+	atWork := t.work.atWork(age) && (t.hasData || age < maxBusyTrial)
+
+	switch {
+	case err == nil:
+		return Verdict{Status: app.HealthHealthy, final: true}
+	case isLate && !atWork:
+		reason := fmt.Sprintf("%v, unlike in the previous version; if that's intended, or it needs more time, "+
+			"add a health check or set no_implied_checks (see docs/checks.md)", err)
+		return Verdict{Status: app.HealthUnhealthy, Reason: reason, Cause: app.CauseReadyTimeout}
+	case isLate && t.hasData:
+		return Verdict{Status: app.HealthStarting, Reason: t.work.explain(err), Cause: app.CauseAtWork}
+	case age >= app.UpdateSettleTime:
+		return Verdict{Status: app.HealthStarting, Reason: "not ready yet: " + err.Error(), Cause: app.CauseStarting}
+	}
+
+	return Verdict{}
+}

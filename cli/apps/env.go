@@ -1,0 +1,217 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/apply"
+	"lattice/apply/compose"
+	"lattice/cli/cmdutil"
+)
+
+func newEnv(st *cmdutil.Streams) *cobra.Command {
+	list := cmdutil.List[app.Variable]{
+		Items: "variables", Fetch: (*client.Client).Variables, Table: variablesTable,
+		Name: func(v app.Variable) string { return v.Name }, App: func(v app.Variable) string { return app.JoinName("env", v.Project) },
+		None: "No variables. Add one: " + st.Program + " env set NAME=VALUE",
+	}
+
+	cmd := &cobra.Command{
+		Use:   "env",
+		Short: "Manage the variables of a project",
+		Long: `Manage the variables of a project. They are stored encrypted, and act as its .env file in every
+deploy. An app without a Compose file gets them as its environment and as build arguments.
+
+A change makes a release, without your files. If that fails, the variables stay as they were.
+Without --project, a change is for the Compose file in this directory, or else the current project.`,
+		Example: st.Program + " env set --project shop LOG_LEVEL=debug\n" + st.Program + " env import .env\n" + st.Program + " env list",
+	}
+
+	cmd.AddCommand(newEnvSet(st), newEnvUnset(st), newEnvImport(st), newEnvPurge(st), cmdutil.ListCommand(st,
+		&cobra.Command{Use: "list", Short: "List variables, without their values", Example: st.Program + " env list --project shop"}, list))
+	return cmdutil.ListCommand(st, cmd, list)
+}
+
+func variablesTable(all []app.Variable) *cmdutil.Table {
+	var t cmdutil.Table
+	t.Header("Variable", "Project", "Changed", "By", "Remembered from")
+	for _, v := range all {
+		from := "-"
+		if v.From != "" {
+			from = cmp.Or(v.File, "the shell") + " in " + v.From
+		}
+		if v.Repository != "" {
+			from = "version 0.2.0, only for " + v.Repository
+		}
+		t.Row(cmdutil.Styled(v.Name, cmdutil.Bold), v.Project, cmdutil.LocalTime(v.UpdatedAt), v.User, from)
+	}
+	return &t
+}
+
+func newEnvSet(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "set NAME=VALUE…",
+		Short:   "Set variables, and deploy the project with them",
+		Long:    "Set variables, and deploy the project with them. NAME alone copies the value from your environment.",
+		Example: st.Program + " env set --project shop WORKERS=4 LOG_LEVEL=debug\n" + st.Program + " env set --project shop DB_PASSWORD",
+		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME=VALUE"),
+	}
+	return changesVariables(st, cmd, func(args []string) (c app.VariablesChange, err error) {
+		if c.Set, err = cmdutil.ParseEnv(args, os.LookupEnv); err != nil {
+			return c, cmdutil.UsageError(cmd, "%v", err)
+		}
+		return c, nil
+	})
+}
+
+func newEnvUnset(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "unset NAME…",
+		Short:   "Remove variables, and deploy the project without them",
+		Long:    "Remove variables, and deploy the project without them. Values that are remembered from 'compose up' are removed, too.",
+		Example: st.Program + " env unset --project shop LOG_LEVEL",
+		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME"),
+	}
+	return changesVariables(st, cmd, func(names []string) (app.VariablesChange, error) { return app.VariablesChange{Unset: names}, nil })
+}
+
+func newEnvImport(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "import FILE",
+		Short:   "Set the variables of a file, and deploy the project with them",
+		Long:    "Set the variables of a file such as .env, and deploy the project with them. Other variables stay. - is standard input.",
+		Example: st.Program + " env import --project shop .env\npass show shop | " + st.Program + " env import --project shop -",
+		Args:    cmdutil.RangeArgs(1, 1, "FILE"),
+	}
+	return changesVariables(st, cmd, func(args []string) (c app.VariablesChange, err error) {
+		if args[0] != "-" {
+			c.Set, err = cmdutil.Variables(args[0], nil)
+			return c, err
+		}
+
+		content, err := io.ReadAll(io.LimitReader(st.In, app.MaxSourceBytes))
+		if err == nil {
+			c.Set, err = compose.ParseEnvFile("standard input", content, os.LookupEnv)
+		}
+		return c, err
+	})
+}
+
+func newEnvPurge(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "purge PROJECT",
+		Short: "Delete the variables and releases of a project without apps",
+		Long: `Delete all variables of a project without apps, and its releases, which contain their values. Do this
+before you give the project's name to other people. It takes an admin, and can't be undone.
+
+Secrets and volumes stay, so keep a copy of any password that their data needs.`,
+		Example: st.Program + " env purge shop",
+		Args:    cmdutil.RangeArgs(1, 1, "PROJECT"),
+	}
+	force := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		project := args[0]
+		if !*force {
+			if err := confirmPurge(ctx, st, c, project); err != nil {
+				return err
+			}
+		}
+		if err := c.PurgeVariables(ctx, project); err != nil {
+			return fmt.Errorf("delete the variables of %s: %w", project, err)
+		}
+		st.Success(project, "Deleted the variables and releases of the project %s.", project)
+		return nil
+	})
+	return cmd
+}
+
+// confirmPurge says what a purge would delete, and returns an error unless the user agrees.
+func confirmPurge(ctx context.Context, st *cmdutil.Streams, c *client.Client, project string) error {
+	variables, variablesErr := c.Variables(ctx)
+	volumes, volumesErr := c.Volumes(ctx)
+	if err := cmp.Or(variablesErr, volumesErr); err != nil {
+		return fmt.Errorf("list the variables and volumes of %s: %w", project, err)
+	}
+
+	variables = slices.DeleteFunc(variables, func(v app.Variable) bool { return v.Project != project })
+	if len(variables) > 0 {
+		variablesTable(variables).Write(st.Err)
+	}
+	isInProject := func(v app.VolumeStatus) bool { return cmp.Or(v.Project, app.ProjectOf(v.App)) == project }
+	if slices.ContainsFunc(volumes, isInProject) {
+		st.Warn("the project %s still has volumes, and this may delete the only copy of a password or key for their data", project)
+	}
+	return st.ConfirmDeletion("all variables and releases of the project " + project + " for good")
+}
+
+// changesVariables completes a command that makes the change which parse returns for its arguments.
+func changesVariables(st *cmdutil.Streams, cmd *cobra.Command, parse func([]string) (app.VariablesChange, error)) *cobra.Command {
+	noDeploy := cmd.Flags().Bool("no-deploy", false, "only store the change, for the next deploy")
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		change, err := parse(args)
+		if err != nil {
+			return err
+		}
+
+		change.NoDeploy = *noDeploy
+		project := cmp.Or(st.Project, apply.ProjectIn(new(fileFlags).source(st)), st.CurrentProject(), app.DefaultProject)
+		releases, err := c.ChangeVariables(ctx, project, change)
+		if err != nil {
+			return fmt.Errorf("change the variables of %s: %w", project, err)
+		}
+		if err := followVariables(ctx, st, c, releases); err != nil {
+			return err
+		}
+
+		st.Success(project, "Changed %s in the project %s.", strings.Join(change.Names(), ", "), project)
+		if len(releases) == 0 {
+			st.Info("Nothing was deployed: the change takes effect with the project's next deploy.")
+			warnOfNamesake(ctx, st, c, project)
+		}
+		return nil
+	})
+	return cmd
+}
+
+// warnOfNamesake warns if the user may have taken an app for a project, since 'git push' names either after its repository.
+func warnOfNamesake(ctx context.Context, st *cmdutil.Streams, c *client.Client, project string) {
+	if _, err := c.App(ctx, project); err == nil && project != app.DefaultProject {
+		st.Warn("the app %s is in the project %s, so it doesn't get these variables: if you mean that app, use --project %[2]s",
+			project, app.DefaultProject)
+	}
+}
+
+// followVariables prints the output of the releases for a change of variables, and fails if one of them does.
+func followVariables(ctx context.Context, st *cmdutil.Streams, c *client.Client, releases []app.Deploy) error {
+	progress := st.Engine(c).Progress
+	var failed []error
+	for _, d := range releases {
+		d, err := c.FollowDeploy(ctx, d.ID, func(text string) { apply.Relay(progress, text) })
+		if err != nil {
+			return err
+		}
+		if d.State != app.DeploySucceeded {
+			failed = append(failed, errors.New(d.Error))
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+
+	hint := "the variables are unchanged; --no-deploy stores them without a release"
+	if len(failed) < len(releases) {
+		hint = "the change is stored, because other apps of the project run with it"
+	}
+	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.Join(failed...), Hint: hint}
+}

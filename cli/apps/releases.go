@@ -1,0 +1,161 @@
+package apps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/cli/cmdutil"
+)
+
+func newReleases(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "releases",
+		Aliases: []string{"deploys"},
+		Short:   "List the releases of projects",
+		Long: `List the last 20 releases of each project. Every deploy makes one, whether it comes from 'compose up',
+'apply', 'git push', a branch that the project follows, the dashboard or an automatic update.
+'` + st.Program + ` rollback --project NAME' goes back to an earlier one.
+
+To deploy with 'git push', add your public key with '` + st.Program + ` ssh-key add FILE', which prints the
+address of the remote. To deploy each new commit of a branch, use '` + st.Program + ` apply --git URL'.`,
+		Example: st.Program + " releases\n" + st.Program + " releases show --project shop 12",
+	}
+
+	cmd.AddCommand(newReleasesShow(st), &cobra.Command{
+		Use: "cancel RELEASE", Short: "Cancel a release, and undo what it has changed",
+		Example: st.Program + " releases cancel --project shop 12",
+		Args:    cmdutil.RangeArgs(1, 1, "RELEASE"),
+		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			id, err := findRelease(ctx, st, c, args)
+			if err == nil {
+				err = c.CancelDeploy(ctx, id)
+			}
+			if err != nil {
+				return fmt.Errorf("cancel the release: %w", err)
+			}
+			st.Success(id, "The release is being cancelled.")
+			st.Info("'%s releases show %s' waits for its end.", st.Program, id)
+			return nil
+		}),
+	})
+
+	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Deploy]{
+		Items: "releases", Fetch: (*client.Client).Deploys, Table: releasesTable, None: "No releases.",
+		Name: func(d app.Deploy) string { return d.ID }, App: func(d app.Deploy) string { return app.JoinName(d.Name, d.Project) },
+	})
+}
+
+func releasesTable(all []app.Deploy) *cmdutil.Table {
+	var t cmdutil.Table
+	t.Header("Project", "Release", "State", "When", "Took", "By", "What")
+	for _, d := range all {
+		state := cmdutil.Styled(string(d.State), cmdutil.Yellow)
+		took := "-"
+		switch d.State {
+		case app.DeploySucceeded:
+			state.Style = cmdutil.Green
+		case app.DeployFailed:
+			state.Style = cmdutil.Red
+		}
+
+		if d.Ended() {
+			took = human.Age(d.EndedAt.Sub(d.CreatedAt))
+		}
+		number := d.ID // version 0.2.0 gave no numbers
+		if d.Number != 0 {
+			number = strconv.Itoa(d.Number)
+		}
+		t.Row(d.Project, number, state, d.CreatedAt.Local().Format(time.DateTime), took, fmt.Sprintf("%s (%s)", d.User, d.Trigger),
+			cmdutil.OrDash(describeRelease(d)))
+	}
+
+	return &t
+}
+
+// describeRelease says in a few words what a release has deployed.
+func describeRelease(d app.Deploy) string {
+	text := strings.TrimSpace(app.ShortCommit(d.Commit) + " " + d.Subject)
+	switch {
+	case d.RollbackTo != 0:
+		text = strings.TrimSuffix(fmt.Sprintf("back to %d: %s", d.RollbackTo, text), ": ")
+	case text == "" && len(d.Apps) > 3:
+		text = human.Count(len(d.Apps), "app")
+	case text == "":
+		text = strings.Join(d.Apps, ", ")
+	}
+	if len(d.Held) > 0 {
+		text += " (rolled back: " + strings.Join(d.Held, ", ") + ")"
+	}
+	return text
+}
+
+// findRelease returns the ID of the release that the user has named by its number or ID, or without arguments of the newest.
+func findRelease(ctx context.Context, st *cmdutil.Streams, c *client.Client, args []string) (string, error) {
+	const idLength = 12
+	if len(args) > 0 && len(args[0]) >= idLength {
+		return args[0], nil
+	}
+
+	all, err := c.Deploys(ctx)
+	isListed := st.ListFilter()
+	all = slices.DeleteFunc(all, func(d app.Deploy) bool {
+		return !isListed(app.JoinName(d.Name, d.Project)) || (len(args) > 0 && strconv.Itoa(d.Number) != args[0])
+	})
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("list the releases: %w", err)
+	case len(all) == 0:
+		return "", fmt.Errorf("there is no such release: '%s releases' lists them", st.Program)
+	case len(all) > 1 && len(args) > 0:
+		return "", fmt.Errorf("several projects have a release %s: choose one with --project", args[0])
+	}
+	return all[0].ID, nil
+}
+
+func newReleasesShow(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "show [RELEASE]",
+		Short: "Print the output of a release",
+		Long: `Print the output of a release, and follow it until it ends. Name it by its number or its ID; the default
+is the newest release. The command fails if the release has.`,
+		Example: st.Program + " releases show\n" + st.Program + " releases show --project shop 12",
+		Args:    cmdutil.RangeArgs(0, 1, "RELEASE"),
+	}
+
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		id, err := findRelease(ctx, st, c, args)
+		if err != nil {
+			return err
+		}
+
+		var kept strings.Builder
+		to := map[bool]io.Writer{true: st.Out, false: &kept}[*out == cmdutil.AsTable]
+		d, err := c.FollowDeploy(ctx, id, func(text string) { io.WriteString(to, text) })
+		if err == nil && *out != cmdutil.AsTable {
+			err = out.Encode(st.Out, struct {
+				app.Deploy
+				Output string `json:"output"`
+			}{d, kept.String()})
+		}
+		if err == nil && *out == cmdutil.AsTable && d.Number != 0 {
+			st.Info("Release %d of %s, by %s (%s), %s: %s", d.Number, d.Project, d.User, d.Trigger, d.State, cmdutil.OrDash(describeRelease(d)))
+		}
+		if err == nil && d.State != app.DeploySucceeded {
+			err = &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(d.Error)}
+		}
+		return err
+	})
+	return cmd
+}

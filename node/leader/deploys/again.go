@@ -1,0 +1,193 @@
+package deploys
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/apply"
+)
+
+// This file deploys the stored source of a release again, with other variables.
+
+// ChangeVariables implements server.Variables.
+func (r *Runner) ChangeVariables(who app.Principal, project string, change app.VariablesChange) ([]app.Deploy, error) {
+	if err := r.checkChange(who, project, change); err != nil {
+		return nil, err
+	}
+
+	current, err := r.Current(project)
+	if err != nil {
+		return nil, err
+	}
+
+	started := []app.Deploy{}
+	for _, release := range affectedBy(change, current) {
+		d, _, err := r.start(Request{
+			Project: project, Name: release.Name, User: who.Name, UserID: who.ID, Trigger: app.TriggerVariables,
+			Subject: "change " + strings.Join(change.Names(), ", "), Variables: change,
+			Tar: func(_ context.Context, w io.Writer) error { return tar.NewWriter(w).Close() },
+		})
+		if err != nil {
+			return nil, err
+		}
+		started = append(started, d)
+	}
+
+	if len(started) == 0 {
+		err = r.StoreVariables(who.Owner(), project, change)
+	}
+	return started, err
+}
+
+func (r *Runner) checkChange(who app.Principal, project string, change app.VariablesChange) error {
+	if len(change.Names()) == 0 {
+		return app.Invalid("there are no variables to set or remove")
+	}
+
+	_, err := r.CheckVariables(who, project, change)
+	if err := cmp.Or(app.Project{Name: project}.Validate(), err); err != nil {
+		return err
+	}
+
+	vars, _ := r.Variables(project) // a change replaces damaged variables
+	list := vars.List()
+	for _, name := range change.Unset {
+		_, isRemoved := vars.Removed[name] // removing it again confirms what another user has done
+		if !isRemoved && !slices.ContainsFunc(list, func(v app.Variable) bool { return v.Name == name }) {
+			name, _, _ = strings.Cut(name, "=")
+			return app.Invalid("there is no variable %.100q: name one of those in 'ltc env list --project %s'", name, project)
+		}
+	}
+
+	return r.cfg.Scheduler.RequireProtocol(app.Protocol4, "changing variables")
+}
+
+// affectedBy returns the releases to make again. Of several sets, those that use none of the variables are left alone.
+func affectedBy(change app.VariablesChange, current []Release) []Release {
+	names := append(change.Names(), "*")
+	return slices.DeleteFunc(slices.Clone(current), func(r Release) bool {
+		if r.Source == nil || change.NoDeploy {
+			return true
+		}
+		return len(current) > 1 && !slices.ContainsFunc(r.Source.Variables, func(name string) bool { return slices.Contains(names, name) })
+	})
+}
+
+// sourceFor returns the source that d deploys again, or nil if d has its own. It is called in the turn of d, so that a
+// commit which was queued earlier isn't undone.
+func (r *Runner) sourceFor(d app.Deploy) (*app.ReleaseSource, error) {
+	if d.Trigger != app.TriggerVariables {
+		return nil, nil
+	}
+
+	isBringingSource := func(rec record) bool { return rec.Name == d.Name && rec.Trigger.IsLocal() && !rec.Ended() }
+	if slices.ContainsFunc(r.recordsOf(d.Project), isBringingSource) { // a local command takes no turn
+		return nil, app.Conflict("a local command is deploying %s: try again when 'ltc releases --project %s' shows that it has ended",
+			d.Name, d.Project)
+	}
+
+	c, err := r.contentOf(r.current(d.Project, d.Name).ID)
+	if err == nil && (c.source == nil || c.source.TooLarge) {
+		err = app.Invalid("the files of %s were too large to keep, or are gone: add --no-deploy, and then deploy it as usual", d.Name)
+	}
+	return c.source, err
+}
+
+// callerFor is caller for a deploy that may have a stored source.
+func (r *Runner) callerFor(d app.Deploy, again *app.ReleaseSource) (app.Principal, error) {
+	if again == nil {
+		return r.caller(d)
+	}
+
+	who, err := r.user(d.User, d.UserID)
+	if err != nil {
+		return who, err
+	}
+	author, _ := r.user(again.Author.User, again.Author.UserID) // the source outlasts its author
+	return who.ForStoredSource(d, again.Author, author)
+}
+
+// variablesFor returns the variables of a deploy, with the change that it brings.
+func (r *Runner) variablesFor(d app.Deploy, req Request) (app.ProjectVariables, error) {
+	user, userErr := r.user(d.User, d.UserID)
+	vars, err := r.Variables(d.Project)
+	_, refusal := r.CheckVariables(user, d.Project, req.Variables)
+
+	author, repository := user, d.Repository
+	if req.again != nil {
+		author, _ = r.user(req.again.Author.User, req.again.Author.UserID) // no rights if that user has left
+		repository = req.again.Author.Repository
+	}
+
+	vars = vars.With(req.Variables, user.Owner(), time.Now()).UsableBy(author, repository)
+	if user.IsAdmin() { // other deploys have no rights that an editor's value could gain
+		vars = r.markForeign(vars, user)
+	}
+	return vars, cmp.Or(userErr, err, refusal)
+}
+
+// prepareAgain is prepare for a stored source.
+func (c *child) prepareAgain(ctx context.Context) (*apply.Deployment, error) {
+	if c.Again.App != "" {
+		return c.PrepareStoredApp(ctx, *c.Again, c.environment(c.Again.Author.Commit))
+	}
+
+	if err := restoreFiles(*c.Again); err != nil {
+		return nil, fmt.Errorf("restore the files of the release: %w", err)
+	}
+	apps, err := c.Brain.Apps(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the apps: %w", err)
+	}
+
+	files, err := apply.LoadStored(ctx, c.Deploy.Project, *c.Again, c.Variables, apps)
+	for _, w := range files.Warnings {
+		c.Progress.Warn("%s", w)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	d, err := c.Prepare(ctx, files, apply.Options{Images: apply.ImageOptions{NoBuild: true}})
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range c.Hold.Apps {
+		if d.Hold(name) {
+			c.Progress.Warn("%s stays rolled back, with its former variables, until a commit changes it", name)
+		}
+	}
+	for _, name := range d.HoldOtherVersions(c.Hold.Jobs) {
+		c.Progress.Warn("%s stays as it is, with its former variables, because it has another version than the files of the last release: "+
+			"deploy it from your files", name)
+	}
+	return d, nil
+}
+
+// environment returns the variables of an app without a Compose file. commit may be empty.
+func (c *child) environment(commit string) map[string]string {
+	env := c.Variables.Env()
+	if commit != "" {
+		env[app.CommitVariable] = commit
+	}
+	return env
+}
+
+// variablesAdvice returns a line to append to an error that a missing variable may have caused, or "".
+func (c *child) variablesAdvice(err error) string {
+	f, ok := errors.AsType[*apply.Failure](err)
+	hasNotStarted := ok && f.Kind == apply.Failed && c.Deploy.Commit != ""
+	lacksValue := strings.Contains(err.Error(), "required variable") || strings.Contains(err.Error(), "env_file")
+	if c.Again != nil || c.Preview || !(hasNotStarted || lacksValue) {
+		return ""
+	}
+	return fmt.Sprintf("\nIf it needs a variable, run 'ltc env set --project %s NAME=VALUE', and deploy again.", c.Deploy.Project)
+}

@@ -1,0 +1,288 @@
+package deploys
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"lattice/app"
+)
+
+// Snapshots takes and restores the snapshots of releases; see volumesnapshots.Keeper.
+type Snapshots interface {
+	BeginRelease(ctx context.Context, project string, uses []app.DataUse, unattended bool) (app.ReleaseSnapshot, func(), error)
+	RestoreRelease(ctx context.Context, d app.Deploy, all []app.ReleaseSnapshot, apps []string, goBack func() error) error
+}
+
+// protectData takes the snapshots of a release that has yet to change anything. A call after a successful one does nothing.
+func (r *Runner) protectData(ctx context.Context, l *live, uses []app.DataUse) error {
+	rec := l.record()
+	if len(uses) == 0 {
+		return nil
+	}
+	if !l.enter() {
+		return errEnded(rec.Deploy)
+	}
+	defer l.changing.Done()
+
+	l.snapshotting.Lock()
+	defer l.snapshotting.Unlock()
+	if l.endData != nil {
+		return nil
+	}
+
+	if err := r.recordRecovery(rec); err != nil {
+		return err
+	}
+
+	isUnattended := rec.Trigger == app.TriggerUpdate || rec.Trigger == app.TriggerGit
+	taken, end, err := r.cfg.Snapshots.BeginRelease(ctx, rec.Project, uses, isUnattended)
+	if err != nil {
+		return err
+	}
+
+	isRetry := slices.ContainsFunc(uses, func(u app.DataUse) bool { return cmp.Or(r.appNow(u.App), &app.App{}).GuardsData() })
+	l.edit(func(rec *record) {
+		l.endData = end
+		rec.Snapshot = taken
+		rec.OnChangedData = isRetry
+	})
+	if taken.Name == "" {
+		return nil
+	}
+	return r.saveLive(l)
+}
+
+// recordRecovery notes if the release before next has failed, and its apps have since got their data back from their own snapshots.
+// Otherwise a failure of next would count as a second attempt, and its restore would take back all writes in between.
+func (r *Runner) recordRecovery(next record) error {
+	all := r.recordsOf(next.Project)
+	i := slices.IndexFunc(all, func(rec record) bool { return rec.Name == next.Name && rec.Ended() && rec.Snapshot.Name != "" })
+	if i < 0 {
+		return nil
+	}
+
+	last := all[i]
+	isSingleFailure := last.State != app.DeploySucceeded && len(last.Apps) > 0 && len(undoneWith(last, all)) == 1
+	mayHaveChangedData := func(name string) bool {
+		a := r.appNow(name)
+		if mayHaveMigrated(a, last) {
+			return true
+		}
+		isRestored := a.Rollout != nil && a.Rollout.Data.Restored
+		return a.WritesData() && !isRestored
+	}
+	if !isSingleFailure || slices.ContainsFunc(last.Apps, mayHaveChangedData) {
+		return nil
+	}
+	return r.RecordRestore(last.Project, last.Snapshot.Name)
+}
+
+// mayHaveMigrated reports whether an app of a release can have changed data that its own snapshots don't cover. a is nil if it's gone.
+func mayHaveMigrated(a *app.App, rec record) bool {
+	return a == nil || a.RestorePoint != nil || a.CreatedAt.After(rec.CreatedAt)
+}
+
+// dataUses returns the app.DataUse of apps whose dependencies don't change.
+func (r *Runner) dataUses(apps []string) (all []app.DataUse) {
+	for _, name := range apps {
+		if a := r.appNow(name); a != nil {
+			all = append(all, a.DataUse())
+		}
+	}
+	return all
+}
+
+// withdrawFiles takes the copied files of an app back although the app stays at its new revision.
+func (r *Runner) withdrawFiles(l *live, name string) {
+	if err := r.cfg.Scheduler.WithdrawFiles(name); err != nil {
+		l.printf("warning: the copied files of %s can't be reverted: %v", name, err)
+	}
+}
+
+// adviseOnData tells the user of a failed release about the data that is only restored on request.
+func (r *Runner) adviseOnData(l *live) {
+	rec := l.record()
+	if rec.RestoredData {
+		l.printf("warning: the volumes stay rolled back: 'ltc volumes snapshots --project %s' lists what they had as replaced", rec.Project)
+	}
+
+	needsRestore := slices.ContainsFunc(rec.Apps, func(name string) bool { return mayHaveMigrated(r.appNow(name), rec) })
+	if rec.Snapshot.Name != "" && needsRestore {
+		l.printf("A migration isn't undone. 'ltc rollback --project %s --restore-data' restores the data from before release %d, "+
+			"and keeps what was written since as a snapshot.", rec.Project, undoneWith(rec, r.recordsOf(rec.Project))[0].Number)
+	}
+}
+
+// undoneWith returns the releases whose changes to the data a restore undoes if last is the newest, oldest first. These are last,
+// and the failures before it that chooseSnapshots counts as attempts at the same change.
+func undoneWith(last record, newestFirst []record) []record {
+	if last.State == app.DeploySucceeded || len(last.Apps) == 0 {
+		return []record{last}
+	}
+
+	all := slices.DeleteFunc(slices.Clone(newestFirst), func(rec record) bool { return rec.Name != last.Name || rec.Number >= last.Number })
+	all = slices.Insert(all, 0, last)
+	target := dataTarget(all)
+	if i := slices.IndexFunc(all, func(rec record) bool { return rec.Number == target }); i >= 0 {
+		if chosen, err := chooseSnapshots(all[i], all[:i]); err == nil {
+			return chosen
+		}
+	}
+	return []record{last}
+}
+
+// earliestSnapshots returns the snapshots of releases, each with only the volumes that no earlier one has. Unless only is nil,
+// other volumes are left out.
+func earliestSnapshots(oldestFirst []record, only []string) (all []app.ReleaseSnapshot) {
+	seen := map[string]bool{}
+	for _, rec := range oldestFirst {
+		s := app.ReleaseSnapshot{Name: rec.Snapshot.Name}
+		for _, id := range rec.Snapshot.Volumes {
+			if !seen[id] && (only == nil || slices.Contains(only, id)) {
+				seen[id] = true
+				s.Volumes = append(s.Volumes, id)
+			}
+		}
+		if len(s.Volumes) > 0 {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// SnapshotsToRestore implements volumesnapshots.Releases.
+func (r *Runner) SnapshotsToRestore(project string, s app.ReleaseSnapshot) []app.ReleaseSnapshot {
+	all := r.recordsOf(project)
+	for _, rec := range all {
+		if rec.Snapshot.Name == s.Name {
+			return earliestSnapshots(undoneWith(rec, all), s.Volumes)
+		}
+	}
+	return []app.ReleaseSnapshot{s} // its release is no longer kept
+}
+
+// RecordRestore implements volumesnapshots.Releases.
+func (r *Runner) RecordRestore(project, snapshot string) error {
+	return r.records.Change(func(changes map[string]*record) error {
+		for _, rec := range r.recordsOf(project) {
+			if rec.Snapshot.Name == snapshot {
+				rec.UndoneForApp = true
+				changes[rec.ID] = &rec
+			}
+		}
+		return nil
+	})
+}
+
+// NeededSnapshots implements volumesnapshots.Releases.
+func (r *Runner) NeededSnapshots(project string) (names []string) {
+	all := r.recordsOf(project)
+	seen := map[setName]bool{}
+	for _, rec := range all {
+		if rec.Snapshot.Name == "" || seen[rec.set()] {
+			continue
+		}
+
+		seen[rec.set()] = true
+		if rec.State != app.DeploySucceeded {
+			for _, s := range earliestSnapshots(undoneWith(rec, all), nil) {
+				names = append(names, s.Name)
+			}
+		}
+	}
+	return names
+}
+
+// dataTarget returns the release that a restore goes to by default, if the apps have gone back to it without their
+// data: after a failure, or a plain rollback. Otherwise it returns 0, for the release before the last change.
+func dataTarget(newestFirst []record) int {
+	var failed *record
+	for _, rec := range newestFirst {
+		switch {
+		case rec.State != app.DeploySucceeded:
+			if failed == nil && rec.RollbackTo == 0 && len(rec.Apps) > 0 {
+				failed = &rec
+			}
+		case len(rec.Apps) == 0 && rec.RollbackTo == 0, failed != nil && rec.Name != failed.Name:
+		case failed != nil:
+			return rec.Number
+		case rec.RestoredData:
+			return 0
+		default:
+			return rec.RollbackTo
+		}
+	}
+	return 0
+}
+
+// retryWindow is how long after a failed release further failures count as attempts at the same change. Without a limit,
+// a forgotten failure would make a restore take back weeks of writes.
+const retryWindow = 24 * time.Hour
+
+// chooseSnapshots returns the releases whose snapshots have the data of target, oldest first. They begin at the last
+// moment at which target ran, so that no more writes are lost than necessary. Of several failures in a row, the first
+// counts, because it may have migrated the data already.
+func chooseSnapshots(target record, laterNewestFirst []record) (chosen []record, err error) {
+	targetRuns := true
+	var firstFailure time.Time // of the current series; zero if there is none
+	for _, rec := range slices.Backward(laterNewestFirst) {
+		hasSucceeded := rec.State == app.DeploySucceeded
+		switch {
+		case hasSucceeded && rec.RollbackTo == target.Number:
+			targetRuns = true
+			if rec.RestoredData {
+				firstFailure = time.Time{}
+				chosen = nil
+			}
+		case rec.Snapshot.Name != "":
+			failsAgain := !hasSucceeded && !firstFailure.IsZero() && rec.CreatedAt.Sub(firstFailure) < retryWindow
+			if targetRuns && !rec.OnChangedData && !failsAgain {
+				chosen = nil
+				firstFailure = rec.CreatedAt
+			}
+			if hasSucceeded || rec.UndoneForApp {
+				firstFailure = time.Time{}
+			}
+			chosen = append(chosen, rec)
+			targetRuns = targetRuns && !hasSucceeded
+		}
+	}
+
+	if len(chosen) == 0 || chosen[0].OnChangedData {
+		return nil, app.Invalid("nothing was rolled back, because the data of release %d has no snapshot, or was restored already: "+
+			"leave out --restore-data, or choose a snapshot from 'ltc volumes snapshots --project %s'", target.Number, target.Project)
+	}
+	return chosen, nil
+}
+
+// restoreData rolls the volumes back, together with the changes that goBack makes to the apps.
+func (r *Runner) restoreData(ctx context.Context, l *live, p rollback, goBack func() error) error {
+	all := earliestSnapshots(p.snapshots, nil)
+	err := r.cfg.Snapshots.RestoreRelease(ctx, l.record().Deploy, all, p.target.Members, goBack)
+	switch isStored := r.confirmRestore(l); {
+	case err == nil:
+		l.printf("The data is back at the snapshot %s from before release %d. What had changed is kept as another snapshot.",
+			all[0].Name, p.snapshots[0].Number)
+	case isStored && ctx.Err() == nil: // an undo would let the later version migrate the data again
+		l.printf("warning: %v", err)
+	default:
+		return err
+	}
+	return r.saveLive(l)
+}
+
+// confirmRestore reports whether a rollback is done with the data, and updates its record. It asks the apps, because the record
+// isn't written together with the volumes, and the term may have ended in between.
+func (r *Runner) confirmRestore(l *live) bool {
+	rec := l.record()
+	isRestored := func(name string) bool { return cmp.Or(r.appNow(name), &app.App{}).RestoredBy == rec.ID }
+	if rec.AwaitsData && slices.ContainsFunc(rec.Members, isRestored) {
+		l.edit(func(rec *record) {
+			rec.RestoredData = true
+			rec.AwaitsData = false
+		})
+	}
+	return !l.record().AwaitsData
+}

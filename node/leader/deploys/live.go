@@ -1,0 +1,295 @@
+package deploys
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/internal/notify"
+	"lattice/internal/ratelimit"
+	"lattice/internal/table"
+)
+
+// A live is a release that hasn't ended.
+type live struct {
+	output
+	project string
+	cancel  context.CancelCauseFunc
+	started bool                   // guarded by Runner.mu
+	reports chan app.ReleaseReport // from the client of a local release
+	done    chan struct{}          // closed at the end of the release, or of the term
+
+	turn func() // ends the turn that the release has in its project, if any; only for its goroutine
+
+	variables app.VariablesChange // see Request; only for its goroutine
+	again     *app.ReleaseSource  // likewise
+
+	changing     sync.WaitGroup           // the changes that are under way
+	subjects     ratelimit.Slots[subject] // held during a change
+	journalBytes atomic.Int64             // of the entries that were written in this term
+	snapshotting notify.Mutex             // held in protectData
+
+	recordMu sync.Mutex // guards the rest, and additions to changing
+	rec      record
+	source   *app.ReleaseSource // nil if the release has none of its own
+	journal  journal
+	sealed   bool
+	endData  func() // from Snapshots.BeginRelease, if that was called
+}
+
+func (l *live) endTurn() {
+	if l.turn != nil {
+		l.turn()
+		l.turn = nil
+	}
+}
+
+func (l *live) record() record {
+	l.recordMu.Lock()
+	defer l.recordMu.Unlock()
+	return l.rec
+}
+
+func (l *live) edit(change func(*record)) {
+	l.recordMu.Lock()
+	defer l.recordMu.Unlock()
+	change(&l.rec)
+}
+
+func (l *live) setSource(source *app.ReleaseSource) {
+	l.recordMu.Lock()
+	defer l.recordMu.Unlock()
+	l.source = source
+}
+
+// enter reports whether the release may still make a change. If so, the caller must call l.changing.Done.
+func (l *live) enter() bool {
+	l.recordMu.Lock()
+	defer l.recordMu.Unlock()
+	if !l.sealed {
+		l.changing.Add(1)
+	}
+	return !l.sealed
+}
+
+// seal refuses further changes, waits for those that are under way, and returns the journal.
+func (l *live) seal() journal {
+	l.recordMu.Lock()
+	l.sealed = true
+	l.recordMu.Unlock()
+
+	l.changing.Wait()
+	return l.content().journal
+}
+
+// content returns the source and the journal so far.
+func (l *live) content() content {
+	l.recordMu.Lock()
+	defer l.recordMu.Unlock()
+	return content{source: l.source, journal: slices.Clone(l.journal)}
+}
+
+// launch numbers and stores a new release, and calls run in the background.
+func (r *Runner) launch(rec record, source *app.ReleaseSource, run func(context.Context, *live)) (*live, error) {
+	release, ok := r.open.TryAcquire(rec.User)
+	if !ok {
+		return nil, api.Errorf(api.ErrTooManyRequests, "%s has %d releases that haven't ended: wait for them", rec.User, maxOpenPerUser)
+	}
+
+	l := &live{rec: rec, source: source}
+	err := r.goLive(l, r.saveLive, func(ctx context.Context, l *live) {
+		defer release()
+		run(ctx, l)
+	})
+	if err != nil {
+		release()
+	}
+	return l, err
+}
+
+// reopen is launch for a stored release.
+func (r *Runner) reopen(rec record, run func(context.Context, *live)) (*live, error) {
+	c, err := r.contentOf(rec.ID)
+	if err != nil {
+		return nil, err
+	}
+	for _, old := range rec.Before {
+		c.journal = append(c.journal, entry{subject: subject{ofApp, old.Name}, Before: old.state})
+	}
+
+	l := &live{rec: rec, source: c.source, journal: c.journal}
+	l.load(r.storedOutput(rec.ID))
+	return l, r.goLive(l, func(*live) error { return nil }, run)
+}
+
+// goLive makes l known, and calls run in the background unless prepare fails.
+func (r *Runner) goLive(l *live, prepare func(*live) error, run func(context.Context, *live)) (err error) {
+	id := l.rec.ID
+	ctx, cancel := context.WithCancelCause(r.term)
+	l.project = l.rec.Project
+	l.subjects.PerKey = 1
+	l.cancel = cancel
+	l.reports = make(chan app.ReleaseReport)
+	l.done = make(chan struct{})
+
+	r.mu.Lock()
+	switch {
+	case ctx.Err() != nil:
+		err = errStopping
+	case r.running[id] != nil:
+		err = errBusy(l.rec.Project)
+	default:
+		r.running[id] = l
+		r.wg.Add(1)
+	}
+	r.mu.Unlock()
+	if err != nil {
+		cancel(nil)
+		return err
+	}
+
+	end := func() {
+		cancel(nil)
+		r.mu.Lock()
+		delete(r.running, id)
+		r.mu.Unlock()
+		close(l.done)
+		r.wg.Done()
+	}
+	if err := prepare(l); err != nil {
+		end()
+		return err
+	}
+
+	go func() {
+		defer end()
+		run(ctx, l)
+	}()
+	return nil
+}
+
+// resume takes over a release that an earlier term has left. A client goes on with the new leader, and so does a
+// rollout. A deploy on the brain is undone, even if it is tried again: the next attempt would otherwise have nothing to
+// do, and succeed without knowing whether the changes work.
+func (r *Runner) resume(rec record) error {
+	r.resuming.Add(1)
+	_, err := r.reopen(rec, func(ctx context.Context, l *live) {
+		resumed := sync.OnceFunc(r.resuming.Done)
+		defer resumed()
+		select {
+		case <-r.wired:
+		case <-r.term.Done():
+			return
+		}
+
+		isOfLeader := rec.Trigger == app.TriggerUpdate || rec.Trigger == app.TriggerRollback
+		failure := errInterrupted
+		switch {
+		case rec.Failure != "":
+			failure = errors.New(rec.Failure)
+		case rec.Trigger.IsLocal():
+			resumed()
+			r.supervise(ctx, l)
+			return
+		case isOfLeader && r.confirmRestore(l) && l.seal().isComplete(rec.Planned):
+			resumed()
+			r.conclude(l, r.awaitVerdict(ctx, l.seal()))
+			return
+		}
+
+		rolling := r.undo(l)
+		if r.term.Err() != nil {
+			return
+		}
+		r.finish(l, failure)
+		if len(rolling) == 0 {
+			return
+		}
+		if release, ok := r.projects.TryAcquire(rec.Project); ok { // the next deploy starts from the former versions
+			defer release()
+			resumed()
+			r.awaitRollouts(rolling)
+		}
+	})
+	if err != nil {
+		r.resuming.Done()
+	}
+	return err
+}
+
+// conclude ends a release, after undoing it unless err is nil. If the term is over, the next term does that.
+func (r *Runner) conclude(l *live, err error) {
+	if err == nil {
+		err = r.commitVariables(l)
+	}
+	if err != nil && r.term.Err() == nil && len(l.seal()) > 0 {
+		l.edit(func(rec *record) { rec.Failure = excerpt(err.Error(), maxErrorBytes) })
+		if err := r.saveLive(l); err != nil && r.term.Err() == nil {
+			r.cfg.Log.Warn("can't record the failure of a release", "release", l.record().ID, "err", err)
+		}
+		r.awaitRollouts(r.undo(l))
+		r.adviseOnData(l)
+	}
+
+	if err != nil && r.term.Err() != nil {
+		d := l.record().Deploy
+		d.State = app.DeployInterrupted
+		d.Error = errInterrupted.Error()
+		d.Temporary = true
+		l.end(d)
+		return
+	}
+	r.finish(l, err)
+}
+
+// finish records the end of a release, which has succeeded if err is nil.
+func (r *Runner) finish(l *live, err error) app.Deploy {
+	l.seal()
+	rec := l.record()
+	rec.State = app.DeploySucceeded
+	rec.EndedAt = time.Now().UTC()
+	rec.Before = nil
+	rec.Planned = nil
+	rec.Failure = ""
+	rec.CancelledByAdmin = false
+
+	rows := table.Batch{}
+	c := l.content()
+	if err == nil {
+		c = r.resolve(&rec, c)
+	} else {
+		rec.State = app.DeployFailed
+		rec.Error = excerpt(err.Error(), maxErrorBytes)
+		rec.Temporary = isTemporary(err) && !rec.Unattended
+		c.source = nil
+		r.restoreVariables(rec.Deploy)
+	}
+
+	switch {
+	case errors.Is(err, errCancelled):
+		rec.State = app.DeployCancelled
+	case errors.Is(err, errInterrupted), errors.Is(err, errClientLeft):
+		rec.State = app.DeployInterrupted
+	}
+
+	rec.Bytes = c.addTo(rows, rec.ID) + len(encode(c.journal)) + len(encode(rec))
+	if err := r.save(&rec, &l.output, rows); err != nil && r.term.Err() == nil {
+		r.cfg.Log.Warn("can't record the end of a release", "release", rec.ID, "err", err)
+	}
+
+	if !rec.Trigger.IsLocal() || rec.Unattended { // otherwise its user has seen it, and the apps have their own events
+		r.cfg.Emit(endEvent(rec.Deploy))
+	}
+	if l.endData != nil { // it no longer changes, since l is sealed
+		l.endData()
+	}
+	r.startWatch(rec)
+	l.endTurn() // whoever learns of the end may begin a rollback at once
+	l.end(rec.Deploy)
+	return rec.Deploy
+}

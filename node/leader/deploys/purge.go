@@ -1,0 +1,51 @@
+package deploys
+
+import (
+	"fmt"
+	"slices"
+
+	"lattice/app"
+	"lattice/internal/table"
+)
+
+// Purge implements server.Variables.
+func (r *Runner) Purge(project string) error {
+	if err := (app.Project{Name: project}).Validate(); err != nil {
+		return err
+	}
+	release, ok := r.projects.TryAcquire(project)
+	if !ok {
+		return errBusy(project)
+	}
+	defer release()
+
+	all := r.recordsOf(project)
+	if slices.ContainsFunc(all, func(rec record) bool { return !rec.Ended() }) {
+		return errBusy(project)
+	}
+	isInProject := func(s app.Status) bool { return app.ProjectOf(s.App.Name) == project && s.App.Image != "" }
+	if slices.ContainsFunc(r.cfg.Apps.Statuses(), isInProject) {
+		return app.Conflict("the project %s still has apps, which 'ltc list --project %[1]s' shows: remove them first", project)
+	}
+
+	_, hasVariables := r.variables.Get(project)
+	if len(all) == 0 && !hasVariables && !slices.Contains(r.variables.Damaged(), project) {
+		return fmt.Errorf("variables or releases of the project %s %w", project, app.ErrNotFound)
+	}
+
+	for _, rec := range slices.Backward(all) { // the oldest first, because a rollback needs all later releases
+		err := r.records.Change(func(changes map[string]*record) error {
+			rows := table.Batch{}
+			if err := r.deleteContent(rows, rec.ID); err != nil {
+				return err
+			}
+			changes[rec.ID] = nil
+			r.store.along = rows
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("delete the release %s: %w", rec.ID, err)
+		}
+	}
+	return r.variables.Delete(project)
+}

@@ -1,0 +1,179 @@
+package deploys
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lattice/app"
+)
+
+func version(image string, changes ...func(*app.App)) *app.App {
+	a := app.App{Name: "web", Spec: app.Spec{Image: image}}
+	for _, change := range changes {
+		change(&a)
+	}
+	return &a
+}
+
+func withVolume(a *app.App) { a.Volumes = []app.Volume{{Source: "data", Path: "/data"}} }
+func stopped(a *app.App)    { a.Stopped = true }
+
+// changeOf returns the entry of an app that was running, if it existed.
+func changeOf(name string, before, after *app.App) entry {
+	return entry{subject: subject{ofApp, name}, Before: state{App: before, Running: before != nil}, After: &state{App: after}}
+}
+
+func (p reversal) words() string {
+	var all []string
+	for word, is := range map[string]bool{
+		"remove": p.remove, "recreate": p.recreate, "back": p.rollBack, "settings": p.settings, "start": p.start, "kept": p.kept != "",
+	} {
+		if is {
+			all = append(all, word)
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, " ")
+}
+
+func TestPlanReversal(t *testing.T) {
+	old := version("old")
+	next := version("new")
+	database := version("new", withVolume)
+	rolling := func(a *app.App) { a.Rollout = &app.Rollout{State: app.RolloutRunning} }
+
+	for name, tt := range map[string]struct {
+		before, written, now *app.App
+		want                 string
+	}{
+		"created":                 {nil, next, next, "remove"},
+		"created by another":      {nil, nil, next, ""},
+		"created, then repaired":  {nil, next, old, ""},
+		"updated":                 {old, next, next, "back settings"},
+		"rolled back already":     {old, next, old, "settings"},
+		"updated by another":      {old, next, version("other"), "kept"},
+		"replaced by another":     {old, next, version("new", func(a *app.App) { a.CreatedAt = time.Unix(1, 0) }), ""},
+		"removed by another":      {old, next, nil, ""},
+		"removed":                 {old, nil, nil, "recreate"},
+		"removed with data":       {database, nil, nil, ""},
+		"stopped":                 {old, version("old", stopped), version("old", stopped), "settings start"},
+		"stopped by another":      {old, next, version("new", stopped), "back settings"},
+		"new image on data":       {old, database, database, "kept"},
+		"new build on data":       {old, version("cluster/web", withVolume), version("cluster/web", withVolume), "back settings"},
+		"still rolling out":       {old, database, version("new", withVolume, rolling), "back settings"},
+		"the same image, on data": {next, database, database, "back settings"},
+	} {
+		if got := planReversal(changeOf("web", tt.before, tt.written), tt.now, false).words(); got != tt.want {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestWhenNewAppsStay(t *testing.T) {
+	database := version("old", withVolume)
+	migration := changeOf("old", version("old"), version("new"))
+	migration.Before.Running = false
+
+	for name, tt := range map[string]struct {
+		other        entry
+		local, brain string // the plans for the new app and the other
+	}{
+		"beside an update":      {changeOf("old", version("old"), version("new")), "remove, back settings", "remove, back settings"},
+		"beside a new app":      {changeOf("old", nil, version("new")), ", ", "remove, remove"},
+		"beside a migration":    {migration, ", kept", "remove, kept"},
+		"after a removed owner": {changeOf("old", database, nil), ", ", ", "},
+		"after a stopped owner": {changeOf("old", database, version("old", withVolume, stopped)), ", settings", "remove, settings start"},
+	} {
+		j := journal{tt.other, changeOf("new", nil, database)}
+		for isLocal, want := range map[bool]string{true: tt.local, false: tt.brain} {
+			plans := planUndo(j, func(name string) *app.App { return j[j.index(subject{ofApp, name})].After.App }, isLocal, nil)
+			if got := plans[0].words() + ", " + plans[1].words(); got != want {
+				t.Errorf("%s, local %v: got %q, want %q", name, isLocal, got, want)
+			}
+		}
+	}
+}
+
+// history returns releases, newest first. Their letters are oldest first: c changes an app, n changes none, f fails, and a
+// digit is a rollback.
+func history(letters string) (all []record) {
+	for i, letter := range letters {
+		rec := record{Deploy: app.Deploy{ID: fmt.Sprint(i + 1), Number: i + 1, State: app.DeploySucceeded}, Members: []string{"web"}}
+		switch letter {
+		case 'c':
+			rec.Apps = rec.Members
+		case 'f':
+			rec.State = app.DeployFailed
+		case 'n':
+		default:
+			rec.RollbackTo = int(letter - '0')
+		}
+		all = slices.Insert(all, 0, rec)
+	}
+	return all
+}
+
+func TestPreviousRelease(t *testing.T) {
+	for letters, want := range map[string]int{
+		"": 0, "c": 0, "cc": 1, "cfc": 1, "ccf": 1, "ccnn": 1, "ccc2": 1, "ccc2n": 1, "ccc21": 0, "ccc2c": 4, "ccc13": 2,
+	} {
+		if got, err := chooseTarget("shop", history(letters), 0); got.Number != want || (err != nil) != (want == 0) {
+			t.Errorf("%s: got release %d and %v, want %d", letters, got.Number, err, want)
+		}
+	}
+}
+
+func TestReleasesAreBounded(t *testing.T) {
+	large := history("cccc")
+	for i := range large {
+		large[i].Bytes = maxProjectBytes * 2 / 3
+	}
+
+	for name, tt := range map[string]struct {
+		all     []record
+		hasApps bool
+		want    string
+	}{
+		"successes":       {history(strings.Repeat("c", keptPerProject+2)), true, "[2 1]"},
+		"failures":        {history("ccc" + strings.Repeat("f", keptPerProject+1)), true, "[4 1]"},
+		"without its app": {history("ccc" + strings.Repeat("f", keptPerProject)), false, "[3 2 1]"},
+		"large":           {large, true, "[2 1]"},
+	} {
+		if got := fmt.Sprint(expired(tt.all, func(record) bool { return tt.hasApps })); got != tt.want {
+			t.Errorf("%s: %s expire, want %s", name, got, tt.want)
+		}
+	}
+}
+
+func TestUnfinishedDeployOfVersion020(t *testing.T) {
+	var rec record
+	const stored = `{"state":"queued","before":[{"name":"web","app":{"name":"web","image":"old"},"running":true}]}`
+	if err := json.Unmarshal([]byte(stored), &rec); err != nil {
+		t.Fatal(err)
+	}
+	if got := planReversal(entry{Before: rec.Before[0].state}, version("new"), false).words(); got != "back settings" {
+		t.Errorf("got %q, want it to go back", got)
+	}
+}
+
+func TestRollbackToAnUnnumberedDeployHasAdvice(t *testing.T) {
+	var old record
+	old.State = app.DeploySucceeded
+	if _, err := chooseTarget("shop", []record{old}, 0); err == nil || !strings.Contains(err.Error(), "ltc rollback APP") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRefusalAdvice(t *testing.T) {
+	who := app.ProjectPrincipal("shop")
+	if got := refusalAdvice(who.NotFound("blog_data")); !strings.Contains(got, "ltc apply") {
+		t.Errorf("for another project's volume: got %q", got)
+	}
+	if got := refusalAdvice(app.ErrNotFound); got != "" {
+		t.Errorf("for another error: got %q", got)
+	}
+}

@@ -1,0 +1,435 @@
+package deploys
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/app/merge"
+	"lattice/internal/changes"
+	"lattice/scheduler/volumes"
+)
+
+// A rollback is the plan for going back to an earlier release. In its entries, Before is the state that was found, and
+// After the state to restore.
+type rollback struct {
+	app.ProjectRollback
+	target record
+	undone []record // the later releases of the set, newest first
+	source *app.ReleaseSource
+
+	others  journal  // secrets, drains and tags
+	apps    journal  // to create or change
+	surplus []string // the apps that later releases have added
+	notes   []string
+
+	prepared  []string // the apps for which mountsIntoChangedApp is true
+	oneShots  []string // the apps that stay at a later revision, so as not to run again
+	snapshots []record // for RestoreData, see chooseSnapshots
+}
+
+// chooseTarget returns the release with a number. For 0, that is the release before the last change. A rollback counts
+// as the release that it went to, so a second rollback goes further back.
+func chooseTarget(project string, newestFirst []record, number int) (record, error) {
+	advice := fmt.Sprintf("'ltc releases --project %s' lists the releases", project)
+	good := slices.DeleteFunc(slices.Clone(newestFirst), func(rec record) bool {
+		return rec.State != app.DeploySucceeded || len(rec.Members) == 0
+	})
+
+	if number != 0 {
+		if i := slices.IndexFunc(good, func(rec record) bool { return rec.Number == number }); i >= 0 {
+			return good[i], nil
+		}
+		return record{}, app.Invalid("the project %s has no successful release %d: %s", project, number, advice)
+	}
+	if slices.ContainsFunc(good, func(rec record) bool { return rec.Name != good[0].Name }) {
+		return record{}, app.Invalid("the project %s has several sources, so name the release to go back to: %s", project, advice)
+	}
+
+	hasPassedChange := false
+	for _, rec := range good {
+		switch {
+		case number != 0 && rec.Number > number:
+		case hasPassedChange:
+			return rec, nil
+		case rec.RollbackTo != 0:
+			number = rec.RollbackTo
+		default:
+			hasPassedChange = len(rec.Apps) > 0
+		}
+	}
+
+	if slices.ContainsFunc(newestFirst, func(rec record) bool { return rec.Number == 0 }) {
+		advice = "deploys of version 0.2.0 aren't releases, so roll back each app with 'ltc rollback APP'"
+	}
+	return record{}, app.Invalid("the project %s has no earlier release to go back to: %s", project, advice)
+}
+
+// rewind returns an app without the changes of later releases, whose entries are newest first. What people have set by
+// hand is in no journal, and so stays. then is the app in the earlier release.
+func rewind(now, then app.App, later journal) app.App {
+	a := now
+	for _, e := range later {
+		if e.subject != (subject{ofApp, now.Name}) || e.After == nil || e.After.App == nil {
+			continue
+		}
+		a = merge.Apps(*e.After.App, *cmp.Or(e.Before.App, &then), a)
+		if e.Before.App == nil { // it was removed and created again, which leaves no trace of the changes before
+			break
+		}
+	}
+
+	a.Image = then.Image
+	a.Digest = then.Digest
+	a.ImageVolumes = then.ImageVolumes
+	a.ImagePlatforms = then.ImagePlatforms
+	a.ImageCheck = then.ImageCheck
+	a.Revision = then.Revision
+	return a
+}
+
+// planRollback returns the plan for a request. The caller has the project's turn.
+func (r *Runner) planRollback(req app.ProjectRollback) (p rollback, err error) {
+	all := r.recordsOf(req.Project)
+	p.ProjectRollback = req
+	if req.RestoreData && req.Release == 0 {
+		req.Release = dataTarget(all)
+	}
+	if p.target, err = chooseTarget(req.Project, all, req.Release); err != nil {
+		return p, err
+	}
+
+	var later journal
+	for _, rec := range all {
+		if rec.Name != p.target.Name || rec.Number <= p.target.Number {
+			continue
+		}
+		if !rec.Ended() {
+			return p, errBusy(req.Project)
+		}
+		c, err := r.contentOf(rec.ID)
+		if err != nil {
+			return p, err
+		}
+		later = append(later, c.journal...)
+		p.undone = append(p.undone, rec)
+	}
+
+	if req.RestoreData {
+		if p.snapshots, err = chooseSnapshots(p.target, p.undone); err != nil {
+			return p, err
+		}
+	}
+
+	then, err := r.contentOf(p.target.ID)
+	if err != nil || len(then.apps) == 0 {
+		return p, cmp.Or(err, app.Invalid("the apps of release %d weren't kept: deploy its files again", p.target.Number))
+	}
+
+	p.source = then.source
+	read := func(s subject) state { return r.read(req.Project, s) }
+	p.planOthers(later, read)
+	p.planApps(then.apps, later, read, r.cfg.Scheduler.WithConversions)
+	for _, e := range p.apps {
+		now := cmp.Or(e.Before.App, &app.App{})
+		err = cmp.Or(err, r.cfg.Scheduler.CheckRestore(*now, *e.After.App)) // before another app has gone back in vain
+	}
+	return p, err
+}
+
+// planOthers takes back the changes to secrets, drains and tags, as far as nobody else has changed them since.
+func (p *rollback) planOthers(later journal, read func(subject) state) {
+	for _, e := range later {
+		if e.Type == ofApp || e.After == nil || (e.Type == ofSecret && e.Before.Secret == nil) { // a new secret does no harm
+			continue
+		}
+
+		i := p.others.index(e.subject)
+		if i < 0 {
+			now := read(e.subject)
+			i = len(p.others)
+			p.others = append(p.others, entry{subject: e.subject, Before: now, After: &now})
+		}
+		if p.others[i].After.version() == e.After.version() {
+			p.others[i].After = &e.Before
+		}
+	}
+	p.others = slices.DeleteFunc(p.others, func(e entry) bool { return e.Before.version() == e.After.version() })
+}
+
+// planApps plans the way back to the apps of the target. It needs the result of planOthers.
+func (p *rollback) planApps(apps []app.App, later journal, read func(subject) state, withConversions func(app.App) app.App) {
+	for _, then := range apps {
+		s := subject{ofApp, then.Name}
+		now := read(s)
+		want := then
+		if now.App != nil {
+			want = rewind(*now.App, then, later)
+		}
+		want = withConversions(want)
+
+		want.SecretVersions = map[string]string{}
+		for _, name := range want.UsedSecrets() {
+			secret := subject{ofSecret, want.SecretName(name)}
+			want.SecretVersions[name] = read(secret).version()
+			if i := p.others.index(secret); i >= 0 {
+				want.SecretVersions[name] = p.others[i].After.version()
+			}
+		}
+
+		switch {
+		case now.App != nil && len(appdiff.Diff(*now.App, want)) == 0:
+		case now.App != nil && now.App.ApplySet != then.ApplySet:
+			p.notes = append(p.notes, then.Name+" stays as it is, because another source has deployed it since.")
+		case isOneShot(then, apps), now.Done && later.foundFinished(s):
+			p.notes = append(p.notes, then.Name+" stays as it is, so that its old version doesn't run again.")
+			p.oneShots = append(p.oneShots, then.Name)
+		default:
+			p.apps = append(p.apps, entry{subject: s, Before: now, After: &state{App: &want}})
+			if now.App != nil && mountsIntoChangedApp(*now.App, then, want) {
+				p.prepared = append(p.prepared, then.Name)
+			}
+		}
+	}
+
+	for _, e := range later.apps() {
+		created := e.written(state{}).App
+		if e.Before.App != nil || created == nil || slices.Contains(p.target.Members, e.Name) {
+			continue
+		}
+		if now := read(e.subject).App; now != nil && now.CreatedAt.Equal(created.CreatedAt) {
+			p.surplus = append(p.surplus, e.Name)
+		}
+	}
+}
+
+// isOneShot reports whether another app waits until a has completed, as for a migration.
+func isOneShot(a app.App, all []app.App) bool {
+	return slices.ContainsFunc(all, func(other app.App) bool {
+		return slices.ContainsFunc(other.Origin.DependsOn, func(d app.ComposeDependency) bool {
+			return d.Service == a.ServiceName() && d.AwaitsCompletion()
+		})
+	})
+}
+
+// foundFinished reports whether an app had run to its end when the oldest of these entries, which are newest first,
+// changed it.
+func (j journal) foundFinished(s subject) bool {
+	for _, e := range slices.Backward(j) {
+		if e.subject == s {
+			return e.Before.Finished
+		}
+	}
+	return false
+}
+
+// skipUnrestorableTags removes the tags that the principal of ctx can't move back. Apps have digests, and don't need them.
+func (r *Runner) skipUnrestorableTags(ctx context.Context, p *rollback) {
+	p.others = slices.DeleteFunc(p.others, func(e entry) bool {
+		if e.After.Tag == nil {
+			return false
+		}
+		err := r.cfg.Registry.CheckRestoreTag(ctx, app.PrincipalFromContext(ctx), *e.After.Tag)
+		if err != nil {
+			p.notes = append(p.notes, fmt.Sprintf("The tag %s stays as it is: %v.", e.Name, err))
+		}
+		return err != nil
+	})
+}
+
+// authorize returns an error unless the principal of ctx could make the changes of p by hand. Drains pass to that principal.
+func (r *Runner) authorize(ctx context.Context, p rollback, check func(before, after app.App) error) error {
+	who := app.PrincipalFromContext(ctx)
+	var err error
+	for _, e := range p.apps {
+		before := *cmp.Or(e.Before.App, &app.App{})
+		before.Image = e.After.App.Image // the project has run it
+		err = cmp.Or(err, e.After.App.Validate(), check(before, *e.After.App), r.cfg.CheckApp(ctx, before, *e.After.App))
+	}
+
+	for _, e := range p.others {
+		isForAll := func(s state) bool { return s.Drain != nil && s.Drain.AllProjects }
+		switch {
+		case who.IsAdmin():
+		case e.Type == ofSecret:
+			err = cmp.Or(err, r.cfg.CheckSecret(ctx, e.Name))
+		case isForAll(e.Before), isForAll(*e.After):
+			err = cmp.Or(err, app.Forbidden("%s is for all projects: ask an admin to roll the project back", e.subject))
+		case e.After.Drain != nil:
+			err = cmp.Or(err, r.cfg.Scheduler.Project(p.Project).Check(app.PermissionHostNetwork, e.subject.String()))
+		}
+
+		if drain := e.After.Drain; drain != nil {
+			drain.Owner = who.Owner()
+			drain.Restricted = drain.Restricted || !who.IsAdmin()
+		}
+	}
+	return cmp.Or(err, r.checkNewMounts(p))
+}
+
+// RollBack implements server.Deploys.
+func (r *Runner) RollBack(ctx context.Context, req app.ProjectRollback, check func(before, after app.App) error) (_ app.Deploy, err error) {
+	if err := (app.Project{Name: req.Project}).Validate(); err != nil {
+		return app.Deploy{}, err
+	}
+	release, ok := r.projects.TryAcquire(req.Project)
+	if !ok {
+		return app.Deploy{}, errBusy(req.Project)
+	}
+	defer func() {
+		if err != nil {
+			release()
+		}
+	}()
+
+	p, err := r.planRollback(req)
+	if err == nil {
+		r.skipUnrestorableTags(ctx, &p)
+		err = r.authorize(ctx, p, check)
+	}
+	if err != nil {
+		return app.Deploy{}, err
+	}
+
+	who := app.PrincipalFromContext(ctx)
+	rec := record{Members: p.target.Members, SourceDigest: cmp.Or(p.target.SourceDigest, digestOf(nil)), RolledBack: true}
+	rec.Deploy = newDeploy(Request{
+		Project: req.Project, Name: p.target.Name, User: who.Name, UserID: who.ID, Trigger: app.TriggerRollback,
+		Repository: p.target.Repository, Commit: p.target.Commit, Subject: p.target.Subject,
+	})
+	rec.State = app.DeployRunning
+	rec.AwaitsData = req.RestoreData
+	rec.RollbackTo = p.target.Number
+	rec.KeptJobs = p.oneShots
+	for _, e := range p.apps {
+		rec.Planned = append(rec.Planned, e.Name)
+	}
+	rec.Apps = slices.Concat(rec.Planned, p.surplus)
+
+	l, err := r.launch(rec, p.source, func(ctx context.Context, l *live) {
+		l.turn = release
+		defer l.endTurn()
+		ctx, cancel := context.WithTimeoutCause(app.WithPrincipal(ctx, who), deployTimeout, errTooSlow)
+		defer cancel()
+		r.conclude(l, r.goBack(ctx, l, p))
+	})
+	if err != nil {
+		return app.Deploy{}, err
+	}
+	return l.record().Deploy, nil
+}
+
+// goBack carries out a rollback, and waits for the rollouts.
+func (r *Runner) goBack(ctx context.Context, l *live, p rollback) error {
+	if !p.RestoreData && slices.ContainsFunc(p.apps, func(e entry) bool { return e.After.App.WritesData() }) {
+		l.printf("The data in volumes isn't rolled back, and may have been changed since release %d.", p.target.Number)
+	}
+	for _, note := range p.notes {
+		l.printf("%s", note)
+	}
+
+	ctx = volumes.KeepingData(ctx)
+	removeSurplus := func() (err error) {
+		for _, name := range p.surplus {
+			l.printf("%s is removed. Its volumes stay.", name)
+			err = cmp.Or(err, r.journaled(l, appSubjects(name), func() error { return r.cfg.Apps.Remove(ctx, name, false) }))
+		}
+		p.surplus = nil
+		return err
+	}
+
+	var err error
+	if p.RestoreData { // later apps must not write to the restored data
+		err = r.restoreData(ctx, l, p, func() error {
+			if err := r.restoreEntries(ctx, l, p, removeSurplus); err != nil {
+				return err
+			}
+			return removeSurplus()
+		})
+	} else {
+		err = r.restoreEntries(ctx, l, p, removeSurplus)
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := r.awaitVerdict(ctx, l.content().journal); err != nil {
+		return err
+	}
+	for _, e := range p.apps {
+		if e.Before.App != nil {
+			continue
+		}
+		if err := r.awaitStart(ctx, e.Name); err != nil {
+			return err
+		}
+	}
+	return removeSurplus()
+}
+
+// awaitStart waits until an app that was created again has an instance that runs or has completed.
+func (r *Runner) awaitStart(ctx context.Context, name string) error {
+	feed := r.cfg.Apps.Subscribe(changes.Key{Kind: changes.App, Name: name})
+	defer feed.Close()
+
+	for {
+		changed := feed.Changed()
+		switch now := r.read("", subject{ofApp, name}); {
+		case now.App == nil, now.App.DesiredInstances() == 0, now.Running, now.Done:
+			return nil
+		case now.Failing:
+			return fmt.Errorf("%s keeps failing: 'ltc logs %[1]s' shows its output", name)
+		}
+
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// restoreEntries makes the changes of a rollback. It only calls removeSurplus if one of them needs that.
+func (r *Runner) restoreEntries(ctx context.Context, l *live, p rollback, removeSurplus func() error) error {
+	var blocked journal
+	for _, e := range slices.Concat(p.others, p.apps) {
+		err := r.restoreEntry(ctx, l, e)
+		mayHaveSuccessor := e.Type == ofApp && (e.Before.App == nil || errors.Is(err, app.ErrPortInUse))
+		if err != nil && !mayHaveSuccessor {
+			return err
+		}
+		if err != nil {
+			blocked = append(blocked, e)
+		}
+	}
+
+	for _, e := range blocked { // a later app has their ports or their data, and has to go first
+		if err := cmp.Or(removeSurplus(), r.restoreEntry(ctx, l, e)); err != nil {
+			return err
+		}
+	}
+	for _, name := range p.oneShots {
+		r.withdrawFiles(l, name)
+	}
+	return nil
+}
+
+// restoreEntry makes one change of a rollback.
+func (r *Runner) restoreEntry(ctx context.Context, l *live, e entry) error {
+	err := r.journaled(l, []subject{e.subject}, func() error {
+		if e.Type != ofApp || e.Before.App == nil {
+			return r.put(ctx, e.subject, *e.After)
+		}
+		return r.restoreApp(ctx, e.Name, func(now app.App) app.App { return rebase(*e.After.App, *e.Before.App, now) })
+	})
+	if err != nil {
+		return fmt.Errorf("roll back %s: %w", e.subject, err)
+	}
+
+	l.printf("Rolling back %s.", e.subject)
+	return nil
+}

@@ -1,0 +1,321 @@
+package deploys
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/changes"
+)
+
+// This file has the releases whose changes somebody else makes: a client with its own engine, or the leader.
+
+var errClientLeft = errors.New("the command has ended, or lost its connection, before it had made all changes")
+
+// Begin implements server.Deploys.
+func (r *Runner) Begin(ctx context.Context, req app.ReleaseRequest) (app.Deploy, error) {
+	if err := validateRelease(req); err != nil {
+		return app.Deploy{}, err
+	}
+
+	who := app.PrincipalFromContext(ctx)
+	id := releaseID(app.WithReleaseKey(ctx, req.Key), req.Project)
+	describe := func(rec *record) {
+		rec.Apps = slices.Concat(req.Changed, req.Removed)
+		rec.Planned = req.Changed
+		rec.Members = req.Apps
+		rec.SourceDigest = digestOf(req.Source)
+	}
+
+	switch d, l, isLive := r.find(id); {
+	case isLive: // the engine runs on the brain, or the request is repeated
+		if !l.enter() { // its source may have got its author already
+			return app.Deploy{}, errEnded(d)
+		}
+		defer l.changing.Done()
+
+		l.edit(describe)
+		l.setSource(req.Source)
+		return d, cmp.Or(r.saveLive(l), r.protectData(ctx, l, req.Data))
+	case d.ID != "" || who.Deploy != nil:
+		return app.Deploy{}, errEnded(d)
+	}
+
+	rec := record{Deploy: app.Deploy{
+		ID: id, Project: req.Project, Name: cmp.Or(req.Name, req.Project), Trigger: req.Trigger, User: who.Name, UserID: who.ID,
+		State: app.DeployRunning,
+	}}
+	describe(&rec)
+	if len(rec.Apps) == 0 && r.current(rec.Project, rec.Name).SourceDigest == rec.SourceDigest {
+		return app.Deploy{}, nil
+	}
+
+	l, err := r.launch(rec, req.Source, r.supervise)
+	if err != nil {
+		return app.Deploy{}, err
+	}
+	if err := cmp.Or(r.adoptTags(l), r.protectData(ctx, l, req.Data)); err != nil {
+		l.cancel(err)
+		return app.Deploy{}, err
+	}
+	return l.record().Deploy, nil
+}
+
+// maxDependencies limits the work that a release causes while the scheduler is locked.
+const maxDependencies = 5000
+
+func validateRelease(req app.ReleaseRequest) error {
+	names := slices.Concat(req.Apps, req.Changed, req.Removed)
+	needs := 0
+	for _, u := range req.Data {
+		needs += len(u.Needs)
+	}
+
+	seen := map[string]bool{}
+	isMalformed := func(u app.DataUse) bool {
+		isRepeated := seen[u.App]
+		seen[u.App] = true
+		return isRepeated || !slices.Contains(names, u.App)
+	}
+	isForeign := func(name string) bool {
+		return app.ProjectOf(name) != req.Project || excerpt(name, 3*app.MaxNameBytes) != name
+	}
+	switch {
+	case !req.Trigger.IsLocal() || req.Key == "":
+		return app.Invalid("a release needs a key, and the trigger up or apply")
+	case excerpt(req.Name, maxSubjectBytes) != req.Name:
+		return app.Invalid("invalid name %.100q: use a-z, 0-9 and hyphens", req.Name)
+	case len(names) > 2*maxEntries:
+		return app.Invalid("a release can have at most %d apps: deploy them in several sets", maxEntries)
+	case len(req.Data) > maxEntries, needs > maxDependencies:
+		return app.Invalid("the apps of a release can have at most %d dependencies: deploy them in several sets", maxDependencies)
+	case slices.ContainsFunc(names, isForeign), slices.ContainsFunc(req.Data, isMalformed):
+		return app.Invalid("a release of the project %.100q can only have apps of that project", req.Project)
+	case req.Source != nil:
+		if err := req.Source.Validate(); err != nil {
+			return err
+		}
+	}
+	return app.Project{Name: req.Project}.Validate()
+}
+
+// Report implements server.Deploys.
+func (r *Runner) Report(ctx context.Context, id string, report app.ReleaseReport) error {
+	known := []app.ReleaseProgress{
+		app.ReleaseWorking, app.ReleaseSucceeded, app.ReleaseFailed, app.ReleaseSent, app.ReleaseAbandoned, app.ReleaseStopped,
+	}
+	if !slices.Contains(known, report.Progress) {
+		return app.Invalid("invalid progress %.40q: use one of %v", report.Progress, known)
+	}
+
+	d, l, isLive := r.find(id)
+	if who := app.PrincipalFromContext(ctx); !d.Trigger.IsLocal() || d.UserID != who.ID || d.User != who.Name {
+		return app.Forbidden("only the command that has begun a release reports on it: 'ltc releases cancel %s' ends it", id)
+	}
+
+	if isLive {
+		select {
+		case l.reports <- report:
+			if report.Progress != app.ReleaseSucceeded {
+				return nil
+			}
+			<-l.done // the client's next command must find the release
+		case <-l.done:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+
+	switch d, _ := r.Deploy(id); {
+	case !d.Ended():
+		return errStopping
+	case d.State != app.DeploySucceeded:
+		return errEnded(d)
+	}
+	return nil
+}
+
+// awaitClient returns the last report of the client of l.
+func awaitClient(ctx context.Context, l *live) (app.ReleaseReport, error) {
+	for {
+		select {
+		case report := <-l.reports:
+			if report.Progress != app.ReleaseWorking {
+				return report, nil
+			}
+		case <-time.After(app.ReleaseLease):
+			return app.ReleaseReport{Progress: app.ReleaseAbandoned}, nil
+		case <-ctx.Done():
+			return app.ReleaseReport{}, context.Cause(ctx)
+		}
+	}
+}
+
+// supervise ends a local release when its client is done or gone.
+func (r *Runner) supervise(ctx context.Context, l *live) {
+	report, err := awaitClient(ctx, l)
+	j := l.seal()
+	rec := l.record()
+
+	switch {
+	case err != nil, report.Progress == app.ReleaseSucceeded:
+	case report.Progress == app.ReleaseFailed:
+		err = errors.New(cmp.Or(report.Error, "the command has failed"))
+	case report.Progress == app.ReleaseSent, j.isComplete(rec.Planned):
+		err = r.awaitVerdict(ctx, j)
+		l.edit(func(rec *record) { rec.Unattended = err != nil })
+	case report.Progress == app.ReleaseStopped, r.isSuperseded(rec): // such as by the same command, which relies on the changes
+		r.finish(l, errClientLeft)
+		return
+	default:
+		err = errClientLeft
+	}
+	r.conclude(l, err)
+}
+
+// isSuperseded reports whether a later release of the same set is running or has succeeded.
+func (r *Runner) isSuperseded(rec record) bool {
+	return slices.ContainsFunc(r.Deploys(rec.Project), func(d app.Deploy) bool {
+		return d.Name == rec.Name && d.Number > rec.Number && (d.State == app.DeployRunning || d.State == app.DeploySucceeded)
+	})
+}
+
+// awaitVerdict waits until all rollouts of a release have ended, or one has failed.
+func (r *Runner) awaitVerdict(ctx context.Context, j journal) error {
+	revisions := map[string]uint64{}
+	var keys []changes.Key
+	for _, e := range j.apps() {
+		after := e.written(state{}).App
+		if e.Before.App != nil && after != nil && after.Revision != e.Before.App.Revision {
+			revisions[e.Name] = after.Revision
+			keys = append(keys, changes.Key{Kind: changes.App, Name: e.Name})
+		}
+	}
+
+	feed := r.cfg.Apps.Subscribe(keys...)
+	defer feed.Close()
+
+	for {
+		changed := feed.Changed()
+		for name, revision := range revisions {
+			switch a := r.appNow(name); {
+			case a == nil, a.Rollout == nil, a.Rollout.To != revision, a.Rollout.State == app.RolloutDone:
+				delete(revisions, name)
+			case a.Rollout.State == app.RolloutFailed:
+				return fmt.Errorf("revision %d of %s has failed: %s", revision, name, a.Rollout.Reason)
+			}
+		}
+		if len(revisions) == 0 {
+			return nil
+		}
+
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// Change makes a release from the new images that change gives to apps, with the source of the previous release. It
+// returns the error of change, or an ErrConflict if the brain is deploying to the project. The rollouts go on in the
+// background, and if one of them fails, or change does, all apps go back. The caller checks the rights for the change.
+func (r *Runner) Change(ctx context.Context, req Request, apps []string, change func(context.Context) error) (app.Deploy, error) {
+	release, ok := r.projects.TryAcquire(req.Project)
+	if !ok {
+		return app.Deploy{}, errBusy(req.Project)
+	}
+	release() // change may take long, and a deploy may be needed to repair it
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	rec := record{Deploy: newDeploy(req), Planned: apps, Members: apps}
+	rec.State = app.DeployRunning
+	rec.Apps = apps
+	made := make(chan error, 1)
+	l, err := r.launch(rec, nil, func(ctx context.Context, l *live) {
+		defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
+		err := <-made
+		if err == nil {
+			err = r.awaitVerdict(ctx, l.seal())
+		}
+		r.conclude(l, err)
+	})
+	if err != nil {
+		return app.Deploy{}, err
+	}
+
+	if err := r.protectData(ctx, l, r.dataUses(apps)); err != nil {
+		made <- err
+		return l.record().Deploy, err
+	}
+
+	var failure error
+	err = r.journaled(l, appSubjects(apps...), func() error {
+		failure = change(ctx)
+		return nil // some apps may have changed all the same
+	})
+	if err == nil {
+		err = r.editEntries(l, appSubjects(apps...), func(e *entry, _ bool) { r.limitToImage(e) })
+	}
+	err = cmp.Or(failure, err)
+	made <- err
+	return l.record().Deploy, err
+}
+
+// limitToImage removes from the entry of an automatic update what others have changed while the update took place.
+func (r *Runner) limitToImage(e *entry) {
+	before := e.Before.App
+	after := e.After.App
+	revisions, _ := r.cfg.Apps.Revisions(e.Name) // none if the app is gone
+	isUpdate := func(x app.Revision) bool { return x.App.Revision == after.Revision && x.Cause == "follow" }
+	if before == nil || after == nil || !slices.ContainsFunc(revisions, isUpdate) {
+		e.Before = *e.After
+		return
+	}
+
+	e.Before.App = new(*after)
+	e.Before.App.Spec = before.Spec
+	e.Before.App.Revision = before.Revision
+}
+
+func errBusy(project string) error {
+	return app.Conflict("a release of %s is running: wait for it with 'ltc releases show --project %[1]s', or cancel it", project)
+}
+
+// revoke makes a failure of a release whose app keeps crashing, undoes it, and waits for the former versions. The error is
+// an ErrConflict if the release hasn't succeeded, or a later release has changed one of its apps.
+func (r *Runner) revoke(id, crashed string, why error) error {
+	rec, _ := r.records.Get(id)
+	release, err := r.projects.Acquire(r.term, rec.Project)
+	if err != nil {
+		return errStopping
+	}
+	defer release()
+
+	rec, _ = r.records.Get(id)
+	buildsOnIt := func(later record) bool {
+		isInForce := later.State == app.DeploySucceeded || later.State == app.DeployRunning
+		sharesApp := slices.ContainsFunc(later.Apps, func(name string) bool { return slices.Contains(rec.Apps, name) })
+		return later.Number > rec.Number && isInForce && sharesApp
+	}
+	if rec.State != app.DeploySucceeded || slices.ContainsFunc(r.recordsOf(rec.Project), buildsOnIt) {
+		return app.Conflict("release %d of %s is no longer in force", rec.Number, rec.Project)
+	}
+
+	rec.State = app.DeployRunning
+	rec.EndedAt = time.Time{}
+	rec.Crashed = crashed
+	rec.Unattended = true
+	rec.Failure = excerpt(why.Error(), maxErrorBytes)
+	l, err := r.reopen(rec, func(_ context.Context, l *live) { r.conclude(l, why) })
+	if err == nil {
+		<-l.done
+	}
+	return err
+}

@@ -1,0 +1,153 @@
+package deploys
+
+import (
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/app/merge"
+)
+
+// rebase returns target with the changes that lead from base to now, which are somebody else's. Their Spec counts as a
+// whole: a mixture of two has never run, and nobody's rights were checked for it.
+func rebase(target, base, now app.App) app.App {
+	running := target
+	if !now.Spec.Equal(base.Spec) {
+		running = now
+	}
+
+	a := merge.Apps(base, target, now)
+	a.Spec = running.Spec
+	a.Declared = a.DeclaredAt(running)
+	a.AppStatus = target.AppStatus
+	a.Revision = running.Revision
+	return a
+}
+
+// A reversal is the plan for an app of a failed release.
+type reversal struct {
+	entry
+	now *app.App // nil if it doesn't exist
+
+	remove   bool   // without its volumes
+	recreate bool   // the release has removed it
+	rollBack bool   // to the Spec that it had
+	settings bool   // restore the settings that need no new containers
+	start    bool   // the release has stopped it
+	kept     string // why the app stays at its new revision
+}
+
+// planReversal decides about one app, without regard to the others.
+func planReversal(e entry, now *app.App, isLocal bool) reversal {
+	p := reversal{entry: e, now: now}
+	before := e.Before.App
+	written := e.written(state{App: now}).App
+
+	switch {
+	case written == nil:
+		p.recreate = now == nil && e.Before.Running && !before.WritesData()
+		return p
+	case now == nil, !now.CreatedAt.Equal(written.CreatedAt):
+		return p
+	case before == nil:
+		p.remove = now.Spec.Equal(written.Spec)
+		return p
+	}
+
+	wasResting := before.Stopped && !e.Before.Done && !isLocal
+	hasForeignImage := now.PinnedImage() != before.PinnedImage() && !strings.HasPrefix(now.Image, app.ClusterImagePrefix)
+	p.start = now.Stopped && written.Stopped && !before.Stopped && !e.Before.Done
+
+	switch {
+	case now.Spec.Equal(before.Spec), written.Spec.Equal(before.Spec): // the scheduler has rolled it back, or only settings have changed
+		p.settings = true
+	case !now.Spec.Equal(written.Spec):
+		p.kept = "somebody else has changed it meanwhile"
+	case !e.Before.Running && !wasResting: // such as a migration, which must not run again
+		p.kept = "its former version wasn't running"
+	case e.Before.Failing && isLocal: // the user is repairing it
+		p.kept = "its former version was failing, too"
+	case now.WritesData() && hasForeignImage && !isRollingOut(*now): // such as a database, which has upgraded its files
+		p.kept = "its new image has run, and may have changed the data in its volumes"
+	default:
+		p.rollBack = true
+		p.settings = true
+	}
+	return p
+}
+
+func isRollingOut(a app.App) bool { return a.Rollout != nil && a.Rollout.State == app.RolloutRunning }
+
+// planUndo decides about the apps of a failed release, last app first. appNow returns nil for an app that doesn't exist.
+// allows may be nil, which allows everything.
+func planUndo(j journal, appNow func(name string) *app.App, isLocal bool, allows func(now, earlier app.App) bool) []reversal {
+	var plans []reversal
+	var goesBack, hasLostApp, hasStoppedWriter bool
+	for _, e := range slices.Backward(j.apps()) {
+		p := planReversal(e, appNow(e.Name), isLocal)
+		switch {
+		case allows == nil:
+		case p.recreate:
+			p.recreate = allows(app.App{}, *e.Before.App)
+		case p.rollBack && !allows(*p.now, *e.Before.App):
+			p.rollBack = false
+			p.settings = false
+			p.kept = "only an admin may give it its former access to the host"
+		}
+		plans = append(plans, p)
+
+		written := e.written(state{App: p.now}).App
+		goesBack = goesBack || p.recreate || (p.settings && !written.Spec.Equal(e.Before.App.Spec))
+		hasLostApp = hasLostApp || (e.Before.Running && written == nil && !p.recreate)
+		hasStoppedWriter = hasStoppedWriter || (e.Before.Running && written != nil && written.Stopped && e.Before.App.WritesData())
+	}
+
+	// A new app may be all that is left of a renamed one. And as with Docker, a local command leaves its new containers
+	// to be looked at, unless they would run beside the old version of another service.
+	keepsNewApps := hasLostApp || (isLocal && (!goesBack || hasStoppedWriter))
+	for i := range plans {
+		p := &plans[i]
+		p.remove = p.remove && !keepsNewApps
+
+		mayHaveItsData := func(other reversal) bool { return other.Name != p.Name && other.now != nil && other.now.WritesData() }
+		if isLocal && p.start { // the client knows its handovers, and has started what is safe to start
+			p.start = p.Before.Running && !(p.now.WritesData() && slices.ContainsFunc(plans, mayHaveItsData))
+		}
+	}
+	return plans
+}
+
+// want returns an app that is now as given after the reversal.
+func (p reversal) want(now app.App) app.App {
+	before := *p.Before.App
+	written := *p.written(state{App: p.now}).App
+	if !p.settings {
+		if now.AppliedFrom == written.AppliedFrom { // the project still comes from where it did
+			now.AppliedFrom = before.AppliedFrom
+			now.Origin.Files = before.Origin.Files
+		}
+		return now
+	}
+
+	return rebase(before, written, now)
+}
+
+// isComplete reports whether the brain has got all that a release had to say about these apps.
+func (j journal) isComplete(apps []string) bool {
+	for _, name := range apps {
+		i := j.index(subject{ofApp, name})
+		if i < 0 || j[i].After == nil || j[i].After.App == nil {
+			return false
+		}
+
+		before := j[i].Before.App
+		after := j[i].After.App
+		waitsForStart := after.Stopped && (before == nil || !before.Stopped)
+		isUnchanged := before != nil && before.Revision == after.Revision && len(appdiff.Diff(*before, *after)) == 0
+		if waitsForStart || isUnchanged {
+			return false
+		}
+	}
+	return true
+}

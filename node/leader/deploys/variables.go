@@ -1,0 +1,298 @@
+package deploys
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/apply/compose"
+)
+
+const variablesKind = "variables"
+
+// Limits of stored variables, besides those in package app.
+const (
+	maxProjectsWithVariables = 100                  // for each user who isn't an admin
+	maxRememberedBytes       = 1 << 20              // of a project, as JSON
+	maxRemovedBytes          = 256 << 10            // of app.ProjectVariables.Removed, as JSON
+	maxUnsetAtOnce           = 4 * app.MaxVariables // remembered values can be removed, too
+)
+
+// A variablesRow has the variables of a project.
+type variablesRow struct {
+	app.ProjectVariables
+
+	Release string               `json:"release,omitempty"` // the ID of the release that made the last change, if one did
+	Before  app.ProjectVariables `json:"before,omitzero"`   // in case that release fails after all
+
+	HadAdminValue bool `json:"had_admin_value,omitempty"` // an admin has set or remembered a value at some time
+}
+
+// Variables returns the variables of a project. The error is an ErrConflict if they are damaged.
+func (r *Runner) Variables(project string) (app.ProjectVariables, error) {
+	if slices.Contains(r.variables.Damaged(), project) {
+		return app.ProjectVariables{}, app.Conflict("the stored variables of %s are damaged: "+
+			"set all of them again with 'ltc env import --project %[1]s --no-deploy FILE'", project)
+	}
+	row, _ := r.variables.Get(project)
+	return row.ProjectVariables, nil
+}
+
+// ListVariables implements server.Variables.
+func (r *Runner) ListVariables() []app.Variable {
+	all := []app.Variable{}
+	rows := r.variables.All()
+	for _, project := range slices.Sorted(maps.Keys(rows)) {
+		for _, v := range rows[project].List() {
+			v.Project = project
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// VariablesFor implements server.Variables.
+func (r *Runner) VariablesFor(who app.Principal, project string) (app.ProjectVariables, error) {
+	vars, err := r.Variables(project)
+	return r.markForeign(vars.UsableBy(who, ""), who), err
+}
+
+// markForeign returns a copy of vars with app.Variable.Foreign set.
+func (r *Runner) markForeign(vars app.ProjectVariables, who app.Principal) app.ProjectVariables {
+	mark := func(v app.Variable) app.Variable {
+		author, err := r.user(v.User, v.UserID)
+		isTrusted := err == nil && (author.IsAdmin() || author.Name == who.Name)
+		v.Foreign = !isTrusted
+		return v
+	}
+
+	vars = vars.Clone()
+	for name, v := range vars.Values {
+		vars.Values[name] = mark(v)
+	}
+	for name, v := range vars.Removed {
+		vars.Removed[name] = mark(v)
+	}
+	for _, remembered := range vars.Remembered {
+		for i, v := range remembered.Values {
+			remembered.Values[i] = mark(v)
+		}
+	}
+	return vars
+}
+
+// CheckVariables returns the variables of a project after a change, or why who can't make that change.
+func (r *Runner) CheckVariables(who app.Principal, project string, change app.VariablesChange) (app.ProjectVariables, error) {
+	if len(change.Unset) > maxUnsetAtOnce {
+		return app.ProjectVariables{}, app.Invalid("too many variables to remove: name at most %d at a time", maxUnsetAtOnce)
+	}
+
+	row, _ := r.variables.Get(project)
+	next := row.With(change, who.Owner(), time.Now())
+	if len(change.Names()) == 0 {
+		return next, nil
+	}
+
+	if err := r.cfg.Scheduler.Mounts(project).CheckInput(who, func(*app.App) bool { return true }); err != nil {
+		return next, err
+	}
+	if err := checkRemovals(who, project, next); err != nil && len(change.Unset) > 0 {
+		return next, err
+	}
+	if len(change.Set) == 0 { // the way back within the limits
+		return next, nil
+	}
+
+	others := 0
+	isOwn := func(v app.Variable) bool { return v.User == who.Name }
+	for name, row := range r.variables.Each {
+		if name != project && slices.ContainsFunc(slices.Collect(maps.Values(row.Values)), isOwn) {
+			others++
+		}
+	}
+	if others >= maxProjectsWithVariables && !who.IsAdmin() {
+		return next, app.Forbidden("%s has set variables in %d projects, which is the limit: remove those of one project first", who.Name, others)
+	}
+	return next, next.Validate()
+}
+
+// StoreVariables makes a change that CheckVariables has allowed, without a release.
+func (r *Runner) StoreVariables(by app.Owner, project string, change app.VariablesChange) error {
+	return r.editVariables(project, "", func(vars app.ProjectVariables) (app.ProjectVariables, error) {
+		next := boundUnset(vars, vars.With(change, by, time.Now().UTC()))
+		if len(change.Set) == 0 {
+			return next, nil
+		}
+		return next, next.Validate() // another change may have come first
+	})
+}
+
+// AdoptVariables stores the variables that version 0.2.0 has kept with a repository. They stay limited to that repository.
+func (r *Runner) AdoptVariables(by app.Owner, project, repository string, values map[string]string) error {
+	if who, err := r.user(by.Name, by.ID); err == nil {
+		by = who.Owner() // version 0.2.0 stored no IDs
+	}
+
+	return r.editVariables(project, "", func(vars app.ProjectVariables) (app.ProjectVariables, error) {
+		next := vars.Clone()
+		for name, value := range values {
+			if had, exists := vars.Values[name]; exists && had.Value == value {
+				continue
+			}
+			next.Values[name] = app.Variable{
+				Name: name, Value: value, User: by.Name, UserID: by.ID, UpdatedAt: time.Now().UTC(), Repository: repository,
+			}
+			delete(next.Removed, name)
+		}
+		return next, nil
+	})
+}
+
+// boundUnset returns next, with the lists of unset names from before if they have grown too long. A deploy that needs a
+// missing name asks for its value.
+func boundUnset(before, next app.ProjectVariables) app.ProjectVariables {
+	size := 0
+	for _, remembered := range next.Remembered {
+		for _, name := range remembered.Unset {
+			size += len(name) + len(`"",`)
+		}
+	}
+	if size <= maxRememberedBytes/4 {
+		return next
+	}
+
+	for set, remembered := range next.Remembered {
+		remembered.Unset = before.Remembered[set].Unset
+		next.Remembered[set] = remembered
+	}
+	return next
+}
+
+// editVariables stores what edit makes of a project's variables. release may be empty.
+func (r *Runner) editVariables(project, release string, edit func(app.ProjectVariables) (app.ProjectVariables, error)) error {
+	return r.variables.Change(func(changes map[string]*variablesRow) error {
+		row, _ := r.variables.Get(project)
+		next, err := edit(row.ProjectVariables)
+		if err != nil || bytes.Equal(encode(next), encode(row.ProjectVariables)) {
+			return err
+		}
+
+		for _, unused := range r.unusedVariables() {
+			changes[unused] = nil
+		}
+		changes[project] = &variablesRow{ProjectVariables: next, HadAdminValue: row.HadAdminValue || r.hasAdminValue(next)}
+		if release != "" {
+			changes[project].Release = release
+			changes[project].Before = row.ProjectVariables
+		}
+		return nil
+	})
+}
+
+func (r *Runner) hasAdminValue(vars app.ProjectVariables) bool {
+	return slices.ContainsFunc(vars.List(), func(v app.Variable) bool {
+		who, _ := r.user(v.User, "")
+		return who.IsAdmin()
+	})
+}
+
+// unusedVariables returns the projects that have neither variables of their own nor a release, such as those of old CI jobs.
+// An editor can bring that about, and must not be able to make an admin's value vanish without a record.
+func (r *Runner) unusedVariables() (projects []string) {
+	hasRelease := map[string]bool{}
+	for _, rec := range r.records.Each {
+		hasRelease[rec.Project] = true
+	}
+
+	users := r.cfg.Users()
+	for project, row := range r.variables.Each {
+		protectsAdmin := row.HadAdminValue && (len(row.Removed) > 0 || api.HasEditors(users, project))
+		if len(row.Values) == 0 && !hasRelease[project] && !protectsAdmin {
+			projects = append(projects, project)
+		}
+	}
+	return projects
+}
+
+// commitVariables stores the variables of a release that is about to succeed, and gives its source an author.
+func (r *Runner) commitVariables(l *live) error {
+	d := l.record().Deploy
+	var remembered *app.Remembered
+	var source app.ReleaseSource
+	if own := l.content().source; own != nil && (d.Trigger.BringsSource() || l.again != nil) {
+		source = *own
+		remembered = source.Remembered
+		source.Remembered = nil
+		source.Author = app.SourceAuthor{User: d.User, UserID: d.UserID, Trigger: d.Trigger, Repository: d.Repository, Commit: d.Commit}
+		if l.again != nil {
+			source.Author = l.again.Author
+		}
+		l.setSource(&source)
+	}
+
+	by := app.Owner{ID: d.UserID, Name: d.User}
+	return r.editVariables(d.Project, d.ID, func(vars app.ProjectVariables) (app.ProjectVariables, error) {
+		now := time.Now().UTC()
+		next := boundUnset(vars, vars.With(l.variables, by, now))
+		before := next.Remembered[d.Name]
+		if remembered != nil {
+			next.Remembered[d.Name] = remembered.After(before, by, now)
+		}
+		if len(encode(next.Remembered)) > maxRememberedBytes {
+			l.printf("warning: the values of this deploy aren't remembered, because a project can only have %s of them",
+				human.Size(maxRememberedBytes))
+			delete(next.Remembered, d.Name)
+		}
+
+		displaced := displacedNames(before, next.Remembered[d.Name], by)
+		for _, name := range displaced {
+			next.Removed[name] = app.Variable{User: by.Name, UserID: by.ID}
+		}
+		if len(displaced) == 0 {
+			return next, nil
+		}
+		return next, checkRemovals(r.userOrProject(d), d.Project, next)
+	})
+}
+
+// displacedNames returns the names of other users' remembered values that a deploy drops or replaces. Replacing counts,
+// because the same user's next deploy could drop the new value.
+func displacedNames(before, after app.Remembered, by app.Owner) (names []string) {
+	kept := map[app.Variable]bool{}
+	for _, v := range after.Values {
+		kept[v] = true
+	}
+
+	for _, v := range before.Values {
+		isOwn := v.User == by.Name && v.UserID == by.ID
+		if !kept[v] && !isOwn && v.Value != "" && !compose.IsOption(v.Name) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// checkRemovals returns an ErrForbidden if the record of removed variables is too long for who to add to it.
+func checkRemovals(who app.Principal, project string, vars app.ProjectVariables) error {
+	if who.IsAdmin() || len(encode(vars.Removed)) <= maxRemovedBytes {
+		return nil
+	}
+	return app.Forbidden("too many variables of %s have been removed: ask an admin to make this change", project)
+}
+
+// restoreVariables undoes commitVariables for a release that has failed since, unless somebody has made another change.
+func (r *Runner) restoreVariables(d app.Deploy) {
+	err := r.variables.Change(func(changes map[string]*variablesRow) error {
+		if row, _ := r.variables.Get(d.Project); row.Release == d.ID {
+			changes[d.Project] = &variablesRow{ProjectVariables: row.Before, HadAdminValue: row.HadAdminValue}
+		}
+		return nil
+	})
+	if err != nil && r.term.Err() == nil {
+		r.cfg.Log.Warn("can't restore the variables of a failed release", "release", d.ID, "err", err)
+	}
+}

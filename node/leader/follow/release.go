@@ -1,0 +1,158 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lattice/app"
+	"lattice/internal/backoff"
+)
+
+// An update is a new version that an app could get now.
+type update struct {
+	app    app.App
+	rights app.Principal // of whoever has set up the app's updates
+	found  *answer
+	spec   app.Spec // with the new version; set by release
+}
+
+// withCompanions returns u and the updates of the services that have to get the same version, in the order of their
+// rollouts. If one of these services can't get it now, held says so. available is the version with the time of its discovery.
+func (p *project) withCompanions(ctx context.Context, u update, available app.ImageVersion) (all []update, held string) {
+	all = []update{u}
+	for _, other := range p.services(&u.app) {
+		f := p.settings(&other)
+		s, err := p.Scheduler.Status(other.Name)
+		if err != nil || !isCompanion(&u.app, p.settings(&u.app), s, f) {
+			continue
+		}
+
+		status := s.App.Following
+		theirs, err := p.examine(ctx, s.App, f, &status, available.At)
+		switch {
+		case err != nil:
+			return nil, "it waits for " + other.Name + ", which has the same image and can't be updated"
+		case status.Available.Image != available.Image || status.Available.Digest != available.Digest:
+		case theirs == nil:
+			return nil, "it waits for " + other.Name + ", which has the same image: " + status.Held
+		default:
+			all = append(all, *theirs)
+		}
+	}
+	return inOrder(all), ""
+}
+
+// reportLeftBehind emits an event for each service that has the image of u, but follows nothing.
+func (p *project) reportLeftBehind(u update) {
+	for _, other := range p.services(&u.app) {
+		if u.app.LeavesBehind(&other, p.settings(&other)) {
+			message := u.found.String() + " is available; " + u.app.LeftBehindWarning(other.Name)
+			p.Emit(app.Event{Kind: app.EventFollowAvailable, App: other.Name, Index: app.NoIndex, Message: message})
+		}
+	}
+}
+
+// isCompanion reports whether another service, with the settings theirs, is only updated together with a, which has the settings f.
+func isCompanion(a *app.App, f app.Follow, other app.Status, theirs app.Follow) bool {
+	staggered := f.Window != "" && theirs.Window != "" && f.Window != theirs.Window // they may never be open together
+	return a.SharesImage(&other.App) && theirs.IsOn() && !theirs.Notify && !staggered && !isIdle(other)
+}
+
+// inOrder sorts updates so that services follow their dependencies. Otherwise those whose failure is likelier to be
+// noticed come first, so that a worker doesn't run a version that the web server rejects.
+func inOrder(rest []update) (all []update) {
+	slices.SortFunc(rest, func(a, b update) int {
+		return cmp.Or(checkStrength(b.app)-checkStrength(a.app), cmp.Compare(a.app.Name, b.app.Name))
+	})
+
+	isPending := func(d app.ComposeDependency) bool {
+		return slices.ContainsFunc(rest, func(u update) bool { return u.app.ServiceName() == d.Service })
+	}
+	for len(rest) > 0 {
+		i := max(0, slices.IndexFunc(rest, func(u update) bool { return !slices.ContainsFunc(u.app.Origin.DependsOn, isPending) }))
+		all = append(all, rest[i])
+		rest = slices.Delete(rest, i, i+1)
+	}
+	return all
+}
+
+// checkStrength is higher for apps whose rollouts are likelier to notice a broken version.
+func checkStrength(a app.App) int {
+	switch {
+	case a.ReadinessCheck() != nil:
+		return 2
+	case len(a.Ports) > 0:
+		return 1
+	}
+	return 0
+}
+
+// release makes one release of all updates, and returns when the last rollout has begun. The rollouts take turns,
+// because services with the same image may be the members of a database cluster. begun reports whether an app has changed.
+func (p *project) release(ctx context.Context, all []update) (begun bool, err error) {
+	var names []string
+	for i, u := range all {
+		next, err := p.Images.WithVersion(p.withRights(ctx, u.rights, u.app.Image), u.app, u.found.ImageVersion)
+		if err = cmp.Or(err, next.CheckPlatform(p.Scheduler.Cells())); err != nil {
+			return false, err
+		}
+		if err := p.Scheduler.CheckFollowed(u.app, next.Spec); err != nil { // or every check would add a failed release
+			return false, err
+		}
+
+		all[i].spec = next.Spec
+		names = append(names, u.app.Name)
+	}
+
+	first := all[0]
+	err = p.Release(app.WithPrincipal(ctx, first.rights), &first.app, first.found.ImageVersion, names, func(ctx context.Context) error {
+		for i, u := range all {
+			if err := p.start(p.withRights(ctx, u.rights, u.app.Image), u); err != nil {
+				return err
+			}
+			begun = true
+			if i == len(all)-1 {
+				break
+			}
+			if err := p.await(ctx, u); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return begun, err
+}
+
+// start begins the rollout of an update.
+func (p *project) start(ctx context.Context, u update) error {
+	if s, err := p.Scheduler.Status(u.app.Name); err == nil && !isIdle(s) { // scaling it while it waited fails no release
+		u.app.Instances = s.App.Instances
+	}
+	if u.app.IsFromCompose() { // first, or 'compose up' could go back to the old version
+		if err := p.Images.Registry.SetProjectTag(p.name, u.found.ImageVersion); err != nil {
+			return err
+		}
+	}
+	return p.Scheduler.UpdateFollowed(ctx, u.app, u.spec)
+}
+
+// await waits until the rollout of an update has succeeded.
+func (p *project) await(ctx context.Context, u update) error {
+	for backoff.Sleep(ctx, passPause) {
+		s, err := p.Scheduler.Status(u.app.Name)
+		switch a := s.App; {
+		case err != nil:
+			return err
+		case a.Rollout != nil && a.Rollout.State == app.RolloutFailed:
+			return fmt.Errorf("the update of %s has failed: %s", a.Name, a.Rollout.Reason)
+		case a.Digest != u.spec.Digest:
+			return errors.New(a.Name + " has been given another image meanwhile")
+		case !isRollingOut(a):
+			return nil
+		}
+	}
+	return context.Cause(ctx)
+}

@@ -1,0 +1,296 @@
+package scheduler
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/scheduler/volumes"
+)
+
+// A migration changes a database in another service, which the snapshots of update_data.go don't cover. So a release
+// begins with an app.ReleaseSnapshot. Old versions still run then, and the database has other clients, so only a user
+// may decide to restore that snapshot.
+
+// An openRelease is a release that is under way. A new leader needn't know of it, because it ends with the term.
+type openRelease struct {
+	unattended bool
+}
+
+// ReleaseVolumes returns the IDs of the volumes that the new versions in a release of a project can change.
+func (s *Scheduler) ReleaseVolumes(project string, uses []app.DataUse) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	var all []string
+	for _, u := range uses {
+		all = append(all, u.App)
+	}
+	return s.volumesWrittenBy(dependencies(app.DataUse{App: app.JoinName("", project), Needs: all}, uses, s.apps))
+}
+
+// dependencies returns the apps of its own project that a new version needs, directly or not.
+func dependencies(of app.DataUse, release []app.DataUse, apps map[string]app.App) []string {
+	planned := map[string][]string{}
+	for _, u := range release {
+		planned[u.App] = u.Needs
+	}
+
+	return of.Dependencies(func(name string) []string {
+		if needs, ok := planned[name]; ok {
+			return needs
+		}
+		return new(apps[name]).DataUse().Needs
+	})
+}
+
+// volumesWrittenBy returns the IDs of the volumes that apps can write to. The caller holds s.mu.
+func (s *Scheduler) volumesWrittenBy(names []string) (ids []string) {
+	var apps []*app.App
+	for _, name := range names {
+		if _, exists := s.apps[name]; exists {
+			apps = append(apps, new(s.apps[name]))
+		}
+	}
+	for _, v := range s.volumes.WrittenBy(apps...) {
+		ids = append(ids, v.ID)
+	}
+	return ids
+}
+
+// BeginRelease gives apps their restore points in taken, which may be zero. Until end is called, their updates count as
+// part of the release. unattended says that nobody watches it.
+func (s *Scheduler) BeginRelease(uses []app.DataUse, taken app.ReleaseSnapshot, unattended bool) (end func(), err error) {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+
+	release := &openRelease{unattended: unattended}
+	end = func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		maps.DeleteFunc(s.releasing, func(_ string, r *openRelease) bool { return r == release })
+	}
+
+	var c app.StoreChange
+	s.mu.Lock()
+	for _, u := range uses {
+		a, exists := s.apps[u.App]
+		if !exists {
+			continue
+		}
+
+		s.releasing[u.App] = release
+		isHalfConverted := a.GuardsData() || (a.Rollout != nil && !a.Rollout.Ended() && a.Rollout.Data.Snapshot != "")
+		if !isHalfConverted {
+			a.RestorePoint = s.restorePoint(u, uses, taken)
+		}
+
+		wasWithdrawn := a.FilesChange.Withdrawn
+		if wasWithdrawn {
+			a.FilesChange = app.FilesChange{RenewedAt: time.Now().UTC()}
+		}
+		if wasWithdrawn || a.RestorePoint != s.apps[u.App].RestorePoint {
+			c.PutApps = append(c.PutApps, a)
+		}
+	}
+	s.mu.Unlock()
+
+	if err := s.writeEach(c); err != nil {
+		end()
+		return nil, err
+	}
+	return end, nil
+}
+
+// restorePoint returns an app's part of taken, or nil if the snapshots of its own update cover all that it can change.
+// Those are better, because they have the old version's last writes. The caller holds s.mu.
+func (s *Scheduler) restorePoint(u app.DataUse, release []app.DataUse, taken app.ReleaseSnapshot) *app.RestorePoint {
+	if taken.Name == "" {
+		return nil
+	}
+
+	covered := func(apps []string) []string {
+		return slices.DeleteFunc(s.volumesWrittenBy(apps), func(id string) bool { return !slices.Contains(taken.Volumes, id) })
+	}
+	needs := dependencies(u, release, s.apps)
+	ids := covered(append(needs, u.App))
+	if len(ids) == 0 || (len(covered(needs)) == 0 && !u.PreStart) {
+		return nil
+	}
+	return &app.RestorePoint{Snapshot: app.ReleaseSnapshot{Name: taken.Name, Volumes: ids}, Revision: lastGoodRevision(s.apps[u.App])}
+}
+
+// nextRestorePoint returns the RestorePoint of an app that changes from now to the revision a. An update outside a
+// release ends it, since restoring the data only ever undoes the last update.
+func (s *Scheduler) nextRestorePoint(now, a app.App) *app.RestorePoint {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	p := now.RestorePoint
+	if p != nil && (s.releasing[a.Name] != nil || now.GuardsData() || a.Revision == p.Revision) {
+		return p
+	}
+	return nil
+}
+
+// CheckRestorePoint returns why an app can't go back to the revision of its RestorePoint, if it can't.
+func (s *Scheduler) CheckRestorePoint(ctx context.Context, a app.App) error {
+	if a.RestorePoint.Restored && !a.GuardsData() {
+		return restoredAlready(a.Name)
+	}
+
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	_, err := s.atRestorePoint(ctx, a)
+	return err
+}
+
+func restoredAlready(name string) error {
+	return app.Invalid("the data of %s was restored already: 'ltc volumes snapshots %s' lists its snapshots", name, name)
+}
+
+// atRestorePoint returns a at the revision of its RestorePoint. The caller holds s.writeMu.
+func (s *Scheduler) atRestorePoint(ctx context.Context, a app.App) (app.App, error) {
+	if a.Revision == a.RestorePoint.Revision {
+		return a, nil
+	}
+	return s.rolledBack(ctx, a, a.RestorePoint.Revision)
+}
+
+// ReturnToRestorePoint begins epochs for held volumes, and returns an app to the revision of its RestorePoint, which has this snapshot.
+// Both happen together or not at all. The error is app.ErrConflict if either has changed in the meantime.
+func (s *Scheduler) ReturnToRestorePoint(ctx context.Context, name, snapshot string, epochs []volumes.NewEpoch) (app.App, error) {
+	return s.changeApp(name, func(now app.App) (a app.App, c app.StoreChange, err error) {
+		if now.RestorePoint == nil || now.RestorePoint.Snapshot.Name != snapshot {
+			return now, c, app.Conflict("%s was updated in the meantime: nothing was rolled back", name)
+		}
+		if a, err = s.atRestorePoint(ctx, now); err != nil {
+			return now, c, err
+		}
+
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		c.DeletePlacements = s.outdatedPlacements(a)
+		err = s.volumes.AddEpochs(&c, epochs)
+		return withRestoredData(a, epochs[0].Base), c, err
+	}, func(before, after app.App) {
+		s.emitAppEvent(ctx, app.EventVolumeRolledBack, name, "its volumes and those of its dependencies are back at the snapshot %s, "+
+			"for revision %d", epochs[0].Base, after.Revision)
+		if before.Revision != after.Revision {
+			s.emitRolloutStarted(ctx, after)
+		}
+	})
+}
+
+// outdatedPlacements returns the IDs of the placements that a restore replaces. Other revisions than a's must not restart
+// and migrate the data again, and instances that have waited for the restore have yet to wait for their dependencies.
+// The caller holds s.mu.
+func (s *Scheduler) outdatedPlacements(a app.App) (ids []string) {
+	for p := range s.placementsOf(a.Name) {
+		if p.Revision != a.Revision || a.GuardsData() {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
+}
+
+// withRestoredData returns a after its data was rolled back to the snapshot of a release. No instance waits any more.
+func withRestoredData(a app.App, snapshot string) app.App {
+	if a.RestorePoint != nil {
+		a.RestorePoint = new(*a.RestorePoint)
+		a.RestorePoint.Snapshot.Name = snapshot
+		a.RestorePoint.Restored = true
+	}
+	if a.Rollout != nil {
+		a.Rollout = new(*a.Rollout)
+		a.Rollout.Data = app.RolloutData{Snapshot: snapshot, Guarded: true, Restored: true}
+	}
+	return a
+}
+
+// RestoreRelease rolls held volumes back after apps have gone back to their earlier revisions, and ends the waits of the
+// apps that write to them. The same write sets their RestoredBy to the rollback's ID.
+// The error is app.ErrConflict if a volume has changed in the meantime.
+func (s *Scheduler) RestoreRelease(project, id string, apps []string, epochs []volumes.NewEpoch) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+
+	var c app.StoreChange
+	s.mu.Lock()
+	for name, a := range s.apps {
+		if app.ProjectOf(name) != project {
+			continue
+		}
+
+		ids := s.volumesWrittenBy([]string{name})
+		if a.RestorePoint != nil && !a.GuardsData() {
+			ids = append(ids, a.RestorePoint.Snapshot.Volumes...)
+		}
+		i := slices.IndexFunc(epochs, func(e volumes.NewEpoch) bool { return slices.Contains(ids, e.Volume.ID) })
+		if i < 0 && !slices.Contains(apps, name) {
+			continue
+		}
+
+		c.DeletePlacements = append(c.DeletePlacements, s.outdatedPlacements(a)...)
+		if i >= 0 {
+			a = withRestoredData(a, epochs[i].Base)
+		}
+		a.RestoredBy = id
+		c.PutApps = append(c.PutApps, a)
+	}
+	err := s.volumes.AddEpochs(&c, epochs)
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
+
+	defer s.planRequested.Notify()
+	return s.commit(c)
+}
+
+// How long DelayStarts has an effect.
+const (
+	maxStartDelay  = 15 * time.Minute // in all, which leaves time for a failover
+	maxUnreadyWait = 2 * time.Minute  // for a dependency that runs, but doesn't get ready
+)
+
+// DelayStarts makes new instances of apps wait for the dependencies that a restore is about to restart. An old version
+// that fails for lack of its database would be replaced by the version that the user wants to be rid of.
+func (s *Scheduler) DelayStarts(apps ...string) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+
+	var c app.StoreChange
+	s.mu.Lock()
+	for _, name := range apps {
+		a := s.apps[name]
+		needs := slices.DeleteFunc(dependencies(a.DataUse(), nil, s.apps), func(other string) bool {
+			isExpected := func(in app.Instance) bool { return in.Up() || (in.OnItsWay() && s.apps[other].WritesData()) }
+			return !s.apps[other].GuardsData() && !slices.ContainsFunc(s.instances(other), isExpected)
+		})
+		if len(needs) > 0 {
+			a.DelayedStart = app.DelayedStart{Needs: needs, Until: time.Now().UTC().Add(maxStartDelay)}
+			c.PutApps = append(c.PutApps, a)
+		}
+	}
+	s.mu.Unlock()
+	return s.writeEach(c)
+}
+
+// awaitedDependency returns an app that DelayStarts makes another wait for, or "". The caller holds s.mu.
+func (s *Scheduler) awaitedDependency(name string) string {
+	endsWait := func(in app.Instance) bool {
+		return in.Accepting() || (in.Up() && time.Since(in.Since) > maxUnreadyWait)
+	}
+
+	d := s.apps[name].DelayedStart
+	for _, other := range d.Needs {
+		isExpected := s.apps[other].DesiredInstances() > 0 && time.Now().Before(d.Until)
+		if isExpected && !slices.ContainsFunc(s.instances(other), endsWait) {
+			return other
+		}
+	}
+	return ""
+}

@@ -1,0 +1,152 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/wire"
+	"lattice/scheduler/volumes"
+)
+
+// Strays returns instances that cells run but this brain's store doesn't know, such as
+// instances started by a brain that was replaced.
+func (s *Scheduler) Strays() []app.Instance {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	strays := []app.Instance{}
+	for _, r := range s.reports {
+		for _, in := range r.Instances {
+			if _, placed := s.placements[in.ID]; in.Stray && !placed {
+				strays = append(strays, in)
+			}
+		}
+	}
+
+	slices.SortFunc(strays, func(a, b app.Instance) int {
+		return cmp.Or(strings.Compare(a.Cell, b.Cell), strings.Compare(a.ID, b.ID))
+	})
+	return strays
+}
+
+// selectStrays returns the strays of an app, or all strays if name is empty. The error is
+// app.ErrNotFound if there are none.
+func (s *Scheduler) selectStrays(name string) ([]app.Instance, error) {
+	strays := slices.DeleteFunc(s.Strays(), func(in app.Instance) bool { return (name != "" && in.App != name) || in.Stopping })
+	if len(strays) > 0 {
+		return strays, nil
+	}
+	if name == "" {
+		return nil, fmt.Errorf("strays %w", app.ErrNotFound)
+	}
+	return nil, fmt.Errorf("strays of app %q %w", name, app.ErrNotFound)
+}
+
+// StrayAssignments returns the assignments that cells report for their strays, by placement ID.
+func (s *Scheduler) StrayAssignments() map[string]wire.Assignment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	orders := map[string]wire.Assignment{}
+	for _, r := range s.reports {
+		for _, as := range r.Strays {
+			orders[as.ID] = as
+		}
+	}
+	return orders
+}
+
+// Discard stops the strays of an app, or all strays if name is empty, and returns the affected instances.
+func (s *Scheduler) Discard(_ context.Context, name string) ([]app.Instance, error) {
+	strays, err := s.selectStrays(name)
+	if err != nil {
+		return nil, err
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, in := range strays {
+		s.discard(in)
+	}
+	return strays, nil
+}
+
+// discard tells a cell to stop a stray. The caller holds s.mu.
+func (s *Scheduler) discard(in app.Instance) {
+	putNested(s.discardStrays, in.Cell, in.ID, true)
+	s.notifyCell(in.Cell)
+}
+
+// removeStoppedStrays drops discarded strays that the cell no longer reports. The caller
+// holds s.mu.
+func (s *Scheduler) removeStoppedStrays(r wire.CellReport) {
+	for id := range s.discardStrays[r.Cell] {
+		if !slices.ContainsFunc(r.Instances, func(in app.Instance) bool { return in.ID == id }) {
+			delete(s.discardStrays[r.Cell], id)
+		}
+	}
+}
+
+// isAssignmentOf reports whether an assignment from a stray's cell is the stray's, and agrees with it.
+func isAssignmentOf(as *wire.Assignment, in *app.Instance) bool {
+	isSameKind := in.Task != nil || (as.Task == nil && as.App.Revision == in.Revision && as.Index == in.Index)
+	return as.ID == in.ID && as.App.Name == in.App && isSameKind
+}
+
+// settleStrays deals with the strays that need no decision by an admin. A stray whose volume has gone on elsewhere is stopped.
+// A stray that only keeps an identical instance from starting takes that instance's place, so its cell gets nothing that it
+// hasn't been given already. The caller holds s.writeMu.
+func (s *Scheduler) settleStrays() error {
+	var steps []volumes.Step
+	replaced := map[string]bool{}
+
+	s.mu.Lock()
+	for cell, r := range s.reports {
+		for _, as := range r.Strays {
+			in := s.index.reportedByApp[as.App.Name][reportKey{cell, as.ID}]
+			if in == nil || !in.Stray || in.Stopping || !isAssignmentOf(&as, in) || s.placements[as.ID] != nil || s.discardStrays[cell][as.ID] {
+				continue
+			}
+
+			e := app.Event{Kind: app.EventAppUpdated, App: in.App, Index: app.NoIndex, Cell: cell}
+			if s.volumes.HasLeft(cell, as) {
+				s.discard(*in)
+				s.cfg.Log.Info("stopping a stray whose volume has gone on elsewhere", "app", in.App, "instance", in.Index, "cell", cell)
+			} else if p, ok := s.waitingTwin(in, as); ok && !replaced[p.ID] && !replaced[as.ID] {
+				replaced[p.ID] = true
+				replaced[as.ID] = true
+				c := app.StoreChange{DeletePlacements: []string{p.ID}}
+				p.ID = as.ID
+				c.PutPlacements = []app.Placement{p}
+				e.Message = fmt.Sprintf("adopted instance %d on cell %s, which this brain did not know", in.Index, cell)
+				steps = append(steps, volumes.Step{Change: c, Events: []app.Event{e}})
+			}
+		}
+	}
+	s.mu.Unlock()
+	return volumeHost{s}.WriteSteps(steps)
+}
+
+// waitingTwin returns a placement that waits for a stray's data or ports, with the same settings and volumes. The caller holds s.mu.
+func (s *Scheduler) waitingTwin(in *app.Instance, as wire.Assignment) (app.Placement, bool) {
+	var volumeChanges volumes.Step
+	if in.Task != nil || in.State == app.Completed || s.apps[in.App].Stopped {
+		return app.Placement{}, false
+	}
+
+	for p := range s.placementsOf(in.App) {
+		if twin, _ := s.reportedInstance(p); p.Cell != in.Cell || p.Index != in.Index || p.Ended != nil || twin.Started() {
+			continue
+		}
+
+		canRenumber := p.Revision == in.Revision || !as.ChangedAt.IsZero() // cells of version 0.2.0 can't
+		if spec := s.specOf(p); canRenumber && spec.Spec.Equal(as.App.Spec) && spec.MustHandOver(&spec, spec.AllowOverlap) {
+			return p, s.volumes.Adopt(&volumeChanges, in.Cell, as) == nil && volumeChanges.Change.Empty()
+		}
+	}
+	return app.Placement{}, false
+}

@@ -1,0 +1,101 @@
+package clustertest_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/test/clustertest"
+)
+
+const versionedFile = `name: shop
+services:
+  db: {image: "cluster/shop/web:${DB:-1}", expose: [8080]}
+  idle: {image: "cluster/shop/web:1", expose: [8080], environment: ["A=${A:-}"]}
+  seed: {image: "cluster/shop/web:1", command: [job, "${JOB:-1}"]}
+  migrate: {image: "cluster/shop/web:1", command: [job, "${JOB:-1}"]}
+  web:
+    image: cluster/shop/web:1
+    expose: [8080]
+    environment: ["B=${B:-}"]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+`
+
+func TestVariablesChangeNothingElse(t *testing.T) {
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	ctx := t.Context()
+	dir := t.TempDir()
+	must(0, c.PushImage("cluster/shop/web:1", c.Ready.Token))(t)
+	must(0, c.PushImage("cluster/shop/web:2", c.Ready.Token))(t)
+	must(0, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(versionedFile), 0o600))(t)
+
+	var runs atomic.Int32
+	c.Program("job", func(p *clustertest.Process) int {
+		runs.Add(1)
+		if p.Args[1] == "fails" {
+			return 1
+		}
+		return 0
+	})
+
+	up := func(name, value string, services ...string) error {
+		e := apply.Engine{Brain: c.Client, Progress: apply.Silent{}, Force: true}
+		source := apply.Source{Dir: dir, Host: "a", Env: map[string]string{name: value}, Variables: c.VariableValues}
+		defer c.Wait("the seed has run", func() bool {
+			s := c.Status("seed.shop")
+			return len(s.Instances) == 1 && s.Instances[0].Revision == s.App.Revision && s.Instances[0].Succeeded()
+		})
+		return e.Up(ctx, must(e.Prepare(ctx, must(apply.Load(ctx, source))(t), apply.Options{Services: services}))(t))
+	}
+	set := func(name, value string, want app.DeployState, text string) {
+		t.Helper()
+		releases := must(c.ChangeVariables(ctx, "shop", app.VariablesChange{Set: map[string]string{name: value}}))(t)
+		expectDeploy(t, c.Client, releases[0], want, text)
+	}
+
+	must(0, up("JOB", "1"))(t)
+	must(0, up("JOB", "2"))(t)
+	must(c.SetStopped(ctx, "idle.shop", true))(t)
+	expectDeploy(t, c.Client, must(c.RollBackProject(ctx, app.ProjectRollback{Project: "shop"}))(t), app.DeploySucceeded, "seed.shop stays")
+	set("A", "1", app.DeploySucceeded, "")
+	set("B", "1", app.DeploySucceeded, "migrate.shop stays as it is")
+	if isStopped := c.Status("idle.shop").App.Stopped; runs.Load() != 4 || !isStopped {
+		t.Errorf("the two jobs of two versions have run %d times, and idle is stopped: %t", runs.Load(), isStopped)
+	}
+
+	must(0, up("DB", "2", "migrate", "seed"))(t)
+	if up("JOB", "fails", "web") == nil {
+		t.Fatal("the migration hasn't failed")
+	}
+	set("A", "2", app.DeploySucceeded, "migrate.shop stays as it is")
+	if db := c.Status("db.shop").App; db.Revision != 1 {
+		t.Errorf("the database was upgraded to %s", db.Image)
+	}
+
+	set("DB", "1", app.DeploySucceeded, "")
+	set("DB", "2", app.DeploySucceeded, "db.shop updated")
+
+	edited := strings.Replace(versionedFile, `"B=${B:-}"`, `"B=${B:-}", EDIT=1`, 1)
+	must(0, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(edited), 0o600))(t)
+	must(0, up("JOB", "1", "migrate"))(t)
+	set("B", "2", app.DeploySucceeded, "web.shop stays as it is")
+	must(0, up("JOB", "1", "web"))(t)
+	must(c.Rollback(ctx, "web.shop", 0))(t)
+	set("B", "3", app.DeploySucceeded, "web.shop stays as it is")
+	must(c.Restart(ctx, "web.shop", -1))(t) // a newer revision than that of the edit
+	set("B", "4", app.DeploySucceeded, "web.shop stays as it is")
+	if env := c.Status("web.shop").App.Env; env["EDIT"] != "" {
+		t.Errorf("the edit is back: %v", env)
+	}
+	set("A", "4", app.DeploySucceeded, "Updating idle.shop")
+	must(c.Rollback(ctx, "idle.shop", 0))(t) // this undoes no edit
+	set("A", "5", app.DeploySucceeded, "Updating idle.shop")
+
+	must(c.BeginRelease(ctx, app.ReleaseRequest{Project: "shop", Trigger: app.TriggerUp, Key: "key", Changed: []string{"db.shop"}}))(t)
+	set("A", "3", app.DeployFailed, "a local command is deploying")
+}

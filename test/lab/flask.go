@@ -1,0 +1,37 @@
+package lab
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+)
+
+// FlaskImage returns an image with this machine's Python, Flask, gunicorn and psycopg2, and with BusyBox.
+func FlaskImage() (v1.Image, error) {
+	const packages = "/usr/lib/python3/dist-packages/"
+	python, err := filepath.EvalSymlinks("/usr/bin/python3")
+	driver, _ := filepath.Glob(packages + "psycopg2/*.so")
+	if err != nil || len(driver) == 0 {
+		return nil, errors.New("install the packages python3-flask, python3-gunicorn and python3-psycopg2")
+	}
+
+	library := "/usr/lib/" + filepath.Base(python)
+	modules, _ := filepath.Glob(library + "/lib-dynload/*.so")
+	trees := []string{library}
+	for _, name := range strings.Fields("click flask gunicorn itsdangerous jinja2 markupsafe pkg_resources psycopg2 werkzeug") {
+		trees = append(trees, packages+name)
+	}
+
+	return hostImage{
+		config:   v1.Config{Env: []string{"PATH=/bin"}},
+		programs: slices.Concat([]string{python}, modules, driver),
+		trees:    trees,
+		scripts: map[string]string{
+			"bin/python":   "exec " + python + ` "$@"`,
+			"bin/gunicorn": `exec python -m gunicorn "$@"`,
+		},
+	}.build()
+}

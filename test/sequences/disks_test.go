@@ -1,0 +1,66 @@
+package sequences
+
+import (
+	"strings"
+
+	"lattice/app"
+	"lattice/internal/diskspace/disktest"
+)
+
+func (r *run) canHarmDisk(string) bool { return r.lab.DataDisks && r.canLose("failover") }
+
+// harmDisk kills or fills the disk of the service's machine, takes the volumes elsewhere, and repairs the disk. The writers don't sync,
+// so either may lose the records since the copies were current.
+func (r *run) harmDisk(how string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+
+	m := r.home()
+	mark := r.witness.mark()
+	names, err := r.awaitCopies(m)
+	if err != nil || len(names) == 0 || m == r.machines[0] {
+		return err
+	}
+
+	r.witness.allowRewind(mark, r.isVolume)
+	r.witness.locked(func() { r.witness.diskFails = true })
+	defer r.witness.locked(func() { r.witness.diskFails = false })
+	r.note("# %s the disk with the data directory of %s", how, m.Name)
+	if how == "fill" {
+		defer disktest.Fill(r.t, m.DataDisk(), 0)()
+		return r.leaveFullDisk(m.Name)
+	}
+
+	must(r.t, m.KillDisk())
+	err = r.await("the disk is reported", func() bool { return r.cell(m).DiskFault.IsBroken() })
+	if err == nil {
+		err = r.sh("ltc volumes failover --force %s", strings.Join(names, " "))
+	}
+	if off := r.switchOff(m); off != nil {
+		return off
+	}
+	return err
+}
+
+// leaveFullDisk moves the volumes that are in use on a cell to their copies.
+func (r *run) leaveFullDisk(cell string) error {
+	for {
+		var v app.VolumeStatus
+		err := r.await("the full disk is reported", func() bool {
+			for _, v = range r.volumes() {
+				if v.Cell == cell && v.State == app.VolumeInUse {
+					return strings.Contains(v.Problem, "is full")
+				}
+			}
+			v = app.VolumeStatus{}
+			return true
+		})
+		if err != nil || v.ID == "" {
+			return err
+		}
+		if err := r.sh("ltc volumes move %s --to %s", v.VolumeKey, v.Copies[0]); err != nil {
+			return err
+		}
+	}
+}
