@@ -84,7 +84,7 @@ func (s *Scheduler) takeoverSnapshot(a *app.App) string {
 	defer s.mu.Unlock()
 	for _, v := range s.volumes.WrittenBy(a) {
 		if v.Provisioned && s.volumes.Policy(v).Snapshots {
-			return app.KeptSnapshotName(time.Now(), app.SnapshotUpdate)
+			return s.NewSnapshotName(app.SnapshotUpdate)
 		}
 	}
 	return ""

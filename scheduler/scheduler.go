@@ -162,6 +162,8 @@ type Scheduler struct {
 	writers   map[string]stoppingWriter // by ID
 	releasing map[string]*openRelease   // by app
 
+	snapshotNames snapshotNamer // has its own lock
+
 	records   recordCounter
 	watchEnds time.Time // see watchUntil; zero: no instance is watched or surveyed
 

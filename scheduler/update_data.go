@@ -32,7 +32,7 @@ func (s *Scheduler) rolloutData(now, a app.App, isRestart bool) app.RolloutData 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	d := nextRolloutData(now, a, s.protectedIndexes(&a), isRestart, time.Now())
+	d := nextRolloutData(now, a, s.protectedIndexes(&a), isRestart, s.NewSnapshotName)
 	isFresh := d.Snapshot != "" && (now.Rollout == nil || now.Rollout.Data.Snapshot != d.Snapshot)
 	if release := s.releasing[a.Name]; release != nil && release.unattended {
 		d.Unattended = isFresh || (d.Snapshot != "" && now.Rollout.Data.Unattended && s.isOnlyWriter(&now))
@@ -41,7 +41,7 @@ func (s *Scheduler) rolloutData(now, a app.App, isRestart bool) app.RolloutData 
 }
 
 // nextRolloutData is rolloutData for an app with these protectedIndexes.
-func nextRolloutData(now, a app.App, indexes []int, isRestart bool, at time.Time) app.RolloutData {
+func nextRolloutData(now, a app.App, indexes []int, isRestart bool, newName func(app.SnapshotKind) string) app.RolloutData {
 	switch r := now.Rollout; {
 	case now.GuardsData() && isSameProgram(now, a): // such as with a new secret: nobody has asked for the changed data
 		return r.Data
@@ -53,7 +53,7 @@ func nextRolloutData(now, a app.App, indexes []int, isRestart bool, at time.Time
 		return app.RolloutData{}
 	}
 
-	return app.RolloutData{Snapshot: app.KeptSnapshotName(at, app.SnapshotUpdate), Pending: indexes}
+	return app.RolloutData{Snapshot: newName(app.SnapshotUpdate), Pending: indexes}
 }
 
 // isSameProgram reports whether two revisions of an app run the same version, as far as Lattice can tell.

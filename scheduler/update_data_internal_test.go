@@ -10,6 +10,7 @@ import (
 
 func TestNextRolloutData(t *testing.T) {
 	at := time.Date(2026, 12, 24, 3, 30, 0, 0, time.UTC)
+	newName := func(kind app.SnapshotKind) string { return app.KeptSnapshotName(at, kind) }
 	both := []int{0, 1}
 	fresh := app.RolloutData{Snapshot: "20261224t033000000z-update", Pending: both}
 	earlier := app.RolloutData{Snapshot: "s", Pending: both}
@@ -45,7 +46,7 @@ func TestNextRolloutData(t *testing.T) {
 		next := now
 		next.Image = c.image
 		next.Revision = c.revision
-		if got := nextRolloutData(now, next, both, c.restart, at); !reflect.DeepEqual(got, c.want) {
+		if got := nextRolloutData(now, next, both, c.restart, newName); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"lattice/app"
 	"lattice/app/sessions"
@@ -40,7 +39,6 @@ type Keeper struct {
 
 	mu     sync.Mutex      // guards the fields below
 	locked map[string]bool // by volume ID
-	named  time.Time       // the time in the last snapshot's name
 }
 
 // New returns a Keeper that reaches cells through broker.
@@ -101,18 +99,6 @@ func (k *Keeper) unlock(group []app.StoredVolume) {
 		delete(k.locked, v.ID)
 	}
 	k.unlocked.Notify()
-}
-
-// newName returns a name that no snapshot of this term has.
-func (k *Keeper) newName(kind app.SnapshotKind) string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	now := time.Now().Truncate(time.Millisecond)
-	k.named = k.named.Add(time.Millisecond)
-	if now.After(k.named) {
-		k.named = now
-	}
-	return app.KeptSnapshotName(k.named, kind)
 }
 
 // withGroups returns the volumes with these IDs and the other images of their groups, in order. The error says why a
@@ -224,7 +210,7 @@ func (k *Keeper) TakeSnapshots(ctx context.Context, ids []string, may func(owner
 
 // takeSet takes snapshots of locked volumes at one moment, and returns their name.
 func (k *Keeper) takeSet(ctx context.Context, group []app.StoredVolume, kind app.SnapshotKind) (string, error) {
-	s := app.Snapshot{Name: k.newName(kind), Kind: kind}
+	s := app.Snapshot{Name: k.sched.NewSnapshotName(kind), Kind: kind}
 	together := slices.ContainsFunc(group, func(v app.StoredVolume) bool { return v.Cell != group[0].Cell })
 	_, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.TakeSnapshot, Snapshot: s, Together: together})
 	if err != nil && together { // a part of a set would pass for a whole one
