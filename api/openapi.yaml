@@ -7532,6 +7532,10 @@ components:
         error:
           description: 'for a failing disk: the system''s error, such as "input/output error".'
           type: string
+        wrote_at:
+          description: '`wrote_at` is when a volume with snapshots last took writes in spite of the fault, by the cell''s clock. That happens if only a part of the file system is damaged. It''s zero if no such write was seen.'
+          type: string
+          format: date-time
     DiskFaultKind:
       description: |-
         DiskFaultKind says why a disk takes no writes. Consumers must accept unknown kinds.

@@ -18,6 +18,18 @@ type DiskFault struct {
 	Kind  DiskFaultKind `json:"kind"`
 	Since time.Time     `json:"since"`           // when writes stopped working, by the cell's clock
 	Error string        `json:"error,omitempty"` // for a failing disk: the system's error, such as "input/output error"
+
+	// WroteAt is when a volume with snapshots last took writes in spite of the fault, by the cell's clock. That happens if only a
+	// part of the file system is damaged. It's zero if no such write was seen.
+	WroteAt time.Time `json:"wrote_at,omitzero"`
+}
+
+// LastWrite returns the latest time, by the cell's clock, at which a broken disk is known to have taken writes.
+func (f DiskFault) LastWrite() time.Time {
+	if f.WroteAt.After(f.Since) {
+		return f.WroteAt
+	}
+	return f.Since
 }
 
 // IsBroken reports whether the disk itself has failed. Any app can make a disk busy or full, but none can break it.

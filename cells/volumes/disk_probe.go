@@ -14,8 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/cells/volumes/btrfs"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
+	"lattice/internal/safefs"
 )
 
 const (
@@ -37,6 +39,7 @@ func (v *Volumes) watchDisk(ctx context.Context) {
 	_ = unix.Stat(v.dir, &st) // then the device is unknown
 
 	var health diskHealth
+	var reported app.DiskFault
 	for backoff.Tick(ctx, v.probeInterval(health)) {
 		write := health.isInDoubt() || v.suspectsDisk()
 		result := make(chan probeResult, 1)
@@ -53,11 +56,37 @@ func (v *Volumes) watchDisk(ctx context.Context) {
 				health = health.whileWaiting(readDeviceCounts(uint64(st.Dev)), time.Now().UTC())
 			}
 
-			if health.fault != v.DiskFault() {
-				v.update(func() { v.diskFault = health.fault })
+			if health.fault != reported {
+				reported = health.fault
+				v.update(func() { v.diskFault = reported })
 			}
 		}
 	}
+}
+
+// noteLateWrites sets DiskFault.WroteAt if a locked, writable image has committed changes since the last call, although its disk
+// is failing. Otherwise a copy that lacks these changes would pass for current.
+func (v *Volumes) noteLateWrites(im *image) {
+	if !im.rec.Live || v.DiskFault().Kind != app.DiskFailing {
+		im.changedIn = 0
+		return
+	}
+	if safefs.SyncFS(im.dir.mount()) != nil { // as expected of a failing disk
+		return
+	}
+
+	live, err := btrfs.Stat(im.dir.live())
+	if err != nil {
+		return
+	}
+	if im.changedIn != 0 && live.Changed != im.changedIn {
+		v.update(func() {
+			if v.diskFault.Kind == app.DiskFailing {
+				v.diskFault.WroteAt = time.Now().UTC()
+			}
+		})
+	}
+	im.changedIn = live.Changed
 }
 
 // probeInterval is only short during trouble, and on cells that wake up every second for leases anyway.

@@ -55,6 +55,7 @@ type image struct {
 
 	slack     int64     // unused bytes that the image occupies on the disk, and that trim can't free
 	hadRoomAt time.Time // when its disk was last seen not to be full
+	changedIn uint64    // the last transaction that noteLateWrites has seen; 0 unless the disk is failing
 
 	pins sync.Map // the keys are *pin; needs no lock
 }

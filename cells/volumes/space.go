@@ -151,6 +151,9 @@ func (p *pass) recover(ctx context.Context, g goal) error {
 		if _, err = v.writable(g.id); err == nil && time.Since(im.hadRoomAt) > btrfs.CommitInterval {
 			err = v.checkSynced(im, safefs.SyncFS(im.dir.mount()))
 		}
+		if err == nil {
+			v.noteLateWrites(im)
+		}
 	}
 
 	failed := im != nil && im.failed

@@ -3,11 +3,16 @@ package volumes_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"lattice/app"
 	"lattice/cells/volumes"
@@ -73,6 +78,39 @@ func TestSizeLimitHoldsInEveryEpochAndGrowsInUse(t *testing.T) {
 	c.follow(limited(0, 1, full.Name)...)
 	_, err := fill(c.path(dataID, "big"), 8)
 	c.must(err)
+}
+
+func TestWritesToAPartlyFailingDiskAreReported(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, "a")
+	c.follow(wish(dataID, "a", 0, ""))
+	c.commit(dataID, "before")
+	file := c.path(dataID, "f")
+
+	// The directory turns read-only, but the image that is mounted below it doesn't.
+	c.must(unix.Mount(c.dir, c.dir, "", unix.MS_BIND|unix.MS_REC, ""))
+	defer func() {
+		c.must(errors.Join(unix.Mount("", c.dir, "", unix.MS_PRIVATE|unix.MS_REC, ""), unix.Unmount(c.dir, unix.MNT_DETACH)))
+	}()
+	c.must(unix.Mount("", c.dir, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	c.Interval = 50 * time.Millisecond
+	running.Go(func() { c.Run(ctx, nil, slog.New(slog.DiscardHandler)) })
+
+	c.eventually("the disk is failing", func() bool { return c.DiskFault().Kind == app.DiskFailing })
+	if f := c.DiskFault(); !f.LastWrite().Equal(f.Since) {
+		t.Errorf("an idle volume counts as written: %+v", f)
+	}
+
+	began := time.Now()
+	c.eventually("the write is reported", func() bool {
+		c.must(os.WriteFile(file, []byte("after"), 0o644))
+		return c.DiskFault().LastWrite().After(began)
+	})
 }
 
 func TestVolumeRecoversFromAFullDisk(t *testing.T) {

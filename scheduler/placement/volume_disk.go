@@ -45,7 +45,7 @@ func (g VolumeGroup) WriteProblem() string {
 func (g VolumeGroup) writesEndedAt() (last time.Time) {
 	c := g.Cells[g.Primary()]
 	if c.DiskFault.IsBroken() {
-		return c.BrainTime(c.DiskFault.Since)
+		return c.BrainTime(c.DiskFault.LastWrite())
 	}
 
 	for _, v := range g.existing() {

@@ -18,6 +18,7 @@ func TestVolumeOnAFaultyDisk(t *testing.T) {
 	unwritable := func(s *scene) { s.Volumes[0].On["a"].Unwritable = true }
 	ended := func(s *scene) { s.Volumes[0].On["a"].WritesEndedAt = taken(95).At }
 	tried := func(s *scene) { s.MoveEndedAt = groupNow }
+	wroteOn := func(s *scene) { s.cell("a", func(c *placement.VolumeCell) { c.DiskFault.WroteAt = taken(5).At }) }
 	tenants := func(s *scene) { s.HasOtherTenants = true }
 
 	type given = []func(*scene)
@@ -30,6 +31,7 @@ func TestVolumeOnAFaultyDisk(t *testing.T) {
 		"hanging":                   {given{fault("a", app.DiskHanging, 95)}, true, false, true},
 		"slow":                      {given{fault("a", app.DiskStalled, 95)}, true, false, false},
 		"copy was behind":           {given{fault("a", app.DiskFailing, 5)}, true, false, false},
+		"image still takes writes":  {given{failing, wroteOn}, true, false, false},
 		"copy's disk fails too":     {given{failing, fault("b", app.DiskFailing, 5)}, false, false, false},
 		"no lease":                  {given{failing, func(s *scene) { s.Volumes[0].Handover.Leased = false }}, true, false, false},
 		"full but unharmed":         {given{full}, false, false, false},
