@@ -58,6 +58,7 @@ type upload struct {
 	box       view
 	args      []string
 	listFiles bool // fills draft.files
+	inUse     bool // the source can change meanwhile; needs listFiles
 	done      func(bytes int64)
 }
 
@@ -70,14 +71,21 @@ func (u upload) draft(ctx context.Context, parent string, more ...string) (draft
 		args = append(args, "--force")
 	}
 
-	status := &statusWriter{done: u.done}
+	var dog watchdog
+	if u.inUse {
+		var stop func()
+		ctx, stop = dog.watch(ctx)
+		defer stop()
+	}
+
+	status := &statusWriter{done: u.done, dog: &dog}
 	if u.listFiles {
 		status.files = map[pathHash]treatment{}
 		args = append(args, "--verbose=2")
 	}
 
 	keeper := &draftKeeper{next: u.repo.Handler, drafts: u.drafts, parent: parent}
-	u.box.repository = keeper
+	u.box.repository = dog.serving(keeper)
 	err := u.restic(ctx, u.box, restic.Command{Args: append(args, more...), Stdout: status})
 	if err == nil && keeper.made == "" {
 		err = errors.New("restic has made no snapshot")
@@ -155,7 +163,10 @@ func (r *statusRecorder) WriteHeader(status int)      { r.status = status }
 type statusWriter struct {
 	done  func(bytes int64)
 	files map[pathHash]treatment // may be nil
-	line  []byte
+	dog   *watchdog
+
+	line      []byte
+	lastBytes int64
 }
 
 func (w *statusWriter) Write(p []byte) (int, error) {
@@ -178,6 +189,11 @@ func (w *statusWriter) parseLine() {
 	}
 	if i := bytes.IndexByte(w.line, '{'); i < 0 || json.Unmarshal(w.line[i:], &status) != nil {
 		return
+	}
+
+	if status.Item != "" || status.Done > w.lastBytes {
+		w.dog.progressed.Store(true)
+		w.lastBytes = max(w.lastBytes, status.Done)
 	}
 
 	switch path, ok := strings.CutPrefix(status.Item, dataPath+"/"); {
