@@ -3,6 +3,7 @@ package atomicfile
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 )
 
@@ -53,7 +55,7 @@ func Write(path string, mode fs.FileMode, content func(io.Writer) error) error {
 	if err := MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	dir, err := replace(path, mode, func(f *os.File) error { return errors.Join(content(f), f.Sync()) })
+	dir, err := replace(path, mode, func(f *os.File) error { return cmp.Or(content(f), f.Sync()) })
 	if err != nil {
 		return err
 	}
@@ -66,18 +68,32 @@ func replace(path string, mode fs.FileMode, write func(*os.File) error) (dir str
 		return dir, err
 	}
 
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+"-*")
+	f, err := os.CreateTemp(dir, temporaryPrefix(path)+"*")
 	if err != nil {
-		return dir, err
+		return dir, writeError(path, err)
 	}
-	if err = errors.Join(write(f), f.Chmod(mode), f.Close()); err == nil {
+	if err = cmp.Or(write(f), f.Chmod(mode), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
 		os.Remove(f.Name())
-		return dir, fmt.Errorf("write %s: %w", path, err)
+		return dir, writeError(path, err)
 	}
 	return dir, nil
+}
+
+// temporaryPrefix is how the names of the temporary files for path begin.
+func temporaryPrefix(path string) string { return "." + filepath.Base(path) + "-" }
+
+// writeError leaves out the random name of a temporary file. It would keep the log from recognizing a failure that repeats.
+func writeError(path string, err error) error {
+	if e, ok := err.(*fs.PathError); ok && strings.HasPrefix(filepath.Base(e.Path), temporaryPrefix(path)) {
+		err = e.Err
+	}
+	if e, ok := err.(*os.LinkError); ok && e.New == path {
+		err = e.Err
+	}
+	return fmt.Errorf("write %s: %w", path, err)
 }
 
 // SHA256 returns the hexadecimal checksum of a file, for deciding whether the file must be replaced.

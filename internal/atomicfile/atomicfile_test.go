@@ -29,6 +29,22 @@ func TestOldFileStaysOnError(t *testing.T) {
 	}
 }
 
+func TestRepeatedFailuresReadTheSame(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	err := Write(path, 0o600, func(w io.Writer) error { return w.(*os.File).Close() })
+	if want := "write " + path + ": " + os.ErrClosed.Error(); !errors.Is(err, os.ErrClosed) || err.Error() != want {
+		t.Errorf("got %q, want %q", err, want)
+	}
+
+	if err := os.Mkdir(path, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	first, second := WriteFile(path, nil), WriteFile(path, nil)
+	if first == nil || second == nil || first.Error() != second.Error() {
+		t.Errorf("got %q, and then %q", first, second)
+	}
+}
+
 func TestNoSyncOnlyWritesChanges(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	write := func(text string) os.FileInfo {
