@@ -113,7 +113,8 @@ func printRecovery(st *cmdutil.Streams, r brain.Recovery, rotatedKeys bool, dir 
 	st.Success("recovered", "This is now the only brain of its cluster.")
 	if !r.LastChange.IsZero() {
 		st.Warn("it has %s, as of the last change that it stored, at %s: any changes after that are missing; "+
-			"'%s list --strays' shows what they left running", human.Count(r.Apps, "app"), cmdutil.LocalTime(r.LastChange), st.Program)
+			"'%[3]s list --strays' shows what they left running, and '%[3]s adopt' takes that back",
+			human.Count(r.Apps, "app"), cmdutil.LocalTime(r.LastChange), st.Program)
 	}
 	if len(r.MissingImages) > 0 {
 		st.Warn("these images and files are missing, and must be pushed or built again:\n  %s", strings.Join(r.MissingImages, "\n  "))
