@@ -42,9 +42,40 @@ func MountedPaths(apps []App) (all []MountedPath) {
 	return all
 }
 
-// LeftOutOfBackups returns a clause that names the data of apps which no backup includes, or "" if there is none.
-func LeftOutOfBackups(apps []App) string {
-	var all []string
+// LeftOutOfBackups returns a clause that names the data of apps and projects which no backup includes, or "" if there is none.
+// apps must have all apps of the projects.
+func LeftOutOfBackups(apps []App, projects []Project) string {
+	var kinds []string
+	if all := outsideData(apps); len(all) > 0 {
+		kinds = append(kinds, "host paths and NFS: "+strings.Join(all, ", "))
+	}
+	if all := unmountedDirectories(apps, projects); len(all) > 0 {
+		kinds = append(kinds, "the directories of removed services, until they are up again: "+strings.Join(all, ", "))
+	}
+	if len(kinds) == 0 {
+		return ""
+	}
+	return "backups leave out " + strings.Join(kinds, "; and ")
+}
+
+// unmountedDirectories describes the directories that removed services have written to, and that no app mounts now, sorted.
+func unmountedDirectories(apps []App, projects []Project) (all []string) {
+	mounted := MountedPaths(apps)
+	for _, p := range projects {
+		for _, u := range p.Directories {
+			includes := func(m MountedPath) bool { return m.Cell == u.Cell && IsWithin(u.HostPath(), m.Mount.Source) }
+			if u.IsMounted() && u.App != "" && !slices.ContainsFunc(mounted, includes) {
+				all = append(all, fmt.Sprintf("%s (%s)", u.HostPath(), u.App))
+			}
+		}
+	}
+
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// outsideData describes the host paths and NFS volumes of apps, sorted.
+func outsideData(apps []App) (all []string) {
 	for _, a := range apps {
 		for _, d := range a.Data(0) {
 			d.Mount.ReadOnly = false // files that an app only reads are missed, too
@@ -54,12 +85,9 @@ func LeftOutOfBackups(apps []App) string {
 			}
 		}
 	}
-	if len(all) == 0 {
-		return ""
-	}
 
 	slices.Sort(all)
-	return "backups leave out host paths and NFS: " + strings.Join(slices.Compact(all), ", ")
+	return slices.Compact(all)
 }
 
 // A PathRestore says how a mounted path gets onto the machine that replaces all cells.

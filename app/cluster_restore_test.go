@@ -84,12 +84,33 @@ func TestRelocationRenewsOnlyRestoredMounts(t *testing.T) {
 func TestLeftOutOfBackups(t *testing.T) {
 	a := mounter("a", "/db", "/conf:ro")
 	a.Volumes = append(a.Volumes, Volume{Source: "data"}, Volume{Source: "/etc/localtime"}, Volume{Source: "/run/dbus"})
-	if got := LeftOutOfBackups([]App{a}); got != "" {
+	if got := LeftOutOfBackups([]App{a}, nil); got != "" {
 		t.Errorf("got %q", got)
 	}
 
 	a.Volumes = append(a.Volumes, Volume{Source: "nfs://nas/media"}, Volume{Source: "/mnt/photos", ReadOnly: true})
-	if got := LeftOutOfBackups([]App{a}); !strings.HasSuffix(got, ": /mnt/photos (web.shop), nfs://nas/media (web.shop)") {
+	if got := LeftOutOfBackups([]App{a}, nil); !strings.HasSuffix(got, ": /mnt/photos (web.shop), nfs://nas/media (web.shop)") {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestBackupsNameTheDirectoriesOfRemovedServices(t *testing.T) {
+	running := mounter("a", "/uploads")
+	for name, tt := range map[string]struct {
+		use   DirectoryUse
+		named bool
+	}{
+		"after compose down":        {DirectoryUse{App: "db.shop", Cell: "a", Name: "./db"}, true},
+		"same path on another cell": {DirectoryUse{App: "old.shop", Cell: "b", Name: "./uploads"}, true},
+		"renamed service":           {DirectoryUse{App: "old.shop", Cell: "a", Name: "./uploads"}, false},
+		"within a mount":            {DirectoryUse{App: "old.shop", Cell: "a", Name: "./uploads/small"}, false},
+		"taken out of the file":     {DirectoryUse{Cell: "a", Name: "./db"}, false},
+		"in a volume":               {DirectoryUse{App: "db.shop", Name: "./db", Volume: "db"}, false},
+	} {
+		tt.use.Dir = "/srv/shop"
+		got := LeftOutOfBackups([]App{running}, []Project{{Name: "shop", Directories: []DirectoryUse{tt.use}}})
+		if (got != "") != tt.named || (tt.named && !strings.Contains(got, tt.use.HostPath()+" ("+tt.use.App+")")) {
+			t.Errorf("%s: got %q", name, got)
+		}
 	}
 }

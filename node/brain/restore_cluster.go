@@ -178,7 +178,7 @@ func (r ClusterRestore) relocate(
 	if to.Mounts, done.Problems, err = paths.Restore(ctx, app.PlanPathRestores(st.Apps, backups)); err != nil {
 		return err
 	}
-	if text := app.LeftOutOfBackups(st.Apps); text != "" {
+	if text := app.LeftOutOfBackups(st.Apps, st.Projects); text != "" {
 		done.Warnings = append(done.Warnings, "You have to bring some files back yourself, because "+text+".")
 	}
 

@@ -294,7 +294,7 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 		s.retention = p.VolumeBackupPlan
 	}
 
-	text := app.LeftOutOfBackups(b.appsOf(api.BackupRequest{BackupScope: scope}))
+	text := b.leftOutOf(api.BackupRequest{BackupScope: scope})
 	if said, _ := b.leftOut.Swap(scope, text); text != "" && said != text {
 		b.cfg.Emit(app.Event{Kind: app.EventBrainWarning, Message: text})
 	}

@@ -171,7 +171,7 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 		}
 	}
 
-	if text := app.LeftOutOfBackups(b.appsOf(req)); text != "" {
+	if text := b.leftOutOf(req); text != "" {
 		progress(app.VolumeProgress{Warning: text})
 	}
 	if len(sources) == 0 {
@@ -242,6 +242,12 @@ func (b *Backups) appsOf(req api.BackupRequest) (all []app.App) {
 		}
 	}
 	return all
+}
+
+// leftOutOf returns app.LeftOutOfBackups for the apps and projects that a request is about.
+func (b *Backups) leftOutOf(req api.BackupRequest) string {
+	projects := slices.DeleteFunc(b.vc.sched.Projects(), func(p app.Project) bool { return !req.Cluster && req.Project != p.Name })
+	return app.LeftOutOfBackups(b.appsOf(req), projects)
 }
 
 // backUp sets the result of each source, and returns their errors. The cluster's state comes last, so that it knows all volumes
