@@ -52,13 +52,15 @@ func (o options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	fmt.Printf("restic alone: first %.2f s, then %.2f s\n", alone.seconds[0], alone.seconds[1:])
+	fmt.Printf("Lattice:      %v\n", ours)
+
 	old, _, err := o.measure(ctx, o.base, false)
 	if err != nil {
 		return fmt.Errorf("version 0.2.0: %w", err)
 	}
+	fmt.Printf("0.2.0:        %v\n", old)
 
-	fmt.Printf("restic alone: first %.2f s, then %.2f s\n", alone.seconds[0], alone.seconds[1:])
-	fmt.Printf("Lattice:      %v\n0.2.0:        %v\n", ours, old)
 	return json.NewEncoder(os.Stdout).Encode(map[string]float64{
 		"repeat_ratio_to_0_2":   lab.Round(lab.Median(ours.seconds[1:]) / lab.Median(old.seconds[1:])),
 		"first_ratio_to_restic": lab.Round(ours.seconds[0] / alone.seconds[0]),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -68,6 +69,7 @@ func (o options) measure(ctx context.Context, binary string, withRestic bool) (l
 
 	err = restic("init")
 	for round := 0; round <= o.rounds && err == nil; round++ {
+		log.Printf("%s: backup %d of %d", binary, round+1, o.rounds+1)
 		err = m.write(o.mb, round)
 		backoff.Sleep(ctx, 3*time.Second) // the files come to rest
 		if err == nil && withRestic {
