@@ -165,6 +165,16 @@ func (c *Cluster) Leader() (leader *Node) {
 	return leader
 }
 
+// WaitServing waits until the client reaches a leader. One of several brains has started before its term has, and on a busy machine
+// the term can take longer than a request waits.
+func (c *Cluster) WaitServing() {
+	c.t.Helper()
+	c.Wait("a leader serves", func() bool {
+		_, err := c.Apps(c.t.Context())
+		return err == nil
+	})
+}
+
 // Standbys returns BrainNodes without Leader.
 func (c *Cluster) Standbys() []*Node {
 	c.t.Helper()

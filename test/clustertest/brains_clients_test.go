@@ -40,6 +40,7 @@ func TestEveryBrainServesAndCellsOutlastTheirs(t *testing.T) {
 	first := c.BrainNodes()[0]
 	first.PowerOff()
 	cell.Start()
+	c.WaitServing()
 	c.Create("late", 3, app.Spec{})
 	c.Wait("the cell runs a new instance", func() bool {
 		return slices.ContainsFunc(c.Status("late").Instances, func(in app.Instance) bool { return in.Cell == "cell" && in.State == app.Running })

@@ -310,6 +310,7 @@ func testCellsRefuseASupersededBrain(t *testing.T) {
 	}
 
 	c.Brain.Start()
+	c.WaitServing()
 	c.Create("later", 1, app.Spec{})
 
 	c.Brain.Stop()
@@ -319,6 +320,7 @@ func testCellsRefuseASupersededBrain(t *testing.T) {
 	}
 
 	c.Brain.Start()
+	c.WaitServing()
 	if _, err := c.Scale(t.Context(), "web", 5); err != nil {
 		t.Fatal(err)
 	}

@@ -164,6 +164,7 @@ func TestJoinsThatFailLeaveOneBrain(t *testing.T) {
 
 	c.Brain.Stop() // the new brain never starts, and the first doesn't need it
 	c.Brain.Start()
+	c.WaitServing()
 	c.Create("web", 0, app.Spec{})
 	if err := c.RemoveBrain(t.Context(), "lost"); err != nil {
 		t.Fatal(err)
