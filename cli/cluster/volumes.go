@@ -239,6 +239,13 @@ func selectVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names []string, 
 		}
 
 		i := slices.IndexFunc(found, func(v app.VolumeStatus) bool { return v.State == app.VolumeSpare })
+		hasTwin := func(v app.VolumeStatus) bool {
+			return v.ID != found[i].ID && v.Cell == found[i].Cell && v.VolumeKey == found[i].VolumeKey
+		}
+		if i >= 0 && slices.ContainsFunc(found, hasTwin) {
+			return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s exists twice on %s: choose one by its ID; the spare's is %s",
+				found[i].VolumeKey, found[i].Cell, found[i].ID))
+		}
 		if i >= 0 && len(found) > 1 && cell == "" {
 			return nil, cmdutil.Fail(cmdutil.ExitSyntax,
 				fmt.Errorf("%s exists on %s and on another cell: choose one with --cell or by its ID", found[i].VolumeKey, found[i].Cell))

@@ -22,6 +22,9 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 		v, ok = vc.state.findSpareVolume(id)
 	}
 	user, held := vc.state.volumeUser(v), vc.state.held[id]
+	if ok && vc.state.isUnusedSpare(v) {
+		user = ""
+	}
 	away := !slices.ContainsFunc(vc.state.holdersOf(v), func(cell string) bool { // only cells that are gone may still have it
 		return !vc.state.cellUnavailable(cell) && (vc.state.view().Reports[cell].Volumes == nil || vc.state.reported[id][cell] != nil)
 	})
@@ -74,6 +77,23 @@ func (s *State) findSpareVolume(id string) (app.StoredVolume, bool) {
 		}
 	}
 	return app.StoredVolume{}, false
+}
+
+// isUnusedSpare reports whether v is a spare, and the instances that ask for its name get another volume. A stray may still run on a
+// spare, which then has the newer data.
+func (s *State) isUnusedSpare(v app.StoredVolume) bool {
+	_, isStored := s.records[v.ID]
+	hasStrays := slices.ContainsFunc(s.view().Reports[v.Cell].Instances, func(in app.Instance) bool { return in.Stray })
+	if isStored || hasStrays {
+		return false
+	}
+
+	for _, other := range s.records {
+		if other.VolumeKey == v.VolumeKey && !other.Removing {
+			return true
+		}
+	}
+	return false
 }
 
 // ToDelete returns the IDs of the volumes that a cell should delete.

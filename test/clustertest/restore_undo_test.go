@@ -2,8 +2,12 @@ package clustertest_test
 
 import (
 	"errors"
+	"os"
+	"os/exec"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -100,4 +104,40 @@ func testCopiesGoOnAfterARestoreIsUndone(t *testing.T) {
 	waitForNotes(c, "db", "/write/last", "last;")
 	moveVolume(t, c, "db/data/0", v.Copies[0])
 	waitForNotes(c, "db", "/", "last;")
+}
+
+func TestAFailedRestoreLeavesNoSpare(t *testing.T) {
+	clustertest.Virtual(t, func(t *testing.T) {
+		c := clustertest.New(t)
+		ctx := t.Context()
+		c.AddCell("a")
+		c.Program("notebook", notebook)
+		c.SetPassphrase()
+		ignore := func(app.VolumeProgress) {}
+		location := must(c.BackupStatus(ctx))(t).Location
+		packs := func() []string {
+			return strings.Fields(string(must(exec.Command("find", location, "-type", "f", "-path", "*/data/??/*").Output())(t)))
+		}
+
+		c.Create("db", 1, notebookSpec("data", "journal"))
+		waitForNotes(c, "db", "/write/first", "first;first;")
+		first := must(c.BackUpVolume(ctx, findVolume(t, c, "db/data/0").ID, api.VolumeBackupRequest{}, ignore))(t)
+		intact := packs()
+		waitForNotes(c, "db", "/write/second", "second;second;")
+		second := must(c.BackUpVolume(ctx, findVolume(t, c, "db/journal/0").ID, api.VolumeBackupRequest{}, ignore))(t)
+		for _, pack := range packs() {
+			if !slices.Contains(intact, pack) {
+				must(0, os.WriteFile(pack, make([]byte, must(os.Stat(pack))(t).Size()), 0o600))(t)
+			}
+		}
+
+		if _, err := c.RestoreVolume(ctx, first.Name, api.VolumeRestoreRequest{With: []string{second.Name}}, ignore); err == nil {
+			t.Fatal("a damaged backup was restored")
+		}
+		time.Sleep(time.Minute)
+		if all := must(c.Volumes(ctx))(t); len(all) != 2 {
+			t.Errorf("the volumes are %+v, want only the app's", all)
+		}
+		waitForNotes(c, "db", "/", "second;second;")
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/app/sessions"
+	"lattice/internal/backoff"
 	"lattice/scheduler/volumes"
 )
 
@@ -49,11 +50,8 @@ func (b *Backups) Restore(
 
 	received := 0
 	defer func() {
-		for _, v := range all[:received] {
-			if _, stored := b.vc.volumes.Find(v.ID, app.VolumeKey{}); err != nil && stored != nil {
-				// A volume that the cell hasn't reported yet is listed as a spare.
-				_ = b.vc.volumes.RemoveVolume(context.WithoutCancel(ctx), v.ID)
-			}
+		if err != nil {
+			err = errors.Join(err, b.discard(ctx, all[:received]))
 		}
 	}()
 
@@ -81,6 +79,31 @@ func (b *Backups) Restore(
 	}
 	b.renameOnCells(ctx, replaced)
 	return app.VolumeProgress{Cell: all[0].Cell, Kept: b.keptNames(replaced)}, nil
+}
+
+// discardTimeout is how long a failed restore tries to delete what it has made.
+const discardTimeout = 15 * time.Second
+
+// discard deletes the volumes that a failed restore has received, unless they were stored after all. A volume can only be deleted
+// once its cell has reported it, and once the brain's disk has room. The error names those that are left as spares.
+func (b *Backups) discard(ctx context.Context, received []volumes.Restored) (left error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
+	defer cancel()
+
+	for _, v := range received {
+		if _, err := b.vc.volumes.Find(v.ID, app.VolumeKey{}); err == nil {
+			continue
+		}
+
+		for b.vc.volumes.RemoveVolume(ctx, v.ID) != nil {
+			if !backoff.Sleep(ctx, 250*time.Millisecond) {
+				left = errors.Join(left, fmt.Errorf("what was restored of %s is left on cell %s as a spare: 'ltc volumes remove %s' deletes it",
+					v.VolumeKey, v.Cell, v.ID))
+				break
+			}
+		}
+	}
+	return left
 }
 
 // checkRoom returns app.ErrDiskFull unless each cell has room for all the volumes that it is to get from backups.
