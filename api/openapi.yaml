@@ -6667,6 +6667,9 @@ components:
         disk_fault:
           description: why the cell can't write to its disk; zero if it can.
           $ref: '#/components/schemas/DiskFault'
+        volumes_unknown:
+          description: '`volumes_unknown` means that the cell''s latest report doesn''t list its volumes, as just after its start. Volumes that it has lost don''t show as lost meanwhile.'
+          type: boolean
         unreachable:
           description: '`unreachable` lists the IDs of live cells that this cell can''t reach through the private network, although no firewall there is known to block the traffic.'
           type: array

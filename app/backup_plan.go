@@ -176,6 +176,9 @@ type LostVolume struct {
 	Problem string       // why the volume shouldn't be restored; if set, the fields above may be empty
 }
 
+// HasReportedVolumes reports whether the brain knows which volumes the cell has, and so which are lost.
+func (c Cell) HasReportedVolumes() bool { return c.HostStatus != nil && !c.VolumesUnknown }
+
 // PlanLostVolumes decides where to restore lost volumes. A volume goes to the cell that has the old cell's name, if
 // possible. Otherwise, volumes that shared a cell stay together, either on a cell with another volume of the same apps,
 // or on the cell with the fewest bytes. If only is set, all volumes go to that cell. backups must be sorted newest
@@ -215,6 +218,8 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 		l := LostVolume{Volume: v}
 		i := slices.IndexFunc(backups, func(b VolumeBackup) bool { return b.Problem == "" && b.Volume == v.VolumeKey })
 		switch {
+		case i < 0 && v.IsSetAside(): // backups leave it out
+			continue
 		case slices.ContainsFunc(v.CopyStatus, func(c CopyStatus) bool { return !c.CurrentAt.IsZero() && target[c.Cell] == c.Cell }):
 			l.Problem = "it has a copy, so fail over to that"
 		case i < 0:

@@ -35,6 +35,7 @@ func TestPlanLostVolumes(t *testing.T) {
 	var backups []app.VolumeBackup
 	for _, text := range []string{
 		"done/a/0 new-2", "done/b/0 gone-1", "db/a/0 gone-2", "db/b/0 gone-2", "same/a/0 wiped", "never/a/0 gone-2", "copied/a/0 gone-2",
+		"aside/a/0 gone-2",
 	} {
 		name, cell, _ := strings.Cut(text, " ")
 		key, _ := app.ParseVolumeKey(name)
@@ -45,12 +46,15 @@ func TestPlanLostVolumes(t *testing.T) {
 		switch key.App {
 		case "same":
 			v.State = app.VolumeLost
+		case "aside":
+			v.Apps = nil
+			v.Replaced = &app.ReplacedVolume{}
 		case "copied":
 			v.CopyStatus = []app.CopyStatus{{Cell: "new-1", CurrentAt: time.Unix(1, 0)}}
 		}
 
 		volumes = append(volumes, v)
-		if key.App != "never" {
+		if key.App != "never" && key.App != "aside" {
 			backups = append(backups, app.VolumeBackup{Name: "new", Volume: key, Bytes: 100}, app.VolumeBackup{Name: "old", Volume: key})
 		}
 	}

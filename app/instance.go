@@ -244,6 +244,10 @@ type Cell struct {
 	HostStatus       *HostStatus   `json:"vitals,omitempty"`    // from the latest report, if any
 	DiskFault        DiskFault     `json:"disk_fault,omitzero"` // why the cell can't write to its disk; zero if it can
 
+	// VolumesUnknown means that the cell's latest report doesn't list its volumes, as just after its start. Volumes that it has lost
+	// don't show as lost meanwhile.
+	VolumesUnknown bool `json:"volumes_unknown,omitempty"`
+
 	// Unreachable lists the IDs of live cells that this cell can't reach through the private network, although no
 	// firewall there is known to block the traffic.
 	Unreachable []string `json:"unreachable,omitempty"`

@@ -211,6 +211,7 @@ func (s *Scheduler) Cells() []app.Cell {
 		c.Draining = s.drains[id].Draining
 		c.HostStatus = s.reports[id].HostStatus
 		c.DiskFault = s.reports[id].DiskFault
+		c.VolumesUnknown = c.HostStatus != nil && s.reports[id].Volumes == nil
 		c.HostResources = s.reports[id].HostResources
 		c.UnlimitedMB = s.usageOf(id).unlimitedMB
 		c.NoSnapshots = s.reports[id].NoSnapshots

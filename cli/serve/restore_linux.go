@@ -91,7 +91,8 @@ remove it with '` + st.Program + ` brains remove', and let it join again.`,
 			err = r.fromFile(args[0])
 		}
 		if errors.Is(err, app.ErrExists) {
-			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "--force moves it out of the way and restores the backup"}
+			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "--force moves it out of the way and restores the backup; " +
+				"to finish an interrupted restore instead, start Lattice and run 'ltc volumes restore --lost'"}
 		}
 		return err
 	}
@@ -248,7 +249,7 @@ func (r *restoreCmd) restoreVolumes(ctx context.Context, c *client.Client, done 
 	id := r.Config.Cell.ID
 	for began := time.Now(); ; { // before its report, the volumes of a former cell with the same name don't count as lost
 		cells, err := c.Cells(ctx)
-		if slices.ContainsFunc(cells, func(c api.CellStatus) bool { return c.ID == id && c.HostStatus != nil }) {
+		if slices.ContainsFunc(cells, func(c api.CellStatus) bool { return c.ID == id && c.HasReportedVolumes() }) {
 			break
 		}
 		if time.Since(began) > restoreWait || !backoff.Sleep(ctx, 100*time.Millisecond) {
@@ -257,7 +258,6 @@ func (r *restoreCmd) restoreVolumes(ctx context.Context, c *client.Client, done 
 	}
 
 	volumes, err := c.Volumes(ctx)
-	volumes = slices.DeleteFunc(volumes, app.VolumeStatus.IsSetAside) // backups leave them out
 	if err != nil || len(volumes) == 0 {
 		return err
 	}

@@ -206,7 +206,7 @@ func (b *Backups) awaitsCells(due time.Time, sources []*source) bool {
 	}
 	cells := b.vc.sched.Cells()
 	return slices.ContainsFunc(sources, func(s *source) bool {
-		return !s.State && !slices.ContainsFunc(cells, func(c app.Cell) bool { return c.ID == s.Cell && c.HostStatus != nil })
+		return !s.State && !slices.ContainsFunc(cells, func(c app.Cell) bool { return c.ID == s.Cell && c.HasReportedVolumes() })
 	})
 }
 
