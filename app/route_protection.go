@@ -286,8 +286,7 @@ func (a App) BypassWarnings() (warnings []string) {
 		i := slices.IndexFunc(all, func(p protection) bool {
 			return p.route.Path == "" && a.portOf(p.route) == a.portOf(r) && a.isFromFile(p)
 		})
-		isOpen := len(protectionsOf(r)) == 0 && len(a.Access.BasicAuth) == 0
-		if i >= 0 && isOpen && !slices.ContainsFunc(a.Declared.Routes, func(o Route) bool { return o.Host == r.Host }) {
+		if i >= 0 && a.isOpenRoute(r) && !slices.ContainsFunc(a.Declared.Routes, func(o Route) bool { return o.Host == r.Host }) {
 			warnings = append(warnings, fmt.Sprintf("%s: the route %s was added by hand, and lacks the %s of %s: put it into the file",
 				a.Name, r.Host+r.Path, all[i].noun(), all[i].route.Host))
 		}
@@ -301,17 +300,21 @@ func (a App) OpenRouteWarnings(before App) (warnings []string) {
 	all := protectionsOf(before.Routes...)
 	for _, r := range a.Routes {
 		isNew := !slices.ContainsFunc(before.Routes, func(o Route) bool { return o.Host == r.Host })
-		isOpen := len(protectionsOf(r)) == 0 && len(a.Access.BasicAuth) == 0
 		i := slices.IndexFunc(all, func(p protection) bool {
 			return p.route.Path == "" && before.portOf(p.route) == a.portOf(r) && !p.isImplied() && !before.isFromFile(p)
 		})
 
-		if isNew && isOpen && i >= 0 {
+		if isNew && a.isOpenRoute(r) && i >= 0 {
 			warnings = append(warnings, fmt.Sprintf("%s: the new route %s lacks the %s of %s: set it with --route-option",
 				a.Name, r.Host+r.Path, all[i].noun(), all[i].route.Host))
 		}
 	}
 	return warnings
+}
+
+// isOpenRoute reports whether the route has no protection of its own, and the app has no password either.
+func (a App) isOpenRoute(r Route) bool {
+	return len(protectionsOf(r)) == 0 && len(a.Access.BasicAuth) == 0
 }
 
 // isImplied reports whether p is the allow list that Lattice adds for a port that is only published on localhost.
