@@ -190,7 +190,7 @@ PERMISSION is one of:
 
 A deploy from Git gets the last four only if they were also granted for its repository, even an admin's.
 The error of a deploy that lacks one has the command, with the repository's name. A followed branch
-also needs 'ports' and 'passthrough', for the project or the repository, whoever has added it.
+also needs 'ports' and 'passthrough', for the project or the repository, no matter who added it.
 
 With --network, the project's editors and deploys may let apps join a shared network, such as an external
 network of a Compose file. They then reach other projects' apps in that network.`

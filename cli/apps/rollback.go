@@ -89,7 +89,7 @@ If the update was part of a release, --restore-data also covers the services tha
 		}
 
 		if restore && a.RestorePoint != nil {
-			st.Info("Its volumes and those of the services that it depends on are back at the snapshot %s. "+
+			st.Info("Its volumes and its dependencies' volumes are back at the snapshot %s. "+
 				"What had changed is kept as another snapshot.", a.RestorePoint.Snapshot.Name)
 		} else if restore {
 			st.Info("Its volumes are back at the snapshot %s. What had changed is kept as another snapshot.", a.Rollout.Data.Snapshot)

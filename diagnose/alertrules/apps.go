@@ -204,7 +204,7 @@ func (d *detector) checkDeploys() {
 	for _, of := range d.Deploys {
 		id := of.Project + "/" + of.Name
 		isCommand := of.Trigger.IsLocal() || of.Trigger == app.TriggerVariables
-		wasSeen := of.State == app.DeployFailed && isCommand && !of.Unattended // by whoever ran the command
+		wasSeen := of.State == app.DeployFailed && isCommand && !of.Unattended // by the user who ran the command
 		if decided[id] || wasSeen || (of.State != app.DeployFailed && of.State != app.DeploySucceeded) {
 			continue
 		}

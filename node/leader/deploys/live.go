@@ -289,7 +289,7 @@ func (r *Runner) finish(l *live, err error) app.Deploy {
 		l.endData()
 	}
 	r.startWatch(rec)
-	l.endTurn() // whoever learns of the end may begin a rollback at once
+	l.endTurn() // a client that sees the release end may begin a rollback at once
 	l.end(rec.Deploy)
 	return rec.Deploy
 }

@@ -14,7 +14,7 @@ import (
 // An update is a new version that an app could get now.
 type update struct {
 	app    app.App
-	rights app.Principal // of whoever has set up the app's updates
+	rights app.Principal // of the user who set up the app's updates
 	found  *answer
 	spec   app.Spec // with the new version; set by release
 }
