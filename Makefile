@@ -281,9 +281,11 @@ RACE_CLUSTERS ?= $(call long,test)|^Test(Simulation|VolumeSoak|VolumeTransfers|R
 
 # The clusters in real time need their share of the CPUs, so they run last. Their etcd runs without the race detector, which checks it in
 # store/etcd. TestProjectsAreIsolated makes one request after another, which would take it over ten minutes.
+# TestBackends runs alone: with the race detector, three members of etcd need both cores to commit the largest batch within a term.
 .PHONY: test-race test-race-clusters
 test-race:
-	@$(call timed,unit tests with the race detector,$(RACE_TEST) -p 4 -skip '^TestScripts$$' $(RACE_TESTS))
+	@$(call timed,unit tests with the race detector,$(RACE_TEST) -p 4 -skip '^Test(Scripts|Backends)$$' $(RACE_TESTS))
+	@$(call timed,the backends of the store with the race detector,$(RACE_TEST) -run '^TestBackends$$' ./store/etcd)
 	@$(MAKE) test-race-clusters
 
 test-race-clusters: export LATTICE_TEST_ETCD = $(abspath $(BUNDLE_BIN)/lattice-etcd)
