@@ -51,11 +51,16 @@ func (a AppStatus) ChangedAt() time.Time {
 	return a.Rollout.StartedAt
 }
 
-// CommonData returns data that two different apps can both write to. found reports whether there is such data.
+// CommonData returns data that two different apps can both write to. If one app mounts a directory and the other a part of it,
+// that is the part. found reports whether there is such data.
 func (a *App) CommonData(other *App) (common Data, found bool) {
 	theirs := other.WrittenData(0)
 	for _, d := range a.WrittenData(0) {
-		if slices.ContainsFunc(theirs, d.Overlaps) {
+		switch i := slices.IndexFunc(theirs, d.Overlaps); {
+		case i < 0:
+		case len(theirs[i].Path) > len(d.Path):
+			return theirs[i], true
+		default:
 			return d, true
 		}
 	}

@@ -75,6 +75,16 @@ func TestHandoversAndCommonData(t *testing.T) {
 	}
 }
 
+func TestCommonDataIsWhatBothWrite(t *testing.T) {
+	outer := mounting(t, "backup.shop", "/srv:/a")
+	inner := mounting(t, "db.shop", "/var/log:/log /srv/db:/b")
+	forward, _ := outer.CommonData(inner)
+	backward, _ := inner.CommonData(outer)
+	if forward.Path != "/srv/db" || backward.Path != "/srv/db" {
+		t.Errorf("got %s and %s, want /srv/db", forward, backward)
+	}
+}
+
 func TestConflictingData(t *testing.T) {
 	for _, tt := range []struct {
 		name   string

@@ -84,9 +84,9 @@ func (d *Deployment) takesOver(s Step, other app.Status) (data app.Data, found b
 	if s.Action != Create || !mayBeRenamed {
 		return data, false
 	}
-	for _, own := range s.Want.WrittenData(0) {
-		if own.Kind != app.DataVolume && slices.ContainsFunc(other.App.WrittenData(0), own.Excludes) {
-			return own, true
+	for _, theirs := range other.App.WrittenData(0) {
+		if theirs.Kind != app.DataVolume && slices.ContainsFunc(s.Want.WrittenData(0), theirs.Excludes) {
+			return theirs, true
 		}
 	}
 	return data, false

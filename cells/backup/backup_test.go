@@ -340,6 +340,16 @@ func TestNoRoomForACopy(t *testing.T) {
 	}
 }
 
+func TestNoRoomForRestic(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, disktest.New(t, 100))
+	s, _ := r.volume("db", false, `yes | head -c 97M > big`)
+	_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}})
+	if !errors.Is(err, diskspace.ErrFull) || !strings.HasSuffix(err.Error(), "free up space on the cell") {
+		t.Errorf("got %v, want no advice but to free up space", err)
+	}
+}
+
 func TestRestoreMakesNoVolumeOfABadBackup(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, t.TempDir())

@@ -464,6 +464,9 @@ func (c *capture) finishCopy(ctx context.Context, s *source) error {
 	})
 }
 
+// resticRoom is the least free space, in bytes, with which restic can upload: it assembles a few packs of 16 MiB in temporary files.
+const resticRoom = 48 << 20
+
 // explain adds the remedy to an error for too little time or room.
 func (c *capture) explain(err error) error {
 	var snapshots string
@@ -483,7 +486,8 @@ func (c *capture) explain(err error) error {
 	if errors.Is(err, mirror.ErrTooManyFiles) { // then it can't be converted either
 		remedy, snapshots = "delete some", ""
 	}
-	if slices.ContainsFunc(c.sources, isPlain) && !c.inPlace {
+	space := diskspace.Measure(c.cfg.Dir)
+	if slices.ContainsFunc(c.sources, isPlain) && !c.inPlace && space.FreeForRoot >= resticRoom {
 		remedy += ", or use --stop --max-pause 1h, which needs no copy, but keeps the instances stopped until all is uploaded" + snapshots
 	}
 	return fmt.Errorf("%w; %s", err, remedy)

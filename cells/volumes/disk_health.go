@@ -97,6 +97,14 @@ func (h diskHealth) whileWaiting(device deviceCounts, now time.Time) diskHealth 
 	return h
 }
 
+// followFault returns next, with the late writes that were seen during previous if the disk is still broken.
+func followFault(previous, next app.DiskFault) app.DiskFault {
+	if next.IsBroken() {
+		next.WroteAt = previous.WroteAt
+	}
+	return next
+}
+
 // isInDoubt reports whether only a successful write can show that the disk works.
 func (h diskHealth) isInDoubt() bool { return h.fault.Kind != "" || h.failures > 0 }
 

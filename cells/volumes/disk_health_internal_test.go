@@ -82,3 +82,14 @@ func FuzzParseDeviceCounts(f *testing.F) {
 		}
 	})
 }
+
+func TestLateWritesOutlastAnotherError(t *testing.T) {
+	first := app.DiskFault{Kind: app.DiskFailing, Since: time.Unix(1, 0), Error: "input/output error", WroteAt: time.Unix(50, 0)}
+	second := app.DiskFault{Kind: app.DiskFailing, Since: first.Since, Error: "read-only file system"}
+	if got := followFault(first, second); !got.LastWrite().Equal(first.WroteAt) || got.Error != second.Error {
+		t.Errorf("got %+v, want the new error and the earlier write", got)
+	}
+	if got := followFault(first, app.DiskFault{}); got != (app.DiskFault{}) {
+		t.Errorf("a disk that has recovered has the fault %+v", got)
+	}
+}

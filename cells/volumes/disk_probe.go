@@ -58,7 +58,7 @@ func (v *Volumes) watchDisk(ctx context.Context) {
 
 			if health.fault != reported {
 				reported = health.fault
-				v.update(func() { v.diskFault = reported })
+				v.update(func() { v.diskFault = followFault(v.diskFault, reported) })
 			}
 		}
 	}

@@ -263,19 +263,30 @@ You don't need to know the old one. Keep both until the command has succeeded.`,
 			return err
 		}
 		if change && status.Passphrase {
-			return changePassphrase(ctx, st, c, passphrase, cmp.Or(from, to, "FILE"))
+			err = changePassphrase(ctx, st, c, passphrase, cmp.Or(from, to, "FILE"))
+		} else {
+			err = setPassphrase(ctx, st, c, passphrase, to)
 		}
-		if err := c.SetBackupPassphrase(ctx, passphrase); err != nil && to != "" { // the file stays, because the brain may have it
-			return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("set the passphrase: %w", err),
-				Hint: "to try again with the one that was saved, use --passphrase-file " + to}
-		} else if err != nil {
-			return fmt.Errorf("set the passphrase: %w", err)
+		if to != "" && errors.Is(err, app.ErrForbidden) { // after other errors the file stays, because the brain may have the passphrase
+			err = errors.Join(err, os.Remove(to))
 		}
-
-		st.Success("passphrase", "The passphrase is set. Keep a copy away from the cluster: you can't restore a backup without it.")
-		return nil
+		return err
 	})
 	return cmd
+}
+
+// setPassphrase sets or tests the passphrase. savedTo is the file that it has just been saved in, if any.
+func setPassphrase(ctx context.Context, st *cmdutil.Streams, c *client.Client, passphrase, savedTo string) error {
+	if err := c.SetBackupPassphrase(ctx, passphrase); err != nil {
+		failure := &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("set the passphrase: %w", err)}
+		if savedTo != "" && !errors.Is(err, app.ErrForbidden) {
+			failure.Hint = "to try again with the one that was saved, use --passphrase-file " + savedTo
+		}
+		return failure
+	}
+
+	st.Success("passphrase", "The passphrase is set. Keep a copy away from the cluster: you can't restore a backup without it.")
+	return nil
 }
 
 // changePassphrase replaces the passphrase with the one that is saved in file.
@@ -286,8 +297,11 @@ func changePassphrase(ctx context.Context, st *cmdutil.Streams, c *client.Client
 		}
 	})
 	if err != nil {
-		return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("change the passphrase: %w", err),
-			Hint: "keep both passphrases for now, and try again with --change --passphrase-file " + file}
+		failure := &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("change the passphrase: %w", err)}
+		if !errors.Is(err, app.ErrForbidden) {
+			failure.Hint = "keep both passphrases for now, and try again with --change --passphrase-file " + file
+		}
+		return failure
 	}
 
 	st.Success("passphrase", "The passphrase is changed. Keep a copy away from the cluster: you can't restore a backup without it.")

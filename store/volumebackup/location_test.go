@@ -169,6 +169,15 @@ func TestThePassphraseCanBeChanged(t *testing.T) {
 	must(0, s.Watch(ctx))(t)
 	expectKeys(2)
 
+	// The interruption is reported until somebody has shown that they have the passphrase in use.
+	if err := s.SetPassphrase(ctx, passphrase); !errors.Is(err, app.ErrInvalid) || s.InterruptedChange().IsZero() {
+		t.Errorf("the old passphrase got %v, and the change is reported since %v", err, s.InterruptedChange())
+	}
+	must(0, s.ChangePassphrase(ctx, newPassphrase, func(int64, int64) {}))(t)
+	if since := s.InterruptedChange(); !since.IsZero() {
+		t.Errorf("a finished change is reported since %v", since)
+	}
+
 	// The old key in the earlier copy must not open the backups that go there from now on.
 	must(0, s.Relocate(ctx, moveTo(first)))(t)
 	expectKeys(2)

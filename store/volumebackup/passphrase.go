@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"time"
 
 	"lattice/app"
 	"lattice/internal/restic"
@@ -46,8 +47,22 @@ func (s *Store) SetPassphrase(ctx context.Context, passphrase string) error {
 			return err
 		}
 		row.Password = passphrase
-		return s.records.Put(passphraseRow, row)
+		if err := s.records.Put(passphraseRow, row); err != nil {
+			return err
+		}
+		return s.finishChange(ctx, func(int64, int64) {})
 	})
+}
+
+// InterruptedChange returns when a change of passphrase began that has failed or was interrupted, or the zero time. Until
+// SetPassphrase or ChangePassphrase succeeds, the user can't know which of the two passphrases to keep.
+func (s *Store) InterruptedChange() time.Time {
+	isRunning := s.changingPassphrase.Load()
+	row, _ := s.records.Get(passphraseRow)
+	if isRunning || s.changingPassphrase.Load() {
+		return time.Time{}
+	}
+	return row.ChangeBegan
 }
 
 // RecordPassphrase puts a passphrase that is known to open the backups into a brain's store that isn't in use. A store
@@ -93,17 +108,27 @@ func (s *Store) ChangePassphrase(ctx context.Context, passphrase string, progres
 	}
 
 	return s.change(ctx, func() error {
-		if err := s.deleteRetiredKeys(ctx, func(int64, int64) {}); err != nil || passphrase == s.passphrase() {
-			return err
+		s.changingPassphrase.Store(true)
+		defer s.changingPassphrase.Store(false)
+
+		if passphrase != s.passphrase() {
+			if err := s.deleteRetiredKeys(ctx, func(int64, int64) {}); err != nil {
+				return err
+			}
+			if err := s.addKeys(ctx, passphrase, func(done, total int64) { progress(done, 2*total) }); err != nil {
+				return fmt.Errorf("the old passphrase stays in use: %w", err)
+			}
 		}
-		if err := s.addKeys(ctx, passphrase, func(done, total int64) { progress(done, 2*total) }); err != nil {
-			return fmt.Errorf("the old passphrase stays in use: %w", err)
-		}
-		if err := s.deleteRetiredKeys(ctx, func(done, total int64) { progress(total+done, 2*total) }); err != nil {
-			return fmt.Errorf("the new passphrase is in use, but the old one still opens some backups: %w", err)
-		}
-		return nil
+		return s.finishChange(ctx, func(done, total int64) { progress(total+done, 2*total) })
 	})
+}
+
+// finishChange ends any change of passphrase, after a user has given the passphrase that is in use.
+func (s *Store) finishChange(ctx context.Context, progress func(done, total int64)) error {
+	if err := s.deleteRetiredKeys(ctx, progress); err != nil {
+		return fmt.Errorf("that passphrase is in use, but the other one still opens some backups: %w", err)
+	}
+	return s.records.Put(passphraseRow, record{Password: s.passphrase()})
 }
 
 // addKeys lets a passphrase open all repositories, and then makes it the current one.
@@ -123,7 +148,8 @@ func (s *Store) addKeys(ctx context.Context, passphrase string, progress func(do
 	if err := s.testPassphrase(ctx, all, old, "give that one first, without --change"); err != nil {
 		return err
 	}
-	if err := s.records.Put(passphraseRow, record{Password: old, Retired: passphrase}); err != nil {
+	began := time.Now().UTC()
+	if err := s.records.Put(passphraseRow, record{Password: old, Retired: passphrase, ChangeBegan: began}); err != nil {
 		return err
 	}
 
@@ -133,7 +159,7 @@ func (s *Store) addKeys(ctx context.Context, passphrase string, progress func(do
 			return fmt.Errorf("add a key to %s: %w", s.place(r), err)
 		}
 	}
-	return s.records.Put(passphraseRow, record{Password: passphrase, Retired: old})
+	return s.records.Put(passphraseRow, record{Password: passphrase, Retired: old, ChangeBegan: began})
 }
 
 // completeRepositories is like repositories, but fails if one is missing.
@@ -175,7 +201,8 @@ func (s *Store) deleteRetiredKeys(ctx context.Context, progress func(done, total
 			return fmt.Errorf("delete the key of an unused passphrase from %s: %w", s.place(r), err)
 		}
 	}
-	return s.records.Put(passphraseRow, record{Password: row.Password})
+	row.Retired = ""
+	return s.records.Put(passphraseRow, row)
 }
 
 // deleteKeys deletes the keys that a passphrase opens, but only after it has seen the current passphrase open another key.

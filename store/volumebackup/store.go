@@ -62,6 +62,8 @@ type Store struct {
 	records *table.Table[record]
 	setup   ratelimit.Slots[string] // by row: held while its key is made; see also changeSlot
 
+	changingPassphrase atomic.Bool
+
 	mu       sync.Mutex // guards the fields below, and the fields of repositories
 	repos    map[string]*repository
 	archived []app.VolumeBackup // as they were last listed
@@ -76,11 +78,13 @@ type record struct {
 
 	// Retired is, in passphraseRow, a passphrase whose keys have yet to be deleted.
 	Retired string `json:"retired,omitempty"`
+	// ChangeBegan is, in passphraseRow, the start of a change of passphrase whose outcome no user has been told yet.
+	ChangeBegan time.Time `json:"change_began,omitzero"`
 }
 
 const (
 	recordKind    = "backup-repositories"
-	passphraseRow = "passphrase" // only has Password and Retired
+	passphraseRow = "passphrase" // only has Password, Retired and ChangeBegan
 	changeSlot    = "change"     // in Store.setup: held while the passphrase or the location changes
 	stateDir      = "cluster"
 	projectsDir   = "projects"

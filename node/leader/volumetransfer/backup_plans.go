@@ -126,6 +126,14 @@ func (b *Backups) Problems() []app.Problem {
 		})
 	}
 
+	if began := b.repos.InterruptedChange(); !began.IsZero() {
+		all = append(all, app.Problem{
+			What: "can't tell whether you have the passphrase of the backups", Since: began, Rule: app.AlertBackup,
+			Error:   "a change was interrupted, so either the old or the new one is in use: keep both for now",
+			Command: "volumes backups passphrase --change --passphrase-file FILE", Advice: "finishes the change, with the new one in FILE",
+		})
+	}
+
 	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // the plans are from before 0.2.0
 		all = append(all, app.Problem{
 			What: "can't encrypt planned backups", Since: b.opened,

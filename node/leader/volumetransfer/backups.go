@@ -119,8 +119,12 @@ func (b *Backups) Check(ctx context.Context, scope app.BackupScope) (err error) 
 	}
 
 	maps.DeleteFunc(projects, func(project string, _ bool) bool { return !scope.Cluster && project != scope.Project })
-	if len(projects) == 0 {
+	switch {
+	case len(projects) > 0:
+	case scope.Cluster:
 		return app.Invalid("%s has no backups to check", scope)
+	default:
+		return app.Invalid("%s has no backups to check: choose another project with --project, or all with --cluster", scope)
 	}
 
 	for _, project := range slices.Sorted(maps.Keys(projects)) {
