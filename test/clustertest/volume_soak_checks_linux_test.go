@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,7 +35,12 @@ type ledger struct {
 	writes  map[string]map[string]bool        // that must be found, by APP/VOLUME
 	count   int
 	moves   int
+
+	fullDisks []numberRange // the writes that were under way while a disk was full
 }
+
+// A numberRange includes both ends.
+type numberRange struct{ first, last int64 }
 
 func newLedger(t *testing.T) *ledger {
 	return &ledger{
@@ -129,6 +135,36 @@ func (l *ledger) acknowledge(p *clustertest.Process, number string) {
 	l.count++
 }
 
+// noteFullDisk records that a disk is about to be full. Call the result once it has room again.
+func (l *ledger) noteFullDisk() (ended func()) {
+	const inFlight = 10 // the latest writes may not have reached the disk yet
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	i := len(l.fullDisks)
+	l.fullDisks = append(l.fullDisks, numberRange{l.next.Load() - inFlight, math.MaxInt64})
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.fullDisks[i].last = l.next.Load()
+	}
+}
+
+// metFullDisk reports whether a disk was full when a journal got its last number. What wasn't synced can be lost then.
+func (l *ledger) metFullDisk(dir string) bool {
+	journal, _ := os.ReadFile(filepath.Join(dir, "journal"))
+	var last int64
+	for number := range strings.FieldsSeq(string(journal)) {
+		if n, err := strconv.ParseInt(number, 10, 64); err == nil {
+			last = n
+		}
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.fullDisks, func(r numberRange) bool { return r.first <= last && last <= r.last })
+}
+
 func (l *ledger) writesSince(name string, since time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -206,7 +242,7 @@ func (s *soak) compareSnapshots() {
 		for _, image := range images {
 			for name, dir := range recordedSnapshots(image) {
 				_, before := os.Stat(dir)
-				sum, err := sumFiles(filepath.Join(dir, "data"))
+				sum, err := s.sumFiles(filepath.Join(dir, "data"))
 				if _, after := os.Stat(dir); before != nil || after != nil || recordedSnapshots(image)[name] != dir { // unmounted or deleted
 					continue
 				}
@@ -227,14 +263,14 @@ func (s *soak) compareSnapshots() {
 	}
 }
 
-// sumFiles returns a checksum of the files that appendRecord has written. The one that it replaces is never empty.
-func sumFiles(dir string) (string, error) {
+// sumFiles returns a checksum of the files that appendRecord has written. The one that it replaces is only empty after a full disk.
+func (s *soak) sumFiles(dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
 	sum := sha256.New()
 	for _, e := range entries {
 		data, readErr := os.ReadFile(filepath.Join(dir, e.Name()))
 		err = errors.Join(err, readErr)
-		if readErr == nil && e.Name() == "last" && len(data) == 0 {
+		if readErr == nil && e.Name() == "last" && len(data) == 0 && !s.ledger.metFullDisk(dir) {
 			return "", errors.New("a file that was replaced by renaming is empty")
 		}
 		fmt.Fprintf(sum, "%q %d %s", e.Name(), len(data), data)

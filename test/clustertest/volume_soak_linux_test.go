@@ -169,7 +169,12 @@ func (s *soak) harm(n *clustertest.Node) {
 			n.Start()
 		}
 	case "full disks":
-		s.repair[n] = disktest.Fill(s.t, n.DataDir, 0)
+		ended := s.ledger.noteFullDisk()
+		free := disktest.Fill(s.t, n.DataDir, 0)
+		s.repair[n] = func() {
+			free()
+			ended()
+		}
 	case "restarts":
 		n.Stop()
 	case "power losses":
