@@ -179,5 +179,5 @@ func (b *binder) planHostSwitch(m hostMount, c app.Conversion) error {
 	}
 	b.switches = append(b.switches, s)
 	b.local.carried = append(b.local.carried, s.from.Data(m.app.Name, 0))
-	return checkNoSnapshots(stored, c.Name)
+	return b.checkSnapshots(stored, c.Name)
 }

@@ -8,9 +8,12 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/apply/manifest"
 )
 
 // A copySwitch moves the content of a directory's copy into that directory.
@@ -44,7 +47,7 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 		}
 	}
 
-	if err := checkNoSnapshots(stored, u.Name()); err != nil {
+	if err := b.checkSnapshots(stored, u.Name()); err != nil {
 		return err
 	}
 
@@ -68,15 +71,26 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 	return err
 }
 
-// checkNoSnapshots returns an error if mounting the named directory in place of a volume would delete snapshots.
-func checkNoSnapshots(stored app.VolumeStatus, name string) error {
-	kept := func(s app.Snapshot) bool { return s.Kind != app.SnapshotTransient }
-	if stored.Image == nil || !slices.ContainsFunc(stored.Image.Snapshots, kept) {
+// checkSnapshots returns an error if mounting the named directory in place of a volume would delete snapshots, unless the user agrees.
+func (b *binder) checkSnapshots(stored app.VolumeStatus, name string) error {
+	if stored.Image == nil {
+		return nil
+	}
+
+	var removals []string
+	for _, s := range stored.Image.Snapshots {
+		if s.Kind != app.SnapshotTransient {
+			removals = append(removals, fmt.Sprintf("ltc volumes snapshots remove %s %s", stored.VolumeKey, s.Name))
+		}
+	}
+
+	loss := fmt.Sprintf("%s would delete %s of the volume %s", name, human.Count(len(removals), "snapshot"), stored.VolumeKey)
+	if len(removals) == 0 || (b.confirm != nil && b.confirm("Mounting "+loss+". Its current data is kept. Go on?")) {
 		return nil
 	}
 	return &Failure{
-		Kind: BadInput, Err: fmt.Errorf("mounting %s would delete the snapshots of the volume %s", name, stored.VolumeKey),
-		Hint: fmt.Sprintf("remove them first: 'ltc volumes snapshots %s' lists them", stored.VolumeKey),
+		Kind: BadInput, Err: errors.New("mounting " + loss), Details: removals,
+		Hint: "if you no longer need the earlier states, run the commands above first, or run this at a terminal, where it asks",
 	}
 }
 
@@ -158,7 +172,7 @@ func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) e
 	e.Progress.Info("Moving the volume %s into %s", s.stored.VolumeKey, s.to.Source)
 	s.from.Path = "/from"
 	s.to.Path = "/to"
-	name := app.JoinName("switch-"+s.stored.ID[:8], app.ProjectOf(s.app))
+	name := helperName(s.stored.ID, app.ProjectOf(s.app))
 	owner := fmt.Sprintf("%d:%d", s.to.Grant.UID, s.to.Grant.GID)
 	if !s.to.IsGranted() && !s.privileged {
 		owner = "65534:65534" // the machine's root has this ID in the volume, and no container can give files to it
@@ -200,6 +214,45 @@ func (e *Engine) runHelper(ctx context.Context, a app.App, resultFile string) (s
 	}
 	return t.Result, err
 }
+
+// endHelpers deletes the helper tasks that still have a volume in the projects of f, and updates state. They are left by a command
+// that was killed. If that command is alive after all, it fails, which it must: this deploy may start the services that it has stopped.
+func (e *Engine) endHelpers(ctx context.Context, f *Files, state *State) (err error) {
+	names := f.possibleHelpers(state.Volumes)
+	for _, name := range names {
+		t, err := e.Brain.Task(ctx, name)
+		if err == nil && slices.Index(t.App.Command, app.HelperProgram) == 0 {
+			e.Progress.Info("Ending the task %s, which was still copying a directory for an earlier command", name)
+			err = e.Brain.DeleteTask(ctx, name)
+		}
+		if ignoreNotFound(err) != nil {
+			return fmt.Errorf("end the task %s: %w", name, err)
+		}
+	}
+
+	if len(names) > 0 {
+		state.Volumes, err = e.Brain.Volumes(ctx)
+	}
+	return err
+}
+
+// possibleHelpers returns the users of volumes that are named like helper tasks of the projects of f.
+func (f *Files) possibleHelpers(volumes []app.VolumeStatus) (names []string) {
+	for _, v := range volumes {
+		for _, name := range v.Apps {
+			inProject := func(s manifest.Spec) bool { return app.ProjectOf(s.App.Name) == app.ProjectOf(name) }
+			if strings.HasPrefix(name, helperPrefix) && slices.ContainsFunc(f.specs, inProject) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+const helperPrefix = "switch-"
+
+// helperName returns the name of a helper task. id has at least 8 characters.
+func helperName(id, project string) string { return app.JoinName(helperPrefix+id[:8], project) }
 
 // helperApp returns the workload of a task that runs the program in cells/helper.
 func helperApp(name, cell string, mounts []app.Volume, args ...string) app.App {

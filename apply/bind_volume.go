@@ -26,7 +26,7 @@ func (t directoryTurn) key() app.VolumeKey { return (&directory{project: t.proje
 
 // helper returns the workload of a task on the directory's cell.
 func (t directoryTurn) helper(mounts []app.Volume, args ...string) app.App {
-	a := helperApp(app.JoinName("switch-"+app.NewGUID()[:8], t.project), t.cell, mounts, args...)
+	a := helperApp(helperName(app.NewGUID(), t.project), t.cell, mounts, args...)
 	a.Privileged = t.privileged
 	return a
 }

@@ -65,6 +65,7 @@ type binder struct {
 
 	clusterSettings app.VolumeSettings                // only set with cell
 	choose          func(directoryTurn) (bool, error) // for VolumeDirectories; see turnChooser
+	confirm         func(question string) bool        // nil: nobody can be asked
 
 	// Set by place:
 	declined    []string // the names of the directories that choose has left out
@@ -89,6 +90,9 @@ func (e *Engine) placeBinds(ctx context.Context, f *Files, state State, preview 
 
 	chooser := turnChooser{e, preview, map[string]int64{}}
 	b := binder{Files: f, state: state, choose: func(t directoryTurn) (bool, error) { return chooser.choose(ctx, t) }}
+	if !preview && !e.Force {
+		b.confirm = e.Ask
+	}
 	if f.source.Directories != "" && len(f.deferred) > 0 {
 		if b.cell, err = e.findLocalCell(ctx); err != nil {
 			return err
@@ -301,6 +305,8 @@ func (b *binder) tryMount(d *directory, mounted mounting) (mounting, error) {
 	case mounted.cell != "" && !slices.ContainsFunc(d.uses, func(u bindUse) bool { return !mounted.volumes[u.ReadOnly].IsGranted() }):
 		b.remind("%s stays the one that is mounted on cell %s: %s", d.Name(), mounted.cell, refusal)
 		return mounted, nil
+	case b.source.Directories == MountDirectories && b.cell != nil && b.cell.admin && mounted.cell == "":
+		return mounting{}, fail(BadInput, fmt.Errorf("can't mount %s on cell %s: %s", d.Name(), b.cell.ID, refusal))
 	case mounted.cell != "" || b.source.Directories == MountDirectories:
 		return mounting{}, &Failure{
 			Kind: BadInput, Err: fmt.Errorf("can't mount %s: %s", d.Name(), refusal),

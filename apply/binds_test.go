@@ -90,3 +90,25 @@ func TestWatchingACopyDeletesOnlyWhatWasCopied(t *testing.T) {
 		t.Errorf("got %q, want the file and then its directory", text)
 	}
 }
+
+func TestTheWayBackOnlyDeletesSnapshotsIfTheUserAgrees(t *testing.T) {
+	transient := app.Snapshot{Name: "copy", Kind: app.SnapshotTransient}
+	v := app.VolumeStatus{Image: &app.VolumeImage{Snapshots: []app.Snapshot{transient}}}
+	v.VolumeKey = app.VolumeKey{Project: "shop", Name: "data"}
+	var b binder
+	if err := b.checkSnapshots(v, "./data"); err != nil {
+		t.Errorf("with only the snapshot for its copies: %v", err)
+	}
+
+	v.Image.Snapshots = append(v.Image.Snapshots, app.Snapshot{Name: "first", Kind: app.SnapshotManual})
+	refusal, _ := errors.AsType[*Failure](b.checkSnapshots(v, "./data"))
+	if refusal == nil || strings.Join(refusal.Details, ";") != "ltc volumes snapshots remove data.shop first" {
+		t.Errorf("without a terminal: %+v", refusal)
+	}
+	for _, agrees := range []bool{false, true} {
+		b.confirm = func(string) bool { return agrees }
+		if err := b.checkSnapshots(v, "./data"); (err == nil) != agrees {
+			t.Errorf("the answer %v gives %v", agrees, err)
+		}
+	}
+}

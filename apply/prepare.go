@@ -24,6 +24,9 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	}
 
 	state, err := e.readState(ctx, f)
+	if err == nil && !o.Preview {
+		err = e.endHelpers(ctx, f, &state)
+	}
 	if err == nil {
 		err = e.placeBinds(ctx, f, state, o.Preview)
 	}

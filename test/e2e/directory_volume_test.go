@@ -2,8 +2,11 @@ package e2e
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"lattice/app"
 )
 
 // A mounted directory becomes a volume with all that is in it, stays one, and can be mounted again.
@@ -53,6 +56,21 @@ func TestDirectoryBecomesAVolume(t *testing.T) {
 	h.ltc(compose("up", "-d", "--directories", "mount")...)
 	inside("ls /data; cat /data/closed/table; echo back >/data/new", "closed link new rows more")
 	l.run("grep", "-q", "back", dir+"/data/new")
+
+	// The task of a command that was killed must not make its unfinished volume pass for the data.
+	l.run("sh", "-c", `head -c 100M /dev/urandom >"$0"; chown 4321 "$0"`, dir+"/data/large")
+	conversion := h.command(h.binary, compose("up", "-d", "--directories", "volume")...)
+	if err := conversion.Start(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, long, "the copy has begun", func() string {
+		isNew := func(v app.VolumeStatus) bool { return !v.Removing }
+		return either(slices.ContainsFunc(h.volumes(), isNew), "there is no volume")
+	})
+	conversion.Process.Kill()
+	conversion.Wait()
+	h.ltc(compose("up", "-d")...)
+	inside("cat /data/new; wc -c </data/large", "back 104857600")
 }
 
 // Once a host path and a directory of the project are volumes, nothing but the way back lets the service see the originals.
