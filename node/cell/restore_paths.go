@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
@@ -51,17 +54,40 @@ func (pr PathRestorer) Restore(ctx context.Context, plan []app.PathRestore) (mou
 		}
 	}
 
-	for _, r := range plan { // last, or the files would occupy a directory
-		for _, file := range pr.Sources[r.Project] {
-			if r.Problem != "" || !app.IsWithin(file.Path, r.Mount.Grant.Dir) {
-				continue
-			}
-			if err := pr.issuer.RestoreFile(r.Mount.Grant, file); err != nil {
+	for _, project := range slices.Sorted(maps.Keys(pr.Sources)) { // last, or the files would occupy a directory
+		for _, file := range pr.Sources[project] {
+			if err := pr.restoreSource(project, file, plan); err != nil {
 				problems = append(problems, fmt.Sprintf("%s wasn't restored: %v.", file.Path, err))
 			}
 		}
 	}
 	return mounts, slices.Compact(problems), nil
+}
+
+// restoreSource puts a file back into its project's directory. Only a mount shows that the directory was on a cell's machine, and
+// whose it was. So without one, the file goes to a directory that only root can enter.
+func (pr *PathRestorer) restoreSource(project string, file app.SourceFile, plan []app.PathRestore) error {
+	for _, r := range plan {
+		if r.Project == project && r.Problem == "" && app.IsWithin(file.Path, r.Mount.Grant.Dir) {
+			return pr.issuer.RestoreFile(r.Mount.Grant, file)
+		}
+	}
+
+	to, err := safefs.Make(dir(pr.Config, "restored-files"), 0o700)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+
+	name := path.Join(project, path.Clean("/"+file.Path))
+	if err := to.MkdirAll(path.Dir(name), 0o700); err != nil {
+		return err
+	}
+	if err := to.WriteFile(name, strings.NewReader(file.Content)); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	pr.Info("%s of the project %s is in %s.", path.Base(name), project, to.Path(path.Dir(name)))
+	return nil
 }
 
 func (pr *PathRestorer) restore(ctx context.Context, r app.PathRestore) ([]app.Volume, error) {

@@ -117,15 +117,17 @@ func TestRestoreAsAService(t *testing.T) {
 	t.Parallel()
 	m := newLab(t, "m1").host("m1").boot()
 	saveImage(t, filepath.Join(m.root, "root/box.tar"), "box:1", boxImage(t))
-	m.sh(`cd /root; ./lattice install up; ltc push box.tar
-		ltc create db cluster/box:1 --no-routes --no-check -v data:/data --stop-grace 1s -- sleep 9999
-		ltc exec db -- sh -c 'echo precious >/data/file'
+	m.write("/root/compose.yaml", `{name: shop, volumes: {data: {}},
+services: {db: {image: "cluster/box:1", user: root, init: true, command: sleep 1d, volumes: ["data:/data"]}}}`)
+	m.sh(`cd /root; ./lattice install up; ltc push box.tar; ltc compose up -d --wait
+		ltc exec db.shop -- sh -c 'echo precious >/data/file'
 		ltc volumes backups passphrase --save-to passphrase
 		ltc volumes backups location /srv/backups
 		ltc volumes backup --cluster
 		lattice uninstall --delete-data`)
 
 	has(t, m.sh("cd /root; ./lattice restore /srv/backups --passphrase-file passphrase --install"), "with 1 of 1 app")
-	has(t, m.sh("systemctl is-enabled lattice; ltc exec db -- cat /data/file"), "enabled", "precious")
-	m.sh("ltc volumes backup db; lattice uninstall --delete-data")
+	has(t, m.sh("systemctl is-enabled lattice; ltc exec db.shop -- cat /data/file"), "enabled", "precious")
+	m.sh(`cmp /root/compose.yaml /var/lib/lattice/cell/restored-files/shop/root/compose.yaml
+		ltc volumes backup db.shop; lattice uninstall --delete-data`)
 }
