@@ -54,6 +54,10 @@ type Config struct {
 	// Brains returns the brains with their protocols. It must be quick, and must not call the Scheduler.
 	Brains func() []app.Brain
 
+	// OnlyBrain returns the name of the brain if the cluster has no other, or else "". It must be quick, and must not call
+	// the Scheduler. Nil means always "".
+	OnlyBrain func() string
+
 	// Joined are the cells that were already there in the previous term. Their first appearance is no event.
 	// The scheduler owns the slice.
 	Joined []string

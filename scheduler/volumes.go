@@ -30,6 +30,13 @@ func newVolumes(s *Scheduler, settings app.VolumeSettings) (*volumes.State, *vol
 // volumeHost implements volumes.Cluster and volumes.Writer, which document its methods and the locks that their callers hold.
 type volumeHost struct{ s *Scheduler }
 
+func (h volumeHost) OnlyBrain() string {
+	if h.s.cfg.OnlyBrain == nil {
+		return ""
+	}
+	return h.s.cfg.OnlyBrain()
+}
+
 func (h volumeHost) View() volumes.View {
 	return volumes.View{
 		Apps:         h.s.apps,

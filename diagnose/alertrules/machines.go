@@ -201,6 +201,9 @@ func (d *detector) checkHosts() {
 		switch f.Rule {
 		case app.AlertDisk:
 			c.Summary = "the disk of " + name + " is nearly full"
+			if d.hasFullDisk(name) {
+				c.Summary = "the disk of " + name + " is full"
+			}
 		case app.AlertDiskFailed:
 			c.Summary = "the disk of " + name + " can't be written to"
 			c.Hold = briefHold // the cell has waited already
@@ -234,6 +237,10 @@ func (d *detector) hasFailedDisk(cell string) bool {
 	return slices.ContainsFunc(d.found, func(c Condition) bool { return c.Rule == app.AlertDiskFailed && c.Cell == cell })
 }
 
+func (d *detector) hasFullDisk(cell string) bool {
+	return slices.ContainsFunc(d.Cells, func(c app.Cell) bool { return c.ID == cell && c.DiskFault.Kind == app.DiskOutOfSpace })
+}
+
 func (d *detector) checkVolumes() {
 	for _, v := range d.Volumes {
 		key := v.VolumeKey.String()
@@ -253,6 +260,9 @@ func (d *detector) checkVolumes() {
 			if f.Rule == app.AlertCopyBehind {
 				c.Summary = "a copy of volume " + key + " is behind"
 				c.Doubtful = unknown || copyAway
+				if d.hasFullDisk(v.Cell) { // then the copy's cell isn't to blame
+					f.Fix = program + " explain " + v.Cell
+				}
 			}
 			d.addFinding(c, f)
 		}

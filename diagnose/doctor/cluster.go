@@ -114,7 +114,7 @@ func (in ClusterInput) checkCells() []app.Finding {
 		check := "cell " + c.ID
 		switch {
 		case c.State == app.CellDead:
-			fs = append(fs, broken(check, in.Program+" explain "+c.ID, "is dead, and not all of its instances have been replaced"))
+			fs = append(fs, broken(check, in.Program+" explain "+c.ID, "is dead"))
 		case c.Slow():
 			fs = append(fs, warning(check, in.Program+" explain "+c.ID, "is slow: Lattice is running there but not responding"))
 		case c.State != app.CellAlive:

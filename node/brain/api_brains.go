@@ -35,6 +35,14 @@ func (b *brain) brainsForPlans() []app.Brain {
 	return b.withProtocols(all)
 }
 
+// onlyBrain implements scheduler.Config.OnlyBrain.
+func (b *brain) onlyBrain() string {
+	if !b.quorum.Single() {
+		return ""
+	}
+	return b.node
+}
+
 func (a brainsAPI) JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.BrainJoinResponse, error) {
 	l := a.l
 	if err := l.secrets.CheckBrainToken(r.Token); err != nil {

@@ -136,6 +136,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		RestartGrace: restartGrace, MachineRuns: l.machineRuns, SeenDead: l.seenDead, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		Brains:            l.brainsForPlans,
+		OnlyBrain:         l.onlyBrain,
 		Joined:            l.joinedCells(),
 		EditedProjects:    l.editedProjects,
 		Rights:            l.directory.Resolve,

@@ -330,7 +330,8 @@ func (g VolumeGroup) MoveTarget() (string, error) {
 		return "", errors.New("no other cell supports snapshots, has room for the volume, and can run its instances")
 	}
 	g.rank(all, nil)
-	return all[0].ID, nil
+	isProtectedCopy := func(c copyCandidate) bool { return c.current && g.staysProtected(c.ID) }
+	return all[max(0, slices.IndexFunc(all, isProtectedCopy))].ID, nil
 }
 
 // OnwardTarget returns the cell to which the group should move because its instances don't fit where it has failed over, or "".

@@ -125,6 +125,11 @@ func (g VolumeGroup) isUsable(cell string) bool {
 	return !g.Cells[cell].Draining && g.canRun(g.Cells[cell])
 }
 
+// staysProtected reports whether the group keeps any automatic failover once it's on a cell.
+func (g VolumeGroup) staysProtected(cell string) bool {
+	return !g.AutoFailover || !g.Cells[cell].HasOnlyBrain
+}
+
 // failoverTarget returns the best of the cells with a complete copy. Room only decides between copies that are about equally new,
 // because the group can move on afterwards without a loss.
 func (g VolumeGroup) failoverTarget(cells []string) string {
@@ -132,7 +137,9 @@ func (g VolumeGroup) failoverTarget(cells []string) string {
 		return cmp.Or(preferring(g.isUsable(a), g.isUsable(b)), preferring(g.isRecent(a), g.isRecent(b)),
 			preferring(g.newestSet(a).ofEpoch, g.newestSet(b).ofEpoch))
 	}
-	byAge := func(a, b string) int { return cmp.Or(compareSets(g.newestSet(a), g.newestSet(b)), g.scatter(a, b)) }
+	byAge := func(a, b string) int {
+		return cmp.Or(compareSets(g.newestSet(a), g.newestSet(b)), preferring(g.staysProtected(a), g.staysProtected(b)), g.scatter(a, b))
+	}
 	newest := slices.MinFunc(cells, func(a, b string) int { return cmp.Or(byRules(a, b), byAge(a, b)) })
 
 	startsAtOnce := func(cell string) bool {

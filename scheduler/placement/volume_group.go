@@ -48,6 +48,7 @@ type VolumeCell struct {
 	Gone       bool      // dead, or with a broken disk, for so long that the cell's copies are replaced
 
 	IncomingBytes int64 // the sum of VolumeGroup.MissingBytes for the copies that the cell has been given
+	HasOnlyBrain  bool  // its machine runs the cluster's only brain, so volumes can't fail over from it
 }
 
 // isUp reports whether the cell is alive, has said which volumes it has, and its disk isn't broken.

@@ -278,6 +278,29 @@ func TestFailoverPrefersACellWithRoom(t *testing.T) {
 	}
 }
 
+func TestVolumesAvoidTheOnlyBrain(t *testing.T) {
+	for _, pair := range [][2]string{{"b", "c"}, {"c", "b"}} {
+		brain, other := pair[0], pair[1]
+		s := newScene()
+		s.AutoFailover = true
+		s.copyOn("b", taken(1))
+		s.copyOn("c", taken(1))
+		s.cell(brain, func(c *placement.VolumeCell) { c.HasOnlyBrain = true })
+		if to, err := s.MoveTarget(); to != other {
+			t.Errorf("with the brain on %s, a move goes to %q (%v)", brain, to, err)
+		}
+
+		s.kill("a")
+		if f, err := s.PlanFailover(""); f.To != other {
+			t.Errorf("with the brain on %s, a failover goes to %q (%v)", brain, f.To, err)
+		}
+		s.copyOn(brain, taken(0))
+		if f, err := s.PlanFailover(""); f.To != brain {
+			t.Errorf("with a newer copy beside the brain on %s, a failover goes to %q (%v)", brain, f.To, err)
+		}
+	}
+}
+
 func TestCatchUp(t *testing.T) {
 	for name, tc := range map[string]struct {
 		on   map[string]app.VolumeImage

@@ -227,9 +227,10 @@ func (s *State) isUnplaced(g *group) bool {
 // volumeCellStates returns all cells with their reports.
 func (s *State) volumeCellStates() map[string]placement.VolumeCell {
 	cells := make(map[string]placement.VolumeCell, len(s.view().Cells))
+	onlyBrain := s.cluster.OnlyBrain()
 	for _, c := range s.cluster.Cells() {
 		heard := s.view().ReportedAt[c.ID]
-		cell := placement.VolumeCell{Cell: c, Report: s.view().Reports[c.ID], ReportedAt: heard}
+		cell := placement.VolumeCell{Cell: c, Report: s.view().Reports[c.ID], ReportedAt: heard, HasOnlyBrain: c.ID == onlyBrain}
 		patience := 2 * s.view().RestartGrace
 		if c.State == app.CellDead {
 			cell.Gone = time.Since(cmp.Or(heard, s.view().TermStart)) >= patience

@@ -35,6 +35,8 @@ type Cluster interface {
 	View() View
 	// StoreID returns the ID of the store.
 	StoreID() string
+	// OnlyBrain returns the name of the brain if the cluster has no other, or else "".
+	OnlyBrain() string
 	// Cells returns all cells as seen by the planner, including missing cells that are still in use.
 	Cells() []app.Cell
 

@@ -199,6 +199,9 @@ func (s *State) volumeProblem(v placement.Volume, g *group, cells map[string]pla
 		return "it can't fail over by itself, because a service that uses it mounts files from its machine: " +
 			"for a Compose service, " + app.ConversionAdvice("ltc", app.ProjectOf(v.Owner()))
 	case g.autoFailover && len(v.Witnesses) == 0 && countCopyCells(cells, v.Cell) < 2:
+		if absent := firstAbsentCell(cells); absent != "" {
+			return "it can't fail over by itself, because that needs three cells, and cell " + absent + " is down: bring it back, or add one"
+		}
 		return "it can't fail over by itself, because that needs three cells that support snapshots: add one. " +
 			"If a machine only runs a brain, 'sudo lattice install up' there adds a cell, and 'ltc cell drain CELL' keeps apps off it"
 	case g.autoFailover:
@@ -234,6 +237,16 @@ func countCopyCells(cells map[string]placement.VolumeCell, primary string) (n in
 		}
 	}
 	return n
+}
+
+// firstAbsentCell returns the lowest ID of the cells that aren't alive, or "".
+func firstAbsentCell(cells map[string]placement.VolumeCell) (first string) {
+	for id, c := range cells {
+		if c.State != app.CellAlive && (first == "" || id < first) {
+			first = id
+		}
+	}
+	return first
 }
 
 // diskAdvice says what becomes of a volume with copies that its cell can't write, or returns "" for any other volume.
