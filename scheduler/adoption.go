@@ -22,6 +22,7 @@ import (
 // Strays that can't be adopted are skipped, with app.ErrExists if a task is involved and the name is taken, or with
 // app.ErrConflict if they don't have the current data. The error is app.ErrNotFound if there are no strays.
 func (s *Scheduler) Adopt(ctx context.Context, name string) (adopted []app.Instance, err error) {
+	s.awaitStrays(ctx)
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	defer s.planRequested.Notify()

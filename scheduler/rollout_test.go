@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
@@ -327,6 +328,33 @@ func TestAdoptAndDiscardStrays(t *testing.T) {
 	if _, err := s.Adopt(ctx, "web"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("adopt again: %v, want ErrNotFound", err)
 	}
+}
+
+// A cell's first report can be from before it has heard of the restored brain.
+func TestAdoptWaitsUntilTheCellKnowsItsStrays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 2048)), time.Minute)
+		synctest.Wait()
+		adopted := make(chan error)
+		go func() {
+			_, err := s.Adopt(asAdmin(t), "")
+			adopted <- err
+		}()
+
+		old := webApp(1)
+		old.Revision = 4
+		for _, isStray := range []bool{false, true} {
+			time.Sleep(time.Second)
+			in := app.Instance{ID: "old", App: "web", Revision: 4, Cell: "a", State: app.Running, Stray: isStray}
+			r := wire.CellReport{Cell: "a", Instances: []app.Instance{in}, Strays: []wire.Assignment{{ID: "old", App: old}}}
+			if err := s.Report(r); err != nil {
+				t.Error(err)
+			}
+		}
+		if err := <-adopted; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A revision that never became healthy is not a target for a rollback.

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
+	"lattice/internal/backoff"
 	"lattice/scheduler/volumes"
 )
 
@@ -31,6 +33,41 @@ func (s *Scheduler) Strays() []app.Instance {
 		return cmp.Or(strings.Compare(a.Cell, b.Cell), strings.Compare(a.ID, b.ID))
 	})
 	return strays
+}
+
+// straysWait is how long a command waits for cells to say which of their instances are strays.
+const straysWait = 10 * time.Second
+
+// awaitStrays lets the cells of a brain that has just started catch up. Otherwise an 'adopt' right after a restore finds nothing.
+func (s *Scheduler) awaitStrays(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, straysWait)
+	defer cancel()
+
+	for time.Since(s.started) < s.cfg.RestartGrace && s.mayLackStrays() {
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// mayLackStrays reports whether a cell has yet to report, or to compare an instance with this brain's desired state. Once it has,
+// an instance without a placement is either a stray or stopping.
+func (s *Scheduler) mayLackStrays() bool {
+	if len(s.CellsWithoutReport()) > 0 {
+		return true
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	isUndecided := func(in app.Instance) bool { return s.placements[in.ID] == nil && in.Task == nil && !in.Stray && !in.Stopping }
+	for id, c := range s.knownCells {
+		r, heard := s.reports[id]
+		if c.State == app.CellAlive && (!heard || slices.ContainsFunc(r.Instances, isUndecided)) {
+			return true
+		}
+	}
+	return false
 }
 
 // selectStrays returns the strays of an app, or all strays if name is empty. The error is
@@ -60,7 +97,8 @@ func (s *Scheduler) StrayAssignments() map[string]wire.Assignment {
 }
 
 // Discard stops the strays of an app, or all strays if name is empty, and returns the affected instances.
-func (s *Scheduler) Discard(_ context.Context, name string) ([]app.Instance, error) {
+func (s *Scheduler) Discard(ctx context.Context, name string) ([]app.Instance, error) {
+	s.awaitStrays(ctx)
 	strays, err := s.selectStrays(name)
 	if err != nil {
 		return nil, err
