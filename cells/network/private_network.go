@@ -110,7 +110,7 @@ func (n *Network) savePrivateNetwork(p cells.PrivateNetwork) {
 	if err == nil {
 		err = atomicfile.WriteFileNoSync(filepath.Join(n.cfg.Dir, privateFile), b)
 	}
-	if err != nil && !n.unsaved {
+	if err != nil {
 		n.log.Error("can't save the private network: after a restart without the brain, an older one would be used", "err", err)
 	}
 	n.unsaved = err != nil
