@@ -60,7 +60,9 @@ func (s *Scheduler) mayLackStrays() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	isUndecided := func(in app.Instance) bool { return s.placements[in.ID] == nil && in.Task == nil && !in.Stray && !in.Stopping }
+	isUndecided := func(in app.Instance) bool {
+		return s.placements[in.ID] == nil && in.Task == nil && !in.Stray && !in.Stopping
+	}
 	for id, c := range s.knownCells {
 		r, heard := s.reports[id]
 		if c.State == app.CellAlive && (!heard || slices.ContainsFunc(r.Instances, isUndecided)) {
