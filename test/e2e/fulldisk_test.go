@@ -174,6 +174,8 @@ func TestFullDiskAtACell(t *testing.T) {
 	}
 
 	// A restart finds what runs, though it can't write, not even a file that is out of date.
+	resumeBrain := brain.procs[0].stall() // or it would replace the instances if the restart took a few seconds
+	defer resumeBrain()
 	cell.kill()
 	joined, err := os.OpenFile(filepath.Join(d.dir, "cell", "join.json"), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
@@ -184,6 +186,8 @@ func TestFullDiskAtACell(t *testing.T) {
 	joined.Close()
 	d.fill()
 	cell = c1.start("cell")
+	c1.waitLog(cell, long, "using cached routes")
+	resumeBrain()
 	c1.waitReady(cell)
 
 	eventually(t, long, "the first is still known", func() string {
