@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -177,7 +178,15 @@ func (s *site) reaches(other *site, timeout time.Duration) error {
 	check(s.cell.t, onDescriptor(u.(*net.UDPConn), func(fd int) error {
 		return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_DO)
 	}))
-	return exchange(u, make([]byte, s.fitMTU()-28), timeout)
+
+	// The tunnel may drop a datagram, like any network, and nothing but its sender repeats it.
+	datagram := make([]byte, s.fitMTU()-28)
+	for deadline := time.Now().Add(timeout); ; {
+		err := exchange(u, datagram, time.Second)
+		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 func TestTunnel(t *testing.T) {
