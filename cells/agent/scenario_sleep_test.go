@@ -68,17 +68,17 @@ func TestRequestIsAnsweredWhileTheInstanceFallsAsleep(t *testing.T) {
 }
 
 func TestWhatIsInUseStaysAwake(t *testing.T) {
-	// Each use lasts for three times the idle time.
+	const duration = 3*idleTime + idleTime/2 // it must not end at the very moment at which the cell looks for open connections
 	for name, use := range map[string]func(*placement){
-		"open request": func(p *placement) { p.must(<-p.request(fmt.Sprint("/sleep/", 3*idleTime))) },
+		"open request": func(p *placement) { p.must(<-p.request(fmt.Sprint("/sleep/", duration))) },
 		"session": func(p *placement) {
 			done, err := p.agent.KeepAwake(p.Context(), p.status().GUID)
 			p.must(err)
-			time.Sleep(3 * idleTime)
+			time.Sleep(duration)
 			done()
 		},
 		"CPU": func(p *placement) {
-			ctx, cancel := context.WithTimeout(p.Context(), 3*idleTime)
+			ctx, cancel := context.WithTimeout(p.Context(), duration)
 			defer cancel()
 			process := p.process()
 			go func() {

@@ -49,7 +49,7 @@ func (h *host) waitLog(p *proc, limit time.Duration, words string) {
 		if strings.Contains(string(b), words) {
 			return ""
 		}
-		return string(tail(b, 2000))
+		return "its log: " + string(tail(b, 2000))
 	})
 }
 
