@@ -48,6 +48,7 @@ var recordRules = map[string]recordRule{
 	"deploys":            {rights: "its user's in one project, at each request", leaving: "it fails, and is reverted"},
 	"image-grants":       {rights: "an admin's if one has chosen the registry, or else its projects'", leaving: "it stays"},
 	"logins":             {rights: "its user's, at each request", leaving: "it ends"},
+	"named-tokens":       {rights: "at most its user's, at each request", leaving: "it is deleted"},
 	"project-image-tags": {rights: "its project's; its builder can use it in others", leaving: "it stays in its project"},
 	"records/app":        {rights: "its processes follow web as the user who has changed that", leaving: "they follow as the project"},
 	"records/fresh":      {rights: "none", leaving: "it expires, or is deleted before the name is used again"},

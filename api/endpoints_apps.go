@@ -12,7 +12,7 @@ import (
 var (
 	CreateApp = declare[app.App, app.App]("apps.createApp", "POST /apps", Operation{
 		Role: Editors, Scope: ByBody, Deploys: true, Audit: OwnEvent, Status: http.StatusCreated, Params: []Param{pullCredentials},
-		Summary: "Create an app. It gets one instance and 128 MiB of memory unless the request says otherwise. The instances start after the " +
+		Summary: "Create an app. It gets one instance and no memory limit unless the request says otherwise. The instances start after the " +
 			"response.",
 		Returns: "The new app, with its defaults.",
 	}).naming(func(r app.App) Subjects { return creates(r.Name) })

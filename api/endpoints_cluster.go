@@ -45,6 +45,32 @@ var (
 	DryRunChangeUser = dryRunOf[NewUser](ChangeUser)
 	DryRunRemoveUser = dryRunOf[RemovedUser](RemoveUser)
 
+	Invite = declare[InvitationRequest, Invitation]("users.invite", "POST /invitations", Operation{
+		Role: Admins, Scope: WholeCluster, Status: http.StatusCreated,
+		Summary: "Invite a user", Returns: "The invitation, which works once, for a week.",
+	})
+	AcceptInvitation = declare[Acceptance, NewUser]("users.acceptInvitation", "POST /invitations/accept", Operation{
+		Role: Anyone, Scope: WholeCluster, Audit: OwnEvent,
+		Summary: "Accept an invitation", Returns: "The user with their token.",
+	})
+	ChangeAccount = declare[AccountChange, NewUser]("users.changeAccount", "PUT /account", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "Change the caller's own password or token. This ends their sessions and streams.",
+		Returns: "The user, with their token if it is new.",
+	})
+	ListNamedTokens = declare[None, []app.NamedToken]("users.listNamedTokens", "GET /named-tokens", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "List named tokens", Returns: "All tokens for admins, and their own for other users, without secrets.",
+	})
+	AddNamedToken = declare[NamedTokenRequest, NewNamedToken]("users.addNamedToken", "POST /named-tokens", Operation{
+		Role: Viewers, Scope: NoProject, Status: http.StatusCreated,
+		Summary: "Create a named token for the caller", Returns: "The token with its secret.",
+	})
+	RemoveNamedToken = declare[None, None]("users.removeNamedToken", "DELETE /named-tokens/:id", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "Remove a named token. This ends its sessions and streams, and what it has set up.", Returns: "The token was removed.",
+	})
+
 	ListSSHKeys = declare[None, []SSHKey]("users.listSSHKeys", "GET /ssh-keys", Operation{
 		Role: Editors, Scope: NoProject,
 		Summary: "List SSH keys", Returns: "All keys for admins, and their own keys for editors.",
@@ -73,6 +99,19 @@ var (
 		Role: Viewers, Scope: NoProject, Deploys: true,
 		Summary: "Get the brain's version and addresses", Returns: "Information about the brain.",
 	})
+	GetSettings = declare[None, Settings]("cluster.getSettings", "GET /settings", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "Get the settings that can be changed while the cluster runs", Returns: "The settings in force.",
+	})
+	ChangeSettings = declare[Settings, Settings]("cluster.changeSettings", "PATCH /settings", Operation{
+		Role: Admins, Scope: WholeCluster, Status: http.StatusAccepted,
+		Summary: "Change the domain or the ACME settings. The leader then restarts its work, which interrupts deploys, backups and sessions.",
+		Returns: "All settings, which are stored, and in force within seconds.",
+	})
+	ListHosts = declare[None, []app.RoutedHost]("cluster.listHosts", "GET /hosts", Operation{
+		Role: Viewers, Scope: ByFilter,
+		Summary: "List the host names of apps, with their certificates", Returns: "An entry for each app and host, sorted by app.",
+	}).filtered(byName(func(h app.RoutedHost) string { return h.App }))
 	ListProjects = declare[None, []app.Project]("cluster.listProjects", "GET /projects", Operation{
 		Role: Viewers, Scope: ByFilter, Deploys: true,
 		Summary: "List projects", Returns: "The projects that have apps or settings.",

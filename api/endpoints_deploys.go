@@ -21,6 +21,17 @@ var (
 		Summary: "Deploy a Compose file or other files. The brain runs the engine of `ltc apply` on them.",
 		Returns: "The deploy, which goes on in the background.",
 	}).naming(func(r app.DeployRequest) Subjects { return worksIn(r.Project) })
+	UploadDeploy = declare[None, app.Deploy]("logs.uploadDeploy", "POST /deploys/upload", Operation{
+		Role: Editors, Scope: ByHandler, Status: http.StatusAccepted, Consumes: "application/gzip",
+		OwnCheck: "As for git push, the project depends on what has been deployed before.",
+		Summary:  "Deploy a directory as `git push` would. The body is a gzipped tar archive.",
+		Returns:  "The deploy, once it has received the files or has ended. It continues in the background.",
+		Params: []Param{
+			param[string](InQuery, "name", "NAME or PROJECT/NAME, as at the end of the URL of a Git remote."),
+			param[bool](InQuery, "compose", "The files are a Compose project, which gets a project of its own unless `name` has one."),
+			param[bool](InQuery, "reset", "Undo the settings that were made by hand."),
+		},
+	})
 	PlanDeploy = declare[app.DeployRequest, app.DeployPlan]("logs.planDeploy", "POST /deploys/plan", Operation{
 		Role: Editors, Scope: ByBody, Audit: Unaudited,
 		Summary: "Find out what a deploy would do", Returns: "The plan, or what is wrong with the files.",

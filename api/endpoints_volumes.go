@@ -79,6 +79,16 @@ var (
 			OwnCheck: "Only the list of backups has their projects, and it is too slow to read twice.",
 			Summary:  "Restore a volume from a backup", Returns: "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
 		}).naming(func(r VolumeRestoreRequest) Subjects { return volumeNamed(r.Volume) })
+	ImportVolume = declare[None, app.VolumeProgress]("volumes.importVolume", "PUT /volume-imports/:name", Operation{
+		Role: Editors, Scope: ByName, Consumes: "application/gzip",
+		Summary: "Make a volume from a gzipped tar archive. The name is the NAME.PROJECT of a project's volume, or an app's name.",
+		Returns: "The volume's cell, and the name under which a replaced volume is kept.",
+		Params: []Param{
+			param[string](InQuery, "volume", "NAME/INDEX, for the volume of an app's instance."),
+			param[string](InQuery, "cell", "Where the volume goes. By default, where it is, or where the project's other volumes are."),
+			param[bool](InQuery, "replace", "Set an existing volume aside, as a restore does. Otherwise the error is `exists`."),
+		},
+	})
 	UndoRestore = declare[VolumeUndoRequest, app.VolumeProgress]("volumes.undoRestore", "POST /volumes/:id/undo-restore", Operation{
 		Role: Editors, Scope: ByVolume, Produces: JSONLines,
 		Summary: "Put a volume that a restore has replaced back in its place",

@@ -119,7 +119,7 @@ func TestAudit(t *testing.T) {
 		{"DELETE", "/api/v1/cells/c/drain", userToken, "", "admin"},
 		{"DELETE", "/api/v1/cells/c/drain", "cell:c", "", "cell c"},
 		{"DELETE", "/api/v1/tokens/abc", userToken, "audit.request by admin: DELETE /api/v1/tokens/abc", ""},
-		{"POST", "/api/v1/cells/c2/revoke", userToken, "cell.revoked by admin: it is put out of the cluster", ""},
+		{"POST", "/api/v1/cells/c2/revoke", userToken, "cell.revoked by admin: it was removed from the cluster", ""},
 	} {
 		seen = ""
 		body := io.Reader(http.NoBody)

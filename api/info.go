@@ -12,6 +12,10 @@ type Info struct {
 	Cluster   string `json:"cluster"`             // ID of the store
 	SSH       *SSH   `json:"ssh,omitempty"`
 
+	APIURL          string   `json:"api_url,omitempty"`          // https://IP:PORT, at which other machines reach the API
+	DashboardURL    string   `json:"dashboard_url,omitempty"`    // has a certificate from ACME or a file; empty: there is none
+	RouterAddresses []string `json:"router_addresses,omitempty"` // the IP addresses that the host names of apps should resolve to
+
 	// Protocol is the protocol number of the brain's version. Version 0.2.0 omits this field.
 	Protocol app.PeerProtocol `json:"protocol,omitempty"`
 
@@ -32,3 +36,7 @@ type SSH struct {
 	HostKey     string `json:"host_key"`    // as in a known_hosts file, without the host
 	Fingerprint string `json:"fingerprint"` // of the host key: SHA256:…
 }
+
+// Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, acme-url, acme-email, acme-ca,
+// acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.
+type Settings map[string]string

@@ -155,7 +155,7 @@ paths:
       operationId: createApp
       summary: Create an app
       description: |-
-        It gets one instance and 128 MiB of memory unless the request says otherwise. The instances start after the response.
+        It gets one instance and no memory limit unless the request says otherwise. The instances start after the response.
 
         For editors and admins.
       x-role: editor
@@ -2095,6 +2095,160 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /invitations:
+    post:
+      tags: [users]
+      operationId: invite
+      summary: Invite a user
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/InvitationRequest'}
+      responses:
+        "201":
+          description: The invitation, which works once, for a week.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Invitation'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /invitations/accept:
+    post:
+      tags: [users]
+      operationId: acceptInvitation
+      summary: Accept an invitation
+      description: Needs no authentication.
+      x-role: public
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Acceptance'}
+      responses:
+        "200":
+          description: The user with their token.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NewUser'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /account:
+    put:
+      tags: [users]
+      operationId: changeAccount
+      summary: Change the caller's own password or token
+      description: |-
+        This ends their sessions and streams.
+
+        For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AccountChange'}
+      responses:
+        "200":
+          description: The user, with their token if it is new.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NewUser'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /named-tokens:
+    get:
+      tags: [users]
+      operationId: listNamedTokens
+      summary: List named tokens
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: All tokens for admins, and their own for other users, without secrets.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/NamedToken'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      tags: [users]
+      operationId: addNamedToken
+      summary: Create a named token for the caller
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/NamedTokenRequest'}
+      responses:
+        "201":
+          description: The token with its secret.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NewNamedToken'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /named-tokens/{id}:
+    delete:
+      tags: [users]
+      operationId: removeNamedToken
+      summary: Remove a named token
+      description: |-
+        This ends its sessions and streams, and what it has set up.
+
+        For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The token's ID.
+          schema: {type: string}
+      responses:
+        "204":
+          description: The token was removed.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /ssh-keys:
     get:
       tags: [users]
@@ -2526,6 +2680,54 @@ paths:
           description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
           content:
             application/x-ndjson:
+              schema: {$ref: '#/components/schemas/VolumeProgress'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /volume-imports/{name}:
+    put:
+      tags: [volumes]
+      operationId: importVolume
+      summary: Make a volume from a gzipped tar archive
+      description: |-
+        The name is the NAME.PROJECT of a project's volume, or an app's name.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+        - name: cell
+          in: query
+          description: Where the volume goes. By default, where it is, or where the project's other volumes are.
+          schema: {type: string}
+        - name: replace
+          in: query
+          description: Set an existing volume aside, as a restore does. Otherwise the error is `exists`.
+          schema: {type: boolean}
+        - name: volume
+          in: query
+          description: NAME/INDEX, for the volume of an app's instance.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/gzip:
+            schema: {type: string, format: binary}
+      responses:
+        "200":
+          description: The volume's cell, and the name under which a replaced volume is kept.
+          content:
+            application/json:
               schema: {$ref: '#/components/schemas/VolumeProgress'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "401": {$ref: '#/components/responses/Unauthorized'}
@@ -3243,6 +3445,49 @@ paths:
       responses:
         "202":
           description: The deploy, which goes on in the background.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Deploy'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /deploys/upload:
+    post:
+      tags: [logs]
+      operationId: uploadDeploy
+      summary: Deploy a directory as `git push` would
+      description: |-
+        The body is a gzipped tar archive.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: compose
+          in: query
+          description: The files are a Compose project, which gets a project of its own unless `name` has one.
+          schema: {type: boolean}
+        - name: name
+          in: query
+          description: NAME or PROJECT/NAME, as at the end of the URL of a Git remote.
+          schema: {type: string}
+        - name: reset
+          in: query
+          description: Undo the settings that were made by hand.
+          schema: {type: boolean}
+      requestBody:
+        required: true
+        content:
+          application/gzip:
+            schema: {type: string, format: binary}
+      responses:
+        "202":
+          description: The deploy, once it has received the files or has ended. It continues in the background.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Deploy'}
@@ -4142,6 +4387,71 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /settings:
+    get:
+      tags: [cluster]
+      operationId: getSettings
+      summary: Get the settings that can be changed while the cluster runs
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      responses:
+        "200":
+          description: The settings in force.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Settings'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      tags: [cluster]
+      operationId: changeSettings
+      summary: Change the domain or the ACME settings
+      description: |-
+        The leader then restarts its work, which interrupts deploys, backups and sessions.
+
+        For admins.
+      x-role: admin
+      security:
+        - token: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Settings'}
+      responses:
+        "202":
+          description: All settings, which are stored, and in force within seconds.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Settings'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /hosts:
+    get:
+      tags: [cluster]
+      operationId: listHosts
+      summary: List the host names of apps, with their certificates
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: An entry for each app and host, sorted by app.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/RoutedHost'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
   /domains:
     get:
       tags: [cluster]
@@ -4987,7 +5297,7 @@ components:
     joinToken:
       type: http
       scheme: bearer
-      description: A join token from `ltc token create`. It only allows cells to join.
+      description: A join token from `ltc cell token`. It only allows cells to join.
     cellCertificate:
       type: mutualTLS
       description: The client certificate that a cell gets when it joins. It is only valid for paths with that cell's ID.
@@ -5112,6 +5422,16 @@ components:
         pending:
           description: 'for present: the name servers don''t have the record yet, so ask again.'
           type: boolean
+    Acceptance:
+      description: An Acceptance accepts an Invitation.
+      type: object
+      properties:
+        code:
+          description: the invitation's.
+          type: string
+        password:
+          description: 'for the dashboard; empty: none yet.'
+          type: string
     AccessRules:
       description: AccessRules apply to all HTTP routes of an app, including routes added later. The rules protect the content of the app's image, so they are part of the revision. The zero value has no rules.
       type: object
@@ -5125,6 +5445,19 @@ components:
           type: boolean
         hsts:
           description: '`hsts` is the value of the Strict-Transport-Security response header. If empty, the app''s own header is kept.'
+          type: string
+    AccountChange:
+      description: An AccountChange changes the caller's own password or token. It sets exactly one of `password` and `new_token`.
+      type: object
+      properties:
+        password:
+          description: the new password.
+          type: string
+        new_token:
+          description: replace the token.
+          type: boolean
+        current_password:
+          description: needed in a browser's session, if the user has a password.
           type: string
     Alert:
       description: An Alert is something that needs a person's attention.
@@ -6697,6 +7030,33 @@ components:
         certificate:
           description: in the response.
           type: string
+    CertificateSettings:
+      description: CertificateSettings are the cluster's settings for the certificates of routers.
+      type: object
+      properties:
+        acme_url:
+          description: 'of the ACME directory; empty: no ACME.'
+          type: string
+        acme_email:
+          description: for the account.
+          type: string
+        acme_roots:
+          description: 'the CAs to trust for ACMEURL, in PEM; empty: the machine''s.'
+          type: string
+        dns_challenge:
+          description: the leader adds DNS records.
+          type: boolean
+    CertificateSource:
+      description: |-
+        A CertificateSource says where the certificate for a host comes from.
+
+        - `file`: the user's own.
+        - `acme`: requested with the first visit.
+        - `lattice`: from the cluster's CA, which browsers don't trust by default.
+        - `none`: no certificate matches the host.
+        - `off`: the router doesn't serve HTTPS.
+      type: string
+      enum: [file, acme, lattice, none, "off"]
     Change:
       description: A Change is a setting in which two apps differ. The texts never contain secrets.
       type: object
@@ -7400,7 +7760,7 @@ components:
       description: |-
         A DeployTrigger says how a Deploy was started.
 
-        - `push`: git push.
+        - `push`: git push or ltc deploy.
         - `git`: a new commit on a branch that is followed.
         - `api`: a DeployRequest, such as the dashboard sends.
         - `up`: ltc compose up.
@@ -7982,6 +8342,19 @@ components:
           description: in addition to the app's.
           type: object
           additionalProperties: {type: string}
+    HostCertificate:
+      description: A HostCertificate describes the certificate that the leader's router has for a host.
+      type: object
+      required: [source]
+      properties:
+        source: {$ref: '#/components/schemas/CertificateSource'}
+        expires_at:
+          description: zero for Lattice's own, and until the ACME CA has issued one.
+          type: string
+          format: date-time
+        error:
+          description: why the last request to the ACME CA failed.
+          type: string
     HostPath:
       description: A HostPath records that a project has data at a path on a cell's machine. The record is stored with the first placement that can write there, and outlasts the app, so that the next version finds the data even after a rename.
       type: object
@@ -8185,6 +8558,16 @@ components:
           description: ID of the store.
           type: string
         ssh: {$ref: '#/components/schemas/SSH'}
+        api_url:
+          description: https://IP:PORT, at which other machines reach the API.
+          type: string
+        dashboard_url:
+          description: 'has a certificate from ACME or a file; empty: there is none.'
+          type: string
+        router_addresses:
+          description: the IP addresses that the host names of apps should resolve to.
+          type: array
+          items: {type: string}
         protocol:
           description: '`protocol` is the protocol number of the brain''s version. `version` 0.2.0 omits this field.'
           $ref: '#/components/schemas/PeerProtocol'
@@ -8352,6 +8735,62 @@ components:
         task:
           description: set if this is an attempt of the task named `app`.
           $ref: '#/components/schemas/AttemptStatus'
+    Invitation:
+      description: An Invitation lets somebody become a user, once. It works in 'ltc login', and at DASHBOARD/#invite=CODE.
+      type: object
+      required: [name, role, password, created_at, changed_at, code]
+      properties:
+        id:
+          description: never reused, even if the name is.
+          type: string
+        name:
+          description: The name.
+          type: string
+        role:
+          description: admin, editor or viewer.
+          type: string
+        projects:
+          description: 'the only projects that the user has access to; empty: all.'
+          type: array
+          items: {type: string}
+        password:
+          description: has a password, not only a token.
+          type: boolean
+        created_at:
+          description: When it was created.
+          type: string
+          format: date-time
+        changed_at:
+          description: last change of password, token or rights.
+          type: string
+          format: date-time
+        invited_until:
+          description: when the user's unused invitation expires.
+          type: string
+          format: date-time
+        pending:
+          description: the user has yet to accept an invitation, and can't log in.
+          type: boolean
+        code:
+          description: a secret, with the hash of the brain's CA, as in a token.
+          type: string
+    InvitationRequest:
+      description: An InvitationRequest invites a new user, or an existing one again.
+      type: object
+      properties:
+        name:
+          description: The name.
+          type: string
+        role:
+          description: 'admin, editor or viewer; empty: viewer, or editor with `projects`.'
+          type: string
+        projects:
+          description: as in UserStatus.
+          type: array
+          items: {type: string}
+        reset:
+          description: the user exists, and accepting replaces their token and password.
+          type: boolean
     JoinRequest:
       description: A JoinRequest asks to admit a cell to the cluster.
       type: object
@@ -9230,12 +9669,15 @@ components:
           type: array
           items: {type: string}
         expires_at:
-          description: When it expires.
+          description: 'of the session or the named token; the zero time: never.'
           type: string
           format: date-time
         token:
           description: the session's bearer token; only in the response to a login.
           type: string
+        password:
+          description: the user has a password.
+          type: boolean
     MachineLoss:
       description: A MachineLoss describes the consequences if a machine died now. An app with other instances is only listed, as APP/INDEX, if that instance wouldn't come back by itself.
       type: object
@@ -9330,6 +9772,56 @@ components:
           description: of an app, oldest first.
           type: array
           items: {$ref: '#/components/schemas/MetricsDeploy'}
+    NamedToken:
+      description: A NamedToken is an additional token of a user, such as one for CI. It is a principal of its own, called USER/NAME, so that nothing it sets up has more rights than the token, or outlasts it. It never has more rights than its user has now, and is at most an editor, because an admin could create other credentials.
+      type: object
+      required: [id, name, user, user_id, created_at]
+      properties:
+        id:
+          description: random and never reused.
+          type: string
+        name:
+          description: unique among the user's tokens.
+          type: string
+        user:
+          description: the user's name; admin for the admin token.
+          type: string
+        user_id:
+          description: tells the user from a later one of the same name.
+          type: string
+        role:
+          description: 'editor or viewer; empty: the user''s, but at most editor.'
+          $ref: '#/components/schemas/Role'
+        projects:
+          description: 'the only projects that it has access to; empty: the user''s.'
+          type: array
+          items: {type: string}
+        created_at:
+          description: When it was created.
+          type: string
+          format: date-time
+        expires_at:
+          description: 'zero: never.'
+          type: string
+          format: date-time
+    NamedTokenRequest:
+      description: A NamedTokenRequest creates a named token for the caller.
+      type: object
+      properties:
+        name:
+          description: The name.
+          type: string
+        role:
+          description: 'editor or viewer; empty: the caller''s, but at most editor.'
+          $ref: '#/components/schemas/Role'
+        projects:
+          description: 'the only projects that it has access to; empty: the caller''s.'
+          type: array
+          items: {type: string}
+        ttl:
+          description: 'how long it works; 0: until it is removed.'
+          type: string
+          examples: [1m30s]
     NetworkPeer:
       description: A NetworkPeer is a cell that others connect to.
       type: object
@@ -9393,6 +9885,41 @@ components:
         token:
           description: the secret.
           type: string
+    NewNamedToken:
+      description: A NewNamedToken is a named token with its secret, which can't be retrieved again.
+      type: object
+      required: [id, name, user, user_id, created_at, token]
+      properties:
+        id:
+          description: random and never reused.
+          type: string
+        name:
+          description: unique among the user's tokens.
+          type: string
+        user:
+          description: the user's name; admin for the admin token.
+          type: string
+        user_id:
+          description: tells the user from a later one of the same name.
+          type: string
+        role:
+          description: 'editor or viewer; empty: the user''s, but at most editor.'
+          $ref: '#/components/schemas/Role'
+        projects:
+          description: 'the only projects that it has access to; empty: the user''s.'
+          type: array
+          items: {type: string}
+        created_at:
+          description: When it was created.
+          type: string
+          format: date-time
+        expires_at:
+          description: 'zero: never.'
+          type: string
+          format: date-time
+        token:
+          description: a secret, with the hash of the brain's CA.
+          type: string
     NewUser:
       description: A NewUser is a user with their token, which can't be retrieved again.
       type: object
@@ -9422,6 +9949,13 @@ components:
           description: last change of password, token or rights.
           type: string
           format: date-time
+        invited_until:
+          description: when the user's unused invitation expires.
+          type: string
+          format: date-time
+        pending:
+          description: the user has yet to accept an invitation, and can't log in.
+          type: boolean
         token:
           description: empty if the token hasn't changed.
           type: string
@@ -10549,6 +11083,17 @@ components:
         restored:
           description: the volumes were rolled back to `snapshot`.
           type: boolean
+    Role:
+      description: |-
+        A Role determines the rights of a Principal. The empty role has no rights.
+
+        - `admin`: everything except joining and acting as a cell.
+        - `editor`: changes apps, tasks and volumes, but not the cluster.
+        - `viewer`: reads everything except secrets.
+        - `join`: the holder of a join token, who can add a machine.
+        - `cell`: a cell, which can only speak for itself.
+      type: string
+      enum: [admin, editor, viewer, join, cell, ""]
     RollbackRequest:
       description: A RollbackRequest returns to an earlier revision.
       type: object
@@ -10950,6 +11495,9 @@ components:
           description: names.
           type: array
           items: {type: string}
+        certificates:
+          description: 'only if `whole`; omitted: unchanged.'
+          $ref: '#/components/schemas/CertificateSettings'
         peers:
           description: all peers in the private network; empty if unchanged.
           type: array
@@ -10957,6 +11505,18 @@ components:
         network:
           description: for brains, along with `peers`, and in the copy that a node keeps.
           $ref: '#/components/schemas/CellNetwork'
+    RoutedHost:
+      description: A RoutedHost is a host name that is routed to an app.
+      type: object
+      required: [host, app, certificate]
+      properties:
+        host:
+          description: may be a wildcard, such as *.example.com.
+          type: string
+        app:
+          description: The app's name.
+          type: string
+        certificate: {$ref: '#/components/schemas/HostCertificate'}
     RouterReport:
       description: A RouterReport is the state of a cell's router.
       type: object
@@ -11457,6 +12017,10 @@ components:
           description: the value as text; never empty.
           type: [array, "null"]
           items: {type: string}
+    Settings:
+      description: 'Settings are options of the whole cluster, by the names of their flags: domain, dashboard-host, acme-url, acme-email, acme-ca, acme-dns, acme-dns-credentials and acme-dns-resolver. In a change, an empty value restores the default.'
+      type: object
+      additionalProperties: {type: string}
     SharedQuota:
       description: A SharedQuota limits the total usage of all projects whose shared quota has the same name, like the quota of an organization in Cloud Foundry.
       type: object
@@ -12195,6 +12759,13 @@ components:
           description: last change of password, token or rights.
           type: string
           format: date-time
+        invited_until:
+          description: when the user's unused invitation expires.
+          type: string
+          format: date-time
+        pending:
+          description: the user has yet to accept an invitation, and can't log in.
+          type: boolean
     Variable:
       description: A Variable is a value of a project, which a user has set or a local deploy has used.
       type: object
@@ -12306,7 +12877,7 @@ components:
           description: the path of a mounted directory on the cell.
           type: string
         state:
-          description: the backup holds the cluster's state, for 'lattice restore'.
+          description: the backup holds the cluster's state, for 'lattice brain restore'.
           type: boolean
         at:
           description: when the backup began; the same for backups made together.

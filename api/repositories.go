@@ -9,3 +9,10 @@ const (
 
 // MaxWebhookBytes limits the body of a webhook to the largest size that GitHub sends.
 const MaxWebhookBytes = 25 << 20
+
+// A DeployUpload says what the files of UploadDeploy are deployed as.
+type DeployUpload struct {
+	Name    string // NAME or PROJECT/NAME
+	Compose bool   // the files are a Compose project
+	Reset   bool   // undo the settings that were made by hand
+}

@@ -114,7 +114,7 @@ func TestCreateAppDefaults(t *testing.T) {
 		t.Fatalf("got %s: %s", resp.Status, text)
 	}
 
-	want := app.App{Name: "web", Spec: app.Spec{Image: "nginx", MemoryMB: app.DefaultMemoryMB, DiskMB: 5},
+	want := app.App{Name: "web", Spec: app.Spec{Image: "nginx", DiskMB: 5},
 		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Routes: []app.Route{{Host: "web"}}}}.WithDefaults()
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)

@@ -17,6 +17,8 @@ import (
 
 // fakeUsers are Users in memory, whose passwords are their names backwards.
 type fakeUsers struct {
+	server.Accounts // nil: the cluster tests cover invitations and named tokens
+
 	mu  sync.Mutex
 	all map[string]app.Principal
 }

@@ -59,7 +59,7 @@ func (l *taskList) CancelTask(_ context.Context, name string) (app.Task, error) 
 		return t, err
 	}
 	if t.State == app.Completed {
-		return t, fmt.Errorf("task %q has ended already: %w", name, app.ErrConflict)
+		return t, fmt.Errorf("task %q has already ended: %w", name, app.ErrConflict)
 	}
 
 	t.State = app.Completed

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"lattice/app"
@@ -15,6 +16,9 @@ type UserStatus struct {
 	Password  bool      `json:"password"`           // has a password, not only a token
 	CreatedAt time.Time `json:"created_at"`
 	ChangedAt time.Time `json:"changed_at"` // last change of password, token or rights
+
+	InvitedUntil time.Time `json:"invited_until,omitzero"` // when the user's unused invitation expires
+	Pending      bool      `json:"pending,omitempty"`      // the user has yet to accept an invitation, and can't log in
 }
 
 // A UserRequest creates a user.
@@ -23,6 +27,62 @@ type UserRequest struct {
 	Role     string   `json:"role"`               // admin, editor or viewer
 	Projects []string `json:"projects,omitempty"` // as in UserStatus
 	Password string   `json:"password,omitempty"` // empty: only a token
+}
+
+// An InvitationRequest invites a new user, or an existing one again.
+type InvitationRequest struct {
+	Name     string   `json:"name"`
+	Role     string   `json:"role,omitempty"`     // admin, editor or viewer; empty: viewer, or editor with Projects
+	Projects []string `json:"projects,omitempty"` // as in UserStatus
+	Reset    bool     `json:"reset,omitempty"`    // the user exists, and accepting replaces their token and password
+}
+
+// DefaultRole returns the role of a new user if r has none.
+func (r InvitationRequest) DefaultRole() string {
+	if len(r.Projects) > 0 {
+		return string(app.RoleEditor)
+	}
+	return string(app.RoleViewer)
+}
+
+// Keeps reports whether r asks for no other rights than u has.
+func (r InvitationRequest) Keeps(u UserStatus) bool {
+	sameProjects := slices.Equal(slices.Compact(slices.Sorted(slices.Values(r.Projects))), u.Projects)
+	return (r.Role == "" || r.Role == u.Role) && (len(r.Projects) == 0 || sameProjects)
+}
+
+// An Invitation lets somebody become a user, once. It works in 'ltc login', and at DASHBOARD/#invite=CODE.
+type Invitation struct {
+	UserStatus
+	Code string `json:"code"` // a secret, with the hash of the brain's CA, as in a token
+}
+
+// An Acceptance accepts an Invitation.
+type Acceptance struct {
+	Code     string `json:"code"`               // the invitation's
+	Password string `json:"password,omitempty"` // for the dashboard; empty: none yet
+}
+
+// An AccountChange changes the caller's own password or token. It sets exactly one of Password and NewToken.
+type AccountChange struct {
+	Password string `json:"password,omitempty"`  // the new password
+	NewToken bool   `json:"new_token,omitempty"` // replace the token
+
+	CurrentPassword string `json:"current_password,omitempty"` // needed in a browser's session, if the user has a password
+}
+
+// A NamedTokenRequest creates a named token for the caller.
+type NamedTokenRequest struct {
+	Name     string       `json:"name"`
+	Role     app.Role     `json:"role,omitempty"`     // editor or viewer; empty: the caller's, but at most editor
+	Projects []string     `json:"projects,omitempty"` // the only projects that it has access to; empty: the caller's
+	TTL      app.Duration `json:"ttl,omitzero"`       // how long it works; 0: until it is removed
+}
+
+// A NewNamedToken is a named token with its secret, which can't be retrieved again.
+type NewNamedToken struct {
+	app.NamedToken
+	Token string `json:"token"` // a secret, with the hash of the brain's CA
 }
 
 // A UserChange changes the rights of a user if Rights is set, or else the password. If the password is empty too, a new
@@ -66,8 +126,10 @@ type LoginSession struct {
 	Name      string    `json:"name"`
 	Role      string    `json:"role"`               // admin, editor or viewer
 	Projects  []string  `json:"projects,omitempty"` // as in UserStatus
-	ExpiresAt time.Time `json:"expires_at"`
-	Token     string    `json:"token,omitempty"` // the session's bearer token; only in the response to a login
+	ExpiresAt time.Time `json:"expires_at"`         // of the session or the named token; the zero time: never
+	Token     string    `json:"token,omitempty"`    // the session's bearer token; only in the response to a login
+
+	Password bool `json:"password,omitempty"` // the user has a password
 }
 
 // SessionTokenPrefix is the prefix of a LoginSession's token. Browsers can't set headers for a WebSocket, and so offer

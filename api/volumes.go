@@ -95,3 +95,10 @@ type VolumeRestoreRequest struct {
 type VolumeUndoRequest struct {
 	With []string `json:"with,omitempty"` // the IDs of other volumes to put back at the same moment
 }
+
+// A VolumeImport says which volume to make from an archive.
+type VolumeImport struct {
+	Volume  app.VolumeKey
+	Cell    string // empty: the brain chooses
+	Replace bool   // set an existing volume aside, as a restore does
+}

@@ -11,7 +11,7 @@ import (
 
 // Limits and defaults for App.
 const (
-	DefaultMemoryMB  = 128
+	DefaultMemoryMB  = 128 // only under a memory quota; other apps have no limit unless they ask for one
 	DefaultCPUWeight = 100
 	DefaultPort      = 8080 // used if neither the app nor the image declares a port
 	MinMemoryMB      = 16   // runc can't reliably start a process with less

@@ -11,7 +11,7 @@ import (
 
 // ErrNoBackupPassphrase is the ErrConflict returned when the cluster has no backup passphrase.
 var ErrNoBackupPassphrase = Conflict("backups are encrypted, and have no passphrase yet: " +
-	"an admin sets it with 'ltc volumes backups passphrase'")
+	"an admin sets it with 'ltc volume backups passphrase'")
 
 // CheckBackupPassphrase returns an ErrInvalid unless text can be the passphrase of backups.
 func CheckBackupPassphrase(text string) error {
@@ -225,7 +225,7 @@ func PlanLostVolumes(volumes []VolumeStatus, backups []VolumeBackup, cells []Cel
 		case i < 0:
 			l.Problem = "it has no backup"
 		case len(usable) == 0:
-			l.Problem = "no cell can take it"
+			l.Problem = "no cell can hold it"
 		default:
 			emptiest := slices.MinFunc(usable, func(a, b string) int { return cmp.Compare(load[a], load[b]) })
 			target[v.Cell] = cmp.Or(target[v.Cell], emptiest)
@@ -254,7 +254,7 @@ func ReplaceBackupPlan(who Principal, old, next VolumeBackupPlan) (VolumeBackupP
 		return old, nil
 	}
 
-	return old, Forbidden("only an admin can change or end this backup plan, because an admin or an earlier version of Lattice has set it: " +
+	return old, Forbidden("only an admin can change or end this backup plan, because an admin or an earlier version of Lattice set it: " +
 		"ask an admin to do it")
 }
 
@@ -277,8 +277,8 @@ func (b VolumeBackup) IsProtected() bool {
 // CheckRemove returns an ErrForbidden unless who may delete b.
 func (b VolumeBackup) CheckRemove(who Principal) error {
 	if b.IsProtected() && !who.IsAdmin() {
-		return Forbidden("only an admin can delete the backup %s, because an admin's plan has made it, or may have: "+
-			"ask one to run 'ltc volumes backups remove %[1]s'", b.Name)
+		return Forbidden("only an admin can delete the backup %s, because an admin's plan made it, or may have: "+
+			"ask one to run 'ltc volume backups remove %[1]s'", b.Name)
 	}
 	return who.CheckEdit(ProjectOf(b.Owner()))
 }

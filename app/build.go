@@ -306,7 +306,7 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 		return r, Invalid("no cell has room for the build: %s; ask for less, stop an app or add a cell",
 			strings.Join(lacks[:min(len(lacks), 3)], "; "))
 	case r.Platform != "":
-		return r, Invalid("no cell of the platform %s can take the build: 'ltc cells' shows the cells and their platforms", quote(r.Platform))
+		return r, Invalid("no cell of the platform %s can run the build: 'ltc cells' shows the cells and their platforms", quote(r.Platform))
 	}
 	return r, nil // the task waits for a cell, and says so
 }

@@ -41,7 +41,7 @@ func (h HostPath) IsOn(c Cell) bool {
 
 // ForgetCommand returns the command that deletes the record, without the program's name, for a POSIX shell.
 func (h HostPath) ForgetCommand() string {
-	return human.Command([]string{"volumes", "forget", h.Path, "--cell", h.Cell, "--project", h.Project})
+	return human.Command([]string{"volume", "forget", h.Path, "--cell", h.Cell, "--project", h.Project})
 }
 
 // BoundPaths returns the host paths that tie each instance of a to the cell where the instance first ran. The

@@ -42,9 +42,8 @@ func (s Spec) WithResolved(other Spec) Spec {
 
 // Blank returns the app of a source that only names the image.
 func (a App) Blank() App {
-	blank := App{Name: a.Name, Spec: Spec{Image: a.Image, Compose: a.Compose, MemoryMB: DefaultMemoryMB}, Scale: Scale{Instances: 1}}
+	blank := App{Name: a.Name, Spec: Spec{Image: a.Image, Compose: a.Compose}, Scale: Scale{Instances: 1}}
 	if a.Compose {
-		blank.MemoryMB = 0
 		blank.Check.Type = CheckNone
 	}
 	return blank.WithDefaults()

@@ -45,7 +45,7 @@ type DeployTrigger string
 
 // Triggers of deploys.
 const (
-	TriggerPush DeployTrigger = "push" // git push
+	TriggerPush DeployTrigger = "push" // git push or ltc deploy
 	TriggerGit  DeployTrigger = "git"  // a new commit on a branch that is followed
 	TriggerAPI  DeployTrigger = "api"  // a DeployRequest, such as the dashboard sends
 
@@ -173,7 +173,7 @@ func (p Project) CheckRepository(repository string, a App) error {
 			return Forbidden("%s may not use %s, because its files were sent to the brain: deploy them with 'ltc apply'", a.Name, what)
 		default:
 			return Forbidden("%s may not use %s, because it comes from a repository: if you trust everybody who can commit to that, "+
-				"ask an admin to run 'ltc projects allow %s %s --repository %s'", a.Name, what, p.Name, perm, repository)
+				"ask an admin to run 'ltc project allow %s %s --repository %s'", a.Name, what, p.Name, perm, repository)
 		}
 	}
 
@@ -239,7 +239,7 @@ func (p Project) GrantFindings(repository string, apps []App) []Finding {
 			Check: "repository of " + p.Name, State: FindingWarning,
 			Message: fmt.Sprintf("it needs the permission %s for %s; what runs now keeps working, but a commit can't add more",
 				perm, strings.Join(users, ", ")),
-			Fix: fmt.Sprintf("if you trust everybody who can commit there, run 'ltc projects allow %s %s --repository %s'",
+			Fix: fmt.Sprintf("if you trust everybody who can commit there, run 'ltc project allow %s %s --repository %s'",
 				p.Name, perm, repository),
 		})
 	}

@@ -68,7 +68,7 @@ func ParseEgressRule(text string) (EgressRule, error) {
 	to, ports, named := strings.Cut(r.To, ":")
 	r.To = to
 	if _, err := r.addresses(); err != nil {
-		return wrong(quote(to) + " is no IPv4 address or network")
+		return wrong(quote(to) + " is not an IPv4 address or network")
 	}
 
 	for part := range strings.SplitSeq(ports, ",") {

@@ -17,7 +17,7 @@ var (
 	ErrConflict    = errors.New("changed by somebody else")
 	ErrUnavailable = errors.New("unavailable") // a required component doesn't respond
 	// ErrImageUnavailable means that the image doesn't exist, or that the registry refuses or fails to serve it.
-	ErrImageUnavailable = errors.New("image can't be had")
+	ErrImageUnavailable = errors.New("image unavailable")
 	ErrDiskFull         = errors.New("the disk of the brain is full") // the change could not be written
 	// ErrNoLeader means that no brain can act for the cluster now. The request had no effect, and is safe to retry.
 	ErrNoLeader error = noLeaderError{}
@@ -25,7 +25,7 @@ var (
 
 type noLeaderError struct{}
 
-func (noLeaderError) Error() string { return "no brain leads the cluster" }
+func (noLeaderError) Error() string { return "the cluster has no leader" }
 func (noLeaderError) Unwrap() error { return ErrUnavailable }
 
 // Invalid returns an ErrInvalid whose message is the formatted text only.

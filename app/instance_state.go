@@ -223,7 +223,15 @@ func (in Instance) StateText() string {
 		return "FAILED"
 	}
 
-	return string(in.State)
+	return in.State.Text()
+}
+
+// Text returns the state as people see it. Diego's CLAIMED is called "starting".
+func (s State) Text() string {
+	if s == Claimed {
+		return "starting"
+	}
+	return string(s)
 }
 
 // ReasonText describes the instance's latest event, or why the instance is waiting.

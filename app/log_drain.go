@@ -123,7 +123,7 @@ func (d LogDrain) Validate() error {
 	var p problems
 	name, project := SplitName(d.Name)
 	if !isDNSLabel(name) || !isDNSLabel(project) || JoinName(name, project) != d.Name {
-		p.add("invalid name %s of a log drain: use a-z, 0-9 and hyphens, and .PROJECT for another project than %s", quote(d.Name), DefaultProject)
+		p.add("invalid name %s of a log drain: use a-z, 0-9 and hyphens, and .PROJECT for a project other than %s", quote(d.Name), DefaultProject)
 	}
 	if d.AllProjects && len(d.Apps) > 0 {
 		p.add("log drain %s can't be both for all projects and for some apps", quote(d.Name))

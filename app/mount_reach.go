@@ -129,7 +129,7 @@ func (m Mounts) check(who Principal, reached string) error {
 		return Forbidden("this would change a service of another project that mounts a directory: ask an admin to do it")
 	case deploy.Repository != "" && !slices.Contains(p.Repositories[deploy.Repository], PermissionFolders):
 		return Forbidden("a commit may not use %s: if you trust everybody who can commit, ask an admin to run "+
-			"'ltc projects allow %s %s --repository %s'", reached, p.Name, PermissionFolders, deploy.Repository)
+			"'ltc project allow %s %s --repository %s'", reached, p.Name, PermissionFolders, deploy.Repository)
 	}
 	return p.For(who).Check(PermissionFolders, reached)
 }

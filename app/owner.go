@@ -96,9 +96,9 @@ type WorkRule struct {
 // WorkRules holds the rule for every WorkKind. Callers must not modify the map.
 var WorkRules = map[WorkKind]WorkRule{
 	WorkSSHKey:    {"the SSH key %s", OutcomeEnds, "remove it with 'ltc ssh-key remove %s'"},
-	WorkJoinToken: {"the join token %s", OutcomeEnds, "revoke it with 'ltc token revoke %s' once you no longer need it"},
+	WorkJoinToken: {"the join token %s", OutcomeEnds, "revoke it with 'ltc token remove %s' once you no longer need it"},
 	WorkLogDrain:  {"the log drain %s", OutcomeEnds, "add it again, or remove it with 'ltc log-drain remove %s'"},
-	WorkReceiver:  {"the alert receiver %s", OutcomeEnds, "add it again, or remove it with 'ltc alert remove %s'"},
+	WorkReceiver:  {"the alert receiver %s", OutcomeEnds, "add it again, or remove it with 'ltc alert receiver remove %s'"},
 	WorkCallback:  {"the callback of the task %s", OutcomeEnds, "wait for the task %s to end"},
 	WorkSchedule:  {"the schedule %s", OutcomeStays, ""},
 

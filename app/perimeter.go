@@ -43,7 +43,7 @@ func (pm Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
 	case isMachine && slices.ContainsFunc(pm.Ports, func(r PortRange) bool { return r.First <= to.Port() && to.Port() <= r.Last }):
 		return never("a port of the cluster")
 	case p.Egress != nil && !p.Egress.Allows(protocol, to):
-		return Forbidden("the project %s may not connect to %s: ask an admin to allow it with 'ltc projects egress %[1]s RULE…'", p.Name, to)
+		return Forbidden("the project %s may not connect to %s: ask an admin to allow it with 'ltc project egress %[1]s RULE…'", p.Name, to)
 	case isMachine:
 		return p.Check(PermissionHostNetwork, to.String()+", which is on a machine of the cluster")
 	}

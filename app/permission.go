@@ -250,5 +250,5 @@ func (p Project) Check(perm Permission, what string) error {
 	if slices.Contains(p.Allowed, perm) {
 		return nil
 	}
-	return Forbidden("the project %s may not use %s: ask an admin to run 'ltc projects allow %s %s'", p.Name, what, p.Name, perm)
+	return Forbidden("the project %s may not use %s: ask an admin to run 'ltc project allow %s %s'", p.Name, what, p.Name, perm)
 }

@@ -30,12 +30,14 @@ const AdminName = "admin"
 // Work that acts later stores an Owner instead of a Principal, whose rights would go stale.
 type Principal struct {
 	ID       string   // the user's ID, which is never reused; empty if there is no user
-	Name     string   // of the user or cell
+	Name     string   // of the user or cell; USER/NAME for a NamedToken
 	Role     Role     // a deploy is always an editor
 	Projects []string // the only projects that an editor or viewer has access to; empty: all
 
 	// CredentialsSince is when the user's password, token or rights last changed, or zero for the admin token.
 	CredentialsSince time.Time
+
+	ExpiresAt time.Time `json:",omitzero"` // of a NamedToken; zero: never
 
 	Deploy *DeployRights // set only for a deploy that the brain runs; see ForDeploy
 
@@ -162,7 +164,7 @@ func (who Principal) Sees(name string) bool { return who.HasProject(ProjectOf(na
 func (who Principal) CheckEdit(project string) error {
 	switch {
 	case !who.CanView():
-		return Forbidden("this has no user's rights, so it can't change the project %s: do it again as a user", project)
+		return Forbidden("this isn't running as a user, so it can't change the project %s: do it again as a user", project)
 	case !who.CanEdit():
 		return Forbidden("%s has read-only access and can't change the project %s: ask an admin", who.Name, project)
 	case !who.HasProject(project):

@@ -95,7 +95,7 @@ func (v VolumeStatus) Failure() (p Problem, failing bool) {
 	return Problem{
 		What: fmt.Sprintf("can't back up the volume %s", v.VolumeKey), Error: v.Backups.Error, Since: v.Backups.FailingSince,
 		Apps: v.Apps, Project: ProjectOf(v.Owner()), Rule: AlertBackup,
-		Command: fmt.Sprintf("volumes backup %s", v.VolumeKey), Advice: "tries again now",
+		Command: fmt.Sprintf("volume backup %s", v.VolumeKey), Advice: "tries again now",
 	}, true
 }
 

@@ -85,7 +85,7 @@ func CheckQuotas(projects []Project, before, after map[string]QuotaUsage) error 
 		}
 
 		raise := func(flag string, to any) string {
-			return fmt.Sprintf("run 'ltc projects quota %s --%s %v'", p.Name, flag, to)
+			return fmt.Sprintf("run 'ltc project quota %s --%s %v'", p.Name, flag, to)
 		}
 		if err := p.Quota.check("the project "+p.Name, raise, before[p.Name], after[p.Name]); err != nil {
 			return err
@@ -133,7 +133,7 @@ func (q Quota) check(owner string, raise func(flag string, to any) string, befor
 	}
 	if q.VolumeMB != nil && after.UnlimitedVolumes > before.UnlimitedVolumes {
 		return quotaError(owner + " has a quota for the size of its volumes, and this would leave one without a limit: " +
-			"give it one, or set one for all with 'ltc volumes set --project PROJECT --size SIZE'")
+			"give it one, or set one for all with 'ltc volume set --project PROJECT --size SIZE'")
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (p Project) CheckImageQuota(used, more int64) error {
 	}
 
 	return quotaError(fmt.Sprintf("the project %s uses %s of its image quota of %s, and this needs at least %s more: "+
-		"delete unused images with 'ltc images prune --project %[1]s --unused 0s' (add --pushed to include tagged ones), "+
+		"delete unused images with 'ltc image prune --project %[1]s --unused 0s' (add --pushed to include tagged ones), "+
 		"or ask an admin to raise the quota", p.Name, human.Size(used), human.Size(limit), human.Size(more)))
 }
 

@@ -26,9 +26,9 @@ func TestCheckQuotas(t *testing.T) {
 	}{
 		{"up to the quota", nil, shop(512, 4, 0), ""},
 		{"memory", shop(384, 3, 0), shop(640, 4, 0), "the project shop uses 384 MiB of its memory quota of 512 MiB, and this needs " +
-			"256 MiB more: use less memory, stop something, or ask an admin to run 'ltc projects quota shop --memory 640M'"},
+			"256 MiB more: use less memory, stop something, or ask an admin to run 'ltc project quota shop --memory 640M'"},
 		{"instances", shop(64, 4, 0), shop(80, 5, 0), "uses 4 of its instance quota of 4, and this needs 1 more"},
-		{"a quota of 0", nil, shop(0, 0, 1), "'ltc projects quota shop --volumes 1'"},
+		{"a quota of 0", nil, shop(0, 0, 1), "'ltc project quota shop --volumes 1'"},
 		{"shrinking while over the quota", shop(2048, 6, 3), shop(1024, 5, 3), ""},
 		{"growing in what is not over", shop(2048, 1, 0), shop(2048, 2, 0), ""},
 		{"growing while over", shop(2048, 1, 0), shop(2049, 1, 0), "memory quota"},

@@ -102,7 +102,7 @@ var (
 func ValidateSecretName(full string) error {
 	name, project := SplitName(full)
 	if !secretName().MatchString(name) || !isDNSLabel(project) || JoinName(name, project) != full {
-		return Invalid("invalid secret name %s: use letters, digits, - and _, at most %d characters, and .PROJECT for another project than %s",
+		return Invalid("invalid secret name %s: use letters, digits, - and _, at most %d characters, and .PROJECT for a project other than %s",
 			quote(full), MaxNameBytes, DefaultProject)
 	}
 	return nil

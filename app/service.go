@@ -91,7 +91,7 @@ func (s *Spec) Bind(b ServiceBinding) {
 func (s Service) Validate() error {
 	var p problems
 	if !isAppName(s.Name) {
-		p.add("invalid service name %s: use a-z, 0-9, - and _, at most %d characters, and .PROJECT for another project than %s",
+		p.add("invalid service name %s: use a-z, 0-9, - and _, at most %d characters, and .PROJECT for a project other than %s",
 			quote(s.Name), MaxNameBytes, DefaultProject)
 	}
 	if s.App != "" && !isDNSLabel(s.App) {

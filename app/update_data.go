@@ -159,7 +159,7 @@ func (d RolloutData) Note() string {
 	case d.Unprotected:
 		return "its data may have been changed by the failed update, and there is no snapshot from before it"
 	case d.Restored:
-		return "its volumes were rolled back to the snapshot " + d.Snapshot + ", and what that replaced is kept as another snapshot"
+		return "its volumes were rolled back to the snapshot " + d.Snapshot + ", and the replaced data is kept as another snapshot"
 	}
 	return ""
 }

@@ -128,7 +128,7 @@ func (p problems) err() error {
 		return nil
 	}
 	if len(p) > most {
-		p = append(slices.Clone(p[:most]), fmt.Sprintf("and %d more things are wrong", len(p)-most))
+		p = append(slices.Clone(p[:most]), fmt.Sprintf("and %d more problems", len(p)-most))
 	}
 	return Invalid("%s", strings.Join(p, "\n"))
 }

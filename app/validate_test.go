@@ -193,7 +193,7 @@ func TestValidateReportsAllProblems(t *testing.T) {
 		a.Env[fmt.Sprint(i)] = ""
 	}
 
-	if got := strings.Split(a.Validate().Error(), "\n"); len(got) != 21 || got[20] != "and 983 more things are wrong" {
+	if got := strings.Split(a.Validate().Error(), "\n"); len(got) != 21 || got[20] != "and 983 more problems" {
 		t.Errorf("got %d lines, the last %q", len(got), got[len(got)-1])
 	}
 }

@@ -27,7 +27,7 @@ type VolumeBackup struct {
 	Name      string    `json:"name"`                // unique; also an archive's name, without .tar.zst
 	Volume    VolumeKey `json:"volume"`              // zero for a directory and for the cluster's state
 	Directory string    `json:"directory,omitempty"` // the path of a mounted directory on the cell
-	State     bool      `json:"state,omitempty"`     // the backup holds the cluster's state, for 'lattice restore'
+	State     bool      `json:"state,omitempty"`     // the backup holds the cluster's state, for 'lattice brain restore'
 	At        time.Time `json:"at"`                  // when the backup began; the same for backups made together
 	Cell      string    `json:"cell"`                // where the volume was
 	Bytes     int64     `json:"bytes"`               // the last measured size of the volume; 0 if unknown

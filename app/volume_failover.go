@@ -69,7 +69,7 @@ func (f VolumeFailover) LossText() string {
 
 	lost := max(f.LostAt.Sub(f.CurrentAt), 0).Truncate(time.Second) + time.Second
 	if f.Cause != "" {
-		return fmt.Sprintf("everything that was written after %s is lost: up to %v of writes until cell %s could save no more",
+		return fmt.Sprintf("everything that was written after %s is lost: up to %v of writes until cell %s could no longer save them",
 			since, lost, f.From)
 	}
 

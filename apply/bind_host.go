@@ -95,8 +95,8 @@ func (b *binder) planHostTurn(m hostMount) error {
 		},
 	}
 	if v := findVolume(b.state.Volumes, t.key()); v.ID != "" && !isUnfinished(v, t.to.ComposeName) {
-		return fail(BadInput, fmt.Errorf("can't turn %s into a volume, because %s exists already: "+
-			"if you no longer need it, run 'ltc volumes remove %[2]s'", m.Path, v.VolumeKey))
+		return fail(BadInput, fmt.Errorf("can't turn %s into a volume, because %s already exists: "+
+			"if you no longer need it, run 'ltc volume remove %[2]s'", m.Path, v.VolumeKey))
 	}
 
 	_, err := b.offerTurn(t)
@@ -119,7 +119,7 @@ func (b *binder) locate(m hostMount) (cell, obstacle string) {
 	}
 	for _, c := range b.hostConversions(m.app, b.state) {
 		if app.IsWithin(c.Name, m.Path) {
-			return "", c.Name + " in it is a volume already"
+			return "", c.Name + " in it is already a volume"
 		}
 	}
 
@@ -169,7 +169,7 @@ func (b *binder) planHostSwitch(m hostMount, c app.Conversion) error {
 	if stored.Cell != c.Cell {
 		return &Failure{
 			Kind: BadInput, Err: fmt.Errorf("can't mount %s of cell %s: its data is on cell %s now", c.Name, c.Cell, stored.Cell),
-			Hint: fmt.Sprintf("first run 'ltc volumes move %s --to %s'", c.Volume, c.Cell),
+			Hint: fmt.Sprintf("first run 'ltc volume move %s --to %s'", c.Volume, c.Cell),
 		}
 	}
 

@@ -290,13 +290,13 @@ func (b *binder) checkCopy(d *directory) error {
 
 	for _, o := range b.directories {
 		if o.stored.ID == d.stored.ID && d.name < o.name && len(o.uses) > 0 {
-			b.remind("%s and %s are both in the volume %s, where an earlier version has put them: "+
+			b.remind("%s and %s are both in the volume %s, where an earlier version put them: "+
 				"to separate them, give one of them a named volume in the file", d.name, o.name, d.stored.VolumeKey)
 		}
 	}
 	if b.hasDiverged(d) {
 		inner := b.separateCopies(d)[0]
-		b.remind("%s and %s don't share their files, because an earlier version has copied them to two volumes, %s and %s",
+		b.remind("%s and %s don't share their files, because an earlier version copied them to two volumes, %s and %s",
 			d.name, inner.name, d.stored.VolumeKey, inner.key(inner.volume))
 	}
 	return nil

@@ -80,17 +80,17 @@ func (b *binder) checkSnapshots(stored app.VolumeStatus, name string) error {
 	var removals []string
 	for _, s := range stored.Image.Snapshots {
 		if s.Kind != app.SnapshotTransient {
-			removals = append(removals, fmt.Sprintf("ltc volumes snapshots remove %s %s", stored.VolumeKey, s.Name))
+			removals = append(removals, fmt.Sprintf("ltc volume snapshots remove %s %s", stored.VolumeKey, s.Name))
 		}
 	}
 
 	loss := fmt.Sprintf("%s would delete %s of the volume %s", name, human.Count(len(removals), "snapshot"), stored.VolumeKey)
-	if len(removals) == 0 || (b.confirm != nil && b.confirm("Mounting "+loss+". Its current data is kept. Go on?")) {
+	if len(removals) == 0 || (b.confirm != nil && b.confirm("Mounting "+loss+". Its current data is kept. Continue?")) {
 		return nil
 	}
 	return &Failure{
 		Kind: BadInput, Err: errors.New("mounting " + loss), Details: removals,
-		Hint: "if you no longer need the earlier states, run the commands above first, or run this at a terminal, where it asks",
+		Hint: "if you no longer need the earlier states, run the commands above first, or run this in a terminal to confirm",
 	}
 }
 
@@ -132,7 +132,7 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 		if err := e.moveCopy(ctx, &d.files.uploads, s); err != nil {
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("move the volume %s into %s: %w", s.stored.VolumeKey, s.to.Source, err),
-				Hint: "the volume is still there: try again, or go on with it by running 'ltc compose up -d'",
+				Hint: "the volume is still there: try again, or keep using it by running 'ltc compose up -d'",
 			}
 		}
 	}
@@ -141,7 +141,7 @@ func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
 		if err := e.turnIntoVolume(ctx, t); err != nil {
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("copy %s into the volume %s: %w", t.from.Source, t.to.Source, err),
-				Hint: "the directory is unchanged: try again, or go on with it by running 'ltc compose up -d'",
+				Hint: "the directory is unchanged: try again, or keep using it by running 'ltc compose up -d'",
 			}
 		}
 	}

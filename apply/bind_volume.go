@@ -86,8 +86,8 @@ func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted boo
 	if wasMounted && !b.leaves(last.Name) {
 		return &Failure{
 			Kind: BadInput, Err: fmt.Errorf("%s was turned into the volume %s, but a service has mounted it since", d.name, d.stored.VolumeKey),
-			Hint: fmt.Sprintf("go on with the volume by running 'ltc compose up -d --leave-data %s', or with the directory by "+
-				"stopping the services and running 'ltc volumes remove %s'", shellWord(last.Name), d.stored.VolumeKey),
+			Hint: fmt.Sprintf("keep using the volume by running 'ltc compose up -d --leave-data %s', or switch to the directory by "+
+				"stopping the services and running 'ltc volume remove %s'", shellWord(last.Name), d.stored.VolumeKey),
 		}
 	}
 	b.note("%s has been turned into the volume %s: the services don't see the directory", d.name, d.stored.VolumeKey)
@@ -111,7 +111,7 @@ func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 		return fail(BadInput, fmt.Errorf("can't turn %s into a volume: %s", d.name, fmt.Sprintf(format, args...)))
 	}
 	if d.stored.ID != "" {
-		return refuse("the volume %s has an older copy: if you no longer need it, run 'ltc volumes remove %[1]s'", d.stored.VolumeKey)
+		return refuse("the volume %s has an older copy: if you no longer need it, run 'ltc volume remove %[1]s'", d.stored.VolumeKey)
 	}
 	for _, outer := range b.directories {
 		if outer.contains(d) && outer.cell != "" && b.keepsMounted(outer.name) {

@@ -421,7 +421,7 @@ func (b *binder) obstacle(name string) string {
 		for _, v := range b.state.Volumes {
 			used := v.App == a.Name || slices.ContainsFunc(a.Volumes, func(o app.Volume) bool { return o.Shared && v.Is(o.Key(a.Name, 0)) })
 			if used && v.Cell != b.cell.ID && !v.Removing && v.State != app.VolumeSpare {
-				return fmt.Sprintf("volume %s is on cell %s ('ltc volumes move %[1]s --to %[3]s' moves it here)", v.VolumeKey, v.Cell, b.cell.ID)
+				return fmt.Sprintf("volume %s is on cell %s ('ltc volume move %[1]s --to %[3]s' moves it here)", v.VolumeKey, v.Cell, b.cell.ID)
 			}
 		}
 	}

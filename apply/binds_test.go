@@ -102,7 +102,7 @@ func TestTheWayBackOnlyDeletesSnapshotsIfTheUserAgrees(t *testing.T) {
 
 	v.Image.Snapshots = append(v.Image.Snapshots, app.Snapshot{Name: "first", Kind: app.SnapshotManual})
 	refusal, _ := errors.AsType[*Failure](b.checkSnapshots(v, "./data"))
-	if refusal == nil || strings.Join(refusal.Details, ";") != "ltc volumes snapshots remove data.shop first" {
+	if refusal == nil || strings.Join(refusal.Details, ";") != "ltc volume snapshots remove data.shop first" {
 		t.Errorf("without a terminal: %+v", refusal)
 	}
 	for _, agrees := range []bool{false, true} {

@@ -98,7 +98,7 @@ func (e *Engine) cancelBuild(ctx context.Context, name string) {
 		err = AwaitTaskStopped(ctx, e.Brain, name)
 	}
 	if err != nil && !errors.Is(err, app.ErrConflict) {
-		e.Progress.Warn("the build could not be cancelled: %v; '%s cancel-task %s' tries again", err, e.program(), name)
+		e.Progress.Warn("the build could not be cancelled: %v; '%s task cancel %s' tries again", err, e.program(), name)
 		return
 	}
 	e.Progress.Info("Build %s cancelled.", name)

@@ -48,7 +48,7 @@ func TestPlanMergesSettingsMadeByHand(t *testing.T) {
 
 		"the file wins":    {last: "disk_mb: 1", have: "disk_mb: 2", file: "disk_mb: 1", want: "disk_mb: 1", overridden: "Disk"},
 		"removed by hand":  {last: "env: {A: a}", file: "env: {A: a}", want: "env: {A: a}", overridden: "Env A"},
-		"a stated default": {have: "memory_mb: 200, clients: [a.b]", file: "memory_mb: 128, clients: []", overridden: "Memory Clients"},
+		"a stated default": {have: "memory_mb: 200, clients: [a.b]", file: "memory_mb: 0, clients: []", overridden: "Memory Clients"},
 		"a command":        {last: "args: [a]", have: "command: [b]", file: "args: [a]", want: "args: [a]", overridden: "Command Arguments"},
 		"a contradiction":  {have: "cap_drop: [ALL]", file: "privileged: true", err: "conflicts with settings that were made by hand"},
 		"version 0.2.0":    {noRecord: true, have: "env: {A: a}, " + domain, want: domain},

@@ -268,7 +268,7 @@ func (c *convergence) launch(ctx context.Context, s *service) (err error) {
 		return c.order(ctx, s, app.Order{Action: app.OrderRestart, Timeout: c.StopTimeout})
 	case s.start && !s.launched && !s.have.App.Stopped && hasContainer(s.have, app.ContainerPaused):
 		return &Failure{
-			Kind: Failed, Err: fmt.Errorf("can't start %s: it is paused", s.Want.ContainerName(0)), Hint: "'compose unpause' lets it go on",
+			Kind: Failed, Err: fmt.Errorf("can't start %s: it is paused", s.Want.ContainerName(0)), Hint: "'compose unpause' lets it continue",
 		}
 	case s.start && s.isIdle():
 		if err := c.order(ctx, s, app.Order{Action: app.OrderStart}); err != nil {
@@ -374,7 +374,7 @@ func (e *Engine) takeOverTask(ctx context.Context, s *Step) bool {
 		return false
 	}
 	if t.State != app.Completed {
-		e.Progress.Info("%s is running already; waiting for its end", s.App)
+		e.Progress.Info("%s is already running; waiting for it to finish", s.App)
 		if _, err = e.FollowTask(ctx, s.App); err != nil {
 			return false
 		}

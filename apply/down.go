@@ -166,7 +166,7 @@ func (e *Engine) removeVolumes(ctx context.Context, p ComposeProject, o DownOpti
 		v.Apps = slices.DeleteFunc(v.Apps, func(name string) bool { return slices.Contains(gone, name) })
 		switch remove, why := p.judgeVolume(v, all, o.Services); {
 		case why != "":
-			e.Progress.Info(" Volume %s is kept, because %s; '%s volumes remove %[1]s' deletes it", v.VolumeKey, why, e.program())
+			e.Progress.Info(" Volume %s is kept, because %s; '%s volume remove %[1]s' deletes it", v.VolumeKey, why, e.program())
 		case !remove:
 		case len(v.Apps) > 0:
 			e.Progress.Info(" Volume %s is kept, because it is still in use by %s", v.VolumeKey, v.Apps[0])

@@ -24,7 +24,7 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 	if !f.IsOn() || f.Notify || !have.HasTag() || repository != hadRepository {
 		return ""
 	}
-	if !a.Compose && a.Digest != tag.Digest { // 'ltc export' has written it into the file
+	if !a.Compose && a.Digest != tag.Digest { // 'ltc app export' has written it into the file
 		a.Digest = ""
 	}
 	if at, rolledBack := have.Following.RolledBackAt(a.Digest); rolledBack && at.After(tag.At) {

@@ -140,7 +140,7 @@ func (d *Deployment) lostMounts(dir *directory, state State) (losses []dataLoss)
 		}
 
 		if dir.cell == "" && dir.stored.ID != "" {
-			loss.remedy += fmt.Sprintf("; before that, 'ltc volumes remove %s' must delete an older copy", dir.stored.VolumeKey)
+			loss.remedy += fmt.Sprintf("; before that, 'ltc volume remove %s' must delete an older copy", dir.stored.VolumeKey)
 		}
 		losses = append(losses, loss)
 	}
@@ -258,8 +258,8 @@ func (d *Deployment) replacedData(s Step, state State) (losses []dataLoss) {
 			loss.name = old.Volume.String()
 		}
 		if old.Kind == app.DataVolume && after[i].Kind == app.DataVolume && after[i].Path == old.Path {
-			loss.remedy += fmt.Sprintf(", or stop the service and copy the volume with 'ltc volumes backup %s' and "+
-				"'ltc volumes restore BACKUP --as %s'", old.Volume, after[i].Volume)
+			loss.remedy += fmt.Sprintf(", or stop the service and copy the volume with 'ltc volume backup %s' and "+
+				"'ltc volume restore BACKUP --as %s'", old.Volume, after[i].Volume)
 		}
 		losses = append(losses, loss)
 	}

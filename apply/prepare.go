@@ -174,7 +174,7 @@ func (e *Engine) plan(ctx context.Context, f *Files, state State, o Options, sec
 	for _, data := range d.Unused {
 		advice := ""
 		if data.Kind == app.DataVolume { // by ID, because an anonymous volume is renamed when the service is removed
-			advice = fmt.Sprintf(" until you run '%s volumes remove %s'", e.program(), findVolume(state.Volumes, data.Volume).ID)
+			advice = fmt.Sprintf(" until you run '%s volume remove %s'", e.program(), findVolume(state.Volumes, data.Volume).ID)
 		}
 		e.Progress.Warn("this leaves %s unused; its data is kept%s", data, advice)
 	}

@@ -106,7 +106,7 @@ func (e *Engine) Top(ctx context.Context, p ComposeProject, services []string) (
 		if c.Instance.Paused {
 			e.Progress.Warn("%s is paused, so its processes can't be listed", c.Name())
 		} else if c.Runs() && !c.Instance.IsKept() && c.App.IsFromCompose() {
-			e.Progress.Warn("an earlier version has started %s, so its processes can't be listed until the next 'up'", c.Name())
+			e.Progress.Warn("an earlier version started %s, so its processes can't be listed until the next 'up'", c.Name())
 		} else if c.Runs() {
 			listing.Go(func() { lists[i], errs[i] = e.listProcesses(ctx, c) })
 		}

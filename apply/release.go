@@ -166,7 +166,7 @@ func (r *release) awaitUndo(ctx context.Context, id string, err error) {
 		Relay(r.Progress, text)
 	})
 	if lost != nil && ctx.Err() == nil {
-		r.Progress.Warn("'%s releases show %s' says what was undone: %v", r.program(), id, lost)
+		r.Progress.Warn("'%s release show %s' says what was undone: %v", r.program(), id, lost)
 	}
 }
 

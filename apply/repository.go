@@ -64,7 +64,7 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 		if g, isGit := manifest.ParseGitURL(f.Path); isGit {
 			return &Failure{
 				Kind: BadInput, Err: fmt.Errorf("%s is another repository, which the brain doesn't fetch", g),
-				Hint: "build it with 'ltc build NAME DIR', and name the image in the file",
+				Hint: "build it with 'ltc image build NAME DIR', and name the image in the file",
 			}
 		}
 
@@ -196,5 +196,5 @@ func (e *Engine) appOrDefault(ctx context.Context, name string) (app.App, error)
 	if err = ignoreNotFound(err); err != nil || s.App.Image != "" {
 		return s.App, err
 	}
-	return app.App{Name: name, Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}}.WithDefaults(), nil
+	return app.App{Name: name, Scale: app.Scale{Instances: 1}}.WithDefaults(), nil
 }

@@ -71,7 +71,7 @@ func FixedVariables(vars app.ProjectVariables) func(context.Context, string) (ap
 
 func needsFiles(what string) error {
 	return &Failure{
-		Kind: BadInput, Err: fmt.Errorf("this would change %s, which takes the project's files", what),
+		Kind: BadInput, Err: fmt.Errorf("this would change %s, which requires the project's files", what),
 		Hint: "add --no-deploy, and then deploy the project as usual",
 	}
 }
@@ -171,7 +171,7 @@ func notRebuilt(name string, trigger app.DeployTrigger) string {
 	case app.TriggerGit:
 		how = fmt.Sprintf("run 'ltc repository sync %s --force'", app.ProjectOf(name))
 	case app.TriggerPush:
-		how = "run 'git commit --allow-empty -m Rebuild', and push"
+		how = "run 'ltc deploy', or 'git commit --allow-empty -m Rebuild' and push"
 	case app.TriggerUp:
 		how = "run 'ltc compose up -d --build' in the project's directory, with your usual options"
 	case app.TriggerApply:

@@ -17,7 +17,7 @@ func TestFirstDeployAfterAnUpgrade(t *testing.T) {
 		cause, commit, earlier    string // of a revision
 		have, file, want, warning string
 	}{
-		"added later":      {cause: "create", have: both, want: both, warning: "'ltc update web --memory-mb 128 --unset-env A'"},
+		"added later":      {cause: "create", have: both, want: both, warning: "'ltc update web --memory-mb 0 --unset-env A'"},
 		"from the start":   {cause: "create", earlier: both, have: both, warning: "[]"},
 		"from a commit":    {cause: "update", commit: "c", earlier: both, have: both, warning: "[]"},
 		"no known source":  {cause: "update", earlier: both, have: both, want: both, warning: "(Memory, Env A)"},

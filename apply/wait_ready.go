@@ -125,7 +125,7 @@ func crashError(s app.Status) error {
 		case in.Crashes >= app.CrashLoop && in.Cause == app.CauseCompleted:
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("%s ended %d times: %s", who, in.Crashes, reason),
-				Hint: "'ltc run IMAGE' is for what ends by itself, and --restart on-failure lets an app end",
+				Hint: "'ltc run IMAGE' is for one-off commands, and --restart on-failure lets an app exit",
 			}
 		case in.Crashes >= app.CrashLoop:
 			return fail(Failed, fmt.Errorf("%s crashed %d times: %s", who, in.Crashes, reason))

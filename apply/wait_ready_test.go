@@ -127,8 +127,8 @@ func TestTimeoutErrorListsFirstInstances(t *testing.T) {
 	}
 
 	got := strings.Join(f.Details, "|")
-	want := "web/1 CLAIMED on c1 for 1m0s|web/2 CLAIMED on c1 for 1m0s|web/3 CLAIMED on " +
-		"c1 for 1m0s|web/4 CLAIMED on c1 for 1m0s|web/5 CLAIMED on c1 for 1m0s|and 3 more"
+	want := "web/1 starting on c1 for 1m0s|web/2 starting on c1 for 1m0s|web/3 starting on " +
+		"c1 for 1m0s|web/4 starting on c1 for 1m0s|web/5 starting on c1 for 1m0s|and 3 more"
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -48,7 +48,7 @@ func (st *state) checkKind(secret string, brain bool, now time.Time) error {
 	case err != nil || st.Tokens[i].Brain == brain:
 		return err
 	case brain:
-		return app.Unauthorized("the join token %s is for cells: a brain needs one from `ltc token create --brain`", st.Tokens[i].ID)
+		return app.Unauthorized("the join token %s is for cells: a brain needs one from `ltc brain token`", st.Tokens[i].ID)
 	}
-	return app.Unauthorized("the join token %s is for a brain: a cell needs one from `ltc token`", st.Tokens[i].ID)
+	return app.Unauthorized("the join token %s is for a brain: a cell needs one from `ltc cell token`", st.Tokens[i].ID)
 }

@@ -39,7 +39,7 @@ func (st *state) allowed(id, join string, now time.Time) (enrollment, error) {
 	return a, err
 }
 
-const again = "to rejoin, it needs a new token from `lattice token` on the brain"
+const again = "to rejoin, it needs a new token from `lattice cell token` on the brain"
 
 // enrolled is allowed, except that the cell's certificate may have expired.
 func (st *state) enrolled(id, join string) (enrollment, error) {

@@ -119,7 +119,7 @@ func (c *Credentials) UnusableReason(cell, ca string) string {
 	case j.Cell != cell:
 		return fmt.Sprintf("this cell joined as %s, but is now configured as %s", j.Cell, cell)
 	case ca != "" && j.CAHash != ca:
-		return "the token belongs to another cluster than the one this cell has joined"
+		return "the token belongs to a different cluster than the one this cell has joined"
 	}
 	return ""
 }

@@ -36,7 +36,7 @@ func TestCredentialsOutliveARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, tt := range [][3]string{{"c1", "", ""}, {"c1", "ab", ""}, {"c2", "", "joined as c1"}, {"c1", "cd", "another cluster"}} {
+	for _, tt := range [][3]string{{"c1", "", ""}, {"c1", "ab", ""}, {"c2", "", "joined as c1"}, {"c1", "cd", "a different cluster"}} {
 		if got := c.UnusableReason(tt[0], tt[1]); !strings.Contains(got, tt[2]) || (got == "") != (tt[2] == "") {
 			t.Errorf("as %s with the CA %q: got %q, want %q", tt[0], tt[1], got, tt[2])
 		}

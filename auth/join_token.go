@@ -61,9 +61,9 @@ func (t JoinToken) checkUsable(now time.Time) error {
 	}
 
 	if t.Brain {
-		return app.Unauthorized("the join token %s %s; run `ltc token create --brain` to create a new one", t.ID, why)
+		return app.Unauthorized("the join token %s %s; run `ltc brain token` to create a new one", t.ID, why)
 	}
-	return app.Unauthorized("the join token %s %s; run `lattice token` on the brain to create a new one", t.ID, why)
+	return app.Unauthorized("the join token %s %s; run `lattice cell token` on the brain to create a new one", t.ID, why)
 }
 
 // endedAt returns when the token was revoked, or else expires.
@@ -111,7 +111,7 @@ func (s *Secrets) createToken(owner app.Owner, ttl time.Duration, uses int, brai
 		}
 		valid := slices.DeleteFunc(slices.Clone(st.Tokens), func(o JoinToken) bool { return o.State(now) != "valid" })
 		if len(valid) >= maxTokens {
-			return app.Invalid("the limit of %d join tokens is reached: revoke some with `lattice token revoke ID`", len(valid))
+			return app.Invalid("the limit of %d join tokens is reached: revoke some with `ltc token remove ID`", len(valid))
 		}
 		st.Tokens = append(st.Tokens, t)
 		return nil
@@ -164,7 +164,7 @@ func (st *state) useToken(secret, cell string, now time.Time) error {
 	t := &st.Tokens[i]
 	if !slices.Contains(t.Cells, cell) {
 		if len(t.Cells) >= maxCellsPerToken {
-			return app.Unauthorized("the join token %s has reached the limit of %d cells; run `lattice token` on the brain to create a new one",
+			return app.Unauthorized("the join token %s has reached the limit of %d cells; run `lattice cell token` on the brain to create a new one",
 				t.ID, len(t.Cells))
 		}
 		t.Cells = append(slices.Clone(t.Cells), cell)

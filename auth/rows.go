@@ -19,6 +19,8 @@ const (
 	KindCells  = "cells"       // enrollments, by cell
 	kindTokens = "join-tokens" // by JoinToken.ID
 	kindUsers  = "users"       // accounts, by name
+
+	kindNamedTokens = "named-tokens" // by tokenRow
 )
 
 // The rows of KindTrust.
@@ -47,7 +49,7 @@ func readTrust(store table.Store, name string, to any) error {
 }
 
 func errDamaged(row string) error {
-	return app.Invalid("the record %s/%s in the store is damaged: restore a backup with `lattice restore --force FILE`", KindTrust, row)
+	return app.Invalid("the record %s/%s in the store is damaged: restore a backup with `lattice brain restore --force FILE`", KindTrust, row)
 }
 
 // ReadAdmin returns the secret of app.RoleAdmin, or app.ErrNotFound if no secret is stored yet.
@@ -90,7 +92,7 @@ func loadState(store table.Store) (st state, damaged, err error) {
 	})
 	for _, id := range tokens.Damaged() {
 		st.Tokens = append(st.Tokens, JoinToken{ID: id}) // the placeholder has long expired, so the next change deletes the row
-		damaged = errors.Join(damaged, fmt.Errorf("the join token %s can't be read: create a new one with `lattice token`", id))
+		damaged = errors.Join(damaged, fmt.Errorf("the join token %s can't be read: create a new one with `lattice cell token`", id))
 	}
 
 	for _, id := range cells.Damaged() {

@@ -40,6 +40,9 @@ type User struct {
 	Created  time.Time `json:"created_at"`
 	Changed  time.Time `json:"changed_at"` // of the password, token or rights; sessions opened earlier are closed
 	Password bool      `json:"-"`          // the user has a password
+	HasToken bool      `json:"-"`          // false until the first invitation is accepted
+
+	InvitedUntil time.Time `json:"invited_until,omitzero"` // when the unused invitation expires; zero: there is none
 
 	BeforeIDs bool `json:"-"` // version 0.2.0 or earlier has added the user
 }
@@ -48,7 +51,8 @@ type User struct {
 // method returns. Users is safe for concurrent use.
 type Users struct {
 	accounts *table.Table[account]
-	hashing  sync.Mutex // one hash at a time: each takes hashMemory KiB
+	tokens   *table.Table[storedToken] // by tokenRow
+	hashing  sync.Mutex                // one hash at a time: each takes hashMemory KiB
 }
 
 // account is a stored user. It has hashes of the credentials only.
@@ -57,6 +61,8 @@ type account struct {
 	Salt  []byte `json:"salt,omitempty"`
 	Hash  []byte `json:"hash,omitempty"`  // the password's hash; nil if there is no password
 	Token []byte `json:"token,omitempty"` // SHA-256 of the token's secret
+
+	Invitation []byte `json:"invitation,omitempty"` // SHA-256 of the unused invitation's secret
 }
 
 // OpenUsers returns the users in the store.
@@ -65,7 +71,12 @@ func OpenUsers(store table.Store) (*Users, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the users: %w", err)
 	}
-	return &Users{accounts: accounts}, nil
+
+	tokens, err := table.Open[storedToken](store, kindNamedTokens)
+	if err != nil {
+		return nil, fmt.Errorf("read the users' tokens: %w", err)
+	}
+	return &Users{accounts: accounts, tokens: tokens}, nil
 }
 
 // Damaged returns an error if some users could not be read. The affected users have no access.
@@ -73,11 +84,17 @@ func (u *Users) Damaged() (err error) {
 	for _, name := range u.accounts.Damaged() {
 		err = errors.Join(err, fmt.Errorf("the record of user %s can't be read: run 'ltc user add %[1]s' or 'ltc user remove %[1]s'", name))
 	}
+	for _, row := range u.tokens.Damaged() {
+		user, name, _ := strings.Cut(row, ":")
+		err = errors.Join(err, fmt.Errorf("the token %s of %s can't be read: they can replace it with 'ltc token add %[1]s'", name, user))
+	}
 	return err
 }
 
-// IsDamaged reports whether a user's record can't be read.
-func (u *Users) IsDamaged(name string) bool { return slices.Contains(u.accounts.Damaged(), name) }
+// IsDamaged reports whether the record of a user or a named token can't be read.
+func (u *Users) IsDamaged(name string) bool {
+	return slices.Contains(u.accounts.Damaged(), app.UserOf(name)) || slices.Contains(u.tokens.Damaged(), tokenRow(name))
+}
 
 // List returns the users, sorted by name.
 func (u *Users) List() []User {
@@ -91,6 +108,7 @@ func (u *Users) List() []User {
 
 func (a account) user() User {
 	a.User.Password = len(a.Hash) > 0
+	a.HasToken = len(a.Token) > 0
 	if a.ID == "" && a.Name != "" {
 		a.BeforeIDs = true
 		a.ID = hex.EncodeToString(digest(fmt.Sprint(a.Name, " ", a.Created.UnixNano()))[:16])
@@ -101,17 +119,28 @@ func (a account) user() User {
 // Add creates a user with a token, and with a password unless that is empty.
 // The token can't be retrieved later.
 func (u *Users) Add(name string, role app.Role, projects []string, password Secret) (User, Secret, error) {
-	projects = normalProjects(projects)
-	if err := errors.Join(validName(name), validRights(role, projects), validPassword(password)); err != nil {
+	if err := validPassword(password); err != nil {
 		return User{}, "", err
 	}
 
-	now := time.Now().UTC()
-	a := account{User: User{Name: name, Role: role, Projects: projects, Created: now, Changed: now}}
 	secret := newSecret()
-	a.ID = strings.ReplaceAll(app.NewGUID(), "-", "")
-	a.Token = digest(secret)
-	u.setPassword(&a, password)
+	user, err := u.add(name, role, projects, func(a *account) {
+		a.Token = digest(secret)
+		u.setPassword(a, password)
+	})
+	return user, Secret(secret), err
+}
+
+// add creates a user, whose credentials are set by authorize.
+func (u *Users) add(name string, role app.Role, projects []string, authorize func(*account)) (User, error) {
+	projects = normalProjects(projects)
+	if err := errors.Join(validName(name), validRights(role, projects)); err != nil {
+		return User{}, err
+	}
+
+	now := time.Now().UTC()
+	a := account{User: User{ID: newID(), Name: name, Role: role, Projects: projects, Created: now, Changed: now}}
+	authorize(&a)
 
 	err := u.accounts.Change(func(changes map[string]*account) error {
 		if _, taken := u.accounts.Get(name); taken {
@@ -123,21 +152,27 @@ func (u *Users) Add(name string, role app.Role, projects []string, password Secr
 		changes[name] = &a
 		return nil
 	})
-	return a.user(), Secret(secret), err
+	return a.user(), err
 }
 
-// Remove deletes a user, along with the password and token.
+func newID() string { return strings.ReplaceAll(app.NewGUID(), "-", "") }
+
+// Remove deletes a user, along with the password and tokens.
 func (u *Users) Remove(name string) error {
-	return u.accounts.Change(func(changes map[string]*account) error {
-		if _, ok := u.accounts.Get(name); !ok && !u.IsDamaged(name) {
+	err := u.accounts.Change(func(changes map[string]*account) error {
+		if _, ok := u.accounts.Get(name); !ok && !slices.Contains(u.accounts.Damaged(), name) {
 			return fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
 		}
 		changes[name] = nil
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return u.removeTokensOf(name) // they are worthless by now
 }
 
-// SetPassword changes the password of a user.
+// SetPassword changes the password of a user, and ends their invitation.
 func (u *Users) SetPassword(name string, password Secret) (User, error) {
 	if password == "" {
 		return User{}, app.Invalid("the password can't be empty")
@@ -145,7 +180,11 @@ func (u *Users) SetPassword(name string, password Secret) (User, error) {
 	if err := validPassword(password); err != nil {
 		return User{}, err
 	}
-	return u.updateOne(name, func(a *account) { u.setPassword(a, password) })
+	return u.updateOne(name, func(a *account) error {
+		u.setPassword(a, password)
+		a.endInvitation()
+		return nil
+	})
 }
 
 // WithRights returns the user that SetRights would store, or an app.ErrInvalid.
@@ -161,13 +200,20 @@ func (u *Users) SetRights(name string, role app.Role, projects []string) (User, 
 	if err := validRights(role, projects); err != nil {
 		return User{}, err
 	}
-	return u.updateOne(name, func(a *account) { a.Role, a.Projects = role, projects })
+	return u.updateOne(name, func(a *account) error {
+		a.Role, a.Projects = role, projects
+		return nil
+	})
 }
 
-// NewToken replaces the token of a user. The new token can't be retrieved later.
+// NewToken replaces the token of a user, and ends their invitation. The new token can't be retrieved later.
 func (u *Users) NewToken(name string) (User, Secret, error) {
 	secret := newSecret()
-	user, err := u.updateOne(name, func(a *account) { a.Token = digest(secret) })
+	user, err := u.updateOne(name, func(a *account) error {
+		a.Token = digest(secret)
+		a.endInvitation()
+		return nil
+	})
 	return user, Secret(secret), err
 }
 
@@ -226,14 +272,16 @@ func (u *Users) hash(password string, salt []byte) []byte {
 	return argon2.IDKey([]byte(password), salt, hashTime, hashMemory, 1, hashSize)
 }
 
-// updateOne applies fn to the named user and updates the time of the last change.
-func (u *Users) updateOne(name string, fn func(*account)) (user User, err error) {
+// updateOne applies fn to the named user and updates the time of the last change. An error of fn changes nothing.
+func (u *Users) updateOne(name string, fn func(*account) error) (user User, err error) {
 	err = u.accounts.Change(func(changes map[string]*account) error {
 		a, ok := u.accounts.Get(name)
 		if !ok {
 			return fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
 		}
-		fn(&a)
+		if err := fn(&a); err != nil {
+			return err
+		}
 
 		// Sessions end when this time changes, so it must advance even if the clock doesn't.
 		if now := time.Now().UTC(); now.After(a.Changed) {
@@ -253,13 +301,20 @@ func digest(secret string) []byte {
 	return sum[:]
 }
 
-func validName(name string) error {
+const nameAdvice = "use 1 to 64 characters of a-z, 0-9 and ._@+-"
+
+// isName reports whether a user or a token can have a name.
+func isName(name string) bool {
 	odd := func(r rune) bool {
 		return !((r >= 'a' && r <= 'z') || (r >= '0' && r <= '9') || strings.ContainsRune("._@+-", r))
 	}
+	return name != "" && len(name) <= maxNameBytes && !strings.ContainsFunc(name, odd)
+}
+
+func validName(name string) error {
 	switch {
-	case name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, odd):
-		return app.Invalid("%.100q is not a valid user name: use 1 to %d characters of a-z, 0-9 and ._@+-", name, maxNameBytes)
+	case !isName(name):
+		return app.Invalid("%.100q is not a valid user name: %s", name, nameAdvice)
 	case name == reservedName:
 		return app.Invalid("name %s is reserved for the admin token: choose another one", name)
 	}

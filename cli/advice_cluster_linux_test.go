@@ -170,7 +170,7 @@ func TestWhatKeepsFailingIsReported(t *testing.T) {
 
 	c.SetPassphrase()
 	u.run("ltc create db.shop IMAGE -v data:/data; rm -rf " + backups + "; touch " + backups)
-	u.run("ltc volumes backup db.shop --every '@every 1s'; ltc schedule report.shop '@every 1s' IMAGE -- exit 3")
+	u.run("ltc volume backup db.shop --every '@every 1s'; ltc schedule add report.shop '@every 1s' IMAGE -- exit 3")
 	u.look(u.await("report.shop", "fails", func(e explain.Explanation) bool { return !e.Healthy }))
 	e := u.await("db.shop", "has no backups", func(e explain.Explanation) bool { return strings.Contains(e.Summary, "can't back up") })
 	reported("ltc doctor", "can't back up the volume db.shop/data/0", "can't run the schedule report.shop")
@@ -178,7 +178,7 @@ func TestWhatKeepsFailingIsReported(t *testing.T) {
 	reported("LATTICE_TOKEN=$(ltc user add ann --project shop -q) ltc doctor", "db.shop/data/0", "report.shop")
 	reported("LATTICE_TOKEN=$(ltc user add bob --project blog -q) ltc doctor", "nothing keeps failing")
 
-	u.run("ltc unschedule report.shop; rm " + backups + "; mkdir " + backups + "; " + e.Suggestions[0].Command)
+	u.run("ltc schedule remove report.shop; rm " + backups + "; mkdir " + backups + "; " + e.Suggestions[0].Command)
 	u.await("db.shop", "is backed up again", func(e explain.Explanation) bool { return e.Healthy })
 	reported("ltc doctor", "nothing keeps failing")
 }

@@ -29,6 +29,10 @@ func TestAdviceIsValid(t *testing.T) {
 	root.InitDefaultHelpCmd()
 
 	for at, text := range messages(t) {
+		isPattern := strings.Contains(at, "spellings.go") && strings.HasPrefix(text, "ltc ")
+		if isPattern || strings.HasPrefix(text, "lattice apps of ") { // the name of a CA
+			continue
+		}
 		for _, line := range adviceIn(root, text) {
 			count++
 			if err := checkCommandLine(root, line); err != nil {
@@ -44,7 +48,7 @@ func TestAdviceIsValid(t *testing.T) {
 func TestInvalidAdviceIsFound(t *testing.T) {
 	root := documentedRoot()
 	for text, valid := range map[string]bool{
-		"'ltc volumes move %s --to CELL' moves it":          true,
+		"'ltc volume move %s --to CELL' moves it":           true,
 		"upload them first, as 'ltc create' does":           true,
 		"then run: lattice cell --join ADDR --token-file F": true,
 		"'ltc volume-list' lists them":                      false,
@@ -127,6 +131,9 @@ func checkCommandLine(root *cobra.Command, line string) error {
 		args = args[:1]
 	}
 	if cmd.Name() == "update" && len(args) == 0 && slices.Contains(words, "--project") { // it changes the project's settings
+		return nil
+	}
+	if cmd.Flag("as") != nil && slices.Contains(words, "--as") { // it takes the place of the image
 		return nil
 	}
 	if cmd == root && len(args) > 0 {

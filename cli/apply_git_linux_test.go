@@ -33,7 +33,7 @@ func TestApplyGit(t *testing.T) {
 	add := "echo " + gittest.Token + " | ltc apply --git " + repo.URL + " --token-file - --ca " + dir + "/ca"
 	u.says("! "+add, "apps that aren't in the repository: db.shop", "--force", "exit 0")
 	u.says(add+" --force -e A=1 -e B=2", "web.shop created.", "The project shop is at the commit "+commit[:7], "exit 0")
-	u.says("ltc revisions web.shop", commit[:7])
+	u.says("ltc app revisions web.shop", commit[:7])
 	u.says("ltc apply --git "+repo.URL+" --interval 2h", "is at the commit "+commit[:7], "exit 0") // it keeps the token
 	u.says("! ltc env unset --project shop NONE", "there is no variable", "exit 0")
 	u.says("echo C=3 | ltc env import --project shop -", "web.shop unchanged.", "Changed C", "exit 0")

@@ -31,8 +31,17 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 
 	st := cmdutil.NewStreams(program, stdin, stdout, stderr)
 	root := newRoot(st)
-	root.SetArgs(apps.ComposeArgs(args))
+	root.InitDefaultHelpCmd()
+	args, err := respell(root, apps.ComposeArgs(args))
+	if err == nil {
+		err = checkSubcommand(root, args)
+	}
+	if err != nil {
+		st.PrintError(err)
+		return cmdutil.ExitCode(err)
+	}
 
+	root.SetArgs(append([]string{}, args...)) // with nil, cobra would read os.Args
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil && st.Out.WriteErr != nil {
 		err = cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("write to standard output: %w", st.Out.WriteErr))
@@ -89,9 +98,16 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 	root.AddCommand(tasks.Commands(st)...)
 	root.AddCommand(images.Commands(st)...)
 	root.AddCommand(cluster.Commands(st)...)
-	root.AddCommand(newTarget(st), newLogin(st), newLogout(st), newSync(st), newDashboard(st), newVersion(st), newCompletion(st), newDocs(st))
+	root.AddCommand(newTarget(st), newLogin(st), newLogout(st), newWhoami(st), newDashboard(st))
+	root.AddCommand(newSync(st), newVersion(st), newCompletion(st), newDocs(st))
+	subcommand(root, "project").AddCommand(newProjectUse(st))
+	subcommand(root, "app").AddCommand(cluster.NewTop(st))
+	subcommand(root, "domain").AddCommand(cluster.DomainCommands(st)...)
+	subcommand(root, "cluster").AddCommand(apps.NewAdopt(st))
 	root.SetHelpCommand(newHelp(st))
-	addFormerNames(st, root)
+
+	completeNouns(root)
+	completeFlags(root)
 	completeNames(st, root)
 	cmdutil.ResolveNames(st, root)
 	return root

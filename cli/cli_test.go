@@ -98,7 +98,7 @@ func TestSignalEndsAWait(t *testing.T) {
 	b := newTestTarget(t)
 	b.plays["create"] = []step{{Instances: []app.Instance{{State: app.Claimed, Cell: "c1"}}}}
 	r := start(t, "create", "web", "lattice/hello")
-	r.err.await(t, "web/0 CLAIMED on c1")
+	r.err.await(t, "web/0 starting on c1")
 	r.stop()
 	r.end(t, cmdutil.ExitSignal)
 	if !strings.Contains(r.err.String(), "web keeps starting") || strings.Contains(r.err.String(), "error:") {

@@ -14,8 +14,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
-	"os/exec"
-	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -39,7 +37,8 @@ func newDashboard(st *cmdutil.Streams) *cobra.Command {
 The login link works once, within a minute. If your system doesn't trust the brain's
 certificate, which is the default, the browser connects through this command instead.
 It verifies the certificate, listens on this machine only, and runs until you press
-Ctrl-C.`,
+Ctrl-C. With ACME or your own certificate, the dashboard has an address that browsers
+trust: see 'cluster set --help'.`,
 		Example: st.Program + " dashboard\n" + st.Program + " dashboard --print",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
@@ -67,16 +66,19 @@ Ctrl-C.`,
 
 		show := func(base string) {
 			link := base + "/#login=" + l.Code
-			if print || !openBrowser(link) {
+			if print || !cmdutil.OpenBrowser(link) {
 				fmt.Fprintln(st.Out, link)
 			} else {
 				fmt.Fprintf(st.Out, "Opened %s in the browser.\n", base)
 			}
 		}
 
-		if !stay && systemTrusts(cmd.Context(), t.URL) {
-			show(t.URL)
-			return nil
+		info, _ := c.Info(cmd.Context()) // without it, the browser connects through this command
+		for _, base := range []string{info.DashboardURL, t.URL} {
+			if !stay && base != "" && systemTrusts(cmd.Context(), base) {
+				show(base)
+				return nil
+			}
 		}
 		return serveDashboard(cmd.Context(), st, listen, t.URL, c, show)
 	}
@@ -96,7 +98,7 @@ func systemTrusts(ctx context.Context, address string) bool {
 		host = net.JoinHostPort(u.Hostname(), "443")
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 12*time.Second) // the first visit may have to wait for ACME
 	defer cancel()
 
 	conn, err := (&tls.Dialer{}).DialContext(ctx, "tcp", host)
@@ -222,23 +224,4 @@ func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handl
 		}
 		proxy.ServeHTTP(w, r)
 	}), nil
-}
-
-// openBrowser opens link and reports whether that worked.
-func openBrowser(link string) bool {
-	name := "xdg-open"
-	args := []string{link}
-	switch runtime.GOOS {
-	case "darwin":
-		name = "open"
-	case "windows":
-		name = "rundll32"
-		args = []string{"url.dll,FileProtocolHandler", link}
-	}
-
-	path, err := exec.LookPath(name)
-	if err != nil {
-		return false
-	}
-	return exec.Command(path, args...).Run() == nil
 }

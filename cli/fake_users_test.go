@@ -8,11 +8,14 @@ import (
 	"time"
 
 	"lattice/api"
+	"lattice/api/server"
 	"lattice/app"
 )
 
 // fakeUsers are the users of a fake brain.
 type fakeUsers struct {
+	server.Accounts // nil: the end-to-end tests cover invitations and named tokens
+
 	mu  sync.Mutex
 	all []api.UserStatus
 	n   int // tokens made
@@ -23,6 +26,8 @@ func (u *fakeUsers) Users() []api.UserStatus {
 	defer u.mu.Unlock()
 	return append([]api.UserStatus{}, u.all...)
 }
+
+func (u *fakeUsers) NamedTokens() []app.NamedToken { return nil }
 
 func (u *fakeUsers) find(name string) (int, error) {
 	for i, one := range u.all {

@@ -6,7 +6,7 @@ import (
 	"lattice/app"
 )
 
-// The tests of 'volumes set' use a real brain, in volume_settings_linux_test.go.
+// The tests of 'volume set' use a real brain, in volume_settings_linux_test.go.
 
 func (b *fakeBrain) ClusterVolumeSettings() app.VolumeSettings { return app.VolumeSettings{} }
 

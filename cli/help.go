@@ -31,7 +31,7 @@ func newHelp(st *cmdutil.Streams) *cobra.Command {
 		Use:       "help [COMMAND | TOPIC | all]",
 		Aliases:   []string{"h"},
 		Short:     "Show help for a command or topic",
-		Example:   st.Program + " help create\n" + st.Program + " help network\n" + st.Program + " help all",
+		Example:   st.Program + " help create\n" + st.Program + " help debug\n" + st.Program + " help all",
 		ValidArgs: []string{"all"},
 	}
 
@@ -47,9 +47,9 @@ func newHelp(st *cmdutil.Streams) *cobra.Command {
 			return nil
 		}
 
-		about, rest, err := cmd.Root().Find(args)
-		if err != nil || len(rest) > 0 {
-			return cmdutil.UnknownCommand(cmd, typed)
+		about, rest, _ := cmd.Root().Find(args) // it only fails for a root without Args
+		if len(rest) > 0 {
+			return cmdutil.UnknownCommand(about, rest[0])
 		}
 		return about.Help()
 	}
@@ -95,7 +95,7 @@ func (g group) commands(root *cobra.Command) (all []*cobra.Command) {
 	return all
 }
 
-// commandSections lists the commands of groups, and if detailed is set, also their aliases and subcommands.
+// commandSections lists the commands of groups, and if detailed is set, also their subcommands.
 func commandSections(root *cobra.Command, groups []group, detailed bool) (all []section) {
 	for _, g := range groups {
 		s := section{title: g.title}
@@ -104,7 +104,7 @@ func commandSections(root *cobra.Command, groups []group, detailed bool) (all []
 				s.rows = append(s.rows, [2]string{c.Name(), c.Short})
 				continue
 			}
-			s.rows = append(s.rows, [2]string{strings.Join(append([]string{c.Name()}, c.Aliases...), ", "), c.Short})
+			s.rows = append(s.rows, [2]string{c.Name(), c.Short})
 			for _, below := range visibleCommands(c) {
 				s.rows = append(s.rows, [2]string{c.Name() + " " + below.Name(), below.Short})
 			}

@@ -9,26 +9,24 @@ type group struct {
 
 // everydayCommands are the commands that 'ltc --help' lists.
 var everydayCommands = []group{
-	{title: "Everyday commands", names: "create update list status logs scale exec explain remove apply compose dashboard"},
-	{title: "Getting started", names: "up install target"},
+	{title: "Everyday commands", names: "deploy create update list status open logs scale exec explain remove compose dashboard"},
+	{title: "Getting started", names: "up install login"},
 }
 
 // topics has every command once.
 var topics = []group{
-	{"apps", "Run, change and inspect apps", "create update list status scale restart stop start revisions rollback remove"},
-	{"deploy", "Deploy from app files, Compose files and Git", "apply diff export releases repository compose"},
-	{"debug", "Logs, shells and troubleshooting", "logs events explain exec ssh cp top log-drain doctor test debug-logs support-bundle"},
-	{"alerting", "Get told when something breaks", "alerts alert"},
-	{"network", "Routes, domains and connections between apps", "routes domain ca connect disconnect connections"},
-	{"data", "Volumes, secrets, services and config files", "volumes env secret service config-files"},
-	{"batch", "Tasks and schedules", "run tasks task cancel-task delete-task submit-task schedule schedules unschedule"},
-	{"builds", "Builds, images and registries", "build builders push images registry"},
-	{"access", "Users and projects", "user projects ssh-key"},
-	{"cluster", "Cells and the cluster", "dashboard cells cell brains token visualize rebalance simulate adopt feature gossip"},
-	{"server", "Run Lattice on this machine", "up brain down install uninstall config backup restore recover"},
-	{"client", "Set up this command line", "target login logout sync completion version help"},
-	{"legacy", "Commands of the original Lattice (2015)",
-		"build-droplet launch-droplet list-droplets export-droplet import-droplet remove-droplet submit-lrp"},
+	{"running", "Run, change and inspect apps", "create update list status open scale restart stop start rollback remove app"},
+	{"deploying", "Deploy directories, Compose files and Git branches", "deploy apply compose project release repository"},
+	{"debug", "Logs, shells and troubleshooting", "logs events explain exec cp doctor log-drain alert"},
+	{"data", "Domains, volumes, variables, secrets and services", "domain volume env secret service"},
+	{"batch", "Tasks and schedules", "run task schedule"},
+	{"builds", "Builds, images and registries", "image registry"},
+	{"accounts", "Logins, users and tokens", "login logout whoami target user token ssh-key"},
+	{"admin", "Cells and the cluster", "dashboard cluster cell brain"},
+	{"server", "Run Lattice on this machine", "up down install uninstall config"},
+	{"client", "This command line", "completion version help"},
+	{"legacy", "More commands of the original Lattice (2015)", "ssh visualize debug-logs test sync submit-lrp submit-task cancel-task " +
+		"delete-task build-droplet launch-droplet list-droplets export-droplet import-droplet remove-droplet"},
 }
 
 // maxUngroupedOptions is the number of options above which a command's help is split into groups.
@@ -37,7 +35,7 @@ const maxUngroupedOptions = 18
 // appOptions groups the options of the commands that describe an app or a task.
 var appOptions = []group{
 	{title: "Common options", names: "image name instances memory-mb env unset-env env-file ports http-route volume secret file " +
-		"as rm detach time-zone concurrency keep remove"},
+		"as rm detach time-zone concurrency keep"},
 	{title: "Image", names: "build builder image-file pull image-command registry-username registry-password-stdin"},
 	{title: "Task", names: "retries ttl result-file callback"},
 	{title: "Rollout", names: "strategy max-in-flight ignore-down allow-overlap no-implied-checks promote"},
@@ -46,7 +44,8 @@ var appOptions = []group{
 	{title: "Health check", names: "check-url check-port check-command check-interval check-timeout check-failures check-statuses no-check"},
 	{title: "Readiness and startup checks", names: "readiness-url readiness-port readiness-command readiness-interval readiness-timeout " +
 		"readiness-failures no-readiness startup-url startup-port startup-command startup-interval no-startup"},
-	{title: "Storage", names: "config-file remove-config-file auto-restore-data tmpfs read-only no-volumes no-secrets"},
+	{title: "Storage", names: "config-file remove-config-file auto-restore-data tmpfs read-only " +
+		"remove-volume no-volumes remove-secret no-secrets"},
 	{title: "Resources", names: "disk-mb cpus cpu-limit cpu-weight shm-size pids-limit ulimit device"},
 	{title: "Placement", names: "global zone platform require prefer avoid one-per-cell"},
 	{title: "Network", names: "network ip hostname add-host dns dns-search network-of host-network no-network"},
@@ -61,14 +60,14 @@ var appOptions = []group{
 var applyOptions = []group{
 	{title: "Files", names: "file set prune reset skip-unsupported leave-data"},
 	{title: "Git repositories", names: "git branch path interval env env-file unset-env token-file ca ssh-key host-key"},
-	{title: "General options", names: "dry-run force no-wait timeout output project quiet help"},
+	{title: "General options", names: "dry-run yes force no-wait timeout output project quiet help"},
 }
 
 // nodeOptions groups the options of the commands that run, install or configure a node.
 var nodeOptions = []group{
 	{title: "Common options", names: "detach sample join token-file token domain http https data-dir config"},
 	{title: "Installation", names: "dry-run firewall open nodes no-packages"},
-	{title: "Addresses", names: "advertise api peer ssh gossip layers network"},
+	{title: "Addresses", names: "advertise api dashboard-host peer ssh gossip layers network"},
 	{title: "Cell", names: "cell-id zone label memory-mb disk-mb cpus max-containers drain-on-stop drain-on-stop-timeout"},
 	{title: "Host access", names: "allow-path allow-host-network allow-privileged"},
 	{title: "Scheduling", names: "placement rebalance overcommit max-starts max-starts-per-cell"},

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -128,8 +129,8 @@ func TestFormerNamesStillWork(t *testing.T) {
 		var cmd *cobra.Command
 		for name := range strings.SplitSeq(path[len(path)-1], "|") {
 			typed := append(slices.Clone(path[:len(path)-1]), name)
-			found, rest, err := root.Find(typed)
-			if err != nil || len(rest) > 0 || (cmd != nil && found != cmd) {
+			found, err := findSpelled(root, typed)
+			if err != nil || (cmd != nil && found != cmd) {
 				t.Errorf("ltc %s no longer works", strings.Join(typed, " "))
 			}
 			cmd = found
@@ -146,4 +147,24 @@ func TestFormerNamesStillWork(t *testing.T) {
 			}
 		}
 	}
+}
+
+// formerArguments has arguments for the former commands that are now nouns, and only mean the same with those.
+var formerArguments = map[string][]string{"task": {"job"}, "tk": {"job"}, "schedule": {"job", "@daily", "image"}, "token": {"--ttl=1h"}}
+
+// findSpelled returns the command that runs when the lattice binary is given some words.
+func findSpelled(root *cobra.Command, typed []string) (*cobra.Command, error) {
+	more := formerArguments[strings.Join(typed, " ")]
+	line := splitCommandLine(root, slices.Concat(typed, more))
+	line.isLtc = false
+	args, err := line.respell()
+	if err != nil {
+		return root, err
+	}
+
+	cmd, rest, err := root.Find(args)
+	if err == nil && len(rest) != len(more) {
+		err = fmt.Errorf("%s has no command %s", cmd.CommandPath(), rest[0])
+	}
+	return cmd, err
 }

@@ -48,6 +48,7 @@ func TestQuiet(t *testing.T) {
 	root := func() *cobra.Command { return newRoot(cmdutil.NewStreams("ltc", nil, io.Discard, io.Discard)) }
 	for _, tt := range []struct{ args, want string }{
 		{"list", "web"},
+		{"app list", "web"},
 		{"list --strays", "old/0"},
 		{"cells", "cell-1"},
 		{"projects", "default"},
@@ -112,16 +113,19 @@ func TestQuiet(t *testing.T) {
 		{"feature list", "docker-images"},
 		{"feature disable docker-images", "docker-images"},
 		{"feature enable docker-images", "docker-images"},
-		{"domain add example.com", ""},
-		{"domain list", "example.com"},
-		{"domain remove example.com", "example.com"},
+		{"domain internal add example.com", ""},
+		{"domain internal list", "example.com"},
+		{"domain internal remove example.com", "example.com"},
+		{"open web", "http://web.lattice.test"},
+		{"whoami", "admin"},
 		{"user add ann", "lat1.hash.token-1"},
 		{"user list", "ann"},
 		{"user update ann --role editor", "ann"},
 		{"user token ann", "lat1.hash.token-2"},
 		{"user remove ann", "ann"},
 		{"token create", "lat1.hash.secret"},
-		{"token list", "0ld0ld00 f0000001"},
+		{"cell token", "lat1.hash.secret"},
+		{"token list", "0ld0ld00 f0000001 f0000002"},
 		{"token revoke f0000001", "f0000001"},
 		{"gossip rotate", ""},
 		{"cell drain cell-1", "cell-1"},
@@ -141,7 +145,7 @@ func TestQuiet(t *testing.T) {
 		{"alert add " + startWebhook(t.Cleanup), "webhook"},
 		{"alert test", "webhook"},
 		{"alert heartbeat https://example.com", "heartbeat"},
-		{"alert list", "heartbeat webhook"},
+		{"alert receiver list", "heartbeat webhook"},
 		{"alert remove heartbeat", "heartbeat"},
 		{"alert silence web", "a1fc82d7c86f4dda"},
 		{"alert silences", "a1fc82d7c86f4dda"},
@@ -166,19 +170,21 @@ func TestQuiet(t *testing.T) {
 		if got := strings.Join(strings.Split(strings.TrimSpace(out.String()), "\n"), " "); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.args, got, tt.want)
 		}
-		if cmd, _, err := root().Find(args[2:]); err == nil {
+		respelled, _ := respell(root(), args[2:])
+		if cmd, _, err := root().Find(respelled); err == nil {
 			tried[cmd.CommandPath()] = true
 		}
 	}
 
-	// Their output is data, or they need files, a terminal, this machine, a Git server or several brains.
-	// TestApplyGit has releases and repository.
+	// Their output is data, or they need files, a terminal, this machine, a Git server, several brains or a real one.
+	// TestApplyGit has release and repository.
 	others := strings.Fields(
-		`backup brain build build-droplet ca compose completion config config-files cp dashboard debug-logs docs doctor down exec export
-		export-droplet firewall-rules import-droplet install launch-droplet login logout logs push registry-login remove-droplet restore
-		simulate ssh ssh-key-add ssh-key-remove support-bundle sync target-add target-remove target-use test tunnel uninstall up
-		user-passwd visualize recover brains-remove releases repository env
-		volumes-backups-passphrase volumes-backups-check volumes-backups-status`)
+		`app-config-files app-export brain build-droplet cluster-set cluster-show cluster-simulate cluster-support-bundle compose completion
+		config cp dashboard debug-logs deploy docs doctor domain-add domain-ca domain-list domain-remove down env exec export-droplet
+		firewall-rules image-build image-push import-droplet install launch-droplet login logout logs project-remove project-show
+		project-start project-stop project-use registry-login release remove-droplet repository ssh ssh-key-add ssh-key-remove sync
+		target-add target-remove target-use test tunnel uninstall up user-invite user-passwd visualize volume-import
+		volume-backups-passphrase volume-backups-check volume-backups-status`)
 
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {

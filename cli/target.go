@@ -30,7 +30,8 @@ func newTarget(st *cmdutil.Streams) *cobra.Command {
 		Use:     "target [URL]",
 		Aliases: []string{"ta"},
 		Short:   "Show or set the brain to connect to",
-		Long: `Show or set the brain that commands connect to.
+		Long: `Show or set the brain that commands connect to. Its address and a token are enough, because
+the token also identifies the brain's certificate.
 
 Targets are stored in .lattice/config.json in your home directory, or in $LATTICE_CLI_HOME.
 The variables LATTICE_TARGET (a name or URL), LATTICE_TOKEN and LATTICE_CA (a file) take
@@ -39,7 +40,7 @@ precedence.
 With --project, the target remembers a project: commands then look up names in that project.
 LATTICE_PROJECT and --project take precedence. 'target --project default' forgets it.`,
 		Example: st.Program + " target\n" +
-			st.Program + " target https://10.0.0.5:7443 --token-file token --ca ca.pem\n" +
+			st.Program + " target https://10.0.0.5:7443 --token-file token\n" +
 			st.Program + " target --project shop\n" +
 			"ssh brain cat token | " + st.Program + " target https://10.0.0.5:7443 --token-stdin",
 		Args: cmdutil.RangeArgs(0, 1, "only one URL"),
@@ -83,7 +84,7 @@ LATTICE_PROJECT and --project take precedence. 'target --project default' forget
 // register adds the flags that define a target.
 func (f *targetFlags) register(cmd *cobra.Command) {
 	f.registerToken(cmd)
-	cmd.Flags().StringVar(&f.caFile, "ca", "", "trust the CA certificates in `FILE` (PEM) instead of the system's")
+	cmd.Flags().StringVar(&f.caFile, "ca", "", "trust the CA certificates in `FILE` (PEM) instead of the CA that the token names")
 }
 
 func (f *targetFlags) registerToken(cmd *cobra.Command) {
@@ -155,6 +156,11 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 	if t.Token, err = readToken(st, f, t.Token); err != nil {
 		return err
 	}
+	if f.caFile == "" {
+		if err := learnCA(cmd.Context(), &t, t.Token); err != nil {
+			return err
+		}
+	}
 
 	info, who, err := verifyTarget(cmd.Context(), &t)
 	if err != nil {
@@ -183,6 +189,20 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 	return nil
 }
 
+func newProjectUse(st *cmdutil.Streams) *cobra.Command {
+	return &cobra.Command{
+		Use:     "use PROJECT",
+		Aliases: []string{"switch"},
+		Short:   "Look up names in a project from now on",
+		Example: st.Program + " project use shop\n" + st.Program + " project use default",
+		Args:    cmdutil.RangeArgs(1, 1, "PROJECT"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			st.Project = args[0]
+			return setProject(cmd.Context(), st)
+		},
+	}
+}
+
 // setProject makes the current target remember the project of --project.
 func setProject(ctx context.Context, st *cmdutil.Streams) error {
 	ts, err := cmdutil.LoadTargets()
@@ -201,7 +221,7 @@ func setProject(ctx context.Context, st *cmdutil.Streams) error {
 		return err
 	}
 	if t.Project == "" {
-		st.Success(app.DefaultProject, "No project is remembered any more.")
+		st.Success(app.DefaultProject, "Cleared the target's project.")
 		return nil
 	}
 
@@ -209,8 +229,16 @@ func setProject(ctx context.Context, st *cmdutil.Streams) error {
 	if c, err := cmdutil.Dial(t); err == nil {
 		all, err := c.Projects(ctx)
 		if err == nil && !slices.ContainsFunc(all, func(p app.Project) bool { return p.Name == t.Project }) {
-			st.Warn("there is no project %s yet: it begins with its first app", t.Project)
+			st.Warn("there is no project %s yet: it is created with its first app", t.Project)
 		}
+	}
+	return nil
+}
+
+// learnCA gives t the CA that a token names. A CA that t already has stays if that fails, since it may be a proxy's.
+func learnCA(ctx context.Context, t *cmdutil.Target, token string) error {
+	if err := t.LearnCA(ctx, token); err != nil && t.CA == "" {
+		return cmdutil.Fail(cmdutil.ExitBadTarget, fmt.Errorf("target %s: %w", t.URL, err))
 	}
 	return nil
 }
@@ -253,8 +281,8 @@ func readToken(st *cmdutil.Streams, f targetFlags, old string) (string, error) {
 
 	token = strings.TrimSpace(token)
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it must be one word"),
-			Hint: "the token is in the brain's data directory; pass it with --token-file FILE"}
+		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it is empty or malformed"),
+			Hint: "pass it with --token-file FILE; an admin can send you an invitation with 'ltc user invite NAME'"}
 	}
 	return token, nil
 }

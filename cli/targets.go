@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -29,7 +28,6 @@ type targetInfo struct {
 func newTargetList(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
-		Aliases: []string{"ls"},
 		Short:   "List targets",
 		Example: st.Program + " target list",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
@@ -49,7 +47,7 @@ func newTargetList(st *cmdutil.Streams) *cobra.Command {
 		}
 
 		return cmdutil.PrintList(st, *out, lines, func(l targetInfo) string { return l.Name }, targetsTable,
-			"No targets. Add one: "+st.Program+" target add NAME URL --token-file FILE --ca FILE")
+			"No targets. Add one: "+st.Program+" target add NAME URL --token-file FILE")
 	}
 	return cmd
 }
@@ -108,8 +106,8 @@ func newTargetAdd(st *cmdutil.Streams) *cobra.Command {
 		Use:   "add NAME URL",
 		Short: "Add or change a target",
 		Long:  "Add or change a target. The first one becomes the current target; switch to others with 'target use'.",
-		Example: st.Program + " target add lab https://10.0.0.5:7443 --token-file token --ca ca.pem\n" +
-			st.Program + " target add lab https://10.0.0.5:7443 --ca ca.pem --use   # asks for the token",
+		Example: st.Program + " target add lab https://10.0.0.5:7443 --token-file token\n" +
+			st.Program + " target add lab https://10.0.0.5:7443 --use   # asks for the token",
 		Args: cmdutil.RangeArgs(2, 2, "NAME and URL"),
 	}
 
@@ -130,7 +128,6 @@ func newTargetAdd(st *cmdutil.Streams) *cobra.Command {
 func newTargetRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove NAME…",
-		Aliases: []string{"rm"},
 		Short:   "Remove targets and their tokens",
 		Example: st.Program + " target remove lab",
 		Args:    cmdutil.RangeArgs(1, -1, "the name of at least one target"),
@@ -157,82 +154,6 @@ func newTargetRemove(st *cmdutil.Streams) *cobra.Command {
 			if _, ok := ts.Targets[ts.Current]; !ok && len(ts.Targets) > 0 {
 				st.Info("No current target. Select one with '%s target use NAME'.", st.Program)
 			}
-			return nil
-		},
-	}
-}
-
-// newLogin returns the command that sets the token of the current target.
-func newLogin(st *cmdutil.Streams) *cobra.Command {
-	var f targetFlags
-	cmd := &cobra.Command{
-		Use:   "login",
-		Short: "Log in to the current target",
-		Long: `Log in to the current target with a token. It is read from the terminal without echo, from
-standard input or from a file, but never from the command line, where other users could see
-it. The brain verifies the token before it is saved.`,
-		Example: st.Program + " login\npass show lattice | " + st.Program + " login --token-stdin",
-		Args:    cmdutil.RangeArgs(0, 0, ""),
-	}
-
-	f.registerToken(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := cmdutil.MutuallyExclusive(cmd, "token-file", "token-stdin"); err != nil {
-			return err
-		}
-
-		ts, err := cmdutil.LoadTargets()
-		if err != nil {
-			return err
-		}
-
-		t, ok := ts.Targets[ts.Current]
-		if !ok {
-			return cmdutil.ErrNoTarget
-		}
-		if t.Token, err = readToken(st, f, ""); err != nil {
-			return err
-		}
-		if _, _, err := verifyTarget(cmd.Context(), &t); err != nil {
-			return err
-		}
-
-		ts.Targets[ts.Current] = t
-		if err := cmdutil.SaveTargets(ts); err != nil {
-			return err
-		}
-
-		st.Success(ts.Current, "Logged in to %s.", t.URL)
-		return nil
-	}
-	return cmd
-}
-
-func newLogout(st *cmdutil.Streams) *cobra.Command {
-	return &cobra.Command{
-		Use:     "logout",
-		Short:   "Log out of the current target",
-		Long:    "Delete the saved token of the current target. The token stays valid on the brain.",
-		Example: st.Program + " logout",
-		Args:    cmdutil.RangeArgs(0, 0, ""),
-		RunE: func(*cobra.Command, []string) error {
-			ts, err := cmdutil.LoadTargets()
-			if err != nil {
-				return err
-			}
-
-			t, ok := ts.Targets[ts.Current]
-			if !ok {
-				return cmdutil.ErrNoTarget
-			}
-
-			t.Token = ""
-			ts.Targets[ts.Current] = t
-			if err := cmdutil.SaveTargets(ts); err != nil {
-				return err
-			}
-
-			st.Success(ts.Current, "Logged out of %s.", cmp.Or(t.URL, ts.Current))
 			return nil
 		},
 	}

@@ -55,17 +55,17 @@ func TestVolumesSet(t *testing.T) {
 		"db.shop --snapshot-every sometimes": "sometimes",
 		"nothing --snapshots on":             "nothing",
 	} {
-		u.says("! ltc volumes set "+arguments, want, "exit 0")
+		u.says("! ltc volume set "+arguments, want, "exit 0")
 	}
-	u.says("ltc volumes set", "No settings.")
+	u.says("ltc volume set", "No settings.")
 
-	u.says("ltc volumes set --project blog --copies 1", "blog has no volumes yet", "exit 0")
-	u.says("ltc volumes set --cluster --size 1G", "db.shop/data/0 has snapshots, a limit of 1G.", "created later", "exit 0")
+	u.says("ltc volume set --project blog --copies 1", "blog has no volumes yet", "exit 0")
+	u.says("ltc volume set --cluster --size 1G", "db.shop/data/0 has snapshots, a limit of 1G.", "created later", "exit 0")
 	if v := u.volume(); v.Image == nil {
 		t.Errorf("the command didn't wait for the conversion: %+v", v)
 	}
 
-	u.says("ltc volumes set --project shop --size 2G", "a limit of 2G.")
+	u.says("ltc volume set --project shop --size 2G", "a limit of 2G.")
 	fewer, err := u.cluster.StartDeploy(t.Context(), app.DeployRequest{Project: "shop", Files: map[string]string{
 		"lattice.yaml": "name: db\nimage: " + clustertest.Image +
 			"\nvolumes: [{source: data, path: /data}]\nvolume_settings: {data: {keep_snapshots: 2}}",
@@ -74,14 +74,14 @@ func TestVolumesSet(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	u.says("! ltc deploys show "+fewer.ID, "'ltc volumes set db.shop/data/0 --keep-snapshots 2' and deploy again", "exit 0")
-	u.says("ltc volumes set db.shop/data/0 --size 3G --keep-snapshots 2", "a limit of 3G.")
-	u.says("ltc volumes set db.shop", "cluster all size 1G project shop size 2G volume db.shop/data/0 keep-snapshots 2, size 3G exit 0")
-	u.says("ltc volumes set db.shop --size inherit -o json", `"size_mb": 2048`, "exit 0")
-	u.says("ltc volumes set db.shop --copies 1 --timeout 1ms", "the settings are saved, but not yet in effect", "exit 1")
+	u.says("! ltc deploys show "+fewer.ID, "'ltc volume set db.shop/data/0 --keep-snapshots 2' and deploy again", "exit 0")
+	u.says("ltc volume set db.shop/data/0 --size 3G --keep-snapshots 2", "a limit of 3G.")
+	u.says("ltc volume set db.shop", "cluster all size 1G project shop size 2G volume db.shop/data/0 keep-snapshots 2, size 3G exit 0")
+	u.says("ltc volume set db.shop --size inherit -o json", `"size_mb": 2048`, "exit 0")
+	u.says("ltc volume set db.shop --copies 1 --timeout 1ms", "the settings are saved, but not yet in effect", "exit 1")
 
-	u.run("ltc volumes snapshot db.shop")
-	const off = "ltc volumes set db.shop --snapshots off --copies 0 --size none"
+	u.run("ltc volume snapshot db.shop")
+	const off = "ltc volume set db.shop --snapshots off --copies 0 --size none"
 	u.says("! "+off, "this would delete 1 snapshot", "--force", "exit 0")
 	if v := u.volume(); v.CountSnapshots() != 1 || v.Policy.Copies != 1 {
 		t.Errorf("it was changed without a confirmation: %+v", v)
@@ -97,7 +97,7 @@ func TestAdviceForABrainAndTwoCellsHelps(t *testing.T) {
 	u, a := newVolumeUser(t)
 	c := u.cluster
 	c.AddCell("b", clustertest.WithPeerPort)
-	const set = "ltc volumes set --cluster --failover auto"
+	const set = "ltc volume set --cluster --failover auto"
 	u.run(set + " --no-wait")
 	c.Wait("a third cell is missed", func() bool { return strings.Contains(u.volume().Problem, "three cells") })
 	u.says(set+" --no-wait", "'sudo lattice install up'", "'ltc cell drain CELL'", "protects nothing yet")

@@ -105,7 +105,7 @@ func TestSampleManifests(t *testing.T) {
 		"routes: [{route: a.example.com, protocol: tcp}]":                   "must be http1 or http2",
 		"routes: [{route: a.example.com, options: {loadbalancing: hash}}]":  "need each other",
 		"routes: [{route: a.example.com, options: {loadbalancing: guess}}]": "must be round-robin",
-		"routes: [{route: a.example.org}]":                                  "ltc projects add-domain",
+		"routes: [{route: a.example.org}]":                                  "ltc project add-domain",
 		"hosts: [" + strings.Repeat("a,", 101) + "]":                        "100 routes",
 		"services: [{binding_name: a}]":                                     "must be a name",
 		"services: [missing]":                                               "cf create-user-provided-service",

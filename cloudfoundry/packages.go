@@ -284,7 +284,7 @@ func (c *call) uploadPackage() (any, error) {
 
 // checkArchive returns an error unless an uploaded file can be opened as an archive.
 func (c *call) checkArchive(file string) error {
-	release, err := c.turns.Acquire(c.r.Context(), c.who.Name)
+	release, err := c.turns.Acquire(c.r.Context(), app.UserOf(c.who.Name))
 	if err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (c *call) setPolicies(connect bool) (any, error) {
 	return empty{}, nil
 }
 
-// isConnected reports whether an app may connect to all ports of another one: after ltc connect, or
+// isConnected reports whether an app may connect to all ports of another one: after ltc app connect, or
 // with a policy from before 0.2.0.
 func isConnected(from, to cfApp) bool {
 	return slices.Contains(to.next().Clients, app.ClientName(from.App))

@@ -125,7 +125,7 @@ func TestSecurityGroupsThatCannotApply(t *testing.T) {
 	try(p.cf.SecurityGroups.BindStagingSecurityGroup(ctx, g.GUID, spaces)).or(t)
 	try(p.cf.SecurityGroups.BindRunningSecurityGroup(ctx, g.GUID, spaces)).or(t)
 	try(p.ChangeProject(ctx, "default", api.ProjectChange{Egress: &app.Egress{Allow: []app.EgressRule{{To: "public"}}}})).or(t)
-	try(p.cf.SecurityGroups.BindRunningSecurityGroup(ctx, g.GUID, spaces)).fails(t, "ltc projects egress default any")
+	try(p.cf.SecurityGroups.BindRunningSecurityGroup(ctx, g.GUID, spaces)).fails(t, "ltc project egress default any")
 }
 
 // This is what a Staticfile.auth becomes.

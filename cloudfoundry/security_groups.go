@@ -144,7 +144,7 @@ func (c *call) applyGroups(groups []securityGroup, spaces []spaceRecord) error {
 		switch wanted := egressText(now.WithEgress(egress)); {
 		case wanted == s.Egress && wanted == egressText(now):
 		case now.Egress != nil && egressText(now) != s.Egress && egressText(now) != wanted:
-			c.warn("Security groups don't apply to the space %s, which has rules from `ltc projects egress %[1]s`.", s.Name)
+			c.warn("Security groups don't apply to the space %s, which has rules from `ltc project egress %[1]s`.", s.Name)
 		default:
 			egress.LogRefused = now.Egress != nil && now.Egress.LogRefused
 			if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, api.ProjectChange{Egress: &egress}); err != nil {
@@ -372,7 +372,7 @@ func (c *call) checkFollowsGroups(s spaceRecord) error {
 	projects, err := c.lattice.Projects(c.r.Context())
 	now, _ := first(projects, "Project", func(p app.Project) bool { return p.Name == s.Project })
 	if err == nil && now.Egress != nil && egressText(now) != s.Egress && !reflect.DeepEqual(now.Egress, c.Egress(s.Project)) {
-		return unprocessable("The space %s has rules from ltc, so groups don't apply to it. Remove them with `ltc projects egress %s any`.",
+		return unprocessable("The space %s has rules from ltc, so groups don't apply to it. Remove them with `ltc project egress %s any`.",
 			s.Name, s.Project)
 	}
 	return err

@@ -178,7 +178,7 @@ func (c *call) handle(to route, token string) (any, error) {
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
 		if to.access != public && c.who.Role != "admin" {
 			var err error
-			if c.endTurn, err = c.reads.Acquire(c.r.Context(), c.who.Name); err != nil {
+			if c.endTurn, err = c.reads.Acquire(c.r.Context(), app.UserOf(c.who.Name)); err != nil {
 				return nil, err
 			}
 		}
@@ -211,7 +211,7 @@ func (c *call) handle(to route, token string) (any, error) {
 
 	_ = conn.SetReadDeadline(time.Time{})
 	if to.access != public {
-		release, err := c.turns.Acquire(c.r.Context(), c.who.Name)
+		release, err := c.turns.Acquire(c.r.Context(), app.UserOf(c.who.Name))
 		if err != nil {
 			return nil, err
 		}
@@ -226,9 +226,9 @@ func (c *call) handle(to route, token string) (any, error) {
 // can be pushed at once, except with HTTP/2, where the data sent meanwhile would be held in memory.
 func (c *call) acquireLargeBody(kind access) (release func(), err error) {
 	if kind == upload && c.r.ProtoMajor == 1 {
-		return c.largeBodies.Acquire(c.r.Context(), c.who.Name)
+		return c.largeBodies.Acquire(c.r.Context(), app.UserOf(c.who.Name))
 	}
-	release, ok := c.largeBodies.TryAcquire(c.who.Name)
+	release, ok := c.largeBodies.TryAcquire(app.UserOf(c.who.Name))
 	if !ok {
 		return nil, api.Errorf(api.ErrTooManyRequests,
 			"%s is sending %d large requests, which is the limit for each user: send fewer at a time.", c.who.Name, maxLargeBodies)

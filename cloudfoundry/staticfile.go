@@ -211,7 +211,7 @@ func readSmallFile(source *archive, name string) ([]byte, error) {
 		return nil, nil
 	}
 	if !f.Mode().IsRegular() || f.UncompressedSize64 > maxInfoBytes {
-		return nil, unprocessable("%s must be a file of at most %d KiB, and no link.", name, maxInfoBytes>>10)
+		return nil, unprocessable("%s must be a file of at most %d KiB, and not a link.", name, maxInfoBytes>>10)
 	}
 
 	content, err := f.Open()

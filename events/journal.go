@@ -195,7 +195,7 @@ func (j *Journal) start(q app.EventQuery) (first []app.Event, pos position) {
 
 // lostEvent returns an event that replaces all evicted events up to seq.
 func lostEvent(seq uint64) app.Event {
-	return app.Event{Seq: seq, At: time.Now().UTC(), Kind: app.EventsLost, Index: app.NoIndex, Message: "earlier events are not kept any more"}
+	return app.Event{Seq: seq, At: time.Now().UTC(), Kind: app.EventsLost, Index: app.NoIndex, Message: "earlier events are no longer kept"}
 }
 
 // after returns the next events after pos, and how many in between were

@@ -336,7 +336,7 @@ func TestFindInstance(t *testing.T) {
 	}
 
 	for index, want := range map[int]string{
-		0: "web/0 does not run, it is CRASHED (exited with code 1)", 3: "UNCLAIMED", 4: "RUNNING", 9: "web has instances 0 to 4",
+		0: "web/0 is not running, it is CRASHED (exited with code 1)", 3: "UNCLAIMED", 4: "RUNNING", 9: "web has instances 0 to 4",
 	} {
 		if _, err := exec.FindInstance(st, index); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d: got %v, want %q", index, err, want)

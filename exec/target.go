@@ -72,15 +72,15 @@ func noSuchInstance(st app.Status) error {
 
 func notRunningError(in app.Instance) error {
 	if in.Reason != "" {
-		return app.Conflict("%s does not run, it is %s (%s)", in.Name(), in.State, in.Reason)
+		return app.Conflict("%s is not running, it is %s (%s)", in.Name(), in.State.Text(), in.Reason)
 	}
-	return app.Conflict("%s does not run, it is %s", in.Name(), in.State)
+	return app.Conflict("%s is not running, it is %s", in.Name(), in.State.Text())
 }
 
 // FindTask returns the running container of a task.
 func FindTask(t app.Task) (app.Instance, error) {
 	if t.Instance == nil || t.Instance.GUID == "" || t.State == app.Completed {
-		return app.Instance{}, app.Conflict("task %s does not run, it is %s", t.Name, t.State)
+		return app.Instance{}, app.Conflict("task %s is not running, it is %s", t.Name, t.State.Text())
 	}
 	return *t.Instance, nil
 }

@@ -117,7 +117,7 @@ type acceptFunc func(c *cursor, l *app.LogLine, b *builder, now int64)
 func (s *Store) appendAll(cell string, lines []app.LogLine, accept acceptFunc) error {
 	for _, rest := range groupByApp(lines) {
 		if name := rest[0].App; len(url.PathEscape(name)) > maxNameBytes {
-			return app.Invalid("log lines of %.40q…: no app has so long a name", name)
+			return app.Invalid("log lines of %.40q…: the name is too long for an app", name)
 		}
 
 		for len(rest) > 0 {

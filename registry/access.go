@@ -162,7 +162,7 @@ func (c Caller) authorizeFiles(q request) error {
 	case !c.CanEdit():
 		return app.Unauthorized("%s can't read the files of apps, which may contain passwords", c.Name)
 	case q.isDelete():
-		return app.Unauthorized("the files of apps can't be deleted one by one: 'ltc images prune' deletes those that no app needs")
+		return app.Unauthorized("the files of apps can't be deleted one by one: 'ltc image prune' deletes those that no app needs")
 	case !c.HasAllProjects() && (q.repo != filesRepo(c.Principal) || (q.what != uploadResource && !q.byDigest())):
 		return app.Unauthorized("%s can only use the files of apps by their digest in %s", c.Name, app.FilesRepo)
 	}

@@ -109,7 +109,7 @@ func describeError(r ref, s source, err error) string {
 	case errors.Is(err, syscall.ENOSPC):
 		return noRoomText(diskspace.ErrFull)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
-		return fmt.Sprintf("%s closed the connection, again after retries", host)
+		return fmt.Sprintf("%s closed the connection, even after retries", host)
 	default:
 		return text
 	}

@@ -74,7 +74,7 @@ func (r *Registry) checkRoomForName(who Caller, repo string) error {
 	if used < maxNameBytes {
 		return nil
 	}
-	return fmt.Errorf("there are too many %s: delete some, or ask an admin to run 'ltc images prune'", what)
+	return fmt.Errorf("there are too many %s: delete some, or ask an admin to run 'ltc image prune'", what)
 }
 
 // startUpload begins the upload of a blob, or mounts the blob from a repository where the caller may read that blob.
@@ -109,7 +109,7 @@ func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Cal
 		return
 	}
 
-	owner := who.Name
+	owner := who.User()
 	if who.Build != nil {
 		owner = "the project " + who.puller().project
 	}

@@ -72,7 +72,7 @@ func TestPushesCountTowardsTheQuota(t *testing.T) {
 			b.wantUsage(t, "shop", 2)
 
 			err := b.pushAs(t, tt.who, tt.repo+"@"+secondDigest, second)
-			if !strings.Contains(fmt.Sprint(err), "ltc images prune --project shop") {
+			if !strings.Contains(fmt.Sprint(err), "ltc image prune --project shop") {
 				t.Fatalf("beyond the quota: %v", err)
 			}
 

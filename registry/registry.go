@@ -272,7 +272,7 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 		dgst = r.localDigest(ctx, x)
 	}
 	if dgst == "" || !r.use(ctx, x.repo, dgst) {
-		return "", &pullError{x, "it is not in the cluster's registry; 'ltc images' lists the images there, 'ltc push FILE' adds one",
+		return "", &pullError{x, "it is not in the cluster's registry; 'ltc images' lists the images there, 'ltc image push FILE' adds one",
 			errNotPushed}
 	}
 

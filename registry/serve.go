@@ -47,7 +47,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 
 	if who.Cell == "" && !who.IsAdmin() {
-		release, err := r.requests.Acquire(req.Context(), who.Name)
+		release, err := r.requests.Acquire(req.Context(), who.User())
 		if err != nil {
 			return // the client is gone
 		}

@@ -120,7 +120,7 @@ func addTag(all map[string]projectTag, t projectTag, inUse map[string][]string) 
 		delete(all, tagKey(oldest.Project, oldest.Name))
 	case total >= app.MaxProjectTags:
 		return app.Invalid("the project %s has %d images, which is the limit: 'ltc compose down --rmi all' removes those in its files, and "+
-			"an admin can remove any with 'ltc images remove IMAGE'", t.Project, total)
+			"an admin can remove any with 'ltc image remove IMAGE'", t.Project, total)
 	}
 
 	all[key] = t
@@ -257,7 +257,7 @@ func (r *Registry) TagBuild(ctx context.Context, project, name, built string) er
 	case err != nil:
 		return err
 	case x.digest != "":
-		return app.Invalid("an image that is built can't be called %s: remove the digest from the name", name)
+		return app.Invalid("an image that is built can't be named %s: remove the digest from the name", name)
 	case to.host != "" || to.digest == "" || isCache(to.repo) || app.IsFilesRepo(to.repo) || !who.HasRepo(to.repo) ||
 		!r.hasImage(ctx, to.repo, to.digest) || !r.use(ctx, to.repo, to.digest):
 		return fmt.Errorf("image %.200q %w", built, app.ErrNotFound)

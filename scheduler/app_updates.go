@@ -220,7 +220,7 @@ func (s *Scheduler) Promote(ctx context.Context, name string) (app.App, error) {
 		now.Rollout = &r
 		return now, app.StoreChange{}, nil
 	}, func(_, after app.App) {
-		s.emitAppEvent(ctx, app.EventRolloutPromoted, name, "the canary is good: all instances change to revision %d", after.Revision)
+		s.emitAppEvent(ctx, app.EventRolloutPromoted, name, "the canary was promoted: updating all instances to revision %d", after.Revision)
 	})
 }
 

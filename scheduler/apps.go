@@ -30,7 +30,7 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 		return app.App{}, err
 	}
 	if a, err = s.commitApp(a, c); err == nil {
-		s.emitAppEvent(ctx, app.EventAppCreated, a.Name, "%d instances of %s with %d MiB memory each", a.Instances, a.Image, a.MemoryMB)
+		s.emitAppEvent(ctx, app.EventAppCreated, a.Name, "%d instances of %s%s", a.Instances, a.Image, memoryText(a.MemoryMB))
 	}
 	return a, err
 }
@@ -278,4 +278,12 @@ func (s *Scheduler) remove(ctx context.Context, name string, chosen func(app.Vol
 
 	s.planRequested.Notify()
 	return nil
+}
+
+// memoryText describes a memory limit in MiB for an event.
+func memoryText(mb int) string {
+	if mb == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" with %d MiB memory each", mb)
 }

@@ -220,7 +220,7 @@ func (s *Scheduler) emitLimited(es []app.Event) {
 func rolloutText(t placement.RolloutChange) string {
 	switch t.State {
 	case app.RolloutPaused:
-		return "the canary is healthy and waits to be promoted or rolled back"
+		return "the canary is healthy and waiting to be promoted or rolled back"
 	case app.RolloutFailed:
 		return "back to the previous revision: " + t.Reason
 	}

@@ -40,7 +40,7 @@ func withFollow(ctx context.Context, before, a app.App) (app.App, error) {
 	was, _ := imagetag.Split(before.Image)
 	is, _ := imagetag.Split(a.Image)
 	if a.Follow.HostAccess && (!before.Follow.HostAccess || is != was) && !app.PrincipalFromContext(ctx).IsAdmin() {
-		return a, app.Forbidden("only an admin can let new versions of %s run unasked with access to the host: "+
+		return a, app.Forbidden("only an admin can let new versions of %s run automatically with access to the host: "+
 			"turn that off with --follow-host-access=false, or ask an admin", is)
 	}
 	if app.PrincipalFromContext(ctx).IsSystem() { // it brings back earlier settings, which keep their owner

@@ -55,7 +55,7 @@ func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreC
 		switch {
 		case !s.isOldContainer(p):
 		case !o.Stops():
-			return c, app.Conflict("can't %s %s: an earlier version of Lattice has made its container: "+
+			return c, app.Conflict("can't %s %s: an earlier version of Lattice created its container: "+
 				"run 'ltc compose restart' first", o.Action, name)
 		default:
 			p.Replace = true

@@ -259,7 +259,7 @@ func (s *Scheduler) withVolumeLimit(p app.Project) (app.Project, error) {
 	}
 	if n := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })[p.Name].UnlimitedVolumes; n > 0 {
 		return p, app.Invalid("the project %s has %s without a size limit, and this quota counts the limits: "+
-			"set one first, with 'ltc volumes set --project %[1]s --size SIZE'", p.Name, human.Count(n, "volume"))
+			"set one first, with 'ltc volume set --project %[1]s --size SIZE'", p.Name, human.Count(n, "volume"))
 	}
 	if app.ResolveVolumeSettings(p.VolumeSettings, s.volumes.ClusterSettingsAfter(app.StoreChange{})).SizeMB == 0 {
 		p.VolumeSettings.SizeMB = new(max(app.MinVolumeMB, min(app.DefaultVolumeMB, *p.Quota.VolumeMB)))

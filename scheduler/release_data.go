@@ -148,7 +148,7 @@ func (s *Scheduler) CheckRestorePoint(ctx context.Context, a app.App) error {
 }
 
 func restoredAlready(name string) error {
-	return app.Invalid("the data of %s was restored already: 'ltc volumes snapshots %s' lists its snapshots", name, name)
+	return app.Invalid("the data of %s was already restored: 'ltc volume snapshots %s' lists its snapshots", name, name)
 }
 
 // atRestorePoint returns a at the revision of its RestorePoint. The caller holds s.writeMu.

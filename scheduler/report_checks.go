@@ -130,7 +130,7 @@ func (s *Scheduler) warnOfObjections(cell string, objections cellreport.Objectio
 func (c *reportChecks) problem(cell string) (p app.Problem, lasts bool) {
 	p = app.Problem{
 		What: "sends reports that contradict the brain's records", Error: strings.Join(c.objections, "; "), Since: c.since, Cell: cell,
-		Advice: "look at that machine; if somebody else may control it, run 'ltc cell revoke " + cell + "'",
+		Advice: "look at that machine; if somebody else may control it, run 'ltc cell remove " + cell + "'",
 	}
 	return p, len(c.objections) > 0 && time.Since(c.since) >= objectionTime
 }

@@ -36,7 +36,7 @@ func (s *Scheduler) revisionsOf(name string) []app.Revision {
 func (s *Scheduler) Rollback(ctx context.Context, name string, revision uint64) (app.App, error) {
 	return s.changeApp(name, func(now app.App) (app.App, app.StoreChange, error) {
 		if revision == 0 && now.GuardsData() { // an even older version would start on the changed data
-			return now, app.StoreChange{}, app.Invalid("app %q has gone back to revision %d already, and its data may have been changed: %s",
+			return now, app.StoreChange{}, app.Invalid("app %q was already rolled back to revision %d, and its data may have been changed: %s",
 				name, now.Revision, app.DataChangedAdvice(name))
 		}
 		to, err := s.rollbackTarget(now, revision)
@@ -102,7 +102,7 @@ func checkRollbackKeepsData(now, to app.App) error {
 		i := slices.IndexFunc(earlier, func(d app.Data) bool { return d.Mount.Path == current.Mount.Path })
 		if i >= 0 && !stays {
 			return app.Invalid("nothing was rolled back, because revision %d of %s has %s at %s, without what has been written to %s: "+
-				"deploy its image and settings again instead; 'ltc revisions %[2]s' shows them",
+				"deploy its image and settings again instead; 'ltc app revisions %[2]s' shows them",
 				to.Revision, now.Name, earlier[i], current.Mount.Path, current)
 		}
 	}
@@ -112,7 +112,7 @@ func checkRollbackKeepsData(now, to app.App) error {
 // rollbackTarget returns the revision for Rollback.
 func (s *Scheduler) rollbackTarget(now app.App, revision uint64) (app.App, error) {
 	if revision == now.Revision {
-		return app.App{}, app.Invalid("app %q is at revision %d already", now.Name, revision)
+		return app.App{}, app.Invalid("app %q is already at revision %d", now.Name, revision)
 	}
 
 	all := s.revisionsOf(now.Name)

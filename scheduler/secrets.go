@@ -90,7 +90,7 @@ func usesSecret(a *app.App, name string) bool {
 // for removing the secret from an app.
 func describeSecret(secret string) (kind, name, add, remove string) {
 	if name, ok := app.SecretService(secret); ok {
-		return "service", name, "ltc service create " + name, "ltc service unbind APP " + name
+		return "service", name, "ltc service add " + name, "ltc service unbind APP " + name
 	}
 	return "secret", secret, "ltc secret set " + secret + " < FILE", "ltc update APP --no-secrets"
 }

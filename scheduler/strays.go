@@ -137,7 +137,7 @@ func isAssignmentOf(as *wire.Assignment, in *app.Instance) bool {
 	return as.ID == in.ID && as.App.Name == in.App && isSameKind
 }
 
-// settleStrays deals with the strays that need no decision by an admin. A stray whose volume has gone on elsewhere is stopped.
+// settleStrays deals with the strays that need no decision by an admin. A stray whose volume is now in use elsewhere is stopped.
 // A stray that only keeps an identical instance from starting takes that instance's place, so its cell gets nothing that it
 // hasn't been given already. The caller holds s.writeMu.
 func (s *Scheduler) settleStrays() error {
@@ -155,7 +155,7 @@ func (s *Scheduler) settleStrays() error {
 			e := app.Event{Kind: app.EventAppUpdated, App: in.App, Index: app.NoIndex, Cell: cell}
 			if s.volumes.HasLeft(cell, as) {
 				s.discard(*in)
-				s.cfg.Log.Info("stopping a stray whose volume has gone on elsewhere", "app", in.App, "instance", in.Index, "cell", cell)
+				s.cfg.Log.Info("stopping a stray whose volume is now in use elsewhere", "app", in.App, "instance", in.Index, "cell", cell)
 			} else if p, ok := s.waitingTwin(in, as); ok && !replaced[p.ID] && !replaced[as.ID] {
 				replaced[p.ID] = true
 				replaced[as.ID] = true

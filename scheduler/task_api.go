@@ -115,7 +115,7 @@ func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, erro
 		return app.Task{}, err
 	}
 	if t.State == app.Completed {
-		return app.Task{}, app.Conflict("task %q has ended already", name)
+		return app.Task{}, app.Conflict("task %q has already ended", name)
 	}
 
 	t.Instance = nil

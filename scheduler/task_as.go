@@ -30,7 +30,7 @@ func (s *Scheduler) runAsApp(t app.Task) (app.Task, error) {
 		a = withRevision(a, *proven)
 	}
 	if off := disabledFeature(s.features, a); off != "" {
-		return t, app.Invalid("the feature %s is disabled: ask an admin to run 'ltc feature enable %[1]s'", off)
+		return t, app.Invalid("the feature %s is disabled: ask an admin to run 'ltc cluster feature enable %[1]s'", off)
 	}
 
 	t.App = t.RunAs(a)

@@ -266,7 +266,7 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 	r := st.App.Rollout
 	switch {
 	case r == nil || r.Data.Snapshot == "":
-		return "", nil, app.Invalid("no snapshot was taken before the last update of %s: 'ltc volumes snapshots %s' lists the others, "+
+		return "", nil, app.Invalid("no snapshot was taken before the last update of %s: 'ltc volume snapshots %s' lists the others, "+
 			"and 'ltc rollback %s' only changes the revision", name, name, name)
 	case r.Data.Restored && !a.GuardsData():
 		return "", nil, restoredAlready(name)

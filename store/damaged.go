@@ -16,8 +16,8 @@ import (
 
 // recoveryAdvice says what to do if the store at path can't be used.
 func recoveryAdvice(path string) string {
-	return "restore a backup with `lattice restore --force FILE`. If you have none, run " + salvage.MoveCommand(path) +
-		", start the brain, and take over the cells' apps with `ltc adopt`; secrets, services, users, registry logins " +
+	return "restore a backup with `lattice brain restore --force FILE`. If you have none, run " + salvage.MoveCommand(path) +
+		", start the brain, and take over the cells' apps with `ltc cluster adopt`; secrets, services, users, registry logins " +
 		"and the settings of projects then have to be set again"
 }
 
@@ -52,7 +52,7 @@ func salvageRecord(st *app.StoreState, d *app.DamagedRecord) string {
 		return "no instance waits for that one to stop"
 	case kindProjects: // it may have been limited even more
 		st.Projects = append(st.Projects, app.Project{Name: d.Key, Egress: &app.Egress{}})
-		return fmt.Sprintf("its apps reach nothing outside the cluster until 'ltc projects egress %s' says what", d.Key)
+		return fmt.Sprintf("its apps reach nothing outside the cluster until 'ltc project egress %s' says what", d.Key)
 	}
 
 	return "it is ignored until you set or create it again"
@@ -69,11 +69,11 @@ func salvageApp(st *app.StoreState, d *app.DamagedRecord) string {
 
 	d.Lost = newest.Name == ""
 	if d.Lost {
-		return fmt.Sprintf("its instances run on; 'ltc adopt %s' takes the app from them", d.Key)
+		return fmt.Sprintf("its instances keep running; 'ltc cluster adopt %s' recovers the app from them", d.Key)
 	}
 
 	i, _ := slices.BinarySearchFunc(st.Apps, newest.Name, func(a app.App, name string) int { return cmp.Compare(a.Name, name) })
 	st.Apps = slices.Insert(st.Apps, i, newest)
-	return fmt.Sprintf("it is as it was at first in revision %d; any change repairs it, such as 'ltc scale %s N'",
+	return fmt.Sprintf("it was reset to the original settings of revision %d; any change repairs it, such as 'ltc scale %s N'",
 		newest.Revision, d.Key)
 }

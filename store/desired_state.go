@@ -57,10 +57,10 @@ func (s *Store) Load() (app.StoreState, error) {
 func (s *Store) loadCluster(st *app.StoreState) error {
 	rows, err := s.Rows(kindCluster)
 	if data, ok := rows[rowNetwork]; ok && json.Unmarshal(data, &st.Network) != nil {
-		return errors.New("the record of the private network is damaged: restore a backup with `lattice restore --force FILE`")
+		return errors.New("the record of the private network is damaged: restore a backup with `lattice brain restore --force FILE`")
 	}
 	if data, ok := rows[rowVolumeSettings]; ok && json.Unmarshal(data, &st.VolumeSettings) != nil {
-		return errors.New("the record of the cluster's volume settings is damaged: restore a backup with `lattice restore --force FILE`")
+		return errors.New("the record of the cluster's volume settings is damaged: restore a backup with `lattice brain restore --force FILE`")
 	}
 	return err
 }

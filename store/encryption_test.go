@@ -82,7 +82,7 @@ func TestOpenNeedsTheRightKey(t *testing.T) {
 		if key != nil {
 			os.WriteFile(keyPath, key, 0o600)
 		}
-		if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), "lattice restore") {
+		if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), "lattice brain restore") {
 			t.Fatalf("%s: got %v, want advice", name, err)
 		}
 		if now, _ := os.ReadFile(keyPath); !bytes.Equal(now, key) {

@@ -76,7 +76,7 @@ func New(backend Backend, key *keyfile.Key) (*Store, error) {
 	rows, err := s.Rows(kindCluster)
 	if raw, replaced := rows[rowSecretsKey]; replaced {
 		if s.secretsKey, err = keyfile.New(raw); err != nil {
-			err = errors.New("the key of the secrets is damaged: restore a backup with `lattice restore --force FILE`")
+			err = errors.New("the key of the secrets is damaged: restore a backup with `lattice brain restore --force FILE`")
 		}
 	}
 

@@ -95,7 +95,7 @@ func serve(w http.ResponseWriter, r *http.Request, all map[string]file) {
 
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		h.Set("Allow", "GET, HEAD")
-		http.Error(w, "the dashboard is only looked at; the API is below /api/v1", http.StatusMethodNotAllowed)
+		http.Error(w, "the dashboard only accepts GET and HEAD; the API is at /api/v1", http.StatusMethodNotAllowed)
 		return
 	}
 

@@ -57,6 +57,11 @@ type Config struct {
 
 	CAHash string
 
+	// OrSystem makes a client with CAHash also accept a certificate that the system trusts, as a proxy in front of the brain
+	// has. OnCA, if set, is then called with the PEM of the brain's CA whenever that has verified a connection.
+	OrSystem bool
+	OnCA     func(pem string)
+
 	// Certificate returns the client certificate for each new connection, and must not return nil. A nil function means
 	// no certificate.
 	Certificate func() *tls.Certificate

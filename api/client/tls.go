@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +40,9 @@ func tlsConfig(cfg Config) (*tls.Config, error) {
 		roots = func(chain []*x509.Certificate) []*x509.Certificate {
 			return slices.DeleteFunc(slices.Clone(chain), func(c *x509.Certificate) bool { return !c.IsCA || sha256.Sum256(c.Raw) != hash })
 		}
+		if cfg.OrSystem {
+			return t, verifyEither(t, cfg, roots)
+		}
 	default:
 		return t, nil
 	}
@@ -49,6 +53,38 @@ func tlsConfig(cfg Config) (*tls.Config, error) {
 		return verify(cs.PeerCertificates, roots(cs.PeerCertificates), time.Now())
 	}
 	return t, nil
+}
+
+// verifyEither makes t accept the brain's own CA, or a certificate for the URL's host that the system trusts.
+func verifyEither(t *tls.Config, cfg Config, roots func([]*x509.Certificate) []*x509.Certificate) error {
+	base, err := baseURL(cfg.URL)
+	if err != nil {
+		return err
+	}
+	u, _ := url.Parse(base) // baseURL has parsed it
+
+	t.InsecureSkipVerify = true // VerifyConnection replaces the standard verification
+	t.VerifyConnection = func(cs tls.ConnectionState) error {
+		chain := cs.PeerCertificates
+		own := roots(chain)
+		err := verify(chain, own, time.Now())
+		if err == nil && cfg.OnCA != nil {
+			cfg.OnCA(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own[0].Raw})))
+		}
+		if len(own) > 0 {
+			return err
+		}
+
+		opts := x509.VerifyOptions{DNSName: u.Hostname(), Intermediates: x509.NewCertPool()}
+		for _, cert := range chain[1:] {
+			opts.Intermediates.AddCert(cert)
+		}
+		if _, untrusted := chain[0].Verify(opts); untrusted != nil {
+			return err
+		}
+		return nil
+	}
+	return nil
 }
 
 // parseCertificates returns the valid certificates in PEM text.

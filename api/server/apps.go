@@ -109,7 +109,7 @@ func (s *server) prepareApp(c *gin.Context, a *app.App) error {
 // zero value has a meaning get their defaults here, so that an explicit zero
 // is kept.
 func newApp() app.App {
-	return app.App{Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}}
+	return app.App{Scale: app.Scale{Instances: 1}}
 }
 
 // withAppDefaults returns a with defaults and without the fields that only
@@ -178,7 +178,7 @@ func (s *server) setClient(c *gin.Context, connected bool) (app.App, error) {
 func (s *server) removeApp(c *gin.Context) error {
 	volumes := boolQuery(c, "volumes")
 	if volumes && callerOf(c).Deploy != nil {
-		return app.Forbidden("a deploy on the brain never deletes a volume: use 'ltc volumes remove VOLUME'")
+		return app.Forbidden("a deploy on the brain never deletes a volume: use 'ltc volume remove VOLUME'")
 	}
 	return s.cfg.Apps.Remove(c.Request.Context(), c.Param("name"), volumes)
 }

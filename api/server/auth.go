@@ -96,7 +96,7 @@ func (s *server) authorizeUser(c *gin.Context, who app.Principal, op *api.Operat
 		c.Set(callerKey, who)
 		c.Request = c.Request.WithContext(app.WithPrincipal(c.Request.Context(), who))
 		if _, ok := c.Get(callerContextKey); !ok && who.Name != "" && !who.CredentialsSince.IsZero() {
-			c.Set(callerContextKey, s.userContexts.get(who.Name))
+			c.Set(callerContextKey, s.userContexts.get(who))
 		}
 	case want == api.OwnCell:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "only cells can do this: a client certificate from joining the cluster is required"))

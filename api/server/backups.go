@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/gin-gonic/gin"
@@ -25,6 +26,8 @@ type Backups interface {
 		ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 	) (app.VolumeProgress, error)
 	UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error)
+	// Import is Restore for a tar stream.
+	Import(ctx context.Context, r api.VolumeImport, archive io.Reader) (app.VolumeProgress, error)
 	Check(ctx context.Context, scope app.BackupScope) error
 
 	List(ctx context.Context) ([]app.VolumeBackup, error)

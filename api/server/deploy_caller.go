@@ -34,7 +34,7 @@ const CheckoutDir = "/repository"
 func withoutCheckout(a app.App) app.App {
 	trigger, dir, _ := strings.Cut(a.AppliedFrom, ":"+CheckoutDir+"/")
 	from, ok := map[app.DeployTrigger]string{
-		app.TriggerPush: "git push", app.TriggerGit: "the project's repository", app.TriggerAPI: "the dashboard or the API",
+		app.TriggerPush: "an upload or a git push", app.TriggerGit: "the project's repository", app.TriggerAPI: "the dashboard or the API",
 	}[app.DeployTrigger(trigger)]
 	if !ok {
 		return a

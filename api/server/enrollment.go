@@ -91,7 +91,7 @@ func (s *server) confirmKeyring(c *gin.Context, r api.KeyringConfirmation) error
 func (s *server) revokeCell(c *gin.Context) (api.CellRevocation, error) {
 	r, err := s.cfg.Enrollment.RevokeCell(c.Param("id"))
 	if err == nil {
-		s.emit(app.Event{Kind: app.EventCellRevoked, Cell: c.Param("id"), Actor: callerOf(c).Actor(), Message: "it is put out of the cluster"})
+		s.emit(app.Event{Kind: app.EventCellRevoked, Cell: c.Param("id"), Actor: callerOf(c).Actor(), Message: "it was removed from the cluster"})
 	}
 	return r, err
 }

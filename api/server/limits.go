@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,7 +65,7 @@ func (s *server) limit(c *gin.Context) {
 		return
 	}
 
-	release, ok := s.limits.requests.TryAcquire(who.Name)
+	release, ok := s.limits.requests.TryAcquire(who.User())
 	if !ok {
 		s.respondError(c, api.Errorf(api.ErrTooManyRequests,
 			"%s has %d requests, streams and sessions open, which is the limit for each user: close some", who.Name, maxRequests))
@@ -72,9 +73,9 @@ func (s *server) limit(c *gin.Context) {
 	}
 	defer release()
 
-	streamed := c.FullPath() == api.UploadSource.Pattern
+	streamed := slices.Contains([]string{api.UploadSource.Pattern, api.UploadDeploy.Pattern, api.ImportVolume.Pattern}, c.FullPath())
 	if n := c.Request.ContentLength; (n < 0 || n > largeBody) && !streamed {
-		release, ok := s.limits.largeBodies.TryAcquire(who.Name)
+		release, ok := s.limits.largeBodies.TryAcquire(who.User())
 		if !ok {
 			s.respondError(c, api.Errorf(api.ErrTooManyRequests,
 				"%s is sending %d large requests, which is the limit for each user: send fewer at a time", who.Name, maxLargeBodies))
@@ -84,7 +85,7 @@ func (s *server) limit(c *gin.Context) {
 	}
 
 	if c.Request.Method == http.MethodGet && c.Request.TLS != nil { // package cloudfoundry calls without TLS, and has its own turns
-		turn := &readTurn{slots: &s.limits.reads, user: who.Name}
+		turn := &readTurn{slots: &s.limits.reads, user: who.User()}
 		if turn.take(c.Request.Context()) != nil {
 			c.Abort() // the client has gone
 			return
@@ -133,7 +134,7 @@ func waitForSlot(ctx context.Context, slots *ratelimit.Slots[string], who app.Pr
 	if !isLimited(who) {
 		return func() {}, nil
 	}
-	return slots.Acquire(ctx, who.Name)
+	return slots.Acquire(ctx, who.User())
 }
 
 // inTurn calls run as soon as one of the caller's slots is free.
@@ -151,7 +152,7 @@ func claimConn(r *http.Request, who app.Principal) {
 	conn := ratelimit.ConnFromContext(r.Context())
 	switch {
 	case isLimited(who):
-		conn.SetUser(who.Name)
+		conn.SetUser(who.User())
 	case who.IsAdmin(), who.Role == app.RoleCell:
 		conn.Exempt()
 	}

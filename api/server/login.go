@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
@@ -40,7 +41,7 @@ func (s *server) login(c *gin.Context) {
 		return
 	}
 
-	secret, ends, err := s.loginSessions.create(who, s.userContexts.get(who.Name))
+	secret, ends, err := s.loginSessions.create(who, s.userContexts.get(who))
 	if err != nil {
 		s.respondError(c, err)
 		return
@@ -49,6 +50,7 @@ func (s *server) login(c *gin.Context) {
 	s.cfg.Log.Info("logged in", "user", who.Name, "addr", c.Request.RemoteAddr)
 	s.emit(app.Event{Kind: app.EventAudit + ".login", Actor: who.Name, Message: "logged in from " + c.Request.RemoteAddr})
 	session := api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects, ExpiresAt: ends, Token: secret}
+	session.Password = s.hasPassword(who)
 	s.writeJSON(c, http.StatusOK, session)
 }
 
@@ -81,15 +83,18 @@ func (s *server) callerByToken(token string) (app.Principal, error) {
 	if s.cfg.Users == nil {
 		return app.Principal{}, err
 	}
-	if who, userErr := s.cfg.Users.UserByToken(token); userErr == nil {
-		return who, nil
+	who, userErr := s.cfg.Users.UserByToken(token)
+	if userErr == nil || errors.Is(userErr, app.ErrTokenEnded) {
+		return who, userErr
 	}
 	return app.Principal{}, err
 }
 
 func (s *server) showSession(c *gin.Context) {
 	who := callerOf(c)
-	out := api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects}
+	out := api.LoginSession{
+		Name: who.Name, Role: string(who.Role), Projects: who.Projects, ExpiresAt: who.ExpiresAt, Password: s.hasPassword(who),
+	}
 	if sess, ok := s.loginSessions.get(c.GetString(sessionTokenKey)); ok {
 		out.ExpiresAt = sess.expiresAt
 	}

@@ -82,7 +82,7 @@ func newLoginSessions(logins Logins, users *userContexts, log *slog.Logger) *log
 	}
 	ss := &loginSessions{now: time.Now, log: log, stored: logins.stored, open: map[string]*loginSession{}, links: map[string]loginLink{}}
 	for key, row := range ss.stored.Each {
-		ss.open[key] = startSession(row, users.get(row.Caller.Name))
+		ss.open[key] = startSession(row, users.get(row.Caller))
 	}
 	return ss
 }
@@ -108,7 +108,7 @@ func (ss *loginSessions) create(who app.Principal, parent context.Context) (secr
 	row := storedLogin{Caller: who, ExpiresAt: now.Add(sessionTTL), LastUsed: now}
 
 	err = ss.stored.Change(func(changes map[string]*storedLogin) error {
-		for _, old := range ss.evict(who.Name, now) {
+		for _, old := range ss.evict(who.User(), now) {
 			changes[old] = nil
 		}
 		changes[key] = &row
@@ -205,7 +205,7 @@ func (ss *loginSessions) evict(user string, now time.Time) (unused []string) {
 		if s.expired(now) {
 			s.stop()
 			delete(ss.open, key)
-		} else if s.caller.Name == user {
+		} else if s.caller.User() == user {
 			own++
 			if o := ss.open[oldest]; o == nil || s.lastUsed.Before(o.lastUsed) {
 				oldest = key
@@ -237,7 +237,7 @@ func (ss *loginSessions) createLink(who app.Principal) (code string, ends time.T
 	for key, l := range ss.links {
 		if !now.Before(l.expiresAt) {
 			delete(ss.links, key)
-		} else if l.caller.Name == who.Name {
+		} else if l.caller.User() == who.User() {
 			own++
 		}
 	}

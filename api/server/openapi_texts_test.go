@@ -20,6 +20,7 @@ var pathParameters = map[string]string{
 	"builds name":          "The name of the build's task.",
 	"cells id":             "The cell's ID.",
 	"deploys id":           "The deploy's ID.",
+	"named-tokens id":      "The token's ID.",
 	"silences id":          "The silence's ID.",
 	"domains name":         "The domain, such as `example.com`.",
 	"features name":        "The feature's name.",

@@ -34,15 +34,17 @@ func TestEveryPathChecksRole(t *testing.T) {
 		t.Fatalf("the engine has %d routes, want %d", len(routes), want)
 	}
 
-	own := []string{"POST /api/v1/session/link", "DELETE /api/v1/session"} // what a viewer may do is about itself
-	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store",
+	own := []string{"POST /api/v1/session/link", "DELETE /api/v1/session", // what a viewer may do is about itself
+		"PUT /api/v1/account", "POST /api/v1/named-tokens", "DELETE /api/v1/named-tokens/:id"}
+	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store", "/api/v1/settings",
 		"/api/v1/ssh-keys", "/api/v1/services/:name", "/api/v1/apps/:name/exec", "/api/v1/tasks/:name/exec",
 		"/api/v1/deploys/:id/output", "/api/v1/variables/:project", api.SendWebhook.Pattern}
 	forCells := []string{"/work", "/cells/:id/report", "/routing", "/cells/:id/router", "/apps-certificate", "/cells/:id/logs", "/acme",
 		"/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {
 		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" ||
-			r.Path == "/api/v1/cells/:id/late-renewal" || (r.Method == "POST" && r.Path == api.SendWebhook.Pattern) {
+			r.Path == "/api/v1/invitations/accept" || r.Path == "/api/v1/cells/:id/late-renewal" ||
+			(r.Method == "POST" && r.Path == api.SendWebhook.Pattern) {
 			continue
 		}
 

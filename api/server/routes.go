@@ -94,6 +94,12 @@ func (s *server) routes() []route {
 		inOut(api.DryRunChangeUser, s.changeUser),
 		noBodies(api.RemoveUser, s.removeUser),
 		outOnly(api.DryRunRemoveUser, s.dryRunRemoveUser),
+		inOut(api.Invite, s.invite),
+		inOut(api.AcceptInvitation, s.acceptInvitation),
+		inOut(api.ChangeAccount, s.changeAccount),
+		outOnly(api.ListNamedTokens, s.listNamedTokens),
+		inOut(api.AddNamedToken, s.addNamedToken),
+		noBodies(api.RemoveNamedToken, s.removeNamedToken),
 		outOnly(api.ListSSHKeys, s.listSSHKeys),
 		inOut(api.AddSSHKey, s.addSSHKey),
 		noBodies(api.RemoveSSHKey, s.removeSSHKey),
@@ -111,6 +117,7 @@ func (s *server) routes() []route {
 		longRunning(api.RollBackVolume, s.rollBackVolume),
 		longRunning(api.CloneSnapshot, s.cloneSnapshot),
 		longRunning(api.MoveVolume, s.moveVolume),
+		outOnly(api.ImportVolume, s.importVolume),
 		longRunning(api.UndoRestore, s.undoRestore),
 		outOnly(api.PlanVolumeFailover, s.planVolumeFailover),
 		longRunning(api.FailOverVolume, s.failOverVolume),
@@ -141,6 +148,7 @@ func (s *server) routes() []route {
 
 		outOnly(api.ListDeploys, s.listDeploys),
 		inOut(api.StartDeploy, s.startDeploy),
+		outOnly(api.UploadDeploy, s.uploadDeploy),
 		inOut(api.PlanDeploy, s.planDeploy),
 		outOnly(api.GetDeploy, s.findDeploy),
 		outOnly(api.GetDeployOutput, s.showDeployOutput),
@@ -177,6 +185,9 @@ func (s *server) routes() []route {
 		inOut(api.SetProjectFollow, s.setProjectFollow),
 		inOut(api.ChangeProjectSleep, s.changeProjectSleep),
 		inOnly(api.ForgetHostPath, s.forgetHostPath),
+		outOnly(api.GetSettings, s.clusterSettings),
+		inOut(api.ChangeSettings, s.changeSettings),
+		outOnly(api.ListHosts, s.listHosts),
 		outOnly(api.ListDomains, s.listDomains),
 		noBodies(api.AddDomain, s.addDomain),
 		noBodies(api.RemoveDomain, s.removeDomain),
@@ -218,6 +229,9 @@ func (s *server) ping(*gin.Context) (struct{}, error) { return struct{}{}, nil }
 func (s *server) info(*gin.Context) (api.Info, error) {
 	info := s.cfg.Info
 	info.Protocol = app.CurrentProtocol
+	if s.cfg.Settings != nil {
+		info.DashboardURL = s.cfg.Settings.DashboardURL()
+	}
 	if s.cfg.Backups != nil {
 		info.BackupsOn = s.cfg.Backups.OnBrain()
 	}

@@ -64,6 +64,8 @@ type Config struct {
 
 	LogDrains LogDrains
 	Deploys   Deploys
+	Uploads   Uploads
+	Settings  Settings
 	Alerts    Alerts
 
 	VolumeTransfers VolumeTransfers

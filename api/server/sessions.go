@@ -229,6 +229,9 @@ func (s *server) sshKeysFor(who app.Principal) []api.SSHKey {
 }
 
 func (s *server) addSSHKey(c *gin.Context, r api.SSHKeyRequest) (api.SSHKey, error) {
+	if err := checkOwnCredentials(callerOf(c)); err != nil {
+		return api.SSHKey{}, err
+	}
 	r.Owner = callerOf(c).Owner()
 	return s.cfg.SSHKeys.AddSSHKey(r)
 }

@@ -28,8 +28,10 @@ type Users interface {
 	// UserByToken returns ErrUnauthorized if no user has the token.
 	UserByToken(token string) (app.Principal, error)
 
-	// UserByName returns the current state of a user.
+	// UserByName returns the current state of a user or a named token.
 	UserByName(name string) (app.Principal, bool)
+
+	Accounts
 }
 
 func (s *server) listUsers(*gin.Context) ([]api.UserStatus, error) {

@@ -321,7 +321,7 @@ func liveSleepAfter(s app.Status) []string {
 	}
 	for _, in := range s.Instances {
 		if in.Sleep != nil && in.Sleep.After != 0 {
-			return []string{in.Sleep.After.String() + ", as its project says"}
+			return []string{in.Sleep.After.String() + ", as set by its project"}
 		}
 	}
 	return nil

@@ -147,7 +147,7 @@ func (n *Names) check(who app.Principal, a *app.App, c claim) error {
 		return app.Invalid("host name %s belongs to Lattice itself: use another one", c.name)
 	case c.isHost() && n.isTaken(c.name, project):
 		return app.Invalid("host name %s belongs to an app in another project: use another one, or remove that route first; "+
-			"'ltc routes' lists the routes", c.name)
+			"'ltc app routes' lists the routes", c.name)
 	case c.kind == aliasClaim && hasOther(n.aliases[c.name], project):
 		return app.Invalid("the name %s belongs to an app in another project: use another one", c.name)
 	case who.HasAllProjects():
@@ -188,7 +188,7 @@ func (n *Names) checkNetwork(who app.Principal, a *app.App, network string) erro
 		return nil
 	case !slices.ContainsFunc(n.projects, allows):
 		return app.Forbidden("%s can't join the shared network %s, in which it would reach other projects: "+
-			"ask an admin to run 'ltc projects allow %s --network %[2]s', or use a network such as %[3]s_backend", a.Name, network, project)
+			"ask an admin to run 'ltc project allow %s --network %[2]s', or use a network such as %[3]s_backend", a.Name, network, project)
 	case who.DeployRights().CommonHosts: // the user could do the same with 'ltc apply'
 		return nil
 	}
@@ -236,7 +236,7 @@ func (n *Names) checkHost(who app.Principal, host, project string) error {
 	}
 
 	return app.Forbidden("the host name %s is not in a domain of the project %s: use one such as %s, or ask an admin to run "+
-		"'ltc projects add-domain %s %s'", host, project, own, project, name)
+		"'ltc project add-domain %s %s'", host, project, own, project, name)
 }
 
 // zoneOf returns the smallest part of the name space around a name that has owners, and these projects. It is a

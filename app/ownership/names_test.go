@@ -246,8 +246,8 @@ func TestAllowedNetworks(t *testing.T) {
 		before, after, want string
 	}{
 		{app.TriggerGit, "x.shop", "x.shop net=proxy", "<nil>"},
-		{app.TriggerGit, "x.shop", "x.shop net=mail", "'ltc projects allow shop --network mail'"},
-		{app.TriggerPush, "x.blog", "x.blog net=proxy", "'ltc projects allow blog --network proxy'"},
+		{app.TriggerGit, "x.shop", "x.shop net=mail", "'ltc project allow shop --network mail'"},
+		{app.TriggerPush, "x.blog", "x.blog net=proxy", "'ltc project allow blog --network proxy'"},
 		{app.TriggerGit, "web.shop", "web.shop net=proxy", "the name web belongs to another project"},
 		{app.TriggerPush, "web.shop", "web.shop net=proxy", "<nil>"},
 		{app.TriggerGit, "x.shop alias=teller", "x.shop alias=teller net=proxy", "the name teller belongs to another project"},

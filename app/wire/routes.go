@@ -18,9 +18,19 @@ type RouteUpdate struct {
 	Apps        []RouteConfig `json:"apps,omitempty"`   // new or changed apps
 	RemovedApps []string      `json:"gone,omitempty"`   // names
 
+	Certificates *CertificateSettings `json:"certificates,omitempty"` // only if Full; nil: unchanged
+
 	Peers []app.NetworkPeer `json:"peers,omitempty"` // all peers in the private network; empty if unchanged
 
 	Network *CellNetwork `json:"network,omitempty"` // for brains, along with Peers, and in the copy that a node keeps
+}
+
+// CertificateSettings are the cluster's settings for the certificates of routers.
+type CertificateSettings struct {
+	ACMEURL      string `json:"acme_url,omitempty"`      // of the ACME directory; empty: no ACME
+	ACMEEmail    string `json:"acme_email,omitempty"`    // for the account
+	ACMERoots    string `json:"acme_roots,omitempty"`    // the CAs to trust for ACMEURL, in PEM; empty: the machine's
+	DNSChallenge bool   `json:"dns_challenge,omitempty"` // the leader adds DNS records
 }
 
 // RouteConfig is the part of an app that routers need. The only secrets included are the password hashes for basic

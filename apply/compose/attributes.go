@@ -111,12 +111,12 @@ var differences = []difference{
 	{"networks.*.driver", "bridge overlay default", "services get no addresses in your own network: it reaches their published ports"},
 	{"networks.*.ipam", "default map[driver:default]",
 		"services get addresses in 10.0.0.0/8: change settings that name the range, such as trusted proxies"},
-	{"jobs", "", "nothing runs them: 'ltc schedule NAME CRON IMAGE' runs a container at set times, and 'ltc run IMAGE' once"},
+	{"jobs", "", "nothing runs them: 'ltc schedule add NAME CRON IMAGE' runs a container at set times, and 'ltc run IMAGE' once"},
 }
 
 // refusals are unsupported attributes that would change a service's behavior, each with an alternative.
 var refusals = []struct{ attributes, advice string }{
-	{".use_api_socket", "there is no Docker here: 'ltc token' creates a token for the API of Lattice"},
+	{".use_api_socket", "there is no Docker here: 'ltc cell token' creates a token for the API of Lattice"},
 	{".provider", "create what it provides by hand"},
 	{".models", "run the model as a service"},
 	{".volumes.[].image", "make it a separate volume"},

@@ -70,7 +70,7 @@ func (c converter) containerOptions(a *app.App) {
 
 	for _, name := range slices.Sorted(maps.Keys(s.Sysctls)) {
 		if !app.IsContainerSysctl(name) {
-			c.addUnsupported("sysctls %s: containers don't have it for themselves: set it on the cells with 'sysctl -w %s=%s'",
+			c.addUnsupported("sysctls %s: it can't be set per container: set it on the cells with 'sysctl -w %s=%s'",
 				name, name, s.Sysctls[name])
 			continue
 		}

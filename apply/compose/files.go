@@ -119,7 +119,7 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) bool {
 	case err != nil || (info.IsDir() && (!v.ReadOnly || c.isWritten(v.Source))):
 		if err != nil && path.Ext(v.Source) != "" {
 			c.addNote("volumes %s: there is no such file, so the service gets an empty directory, as with Docker, "+
-				"unless a volume has the file already", v.Source)
+				"unless a volume already has the file", v.Source)
 		}
 		a.Volumes = append(a.Volumes, app.Volume{
 			Source: c.dirVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source,

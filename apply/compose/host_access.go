@@ -34,7 +34,7 @@ func (c converter) hostAccess(a *app.App) {
 	case "crun", "youki", "io.containerd.runc.v2":
 		c.addNote("runtime: apps run with runc")
 	default: // such as gVisor or Kata Containers
-		c.addUnsupported("runtime %s: apps run with runc, in no other sandbox than a user namespace: remove it if that is enough", s.Runtime)
+		c.addUnsupported("runtime %s: apps run with runc, in no sandbox other than a user namespace: remove it if that is enough", s.Runtime)
 	}
 
 	for _, r := range requests {

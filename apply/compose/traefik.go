@@ -81,7 +81,7 @@ func (t *traefikTranslation) addRouter(name string) {
 	service := traefikName(cmp.Or(t.own[prefix+"service"], cmp.Or(t.own.below("http.services.")...)))
 	routes := parseTraefikRule(t.own[prefix+"rule"])
 	if len(routes) == 0 || strings.HasSuffix(t.own[prefix+"service"], "@internal") {
-		t.warnings = append(t.warnings, fmt.Sprintf("Traefik's router %q has no equivalent: routes lead from a host and a path to a port", name))
+		t.warnings = append(t.warnings, fmt.Sprintf("Traefik's router %q has no equivalent: routes map a host and a path to a port", name))
 		return
 	}
 

@@ -94,7 +94,7 @@ func (c converter) extensionField(in types.Extensions, key string) any {
 	return fields[key]
 }
 
-// parseVolumeSettings reads a mapping whose keys are the flags of 'ltc volumes set', with underscores. where is for messages.
+// parseVolumeSettings reads a mapping whose keys are the flags of 'ltc volume set', with underscores. where is for messages.
 func (c converter) parseVolumeSettings(where string, value any) (s app.VolumeSettings) {
 	fields, isMap := value.(map[string]any)
 	if !isMap && value != nil {

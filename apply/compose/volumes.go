@@ -242,3 +242,15 @@ func nfsSource(v types.VolumeConfig) (string, bool) {
 	}
 	return "nfs://" + host + dir, host != "" && strings.HasPrefix(dir, "/")
 }
+
+// ImportedVolume returns the key under which Compose files find the data of a Docker volume. project and key are from the volume's
+// labels, and are empty unless Docker Compose created it.
+func ImportedVolume(name, project, key string) app.VolumeKey {
+	switch {
+	case project == "" || key == "":
+		return app.VolumeKey{Name: volumeName(name), Project: app.DefaultProject}
+	case name != project+"_"+key: // the file has given it a name
+		key = name
+	}
+	return app.VolumeKey{Name: volumeName(key), Project: ProjectName(project)}
+}

@@ -58,7 +58,7 @@ func (rules egressRules) check() error {
 	if len(rules) == 0 {
 		return nil
 	}
-	return app.Invalid(`"egress_rules" are not supported: remove them, and give the project rules with 'ltc projects egress PROJECT RULE…'`)
+	return app.Invalid(`"egress_rules" are not supported: remove them, and give the project rules with 'ltc project egress PROJECT RULE…'`)
 }
 
 type lrpVariable struct {

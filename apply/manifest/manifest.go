@@ -105,7 +105,7 @@ func documents(data []byte) ([]*yaml.Node, error) {
 
 // appendSpec decodes node as an app and appends it.
 func appendSpec(all []Spec, node *yaml.Node) ([]Spec, error) {
-	s := Spec{App: app.App{Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}},
+	s := Spec{App: app.App{Scale: app.Scale{Instances: 1}},
 		HasInstances: yaml.HasField(node, "instances")}
 	if err := yaml.Decode(node, &s.App, readOnlyFields...); err != nil {
 		return nil, err

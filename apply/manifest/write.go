@@ -62,7 +62,7 @@ func encodeApp(a app.App, showEnv bool) ([]byte, error) {
 		delete(a.VolumeSettings, name)
 	}
 
-	usual := app.App{Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}}.WithDefaults()
+	usual := app.App{}.WithDefaults()
 	was, is := reflect.ValueOf(usual), reflect.ValueOf(a)
 	out := []byte("{")
 	for _, f := range yaml.JSONFields(is.Type()) {

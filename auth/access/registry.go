@@ -85,7 +85,7 @@ func (d Directory) buildByToken(token string, task func(name string) (app.Task, 
 
 	who := d.Resolve(t.Owner, t.CreatedAt)
 	if !who.CanEdit() || who.CheckSession(t) != nil {
-		return t, app.Unauthorized("%s has started this build, and no longer has the rights for it", t.Owner.Name)
+		return t, app.Unauthorized("%s started this build, but no longer has the rights for it", t.Owner.Name)
 	}
 	return t, nil
 }

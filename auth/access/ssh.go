@@ -3,7 +3,6 @@ package access
 import (
 	"lattice/api"
 	"lattice/app"
-	"lattice/auth"
 	"lattice/exec/sshd"
 )
 
@@ -13,14 +12,11 @@ func (d Directory) SSHUserByToken(token string) (sshd.User, error) {
 		return d.SSHUserByName(app.AdminName)
 	}
 
-	user, err := d.users.ByToken(token)
+	who, err := d.UserByToken(token)
 	if err != nil {
 		return sshd.User{}, err
 	}
-
-	g, err := d.SSHUserByName(user.Name)
-	g.CheckAccess = func() error { return d.checkSSHAccess(user.Name, user) }
-	return g, err
+	return d.sshUser(who.Name, who)
 }
 
 // SSHUserByKey returns the owner of an SSH key. Viewers are refused, and so is the key of an earlier user with the same name.
@@ -34,27 +30,26 @@ func (d Directory) SSHUserByKey(key sshd.Key) (sshd.User, error) {
 
 // SSHUserByName returns the user who has a name now, which may be app.AdminName. Viewers are refused.
 func (d Directory) SSHUserByName(name string) (sshd.User, error) {
-	if name == app.AdminName {
-		return sshd.User{Name: name, CheckAccess: func() error { return nil }}, nil
-	}
-	user, _ := d.users.Find(name)
-	g := sshd.User{Name: name, CheckAccess: func() error { return d.checkSSHAccess(name, user) }}
-	return g, g.CheckAccess()
+	return d.sshUser(name, d.Account(name).Principal)
 }
 
-// checkSSHAccess returns an error if the user, who logged in as seen, is a
-// viewer, was removed since, or got other rights or credentials.
-func (d Directory) checkSSHAccess(name string, seen auth.User) error {
-	user, ok := d.users.Find(name)
-	switch {
-	case !ok:
-		return app.Unauthorized("the user %s was removed", name)
-	case user.Role != app.RoleAdmin && user.Role != app.RoleEditor:
-		return app.Unauthorized("%s has read-only access and can't open sessions: ask an admin", name)
-	case !user.Changed.Equal(seen.Changed):
-		return app.Unauthorized("the token, password or rights of %s have changed: log in again", name)
+// sshUser returns a user who has logged in as seen. Their access ends if they are a viewer, are removed, or get other
+// rights or credentials.
+func (d Directory) sshUser(name string, seen app.Principal) (sshd.User, error) {
+	check := func() error {
+		switch who, ok := d.Caller(name); {
+		case !ok && seen.IsNamedToken():
+			return app.Unauthorized("the token %s has expired or was removed", name)
+		case !ok:
+			return app.Unauthorized("the user %s was removed", name)
+		case !who.CanEdit():
+			return app.Unauthorized("%s has read-only access and can't open sessions: ask an admin", name)
+		case !who.CredentialsSince.Equal(seen.CredentialsSince):
+			return app.Unauthorized("the token, password or rights of %s have changed: log in again", name)
+		}
+		return nil
 	}
-	return nil
+	return sshd.User{Name: name, CheckAccess: check}, check()
 }
 
 // SSHKeys implements server.SSHKeys.

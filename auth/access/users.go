@@ -32,10 +32,13 @@ func (d Directory) Caller(name string) (app.Principal, bool) {
 	return who, who.Name != ""
 }
 
-// Account returns the user with a name, which may be app.AdminName, or the zero value.
+// Account returns the user or named token with a name, which may be app.AdminName, or the zero value.
 func (d Directory) Account(name string) app.Account {
 	if name == app.AdminName {
 		return app.Account{Principal: app.AdminToken(), BeforeIDs: true}
+	}
+	if t, isToken := d.users.FindToken(name); isToken && t.FullName() == name {
+		return app.Account{Principal: t.Principal(d.Account(t.User).Principal, time.Now()), CreatedAt: t.CreatedAt}
 	}
 	user, _ := d.users.Find(name)
 	return toAccount(user)
@@ -49,12 +52,17 @@ func (d Directory) Resolve(o app.Owner, since time.Time) app.Principal {
 	return o.Principal(d.Account(o.Name), since)
 }
 
-// EditedProjects returns the projects to which editors are limited.
+// EditedProjects returns the projects to which editors, and tokens with their role, are limited.
 func (d Directory) EditedProjects() []string {
 	var all []string
 	for _, user := range d.users.List() {
 		if user.Role == app.RoleEditor {
 			all = append(all, user.Projects...)
+		}
+	}
+	for _, t := range d.users.Tokens() {
+		if who := d.Account(t.FullName()); who.Role == app.RoleEditor {
+			all = append(all, who.Projects...)
 		}
 	}
 	return all
@@ -79,7 +87,7 @@ func (d Directory) Users() []api.UserStatus {
 func userStatus(u auth.User) api.UserStatus {
 	return api.UserStatus{
 		ID: u.ID, Name: u.Name, Role: string(u.Role), Projects: u.Projects,
-		Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed,
+		Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed, InvitedUntil: u.InvitedUntil, Pending: !u.HasToken && !u.Password,
 	}
 }
 
@@ -147,13 +155,85 @@ func (d Directory) Login(name, password string) (app.Principal, error) {
 
 func (d Directory) UserByToken(token string) (app.Principal, error) {
 	user, err := d.users.ByToken(token)
-	return toCaller(user), err
+	t, isNamed := d.users.TokenBySecret(token)
+	if !isNamed {
+		return toCaller(user), err
+	}
+
+	who, works := d.Caller(t.FullName())
+	switch {
+	case works:
+		return who, nil
+	case t.HasExpired(time.Now()):
+		return who, fmt.Errorf("%w: it expired at %s, and %s can create a new one with 'ltc token add %s'",
+			app.ErrTokenEnded, t.ExpiresAt.Format(time.RFC3339), t.User, t.Name)
+	}
+	return who, fmt.Errorf("%w: %s has lost access to its projects", app.ErrTokenEnded, t.User)
 }
 
 func (d Directory) UserByName(name string) (app.Principal, bool) {
-	user, ok := d.users.Find(name)
-	return toCaller(user), ok
+	if name == app.AdminName {
+		return app.Principal{}, false
+	}
+	return d.Caller(name)
 }
+
+// Invite adds a user with an invitation. An existing user only gets one if they have never logged in, or on request.
+func (d Directory) Invite(r api.InvitationRequest) (api.Invitation, error) {
+	user, exists := d.users.Find(r.Name)
+	var secret auth.Secret
+	var err error
+	switch {
+	case !exists && r.Reset:
+		err = fmt.Errorf("user %.100q %w", r.Name, app.ErrNotFound)
+	case !exists:
+		user, secret, err = d.users.Invite(r.Name, app.Role(cmp.Or(r.Role, r.DefaultRole())), r.Projects)
+	case !r.Reset && !userStatus(user).Pending:
+		err = app.Conflict("there is already a user %s: choose another name, or let whoever gets the invitation take over "+
+			"the account with 'ltc user invite %[1]s --reset'", r.Name)
+	case !r.Keeps(userStatus(user)):
+		err = app.Conflict("%s has other rights, which an invitation doesn't change: use 'ltc user update %[1]s' for that", r.Name)
+	default:
+		user, secret, err = d.users.InviteAgain(r.Name)
+	}
+	if err != nil {
+		return api.Invitation{}, err
+	}
+	return api.Invitation{UserStatus: userStatus(user), Code: d.fullToken(secret)}, nil
+}
+
+func (d Directory) Invited(code string) (app.Principal, error) {
+	user, err := d.users.Invited(code)
+	return toCaller(user), err
+}
+
+func (d Directory) AcceptInvitation(r api.Acceptance) (api.NewUser, error) {
+	user, secret, err := d.users.Accept(r.Code, auth.Secret(r.Password))
+	if err != nil {
+		return api.NewUser{}, err
+	}
+	return api.NewUser{UserStatus: userStatus(user), Token: d.fullToken(secret)}, nil
+}
+
+func (d Directory) NamedTokens() []app.NamedToken { return d.users.Tokens() }
+
+func (d Directory) AddNamedToken(user app.Principal, r api.NamedTokenRequest) (api.NewNamedToken, error) {
+	t := app.NamedToken{Name: r.Name, Role: r.Role, Projects: r.Projects}
+	if r.TTL != 0 {
+		t.ExpiresAt = time.Now().UTC().Add(time.Duration(r.TTL))
+	}
+
+	t, secret, err := d.users.AddToken(user, t)
+	if err != nil {
+		return api.NewNamedToken{}, err
+	}
+	return api.NewNamedToken{NamedToken: t, Token: d.fullToken(secret)}, nil
+}
+
+func (d Directory) RemoveNamedToken(id string) error { return d.users.RemoveToken(id) }
+
+// AdminToken returns the admin token, with the hash of the CA.
+func (d Directory) AdminToken() string { return d.fullToken(d.secrets.Admin()) }
 
 func toCaller(u auth.User) app.Principal {
 	return app.Principal{ID: u.ID, Name: u.Name, Role: u.Role, Projects: u.Projects, CredentialsSince: u.Changed}

@@ -148,7 +148,7 @@ func (in *instance) stop(ctx context.Context, s *lifecycle.State) error {
 	killed, err := in.agent.cfg.Runtime.Stop(ctx, s.GUID, signal, grace)
 	if killed {
 		in.send(lifecycle.Killed{Reason: fmt.Sprintf(
-			"it was still running %s after %s: let the app end on this signal, or give it more time with --stop-grace", grace, signal)})
+			"it was still running %s after %s: make the app exit on this signal, or give it more time with --stop-grace", grace, signal)})
 	}
 	return err
 }

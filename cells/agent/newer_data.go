@@ -185,7 +185,7 @@ func (a *Agent) newerData(s *lifecycle.State) (reason string, err error) {
 		for _, w := range a.lastWriters(c.mountPoint()) {
 			if c.data.Kind == app.DataHostPath && w.isUnknownTo(next) {
 				return fmt.Sprintf("it isn't started, because %s was turned into the volume %s after the brain's backup: "+
-					"'ltc adopt %s' goes on with the volume if that version still runs; otherwise mount the volume instead, "+
+					"'ltc cluster adopt %s' keeps using the volume if that version still runs; otherwise mount the volume instead, "+
 					"or start on the outdated directory with 'ltc restart %[3]s'", c.data.Path, w.Converted, w.App), nil
 			}
 		}
@@ -194,7 +194,7 @@ func (a *Agent) newerData(s *lifecycle.State) (reason string, err error) {
 		for _, w := range writers {
 			if w.isAheadOf(next) {
 				return fmt.Sprintf("it isn't started, because %s was last used by a newer version than the brain knows (%s with the image %s): "+
-					"'ltc adopt %[2]s' takes that version back if it still runs; otherwise deploy it again, "+
+					"'ltc cluster adopt %[2]s' adopts that version if it still runs; otherwise deploy it again, "+
 					"or start the old version on the newer data with 'ltc restart %[4]s'", c.data, w.App, w.Image, next.App), nil
 			}
 		}

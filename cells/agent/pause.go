@@ -79,7 +79,7 @@ func stillPaused(hold lifecycle.Hold, err error) error {
 	case "":
 		return err
 	case lifecycle.HoldSleep:
-		return fmt.Errorf("the instance sleeps, and hasn't woken in time: try again (%w)", err)
+		return fmt.Errorf("the instance is asleep, and didn't wake in time: try again (%w)", err)
 	}
 	return fmt.Errorf("the instance is still paused for %s: try again later (%w)", hold, err)
 }

@@ -81,7 +81,7 @@ func (a *Agent) keepAddress(ctx context.Context, rec lifecycle.Record) bool {
 	err := a.cfg.Traffic.Hold(rec.Attachment, 0)
 	if err != nil {
 		err = errors.Join(err, a.cfg.Network.Release(ctx, rec.GUID))
-		a.cfg.Log.Warn("an instance can't go on sleeping, and is started", "app", rec.Assignment.App.Name, "err", err)
+		a.cfg.Log.Warn("an instance can't stay asleep, so it is started", "app", rec.Assignment.App.Name, "err", err)
 	}
 	return err == nil
 }

@@ -72,7 +72,7 @@ func (in *instance) usedMeanwhile(ctx context.Context, s *lifecycle.State) strin
 
 	found, err := in.openConnections(ctx, s)
 	if err != nil && ctx.Err() == nil {
-		in.agent.cfg.Log.Warn("an instance can't go on sleeping", "guid", s.GUID, "err", err)
+		in.agent.cfg.Log.Warn("an instance can't stay asleep", "guid", s.GUID, "err", err)
 		return "a restart of Lattice"
 	}
 	return found.UsedBy

@@ -275,10 +275,10 @@ func (in *instance) openVolume(v app.Volume) (dir string, err error) {
 	if errors.Is(err, app.ErrNotFound) {
 		desired, _ := in.agent.cfg.Volumes.Desired()
 		if slices.ContainsFunc(desired, func(d app.DesiredVolume) bool { return d.ID == assigned.ID && len(d.Copies) > 0 }) {
-			return "", fmt.Errorf("volume %s is missing on cell %s: 'ltc volumes failover %[1]s' goes on with a copy", key, in.agent.cfg.ID)
+			return "", fmt.Errorf("volume %s is missing on cell %s: 'ltc volume failover %[1]s' switches to a copy", key, in.agent.cfg.ID)
 		}
-		return "", fmt.Errorf("volume %s is missing on cell %s: 'ltc volumes restore --lost' restores its backup; without a backup, "+
-			"restore its directory (docs/volumes.md), or start with an empty one: ltc stop %s, ltc volumes remove %s, ltc start %s",
+		return "", fmt.Errorf("volume %s is missing on cell %s: 'ltc volume restore --lost' restores its backup; without a backup, "+
+			"restore its directory (docs/volumes.md), or start with an empty one: ltc stop %s, ltc volume remove %s, ltc start %s",
 			key, in.agent.cfg.ID, as.App.Name, key, as.App.Name)
 	}
 	return dir, err

@@ -471,12 +471,12 @@ const resticRoom = 48 << 20
 func (c *capture) explain(err error) error {
 	var snapshots string
 	if i := slices.IndexFunc(c.sources, isPlain); i >= 0 {
-		snapshots = fmt.Sprintf(". With snapshots, it needs neither a pause nor a copy: 'ltc volumes set %s --snapshots on'", c.sources[i].Key)
+		snapshots = fmt.Sprintf(". With snapshots, it needs neither a pause nor a copy: 'ltc volume set %s --snapshots on'", c.sources[i].Key)
 	}
 
 	switch {
 	case errors.Is(err, cells.ErrPauseTooLong):
-		return fmt.Errorf("the backup was given up, because it would have paused instances for more than %v: allow more time with --max-pause%s",
+		return fmt.Errorf("the backup was aborted, because it would have paused instances for more than %v: allow more time with --max-pause%s",
 			c.maxPause(), snapshots)
 	case !isTooLarge(err):
 		return err

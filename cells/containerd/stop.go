@@ -110,7 +110,7 @@ func (r *Runtime) killAndWait(ctx context.Context, guid string, ended <-chan str
 
 	over, err := waitFor(ctx, killTimeout, ended)
 	if err == nil && !over {
-		err = errors.New("the process does not end")
+		err = errors.New("the process did not exit")
 	}
 	if err != nil {
 		return fmt.Errorf("kill container %s: %w", guid, err)

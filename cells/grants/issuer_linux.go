@@ -51,7 +51,7 @@ func (is *Issuer) issue(who caller, r app.GrantRequest) (app.Grant, error) {
 	defer dir.Close()
 
 	if dir.Name() != r.Dir || dir.stat.Ino != r.Inode || !dir.isDir() {
-		return app.Grant{}, fmt.Errorf("%s is another directory for the cell than for you", r.Dir)
+		return app.Grant{}, fmt.Errorf("%s is not the same directory for the cell as for you", r.Dir)
 	}
 
 	source, err := who.find(dir.File, r.Source)

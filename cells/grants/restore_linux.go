@@ -88,7 +88,7 @@ func stage(parent *safefs.Dir, temporary, name string, r app.PathRestore, fill f
 	defer work.Close()
 
 	if !isPrivateAndEmpty(work) { // the parent's owner can put another directory in its place
-		return nil, fmt.Errorf("%s was replaced, or others than root can enter it", work.Path("."))
+		return nil, fmt.Errorf("%s was replaced, or users other than root can enter it", work.Path("."))
 	}
 	if err := errors.Join(work.Mkdir("data", 0o755), work.Mkdir("ready", 0o700)); err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func (d *daemon) replace(program string) {
 
 	d.names.drain()
 	err := syscall.Exec(program, []string{program, d.dir}, []string{control.FilesEnv + "=" + strings.Join(files, " ")})
-	fmt.Fprintf(os.Stderr, "can't go on as %s: %v\n", program, err)
+	fmt.Fprintf(os.Stderr, "can't continue as %s: %v\n", program, err)
 	os.Exit(1)
 }
 

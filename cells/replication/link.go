@@ -85,7 +85,7 @@ type order struct {
 	purpose purpose
 }
 
-var errStopped = errors.New("the volume's copies have changed meanwhile")
+var errStopped = errors.New("the volume's copies changed in the meantime")
 
 // startLink starts a link. The caller holds r.mu.
 func (g *group) startLink(ctx context.Context, running *sync.WaitGroup, cell string) *link {

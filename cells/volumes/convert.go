@@ -257,7 +257,7 @@ func (v *Volumes) switchForm(ctx context.Context, c *conversion) error {
 	case err != nil:
 		return err
 	case d.Epoch != c.epoch:
-		return errors.New("it has been rolled back or moved meanwhile")
+		return errors.New("it was rolled back or moved in the meantime")
 	case c.image && isPlain && im == nil:
 		err = v.inOrder(
 			func() error {
@@ -277,7 +277,7 @@ func (v *Volumes) switchForm(ctx context.Context, c *conversion) error {
 			func() error { return v.move(c.target.data, filepath.Join(v.dir, app.VolumeDir(c.id, rec.Key))) },
 		)
 	default:
-		return errors.New("it has been deleted or replaced meanwhile")
+		return errors.New("it was deleted or replaced in the meantime")
 	}
 
 	_, unsettled := v.image(c.id)

@@ -329,7 +329,7 @@ func (v *Volumes) Receive(ctx context.Context, id, from string, epoch uint64, s 
 
 	release()
 	if v.lookup(id) != im {
-		return app.Conflict("the copy has been deleted meanwhile")
+		return app.Conflict("the copy was deleted in the meantime")
 	}
 
 	if err == nil {

@@ -47,7 +47,7 @@ func checkUsage(im *image) error {
 	limit := int64(im.limitMB) << 20
 	used, err := btrfs.Usage(im.dir.live())
 	if err == nil && used >= limit-min(limit/10, 4<<20) { // writes fail a little earlier, because they reserve room for metadata
-		return fmt.Errorf("it has reached its size limit of %s: delete files, or raise the limit with 'ltc volumes set %s --size %dM'",
+		return fmt.Errorf("it has reached its size limit of %s: delete files, or raise the limit with 'ltc volume set %s --size %dM'",
 			human.Size(limit), im.rec.Key, 2*im.limitMB)
 	}
 	return err

@@ -14,7 +14,8 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-func newAdopt(st *cmdutil.Streams) *cobra.Command {
+// NewAdopt returns the command that adopts or stops stray instances.
+func NewAdopt(st *cmdutil.Streams) *cobra.Command {
 	var discard, yes bool
 	cmd := &cobra.Command{
 		Use:   "adopt [APP]",
@@ -26,14 +27,12 @@ the revision, routes and number of instances in the cells' records.
 
 With --discard they are stopped instead. That deletes no volume. An older image doesn't start
 on their data until you update or restart the app.`,
-		Example: st.Program + " adopt\n" + st.Program + " adopt web\n" + st.Program + " adopt --discard web",
+		Example: st.Program + " cluster adopt\n" + st.Program + " cluster adopt web\n" + st.Program + " cluster adopt --discard web",
 		Args:    cmdutil.RangeArgs(0, 1, "only one APP"),
 	}
 
 	cmd.Flags().BoolVar(&discard, "discard", false, "stop the strays instead")
 	cmd.Flags().BoolVarP(&yes, "force", "f", false, "don't ask for confirmation")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "the former name of --force")
-	cmd.Flag("yes").Hidden = true
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -52,7 +51,7 @@ on their data until you update or restart the app.`,
 			return do.adopt(cmd.Context(), name)
 		}
 		if !yes && !st.CanPrompt() {
-			return cmdutil.UsageError(cmd, "adopt --discard stops running instances: without a terminal, confirm it with --force")
+			return cmdutil.UsageError(cmd, "adopt --discard stops running instances: without a terminal, confirm it with --yes or --force")
 		}
 		return do.discard(cmd.Context(), name, yes)
 	}

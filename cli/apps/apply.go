@@ -26,14 +26,14 @@ func newApply(st *cmdutil.Streams) *cobra.Command {
 		Long: `Create and update apps to match files, and wait until they run. Without -f, the
 Compose file in the current directory is used.
 
-A file has one app per document, with the fields that 'export' prints, or it is a
+A file has one app per document, with the fields that 'app export' prints, or it is a
 Compose file, whose services become apps. New apps are created, changed ones are
 updated, and the rest is left alone. If a file doesn't set the
 number of instances, the current number is kept. A variable without a value keeps
 its current value, or is copied from your environment.
 
 Settings that were made by hand stay, unless a file has its own value for them.
-'diff' lists them, and --reset undoes them.
+'project diff' lists them, and --reset undoes them.
 
 A Compose file's apps get their own project, named after the name in the file, or else after its
 directory. Use --project to choose another one.
@@ -41,7 +41,7 @@ directory. Use --project to choose another one.
 Apps created by apply belong to a set. --prune removes the apps that an earlier
 apply of the same set created and that are no longer in any file.
 
-With --git, the cluster keeps a project at what a branch says: it deploys the newest commit now,
+With --git, the cluster keeps a project in sync with a branch: it deploys the newest commit now,
 and each new one as it appears. The repository may hold a Compose file, app files, a Dockerfile, or
 source for buildpacks. Apps that a commit no longer has are removed, but never their volumes. The
 project is named after the repository, unless you choose one. Run the command again to change
@@ -50,7 +50,7 @@ settings; those that you leave out are kept. 'repository' shows the state, and s
 			st.Program + " apply -f apps/ --prune\n" +
 			st.Program + " apply -f compose.yaml --dry-run\n" +
 			st.Program + " apply --git https://example.com/team/shop.git --branch main\n" +
-			st.Program + " export web | sed s/1.28/1.29/ | " + st.Program + " apply -f -",
+			st.Program + " app export web | sed s/1.28/1.29/ | " + st.Program + " apply -f -",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
 

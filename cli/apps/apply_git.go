@@ -32,7 +32,7 @@ var onlyWithGit = strings.Fields("branch path interval env env-file unset-env to
 
 func (g *gitFlags) register(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	fl.StringVar(&g.url, "git", "", "keep the project at what a branch of the Git repository at `URL` says (HTTPS or SSH)")
+	fl.StringVar(&g.url, "git", "", "keep the project in sync with a branch of the Git repository at `URL` (HTTPS or SSH)")
 	fl.StringVar(&g.branch, "branch", "", "follow `BRANCH` (default: the repository's default branch)")
 	fl.StringVar(&g.path, "path", "", "deploy the directory or file at `PATH` in the repository (default: its root)")
 	fl.DurationVar(&g.interval, "interval", time.Duration(app.DefaultRepositoryInterval), "look for new commits every `DURATION`")
@@ -202,12 +202,12 @@ func (a *applyCmd) confirmRepository(ctx context.Context, c *client.Client, old,
 			conflict = fmt.Sprintf("the project %s has apps that aren't in the repository: %s", want.Project, strings.Join(gone, ", "))
 		}
 	}
-	if conflict == "" || (a.st.CanPrompt() && a.st.Confirm("Now "+conflict+". Go on, and remove the apps that the new files don't have?")) {
+	if conflict == "" || (a.st.CanPrompt() && a.st.Confirm("Now "+conflict+". Continue and remove the apps that the new files don't have?")) {
 		return nil
 	}
 
 	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(conflict),
-		Hint: "choose another project with --project, or use --force to go on and remove the apps that the new files don't have"}
+		Hint: "choose another project with --project, or use --force to continue and remove the apps that the new files don't have"}
 }
 
 // planNewSource returns the first deploy from another repository, branch or path. The plan is empty if those stay the same, or

@@ -8,13 +8,26 @@ import (
 
 // Commands returns the commands for apps and their instances.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
+	list := newList(st)
+	list.Aliases = []string{"ls"}
 	return []*cobra.Command{
-		newCreate(st), newUpdate(st), newScale(st), newConnect(st), newDisconnect(st),
-		newRollback(st), newRestart(st), newStop(st), newStart(st), newRemove(st),
-		newApply(st), newRepository(st), newDiff(st), newCompose(st), newExport(st), newSubmitLRP(st),
-		newAdopt(st), newLaunchDroplet(st), newEnv(st), newSecret(st), newService(st),
-		newList(st), newProjects(st), newConnections(st), newStatus(st),
-		newRevisions(st), newReleases(st), newRoutes(st), newLogs(st), newDebugLogs(st), newLogDrain(st),
-		newSSH(st), newExec(st), newCp(st), newSSHKey(st), NewConfigFiles(st),
+		newDeploy(st), newCreate(st), newUpdate(st), newScale(st), newRollback(st), newRestart(st), newStop(st), newStart(st), newRemove(st),
+		list, newStatus(st), newOpen(st), newLogs(st), newDebugLogs(st), newSSH(st), newExec(st), newCp(st),
+		newApply(st), newCompose(st), newSubmitLRP(st), newLaunchDroplet(st),
+		newApp(st), newProject(st), newRelease(st), newRepository(st), newDomain(st),
+		newEnv(st), newSecret(st), newService(st), newLogDrain(st), newSSHKey(st),
 	}
+}
+
+func newApp(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "app",
+		Short: "More commands for apps",
+		Long: `More commands for apps. The everyday ones, such as create, status, update and remove, work with or
+without 'app' in front.`,
+		Example: st.Program + " apps\n" + st.Program + " app revisions web\n" + st.Program + " app top",
+	}
+	cmd.AddCommand(newList(st), newRevisions(st), newRoutes(st), newConfigFiles(st), newExport(st))
+	cmd.AddCommand(newConnect(st), newDisconnect(st), newConnections(st))
+	return cmd
 }

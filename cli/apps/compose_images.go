@@ -119,7 +119,7 @@ func (c *composeCmd) pull() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pull [SERVICE…]",
 		Short: "Pull the images of the services",
-		Long: `Download the current images of the services to the cluster. The project keeps to these versions until
+		Long: `Download the current images of the services to the cluster. The project stays on these versions until
 it pulls again, and running services get them with the next 'up'.`,
 		Example:     c.st.Program + " compose pull && " + c.st.Program + " compose up -d",
 		Args:        cobra.ArbitraryArgs,

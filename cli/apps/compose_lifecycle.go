@@ -79,7 +79,7 @@ func (c *composeCmd) kill() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "kill [SERVICE…]",
 		Short: "Kill services, or send them a signal",
-		Long: `Send a signal to the running containers of services. Those that it ends aren't started again, whatever
+		Long: `Send a signal to the running containers of services. Those that exit aren't restarted, whatever
 their restart policy says.`,
 		Example: c.st.Program + " compose kill\n" + c.st.Program + " compose kill -s SIGHUP proxy",
 	}
@@ -112,8 +112,8 @@ func (c *composeCmd) pause() *cobra.Command {
 func (c *composeCmd) unpause() *cobra.Command {
 	return c.onServices(&cobra.Command{
 		Use:     "unpause [SERVICE…]",
-		Short:   "Let paused services go on",
-		Long:    "Let the processes of paused services go on where they were.",
+		Short:   "Resume paused services",
+		Long:    "Resume the processes of paused services where they left off.",
 		Example: c.st.Program + " compose unpause worker",
 	}, func(ctx context.Context, p apply.ComposeProject, e *apply.Engine, services []string) error {
 		return e.Pause(ctx, p, services, false)

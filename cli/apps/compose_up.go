@@ -56,6 +56,7 @@ Without --detach, show their output until they have ended, or until Ctrl-C stops
 	u.registerCreateFlags(cmd)
 	u.registerStartFlags(cmd)
 	timeout := stopTimeoutFlag(cmd)
+	cmdutil.AdviseOnFlags(cmd, "p f", "as in Docker, -p and -f come before the command: 'ltc compose -p PROJECT up -d'")
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		if err := u.checkFlags(cmd); err != nil {
 			return err

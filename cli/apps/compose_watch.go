@@ -23,7 +23,7 @@ files that a service has changed as well.`,
 
 	noUp := cmd.Flags().Bool("no-up", false, "don't build and start the services first")
 	cmd.Flags().BoolVar(&u.options.Images.QuietBuild, "quiet", false, "don't show the output of builds")
-	cmd.Flags().Bool("prune", true, "no effect; the cluster deletes images that nothing uses any more")
+	cmd.Flags().Bool("prune", true, "no effect; the cluster deletes images that are no longer used")
 	u.registerLoadFlags(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {

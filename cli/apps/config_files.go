@@ -20,8 +20,8 @@ import (
 	"lattice/registry/archive"
 )
 
-// NewConfigFiles returns the command that shows the config files of an app.
-func NewConfigFiles(st *cmdutil.Streams) *cobra.Command {
+// newConfigFiles returns the command that shows the config files of an app.
+func newConfigFiles(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config-files APP [PATH]",
 		Short: "List an app's config files, or print one",
@@ -30,7 +30,7 @@ read them.
 
 'create', 'update' and 'run' copy files to an app with --config-file, and 'apply' copies the ones
 listed in app files.`,
-		Example: st.Program + " config-files web\n" + st.Program + " config-files web /etc/nginx/nginx.conf",
+		Example: st.Program + " app config-files web\n" + st.Program + " app config-files web /etc/nginx/nginx.conf",
 		Args:    cmdutil.RangeArgs(1, 2, "APP, and optionally a PATH"),
 	}
 

@@ -19,7 +19,7 @@ func newConnect(st *cmdutil.Streams) *cobra.Command {
 	cmd.Short = "Let an app reach an app in another project"
 	cmd.Long = `Let an app reach an app in another project by its full name,
 		over the private network. Apps in the same project can always reach each other. 'connections' lists the connected apps.`
-	cmd.Example = st.Program + " connect web.shop --to db.reports"
+	cmd.Example = st.Program + " app connect web.shop --to db.reports"
 	return cmd
 }
 
@@ -28,7 +28,7 @@ func newDisconnect(st *cmdutil.Streams) *cobra.Command {
 	cmd.Use = "disconnect APP"
 	cmd.Short = "Disconnect an app from an app in another project"
 	cmd.Long = "Stop an app from reaching an app in another project. Open connections are closed."
-	cmd.Example = st.Program + " disconnect web.shop --from db.reports"
+	cmd.Example = st.Program + " app disconnect web.shop --from db.reports"
 	return cmd
 }
 
@@ -76,8 +76,8 @@ func newConnections(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
 		Use:     "connections",
 		Short:   "List connections between projects",
-		Long:    `List the apps that can reach apps in other projects, either because of 'connect' or because they share a network.`,
-		Example: st.Program + " connections",
+		Long:    `List the apps that can reach apps in other projects, either because of 'app connect' or because they share a network.`,
+		Example: st.Program + " app connections",
 	}, cmdutil.List[connection]{
 		Items: "connections", Table: connectionsTable,
 		Fetch: func(c *client.Client, ctx context.Context) ([]connection, error) {
@@ -85,7 +85,7 @@ func newConnections(st *cmdutil.Streams) *cobra.Command {
 			return connectionsOf(apps), err
 		},
 		Name: func(c connection) string { return c.App + " " + c.To },
-		None: "No app reaches one of another project.",
+		None: "No connections between projects.",
 	})
 }
 

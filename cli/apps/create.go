@@ -35,8 +35,7 @@ IMAGE is an image reference as in Docker, or a bundled image such as lattice/hel
 -- replaces the image's command.
 
 Instead of an IMAGE, you can use --image-file with a file from 'docker save', --build with a
-directory, or -f with an app file. See also 'push', 'build'
-and 'apply'.`,
+directory, or -f with an app file. See also 'deploy' and 'apply'.`,
 		Example: st.Program + " create hello lattice/hello\n" +
 			st.Program + " create web nginx -i 3 -m 256M -p 80 -R www.example.com -R web/static:80\n" +
 			st.Program + " create worker registry:5000/me/worker:v2 --no-check --no-routes -e QUEUE=jobs -- worker --fast\n" +
@@ -55,6 +54,7 @@ and 'apply'.`,
 	cmd.Flags().StringVar(&imageFile, "image-file", "", "push the image in `FILE` and run it")
 	cmd.Flags().StringVar(&buildDir, "build", "", "build the directory `DIR` and run the resulting image")
 	cmd.Flags().StringVar(&builder, "builder", "", "build with the buildpacks in `IMAGE` instead of a Dockerfile")
+	cmdutil.AdviseOnFlags(cmd, "name publish detach", "the name comes first, and the app gets a URL by itself: 'ltc create APP IMAGE'")
 	dry := dryRunFlag(cmd)
 	out := cmdutil.FormatFlag(cmd)
 
@@ -171,7 +171,11 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
 
-	c.st.Info("Creating %s: %s of %s, %s memory each", a.Name, human.Instances(a.Instances), a.Image, cmdutil.LimitText(a.MemoryMB))
+	memory := ""
+	if a.MemoryMB > 0 {
+		memory = ", " + cmdutil.LimitText(a.MemoryMB) + " memory each"
+	}
+	c.st.Info("Creating %s: %s of %s%s", a.Name, human.Instances(a.Instances), a.Image, memory)
 	c.st.Engine(c.brain).ReportPorts(ctx, a)
 	noteImageVolumes(c.st, a)
 	noteOwnVolumes(c.st, a)
@@ -221,7 +225,7 @@ func createArgs(cmd *cobra.Command, got []string) error {
 		return cmdutil.UsageError(cmd, "create takes only APP with --image-file or --build; put '--' before the start command")
 	case archive:
 	case before < 2:
-		return cmdutil.UsageError(cmd, "create needs APP and IMAGE, or -f FILE")
+		return cmdutil.UsageError(cmd, "create needs APP and IMAGE, or -f FILE; to build and run this directory, use 'ltc deploy'")
 	case before > 2:
 		return cmdutil.UsageError(cmd, "create takes only APP and IMAGE, but also got %q: put '--' before the start command", got[2])
 	}

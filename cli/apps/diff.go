@@ -24,7 +24,7 @@ every variable counts as changed.
 Settings that were made by hand, and that 'apply' keeps, are listed separately.
 They only count as differences with --reset. In JSON and YAML, an app that
 only has such settings has the action "keep".`,
-		Example: st.Program + " diff -f web.yaml\n" + st.Program + " diff -f apps/ --prune --exit-code",
+		Example: st.Program + " project diff -f web.yaml\n" + st.Program + " project diff -f apps/ --prune --exit-code",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 
@@ -58,7 +58,7 @@ only has such settings has the action "keep".`,
 
 		none := "No differences."
 		if drains > 0 {
-			none = "No differences of apps."
+			none = "No differences in apps."
 		}
 		if *a.out == cmdutil.AsTable && len(listed) > 0 {
 			for _, s := range listed {

@@ -30,9 +30,9 @@ RULE is TO[:PORTS][/PROTOCOL], where TO is an IPv4 address, a network such as 10
 
 and PROTOCOL is tcp, udp or icmp. The rule dns is any:53, and none on its own allows nothing. Cloud
 Foundry's default security groups correspond to public and dns.`,
-		Example: st.Program + " projects egress shop public dns\n" +
-			st.Program + " projects egress shop public:443 192.168.1.10:5432/tcp --log\n" +
-			st.Program + " projects egress shop any",
+		Example: st.Program + " project egress shop public dns\n" +
+			st.Program + " project egress shop public:443 192.168.1.10:5432/tcp --log\n" +
+			st.Program + " project egress shop any",
 		Args: cmdutil.RangeArgs(1, -1, "PROJECT"),
 	}
 

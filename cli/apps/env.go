@@ -39,7 +39,7 @@ Without --project, a change is for the Compose file in this directory, or else t
 
 	cmd.AddCommand(newEnvSet(st), newEnvUnset(st), newEnvImport(st), newEnvPurge(st), cmdutil.ListCommand(st,
 		&cobra.Command{Use: "list", Short: "List variables, without their values", Example: st.Program + " env list --project shop"}, list))
-	return cmdutil.ListCommand(st, cmd, list)
+	return cmd
 }
 
 func variablesTable(all []app.Variable) *cmdutil.Table {
@@ -66,9 +66,10 @@ func newEnvSet(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " env set --project shop WORKERS=4 LOG_LEVEL=debug\n" + st.Program + " env set --project shop DB_PASSWORD",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME=VALUE"),
 	}
+	cmdutil.AdviseOnFlags(cmd, "a app", "for one app, use 'ltc update APP -e NAME=VALUE'")
 	return changesVariables(st, cmd, func(args []string) (c app.VariablesChange, err error) {
 		if c.Set, err = cmdutil.ParseEnv(args, os.LookupEnv); err != nil {
-			return c, cmdutil.UsageError(cmd, "%v", err)
+			return c, &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: err, Hint: "for one app, use '" + st.Program + " update APP -e NAME=VALUE'"}
 		}
 		return c, nil
 	})
@@ -82,6 +83,7 @@ func newEnvUnset(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " env unset --project shop LOG_LEVEL",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one NAME"),
 	}
+	cmdutil.AdviseOnFlags(cmd, "a app", "for one app, use 'ltc update APP --unset-env NAME'")
 	return changesVariables(st, cmd, func(names []string) (app.VariablesChange, error) { return app.VariablesChange{Unset: names}, nil })
 }
 
@@ -112,7 +114,7 @@ func newEnvPurge(st *cmdutil.Streams) *cobra.Command {
 		Use:   "purge PROJECT",
 		Short: "Delete the variables and releases of a project without apps",
 		Long: `Delete all variables of a project without apps, and its releases, which contain their values. Do this
-before you give the project's name to other people. It takes an admin, and can't be undone.
+before you give the project's name to other people. Only admins can do this, and it can't be undone.
 
 Secrets and volumes stay, so keep a copy of any password that their data needs.`,
 		Example: st.Program + " env purge shop",

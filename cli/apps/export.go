@@ -21,9 +21,9 @@ func newExport(st *cmdutil.Streams) *cobra.Command {
 
 The values of environment variables are omitted too, because they may be secret. Applying such
 a file to the same app keeps its values. --show-env includes them.`,
-		Example: st.Program + " export web > web.yaml\n" +
-			st.Program + " export '*' > all.yaml\n" +
-			st.Program + " export web --show-env -o json",
+		Example: st.Program + " app export web > web.yaml\n" +
+			st.Program + " app export '*' > all.yaml\n" +
+			st.Program + " app export web --show-env -o json",
 		Args: cmdutil.RangeArgs(1, -1, "the name of at least one APP"),
 	}
 
@@ -84,7 +84,7 @@ func newSubmitLRP(st *cmdutil.Streams) *cobra.Command {
 		Short:   "Create an app from Diego's DesiredLRP JSON",
 		Long: `Create an app from a DesiredLRPCreateRequest in JSON, as Diego's Receptor accepted it,
 and wait until it is healthy. Ignored fields are listed, and fields that can't be ignored safely
-are errors. 'export' then prints the app in Lattice's own format.`,
+are errors. 'app export' then prints the app in Lattice's own format.`,
 		Example: st.Program + " submit-lrp web.json\n" + st.Program + " submit-lrp web.json --dry-run",
 		Args:    cmdutil.RangeArgs(1, 1, "FILE"),
 	}

@@ -27,7 +27,7 @@ func (f *fileFlags) register(cmd *cobra.Command) {
 
 func (f *fileFlags) registerLeaveData(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.LeaveData, "leave-data", nil,
-		"let apps go on without the data in the directory or volume `NAME`, which isn't deleted; may be repeated")
+		"let apps continue without the data in the directory or volume `NAME`, which isn't deleted; may be repeated")
 }
 
 // registerSet adds the flag that names the set.

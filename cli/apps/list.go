@@ -19,13 +19,14 @@ import (
 func newList(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
-		Aliases: []string{"ls"},
 		Short:   "List apps",
 		Example: st.Program + " list\n" + st.Program + " list -q\n" + st.Program + " list --strays",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 
 	strays := cmd.Flags().Bool("strays", false, "list running instances that the brain doesn't know")
+	cmd.Flags().BoolP("all", "a", false, "no effect, because stopped apps are always listed")
+	cmd.Flag("all").Hidden = true
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, _ []string) error {
 		if *strays {
@@ -75,7 +76,7 @@ func listStrays(ctx context.Context, st *cmdutil.Streams, b *client.Client, out 
 	}
 	err = cmdutil.PrintList(st, out, strays, app.Instance.Name, strayTable, "No strays found.")
 	if len(strays) > 0 && out == cmdutil.AsTable {
-		st.Info("\n'%[1]s adopt' adopts them, '%[1]s adopt --discard' stops them.", st.Program)
+		st.Info("\n'%[1]s cluster adopt' adopts them, '%[1]s cluster adopt --discard' stops them.", st.Program)
 	}
 	return err
 }

@@ -21,9 +21,8 @@ func newLogDrain(st *cmdutil.Streams) *cobra.Command {
 	}
 
 	cmd := &cobra.Command{
-		Use:     "log-drain",
-		Aliases: []string{"log-drains"},
-		Short:   "Forward logs to syslog, OpenTelemetry, Loki or a URL",
+		Use:   "log-drain",
+		Short: "Forward logs to syslog, OpenTelemetry, Loki or a URL",
 		Long: `Forward logs to syslog, OpenTelemetry, Loki or a URL.
 
 A log drain belongs to a project, and forwards that project's logs. While the receiver is
@@ -34,15 +33,15 @@ unreachable, lines are queued on the brain's disk.`,
 
 	cmd.AddCommand(newLogDrainAdd(st),
 		&cobra.Command{
-			Use: "remove DRAIN…", Aliases: []string{"rm", "delete"}, Short: "Remove log drains", Example: st.Program + " log-drain remove central",
+			Use: "remove DRAIN…", Short: "Remove log drains", Example: st.Program + " log-drain remove central",
 			Args: cmdutil.RangeArgs(1, -1, "at least one DRAIN"),
 			RunE: cmdutil.RemoveEach(st, "log drains", (*client.Client).RemoveLogDrain, "%s removed."),
 		},
 		cmdutil.ListCommand(st,
 			&cobra.Command{
-				Use: "list", Aliases: []string{"ls"}, Short: "List log drains and their backlog", Example: st.Program + " log-drain list",
+				Use: "list", Short: "List log drains and their backlog", Example: st.Program + " log-drain list",
 			}, list))
-	return cmdutil.ListCommand(st, cmd, list)
+	return cmd
 }
 
 func logDrainsTable(all []app.LogDrainStatus) *cmdutil.Table {
@@ -63,7 +62,7 @@ func logDrainsTable(all []app.LogDrainStatus) *cmdutil.Table {
 		case d.Problem != "" && d.WaitsFrom.IsZero():
 			state = cmdutil.Styled(d.Problem, cmdutil.Red)
 		case d.Problem != "":
-			state = cmdutil.Styled("lines wait since "+cmdutil.LocalTime(d.WaitsFrom)+": "+d.Problem, cmdutil.Yellow)
+			state = cmdutil.Styled("lines queued since "+cmdutil.LocalTime(d.WaitsFrom)+": "+d.Problem, cmdutil.Yellow)
 		case d.Dropped > 0:
 			state = cmdutil.Styled("ok; dropped: "+d.Reason, cmdutil.Yellow)
 		}

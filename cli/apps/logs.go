@@ -39,10 +39,19 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 	cmd.Flags().IntVarP(&t.Lines, "lines", "n", 100, "start with the last `N` matching lines; -1 for all, the default with --since")
 	cmd.Flags().BoolVar(&once, "no-follow", false, "print the existing lines and exit")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", true, "keep printing new lines")
+	tail := cmd.Flags().String("tail", "", "as in Docker, print the last `N` lines, or all, and exit unless -f is given; on its own, follow")
+	cmd.Flag("tail").NoOptDefVal = "follow"
+	cmdutil.AdviseOnFlags(cmd, "t timestamps", "'ltc logs APP' follows the logs, and always shows times")
 	filter := logFilterFlags(cmd)
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) (err error) {
+		if *tail != "" && *tail != "follow" {
+			if err := cmd.Flags().Set("lines", strings.Replace(*tail, "all", "-1", 1)); err != nil {
+				return cmdutil.UsageError(cmd, "--tail %q: use a number or all", *tail)
+			}
+			follow = follow && cmd.Flags().Changed("follow")
+		}
 		if t.Lines < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", t.Lines)
 		}

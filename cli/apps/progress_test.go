@@ -42,14 +42,14 @@ func TestProgressOnATerminal(t *testing.T) {
 	p.Warn("careful")
 	p.Clear()
 	want := strings.Join([]string{
-		"web/1 CLAIMED on c1\n", "⠋", "⠙",
+		"web/1 starting on c1\n", "⠋", "⠙",
 		"warning: careful\n", "⠙", "",
 	}, "|")
 
 	var got []string
 	for _, part := range strings.Split(out.String(), "\r") {
 		part = strings.ReplaceAll(part, "\x1b[K", "")
-		if spin, _, ok := strings.Cut(part, " web: 1 of 2 running, 1 claimed, pulling the image: 1M of 2M (50%)"); ok {
+		if spin, _, ok := strings.Cut(part, " web: 1 of 2 running, pulling the image: 1M of 2M (50%)"); ok {
 			part = spin
 		}
 		got = append(got, part)

@@ -24,7 +24,7 @@ are limited to projects only get hosts such as NAME-PROJECT in the cluster's dom
 
 Several projects can have the same domain. Each host then belongs to the first project that uses it. If
 you name the cluster's own domain, the project can also use hosts there that don't end in a project's name.`,
-		Example: st.Program + " projects add-domain shop example.com",
+		Example: st.Program + " project add-domain shop example.com",
 		Args:    cmdutil.RangeArgs(2, -1, "PROJECT and at least one DOMAIN"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := (app.Project{Name: args[0], Domains: args[1:]}).Validate(); err != nil {
@@ -41,7 +41,7 @@ func newProjectsRemoveDomain(st *cmdutil.Streams) *cobra.Command {
 		Short: "Stop a project's editors from adding routes in a domain",
 		Long: "Stop a project's editors from adding routes in a domain. Apps keep their existing routes, and '" + st.Program +
 			" doctor' lists them.",
-		Example: st.Program + " projects remove-domain shop example.com",
+		Example: st.Program + " project remove-domain shop example.com",
 		Args:    cmdutil.RangeArgs(2, -1, "PROJECT and at least one DOMAIN"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			all, err := c.Projects(ctx)

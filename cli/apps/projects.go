@@ -39,23 +39,29 @@ type project struct {
 	Repositories map[string][]app.Permission `json:"repository_permissions,omitempty"` // see app.Project
 }
 
-func newProjects(st *cmdutil.Streams) *cobra.Command {
+func newProject(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "projects",
-		Short: "List projects and their apps",
-		Long: `List projects and their apps. A project is a set of apps that find each other by name,
+		Use:   "project",
+		Short: "Manage projects, which group apps",
+		Long: `Manage projects. A project is a set of apps that find each other by name,
 such as the services in a Compose file. The app db in the project shop is called db.shop. Apps in the
 default project have no suffix.
 
-Use --project to choose where names are looked up, and 'target --project' to make that choice permanent.
+Use --project to choose where names are looked up, and 'project use' to make that choice permanent.
 'update --project NAME --follow' keeps all apps of a project up to date, and
 'update --project NAME --sleep-after 10m' lets them sleep while nobody uses them.`,
 		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" +
-			st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
+			st.Program + " logs db.shop\n" + st.Program + " project allow shop ports",
 	}
 
 	cmd.AddCommand(newProjectsAllow(st), newProjectsDisallow(st), newProjectsEgress(st), newProjectsQuota(st))
-	cmd.AddCommand(newProjectsAddDomain(st), newProjectsRemoveDomain(st))
+	cmd.AddCommand(newProjectsAddDomain(st), newProjectsRemoveDomain(st), newDiff(st))
+	cmd.AddCommand(newProjectList(st), newProjectShow(st), newProjectStop(st), newProjectStart(st), newProjectRemove(st))
+	return cmd
+}
+
+func newProjectList(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List projects and their apps", Example: st.Program + " projects"}
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[project]{
 		Items: "projects", Fetch: listProjects, Table: projectsTable,
 		Name: func(p project) string { return p.Name },
@@ -241,12 +247,12 @@ func permissionsCommand(st *cmdutil.Streams, verb string, change func(given app.
 			}
 			if repository != "" {
 				st.Info("In the project %s, deploys from %s may use: %s", args[0], repository,
-					cmp.Or(permissionsText(p.Repositories[repository]), "nothing of the machines"))
+					cmp.Or(permissionsText(p.Repositories[repository]), "no host resources"))
 				return nil
 			}
 
 			allowed := permissionsText(p.Allowed, p.Networks...)
-			st.Info("Editors of the project %s may use: %s", args[0], cmp.Or(allowed, "nothing outside of containers"))
+			st.Info("Editors of the project %s may use: %s", args[0], cmp.Or(allowed, "no host resources"))
 			return nil
 		}),
 	}

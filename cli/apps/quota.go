@@ -34,14 +34,14 @@ quota and current usage; without PROJECT, do that for all projects. The value no
 
 The instances of running apps count, and so do unfinished tasks and builds. Memory is the sum
 of their limits. Under a memory quota, apps and tasks without a limit get the default one. With
---volume-size, every volume needs a size limit, which 'volumes set' gives it. If the project has no
+--volume-size, every volume needs a size limit, which 'volume set' gives it. If the project has no
 default for that, it gets one of 1G. Images are what the project has pushed, built, pulled and uploaded.
 
 Changes that would exceed a quota are refused, even for admins. Lowering a quota doesn't stop
 running instances.`,
-		Example: st.Program + " projects quota shop --memory 4G --instances 20 --volumes 5\n" +
-			st.Program + " projects quota shop --instances none\n" +
-			st.Program + " projects quota",
+		Example: st.Program + " project quota shop --memory 4G --instances 20 --volumes 5\n" +
+			st.Program + " project quota shop --instances none\n" +
+			st.Program + " project quota",
 		Args: cmdutil.RangeArgs(0, 1, "PROJECT"),
 	}
 

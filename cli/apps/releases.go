@@ -18,23 +18,22 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-func newReleases(st *cmdutil.Streams) *cobra.Command {
+func newRelease(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "releases",
-		Aliases: []string{"deploys"},
-		Short:   "List the releases of projects",
-		Long: `List the last 20 releases of each project. Every deploy makes one, whether it comes from 'compose up',
+		Use:   "release",
+		Short: "List, inspect and cancel the releases of projects",
+		Long: `Lattice keeps the last 20 releases of each project. Every deploy makes one, whether it comes from 'deploy', 'compose up',
 'apply', 'git push', a branch that the project follows, the dashboard or an automatic update.
 '` + st.Program + ` rollback --project NAME' goes back to an earlier one.
 
 To deploy with 'git push', add your public key with '` + st.Program + ` ssh-key add FILE', which prints the
 address of the remote. To deploy each new commit of a branch, use '` + st.Program + ` apply --git URL'.`,
-		Example: st.Program + " releases\n" + st.Program + " releases show --project shop 12",
+		Example: st.Program + " releases\n" + st.Program + " release show --project shop 12",
 	}
 
-	cmd.AddCommand(newReleasesShow(st), &cobra.Command{
+	cmd.AddCommand(newReleaseList(st), newReleasesShow(st), &cobra.Command{
 		Use: "cancel RELEASE", Short: "Cancel a release, and undo what it has changed",
-		Example: st.Program + " releases cancel --project shop 12",
+		Example: st.Program + " release cancel --project shop 12",
 		Args:    cmdutil.RangeArgs(1, 1, "RELEASE"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			id, err := findRelease(ctx, st, c, args)
@@ -45,15 +44,39 @@ address of the remote. To deploy each new commit of a branch, use '` + st.Progra
 				return fmt.Errorf("cancel the release: %w", err)
 			}
 			st.Success(id, "The release is being cancelled.")
-			st.Info("'%s releases show %s' waits for its end.", st.Program, id)
+			st.Info("'%s release show %s' waits for it to finish.", st.Program, id)
 			return nil
 		}),
 	})
 
-	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Deploy]{
-		Items: "releases", Fetch: (*client.Client).Deploys, Table: releasesTable, None: "No releases.",
-		Name: func(d app.Deploy) string { return d.ID }, App: func(d app.Deploy) string { return app.JoinName(d.Name, d.Project) },
+	return cmd
+}
+
+func newReleaseList(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "list [APP]",
+		Short:   "List releases, or those that changed an app",
+		Example: st.Program + " releases\n" + st.Program + " release list web",
+		Args:    cmdutil.RangeArgs(0, 1, "APP"),
+	}
+
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		all, err := c.Deploys(ctx)
+		if err != nil {
+			return fmt.Errorf("list the releases: %w", err)
+		}
+
+		none := "No releases."
+		if len(args) == 0 {
+			all = cmdutil.InCurrentProject(st, all, func(d app.Deploy) string { return app.JoinName(d.Name, d.Project) })
+		} else {
+			all = slices.DeleteFunc(all, func(d app.Deploy) bool { return !slices.Contains(d.Apps, args[0]) })
+			none = "No release has changed " + args[0] + ". '" + st.Program + " app revisions " + args[0] + "' lists all of its versions."
+		}
+		return cmdutil.PrintList(st, *out, all, func(d app.Deploy) string { return d.ID }, releasesTable, none)
 	})
+	return cmd
 }
 
 func releasesTable(all []app.Deploy) *cmdutil.Table {
@@ -128,8 +151,8 @@ func newReleasesShow(st *cmdutil.Streams) *cobra.Command {
 		Use:   "show [RELEASE]",
 		Short: "Print the output of a release",
 		Long: `Print the output of a release, and follow it until it ends. Name it by its number or its ID; the default
-is the newest release. The command fails if the release has.`,
-		Example: st.Program + " releases show\n" + st.Program + " releases show --project shop 12",
+is the newest release. The command fails if the release failed.`,
+		Example: st.Program + " release show\n" + st.Program + " release show --project shop 12",
 		Args:    cmdutil.RangeArgs(0, 1, "RELEASE"),
 	}
 

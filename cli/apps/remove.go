@@ -16,7 +16,7 @@ import (
 
 func newRemove(st *cmdutil.Streams) *cobra.Command {
 	var w cmdutil.WaitFlags
-	var force, volumes bool
+	var force, yes, volumes bool
 	cmd := &cobra.Command{
 		Use:     "remove APP…",
 		Aliases: []string{"rm", "delete"},
@@ -26,17 +26,19 @@ future app of the same name, unless --volumes is given. A shared volume is delet
 app that uses it, unless a Compose service has it as an external volume or as the copy of a directory.
 
 APP may be a quoted pattern with * and ?. Apps that match a pattern are only removed after
-confirmation; without a terminal, --force is needed.`,
+confirmation; without a terminal, --yes is needed.`,
 		Example: st.Program + " remove hello\n" +
 			st.Program + " remove web worker --no-wait\n" +
 			st.Program + " remove 'test-*'\n" +
-			st.Program + " remove 'test-*' --force\n" +
+			st.Program + " remove 'test-*' --yes\n" +
 			st.Program + " remove redis --volumes",
 		Args: cmdutil.RangeArgs(1, -1, "the name of at least one APP"),
 	}
 
 	w.Register(cmd)
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask, and ignore apps that don't exist")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	cmdutil.AdviseOnFlags(cmd, "confirm", "'ltc remove APP' needs no confirmation")
 	cmd.Flags().BoolVar(&volumes, "volumes", false, "also delete their volumes and all data in them")
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
@@ -48,7 +50,7 @@ confirmation; without a terminal, --force is needed.`,
 		if err != nil {
 			return err
 		}
-		if names, err = confirmPatterns(cmd.Context(), st, b, names, force); err != nil {
+		if names, err = confirmPatterns(cmd.Context(), st, b, names, force || yes); err != nil {
 			return err
 		}
 
@@ -75,7 +77,7 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 	if !st.CanPrompt() {
 		return nil, &cmdutil.Failure{
 			Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", human.Count(len(found), "app"), strings.Join(found, ", ")),
-			Hint: "confirm it with --force",
+			Hint: "confirm it with --yes or --force",
 		}
 	}
 	if !st.Confirm(fmt.Sprintf("Remove %s: %s?", human.Count(len(found), "app"), strings.Join(found, ", "))) {

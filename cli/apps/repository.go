@@ -27,7 +27,7 @@ func newRepository(st *cmdutil.Streams) *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:     "repository",
-		Aliases: []string{"repositories", "repo", "repos"},
+		Aliases: []string{"repo", "repos"},
 		Short:   "Manage the Git repositories that projects follow",
 		Long: `Manage the Git repositories that projects follow. 'apply --git URL' adds one, or changes its
 settings. A project has at most one. Without PROJECT, the commands use the current project, or the
@@ -37,11 +37,11 @@ only one that has a repository.`,
 
 	cmd.AddCommand(
 		cmdutil.ListCommand(st, &cobra.Command{
-			Use: "list", Aliases: []string{"ls"}, Short: "List repositories and their last commits", Example: st.Program + " repository list",
+			Use: "list", Short: "List repositories and their last commits", Example: st.Program + " repository list",
 		}, list),
 		newRepositoryStatus(st), newRepositorySync(st), newRepositoryWebhook(st),
 		ofRepository(st, &cobra.Command{
-			Use: "remove [PROJECT]", Aliases: []string{"rm", "delete"}, Short: "Stop following a repository, and leave the apps as they are",
+			Use: "remove [PROJECT]", Short: "Stop following a repository, and leave the apps as they are",
 		}, func(ctx context.Context, c *client.Client, project string) error {
 			err := c.RemoveRepository(ctx, project)
 			if err == nil {
@@ -49,7 +49,7 @@ only one that has a repository.`,
 			}
 			return err
 		}))
-	return cmdutil.ListCommand(st, cmd, list)
+	return cmd
 }
 
 // ofRepository completes a command whose argument is a project with a repository.
@@ -108,7 +108,7 @@ func repositoryText(r app.Repository) string {
 }
 
 func newRepositoryStatus(st *cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{Use: "status [PROJECT]", Aliases: []string{"show"}, Short: "Show a repository's settings and its last commit"}
+	cmd := &cobra.Command{Use: "show [PROJECT]", Short: "Show a repository's settings and its last commit"}
 	out := cmdutil.FormatFlag(cmd)
 	return ofRepository(st, cmd, func(ctx context.Context, c *client.Client, project string) error {
 		r, err := c.Repository(ctx, project)
@@ -207,7 +207,7 @@ func syncRepository(ctx context.Context, st *cmdutil.Streams, c *client.Client, 
 	}
 	if err == nil && !wait.NoWait {
 		ctx, cancel := context.WithTimeoutCause(ctx, wait.Timeout,
-			fmt.Errorf("the deploy hasn't ended after %v, and goes on: '%s repository status %s' shows its state",
+			fmt.Errorf("the deploy is still running after %v: '%s repository show %s' shows its state",
 				wait.Timeout, st.Program, project))
 		defer cancel()
 		r, err = awaitRepository(ctx, st, c, r, shown)

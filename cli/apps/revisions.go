@@ -18,12 +18,11 @@ import (
 
 func newRevisions(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "revisions APP",
-		Aliases: []string{"rev"},
-		Short:   "List an app's revisions",
+		Use:   "revisions APP",
+		Short: "List an app's revisions",
 		Long: `List an app's revisions and what changed in each. Changes that need new containers
 make a new revision. 'rollback' returns to an earlier one.`,
-		Example: st.Program + " revisions web",
+		Example: st.Program + " app revisions web",
 		Args:    cmdutil.RangeArgs(1, 1, "APP"),
 	}
 

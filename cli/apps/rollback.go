@@ -62,8 +62,8 @@ If the update was part of a release, --restore-data also covers the services tha
 		var revision uint64
 		if len(args) == 2 {
 			var err error
-			if revision, err = strconv.ParseUint(args[1], 10, 64); err != nil || revision == 0 {
-				return cmdutil.UsageError(cmd, "invalid revision %q: '%s revisions %s' lists them", args[1], st.Program, args[0])
+			if revision, err = strconv.ParseUint(strings.TrimPrefix(args[1], "v"), 10, 64); err != nil || revision == 0 {
+				return cmdutil.UsageError(cmd, "invalid revision %q: '%s app revisions %s' lists them", args[1], st.Program, args[0])
 			}
 		}
 		if err := w.Check(cmd); err != nil {
@@ -90,9 +90,9 @@ If the update was part of a release, --restore-data also covers the services tha
 
 		if restore && a.RestorePoint != nil {
 			st.Info("Its volumes and its dependencies' volumes are back at the snapshot %s. "+
-				"What had changed is kept as another snapshot.", a.RestorePoint.Snapshot.Name)
+				"The replaced data is kept as another snapshot.", a.RestorePoint.Snapshot.Name)
 		} else if restore {
-			st.Info("Its volumes are back at the snapshot %s. What had changed is kept as another snapshot.", a.Rollout.Data.Snapshot)
+			st.Info("Its volumes are back at the snapshot %s. The replaced data is kept as another snapshot.", a.Rollout.Data.Snapshot)
 		} else if a.WritesData() && !a.Rollout.Data.Guarded {
 			st.Info("The data in its volumes isn't rolled back, and may have been changed by revision %d.", a.Rollout.From)
 		}
@@ -134,7 +134,7 @@ func rollBackProject(cmd *cobra.Command, st *cmdutil.Streams, r app.ProjectRollb
 		return fmt.Errorf("roll back the project %s: %w", r.Project, cmp.Or(b.RequireProtocol(ctx, app.Protocol4, "that"), err))
 	}
 
-	progress := fmt.Sprintf("'%s releases show %s' shows the progress", st.Program, d.ID)
+	progress := fmt.Sprintf("'%s release show %s' shows the progress", st.Program, d.ID)
 	if !e.NoWait {
 		d, err = b.FollowDeploy(ctx, d.ID, func(text string) {
 			for line := range strings.Lines(text) {
@@ -167,7 +167,7 @@ func awaitOldVersion(ctx context.Context, e *apply.Engine, a app.App, print func
 	if err != nil {
 		return err
 	}
-	return print(s, fmt.Sprintf("%s runs revision %d again with %s.", a.Name, a.Revision, human.Instances(a.DesiredInstances())))
+	return print(s, fmt.Sprintf("%s is back at revision %d with %s.", a.Name, a.Revision, human.Instances(a.DesiredInstances())))
 }
 
 // printBegun prints the state of a change that --no-wait doesn't wait for.

@@ -24,7 +24,7 @@ func newRoutes(st *cmdutil.Streams) *cobra.Command {
 		Long: `List the current routes of all apps or one, and the healthy instances behind each: their
 address, their open requests and connections, and whether the router has ejected them
 because they were unreachable. Traffic through the cells' routers is included.`,
-		Example: st.Program + " routes\n" + st.Program + " routes web\n" + st.Program + " routes -o json",
+		Example: st.Program + " app routes\n" + st.Program + " app routes web\n" + st.Program + " app routes -o json",
 		Args:    cmdutil.RangeArgs(0, 1, "APP"),
 	}
 

@@ -29,7 +29,7 @@ func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 	}
 
 	ltc := cmdutil.ClientProgram()
-	a := app.App{Name: sampleName, Spec: app.Spec{Image: sampleImage, MemoryMB: app.DefaultMemoryMB}, Scale: app.Scale{Instances: 1}}
+	a := app.App{Name: sampleName, Spec: app.Spec{Image: sampleImage}, Scale: app.Scale{Instances: 1}}
 	st.Info("\nCreating the sample app: %s create %s %s", ltc, sampleName, sampleImage)
 	if _, err := b.CreateApp(ctx, a); err != nil && !errors.Is(err, app.ErrExists) {
 		return fmt.Errorf("create the sample app: %w", err)

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -19,7 +20,7 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		Short:   "Change an app's number of instances",
 		Long:    "Change an app's number of instances and wait until they run. Scaling to 0 stops all instances but keeps the app.",
 		Example: st.Program + " scale hello 3\n" + st.Program + " scale hello 30 --dry-run",
-		Args:    cmdutil.RangeArgs(2, 2, "APP and N"),
+		Args:    scaleArgs,
 	}
 
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // draining instances may take minutes
@@ -77,4 +78,12 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		return resultPrinter(st, *out)(s, text)
 	}
 	return cmd
+}
+
+func scaleArgs(cmd *cobra.Command, got []string) error {
+	err := cmdutil.RangeArgs(2, 2, "APP and N")(cmd, got)
+	if f, ok := errors.AsType[*cmdutil.Failure](err); ok && len(got) > 2 {
+		f.Hint = "scale one app at a time; 'ltc update APP -m 1G' changes an app's memory"
+	}
+	return err
 }

@@ -25,9 +25,8 @@ func newSecret(st *cmdutil.Streams) *cobra.Command {
 	}
 
 	cmd := &cobra.Command{
-		Use:     "secret",
-		Aliases: []string{"secrets"},
-		Short:   "Manage passwords and keys for apps",
+		Use:   "secret",
+		Short: "Manage passwords and keys for apps",
 		Long: `Manage passwords and keys that apps read from files.
 
 A secret belongs to a project. Its apps find it at /run/secrets/SECRET if they were created with
@@ -40,7 +39,7 @@ A secret belongs to a project. Its apps find it at /run/secrets/SECRET if they w
 	cmd.AddCommand(newSecretSet(st), newSecretRemove(st),
 		cmdutil.ListCommand(st,
 			&cobra.Command{Use: "list", Short: "List secrets, without their content", Example: st.Program + " secret list"}, list))
-	return cmdutil.ListCommand(st, cmd, list)
+	return cmd
 }
 
 func secretsTable(all []app.Secret) *cmdutil.Table {
@@ -55,16 +54,18 @@ func secretsTable(all []app.Secret) *cmdutil.Table {
 func newSecretSet(st *cmdutil.Streams) *cobra.Command {
 	var w cmdutil.WaitFlags
 	cmd := &cobra.Command{
-		Use:   "set SECRET",
-		Short: "Add or change a secret",
+		Use:     "set SECRET",
+		Aliases: []string{"add", "create"},
+		Short:   "Add or change a secret",
 		Long: `Add or change a secret. Its content is read from standard input, or from a prompt on a terminal.
 Apps that use it get new containers, a few at a time, as with 'update'. If they don't start with the
 new content, they are rolled back.`,
 		Example: st.Program + " secret set tls-key < key.pem\n" + st.Program + " secret set db-password.shop",
-		Args:    cmdutil.RangeArgs(1, 1, "SECRET"),
+		Args:    secretSetArgs,
 	}
 
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
+	cmdutil.AdviseOnFlags(cmd, "a app body from-file from-literal", secretAdvice)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
@@ -82,6 +83,19 @@ new content, they are rolled back.`,
 		return setSecret(cmd.Context(), st, c, args[0], content, w)
 	}
 	return cmd
+}
+
+const secretAdvice = "run 'ltc secret set NAME < FILE', and mount it as a file with 'ltc update APP --secret NAME'; " +
+	"for a variable, use 'ltc update APP -e NAME=VALUE'"
+
+// secretSetArgs refuses anything but a name, without repeating what may be the content.
+func secretSetArgs(cmd *cobra.Command, got []string) error {
+	if len(got) > 1 || (len(got) == 1 && strings.Contains(got[0], "=")) {
+		return &cmdutil.Failure{
+			Code: cmdutil.ExitSyntax, Err: errors.New("a secret's content comes from standard input, not from the command line"), Hint: secretAdvice,
+		}
+	}
+	return cmdutil.RangeArgs(1, 1, "SECRET")(cmd, got)
 }
 
 // readSecret reads the content of a secret from the user.
@@ -139,7 +153,6 @@ func awaitSecret(
 func newSecretRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove SECRET…",
-		Aliases: []string{"rm", "delete"},
 		Short:   "Remove unused secrets",
 		Long:    "Remove secrets that no app, task or schedule uses.",
 		Example: st.Program + " secret remove db-password.shop",

@@ -23,29 +23,27 @@ func newService(st *cmdutil.Streams) *cobra.Command {
 	name := func(s app.Service) string { return s.Name }
 	list := cmdutil.List[app.Service]{
 		Items: "services", Fetch: (*client.Client).Services, Table: servicesTable, Name: name, App: name,
-		None: "No services. Add one: " + st.Program + " service create NAME --credentials FILE",
+		None: "No services. Add one: " + st.Program + " service add NAME --credentials FILE",
 	}
 	cmd := &cobra.Command{
-		Use:     "service",
-		Aliases: []string{"services"},
-		Short:   "Give apps the address and password of a database",
+		Use:   "service",
+		Short: "Give apps the address and password of a database",
 		Long: `Give apps the address and password of a database, or of another service.
 
 A service belongs to a project, and is stored encrypted. Apps that are bound to it find it in the
 variable VCAP_SERVICES, as in Cloud Foundry.`,
-		Example: st.Program + " service create db --credentials db.json\n" + st.Program + " service bind web db",
+		Example: st.Program + " service add db --credentials db.json\n" + st.Program + " service bind web db",
 	}
 
 	cmd.AddCommand(newServiceCreate(st), newServiceUpdate(st), newServiceBind(st), newServiceUnbind(st), &cobra.Command{
 		Use:     "remove SERVICE…",
-		Aliases: []string{"rm", "delete"},
 		Short:   "Remove services that no app is bound to",
 		Example: st.Program + " service remove db",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one SERVICE"),
 		RunE:    cmdutil.RemoveEach(st, "services", (*client.Client).RemoveService, "%s removed."),
 	}, cmdutil.ListCommand(st,
 		&cobra.Command{Use: "list", Short: "List services, without their credentials", Example: st.Program + " service list"}, list))
-	return cmdutil.ListCommand(st, cmd, list)
+	return cmd
 }
 
 func servicesTable(all []app.Service) *cmdutil.Table {
@@ -124,13 +122,13 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 func newServiceCreate(st *cmdutil.Streams) *cobra.Command {
 	var f serviceFlags
 	cmd := &cobra.Command{
-		Use:   "create SERVICE",
+		Use:   "add SERVICE",
 		Short: "Add a service",
 		Long: `Add a service. With --app, the service is an app in the project, and its credentials
 include a host name that stays
 the same wherever that app runs.`,
-		Example: st.Program + " service create mail --credentials mail.json\n" +
-			st.Program + " service create db --app postgres --credentials - < login.json",
+		Example: st.Program + " service add mail --credentials mail.json\n" +
+			st.Program + " service add db --app postgres --credentials - < login.json",
 		Args: cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
 

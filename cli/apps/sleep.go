@@ -65,7 +65,7 @@ func (u *updateCmd) warnOfProjectSleep(ctx context.Context, a app.App) {
 
 	switch policy := a.SleepPolicy(p); {
 	case a.SleepAfter == 0 && policy.After != 0:
-		u.st.Warn("%s still sleeps %s, as its project says: '%s update %[1]s --sleep-mode never' keeps it awake", a.Name, policy, u.st.Program)
+		u.st.Warn("%s still sleeps %s, as set by its project: '%s update %[1]s --sleep-mode never' keeps it awake", a.Name, policy, u.st.Program)
 	case a.SleepAfter != 0 && policy.After == 0 && !a.HostNetwork:
 		u.st.Warn("%s doesn't sleep while its sleep mode is never: '%s update %[1]s --sleep-mode freeze' changes that", a.Name, u.st.Program)
 	}

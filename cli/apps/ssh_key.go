@@ -26,8 +26,6 @@ or source code for buildpacks. Its remote is ssh://git@BRAIN:2222/NAME, where NA
 or the Compose project, or ssh://git@BRAIN:2222/PROJECT/NAME.`,
 		Example: st.Program + " ssh-key add ~/.ssh/id_ed25519.pub\n" + st.Program + " ssh-key list\n" +
 			st.Program + " ssh-key remove ann@laptop\ngit remote add lattice ssh://git@BRAIN:2222/web && git push lattice main",
-		Args: cmdutil.OnlySubcommands,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newSSHKeyAdd(st), newSSHKeyList(st), newSSHKeyRemove(st))
 	return cmd
@@ -99,7 +97,6 @@ func adviseGitRemote(st *cmdutil.Streams, port int) {
 func newSSHKeyList(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
 		Use:     "list",
-		Aliases: []string{"ls"},
 		Short:   "List public keys",
 		Example: st.Program + " ssh-key list",
 	}, cmdutil.List[api.SSHKey]{
@@ -121,7 +118,6 @@ func sshKeyTable(keys []api.SSHKey) *cmdutil.Table {
 func newSSHKeyRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove NAME",
-		Aliases: []string{"rm"},
 		Short:   "Remove a public key and close its sessions",
 		Example: st.Program + " ssh-key remove ann@laptop",
 		Args:    cmdutil.RangeArgs(1, 1, "NAME"),

@@ -93,7 +93,7 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 
 	text := fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", name, c.st.Program, name, human.Instances(s.App.Instances))
 	if !stop {
-		text = fmt.Sprintf("%s is started: %s.", name, human.Instances(s.App.Instances))
+		text = fmt.Sprintf("%s started: %s.", name, human.Instances(s.App.Instances))
 	}
 	return c.printResult(s, text)
 }

@@ -32,6 +32,10 @@ new revision, and Lattice replaces a few instances at a time: each old one keeps
 its replacement is healthy. If the new revision fails to start, Lattice rolls back
 automatically.
 
+Options that may be repeated add to what the app has, such as --env, --volume and --secret. An empty
+value first clears the list, so --zone '' --zone z2 replaces it. As in the original Lattice, --http-route
+and --tcp-route replace all routes, and so does --udp-route.
+
 An instance that writes to a volume, a host path or NFS stops before its replacement starts, unless
 the app has --allow-overlap. Instances that are down are replaced first, and no healthy one stops
 until they are back, unless you pass --ignore-down.
@@ -234,7 +238,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	}
 	if resumes && a.Rollout != nil && a.Rollout.Ended() { // it is going back after a failure
 		before.App = a
-		return resultPrinter(u.st, *u.out)(before, fmt.Sprintf("The other instances of %s now change to revision %d.", name, a.Revision))
+		return resultPrinter(u.st, *u.out)(before, fmt.Sprintf("The other instances of %s are being updated to revision %d.", name, a.Revision))
 	}
 	if a.Revision == before.App.Revision && !switches {
 		if u.Follow.Given() && a.Follow.IsOn() { // its first update may begin at once, and isn't waited for
@@ -298,7 +302,7 @@ func (u *updateCmd) awaitReady(ctx context.Context, a app.App) error {
 	if err != nil {
 		return err
 	}
-	return resultPrinter(u.st, *u.out)(s, fmt.Sprintf("%s is updated. No new containers were needed.", a.Name))
+	return resultPrinter(u.st, *u.out)(s, fmt.Sprintf("%s updated. No new containers were needed.", a.Name))
 }
 
 // awaitRollout waits until the app runs its newest revision.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -33,6 +34,8 @@ type updateFlags struct {
 	noVolumes     bool
 	noSecrets     bool
 	removeFiles   []string
+	removeVolumes []string
+	removeSecrets []string
 
 	strategy    string
 	maxInFlight int
@@ -50,15 +53,17 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 	fl.BoolVar(&f.defaultRoutes, "default-routes", false, "restore the default route APP.DOMAIN")
 	fl.BoolVar(&f.noTCPRoutes, "no-tcp-routes", false, "remove all TCP routes")
 	fl.BoolVar(&f.noUDPRoutes, "no-udp-routes", false, "remove all UDP routes")
-	fl.BoolVar(&f.noVolumes, "no-volumes", false, "unmount all volumes; their data is kept")
-	fl.BoolVar(&f.noSecrets, "no-secrets", false, "remove all secrets from the containers")
+	fl.StringArrayVar(&f.removeVolumes, "remove-volume", nil, "unmount the volume with this `NAME` or path; its data is kept; may be repeated")
+	fl.StringArrayVar(&f.removeSecrets, "remove-secret", nil, "remove the secret `NAME` from the containers; may be repeated")
+	fl.BoolVar(&f.noVolumes, "no-volumes", false, "unmount all volumes that aren't given with --volume; their data is kept")
+	fl.BoolVar(&f.noSecrets, "no-secrets", false, "remove all secrets that aren't given with --secret")
 	fl.StringArrayVar(&f.removeFiles, "remove-config-file", nil, "remove the config file at `PATH`; may be repeated")
 	fl.BoolVar(&f.noStartup, "no-startup", false, "remove the startup check")
 	fl.StringVar(&f.strategy, "strategy", "", "rollout `STRATEGY`: rolling (start new before stopping old), recreate (stop old first) "+
 		"or canary (update one, then wait for --promote) (default: rolling)")
 	fl.IntVar(&f.maxInFlight, "max-in-flight", 0, "update `N` instances at a time (default: a quarter of them)")
 	fl.BoolVar(&f.ignoreDown, "ignore-down", false,
-		"replace healthy instances although others are down; by itself, it continues a rollout that waits for them or has failed")
+		"replace healthy instances even if others are down; on its own, it continues a rollout that waits for them or has failed")
 	f.AppFlags.Register(cmd)
 
 	fl.VisitAll(func(fl *pflag.Flag) {
@@ -69,7 +74,7 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 
 	fl.Lookup("env").Usage = "set the variable `NAME=VALUE` and keep the others; NAME alone copies it from your environment; may be repeated"
 	fl.Lookup("config-file").Usage += "; other config files are kept"
-	for _, name := range []string{"tcp-route", "udp-route", "volume", "network", "ip", "secret"} {
+	for _, name := range []string{"tcp-route", "udp-route"} {
 		fl.Lookup(name).Usage += "; replaces all existing ones"
 	}
 
@@ -83,8 +88,6 @@ func (f *updateFlags) conflict(cmd *cobra.Command) error {
 		f.Startup.Conflict(cmd, "no-startup"),
 		cmdutil.MutuallyExclusive(cmd, "tcp-route", "no-tcp-routes"),
 		cmdutil.MutuallyExclusive(cmd, "udp-route", "no-udp-routes"),
-		cmdutil.MutuallyExclusive(cmd, "volume", "no-volumes"),
-		cmdutil.MutuallyExclusive(cmd, "secret", "no-secrets"),
 		cmdutil.MutuallyExclusive(cmd, "http-route", "add-route", "no-routes", "default-routes"),
 		cmdutil.MutuallyExclusive(cmd, "http-route", "remove-route", "no-routes", "default-routes"),
 	)
@@ -103,8 +106,16 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	}
 
 	a := s.App.WithDefaults() // a copy
+	if err := f.removeMounts(&a); err != nil {
+		return app.App{}, err
+	}
+
 	for _, field := range appdiff.Fields() {
-		if field.Flag != "" && given(field.Flag) && field.Flag != "config-file" { // see changeFiles
+		switch {
+		case field.Flag == "" || !given(field.Flag) || field.Flag == "config-file": // see changeFiles
+		case f.AddsTo(field.Flag):
+			addTo(field.Value(&a).Addr().Interface(), field.Value(&asked).Addr().Interface())
+		default:
 			field.Value(&a).Set(field.Value(&asked))
 		}
 	}
@@ -150,6 +161,102 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	return a.WithDefaults(), err
 }
 
+// addTo adds the items of a repeated flag to a list or map of an app. Both arguments point to the field. An item replaces those
+// with the same key.
+func addTo(have, more any) {
+	switch have := have.(type) {
+	case *[]string:
+		*have = withItems(*have, *more.(*[]string), isSameOption)
+	case *[]app.Volume:
+		*have = withItems(*have, *more.(*[]app.Volume), func(a, b app.Volume) bool {
+			return path.Clean(a.Path) == path.Clean(b.Path) || (a.IsNamed() && a.Source == b.Source && a.Subpath == b.Subpath)
+		})
+	case *[]app.SecretFile:
+		*have = withItems(*have, *more.(*[]app.SecretFile), func(a, b app.SecretFile) bool {
+			return a.Secret == b.Secret || (a.Path != "" && a.Path == b.Path)
+		})
+	case *map[string]string:
+		*have = withEntries(*have, *more.(*map[string]string))
+	case *map[string]app.Ulimit:
+		*have = withEntries(*have, *more.(*map[string]app.Ulimit))
+	default:
+		panic(fmt.Sprintf("can't add to a %T", have))
+	}
+}
+
+// isSameOption reports whether two items of a list of texts set the same thing: they are equal, or are a path with other options as
+// in --tmpfs, or have the same key as gpu=1 and gpu=2.
+func isSameOption(a, b string) bool {
+	key := func(item string) string {
+		if strings.HasPrefix(item, "/") {
+			item, _, _ = strings.Cut(item, ":")
+		} else if strings.HasPrefix(item, "gpu=") {
+			item = "gpu"
+		}
+		return item
+	}
+	return key(a) == key(b)
+}
+
+// withItems returns have with more. Each item takes the place of those that are the same, so that repeating a flag changes nothing.
+func withItems[T any](have, more []T, same func(a, b T) bool) (all []T) {
+	placed := make([]bool, len(more))
+	for _, old := range have {
+		isKept := true
+		for i, item := range more {
+			if same(old, item) && !placed[i] {
+				all = append(all, item)
+				placed[i] = true
+			}
+			isKept = isKept && !same(old, item)
+		}
+		if isKept {
+			all = append(all, old)
+		}
+	}
+
+	for i, item := range more {
+		if !placed[i] {
+			all = append(all, item)
+		}
+	}
+	return all
+}
+
+func withEntries[T any](have, more map[string]T) map[string]T {
+	all := map[string]T{}
+	maps.Copy(all, have)
+	maps.Copy(all, more)
+	return all
+}
+
+// removeMounts removes the volumes and secrets that the flags name.
+func (f *updateFlags) removeMounts(a *app.App) error {
+	for _, name := range f.removeVolumes {
+		n := len(a.Volumes)
+		a.Volumes = slices.DeleteFunc(a.Volumes, func(v app.Volume) bool { return v.Source == name || v.Path == path.Clean(name) })
+		if len(a.Volumes) == n {
+			return fmt.Errorf("--remove-volume %s: %s has no such volume; 'ltc status %[2]s' lists them", name, a.Name)
+		}
+	}
+
+	for _, name := range f.removeSecrets {
+		n := len(a.Secrets)
+		a.Secrets = slices.DeleteFunc(a.Secrets, func(s app.SecretFile) bool { return s.Secret == name })
+		if len(a.Secrets) == n {
+			return fmt.Errorf("--remove-secret %s: %s has no such secret; 'ltc status %[2]s' lists them", name, a.Name)
+		}
+	}
+
+	if f.noVolumes {
+		a.Volumes = nil
+	}
+	if f.noSecrets {
+		a.Secrets = nil
+	}
+	return nil
+}
+
 // otherSetters returns functions that copy a setting from asked to a, for the flags that aren't in appdiff.Fields. The
 // environment and health checks are handled separately.
 func otherSetters(a *app.App, asked app.App) map[string]func() {
@@ -171,8 +278,6 @@ func otherSetters(a *app.App, asked app.App) map[string]func() {
 		"no-tcp-routes": func() { replacePortRoutes(a, app.TCP, app.App{}) },
 		"udp-route":     func() { replacePortRoutes(a, app.UDP, asked) },
 		"no-udp-routes": func() { replacePortRoutes(a, app.UDP, app.App{}) },
-		"no-volumes":    func() { a.Volumes = nil },
-		"no-secrets":    func() { a.Secrets = nil },
 	}
 }
 
@@ -219,7 +324,7 @@ func (f *updateFlags) changeFiles(a *app.App, files []app.ConfigFile) error {
 		n := len(a.ConfigFiles)
 		a.ConfigFiles = slices.DeleteFunc(a.ConfigFiles, func(have app.ConfigFile) bool { return have.Path == path })
 		if len(a.ConfigFiles) == n {
-			return fmt.Errorf("--remove-config-file %s: %s has none there; '%s' lists them", path, a.Name, "ltc config-files "+a.Name)
+			return fmt.Errorf("--remove-config-file %s: %s has none there; '%s' lists them", path, a.Name, "ltc app config-files "+a.Name)
 		}
 	}
 	return nil

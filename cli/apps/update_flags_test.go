@@ -309,3 +309,26 @@ func TestDefaultRoutesAreWrittenOut(t *testing.T) {
 		t.Errorf("got the routes %q, want %q", got, want)
 	}
 }
+
+func TestRepeatableFlagsAdd(t *testing.T) {
+	for args, want := range map[string]string{
+		"-v logs:/logs":                     "data:/data logs:/logs key",
+		"-v other:/data":                    "other:/data key",
+		"-v data:/moved --secret token":     "data:/moved key token",
+		"--no-volumes -v logs:/logs":        "logs:/logs key",
+		"--remove-volume /data":             "key",
+		"--remove-secret key --secret next": "data:/data next",
+	} {
+		a, err := updated(t, fullApp(), strings.Fields(args)...)
+		var got []string
+		for _, v := range a.Volumes {
+			got = append(got, v.Source+":"+v.Path)
+		}
+		for _, s := range a.Secrets {
+			got = append(got, s.Secret)
+		}
+		if err != nil || strings.Join(got, " ") != want {
+			t.Errorf("%s: got %q, %v; want %q", args, got, err, want)
+		}
+	}
+}

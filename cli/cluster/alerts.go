@@ -19,19 +19,11 @@ import (
 
 func newAlerts(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "alerts",
-		Short: "List what needs attention now",
-		Long: `List the open alerts, each with its cause and the command that helps.
-
-To get a message when one begins and when it's over, add a receiver with 'ltc alert add'.`,
+		Use:     "list",
+		Short:   "List the open alerts",
+		Long:    "List the open alerts, each with its cause and the command that helps.",
 		Example: st.Program + " alerts",
-		Args: func(cmd *cobra.Command, got []string) error {
-			err := cmdutil.RangeArgs(0, 0, "")(cmd, got)
-			if f := new(cmdutil.Failure); errors.As(err, &f) {
-				f.Hint = "'" + st.Program + " alert --help' lists the commands for receivers, silences and the heartbeat"
-			}
-			return err
-		},
+		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 
 	out := cmdutil.FormatFlag(cmd)
@@ -80,44 +72,53 @@ func writeAlert(w *cmdutil.Screen, a app.Alert) {
 func newAlert(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "alert",
-		Short: "Get a message when something breaks",
+		Short: "See what needs attention, and get notified when something breaks",
 		Long: `Get a message when something breaks, and another one when it's over.
 
 The rules are built in: an app is down or in a crash loop; a cell or brain is lost; a disk, memory
 or a volume is nearly full; a certificate fails or is about to expire; a task, backup or deploy has
 failed; a copy is behind; there was a failover or a rollback. 'ltc alerts' lists the open alerts.`,
-		Example: st.Program + " alert add https://ntfy.sh/my-secret-topic\n" + st.Program + " alert test",
+		Example: st.Program + " alerts\n" + st.Program + " alert receiver add https://ntfy.sh/my-secret-topic\n" + st.Program + " alert test",
 	}
 
-	list := cmdutil.List[app.AlertReceiver]{
-		Items: "receivers", Fetch: (*client.Client).AlertReceivers, Table: receiversTable,
-		Name: func(r app.AlertReceiver) string { return r.Name }, None: "No receivers. Add one: " + st.Program + " alert add URL",
-	}
-
-	cmd.AddCommand(newAlertAdd(st), newAlertHeartbeat(st), newAlertTest(st), newAlertSilence(st), newAlertUnsilence(st),
-		cmdutil.ListCommand(st, &cobra.Command{
-			Use: "list", Aliases: []string{"ls"}, Short: "List the receivers of alerts", Example: st.Program + " alert list",
-		}, list),
+	cmd.AddCommand(newAlerts(st), newReceiver(st), newAlertHeartbeat(st), newAlertTest(st), newAlertSilence(st), newAlertUnsilence(st),
 		cmdutil.ListCommand(st, &cobra.Command{Use: "silences", Short: "List the silences", Example: st.Program + " alert silences"},
 			cmdutil.List[app.Silence]{
 				Items: "silences", Fetch: (*client.Client).Silences, Table: silencesTable,
 				Name: func(s app.Silence) string { return s.ID }, None: "No silences.",
-			}),
+			}))
+	return cmd
+}
+
+func newReceiver(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "receiver",
+		Short:   "Choose where alerts are sent",
+		Example: st.Program + " alert receiver add https://ntfy.sh/my-secret-topic\n" + st.Program + " alert receiver list",
+	}
+
+	cmd.AddCommand(newAlertAdd(st),
+		cmdutil.ListCommand(st, &cobra.Command{
+			Use: "list", Short: "List the receivers of alerts", Example: st.Program + " alert receiver list",
+		}, cmdutil.List[app.AlertReceiver]{
+			Items: "receivers", Fetch: (*client.Client).AlertReceivers, Table: receiversTable,
+			Name: func(r app.AlertReceiver) string { return r.Name }, None: "No receivers. Add one: " + st.Program + " alert receiver add URL",
+		}),
 		&cobra.Command{
-			Use: "remove RECEIVER…", Aliases: []string{"rm", "delete"}, Short: "Remove receivers", Example: st.Program + " alert remove ntfy",
+			Use: "remove RECEIVER…", Short: "Remove receivers", Example: st.Program + " alert receiver remove ntfy",
 			Args: cmdutil.RangeArgs(1, -1, "at least one RECEIVER"),
 			RunE: cmdutil.RemoveEach(st, "receivers", func(c *client.Client, ctx context.Context, name string) error {
 				return withReceiver(ctx, st, name, c.RemoveAlertReceiver)
 			}, "%s removed."),
 		})
-	return cmdutil.ListCommand(st, cmd, list)
+	return cmd
 }
 
 // withReceiver calls use for the named receiver in the current project, or else for the receiver with exactly that
 // name.
 func withReceiver(ctx context.Context, st *cmdutil.Streams, name string, use func(context.Context, string) error) error {
 	if strings.Contains(name, "://") { // it would be repeated in the error
-		return cmdutil.Fail(cmdutil.ExitSyntax, errors.New("name the receiver as 'ltc alert list' does, not by its URL"))
+		return cmdutil.Fail(cmdutil.ExitSyntax, errors.New("name the receiver as 'ltc alert receiver list' does, not by its URL"))
 	}
 	err := use(ctx, st.FullName(name))
 	if errors.Is(err, app.ErrNotFound) && st.FullName(name) != name {
@@ -190,8 +191,8 @@ of their project, and follow its rules for outgoing connections.
 
 If you omit the URL, it is read from standard input or a prompt, which keeps it out of the process
 list. It is stored encrypted, and its secrets are never shown.`,
-		Example: st.Program + " alert add https://ntfy.sh/my-secret-topic\n" +
-			"pass show slack-webhook | " + st.Program + " alert add --name team --project shop",
+		Example: st.Program + " alert receiver add https://ntfy.sh/my-secret-topic\n" +
+			"pass show slack-webhook | " + st.Program + " alert receiver add --name team --project shop",
 		Args: cmdutil.RangeArgs(0, 1, "a URL"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			if r.Project, err = alertsProject(ctx, st, c); err != nil {
@@ -220,11 +221,11 @@ func newAlertHeartbeat(st *cmdutil.Streams) *cobra.Command {
 	var every time.Duration
 	cmd := &cobra.Command{
 		Use:   "heartbeat [URL]",
-		Short: "Request a URL regularly, so that somebody notices when the cluster is gone",
-		Long: `Request a URL regularly, so that somebody notices when the whole cluster is gone.
+		Short: "Request a URL regularly, so that you notice when the cluster is down",
+		Long: `Request a URL regularly, so that you notice when the whole cluster is down.
 
 A cluster without power or a leader can't send alerts. A service such as Healthchecks.io or Uptime
-Kuma gives you a URL, and tells you when the requests to it stop. 'ltc alert remove heartbeat' ends
+Kuma gives you a URL, and tells you when the requests to it stop. 'ltc alert receiver remove heartbeat' ends
 them. If you omit the URL, it is read from standard input or a prompt.`,
 		Example: st.Program + " alert heartbeat https://hc-ping.com/UUID --every 5m",
 		Args:    cmdutil.RangeArgs(0, 1, "a URL"),
@@ -262,7 +263,7 @@ func newAlertTest(st *cmdutil.Streams) *cobra.Command {
 			}
 			if len(names) == 0 {
 				return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("there are no receivers"),
-					Hint: "add one: " + st.Program + " alert add URL"}
+					Hint: "add one: " + st.Program + " alert receiver add URL"}
 			}
 
 			var errs []error
@@ -271,7 +272,7 @@ func newAlertTest(st *cmdutil.Streams) *cobra.Command {
 					errs = append(errs, err)
 					continue
 				}
-				st.Success(name, "%s took the test message.", name)
+				st.Success(name, "%s accepted the test message.", name)
 			}
 			return errors.Join(errs...)
 		}),
@@ -358,7 +359,7 @@ func newAlertUnsilence(st *cmdutil.Streams) *cobra.Command {
 				if err := c.RemoveSilence(ctx, s.ID); err != nil {
 					return fmt.Errorf("end the silence: %w", err)
 				}
-				st.Success(s.ID, "The silence of %s has ended.", matchText(s))
+				st.Success(s.ID, "The silence for %s has ended.", matchText(s))
 			}
 			return nil
 		}),

@@ -31,18 +31,18 @@ func newVolumesBackup(st *cmdutil.Streams) *cobra.Command {
 		Long: `Back up volumes, a project (--project without VOLUME) or the whole cluster (--cluster).
 A project includes the directories that its Compose services mount and write to, and
 the cluster includes the brain's state. Backups are incremental and encrypted, and go to the
-directory, S3 bucket or SFTP server of 'volumes backups location'. They need restic on the brain
-and the cells, and a passphrase: see 'volumes backups passphrase'.
+directory, S3 bucket or SFTP server of 'volume backups location'. They need restic on the brain
+and the cells, and a passphrase: see 'volume backups passphrase'.
 
-All that is backed up of one project shows one moment, as after a power cut. Plain volumes are
-copied while their instances run, which are then paused for what has changed meanwhile. For
+A project's backup captures a single moment, as after a power cut. Plain volumes are
+copied while their instances run, which are then paused while the latest changes are copied. For
 programs that keep unsaved data in memory, use --stop, which shuts them down and starts them again.
 
 With --every, the brain makes backups on that schedule until you pass --every off. Times are in UTC.
 The plan of a project or the cluster also covers later volumes. A plan only deletes its own backups.
 Only admins can change a plan that an admin has set, or delete its backups.` + volumeArgumentHelp,
-		Example: st.Program + " volumes backup db\n" + st.Program + " volumes backup --project shop --stop\n" +
-			st.Program + " volumes backup --cluster --every '30 3 * * *' --keep 7 --keep-monthly 12",
+		Example: st.Program + " volume backup db\n" + st.Program + " volume backup --project shop --stop\n" +
+			st.Program + " volume backup --cluster --every '30 3 * * *' --keep 7 --keep-monthly 12",
 	}
 
 	fl := cmd.Flags()
@@ -178,11 +178,11 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "backups", Short: "List volume backups",
 		Long:    "List the backups of volumes, mounted directories and the cluster's state, newest first.",
-		Example: st.Program + " volumes backups\n" + st.Program + " volumes backups remove db.data.0.20261224t033000000z",
+		Example: st.Program + " volume backups\n" + st.Program + " volume backups remove db.data.0.20261224t033000000z",
 	}
-	remove := &cobra.Command{Use: "remove BACKUP…", Aliases: []string{"rm", "delete"}, Short: "Delete volume backups",
+	remove := &cobra.Command{Use: "remove BACKUP…", Short: "Delete volume backups",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one BACKUP"),
-		Example: st.Program + " volumes backups remove db.data.0.20261224t033000000z"}
+		Example: st.Program + " volume backups remove db.data.0.20261224t033000000z"}
 	remove.RunE = cmdutil.RemoveEach(st, "backups", (*client.Client).RemoveVolumeBackup, "%s deleted.")
 	cmd.AddCommand(remove, newBackupsPassphrase(st), newBackupsLocation(st), newBackupsStatus(st), newBackupsCheck(st))
 
@@ -220,7 +220,7 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 
 			return &t
 		},
-		None: "No backups. Make one: " + st.Program + " volumes backup VOLUME",
+		None: "No backups. Make one: " + st.Program + " volume backup VOLUME",
 	})
 }
 
@@ -233,12 +233,12 @@ func newBackupsPassphrase(st *cmdutil.Streams) *cobra.Command {
 shows it again, so keep it somewhere that outlasts the cluster, such as a password manager.
 
 On a terminal, this generates a passphrase and asks you to enter the copy that you saved.
-If the location has backups already, give theirs with --passphrase-file.
+If the location already has backups, pass theirs with --passphrase-file.
 
 With --change, all backups at the location get a new passphrase, and the old one no longer opens them.
 You don't need to know the old one. Keep both until the command has succeeded.`,
-		Example: st.Program + " volumes backups passphrase\n" + st.Program + " volumes backups passphrase --save-to passphrase.txt\n" +
-			st.Program + " volumes backups passphrase --passphrase-file passphrase.txt\n" + st.Program + " volumes backups passphrase --change",
+		Example: st.Program + " volume backups passphrase\n" + st.Program + " volume backups passphrase --save-to passphrase.txt\n" +
+			st.Program + " volume backups passphrase --passphrase-file passphrase.txt\n" + st.Program + " volume backups passphrase --change",
 	}
 
 	cmd.Flags().BoolVar(&change, "change", false, "replace the passphrase, also for the existing backups")
@@ -254,7 +254,7 @@ You don't need to know the old one. Keep both until the command has succeeded.`,
 			return fmt.Errorf("set the passphrase: %w", err)
 		}
 		if status.Passphrase && from == "" && !change {
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("backups have a passphrase already"),
+			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("backups already have a passphrase"),
 				Hint: "--passphrase-file FILE tests yours against the backups, and --change replaces it"}
 		}
 
@@ -348,7 +348,7 @@ func newBackupsCheck(st *cmdutil.Streams) *cobra.Command {
 		Use: "check", Short: "Read backups back, to find damage", Args: cmdutil.RangeArgs(0, 0, ""),
 		Long: `Read all data of the current project's backups, or of all backups, and verify it. Backups and restores
 of a project wait meanwhile. The brain does this by itself every day; of large backups, it reads a part each time.`,
-		Example: st.Program + " volumes backups check --project shop\n" + st.Program + " volumes backups check --cluster",
+		Example: st.Program + " volume backups check --project shop\n" + st.Program + " volume backups check --cluster",
 	}
 
 	cmd.Flags().BoolVar(&scope.Cluster, "cluster", false, "check all projects and the brain's state")
@@ -368,7 +368,7 @@ of a project wait meanwhile. The brain does this by itself every day; of large b
 func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Aliases: []string{"plans"}, Short: "Show the plans and checks of backups", Args: cmdutil.RangeArgs(0, 0, ""),
-		Example: st.Program + " volumes backups status",
+		Example: st.Program + " volume backups status",
 	}
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -384,9 +384,9 @@ func newBackupsStatus(st *cmdutil.Streams) *cobra.Command {
 			st.Info("Backups go to %s.", status.Location)
 		}
 		if !status.Passphrase {
-			st.Warn("There is no passphrase yet. Set one: %s volumes backups passphrase", st.Program)
+			st.Warn("There is no passphrase yet. Set one: %s volume backups passphrase", st.Program)
 		}
-		none := "No plans. Make one: " + st.Program + " volumes backup --cluster --every @daily --keep 7"
+		none := "No plans. Make one: " + st.Program + " volume backup --cluster --every @daily --keep 7"
 		err = cmdutil.PrintList(st, *out, status.Plans, planSubject, plansTable, none)
 		if err != nil || st.Quiet || len(status.Repositories) == 0 {
 			return err

@@ -24,11 +24,11 @@ s3://BUCKET/PREFIX or sftp://USER@HOST/PATH. Directories and files are on the br
 The brain tests the new location, copies the existing backups there, and then switches. Nothing is
 deleted at the old one. If the command is interrupted, run it again: it skips what has been copied.
 
-If backups have gone from their location, as when a disk isn't mounted, no new ones are made until
+If backups are missing from their location, as when a disk isn't mounted, no new ones are made until
 they are back. If they are gone for good, --start-over lets backups begin again there.`,
-		Example: st.Program + " volumes backups location /mnt/usb/lattice\n" +
-			st.Program + " volumes backups location s3://backups/lattice --s3-credentials /etc/lattice/s3\n" +
-			st.Program + " volumes backups location --start-over",
+		Example: st.Program + " volume backups location /mnt/usb/lattice\n" +
+			st.Program + " volume backups location s3://backups/lattice --s3-credentials /etc/lattice/s3\n" +
+			st.Program + " volume backups location --start-over",
 	}
 
 	fl := cmd.Flags()
@@ -77,7 +77,7 @@ they are back. If they are gone for good, --start-over lets backups begin again 
 			st.Info("Nothing was deleted in %s, but Lattice no longer uses it.", before.Location)
 		}
 		if r.NoCopy || r.StartOver {
-			st.Info("To make new backups now, run: %s volumes backup --cluster", st.Program)
+			st.Info("To make new backups now, run: %s volume backup --cluster", st.Program)
 		}
 		return nil
 	})

@@ -25,7 +25,7 @@ func newVolumesRestore(st *cmdutil.Streams) *cobra.Command {
 		Use:   "restore [VOLUME… WHEN | BACKUP…]",
 		Short: "Restore volumes from backups",
 		Long: `Restore single volumes, or all volumes of an app or a project (--project without VOLUME) as they were
-at a time. You can also name backups that 'volumes backups' lists.
+at a time. You can also name backups that 'volume backups' lists.
 
 Each backup replaces the volume that was backed up, or the one given by --as, and the instances that use
 it restart. All are replaced at once. If they don't fit or the restore is interrupted, nothing is changed.
@@ -34,13 +34,13 @@ A replaced volume is kept under another name, with its snapshots, until you dele
 remove'. To put it back, use --undo with that name in place of a BACKUP. That keeps the restored one.
 
 With --lost, restore the newest backup of each volume that is LOST or whose cell is offline, on the
-cells that there are. If such a volume turns up again, it's kept as a SPARE.` + volumeArgumentHelp + whenHelp,
-		Example: st.Program + " volumes restore db latest\n" +
-			st.Program + " volumes restore --project shop '2026-12-24 14:30'\n" +
-			st.Program + " volumes restore db.data.0.20261224t033000000z\n" +
-			st.Program + " volumes restore db.data.0.20261224t033000000z --as copy/data/0 --cell cell-2\n" +
-			st.Program + " volumes restore --lost\n" +
-			st.Program + " volumes restore --undo db-3f9a1c20/data/0",
+remaining cells. If such a volume turns up again, it's kept as a SPARE.` + volumeArgumentHelp + whenHelp,
+		Example: st.Program + " volume restore db latest\n" +
+			st.Program + " volume restore --project shop '2026-12-24 14:30'\n" +
+			st.Program + " volume restore db.data.0.20261224t033000000z\n" +
+			st.Program + " volume restore db.data.0.20261224t033000000z --as copy/data/0 --cell cell-2\n" +
+			st.Program + " volume restore --lost\n" +
+			st.Program + " volume restore --undo db-3f9a1c20/data/0",
 	}
 
 	cmd.Flags().StringVar(&r.Volume, "as", "", "restore to `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
@@ -179,7 +179,7 @@ func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error
 func printUndo(st *cmdutil.Streams, kept []string) {
 	if len(kept) > 0 {
 		st.Info("The replaced data is kept as %s, with any snapshots, until you remove it.", strings.Join(kept, ", "))
-		st.Info("To undo this, run: %s volumes restore --undo %s", st.Program, strings.Join(kept, " "))
+		st.Info("To undo this, run: %s volume restore --undo %s", st.Program, strings.Join(kept, " "))
 	}
 }
 
@@ -190,7 +190,7 @@ func replacedBy(st *cmdutil.Streams, names []string, as string, volumes []app.Vo
 		i := slices.IndexFunc(backups, func(b app.VolumeBackup) bool { return b.Name == name })
 		if i < 0 {
 			return "", &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("backup %q %w", name, app.ErrNotFound), Hint: "'" +
-				st.Program + " volumes backups' lists the backups; after a volume or an app, add latest or a past time such as '2026-12-24 14:30'"}
+				st.Program + " volume backups' lists the backups; after a volume or an app, add latest or a past time such as '2026-12-24 14:30'"}
 		}
 
 		key, _ := app.ParseVolumeKey(cmp.Or(as, backups[i].Volume.String())) // the brain reports an invalid one
@@ -209,7 +209,7 @@ func confirmRestore(st *cmdutil.Streams, what, hint string) error {
 	if !st.CanPrompt() {
 		return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: errors.New("this would " + what), Hint: hint}
 	}
-	if !st.Confirm("This will " + what + ". Go on?") {
+	if !st.Confirm("This will " + what + ". Continue?") {
 		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was changed"))
 	}
 	return nil

@@ -16,20 +16,20 @@ import (
 	"lattice/internal/backoff"
 )
 
-// removalTimeout is how long 'brains remove' waits for the brain to be gone.
+// removalTimeout is how long 'brain remove' waits for the brain to be gone.
 const removalTimeout = time.Minute
 
 func newBrains(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "brains",
-		Short: "List the brains, or remove one",
+		Use:   "list",
+		Short: "List the brains",
 		Long: `List the brains of the cluster, with their roles and health.
 
 The leader runs the scheduler and the API. A follower votes, and takes over if the leader fails.
 A learner has a copy of the state, but no vote. Lag is the number of changes that a brain hasn't
 stored yet. Changes need more than half of the brains that vote, so one of three may fail.`,
-		Example: st.Program + " brains\n" + st.Program + " brains remove lab-3",
-		Args:    cmdutil.OnlySubcommands,
+		Example: st.Program + " brain list",
+		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 
 	out := cmdutil.FormatFlag(cmd)
@@ -44,7 +44,6 @@ stored yet. Changes need more than half of the brains that vote, so one of three
 		}
 		return err
 	})
-	cmd.AddCommand(newBrainsRemove(st))
 	return cmd
 }
 
@@ -75,17 +74,16 @@ func toleranceText(all []app.Brain) string {
 
 func newBrainsRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use:     "remove BRAIN",
-		Aliases: []string{"rm"},
-		Short:   "Remove a brain from the cluster, dead or alive",
-		Long: `Remove a brain from the cluster. It can be dead or alive, and it can be the leader. No app restarts.
+		Use:   "remove BRAIN",
+		Short: "Remove a brain from the cluster, even if it is down",
+		Long: `Remove a brain from the cluster. It can be up or down, and it can be the leader. No app restarts.
 
 If its machine has a cell, it continues as a cell with a router. To remove that, too, use
-'` + st.Program + ` cell drain' and '` + st.Program + ` cell revoke'.
+'` + st.Program + ` cell drain' and '` + st.Program + ` cell remove'.
 
 The machine keeps a copy of the cluster's state and keys. If it was stolen, removing it isn't
-enough: see 'lattice recover --help'.`,
-		Example: st.Program + " brains remove lab-3",
+enough: see 'lattice brain recover --help'.`,
+		Example: st.Program + " brain remove lab-3",
 		Args:    cmdutil.RangeArgs(1, 1, "the name of a BRAIN"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, names []string) error {
 			name := names[0]

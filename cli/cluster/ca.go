@@ -19,9 +19,9 @@ cluster's domain.
 
 Once you trust it, https://APP.DOMAIN opens without a warning. The CA can only sign
 for hosts under that domain, and not for the API.`,
-		Example: st.Program + " ca > apps.crt\n" +
+		Example: st.Program + " domain ca > apps.crt\n" +
 			"curl --cacert apps.crt https://hello.lattice.localhost\n" +
-			st.Program + " ca | sudo tee /usr/local/share/ca-certificates/lattice-apps.crt && sudo update-ca-certificates",
+			st.Program + " domain ca | sudo tee /usr/local/share/ca-certificates/lattice-apps.crt && sudo update-ca-certificates",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
 

@@ -13,11 +13,6 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// CellCommands returns the commands that manage cells remotely.
-func CellCommands(st *cmdutil.Streams) []*cobra.Command {
-	return []*cobra.Command{newCellDrain(st), newCellUndrain(st), newCellRevoke(st)}
-}
-
 func newCellDrain(st *cmdutil.Streams) *cobra.Command {
 	var w cmdutil.WaitFlags
 	var maxInFlight int

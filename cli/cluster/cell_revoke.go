@@ -14,7 +14,7 @@ import (
 
 func newCellRevoke(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use:   "revoke CELL",
+		Use:   "remove CELL",
 		Short: "Remove a cell and revoke its certificate",
 		Long: `Remove a cell from the cluster immediately, for example when its machine was lost or
 stolen.
@@ -22,7 +22,7 @@ stolen.
 The cluster rejects its certificate, excludes it from gossip and starts its
 instances on other cells. Containers on the revoked machine keep running until
 'lattice down' there. The machine can join again with a new token.`,
-		Example: st.Program + " cell revoke c2",
+		Example: st.Program + " cell remove c2",
 		Args:    cmdutil.RangeArgs(1, 1, "the ID of a CELL"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, ids []string) error {
 			r, err := c.RevokeCell(ctx, ids[0])

@@ -17,9 +17,8 @@ import (
 
 func newCells(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
-		Use:     "cells",
-		Aliases: []string{"ce"},
-		Short:   "List cells and their free capacity",
+		Use:   "list",
+		Short: "List cells and their free capacity",
 		Long: `List cells and their free capacity.
 
 Memory is the sum of the limits of a cell's instances, plus what those without a limit use.`,
@@ -38,7 +37,7 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 	allows := slices.ContainsFunc(cells, func(c api.CellStatus) bool { return hostAccessText(c.Cell) != "" })
 	last := []any{}
 
-	head := []string{"Cell", "Zone", "State", "Memory", "Disk", "Containers", "Running/Claimed", "Address", "Platform", "Version"}
+	head := []string{"Cell", "Zone", "State", "Memory", "Disk", "Containers", "Running/Starting", "Address", "Platform", "Version"}
 	if allows {
 		head = append(head, "Apps may use")
 	}
@@ -50,7 +49,7 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 			memory = cmdutil.ProgressBar(int64(c.Used.MemoryMB), int64(c.Capacity.MemoryMB), 10) + " " + memory
 		}
 		if allows {
-			last = []any{cmp.Or(hostAccessText(c.Cell), "nothing of the host")}
+			last = []any{cmp.Or(hostAccessText(c.Cell), "no host resources")}
 		}
 
 		t.Row(append([]any{cmdutil.Styled(c.ID, cmdutil.Bold), c.Zone, cellState(c.Cell), memory, usageText(c.Used.DiskMB, c.Capacity.DiskMB),

@@ -78,7 +78,7 @@ func writeLosses(st *cmdutil.Streams, fs []app.Finding) {
 
 	t.Write(st.Out)
 	if unprotected {
-		fmt.Fprintf(st.Out, "    → '%[1]s volumes set --help' and '%[1]s volumes backup --help' explain how to protect it\n", st.Program)
+		fmt.Fprintf(st.Out, "    → '%[1]s volume set --help' and '%[1]s volume backup --help' explain how to protect it\n", st.Program)
 	}
 	fmt.Fprintln(st.Out)
 }

@@ -87,7 +87,7 @@ func (d *drainWaiter) waitForVolumes(ctx context.Context, deadline time.Time) er
 		})
 		if err == nil && i < 0 {
 			for _, v := range all {
-				advice := fmt.Sprintf("'%s volumes move %s --to CELL' moves it", d.st.Program, v.VolumeKey)
+				advice := fmt.Sprintf("'%s volume move %s --to CELL' moves it", d.st.Program, v.VolumeKey)
 				d.st.Warn("volume %s stays on %s: %s", v.VolumeKey, d.cell, cmp.Or(v.Problem, advice))
 			}
 			return nil

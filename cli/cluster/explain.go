@@ -31,7 +31,7 @@ func newExplain(st *cmdutil.Streams) *cobra.Command {
 		Long: `Explain why an app, task, schedule, cell or brain is in its current state: what was requested,
 where it was placed and why, what happened since, what blocks it now, what keeps failing
 in the background, and which command to run next. For an app it picks the instance with
-the most trouble, unless you name one with INDEX.`,
+the worst problem, unless you name one with INDEX.`,
 		Example: st.Program + " explain web\n" + st.Program + " explain web/2\n" + st.Program + " explain cell-1 -o json",
 		Args:    cmdutil.RangeArgs(1, 1, "the name of an app, a task or a cell"),
 	}

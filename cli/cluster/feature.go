@@ -23,9 +23,7 @@ While docker-images is disabled, images from external registries can't run: new 
 and tasks are rejected, and running instances stop until the feature is enabled again.
 Tasks that were already submitted still run. Bundled images and images pushed to the
 cluster or built in it are not affected.`,
-		Example: st.Program + " feature disable docker-images\n" + st.Program + " feature list",
-		Args:    cmdutil.OnlySubcommands,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Example: st.Program + " cluster feature disable docker-images\n" + st.Program + " cluster feature list",
 	}
 
 	cmd.AddCommand(newFeatureSet(st, "enable", "Enable a feature", true),
@@ -39,7 +37,7 @@ func newFeatureSet(st *cmdutil.Streams, verb, short string, enabled bool) *cobra
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			f, err := c.SetFeature(ctx, args[0], enabled)
 			if err != nil {
-				return fmt.Errorf("%s the feature: %w; '%s feature list' lists them", verb, err, st.Program)
+				return fmt.Errorf("%s the feature: %w; '%s cluster feature list' lists them", verb, err, st.Program)
 			}
 			st.Success(f.Name, "%s is %sd.", f.Name, verb)
 			st.Info("'%s list' shows the effect on apps.", st.Program)
@@ -50,7 +48,7 @@ func newFeatureSet(st *cmdutil.Streams, verb, short string, enabled bool) *cobra
 
 func newFeatureList(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the features", Example: st.Program + " feature list --output json",
+		Use: "list", Short: "List the features", Example: st.Program + " cluster feature list --output json",
 	}, cmdutil.List[app.Feature]{
 		Items: "features", Fetch: (*client.Client).Features, Table: featureTable,
 		Name: func(f app.Feature) string { return f.Name },

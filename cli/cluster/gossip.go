@@ -14,11 +14,9 @@ import (
 
 func newGossip(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "gossip rotate",
+		Use:     "gossip",
 		Short:   "Rotate the gossip encryption key",
-		Example: st.Program + " gossip rotate",
-		Args:    cmdutil.OnlySubcommands,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Example: st.Program + " cluster gossip rotate",
 	}
 	cmd.AddCommand(newGossipRotate(st))
 	return cmd
@@ -32,7 +30,7 @@ func newGossipRotate(st *cmdutil.Streams) *cobra.Command {
 
 There is no interruption: all cells get the new key first, then start using it, and
 then the old key is dropped. A cell that is offline gets the new key when it returns.`,
-		Example: st.Program + " gossip rotate",
+		Example: st.Program + " cluster gossip rotate",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			r, err := c.RotateGossipKey(ctx)

@@ -23,9 +23,9 @@ request fails.
 
 A brain with --rebalance does this automatically after a cell has joined, one instance at
 a time.`,
-		Example: st.Program + " rebalance --dry-run\n" +
-			st.Program + " rebalance --max-in-flight 10\n" +
-			st.Program + " rebalance --stop",
+		Example: st.Program + " cluster rebalance --dry-run\n" +
+			st.Program + " cluster rebalance --max-in-flight 10\n" +
+			st.Program + " cluster rebalance --stop",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
 
@@ -60,12 +60,12 @@ a time.`,
 			return printMoves(st, *out, r, err, "")
 		case dryRun:
 			r, err := b.RebalanceStatus(cmd.Context())
-			return printMoves(st, *out, r, err, fmt.Sprintf("Nothing was moved. '%s rebalance' moves them.", st.Program))
+			return printMoves(st, *out, r, err, fmt.Sprintf("Nothing was moved. '%s cluster rebalance' moves them.", st.Program))
 		}
 
 		r, err := b.Rebalance(cmd.Context(), maxInFlight)
 		return printMoves(st, *out, r, err,
-			fmt.Sprintf("Moving %d at a time. '%s rebalance --dry-run' shows what is left, '%s rebalance --stop' stops it.",
+			fmt.Sprintf("Moving %d at a time. '%s cluster rebalance --dry-run' shows what is left, '%s cluster rebalance --stop' stops it.",
 				maxInFlight, st.Program, st.Program))
 	}
 	return cmd

@@ -35,9 +35,9 @@ cell.
 
 After each event it prints how full the cells are by zone, and what doesn't fit and why. It
 fails if something doesn't fit in the end.`,
-		Example: st.Program + " simulate --live --lose cell-2\n" +
-			st.Program + " simulate scenario.yaml --svg picture.svg\n" +
-			st.Program + " simulate --live new-apps.yaml",
+		Example: st.Program + " cluster simulate --live --lose cell-2\n" +
+			st.Program + " cluster simulate scenario.yaml --svg picture.svg\n" +
+			st.Program + " cluster simulate --live new-apps.yaml",
 		Args: cmdutil.RangeArgs(0, 1, "one FILE"),
 	}
 

@@ -39,7 +39,7 @@ brain's log and goroutines. What can't be collected is listed in errors.txt.
 
 Tokens, passwords, keys and values of environment variables are removed from all files.
 App logs are not included.`,
-		Example: st.Program + " support-bundle\n" + st.Program + " support-bundle -o /tmp/lattice.tar.gz",
+		Example: st.Program + " cluster support-bundle\n" + st.Program + " cluster support-bundle -o /tmp/lattice.tar.gz",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 

@@ -11,7 +11,8 @@ import (
 	"lattice/cli/tui"
 )
 
-func newTop(st *cmdutil.Streams) *cobra.Command {
+// NewTop returns the command that shows the resource usage of instances.
+func NewTop(st *cmdutil.Streams) *cobra.Command {
 	order := string(tui.ByCPU)
 	lines := 0
 	cmd := &cobra.Command{
@@ -19,7 +20,7 @@ func newTop(st *cmdutil.Streams) *cobra.Command {
 		Short: "Show the resource usage of instances, highest first",
 		Long: "Show the resource usage of instances, highest first, and keep it updated. It is printed once if the output\n" +
 			"is not a terminal, or with --output or --lines.",
-		Example: st.Program + " top\n" + st.Program + " top --sort memory --lines 10\n" + st.Program + " top --output json",
+		Example: st.Program + " app top\n" + st.Program + " app top --sort memory --lines 10\n" + st.Program + " app top --output json",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 

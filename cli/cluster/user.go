@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -26,16 +27,16 @@ An admin can do everything. An editor can change apps, tasks and volumes, but no
 concerns the whole cluster. A viewer can see everything except secrets, and change nothing.
 Editors and viewers can be limited to projects; they then can't see other projects.
 
-Each user has a token for 'target' and the dashboard. A password is only for the dashboard.`,
-		Example: st.Program + " user add ann --project shop\n" +
+Each user has a token for ltc and the dashboard, and can add more with 'token add'. A password is
+only for the dashboard. Users can change their own password and token.`,
+		Example: st.Program + " user invite ann --project shop\n" +
 			st.Program + " user update ann --role viewer\n" +
 			st.Program + " user list\n" +
-			st.Program + " user passwd ann\n" +
+			st.Program + " user passwd\n" +
 			st.Program + " user remove ann",
-		Args: cmdutil.OnlySubcommands,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newUserAdd(st), newUserUpdate(st), newUserList(st), newUserPasswd(st), newUserToken(st), newUserRemove(st))
+	cmd.AddCommand(newUserInvite(st), newUserAdd(st), newUserUpdate(st), newUserList(st))
+	cmd.AddCommand(newUserPasswd(st), newUserToken(st), newUserRemove(st))
 	return cmd
 }
 
@@ -46,7 +47,7 @@ func newUserAdd(st *cmdutil.Streams) *cobra.Command {
 		Use:   "add NAME",
 		Short: "Add a user and print their token",
 		Long: `Add a user and print their token. It is only shown once, because the brain stores just a
-hash.
+hash. For a person, 'user invite' is usually better, because you never see their token or password.
 
 With --password-stdin the user can also log in to the dashboard with name and password.`,
 		Example: st.Program + " user add ann --project shop > ann-token\n" +
@@ -64,19 +65,13 @@ With --password-stdin the user can also log in to the dashboard with name and pa
 		}
 
 		r := f.rights()
-		if r.Role == "" {
-			r.Role = "viewer"
-			if len(r.Projects) > 0 {
-				r.Role = "editor"
-			}
-		}
-
+		r.Role = cmp.Or(r.Role, api.InvitationRequest{Projects: r.Projects}.DefaultRole())
 		u, err := c.AddUser(ctx, api.UserRequest{Name: args[0], Role: r.Role, Projects: r.Projects, Password: password})
 		if err != nil {
 			return fmt.Errorf("add the user %s: %w", args[0], err)
 		}
 		warnOfLeftovers(ctx, st, c, u.UserStatus)
-		return printUserToken(st, *out, u)
+		return printUserToken(ctx, st, c, *out, u)
 	})
 	return cmd
 }
@@ -101,17 +96,7 @@ func (f *rightsFlags) rights() api.UserRights {
 	return r
 }
 
-// rightsText describes the rights of a user, such as "an editor of shop".
-func rightsText(u api.UserStatus) string {
-	text := "a " + u.Role
-	if u.Role == "admin" || u.Role == "editor" {
-		text = "an " + u.Role
-	}
-	if len(u.Projects) > 0 {
-		text += " of " + strings.Join(u.Projects, " and ")
-	}
-	return text
-}
+func rightsText(u api.UserStatus) string { return cmdutil.RightsText(u.Role, u.Projects) }
 
 func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 	var f rightsFlags
@@ -179,12 +164,13 @@ func warnOfLeftovers(ctx context.Context, st *cmdutil.Streams, c *client.Client,
 }
 
 // printUserToken prints a new token and how to use it.
-func printUserToken(st *cmdutil.Streams, as cmdutil.Format, u api.NewUser) error {
+func printUserToken(ctx context.Context, st *cmdutil.Streams, c *client.Client, as cmdutil.Format, u api.NewUser) error {
 	if as != cmdutil.AsTable {
 		return as.Encode(st.Out, u)
 	}
 	fmt.Fprintln(st.Out, u.Token)
-	st.Info("%s is %s and can log in with: %s target URL --token-file FILE", u.Name, rightsText(u.UserStatus), st.Program)
+	info, _ := c.Info(ctx) // without it, the address is the target's
+	st.Info("%s is %s, and can log in with this token: ltc login %s", u.Name, rightsText(u.UserStatus), addressForOthers(c, info))
 	return nil
 }
 
@@ -208,13 +194,12 @@ func passwordFrom(st *cmdutil.Streams, wanted bool) (string, error) {
 func newUserList(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
 		Use:     "list",
-		Aliases: []string{"ls"},
 		Short:   "List users",
 		Example: st.Program + " user list",
 	}, cmdutil.List[api.UserStatus]{
 		Items: "users", Fetch: (*client.Client).Users, Table: userTable,
 		Name: func(u api.UserStatus) string { return u.Name },
-		None: "No users besides the admin token. Add one: " + st.Program + " user add NAME",
+		None: "No users besides the admin token. Add one: " + st.Program + " user invite NAME",
 	})
 }
 
@@ -226,6 +211,11 @@ func userTable(users []api.UserStatus) *cmdutil.Table {
 		if u.Password {
 			by = "token, password"
 		}
+		if u.Pending && time.Now().Before(u.InvitedUntil) {
+			by = "invited until " + cmdutil.LocalTime(u.InvitedUntil)
+		} else if u.Pending {
+			by = "invitation expired"
+		}
 		t.Row(cmdutil.Styled(u.Name, cmdutil.Bold), u.Role, cmp.Or(strings.Join(u.Projects, ", "), "all"), by, cmdutil.LocalTime(u.CreatedAt))
 	}
 	return &t
@@ -234,10 +224,11 @@ func userTable(users []api.UserStatus) *cmdutil.Table {
 func newUserPasswd(st *cmdutil.Streams) *cobra.Command {
 	var stdin bool
 	cmd := &cobra.Command{
-		Use:     "passwd NAME",
-		Short:   "Change a user's password and end their sessions",
-		Example: st.Program + " user passwd ann",
-		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
+		Use:     "passwd [NAME]",
+		Aliases: []string{"password"},
+		Short:   "Change your password, or a user's, and end the sessions",
+		Example: st.Program + " user passwd\n" + st.Program + " user passwd ann",
+		Args:    cmdutil.RangeArgs(0, 1, "NAME"),
 	}
 
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from standard input instead of prompting")
@@ -246,46 +237,70 @@ func newUserPasswd(st *cmdutil.Streams) *cobra.Command {
 		if !stdin {
 			password, err = st.PromptNewPassword("password")
 		}
+		if err == nil && password == "" {
+			err = app.Invalid("the password can't be empty")
+		}
 		if err != nil {
 			return err
 		}
-		if _, err := c.ChangeUser(ctx, args[0], api.UserChange{Password: password}); err != nil {
+
+		u, _, err := changeCredentials(ctx, c, args, password)
+		if err != nil {
 			return userError(st, err)
 		}
-
-		st.Success(args[0], "Password of %s changed.", args[0])
+		st.Success(u.Name, "Password of %s changed.", u.Name)
 		return nil
 	})
 	return cmd
 }
 
+// changeCredentials sets the password of the user in args or of the caller, or replaces their token if password is empty.
+func changeCredentials(ctx context.Context, c *client.Client, args []string, password string) (u api.NewUser, own bool, err error) {
+	who, err := c.Session(ctx)
+	if err != nil {
+		return u, false, err
+	}
+
+	own = len(args) == 0 || args[0] == who.Name
+	if len(args) > 0 && (!own || (who.Role == string(app.RoleAdmin) && who.Name != app.AdminName)) {
+		u, err = c.ChangeUser(ctx, args[0], api.UserChange{Password: password})
+	} else {
+		u, err = c.ChangeAccount(ctx, api.AccountChange{Password: password, NewToken: password == ""})
+	}
+	return u, own, err
+}
+
 func newUserToken(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "token NAME",
-		Short:   "Replace a user's token and print the new one",
+		Use:   "token NAME",
+		Short: "Replace a user's main token and print the new one",
+		Long: `Replace a user's main token and print the new one. If it is your own, this ltc switches to the new one.
+Named tokens and SSH keys keep working, so look at 'token list' and 'ssh-key list' if the old token was stolen.`,
 		Example: st.Program + " user token ann > ann-token",
 		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
 	}
 
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		u, err := c.ChangeUser(ctx, args[0], api.UserChange{})
+		u, own, err := changeCredentials(ctx, c, args, "")
 		if err != nil {
 			return userError(st, err)
 		}
-		return printUserToken(st, *out, u)
+		if err := printUserToken(ctx, st, c, *out, u); err != nil || !own {
+			return err
+		}
+		return cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) { t.Token = u.Token })
 	})
 	return cmd
 }
 
 func newUserRemove(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "remove NAME…",
-		Aliases: []string{"rm"},
-		Short:   "Remove users and end their access",
+		Use:   "remove NAME…",
+		Short: "Remove users and end their access",
 		Long: `Remove users, and list what ends and what stays.
 
-Their sessions, SSH keys, join tokens, log drains, alert receivers and callbacks end. Deploys from their
+Their sessions, SSH keys, tokens, log drains, alert receivers and callbacks end. Deploys from their
 repositories and their automatic updates pause until somebody takes them over. Apps, volumes, schedules and
 backup plans stay with their project or the cluster. A new user with the same name inherits nothing.`,
 		Example: st.Program + " user remove ann --dry-run\n" + st.Program + " user remove ann",

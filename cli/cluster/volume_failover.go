@@ -22,9 +22,9 @@ func newVolumesFailover(st *cmdutil.Streams) *cobra.Command {
 The command first says how much is lost, and asks. Volumes that are used together fail over together.
 
 If the lost cell comes back, what the copy lacked is kept there as a stranded snapshot. It's never merged or
-deleted. For a cell that is up and can write to its disk, use 'volumes move', which loses nothing.` + volumeArgumentHelp,
-		Example: st.Program + " volumes failover db\n" + st.Program + " volumes failover db/data/0 --dry-run\n" +
-			st.Program + " volumes failover db/data/0 --to cell-2 --force",
+deleted. For a cell that is up and can write to its disk, use 'volume move', which loses nothing.` + volumeArgumentHelp,
+		Example: st.Program + " volume failover db\n" + st.Program + " volume failover db/data/0 --dry-run\n" +
+			st.Program + " volume failover db/data/0 --to cell-2 --force",
 		Args: cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
 
@@ -53,7 +53,7 @@ deleted. For a cell that is up and can write to its disk, use 'volumes move', wh
 				return out.Encode(st.Out, f)
 			}
 
-			fmt.Fprintf(st.Out, "%s can go on with the copy on cell %s. Then %s.\n", keysText(f.Volumes), f.To, f.LossText())
+			fmt.Fprintf(st.Out, "%s can continue with the copy on cell %s. Then %s.\n", keysText(f.Volumes), f.To, f.LossText())
 			for _, warning := range f.Warnings {
 				st.Warn("%s", warning)
 			}

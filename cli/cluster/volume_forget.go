@@ -23,7 +23,7 @@ the directory to another machine, or when the cell is lost for good.
 
 No file is deleted or copied. An app that then starts on another cell gets whatever that machine
 has at PATH, which may be nothing.`,
-		Example: st.Program + " volumes forget /srv/db --cell cell-2 --project shop",
+		Example: st.Program + " volume forget /srv/db --cell cell-2 --project shop",
 		Args:    cmdutil.RangeArgs(1, 1, "PATH"),
 	}
 

@@ -37,7 +37,7 @@ func backupsAt(
 	if err != nil {
 		return nil, &cmdutil.Failure{
 			Code: cmdutil.ExitCommand, Err: fmt.Errorf("restore %s: %w", cmp.Or(strings.Join(names, ", "), "the project "+st.Project), err),
-			Hint: "'" + st.Program + " volumes backups' lists the backups",
+			Hint: "'" + st.Program + " volume backups' lists the backups",
 		}
 	}
 
@@ -132,7 +132,7 @@ func restoreSubjects(
 func snapshotAt(st *cmdutil.Streams, volumes []app.VolumeStatus, until time.Time) (string, error) {
 	point, err := app.ChooseSnapshot(volumes, until)
 	if err != nil {
-		return "", &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "'" + st.Program + " volumes snapshots' lists the snapshots"}
+		return "", &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "'" + st.Program + " volume snapshots' lists the snapshots"}
 	}
 
 	printSavedMoment(st, "snapshot", point)

@@ -20,7 +20,7 @@ import (
 	"lattice/internal/backoff"
 )
 
-// A volumesSet is one run of 'volumes set'.
+// A volumesSet is one run of 'volume set'.
 type volumesSet struct {
 	st     *cmdutil.Streams
 	change app.VolumeSettingsChange
@@ -41,13 +41,13 @@ A volume's own settings come first, then those in its app's file, its project's 
 value inherit clears a setting, so that the next of these applies.
 
 A volume is a plain directory until it gets any of these. It's then converted to a btrfs image while its
-app runs, and the app is restarted once. A busy database is about half as fast there. The way back is
+app runs, and the app is restarted once. A busy database is about half as fast there. To undo this, use
 --snapshots off, which deletes the snapshots.` + volumeArgumentHelp,
-		Example: st.Program + " volumes set db --snapshot-every @hourly --keep-snapshots 24\n" +
-			st.Program + " volumes set db/data/0 --size 10G\n" +
-			st.Program + " volumes set --project shop --copies 1\n" +
-			st.Program + " volumes set --cluster --copies 2 --failover auto\n" +
-			st.Program + " volumes set db --copies inherit",
+		Example: st.Program + " volume set db --snapshot-every @hourly --keep-snapshots 24\n" +
+			st.Program + " volume set db/data/0 --size 10G\n" +
+			st.Program + " volume set --project shop --copies 1\n" +
+			st.Program + " volume set --cluster --copies 2 --failover auto\n" +
+			st.Program + " volume set db --copies inherit",
 	}
 
 	s := volumesSet{st: st, out: cmdutil.FormatFlag(cmd)}
@@ -202,7 +202,7 @@ func (s *volumesSet) report(v app.VolumeStatus) {
 	}
 
 	if v.Policy == (app.VolumePolicy{Snapshots: true, KeepSnapshots: v.Policy.KeepSnapshots}) && !s.asksForImage() {
-		s.st.Info("note: '%s volumes set %s --snapshots off' turns it back into a plain directory, which is faster", s.st.Program, key)
+		s.st.Info("note: '%s volume set %s --snapshots off' turns it back into a plain directory, which is faster", s.st.Program, key)
 	}
 }
 

@@ -51,8 +51,8 @@ func newVolumesSnapshot(st *cmdutil.Streams) *cobra.Command {
 VOLUME, it includes all volumes of that project. Volumes that an instance uses together are always included.
 
 If there are several, their instances are paused for a moment. A snapshot stays until you delete it.
-The volumes must have snapshots turned on; see 'volumes set'.` + volumeArgumentHelp,
-		Example: st.Program + " volumes snapshot db\n" + st.Program + " volumes snapshot --project shop",
+The volumes must have snapshots turned on; see 'volume set'.` + volumeArgumentHelp,
+		Example: st.Program + " volume snapshot db\n" + st.Program + " volume snapshot --project shop",
 		Args:    cobra.ArbitraryArgs,
 	}
 
@@ -79,7 +79,7 @@ The volumes must have snapshots turned on; see 'volumes set'.` + volumeArgumentH
 	return cmd
 }
 
-// A listedSnapshot is a row of 'volumes snapshots'.
+// A listedSnapshot is a row of 'volume snapshots'.
 type listedSnapshot struct {
 	app.Snapshot
 	Volume string `json:"volume"`
@@ -139,7 +139,7 @@ func newVolumesSnapshots(st *cmdutil.Streams) *cobra.Command {
 Scheduled snapshots and those from before an update are deleted when there are newer ones. The others stay until you
 delete them: manual ones, those that a rollback has replaced, and stranded ones, which hold the writes
 that hadn't reached a copy before a failover.` + volumeArgumentHelp,
-		Example: st.Program + " volumes snapshots\n" + st.Program + " volumes snapshots db -o json",
+		Example: st.Program + " volume snapshots\n" + st.Program + " volume snapshots db -o json",
 		Args:    cobra.ArbitraryArgs,
 	}
 
@@ -160,7 +160,7 @@ that hadn't reached a copy before a failover.` + volumeArgumentHelp,
 		}
 
 		return cmdutil.PrintList(st, *out, snapshotsOf(chosen), func(s listedSnapshot) string { return s.Name }, snapshotsTable,
-			"No snapshots. Take one with: "+st.Program+" volumes snapshot VOLUME")
+			"No snapshots. Take one with: "+st.Program+" volume snapshot VOLUME")
 	}
 	cmd.AddCommand(newVolumesSnapshotsRemove(st))
 	return cmd
@@ -201,7 +201,7 @@ func splitSnapshotArgs(st *cmdutil.Streams, cmd *cobra.Command, args []string) (
 		}
 	}
 
-	hint := "'" + st.Program + " volumes snapshots' lists the snapshots"
+	hint := "'" + st.Program + " volume snapshots' lists the snapshots"
 	if len(found) == 0 {
 		err = fmt.Errorf("snapshot %q %w", name, app.ErrNotFound)
 	} else if len(without) > 0 && isRollback {
@@ -218,10 +218,9 @@ func newVolumesSnapshotsRemove(st *cmdutil.Streams) *cobra.Command {
 	force := false
 	cmd := &cobra.Command{
 		Use:     "remove VOLUME… SNAPSHOT",
-		Aliases: []string{"rm", "delete"},
 		Short:   "Delete a snapshot of volumes",
 		Long:    "Delete a snapshot of volumes, also from their copies." + volumeArgumentHelp,
-		Example: st.Program + " volumes snapshots remove db 20261224t033000000z-manual",
+		Example: st.Program + " volume snapshots remove db 20261224t033000000z-manual",
 		Args:    cmdutil.RangeArgs(1, -1, "a VOLUME and a SNAPSHOT"),
 	}
 
@@ -260,9 +259,9 @@ Nothing is lost: their current data is kept as a snapshot of the kind "replaced"
 
 With --as, nothing is rolled back. The snapshot becomes a new volume instead, which an app of that name or
 project can mount. That also works for stranded snapshots.` + volumeArgumentHelp + whenHelp,
-		Example: st.Program + " volumes rollback db latest\n" + st.Program + " volumes rollback --project shop 2h\n" +
-			st.Program + " volumes rollback db 20261224t033000000z-manual\n" +
-			st.Program + " volumes rollback db/data/0 20261224t033000000z-manual --as copy/data/0",
+		Example: st.Program + " volume rollback db latest\n" + st.Program + " volume rollback --project shop 2h\n" +
+			st.Program + " volume rollback db 20261224t033000000z-manual\n" +
+			st.Program + " volume rollback db/data/0 20261224t033000000z-manual --as copy/data/0",
 		Args: cmdutil.RangeArgs(1, -1, "a VOLUME and a SNAPSHOT"),
 	}
 
@@ -295,7 +294,7 @@ project can mount. That also works for stranded snapshots.` + volumeArgumentHelp
 		if err != nil {
 			return fmt.Errorf("roll back: %w", err)
 		}
-		return printSet(st, *out, set, "Rolled %s back to the snapshot %s. What had changed is kept as another snapshot.")
+		return printSet(st, *out, set, "Rolled %s back to the snapshot %s. The replaced data is kept as another snapshot.")
 	}
 	return cmd
 }

@@ -22,7 +22,7 @@ If the move is interrupted, the volumes stay where they were.
 
 A volume with snapshots is copied while it's in use, so its instances only stop for about as long as
 a restart takes. The instances of a plain directory are stopped during the whole move.` + volumeArgumentHelp,
-		Example: st.Program + " volumes move db/data/0 --to cell-2\n" + st.Program + " volumes move db --to cell-2",
+		Example: st.Program + " volume move db/data/0 --to cell-2\n" + st.Program + " volume move db --to cell-2",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
 
@@ -36,7 +36,7 @@ a restart takes. The instances of a plain directory are stopped during the whole
 		return eachVolume(st, cmd, names, "moved", func(c *client.Client, v app.VolumeStatus) error {
 			key := v.VolumeKey.String()
 			if v.Cell == r.Cell {
-				st.Success(key, "%s is on %s already.", key, v.Cell)
+				st.Success(key, "%s is already on %s.", key, v.Cell)
 				return nil
 			}
 

@@ -17,18 +17,17 @@ import (
 
 func newVolumes(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "volumes",
-		Aliases: []string{"volume"},
-		Short:   "List persistent volumes",
-		Long: `List the persistent volumes of apps and tasks. A volume is on the disk of one cell, and the
+		Use:   "volume",
+		Short: "Manage persistent volumes, their snapshots and backups",
+		Long: `Manage the persistent volumes of apps and tasks. A volume is on the disk of one cell, and the
 instances that use it run there. An app's volumes are called APP/NAME/INDEX, and each instance has
 its own. A project's volumes, as in Compose files, are called NAME.PROJECT, and are shared by all
 apps that mount them. Volumes outlive instances, updates and the app. An ORPHAN's app was removed;
 a new app with the same name reuses it.
 
 The list also shows size limits, snapshots, the age of each copy and the last backup, if a volume has any.
-'volumes set' turns on snapshots, copies and size limits, and 'volumes backup' makes backups.`,
-		Example: st.Program + " volumes\n" + st.Program + " volumes -o json\n" + st.Program + " volumes remove redis/data/0",
+'volume set' turns on snapshots, copies and size limits, and 'volume backup' makes backups.`,
+		Example: st.Program + " volumes\n" + st.Program + " volumes -o json\n" + st.Program + " volume remove redis/data/0",
 	}
 
 	list := cmdutil.List[app.VolumeStatus]{
@@ -37,11 +36,11 @@ The list also shows size limits, snapshots, the age of each copy and the last ba
 		None: "No volumes. Create one with an app: " + st.Program + " create APP IMAGE --volume NAME:/PATH",
 	}
 
-	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volumes list"}, list),
-		newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
+	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volume list"}, list),
+		newVolumeImport(st), newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
 		newVolumesSnapshot(st), newVolumesSnapshots(st), newVolumesRollback(st),
 		newVolumesBackup(st), newVolumesBackups(st), newVolumesRestore(st), newVolumesMove(st), newVolumesFailover(st))
-	return cmdutil.ListCommand(st, cmd, list)
+	return cmd
 }
 
 // volumesTable lists volumes, leaving out empty columns.
@@ -126,7 +125,7 @@ func volumeNote(v app.VolumeStatus) cmdutil.Field {
 		if problem != "" {
 			problem += "; "
 		}
-		problem += fmt.Sprintf("stranded data on %s: see 'ltc volumes snapshots %s'", strings.Join(slices.Compact(cells), ", "), v.VolumeKey)
+		problem += fmt.Sprintf("stranded data on %s: see 'ltc volume snapshots %s'", strings.Join(slices.Compact(cells), ", "), v.VolumeKey)
 	}
 	if problem == "" {
 		problem = v.ConflictText()
@@ -156,15 +155,14 @@ func newVolumesRemove(st *cmdutil.Streams) *cobra.Command {
 	var force bool
 	cell := ""
 	cmd := &cobra.Command{
-		Use:     "remove VOLUME…",
-		Aliases: []string{"rm", "delete"},
-		Short:   "Delete volumes and all data in them",
+		Use:   "remove VOLUME…",
+		Short: "Delete volumes and all data in them",
 		Long: `Delete volumes and all data in them. VOLUME is a name or an ID from 'volumes', APP/NAME
 for that volume of every instance, or APP for all of an app's volumes. A volume that is in use can't be
 deleted: stop the app or scale it down first. On a cell that is offline, a volume is deleted when
 the cell returns.`,
-		Example: st.Program + " volumes remove redis/data/0\n" + st.Program + " volumes remove redis --force\n" +
-			st.Program + " volumes remove redis/data/0 --cell cell-2",
+		Example: st.Program + " volume remove redis/data/0\n" + st.Program + " volume remove redis --force\n" +
+			st.Program + " volume remove redis/data/0 --cell cell-2",
 		Args: cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
 

@@ -62,7 +62,7 @@ func (f *AppFlags) RegisterFields(fl *pflag.FlagSet, only ...string) {
 	fl.StringVar(&f.envFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
 	f.values.Instances = 1
 	f.lists = map[string]*[]string{}
-	defaults := app.App{Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}, Scale: app.Scale{Instances: 1}}.WithDefaults()
+	defaults := app.App{Scale: app.Scale{Instances: 1}}.WithDefaults()
 	defaults.Restart = "always"
 
 	for _, field := range appdiff.Fields() {
@@ -96,6 +96,12 @@ func (f *AppFlags) registerChecks(fl *pflag.FlagSet) {
 	fl.DurationVar(&r.timeout, "readiness-timeout", 0, "fail a readiness check after `DURATION` (default: 1s)")
 	fl.DurationVar(&r.interval, "readiness-interval", 0, "check readiness every `DURATION` (default: 5s)")
 	fl.IntVar(&r.failures, "readiness-failures", 0, "stop sending requests after `N` failed readiness checks in a row (default: 3)")
+}
+
+// AddsTo reports whether a flag of update adds to a list. It replaces the list instead if one of its values is empty.
+func (f *AppFlags) AddsTo(flag string) bool {
+	values := f.lists[flag]
+	return values != nil && len(*values) > 0 && !slices.Contains(*values, "")
 }
 
 // Conflict returns an error if flags contradict each other.

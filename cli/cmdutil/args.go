@@ -1,6 +1,8 @@
 package cmdutil
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 )
 
@@ -10,11 +12,11 @@ func RangeArgs(min, max int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, got []string) error {
 		switch {
 		case len(got) < min:
-			return UsageError(cmd, "%s needs %s", cmd.Name(), what)
+			return UsageError(cmd, "%s needs %s", commandName(cmd), what)
 		case max == 0 && len(got) > 0:
-			return UsageError(cmd, "%s takes no arguments, but got %q", cmd.Name(), got[0])
+			return UsageError(cmd, "%s takes no arguments, but got %q", commandName(cmd), got[0])
 		case max >= 0 && len(got) > max:
-			return UsageError(cmd, "%s takes only %s, but also got %q", cmd.Name(), what, got[max])
+			return UsageError(cmd, "%s takes only %s, but also got %q", commandName(cmd), what, got[max])
 		}
 		return nil
 	}
@@ -27,13 +29,17 @@ func OnlySubcommands(cmd *cobra.Command, got []string) error {
 	}
 
 	var names []string
+	listTakesName := false
 	for _, c := range cmd.Commands() {
 		names = append(names, c.Name())
+		listTakesName = listTakesName || strings.HasPrefix(c.Use, "list [")
 	}
 
-	f := UsageError(cmd, "%s has no command %q", cmd.Name(), got[0]).(*Failure)
+	f := UsageError(cmd, "%s has no command %q", commandName(cmd), got[0]).(*Failure)
 	if near := closestMatch(got[0], names); near != "" {
 		f.Hint = "did you mean '" + cmd.CommandPath() + " " + near + "'?"
+	} else if listTakesName {
+		f.Hint = "did you mean '" + cmd.CommandPath() + " list " + got[0] + "'?"
 	}
 	return f
 }
@@ -49,9 +55,9 @@ func ImageArgs(n int, what string) cobra.PositionalArgs {
 
 		switch {
 		case before < n:
-			return UsageError(cmd, "%s needs %s", cmd.Name(), what)
+			return UsageError(cmd, "%s needs %s", commandName(cmd), what)
 		case before > n:
-			return UsageError(cmd, "%s takes only %s, but also got %q: put '--' before the start command", cmd.Name(), what, got[n])
+			return UsageError(cmd, "%s takes only %s, but also got %q: put '--' before the start command", commandName(cmd), what, got[n])
 		}
 		return nil
 	}
@@ -59,3 +65,8 @@ func ImageArgs(n int, what string) cobra.PositionalArgs {
 
 // EveryInstance stands in for the index of an instance.
 const EveryInstance = -1
+
+// commandName returns a command's words without the program, such as "volume remove", or else the program's name.
+func commandName(cmd *cobra.Command) string {
+	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+}

@@ -1,14 +1,20 @@
 package cmdutil
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
+	"lattice/api"
 	"lattice/api/client"
+	"lattice/auth"
 )
 
 // Client returns a client for the current target, without connecting yet.
@@ -23,8 +29,8 @@ func Client() (*client.Client, error) {
 // Dial returns a client for t, without connecting yet. The client fails over between the cluster's brains.
 func Dial(t Target) (*client.Client, error) {
 	cfg := client.Config{URL: t.URL, Token: t.Token, CA: t.CA, WatchStreams: true}
-	if t.CA == "" { // its certificate is only valid for t.URL
-		return client.New(cfg)
+	if t.CA == "" { // its certificate may only be valid for t.URL
+		return client.New(trustToken(cfg, t.Token))
 	}
 
 	known := t.Brains()
@@ -43,6 +49,41 @@ func Dial(t Target) (*client.Client, error) {
 		}
 	}
 	return client.New(cfg)
+}
+
+// trustToken lets a client without a CA verify the brain by the hash in a token or an invitation, if that has one.
+func trustToken(cfg client.Config, token string) client.Config {
+	if parsed, err := auth.ParseToken(token); err == nil {
+		cfg.CAHash = hex.EncodeToString(parsed.CA[:])
+		cfg.OrSystem = true
+	}
+	return cfg
+}
+
+// LearnCA sets t.CA to the CA of the brain at t.URL, if a token or an invitation has its hash. It leaves t alone if the token has no
+// hash, or if a proxy with a certificate that the system trusts is in between. The token isn't sent.
+func (t *Target) LearnCA(ctx context.Context, token string) error {
+	var ca atomic.Pointer[string]
+	cfg := trustToken(client.Config{URL: t.URL, OnCA: func(pem string) { ca.Store(&pem) }}, token)
+	if cfg.CAHash == "" {
+		return nil
+	}
+
+	c, err := client.New(cfg)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	err = c.Ping(ctx)
+	if pem := ca.Load(); pem != nil {
+		t.CA = *pem
+		return nil
+	}
+	if errors.Is(err, api.ErrUntrusted) {
+		return fmt.Errorf("the token or invitation isn't from this cluster: %w", err)
+	}
+	return err
 }
 
 // brainsPath returns the path of the file that lists the brains of t. The list is separate from the target file,

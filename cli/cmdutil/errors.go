@@ -90,13 +90,13 @@ func HintFor(err error, name string) string {
 	case f != nil && f.Hint != "":
 		return f.Hint
 	case errors.Is(err, ErrNoTarget):
-		return "set the brain to connect to: " + name + " target URL --token-file FILE --ca FILE"
+		return "set the brain to connect to: " + name + " login URL"
 	case errors.Is(err, api.ErrUntrusted):
-		return "pass the CA certificate of the brain: " + name + " target URL --ca FILE"
+		return "check the address, and log in with a current token of that cluster: " + name + " login URL"
 	case errors.Is(err, app.ErrForbidden), errors.Is(err, api.ErrClock): // the message says what to do
 		return ""
 	case errors.Is(err, app.ErrUnauthorized):
-		return "pass a valid token: " + name + " target URL --token-file FILE"
+		return "log in with a valid token: " + name + " login"
 	case errors.Is(err, app.ErrNoLeader): // the message already includes advice
 		return ""
 	case errors.Is(err, app.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
@@ -186,9 +186,6 @@ func OnlyWith(cmd *cobra.Command, flag string, with ...string) error {
 	return err
 }
 
-// explainedBy has words that are easily taken for commands, and the help page for each.
-var explainedBy = map[string]string{"git": "releases", "follow": "update", "webhook": "repository webhook", "silence": "alert silence"}
-
 // UnknownCommand returns the error for a command that doesn't exist.
 func UnknownCommand(cmd *cobra.Command, name string) error {
 	if !cmd.HasSubCommands() {
@@ -206,9 +203,7 @@ func UnknownCommand(cmd *cobra.Command, name string) error {
 	if cmd.HasParent() {
 		f.Hint = "'" + cmd.CommandPath() + " --help' lists the commands"
 	}
-	if page := explainedBy[name]; page != "" && !cmd.HasParent() {
-		f.Hint = "see '" + cmd.CommandPath() + " help " + page + "'"
-	} else if near := closestMatch(name, names); near != "" {
+	if near := closestMatch(name, names); near != "" {
 		f.Hint = "did you mean '" + cmd.CommandPath() + " " + near + "'?"
 	}
 	return f
@@ -224,18 +219,39 @@ func FlagError(cmd *cobra.Command, err error) error {
 	var value *pflag.InvalidValueError
 	switch {
 	case errors.As(err, &unknown):
-		return unknownFlagError(cmd, unknown)
+		return withFlagAdvice(cmd, unknown.GetSpecifiedName(), unknownFlagError(cmd, unknown))
 	case errors.As(err, &value):
-		return UsageError(cmd, "--%s %q: %w", value.GetFlag().Name, value.GetValue(), value.Unwrap())
+		name := value.GetFlag().Name
+		return withFlagAdvice(cmd, name, UsageError(cmd, "--%s %q: %w", name, value.GetValue(), value.Unwrap()))
 	}
 	return UsageError(cmd, "%w", err)
+}
+
+// flagAdvice is the prefix of the annotations that AdviseOnFlags sets.
+const flagAdvice = "advice for "
+
+// AdviseOnFlags sets the hint for flags that other programs have, and that cmd lacks or uses for something else. names are
+// separated by spaces, and have no dashes.
+func AdviseOnFlags(cmd *cobra.Command, names, advice string) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	for name := range strings.FieldsSeq(names) {
+		cmd.Annotations[flagAdvice+name] = advice
+	}
+}
+
+func withFlagAdvice(cmd *cobra.Command, name string, usageError error) error {
+	f := usageError.(*Failure)
+	f.Hint = cmp.Or(cmd.Annotations[flagAdvice+name], f.Hint)
+	return f
 }
 
 // unknownFlagError suggests the flag that was probably meant.
 func unknownFlagError(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 	name := unknown.GetSpecifiedName()
 	if unknown.GetSpecifiedShortnames() != "" {
-		return UsageError(cmd, "%s has no flag -%s", cmd.Name(), name)
+		return UsageError(cmd, "%s has no flag -%s", commandName(cmd), name)
 	}
 
 	var names []string
@@ -245,7 +261,7 @@ func unknownFlagError(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 		}
 	})
 
-	err := UsageError(cmd, "%s has no flag --%s", cmd.Name(), name)
+	err := UsageError(cmd, "%s has no flag --%s", commandName(cmd), name)
 	near := closestMatch(name, names)
 	first, _, _ := strings.Cut(name, "-")
 	if names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, "-"+first) }); near == "" && len(names) == 1 {

@@ -48,7 +48,8 @@ func (f *AppFlags) registerField(fl *pflag.FlagSet, field appdiff.Field) {
 		}
 	default:
 		if field.Unit == appdiff.CommaList {
-			f.lists[name] = fl.StringSliceP(name, short, nil, help)
+			f.lists[name] = new([]string)
+			fl.VarP((*commaList)(f.lists[name]), name, short, help)
 		} else {
 			f.lists[name] = fl.StringArrayP(name, short, nil, help)
 		}
@@ -143,4 +144,20 @@ func parseVolume(text string) (app.Volume, error) {
 	v.Folder, err = filepath.Abs(v.Source)
 	v.Source = compose.DirVolumeName(filepath.Dir(v.Folder), v.Folder)
 	return v, err
+}
+
+// A commaList is the value of a repeatable flag whose values may be separated by commas. Unlike pflag's, it keeps empty values.
+type commaList []string
+
+func (l *commaList) Set(text string) error { return l.Append(text) }
+func (l *commaList) String() string        { return strings.Join(*l, ",") }
+func (*commaList) Type() string            { return "strings" }
+func (l *commaList) GetSlice() []string    { return *l }
+func (l *commaList) Append(text string) error {
+	return l.Replace(append(*l, strings.Split(text, ",")...))
+}
+
+func (l *commaList) Replace(values []string) error {
+	*l = values
+	return nil
 }

@@ -131,7 +131,7 @@ func similarApps(ctx context.Context, full string) string {
 	}
 
 	apps, _ := c.Apps(ctx) // without them there is no hint
-	full, _, _ = strings.Cut(full, "/")
+	full, below, _ := strings.Cut(full, "/")
 	name, project := app.SplitName(full)
 	var others, here []string
 
@@ -140,7 +140,7 @@ func similarApps(ctx context.Context, full string) string {
 		switch {
 		case a.App.Name == full:
 			return "" // something else is missing
-		case other == name:
+		case other == name, other == below && in == name: // the latter is PROJECT/APP
 			others = append(others, a.App.Name)
 		case in == project:
 			here = append(here, a.App.Name)
@@ -177,7 +177,7 @@ func isProjectName(kinds []string) bool {
 }
 
 // ArgKinds returns the kinds, such as APP and TASK, that the usage line of cmd allows for argument i. The last argument
-// may be repeated. NAME is a schedule in the commands for schedules.
+// may be repeated.
 func ArgKinds(cmd *cobra.Command, i int) []string {
 	words := strings.Fields(strings.ReplaceAll(cmd.Use, " | ", "|"))[1:]
 	if len(words) == 0 || (i >= len(words) && !strings.HasSuffix(words[len(words)-1], "…")) {
@@ -185,9 +185,6 @@ func ArgKinds(cmd *cobra.Command, i int) []string {
 	}
 
 	kinds := strings.FieldsFunc(words[min(i, len(words)-1)], func(r rune) bool { return r < 'A' || r > 'Z' })
-	if strings.Contains(cmd.Name(), "schedule") && slices.Equal(kinds, []string{"NAME"}) {
-		return []string{"SCHEDULE"}
-	}
 	return withoutComposeServices(cmd, kinds)
 }
 

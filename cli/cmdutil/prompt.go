@@ -30,7 +30,7 @@ func (st *Streams) Confirm(question string) bool {
 // ConfirmDeletion returns an error unless the user agrees to delete something.
 func (st *Streams) ConfirmDeletion(what string) error {
 	if !st.CanPrompt() {
-		return &Failure{Code: ExitSyntax, Err: errors.New("this would delete " + what), Hint: "confirm it with --force"}
+		return &Failure{Code: ExitSyntax, Err: errors.New("this would delete " + what), Hint: "confirm it with --yes or --force"}
 	}
 	if !st.Confirm("Delete " + what + "?") {
 		return Fail(ExitCommand, errors.New("nothing was deleted"))

@@ -93,3 +93,28 @@ func ProgressBar(part, whole int64, width int) string {
 }
 
 func LocalTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }
+
+// RightsText describes a role and its projects, such as "an editor of shop".
+func RightsText(role string, projects []string) string {
+	text := "a " + role
+	if role == "admin" || role == "editor" {
+		text = "an " + role
+	}
+	if len(projects) > 0 {
+		text += " of " + strings.Join(projects, " and ")
+	}
+	return text
+}
+
+// DNSRecords returns the records that make a host name resolve to IP addresses.
+func DNSRecords(host string, addresses []string) *Table {
+	var t Table
+	for _, address := range addresses {
+		kind := "A"
+		if strings.Contains(address, ":") {
+			kind = "AAAA"
+		}
+		t.Row("", host, kind, address)
+	}
+	return &t
+}

@@ -32,6 +32,8 @@ type Target struct {
 	Domain string `json:"domain,omitempty"` // apps are at NAME.Domain
 
 	Project string `json:"project,omitempty"` // the project for unqualified names; see Streams.CurrentProject
+
+	Deployed map[string]string `json:"deployed,omitempty"` // NAME.PROJECT as which 'ltc deploy' last deployed a directory, by its path
 }
 
 // SetProject sets the project of t. The default project is stored as "".
@@ -108,10 +110,45 @@ func SaveTarget(name string, t Target) error {
 	}
 	if old := ts.Targets[name]; old.URL == t.URL {
 		t.Project = old.Project
+		t.Deployed = old.Deployed
 	}
 	ts.Current = name
 	ts.Targets[name] = t
 	return SaveTargets(ts)
+}
+
+// ChangeSavedTarget applies change to the saved targets that have the URL and the token of the current one.
+func ChangeSavedTarget(change func(*Target)) error {
+	current, err := CurrentTarget()
+	if err != nil {
+		return err
+	}
+	ts, err := LoadTargets()
+	if err != nil {
+		return err
+	}
+
+	found := false
+	for name, t := range ts.Targets {
+		if t.URL == current.URL && t.Token == current.Token {
+			change(&t)
+			ts.Targets[name] = t
+			found = true
+		}
+	}
+	if !found { // it is from the environment
+		return nil
+	}
+	return SaveTargets(ts)
+}
+
+// HasSavedTarget reports whether the current target is in the target file, and not just in the environment.
+func HasSavedTarget() bool {
+	current, _ := CurrentTarget() // after an error, it matches none
+	ts, _ := LoadTargets()
+	return slices.ContainsFunc(slices.Collect(maps.Values(ts.Targets)), func(t Target) bool {
+		return t.URL == current.URL && t.Token == current.Token
+	})
 }
 
 // SaveTargets replaces the target file.

@@ -117,14 +117,15 @@ the cluster's registry.
 
 A build is a task that runs unprivileged in its own container: 'tasks --builds' lists it and
 'logs' shows its output. Ctrl-C cancels it.`,
-		Example: st.Program + " build web && " + st.Program + " create web cluster/web\n" +
-			st.Program + " build shop:v2 ./shop -f deploy/Dockerfile --build-arg VERSION=2\n" +
-			st.Program + " build site --builder paketobuildpacks/builder-jammy-base",
+		Example: st.Program + " image build web && " + st.Program + " create web cluster/web\n" +
+			st.Program + " image build shop:v2 ./shop -f deploy/Dockerfile --build-arg VERSION=2\n" +
+			st.Program + " image build site --builder paketobuildpacks/builder-jammy-base",
 		Args: cmdutil.RangeArgs(1, 2, "NAME and DIR"),
 	}
 
 	f.register(cmd)
 	out := cmdutil.FormatFlag(cmd)
+	cmdutil.AdviseOnFlags(cmd, "timeout tag", "the image's name is the first argument: 'ltc image build NAME DIR'; --timeout takes a duration")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		dir := "."
 		if len(args) > 1 {

@@ -50,7 +50,7 @@ the cluster's registry yet is pulled with the first build.
 
 A build that names no builder gets the first one that has its language, and its cell's
 architecture in the column Auto.`,
-		Example: st.Program + " builders",
+		Example: st.Program + " image builders",
 	}, cmdutil.List[builder]{
 		Items: "builders", Table: builderTable,
 		Fetch: func(c *client.Client, ctx context.Context) ([]builder, error) {

@@ -8,5 +8,5 @@ import (
 
 // Commands returns the commands for images, builds and registries.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
-	return append(dropletCommands(st), newImages(st), newPush(st), newBuild(st), newBuilders(st), newRegistry(st))
+	return append(dropletCommands(st), newImages(st), newRegistry(st))
 }

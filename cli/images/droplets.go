@@ -40,8 +40,8 @@ func newBuildDroplet(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "build-droplet DROPLET BUILDER",
 		Aliases: []string{"bd"},
-		Short:   "Build an image with buildpacks, like 'build --builder'",
-		Long: `Build the image cluster/DROPLET from a directory with buildpacks, like 'build --builder'.
+		Short:   "Build an image with buildpacks, like 'image build --builder'",
+		Long: `Build the image cluster/DROPLET from a directory with buildpacks, like 'image build --builder'.
 
 BUILDER is an image with buildpacks ('builders' lists some) or one of these names: go, java,
 python, ruby, nodejs, php, binary and staticfile, which
@@ -60,7 +60,7 @@ select a Paketo buildpack.`,
 		f.builder = args[1]
 		if strings.Contains(f.builder, "://") {
 			return cmdutil.UsageError(cmd,
-				"%s is a Cloud Foundry buildpack, which isn't supported: use an image with Cloud Native Buildpacks; '%s builders' lists some",
+				"%s is a Cloud Foundry buildpack, which isn't supported: use an image with Cloud Native Buildpacks; '%s image builders' lists some",
 				f.builder, st.Program)
 		}
 
@@ -188,7 +188,7 @@ func newImportDroplet(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "import-droplet DROPLET FILE",
 		Aliases: []string{"id"},
-		Short:   "Push an image file to the cluster's registry, like 'push'",
+		Short:   "Upload an image file, like 'image push'",
 		Example: st.Program + " import-droplet web web.tar",
 		Args:    cmdutil.RangeArgs(2, 2, "DROPLET and FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -23,17 +23,22 @@ import (
 
 func newImages(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "images",
-		Short:   "List images in the cluster's registry",
-		Long:    `List images in the cluster's registry: images that were pushed or built, and cached images from external registries.`,
-		Example: st.Program + " images\n" + st.Program + " images remove cluster/web\n" + st.Program + " images prune --unused 24h",
+		Use:   "image",
+		Short: "Build, push and list images",
+		Long:  "Manage the images in the cluster's registry: images that were pushed or built, and cached images from external registries.",
+		Example: st.Program + " images\n" + st.Program + " image build web .\n" + st.Program + " image remove cluster/web\n" +
+			st.Program + " image prune --unused 24h",
 	}
+	cmd.AddCommand(newImageList(st), newBuild(st), newBuilders(st), newPush(st), newImagesPrune(st), newImagesRemove(st))
+	return cmd
+}
 
-	cmd.AddCommand(newImagesPrune(st), newImagesRemove(st))
+func newImageList(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List the images in the cluster's registry", Example: st.Program + " images"}
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.StoredImage]{
 		Items: "images", Fetch: (*client.Client).Images, Table: imagesTable,
 		Name: imageName,
-		None: "No images. '" + st.Program + " push FILE' adds one. Images of other registries are cached when an app first uses them.",
+		None: "No images. '" + st.Program + " image push FILE' adds one. Images of other registries are cached when an app first uses them.",
 	})
 }
 
@@ -96,8 +101,8 @@ that to make room in its quota.
 
 This also happens automatically for images that were unused for --image-age (30 days),
 and sooner when the disk is fuller than --image-disk (85 %).`,
-		Example: st.Program + " images prune --dry-run\n" + st.Program + " images prune --unused 0s --pushed\n" +
-			st.Program + " images prune --build-cache\n" + st.Program + " images prune --project shop --unused 0s",
+		Example: st.Program + " image prune --dry-run\n" + st.Program + " image prune --unused 0s --pushed\n" +
+			st.Program + " image prune --build-cache\n" + st.Program + " image prune --project shop --unused 0s",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
 
@@ -155,13 +160,12 @@ func newImagesRemove(st *cmdutil.Streams) *cobra.Command {
 		return removeImage(ctx, c, st.Project, ref)
 	}
 	return &cobra.Command{
-		Use:     "remove IMAGE…",
-		Aliases: []string{"rm", "delete"},
-		Short:   "Delete images from the cluster's registry",
+		Use:   "remove IMAGE…",
+		Short: "Delete images from the cluster's registry",
 		Long: `Delete images from the cluster's registry. IMAGE is NAME:TAG or NAME@DIGEST as in 'images', or NAME for
 all its versions. An image that an app runs or can roll back to can't be deleted. Cells delete their copies
 when they need room. With --project, editors can remove the images of that project.`,
-		Example: st.Program + " images remove cluster/web:v1\n" + st.Program + " images remove nginx",
+		Example: st.Program + " image remove cluster/web:v1\n" + st.Program + " image remove nginx",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one IMAGE"),
 		RunE:    cmdutil.RemoveEach(st, "images", remove, "%s removed."),
 	}
@@ -215,7 +219,7 @@ archive. Only missing layers are uploaded. Apps refer to the image as cluster/NA
 'docker push' and skopeo work as well, with your token as the password.
 
 To deploy source code with 'git push', see '` + st.Program + ` help releases'.`,
-		Example: "docker save web:1 -o web.tar && " + st.Program + " push web.tar && " + st.Program + " create web cluster/web:1",
+		Example: "docker save web:1 -o web.tar && " + st.Program + " image push web.tar && " + st.Program + " create web cluster/web:1",
 		Args:    cmdutil.RangeArgs(1, 2, "FILE and NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := ""

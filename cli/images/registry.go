@@ -25,8 +25,6 @@ are stored encrypted and never shown.`,
 		Example: "pass show hub | " + st.Program + " registry add docker.io --username me --password-stdin\n" +
 			st.Program + " registry add registry.lan:5000 --ca ca.pem\n" +
 			st.Program + " registry allow 'registry.lan:5000/**' 'cluster/**'",
-		Args: cmdutil.OnlySubcommands,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 
 	cmd.AddCommand(newRegistryAdd(st, "add", "Add a registry, or change how it is reached"),
@@ -141,7 +139,7 @@ func mergeRegistry(known, given app.Registry, has func(flag string) bool) app.Re
 
 func newRegistryList(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List registries", Example: st.Program + " registry list --output json",
+		Use: "list", Short: "List registries", Example: st.Program + " registry list --output json",
 	}, cmdutil.List[app.Registry]{
 		Items: "registries", Fetch: (*client.Client).Registries, Table: registryTable,
 		Name: func(r app.Registry) string { return r.Host },
@@ -173,7 +171,7 @@ func connectionField(r app.Registry) cmdutil.Field {
 
 func newRegistryRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove HOST", Aliases: []string{"rm"}, Short: "Remove a registry",
+		Use: "remove HOST", Short: "Remove a registry",
 		Example: st.Program + " registry remove registry.lan:5000", Args: cmdutil.RangeArgs(1, 1, "HOST"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveRegistry(ctx, args[0]); err != nil {

@@ -95,9 +95,9 @@ snapshot.
 
 The file contains every secret of the cluster, so it's encrypted with a passphrase. Store the
 passphrase separately: you can't restore the backup without it. The file is in age format.
-'` + st.Program + ` restore' restores it.`,
-		Example: "sudo " + st.Program + " backup /root/lattice.backup\n" +
-			"sudo " + st.Program + " backup --passphrase-file /root/passphrase /root/lattice-$(date +%F).backup",
+'` + st.Program + ` brain restore' restores it.`,
+		Example: "sudo " + st.Program + " brain backup /root/lattice.backup\n" +
+			"sudo " + st.Program + " brain backup --passphrase-file /root/passphrase /root/lattice-$(date +%F).backup",
 		Args: cmdutil.RangeArgs(1, 1, "the FILE to write"),
 	}
 
@@ -148,6 +148,7 @@ passphrase separately: you can't restore the backup without it. The file is in a
 		}
 
 		st.Success(args[0], "Backup saved to %s. Keep the passphrase somewhere else: you can't restore the backup without it.", args[0])
+		st.Info("It has the brain's state, but no volume's data: '%s volume backup APP' backs that up.", cmdutil.ClientProgram())
 		return nil
 	}
 	return cmd

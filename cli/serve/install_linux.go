@@ -311,7 +311,7 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 	what := map[string]string{install.RoleBrain: "brain", install.RoleCell: "cell " + i.cell.ID, install.RoleUp: "brain and cell"}[i.role]
 	removed := i.role != install.RoleCell && brain.IsRemoved(i.common)
 	if removed && i.role == install.RoleBrain {
-		return app.Invalid("this brain was removed from its cluster: add --join and a token from `ltc token create --brain` to join again")
+		return app.Invalid("this brain was removed from its cluster: add --join and a token from `ltc brain token` to join again")
 	}
 	if removed {
 		what = "cell " + i.cell.ID + ", no longer a brain"
@@ -342,8 +342,8 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 		t.Row("  API", r.API)
 		t.Row("  apps", appsURL(info.RouterURL))
 		t.Row("  dashboard", r.API+"  (open it with 'ltc dashboard')")
-		t.Row("  remote client", fmt.Sprintf("ltc target %s --token-file token --ca ca.crt  (copy both from %s)", r.API, install.ConfigDir))
-		t.Row("  more cells", fmt.Sprintf("ltc token | ssh HOST sudo ./lattice install cell --join %s --token-file /dev/stdin", r.Address))
+		t.Row("  remote client", fmt.Sprintf("ltc login %s --token-file token  (copy it from %s)", r.API, install.ConfigDir))
+		t.Row("  more cells", fmt.Sprintf("ltc cell token | ssh HOST sudo ./lattice install cell --join %s --token-file /dev/stdin", r.Address))
 	}
 
 	t.Row("  data", i.common.DataDir)

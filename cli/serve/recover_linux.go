@@ -35,7 +35,7 @@ If a brain's machine or disk was stolen, add --rotate-keys. It works on any brai
 have, with or without a majority. It replaces the store's key, both CAs, the admin token, all join
 tokens, the gossip key and the SSH host key, and ends all logins. All other machines must then
 join again. It can't replace your apps' secrets, and lists what else to change.`,
-		Example: "sudo " + st.Program + " recover\nsudo " + st.Program + " recover --rotate-keys",
+		Example: "sudo " + st.Program + " brain recover\nsudo " + st.Program + " brain recover --rotate-keys",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 
@@ -113,7 +113,7 @@ func printRecovery(st *cmdutil.Streams, r brain.Recovery, rotatedKeys bool, dir 
 	st.Success("recovered", "This is now the only brain of its cluster.")
 	if !r.LastChange.IsZero() {
 		st.Warn("it has %s, as of the last change that it stored, at %s: any changes after that are missing; "+
-			"'%[3]s list --strays' shows what they left running, and '%[3]s adopt' takes that back",
+			"'%[3]s list --strays' shows what they left running, and '%[3]s adopt' adopts it",
 			human.Count(r.Apps, "app"), cmdutil.LocalTime(r.LastChange), st.Program)
 	}
 	if len(r.MissingImages) > 0 {
@@ -143,6 +143,6 @@ func brainsNote(c config.Common) string {
 	if len(others) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The other brains (%s) still count on this one. If it won't be back, run 'ltc brains remove %s' on one of them, "+
-		"or 'lattice recover' if they have no majority.", strings.Join(others, ", "), self)
+	return fmt.Sprintf("The other brains (%s) still depend on this one. If it won't be back, run 'ltc brain remove %s' on one of them, "+
+		"or 'lattice brain recover' if they have no majority.", strings.Join(others, ", "), self)
 }

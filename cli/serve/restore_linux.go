@@ -47,22 +47,22 @@ func newRestore(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE | LOCATION",
 		Short: "Restore the brain or a whole cluster from a backup",
-		Long: `With the directory, s3:// or sftp:// LOCATION of 'ltc volumes backup --cluster', bring a whole cluster
+		Long: `With the directory, s3:// or sftp:// LOCATION of 'ltc volume backup --cluster', bring a whole cluster
 back on this machine, and start it: settings, apps, images, volumes and the mounted files of Compose
 projects. No existing file is overwritten. The flags of '` + st.Program + ` up' work here, too. If one of the
 cluster's cells still exists, only the brain is restored.
 
-With a FILE that '` + st.Program + ` backup' wrote, restore the brain, on this machine or on
+With a FILE that '` + st.Program + ` brain backup' wrote, restore the brain, on this machine or on
 another one that takes over its address. Stop Lattice first. Running instances are
 not affected: cells reconnect to the brain by its address. Apps created or updated after the
-backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` adopt' takes them back or stops them.
+backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` cluster adopt' adopts or stops them.
 
 The result is always a single brain. If the cluster has several, stop all of them first, and
 let them join again afterwards. If only one of them has lost its data, don't restore a backup:
-remove it with '` + st.Program + ` brains remove', and let it join again.`,
+remove it with '` + st.Program + ` brain remove', and let it join again.`,
 		Example: "sudo systemctl stop lattice\nsudo " + st.Program +
 			" restore --force /root/lattice-2026-01-31.backup\nsudo systemctl start lattice\n" +
-			"sudo " + st.Program + " restore s3://backups/lattice --s3-endpoint https://s3.example.com --s3-credentials /etc/lattice/s3",
+			"sudo " + st.Program + " brain restore s3://backups/lattice --s3-endpoint https://s3.example.com --s3-credentials /etc/lattice/s3",
 		Args: cmdutil.RangeArgs(1, 1, "the FILE that backup wrote, or the LOCATION of backups"),
 	}
 
@@ -92,7 +92,7 @@ remove it with '` + st.Program + ` brains remove', and let it join again.`,
 		}
 		if errors.Is(err, app.ErrExists) {
 			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "--force moves it out of the way and restores the backup; " +
-				"to finish an interrupted restore instead, start Lattice and run 'ltc volumes restore --lost'"}
+				"to finish an interrupted restore instead, start Lattice and run 'ltc volume restore --lost'"}
 		}
 		return err
 	}
@@ -160,7 +160,7 @@ func (r *restoreCmd) printBrain(done backup.RestoreResult) {
 }
 
 func (r *restoreCmd) printNext() {
-	r.st.Info("\nNext: start Lattice, then run 'ltc adopt' to take back apps that were created or updated after the backup.")
+	r.st.Info("\nNext: start Lattice, then run 'ltc cluster adopt' to recover apps that were created or updated after the backup.")
 }
 
 func (r *restoreCmd) fromLocation(ctx context.Context, location string) (err error) {
@@ -188,25 +188,25 @@ func (r *restoreCmd) fromLocation(ctx context.Context, location string) (err err
 		err = r.bringUp(ctx, done)
 	} else {
 		r.printNext()
-		r.st.Info("Once the remaining cells are back, 'ltc volumes restore --lost' restores the volumes of the others.")
+		r.st.Info("Once the remaining cells are back, 'ltc volume restore --lost' restores the volumes of the others.")
 	}
 
 	if len(done.Survivors) > 0 {
 		r.st.Warn("Only the brain was restored, because these cells still exist, and may have newer data: %s. "+
-			"To restore everything here all the same, add --force --cells-lost.", strings.Join(done.Survivors, ", "))
+			"To restore everything here anyway, add --force --cells-lost.", strings.Join(done.Survivors, ", "))
 	}
 	for _, text := range slices.Concat(done.Warnings, done.Problems) {
 		r.st.Warn("%s", text)
 	}
 	if err == nil && len(done.Problems) > 0 {
-		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("the cluster runs, but the files above aren't back"))
+		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("the cluster is running, but the files above weren't restored"))
 	}
 	return err
 }
 
 // bringUp starts a restored cluster, restores its volumes, and waits for its apps.
 func (r *restoreCmd) bringUp(ctx context.Context, done brain.RestoredCluster) error {
-	const resume = "once Lattice runs, 'ltc volumes restore --lost' restores the remaining volumes"
+	const resume = "once Lattice is running, 'ltc volume restore --lost' restores the remaining volumes"
 	r.st.Info("Starting Lattice. If this is interrupted: %s.", resume)
 	c, err := r.start(ctx)
 	if err != nil {
@@ -215,7 +215,7 @@ func (r *restoreCmd) bringUp(ctx context.Context, done brain.RestoredCluster) er
 	defer c.Close()
 
 	if err = r.restoreVolumes(ctx, c, done); err != nil {
-		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "the other apps start; 'ltc volumes restore --lost' tries again"}
+		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "the other apps start; 'ltc volume restore --lost' tries again"}
 	}
 	return r.awaitApps(ctx, c)
 }
@@ -290,10 +290,10 @@ func (r *restoreCmd) awaitApps(ctx context.Context, c *client.Client) error {
 		}
 
 		for _, s := range down {
-			r.st.Warn("%s doesn't run yet: 'ltc explain %s' says why.", s.App.Name, s.App.Name)
+			r.st.Warn("%s isn't running yet: 'ltc explain %s' says why.", s.App.Name, s.App.Name)
 		}
 		r.st.Info("The cluster is back on %s, with %d of %s.", r.Config.Cell.ID, len(all)-len(down), human.Count(len(all), "app"))
-		r.st.Info("\nNext: point your domain at this machine, and run 'ltc doctor'. More machines join with 'ltc token'.")
+		r.st.Info("\nNext: point your domain at this machine, and run 'ltc doctor'. More machines join with 'ltc cell token'.")
 		return nil
 	}
 	return ctx.Err()

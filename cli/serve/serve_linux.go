@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ import (
 // Commands returns the commands that run and maintain nodes on this machine.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
 	return []*cobra.Command{newUp(st), newBrain(st), newCell(st), newDown(st), newConfig(st),
-		newInstall(st), newUninstall(st), newBackup(st), newRestore(st), newRecover(st), newTunnel(st), newFirewallRules(st)}
+		newInstall(st), newUninstall(st), newTunnel(st), newFirewallRules(st)}
 }
 
 // serveFlags are shared by the commands that run a node.
@@ -51,7 +52,7 @@ func newUp(st *cmdutil.Streams) *cobra.Command {
 Containers keep running when the process stops, and it picks them up again when it restarts.
 'lattice down' stops everything. Other machines join with 'lattice cell'.
 
-With --join and a token from '` + st.Program + ` token create --brain', this machine becomes another brain and cell of
+With --join and a token from '` + st.Program + ` brain token', this machine becomes another brain and cell of
 a cluster, and takes its settings. Of three brains, any one may fail. If the machine is already a
 cell of that cluster, its apps keep running.`,
 		Example: st.Program + " up --detach\n" + st.Program + " up --domain apps.example.com --http :8080",
@@ -65,9 +66,12 @@ cell of that cluster, its apps keep running.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Up(cmd.Flags(), f.file)
 		if err == nil {
-			err = checkJoin(cfg.Brain)
+			err = cmp.Or(checkNotCompose(cmd, st), checkJoin(cfg.Brain))
 		}
 		if err != nil {
+			return err
+		}
+		if changed, err := changeRunning(cmd, st, cfg.Brain, f.detach); err != nil || (changed && !sample) {
 			return err
 		}
 		if f.detach {
@@ -78,7 +82,7 @@ cell of that cluster, its apps keep running.`,
 		}
 
 		return joinError(brain.RunWithCell(cmd.Context(), cfg, cell.Containerd, cell.NewFirewall,
-			cmdutil.CurrentVersion(), logger(cfg.Brain.Common), printReady(st)), true)
+			cmdutil.CurrentVersion(), logger(cfg.Brain.Common), printReady(cmd, st)), true)
 	}
 	return cmd
 }
@@ -87,15 +91,18 @@ func newBrain(st *cmdutil.Streams) *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
 		Use:   "brain",
-		Short: "Start only a brain: scheduler, router, logs and API",
-		Long: `Start only a brain: scheduler, router, logs and API. It runs no apps itself.
+		Short: "Manage the brains, or start one on this machine",
+		Long: `Manage the cluster's brains. Without a subcommand, 'lattice brain' starts only a brain on this machine:
+scheduler, router, logs and API. It runs no apps itself.
 
-With --join and a token from '` + st.Program + ` token create --brain', it becomes another brain of that
+With --join and a token from '` + st.Program + ` brain token', it becomes another brain of that
 cluster, and takes its settings. Of three brains, any one may fail.`,
-		Example: st.Program + " brain --detach --domain apps.example.com",
-		Args:    cmdutil.RangeArgs(0, 0, ""),
+		Example: st.Program + " brain list\nsudo lattice brain --detach --domain apps.example.com",
+		Args:    cmdutil.OnlySubcommands,
 	}
 
+	cmd.AddCommand(cluster.BrainCommands(st)...)
+	cmd.AddCommand(newBackup(st), newRestore(st), newRecover(st))
 	config.AddBrainFlags(cmd.Flags())
 	f.register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -104,6 +111,9 @@ cluster, and takes its settings. Of three brains, any one may fail.`,
 			err = checkJoin(cfg)
 		}
 		if err != nil {
+			return err
+		}
+		if changed, err := changeRunning(cmd, st, cfg, f.detach); err != nil || changed {
 			return err
 		}
 		if f.detach {
@@ -116,7 +126,7 @@ cluster, and takes its settings. Of three brains, any one may fail.`,
 		}
 
 		return joinError(brain.Run(cmd.Context(), cfg, netd, cell.NewFirewall,
-			cmdutil.CurrentVersion(), logger(cfg.Common), printReady(st)), true)
+			cmdutil.CurrentVersion(), logger(cfg.Common), printReady(cmd, st)), true)
 	}
 	return cmd
 }
@@ -124,13 +134,15 @@ cluster, and takes its settings. Of three brains, any one may fail.`,
 func newCell(st *cmdutil.Streams) *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
-		Use:   "cell",
-		Short: "Start a cell, or drain or revoke one",
-		Long: `Start a cell, which runs containers for a brain on another machine.
+		Use:     "cell",
+		Aliases: []string{"ce"},
+		Short:   "Manage the cells, or start one on this machine",
+		Long: `Manage the cluster's cells. Without a subcommand, 'lattice cell' starts a cell on this machine, which runs
+containers for a brain on another machine.
 
-To join the cluster, it needs the brain's address and a join token, which '` + st.Program + ` token' prints
+To join the cluster, it needs the brain's address and a join token, which '` + st.Program + ` cell token' prints
 there. It exchanges the token for a certificate, so later starts need neither.`,
-		Example: st.Program + " cell --detach --join 10.0.0.2 --token-file join-token",
+		Example: st.Program + " cell list\nsudo lattice cell --detach --join 10.0.0.2 --token-file join-token",
 		Args:    cmdutil.OnlySubcommands,
 	}
 
@@ -140,6 +152,9 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Cell(cmd.Flags(), f.file)
+		if err == nil && f.detach {
+			err = checkSameFlags(cmd, cfg.Common, nil)
+		}
 		if err != nil {
 			return err
 		}
@@ -178,9 +193,9 @@ func pipedToken(cfg config.BrainConfig) config.Secret {
 
 // joinError adds a hint to errors of a brain that rejects a new cell or brain.
 func joinError(err error, isBrain bool) error {
-	create := "'lattice token'"
+	create := "'lattice cell token'"
 	if isBrain {
-		create = "'lattice token create --brain'"
+		create = "'lattice brain token'"
 	}
 
 	switch {
@@ -213,7 +228,7 @@ func logger(c config.Common) *slog.Logger {
 
 // printReady returns a function that sets the client's target to the new brain, prints how to
 // continue, and notifies a waiting parent process last, because that continues at once.
-func printReady(st *cmdutil.Streams) func(brain.Ready) {
+func printReady(cmd *cobra.Command, st *cmdutil.Streams) func(brain.Ready) {
 	return func(r brain.Ready) {
 		if r.API == "" { // it is no longer a brain
 			st.Success(r.Roles, "Lattice is ready (%s)", r.Roles)
@@ -242,7 +257,8 @@ func printReady(st *cmdutil.Streams) func(brain.Ready) {
 		t.Row("  API", r.API)
 		t.Row("  apps", appsURL(r.RouterURL))
 		t.Row("  data", r.DataDir)
-		t.Row("  more cells", fmt.Sprintf("%s token | ssh HOST lattice cell --detach --join %s --token-file /dev/stdin", st.Program, r.Address))
+		t.Row("  more cells", fmt.Sprintf("%s cell token | ssh HOST lattice cell --detach --join %s --token-file /dev/stdin",
+			st.Program, r.Address))
 		if r.CloudFoundry {
 			t.Row("  cf", "cf login -a "+strings.Replace(r.API, "127.0.0.1", "localhost", 1)+" --skip-ssl-validation -u admin")
 		}
@@ -251,6 +267,11 @@ func printReady(st *cmdutil.Streams) func(brain.Ready) {
 		}
 		if r.Note != "" {
 			st.Info("%s", r.Note)
+		}
+
+		if asked := cmd.Flag("domain"); asked.Changed && !strings.EqualFold(asked.Value.String(), r.Domain) {
+			st.Warn("the cluster keeps the domain %s, which was set more recently: '%s cluster set --domain %s' changes it",
+				r.Domain, cmdutil.ClientProgram(), asked.Value)
 		}
 
 		printFirewall(st, r.Firewall)
@@ -312,7 +333,7 @@ remembered, and '` + st.Program + ` up' starts them again, unless --delete-data 
 	cmd.Flags().BoolVar(&deleteData, "delete-data", false, "also delete apps, logs, images, certificates and tokens")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Up(settings, file)
-		if err != nil {
+		if err = cmp.Or(err, checkNotCompose(cmd, st)); err != nil {
 			return err
 		}
 

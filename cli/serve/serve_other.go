@@ -9,15 +9,12 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// Commands returns only the commands that manage cells remotely: brains and
-// cells run on Linux.
+// Commands returns only the commands that manage cells and brains remotely, because those run on Linux.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
-	cell := &cobra.Command{
-		Use:   "cell",
-		Short: "Manage cells",
-		Args:  cmdutil.OnlySubcommands,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
+	cell := &cobra.Command{Use: "cell", Aliases: []string{"ce"}, Short: "Manage the cells", Example: st.Program + " cell list"}
 	cell.AddCommand(cluster.CellCommands(st)...)
-	return []*cobra.Command{cell}
+
+	brain := &cobra.Command{Use: "brain", Short: "Manage the brains", Example: st.Program + " brain list"}
+	brain.AddCommand(cluster.BrainCommands(st)...)
+	return []*cobra.Command{cell, brain}
 }

@@ -46,6 +46,11 @@ services, shared volumes and memory limit, in the app's project.`,
 	cmd.Flags().BoolVar(&detach, "detach", false, "print the task's name and exit without waiting")
 	cmd.Flags().BoolVar(&remove, "rm", false, "delete the task when it ends, and cancel it on Ctrl-C")
 	out := cmdutil.FormatFlag(cmd)
+	cmdutil.AdviseOnFlags(cmd, "a app", runAsAdvice+", as in 'ltc run --as APP -- COMMAND'")
+	cmdutil.AdviseOnFlags(cmd, "i t", "a task has no terminal: 'ltc exec APP -- sh' opens a shell in an app")
+	cmdutil.AdviseOnFlags(cmd, "schedule", `'ltc schedule add NAME "0 3 * * *" IMAGE -- COMMAND' runs a task regularly`)
+	cmdutil.AdviseOnFlags(cmd, "disk-mb p publish restart",
+		"run is for one-off tasks, and -d is a disk limit: 'ltc create APP IMAGE' keeps an image running and gives it a URL")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := cmdutil.MutuallyExclusive(cmd, "detach", "rm"); err != nil {
@@ -77,7 +82,7 @@ func printSubmitted(st *cmdutil.Streams, t app.Task, out cmdutil.Format) error {
 		return out.Encode(st.Out, t)
 	}
 	fmt.Fprintln(st.Out, t.Name)
-	st.Info("'%[1]s task %[2]s' shows its state, '%[1]s logs %[2]s' its output.", st.Program, t.Name)
+	st.Info("'%[1]s task show %[2]s' shows its state, '%[1]s logs %[2]s' its output.", st.Program, t.Name)
 	return nil
 }
 
@@ -108,7 +113,7 @@ func (f *taskFollower) run(ctx context.Context) error {
 // interrupted handles Ctrl-C: the task keeps running, or is deleted with --rm.
 func (f *taskFollower) interrupted(ctx context.Context) {
 	if !f.remove {
-		f.st.Info("\n%[2]s keeps running. '%[1]s logs %[2]s' shows its output, '%[1]s cancel-task %[2]s' cancels it.", f.st.Program, f.name)
+		f.st.Info("\n%[2]s keeps running. '%[1]s logs %[2]s' shows its output, '%[1]s task cancel %[2]s' cancels it.", f.st.Program, f.name)
 		return
 	}
 	f.delete(ctx)

@@ -17,7 +17,7 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-func newSchedule(st *cmdutil.Streams) *cobra.Command {
+func newScheduleAdd(st *cmdutil.Streams) *cobra.Command {
 	var f taskFlags
 	var zone string
 	var keep int
@@ -25,9 +25,9 @@ func newSchedule(st *cmdutil.Streams) *cobra.Command {
 	concurrency := string(app.AllowConcurrent)
 
 	cmd := &cobra.Command{
-		Use:   `schedule NAME "CRON" IMAGE [-- COMMAND ARGS…]`,
+		Use:   `add SCHEDULE "CRON" IMAGE [-- COMMAND ARGS…]`,
 		Short: "Run an image as a task on a schedule",
-		Long: `Run an image as a task on a schedule. The tasks are called NAME-1, NAME-2 and so on.
+		Long: `Run an image as a task on a schedule. The tasks are called SCHEDULE-1, SCHEDULE-2 and so on.
 
 CRON is "MINUTE HOUR DAY MONTH WEEKDAY" as in crontab, optionally with SECOND in front, or
 @hourly, @daily, @weekly, @monthly, @yearly or @every DURATION.
@@ -40,10 +40,9 @@ overlap unless --concurrency says otherwise.
 
 With --as APP instead of IMAGE, each task gets the image, variables, secrets, services and
 shared volumes that the app has at that time. Runs are skipped while the app is stopped.`,
-		Example: st.Program + ` schedule backup "30 3 * * *" team/backup --time-zone Europe/Berlin --timeout 1h -- backup --all` + "\n" +
-			st.Program + ` schedule tick "@every 10m" lattice/hello --concurrency forbid -- /bin/hello task` + "\n" +
-			st.Program + ` schedule digest @daily --as web -- flask send-digest` + "\n" +
-			st.Program + ` schedule backup --remove`,
+		Example: st.Program + ` schedule add backup "30 3 * * *" team/backup --time-zone Europe/Berlin --timeout 1h -- backup --all` + "\n" +
+			st.Program + ` schedule add tick "@every 10m" lattice/hello --concurrency forbid -- /bin/hello task` + "\n" +
+			st.Program + ` schedule add digest @daily --as web -- flask send-digest`,
 		DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, got []string) error {
 			if remove {
@@ -60,6 +59,8 @@ shared volumes that the app has at that time. Runs are skipped while the app is 
 		"`POLICY` if the previous task is still running: allow, forbid (skip this run) or replace (cancel it)")
 	fl.IntVar(&keep, "keep", app.DefaultKeepTasks, "keep the last `N` finished tasks")
 	fl.BoolVar(&remove, "remove", false, "delete the schedule; its tasks are kept")
+	fl.Lookup("remove").Hidden = true // 'schedule remove' does that
+	cmdutil.AdviseOnFlags(cmd, "a app schedule name", runAsAdvice+`, as in 'ltc schedule add NAME "0 3 * * *" --as APP -- COMMAND'`)
 	out := cmdutil.FormatFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -92,13 +93,13 @@ shared volumes that the app has at that time. Runs are skipped while the app is 
 	return cmd
 }
 
-func newUnschedule(st *cmdutil.Streams) *cobra.Command {
+func newScheduleRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use:     "unschedule NAME…",
+		Use:     "remove SCHEDULE…",
 		Short:   "Delete schedules",
 		Long:    "Delete schedules. Their tasks are kept, including running ones.",
-		Example: st.Program + " unschedule backup",
-		Args:    cmdutil.RangeArgs(1, -1, "the NAME of at least one schedule"),
+		Example: st.Program + " schedule remove backup",
+		Args:    cmdutil.RangeArgs(1, -1, "at least one SCHEDULE"),
 		RunE:    func(cmd *cobra.Command, names []string) error { return unschedule(cmd, st, names) },
 	}
 }
@@ -112,7 +113,7 @@ func unschedule(cmd *cobra.Command, st *cmdutil.Streams, names []string) error {
 	all := cmdutil.Batch{St: st, Items: "schedules", Done: "deleted"}
 	all.Each(names, func(name string) error {
 		if err := b.RemoveSchedule(cmd.Context(), name); err != nil {
-			return scheduleError(st, "unschedule "+name, err)
+			return scheduleError(st, "remove the schedule "+name, err)
 		}
 		st.Success(name, "%s is no longer scheduled.", name)
 		return nil
@@ -120,44 +121,42 @@ func unschedule(cmd *cobra.Command, st *cmdutil.Streams, names []string) error {
 	return all.Outcome(len(names))
 }
 
-func newSchedules(st *cmdutil.Streams) *cobra.Command {
+func newScheduleList(st *cmdutil.Streams) *cobra.Command {
+	name := func(s app.Schedule) string { return s.Name }
+	cmd := &cobra.Command{Use: "list", Short: "List schedules", Example: st.Program + " schedules"}
+	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Schedule]{
+		Items: "schedules", Fetch: (*client.Client).Schedules, Table: scheduleTable, Name: name, App: name,
+		None: "No schedules. Create one: " + st.Program + ` schedule add tick "@every 10m" lattice/hello -- /bin/hello task`,
+	})
+}
+
+func newScheduleShow(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "schedules [NAME]",
-		Short:   "List schedules, or a schedule's past runs",
-		Example: st.Program + " schedules\n" + st.Program + " schedules backup",
-		Args:    cmdutil.RangeArgs(0, 1, "one NAME"),
+		Use:     "show SCHEDULE",
+		Short:   "Show a schedule and its past runs",
+		Example: st.Program + " schedule show backup",
+		Args:    cmdutil.RangeArgs(1, 1, "SCHEDULE"),
 	}
 
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
-		if len(args) == 1 {
-			sch, err := b.Schedule(ctx, args[0])
-			switch {
-			case err != nil:
-				return scheduleError(st, "schedule "+args[0], err)
-			case *out != cmdutil.AsTable:
-				return out.Encode(st.Out, sch)
-			case st.Quiet:
-				for _, r := range slices.Backward(sch.History) {
-					if r.Task != "" {
-						fmt.Fprintln(st.Out, r.Task)
-					}
-				}
-				return nil
-			}
-
+		sch, err := b.Schedule(ctx, args[0])
+		switch {
+		case err != nil:
+			return scheduleError(st, "schedule "+args[0], err)
+		case *out != cmdutil.AsTable:
+			return out.Encode(st.Out, sch)
+		case !st.Quiet:
 			writeSchedule(st.Out, sch)
 			return nil
 		}
 
-		all, err := b.Schedules(ctx)
-		if err != nil {
-			return fmt.Errorf("list the schedules: %w", err)
+		for _, r := range slices.Backward(sch.History) {
+			if r.Task != "" {
+				fmt.Fprintln(st.Out, r.Task)
+			}
 		}
-
-		name := func(s app.Schedule) string { return s.Name }
-		return cmdutil.PrintList(st, *out, cmdutil.InCurrentProject(st, all, name), name, scheduleTable,
-			"No schedules. Create one: "+st.Program+` schedule tick "@every 10m" lattice/hello -- /bin/hello task`)
+		return nil
 	})
 	return cmd
 }
@@ -227,7 +226,7 @@ func runState(r app.ScheduleRun) cmdutil.Field {
 		return cmdutil.Styled("GONE", cmdutil.Gray)
 	}
 
-	return cmdutil.Styled(string(r.State), cmdutil.Yellow)
+	return cmdutil.Styled(r.State.Text(), cmdutil.Yellow)
 }
 
 func runRemarks(r app.ScheduleRun) string {
@@ -261,7 +260,7 @@ func scheduleError(st *cmdutil.Streams, what string, err error) error {
 	case errors.Is(err, app.ErrNotFound):
 		f.Hint = "'" + st.Program + " schedules' lists the schedules"
 	case errors.Is(err, app.ErrExists):
-		f.Hint = "delete it first with '" + st.Program + " unschedule NAME', or choose another name"
+		f.Hint = "delete it first with '" + st.Program + " schedule remove NAME', or choose another name"
 	}
 	return f
 }

@@ -78,7 +78,7 @@ func parseTask(text []byte) (t app.Task, ignored []string, err error) {
 		return manifest.ParseReceptorTask(text)
 	}
 
-	t = app.Task{App: app.App{Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}}}
+	t = app.Task{App: app.App{Scale: app.Scale{Instances: 1}}}
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&t); err != nil {

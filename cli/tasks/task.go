@@ -17,11 +17,10 @@ import (
 
 func newTask(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "task TASK",
-		Aliases: []string{"tk"},
+		Use:     "show TASK",
 		Short:   "Show a task and its result",
 		Long:    "Show a task's state, exit code, result and attempts.",
-		Example: st.Program + " task migrate\n" + st.Program + " task migrate -o json",
+		Example: st.Program + " task show migrate\n" + st.Program + " task show migrate -o json",
 		Args:    cmdutil.RangeArgs(1, 1, "TASK"),
 	}
 
@@ -164,7 +163,7 @@ func taskDuration(t app.Task, now time.Time) time.Duration {
 
 // taskState returns the state of a task, green if it succeeded.
 func taskState(t app.Task) cmdutil.Field {
-	text := string(t.State)
+	text := t.State.Text()
 	switch {
 	case t.Cancelled:
 		text = "CANCELLED"

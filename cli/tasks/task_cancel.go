@@ -14,13 +14,12 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-func newCancelTask(st *cmdutil.Streams) *cobra.Command {
+func newCancelTask(st *cmdutil.Streams, name string) *cobra.Command {
 	return newTaskCommand(st, "cancelled", &cobra.Command{
-		Use:     "cancel-task TASK…",
-		Aliases: []string{"ct"},
+		Use:     name + " TASK…",
 		Short:   "Cancel pending or running tasks",
 		Long:    "Cancel pending or running tasks and wait until their containers have stopped. They count as failed, and their history is kept.",
-		Example: st.Program + " cancel-task migrate",
+		Example: st.Program + " task cancel migrate",
 	}, func(ctx context.Context, b *client.Client, name string, wait bool) error {
 		if _, err := b.CancelTask(ctx, name); err != nil || !wait {
 			return err
@@ -29,13 +28,12 @@ func newCancelTask(st *cmdutil.Streams) *cobra.Command {
 	})
 }
 
-func newDeleteTask(st *cmdutil.Streams) *cobra.Command {
+func newDeleteTask(st *cmdutil.Streams, name string) *cobra.Command {
 	return newTaskCommand(st, "deleted", &cobra.Command{
-		Use:     "delete-task TASK…",
-		Aliases: []string{"dt"},
+		Use:     name + " TASK…",
 		Short:   "Delete tasks, cancelling any that are running",
 		Long:    "Delete tasks and their results. Pending and running ones are cancelled first.",
-		Example: st.Program + " delete-task migrate backup-17",
+		Example: st.Program + " task remove migrate backup-17",
 	}, func(ctx context.Context, b *client.Client, name string, wait bool) error {
 		if wait {
 			_, err := b.CancelTask(ctx, name)

@@ -3,6 +3,8 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -50,11 +52,23 @@ func (f *taskFlags) register(cmd *cobra.Command) {
 	fl.DurationVar(&f.ttl, "ttl", app.DefaultTaskTTL, "delete the task `DURATION` after it ends")
 }
 
+const runAsAdvice = "--as APP instead of IMAGE runs the command with an app's image and variables"
+
 // checkArgs checks that the arguments before '--' are n others, which what names, and then an image unless --as is given.
 func (f *taskFlags) checkArgs(cmd *cobra.Command, got []string, n int, what string) error {
 	switch {
 	case f.as == "":
-		return cmdutil.ImageArgs(n+1, what+"IMAGE")(cmd, got)
+		err := cmdutil.ImageArgs(n+1, what+"IMAGE")(cmd, got)
+		if failure, ok := errors.AsType[*cmdutil.Failure](err); ok {
+			failure.Hint += "; " + runAsAdvice
+		}
+		if err == nil && strings.Contains(got[n], " ") {
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitSyntax, Err: fmt.Errorf("%q can't be an image", got[n]),
+				Hint: runAsAdvice + ": end the line with --as APP -- " + got[n],
+			}
+		}
+		return err
 	case cmd.ArgsLenAtDash() != n || len(got) == n:
 		return cmdutil.UsageError(cmd, "%s --as takes no IMAGE, but needs %sa COMMAND after '--'", cmd.Name(), what)
 	}
@@ -76,9 +90,6 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, args []stri
 	a, err := f.app.Spec(f.name, image, command)
 	if err != nil {
 		return nil, nil, app.Task{}, cmdutil.AsSyntaxError(err)
-	}
-	if f.as != "" && !cmd.Flags().Changed("memory-mb") {
-		a.MemoryMB = 0 // the app's limit
 	}
 
 	files := apply.Uploads{Warn: st.Warn}

@@ -16,7 +16,7 @@ import (
 
 func newTasks(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "tasks",
+		Use:   "list",
 		Short: "List tasks, newest first",
 		Long: `List pending, running and finished tasks, newest first. Finished tasks are deleted after a while.
 
@@ -58,9 +58,9 @@ func taskHint(st *cmdutil.Streams, err error) string {
 	case errors.Is(err, app.ErrNotFound):
 		return "'" + st.Program + " tasks' lists the tasks"
 	case errors.Is(err, app.ErrExists):
-		return "choose another name, or delete it first with '" + st.Program + " delete-task TASK'"
+		return "choose another name, or delete it first with '" + st.Program + " task remove TASK'"
 	case errors.Is(err, app.ErrConflict):
-		return "'" + st.Program + " delete-task TASK' deletes a finished task"
+		return "'" + st.Program + " task remove TASK' deletes a finished task"
 	}
 	return ""
 }

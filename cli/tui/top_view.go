@@ -131,7 +131,7 @@ func (v *topView) row(in app.Instance) string {
 		memory += "/" + size(int64(in.MemoryMB)<<20)
 	}
 
-	state := string(in.State)
+	state := in.State.Text()
 	if in.Asleep() {
 		state = in.StateText()
 	}

@@ -1,7 +1,7 @@
 #cloud-config
 # A cell, as user data of a cloud machine. The token comes from the brain:
 #
-#   ltc token create --ttl 30m --uses 1
+#   ltc cell token --ttl 30m --uses 1
 #
 # Anyone who can read the user data can read it, so let it live no longer than the
 # machine needs to start; it is good for one machine, and deleted there.

@@ -61,7 +61,7 @@ resource "terraform_data" "cell" {
     command     = <<-SH
       set -e
       ${local.copy}
-      ssh root@$BRAIN ltc token create --ttl 10m --uses 1 --quiet |
+      ssh root@$BRAIN ltc cell token --ttl 10m --uses 1 --quiet |
         ssh root@$HOST 'umask 077; cat >/root/join-token'
       ssh root@$HOST LATTICE_TOKEN_ONCE=/root/join-token \
         sh /root/install.sh cell --cell-id ${each.key} --join $BRAIN ${local.wall}
@@ -70,5 +70,5 @@ resource "terraform_data" "cell" {
 }
 
 output "target" {
-  value = "scp root@${var.brain}:/etc/lattice/{token,ca.crt} . && ltc target https://${var.brain}:7443 --token-file token --ca ca.crt"
+  value = "ssh root@${var.brain} cat /etc/lattice/token | ltc login https://${var.brain}:7443 --token-stdin"
 }

@@ -158,7 +158,7 @@ func (d *detector) checkRollout(st app.Status) {
 		c := about("rollback", name, app.AlertRollback, "the update of "+name+" was rolled back").once(r.EndedAt)
 		c.Cause = doctor.FailedUpdate(st.App)
 		c.Command = program + " explain " + name
-		c.Advice = "This shows what has happened, and what helps."
+		c.Advice = "This shows what happened, and how to fix it."
 		d.add(c)
 	}
 }
@@ -226,7 +226,7 @@ func (d *detector) checkDeploys() {
 			c.Hold = longHold
 		}
 
-		c.Command = program + " releases show " + of.ID
+		c.Command = program + " release show " + of.ID
 		c.Advice = "This shows its output."
 		d.add(c)
 	}

@@ -107,11 +107,11 @@ func (d *detector) machineConditions() (all []Condition) {
 
 		c := Condition{Hold: usualHold, Doubtful: !m.lost(), Alert: app.Alert{
 			ID: m.id(), Rule: app.AlertMachineLost, Subject: m.name, Summary: "cell " + m.name + " is lost", Command: program + " explain " + m.name,
-			Advice: fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc cell revoke %s'.", m.name),
+			Advice: fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc cell remove %s'.", m.name),
 		}}
 		if m.brain {
 			c.Summary = "brain " + m.name + " is lost"
-			c.Advice = fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc brains remove %s'.", m.name)
+			c.Advice = fmt.Sprintf("This shows what has happened. If it's gone for good, run 'ltc brain remove %s'.", m.name)
 		}
 		if m.brain && m.cell {
 			c.Summary = "machine " + m.name + " is lost, with its brain and its cell"
@@ -128,7 +128,7 @@ func (d *detector) machineConditions() (all []Condition) {
 			parts = append(parts, Condition{Hold: usualHold, Doubtful: c.Doubtful, Alert: app.Alert{
 				ID: m.id() + "/" + project, Rule: app.AlertAppDown, Subject: apps[0], Project: project, PartOf: m.id(),
 				Summary: areDown(apps), Cause: c.Summary,
-				Command: program + " explain " + apps[0], Advice: "This shows what it's waiting for, and what helps.",
+				Command: program + " explain " + apps[0], Advice: "This shows what it's waiting for, and how to fix it.",
 			}})
 		}
 

@@ -130,7 +130,7 @@ func (c Condition) once(at time.Time) Condition {
 func (c Condition) explainedBy(e explain.Explanation) Condition {
 	c.Cause = e.Summary
 	c.Command = program + " explain " + c.Subject
-	c.Advice = "This shows what has happened, and what helps."
+	c.Advice = "This shows what happened, and how to fix it."
 	for _, next := range e.Suggestions {
 		if strings.HasPrefix(next.Command, program+" logs ") {
 			c.Command, c.Advice = next.Command, fmt.Sprintf("This %s. '%s' says more.", next.Effect, c.Command)

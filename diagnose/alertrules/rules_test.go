@@ -131,7 +131,7 @@ func TestDetect(t *testing.T) {
 			in.Volumes[0].Backups = &app.VolumeBackupPlan{Error: "no space"}
 			p, _ := in.Volumes[0].Failure()
 			in.Problems = append(in.Problems, p)
-		}}, "backup-failed", "no space ltc volumes backup web.shop/data/0"},
+		}}, "backup-failed", "no space ltc volume backup web.shop/data/0"},
 
 		"task":                 {changes{task(app.Task{EndedAt: now})}, "task-failed", "exit code 1 ltc logs job"},
 		"task of last week":    {changes{task(app.Task{EndedAt: ago(170 * time.Hour)})}, "", ""},

@@ -20,7 +20,7 @@ func Brains(all []app.Brain) []app.Finding {
 		check := "brain " + b.Name
 		switch {
 		case !b.Healthy:
-			fs = append(fs, warning(check, "run 'lattice doctor --host' on its machine; if that is lost for good, 'ltc brains remove "+b.Name+"'",
+			fs = append(fs, warning(check, "run 'lattice doctor --host' on its machine; if that is lost for good, 'ltc brain remove "+b.Name+"'",
 				"is not healthy: %s", b.Problem))
 		case b.Version != leader.Version && b.Version != "" && leader.Version != "":
 			fs = append(fs, warning(check, "install the same version on all brains, one after another",
@@ -34,7 +34,7 @@ func Brains(all []app.Brain) []app.Finding {
 		return append(fs, ok("brains", "%s leads %d brains, and %d of them can fail without stopping changes",
 			leader.Name, len(all), app.SpareBrains(all)))
 	case len(all) == 2:
-		return append(fs, warning("brains", "add a third brain, with a token from 'ltc token create --brain'", "%s", risk))
+		return append(fs, warning("brains", "add a third brain, with a token from 'ltc brain token'", "%s", risk))
 	}
 	return append(fs, warning("brains", "bring back or replace the brains that 'ltc brains' shows as not healthy", "%s", risk))
 }

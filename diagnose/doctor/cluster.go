@@ -81,7 +81,7 @@ func (in ClusterInput) checkProtocols() []app.Finding {
 	const check = "upgrade"
 	if refused := app.Lagging(app.OldestProtocol, in.Brains, in.Cells); len(refused) > 0 {
 		return []app.Finding{broken(check, "upgrade these machines to version 0.2.0 (commit 8863a4f7), and then to this version",
-			"machines with a version before 0.2.0 get no orders: %s", JoinSome(refused))}
+			"machines with a version before 0.2.0 can't be managed: %s", JoinSome(refused))}
 	}
 
 	if lagging := app.Lagging(app.CurrentProtocol, in.Brains, in.Cells); len(lagging) > 0 {
@@ -103,7 +103,7 @@ func JoinSome(names []string) string {
 func (in ClusterInput) checkCells() []app.Finding {
 	if len(in.Cells) == 0 {
 		return []app.Finding{
-			broken("cells", "lattice token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token",
+			broken("cells", "lattice cell token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token",
 				"no cell has joined, so nothing can run"),
 		}
 	}
@@ -145,7 +145,7 @@ func (in ClusterInput) checkCells() []app.Finding {
 func GoneCells(gone []app.Cell) (fs []app.Finding) {
 	for _, c := range gone {
 		if !c.Draining {
-			fs = append(fs, warning("cell "+c.ID, "start it again; if it's lost for good, 'ltc cell revoke "+c.ID+"'", "is gone"))
+			fs = append(fs, warning("cell "+c.ID, "start it again; if it's lost for good, 'ltc cell remove "+c.ID+"'", "is gone"))
 		}
 	}
 	return fs
@@ -167,7 +167,7 @@ func (in ClusterInput) checkTunnels() []app.Finding {
 	}
 
 	return []app.Finding{warning(check, fmt.Sprintf("open UDP port %d between these machines in all firewalls", app.TunnelPort),
-		"no connection between %s: apps there don't reach each other, and routers need ports of the cells", JoinSome(pairs))}
+		"no connection between %s: apps there can't reach each other, and routers need ports of the cells", JoinSome(pairs))}
 }
 
 // checkCellHosts reports each problem of the machines that cells run on, and how many
@@ -213,7 +213,7 @@ func CellHost(c app.Cell, now time.Time) []app.Finding {
 		raises(app.AlertCertificate, checkCertificate(c, now)),
 	}
 	if f := c.DiskFault; f.IsBroken() || f.Kind == app.DiskStalled {
-		fix := "run 'dmesg' on its machine to see why; 'ltc volumes' shows which volumes are affected, and what helps"
+		fix := "run 'dmesg' on its machine to see why; 'ltc volumes' shows which volumes are affected, and what to do"
 		found[1] = raises(app.AlertDiskFailed, broken("disk of "+c.ID, fix, "%s", f.Text(c.ID))) // its free space means nothing now
 	}
 	if v.MemoryTotalMB > 0 {
@@ -345,7 +345,7 @@ func (in ClusterInput) checkStrays() app.Finding {
 	if in.Strays == 0 {
 		return ok("strays", "none")
 	}
-	return warning("strays", in.Program+" adopt --help", "%d instances are running that this brain does not know", in.Strays)
+	return warning("strays", in.Program+" cluster adopt --help", "%d instances are running that this brain does not know", in.Strays)
 }
 
 // checkLostEvents reports events of the last day that could not be written to disk.

@@ -18,15 +18,15 @@ func FailoverGaps(in ClusterInput) (gaps []string) {
 
 	for _, v := range in.Volumes {
 		if v.Policy.AutoFailover && in.needsBrainOn(v.Cell) {
-			gaps = append(gaps, fmt.Sprintf("%s can't fail over if the machine %s is lost, because no brain would lead then: "+
-				"run three brains, or move it to a machine without one with 'ltc volumes move %[1]s --to CELL'", v.VolumeKey, v.Cell))
+			gaps = append(gaps, fmt.Sprintf("%s can't fail over if the machine %s is lost, because there would be no leader: "+
+				"run three brains, or move it to a machine without one with 'ltc volume move %[1]s --to CELL'", v.VolumeKey, v.Cell))
 		}
 	}
 
 	if len(in.Volumes) == 0 {
 		for _, c := range able {
 			if !c.Draining && in.needsBrainOn(c.ID) {
-				gaps = append(gaps, fmt.Sprintf("volumes on %s can't fail over if that machine is lost, because no brain would lead then: "+
+				gaps = append(gaps, fmt.Sprintf("volumes on %s can't fail over if that machine is lost, because there would be no leader: "+
 					"run three brains, or keep apps off it with 'ltc cell drain %[1]s'", c.ID))
 			}
 		}

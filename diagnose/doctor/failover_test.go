@@ -13,7 +13,7 @@ func TestFailoverGaps(t *testing.T) {
 	for _, tc := range []struct{ cells, brains, volumeOn, want string }{
 		{"a", "a", "", "protects nothing"},
 		{"a b", "a", "b", "the cluster has 2"},
-		{"a b c", "a", "a", "'ltc volumes move db/data/0"},
+		{"a b c", "a", "a", "'ltc volume move db/data/0"},
 		{"a b c", "a", "", "'ltc cell drain a'"},
 		{"a b c", "a", "b", "[]"},
 		{"a b c", "a b c", "a", "[]"},

@@ -86,13 +86,13 @@ func TestLosses(t *testing.T) {
 func TestVolumeWarnings(t *testing.T) {
 	type input = *doctor.ClusterInput
 	for want, change := range map[string]func(input){
-		"":                               func(input) {},
-		"ltc volumes failover db/data/0": func(in input) { in.Volumes[0].CellUnavailable = true },
-		"its copy on b is 1h0m old":      func(in input) { in.Volumes[0].CopyStatus[0].CurrentAt = now.Add(-time.Hour) },
-		"set db/data/0 --size 200M":      func(in input) { in.Volumes[0].Policy.SizeMB, in.Volumes[0].Bytes = 100, 95<<20 },
-		"stranded snapshot":              func(in input) { in.Volumes[0].Stranded = []app.StrandedSnapshot{{Cell: "c"}} },
-		"install btrfs-progs":            func(in input) { in.Cells[1].NoSnapshots = "install btrfs-progs" },
-		"the package restic":             func(in input) { in.Cells[1].HostStatus.NoRestic = true },
+		"":                              func(input) {},
+		"ltc volume failover db/data/0": func(in input) { in.Volumes[0].CellUnavailable = true },
+		"its copy on b is 1h0m old":     func(in input) { in.Volumes[0].CopyStatus[0].CurrentAt = now.Add(-time.Hour) },
+		"set db/data/0 --size 200M":     func(in input) { in.Volumes[0].Policy.SizeMB, in.Volumes[0].Bytes = 100, 95<<20 },
+		"stranded snapshot":             func(in input) { in.Volumes[0].Stranded = []app.StrandedSnapshot{{Cell: "c"}} },
+		"install btrfs-progs":           func(in input) { in.Cells[1].NoSnapshots = "install btrfs-progs" },
+		"the package restic":            func(in input) { in.Cells[1].HostStatus.NoRestic = true },
 	} {
 		in := protectedCluster()
 		change(&in)

@@ -27,7 +27,7 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 	check := "volume " + key
 	switch {
 	case v.CellUnavailable && len(v.CompleteCopies()) > 0:
-		fs = append(fs, warning(check, fmt.Sprintf("'%s volumes failover %s' says what would be lost, and starts on a copy", program, key),
+		fs = append(fs, warning(check, fmt.Sprintf("'%s volume failover %s' says what would be lost, and starts on a copy", program, key),
 			"its cell %s is gone", v.Cell))
 	case v.Problem != "":
 		fs = append(fs, warning(check, "'"+program+" volumes' shows its state", "%s", v.Problem))
@@ -38,7 +38,7 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 	}
 
 	if limit := int64(v.Policy.SizeMB) << 20; limit > 0 && v.Bytes > limit/10*9 {
-		fs = append(fs, raises(app.AlertVolume, warning(check, fmt.Sprintf("%s volumes set %s --size %dM", program, key, 2*v.Policy.SizeMB),
+		fs = append(fs, raises(app.AlertVolume, warning(check, fmt.Sprintf("%s volume set %s --size %dM", program, key, 2*v.Policy.SizeMB),
 			"it holds %s, and its limit is %s", human.Size(v.Bytes), human.Size(limit))))
 	}
 
@@ -50,7 +50,7 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 	}
 
 	for _, s := range v.Stranded {
-		fs = append(fs, warning(check, fmt.Sprintf("'%s volumes snapshots %s' lists it; open it as a new volume, or remove it", program, key),
+		fs = append(fs, warning(check, fmt.Sprintf("'%s volume snapshots %s' lists it; open it as a new volume, or remove it", program, key),
 			"cell %s has data from before a failover that the volume lacks, in the stranded snapshot %s", s.Cell, s.Name))
 	}
 	return fs

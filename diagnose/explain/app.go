@@ -265,7 +265,7 @@ func haveText(open app.OpenRequests) string {
 
 func (ac appContext) instanceStatus() string {
 	in := ac.instance
-	text := fmt.Sprintf("instance %d is %s", in.Index, in.State)
+	text := fmt.Sprintf("instance %d is %s", in.Index, in.State.Text())
 	if in.Asleep() {
 		text = fmt.Sprintf("instance %d is %s", in.Index, in.StateText())
 		in.Since = in.Sleep.Since

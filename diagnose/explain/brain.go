@@ -44,7 +44,7 @@ func (f Input) withBrain(s Explanation, name string) Explanation {
 		s.Suggestions = slices.DeleteFunc(s.Suggestions, func(next Suggestion) bool { return strings.HasPrefix(next.Command, "on its machine") })
 		s.Suggestions = append(s.Suggestions,
 			Suggestion{"on its machine: lattice doctor --host", "checks the machine, and whether lattice is running"},
-			Suggestion{f.command("brains remove %s", name), "takes its brain out of the cluster, if the machine is lost for good"})
+			Suggestion{f.command("brain remove %s", name), "takes its brain out of the cluster, if the machine is lost for good"})
 	}
 
 	if risk := app.BrainsAtRisk(f.Brains); risk != "" {

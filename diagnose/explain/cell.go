@@ -108,9 +108,9 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	case c.State != app.CellAlive:
 		return false, c.ID + " is no longer in the cluster", look
 	case !c.Protocol.IsSupported():
-		return false, c.ID + " gets no orders, because its version of Lattice is too old: " + app.UpgradePath, nil
+		return false, c.ID + " can't be managed, because its version of Lattice is too old: " + app.UpgradePath, nil
 	case c.DiskFault.Kind != "":
-		return false, c.DiskFault.Text(c.ID), []Suggestion{{f.command("volumes"), "shows which volumes are affected, and what helps"}, look[0]}
+		return false, c.DiskFault.Text(c.ID), []Suggestion{{f.command("volumes"), "shows which volumes are affected, and what to do"}, look[0]}
 	case c.Draining && len(here) == 0:
 		return true, c.ID + " is drained: it has no instances and gets no new ones", []Suggestion{
 			{f.command("cell undrain %s", c.ID), "allows instances on it again"},

@@ -20,7 +20,7 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 		return true, a.Name + " is stopped", []Suggestion{{ac.command("start %s", a.Name), "starts it again"}}
 	case a.DisabledBy != "":
 		return false, fmt.Sprintf("%s is stopped because its image is from another registry and the feature %s is disabled",
-			a.Name, a.DisabledBy), []Suggestion{{ac.command("feature enable %s", a.DisabledBy), "starts it again"}}
+			a.Name, a.DisabledBy), []Suggestion{{ac.command("cluster feature enable %s", a.DisabledBy), "starts it again"}}
 	case a.Instances == 0:
 		return true, a.Name + " is scaled to 0 instances", []Suggestion{{ac.command("scale %s 1", a.Name), "starts one"}}
 	case in.Index < 0:
@@ -33,7 +33,7 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 		return harmless, fmt.Sprintf("%s is paused for %s, and will resume by itself", in.Name(), in.PausedFor), nil
 	case in.Paused:
 		return true, in.Name() + " is paused", []Suggestion{
-			{ac.command("compose -p %s unpause %s", app.ProjectOf(a.Name), a.ServiceName()), "lets it go on"},
+			{ac.command("compose -p %s unpause %s", app.ProjectOf(a.Name), a.ServiceName()), "resumes it"},
 		}
 	case in.Succeeded():
 		return true, fmt.Sprintf("%s/%d has completed, and isn't started again: the restart policy is %s",
@@ -43,14 +43,14 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 		return false, verdict, next
 	case in.Cause == app.CausePeer:
 		return false, fmt.Sprintf("the replacement of instance %d %s", in.Index, in.Reason),
-			[]Suggestion{{ac.command("explain %s", a.Name), "explains the instance with the most trouble"}}
+			[]Suggestion{{ac.command("explain %s", a.Name), "explains the least healthy instance"}}
 	case in.Cause == app.CauseTurn:
 		return false, fmt.Sprintf("all instances are running, and the replacement of instance %d %s", in.Index, in.Reason),
 			[]Suggestion{{ac.command("status %s", a.Name), "shows the progress"}}
 	case in.Reason != "" && in.Crashes == 0:
 		return false, fmt.Sprintf("all instances are running, but instance %d can't move: %s", in.Index, in.Reason), ac.suggestRoom()
 	case r != nil && r.State == app.RolloutPaused:
-		return true, "a canary is running and waits to be promoted or rolled back", []Suggestion{
+		return true, "a canary is running and waiting to be promoted or rolled back", []Suggestion{
 			{ac.command("update %s --promote", a.Name), "updates the other instances too"},
 			{ac.command("rollback %s", a.Name), "removes the canary"},
 		}
@@ -60,7 +60,7 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	case r != nil && r.State == app.RolloutFailed:
 		return false, fmt.Sprintf("all instances are running revision %d; the update to revision %d failed: %s",
 				a.Revision, r.To, a.FailureText()), []Suggestion{
-				{ac.command("revisions %s", a.Name), "shows what changed"},
+				{ac.command("app revisions %s", a.Name), "shows what changed"},
 				{ac.command("logs %s -n 200 --no-follow", a.Name), "shows the output of the new instances"},
 				{ac.command("update %s …", a.Name), "tries again, with the problem fixed"},
 			}
@@ -71,7 +71,7 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 
 	if up := running(ac.status); up < a.DesiredInstances() { // this instance is fine, another one is not
 		return true, fmt.Sprintf("%s/%d is running, but only %d of %d instances are", a.Name, in.Index, up, a.DesiredInstances()), []Suggestion{
-			{ac.command("explain %s", a.Name), "explains the instance with the most trouble"},
+			{ac.command("explain %s", a.Name), "explains the least healthy instance"},
 		}
 	}
 
@@ -88,7 +88,7 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	}
 	if e, ok := ac.lastEvent(app.EventInstanceKilled); ok {
 		return true, fmt.Sprintf("%s; when instance %d was stopped, it had to be killed: %s", verdict, e.Index, e.Message), []Suggestion{
-			{ac.command("update %s --stop-grace %s", a.Name, max(30*time.Second, 2*time.Duration(a.StopGrace))), "gives it more time to end"}}
+			{ac.command("update %s --stop-grace %s", a.Name, max(30*time.Second, 2*time.Duration(a.StopGrace))), "gives it more time to exit"}}
 	}
 	return true, verdict, nil
 }
@@ -108,7 +108,7 @@ func (ac appContext) diagnoseInstance() (string, []Suggestion) {
 	in := ac.instance
 	name := fmt.Sprintf("%s/%d", ac.status.App.Name, ac.instance.Index)
 	if c, known := ac.cell(in.Cell); known && c.State != app.CellAlive {
-		then := "if it stays away, another cell takes over"
+		then := "if it doesn't come back, another cell takes over"
 		if len(ac.volumes()) > 0 {
 			then = "the instance waits for it, because its volume is there"
 		} else if slices.ContainsFunc(ac.status.HostPaths, func(h app.HostPath) bool {
@@ -313,7 +313,7 @@ func (ac appContext) suggestPlatform() []Suggestion {
 }
 
 var addCell = Suggestion{
-	"lattice token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token", "adds a cell",
+	"lattice cell token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token", "adds a cell",
 }
 
 // suggestCells suggests how to bring back cells that are down or draining, at most
@@ -351,7 +351,8 @@ func (ac appContext) suggestSmaller() []Suggestion {
 
 	var next []Suggestion
 	if free >= app.MinMemoryMB && free < a.MemoryMB {
-		next = append(next, Suggestion{ac.command("update %s -m %dM", a.Name, free), "fits the memory that the emptiest cell has left"})
+		fitting := max(free-free/8, app.MinMemoryMB) // what is left varies, because apps without a limit count with what they use
+		next = append(next, Suggestion{ac.command("update %s -m %dM", a.Name, fitting), "fits the memory that the emptiest cell has left"})
 	}
 	if n := running(ac.status); n > 0 && n < a.DesiredInstances() {
 		next = append(next, Suggestion{ac.command("scale %s %d", a.Name, n), "keeps only the instances that fit"})

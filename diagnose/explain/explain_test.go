@@ -74,15 +74,15 @@ func TestSummaries(t *testing.T) {
 			[]app.Cell{alive}, false, "no cell can run web/0: its image only runs on", "ltc update web --image"},
 		"no room": {
 			web(app.Instance{State: app.Unclaimed, Reason: "needs 256 MiB memory; c1 has 100 MiB memory free", Cause: app.CauseRoom}),
-			[]app.Cell{alive}, false, "no cell can run web/0: needs 256 MiB", "ltc update web -m 100M",
+			[]app.Cell{alive}, false, "no cell can run web/0: needs 256 MiB", "ltc update web -m 88M",
 		},
 		"room for some": {web(up, app.Instance{Index: 1, State: app.Unclaimed, Reason: "needs"}),
 			[]app.Cell{alive}, false, "no cell can run web/1", "ltc scale web 1"},
 		"drains": {web(app.Instance{State: app.Unclaimed, Reason: "needs"}),
 			[]app.Cell{{ID: "c1", State: app.CellAlive, Draining: true}}, false, "no cell can run", "ltc cell undrain c1"},
 		"waits its turn": {
-			web(app.Instance{State: app.Unclaimed, Reason: "waits for its turn: 9 instances are starting", Cause: app.CauseTurn}), nil, false,
-			"web/0 can't start yet: waits for its turn", "",
+			web(app.Instance{State: app.Unclaimed, Reason: "waiting for its turn: 9 instances are starting", Cause: app.CauseTurn}), nil, false,
+			"web/0 can't start yet: waiting for its turn", "",
 		},
 		"unplaced": {web(app.Instance{State: app.Unclaimed}), nil, false, "waiting to be placed", "ltc doctor"},
 		"pulling": {web(app.Instance{State: app.Claimed, Pull: &app.PullProgress{Done: 5 << 20, Total: 20 << 20}}),
@@ -154,7 +154,7 @@ func TestSummaries(t *testing.T) {
 			web(app.Instance{State: app.Running, Crashes: 2, Reason: "exited with code 3"}), nil, true, "crashed 2 times before", "ltc logs web",
 		},
 		"replacement waits": {
-			web(app.Instance{State: app.Running, Cause: app.CauseTurn, Reason: "waits for its turn"}), nil, false, "replacement", "progress",
+			web(app.Instance{State: app.Running, Cause: app.CauseTurn, Reason: "waiting for its turn"}), nil, false, "replacement", "progress",
 		},
 		"can't move": {
 			web(app.Instance{State: app.Running, Reason: "waits for room to move to: needs"}), nil, false, "can't move", "adds a cell",
@@ -163,7 +163,7 @@ func TestSummaries(t *testing.T) {
 			with(web(up), func(a *app.App) { a.Rollout = &app.Rollout{State: app.RolloutPaused} }), nil, true, "a canary", "--promote",
 		},
 		"failed rollout": {with(web(up), func(a *app.App) { a.Rollout = &app.Rollout{To: 2, State: app.RolloutFailed, Reason: "it crashed"} }),
-			nil, false, "the update to revision 2 failed: it crashed", "ltc revisions web"},
+			nil, false, "the update to revision 2 failed: it crashed", "ltc app revisions web"},
 	} {
 		s := explain.App(facts(tt.cells...), tt.status, explain.AnyInstance)
 		var next []string
@@ -206,7 +206,7 @@ func TestCutRequestsAreExplained(t *testing.T) {
 // and never on its text, and that there is some for causes of other versions.
 func TestSuggestionsIgnoreWording(t *testing.T) {
 	wordings := []string{"x", "its volume db/data/0 is on cell c1",
-		"waits for its turn: 3 instances are starting", "not healthy yet: x", "not healthy within 1s: x",
+		"waiting for its turn: 3 instances are starting", "not healthy yet: x", "not healthy within 1s: x",
 		"no longer healthy, 3 checks failed in a row",
 		"ran out of memory", "the disk of cell c1 is full", "used 9 MiB of disk", "exited with code 0", "image x"}
 	causes := []app.Cause{app.CauseImage, app.CauseCommand, app.CauseStarting,

@@ -18,7 +18,7 @@ func (ac appContext) withSleep(e Explanation) Explanation {
 	case a.SleepAfter == 0 && ac.Project.SleepAfter == 0:
 		return e
 	case a.HostNetwork:
-		e.Status = append(e.Status, "it never sleeps, because it's in the network of its cell, where its connections can't be told from others")
+		e.Status = append(e.Status, "it never sleeps, because it's in the network of its cell, where its connections can't be identified")
 		return e
 	case a.SleepMode == app.SleepNever:
 		e.Status = append(e.Status, "it never sleeps, because its sleep mode is never")
@@ -28,7 +28,7 @@ func (ac appContext) withSleep(e Explanation) Explanation {
 	}
 
 	if e.Healthy && ac.status.SleepingCount() == a.DesiredInstances() && ac.instance.Asleep() {
-		e.Summary += "; it sleeps, and the next request or connection wakes it"
+		e.Summary += "; it is asleep, and the next request or connection wakes it"
 	}
 	e.Status = append(e.Status, ac.sleepStatus(s)...)
 	if e.Healthy {
@@ -63,7 +63,7 @@ func (ac appContext) sleepStatus(s *app.SleepStatus) []string {
 	case s.KeptAwakeBy != "":
 		lines = append(lines, "it stays awake because "+s.KeptAwakeBy)
 	case !s.UsedAt.IsZero():
-		lines = append(lines, fmt.Sprintf("it's idle in %s, unless it's used before", timeUntil(s.UsedAt.Add(time.Duration(s.After)), ac.Now)))
+		lines = append(lines, fmt.Sprintf("it becomes idle in %s unless it's used", timeUntil(s.UsedAt.Add(time.Duration(s.After)), ac.Now)))
 	}
 	return lines
 }

@@ -45,7 +45,7 @@ func bySchedule(t app.Task) string {
 }
 
 func (f Input) taskStatus(t app.Task) []string {
-	lines := []string{fmt.Sprintf("%s after %s", t.State, plural(len(t.Attempts), "attempt", "attempts"))}
+	lines := []string{fmt.Sprintf("%s after %s", t.State.Text(), plural(len(t.Attempts), "attempt", "attempts"))}
 	if t.State == app.Completed && !t.ExpiresAt().Before(f.Now) {
 		lines = append(lines, "it will be deleted in "+timeUntil(t.ExpiresAt(), f.Now))
 	}
@@ -67,16 +67,16 @@ func (f Input) diagnoseTask(t app.Task) (well bool, verdict string, next []Sugge
 		return true, t.Name + " was cancelled", nil
 	case t.State == app.Completed && t.Failed:
 		return false, fmt.Sprintf("%s failed: %s", t.Name, t.Reason), []Suggestion{
-			logs, {f.command("task %s", t.Name), "shows its attempts and result"},
+			logs, {f.command("task show %s", t.Name), "shows its attempts and result"},
 		}
 	case t.State == app.Completed:
 		return true, t.Name + " completed successfully", nil
 	case t.State == app.Pending && t.RetryAt.After(f.Now):
 		return false, fmt.Sprintf("%s failed and will be retried in %s: %s",
-			t.Name, timeUntil(t.RetryAt, f.Now), t.Reason), []Suggestion{logs, {f.command("cancel-task %s", t.Name), "stops the retries"}}
+			t.Name, timeUntil(t.RetryAt, f.Now), t.Reason), []Suggestion{logs, {f.command("task cancel %s", t.Name), "stops the retries"}}
 	case t.State == app.Pending && t.Reason != "":
 		return false, fmt.Sprintf("no cell can run %s: %s", t.Name, t.Reason),
-			append(f.suggestCells(), addCell, Suggestion{f.command("cancel-task %s", t.Name), "cancels it"})
+			append(f.suggestCells(), addCell, Suggestion{f.command("task cancel %s", t.Name), "cancels it"})
 	case t.State == app.Pending:
 		return true, t.Name + " is waiting to be placed", nil
 	case t.Instance != nil && t.Instance.Pull != nil:

@@ -45,10 +45,10 @@ func (ac appContext) suggestVolumes() []Suggestion {
 		if c.State != app.CellAlive { // only the cell itself can send the volume elsewhere
 			if len(v.CompleteCopies()) > 0 && !canFailOver { // one command takes all volumes along
 				canFailOver = true
-				add(Suggestion{ac.command("volumes failover %s", v.VolumeKey), "starts it on the newest copy, after saying how much is lost"})
+				add(Suggestion{ac.command("volume failover %s", v.VolumeKey), "starts it on the newest copy, after saying how much is lost"})
 			}
 			add(Suggestion{ac.command("explain %s", v.Cell), "explains what happened to the cell, and how to bring it back"})
-			add(Suggestion{ac.command("volumes backups"), "lists the backups that you can restore on another cell, if this one is lost for good"})
+			add(Suggestion{ac.command("volume backups"), "lists the backups that you can restore on another cell, if this one is lost for good"})
 			continue
 		}
 
@@ -56,7 +56,7 @@ func (ac appContext) suggestVolumes() []Suggestion {
 			add(Suggestion{ac.command("cell undrain %s", c.ID), "allows instances on this cell again"})
 		}
 		if hasTarget && v.Cell != to {
-			add(Suggestion{ac.command("volumes move %s --to %s", v.VolumeKey, to), "moves the volume to a cell that has room"})
+			add(Suggestion{ac.command("volume move %s --to %s", v.VolumeKey, to), "moves the volume to a cell that has room"})
 		}
 	}
 

@@ -37,7 +37,7 @@ func runTask(ctx context.Context, t *testRun) error {
 		case err != nil:
 			return err
 		case got.State != app.Completed:
-			return fmt.Errorf("it is %s %s", got.State, got.Reason)
+			return fmt.Errorf("it is %s %s", got.State.Text(), got.Reason)
 		case got.ExitCode == nil || *got.ExitCode != exitCode:
 			return fmt.Errorf("its exit code is not %d: %s", exitCode, got.Reason)
 		case got.Result != t.task:

@@ -124,4 +124,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last backup of {{ $labels.volume }} is more than 36 hours old"
-          description: "Run 'ltc volumes backups'."
+          description: "Run 'ltc volume backups'."

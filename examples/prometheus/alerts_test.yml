@@ -226,4 +226,4 @@ tests:
           - exp_labels: {severity: warning, volume: bad}
             exp_annotations:
               summary: "The last backup of bad is more than 36 hours old"
-              description: "Run 'ltc volumes backups'."
+              description: "Run 'ltc volume backups'."

@@ -1,5 +1,5 @@
 # Twelve cells in three zones, two thirds full. Does everything still fit after losing a
-# cell, or a whole zone? Try: ltc simulate lose-a-zone.yaml
+# cell, or a whole zone? Try: ltc cluster simulate lose-a-zone.yaml
 name: loss of a cell, then of a zone
 cells:
   - {name: cell, count: 12, zones: [z1, z2, z3], memory_mb: 32768, cpus: 16}

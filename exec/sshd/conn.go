@@ -48,7 +48,7 @@ func (c *clientConn) serve(ctx context.Context, channels <-chan ssh.NewChannel, 
 	})
 
 	for n := range channels {
-		release, ok := c.server.channels.TryAcquire(c.user.Name)
+		release, ok := c.server.channels.TryAcquire(app.UserOf(c.user.Name))
 		if !ok {
 			_ = n.Reject(ssh.ResourceShortage, "you have too many channels open") // fails only if the client is gone
 			continue

@@ -99,7 +99,7 @@ func (l listenRequest) String() string { return net.JoinHostPort(l.Host, strconv
 // startRemoteForward listens on a port in the container, for ssh -R. Call bring to start
 // forwarding connections to the client.
 func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (port int, bring func(), err error) {
-	release, ok := c.server.channels.TryAcquire(c.user.Name)
+	release, ok := c.server.channels.TryAcquire(app.UserOf(c.user.Name))
 	if !ok {
 		return 0, nil, errors.New("too many channels are open")
 	}
@@ -166,7 +166,7 @@ func (c *clientConn) acceptForwarded(ctx context.Context, link sessions.Conn, ta
 			continue
 		}
 
-		release, ok := c.server.channels.TryAcquire(c.user.Name)
+		release, ok := c.server.channels.TryAcquire(app.UserOf(c.user.Name))
 		if !ok {
 			c.server.cfg.Log.Warn("forwarded connection dropped: too many channels are open", "app", c.target, "user", c.user.Name)
 			continue

@@ -53,7 +53,7 @@ func OpenHostKey(store table.Store) (HostKey, error) {
 
 	signer, err := ssh.ParsePrivateKey(key)
 	if err != nil { // its text might quote the key
-		return HostKey{}, errors.New("the SSH host key in the store is damaged: restore a backup with `lattice restore --force FILE`")
+		return HostKey{}, errors.New("the SSH host key in the store is damaged: restore a backup with `lattice brain restore --force FILE`")
 	}
 	return HostKey{signer}, nil
 }

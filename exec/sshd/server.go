@@ -129,7 +129,7 @@ func (s *Server) serveConn(ctx context.Context, conn *ratelimit.Conn) {
 		s.cfg.Log.Debug("SSH login failed", "addr", c.addr, "err", err)
 		return
 	}
-	if !conn.SetUser(c.user.Name) { // it's closed, so serve only cleans up
+	if !conn.SetUser(app.UserOf(c.user.Name)) { // it's closed, so serve only cleans up
 		s.cfg.Log.Warn("SSH connection refused: the user has too many open", "user", c.user.Name, "addr", c.addr)
 	}
 	_ = conn.SetDeadline(time.Time{})

@@ -149,7 +149,7 @@ func parseAddress(text string) (netip.AddrPort, error) {
 
 	ip, ok := netip.AddrFromSlice(b)
 	if !ok {
-		return netip.AddrPort{}, fmt.Errorf("%q is no address", text)
+		return netip.AddrPort{}, fmt.Errorf("%q is not an address", text)
 	}
 	return netip.AddrPortFrom(ip.Unmap(), uint16(n)), nil
 }

@@ -48,7 +48,7 @@ func (b *brain) readyInfo(ctx context.Context) Ready {
 		r.Roles = "brain and cell"
 	}
 	if l := b.leader.Load(); l != nil {
-		r.Token = string(l.secrets.Admin())
+		r.Token = l.directory.AdminToken()
 	} else if stored, err := Access(b.cfg); err == nil {
 		r.Token = stored.Token
 	}

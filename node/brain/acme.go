@@ -8,6 +8,7 @@ import (
 	"lattice/app/wire"
 	"lattice/cluster"
 	"lattice/node/config"
+	"lattice/node/replica/state"
 	"lattice/router/certs/dns01"
 )
 
@@ -34,10 +35,14 @@ func (b *brain) dns01Config(c config.RouterConfig) dns01.Config {
 // dns01Problems reports anything that this brain lacks for the DNS challenge, so that the problem is known before a
 // failover and a renewal.
 func (b *brain) dns01Problems() []app.Problem {
-	if b.cfg.Router.ACMEDNS == "" {
+	copied, _ := b.stateCopy()
+	settings, _ := state.ReadSettings(copied) // a copy can always be read
+	if settings.Cluster["acme-dns"] == "" {
 		return nil
 	}
-	if err := b.dns01Config(b.cfg.Router).Check(); err != nil {
+
+	cfg, _ := b.shared.own.WithClusterOptions(settings.Cluster) // the leader reports invalid options
+	if err := b.dns01Config(cfg.Router).Check(); err != nil {
 		return []app.Problem{{
 			What: "can't use the DNS provider for certificates", Error: err.Error(), Since: b.opened, Rule: app.AlertCertificate,
 			Advice: "put the files that --acme-dns and --acme-dns-credentials name on every brain",

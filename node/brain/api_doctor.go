@@ -48,7 +48,7 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 func (l *leader) checkCertificates() (fs []app.Finding) {
 	now := time.Now()
 	fs = append(fs, doctor.Certificate("certificate authority", l.ca.NotAfter(), now,
-		"before that date, replace it with 'lattice recover --rotate-keys'; all other machines then have to join again"))
+		"before that date, replace it with 'lattice brain recover --rotate-keys'; all other machines then have to join again"))
 	if cert, err := l.ca.Server(nil, nil); err != nil { // clients would get a new certificate, too
 		fs = append(fs, app.Finding{Check: "certificate of the API", State: app.FindingBroken, Message: err.Error(), Fix: "see the brain's log"})
 	} else {

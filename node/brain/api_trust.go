@@ -154,7 +154,7 @@ func (t trustAPI) Changed() <-chan struct{} { return t.l.secrets.Changed() }
 // RevokeCell also starts a rotation of the gossip key, which the KeyRotator continues.
 func (t trustAPI) RevokeCell(cell string) (api.CellRevocation, error) {
 	if t.l.isBrain(cell) && !t.l.quorum.Single() {
-		return api.CellRevocation{}, app.Invalid("%s is a brain and can't be revoked: first run 'ltc brains remove %s'", cell, cell)
+		return api.CellRevocation{}, app.Invalid("%s is a brain and can't be revoked: first run 'ltc brain remove %s'", cell, cell)
 	}
 	if t.l.isBrain(cell) {
 		return api.CellRevocation{},

@@ -17,19 +17,45 @@ type usersAPI struct {
 	l *leader
 }
 
-// AddUser also deletes any leftovers of an earlier user with that name, such as roles in Cloud Foundry's API.
 func (u usersAPI) AddUser(r api.UserRequest) (added api.NewUser, err error) {
-	err = u.l.owners.Change(context.Background(), r.Name, func() (err error) {
-		_, exists := u.Caller(r.Name)
-		if cf := u.l.cloudFoundry.Load(); cf != nil && !exists {
-			if err := cf.ForgetUser(r.Name); err != nil {
-				return err
-			}
-		}
+	err = u.add(r.Name, func() (err error) {
 		added, err = u.Directory.AddUser(r)
 		return err
 	})
 	return added, err
+}
+
+func (u usersAPI) Invite(r api.InvitationRequest) (invitation api.Invitation, err error) {
+	err = u.add(r.Name, func() (err error) {
+		invitation, err = u.Directory.Invite(r)
+		return err
+	})
+	return invitation, err
+}
+
+func (u usersAPI) AddNamedToken(user app.Principal, r api.NamedTokenRequest) (added api.NewNamedToken, err error) {
+	err = u.add(app.NamedToken{User: user.Name, Name: r.Name}.FullName(), func() (err error) {
+		added, err = u.Directory.AddNamedToken(user, r)
+		return err
+	})
+	return added, err
+}
+
+// add calls create, after deleting any leftovers of an earlier user or token with that name, such as roles in Cloud Foundry's API.
+func (u usersAPI) add(name string, create func() error) error {
+	return u.l.owners.Change(context.Background(), app.UserOf(name), func() error {
+		_, exists := u.Caller(name)
+		if cf := u.l.cloudFoundry.Load(); cf != nil && !exists {
+			if err := cf.ForgetUser(name); err != nil {
+				return err
+			}
+		}
+		return create()
+	})
+}
+
+func (u usersAPI) RemoveNamedToken(ctx context.Context, t app.NamedToken) error {
+	return u.l.owners.Change(ctx, t.User, func() error { return u.Directory.RemoveNamedToken(t.ID) })
 }
 
 func (u usersAPI) ChangeUser(ctx context.Context, name string, r api.UserChange, dryRun bool) (api.NewUser, error) {

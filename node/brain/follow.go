@@ -32,7 +32,7 @@ func (l *leader) releaseUpdate(ctx context.Context, a *app.App, v app.ImageVersi
 func (l *leader) followRights(f app.Follow, project string) (app.Principal, error) {
 	who := l.directory.Resolve(f.SetUpBy(), f.Since)
 	if who.CheckEdit(project) != nil {
-		return app.Principal{}, fmt.Errorf("%s has set it up, and may no longer change the project %s: "+
+		return app.Principal{}, fmt.Errorf("%s set it up, but may no longer change the project %s: "+
 			"pass --follow to 'ltc update APP' again to take it over", f.By, project)
 	}
 	return who, nil

@@ -52,7 +52,7 @@ func CheckJoin(cfg config.BrainConfig) (needed bool, err error) {
 		if local.ID != "" || local.Token != "" {
 			return false, nil
 		}
-		return false, app.Invalid("a brain needs a token to join: create one with `ltc token create --brain`, and set --token-file FILE")
+		return false, app.Invalid("a brain needs a token to join: create one with `ltc brain token`, and set --token-file FILE")
 	}
 
 	token, err := auth.ParseToken(string(cfg.Token))
@@ -62,7 +62,7 @@ func CheckJoin(cfg config.BrainConfig) (needed bool, err error) {
 	case local.Token == token.ID():
 		return false, nil
 	case !auth.IsBrainToken(string(cfg.Token)):
-		return false, app.Invalid("this token is not for a brain: create one with `ltc token create --brain`")
+		return false, app.Invalid("this token is not for a brain: create one with `ltc brain token`")
 	case local.Single || (local.ID != "" && !local.Removed && !isOfCluster(cfg.Common, token)):
 		return false, app.Invalid("this machine is already the brain of a cluster, and two clusters can't be merged: "+
 			"to give up its apps and settings, stop Lattice, run `mv %s %s.old` and join again", dir, dir)
@@ -117,7 +117,7 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 
 	switch {
 	case err != nil && r.ID != "":
-		log.Warn("can't use the join token, going on as the brain that this machine was", "err", err)
+		log.Warn("can't use the join token, continuing as this machine's existing brain", "err", err)
 		return false, nil
 	case errors.Is(err, app.ErrExists): // for which the command line would give advice about apps
 		return false, app.Invalid("join the cluster: %v", err)

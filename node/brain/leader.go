@@ -16,6 +16,7 @@ import (
 	"lattice/api/downloads"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/auth/access"
 	"lattice/cells/network"
@@ -58,6 +59,8 @@ type leader struct {
 
 	settings state.Settings
 	cfg      config.BrainConfig // the brain's configuration, with the cluster's settings applied
+
+	certificateSettings *wire.CertificateSettings // for all routers; nil: they keep theirs
 
 	ca        *auth.CA
 	appsCA    *auth.AppsCA
@@ -186,6 +189,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		return nil, err
 	}
 
+	l.openCertificates()
 	l.dns01 = dns01.New(b.dns01Config(cfg.Router))
 	if l.acme, err = certs.OpenExchange(l.store); err != nil {
 		return nil, err
@@ -324,11 +328,12 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Info: api.Info{
 			Version: l.version, Domain: l.cfg.Domain, RouterURL: l.ingress.HTTPURL(l.cfg.Domain), HTTPSURL: l.ingress.HTTPSURL(l.cfg.Domain),
 			AppsCA: string(l.appsCA.PEM()), Cluster: l.store.ID(), SSH: l.sshInfo(), ReservedPorts: l.reservedPorts(), RouterPorts: l.routerPorts(),
+			APIURL: l.publicAPIURL(), RouterAddresses: l.routerAddresses(),
 		},
 		ExecSessions: execAPI{l.broker, l}, SSHKeys: access.SSHKeys{Keys: l.ssh.keys},
 		Events: l.journal, Routes: routesAPI{l}, CellRouters: routersAPI{l}, Doctor: doctorAPI{l}, Log: log, Done: streams,
 		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
-		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups,
+		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups, Uploads: l.pushes, Settings: settingsAPI{l},
 	}))
 	defer l.serveDeploys(ctx, handler)()
 
@@ -364,7 +369,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 	conns := server.NewConnLimiter(l.secrets.CellCount)
 	srv := &http.Server{
 		Handler:           conns.Handler(server.Confirmed(l.term, l.store.Confirm, l.peers.Refuse, l.peers.Handler(l.admitCells(handler)))),
-		TLSConfig:         l.ca.TLSConfig(l.serverNames),
+		TLSConfig:         l.apiTLSConfig(),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    32 << 10,

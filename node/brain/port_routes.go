@@ -120,12 +120,9 @@ func (l *leader) clientAddressWarning(s *app.Status, r app.PortRoute) string {
 
 // machineName returns the name by which users reach the brain's machine without the domain: localhost for a local
 // domain, else the floating address, else the machine's own address.
-func (b *brain) machineName() string {
-	if strings.HasSuffix("."+b.cfg.Domain, ".localhost") {
+func (l *leader) machineName() string {
+	if strings.HasSuffix("."+l.cfg.Domain, ".localhost") {
 		return "localhost"
 	}
-	if floating := b.cfg.Router.FloatingAddresses; len(floating) > 0 {
-		return floating[0].String()
-	}
-	return b.members.Host().String()
+	return l.routerAddresses()[0]
 }

@@ -56,7 +56,7 @@ func CheckRecovery(ctx context.Context, c config.Common, rotateKeys bool) error 
 		return app.Invalid("this is already a single brain, which needs no others: just start it")
 	}
 
-	return quorum.CheckNoLeader(ctx, brainDir(c), "a recovery", "remove brains that are lost with `ltc brains remove NAME`")
+	return quorum.CheckNoLeader(ctx, brainDir(c), "a recovery", "remove brains that are lost with `ltc brain remove NAME`")
 }
 
 // Recover makes the brain of this machine, which must not be running, the only brain of the cluster. With rotateKeys,

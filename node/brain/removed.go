@@ -52,8 +52,8 @@ func checkIsBrain(c config.Common) error {
 
 	path := cell.CredentialsPath(c)
 	if credentials, err := auth.OpenCredentials(path); err == nil && len(credentials.Get().Brains) > 1 {
-		return app.Invalid("this machine belongs to a cluster with several brains, but %s has no state: run `ltc brains remove %s` if it was "+
-			"one of them, and add --join and a token from `ltc token create --brain`; to begin a new cluster instead, run `rm %s`",
+		return app.Invalid("this machine belongs to a cluster with several brains, but %s has no state: run `ltc brain remove %s` if it was "+
+			"one of them, and add --join and a token from `ltc brain token`; to begin a new cluster instead, run `rm %s`",
 			brainDir(c), credentials.Get().Cell, path)
 	}
 	return nil
@@ -102,8 +102,8 @@ func goOnAsCell(
 		return fmt.Errorf("%w, and restarts as a cell", quorum.ErrRemoved)
 	}
 
-	const note = "This machine was removed from the brains of its cluster, and goes on as a cell with a router."
-	log.Warn("this machine was removed from the brains of its cluster, and goes on as a cell with a router")
+	const note = "This machine was removed from the brains of its cluster, and continues as a cell with a router."
+	log.Warn("this machine was removed from the brains of its cluster, and continues as a cell with a router")
 	cfg.Cell.Router = &cfg.Brain.Router
 
 	return cell.Run(ctx, cfg.Cell, host, fw, version, log, func(r cell.Ready) {
@@ -118,7 +118,7 @@ func endRemoved(removed error, c config.Common, log *slog.Logger) error {
 	if err := becomeCell(c, log); err != nil {
 		return err
 	}
-	const advice = "run `lattice uninstall` or `lattice down` here, or join again with --join and a token from `ltc token create --brain`"
+	const advice = "run `lattice uninstall` or `lattice down` here, or join again with --join and a token from `ltc brain token`"
 	if errors.Is(removed, errRemovedBefore) && !systemd.IsService() {
 		return fmt.Errorf("%w: %s", quorum.ErrRemoved, advice)
 	}

@@ -28,10 +28,7 @@ func (l *leader) webhookHost() string {
 		return "webhook." + l.cfg.Domain
 	}
 
-	host := l.members.Host().String()
-	if floating := l.cfg.Router.FloatingAddresses; len(floating) > 0 {
-		host = floating[0].String()
-	}
+	host := l.routerAddresses()[0]
 	if strings.Contains(host, ":") {
 		return "[" + host + "]"
 	}

@@ -271,6 +271,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(wire.
 		told := wire.RouteUpdate{Version: l.routers.UpdateSent(cell, stream, began), Full: whole, Apps: apps, RemovedApps: gone}
 		if whole {
 			told.Domain = l.cfg.Domain
+			told.Certificates = l.certificateSettings
 		}
 		if whole || len(names[changes.Peer]) > 0 {
 			told.Peers = l.sched.NetworkPeers()

@@ -137,7 +137,7 @@ func (l *leader) openState() error {
 		return err
 	}
 
-	l.updateCopy() // before the brain is ready, because `lattice token` reads it
+	l.updateCopy() // before the brain is ready, because `lattice cell token` reads it
 	return nil
 }
 

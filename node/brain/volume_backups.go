@@ -60,8 +60,8 @@ func (l *leader) checkVolumeBackups() []app.Finding {
 	}
 	return []app.Finding{{
 		Check: "volume backups", State: app.FindingWarning,
-		Message: fmt.Sprintf("each backup is only in %s on the brain that led when it was made, and only the leader's are listed",
+		Message: fmt.Sprintf("each backup is only in %s on the brain that was the leader when it was made, and only the leader's are listed",
 			l.backups.Status().Location),
-		Fix: "move them to S3, SFTP or a network file system with 'ltc volumes backups location LOCATION'",
+		Fix: "move them to S3, SFTP or a network file system with 'ltc volume backups location LOCATION'",
 	}}
 }

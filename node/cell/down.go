@@ -109,7 +109,7 @@ func stopProcess(ctx context.Context, cfg config.Common, say func(string, ...any
 			deadline = deadline.Add(config.MaxEvacuateTimeout) // each app has a limit of its own
 		}
 		if time.Now().After(deadline) {
-			say("it doesn't stop, killing it")
+			say("it didn't stop, killing it")
 			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return fmt.Errorf("kill process %d: %w", pid, err)
 			}

@@ -53,7 +53,7 @@ func (c *Cell) join(ctx context.Context) (*auth.Credentials, error) {
 	}
 
 	if ca == "" {
-		return nil, app.Unauthorized("%s: start it with --join and --token-file, with a token from `lattice token` on the brain", why)
+		return nil, app.Unauthorized("%s: start it with --join and --token-file, with a token from `lattice cell token` on the brain", why)
 	}
 	return s, c.joinWithToken(ctx, s, auth.CredentialsFile{URL: "https://" + c.cfg.Join, CAHash: ca, Cell: c.cfg.ID}, token.Secret)
 }
@@ -70,7 +70,7 @@ func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
 	case errors.Is(err, app.ErrUnavailable):
 		c.log.Warn("the brain can't be reached, using its last known state", "err", err)
 		if errors.Is(err, api.ErrClock) {
-			c.startNote = "The cell gets no work yet, because it " + err.Error() + "."
+			c.startNote = "The cell gets no instances yet, because it " + err.Error() + "."
 		}
 	case err != nil:
 		return fmt.Errorf("join the cluster: %w", err)

@@ -11,7 +11,7 @@ import (
 	"lattice/node/config"
 )
 
-// After `lattice recover --rotate-keys`, `lattice install cell` must use the new token.
+// After `lattice brain recover --rotate-keys`, `lattice install cell` must use the new token.
 func TestCellHasNotJoinedAClusterWithAnotherCA(t *testing.T) {
 	c := config.Common{DataDir: t.TempDir()}
 	own := auth.Hash{1}

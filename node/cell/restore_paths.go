@@ -110,9 +110,9 @@ func (pr *PathRestorer) restore(ctx context.Context, r app.PathRestore) ([]app.V
 	case outcome == grants.Restored:
 		pr.placed = append(pr.placed, source)
 	case outcome == grants.Occupied && !r.Mount.ReadOnly: // it may be newer data, or an empty checkout
-		return nil, fmt.Errorf("it exists already; its backup is in %s", grants.AsidePath(r))
+		return nil, fmt.Errorf("it already exists; its backup is in %s", grants.AsidePath(r))
 	case outcome == grants.Occupied:
-		pr.Info("%s exists already, and is mounted as it is. Its backup is in %s.", source, grants.AsidePath(r))
+		pr.Info("%s already exists, and is mounted as it is. Its backup is in %s.", source, grants.AsidePath(r))
 	}
 	return pr.issuer.Renew(r.MountedPath)
 }

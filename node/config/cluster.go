@@ -1,11 +1,17 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"maps"
+	"path"
+	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
+
+	"lattice/app"
 )
 
 // clusterOptions returns the options that all brains of a cluster share, by key. Each function copies the fields that
@@ -13,6 +19,7 @@ import (
 func clusterOptions() map[string]func(to, from *BrainConfig) {
 	return map[string]func(to, from *BrainConfig){
 		"domain":              func(to, from *BrainConfig) { to.Domain = from.Domain },
+		"dashboard-host":      func(to, from *BrainConfig) { to.DashboardHost = from.DashboardHost },
 		"certificate-life":    func(to, from *BrainConfig) { to.CertificateLife = from.CertificateLife },
 		"renew-expired":       func(to, from *BrainConfig) { to.RenewExpired = from.RenewExpired },
 		"placement":           func(to, from *BrainConfig) { to.Pack = from.Pack },
@@ -68,13 +75,21 @@ func (b BrainConfig) WithClusterOptions(values map[string]string) (BrainConfig, 
 		return b, nil
 	}
 
-	var errs []error
-	for key, copyValue := range clusterOptions() {
+	var differing []string
+	for key := range clusterOptions() {
 		value, isSet := values[key]
-		if ownValue, isOwn := own[key]; isSet == isOwn && value == ownValue {
-			continue
+		if ownValue, isOwn := own[key]; isSet != isOwn || value != ownValue {
+			differing = append(differing, key)
 		}
+	}
+	return b.withOptions(values, differing)
+}
 
+// withOptions returns b with the options of the cluster that keys names set to values, or to their defaults.
+func (b BrainConfig) withOptions(values map[string]string, keys []string) (BrainConfig, error) {
+	var errs []error
+	for _, key := range keys {
+		value, isSet := values[key]
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AddBrainFlags(flags)
 		r := &reader{v: viper.New(), flags: flags, role: roleBrain, values: map[string]string{}, detectedKeys: map[string]bool{}}
@@ -89,8 +104,63 @@ func (b BrainConfig) WithClusterOptions(values map[string]string) (BrainConfig, 
 			errs = append(errs, err)
 			continue
 		}
-		copyValue(&b, &from)
+		clusterOptions()[key](&b, &from)
 	}
 
 	return b, errors.Join(errs...)
+}
+
+// Dashboard returns the host name under which the API's port has a certificate from a file or from ACME.
+func (b BrainConfig) Dashboard() string { return cmp.Or(b.DashboardHost, "dashboard."+b.Domain) }
+
+// LiveOptions returns the options that can be changed while the cluster runs, by key.
+func (b BrainConfig) LiveOptions() map[string]string {
+	r := b.Router
+	return map[string]string{
+		"domain": b.Domain, "dashboard-host": b.Dashboard(), "acme-url": r.ACMEURL, "acme-email": r.ACMEEmail, "acme-ca": r.ACMERoots,
+		"acme-dns": r.ACMEDNS, "acme-dns-credentials": r.ACMEDNSCredentials, "acme-dns-resolver": r.ACMEDNSResolver,
+	}
+}
+
+// ChangeLiveOptions returns b with the cluster's options after some of LiveOptions have changed, and the changes to store. An empty
+// value restores the default, and without acme-url the other ACME options end, too. The error is an ErrInvalid.
+func (b BrainConfig) ChangeLiveOptions(inForce, asked map[string]string) (_ BrainConfig, changes map[string]string, err error) {
+	live := slices.Sorted(maps.Keys(b.LiveOptions()))
+	changes = map[string]string{}
+	if url, given := asked["acme-url"]; given && url == "" {
+		for _, key := range live {
+			if strings.HasPrefix(key, "acme-") {
+				changes[key] = ""
+			}
+		}
+	}
+	maps.Copy(changes, asked)
+
+	next := map[string]string{}
+	maps.Copy(next, inForce)
+	maps.Copy(next, changes)
+	maps.DeleteFunc(next, func(key, value string) bool { return value == "" && slices.Contains(live, key) })
+
+	for key, value := range changes {
+		isFile := key == "acme-ca" || key == "acme-dns-credentials"
+		runsProgram := strings.HasPrefix(strings.TrimSpace(next["acme-dns"]), "exec:") && (key == "acme-dns" || key == "acme-dns-credentials")
+		switch {
+		case !slices.Contains(live, key):
+			return b, nil, app.Invalid("%.40q can't be changed while the cluster runs: these can: %s", key, strings.Join(live, ", "))
+		case value == inForce[key]:
+		case runsProgram: // admins needn't be root on the brains
+			return b, nil, app.Invalid("--acme-dns exec: runs a program as root, so it can only be set up on a brain's machine: " +
+				"restart that brain with the options")
+		case key == "acme-email" && value != "" && !strings.Contains(value, "@"):
+			return b, nil, app.Invalid("--acme-email %.100q isn't an email address", value)
+		case isFile && value != "" && !path.IsAbs(value):
+			return b, nil, app.Invalid("--%s names a file on the brains: use its absolute path", key)
+		}
+	}
+
+	b, err = b.withOptions(next, live)
+	if err != nil {
+		return b, nil, app.Invalid("%v", err)
+	}
+	return b, changes, nil
 }

@@ -48,6 +48,8 @@ type BrainConfig struct {
 	SSH    string // "ip:port" of the SSH server; empty: port 2222 if free; SSHOff: disabled
 	Domain string // apps are served at NAME.Domain
 
+	DashboardHost string // see Dashboard; empty: the default
+
 	Router RouterConfig
 
 	Peer            string // "ip:port" for other brains; without an IP, all interfaces

@@ -60,6 +60,8 @@ func mainOptions() []option {
 		{key: "peer", roles: roleBrain | roleUp, defaultValue: ":7444",
 			usage: "exchange the store's changes with other brains on `[IP]:PORT`; a single brain doesn't open it"},
 		{key: "domain", roles: roleBrain | roleUp, defaultValue: "lattice.localhost", usage: "serve apps at NAME.`DOMAIN`"},
+		{key: "dashboard-host", roles: roleBrain | roleUp, defaultValue: "", defaultText: "dashboard.DOMAIN",
+			usage: "serve the dashboard at `HOST`, on the API's port, with your own certificate or one from ACME"},
 		{key: "network", roles: roleBrain | roleUp, defaultValue: "", defaultText: "a free part of 10.0.0.0/8, chosen at the first start",
 			usage: "private `range` for apps and containers, /8 to /18; it can't be changed later"},
 		{key: "ssh", roles: roleBrain | roleUp, defaultValue: "", defaultText: ":2222 if it is free, otherwise off",

@@ -83,6 +83,8 @@ func (r *reader) brain(common Common) BrainConfig {
 		API:    r.listenAddr("api", false),
 		Domain: strings.ToLower(r.text("domain")),
 
+		DashboardHost: strings.ToLower(r.text("dashboard-host")),
+
 		Router: r.router(),
 
 		CertificateLife: r.duration("certificate-life", minCertificateLife, maxCertificateLife),
@@ -134,6 +136,9 @@ func (r *reader) brain(common Common) BrainConfig {
 
 	if !isDomain(b.Domain) {
 		r.invalid("domain", "%q is not a domain name; use one like apps.example.com", b.Domain)
+	}
+	if host := b.DashboardHost; host != "" && (!isDomain(host) || strings.HasSuffix(host, ".lattice.internal")) { // cells use those names
+		r.invalid("dashboard-host", "%q can't be the dashboard's host name; use one like lattice.example.com", host)
 	}
 	r.otherBrains(&b)
 	r.requireDistinctPorts("api", b.API, "gossip", b.Gossip)

@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"net/netip"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -55,7 +56,7 @@ func routerOptions() []option {
 		{key: "https", roles: roles, defaultValue: "",
 			defaultText: ":443 or :8443 if available, otherwise off", usage: "serve HTTPS on `[IP]:PORT`, or off"},
 		{key: "floating-address", roles: roles, defaultValue: []string(nil), usage: "a free `IP` address in this machine's subnet, " +
-			"held by one living router of all that have this option, so that DNS needs only one record; may be repeated"},
+			"held by one of the live routers that have this option, so that DNS needs only one record; may be repeated"},
 		{key: "tls-cert", roles: roles, defaultValue: []string(nil),
 			usage: "`file` with a certificate chain; may be repeated, each with its own --tls-key"},
 		{key: "tls-key", roles: roles, defaultValue: []string(nil), usage: "`file` with the private key of the corresponding --tls-cert"},
@@ -130,6 +131,9 @@ func (r *reader) router() RouterConfig {
 
 	for i := range certs {
 		c.Certificates = append(c.Certificates, CertificateFile{certs[i], keys[i]})
+	}
+	if u, err := url.Parse(c.ACMEURL); c.ACMEURL != "" && (err != nil || u.Host == "" || !strings.HasPrefix(u.Scheme, "http")) {
+		r.invalid("acme-url", "%q is not a URL; use one like https://acme-v02.api.letsencrypt.org/directory", c.ACMEURL)
 	}
 	if c.ACMEURL == "" && (c.ACMEEmail != "" || c.ACMERoots != "" || c.ACMEDNS != "") {
 		r.invalid("acme-url", "required by the other ACME settings; set --acme-url")

@@ -1,4 +1,4 @@
-// Package archive pushes image files to a registry and saves images to files, for 'ltc push' and 'ltc save'. The
+// Package archive pushes image files to a registry and saves images to files, for 'ltc image push' and 'ltc save'. The
 // package reads the output of `docker save`, and OCI archives. Only layers that the registry lacks are uploaded.
 package archive
 

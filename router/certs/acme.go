@@ -3,6 +3,8 @@ package certs
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +16,8 @@ import (
 	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3"
 	"go.uber.org/zap"
+
+	"lattice/app"
 )
 
 const (
@@ -83,11 +87,14 @@ func newACMEIssuer(cfg ACME, log *slog.Logger) *acmeIssuer {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	i.ctx, i.stop = ctx, func() {
+	i.ctx = ctx
+	i.stop = sync.OnceFunc(func() {
+		i.mu.Lock() // so that obtain starts nothing after the wait has begun
 		cancel()
+		i.mu.Unlock()
 		i.obtaining.Wait()
 		i.cache.Stop()
-	}
+	})
 	return i
 }
 
@@ -150,6 +157,21 @@ func (i *acmeIssuer) nameFor(host string) string {
 		return host
 	}
 	return ""
+}
+
+// describe returns the state of a certificate. It looks on the disk, which also has those that other routers have obtained.
+func (i *acmeIssuer) describe(name string) app.HostCertificate {
+	i.mu.Lock()
+	state := app.HostCertificate{Source: app.CertificateFromACME, Error: i.failures[name].Error}
+	i.mu.Unlock()
+
+	chain, _ := i.storage.FileStorage.Load(i.ctx, certmagic.StorageKeys.SiteCert(i.issuer.IssuerKey(), name)) // it may not exist yet
+	if block, _ := pem.Decode(chain); block != nil {
+		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil && time.Now().Before(leaf.NotAfter) {
+			state.ExpiresAt = leaf.NotAfter
+		}
+	}
+	return state
 }
 
 // has reports whether a certificate for name is in memory.

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lattice/app"
 	"lattice/internal/backoff"
 )
 
@@ -66,7 +67,10 @@ type Certs struct {
 	cfg   Config
 	log   *slog.Logger
 	files atomic.Pointer[fileCerts]
-	acme  *acmeIssuer // nil: no ACME
+	acme  atomic.Pointer[acmeIssuer] // nil: no ACME
+
+	swapMu  sync.Mutex // held while acme is replaced; guards stopped
+	stopped bool       // Run has returned
 }
 
 // New loads the certificate files. Unusable certificates are left out; see Problems.
@@ -76,10 +80,48 @@ func New(cfg Config) *Certs {
 	}
 	c := &Certs{cfg: cfg, log: cfg.Log}
 	c.files.Store(loadFiles(cfg.Files, cfg.Folder, nil, time.Now()))
-	if cfg.ACME != nil {
-		c.acme = newACMEIssuer(*cfg.ACME, cfg.Log)
-	}
+	c.SetACME(cfg.ACME)
 	return c
+}
+
+// SetACME replaces Config.ACME. Certificates that the same CA has issued stay in use. After Run has returned, it does nothing.
+func (c *Certs) SetACME(cfg *ACME) {
+	c.swapMu.Lock()
+	defer c.swapMu.Unlock()
+	if c.stopped {
+		return
+	}
+
+	var next *acmeIssuer
+	if cfg != nil {
+		next = newACMEIssuer(*cfg, c.log)
+	}
+	if old := c.acme.Swap(next); old != nil {
+		old.stop()
+	}
+}
+
+func (c *Certs) stop() {
+	c.swapMu.Lock()
+	defer c.swapMu.Unlock()
+	c.stopped = true
+	if i := c.acme.Load(); i != nil {
+		i.stop()
+	}
+}
+
+// Describe returns the state of the certificate for a host, without requesting one. The source is app.CertificateNone if that
+// would come from the local CA.
+func (c *Certs) Describe(host string) app.HostCertificate {
+	if cert := c.files.Load().match(host); cert != nil {
+		return app.HostCertificate{Source: app.CertificateFromFile, ExpiresAt: cert.Leaf.NotAfter}
+	}
+
+	i := c.acme.Load()
+	if name := i.nameFor(host); name != "" {
+		return i.describe(name)
+	}
+	return app.HostCertificate{Source: app.CertificateNone}
 }
 
 // Problems says which certificates can't be used, and why.
@@ -95,30 +137,38 @@ func (c *Certs) Problems() []string {
 
 // Failures returns the hosts that need a certificate from the ACME CA and whose last attempt failed, sorted.
 func (c *Certs) Failures() []Failure {
-	if c.acme == nil {
+	i := c.acme.Load()
+	if i == nil {
 		return nil
 	}
 
-	c.acme.mu.Lock()
-	all := slices.Collect(maps.Values(c.acme.failures))
-	c.acme.mu.Unlock()
+	i.mu.Lock()
+	all := slices.Collect(maps.Values(i.failures))
+	i.mu.Unlock()
 
 	slices.SortFunc(all, func(a, b Failure) int { return strings.Compare(a.Host, b.Host) })
 	return slices.DeleteFunc(all, func(f Failure) bool {
-		return c.acme.nameFor(f.Host) != f.Host || c.files.Load().match(f.Host) != nil
+		return i.nameFor(f.Host) != f.Host || c.files.Load().match(f.Host) != nil
 	})
 }
 
 // Run reloads changed files and renews certificates until ctx is done.
 func (c *Certs) Run(ctx context.Context) error {
-	if c.acme != nil {
-		var following sync.WaitGroup
-		defer following.Wait()
-		defer c.acme.stop()
-		following.Go(func() { c.acme.storage.follow(ctx) })
+	var following sync.WaitGroup
+	defer following.Wait()
+	defer c.stop()
+
+	var followed *acmeIssuer
+	follow := func() {
+		if i := c.acme.Load(); i != nil && i != followed {
+			followed = i
+			following.Go(func() { i.storage.follow(i.ctx) })
+		}
 	}
 
+	follow()
 	for backoff.Tick(ctx, reloadInterval) {
+		follow()
 		c.obtainWildcard()
 		if old := c.files.Load(); old.changed() {
 			f := loadFiles(c.cfg.Files, c.cfg.Folder, old, time.Now())
@@ -132,31 +182,20 @@ func (c *Certs) Run(ctx context.Context) error {
 // TLSConfig returns a server configuration with TLS 1.2 or later, HTTP/2 and
 // HTTP/1.1.
 func (c *Certs) TLSConfig() *tls.Config {
-	protocols := []string{"h2", "http/1.1"}
-	if c.acme != nil {
-		protocols = append(protocols, acmeTLSProtocol)
-	}
+	protocols := []string{"h2", "http/1.1", acmeTLSProtocol} // ACME may be turned on later
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols, GetCertificate: c.certificate}
 }
 
 // certificate chooses the certificate for a connection.
 func (c *Certs) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	name := strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))
-	if c.acme != nil && isTLSALPNChallenge(hello) {
-		return c.acme.config.GetCertificate(hello)
+	if i := c.acme.Load(); i != nil && isTLSALPNChallenge(hello) {
+		return i.config.GetCertificate(hello)
 	}
-	if cert := c.files.Load().match(name); cert != nil {
+	if cert := c.Trusted(hello); cert != nil {
 		return cert, nil
 	}
 
-	if subject := c.acme.nameFor(name); subject != "" {
-		cert, err := c.acme.certificate(hello, subject)
-		if err == nil {
-			return cert, nil
-		}
-		c.log.Debug("no certificate from the ACME CA", "host", name, "err", err)
-	}
-
+	name := serverName(hello)
 	cert, err := c.cfg.LocalCA(name)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("no certificate for %q", name), err)
@@ -164,7 +203,33 @@ func (c *Certs) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	return cert, nil
 }
 
+func serverName(hello *tls.ClientHelloInfo) string {
+	return strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))
+}
+
+// Trusted returns the certificate for a connection from the files or the ACME CA, or nil. It may wait some seconds for a new one.
+func (c *Certs) Trusted(hello *tls.ClientHelloInfo) *tls.Certificate {
+	name := serverName(hello)
+	if cert := c.files.Load().match(name); cert != nil {
+		return cert
+	}
+
+	i := c.acme.Load()
+	subject := i.nameFor(name)
+	if subject == "" {
+		return nil
+	}
+
+	cert, err := i.certificate(hello, subject)
+	if err != nil {
+		c.log.Debug("no certificate from the ACME CA", "host", name, "err", err)
+		return nil
+	}
+	return cert
+}
+
 // Challenge responds to an http-01 challenge of ACME, and returns false for any other request.
 func (c *Certs) Challenge(w http.ResponseWriter, req *http.Request) bool {
-	return c.acme != nil && c.acme.issuer.HandleHTTPChallenge(w, req)
+	i := c.acme.Load()
+	return i != nil && i.issuer.HandleHTTPChallenge(w, req)
 }

@@ -67,7 +67,7 @@ func (i *acmeIssuer) manage(name string) error {
 
 // obtainWildcard requests the certificate for the cluster's domain before the first visitor needs it.
 func (c *Certs) obtainWildcard() {
-	i := c.acme
+	i := c.acme.Load()
 	if i == nil || i.domain == nil || !i.storage.reached.Load() {
 		return
 	}

@@ -50,10 +50,10 @@ func TestWildcardIsObtainedAndRenewedWithoutVisitors(t *testing.T) {
 			return records.Do(ctx, r)
 		},
 	}})
-	defer c.acme.stop()
+	defer c.acme.Load().stop()
 
 	serial := func() string {
-		for _, cert := range c.acme.cache.AllMatchingCertificates("a.example.com") {
+		for _, cert := range c.acme.Load().cache.AllMatchingCertificates("a.example.com") {
 			return cert.Leaf.SerialNumber.String()
 		}
 		return ""
@@ -67,18 +67,18 @@ func TestWildcardIsObtainedAndRenewedWithoutVisitors(t *testing.T) {
 		}
 	}
 
-	c.acme.storage.reached.Store(true)
+	c.acme.Load().storage.reached.Store(true)
 	c.obtainWildcard()
 	await("certificate", func() bool {
-		c.acme.mu.Lock()
-		defer c.acme.mu.Unlock()
-		return len(c.acme.pending) == 0 && serial() != ""
+		c.acme.Load().mu.Lock()
+		defer c.acme.Load().mu.Unlock()
+		return len(c.acme.Load().pending) == 0 && serial() != ""
 	})
 	first := serial()
 
-	c.acme.config.DisableARI, c.acme.config.RenewalWindowRatio = true, 1 // always due
+	c.acme.Load().config.DisableARI, c.acme.Load().config.RenewalWindowRatio = true, 1 // always due
 	renew := func(done func() bool) func() bool {
-		return func() bool { return done() || c.acme.cache.RenewManagedCertificates(t.Context()) != nil }
+		return func() bool { return done() || c.acme.Load().cache.RenewManagedCertificates(t.Context()) != nil }
 	}
 	await("renewal", renew(func() bool { return serial() != first }))
 	cert, err := c.certificate(&tls.ClientHelloInfo{ServerName: "a.example.com"})

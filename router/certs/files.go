@@ -3,6 +3,7 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"maps"
 	"os"
@@ -84,7 +85,7 @@ func loadFiles(pairs []KeyPair, directory string, old *fileCerts, now time.Time)
 				report(text)
 				continue
 			}
-			report(text + "; the one before is still used")
+			report(text + "; the previous one is still used")
 		}
 
 		f.byPair[p] = cert
@@ -161,17 +162,23 @@ func (f *fileCerts) match(name string) *tls.Certificate {
 
 func (f *fileCerts) hosts() []string { return slices.Sorted(maps.Keys(f.byName)) }
 
-// ReadRoots reads a PEM file of CA certificates.
-func ReadRoots(path string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(path)
+// ReadRoots returns the certificates in a PEM file, as PEM, without anything else that the file has.
+func ReadRoots(path string) (string, error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s contains no certificate in PEM format", path)
+
+	var roots []byte
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if _, err := x509.ParseCertificate(block.Bytes); err == nil {
+			roots = append(roots, pem.EncodeToMemory(block)...)
+		}
 	}
-	return pool, nil
+	if roots == nil {
+		return "", fmt.Errorf("%s contains no certificate in PEM format", path)
+	}
+	return string(roots), nil
 }
 
 // FromFiles returns the certificates from files that are in use, sorted by expiry, earliest first.

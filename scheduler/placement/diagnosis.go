@@ -12,7 +12,7 @@ import (
 // explainUnplaceable returns why an app fits on no cell.
 func (p *Planner) explainUnplaceable(spec *app.App) rejection {
 	if p.capacity.startLimitReached() {
-		return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting, and no more may at the same time",
+		return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: %s starting, which is the limit",
 			plural(p.capacity.starting, "instance is", "instances are"))}
 	}
 
@@ -86,9 +86,9 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 		case cc.unfitFor[cell.index] != "":
 			why = fmt.Sprintf("can't run %s, which uses its network|can't run %[1]s, which uses its network", cc.unfitFor[cell.index])
 		case cc.conflicts[cell.index] > 0:
-			why = "runs an app that it must not meet|run apps that it must not meet"
+			why = "runs an app that it must avoid|run apps that it must avoid"
 		case cc.perCell[cell.index] > 0 && spec.OnlyOnePerCell():
-			why = "runs one of its instances already|run one of its instances already"
+			why = "already runs one of its instances|already run one of its instances"
 		default:
 			switch lack := spec.UnmetConstraint(cell.Cell); {
 			case lack == "":
@@ -145,7 +145,7 @@ func (d *diagnosis) String() string {
 	case d.cells == 0:
 		return "no cell has joined yet"
 	case d.throttled():
-		return fmt.Sprintf("waits for its turn: %s room, but %s starting on each already",
+		return fmt.Sprintf("waiting for its turn: %s room, but %s already starting on each",
 			plural(d.startLimited, "cell has", "cells have"), plural(d.startLimit, "instance is", "instances are"))
 	}
 
@@ -212,9 +212,9 @@ func (d *diagnosis) shortage(k resourceKind) []string {
 	case n == 0:
 		return nil
 	case k.name == "containers" && all == 1:
-		return []string{fmt.Sprintf("%s runs its %d containers already", most.ID, most.Capacity.Containers)}
+		return []string{fmt.Sprintf("%s already runs its maximum of %d containers", most.ID, most.Capacity.Containers)}
 	case k.name == "containers":
-		return []string{fmt.Sprintf("%d of %d cells run as many containers as they may", n, all)}
+		return []string{fmt.Sprintf("%d of %d cells are at their container limit", n, all)}
 	case all == 1:
 		return []string{fmt.Sprintf("%s has %s free", most.ID, k.format(max(0, k.free(most))))}
 	case n < all:

@@ -38,7 +38,7 @@ func (e *Explainer) ExplainBriefly() string {
 // Explain returns how the cell of p was better than the others.
 func (e *Explainer) Explain(p app.Placement) string {
 	if len(e.candidates) == 1 {
-		return "the only cell that takes work"
+		return "the only cell that accepts new instances"
 	}
 
 	here := e.counts[[2]string{p.App, p.Cell}]

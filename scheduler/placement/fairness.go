@@ -28,16 +28,16 @@ func (p *Planner) waitsForProject(pending pendingInstance) rejection {
 	project := pending.project()
 	for _, h := range p.headroomLeft[project] {
 		if h.MemoryMB < pending.spec.MemoryMB || h.Instances < 1 {
-			return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s would take more than twice its quota, "+
+			return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: %s would take more than twice its quota, "+
 				"counting the instances that are still stopping or being replaced", h.Owner)}
 		}
 	}
 
 	if pending.task != nil && pending.task.LimitedBuild && p.builds[project] >= app.MaxProjectBuilds {
-		return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: the project %s is running %d builds", project, p.builds[project])}
+		return rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: the project %s is running %d builds", project, p.builds[project])}
 	}
 	if n := p.capacity.startingByProject[project]; p.extraStarts > 0 && n >= p.extraStarts {
-		return rejection{app.CauseTurn, "waits for its turn: the limit for starts is reached, and in its project " +
+		return rejection{app.CauseTurn, "waiting for its turn: the limit for starts is reached, and in its project " +
 			plural(n, "instance is", "instances are") + " starting"}
 	}
 	return rejection{}

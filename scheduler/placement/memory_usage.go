@@ -49,7 +49,7 @@ func (p *Planner) explainNoRoom(pending pendingInstance, r rejection) rejection 
 		return r
 	}
 	if pending.spec == state.expectedSpec {
-		r.reason += "; it has no memory limit, so it counts with what its instances use"
+		r.reason += "; it has no memory limit, so its actual usage is counted"
 	}
 	if old != nil && pending.predecessor == nil && old.Revision != pending.spec.Revision && state.spec.Rollout != nil &&
 		state.spec.Rollout.State == app.RolloutRunning && p.fitsInPlaceOf(pending, old) {

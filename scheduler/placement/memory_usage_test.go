@@ -13,7 +13,7 @@ func using(mb int, p placement.Instance) placement.Instance { p.UsedMB = mb; ret
 
 func TestInstancesWithoutALimitCountWithWhatTheyUse(t *testing.T) {
 	const (
-		byUsage  = "; it has no memory limit, so it counts with what its instances use"
+		byUsage  = "; it has no memory limit, so its actual usage is counted"
 		recreate = "; it doesn't fit beside the old instance: 'ltc update web --strategy recreate' stops that one first"
 	)
 	one := cells(cell("a", 500))

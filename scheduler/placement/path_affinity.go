@@ -89,14 +89,14 @@ func (p *Planner) cellWithPaths(pending pendingInstance, affinity app.DataAffini
 	home := p.capacity.byID[h.Cell]
 	switch {
 	case slices.ContainsFunc(holders, startsTooMany):
-		return nil, rejection{app.CauseTurn, "waits for its turn: too many instances are starting on the cell that has " + h.Path}
+		return nil, rejection{app.CauseTurn, "waiting for its turn: too many instances are starting on the cell that has " + h.Path}
 	case home == nil || home.State != app.CellAlive:
 		return nil, pathCellGone(h)
 	case len(holders) == 0:
 		other, _ := affinity.Missing(home.Cell)
 		return nil, waitsForPath(other, fmt.Sprintf(", but %s is on cell %s", h.Path, h.Cell))
 	case home.Draining:
-		return nil, waitsForPath(h, fmt.Sprintf(", which is draining, and stays there: 'ltc cell undrain %s' lets it go on", h.Cell))
+		return nil, waitsForPath(h, fmt.Sprintf(", which is draining, and stays there: 'ltc cell undrain %s' lets it continue", h.Cell))
 	}
 	return nil, waitsForPath(h, ": "+p.capacity.diagnose(pending.spec, holders).String())
 }

@@ -176,7 +176,7 @@ func TestPlan(t *testing.T) {
 		{"no cells", apps(web(1)), nil, nil, "unplaceable web/0: no cell has joined yet"},
 		{"no room", apps(web(3)), nil, two[:1], "start web/0@a, start web/1@a, unplaceable web/2: needs 256 MiB memory; a has 0 MiB memory free"},
 		{"no container left", apps(web(1)), nil, cells(app.Cell{ID: "a", State: app.CellAlive, Capacity: app.Resources{MemoryMB: 999}}),
-			"unplaceable web/0: needs 256 MiB memory; a runs its 0 containers already"},
+			"unplaceable web/0: needs 256 MiB memory; a already runs its maximum of 0 containers"},
 		{"only a suspect cell", apps(web(1)), nil, cells(state(cell("a", 512), app.CellSuspect)),
 			"unplaceable web/0: needs 256 MiB memory; 1 cell does not answer"},
 

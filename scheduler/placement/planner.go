@@ -362,7 +362,7 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 	if h, lacks := affinity.Missing(cell.Cell); lacks {
 		why := ", but an app with the same network is on cell " + cell.ID
 		if volume, bound := p.boundVolume(pending.spec, pending.index); bound {
-			why = fmt.Sprintf(", but its volumes are on cell %[1]s: if cell %[3]s is up, 'ltc volumes move %[2]s --to %[3]s' brings them together",
+			why = fmt.Sprintf(", but its volumes are on cell %[1]s: if cell %[3]s is up, 'ltc volume move %[2]s --to %[3]s' brings them together",
 				cell.ID, volume, h.Cell)
 		}
 		return nil, waitsForPath(h, why)

@@ -123,7 +123,7 @@ func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapaci
 	case lack != "":
 		return to, from.ID + " lacks " + lack
 	case c.conflicts[from.index] > 0:
-		return to, "an app that it must not meet is on " + from.ID
+		return to, "an app that it must avoid is on " + from.ID
 	case here > 0 && spec.OnlyOnePerCell():
 		return to, "another instance is on " + from.ID
 	case zoneThere < zoneHere:

@@ -74,7 +74,7 @@ func TestRollingOrder(t *testing.T) {
 	}{
 		{"an app without data also begins with what is down", rolling(2), instances(first, crashed(on(1, "a"), 3)), "start web/1@a r2"},
 		{"a higher limit still waits", secondIsDown(app.RolloutOptions{MaxInFlight: 2}), instances(first, second),
-			"unplaceable web/0: waits until instance 1 is healthy; 'ltc update web --ignore-down' goes on without it"},
+			"unplaceable web/0: waits until instance 1 is healthy; 'ltc update web --ignore-down' proceeds without it"},
 		{"but not for its own restarts", withVolume(updating(2, app.RolloutOptions{MaxInFlight: 2})), instances(first, second),
 			"stop web/0@a, start web/0@a r2"},
 		{"the flag overrides it", ignoring, instances(first, crashed(second, 3)), "stop web/0@a, start web/0@a r2"},

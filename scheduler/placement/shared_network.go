@@ -124,7 +124,7 @@ func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejec
 			return nil, rejection{
 				app.CauseVolume,
 				fmt.Sprintf(
-					"its volume %s is on cell %s, and %s, whose network it uses, on cell %s: 'ltc volumes move %s --to %s' brings them together",
+					"its volume %s is on cell %s, and %s, whose network it uses, on cell %s: 'ltc volume move %s --to %s' brings them together",
 					key, at, owner, host.ID, key, host.ID),
 			}
 		}

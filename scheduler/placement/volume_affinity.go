@@ -175,7 +175,7 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 		}
 		if other := p.volumeCell(key); other != "" && other != cell {
 			return nil, rejection{
-				app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and %s on cell %s: 'ltc volumes move %s --to %s' brings them together",
+				app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and %s on cell %s: 'ltc volume move %s --to %s' brings them together",
 					volume, cell, key, other, key, cell),
 			}
 		}
@@ -191,7 +191,7 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 		}
 	case target.DiskFault.IsBroken():
 		return nil, rejection{
-			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, whose disk has failed: 'ltc volumes' says what helps", volume, cell),
+			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, whose disk has failed: 'ltc volumes' says what to do", volume, cell),
 		}
 	case target.Draining && p.volumeNotes[volume].isDrained() && pending.app != nil && pending.oldInstance == nil &&
 		pending.spec.UnmetConstraint(target.Cell) == "" && p.capacity.free(target).covers(toVector(pending.spec.Resources())):
@@ -205,7 +205,7 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 		return nil, rejection{
 			app.CauseVolume,
 			fmt.Sprintf("its volume %s is on cell %s, which is draining, and stays there: "+
-				"'ltc volumes move %s --to CELL' moves it, 'ltc cell undrain %s' lets it go on",
+				"'ltc volume move %s --to CELL' moves it, 'ltc cell undrain %s' lets it continue",
 				volume, cell, volume, cell),
 		}
 	case p.capacity.fits(target, pending.oldCell, p.predecessorResources(pending, target)):
@@ -213,7 +213,7 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 	}
 
 	if most := p.capacity.MaxStartsPerCell; most > 0 && target.starting >= most {
-		return nil, rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting on cell %s, which has its volume %s",
+		return nil, rejection{app.CauseTurn, fmt.Sprintf("waiting for its turn: %s starting on cell %s, which has its volume %s",
 			plural(target.starting, "instance is", "instances are"), cell, volume)}
 	}
 
@@ -233,13 +233,13 @@ func (p *Planner) volumeCellGone(volume app.VolumeKey, cell string) rejection {
 		return rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: it's failing over to a copy", volume, cell)}
 	case note.Copied:
 		return rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; "+
-			"'ltc volumes failover %s' says how much is lost, and starts it on a copy", volume, cell, volume)}
+			"'ltc volume failover %s' says how much is lost, and starts it on a copy", volume, cell, volume)}
 	}
 
 	return rejection{
 		app.CauseVolume,
 		fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; "+
-			"'ltc volumes remove %s' gives the volume up, and lets it start elsewhere with an empty one",
+			"'ltc volume remove %s' abandons the volume, and lets it start elsewhere with an empty one",
 			volume, cell, volume),
 	}
 }

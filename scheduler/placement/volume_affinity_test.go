@@ -45,7 +45,7 @@ func TestPlanVolumeAffinity(t *testing.T) {
 		{"no room there", one, nil, cells(cell("a", 1024), cell("b", 100)), at("b"), "unplaceable web/0",
 			"volume web/data/0 is on cell b and nowhere else: needs 256 MiB memory; b has 100 MiB memory free"},
 		{"the cell is gone", one, nil, two, at("c"), "unplaceable web/0",
-			"cell c, which is gone: it waits until the cell is back; 'ltc volumes remove web/data/0'"},
+			"cell c, which is gone: it waits until the cell is back; 'ltc volume remove web/data/0'"},
 		{"the cell does not answer", one, nil, cells(cell("a", 1024), state(cell("b", 1024), app.CellSuspect)),
 			at("b"), "unplaceable web/0", "which does not answer"},
 		{"the cell is draining", one, instances(on(0, "b")), cells(cell("a", 1024), draining(cell("b", 1024))),

@@ -309,7 +309,7 @@ func (g VolumeGroup) CheckTarget(cell string) error {
 	case !c.Report.Snapshots:
 		return fmt.Errorf("cell %s can't have volumes with snapshots: %s", cell, c.Report.NoSnapshots)
 	case !c.CanKeepCopies():
-		return fmt.Errorf("cell %s takes no connections from other cells, because it runs with --layers off", cell)
+		return fmt.Errorf("cell %s accepts no connections from other cells, because it runs with --layers off", cell)
 	case g.hasRival(cell):
 		return fmt.Errorf("cell %s has another version of the volume", cell)
 	case c.Draining:

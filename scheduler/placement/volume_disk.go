@@ -76,7 +76,7 @@ func (g VolumeGroup) checkGivenUp() error {
 	case !moveHasFailed, g.MoveTo != "" && !g.isFenced():
 		return fmt.Errorf("a move off cell %s may still work, and loses nothing", c.ID)
 	case g.HasOtherTenants:
-		return fmt.Errorf("users of other projects can fill the disk of cell %s, which must not cost it any writes", c.ID)
+		return fmt.Errorf("users of other projects can fill the disk of cell %s, and that must not cause it to lose writes", c.ID)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (g VolumeGroup) PlanFailover(to string) (app.VolumeFailover, error) {
 func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFailover, error) {
 	f := app.VolumeFailover{From: g.Primary(), Cause: g.WriteProblem()}
 	if g.hasPrimary() && f.Cause == "" {
-		return f, fmt.Errorf("its cell %s is up: 'ltc volumes move %s --to CELL' moves it without a loss", f.From, g.Volumes[0].VolumeKey)
+		return f, fmt.Errorf("its cell %s is up: 'ltc volume move %s --to CELL' moves it without losing data", f.From, g.Volumes[0].VolumeKey)
 	}
 
 	cells := slices.DeleteFunc(candidates, func(cell string) bool {
@@ -111,11 +111,11 @@ func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFai
 	}
 	if f.Cause != "" && !g.Cells[f.From].DiskFault.IsBroken() {
 		f.Warnings = append(f.Warnings, fmt.Sprintf("Cell %s may still be able to hand the data over: "+
-			"'ltc volumes move %s --to %s' would lose nothing.", f.From, g.Volumes[0].VolumeKey, f.To))
+			"'ltc volume move %s --to %s' would lose nothing.", f.From, g.Volumes[0].VolumeKey, f.To))
 	}
 	if g.checkLease() != nil && !g.Cells[f.From].isUp() {
 		f.Warnings = append(f.Warnings, fmt.Sprintf("If the machine of cell %s still runs, nothing stops its instances until it's back. "+
-			"They get no requests from the rest of the cluster, but switch it off if you can.", f.From))
+			"They get no requests from the rest of the cluster, but turn it off if you can.", f.From))
 	}
 	return f, nil
 }
@@ -177,7 +177,7 @@ func (g VolumeGroup) CheckStandby() error {
 func (g VolumeGroup) whyNoCopy(to string) error {
 	for _, v := range g.existing() {
 		if len(g.Volumes) > 1 && len(without(v.holders(), v.Cell)) == 0 && len(without(g.listed(Volume.holders), v.Cell)) > 0 {
-			return fmt.Errorf("volume %[1]s, which is used with it, has no copy: 'ltc volumes remove %[1]s' gives that one up", v.VolumeKey)
+			return fmt.Errorf("volume %[1]s, which is used with it, has no copy: 'ltc volume remove %[1]s' abandons that one", v.VolumeKey)
 		}
 	}
 	if to != "" {

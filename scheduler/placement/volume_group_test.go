@@ -198,7 +198,7 @@ func TestPlanFailover(t *testing.T) {
 			s.copyOn("b", taken(7), with(taken(3), "x", app.SnapshotStranded, 1), with(taken(2), "y", app.SnapshotReplaced, 1))
 		}, "b s7"},
 		"an earlier epoch":        {func(s *scene) { s.copyOn("b", with(taken(7), "old", app.SnapshotTransient, 0)) }, "before the last"},
-		"no lease":                {func(s *scene) { s.copyOn("b", taken(7)) }, "switch it off"},
+		"no lease":                {func(s *scene) { s.copyOn("b", taken(7)) }, "turn it off"},
 		"an incomplete copy":      {func(s *scene) { s.copyOn("b") }, "no cell that answers has a complete copy"},
 		"a member without a copy": {func(s *scene) { s.copyOn("b", taken(7)); s.addVolume() }, "db/v2/0, which is used"},
 	} {

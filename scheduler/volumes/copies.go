@@ -216,7 +216,7 @@ func (s *State) newStep(g placement.VolumeGroup, next []app.StoredVolume, failov
 			if !slices.Contains(v.Handover.Announced, left.Name) && len(v.Handover.Announced) < maxAnnounced {
 				v.Handover.Announced = append(slices.Clone(v.Handover.Announced), left.Name)
 				event(app.EventVolumeStranded, "cell %s has kept data of volume %s that a failover left behind, as the stranded snapshot %s: "+
-					"'ltc volumes rollback %[2]s %[3]s --as NEW' opens it", left.Cell, v.VolumeKey, left.Name)
+					"'ltc volume rollback %[2]s %[3]s --as NEW' opens it", left.Cell, v.VolumeKey, left.Name)
 			}
 		}
 

@@ -217,7 +217,7 @@ func TestManualFailover(t *testing.T) {
 	r.alive("b", "c")
 	r.wait("the command is offered", func() bool {
 		st, _ := r.Status("web")
-		return strings.Contains(st.Instances[0].Reason, "'ltc volumes failover web/")
+		return strings.Contains(st.Instances[0].Reason, "'ltc volume failover web/")
 	})
 
 	plan, err := r.Volumes().PlanFailover(id, "")
@@ -271,7 +271,7 @@ func TestCellComesBackWithAnEmptyDisk(t *testing.T) {
 	r := newCopiedApp(t, false)
 	id := r.Volumes().List()[0].ID
 	r.obey("a", nil)
-	if _, err := r.Volumes().BeginMove(id, "b"); err == nil || !strings.Contains(err.Error(), "'ltc volumes failover web/") {
+	if _, err := r.Volumes().BeginMove(id, "b"); err == nil || !strings.Contains(err.Error(), "'ltc volume failover web/") {
 		t.Errorf("a move: got %v", err)
 	}
 	if plan, err := r.Volumes().PlanFailover(id, ""); err != nil || plan.To != "b" || !plan.LostAt.IsZero() {

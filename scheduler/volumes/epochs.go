@@ -83,7 +83,7 @@ func (s *State) checkNothingStranded(v app.StoredVolume) error {
 	if len(s.strandedSnapshots(v.ID)) == 0 {
 		return nil
 	}
-	return app.Conflict("that would delete the stranded snapshots of volume %s: 'ltc volumes snapshots %[1]s' lists them; "+
+	return app.Conflict("that would delete the stranded snapshots of volume %s: 'ltc volume snapshots %[1]s' lists them; "+
 		"open those that you need as new volumes, and remove them", v.VolumeKey)
 }
 

@@ -44,7 +44,7 @@ func (vc *Controller) FailOver(ctx context.Context, id string, r app.VolumeFailo
 	vc.state.failovers[id] = true
 	vc.cfg.Mu.Unlock()
 	if already {
-		return app.VolumeFailover{}, app.Conflict("volume %s is failing over already", v.VolumeKey)
+		return app.VolumeFailover{}, app.Conflict("volume %s is already failing over", v.VolumeKey)
 	}
 	defer func() {
 		vc.cfg.Mu.Lock()
@@ -63,7 +63,7 @@ func (vc *Controller) FailOver(ctx context.Context, id string, r app.VolumeFailo
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return f, app.Conflict("volume %s stays on cell %s: %s didn't confirm that nothing writes to it any more: "+
+			return f, app.Conflict("volume %s stays on cell %s: %s didn't confirm that all writes to it have stopped: "+
 				"'ltc doctor' may say why", v.VolumeKey, f.From, strings.Join(waitsFor, " and "))
 		}
 	}

@@ -39,7 +39,7 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 		case task != "": // Hold refuses it too, but may have stopped the users of other volumes by then
 			err = fmt.Errorf("volume %s is in use by task %s: wait until it has ended, or cancel it", v.VolumeKey, task)
 		case v.Provisioned && !v.IsOnPrimary() && len(v.Copies) > 0:
-			err = fmt.Errorf("volume %s is missing on cell %s: 'ltc volumes failover %[1]s' goes on with a copy", v.VolumeKey, v.Cell)
+			err = fmt.Errorf("volume %s is missing on cell %s: 'ltc volume failover %[1]s' switches to a copy", v.VolumeKey, v.Cell)
 		case v.ImageOn(v.Cell) == nil && len(vc.state.strandedSnapshots(v.ID)) > 0:
 			err = vc.state.checkNothingStranded(v.StoredVolume)
 		case v.ImageOn(v.Cell) == nil:
@@ -53,13 +53,13 @@ func (vc *Controller) BeginMove(id, cell string) (*Move, error) {
 
 	switch from := g.Cells[g.Primary()]; {
 	case from.ID == cell:
-		return nil, app.Invalid("volume %s is on cell %s already", key, cell)
+		return nil, app.Invalid("volume %s is already on cell %s", key, cell)
 	case slices.ContainsFunc(g.Volumes, func(v placement.Volume) bool { return vc.state.moves[v.ID] != "" }):
-		err = errors.New("it's being moved already")
+		err = errors.New("it's already being moved")
 	case from.State != app.CellAlive && len(vc.state.records[id].Copies) > 0:
-		err = fmt.Errorf("its cell %s doesn't answer: 'ltc volumes failover %s' goes on with a copy", from.ID, key)
+		err = fmt.Errorf("its cell %s doesn't answer: 'ltc volume failover %s' switches to a copy", from.ID, key)
 	case from.DiskFault.IsBroken() && len(vc.state.records[id].Copies) > 0:
-		err = fmt.Errorf("%s: 'ltc volumes failover %s' goes on with a copy", g.WriteProblem(), key)
+		err = fmt.Errorf("%s: 'ltc volume failover %s' switches to a copy", g.WriteProblem(), key)
 	case from.DiskFault.IsBroken() && from.Report.Volumes == nil:
 		err = errors.New(from.DiskFault.Text(from.ID))
 	case from.State != app.CellAlive || from.Report.Volumes == nil:

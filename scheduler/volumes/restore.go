@@ -78,7 +78,7 @@ func (vc *Controller) Replace(ctx context.Context, old string, v app.StoredVolum
 type Restored struct {
 	app.StoredVolume
 	Replaces string // the ID of the existing volume with the same key, if any
-	Backup   string // the backup that was restored
+	Backup   string // the backup that was restored; empty for an import
 	OnlyLost bool   // the replaced volume must be lost
 
 	DeleteReplaced bool // the user has asked to delete the replaced volume
@@ -103,6 +103,9 @@ func (vc *Controller) AddRestored(ctx context.Context, all []Restored) error {
 	for _, v := range all {
 		e := volumeEvent(app.EventVolumeMoved, v.VolumeKey, v.Cell,
 			"volume %s was restored on cell %s from the backup %s", v.VolumeKey, v.Cell, v.Backup)
+		if v.Backup == "" {
+			e = volumeEvent(app.EventVolumeMoved, v.VolumeKey, v.Cell, "volume %s was imported on cell %s", v.VolumeKey, v.Cell)
+		}
 		e.Actor = app.ActorFromContext(ctx)
 		vc.cfg.EmitEvent(e)
 	}

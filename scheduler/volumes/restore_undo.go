@@ -59,7 +59,7 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err er
 				cell = v.Cell
 			}
 			if other.Group == all[at].Group && other.ID != all[at].ID && cell != swap.Kept.Cell {
-				return nil, app.Conflict("volume %s has to be on the same cell as %s: run 'ltc volumes move %[1]s --to %[3]s' first",
+				return nil, app.Conflict("volume %s has to be on the same cell as %s: run 'ltc volume move %[1]s --to %[3]s' first",
 					swap.Kept.VolumeKey, other.VolumeKey, cell)
 			}
 		}
@@ -98,7 +98,7 @@ func (vc *Controller) UndoRestore(ctx context.Context, planned []Swap) error {
 		}
 		c.PutVolumes = append(c.PutVolumes, swap.Kept.InPlaceOf(place))
 		events = append(events, volumeEvent(app.EventVolumeRolledBack, place.VolumeKey, swap.Kept.Cell,
-			"volume %s has the data again that was kept as %s", place.VolumeKey, swap.Kept.VolumeKey))
+			"volume %s was restored from the data that was kept as %s", place.VolumeKey, swap.Kept.VolumeKey))
 	}
 
 	if err := vc.cfg.Writer.Commit(c); err != nil {

@@ -138,7 +138,7 @@ func (vc *Controller) CheckKeepsData(ctx context.Context, a app.App) error {
 		}
 		if flags != "" {
 			return app.Forbidden("volume %s would keep fewer snapshots or copies, and a deploy on the brain never deletes them: "+
-				"undo that in the file, or run 'ltc volumes set %[1]s%s' and deploy again", was.VolumeKey, flags)
+				"undo that in the file, or run 'ltc volume set %[1]s%s' and deploy again", was.VolumeKey, flags)
 		}
 	}
 

@@ -268,7 +268,7 @@ func checkSnapshotSchedule(schedule *string) error {
 	}
 	c, err := cron.Parse(*schedule, "")
 	if err == nil && c.Next(time.Now()).IsZero() {
-		return app.Invalid("the schedule %q never comes due: choose a day that exists", *schedule)
+		return app.Invalid("the schedule %q never runs: choose a day that exists", *schedule)
 	}
 	return err
 }

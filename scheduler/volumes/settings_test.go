@@ -174,8 +174,8 @@ func TestKeepingData(t *testing.T) {
 		}
 		s.ok(nil, deploy(all(3, 1))) // fewer than the default, but it has had no snapshots
 		s.ok(nil, deploy(all(5, 2)))
-		s.fails(deploy(all(4, 2)), app.ErrForbidden, "'ltc volumes set web/data/0 --keep-snapshots 4'")
-		s.fails(deploy(nil), app.ErrForbidden, "'ltc volumes set web/data/0 --copies 0'")
+		s.fails(deploy(all(4, 2)), app.ErrForbidden, "'ltc volume set web/data/0 --keep-snapshots 4'")
+		s.fails(deploy(nil), app.ErrForbidden, "'ltc volume set web/data/0 --copies 0'")
 		s.ok(nil, s.change(app.VolumeSettingsChange{Set: app.VolumeSettings{Copies: new(0)}}))
 		s.ok(nil, deploy(nil))
 

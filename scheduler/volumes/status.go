@@ -164,7 +164,7 @@ func (s *State) copyStatus(v placement.Volume, cells map[string]placement.Volume
 		image := v.ImageOn(cell)
 		if image != nil && !image.Live && cell != v.Cell && !slices.Contains(v.Copies, cell) && !slices.Contains(v.Handover.FormerCopies, cell) {
 			all = append(all, app.CopyStatus{Cell: cell, CurrentAt: cells[cell].BrainTime(image.CurrentAt),
-				Problem: fmt.Sprintf("no setting asks for it: 'ltc volumes set %s --copies 1' keeps it up to date", v.VolumeKey)})
+				Problem: fmt.Sprintf("no setting asks for it: 'ltc volume set %s --copies 1' keeps it up to date", v.VolumeKey)})
 		}
 	}
 	return all
@@ -271,7 +271,7 @@ func failoverAdvice(v placement.Volume, g placement.VolumeGroup) string {
 		return fmt.Sprintf("it can't fail over: %v", err)
 	}
 
-	advice := fmt.Sprintf("'ltc volumes failover %s' goes on with a copy", v.VolumeKey)
+	advice := fmt.Sprintf("'ltc volume failover %s' switches to a copy", v.VolumeKey)
 	if _, err := g.AutomaticFailover(); g.AutoFailover && err != nil {
 		return fmt.Sprintf("it doesn't fail over by itself, because %v: %s", err, advice)
 	}

@@ -43,11 +43,11 @@ func (s *State) Adopt(step *Step, cell string, stray wire.Assignment) error {
 		own, known := s.records[id]
 		isElsewhere := known && (own.Cell != cell || own.Removing)
 		if !isLive(found) || isElsewhere || (exists && !s.mayBeOutdated(current)) {
-			return app.Conflict("it doesn't have the current data of volume %s: 'ltc adopt --discard %s' stops it, and deletes no volume",
+			return app.Conflict("it doesn't have the current data of volume %s: 'ltc cluster adopt --discard %s' stops it, and deletes no volume",
 				key, stray.App.Name)
 		}
 		if user := s.runningUser(current); user != "" {
-			return app.Conflict("%s runs on another volume %s: to go on with the stray's data, run 'ltc stop %[1]s' and adopt again", user, key)
+			return app.Conflict("%s runs on another volume %s: to continue with the stray's data, run 'ltc stop %[1]s' and adopt again", user, key)
 		}
 
 		current.VolumeKey = key
@@ -126,7 +126,7 @@ func (s *State) succeed(step *Step, old app.StoredVolume, cell string, found app
 		}
 	}
 	step.Events = append(step.Events, s.ownersEvent(app.EventVolumeMoved, next,
-		"volume %s goes on with the data on cell %s: it was moved or replaced, which the brain's records didn't say", next.VolumeKey, cell))
+		"volume %s now uses the data on cell %s: it was moved or replaced, which the brain's records didn't say", next.VolumeKey, cell))
 }
 
 // A spare is a volume that a cell has, and the store doesn't know.

@@ -119,7 +119,7 @@ func (m *Member) Run(ctx context.Context) error {
 
 		if err.Error() != logged {
 			logged = err.Error()
-			m.cfg.Log.Warn("this brain's member of etcd doesn't run, and will be started again", "err", err)
+			m.cfg.Log.Warn("this brain's member of etcd isn't running, and will be restarted", "err", err)
 		}
 		if !retry.Sleep(ctx) {
 			return nil

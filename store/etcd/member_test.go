@@ -217,7 +217,7 @@ func TestAMemberThatHasLostItsDataStaysOut(t *testing.T) {
 	b := newCluster(t, 3).brains[1]
 	b.crash()
 	check(t, os.RemoveAll(b.cfg.Dir))
-	b.start().awaitProblem("ltc brains remove b")
+	b.start().awaitProblem("ltc brain remove b")
 }
 
 func TestOnlyBrainsCanTalkToAMember(t *testing.T) {

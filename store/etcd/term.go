@@ -97,7 +97,7 @@ func (t *term) watchLeader() error {
 			return errors.New("this brain's member of etcd has stopped")
 		}
 		if st.Leader != m.cfg.Name || st.RaftTerm > t.begun.RaftTerm {
-			return errors.New("this brain no longer leads")
+			return errors.New("this brain is no longer the leader")
 		}
 
 		select {

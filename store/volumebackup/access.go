@@ -196,7 +196,7 @@ func noRoom(err error) error {
 	text := err.Error()
 	text = text[max(0, strings.Index(text, diskspace.ErrFull.Error())):] // without the name of the file
 	return app.DiskFull("the brain has %s; free up space there, "+
-		"or remove backups that you no longer need ('ltc volumes backups' lists them)", text)
+		"or remove backups that you no longer need ('ltc volume backups' lists them)", text)
 }
 
 // Context returns a context that ends as soon as restic can't succeed, because the storage has stalled or is full.
@@ -236,7 +236,7 @@ func (a *Access) observe(request string, err error) {
 func (a *Access) run(c restic.Command) error {
 	err := restic.Repository{Handler: a, Password: a.Password, CacheDir: a.cache}.Run(a.ctx, c)
 	if errors.Is(err, restic.ErrWrongPassword) && a.s.cfg.Brain != "" { // as after a restore of the brain
-		err = fmt.Errorf("%w: if it has changed, give the new one with 'ltc volumes backups passphrase --passphrase-file FILE'", err)
+		err = fmt.Errorf("%w: if it has changed, give the new one with 'ltc volume backups passphrase --passphrase-file FILE'", err)
 	}
 	return a.Explain(err)
 }

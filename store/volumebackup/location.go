@@ -168,7 +168,7 @@ func (c *copier) checkTarget(ctx context.Context, copies bool) error {
 
 	others = slices.DeleteFunc(others, func(r *repository) bool { return copies && c.from.keyID(r) != "" }) // see planRepository
 	return c.to.testPassphrase(ctx, others, c.from.passphrase(), "choose another location, or first make that the cluster's passphrase "+
-		"with 'ltc volumes backups passphrase --change --passphrase-file FILE'")
+		"with 'ltc volume backups passphrase --change --passphrase-file FILE'")
 }
 
 // A copyPlan is what the new location needs. Its names are relative to the location.
@@ -251,7 +251,7 @@ func (c *copier) planRepository(ctx context.Context, p *copyPlan, r *repository,
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err = c.to.leftovers(ctx, r)
 	} else if err == nil && !bytes.Equal(ours, theirs) {
-		err = app.Conflict("%s has other backups already, and the two can't be merged: choose an empty location", c.to.place(r))
+		err = app.Conflict("%s already has other backups, and the two can't be merged: choose an empty location", c.to.place(r))
 	}
 	if err != nil {
 		return err

@@ -58,7 +58,7 @@ func (s *Store) locate(ctx context.Context, r *repository) (bool, error) {
 	case last.isExpectedAt(here.Location, s.cfg.Brain):
 		next.MissingSince = cmp.Or(next.MissingSince, time.Now().UTC())
 		err = fmt.Errorf("%w from their location: mount its disk or put them back; if they are gone for good, "+
-			"an admin can run 'ltc volumes backups location --start-over'", errMissing) // only admins may see the location
+			"an admin can run 'ltc volume backups location --start-over'", errMissing) // only admins may see the location
 	default:
 		next.MissingSince = time.Time{}
 	}

@@ -51,10 +51,10 @@ type sftpConn struct {
 func openSFTP(cfg Config) (files, error) {
 	u, err := url.Parse(cfg.Location)
 	if err != nil || u.Hostname() == "" || u.User.Username() == "" || u.Path == "" {
-		return nil, app.Invalid("invalid place for backups: write it as sftp://USER@HOST[:PORT]/ABSOLUTE/PATH")
+		return nil, app.Invalid("invalid backup location: write it as sftp://USER@HOST[:PORT]/ABSOLUTE/PATH")
 	}
 	if _, has := u.User.Password(); has {
-		return nil, app.Invalid("the place for backups can't contain a password: log in with a key, and name it with --sftp-key")
+		return nil, app.Invalid("the backup location can't contain a password: log in with a key, and name it with --sftp-key")
 	}
 
 	return &sftpServer{

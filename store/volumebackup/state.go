@@ -74,7 +74,7 @@ func (s *Store) ReadState(ctx context.Context, name string, use func(app.VolumeB
 
 	i := slices.IndexFunc(all, func(b app.VolumeBackup) bool { return b.State && (name == "" || b.Name == name) })
 	if i < 0 {
-		return fmt.Errorf("a backup of the cluster's state was %w in %s: 'ltc volumes backup --cluster' makes one", app.ErrNotFound, s.where())
+		return fmt.Errorf("a backup of the cluster's state was %w in %s: 'ltc volume backup --cluster' makes one", app.ErrNotFound, s.where())
 	}
 
 	a := s.newAccess(ctx, s.repository(""), reading)

@@ -57,7 +57,7 @@ within 120 logged 'is ready' brain
 step "an arm64 cell joins"
 cp -a "$machine/tree" "$work/tree"
 cp "$arm" "$work/tree/usr/bin/lattice"
-ltc token create --ttl 1h >"$work/tree/root/token"
+ltc cell token --ttl 1h >"$work/tree/root/token"
 cat >"$work/tree/init" <<SCRIPT
 #!/bin/sh
 export PATH=/usr/bin HOME=/root
@@ -105,14 +105,14 @@ RUN ["/bin/busybox", "--install", "-s", "/bin"]
 RUN mkdir /www && uname -m >/www/machine
 CMD ["httpd", "-f", "-p", "8080", "-h", "/www"]
 DOCKERFILE
-ltc build both "$work/src"
+ltc image build both "$work/src"
 ltc create both cluster/both --global --timeout 5m
 within 60 answers both /machine x86_64
 within 60 answers both /machine aarch64
 
 step "an image for one platform only runs there"
-ltc build amd "$work/src" --platform linux/amd64
-ltc build arm "$work/src" --platform linux/arm64
+ltc image build amd "$work/src" --platform linux/amd64
+ltc image build arm "$work/src" --platform linux/arm64
 ltc create amd cluster/amd --instances 2 --timeout 5m
 ltc create arm cluster/arm --instances 2 --timeout 5m
 [ "$(cells_of amd), $(cells_of arm)" = "pc pc, pi pi" ] || fail "amd runs on $(cells_of amd), and arm on $(cells_of arm)"

@@ -31,7 +31,7 @@ func backupsOf(t *testing.T, c *clustertest.Cluster, source string) []app.Volume
 
 func backupFails(t *testing.T, c *clustertest.Cluster, volume string) bool {
 	return slices.ContainsFunc(must(c.Problems(t.Context()))(t), func(p app.Problem) bool {
-		return p.Rule == app.AlertBackup && p.Command == "volumes backup "+volume
+		return p.Rule == app.AlertBackup && p.Command == "volume backup "+volume
 	})
 }
 
@@ -117,7 +117,7 @@ func testPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 	c.Wait("there is an archive", func() bool { return len(backupsOf(t, c, "db/data/0")) > 0 })
 
 	all := must(c.Problems(ctx))(t)
-	if !slices.ContainsFunc(all, func(p app.Problem) bool { return p.Command == "volumes backups passphrase" }) {
+	if !slices.ContainsFunc(all, func(p app.Problem) bool { return p.Command == "volume backups passphrase" }) {
 		t.Errorf("nobody is asked for a passphrase: %v", all)
 	}
 

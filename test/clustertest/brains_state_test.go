@@ -149,7 +149,7 @@ func TestBrainThatLostItsDirectory(t *testing.T) {
 	defer stop()
 
 	err := brain.Run(ctx, installed, nil, nil, "test", slog.New(slog.DiscardHandler), func(brain.Ready) { stop() })
-	if !strings.Contains(fmt.Sprint(err), "ltc brains remove brain-b") {
+	if !strings.Contains(fmt.Sprint(err), "ltc brain remove brain-b") {
 		t.Errorf("start it without its directory: got %v", err)
 	}
 
@@ -201,7 +201,7 @@ func TestBackupsOfSeveralBrains(t *testing.T) {
 	}
 
 	wiped := config.Common{DataDir: t.TempDir()}
-	if _, err := backup.Restore(wiped, bytes.NewReader(running), false); !strings.Contains(fmt.Sprint(err), "ltc brains remove brain-b") {
+	if _, err := backup.Restore(wiped, bytes.NewReader(running), false); !strings.Contains(fmt.Sprint(err), "ltc brain remove brain-b") {
 		t.Errorf("a restore in the place of a brain that has lost its disk: got %v", err)
 	}
 

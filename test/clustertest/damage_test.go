@@ -90,7 +90,7 @@ func testDamagedFilesDontAffectOthers(t *testing.T) {
 	}
 
 	for _, want := range []string{
-		"record of web in apps", "'ltc adopt lost'", "user ann can't be read", "SSH key", "registry bad.lan", "shop.crt",
+		"record of web in apps", "'ltc cluster adopt lost'", "user ann can't be read", "SSH key", "registry bad.lan", "shop.crt",
 	} {
 		if !slices.ContainsFunc(findings, func(f app.Finding) bool {
 			return f.State == app.FindingWarning && strings.Contains(f.Message, want)

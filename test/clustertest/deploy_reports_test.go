@@ -29,7 +29,7 @@ func TestDeployOnTheBrainSaysWhatItDoes(t *testing.T) {
 		"Dockerfile", "FROM scratch",
 		"seed/dump.sql", "version https://git-lfs.github.com/spec/v1\noid sha256:" + strings.Repeat("a", 64) + "\nsize 1\n",
 	}
-	expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), app.DeployFailed, "'ltc projects allow shop --network proxy'")
+	expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), app.DeployFailed, "'ltc project allow shop --network proxy'")
 
 	must(c.ChangeProject(t.Context(), "shop", api.ProjectChange{AllowNetworks: []string{"proxy"}}))(t)
 	said := expectDeploy(t, c.Client, beginDeploy(t, c.Client, files...), app.DeploySucceeded, "Using compose.yaml.")

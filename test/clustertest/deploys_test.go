@@ -101,7 +101,7 @@ volumes: {data: {}}`)
 	// A secret goes back with its app, also if that gets its settings back by an update.
 	vault := "services: {vault: {image: IMAGE, expose: [8080], secrets: [key]%s}}\nsecrets: {key: {file: key}}"
 	deploy(app.DeploySucceeded, "vault.shop created.", "key", "one", "compose.yaml", fmt.Sprintf(vault, ""))
-	deploy(app.DeployFailed, "key.shop has its former value", "key", "two",
+	deploy(app.DeployFailed, "key.shop was restored to its previous value", "key", "two",
 		"compose.yaml", fmt.Sprintf(vault, ", stop_grace_period: 3s}, bad: {image: IMAGE, command: [exit, '3']"))
 	if n := c.Status("vault.shop").App.Revision; n != 1 || must(c.SetSecret(ctx, "key.shop", []byte("one"), true))(t).Changed {
 		t.Errorf("got revision %d, want the first one with its secret", n)
@@ -161,7 +161,7 @@ volumes: {data: {}}`)
 	queued := beginDeploy(t, editor.Client, "lattice.yaml", "name: late\nimage: IMAGE")
 	must(c.ChangeUser(ctx, "shop-editor", api.UserChange{Rights: &api.UserRights{Role: "viewer"}}))(t)
 	must(0, c.CancelDeploy(ctx, stuck.ID))(t)
-	expectDeploy(t, c.Client, stuck, app.DeployCancelled, "slow.shop was removed again")
+	expectDeploy(t, c.Client, stuck, app.DeployCancelled, "slow.shop was removed, because")
 	expectDeploy(t, c.Client, queued, app.DeployFailed, "read-only")
 	if err := c.CancelDeploy(ctx, stuck.ID); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("cancelling it again: got %v, want a conflict", err)

@@ -140,7 +140,7 @@ func testServiceStaysWithItsHostPath(t *testing.T) {
 
 	w.must(w.Drain(ctx, "b", 0))
 	w.Wait("it says why it stays", func() bool {
-		return strings.Contains(w.Status("postgres.shop").Instances[0].Reason, "'ltc volumes forget /srv/db --cell b --project shop'")
+		return strings.Contains(w.Status("postgres.shop").Instances[0].Reason, "'ltc volume forget /srv/db --cell b --project shop'")
 	})
 	if err := w.ForgetHostPath(ctx, "shop", api.ForgetPathRequest{Path: "/srv/db", Cell: "a"}); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("forgetting it on the wrong cell: got %v, want ErrNotFound", err)

@@ -37,7 +37,7 @@ type victim struct {
 var notOfAProject = []string{
 	"Drains", "Features", "Network", "Damaged", "VolumeSettings", "/volume-settings",
 	"/ping", "/info", "/doctor", "/support", "/debug-logs", "/cells", "/rebalance", "/strays", "/session", "/history", "/registries",
-	"/images/allowed", "/domains", "/features", "/tokens", "/store", "/openapi.yaml", "/brains",
+	"/images/allowed", "/domains", "/features", "/tokens", "/store", "/openapi.yaml", "/brains", "/settings",
 	"Writers", // they only exist while an instance stops, and no path shows or changes them
 }
 
@@ -112,6 +112,11 @@ var validBodies = map[string]string{
 	"DELETE /repositories/:project":      ``,
 	"POST /repositories/:project/sync":   ``,
 	"POST /session/link":                 ``,
+	"PUT /account":                       `{}`,
+	"POST /named-tokens":                 `{"name": "ci", "projects": ["NAME"]}`,
+	"DELETE /named-tokens/:id":           ``,
+	"PUT /volume-imports/:name":          `archive`,
+	"POST /deploys/upload":               `archive`, // its name is in the query; see TestUploadedDeploys
 	"DELETE /session":                    ``,
 }
 
@@ -192,6 +197,8 @@ func newVictim(t *testing.T) *victim {
 		v.names = append(v.names, volume.ID, volume.VolumeKey.String(), backup.Name)
 	}
 
+	ci := must(v.owner.AddNamedToken(ctx, api.NamedTokenRequest{Name: "ci"}))(t)
+	v.names = append(v.names, ci.ID)
 	must(v.owner.AddSilence(ctx, app.Silence{Until: time.Now().Add(time.Hour)}))(t)
 	v.names = append(v.names, must(v.owner.AddAlertReceiver(ctx, app.AlertReceiver{URL: "https://alerts.invalid/hush"}))(t).Name)
 	c.Wait("its schedule has an alert", func() bool { return len(must(v.owner.Alerts(ctx))(t)) > 0 })
@@ -249,6 +256,7 @@ func (v *victim) state() (objects []string) {
 	}
 
 	lists := []any{must(v.VolumeBackups(ctx))(v.t), must(v.BackupStatus(ctx))(v.t), must(v.SSHKeys(ctx))(v.t), must(v.Users(ctx))(v.t)}
+	lists = append(lists, must(v.NamedTokens(ctx))(v.t))
 	for _, field := range reflect.ValueOf(st).Fields() {
 		lists = append(lists, field.Interface())
 	}

@@ -154,7 +154,7 @@ func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
 	ports := fmt.Sprintf("    ports: ['%d:80']\n", clustertest.Port(t))
 	commit := repo.Commit("compose.yaml", shopFile("1")+ports)
 	must(ann.PutRepository(ctx, repositoryOf(repo, "shop")))(t)
-	if st := waitForCommit(t, c, commit); !strings.Contains(st.Error, "ltc projects allow shop ports") {
+	if st := waitForCommit(t, c, commit); !strings.Contains(st.Error, "ltc project allow shop ports") {
 		t.Fatalf("a port without a grant: got %+v", st)
 	}
 

@@ -146,7 +146,7 @@ func testLogDrains(t *testing.T) {
 		drain  app.LogDrain
 		reason string
 	}{
-		{"without permission", app.LogDrain{Name: "x.shop"}, "'ltc projects allow shop host-network'"},
+		{"without permission", app.LogDrain{Name: "x.shop"}, "'ltc project allow shop host-network'"},
 		{"for all projects", app.LogDrain{Name: "x.shop", AllProjects: true}, "for all projects"},
 		{"in another project", app.LogDrain{Name: "x"}, "not found"},
 	} {

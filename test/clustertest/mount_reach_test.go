@@ -23,7 +23,7 @@ func testEditorsDoNotReachMountedDirectories(t *testing.T) {
 	}
 	refused := func(_ any, err error) {
 		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), "ltc projects allow shop directories") {
+		if err == nil || !strings.Contains(err.Error(), "ltc project allow shop directories") {
 			t.Errorf("got %v, want a refusal", err)
 		}
 	}

@@ -110,6 +110,7 @@ func (a *apiTour) tasks() {
 	deploy = decoded[app.Deploy](a.t, a.do(`POST /deploys/begin {"project": "default", "trigger": "apply", "key": "k", "apps": ["web"]}`))
 	a.do(`POST /deploys/` + deploy.ID + `/report {"progress": "succeeded"}`)
 	a.do(`POST /deploys/rollback {"project": "default", "release": 1}`)
+	a.do(`POST /deploys/upload?name=demo/up `+gzipped(a.t, "lattice.yaml", "{}"), "Content-Type", "application/gzip")
 	a.c.Wait("the task runs", func() bool { return decoded[app.Task](a.t, a.do(`GET /tasks/job`)).State == app.Running })
 	a.do(`GET /tasks/job/exec`, upgrade...)
 	a.do(`POST /tasks/job/cancel`)
@@ -120,7 +121,7 @@ func (a *apiTour) readEverything() {
 	for _, path := range strings.Fields(`/ping /openapi.yaml /info /apps /apps/web /apps/web/revisions /apps/web/settings
 		/routes /tasks /tasks/job /builds
 		/schedules /schedules/yearly /images /images/allowed /registries /volumes /secrets /services /log-drains /session /cells /rebalance
-		/strays /projects /domains /features /doctor /problems
+		/strays /projects /hosts /named-tokens /domains /features /doctor /problems
 		/live /history?app=web /history?cell=a&range=30d /metrics /apps?watch=true /apps/web?watch=true
 		/tasks?watch=true /tasks/job?watch=true /builds?watch=true /schedules?watch=true /schedules/yearly?watch=true /cells?watch=true
 		/events?lines=-1 /events?follow=true&since=1&app=web&project=*&kind=app /apps/web/logs?lines=-1 /logs?follow=true&project=def*
@@ -129,7 +130,7 @@ func (a *apiTour) readEverything() {
 		a.as(viewer, 0, "GET "+path)
 	}
 
-	for _, path := range strings.Fields(`/services/db /users /ssh-keys /tokens /support /store /debug-logs?follow=true`) {
+	for _, path := range strings.Fields(`/services/db /settings /users /ssh-keys /tokens /support /store /debug-logs?follow=true`) {
 		a.do("GET " + path)
 	}
 
@@ -241,6 +242,8 @@ func (a *apiTour) volumes() {
 	a.as(a.admin, http.StatusConflict, `GET `+volume+`/failover`)
 	a.do(`POST ` + volume + `/move {"cell": "b"}`)
 	a.do(`POST /volume-backups/` + backup.Name + `/restore {"volume": "copy.shop", "cell": "b"}`)
+	a.do(`PUT /volume-imports/imported.shop `+gzipped(a.t, "file", "text"), "Content-Type", "application/gzip")
+	a.do(`DELETE /volumes/` + findVolume(a.t, a.c, "imported.shop").ID)
 	replaced := findVolume(a.t, a.c, "copy.shop").ID
 	a.do(`POST /volume-backups/` + backup.Name + `/restore {"volume": "copy.shop"}`)
 	a.do(`POST /volumes/` + replaced + `/undo-restore {}`)
@@ -274,6 +277,7 @@ func (a *apiTour) settings() {
 	a.do(`PUT /images/allowed {"patterns": ["cluster/**"]}`)
 	a.do(`POST /images/prune {"unused": "0s", "own": true, "dry_run": true}`)
 	a.do(`POST /projects/default/prune-images {"unused": "0s", "own": true, "dry_run": true}`)
+	a.do(`PATCH /settings {"domain": "lattice.test"}`) // as it is, so the leader carries on
 	a.do(`POST /gossip/rotate`)
 	a.do(`POST /rebalance {"max_in_flight": 1}`)
 	a.do(`DELETE /rebalance`)
@@ -313,6 +317,14 @@ func (a *apiTour) users() {
 	a.do(`DELETE /users/ann?dry_run=true`)
 	a.do(`DELETE /users/ann`)
 	a.as(ann, 401, `GET /apps`)
+
+	invitation := decoded[api.Invitation](a.t, a.do(`POST /invitations {"name": "bob"}`))
+	accepted := a.as(caller{Client: a.c.Client}, 0, `POST /invitations/accept {"code": "`+invitation.Code+`"}`, "X-Lattice", "1")
+	bob := caller{a.c.Client, decoded[api.NewUser](a.t, accepted).Token}
+	a.as(bob, 0, `PUT /account {"password": "correct horse battery"}`)
+	token := decoded[api.NewNamedToken](a.t, a.as(bob, 0, `POST /named-tokens {"name": "ci", "projects": ["shop"], "ttl": "1h"}`))
+	a.as(bob, 0, `GET /named-tokens`)
+	a.as(bob, 0, `DELETE /named-tokens/`+token.ID)
 }
 
 func (a *apiTour) errors() {

@@ -106,7 +106,7 @@ func testBrainsLoopbackNeedsAPermission(t *testing.T) {
 
 	open := inner.Listener.Addr().String()
 	closed := fmt.Sprint("127.0.0.1:", clustertest.Port(t))
-	refused := func(text string) bool { return strings.Contains(text, "ltc projects allow shop host-network") }
+	refused := func(text string) bool { return strings.Contains(text, "ltc project allow shop host-network") }
 
 	answers := map[string]bool{}
 	for _, host := range []string{open, closed} {

@@ -192,8 +192,8 @@ func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 			"not in a domain of the project"},
 		{"use a host of nobody", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "www.shop.example"}} }), "add-domain"},
 		{"use a host of the project", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "www-shop"}} }), ""},
-		{"publish a port", create("x5.shop", port), "'ltc projects allow shop ports'"},
-		{"run a privileged app", create("x6.shop", func(a *app.App) { a.Privileged = true }), "'ltc projects allow shop privileged'"},
+		{"publish a port", create("x5.shop", port), "'ltc project allow shop ports'"},
+		{"run a privileged app", create("x6.shop", func(a *app.App) { a.Privileged = true }), "'ltc project allow shop privileged'"},
 	} {
 		if (tt.reason == "" && tt.err != nil) ||
 			(tt.reason != "" && (!errors.Is(tt.err, app.ErrForbidden) || !strings.Contains(tt.err.Error(), tt.reason))) {

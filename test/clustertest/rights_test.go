@@ -24,6 +24,7 @@ anyone:
 	GET /ping
 	GET /openapi.yaml
 	POST /session
+	POST /invitations/accept
 	POST /cells/:id/late-renewal
 admin editor viewer shop-editor shop-viewer:
 	GET /info
@@ -76,6 +77,11 @@ admin editor viewer shop-editor shop-viewer:
 	GET /features
 	GET /domains
 	GET /projects
+	GET /hosts
+	PUT /account
+	GET /named-tokens
+	POST /named-tokens
+	DELETE /named-tokens/:id
 admin editor shop-editor:
 	POST /apps
 	PUT /apps/:name
@@ -124,6 +130,8 @@ admin editor shop-editor:
 	DELETE /secrets/:name
 	POST /deploys
 	POST /deploys/plan
+	POST /deploys/upload
+	PUT /volume-imports/:name
 	POST /deploys/begin
 	POST /deploys/rollback
 	POST /deploys/:id/report
@@ -159,6 +167,9 @@ admin:
 	POST /strays/adopt
 	POST /strays/discard
 	GET /users
+	POST /invitations
+	GET /settings
+	PATCH /settings
 	POST /users
 	PUT /users/:name
 	DELETE /users/:name
@@ -231,6 +242,8 @@ func addUser(t *testing.T, c *clustertest.Cluster, role string, projects ...stri
 	return caller{c.ClientWithToken(u.Token), u.Token}
 }
 
+const asNamedToken = " as a named token"
+
 func TestRightsOnEveryPath(t *testing.T) { clustertest.Virtual(t, testRightsOnEveryPath) }
 
 func testRightsOnEveryPath(t *testing.T) {
@@ -255,6 +268,9 @@ func testRightsOnEveryPath(t *testing.T) {
 		"shop-viewer": addUser(t, c, "viewer", "shop"),
 	}
 
+	ci := must(callers["editor"].AddNamedToken(t.Context(), api.NamedTokenRequest{Name: "ci", Projects: []string{"shop"}}))(t)
+	callers["shop-editor"+asNamedToken] = caller{c.ClientWithToken(ci.Token), ci.Token}
+
 	want := allowed()
 	for _, op := range api.Operations() {
 		path := op.Route()
@@ -267,7 +283,11 @@ func testRightsOnEveryPath(t *testing.T) {
 		for name, x := range callers {
 			status, text := x.request(t, c, path)
 			may := status != http.StatusUnauthorized && status != http.StatusForbidden
-			if wanted := slices.Contains(who, name) || slices.Contains(who, "anyone"); may != wanted {
+			role, isToken := strings.CutSuffix(name, asNamedToken)
+			if isToken && strings.Contains(path, "ssh-keys") { // TestNamedTokens covers what they can't do with credentials
+				continue
+			}
+			if wanted := slices.Contains(who, role) || slices.Contains(who, "anyone"); may != wanted {
 				t.Errorf("%s as %s: got %d %s", path, name, status, text)
 			}
 		}

@@ -284,7 +284,7 @@ func testAFailedUpdateWithoutSnapshotsSaysSo(t *testing.T) {
 	}
 
 	waitForNotes(c, "db", "/", "half;")
-	if _, err := c.TakeSnapshots(t.Context(), findVolume(t, c, "db/data/0").ID); err == nil || !strings.Contains(err.Error(), "volumes set") {
+	if _, err := c.TakeSnapshots(t.Context(), findVolume(t, c, "db/data/0").ID); err == nil || !strings.Contains(err.Error(), "volume set") {
 		t.Errorf("a snapshot of a plain directory: got %v", err)
 	}
 }

@@ -69,7 +69,7 @@ secrets: {key: {file: key}}`})
 	editor := addUser(t, c, "editor", "shop").Client
 	set(editor, "EARLY", "2", "")
 	expectEnv("map[EARLY:2 PASSWORD:hush]")
-	set(c.Client, "CONF", "key", "takes the project's files")
+	set(c.Client, "CONF", "key", "requires the project's files")
 	set(c.Client, "RUN", "exit 3", "web")
 	expectEnv("map[EARLY:2 PASSWORD:hush]")
 

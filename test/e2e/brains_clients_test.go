@@ -95,7 +95,7 @@ func TestClientsFollowTheLeader(t *testing.T) {
 	printed(events, "after")
 	spare(0)
 	_, doctor, _ = user.lattice("doctor")
-	has(t, doctor, "one more failure would stop changes", "brains remove "+firstName)
+	has(t, doctor, "one more failure would stop changes", "brain remove "+firstName)
 	has(t, user.ltc("explain", firstName), "its brain is not healthy")
 	metrics, err := user.command("curl", "-sS", "http://"+third.addr+":9090/metrics").CombinedOutput()
 	has(t, fmt.Sprint(string(metrics), err), "lattice_brains_spare 0\n", "lattice_brains_have_leader 1\n")

@@ -33,7 +33,7 @@ func TestInstalledBrainsComeAndGo(t *testing.T) {
 	const joins = " --firewall --join 10.99.0.1 --token-file /root/token"
 	install := func(on *machine, role, kind string) {
 		t.Helper()
-		on.write("/root/token", m[0].sh("ltc token create "+kind+" 2>/dev/null"))
+		on.write("/root/token", m[0].sh("ltc cell token "+kind+" 2>/dev/null"))
 		on.sh("/root/lattice install " + role + joins)
 	}
 
@@ -48,21 +48,21 @@ func TestInstalledBrainsComeAndGo(t *testing.T) {
 	shows(m[2], "ltc brains", "Any 1 brain may fail")
 	shows(m[1], "/root/lattice install up"+joins, "Nothing to change")
 
-	m[2].sh("ltc brains remove m2")
+	m[2].sh("ltc brain remove m2")
 	shows(m[1], "journalctl -u lattice", "Lattice is ready (cell m2 and router)")
 	shows(m[1], "curl -s --resolve hello.lattice.localhost:80:127.0.0.1 http://hello.lattice.localhost", "Hello from")
 	shows(m[0], container, before)
 
 	shows(m[2], "ltc brains | grep -c healthy", "2")
-	shows(m[2], "lattice recover --yes", "the cluster has a leader")
+	shows(m[2], "lattice brain recover --yes", "the cluster has a leader")
 	m[0].sh("systemctl stop lattice")
-	shows(m[2], "lattice recover --yes", "This is now the only brain")
+	shows(m[2], "lattice brain recover --yes", "This is now the only brain")
 	shows(m[2], container, before)
 	m[0].sh("systemctl start lattice")
 	shows(m[0], "systemctl is-active lattice", "inactive")
 
 	old := m[2].sh("cat /etc/lattice/token")
-	m[2].sh("lattice recover --rotate-keys --yes; ltc list")
+	m[2].sh("lattice brain recover --rotate-keys --yes; ltc list")
 	shows(m[2], "LATTICE_TOKEN="+strings.TrimSpace(old)+" ltc list", "not known")
 	for _, each := range m {
 		each.sh("lattice uninstall --delete-data")

@@ -30,7 +30,7 @@ func TestEtcdRunsInTheSandbox(t *testing.T) {
 
 	const memory = "ps -o comm,rss,ni -C lattice,lattice-etcd"
 	t.Logf("a single brain:\n%s", first.sh(memory))
-	second.write("/root/token", first.sh("ltc token create --brain 2>/dev/null"))
+	second.write("/root/token", first.sh("ltc brain token 2>/dev/null"))
 	second.sh("/root/lattice install brain --join 10.99.0.1 --token-file /root/token")
 	bothHealthy := func() string {
 		out := second.sh("ltc brains -o json || true")

@@ -179,7 +179,7 @@ func (h *host) buildFails(args ...string) string {
 	h.t.Helper()
 	code, out, errs := h.lattice(append([]string{"build"}, args...)...)
 	if code != 15 || out != "" {
-		h.t.Errorf("ltc build %s: exit code %d, stdout %q\n%s", strings.Join(args, " "), code, out, errs)
+		h.t.Errorf("ltc image build %s: exit code %d, stdout %q\n%s", strings.Join(args, " "), code, out, errs)
 	}
 	if i := strings.Index(errs, "error: "); i >= 0 {
 		return errs[i:]

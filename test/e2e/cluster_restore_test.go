@@ -63,7 +63,7 @@ func TestFireDrill(t *testing.T) {
 	old := l.host("lab-1")
 	try(t, page, shell, "The cluster")
 	old.bring("box:1", boxImage(t))
-	run("lab-1", "ltc token >token")
+	run("lab-1", "ltc cell token >token")
 	for _, name := range []string{"lab-2", "lab-3"} {
 		run(name, "lattice cell --detach --token-file token --join "+old.addr)
 	}
@@ -73,7 +73,8 @@ func TestFireDrill(t *testing.T) {
 		"--", "sh", "-c", "cat /data/file >>/data/starts || echo empty >>/data/starts; exec sleep 9999")
 	run("lab-1", "ltc cell undrain lab-1; ltc exec db.shop -- sh -c 'echo precious >/data/file'")
 	try(t, page, shell, "Something to lose", "Back up")
-	run("spare", "lattice restore s3://lab/backups --s3-endpoint http://10.99.0.5:9000 --s3-credentials s3-key --passphrase-file passphrase; "+
+	run("spare", "lattice brain restore s3://lab/backups --s3-endpoint http://10.99.0.5:9000 --s3-credentials s3-key "+
+		"--passphrase-file passphrase; "+
 		"lattice down --delete-data", "…Only the brain was restored…lab-1…")
 
 	for _, h := range l.hosts[:3] {
@@ -108,7 +109,7 @@ func TestFireDrill(t *testing.T) {
 
 	run("spare", "ltc env set --project shop GREETING=hello; ltc exec web.shop -- sh -c 'echo $GREETING'", "hello")
 	try(t, page, shell, "Carry on")
-	run("spare", "ltc token >token")
+	run("spare", "ltc cell token >token")
 	run("lab-2", "lattice cell --detach --token-file token --join "+h.addr)
 }
 
@@ -119,15 +120,15 @@ func TestRestoreAsAService(t *testing.T) {
 	saveImage(t, filepath.Join(m.root, "root/box.tar"), "box:1", boxImage(t))
 	m.write("/root/compose.yaml", `{name: shop, volumes: {data: {}},
 services: {db: {image: "cluster/box:1", user: root, init: true, command: sleep 1d, volumes: ["data:/data"]}}}`)
-	m.sh(`cd /root; ./lattice install up; ltc push box.tar; ltc compose up -d --wait
+	m.sh(`cd /root; ./lattice install up; ltc image push box.tar; ltc compose up -d --wait
 		ltc exec db.shop -- sh -c 'echo precious >/data/file'
-		ltc volumes backups passphrase --save-to passphrase
-		ltc volumes backups location /srv/backups
-		ltc volumes backup --cluster
+		ltc volume backups passphrase --save-to passphrase
+		ltc volume backups location /srv/backups
+		ltc volume backup --cluster
 		lattice uninstall --delete-data`)
 
-	has(t, m.sh("cd /root; ./lattice restore /srv/backups --passphrase-file passphrase --install"), "with 1 of 1 app")
+	has(t, m.sh("cd /root; ./lattice brain restore /srv/backups --passphrase-file passphrase --install"), "with 1 of 1 app")
 	has(t, m.sh("systemctl is-enabled lattice; ltc exec db.shop -- cat /data/file"), "enabled", "precious")
 	m.sh(`cmp /root/compose.yaml /var/lib/lattice/cell/restored-files/shop/root/compose.yaml
-		ltc volumes backup db.shop; lattice uninstall --delete-data`)
+		ltc volume backup db.shop; lattice uninstall --delete-data`)
 }

@@ -74,6 +74,7 @@ func useDashboard(t *testing.T, inspect func(*browser)) {
 	b.mustHaveNoErrors()
 	b.sessionStaysPrivate(brain, laptop)
 	b.viewer(brain)
+	b.acceptInvitation(brain)
 }
 
 func (b *browser) failingSchedule(brain *host) {
@@ -216,7 +217,7 @@ func (b *browser) rollBack(brain *host) {
 
 	eventually(b.t, 60*time.Second, "the app is back", func() string {
 		st := brain.status("hello")
-		if st.App.Env["LEVEL"] == "" && st.App.MemoryMB == 128 {
+		if st.App.Env["LEVEL"] == "" && st.App.MemoryMB == 0 {
 			return ""
 		}
 		return fmt.Sprintf("%+v", st.App.Rollout)
@@ -244,7 +245,7 @@ func (b *browser) setQuota(brain *host) {
 	b.open("/projects")
 	b.click("Quota of default")
 	b.fill("dialog input[name=instances]", "1000")
-	b.see("ltc projects quota default --memory none --instances 1000 --volumes none")
+	b.see("ltc project quota default --memory none --instances 1000 --volumes none")
 	b.confirm()
 	b.see(" of 1000")
 	brain.ltc("projects", "quota", "default", "--instances", "none")
@@ -255,7 +256,7 @@ func (b *browser) addDomain(brain *host) {
 	b.open("/projects")
 	b.click("Domains of default")
 	b.fill("dialog input[name=domains]", "example.com")
-	b.see("ltc projects add-domain default example.com")
+	b.see("ltc project add-domain default example.com")
 	b.confirm()
 	b.see("example.com")
 	brain.ltc("projects", "remove-domain", "default", "example.com")
@@ -265,7 +266,7 @@ func (b *browser) deleteVolume(brain *host) {
 	b.t.Helper()
 	b.open("/apps/keeper")
 	b.see("keeper/data/0")
-	brain.ltc("update", "keeper", "-v", "data:/data")
+	brain.ltc("update", "keeper", "--remove-volume", "spare")
 	b.open("/volumes")
 	b.see("orphan")
 	b.click("Delete keeper/spare/0")
@@ -288,7 +289,7 @@ func (b *browser) pruneImages(brain *host) {
 	b.see("This would delete 0 images")
 	b.run(chromedp.Click(chromedp.CSS("dialog input[type=checkbox]")))
 	b.see("This would delete 1 image,")
-	b.see("ltc images prune --unused 0h --pushed")
+	b.see("ltc image prune --unused 0h --pushed")
 	b.confirm()
 	b.see("Deleted 1 image,")
 	b.until("only the image that is used is left",

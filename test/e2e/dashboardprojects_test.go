@@ -38,7 +38,7 @@ func TestDashboardProjects(t *testing.T) {
 
 	b.logIn(brain.ltc("user", "add", "vic", "--role", "viewer", "--project", "shop"))
 	b.open("/projects/shop")
-	b.see("Last releases")
+	b.see("Recent releases")
 	b.until("a viewer is offered no changes", `!document.querySelector('main button, main a[href^="/deploy"]')`)
 	b.open(deployPage(brain, "shop"))
 	b.see("Viewers can't see the output")
@@ -161,7 +161,7 @@ func (b *browser) projectPages(brain *host) {
 	b.see("Its apps sleep after 24h without use.")
 	brain.ltc("update", "--project", "shop", "--sleep-after", "0")
 	b.click("shop")
-	for _, words := range []string{"3 instances running", "port 8080/tcp", "data.shop", "Last backup", "password", "Last releases"} {
+	for _, words := range []string{"3 instances running", "port 8080/tcp", "data.shop", "Last backup", "password", "Recent releases"} {
 		b.see(words)
 	}
 	b.until("each service is above those that it needs", `[...document.querySelectorAll('.graph a')].`+

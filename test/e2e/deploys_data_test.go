@@ -138,7 +138,7 @@ func TestDeploysLoseNoRows(t *testing.T) {
 	a, err := l.net.AddMachine("a", l.binary, "up --allow-path $LAB/srv")
 	must(err)
 	t.Cleanup(func() { must(a.Remove()) })
-	_, err = testlab.Output(a.Shell(l.dir, `ltc push 1.tar; ltc push 2.tar; ltc token >token
+	_, err = testlab.Output(a.Shell(l.dir, `ltc image push 1.tar; ltc image push 2.tar; ltc cell token >token
 		ssh-keygen -q -t ed25519 -N '' -f key; ltc ssh-key add key.pub; ltc cell drain a`))
 	must(err)
 	b, err := l.net.AddMachine("b", l.binary, "cell --allow-path $LAB/srv --token-file $LAB/token --join "+a.Addr)
@@ -153,7 +153,7 @@ func TestDeploysLoseNoRows(t *testing.T) {
 	shop.run("sed -i s/UTC/GMT/ compose.yaml; ltc compose up -d")
 	shop.check("after a new variable")
 
-	shop.run(`ltc projects allow shop directories --repository shop
+	shop.run(`ltc project allow shop directories --repository shop
 		sed -i s/database/postgres/ compose.yaml; git commit -qam Rename; git push ssh://git@127.0.0.1:2222/shop main`)
 	shop.check("after a push with a new name")
 

@@ -90,7 +90,7 @@ func beside(t *testing.T, fw otherFirewall) {
 		brain.sh(advice(t, said, `(?m)^  (.*)  # for ltc and new cells$`))
 	}
 
-	token := brain.sh("ltc token create --uses 2 2>/dev/null")
+	token := brain.sh("ltc cell token --uses 2 2>/dev/null")
 	for _, m := range machines[1:] {
 		m.write("/root/token", token)
 		m.sh("/root/lattice install cell --join " + brain.addr + " --token-file /root/token")
@@ -101,7 +101,7 @@ func beside(t *testing.T, fw otherFirewall) {
 		t.Fatal(err)
 	}
 
-	brain.sh("ltc push /root/box.tar; ltc create hello lattice/hello -i 2")
+	brain.sh("ltc image push /root/box.tar; ltc create hello lattice/hello -i 2")
 	site := t.TempDir()
 	if err := os.WriteFile(filepath.Join(site, "index.html"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -198,7 +198,7 @@ func TestBrainsBesideUFW(t *testing.T) {
 	const forClients = `(?m)^  (.*)  # for ltc and new cells$`
 	m[0].sh(advice(t, m[0].sh("/root/lattice install up"), forClients))
 	join := func(on *machine, options string) string {
-		on.write("/root/token", m[0].sh("ltc token create --brain 2>/dev/null"))
+		on.write("/root/token", m[0].sh("ltc brain token 2>/dev/null"))
 		return on.sh("/root/lattice install " + options + " --join " + m[0].addr + " --token-file /root/token")
 	}
 
@@ -214,7 +214,7 @@ func TestBrainsBesideUFW(t *testing.T) {
 	})
 
 	// A cell joins through a follower, and must be let in by the brain whose API is closed, too.
-	outside.waitReady(outside.start("cell", "--join", m[2].addr, "--token", strings.TrimSpace(m[0].sh("ltc token 2>/dev/null"))))
+	outside.waitReady(outside.start("cell", "--join", m[2].addr, "--token", strings.TrimSpace(m[0].sh("ltc cell token 2>/dev/null"))))
 	m[1].sh("ltc create hello lattice/hello -i 3")
 	shows(m[1], "ltc doctor", "connects all cells")
 

@@ -252,7 +252,7 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 	}
 	if code, _, errs := brain.lattice("push", "../../node/cell/bundle/hello.tar", "full:1"); code == 0 ||
 		!strings.Contains(errs, "the brain has not enough disk space") {
-		t.Errorf("ltc push: exit code %d\n%s", code, errs)
+		t.Errorf("ltc image push: exit code %d\n%s", code, errs)
 	}
 
 	out := brain.ltc("list")

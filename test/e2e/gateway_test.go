@@ -76,7 +76,7 @@ func TestRouterOnACell(t *testing.T) {
 	const host = "hello." + domain
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(brain.ltc("ca"))) {
-		t.Fatal("ltc ca printed no certificate")
+		t.Fatal("ltc domain ca printed no certificate")
 	}
 
 	reach := func(what string) {
@@ -226,7 +226,7 @@ func seenFromTheBrain(t *testing.T, brain, gate *host) {
 		t.Fatal(err)
 	}
 
-	eventually(t, time.Minute, "ltc routes has the connection", func() string {
+	eventually(t, time.Minute, "ltc app routes has the connection", func() string {
 		out := brain.ltc("routes", "hello")
 		for line := range strings.Lines(out) {
 			if strings.Contains(line, "tcp :7100") && strings.Contains(line, "1 open") {

@@ -32,7 +32,7 @@ func TestHTTPS(t *testing.T) {
 
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(h.ltc("ca"))) {
-		t.Fatal("ltc ca printed no certificate")
+		t.Fatal("ltc domain ca printed no certificate")
 	}
 
 	client := http.Client{Timeout: 20 * time.Second,

@@ -45,7 +45,7 @@ func TestInstallOnThreeMachines(t *testing.T) {
 	}
 	t.Logf("install:\n%s", brain.sh(orders[0]))
 
-	token := brain.sh("ltc token create --uses 2 2>/dev/null")
+	token := brain.sh("ltc cell token --uses 2 2>/dev/null")
 	for i, m := range machines[1:] {
 		m.write("/root/token", token)
 		t.Logf("install:\n%s", m.sh(orders[i+1]+"; rm /root/token"))

@@ -111,7 +111,7 @@ no_routes: true
 	file = h.write("site/site.yaml", strings.Replace(exported, "instances: 2", "instances: 3\nmemory_mb: 64", 1))
 	_, out, errs := h.lattice("apply", "-f", filepath.Dir(file))
 	has(t, out, "site updated: revision 2.")
-	has(t, errs, "Instances  2 → 3", "Memory     128M → 64M")
+	has(t, errs, "Instances  2 → 3", "Memory     no limit → 64M")
 
 	st := h.status("site")
 	if count(st, app.Running) != 3 || st.App.Revision != 2 {

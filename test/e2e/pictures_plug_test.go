@@ -28,7 +28,7 @@ func TestPicturesOfAPulledPlug(t *testing.T) {
 	}
 
 	sign := "curl -sfm 2 " + floating4 + ":8080/cgi-bin/index.cgi?"
-	show(m1, "ltc volumes set --cluster --copies 2 --failover auto")
+	show(m1, "ltc volume set --cluster --copies 2 --failover auto")
 	g.sign("")
 	show(g.client, sign+"Ada")
 	show(g.client, sign+"Grace")

@@ -42,7 +42,7 @@ func TestPictures(t *testing.T) {
 	client := lab.host("client")
 	brain.sh("cd /root; ./lattice install up --domain apps.example.com")
 	for _, cell := range []string{"cell-1", "cell-2"} {
-		brain.sh("cd /root; ltc token create --ttl 10m --uses 1 2>/dev/null | ssh " +
+		brain.sh("cd /root; ltc cell token --ttl 10m --uses 1 2>/dev/null | ssh " +
 			cell + " ./lattice install cell --join brain --token-file /dev/stdin")
 	}
 

@@ -35,7 +35,7 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	load.end(t, fmt.Sprintf("rebalance (%v)", time.Since(start).Round(time.Millisecond)))
 
 	code, _, errs := brain.lattice("create", "alone", "lattice/hello", "-i", "3", "--one-per-cell")
-	if code != 11 || !strings.Contains(errs, "2 cells run one of its instances already") {
+	if code != 11 || !strings.Contains(errs, "2 cells already run one of its instances") {
 		t.Errorf("three on two cells, one each: exit code %d, want 11 with the reason:\n%s", code, errs)
 	}
 	eventually(t, long, "alone runs once on each cell", func() string {

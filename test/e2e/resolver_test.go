@@ -54,7 +54,7 @@ func TestNamesResolveAsOnTheHost(t *testing.T) {
 	m.serveDNS("127.0.0.53:53", "198.51.100.3")
 	m.write("/etc/resolv.conf", "nameserver 127.0.0.1\n")
 	saveImage(t, filepath.Join(m.root, "root/box.tar"), "box", boxImage(t))
-	m.sh("/root/lattice up --detach && ln -s lattice /root/ltc && /root/ltc push /root/box.tar " +
+	m.sh("/root/lattice up --detach && ln -s lattice /root/ltc && /root/ltc image push /root/box.tar " +
 		"box && /root/ltc create box cluster/box --no-routes --no-monitor -- sleep 1d")
 	defer m.sh("/root/lattice down --delete-data")
 

@@ -46,7 +46,7 @@ func TestShutdownStopsApps(t *testing.T) {
 	m := newLab(t, "m1").host("m1").boot()
 	saveImage(t, filepath.Join(m.root, "root/box.tar"), "box:1", boxImage(t))
 	m.write("/root/compose.yaml", shutdownProject)
-	m.sh("cd /root; ./lattice install up; ltc push box.tar; ltc compose up -d")
+	m.sh("cd /root; ./lattice install up; ltc image push box.tar; ltc compose up -d")
 	const containers = "for app in db web deaf; do ltc status $app.shop -o json | grep '^      \"guid\"'; done" // not those of exits
 	before := m.sh(containers)
 	m.sh("systemctl restart lattice")

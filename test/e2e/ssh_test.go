@@ -241,7 +241,7 @@ func taskSession(h *host) {
 	}
 
 	h.ltc("cancel-task", "job")
-	if code, _, errs := h.lattice("exec", "job", "--", "true"); code != 14 || !strings.Contains(errs, "does not run") {
+	if code, _, errs := h.lattice("exec", "job", "--", "true"); code != 14 || !strings.Contains(errs, "is not running") {
 		h.t.Errorf("a task that has ended: %d %s", code, errs)
 	}
 	h.ltc("delete-task", "job")

@@ -142,7 +142,7 @@ func TestLifeOfTasks(t *testing.T) {
 		if x := h.task(name); !x.Cancelled || !x.Failed || x.State != app.Completed || x.Instance != nil {
 			t.Errorf("%+v", x)
 		}
-		if code, _, errs := h.lattice("cancel-task", name); code != 14 || !strings.Contains(errs, "ended already") {
+		if code, _, errs := h.lattice("cancel-task", name); code != 14 || !strings.Contains(errs, "already ended") {
 			t.Errorf("cancelled twice: %d %q", code, errs)
 		}
 

@@ -25,7 +25,7 @@ func TestTCPRoute(t *testing.T) {
 	c1.waitReady(c1.start("cell", "--join", h.addr, "--token", strings.TrimSpace(h.ltc("token"))))
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 
-	h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "6379")
+	h.ltc("create", "redis", "10.99.0.1:5000/redis:7", "--no-routes", "-T", "6379", "-m", "128M")
 	if got := perCell(h.status("redis")); got["c1"] != 1 {
 		t.Errorf("instances by cell: %v, want one on c1", got)
 	}

@@ -68,7 +68,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		ltc user add ann --role viewer > /root/ann`)
 
 	state := func() []string {
-		out := brain.sh(`ltc export hello notes --show-env
+		out := brain.sh(`ltc export hello notes --show-env | grep -v "memory_mb: 128" # 0.2.0 leaves its default out
 			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done |
 				sed -e '/^    "id":/d' -e 's/,$//' # users get their IDs with the upgrade
 			ltc status notes -o json | grep guid

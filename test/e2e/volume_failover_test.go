@@ -72,14 +72,14 @@ func TestVolumesMoveAndFailOver(t *testing.T) {
 	procs[home].kill() // its container keeps running
 	eventually(t, time.Minute, "the command is offered", func() string {
 		out := brain.ltc("status", "db.shop") + brain.ltc("explain", "db.shop")
-		return either(strings.Contains(out, "volumes failover"), out)
+		return either(strings.Contains(out, "volume failover"), out)
 	})
 	out, err := brain.command(brain.binary, "volumes", "failover", "data.shop").CombinedOutput()
 	t.Log(string(out))
 	if err == nil || brain.volume("data.shop").Cell != home {
 		t.Fatal("it has failed over without a confirmation")
 	}
-	has(t, string(out), "is lost", "--force", "switch it off")
+	has(t, string(out), "is lost", "--force", "turn it off")
 	t.Log(brain.ltc("volumes", "failover", "data.shop", "wal.shop", "--force"))
 	diaryOn(other)
 

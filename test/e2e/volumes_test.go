@@ -125,7 +125,7 @@ func TestVolumes(t *testing.T) {
 		eventually(t, time.Minute, "it waits for its cell", func() string {
 			in := h.status("redis").Instances[0]
 			if in.State == app.Unclaimed && strings.Contains(in.Reason, "volume redis/data/0 is on cell "+
-				home+", which is gone: it waits until the cell is back; 'ltc volumes remove redis/data/0'") {
+				home+", which is gone: it waits until the cell is back; 'ltc volume remove redis/data/0'") {
 				return ""
 			}
 			return fmt.Sprintf("%+v", in)
@@ -172,7 +172,7 @@ func TestVolumes(t *testing.T) {
 			!strings.Contains(errs, "in use by instance 0 of app redis: stop it first") {
 			t.Errorf("remove one in use: exit code %d\n%s", code, errs)
 		}
-		if code, _, errs := h.lattice("volumes", "remove", "redis/data/1"); code == 0 || !strings.Contains(errs, "confirm it with --force") {
+		if code, _, errs := h.lattice("volumes", "remove", "redis/data/1"); code == 0 || !strings.Contains(errs, "confirm it with --yes") {
 			t.Errorf("remove without --force: exit code %d\n%s", code, errs)
 		}
 

@@ -15,7 +15,7 @@ import (
 )
 
 // ways are the ways to deploy a file. Automatic updates need none, and are an operation of their own.
-var ways = []string{"up", "apply", "push", "follow", "dashboard"}
+var ways = []string{"up", "apply", "push", "deploy", "follow", "dashboard"}
 
 func isLocal(way string) bool { return way == "up" || way == "apply" }
 
@@ -69,13 +69,15 @@ func (r *run) send(way string) error {
 		return r.sh("ltc apply -f %s --project %s --set %[2]s --prune --force", file, project)
 	case "push":
 		return r.granting(func() error { return r.sh("%s; git push -q ssh://git@127.0.0.1:2222/%s/%[2]s main", commit, project) })
+	case "deploy":
+		return r.granting(func() error { return r.sh("ltc deploy --name %s --project %[1]s", project) })
 	case "follow":
 		return r.granting(func() error { return r.follow(commit) })
 	}
 	return r.paste(file)
 }
 
-var grantAdvice = regexp.MustCompile(`ltc projects allow \S+ \S+ --repository [^\s']+`)
+var grantAdvice = regexp.MustCompile(`ltc project allow \S+ \S+ --repository [^\s']+`)
 
 // granting tries a deploy from Git again after the command that its error names, if the repository lacks a permission.
 func (r *run) granting(deploy func() error) error {

@@ -27,6 +27,7 @@ func operations() []operation {
 		redeploy("up"),
 		redeploy("apply"),
 		redeploy("push"),
+		redeploy("deploy"),
 		redeploy("follow"),
 		redeploy("dashboard"),
 		{name: "auto-update", rolling: true, do: (*run).updateAutomatically},
@@ -42,6 +43,9 @@ func operations() []operation {
 		{name: "protect", variants: []string{"password", "allow-list"}, do: (*run).protect},
 		{name: "scale", do: (*run).scale},
 		{name: "stop", do: (*run).stop},
+		{name: "stop-project", do: (*run).stopProject},
+		{name: "import", possible: (*run).canBackUp, do: (*run).importVolume},
+		{name: "settings", do: (*run).changeSettings},
 		{name: "rollback", variants: []string{"revision", "data", "name", "project"}, possible: (*run).canRollBack, do: (*run).rollBack},
 		{name: "fire", possible: (*run).canBurn, do: (*run).burn},
 		{name: "backup", possible: (*run).canBackUp, do: (*run).backUp},
@@ -55,6 +59,7 @@ func operations() []operation {
 		{name: "backup-at-rest", possible: (*run).canBackUp, do: (*run).backUpAtRest},
 		{name: "during-backup", variants: []string{"stop", "restart", "exec"}, possible: (*run).canMeetBackup, do: (*run).duringBackup},
 		{name: "colleague", variants: []string{"removed", "demoted"}, do: (*run).colleagueLeaves},
+		{name: "ci-token", do: (*run).scaleWithNamedToken},
 		{name: "disk", variants: []string{"kill", "fill"}, possible: (*run).canHarmDisk, do: (*run).harmDisk},
 		{name: "errors", do: (*run).failRequests},
 		{name: "crash", do: (*run).crash},
@@ -141,6 +146,31 @@ func (r *run) stop(string) error {
 		return r.sh("ltc start %s --no-wait", r.source.app())
 	})
 	return nil
+}
+
+func (r *run) stopProject(string) error {
+	if err := r.sh("ltc project stop %s", r.source.project); err != nil {
+		return err
+	}
+
+	r.leave(false, func() error { return r.sh("ltc project start %s", r.source.project) })
+	return nil
+}
+
+// importVolume tries to import over the service's volumes, which must be refused, and then imports another one.
+func (r *run) importVolume(string) error {
+	must(r.t, r.sh("mkdir -p ../imported; echo imported >../imported/file"))
+	for _, v := range r.volumes() {
+		if r.sh("ltc volume import ../imported %s", v.VolumeKey) == nil {
+			return violated(protectionLost, "an import has replaced %s without --replace", v.VolumeKey)
+		}
+	}
+	return r.sh("ltc volume import ../imported imported.%s && ltc volume remove imported.%[1]s --yes", r.source.project)
+}
+
+// changeSettings makes the leader start its work again.
+func (r *run) changeSettings(string) error {
+	return r.sh("ltc cluster set --dashboard-host dashboard%d.example.com", r.nextNumber())
 }
 
 func (r *run) canRollBack(what string) bool {

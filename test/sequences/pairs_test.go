@@ -13,6 +13,7 @@ var deploySteps = []step{
 	{"variable", "up"},
 	{"variable", "apply"},
 	{"variable", "push"},
+	{"variable", "deploy"},
 	{"variable", "follow"},
 	{"variable", "dashboard"},
 	{"auto-update", ""},

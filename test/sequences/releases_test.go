@@ -32,17 +32,17 @@ func (r *run) forgetRevisionSettings() {
 
 func (r *run) setByHand(what string) error {
 	n := r.nextNumber()
-	option := fmt.Sprint("--memory-mb ", 500+n)
+	command := fmt.Sprintf("ltc update %s --memory-mb %d", r.source.app(), 500+n)
 	isSet := func(a app.App) bool { return a.MemoryMB == 500+n }
 	if what == "domain" {
 		host := fmt.Sprintf("www%d.%s.example.com", n, r.source.project)
-		option = "--add-route " + host
+		command = fmt.Sprintf("ltc domain add %s %s", r.source.app(), host)
 		isSet = func(a app.App) bool {
 			return slices.ContainsFunc(a.Routes, func(route app.Route) bool { return route.Host == host })
 		}
 	}
 
-	if err := r.sh("ltc update %s %s", r.source.app(), option); err != nil {
+	if err := r.sh("%s", command); err != nil {
 		return err
 	}
 	r.settings[what] = isSet

@@ -1,6 +1,7 @@
 package sequences
 
 import (
+	"fmt"
 	"slices"
 
 	"lattice/api"
@@ -37,4 +38,13 @@ LATTICE_TOKEN=$token ltc ssh-key add ../%[1]s.pub && LATTICE_TOKEN=$token ltc sc
 		return violated(protectionLost, "the schedule hasn't passed to the project: %+v, %v", schedule.Task.Owner, err)
 	}
 	return r.sh("ltc schedule yearly.%s --remove && ltc user remove %s", project, name)
+}
+
+// scaleWithNamedToken lets an invited colleague's token for CI scale the service, which must go on when both are gone.
+func (r *run) scaleWithNamedToken(string) error {
+	name := fmt.Sprint("ci", r.nextNumber(), "-", r.source.project)
+	return r.sh(`invitation=$(ltc user invite %[1]s --project %[2]s -q) &&
+(export LATTICE_CLI_HOME=$PWD/../%[1]s; unset LATTICE_TOKEN; $invitation </dev/null &&
+LATTICE_TOKEN=$(ltc token add ci --ttl 1h -q) ltc scale %[3]s %[4]d) && ltc user remove %[1]s`,
+		name, r.source.project, r.source.app(), r.source.instances)
 }

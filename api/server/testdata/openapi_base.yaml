@@ -107,7 +107,7 @@ components:
     joinToken:
       type: http
       scheme: bearer
-      description: A join token from `ltc token create`. It only allows cells to join.
+      description: A join token from `ltc cell token`. It only allows cells to join.
     cellCertificate:
       type: mutualTLS
       description: The client certificate that a cell gets when it joins. It is only valid for paths with that cell's ID.

@@ -87,9 +87,9 @@ func (w *workWatch) atWork(age time.Duration) bool {
 
 // explain says why an instance gets more time, although its check fails.
 func (w *workWatch) explain(failure error) string {
-	sign := "it may be at work"
+	sign := "it may be busy"
 	if w.sign != "" {
-		sign = "it's at work (" + w.sign + ")"
+		sign = "it's busy (" + w.sign + ")"
 	}
 	return fmt.Sprintf("not healthy yet, but %s and has a volume, so it gets up to %.0f hours: %v", sign, app.MaxWorkingStart.Hours(), failure)
 }

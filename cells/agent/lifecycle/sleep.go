@@ -151,7 +151,7 @@ func (m *machine) decideSleep() (state app.SleepState, keptAwakeBy string) {
 		}
 		return app.SleepAwake, ""
 	case !m.reached(z.work.seenAt.Add(min(after, maxWorkPatience))):
-		return app.SleepAwake, "it is at work (" + z.work.sign + ")"
+		return app.SleepAwake, "it is busy (" + z.work.sign + ")"
 	case z.group.Busy != "" || order.Elsewhere == app.ElsewhereBusy:
 		return app.SleepIdle, cmp.Or(z.group.Busy, order.Busy) + " isn't idle"
 	case unknown && (!m.Asleep() || m.now.Sub(z.peerAt) < unansweredPeer):
@@ -248,7 +248,7 @@ func (m *machine) fallAsleep() {
 	if m.Sleep.Stopped {
 		z.settleAt = m.now.Add(stopSettling)
 	}
-	m.log(fmt.Sprintf("the instance sleeps, after %s without use", order.After))
+	m.log(fmt.Sprintf("the instance is asleep after %s without use", order.After))
 }
 
 // wokenBy returns what wakes the instance, such as "a session".

@@ -141,7 +141,7 @@ func (p *Process) connect() (*net.UnixConn, error) {
 			return nil, fmt.Errorf("replace lattice-netd: %w", err)
 		}
 		if time.Now().After(deadline) {
-			return nil, errors.New("replace lattice-netd: the old version runs on")
+			return nil, errors.New("replace lattice-netd: the old version is still running")
 		}
 	}
 }

@@ -191,7 +191,7 @@ func (h *host) askManagers(ctx context.Context, tables []*table, all []exception
 		err := h.setUFW(ctx, needed)
 		h.ufw = err == nil
 		if !h.ufw {
-			h.log.Warn("ufw didn't take the rules, so they are added with iptables", "err", err)
+			h.log.Warn("ufw didn't accept the rules, so they are added with iptables", "err", err)
 		}
 	}
 
@@ -199,7 +199,7 @@ func (h *host) askManagers(ctx context.Context, tables []*table, all []exception
 		if zone, err := h.setFirewalld(ctx, all); err == nil {
 			h.firewalld = zone
 		} else {
-			h.log.Warn("firewalld didn't take the rules, so they are added to its table directly", "err", err)
+			h.log.Warn("firewalld didn't accept the rules, so they are added to its table directly", "err", err)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (p Plan) Check() error {
 	}
 	if have == RoleCell && p.Role == RoleUp && p.Join == nil {
 		return app.Invalid("lattice is installed here as a cell: to make it a brain of its cluster, too, " +
-			"add --join and --token-file, with a token from `ltc token create --brain`")
+			"add --join and --token-file, with a token from `ltc brain token`")
 	}
 	if have != "" && have != p.Role && p.Role != RoleUp {
 		return app.Invalid(

@@ -286,7 +286,7 @@ func (s *Set) AddSilence(add app.Silence) (app.Silence, error) {
 			}
 		}
 		if count >= app.MaxSilences {
-			return app.Conflict("there are %d silences already: use a pattern, or end some with 'ltc alert unsilence'", count)
+			return app.Conflict("there are already %d silences: use a pattern, or end some with 'ltc alert unsilence'", count)
 		}
 
 		changes[add.ID] = &add

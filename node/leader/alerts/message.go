@@ -63,7 +63,7 @@ func (s *Set) message(due []notice) (m messenger.Message) {
 			lines = append(lines, "", "Run: ltc alerts", "This lists them all.")
 		}
 	case m.Resolved:
-		lines = []string{"It's over after " + human.Age(a.EndedAt.Sub(a.Since)) + "."}
+		lines = []string{"Resolved after " + human.Age(a.EndedAt.Sub(a.Since)) + "."}
 		if a.Rule == app.AlertMachineLost { // more may have happened since the first message
 			lines = append(lines, "", "While it lasted: "+a.Cause)
 		}

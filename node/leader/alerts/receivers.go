@@ -171,10 +171,10 @@ func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 			return nil
 		}
 		if count >= app.MaxAlertReceivers {
-			return app.Conflict("you and this project have %d receivers already: remove one with 'ltc alert remove NAME'", count)
+			return app.Conflict("you and this project already have %d receivers: remove one with 'ltc alert receiver remove NAME'", count)
 		}
 		if _, taken := all[r.Name]; taken {
-			return app.Conflict("the receiver %s exists already: choose another name, or run 'ltc alert remove %[1]s' first", r.Name)
+			return app.Conflict("the receiver %s already exists: choose another name, or run 'ltc alert receiver remove %[1]s' first", r.Name)
 		}
 
 		for i := 1; r.Name == "" || all[r.Name].Name != ""; i++ {
@@ -249,7 +249,7 @@ func (s *Set) TestReceiver(ctx context.Context, name string) error {
 		return fmt.Errorf("receiver %.200q %w", name, app.ErrNotFound)
 	}
 	if err := s.send(ctx, r, s.testMessage(r.AlertReceiver)); err != nil {
-		return app.Conflict("%s didn't take the message: %v", name, err)
+		return app.Conflict("%s didn't accept the message: %v", name, err)
 	}
 
 	s.mu.Lock()
@@ -272,7 +272,7 @@ func (s *Set) Problems() (all []app.Problem) {
 	for _, name := range s.receivers.Damaged() {
 		all = append(all, app.Problem{
 			What: cantReach + name, Error: "its record is damaged", Since: s.tracker.started, Rule: app.AlertDelivery,
-			Command: "alert remove " + name, Advice: "removes it, so that you can add it again",
+			Command: "alert receiver remove " + name, Advice: "removes it, so that you can add it again",
 		})
 	}
 	return all

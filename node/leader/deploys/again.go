@@ -166,7 +166,7 @@ func (c *child) prepareAgain(ctx context.Context) (*apply.Deployment, error) {
 		}
 	}
 	for _, name := range d.HoldOtherVersions(c.Hold.Jobs) {
-		c.Progress.Warn("%s stays as it is, with its former variables, because it has another version than the files of the last release: "+
+		c.Progress.Warn("%s stays as it is, with its former variables, because it differs from the files of the last release: "+
 			"deploy it from your files", name)
 	}
 	return d, nil
@@ -184,7 +184,7 @@ func (c *child) environment(commit string) map[string]string {
 // variablesAdvice returns a line to append to an error that a missing variable may have caused, or "".
 func (c *child) variablesAdvice(err error) string {
 	f, ok := errors.AsType[*apply.Failure](err)
-	hasNotStarted := ok && f.Kind == apply.Failed && c.Deploy.Commit != ""
+	hasNotStarted := ok && f.Kind == apply.Failed && (c.Deploy.Commit != "" || c.Deploy.Trigger == app.TriggerPush)
 	lacksValue := strings.Contains(err.Error(), "required variable") || strings.Contains(err.Error(), "env_file")
 	if c.Again != nil || c.Preview || !(hasNotStarted || lacksValue) {
 		return ""

@@ -262,7 +262,7 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 		}
 		if noDockerfile != nil && !apply.NeedsBuildpacks(dir) {
 			return nil, app.Invalid("there is nothing to deploy: add a compose.yaml, a lattice.yaml or a Dockerfile, " +
-				"or a file that buildpacks know, such as package.json")
+				"or a file that buildpacks recognize, such as package.json")
 		}
 		if c.Reset {
 			c.Progress.Warn("nothing is reset, because without a Compose file or an app file that would remove all routes and volumes: "+

@@ -105,7 +105,7 @@ func (r *Runner) withdrawFiles(l *live, name string) {
 func (r *Runner) adviseOnData(l *live) {
 	rec := l.record()
 	if rec.RestoredData {
-		l.printf("warning: the volumes stay rolled back: 'ltc volumes snapshots --project %s' lists what they had as replaced", rec.Project)
+		l.printf("warning: the volumes stay rolled back: 'ltc volume snapshots --project %s' lists what they had as replaced", rec.Project)
 	}
 
 	needsRestore := slices.ContainsFunc(rec.Apps, func(name string) bool { return mayHaveMigrated(r.appNow(name), rec) })
@@ -251,8 +251,8 @@ func chooseSnapshots(target record, laterNewestFirst []record) (chosen []record,
 	}
 
 	if len(chosen) == 0 || chosen[0].OnChangedData {
-		return nil, app.Invalid("nothing was rolled back, because the data of release %d has no snapshot, or was restored already: "+
-			"leave out --restore-data, or choose a snapshot from 'ltc volumes snapshots --project %s'", target.Number, target.Project)
+		return nil, app.Invalid("nothing was rolled back, because the data of release %d has no snapshot, or was already restored: "+
+			"leave out --restore-data, or choose a snapshot from 'ltc volume snapshots --project %s'", target.Number, target.Project)
 	}
 	return chosen, nil
 }
@@ -263,7 +263,7 @@ func (r *Runner) restoreData(ctx context.Context, l *live, p rollback, goBack fu
 	err := r.cfg.Snapshots.RestoreRelease(ctx, l.record().Deploy, all, p.target.Members, goBack)
 	switch isStored := r.confirmRestore(l); {
 	case err == nil:
-		l.printf("The data is back at the snapshot %s from before release %d. What had changed is kept as another snapshot.",
+		l.printf("The data is back at the snapshot %s from before release %d. The replaced data is kept as another snapshot.",
 			all[0].Name, p.snapshots[0].Number)
 	case isStored && ctx.Err() == nil: // an undo would let the later version migrate the data again
 		l.printf("warning: %v", err)

@@ -56,7 +56,7 @@ func (r *Runner) mayUndo(l *live, now, earlier app.App) bool {
 	return p.allows(now, earlier)
 }
 
-// checkCancel returns an ErrForbidden if undoing an admin's release takes a permission that who doesn't have.
+// checkCancel returns an ErrForbidden if undoing an admin's release requires a permission that who doesn't have.
 func (r *Runner) checkCancel(who app.Principal, l *live) error {
 	d := l.record().Deploy
 	if who.IsAdmin() || !r.userOrProject(d).IsAdmin() {
@@ -73,7 +73,7 @@ func (r *Runner) checkCancel(who app.Principal, l *live) error {
 			err = project.CheckPermissions(*p.now, p.want(*p.now))
 		}
 		if err != nil {
-			return app.Forbidden("reverting %s takes a permission that the project %s doesn't have: ask an admin to cancel release %d",
+			return app.Forbidden("reverting %s requires a permission that the project %s doesn't have: ask an admin to cancel release %d",
 				p.Name, d.Project, d.Number)
 		}
 	}

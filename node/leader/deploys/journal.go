@@ -242,7 +242,7 @@ func releaseID(ctx context.Context, project string) string {
 }
 
 func errEnded(d app.Deploy) error {
-	return app.Conflict("release %d of %s has ended: 'ltc releases show %s' says why", d.Number, d.Project, d.ID)
+	return app.Conflict("release %d of %s has ended: 'ltc release show %s' says why", d.Number, d.Project, d.ID)
 }
 
 // track calls change, through the journal if the request belongs to a release.

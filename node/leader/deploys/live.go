@@ -96,7 +96,7 @@ func (l *live) content() content {
 
 // launch numbers and stores a new release, and calls run in the background.
 func (r *Runner) launch(rec record, source *app.ReleaseSource, run func(context.Context, *live)) (*live, error) {
-	release, ok := r.open.TryAcquire(rec.User)
+	release, ok := r.open.TryAcquire(app.UserOf(rec.User))
 	if !ok {
 		return nil, api.Errorf(api.ErrTooManyRequests, "%s has %d releases that haven't ended: wait for them", rec.User, maxOpenPerUser)
 	}

@@ -275,7 +275,7 @@ func endEvent(d app.Deploy) app.Event {
 	e.Message = what + " has succeeded"
 	if d.State != app.DeploySucceeded { // the error could quote a secret
 		e.Kind = app.EventDeployFailed
-		e.Message = fmt.Sprintf("%s has ended as %s: 'ltc releases show %s' says why", what, d.State, d.ID)
+		e.Message = fmt.Sprintf("%s has ended as %s: 'ltc release show %s' says why", what, d.State, d.ID)
 	}
 	return e
 }

@@ -124,8 +124,8 @@ type Runner struct {
 
 var (
 	errCancelled   = errors.New("the deploy was cancelled")
-	errInterrupted = errors.New("the brain that ran the deploy has stopped, or no longer leads")
-	errStopping    = api.Errorf(app.ErrUnavailable, "the brain is stopping, or no longer leads: try again")
+	errInterrupted = errors.New("the brain that ran the deploy has stopped, or is no longer the leader")
+	errStopping    = api.Errorf(app.ErrUnavailable, "the brain is stopping, or is no longer the leader: try again")
 	errTooSlow     = fmt.Errorf("the deploy took more than %s", human.Age(deployTimeout))
 )
 
@@ -275,6 +275,15 @@ func (r *Runner) Run(ctx context.Context, req Request, out io.Writer) (app.Deplo
 	}
 }
 
+// Start is Run in the background. ended is closed at the end of the deploy, or of the term.
+func (r *Runner) Start(req Request) (d app.Deploy, ended <-chan struct{}, err error) {
+	d, l, err := r.start(req)
+	if err != nil {
+		return app.Deploy{}, nil, err
+	}
+	return d, l.done, nil
+}
+
 // start records a deploy, and runs it in the background.
 func (r *Runner) start(req Request) (app.Deploy, *live, error) {
 	d, err := r.describe(req)
@@ -345,14 +354,14 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 		}
 		return err == nil
 	}
-	defer time.AfterFunc(time.Second, func() { out.printf("Waiting for other deploys to end…") }).Stop()
+	defer time.AfterFunc(time.Second, func() { out.printf("Waiting for other deploys to finish…") }).Stop()
 
 	select {
 	case <-r.serving:
 	case <-ctx.Done():
 	}
 
-	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.turns.acquire(ctx, d.User)) {
+	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.turns.acquire(ctx, app.UserOf(d.User))) {
 		_, err := r.caller(d)
 		return release, err
 	}
@@ -390,7 +399,7 @@ func (r *Runner) Plan(ctx context.Context, req Request) (app.DeployPlan, error) 
 		return app.DeployPlan{}, context.Cause(ctx)
 	}
 
-	releaseUser, err := r.planners.Acquire(ctx, d.User)
+	releaseUser, err := r.planners.Acquire(ctx, app.UserOf(d.User))
 	if err != nil {
 		return app.DeployPlan{}, context.Cause(ctx)
 	}
@@ -413,7 +422,7 @@ func (r *Runner) Plan(ctx context.Context, req Request) (app.DeployPlan, error) 
 func (r *Runner) Cancel(who app.Principal, id string) error {
 	_, l, isLive := r.find(id)
 	if !isLive {
-		return api.Errorf(app.ErrConflict, "the deploy %s has ended already", id)
+		return api.Errorf(app.ErrConflict, "the deploy %s has already ended", id)
 	}
 	if err := r.checkCancel(who, l); err != nil {
 		return err

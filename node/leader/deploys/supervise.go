@@ -114,7 +114,7 @@ func (r *Runner) Report(ctx context.Context, id string, report app.ReleaseReport
 
 	d, l, isLive := r.find(id)
 	if who := app.PrincipalFromContext(ctx); !d.Trigger.IsLocal() || d.UserID != who.ID || d.User != who.Name {
-		return app.Forbidden("only the command that has begun a release reports on it: 'ltc releases cancel %s' ends it", id)
+		return app.Forbidden("only the command that began a release reports on it: 'ltc release cancel %s' ends it", id)
 	}
 
 	if isLive {
@@ -285,7 +285,7 @@ func (r *Runner) limitToImage(e *entry) {
 }
 
 func errBusy(project string) error {
-	return app.Conflict("a release of %s is running: wait for it with 'ltc releases show --project %[1]s', or cancel it", project)
+	return app.Conflict("a release of %s is running: wait for it with 'ltc release show --project %[1]s', or cancel it", project)
 }
 
 // revoke makes a failure of a release whose app keeps crashing, undoes it, and waits for the former versions. The error is
@@ -305,7 +305,7 @@ func (r *Runner) revoke(id, crashed string, why error) error {
 		return later.Number > rec.Number && isInForce && sharesApp
 	}
 	if rec.State != app.DeploySucceeded || slices.ContainsFunc(r.recordsOf(rec.Project), buildsOnIt) {
-		return app.Conflict("release %d of %s is no longer in force", rec.Number, rec.Project)
+		return app.Conflict("release %d of %s is no longer in effect", rec.Number, rec.Project)
 	}
 
 	rec.State = app.DeployRunning

@@ -74,7 +74,7 @@ func (r *Runner) removeNewApp(ctx context.Context, l *live, name string, apps jo
 		l.printf("warning: %s can't be removed: %v", name, err)
 		return
 	}
-	l.printf("%s was removed again.", name)
+	l.printf("%s was removed, because the deploy didn't succeed.", name)
 }
 
 // isNeededBy reports whether a secret, a tag or a drain has to stay as the release has left it, because these apps do.
@@ -116,9 +116,9 @@ func (r *Runner) undoEntry(ctx context.Context, l *live, e entry) {
 	case err != nil:
 		l.printf("warning: %s can't be reverted: %v", e.subject, err)
 	case e.Before == state{}:
-		l.printf("The %s %s was removed again.", e.Type, e.Name)
+		l.printf("The %s %s was removed, because the deploy didn't succeed.", e.Type, e.Name)
 	default:
-		l.printf("The %s %s has its former value again.", e.Type, e.Name)
+		l.printf("The %s %s was restored to its previous value.", e.Type, e.Name)
 	}
 }
 
@@ -184,7 +184,7 @@ func (r *Runner) undoApp(ctx context.Context, l *live, p reversal) (err error) {
 	switch {
 	case err != nil:
 	case p.recreate:
-		l.printf("%s was created again.", p.Name)
+		l.printf("%s was recreated.", p.Name)
 	case p.rollBack:
 		l.printf("%s goes back to revision %d.", p.Name, p.Before.App.Revision)
 	case p.kept != "" && !isExpected:

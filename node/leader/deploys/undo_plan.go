@@ -63,7 +63,7 @@ func planReversal(e entry, now *app.App, isLocal bool) reversal {
 	case now.Spec.Equal(before.Spec), written.Spec.Equal(before.Spec): // the scheduler has rolled it back, or only settings have changed
 		p.settings = true
 	case !now.Spec.Equal(written.Spec):
-		p.kept = "somebody else has changed it meanwhile"
+		p.kept = "somebody else changed it in the meantime"
 	case !e.Before.Running && !wasResting: // such as a migration, which must not run again
 		p.kept = "its former version wasn't running"
 	case e.Before.Failing && isLocal: // the user is repairing it

@@ -75,18 +75,18 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 	case err != nil:
 		return app.HeldForPerson + err.Error()
 	case isIdle(s): // nothing would check the update
-		return "it waits until the app runs"
+		return "it is waiting until the app is running"
 	case a.GuardsData():
-		return "it waits for the decision about the data that a failed update has changed"
+		return "it is waiting for a decision about the data that a failed update changed"
 	case !window.IsOpen(now):
-		return "it waits for the window " + f.Window
+		return "it is waiting for the window " + f.Window
 	case a.Unproven && now.Sub(a.CreatedAt) < firstStartLimit && slices.ContainsFunc(s.Instances, starting):
 		// A database that is stopped during initialization may never start again.
-		return "it waits until the app has started"
+		return "it is waiting until the app has started"
 	case deploying: // which would fail because the app has changed
-		return "it waits for a deploy to end"
+		return "it is waiting for a deploy to finish"
 	case isRollingOut(*a), a.Compose && slices.ContainsFunc(others, func(o app.App) bool { return o.Compose && isRollingOut(o) }):
-		return "it waits for another update to end" // a service could fail only because its database is being replaced
+		return "it is waiting for another update to finish" // a service could fail only because its database is being replaced
 	}
 
 	return ""

@@ -18,8 +18,8 @@ func TestHold(t *testing.T) {
 		{"", func(*app.Status, *app.Follow, *app.App) {}},
 		{"", func(_ *app.Status, f *app.Follow, _ *app.App) { f.Window = "11:00-13:00" }},
 		{"window", func(_ *app.Status, f *app.Follow, _ *app.App) { f.Window = "Sat 11:00-13:00" }},
-		{"until the app runs", func(s *app.Status, _ *app.Follow, _ *app.App) { s.App.Stopped = true }},
-		{"until the app runs", func(s *app.Status, _ *app.Follow, _ *app.App) { s.Instances[0].State = app.Completed }},
+		{"until the app is running", func(s *app.Status, _ *app.Follow, _ *app.App) { s.App.Stopped = true }},
+		{"until the app is running", func(s *app.Status, _ *app.Follow, _ *app.App) { s.Instances[0].State = app.Completed }},
 		{"", func(s *app.Status, _ *app.Follow, _ *app.App) { s.Instances[0].State = app.Crashed }},
 		{"has started", func(s *app.Status, _ *app.Follow, _ *app.App) {
 			s.App.Unproven = true

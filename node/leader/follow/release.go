@@ -34,10 +34,10 @@ func (p *project) withCompanions(ctx context.Context, u update, available app.Im
 		theirs, err := p.examine(ctx, s.App, f, &status, available.At)
 		switch {
 		case err != nil:
-			return nil, "it waits for " + other.Name + ", which has the same image and can't be updated"
+			return nil, "it is waiting for " + other.Name + ", which has the same image and can't be updated"
 		case status.Available.Image != available.Image || status.Available.Digest != available.Digest:
 		case theirs == nil:
-			return nil, "it waits for " + other.Name + ", which has the same image: " + status.Held
+			return nil, "it is waiting for " + other.Name + ", which has the same image: " + status.Held
 		default:
 			all = append(all, *theirs)
 		}
@@ -149,7 +149,7 @@ func (p *project) await(ctx context.Context, u update) error {
 		case a.Rollout != nil && a.Rollout.State == app.RolloutFailed:
 			return fmt.Errorf("the update of %s has failed: %s", a.Name, a.Rollout.Reason)
 		case a.Digest != u.spec.Digest:
-			return errors.New(a.Name + " has been given another image meanwhile")
+			return errors.New(a.Name + " was given another image in the meantime")
 		case !isRollingOut(a):
 			return nil
 		}

@@ -267,7 +267,7 @@ func (h *History) catchUp(ctx context.Context) {
 		fetching.Go(func() {
 			u, err := h.fetch(ctx, b, time.Time{})
 			if err != nil {
-				h.cfg.Log.Debug("going on without the charts of a brain", "brain", b.Name, "err", err)
+				h.cfg.Log.Debug("continuing without the charts of a brain", "brain", b.Name, "err", err)
 				return
 			}
 			u.Final = false

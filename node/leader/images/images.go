@@ -219,7 +219,7 @@ func (im *Images) CheckAllowed(image string) error {
 	for _, f := range im.sched.Features() {
 		if f.Name == need && !f.Enabled {
 			return app.Invalid("image %s is from another registry, but the feature %s is disabled: use a bundled image or "+
-				"one that was pushed to the cluster (see 'ltc images'), or ask an administrator to run 'ltc feature enable %s'",
+				"one that was pushed to the cluster (see 'ltc images'), or ask an administrator to run 'ltc cluster feature enable %s'",
 				image, need, need)
 		}
 	}

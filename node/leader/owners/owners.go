@@ -63,6 +63,13 @@ func (k *Keeper) Affected(name string, after app.Account) []app.Work {
 		if w.Owner.Name == name && w.IsCoveredBy(before) && !w.IsCoveredBy(after) {
 			affected = append(affected, w)
 		}
+		if w.Owner.Name != name && app.UserOf(w.Owner.Name) == name && w.IsCoveredBy(k.Account(w.Owner.Name)) {
+			ofUser := w // a named token's work needs the rights of the token's user, too
+			ofUser.Owner.ID, ofUser.Owner.Name = before.ID, name
+			if !ofUser.IsCoveredBy(after) {
+				affected = append(affected, w)
+			}
+		}
 		if w.MayBeLeftBy(before, after) {
 			w.Outcome = app.OutcomeStays
 			affected = append(affected, w)
@@ -71,8 +78,8 @@ func (k *Keeper) Affected(name string, after app.Account) []app.Work {
 	return affected
 }
 
-// Change calls change, which adds, changes or removes a user, and then releases the work that the user's rights no
-// longer cover. The user changes first, so that a crash in between leaves nothing that Sweep doesn't find.
+// Change calls change, which adds, changes or removes a user or one of their tokens, and then releases the work that
+// their rights no longer cover. The user changes first, so that a crash in between leaves nothing that Sweep doesn't find.
 func (k *Keeper) Change(ctx context.Context, name string, change func() error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -80,7 +87,7 @@ func (k *Keeper) Change(ctx context.Context, name string, change func() error) e
 	if err := change(); err != nil {
 		return err
 	}
-	if err := k.release(ctx, func(w app.Work) bool { return w.Owner.Name == name }); err != nil {
+	if err := k.release(ctx, func(w app.Work) bool { return app.UserOf(w.Owner.Name) == name }); err != nil {
 		return fmt.Errorf("the user %s was changed, but Lattice has yet to end some of their work, and tries again every minute: %w", name, err)
 	}
 	return nil
@@ -123,7 +130,7 @@ func (k *Keeper) release(ctx context.Context, selected func(app.Work) bool) erro
 
 		result := "has ended"
 		if w.Outcome == app.OutcomeStays {
-			result = "has passed to its project"
+			result = "now belongs to its project"
 		}
 		k.Emit(app.Event{
 			Kind: app.EventAudit + ".released", Index: app.NoIndex, Actor: app.ActorFromContext(ctx),

@@ -9,6 +9,7 @@ package push
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -68,9 +69,34 @@ type call struct {
 // Serve serves a push or a fetch. If ctx ends during a deploy, the deploy is cancelled. The error is for the user. A
 // push that is refused through Git's protocol, such as for a failed deploy, returns nil.
 func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
-	t, err := parseTarget(session.Repository)
+	c, err := s.newCall(session)
+	if errors.Is(err, app.ErrForbidden) {
+		return fmt.Errorf("%w\nTo deploy to one of your projects, end the remote's URL with /PROJECT or /PROJECT/NAME", err)
+	}
 	if err != nil {
 		return err
+	}
+	if err := git.Installed(); err != nil {
+		return err
+	}
+
+	release, err := s.perUser.Acquire(ctx, app.UserOf(c.User))
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	if c.Push {
+		return s.push(ctx, c)
+	}
+	return s.fetch(ctx, c)
+}
+
+// newCall returns an ErrForbidden unless the user may deploy to one of the target's projects.
+func (s *Server) newCall(session sshd.GitSession) (call, error) {
+	t, err := parseTarget(session.Repository)
+	if err != nil {
+		return call{}, err
 	}
 
 	c := call{GitSession: session, target: t}
@@ -82,22 +108,21 @@ func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
 		}
 	}
 	if len(c.allowed) == 0 {
-		return fmt.Errorf("%w\nTo deploy to one of your projects, end the remote's URL with /PROJECT or /PROJECT/NAME", err)
+		return call{}, err
 	}
-	if err := git.Installed(); err != nil {
-		return err
+	return c, nil
+}
+
+// request returns a deploy without its files. lastProject is where the target is deployed, if it is.
+func (s *Server) request(c call, lastProject string, compose bool) deploys.Request {
+	for _, project := range c.allowed {
+		if lastProject == "" && s.cfg.HasApps(project, c.name) { // from ltc, or from a deploy that is no longer listed
+			lastProject = project
+		}
 	}
 
-	release, err := s.perUser.Acquire(ctx, c.User)
-	if err != nil {
-		return err
-	}
-	defer release()
-
-	if c.Push {
-		return s.push(ctx, c)
-	}
-	return s.fetch(ctx, c)
+	project := c.chooseProject(c.allowed, lastProject, compose, s.cfg.IsProject(c.name))
+	return deploys.Request{Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true, Repository: c.target.String()}
 }
 
 // fetch serves 'git fetch', 'git clone' and 'git ls-remote'.
@@ -192,23 +217,15 @@ func (s *Server) deploy(ctx context.Context, c call, incoming incomingPush, hash
 		return err
 	}
 
-	for _, project := range c.allowed {
-		if lastProject == "" && s.cfg.HasApps(project, c.name) { // from ltc, or from a deploy that is no longer listed
-			lastProject = project
-		}
-	}
-
-	project := c.chooseProject(c.allowed, lastProject, deploys.IsCompose(strings.Split(string(files), "\x00")), s.cfg.IsProject(c.name))
 	for _, warning := range commit.Warnings {
 		fmt.Fprintln(out, "Warning:", warning)
 	}
 
-	request := deploys.Request{
-		Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true, Reset: incoming.reset,
-		Repository: c.target.String(), Commit: hash, Subject: commit.Subject,
-		Tar: func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) },
-	}
-	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), project, c.name)))
+	request := s.request(c, lastProject, deploys.IsCompose(strings.Split(string(files), "\x00")))
+	request.Reset = incoming.reset
+	request.Commit, request.Subject = hash, commit.Subject
+	request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) }
+	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), request.Project, c.name)))
 
 	ended := make(chan error, 1)
 	go func() { // ends with the term at the latest

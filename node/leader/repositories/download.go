@@ -77,7 +77,7 @@ func explain(r record, err error) error {
 
 // download fetches the newest commit of the branch. Unless it fails, the caller must call remove.
 func (s *Set) download(ctx context.Context, r record, sec secrets) (_ *download, err error) {
-	release, err := s.downloads.Acquire(ctx, r.User)
+	release, err := s.downloads.Acquire(ctx, app.UserOf(r.User))
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func (had secrets) keep(want app.Repository) (sec secrets, err error) {
 			return given
 		}
 		if !isStored {
-			err = app.Invalid("give %s again: it's only kept for the same URL, and for the user who has set it or an admin", what)
+			err = app.Invalid("give %s again: it's only kept for the same URL, and for the user who set it or an admin", what)
 		}
 		return stored
 	}

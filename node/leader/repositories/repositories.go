@@ -157,7 +157,7 @@ func (s *Set) status(r record) app.RepositoryStatus {
 		st.Problem = f.seen.problem
 		st.ProblemSince = f.seen.problemSince
 		if st.Problem == "" && !f.seen.retryAt.IsZero() { // without the deploy's error, which could quote a secret
-			st.Problem = fmt.Sprintf("the deploy of the commit %s has failed, and will be tried again: 'ltc releases show %s' says why",
+			st.Problem = fmt.Sprintf("the deploy of the commit %s has failed, and will be tried again: 'ltc release show %s' says why",
 				app.ShortCommit(r.Commit), st.Deploy)
 		}
 	}
@@ -376,7 +376,7 @@ func (s *Set) Sync(ctx context.Context, who app.Principal, project string, o app
 }
 
 // errReplaced means that a repository was changed or removed while something was done for it.
-var errReplaced = app.Conflict("the repository was changed meanwhile: try again")
+var errReplaced = app.Conflict("the repository was changed in the meantime: try again")
 
 // update changes the stored record, if it still has the version of r.
 func (s *Set) update(r record, change func(*record)) error {

@@ -51,8 +51,8 @@ func (k *Keeper) BeginRelease(
 // snapshotFailure returns the error of a release whose snapshots have failed, with the ways to go on.
 func snapshotFailure(project string, err error) error {
 	return fmt.Errorf("nothing was deployed, because the snapshot before the release has failed: %w; "+
-		"if the disk is full, make room with 'ltc volumes snapshots remove VOLUME SNAPSHOT' ('ltc volumes snapshots --project %s' "+
-		"lists them) or, as an admin, 'ltc images prune --unused 0s --build-cache', and deploy again; "+
+		"if the disk is full, make room with 'ltc volume snapshots remove VOLUME SNAPSHOT' ('ltc volume snapshots --project %s' "+
+		"lists them) or, as an admin, 'ltc image prune --unused 0s --build-cache', and deploy again; "+
 		"'ltc update APP --image IMAGE' changes one app without snapshots of its dependencies", err, project)
 }
 

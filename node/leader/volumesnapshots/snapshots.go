@@ -164,7 +164,7 @@ func (k *Keeper) notAnImage(v app.StoredVolume) error {
 		}
 	}
 
-	return app.Invalid("volume %s is a plain directory, which has no snapshots: 'ltc volumes set %s --snapshots on' converts it, "+
+	return app.Invalid("volume %s is a plain directory, which has no snapshots: 'ltc volume set %s --snapshots on' converts it, "+
 		"with a short pause", v.VolumeKey, v.VolumeKey)
 }
 
@@ -172,7 +172,7 @@ func (k *Keeper) notAnImage(v app.StoredVolume) error {
 func (k *Keeper) checkLimit(group []app.StoredVolume, kind app.SnapshotKind) error {
 	for _, v := range k.volumes.WithSnapshots() {
 		if its := ofKind(v.Snapshots, kind); len(its) >= app.MaxSnapshots && slices.Contains(idsOf(group), v.ID) {
-			return app.Invalid("volume %s has %d %s snapshots, which is the limit: 'ltc volumes snapshots remove %s %s' deletes the oldest",
+			return app.Invalid("volume %s has %d %s snapshots, which is the limit: 'ltc volume snapshots remove %s %s' deletes the oldest",
 				v.VolumeKey, len(its), kind, v.VolumeKey, its[0].Name)
 		}
 	}
@@ -329,7 +329,7 @@ func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string,
 		found := k.volumes.ReportedSnapshot(v.ID, name)
 		if _, ok := found[v.Cell]; !ok && len(found) > 0 {
 			return app.SnapshotSet{}, app.Invalid("the snapshot %s isn't on cell %s, which has volume %s now: "+
-				"'ltc volumes rollback %s %s --as NEW' opens it as a new volume", name, v.Cell, v.VolumeKey, v.VolumeKey, name)
+				"'ltc volume rollback %s %s --as NEW' opens it as a new volume", name, v.Cell, v.VolumeKey, v.VolumeKey, name)
 		} else if !ok {
 			return app.SnapshotSet{}, notFound(v, name)
 		}
@@ -437,7 +437,7 @@ func (k *Keeper) emitEach(ctx context.Context, kind string, group []app.StoredVo
 }
 
 func notFound(v app.StoredVolume, name string) error {
-	return fmt.Errorf("snapshot %.80q of volume %s %w: 'ltc volumes snapshots %s' lists them", name, v.VolumeKey, app.ErrNotFound, v.VolumeKey)
+	return fmt.Errorf("snapshot %.80q of volume %s %w: 'ltc volume snapshots %s' lists them", name, v.VolumeKey, app.ErrNotFound, v.VolumeKey)
 }
 
 func onCell(v app.StoredVolume, cell string) app.StoredVolume {

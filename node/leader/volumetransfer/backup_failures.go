@@ -16,11 +16,11 @@ func (s *source) problem(since time.Time) app.Problem {
 	p := app.Problem{
 		What: "can't back up " + s.Source(), Error: app.VolumeBackupPlan{}.WithResult(s.err, since).Error, Since: since,
 		Apps: s.apps, Project: s.Project, Rule: app.AlertBackup, Advice: "tries again now",
-		Command: "volumes backup " + app.BackupScope{Project: s.Project, Cluster: s.State}.Flag(),
+		Command: "volume backup " + app.BackupScope{Project: s.Project, Cluster: s.State}.Flag(),
 	}
 	if s.volumeID != "" {
 		p.What = "can't back up the volume " + s.Source()
-		p.Command = "volumes backup " + s.Source()
+		p.Command = "volume backup " + s.Source()
 	}
 	return p
 }

@@ -54,7 +54,7 @@ func (b *Backups) watchLocation(ctx context.Context) {
 func (b *Backups) missingRepositories() []app.Problem {
 	p := app.Problem{
 		What: "can't find the earlier backups", Rule: app.AlertBackup,
-		Command: "volumes backups check --cluster", Advice: "looks for them again, and reads them back",
+		Command: "volume backups check --cluster", Advice: "looks for them again, and reads them back",
 	}
 
 	var names []string
@@ -72,6 +72,6 @@ func (b *Backups) missingRepositories() []app.Problem {
 	}
 
 	p.Error = fmt.Sprintf("%s no longer has the backups of %s, so no new ones are made: mount its disk, or if they are gone for good, "+
-		"run 'ltc volumes backups location --start-over'", b.repos.Location(), strings.Join(names, ", "))
+		"run 'ltc volume backups location --start-over'", b.repos.Location(), strings.Join(names, ", "))
 	return []app.Problem{p}
 }

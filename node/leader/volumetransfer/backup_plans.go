@@ -94,7 +94,7 @@ func (b *Backups) PlanProblems() (all []app.Problem) {
 			all = append(all, app.Problem{
 				What: "can't back up " + p.BackupScope.String(), Error: p.Error, Since: p.FailingSince, Project: p.Project,
 				Rule:    app.AlertBackup,
-				Command: "volumes backup " + p.Flag(), Advice: "tries again now",
+				Command: "volume backup " + p.Flag(), Advice: "tries again now",
 			})
 		}
 	}
@@ -109,11 +109,11 @@ func (b *Backups) Problems() []app.Problem {
 		if r.Error != "" {
 			p := app.Problem{
 				What: "can't verify or prune the backups of " + repositoryName(r.Project), Error: r.Error, Since: r.FailingSince,
-				Project: r.Project, Command: "volumes backups check --project " + r.Project, Advice: "reads them all again",
+				Project: r.Project, Command: "volume backups check --project " + r.Project, Advice: "reads them all again",
 				Rule: app.AlertBackup,
 			}
 			if r.Project == "" {
-				p.Command = "volumes backups check --cluster"
+				p.Command = "volume backups check --cluster"
 			}
 			all = append(all, p)
 		}
@@ -122,7 +122,7 @@ func (b *Backups) Problems() []app.Problem {
 	for _, name := range b.plans.Damaged() {
 		all = append(all, app.Problem{
 			What: "can't make the planned backups of " + name, Error: "their plan is damaged", Since: b.opened,
-			Command: "volumes backup " + name + " --every @daily", Advice: "replaces it", Rule: app.AlertBackup,
+			Command: "volume backup " + name + " --every @daily", Advice: "replaces it", Rule: app.AlertBackup,
 		})
 	}
 
@@ -130,7 +130,7 @@ func (b *Backups) Problems() []app.Problem {
 		all = append(all, app.Problem{
 			What: "can't tell whether you have the passphrase of the backups", Since: began, Rule: app.AlertBackup,
 			Error:   "a change was interrupted, so either the old or the new one is in use: keep both for now",
-			Command: "volumes backups passphrase --change --passphrase-file FILE", Advice: "finishes the change, with the new one in FILE",
+			Command: "volume backups passphrase --change --passphrase-file FILE", Advice: "finishes the change, with the new one in FILE",
 		})
 	}
 
@@ -138,7 +138,7 @@ func (b *Backups) Problems() []app.Problem {
 		all = append(all, app.Problem{
 			What: "can't encrypt planned backups", Since: b.opened,
 			Error:   "there is no passphrase yet, so they are whole archives, and pause apps until they are written",
-			Command: "volumes backups passphrase", Advice: "sets one",
+			Command: "volume backups passphrase", Advice: "sets one",
 		})
 	}
 	return all

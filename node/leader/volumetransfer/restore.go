@@ -20,6 +20,13 @@ import (
 // the existing volumes, which are kept unless req says otherwise. The result is the last line of the progress.
 func (b *Backups) Restore(
 	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, progress func(app.VolumeProgress),
+) (app.VolumeProgress, error) {
+	return b.restore(ctx, backups, req, func(backup app.VolumeBackup, v app.StoredVolume) error { return b.receive(ctx, backup, v, progress) })
+}
+
+// restore is Restore with the function that makes each volume on its cell.
+func (b *Backups) restore(
+	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, receive func(app.VolumeBackup, app.StoredVolume) error,
 ) (result app.VolumeProgress, err error) {
 	var all []volumes.Restored
 	var replaced []string
@@ -56,7 +63,7 @@ func (b *Backups) Restore(
 	}()
 
 	for i, v := range all {
-		if err := b.receive(ctx, backups[i], v.StoredVolume, progress); err != nil {
+		if err := receive(backups[i], v.StoredVolume); err != nil {
 			return result, b.adviseOnRoom(v, err)
 		}
 		received++
@@ -97,7 +104,7 @@ func (b *Backups) discard(ctx context.Context, received []volumes.Restored) (lef
 
 		for b.vc.volumes.RemoveVolume(ctx, v.ID) != nil {
 			if !backoff.Sleep(ctx, 250*time.Millisecond) {
-				left = errors.Join(left, fmt.Errorf("what was restored of %s is left on cell %s as a spare: 'ltc volumes remove %s' deletes it",
+				left = errors.Join(left, fmt.Errorf("what was restored of %s is left on cell %s as a spare: 'ltc volume remove %s' deletes it",
 					v.VolumeKey, v.Cell, v.ID))
 				break
 			}
@@ -138,7 +145,7 @@ func (b *Backups) checkRoom(ctx context.Context, backups []app.VolumeBackup, all
 func (b *Backups) adviseOnRoom(v volumes.Restored, err error) error {
 	if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
 		return fmt.Errorf("%w; as a last resort, and only if 'ltc volumes' shows that the current data is large enough to make "+
-			"that room, delete it for good: stop its apps, run 'ltc volumes remove %s', and restore again", err, v.VolumeKey)
+			"that room, delete it for good: stop its apps, run 'ltc volume remove %s', and restore again", err, v.VolumeKey)
 	}
 	return err
 }
@@ -184,13 +191,13 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 	case backup.Problem != "":
 		return v, app.Invalid("%s can't be restored: %s", backup.Name, backup.Problem)
 	case backup.State:
-		return v, app.Invalid("%s has the cluster's state: restore it on a brain's machine, as 'lattice restore --help' says", backup.Name)
+		return v, app.Invalid("%s has the cluster's state: restore it on a brain's machine, as 'lattice brain restore --help' says", backup.Name)
 	case req.Volume != "":
 		if v.VolumeKey, err = app.ParseVolumeKey(req.Volume); err != nil {
 			return v, err
 		}
 	case backup.Directory != "":
-		return v, app.Invalid("%s is of a mounted directory, which Lattice doesn't overwrite: make a volume of it with --as, or use restic",
+		return v, app.Invalid("%s backs up a mounted directory, which Lattice doesn't overwrite: make a volume of it with --as, or use restic",
 			backup.Name)
 	}
 

@@ -62,17 +62,17 @@ func whyNoLeader(self string, all []app.Brain) string {
 
 	switch leader := Leader(all); {
 	case leader.Name == self:
-		return fmt.Sprintf("the brain %s is just beginning or ending its term as the leader: try again, and if this goes on, read its log", self)
+		return fmt.Sprintf("the brain %s is just beginning or ending its term as the leader: try again, and if this persists, read its log", self)
 	case leader.Name != "":
 		return fmt.Sprintf("the brain %s can't reach the leader, %s, at %s: check that it is running and that no firewall blocks this port",
 			self, leader.Name, leader.API)
 	case 2*len(missing) < voters || len(missing) == 0:
-		return "the brains have no leader yet, so nothing can be changed, but apps keep running: try again, and if this goes on, " +
+		return "the brains have no leader yet, so nothing can be changed, but apps keep running: try again, and if this persists, " +
 			"read the log of " + self
 	}
 
 	return fmt.Sprintf("the brains have no majority, because %s can't reach %s, so nothing can be changed, but apps keep running: "+
-		"start or reconnect the missing machines, or if they are lost for good, run `sudo lattice recover` on %[1]s",
+		"start or reconnect the missing machines, or if they are lost for good, run `sudo lattice brain recover` on %[1]s",
 		self, strings.Join(missing, " and "))
 }
 

@@ -48,7 +48,7 @@ func readMemberFile(dir string) (f memberFile, err error) {
 }
 
 func rejoinAdvice(dir string) string {
-	return fmt.Sprintf("if the other brains work, remove this one with `ltc brains remove NAME`, run `mv %s %s.old` and join again", dir, dir)
+	return fmt.Sprintf("if the other brains work, remove this one with `ltc brain remove NAME`, run `mv %s %s.old` and join again", dir, dir)
 }
 
 func (f memberFile) write(dir string) error {

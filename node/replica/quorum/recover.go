@@ -56,7 +56,7 @@ func PrepareRestore(ctx context.Context, dir string, backup *store.Store) error 
 	for _, e := range working {
 		if CheckPort(e.API) == nil {
 			return app.Invalid("the cluster has a leader, %s, and a restore would split it in two: if only this brain has lost its data, "+
-				"run `ltc brains remove %s` and let it join again; otherwise stop Lattice on all brains first", working[0].Name, e.Name)
+				"run `ltc brain remove %s` and let it join again; otherwise stop Lattice on all brains first", working[0].Name, e.Name)
 		}
 	}
 
@@ -156,7 +156,7 @@ func newestCopy(ctx context.Context, dir, id string, unpack etcd.Unpack) (newest
 	}
 
 	return newest, errors.Join(err, app.Invalid("this brain has no complete copy of the state: "+
-		"recover another brain, or restore a backup with `lattice restore --force FILE`"))
+		"recover another brain, or restore a backup with `lattice brain restore --force FILE`"))
 }
 
 func writeStore(path string, values map[string][]byte, prepare func(*store.Store) error) error {

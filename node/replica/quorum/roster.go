@@ -160,7 +160,7 @@ func checkNewBrain(self string, e api.BrainEntry, wanted []api.BrainEntry, peers
 	others := slices.DeleteFunc(slices.Clone(wanted), func(o api.BrainEntry) bool { return o.Name == e.Name })
 	for _, o := range others {
 		if o.API == e.API || o.Peer == e.Peer {
-			return app.Invalid("the brain %s has the same address: if it no longer exists, run `ltc brains remove %s` first", o.Name, o.Name)
+			return app.Invalid("the brain %s has the same address: if it no longer exists, run `ltc brain remove %s` first", o.Name, o.Name)
 		}
 	}
 
@@ -168,13 +168,13 @@ func checkNewBrain(self string, e api.BrainEntry, wanted []api.BrainEntry, peers
 	stuck := filter(learners, func(p etcd.Peer) bool { return !usable(p) && p.Name != e.Name })
 	switch started := peerOf(peers, e.Name).Started; {
 	case e.Name == self, len(others) < len(wanted) && (started || entryOf(wanted, e.Name).API != e.API):
-		return api.Errorf(app.ErrExists, "there is already a brain %s: choose another --cell-id, or run `ltc brains remove %[1]s` first", e.Name)
+		return api.Errorf(app.ErrExists, "there is already a brain %s: choose another --cell-id, or run `ltc brain remove %[1]s` first", e.Name)
 	case started:
 		return fmt.Errorf("the name %s is %w until the brain that had it is removed, which has begun", e.Name, app.ErrUnavailable)
 	case len(others) >= maxBrains:
 		return app.Invalid("a cluster can have at most %d brains: let this machine join as a cell", maxBrains)
 	case len(stuck) >= maxLearners:
-		return app.Invalid("the brains %s and %s haven't caught up: wait for them, or remove one with `ltc brains remove NAME`",
+		return app.Invalid("the brains %s and %s haven't caught up: wait for them, or remove one with `ltc brain remove NAME`",
 			stuck[0].Name, stuck[1].Name)
 	}
 
@@ -332,7 +332,7 @@ func (r *Roster) Damaged() error {
 	for _, p := range r.peers() {
 		if !slices.ContainsFunc(records, func(rec record) bool { return rec.Name == p.Name }) {
 			return fmt.Errorf("the record of the brain %s can't be read, so no brains can be added: "+
-				"run `ltc brains remove %[1]s`, and let it join again", p.Name)
+				"run `ltc brain remove %[1]s`, and let it join again", p.Name)
 		}
 	}
 	return nil

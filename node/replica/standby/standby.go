@@ -154,7 +154,7 @@ func (c *Copier) catchUp(ctx context.Context, path string, drains *drain.Set) {
 	for _, b := range c.others() {
 		all.Go(func() {
 			if err := c.fetch(ctx, b, path, false, advance); err != nil && ctx.Err() == nil {
-				c.Log.Info("going on without the latest logs and events of a brain", "brain", b.Name, "err", err)
+				c.Log.Info("continuing without the latest logs and events of a brain", "brain", b.Name, "err", err)
 			}
 		})
 	}

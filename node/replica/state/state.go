@@ -25,7 +25,7 @@ func Prepare(store table.Store, dir string) error {
 	public := filepath.Join(dir, caFile)
 	if _, err := os.Stat(public); err == nil {
 		if _, err := auth.ReadCA(store); errors.Is(err, app.ErrNotFound) {
-			return fmt.Errorf("the key of the CA in %s is lost: restore a backup with `lattice restore --force FILE`, "+
+			return fmt.Errorf("the key of the CA in %s is lost: restore a backup with `lattice brain restore --force FILE`, "+
 				"or run %s to get a new CA, and give all cells and clients new tokens", public, salvage.MoveCommand(public))
 		}
 	}

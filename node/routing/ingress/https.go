@@ -31,13 +31,64 @@ func (in *Ingress) openCertificates(dir string, own func(name string) (*tls.Cert
 		cfg.Files = append(cfg.Files, certs.KeyPair(file))
 	}
 
-	if in.cfg.ACMEURL != "" {
-		var err error
-		if cfg.ACME, err = in.acmeConfig(filepath.Join(dir, certs.ACMEDir)); err != nil {
-			in.leaveOut(fmt.Errorf("no certificates from %s: %w", in.cfg.ACMEURL, err))
-		}
-	}
 	in.https.certs = certs.New(cfg)
+	in.https.acmeDir = filepath.Join(dir, certs.ACMEDir)
+
+	settings, err := CertificateSettings(in.cfg)
+	if err != nil {
+		in.leaveOut(err)
+		return
+	}
+	in.SetCertificateSettings(settings)
+}
+
+// CertificateSettings returns the ACME settings of a router. It fails if the file with the CAs can't be used.
+func CertificateSettings(c config.RouterConfig) (wire.CertificateSettings, error) {
+	s := wire.CertificateSettings{ACMEURL: c.ACMEURL, ACMEEmail: c.ACMEEmail, DNSChallenge: c.ACMEDNS != ""}
+	if c.ACMEURL == "" || c.ACMERoots == "" {
+		return s, nil
+	}
+
+	var err error
+	if s.ACMERoots, err = certs.ReadRoots(c.ACMERoots); err != nil {
+		return s, fmt.Errorf("no certificates from %s: read the CAs for the ACME directory: %w", c.ACMEURL, err)
+	}
+	return s, nil
+}
+
+// HasOwnACME reports whether the router was started with ACME settings.
+func (in *Ingress) HasOwnACME() bool { return in.cfg.ACMEURL != "" }
+
+// SetCertificateSettings changes where an open router gets its certificates. Calls must not overlap.
+func (in *Ingress) SetCertificateSettings(s wire.CertificateSettings) {
+	if old := in.https.settings.Swap(&s); in.https.certs == nil || (old != nil && *old == s) {
+		return
+	}
+	in.https.certs.SetACME(in.acmeConfig(s))
+}
+
+// SetDashboardHost names the host that gets a certificate from ACME although it has no route.
+func (in *Ingress) SetDashboardHost(host string) { in.dashboardHost.Store(host) }
+
+// TrustedCertificate returns the certificate for a connection from the user's files or from ACME, or nil.
+func (in *Ingress) TrustedCertificate(hello *tls.ClientHelloInfo) *tls.Certificate {
+	if in.https.certs == nil {
+		return nil
+	}
+	return in.https.certs.Trusted(hello)
+}
+
+// Certificate returns the state of the certificate for a host.
+func (in *Ingress) Certificate(host string) app.HostCertificate {
+	if in.https.certs == nil {
+		return app.HostCertificate{Source: app.CertificateNoHTTPS}
+	}
+
+	state := in.https.certs.Describe(host)
+	if state.Source == app.CertificateNone && strings.HasSuffix("."+host, "."+in.clusterDomain()) {
+		state.Source = app.CertificateOwn
+	}
+	return state
 }
 
 // Problems returns the connection limits that clients have run into, the hosts for which the ACME CA issues no certificate,
@@ -57,7 +108,7 @@ func (in *Ingress) Problems() []app.Problem {
 			What: "can't get a certificate for " + f.Host, Error: f.Error, Since: f.Since, Rule: app.AlertCertificate,
 			Advice: "make sure that the host resolves to this router, and that the CA can reach port 80 or 443; then visit it again",
 		}
-		if in.cfg.ACMEDNS != "" {
+		if s := in.https.settings.Load(); s != nil && s.DNSChallenge {
 			p.Advice = "check the options --acme-dns, --acme-dns-credentials and --acme-dns-resolver of the brains; then visit the host again"
 		}
 
@@ -85,18 +136,20 @@ func (in *Ingress) Problems() []app.Problem {
 	return all[:min(len(all), app.MaxProblems)]
 }
 
-// acmeConfig returns the configuration for ACME.
-func (in *Ingress) acmeConfig(dir string) (*certs.ACME, error) {
+// acmeConfig returns the configuration for ACME, or nil if that is off.
+func (in *Ingress) acmeConfig(s wire.CertificateSettings) *certs.ACME {
+	if s.ACMEURL == "" {
+		return nil
+	}
+
 	var roots *x509.CertPool
-	if file := in.cfg.ACMERoots; file != "" {
-		var err error
-		if roots, err = certs.ReadRoots(file); err != nil {
-			return nil, fmt.Errorf("read the CAs for the ACME directory: %w", err)
-		}
+	if s.ACMERoots != "" {
+		roots = x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(s.ACMERoots))
 	}
 
 	acme := &certs.ACME{
-		URL: in.cfg.ACMEURL, Email: in.cfg.ACMEEmail, Roots: roots, Dir: dir,
+		URL: s.ACMEURL, Email: s.ACMEEmail, Roots: roots, Dir: in.https.acmeDir,
 		Exchange: func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
 			return in.ACMEExchange(ctx, r)
 		},
@@ -104,10 +157,10 @@ func (in *Ingress) acmeConfig(dir string) (*certs.ACME, error) {
 		HasRoute: in.hasRoute,
 	}
 
-	if in.cfg.ACMEDNS != "" {
+	if s.DNSChallenge {
 		acme.DNSDomain = in.clusterDomain
 	}
-	return acme, nil
+	return acme
 }
 
 func (in *Ingress) clusterDomain() string {
@@ -116,7 +169,8 @@ func (in *Ingress) clusterDomain() string {
 }
 
 func (in *Ingress) hasRoute(host string) bool {
-	return in.Router.HasHost(host) || in.Router.IsOwnHost(host) || (strings.HasPrefix(host, "*.") && len(in.Router.AppsOf(host)) > 0)
+	isOwn := in.Router.IsOwnHost(host) || host == in.dashboardHost.Load()
+	return in.Router.HasHost(host) || isOwn || (strings.HasPrefix(host, "*.") && len(in.Router.AppsOf(host)) > 0)
 }
 
 // NeedsCertificate reports whether routers with the DNS challenge ask for a certificate with exactly this name.

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cluster"
 	"lattice/internal/netstack"
 	"lattice/internal/sockets"
@@ -55,6 +56,8 @@ type Ingress struct {
 	https     httpsPort
 	domain    atomic.Value // of the latest table, a string
 
+	dashboardHost atomic.Value // a string
+
 	httpLn, metricsLn net.Listener // metricsLn may be nil
 
 	// OnUnreachable is passed to router.Options, and may be nil.
@@ -87,6 +90,9 @@ type Ingress struct {
 type httpsPort struct {
 	ln    net.Listener // nil if HTTPS is disabled
 	certs *certs.Certs
+
+	acmeDir  string
+	settings atomic.Pointer[wire.CertificateSettings] // in force
 }
 
 // New returns an Ingress without open ports. cell is the ID of the cell

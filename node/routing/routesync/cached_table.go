@@ -49,6 +49,10 @@ func (rs *Sync) loadTable(log *slog.Logger) error {
 		log.Error("the cached routes of some apps are damaged, waiting for the brain", "file", rs.tableFile(), "apps", len(saved.Apps.Damaged))
 	}
 
+	if rs.brain != nil { // its own copy of the settings may be newer
+		was.Certificates = nil
+	}
+
 	rs.kept = saved.Kept
 	rs.Network.setCell(was.Network)
 	was.Version = 0 // this process has not received any update yet
@@ -92,7 +96,7 @@ func (rs *Sync) saveTable() error {
 	}
 
 	rs.mu.Lock()
-	was := wire.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain,
+	was := wire.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain, Certificates: rs.certificateSettings.Load(),
 		Apps: slices.Collect(maps.Values(rs.apps)), Peers: rs.peers, Network: rs.Network.cell()}
 	kept := rs.kept
 	rs.mu.Unlock()

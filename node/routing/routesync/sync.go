@@ -58,6 +58,8 @@ type Sync struct {
 	accepted    func(ctx context.Context, guid string) ([]sockets.Connection, error)
 	draining    map[string]*drainingContainer // by GUID; only used by sendReports
 
+	certificateSettings atomic.Pointer[wire.CertificateSettings] // as the leader last sent them
+
 	tableChanged notify.Signal // the cached table is outdated
 	reportDue    notify.Signal
 
@@ -272,6 +274,9 @@ func (rs *Sync) applyUpdate(r wire.RouteUpdate) {
 	if rs.mayBeBehind(r) {
 		rs.readInstances()
 	}
+	if r.Certificates != nil {
+		rs.setCertificates(r.Certificates)
+	}
 
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -319,6 +324,14 @@ func (rs *Sync) applyUpdate(r wire.RouteUpdate) {
 	rs.version = r.Version
 	rs.swapTable()
 	rs.tableChanged.Notify()
+}
+
+// setCertificates gives the router the cluster's settings for ACME, unless it is a cell's and has its own.
+func (rs *Sync) setCertificates(s *wire.CertificateSettings) {
+	rs.certificateSettings.Store(s)
+	if rs.Ingress != nil && (rs.brain != nil || !rs.Ingress.HasOwnACME()) {
+		rs.Ingress.SetCertificateSettings(*s)
+	}
 }
 
 // setDomain starts a new table if the domain has changed. The caller must hold

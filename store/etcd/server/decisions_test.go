@@ -74,7 +74,7 @@ func TestSightings(t *testing.T) {
 		{1, 10, 10, 0, ""},
 		{100, 10, 10, 0, ""}, // an idle cluster makes no progress
 		{101, 10, 12, 2, ""},
-		{107, 10, 12, 2, "it doesn't keep up with the leader"},
+		{107, 10, 12, 2, "it can't keep up with the leader"},
 		{108, 11, 20, 9, ""},
 		{109, 0, 30, 19, "it doesn't respond"},
 		{200, 11, 30, 19, ""}, // it gets time to catch up

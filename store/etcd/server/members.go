@@ -56,7 +56,7 @@ func (s *Server) firstMembers() (types.URLsMap, error) {
 	for _, m := range members {
 		// The member may have voted and acknowledged changes, and must not come back without that history.
 		if m.Name == s.cfg.Name && len(m.ClientURLs) > 0 {
-			return nil, fmt.Errorf("its data in %s is gone: run `ltc brains remove %s`, and let it join again", s.cfg.Dir, m.Name)
+			return nil, fmt.Errorf("its data in %s is gone: run `ltc brain remove %s`, and let it join again", s.cfg.Dir, m.Name)
 		}
 		all[m.Name] = peerURLs(address(m))
 	}

@@ -135,7 +135,7 @@ func (v sighting) problem(started bool, now time.Time) string {
 	case v.Full:
 		return "its disk is nearly full"
 	case v.lag > 0 && now.Sub(v.progress) > patience:
-		return "it doesn't keep up with the leader"
+		return "it can't keep up with the leader"
 	}
 
 	return ""

@@ -49,7 +49,7 @@ export async function call(method, path, body, signal) {
   }
   if (!resp.ok) {
     const err = await refusal(resp);
-    if (resp.status === 401 && path !== '/session') onLoggedOut();
+    if (resp.status === 401 && !['/session', '/invitations/accept'].includes(path)) onLoggedOut();
     throw err;
   }
   return resp.status === 204 ? null : resp.json();

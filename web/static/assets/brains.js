@@ -76,7 +76,7 @@ export function BrainsNote() {
   >
     ${
       silent
-        ? html`<b>This brain doesn't respond.</b> The dashboard is also
+        ? html`<b>This brain isn't responding.</b> The dashboard is also
             at${others.map(
               (b, i) => html`${i ? ',' : ''} <a href=${'https://' + b.api + location.pathname}>${b.name}</a>`,
             )}.`

@@ -132,7 +132,7 @@ function fieldsOf(text) {
 
 function Details({ line, filter, close }) {
   const fields = fieldsOf(line.text);
-  return html`<aside class="logline card" aria-label="Chosen line">
+  return html`<aside class="logline card" aria-label="Selected line">
     <div class="logbar">
       <span class="muted small">${moment(line.at)}, ${line.source}/${line.index}</span>
       <button class="quiet" onClick=${close}>Close</button>
@@ -144,7 +144,7 @@ function Details({ line, filter, close }) {
               ? html`<p><span class="muted">${k}</span> ${JSON.stringify(v)}</p>`
               : html`<button
                   class="pair"
-                  title="Show only such lines"
+                  title="Show only lines with this value"
                   aria-label=${`Show only ${k}=${v}`}
                   onClick=${() => filter(`${k}=${v}`)}
                 >

@@ -23,6 +23,8 @@ import { Projects } from './pages/projects.js';
 import { Project } from './pages/project.js';
 import { Deploy } from './pages/deploy.js';
 import { People } from './pages/people.js';
+import { Account } from './pages/account.js';
+import { Invitation } from './pages/invitation.js';
 
 const pages = [
   [/^\/$/, Cluster],
@@ -45,6 +47,7 @@ const pages = [
   [/^\/deploy$/, Deploy],
   [/^\/events$/, Events],
   [/^\/people$/, People],
+  [/^\/account$/, Account],
 ];
 
 function Page({ path }) {
@@ -84,7 +87,7 @@ function Side({ path }) {
         ${s.state === 'live' ? 'Live' : s.state === 'lost' ? 'Connection lost, reconnecting' : 'Connecting'}
       </span>
       <span>
-        ${session.name}${
+        <a href="/account" title="Your account">${session.name}</a>${
           !isAdmin() && ` (${session.role}${session.projects ? ' of ' + session.projects.join(', ') : ''})`
         }
         · ${session.info?.domain}
@@ -125,6 +128,7 @@ function Frame() {
   useEffect(() => {
     const f = () => set(location.pathname);
     addEventListener('popstate', f);
+    f(); // a link may have been followed since the first rendering
     return () => removeEventListener('popstate', f);
   }, []);
   useEffect(() => {
@@ -157,14 +161,22 @@ addEventListener('click', (e) => {
 
 function Root() {
   // null: not known yet; true: logged in; otherwise the login page's message, which may be empty.
-  const [known, set] = useState(null);
+  const [known, set] = useState(null),
+    invitation = /^#invite=(.+)$/.exec(location.hash)?.[1];
   useEffect(() => {
     whenLoggedOut(() => {
       disconnect();
       set('You have been logged out.');
     });
-    start(set);
+    if (!invitation) start(set);
   }, []);
+  if (invitation) {
+    const done = (s) => {
+      history.replaceState(null, '', location.pathname);
+      return enter(s, set);
+    };
+    return html`<${Invitation} code=${invitation} done=${done} />`;
+  }
   if (known === null) return html`<p class="boot">Connecting…</p>`;
   if (known !== true) return html`<${Login} message=${known} done=${(s) => enter(s, set)} />`;
   return html`<${Frame} />`;
@@ -200,6 +212,9 @@ async function enter(s, set) {
   connect();
   set(true);
 }
+
+// A link that is pasted into an open dashboard only changes the fragment.
+addEventListener('hashchange', () => location.hash.startsWith('#invite=') && location.reload());
 
 document.documentElement.dataset.theme = localStorage.getItem('theme') ?? 'auto';
 render(html`<${Root} />`, document.getElementById('root'));

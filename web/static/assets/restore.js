@@ -17,8 +17,8 @@ export const restore = (v, done) =>
     body: (f, set) => html`<${Choices} id=${v?.id} f=${f} set=${set} />`,
     command: ({ choice: c, together }) =>
       c?.snapshot
-        ? `ltc volumes rollback ${shell(name(c.volume))} ${shell(c.snapshot.name)}`
-        : c && `ltc volumes restore ${[c.backup, ...(together ? c.others : [])].map((b) => shell(b.name)).join(' ')}`,
+        ? `ltc volume rollback ${shell(name(c.volume))} ${shell(c.snapshot.name)}`
+        : c && `ltc volume restore ${[c.backup, ...(together ? c.others : [])].map((b) => shell(b.name)).join(' ')}`,
     run: (f) =>
       run(f)
         .catch((err) => {
@@ -33,10 +33,10 @@ export const undoRestore = (v, done) =>
   ask({
     title: `Undo the restore of ${name(v.replaced.volume)}`,
     action: 'Undo restore',
-    command: `ltc volumes restore --undo ${shell(name(v))}`,
+    command: `ltc volume restore --undo ${shell(name(v))}`,
     body: () =>
       html`<p>
-        ${`This brings back the data from ${moment(v.replaced.at)}, also in volumes that were restored together with this one. Their instances restart, and the current data is kept.`}
+        ${`This brings back the data from ${moment(v.replaced.at)}, including in volumes that were restored together with this one. Their instances restart, and the current data is kept.`}
       </p>`,
     run: async () => {
       const others = (await get('/volumes')).filter(
@@ -44,14 +44,14 @@ export const undoRestore = (v, done) =>
         ),
         result = await complete(`/volumes/${encodeURIComponent(v.id)}/undo-restore`, { with: others.map((o) => o.id) });
       done();
-      if (!result?.cell) throw new Error('The connection has ended before the result came. Check the events.');
+      if (!result?.cell) throw new Error('The connection closed before the result arrived. Check the events.');
       return `Undid the restore of ${names([v, ...others].map((o) => o.replaced.volume))}.`;
     },
   });
 
 async function run({ choice: c, typed, together }) {
   if (!c) throw new Error('Choose what to restore.');
-  const unknown = new Error('The connection has ended before the result came. Check the events before you try again.');
+  const unknown = new Error('The connection closed before the result arrived. Check the events before you try again.');
   if (c.snapshot) {
     const path = `/volumes/${encodeURIComponent(c.volume.id)}/snapshots/${encodeURIComponent(c.snapshot.name)}/rollback`,
       set = await complete(path, {});
@@ -134,16 +134,14 @@ function SnapshotEffect({ f }) {
   const { snapshot, volume, group } = f.choice,
     volumes = [volume, ...group];
   return html`<div class="note info" role="status">
-    ${`This takes ${names(volumes)} back by ${since(snapshot.at)}. Nothing is lost: the current data is kept as a snapshot of the kind "replaced".`}${restarts(volumes)}
+    ${`This rolls ${names(volumes)} back by ${since(snapshot.at)}. Nothing is lost: the current data is kept as a snapshot of the kind "replaced".`}${restarts(volumes)}
   </div>`;
 }
 
 function BackupEffect({ f, set }) {
   const { backup, volume, group } = f.choice;
   if (!volume)
-    return html`<div class="note info" role="status">
-      This creates ${name(backup.volume)} again. Nothing is replaced.
-    </div>`;
+    return html`<div class="note info" role="status">This recreates ${name(backup.volume)}. Nothing is replaced.</div>`;
   const volumes = [volume, ...(f.together ? group : [])],
     kept =
       volume.away || volume.state === 'LOST'
@@ -157,7 +155,7 @@ function BackupEffect({ f, set }) {
       </label>`
     }
     <div class="note info" role="status">
-      ${`This takes ${names(volumes)} back by ${since(backup.at)}.${kept}`}${restarts(volumes)}
+      ${`This rolls ${names(volumes)} back by ${since(backup.at)}.${kept}`}${restarts(volumes)}
     </div>
     <label class="field">
       <span>Type <b>${name(volume)}</b> to confirm</span>

@@ -252,3 +252,15 @@ export function Changes({ changes }) {
     )}
   </div>`;
 }
+
+// ShownOnce shows a secret that can't be retrieved again, until done is called.
+export function ShownOnce({ secret, done, children }) {
+  return html`<div class="note info stack" style="margin-bottom: 16px">
+    <span>${children}</span>
+    <div class="cmd">${secret}</div>
+    <div class="row">
+      <button onClick=${() => navigator.clipboard.writeText(secret).then(() => toast('Copied.'))}>Copy</button>
+      <button onClick=${done}>Done</button>
+    </div>
+  </div>`;
+}

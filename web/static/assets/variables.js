@@ -47,11 +47,11 @@ export function Variables({ list, set }) {
     <div><button type="button" onClick=${() => set([...list, { name: '', value: '' }])}>Add a variable</button></div>`;
 }
 
-// valuesOf returns the variables of such a list that have a value, by name. It throws if a name is there twice.
+// valuesOf returns the variables of such a list that have a value, by name. It throws if a name is listed twice.
 export function valuesOf(list) {
   const names = list.map((v) => v.name.trim()),
     twice = names.find((name, i) => names.indexOf(name) < i);
-  if (twice) throw new Error(`The variable ${twice} is there twice: remove one.`);
+  if (twice) throw new Error(`The variable ${twice} is listed twice: remove one.`);
   return Object.fromEntries(list.filter((v) => v.value !== undefined).map((v) => [v.name.trim(), v.value]));
 }
 

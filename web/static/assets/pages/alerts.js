@@ -80,7 +80,7 @@ const addReceiver = (done) =>
       html`<label class="field">
           URL
           <span class="hint"
-            >A webhook, an SMTP server, ntfy, Slack, Discord or Telegram. See "ltc alert add --help".</span
+            >A webhook, an SMTP server, ntfy, Slack, Discord or Telegram. See "ltc alert receiver add --help".</span
           >
           <input
             name="url"
@@ -93,7 +93,7 @@ const addReceiver = (done) =>
         </label>
         <label class="field">
           Project
-          ${isAdmin() && html`<span class="hint">Leave it empty for all alerts, also those about machines.</span>`}
+          ${isAdmin() && html`<span class="hint">Leave it empty for all alerts, including those about machines.</span>`}
           <input
             name="project"
             required=${!isAdmin()}
@@ -177,6 +177,6 @@ export function Alerts() {
             ${receivers.value.map((r) => html`<${Receiver} key=${r.name} r=${r} done=${load} />`)}
           <//>`
         : receivers.value &&
-          html`<p class="muted">There are none yet. Add one here, or with <code>ltc alert add URL</code>.</p>`
+          html`<p class="muted">There are none yet. Add one here, or with <code>ltc alert receiver add URL</code>.</p>`
     }`;
 }

@@ -34,7 +34,8 @@ export function Cluster() {
         : !cells.length
           ? html`<${Empty} title="No cells yet">
               <p>
-                Apps run on cells. To add a machine, run on it: <code>lattice cell --join BRAIN --token-file FILE</code>
+                Apps run on cells. To add a machine, run this on it:
+                <code>lattice cell --join BRAIN --token-file FILE</code>
               </p>
             <//>`
           : many

@@ -8,7 +8,7 @@ const blank = {
   name: '',
   image: '',
   instances: 1,
-  memory: 128,
+  memory: 0,
   disk: 0,
   weight: 100,
   ports: '',
@@ -94,7 +94,7 @@ function spec(f) {
 function command(f) {
   const c = ['ltc create', shell(f.name.trim() || 'NAME'), shell(f.image.trim() || 'IMAGE')];
   if (f.instances !== 1) c.push('-i ' + f.instances);
-  if (f.memory !== 128) c.push(`-m ${f.memory}M`);
+  if (f.memory) c.push(`-m ${f.memory}M`);
   if (f.disk) c.push(`-d ${f.disk}M`);
   if (f.weight !== 100) c.push('-c ' + f.weight);
   if (list(f.ports).length) c.push('-p ' + list(f.ports).join(','));
@@ -186,7 +186,9 @@ export function Create() {
                 Instances
                 <input name="instances" min="0" max="1000" ...${number('instances')} />
               </label>
-              <label class="field">Memory, MiB<input name="memory" min="0" ...${number('memory')} /></label>
+              <label class="field"
+                >Memory limit, MiB <span class="hint">0: none</span><input name="memory" min="0" ...${number('memory')}
+              /></label>
               <label class="field">
                 Disk, MiB <span class="hint">0 means no limit</span>
                 <input min="0" ...${number('disk')} />

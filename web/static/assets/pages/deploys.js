@@ -32,7 +32,7 @@ export function Deploys({ project, last }) {
     return html`<${Empty} title="No releases yet">
       <p>Every deploy makes a release, whether it comes from <code>ltc</code>, from Git or from the dashboard.</p>
     <//>`;
-  return html`${last && html`<h2 class="section">Last releases</h2>`}
+  return html`${last && html`<h2 class="section">Recent releases</h2>`}
     <${Table} label="Releases" columns=${['Release', 'State', 'Started', 'Took', 'By']}>
       ${list.slice(0, last).map(
         (d) =>
@@ -92,7 +92,7 @@ const cancel = (d) =>
   ask({
     title: `Cancel the deploy of ${d.name}`,
     action: 'Cancel the deploy',
-    command: 'ltc releases cancel ' + d.id,
+    command: 'ltc release cancel ' + d.id,
     danger: true,
     body: html`<p>Updates that have begun are rolled back.</p>`,
     run: async () => {

@@ -30,7 +30,7 @@ const prune = (done) =>
     action: 'Delete',
     danger: true,
     form: { days: 30, own: false },
-    command: (f) => `ltc images prune --unused ${f.days * 24}h${f.own ? ' --pushed' : ''}`,
+    command: (f) => `ltc image prune --unused ${f.days * 24}h${f.own ? ' --pushed' : ''}`,
     body: (f, set) =>
       html`<p>Deletes unused images on the brain and on cells. Images that apps run or can roll back to are kept.</p>
         <label class="field">
@@ -46,7 +46,7 @@ const prune = (done) =>
         </label>
         <label class="field inline">
           <input type="checkbox" checked=${f.own} onChange=${(e) => set('own', e.target.checked)} />
-          Also images that were pushed here and have a tag
+          Include tagged images that were pushed here
         </label>
         <${Preview} f=${f} />`,
     run: async (f) => {
@@ -139,7 +139,7 @@ function Features({ list, done }) {
               html`<tr key=${f.name}>
                 <td>
                   <b>${f.name}</b>
-                  <div class="reason">With it ${f.about}.</div>
+                  <div class="reason">When enabled, ${f.about}.</div>
                 </td>
                 <td>${f.enabled ? 'enabled' : html`<b>disabled</b>`}</td>
                 <td class="hide-s muted">
@@ -164,7 +164,7 @@ function Stored({ images }) {
     return html`<${Empty} title="No images yet">
       <p>
         Images from other registries are stored here when an app uses them. To add one from a file:
-        <code>ltc push FILE NAME</code>
+        <code>ltc image push FILE NAME</code>
       </p>
     <//>`;
   const shown = images.filter((i) =>

@@ -1,9 +1,10 @@
 import { html, useEffect, useState } from '../lib.js';
 import { call, get } from '../api.js';
-import { Empty, Head, ask, toast } from '../ui.js';
+import { Empty, Head, ShownOnce, ask, toast } from '../ui.js';
 import { moment } from '../format.js';
+import { session } from '../session.js';
 
-const split = (text) => text.split(/[\s,]+/).filter(Boolean);
+export const split = (text) => text.split(/[\s,]+/).filter(Boolean);
 const rightsFlags = (f) =>
   `--role ${f.role}${
     f.role === 'admin'
@@ -13,6 +14,31 @@ const rightsFlags = (f) =>
           .join('')
   }`;
 const rightsOf = (f) => ({ role: f.role, projects: f.role === 'admin' ? [] : split(f.projects) });
+
+// invitationLink avoids an address that only works on this machine.
+function invitationLink({ code }) {
+  const isLocal = /(^|\.)localhost$|^127\.|^\[::1]$/.test(location.hostname);
+  const { dashboard_url, api_url } = session.info;
+  return `${dashboard_url || (isLocal && api_url) || location.origin}/#invite=${code}`;
+}
+
+function Name({ f, s }) {
+  return html`<label class="field">
+    Name
+    <input
+      required
+      autocapitalize="none"
+      autocomplete="off"
+      value=${f.name}
+      onInput=${(e) => s('name', e.target.value)}
+    />
+  </label>`;
+}
+
+function logsInWith(u) {
+  if (u.pending) return u.invited_until ? `invited until ${moment(u.invited_until)}` : 'the invitation has expired';
+  return u.password ? 'password, token' : 'token';
+}
 
 // Rights are the fields for what a user can do.
 function Rights({ f, s }) {
@@ -61,10 +87,32 @@ function AffectedWork({ name, rights }) {
 export function People() {
   const [list, set] = useState(null),
     [token, setToken] = useState(null),
+    [invitation, setInvitation] = useState(null),
     load = () => get('/users').then(set, (e) => toast(e.message));
   useEffect(() => {
     load();
   }, []);
+  const sendInvitation = async (request) => {
+    setInvitation(await call('POST', '/invitations', request));
+    load();
+  };
+  const invite = () =>
+    ask({
+      title: 'Invite somebody',
+      action: 'Invite',
+      form: { name: '', role: 'viewer', projects: '' },
+      command: (f) => `ltc user invite ${f.name || 'NAME'} ${rightsFlags(f)}`,
+      body: (f, s) => html`<${Name} f=${f} s=${s} /><${Rights} f=${f} s=${s} />`,
+      run: (f) => sendInvitation({ name: f.name, ...rightsOf(f) }),
+    });
+  const inviteAgain = (u) =>
+    ask({
+      title: `Invite ${u.name} again`,
+      action: 'Invite',
+      command: `ltc user invite ${u.name}`,
+      body: html`<p>The previous invitation stops working.</p>`,
+      run: () => sendInvitation({ name: u.name }),
+    });
   const add = () =>
     ask({
       title: 'Add a user',
@@ -72,19 +120,10 @@ export function People() {
       form: { name: '', role: 'viewer', projects: '', password: '' },
       command: (f) => `ltc user add ${f.name || 'NAME'} ${rightsFlags(f)}${f.password ? ' --password-stdin' : ''}`,
       body: (f, s) =>
-        html`<label class="field">
-            Name
-            <input
-              required
-              autocapitalize="none"
-              autocomplete="off"
-              value=${f.name}
-              onInput=${(e) => s('name', e.target.value)}
-            />
-          </label>
+        html`<${Name} f=${f} s=${s} />
           <${Rights} f=${f} s=${s} />
           <label class="field">
-            Password <span class="hint">optional; a token is shown once in any case</span>
+            Password <span class="hint">optional; a token is shown once either way</span>
             <input
               type="password"
               minlength="10"
@@ -123,7 +162,7 @@ export function People() {
         (f.role !== 'admin' && !split(f.projects).length ? " --project '*'" : ''),
       body: (f, s) =>
         html`<${Rights} f=${f} s=${s} />
-          <p>What ${u.name} has open ends at once.</p>
+          <p>Any sessions that ${u.name} has open end immediately.</p>
           <${AffectedWork} name=${u.name} rights=${rightsOf(f)} />`,
       run: async (f) => {
         await call('PUT', '/users/' + u.name, { rights: rightsOf(f) });
@@ -142,24 +181,27 @@ export function People() {
       },
     });
   return html`<${Head} title="Users" sub="People who can use this cluster, besides the holder of the admin token.">
-      <button class="primary" onClick=${add}>Add a user</button>
+      <button onClick=${add}>Add a user</button>
+      <button class="primary" onClick=${invite}>Invite somebody</button>
     <//>
     ${
       token &&
-      html`<div class="note info stack" style="margin-bottom: 16px">
-        <span>The token of ${token.name}. Copy it now; it won't be shown again:</span>
-        <div class="cmd">${token.token}</div>
-        <div class="row">
-          <button onClick=${() => navigator.clipboard.writeText(token.token).then(() => toast('Copied.'))}>Copy</button>
-          <button onClick=${() => setToken(null)}>Done</button>
-        </div>
-      </div>`
+      html`<${ShownOnce} secret=${token.token} done=${() => setToken(null)}>
+        The token of ${token.name}. Copy it now; it won't be shown again:
+      <//>`
+    }
+    ${
+      invitation &&
+      html`<${ShownOnce} secret=${invitationLink(invitation)} done=${() => setInvitation(null)}>
+        Send this link to ${invitation.name} privately. It works once, until ${moment(invitation.invited_until)}, in a
+        browser or with <code>ltc login</code>:
+      <//>`
     }
     ${
       !list
         ? html`<p class="muted">Loading…</p>`
         : !list.length
-          ? html`<${Empty} title="No users yet"><p>Add a viewer, who can't change anything, or another admin.</p><//>`
+          ? html`<${Empty} title="No users yet"><p>Invite a colleague, who then chooses their own password.</p><//>`
           : html`<div class="card scroll">
               <table>
                 <thead>
@@ -179,11 +221,11 @@ export function People() {
                         <td><b>${u.name}</b></td>
                         <td><span class="tag">${u.role}</span></td>
                         <td>${u.projects?.join(', ') ?? 'all'}</td>
-                        <td class="hide-s">${u.password ? 'password, token' : 'token'}</td>
+                        <td class="hide-s">${logsInWith(u)}</td>
                         <td class="hide-s muted">${moment(u.created_at)}</td>
                         <td class="right nowrap">
                           <button class="quiet" onClick=${() => change(u)}>Rights</button>
-                          <button class="quiet" onClick=${() => renew(u)}>New token</button>
+                          ${u.pending ? html`<button class="quiet" onClick=${() => inviteAgain(u)}>Invite again</button>` : html`<button class="quiet" onClick=${() => renew(u)}>New token</button>`}
                           <button class="quiet danger" onClick=${() => drop(u)}>Remove</button>
                         </td>
                       </tr>`,

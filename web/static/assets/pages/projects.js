@@ -55,10 +55,10 @@ function changeQuota(project, load) {
     title: `Quota of ${project.name}`,
     action: 'Set',
     form: Object.fromEntries(resources.map((r) => [r.key, project.quota?.[r.key] ?? ''])),
-    command: (f) => `ltc projects quota ${shell(project.name)}${flags(f)}`,
+    command: (f) => `ltc project quota ${shell(project.name)}${flags(f)}`,
     body: (f, set) =>
       html`${resources.map((r) => field(f, set, r))}
-        <p>Lowering a quota stops nothing.</p>`,
+        <p>Lowering a quota doesn't stop running instances.</p>`,
     run: async (f) => {
       const quota = Object.fromEntries(resources.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
       await call('PATCH', '/projects/' + encodeURIComponent(project.name), { quota });
@@ -72,7 +72,7 @@ function changeDomains(project, load) {
     wanted = (f) => f.domains.split(/[\s,]+/).filter(Boolean);
   const added = (f) => wanted(f).filter((d) => !had.includes(d));
   const removed = (f) => had.filter((d) => !wanted(f).includes(d));
-  const line = (verb, list) => list.length && `ltc projects ${verb} ${[project.name, ...list].map(shell).join(' ')}`;
+  const line = (verb, list) => list.length && `ltc project ${verb} ${[project.name, ...list].map(shell).join(' ')}`;
   ask({
     title: `Domains of ${project.name}`,
     action: 'Save',

@@ -10,7 +10,7 @@ const remove = (s) =>
     title: `Remove schedule ${s.name}`,
     action: 'Remove',
     danger: true,
-    command: `ltc unschedule ${s.name}`,
+    command: `ltc schedule remove ${s.name}`,
     body: html`<p>It starts no more tasks. Tasks it has started are kept.</p>`,
     run: async () => {
       await call('DELETE', '/schedules/' + encodeURIComponent(s.name));
@@ -33,7 +33,7 @@ const add = () =>
       concurrency: 'allow',
     },
     command: (f) =>
-      `ltc schedule ${f.name || 'NAME'} ${shell(f.cron)} ${f.image || 'IMAGE'} --time-zone ${f.zone}` +
+      `ltc schedule add ${f.name || 'NAME'} ${shell(f.cron)} ${f.image || 'IMAGE'} --time-zone ${f.zone}` +
       (f.concurrency === 'allow' ? '' : ' --concurrency ' + f.concurrency) +
       (f.command ? ' -- ' + f.command : ''),
     body: (f, set) =>
@@ -58,7 +58,7 @@ const add = () =>
           If the previous task is still running
           <select value=${f.concurrency} onChange=${(e) => set('concurrency', e.target.value)}>
             <option value="allow">start another</option>
-            <option value="forbid">skip this time</option>
+            <option value="forbid">skip this run</option>
             <option value="replace">cancel it and start a new one</option>
           </select>
         </label>`,

@@ -32,8 +32,8 @@ const cancel = (t) =>
     title: `Cancel ${t.name}`,
     action: 'Cancel task',
     danger: true,
-    command: `ltc cancel-task ${t.name}`,
-    body: html`<p>What runs of it stops, and it is not tried again. Its log stays.</p>`,
+    command: `ltc task cancel ${t.name}`,
+    body: html`<p>If it's running, it stops. It is not retried. Its log stays.</p>`,
     run: async () => {
       await call('POST', taskPath(t.name) + '/cancel');
       return `${t.name} is cancelled.`;
@@ -44,7 +44,7 @@ const remove = (t) =>
     title: `Delete ${t.name}`,
     action: 'Delete',
     danger: true,
-    command: `ltc delete-task ${t.name}`,
+    command: `ltc task remove ${t.name}`,
     body: html`<p>If it's running, it stops. Its log and result are deleted.</p>`,
     run: async () => {
       await call('DELETE', taskPath(t.name));
@@ -59,11 +59,9 @@ const submit = () =>
   ask({
     title: 'Run a task',
     action: 'Run',
-    form: { image: '', command: '', memory: 128 },
+    form: { image: '', command: '', memory: 0 },
     command: (f) =>
-      `ltc run ${f.image || 'IMAGE'}` +
-      (f.memory === 128 ? '' : ` -m ${f.memory}M`) +
-      (f.command ? ' -- ' + f.command : ''),
+      `ltc run ${f.image || 'IMAGE'}` + (f.memory ? ` -m ${f.memory}M` : '') + (f.command ? ' -- ' + f.command : ''),
     body: (f, set) =>
       html`<p>A container that runs once. Its log and result are kept for a day.</p>
         <label class="field">
@@ -86,7 +84,7 @@ const submit = () =>
           />
         </label>
         <label class="field">
-          Memory, MiB
+          Memory limit, MiB <span class="hint">0: none</span>
           <input type="number" min="0" value=${f.memory} onInput=${(e) => set('memory', e.target.valueAsNumber || 0)} />
         </label>`,
     run: async (f) => {
@@ -168,7 +166,7 @@ export function Task({ name }) {
     ['Command', t.spec.command && html`<code>${t.spec.command.join(' ')}</code>`],
     ['Exit code', t.exit_code],
     ['Result', t.result && html`<pre class="cmd">${t.result}</pre>`],
-    ['Memory', bytes(t.spec.memory_mb * 1048576)],
+    ['Memory', t.spec.memory_mb ? bytes(t.spec.memory_mb * 1048576) : 'no limit'],
     ['Schedule', t.schedule],
     ['Created', moment(t.created_at)],
     ['Took', took(t)],

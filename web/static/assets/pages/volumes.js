@@ -22,7 +22,7 @@ const remove = (v, done) =>
     action: 'Delete permanently',
     danger: true,
     form: { name: '' },
-    command: `ltc volumes remove ${v.id}`,
+    command: `ltc volume remove ${v.id}`,
     body: (f, set) =>
       html`<p>
           The volume and everything in it is deleted from ${v.cell}${v.bytes ? ` (${bytes(v.bytes)})` : ''}.
@@ -79,7 +79,7 @@ function Copies({ v }) {
         ${c.problem && html`<div class="small warn">${c.problem}</div>`}`;
     })}
     <div class="small muted nowrap">${v.policy?.auto_failover ? 'automatic' : 'manual'} failover</div>
-    ${v.away && v.copy_status?.some((c) => c.current_at) && html`<code class="small">ltc volumes failover ${name(v)}</code>`}`;
+    ${v.away && v.copy_status?.some((c) => c.current_at) && html`<code class="small">ltc volume failover ${name(v)}</code>`}`;
 }
 
 // Each optional column has a title, a test whether a volume has anything for it, and its content.

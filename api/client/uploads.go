@@ -1,0 +1,54 @@
+package client
+
+import (
+	"compress/gzip"
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// UploadDeploy deploys the tar stream that write makes, and returns when the brain has the files.
+func (c *Client) UploadDeploy(ctx context.Context, r api.DeployUpload, write func(io.Writer) error) (app.Deploy, error) {
+	e := api.UploadDeploy.With("name", r.Name).With("compose", r.Compose).With("reset", r.Reset)
+	return upload(ctx, c, "deploying a directory", e, write)
+}
+
+// ImportVolume makes a volume from the tar stream that write makes. The result has its cell, and the new name of a replaced volume.
+func (c *Client) ImportVolume(ctx context.Context, r api.VolumeImport, write func(io.Writer) error) (app.VolumeProgress, error) {
+	name, own, _ := strings.Cut(r.Volume.String(), "/")
+	e := api.ImportVolume.At(name).With("volume", own).With("cell", r.Cell).With("replace", r.Replace)
+	return upload(ctx, c, "importing a volume", e, write)
+}
+
+// upload sends what write makes as a gzipped body. If write fails, the body is cut off, so that the brain keeps nothing, and the error
+// is write's.
+func upload[Out any](
+	ctx context.Context, c *Client, feature string, e api.Endpoint[api.None, Out], write func(io.Writer) error,
+) (out Out, err error) {
+	if err := c.RequireProtocol(ctx, app.Protocol4, feature); err != nil {
+		return out, err
+	}
+
+	body, w := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+		err := write(z)
+		if err == nil {
+			err = z.Close()
+		}
+		w.CloseWithError(err)
+		written <- err
+	}()
+
+	err = c.exchange(ctx, e.Target, body, &out)
+	body.Close()
+	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
+		return out, failed
+	}
+	return out, err
+}

@@ -1,0 +1,59 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/gin-gonic/gin"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// Settings has the cluster's domain and certificates. All methods can be called concurrently.
+type Settings interface {
+	InForce() api.Settings
+
+	// Change stores changes, or returns ErrInvalid. The result has all settings. They take effect once apply is called, which ends
+	// all open requests.
+	Change(changes api.Settings) (next api.Settings, apply func(), err error)
+
+	DashboardURL() string // api.Info.DashboardURL
+	Certificate(host string) app.HostCertificate
+}
+
+func (s *server) clusterSettings(*gin.Context) (api.Settings, error) {
+	return s.cfg.Settings.InForce(), nil
+}
+
+func (s *server) changeSettings(c *gin.Context, changes api.Settings) (api.Settings, error) {
+	auditOf(c).subject = strings.Join(slices.Sorted(maps.Keys(changes)), ", ")
+	next, apply, err := s.cfg.Settings.Change(changes)
+	if err == nil {
+		context.AfterFunc(c.Request.Context(), apply) // after the response
+	}
+	return next, err
+}
+
+func (s *server) listHosts(c *gin.Context) ([]app.RoutedHost, error) {
+	var all []app.RoutedHost
+	for _, status := range s.cfg.Apps.Statuses() {
+		if !callerOf(c).Sees(status.App.Name) {
+			continue
+		}
+
+		seen := map[string]bool{}
+		for _, text := range status.URLs {
+			u, err := url.Parse(text)
+			if err != nil || !strings.HasPrefix(u.Scheme, "http") || seen[u.Hostname()] {
+				continue
+			}
+			seen[u.Hostname()] = true
+			all = append(all, app.RoutedHost{Host: u.Hostname(), App: status.App.Name, Certificate: s.cfg.Settings.Certificate(u.Hostname())})
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,73 @@
+package server
+
+import (
+	"compress/gzip"
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/gin-gonic/gin"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// Uploads deploys directories that users send.
+type Uploads interface {
+	// Upload begins a deploy of a tar stream, and returns when the deploy has read the stream or has ended. The error is
+	// ErrForbidden if the user can't deploy there.
+	Upload(ctx context.Context, user string, r api.DeployUpload, files io.Reader) (app.Deploy, error)
+}
+
+func (s *server) uploadDeploy(c *gin.Context) (app.Deploy, error) {
+	r := api.DeployUpload{Name: c.Query("name"), Compose: boolQuery(c, "compose"), Reset: boolQuery(c, "reset")}
+	body := archiveOf(c)
+	return s.cfg.Uploads.Upload(c.Request.Context(), callerOf(c).Name, r, body)
+}
+
+func (s *server) importVolume(c *gin.Context) (app.VolumeProgress, error) {
+	name := c.Param("name")
+	if own := c.Query("volume"); own != "" {
+		name += "/" + own
+	}
+	key, err := app.ParseVolumeKey(name)
+	if err != nil {
+		return app.VolumeProgress{}, err
+	}
+
+	r := api.VolumeImport{Volume: key, Cell: c.Query("cell"), Replace: boolQuery(c, "replace")}
+	body := archiveOf(c)
+	return inTurn(c, &s.limits.copies, func(ctx context.Context) (app.VolumeProgress, error) { return s.cfg.Backups.Import(ctx, r, body) })
+}
+
+// uploadStallTimeout is how long a sender may pause.
+const uploadStallTimeout = 2 * time.Minute
+
+// archiveOf returns the decompressed body of a request. Nothing is received until it is read. It only ends with io.EOF if its checksum
+// is right, and fails once the caller has lost access.
+func archiveOf(c *gin.Context) io.Reader {
+	ctl := http.NewResponseController(c.Writer)
+	body := readerFunc(func(p []byte) (int, error) {
+		if err := context.Cause(callerContext(c)); err != nil {
+			return 0, err
+		}
+		_ = ctl.SetReadDeadline(time.Now().Add(uploadStallTimeout)) // only a call from this process has no deadlines
+		defer ctl.SetReadDeadline(time.Time{})
+		return c.Request.Body.Read(p)
+	})
+
+	var z *gzip.Reader
+	return readerFunc(func(p []byte) (n int, err error) {
+		if z == nil {
+			if z, err = gzip.NewReader(body); err != nil {
+				return 0, app.Invalid("the upload isn't a gzipped tar archive: %v", err)
+			}
+		}
+		return z.Read(p)
+	})
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }

@@ -1,0 +1,284 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/apply"
+	"lattice/cli/cmdutil"
+)
+
+func newDeploy(st *cmdutil.Streams) *cobra.Command {
+	d := deployCmd{st: st}
+	cmd := &cobra.Command{
+		Use:   "deploy [DIR]",
+		Short: "Build and deploy a directory",
+		Long: `Deploy a directory as 'git push' would, without Git or SSH. It may have a Compose file, app files, a
+Dockerfile, or source code for buildpacks. Files that .gitignore lists aren't uploaded. If the deploy fails, the
+previous version keeps running. Apps that the files no longer describe are removed, but never their volumes.
+
+The name and the project are the same as at the last deploy, or as in the Git remote called lattice. The first
+time, the app or Compose project is named after the directory.
+
+Passwords don't belong in the directory: set them with 'env set'. To mount local directories or
+devices, use 'compose up' instead.`,
+		Example: st.Program + " deploy\n" + st.Program + " deploy ./site --name web --project shop",
+		Args:    cmdutil.RangeArgs(0, 1, "DIR"),
+	}
+
+	fl := cmd.Flags()
+	fl.StringVar(&d.name, "name", "", "deploy as the app or Compose project `NAME`, and remember that")
+	fl.StringVarP(&d.name, "app", "a", "", "the same as --name")
+	fl.Lookup("app").Hidden = true
+	fl.BoolVar(&d.reset, "reset", false, resetHelp)
+	fl.BoolVar(&d.noWait, "no-wait", false, "return once the files are uploaded")
+	fl.BoolVar(&d.yes, "force", false, "don't ask before replacing apps that didn't come from this directory")
+	cmdutil.AdviseOnFlags(cmd, "image i", "'ltc create APP IMAGE' runs an image, and 'ltc update APP --image IMAGE' changes it")
+	cmdutil.AdviseOnFlags(cmd, "f file", "'ltc apply -f FILE' deploys a file")
+	cmdutil.AdviseOnFlags(cmd, "e env", "'ltc env set NAME=VALUE' sets a project's variables")
+	d.out = cmdutil.FormatFlag(cmd)
+
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		d.brain = c
+		return d.run(ctx, cmp.Or(strings.Join(args, ""), "."))
+	})
+	return cmd
+}
+
+// A deployCmd is one run of deploy.
+type deployCmd struct {
+	st    *cmdutil.Streams
+	brain *client.Client
+	out   *cmdutil.Format
+
+	name               string
+	reset, noWait, yes bool
+}
+
+func (d *deployCmd) run(ctx context.Context, dir string) error {
+	tree, err := d.open(dir)
+	if err != nil {
+		return err
+	}
+
+	upload := api.DeployUpload{Compose: apply.ComposeFilesIn(tree.Dir) != nil, Reset: d.reset}
+	if upload.Name, err = d.chooseTarget(ctx, tree, upload.Compose); err != nil {
+		return err
+	}
+
+	release, err := d.upload(ctx, tree, upload)
+	if err != nil {
+		return err
+	}
+	d.st.Info("Deploying %s to the project %s, as release %d.", release.Name, release.Project, release.Number)
+	d.remember(tree.Dir, release)
+	if _, err := os.Stat(filepath.Join(tree.Dir, ".env")); err == nil && tree.Ignores(".env") {
+		d.st.Info("note: .gitignore keeps .env out of the upload; '%s env import --project %s .env' stores its variables",
+			d.st.Program, release.Project)
+	}
+
+	if !d.noWait {
+		release, err = d.follow(ctx, release)
+	}
+	switch {
+	case *d.out != cmdutil.AsTable:
+		return cmp.Or(d.out.Encode(d.st.Out, release), err)
+	case err != nil:
+		return err
+	case d.noWait:
+		d.st.Success(release.ID, "'%s release show %s' follows it.", d.st.Program, release.ID)
+	default:
+		d.st.Success(release.Name, "%s", strings.Join(append([]string{release.Name + " is deployed."}, release.URLs...), "\n"))
+		d.warnOfStopped(ctx, release)
+	}
+	return nil
+}
+
+// warnOfStopped says so if a release's apps don't run, because they were stopped before.
+func (d *deployCmd) warnOfStopped(ctx context.Context, release app.Deploy) {
+	apps, _ := d.brain.Apps(ctx) // the deploy has succeeded anyway
+	for _, s := range apps {
+		if s.App.Stopped && s.App.ApplySet == release.Name && app.ProjectOf(s.App.Name) == release.Project {
+			d.st.Warn("%s is still stopped: '%s start %[1]s' starts it", s.App.Name, d.st.Program)
+		}
+	}
+}
+
+// open returns a directory that has something to deploy.
+func (d *deployCmd) open(dir string) (*apply.WorkTree, error) {
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		return nil, &cmdutil.Failure{
+			Code: cmdutil.ExitFile, Err: fmt.Errorf("there is no directory %s", dir),
+			Hint: fmt.Sprintf("'%[1]s deploy --name NAME' deploys this directory under a name, '%[1]s create APP IMAGE' runs an image, "+
+				"and '%[1]s apply -f FILE' deploys a file", d.st.Program),
+		}
+	}
+
+	tree, err := apply.OpenWorkTree(dir, writtenDirectories)
+	if err == nil && !tree.HasSource() {
+		err = &cmdutil.Failure{
+			Code: cmdutil.ExitFile, Err: fmt.Errorf("there is nothing to deploy in %s", tree.Dir),
+			Hint: "add a compose.yaml, a lattice.yaml or a Dockerfile, or a file that buildpacks know, such as package.json",
+		}
+	}
+	return tree, err
+}
+
+// knownName returns the name and the project as which a directory was deployed before. Either may be "".
+func knownName(tree *apply.WorkTree) (name, project string) {
+	target, _ := cmdutil.CurrentTarget() // the command has reported any error
+	if last := target.Deployed[tree.Dir]; last != "" {
+		return app.SplitName(last)
+	}
+	if project, name, two := strings.Cut(tree.Remote(), "/"); two {
+		return name, project
+	}
+
+	name, project, _ = strings.Cut(tree.Remote(), ".")
+	return name, project
+}
+
+// defaultName returns the name of a directory that hasn't been deployed.
+func defaultName(st *cmdutil.Streams, dir string) string {
+	src := new(fileFlags).source(st)
+	src.Dir, src.Project = dir, ""
+	name := cmp.Or(apply.ProjectIn(src), filepath.Base(dir))
+	if app.IsProjectName(name) {
+		return name
+	}
+	return strings.Trim(notInProjectNames.ReplaceAllString(strings.ToLower(name), "-"), "-")
+}
+
+// chooseTarget returns api.DeployUpload.Name.
+func (d *deployCmd) chooseTarget(ctx context.Context, tree *apply.WorkTree, compose bool) (string, error) {
+	name, project := knownName(tree)
+	if given, inProject, _ := strings.Cut(d.name, "."); given != "" && (given != name || inProject != "") {
+		name, project = given, inProject
+	}
+	chosen := cmp.Or(d.st.Project, os.Getenv("LATTICE_PROJECT"))
+	isAmbiguous := chosen == "" && !strings.Contains(d.name, ".") && project != "" && project != name
+	if current := d.st.CurrentProject(); isAmbiguous && current != "" && current != project {
+		return "", &cmdutil.Failure{
+			Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this directory was deployed to the project %s, but your project is now %s", project, current),
+			Hint: fmt.Sprintf("add --project %s or --project %s", project, current),
+		}
+	}
+	project = cmp.Or(chosen, project)
+
+	isGuess := name == ""
+	name = cmp.Or(name, defaultName(d.st, tree.Dir))
+	if !app.IsProjectName(name) {
+		return "", cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%q can't be the name of an app or project: choose one with --name", name))
+	}
+
+	who, err := d.brain.Session(ctx)
+	if err != nil {
+		return "", err
+	}
+
+	// As with 'apply', a Compose file gets a project of its own, if the user can have that.
+	hasOwnProject := compose && (len(who.Projects) == 0 || slices.Contains(who.Projects, name))
+	if project == "" && !hasOwnProject {
+		project = d.st.CurrentProject()
+	}
+	if project == "" && len(who.Projects) == 1 {
+		project = who.Projects[0]
+	}
+	if isGuess && !d.yes {
+		if err := d.confirmName(ctx, tree.Dir, name, project); err != nil {
+			return "", err
+		}
+	}
+	return strings.TrimPrefix(project+"/"+name, "/"), nil
+}
+
+// confirmName asks before a directory replaces apps that merely have its name. project may be "".
+func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) error {
+	apps, err := d.brain.Apps(ctx)
+	if err != nil {
+		return err
+	}
+
+	remembers := cmdutil.HasSavedTarget()
+	var replaced []string
+	for _, s := range apps {
+		short, in := app.SplitName(s.App.Name)
+		isTarget := in == project || (project == "" && (in == name || in == app.DefaultProject))
+		isAffected := short == name || s.App.ApplySet == name || in == name
+		isFromCI := !remembers && strings.HasPrefix(s.App.AppliedFrom, string(app.TriggerPush)+":") && s.App.ApplySet == name
+		if isTarget && isAffected && !isFromCI && !strings.HasSuffix(s.App.AppliedFrom, ":"+dir) {
+			replaced = append(replaced, s.App.Name)
+		}
+	}
+
+	problem := "deploying this directory as " + name + " could replace what is already running: " + strings.Join(replaced, ", ")
+	if len(replaced) == 0 || (d.st.CanPrompt() && d.st.Confirm("D"+problem[1:]+". Continue?")) {
+		return nil
+	}
+	return &cmdutil.Failure{
+		Code: cmdutil.ExitCommand, Err: errors.New(problem),
+		Hint: fmt.Sprintf("run '%s deploy --name %s' to go ahead, or choose another name", d.st.Program, name),
+	}
+}
+
+func (d *deployCmd) upload(ctx context.Context, tree *apply.WorkTree, r api.DeployUpload) (app.Deploy, error) {
+	var progress func(int64)
+	if d.st.Err.TTY && !d.st.Quiet {
+		progress = func(done int64) { fmt.Fprintf(d.st.Err, "\rUploading %s\x1b[K", human.Size(done)) }
+		defer fmt.Fprint(d.st.Err, "\r\x1b[K")
+	}
+
+	release, err := d.brain.UploadDeploy(ctx, r, func(w io.Writer) error { return tree.Write(w, progress, skipWarner(d.st)) })
+	if err != nil {
+		return release, fmt.Errorf("deploy %s: %w", r.Name, err)
+	}
+	return release, nil
+}
+
+// remember saves a directory's name and project for the next deploy.
+func (d *deployCmd) remember(dir string, release app.Deploy) {
+	err := cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) {
+		if t.Deployed == nil {
+			t.Deployed = map[string]string{}
+		}
+		t.Deployed[dir] = release.Name + "." + release.Project
+	})
+	if err != nil {
+		d.st.Warn("can't remember the name for the next deploy: %v", err)
+	}
+}
+
+// follow prints the output of a release, and fails if the release does. As with 'git push', Ctrl-C cancels it.
+func (d *deployCmd) follow(ctx context.Context, begun app.Deploy) (app.Deploy, error) {
+	progress := d.st.Engine(d.brain).Progress
+	release, err := d.brain.FollowDeploy(ctx, begun.ID, func(text string) { apply.Relay(progress, text) })
+	if ctx.Err() != nil {
+		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+		defer cancel()
+		if d.brain.CancelDeploy(cleanup, begun.ID) == nil {
+			d.st.Info("\nThe release is being cancelled. '%s release show %s' waits for that.", d.st.Program, begun.ID)
+		}
+	}
+
+	switch {
+	case err != nil:
+		return begun, err
+	case release.State != app.DeploySucceeded:
+		return release, cmdutil.Fail(cmdutil.ExitCommand, errors.New(release.Error))
+	}
+	return release, nil
+}

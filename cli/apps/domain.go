@@ -1,0 +1,218 @@
+package apps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/cli/cmdutil"
+)
+
+// lookupTimeout limits how long 'domain add' waits for DNS.
+const lookupTimeout = 3 * time.Second
+
+func newDomain(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "domain",
+		Short: "Give apps your own domain names",
+		Long: `Give apps your own domain names, and see their certificates. To change the domain under which all apps get
+their default address, use 'cluster set --domain'.`,
+		Example: st.Program + " domain add web shop.example.com\n" + st.Program + " domains",
+	}
+	cmd.AddCommand(newDomainAdd(st), newDomainList(st), newDomainRemove(st))
+	return cmd
+}
+
+// domainArgs checks for APP and HOST. One argument used to mean a domain for names inside containers.
+func domainArgs(cmd *cobra.Command, got []string) error {
+	if len(got) != 1 {
+		return cmdutil.RangeArgs(2, 2, "APP and HOST")(cmd, got)
+	}
+	return &cmdutil.Failure{
+		Code: cmdutil.ExitSyntax, Err: fmt.Errorf("domain %s needs APP and HOST", cmd.Name()),
+		Hint: fmt.Sprintf("name the app, as in '%s APP %s'; for name resolution inside containers, see '%s internal --help'",
+			cmd.CommandPath(), got[0], cmd.Parent().CommandPath()),
+	}
+}
+
+func newDomainAdd(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "add APP HOST",
+		Short: "Route a host name to an app",
+		Long: `Route a host name to an app, which keeps its other addresses. HOST may have a path and a port, as in
+shop.example.com/api:8080. The command says which DNS record you need, and shows the state of the
+certificate. The route stays through later deploys.`,
+		Example: st.Program + " domain add web shop.example.com",
+		Args:    domainArgs,
+	}
+
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		route, err := changeDomain(ctx, st, c, args, updateFlags{addRoutes: args[1:]})
+		if err != nil {
+			return err
+		}
+
+		report, err := inspectHost(ctx, c, args[0], route.Host)
+		if err != nil {
+			return fmt.Errorf("%s is routed to %s, but its state is unknown: %w", route.Host, args[0], err)
+		}
+		if *out != cmdutil.AsTable {
+			return out.Encode(st.Out, report)
+		}
+
+		st.Success(report.Host, "%s%s is now routed to %s.", report.Host, route.Path, args[0])
+		report.write(st)
+		return nil
+	})
+	return cmd
+}
+
+func newDomainRemove(st *cmdutil.Streams) *cobra.Command {
+	return &cobra.Command{
+		Use:     "remove APP HOST",
+		Short:   "Stop routing a host name to an app",
+		Example: st.Program + " domain remove web shop.example.com",
+		Args:    domainArgs,
+		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			route, err := changeDomain(ctx, st, c, args, updateFlags{removeRoutes: args[1:]})
+			if err == nil {
+				st.Success(route.Host, "%s%s is no longer routed to %s.", route.Host, route.Path, args[0])
+			}
+			return err
+		}),
+	}
+}
+
+// changeDomain adds or removes the route in args, as f says, and returns it.
+func changeDomain(ctx context.Context, st *cmdutil.Streams, c *client.Client, args []string, f updateFlags) (app.Route, error) {
+	before, err := c.App(ctx, args[0])
+	if errors.Is(err, app.ErrNotFound) && strings.Contains(args[0], ".") && !strings.Contains(args[1], ".") {
+		err = &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: err, Hint: "the app comes first, and then the host name"}
+	}
+	if err != nil {
+		return app.Route{}, err
+	}
+
+	route, err := app.ParseRoute(args[1])
+	if err != nil {
+		return route, cmdutil.AsSyntaxError(err)
+	}
+	info, err := c.Info(ctx)
+	if err != nil {
+		return route, err
+	}
+
+	after := before.App.WithDefaults()
+	if err := f.changeRoutes(&after, cmdutil.RouteSet{Status: before, Domain: info.Domain}); err != nil {
+		return route, cmdutil.AsSyntaxError(errors.New(strings.TrimPrefix(err.Error(), "--remove-route ")))
+	}
+	if after, err = c.UpdateApp(ctx, after.WithDefaults(), app.RolloutOptions{}, false); err != nil {
+		return route, fmt.Errorf("change the routes of %s: %w", args[0], err)
+	}
+
+	for _, warning := range after.OpenRouteWarnings(before.App) {
+		st.Warn("%s", warning)
+	}
+	route.Host = strings.ToLower(route.Host)
+	if !strings.Contains(route.Host, ".") {
+		route.Host += "." + info.Domain
+	}
+	return route, nil
+}
+
+// A hostReport says what a host name still needs.
+type hostReport struct {
+	app.RoutedHost
+	Addresses  []string `json:"addresses"`   // that it should resolve to
+	ResolvesTo []string `json:"resolves_to"` // on this machine, now
+}
+
+func inspectHost(ctx context.Context, c *client.Client, name, host string) (r hostReport, err error) {
+	info, err := c.Info(ctx)
+	if err != nil {
+		return r, err
+	}
+	all, err := c.Hosts(ctx)
+	if err != nil {
+		return r, err
+	}
+
+	r = hostReport{RoutedHost: app.RoutedHost{Host: host, App: name}, Addresses: info.RouterAddresses, ResolvesTo: []string{}}
+	if i := slices.IndexFunc(all, func(h app.RoutedHost) bool { return h.Host == host }); i >= 0 {
+		r.Certificate = all[i].Certificate
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	found, _ := net.DefaultResolver.LookupHost(ctx, strings.Replace(host, "*", "any", 1)) // there may be no record yet
+	r.ResolvesTo = append(r.ResolvesTo, found...)
+	return r, nil
+}
+
+func (r hostReport) write(st *cmdutil.Streams) {
+	resolves := slices.ContainsFunc(r.ResolvesTo, func(ip string) bool { return slices.Contains(r.Addresses, ip) })
+	switch {
+	case strings.HasSuffix(r.Host, ".localhost"):
+		st.Info("DNS: it needs no record, and only works on the router's machine.")
+	case resolves:
+		st.Info("DNS: it already resolves to the router, at %s.", strings.Join(r.Addresses, ", "))
+	default:
+		now := "it doesn't resolve yet"
+		if len(r.ResolvesTo) > 0 {
+			now = "it resolves to " + strings.Join(r.ResolvesTo, ", ")
+		}
+		st.Info("DNS: %s. Add this record, with your public address instead if the cluster is behind NAT:", now)
+		cmdutil.DNSRecords(r.Host, r.Addresses).Write(st.InfoOutput())
+	}
+
+	st.Info("Certificate: %s.", r.Certificate)
+	if r.Certificate.Source == app.CertificateNone {
+		st.Info("For HTTPS, an admin can turn on Let's Encrypt:\n"+
+			"  %s cluster set --acme-url https://acme-v02.api.letsencrypt.org/directory --acme-email ADDRESS", st.Program)
+	}
+}
+
+func newDomainList(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "list [APP]",
+		Short:   "List the host names of apps, with their certificates",
+		Example: st.Program + " domains\n" + st.Program + " domain list web",
+		Args:    cmdutil.RangeArgs(0, 1, "APP"),
+	}
+
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		all, err := c.Hosts(ctx)
+		if err == nil && len(args) > 0 {
+			_, err = c.App(ctx, args[0])
+			all = slices.DeleteFunc(all, func(h app.RoutedHost) bool { return h.App != args[0] })
+		} else {
+			all = cmdutil.InCurrentProject(st, all, func(h app.RoutedHost) string { return h.App })
+		}
+		if err != nil {
+			return fmt.Errorf("list the host names: %w", err)
+		}
+
+		return cmdutil.PrintList(st, *out, all, func(h app.RoutedHost) string { return h.Host }, hostsTable,
+			"No host names. Add one: "+st.Program+" domain add APP HOST")
+	})
+	return cmd
+}
+
+func hostsTable(all []app.RoutedHost) *cmdutil.Table {
+	var t cmdutil.Table
+	t.Header("Host", "App", "Certificate")
+	for _, h := range all {
+		t.Row(cmdutil.Styled(h.Host, cmdutil.Bold), h.App, h.Certificate.String())
+	}
+	return &t
+}

@@ -1,0 +1,162 @@
+package apps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/apply"
+	"lattice/cli/cmdutil"
+)
+
+type projectAction func(context.Context, *apply.Engine, apply.ProjectContents) error
+
+// onProject completes a command whose argument is a project that has something in it.
+func onProject(st *cmdutil.Streams, cmd *cobra.Command, do projectAction) *cobra.Command {
+	cmd.Args = cmdutil.RangeArgs(1, 1, "PROJECT")
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := (app.Project{Name: args[0]}).Validate(); err != nil {
+			return cmdutil.AsSyntaxError(err)
+		}
+
+		e := newEngine(st, c, cmdutil.WaitFlags{Timeout: cmdutil.DefaultRolloutTimeout})
+		p, err := e.ReadProject(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		if p.IsEmpty() {
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand, Err: fmt.Errorf("the project %s has no apps, tasks, schedules or volumes", p.Name),
+				Hint: "'" + st.Program + " projects' lists the projects",
+			}
+		}
+		return do(ctx, e, p)
+	})
+	return cmd
+}
+
+func newProjectShow(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "show PROJECT",
+		Aliases: []string{"ps", "apps"},
+		Short:   "List a project's apps",
+		Example: st.Program + " project show shop",
+	}
+
+	out := cmdutil.FormatFlag(cmd)
+	return onProject(st, cmd, func(_ context.Context, _ *apply.Engine, p apply.ProjectContents) error {
+		return cmdutil.PrintList(st, *out, hideAllEnv(p.Apps), func(s app.Status) string { return s.App.Name }, listTable, "No apps.")
+	})
+}
+
+func newProjectStop(st *cmdutil.Streams) *cobra.Command {
+	return onProject(st, &cobra.Command{
+		Use:     "stop PROJECT",
+		Short:   "Stop all apps of a project",
+		Long:    "Stop all apps of a project, each before those that it depends on. Nothing is removed, and 'project start' starts them again.",
+		Example: st.Program + " project stop shop",
+	}, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+		if err := e.StopAll(ctx, p); err != nil {
+			return err
+		}
+
+		st.Success(p.Name, "The project %s is stopped. '%s project start %[1]s' starts it again.", p.Name, st.Program)
+		for _, s := range p.Schedules {
+			if s.Task.As == "" {
+				st.Warn("the schedule %s stays active, because it has its own image and doesn't belong to an app", s.Name)
+			}
+		}
+		return nil
+	})
+}
+
+func newProjectStart(st *cmdutil.Streams) *cobra.Command {
+	return onProject(st, &cobra.Command{
+		Use:     "start PROJECT",
+		Short:   "Start all apps of a project",
+		Long:    "Start all apps of a project, each after those that it depends on.",
+		Example: st.Program + " project start shop",
+	}, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+		if err := e.StartAll(ctx, p); err != nil {
+			return err
+		}
+		st.Success(p.Name, "Started the project %s.", p.Name)
+		return nil
+	})
+}
+
+func newProjectRemove(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "remove PROJECT",
+		Short: "Remove a project's apps, tasks and schedules",
+		Long: `Remove a project's apps, tasks and schedules, and stop following its repository. Its volumes are kept
+unless you pass --volumes.
+
+Variables, secrets, backups and users' rights always stay, so that the project can come back with its data.
+'env purge' and 'secret remove' delete the first two.`,
+		Example: st.Program + " project remove shop\n" + st.Program + " project remove shop --volumes --yes",
+	}
+	volumes := cmd.Flags().Bool("volumes", false, "also delete its volumes and all data in them")
+	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+
+	return onProject(st, cmd, func(ctx context.Context, e *apply.Engine, p apply.ProjectContents) error {
+		what := describeRemoval(p, *volumes)
+		if what == "" {
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCommand, Err: errors.New("the project " + p.Name + " only has volumes"), Hint: "add --volumes to delete them",
+			}
+		}
+		if !*yes {
+			if err := st.ConfirmDeletion(what + " from the project " + p.Name); err != nil {
+				return err
+			}
+		}
+		if err := e.RemoveAll(ctx, p, *volumes); err != nil {
+			return err
+		}
+
+		st.Success(p.Name, "Removed the project %s.", p.Name)
+		if !*volumes && len(p.Volumes) > 0 {
+			st.Info("Kept %s. '%s project remove %s --volumes' deletes all data in them.",
+				human.Count(len(p.Volumes), "volume"), st.Program, p.Name)
+		}
+		return nil
+	})
+}
+
+// describeRemoval names what removing a project deletes, or returns "".
+func describeRemoval(p apply.ProjectContents, withVolumes bool) string {
+	var apps, volumes, parts []string
+	for _, s := range p.Apps {
+		apps = append(apps, s.App.Name)
+	}
+	for _, v := range p.Volumes {
+		volumes = append(volumes, v.VolumeKey.String())
+	}
+
+	if len(apps) > 0 {
+		parts = append(parts, human.Count(len(apps), "app")+" ("+strings.Join(apps, ", ")+")")
+	}
+	if len(p.Schedules) > 0 {
+		parts = append(parts, human.Count(len(p.Schedules), "schedule"))
+	}
+	if len(p.Tasks) > 0 {
+		parts = append(parts, human.Count(len(p.Tasks), "task"))
+	}
+	if p.Repository != "" {
+		parts = append(parts, "the link to "+p.Repository)
+	}
+	if withVolumes && len(volumes) > 0 {
+		parts = append(parts, "all data in "+human.Count(len(volumes), "volume")+" ("+strings.Join(volumes, ", ")+")")
+	}
+	if last := len(parts) - 1; last > 0 {
+		return strings.Join(parts[:last], ", ") + " and " + parts[last]
+	}
+	return strings.Join(parts, "")
+}

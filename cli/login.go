@@ -1,0 +1,294 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/cli/cmdutil"
+)
+
+func newLogin(st *cmdutil.Streams) *cobra.Command {
+	var f targetFlags
+	var invitation string
+	var passwordStdin bool
+	cmd := &cobra.Command{
+		Use:   "login [URL]",
+		Short: "Log in to a cluster with a token or an invitation",
+		Long: `Log in to the cluster at URL, or to the current target. Other clusters that you have logged in to
+are kept, and 'target use' switches between them.
+
+A token is read from the terminal without echo, from standard input or from a file, but never from
+the command line, where other users could see it. An invitation works once: it is exchanged for
+your own token, and you can then choose a password for the dashboard. URL may be an invitation's link.`,
+		Example: st.Program + " login https://10.0.0.5:7443\n" + st.Program + " login https://10.0.0.5:7443 --invitation CODE\n" +
+			"pass show lattice | " + st.Program + " login --token-stdin",
+		Args: cmdutil.RangeArgs(0, 1, "a URL"),
+	}
+
+	f.registerToken(cmd)
+	cmd.Flags().StringVar(&invitation, "invitation", "", "accept the invitation with this `CODE`, which 'user invite' has printed")
+	cmd.Flags().BoolVar(&passwordStdin, "password-stdin", false, "with an invitation: read your new password from standard input")
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := cmdutil.MutuallyExclusive(cmd, "token-file", "token-stdin", "invitation"); err != nil {
+			return err
+		}
+
+		if len(args) == 1 && strings.HasPrefix(args[0], "lat1.") {
+			return cmdutil.UsageError(cmd, "the argument is the brain's URL; a token belongs in a file, not on the command line")
+		}
+
+		address, inLink, _ := strings.Cut(strings.Join(args, ""), "#invite=")
+		invitation = cmp.Or(invitation, inLink)
+		if passwordStdin && invitation == "" {
+			return cmdutil.UsageError(cmd, "--password-stdin needs an invitation: passwords are for the dashboard, and ltc uses a token")
+		}
+
+		l := login{st: st}
+		if err := l.chooseTarget(address); err != nil {
+			return err
+		}
+		if invitation != "" {
+			return l.accept(cmd.Context(), invitation, passwordStdin)
+		}
+
+		if l.target.Token, err = readToken(st, f, ""); err != nil {
+			return err
+		}
+		if err := learnCA(cmd.Context(), &l.target, l.target.Token); err != nil {
+			return err
+		}
+		return l.finish(cmd.Context())
+	}
+	return cmd
+}
+
+// A login is one run of login.
+type login struct {
+	st     *cmdutil.Streams
+	name   string // under which the target is saved
+	target cmdutil.Target
+}
+
+// chooseTarget picks the saved target with an address, or the current one, or else a new one. It never picks another cluster's,
+// whose token may be the only copy.
+func (l *login) chooseTarget(address string) error {
+	ts, err := cmdutil.LoadTargets()
+	if err != nil {
+		return err
+	}
+
+	current, hasCurrent := ts.Targets[ts.Current]
+	if address == "" && !hasCurrent {
+		return cmdutil.ErrNoTarget
+	}
+
+	base, err := cmdutil.ParseTargetURL(cmp.Or(address, current.URL))
+	if err != nil {
+		return err
+	}
+
+	u, _ := url.Parse(base) // ParseTargetURL has parsed it
+	names := []string{ts.Current, cmdutil.DefaultTarget}
+	for n := 1; ; n++ {
+		for _, name := range names {
+			if t, isTaken := ts.Targets[name]; name != "" && (!isTaken || t.URL == base) {
+				l.name, l.target = name, t
+				l.target.URL = base
+				return nil
+			}
+		}
+		names = []string{strings.TrimSuffix(strings.ReplaceAll(u.Hostname(), ":", "-")+"-"+strconv.Itoa(n), "-1")}
+	}
+}
+
+// accept exchanges an invitation for a token. That comes before any question, because the code is on the command line.
+func (l *login) accept(ctx context.Context, code string, passwordStdin bool) (err error) {
+	r := api.Acceptance{Code: strings.TrimSpace(code)}
+	if passwordStdin {
+		if r.Password, err = l.st.ReadPassword("", true); err != nil {
+			return err
+		}
+	}
+	if err := learnCA(ctx, &l.target, r.Code); err != nil {
+		return err
+	}
+
+	c, err := cmdutil.Dial(cmdutil.Target{URL: l.target.URL, CA: l.target.CA})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	if err := l.checkSaving(); err != nil {
+		return err
+	}
+	user, err := c.AcceptInvitation(ctx, r)
+	if err != nil {
+		return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("accept the invitation: %w", err), Hint: " "}
+	}
+
+	if err := l.keepOtherUser(ctx, user.Name); err != nil {
+		return err
+	}
+	l.target.Token = user.Token
+	if err := cmp.Or(cmdutil.SaveTarget(l.name, l.target), l.finish(ctx)); err != nil { // the token is saved even if the brain is gone
+		return err
+	}
+	if !passwordStdin {
+		l.offerPassword(ctx)
+	}
+	return nil
+}
+
+// checkSaving returns an error if the target file can't be written, before an invitation is used up.
+func (*login) checkSaving() error {
+	ts, err := cmdutil.LoadTargets()
+	if err != nil {
+		return err
+	}
+	return cmdutil.SaveTargets(ts)
+}
+
+// keepOtherUser switches to a target named after the user if the chosen one has somebody else's working token, as it does when
+// admins try their own invitation.
+func (l *login) keepOtherUser(ctx context.Context, user string) error {
+	if l.target.Token == "" {
+		return nil
+	}
+
+	c, err := cmdutil.Dial(l.target)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	if who, err := c.Session(ctx); err == nil && who.Name != user {
+		l.st.Info("The login as %s is kept: '%s target use %s' switches back to it.", who.Name, l.st.Program, l.name)
+		l.name += "-" + user
+		l.target = cmdutil.Target{URL: l.target.URL, CA: l.target.CA}
+	}
+	return nil
+}
+
+// finish verifies the token, and saves the target as the current one.
+func (l *login) finish(ctx context.Context) error {
+	if l.st.Project != "" {
+		l.target.SetProject(l.st.Project)
+	}
+	info, who, err := verifyTarget(ctx, &l.target)
+	if err != nil {
+		return err
+	}
+
+	ts, err := cmdutil.LoadTargets()
+	if err != nil {
+		return err
+	}
+	ts.Current = l.name
+	ts.Targets[l.name] = l.target
+	if err := cmdutil.SaveTargets(ts); err != nil {
+		return err
+	}
+
+	l.st.Success(l.name, "Logged in to %s as %s, %s.", l.target.URL, who.Name, cmdutil.RightsText(who.Role, who.Projects))
+	warnSkew(l.st, info.Version)
+	return nil
+}
+
+// offerPassword lets a new user choose a password. The login has succeeded whatever happens here.
+func (l *login) offerPassword(ctx context.Context) {
+	later := "'" + l.st.Program + " user passwd' sets a password for the dashboard."
+	if !l.st.CanPrompt() {
+		l.st.Info("%s", later)
+		return
+	}
+
+	l.st.Info("Choose a password for the dashboard, or press Enter twice to skip this.")
+	password, err := l.st.PromptNewPassword("password")
+	var c *client.Client
+	if err == nil && password != "" {
+		if c, err = cmdutil.Dial(l.target); err == nil {
+			_, err = c.ChangeAccount(ctx, api.AccountChange{Password: password})
+		}
+	}
+
+	switch {
+	case err != nil:
+		l.st.Warn("you are logged in, but have no password yet: %v. %s", err, later)
+	case password == "":
+		l.st.Info("%s", later)
+	default:
+		l.st.Info("Your password is set.")
+	}
+}
+
+func newLogout(st *cmdutil.Streams) *cobra.Command {
+	return &cobra.Command{
+		Use:     "logout",
+		Short:   "Log out of the current target",
+		Long:    "Delete the saved token of the current target. The token stays valid on the brain.",
+		Example: st.Program + " logout",
+		Args:    cmdutil.RangeArgs(0, 0, ""),
+		RunE: func(*cobra.Command, []string) error {
+			ts, err := cmdutil.LoadTargets()
+			if err != nil {
+				return err
+			}
+
+			t, ok := ts.Targets[ts.Current]
+			if !ok {
+				return cmdutil.ErrNoTarget
+			}
+
+			t.Token = ""
+			ts.Targets[ts.Current] = t
+			if err := cmdutil.SaveTargets(ts); err != nil {
+				return err
+			}
+
+			st.Success(ts.Current, "Logged out of %s.", cmp.Or(t.URL, ts.Current))
+			return nil
+		},
+	}
+}
+
+func newWhoami(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "whoami",
+		Short:   "Show who you are logged in as",
+		Example: st.Program + " whoami\n" + st.Program + " whoami -o json",
+		Args:    cmdutil.RangeArgs(0, 0, ""),
+	}
+
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		who, err := c.Session(ctx)
+		if err != nil {
+			return err
+		}
+		if *out != cmdutil.AsTable {
+			return out.Encode(st.Out, struct {
+				api.LoginSession
+				Target  string `json:"target"`
+				Project string `json:"project"` // for names without one
+			}{who, c.URL(), cmp.Or(st.CurrentProject(), app.DefaultProject)})
+		}
+
+		st.Success(who.Name, "%s, %s, at %s", who.Name, cmdutil.RightsText(who.Role, who.Projects), c.URL())
+		if !who.ExpiresAt.IsZero() {
+			st.Info("This token expires at %s.", cmdutil.LocalTime(who.ExpiresAt))
+		}
+		return nil
+	})
+	return cmd
+}

@@ -1,0 +1,107 @@
+package serve
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"lattice/api"
+	"lattice/apply"
+	"lattice/cli/cluster"
+	"lattice/cli/cmdutil"
+	"lattice/node/brain"
+	"lattice/node/config"
+	"lattice/node/run"
+)
+
+// changeRunning gives the cluster of a brain that already runs on this machine the flags that can change without a restart. changed
+// is false if no brain runs, or there are no such flags. It fails if other flags would be ignored.
+func changeRunning(cmd *cobra.Command, st *cmdutil.Streams, cfg config.BrainConfig, detach bool) (changed bool, err error) {
+	changes := api.Settings{}
+	for key, value := range cfg.LiveOptions() {
+		if cmd.Flags().Changed(key) {
+			changes[key] = value
+		}
+	}
+	if run.LockOwner(cfg.DataDir) == 0 || (len(changes) == 0 && !detach) { // without --detach, the start reports that Lattice runs
+		return false, nil
+	}
+	if err := checkSameFlags(cmd, cfg.Common, changes); err != nil || len(changes) == 0 {
+		return false, err
+	}
+
+	access, err := brain.Access(cfg)
+	if err != nil {
+		return false, err
+	}
+	if access.Token == "" {
+		return false, fmt.Errorf("this machine only runs a cell: use '%s cluster set' to change the cluster's settings", cmdutil.ClientProgram())
+	}
+
+	c, err := cmdutil.Dial(cmdutil.Target{URL: access.LocalAPI, Token: access.Token, CA: access.CA})
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+
+	st.Info("Lattice is already running.")
+	_, err = cluster.ChangeSettings(cmd.Context(), st, c, changes)
+	return true, err
+}
+
+// checkSameFlags returns an error if Lattice is running, and cmd has flags that it wasn't started with, apart from those in live.
+func checkSameFlags(cmd *cobra.Command, c config.Common, live api.Settings) error {
+	pid := run.LockOwner(c.DataDir)
+	args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if pid == 0 || err != nil {
+		return nil
+	}
+
+	running := pflag.NewFlagSet("", pflag.ContinueOnError)
+	running.ParseErrorsAllowlist.UnknownFlags = true
+	if cmd.Name() == "cell" {
+		config.AddCellFlags(running)
+	} else {
+		config.AddUpFlags(running)
+	}
+	_ = running.Parse(strings.Split(string(args), "\x00")) // what can't be parsed counts as different
+
+	var ignored []string
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		_, isLive := live[f.Name]
+		isSetting := running.Lookup(f.Name) != nil && !slices.Contains([]string{"data-dir", "state-dir", "join", "token", "token-file"}, f.Name)
+		if isSetting && !isLive && running.Lookup(f.Name).Value.String() != f.Value.String() {
+			ignored = append(ignored, "--"+f.Name)
+		}
+	})
+	if len(ignored) == 0 {
+		return nil
+	}
+
+	return &cmdutil.Failure{
+		Code: cmdutil.ExitCommand,
+		Err: fmt.Errorf("nothing was changed, because Lattice is already running, and %s only takes effect at a start",
+			strings.Join(ignored, " ")),
+		Hint: fmt.Sprintf("stop it with `kill %d`, which leaves apps running, and try again; for a service, use `lattice install` instead", pid),
+	}
+}
+
+// checkNotCompose refuses 'ltc up' and 'ltc down' beside a Compose file, where they are most likely meant as in Docker Compose.
+func checkNotCompose(cmd *cobra.Command, st *cmdutil.Streams) error {
+	hasOwnFlags := false
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		hasOwnFlags = hasOwnFlags || !slices.Contains([]string{"detach", "quiet", "project"}, f.Name)
+	})
+	if cmd.Root().Name() != "ltc" || hasOwnFlags || apply.ComposeFilesIn(".") == nil {
+		return nil
+	}
+
+	return &cmdutil.Failure{
+		Code: cmdutil.ExitSyntax, Err: fmt.Errorf("%s is for Lattice itself, not for the Compose project in this directory", cmd.Name()),
+		Hint: fmt.Sprintf("use '%s compose %s' for the project, or 'lattice %[2]s' for Lattice on this machine", st.Program, cmd.Name()),
+	}
+}

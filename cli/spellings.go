@@ -1,0 +1,388 @@
+package cli
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lattice/cli/cmdutil"
+)
+
+// A spelling is a way to type a command that the help doesn't list.
+//
+// typed is a pattern of words, in which | separates alternatives, and a command's name also stands for its aliases. It may begin
+// with "ltc", if it doesn't apply to a program called lattice. It may end with a condition on the other arguments:
+//
+//	$     there are none
+//	-     they begin with a flag
+//	?     there is one, which is neither a flag nor a subcommand
+//	NAME  like ?, and it doesn't look like an archive's path
+//	…     there are several, and the first is no subcommand
+type spelling struct{ typed, means string }
+
+// otherSpellings is the only table of commands' other names. The first match counts, and its result is looked up again.
+// Nothing is ever removed from the first part, because scripts depend on it.
+var otherSpellings = []spelling{
+	// Until version 0.2.0.
+	{"adopt", "cluster adopt"},
+	{"alert add", "alert receiver add"},
+	{"alert remove|rm|delete", "alert receiver remove"},
+	{"backup list|ls", "volume backups"},
+	{"backup add|create", "volume backup"},
+	{"backup", "brain backup"},
+	{"build", "image build"},
+	{"builders", "image builders"},
+	{"ca", "domain ca"},
+	{"cell revoke", "cell remove"},
+	{"config files", "app config-files"},
+	{"config-files", "app config-files"},
+	{"connect", "app connect"},
+	{"connections", "app connections"},
+	{"deploys", "release"},
+	{"diff", "project diff"},
+	{"disconnect", "app disconnect"},
+	{"export", "app export"},
+	{"feature|features", "cluster feature"},
+	{"gossip", "cluster gossip"},
+	{"push", "image push"},
+	{"rebalance", "cluster rebalance"},
+	{"recover", "brain recover"},
+	{"restore", "brain restore"},
+	{"revisions|rev", "app revisions"},
+	{"routes|route", "app routes"},
+	{"schedule ?", "schedule show"},
+	{"schedule …", "schedule add"},
+	{"simulate", "cluster simulate"},
+	{"support-bundle", "cluster support-bundle"},
+	{"task ?", "task show"},
+	{"token revoke", "token remove"},
+	{"top", "app top"},
+	{"unschedule", "schedule remove"},
+
+	// On their own, these three nouns have always done something else than list.
+	{"brains $", "brain list"},
+	{"cells|ce $", "cell list"},
+	{"tokens $", "token list"},
+	{"ltc brain $", "brain list"},
+	{"ltc cell $", "cell list"},
+	{"token $", "token add"},
+	{"token -", "token add"},
+
+	// The everyday verbs also work after their noun.
+	{"app create|add|new", "create"},
+	{"app deploy", "deploy"},
+	{"app exec", "exec"},
+	{"app logs", "logs"},
+	{"app open", "open"},
+	{"app remove|rm|delete|destroy", "remove"},
+	{"app restart", "restart"},
+	{"app scale", "scale"},
+	{"app show|status|info|inspect", "status"},
+	{"app start", "start"},
+	{"app stop", "stop"},
+	{"app update", "update"},
+	{"app|release rollback", "rollback"},
+	{"task run|add|create", "run"},
+	{"volume backup|backups list|ls", "volume backups"},
+	{"volume backup|backups add|create|capture", "volume backup"},
+	{"volume backup|backups restore", "volume restore"},
+	{"volume snapshot|snapshots list|ls", "volume snapshots"},
+	{"volume snapshot|snapshots add|create", "volume snapshot"},
+	{"app routes list|ls", "app routes"},
+
+	// As in Docker, Heroku, fly and gh.
+	{"addons|addon", "service"},
+	{"auth login", "login"},
+	{"auth logout", "logout"},
+	{"auth whoami|status", "whoami"},
+	{"authorizations", "tokens"},
+	{"backups", "volume backups"},
+	{"certs|cert", "domain"},
+	{"container|containers", "app"},
+	{"context", "target"},
+	{"cron", "schedule"},
+	{"destroy", "remove"},
+	{"drains", "log-drain"},
+	{"history", "app revisions"},
+	{"inspect|info", "status"},
+	{"keys|key", "ssh-key"},
+	{"log", "logs"},
+	{"node|nodes|machine|machines", "cells"},
+	{"passwd", "user passwd"},
+	{"port|ports", "app routes"},
+	{"ps scale", "scale"},
+	{"ps restart", "restart"},
+	{"ps stop", "stop"},
+	{"ps start", "start"},
+	{"ps exec", "ssh"},
+	{"ps ?", "status"},
+	{"ps …", "status"},
+	{"ps", "list"},
+	{"shell|console", "ssh"},
+	{"snapshots", "volume snapshots"},
+	{"stats ?", "status"},
+	{"stats|usage", "app top"},
+}
+
+// wrongGuesses are commands that don't exist, or would do something else than people expect. means is the advice.
+var wrongGuesses = []spelling{
+	{"access|members|invite", "'ltc user invite NAME --project PROJECT' gives somebody access, and 'ltc user list' shows who has it"},
+	{"app rename", "apps can't be renamed: 'ltc domain add APP HOST' gives one another address"},
+	{"cell add|create|join", "'ltc cell token' prints a join token, and the command to run on the new machine"},
+	{"config set|unset|add|get|list|ls", variablesAdvice},
+	{"ltc config ?", variablesAdvice},
+	{"config|env -a|--app", variablesAdvice},
+	{"env ?", variablesAdvice},
+	{"follow", "'ltc update APP --follow' keeps an app's image up to date, and 'ltc logs APP' follows its logs"},
+	{"git", "'ltc deploy' deploys a directory, and 'ltc ssh-key add FILE' prints the remote for git push"},
+	{"image pull", pullAdvice},
+	{"kill", "'ltc stop APP' stops an app, and 'ltc restart APP' replaces its instances"},
+	{"launch|init", "'ltc deploy' deploys this directory, and 'ltc create APP IMAGE' runs an image"},
+	{"ltc backup NAME", "'ltc volume backup APP' backs up an app's volumes, 'ltc volume backups' lists the backups, and " +
+		"'ltc brain backup FILE' saves the brain's state"},
+	{"ltc push $", pushAdvice},
+	{"ltc push NAME", pushAdvice},
+	{"ltc restore NAME", "'ltc volume restore VOLUME latest' restores a volume, and 'ltc brain restore FILE' the brain"},
+	{"port-forward|forward|proxy", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
+	{"project add|create|new", "a project begins with its first app: 'ltc deploy --project NAME', or 'ltc create APP IMAGE --project NAME'"},
+	{"project add-user|invite", "'ltc user invite NAME --project PROJECT' invites a new user, and 'ltc user update NAME --project PROJECT' " +
+		"changes an existing one"},
+	{"ps copy", "'ltc cp APP:PATH .' copies files from an instance"},
+	{"ps forward", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
+	{"pull", pullAdvice},
+	{"silence", "'ltc alert silence' silences alerts"},
+	{"volume add|create|attach|mount", "a volume is created when an app mounts it: 'ltc update APP --volume NAME:/PATH'"},
+	{"webhook", "'ltc repository webhook' shows a repository's webhook, and 'ltc alert receiver add URL' sends alerts to one"},
+}
+
+const (
+	variablesAdvice = "'ltc update APP -e NAME=VALUE' sets an app's variable, 'ltc update APP --unset-env NAME' removes it, and " +
+		"'ltc status APP --show-env' shows them; 'ltc env set NAME=VALUE' is for a whole project"
+	pullAdvice = "images are pulled when an app needs them, and 'ltc update APP --pull' gets a newer one"
+	pushAdvice = "'ltc deploy' deploys this directory, and 'ltc image push FILE' uploads an image"
+)
+
+// A commandLine is the arguments of the program, split where the command begins.
+type commandLine struct {
+	root     *cobra.Command
+	isLtc    bool
+	prefix   []string // global flags, and a command such as help that takes the rest as its arguments
+	rest     []string
+	aboutCmd bool // the user wants help or completions, and nothing runs
+}
+
+// respell returns args with the command that they stand for, or an error with advice.
+func respell(root *cobra.Command, args []string) ([]string, error) {
+	return splitCommandLine(root, args).respell()
+}
+
+func (l commandLine) respell() ([]string, error) {
+	if len(l.rest) == 0 || l.rest[0] == "compose" {
+		return slices.Concat(l.prefix, l.rest), nil
+	}
+	if words := strings.Split(l.rest[0], ":"); !slices.Contains(words, "") && !strings.HasPrefix(words[0], "-") { // Heroku's apps:create
+		l.rest = slices.Concat(words, l.rest[1:])
+	}
+
+	for range len(otherSpellings) { // so that a mistake in the table can't make this loop forever
+		if s, n := l.lookUp(wrongGuesses); n > 0 {
+			typed := errors.New(strconv.Quote(strings.Join(l.rest[:n], " ")) + " doesn't work like that in Lattice")
+			return nil, &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: typed, Hint: s.means}
+		}
+
+		s, n := l.lookUp(otherSpellings)
+		if n == 0 {
+			break
+		}
+		l.rest = slices.Concat(strings.Fields(s.means), l.rest[n:])
+	}
+
+	l.respellFlags()
+	return slices.Concat(l.prefix, l.rest), nil
+}
+
+func splitCommandLine(root *cobra.Command, args []string) commandLine {
+	line := commandLine{root: root, isLtc: root.Name() == "ltc", aboutCmd: wantsHelp(args)}
+	at := 0
+	for at < len(args) {
+		takesCommand := slices.Contains([]string{"help", "h", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}, args[at])
+		if takesCommand && !line.isTopic(args[at+1:]) {
+			line.aboutCmd = true
+			at++
+			continue
+		}
+
+		n := commonFlag(args[at:])
+		if n == 0 {
+			break
+		}
+		at += n
+	}
+
+	line.prefix, line.rest = args[:at], args[at:]
+	return line
+}
+
+func (commandLine) isTopic(args []string) bool {
+	return len(args) == 1 && slices.ContainsFunc(topics, func(g group) bool { return g.topic == args[0] })
+}
+
+// wantsHelp reports whether --help comes before any "--".
+func wantsHelp(args []string) bool {
+	i := slices.IndexFunc(args, func(a string) bool { return a == "--" || a == "-h" || a == "--help" })
+	return i >= 0 && args[i] != "--"
+}
+
+// commonFlag returns how many arguments at the beginning of args make up a flag that most commands have, or 0.
+func commonFlag(args []string) int {
+	name, _, hasValue := strings.Cut(args[0], "=")
+	switch {
+	case slices.Contains([]string{"-q", "--quiet", "-h", "--help", "-ojson", "-oyaml"}, name):
+		return 1
+	case !slices.Contains([]string{"--project", "-o", "--output"}, name):
+		return 0
+	case hasValue:
+		return 1
+	}
+	return min(2, len(args))
+}
+
+func withoutCommonFlags(args []string) (rest []string) {
+	for len(args) > 0 {
+		n := commonFlag(args)
+		if n == 0 {
+			rest = append(rest, args[0])
+			n = 1
+		}
+		args = args[n:]
+	}
+	return rest
+}
+
+// subcommand returns the command below parent that has a name or alias, or nil. parent may be nil.
+func subcommand(parent *cobra.Command, name string) *cobra.Command {
+	if parent == nil {
+		return nil
+	}
+	for _, c := range parent.Commands() {
+		if c.Name() == name || c.HasAlias(name) {
+			return c
+		}
+	}
+	return nil
+}
+
+// lookUp returns the first spelling of a table that matches, and how many words it has, or 0.
+func (l commandLine) lookUp(table []spelling) (spelling, int) {
+	for _, s := range table {
+		if n := l.match(s.typed); n > 0 {
+			return s, n
+		}
+	}
+	return spelling{}, 0
+}
+
+// match returns how many words of the command match a pattern, or 0.
+func (l commandLine) match(pattern string) int {
+	pattern, onlyLtc := strings.CutPrefix(pattern, "ltc ")
+	words := strings.Fields(pattern)
+	condition := ""
+	if last := words[len(words)-1]; slices.Contains([]string{"$", "-", "?", "NAME", "…"}, last) {
+		condition, words = last, words[:len(words)-1]
+	}
+	if (onlyLtc && !l.isLtc) || len(l.rest) < len(words) || (l.aboutCmd && condition != "") {
+		return 0
+	}
+
+	cmd := l.root
+	for i, word := range words {
+		cmd = subcommand(cmd, l.rest[i])
+		alternatives := strings.Split(word, "|")
+		if !slices.Contains(alternatives, l.rest[i]) && (cmd == nil || !slices.Contains(alternatives, cmd.Name())) {
+			return 0
+		}
+	}
+	if !meets(condition, cmd, withoutCommonFlags(l.rest[len(words):])) {
+		return 0
+	}
+	return len(words)
+}
+
+// archivePath matches an explicit path, a URL, or a name with a usual extension, but neither shop/db nor db.shop.
+var archivePath = regexp.MustCompile(`^[./]|[\\:]|\.(tar|t?gz|zst|db|bak|backup|age|enc|oci)$`)
+
+// meets reports whether the arguments of cmd, which may be nil, meet the condition of a spelling.
+func meets(condition string, cmd *cobra.Command, args []string) bool {
+	if len(args) == 0 {
+		return condition == "" || condition == "$"
+	}
+
+	isFlag := strings.HasPrefix(args[0], "-")
+	isSubcommand := subcommand(cmd, args[0]) != nil
+	isOneArgument := len(args) == 1 && !isFlag && !isSubcommand
+	switch condition {
+	case "$":
+		return false
+	case "-":
+		return isFlag
+	case "?":
+		return isOneArgument
+	case "NAME":
+		return isOneArgument && !archivePath.MatchString(args[0])
+	case "…":
+		return len(args) > 1 && !isSubcommand
+	}
+	return true
+}
+
+// respellFlags rewrites the habits that the flag parser can't express: Heroku's "--app APP" for the first argument, and
+// Docker's "--tail N", "-it" and "scale APP=N".
+func (l *commandLine) respellFlags() {
+	cmd, words := l.root, 0
+	for words < len(l.rest) && subcommand(cmd, l.rest[words]) != nil {
+		cmd = subcommand(cmd, l.rest[words])
+		words++
+	}
+	if list := subcommand(cmd, "list"); list != nil && words < len(l.rest) && isAppFlag(l.rest[words]) { // releases -a web
+		l.rest = slices.Insert(slices.Clone(l.rest), words, "list")
+		cmd = list
+		words++
+	}
+
+	takesApp := slices.Contains(cmdutil.ArgKinds(cmd, 0), "APP") && cmd.Flag("app") == nil && cmd.Flags().ShorthandLookup("a") == nil
+	args := slices.Clone(l.rest[words:])
+	for i := 0; i < len(args) && args[i] != "--"; i++ {
+		hasValue := i+1 < len(args)
+		switch {
+		case takesApp && isAppFlag(args[i]) && hasValue:
+			args = slices.Concat(args[i+1:i+2], args[:i], args[i+2:])
+			takesApp = false
+		case cmd.Name() == "logs" && args[i] == "--tail" && hasValue && (args[i+1] == "all" || strings.Trim(args[i+1], "0123456789") == ""):
+			args = slices.Replace(args, i, i+2, "--tail="+args[i+1])
+		case cmd.Name() == "scale" && strings.Contains(args[i], "=") && !strings.HasPrefix(args[i], "-"):
+			args = slices.Replace(args, i, i+1, strings.SplitN(args[i], "=", 2)...)
+		case cmd.Name() == "exec" && (args[i] == "-it" || args[i] == "-ti"):
+			args[i] = "-t"
+		}
+	}
+	l.rest = slices.Concat(l.rest[:words], args)
+}
+
+func isAppFlag(arg string) bool { return arg == "-a" || arg == "--app" }
+
+// checkSubcommand returns an error if args ask for the help of a command that doesn't exist. Cobra would show its parent's.
+func checkSubcommand(root *cobra.Command, args []string) error {
+	cmd, rest, err := root.Find(args)
+	rest = withoutCommonFlags(rest)
+	if err != nil || !wantsHelp(args) || !cmd.HasSubCommands() || len(rest) == 0 || strings.HasPrefix(rest[0], "-") {
+		return nil
+	}
+	if cmd.HasParent() && cmd.Name() != "compose" {
+		return cmd.ValidateArgs(rest[:1])
+	}
+	return cmdutil.UnknownCommand(cmd, rest[0])
+}

@@ -1,0 +1,50 @@
+package push
+
+import (
+	"context"
+	"io"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/exec/sshd"
+)
+
+// Upload implements server.Uploads. It is a push without a commit, so the next 'git push' sends the whole history again.
+func (s *Server) Upload(ctx context.Context, user string, r api.DeployUpload, files io.Reader) (app.Deploy, error) {
+	c, err := s.newCall(sshd.GitSession{User: user, Repository: r.Name})
+	if err != nil {
+		return app.Deploy{}, err
+	}
+
+	// The deploy outlasts this call, and must not read files afterwards. So it only gets them through a pipe.
+	from, to := io.Pipe()
+	request := s.request(c, s.deployed(c.target, c.allowed).Project, r.Compose)
+	request.Reset = r.Reset
+	request.Subject = "uploaded by ltc deploy"
+	request.Tar = func(ctx context.Context, w io.Writer) error {
+		defer context.AfterFunc(ctx, func() { from.CloseWithError(ctx.Err()) })()
+		_, err := io.Copy(w, from)
+		return err
+	}
+
+	d, ended, err := s.cfg.Deploys.Start(request)
+	if err != nil {
+		return app.Deploy{}, err
+	}
+
+	copied := make(chan struct{})
+	defer close(copied)
+	go func() {
+		select {
+		case <-ended:
+			from.Close()
+		case <-ctx.Done():
+			to.CloseWithError(context.Cause(ctx))
+		case <-copied:
+		}
+	}()
+
+	_, err = io.Copy(to, files)
+	to.CloseWithError(err) // the deploy reports an error
+	return d, nil
+}

@@ -1,0 +1,243 @@
+import { html, useEffect, useState } from '../lib.js';
+import { call, get, keepSession } from '../api.js';
+import { connect, disconnect } from '../store.js';
+import { Head, ShownOnce, ask, toast } from '../ui.js';
+import { moment } from '../format.js';
+import { mayChange, session } from '../session.js';
+import { split } from './people.js';
+
+const isNamedToken = () => session.name.includes('/');
+
+function useList(path) {
+  const [list, set] = useState(null),
+    load = () => get(path).then(set, (e) => toast(e.message));
+  useEffect(() => {
+    load();
+  }, []);
+  return [list, load];
+}
+
+// Field is a dialog's input for the value called name.
+function Field({ f, s, name, label, hint, ...input }) {
+  return html`<label class="field">
+    ${label} ${hint && html`<span class="hint">${hint}</span>`}
+    <input
+      autocapitalize="none"
+      autocomplete="off"
+      value=${f[name]}
+      onInput=${(e) => s(name, e.target.value)}
+      ...${input}
+    />
+  </label>`;
+}
+
+// Section is a list of the user's things, each of which can be removed.
+function Section({ title, about, add, list, columns, remove }) {
+  return html`<section class="card stack" style="margin-bottom: 16px; padding: 16px">
+    <h2>${title}</h2>
+    <p class="muted">${about}</p>
+    ${
+      list?.length > 0 &&
+      html`<div class="scroll">
+        <table>
+          <thead>
+            <tr>
+              ${Object.keys(columns).map((name) => html`<th>${name}</th>`)}
+              <th><span class="sr">Actions</span></th>
+            </tr>
+          </thead>
+          <tbody>
+            ${list.map(
+              (item) =>
+                html`<tr>
+                  ${Object.values(columns).map((cell) => html`<td>${cell(item)}</td>`)}
+                  <td class="right"><button class="quiet danger" onClick=${() => remove(item)}>Remove</button></td>
+                </tr>`,
+            )}
+          </tbody>
+        </table>
+      </div>`
+    }
+    <div class="row">${add}</div>
+  </section>`;
+}
+
+function Tokens({ show }) {
+  const [list, load] = useList('/named-tokens');
+  const add = () =>
+    ask({
+      title: 'Create a token',
+      action: 'Create',
+      form: { name: '', projects: '', days: '90' },
+      command: (f) =>
+        [
+          `ltc token add ${f.name || 'NAME'}`,
+          ...split(f.projects).map((p) => '--project ' + p),
+          f.days && `--ttl ${f.days}d`,
+        ]
+          .filter(Boolean)
+          .join(' '),
+      body: (f, s) =>
+        html`<${Field} f=${f} s=${s} name="name" label="Name" required />
+          <${Field} f=${f} s=${s} name="projects" label="Only in these projects" hint="empty: all of yours" />
+          <${Field}
+            f=${f}
+            s=${s}
+            name="days"
+            label="Expires after this many days"
+            hint="empty: never"
+            type="number"
+            min="1"
+          />`,
+      run: async (f) => {
+        const ttl = f.days ? `${24 * f.days}h` : undefined;
+        show(await call('POST', '/named-tokens', { name: f.name, projects: split(f.projects), ttl }));
+        load();
+      },
+    });
+  const remove = (t) =>
+    ask({
+      title: `Remove the token ${t.name}`,
+      action: 'Remove',
+      danger: true,
+      command: `ltc token remove ${t.user}/${t.name}`,
+      body: html`<p>The token stops working at once. The apps that it has deployed keep running.</p>`,
+      run: () => call('DELETE', '/named-tokens/' + t.id).then(() => void load()),
+    });
+  const columns = {
+    Name: (t) => html`<b>${t.user === session.name ? t.name : `${t.user}/${t.name}`}</b>`,
+    Role: (t) => t.role ?? "the user's",
+    Projects: (t) => t.projects?.join(', ') ?? "the user's",
+    Expires: (t) => (t.expires_at ? moment(t.expires_at) : 'never'),
+  };
+  return html`<${Section}
+    title="Named tokens"
+    about="Give each script or CI job its own token, with only the projects that it needs."
+    add=${html`<button onClick=${add}>Create a token</button>`}
+    list=${list}
+    columns=${columns}
+    remove=${remove}
+  />`;
+}
+
+function Keys() {
+  const [list, load] = useList('/ssh-keys');
+  const add = () =>
+    ask({
+      title: 'Add an SSH key',
+      action: 'Add',
+      form: { name: '', key: '' },
+      body: (f, s) =>
+        html`<${Field} f=${f} s=${s} name="name" label="Name" required />
+          <${Field}
+            f=${f}
+            s=${s}
+            name="key"
+            label="Public key"
+            hint="the content of a file such as id_ed25519.pub"
+            required
+          />`,
+      run: (f) => call('POST', '/ssh-keys', f).then(() => void load()),
+    });
+  const remove = (k) =>
+    ask({
+      title: `Remove the key ${k.name}`,
+      action: 'Remove',
+      danger: true,
+      command: `ltc ssh-key remove ${k.name}`,
+      body: html`<p>Its open connections end at once.</p>`,
+      run: () => call('DELETE', '/ssh-keys/' + encodeURIComponent(k.name)).then(() => void load()),
+    });
+  const columns = {
+    Name: (k) => html`<b>${k.name}</b>`,
+    User: (k) => k.user,
+    Fingerprint: (k) => html`<code>${k.fingerprint}</code>`,
+  };
+  return html`<${Section}
+    title="SSH keys"
+    about="These let you deploy with git push, and reach your apps with ssh."
+    add=${html`<button onClick=${add}>Add an SSH key</button>`}
+    list=${list}
+    columns=${columns}
+    remove=${remove}
+  />`;
+}
+
+// changeAccount changes the password or the token, which ends all of the user's sessions, and logs in again.
+async function changeAccount(change) {
+  disconnect();
+  try {
+    const user = await call('PUT', '/account', change);
+    const renewed = await call(
+      'POST',
+      '/session',
+      user.token ? { token: user.token } : { name: user.name, password: change.password },
+    );
+    keepSession(renewed);
+    Object.assign(session, renewed);
+    return user;
+  } finally {
+    connect();
+  }
+}
+
+const CurrentPassword = ({ f, s }) =>
+  session.password &&
+  html`<${Field}
+    f=${f}
+    s=${s}
+    name="current"
+    label="Current password"
+    type="password"
+    autocomplete="current-password"
+    required
+  />`;
+
+export function Account() {
+  const [token, show] = useState(null);
+  const changePassword = () =>
+    ask({
+      title: 'Change your password',
+      action: 'Change',
+      form: { current: '', password: '' },
+      command: 'ltc user passwd',
+      body: (f, s) =>
+        html`<${CurrentPassword} f=${f} s=${s} />
+          <${Field}
+            f=${f}
+            s=${s}
+            name="password"
+            label="New password"
+            type="password"
+            autocomplete="new-password"
+            minlength="10"
+            required
+          />
+          <p>You will be logged out in other browsers.</p>`,
+      run: (f) =>
+        changeAccount({ password: f.password, current_password: f.current }).then(() => 'Your password was changed.'),
+    });
+  const replaceToken = () =>
+    ask({
+      title: 'Replace your token',
+      action: 'Replace',
+      form: { current: '' },
+      command: 'ltc user token ' + session.name,
+      body: (f, s) =>
+        html`<${CurrentPassword} f=${f} s=${s} />
+          <p>The token that your ltc uses stops working at once. Named tokens stay.</p>`,
+      run: async (f) => show(await changeAccount({ new_token: true, current_password: f.current })),
+    });
+
+  const projects = session.projects ? ' of ' + session.projects.join(', ') : '';
+  const hasAccount = session.name !== 'admin' && !isNamedToken();
+  return html`<${Head} title="Your account" sub=${`You are logged in as ${session.name}, ${session.role}${projects}.`}>
+      ${hasAccount && html`<button onClick=${replaceToken}>Replace your token</button><button onClick=${changePassword}>Change your password</button>`}
+    <//>
+    ${token && html`<${ShownOnce} secret=${token.token} done=${() => show(null)}>Copy the new token now; it won't be shown again:<//>`}
+    ${
+      isNamedToken()
+        ? html`<p class="muted">A named token can't manage passwords, keys or tokens.</p>`
+        : html`<${Tokens} show=${show} />${mayChange() && html`<${Keys} />`}`
+    }`;
+}
