@@ -64,9 +64,13 @@ build: bundle $(HELLO) ## build bin/lattice and the symlink bin/ltc
 	@ln -sf lattice bin/ltc
 
 .PHONY: up
-up: build ## start brain and cell on this machine, with a sample app; installs btrfs-progs, restic and git
+up: can-run build ## start brain and cell on this machine, with a sample app; installs btrfs-progs, restic and git
 	@$(call apt,btrfs-progs restic git) || echo "Going on without them: only snapshots, copies and backups of volumes need btrfs-progs and restic, and only deploys from Git need git."
 	bin/lattice up --detach --sample
+
+.PHONY: can-run
+can-run:
+	@tool/can-run
 
 .PHONY: down
 down: ## stop everything that `make up` made; apps' data stay
@@ -76,16 +80,18 @@ down: ## stop everything that `make up` made; apps' data stay
 clean-data: ## like down, and delete all data
 	bin/lattice down --delete-data
 
+# $(call install-manuals,PREFIX) writes the man pages and the shells' completions.
+install-manuals = bin/ltc docs --man $(1)/share/man/man1 && for name in ltc lattice; do \
+	mkdir -p $(1)/share/bash-completion/completions $(1)/share/zsh/site-functions $(1)/share/fish/vendor_completions.d && \
+	bin/$$name completion bash >$(1)/share/bash-completion/completions/$$name && \
+	bin/$$name completion zsh >$(1)/share/zsh/site-functions/_$$name && \
+	bin/$$name completion fish >$(1)/share/fish/vendor_completions.d/$$name.fish || exit 1; done
+
 .PHONY: install
 install: build ## copy the binary, man pages and completions to $(PREFIX)
 	install -D -m 0755 bin/lattice $(DESTDIR)$(PREFIX)/bin/lattice
 	ln -sf lattice $(DESTDIR)$(PREFIX)/bin/ltc
-	bin/ltc docs --man $(DESTDIR)$(PREFIX)/share/man/man1
-	@for name in ltc lattice; do \
-	  mkdir -p $(DESTDIR)$(PREFIX)/share/bash-completion/completions $(DESTDIR)$(PREFIX)/share/zsh/site-functions $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d && \
-	  bin/$$name completion bash > $(DESTDIR)$(PREFIX)/share/bash-completion/completions/$$name && \
-	  bin/$$name completion zsh > $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_$$name && \
-	  bin/$$name completion fish > $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/$$name.fish || exit 1; done
+	@$(call install-manuals,$(DESTDIR)$(PREFIX))
 
 .PHONY: FORCE
 FORCE:
@@ -120,6 +126,7 @@ COLLECTOR := $(CACHE)/collector-0.146.0
 MINIO     := $(CACHE)/minio-2025.01.20.14.49.07
 GITEA     := $(CACHE)/gitea-1.25.5
 PROMTOOL  := $(CACHE)/promtool
+NFPM      := $(CACHE)/nfpm-2.45.2
 OLDER     := $(CACHE)/base/8863a4f7/bin/lattice
 
 $(LIFECYCLE):
@@ -195,7 +202,7 @@ GIT_SERVER := $(if $(wildcard $(GITEA))$(shell command -v micromamba),$(GITEA))
 S3_SERVER := $(if $(wildcard $(MINIO))$(shell command -v micromamba),$(MINIO))
 
 TEST_TOOLS      := $(PRETTIER) $(LIFECYCLE) $(COLLECTOR) $(PROMTOOL)
-LONG_TEST_TOOLS := $(AXE) $(MACHINE) $(FIREWALLS) $(OLDER) $(S3_SERVER) $(GIT_SERVER)
+LONG_TEST_TOOLS := $(AXE) $(MACHINE) $(FIREWALLS) $(OLDER) $(NFPM) $(S3_SERVER) $(GIT_SERVER)
 
 # $(call announce,PACKAGES,TOOLS) says what is about to be installed, and checks that we may.
 announce = packages=$(call missing,$(BUILD_PACKAGES) $(if $(shell command -v go),,golang-go ca-certificates) $(1)); \
@@ -342,7 +349,7 @@ test-e2e-longest: build/e2e.test
 	@$(E2E) -test.parallel 1 -test.run '$(LONGEST)'
 
 test-e2e-long-others: export LATTICE_TEST_MINIO = $(S3_SERVER)
-test-e2e-long-others: build/e2e.test $(S3_SERVER)
+test-e2e-long-others: build/e2e.test build/lattice_amd64.deb $(S3_SERVER)
 	@$(E2E) -test.parallel 6 -test.run '$(call long,test/e2e)' -test.skip '$(LONGEST)'
 
 SEQUENCES = env -C test/sequences PATH="$$($(GO) env GOROOT)/bin:$$PATH" ../../build/sequences.test
@@ -390,10 +397,14 @@ screenshots: test-long-deps build ## take a screenshot of every page of the dash
 VAGRANT_PACKAGES := libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base openssh-client jq
 
 .PHONY: vagrant-test
-vagrant-test: test-long-deps build ## three virtual machines without KVM: install, upgrade, reboot and power cuts
+vagrant-test: test-long-deps build ## three virtual machines without KVM: install, upgrade, reboot and power cuts; BRAINS=3 for three brains
 	@for p in $(VAGRANT_PACKAGES); do dpkg -s $$p >/dev/null 2>&1 && continue; \
 	  apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(VAGRANT_PACKAGES) || exit 1; break; done
-	vagrant/test.sh $(CURDIR)/build/vagrant
+	BRAINS=$(BRAINS) vagrant/test/cluster.sh $(CURDIR)/build/vagrant
+
+.PHONY: vagrant-build-test
+vagrant-build-test: test-long-deps ## build from a fresh clone on a fresh Debian, with as much memory as Vagrant's first machine has
+	ruby vagrant/test/build.rb $(MACHINE)/tree
 
 .PHONY: arm-test
 arm-test: build build/dist/lattice-linux-arm64 ## an emulated arm64 cell joins a brain, passes ltc test, and builds and runs apps

@@ -5,14 +5,30 @@
 CLIENTS := linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
 
 .PHONY: dist
-dist: build $(CLIENTS:%=build/dist/ltc-%) build/dist/lattice-linux-arm64 ## build the archives of a release, with checksums, in dist/
+dist: build ## build the archives and Debian packages of a release, with checksums, in dist/
 	@$(call apt,zip)
-	@mkdir -p build/dist/lattice-linux-amd64 && cp bin/lattice build/dist/lattice-linux-amd64/
-	@rm -rf dist && mkdir dist && cp deploy/install.sh dist/
+	@$(MAKE) $(CLIENTS:%=build/dist/ltc-%) build/lattice_amd64.deb build/lattice_arm64.deb
+	@rm -rf dist && mkdir dist && cp deploy/install.sh build/lattice_*.deb dist/
 	@cd build/dist && for d in *; do \
 	  cp ../../LICENSE ../../THIRD_PARTY_NOTICES $$d/; case $$d in lattice-*) cp ../../deploy/install.sh $$d/;; esac; \
 	  case $$d in *windows*) zip -qr ../../dist/$$d.zip $$d;; *) tar -czf ../../dist/$$d.tar.gz --owner=0 --group=0 $$d;; esac || exit 1; done
 	@cd dist && sha256sum * >SHA256SUMS && ls -lh
+
+# bin/lattice isn't a prerequisite, because tests may be running it.
+build/dist/lattice-linux-amd64: FORCE
+	@rm -rf $@ && mkdir -p $@ && cp bin/lattice $@/
+
+$(NFPM):
+	@echo "building nfpm"
+	@rm -rf $@.new && mkdir -p $@.new
+	@GOBIN=$@.new GOGC=400 $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v$(@:$(CACHE)/nfpm-%=%)
+	@mv $@.new/nfpm $@ && rmdir $@.new
+
+build/deb: FORCE
+	@rm -rf $@ && $(call install-manuals,$@/usr) && gzip -9n $@/usr/share/man/man1/*
+
+build/lattice_%.deb: build/dist/lattice-linux-% build/deb $(NFPM)
+	@ARCH=$* VERSION='$(VERSION)' BINARY=$</lattice $(NFPM) package --config deploy/debian/nfpm.yaml --packager deb --target $@
 
 build/dist/ltc-%: FORCE
 	@echo "building ltc for $*"

@@ -8,43 +8,48 @@ import (
 	"testing"
 )
 
-// TestVagrantfile has Debian's vagrant read the Vagrantfile. What it makes is
-// tried by `make vagrant-test`.
+// TestVagrantfile has Debian's vagrant read the Vagrantfile, in a checkout without a program and in a path with a space.
+// `make vagrant-test` starts the machines.
 func TestVagrantfile(t *testing.T) {
 	t.Parallel()
-	vagrant := func(setting string, args ...string) string {
+	root := filepath.Join(t.TempDir(), "my clone")
+	dir := filepath.Join(root, "vagrant")
+	if err := os.CopyFS(dir, os.DirFS("../../vagrant")); err != nil {
+		t.Fatal(err)
+	}
+
+	run := func(script string) string {
 		t.Helper()
-		cmd := exec.Command("vagrant", args...)
-		cmd.Dir = "../../vagrant"
-		cmd.Env = append(os.Environ(), "VAGRANT_HOME="+filepath.Join(t.TempDir(), "home"),
-			"VAGRANT_DOTFILE_PATH="+filepath.Join(t.TempDir(), "state"),
-			"VAGRANT_DEFAULT_PROVIDER=libvirt", "VAGRANT_CHECKPOINT_DISABLE=1", setting)
+		cmd := exec.Command("sh", "-ec", "rm -rf .vagrant/machines/*/libvirt; "+script)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), "VAGRANT_HOME="+filepath.Join(root, "home"), "VAGRANT_DEFAULT_PROVIDER=libvirt",
+			"VAGRANT_CHECKPOINT_DISABLE=1")
 
 		out, err := cmd.CombinedOutput()
 		if err != nil {
-			t.Fatalf("vagrant %s: %v\n%s", strings.Join(args, " "), err, out)
+			t.Fatalf("%s: %v\n%s", script, err, out)
 		}
 		return string(out)
 	}
 
-	if out := vagrant("LATTICE_BRAINS=3", "validate"); !strings.Contains(out, "validated successfully") {
-		t.Errorf("validate:\n%s", out)
-	}
-	if out := vagrant("LATTICE_BRAINS=3", "status"); strings.Count(out, "\nbrain") != 3 || strings.Contains(out, "\ncell-") {
-		t.Errorf("status with three brains:\n%s", out)
-	}
-
-	for cells, want := range map[string]int{"0": 0, "2": 2, "5": 5} {
-		out := vagrant("LATTICE_CELLS="+cells, "status")
-		if !strings.Contains(out, "brain ") || strings.Count(out, "\ncell-") != want {
-			t.Errorf("status with LATTICE_CELLS=%s:\n%s", cells, out)
+	expectText(t, run("rm -rf .vagrant; LATTICE_BRAINS=3 vagrant validate"), "validated successfully")
+	for settings, want := range map[string][2]int{
+		"LATTICE_BRAINS=3": {3, 0},
+		"LATTICE_CELLS=5":  {1, 5},
+		"LATTICE_BRAINS=2 LATTICE_CELLS=many LATTICE_IP=none LATTICE_BINARY=/nonexistent": {1, 2},
+	} {
+		out := run(settings + " vagrant status")
+		if got := [2]int{strings.Count(out, "\nbrain"), strings.Count(out, "\ncell-")}; got != want {
+			t.Errorf("status with %s:\n%s", settings, out)
 		}
 	}
+	expectText(t, run("ruby test/unit.rb"), " 0 failures, 0 errors")
 }
 
 func TestScriptsAreClean(t *testing.T) {
 	var scripts []string
-	for _, pattern := range []string{"../../deploy/*.sh", "../../vagrant/*.sh", "../arm/*.sh", "../bench/*.sh",
+	for _, pattern := range []string{"../../deploy/*.sh", "../../deploy/debian/post*", "../../tool/can-run",
+		"../../vagrant/*.sh", "../../vagrant/test/*.sh", "../arm/*.sh", "../bench/*.sh",
 		"../conformance/*.sh", "../conformance/install-*", "../conformance/run", "../conformance/scenario", "../conformance/site"} {
 		found, _ := filepath.Glob(pattern)
 		scripts = append(scripts, found...)

@@ -1,15 +1,17 @@
 #!/bin/bash
 # What `make vagrant-test` does: `vagrant up` for a brain and two cells on real
 # virtual machines without KVM, apps on both cells, an upgrade, a reboot, power
-# cuts, `vagrant destroy`.
-# test.sh DIRECTORY keeps the box there and all else for the time of the test.
+# cuts, `vagrant destroy`. With BRAINS=3, it's three brains and the loss of one.
+# cluster.sh DIRECTORY keeps the box there and all else for the time of the test.
 # It starts a libvirtd where none runs, and leaves nothing behind but the box.
 set -euo pipefail
-cd "$(dirname "$0")"
+cd "$(dirname "$0")/.."
 mkdir -p "$1"
 work=$(realpath "$1")
 export VAGRANT_HOME=$work/home VAGRANT_DOTFILE_PATH=$work/state VAGRANT_DEFAULT_PROVIDER=libvirt VAGRANT_CHECKPOINT_DISABLE=1
-export LATTICE_CELLS=2 LATTICE_MEMORY=768 LATTICE_IP=192.168.57.10 LATTICE_DOMAIN=lattice.test LATTICE_BOX=lattice-test
+brains=${BRAINS:-1}
+router=192.168.57.10 machines="brain cell-1 cell-2"
+[ "$brains" = 1 ] || router=192.168.57.9 machines="brain brain-2 brain-3"
 export LATTICE_CLI_HOME=$work/cli LATTICE_TEST_BOX=$work/box
 bin=$(realpath "${LATTICE_BINARY:-../bin/lattice}")
 export LATTICE_BINARY=$work/lattice
@@ -36,7 +38,7 @@ finish() {
 		tail -n 20 "$work"/*.log
 		for name in hello db client; do "$work/lattice" explain $name; done
 		"$work/lattice" events -n 40
-		for name in brain cell-1 cell-2; do vagrant ssh $name -c 'sudo journalctl -u lattice -n 40 --no-pager -o short-precise'; done
+		for name in $machines; do vagrant ssh "$name" -c 'sudo journalctl -u lattice -n 40 --no-pager -o short-precise'; done
 	fi
 	step "clean up"
 	vagrant destroy -f >/dev/null
@@ -57,7 +59,7 @@ finish() {
 }
 
 step "box"
-./box.sh "$work/box"
+test/box.sh "$work/box"
 
 if ! virsh -q list >/dev/null 2>&1; then
 	virtlogd >"$work/virtlogd.log" 2>&1 &
@@ -78,15 +80,39 @@ done
 cp "$bin" "$work/lattice"
 vagrant box add --name lattice-test "$work/box/lattice-test.box" >/dev/null
 step "vagrant up"
-vagrant --no-tty up
-vagrant status
-step "the sample app"
+# No later command gets these settings.
+LATTICE_BRAINS=$brains LATTICE_MEMORY=768 LATTICE_IP=192.168.57.10 LATTICE_DOMAIN=lattice.test LATTICE_BOX=lattice-test \
+	vagrant --no-tty up | tee "$work/up.log"
+[ "$(vagrant status | grep -c ' running ')" = 3 ] || fail "vagrant status doesn't show three machines"
+
+step "the sample app, and the line that connects ltc"
+grep -q 'The sample app is at http://hello.lattice.test' "$work/up.log" || fail "there is no URL"
+grep -q "$router hello.lattice.test" "$work/up.log" || fail "there is no advice for a name that doesn't resolve"
+sh -c "$(grep -o '\.\./bin/ltc login .*' "$work/up.log")"
 ltc() { "$work/lattice" "$@"; }
-ltc target "https://$LATTICE_IP:7443" --token-file "$work/state/lattice/token" --ca "$work/state/lattice/ca.crt"
 ltc cells
-ltc create hello lattice/hello --timeout 10m
-ask() { curl -sS -m 30 --fail --resolve "hello.lattice.test:80:$LATTICE_IP" http://hello.lattice.test/index; }
+ask() { curl -sS -m 30 --fail --resolve "hello.lattice.test:80:$router" http://hello.lattice.test/index; }
 ask
+
+destroy() {
+	step "vagrant destroy, with bad settings"
+	LATTICE_BINARY=/nonexistent LATTICE_CELLS=none vagrant destroy -f
+	[ -z "$(virsh list --all --name | grep '^lattice-test_' || true)" ] || fail "machines are left"
+	[ ! -e "$work/state/lattice" ] || fail "the token or the settings are left"
+}
+
+if [ "$brains" = 3 ]; then
+	step "a power cut on the first brain"
+	# shellcheck disable=SC2317 # eventually calls it
+	has_voters() { [ "$(ltc brain list -o json | grep -cE '"role": "(leader|follower)"')" = 3 ]; }
+	eventually has_voters
+	virsh -q destroy lattice-test_brain
+	eventually ltc scale hello 2 --timeout 5m
+	eventually ask
+	ltc brain list
+	destroy
+	exit
+fi
 
 step "an instance on each cell"
 cells_of() { ltc status "$1" -o json | jq -r '[.instances[] | select(.state == "RUNNING") | .cell] | sort | join(" ")'; }
@@ -150,8 +176,7 @@ for name in brain "$db_cell"; do virsh -q destroy "lattice-test_$name"; done
 for name in cell-1 cell-2 brain; do virsh -q start "lattice-test_$name"; done
 eventually read_data
 for index in 0 1 2; do eventually answers $index; done
-eventually curl -sS -m 30 --fail --resolve "late.lattice.test:80:$LATTICE_IP" http://late.lattice.test/index
+eventually curl -sS -m 30 --fail --resolve "late.lattice.test:80:$router" http://late.lattice.test/index
 ltc cells
 
-step "vagrant destroy"
-vagrant destroy -f
+destroy
