@@ -33,7 +33,7 @@ func (t NamedToken) HasExpired(now time.Time) bool {
 	return !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt)
 }
 
-// Principal returns the rights that t and its user have in common. user is whoever has the name t.User now. The result is
+// Principal returns the rights that t and its user have in common. user is the current user called t.User. The result is
 // the zero value if t has expired, the user has left, or they have no project in common.
 func (t NamedToken) Principal(user Principal, now time.Time) Principal {
 	if user.ID != t.UserID || !user.CanView() || t.HasExpired(now) {

@@ -1,3 +1,5 @@
+// This file is long because its table lists every path of the API, beside the tests that check it.
+
 package clustertest_test
 
 import (
