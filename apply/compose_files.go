@@ -80,6 +80,9 @@ func OpenProject(ctx context.Context, src Source) (ComposeProject, error) {
 	if name := src.Env["COMPOSE_PROJECT_NAME"]; name != "" && errors.Is(err, errNoComposeFile) {
 		return ComposeProject{Name: compose.ProjectName(name)}, nil
 	}
+	if errors.Is(err, errNoComposeFile) {
+		err = fmt.Errorf("%w, or the project with -p, as in 'ltc compose -p PROJECT ps'", err)
+	}
 	return p, err
 }
 

@@ -71,6 +71,9 @@ func validToken(user app.Principal, t app.NamedToken) error {
 	}
 
 	for _, project := range t.Projects {
+		if project == "*" {
+			return app.Invalid("a token has all of its user's projects by default: leave out the project")
+		}
 		if !user.HasProject(project) {
 			return app.Forbidden("%s has no access to the project %.100s, only to %s", user.Name, project, user.ProjectsText())
 		}

@@ -200,9 +200,17 @@ func (l *login) finish(ctx context.Context) error {
 		return err
 	}
 
-	l.st.Success(l.name, "Logged in to %s as %s, %s.", l.target.URL, who.Name, cmdutil.RightsText(who.Role, who.Projects))
+	l.st.Success(l.name, "Logged in to %s as %s.", l.target.URL, nameAndRights(who))
 	warnSkew(l.st, info.Version)
 	return nil
+}
+
+// nameAndRights describes a user as "ann (an editor of shop)". The admin token's name says it all.
+func nameAndRights(who api.LoginSession) string {
+	if who.Name == who.Role {
+		return who.Name
+	}
+	return who.Name + " (" + cmdutil.RightsText(who.Role, who.Projects) + ")"
 }
 
 // offerPassword lets a new user choose a password. The login has succeeded whatever happens here.
@@ -284,7 +292,7 @@ func newWhoami(st *cmdutil.Streams) *cobra.Command {
 			}{who, c.URL(), cmp.Or(st.CurrentProject(), app.DefaultProject)})
 		}
 
-		st.Success(who.Name, "%s, %s, at %s", who.Name, cmdutil.RightsText(who.Role, who.Projects), c.URL())
+		st.Success(who.Name, "%s at %s", nameAndRights(who), c.URL())
 		if !who.ExpiresAt.IsZero() {
 			st.Info("This token expires at %s.", cmdutil.LocalTime(who.ExpiresAt))
 		}

@@ -106,7 +106,7 @@ func (s *server) authorizeUser(c *gin.Context, who app.Principal, op *api.Operat
 		s.respondError(c, api.Errorf(api.ErrForbidden, "%s has read-only access: ask an admin to do this", who.Name))
 	case who.Role == app.RoleEditor:
 		s.respondError(c,
-			api.Errorf(api.ErrForbidden, "this concerns the whole cluster, and %s can only change apps: ask an admin to do it", who.Name))
+			api.Errorf(api.ErrForbidden, "this affects the whole cluster, and %s isn't an admin: ask an admin to do it", who.Name))
 	default:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "a join token is required"))
 	}

@@ -189,8 +189,8 @@ func (d Directory) Invite(r api.InvitationRequest) (api.Invitation, error) {
 	case !exists:
 		user, secret, err = d.users.Invite(r.Name, app.Role(cmp.Or(r.Role, r.DefaultRole())), r.Projects)
 	case !r.Reset && !userStatus(user).Pending:
-		err = app.Conflict("there is already a user %s: choose another name, or let whoever gets the invitation take over "+
-			"the account with 'ltc user invite %[1]s --reset'", r.Name)
+		err = app.Conflict("there is already a user %s: choose another name, or, if they have lost their token and password, "+
+			"run 'ltc user invite %[1]s --reset'", r.Name)
 	case !r.Keeps(userStatus(user)):
 		err = app.Conflict("%s has other rights, which an invitation doesn't change: use 'ltc user update %[1]s' for that", r.Name)
 	default:

@@ -37,7 +37,7 @@ time, the app or Compose project is named after the directory.
 Passwords don't belong in the directory: set them with 'env set'. To mount local directories or
 devices, use 'compose up' instead.`,
 		Example: st.Program + " deploy\n" + st.Program + " deploy ./site --name web --project shop",
-		Args:    cmdutil.RangeArgs(0, 1, "DIR"),
+		Args:    cmdutil.WithHint(cmdutil.RangeArgs(0, 1, "DIR"), "the name is a flag: '"+st.Program+" deploy DIR --name NAME'"),
 	}
 
 	fl := cmd.Flags()

@@ -170,7 +170,11 @@ func changesVariables(st *cmdutil.Streams, cmd *cobra.Command, parse func([]stri
 		project := cmp.Or(st.Project, apply.ProjectIn(new(fileFlags).source(st)), st.CurrentProject(), app.DefaultProject)
 		releases, err := c.ChangeVariables(ctx, project, change)
 		if err != nil {
-			return fmt.Errorf("change the variables of %s: %w", project, err)
+			failure := &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("change the variables of %s: %w", project, err)}
+			if len(change.Unset) > 0 && errors.Is(err, app.ErrInvalid) {
+				failure.Hint = "for one app, use '" + st.Program + " update APP --unset-env NAME'"
+			}
+			return failure
 		}
 		if err := followVariables(ctx, st, c, releases); err != nil {
 			return err

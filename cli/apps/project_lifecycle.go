@@ -123,7 +123,7 @@ Variables, secrets, backups and users' rights always stay, so that the project c
 
 		st.Success(p.Name, "Removed the project %s.", p.Name)
 		if !*volumes && len(p.Volumes) > 0 {
-			st.Info("Kept %s. '%s project remove %s --volumes' deletes all data in them.",
+			st.Info("Kept %s. '%s project remove %s --volumes' deletes that data.",
 				human.Count(len(p.Volumes), "volume"), st.Program, p.Name)
 		}
 		return nil

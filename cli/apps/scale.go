@@ -24,6 +24,9 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 	}
 
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // draining instances may take minutes
+	cmdutil.AdviseOnFlags(cmd, "m memory memory-mb cpu cpus size", "scale changes the number of instances; for their size, use "+
+		"'ltc update APP --memory 512M' or 'ltc update APP --cpus 2'")
+	cmdutil.AdviseOnFlags(cmd, "i n instances replicas count", "the number is an argument: 'ltc scale APP 3'")
 	dry := dryRunFlag(cmd)
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

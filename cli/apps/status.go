@@ -19,7 +19,8 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 		Aliases: []string{"st"},
 		Short:   "Show an app and its instances",
 		Example: st.Program + " status hello\n" + st.Program + " status hello --rate 1s",
-		Args:    cmdutil.RangeArgs(1, 1, "APP"),
+		Args: cmdutil.WithHint(cmdutil.RangeArgs(1, 1, "APP"),
+			"'"+st.Program+" list' shows all apps, and '"+st.Program+" doctor' checks the cluster"),
 	}
 
 	cmd.Flags().BoolVarP(&view.detailed, "detailed", "d", false, "show all details of each instance")

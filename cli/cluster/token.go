@@ -38,7 +38,7 @@ func newTokenAdd(st *cmdutil.Streams) *cobra.Command {
 		Use:   "add NAME",
 		Short: "Create a named token and print it",
 		Long: `Create a named token and print it. It is only shown once. In CI, set LATTICE_TARGET to the brain's URL
-and LATTICE_TOKEN to the token; nothing else is needed.
+and LATTICE_TOKEN to the token, and choose the project with LATTICE_PROJECT. No CA file is needed.
 
 The token never has more rights than you, and is at most an editor. It can't manage passwords, SSH keys or
 tokens, and acts as USER/NAME. When it expires or is removed, what it has set up ends as with 'user remove'.`,
@@ -204,8 +204,8 @@ func newTokenRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove TOKEN…",
 		Short: "Revoke tokens",
-		Long: `Revoke tokens. TOKEN is the name of one of yours, USER/NAME for another user's, or an ID. Cells that have joined
-with a token aren't affected.`,
+		Long: `Revoke tokens. TOKEN is a token's name or ID; for another user's token, write USER/NAME. Cells that have
+already joined with a token aren't affected.`,
 		Example: st.Program + " token remove ci\n" + st.Program + " token remove ann/ci\n" + st.Program + " token remove 1a2b3c4d",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one TOKEN"),
 		RunE:    cmdutil.RemoveEach(st, "tokens", removeToken, "Token %s revoked."),

@@ -289,7 +289,13 @@ Named tokens and SSH keys keep working, so look at 'token list' and 'ssh-key lis
 		if err := printUserToken(ctx, st, c, *out, u); err != nil || !own {
 			return err
 		}
-		return cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) { t.Token = u.Token })
+		if err := cmdutil.ChangeSavedTarget(func(t *cmdutil.Target) { t.Token = u.Token }); err != nil {
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitFile, Err: err,
+				Hint: "your old token no longer works: keep the new one that was printed, and log in with it later: " + st.Program + " login",
+			}
+		}
+		return nil
 	})
 	return cmd
 }

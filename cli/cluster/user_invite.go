@@ -21,7 +21,7 @@ func newUserInvite(st *cmdutil.Streams) *cobra.Command {
 		Use:   "invite NAME",
 		Short: "Invite somebody, with a command and a link that work once",
 		Long: `Add a user, and print their invitation as a command and as a link. It works once, within a week, and
-lets them choose their own password. Whoever has it can become that user, so send it privately.
+lets them choose their own password. Anyone who has it can log in as that user, so send it privately.
 
 Inviting somebody again replaces an invitation that they haven't used. With --reset, a user who has lost
 their token and password gets one, too.`,

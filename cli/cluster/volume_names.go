@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"lattice/api/client"
 	"lattice/app"
@@ -35,7 +37,7 @@ func findVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names ...string) (
 			found = append(found, volumesOfApp(all, full)...)
 		}
 		if len(found) == 0 {
-			if other := inOtherProject(all, name); other != "" {
+			if other := cmp.Or(inOtherProject(all, name), withSameWords(all, name)); other != "" {
 				return nil, &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: err, Hint: "did you mean " + other + "?"}
 			}
 			return nil, noSuchVolume(st, err)
@@ -65,6 +67,23 @@ func inOtherProject(all []app.VolumeStatus, name string) string {
 		}
 	}
 	return ""
+}
+
+// withSameWords returns the volumes whose names and apps have all the words of a name such as shop/db/data, joined by "or".
+func withSameWords(all []app.VolumeStatus, name string) string {
+	words := func(names ...string) []string {
+		return strings.FieldsFunc(strings.Join(names, "/"), func(r rune) bool { return strings.ContainsRune("./:_", r) })
+	}
+
+	var found []string
+	for _, v := range all {
+		has := words(append([]string{v.VolumeKey.String()}, v.Apps...)...)
+		lacksOne := slices.ContainsFunc(words(name), func(word string) bool { return !slices.Contains(has, word) })
+		if !lacksOne && v.VolumeKey.String() != name {
+			found = append(found, v.VolumeKey.String())
+		}
+	}
+	return strings.Join(found[:min(len(found), 5)], " or ")
 }
 
 func noSuchVolume(st *cmdutil.Streams, err error) error {

@@ -22,6 +22,16 @@ func RangeArgs(min, max int, what string) cobra.PositionalArgs {
 	}
 }
 
+// WithHint returns check with a hint for the wrong number of arguments, instead of the usage line.
+func WithHint(check cobra.PositionalArgs, hint string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, got []string) error {
+		if err := check(cmd, got); err != nil {
+			return &Failure{Code: ExitSyntax, Err: err, Hint: hint}
+		}
+		return nil
+	}
+}
+
 // OnlySubcommands rejects arguments of a command that only has subcommands.
 func OnlySubcommands(cmd *cobra.Command, got []string) error {
 	if len(got) == 0 {

@@ -36,6 +36,9 @@ type List[T any] struct {
 // ListCommand adds arguments, --output and RunE to cmd, a command that lists things.
 func ListCommand[T any](st *Streams, cmd *cobra.Command, l List[T]) *cobra.Command {
 	cmd.Args = RangeArgs(0, 0, "")
+	if l.App != nil {
+		cmd.Args = WithHint(cmd.Args, "leave it out, or use --project NAME for one project's "+l.Items)
+	}
 	out := FormatFlag(cmd)
 	cmd.RunE = WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		items, err := l.Fetch(c, ctx)

@@ -2,8 +2,8 @@ package cmdutil
 
 import (
 	"cmp"
-	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -113,27 +113,31 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 		err = run(cmd, args)
 		if errors.Is(err, app.ErrNotFound) {
 			for _, name := range names {
-				if hint := similarApps(cmd.Context(), name); hint != "" {
-					return &Failure{Code: ExitCode(err), Err: err, Hint: hint}
+				hint := similarApps(cmd, name)
+				if hint == "" {
+					continue
 				}
+				if strings.Contains(name, "/") { // the brain only knows that the path is wrong
+					err = fmt.Errorf("%q %w", name, app.ErrNotFound)
+				}
+				return &Failure{Code: ExitCode(err), Err: err, Hint: hint}
 			}
 		}
 		return err
 	}
 }
 
-// similarApps suggests apps with the same name as full in other projects, or else an app with a similar name in the
-// same project. The result is "" if nothing matches.
-func similarApps(ctx context.Context, full string) string {
+// similarApps suggests what the user may have meant by an app that doesn't exist. The result is "" if nothing matches.
+func similarApps(cmd *cobra.Command, full string) string {
 	c, err := Client()
 	if err != nil {
 		return ""
 	}
 
-	apps, _ := c.Apps(ctx) // without them there is no hint
+	apps, _ := c.Apps(cmd.Context()) // without them there is no hint
 	full, below, _ := strings.Cut(full, "/")
 	name, project := app.SplitName(full)
-	var others, here []string
+	var others, here, members []string
 
 	for _, a := range apps {
 		other, in := app.SplitName(a.App.Name)
@@ -142,18 +146,31 @@ func similarApps(ctx context.Context, full string) string {
 			return "" // something else is missing
 		case other == name, other == below && in == name: // the latter is PROJECT/APP
 			others = append(others, a.App.Name)
+		case in == name:
+			members = append(members, a.App.Name)
 		case in == project:
 			here = append(here, a.App.Name)
 		}
 	}
 
-	if near := closestMatch(full, here); len(others) == 0 && near != "" {
-		others = []string{near}
+	switch near := closestMatch(full, here); {
+	case len(others) > 0:
+		return "did you mean " + strings.Join(others, " or ") + "?"
+	case len(members) > 0:
+		return adviseOnProject(cmd, name, members)
+	case near != "":
+		return "did you mean " + near + "?"
 	}
-	if len(others) == 0 {
-		return ""
+	return ""
+}
+
+// adviseOnProject is for a user who has given cmd a project instead of an app.
+func adviseOnProject(cmd *cobra.Command, project string, apps []string) string {
+	verb, rest, err := cmd.Root().Find([]string{"project", commandName(cmd)})
+	if err == nil && len(rest) == 0 {
+		return fmt.Sprintf("%s is a project: use '%s %[1]s', or name one of its apps, such as %[3]s", project, verb.CommandPath(), apps[0])
 	}
-	return "did you mean " + strings.Join(others, " or ") + "?"
+	return project + " is a project: name one of its apps (" + strings.Join(apps, ", ") + ")"
 }
 
 func (st *Streams) resolveFlag(v pflag.Value) error {

@@ -119,36 +119,39 @@ func SaveTarget(name string, t Target) error {
 
 // ChangeSavedTarget applies change to the saved targets that have the URL and the token of the current one.
 func ChangeSavedTarget(change func(*Target)) error {
-	current, err := CurrentTarget()
-	if err != nil {
-		return err
-	}
-	ts, err := LoadTargets()
-	if err != nil {
+	ts, names, err := loadCurrentTargets()
+	if err != nil || len(names) == 0 {
 		return err
 	}
 
-	found := false
-	for name, t := range ts.Targets {
-		if t.URL == current.URL && t.Token == current.Token {
-			change(&t)
-			ts.Targets[name] = t
-			found = true
-		}
-	}
-	if !found { // it is from the environment
-		return nil
+	for _, name := range names {
+		t := ts.Targets[name]
+		change(&t)
+		ts.Targets[name] = t
 	}
 	return SaveTargets(ts)
 }
 
 // HasSavedTarget reports whether the current target is in the target file, and not just in the environment.
 func HasSavedTarget() bool {
-	current, _ := CurrentTarget() // after an error, it matches none
-	ts, _ := LoadTargets()
-	return slices.ContainsFunc(slices.Collect(maps.Values(ts.Targets)), func(t Target) bool {
-		return t.URL == current.URL && t.Token == current.Token
-	})
+	_, names, _ := loadCurrentTargets() // after an error, there are none
+	return len(names) > 0
+}
+
+// loadCurrentTargets reads the target file, and names the targets in it that have the URL and the token of the current one.
+func loadCurrentTargets() (ts targetConfig, names []string, err error) {
+	current, err := CurrentTarget()
+	if err != nil {
+		return ts, nil, err
+	}
+
+	ts, err = LoadTargets()
+	for name, t := range ts.Targets {
+		if t.URL == current.URL && t.Token == current.Token {
+			names = append(names, name)
+		}
+	}
+	return ts, names, err
 }
 
 // SaveTargets replaces the target file.

@@ -45,7 +45,7 @@ func TestAColleagueDeploysADirectory(t *testing.T) {
 	})
 
 	login := strings.TrimSpace(brain.ltc("user", "invite", "ann", "--project", "shop", "-q"))
-	expectText(t, laptop.script(dir, login+"; ltc whoami"), "ann, an editor of shop")
+	expectText(t, laptop.script(dir, login+"; ltc whoami"), "ann (an editor of shop)")
 	expectText(t, laptop.script(dir, "if "+login+"; then exit 1; fi"), "already used")
 
 	expectText(t, laptop.script(dir, "ltc deploy; ltc open"), "shop is deployed", "http://web-shop."+domain)
