@@ -36,7 +36,8 @@ export const undoRestore = (v, done) =>
     command: `ltc volume restore --undo ${shell(name(v))}`,
     body: () =>
       html`<p>
-        ${`This brings back the data from ${moment(v.replaced.at)}, including in volumes that were restored together with this one. Their instances restart, and the current data is kept.`}
+        This brings back the data from ${moment(v.replaced.at)}, including in volumes that were restored together with
+        this one. Their instances restart, and the current data is kept.
       </p>`,
     run: async () => {
       const others = (await get('/volumes')).filter(
@@ -132,10 +133,10 @@ function restarts(volumes) {
 
 function SnapshotEffect({ f }) {
   const { snapshot, volume, group } = f.choice,
-    volumes = [volume, ...group];
-  return html`<div class="note info" role="status">
-    ${`This rolls ${names(volumes)} back by ${since(snapshot.at)}. Nothing is lost: the current data is kept as a snapshot of the kind "replaced".`}${restarts(volumes)}
-  </div>`;
+    volumes = [volume, ...group],
+    effect = `This rolls ${names(volumes)} back by ${since(snapshot.at)}.`,
+    kept = 'Nothing is lost: the current data is kept as a snapshot of the kind "replaced".';
+  return html`<div class="note info" role="status">${`${effect} ${kept}${restarts(volumes)}`}</div>`;
 }
 
 function BackupEffect({ f, set }) {

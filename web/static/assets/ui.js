@@ -158,6 +158,21 @@ function Ask({ o, done }) {
   </dialog>`;
 }
 
+// Field is a dialog's input for the value called name. f and s are the arguments of the dialog's body.
+export function Field({ f, s, name, label, hint, ...input }) {
+  return html`<label class="field">
+    ${label} ${hint && html`<span class="hint">${hint}</span>`}
+    <input
+      autocapitalize="none"
+      autocomplete="off"
+      spellcheck=${false}
+      value=${f[name]}
+      onInput=${(e) => s(name, e.target.value)}
+      ...${input}
+    />
+  </label>`;
+}
+
 // Rows renders only the visible rows of a long list. It scrolls with the page.
 export function Rows({ rows, height, row, class: cls }) {
   const ref = useRef(),

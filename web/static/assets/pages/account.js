@@ -1,7 +1,7 @@
 import { html, useEffect, useState } from '../lib.js';
 import { call, get, keepSession } from '../api.js';
 import { connect, disconnect } from '../store.js';
-import { Head, ShownOnce, ask, toast } from '../ui.js';
+import { Field, Head, ShownOnce, ask, toast } from '../ui.js';
 import { moment } from '../format.js';
 import { mayChange, session } from '../session.js';
 import { split } from './people.js';
@@ -15,20 +15,6 @@ function useList(path) {
     load();
   }, []);
   return [list, load];
-}
-
-// Field is a dialog's input for the value called name.
-function Field({ f, s, name, label, hint, ...input }) {
-  return html`<label class="field">
-    ${label} ${hint && html`<span class="hint">${hint}</span>`}
-    <input
-      autocapitalize="none"
-      autocomplete="off"
-      value=${f[name]}
-      onInput=${(e) => s(name, e.target.value)}
-      ...${input}
-    />
-  </label>`;
 }
 
 // Section is a list of the user's things, each of which can be removed.
@@ -79,7 +65,7 @@ function Tokens({ show }) {
           .join(' '),
       body: (f, s) =>
         html`<${Field} f=${f} s=${s} name="name" label="Name" required />
-          <${Field} f=${f} s=${s} name="projects" label="Only in these projects" hint="empty: all of yours" />
+          <${Field} f=${f} s=${s} name="projects" label="Only in these projects" hint="empty: all your projects" />
           <${Field}
             f=${f}
             s=${s}
@@ -232,7 +218,8 @@ export function Account() {
   const projects = session.projects ? ' of ' + session.projects.join(', ') : '';
   const hasAccount = session.name !== 'admin' && !isNamedToken();
   return html`<${Head} title="Your account" sub=${`You are logged in as ${session.name}, ${session.role}${projects}.`}>
-      ${hasAccount && html`<button onClick=${replaceToken}>Replace your token</button><button onClick=${changePassword}>Change your password</button>`}
+      ${hasAccount && html`<button onClick=${replaceToken}>Replace your token</button>`}
+      ${hasAccount && html`<button onClick=${changePassword}>Change your password</button>`}
     <//>
     ${token && html`<${ShownOnce} secret=${token.token} done=${() => show(null)}>Copy the new token now; it won't be shown again:<//>`}
     ${

@@ -1,6 +1,6 @@
 import { html, useEffect, useState } from '../lib.js';
 import { call, get } from '../api.js';
-import { Empty, Head, ShownOnce, ask, toast } from '../ui.js';
+import { Empty, Field, Head, ShownOnce, ask, toast } from '../ui.js';
 import { moment } from '../format.js';
 import { session } from '../session.js';
 
@@ -22,18 +22,7 @@ function invitationLink({ code }) {
   return `${dashboard_url || (isLocal && api_url) || location.origin}/#invite=${code}`;
 }
 
-function Name({ f, s }) {
-  return html`<label class="field">
-    Name
-    <input
-      required
-      autocapitalize="none"
-      autocomplete="off"
-      value=${f.name}
-      onInput=${(e) => s('name', e.target.value)}
-    />
-  </label>`;
-}
+const Name = ({ f, s }) => html`<${Field} f=${f} s=${s} name="name" label="Name" required />`;
 
 function logsInWith(u) {
   if (u.pending) return u.invited_until ? `invited until ${moment(u.invited_until)}` : 'the invitation has expired';
@@ -52,16 +41,7 @@ function Rights({ f, s }) {
     </label>
     ${
       f.role !== 'admin' &&
-      html`<label class="field">
-        Only in these projects <span class="hint">empty: all</span>
-        <input
-          autocapitalize="none"
-          autocomplete="off"
-          spellcheck=${false}
-          value=${f.projects}
-          onInput=${(e) => s('projects', e.target.value)}
-        />
-      </label>`
+      html`<${Field} f=${f} s=${s} name="projects" label="Only in these projects" hint="empty: all" />`
     }`;
 }
 
@@ -122,16 +102,16 @@ export function People() {
       body: (f, s) =>
         html`<${Name} f=${f} s=${s} />
           <${Rights} f=${f} s=${s} />
-          <label class="field">
-            Password <span class="hint">optional; a token is shown once either way</span>
-            <input
-              type="password"
-              minlength="10"
-              autocomplete="new-password"
-              value=${f.password}
-              onInput=${(e) => s('password', e.target.value)}
-            />
-          </label>`,
+          <${Field}
+            f=${f}
+            s=${s}
+            name="password"
+            label="Password"
+            hint="optional; a token is shown once either way"
+            type="password"
+            minlength="10"
+            autocomplete="new-password"
+          />`,
       run: async (f) => {
         setToken(await call('POST', '/users', { name: f.name, password: f.password, ...rightsOf(f) }));
         load();
@@ -187,7 +167,7 @@ export function People() {
     ${
       token &&
       html`<${ShownOnce} secret=${token.token} done=${() => setToken(null)}>
-        The token of ${token.name}. Copy it now; it won't be shown again:
+        This is ${token.name}'s token. Copy it now; it won't be shown again:
       <//>`
     }
     ${
@@ -225,7 +205,9 @@ export function People() {
                         <td class="hide-s muted">${moment(u.created_at)}</td>
                         <td class="right nowrap">
                           <button class="quiet" onClick=${() => change(u)}>Rights</button>
-                          ${u.pending ? html`<button class="quiet" onClick=${() => inviteAgain(u)}>Invite again</button>` : html`<button class="quiet" onClick=${() => renew(u)}>New token</button>`}
+                          <button class="quiet" onClick=${() => (u.pending ? inviteAgain(u) : renew(u))}>
+                            ${u.pending ? 'Invite again' : 'New token'}
+                          </button>
                           <button class="quiet danger" onClick=${() => drop(u)}>Remove</button>
                         </td>
                       </tr>`,

@@ -1,10 +1,10 @@
 import { html, useEffect, useState } from '../lib.js';
 import { get } from '../api.js';
 import { store, useStore } from '../store.js';
-import { session } from '../session.js';
+import { isAdmin, session } from '../session.js';
 import { Empty, Head, Rows } from '../ui.js';
 import { Spark } from '../chart.js';
-import { bytes, count, millis, rate } from '../format.js';
+import { bytes, count, millis, moment, rate } from '../format.js';
 
 // useRoutes polls every few seconds, less often when there are many routes.
 function useRoutes() {
@@ -32,9 +32,57 @@ function useRoutes() {
   return all;
 }
 
+// useCertificates returns the certificates of the routes' hosts, by host. They change rarely.
+function useCertificates(routeCount) {
+  const [all, set] = useState(new Map());
+  useEffect(() => {
+    const load = () =>
+      get('/hosts').then(
+        (list) => set(new Map((list ?? []).map((h) => [h.host, h.certificate]))),
+        () => {},
+      ); // useRoutes shows errors
+    const timer = setInterval(load, 15000);
+    load();
+    return () => clearInterval(timer);
+  }, [routeCount]);
+  return all;
+}
+
+// certificateState returns the severity, a short name and an explanation.
+function certificateState({ source, expires_at, error }) {
+  const until = expires_at && 'Valid until ' + moment(expires_at);
+  const kind = new Date(expires_at) < Date.now() ? 'bad' : 'ok';
+  if (source === 'file') return [kind, 'your own', until];
+  if (source === 'acme' && until) return [kind, 'ACME', until];
+  if (source === 'acme' && error) return ['bad', 'ACME failed', error];
+  if (source === 'acme') return ['warn', 'pending', 'It will be requested from ACME on the first HTTPS visit'];
+  if (source === 'lattice') return ['', "Lattice's CA", "Browsers don't trust this CA by default"];
+  return ['', 'none', source === 'off' ? 'HTTPS is off' : 'No certificate matches this host'];
+}
+
+function Certificate({ of }) {
+  const [kind, word, means] = certificateState(of);
+  return html`<span class="tag ${kind}" title=${means}>${word}</span>`;
+}
+
+// ClusterDomain shows admins what 'ltc cluster set' has set.
+function ClusterDomain() {
+  const [settings, set] = useState(null);
+  useEffect(() => {
+    get('/settings').then(set, () => {}); // useRoutes shows errors
+  }, []);
+  if (!settings) return null;
+  const acme = settings['acme-url'] ? `Certificates come from ${settings['acme-url']}.` : 'ACME is off.';
+  return html`<p class="muted small">
+    The cluster's domain is ${settings.domain}. ${acme} <code>ltc cluster set</code> changes both.
+  </p>`;
+}
+
+const bracketed = (ip) => (ip.includes(':') ? `[${ip}]` : ip);
+const portRange = (r) => r.external + (r.last_external ? '-' + r.last_external : '');
 const address = (r) =>
   r.external
-    ? `${r.protocol ?? 'tcp'} ${r.address?.replace(/.*:.*/, '[$&]') ?? ''}:${r.external}${r.last_external ? '-' + r.last_external : ''}${r.host ? ' ' + r.host : ''}`
+    ? `${r.protocol ?? 'tcp'} ${bracketed(r.address ?? '')}:${portRange(r)}${r.host ? ' ' + r.host : ''}`
     : r.host + (r.path ?? '');
 
 // link returns the URL of a route; undefined for TCP and UDP routes, wildcards, and localhost:PORT,
@@ -67,6 +115,7 @@ function state(r) {
 export function Routes() {
   useStore(500);
   const { list, error } = useRoutes(),
+    certificates = useCertificates(list?.length),
     [text, setText] = useState('');
   const shown = (list ?? []).filter((r) => (address(r) + ' ' + r.apps.join(' ')).includes(text.toLowerCase()));
   return html`<${Head} title="Routes" sub="Addresses of apps, with their traffic through all routers." />
@@ -91,6 +140,7 @@ export function Routes() {
                   <span role="columnheader">Address</span>
                   <span role="columnheader">App</span>
                   <span class="mid" role="columnheader">Backends</span>
+                  <span class="mid" role="columnheader">Certificate</span>
                   <span class="mid" role="columnheader">Requests</span>
                   <span class="wide" role="columnheader">Latency (95th pct.)</span>
                   <span class="wide" role="columnheader">Open now</span>
@@ -100,13 +150,14 @@ export function Routes() {
                 rows=${shown}
                 height=${48}
                 class="g-routes"
-                row=${(r, o) => html`<${Row} key=${address(r)} r=${r} o=${o} />`}
+                row=${(r, o) => html`<${Row} key=${address(r)} r=${r} o=${o} certificate=${!r.external && certificates.get(r.host)} />`}
               />
             </div>`
-    }`;
+    }
+    ${isAdmin() && html`<${ClusterDomain} />`}`;
 }
 
-function Row({ r, o }) {
+function Row({ r, o, certificate }) {
   const name = r.apps[0],
     p = store.points.apps[name] ?? [0, 0, 0, 0, 0, 0],
     trend = store.trend.apps.get(name) ?? [];
@@ -122,6 +173,7 @@ function Row({ r, o }) {
     </span>
     <span role="cell"> ${r.apps.map((a, i) => html`${i ? ', ' : ''}<a href=${'/apps/' + a}>${a}</a>`)} </span>
     <span role="cell" class="mid"><span class="tag ${kind}" title=${means}>${word}</span></span>
+    <span role="cell" class="mid">${certificate ? html`<${Certificate} of=${certificate} />` : '–'}</span>
     <span role="cell" class="mid row">
       <${Spark} width=${64} values=${trend.map((x) => x[2])} label="Recent requests" />
       <span class="small"> ${rate(p[2])}${p[5] ? html` <span class="bad">${rate(p[5])} errors</span>` : ''} </span>
