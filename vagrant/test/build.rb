@@ -1,13 +1,16 @@
 # What `make vagrant-build-test` does: `vagrant up` as far as the first machine builds, for a host with Windows. The checkout is
 # a fresh clone with Git for Windows' setting for line ends, and the machine is a fresh Debian in systemd-nspawn.
 # Usage: build.rb DEBIAN_TREE
+require "fileutils"
 require "open3"
+require "tmpdir"
 
 # A Container is like Lattice::Guest. It has as much memory as the Vagrantfile would give the machine, and no swap.
 class Container
   def initialize(tree, group)
     @tree = tree
     @group = group
+    @tmp = FileUtils.mkdir_p("#{tree}.tmp", mode: 0o1777).first # otherwise each command would get an empty /tmp
   end
 
   def run(command)
@@ -20,20 +23,24 @@ class Container
   end
 
   def upload(from, to)
-    FileUtils.cp(from, File.join(@tree, to))
+    FileUtils.cp(from, on_host(to))
   end
 
   def download(from, to)
-    FileUtils.cp(File.join(@tree, from), to)
+    FileUtils.cp(on_host(from), to)
   end
 
   private
+
+  def on_host(path)
+    path.start_with?("/tmp/") ? File.join(@tmp, path.delete_prefix("/tmp/")) : File.join(@tree, path)
+  end
 
   def nspawn(command)
     network = ENV.select { |name, _| name.match?(/_proxy\z|\AGO(PROXY|SUMDB|NOSUMDB)\z|\ASSL_CERT/i) }.keys.map { |name| "--setenv=#{name}" }
     trusted = %w[/etc/ssl/certs /etc/apt/apt.conf.d /etc/hosts].map { |path| "--bind-ro=#{path}" }
     ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec systemd-nspawn "$@"', @group, "--quiet", "--register=no", "--keep-unit",
-     "--console=pipe", "--directory=#{@tree}", "--bind=#{@tree}/tmp:/tmp", *trusted, *network, "sh", "-c", command]
+     "--console=pipe", "--directory=#{@tree}", "--bind=#{@tmp}:/tmp", *trusted, *network, "sh", "-c", command]
   end
 end
 
@@ -49,7 +56,6 @@ ensure
   system("find", group, "-depth", "-type", "d", "-delete")
 end
 
-require "tmpdir"
 Dir.mktmpdir("lattice-build-test", "/var/tmp") do |work|
   clone = File.join(work, "my clone")
   system("git", "clone", "-q", "-c", "core.autocrlf=true", "-c", "core.symlinks=false", File.join(__dir__, "../.."), clone, exception: true)
