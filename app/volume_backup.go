@@ -17,7 +17,8 @@ type VolumeTransfer struct {
 	// unused.
 	Pause bool `json:"pause,omitempty"`
 
-	Bytes int64 `json:"bytes,omitempty"` // for sessions.KindMakeRoom: the size of the volume
+	Bytes   int64 `json:"bytes,omitempty"`    // for sessions.KindMakeRoom: the size of the volume
+	AsImage bool  `json:"as_image,omitempty"` // for sessions.KindReceiveVolume: the new volume can have snapshots
 }
 
 // A VolumeBackup is a copy, kept outside the cells, of a volume, a mounted directory or the cluster's state. A backup

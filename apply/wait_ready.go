@@ -122,6 +122,11 @@ func crashError(s app.Status) error {
 			return fail(BadImage, fmt.Errorf("%s can't be started: %s", who, reason))
 		case in.Cause == app.CauseCommand:
 			return fail(Failed, fmt.Errorf("%s can't be started: %s", who, reason))
+		case in.Crashes >= app.CrashLoop && in.Cause == app.CauseCellDisk:
+			return &Failure{
+				Kind: Failed, Err: fmt.Errorf("%s can't be started: %s", who, reason),
+				Hint: "'ltc image prune' deletes unused images, and 'ltc volumes' shows the volumes' sizes",
+			}
 		case in.Crashes >= app.CrashLoop && in.Cause == app.CauseCompleted:
 			return &Failure{
 				Kind: Failed, Err: fmt.Errorf("%s ended %d times: %s", who, in.Crashes, reason),
@@ -240,9 +245,12 @@ func (c *readyCondition) addAdvice(f *Failure, program, name string) {
 	}
 	f.Details = append(f.Details, next)
 	if f.Hint == "" {
-		f.Hint = fmt.Sprintf("'%[1]s explain %[2]s' and '%[1]s logs %[2]s' show details, '%[1]s remove %[2]s' deletes it", program, name)
+		f.Hint = fmt.Sprintf("'%[1]s explain %[2]s' and '%[1]s logs %[2]s' show details", program, name)
 	} else {
-		f.Hint += fmt.Sprintf("; '%[1]s explain %[2]s' says more, '%[1]s remove %[2]s' deletes it", program, name)
+		f.Hint += fmt.Sprintf("; '%s explain %s' says more", program, name)
+	}
+	if c.newApp {
+		f.Hint += fmt.Sprintf(", '%s remove %s' deletes it", program, name)
 	}
 }
 

@@ -29,19 +29,34 @@ type AppsCA struct {
 	byParent map[string]*tls.Certificate // by domain; each includes a wildcard
 }
 
-// OpenAppsCA returns the CA in the store, or creates a CA if the store has no CA for this domain.
+// OpenAppsCA returns the CA in the store, or creates a CA if the store has no CA for this domain. If a full disk prevents that, it
+// returns the previous domain's CA, whose certificates clients will refuse: see FitsDomain.
 func OpenAppsCA(store table.Store, domain string) (*AppsCA, error) {
-	ca, err := loadCA(store, rowAppsCA)
-	if errors.Is(err, app.ErrNotFound) || (err == nil && !slices.Equal(ca.cert.PermittedDNSDomains, []string{domain})) {
-		t := certificateTemplate("lattice apps of "+domain, caLife)
-		t.PermittedDNSDomainsCritical = true
-		t.PermittedDNSDomains = []string{domain}
-		ca, err = makeCA(store, rowAppsCA, t)
-	}
-	if err != nil {
+	stored, err := loadCA(store, rowAppsCA)
+	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return nil, err
 	}
-	return &AppsCA{ca: ca, domain: domain, byParent: map[string]*tls.Certificate{}}, nil
+
+	a := &AppsCA{ca: stored, domain: domain, byParent: map[string]*tls.Certificate{}}
+	if stored != nil && a.FitsDomain() {
+		return a, nil
+	}
+
+	t := certificateTemplate("lattice apps of "+domain, caLife)
+	t.PermittedDNSDomainsCritical = true
+	t.PermittedDNSDomains = []string{domain}
+	switch made, err := makeCA(store, rowAppsCA, t); {
+	case err == nil:
+		a.ca = made
+	case stored == nil || !errors.Is(err, app.ErrDiskFull):
+		return nil, err
+	}
+	return a, nil
+}
+
+// FitsDomain reports whether the CA's name constraints allow the domain for which it was opened.
+func (a *AppsCA) FitsDomain() bool {
+	return slices.Equal(a.ca.cert.PermittedDNSDomains, []string{a.domain})
 }
 
 // ReadAppsCA returns the CA behind the AppsCA in the store, or app.ErrNotFound.

@@ -65,8 +65,13 @@ func TestAppsCA(t *testing.T) {
 		t.Errorf("the CA is not kept: %v", err)
 	}
 
+	stale, err := auth.OpenAppsCA(fullDisk{db}, "other.lab")
+	if err != nil || stale.FitsDomain() {
+		t.Errorf("with a full disk, a new domain must have the old CA for now: %v", err)
+	}
+
 	other, err := auth.OpenAppsCA(db, "other.lab")
-	if err != nil || string(other.PEM()) == string(ca.PEM()) {
+	if err != nil || !other.FitsDomain() || string(other.PEM()) == string(ca.PEM()) {
 		t.Errorf("another domain has the same CA: %v", err)
 	}
 }

@@ -54,7 +54,7 @@ type Volumes interface {
 	// Pack writes a volume, which must not change meanwhile, as an archive. progress is called with the number of bytes
 	// read so far. Unpack creates a volume from an archive, atomically and durably.
 	Pack(id string, w io.Writer, progress func(int64)) error
-	Unpack(ctx context.Context, id string, k app.VolumeKey, r io.Reader) error
+	Unpack(ctx context.Context, t app.VolumeTransfer, r io.Reader) error
 
 	// IsSuperseded reports whether a volume with leases still has the live data that a later epoch replaces. That
 	// epoch's lease doesn't cover the containers that use the old data.

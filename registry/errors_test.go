@@ -45,7 +45,7 @@ func TestErrorMessages(t *testing.T) {
 		{status(429), known, "too many requests; try again later"},
 		{status(500), known, "registry r.lan returned 500 Internal Server Error"},
 		{context.DeadlineExceeded, known, "did not respond in time"},
-		{&net.OpError{Err: syscall.ENOSPC}, known, "the brain has not enough disk space; free up space there"},
+		{&net.OpError{Err: syscall.ENOSPC}, known, "on the brain, there is not enough disk space; free up space there"},
 		{io.ErrUnexpectedEOF, known, "closed the connection"},
 		{fmt.Errorf("read: %w", syscall.ECONNRESET), mirrored, "the mirror https://mirror.lan closed the connection"},
 		{app.Invalid("what"), known, "what"},

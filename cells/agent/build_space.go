@@ -56,5 +56,5 @@ func (in *instance) watchBuildRoom(ctx context.Context, s *lifecycle.State) erro
 }
 
 func buildRoomError(cell string, full error) error {
-	return fmt.Errorf("cell %s has %w; free up space there, or make the build smaller", cell, full)
+	return fmt.Errorf("on cell %s, there is %w; free up space there, or make the build smaller", cell, full)
 }

@@ -47,7 +47,7 @@ func (a *Agent) VolumesChanged() { a.volumeClaims.wake.Notify() }
 
 // ReceiveVolume creates a volume from an archive. No instance uses the new volume yet.
 func (a *Agent) ReceiveVolume(ctx context.Context, t app.VolumeTransfer, r io.Reader) error {
-	err := a.cfg.Volumes.Unpack(ctx, t.ID, t.Key, r)
+	err := a.cfg.Volumes.Unpack(ctx, t, r)
 	a.volumeClaims.wake.Notify()
 	return a.explainNoRoom(err)
 }

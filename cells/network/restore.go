@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"lattice/app"
 	"lattice/cells"
@@ -37,7 +38,9 @@ func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) e
 		s.IPForwardBefore = before
 	}
 	s.Subnet = subnet
-	if err := n.saveState(s); err != nil {
+	if err := n.saveState(s); errors.Is(err, syscall.ENOSPC) { // only a running Lattice lets the user remove what fills the disk
+		n.log.Warn("can't save the subnet, will retry at the next start", "err", err)
+	} else if err != nil {
 		return err
 	}
 

@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -208,5 +209,28 @@ func TestCopyThatCannotBeMountedIsMadeAgain(t *testing.T) {
 		if got := b.saved(dataID, app.SnapshotManual); len(got) != 1 || got[0] != "one" {
 			t.Errorf("the new copy has %q", got)
 		}
+	}
+}
+
+func TestUnpackingToAnImageStopsAtTheReserve(t *testing.T) {
+	t.Parallel()
+	from, to := newCell(t, "a"), openCell(t, "b", 100)
+	from.follow(asPlain(wish(dataID, "a", 0, "")))
+	from.must(os.WriteFile(from.path(dataID, "big"), bytes.Repeat([]byte("x"), 1<<20), 0o600))
+	unpack := func() error {
+		var archive bytes.Buffer
+		from.must(from.Pack(dataID, &archive, func(int64) {}))
+		return to.Unpack(t.Context(), app.VolumeTransfer{ID: dataID, Key: keyOf(dataID), AsImage: true}, &archive)
+	}
+
+	from.must(os.WriteFile(from.path(dataID, "bigger"), bytes.Repeat([]byte("x"), 110<<20), 0o600))
+	if err := unpack(); !errors.Is(err, diskspace.ErrFull) {
+		t.Fatalf("got %v for more than the disk holds", err)
+	}
+
+	from.must(os.Remove(from.path(dataID, "bigger")))
+	to.eventually("the room is back", func() bool { return unpack() == nil })
+	if _, isImage := to.Image(dataID); !isImage {
+		t.Error("the volume is a plain directory")
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/diskspace"
 	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
@@ -66,8 +67,8 @@ func (v *Volumes) MakeRoom(ctx context.Context, bytes int64) error {
 }
 
 // Unpack creates a named volume, atomically and durably, from an archive written by Pack.
-func (v *Volumes) Unpack(ctx context.Context, id string, k app.VolumeKey, r io.Reader) error {
-	err := v.Create(ctx, id, k, false, func(dir string) error {
+func (v *Volumes) Unpack(ctx context.Context, t app.VolumeTransfer, r io.Reader) error {
+	err := v.Create(ctx, t.ID, t.Key, t.AsImage, func(dir string) error {
 		in := bufio.NewReader(r)
 		if err := readRecord(in, dir); err != nil {
 			return err
@@ -75,7 +76,7 @@ func (v *Volumes) Unpack(ctx context.Context, id string, k app.VolumeKey, r io.R
 		return v.unpack(ctx, dir, in)
 	})
 	if err != nil {
-		return fmt.Errorf("write volume %s: %w", k, err)
+		return fmt.Errorf("write volume %s: %w", t.Key, err)
 	}
 	return nil
 }
@@ -132,5 +133,14 @@ func (v *Volumes) unpack(ctx context.Context, dir string, r io.Reader) error {
 		return err
 	}
 	defer z.Close()
-	return tarball.Extract(v.Disk.Reader(ctx, z, v.dir), dir, tarball.Options{KeepOwners: true, Exact: true})
+
+	// What is written to an image only takes room on the disk once it's synced, which must be in time for the check of the reserve.
+	var synced int64
+	flushing := &meter{w: io.Discard, progress: func(done int64) {
+		if done-synced > diskspace.Measure(v.dir).Room()/2 {
+			_ = safefs.SyncFS(dir) // Create syncs again, and reports errors
+			synced = done
+		}
+	}}
+	return tarball.Extract(v.Disk.Reader(ctx, io.TeeReader(z, flushing), v.dir), dir, tarball.Options{KeepOwners: true, Exact: true})
 }

@@ -53,7 +53,7 @@ func TestPackAndUnpack(t *testing.T) {
 		"cut off": bytes.NewReader(whole[:len(whole)/2]), "not an archive": bytes.NewReader([]byte("hello")),
 		"refused at its end": io.MultiReader(bytes.NewReader(whole), failing{}),
 	} {
-		if err := v.Unpack(t.Context(), "bbbbbbbb", key, r); err == nil {
+		if err := v.Unpack(t.Context(), app.VolumeTransfer{ID: "bbbbbbbb", Key: key}, r); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
@@ -61,7 +61,7 @@ func TestPackAndUnpack(t *testing.T) {
 	if all, err := os.ReadDir(v.dir); err != nil || len(all) != before {
 		t.Errorf("left behind: %v %v", all, err)
 	}
-	if err := v.Unpack(t.Context(), "bbbbbbbb", key, bytes.NewReader(whole)); err != nil {
+	if err := v.Unpack(t.Context(), app.VolumeTransfer{ID: "bbbbbbbb", Key: key}, bytes.NewReader(whole)); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := cells.ReadVolumeFiles(filepath.Join(v.dir, app.VolumeDir("bbbbbbbb", key))); err != nil || got.Digest != files.Digest {

@@ -22,6 +22,8 @@ type Space struct {
 	Free, Total int64 // bytes; Total is 0 if the disk can't be measured or has no fixed size
 	FreeForRoot int64 // Free plus the space reserved for root
 
+	lacksInodes bool // only the reserve of the disk's inodes is left
+
 	blocks uint64 // tells disks apart; device numbers would also tell the subvolumes of one btrfs apart
 }
 
@@ -37,10 +39,13 @@ func Measure(dir string) Space {
 }
 
 // Room returns how many bytes can be written without touching the reserve. The result is negative if part of the
-// reserve is in use. A disk of unknown size has room for anything.
+// reserve is in use. A disk of unknown size has room for anything, and one that is short of inodes has none.
 func (s Space) Room() int64 {
-	if s.Total == 0 {
+	switch {
+	case s.Total == 0:
 		return math.MaxInt64
+	case s.lacksInodes:
+		return min(0, s.Free-s.reserve())
 	}
 	return s.Free - s.reserve()
 }
@@ -60,6 +65,8 @@ func (s Space) fit(n int64) error {
 	switch {
 	case n <= s.Room():
 		return nil
+	case s.lacksInodes:
+		return fmt.Errorf("%w: there are too many files, and the last %d %% of the inodes are left to apps", ErrFull, reservePercent)
 	case n <= checkEvery: // the size of the whole transfer isn't known
 		return fmt.Errorf("%w: %d MiB are free, and the last %d %% (%d MiB) are left to apps",
 			ErrFull, s.Free>>20, reservePercent, s.reserve()>>20)

@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +72,23 @@ func TestCopiesStopAtTheReserve(t *testing.T) {
 	n, err := io.CopyBuffer(struct{ io.Writer }{f}, k.Reader(t.Context(), bytes.NewReader(make([]byte, 40<<20)), dir), make([]byte, 40<<20))
 	if !errors.Is(err, diskspace.ErrFull) || n < 37<<20 || n > 38<<20 || len(left()) > 0 {
 		t.Errorf("got %v after %d bytes, and %v left", err, n, left())
+	}
+}
+
+func TestTheReserveIncludesInodes(t *testing.T) {
+	dir := disktest.New(t, 40)
+	if err := syscall.Mount("", dir, "", syscall.MS_REMOUNT, "nr_inodes=200"); err != nil {
+		t.Fatal(err)
+	}
+
+	files := 0
+	for ; diskspace.NewKeeper(85).Need(t.Context(), dir, 1) == nil; files++ {
+		if err := os.WriteFile(filepath.Join(dir, strconv.Itoa(files)), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if files < 185 || files > 190 {
+		t.Errorf("there was room for %d of 200 files", files)
 	}
 }
 

@@ -15,6 +15,7 @@ func measure(dir string) (Space, error) {
 
 	size := int64(st.Bsize)
 	s := Space{Free: int64(st.Bavail) * size, Total: int64(st.Blocks-st.Bfree+st.Bavail) * size, blocks: st.Blocks}
+	s.lacksInodes = st.Ffree < st.Files/100*reservePercent // btrfs has no fixed number, and reports 0
 	s.FreeForRoot = s.Free
 	if st.Type == unix.EXT4_SUPER_MAGIC { // ext4 keeps up to 4096 free blocks for itself
 		s.FreeForRoot = max(s.Free, (int64(st.Bfree)-int64(min(st.Blocks/50, 4096)))*size)

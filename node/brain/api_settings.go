@@ -10,10 +10,14 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/diskspace"
 	"lattice/node/replica/state"
 	"lattice/node/routing/ingress"
 	"lattice/node/run"
 )
+
+// roomForNewDomain is how many bytes must be free to change the domain. The next term saves its CA, which may make the store grow.
+const roomForNewDomain = 16 << 20
 
 // settingsAPI implements server.Settings.
 type settingsAPI struct{ l *leader }
@@ -38,6 +42,9 @@ func (s settingsAPI) Change(changes api.Settings) (next api.Settings, apply func
 	}
 	if err != nil {
 		return nil, nil, app.Invalid("%v; the files must be on every brain", err)
+	}
+	if cfg.Domain != l.cfg.Domain && diskspace.Measure(l.dir).Free < roomForNewDomain {
+		return nil, nil, app.DiskFull("the brain's disk is too full to save a CA for the new domain, so nothing was changed: free up some space")
 	}
 	if err := l.setOptions(changes); err != nil {
 		return nil, nil, err

@@ -119,6 +119,9 @@ func (l *leader) openState() error {
 	if l.appsCA, err = auth.OpenAppsCA(l.store, l.cfg.Domain); err != nil {
 		return err
 	}
+	if !l.appsCA.FitsDomain() {
+		l.log.Error("can't save a CA for the new domain, so its certificates are invalid: free up disk space, and restart the brain")
+	}
 	if l.secrets, err = auth.OpenSecrets(l.store); err != nil {
 		return err
 	}

@@ -15,6 +15,13 @@ func (vc *Controller) RestoresAsImage(v app.StoredVolume) bool {
 	return vc.state.Policy(v).Snapshots && vc.state.view().Reports[v.Cell].Snapshots
 }
 
+// SizeLimitMB returns the size limit that a volume has or will get, in MiB, or 0 if it has none.
+func (vc *Controller) SizeLimitMB(v app.StoredVolume) int {
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	return vc.state.Policy(v).SizeMB
+}
+
 // Reserve counts a volume against the project's quota until release is called, while a cell receives the data. The
 // error is app.ErrQuota if the volume doesn't fit.
 func (vc *Controller) Reserve(v app.StoredVolume) (release func(), err error) {

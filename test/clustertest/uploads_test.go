@@ -5,12 +5,14 @@ import (
 	"bytes"
 	"compress/gzip"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/cells/volumes/btrfs"
 	"lattice/test/clustertest"
 )
 
@@ -134,5 +136,38 @@ func testVolumeImports(t *testing.T) {
 	request.Volume = must(app.ParseVolumeKey("data.zebra"))(t)
 	if _, err := editor.ImportVolume(ctx, request, content("mine")); err == nil {
 		t.Error("an editor of shop has imported a volume of zebra")
+	}
+}
+
+func TestImportsKeepTheSizeLimit(t *testing.T) { clustertest.Virtual(t, testImportsKeepTheSizeLimit) }
+
+func testImportsKeepTheSizeLimit(t *testing.T) {
+	if err := btrfs.Check(); err != nil {
+		t.Skip(err)
+	}
+
+	c := clustertest.New(t)
+	ctx := t.Context()
+	cell := c.AddCell("a")
+	c.Program("keeper", keeper)
+	editor := addUser(t, c, "editor", "shop")
+	limit := app.VolumeSettingsChange{Project: "shop", Set: app.VolumeSettings{SizeMB: new(app.MinVolumeMB)}}
+	expectError(t, "setting the limit", c.Client.ChangeVolumeSettings(ctx, limit), nil)
+
+	request := api.VolumeImport{Volume: must(app.ParseVolumeKey("db.shop/data/0"))(t)}
+	tooLarge := tarOf("file", "large", "zeros", strings.Repeat("x", app.MinVolumeMB<<20))
+	expectError(t, "too much data", errorOf(editor.ImportVolume(ctx, request, tooLarge)), app.ErrInvalid)
+
+	must(editor.ImportVolume(ctx, request, tarOf("file", "small")))(t)
+	c.Create("db.shop", 1, app.Spec{
+		Command: []string{"keeper"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
+	})
+	c.Wait("db has the data", func() bool { return hasLine(t, c, "db.shop", "has: small <nil>") })
+	c.Wait("the volume is an image", func() bool { return findVolume(t, c, "db.shop/data/0").Image != nil })
+
+	// A conversion needs room for a second copy, and the app would have no limit until then.
+	forms := must(filepath.Glob(filepath.Join(cell.DataDir, "*", "volumes", findVolume(t, c, "db.shop/data/0").ID+"*")))(t)
+	if len(forms) == 0 || strings.Contains(strings.Join(forms, " "), ".old-") {
+		t.Errorf("the volume didn't arrive as an image: %v", forms)
 	}
 }

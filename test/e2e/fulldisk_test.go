@@ -251,7 +251,7 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 		t.Errorf("ltc create: exit code %d\n%s", code, errs)
 	}
 	if code, _, errs := brain.lattice("push", "../../node/cell/bundle/hello.tar", "full:1"); code == 0 ||
-		!strings.Contains(errs, "the brain has not enough disk space") {
+		!strings.Contains(errs, "on the brain, there is not enough disk space") {
 		t.Errorf("ltc image push: exit code %d\n%s", code, errs)
 	}
 

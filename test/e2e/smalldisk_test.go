@@ -94,7 +94,7 @@ func TestSmallDiskWithBuilds(t *testing.T) {
 	})
 
 	h.refuses("no cell has room for the build: it needs 8192 MiB of disk", "build", "web", source("true"), "-d", "8G")
-	h.refuses("it was stopped because cell one has not enough disk space", "build", "web",
+	h.refuses("it was stopped because on cell one, there is not enough disk space", "build", "web",
 		source("while head -c 10000000 /dev/zero >>/assets; do sleep 0.1; done"))
 	t.Logf("the build without an end has left at least %.1f %% of the disk", least())
 
@@ -161,7 +161,7 @@ func TestSmallDiskWithVolumes(t *testing.T) {
 	disktest.Fill(t, brainDisk.dir, 50<<20)
 	free := disktest.Fill(t, cellDisk.dir, 50<<20)
 	leastOnBrain, leastOnCell := brainDisk.watch(), cellDisk.watch()
-	h.refuses("the brain has not enough disk space", "volumes", "backup", "db")
+	h.refuses("on the brain, there is not enough disk space", "volumes", "backup", "db")
 	h.refuses("doesn't fit on cell c2: not enough disk space: 48 MiB are needed", "volumes", "move", "db", "--to", "c2")
 	restore := []string{"volumes", "restore", backup, "--as", "copy/data/0", "--cell", "c2"}
 	h.refuses("doesn't fit on cell c2", restore...)

@@ -24,6 +24,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/internal/diskspace"
 	"lattice/internal/safefs"
 	"lattice/scheduler/volumes"
 )
@@ -148,10 +149,13 @@ func (r *Runner) sendFiles(ctx context.Context, req Request, to io.Writer) error
 	}
 	from.Close()
 	<-written
-	if err = cmp.Or(err, buffered.Flush()); err != nil && !errors.Is(err, app.ErrInvalid) {
-		err = fmt.Errorf("read the files to deploy: %w", err)
+	switch err = cmp.Or(err, buffered.Flush()); {
+	case err == nil, errors.Is(err, app.ErrInvalid):
+		return err
+	case errors.Is(err, diskspace.ErrFull):
+		return fmt.Errorf("the files to deploy don't fit on the brain: %w; free up space there, or leave files out with .gitignore", err)
 	}
-	return err
+	return fmt.Errorf("read the files to deploy: %w", err)
 }
 
 // endOfFiles follows the tar stream, which by itself may end after any file.

@@ -14,6 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // Import implements server.Backups. It is a restore from a user's archive, so a volume that it replaces is kept.
@@ -36,17 +37,22 @@ func (b *Backups) Import(ctx context.Context, r api.VolumeImport, archive io.Rea
 
 	request := api.VolumeRestoreRequest{Cell: r.Cell}
 	return b.restore(ctx, []app.VolumeBackup{source}, request, func(_ app.VolumeBackup, v app.StoredVolume) error {
+		limitMB := b.vc.volumes.SizeLimitMB(v)
 		packed, w := io.Pipe()
 		repacked := make(chan error, 1)
 		go func() {
-			err := repack(w, archive)
+			err := repack(w, archive, int64(limitMB)<<20)
 			w.CloseWithError(err)
 			repacked <- err
 		}()
 
-		err := b.vc.receive(ctx, v, packed)
+		err := b.vc.receive(ctx, v, b.vc.volumes.RestoresAsImage(v), packed)
 		packed.Close()
-		if bad := <-repacked; bad != nil && !errors.Is(bad, io.ErrClosedPipe) {
+		switch bad := <-repacked; {
+		case errors.Is(bad, errTooLarge):
+			return app.Invalid("the data is larger than the volume's size limit of %s, so nothing was imported: "+
+				"raise the limit with 'ltc volume set'", human.Size(int64(limitMB)<<20))
+		case bad != nil && !errors.Is(bad, io.ErrClosedPipe):
 			return app.Invalid("can't read the archive, so nothing was imported: %v", bad)
 		}
 		return err
@@ -74,9 +80,15 @@ func cellForImport(key app.VolumeKey, cells []app.Cell, existing []app.VolumeSta
 	}).ID
 }
 
+var errTooLarge = errors.New("it is too large")
+
+// bytesPerFile is about what btrfs needs for a file's metadata, which counts towards a volume's size limit.
+const bytesPerFile = 512
+
 // repack converts a tar stream to the format in which cells receive volumes. It keeps owners, modes and times, but only the extended
 // attributes that any user can set, because a cell writes them as root. The result is only complete if all of the stream was read.
-func repack(w io.Writer, archive io.Reader) error {
+// The error is errTooLarge if the files take more than limit bytes; 0 is no limit.
+func repack(w io.Writer, archive io.Reader, limit int64) error {
 	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {
 		return err
@@ -85,6 +97,7 @@ func repack(w io.Writer, archive io.Reader) error {
 	source := &endDetector{Reader: archive}
 	in := tar.NewReader(source)
 	out := tar.NewWriter(z)
+	var used int64
 	for count := 0; ; count++ {
 		h, err := in.Next()
 		if err == io.EOF && count == 0 {
@@ -102,6 +115,11 @@ func repack(w io.Writer, archive io.Reader) error {
 		if h.Typeflag == tar.TypeXGlobalHeader {
 			continue
 		}
+
+		if limit > 0 && h.Size > limit-used-bytesPerFile {
+			return errTooLarge
+		}
+		used += h.Size + bytesPerFile
 
 		if err := out.WriteHeader(plainHeader(h)); err != nil {
 			return err

@@ -53,7 +53,7 @@ func FuzzRepack(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, archive []byte) {
 		packed := &boundedBuffer{}
-		if err := repack(packed, bytes.NewReader(archive)); err != nil {
+		if err := repack(packed, bytes.NewReader(archive), 1<<20); err != nil {
 			if bytes.Equal(archive, seed.Bytes()) {
 				t.Fatal(err)
 			}

@@ -68,8 +68,8 @@ func (vc Copier) send(
 }
 
 // receive makes a volume on its cell from packed content.
-func (vc Copier) receive(ctx context.Context, v app.StoredVolume, content io.Reader) error {
-	link, err := vc.open(ctx, v, sessions.KindReceiveVolume, app.VolumeTransfer{})
+func (vc Copier) receive(ctx context.Context, v app.StoredVolume, asImage bool, content io.Reader) error {
+	link, err := vc.open(ctx, v, sessions.KindReceiveVolume, app.VolumeTransfer{AsImage: asImage})
 	if err != nil {
 		return err
 	}

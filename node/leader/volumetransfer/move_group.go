@@ -148,7 +148,7 @@ func (vc Copier) handOver(
 		moved := e.Volume
 		moved.ID = e.Replacement
 		moved.Cell = cell
-		if err := vc.send(ctx, e.Volume, false, progress, func(r io.Reader) error { return vc.receive(ctx, moved, r) }); err != nil {
+		if err := vc.send(ctx, e.Volume, false, progress, func(r io.Reader) error { return vc.receive(ctx, moved, false, r) }); err != nil {
 			return err
 		}
 		defer func() {

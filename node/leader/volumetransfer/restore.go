@@ -145,7 +145,7 @@ func (b *Backups) checkRoom(ctx context.Context, backups []app.VolumeBackup, all
 func (b *Backups) adviseOnRoom(v volumes.Restored, err error) error {
 	if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
 		return fmt.Errorf("%w; as a last resort, and only if 'ltc volumes' shows that the current data is large enough to make "+
-			"that room, delete it for good: stop its apps, run 'ltc volume remove %s', and restore again", err, v.VolumeKey)
+			"that room, delete it for good: stop its apps, run 'ltc volume remove %s', and try again", err, v.VolumeKey)
 	}
 	return err
 }
@@ -235,7 +235,7 @@ func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.St
 			return err
 		}
 		defer archive.Close()
-		return b.vc.receive(ctx, v, &progressReader{archive, progress, 0, backup.ArchiveBytes})
+		return b.vc.receive(ctx, v, b.vc.volumes.RestoresAsImage(v), &progressReader{archive, progress, 0, backup.ArchiveBytes})
 	}
 
 	access, err := b.repos.Read(ctx, backup.Project)
