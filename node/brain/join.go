@@ -155,7 +155,12 @@ func (b *brain) waitUntilJoined(ctx context.Context) error {
 	var problem error
 	for deadline := time.Now().Add(joinTimeout); time.Now().Before(deadline); {
 		var settled bool
-		if settled, problem = b.checkJoined(ctx); settled || !backoff.Sleep(ctx, 100*time.Millisecond) {
+		began := time.Now()
+		settled, problem = b.checkJoined(ctx)
+
+		// Each check costs both brains a TLS handshake, so a slow machine asks less often.
+		pause := min(max(100*time.Millisecond, 3*time.Since(began)), rejoinTimeout)
+		if settled || !backoff.Sleep(ctx, pause) {
 			return nil
 		}
 		if problem == nil && time.Until(deadline) > voteTimeout {
