@@ -15,6 +15,7 @@ import (
 	"lattice/cli/cmdutil"
 	"lattice/node/brain"
 	"lattice/node/config"
+	"lattice/node/replica/state"
 	"lattice/node/run"
 )
 
@@ -53,7 +54,7 @@ func changeRunning(cmd *cobra.Command, st *cmdutil.Streams, cfg config.BrainConf
 	return true, err
 }
 
-// checkSameFlags returns an error if Lattice is running, and cmd has flags that it wasn't started with, apart from those in live.
+// checkSameFlags returns an error if Lattice is running, and cmd has flags that aren't in force, apart from those in live.
 func checkSameFlags(cmd *cobra.Command, c config.Common, live api.Settings) error {
 	pid := run.LockOwner(c.DataDir)
 	args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
@@ -68,7 +69,10 @@ func checkSameFlags(cmd *cobra.Command, c config.Common, live api.Settings) erro
 	} else {
 		config.AddUpFlags(running)
 	}
-	_ = running.Parse(strings.Split(string(args), "\x00")) // what can't be parsed counts as different
+	_ = running.Parse(strings.Split(string(args), "\x00"))  // what can't be parsed counts as different
+	for key, value := range state.SavedOptions(c.DataDir) { // these outlast a restart without the flag, and come back with a restore
+		_ = running.Set(key, value) // a cell has no such flags
+	}
 
 	var ignored []string
 	cmd.Flags().Visit(func(f *pflag.Flag) {

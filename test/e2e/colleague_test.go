@@ -77,6 +77,20 @@ func TestAColleagueDeploysADirectory(t *testing.T) {
 	})
 }
 
+// TestUpOnARunningMachine repeats `lattice up`, which must not ignore an option in silence, nor refuse one that is in force.
+func TestUpOnARunningMachine(t *testing.T) {
+	t.Parallel()
+	h := newLab(t, "one").host("one")
+	h.up("--max-starts", "7")
+	h.procs[0].kill()
+	h.up()
+
+	if code, _, errs := h.lattice("up", "--detach", "--max-starts", "7"); code != 0 {
+		t.Errorf("an option that the cluster has kept is refused: %s", errs)
+	}
+	h.refuses("--max-starts only takes effect at a start", "up", "--detach", "--max-starts", "8")
+}
+
 // acceptInvitation follows a link as its recipient, who then manages her account.
 func (b *browser) acceptInvitation(brain *host) {
 	b.t.Helper()

@@ -64,3 +64,13 @@ func ReadAccess(c config.BrainConfig) (Access, error) {
 		Domain: c.Domain, Host: c.Advertise, Port: port,
 	}, nil
 }
+
+// SavedOptions returns the cluster's options by key, as the brain with a data directory last saw them, or nil if it has none.
+func SavedOptions(dataDir string) map[string]string {
+	saved, err := ReadCopy(filepath.Join(dataDir, "brain"))
+	if err != nil {
+		return nil
+	}
+	settings, _ := ReadSettings(saved) // damaged settings have no options
+	return settings.Cluster
+}
