@@ -157,7 +157,9 @@ module Lattice
       return ["cell", "--cell-id", name, "--join", settings.ip] if name.start_with?("cell")
       return ["up", "--cell-id", name, "--join", settings.ip, *floating] unless name == "brain"
 
-      runs_apps = settings.brains > 1 || settings.cells.zero? || Guest.new(machine).try("test -d /var/lib/lattice/cell")
+      # A brain that began without cells goes on running its apps.
+      has_cell = Guest.new(machine).try("grep -q '^ExecStart=[^ ]* up ' /etc/systemd/system/lattice.service")
+      runs_apps = settings.brains > 1 || settings.cells.zero? || has_cell
       [*(runs_apps ? ["up", "--cell-id", name] : ["brain"]), "--domain", settings.domain, *floating]
     end
 

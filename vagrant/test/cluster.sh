@@ -38,7 +38,7 @@ finish() {
 		tail -n 20 "$work"/*.log
 		for name in hello db client; do "$work/lattice" explain $name; done
 		"$work/lattice" events -n 40
-		for name in $machines; do vagrant ssh "$name" -c 'sudo journalctl -u lattice -n 40 --no-pager -o short-precise'; done
+		for name in $machines; do vagrant ssh "$name" -c 'sudo journalctl -u lattice -n 100 --no-pager -o short-precise'; done
 	fi
 	step "clean up"
 	vagrant destroy -f >/dev/null
@@ -142,12 +142,13 @@ step "vagrant provision with a newer binary, under load"
 before=$(ltc status hello -o json | grep guid)
 failed=$work/failed.log
 : >"$failed"
-while [ -e "$work/state" ]; do ask >/dev/null 2>>"$failed" || echo failed >>"$failed"; sleep 0.5; done &
+while [ -e "$work/state" ]; do ask >/dev/null 2>>"$failed" || date >>"$failed"; sleep 0.5; done &
 load=$!
 pids+=("$load")
 printf newer >>"$work/lattice"
 vagrant provision
 kill $load
+[ "$(ltc cells -q | xargs)" = "cell-1 cell-2" ] || fail "the cells are now $(ltc cells -q | xargs)"
 [ "$before" = "$(ltc status hello -o json | grep guid)" ] || { echo "the containers are others now"; exit 1; }
 [ ! -s "$failed" ] || { echo "requests failed:"; cat "$failed"; exit 1; }
 
