@@ -13432,6 +13432,9 @@ components:
           description: 'for `make-room`: the size of the volume.'
           type: integer
           format: int64
+        as_image:
+          description: 'for `receive-volume`: the new volume can have snapshots.'
+          type: boolean
     VolumeUndoRequest:
       description: VolumeUndoRequest asks to put back a volume that a restore has replaced.
       type: object

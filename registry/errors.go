@@ -136,7 +136,7 @@ func describeStatus(r ref, s source, host string, e *transport.Error) string {
 
 // noRoomText explains a diskspace.ErrFull. Unused images have been deleted by then.
 func noRoomText(err error) string {
-	return fmt.Sprintf("on the brain, there is %v; free up space there, or remove images that you no longer need ('ltc images' lists them)", err)
+	return fmt.Sprintf("on the brain, there is %v; free up space there, or remove unused images ('ltc images' lists them)", err)
 }
 
 // newPushError says why an image of a project wasn't pushed.

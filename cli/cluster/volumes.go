@@ -134,7 +134,7 @@ func volumeNote(v app.VolumeStatus) cmdutil.Field {
 		return cmdutil.Styled(problem, cmdutil.Yellow)
 	}
 	if v.IsSetAside() {
-		return cmdutil.Styled(fmt.Sprintf("was %s until it was replaced at %s", v.Replaced.Volume, cmdutil.LocalTime(v.Replaced.At)), cmdutil.Plain)
+		return cmdutil.Styled(fmt.Sprintf("was %s until replaced at %s", v.Replaced.Volume, cmdutil.LocalTime(v.Replaced.At)), cmdutil.Plain)
 	}
 	return cmdutil.Styled(strings.TrimPrefix(v.Pending(), "is "), cmdutil.Plain)
 }
