@@ -142,7 +142,8 @@ var wrongGuesses = []spelling{
 	{"follow", "'ltc update APP --follow' keeps an app's image up to date, and 'ltc logs APP' follows its logs"},
 	{"git", "'ltc deploy' deploys a directory, and 'ltc ssh-key add FILE' prints the remote for git push"},
 	{"image pull", pullAdvice},
-	{"job|jobs", "'ltc run' runs a job once, 'ltc schedule add' runs it regularly, and 'ltc tasks' and 'ltc schedules' list them"},
+	{"job|jobs", "'ltc run IMAGE' runs a job once, 'ltc schedule add NAME @daily IMAGE' runs it regularly, and 'ltc tasks' and " +
+		"'ltc schedules' list them"},
 	{"kill", "'ltc stop APP' stops an app, and 'ltc restart APP' replaces its instances"},
 	{"launch|init", "'ltc deploy' deploys this directory, and 'ltc create APP IMAGE' runs an image"},
 	{"ltc backup NAME", "'ltc volume backup APP' backs up an app's volumes, 'ltc volume backups' lists the backups, and " +

@@ -70,7 +70,7 @@ func checkSameFlags(cmd *cobra.Command, c config.Common, live api.Settings) erro
 		config.AddUpFlags(running)
 	}
 	_ = running.Parse(strings.Split(string(args), "\x00"))  // what can't be parsed counts as different
-	for key, value := range state.SavedOptions(c.DataDir) { // these outlast a restart without the flag, and come back with a restore
+	for key, value := range state.SavedOptions(c.DataDir) { // they may be from a file, another brain or a restore
 		_ = running.Set(key, value) // a cell has no such flags
 	}
 

@@ -81,12 +81,10 @@ func TestAColleagueDeploysADirectory(t *testing.T) {
 func TestUpOnARunningMachine(t *testing.T) {
 	t.Parallel()
 	h := newLab(t, "one").host("one")
-	h.up("--max-starts", "7")
-	h.procs[0].kill()
-	h.up()
+	h.up("--config", filepath.Join(h.folder("config", map[string]string{"lattice.yaml": "max-starts: 7\n"}), "lattice.yaml"))
 
 	if code, _, errs := h.lattice("up", "--detach", "--max-starts", "7"); code != 0 {
-		t.Errorf("an option that the cluster has kept is refused: %s", errs)
+		t.Errorf("an option that is in force is refused: %s", errs)
 	}
 	h.refuses("--max-starts only takes effect at a start", "up", "--detach", "--max-starts", "8")
 }
@@ -126,4 +124,7 @@ func (b *browser) acceptInvitation(brain *host) {
 	b.see("lat1.")
 	picture("account")
 	expectText(b.t, brain.ltc("token", "list"), "carol")
+
+	b.click("Routes")
+	b.see("Lattice's CA")
 }

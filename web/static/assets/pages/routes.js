@@ -73,7 +73,7 @@ function ClusterDomain() {
   }, []);
   if (!settings) return null;
   const acme = settings['acme-url'] ? `Certificates come from ${settings['acme-url']}.` : 'ACME is off.';
-  return html`<p class="muted small">
+  return html`<p class="muted small" style="margin-top: 12px">
     The cluster's domain is ${settings.domain}. ${acme} <code>ltc cluster set</code> changes both.
   </p>`;
 }
