@@ -69,8 +69,10 @@ func checkSameFlags(cmd *cobra.Command, c config.Common, live api.Settings) erro
 	} else {
 		config.AddUpFlags(running)
 	}
-	_ = running.Parse(strings.Split(string(args), "\x00"))  // what can't be parsed counts as different
-	for key, value := range state.SavedOptions(c.DataDir) { // they may be from a file, another brain or a restore
+	_ = running.Parse(strings.Split(string(args), "\x00")) // what can't be parsed counts as different
+
+	// The cluster's options may also come from a file, another brain or a restore.
+	for key, value := range state.SavedOptions(c.DataDir) {
 		_ = running.Set(key, value) // a cell has no such flags
 	}
 

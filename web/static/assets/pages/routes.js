@@ -36,11 +36,10 @@ function useRoutes() {
 function useCertificates(routeCount) {
   const [all, set] = useState(new Map());
   useEffect(() => {
-    const load = () =>
-      get('/hosts').then(
-        (list) => set(new Map((list ?? []).map((h) => [h.host, h.certificate]))),
-        () => {},
-      ); // useRoutes shows errors
+    const load = async () => {
+      const list = await get('/hosts').catch(() => null); // useRoutes shows errors
+      set(new Map(list?.map((h) => [h.host, h.certificate])));
+    };
     const timer = setInterval(load, 15000);
     load();
     return () => clearInterval(timer);
@@ -150,14 +149,15 @@ export function Routes() {
                 rows=${shown}
                 height=${48}
                 class="g-routes"
-                row=${(r, o) => html`<${Row} key=${address(r)} r=${r} o=${o} certificate=${!r.external && certificates.get(r.host)} />`}
+                row=${(r, o) => html`<${Row} key=${address(r)} r=${r} o=${o} certificates=${certificates} />`}
               />
             </div>`
     }
     ${isAdmin() && html`<${ClusterDomain} />`}`;
 }
 
-function Row({ r, o, certificate }) {
+function Row({ r, o, certificates }) {
+  const certificate = !r.external && certificates.get(r.host);
   const name = r.apps[0],
     p = store.points.apps[name] ?? [0, 0, 0, 0, 0, 0],
     trend = store.trend.apps.get(name) ?? [];
