@@ -195,7 +195,7 @@ func (s *Store) sizeOf(ctx context.Context, r *repository) (sum int64) {
 func noRoom(err error) error {
 	text := err.Error()
 	text = text[max(0, strings.Index(text, diskspace.ErrFull.Error())):] // without the name of the file
-	return app.DiskFull("the brain has %s; free up space there, "+
+	return app.DiskFull("on the brain, there is %s; free up space there, "+
 		"or remove backups that you no longer need ('ltc volume backups' lists them)", text)
 }
 
