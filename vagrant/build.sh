@@ -13,7 +13,7 @@ if ! command -v apt-get >/dev/null; then
 	exit 1
 fi
 
-echo "Building $*. The first build takes 5 to 15 minutes; the results are kept on the host."
+echo "Building $*. The first build takes about 15 minutes of CPU time; the results are kept on the host."
 if ! command -v make >/dev/null; then
 	apt-get update -qq
 	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends make >/dev/null
