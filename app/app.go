@@ -189,6 +189,10 @@ type Scale struct {
 	// SleepInFile is set if version 0.2.0 took the sleep settings from a file. It only matters without App.Declared.
 	SleepInFile bool `json:"sleep_in_file,omitempty"`
 
+	// PreSnapshot lists the hooks that run in order in each running container before a snapshot or a backup of its data, so
+	// that the app can write out what it only has in memory. They don't run for the copies on other cells.
+	PreSnapshot []Hook `json:"pre_snapshot,omitempty"`
+
 	// AutoRestoreData automatically rolls volumes that a failed update has changed back to their snapshots.
 	AutoRestoreData bool `json:"auto_restore_data,omitempty"`
 

@@ -34,6 +34,7 @@ func (a App) WithDefaults() App {
 	a.PreStart = cloneHooks(a.PreStart)
 	a.PostStart = cloneHooks(a.PostStart)
 	a.PreStop = cloneHooks(a.PreStop)
+	a.PreSnapshot = cloneHooks(a.PreSnapshot)
 	a.AliasNetworks = maps.Clone(a.AliasNetworks)
 	a.Links = maps.Clone(a.Links)
 	a.Services = slices.Clone(a.Services)

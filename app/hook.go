@@ -11,7 +11,7 @@ import (
 // MaxHooks is how many hooks of each kind an app can have.
 const MaxHooks = 20
 
-// A Hook is a command that runs in a Compose service's container when the service starts or stops. Hooks in
+// A Hook is a command that runs in an app's container before a snapshot, or when a Compose service starts or stops. Hooks in
 // Spec.PreStart get a separate container instead, where Command, User and Dir default to the image's values.
 type Hook struct {
 	Image   string            `json:"image,omitempty"`              // only for Spec.PreStart; empty: the app's
@@ -20,6 +20,9 @@ type Hook struct {
 	Dir     string            `json:"dir,omitempty"`                // working directory; empty: the app's
 	Env     map[string]string `json:"env,omitempty" secret:"value"` // in addition to the app's
 }
+
+// ShellHook returns a hook that runs a script in the container's shell.
+func ShellHook(script string) Hook { return Hook{Command: []string{"/bin/sh", "-c", script}} }
 
 func (h Hook) String() string { return human.Command(h.Command) }
 
@@ -53,14 +56,19 @@ func cloneHooks(hooks []Hook) []Hook {
 	return hooks
 }
 
+// composeHooks validates hooks of a kind that only Compose services have.
+func (p *problems) composeHooks(kind string, hooks []Hook, compose bool) {
+	if len(hooks) > 0 && !compose {
+		p.add("only Compose services can have %s hooks: make them part of the command", kind)
+	}
+	p.hooks(kind, hooks)
+}
+
 // hooks validates the hooks of a kind, such as post_start.
-func (p *problems) hooks(kind string, hooks []Hook, compose bool) {
-	switch {
-	case len(hooks) > MaxHooks:
+func (p *problems) hooks(kind string, hooks []Hook) {
+	if len(hooks) > MaxHooks {
 		p.add("too many %s hooks: %d (maximum %d)", kind, len(hooks), MaxHooks)
 		return
-	case len(hooks) > 0 && !compose:
-		p.add("only Compose services can have %s hooks: make them part of the command", kind)
 	}
 
 	for i, h := range hooks {

@@ -144,6 +144,9 @@ type Instance struct {
 
 	HookFailure string `json:"hook_failure,omitempty"` // why a hook of Spec.PostStart has failed; the container keeps running
 
+	// SnapshotHookFailed is set from a failure of the hooks in Scale.PreSnapshot until they succeed.
+	SnapshotHookFailed bool `json:"snapshot_hook_failed,omitempty"`
+
 	// OpenRequests counts the requests that a Draining instance is waiting for, until DrainUntil at the latest.
 	OpenRequests OpenRequests `json:"open_requests,omitzero"`
 	DrainUntil   time.Time    `json:"drain_until,omitzero"` // the deadline for stopping a draining instance

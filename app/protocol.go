@@ -16,9 +16,10 @@ const (
 	Protocol2 PeerProtocol = 2 // version 0.2.0
 	Protocol3 PeerProtocol = 3 // handovers of data, undoing restores, quotas for images, and IDs of users
 	Protocol4 PeerProtocol = 4 // releases, and implied checks
+	Protocol5 PeerProtocol = 5 // hooks before snapshots, and services from templates
 
 	OldestProtocol  = Protocol2 // older peers are refused
-	CurrentProtocol = Protocol4
+	CurrentProtocol = Protocol5
 )
 
 // UpgradePath tells the user how to upgrade a machine that is older than OldestProtocol.

@@ -184,9 +184,10 @@ func (p *problems) process(a App) {
 
 	p.origin(a.Origin)
 	p.dataPeers(a.DataPeers)
-	p.hooks("pre_start", a.PreStart, a.Compose)
-	p.hooks("post_start", a.PostStart, a.Compose)
-	p.hooks("pre_stop", a.PreStop, a.Compose)
+	p.composeHooks("pre_start", a.PreStart, a.Compose)
+	p.composeHooks("post_start", a.PostStart, a.Compose)
+	p.composeHooks("pre_stop", a.PreStop, a.Compose)
+	p.hooks("pre_snapshot", a.PreSnapshot)
 	if of := a.ProcessOf; of != "" && (!IsHostname(of) || of == a.Name || ProjectOf(of) != ProjectOf(a.Name)) {
 		p.add("invalid process_of %s: it must be another app of the same project", quote(of))
 	}

@@ -154,4 +154,6 @@ func KeptSnapshotName(at time.Time, kind SnapshotKind) string {
 type SnapshotSet struct {
 	Name    string   `json:"name"`    // of the snapshots
 	Volumes []string `json:"volumes"` // the names of the volumes, sorted
+
+	Warnings []string `json:"warnings,omitempty"` // a sentence for each instance whose pre_snapshot hooks failed or couldn't run
 }

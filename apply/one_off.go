@@ -44,6 +44,7 @@ func (o OneOff) of(service app.App) app.App {
 	a.AppStatus = app.AppStatus{}
 	a.Readiness = &app.Check{Type: app.CheckNone}
 	a.PreStart = nil
+	a.PreSnapshot = nil
 	a.Follow = app.Follow{}
 	a.Declared = nil
 	a.NoRoutes = !a.HasDefaultRoutes() // default routes would lack the passwords of the service's routes

@@ -44,7 +44,7 @@ var appOptions = []group{
 	{title: "Health check", names: "check-url check-port check-command check-interval check-timeout check-failures check-statuses no-check"},
 	{title: "Readiness and startup checks", names: "readiness-url readiness-port readiness-command readiness-interval readiness-timeout " +
 		"readiness-failures no-readiness startup-url startup-port startup-command startup-interval no-startup"},
-	{title: "Storage", names: "config-file remove-config-file auto-restore-data tmpfs read-only " +
+	{title: "Storage", names: "config-file remove-config-file pre-snapshot auto-restore-data tmpfs read-only " +
 		"remove-volume no-volumes remove-secret no-secrets"},
 	{title: "Resources", names: "disk-mb cpus cpu-limit cpu-weight shm-size pids-limit ulimit device"},
 	{title: "Placement", names: "global zone platform require prefer avoid one-per-cell"},

@@ -49,6 +49,9 @@ func newFeature(c app.StoreChange, apps map[string]app.App, projects map[string]
 		if a.NoImpliedChecks && !apps[a.Name].NoImpliedChecks {
 			return "--no-implied-checks", app.Protocol4
 		}
+		if len(a.PreSnapshot) > 0 && len(apps[a.Name].PreSnapshot) == 0 {
+			return "a pre_snapshot hook", app.Protocol5
+		}
 		if ignoresDown(a.Rollout) && !ignoresDown(apps[a.Name].Rollout) {
 			return "--ignore-down", app.Protocol3
 		}

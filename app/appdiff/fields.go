@@ -85,6 +85,8 @@ func Fields() []Field {
 		{Name: "PreStart", Label: "Before start"},
 		{Name: "PostStart", Label: "After start"},
 		{Name: "PreStop", Label: "Before stop"},
+		{Name: "PreSnapshot", Label: "Before snapshots", Flag: "pre-snapshot",
+			Help: "run `COMMAND` in each instance before a snapshot or backup of its data; a JSON array runs without a shell"},
 
 		{Name: "Routes", Label: "Routes", also: []string{"NoRoutes"}, text: app.App.RoutesText, unshown: "secrets"},
 		{Name: "Access", Label: "Access", unshown: "passwords"},

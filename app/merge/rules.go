@@ -82,6 +82,7 @@ var rules = map[string]rule{
 	"ImageVolumes":   whole,
 	"Origin":         whole,
 	"PostStart":      whole,
+	"PreSnapshot":    whole,
 	"PreStart":       whole,
 	"PreStop":        whole,
 	"Readiness":      whole,

@@ -65,7 +65,7 @@ type BackupReport struct {
 	Proceed  bool `json:"proceed,omitempty"`  // from the brain: all cells are waiting, and may continue
 	Captured bool `json:"captured,omitempty"` // from the cell: instances may use the volumes again
 
-	Warning string `json:"warning,omitempty"` // from the cell: a sentence for the user about files that were left out
+	Warning string `json:"warning,omitempty"` // from the cell: a sentence for the user about data that was left out
 
 	Done  int64 `json:"done,omitempty"`  // from the cell: bytes that restic has read or restored, of all sources
 	Total int64 `json:"total,omitempty"` // the total number of bytes; 0 if unknown

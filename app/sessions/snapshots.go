@@ -5,7 +5,7 @@ import (
 )
 
 // KindSnapshots carries out Request.Snapshots, and is opened only by the brain. The cell answers with the IDs of some
-// of the volumes, each in a separate frame on ChanStdout.
+// of the volumes, each in a separate frame on ChanStdout. Each frame on ChanStderr is a warning for the user.
 const KindSnapshots Kind = "snapshots"
 
 // A SnapshotAction is the action that a SnapshotOrder requests.
@@ -17,7 +17,7 @@ const (
 	DeleteSnapshot SnapshotAction = "delete"
 	CloneSnapshot  SnapshotAction = "clone"   // make the volume New from the snapshot of the only volume
 	FindSnapshot   SnapshotAction = "find"    // answer with the volumes that have the snapshot
-	FindChanged    SnapshotAction = "changed" // answer with the volumes that differ from all their snapshots of the given kind
+	FindChanged    SnapshotAction = "changed" // answer with the volumes that may differ from all their snapshots of the given kind
 )
 
 // A SnapshotOrder tells a cell to perform an action on a snapshot of each listed volume.

@@ -10,6 +10,8 @@ import (
 	"lattice/apply/yaml"
 )
 
+const routeKeys = "a route has host, path, port and options, such as basic_auth and allow"
+
 // routes gives a the routes in the service's x-lattice, which replace the default routes, and returns the options for
 // all routes, or nil. It must run after restrictAccess.
 func (c converter) routes(a *app.App) *app.RouteOptions {
@@ -58,7 +60,7 @@ func (c converter) parseRoutes() (routes []app.Route, options *app.RouteOptions,
 	if all["routes"] != nil || all["route_options"] != nil {
 		return nil, nil, errors.New("routes and route_options can't be at the top of the file: move them into a service")
 	}
-	if err := decodeExtension("route_options", own["route_options"], &options); err != nil || !c.namesRoutes() {
+	if err := decodeExtension("route_options", routeKeys, own["route_options"], &options); err != nil || !c.namesRoutes() {
 		return nil, options, err
 	}
 
@@ -72,7 +74,7 @@ func (c converter) parseRoutes() (routes []app.Route, options *app.RouteOptions,
 		if text, isShort := item.(string); isShort {
 			routes[i], err = app.ParseRoute(text)
 		} else {
-			err = decodeExtension("routes", item, &routes[i])
+			err = decodeExtension("routes", routeKeys, item, &routes[i])
 		}
 		if err != nil {
 			return nil, nil, err
@@ -82,8 +84,8 @@ func (c converter) parseRoutes() (routes []app.Route, options *app.RouteOptions,
 }
 
 // decodeExtension decodes a value of x-lattice as in an app file. Numbers may be strings, as they are when they come from
-// variables. key is for errors.
-func decodeExtension(key string, value, into any) error {
+// variables. key and knownKeys are for errors.
+func decodeExtension(key, knownKeys string, value, into any) error {
 	if value == nil {
 		return nil
 	}
@@ -102,7 +104,7 @@ func decodeExtension(key string, value, into any) error {
 		return app.Invalid("%s: %s", key, strings.TrimPrefix(err.Error(), "line 1: "))
 	}
 	if len(unknown) > 0 {
-		return app.Invalid("%s: unknown key %.100q: a route has host, path, port and options, such as basic_auth and allow", key, unknown[0])
+		return app.Invalid("%s: unknown key %.100q: %s", key, unknown[0], knownKeys)
 	}
 	return nil
 }

@@ -69,6 +69,7 @@ func (c converter) spec() manifest.Spec {
 	a.PreStart = c.preStart()
 	a.PostStart = c.hooks("post_start", s.PostStart)
 	a.PreStop = c.hooks("pre_stop", s.PreStop)
+	a.PreSnapshot = c.preSnapshot()
 	c.logging()
 	c.restrictAccess(&a)
 	spec.RouteOptions = c.routes(&a)

@@ -76,7 +76,7 @@ func (c converter) extensionBool(key string) (on bool) {
 // extensionKeys are the keys of x-lattice in a service and at the top of a file.
 var extensionKeys = []string{
 	"volumes", "auto_restore_data", "follow", "sleep_after", "sleep_mode", "sleep_paths", "allow_overlap", "no_implied_checks",
-	"routes", "route_options",
+	"routes", "route_options", "pre_snapshot",
 }
 
 // extensionField returns the value of a key in x-lattice, or nil. It reports keys that aren't known.

@@ -78,6 +78,7 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 		fl.Lookup(name).Usage += "; replaces all existing ones"
 	}
 
+	fl.Lookup("pre-snapshot").Usage += "; replaces the existing hooks, and '' removes them"
 	fl.Lookup("no-readiness").Usage += "; --no-readiness=false restores it"
 	fl.Lookup("http-route").Usage = "route `HOST[/PATH][:PORT]` to the app, replacing all existing routes; may be repeated"
 }

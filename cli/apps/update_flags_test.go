@@ -45,7 +45,7 @@ func fullApp() app.App {
 			},
 		},
 		Scale: app.Scale{Instances: 3, StopGrace: app.Duration(time.Second), DrainTimeout: app.Duration(time.Hour), Restart: app.RestartNever,
-			StopBefore: []string{"cache"}, AutoRestoreData: true,
+			StopBefore: []string{"cache"}, AutoRestoreData: true, PreSnapshot: hooks,
 			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, SleepInFile: true, AllowOverlap: true, NoImpliedChecks: true},
 		Routing: app.Routing{Routes: []app.Route{{Host: "a"}, {Host: "b", Path: "/x", Port: 81}}, PortRoutes: []app.PortRoute{
 			{ExternalPort: 5432},
@@ -94,7 +94,7 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"readiness-timeout":  {"7s", "Readiness check"},
 		"readiness-interval": {"7s", "Readiness check"}, "readiness-failures": {"7", "Readiness check"},
 		"auto-restore-data": {"false", "Auto-restore data"}, "start-timeout": {"7s", "Start timeout"}, "stop-grace": {"7s", "Stop grace"},
-		"allow-overlap": {"false", "Allow overlap"},
+		"allow-overlap": {"false", "Allow overlap"}, "pre-snapshot": {"", "Before snapshots"},
 
 		"no-implied-checks": {"false", "No implied checks"},
 		"follow":            {"1.x", "Follow"}, "no-follow": {"true", "Follow"}, "follow-window": {"02:00-04:00", "Follow"},

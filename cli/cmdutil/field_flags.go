@@ -35,6 +35,8 @@ func (f *AppFlags) registerField(fl *pflag.FlagSet, field appdiff.Field) {
 		fl.VarPF(optionalBool{p}, name, short, help).NoOptDefVal = "true"
 	case *app.Duration:
 		fl.DurationVarP((*time.Duration)(p), name, short, time.Duration(*p), help)
+	case *[]app.Hook:
+		fl.VarP((*hookList)(p), name, short, help)
 	case *[]int:
 		fl.VarP((*portList)(p), name, short, help)
 	case *int:
@@ -161,3 +163,26 @@ func (l *commaList) Replace(values []string) error {
 	*l = values
 	return nil
 }
+
+// A hookList is the value of a flag that adds a hook each time it is given. An empty value adds none, so that update can remove all hooks.
+type hookList []app.Hook
+
+func (l *hookList) Set(text string) error {
+	switch script, words := parseCheckCommand(text); {
+	case len(words) > 0:
+		*l = append(*l, app.Hook{Command: words})
+	case script != "":
+		*l = append(*l, app.ShellHook(script))
+	}
+	return nil
+}
+
+func (l *hookList) String() string {
+	var commands []string
+	for _, h := range *l {
+		commands = append(commands, h.String())
+	}
+	return strings.Join(commands, "; ")
+}
+
+func (*hookList) Type() string { return "command" }
