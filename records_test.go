@@ -83,6 +83,7 @@ var recordRules = map[string]recordRule{
 	"host-paths":          ofProject,
 	"image-tags":          ofProject,
 	"images":              ofProject,
+	"managed-services":    ofProject,
 	"placements":          ofProject,
 	"records/build":       ofProject,
 	"records/diego":       ofProject,

@@ -176,6 +176,33 @@ var (
 	RemoveService = declare[None, None]("secrets.removeService", "DELETE /services/:name", Operation{
 		Role: Editors, Scope: ByName,
 		Summary: "Remove a service. The error is `conflict` while it is in use.", Returns: "The service was removed.",
+		Params: []Param{param[bool](InQuery, "data", "Also delete a managed service's data, even if the service was removed earlier.")},
+	})
+	ListServiceTemplates = declare[None, []app.ServiceTemplate]("secrets.listServiceTemplates", "GET /service-templates", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "List the databases that Lattice can create", Returns: "The templates.",
+	})
+	CreateService = declare[ServiceRequest, app.Service]("secrets.createService", "POST /services/:name", Operation{
+		Role: Editors, Scope: ByName,
+		Summary: "Create a database from a template", Returns: "The service, without its credentials. Its app is still starting.",
+	})
+	UpgradeService = declare[ServiceUpgrade, ServiceProgress]("secrets.upgradeService", "POST /services/:name/upgrade", Operation{
+		Role: Editors, Scope: ByName, Produces: JSONLines,
+		Summary: "Move a managed service to another major version. Closing the connection cancels that.",
+		Returns: "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
+	})
+	RollBackService = declare[None, ServiceProgress]("secrets.rollBackService", "POST /services/:name/rollback", Operation{
+		Role: Editors, Scope: ByName, Produces: JSONLines,
+		Summary: "Return a managed service to the version and the data from before its upgrade",
+		Returns: "A stream of progress reports. The last line is the result, or an `ErrorBody`.",
+	})
+	BindService = declare[BindingRequest, BindingResult]("secrets.bindService", "PUT /apps/:name/services/:service", Operation{
+		Role: Editors, Scope: ByName,
+		Summary: "Bind an app to a service in its project. For a managed service, the app need not exist yet.", Returns: "What has changed.",
+	})
+	UnbindService = declare[None, BindingResult]("secrets.unbindService", "DELETE /apps/:name/services/:service", Operation{
+		Role: Editors, Scope: ByName,
+		Summary: "Remove the binding of an app to a service", Returns: "What has changed.",
 	})
 )
 

@@ -56,10 +56,8 @@ func (a *App) NetworkOwner() string {
 }
 
 // Dependencies returns the unique names of the apps in the same project that must keep running until a has ended.
-func (a *App) Dependencies() (names []string) {
-	for _, name := range a.StopBefore {
-		names = append(names, JoinName(name, ProjectOf(a.Name)))
-	}
+func (a *App) Dependencies() []string {
+	names := a.Needs()
 	if a.NetworkOf != "" {
 		names = append(names, a.NetworkOwner())
 	}

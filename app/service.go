@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"lattice/app/vcap"
 )
 
 // Limits for services.
@@ -24,6 +26,8 @@ type Service struct {
 	ChangedAt time.Time `json:"changed_at"`
 	UsedBy    []string  `json:"used_by"`           // apps, tasks and schedules
 	Problem   string    `json:"problem,omitempty"` // why the ServiceSpec can't be read; normally empty
+
+	Server *ServiceServer `json:"server,omitempty"` // only for a managed service
 }
 
 // A ServiceSpec is the part of a Service that users set. The spec is stored and sent to cells as a secret, see
@@ -36,6 +40,9 @@ type ServiceSpec struct {
 
 	App  string `json:"app,omitempty"`  // the app in the same project that provides the service, if any, without .PROJECT
 	Port int    `json:"port,omitempty"` // a port of App; if 0, the brain fills in the primary port
+
+	Template    string `json:"template,omitempty"`     // the ServiceTemplate of a managed service; set by the brain
+	URLVariable string `json:"url_variable,omitempty"` // see App.URLVariables; set by the brain for a managed service
 }
 
 // A ServiceBinding gives an app the credentials of a service.
@@ -49,6 +56,16 @@ func (b ServiceBinding) String() string {
 		return b.Service
 	}
 	return b.Service + " as " + b.Name
+}
+
+// Validate returns an ErrInvalid unless the app with a unique name can have b.
+func (b ServiceBinding) Validate(client string) error {
+	var p problems
+	if !isAppName(client) {
+		p.add("invalid app name %s: use a-z, 0-9, - and _", quote(client))
+	}
+	p.services([]ServiceBinding{b})
+	return p.err()
 }
 
 // servicePrefix can't be in the names that users give to secrets.
@@ -144,12 +161,15 @@ func (s Service) InstanceName() string {
 	return cmp.Or(s.DisplayName, name)
 }
 
+// Host returns the host name of s.App in the private network.
+func (s Service) Host() string { return s.App + "." + ProjectOf(s.Name) + "." + InternalDomain }
+
 // AllCredentials returns the credentials that bound apps get. If the service is an app, the result includes that app's
 // host name and port, unless overridden in Credentials. The result is never nil.
 func (s Service) AllCredentials() map[string]json.RawMessage {
 	all := map[string]json.RawMessage{}
 	if s.App != "" {
-		host := []byte(strconv.Quote(s.App + "." + ProjectOf(s.Name) + "." + InternalDomain))
+		host := []byte(strconv.Quote(s.Host()))
 		all["host"] = host
 		all["hostname"] = host
 		all["port"] = []byte(strconv.Itoa(s.Port))
@@ -161,9 +181,9 @@ func (s Service) AllCredentials() map[string]json.RawMessage {
 // VCAPServices returns the value of VCAP_SERVICES for a. get looks a service up by name within the project; errors from
 // get are passed on. The error is ErrInvalid if the value is too long for a variable.
 func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, error) {
-	const label = "user-provided"
 	all := map[string][]any{}
 	project := ProjectOf(a.Name)
+	taken := urlVariables{}
 	for _, b := range a.Services {
 		spec, err := get(b.Service)
 		if err != nil {
@@ -175,11 +195,17 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 		if b.Name != "" {
 			binding = &b.Name
 		}
-		all[label] = append(all[label], map[string]any{
+		label := cmp.Or(s.Template, "user-provided")
+		entry := map[string]any{
 			"label": label, "name": cmp.Or(b.Name, s.InstanceName()), "tags": append([]string{}, s.Tags...), "credentials": s.AllCredentials(),
 			"instance_guid": s.GUID(), "instance_name": s.InstanceName(), "binding_guid": s.BindingGUID(a.Name), "binding_name": binding,
 			"syslog_drain_url": nil, "volume_mounts": []any{},
-		})
+		}
+		if variable := taken.claim(b, spec); variable != "" {
+			entry["plan"] = ServicePlan
+			entry["url_variable"] = variable
+		}
+		all[label] = append(all[label], entry)
 	}
 
 	data, err := json.Marshal(all)
@@ -188,6 +214,44 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 			a.Name, len(data), maxVCAPBytes)
 	}
 	return string(data), err
+}
+
+// URLVariables returns the variables in which a finds the URLs of its managed services, by ServiceBinding.Service.
+// get is as for VCAPServices.
+func (a *App) URLVariables(get func(name string) (ServiceSpec, error)) (map[string]string, error) {
+	all := map[string]string{}
+	taken := urlVariables{}
+	for _, b := range a.Services {
+		spec, err := get(b.Service)
+		if err != nil {
+			return nil, err
+		}
+		all[b.Service] = taken.claim(b, spec)
+	}
+	return all, nil
+}
+
+// urlVariables is the set of variables that an app's earlier bindings have.
+type urlVariables map[string]bool
+
+// claim returns the variable of the next binding, or "" if its service isn't managed. A new binding never takes a
+// variable away from an earlier one, and gets NAME_URL instead.
+func (taken urlVariables) claim(b ServiceBinding, s ServiceSpec) string {
+	if s.URLVariable == "" {
+		var uri string
+		if json.Unmarshal(s.Credentials["uri"], &uri) == nil && vcap.RailsURL(uri) != "" {
+			taken[vcap.DatabaseVariable] = true
+		}
+		return ""
+	}
+
+	variable := s.URLVariable
+	stem := strings.ToUpper(strings.ReplaceAll(cmp.Or(b.Name, b.Service), "-", "_"))
+	for ; taken[variable]; stem = "OTHER_" + stem {
+		variable = stem + "_URL"
+	}
+	taken[variable] = true
+	return variable
 }
 
 // maxVCAPBytes is just below the limit of Linux for one variable.

@@ -64,11 +64,7 @@ type DataUse struct {
 
 // DataUse returns the DataUse of a as a new version.
 func (a *App) DataUse() DataUse {
-	u := DataUse{App: a.Name, PreStart: len(a.PreStart) > 0}
-	for _, name := range a.StopBefore {
-		u.Needs = append(u.Needs, JoinName(name, ProjectOf(a.Name)))
-	}
-	return u
+	return DataUse{App: a.Name, Needs: a.Needs(), PreStart: len(a.PreStart) > 0}
 }
 
 // Dependencies returns the apps of its own project that u.App needs, directly or not. needsOf returns the direct

@@ -198,7 +198,9 @@ func (e *Engine) removeService(ctx context.Context, a app.App, volumes []app.Vol
 // dependsOn reports whether the service a depends on b, as deployed.
 func dependsOn(a, b *app.App) bool {
 	name, project := app.SplitName(b.Name)
-	return (project == app.ProjectOf(a.Name) && slices.Contains(a.StopBefore, name)) || (a.NetworkOf != "" && a.NetworkOwner() == b.Name)
+	isListed := project == app.ProjectOf(a.Name) && slices.Contains(a.StopBefore, name)
+	isBound := b.IsService() && slices.Contains(a.BoundServices(), b.Name)
+	return isListed || isBound || a.NetworkOwner() == b.Name
 }
 
 func dependsOnReversed(a, b *app.App) bool { return dependsOn(b, a) }

@@ -241,6 +241,9 @@ func (d *Files) formerProject(live map[string]app.App) (former string) {
 func planApp(spec manifest.Spec, live map[string]app.App, set string) (Step, error) {
 	want := spec.App
 	have, there := live[want.Name]
+	if have.IsService() {
+		return Step{}, app.ServiceNameTaken(want.Name)
+	}
 	if there && have.ApplySet != "" && set != "" && have.ApplySet != set {
 		return Step{}, fmt.Errorf("%s belongs to the set %s: use --set %s, or rename one of the two apps",
 			want.Name, have.ApplySet, have.ApplySet)

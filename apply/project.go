@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"lattice/app"
@@ -97,13 +98,21 @@ func (e *Engine) RemoveAll(ctx context.Context, p ProjectContents, volumes bool)
 	}
 
 	bySet := map[string][]app.Status{}
+	var databases []app.Status // can only be removed once nothing is bound to them
 	for _, s := range p.Apps {
-		bySet[s.App.ApplySet] = append(bySet[s.App.ApplySet], s)
+		if s.App.IsService() {
+			databases = append(databases, s)
+		} else {
+			bySet[s.App.ApplySet] = append(bySet[s.App.ApplySet], s)
+		}
 	}
 	if err := e.StopAll(ctx, p); err != nil {
 		return err
 	}
-	for _, apps := range bySet {
+	for _, apps := range append(slices.Collect(maps.Values(bySet)), databases) {
+		if len(apps) == 0 {
+			continue
+		}
 		for i := range apps {
 			apps[i].App.Stopped, apps[i].Instances = true, nil // so that they aren't stopped twice
 		}

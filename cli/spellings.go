@@ -95,7 +95,7 @@ var otherSpellings = []spelling{
 	{"app routes list|ls", "app routes"},
 
 	// As in Docker, Heroku, fly and gh.
-	{"addons|addon", "service"},
+	{"addons|addon|db|database|databases", "service"},
 	{"auth login", "login"},
 	{"auth logout", "logout"},
 	{"auth whoami|status", "whoami"},
@@ -151,6 +151,8 @@ var wrongGuesses = []spelling{
 	{"ltc push $", pushAdvice},
 	{"ltc push NAME", pushAdvice},
 	{"ltc restore NAME", "'ltc volume restore VOLUME latest' restores a volume, and 'ltc brain restore FILE' the brain"},
+	{"pg|postgres|psql|mysql|mariadb|redis|valkey", "'ltc service create db postgres' creates a database, 'ltc service shell db' opens it, " +
+		"and 'ltc service templates' lists the engines"},
 	{"port-forward|forward|proxy", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
 	{"project add|create|new", "a project begins with its first app: 'ltc deploy --project NAME', or 'ltc create APP IMAGE --project NAME'"},
 	{"project add-user|invite", "'ltc user invite NAME --project PROJECT' invites a new user, and 'ltc user update NAME --project PROJECT' " +
@@ -158,6 +160,9 @@ var wrongGuesses = []spelling{
 	{"ps copy", "'ltc cp APP:PATH .' copies files from an instance"},
 	{"ps forward", "'ltc ssh APP -N -L 8080:localhost:80' forwards a local port to an instance"},
 	{"pull", pullAdvice},
+	{"service backup|restore", "'ltc service dump db FILE' and 'ltc service import db FILE' save and load a dump, and " +
+		"'ltc volume backup db' backs up the volume"},
+	{"service logs|restart|stop|start", "a database is an app: use 'ltc logs db', 'ltc restart db', 'ltc stop db' or 'ltc start db'"},
 	{"silence", "'ltc alert silence' silences alerts"},
 	{"volume add|create|attach|mount", "a volume is created when an app mounts it: 'ltc update APP --volume NAME:/PATH'"},
 	{"webhook", "'ltc repository webhook' shows a repository's webhook, and 'ltc alert receiver add URL' sends alerts to one"},

@@ -18,6 +18,7 @@ import (
 type Contents struct {
 	Manifests []string  // the sorted digests of the images for these platforms; empty if there are none
 	Created   time.Time // when one of these images claims to have been built; zero if it doesn't say
+	Env       []string  // that image's variables, as NAME=value
 }
 
 // Inspect returns what a version of an image contains for the given platforms, or for all if there are none. Nothing is
@@ -44,9 +45,13 @@ func (r *Registry) Inspect(ctx context.Context, project string, v app.ImageVersi
 		}
 
 		data, _, err := r.peekBlob(ctx, x, m.Config.Digest, p)
-		var config struct{ Created time.Time }
+		var config struct {
+			Created time.Time
+			Config  struct{ Env []string }
+		}
 		if err == nil && json.Unmarshal(data, &config) == nil {
 			c.Created = config.Created
+			c.Env = config.Config.Env
 		}
 		return err
 	})

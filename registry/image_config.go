@@ -21,6 +21,7 @@ import (
 type ImageConfig struct {
 	Volumes []string   // clean paths that the image declares as volumes; not nil
 	Check   *app.Check // the image's HEALTHCHECK, or nil
+	Env     []string   // as NAME=value
 }
 
 // ImageConfig returns the configuration of an image with a digest that Resolve has returned. ctx, owner and as are as
@@ -52,6 +53,7 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 			Volumes     map[string]struct{}
 			Healthcheck app.Healthcheck
 			Shell       []string
+			Env         []string
 		} `json:"config"`
 	}
 
@@ -62,7 +64,7 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 		return ImageConfig{}, app.Invalid("it declares too many volumes: %d (maximum %d)", n, app.MaxImageVolumes)
 	}
 
-	c := ImageConfig{Volumes: []string{}}
+	c := ImageConfig{Volumes: []string{}, Env: image.Config.Env}
 	for p := range image.Config.Volumes {
 		c.Volumes = append(c.Volumes, path.Clean("/"+p))
 	}

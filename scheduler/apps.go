@@ -40,7 +40,7 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreChange, error) {
 	failed, _ := s.findApp(a.Name)
 	a.AppStatus = app.AppStatus{Revision: 1, CreatedAt: time.Now().UTC(), Unproven: true, Address: failed.Address,
-		Stopped: a.Stopped && a.Compose, TakeoverSnapshot: s.takeoverSnapshot(&a)}
+		Stopped: a.Stopped && a.Compose, TakeoverSnapshot: s.takeoverSnapshot(&a), ServiceTemplate: a.ServiceTemplate}
 	a.SecretVersions, a.MemoryMB = s.currentSecrets(&a), s.memoryLimit(&a)
 
 	a, err := s.withExternalPorts(s.withGlobalInstances(app.App{}, a), app.App{})
@@ -71,6 +71,9 @@ func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreCh
 
 // commitApp writes an app together with c. The caller holds s.writeMu.
 func (s *Scheduler) commitApp(a app.App, c app.StoreChange) (app.App, error) {
+	if err := a.CheckService(); err != nil {
+		return app.App{}, err
+	}
 	if err := s.checkDataConflicts(&a); err != nil {
 		return app.App{}, err
 	}

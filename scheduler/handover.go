@@ -139,7 +139,7 @@ func (s *Scheduler) withHandovers(c app.StoreChange) app.StoreChange {
 			c.PutWriters = append(c.PutWriters, app.StoppingWriter{ID: id, App: p.App, Index: p.Index, Cell: p.Cell, Data: data})
 		}
 	}
-	isDelayed := func(p app.Placement) bool { return s.awaitedDependency(p.App) != "" }
+	isDelayed := func(p app.Placement) bool { return s.awaitedDependency(p.App) != "" || s.awaitedDatabase(p) != "" }
 	if len(c.PutWriters)+len(s.writers) == 0 && !slices.ContainsFunc(c.PutPlacements, isDelayed) {
 		return c
 	}
@@ -245,6 +245,9 @@ func (s *Scheduler) handoverReason(p app.Placement) string {
 	if other := s.awaitedDependency(p.App); other != "" {
 		return "waiting for " + other + " to start on the restored data"
 	}
+	if database := s.awaitedDatabase(p); database != "" {
+		return "waiting for its database " + database + " to be ready"
+	}
 
 	spec := s.specOf(p)
 	cell := ""
@@ -257,6 +260,30 @@ func (s *Scheduler) handoverReason(p app.Placement) string {
 		return ""
 	}
 	return fmt.Sprintf("waiting for the previous instance on cell %s to stop, because both write to the same data", cell)
+}
+
+// awaitedDatabase returns a managed service that a placement is bound to and that isn't ready, or "". A database that a
+// user has stopped holds nothing up. The caller holds s.mu.
+func (s *Scheduler) awaitedDatabase(p app.Placement) string {
+	spec := s.specs[app.RevisionKey{App: p.App, Number: p.Revision}]
+	if spec == nil {
+		return ""
+	}
+
+	for _, name := range spec.BoundServices() {
+		database := s.apps[name]
+		if !database.IsService() || database.DesiredInstances() == 0 {
+			continue
+		}
+
+		serves := func(in app.Instance) bool {
+			return in.Accepting() && !s.specOf(app.Placement{App: name, Revision: in.Revision}).IsUpgrading()
+		}
+		if !slices.ContainsFunc(s.instances(name), serves) {
+			return name
+		}
+	}
+	return ""
 }
 
 // blocks reports whether a placement has to wait for a writer on another cell. The caller holds s.mu.

@@ -145,6 +145,12 @@ func (s *server) routes() []route {
 		outOnly(api.GetService, s.showService),
 		inOut(api.SetService, s.setService),
 		noBodies(api.RemoveService, s.removeService),
+		outOnly(api.ListServiceTemplates, s.listServiceTemplates),
+		inOut(api.CreateService, s.createService),
+		longRunning(api.UpgradeService, s.upgradeService),
+		longRunning(api.RollBackService, s.rollBackService),
+		inOut(api.BindService, s.bindService),
+		outOnly(api.UnbindService, s.unbindService),
 
 		outOnly(api.ListDeploys, s.listDeploys),
 		inOut(api.StartDeploy, s.startDeploy),

@@ -61,6 +61,7 @@ type Config struct {
 	Volumes  Volumes
 	Projects Projects
 	Secrets  Secrets
+	Services Services
 
 	LogDrains LogDrains
 	Deploys   Deploys

@@ -24,6 +24,9 @@ func (s *server) services(wanted func(name string) bool) []app.Service {
 		if content, err := s.cfg.Secrets.ServiceContent(name); err != nil || json.Unmarshal(content, &x.ServiceSpec) != nil {
 			x.Problem = "its credentials can't be read: set them again"
 		}
+		if x.Template != "" {
+			x.Server = s.cfg.Services.Server(name)
+		}
 		all = append(all, x)
 	}
 
@@ -39,15 +42,26 @@ func (s *server) listServices(*gin.Context) ([]app.Service, error) {
 }
 
 func (s *server) showService(c *gin.Context) (app.Service, error) {
-	found := s.services(func(name string) bool { return name == c.Param("name") })
+	return s.findService(c.Param("name"))
+}
+
+func (s *server) findService(wanted string) (app.Service, error) {
+	found := s.services(func(name string) bool { return name == wanted })
 	if len(found) == 0 {
-		return app.Service{}, fmt.Errorf("service %.200q %w", c.Param("name"), app.ErrNotFound)
+		return app.Service{}, fmt.Errorf("service %.200q %w", wanted, app.ErrNotFound)
 	}
 	return found[0], nil
 }
 
 func (s *server) setService(c *gin.Context, spec app.ServiceSpec) (api.SecretChange, error) {
 	x := app.Service{Name: c.Param("name"), ServiceSpec: spec}
+	before, _ := s.findService(x.Name) // it may be new
+	x.Template = before.Template
+	x.URLVariable = before.URLVariable
+	if x.Template != "" && x.App != before.App {
+		return api.SecretChange{}, app.Invalid("%s is a database with its own app: add a service with another name instead", x.Name)
+	}
+
 	err := x.Validate()
 	if err == nil && x.App != "" && x.Port == 0 {
 		x.Port, err = s.primaryPort(app.JoinName(x.App, app.ProjectOf(x.Name)))
@@ -72,5 +86,5 @@ func (s *server) primaryPort(name string) (int, error) {
 }
 
 func (s *server) removeService(c *gin.Context) error {
-	return s.cfg.Secrets.RemoveSecret(c.Request.Context(), app.ServiceSecret(c.Param("name")))
+	return s.cfg.Services.Remove(c.Request.Context(), c.Param("name"), boolQuery(c, "data"))
 }

@@ -47,6 +47,8 @@ type RouteConfig struct {
 	Clients   []string        `json:"clients,omitempty"`
 	ProcessOf string          `json:"process_of,omitempty"`
 	Networks  []string        `json:"networks,omitempty"`
+	Services  []string        `json:"services,omitempty"` // App.BoundServices
+	IsService bool            `json:"is_service,omitempty"`
 	Isolated  bool            `json:"isolated,omitempty"`
 	NoEgress  bool            `json:"no_egress,omitempty"`
 	Instances []RouteInstance `json:"instances,omitempty"`
@@ -125,6 +127,8 @@ func NewRouteConfig(s app.Status) RouteConfig {
 		Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped,
 	}
 	r.Isolated = s.App.Isolated
+	r.Services = s.App.BoundServices()
+	r.IsService = s.App.IsService()
 	r.NoEgress = s.App.NoEgress
 	r.Access = s.App.Access
 	r.Compose = s.App.Compose

@@ -158,6 +158,7 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 		offered = append(offered, "MEMORY_LIMIT="+strconv.Itoa(a.MemoryMB)+unit)
 	}
 
+	offered = append(offered, vcap.URLVariables(p.services)...)
 	defaults := []string{defaultPath}
 	if database := vcap.DatabaseURL(p.services); database != "" && fromCF {
 		offered = append(offered, "DATABASE_URL="+database)
@@ -217,7 +218,7 @@ func serviceEnvironment(a app.App, img cells.Image, p runtimeInfo) []string {
 	if len(a.Services) > 0 { // a user has bound them
 		own = append(own, "VCAP_SERVICES="+p.services)
 	}
-	return mergeEnv([]string{defaultPath}, img.Env, own)
+	return mergeEnv([]string{defaultPath}, img.Env, vcap.URLVariables(p.services), own)
 }
 
 // mergeEnv joins lists of NAME=value. The last value of each name wins.

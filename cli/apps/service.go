@@ -2,7 +2,6 @@ package apps
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,38 +22,38 @@ func newService(st *cmdutil.Streams) *cobra.Command {
 	name := func(s app.Service) string { return s.Name }
 	list := cmdutil.List[app.Service]{
 		Items: "services", Fetch: (*client.Client).Services, Table: servicesTable, Name: name, App: name,
-		None: "No services. Add one: " + st.Program + " service add NAME --credentials FILE",
+		None: "No services. Add one: " + st.Program + " service create db postgres",
 	}
 	cmd := &cobra.Command{
 		Use:   "service",
-		Short: "Give apps the address and password of a database",
-		Long: `Give apps the address and password of a database, or of another service.
+		Short: "Create databases, and connect apps to them",
+		Long: `Create PostgreSQL, MariaDB, Valkey or Redis databases, or store the credentials of a service that
+runs elsewhere.
 
-A service belongs to a project, and is stored encrypted. Apps that are bound to it find it in the
-variable VCAP_SERVICES, as in Cloud Foundry.`,
-		Example: st.Program + " service add db --credentials db.json\n" + st.Program + " service bind web db",
+A service belongs to a project. Apps that are bound to it find it in DATABASE_URL or REDIS_URL, and
+in VCAP_SERVICES, as in Cloud Foundry.`,
+		Example: st.Program + " service create db postgres\n" + st.Program + " service bind web db\n" + st.Program + " service shell db",
 	}
 
-	cmd.AddCommand(newServiceCreate(st), newServiceUpdate(st), newServiceBind(st), newServiceUnbind(st), &cobra.Command{
-		Use:     "remove SERVICE…",
-		Short:   "Remove services that no app is bound to",
-		Example: st.Program + " service remove db",
-		Args:    cmdutil.RangeArgs(1, -1, "at least one SERVICE"),
-		RunE:    cmdutil.RemoveEach(st, "services", (*client.Client).RemoveService, "%s removed."),
-	}, cmdutil.ListCommand(st,
-		&cobra.Command{Use: "list", Short: "List services, without their credentials", Example: st.Program + " service list"}, list))
+	listCommand := &cobra.Command{Use: "list", Short: "List services, without their credentials", Example: st.Program + " service list"}
+	cmd.AddCommand(
+		newServiceCreate(st), newServiceBind(st), newServiceUnbind(st), cmdutil.ListCommand(st, listCommand, list), newServiceShow(st),
+		newServiceShell(st), newServiceTunnel(st), newServiceDump(st), newServiceImport(st), newServicePrune(st),
+		newServiceUpgrade(st), newServiceRollback(st), newServiceUpdate(st), newServiceRemove(st), newServiceTemplates(st),
+	)
 	return cmd
 }
 
 func servicesTable(all []app.Service) *cmdutil.Table {
 	var t cmdutil.Table
-	t.Header("Service", "App", "Tags", "Changed", "Used by")
+	t.Header("Service", "App", "Image", "State", "Changed", "Used by")
 	for _, s := range all {
 		target := s.Problem
 		if s.App != "" {
 			target = fmt.Sprintf("%s:%d", s.App, s.Port)
 		}
-		t.Row(cmdutil.Styled(s.Name, cmdutil.Bold), cmdutil.OrDash(target), cmdutil.OrDash(strings.Join(s.Tags, ", ")),
+		server := cmp.Or(s.Server, &app.ServiceServer{})
+		t.Row(cmdutil.Styled(s.Name, cmdutil.Bold), cmdutil.OrDash(target), cmdutil.OrDash(server.Image), cmdutil.OrDash(server.State),
 			cmdutil.LocalTime(s.ChangedAt), cmdutil.OrDash(strings.Join(s.UsedBy, ", ")))
 	}
 	return &t
@@ -74,12 +73,13 @@ func (f *serviceFlags) register(cmd *cobra.Command) {
 	fl.StringSliceVar(&f.Tags, "tag", nil, "`tag` that libraries use to find the service; may be repeated")
 }
 
+func (*serviceFlags) areGiven(cmd *cobra.Command) bool {
+	return slices.ContainsFunc([]string{"credentials", "app", "port", "tag"}, cmd.Flags().Changed)
+}
+
 // applyTo applies the given flags to s.
 func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader) error {
 	changed := cmd.Flags().Changed
-	if !slices.ContainsFunc([]string{"credentials", "app", "port", "tag"}, changed) {
-		return cmdutil.UsageError(cmd, "service %s needs --credentials, --app, --port or --tag", cmd.Name())
-	}
 	if changed("app") {
 		_, project := app.SplitName(s.Name)
 		s.App = strings.TrimSuffix(f.App, "."+project)
@@ -121,19 +121,32 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 
 func newServiceCreate(st *cmdutil.Streams) *cobra.Command {
 	var f serviceFlags
+	var managed databaseFlags
 	cmd := &cobra.Command{
-		Use:   "add SERVICE",
-		Short: "Add a service",
-		Long: `Add a service. With --app, the service is an app in the project, and its credentials
-include a host name that stays
-the same wherever that app runs.`,
-		Example: st.Program + " service add mail --credentials mail.json\n" +
-			st.Program + " service add db --app postgres --credentials - < login.json",
-		Args: cmdutil.RangeArgs(1, 1, "SERVICE"),
+		Use:   "add SERVICE [TEMPLATE[:VERSION]]",
+		Short: "Create a database, or add another service",
+		Long: `Create a database from a TEMPLATE: postgres, mariadb, valkey or redis. It's an app with a volume, a
+generated password and a health check, and only apps in its project can reach it.
+
+Without a TEMPLATE, store the credentials of a service that already exists. With --app, that is an
+app in the project, and the credentials include a host name that stays the same wherever it runs.`,
+		Example: st.Program + " service create db postgres\n" + st.Program + " service create db postgres:17 --project shop\n" +
+			st.Program + " service create vectors postgres --image pgvector/pgvector:pg18\n" +
+			st.Program + " service add mail --credentials mail.json",
+		Args: cmdutil.RangeArgs(1, 2, "a name for the SERVICE, and a TEMPLATE such as postgres"),
 	}
 
 	f.register(cmd)
+	managed.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 2 {
+			return managed.create(cmd, st, args[0], args[1], f.Tags)
+		}
+		if !f.areGiven(cmd) || slices.ContainsFunc([]string{"image", "memory-mb", "output"}, cmd.Flags().Changed) {
+			return cmdutil.UsageError(cmd, "give a name and a TEMPLATE, as in '%s service create db postgres', or else --credentials or --app",
+				st.Program)
+		}
+
 		s := app.Service{Name: args[0]}
 		if err := f.applyTo(&s, cmd, st.In); err != nil {
 			return err
@@ -172,11 +185,16 @@ start with the new credentials, they are rolled back.`,
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
 
+	cmdutil.AdviseOnFlags(cmd, "image version", "'ltc service upgrade SERVICE IMAGE' moves a database to another major version")
+	cmdutil.AdviseOnFlags(cmd, "memory memory-mb m", "a database is an app: use 'ltc update APP --memory-mb 1024'")
 	f.register(cmd)
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.Check(cmd); err != nil {
 			return err
+		}
+		if !f.areGiven(cmd) {
+			return cmdutil.UsageError(cmd, "service update needs --credentials, --app, --port or --tag")
 		}
 
 		c, err := cmdutil.Client()
@@ -206,98 +224,4 @@ func withServiceHint(st *cmdutil.Streams, err error) error {
 		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "'" + st.Program + " service list' lists the services"}
 	}
 	return err
-}
-
-func newServiceBind(st *cmdutil.Streams) *cobra.Command {
-	var as string
-	cmd := bindingCommand(st, func(ctx context.Context, c *client.Client, a *app.App, service string) error {
-		a.Bind(app.ServiceBinding{Service: service, Name: as})
-		_, project := app.SplitName(a.Name)
-		full := app.JoinName(service, project)
-		_, missing := c.Service(ctx, full)
-		if !errors.Is(missing, app.ErrNotFound) {
-			return missing
-		}
-
-		_, err := c.SetService(ctx, full, app.ServiceSpec{App: service})
-		if errors.Is(err, app.ErrNotFound) { // no such app either
-			return withServiceHint(st, missing)
-		}
-		return err
-	})
-
-	cmd.Flags().StringVar(&as, "as", "", "`name` under which the app finds the service (default: the service's name)")
-	cmd.Use = "bind APP NAME"
-	cmd.Short = "Give an app the credentials of a service"
-	cmd.Long = `Give an app the credentials of a service in its project. The app gets new containers, a few at a
-time. NAME can also be another app, which then becomes a service with its host name and port.`
-	cmd.Example = st.Program + " service bind web db\n" + st.Program + " service bind web redis --as cache"
-	return cmd
-}
-
-func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
-	cmd := bindingCommand(st, func(_ context.Context, _ *client.Client, a *app.App, service string) error {
-		before := len(a.Services)
-		a.Unbind(service)
-		if len(a.Services) == before {
-			return withServiceHint(st, fmt.Errorf("binding of %s to %s %w", a.Name, service, app.ErrNotFound))
-		}
-		return nil
-	})
-
-	cmd.Use = "unbind APP NAME"
-	cmd.Short = "Remove a service's credentials from an app"
-	cmd.Long = "Remove a service's credentials from an app. The app gets new containers, a few at a time."
-	cmd.Example = st.Program + " service unbind web db"
-	return cmd
-}
-
-// bindingCommand returns a command that changes the bindings of an app, and waits for its rollout.
-func bindingCommand(st *cmdutil.Streams, change func(
-	ctx context.Context, c *client.Client, a *app.App, service string,
-) error) *cobra.Command {
-	var w cmdutil.WaitFlags
-	cmd := &cobra.Command{Args: cmdutil.RangeArgs(2, 2, "APP and the NAME of a service")}
-	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
-
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := w.Check(cmd); err != nil {
-			return err
-		}
-
-		_, project := app.SplitName(args[0])
-		service := strings.TrimSuffix(args[1], "."+project)
-		if strings.Contains(service, ".") {
-			return cmdutil.UsageError(cmd, "%s can only use services of its project %s", args[0], project)
-		}
-
-		c, err := cmdutil.Client()
-		if err != nil {
-			return err
-		}
-
-		ctx := cmd.Context()
-		now, err := c.App(ctx, args[0])
-		if err != nil {
-			return err
-		}
-		if err := change(ctx, c, &now.App, service); err != nil {
-			return err
-		}
-
-		a, err := c.UpdateApp(ctx, now.App, app.RolloutOptions{}, false)
-		if err != nil {
-			return fmt.Errorf("update %s: %w", args[0], err)
-		}
-		if a.Revision == now.App.Revision {
-			st.Success(a.Name, "%s unchanged.", a.Name)
-			return nil
-		}
-
-		return awaitRollout(ctx, st, c, a, w, func(_ app.Status, text string) error {
-			st.Success(a.Name, "%s", cmp.Or(text, a.Name+" is changing."))
-			return nil
-		})
-	}
-	return cmd
 }

@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"bufio"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +15,6 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/app/human"
 	"lattice/apply/compose"
 	"lattice/cli/cmdutil"
 	"lattice/internal/docker"
@@ -124,12 +121,8 @@ func copyArchiveFile(w io.Writer, path string) error {
 
 // copyArchive copies a tar archive, which may be gzipped.
 func copyArchive(w io.Writer, archive io.Reader) (err error) {
-	buffered := bufio.NewReader(archive)
-	archive = buffered
-	if magic, _ := buffered.Peek(2); string(magic) == "\x1f\x8b" { // the copy reports any error
-		if archive, err = gzip.NewReader(buffered); err != nil {
-			return err
-		}
+	if archive, err = cmdutil.Decompressed(archive); err != nil {
+		return err
 	}
 	_, err = io.Copy(w, archive)
 	return err
@@ -159,11 +152,8 @@ func importVolume(
 	ctx context.Context, st *cmdutil.Streams, c *client.Client, r api.VolumeImport, write func(io.Writer) error,
 ) (app.VolumeProgress, error) {
 	st.Info("Importing %s…", r.Volume)
-	meter := &importMeter{}
-	if st.Err.TTY && !st.Quiet {
-		meter.screen = st.Err
-		defer fmt.Fprint(st.Err, "\r\x1b[K")
-	}
+	meter := st.Meter("sent")
+	defer meter.Clear()
 
 	result, err := c.ImportVolume(ctx, r, func(w io.Writer) error { return write(io.MultiWriter(w, meter)) })
 	if errors.Is(err, app.ErrExists) {
@@ -173,19 +163,4 @@ func importVolume(
 		return result, fmt.Errorf("import %s: %w", r.Volume, err)
 	}
 	return result, nil
-}
-
-// An importMeter shows how much was written to it, at each MiB.
-type importMeter struct {
-	screen *cmdutil.Screen // nil: nothing is shown
-	bytes  int64
-}
-
-func (m *importMeter) Write(p []byte) (int, error) {
-	before := m.bytes
-	m.bytes += int64(len(p))
-	if m.screen != nil && m.bytes>>20 != before>>20 {
-		fmt.Fprintf(m.screen, "\r%s sent\x1b[K", human.Size(m.bytes))
-	}
-	return len(p), nil
 }

@@ -57,7 +57,7 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		return a, err
 	}
 	if a, err = s.l.images.WithConfig(ctx, a); err == nil {
-		a, err = s.Scheduler.Create(ctx, a)
+		a, err = s.Scheduler.Create(ctx, s.l.services.WithBindings(a))
 	}
 	if err != nil {
 		undo()
@@ -104,6 +104,9 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 		err = s.l.images.UseFiles(ctx, app.ProjectOf(a.Name), a)
 	}
 	if err == nil {
+		err = s.l.services.CheckUpdate(ctx, now.App, a)
+	}
+	if err == nil {
 		a, err = s.Scheduler.Update(ctx, a, o)
 	}
 	if err != nil {
@@ -138,7 +141,15 @@ func (s appsAPI) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptio
 
 // Remove also deletes the app's registry logins.
 func (s appsAPI) Remove(ctx context.Context, name string, volumes bool) error {
-	err := s.Scheduler.Remove(ctx, name, volumes)
+	remove := s.Scheduler.Remove
+	if now, _ := s.Scheduler.Status(name); now.App.IsService() {
+		if app.PrincipalFromContext(ctx).Deploy != nil {
+			return app.Forbidden("a deploy never removes a database: use 'ltc service remove %s'", name)
+		}
+		remove = s.l.services.Remove
+	}
+
+	err := remove(ctx, name, volumes)
 	if err == nil {
 		s.l.images.DeleteLogins(images.OwnerApp + name)
 	}

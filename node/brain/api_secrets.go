@@ -6,6 +6,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/keyfile"
+	"lattice/node/leader/services"
 	"lattice/scheduler"
 )
 
@@ -64,4 +65,12 @@ func (s secretsAPI) ServiceContent(name string) ([]byte, error) {
 		return nil, err
 	}
 	return s.key.Decrypt(v.Encrypted, v.Name)
+}
+
+func (l *leader) openServices() (err error) {
+	l.services, err = services.Open(services.Config{
+		Store: l.store, Scheduler: l.sched, Images: l.images, Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l},
+		Sessions: execAPI{l.broker, l}, CheckEntry: l.checkEntry, Log: l.log.With("part", "services"),
+	})
+	return err
 }

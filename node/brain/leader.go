@@ -33,6 +33,7 @@ import (
 	"lattice/node/leader/owners"
 	"lattice/node/leader/push"
 	"lattice/node/leader/repositories"
+	"lattice/node/leader/services"
 	"lattice/node/leader/volumesnapshots"
 	"lattice/node/leader/volumetransfer"
 	"lattice/node/replica/quorum"
@@ -92,6 +93,7 @@ type leader struct {
 
 	repositories *repositories.Set
 	owners       *owners.Keeper
+	services     *services.Manager
 
 	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
 
@@ -177,6 +179,9 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := l.openServices(); err != nil {
+		return nil, err
+	}
 	if err := l.openDeploys(); err != nil {
 		return nil, err
 	}
@@ -224,6 +229,7 @@ func (l *leader) addParts(g *run.Group) {
 	g.Add("volume backups", l.backups.Run)
 	g.Add("snapshots", l.snapshots.Run)
 	g.Add("volumes of draining cells", func(ctx context.Context) error { return l.volumes.DrainCells(ctx, l.log) })
+	g.Add("upgrades of databases", l.services.Run)
 	g.Add("followed tags", l.followTags)
 	g.Add("logins", l.images.PruneLogins)
 	g.Add("repositories", l.repositories.Run) // stops after the API, so that its deploys are interrupted and not cancelled
@@ -322,7 +328,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l},
 		Volumes: l.sched.Volumes(), VolumeTransfers: l.volumes,
 		Projects: projectsAPI{l.sched, l.images.Registry},
-		Secrets:  secretsAPI{l.sched, l.store.SecretsKey(), l}, Images: l.images, Tags: l.images,
+		Secrets:  secretsAPI{l.sched, l.store.SecretsKey(), l}, Images: l.images, Tags: l.images, Services: l.services,
 		Builds: buildsAPI{l}, Registry: l.images.Registry, Logs: logsAPI{l.logs, l.sched}, LogDrains: l.drains,
 		Enrollment: trustAPI{l}, Auth: l.directory, Store: l.store, CLIDownloads: downloads.New(filepath.Join(l.cfg.DataDir, "clients")),
 		Info: api.Info{

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -136,4 +137,23 @@ func (vc *Controller) SetLastBackups(at map[string]time.Time) {
 	vc.cfg.Mu.Lock()
 	defer vc.cfg.Mu.Unlock()
 	vc.state.lastBackups = at
+}
+
+// HandOverProtection gives a volume the settings of the volume whose place it takes, and moves the backup plan there.
+// It can be repeated, and does nothing unless these are two volumes that exist.
+func (vc *Controller) HandOverProtection(from, to app.VolumeKey) error {
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
+
+	old, oldErr := vc.Find("", from)
+	next, nextErr := vc.Find("", to)
+	if oldErr != nil || nextErr != nil || from == to {
+		return nil
+	}
+
+	next.Settings = old.Settings
+	next.Backups = cmp.Or(old.Backups, next.Backups)
+	old.Backups = nil
+	defer vc.state.cluster.RequestPlan()
+	return vc.cfg.Writer.Commit(app.StoreChange{PutVolumes: []app.StoredVolume{old, next}})
 }

@@ -53,6 +53,43 @@ func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
 	return nil
 }
 
+// RemoveUnmounted deletes volumes that no app or task mounts any more, all or none. Unlike RemoveVolume, it doesn't mind
+// instances that are still stopping. The error is app.ErrConflict if a volume is mounted or held.
+func (vc *Controller) RemoveUnmounted(ctx context.Context, ids []string) error {
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
+
+	var c app.StoreChange
+	var refusal error
+	vc.cfg.Mu.Lock()
+	users := vc.state.volumeUsers()
+	for _, id := range ids {
+		switch v, exists := vc.state.records[id]; {
+		case !exists:
+		case vc.state.held[id] != "":
+			refusal = app.Conflict("volume %s %s: try again when that's done", v.VolumeKey, vc.state.held[id])
+		case len(usersOf(v, users)) > 0:
+			refusal = app.Conflict("volume %s is mounted by %s: remove it from there first", v.VolumeKey, usersOf(v, users)[0])
+		default:
+			c.PutVolumes = append(c.PutVolumes, v)
+		}
+	}
+	vc.cfg.Mu.Unlock()
+	if refusal != nil {
+		return refusal
+	}
+
+	c.PutVolumes = markRemoving(c.PutVolumes)
+	if err := vc.cfg.Writer.Commit(c); err != nil {
+		return err
+	}
+	for _, v := range c.PutVolumes {
+		vc.cfg.EmitEvent(RemovedEvent(ctx, v))
+	}
+	vc.state.cluster.RequestPlan()
+	return nil
+}
+
 // RemovedEvent returns the event that says that the actor of ctx has deleted v.
 func RemovedEvent(ctx context.Context, v app.StoredVolume) app.Event {
 	e := volumeEvent(app.EventVolumeRemoved, v.VolumeKey, v.Cell, "volume %s was deleted from cell %s", v.VolumeKey, v.Cell)

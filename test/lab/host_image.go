@@ -3,6 +3,7 @@ package lab
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"io/fs"
@@ -19,12 +20,17 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 )
 
+// applets are the commands that BusyBox provides in each image.
+const applets = `cat chown cp date dd env find grep head httpd id ln ls md5sum mkdir mktemp mv rm sed setsid sh sleep sort
+	start-stop-daemon su sync tail touch tr truncate wc xargs`
+
 // A hostImage describes an image that is made of this machine's files and BusyBox.
 type hostImage struct {
 	config   v1.Config
 	programs []string          // programs and shared objects, which bring their libraries
 	trees    []string          // files and directories
 	scripts  map[string]string // shell scripts by their relative path
+	user     string            // the name of the user and the group 999; empty: postgres
 }
 
 func (h hostImage) build() (v1.Image, error) {
@@ -96,15 +102,16 @@ func (h hostImage) write(w *tar.Writer) error {
 		errs = append(errs, err)
 		put(tar.Header{Name: filepath.Clean(file)[1:], Mode: 0o755}, content)
 	}
-	for _, name := range strings.Fields("sh cat chown dd httpd ls rm sleep start-stop-daemon su sync touch") {
+	for _, name := range strings.Fields(applets) {
 		put(tar.Header{Name: "bin/" + name, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
 	for name, script := range h.scripts {
 		put(tar.Header{Name: name, Mode: 0o755}, []byte("#!/bin/sh\n"+script+"\n"))
 	}
 
-	put(tar.Header{Name: "etc/passwd", Mode: 0o644}, []byte("root:x:0:0::/:/bin/sh\npostgres:x:999:999::/:/bin/sh\n"))
-	put(tar.Header{Name: "etc/group", Mode: 0o644}, []byte("root:x:0:\npostgres:x:999:\n"))
+	user := cmp.Or(h.user, "postgres")
+	put(tar.Header{Name: "etc/passwd", Mode: 0o644}, []byte("root:x:0:0::/:/bin/sh\n"+user+":x:999:999::/:/bin/sh\n"))
+	put(tar.Header{Name: "etc/group", Mode: 0o644}, []byte("root:x:0:\n"+user+":x:999:\n"))
 	put(tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)
 	return errors.Join(errs...)
 }

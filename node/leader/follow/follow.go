@@ -59,6 +59,7 @@ type project struct {
 type question struct {
 	running, rejected   app.ImageVersion // the app's version, and the last that was rolled back; without At
 	pattern             string
+	isService           bool   // a managed service only changes its major version in an upgrade
 	platforms           string // see platformsOf
 	restricted, limited bool   // as in app.Principal
 	mayPull             bool   // an image of the cluster to which the asker has access
@@ -281,7 +282,7 @@ func (p *project) examine(ctx context.Context, a app.App, f app.Follow, status *
 func (p *project) latestVersion(ctx context.Context, a *app.App, f app.Follow, rights app.Principal, since time.Time) *answer {
 	q := question{
 		running: app.ImageVersion{Image: a.Image, Digest: a.Digest}, platforms: platformsOf(a, p.Scheduler.Cells()),
-		rejected: lastRejected(a, p.services(a)), restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects(),
+		rejected: lastRejected(a, p.services(a)), restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects(), isService: a.IsService(),
 	}
 	if repo, own := app.ClusterRepo(a.Image); own {
 		q.mayPull = rights.MayPull(repo)

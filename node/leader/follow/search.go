@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/imagetag"
+	"lattice/apply/database"
 	"lattice/registry"
 )
 
@@ -59,7 +60,7 @@ func (s *search) newest(ctx context.Context) (app.ImageVersion, error) {
 			}
 			return v, err
 		}
-		tags = imagetag.Without(tags, tag, current)
+		tags = s.withoutOtherMajors(imagetag.Without(tags, tag, current))
 	}
 	return s.running, fmt.Errorf("none of the %d highest tags that match %s is suitable (%s): use a narrower pattern",
 		maxCandidates, s.pattern, s.skipped)
@@ -95,6 +96,10 @@ func (s *search) try(ctx context.Context, image string) (_ app.ImageVersion, sui
 		return s.running, true, nil
 	}
 
+	if why := s.majorChange(database.Image{Name: image, Env: next.Env}); why != "" && len(next.Manifests) > 0 {
+		s.skip(v.String(), why)
+		return s.running, false, nil
+	}
 	if image == s.rejected.Image {
 		failed, err := s.inspect(ctx, s.rejected) // an error must not keep a fix away: the failed version may have been deleted
 		if err == nil && slices.Equal(next.Manifests, failed.Manifests) {
@@ -102,6 +107,25 @@ func (s *search) try(ctx context.Context, image string) (_ app.ImageVersion, sui
 		}
 	}
 	return v, true, nil
+}
+
+// majorChange is database.MajorChange from the running image.
+func (s *search) majorChange(to database.Image) string {
+	asked := s.pattern
+	if s.isService {
+		asked = ""
+	}
+	return database.MajorChange(database.Image{Name: s.running.Image, Env: s.seen[s.running.Digest].Env}, to, asked)
+}
+
+// withoutOtherMajors drops the tags that plainly name another major version of a database. There can be more than maxCandidates.
+func (s *search) withoutOtherMajors(tags []string) []string {
+	repository, _ := imagetag.Split(s.running.Image)
+	t := database.ForImage(database.Image{Name: s.running.Image})
+	return slices.DeleteFunc(tags, func(tag string) bool {
+		image := database.Image{Name: repository + ":" + tag}
+		return t != nil && t.Major(image) != "" && s.majorChange(image) != ""
+	})
 }
 
 // skip records why a version is left out, unless a higher version has been.

@@ -370,8 +370,16 @@ func (im *Images) WithConfig(ctx context.Context, a app.App) (app.App, error) {
 	if a.Digest == "" {
 		return a, nil
 	}
-	c, err := im.Registry.ImageConfig(ctx, a.Image, a.Digest, OwnerApp+a.Name, app.PullCredentialsFromContext(ctx))
+	c, err := im.ConfigOf(ctx, a)
 	a.ImageVolumes = c.Volumes
 	a.ImageCheck = c.Check
 	return a, err
+}
+
+// ConfigOf returns the configuration of an app's pinned image, which is zero for a bundled image.
+func (im *Images) ConfigOf(ctx context.Context, a app.App) (registry.ImageConfig, error) {
+	if a.Digest == "" {
+		return registry.ImageConfig{}, nil
+	}
+	return im.Registry.ImageConfig(ctx, a.Image, a.Digest, OwnerApp+a.Name, app.PullCredentialsFromContext(ctx))
 }

@@ -41,6 +41,7 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 	confine(&n, members)
 	n.RunsAs = routes.appsOfTasks()
 	processes := processesOf(routes.apps)
+	bound := isolatedClients(members)
 	here := slices.AppendSeq(make([]app.Instance, 0, len(routes.local)), maps.Values(routes.local))
 	users, listed := map[netip.Addr]string{}, map[string]bool{} // apps by the addresses of their containers; IDs of instances
 	chosen := map[string]string{}                               // virtual addresses, by project and user-chosen address
@@ -67,6 +68,9 @@ func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
 
 		if n.Range.Contains(a.Address) { // it may not be known yet, or be from an earlier range
 			a.Clients = clientsOf(a, routes.apps, processes)
+			if a.IsService {
+				a.Clients = slices.Concat(a.Clients, bound[name])
+			}
 			s := p.serviceOf(a, subnets)
 			s.Networks = shared[name]
 			for _, at := range s.Addresses {
@@ -167,6 +171,23 @@ func processesOf(apps map[string]wire.RouteConfig) map[string][]string {
 		if a.ProcessOf != "" {
 			of := app.ClientName(a.ProcessOf)
 			all[of] = append(all[of], app.ClientName(name))
+		}
+	}
+
+	for _, list := range all {
+		slices.Sort(list)
+	}
+	return all
+}
+
+// isolatedClients returns, by service, the isolated apps that are bound to it, which need not share a network with it.
+func isolatedClients(apps map[string]wire.RouteConfig) map[string][]string {
+	all := map[string][]string{}
+	for name, a := range apps {
+		for _, service := range a.Services {
+			if a.Isolated {
+				all[service] = append(all[service], app.ClientName(name))
+			}
 		}
 	}
 

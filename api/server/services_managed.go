@@ -1,0 +1,148 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gin-gonic/gin"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// An AppCheck returns an error unless an app is valid, and the caller may make that change. before is zero for a new app.
+type AppCheck func(before, after app.App) error
+
+// Services manages the databases that are made from templates. Names are unique names. All methods can be called concurrently.
+type Services interface {
+	Templates() []app.ServiceTemplate
+
+	// Create returns once the app is stored, or ErrExists if a service or an app has the name.
+	Create(ctx context.Context, name string, r api.ServiceRequest, check AppCheck) error
+
+	// Remove removes any kind of service, or returns ErrConflict if it's in use. deleteData also works after the removal.
+	Remove(ctx context.Context, name string, deleteData bool) error
+
+	// Server returns nil unless there is such a managed service.
+	Server(name string) *app.ServiceServer
+
+	// Remember binds future apps called client to a managed service. A nil bindingName ends that.
+	Remember(service, client string, bindingName *string) (wasBound bool, err error)
+
+	// WithBindings returns a new app with the bindings that are remembered for it.
+	WithBindings(a app.App) app.App
+
+	// Upgrade copies the data to a new volume with another image. If it fails or ctx ends, the old version runs again.
+	Upgrade(ctx context.Context, name, image string, check AppCheck, step func(string)) error
+
+	// RollBack returns to the image and the volume that were last replaced, and keeps the current ones.
+	RollBack(ctx context.Context, name string, step func(string)) error
+}
+
+func (s *server) listServiceTemplates(*gin.Context) ([]app.ServiceTemplate, error) {
+	return s.cfg.Services.Templates(), nil
+}
+
+func (s *server) createService(c *gin.Context, r api.ServiceRequest) (app.Service, error) {
+	if err := s.cfg.Services.Create(c.Request.Context(), c.Param("name"), r, s.appCheck(c)); err != nil {
+		return app.Service{}, err
+	}
+	created, err := s.showService(c)
+	created.Credentials = nil
+	return created, err
+}
+
+func (s *server) appCheck(c *gin.Context) AppCheck {
+	return func(before, after app.App) error {
+		if err := errors.Join(after.Validate(), validateImage(after.Image)); err != nil {
+			return err
+		}
+		return s.checkChange(c, before, after)
+	}
+}
+
+func (s *server) upgradeService(c *gin.Context, r api.ServiceUpgrade) (job[api.ServiceProgress], error) {
+	if r.Image == "" {
+		return nil, app.Invalid(`missing field "image": send an image, or a tag such as 18`)
+	}
+	return copyJob(s, s.versionJob(c, func(ctx context.Context, name string, step func(string)) error {
+		return s.cfg.Services.Upgrade(ctx, name, r.Image, s.appCheck(c), step)
+	})), nil
+}
+
+func (s *server) rollBackService(c *gin.Context, _ api.None) (job[api.ServiceProgress], error) {
+	return s.versionJob(c, s.cfg.Services.RollBack), nil
+}
+
+func (s *server) versionJob(c *gin.Context, change func(context.Context, string, func(string)) error) job[api.ServiceProgress] {
+	return func(ctx context.Context, progress func(api.ServiceProgress)) (api.ServiceProgress, error) {
+		err := change(ctx, c.Param("name"), func(step string) { progress(api.ServiceProgress{Step: step}) })
+		return api.ServiceProgress{Result: s.cfg.Services.Server(c.Param("name"))}, err
+	}
+}
+
+func (s *server) bindService(c *gin.Context, r api.BindingRequest) (api.BindingResult, error) {
+	return s.setBinding(c, &r.Name)
+}
+
+func (s *server) unbindService(c *gin.Context) (api.BindingResult, error) {
+	return s.setBinding(c, nil)
+}
+
+// setBinding binds an app under a name, which may be empty. Nil unbinds it.
+func (s *server) setBinding(c *gin.Context, as *string) (result api.BindingResult, err error) {
+	name := c.Param("name")
+	binding := app.ServiceBinding{Service: c.Param("service"), Name: *cmp.Or(as, new(""))}
+	if err := binding.Validate(name); err != nil {
+		return result, err
+	}
+	service, err := s.findService(app.JoinName(binding.Service, app.ProjectOf(name)))
+	if err != nil {
+		return result, err
+	}
+
+	now, _ := s.cfg.Apps.Status(name) // it need not exist
+	next := now.App
+	next.Name = name
+	wasBound := slices.Contains(next.BoundServices(), service.Name)
+	if as == nil {
+		next.Unbind(binding.Service)
+	} else {
+		next.Bind(binding)
+	}
+
+	result.Deferred = now.App.Image == ""
+	result.Changed = !result.Deferred && !slices.Equal(next.Services, now.App.Services)
+	if result.Deferred && service.Template == "" {
+		return result, fmt.Errorf("app %q %w", name, app.ErrNotFound)
+	}
+	if result.Changed {
+		if _, err := s.updateApp(c, api.UpdateRequest{App: next}); err != nil {
+			return result, err
+		}
+	}
+
+	wasRemembered := false
+	if service.Template != "" {
+		if wasRemembered, err = s.cfg.Services.Remember(service.Name, name, as); err != nil {
+			return result, err
+		}
+	}
+	if as == nil && !wasBound && !wasRemembered {
+		return result, fmt.Errorf("binding of %s to %s %w", name, binding.Service, app.ErrNotFound)
+	}
+
+	if result.Deferred {
+		next.Services = nil
+		next = s.cfg.Services.WithBindings(next)
+	}
+	variables, err := next.URLVariables(func(short string) (app.ServiceSpec, error) {
+		bound, err := s.findService(app.JoinName(short, app.ProjectOf(name)))
+		return bound.ServiceSpec, err
+	})
+	result.Variable = variables[binding.Service]
+	return result, err
+}

@@ -1,0 +1,35 @@
+package api
+
+import "lattice/app"
+
+// A ServiceRequest creates a managed service.
+type ServiceRequest struct {
+	Template    string   `json:"template"`               // the name of an app.ServiceTemplate
+	Image       string   `json:"image,omitempty"`        // an image that works like the template's, or only a tag such as 17
+	DisplayName string   `json:"display_name,omitempty"` // as in app.ServiceSpec
+	Tags        []string `json:"tags,omitempty"`         // in addition to the template's
+	MemoryMB    int      `json:"memory_mb,omitempty"`    // MiB; 0: no limit, unless the project has a quota
+}
+
+// A ServiceUpgrade copies the data of a managed service to another version.
+type ServiceUpgrade struct {
+	Image string `json:"image"` // an image, or only a tag such as 18
+}
+
+// ServiceProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
+type ServiceProgress struct {
+	Step   string             `json:"step,omitempty"`   // what is happening now, for people
+	Result *app.ServiceServer `json:"result,omitempty"` // only in the last line
+}
+
+// A BindingRequest binds an app to a service in its project.
+type BindingRequest struct {
+	Name string `json:"name,omitempty"` // as in app.ServiceBinding
+}
+
+// A BindingResult says what binding or unbinding has done.
+type BindingResult struct {
+	Deferred bool   `json:"deferred,omitempty"` // the app doesn't exist, so the change applies when it's created
+	Changed  bool   `json:"changed,omitempty"`  // a rollout of the app has begun
+	Variable string `json:"variable,omitempty"` // the variable with a managed service's URL
+}

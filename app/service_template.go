@@ -1,0 +1,99 @@
+package app
+
+import "slices"
+
+// ServicePlan is the name of the only plan that each template has in Cloud Foundry's marketplace.
+const ServicePlan = "standard"
+
+// A ServiceTemplate describes a kind of database that Lattice can create. The result is a managed service: a Service,
+// and an ordinary app with the same name and a volume.
+type ServiceTemplate struct {
+	Name        string   `json:"name"`        // such as postgres
+	Description string   `json:"description"` // one line
+	Image       string   `json:"image"`       // the default, with a pinned major version
+	Tags        []string `json:"tags"`        // for ServiceSpec.Tags
+}
+
+// A ServiceVersion is a volume of a managed service, with the image that can read it.
+type ServiceVersion struct {
+	Volume string `json:"volume"`          // Volume.Source in the service's app
+	Image  string `json:"image"`           // as in Spec
+	Major  string `json:"major,omitempty"` // the engine's major version, such as 18 or 11.8; empty if it's unknown
+}
+
+// Key returns the volume of v in the service with a unique name.
+func (v ServiceVersion) Key(service string) VolumeKey { return VolumeKey{App: service, Name: v.Volume} }
+
+// A ServiceServer describes the app behind a managed service.
+type ServiceServer struct {
+	ServiceVersion
+	State string           `json:"state"`          // ready, starting, upgrading, stopped or failing
+	Kept  []ServiceVersion `json:"kept,omitempty"` // what upgrades and rollbacks have replaced, the latest first
+}
+
+// ServerState returns ServiceServer.State for the app of a managed service that isn't being upgraded.
+func (s Status) ServerState() string {
+	switch {
+	case s.App.DesiredInstances() == 0:
+		return "stopped"
+	case slices.ContainsFunc(s.Instances, Instance.Accepting):
+		return "ready"
+	case slices.ContainsFunc(s.Instances, Instance.OnItsWay):
+		return "starting"
+	}
+	return "failing"
+}
+
+// IsService reports whether a is the app of a managed service.
+func (a App) IsService() bool { return a.ServiceTemplate != "" }
+
+// UpgradeDir is where a managed service mounts the volume that carries its dump from the old version to the new one.
+const UpgradeDir = "/lattice-upgrade"
+
+// IsUpgrading reports whether s is a step in the upgrade of a managed service, and so accepts no clients.
+func (s Spec) IsUpgrading() bool {
+	return slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Path == UpgradeDir })
+}
+
+// ServiceNameTaken returns the ErrInvalid for an app that would replace a managed service.
+func ServiceNameTaken(name string) error {
+	return Invalid("%s is a database from 'ltc service create', so an app can't replace it: give the app another name", name)
+}
+
+// CheckService returns an ErrInvalid if a is the app of a managed service, and has settings that would endanger its data.
+func (a App) CheckService() error {
+	switch {
+	case !a.IsService():
+		return nil
+	case a.Compose || a.ApplySet != "" || a.ProcessOf != "": // it could be removed along with other apps
+		return ServiceNameTaken(a.Name)
+	case len(a.Services) > 0: // two databases could wait for each other
+		return Invalid("%s is a database, so apps are bound to it, and not the other way round: use 'ltc service bind APP %[1]s'", a.Name)
+	case a.Instances > 1 || a.Global || a.AllowOverlap:
+		return Invalid("%s is a database, and can only have one instance at a time: "+
+			"to survive the loss of a machine, run 'ltc volume set %[1]s --copies 1'", a.Name)
+	}
+	return nil
+}
+
+// Needs returns the unique names of the apps that a depends on, which need not exist. A binding refers to the app with
+// the service's name.
+func (a *App) Needs() (names []string) {
+	for _, name := range a.StopBefore {
+		names = append(names, JoinName(name, ProjectOf(a.Name)))
+	}
+	for _, name := range a.BoundServices() {
+		if name != a.Name && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// BoundServices returns the unique names of the services that a is bound to.
+func (a *App) BoundServices() (names []string) {
+	for _, b := range a.Services {
+		names = append(names, JoinName(b.Service, ProjectOf(a.Name)))
+	}
+	return names
+}

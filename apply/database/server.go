@@ -1,0 +1,221 @@
+package database
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/internal/printable"
+	"lattice/internal/tail"
+)
+
+// ErrInterrupted is returned when a command was cut off, so that its outcome is unknown.
+var ErrInterrupted = errors.New("the connection to the database's container was lost")
+
+// maxMessage is how much of a command's messages is kept, in bytes.
+const maxMessage = 2000
+
+// A Server is a running container with one of the templates' engines. It need not be a managed service.
+type Server struct {
+	App      app.App
+	Open     func(context.Context, sessions.Request) (sessions.Conn, error) // opens a session in the container
+	Template *Template                                                      // see Detect
+	Database string                                                         // empty: the one that the app's variables name
+	Note     func(text string)                                              // gets the messages of commands that succeed; may be nil
+}
+
+// Detect sets s.Template from the programs in the container. The error is app.ErrInvalid if it has no known engine.
+func (s *Server) Detect(ctx context.Context) (err error) {
+	if s.App.IsService() {
+		s.Template, err = Find(s.App.ServiceTemplate)
+		return err
+	}
+
+	var script, names []string
+	for _, t := range slices.Backward(Templates()) { // Valkey also installs its programs under Redis's names
+		script = append(script, fmt.Sprintf("if command -v %s >/dev/null; then echo %s; exit; fi", t.Program, t.Name))
+		names = slices.Insert(names, 0, t.Name)
+	}
+
+	found := tail.Buffer{Max: maxMessage}
+	err = s.run(ctx, sessions.Request{Kind: sessions.KindExec, Command: []string{"sh", "-c", strings.Join(script, "\n")}}, nil, &found)
+	if _, hasRun := errors.AsType[commandError](err); err != nil && !hasRun {
+		return err
+	}
+	if s.Template, err = Find(strings.TrimSpace(found.String())); err != nil {
+		return app.Invalid("%s doesn't run one of the databases that Lattice knows (%s): use 'ltc exec %[1]s -- COMMAND' instead",
+			s.App.Name, strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// Host returns the name at which a tunnel reaches the server from inside the instance with an index. It avoids the loopback
+// address, where images may ask for no password.
+func (s *Server) Host(index int) string {
+	if s.App.HostNetwork || s.App.NoNetwork || s.App.NetworkOf != "" {
+		return "localhost"
+	}
+	return fmt.Sprintf("%d.%s.%s", index, app.ClientName(s.App.Name), app.InternalDomain)
+}
+
+// Port returns the engine's usual port, unless the app only has others.
+func (s *Server) Port() int {
+	if len(s.App.Ports) == 0 || slices.Contains(s.App.Ports, s.Template.Port) {
+		return s.Template.Port
+	}
+	return s.App.Ports[0]
+}
+
+// Shell returns the request that runs the engine's client, logged in.
+func (s *Server) Shell(args ...string) sessions.Request { return s.request("shell", args...) }
+
+// Dump writes the database to w. The dump is only complete if the error is nil.
+func (s *Server) Dump(ctx context.Context, w io.Writer) error {
+	last := tail.Buffer{Max: 1}
+	err := s.run(ctx, s.request("dump"), nil, io.MultiWriter(w, &last))
+	if err == nil && last.String() == "" {
+		return errors.New("the dump is empty")
+	}
+	return err
+}
+
+// Import replaces the database with a dump, and returns the name under which the server keeps the old data. After an error
+// other than ErrInterrupted, the database is as it was.
+func (s *Server) Import(ctx context.Context, dump io.Reader) (kept string, err error) {
+	end := rand.Text()
+	r := s.request("import")
+	r.Env = append(r.Env, "LATTICE_END="+end)
+	return s.replace(ctx, r, io.MultiReader(dump, strings.NewReader(end)))
+}
+
+// UndoImport is Import with the data that the last import has replaced.
+func (s *Server) UndoImport(ctx context.Context) (kept string, err error) {
+	return s.replace(ctx, s.request("undo"), nil)
+}
+
+func (s *Server) replace(ctx context.Context, r sessions.Request, stdin io.Reader) (kept string, err error) {
+	name := tail.Buffer{Max: maxMessage}
+	err = s.run(ctx, r, stdin, &name)
+	return printable.Line(strings.TrimSpace(name.String())), err
+}
+
+// Kept returns the names of the data that imports have replaced. Each can be a Server.Database.
+func (s *Server) Kept(ctx context.Context) ([]string, error) {
+	names := tail.Buffer{Max: sessions.MaxRequestBytes / 8}
+	err := s.run(ctx, s.request("kept"), nil, &names)
+	return strings.Fields(printable.Text(names.String())), err
+}
+
+// Prune deletes results of Kept, and refuses any other name.
+func (s *Server) Prune(ctx context.Context, names []string) error {
+	return s.run(ctx, s.request("prune", names...), nil, io.Discard)
+}
+
+// Export writes all databases and users to an empty directory in the container.
+func (s *Server) Export(ctx context.Context, dir string) error {
+	return s.run(ctx, s.request("export_to", dir), nil, io.Discard)
+}
+
+// Load fills a new server from the directory of an Export, and returns when the data is on the disk.
+func (s *Server) Load(ctx context.Context, dir string) error {
+	return s.run(ctx, s.request("load_from", dir, s.Template.DataPath), nil, io.Discard)
+}
+
+// request returns the request that calls a function of the template's script. The app's command may have a password,
+// so it's passed as a variable.
+func (s *Server) request(function string, args ...string) sessions.Request {
+	common, _ := files.ReadFile("templates/common.sh") // both are embedded
+	engine, _ := files.ReadFile("templates/" + s.Template.Commands)
+	return sessions.Request{
+		Kind:    sessions.KindExec,
+		Command: append([]string{"sh", "-c", `eval "$LATTICE_SCRIPT"`, "sh", function}, args...),
+		Env: []string{
+			"LATTICE_SCRIPT=" + string(common) + string(engine) + "connect\n\"$@\"",
+			"LATTICE_DATABASE=" + s.Database,
+			"LATTICE_COMMAND=" + strings.Join(slices.Concat(s.App.Command, s.App.Args), "\n"),
+		},
+	}
+}
+
+// A commandError is the message of a command that has ended by itself, and has failed.
+type commandError string
+
+func (e commandError) Error() string { return string(e) }
+
+// run runs a command to its end. stdin may be nil, and a read from it may outlast the call.
+func (s *Server) run(ctx context.Context, r sessions.Request, stdin io.Reader, stdout io.Writer) error {
+	conn, err := s.Open(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer conn.Abort()
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(ctx, conn.Abort)()
+	if stdin != nil {
+		go func() { _ = sessions.SendStream(conn, sessions.ChanStdin, watchedReader{stdin, cancel}) }() // Receive reports a broken session
+	}
+
+	messages := tail.Buffer{Max: maxMessage}
+	for {
+		channel, data, err := conn.Receive()
+		switch {
+		case err != nil:
+			return cmp.Or(context.Cause(ctx), fmt.Errorf("%w: %v", ErrInterrupted, err))
+		case channel == sessions.ChanStderr:
+			_, _ = messages.Write(data) // it can't fail
+		case channel == sessions.ChanStdout:
+			if _, err := stdout.Write(data); err != nil {
+				return err
+			}
+		case channel == sessions.ChanEnd:
+			err := s.outcome(data, printable.Text(strings.TrimSpace(messages.String())))
+			_ = conn.Close() // the session is over
+			return err
+		}
+	}
+}
+
+// outcome interprets the last frame of a session.
+func (s *Server) outcome(frame []byte, messages string) error {
+	const firstSignal = 129
+
+	var end sessions.End
+	if err := json.Unmarshal(frame, &end); err != nil {
+		return fmt.Errorf("%w: %v", ErrInterrupted, err)
+	}
+
+	reason := cmp.Or(end.Reason, messages, fmt.Sprint("exit code ", end.Code))
+	switch {
+	case end.Code >= firstSignal:
+		return fmt.Errorf("%w: %s", ErrInterrupted, reason)
+	case end.Code != 0 || end.Reason != "":
+		return commandError(reason)
+	case messages != "" && s.Note != nil:
+		s.Note(messages)
+	}
+	return nil
+}
+
+// A watchedReader calls failed when a read fails.
+type watchedReader struct {
+	io.Reader
+	failed context.CancelCauseFunc
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		r.failed(fmt.Errorf("read the dump: %w", err))
+	}
+	return n, err
+}

@@ -1,0 +1,153 @@
+# shellcheck shell=sh disable=SC2030,SC2031
+# The start of every command, which runs in the database's container. An engine's file defines:
+#
+#   connect    finds the credentials, and sets $database to $LATTICE_DATABASE or the default
+#   shell      runs the client with the given arguments
+#   dump       prints $database
+#   restore    replaces $database with $work/input, keeps the old data, and prints the name of that
+#   kept       prints the names that restore has kept, one on each line
+#   forget     deletes one of those
+#   unload     writes the whole server to files in the working directory
+#   load       fills a new server from those files
+set -eu
+
+die() {
+	echo "$*" >&2
+	exit 1
+}
+
+# setting prints the first of the given variables that is set, either directly or through NAME_FILE.
+setting() {
+	for name; do
+		eval "value=\${$name:-} file=\${${name}_FILE:-}"
+		[ -n "$value" ] || [ -z "$file" ] || value=$(cat "$file")
+		if [ -n "$value" ]; then
+			printf %s "$value"
+			return
+		fi
+	done
+}
+
+# discard removes what an unfinished import has left in the server. Engines redefine it.
+discard() { :; }
+
+# scratch prints a directory for temporary files.
+scratch() {
+	if [ -w /tmp ]; then echo /tmp; else echo /dev/shm; fi
+}
+
+# started_at tells a live process from an earlier one with the same number.
+started_at() { sed -E 's/.*\) [^Z] ([^ ]* ){18}([0-9]*).*/\2/' "/proc/$1/stat" 2>/dev/null || echo never; }
+
+# register announces this process to other imports. Not every image has flock.
+register() { started_at $$ >"$(scratch)/lattice-import.$$"; }
+
+# begin_import admits one import at a time, and gives it the empty directory $work.
+begin_import() {
+	register
+	for lock in "$(scratch)"/lattice-import.*; do
+		pid=${lock##*.}
+		[ "$pid" != $$ ] || continue
+		[ "$(cat "$lock")" != "$(started_at "$pid")" ] || die "Another import is still running. Try again when it has ended."
+		[ -e "/proc/$pid" ] || rm -f "$lock"
+	done
+
+	work=$(scratch)/lattice-import
+	export work
+	discard
+	rm -rf "$work"
+	mkdir -m 700 "$work"
+	trap end_import EXIT
+	trap 'exit 1' HUP INT TERM PIPE
+}
+
+end_import() {
+	[ -e "$work/switching" ] || {
+		discard
+		rm -rf "$work"
+	}
+}
+
+# import only begins once all input has arrived. A lost connection looks like the end of the input, except for $LATTICE_END.
+import() {
+	begin_import
+	cat >"$work/input"
+	[ "$(tail -c ${#LATTICE_END} "$work/input")" = "$LATTICE_END" ] || die "The upload was cut off."
+	truncate -s $(($(wc -c <"$work/input") - ${#LATTICE_END})) "$work/input"
+	[ -s "$work/input" ] || die "The dump is empty."
+	restore
+}
+
+# uninterrupted runs a function of the engine to its end, even if the user's session is killed.
+uninterrupted() {
+	touch "$work/switching"
+	status=0
+	# shellcheck disable=SC2016
+	setsid sh -c 'eval "$LATTICE_SCRIPT"' sh detached "$@" </dev/null >"$work/log" 2>&1 || status=$?
+	cat "$work/log" >&2
+	return $status
+}
+
+detached() {
+	register
+	trap 'discard; rm -f "$work/switching" "$work/input"' EXIT
+	"$@"
+}
+
+kept_prefix() { printf '%.36s_before_' "$(printf %s "${database:-data}" | tr -c 'A-Za-z0-9_' _)"; }
+
+# kept_name prints a new name for the data that an import replaces.
+kept_name() {
+	while name=$(kept_prefix)$(date -u +%Y%m%d_%H%M%S) && kept | grep -qx "$name"; do
+		sleep 1
+	done
+	echo "$name"
+}
+
+undo() {
+	begin_import
+	last=$(kept | grep -E "^$(kept_prefix)[0-9_]+\$" | tail -n 1)
+	[ -n "$last" ] || die "There is no data from before an import."
+	(
+		LATTICE_DATABASE=$last
+		connect
+		dump
+	) >"$work/input"
+	restore
+}
+
+# shellcheck disable=SC2034
+kept_pattern='^[A-Za-z0-9_]+_before_[0-9]{8}_[0-9]{6}$'
+
+# is_cut_off succeeds if a dump has its program's first line, $1, but not the last one, $2.
+is_cut_off() {
+	head -c 1000 "$work/input" | grep -aqE "$1" && ! tail -c 1000 "$work/input" | grep -aq "$2"
+}
+
+note_others() {
+	[ -z "$1" ] || [ -n "$LATTICE_DATABASE" ] || echo "note: this is only the database ${database:-}. Use --database for the others: $1" >&2
+}
+
+prune() {
+	begin_import
+	for old; do
+		kept | grep -qxF -e "$old" || die "$old isn't data that an import has kept."
+		forget "$old"
+	done
+}
+
+# export_to and load_from are the two halves of an upgrade. The machine may lose power between them.
+export_to() {
+	mkdir "$1/export"
+	cd "$1/export"
+	unload
+	md5sum ./* >../checksums
+	sync -f .
+}
+
+load_from() {
+	cd "$1/export"
+	md5sum -c ../checksums >/dev/null
+	load
+	sync -f "$2"
+}

@@ -1,0 +1,54 @@
+x-template:
+  description: PostgreSQL, a relational database
+  aliases: [postgresql, pg]
+  tags: [postgres, postgresql, relational]
+  variables:
+    PASSWORD: ${password:32}
+  credentials:
+    uri: postgresql://app:${PASSWORD}@${HOST}:5432/app
+    jdbcUrl: jdbc:postgresql://${HOST}:5432/app?user=app&password=${PASSWORD}
+    username: app
+    password: ${PASSWORD}
+    name: app
+  url_variable: DATABASE_URL
+  quota_memory_mb: 512
+  program: postgres
+  commands: postgres.sh
+  extension: .sql
+  local_only: [-c, listen_addresses=127.0.0.1]
+  # Images before version 18 declare a volume here.
+  unused_volumes: [/var/lib/postgresql/data]
+  repositories: [postgres, postgresql, postgis, pgvector, timescaledb]
+  major_in_env: ^PG_MAJOR=([\d.]+)
+  major_in_tag: (?:^.*\bpg|^)(9\.\d|\d+)
+
+services:
+  server:
+    image: postgres:18
+    command: [postgres]
+    environment:
+      POSTGRES_USER: app
+      POSTGRES_DB: app
+      POSTGRES_PASSWORD: ${PASSWORD}
+      POSTGRES_INITDB_ARGS: --data-checksums --auth-host=scram-sha-256
+      # Version 18 has moved the default. This path is inside the volume in every version.
+      PGDATA: /var/lib/postgresql/pgdata
+    volumes: [data:/var/lib/postgresql]
+    expose: [5432]
+    shm_size: 256m
+    restart: always
+    stop_signal: SIGINT
+    stop_grace_period: 1m
+    healthcheck:
+      # The image doesn't notice if its first start was interrupted, so one login has to work. Later, the password may change.
+      test: >-
+        pg_isready -h 127.0.0.1 -U app && { [ -e $$PGDATA/.initialized ] ||
+        { PGPASSWORD=$$POSTGRES_PASSWORD psql -h 127.0.0.1 -U app -c '' && sync -f $$PGDATA && touch $$PGDATA/.initialized; }; }
+      interval: 5s
+      timeout: 30s
+    x-lattice:
+      pre_snapshot:
+        - command: [psql, -U, app, -d, postgres, -qc, CHECKPOINT]
+
+volumes:
+  data:

@@ -1,0 +1,85 @@
+package database
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lattice/app/imagetag"
+)
+
+// An Image is what identifies the engine and the version in a container image.
+type Image struct {
+	Name string   // with the tag
+	Env  []string // the image's own variables, as NAME=value; nil if they are unknown
+}
+
+func (i Image) split() (repository, tag string) {
+	name, _, _ := strings.Cut(i.Name, "@")
+	return imagetag.Split(name)
+}
+
+// ForImage returns the template for the engine in an image, or nil if there is none.
+func ForImage(i Image) *Template {
+	repository, _ := i.split()
+	for _, t := range Templates() {
+		if slices.Contains(t.Repositories, path.Base(repository)) || firstGroup(t.MajorInEnv, i.Env...) != "" {
+			return t
+		}
+	}
+	return nil
+}
+
+// Major returns the engine's major version in an image, or "" if the image doesn't say. Data files only work within one major version.
+func (t *Template) Major(i Image) string {
+	repository, tag := i.split()
+	if !slices.Contains(t.Repositories, path.Base(repository)) { // the tags of other images count something else
+		tag = ""
+	}
+	return cmp.Or(firstGroup(t.MajorInEnv, i.Env...), firstGroup(t.MajorInTag, tag))
+}
+
+func firstGroup(pattern string, texts ...string) string {
+	if len(texts) == 0 {
+		return ""
+	}
+
+	re := regexp.MustCompile(pattern)
+	for _, text := range texts {
+		if m := re.FindStringSubmatch(text); m != nil {
+			return m[1]
+		}
+	}
+	return ""
+}
+
+// MajorChange says why an unattended update must not go from one image to another, or returns "". pattern is the user's
+// pattern for tags, if any. One that names the new major version, such as 18.x, asks for the change.
+func MajorChange(from, to Image, pattern string) string {
+	t := ForImage(from)
+	if t == nil {
+		return ""
+	}
+
+	switch now, next := t.Major(from), t.Major(to); {
+	case next != "" && (next == now || next == firstGroup(t.MajorInTag, pattern)):
+		return ""
+	case now == "" || next == "":
+		return fmt.Sprintf("it may be another major version of %s", t.Name)
+	default:
+		return fmt.Sprintf("it would take %s from major version %s to %s", t.Name, now, next)
+	}
+}
+
+// ChooseImage returns the image that a user means. wanted is an image, a tag of current that begins with a digit, or "" for current.
+func ChooseImage(current, wanted string) string {
+	isTag := wanted != "" && wanted[0] >= '0' && wanted[0] <= '9' && !strings.ContainsAny(wanted, "/:@")
+	if !isTag {
+		return cmp.Or(wanted, current)
+	}
+	repository, _ := Image{Name: current}.split()
+	return repository + ":" + wanted
+}

@@ -1,0 +1,125 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/cli/cmdutil"
+)
+
+func newServiceBind(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "bind APP NAME",
+		Aliases: []string{"link", "attach"},
+		Short:   "Give an app the URL and the credentials of a service",
+		Long: `Give an app the credentials of a service in its project. The app gets new containers, a few at a
+time. NAME can also be another app, which then becomes a service with its host name and port.
+
+With a database from 'service create', the app gets DATABASE_URL or REDIS_URL, and starts once the
+database is ready. You can bind it before the app's first deploy.`,
+		Example: st.Program + " service bind web db\n" + st.Program + " service bind web redis --as cache",
+	}
+	as := cmd.Flags().String("as", "", "`name` under which the app finds the service (default: the service's name)")
+
+	return bindingCommand(st, cmd, func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error) {
+		if err := serviceFromApp(ctx, c, name, service); err != nil {
+			return api.BindingResult{}, err
+		}
+		return c.BindService(ctx, name, app.ServiceBinding{Service: service, Name: *as})
+	})
+}
+
+// serviceFromApp makes an app a service for an existing client, unless there is a service with its name.
+func serviceFromApp(ctx context.Context, c *client.Client, clientName, service string) error {
+	full := app.JoinName(service, app.ProjectOf(clientName))
+	_, missing := c.Service(ctx, full)
+	if !errors.Is(missing, app.ErrNotFound) {
+		return missing
+	}
+	if s, err := c.App(ctx, clientName); err != nil || s.App.IsService() {
+		s.App.Bind(app.ServiceBinding{Service: service})
+		return cmp.Or(s.App.CheckService(), missing)
+	}
+
+	_, err := c.SetService(ctx, full, app.ServiceSpec{App: service})
+	if errors.Is(err, app.ErrNotFound) { // no such app either
+		return missing
+	}
+	return err
+}
+
+func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
+	return bindingCommand(st, &cobra.Command{
+		Use:     "unbind APP NAME",
+		Aliases: []string{"unlink", "detach"},
+		Short:   "Remove a service's credentials from an app",
+		Long:    "Remove a service's credentials from an app. The app gets new containers, a few at a time.",
+		Example: st.Program + " service unbind web db",
+	}, func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error) {
+		return c.UnbindService(ctx, name, service)
+	})
+}
+
+type bindingChange func(ctx context.Context, c *client.Client, name, service string) (api.BindingResult, error)
+
+// bindingCommand completes a command that changes the bindings of an app, and waits for its rollout.
+func bindingCommand(st *cmdutil.Streams, cmd *cobra.Command, change bindingChange) *cobra.Command {
+	var w cmdutil.WaitFlags
+	cmd.Args = cmdutil.RangeArgs(2, 2, "APP and the NAME of a service")
+	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
+
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := w.Check(cmd); err != nil {
+			return err
+		}
+
+		name, project := args[0], app.ProjectOf(args[0])
+		service := strings.TrimSuffix(args[1], "."+project)
+		if strings.Contains(service, ".") {
+			return cmdutil.UsageError(cmd, "%s can only use services of its project %s", name, project)
+		}
+
+		result, err := change(ctx, c, name, service)
+		switch {
+		case err != nil:
+			return withServiceHint(st, err)
+		case result.Deferred && result.Variable != "":
+			st.Success(name, "There is no app %s yet. It will get %s when you deploy it.", name, result.Variable)
+			return nil
+		case result.Deferred:
+			st.Success(name, "A future app %s won't be bound to %s.", name, service)
+			return nil
+		}
+		return awaitBinding(ctx, st, c, name, result, w)
+	})
+	return cmd
+}
+
+func awaitBinding(ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, r api.BindingResult, w cmdutil.WaitFlags) error {
+	now, err := c.App(ctx, name)
+	if err != nil {
+		return err
+	}
+
+	if _, isSet := now.App.Env[r.Variable]; isSet {
+		st.Warn("%s keeps its own %s: remove that where you set it, or with '%s update %[1]s --unset-env %[2]s'", name, r.Variable, st.Program)
+	} else if r.Variable != "" {
+		st.Info("%s gets the database's URL in %s.", name, r.Variable)
+	}
+	if !r.Changed {
+		st.Success(name, "%s unchanged.", name)
+		return nil
+	}
+
+	return awaitRollout(ctx, st, c, now.App, w, func(_ app.Status, text string) error {
+		st.Success(name, "%s", cmp.Or(text, name+" is changing."))
+		return nil
+	})
+}

@@ -1,0 +1,290 @@
+package apps
+
+import (
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lattice/app"
+	"lattice/app/human"
+	"lattice/apply/database"
+	"lattice/cli/cmdutil"
+	"lattice/internal/atomicfile"
+)
+
+// A databaseTarget is a running database: a managed service, or any app with a known engine.
+type databaseTarget struct {
+	*database.Server
+	execTarget
+}
+
+// onDatabase completes a command whose first argument is a database. do gets the other arguments.
+func onDatabase(st *cmdutil.Streams, cmd *cobra.Command, do func(context.Context, databaseTarget, []string) error) *cobra.Command {
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		db, err := findDatabase(cmd, args[0])
+		if err != nil {
+			return err
+		}
+
+		db.Database, _ = cmd.Flags().GetString("database") // not every command has it
+		db.Note = func(text string) { fmt.Fprintln(st.Err, text) }
+		return do(cmd.Context(), db, args[1:])
+	}
+	return cmd
+}
+
+func databaseFlag(cmd *cobra.Command) {
+	cmd.Flags().String("database", "", "use the database `NAME` in the server (default: the one that its variables name)")
+}
+
+func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error) {
+	ctx := cmd.Context()
+	c, err := cmdutil.Client()
+	if err != nil {
+		return db, err
+	}
+	if s, err := findService(ctx, c, name); err == nil && s.App != "" {
+		name = app.JoinName(s.App, app.ProjectOf(name))
+	}
+	if db.execTarget, err = findExecTarget(cmd, name, app.NoIndex); err != nil {
+		return db, err
+	}
+
+	status, err := c.App(ctx, db.name)
+	isUp := slices.ContainsFunc(status.Instances, func(in app.Instance) bool { return in.Index == db.index && in.Up() })
+	switch {
+	case err != nil:
+		return db, err
+	case status.App.IsUpgrading():
+		return db, cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s is being upgraded: try again when that's done", name))
+	case !isUp:
+		return db, cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s isn't running: 'ltc explain %s' says why", name, db.name))
+	}
+
+	db.Server = &database.Server{App: status.App, Open: db.open}
+	return db, db.Detect(ctx)
+}
+
+func newServiceShell(st *cmdutil.Streams) *cobra.Command {
+	var tty ttyFlags
+	cmd := &cobra.Command{
+		Use:     "shell SERVICE|APP [-- ARGS…]",
+		Aliases: []string{"connect", "console"},
+		Short:   "Open a database's command line",
+		Long: `Open psql, mariadb or redis-cli in a database, logged in as its administrator. ARGS go to that program.
+Like dump, import and tunnel, this also works for your own apps and Compose services with such an image.`,
+		Example: st.Program + " service shell db\n" + st.Program + " service shell db.shop -- -c 'SELECT count(*) FROM orders'",
+		Args:    cmdutil.RangeArgs(1, -1, "SERVICE"),
+	}
+
+	tty.register(cmd)
+	databaseFlag(cmd)
+	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) (err error) {
+		r := db.Shell(args...)
+		if r.TTY, err = tty.wanted(cmd, st); err != nil {
+			return err
+		}
+		return attach(ctx, st, db.execTarget, r)
+	})
+}
+
+func newServiceDump(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "dump SERVICE|APP [FILE]",
+		Aliases: []string{"export"},
+		Short:   "Save a database to a file",
+		Long: `Save a database to a file while it runs. The file only appears once the dump is complete, and is
+compressed if its name ends in .gz. Without FILE, the dump goes to standard output, or, at a
+terminal, to a file that is named after the database and the time.`,
+		Example: st.Program + " service dump db db.sql\n" + st.Program + " service dump db.shop --database reports reports.sql.gz",
+		Args:    cmdutil.RangeArgs(1, 2, "SERVICE, and optionally a FILE"),
+	}
+
+	replace := cmd.Flags().Bool("replace", false, "replace FILE if it exists")
+	databaseFlag(cmd)
+	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) error {
+		file := strings.Join(args, "")
+		if file == "" && st.Out.TTY {
+			file = db.name + time.Now().Format("-2006-01-02-150405") + db.Template.Extension
+		}
+		if file == "" || file == "-" {
+			if err := db.Dump(ctx, st.Out); err != nil {
+				return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("the dump of %s failed, so don't use its output: %w", db.name, err))
+			}
+			return nil
+		}
+
+		switch info, err := os.Lstat(file); {
+		case err == nil && !info.Mode().IsRegular():
+			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("%s isn't a regular file: name a new file, or - for standard output", file))
+		case err == nil && !*replace:
+			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: fmt.Errorf("%s already exists", file), Hint: "add --replace to replace it"}
+		}
+		return dumpToFile(ctx, st, db, file)
+	})
+}
+
+func dumpToFile(ctx context.Context, st *cmdutil.Streams, db databaseTarget, file string) error {
+	meter := st.Meter("received")
+	err := atomicfile.Write(file, 0o600, func(w io.Writer) error {
+		if !strings.HasSuffix(file, ".gz") {
+			return db.Dump(ctx, io.MultiWriter(w, meter))
+		}
+		z := gzip.NewWriter(w)
+		return cmp.Or(db.Dump(ctx, io.MultiWriter(z, meter)), z.Close())
+	})
+	meter.Clear()
+	if err != nil {
+		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("the dump of %s failed, so nothing was saved: %w", db.name, err))
+	}
+
+	st.Success(file, "Saved %s to %s (%s).", db.name, file, human.Size(meter.Bytes))
+	return nil
+}
+
+func newServiceImport(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "import SERVICE|APP [FILE]",
+		Short: "Replace a database's data with a dump",
+		Long: `Replace a database's data with a dump from FILE or standard input, which may be gzipped. The dump is
+loaded beside the current data, and only takes its place if all of it has loaded. The data that it
+replaces stays in the server until you run 'service prune'.
+
+To run SQL on the existing data instead, pipe it to 'service shell'.`,
+		Example: st.Program + " service import db db.sql\n" + st.Program + " service import db --undo",
+		Args:    cmdutil.RangeArgs(1, 2, "SERVICE and a FILE"),
+	}
+
+	undo := cmd.Flags().Bool("undo", false, "import the data that the last import has replaced")
+	databaseFlag(cmd)
+	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) (err error) {
+		var kept string
+		switch {
+		case *undo && len(args) > 0, !*undo && len(args) == 0 && readsTerminal(st):
+			return cmdutil.UsageError(cmd, "service import needs either a FILE or --undo")
+		case *undo:
+			st.Info("Loading the earlier data of %s…", db.name)
+			kept, err = db.UndoImport(ctx)
+		default:
+			kept, err = importDump(ctx, st, db, cmp.Or(strings.Join(args, ""), "-"))
+		}
+
+		switch {
+		case err != nil && (errors.Is(err, database.ErrInterrupted) || ctx.Err() != nil):
+			return cmdutil.Fail(cmdutil.ExitCommand,
+				fmt.Errorf("the import was interrupted, so %s has either all of the old data or all of the dump: %w", db.name, err))
+		case err != nil:
+			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("the import failed, so %s is unchanged: %w", db.name, err))
+		}
+
+		selection := db.name
+		if db.Database != "" {
+			selection += " " + human.Command([]string{"--database", db.Database})
+		}
+		st.Success(db.name, "Imported the data into %s.", db.name)
+		st.Info("The previous data is kept as %s: '%s service import %s --undo' brings it back, and '%[2]s service prune %[4]s' deletes it.",
+			kept, st.Program, selection, db.name)
+		return nil
+	})
+}
+
+func importDump(ctx context.Context, st *cmdutil.Streams, db databaseTarget, file string) (kept string, err error) {
+	dump := st.In
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return "", err
+		}
+		defer f.Close()
+		dump = f
+	}
+	if dump, err = cmdutil.Decompressed(dump); err != nil {
+		return "", err
+	}
+
+	st.Info("Loading the dump beside the current data of %s…", db.name)
+	meter := st.Meter("sent")
+	defer meter.Clear()
+	return db.Import(ctx, io.TeeReader(dump, meter))
+}
+
+func newServicePrune(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "prune SERVICE|APP",
+		Short:   "Delete the data that imports have replaced",
+		Example: st.Program + " service prune db",
+		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+	}
+
+	yes := cmd.Flags().BoolP("force", "f", false, "don't ask for confirmation")
+	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, _ []string) error {
+		kept, err := db.Kept(ctx)
+		if err != nil {
+			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("list the kept data of %s: %w", db.name, err))
+		}
+		if len(kept) == 0 {
+			st.Success(db.name, "%s has no data from before an import.", db.name)
+			return nil
+		}
+
+		what := strings.Join(kept, ", ") + " from " + db.name
+		if !*yes {
+			if err := st.ConfirmDeletion(what); err != nil {
+				return err
+			}
+		}
+		if err := db.Prune(ctx, kept); err != nil {
+			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("delete %s: %w", what, err))
+		}
+		st.Success(db.name, "Deleted %s.", what)
+		return nil
+	})
+}
+
+func newServiceTunnel(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "tunnel SERVICE|APP [PORT]",
+		Aliases: []string{"proxy", "forward"},
+		Short:   "Reach a database from this computer",
+		Long: `Reach a database at localhost, until you press Ctrl-C. The default PORT is the database's own, or a
+free one if that is in use. 'service show --show-credentials' prints the password.`,
+		Example: st.Program + " service tunnel db\n" + st.Program + " service tunnel db.shop 15432",
+		Args:    cmdutil.RangeArgs(1, 2, "SERVICE, and optionally a local PORT"),
+	}
+
+	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) (err error) {
+		f := forward{listen: hostPort{"localhost", db.Template.Port}, connect: hostPort{db.Host(db.index), db.Port()}}
+		if len(args) > 0 {
+			if f.listen.port, err = forwardPort(args[0], 0); err != nil {
+				return cmdutil.UsageError(cmd, "%w", err)
+			}
+		}
+
+		f.original = f.listen.String()
+		run, err := forwardLocal(ctx, st, db.execTarget, f)
+		if err != nil && len(args) == 0 {
+			f.listen.port = 0
+			run, err = forwardLocal(ctx, st, db.execTarget, f)
+		}
+		if err != nil {
+			return err
+		}
+
+		if db.App.IsService() {
+			st.Info("'%s service show %s --show-credentials' prints the password. Press Ctrl-C to close the tunnel.", st.Program, db.name)
+		}
+		if err := run(); ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
+}

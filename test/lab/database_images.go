@@ -1,0 +1,119 @@
+package lab
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+)
+
+// These images stand in for the official ones, which tests can't download. They have real servers, and follow the official
+// images' documented variables, users and paths. Like those, they don't repair a first start that was interrupted.
+
+const entrypoint = "docker-entrypoint.sh"
+
+const postgresEntrypoint = `set -e
+case $1 in -*) set -- postgres "$@" ;; postgres) ;; *) exec "$@" ;; esac
+if [ $(id -u) = 0 ]; then
+	mkdir -p $PGDATA /var/run/postgresql
+	chown -R postgres $PGDATA /var/run/postgresql
+	exec start-stop-daemon -S -c postgres -p /none -x $0 -- "$@"
+fi
+if [ ! -s $PGDATA/PG_VERSION ]; then
+	user=${POSTGRES_USER:-postgres}
+	echo "${POSTGRES_PASSWORD:-$(cat $POSTGRES_PASSWORD_FILE)}" >/dev/shm/password
+	initdb -U $user --pwfile /dev/shm/password -E UTF8 --no-locale --no-sync $POSTGRES_INITDB_ARGS
+	echo "host all all all scram-sha-256" >>$PGDATA/pg_hba.conf
+	echo "listen_addresses = '*'" >>$PGDATA/postgresql.conf
+	[ ${POSTGRES_DB:-$user} = postgres ] || echo "CREATE DATABASE ${POSTGRES_DB:-$user}" | postgres --single postgres
+fi
+exec "$@"`
+
+const mariaDBEntrypoint = `set -e
+case $1 in -*) set -- mariadbd "$@" ;; mariadbd) ;; *) exec "$@" ;; esac
+if [ $(id -u) = 0 ]; then
+	mkdir -p /var/lib/mysql /run/mysqld
+	chown -R mysql /var/lib/mysql /run/mysqld
+	printf '[mariadbd]\nskip-name-resolve\ninnodb-log-file-size=8M\ncharacter-set-server=utf8mb4\n' >/etc/my.cnf
+	exec start-stop-daemon -S -c mysql -p /none -x $0 -- "$@"
+fi
+if [ ! -d /var/lib/mysql/mysql ]; then
+	user=${MARIADB_USER:-$MYSQL_USER} database=${MARIADB_DATABASE:-$MYSQL_DATABASE}
+	{
+		echo "CREATE DATABASE mysql; USE mysql; SET @auth_root_socket = NULL;"
+		cd /usr/share/mysql
+		cat mysql_system_tables.sql mysql_performance_tables.sql mysql_system_tables_data.sql
+		echo "DELETE FROM global_priv WHERE host <> 'localhost'; DELETE FROM proxies_priv WHERE host <> 'localhost';"
+		echo "FLUSH PRIVILEGES;"
+		echo "ALTER USER root@localhost IDENTIFIED BY '${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD}';"
+		echo "CREATE DATABASE $database;"
+		echo "GRANT ALL ON $database.* TO $user@'%' IDENTIFIED BY '${MARIADB_PASSWORD:-$MYSQL_PASSWORD}';"
+	} | mariadbd --bootstrap
+fi
+exec "$@"`
+
+// keyValueEntrypoint takes the engine's name.
+const keyValueEntrypoint = `set -e
+case $1 in -*) set -- %[1]s-server "$@" ;; %[1]s-server) ;; *) exec "$@" ;; esac
+chown -R %[1]s .
+shift
+exec start-stop-daemon -S -c %[1]s -p /none -x $(command -v %[1]s-server) -- "$@" --protected-mode no`
+
+// DatabaseImage returns a stand-in for the official image of a server, which is the path of this machine's postgres, mariadbd,
+// redis-server or valkey-server.
+func DatabaseImage(server string) (v1.Image, error) {
+	banner, err := Output(exec.Command(server, "--version"))
+	if err != nil {
+		return nil, err
+	}
+	version := regexp.MustCompile(`\d+(\.\d+)+`).FindString(banner)
+	bin, name := filepath.Split(server)
+
+	h := hostImage{programs: []string{server}, user: strings.TrimSuffix(name, "-server")}
+	h.config = v1.Config{Entrypoint: []string{entrypoint}, Cmd: []string{name}, Env: []string{"PATH=/bin:/usr/bin:" + bin}}
+	switch name {
+	case "postgres":
+		major, _, _ := strings.Cut(version, ".")
+		h.addPostgres(bin, major)
+	case "mariadbd":
+		h.user = "mysql"
+		h.programs = append(h.programs, "/usr/bin/mariadb", "/usr/bin/mariadb-dump", "/usr/bin/mariadb-admin")
+		h.trees = []string{"/usr/share/mysql"}
+		h.serve(mariaDBEntrypoint, "3306", "/var/lib/mysql", "MARIADB_VERSION=1:"+version)
+	default:
+		h.programs = append(h.programs, bin+h.user+"-cli")
+		h.config.WorkingDir = "/data"
+		h.serve(fmt.Sprintf(keyValueEntrypoint, h.user), "6379", "/data", strings.ToUpper(h.user)+"_VERSION="+version)
+	}
+	return h.build()
+}
+
+func (h *hostImage) serve(script, port, volume string, env ...string) {
+	h.scripts = map[string]string{"bin/" + entrypoint: script}
+	h.config.ExposedPorts = map[string]struct{}{port + "/tcp": {}}
+	h.config.Volumes = map[string]struct{}{volume: {}}
+	h.config.Env = append(h.config.Env, env...)
+}
+
+func (h *hostImage) addPostgres(bin, major string) {
+	for _, name := range strings.Fields("initdb psql pg_isready pg_dump pg_dumpall pg_restore ../lib/plpgsql.so ../lib/dict_snowball.so") {
+		h.programs = append(h.programs, bin+name)
+	}
+	h.trees = []string{"/usr/share/postgresql/" + major, "/usr/share/zoneinfo/UTC"}
+	if !strings.HasPrefix(bin, "/usr/") { // from conda-forge
+		h.trees, _ = filepath.Glob(bin + "../share/*.*")
+		for _, dir := range strings.Fields("extension timezonesets tsearch_data zoneinfo/UTC") {
+			h.trees = append(h.trees, bin+"../share/"+dir)
+		}
+	}
+
+	volume, data := PostgresData, PostgresData
+	if major >= "18" {
+		volume, data = "/var/lib/postgresql", "/var/lib/postgresql/"+major+"/docker"
+	}
+	h.config.StopSignal = "SIGINT"
+	h.serve(postgresEntrypoint, "5432", volume, "PGDATA="+data, "PG_MAJOR="+major)
+}
