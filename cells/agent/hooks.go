@@ -55,7 +55,7 @@ func (in *instance) runHooks(ctx context.Context, kind string, hooks []app.Hook,
 	for i, h := range hooks {
 		name := fmt.Sprintf("%s hook %d", kind, i+1)
 		switch err := in.runHook(ctx, name, h, start); {
-		case errors.Is(err, app.ErrNotFound), errors.Is(err, context.Canceled):
+		case errors.Is(err, app.ErrNotFound), errors.Is(err, context.Canceled), errors.Is(ctx.Err(), context.Canceled):
 			return ""
 		case err != nil:
 			failure = fmt.Sprintf("%s failed: %s", name, strings.TrimPrefix(err.Error(), cells.ErrCommand.Error()+": "))
@@ -89,7 +89,7 @@ func (in *instance) runHook(ctx context.Context, name string, h app.Hook, start 
 	}()
 
 	code, err := p.Wait()
-	if err = cmp.Or(ctx.Err(), err); err != nil {
+	if err = cmp.Or(context.Cause(ctx), err); err != nil {
 		return err
 	}
 

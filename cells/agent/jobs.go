@@ -138,6 +138,7 @@ func (in *instance) signal(ctx context.Context, s *lifecycle.State) error {
 }
 
 func (in *instance) stop(ctx context.Context, s *lifecycle.State) error {
+	in.runLastSnapshotHooks(ctx, s)
 	in.runPreStop(ctx, s)
 
 	grace := in.state().StopGrace()

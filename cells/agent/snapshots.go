@@ -19,14 +19,22 @@ import (
 const snapshotPauseLimit = 10 * time.Second
 
 // OrderSnapshots carries out a snapshot order from the brain and returns the answer. meet waits for the other cells
-// that take part.
+// that take part, and warn passes a sentence on to the user.
 func (a *Agent) OrderSnapshots(
-	ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error,
+	ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error, warn func(string),
 ) (answer []string, err error) {
 	defer a.volumeClaims.wake.Notify()
 	if o.Action == sessions.TakeSnapshot {
 		if !o.Together {
 			meet = nil
+		}
+
+		_, warnings := a.RunSnapshotHooks(ctx, o.Volumes)
+		for _, text := range warnings {
+			warn(text)
+		}
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
 		}
 		return nil, a.takeSnapshots(ctx, o.Volumes, o.Snapshot, meet)
 	}
@@ -42,6 +50,7 @@ func (a *Agent) OrderSnapshots(
 			yes = a.hasSnapshot(id, o.Snapshot.Name)
 		case sessions.FindChanged:
 			yes, err = a.differsFrom(id, func(s app.Snapshot) bool { return s.Kind == o.Snapshot.Kind })
+			yes = yes || a.hooksMayWrite(id) // the changes may only be in memory
 		default:
 			err = fmt.Errorf("cell %s can't %.40q snapshots: upgrade it", a.cfg.ID, o.Action)
 		}
@@ -144,6 +153,7 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 			return false, err
 		}
 
+		in.agent.RunSnapshotHooks(ctx, missing) // of other instances that share the volumes, which report their own failures
 		s := app.Snapshot{Name: as.Update.Name, Kind: app.SnapshotUpdate, App: as.App.Name, Revision: as.App.Revision}
 		if err := in.agent.takeSnapshots(ctx, missing, s, nil); err != nil {
 			return false, fmt.Errorf("take a snapshot before the update: %w", err)

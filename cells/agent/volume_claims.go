@@ -103,16 +103,29 @@ func (c *volumeClaims) freeze(ctx context.Context, volumes []string) (users map[
 	}
 	defer c.mu.Unlock()
 
-	users = map[string]bool{}
 	for _, volume := range volumes {
 		c.frozen[volume] = true
+	}
+	return c.usersLocked(volumes), nil
+}
+
+// users returns the owners of the claims on any of the volumes.
+func (c *volumeClaims) users(volumes []string) map[string]bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.usersLocked(volumes)
+}
+
+func (c *volumeClaims) usersLocked(volumes []string) map[string]bool {
+	users := map[string]bool{}
+	for _, volume := range volumes {
 		for owner, claims := range c.held {
 			if slices.ContainsFunc(claims, func(held claim) bool { return overlaps(held.volume, volume) }) {
 				users[owner] = true
 			}
 		}
 	}
-	return users, nil
+	return users
 }
 
 // isFrozen reports whether a volume, or any part of a directory, is frozen. The caller holds c.mu.

@@ -22,6 +22,7 @@ func (a *Agent) SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Write
 	defer done()
 
 	if t.Pause { // for a backup without restic
+		a.RunSnapshotHooks(ctx, []string{t.ID}) // an archive has no room for warnings, but the log and the alert report a failure
 		return a.WhilePaused(ctx, []string{t.ID}, "a backup", 24*time.Hour, func(context.Context) error {
 			return a.cfg.Volumes.Pack(t.ID, w, progress)
 		})

@@ -116,6 +116,8 @@ func (r *rig) WhilePaused(ctx context.Context, volumes []string, _ string, _ tim
 
 func (r *rig) UseVolumes(context.Context, []string) (func(), error) { return func() {}, nil }
 
+func (*rig) RunSnapshotHooks(context.Context, []string) (bool, []string) { return false, nil }
+
 func (r *rig) WhileUnused(_ context.Context, _ []string, do func() error) error {
 	r.step("stop")
 	defer r.step("start")

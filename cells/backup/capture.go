@@ -149,6 +149,9 @@ func (c *capture) prepare(ctx context.Context) error {
 		}
 		err = c.copyAll(ctx)
 	}
+	if err == nil {
+		err = c.runHooks(ctx)
+	}
 	if err != nil {
 		return c.explain(err)
 	}
@@ -157,6 +160,21 @@ func (c *capture) prepare(ctx context.Context) error {
 		_, _ = c.cfg.Volumes.Unchanged(id) // leaves less for the snapshot to write, which reports any problem
 	}
 	return nil
+}
+
+// runHooks runs the pre_snapshot hooks, and copies what they have written, so that neither adds to the pause.
+func (c *capture) runHooks(ctx context.Context) error {
+	needed, warnings := c.cfg.Agent.RunSnapshotHooks(ctx, c.names(func(*source) bool { return true }))
+	if !needed {
+		return nil
+	}
+
+	for _, text := range warnings {
+		if err := c.link.Report(sessions.BackupReport{Warning: text}); err != nil {
+			return err
+		}
+	}
+	return c.catchUp(ctx)
 }
 
 // isTooLarge reports whether err means that a copy doesn't fit on the disk or into memory.

@@ -29,6 +29,7 @@ import (
 
 // Agent keeps containers away from volumes. See the methods of agent.Agent.
 type Agent interface {
+	RunSnapshotHooks(ctx context.Context, volumes []string) (needed bool, warnings []string)
 	WhilePaused(ctx context.Context, volumes []string, why string, limit time.Duration, do func(context.Context) error) error
 	WhileUnused(ctx context.Context, ids []string, do func() error) error
 	UseVolumes(ctx context.Context, ids []string) (done func(), err error)

@@ -9,8 +9,10 @@ import (
 // Snapshots takes, deletes and opens snapshots of a cell's volumes.
 type Snapshots interface {
 	// OrderSnapshots carries out a snapshot order and returns the answer. meet waits for the other cells that take
-	// part.
-	OrderSnapshots(ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error) (volumes []string, err error)
+	// part, and warn passes a sentence on to the user.
+	OrderSnapshots(
+		ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error, warn func(string),
+	) (volumes []string, err error)
 }
 
 // orderSnapshots carries out an order, unless the link breaks first.
@@ -32,7 +34,7 @@ func (s *Server) orderSnapshots(ctx context.Context, link sessions.Conn, o sessi
 		}
 	}()
 
-	answer, err := s.cfg.Snapshots.OrderSnapshots(ctx, o, func(ctx context.Context) error {
+	meet := func(ctx context.Context) error {
 		if err := link.Send(sessions.ChanStdout, nil); err != nil {
 			return err
 		}
@@ -42,7 +44,14 @@ func (s *Server) orderSnapshots(ctx context.Context, link sessions.Conn, o sessi
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-	})
+	}
+	warn := func(text string) {
+		if err := link.Send(sessions.ChanStderr, []byte(text)); err != nil {
+			cancel(err)
+		}
+	}
+
+	answer, err := s.cfg.Snapshots.OrderSnapshots(ctx, o, meet, warn)
 	for _, id := range answer {
 		if err == nil {
 			err = link.Send(sessions.ChanStdout, []byte(id))

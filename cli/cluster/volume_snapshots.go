@@ -74,6 +74,9 @@ The volumes must have snapshots turned on; see 'volume set'.` + volumeArgumentHe
 		if err != nil {
 			return fmt.Errorf("take a snapshot: %w", err)
 		}
+		for _, text := range set.Warnings {
+			st.Warn("%s", text)
+		}
 		return printSet(st, *out, set, "Took a snapshot of %s: %s")
 	}
 	return cmd

@@ -9,8 +9,8 @@ import (
 	"lattice/diagnose/explain"
 )
 
-// checkServing adds the apps that run, but fail their visitors. It must follow checkApps, since an outage that has its own alert
-// needs no second one.
+// checkServing adds the apps that run, but fail their visitors or their hooks. It must follow checkApps, since an outage that has
+// its own alert needs no second one.
 func (d *detector) checkServing() {
 	isDown := map[string]bool{}
 	for _, c := range d.found {
@@ -25,7 +25,7 @@ func (d *detector) checkServing() {
 		}
 
 		// Closed ports and failed requests share an ID, because the one causes the other. The most urgent condition wins.
-		all := slices.Concat(d.closedPorts(st), d.failedRequests(st, isDown), d.recurringFailures(st))
+		all := slices.Concat(d.closedPorts(st), d.failedRequests(st, isDown), d.recurringFailures(st), failedSnapshotHook(st))
 		slices.SortStableFunc(all, byUrgency)
 		for _, c := range all {
 			c.Doubtful = c.Doubtful || isDown[c.Subject] || d.machineOf(st) != nil
@@ -129,4 +129,20 @@ func (d *detector) recurringFailures(st app.Status) []Condition {
 	}
 
 	return nil
+}
+
+// failedSnapshotHook returns at most one condition.
+func failedSnapshotHook(st app.Status) []Condition {
+	i := slices.IndexFunc(st.Instances, func(in app.Instance) bool { return in.SnapshotHookFailed && in.CountsFor(st.App) })
+	if i < 0 {
+		return nil
+	}
+
+	name := st.App.Name
+	c := about("snapshot-hook", name, app.AlertBackup, "snapshots and backups of "+name+" may lack its latest data")
+	c.Cause = "the pre_snapshot hook of " + st.Instances[i].Name() + " failed"
+	c.Command = program + " logs " + name
+	c.Advice = "This shows why. The alert ends when the hook succeeds before the next snapshot or backup."
+	c.Hold = 0
+	return []Condition{c}
 }

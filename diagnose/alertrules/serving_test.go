@@ -88,6 +88,8 @@ func TestAppsThatRunButFail(t *testing.T) {
 		"periodic worker": {changes{requests("XXX"), db("job.shop", app.Instance{State: app.Running, Since: now, Cause: app.CauseCompleted})},
 			"requests-failing", ""},
 
+		"failed hook": {changes{func(in *input) { in.Apps[0].Instances[0].SnapshotHookFailed = true }}, "backup-failed", "failed"},
+
 		"one kill":      {changes{failed(app.CauseMemory, 5)}, "", ""},
 		"two kills":     {changes{failed(app.CauseMemory, 9, 4)}, "out-of-memory", "2 times in 5m0s; last time: it died"},
 		"old kills":     {changes{failed(app.CauseMemory, 70, 65)}, "", ""},

@@ -25,7 +25,7 @@ type Need int
 // The needs.
 const (
 	NeedCheck  Need = iota // a health check or a post_start hook
-	NeedExec               // a user's command: exec, ssh or cp
+	NeedExec               // a user's command: exec, ssh, cp or a pre_snapshot hook
 	NeedSignal             // 'compose kill' with another signal than SIGKILL
 	NeedStop               // pre_stop hooks, the stop signal and the grace period
 	NeedKill               // SIGKILL

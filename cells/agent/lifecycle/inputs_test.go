@@ -71,6 +71,14 @@ var inputs = map[string]func(*world){
 	},
 	"backed-up": (*world).endCapture,
 
+	"flush": func(w *world) {
+		if w.s.AcceptsSnapshotHooks() {
+			w.send(SnapshotHooksBegan{})
+		}
+	},
+	"flushed":     event(SnapshotHooksEnded{Succeeded: true}),
+	"flush-fails": event(SnapshotHooksEnded{Failed: true}),
+
 	"probe": func(w *world) {
 		if !w.probing && w.s.hasProcess() && w.s.allows(NeedCheck) {
 			w.probing = true

@@ -30,6 +30,8 @@ type Record struct {
 	HookFailure string           `json:"hook_failure,omitempty"`
 	OnTrial     bool             `json:"on_trial,omitempty"` // the new version of a Compose service hasn't settled yet
 
+	SnapshotHookFailed bool `json:"snapshot_hook_failed,omitempty"` // see app.Instance
+
 	Over    bool      `json:"over,omitempty"`   // the process's end is recorded, and the container only has to be removed
 	Idle    bool      `json:"idle,omitempty"`   // no further process starts, unless a user orders a start
 	Again   bool      `json:"again,omitempty"`  // a user has ordered a restart, and the old process hasn't ended yet

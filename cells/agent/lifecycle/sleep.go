@@ -81,6 +81,7 @@ type sleeper struct {
 	waking      bool // the container was stopped, and is being started
 	resumed     bool // the sleep began under an earlier agent
 	awaited     bool // a client has come while the container was being stopped
+	flushed     bool // the instance has only slept since its pre_snapshot hooks ran
 
 	tapOpen bool
 	traffic traffic
@@ -158,6 +159,8 @@ func (m *machine) decideSleep() (state app.SleepState, keptAwakeBy string) {
 		return app.SleepIdle, "the state of its project on other cells is unknown"
 	case !m.Asleep() && (m.Container.Paused || m.lacksLease()):
 		return app.SleepIdle, "it is paused"
+	case m.runsSnapshotHooks && !m.SleepsStopped():
+		return app.SleepIdle, awakeForHooks
 	}
 
 	return app.SleepAsleep, ""
@@ -184,6 +187,7 @@ func (m *machine) followSleep() {
 	z.wasReady = isReady
 
 	state, keptAwakeBy := m.decideSleep()
+	z.flushed = z.flushed && (state == app.SleepAsleep || keptAwakeBy == awakeForHooks)
 	if state != app.SleepAsleep {
 		z.yieldingAt = time.Time{}
 	} else if z.yieldingAt.IsZero() {
@@ -259,6 +263,8 @@ func (s *State) wokenBy(state app.SleepState) string {
 		return usedBySettings
 	case state == app.SleepAwake:
 		return cmp.Or(s.sleeper.usedBy, "its readiness check")
+	case s.sleeper.keptAwakeBy == awakeForHooks:
+		return "its pre_snapshot hook"
 	}
 	return cmp.Or(s.sleeper.group.Busy, order.Busy, "its project")
 }

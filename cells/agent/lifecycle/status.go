@@ -86,6 +86,7 @@ func (m *machine) describe() *app.Instance {
 	v.Stopping = m.unwanted || (m.Phase == Stopping && m.process.ordered && !m.Again)
 	v.Reason, v.Cause = m.explain()
 	v.PausedFor = m.pausedFor()
+	v.SnapshotHookFailed = m.SnapshotHookFailed && len(as.App.PreSnapshot) > 0
 
 	v.State, v.Since = m.reportedState()
 	if v.State == last.State {

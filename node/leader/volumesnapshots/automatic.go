@@ -112,7 +112,7 @@ func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, 
 
 	kind := app.SnapshotScheduled
 	changed, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.FindChanged, Snapshot: app.Snapshot{Kind: kind}})
-	if err == nil && len(changed) > 0 {
+	if err == nil && len(changed.volumes) > 0 {
 		_, err = k.takeSet(ctx, group, kind)
 	}
 	if err != nil {

@@ -16,10 +16,18 @@ import (
 const (
 	orderTimeout  = 5 * time.Minute  // for all orders but clones, whose time depends on the data
 	reportTimeout = 20 * time.Second // for a cell to report a change
+
+	maxWarnings = 20 // from one cell for one order
 )
 
+// A reply is what cells say about an order.
+type reply struct {
+	volumes  []string // IDs; see sessions.SnapshotAction
+	warnings []string
+}
+
 // order gives an order to the cells of volumes, each for its own, and returns their answers.
-func (k *Keeper) order(ctx context.Context, volumes []app.StoredVolume, o sessions.SnapshotOrder) (answer []string, err error) {
+func (k *Keeper) order(ctx context.Context, volumes []app.StoredVolume, o sessions.SnapshotOrder) (answer reply, err error) {
 	if o.Action != sessions.CloneSnapshot {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, orderTimeout)
@@ -39,11 +47,12 @@ func (k *Keeper) order(ctx context.Context, volumes []app.StoredVolume, o sessio
 	all := &barrier{size: len(byCell), open: make(chan struct{})}
 	for cell, its := range byCell {
 		running.Go(func() {
-			ids, failure := k.orderCell(ctx, its, o, all)
+			part, failure := k.orderCell(ctx, its, o, all)
 			mu.Lock()
 			defer mu.Unlock()
 
-			answer = append(answer, ids...)
+			answer.volumes = append(answer.volumes, part.volumes...)
+			answer.warnings = append(answer.warnings, part.warnings...)
 			if failure != nil && err == nil {
 				err = fmt.Errorf("%s on cell %s: %w", namesOf(its), cell, failure)
 				if o.Together {
@@ -59,7 +68,7 @@ func (k *Keeper) order(ctx context.Context, volumes []app.StoredVolume, o sessio
 // orderCell is order for the volumes of one cell.
 func (k *Keeper) orderCell(
 	ctx context.Context, volumes []app.StoredVolume, o sessions.SnapshotOrder, all *barrier,
-) (answer []string, err error) {
+) (answer reply, err error) {
 	o.Volumes = idsOf(volumes)
 	link, err := k.broker.Open(ctx, ctx, sessions.Spec{
 		Actor: app.ActorFromContext(ctx), NoEvents: true,
@@ -67,7 +76,7 @@ func (k *Keeper) orderCell(
 		Request: sessions.Request{Kind: sessions.KindSnapshots, Snapshots: &o},
 	})
 	if err != nil {
-		return nil, err
+		return reply{}, err
 	}
 	defer link.Close()
 
@@ -81,16 +90,18 @@ func (k *Keeper) orderCell(
 				err = errors.New(end.Reason)
 			}
 			return answer, err
+		case ch == sessions.ChanStderr && len(data) > 0 && len(answer.warnings) < maxWarnings:
+			answer.warnings = append(answer.warnings, fmt.Sprintf("%.500s", data))
 		case ch != sessions.ChanStdout:
 		case len(data) == 0:
 			if err = all.wait(ctx); err == nil {
 				err = link.Send(sessions.ChanStdin, nil)
 			}
-		case slices.Contains(o.Volumes, string(data)) && len(answer) < len(o.Volumes):
-			answer = append(answer, string(data))
+		case slices.Contains(o.Volumes, string(data)) && len(answer.volumes) < len(o.Volumes):
+			answer.volumes = append(answer.volumes, string(data))
 		}
 		if err != nil {
-			return nil, err
+			return reply{}, err
 		}
 	}
 }

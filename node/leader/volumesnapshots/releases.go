@@ -37,11 +37,11 @@ func (k *Keeper) BeginRelease(
 		}
 		defer unlock()
 
-		name, err := k.takeSet(ctx, group, app.SnapshotUpdate)
+		set, err := k.takeSet(ctx, group, app.SnapshotUpdate)
 		if err != nil {
 			return taken, nil, snapshotFailure(project, err)
 		}
-		taken = app.ReleaseSnapshot{Name: name, Volumes: idsOf(group)}
+		taken = app.ReleaseSnapshot{Name: set.Name, Volumes: idsOf(group)}
 	}
 
 	end, err = k.sched.BeginRelease(uses, taken, unattended)
@@ -189,7 +189,7 @@ func (k *Keeper) confirmBases(
 		if err != nil {
 			return nil, err
 		}
-		if len(have) == 0 || app.ProjectOf(v.Owner()) != project {
+		if len(have.volumes) == 0 || app.ProjectOf(v.Owner()) != project {
 			return nil, notFound(v, base.Name)
 		}
 		epochs = append(epochs, volumes.NewEpoch{Volume: v, Cell: v.Cell, Base: base.Name})

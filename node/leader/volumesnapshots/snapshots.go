@@ -199,29 +199,36 @@ func (k *Keeper) TakeSnapshots(ctx context.Context, ids []string, may func(owner
 		return app.SnapshotSet{}, err
 	}
 
-	name, err := k.takeSet(ctx, group, app.SnapshotManual)
+	set, err := k.takeSet(ctx, group, app.SnapshotManual)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
 
-	k.emitEach(ctx, app.EventVolumeSnapshot, group, "has the new snapshot "+name)
-	return setOf(name, group), nil
+	k.emitEach(ctx, app.EventVolumeSnapshot, group, "has the new snapshot "+set.Name)
+	return set, nil
 }
 
-// takeSet takes snapshots of locked volumes at one moment, and returns their name.
-func (k *Keeper) takeSet(ctx context.Context, group []app.StoredVolume, kind app.SnapshotKind) (string, error) {
+// takeSet takes snapshots of locked volumes at one moment. Warnings also become events.
+func (k *Keeper) takeSet(ctx context.Context, group []app.StoredVolume, kind app.SnapshotKind) (app.SnapshotSet, error) {
 	s := app.Snapshot{Name: k.sched.NewSnapshotName(kind), Kind: kind}
 	together := slices.ContainsFunc(group, func(v app.StoredVolume) bool { return v.Cell != group[0].Cell })
-	_, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.TakeSnapshot, Snapshot: s, Together: together})
+	answer, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.TakeSnapshot, Snapshot: s, Together: together})
 	if err != nil && together { // a part of a set would pass for a whole one
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 		defer cancel()
 		_, _ = k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: s}) // err says what is wrong with the cell
 	}
-	if err == nil {
-		k.awaitReports(ctx, group, s.Name, true)
+	if err != nil {
+		return app.SnapshotSet{}, err
 	}
-	return s.Name, err
+	k.awaitReports(ctx, group, s.Name, true)
+
+	set := setOf(s.Name, group)
+	set.Warnings = answer.warnings
+	for _, text := range set.Warnings {
+		k.emit(app.Event{Kind: app.EventBrainWarning, Message: "the snapshot " + s.Name + ": " + text})
+	}
+	return set, nil
 }
 
 // RemoveSnapshot deletes a snapshot of a volume. The volume's copies then delete the snapshot, too.
@@ -375,7 +382,7 @@ func (k *Keeper) rollBack(
 
 	// Reports may be out of date, and a volume whose next epoch has no base would be stuck.
 	have, err := k.order(ctx, candidates, sessions.SnapshotOrder{Action: sessions.FindSnapshot, Snapshot: app.Snapshot{Name: name}})
-	set := slices.DeleteFunc(slices.Clone(candidates), func(v app.StoredVolume) bool { return !slices.Contains(have, v.ID) })
+	set := slices.DeleteFunc(slices.Clone(candidates), func(v app.StoredVolume) bool { return !slices.Contains(have.volumes, v.ID) })
 	switch {
 	case err != nil:
 	case len(set) == 0:
