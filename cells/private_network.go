@@ -90,6 +90,9 @@ type Service struct {
 	PortClients []app.Client // the apps that may connect to specific ports
 	Networks    []string     // the networks whose apps may also connect to this app and resolve its name and aliases
 
+	Hostname   string `json:",omitempty"` // of all instances, if the user has chosen one
+	DomainName string `json:",omitempty"` // follows each instance's host name
+
 	Compose *ComposeNames `json:",omitempty"` // nil unless the app is a Compose service
 }
 
@@ -134,6 +137,9 @@ type ServiceInstance struct {
 	Index   int
 	IP      netip.Addr
 	Unready bool // gets no new connections through the virtual address; existing connections stay open
+
+	// Starting is set until the instance passes its startup check, unless it belongs to a Compose service or no other one is healthy.
+	Starting bool `json:",omitempty"`
 
 	// Only for Compose services:
 	ID string `json:",omitempty"` // app.Instance.ID

@@ -59,6 +59,9 @@ type RouteConfig struct {
 	Names     ServiceNames `json:"names,omitzero"`       // only with Compose
 	NoAddress bool         `json:"no_address,omitempty"` // the app uses the cell's network, another app's network, or no network
 
+	Hostname   string `json:"hostname,omitempty"`    // see ContainerOptions
+	DomainName string `json:"domain_name,omitempty"` // see ContainerOptions
+
 	PortRoutes []app.PortRoute `json:"port_routes,omitempty"`
 
 	PortsClosed bool `json:"ports_closed,omitempty"` // Status.PortsClosed
@@ -133,6 +136,8 @@ func NewRouteConfig(s app.Status) RouteConfig {
 	r.Access = s.App.Access
 	r.Compose = s.App.Compose
 	r.Names = serviceNames(s)
+	r.Hostname = s.App.Hostname
+	r.DomainName = s.App.DomainName
 	r.NoAddress = s.App.HostNetwork || s.App.NetworkOf != "" || s.App.NoNetwork
 	r.ProjectHosts = s.App.ProjectHosts
 	r.PortRoutes = s.App.PortRoutes

@@ -21,6 +21,7 @@ type names struct {
 	scopes     map[scope]map[string][]holder
 	containers map[netip.Addr]holder         // of Compose services
 	fixed      map[projectAddress]netip.Addr // the container of each cells.Service.FixedAddress
+	hosts      map[projectHost][]holder      // instances by their host names
 }
 
 // A projectAddress is an address that only has its meaning inside a project.
@@ -53,7 +54,7 @@ func networksOf(s *cells.Service) []string {
 
 // newNames indexes the apps.
 func newNames(c *control.Config) names {
-	n := names{map[scope]map[string][]holder{}, map[netip.Addr]holder{}, map[projectAddress]netip.Addr{}}
+	n := names{map[scope]map[string][]holder{}, map[netip.Addr]holder{}, map[projectAddress]netip.Addr{}, map[projectHost][]holder{}}
 	for i := range c.Services {
 		s := &c.Services[i]
 		name, _ := app.SplitName(s.App)
@@ -67,6 +68,7 @@ func newNames(c *control.Config) names {
 			n.add(strings.ToLower(alias), h)
 		}
 
+		n.addHosts(s)
 		if s.Compose != nil {
 			n.addContainers(s)
 		}
@@ -199,11 +201,14 @@ func (n names) lookupFull(from asker, name string, aliases aliasRule) (found []n
 	return n.lookupIn(scope{project: name[i+1:]}, from, name[:i], aliases)
 }
 
-// lookupIn looks up APP, instances.APP or INDEX.APP.
+// lookupIn looks up APP, a host name, instances.APP or INDEX.APP.
 func (n names) lookupIn(in scope, from asker, name string, aliases aliasRule) (found []netip.Addr, exists bool) {
 	if holders := n.visible(in, from, name, aliases); len(holders) > 0 {
 		found = addressesOf(holders, from)
 		return found, len(found) > 0
+	}
+	if found = n.lookupHost(in, from, name); len(found) > 0 {
+		return found, true
 	}
 
 	which, name, _ := strings.Cut(name, ".")
@@ -215,7 +220,7 @@ func (n names) lookupIn(in scope, from asker, name string, aliases aliasRule) (f
 	apps := slices.DeleteFunc(n.visible(in, from, name, aliases), func(h holder) bool { return h.container != nil })
 	for _, s := range apps {
 		for _, in := range s.Instances {
-			if (err != nil && !in.Unready) || (err == nil && in.Index == index && (s.Compose == nil || in.Current)) {
+			if (err != nil && !in.Unready) || (err == nil && in.Index == index && hasIndex(s.Service, in)) {
 				found = append(found, in.IP)
 			}
 		}

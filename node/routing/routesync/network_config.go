@@ -256,9 +256,9 @@ func sharedNetworks(apps map[string]wire.RouteConfig) map[string][]string {
 // another address was started before the cell had the subnet, and a container elsewhere may have the same address.
 //
 // If no instance is healthy, starting instances count as ready: the members of a database cluster, for example, must
-// find each other before any member can pass a health check.
+// find each other before any member can pass a health check. Otherwise they can only be reached at their own addresses.
 func (p *PrivateNetwork) serviceOf(a wire.RouteConfig, subnets map[string]netip.Prefix) cells.Service {
-	s := cells.Service{App: a.Name, Address: a.Address, Aliases: a.Aliases}
+	s := cells.Service{App: a.Name, Address: a.Address, Aliases: a.Aliases, Hostname: a.Hostname, DomainName: a.DomainName}
 	for _, c := range app.ParseClients(a.Clients) {
 		if c.Protocol == "" {
 			s.Clients = append(s.Clients, c.Name)
@@ -287,10 +287,14 @@ func (p *PrivateNetwork) serviceOf(a wire.RouteConfig, subnets map[string]netip.
 	healthy := slices.ContainsFunc(a.Instances, isHealthy)
 	for _, in := range a.Instances {
 		instance := in.Instance()
-		started := instance.Started() || (!healthy && instance.HasProcess())
-		if ip, ok := address(in); ok && started {
-			s.Instances = append(s.Instances, cells.ServiceInstance{Index: in.Index, IP: ip, Unready: (healthy && in.Unready) || isLeaving(in)})
+		ip, ok := address(in)
+		if !ok || !(instance.Started() || instance.HasProcess()) {
+			continue
 		}
+
+		starting := healthy && !instance.Started()
+		unready := starting || (healthy && in.Unready) || isLeaving(in)
+		s.Instances = append(s.Instances, cells.ServiceInstance{Index: in.Index, IP: ip, Unready: unready, Starting: starting})
 	}
 	return s
 }

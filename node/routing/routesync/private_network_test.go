@@ -60,7 +60,8 @@ func TestStartingInstances(t *testing.T) {
 		instances []wire.RouteInstance
 		want      string // indices of those that are listed, with - for those that get no new connections
 	}{
-		"healthy ones":               {[]wire.RouteInstance{in(0, app.Running, as), in(1, app.Running, unready), in(2, app.Claimed, as)}, "0 1-"},
+		"healthy ones": {[]wire.RouteInstance{in(0, app.Running, as), in(1, app.Running, unready), in(2, app.Claimed, as)}, "0 1- 2-"},
+
 		"none is healthy":            {[]wire.RouteInstance{in(0, app.Running, unready), in(1, app.Claimed, as), in(2, app.Crashed, as)}, "0 1"},
 		"the healthy one is leaving": {[]wire.RouteInstance{in(0, app.Running, stops), in(1, app.Claimed, as)}, "0- 1"},
 		"no container yet":           {[]wire.RouteInstance{in(0, app.Claimed, func(x *wire.RouteInstance) { x.GUID = "" })}, ""},
