@@ -239,7 +239,7 @@ func (x tenancy) testQuotas() {
 	create := `POST /v3/organization_quotas {"name":"big","apps":{"total_memory_in_mb":"512"},` + cfDefaults + "}"
 	x.developer.gets(403, create)
 	big := "/v3/organization_quotas/" + x.admin.gets(201, create, `"total_memory_in_mb":512`, `"paid_services_allowed":false`,
-		`"domains":{"total_domains":null}`, `"relationships":{"organizations":{"data":[]}}`, "Routes and services are unlimited")
+		`"domains":{"total_domains":null}`, `"relationships":{"organizations":{"data":[]}}`, "These limits are not enforced")
 	x.admin.gets(422, create, "Organization Quota 'big' already exists")
 
 	for _, limits := range []string{

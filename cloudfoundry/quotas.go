@@ -40,9 +40,6 @@ const (
 	paidServices   = "services.paid_services_allowed"
 )
 
-// zeroByDefault are the limits that cf sets to 0 in a new quota unless the user names them.
-var zeroByDefault = []string{"routes.total_routes", "routes.total_reserved_ports", "services.total_service_instances"}
-
 // quota returns the limits of q that Lattice enforces.
 func (q quotaRecord) quota() app.Quota {
 	limit := func(name string) *int {
@@ -248,10 +245,11 @@ func parseLimit(key string, data json.RawMessage) (value any, ok bool) {
 	return float64(n), true
 }
 
-// mergeLimits returns the limits of a quota after a change, by section. Limits that Lattice can't enforce are refused.
+// mergeLimits returns the limits of a quota after a change, by section. Limits that Lattice can't enforce are refused, except
+// for those on routes and services: scripts have to name these, because cf's default for them is 0.
 func (c *call) mergeLimits(before map[string]any, change map[string]limitChange) (map[string]any, error) {
 	limits := map[string]any{}
-	skipped := false
+	var ignored []string
 	maps.Copy(limits, before)
 
 	for section, values := range change {
@@ -264,18 +262,20 @@ func (c *call) mergeLimits(before map[string]any, change map[string]limitChange)
 			case key == memoryLimit && value == 0.0:
 				c.warn("With a total memory of 0, which is the default of cf, nothing can start. Set it with -m; -1 is unlimited.")
 			case value == nil, value == -1.0, key == memoryLimit, key == instancesLimit, key == paidServices:
-			case value == 0.0 && c.r.Method == http.MethodPost && slices.Contains(zeroByDefault, key):
-				skipped = true
+			case section == "routes", section == "services":
+				ignored = append(ignored, name)
 			default:
 				return nil, unprocessable("Lattice can't enforce %s. It limits total memory (-m) and app instances (-a): "+
-					"leave out the other limits, or set them to -1.", name)
+					"leave out this limit, or set it to -1.", name)
 			}
 			limits[key] = value
 		}
 	}
 
-	if skipped {
-		c.warn("Lattice limits only total memory and app instances. Routes and services are unlimited, although cf defaults to 0 for them.")
+	if len(ignored) > 0 {
+		slices.Sort(ignored)
+		c.warn("Lattice limits only total memory and app instances. These limits are not enforced, and show as unlimited: %s.",
+			strings.Join(ignored, ", "))
 	}
 	return limits, nil
 }

@@ -33,11 +33,14 @@ func TestSpaceQuotas(t *testing.T) {
 	ctx := t.Context()
 	org, space := p.newSpace("shop")
 	create := `{"name":"small","apps":{"total_memory_in_mb":64},%s,"relationships":{"organization":{"data":{"guid":%q}}}}`
-	p.expectText("POST /v3/space_quotas", fmt.Sprintf(create, `"routes":{"total_routes":5}`, org), 422, "can't enforce total_routes")
+	p.expectText("POST /v3/space_quotas", fmt.Sprintf(create, `"domains":{"total_domains":5}`, org), 422, "can't enforce total_domains")
 	quota := "/v3/space_quotas/" + p.expectText("POST /v3/space_quotas", fmt.Sprintf(create, cfDefaults, org), 201, `"total_routes":null`)
 	assign := fmt.Sprintf(`{"data":[{"guid":%q}]}`, space)
 	p.expectText("POST "+quota+"/relationships/spaces", assign, http.StatusOK, space)
-	p.expectText("PATCH "+quota, `{"routes":{"total_routes":0}}`, 422, "can't enforce")
+	p.expectText("PATCH "+quota, `{"apps":{"per_app_tasks":1}}`, 422, "can't enforce")
+	visitor{p, p.Ready.Token}.gets(http.StatusOK,
+		"PATCH "+quota+` {"routes":{"total_routes":50,"total_reserved_ports":-1},"services":{"total_service_instances":20}}`,
+		"not enforced, and show as unlimited: total_routes, total_service_instances.")
 
 	web := p.push(space, "web", "instances: 2").GUID
 	scale := "POST /v3/processes/" + web + "/actions/scale"
