@@ -111,7 +111,7 @@ TEST_PACKAGES := apparmor musl-tools docker-registry nftables iptables iproute2 
 
 # The long tests also need Vagrant, machines with systemd as init, and real programs for Compose services.
 LONG_TEST_PACKAGES := debootstrap systemd-container vagrant vagrant-libvirt nginx-light iputils-ping libcap2-bin postgresql \
-  python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources
+  python3-flask python3-gunicorn python3-psycopg2 python3-pkg-resources mariadb-server-core mariadb-client
 
 # Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
 # accessibility checker and Prettier from npm, a Debian with systemd, receivers for logs, an S3 server, and an
@@ -125,6 +125,7 @@ FIREWALLS := $(CACHE)/firewalls-bookworm-2
 COLLECTOR := $(CACHE)/collector-0.146.0
 MINIO     := $(CACHE)/minio-2025.01.20.14.49.07
 GITEA     := $(CACHE)/gitea-1.25.5
+DATABASES := $(CACHE)/postgresql-18-valkey-9
 PROMTOOL  := $(CACHE)/promtool
 NFPM      := $(CACHE)/nfpm-2.45.2
 OLDER     := $(CACHE)/base/8863a4f7/bin/lattice
@@ -169,6 +170,14 @@ $(GITEA):
 	  --no-deps gitea=$(@:$(CACHE)/gitea-%=%)
 	@mv $@.new/env/bin/gitea $@ && rm -rf $@.new
 
+# These programs have their own path built in, so they can't be installed under another name first.
+$(DATABASES)/complete:
+	@echo "installing PostgreSQL 18 and Valkey from conda-forge"
+	@rm -rf $(@D) $(@D).root
+	@micromamba create --yes --quiet --root-prefix $(@D).root --prefix $(@D) --override-channels --channel conda-forge \
+	  postgresql=18 valkey-server=9
+	@rm -rf $(@D).root && touch $@
+
 $(MACHINE):
 	@echo "installing a Debian for machines with systemd"
 	@rm -rf $@.new && mkdir -p $@.new
@@ -197,12 +206,13 @@ $(CACHE)/base/%/bin/lattice:
 	@git archive $* | tar -x -C $(CACHE)/base/$*
 	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) -C $(CACHE)/base/$* build GO=go VERSION=$*
 
-# Debian has no S3 server and no Gitea. These are empty if there's no micromamba to get them with.
+# Debian has no S3 server, Gitea, Valkey or second PostgreSQL. These are empty if there's no micromamba to get them with.
 GIT_SERVER := $(if $(wildcard $(GITEA))$(shell command -v micromamba),$(GITEA))
+MORE_DATABASES := $(if $(wildcard $(DATABASES)/complete)$(shell command -v micromamba),$(DATABASES)/complete)
 S3_SERVER := $(if $(wildcard $(MINIO))$(shell command -v micromamba),$(MINIO))
 
 TEST_TOOLS      := $(PRETTIER) $(LIFECYCLE) $(COLLECTOR) $(PROMTOOL)
-LONG_TEST_TOOLS := $(AXE) $(MACHINE) $(FIREWALLS) $(OLDER) $(NFPM) $(S3_SERVER) $(GIT_SERVER)
+LONG_TEST_TOOLS := $(AXE) $(MACHINE) $(FIREWALLS) $(OLDER) $(NFPM) $(S3_SERVER) $(GIT_SERVER) $(MORE_DATABASES)
 
 # $(call announce,PACKAGES,TOOLS) says what is about to be installed, and checks that we may.
 announce = packages=$(call missing,$(BUILD_PACKAGES) $(if $(shell command -v go),,golang-go ca-certificates) $(1)); \
@@ -339,14 +349,15 @@ test-e2e: build/e2e.test
 	@$(call timed,end-to-end tests,$(E2E) -test.parallel 6 -test.skip '$(call long,test/e2e)')
 
 # Parallel tests start in no particular order. The longest get their own process, so that they can't start last.
-LONGEST = ^Test(DeploysLoseNoRows|ComposeFiles)$$
+LONGEST = ^Test(DeploysLoseNoRows|ComposeFiles|Databases)$$
 
 .PHONY: test-e2e-long test-e2e-longest test-e2e-long-others
 test-e2e-long:
 	@$(call timed,long end-to-end tests,$(MAKE) --jobs=2 test-e2e-longest test-e2e-long-others)
 
-test-e2e-longest: build/e2e.test
-	@$(E2E) -test.parallel 1 -test.run '$(LONGEST)'
+test-e2e-longest: export LATTICE_TEST_DATABASES = $(MORE_DATABASES:/complete=)
+test-e2e-longest: build/e2e.test $(MORE_DATABASES)
+	@$(E2E) -test.parallel 2 -test.run '$(LONGEST)'
 
 test-e2e-long-others: export LATTICE_TEST_MINIO = $(S3_SERVER)
 test-e2e-long-others: build/e2e.test build/lattice_amd64.deb $(S3_SERVER)

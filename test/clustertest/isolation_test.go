@@ -35,7 +35,7 @@ type victim struct {
 // notOfAProject lists the fields of app.StoreState and the API's lists that have nothing that belongs to a project.
 // All others must have an object of zebra, so a new kind fails the test until newVictim creates one.
 var notOfAProject = []string{
-	"Drains", "Features", "Network", "Damaged", "VolumeSettings", "/volume-settings",
+	"Drains", "Features", "Network", "Damaged", "VolumeSettings", "/volume-settings", "/service-templates",
 	"/ping", "/info", "/doctor", "/support", "/debug-logs", "/cells", "/rebalance", "/strays", "/session", "/history", "/registries",
 	"/images/allowed", "/domains", "/features", "/tokens", "/store", "/openapi.yaml", "/brains", "/settings",
 	"Writers", // they only exist while an instance stops, and no path shows or changes them
@@ -56,6 +56,11 @@ var validBodies = map[string]string{
 	"POST /apps/:name/start":                         ``,
 	"POST /apps/:name/orders":                        `{"action": "stop"}`,
 	"POST /apps/:name/promote":                       ``,
+	"PUT /apps/:name/services/:service":              `{}`,
+	"DELETE /apps/:name/services/:service":           ``,
+	"POST /services/:name":                           `{"template": "postgres", "image": "cluster/shop/missing"}`,
+	"POST /services/:name/upgrade":                   `{"image": "18"}`,
+	"POST /services/:name/rollback":                  ``,
 	"POST /tasks":                                    `{"name": "NAME", "replace": "finished", "spec": {"image": "cluster/shop/web"}}`,
 	"POST /tasks/:name/cancel":                       ``,
 	"DELETE /tasks/:name":                            ``,

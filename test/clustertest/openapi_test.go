@@ -39,6 +39,7 @@ func TestOpenAPI(t *testing.T) {
 	a.repositories()
 	a.users()
 	a.errors()
+	a.useDatabases()
 	a.cleanUp()
 	a.brains()
 
@@ -359,4 +360,16 @@ func (a *apiTour) cleanUp() {
 	a.do(`DELETE /secrets/unused`)
 	a.do(`PUT /services/unused {"credentials": {"user": "ann"}}`)
 	a.do(`DELETE /services/unused`)
+}
+
+func (a *apiTour) useDatabases() {
+	c := addDatabasePrograms(a.t, a.c)
+	a.do(`GET /service-templates`)
+	a.do(`POST /services/pg {"template": "postgres", "image": "` + oldImage + `"}`)
+	c.waitReady("pg")
+	a.do(`PUT /apps/later/services/pg {}`)
+	a.do(`DELETE /apps/later/services/pg`)
+	a.do(`POST /services/pg/upgrade {"image": "18"}`)
+	a.do(`POST /services/pg/rollback`)
+	a.do(`DELETE /services/pg?data=true`)
 }

@@ -65,6 +65,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /variables
 	GET /secrets
 	GET /services
+	GET /service-templates
 	GET /repositories
 	GET /repositories/:project
 	GET /log-drains
@@ -126,6 +127,11 @@ admin editor shop-editor:
 	GET /services/:name
 	PUT /services/:name
 	DELETE /services/:name
+	POST /services/:name
+	POST /services/:name/upgrade
+	POST /services/:name/rollback
+	PUT /apps/:name/services/:service
+	DELETE /apps/:name/services/:service
 	GET /variables/:project
 	PATCH /variables/:project
 	PUT /secrets/:name

@@ -8,6 +8,7 @@ import { Log } from '../log.js';
 import { mayChange } from '../session.js';
 import { count, moment, since } from '../format.js';
 import { OpenAlerts } from './alerts.js';
+import { Databases } from './databases.js';
 import { Deploys, OneDeploy } from './deploys.js';
 import { Source } from './repository.js';
 import { ProjectVariables } from './variables.js';
@@ -44,6 +45,7 @@ export function Project({ name, tab = '', id }) {
       tab === '' &&
       html`<${OpenAlerts} project=${name} />
         ${s.complete ? html`<${Services} apps=${apps} />` : html`<p class="muted">Loading…</p>`}
+        <${Databases} project=${name} />
         <${VolumesOf} project=${name} />
         <${ProjectVariables} project=${name} />
         <${Secrets} project=${name} />
@@ -64,6 +66,7 @@ function dependencies({ spec }, apps) {
   if (!spec.origin?.depends_on) for (const name of spec.stop_before ?? []) add((s) => shortName(s.name) === name, '');
   for (const d of spec.origin?.depends_on ?? [])
     add((s) => s.origin?.service === d.service && s.set === spec.set, conditions[d.condition] ?? '');
+  for (const b of spec.services ?? []) add((s) => s.service_template && shortName(s.name) === b.service, 'bound');
   if (spec.network_of) add((s) => shortName(s.name) === spec.network_of, 'its network');
   return found;
 }

@@ -1,0 +1,110 @@
+package database
+
+import (
+	"encoding/json"
+	"net/url"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"lattice/app"
+)
+
+func TestTemplates(t *testing.T) {
+	for _, template := range Templates() {
+		t.Run(template.Name, func(t *testing.T) {
+			variables, err := template.Generate(nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			a, err := template.App(t.Context(), "db.shop", app.ServiceVersion{Volume: "data", Image: template.Image}, variables)
+			if err != nil || a.Validate() != nil || a.CheckService() != nil {
+				t.Fatal(err, a.Validate(), a.CheckService())
+			}
+			if !a.NoRoutes || len(a.PortRoutes) > 0 || a.Readiness == nil || len(a.PreSnapshot) != 1 {
+				t.Fatalf("it has a route, or no check or hook: %+v", a)
+			}
+			if image := (Image{Name: a.Image}); ForImage(image) != template || template.Major(image) == "" {
+				t.Errorf("%s pins no major version of this engine", a.Image)
+			}
+
+			shell := (&Server{App: a, Template: template}).Shell()
+			arguments := strings.Join(slices.Concat(a.Command, a.Args, a.PreSnapshot[0].Command, shell.Command), " ") + a.Readiness.CommandLine()
+			for name, value := range variables {
+				if strings.Contains(arguments, value) {
+					t.Errorf("%s is in an argument", name)
+				}
+			}
+			if err := shell.Validate(); err != nil {
+				t.Error(err)
+			}
+
+			service, err := template.Service("db.shop", variables)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var uri string
+			_ = json.Unmarshal(service.Credentials["uri"], &uri)
+			u, err := url.Parse(uri)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if password, _ := u.User.Password(); password != variables["PASSWORD"] || u.Hostname() != "db.shop.lattice.internal" {
+				t.Errorf("got the URL %s", uri)
+			}
+		})
+	}
+}
+
+func TestScriptsPassShellCheck(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs shellcheck")
+	}
+	scripts, _ := filepath.Glob("templates/*.sh")
+	if out, err := exec.Command("shellcheck", scripts...).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestMajorChange(t *testing.T) {
+	image := func(text string) Image {
+		words := strings.Fields(text)
+		return Image{Name: words[0], Env: words[1:]}
+	}
+
+	for _, c := range []struct{ from, to, pattern, want string }{
+		{"postgres:17.2", "postgres:17.3", "x", ""},
+		{"postgres:17.2-alpine", "postgres:18.0-alpine", "x", "17 to 18"},
+		{"postgres:17.2", "postgres:18.0", "18.x", ""},
+		{"postgres:9.5", "postgres:9.6", "9.x", "9.5 to 9.6"},
+		{"postgres PG_MAJOR=17", "postgres PG_MAJOR=18", "", "17 to 18"},
+		{"postgres PG_MAJOR=17", "postgres PG_MAJOR=17", "", ""},
+		{"postgres", "postgres", "", "may be"},
+		{"pgvector/pgvector:0.7.0-pg17", "pgvector/pgvector:1.0.0-pg17", "x", ""},
+		{"registry.lan:5000/own:1 PG_MAJOR=17", "registry.lan:5000/own:2 PG_MAJOR=18", "2.x", "17 to 18"},
+		{"mariadb:11.4.1", "mariadb:11.8.1", "11.x", "11.4 to 11.8"},
+		{"mariadb:11 MARIADB_VERSION=1:11.4.12+maria", "mariadb:11 MARIADB_VERSION=1:11.8.8+maria", "", "11.4 to 11.8"},
+		{"redis REDIS_VERSION=7.4.1", "redis REDIS_DOWNLOAD_URL=https://example.com/tags/8.0.1.tar.gz", "", "7 to 8"},
+		{"valkey/valkey:8.0", "valkey/valkey:8.1", "x", ""},
+		{"nginx:1", "nginx:2", "x", ""},
+	} {
+		if got := MajorChange(image(c.from), image(c.to), c.pattern); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s to %s: got %q, want %q", c.from, c.to, got, c.want)
+		}
+	}
+}
+
+func TestChooseImage(t *testing.T) {
+	for wanted, want := range map[string]string{
+		"":                 "lan:5000/pg:17@sha256:1",
+		"18-alpine":        "lan:5000/pg:18-alpine",
+		"postgres":         "postgres",
+		"10.0.0.1:5000/pg": "10.0.0.1:5000/pg",
+	} {
+		if got := ChooseImage("lan:5000/pg:17@sha256:1", wanted); got != want {
+			t.Errorf("%q: got %s, want %s", wanted, got, want)
+		}
+	}
+}
