@@ -121,7 +121,11 @@ func listensElsewhere(in app.Instance) bool {
 }
 
 // Log prints a log line of the app.
-func (p *progress) Log(l app.LogLine) { p.println(logText(p.Screen, l)) }
+func (p *progress) Log(l app.LogLine) {
+	if !p.latest.App.IsService() { // a database prints pages at each start, and an error has the last lines anyway
+		p.println(logText(p.Screen, l))
+	}
+}
 
 // Warn prints a warning.
 func (p *progress) Warn(text string) {

@@ -3,6 +3,8 @@ package clustertest_test
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -19,7 +21,7 @@ import (
 // These tests are about what the brain does with a database. The engines' scripts run in test/e2e.
 
 const (
-	rowsFile = "/var/lib/postgresql/rows"
+	dataDir  = "/var/lib/postgresql"
 	oldImage = "cluster/shop/postgres:17"
 )
 
@@ -34,7 +36,7 @@ type databaseCluster struct {
 
 func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCluster {
 	c := &databaseCluster{Cluster: cluster, t: t}
-	for _, tag := range []string{"17", "17.1", "18"} {
+	for _, tag := range []string{"17", "17.0", "17.1", "18", "18.1"} {
 		must(0, c.PushImage("cluster/shop/postgres:"+tag, c.Ready.Token))(t)
 	}
 
@@ -45,28 +47,41 @@ func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCl
 	})
 	c.Program("/bin/sh", func(*clustertest.Process) int { return exitCode[c.unready.Load()] })
 	c.Program("sh", func(p *clustertest.Process) int {
-		from, to := rowsFile, app.UpgradeDir+"/dump"
+		from, to := rowsIn(p, dataDir), rowsIn(p, app.UpgradeDir)
 		isLoad := slices.Contains(p.Args, "load_from")
 		if isLoad {
 			from, to = to, from
 		}
 
-		rows, _ := p.ReadFile(from)
-		p.WriteFile(to, rows[:len(rows)/2])
+		rows, _ := os.ReadFile(from)
+		_ = os.WriteFile(to, rows[:len(rows)/2], 0o600)
 		if !p.Sleep(time.Second) || (isLoad && c.badLoad.Load()) {
 			return 1
 		}
-		p.WriteFile(to, rows)
-		return 0
+		return exitCode[os.WriteFile(to, rows, 0o600) != nil]
 	})
 	return c
+}
+
+// rowsIn returns the path, on this machine, of the file in the volume that p mounts at dir.
+func rowsIn(p *clustertest.Process, dir string) string {
+	for _, m := range p.Mounts {
+		if m.Path == dir {
+			return filepath.Join(m.Dir, "rows")
+		}
+	}
+	return ""
+}
+
+func (c *databaseCluster) write(rows string) {
+	must(0, os.WriteFile(rowsIn(c.server.Load(), dataDir), []byte(rows), 0o600))(c.t)
 }
 
 func newDatabaseCluster(t *testing.T) (*databaseCluster, *clustertest.Node) {
 	c := addDatabasePrograms(t, clustertest.New(t))
 	cell := c.AddCell("a")
 	c.create("db.shop")
-	c.server.Load().WriteFile(rowsFile, []byte("old rows"))
+	c.write("old rows")
 	return c, cell
 }
 
@@ -89,7 +104,7 @@ func (c *databaseCluster) waitReady(name string) (s app.Service) {
 func (c *databaseCluster) expect(want string) {
 	c.t.Helper()
 	s := c.waitReady("db.shop")
-	rows, _ := c.server.Load().ReadFile(rowsFile)
+	rows, _ := os.ReadFile(rowsIn(c.server.Load(), dataDir))
 	if got := fmt.Sprintf("%s, %s, %s", s.Server.Major, rows, c.volumes()); got != want || len(c.server.Load().Args) != 1 {
 		c.t.Fatalf("got %q with the command %v, want %q", got, c.server.Load().Args, want)
 	}
@@ -152,7 +167,7 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 	expectProtected()
 	c.refuses("service rollback")(c.Rollback(ctx, "db.shop", 0))
 
-	c.server.Load().WriteFile(rowsFile, []byte("new rows"))
+	c.write("new rows")
 	must(editor.RollBackService(ctx, "db.shop", ignoreStep))(t)
 	c.expect("17, old rows, data data-2")
 	expectProtected()
@@ -211,7 +226,8 @@ func testInterruptedDatabaseUpgrade(t *testing.T, fault string) {
 			c.expect("18, old rows, data " + s.Volume)
 			must(c.RollBackService(t.Context(), "db.shop", ignoreStep))(t)
 			volumes := must(c.Volumes(t.Context()))(t)
-			must(0, c.RemoveVolume(t.Context(), volumes[slices.IndexFunc(volumes, func(v app.VolumeStatus) bool { return v.Name == s.Volume })].ID))(t)
+			newer := slices.IndexFunc(volumes, func(v app.VolumeStatus) bool { return v.Name == s.Volume })
+			must(0, c.RemoveVolume(t.Context(), volumes[newer].ID))(t)
 		}
 		c.expect("17, old rows, data")
 	}
@@ -235,7 +251,7 @@ func testDatabaseKeepsItsData(t *testing.T) {
 	c.refuses("its own app")(c.SetService(ctx, "db.shop", app.ServiceSpec{App: "web"}))
 	c.refuses("exists")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "postgres"}))
 
-	must(0, c.PushImage("cluster/shop/postgres:18.1", c.Ready.Token))(t)
+	must(update(func(a *app.App) { a.Image += ".0" }))(t)
 	must(update(func(a *app.App) { a.Follow = app.Follow{Tags: "x"} }))(t)
 	c.Wait("it has the new minor version", func() bool { return c.Status("db.shop").App.Image == oldImage+".1" })
 	time.Sleep(2 * time.Minute)

@@ -43,10 +43,10 @@ fi
 if [ ! -d /var/lib/mysql/mysql ]; then
 	user=${MARIADB_USER:-$MYSQL_USER} database=${MARIADB_DATABASE:-$MYSQL_DATABASE}
 	{
-		echo "CREATE DATABASE mysql; USE mysql; SET @auth_root_socket = NULL;"
+		printf '%s;\n' 'CREATE DATABASE mysql' 'USE mysql' 'SET @auth_root_socket = NULL'
 		cd /usr/share/mysql
 		cat mysql_system_tables.sql mysql_performance_tables.sql mysql_system_tables_data.sql
-		echo "DELETE FROM global_priv WHERE host <> 'localhost'; DELETE FROM proxies_priv WHERE host <> 'localhost';"
+		printf "DELETE FROM %s WHERE host <> 'localhost';\n" global_priv proxies_priv
 		echo "FLUSH PRIVILEGES;"
 		echo "ALTER USER root@localhost IDENTIFIED BY '${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD}';"
 		echo "CREATE DATABASE $database;"

@@ -96,6 +96,9 @@ func (r *run) check() error {
 	err := r.inherited.stop()
 	if err == nil && r.left == nil && r.way != "" {
 		err = r.settle()
+		if err == nil && r.databaseRecords > 0 {
+			err = r.checkDatabase()
+		}
 	}
 	if errors.Is(err, errRefused) {
 		return violated(noRest, "the project can't be brought back: %v", err)
@@ -157,7 +160,7 @@ func (r *run) running() (instances int, unrest string) {
 	if err := errors.Join(errApps, errVolumes); err != nil {
 		return 0, err.Error()
 	}
-	if len(apps) != len(r.source.uses()) {
+	if apps = withoutDatabases(apps); len(apps) != len(r.source.uses()) {
 		return 0, "the apps aren't those of the file"
 	}
 

@@ -41,6 +41,8 @@ type run struct {
 	snapshots   map[string]ledger  // the same for the snapshots of updates, by name
 	crashed     atomic.Bool        // an instance may be waiting for its restart because the test made it crash
 
+	databaseRecords int // 0: the project has no database
+
 	inherited *condition // from the last step
 	left      *condition // for the next step
 

@@ -3,7 +3,6 @@ package services
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"lattice/app"
 	"lattice/apply/compose"
@@ -12,8 +11,8 @@ import (
 // A binding to a managed service outlasts its app, as a volume does. Otherwise an app that can't start without its
 // database could never be deployed, and 'compose down' would undo the binding.
 type binding struct {
-	Name string    `json:"name,omitempty"` // as in app.ServiceBinding
-	At   time.Time `json:"at"`             // an app's first database gets DATABASE_URL, so the order matters
+	Name  string `json:"name,omitempty"` // as in app.ServiceBinding
+	Order int    `json:"order"`          // among the app's bindings, of which the first gets DATABASE_URL
 }
 
 // Remember implements server.Services.
@@ -33,12 +32,19 @@ func (m *Manager) Remember(service, client string, bindingName *string) (wasBoun
 		case bindingName == nil:
 			delete(rec.Bindings, client)
 		case !wasBound || rec.Bindings[client].Name != *bindingName: // which app.Spec.Bind moves to the end
-			rec.Bindings[client] = binding{*bindingName, time.Now().UTC()}
+			rec.Bindings[client] = binding{*bindingName, m.nextOrder(client)}
 		}
 		changes[service] = &rec
 		return nil
 	})
 	return wasBound, err
+}
+
+func (m *Manager) nextOrder(client string) (order int) {
+	for _, rec := range m.records.Each {
+		order = max(order, rec.Bindings[client].Order+1)
+	}
+	return order
 }
 
 // WithBindings implements server.Services. A one-off container gets the bindings of its Compose service.
@@ -49,16 +55,16 @@ func (m *Manager) WithBindings(a app.App) app.App {
 	}
 
 	var added []app.ServiceBinding
-	boundAt := map[string]time.Time{}
+	order := map[string]int{}
 	for service, rec := range m.records.Each {
 		if b, isBound := rec.Bindings[client]; isBound && !slices.Contains(a.BoundServices(), service) {
 			name, _ := app.SplitName(service)
 			added = append(added, app.ServiceBinding{Service: name, Name: b.Name})
-			boundAt[name] = b.At
+			order[name] = b.Order
 		}
 	}
 
-	slices.SortFunc(added, func(a, b app.ServiceBinding) int { return boundAt[a.Service].Compare(boundAt[b.Service]) })
+	slices.SortFunc(added, func(a, b app.ServiceBinding) int { return order[a.Service] - order[b.Service] })
 	a.Services = slices.Concat(a.Services, added)
 	return a
 }
