@@ -10,7 +10,11 @@ import (
 )
 
 func TestHostNamesOfInstances(t *testing.T) {
-	const web, stranger, replacement = 10, 11, 22
+	const (
+		web         = 10
+		stranger    = 11
+		replacement = 22
+	)
 	c := control.Config{Containers: map[netip.Addr]string{
 		ending(web): "web.shop", ending(stranger): "web.bank", ending(replacement): "db.shop",
 	}}
