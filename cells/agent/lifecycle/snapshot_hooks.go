@@ -55,7 +55,8 @@ func (e SnapshotHooksEnded) apply(m *machine) {
 	m.runsSnapshotHooks = false
 	m.sleeper.flushed = m.sleeper.flushed && e.Succeeded
 
-	hasResult := (e.Succeeded || e.Failed) && m.Phase == Running
+	isToBlame := e.Failed && !m.Unready // a server that is still loading refuses commands
+	hasResult := (e.Succeeded || isToBlame) && m.Phase == Running
 	if hasResult && m.SnapshotHookFailed != e.Failed {
 		m.SnapshotHookFailed = e.Failed
 		m.save()
