@@ -62,7 +62,7 @@ func TestAdministration(t *testing.T) {
 	}{
 		{"root", tenancy.testRoot}, {"lists", tenancy.testLists}, {"spaces", tenancy.testSpaces}, {"users", tenancy.testUsers},
 		{"roles", tenancy.testRoles}, {"quotas", tenancy.testQuotas}, {"groups", tenancy.testGroups}, {"features", tenancy.testFeatures},
-		{"numbers", tenancy.testNumbers}, {"jobs", tenancy.testJobs},
+		{"numbers", tenancy.testNumbers}, {"jobs", tenancy.testJobs}, {"marketplace", tenancy.testMarketplace},
 	} {
 		x := tenancy{platform: p, name: part.name}
 		x.org, x.space = p.newSpace(part.name)

@@ -80,7 +80,7 @@ func (s *Server) recordsByApp() map[string]appRecord {
 	return all
 }
 
-// allApps returns all apps that the user has access to.
+// allApps returns all apps that the user has access to, except for those of managed services.
 func (c *call) allApps() ([]cfApp, error) {
 	statuses, err := c.lattice.Apps(c.r.Context())
 	if err != nil {
@@ -91,6 +91,9 @@ func (c *call) allApps() ([]cfApp, error) {
 	var all []cfApp
 	ofProcesses := map[string]*app.Status{}
 	for _, st := range statuses {
+		if st.App.IsService() {
+			continue
+		}
 		if known[st.App.Name].Parent != "" {
 			ofProcesses[st.App.Name] = &st
 			continue
@@ -281,11 +284,17 @@ func (c *call) createApp() (any, error) {
 // newApp records an app, which exists only here until it is started.
 func (c *call) newApp(name string, in spaceRecord, change func(*appRecord)) (cfApp, error) {
 	all, err := c.allApps()
-	if err != nil {
+	services, err2 := c.allServices()
+	if err := cmp.Or(err, err2); err != nil {
 		return cfApp{}, err
 	}
 
 	taken := map[string]bool{}
+	for _, s := range services {
+		if s.isManaged() && s.project() == in.Project {
+			taken[s.shortName()] = true
+		}
+	}
 	for _, a := range withProcesses(all) {
 		if a.project() == in.Project {
 			if strings.EqualFold(a.Name, name) {

@@ -141,7 +141,7 @@ func (c *call) createBinding() (any, error) {
 	case err != nil:
 		return nil, err
 	case len(in.Parameters) > 0:
-		return nil, unprocessable("Binding parameters are not supported for user-provided service instances")
+		return nil, unprocessable("Binding parameters are not supported for %s service instances", s.kind())
 	case in.Type == "key":
 		return c.createKey(s, in.Name, in.Metadata)
 	}

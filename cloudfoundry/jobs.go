@@ -10,8 +10,8 @@ import (
 	"lattice/app"
 )
 
-// Except for droplet files, a request's work is complete by the time of the response. Such jobs aren't stored: their
-// GUIDs begin with the time, and end with a checksum that identifies the operation. So the jobs are also known after a
+// Except for droplet files and managed services, a request's work is complete by the time of the response. Such jobs aren't stored:
+// their GUIDs begin with the time, and end with a checksum that identifies the operation. So the jobs are also known after a
 // restart, and to other brains.
 
 type jobResource struct {
@@ -21,6 +21,9 @@ type jobResource struct {
 	Errors    []errorBody `json:"errors"`
 	Warnings  []empty     `json:"warnings"` // warnings are sent in the response to the request instead
 }
+
+// A pendingJob is the answer to a request whose work goes on. It has the GUID of the job.
+type pendingJob string
 
 // jobOperation returns Cloud Foundry's name for the job of a route's pattern, such as app.delete.
 func jobOperation(pattern string) string {
@@ -65,7 +68,13 @@ func (c *call) showJob() (any, error) {
 	guid := c.r.PathValue("job")
 	operation, at := c.doneJob(guid)
 	job := jobResource{Operation: operation, State: "COMPLETE", Errors: []errorBody{}, Warnings: []empty{}}
-	if operation == "" { // the GUID belongs to a droplet
+	if operation == "" { // the GUID belongs to a managed service or a droplet
+		if s, err := c.service(guid); ignoreNotFound(err) != nil {
+			return nil, err
+		} else if s.isManaged() {
+			return c.creationJob(s), nil
+		}
+
 		_, b, err := c.pathDroplet(guid)
 		if err != nil {
 			return nil, cmp.Or(ignoreNotFound(err), notFound("Job"))

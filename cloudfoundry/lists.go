@@ -307,6 +307,14 @@ func (c *call) related(kind, guid string) (listable, error) {
 	case "service_instance":
 		s, err := c.service(guid)
 		return c.serviceResource(s), err
+	case "service_plan":
+		t, err := c.plan(guid)
+		return c.planResource(t), err
+	case "service_offering":
+		t, err := c.offering(guid)
+		return c.offeringResource(t), err
+	case "service_broker":
+		return c.brokerResource(), nil
 	}
 
 	return nil, badQuery("Invalid included resource: '%s'", kind)

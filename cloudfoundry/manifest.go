@@ -287,7 +287,7 @@ func (c *call) planBindings(s spaceRecord, m manifestApp) ([]binding, error) {
 
 		x, err := first(services, "Service instance '"+wanted.Name+"'", func(x cfService) bool { return x.isNamed(wanted.Name, s.Project) })
 		if err != nil {
-			return nil, unprocessable("%v. There are no service brokers here: create it with `cf create-user-provided-service`, "+
+			return nil, unprocessable("%v. Create it with `cf create-service` or `cf create-user-provided-service`, "+
 				"or push an app of that name first.", err)
 		}
 		all = append(all, binding{service: x, name: wanted.Binding})

@@ -220,12 +220,18 @@ func routes() []route {
 		{"POST /v3/space_quotas/{quota}/relationships/spaces", 200, admin, (*call).applyQuota},
 		{"DELETE /v3/space_quotas/{quota}/relationships/spaces/{space}", 204, admin, (*call).unapplyQuota},
 
+		{"GET /v3/service_offerings", 200, viewer, (*call).listOfferings},
+		{"GET /v3/service_offerings/{offering}", 200, viewer, (*call).showOffering},
+		{"GET /v3/service_plans", 200, viewer, (*call).listPlans},
+		{"GET /v3/service_plans/{plan}", 200, viewer, (*call).showPlan},
+
 		{"GET /v3/service_instances", 200, viewer, (*call).listServices},
 		{"POST /v3/service_instances", 201, editor, (*call).createService},
 		{"GET /v3/service_instances/{service}", 200, viewer, (*call).showService},
 		{"PATCH /v3/service_instances/{service}", 200, editor, (*call).changeService},
 		{"DELETE /v3/service_instances/{service}", 204, editor, (*call).deleteService},
 		{"GET /v3/service_instances/{service}/credentials", 200, editor, (*call).showCredentials},
+		{"GET /v3/service_instances/{service}/parameters", 200, viewer, (*call).showServiceParameters},
 		{"GET /v3/service_instances/{service}/permissions", 200, viewer, (*call).showServicePermissions},
 		{"GET /v3/service_instances/{service}/relationships/shared_spaces", 200, viewer, (*call).showSharedSpaces},
 		{"GET /v3/service_instances/{service}/relationships/shared_spaces/usage_summary", 200, viewer, (*call).showSharedSpaces},

@@ -300,6 +300,9 @@ func (c *call) respond(status int, body any) {
 	switch body := body.(type) {
 	case nil:
 		c.w.WriteHeader(status)
+	case pendingJob:
+		c.w.Header().Set("Location", c.url("/v3/jobs/"+string(body)))
+		c.w.WriteHeader(http.StatusAccepted)
 	case stream:
 		c.release()
 		c.w.Header().Set("Content-Type", body.kind)

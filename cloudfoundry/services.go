@@ -11,7 +11,7 @@ import (
 	"lattice/app/redact"
 )
 
-// A service instance is a service of Lattice, and always user-provided.
+// A service instance is a service of Lattice. It is user-provided, unless it has a template; see managed_services.go.
 
 // A serviceRecord holds the properties of a service that only Cloud Foundry's clients use.
 type serviceRecord struct {
@@ -39,6 +39,13 @@ type cfService struct {
 }
 
 func (s cfService) project() string { return app.ProjectOf(s.Name) }
+
+func (s cfService) kind() string {
+	if s.isManaged() {
+		return "managed"
+	}
+	return "user-provided"
+}
 
 // shortName is its name in the project.
 func (s cfService) shortName() string {
@@ -96,7 +103,7 @@ func (c *call) pathService() (cfService, error) {
 	return s, err
 }
 
-// A serviceOperation is the last change of a service or binding. Here, all of them are complete at once.
+// A serviceOperation is the last change of a service or binding. Only the creation of a managed service takes time.
 type serviceOperation struct {
 	Type        string    `json:"type"`
 	State       string    `json:"state"`
@@ -106,7 +113,7 @@ type serviceOperation struct {
 }
 
 func lastOperation(at time.Time) serviceOperation {
-	return serviceOperation{"create", "succeeded", "Operation succeeded", timestamp(at), timestamp(at)}
+	return serviceOperation{"create", operationSucceeded, "Operation succeeded", timestamp(at), timestamp(at)}
 }
 
 type serviceResource struct {
@@ -120,12 +127,15 @@ type serviceResource struct {
 
 func (c *call) serviceResource(s cfService) serviceResource {
 	guid, space := s.GUID(), c.projectSpace(s.project()).GUID
-	r := serviceResource{Type: "user-provided", Tags: orEmpty(s.Tags), LastOperation: lastOperation(s.CreatedAt)}
+	r := serviceResource{Type: s.kind(), Tags: orEmpty(s.Tags), LastOperation: c.creation(s)}
 	r.common = c.newCommon("service_instances", guid, s.InstanceName(), s.CreatedAt, s.ChangedAt, s.Metadata, paths{
 		"space": "spaces/" + space, "credentials": "service_instances/" + guid + "/credentials",
 		"service_credential_bindings": "service_credential_bindings?service_instance_guids=" + guid,
 		"service_route_bindings":      "service_route_bindings?service_instance_guids=" + guid,
 	}, relationships{"space": to(space)})
+	if s.isManaged() {
+		r.Relationships["service_plan"] = to(c.planGUID(s.Template))
+	}
 	if url, err := c.cfg.Key.Decrypt(s.Drain, guid); s.Drain != nil && err == nil {
 		r.Drain = new(redact.HideSecrets(app.LogReceiver{URL: string(url)}).URL)
 	}
@@ -147,8 +157,11 @@ func (c *call) listServices() (any, error) {
 
 	var all []serviceResource
 	for _, s := range services {
-		if c.inSpace(c.projectSpace(s.project()).GUID) && c.matches("type", "user-provided") &&
-			c.matches("service_plan_guids") && c.matches("service_plan_names") {
+		hasPlan := c.matches("service_plan_guids") && c.matches("service_plan_names")
+		if s.isManaged() {
+			hasPlan = c.matches("service_plan_guids", c.planGUID(s.Template)) && c.matches("service_plan_names", app.ServicePlan)
+		}
+		if c.inSpace(c.projectSpace(s.project()).GUID) && c.matches("type", s.kind()) && hasPlan {
 			all = append(all, c.serviceResource(s))
 		}
 	}
@@ -200,7 +213,11 @@ type serviceRequest struct {
 	Drain         *string `json:"syslog_drain_url"`
 	RouteService  string  `json:"route_service_url"`
 	Metadata      metadata
-	Relationships struct{ Space ref }
+	Parameters    json.RawMessage // see serviceParameters
+	Relationships struct {
+		Space ref
+		Plan  ref `json:"service_plan"`
+	}
 }
 
 func (c *call) createService() (any, error) {
@@ -208,14 +225,17 @@ func (c *call) createService() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	if in.Type != "user-provided" {
-		return nil, unprocessable(noBrokers)
-	}
 
 	space, err := c.space(in.Relationships.Space.Data.GUID)
 	all, err2 := c.allServices()
 	if err := cmp.Or(err, err2, checkName(in.Name)); err != nil {
 		return nil, err
+	}
+	if in.Type == "managed" {
+		return c.createManaged(in, space.Project, all)
+	}
+	if in.Type != "user-provided" {
+		return nil, unprocessable("Type must be one of 'managed', 'user-provided'")
 	}
 
 	name := freeName(in.Name, func(name string) bool {
@@ -234,7 +254,15 @@ func (c *call) changeService() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
+	if s.isManaged() {
+		return c.changeManaged(s, in)
+	}
 	return c.saveService(s, in)
+}
+
+// serviceNameTaken has the words by which cf knows that a service exists already.
+func serviceNameTaken(name string) error {
+	return unprocessable("The service instance name is taken: %s.", name)
 }
 
 // saveService stores s, which has its credentials, with the changes of a request.
@@ -249,7 +277,7 @@ func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 	case in.RouteService != "":
 		return nil, unprocessable(noRouteServices)
 	case slices.ContainsFunc(all, func(o cfService) bool { return o.Name != s.Name && o.isNamed(s.InstanceName(), s.project()) }):
-		return nil, unprocessable("The service instance name is taken: %s.", s.InstanceName())
+		return nil, serviceNameTaken(s.InstanceName())
 	}
 
 	if in.Credentials != nil {
@@ -328,6 +356,11 @@ func (c *call) deleteService() (any, error) {
 	if err != nil || s.implicit {
 		return nil, err
 	}
+	if s.isManaged() {
+		if err := c.checkUnbound(s); err != nil {
+			return nil, err
+		}
+	}
 	return nil, c.removeService(s)
 }
 
@@ -365,7 +398,12 @@ func (c *call) removeService(s cfService) error {
 			return err
 		}
 	}
-	return c.lattice.RemoveService(c.r.Context(), s.Name) // with its drain; the brain calls ForgetService
+
+	err = c.lattice.RemoveService(c.r.Context(), s.Name) // with its drain; the brain calls ForgetService
+	if err == nil && s.isManaged() {
+		c.warn("The data of %s is kept. To delete it, run `ltc service remove %s --delete-data`.", s.InstanceName(), s.Name)
+	}
+	return err
 }
 
 // putService stores the record of a service.

@@ -86,7 +86,7 @@ func TestServiceLifecycleAndRights(t *testing.T) {
 		{auditor, post, create(`"name":"db"`), 403, "not authorized"},
 		{stranger, post, create(`"name":"db"`), 404, "Space not found"},
 		{developer, post, "{", 400, "parse error"},
-		{developer, post, `{"type":"managed"}`, 422, "user-provided"},
+		{developer, post, create(`"name":"db","type":"other"`), 422, "user-provided"},
 		{developer, post, create(`"name":" "`), 422, "blank"},
 		{developer, post, create(`"name":"db","route_service_url":"https://example.com"`), 422, "oute services"},
 		{developer, post, create(`"name":"db","syslog_drain_url":"syslog://example.com"`), 403, "host-network"},

@@ -7,7 +7,7 @@ import (
 // Messages for the features that Lattice lacks, with alternatives.
 const (
 	noBrokers = "Service brokers are not supported. " +
-		"Push the database as an app and bind to it by its name, or use `cf create-user-provided-service`."
+		"Choose a database from `cf marketplace`, push one as an app and bind to it by its name, or use `cf create-user-provided-service`."
 	noSharing       = "Sharing and moving between spaces or organizations is not supported. Create another one there."
 	noRouteServices = "Route services are not supported. " +
 		"Routes have their own passwords, rate limits and headers: see --route-option in `ltc update --help`."
@@ -34,13 +34,13 @@ func unsupported(text string) func(*call) (any, error) {
 // unsupportedRoutes returns the paths of the features that Lattice lacks. Their lists are empty.
 func unsupportedRoutes() []route {
 	var all []route
-	for _, path := range []string{"service_brokers", "service_offerings", "service_route_bindings",
+	for _, path := range []string{"service_brokers", "service_route_bindings",
 		"isolation_segments", "apps/{guid}/sidecars", "processes/{guid}/sidecars"} {
 		all = append(all, route{"GET /v3/" + path, 200, viewer, func(c *call) (any, error) { return pageOf[common](c, nil) }})
 	}
 
 	for text, patterns := range map[string][]string{
-		noBrokers: {"GET /v3/service_plans", "POST /v3/service_brokers"},
+		noBrokers: {"POST /v3/service_brokers"},
 		noSharing: {
 			"POST /v3/service_instances/{service}/relationships/shared_spaces", "POST /v3/domains/{domain}/relationships/shared_organizations",
 			"POST /v3/routes/{route}/relationships/shared_spaces", "PATCH /v3/routes/{route}/relationships/space",
