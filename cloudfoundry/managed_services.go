@@ -143,8 +143,8 @@ const (
 	operationFailed     = "failed"
 )
 
-// creationTime is how long a database that runs, but isn't ready, counts as being created.
-const creationTime = 10 * time.Minute
+// creationTime is how long a database that runs, but isn't ready, counts as being created. Its cell gives up much sooner.
+const creationTime = 30 * time.Minute
 
 // creation returns how far a service's creation has come.
 func (c *call) creation(s cfService) serviceOperation {
@@ -173,7 +173,7 @@ func creationState(st app.Status) (state, description string) {
 
 	for _, in := range current(st) {
 		isStuck := in.Unplaceable() || (in.Crashes > 1 && !in.Started())
-		if isStuck && st.App.Unproven {
+		if (isStuck && st.App.Unproven) || in.Cause == app.CauseReadyTimeout {
 			return operationFailed, fmt.Sprintf("The database doesn't start: %s. See `ltc explain %s`.", in.Reason, st.App.Name)
 		}
 	}

@@ -22,6 +22,7 @@ func TestCreationState(t *testing.T) {
 		"ready":            {app.Instance{State: app.Running}, true, 0, operationSucceeded},
 		"no room":          {app.Instance{State: app.Unclaimed, Reason: "no room"}, true, 0, operationFailed},
 		"never started":    {crashed, true, time.Hour, operationFailed},
+		"never ready":      {app.Instance{State: app.Running, Unready: true, Cause: app.CauseReadyTimeout}, false, 0, operationFailed},
 		"later crash":      {crashed, false, time.Hour, operationSucceeded},
 		"later restart":    {loading, false, time.Hour, operationSucceeded},
 	} {
