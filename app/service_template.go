@@ -27,8 +27,10 @@ func (v ServiceVersion) Key(service string) VolumeKey { return VolumeKey{App: se
 // A ServiceServer describes the app behind a managed service.
 type ServiceServer struct {
 	ServiceVersion
-	State string           `json:"state"`          // ready, starting, upgrading, stopped or failing
+	State string           `json:"state"`          // ready, starting, unready, upgrading, stopped or failing
 	Kept  []ServiceVersion `json:"kept,omitempty"` // what upgrades and rollbacks have replaced, the latest first
+
+	Awaited []string `json:"awaited,omitempty"` // the sorted names of the bound apps that don't exist now
 }
 
 // ServerState returns ServiceServer.State for the app of a managed service that isn't being upgraded.
@@ -40,6 +42,8 @@ func (s Status) ServerState() string {
 		return "ready"
 	case slices.ContainsFunc(s.Instances, Instance.OnItsWay):
 		return "starting"
+	case slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.AwaitsReadiness() && in.Crashes == 0 }):
+		return "unready"
 	}
 	return "failing"
 }
@@ -57,7 +61,7 @@ func (s Spec) IsUpgrading() bool {
 
 // ServiceNameTaken returns the ErrInvalid for an app that would replace a managed service.
 func ServiceNameTaken(name string) error {
-	return Invalid("%s is a database from 'ltc service create', so an app can't replace it: give the app another name", name)
+	return Invalid("%s is a database that Lattice manages, so an app can't replace it: give the app another name", name)
 }
 
 // CheckService returns an ErrInvalid if a is the app of a managed service, and has settings that would endanger its data.

@@ -16,6 +16,7 @@ var pathParameters = map[string]string{
 	"os":                   "The operating system: `linux`, `darwin` or `windows`.",
 	"arch":                 "The architecture: `amd64` or `arm64`.",
 	"secret":               "The secret's name.",
+	"service":              "The name of a service in the app's project, without `.PROJECT`.",
 	"session":              "The session's ID.",
 	"builds name":          "The name of the build's task.",
 	"cells id":             "The cell's ID.",

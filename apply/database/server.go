@@ -29,6 +29,7 @@ type Server struct {
 	Open     func(context.Context, sessions.Request) (sessions.Conn, error) // opens a session in the container
 	Template *Template                                                      // see Detect
 	Database string                                                         // empty: the one that the app's variables name
+	LimitMB  int                                                            // the size limit of the volume with the data, in MiB; 0: none
 	Note     func(text string)                                              // gets the messages of commands that succeed; may be nil
 }
 
@@ -64,6 +65,17 @@ func (s *Server) Host(index int) string {
 		return "localhost"
 	}
 	return fmt.Sprintf("%d.%s.%s", index, app.ClientName(s.App.Name), app.InternalDomain)
+}
+
+// FindLimit sets s.LimitMB, given the cluster's volumes and the instance's index.
+func (s *Server) FindLimit(volumes []app.VolumeStatus, index int) {
+	for _, m := range s.App.NamedVolumes() {
+		for _, v := range volumes {
+			if v.Is(m.Key(s.App.Name, index)) && !v.Removing && app.PathsOverlap(m.Path, s.Template.DataPath) {
+				s.LimitMB = v.Policy.SizeMB
+			}
+		}
+	}
 }
 
 // Port returns the engine's usual port, unless the app only has others.
@@ -114,7 +126,7 @@ func (s *Server) Kept(ctx context.Context) ([]string, error) {
 	return strings.Fields(printable.Text(names.String())), err
 }
 
-// Prune deletes results of Kept, and refuses any other name.
+// Prune deletes results of Kept, and refuses any other name. It also deletes what an interrupted import has left.
 func (s *Server) Prune(ctx context.Context, names []string) error {
 	return s.run(ctx, s.request("prune", names...), nil, io.Discard)
 }
@@ -139,6 +151,8 @@ func (s *Server) request(function string, args ...string) sessions.Request {
 		Command: append([]string{"sh", "-c", `eval "$LATTICE_SCRIPT"`, "sh", function}, args...),
 		Env: []string{
 			"LATTICE_SCRIPT=" + string(common) + string(engine) + "connect\n\"$@\"",
+			"LATTICE_APP=" + s.App.Name,
+			fmt.Sprint("LATTICE_LIMIT=", s.LimitMB<<10),
 			"LATTICE_DATABASE=" + s.Database,
 			"LATTICE_COMMAND=" + strings.Join(slices.Concat(s.App.Command, s.App.Args), "\n"),
 		},

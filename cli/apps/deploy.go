@@ -218,7 +218,7 @@ func (d *deployCmd) confirmName(ctx context.Context, dir, name, project string) 
 	for _, s := range apps {
 		short, in := app.SplitName(s.App.Name)
 		isTarget := in == project || (project == "" && (in == name || in == app.DefaultProject))
-		isAffected := short == name || s.App.ApplySet == name || in == name
+		isAffected := short == name || s.App.ApplySet == name || (in == name && !s.App.IsService())
 		isFromCI := !remembers && strings.HasPrefix(s.App.AppliedFrom, string(app.TriggerPush)+":") && s.App.ApplySet == name
 		if isTarget && isAffected && !isFromCI && !strings.HasSuffix(s.App.AppliedFrom, ":"+dir) {
 			replaced = append(replaced, s.App.Name)

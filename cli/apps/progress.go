@@ -64,6 +64,10 @@ func (p *progress) Update(s app.Status) {
 			continue // a new instance gets a cell at once; stopping instances belong to an earlier app of that name
 		}
 
+		if s.App.IsService() && in.AwaitsReadiness() && in.Crashes == 0 {
+			continue // a database is expected to fail its check while it starts
+		}
+
 		text := stateText(p.Screen, in, p.showRevisions)
 		of := instanceKey{in.Index, in.ID, in.Stopping}
 		news := p.printed[of] != text && !(first && !p.newApp && in.Up())

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lattice/api/client"
+	"lattice/app"
 	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
@@ -54,7 +56,18 @@ confirmation; without a terminal, --yes is needed.`,
 			return err
 		}
 
+		services, _ := b.Services(cmd.Context()) // the removal reports the error
+		databases := slices.DeleteFunc(services, func(s app.Service) bool { return s.Server == nil || !slices.Contains(names, s.Name) })
+		for _, s := range databases { // last, because the other apps may be bound to them
+			names = append(slices.DeleteFunc(names, func(name string) bool { return name == s.Name }), s.Name)
+		}
+
 		deleted, err := newEngine(st, b, w).Remove(cmd.Context(), names, apply.RemoveOptions{Volumes: volumes, IgnoreMissing: force})
+		for _, s := range databases {
+			if !volumes && slices.Contains(deleted, s.Name) {
+				noteKeptData(st, s)
+			}
+		}
 		if w.NoWait && st.Quiet {
 			fmt.Fprintln(st.Out, strings.Join(deleted, "\n"))
 		}

@@ -135,16 +135,19 @@ terminal, to a file that is named after the database and the time.`,
 
 func dumpToFile(ctx context.Context, st *cmdutil.Streams, db databaseTarget, file string) error {
 	meter := st.Meter("received")
+	var failure error // without the file's name, which atomicfile adds
 	err := atomicfile.Write(file, 0o600, func(w io.Writer) error {
-		if !strings.HasSuffix(file, ".gz") {
-			return db.Dump(ctx, io.MultiWriter(w, meter))
+		if strings.HasSuffix(file, ".gz") {
+			z := gzip.NewWriter(w)
+			failure = cmp.Or(db.Dump(ctx, io.MultiWriter(z, meter)), z.Close())
+		} else {
+			failure = db.Dump(ctx, io.MultiWriter(w, meter))
 		}
-		z := gzip.NewWriter(w)
-		return cmp.Or(db.Dump(ctx, io.MultiWriter(z, meter)), z.Close())
+		return failure
 	})
 	meter.Clear()
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("the dump of %s failed, so nothing was saved: %w", db.name, err))
+		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("the dump of %s failed, so nothing was saved: %w", db.name, cmp.Or(failure, err)))
 	}
 
 	st.Success(file, "Saved %s to %s (%s).", db.name, file, human.Size(meter.Bytes))
@@ -164,15 +167,21 @@ To run SQL on the existing data instead, pipe it to 'service shell'.`,
 		Args:    cmdutil.RangeArgs(1, 2, "SERVICE and a FILE"),
 	}
 
-	undo := cmd.Flags().Bool("undo", false, "import the data that the last import has replaced")
+	undo := cmd.Flags().Bool("undo", false, "return to the data that the last import has replaced")
 	databaseFlag(cmd)
-	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) (err error) {
+	return onDatabase(st, cmd, func(ctx context.Context, db databaseTarget, args []string) error {
+		volumes, err := db.brain.Volumes(ctx)
+		if err != nil {
+			return err
+		}
+		db.FindLimit(volumes, db.index)
+
 		var kept string
 		switch {
 		case *undo && len(args) > 0, !*undo && len(args) == 0 && readsTerminal(st):
 			return cmdutil.UsageError(cmd, "service import needs either a FILE or --undo")
 		case *undo:
-			st.Info("Loading the earlier data of %s…", db.name)
+			st.Info("Returning to the earlier data of %s…", db.name)
 			kept, err = db.UndoImport(ctx)
 		default:
 			kept, err = importDump(ctx, st, db, cmp.Or(strings.Join(args, ""), "-"))
@@ -231,21 +240,22 @@ func newServicePrune(st *cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("list the kept data of %s: %w", db.name, err))
 		}
-		if len(kept) == 0 {
-			st.Success(db.name, "%s has no data from before an import.", db.name)
-			return nil
-		}
 
 		what := strings.Join(kept, ", ") + " from " + db.name
-		if !*yes {
+		if !*yes && len(kept) > 0 {
 			if err := st.ConfirmDeletion(what); err != nil {
 				return err
 			}
 		}
 		if err := db.Prune(ctx, kept); err != nil {
-			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("delete %s: %w", what, err))
+			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("prune %s: %w", db.name, err))
 		}
-		st.Success(db.name, "Deleted %s.", what)
+
+		if len(kept) == 0 {
+			st.Success(db.name, "%s has no data from before an import.", db.name)
+		} else {
+			st.Success(db.name, "Deleted %s.", what)
+		}
 		return nil
 	})
 }
@@ -282,9 +292,10 @@ free one if that is in use. 'service show --show-credentials' prints the passwor
 		if db.App.IsService() {
 			st.Info("'%s service show %s --show-credentials' prints the password. Press Ctrl-C to close the tunnel.", st.Program, db.name)
 		}
-		if err := run(); ctx.Err() == nil {
-			return err
+		err = run()
+		if ctx.Err() != nil { // Ctrl-C is the normal way to end it
+			return nil
 		}
-		return nil
+		return err
 	})
 }

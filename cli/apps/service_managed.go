@@ -152,6 +152,9 @@ func serviceDetails(s app.Service) *cmdutil.Table {
 		t.Row("Database", strings.TrimSpace(s.Template+" "+server.Major))
 		t.Row("Image", server.Image)
 		t.Row("Volume", server.Key(s.Name).String())
+		if len(server.Awaited) > 0 {
+			t.Row("Also bound", strings.Join(server.Awaited, ", ")+" (not deployed)")
+		}
 		for _, v := range server.Kept {
 			t.Row("Kept", fmt.Sprintf("%s, for %s", v.Key(s.Name), v.Image))
 		}
@@ -191,8 +194,7 @@ func newServiceRemove(st *cmdutil.Streams) *cobra.Command {
 				s, _ := findService(ctx, c, name) // the removal reports the error
 				err := c.RemoveService(ctx, name)
 				if err == nil && s.Server != nil {
-					st.Info("The data is kept: '%s service create %s %s' brings it back, and '%[1]s service remove %[2]s --delete-data' deletes it.",
-						st.Program, name, s.Template)
+					noteKeptData(st, s)
 				}
 				return err
 			}, "%s removed.")(cmd, names)
@@ -206,6 +208,11 @@ func newServiceRemove(st *cmdutil.Streams) *cobra.Command {
 		return cmdutil.RemoveEach(st, "services", (*client.Client).RemoveServiceAndData, "%s removed.")(cmd, names)
 	}
 	return cmd
+}
+
+func noteKeptData(st *cmdutil.Streams, s app.Service) {
+	st.Info("The data is kept: '%s service create %s %s' brings it back, and '%[1]s service remove %[2]s --delete-data' deletes it.",
+		st.Program, s.Name, s.Template)
 }
 
 func newServiceUpgrade(st *cmdutil.Streams) *cobra.Command {
@@ -233,6 +240,7 @@ stays in the newer volume, and a second rollback returns to that.`,
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
 	return versionCommand(st, cmd, func(ctx context.Context, c *client.Client, args []string, step func(string)) (app.ServiceServer, error) {
+		st.Info("What %s has written since it changed its version stays in its current volume, and isn't carried over.", args[0])
 		return c.RollBackService(ctx, args[0], step)
 	})
 }

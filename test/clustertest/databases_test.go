@@ -155,6 +155,8 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 	c.refuses("no data from before an upgrade")(editor.RollBackService(ctx, "db.shop", ignoreStep))
 	c.refuses("already runs")(editor.UpgradeService(ctx, "db.shop", "17", ignoreStep))
 	c.refuses("can't use the image")(editor.UpgradeService(ctx, "db.shop", "cluster/zebra/postgres:18", ignoreStep))
+	must(0, c.PushImage("cluster/shop/web", editor.token))(t)
+	c.refuses("doesn't say which version")(editor.UpgradeService(ctx, "db.shop", "cluster/shop/web", ignoreStep))
 	c.badLoad.Store(true)
 	c.refuses("on its unchanged data")(editor.UpgradeService(ctx, "db.shop", "18", ignoreStep))
 	c.expect("17, old rows, data")
@@ -293,6 +295,12 @@ func testAppsWaitForTheirDatabase(t *testing.T) {
 		if r := must(c.BindService(ctx, "web.shop", app.ServiceBinding{Service: want[0]}))(t); !r.Deferred || r.Variable != want[1] {
 			t.Errorf("binding %s: got %+v", want[0], r)
 		}
+	}
+
+	must(0, c.RemoveService(ctx, "db.shop"))(t)
+	c.create("db.shop")
+	if awaited := c.waitReady("db.shop").Server.Awaited; !slices.Equal(awaited, []string{"web.shop"}) {
+		t.Errorf("the database waits for %v", awaited)
 	}
 
 	started := make(chan string, 10)

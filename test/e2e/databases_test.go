@@ -22,7 +22,8 @@ type engine struct {
 	client              string // a script that prints the words, and only knows the URL
 	compose             string // a service as people write it
 
-	harmful string // a dump that tries to change the current data, and then fails
+	harmful         string // a dump that tries to change the current data, and then fails
+	tricky, inspect string // data that dumps tend to change, and commands that print all of it
 }
 
 func engines() []engine {
@@ -38,6 +39,8 @@ func engines() []engine {
 			"CREATE TRIGGER low BEFORE INSERT ON words FOR EACH ROW EXECUTE FUNCTION low();",
 		client:  `psql -qAt "$DATABASE_URL" -c "` + sqlRead + `"`,
 		compose: "environment: {POSTGRES_USER: shop, POSTGRES_PASSWORD: pw}, volumes: ['./data:/var/lib/postgresql/data']",
+		tricky:  "CREATE ROLE anon; CREATE POLICY own ON words TO anon USING (true); ALTER DATABASE app SET work_mem = '7MB';",
+		inspect: "SELECT * FROM pg_policies; SHOW work_mem;",
 		harmful: "\\connect app\nDELETE FROM words;\nnonsense;\n",
 	}, {
 		name: "mariadb", server: "/usr/sbin/mariadbd", image: "library/mariadb:11.8", options: "-N", write: sqlWrite, read: sqlRead,
@@ -45,6 +48,13 @@ func engines() []engine {
 			"CREATE TRIGGER low BEFORE INSERT ON words FOR EACH ROW SET NEW.word = lower(NEW.word);",
 		client:  `set -- $(echo $DATABASE_URL | tr :/@ '   '); [ $1 = mysql ] && mariadb -N -u$2 -p$3 -h$4 -P$5 $6 -e "` + sqlRead + `"`,
 		compose: "environment: {MYSQL_ROOT_PASSWORD: pw, MYSQL_DATABASE: shop, MYSQL_USER: shop, MYSQL_PASSWORD: pw}",
+		tricky: `CREATE SEQUENCE numbers; CREATE EVENT daily ON SCHEDULE EVERY 1 DAY DO DO 1;
+			CREATE TABLE odd (id int DEFAULT nextval(numbers), f float, d double, b bit(3), raw blob, old text CHARSET latin1, e enum('x', '1'),
+				at timestamp(3) NULL, day date NOT NULL DEFAULT 0, p point, u uuid, twice double AS (f * 2));
+			INSERT INTO odd (f, d, b, raw, old, e, at, p, u)
+				VALUES (1234567, pi() / 7, 5, x'00ff27', x'e4275c', '1', now(3), point(1, 2), uuid());
+			INSERT INTO odd () VALUES ();`,
+		inspect: "SELECT *, cast(f AS double) FROM odd; SHOW CREATE TABLE odd; SELECT status FROM information_schema.events;",
 		harmful: "DELETE FROM app.words;\nnonsense;\n",
 	}, {
 		name: "redis", server: "/usr/bin/redis-server", image: "library/redis:8", write: "RPUSH words %s", read: "LRANGE words 0 -1",
@@ -103,6 +113,17 @@ func (u databaseUser) expect(want string) {
 	})
 }
 
+// staysExact returns a function that requires the tricky data to be as it is now.
+func (u databaseUser) staysExact() func() {
+	before := u.send("db", u.engine.inspect)
+	return func() {
+		u.t.Helper()
+		if after := u.send("db", u.engine.inspect); after != before {
+			u.t.Errorf("the data has changed from\n%q to\n%q", before, after)
+		}
+	}
+}
+
 func (h *host) pushDatabase(server, image string) {
 	h.t.Helper()
 	img, err := testlab.DatabaseImage(server)
@@ -141,7 +162,7 @@ func (u databaseUser) createAndBind() {
 	u.pushDatabase(e.server, e.image)
 	u.sh("ltc service create db %s --no-wait; ltc service bind web db", e.name)
 	u.sh("ltc create web %s --no-check --no-routes --volume none:/data -- sleep 9999", e.image)
-	u.send("db", e.schema+fmt.Sprintf(e.write, "one")) // web has waited for it
+	u.send("db", e.schema+e.tricky+fmt.Sprintf(e.write, "one")) // web has waited for it
 	u.expect("one")
 
 	password := strings.TrimSpace(u.sh("ltc service show db --show-credentials -o json | jq -r .credentials.password"))
@@ -155,6 +176,7 @@ func (u databaseUser) createAndBind() {
 }
 
 func (u databaseUser) dumpAndImport() {
+	defer u.staysExact()()
 	u.sh("ltc service dump db good; ltc service dump db good.gz")
 	u.isRefused("ltc service dump db good", "already exists")
 	u.isRefused("ltc service dump db bad --database missing", "nothing was saved")
@@ -174,8 +196,8 @@ func (u databaseUser) dumpAndImport() {
 	u.expect("one three")
 	u.sh("ltc service import db --undo")
 	u.expect("one two")
-	if out := u.sh("ltc service prune db --yes"); strings.Count(out, "_before_") != 2 {
-		u.t.Errorf("want the data of two imports: %s", out)
+	if out := u.sh("ltc service prune db --yes"); strings.Count(out, "_before_") != 1 {
+		u.t.Errorf("want what the undo has replaced: %s", out)
 	}
 	u.isRefused("ltc service import db --undo", "no data from before")
 }
@@ -188,6 +210,13 @@ func (u databaseUser) useComposeService() {
 	u.add("own", "four")
 	if got := strings.Fields(u.send("own", u.engine.read)); strings.Join(got, " ") != "one two four" {
 		u.t.Errorf("the Compose service has %v", got)
+	}
+
+	if u.engine.name == "postgres" {
+		for _, format := range []string{"--clean", "-Fc", "-Ft"} {
+			u.sh("ltc exec db -- pg_dump -U app %s | ltc service import own", format)
+		}
+		has(u.t, u.send("own", u.engine.inspect), "{anon}")
 	}
 
 	u.checkTunnel("own")
@@ -226,7 +255,9 @@ func (u databaseUser) upgradeAndRollBack() {
 		u.isRefused("ltc update db --image postgres:18.99", "service upgrade")
 	}
 
+	check := u.staysExact()
 	u.sh("ltc service upgrade db %s.99", u.engine.image)
+	check()
 	u.add("db", "new")
 	u.expect("one two new")
 	u.sh("ltc service rollback db")

@@ -21,7 +21,7 @@ import (
 )
 
 // applets are the commands that BusyBox provides in each image.
-const applets = `cat chown cp date dd env find grep head httpd id ln ls md5sum mkdir mktemp mv rm sed setsid sh sleep sort
+const applets = `base64 cat chown cp date dd df du env find grep head httpd id ln ls md5sum mkdir mktemp mv rm sed setsid sh sleep sort
 	start-stop-daemon su sync tail touch tr truncate wc xargs`
 
 // A hostImage describes an image that is made of this machine's files and BusyBox.

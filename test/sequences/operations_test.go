@@ -39,7 +39,7 @@ func operations() []operation {
 		{name: "env", possible: (*run).isCompose, do: (*run).setProjectVariable},
 		{name: "by-hand", variants: []string{"domain", "memory"}, do: (*run).setByHand},
 		{name: "convert", variants: []string{"volume", "mount"}, possible: (*run).canConvert, do: (*run).convert},
-		{name: "database", variants: []string{"bind", "import", "upgrade", "rollback"}, possible: (*run).canUseDatabase, do: (*run).useDatabase},
+		{name: "database", variants: strings.Fields("bind import upgrade rollback"), possible: (*run).canUseDatabase, do: (*run).useDatabase},
 		{name: "run-as", do: (*run).runAsService},
 		{name: "protect", variants: []string{"password", "allow-list"}, do: (*run).protect},
 		{name: "scale", do: (*run).scale},

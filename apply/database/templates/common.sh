@@ -1,13 +1,15 @@
-# shellcheck shell=sh disable=SC2030,SC2031
+# shellcheck shell=sh
 # The start of every command, which runs in the database's container. An engine's file defines:
 #
 #   connect    finds the credentials, and sets $database to $LATTICE_DATABASE or the default
 #   shell      runs the client with the given arguments
 #   dump       prints $database
 #   restore    replaces $database with $work/input, keeps the old data, and prints the name of that
+#   revert     is restore from the kept data with the given name
+#   data_dir   prints the directory of the server's files
 #   kept       prints the names that restore has kept, one on each line
 #   forget     deletes one of those
-#   unload     writes the whole server to files in the working directory
+#   unload     writes the whole server, except for kept data, to files in the working directory
 #   load       fills a new server from those files
 set -eu
 
@@ -62,16 +64,51 @@ begin_import() {
 }
 
 end_import() {
+	[ -z "${child:-}" ] || kill "$child" 2>/dev/null || true
 	[ -e "$work/switching" ] || {
-		discard
 		rm -rf "$work"
+		discard
 	}
 }
+
+# check_room fails unless $1 KiB fit beside the data, with a reserve: a full volume would stop the server. Its size limit
+# is in $LATTICE_LIMIT, because df doesn't show it.
+check_room() {
+	data=${data:-$(data_dir)}
+	if [ "$LATTICE_LIMIT" != 0 ]; then
+		used=$(du -sk "$data" 2>/dev/null | sed 's/[^0-9].*//')
+		has_reserve "$LATTICE_LIMIT" $((LATTICE_LIMIT - ${used:-0} - $1)) ||
+			die "The dump doesn't fit beside the current data. Raise the limit with 'ltc volume set $LATTICE_APP --size SIZE'."
+	fi
+
+	# shellcheck disable=SC2046
+	set -- "$1" $(df -Pk "$data" 2>/dev/null | tail -n 1)
+	[ $# -lt 5 ] || has_reserve "$3" $(($5 - $1)) || die "The disk has no room for the dump beside the current data."
+}
+
+# has_reserve succeeds if $2 free KiB are a quarter of the total, $1, or 512 MiB.
+has_reserve() { [ "$2" -ge $(($1 / 4)) ] || [ "$2" -ge 524288 ]; }
+
+# within_room runs a command, and ends the import if the room runs out meanwhile.
+within_room() {
+	check_room 0
+	"$@" &
+	child=$!
+	while kill -0 $child 2>/dev/null; do
+		check_room 0
+		sleep 0.2
+	done
+	wait $child
+	child=
+}
+
+receive() { exec cat <&3 >"$work/input"; }
 
 # import only begins once all input has arrived. A lost connection looks like the end of the input, except for $LATTICE_END.
 import() {
 	begin_import
-	cat >"$work/input"
+	exec 3<&0
+	within_room receive
 	[ "$(tail -c ${#LATTICE_END} "$work/input")" = "$LATTICE_END" ] || die "The upload was cut off."
 	truncate -s $(($(wc -c <"$work/input") - ${#LATTICE_END})) "$work/input"
 	[ -s "$work/input" ] || die "The dump is empty."
@@ -94,7 +131,7 @@ detached() {
 	"$@"
 }
 
-kept_prefix() { printf '%.36s_before_' "$(printf %s "${database:-data}" | tr -c 'A-Za-z0-9_' _)"; }
+kept_prefix() { printf '%.33s_before_import_' "$(printf %s "${database:-data}" | tr -c 'A-Za-z0-9_' _)"; }
 
 # kept_name prints a new name for the data that an import replaces.
 kept_name() {
@@ -108,16 +145,20 @@ undo() {
 	begin_import
 	last=$(kept | grep -E "^$(kept_prefix)[0-9_]+\$" | tail -n 1)
 	[ -n "$last" ] || die "There is no data from before an import."
-	(
-		LATTICE_DATABASE=$last
-		connect
-		dump
-	) >"$work/input"
-	restore
+	revert "$last"
 }
 
 # shellcheck disable=SC2034
-kept_pattern='^[A-Za-z0-9_]+_before_[0-9]{8}_[0-9]{6}$'
+kept_pattern='^[A-Za-z0-9_]+_before_import_[0-9]{8}_[0-9]{6}$'
+
+# switch_to has the engine's switch put $1 in the database's place, and prints the name of what it has replaced.
+switch_to() {
+	old=$(kept_name)
+	uninterrupted switch "$old" "$1"
+	echo "$old"
+}
+
+note_new() { echo "note: the server had no database ${database:-}, so it was created." >&2; }
 
 # is_cut_off succeeds if a dump has its program's first line, $1, but not the last one, $2.
 is_cut_off() {

@@ -6,7 +6,7 @@ connect() {
 	MYSQL_PWD=$(setting MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD)
 	export MYSQL_PWD
 	unset MYSQL_HOST MARIADB_HOST # a shared env_file may have them for the app
-	if ! sql -e 'DO 1' 2>/dev/null && [ -n "$(setting MARIADB_USER MYSQL_USER)" ]; then # root may have a random password
+	if sql -e 'DO 1' 2>&1 | grep -q 'Access denied' && [ -n "$(setting MARIADB_USER MYSQL_USER)" ]; then # root may have a random password
 		user=$(setting MARIADB_USER MYSQL_USER)
 		MYSQL_PWD=$(setting MARIADB_PASSWORD MYSQL_PASSWORD)
 	fi
@@ -27,6 +27,8 @@ need_database() {
 	[ -n "$database" ] || die "The app doesn't set MARIADB_DATABASE, so choose a database with --database. The server has: $(others)"
 }
 
+data_dir() { sql -e 'SELECT @@datadir'; }
+
 shell() { exec mariadb -u "$user" ${database:+"--database=$database"} "$@"; }
 
 # history_option prints the option without which a dump loses the past of system-versioned tables. It's new in version 10.11.
@@ -35,6 +37,8 @@ history_option() { mariadb-dump --help | grep -o -m 1 -e --dump-history || true;
 dump() {
 	need_database
 	note_others "$(others)"
+	sql -e "SELECT concat('warning: mariadb-dump rounds FLOAT columns to 6 digits: ', group_concat(table_name, '.', column_name LIMIT 5))
+		FROM information_schema.columns WHERE table_schema = '$database' AND data_type = 'float' HAVING count(*)" >&2
 	# shellcheck disable=SC2046
 	dump_with $(history_option) "$database"
 }
@@ -50,6 +54,7 @@ restore() {
 	! is_cut_off '^-- (MariaDB|MySQL) dump' '^-- Dump completed' || die "The dump is cut off: its last line is missing."
 	[ "$(grep -a '^USE `' "$work/input" | sort -u | wc -l)" -le 1 ] || die "The dump has several databases. Dump and import one at a time."
 
+	sql -e 'DO 1' "$database" 2>/dev/null || note_new
 	sql -e "CREATE DATABASE IF NOT EXISTS \`$database\`"
 	create_twin lattice_import
 	password=$(cat /proc/sys/kernel/random/uuid)
@@ -57,13 +62,9 @@ restore() {
 		CREATE USER lattice_import@localhost IDENTIFIED BY '$password';
 		GRANT ALL ON \`lattice\\_import\`.* TO lattice_import@localhost;
 	EOF
-	LC_ALL=C sed -E -e '/^(USE `|CREATE DATABASE |\/\*!40000 DROP DATABASE )/d' -e "$any_database" \
-		-e '/^(\/\*!|CREATE )/s/DEFINER=`[^`]*`@`[^`]*`/DEFINER=CURRENT_USER/' "$work/input" >"$work/plain"
-	mv "$work/plain" "$work/input"
-	if ! MYSQL_PWD=$password mariadb -u lattice_import --binary-mode --max-allowed-packet=1G --default-character-set=utf8mb4 lattice_import \
-		<"$work/input" >/dev/null 2>"$work/errors"; then
-		die "$(grep -a '^ERROR' "$work/errors" || tail -n 1 "$work/errors")" # the rest quotes the statement, with all its rows
-	fi
+	within_room env LC_ALL=C sed -i -E -e '/^(USE `|CREATE DATABASE |\/\*!40000 DROP DATABASE |LOCK TABLES `[^`]*` WRITE;$)/d' \
+		-e "$any_database" -e "$any_sequence" -e '/^(\/\*!|CREATE )/s/DEFINER=`[^`]*`@`[^`]*`/DEFINER=CURRENT_USER/' "$work/input"
+	within_room run_dump
 	[ -n "$(renames lattice_import x)" ] || grep -aq '^-- Dump completed' "$work/input" || die "The dump has no tables."
 
 	owner=$(sql -e "SELECT concat('\`', user, '\`@\`', host, '\`') FROM mysql.db
@@ -73,58 +74,94 @@ restore() {
 	drop_code lattice_import
 	sql lattice_import <"$work/new.sql" >/dev/null # a rehearsal, since this must not fail later
 	drop_code lattice_import
-	save_code "$database" "$work/old.sql"
-
-	old=$(kept_name)
-	uninterrupted switch "$old"
-	echo "$old"
+	switch_to lattice_import
 }
 
+run_dump() {
+	MYSQL_PWD=$password mariadb -u lattice_import --binary-mode --max-allowed-packet=1G --default-character-set=utf8mb4 lattice_import \
+		<"$work/input" >/dev/null 2>"$work/errors" ||
+		die "$(grep -a '^ERROR' "$work/errors" || tail -n 1 "$work/errors")" # the rest quotes the statement, with all its rows
+}
+
+revert() {
+	sql -e "SELECT script FROM $1.lattice_code" >"$work/new.sql"
+	switch_to "$1"
+}
+
+# These remove the database's name from a dump.
 any_database='s/^ALTER DATABASE `[^`]*`/ALTER DATABASE/'
+any_sequence='/^  `/s/(nextval|lastval)\(`[^`]*`\./\1(/g'
 
 create_twin() {
 	collation=$(sql -e 'SELECT @@collation_database' "$database")
 	sql -e "CREATE DATABASE $1 COLLATE $collation"
 }
 
-# save_code writes the views, triggers, routines and events of a database to a file. They can't be moved like tables.
+# quoted prints the SQL that quotes the identifier in a column.
+quoted() { echo "concat('\`', replace($1, '\`', '\`\`'), '\`')"; }
+
+# alter_defaults prints a statement that ends with $2 for each column that gets its default from a sequence of the database $1.
+alter_defaults() {
+	sql -e "SELECT concat('ALTER TABLE ', $(quoted table_name), ' ALTER ', $(quoted column_name), $2, ';') FROM information_schema.columns
+		WHERE table_schema = '$1' AND instr(column_default, 'val(\`$1\`.')
+		AND table_name NOT IN (SELECT table_name FROM information_schema.views WHERE table_schema = '$1')"
+}
+
+# save_code writes what can't be moved with the tables of a database to a file: views, triggers, routines, events and such defaults.
 save_code() {
 	dump_with --no-data --skip-add-drop-table "$1" >"$2"
-	LC_ALL=C sed -i -E -e 's/^CREATE (TABLE|SEQUENCE) `/CREATE \1 IF NOT EXISTS `/' -e "$any_database" "$2"
+	LC_ALL=C sed -i -E -e 's/^CREATE (TABLE|SEQUENCE) `/CREATE \1 IF NOT EXISTS `/' -e "$any_database" -e "$any_sequence" "$2"
+	alter_defaults "$1" "' SET DEFAULT (', replace(column_default, 'val(\`$1\`.', 'val('), ')'" >>"$2"
 }
 
 drop_code() {
-	statements=$(sql -e "SELECT concat('DROP ', kind, ' IF EXISTS \`', replace(name, '\`', '\`\`'), '\`;') FROM (
+	statements=$(sql -e "SELECT concat('DROP ', kind, ' IF EXISTS ', $(quoted name), ';') FROM (
 		SELECT 'TRIGGER' kind, trigger_name name FROM information_schema.triggers WHERE trigger_schema = '$1'
 		UNION SELECT 'VIEW', table_name FROM information_schema.views WHERE table_schema = '$1'
 		UNION SELECT routine_type, routine_name FROM information_schema.routines WHERE routine_schema = '$1'
-		UNION SELECT 'EVENT', event_name FROM information_schema.events WHERE event_schema = '$1') code") &&
+		UNION SELECT 'EVENT', event_name FROM information_schema.events WHERE event_schema = '$1') code" &&
+		alter_defaults "$1" "' DROP DEFAULT'") &&
 		printf 'SET lock_wait_timeout = 30; %s' "$statements" | sql "$1"
 }
 
 # renames prints the clauses that move the tables of the database $1 to $2.
 renames() {
-	sql -e "SELECT concat('\`$1\`.\`', name, '\` TO \`$2\`.\`', name, '\`,') FROM (
-		SELECT replace(table_name, '\`', '\`\`') name FROM information_schema.tables WHERE table_schema = '$1' AND table_type <> 'VIEW') t"
+	sql -e "SELECT concat('\`$1\`.', $(quoted table_name), ' TO \`$2\`.', $(quoted table_name), ',')
+		FROM information_schema.tables WHERE table_schema = '$1' AND table_type <> 'VIEW' AND table_name <> 'lattice_code'"
 }
 
-switch() {
-	moves=$(renames "$database" "$1" && renames lattice_import "$database")
-	create_twin "$1"
-	sql -e "SELECT concat('KILL ', id, ';') FROM information_schema.processlist WHERE db = '$database'" | sql --force 2>/dev/null || true
+# switch keeps writers out while the tables have no triggers. A restart of the server lets them in again, too.
+switch() (
+	save_code "$database" "$work/old.sql"
+	was=$(sql -e 'SELECT @@read_only')
+	trap 'sql -e "SET GLOBAL read_only = $was"; drop_if_empty "$unused"' EXIT
+	unused=$1
 
+	# The code is kept as text, so that no event changes the kept data.
+	create_twin "$1"
+	echo "CREATE TABLE lattice_code (script longblob); INSERT INTO lattice_code VALUES (from_base64('$(base64 "$work/old.sql")'))" | sql "$1"
+
+	disconnect
+	sql -e 'SET lock_wait_timeout = 30; SET GLOBAL read_only = ON'
+	disconnect
+	moves=$(renames "$database" "$1" && renames "$2" "$database")
 	if ! drop_code "$database" || ! printf 'SET lock_wait_timeout = 30; %s' "${moves:+RENAME TABLE ${moves%,}}" | sql; then
 		drop_code "$database" || true
 		sql --force "$database" <"$work/old.sql" >/dev/null
-		left=$(renames "$1" x)
-		[ -n "$left" ] || sql -e "DROP DATABASE $1"
 		exit 1
 	fi
 
-	sql "$database" <"$work/new.sql" >/dev/null || echo "warning: some views, triggers or routines of the dump are missing."
-	# Events must not change the data that is kept, and the app's user has no access to it.
-	LC_ALL=C sed -E -e '/^\/\*!50106 CREATE/s/ ENABLE / DISABLE /' -e '/^(\/\*!|CREATE )/s/DEFINER=`[^`]*`@`[^`]*`/DEFINER=CURRENT_USER/' \
-		"$work/old.sql" | sql "$1" >/dev/null || echo "warning: $1 lacks some views, triggers or routines."
+	unused=$2
+	sql "$database" <"$work/new.sql" >/dev/null || echo "warning: some views, triggers or routines are missing."
+)
+
+disconnect() {
+	sql -e "SELECT concat('KILL ', id, ';') FROM information_schema.processlist WHERE db = '$database'" | sql --force >/dev/null 2>&1 || true
+}
+
+drop_if_empty() {
+	left=$(renames "$1" x) || return
+	[ -n "$left" ] || sql -e "DROP DATABASE IF EXISTS $1"
 }
 
 kept() { sql -e "SELECT schema_name $own_databases AND schema_name RLIKE '$kept_pattern' ORDER BY 1"; }
@@ -133,19 +170,50 @@ forget() { sql -e "DROP DATABASE $1"; }
 
 unload() {
 	[ "$user" = root ] || die "This needs the password of MariaDB's root user, which isn't in MARIADB_ROOT_PASSWORD."
-	sql -e "SET GLOBAL event_scheduler = OFF; SELECT schema_name $own_databases" >databases
+	sql -e "SET GLOBAL event_scheduler = OFF; SELECT schema_name $own_databases AND schema_name NOT RLIKE '$kept_pattern'" >arguments
+	sql -e "SELECT concat('--ignore-table-data=', table_schema, '.', table_name) $with_floats" >>arguments
 	set --
 	while read -r name; do
 		set -- "$@" "$name"
-	done <databases
+	done <arguments
+
 	# shellcheck disable=SC2046
-	dump_with $(history_option) --add-drop-database --databases "$@" >data.sql
+	dump_with $(history_option) --skip-triggers --skip-add-locks --add-drop-database --databases "$@" >data.sql
+	dump_exactly >>data.sql
+	mariadb-dump -u root --single-transaction --no-data --no-create-info --no-create-db --databases "$@" >triggers.sql
 	mariadb-dump -u root --system=users --insert-ignore >users.sql
+}
+
+with_floats="FROM information_schema.columns JOIN information_schema.tables USING (table_schema, table_name)
+	WHERE table_type = 'BASE TABLE' AND is_generated = 'NEVER' AND table_schema IN (SELECT schema_name $own_databases)
+	AND table_schema NOT RLIKE '$kept_pattern|[.]' GROUP BY binary table_schema, binary table_name HAVING sum(data_type = 'float')"
+
+# dump_exactly prints the rows of the tables with FLOAT columns, which mariadb-dump would round. Nobody may write meanwhile.
+dump_exactly() {
+	table="$(quoted table_schema), '.', $(quoted table_name)"
+	column=$(quoted column_name)
+	sql >queries <<-EOF
+		SET GLOBAL max_allowed_packet = 1073741824, SESSION group_concat_max_len = 100000000;
+		SELECT concat('SELECT concat(',
+			quote(concat('INSERT INTO ', $table, ' (', group_concat($column ORDER BY ordinal_position), ') VALUES (')), ', ',
+			group_concat('if(', $column, ' <=> NULL, ''NULL'', ', CASE
+				WHEN data_type = 'float' THEN concat('cast(', $column, ' AS double)')
+				WHEN data_type = 'bit' THEN concat($column, ' + 0')
+				WHEN data_type RLIKE '^([a-z]*[^o]int|int|decimal|double|date.*|time.*|year|uuid|inet.)\$' THEN concat('quote(', $column, ')')
+				ELSE concat('concat(''_', coalesce(character_set_name, 'binary'), ' '', ''x'', quote(hex(', $column, ')))')
+			END, ')' ORDER BY ordinal_position SEPARATOR ', '','', '), ', '');'') FROM ', $table, ';')
+		$with_floats;
+	EOF
+
+	echo "SET time_zone = '+00:00', sql_mode = NO_AUTO_VALUE_ON_ZERO, foreign_key_checks = 0; BEGIN;"
+	sql --quick --init-command="SET time_zone = '+00:00'" <queries
+	echo 'COMMIT;'
 }
 
 load() {
 	sql -e 'SET GLOBAL max_allowed_packet = 1073741824'
 	grep -a '^CREATE USER' users.sql | sql # views need their definers, and grants need their tables
 	sql --binary-mode <data.sql >/dev/null
+	sql --binary-mode <triggers.sql >/dev/null
 	sql <users.sql >/dev/null
 }

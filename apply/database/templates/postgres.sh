@@ -14,6 +14,8 @@ sql() {
 	PGOPTIONS='-c client_min_messages=error -c statement_timeout=0' psql -XqAt -v ON_ERROR_STOP=1 -v db="$database" -d template1 "$@"
 }
 
+data_dir() { sql -c 'SHOW data_directory'; }
+
 shell() { exec psql "$@"; }
 
 dump() {
@@ -34,32 +36,37 @@ discard() {
 
 # restore fills a new database, and then renames both databases in one transaction.
 restore() {
-	if [ "$(head -c 5 "$work/input")" = PGDMP ]; then
-		pg_restore -f "$work/plain" "$work/input"
+	if head -c 7 "$work/input" | grep -aqE '^(PGDMP|toc.dat)'; then
+		within_room pg_restore -f "$work/plain" "$work/input"
 		mv "$work/plain" "$work/input"
 	fi
 	! is_cut_off '^-- PostgreSQL database' 'dump complete' || die "The dump is cut off: its last line is missing."
-	! grep -aqE '(^|;)[ ]*\\c(onnect)? ' "$work/input" ||
+	! grep -aqE '^ *\\c(onnect)? ' "$work/input" ||
 		die "The dump switches between databases. Dump one database with pg_dump, without --create."
+
+	if head -c 1000 "$work/input" | grep -aq '^-- PostgreSQL database'; then # with --clean, it begins by dropping what isn't there
+		within_room sed -i -E '1,/^-- (Data for )?Name: /{/^DROP SCHEMA (IF EXISTS )?public;/b;/^(ALTER .* )?DROP .*;$/d;}' "$work/input"
+	fi
 
 	create_twin
 	add_stand_ins
-	sql -d lattice_import --single-transaction -v VERBOSITY=terse -f "$work/input" >/dev/null
+	within_room sql -d lattice_import --single-transaction -v VERBOSITY=terse -f "$work/input" >/dev/null
 	objects=$(sql -d lattice_import -c 'SELECT count(*) FROM pg_class WHERE oid >= 16384')
 	[ "$objects" != 0 ] || grep -aq 'dump complete' "$work/input" || die "The dump has no tables."
-	sql -d lattice_import <<-EOF
-		SELECT format('REASSIGN OWNED BY %I TO %s', rolname, (SELECT datdba::regrole FROM pg_database WHERE datname = :'db')),
-			format('DROP OWNED BY %I', rolname), format('DROP ROLE %I', rolname) $stand_ins \\gexec
+	sql -d lattice_import >&2 <<-EOF
+		SELECT format('REASSIGN OWNED BY %I TO %s', rolname, (SELECT datdba::regrole FROM pg_database WHERE datname = :'db')) $stand_ins \\gexec
+		SELECT format('DROP ROLE %I', rolname) $stand_ins AND oid NOT IN (SELECT refobjid FROM pg_shdepend) \\gexec
 		ANALYZE;
+		SELECT format('note: the role %I was created without a login, because the dump has grants or policies for it.', rolname) $stand_ins;
 	EOF
-
-	old=$(kept_name)
-	uninterrupted switch "$old"
-	echo "$old"
+	switch_to lattice_import
 }
+
+revert() { switch_to "$1"; }
 
 # create_twin creates an empty database with the owner and the locale of the user's.
 create_twin() {
+	[ "$(echo "SELECT count(*) FROM pg_database WHERE datname = :'db'" | sql)" != 0 ] || note_new
 	sql <<-'EOF'
 		SELECT format('CREATE DATABASE %I TEMPLATE template0', :'db') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'db') \gexec
 		SELECT format('CREATE DATABASE lattice_import TEMPLATE template0 OWNER %s ENCODING %s LC_COLLATE %L LC_CTYPE %L CONNECTION LIMIT %s %s',
@@ -75,10 +82,11 @@ create_twin() {
 # add_stand_ins creates the roles that a dump from another server mentions. Their objects go to the database's owner later.
 add_stand_ins() {
 	role='("[^"]+"|[a-z0-9_]+)'
-	grep -aE '^(ALTER|GRANT|REVOKE) ' "$work/input" >"$work/grants" || true
+	grep -aE '^(ALTER|GRANT|REVOKE|CREATE POLICY) ' "$work/input" >"$work/grants" || true
 	{
 		sed -nE "s/^(ALTER .* OWNER TO|.*GRANT .* TO|.*REVOKE .* FROM) $role( WITH GRANT OPTION)?;\$/\\2/p" "$work/grants"
 		sed -nE "s/^ALTER DEFAULT PRIVILEGES FOR ROLE $role .*/\\1/p" "$work/grants"
+		sed -nE "s/^CREATE POLICY [^(]* TO ($role(, $role)*)[ ;].*/\\1/p" "$work/grants" | tr , '\n'
 	} | tr -d '"' | sort -u | while read -r name; do
 		sql -v name="$name" <<-'EOF'
 			SELECT format('CREATE ROLE %I; COMMENT ON ROLE %1$I IS ''lattice import''', :'name')
@@ -89,21 +97,23 @@ add_stand_ins() {
 
 # A rename keeps new clients out, and waits 5 seconds for the others to leave.
 switch() {
-	sql -v old="$1" <<-'EOF' &
+	sql -v old="$1" -v new="$2" -v stand_ins="$stand_ins" <<-'EOF' &
 		BEGIN;
 		SELECT oid AS was FROM pg_database WHERE datname = :'db' \gset
-		SELECT oid AS twin FROM pg_database WHERE datname = 'lattice_import' \gset
+		SELECT oid AS twin FROM pg_database WHERE datname = :'new' \gset
+		DELETE FROM pg_db_role_setting WHERE setdatabase = :twin;
 		INSERT INTO pg_db_role_setting SELECT :twin, setrole, setconfig FROM pg_db_role_setting WHERE setdatabase = :was;
-		SELECT 'REVOKE ALL ON DATABASE lattice_import FROM PUBLIC' FROM pg_database WHERE oid = :was AND datacl IS NOT NULL \gexec
-		SELECT format('GRANT %s ON DATABASE lattice_import TO %s', privilege_type, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+		SELECT format('REVOKE ALL ON DATABASE %I FROM PUBLIC', :'new') FROM pg_database WHERE oid = :was AND datacl IS NOT NULL \gexec
+		SELECT format('GRANT %s ON DATABASE %I TO %s', privilege_type, :'new', coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
 		FROM pg_database, aclexplode(datacl) WHERE oid = :was \gexec
 		ALTER DATABASE :"db" RENAME TO :"old";
-		ALTER DATABASE lattice_import RENAME TO :"db";
+		ALTER DATABASE :"new" RENAME TO :"db";
+		SELECT format('COMMENT ON ROLE %I IS NULL', rolname) :stand_ins \gexec
 		COMMIT;
 	EOF
 	renaming=$!
 	while kill -0 $renaming 2>/dev/null; do
-		echo "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname IN (:'db', 'lattice_import')" | sql >/dev/null || true
+		echo "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname IN (:'db', '$2')" | sql >/dev/null || true
 		sleep 0.2
 	done
 	wait $renaming
@@ -114,7 +124,9 @@ kept() { sql -c "SELECT datname FROM pg_database WHERE datname ~ '$kept_pattern'
 forget() { sql -c "DROP DATABASE \"$1\""; }
 
 unload() {
-	pg_dumpall -f all.sql
+	discard
+	# shellcheck disable=SC2046
+	pg_dumpall -f all.sql $(kept | sed 's/.*/--exclude-database="&"/')
 	cp "$PGDATA/postgresql.auto.conf" "$PGDATA/pg_hba.conf" .
 }
 

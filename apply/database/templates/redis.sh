@@ -37,6 +37,8 @@ must() {
 
 config() { cli config get "$1" | tail -n 1; }
 
+data_dir() { config dir; }
+
 info_has() { cli info | grep -qE "^($1)"; }
 
 shell() { exec "$client" -p "${port:-6379}" ${database:+-n "$database"} "$@"; }
@@ -84,7 +86,7 @@ save() {
 		! info_has aof_last_bgrewrite_status:err || die "The server can't write its log. Is the disk full?"
 		sleep 0.1
 	done
-	must save
+	[ "$(cli save)" = OK ] || die "The server can't save its data. Is the volume full?"
 }
 
 replicate() {
@@ -101,13 +103,23 @@ replicate() {
 restore() {
 	[ -z "$database" ] || die "An import replaces all numbered databases, so leave out --database."
 	info_has role:master || die "This server is a replica. Import into its primary."
+	check_room $(($(wc -c <"$work/input") * 2 / 1024)) # for the RDB file and the log
 	serve "$work/input"
-	old=$(kept_name)
-	uninterrupted switch "$(config dir)/$old.rdb"
-	echo "$old"
+
+	most=$(config maxmemory)
+	needed=$(source_cli info memory | sed -n 's/^used_memory:\([0-9]*\).*/\1/p')
+	[ "$most" = 0 ] || [ "$needed" -le "$most" ] || die "The dump needs $needed bytes of memory, but the server's maxmemory is $most."
+	switch_to "$work/input"
+}
+
+revert() {
+	cp "$(config dir)/$1.rdb" "$work/input"
+	restore
+	forget "$1"
 }
 
 switch() {
+	set -- "$(config dir)/$1.rdb"
 	must replicaof 127.0.0.2 $source_port # nobody listens there, so this only stops writes
 	save
 	ln "$(config dir)/$(config dbfilename)" "$1"

@@ -64,6 +64,10 @@ func (m *Manager) WithBindings(a app.App) app.App {
 		}
 	}
 
+	added = slices.DeleteFunc(added, func(b app.ServiceBinding) bool { // a removed service keeps its bindings with its data
+		_, missing := m.cfg.Scheduler.NewestSecret(a.SecretName(app.ServiceSecret(b.Service)))
+		return missing != nil
+	})
 	slices.SortFunc(added, func(a, b app.ServiceBinding) int { return order[a.Service] - order[b.Service] })
 	a.Services = slices.Concat(a.Services, added)
 	return a

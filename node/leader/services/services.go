@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 
@@ -205,7 +206,9 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) erro
 
 	if t, err := database.Find(rec.Template); err == nil {
 		rec = rec.following(t, now.App)
-		rec.Bindings = nil
+		if deleteData {
+			rec.Bindings = nil
+		}
 		if err := m.records.Put(name, rec); err != nil {
 			return err
 		}
@@ -285,6 +288,11 @@ func (m *Manager) Server(name string) *app.ServiceServer {
 	if s.Change != nil {
 		server.State = "upgrading"
 	}
+	for _, client := range slices.Sorted(maps.Keys(s.Bindings)) {
+		if now, _ := m.cfg.Scheduler.Status(client); now.App.Image == "" {
+			server.Awaited = append(server.Awaited, client)
+		}
+	}
 	if len(s.Versions) > 1 {
 		for _, v := range s.kept(m.volumesOf(name)) {
 			server.Kept = append(server.Kept, v.ServiceVersion)
@@ -307,7 +315,7 @@ func (m *Manager) load(name string) (s service, err error) {
 
 	rec, exists := m.records.Get(name)
 	if !exists || !s.status.App.IsService() {
-		return s, app.Invalid("%s isn't a database from 'ltc service create': to change its major version, run 'ltc service dump %[1]s FILE', "+
+		return s, app.Invalid("%s isn't a database that Lattice manages: to change its major version, run 'ltc service dump %[1]s FILE', "+
 			"deploy the new image with a new volume, and run 'ltc service import %[1]s FILE'", name)
 	}
 	if s.template, err = database.Find(rec.Template); err == nil {

@@ -51,6 +51,9 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 		if err != nil {
 			return err
 		}
+		if major == "" && s.Versions[0].Major != "" {
+			return app.Invalid("%s doesn't say which version of %s it has: use an image that is based on the official one", next.Image, s.Template)
+		}
 		if next.Image == s.status.App.Image && major == s.Versions[0].Major {
 			return app.Invalid("%s already runs %s: 'ltc update %[1]s --pull' gets its newest minor version", name, next.Image)
 		}
@@ -126,6 +129,15 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 	volumes := m.volumesOf(name)
 	to.Volume = s.freeVolume("data", volumes)
 	c := &change{From: from.Volume, Args: s.status.App.Args, Scratch: []string{s.freeVolume("upgrade", volumes), to.Volume}}
+
+	withAll := transferring(s.template, s.status.App, from, c)
+	withAll.Volumes = append(withAll.Volumes, app.Volume{Source: to.Volume, Path: app.UpgradeDir + "-new"})
+	withAll.VolumeSettings = maps.Collect(maps.All(withAll.VolumeSettings))
+	withAll.VolumeSettings[to.Volume] = volumes[from.Volume].Settings // so that it has its limit and copies from the start
+	if _, err := m.cfg.Scheduler.DryRunUpdate(ctx, withAll, app.RolloutOptions{}); err != nil {
+		return fmt.Errorf("it needs two more volumes: %w", err)
+	}
+
 	s.Change = c
 	if err := m.save(name, s.record); err != nil {
 		return err
@@ -144,8 +156,7 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 	step("Starting " + to.Image + " on a new volume")
 	db, err = m.start(ctx, name, func(a app.App) app.App {
 		a = transferring(s.template, a, to, c)
-		a.VolumeSettings = maps.Collect(maps.All(a.VolumeSettings))
-		a.VolumeSettings[to.Volume] = volumes[from.Volume].Settings // so that it has its limit and copies from the start
+		a.VolumeSettings = withAll.VolumeSettings
 		return a
 	})
 	if err != nil {
