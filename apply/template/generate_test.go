@@ -19,6 +19,7 @@ func TestGenerators(t *testing.T) {
 		"${hash:5}":                          `[a-f0-9]{5}`,
 		"${jwt:4}":                           `[a-f0-9]{8}`,
 		"${jwt}":                             `ey.+\.ey.+\..+`,
+		"${jwt:password}":                    `ey.+\.ey.+\..+`,
 		"${uuid}":                            `[a-f0-9-]{36}`,
 		"${username} ${email}":               `[a-z]+ [a-z]+@example\.com`,
 		"${domain}:${randomPort}":            `localhost:2\d{4}`,

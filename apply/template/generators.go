@@ -89,7 +89,8 @@ func (r *resolver) token(argument string) (string, error) {
 }
 
 func (r *resolver) parameter(name, fallback string) (string, error) {
-	if name == "" {
+	isOwnName := name == r.stack[len(r.stack)-1] // as in key = "${jwt:key}"
+	if name == "" || isOwnName {
 		return fallback, nil
 	}
 	if !r.has(name) {
