@@ -62,6 +62,7 @@ var recordRules = map[string]recordRule{
 	"alert-leader":           ofCluster,
 	"allowed-images":         ofCluster,
 	"brains":                 ofCluster,
+	"catalogs":               ofCluster,
 	"cells":                  ofCluster,
 	"cluster":                ofCluster,
 	"features":               ofCluster,

@@ -3779,6 +3779,248 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /catalogs:
+    get:
+      tags: [catalogs]
+      operationId: listCatalogs
+      summary: List the catalogues
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: The catalogues, sorted by name.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Catalog'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+  /catalogs/{name}:
+    put:
+      tags: [catalogs]
+      operationId: addCatalog
+      summary: Add a Git repository as a catalogue
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The catalogue's name.
+          schema: {type: string}
+        - name: replace
+          in: query
+          description: Replace the catalogue of that name, instead of adding one.
+          schema: {type: boolean}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CatalogSource'}
+      responses:
+        "200":
+          description: The catalogue, once it has been fetched.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Catalog'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      tags: [catalogs]
+      operationId: removeCatalog
+      summary: Remove a catalogue
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The catalogue's name.
+          schema: {type: string}
+      responses:
+        "204":
+          description: It was removed. No project changes.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /catalogs/{name}/upload:
+    post:
+      tags: [catalogs]
+      operationId: uploadCatalog
+      summary: Add a directory as a catalogue
+      description: |-
+        The body is a gzipped tar archive.
+
+        For admins.
+      x-role: admin
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The catalogue's name.
+          schema: {type: string}
+        - name: replace
+          in: query
+          description: Replace the catalogue of that name, instead of adding one.
+          schema: {type: boolean}
+      requestBody:
+        required: true
+        content:
+          application/gzip:
+            schema: {type: string, format: binary}
+      responses:
+        "200":
+          description: The catalogue.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Catalog'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /catalogs/{name}/update:
+    post:
+      tags: [catalogs]
+      operationId: updateCatalog
+      summary: Fetch a catalogue's repository again
+      description: For admins.
+      x-role: admin
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The catalogue's name.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The catalogue. No project changes.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Catalog'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /templates:
+    get:
+      tags: [catalogs]
+      operationId: listTemplates
+      summary: Search the templates of all catalogues
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: search
+          in: query
+          description: Words that must all be in the name, the description or the tags.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The templates. Those whose names match come first.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Template'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /templates/{template}:
+    get:
+      tags: [catalogs]
+      operationId: getTemplate
+      summary: Get a template as an ordinary Compose project
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      parameters:
+        - name: template
+          in: path
+          required: true
+          description: The template's name.
+          schema: {type: string}
+        - name: catalog
+          in: query
+          description: The catalogue, if several have a template of that name.
+          schema: {type: string}
+        - name: host
+          in: query
+          description: The host of the first route.
+          schema: {type: string}
+        - name: project
+          in: query
+          description: The project's name, for the routes. Nothing is read from that project.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The files, and the names of the variables.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TemplateDetails'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /deploys/template:
+    post:
+      tags: [catalogs]
+      operationId: deployTemplate
+      summary: Deploy a template as a new project, with the rights of a `git push`
+      description: |-
+        If its plan fails, nothing is created.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: dry_run
+          in: query
+          description: Change nothing, and only return what would happen. Errors are the same as without it.
+          schema: {type: boolean}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TemplateRequest'}
+      responses:
+        "202":
+          description: The files and the deploy, which goes on in the background. The project keeps its variables even if that fails.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TemplateDeploy'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /repositories:
     get:
       tags: [repositories]
@@ -6748,6 +6990,44 @@ components:
           description: time of the next attempt.
           type: string
           format: date-time
+    Catalog:
+      description: A Catalog is a collection of templates that an admin has added. The brain has a copy of them.
+      type: object
+      required: [name, templates, updated_at]
+      properties:
+        name:
+          description: The name.
+          type: string
+        url:
+          description: 'of its repository, without credentials; empty: it was uploaded.'
+          type: string
+        commit:
+          description: the full hash.
+          type: string
+        templates:
+          description: how many it has.
+          type: integer
+        updated_at:
+          description: when it was last fetched or uploaded.
+          type: string
+          format: date-time
+    CatalogSource:
+      description: A CatalogSource is the Git repository from which the brain reads a catalogue.
+      type: object
+      required: [url]
+      properties:
+        url:
+          description: https://HOST/PATH; credentials in it are moved to `token`.
+          type: string
+        branch:
+          description: 'empty: the default branch.'
+          type: string
+        token:
+          description: an access token, or USER:PASSWORD.
+          type: string
+        ca:
+          description: certificates (PEM) to trust besides the system's.
+          type: string
     Cause:
       description: |-
         Cause classifies `Instance.reason`. Reason is for people and may be reworded; programs should use Cause. The cause may be empty or unknown, since cells and brains of other versions know other causes.
@@ -12591,6 +12871,121 @@ components:
         started:
           description: the attempt must not be started again, even if unknown to the cell.
           type: boolean
+    Template:
+      description: 'A Template describes an entry of a catalogue: a Compose file with generated variables.'
+      type: object
+      required: [name, catalog]
+      properties:
+        name:
+          description: unique in its catalogue.
+          type: string
+        catalog:
+          description: the catalogue's name.
+          type: string
+        title:
+          description: the name of the software.
+          type: string
+        version:
+          description: of the software.
+          type: string
+        description:
+          description: one line.
+          type: string
+        website:
+          description: an HTTPS URL.
+          type: string
+        tags:
+          description: keywords for searches.
+          type: array
+          items: {type: string}
+    TemplateDeploy:
+      description: A TemplateDeploy is the result of a TemplateRequest.
+      type: object
+      required: [template, plan]
+      properties:
+        template:
+          description: with the files that are deployed.
+          $ref: '#/components/schemas/TemplateDetails'
+        plan:
+          description: never has an error, since the request would have failed.
+          $ref: '#/components/schemas/DeployPlan'
+        deploy:
+          description: goes on in the background; zero in a dry run.
+          $ref: '#/components/schemas/Deploy'
+    TemplateDetails:
+      description: TemplateDetails are what a Template becomes in a project. They contain no generated values.
+      type: object
+      required: [name, catalog, project]
+      properties:
+        name:
+          description: unique in its catalogue.
+          type: string
+        catalog:
+          description: the catalogue's name.
+          type: string
+        title:
+          description: the name of the software.
+          type: string
+        version:
+          description: of the software.
+          type: string
+        description:
+          description: one line.
+          type: string
+        website:
+          description: an HTTPS URL.
+          type: string
+        tags:
+          description: keywords for searches.
+          type: array
+          items: {type: string}
+        project:
+          description: for which the files were made.
+          type: string
+        instructions:
+          description: from the template's author, in Markdown.
+          type: string
+        files:
+          description: contents by relative path, such as compose.yaml.
+          type: object
+          additionalProperties: {type: string}
+        images:
+          description: as the Compose file names them.
+          type: array
+          items: {type: string}
+        variables:
+          description: the sorted names of the variables that the project gets.
+          type: array
+          items: {type: string}
+        urls:
+          description: of the routes.
+          type: array
+          items: {type: string}
+        notes:
+          description: what the user should know about the conversion.
+          type: array
+          items: {type: string}
+        problem:
+          description: why it can't be converted; a dry run finds other obstacles.
+          type: string
+    TemplateRequest:
+      description: A TemplateRequest deploys a template as a new project.
+      type: object
+      required: [template, project]
+      properties:
+        template:
+          description: NAME, or CATALOG/NAME.
+          type: string
+        project:
+          description: it must have no apps.
+          type: string
+        host:
+          description: 'of the first route; empty: SERVICE-PROJECT.DOMAIN.'
+          type: string
+        variables:
+          description: values to use in place of the template's.
+          type: object
+          additionalProperties: {type: string}
     TerminalSize:
       description: 'TerminalSize is the size of a terminal in characters; 0: unknown.'
       type: object

@@ -12,7 +12,7 @@ import (
 // Variables returns the variables of all projects, without their values.
 func (c *Client) Variables(ctx context.Context) ([]app.Variable, error) {
 	all, err := call(ctx, c, api.ListVariables, nil)
-	return all, c.explainNoVariables(ctx, err)
+	return all, c.explainOldBrain(ctx, err)
 }
 
 // VariableValues returns the values that a deploy of a project can use. There are none if the brain has version 0.2.0,
@@ -29,17 +29,17 @@ func (c *Client) VariableValues(ctx context.Context, project string) (app.Projec
 // of them succeeds, or at once if there are none.
 func (c *Client) ChangeVariables(ctx context.Context, project string, change app.VariablesChange) ([]app.Deploy, error) {
 	releases, err := call(ctx, c, api.ChangeVariables.At(project), change)
-	return releases, c.explainNoVariables(ctx, err)
+	return releases, c.explainOldBrain(ctx, err)
 }
 
 // PurgeVariables deletes the variables and the releases of a project, or returns ErrConflict if it still has apps.
 func (c *Client) PurgeVariables(ctx context.Context, project string) error {
 	_, err := call(ctx, c, api.PurgeVariables.At(project), nil)
-	return c.explainNoVariables(ctx, err)
+	return c.explainOldBrain(ctx, err)
 }
 
-// explainNoVariables replaces the error of a brain that is too old to have variables. err may be nil.
-func (c *Client) explainNoVariables(ctx context.Context, err error) error {
+// explainOldBrain replaces the error of a brain that is too old to have variables and catalogues. err may be nil.
+func (c *Client) explainOldBrain(ctx context.Context, err error) error {
 	if !errors.Is(err, app.ErrNotFound) {
 		return err
 	}

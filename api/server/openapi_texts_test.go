@@ -19,6 +19,8 @@ var pathParameters = map[string]string{
 	"service":              "The name of a service in the app's project, without `.PROJECT`.",
 	"session":              "The session's ID.",
 	"builds name":          "The name of the build's task.",
+	"catalogs name":        "The catalogue's name.",
+	"template":             "The template's name.",
 	"cells id":             "The cell's ID.",
 	"deploys id":           "The deploy's ID.",
 	"named-tokens id":      "The token's ID.",
@@ -64,5 +66,6 @@ var requiredInRequests = map[string][]string{
 	"App": {"image"}, "UpdateRequest": {"app"}, "ScaleRequest": {"instances"}, "FeatureRequest": {"enabled"}, "Task": {"spec"},
 	"Schedule": {"name", "cron", "task"}, "SecretContent": {"content"}, "UserRequest": {"name"}, "SSHKeyRequest": {"key"},
 	"SnapshotCloneRequest": {"volume"}, "AlertReceiver": {"url"}, "Silence": {"until"},
+	"CatalogSource": {"url"}, "TemplateRequest": {"template", "project"},
 	"VolumeMoveRequest": {"cell"}, "LogDrain": {"url"}, "BuildRequest": {"image"}, "SessionRequest": {"kind"},
 }

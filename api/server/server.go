@@ -57,6 +57,7 @@ type Config struct {
 	Builds Builds
 
 	Repositories Repositories
+	Catalogs     Catalogs
 
 	Volumes  Volumes
 	Projects Projects

@@ -28,6 +28,7 @@ import (
 	"lattice/node/cell"
 	"lattice/node/config"
 	"lattice/node/leader/alerts"
+	"lattice/node/leader/catalogs"
 	"lattice/node/leader/deploys"
 	"lattice/node/leader/images"
 	"lattice/node/leader/owners"
@@ -92,6 +93,7 @@ type leader struct {
 	snapshots *volumesnapshots.Keeper
 
 	repositories *repositories.Set
+	catalogs     *catalogs.Set
 	owners       *owners.Keeper
 	services     *services.Manager
 
@@ -200,6 +202,9 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		return nil, err
 	}
 	if err := l.openRepositories(); err != nil {
+		return nil, err
+	}
+	if err := l.openCatalogs(); err != nil {
 		return nil, err
 	}
 
@@ -324,7 +329,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 
 	log := l.log.With("part", "api")
 	handler := server.New(l.deploys.Track(server.Config{
-		Snapshots: l.snapshots, Alerts: l.alerts, Repositories: l.repositories, WriteMetrics: l.writeMetricsFor,
+		Snapshots: l.snapshots, Alerts: l.alerts, Repositories: l.repositories, Catalogs: l.catalogs, WriteMetrics: l.writeMetricsFor,
 		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l},
 		Volumes: l.sched.Volumes(), VolumeTransfers: l.volumes,
 		Projects: projectsAPI{l.sched, l.images.Registry},

@@ -100,6 +100,7 @@ var validBodies = map[string]string{
 	"DELETE /services/:name":             ``,
 	"POST /deploys":                      `{"project": "NAME", "files": {"compose.yaml": ""}}`,
 	"POST /deploys/plan":                 `{"project": "NAME", "files": {"compose.yaml": ""}}`,
+	"POST /deploys/template":             `{"project": "NAME", "template": "wiki"}`,
 	"POST /deploys/begin":                `{"project": "NAME", "trigger": "up", "key": "k"}`,
 	"POST /deploys/rollback":             `{"project": "NAME"}`,
 	"POST /deploys/:id/report":           `{"progress": "failed"}`,

@@ -36,6 +36,7 @@ func TestOpenAPI(t *testing.T) {
 	a.volumes()
 	a.hostPaths()
 	a.settings()
+	a.catalogs()
 	a.repositories()
 	a.users()
 	a.errors()

@@ -71,6 +71,9 @@ admin editor viewer shop-editor shop-viewer:
 	GET /log-drains
 	GET /deploys
 	GET /deploys/:id
+	GET /catalogs
+	GET /templates
+	GET /templates/:template
 	GET /alerts
 	GET /alert-receivers
 	GET /silences
@@ -139,6 +142,7 @@ admin editor shop-editor:
 	POST /deploys
 	POST /deploys/plan
 	POST /deploys/upload
+	POST /deploys/template
 	PUT /volume-imports/:name
 	POST /deploys/begin
 	POST /deploys/rollback
@@ -188,6 +192,10 @@ admin:
 	PUT /features/:name
 	PUT /domains/:name
 	DELETE /domains/:name
+	PUT /catalogs/:name
+	DELETE /catalogs/:name
+	POST /catalogs/:name/upload
+	POST /catalogs/:name/update
 	PATCH /projects/:name
 	GET /tokens
 	POST /tokens

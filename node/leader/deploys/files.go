@@ -20,7 +20,7 @@ const (
 
 // StartFiles implements server.Deploys.
 func (r *Runner) StartFiles(user string, files app.DeployRequest) (app.Deploy, error) {
-	req, err := requestFor(user, files)
+	req, err := RequestFor(user, files)
 	if err != nil {
 		return app.Deploy{}, err
 	}
@@ -30,14 +30,15 @@ func (r *Runner) StartFiles(user string, files app.DeployRequest) (app.Deploy, e
 
 // PlanFiles implements server.Deploys.
 func (r *Runner) PlanFiles(ctx context.Context, user string, files app.DeployRequest) (app.DeployPlan, error) {
-	req, err := requestFor(user, files)
+	req, err := RequestFor(user, files)
 	if err != nil {
 		return app.DeployPlan{}, err
 	}
 	return r.Plan(ctx, req)
 }
 
-func requestFor(user string, r app.DeployRequest) (Request, error) {
+// RequestFor returns the request that deploys files for a user, with app.TriggerAPI.
+func RequestFor(user string, r app.DeployRequest) (Request, error) {
 	names := slices.Sorted(maps.Keys(r.Files))
 	if len(names) == 0 {
 		return Request{}, app.Invalid(`there are no files to deploy: send {"files":{"compose.yaml":"…"}}`)

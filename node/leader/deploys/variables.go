@@ -131,6 +131,20 @@ func (r *Runner) StoreVariables(by app.Owner, project string, change app.Variabl
 	})
 }
 
+// AddVariables is StoreVariables for new variables. If one of them exists, it stores none, and returns an ErrConflict.
+func (r *Runner) AddVariables(by app.Owner, project string, values map[string]string) error {
+	return r.editVariables(project, "", func(vars app.ProjectVariables) (app.ProjectVariables, error) {
+		for name := range values {
+			if _, exists := vars.Values[name]; exists {
+				return vars, app.Conflict("the project %s already has the variable %s: try again, or choose another project", project, name)
+			}
+		}
+
+		next := vars.With(app.VariablesChange{Set: values}, by, time.Now().UTC())
+		return next, next.Validate()
+	})
+}
+
 // AdoptVariables stores the variables that version 0.2.0 has kept with a repository. They stay limited to that repository.
 func (r *Runner) AdoptVariables(by app.Owner, project, repository string, values map[string]string) error {
 	if who, err := r.user(by.Name, by.ID); err == nil {

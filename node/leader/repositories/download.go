@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"lattice/app"
@@ -125,6 +126,36 @@ func (s *Set) download(ctx context.Context, r record, sec secrets) (_ *download,
 	d.request.Warnings = commit.Warnings
 	d.request.Tar = func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, commit.ID, w) }
 	return d, nil
+}
+
+// Read fetches the newest commit of a repository over HTTPS for a user, and passes its files to read as a tar stream. Nothing is
+// stored or followed.
+func (s *Set) Read(ctx context.Context, user string, repository app.Repository, read func(io.Reader) error) (commit string, err error) {
+	if err := repository.Validate(); err != nil {
+		return "", err
+	}
+	if err := git.Installed(); err != nil {
+		return "", app.Conflict("%v", err)
+	}
+
+	var r record
+	r.Repository, r.User = repository, user
+	d, err := s.download(ctx, r, secrets{Token: repository.Token})
+	if err != nil {
+		return "", err
+	}
+	defer d.remove()
+	if d.unusable != nil {
+		return "", explain(r, d.unusable)
+	}
+
+	var writing sync.WaitGroup
+	defer writing.Wait()
+
+	from, to := io.Pipe()
+	defer from.Close()
+	writing.Go(func() { to.CloseWithError(d.request.Tar(ctx, to)) })
+	return d.request.Commit, read(from)
 }
 
 var errTooLarge = fmt.Errorf("the files of the commit take more than %d MiB when compressed, which is the limit", maxPackBytes>>20)

@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"io"
+	"strings"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// Catalogs returns the catalogues, sorted by name.
+func (c *Client) Catalogs(ctx context.Context) ([]app.Catalog, error) {
+	all, err := call(ctx, c, api.ListCatalogs, nil)
+	return all, c.explainOldBrain(ctx, err)
+}
+
+// AddCatalog adds or replaces a catalogue. The call waits for a download, and so has no timeout.
+func (c *Client) AddCatalog(ctx context.Context, name string, source app.CatalogSource, replace bool) (app.Catalog, error) {
+	catalog, err := callSlow(ctx, c, api.AddCatalog.At(name).With("replace", replace), source)
+	return catalog, c.explainOldBrain(ctx, err)
+}
+
+// UploadCatalog adds or replaces a catalogue with the tar stream that write makes.
+func (c *Client) UploadCatalog(ctx context.Context, name string, replace bool, write func(io.Writer) error) (app.Catalog, error) {
+	return upload(ctx, c, "a catalogue", api.UploadCatalog.At(name).With("replace", replace), write)
+}
+
+// UpdateCatalog fetches a catalogue's repository again, without a timeout.
+func (c *Client) UpdateCatalog(ctx context.Context, name string) (app.Catalog, error) {
+	return callSlow(ctx, c, api.UpdateCatalog.At(name), nil)
+}
+
+// RemoveCatalog removes a catalogue. The projects that were made from it stay.
+func (c *Client) RemoveCatalog(ctx context.Context, name string) error {
+	return send(ctx, c, api.RemoveCatalog.At(name), nil)
+}
+
+// Templates returns the templates that match all the words of a search.
+func (c *Client) Templates(ctx context.Context, search string) ([]app.Template, error) {
+	all, err := call(ctx, c, api.ListTemplates.With("search", search), nil)
+	return all, c.explainOldBrain(ctx, err)
+}
+
+// Template returns the files that a request would deploy. Without a project, the brain suggests one.
+func (c *Client) Template(ctx context.Context, r app.TemplateRequest) (app.TemplateDetails, error) {
+	e := api.GetTemplate.At(r.Template)
+	if catalog, name, ok := strings.Cut(r.Template, "/"); ok {
+		e = e.At(name).With("catalog", catalog)
+	}
+	details, err := call(ctx, c, e.With("project", r.Project).With("host", r.Host), nil)
+	return details, c.explainOldBrain(ctx, err)
+}
+
+// DeployTemplate begins to deploy a template as a new project.
+func (c *Client) DeployTemplate(ctx context.Context, r app.TemplateRequest) (app.TemplateDeploy, error) {
+	return call(ctx, c, api.DeployTemplate, r)
+}
+
+// PlanTemplate is DeployTemplate without any change.
+func (c *Client) PlanTemplate(ctx context.Context, r app.TemplateRequest) (app.TemplateDeploy, error) {
+	return call(ctx, c, api.DryRunDeployTemplate, r)
+}
