@@ -19,7 +19,7 @@ func dashboardPages() []aPage {
 		{"cells", "/cells", "alive"}, {"cell", "/cells/c1", "Instances"}, {"routes", "/routes", "hello"}, {"images", "/images", "cluster/box"},
 		{"volumes", "/volumes", "keeper/data/0"}, {"projects", "/projects", "default"},
 		{"events", "/events", "app.created"}, {"people", "/people", "ann"},
-		{"alerts", "/alerts", "Receivers"}, {"account", "/account", "Named tokens"},
+		{"alerts", "/alerts", "Receivers"}, {"account", "/account", "Named tokens"}, {"catalog", "/catalog", "No catalogue"},
 	}
 }
 

@@ -28,13 +28,14 @@ func TestDashboardProjects(t *testing.T) {
 	brain.ltc("projects", "allow", "shop", "ports")
 	b := newBrowser(l.host("browser"), "https://"+brain.addr+":7443")
 
-	b.logIn(brain.ltc("user", "add", "eve", "--project", "shop", "--project", "blog"))
+	b.logIn(brain.ltc("user", "add", "eve", "--project", "shop", "--project", "blog", "--project", "wiki"))
 	b.deployPastedFile(brain)
 	b.projectPages(brain)
 	b.changeVariables(brain)
 	b.failAndCancel()
 	b.deployRepository(brain, l.host("git"))
 	b.graphLayout()
+	b.deployTemplate(brain)
 
 	b.logIn(brain.ltc("user", "add", "vic", "--role", "viewer", "--project", "shop"))
 	b.open("/projects/shop")

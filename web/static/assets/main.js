@@ -22,6 +22,7 @@ import { Volumes } from './pages/volumes.js';
 import { Projects } from './pages/projects.js';
 import { Project } from './pages/project.js';
 import { Deploy } from './pages/deploy.js';
+import { Catalog, Template } from './pages/catalog.js';
 import { People } from './pages/people.js';
 import { Account } from './pages/account.js';
 import { Invitation } from './pages/invitation.js';
@@ -45,6 +46,8 @@ const pages = [
   // The page puts the name into commands, so a link must not be able to add anything to them.
   [/^\/projects\/(?<name>[a-z0-9-]+)(?:\/(?<tab>logs|deploys)(?:\/(?<id>[^/]+))?)?$/, Project],
   [/^\/deploy$/, Deploy],
+  [/^\/catalog$/, Catalog],
+  [/^\/catalog\/(?<catalog>[a-z0-9-]+)\/(?<name>\w[\w.-]*)$/, Template],
   [/^\/events$/, Events],
   [/^\/people$/, People],
   [/^\/account$/, Account],
@@ -79,7 +82,8 @@ function Side({ path }) {
       ${entry('/', 'Cluster')} ${entry('/apps', 'Apps', s.apps.size)} ${entry('/tasks', 'Tasks')}
       ${entry('/schedules', 'Schedules')} ${entry('/routes', 'Routes')} ${entry('/cells', 'Cells', s.cells.size)}
       ${entry('/images', 'Images')} ${entry('/volumes', 'Volumes')} ${entry('/events', 'Events')}
-      ${entry('/alerts', 'Alerts')} ${entry('/projects', 'Projects')} ${isAdmin() && entry('/people', 'Users')}
+      ${entry('/alerts', 'Alerts')} ${entry('/projects', 'Projects')} ${entry('/catalog', 'Catalogue')}
+      ${isAdmin() && entry('/people', 'Users')}
     </nav>
     <div class="foot">
       <span class="live ${s.state === 'live' ? '' : 'off'}" role="status">
