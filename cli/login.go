@@ -274,7 +274,7 @@ func newWhoami(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "whoami",
 		Short:   "Show who you are logged in as",
-		Example: st.Program + " whoami\n" + st.Program + " whoami -o json",
+		Example: st.Program + " user whoami\n" + st.Program + " user whoami -o json",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 

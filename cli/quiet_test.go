@@ -117,7 +117,7 @@ func TestQuiet(t *testing.T) {
 		{"domain internal list", "example.com"},
 		{"domain internal remove example.com", "example.com"},
 		{"open web", "http://web.lattice.test"},
-		{"whoami", "admin"},
+		{"user whoami", "admin"},
 		{"user add ann", "lat1.hash.token-1"},
 		{"user list", "ann"},
 		{"user update ann --role editor", "ann"},
@@ -184,7 +184,7 @@ func TestQuiet(t *testing.T) {
 		firewall-rules image-build image-push import-droplet install launch-droplet login logout logs project-remove project-show
 		project-start project-stop project-use registry-login release remove-droplet repository ssh ssh-key-add ssh-key-remove sync
 		target-add target-remove target-use test tunnel uninstall up user-invite user-passwd visualize volume-import
-		volume-backups-passphrase volume-backups-check volume-backups-status`)
+		volume-backups-passphrase volume-backups-check volume-backups-status catalog`)
 
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {

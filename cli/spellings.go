@@ -126,6 +126,10 @@ var otherSpellings = []spelling{
 	{"snapshots", "volume snapshots"},
 	{"stats ?", "status"},
 	{"stats|usage", "app top"},
+	{"template|templates $", "catalog search"},
+	{"template|templates list|ls", "catalog search"},
+	{"template|templates|catalogue|catalogues", "catalog"},
+	{"whoami", "user whoami"},
 }
 
 // wrongGuesses are commands that don't exist, or would do something else than people expect. means is the advice.

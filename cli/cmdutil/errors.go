@@ -101,6 +101,8 @@ func HintFor(err error, name string) string {
 		return ""
 	case errors.Is(err, app.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return "'" + name + " target' shows the current target"
+	case errors.Is(err, app.ErrNotFound) && strings.Contains(err.Error(), "'ltc catalog "): // it isn't about an app, and has advice
+		return ""
 	case errors.Is(err, app.ErrNotFound):
 		return "'" + name + " list' lists the apps"
 	case errors.Is(err, app.ErrExists):

@@ -61,6 +61,7 @@ func operations() []operation {
 		{name: "during-backup", variants: []string{"stop", "restart", "exec"}, possible: (*run).canMeetBackup, do: (*run).duringBackup},
 		{name: "colleague", variants: []string{"removed", "demoted"}, do: (*run).colleagueLeaves},
 		{name: "ci-token", do: (*run).scaleWithNamedToken},
+		{name: "template", do: (*run).deployTemplate},
 		{name: "disk", variants: []string{"kill", "fill"}, possible: (*run).canHarmDisk, do: (*run).harmDisk},
 		{name: "errors", do: (*run).failRequests},
 		{name: "crash", do: (*run).crash},
