@@ -162,12 +162,13 @@ func (a *apiTour) catalogs() {
 	source := must(json.Marshal(app.CatalogSource{URL: repo.URL, CA: repo.CA, Token: gittest.Token}))(a.t)
 	a.do(`PUT /catalogs/ours ` + string(source))
 	a.do(`POST /catalogs/ours/update`)
-	a.do(`POST /catalogs/ours/upload?replace=true `+gzipped(a.t, templateFiles("wiki", "")...), "Content-Type", "application/gzip")
+	archive := gzipped(a.t, "wiki/template.toml", wikiTemplate, "wiki/compose.yaml", "services: {web: {image: cluster/wiki/missing}}")
+	a.do(`POST /catalogs/ours/upload?replace=true `+archive, "Content-Type", "application/gzip")
 	a.do(`GET /catalogs`)
 	a.do(`GET /templates?search=wiki`)
 	a.do(`GET /templates/wiki?catalog=ours&project=shop&host=wiki.example.com`)
 
-	const request = ` {"template": "wiki", "project": "shop"}`
+	const request = ` {"template": "wiki", "project": "wiki"}`
 	a.do(`POST /deploys/template?dry_run=true` + request)
 	result := decoded[app.TemplateDeploy](a.t, a.do(`POST /deploys/template`+request))
 	must(a.c.FollowDeploy(a.t.Context(), result.Deploy.ID, func(string) {}))(a.t)
