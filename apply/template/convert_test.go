@@ -68,7 +68,6 @@ func TestComposeFiles(t *testing.T) {
 			"Dokploy's network", oneService + "\nnetworks: {dokploy-network: {external: true}, own: {name: own}, other: }", "",
 			oneService + "\nnetworks: {dokploy-network: {}, own: {}, other: }",
 		},
-		{"paths", "services: {a: {volumes: ['/path/to/a:/a', '/b:/b']}}", "", "services: {a: {volumes: ['./files/a:/a', '/b:/b']}}"},
 		{
 			"a random port", "services: {db: {ports: ['${P}:1']}}", "variables.P = '${randomPort}'",
 			"services: {db: {expose: ['1']}}",

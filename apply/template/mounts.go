@@ -58,9 +58,6 @@ func relocate(n *yaml.Node) {
 	if strings.HasPrefix(n.Value, "../"+filesDir) {
 		n.Value = n.Value[1:]
 	}
-	if rest, isExample := strings.CutPrefix(n.Value, "/path/to/"); isExample { // Docker would create an empty directory, too
-		n.Value = "./" + filesDir + "/" + rest
-	}
 }
 
 // convertMounts mounts the files that contain variables as configs, so that Compose fills in the values at each deploy.
