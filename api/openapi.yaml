@@ -3393,9 +3393,198 @@ paths:
           required: true
           description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
           schema: {type: string}
+        - name: data
+          in: query
+          description: Also delete a managed service's data, even if the service was removed earlier.
+          schema: {type: boolean}
       responses:
         "204":
           description: The service was removed.
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      tags: [secrets]
+      operationId: createService
+      summary: Create a database from a template
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ServiceRequest'}
+      responses:
+        "200":
+          description: The service, without its credentials. Its app is still starting.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Service'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /service-templates:
+    get:
+      tags: [secrets]
+      operationId: listServiceTemplates
+      summary: List the databases that Lattice can create
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+      responses:
+        "200":
+          description: The templates.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/ServiceTemplate'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+  /services/{name}/upgrade:
+    post:
+      tags: [secrets]
+      operationId: upgradeService
+      summary: Move a managed service to another major version
+      description: |-
+        Closing the connection cancels that.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ServiceUpgrade'}
+      responses:
+        "200":
+          description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/ServiceProgress'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /services/{name}/rollback:
+    post:
+      tags: [secrets]
+      operationId: rollBackService
+      summary: Return a managed service to the version and the data from before its upgrade
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+      responses:
+        "200":
+          description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/ServiceProgress'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /apps/{name}/services/{service}:
+    put:
+      tags: [secrets]
+      operationId: bindService
+      summary: Bind an app to a service in its project
+      description: |-
+        For a managed service, the app need not exist yet.
+
+        For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+        - name: service
+          in: path
+          required: true
+          description: The name of a service in the app's project, without `.PROJECT`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/BindingRequest'}
+      responses:
+        "200":
+          description: What has changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BindingResult'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      tags: [secrets]
+      operationId: unbindService
+      summary: Remove the binding of an app to a service
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME.PROJECT`, or `NAME` in the project `default`.'
+          schema: {type: string}
+        - name: service
+          in: path
+          required: true
+          description: The name of a service in the app's project, without `.PROJECT`.
+          schema: {type: string}
+      responses:
+        "200":
+          description: What has changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BindingResult'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -4011,6 +4200,11 @@ paths:
       responses:
         "202":
           description: The files and the deploy, which goes on in the background. The project keeps its variables even if that fails.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TemplateDeploy'}
+        "200":
+          description: With `dry_run=true`, a `TemplateDeploy`.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TemplateDeploy'}
@@ -6062,6 +6256,10 @@ components:
         sleep_in_file:
           description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
           type: boolean
+        pre_snapshot:
+          description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
+          type: array
+          items: {$ref: '#/components/schemas/Hook'}
         auto_restore_data:
           description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
           type: boolean
@@ -6163,6 +6361,9 @@ components:
           description: When it was created.
           type: string
           format: date-time
+        service_template:
+          description: '`service_template` names the template of the managed service that the app provides. It''s empty for other apps.'
+          type: string
         orders:
           description: the latest orders for the containers of a `compose` service.
           $ref: '#/components/schemas/Orders'
@@ -6647,6 +6848,26 @@ components:
           items: {type: integer}
         surveying:
           description: '`surveying` is the ID of the old instance whose cell has yet to report a Survey. It is empty once the lists are final.'
+          type: string
+    BindingRequest:
+      description: A BindingRequest binds an app to a service in its project.
+      type: object
+      properties:
+        name:
+          description: as in ServiceBinding.
+          type: string
+    BindingResult:
+      description: A BindingResult says what binding or unbinding has done.
+      type: object
+      properties:
+        deferred:
+          description: the app doesn't exist, so the change applies when it's created.
+          type: boolean
+        changed:
+          description: a rollout of the app has begun.
+          type: boolean
+        variable:
+          description: the variable with a managed service's URL.
           type: string
     Brain:
       description: A Brain is the leader's view of a brain in the cluster.
@@ -7784,6 +8005,10 @@ components:
         sleep_in_file:
           description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
           type: boolean
+        pre_snapshot:
+          description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
+          type: array
+          items: {$ref: '#/components/schemas/Hook'}
         auto_restore_data:
           description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
           type: boolean
@@ -8602,7 +8827,7 @@ components:
           description: Lattice runs there, but doesn't respond.
           type: boolean
     Hook:
-      description: A Hook is a command that runs in a Compose service's container when the service starts or stops. Hooks in `App.pre_start` get a separate container instead, where `command`, `user` and `dir` default to the image's values.
+      description: A Hook is a command that runs in an app's container before a snapshot, or when a Compose service starts or stops. Hooks in `App.pre_start` get a separate container instead, where `command`, `user` and `dir` default to the image's values.
       type: object
       properties:
         image:
@@ -8926,6 +9151,9 @@ components:
         hook_failure:
           description: why a hook of `App.post_start` has failed; the container keeps running.
           type: string
+        snapshot_hook_failed:
+          description: '`snapshot_hook_failed` is set from a failure of the hooks in `App.pre_snapshot` until they succeed.'
+          type: boolean
         open_requests:
           description: '`open_requests` counts the requests that a `draining` instance is waiting for, until `drain_until` at the latest.'
           $ref: '#/components/schemas/OpenRequests'
@@ -9458,6 +9686,10 @@ components:
         sleep_in_file:
           description: '`sleep_in_file` is set if version 0.2.0 took the sleep settings from a file. It only matters without `App.declared`.'
           type: boolean
+        pre_snapshot:
+          description: '`pre_snapshot` lists the hooks that run in order in each running container before a snapshot or a backup of its data, so that the app can write out what it only has in memory. They don''t run for the copies on other cells.'
+          type: array
+          items: {$ref: '#/components/schemas/Hook'}
         auto_restore_data:
           description: '`auto_restore_data` automatically rolls volumes that a failed update has changed back to their snapshots.'
           type: boolean
@@ -9559,6 +9791,9 @@ components:
           description: When it was created.
           type: string
           format: date-time
+        service_template:
+          description: '`service_template` names the template of the managed service that the app provides. It''s empty for other apps.'
+          type: string
         orders:
           description: the latest orders for the containers of a `compose` service.
           $ref: '#/components/schemas/Orders'
@@ -11526,6 +11761,13 @@ components:
           description: As in `App`.
           type: array
           items: {type: string}
+        services:
+          description: App.BoundServices.
+          type: array
+          items: {type: string}
+        is_service:
+          description: As in `App`.
+          type: boolean
         isolated:
           description: As in `App`.
           type: boolean
@@ -11551,6 +11793,12 @@ components:
         no_address:
           description: the app uses the cell's network, another app's network, or no network.
           type: boolean
+        hostname:
+          description: see ContainerOptions.
+          type: string
+        domain_name:
+          description: see ContainerOptions.
+          type: string
         port_routes:
           description: As in `App`.
           type: array
@@ -12080,6 +12328,12 @@ components:
         port:
           description: a port of `app`; if 0, the brain fills in the primary port.
           type: integer
+        template:
+          description: the ServiceTemplate of a managed service; set by the brain.
+          type: string
+        url_variable:
+          description: see App.URLVariables; set by the brain for a managed service.
+          type: string
         changed_at:
           description: When it was last changed.
           type: string
@@ -12091,6 +12345,9 @@ components:
         problem:
           description: why the ServiceSpec can't be read; normally empty.
           type: string
+        server:
+          description: only for a managed service.
+          $ref: '#/components/schemas/ServiceServer'
     ServiceBinding:
       description: A ServiceBinding gives an app the credentials of a service.
       type: object
@@ -12122,6 +12379,61 @@ components:
         down:
           description: 'no container is going to start: the service is stopped, or all containers have ended.'
           type: boolean
+    ServiceProgress:
+      description: ServiceProgress is a line in the response to an upgrade or a rollback. Exactly one field is set.
+      type: object
+      properties:
+        step:
+          description: what is happening now, for people.
+          type: string
+        result:
+          description: only in the last line.
+          $ref: '#/components/schemas/ServiceServer'
+    ServiceRequest:
+      description: A ServiceRequest creates a managed service.
+      type: object
+      properties:
+        template:
+          description: the name of an ServiceTemplate.
+          type: string
+        image:
+          description: an image that works like the template's, or only a tag such as 17.
+          type: string
+        display_name:
+          description: as in ServiceSpec.
+          type: string
+        tags:
+          description: in addition to the template's.
+          type: array
+          items: {type: string}
+        memory_mb:
+          description: 'MiB; 0: no limit, unless the project has a quota.'
+          type: integer
+    ServiceServer:
+      description: A ServiceServer describes the app behind a managed service.
+      type: object
+      required: [volume, image, state]
+      properties:
+        volume:
+          description: '`Volume.source` in the service''s app.'
+          type: string
+        image:
+          description: as in Spec.
+          type: string
+        major:
+          description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
+          type: string
+        state:
+          description: ready, starting, unready, upgrading, stopped or failing.
+          type: string
+        kept:
+          description: what upgrades and rollbacks have replaced, the latest first.
+          type: array
+          items: {$ref: '#/components/schemas/ServiceVersion'}
+        awaited:
+          description: the sorted names of the bound apps that don't exist now.
+          type: array
+          items: {type: string}
     ServiceSpec:
       description: A ServiceSpec is the part of a Service that users set. The spec is stored and sent to cells as a secret.
       type: object
@@ -12143,6 +12455,51 @@ components:
         port:
           description: a port of `app`; if 0, the brain fills in the primary port.
           type: integer
+        template:
+          description: the ServiceTemplate of a managed service; set by the brain.
+          type: string
+        url_variable:
+          description: see App.URLVariables; set by the brain for a managed service.
+          type: string
+    ServiceTemplate:
+      description: 'A ServiceTemplate describes a kind of database that Lattice can create. The result is a managed service: a Service, and an ordinary app with the same name and a volume.'
+      type: object
+      required: [name, description, image, tags]
+      properties:
+        name:
+          description: such as postgres.
+          type: string
+        description:
+          description: one line.
+          type: string
+        image:
+          description: the default, with a pinned major version.
+          type: string
+        tags:
+          description: for `ServiceSpec.tags`.
+          type: [array, "null"]
+          items: {type: string}
+    ServiceUpgrade:
+      description: A ServiceUpgrade copies the data of a managed service to another version.
+      type: object
+      properties:
+        image:
+          description: an image, or only a tag such as 18.
+          type: string
+    ServiceVersion:
+      description: A ServiceVersion is a volume of a managed service, with the image that can read it.
+      type: object
+      required: [volume, image]
+      properties:
+        volume:
+          description: '`Volume.source` in the service''s app.'
+          type: string
+        image:
+          description: as in Spec.
+          type: string
+        major:
+          description: the engine's major version, such as 18 or 11.8; empty if it's unknown.
+          type: string
     SessionAccepted:
       description: SessionAccepted announces a connection, which must be accepted soon with a `accept` session.
       type: object
@@ -12462,7 +12819,7 @@ components:
         - `delete`
         - `clone`: make the volume New from the snapshot of the only volume.
         - `find`: answer with the volumes that have the snapshot.
-        - `changed`: answer with the volumes that differ from all their snapshots of the given kind.
+        - `changed`: answer with the volumes that may differ from all their snapshots of the given kind.
       type: string
       enum: [take, delete, clone, find, changed, ""]
     SnapshotCloneRequest:
@@ -12522,6 +12879,10 @@ components:
         volumes:
           description: the names of the volumes, sorted.
           type: [array, "null"]
+          items: {type: string}
+        warnings:
+          description: a sentence for each instance whose pre_snapshot hooks failed or couldn't run.
+          type: array
           items: {type: string}
     SourceAuthor:
       description: A SourceAuthor says who chose the content of a ReleaseSource. Deploying the source again gives it no more rights than they have.

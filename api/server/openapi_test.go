@@ -174,7 +174,7 @@ func replies(op *api.Operation) []reply {
 		all = append(all, reply{200, api.ServerSentEvents, op.Out,
 			"Clients that accept `text/event-stream` get server-sent events; a final error has the type `end`."})
 	}
-	if op.DryRunOut != nil && op.DryRunOut != op.Out {
+	if op.DryRunOut != nil && (op.DryRunOut != op.Out || op.Status != 200) {
 		all = append(all, reply{200, api.JSON, op.DryRunOut, "With `dry_run=true`, a `" + op.DryRunOut.Name() + "`."})
 	}
 	return all
