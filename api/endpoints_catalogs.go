@@ -49,6 +49,7 @@ var (
 		Role: Editors, Scope: ByBody, Status: http.StatusAccepted,
 		Summary: "Deploy a template as a new project, with the rights of a `git push`. If its plan fails, nothing is created.",
 		Returns: "The files and the deploy, which goes on in the background. The project keeps its variables even if that fails.",
+		Params:  []Param{param[bool](InQuery, "export", "Only store the variables, for files that are adapted before their first deploy.")},
 	}).naming(func(r app.TemplateRequest) Subjects { return worksIn(r.Project) })
 	DryRunDeployTemplate = dryRunOf[app.TemplateDeploy](DeployTemplate)
 )

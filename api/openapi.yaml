@@ -4192,6 +4192,10 @@ paths:
           in: query
           description: Change nothing, and only return what would happen. Errors are the same as without it.
           schema: {type: boolean}
+        - name: export
+          in: query
+          description: Only store the variables, for files that are adapted before their first deploy.
+          schema: {type: boolean}
       requestBody:
         required: true
         content:

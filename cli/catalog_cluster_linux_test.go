@@ -34,6 +34,9 @@ func TestCatalog(t *testing.T) {
 		{"ltc deploy docs", "web.docs unchanged"},
 		{"sed -i s/one/two/ copy/compose.yaml; ltc deploy copy; ltc status web.docs --show-env | tee out; grep -f key out", "two"},
 		{"!ltc catalog deploy wiki --project docs", "already has apps"},
+		{"!ltc catalog export root other --project docs", "already has apps"},
+		{"ltc catalog export wiki --project adapted; ltc catalog values adapted KEY | wc -c", "\n17"},
+		{"ltc catalog deploy wiki --dry-run -e TYPO=x", "TYPO isn't one of the template's variables"},
 	}
 
 	dir := t.TempDir()

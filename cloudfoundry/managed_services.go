@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,12 +64,19 @@ func (c *call) createManaged(in serviceRequest, project string, services []cfSer
 		}
 		taken[s.Name] = true
 	}
-	name := freeName(in.Name, func(name string) bool { return taken[app.JoinName(name, project)] })
 
 	c.release()
-	created, err := c.lattice.CreateService(c.r.Context(), app.JoinName(name, project), api.ServiceRequest{
-		Template: t.Name, Image: parameters.Image, MemoryMB: parameters.MemoryMB, DisplayName: in.Name, Tags: in.Tags,
-	})
+	var created app.Service
+	r := api.ServiceRequest{Template: t.Name, Image: parameters.Image, MemoryMB: parameters.MemoryMB, DisplayName: in.Name, Tags: in.Tags}
+	for range len(volumes) + 1 { // a name may still have the data of a service that was renamed before its deletion
+		name := app.JoinName(freeName(in.Name, func(name string) bool { return taken[app.JoinName(name, project)] }), project)
+		taken[name] = true
+		created, err = c.lattice.CreateService(c.r.Context(), name, r)
+		hasData := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.App == name })
+		if !errors.Is(err, app.ErrExists) || !hasData {
+			break
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

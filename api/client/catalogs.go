@@ -57,6 +57,12 @@ func (c *Client) DeployTemplate(ctx context.Context, r app.TemplateRequest) (app
 	return call(ctx, c, api.DeployTemplate, r)
 }
 
+// ExportTemplate gives a new project the variables of a template, and deploys nothing.
+func (c *Client) ExportTemplate(ctx context.Context, r app.TemplateRequest) error {
+	_, err := call(ctx, c, api.DeployTemplate.With("export", true), r)
+	return err
+}
+
 // PlanTemplate is DeployTemplate without any change.
 func (c *Client) PlanTemplate(ctx context.Context, r app.TemplateRequest) (app.TemplateDeploy, error) {
 	return call(ctx, c, api.DryRunDeployTemplate, r)

@@ -26,6 +26,9 @@ type Catalogs interface {
 	Show(who app.Principal, r app.TemplateRequest) (app.TemplateDetails, error)
 	Plan(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDeploy, error)
 	Deploy(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDeploy, error)
+
+	// Export only stores the variables that Deploy would.
+	Export(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDetails, error)
 }
 
 func (s *server) listCatalogs(*gin.Context) ([]app.Catalog, error) {
@@ -62,6 +65,10 @@ func (s *server) showTemplate(c *gin.Context) (app.TemplateDetails, error) {
 }
 
 func (s *server) deployTemplate(c *gin.Context, r app.TemplateRequest) (app.TemplateDeploy, error) {
+	if boolQuery(c, "export") {
+		details, err := s.cfg.Catalogs.Export(c.Request.Context(), callerOf(c), r)
+		return app.TemplateDeploy{Template: details}, err
+	}
 	return s.cfg.Catalogs.Deploy(c.Request.Context(), callerOf(c), r)
 }
 

@@ -86,5 +86,8 @@ func (s *server) primaryPort(name string) (int, error) {
 }
 
 func (s *server) removeService(c *gin.Context) error {
+	if x, err := s.findService(c.Param("name")); err == nil && x.Template == "" && x.Problem == "" {
+		return s.cfg.Secrets.RemoveSecret(c.Request.Context(), app.ServiceSecret(x.Name))
+	}
 	return s.cfg.Services.Remove(c.Request.Context(), c.Param("name"), boolQuery(c, "data"))
 }

@@ -23,7 +23,7 @@ type Services interface {
 	// Create returns once the app is stored, or ErrExists if a service or an app has the name.
 	Create(ctx context.Context, name string, r api.ServiceRequest, check AppCheck) error
 
-	// Remove removes any kind of service, or returns ErrConflict if it's in use. deleteData also works after the removal.
+	// Remove removes a service with its app, or returns ErrConflict if it's in use. deleteData also works after the removal.
 	Remove(ctx context.Context, name string, deleteData bool) error
 
 	// Server returns nil unless there is such a managed service.

@@ -38,6 +38,9 @@ var (
 )
 
 func parseConfig(text string) (config, error) {
+	if strings.Count(text, "=")+strings.Count(text, "[") > 4*maxEntries { // this also bounds the parser's work
+		return config{}, fmt.Errorf("%s has too many entries", configFile)
+	}
 	if toml.Unmarshal([]byte(text), new(map[string]any)) != nil {
 		text = repairTOML(text)
 	}

@@ -155,6 +155,8 @@ func TestBrokenTemplatesSayWhy(t *testing.T) {
 		"Compose file lacks":       {Compose: "services: {db: {}}", Config: webDomain},
 		"stripped":                 {Compose: oneService, Config: webDomain + "path = '/a'\nstripPath = true"},
 		"a file in the project":    {Compose: oneService, Config: "config.mounts = [{filePath = '../.git/config', content = 'x'}]"},
+		"repository's metadata":    {Compose: oneService, Config: "config.mounts = [{filePath = 'a/.git/description', content = 'x'}]"},
+		"too many entries":         {Compose: oneService, Config: strings.Repeat("# =\n", 5*maxEntries)},
 		"mounted under volumes":    {Compose: oneService + "\nsecrets: {a: {file: ../files/conf/a.ini}}", Config: secretFile},
 	} {
 		if _, err := s.Convert(shop()); err == nil || !strings.Contains(err.Error(), want) {

@@ -36,7 +36,7 @@ func hasFiles(dir string, files map[string]string) (bool, error) {
 }
 
 // WriteDirectory writes files to a directory that CheckDirectory accepts. It never replaces a file, or writes outside the directory.
-func WriteDirectory(dir string, files map[string]string) error {
+func WriteDirectory(dir string, files map[string]string) (err error) {
 	if done, err := hasFiles(dir, files); done || err != nil {
 		return err
 	}
@@ -50,6 +50,13 @@ func WriteDirectory(dir string, files map[string]string) error {
 	}
 	defer root.Close()
 
+	var created []string
+	defer func() {
+		if err != nil { // so that the user can try again
+			removeWithParents(root, created)
+		}
+	}()
+
 	for name, content := range files {
 		if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
 			return err
@@ -58,10 +65,20 @@ func WriteDirectory(dir string, files map[string]string) error {
 		if err != nil {
 			return err
 		}
+		created = append(created, name)
 		_, err = f.WriteString(content)
 		if err := cmp.Or(err, f.Close()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// removeWithParents removes files, and the directories that are then empty.
+func removeWithParents(root *os.Root, files []string) {
+	for _, name := range files {
+		for name != "." && root.Remove(name) == nil {
+			name = path.Dir(name)
+		}
+	}
 }

@@ -18,6 +18,10 @@ const filesDir = "files"
 
 var placeholderOrDollar = regexp.MustCompile(placeholder.String() + `|\$`)
 
+// gitMetadata matches the paths that would make a directory on the user's machine a repository with the template's settings.
+// Some file systems ignore case and invisible characters.
+var gitMetadata = regexp.MustCompile(`(?i)/(\.git|git~\d|head)[. ]*(/|$)|\p{Cf}`)
+
 // readMounts adds the template's files to the project, with the names of variables in place of values.
 func (c *converter) readMounts() error {
 	for _, m := range c.mounts {
@@ -28,6 +32,9 @@ func (c *converter) readMounts() error {
 		}
 		if !strings.HasPrefix(name, filesDir+"/") || strings.ContainsAny(name, `\:`) || strings.ContainsFunc(name, unicode.IsControl) {
 			return fmt.Errorf("the path %.100q is not that of a file in the project", m.FilePath)
+		}
+		if gitMetadata.MatchString(name) {
+			return fmt.Errorf("the path %.100q would be part of a Git repository's metadata", m.FilePath)
 		}
 
 		variables := 0

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -58,8 +60,9 @@ func newCatalogExport(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export TEMPLATE [DIR]",
 		Short: "Write the files of a template, without deploying it",
-		Long: `Write the files of a template, after a deploy in the dashboard or to adapt them. This sets no
-variables. The files come from the catalogue as it is now, so they may be newer than what runs.`,
+		Long: `Write the files of a template, after a deploy in the dashboard or to adapt them. A new project gets
+its generated variables. The files come from the catalogue as it is now, so they may be newer than
+what runs.`,
 		Example: st.Program + " catalog export ghost --project blog",
 		Args:    cmdutil.RangeArgs(1, 2, "a TEMPLATE"),
 	}
@@ -158,6 +161,9 @@ func (t *templateCmd) export(ctx context.Context, c *client.Client, args []strin
 	if err != nil {
 		return err
 	}
+	if err := c.ExportTemplate(ctx, t.request); err != nil {
+		return err
+	}
 	stored, err := c.VariableValues(ctx, details.Project)
 	if err != nil {
 		return err
@@ -171,6 +177,9 @@ func (t *templateCmd) export(ctx context.Context, c *client.Client, args []strin
 			t.st.Warn("%s would be empty: set it with '%s env set --project %s %[1]s=VALUE'", printable.Line(name), t.st.Program, details.Project)
 		}
 	}
+	for _, url := range details.URLs {
+		t.st.Info("The files have the route %s", url)
+	}
 	t.st.Success(t.dir, "The files are in %s. '%s deploy' there deploys them to the project %s.", t.dir, t.st.Program, details.Project)
 	return nil
 }
@@ -181,10 +190,17 @@ func (t *templateCmd) save(details app.TemplateDetails) error {
 		return err
 	}
 	tree, err := apply.OpenWorkTree(t.dir, writtenDirectories)
-	if err == nil {
-		t.remember(tree.Dir, app.Deploy{Name: details.Project, Project: details.Project})
+	if err != nil {
+		return err
 	}
-	return err
+
+	for _, name := range slices.Sorted(maps.Keys(details.Files)) {
+		if details.Files[name] != "" && tree.Ignores(name) {
+			t.st.Warn("a .gitignore matches %s, so the next deploy would leave it out: add an exception", name)
+		}
+	}
+	t.remember(tree.Dir, app.Deploy{Name: details.Project, Project: details.Project})
+	return nil
 }
 
 func (t *templateCmd) printNotes(details app.TemplateDetails) {
@@ -196,8 +212,12 @@ func (t *templateCmd) printNotes(details app.TemplateDetails) {
 func (t *templateCmd) printNextSteps(details app.TemplateDetails, unsaved error) {
 	program := t.st.Program
 	if unsaved != nil {
+		target := details.Project
+		if t.request.Host != "" {
+			target += " --host " + t.request.Host
+		}
 		t.st.Warn("can't write the files: %v; get them with '%s catalog export %s DIR --project %s'",
-			unsaved, program, details.FullName(), details.Project)
+			unsaved, program, details.FullName(), target)
 	} else {
 		t.st.Info("The files are in the directory %s. After you edit them, run '%s deploy' there.", t.dir, program)
 	}

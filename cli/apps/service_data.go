@@ -52,10 +52,16 @@ func findDatabase(cmd *cobra.Command, name string) (db databaseTarget, err error
 	if err != nil {
 		return db, err
 	}
-	if s, err := findService(ctx, c, name); err == nil && s.App != "" {
-		name = app.JoinName(s.App, app.ProjectOf(name))
+	service, _ := findService(ctx, c, name) // it may be an app instead
+	if service.App != "" {
+		name = app.JoinName(service.App, app.ProjectOf(name))
 	}
-	if db.execTarget, err = findExecTarget(cmd, name, app.NoIndex); err != nil {
+
+	db.execTarget, err = findExecTarget(cmd, name, app.NoIndex)
+	if errors.Is(err, app.ErrNotFound) && service.Name != "" && service.App == "" {
+		return db, app.Invalid("%s runs outside Lattice: use your own client with 'ltc service show %[1]s --show-credentials'", name)
+	}
+	if err != nil {
 		return db, err
 	}
 

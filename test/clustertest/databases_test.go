@@ -30,8 +30,8 @@ type databaseCluster struct {
 	*clustertest.Cluster
 	t *testing.T
 
-	server           atomic.Pointer[clustertest.Process] // the last one that has started
-	unready, badLoad atomic.Bool
+	server                    atomic.Pointer[clustertest.Process] // the last one that has started
+	unready, badLoad, crashes atomic.Bool
 }
 
 func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCluster {
@@ -42,6 +42,9 @@ func addDatabasePrograms(t *testing.T, cluster *clustertest.Cluster) *databaseCl
 
 	exitCode := map[bool]int{true: 1}
 	c.Program("postgres", func(p *clustertest.Process) int {
+		if c.crashes.Load() {
+			return 1
+		}
 		c.server.Store(p)
 		return fakehost.Serve(p)
 	})
@@ -175,6 +178,13 @@ func testDatabaseUpgradeAndRollback(t *testing.T) {
 	expectProtected()
 	must(editor.RollBackService(ctx, "db.shop", ignoreStep))(t)
 	c.expect("18, new rows, data data-2")
+
+	// A server that can't restart doesn't keep its user waiting, or from repairing it.
+	c.crashes.Store(true)
+	c.refuses("doesn't start (exited")(editor.UpgradeService(ctx, "db.shop", "18.1", ignoreStep))
+	c.crashes.Store(false)
+	must(editor.Restart(ctx, "db.shop", -1))(t)
+	c.expect("18, new rows, data data-2")
 }
 
 func TestInterruptedDatabaseUpgrade(t *testing.T) {
@@ -263,6 +273,7 @@ func testDatabaseKeepsItsData(t *testing.T) {
 
 	password := string(c.waitReady("db.shop").Credentials["password"])
 	must(0, c.RemoveApp(ctx, "db.shop", false))(t)
+	c.refuses("under the name")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "postgres", DisplayName: "other"}))
 	c.refuses("data of a postgres")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "redis"}))
 	c.refuses("data of postgres 17")(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "postgres", Image: "18"}))
 	must(c.CreateService(ctx, "db.shop", api.ServiceRequest{Template: "pg"}))(t)

@@ -1,14 +1,16 @@
 package catalogs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 
+	"lattice/api/server"
 	"lattice/app"
+	"lattice/internal/printable"
 	"lattice/node/leader/deploys"
 )
 
@@ -43,6 +45,29 @@ func (s *Set) Deploy(ctx context.Context, who app.Principal, r app.TemplateReque
 	return result, err
 }
 
+// Export stores a template's variables without deploying it, so that the user can adapt its files first. A project that
+// the template was deployed to stays as it is.
+func (s *Set) Export(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDetails, error) {
+	release, err := s.projects.Acquire(ctx, r.Project)
+	if err != nil {
+		return app.TemplateDetails{}, err
+	}
+	defer release()
+
+	if details, _, err := s.convert(r, nil); err != nil || s.wasDeployed(details) {
+		return details, err
+	}
+	details, added, err := s.render(who, r)
+	if err != nil {
+		return details, err
+	}
+	return details, s.cfg.Deploys.AddVariables(who.Owner(), r.Project, added)
+}
+
+func (s *Set) wasDeployed(t app.TemplateDetails) bool {
+	return slices.ContainsFunc(s.cfg.Deploys.Deploys(t.Project), func(d app.Deploy) bool { return d.Subject == subjectOf(t) })
+}
+
 // prepare makes all checks, and changes nothing.
 func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequest) (app.TemplateDeploy, deploys.Request, error) {
 	details, added, err := s.render(who, r)
@@ -64,8 +89,13 @@ func (s *Set) prepare(ctx context.Context, who app.Principal, r app.TemplateRequ
 	plan, err := s.cfg.Deploys.Plan(ctx, request)
 	if err == nil && plan.Error != "" {
 		reason, _, _ := strings.Cut(plan.Error, "\nTo do without that permission") // that advice is for projects that already run
+		reason = strings.ReplaceAll(reason, server.CheckoutDir+"/"+r.Project+"/", "")
+		target := r.Project
+		if r.Host != "" {
+			target += " --host " + r.Host
+		}
 		err = refusal(details, fmt.Sprintf("%s\n'ltc catalog export %s --project %s' writes its files, if you want to adapt them.",
-			reason, details.FullName(), r.Project))
+			reason, details.FullName(), target))
 	}
 	return app.TemplateDeploy{Template: details, Plan: plan}, request, err
 }
@@ -94,6 +124,13 @@ func (s *Set) render(who app.Principal, r app.TemplateRequest) (details app.Temp
 	if added, err = newVariables(r.Project, stored, values); err != nil {
 		return details, nil, err
 	}
+	for _, name := range slices.Sorted(maps.Keys(added)) {
+		if _, isGiven := r.Variables[name]; !isGiven && s.hasVolumes(r.Project) {
+			return details, nil, app.Conflict("the project %s has data but no value for %s, and a new one may not fit that data: "+
+				"add -e %[2]s=VALUE, or choose another project", r.Project, printable.Line(name))
+		}
+	}
+	details.Notes = append(details.Notes, s.notesOnValues(r, details, values)...)
 	if kept := len(values) - len(added); kept > 0 {
 		details.Notes = append(details.Notes,
 			fmt.Sprintf("the project already has %d of the variables, and keeps their values: 'ltc catalog values %s' shows them", kept, r.Project))
@@ -103,6 +140,34 @@ func (s *Set) render(who app.Principal, r app.TemplateRequest) (details app.Temp
 		return details, nil, refusal(details, err.Error())
 	}
 	return details, added, nil
+}
+
+// notesOnValues names the values that the template doesn't define, and the stored ones that lack its host name.
+func (s *Set) notesOnValues(r app.TemplateRequest, details app.TemplateDetails, values map[string]string) (notes []string) {
+	host := ""
+	if len(details.URLs) > 0 {
+		if u, err := url.Parse(details.URLs[0]); err == nil {
+			host = u.Hostname()
+		}
+	}
+
+	_, fresh, _ := s.convert(r, r.Variables) // it has just worked
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		switch value, isDefined := fresh[name]; {
+		case !isDefined:
+			notes = append(notes, printable.Line(name)+" isn't one of the template's variables, but is set anyway")
+		case strings.Contains(value, host) && !strings.Contains(values[name], host):
+			notes = append(notes, fmt.Sprintf("%s keeps its earlier host instead of %s: change it with 'ltc env set --project %s %[1]s=VALUE'",
+				printable.Line(name), host, r.Project))
+		}
+	}
+	return notes
+}
+
+func (s *Set) hasVolumes(project string) bool {
+	return slices.ContainsFunc(s.cfg.Scheduler.Volumes().List(), func(v app.VolumeStatus) bool {
+		return app.ProjectOf(v.Owner()) == project && !v.Removing
+	})
 }
 
 // newVariables returns the values that a project lacks, or an error if a stored one is in the way.
@@ -133,9 +198,7 @@ func (s *Set) checkUnused(t app.TemplateDetails) error {
 	releases := s.cfg.Deploys.Deploys(t.Project)
 	_, noRepository := s.cfg.Repositories.Repository(t.Project)
 	hasApps := slices.ContainsFunc(s.cfg.Scheduler.Statuses(), func(s app.Status) bool { return app.ProjectOf(s.App.Name) == t.Project })
-	hasVolumes := slices.ContainsFunc(s.cfg.Scheduler.Volumes().List(), func(v app.VolumeStatus) bool {
-		return cmp.Or(v.Project, app.ProjectOf(v.App)) == t.Project
-	})
+	hasVolumes := s.hasVolumes(t.Project)
 	isRetry := len(releases) > 0 && releases[0].Subject == subjectOf(t)
 
 	var reason string
@@ -148,6 +211,9 @@ func (s *Set) checkUnused(t app.TemplateDetails) error {
 		reason = "already has apps"
 	case noRepository == nil:
 		reason = "follows a repository"
+	case hasVolumes && !isRetry && s.wasDeployed(t):
+		return app.Conflict("the project %s still has its data, and was last deployed from your own files: run 'ltc deploy' in their directory, "+
+			"or get new ones with 'ltc catalog export %s --project %[1]s'", t.Project, t.FullName())
 	case hasVolumes && !isRetry:
 		reason = "still has the volumes of former apps"
 	default:
@@ -160,5 +226,5 @@ func (s *Set) checkUnused(t app.TemplateDetails) error {
 func subjectOf(t app.TemplateDetails) string { return "template " + t.FullName() }
 
 func refusal(t app.TemplateDetails, reason string) error {
-	return app.Invalid("the template %s can't be deployed here, and nothing was created: %s", t.FullName(), reason)
+	return app.Invalid("the template %s can't be deployed here, and nothing was created: %s", t.FullName(), printable.Text(reason))
 }

@@ -18,6 +18,8 @@ type record struct {
 	// Bindings is keyed by the unique names of apps, which get the binding whenever they are created.
 	Bindings map[string]binding `json:"bindings,omitempty"`
 
+	LastName string `json:"last_name,omitempty"` // the app.Service.InstanceName at the removal, since cf can rename services
+
 	Change *change `json:"change,omitempty"` // nil unless an upgrade or a rollback is unfinished
 }
 

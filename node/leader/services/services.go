@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"lattice/api"
@@ -82,7 +83,7 @@ func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest,
 		return fmt.Errorf("an app called %s %w: choose another name for the database", name, app.ErrExists)
 	}
 
-	rec, err := m.recordFor(name, t)
+	rec, err := m.recordFor(name, r.DisplayName, t)
 	if err != nil {
 		return err
 	}
@@ -109,11 +110,13 @@ func (m *Manager) Create(ctx context.Context, name string, r api.ServiceRequest,
 }
 
 // recordFor returns the record for a new service. A service that was removed gets its data and its password back.
-func (m *Manager) recordFor(name string, t *database.Template) (rec record, err error) {
+func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec record, err error) {
 	rec, _ = m.records.Get(name)
 	volumes := m.volumesOf(name)
 	hasData := slices.ContainsFunc(rec.Versions, func(v version) bool { return volumes[v.Volume].ID != "" })
 	switch {
+	case hasData && displayName != "" && !strings.EqualFold(displayName, cmp.Or(rec.LastName, displayName)):
+		return rec, fmt.Errorf("the data of %s %w under the name %s: choose another name", rec.LastName, app.ErrExists, name)
 	case hasData && rec.Template != t.Name:
 		return rec, app.Conflict("%s still has the data of a %s database: choose another name, or delete the data with "+
 			"'ltc service remove %[1]s --delete-data'", name, rec.Template)
@@ -199,6 +202,11 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteData bool) erro
 	rec, hasRecord := m.records.Get(name)
 	now, _ := m.cfg.Scheduler.Status(name) // there may be none
 	isLeftOver := hasRecord && deleteData && now.App.Image == ""
+	service := app.Service{Name: name}
+	if content, err := m.cfg.Secrets.ServiceContent(name); err == nil && json.Unmarshal(content, &service.ServiceSpec) == nil {
+		rec.LastName = service.InstanceName()
+	}
+
 	err = m.cfg.Secrets.RemoveSecret(ctx, app.ServiceSecret(name))
 	if isManaged := now.App.IsService() || isLeftOver; !isManaged || (err != nil && !errors.Is(err, app.ErrNotFound)) {
 		return err

@@ -59,6 +59,9 @@ func (m *Manager) Upgrade(ctx context.Context, name, image string, check server.
 		}
 
 		failure := m.transfer(ctx, s, pinned(app.ServiceVersion{Major: major}, next), step)
+		if failure != nil {
+			step("That has failed, so the upgrade is being undone")
+		}
 		err = m.settle(ctx, name, step)
 		switch {
 		case failure != nil && err != nil:
@@ -265,8 +268,12 @@ func readyInstance(now app.Status, a app.App) (*app.Instance, error) {
 	}
 
 	for _, in := range now.Instances {
-		if in.IsCurrent(a) && in.Ready() {
+		switch {
+		case !in.IsCurrent(a):
+		case in.Ready():
 			return &in, nil
+		case in.Crashes >= app.CrashLoop, in.Cause == app.CauseDataChanged:
+			return nil, fmt.Errorf("%s doesn't start (%s), and 'ltc explain %s' says more", a.Image, in.Reason, a.Name)
 		}
 	}
 	return nil, nil
