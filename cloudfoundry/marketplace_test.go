@@ -98,8 +98,13 @@ func TestManagedService(t *testing.T) {
 	const advice = "ltc service remove cache.shop --delete-data"
 	developer.gets(204, "DELETE"+path, advice)
 
+	// That data belongs to sessions, so a new Cache gets its own.
+	admin.gets(202, create, "!has the data")
+	second := app.Service{Name: "cache-2.shop"}
+	p.WaitRunning(second.Name, 1)
+	developer.gets(204, "DELETE /v3/service_instances/"+second.GUID())
 	admin.gets(202, create, "has the data of the deleted service")
-	admin.gets(202, "DELETE /v3/spaces/"+space, advice)
+	admin.gets(202, "DELETE /v3/spaces/"+space, "ltc service remove cache-2.shop --delete-data")
 	isKept := slices.ContainsFunc(try(p.Volumes(ctx)).or(t), func(v app.VolumeStatus) bool { return !v.Removing })
 	if services := try(p.Services(ctx)).or(t); len(services) > 0 || !isKept {
 		t.Errorf("after deleting the space: got the services %v; the data is kept: %v", services, isKept)

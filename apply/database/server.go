@@ -18,7 +18,7 @@ import (
 )
 
 // ErrInterrupted is returned when a command was cut off, so that its outcome is unknown.
-var ErrInterrupted = errors.New("the connection to the database's container was lost")
+var ErrInterrupted = errors.New("the command in the database's container was killed, or its connection was lost")
 
 // maxMessage is how much of a command's messages is kept, in bytes.
 const maxMessage = 2000

@@ -69,7 +69,7 @@ func (s secretsAPI) ServiceContent(name string) ([]byte, error) {
 
 func (l *leader) openServices() (err error) {
 	l.services, err = services.Open(services.Config{
-		Store: l.store, Scheduler: l.sched, Images: l.images, Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l},
+		Store: l.store, StoreID: l.store.ID(), Scheduler: l.sched, Images: l.images, Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l},
 		Sessions: execAPI{l.broker, l}, CheckEntry: l.checkEntry, Log: l.log.With("part", "services"),
 	})
 	return err

@@ -245,6 +245,32 @@ func testInterruptedDatabaseUpgrade(t *testing.T, fault string) {
 	}
 }
 
+func TestBrainBackupDuringDatabaseUpgrade(t *testing.T) {
+	clustertest.Virtual(t, testBrainBackupDuringDatabaseUpgrade)
+}
+
+// The restored brain takes the upgrade for unfinished, and must not delete its volume.
+func testBrainBackupDuringDatabaseUpgrade(t *testing.T) {
+	c, _ := newDatabaseCluster(t)
+	var saved []byte
+	must(c.UpgradeService(t.Context(), "db.shop", "18", func(step string) {
+		if strings.Contains(step, "Loading") {
+			saved = c.Backup()
+		}
+	}))(t)
+	c.write("new rows")
+	file := rowsIn(c.server.Load(), dataDir)
+
+	c.Brain.Stop()
+	c.Restore(saved)
+	c.Brain.Start()
+	time.Sleep(3 * time.Minute)
+	server := must(c.Service(t.Context(), "db.shop"))(t).Server
+	if rows, err := os.ReadFile(file); string(rows) != "new rows" || len(server.Kept) != 1 {
+		t.Errorf("the new volume has %q, error %v; the server is %+v", rows, err, server)
+	}
+}
+
 func TestDatabaseKeepsItsData(t *testing.T) { clustertest.Virtual(t, testDatabaseKeepsItsData) }
 
 func testDatabaseKeepsItsData(t *testing.T) {

@@ -92,12 +92,13 @@ has_reserve() { [ "$2" -ge $(($1 / 4)) ] || [ "$2" -ge 524288 ]; }
 # within_room runs a command, and ends the import if the room runs out meanwhile.
 within_room() {
 	check_room 0
-	"$@" &
+	"$@" 2>"$work/messages" &
 	child=$!
 	while kill -0 $child 2>/dev/null; do
 		check_room 0
 		sleep 0.2
 	done
+	cat "$work/messages" >&2
 	wait $child
 	child=
 }

@@ -35,6 +35,19 @@ type change struct {
 	From    string   `json:"from"`              // the volume that was in use before
 	Args    []string `json:"args,omitempty"`    // the app's usual arguments
 	Scratch []string `json:"scratch,omitempty"` // volumes that only have copies of data, and are deleted in the end
+
+	To      version `json:"to,omitzero"`        // the version that is being filled, if any
+	StoreID string  `json:"store_id,omitempty"` // Config.StoreID when that began
+}
+
+// inStore returns r as it applies in a store. If the store was restored from a backup that was made during an upgrade,
+// the upgrade may have succeeded later, and its volume may have the only copy of newer data.
+func (r record) inStore(id string) record {
+	if c := r.Change; c != nil && c.To.Volume != "" && c.StoreID != id {
+		r = r.withCurrent(c.To).withCurrent(r.Versions[0])
+		r.Change = &change{From: c.From, Args: c.Args, Scratch: c.Scratch[:1]}
+	}
+	return r
 }
 
 // withCurrent returns r with v as the current version.

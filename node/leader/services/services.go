@@ -27,9 +27,13 @@ import (
 
 const recordKind = "managed-services"
 
+// maxRecords limits the databases of a project, including those that were removed without their data.
+const maxRecords = 500
+
 // Config has the parts of the leader that a Manager uses. All are required.
 type Config struct {
 	Store     table.Store
+	StoreID   string // changes when the store is restored from a backup
 	Scheduler *scheduler.Scheduler
 	Images    *images.Images
 	Secrets   server.Secrets
@@ -120,6 +124,9 @@ func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec
 	case hasData && rec.Template != t.Name:
 		return rec, app.Conflict("%s still has the data of a %s database: choose another name, or delete the data with "+
 			"'ltc service remove %[1]s --delete-data'", name, rec.Template)
+	case rec.Template == "" && m.countRecords(app.ProjectOf(name)) >= maxRecords:
+		return rec, app.Conflict("the project has %d databases, including removed ones, which is the limit: "+
+			"run 'ltc service remove NAME --delete-data' for those that you no longer need", maxRecords)
 	case rec.Template != t.Name:
 		rec = record{Template: t.Name}
 		rec.Versions = []version{{ServiceVersion: app.ServiceVersion{Volume: rec.freeVolume("data", volumes)}}}
@@ -130,6 +137,15 @@ func (m *Manager) recordFor(name, displayName string, t *database.Template) (rec
 	}
 	rec.Variables, err = t.Generate(rec.Variables)
 	return rec, err
+}
+
+func (m *Manager) countRecords(project string) (n int) {
+	for name := range m.records.Each {
+		if app.ProjectOf(name) == project {
+			n++
+		}
+	}
+	return n
 }
 
 func (m *Manager) createApp(
@@ -327,7 +343,7 @@ func (m *Manager) load(name string) (s service, err error) {
 			"deploy the new image with a new volume, and run 'ltc service import %[1]s FILE'", name)
 	}
 	if s.template, err = database.Find(rec.Template); err == nil {
-		s.record = rec.following(s.template, s.status.App)
+		s.record = rec.inStore(m.cfg.StoreID).following(s.template, s.status.App)
 	}
 	return s, err
 }

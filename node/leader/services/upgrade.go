@@ -131,7 +131,8 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 	name, from := s.status.App.Name, s.Versions[0]
 	volumes := m.volumesOf(name)
 	to.Volume = s.freeVolume("data", volumes)
-	c := &change{From: from.Volume, Args: s.status.App.Args, Scratch: []string{s.freeVolume("upgrade", volumes), to.Volume}}
+	c := &change{From: from.Volume, Args: s.status.App.Args, To: to, StoreID: m.cfg.StoreID}
+	c.Scratch = []string{s.freeVolume("upgrade", volumes), to.Volume}
 
 	withAll := transferring(s.template, s.status.App, from, c)
 	withAll.Volumes = append(withAll.Volumes, app.Volume{Source: to.Volume, Path: app.UpgradeDir + "-new"})
@@ -263,7 +264,7 @@ func readyInstance(now app.Status, a app.App) (*app.Instance, error) {
 		return nil, errors.New("the app was changed in the meantime")
 	case now.App.DesiredInstances() == 0:
 		return nil, errStopped
-	case r != nil && !r.Ended():
+	case r != nil && !r.Ended(), slices.ContainsFunc(now.Instances, app.Instance.Leaving):
 		return nil, nil
 	}
 
