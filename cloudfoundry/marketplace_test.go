@@ -101,7 +101,7 @@ func TestManagedService(t *testing.T) {
 	// That data belongs to sessions, so a new Cache gets its own.
 	admin.gets(202, create, "!has the data")
 	second := app.Service{Name: "cache-2.shop"}
-	p.WaitRunning(second.Name, 1)
+	p.Wait("it is ready", func() bool { return p.Status(second.Name).ServerState() == "ready" })
 	developer.gets(204, "DELETE /v3/service_instances/"+second.GUID())
 	admin.gets(202, create, "has the data of the deleted service")
 	admin.gets(202, "DELETE /v3/spaces/"+space, "ltc service remove cache-2.shop --delete-data")
