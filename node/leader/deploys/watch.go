@@ -115,7 +115,7 @@ func (r *Runner) watch(rec record) {
 
 			inForce = true
 			why := w.observe(s, time.Now())
-			if why == nil {
+			if why == nil || outages.mayBegin(name, r.cfg.Scheduler.Cells()) {
 				continue
 			}
 

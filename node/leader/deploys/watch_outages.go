@@ -40,6 +40,18 @@ func (w *outageWatch) excuses(s app.Status) bool {
 	return w.excused[name]
 }
 
+// mayBegin reports whether another app that an app may need is on a cell that doesn't answer. Within seconds, that is either
+// over or an outage.
+func (w *outageWatch) mayBegin(name string, cells []app.Cell) bool {
+	isInDoubt := func(in app.Instance) bool {
+		return slices.ContainsFunc(cells, func(c app.Cell) bool { return c.ID == in.Cell && c.State != app.CellAlive })
+	}
+	return slices.ContainsFunc(slices.Concat(w.release.Members, w.dependencies(name)), func(other string) bool {
+		s, _ := w.status(other) // an app that is gone has no instances
+		return other != name && slices.ContainsFunc(s.Instances, isInDoubt)
+	})
+}
+
 // dependencies returns the apps that an app needs, directly or not.
 func (w *outageWatch) dependencies(name string) []string {
 	needsOf := func(name string) []string {
