@@ -31,7 +31,7 @@ func (c *converter) readMounts() error {
 			continue
 		}
 		if !strings.HasPrefix(name, filesDir+"/") || strings.ContainsAny(name, `\:`) || strings.ContainsFunc(name, unicode.IsControl) {
-			return fmt.Errorf("the path %.100q is not that of a file in the project", m.FilePath)
+			return fmt.Errorf("the path %.100q is not a file in the project", m.FilePath)
 		}
 		if gitMetadata.MatchString(name) {
 			return fmt.Errorf("the path %.100q would be part of a Git repository's metadata", m.FilePath)

@@ -62,7 +62,7 @@ func (c *converter) chooseHosts() error {
 	return nil
 }
 
-// newHost returns an unused host name like that of a service's default route.
+// newHost returns an unused host name in the style of a service's default route.
 func (c *converter) newHost(service string) string {
 	hostOf := func(name string) string {
 		return app.App{Name: app.JoinName(name, c.target.Project)}.DefaultHost(0) + "." + c.target.HTTP.Hostname()

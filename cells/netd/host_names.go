@@ -62,7 +62,7 @@ func (n names) lookupHost(in scope, from asker, name string) []netip.Addr {
 	return unready
 }
 
-// hasIndex reports whether INDEX.APP leads to an instance. One that is starting leaves the name to the instance that it will replace.
+// hasIndex reports whether INDEX.APP resolves to an instance. A starting instance leaves the name to its predecessor.
 func hasIndex(s *cells.Service, in cells.ServiceInstance) bool {
 	if s.Compose != nil {
 		return in.Current

@@ -1,6 +1,6 @@
 package lifecycle
 
-// The pre_snapshot hooks let a process write out what it only has in memory. Whoever takes the snapshot runs them, between
+// The pre_snapshot hooks let a process write out what it only has in memory. The snapshot's caller runs them, between
 // SnapshotHooksBegan and SnapshotHooksEnded, and before any capture. They don't delay a stop or a freeze.
 
 // awakeForHooks is what keeps an instance awake if nothing but its hooks does.
