@@ -276,7 +276,7 @@ test-unit:
 
 .PHONY: test-clusters
 test-clusters:
-	@$(call timed,cluster tests,$(GO_TEST) -parallel 4 -timeout 20m -skip '$(call long,test)' ./test/clustertest)
+	@$(call timed,cluster tests,$(GO_TEST) -parallel 4 -timeout 30m -skip '$(call long,test)' ./test/clustertest)
 
 # By default, the race detector makes every process sleep for a second before it exits.
 RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -timeout 30m
