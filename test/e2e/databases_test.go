@@ -53,7 +53,8 @@ func engines() []engine {
 				at timestamp(3) NULL, day date NOT NULL DEFAULT 0, p point, u uuid, twice double AS (f * 2));
 			INSERT INTO odd (f, d, b, raw, old, e, at, p, u)
 				VALUES (1234567, pi() / 7, 5, x'00ff27', x'e4275c', '1', now(3), point(1, 2), uuid());
-			INSERT INTO odd () VALUES ();`,
+			INSERT INTO odd () VALUES ();
+			CREATE TABLE versioned (f float) WITH SYSTEM VERSIONING; INSERT INTO versioned VALUES (1); UPDATE versioned SET f = 2;`,
 		inspect: "SELECT *, cast(f AS double) FROM odd; SHOW CREATE TABLE odd; SELECT status FROM information_schema.events;",
 		harmful: "DELETE FROM app.words;\nnonsense;\n",
 	}, {
@@ -256,7 +257,10 @@ func (u databaseUser) upgradeAndRollBack() {
 	}
 
 	check := u.staysExact()
-	u.sh("ltc service upgrade db %s.99", u.engine.image)
+	out := u.sh("ltc service upgrade db %s.99", u.engine.image)
+	if u.engine.name == "mariadb" {
+		has(u.t, out, "rounded to 6 digits: versioned.f…")
+	}
 	check()
 	u.add("db", "new")
 	u.expect("one two new")

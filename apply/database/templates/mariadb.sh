@@ -180,6 +180,12 @@ unload() {
 	# shellcheck disable=SC2046
 	dump_with $(history_option) --skip-triggers --skip-add-locks --add-drop-database --databases "$@" >data.sql
 	dump_exactly >>data.sql
+	sql >&2 <<-EOF
+		SELECT concat('warning: these FLOAT columns are rounded to 6 digits: ', group_concat(table_name, '.', column_name LIMIT 5))
+		FROM information_schema.columns JOIN information_schema.tables USING (table_schema, table_name)
+		WHERE data_type = 'float' AND (table_type = 'SYSTEM VERSIONED' OR table_schema RLIKE '[.]')
+		AND table_schema NOT RLIKE '$kept_pattern' HAVING count(*)
+	EOF
 	mariadb-dump -u root --single-transaction --no-data --no-create-info --no-create-db --databases "$@" >triggers.sql
 	mariadb-dump -u root --system=users --insert-ignore >users.sql
 }

@@ -153,6 +153,7 @@ func (m *Manager) transfer(ctx context.Context, s service, to version, step func
 		return err
 	}
 	step("Dumping the data")
+	db.Note = step
 	if err := db.Export(ctx, app.UpgradeDir); err != nil {
 		return fmt.Errorf("dump the data: %w", err)
 	}
